@@ -110,13 +110,7 @@ var arrows = map[string][]string{
 	"fold": {
 		"internal/mqtt", "internal/record", "internal/record/control", "internal/sqlite",
 	},
-	"internal/cli": {
-		"agent", "executor", "executor/admin", "executor/query", "executor/runner", "fold", "internal/cli/bench",
-		"internal/cli/demo", "internal/cli/starter", "internal/glob", "internal/host/kind", "internal/host/llm",
-		"internal/host/tool", "internal/mqtt", "internal/mqtt/presence", "internal/ops", "internal/postgres",
-		"internal/record", "internal/record/control", "internal/record/ingress", "internal/schedule",
-		"internal/sqlite", "internal/systemd", "internal/web/httpapi", "node", "outbox",
-	},
+	"internal/cli": {"agent", "executor", "executor/admin", "executor/query", "executor/runner", "fold", "internal/cli/bench", "internal/cli/chat", "internal/cli/cmdkit", "internal/cli/demo", "internal/cli/doctor", "internal/cli/starter", "internal/glob", "internal/host/kind", "internal/host/llm", "internal/host/tool", "internal/mqtt", "internal/mqtt/presence", "internal/ops", "internal/postgres", "internal/record", "internal/record/control", "internal/record/ingress", "internal/schedule", "internal/sqlite", "internal/systemd", "internal/web/httpapi", "node", "outbox"},
 	"internal/cli/bench": {
 		"agent", "executor", "executor/admin", "executor/query", "fold", "internal/mqtt", "internal/mqtt/devbroker",
 		"internal/record", "internal/sqlite", "outbox", "relay",
@@ -125,6 +119,9 @@ var arrows = map[string][]string{
 		"agent", "executor", "executor/admin", "executor/query", "fold", "internal/host/kind", "internal/mqtt",
 		"internal/mqtt/devbroker", "internal/record", "internal/sqlite", "outbox", "relay",
 	},
+	"internal/cli/cmdkit":               {"agent", "executor", "executor/query", "fold", "internal/cli/demo", "internal/cli/starter", "internal/host/kind", "internal/host/llm", "internal/mqtt", "internal/record", "internal/sqlite", "node", "outbox"},
+	"internal/cli/doctor":               {"agent", "executor", "executor/query", "fold", "internal/cli/cmdkit", "internal/glob", "internal/host/kind", "internal/host/llm", "internal/host/tool", "internal/mqtt", "internal/mqtt/presence", "internal/ops", "internal/record", "internal/record/control", "internal/sqlite", "node", "outbox"},
+	"internal/cli/chat":                 {"executor", "executor/admin", "executor/query", "internal/cli/cmdkit", "internal/host/llm", "internal/ops", "internal/sqlite", "node"},
 	"internal/cli/starter":              {},
 	"internal/cli/starter/templates/go": {}, // must build outside this module
 	"internal/delta":                    {},
@@ -203,7 +200,7 @@ var onlyImporters = map[string][]string{
 	"github.com/mochi-mqtt/":           {"internal/mqtt/devbroker"},
 	"github.com/jackc/":                {"internal/postgres", "internal/test/pgtest"},
 	"github.com/spf13/":                {"internal/cli", "packaging"},
-	"golang.org/x/term":                {"internal/cli", "internal/cli/demo"},
+	"golang.org/x/term":                {"internal/cli", "internal/cli/chat", "internal/cli/demo"},
 	"github.com/modelcontextprotocol/": {"internal/host/tool"},
 	"maragu.dev/gomponents":            {"internal/web/console"},
 	"go.yaml.in/":                      {"internal/web/adminapi", "internal/host/llm"},

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/record"
 )
 
@@ -20,15 +21,15 @@ func (a *app) noArgs(c *cobra.Command, args []string) error {
 	case len(args) == 0:
 		return nil
 	case !c.HasSubCommands():
-		return usagef("%s: unexpected argument %q", commandName(c), args[0])
+		return cmdkit.Usagef("%s: unexpected argument %q", commandName(c), args[0])
 	}
-	err := usagef("%s has no command %q", c.CommandPath(), args[0])
+	err := cmdkit.Usagef("%s has no command %q", c.CommandPath(), args[0])
 	c.SuggestionsMinimumDistance = 2
 	// After "--", even a valid command name is an argument. Do not suggest the word that the user has just typed.
 	if suggestions := c.SuggestionsFor(args[0]); len(suggestions) > 0 && suggestions[0] != args[0] {
-		return withHint(err, "did you mean %s?", strings.Join(suggestions, " or "))
+		return cmdkit.WithHint(err, "did you mean %s?", strings.Join(suggestions, " or "))
 	}
-	return withHint(err, "run %s --help to list the commands", c.CommandPath())
+	return cmdkit.WithHint(err, "run %s --help to list the commands", c.CommandPath())
 }
 
 // rejectFlags rejects global flags that do not apply to a command. The same settings in the environment are ignored, because
@@ -37,7 +38,7 @@ func (a *app) rejectFlags(next cobra.PositionalArgs, flags ...string) cobra.Posi
 	return func(c *cobra.Command, given []string) error {
 		for _, name := range flags {
 			if c.Flags().Changed(name) {
-				return usagef("%s does not accept --%s", commandName(c), name)
+				return cmdkit.Usagef("%s does not accept --%s", commandName(c), name)
 			}
 		}
 		a.ignoredFlags = flags
@@ -52,18 +53,18 @@ func (a *app) args(least int, names ...string) cobra.PositionalArgs {
 		var err error
 		switch {
 		case len(given) < least:
-			err = usagef("%s: %s is required", commandName(c), names[len(given)])
+			err = cmdkit.Usagef("%s: %s is required", commandName(c), names[len(given)])
 		case len(given) > len(names):
-			err = usagef("%s: unexpected argument %q", commandName(c), given[len(names)])
+			err = cmdkit.Usagef("%s: unexpected argument %q", commandName(c), given[len(names)])
 		case slices.Contains(given, ""): // usually an unset shell variable
-			err = usagef("%s: %s must not be empty", commandName(c), names[slices.Index(given, "")])
+			err = cmdkit.Usagef("%s: %s must not be empty", commandName(c), names[slices.Index(given, "")])
 		default:
 			if i := slices.Index(names[:len(given)], "RUN"); i >= 0 {
 				given[i] = a.resolveRun(given[i])
 			}
 			return nil
 		}
-		return withHint(err, "usage: %s", c.UseLine())
+		return cmdkit.WithHint(err, "usage: %s", c.UseLine())
 	}
 }
 
@@ -84,7 +85,7 @@ func (a *app) group(c *cobra.Command, commands ...*cobra.Command) *cobra.Command
 		for _, sub := range commands {
 			names = append(names, sub.Name())
 		}
-		return usagef("%s: a subcommand is required: %s", commandName(c), strings.Join(names, ", "))
+		return cmdkit.Usagef("%s: a subcommand is required: %s", commandName(c), strings.Join(names, ", "))
 	}
 	c.AddCommand(commands...)
 	return c

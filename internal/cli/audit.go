@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/executor/query"
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 )
@@ -27,9 +28,9 @@ and removed runs, requeued and dropped dead letters, and decisions about tool ca
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		switch {
 		case limit < 1:
-			return usagef("--limit must be at least 1")
+			return cmdkit.Usagef("--limit must be at least 1")
 		case before < 0:
-			return usagef("--before: %d is negative", before)
+			return cmdkit.Usagef("--before: %d is negative", before)
 		}
 		return a.withNodeFor(c, untimed, true, func(ctx context.Context, store *sqlite.Store) error {
 			return printPages(ctx, newListing(a, a.output, auditLayout), func(ctx context.Context, after *query.AuditEntry) ([]query.AuditEntry, bool, error) {
@@ -48,7 +49,7 @@ and removed runs, requeued and dropped dead letters, and decisions about tool ca
 var auditLayout = layout[query.AuditEntry]{
 	tableHead: []string{"ID", "TIME", "ACTION", "SUBJECT", "DETAIL"},
 	tableRow: func(e *query.AuditEntry) []string {
-		return []string{number(e.ID), ops.Timestamp(e.AtUS), e.Action, truncate(e.Subject, 200), truncate(e.Detail, 200)}
+		return []string{number(e.ID), ops.Timestamp(e.AtUS), e.Action, cmdkit.Truncate(e.Subject, 200), cmdkit.Truncate(e.Detail, 200)}
 	},
 	json: func(e *query.AuditEntry, dst []byte) []byte { return append(dst, ops.AuditEntry(e)...) },
 }

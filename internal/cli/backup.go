@@ -8,6 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/fold"
+	"postrider/internal/cli/cmdkit"
+	"postrider/internal/cli/doctor"
 	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
@@ -69,10 +71,10 @@ func (a *app) backup(ctx context.Context, file string) error {
 		return errors.New("backup interrupted; no backup was written")
 	}
 	if sqlite.IsDamage(err) {
-		return withHint(err, "%s", salvageHint)
+		return cmdkit.WithHint(err, "%s", doctor.SalvageHint)
 	}
 	if errors.Is(err, sqlite.ErrForeign) && isFoldDatabase(ctx, a.db) {
-		return withHint(err, `this is a fold database; back it up with sqlite3 FILE "VACUUM INTO 'BACKUP'"`)
+		return cmdkit.WithHint(err, `this is a fold database; back it up with sqlite3 FILE "VACUUM INTO 'BACKUP'"`)
 	}
 	if err != nil {
 		return err

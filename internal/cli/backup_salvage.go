@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"postrider/executor/admin"
+	"postrider/internal/cli/cmdkit"
+	"postrider/internal/cli/doctor"
 	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 )
@@ -20,7 +22,7 @@ func (a *app) salvage(ctx context.Context, file string) error {
 	case err != nil && ctx.Err() != nil:
 		return errors.New("backup interrupted; no backup was written")
 	case sqlite.IsDamage(err):
-		return withHint(err, "%s", restoreHint)
+		return cmdkit.WithHint(err, "%s", doctor.RestoreHint)
 	case err != nil:
 		return err
 	case a.output != "table":

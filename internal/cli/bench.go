@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/internal/cli/bench"
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
 	"postrider/internal/record"
 	"postrider/node"
@@ -68,27 +69,27 @@ func (a *app) runBench(ctx context.Context, b benchFlags) (err error) {
 	o := bench.Options{Dir: b.Dir, Duration: b.For, Topics: b.Topics, Log: a.Log,
 		Progress: func(what string, done, of int) { bar.show(int64(done), int64(of), what) }}
 	if b.Broker.URL != "" {
-		if o.Broker, err = brokerOptions(b.Broker); err != nil {
+		if o.Broker, err = cmdkit.BrokerOptions(b.Broker); err != nil {
 			return err
 		}
 	}
 	result, err := bench.Run(ctx, o)
 	bar.clear()
 	if err != nil {
-		return withHint(err, "%s", diagnosticHint(err))
+		return cmdkit.WithHint(err, "%s", cmdkit.DiagnosticHint(err))
 	}
 	return a.printMeasured(result)
 }
 
 func (b *benchFlags) check() error {
 	if b.Dir == "" {
-		return usagef("--dir must not be empty")
+		return cmdkit.Usagef("--dir must not be empty")
 	}
 	if b.For < 100*time.Millisecond || b.For > time.Minute {
-		return usagef("--for: %s is not between 100ms and 1m0s", b.For)
+		return cmdkit.Usagef("--for: %s is not between 100ms and 1m0s", b.For)
 	}
 	if err := record.CheckRoot(b.Topics.Root); err != nil {
-		return usagef("--topic-root: %w", err)
+		return cmdkit.Usagef("--topic-root: %w", err)
 	}
 	if b.Broker == (node.Broker{}) {
 		return nil

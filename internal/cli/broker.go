@@ -4,13 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
-	"os"
 	"time"
 
 	"github.com/spf13/pflag"
 
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/mqtt"
 	"postrider/internal/mqtt/presence"
 	"postrider/internal/record"
@@ -92,72 +91,50 @@ func inboundFlags(f *pflag.FlagSet, c *node.Credentials) {
 
 func checkBrokerFlags(b node.Broker) error {
 	if b.URL == "" {
-		return usagef("--broker URL is required")
+		return cmdkit.Usagef("--broker URL is required")
 	}
 	if (b.CertFile == "") != (b.KeyFile == "") {
-		return usagef("--broker-cert and --broker-key must be used together")
+		return cmdkit.Usagef("--broker-cert and --broker-key must be used together")
 	}
 	if (b.Inbound.CertFile == "") != (b.Inbound.KeyFile == "") {
-		return usagef("--broker-in-cert and --broker-in-key must be used together")
+		return cmdkit.Usagef("--broker-in-cert and --broker-in-key must be used together")
 	}
 	if b.Inbound.PasswordFile != "" && b.Inbound.User == "" {
-		return usagef("--broker-in-password-file needs --broker-in-user")
+		return cmdkit.Usagef("--broker-in-password-file needs --broker-in-user")
 	}
 	if err := record.CheckText(b.Inbound.User); err != nil {
-		return usagef("--broker-in-user: %w", err)
+		return cmdkit.Usagef("--broker-in-user: %w", err)
 	}
 	if err := record.CheckText(b.User); err != nil {
-		return usagef("--broker-user: %w", err)
+		return cmdkit.Usagef("--broker-user: %w", err)
 	}
 	if err := record.CheckText(b.ClientID); err != nil {
-		return usagef("--broker-client-id: %w", err)
+		return cmdkit.Usagef("--broker-client-id: %w", err)
 	}
 	if err := mqtt.CheckKeepAlive(b.KeepAlive); err != nil {
-		return usagef("--broker-keepalive: %w", err)
+		return cmdkit.Usagef("--broker-keepalive: %w", err)
 	}
 	for _, limit := range []struct {
 		flag     string
 		negative bool
 	}{{"timeout", b.Timeout < 0}, {"max-inflight", b.MaxInFlight < 0}, {"max-inflight-bytes", b.MaxInFlightBytes < 0}, {"max-rate", b.MaxRate < 0}} {
 		if limit.negative {
-			return usagef("--broker-%s: must not be negative", limit.flag)
+			return cmdkit.Usagef("--broker-%s: must not be negative", limit.flag)
 		}
 	}
 	return nil
 }
 
-// brokerOptions converts the broker flags to client options. It rejects settings with which no connection could succeed, so
-// that a command fails before it creates a database.
-func brokerOptions(b node.Broker) (mqtt.Options, error) {
-	o := mqtt.Options{Broker: b.URL, ClientID: b.ClientID, Username: b.User, PasswordFile: b.PasswordFile,
-		CAFile: b.CAFile, CertFile: b.CertFile, KeyFile: b.KeyFile, ALPN: b.ALPN, Failover: mqtt.NewFailover(b.URL, nil),
-		ConnectTimeout: b.Timeout, PingTimeout: b.Timeout, WriteTimeout: b.Timeout, KeepAlive: b.KeepAlive,
-		Limits: mqtt.Limits{InFlight: b.MaxInFlight, InFlightBytes: b.MaxInFlightBytes, Rate: b.MaxRate}}
-	err := o.Check()
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		err = &usageError{Err: err}
-	}
-	return o, err
-}
-
-// lookupClientID returns the client ID for a brief connection on behalf of a node. The node's own ID would disconnect it.
-func lookupClientID(configured, node string) string {
-	if configured == "" {
-		return fmt.Sprintf("postrider-ask-%s-%d", node, os.Getpid())
-	}
-	return configured + "-look"
-}
-
 // epochLookup validates the broker settings and returns a function that reads the highest epoch that the broker knows for a
 // node. If it knows none, the function logs a warning and returns 0.
 func epochLookup(broker node.Broker, topics record.Topics) (func(ctx context.Context, node string, log *slog.Logger) (int64, error), error) {
-	o, err := brokerOptions(broker)
+	o, err := cmdkit.BrokerOptions(broker)
 	if err != nil {
 		return nil, err
 	}
 	return func(ctx context.Context, node string, log *slog.Logger) (epoch int64, err error) {
 		o, second := o, o
-		o.ClientID = lookupClientID(o.ClientID, node)
+		o.ClientID = cmdkit.LookupClientID(o.ClientID, node)
 		if second.ClientID = o.ClientID + "-in"; o.HasLogin() {
 			o.KeepSession, _ = mqtt.SharesClientID(ctx, o, second, true) // Read reports a broker that cannot be reached
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/mqtt"
 	"postrider/node"
 )
@@ -22,7 +23,7 @@ func TestBrokerFlagsReachTheClient(t *testing.T) {
 	}
 	want := mqtt.Options{Broker: "tls://127.0.0.1", ALPN: "x-mqtt", ConnectTimeout: time.Hour, PingTimeout: time.Hour, WriteTimeout: time.Hour,
 		KeepAlive: 4 * time.Minute, Limits: mqtt.Limits{InFlight: 1, InFlightBytes: 2, Rate: 3}}
-	if got, err := brokerOptions(b); got != want || err != nil {
+	if got, err := cmdkit.BrokerOptions(b); got != want || err != nil {
 		t.Errorf("got %+v, %v; want %+v", got, err, want)
 	}
 }

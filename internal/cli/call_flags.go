@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"postrider/executor/runner"
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/glob"
 	"postrider/node"
 )
@@ -24,7 +25,7 @@ func callFlags(f *pflag.FlagSet, c *node.Calls) {
 // checkCallFlags validates the flags of callFlags, and splits lists of patterns.
 func checkCallFlags(c *node.Calls) (err error) {
 	if c.MaxResult > runner.ResultLimit {
-		return usagef("--tool-max-result: %s is too large; the maximum is %s", size(float64(c.MaxResult)), size(runner.ResultLimit))
+		return cmdkit.Usagef("--tool-max-result: %s is too large; the maximum is %s", cmdkit.Size(float64(c.MaxResult)), cmdkit.Size(runner.ResultLimit))
 	}
 	if c.Approve, err = splitPatterns("approve", c.Approve); err != nil {
 		return err
@@ -38,11 +39,11 @@ func splitPatterns(flag string, values []string) (patterns []string, err error) 
 	for _, value := range values {
 		parts := strings.Fields(strings.ReplaceAll(value, ",", " "))
 		if len(parts) == 0 {
-			return nil, usagef("--%s must not be empty", flag)
+			return nil, cmdkit.Usagef("--%s must not be empty", flag)
 		}
 		for _, pattern := range parts {
 			if err := glob.Check(pattern); err != nil {
-				return nil, usagef("--%s %.80q: %w", flag, value, err)
+				return nil, cmdkit.Usagef("--%s %.80q: %w", flag, value, err)
 			}
 		}
 		patterns = append(patterns, parts...)

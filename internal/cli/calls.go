@@ -9,6 +9,7 @@ import (
 
 	"postrider/executor"
 	"postrider/executor/query"
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 )
@@ -64,14 +65,14 @@ complete arguments and results. The flags that select calls are not read from th
 		for _, name := range []string{"run", "tool", "after"} {
 			// An unset shell variable must not widen a list from which a script approves calls.
 			if flag := c.Flags().Lookup(name); flag.Changed && flag.Value.String() == "" {
-				return usagef("--%s must not be empty", name)
+				return cmdkit.Usagef("--%s must not be empty", name)
 			}
 		}
 		if c.Flags().Changed("limit") && f.Limit < 1 {
-			return usagef("--limit must be at least 1")
+			return cmdkit.Usagef("--limit must be at least 1")
 		}
 		if f.Statuses, err = ops.CallStatuses(statuses); err != nil {
-			return usagef("--status: %w", err)
+			return cmdkit.Usagef("--status: %w", err)
 		}
 		f.Tenant = a.tenant
 		return a.withNodeFor(c, untimed, true, func(ctx context.Context, store *sqlite.Store) error {
@@ -151,14 +152,14 @@ tenants, so no command that takes an ID needs --tenant. With --tenant, a call of
 func (a *app) findCall(ctx context.Context, c *cobra.Command, store *sqlite.Store, id string) (query.CallInfo, error) {
 	call, err := query.ReadCall(ctx, store, id)
 	if err == nil && a.onCommandLine(c, "tenant") && a.tenant != "" && a.tenant != call.Tenant {
-		return call, withHint(fmt.Errorf("%w: tenant %s has no call %s", executor.ErrNotFound, a.tenant, call.ID), "the call belongs to tenant %s", call.Tenant)
+		return call, cmdkit.WithHint(fmt.Errorf("%w: tenant %s has no call %s", executor.ErrNotFound, a.tenant, call.ID), "the call belongs to tenant %s", call.Tenant)
 	}
 	return call, noCall(err)
 }
 
 func noCall(err error) error {
 	if errors.Is(err, executor.ErrNotFound) {
-		return withHint(err, "run postrider calls ls --tenant '' to list all calls, and use a value of the ID column")
+		return cmdkit.WithHint(err, "run postrider calls ls --tenant '' to list all calls, and use a value of the ID column")
 	}
 	return err
 }
@@ -172,7 +173,7 @@ func (a *app) completeCall(statuses ...string) cobra.CompletionFunc {
 		return a.lookUp(c, func(ctx context.Context, store *sqlite.Store) (offers []string, err error) {
 			calls, err := query.CallNames(ctx, store, statuses, prefix, maxCompletions)
 			for _, call := range calls {
-				offers = append(offers, call.ID+"\t"+escape(call.Status+", "+call.Run+" "+call.Tool))
+				offers = append(offers, call.ID+"\t"+cmdkit.Escape(call.Status+", "+call.Run+" "+call.Tool))
 			}
 			return offers, err
 		})

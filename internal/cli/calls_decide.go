@@ -3,13 +3,13 @@ package cli
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"postrider/executor/admin"
 	"postrider/executor/query"
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 )
@@ -44,7 +44,7 @@ The exit code is 4 if the call does not await approval, for example because some
 	}
 	return a.decision(c, "`TEXT` to pass to the agent and to record in the audit table (required)", func(reason string) (decideFunc, error) {
 		if strings.TrimSpace(reason) == "" {
-			return nil, withHint(usagef("--reason TEXT is required"), "the agent receives the reason, so that it can act on it")
+			return nil, cmdkit.WithHint(cmdkit.Usagef("--reason TEXT is required"), "the agent receives the reason, so that it can act on it")
 		}
 		return admin.RejectCall, nil
 	})
@@ -88,7 +88,7 @@ The exit code is 4 if the call has any other status.`,
 	return a.decision(c, auditedReason, func(string) (decideFunc, error) {
 		failed := c.Flags().Changed("error")
 		if failed == c.Flags().Changed("result") {
-			return nil, withHint(usagef("exactly one of --result and --error is required"), "use --result JSON if the action happened, or --error TEXT to mark it as failed")
+			return nil, cmdkit.WithHint(cmdkit.Usagef("exactly one of --result and --error is required"), "use --result JSON if the action happened, or --error TEXT to mark it as failed")
 		}
 		if failed {
 			return func(ctx context.Context, store *sqlite.Store, id, reason string) (admin.Decided, error) {
@@ -96,8 +96,8 @@ The exit code is 4 if the call has any other status.`,
 			}, nil
 		}
 		data, err := a.data("result", result)
-		if hintOf(err) != "" { // it is about inputs
-			err = withHint(err, "use null for a call without a result")
+		if cmdkit.HintOf(err) != "" { // it is about inputs
+			err = cmdkit.WithHint(err, "use null for a call without a result")
 		}
 		return func(ctx context.Context, store *sqlite.Store, id, reason string) (admin.Decided, error) {
 			return admin.ResolveCall(ctx, store, id, data, reason)
@@ -122,7 +122,7 @@ func (a *app) decision(c *cobra.Command, reasonUsage string, choose func(reason 
 			}
 			out, err := decide(ctx, store, given[0], *reason)
 			if conflict, ok := errors.AsType[*admin.CallConflict](err); ok {
-				return withHint(err, "%s", callHint(conflict.ID, conflict.Status))
+				return cmdkit.WithHint(err, "%s", cmdkit.CallHint(conflict.ID, conflict.Status))
 			}
 			if err != nil {
 				return noCall(err)
@@ -134,22 +134,4 @@ func (a *app) decision(c *cobra.Command, reasonUsage string, choose func(reason 
 		})
 	}
 	return c
-}
-
-// callHint says what an operator can do about a call with the given status.
-func callHint(id, status string) string {
-	format := "the call has ended; run postrider calls show %s to see its outcome"
-	switch status {
-	case query.CallPending:
-		format = "the call needs no further decision; run postrider calls show %s to see what it waits for, or postrider calls resolve %[1]s --error TEXT to mark it as failed"
-	case query.CallAwaitingApproval:
-		format = "run postrider calls approve %s, or postrider calls reject %[1]s --reason TEXT"
-	case query.CallStarted:
-		format = "wait for the tool, and check with postrider calls show %s; if the node is not running, start it, and the call becomes uncertain or is retried"
-	case query.CallUncertain:
-		format = "run postrider calls retry %s only if the action did not happen; otherwise run postrider calls resolve %[1]s --result JSON"
-	case query.CallCancelled:
-		format = "a rewind has cancelled call %s, so it needs no decision"
-	}
-	return fmt.Sprintf(format, id)
 }

@@ -19,6 +19,8 @@ import (
 	"postrider/agent"
 	"postrider/executor/admin"
 	"postrider/executor/query"
+	"postrider/internal/cli/chat"
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/host/kind"
 	"postrider/internal/host/llm"
 	"postrider/internal/ops"
@@ -56,7 +58,7 @@ func startChatNode(t *testing.T, model ...llmtest.Reply) *chatNode {
 	if len(model) > 0 {
 		file := filepath.Join(t.TempDir(), "bot.md")
 		n.must(os.WriteFile(file, []byte("---\nmodel: m\nbase_url: "+llmtest.Start(t, llmtest.Script(model...)).URL+"\ntools: look, pay\n---\nHelp.\n"), 0o600))
-		o.Agents, err = hostAgents([]string{"bot=llm:" + file}, kind.ExecOptions{}, llm.Options{Tools: o.Tools})
+		o.Agents, err = cmdkit.HostAgents([]string{"bot=llm:" + file}, kind.ExecOptions{}, llm.Options{Tools: o.Tools})
 		n.must(err)
 	}
 	n.Node, err = node.Open(t.Context(), n.db, o)
@@ -187,7 +189,7 @@ func (s *session) end(code int, want string) {
 	err, gotCode := s.wait(), 0
 	_, got, _ := strings.Cut(s.out.String(), "\n")
 	if err != nil {
-		gotCode, _ = exitStatus(err)
+		gotCode, _ = cmdkit.ExitStatus(err)
 		got += "postrider: " + err.Error() + "\n"
 	}
 	got = anyULID.ReplaceAllString(got, "ID")
@@ -203,7 +205,7 @@ const (
 )
 
 func TestChatWithPipedInput(t *testing.T) {
-	long := strings.Repeat("x", 2*chatExcerpt)
+	long := strings.Repeat("x", 2*chat.MaxExcerpt)
 	for name, c := range map[string]struct {
 		input, want string
 		code        int
@@ -308,7 +310,7 @@ func TestChatReportsOutagesAndWaitsThemOut(t *testing.T) {
 func TestChatTimesOut(t *testing.T) {
 	n := startChatNode(t)
 	n.isDown.Store(true)
-	n.chat("hi\n", "--timeout", "50ms").end(exitTimeout, "...run r did not answer within 50ms\n")
+	n.chat("hi\n", "--timeout", "50ms").end(cmdkit.ExitTimeout, "...run r did not answer within 50ms\n")
 }
 
 func TestChatNoticesThatTheNodeHasStopped(t *testing.T) {
@@ -318,19 +320,5 @@ func TestChatNoticesThatTheNodeHasStopped(t *testing.T) {
 	s.await("will be retried")
 	n.stop()
 	s.await("* no node is running")
-	s.end(exitUnreachable, "...postrider: no node is running on ...")
-}
-
-func TestWrapColumns(t *testing.T) {
-	for text, want := range map[string][]string{
-		"":                   {""},
-		"one two three":      {"one ", "two ", "three"},
-		"abcdefghijklm":      {"abcdef", "ghijkl", "m"},
-		"a          Approve": {"a     ", "     ", "Approv", "e"},
-		"日本語の文":              {"日本語", "の文"},
-	} {
-		if got := wrapColumns(text, 6); !slices.Equal(got, want) {
-			t.Errorf("%q: got %q, want %q", text, got, want)
-		}
-	}
+	s.end(cmdkit.ExitUnreachable, "...postrider: no node is running on ...")
 }

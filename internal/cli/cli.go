@@ -20,6 +20,7 @@ import (
 
 	"postrider/executor"
 	"postrider/fold"
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/node"
@@ -32,8 +33,8 @@ func Main() int {
 	if err == nil {
 		return 0
 	}
-	code, hint := exitStatus(err)
-	a.printError(err, cmp.Or(hintOf(err), hint))
+	code, hint := cmdkit.ExitStatus(err)
+	a.printError(err, cmp.Or(cmdkit.HintOf(err), hint))
 	return code
 }
 
@@ -69,14 +70,14 @@ func (a *app) execute(ctx context.Context, root *cobra.Command) error {
 	err = inFlagTerms(err)
 	if errors.Is(err, sqlite.ErrForeign) && !errors.Is(err, sqlite.ErrAccess) && slices.Contains(a.fromEnv, "db") {
 		hint := "this database was selected by POSTRIDER_DB; use --db FILE to select another"
-		if other := hintOf(err); other != "" {
+		if other := cmdkit.HintOf(err); other != "" {
 			hint = other + "; " + hint
 		}
-		err = withHint(err, "%s", hint)
+		err = cmdkit.WithHint(err, "%s", hint)
 	}
 	if a.deviceName != "" && (errors.Is(err, executor.ErrNotFound) || errors.Is(err, fold.ErrNotFound)) {
 		if run := record.RunName(a.deviceName); strings.Contains(err.Error(), run) {
-			err = withHint(err, "%s is the run for %q; a device's name must match exactly, including case; run postrider runs ls to list the runs", run, a.deviceName)
+			err = cmdkit.WithHint(err, "%s is the run for %q; a device's name must match exactly, including case; run postrider runs ls to list the runs", run, a.deviceName)
 		}
 	}
 	return errors.Join(hintAtService(c, err), a.help.err)
@@ -129,7 +130,7 @@ Exit codes:
 		if bad, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
 			err = fmt.Errorf("--%s: %w", bad.GetFlag().Name, valueError(bad))
 		}
-		return withHint(&usageError{err}, "run %s --help to list the flags", c.CommandPath())
+		return cmdkit.WithHint(&cmdkit.UsageError{Err: err}, "run %s --help to list the flags", c.CommandPath())
 	})
 	f := root.PersistentFlags()
 	f.StringVar(&a.db, "db", "postrider.db", "database `FILE`")
@@ -153,12 +154,9 @@ Exit codes:
 	return root
 }
 
-// databaseTimeout bounds one database operation, because a long-lived reader makes the WAL grow.
-const databaseTimeout = time.Minute
-
 // withNode opens an existing node database for one read or write.
 func (a *app) withNode(c *cobra.Command, readOnly bool, use func(ctx context.Context, store *sqlite.Store) error) error {
-	return a.withNodeFor(c, databaseTimeout, readOnly, use)
+	return a.withNodeFor(c, cmdkit.DatabaseTimeout, readOnly, use)
 }
 
 // withNodeFor is withNode with another time limit.

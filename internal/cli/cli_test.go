@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
 	"postrider/node"
 )
@@ -56,24 +57,6 @@ func TestEveryCommandHasHelpWithAnExample(t *testing.T) {
 		}
 	}
 	walk(root)
-}
-
-func TestEscapeRemovesTerminalControlCodes(t *testing.T) {
-	for in, want := range map[string]string{
-		"plain, größer, 日本 😀":  "plain, größer, 日本 😀",
-		"a\x1b[2Jb\r\nc\td":    `a\x1b[2Jb\r\nc\td`,
-		"\u009b31m\x7f\x00":    `\u009b31m\x7f\x00`,
-		"\u202egnp.exe\u2066":  `\u202egnp.exe\u2066`,
-		"broken \xff\xc3 text": `broken \xff\xc3 text`,
-		"kept \ufffd":          "kept \ufffd",
-		`{"a": "\u001b"}`:      `{"a": "\u001b"}`,
-		"line\u2028separators": `line\u2028separators`,
-		"":                     "",
-	} {
-		if got := escape(in); got != want {
-			t.Errorf("escape(%q) = %q, want %q", in, got, want)
-		}
-	}
 }
 
 func TestObjectKeepsRawBytes(t *testing.T) {
@@ -138,7 +121,7 @@ func TestFlagsComeFromTheEnvironment(t *testing.T) {
 		t.Errorf("%+v", n)
 	}
 	t.Setenv("POSTRIDER_STEP_TIMEOUT", "soon")
-	var usage *usageError
+	var usage *cmdkit.UsageError
 	if _, err := run(t, "serve"); !errors.As(err, &usage) || !strings.Contains(err.Error(), "POSTRIDER_STEP_TIMEOUT") {
 		t.Errorf("%v does not name the variable", err)
 	}
@@ -189,10 +172,10 @@ func TestDue(t *testing.T) {
 }
 
 func TestHintsSurviveWrapping(t *testing.T) {
-	err := fmt.Errorf("outer: %w", withHint(usagef("inner"), "do %s", "this"))
-	var usage *usageError
-	if hintOf(err) != "do this" || !errors.As(err, &usage) || err.Error() != "outer: inner" {
-		t.Errorf("%v, hint %q", err, hintOf(err))
+	err := fmt.Errorf("outer: %w", cmdkit.WithHint(cmdkit.Usagef("inner"), "do %s", "this"))
+	var usage *cmdkit.UsageError
+	if cmdkit.HintOf(err) != "do this" || !errors.As(err, &usage) || err.Error() != "outer: inner" {
+		t.Errorf("%v, hint %q", err, cmdkit.HintOf(err))
 	}
 	var out bytes.Buffer
 	(&app{Stderr: &out}).printError(errors.New("two\nlines"), "and \x1b more")

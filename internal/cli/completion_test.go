@@ -10,6 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"postrider/internal/cli/cmdkit"
 )
 
 // completed returns the completions and the directive that a shell receives for the last of words.
@@ -85,7 +87,7 @@ func TestCompletionChoicesAreAcceptedByTheirFlags(t *testing.T) {
 				args = append([]string{"init", t.TempDir()}, args[1:]...)
 			}
 			_, err := run(t, args...)
-			if _, usage := errors.AsType[*usageError](err); usage != (value == "nonsense") {
+			if _, usage := errors.AsType[*cmdkit.UsageError](err); usage != (value == "nonsense") {
 				t.Errorf("%q: %v", args, err)
 			}
 		}
@@ -122,7 +124,7 @@ func TestHelpOfACommandThatDoesNotExist(t *testing.T) {
 	for _, words := range []string{"help nosuch", "help runs nosuch", "help send counter"} {
 		if _, err := run(t, strings.Fields(words)...); err == nil {
 			t.Errorf("%s: no error", words)
-		} else if _, usage := errors.AsType[*usageError](err); !usage {
+		} else if _, usage := errors.AsType[*cmdkit.UsageError](err); !usage {
 			t.Errorf("%s: %v", words, err)
 		}
 	}

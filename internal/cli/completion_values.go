@@ -9,6 +9,7 @@ import (
 
 	"postrider/executor/query"
 	"postrider/fold"
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
 )
@@ -65,7 +66,7 @@ func (a *app) completeInput(states []string, malformed bool) cobra.CompletionFun
 				for _, in := range inputs {
 					n := number(in.Row)
 					if strings.HasPrefix(n, prefix) && !slices.Contains(given, n) && (malformed || in.ID != "") {
-						offers = append(offers, n+"\t"+escape(in.State+", "+in.Run+" "+in.ID))
+						offers = append(offers, n+"\t"+cmdkit.Escape(in.State+", "+in.Run+" "+in.ID))
 					}
 					f.After = in.Row
 				}
@@ -149,7 +150,7 @@ func (a *app) completeRecord(c *cobra.Command, given []string, prefix string) ([
 		records, _, err := outbox.New(store, "").List(ctx, outbox.Filter{Tenant: a.tenant, States: []string{"dead"}, Limit: maxCompletions})
 		for _, r := range records {
 			if n := number(r.ID); strings.HasPrefix(n, prefix) && !slices.Contains(given, n) {
-				offers = append(offers, n+"\t"+escape(r.Run+" "+r.Type))
+				offers = append(offers, n+"\t"+cmdkit.Escape(r.Run+" "+r.Type))
 			}
 		}
 		return offers, err

@@ -7,12 +7,13 @@ import (
 	"strings"
 	"testing"
 
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/cli/demo"
 )
 
 func TestDemoRejectsIrrelevantFlags(t *testing.T) {
 	for _, flag := range []string{"--db=x.db", "--tenant=acme", "--tenant=default"} {
-		var usage *usageError
+		var usage *cmdkit.UsageError
 		if ran, err := run(t, "demo", flag); !errors.As(err, &usage) || len(ran) != 0 || !strings.Contains(err.Error(), strings.SplitN(flag, "=", 2)[0]) {
 			t.Errorf("%s: %v, ran %v", flag, err, ran)
 		}

@@ -6,47 +6,21 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"postrider/agent"
-	"postrider/internal/host/tool"
-	"postrider/internal/ops"
+	"postrider/internal/cli/cmdkit"
+	"postrider/internal/cli/doctor"
 	"postrider/internal/record"
 	"postrider/node"
-)
-
-// doctorFlags holds the options of doctor.
-type doctorFlags struct {
-	Node        string      // node name to use if the database does not provide one
-	Broker      node.Broker // the zero value skips the broker check
-	Topics      record.Topics
-	Agents      []string // NAME=KIND:SPEC
-	StepTimeout time.Duration
-	Tools       tool.Options
-	Calls       node.Calls
-
-	tools agent.Tools // set once they are checked
-}
-
-// finding is the result of one check.
-type finding struct{ check, state, detail, hint string }
-
-// The states of a finding. Only stateFail makes the command fail.
-const (
-	stateOK   = "ok"
-	stateWarn = "warn"
-	stateFail = "fail"
-	stateSkip = "skip" // nothing could be checked
 )
 
 // errChecksFailed reports that at least one check failed.
 var errChecksFailed = errors.New("checks failed")
 
 func (a *app) doctorCommand() *cobra.Command {
-	d := doctorFlags{Calls: node.Defaults().Calls}
+	d := doctor.Options{Calls: node.Defaults().Calls}
 	c := &cobra.Command{
 		Use:   "doctor",
 		Short: "Check the database, disk, clock, broker and agents, and suggest fixes",
@@ -89,14 +63,14 @@ otherwise. The command does not change or create a database. The node may be run
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if d.Node != "" {
 			if err := record.CheckName(d.Node); err != nil {
-				return usagef("--node: %w", err)
+				return cmdkit.Usagef("--node: %w", err)
 			}
 		}
 		if err := record.CheckRoot(d.Topics.Root); err != nil {
-			return usagef("--topic-root: %w", err)
+			return cmdkit.Usagef("--topic-root: %w", err)
 		}
 		if d.StepTimeout < time.Millisecond {
-			return usagef("--step-timeout: %s is too short; the minimum is 1ms", d.StepTimeout)
+			return cmdkit.Usagef("--step-timeout: %s is too short; the minimum is 1ms", d.StepTimeout)
 		}
 		if err := checkCallFlags(&d.Calls); err != nil {
 			return err
@@ -111,40 +85,19 @@ otherwise. The command does not change or create a database. The node may be run
 	return c
 }
 
-func (a *app) runDoctor(ctx context.Context, d doctorFlags) error {
-	store := a.checkStore(ctx)
-	node := store.node
-	all := append(store.findings, a.checkLocks(store.processes), a.checkDisk(), store.growth.finding(),
-		checkEpoch(checkClock(time.Now(), store.wallUS), time.Now(), node.Epoch))
-	if node.Name == "" {
-		node.Name = d.Node
+func (a *app) runDoctor(ctx context.Context, d doctor.Options) error {
+	d.DB, d.MissingHint, d.Log = a.db, serviceDatabaseHint(a.db), a.Log
+	report, err := doctor.Run(ctx, d)
+	if err != nil {
+		return err
 	}
-	var each sync.WaitGroup // the broker and agent checks can be slow, so they run concurrently
-	var broker []finding
-	rest := make([]finding, len(d.Agents))
-	each.Go(func() { broker = a.checkBrokers(ctx, d, node) })
-	tools, toolFindings, closeTools := a.checkTools(ctx, d)
-	defer closeTools()
-	withTools := d
-	withTools.tools = tools
-	for i, spec := range d.Agents {
-		each.Go(func() { rest[i] = checkAgent(ctx, withTools, spec) })
-	}
-	each.Wait()
-	if ctx.Err() != nil {
-		return errors.New("the checks were interrupted")
-	}
-	if len(d.Agents) == 0 {
-		rest = append(rest, finding{"agents", stateSkip, "no agent specified", "use --agent NAME=KIND:SPEC to check an agent"})
-	}
-	all = slices.Concat(all, broker, toolFindings, rest)
-	if err := a.printFindings(all, store.growth); err != nil {
+	if err := a.printFindings(report); err != nil {
 		return err
 	}
 	var failed []string
-	for _, f := range all {
-		if f.state == stateFail && !slices.Contains(failed, f.check) {
-			failed = append(failed, f.check)
+	for _, f := range report.Findings {
+		if f.State == doctor.StateFail && !slices.Contains(failed, f.Check) {
+			failed = append(failed, f.Check)
 		}
 	}
 	if len(failed) > 0 {
@@ -153,25 +106,21 @@ func (a *app) runDoctor(ctx context.Context, d doctorFlags) error {
 	return nil
 }
 
-func (a *app) printFindings(all []finding, growth growthCheck) error {
+func (a *app) printFindings(report doctor.Report) error {
 	if a.output == "table" {
 		var rows [][]string
-		for _, f := range all {
-			text := truncate(f.detail, 600)
-			if f.hint != "" {
-				text += "; " + f.hint
+		for _, f := range report.Findings {
+			text := cmdkit.Truncate(f.Detail, 600)
+			if f.Hint != "" {
+				text += "; " + f.Hint
 			}
-			rows = append(rows, []string{f.check, f.state, text})
+			rows = append(rows, []string{f.Check, f.State, text})
 		}
 		return a.table([]string{"CHECK", "STATE", "DETAIL"}, rows)
 	}
 	out := list{app: a}
-	for _, f := range all {
-		fields := []any{"check", f.check, "state", f.state, "what", f.detail, "do", f.hint}
-		if f.check == "growth" {
-			fields = append(fields, growth.fields()...)
-		}
-		if err := out.add(ops.Object(fields...)); err != nil {
+	for _, f := range report.Findings {
+		if err := out.add(report.JSON(f)); err != nil {
 			return err
 		}
 	}

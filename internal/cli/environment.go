@@ -7,6 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"postrider/internal/cli/cmdkit"
 )
 
 const envPrefix = "POSTRIDER_"
@@ -41,7 +43,7 @@ func (a *app) applyEnvironment(c *cobra.Command) (err error) {
 		}
 		for _, v := range values {
 			if invalid := c.Flags().Set(f.Name, v); invalid != nil {
-				err = usagef("environment variable %s: %w", name, valueError(invalid))
+				err = cmdkit.Usagef("environment variable %s: %w", name, valueError(invalid))
 				return
 			}
 		}
@@ -72,7 +74,7 @@ func (a *app) checkEnvironment(c *cobra.Command, strict bool) error {
 		case similar == "":
 			a.Log.Warn("an environment variable matches no flag", "variable", name)
 		case strict:
-			return withHint(usagef("environment variable %s matches no flag", name), "did you mean %s?", similar)
+			return cmdkit.WithHint(cmdkit.Usagef("environment variable %s matches no flag", name), "did you mean %s?", similar)
 		default:
 			a.Log.Warn("an environment variable matches no flag", "variable", name, "hint", "did you mean "+similar+"?")
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/record"
 )
 
@@ -36,7 +37,7 @@ func (a *app) prepare(c *cobra.Command) error {
 		return err
 	}
 	if f := c.Flags().Lookup("db"); f != nil && f.Value.String() == "" {
-		return usagef("--db must not be empty")
+		return cmdkit.Usagef("--db must not be empty")
 	}
 	if f := c.Flags().Lookup("run"); f != nil { // it may be a device's own name
 		if err := f.Value.Set(a.resolveRun(f.Value.String())); err != nil {
@@ -45,17 +46,17 @@ func (a *app) prepare(c *cobra.Command) error {
 	}
 	if formats := outputFormats(c); !slices.Contains(formats, a.output) {
 		last := len(formats) - 1
-		return usagef("--output: %q is not %s or %s", a.output, strings.Join(formats[:last], ", "), formats[last])
+		return cmdkit.Usagef("--output: %q is not %s or %s", a.output, strings.Join(formats[:last], ", "), formats[last])
 	}
 	if a.tenant != "" {
 		if err := record.CheckName(a.tenant); err != nil {
-			return usagef("--tenant or POSTRIDER_TENANT: %w", err)
+			return cmdkit.Usagef("--tenant or POSTRIDER_TENANT: %w", err)
 		}
 	}
 	var o slog.HandlerOptions
 	var level slog.Level
 	if err := level.UnmarshalText([]byte(a.logLevel)); err != nil {
-		return usagef("--log-level: %q is not debug, info, warn or error", a.logLevel)
+		return cmdkit.Usagef("--log-level: %q is not debug, info, warn or error", a.logLevel)
 	}
 	o.Level = level
 	switch a.logFormat {
@@ -64,7 +65,7 @@ func (a *app) prepare(c *cobra.Command) error {
 	case "json":
 		a.Log = slog.New(slog.NewJSONHandler(a.Stderr, &o))
 	default:
-		return usagef("--log-format: %q is not text or json", a.logFormat)
+		return cmdkit.Usagef("--log-format: %q is not text or json", a.logFormat)
 	}
 	return nil
 }
@@ -72,7 +73,7 @@ func (a *app) prepare(c *cobra.Command) error {
 // requireTenant rejects an empty --tenant. Commands that act on a single run call it.
 func (a *app) requireTenant() error {
 	if a.tenant == "" {
-		return usagef("--tenant: this command requires a single tenant, but '' selects all tenants")
+		return cmdkit.Usagef("--tenant: this command requires a single tenant, but '' selects all tenants")
 	}
 	return nil
 }
@@ -81,9 +82,9 @@ func (a *app) requireTenant() error {
 func checkPage(limit int, after int64) error {
 	switch {
 	case limit < 1 || limit > maxListed:
-		return usagef("--limit: %d is out of range (1 to %d)", limit, maxListed)
+		return cmdkit.Usagef("--limit: %d is out of range (1 to %d)", limit, maxListed)
 	case after < 0:
-		return usagef("--after: %d is negative", after)
+		return cmdkit.Usagef("--after: %d is negative", after)
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/fold"
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/postgres"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
@@ -55,21 +56,21 @@ even after a restart without --postgres. Use "--postgres off" to end that.
 	tlsFlags(c.Flags(), &o.TLS)
 	c.RunE = func(c *cobra.Command, _ []string) (err error) {
 		if o.Partitions, err = record.ParsePartitions(partitions); err != nil {
-			return usagef("--%w", err)
+			return cmdkit.Usagef("--%w", err)
 		}
 		if o.KeepFor < 0 {
-			return usagef("--keep-for must not be negative")
+			return cmdkit.Usagef("--keep-for must not be negative")
 		}
 		if err := checkPostgresFlag(c, o.Postgres); err != nil {
 			return err
 		}
 		if o.Name != "" {
 			if err := record.CheckName(o.Name); err != nil {
-				return usagef("--name: %w", err)
+				return cmdkit.Usagef("--name: %w", err)
 			}
 		}
 		if err := record.CheckRoot(o.TopicRoot); err != nil {
-			return usagef("--topic-root: %w", err)
+			return cmdkit.Usagef("--topic-root: %w", err)
 		}
 		if err := checkListen(c.Flags(), &o.Listen, o.TLS); err != nil {
 			return err
@@ -79,7 +80,7 @@ even after a restart without --postgres. Use "--postgres off" to end that.
 		}
 		if o.Tenant != "" {
 			if err := record.CheckName(o.Tenant); err != nil {
-				return usagef("--tenant: %w", err)
+				return cmdkit.Usagef("--tenant: %w", err)
 			}
 		}
 		o.Logger = a.Log
@@ -94,10 +95,10 @@ func checkPostgresFlag(c *cobra.Command, url string) error {
 	case !c.Flags().Changed("postgres") || url == "off":
 		return nil
 	case url == "": // an unset shell variable must not silently turn PostgreSQL off
-		return usagef("--postgres must not be empty")
+		return cmdkit.Usagef("--postgres must not be empty")
 	}
 	if err := postgres.CheckURL(url); err != nil {
-		return usagef("--postgres: %w", err)
+		return cmdkit.Usagef("--postgres: %w", err)
 	}
 	return nil
 }
@@ -117,11 +118,11 @@ func (a *app) openFold(c *cobra.Command, limit time.Duration, readOnly bool, use
 	f, err := fold.Open(ctx, a.foldDB, fold.Options{Store: sqlite.Options{ReadOnly: readOnly, Logger: a.Log}})
 	if errors.Is(err, sqlite.ErrForeign) {
 		if devFold := node.DevFoldPath(a.foldDB); exists(devFold) {
-			err = withHint(err, "if this is a node database, its fold database is %s", devFold)
+			err = cmdkit.WithHint(err, "if this is a node database, its fold database is %s", devFold)
 		}
 	}
 	if errors.Is(err, sqlite.ErrNotFound) {
-		err = withHint(err, "create a fold database with postrider fold or postrider dev, or select another with --db FILE")
+		err = cmdkit.WithHint(err, "create a fold database with postrider fold or postrider dev, or select another with --db FILE")
 	}
 	if err != nil {
 		return err

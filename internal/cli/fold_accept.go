@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/fold"
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
 )
 
@@ -29,7 +30,7 @@ If the node is announced as online but does not answer probes, that is no longer
 			accepted, err := f.Accept(ctx, args[0])
 			switch {
 			case errors.Is(err, fold.ErrUnknownNode):
-				return withHint(err, "run postrider fold verify to list the nodes with missing events")
+				return cmdkit.WithHint(err, "run postrider fold verify to list the nodes with missing events")
 			case err != nil:
 				return err
 			case a.output != "table":

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/fold"
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
 )
 
@@ -67,7 +68,7 @@ The command's own flags are not read from the environment.`,
 	completeFlag(c, "after", cobra.FixedCompletions([]string{"now"}, cobra.ShellCompDirectiveNoFileComp))
 	c.RunE = func(c *cobra.Command, _ []string) (err error) {
 		if o.Limit < 0 {
-			return usagef("--limit: %d is negative", o.Limit)
+			return cmdkit.Usagef("--limit: %d is negative", o.Limit)
 		}
 		if o.Filter.Since, o.Filter.Until, err = parsePeriod(since, until, time.Now()); err != nil {
 			return err
@@ -91,13 +92,13 @@ The command's own flags are not read from the environment.`,
 // parsePeriod parses --since and --until. An empty value gives the zero time.
 func parsePeriod(since, until string, now time.Time) (from, to time.Time, err error) {
 	if from, err = ops.ParsePastTime(since, now); err != nil {
-		return from, to, withHint(usagef("--since: %w", err), pastTimeHint)
+		return from, to, cmdkit.WithHint(cmdkit.Usagef("--since: %w", err), pastTimeHint)
 	}
 	if to, err = ops.ParsePastTime(until, now); err != nil {
-		return from, to, withHint(usagef("--until: %w", err), pastTimeHint)
+		return from, to, cmdkit.WithHint(cmdkit.Usagef("--until: %w", err), pastTimeHint)
 	}
 	if !to.IsZero() && from.After(to) {
-		err = usagef("--since (%s) is later than --until (%s)", from.UTC().Format(time.RFC3339), to.UTC().Format(time.RFC3339))
+		err = cmdkit.Usagef("--since (%s) is later than --until (%s)", from.UTC().Format(time.RFC3339), to.UTC().Format(time.RFC3339))
 	}
 	return from, to, err
 }
@@ -121,7 +122,7 @@ func eventLayout() layout[fold.Event] {
 	return layout[fold.Event]{
 		tableHead: []string{"TIME", "TENANT", "NODE", "RUN", "LSN", "TYPE", "SUBJECT", "DATA"},
 		tableRow: func(e *fold.Event) []string {
-			return []string{ops.EventTime(e.Time), e.Tenant, e.Node, e.Run, number(e.LSN), e.Type, truncate(e.Subject, 80), truncate(string(e.Data), 200)}
+			return []string{ops.EventTime(e.Time), e.Tenant, e.Node, e.Run, number(e.LSN), e.Type, cmdkit.Truncate(e.Subject, 80), cmdkit.Truncate(string(e.Data), 200)}
 		},
 		csvHead: []string{"tenant", "node", "database", "run", "branch", "lsn", "step", "type", "subject", "time", "correlation", "data"},
 		csvRow: func(e *fold.Event) []string {

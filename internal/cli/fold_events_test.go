@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"postrider/fold"
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
@@ -158,10 +159,10 @@ func TestFollowEndsWhenItsReaderHasGone(t *testing.T) {
 }
 
 func TestFeedErrorsHaveAnExitCodeAndAHint(t *testing.T) {
-	for cause, want := range map[error]int{fold.ErrInvalidCursor: exitUsage, fold.ErrForeignCursor: exitConflict, fold.ErrCursorExpired: exitNotFound, sqlite.ErrOlder: exitNotFound} {
+	for cause, want := range map[error]int{fold.ErrInvalidCursor: cmdkit.ExitUsage, fold.ErrForeignCursor: cmdkit.ExitConflict, fold.ErrCursorExpired: cmdkit.ExitNotFound, sqlite.ErrOlder: cmdkit.ExitNotFound} {
 		err := withFeedHint(fmt.Errorf("read the change feed: %w", cause))
-		if code, _ := exitStatus(err); code != want || hintOf(err) == "" {
-			t.Errorf("%v: exit code %d, hint %q", cause, code, hintOf(err))
+		if code, _ := cmdkit.ExitStatus(err); code != want || cmdkit.HintOf(err) == "" {
+			t.Errorf("%v: exit code %d, hint %q", cause, code, cmdkit.HintOf(err))
 		}
 	}
 }

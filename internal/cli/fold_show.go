@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/fold"
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
 )
 
@@ -42,7 +43,7 @@ are shown, parked behind a gap or abandoned. JSON output also includes the event
 			return err
 		}
 		if c.Flags().Changed("history") && (history < 1 || branches) {
-			return usagef("--history must be at least 1, and cannot be used with --branches")
+			return cmdkit.Usagef("--history must be at least 1, and cannot be used with --branches")
 		}
 		show := func(ctx context.Context, f *fold.Fold, run, node string) error {
 			return a.showLineage(ctx, f, run, node, history)
@@ -50,19 +51,19 @@ are shown, parked behind a gap or abandoned. JSON output also includes the event
 		if branches {
 			show = a.showBranches
 		}
-		return a.withFold(c, databaseTimeout, func(ctx context.Context, f *fold.Fold) error {
+		return a.withFold(c, cmdkit.DatabaseTimeout, func(ctx context.Context, f *fold.Fold) error {
 			err := show(ctx, f, given[0], node)
 			if _, ok := errors.AsType[*fold.AmbiguousError](err); ok {
-				return withHint(&usageError{err}, "select a node with --node NAME")
+				return cmdkit.WithHint(&cmdkit.UsageError{Err: err}, "select a node with --node NAME")
 			}
 			if _, ok := errors.AsType[*fold.NoHistoryError](err); ok {
-				return withHint(err, "omit --history to list the histories")
+				return cmdkit.WithHint(err, "omit --history to list the histories")
 			}
 			if errors.Is(err, fold.ErrNotFound) && node != "" {
 				return foldLookupError(ctx, f, a.tenant, given[0], err)
 			}
 			if errors.Is(err, fold.ErrNotFound) {
-				return withHint(err, "the fold has no events of this run; run postrider outbox ls on its node to list unshipped records, or select another tenant with --tenant NAME")
+				return cmdkit.WithHint(err, "the fold has no events of this run; run postrider outbox ls on its node to list unshipped records, or select another tenant with --tenant NAME")
 			}
 			return err
 		})
@@ -113,7 +114,7 @@ func (a *app) showLineage(ctx context.Context, f *fold.Fold, run, node string, h
 	}
 	rows := make([][]string, len(s.Records))
 	for i, r := range s.Records {
-		rows[i] = []string{number(r.LSN), r.Branch, ops.EventTime(r.Time), r.Type, truncate(r.Subject, 80), truncate(string(r.Data), 200)}
+		rows[i] = []string{number(r.LSN), r.Branch, ops.EventTime(r.Time), r.Type, cmdkit.Truncate(r.Subject, 80), cmdkit.Truncate(string(r.Data), 200)}
 	}
 	return a.table([]string{"LSN", "BRANCH", "TIME", "TYPE", "SUBJECT", "DATA"}, rows)
 }
@@ -174,10 +175,10 @@ func (a *app) showBranches(ctx context.Context, f *fold.Fold, run, node string) 
 func foldLookupError(ctx context.Context, f *fold.Fold, tenant, run string, err error) error {
 	s, other := f.Show(ctx, tenant, run, "")
 	if ambiguous, ok := errors.AsType[*fold.AmbiguousError](other); ok {
-		return withHint(err, "these nodes have a run with this name: %s", strings.Join(ambiguous.Nodes, ", "))
+		return cmdkit.WithHint(err, "these nodes have a run with this name: %s", strings.Join(ambiguous.Nodes, ", "))
 	}
 	if other == nil {
-		return withHint(err, "node %s has a run with this name", s.Node)
+		return cmdkit.WithHint(err, "node %s has a run with this name", s.Node)
 	}
 	return err
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/fold"
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
 	"postrider/internal/postgres"
 	"postrider/internal/record"
@@ -68,14 +69,14 @@ Changes that the fold has not written yet, and rows that only PostgreSQL has, ar
 	c.Flags().StringVar(&postgresURL, "postgres", "", "`URL` of the PostgreSQL database to compare the fold with, or \"off\"")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if c.Flags().Changed("against") && against == "" { // an unset shell variable must not silently skip the comparison
-			return usagef("--against must not be empty")
+			return cmdkit.Usagef("--against must not be empty")
 		}
 		if err := checkPostgresFlag(c, postgresURL); err != nil {
 			return err
 		}
 		parts, err := record.ParsePartitions(partitions)
 		if err != nil {
-			return usagef("--%w", err)
+			return cmdkit.Usagef("--%w", err)
 		}
 		includes := func(tenant, run string) bool {
 			return (!a.onCommandLine(c, "tenant") || a.tenant == "" || a.tenant == tenant) && slices.Contains(parts, record.Partition(tenant, run))
@@ -101,7 +102,7 @@ Changes that the fold has not written yet, and rows that only PostgreSQL has, ar
 			case v.Against != nil && v.Against.Faults > 0:
 				return fmt.Errorf("fold %s: %w: %d differences from node %s", a.foldDB, errVerifyFailed, v.Against.Faults, v.Against.Node)
 			case v.Postgres != nil && v.Postgres.Faults > 0:
-				return withHint(fmt.Errorf("fold %s: %w: %d differences from PostgreSQL at %s", a.foldDB, errVerifyFailed, v.Postgres.Faults, v.Postgres.Address),
+				return cmdkit.WithHint(fmt.Errorf("fold %s: %w: %d differences from PostgreSQL at %s", a.foldDB, errVerifyFailed, v.Postgres.Faults, v.Postgres.Address),
 					"to have the fold write the events that it holds again, run UPDATE postrider.partitions SET cursor = ''; "+
 						"the table postrider.missing then lists those that it has already pruned")
 			}
@@ -125,7 +126,7 @@ func (a *app) verifyFailed(v *fold.Verification) error {
 	if hint == "" {
 		return err
 	}
-	return withHint(err, "%s; to accept the loss instead, run postrider fold accept NODE", hint)
+	return cmdkit.WithHint(err, "%s; to accept the loss instead, run postrider fold accept NODE", hint)
 }
 
 // verified is the output of `fold verify -o json`.
@@ -145,7 +146,7 @@ func (a *app) verify(ctx context.Context, f *fold.Fold, file string, includes fu
 	if err != nil {
 		a.fromEnv = nil // suppress the hint about POSTRIDER_DB, which names a different file
 		if errors.Is(err, sqlite.ErrNotFound) || errors.Is(err, sqlite.ErrForeign) && !errors.Is(err, sqlite.ErrAccess) {
-			err = withHint(err, "set --against to a node's database, such as postrider.db")
+			err = cmdkit.WithHint(err, "set --against to a node's database, such as postrider.db")
 		}
 		return v, err
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"postrider/internal/cli/cmdkit"
 	"postrider/node"
 )
 
@@ -29,10 +30,10 @@ func tlsFlags(f *pflag.FlagSet, files *node.TLS) {
 func checkListen(f *pflag.FlagSet, addr *string, files node.TLS) error {
 	// An empty value, as from an unset shell variable, must not turn encryption off.
 	if (f.Changed("tls-cert") || f.Changed("tls-key")) && (files.CertFile == "" || files.KeyFile == "") {
-		return usagef("--tls-cert and --tls-key must be used together, and must not be empty")
+		return cmdkit.Usagef("--tls-cert and --tls-key must be used together, and must not be empty")
 	}
 	if f.Changed("admin-token-file") && f.Lookup("admin-token-file").Value.String() == "" { // dev would be open instead
-		return usagef("--admin-token-file must not be empty")
+		return cmdkit.Usagef("--admin-token-file must not be empty")
 	}
 	if *addr == "off" {
 		*addr = ""
@@ -43,12 +44,12 @@ func checkListen(f *pflag.FlagSet, addr *string, files node.TLS) error {
 
 func checkAddr(flag, addr string) error {
 	if addr == "" {
-		return usagef("--%s must not be empty", flag)
+		return cmdkit.Usagef("--%s must not be empty", flag)
 	}
 	if _, port, err := net.SplitHostPort(addr); err != nil {
-		return usagef("--%s: %q is not host:port", flag, addr)
+		return cmdkit.Usagef("--%s: %q is not host:port", flag, addr)
 	} else if _, err := strconv.ParseUint(port, 10, 16); err != nil {
-		return usagef("--%s: %q is not a valid port", flag, port)
+		return cmdkit.Usagef("--%s: %q is not a valid port", flag, port)
 	}
 	return nil
 }

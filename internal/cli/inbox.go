@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/executor/query"
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 )
@@ -56,9 +57,9 @@ The N column is the number to pass to inbox requeue and inbox drop.`,
 	c.RunE = func(c *cobra.Command, _ []string) (err error) {
 		switch f.States, err = ops.InputStates(states, f.Run); {
 		case errors.Is(err, ops.ErrNeedsRun):
-			return usagef("--state consumed requires --run RUN")
+			return cmdkit.Usagef("--state consumed requires --run RUN")
 		case err != nil:
-			return usagef("--state: %w", err)
+			return cmdkit.Usagef("--state: %w", err)
 		}
 		return a.listInputs(c, f, inboxColumns)
 	}
@@ -118,9 +119,9 @@ func inputRow(in *query.InputInfo, columns []string) []string {
 	if in.LastError != "" && reason == "" {
 		reason = query.Cause(in.LastError)
 	}
-	cells := map[string]string{"N": number(in.Row), "TENANT": in.Tenant, "RUN": in.Run, "AGENT": agent, "ID": truncate(in.ID, 80), "TYPE": truncate(in.Type, 80), "STATE": in.State,
-		"DUE": ops.Timestamp(in.DueUS), "ATTEMPTS": number(in.Attempts), "NEXT TRY": ops.Timestamp(in.NextUS), "FROM": truncate(in.Source, 120), "DIED": ops.Timestamp(in.EndedUS),
-		"WHY": truncate(query.Cause(reason), 200)}
+	cells := map[string]string{"N": number(in.Row), "TENANT": in.Tenant, "RUN": in.Run, "AGENT": agent, "ID": cmdkit.Truncate(in.ID, 80), "TYPE": cmdkit.Truncate(in.Type, 80), "STATE": in.State,
+		"DUE": ops.Timestamp(in.DueUS), "ATTEMPTS": number(in.Attempts), "NEXT TRY": ops.Timestamp(in.NextUS), "FROM": cmdkit.Truncate(in.Source, 120), "DIED": ops.Timestamp(in.EndedUS),
+		"WHY": cmdkit.Truncate(query.Cause(reason), 200)}
 	row := make([]string, len(columns))
 	for i, name := range columns {
 		row[i] = cells[name]
@@ -160,7 +161,7 @@ func (a *app) printInputs(ctx context.Context, store *sqlite.Store, f query.Inpu
 			if a.output == "table" {
 				row := inputRow(in, columns)
 				if f.Data {
-					row = append(row, truncate(string(in.Data), 200))
+					row = append(row, cmdkit.Truncate(string(in.Data), 200))
 				}
 				rows = append(rows, row)
 			} else if err := out.add(ops.Input(in, f.Data)); err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/cli/starter"
 	"postrider/internal/ops"
 )
@@ -41,10 +42,10 @@ exists, the command fails with exit code 4.`,
 func (a *app) initAgent(dir, lang string) error {
 	language, err := starter.Lookup(lang)
 	if err != nil {
-		return usagef("--lang: %w", err)
+		return cmdkit.Usagef("--lang: %w", err)
 	}
-	if escape(dir) != dir { // the commands could not be printed as they must be typed
-		return usagef("init: DIR %q has a control character or is not UTF-8", dir)
+	if cmdkit.Escape(dir) != dir { // the commands could not be printed as they must be typed
+		return cmdkit.Usagef("init: DIR %q has a control character or is not UTF-8", dir)
 	}
 	absolute, err := filepath.Abs(dir)
 	if err != nil {

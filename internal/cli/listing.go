@@ -9,6 +9,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
+
+	"postrider/internal/cli/cmdkit"
 )
 
 // printsCSV is the annotation of the commands that accept -o csv.
@@ -78,7 +80,7 @@ func (l *listing[T]) printTable(page []T) {
 	for i := range page {
 		row := l.tableRow(&page[i])
 		for j, cell := range row {
-			row[j] = cmp.Or(escape(cell), "-")
+			row[j] = cmp.Or(cmdkit.Escape(cell), "-")
 		}
 		rows = append(rows, row)
 	}
@@ -127,4 +129,4 @@ func printPages[T any](ctx context.Context, out *listing[T], read func(ctx conte
 }
 
 // pageTimeout bounds the read of one page. A filter that matches little has to search the whole fold.
-const pageTimeout = 10 * databaseTimeout
+const pageTimeout = 10 * cmdkit.DatabaseTimeout

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
 	"postrider/node"
@@ -37,7 +38,7 @@ func parseMessaging(f *pflag.FlagSet, m *node.Messaging) (err error) {
 	for _, s := range f.Lookup("subscribe").Value.(pflag.SliceValue).GetSlice() {
 		rule, err := ingress.ParseRule(s)
 		if err != nil {
-			return usagef("--subscribe: %w", err)
+			return cmdkit.Usagef("--subscribe: %w", err)
 		}
 		m.Subscriptions = append(m.Subscriptions, node.Subscription(rule))
 	}
@@ -52,7 +53,7 @@ func holdPoison(f *pflag.FlagSet) (bool, error) {
 	case "dead-letter":
 		return false, nil
 	default:
-		return false, usagef("--on-poison: %q is not dead-letter or hold", what)
+		return false, cmdkit.Usagef("--on-poison: %q is not dead-letter or hold", what)
 	}
 }
 
@@ -68,7 +69,7 @@ func checkRecipients(m node.Messaging, hosted func(agent string) bool) error {
 			flag = "--subscribe"
 		}
 		if !hosted(a) {
-			return withHint(usagef("%s: agent %s is not hosted here and has no route", flag, a),
+			return cmdkit.WithHint(cmdkit.Usagef("%s: agent %s is not hosted here and has no route", flag, a),
 				"host it with --agent %[1]s=KIND:SPEC, or route its inputs to another node with --route %[1]s=NODE", a)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/units"
 )
 
@@ -72,5 +73,5 @@ func acceptUnits(c *cobra.Command) {
 
 // belowMinimum returns the error for a duration or integer flag whose value is too small.
 func belowMinimum(f *pflag.Flag, minimum int64) error {
-	return usagef("--%s: %s is below the minimum of %s", f.Name, f.Value, f.Value.(*numberValue).format(minimum))
+	return cmdkit.Usagef("--%s: %s is below the minimum of %s", f.Name, f.Value, f.Value.(*numberValue).format(minimum))
 }

@@ -10,6 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"postrider/internal/cli/cmdkit"
 )
 
 // A flag counts as a duration, a size or an integer if its type, its placeholder or its help says so. A new flag that escapes
@@ -98,7 +100,7 @@ func TestInvalidNumbersAreUsageErrorsWithACause(t *testing.T) {
 		"--max-backlog=1000,1001": "ambiguous",
 	} {
 		_, err := run(t, "dev", flag)
-		if _, usage := errors.AsType[*usageError](err); !usage || !strings.Contains(err.Error(), want) {
+		if _, usage := errors.AsType[*cmdkit.UsageError](err); !usage || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want a usage error with %s", flag, err, want)
 		}
 	}

@@ -7,6 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"postrider/internal/cli/cmdkit"
+	"postrider/internal/cli/doctor"
 	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
@@ -55,13 +57,13 @@ of the next retry and the last error.`,
 	c.Flags().Int64Var(&f.After, "after", 0, "start the list after the record with this `ID`")
 	c.RunE = func(c *cobra.Command, _ []string) (err error) {
 		if f.Kind != "" && !slices.Contains(ops.RecordKinds, f.Kind) {
-			return usagef("--kind: %q is not event, command or message", f.Kind)
+			return cmdkit.Usagef("--kind: %q is not event, command or message", f.Kind)
 		}
 		if err := checkPage(f.Limit, f.After); err != nil {
 			return err
 		}
 		if f.States, err = ops.RecordStates(f.States); err != nil {
-			return usagef("--state: %w", err)
+			return cmdkit.Usagef("--state: %w", err)
 		}
 		f.Tenant = a.tenant
 		return a.withNode(c, true, func(ctx context.Context, store *sqlite.Store) error { return a.listRecords(ctx, store, f) })
@@ -82,10 +84,10 @@ func (a *app) listRecords(ctx context.Context, store *sqlite.Store, f outbox.Fil
 	showErrors := slices.ContainsFunc(records, func(r outbox.Listed) bool { return r.LastError != "" || r.Deliveries > 0 })
 	for _, r := range records {
 		if a.output == "table" {
-			row := []string{number(r.ID), r.Tenant, r.Run, r.Branch, number(r.LSN), r.Kind, r.Type, truncate(r.Destination, 120), r.State, ops.Timestamp(r.RecordedUS),
+			row := []string{number(r.ID), r.Tenant, r.Run, r.Branch, number(r.LSN), r.Kind, r.Type, cmdkit.Truncate(r.Destination, 120), r.State, ops.Timestamp(r.RecordedUS),
 				number(r.Bytes)}
 			if showErrors {
-				row = append(row, number(r.Deliveries), number(r.Attempts), ops.Timestamp(r.NextUS), truncate(r.LastError, 200))
+				row = append(row, number(r.Deliveries), number(r.Attempts), ops.Timestamp(r.NextUS), cmdkit.Truncate(r.LastError, 200))
 			}
 			rows = append(rows, row)
 			continue
@@ -112,12 +114,12 @@ func (a *app) listRecords(ctx context.Context, store *sqlite.Store, f outbox.Fil
 
 // explainDamage adds the first damaged branch and the way to recover to the error of a list that met a damaged page.
 func explainDamage(ctx context.Context, box *outbox.Outbox, err error) error {
-	ctx, cancel := context.WithTimeout(ctx, integrityCheckTimeout)
+	ctx, cancel := context.WithTimeout(ctx, doctor.IntegrityCheckTimeout)
 	defer cancel()
 	if found, _ := box.Verify(ctx); len(found) > 0 { // even after an error, found has the damage seen so far
 		err = fmt.Errorf("%w; run %s/%s branch %s is damaged at LSN %d", err, found[0].Tenant, found[0].Run, found[0].Branch, found[0].LSN)
 	}
-	return withHint(err, "postrider doctor lists all damaged runs, and --run selects an intact one; to recover, %s", salvageHint)
+	return cmdkit.WithHint(err, "postrider doctor lists all damaged runs, and --run selects an intact one; to recover, %s", doctor.SalvageHint)
 }
 
 func (a *app) outboxStats() *cobra.Command {

@@ -3,10 +3,10 @@ package cli
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	"github.com/spf13/cobra"
 
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
@@ -71,7 +71,7 @@ A node also forgets a fold that has sent no request for --keep-shipped plus 7 da
 			err := outbox.New(store, "").ForgetFold(ctx, args[0])
 			switch {
 			case errors.Is(err, outbox.ErrUnknownFold):
-				return withHint(err, "run postrider outbox folds to list the known folds")
+				return cmdkit.WithHint(err, "run postrider outbox folds to list the known folds")
 			case err != nil:
 				return err
 			case a.output != "table":
@@ -81,18 +81,4 @@ A node also forgets a fold that has sent no request for --keep-shipped plus 7 da
 		})
 	}
 	return c
-}
-
-// checkFolds reports the known folds whose unconfirmed records retention deletes. It returns no finding if none is known.
-func checkFolds(ctx context.Context, store *sqlite.Store) []finding {
-	folds, err := outbox.New(store, "").Folds(ctx)
-	switch warning := outbox.FoldWarning(folds); {
-	case err != nil:
-		return []finding{failedCheck("folds", err)}
-	case warning != "":
-		return []finding{{"folds", stateWarn, warning, "start the fold or raise --keep-shipped; if the fold was permanently removed, run postrider outbox forget FOLD"}}
-	case len(folds) > 0:
-		return []finding{{"folds", stateOK, fmt.Sprintf("known: %d, none is close to losing records to retention", len(folds)), ""}}
-	}
-	return nil
 }

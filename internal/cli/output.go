@@ -2,46 +2,12 @@ package cli
 
 import (
 	"fmt"
-	"math"
 	"strconv"
 	"strings"
 	"text/tabwriter"
-	"unicode"
-	"unicode/utf8"
 
-	"postrider/internal/record"
+	"postrider/internal/cli/cmdkit"
 )
-
-// escape makes untrusted text safe to print on one line of a terminal. It replaces unprintable characters with Go escapes.
-// These include control characters, which can start terminal escape sequences, bidirectional controls and invalid UTF-8.
-func escape(s string) string {
-	if strings.IndexFunc(s, func(r rune) bool { return !unicode.IsPrint(r) || r == utf8.RuneError }) < 0 {
-		return s
-	}
-	b := make([]byte, 0, len(s)+16)
-	for len(s) > 0 {
-		r, n := utf8.DecodeRuneInString(s)
-		switch {
-		case r == utf8.RuneError && n == 1:
-			b = fmt.Appendf(b, `\x%02x`, s[0])
-		case unicode.IsPrint(r):
-			b = append(b, s[:n]...)
-		default:
-			q := strconv.AppendQuoteRune(nil, r)
-			b = append(b, q[1:len(q)-1]...)
-		}
-		s = s[n:]
-	}
-	return string(b)
-}
-
-// truncate shortens s to at most n bytes, at a character boundary, and appends an ellipsis if it removed anything.
-func truncate(s string, n int) string {
-	if len(s) <= n {
-		return s
-	}
-	return record.Truncate(s, n) + "…"
-}
 
 // table prints rows in aligned columns. It escapes every cell and prints "-" for an empty one.
 func (a *app) table(head []string, rows [][]string) error {
@@ -49,7 +15,7 @@ func (a *app) table(head []string, rows [][]string) error {
 	for _, row := range append([][]string{head}, rows...) {
 		cells := make([]string, len(row))
 		for i, cell := range row {
-			if cells[i] = escape(cell); cell == "" {
+			if cells[i] = cmdkit.Escape(cell); cell == "" {
 				cells[i] = "-"
 			}
 		}
@@ -64,7 +30,7 @@ func (a *app) table(head []string, rows [][]string) error {
 func (a *app) fields(pairs ...string) error {
 	w := tabwriter.NewWriter(a.Stdout, 0, 0, 2, ' ', 0)
 	for i := 0; i < len(pairs); i += 2 {
-		if _, err := fmt.Fprintf(w, "%s\t%s\n", pairs[i], escape(pairs[i+1])); err != nil {
+		if _, err := fmt.Fprintf(w, "%s\t%s\n", pairs[i], cmdkit.Escape(pairs[i+1])); err != nil {
 			return err
 		}
 	}
@@ -137,15 +103,10 @@ func yesNo(b bool) string {
 	return "no"
 }
 
-// size formats a number of bytes in binary units, such as "1.5 MiB".
-func size(bytes float64) string {
-	if math.IsInf(bytes, 1) {
-		return "unlimited space"
+// printError writes the error of a failed command to stderr as one line, followed by a line with the hint, if any.
+func (a *app) printError(err error, hint string) {
+	fmt.Fprintf(a.Stderr, "postrider: %s\n", cmdkit.Escape(err.Error()))
+	if hint != "" {
+		fmt.Fprintf(a.Stderr, "hint: %s\n", cmdkit.Escape(hint))
 	}
-	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
-	i := 0
-	for ; bytes >= 1024 && i < len(units)-1; i++ {
-		bytes /= 1024
-	}
-	return fmt.Sprintf("%.*f %s", min(i, 1), bytes, units[i])
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/record"
 	"postrider/node"
 )
@@ -33,7 +34,7 @@ node is stopped. If several relays use the same database, one is active and the 
 	tlsFlags(c.Flags(), &r.TLS)
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if err := record.CheckRoot(r.TopicRoot); err != nil {
-			return usagef("--topic-root: %w", err)
+			return cmdkit.Usagef("--topic-root: %w", err)
 		}
 		if err := checkListen(c.Flags(), &r.Listen, r.TLS); err != nil {
 			return err

@@ -10,6 +10,7 @@ import (
 	"postrider/executor"
 	"postrider/executor/admin"
 	"postrider/executor/query"
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 )
@@ -86,7 +87,7 @@ func (a *app) operation(name, short, long, example string,
 	c.RunE = func(c *cobra.Command, given []string) error {
 		group := c.Parent().Name()
 		usage := func(format string, args ...any) error {
-			return withHint(usagef(format, args...), "usage: %s; run postrider %s ls or %[2]s dead to find the numbers", c.UseLine(), group)
+			return cmdkit.WithHint(cmdkit.Usagef(format, args...), "usage: %s; run postrider %s ls or %[2]s dead to find the numbers", c.UseLine(), group)
 		}
 		if c.Flags().Changed("run") && which.Run == "" {
 			return usage("--run must not be empty")
@@ -124,7 +125,7 @@ func (a *app) operation(name, short, long, example string,
 // operationHint adds a hint to a rejected requeue or drop. group is "inbox" or "outbox".
 func operationHint(group string, err error) error {
 	if errors.Is(err, executor.ErrNotFound) {
-		return withHint(err, "run postrider %[1]s dead --tenant '' to list all dead letters, or %[1]s ls to list unfinished items", group)
+		return cmdkit.WithHint(err, "run postrider %[1]s dead --tenant '' to list all dead letters, or %[1]s ls to list unfinished items", group)
 	}
 	r, ok := errors.AsType[*admin.Refusal](err)
 	if !ok {
@@ -132,13 +133,13 @@ func operationHint(group string, err error) error {
 	}
 	switch r.Helps {
 	case "resume":
-		return withHint(err, "run postrider runs resume RUN to retry the input, or postrider inbox drop %d to continue without it", r.Row)
+		return cmdkit.WithHint(err, "run postrider runs resume RUN to retry the input, or postrider inbox drop %d to continue without it", r.Row)
 	case "reopen":
-		return withHint(err, "run postrider runs reopen RUN to let the run accept inputs again, or postrider inbox drop %d to discard this input", r.Row)
+		return cmdkit.WithHint(err, "run postrider runs reopen RUN to let the run accept inputs again, or postrider inbox drop %d to discard this input", r.Row)
 	case "drop":
-		return withHint(err, "run postrider %s drop %d to discard it", group, r.Row)
+		return cmdkit.WithHint(err, "run postrider %s drop %d to discard it", group, r.Row)
 	}
-	return withHint(err, "run postrider %s ls --run RUN --state all to see the states of a run's %ss", group, listed[group])
+	return cmdkit.WithHint(err, "run postrider %s ls --run RUN --state all to see the states of a run's %ss", group, listed[group])
 }
 
 func (a *app) printHandled(group, action string, all []admin.Handled) error {
@@ -150,7 +151,7 @@ func (a *app) printHandled(group, action string, all []admin.Handled) error {
 	for _, h := range all {
 		if a.output == "table" {
 			result, note := ops.HandledResult(action, &h)
-			rows = append(rows, []string{number(h.Row), h.Tenant, h.Run, truncate(h.ID, 80), result, truncate(note, 300)})
+			rows = append(rows, []string{number(h.Row), h.Tenant, h.Run, cmdkit.Truncate(h.ID, 80), result, cmdkit.Truncate(note, 300)})
 		} else if err := out.add(ops.Handled(action, &h)); err != nil {
 			return err
 		}

@@ -13,6 +13,7 @@ import (
 
 	"postrider/executor"
 	"postrider/executor/query"
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
@@ -56,7 +57,7 @@ reads the node's last epoch from the broker.`,
 	topicRootFlag(c.Flags(), &topics.Root)
 	c.RunE = func(c *cobra.Command, given []string) (err error) {
 		if err := record.CheckRoot(topics.Root); err != nil {
-			return usagef("--topic-root: %w", err)
+			return cmdkit.Usagef("--topic-root: %w", err)
 		}
 		r := restoreFlags{File: given[0]}
 		if broker != (node.Broker{}) {
@@ -79,8 +80,8 @@ func (a *app) restore(ctx context.Context, r restoreFlags) error {
 		o.LookUpEpoch = func(ctx context.Context, node string) (int64, error) {
 			epoch, err := r.Known(ctx, node, log)
 			if err != nil {
-				hints := slices.DeleteFunc([]string{diagnosticHint(err), "omit --broker if this machine's clock is correct"}, func(s string) bool { return s == "" })
-				err = withHint(fmt.Errorf("read the epoch of node %s from the broker: %w", node, err), "%s", strings.Join(hints, "; or "))
+				hints := slices.DeleteFunc([]string{cmdkit.DiagnosticHint(err), "omit --broker if this machine's clock is correct"}, func(s string) bool { return s == "" })
+				err = cmdkit.WithHint(fmt.Errorf("read the epoch of node %s from the broker: %w", node, err), "%s", strings.Join(hints, "; or "))
 			}
 			return epoch, err
 		}
@@ -94,16 +95,16 @@ func (a *app) restore(ctx context.Context, r restoreFlags) error {
 	case errors.Is(err, sqlite.ErrUnfinished):
 		return err
 	case errors.Is(err, sqlite.ErrCommitUnknown):
-		return withHint(err, "run the same postrider restore again")
+		return cmdkit.WithHint(err, "run the same postrider restore again")
 	case err != nil && ctx.Err() != nil:
 		return errors.New("restore interrupted; nothing was changed")
 	case errors.Is(err, sqlite.ErrOtherNode):
-		return withHint(err, "set --db to the database of the backup's node, or to a new file")
+		return cmdkit.WithHint(err, "set --db to the database of the backup's node, or to a new file")
 	case errors.Is(err, sqlite.ErrNotFound) && backupErr == nil:
-		return withHint(err, "create the directory of --db first")
+		return cmdkit.WithHint(err, "create the directory of --db first")
 	case errors.Is(err, sqlite.ErrNotFound),
 		errors.Is(err, sqlite.ErrBackup) && errors.Is(err, sqlite.ErrForeign) && !errors.Is(err, sqlite.ErrAccess):
-		return withHint(err, "create a backup with postrider backup FILE")
+		return cmdkit.WithHint(err, "create a backup with postrider backup FILE")
 	case err != nil:
 		return err
 	}
@@ -140,7 +141,7 @@ func (a *app) restore(ctx context.Context, r restoreFlags) error {
 
 // countUncertain counts the uncertain calls in the restored database.
 func (a *app) countUncertain(ctx context.Context) (int64, error) {
-	ctx, cancel := context.WithTimeout(ctx, databaseTimeout)
+	ctx, cancel := context.WithTimeout(ctx, cmdkit.DatabaseTimeout)
 	defer cancel()
 	store, err := node.OpenStore(ctx, a.db, node.StoreOptions{ReadOnly: true})
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"postrider/executor"
 	"postrider/executor/admin"
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 )
@@ -36,17 +37,17 @@ postrider inbox drop N instead.`,
 		var err error
 		switch filtered := c.Flags().Changed("agent"); {
 		case filtered && !all:
-			err = usagef("--agent requires --all")
+			err = cmdkit.Usagef("--agent requires --all")
 		case slices.Contains(agents, ""):
-			err = usagef("--agent must not be empty")
+			err = cmdkit.Usagef("--agent must not be empty")
 		case !all:
 			return oneArg(c, given)
 		case len(given) > 0:
-			err = usagef("RUN and --all are mutually exclusive")
+			err = cmdkit.Usagef("RUN and --all are mutually exclusive")
 		default:
 			return nil
 		}
-		return withHint(err, "usage: %s", c.UseLine())
+		return cmdkit.WithHint(err, "usage: %s", c.UseLine())
 	}
 	c.RunE = func(c *cobra.Command, given []string) error {
 		if !all {
@@ -58,9 +59,9 @@ postrider inbox drop N instead.`,
 			case err == nil:
 				return a.printResumed(resumed)
 			case len(resumed) > 0:
-				return withHint(err, "run the command again to resume the others")
+				return cmdkit.WithHint(err, "run the command again to resume the others")
 			case errors.Is(err, executor.ErrNotFound):
-				return withHint(err, "run postrider runs ls --tenant '' to list all runs with their agents")
+				return cmdkit.WithHint(err, "run postrider runs ls --tenant '' to list all runs with their agents")
 			}
 			return err
 		})

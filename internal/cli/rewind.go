@@ -11,6 +11,7 @@ import (
 	"postrider/executor"
 	"postrider/executor/admin"
 	"postrider/executor/query"
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 )
@@ -60,13 +61,13 @@ if an input cannot be injected or redelivered.`,
 			return err
 		}
 		hint := func(err error) error {
-			return withHint(err, "run postrider runs steps %s to list its steps, or postrider runs ls --tenant '' to list all runs", given[0])
+			return cmdkit.WithHint(err, "run postrider runs steps %s to list its steps, or postrider runs ls --tenant '' to list all runs", given[0])
 		}
 		switch {
 		case !c.Flags().Changed("to"):
-			return hint(usagef("--to STEP is required"))
+			return hint(cmdkit.Usagef("--to STEP is required"))
 		case r.To < 0:
-			return hint(usagef("--to: %d is negative", r.To))
+			return hint(cmdkit.Usagef("--to: %d is negative", r.To))
 		}
 		r.Tenant, r.Run = a.tenant, given[0]
 		if c.Flags().Changed("expect-step") {
@@ -81,7 +82,7 @@ if an input cannot be injected or redelivered.`,
 		if c.Flags().Changed("inject") {
 			typ, data, ok := strings.Cut(inject, "=")
 			if !ok || typ == "" {
-				return usagef("--inject: %q is not TYPE=JSON", inject)
+				return cmdkit.Usagef("--inject: %q is not TYPE=JSON", inject)
 			}
 			r.Inject = &executor.Input{Type: typ, Source: "cli"}
 			if r.Inject.Data, err = a.data("inject", data); err != nil {
@@ -96,7 +97,7 @@ if an input cannot be injected or redelivered.`,
 				}
 			}
 			if errors.Is(err, executor.ErrNotFound) || errors.Is(err, executor.ErrConflict) {
-				return withHint(err, "run postrider runs steps %s to list its steps and their inputs", given[0])
+				return cmdkit.WithHint(err, "run postrider runs steps %s to list its steps and their inputs", given[0])
 			}
 			if err != nil {
 				return err
@@ -143,11 +144,11 @@ func (a *app) printRewound(out *admin.Rewound) error {
 		calls = append(calls, []string{performed, c.ID, number(c.Step), c.Tool, c.Status, c.Outcome})
 	}
 	for _, s := range out.Sent {
-		sent = append(sent, []string{map[bool]string{true: "possibly sent", false: "sent"}[s.Possibly], number(s.LSN), s.Kind, s.Type, truncate(s.Destination, 120), s.Branch})
+		sent = append(sent, []string{map[bool]string{true: "possibly sent", false: "sent"}[s.Possibly], number(s.LSN), s.Kind, s.Type, cmdkit.Truncate(s.Destination, 120), s.Branch})
 	}
 	for i := range out.Inputs {
 		in := &out.Inputs[i]
-		inputs = append(inputs, []string{in.Becomes, number(in.Row), in.Run, truncate(in.ID, 120), in.Type})
+		inputs = append(inputs, []string{in.Becomes, number(in.Row), in.Run, cmdkit.Truncate(in.ID, 120), in.Type})
 	}
 	if err := a.printLimited([]string{"CANNOT BE RECALLED", "LSN", "KIND", "TYPE", "DESTINATION", "BRANCH"}, sent); err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 
 	"postrider/executor"
 	"postrider/executor/admin"
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 )
@@ -41,12 +42,12 @@ A later run with the same name is a new run, and folds keep the events of both.`
 			kept, ok := errors.AsType[*admin.Kept](err)
 			switch {
 			case ok && kept.State != "":
-				return withHint(err, "run postrider outbox ls --run %s --state %s to list them", given[0], kept.State)
+				return cmdkit.WithHint(err, "run postrider outbox ls --run %s --state %s to list them", given[0], kept.State)
 			case ok:
-				return withHint(err, "they are resent until a receipt arrives; run postrider outbox drop %s to discard %d of them",
+				return cmdkit.WithHint(err, "they are resent until a receipt arrives; run postrider outbox drop %s to discard %d of them",
 					strings.Trim(fmt.Sprint(kept.Awaited), "[]"), len(kept.Awaited))
 			case errors.Is(err, executor.ErrConflict):
-				return withHint(err, "run postrider runs show %s to see its status", given[0])
+				return cmdkit.WithHint(err, "run postrider runs show %s to see its status", given[0])
 			case err != nil:
 				return noRun(err)
 			}

@@ -10,6 +10,7 @@ import (
 	"postrider/executor"
 	"postrider/executor/admin"
 	"postrider/executor/query"
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 )
@@ -44,7 +45,7 @@ func (a *app) runsLs() *cobra.Command {
 					for _, r := range runs {
 						if a.output == "table" {
 							rows = append(rows, []string{r.Tenant, r.Run, r.Agent, r.Status, number(r.Step), number(r.LSN), number(r.Pending),
-								number(r.Dead), ops.Timestamp(r.UpdatedUS), truncate(query.Cause(r.LastError), 120)})
+								number(r.Dead), ops.Timestamp(r.UpdatedUS), cmdkit.Truncate(query.Cause(r.LastError), 120)})
 							continue
 						}
 						err := out.add(ops.Run(&r))
@@ -102,7 +103,7 @@ the input that directly caused the row's record or input. An external input has 
 				pairs := []string{"tenant", d.Tenant, "run", d.Run, "agent", d.Agent, "status", d.Status, "branch", d.Branch,
 					"step", number(d.Step), "lsn", number(d.LSN), "pending", number(d.Pending), "dead", number(d.Dead)}
 				if d.LastError != "" {
-					pairs = append(pairs, "attempts", number(d.Attempts), "last error", truncate(d.LastError, 1000))
+					pairs = append(pairs, "attempts", number(d.Attempts), "last error", cmdkit.Truncate(d.LastError, 1000))
 				}
 				if d.WakeUS != 0 {
 					pairs = append(pairs, "wakes", ops.Timestamp(d.WakeUS))
@@ -110,7 +111,7 @@ the input that directly caused the row's record or input. An external input has 
 				if usage := d.Usage; usage != nil {
 					pairs = append(pairs, "usage", fmt.Sprintf("%d turns, %d input tokens, %d output tokens", usage.Turns, usage.InputTokens, usage.OutputTokens))
 				}
-				if err := a.fields(append(pairs, "state", truncate(string(d.State), 2000))...); err != nil {
+				if err := a.fields(append(pairs, "state", cmdkit.Truncate(string(d.State), 2000))...); err != nil {
 					return err
 				}
 				if err := a.printCallTable("UNFINISHED CALL", d.Calls); err != nil {
@@ -145,18 +146,18 @@ func chainRows(links []query.Link) (rows [][]string) {
 		l := &links[i]
 		step := number(l.Step)
 		if in := l.In; in != nil {
-			rows = append(rows, []string{step, "in", "", "input", in.Type, truncate(in.ID, 80), truncate(in.Source, 120), "", truncate(in.Correlation, 80), truncate(in.Causation, 80)})
+			rows = append(rows, []string{step, "in", "", "input", in.Type, cmdkit.Truncate(in.ID, 80), cmdkit.Truncate(in.Source, 120), "", cmdkit.Truncate(in.Correlation, 80), cmdkit.Truncate(in.Causation, 80)})
 		} else {
 			rows = append(rows, []string{step, "in", "", "", "", "", "", "", "", ""})
 		}
 		var to [][]string
 		for j := range l.Records {
 			r := &l.Records[j]
-			to = append(to, []string{step, "to", number(r.LSN), r.Kind, r.Type, truncate(r.InputID, 80), truncate(where(r), 120), r.State, truncate(r.Correlation, 80), truncate(r.Causation, 80)})
+			to = append(to, []string{step, "to", number(r.LSN), r.Kind, r.Type, cmdkit.Truncate(r.InputID, 80), cmdkit.Truncate(where(r), 120), r.State, cmdkit.Truncate(r.Correlation, 80), cmdkit.Truncate(r.Causation, 80)})
 		}
 		for j := range l.Commands {
 			c := &l.Commands[j]
-			to = append(to, []string{step, "to", "", "input", c.Type, truncate(c.ID, 80), c.Agent + " " + c.Run, c.State, truncate(c.Correlation, 80), truncate(c.Causation, 80)})
+			to = append(to, []string{step, "to", "", "input", c.Type, cmdkit.Truncate(c.ID, 80), c.Agent + " " + c.Run, c.State, cmdkit.Truncate(c.Correlation, 80), cmdkit.Truncate(c.Causation, 80)})
 		}
 		if n := len(to); n > chainWidth {
 			to = append(to[:chainWidth], []string{step, "to", "", fmt.Sprintf("and %d more", n-chainWidth), "", "", "", "", "", ""})
@@ -186,7 +187,7 @@ func (a *app) restartCommand(name, short, long, example string, do func(context.
 		return a.withNode(c, false, func(ctx context.Context, store *sqlite.Store) error {
 			out, err := do(ctx, store, a.tenant, given[0], reason)
 			if errors.Is(err, executor.ErrConflict) {
-				return withHint(err, hint, given[0])
+				return cmdkit.WithHint(err, hint, given[0])
 			}
 			if err != nil {
 				return noRun(err)
@@ -227,7 +228,7 @@ func (a *app) runsSteps() *cobra.Command {
 			return err
 		}
 		if limit < 1 || before < 0 {
-			return usagef("--limit must be at least 1, and --before must not be negative")
+			return cmdkit.Usagef("--limit must be at least 1, and --before must not be negative")
 		}
 		return a.withNode(c, true, func(ctx context.Context, store *sqlite.Store) error {
 			steps, err := query.Steps(ctx, store, a.tenant, given[0], before, limit)
@@ -257,7 +258,7 @@ func (a *app) runsSteps() *cobra.Command {
 
 func noRun(err error) error {
 	if errors.Is(err, executor.ErrNotFound) {
-		return withHint(err, "run postrider runs ls --tenant '' to list all runs in the database")
+		return cmdkit.WithHint(err, "run postrider runs ls --tenant '' to list all runs in the database")
 	}
 	return err
 }

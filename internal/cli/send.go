@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/executor"
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
 	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
@@ -73,19 +74,19 @@ agent, use postrider chat.`,
 			in.Run = given[1]
 		}
 		if c.Flags().Changed("id") && in.ID == "" {
-			return withHint(usagef("--id must not be empty"), "omit --id to generate a new ID")
+			return cmdkit.WithHint(cmdkit.Usagef("--id must not be empty"), "omit --id to generate a new ID")
 		}
 		if !wait && a.onCommandLine(c, "timeout") {
-			return withHint(usagef("--timeout requires --wait"), "use --in DURATION to delay the input")
+			return cmdkit.WithHint(cmdkit.Usagef("--timeout requires --wait"), "use --in DURATION to delay the input")
 		}
 		if timeout <= 0 {
-			return usagef("--timeout: %s is not a positive duration", timeout)
+			return cmdkit.Usagef("--timeout: %s is not a positive duration", timeout)
 		}
 		if in.AtUS, err = due(later, at); err != nil {
 			return err
 		}
 		if c.Flags().Changed("at") && at == "" {
-			return usagef("--at must not be empty")
+			return cmdkit.Usagef("--at must not be empty")
 		}
 		in.In = later
 		in.Trace = traceparent(os.Getenv("TRACEPARENT"))
@@ -98,7 +99,7 @@ agent, use postrider chat.`,
 			return err
 		})
 		if errors.Is(err, executor.ErrNotFound) {
-			err = withHint(err, "start a node on this database once with --agent %s=KIND:SPEC or --route %s=NODE; it does not have to keep running", in.Agent, in.Agent)
+			err = cmdkit.WithHint(err, "start a node on this database once with --agent %s=KIND:SPEC or --route %s=NODE; it does not have to keep running", in.Agent, in.Agent)
 		}
 		if err != nil {
 			return err
@@ -130,15 +131,15 @@ func traceparent(s string) string {
 func due(in time.Duration, at string) (int64, error) {
 	switch {
 	case in != 0 && at != "":
-		return 0, usagef("--in and --at are mutually exclusive")
+		return 0, cmdkit.Usagef("--in and --at are mutually exclusive")
 	case in < 0:
-		return 0, usagef("--in: %s is negative", in)
+		return 0, cmdkit.Usagef("--in: %s is negative", in)
 	case at == "":
 		return 0, nil
 	}
 	us, err := executor.ParseTime(at)
 	if err != nil {
-		return 0, usagef("--at: %w", err)
+		return 0, cmdkit.Usagef("--at: %w", err)
 	}
 	return us, nil
 }
@@ -151,7 +152,7 @@ func (a *app) data(flag, arg string) (b []byte, err error) {
 	case arg == "-":
 		from, name = a.Stdin, "stdin"
 	case arg == "@":
-		return nil, usagef("--%s: a file name is required after @", flag)
+		return nil, cmdkit.Usagef("--%s: a file name is required after @", flag)
 	case strings.HasPrefix(arg, "@"):
 		name = arg[1:]
 		f, err := os.Open(name)
@@ -159,7 +160,7 @@ func (a *app) data(flag, arg string) (b []byte, err error) {
 			return nil, fmt.Errorf("--%s: %w", flag, err)
 		}
 		if err != nil {
-			return nil, usagef("--%s: %w", flag, err)
+			return nil, cmdkit.Usagef("--%s: %w", flag, err)
 		}
 		defer f.Close()
 		from = f
@@ -170,13 +171,13 @@ func (a *app) data(flag, arg string) (b []byte, err error) {
 	}
 	switch {
 	case errors.Is(err, syscall.EISDIR):
-		return nil, usagef("--%s: %s is a directory", flag, name)
+		return nil, cmdkit.Usagef("--%s: %s is a directory", flag, name)
 	case err != nil:
-		return nil, usagef("--%s: %w", flag, err)
+		return nil, cmdkit.Usagef("--%s: %w", flag, err)
 	case len(b) > maxData:
-		return nil, usagef("--%s: data is larger than %d bytes", flag, maxData)
+		return nil, cmdkit.Usagef("--%s: data is larger than %d bytes", flag, maxData)
 	case len(b) == 0:
-		return nil, withHint(usagef("--%s: %s is empty, which is not valid JSON", flag, name), "use null for an input without data")
+		return nil, cmdkit.WithHint(cmdkit.Usagef("--%s: %s is empty, which is not valid JSON", flag, name), "use null for an input without data")
 	}
 	return b, nil
 }

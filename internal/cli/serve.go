@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/host/llm"
 	"postrider/internal/record"
 	"postrider/node"
@@ -50,13 +51,13 @@ There are four kinds of agents:
 		}
 		switch {
 		case len(n.agentSpecs) == 0:
-			return withHint(usagef("--agent NAME=KIND:SPEC is required"), "use --agent counter=go:counter to host the built-in sample agent")
+			return cmdkit.WithHint(cmdkit.Usagef("--agent NAME=KIND:SPEC is required"), "use --agent counter=go:counter to host the built-in sample agent")
 		case noRelay && n.Broker != node.Broker{}:
-			return usagef("--broker and the --broker-* flags cannot be used with --no-relay")
+			return cmdkit.Usagef("--broker and the --broker-* flags cannot be used with --no-relay")
 		case !noRelay && n.Broker.URL == "":
-			return withHint(usagef("--broker URL is required"), "use --no-relay to run without a broker, and postrider relay to ship the records")
+			return cmdkit.WithHint(cmdkit.Usagef("--broker URL is required"), "use --no-relay to run without a broker, and postrider relay to ship the records")
 		case noRelay && slices.ContainsFunc([]string{"on-poison", "receipt-timeout", "public", "subscribe"}, c.Flags().Changed):
-			return withHint(usagef("--on-poison, --receipt-timeout, --public and --subscribe cannot be used with --no-relay"),
+			return cmdkit.WithHint(cmdkit.Usagef("--on-poison, --receipt-timeout, --public and --subscribe cannot be used with --no-relay"),
 				"pass these flags to postrider relay instead")
 		}
 		if err := checkBrokerFlags(n.Broker); err != nil && !noRelay {
@@ -98,7 +99,7 @@ Two databases are created if they do not exist: the node's at --db, and the fold
 			return err
 		}
 		if _, port, _ := net.SplitHostPort(n.Listen); n.Listen == n.Dev.BrokerAddr && port != "0" {
-			return usagef("--mqtt and --listen must not use the same address: %s", n.Listen)
+			return cmdkit.Usagef("--mqtt and --listen must not use the same address: %s", n.Listen)
 		}
 		if len(n.agentSpecs) == 0 {
 			n.agentSpecs = []string{"counter=go:counter"}
@@ -133,7 +134,7 @@ func (a *app) serve(ctx context.Context, f serveFlags) (err error) {
 		return err
 	}
 	models := llm.Options{Tools: f.Tools, Topics: record.Topics{Root: f.TopicRoot}, MaxRecord: f.Steps.MaxRecord, Logger: a.Log}
-	if f.Agents, err = hostAgents(f.agentSpecs, f.exec, models); err != nil {
+	if f.Agents, err = cmdkit.HostAgents(f.agentSpecs, f.exec, models); err != nil {
 		return err
 	}
 	a.warnAboutUnreadableScripts(slices.Concat(f.agentSpecs, f.tools.Specs))

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/host/kind"
 	"postrider/internal/host/tool"
 	"postrider/internal/record"
@@ -81,20 +82,20 @@ func (n *serveFlags) register(f *pflag.FlagSet, nodeUsage string) {
 func (n *serveFlags) check(f *pflag.FlagSet) error {
 	if n.Name != "" {
 		if err := record.CheckName(n.Name); err != nil {
-			return usagef("--node: %w", err)
+			return cmdkit.Usagef("--node: %w", err)
 		}
 	}
 	if err := record.CheckRoot(n.TopicRoot); err != nil {
-		return usagef("--topic-root: %w", err)
+		return cmdkit.Usagef("--topic-root: %w", err)
 	}
 	if err := checkListen(f, &n.Listen, n.TLS); err != nil {
 		return err
 	}
 	switch {
 	case f.Changed("token-file") && n.TokenFile == "":
-		return usagef("--token-file must not be empty")
+		return cmdkit.Usagef("--token-file must not be empty")
 	case n.TokenFile == "" && httpapi.IsPublic(n.Listen):
-		return withHint(usagef("--listen %s is not a loopback address, so --token-file FILE is required", n.Listen),
+		return cmdkit.WithHint(cmdkit.Usagef("--listen %s is not a loopback address, so --token-file FILE is required", n.Listen),
 			"create a token with (umask 077; head -c 24 /dev/urandom | base64 > FILE), or use --listen 127.0.0.1:8420")
 	}
 	for _, flag := range []struct {
@@ -118,7 +119,7 @@ func (n *serveFlags) check(f *pflag.FlagSet) error {
 		}
 	}
 	if r := n.Retention; r.KeepShipped == 0 && (r.KeepFinished > 0 || r.KeepIdle > 0) {
-		return withHint(usagef("--keep-shipped 0 keeps records forever, so no run could expire after --keep-finished or --keep-idle"),
+		return cmdkit.WithHint(cmdkit.Usagef("--keep-shipped 0 keeps records forever, so no run could expire after --keep-finished or --keep-idle"),
 			"give --keep-shipped a duration, such as 7d")
 	}
 	// A flag's 0 turns these off. In node.Options, 0 is the default and a negative value is off.
@@ -135,7 +136,7 @@ func (n *serveFlags) check(f *pflag.FlagSet) error {
 	}
 	for _, r := range n.routes {
 		if err := n.parseRoute(r); err != nil {
-			return usagef("--route %s: %w", r, err)
+			return cmdkit.Usagef("--route %s: %w", r, err)
 		}
 	}
 	for _, s := range n.schedules {
@@ -151,7 +152,7 @@ func (n *serveFlags) check(f *pflag.FlagSet) error {
 	case "dead-letter":
 		n.Steps.DeadLetter = true
 	default:
-		return usagef("--on-exhausted: %q is not pause or dead-letter", what)
+		return cmdkit.Usagef("--on-exhausted: %q is not pause or dead-letter", what)
 	}
 	return nil
 }
@@ -187,10 +188,10 @@ func (n *serveFlags) parseSchedule(s string) error {
 	_, to, _ := strings.Cut(rest, "=")
 	agent, run, ok := strings.Cut(to, "/")
 	if !ok {
-		return withHint(usagef("--schedule: %.80q is not SPEC=AGENT/RUN", s), "for example, --schedule '0 22 * * *=thermostat/kitchen'")
+		return cmdkit.WithHint(cmdkit.Usagef("--schedule: %.80q is not SPEC=AGENT/RUN", s), "for example, --schedule '0 22 * * *=thermostat/kitchen'")
 	}
 	if strings.ContainsAny(run, "={}") { // any text is a valid run, so these mistakes would go unnoticed
-		return withHint(usagef("--schedule: the run %.80q contains = or braces", run), "a schedule has one fixed run; repeat the flag for more")
+		return cmdkit.WithHint(cmdkit.Usagef("--schedule: the run %.80q contains = or braces", run), "a schedule has one fixed run; repeat the flag for more")
 	}
 	spec := strings.TrimSuffix(strings.TrimSpace(s), "="+to)
 	n.Schedules = append(n.Schedules, node.Schedule{Spec: spec, Agent: strings.TrimSpace(agent), Run: run})

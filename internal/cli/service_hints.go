@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/sqlite"
 	"postrider/internal/systemd"
 )
@@ -41,22 +42,22 @@ func hintAtService(c *cobra.Command, err error) error {
 	if err == nil {
 		return nil
 	}
-	code, hint := exitStatus(err)
-	hint = cmp.Or(hintOf(err), hint)
+	code, hint := cmdkit.ExitStatus(err)
+	hint = cmp.Or(cmdkit.HintOf(err), hint)
 	var more string
 	switch {
-	case code == exitNotFound && errors.Is(err, sqlite.ErrNotFound) && c.Name() != "restore": // restore may lack its backup
+	case code == cmdkit.ExitNotFound && errors.Is(err, sqlite.ErrNotFound) && c.Name() != "restore": // restore may lack its backup
 		more = serviceDatabaseHint(c.Flag("db").Value.String())
 	case !systemd.Supervised():
-	case homePath.MatchString(err.Error()) && (code == exitNotFound || errors.Is(err, fs.ErrPermission)):
+	case homePath.MatchString(err.Error()) && (code == cmdkit.ExitNotFound || errors.Is(err, fs.ErrPermission)):
 		hint = homeHint
-	case code == exitUsage && !errors.Is(err, fs.ErrPermission):
+	case code == cmdkit.ExitUsage && !errors.Is(err, fs.ErrPermission):
 		more = "the packaged services take their flags from the POSTRIDER_ variables in /etc/postrider/node.env and fold.env"
 	}
 	if hint == "" || more == "" || strings.HasSuffix(hint, "?") {
-		return withHint(err, "%s", cmp.Or(hint, more))
+		return cmdkit.WithHint(err, "%s", cmp.Or(hint, more))
 	}
-	return withHint(err, "%s; %s", hint, more)
+	return cmdkit.WithHint(err, "%s; %s", hint, more)
 }
 
 // scriptPath matches an --agent or --tool value that passes a script with an absolute path to an interpreter.

@@ -9,13 +9,12 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"postrider/internal/cli/cmdkit"
 )
 
-// shutdownTimeout bounds a graceful shutdown, even if a broker, an agent or a disk hangs.
-const shutdownTimeout = 10 * time.Second
-
 // untilSignal runs a command that needs a graceful shutdown. The first SIGINT, SIGTERM or SIGHUP cancels its context; a second
-// signal, or shutdownTimeout, exits the process. Other commands die at the first signal. That is safe, because each of their
+// signal, or cmdkit.ShutdownTimeout, exits the process. Other commands die at the first signal. That is safe, because each of their
 // transactions leaves the database consistent.
 func untilSignal[T any](ctx context.Context, a *app, command func(context.Context, T) error, options T) error {
 	if a.intercept != nil {
@@ -33,7 +32,7 @@ func untilSignal[T any](ctx context.Context, a *app, command func(context.Contex
 	finished := make(chan struct{})
 	watcher.Go(func() {
 		if a.watchSignals(signals, cancel, finished) {
-			os.Exit(exitFailure) //nolint:forbidigo // the command is stuck, so it cannot return an exit code
+			os.Exit(cmdkit.ExitFailure) //nolint:forbidigo // the command is stuck, so it cannot return an exit code
 		}
 	})
 	err := command(ctx, options)
@@ -55,7 +54,7 @@ func (a *app) watchSignals(signals <-chan os.Signal, cancel func(), finished <-c
 	case first = <-signals:
 	}
 	cancel()
-	start, timeout := time.Now(), time.After(shutdownTimeout)
+	start, timeout := time.Now(), time.After(cmdkit.ShutdownTimeout)
 	for {
 		select {
 		case <-finished:
@@ -66,7 +65,7 @@ func (a *app) watchSignals(signals <-chan os.Signal, cancel func(), finished <-c
 				return true
 			}
 		case <-timeout:
-			fmt.Fprintf(a.Stderr, "postrider: shutdown timed out after %s\n", shutdownTimeout)
+			fmt.Fprintf(a.Stderr, "postrider: shutdown timed out after %s\n", cmdkit.ShutdownTimeout)
 			return true
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/executor/query"
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 	"postrider/node"
@@ -59,7 +60,7 @@ same, because the stream has no end. With --until-done, the exit code is 0 wheth
 			return err
 		}
 		if o.Last < 0 {
-			return usagef("--last: %d is negative", o.Last)
+			return cmdkit.Usagef("--last: %d is negative", o.Last)
 		}
 		o.Run = given[0]
 		return untilSignal(c.Context(), a, a.tail, o)
@@ -78,7 +79,7 @@ func (a *app) tail(ctx context.Context, o tailFlags) error {
 		err = nil
 	}
 	if gone := store.Check(); err != nil && gone != nil { // a removed or replaced database is the root cause of err
-		err = withHint(gone, "select the database with --db FILE")
+		err = cmdkit.WithHint(gone, "select the database with --db FILE")
 	}
 	return errors.Join(err, store.Close())
 }
@@ -90,7 +91,7 @@ func (a *app) follow(ctx context.Context, store *sqlite.Store, o tailFlags) erro
 	}
 	var at query.TailCursor
 	read := func() (t query.Tailed, err error) {
-		ctx, cancel := context.WithTimeout(ctx, databaseTimeout)
+		ctx, cancel := context.WithTimeout(ctx, cmdkit.DatabaseTimeout)
 		defer cancel()
 		return query.Tail(ctx, store, a.tenant, o.Run, &at, limit, o.Data)
 	}
@@ -146,7 +147,7 @@ func (a *app) tailRow(us int64, kind string, step, lsn int64, branch, next, deta
 		row[2], row[3], row[4] = "-", "-", "-"
 	}
 	for i, cell := range row {
-		if row[i] = escape(cell.(string)); cell == "" {
+		if row[i] = cmdkit.Escape(cell.(string)); cell == "" {
 			row[i] = "-"
 		}
 	}
@@ -162,13 +163,13 @@ func (a *app) printEvent(e *query.Event, withData bool) error {
 		case "rewind":
 			detail = e.Reason + ", from " + e.Parent
 		case "dead":
-			detail += ": " + truncate(query.Cause(e.Reason), 500)
+			detail += ": " + cmdkit.Truncate(query.Cause(e.Reason), 500)
 		}
 		if withData && e.Data != nil {
-			detail += " " + truncate(string(e.Data), 200)
+			detail += " " + cmdkit.Truncate(string(e.Data), 200)
 		}
 		if withData && e.State != nil {
-			detail += " -> " + truncate(string(e.State), 200)
+			detail += " -> " + cmdkit.Truncate(string(e.State), 200)
 		}
 		return a.tailRow(e.AtUS, e.Kind, e.Step, e.LSN, e.Branch, e.Next, detail)
 	}
@@ -179,7 +180,7 @@ func (a *app) printStatus(t *query.Tailed) error {
 	if a.output != "table" {
 		return a.printLine(ops.Status(t))
 	}
-	detail := truncate(query.Cause(t.LastError), 500)
+	detail := cmdkit.Truncate(query.Cause(t.LastError), 500)
 	switch {
 	case t.Status == "unhosted":
 		detail = "agent " + t.Agent + " is not hosted on this node"

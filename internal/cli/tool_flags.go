@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"postrider/agent"
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/host/kind"
 	"postrider/internal/host/tool"
 )
@@ -21,10 +22,10 @@ func toolFlags(f *pflag.FlagSet, o *tool.Options) {
 
 // loadTools creates the tools for the agents in agentSpecs.
 func loadTools(o tool.Options, agentSpecs []string, log *slog.Logger) (agent.Tools, error) {
-	o.HiddenEnv, o.Logger = keyVariables(agentSpecs), log
+	o.HiddenEnv, o.Logger = cmdkit.KeyVariables(agentSpecs), log
 	tools, err := tool.Load(o)
 	if err != nil && !errors.Is(err, kind.ErrNoProgram) && !errors.Is(err, kind.ErrNoInterpreter) && !errors.Is(err, os.ErrNotExist) {
-		err = &usageError{err}
+		err = &cmdkit.UsageError{Err: err}
 	}
 	return tools, err
 }

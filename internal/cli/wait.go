@@ -8,49 +8,41 @@ import (
 
 	"postrider/executor"
 	"postrider/executor/query"
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 	"postrider/node"
 )
 
-// waitPoll is the interval for polling an input's state; the node cannot wake another process.
-const waitPoll = 100 * time.Millisecond
-
-// timeoutError reports that --wait timed out. It has the exit code of context.DeadlineExceeded.
-type timeoutError struct{ text string }
-
-func (e *timeoutError) Error() string        { return e.text }
-func (e *timeoutError) Is(target error) bool { return target == context.DeadlineExceeded }
-
 // wait waits for the step that consumes an input and prints that step's effects.
 func (a *app) wait(ctx context.Context, sent executor.Submitted, limit time.Duration) error {
 	store, err := node.OpenStore(ctx, a.db, node.StoreOptions{ReadOnly: true, Logger: a.Log})
 	if err != nil {
-		return storedButUnreadable(sent, err)
+		return cmdkit.StoredButUnreadable(sent, err)
 	}
 	err = a.await(ctx, store, sent, limit)
 	if gone := store.Check(); err != nil && gone != nil {
-		err = withHint(gone, "select the database with --db FILE")
+		err = cmdkit.WithHint(gone, "select the database with --db FILE")
 	}
 	return errors.Join(err, store.Close())
 }
 
 func (a *app) await(ctx context.Context, store *sqlite.Store, sent executor.Submitted, limit time.Duration) error {
 	deadline := time.After(limit)
-	poll := time.NewTicker(waitPoll)
+	poll := time.NewTicker(cmdkit.WaitPoll)
 	defer poll.Stop()
 	read := func() (query.InputInfo, error) {
-		ctx, cancel := context.WithTimeout(ctx, databaseTimeout)
+		ctx, cancel := context.WithTimeout(ctx, cmdkit.DatabaseTimeout)
 		defer cancel()
 		return ops.ReadSubmitted(ctx, store, sent)
 	}
 	for {
 		in, err := read()
 		if errors.Is(err, ops.ErrOriginalDeleted) {
-			return withHint(err, "use another --id if this is a new input")
+			return cmdkit.WithHint(err, "use another --id if this is a new input")
 		}
 		if err != nil {
-			return storedButUnreadable(sent, err)
+			return cmdkit.StoredButUnreadable(sent, err)
 		}
 		switch in.State {
 		case query.InputConsumed:
@@ -73,18 +65,13 @@ func (a *app) await(ctx context.Context, store *sqlite.Store, sent executor.Subm
 func notConsumedHint(err error, in *query.InputInfo) error {
 	switch {
 	case in.State == query.InputDead:
-		return withHint(err, "run postrider inbox requeue %d to retry it, or postrider inbox drop %d to discard it", in.Row, in.Row)
+		return cmdkit.WithHint(err, "run postrider inbox requeue %d to retry it, or postrider inbox drop %d to discard it", in.Row, in.Row)
 	case in.State == query.InputPaused:
-		return withHint(err, "run postrider runs resume %s to retry the input, or postrider inbox drop %d to continue without it", in.Run, in.Row)
+		return cmdkit.WithHint(err, "run postrider runs resume %s to retry the input, or postrider inbox drop %d to continue without it", in.Run, in.Row)
 	case in.RunOver():
-		return withHint(err, "run postrider runs reopen %s to let the run accept inputs again, or postrider inbox drop %d to discard this input", in.Run, in.Row)
+		return cmdkit.WithHint(err, "run postrider runs reopen %s to let the run accept inputs again, or postrider inbox drop %d to discard this input", in.Run, in.Row)
 	}
 	return err
-}
-
-// storedButUnreadable keeps a user from sending an input again only because waiting for it failed.
-func storedButUnreadable(sent executor.Submitted, err error) error {
-	return fmt.Errorf("input %s of run %s was stored, but its state cannot be read: %w", sent.ID, sent.Run, err)
 }
 
 // waitTimeoutError describes the state of an input that was not consumed in time.
@@ -112,7 +99,7 @@ func waitTimeoutError(what string, in *query.InputInfo, limit time.Duration) err
 	if in.State == query.InputPending && in.LastError == "" && in.Reason == "" {
 		hint = "check that a node is running on this database; the input stays queued"
 	}
-	return withHint(&timeoutError{text}, "%s", hint)
+	return cmdkit.WithHint(&cmdkit.TimeoutError{Text: text}, "%s", hint)
 }
 
 func (a *app) printHandedOver(sent executor.Submitted, in *query.InputInfo) error {
@@ -123,7 +110,7 @@ func (a *app) printHandedOver(sent executor.Submitted, in *query.InputInfo) erro
 }
 
 func (a *app) printEffects(ctx context.Context, store *sqlite.Store, sent executor.Submitted, in *query.InputInfo) error {
-	ctx, cancel := context.WithTimeout(ctx, databaseTimeout)
+	ctx, cancel := context.WithTimeout(ctx, cmdkit.DatabaseTimeout)
 	defer cancel()
 	l, err := ops.ReadEffects(ctx, store, in.Branch, in.Step)
 	if err != nil {
@@ -133,7 +120,7 @@ func (a *app) printEffects(ctx context.Context, store *sqlite.Store, sent execut
 		return a.printJSON(l.Consumed(sent))
 	}
 	pairs := []string{"tenant", sent.Tenant, "run", sent.Run, "id", sent.ID, "duplicate", yesNo(sent.Duplicate), "branch", l.Branch, "step", number(l.Step),
-		"next", l.Next, "state", truncate(string(l.State), 2000)}
+		"next", l.Next, "state", cmdkit.Truncate(string(l.State), 2000)}
 	if !l.Live {
 		pairs = append(pairs, "undone", "yes: a rewind abandoned this step")
 	}
@@ -146,11 +133,11 @@ func (a *app) printEffects(ctx context.Context, store *sqlite.Store, sent execut
 	var rows [][]string
 	for i := range l.Records {
 		r := &l.Records[i]
-		rows = append(rows, []string{number(r.LSN), r.Kind, r.Type, truncate(r.InputID, 80), truncate(where(r), 120), truncate(string(r.Data), 200)})
+		rows = append(rows, []string{number(r.LSN), r.Kind, r.Type, cmdkit.Truncate(r.InputID, 80), cmdkit.Truncate(where(r), 120), cmdkit.Truncate(string(r.Data), 200)})
 	}
 	for i := range l.Commands {
 		c := &l.Commands[i]
-		rows = append(rows, []string{"", "command", c.Type, truncate(c.ID, 80), c.Agent + " " + c.Run, truncate(string(c.Data), 200)})
+		rows = append(rows, []string{"", "command", c.Type, cmdkit.Truncate(c.ID, 80), c.Agent + " " + c.Run, cmdkit.Truncate(string(c.Data), 200)})
 	}
 	return a.table([]string{"LSN", "KIND", "TYPE", "ID", "TO", "DATA"}, rows)
 }

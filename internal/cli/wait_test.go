@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"postrider/executor/query"
+	"postrider/internal/cli/cmdkit"
 )
 
 func TestInvalidTraceparentIsIgnored(t *testing.T) {
@@ -34,8 +35,8 @@ func TestWaitTimeoutReportsStateAndReason(t *testing.T) {
 		"x was not consumed within 1s: running":                                                                                {State: query.InputRunning},
 	} {
 		err := waitTimeoutError("x", &in, time.Second)
-		if err.Error() != want || !errors.Is(err, context.DeadlineExceeded) || hintOf(err) == "" || strings.Contains(err.Error(), "deadline") {
-			t.Errorf("%v (hint %q), want %s", err, hintOf(err), want)
+		if err.Error() != want || !errors.Is(err, context.DeadlineExceeded) || cmdkit.HintOf(err) == "" || strings.Contains(err.Error(), "deadline") {
+			t.Errorf("%v (hint %q), want %s", err, cmdkit.HintOf(err), want)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package cli
+package chat
 
 import (
 	"bytes"
@@ -14,6 +14,8 @@ import (
 
 	"golang.org/x/sys/unix"
 	"golang.org/x/term"
+
+	"postrider/internal/cli/cmdkit"
 )
 
 // maxReadAhead limits the bytes of stdin that a console holds, and so the length of a line.
@@ -66,7 +68,7 @@ func (c *console) printWrapped(first, rest, text string) {
 	if f, ok := c.out.(*os.File); ok {
 		width, _, _ = term.GetSize(int(f.Fd())) // 0 unless it is a terminal
 	}
-	c.print(first + strings.Join(wrapColumns(escape(text), width-len(first)), "\n"+rest) + "\n")
+	c.print(first + strings.Join(wrapColumns(cmdkit.Escape(text), width-len(first)), "\n"+rest) + "\n")
 }
 
 // wrapColumns splits text into lines of at most width columns, after a space if possible. It removes no character. It does
@@ -114,7 +116,7 @@ func (c *console) nextLine(prefix string) (line string, ok bool, err error) {
 	switch {
 	case found:
 	case len(text) >= maxReadAhead:
-		return "", false, usagef("a line of stdin is longer than %s", size(maxReadAhead))
+		return "", false, cmdkit.Usagef("a line of stdin is longer than %s", cmdkit.Size(maxReadAhead))
 	case !c.eof:
 		return "", false, nil
 	case len(text) == 0:
@@ -122,7 +124,7 @@ func (c *console) nextLine(prefix string) (line string, ok bool, err error) {
 	}
 	c.buffer, line = rest, strings.TrimPrefix(strings.TrimSuffix(string(text), "\r"), "\ufeff")
 	if !c.terminal {
-		c.print(prefix + escape(line) + "\n")
+		c.print(prefix + cmdkit.Escape(line) + "\n")
 	}
 	c.midLine = false
 	return line, true, nil
@@ -143,13 +145,13 @@ func (c *console) ended() bool { return c.eof || len(c.buffer) >= maxReadAhead }
 // wait waits for one polling interval, or until it has read from stdin.
 func (c *console) wait(ctx context.Context) error {
 	if !c.ended() {
-		_, err := c.read(waitPoll)
+		_, err := c.read(cmdkit.WaitPoll)
 		return cmp.Or(ctx.Err(), err)
 	}
 	select {
 	case <-ctx.Done():
 		return ctx.Err()
-	case <-time.After(waitPoll):
+	case <-time.After(cmdkit.WaitPoll):
 		return nil
 	}
 }

@@ -1,4 +1,4 @@
-package cli
+package doctor
 
 import (
 	"math"
@@ -19,27 +19,27 @@ func TestDoctorDescribesGrowth(t *testing.T) {
 		numbers       string
 	}{
 		"new": {sqlite.Trend{Period: time.Minute, PerDay: mib}, sqlite.Trend{}, mib, 0,
-			stateSkip, "too little history", `"bytes_per_day":null,"days_until_full":null,"period_seconds":60,`},
+			StateSkip, "too little history", `"bytes_per_day":null,"days_until_full":null,"period_seconds":60,`},
 		"level": {sqlite.Trend{Period: day}, sqlite.Trend{Period: 7 * day}, mib, 0,
-			stateOK, "the size was level over the last 24 hours", `"bytes_per_day":0,"days_until_full":null,`},
+			StateOK, "the size was level over the last 24 hours", `"bytes_per_day":0,"days_until_full":null,`},
 		"level on a quiet day": {sqlite.Trend{Period: day}, sqlite.Trend{Period: 7 * day, PerDay: mib}, mib, 0,
-			stateOK, "level over the last 24 hours (1.0 MiB a day over 7 days)", `"bytes_per_day":0,`},
+			StateOK, "level over the last 24 hours (1.0 MiB a day over 7 days)", `"bytes_per_day":0,`},
 		"growing": {sqlite.Trend{Period: day, PerDay: mib}, sqlite.Trend{Period: day, PerDay: mib}, 100 * mib, 0,
-			stateOK, "1.0 MiB a day over the last 24 hours; at that rate, 100 days until the disk is full", `"bytes_per_day":1048576,"days_until_full":100,`},
+			StateOK, "1.0 MiB a day over the last 24 hours; at that rate, 100 days until the disk is full", `"bytes_per_day":1048576,"days_until_full":100,`},
 		"growing slowly": {sqlite.Trend{Period: day, PerDay: mib}, sqlite.Trend{}, 4000 * mib, 0,
-			stateOK, "at that rate, more than 10 years until the disk is full", `"days_until_full":4000,`},
+			StateOK, "at that rate, more than 10 years until the disk is full", `"days_until_full":4000,`},
 		"near the reserve": {sqlite.Trend{Period: day, PerDay: 8 * mib}, sqlite.Trend{}, 100 * mib, 64 * mib,
-			stateWarn, "4.5 days until the disk is full except for the 64.0 MiB of --min-free-disk", `"days_until_full":4.5,`},
+			StateWarn, "4.5 days until the disk is full except for the 64.0 MiB of --min-free-disk", `"days_until_full":4.5,`},
 		"within the reserve": {sqlite.Trend{Period: day, PerDay: mib}, sqlite.Trend{}, mib, 64 * mib,
-			stateWarn, "0.0 days until", `"days_until_full":0,`},
+			StateWarn, "0.0 days until", `"days_until_full":0,`},
 		"short burst": {sqlite.Trend{Period: 20 * time.Minute, PerDay: mib}, sqlite.Trend{}, 2 * mib, 0,
-			stateOK, "over the last 20 minutes; at that rate, 2.0 days", `"days_until_full":2,`},
+			StateOK, "over the last 20 minutes; at that rate, 2.0 days", `"days_until_full":2,`},
 		"disk without size": {sqlite.Trend{Period: day, PerDay: mib}, sqlite.Trend{}, math.Inf(1), 0,
-			stateOK, "1.0 MiB a day", `"days_until_full":null,`},
+			StateOK, "1.0 MiB a day", `"days_until_full":null,`},
 	} {
 		g := growthCheck{Growth: sqlite.Growth{Day: c.day, Week: c.week, FreeBytes: c.free}, reserve: c.reserve}
 		f, numbers := g.finding(), string(ops.Object(g.fields()...))
-		if f.state != c.state || !strings.Contains(f.detail, c.detail) || !strings.Contains(numbers, c.numbers) || (f.hint == "") != (name == "level") {
+		if f.State != c.state || !strings.Contains(f.Detail, c.detail) || !strings.Contains(numbers, c.numbers) || (f.Hint == "") != (name == "level") {
 			t.Errorf("%s: %+v, %s", name, f, numbers)
 		}
 	}

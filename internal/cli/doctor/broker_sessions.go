@@ -1,9 +1,10 @@
-package cli
+package doctor
 
 import (
 	"context"
 	"fmt"
 
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/mqtt"
 	"postrider/node"
 )
@@ -20,13 +21,13 @@ type testLogins struct {
 
 // newTestLogins connects to the broker only if the node has separate inbound credentials.
 func newTestLogins(ctx context.Context, b node.Broker, name string) (l testLogins, err error) {
-	if l.outbound, err = brokerOptions(b); err != nil {
+	if l.outbound, err = cmdkit.BrokerOptions(b); err != nil {
 		return l, err
 	}
-	if l.inbound, err = brokerOptions(b.ForInbound()); err != nil {
+	if l.inbound, err = cmdkit.BrokerOptions(b.ForInbound()); err != nil {
 		return l, err
 	}
-	l.outbound.ClientID = lookupClientID(b.ClientID, name)
+	l.outbound.ClientID = cmdkit.LookupClientID(b.ClientID, name)
 	l.inbound.ClientID = l.outbound.ClientID + "-in"
 	if l.separate = l.inbound.Username != l.outbound.Username || l.inbound.CertFile != l.outbound.CertFile; !l.separate {
 		return l, nil
@@ -40,13 +41,13 @@ func newTestLogins(ctx context.Context, b node.Broker, name string) (l testLogin
 }
 
 // checkSessions opens the node's two kinds of connection at once, and fails if one displaces the other.
-func (l testLogins) checkSessions(ctx context.Context) finding {
+func (l testLogins) checkSessions(ctx context.Context) Finding {
 	switch shared, err := mqtt.SharesClientID(ctx, l.outbound, l.inbound, false); {
 	case shared:
-		return finding{"sessions", stateFail, "the broker gives all connections of one user the same client ID, so a node cannot ship and receive at once",
+		return Finding{"sessions", StateFail, "the broker gives all connections of one user the same client ID, so a node cannot ship and receive at once",
 			"give the node and doctor separate inbound credentials with --broker-in-user, or turn off use_username_as_clientid"}
 	case err != nil:
-		return finding{"sessions", stateWarn, "two connections at once could not be tested: " + err.Error(), diagnosticHint(err)}
+		return Finding{"sessions", StateWarn, "two connections at once could not be tested: " + err.Error(), cmdkit.DiagnosticHint(err)}
 	}
-	return finding{"sessions", stateOK, "two connections stayed open at once", ""}
+	return Finding{"sessions", StateOK, "two connections stayed open at once", ""}
 }

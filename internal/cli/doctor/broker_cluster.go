@@ -1,4 +1,4 @@
-package cli
+package doctor
 
 import (
 	"cmp"
@@ -7,25 +7,26 @@ import (
 	"net/url"
 	"strings"
 
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/mqtt"
 	"postrider/internal/sqlite"
 )
 
 // checkBrokers runs checkBroker for each address. For a cluster, each finding starts with its address, and the finding
 // "cluster" follows. The addresses are checked one at a time, because the tests use the same client IDs.
-func (a *app) checkBrokers(ctx context.Context, d doctorFlags, node sqlite.Node) (all []finding) {
+func (ch *checker) checkBrokers(ctx context.Context, d Options, node sqlite.Node) (all []Finding) {
 	addresses, _ := mqtt.ParseBrokers(d.Broker.URL) // checkBroker reports the error
 	if len(addresses) < 2 {
-		return a.checkBroker(ctx, d, node)
+		return ch.checkBroker(ctx, d, node)
 	}
 	var working []*url.URL
 	for _, u := range addresses {
 		d.Broker.URL = u.String()
-		for _, f := range a.checkBroker(ctx, d, node) {
-			if f.check == "broker" && f.state == stateOK {
+		for _, f := range ch.checkBroker(ctx, d, node) {
+			if f.Check == "broker" && f.State == StateOK {
 				working = append(working, u)
 			}
-			f.detail = u.Host + ": " + f.detail
+			f.Detail = u.Host + ": " + f.Detail
 			all = append(all, f)
 		}
 	}
@@ -33,30 +34,30 @@ func (a *app) checkBrokers(ctx context.Context, d doctorFlags, node sqlite.Node)
 }
 
 // checkCluster tests whether the addresses lead to the same persistent sessions. Separate brokers pass every other check.
-func checkCluster(ctx context.Context, d doctorFlags, name string, addresses []*url.URL) finding {
+func checkCluster(ctx context.Context, d Options, name string, addresses []*url.URL) Finding {
 	if len(addresses) < 2 {
-		return finding{"cluster", stateSkip, "fewer than two addresses passed the broker check", ""}
+		return Finding{"cluster", StateSkip, "fewer than two addresses passed the broker check", ""}
 	}
 	d.Broker.URL = addresses[0].String()
-	first, err := brokerOptions(d.Broker)
+	first, err := cmdkit.BrokerOptions(d.Broker)
 	if err != nil {
 		return failedCheck("cluster", err)
 	}
-	first.ClientID = lookupClientID(first.ClientID, name)
+	first.ClientID = cmdkit.LookupClientID(first.ClientID, name)
 	var hosts []string
 	for i, u := range addresses { // the first round shows whether this broker reports a stored session at all
 		other := first
 		other.Broker = u.String()
 		switch shared, err := mqtt.SharesSessions(ctx, first, other); {
 		case err != nil:
-			return finding{"cluster", stateWarn, "shared sessions could not be tested: " + err.Error(), diagnosticHint(err)}
+			return Finding{"cluster", StateWarn, "shared sessions could not be tested: " + err.Error(), cmdkit.DiagnosticHint(err)}
 		case !shared && i == 0:
-			return finding{"cluster", stateSkip, u.Host + " does not report a stored session that has no subscriptions", ""}
+			return Finding{"cluster", StateSkip, u.Host + " does not report a stored session that has no subscriptions", ""}
 		case !shared:
-			return finding{"cluster", stateFail, fmt.Sprintf("%s does not have a session that was created at %s", u.Host, hosts[0]),
+			return Finding{"cluster", StateFail, fmt.Sprintf("%s does not have a session that was created at %s", u.Host, hosts[0]),
 				"list only servers of one cluster that shares its sessions; otherwise a failover loses queued inputs"}
 		}
 		hosts = append(hosts, u.Host)
 	}
-	return finding{"cluster", stateOK, strings.Join(hosts, ", ") + " share their sessions", ""}
+	return Finding{"cluster", StateOK, strings.Join(hosts, ", ") + " share their sessions", ""}
 }

@@ -1,4 +1,4 @@
-package cli
+package chat
 
 import (
 	"cmp"
@@ -12,11 +12,12 @@ import (
 	"postrider/executor"
 	"postrider/executor/admin"
 	"postrider/executor/query"
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
 )
 
-// chatExcerpt is the number of bytes of arguments and results that chat prints, except in a request for approval.
-const chatExcerpt = 300
+// MaxExcerpt is the number of bytes of arguments and results that chat prints, except in a request for approval.
+const MaxExcerpt = 300
 
 // announce prints a call that chat has not seen before, and starts to watch it.
 func (c *chat) announce(call *query.CallInfo) {
@@ -24,8 +25,8 @@ func (c *chat) announce(call *query.CallInfo) {
 		return
 	}
 	c.seenCalls[call.ID] = true
-	c.report("call %s %s", call.Tool, truncate(string(call.Args), chatExcerpt))
-	if len(call.Args) <= chatExcerpt {
+	c.report("call %s %s", call.Tool, cmdkit.Truncate(string(call.Args), MaxExcerpt))
+	if len(call.Args) <= MaxExcerpt {
 		c.shownCall = call.ID
 	}
 	i, _ := slices.BinarySearchFunc(c.open, call.Row, func(open query.CallInfo, row int64) int { return cmp.Compare(open.Row, row) })
@@ -35,7 +36,7 @@ func (c *chat) announce(call *query.CallInfo) {
 // catchUp prints the run's new history, the unfinished calls of steps from before chat joined, and the changes of all calls.
 func (c *chat) catchUp(ctx context.Context, t *turn) error {
 	// The list is read first, so that a new step's calls are printed with that step.
-	calls, err := ops.UnfinishedCalls(ctx, c.store, c.tenant, c.Run)
+	calls, err := ops.UnfinishedCalls(ctx, c.store, c.Tenant, c.Run)
 	if err == nil {
 		err = c.reportHistory(ctx, t)
 	}
@@ -77,10 +78,10 @@ func (c *chat) reportChanges(ctx context.Context) error {
 
 // describeCall returns a call's outcome, or why it is delayed. It returns "" for a call that proceeds normally.
 func describeCall(call *query.CallInfo) string {
-	reason := truncate(call.Error, 1000)
+	reason := cmdkit.Truncate(call.Error, 1000)
 	switch {
 	case call.Outcome == "ok":
-		return "ok " + truncate(string(call.Result), chatExcerpt)
+		return "ok " + cmdkit.Truncate(string(call.Result), MaxExcerpt)
 	case call.Outcome != "":
 		return call.Outcome + ": " + reason
 	case call.Status == query.CallCancelled:
@@ -106,7 +107,7 @@ func (c *chat) askApproval(ctx context.Context, call query.CallInfo) error {
 	c.console.print(fmt.Sprintf("Approve call %s? [y/N, or n REASON] ", call.ID))
 	line, err := c.awaitDecision(ctx, call.ID)
 	if errors.Is(err, io.EOF) {
-		return withHint(fmt.Errorf("stdin has ended, and call %s still awaits approval", call.ID), "%s", callHint(call.ID, call.Status))
+		return cmdkit.WithHint(fmt.Errorf("stdin has ended, and call %s still awaits approval", call.ID), "%s", cmdkit.CallHint(call.ID, call.Status))
 	}
 	if err == nil {
 		err = c.decide(ctx, call.ID, line)
@@ -146,7 +147,7 @@ func (c *chat) awaitDecision(ctx context.Context, id string) (string, error) {
 
 // decide applies an answer. Only a bare yes approves, because "yes, but only half" is not an approval of these arguments.
 func (c *chat) decide(ctx context.Context, id, answer string) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, databaseTimeout)
+	ctx, cancel := context.WithTimeout(ctx, cmdkit.DatabaseTimeout)
 	defer cancel()
 	word, reason, _ := strings.Cut(strings.TrimSpace(answer), " ")
 	switch word = strings.ToLower(word); {
@@ -157,7 +158,7 @@ func (c *chat) decide(ctx context.Context, id, answer string) (err error) {
 	case c.console.terminal:
 		c.report("that is not y, n or n REASON; nothing was decided")
 	default: // the script has not expected this question, so a later "y" is not meant for it either
-		err = withHint(fmt.Errorf("the line is not y, n or n REASON, so call %s still awaits approval", id), "%s", callHint(id, query.CallAwaitingApproval))
+		err = cmdkit.WithHint(fmt.Errorf("the line is not y, n or n REASON, so call %s still awaits approval", id), "%s", cmdkit.CallHint(id, query.CallAwaitingApproval))
 	}
 	return err
 }

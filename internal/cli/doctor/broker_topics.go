@@ -1,4 +1,4 @@
-package cli
+package doctor
 
 import (
 	"cmp"
@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
@@ -45,7 +46,7 @@ type topicCheck struct {
 }
 
 // checkTopics returns the findings "topics" and "sync", and "topic size" if there is a problem with that.
-func (a *app) checkTopics(ctx context.Context, logins testLogins, topics record.Topics, node sqlite.Node) []finding {
+func (ch *checker) checkTopics(ctx context.Context, logins testLogins, topics record.Topics, node sqlite.Node) []Finding {
 	c := topicCheck{topics: topics, node: cmp.Or(node.Name, "doctor"), outbound: mqtt.NewAccessTester(logins.outbound)}
 	defer c.outbound.Close()
 	switch {
@@ -58,8 +59,8 @@ func (a *app) checkTopics(ctx context.Context, logins testLogins, topics record.
 	tenants := []string{record.DefaultTenant}
 	if node.ClientID != "" { // there is a readable database
 		var err error
-		if tenants, c.upgraded, err = a.nodeTenants(ctx, node.Name); err != nil {
-			return []finding{failedCheck("topics", err)}
+		if tenants, c.upgraded, err = ch.nodeTenants(ctx, node.Name); err != nil {
+			return []Finding{failedCheck("topics", err)}
 		}
 	}
 	if c.inbound != nil {
@@ -77,16 +78,16 @@ func (a *app) checkTopics(ctx context.Context, logins testLogins, topics record.
 	all := c.findings(tenants)
 	longest := slices.MaxFunc(tenants, func(a, b string) int { return len(a) - len(b) })
 	if err := topics.CheckCloudLimits(longest, "", c.node); err != nil {
-		all = append(all, finding{"topic size", stateWarn, err.Error(), "on those brokers, use a short --topic-root of one level, and shorter names"})
+		all = append(all, Finding{"topic size", StateWarn, err.Error(), "on those brokers, use a short --topic-root of one level, and shorter names"})
 	}
 	return all
 }
 
 // nodeTenants returns the tenants of the node's database, or the default tenant if it has none yet. See topicCheck for upgraded.
-func (a *app) nodeTenants(ctx context.Context, node string) (tenants []string, upgraded bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, databaseTimeout)
+func (ch *checker) nodeTenants(ctx context.Context, node string) (tenants []string, upgraded bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, cmdkit.DatabaseTimeout)
 	defer cancel()
-	store, err := sqlite.Open(ctx, a.db, sqlite.NodeSchema("", a.db), sqlite.Options{ReadOnly: true, Logger: a.Log})
+	store, err := sqlite.Open(ctx, ch.db, sqlite.NodeSchema("", ch.db), sqlite.Options{ReadOnly: true, Logger: ch.log})
 	if err != nil {
 		return nil, false, err
 	}
@@ -209,28 +210,28 @@ func (c *topicCheck) noteRoundTrip(access mqtt.Access, topic string) {
 	}
 }
 
-func (c *topicCheck) findings(tenants []string) []finding {
+func (c *topicCheck) findings(tenants []string) []Finding {
 	if c.err != nil {
-		return []finding{failedCheck("topics", c.err)}
+		return []Finding{failedCheck("topics", c.err)}
 	}
-	topics := finding{"topics", stateOK, "the broker allows the events, resend, heads, inbox and receipts topics for the tenants: " + strings.Join(tenants, ", "), ""}
+	topics := Finding{"topics", StateOK, "the broker allows the events, resend, heads, inbox and receipts topics for the tenants: " + strings.Join(tenants, ", "), ""}
 	switch {
 	case len(c.denied) > 0:
-		topics = finding{"topics", stateFail, "the broker denies " + strings.Join(c.denied, ", "), aclHint}
+		topics = Finding{"topics", StateFail, "the broker denies " + strings.Join(c.denied, ", "), aclHint}
 	case len(c.unverified) > 0:
-		topics = finding{"topics", stateWarn, "nothing was refused, but doctor could not verify " + strings.Join(c.unverified, ", "),
+		topics = Finding{"topics", StateWarn, "nothing was refused, but doctor could not verify " + strings.Join(c.unverified, ", "),
 			"check that events arrive with postrider fold verify --against FILE"}
 	case c.legacy:
-		topics.state, topics.hint = stateWarn, aclHint
-		topics.detail += "; it allows only the legacy topics, on which any node can write in another's name"
+		topics.State, topics.Hint = StateWarn, aclHint
+		topics.Detail += "; it allows only the legacy topics, on which any node can write in another's name"
 	}
-	sync := finding{"sync", stateOK, "a test request on " + c.topics.SyncFilter("") + " was received", ""}
+	sync := Finding{"sync", StateOK, "a test request on " + c.topics.SyncFilter("") + " was received", ""}
 	if c.syncUnknown {
-		sync = finding{"sync", stateSkip, "reading " + c.topics.SyncFilter("") + " was not verified, because that needs the right to send a fold's request",
+		sync = Finding{"sync", StateSkip, "reading " + c.topics.SyncFilter("") + " was not verified, because that needs the right to send a fold's request",
 			"a fold reports a node that does not answer"}
 	}
 	if c.inbound == nil || len(c.denied) > 0 && !c.syncUnknown {
-		return []finding{topics}
+		return []Finding{topics}
 	}
-	return []finding{topics, sync}
+	return []Finding{topics, sync}
 }

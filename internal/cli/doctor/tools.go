@@ -1,4 +1,4 @@
-package cli
+package doctor
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"postrider/agent"
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/glob"
 	"postrider/internal/host/tool"
 	"postrider/node"
@@ -16,18 +17,18 @@ import (
 
 // checkTools checks the tools without calling them. It returns them for the checks of the agents, which must end before
 // closeTools is called.
-func (a *app) checkTools(ctx context.Context, d doctorFlags) (tools agent.Tools, found []finding, closeTools func()) {
-	d.Tools.HiddenEnv = keyVariables(d.Agents)
+func checkTools(ctx context.Context, d Options) (tools agent.Tools, found []Finding, closeTools func()) {
+	d.Tools.HiddenEnv = cmdkit.KeyVariables(d.Agents)
 	tools, problems := tool.Inspect(d.Tools)
 	for _, p := range problems {
 		f := failedCheck(p.Subject, p.Err)
 		if p.Warning {
-			f.state = stateWarn
+			f.State = StateWarn
 		}
 		found = append(found, f)
 	}
 	keys := slices.Sorted(maps.Keys(tools))
-	checked := make([]finding, len(keys))
+	checked := make([]Finding, len(keys))
 	var each sync.WaitGroup
 	for i, key := range keys {
 		each.Go(func() { checked[i] = checkTool(ctx, key, tools[key].(tool.Checker)) })
@@ -44,7 +45,7 @@ func (a *app) checkTools(ctx context.Context, d doctorFlags) (tools agent.Tools,
 }
 
 // checkPatterns reports the patterns that match no tool. Unlike a starting node, it knows the tools of the MCP servers.
-func checkPatterns(ctx context.Context, c node.Calls, tools agent.Tools) (found []finding) {
+func checkPatterns(ctx context.Context, c node.Calls, tools agent.Tools) (found []Finding) {
 	if len(c.Approve)+len(c.Idempotent) == 0 {
 		return nil
 	}
@@ -64,15 +65,15 @@ func checkPatterns(ctx context.Context, c node.Calls, tools agent.Tools) (found 
 	}
 	const hint = "compare it with the names of the tools above"
 	for _, pattern := range glob.Unused(c.Approve, names) {
-		found = append(found, finding{"approve", stateFail, pattern + " matches no tool, so it holds no calls", hint})
+		found = append(found, Finding{"approve", StateFail, pattern + " matches no tool, so it holds no calls", hint})
 	}
 	for _, pattern := range glob.Unused(c.Idempotent, names) {
-		found = append(found, finding{"idempotent", stateWarn, pattern + " matches no tool", hint})
+		found = append(found, Finding{"idempotent", StateWarn, pattern + " matches no tool", hint})
 	}
 	return found
 }
 
-func checkTool(ctx context.Context, key string, t tool.Checker) finding {
+func checkTool(ctx context.Context, key string, t tool.Checker) Finding {
 	check, hint := "tool "+key, "check that the service is running at this address; a node would wait for it"
 	if server, ok := strings.CutSuffix(key, ".*"); ok {
 		check, hint = "mcp "+server, "check the server's command and env, or its URL and headers; a node would keep retrying it"
@@ -80,18 +81,18 @@ func checkTool(ctx context.Context, key string, t tool.Checker) finding {
 	detail, err := t.Check(ctx)
 	switch {
 	case err == nil:
-		return finding{check, stateOK, detail, ""}
+		return Finding{check, StateOK, detail, ""}
 	case errors.Is(err, tool.ErrNotChecked):
-		return finding{check, stateSkip, err.Error(), "put the command in a script to have it checked"}
+		return Finding{check, StateSkip, err.Error(), "put the command in a script to have it checked"}
 	case errors.Is(err, tool.ErrNoTools):
-		return finding{check, stateWarn, err.Error(), "check the server's arguments, and any list of included or excluded tools"}
+		return Finding{check, StateWarn, err.Error(), "check the server's arguments, and any list of included or excluded tools"}
 	}
 	if outage, ok := errors.AsType[*agent.OutageError](err); ok {
 		err = outage.Err
 	}
 	f := failedCheck(check, err)
-	if f.hint == "" {
-		f.hint = hint
+	if f.Hint == "" {
+		f.Hint = hint
 	}
 	return f
 }

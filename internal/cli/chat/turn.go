@@ -1,4 +1,4 @@
-package cli
+package chat
 
 import (
 	"cmp"
@@ -11,10 +11,12 @@ import (
 
 	"postrider/executor"
 	"postrider/executor/query"
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/host/llm"
 )
 
 const (
+	historyPage       = 1000 // rows that one query reads
 	nodeCheckInterval = 2 * time.Second
 	silenceNotice     = 15 * time.Second // a wait without any output is explained after this time
 )
@@ -47,7 +49,7 @@ func (c *chat) await(ctx context.Context, t *turn) (err error) {
 		}
 	}
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return withHint(&timeoutError{fmt.Sprintf("run %s did not answer within %s", c.Run, c.Timeout)},
+		return cmdkit.WithHint(&cmdkit.TimeoutError{Text: fmt.Sprintf("run %s did not answer within %s", c.Run, c.Timeout)},
 			"the run continues; run postrider runs show %s to see its status", c.Run)
 	}
 	return err
@@ -67,17 +69,17 @@ func (c *chat) proceed(ctx context.Context, t *turn) error {
 
 // poll reports what has happened since the last poll, and whether the turn is over.
 func (c *chat) poll(ctx context.Context, t *turn) (over bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, databaseTimeout)
+	ctx, cancel := context.WithTimeout(ctx, cmdkit.DatabaseTimeout)
 	defer cancel()
 	// The order of the reads matters. If the input was consumed and the run was quiet afterwards, then the history that is
 	// read last has all effects of the input.
 	in := query.InputInfo{State: query.InputConsumed}
 	if !t.joining() {
 		if in, err = query.ReadInput(ctx, c.store, t.input.Row); err != nil {
-			return false, storedButUnreadable(t.input, err)
+			return false, cmdkit.StoredButUnreadable(t.input, err)
 		}
 	}
-	run, err := query.ReadActivity(ctx, c.store, c.tenant, c.Run)
+	run, err := query.ReadActivity(ctx, c.store, c.Tenant, c.Run)
 	if errors.Is(err, executor.ErrNotFound) && in.State == query.InputPending { // the node has yet to assign the input to its run
 		return false, nil
 	}
@@ -128,7 +130,7 @@ func (c *chat) isOver(t *turn, in *query.InputInfo, run *query.Activity) bool {
 
 // reportDelay explains why a turn does not proceed. If it needs an operator and stdin has ended, it returns that as an error.
 func (c *chat) reportDelay(t *turn, run *query.Activity) error {
-	if reason := truncate(query.Cause(run.LastError), 1000); reason != "" && reason != t.lastError && run.Status != "paused" {
+	if reason := cmdkit.Truncate(query.Cause(run.LastError), 1000); reason != "" && reason != t.lastError && run.Status != "paused" {
 		t.lastError = reason
 		c.report("the step failed and will be retried: %s", reason)
 	}
@@ -141,7 +143,7 @@ func (c *chat) reportDelay(t *turn, run *query.Activity) error {
 	case obstacle.Error() != t.obstacle:
 		t.obstacle = obstacle.Error()
 		c.report("%s", obstacle)
-		c.report("waiting; %s", cmp.Or(hintOf(obstacle), "press Ctrl-C to leave"))
+		c.report("waiting; %s", cmp.Or(cmdkit.HintOf(obstacle), "press Ctrl-C to leave"))
 	}
 	return nil
 }
@@ -150,29 +152,29 @@ func (c *chat) reportDelay(t *turn, run *query.Activity) error {
 func (c *chat) obstacle(t *turn, run *query.Activity) error {
 	switch {
 	case run.Status == "paused":
-		return withHint(fmt.Errorf("run %s is paused: %s", c.Run, truncate(query.Cause(run.LastError), 1000)), "run postrider runs resume %s to continue", c.Run)
+		return cmdkit.WithHint(fmt.Errorf("run %s is paused: %s", c.Run, cmdkit.Truncate(query.Cause(run.LastError), 1000)), "run postrider runs resume %s to continue", c.Run)
 	case run.Status == "unhosted":
 		return c.notHosted()
 	case run.Quiet && run.Calls > 0 && len(c.open) > 0 && c.open[0].Status == query.CallUncertain:
 		id := c.open[0].ID
-		return withHint(fmt.Errorf("call %s is uncertain: it may or may not have been performed", id), "%s", callHint(id, query.CallUncertain))
+		return cmdkit.WithHint(fmt.Errorf("call %s is uncertain: it may or may not have been performed", id), "%s", cmdkit.CallHint(id, query.CallUncertain))
 	}
 	// Testing the lock of a killed node can make its restart fail, so a node that is known to be down is not polled.
 	if c.nodeIsDown && !c.console.ended() {
-		return withHint(fmt.Errorf("%w on %s", errNoNode, c.db), "start the node again, and the run continues")
+		return cmdkit.WithHint(fmt.Errorf("%w on %s", cmdkit.ErrNoNode, c.DB), "start the node again, and the run continues")
 	}
 	if time.Since(t.nodeChecked) < nodeCheckInterval {
 		return nil
 	}
 	err := c.checkNode()
-	t.nodeChecked, c.nodeIsDown = time.Now(), errors.Is(err, errNoNode)
+	t.nodeChecked, c.nodeIsDown = time.Now(), errors.Is(err, cmdkit.ErrNoNode)
 	return err
 }
 
 // reportHistory prints the steps, rewinds and dead letters that are new.
 func (c *chat) reportHistory(ctx context.Context, t *turn) error {
 	for more := true; more; {
-		tail, err := query.Tail(ctx, c.store, c.tenant, c.Run, &c.cursor, page, false)
+		tail, err := query.Tail(ctx, c.store, c.Tenant, c.Run, &c.cursor, historyPage, false)
 		if err != nil {
 			return err
 		}
@@ -187,7 +189,7 @@ func (c *chat) reportHistory(ctx context.Context, t *turn) error {
 				t.rewound = true
 				c.report("the run was rewound to step %d", e.Step)
 			case "dead":
-				c.report("input %s was dead-lettered: %s", e.Input, truncate(query.Cause(e.Reason), 1000))
+				c.report("input %s was dead-lettered: %s", e.Input, cmdkit.Truncate(query.Cause(e.Reason), 1000))
 			}
 		}
 		more = tail.More
@@ -212,7 +214,7 @@ func (c *chat) reportStep(ctx context.Context, t *turn, e *query.Event) error {
 	for i := range step.Records {
 		switch r := &step.Records[i]; {
 		case r.Kind == "message":
-			c.report("publish %s %s", r.Destination, truncate(string(r.Data), chatExcerpt))
+			c.report("publish %s %s", r.Destination, cmdkit.Truncate(string(r.Data), MaxExcerpt))
 		case r.Kind == "event" && !strings.HasPrefix(r.Type, "postrider."):
 			c.reportEvent(t, r)
 		}
@@ -227,7 +229,7 @@ func (c *chat) reportStep(ctx context.Context, t *turn, e *query.Event) error {
 func (c *chat) reportEvent(t *turn, r *query.RecordInfo) {
 	var data struct{ Text *string }
 	if r.Type != "answer" && r.Type != "error" || json.Unmarshal(r.Data, &data) != nil || data.Text == nil {
-		c.report("event %s %s", r.Type, truncate(string(r.Data), 2000))
+		c.report("event %s %s", r.Type, cmdkit.Truncate(string(r.Data), 2000))
 		return
 	}
 	own := r.Subject != "" && r.Subject == t.input.ID

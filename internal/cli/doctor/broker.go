@@ -1,4 +1,4 @@
-package cli
+package doctor
 
 import (
 	"cmp"
@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/mqtt"
 	"postrider/internal/mqtt/presence"
 	"postrider/internal/record/control"
@@ -19,57 +20,57 @@ import (
 const nameInUseHint = "check --db and --node; if this database replaces the other, stop the other node"
 
 // checkBroker checks one address. It returns the finding "broker", followed by those about the broker's sessions, features and topics.
-func (a *app) checkBroker(ctx context.Context, d doctorFlags, node sqlite.Node) []finding {
+func (ch *checker) checkBroker(ctx context.Context, d Options, node sqlite.Node) []Finding {
 	if d.Broker.URL == "" {
-		return []finding{a.checkLastFailure(ctx, node, "no broker specified", "use --broker URL to check a broker")}
+		return []Finding{ch.checkLastFailure(ctx, node, "no broker specified", "use --broker URL to check a broker")}
 	}
 	name := cmp.Or(node.Name, "doctor")
 	logins, err := newTestLogins(ctx, d.Broker, name)
 	if err != nil {
-		return []finding{failedCheck("broker", err)}
+		return []Finding{failedCheck("broker", err)}
 	}
-	if logins.exclusive && a.relayRuns() {
-		return []finding{a.checkLastFailure(ctx, node, "the broker allows one connection per user, so the test and the running node would disconnect each other",
+	if logins.exclusive && ch.relayRuns() {
+		return []Finding{ch.checkLastFailure(ctx, node, "the broker allows one connection per user, so the test and the running node would disconnect each other",
 			"stop the node to check the broker")}
 	}
 	o := logins.outbound
-	var rest []finding
+	var rest []Finding
 	if o.HasLogin() { // first, because the other checks would discard the queued inputs of a node that shares their client ID
 		sessions := logins.checkSessions(ctx)
-		if sessions.state == stateFail {
-			return []finding{{"broker", stateSkip, "a test connection could discard the node's queued inputs", ""}, sessions}
+		if sessions.State == StateFail {
+			return []Finding{{"broker", StateSkip, "a test connection could discard the node's queued inputs", ""}, sessions}
 		}
 		rest = append(rest, sessions)
 	}
 	began, topic := time.Now(), d.Topics.NodeState(name)
-	report, verdict, err := a.lookAtState(ctx, presence.Query{Broker: o, Topics: d.Topics}, node, name)
+	report, verdict, err := ch.lookAtState(ctx, presence.Query{Broker: o, Topics: d.Topics}, node, name)
 	if err != nil {
-		return []finding{failedCheck("broker", err)}
+		return []Finding{failedCheck("broker", err)}
 	}
-	broker := finding{"broker", stateOK, fmt.Sprintf("a test message on %s was received after %s", topic, report.EchoedAt.Sub(began).Truncate(time.Millisecond)+time.Millisecond), ""}
+	broker := Finding{"broker", StateOK, fmt.Sprintf("a test message on %s was received after %s", topic, report.EchoedAt.Sub(began).Truncate(time.Millisecond)+time.Millisecond), ""}
 	switch {
 	case errors.Is(verdict.Err, presence.ErrNameInUse):
-		return []finding{{"broker", stateFail, verdict.Err.Error(), nameInUseHint}}
+		return []Finding{{"broker", StateFail, verdict.Err.Error(), nameInUseHint}}
 	case verdict.Err != nil:
 		why := cmp.Or(verdict.Behind, "the broker reports another copy in the same epoch")
-		return []finding{{"broker", stateFail, why + "; the database is an outdated copy, so its relay ships nothing",
-			fmt.Sprintf("stop the node, then run postrider restore %s --db %[1]s --broker URL to start a new epoch", a.db)}}
+		return []Finding{{"broker", StateFail, why + "; the database is an outdated copy, so its relay ships nothing",
+			fmt.Sprintf("stop the node, then run postrider restore %s --db %[1]s --broker URL to start a new epoch", ch.db)}}
 	}
 	rest = append(rest, checkFeatures(ctx, o, topic, report)...)
-	return append(append([]finding{broker}, rest...), a.checkTopics(ctx, logins, d.Topics, node)...)
+	return append(append([]Finding{broker}, rest...), ch.checkTopics(ctx, logins, d.Topics, node)...)
 }
 
-func (a *app) relayRuns() bool {
-	_, runs, _ := sqlite.LockHolder(a.db, ".relay") // the lock check reports an error
+func (ch *checker) relayRuns() bool {
+	_, runs, _ := sqlite.LockHolder(ch.db, ".relay") // the lock check reports an error
 	return runs
 }
 
 // checkLastFailure replaces the broker check when that is skipped for the given reason. It fails if the running relay is
 // waiting because another database has the node's name.
-func (a *app) checkLastFailure(ctx context.Context, node sqlite.Node, reason, hint string) finding {
+func (ch *checker) checkLastFailure(ctx context.Context, node sqlite.Node, reason, hint string) Finding {
 	var cause string
-	if a.relayRuns() && node.ClientID != "" {
-		err := a.readOutbox(ctx, node, func(ctx context.Context, box *outbox.Outbox) (err error) {
+	if ch.relayRuns() && node.ClientID != "" {
+		err := ch.readOutbox(ctx, node, func(ctx context.Context, box *outbox.Outbox) (err error) {
 			cause, err = box.LastFailure(ctx)
 			return err
 		})
@@ -78,15 +79,15 @@ func (a *app) checkLastFailure(ctx context.Context, node sqlite.Node, reason, hi
 		}
 	}
 	if strings.HasPrefix(cause, presence.ErrNameInUse.Error()) {
-		return finding{"broker", stateFail, cause, nameInUseHint}
+		return Finding{"broker", StateFail, cause, nameInUseHint}
 	}
-	return finding{"broker", stateSkip, reason, hint}
+	return Finding{"broker", StateSkip, reason, hint}
 }
 
-func (a *app) readOutbox(ctx context.Context, node sqlite.Node, read func(context.Context, *outbox.Outbox) error) error {
-	ctx, cancel := context.WithTimeout(ctx, databaseTimeout)
+func (ch *checker) readOutbox(ctx context.Context, node sqlite.Node, read func(context.Context, *outbox.Outbox) error) error {
+	ctx, cancel := context.WithTimeout(ctx, cmdkit.DatabaseTimeout)
 	defer cancel()
-	store, err := sqlite.Open(ctx, a.db, sqlite.NodeSchema("", a.db), sqlite.Options{ReadOnly: true, Logger: a.Log})
+	store, err := sqlite.Open(ctx, ch.db, sqlite.NodeSchema("", ch.db), sqlite.Options{ReadOnly: true, Logger: ch.log})
 	if err != nil {
 		return err
 	}
@@ -95,7 +96,7 @@ func (a *app) readOutbox(ctx context.Context, node sqlite.Node, read func(contex
 }
 
 // lookAtState reads the node's state at the broker and judges it as the relay does. Without a database, the verdict is empty.
-func (a *app) lookAtState(ctx context.Context, q presence.Query, node sqlite.Node, name string) (r presence.Report, v presence.Decision, err error) {
+func (ch *checker) lookAtState(ctx context.Context, q presence.Query, node sqlite.Node, name string) (r presence.Report, v presence.Decision, err error) {
 	q.Self.Node, q.RetainedOnly = name, node.ClientID == "" || node.Instance == ""
 	describe := func(ctx context.Context, box *outbox.Outbox) error {
 		s, err := box.Standing(ctx)
@@ -108,7 +109,7 @@ func (a *app) lookAtState(ctx context.Context, q presence.Query, node sqlite.Nod
 		return err
 	}
 	if !q.RetainedOnly {
-		err = a.readOutbox(ctx, node, describe)
+		err = ch.readOutbox(ctx, node, describe)
 	}
 	if err == nil {
 		r, err = presence.Read(ctx, q)
@@ -116,13 +117,13 @@ func (a *app) lookAtState(ctx context.Context, q presence.Query, node sqlite.Nod
 	if err != nil || q.RetainedOnly {
 		return r, v, err
 	}
-	err = a.readOutbox(ctx, node, describe) // again, because a running node may have announced later shipments meanwhile
+	err = ch.readOutbox(ctx, node, describe) // again, because a running node may have announced later shipments meanwhile
 	return r, q.Self.Decide(r), err
 }
 
 // checkFeatures returns a warning if the broker refuses retained messages or wills. Neither test can replace a node's state:
 // the will is a probe, and the empty retained message is sent only if nothing is retained.
-func checkFeatures(ctx context.Context, o mqtt.Options, topic string, r presence.Report) (all []finding) {
+func checkFeatures(ctx context.Context, o mqtt.Options, topic string, r presence.Report) (all []Finding) {
 	refuses := func(will *mqtt.Will, retain bool) bool {
 		o.Will = will
 		c, err := mqtt.Dial(ctx, o)
@@ -143,11 +144,11 @@ func checkFeatures(ctx context.Context, o mqtt.Options, topic string, r presence
 		return errors.Is(sent.Error(), mqtt.ErrPeerClosed)
 	}
 	if r.Retained == nil && r.Invalid == nil && refuses(nil, true) {
-		all = append(all, finding{"retain", stateWarn, "the broker refuses retained messages; the node ships without them, and a rollback of its database may go undetected",
+		all = append(all, Finding{"retain", StateWarn, "the broker refuses retained messages; the node ships without them, and a rollback of its database may go undetected",
 			"allow retained messages, or always run postrider restore after a rollback"})
 	}
 	if refuses(&mqtt.Will{Topic: topic, Payload: presence.Probe{ID: rand.Text()}.Payload()}, false) {
-		all = append(all, finding{"will", stateWarn, "the broker refuses wills; the node ships without one, and folds are not told when it loses its connection", ""})
+		all = append(all, Finding{"will", StateWarn, "the broker refuses wills; the node ships without one, and folds are not told when it loses its connection", ""})
 	}
 	return all
 }

@@ -1,4 +1,4 @@
-package cli
+package doctor
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 
 	"postrider/executor"
 	"postrider/executor/query"
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
 )
@@ -29,7 +30,7 @@ type growthCheck struct {
 	bounds  []bound // those that are not known to be set
 	advice  string  // format of the hint, with a verb for the list of bounds
 
-	unknown finding // replaces the result if its check is set
+	unknown Finding // replaces the result if its check is set
 }
 
 // bound is a kind of data that accumulates, and the flags of which any one limits it.
@@ -39,7 +40,7 @@ type bound struct {
 }
 
 func growthUnknown(state, reason string) growthCheck {
-	return growthCheck{unknown: finding{"growth", state, reason, ""}}
+	return growthCheck{unknown: Finding{"growth", state, reason, ""}}
 }
 
 func checkNodeGrowth(ctx context.Context, store *sqlite.Store) growthCheck {
@@ -49,7 +50,7 @@ func checkNodeGrowth(ctx context.Context, store *sqlite.Store) growthCheck {
 		set, err = query.ReadBounds(ctx, store)
 	}
 	if err != nil {
-		return growthUnknown(stateWarn, err.Error())
+		return growthUnknown(StateWarn, err.Error())
 	}
 	g := growthCheck{Growth: growth, reserve: executor.Limits{MinFree: set.MinFree}.Reserve(growth.DiskBytes), advice: "to bound the size, start the node with %s"}
 	add := func(unset bool, data string, flags ...string) {
@@ -75,33 +76,33 @@ func (g growthCheck) daysLeft() (days float64, ok bool) {
 	return max(0, g.FreeBytes-g.reserve) / g.Day.PerDay, true
 }
 
-func (g growthCheck) finding() finding {
-	if g.unknown.check != "" {
+func (g growthCheck) finding() Finding {
+	if g.unknown.Check != "" {
 		return g.unknown
 	}
-	f := finding{"growth", stateOK, "", g.hint()}
+	f := Finding{"growth", StateOK, "", g.hint()}
 	switch {
 	case g.Day.Period < minGrowthHistory:
-		f.state, f.detail = stateSkip, "too little history: an estimate needs "+roughDuration(minGrowthHistory)+" between the first start and the last write"
+		f.State, f.Detail = StateSkip, "too little history: an estimate needs "+roughDuration(minGrowthHistory)+" between the first start and the last write"
 		return f
 	case g.Day.PerDay == 0:
-		f.detail = "the size was level over the last " + roughDuration(g.Day.Period)
+		f.Detail = "the size was level over the last " + roughDuration(g.Day.Period)
 	default:
-		f.detail = fmt.Sprintf("%s a day over the last %s", size(g.Day.PerDay), roughDuration(g.Day.Period))
+		f.Detail = fmt.Sprintf("%s a day over the last %s", cmdkit.Size(g.Day.PerDay), roughDuration(g.Day.Period))
 	}
 	if g.Week.Period >= 2*g.Day.Period && g.Week.PerDay > 0 {
-		f.detail += fmt.Sprintf(" (%s a day over %s)", size(g.Week.PerDay), roughDuration(g.Week.Period))
+		f.Detail += fmt.Sprintf(" (%s a day over %s)", cmdkit.Size(g.Week.PerDay), roughDuration(g.Week.Period))
 	} else if g.Day.PerDay == 0 {
-		f.hint = ""
+		f.Hint = ""
 	}
 	if days, ok := g.daysLeft(); ok {
 		limit := "the disk is full"
 		if g.reserve > 0 {
-			limit += " except for the " + size(g.reserve) + " of --min-free-disk"
+			limit += " except for the " + cmdkit.Size(g.reserve) + " of --min-free-disk"
 		}
-		f.detail += fmt.Sprintf("; at that rate, %s until %s", formatDaysLeft(days), limit)
+		f.Detail += fmt.Sprintf("; at that rate, %s until %s", formatDaysLeft(days), limit)
 		if days < warnDaysLeft && g.Day.Period >= warnGrowthHistory {
-			f.state = stateWarn
+			f.State = StateWarn
 		}
 	}
 	return f

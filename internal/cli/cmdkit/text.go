@@ -1,0 +1,56 @@
+package cmdkit
+
+import (
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"postrider/internal/record"
+)
+
+// Escape makes untrusted text safe to print on one line of a terminal. It replaces unprintable characters with Go escapes.
+// These include control characters, which can start terminal escape sequences, bidirectional controls and invalid UTF-8.
+func Escape(s string) string {
+	if strings.IndexFunc(s, func(r rune) bool { return !unicode.IsPrint(r) || r == utf8.RuneError }) < 0 {
+		return s
+	}
+	b := make([]byte, 0, len(s)+16)
+	for len(s) > 0 {
+		r, n := utf8.DecodeRuneInString(s)
+		switch {
+		case r == utf8.RuneError && n == 1:
+			b = fmt.Appendf(b, `\x%02x`, s[0])
+		case unicode.IsPrint(r):
+			b = append(b, s[:n]...)
+		default:
+			q := strconv.AppendQuoteRune(nil, r)
+			b = append(b, q[1:len(q)-1]...)
+		}
+		s = s[n:]
+	}
+	return string(b)
+}
+
+// Truncate shortens s to at most n bytes, at a character boundary, and appends an ellipsis if it removed anything.
+func Truncate(s string, n int) string {
+	if len(s) <= n {
+		return s
+	}
+	return record.Truncate(s, n) + "…"
+}
+
+// Size formats a number of bytes in binary units, such as "1.5 MiB".
+func Size(bytes float64) string {
+	if math.IsInf(bytes, 1) {
+		return "unlimited space"
+	}
+	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
+	i := 0
+	for ; bytes >= 1024 && i < len(units)-1; i++ {
+		bytes /= 1024
+	}
+	return fmt.Sprintf("%.*f %s", min(i, 1), bytes, units[i])
+}

@@ -1,0 +1,110 @@
+// Package doctor runs the checks of postrider doctor: the database, its host, the broker, the tools and the agents. It
+// never changes or creates a database, and the node may be running. Findings can contain untrusted text, which the
+// caller must escape.
+package doctor
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"postrider/agent"
+	"postrider/internal/cli/cmdkit"
+	"postrider/internal/host/tool"
+	"postrider/internal/ops"
+	"postrider/internal/record"
+	"postrider/node"
+)
+
+// Options selects what to check.
+type Options struct {
+	DB          string // path of a node or fold database
+	MissingHint string // replaces the default hint if DB does not exist
+	Log         *slog.Logger
+
+	Node        string      // node name to use if the database does not provide one
+	Broker      node.Broker // the zero value skips the broker check
+	Topics      record.Topics
+	Agents      []string // NAME=KIND:SPEC
+	StepTimeout time.Duration
+	Tools       tool.Options
+	Calls       node.Calls
+
+	tools agent.Tools // set once they are checked
+}
+
+// Finding is the result of one check.
+type Finding struct{ Check, State, Detail, Hint string }
+
+// The states of a finding. Only StateFail makes the command fail.
+const (
+	StateOK   = "ok"
+	StateWarn = "warn"
+	StateFail = "fail"
+	StateSkip = "skip" // nothing could be checked
+)
+
+// failedCheck returns the finding for a check that failed with err.
+func failedCheck(check string, err error) Finding {
+	hint := cmdkit.HintOf(err)
+	if hint == "" {
+		hint = cmdkit.DiagnosticHint(err)
+	}
+	return Finding{check, StateFail, err.Error(), hint}
+}
+
+// Report is the result of all checks.
+type Report struct {
+	Findings []Finding // in the order in which they are printed
+	growth   growthCheck
+}
+
+// JSON returns one of the report's findings as a JSON object.
+func (r Report) JSON(f Finding) []byte {
+	fields := []any{"check", f.Check, "state", f.State, "what", f.Detail, "do", f.Hint}
+	if f.Check == "growth" {
+		fields = append(fields, r.growth.fields()...)
+	}
+	return ops.Object(fields...)
+}
+
+// checker runs the checks that need the database's files.
+type checker struct {
+	db          string
+	missingHint string
+	log         *slog.Logger
+}
+
+// Run runs all checks. It returns an error only if ctx ends first; a check that fails is a finding.
+func Run(ctx context.Context, d Options) (Report, error) {
+	ch := &checker{db: d.DB, missingHint: d.MissingHint, log: d.Log}
+	store := ch.checkStore(ctx)
+	node := store.node
+	all := append(store.findings, ch.checkLocks(store.processes), ch.checkDisk(), store.growth.finding(),
+		checkEpoch(checkClock(time.Now(), store.wallUS), time.Now(), node.Epoch))
+	if node.Name == "" {
+		node.Name = d.Node
+	}
+	var each sync.WaitGroup // the broker and agent checks can be slow, so they run concurrently
+	var broker []Finding
+	rest := make([]Finding, len(d.Agents))
+	each.Go(func() { broker = ch.checkBrokers(ctx, d, node) })
+	tools, toolFindings, closeTools := checkTools(ctx, d)
+	defer closeTools()
+	withTools := d
+	withTools.tools = tools
+	for i, spec := range d.Agents {
+		each.Go(func() { rest[i] = checkAgent(ctx, withTools, spec) })
+	}
+	each.Wait()
+	if ctx.Err() != nil {
+		return Report{}, errors.New("the checks were interrupted")
+	}
+	if len(d.Agents) == 0 {
+		rest = append(rest, Finding{"agents", StateSkip, "no agent specified", "use --agent NAME=KIND:SPEC to check an agent"})
+	}
+	return Report{Findings: slices.Concat(all, broker, toolFindings, rest), growth: store.growth}, nil
+}
