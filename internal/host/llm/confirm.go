@@ -12,6 +12,9 @@ import (
 // A server error, a timeout or a lost connection does not show whether the request caused it. It is an outage at first, and
 // raises the step's failure score. From suspectScore on, probes show whether the server fails only for this conversation,
 // which must not hold the other runs.
+//
+// Below suspectScore, a server error adds 1, and a timeout or a lost connection adds 3. From there on, a server error goes
+// to confirm, a lost connection adds 1 and a timeout adds 2. A probe that fails too starts the confirmation again.
 const (
 	suspectScore = 5
 	giveUpScore  = 11 // ends an input that gets no reply although probes work
