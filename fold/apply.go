@@ -48,8 +48,8 @@ type conflict struct {
 	lsn int64
 }
 
-// batch is the state of one execution of Apply's write unit. A unit may run more than once, so each execution starts with a
-// new batch.
+// batch is the state of one execution of Apply's write unit. A unit may run more than once, so each execution starts
+// with a new batch.
 type batch struct {
 	f         *Fold
 	feed      *feedWriter
@@ -62,12 +62,14 @@ type batch struct {
 	reason    error
 }
 
-// Apply stores a batch of messages in one transaction, and returns a nil error only after the commit is synced to disk. After
-// an error, either nothing was stored or the outcome is unknown (sqlite.ErrCommitUnknown). In both cases, apply the batch again.
+// Apply stores a batch of messages in one transaction, and returns a nil error only after the commit is synced to disk.
+// After an error, either nothing was stored or the outcome is unknown (sqlite.ErrCommitUnknown). In both cases, apply
+// the batch again.
 func (f *Fold) Apply(ctx context.Context, arrived []Arrived) (Result, error) {
 	if len(arrived) == 0 {
 		return Result{}, nil
 	}
+
 	var b *batch
 	err := f.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
 		b = &batch{f: f, branches: map[branchName]*branchRow{}, epochs: map[epochKey]bool{}}
@@ -82,6 +84,7 @@ func (f *Fold) Apply(ctx context.Context, arrived []Arrived) (Result, error) {
 	if err != nil {
 		return Result{}, fmt.Errorf("apply %d records: %w", len(arrived), err)
 	}
+
 	f.spans.update(b.feed)
 	f.mu.Lock()
 	if len(f.cached)+len(b.branches) > maxCached || f.cachedAt != b.feed.forgets {
@@ -92,8 +95,10 @@ func (f *Fold) Apply(ctx context.Context, arrived []Arrived) (Result, error) {
 		f.cached[name] = *row
 	}
 	f.mu.Unlock()
+
 	if b.result.Malformed > 0 && f.throttle.Allow("malformed") {
-		f.log.Warn("skipped malformed messages", "malformed", b.result.Malformed, "first_topic", b.topic, "err", b.reason)
+		f.log.Warn("skipped malformed messages",
+			"malformed", b.result.Malformed, "first_topic", b.topic, "err", b.reason)
 	}
 	f.metrics.count(b.result)
 	if b.regrouped {
@@ -101,9 +106,11 @@ func (f *Fold) Apply(ctx context.Context, arrived []Arrived) (Result, error) {
 			f.log.Warn("cannot count the databases of each node", "err", err)
 		}
 	}
+
 	for i, c := range b.conflicts[:min(len(b.conflicts), maxConflictLines)] {
-		f.log.Error("conflicting content for one record; keeping both versions and showing the smaller hash", "node", c.at.node,
-			"tenant", c.at.key.Tenant, "run", c.at.key.Run, "branch", c.at.key.Branch, "lsn", c.lsn, "conflict", i+1, "of", len(b.conflicts))
+		f.log.Error("conflicting content for one record; keeping both versions and showing the smaller hash",
+			"node", c.at.node, "tenant", c.at.key.Tenant, "run", c.at.key.Run, "branch", c.at.key.Branch, "lsn", c.lsn,
+			"conflict", i+1, "of", len(b.conflicts))
 	}
 	return b.result, nil
 }
@@ -120,6 +127,7 @@ func (b *batch) apply(ctx context.Context, tx *sqlite.Tx, arrived []Arrived) err
 			b.result.Told++
 			continue
 		}
+
 		if err == nil {
 			opened, err = validateEvent(&a.Record)
 		}
@@ -129,10 +137,12 @@ func (b *batch) apply(ctx context.Context, tx *sqlite.Tx, arrived []Arrived) err
 			}
 			continue
 		}
+
 		if err := b.store(ctx, tx, a, opened); err != nil {
 			return fmt.Errorf("store LSN %d of %s: %w", a.Record.LSN, a.Record.Source(), err)
 		}
 	}
+
 	if b.result.Duplicates == 0 {
 		return nil
 	}
@@ -146,8 +156,10 @@ func (b *batch) store(ctx context.Context, tx *sqlite.Tx, a *Arrived, opened rec
 	if err != nil {
 		return err
 	}
+
 	added, err := b.insert(ctx, tx, branch, r)
 	a.added = added
+
 	// Only a restored node may supersede events. A branch.opened event confirms the end of its parent, which is older.
 	if err == nil && (r.Confirmed > r.Epoch || r.Confirmed > 0 && opened.Parent != "") {
 		err = b.confirm(ctx, tx, branch, r, opened)
@@ -155,6 +167,7 @@ func (b *batch) store(ctx context.Context, tx *sqlite.Tx, a *Arrived, opened rec
 	if err != nil || !added {
 		return err
 	}
+
 	switch {
 	case r.LSN == 1:
 		if _, _, err = tx.Exec(ctx, "UPDATE branch SET known = 1 WHERE id = ? AND known = 0", branch.id); err == nil {
@@ -167,6 +180,7 @@ func (b *batch) store(ctx context.Context, tx *sqlite.Tx, a *Arrived, opened rec
 			err = b.addRestore(ctx, tx, branch.node, r.Epoch, restored.BackupEpoch)
 		}
 	}
+
 	if err == nil && r.IsMark() {
 		err = retryLateMark(ctx, tx, branch.id, r.LSN)
 	}
@@ -180,11 +194,13 @@ func (b *batch) store(ctx context.Context, tx *sqlite.Tx, a *Arrived, opened rec
 func (b *batch) checkPredecessor(ctx context.Context, tx *sqlite.Tx, branch *branchRow, r *record.Record) error {
 	held := r.PrevLSN == 0 || r.PrevLSN == branch.last
 	if !held {
-		err := tx.Get(ctx, "SELECT EXISTS (SELECT 1 FROM record WHERE branch = ? AND lsn = ? AND shown = 1)", []any{branch.id, r.PrevLSN}, &held)
+		err := tx.Get(ctx, "SELECT EXISTS (SELECT 1 FROM record WHERE branch = ? AND lsn = ? AND shown = 1)",
+			[]any{branch.id, r.PrevLSN}, &held)
 		if err != nil {
 			return err
 		}
 	}
+
 	branch.last = r.LSN
 	if held {
 		return nil
@@ -206,15 +222,27 @@ func (b *batch) branch(ctx context.Context, tx *sqlite.Tx, r *record.Record, exp
 		b.f.mu.Unlock()
 		row = &known
 	}
+
 	if row.id == 0 && expected { // cheaper than the upserts, which a branch known only from a hole may still need
-		err := tx.Get(ctx, `SELECT coalesce(max(b.id), 0), coalesce(b.db, ''), coalesce(b.epoch, 0), coalesce(b.gen, 0), coalesce(n.id, 0), coalesce(r.id, 0)
-			FROM node n CROSS JOIN run r ON r.tenant = ?2 AND r.name = ?3 AND r.node = n.id CROSS JOIN branch b ON b.run = r.id AND b.ulid = ?4
+		err := tx.Get(ctx, `
+			SELECT
+				coalesce(max(b.id), 0),
+				coalesce(b.db, ''),
+				coalesce(b.epoch, 0),
+				coalesce(b.gen, 0),
+				coalesce(n.id, 0),
+				coalesce(r.id, 0)
+			FROM node n
+			CROSS JOIN run r ON r.tenant = ?2 AND r.name = ?3 AND r.node = n.id
+			CROSS JOIN branch b ON b.run = r.id AND b.ulid = ?4
 			WHERE n.name = ?1 AND b.epoch BETWEEN 1 AND n.epoch`,
-			[]any{r.Node, r.Key.Tenant, r.Key.Run, r.Key.Branch}, &row.id, &row.db, &row.epoch, &row.gen, &row.node, &row.run)
+			[]any{r.Node, r.Key.Tenant, r.Key.Run, r.Key.Branch},
+			&row.id, &row.db, &row.epoch, &row.gen, &row.node, &row.run)
 		if err != nil {
 			return nil, err
 		}
 	}
+
 	if row.id == 0 || r.DB > row.db || r.Epoch > row.epoch || r.Gen > row.gen {
 		var err error
 		if row.node, err = upsertNode(ctx, tx, r.Node, r.Epoch); err != nil {
@@ -223,6 +251,7 @@ func (b *batch) branch(ctx context.Context, tx *sqlite.Tx, r *record.Record, exp
 		if row.run, err = upsertRun(ctx, tx, r.Key.Tenant, r.Key.Run, row.node); err != nil {
 			return nil, err
 		}
+
 		row.db, row.epoch, row.gen = r.DB, r.Epoch, r.Gen
 		if err := b.upsertBranch(ctx, tx, row, r.Key.Branch); err != nil {
 			return nil, err
@@ -231,22 +260,25 @@ func (b *batch) branch(ctx context.Context, tx *sqlite.Tx, r *record.Record, exp
 			return nil, err
 		}
 	}
+
 	b.branches[name] = row
 	return row, nil
 }
 
-// storeMalformed keeps a message that is not a valid event. It is acknowledged like the others, because a redelivery would
-// fail in the same way.
+// storeMalformed keeps a message that is not a valid event. It is acknowledged like the others, because a redelivery
+// would fail in the same way.
 func (b *batch) storeMalformed(ctx context.Context, tx *sqlite.Tx, a *Arrived, reason error) error {
 	if b.result.Malformed++; b.reason == nil {
 		b.topic, b.reason = a.Topic, reason
 	}
+
 	head := append([]byte{}, a.Payload[:min(len(a.Payload), maxMalformedPayload)]...)
 	_, id, err := tx.Exec(ctx, "INSERT INTO malformed (topic, reason, at_us, size, payload) VALUES (?, ?, ?, ?, ?)",
 		a.Topic, reason.Error(), tx.NowUS, len(a.Payload)+a.discarded, head)
 	if err != nil {
 		return err
 	}
+
 	_, _, err = tx.Exec(ctx, "DELETE FROM malformed WHERE id <= ?", id-maxMalformed)
 	return err
 }

@@ -8,8 +8,8 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// legacyHeadsPage is the number of branches from which the heads of an earlier version may be followed by more. Such nodes
-// do not mark their messages as partial.
+// legacyHeadsPage is the number of branches from which the heads of an earlier version may be followed by more. Such
+// nodes do not mark their messages as partial.
 const legacyHeadsPage = 256
 
 // applyControl stores the contents of a control message.
@@ -25,8 +25,8 @@ func (b *batch) applyControl(ctx context.Context, tx *sqlite.Tx, t *controlMessa
 	return nil
 }
 
-// applyHeads records which branches a node has shipped, and how far. Every fold receives the reply to any fold's request,
-// so the cursor advances only if the reply starts at or before it.
+// applyHeads records which branches a node has shipped, and how far. Every fold receives the reply to any fold's
+// request, so the cursor advances only if the reply starts at or before it.
 func (b *batch) applyHeads(ctx context.Context, tx *sqlite.Tx, where record.Topic, h *control.Heads) error {
 	node, err := upsertNode(ctx, tx, h.Node, h.Epoch)
 	if err != nil {
@@ -35,6 +35,7 @@ func (b *batch) applyHeads(ctx context.Context, tx *sqlite.Tx, where record.Topi
 	if err := b.addEpoch(ctx, tx, node, h.DB, h.Epoch); err != nil {
 		return err
 	}
+
 	for _, head := range h.Runs {
 		run, err := upsertRun(ctx, tx, where.Tenant, head.Run, node)
 		if err != nil {
@@ -44,22 +45,28 @@ func (b *batch) applyHeads(ctx context.Context, tx *sqlite.Tx, where record.Topi
 		if err != nil {
 			return err
 		}
+
 		if err := applyHead(ctx, tx, id, h, head); err != nil {
 			return err
 		}
 		if err := b.addRestore(ctx, tx, node, h.Epoch, head.Epoch); err != nil {
 			return err
 		}
+
 		var held bool
-		if err := tx.Get(ctx, "SELECT EXISTS (SELECT 1 FROM record WHERE branch = ? AND lsn = ? AND shown = 1)", []any{id, head.EventLSN}, &held); err != nil {
+		if err := tx.Get(ctx, "SELECT EXISTS (SELECT 1 FROM record WHERE branch = ? AND lsn = ? AND shown = 1)",
+			[]any{id, head.EventLSN}, &held); err != nil {
 			return err
 		}
+
 		if head.Epoch < h.Epoch { // the restore may have brought back an expired run
 			b.feed.touch(run)
-			if _, _, err := tx.Exec(ctx, "UPDATE branch SET gone_us = NULL WHERE id = ? AND gone_us IS NOT NULL", id); err != nil {
+			if _, _, err := tx.Exec(ctx, "UPDATE branch SET gone_us = NULL WHERE id = ? AND gone_us IS NOT NULL",
+				id); err != nil {
 				return err
 			}
 		}
+
 		// Runs that a restore had ended were not checked for gaps.
 		if !held && head.EventLSN > 0 || head.Epoch < h.Epoch {
 			if err := queueGapCheck(ctx, tx, run); err != nil {
@@ -67,15 +74,32 @@ func (b *batch) applyHeads(ctx context.Context, tx *sqlite.Tx, where record.Topi
 			}
 		}
 	}
+
 	// The cursor follows the database that replied last, because only one database ships under a name at a time.
-	_, _, err = tx.Exec(ctx, `INSERT INTO cursor (tenant, part, node, epoch, seq, db, partial, expired) SELECT ?1, ?2, ?3, ?4, ?5, ?7, ?8, ?9 WHERE ?6 = 0
-			OR EXISTS (SELECT 1 FROM cursor WHERE tenant = ?1 AND part = ?2 AND node = ?3 AND epoch = ?4 AND db = ?7 AND seq >= ?6)
-		ON CONFLICT DO UPDATE SET epoch = excluded.epoch, seq = excluded.seq, db = excluded.db, partial = excluded.partial, expired = excluded.expired
-			WHERE (excluded.epoch, excluded.seq) > (epoch, seq) OR excluded.db <> db OR db = '' AND excluded.epoch <> epoch`,
-		where.Tenant, where.Part, node, h.Epoch, h.Seq, h.After, h.DB, bit(h.Partial || h.DB == "" && len(h.Runs) >= legacyHeadsPage), h.Expired)
+	_, _, err = tx.Exec(ctx, `
+		INSERT INTO cursor (tenant, part, node, epoch, seq, db, partial, expired)
+		SELECT ?1, ?2, ?3, ?4, ?5, ?7, ?8, ?9
+		WHERE ?6 = 0
+			OR EXISTS (
+				SELECT 1
+				FROM cursor
+				WHERE tenant = ?1 AND part = ?2 AND node = ?3 AND epoch = ?4 AND db = ?7 AND seq >= ?6
+			)
+		ON CONFLICT DO UPDATE SET
+			epoch = excluded.epoch,
+			seq = excluded.seq,
+			db = excluded.db,
+			partial = excluded.partial,
+			expired = excluded.expired
+		WHERE (excluded.epoch, excluded.seq) > (epoch, seq)
+			OR excluded.db <> db
+			OR db = '' AND excluded.epoch <> epoch`,
+		where.Tenant, where.Part, node, h.Epoch, h.Seq, h.After, h.DB,
+		bit(h.Partial || h.DB == "" && len(h.Runs) >= legacyHeadsPage), h.Expired)
 	if err != nil {
 		return err
 	}
+
 	b.feed.decide[nodePartition{node, partition{where.Tenant, where.Part}}] = true
 	return markGone(ctx, tx, node, where, h)
 }
@@ -83,12 +107,22 @@ func (b *batch) applyHeads(ctx context.Context, tx *sqlite.Tx, where record.Topi
 // applyHead records the head of one branch, unless a newer head is stored. If the head reports a new requeue, applyHead
 // schedules a resend request for every event on the branch for which only a mark is stored.
 func applyHead(ctx context.Context, tx *sqlite.Tx, branch int64, h *control.Heads, head control.Head) error {
-	n, _, err := tx.Exec(ctx, `UPDATE branch SET kept_epoch = ?1, heads_seq = ?2, heads_live = ?3, heads_lsn = ?4, requeue_seq = iif(kept_epoch = ?1, requeue_seq, 0)
-		WHERE id = ?5 AND (kept_epoch IS NULL OR (kept_epoch, heads_seq) < (?1, ?2))`, h.Epoch, h.Seq, bit(head.Live), head.EventLSN, branch)
+	n, _, err := tx.Exec(ctx, `
+		UPDATE branch
+		SET
+			kept_epoch = ?1,
+			heads_seq = ?2,
+			heads_live = ?3,
+			heads_lsn = ?4,
+			requeue_seq = iif(kept_epoch = ?1, requeue_seq, 0)
+		WHERE id = ?5 AND (kept_epoch IS NULL OR (kept_epoch, heads_seq) < (?1, ?2))`,
+		h.Epoch, h.Seq, bit(head.Live), head.EventLSN, branch)
 	if err != nil || n == 0 || head.RequeueSeq == 0 {
 		return err
 	}
-	n, _, err = tx.Exec(ctx, "UPDATE branch SET requeue_seq = ?1 WHERE id = ?2 AND requeue_seq < ?1", head.RequeueSeq, branch)
+
+	n, _, err = tx.Exec(ctx, "UPDATE branch SET requeue_seq = ?1 WHERE id = ?2 AND requeue_seq < ?1",
+		head.RequeueSeq, branch)
 	if err == nil && n > 0 {
 		_, _, err = tx.Exec(ctx, retryMarks+" AND branch = ? ON CONFLICT DO UPDATE SET times = 0", branch)
 	}
@@ -105,24 +139,40 @@ func (b *batch) applyHole(ctx context.Context, tx *sqlite.Tx, where record.Topic
 	if err != nil {
 		return err
 	}
+
 	db := h.DB
 	if h.Epoch == 0 { // the node does not know the branch, which is no news if it may belong to another database
 		var foreign bool
-		err := tx.Get(ctx, `SELECT EXISTS (SELECT 1 FROM branch b JOIN epoch e ON e.node = ?1 AND e.db = b.db AND e.epoch = b.epoch
-			WHERE b.run = ?2 AND b.ulid = ?3 AND iif(?4 = '', b.db <> '' OR e.latest < (SELECT epoch FROM node WHERE id = ?1), e.owner <> ?4))`,
+		err := tx.Get(ctx, `
+			SELECT EXISTS (
+				SELECT 1
+				FROM branch b
+				JOIN epoch e ON e.node = ?1 AND e.db = b.db AND e.epoch = b.epoch
+				WHERE b.run = ?2
+					AND b.ulid = ?3
+					AND iif(?4 = '', b.db <> '' OR e.latest < (SELECT epoch FROM node WHERE id = ?1), e.owner <> ?4)
+			)`,
 			[]any{node, run, h.Branch, h.DB}, &foreign)
 		if err != nil || foreign {
 			return err
 		}
 		db = ""
 	}
+
 	b.feed.touch(run)
-	branch, err := b.linkBranchFromHead(ctx, tx, node, run, db, control.Head{Branch: h.Branch, Gen: h.Gen, Epoch: h.Epoch, Parent: h.Parent, ForkLSN: h.ForkLSN})
+	branch, err := b.linkBranchFromHead(ctx, tx, node, run, db, control.Head{
+		Branch:  h.Branch,
+		Gen:     h.Gen,
+		Epoch:   h.Epoch,
+		Parent:  h.Parent,
+		ForkLSN: h.ForkLSN,
+	})
 	if err == nil {
 		_, _, err = tx.Exec(ctx, "DELETE FROM hole WHERE branch = ? AND lo >= ? AND hi <= ?", branch, h.From, h.To)
 	}
 	if err == nil {
-		_, _, err = tx.Exec(ctx, "INSERT INTO hole (branch, lo, hi, at_us) VALUES (?, ?, ?, ?) ON CONFLICT DO NOTHING", branch, h.From, h.To, tx.NowUS)
+		_, _, err = tx.Exec(ctx, "INSERT INTO hole (branch, lo, hi, at_us) VALUES (?, ?, ?, ?) ON CONFLICT DO NOTHING",
+			branch, h.From, h.To, tx.NowUS)
 	}
 	return err
 }

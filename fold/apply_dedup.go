@@ -10,11 +10,14 @@ import (
 )
 
 // insert stores a record unless it is a duplicate. The common case, a new key, takes one statement and no hashing.
-func (b *batch) insert(ctx context.Context, tx *sqlite.Tx, branch *branchRow, r *record.Record) (added bool, err error) {
+func (b *batch) insert(
+	ctx context.Context, tx *sqlite.Tx, branch *branchRow, r *record.Record,
+) (added bool, err error) {
 	s, err := b.feed.span(ctx, tx, branch.id)
 	if err != nil {
 		return false, err
 	}
+
 	if r.LSN <= s.pruned {
 		if pruned, err := isPruned(ctx, tx, branch.id, r.LSN); pruned || err != nil {
 			b.result.Duplicates++
@@ -24,7 +27,9 @@ func (b *batch) insert(ctx context.Context, tx *sqlite.Tx, branch *branchRow, r 
 	if _, confirmed := b.f.confirmedBranches.Load(branch.id); confirmed { // the event may be superseded
 		return b.insertVersion(ctx, tx, branch, r)
 	}
-	n, id, err := tx.Exec(ctx, insertRecord+" ON CONFLICT (branch, lsn) WHERE shown = 1 DO NOTHING", columns(tx, branch.id, r, true)...)
+
+	n, id, err := tx.Exec(ctx, insertRecord+" ON CONFLICT (branch, lsn) WHERE shown = 1 DO NOTHING",
+		columns(tx, branch.id, r, true)...)
 	if err != nil {
 		return false, err
 	}
@@ -32,11 +37,15 @@ func (b *batch) insert(ctx context.Context, tx *sqlite.Tx, branch *branchRow, r 
 		b.result.Stored++
 		return true, b.feed.stored(ctx, tx, branch, s, id, r)
 	}
+
 	return b.insertVersion(ctx, tx, branch, r)
 }
 
-const insertRecord = `INSERT INTO record
-	(branch, lsn, prevlsn, shown, mark, step, occurred_us, recorded_us, arrived_us, type, subject, correlation, causation, trace, data)
+const insertRecord = `
+	INSERT INTO record (
+		branch, lsn, prevlsn, shown, mark, step, occurred_us, recorded_us, arrived_us,
+		type, subject, correlation, causation, trace, data
+	)
 	VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`
 
 func columns(tx *sqlite.Tx, branch int64, r *record.Record, shown bool) []any {
@@ -44,8 +53,10 @@ func columns(tx *sqlite.Tx, branch int64, r *record.Record, shown bool) []any {
 	if data == nil {
 		data = []byte("null") // the wire form of absent data; a nil slice would bind SQL NULL
 	}
-	return []any{branch, r.LSN, r.PrevLSN, bit(shown), bit(r.IsMark()), r.Step, r.Occurred, r.Recorded, tx.NowUS,
-		r.Type, r.Subject, r.Correlation, r.Causation, r.Trace, data}
+	return []any{
+		branch, r.LSN, r.PrevLSN, bit(shown), bit(r.IsMark()), r.Step, r.Occurred, r.Recorded, tx.NowUS,
+		r.Type, r.Subject, r.Correlation, r.Causation, r.Trace, data,
+	}
 }
 
 func bit(v bool) int64 {
@@ -64,20 +75,27 @@ type rank struct {
 }
 
 func (s rank) compare(t rank) int {
-	return cmp.Or(cmp.Compare(bit(s.mark), bit(t.mark)), bytes.Compare(s.hash[:], t.hash[:]), cmp.Compare(s.prevLSN, t.prevLSN))
+	return cmp.Or(
+		cmp.Compare(bit(s.mark), bit(t.mark)),
+		bytes.Compare(s.hash[:], t.hash[:]),
+		cmp.Compare(s.prevLSN, t.prevLSN),
+	)
 }
 
 func rankOf(r *record.Record) rank {
 	return rank{r.IsMark(), record.ContentHash(r), r.PrevLSN}
 }
 
-// insertVersion handles a key that may already exist. A duplicate adds nothing. Any other version is stored, and reselect
-// decides which one is shown.
-func (b *batch) insertVersion(ctx context.Context, tx *sqlite.Tx, branch *branchRow, r *record.Record) (added bool, err error) {
+// insertVersion handles a key that may already exist. A duplicate adds nothing. Any other version is stored, and
+// reselect decides which one is shown.
+func (b *batch) insertVersion(
+	ctx context.Context, tx *sqlite.Tx, branch *branchRow, r *record.Record,
+) (added bool, err error) {
 	stored, err := storedVersions(ctx, tx, branch.id, r.LSN-1, r.LSN)
 	if err != nil {
 		return false, err
 	}
+
 	own, records := rankOf(r), 0
 	for _, v := range stored {
 		if v.rank == own {
@@ -86,9 +104,11 @@ func (b *batch) insertVersion(ctx context.Context, tx *sqlite.Tx, branch *branch
 		}
 		records += int(1 - bit(v.mark))
 	}
+
 	if _, _, err := tx.Exec(ctx, insertRecord, columns(tx, branch.id, r, false)...); err != nil {
 		return false, err
 	}
+
 	switch {
 	case len(stored) == 0:
 		b.result.Stored++
@@ -101,6 +121,7 @@ func (b *batch) insertVersion(ctx context.Context, tx *sqlite.Tx, branch *branch
 			return false, err
 		}
 	}
+
 	return true, b.reselect(ctx, tx, branch.run, branch.id, r.LSN-1, r.LSN)
 }
 
@@ -119,6 +140,7 @@ func storedVersions(ctx context.Context, tx *sqlite.Tx, branch, lo, hi int64) (l
 		return nil, err
 	}
 	defer rows.Close()
+
 	for rows.Next() {
 		r := record.Record{Kind: record.Event}
 		var id int64

@@ -10,14 +10,14 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// Several databases can use one node name, for example after a device was replaced. Their epochs are unrelated, so the fold
-// groups the epochs by database and compares them only within a group. The group is called the epoch's owner.
+// Several databases can use one node name, for example after a device was replaced. Their epochs are unrelated, so the
+// fold groups the epochs by database and compares them only within a group. The group is called the epoch's owner.
 //
-// A current node sends its database ID, which is the owner. An earlier version sends none. Its epochs are grouped by the
-// restores that connect them, and a group joins a database ID once that ID appears with one of the group's epochs.
+// A current node sends its database ID, which is the owner. An earlier version sends none. Its epochs are grouped by
+// the restores that connect them, and a group joins a database ID once that ID appears with one of the group's epochs.
 //
-// Tables epoch and restore only ever gain rows, and regroupSQL derives the owners from all of them. The result therefore
-// does not depend on the order of arrival.
+// Tables epoch and restore only ever gain rows, and regroupSQL derives the owners from all of them. The result
+// therefore does not depend on the order of arrival.
 
 // unnamedOwner starts the owner of a group of epochs that has no database ID. The group's first epoch follows.
 const unnamedOwner = "epoch-"
@@ -25,14 +25,25 @@ const unnamedOwner = "epoch-"
 // regroupSQL updates the derived columns of table epoch for the nodes whose row ID is between ?1 and ?2.
 var regroupSQL = [...]string{
 	`WITH RECURSIVE connected (node, start, epoch) AS (
-		SELECT node, epoch, epoch FROM epoch WHERE db = '' AND node BETWEEN ?1 AND ?2
-		UNION SELECT c.node, c.start, iif(s.epoch = c.epoch, s.backup_epoch, s.epoch)
-		FROM connected c JOIN restore s ON s.node = c.node AND c.epoch IN (s.epoch, s.backup_epoch))
-	UPDATE epoch SET owner = g.owner FROM (
+		SELECT node, epoch, epoch
+		FROM epoch
+		WHERE db = '' AND node BETWEEN ?1 AND ?2
+		UNION
+		SELECT c.node, c.start, iif(s.epoch = c.epoch, s.backup_epoch, s.epoch)
+		FROM connected c
+		JOIN restore s ON s.node = c.node AND c.epoch IN (s.epoch, s.backup_epoch)
+	)
+	UPDATE epoch
+	SET owner = g.owner
+	FROM (
 		SELECT c.node, c.start, coalesce(min(e.db), '` + unnamedOwner + `' || min(c.epoch)) AS owner
-		FROM connected c LEFT JOIN epoch e ON e.node = c.node AND e.epoch = c.epoch AND e.db <> '' GROUP BY c.node, c.start) g
+		FROM connected c
+		LEFT JOIN epoch e ON e.node = c.node AND e.epoch = c.epoch AND e.db <> ''
+		GROUP BY c.node, c.start
+	) g
 	WHERE epoch.node = g.node AND epoch.db = '' AND epoch.epoch = g.start`,
-	`UPDATE epoch SET latest = (SELECT max(e.epoch) FROM epoch e WHERE e.node = epoch.node AND e.owner = epoch.owner)
+	`UPDATE epoch
+	SET latest = (SELECT max(e.epoch) FROM epoch e WHERE e.node = epoch.node AND e.owner = epoch.owner)
 	WHERE node BETWEEN ?1 AND ?2`,
 }
 
@@ -58,7 +69,9 @@ func (b *batch) addEpoch(ctx context.Context, tx *sqlite.Tx, node int64, db stri
 		return nil
 	}
 	b.epochs[key] = true
-	return b.regroupAfter(ctx, tx, node, "INSERT INTO epoch (node, db, epoch, owner, latest) VALUES (?1, ?2, ?3, ?2, ?3) ON CONFLICT DO NOTHING", db, epoch)
+	return b.regroupAfter(ctx, tx, node,
+		"INSERT INTO epoch (node, db, epoch, owner, latest) VALUES (?1, ?2, ?3, ?2, ?3) ON CONFLICT DO NOTHING",
+		db, epoch)
 }
 
 // addRestore records that a node's epoch was started by restoring a backup from backupEpoch.
@@ -66,15 +79,22 @@ func (b *batch) addRestore(ctx context.Context, tx *sqlite.Tx, node, epoch, back
 	if backupEpoch <= 0 || backupEpoch >= epoch {
 		return nil
 	}
-	return b.regroupAfter(ctx, tx, node, "INSERT INTO restore (node, epoch, backup_epoch) VALUES (?1, ?2, ?3) ON CONFLICT DO NOTHING", epoch, backupEpoch)
+	return b.regroupAfter(ctx, tx, node,
+		"INSERT INTO restore (node, epoch, backup_epoch) VALUES (?1, ?2, ?3) ON CONFLICT DO NOTHING",
+		epoch, backupEpoch)
 }
 
-// addForkRestores records the restores that the parent and the children of a branch prove: only a restore can open a branch
-// in a later epoch than its parent's.
+// addForkRestores records the restores that the parent and the children of a branch prove: only a restore can open a
+// branch in a later epoch than its parent's.
 func (b *batch) addForkRestores(ctx context.Context, tx *sqlite.Tx, node, run, branch int64) error {
-	return b.regroupAfter(ctx, tx, node, `INSERT INTO restore (node, epoch, backup_epoch)
-		SELECT ?1, c.epoch, p.epoch FROM branch c JOIN branch p ON p.id = c.parent
-		WHERE c.run = ?2 AND ?3 IN (c.id, c.parent) AND p.epoch > 0 AND p.epoch < c.epoch ON CONFLICT DO NOTHING`, run, branch)
+	return b.regroupAfter(ctx, tx, node, `
+		INSERT INTO restore (node, epoch, backup_epoch)
+		SELECT ?1, c.epoch, p.epoch
+		FROM branch c
+		JOIN branch p ON p.id = c.parent
+		WHERE c.run = ?2 AND ?3 IN (c.id, c.parent) AND p.epoch > 0 AND p.epoch < c.epoch
+		ON CONFLICT DO NOTHING`,
+		run, branch)
 }
 
 // regroupAfter runs an insert whose first parameter is node, and regroups the node's epochs if it added a row.
@@ -83,6 +103,7 @@ func (b *batch) regroupAfter(ctx context.Context, tx *sqlite.Tx, node int64, ins
 	if err != nil || n == 0 {
 		return err
 	}
+
 	b.regrouped, b.feed.regrouped[node] = true, true
 	for _, query := range regroupSQL {
 		if _, _, err := tx.Exec(ctx, query, node, node); err != nil {
@@ -92,13 +113,14 @@ func (b *batch) regroupAfter(ctx context.Context, tx *sqlite.Tx, node int64, ins
 	return nil
 }
 
-// applyBirth records the database that a node announces. A birth without a database ID says nothing about history, because
-// its epoch may belong to a restored database or to a new one.
+// applyBirth records the database that a node announces. A birth without a database ID says nothing about history,
+// because its epoch may belong to a restored database or to a new one.
 func (b *batch) applyBirth(ctx context.Context, tx *sqlite.Tx, m *control.Birth) error {
 	node, err := upsertNode(ctx, tx, m.Node, m.Epoch)
 	if err != nil || m.DB == "" {
 		return err
 	}
+
 	if err := b.addEpoch(ctx, tx, node, m.DB, m.Epoch); err != nil {
 		return err
 	}
@@ -107,6 +129,7 @@ func (b *batch) applyBirth(ctx context.Context, tx *sqlite.Tx, m *control.Birth)
 			return err
 		}
 	}
+
 	return b.addRestore(ctx, tx, node, m.Epoch, m.BackupEpoch)
 }
 
@@ -124,15 +147,26 @@ const sharedNamesSQL = "SELECT node FROM epoch GROUP BY node HAVING min(owner) <
 
 // sharedDatabases lists the databases that share their node name with another, sorted by node and epoch.
 func sharedDatabases(ctx context.Context, tx *sql.Tx) (list []Database, err error) {
-	rows, err := tx.QueryContext(ctx, `WITH counted AS MATERIALIZED (SELECT h.node, h.owner, count(*) AS runs FROM head h
-			WHERE h.known = 1 AND h.node IN (`+sharedNamesSQL+`) GROUP BY h.node, h.owner)
+	rows, err := tx.QueryContext(ctx, `
+		WITH counted AS MATERIALIZED (
+			SELECT h.node, h.owner, count(*) AS runs
+			FROM head h
+			WHERE h.known = 1 AND h.node IN (`+sharedNamesSQL+`)
+			GROUP BY h.node, h.owner
+		)
 		SELECT DISTINCT n.name, e.owner, e.latest, coalesce(c.runs, 0)
-		FROM epoch e JOIN node n ON n.id = e.node LEFT JOIN counted c ON c.node = e.node AND c.owner = e.owner
-		WHERE e.node IN (`+sharedNamesSQL+`) ORDER BY n.name, e.latest, e.owner LIMIT ?`, maxFindings)
+		FROM epoch e
+		JOIN node n ON n.id = e.node
+		LEFT JOIN counted c ON c.node = e.node AND c.owner = e.owner
+		WHERE e.node IN (`+sharedNamesSQL+`)
+		ORDER BY n.name, e.latest, e.owner
+		LIMIT ?`,
+		maxFindings)
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
+
 	for rows.Next() {
 		var d Database
 		if err := rows.Scan(&d.Node, &d.ID, &d.Epoch, &d.Runs); err != nil {
@@ -146,12 +180,18 @@ func sharedDatabases(ctx context.Context, tx *sql.Tx) (list []Database, err erro
 // reportSharedNames logs each node name that has gained a database since the last call, and updates the metric.
 func (f *Fold) reportSharedNames(ctx context.Context) error {
 	f.regroups.Add(1)
-	rows, err := f.store.Query(ctx, `SELECT n.name, count(DISTINCT e.owner) AS databases FROM epoch e JOIN node n ON n.id = e.node
-		GROUP BY e.node HAVING databases > 1`)
+
+	rows, err := f.store.Query(ctx, `
+		SELECT n.name, count(DISTINCT e.owner) AS databases
+		FROM epoch e
+		JOIN node n ON n.id = e.node
+		GROUP BY e.node
+		HAVING databases > 1`)
 	if err != nil {
 		return err
 	}
 	defer rows.Close()
+
 	shared := map[string]int{}
 	for rows.Next() {
 		var node string
@@ -164,13 +204,17 @@ func (f *Fold) reportSharedNames(ctx context.Context) error {
 	if err := rows.Err(); err != nil {
 		return err
 	}
+
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	for node, databases := range shared {
 		if f.sharedNames != nil && databases > f.sharedNames[node] {
-			f.log.Warn("more than one database has used this node name; the fold keeps all their histories", "node", node, "databases", databases)
+			f.log.Warn("more than one database has used this node name; the fold keeps all their histories",
+				"node", node, "databases", databases)
 		}
 	}
+
 	f.sharedNames = shared
 	f.metrics.sharedNames.Set(float64(len(shared)))
 	return nil

@@ -35,6 +35,7 @@ func Arrive(topics record.Topics, topic string, payload []byte) Arrived {
 		a.Err = err
 		return a
 	}
+
 	if err == nil {
 		a.Record, err = record.ParseCloudEvent(payload)
 	}
@@ -48,8 +49,12 @@ func Arrive(topics record.Topics, topic string, payload []byte) Arrived {
 // arriveOversized describes a message that was too large to be received whole. It cannot be an event of a node
 // (TestLargestEventIsReceivedWhole).
 func arriveOversized(m mqtt.Message) Arrived {
-	return Arrived{Topic: m.Topic, Payload: m.Payload, discarded: m.Size - len(m.Payload),
-		Err: fmt.Errorf("payload has %d bytes; at most %d are allowed", m.Size, mqtt.MaxPayload)}
+	return Arrived{
+		Topic:     m.Topic,
+		Payload:   m.Payload,
+		discarded: m.Size - len(m.Payload),
+		Err:       fmt.Errorf("payload has %d bytes; at most %d are allowed", m.Size, mqtt.MaxPayload),
+	}
 }
 
 // controlMessage is a node's message about its records or its state. At most one of the pointers is set.
@@ -61,8 +66,8 @@ type controlMessage struct {
 	answered *control.Answered
 }
 
-// parseControl parses a control message, or returns nil if the payload is an event. An unreadable node state is ignored:
-// it is retained, so it would be counted as malformed again on every connection.
+// parseControl parses a control message, or returns nil if the payload is an event. An unreadable node state is
+// ignored: it is retained, so it would be counted as malformed again on every connection.
 func parseControl(where record.Topic, payload []byte) (t *controlMessage, err error) {
 	t = &controlMessage{topic: where}
 	switch {
@@ -104,6 +109,7 @@ func validateEvent(r *record.Record) (opened record.BranchOpened, err error) {
 	if r.Type != record.TypeBranchOpened {
 		return opened, nil
 	}
+
 	opened, err = record.ParseBranchOpened(r.Data)
 	switch {
 	case err != nil:

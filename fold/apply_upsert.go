@@ -10,24 +10,37 @@ import (
 
 // upsertNode finds or creates the row of a node, and raises its epoch.
 func upsertNode(ctx context.Context, tx *sqlite.Tx, name string, epoch int64) (id int64, err error) {
-	err = tx.Get(ctx, `INSERT INTO node (name, epoch) VALUES (?, ?)
-		ON CONFLICT (name) DO UPDATE SET epoch = max(epoch, excluded.epoch) RETURNING id`, []any{name, epoch}, &id)
+	err = tx.Get(ctx, `
+		INSERT INTO node (name, epoch)
+		VALUES (?, ?)
+		ON CONFLICT (name) DO UPDATE SET epoch = max(epoch, excluded.epoch)
+		RETURNING id`,
+		[]any{name, epoch}, &id)
 	return id, err
 }
 
 // upsertRun finds or creates the row of a node's run.
 func upsertRun(ctx context.Context, tx *sqlite.Tx, tenant, name string, node int64) (id int64, err error) {
-	err = tx.Get(ctx, `INSERT INTO run (tenant, name, node) VALUES (?, ?, ?)
-		ON CONFLICT (tenant, name, node) DO UPDATE SET node = excluded.node RETURNING id`, []any{tenant, name, node}, &id)
+	err = tx.Get(ctx, `
+		INSERT INTO run (tenant, name, node)
+		VALUES (?, ?, ?)
+		ON CONFLICT (tenant, name, node) DO UPDATE SET node = excluded.node
+		RETURNING id`,
+		[]any{tenant, name, node}, &id)
 	return id, err
 }
 
-// upsertBranch finds or creates the row of a branch in row.run, and raises its database ID, epoch and generation to those
-// in row. It then sets row to the stored values.
+// upsertBranch finds or creates the row of a branch in row.run, and raises its database ID, epoch and generation to
+// those in row. It then sets row to the stored values.
 func (b *batch) upsertBranch(ctx context.Context, tx *sqlite.Tx, row *branchRow, ulid string) error {
 	var related bool
-	err := tx.Get(ctx, `INSERT INTO branch (run, ulid, db, epoch, gen) VALUES (?1, ?2, ?3, ?4, ?5)
-		ON CONFLICT (run, ulid) DO UPDATE SET db = max(db, excluded.db), epoch = max(epoch, excluded.epoch), gen = max(gen, excluded.gen)
+	err := tx.Get(ctx, `
+		INSERT INTO branch (run, ulid, db, epoch, gen)
+		VALUES (?1, ?2, ?3, ?4, ?5)
+		ON CONFLICT (run, ulid) DO UPDATE SET
+			db = max(db, excluded.db),
+			epoch = max(epoch, excluded.epoch),
+			gen = max(gen, excluded.gen)
 		RETURNING id, db, epoch, gen, EXISTS (SELECT 1 FROM branch o WHERE o.run = ?1 AND o.ulid <> ?2)`,
 		[]any{row.run, ulid, row.db, row.epoch, row.gen}, &row.id, &row.db, &row.epoch, &row.gen, &related)
 	if err == nil && related {
@@ -39,14 +52,17 @@ func (b *batch) upsertBranch(ctx context.Context, tx *sqlite.Tx, row *branchRow,
 
 // upsertParent finds or creates the row of a branch that is only named as a parent.
 func upsertParent(ctx context.Context, tx *sqlite.Tx, run int64, ulid string) (id int64, err error) {
-	err = tx.Get(ctx, "INSERT INTO branch (run, ulid) VALUES (?, ?) ON CONFLICT (run, ulid) DO UPDATE SET ulid = excluded.ulid RETURNING id",
+	err = tx.Get(ctx,
+		"INSERT INTO branch (run, ulid) VALUES (?, ?) ON CONFLICT (run, ulid) DO UPDATE SET ulid = excluded.ulid RETURNING id",
 		[]any{run, ulid}, &id)
 	return id, err
 }
 
 // linkBranchFromHead makes a branch known and sets its parent and fork point from a control message, unless its
 // branch.opened event has already set them. db is the message's database ID.
-func (b *batch) linkBranchFromHead(ctx context.Context, tx *sqlite.Tx, node, run int64, db string, h control.Head) (id int64, err error) {
+func (b *batch) linkBranchFromHead(
+	ctx context.Context, tx *sqlite.Tx, node, run int64, db string, h control.Head,
+) (id int64, err error) {
 	row := branchRow{node: node, run: run, db: db, epoch: h.Epoch, gen: h.Gen}
 	if err := b.upsertBranch(ctx, tx, &row, h.Branch); err != nil {
 		return 0, err
@@ -56,49 +72,66 @@ func (b *batch) linkBranchFromHead(ctx context.Context, tx *sqlite.Tx, node, run
 			return 0, err
 		}
 	}
+
 	var parent any
 	if h.Parent != "" {
 		if parent, err = upsertParent(ctx, tx, run, h.Parent); err != nil {
 			return 0, err
 		}
 	}
+
 	// A node that does not know the branch sends epoch 0 and no fork, which must not replace a known one.
-	n, _, err := tx.Exec(ctx, `UPDATE branch SET known = 1, parent = COALESCE(parent, ?1), fork_lsn = ?2
-		WHERE id = ?3 AND opened_lsn IS NULL AND (known = 0 OR ?4 > 0 AND (parent IS NULL AND ?1 IS NOT NULL OR fork_lsn <> ?2))`, parent, h.ForkLSN, row.id, h.Epoch)
+	n, _, err := tx.Exec(ctx, `
+		UPDATE branch
+		SET known = 1, parent = COALESCE(parent, ?1), fork_lsn = ?2
+		WHERE id = ?3
+			AND opened_lsn IS NULL
+			AND (known = 0 OR ?4 > 0 AND (parent IS NULL AND ?1 IS NOT NULL OR fork_lsn <> ?2))`,
+		parent, h.ForkLSN, row.id, h.Epoch)
 	if err != nil || n == 0 {
 		return row.id, err
 	}
+
 	return row.id, b.placed(ctx, tx, &row)
 }
 
 // linkBranchFromEvent sets a branch's parent and fork point from its branch.opened event. If there are several, the
 // smallest (LSN, content hash) wins.
-func (b *batch) linkBranchFromEvent(ctx context.Context, tx *sqlite.Tx, row *branchRow, r *record.Record, o record.BranchOpened) error {
+func (b *batch) linkBranchFromEvent(
+	ctx context.Context, tx *sqlite.Tx, row *branchRow, r *record.Record, o record.BranchOpened,
+) error {
 	parent, err := upsertParent(ctx, tx, row.run, o.Parent)
 	if err != nil {
 		return err
 	}
+
 	hash := record.ContentHash(r)
-	_, _, err = tx.Exec(ctx, `UPDATE branch SET known = 1, parent = ?, fork_step = ?, fork_lsn = ?, opened_lsn = ?, opened_hash = ?
+	_, _, err = tx.Exec(ctx, `
+		UPDATE branch
+		SET known = 1, parent = ?, fork_step = ?, fork_lsn = ?, opened_lsn = ?, opened_hash = ?
 		WHERE id = ? AND (opened_lsn IS NULL OR (opened_lsn, opened_hash) > (?, ?))`,
 		parent, o.ForkStep, o.ForkLSN, r.LSN, hash[:], row.id, r.LSN, hash[:])
 	if err != nil {
 		return err
 	}
+
 	b.feed.touch(row.run)
 	return b.placed(ctx, tx, row)
 }
 
-// placed must be called when a branch has become known. Unless it is the first branch of its run, it may prove a restore,
-// and it may change which branches are live.
+// placed must be called when a branch has become known. Unless it is the first branch of its run, it may prove a
+// restore, and it may change which branches are live.
 func (b *batch) placed(ctx context.Context, tx *sqlite.Tx, row *branchRow) error {
 	if row.gen == 1 {
 		return nil
 	}
+
 	var related bool // on a node that expires runs, a run's only branch has a higher generation too
-	if err := tx.Get(ctx, "SELECT EXISTS (SELECT 1 FROM branch WHERE run = ? AND id <> ?)", []any{row.run, row.id}, &related); err != nil || !related {
+	if err := tx.Get(ctx, "SELECT EXISTS (SELECT 1 FROM branch WHERE run = ? AND id <> ?)",
+		[]any{row.run, row.id}, &related); err != nil || !related {
 		return err
 	}
+
 	b.feed.touch(row.run)
 	if err := b.addForkRestores(ctx, tx, row.node, row.run, row.id); err != nil {
 		return err

@@ -1,15 +1,15 @@
-// Package fold is the consumer of Postrider's events. It reads events from an MQTT broker, stores each one exactly once in
-// a SQLite database, and derives the history of every run from the stored events.
+// Package fold is the consumer of Postrider's events. It reads events from an MQTT broker, stores each one exactly once
+// in a SQLite database, and derives the history of every run from the stored events.
 //
-// Delivery is at least once, so events can arrive twice, late or out of order. A rewind or a restore at the node can also
-// undo events that the fold has already received. The fold therefore never relies on the order of arrival:
+// Delivery is at least once, so events can arrive twice, late or out of order. A rewind or a restore at the node can
+// also undo events that the fold has already received. The fold therefore never relies on the order of arrival:
 //
-//   - Every event is stored under its key, (BranchKey, LSN). A branch is one line of a run's history, and the LSN is the
-//     event's position in that branch. A rewind or a restore opens a new branch that forks from an earlier one.
+//   - Every event is stored under its key, (BranchKey, LSN). A branch is one line of a run's history, and the LSN is
+//     the event's position in that branch. A rewind or a restore opens a new branch that forks from an earlier one.
 //   - The newest branch of a run is its live branch. The run's history, called its lineage, consists of the live branch
 //     and the part of each ancestor up to the fork. Events outside the lineage are abandoned.
-//   - Every event carries the LSN of the event before it (prevlsn), which reveals gaps. The fold shows the lineage up to
-//     the first gap. Later events are parked until the gap is filled.
+//   - Every event carries the LSN of the event before it (prevlsn), which reveals gaps. The fold shows the lineage up
+//     to the first gap. Later events are parked until the gap is filled.
 //
 // This is the fold rule. schema.sql states it in full and implements it as views over the stored events.
 // docs/reference/wire-protocol.md describes it for authors of consumers in other languages.
@@ -21,13 +21,14 @@
 //
 //   - Each batch of messages is stored in one transaction. A message is acknowledged to the broker only after that
 //     transaction has committed.
-//   - A redelivery changes nothing except a counter. Different content under an existing key is a conflict. Both versions
-//     are kept, and the one with the smaller content hash is shown. The conflict is logged at Error level, counted in a
-//     metric and reported by Verify.
-//   - The order of arrival does not matter. After any mix of duplication, reordering, lost acknowledgements, crashes and
-//     rewinds, Show and Verify return the same results as after a single in-order delivery, except for the number of
-//     duplicates.
+//   - A redelivery changes nothing except a counter. Different content under an existing key is a conflict. Both
+//     versions are kept, and the one with the smaller content hash is shown. The conflict is logged at Error level,
+//     counted in a metric and reported by Verify.
+//   - The order of arrival does not matter. After any mix of duplication, reordering, lost acknowledgements, crashes
+//     and rewinds, Show and Verify return the same results as after a single in-order delivery, except for the number
+//     of duplicates.
 //   - Missing events are detected. Events that follow a gap are parked and not shown.
-//   - Events that stay missing, and online nodes that do not answer a probe, degrade [Subscriber.Health] and fail Verify.
+//   - Events that stay missing, and online nodes that do not answer a probe, degrade [Subscriber.Health] and fail
+//     Verify.
 //   - A malformed message never blocks valid events. It is stored separately, counted and acknowledged.
 package fold

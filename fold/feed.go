@@ -29,7 +29,8 @@ const (
 	Retract Op = "retract"
 )
 
-// Change is an entry of the change feed. A retraction sets only Tenant, Node, Database, Run, Branch and LSN in its Event.
+// Change is an entry of the change feed. A retraction sets only Tenant, Node, Database, Run, Branch and LSN in its
+// Event.
 type Change struct {
 	Op     Op
 	Cursor Cursor // resumes the feed after this change
@@ -37,21 +38,23 @@ type Change struct {
 	ToLSN int64
 }
 
-// AppendJSON appends {"op","cursor",…} to dst. An append has the members of Event.AppendJSON. A retraction has them up to
-// "branch", and then "from_lsn" and "to_lsn".
+// AppendJSON appends {"op","cursor",…} to dst. An append has the members of Event.AppendJSON. A retraction has them up
+// to "branch", and then "from_lsn" and "to_lsn".
 func (c *Change) AppendJSON(dst []byte) []byte {
 	dst = appendString(append(dst, `{"op":`...), string(c.Op))
 	dst = append(appendString(append(dst, `,"cursor":`...), string(c.Cursor)), ',')
 	if c.Op == Append {
 		return append(c.appendMembers(dst), '}')
 	}
+
 	dst = strconv.AppendInt(append(c.appendBranchMembers(dst), `,"from_lsn":`...), c.LSN, 10)
 	return append(strconv.AppendInt(append(dst, `,"to_lsn":`...), c.ToLSN, 10), '}')
 }
 
-// Changes returns up to limit changes that follow a cursor, and fewer if they are large. It returns none only at the end of the
-// feed. Applying all changes in order gives the view events, plus the events that retention has deleted since they were read.
-// A consumer that commits each change's Cursor together with its effect processes every change exactly once.
+// Changes returns up to limit changes that follow a cursor, and fewer if they are large. It returns none only at the
+// end of the feed. Applying all changes in order gives the view events, plus the events that retention has deleted
+// since they were read. A consumer that commits each change's Cursor together with its effect processes every change
+// exactly once.
 //
 // The error wraps ErrInvalidCursor, ErrForeignCursor or ErrCursorExpired if the feed cannot continue from the cursor.
 func (f *Fold) Changes(ctx context.Context, after Cursor, limit int) (list []Change, err error) {
@@ -70,8 +73,8 @@ func (f *Fold) Changes(ctx context.Context, after Cursor, limit int) (list []Cha
 	return list, err
 }
 
-// Follow passes the changes after a cursor to handle, in pages, and then waits for more. It returns when ctx ends, with its cause,
-// or when reading or handle fails. No transaction is open while handle runs.
+// Follow passes the changes after a cursor to handle, in pages, and then waits for more. It returns when ctx ends, with
+// its cause, or when reading or handle fails. No transaction is open while handle runs.
 func (f *Fold) Follow(ctx context.Context, after Cursor, handle func([]Change) error) error {
 	for {
 		list, err := f.Changes(ctx, after, followPage)
@@ -103,12 +106,15 @@ func (f *Fold) LastCursor(ctx context.Context) (c Cursor, err error) {
 }
 
 // readFeed calls read in one snapshot, with the sequence number of a cursor.
-func (f *Fold) readFeed(ctx context.Context, after Cursor, read func(tx *sqlite.Snapshot, feed *feedState, seq int64) error) error {
+func (f *Fold) readFeed(
+	ctx context.Context, after Cursor, read func(tx *sqlite.Snapshot, feed *feedState, seq int64) error,
+) error {
 	err := f.store.Snapshot(ctx, func(tx *sqlite.Snapshot) error {
 		feed, err := readFeedState(ctx, tx)
 		if err != nil {
 			return err
 		}
+
 		seq, err := feed.resolve(ctx, tx, after)
 		if err != nil {
 			return err
@@ -151,23 +157,44 @@ type feedBranch struct {
 
 // eachEntry visits the entries after seq until visit returns false. The entry is valid only during the call.
 func eachEntry(ctx context.Context, tx *sqlite.Snapshot, seq int64, visit func(*entry) bool) error {
-	rows, err := tx.QueryContext(ctx, `SELECT c.seq - coalesce(c.record + c.entries - 1 - r.id, 0), c.steady_us, c.kind, coalesce(r.branch, c.branch),
-			coalesce(r.lsn, c.lo), coalesce(c.hi, 0), coalesce(r.shown, 0), coalesce(r.step, 0), coalesce(r.occurred_us, 0),
-			coalesce(r.type, ''), coalesce(r.subject, ''), coalesce(r.correlation, ''), r.data
-		FROM change c LEFT JOIN record r ON r.id >= c.record + max(0, c.entries - (c.seq - ?1)) AND r.id < c.record + c.entries
-		WHERE c.seq > ?1 ORDER BY c.seq, r.id`, seq)
+	rows, err := tx.QueryContext(ctx, `
+		SELECT
+			c.seq - coalesce(c.record + c.entries - 1 - r.id, 0),
+			c.steady_us,
+			c.kind,
+			coalesce(r.branch, c.branch),
+			coalesce(r.lsn, c.lo),
+			coalesce(c.hi, 0),
+			coalesce(r.shown, 0),
+			coalesce(r.step, 0),
+			coalesce(r.occurred_us, 0),
+			coalesce(r.type, ''),
+			coalesce(r.subject, ''),
+			coalesce(r.correlation, ''),
+			r.data
+		FROM change c
+		LEFT JOIN record r ON r.id >= c.record + max(0, c.entries - (c.seq - ?1)) AND r.id < c.record + c.entries
+		WHERE c.seq > ?1
+		ORDER BY c.seq, r.id`,
+		seq)
 	if err != nil {
 		return err
 	}
 	defer rows.Close()
+
 	branches := map[int64]*feedBranch{}
 	var e entry
 	var branch, occurred int64
-	dest := []any{&e.seq, &e.steadyUS, &e.kind, &branch, &e.LSN, &e.ToLSN, &e.shown, &e.Step, &occurred, &e.Type, &e.Subject, &e.Correlation, &e.Data}
+	dest := []any{
+		&e.seq, &e.steadyUS, &e.kind, &branch, &e.LSN, &e.ToLSN, &e.shown,
+		&e.Step, &occurred, &e.Type, &e.Subject, &e.Correlation, &e.Data,
+	}
+
 	for rows.Next() {
 		if err := rows.Scan(dest...); err != nil {
 			return err
 		}
+
 		b := branches[branch]
 		if b == nil {
 			if b, err = readFeedBranch(ctx, tx, branch); err != nil {
@@ -175,8 +202,10 @@ func eachEntry(ctx context.Context, tx *sqlite.Snapshot, seq int64, visit func(*
 			}
 			branches[branch] = b
 		}
+
 		e.branch, e.Op, e.Time = b, Retract, time.Time{}
-		e.Tenant, e.Node, e.Database, e.Run, e.Branch = b.names.Tenant, b.names.Node, b.names.Database, b.names.Run, b.names.Branch
+		e.Tenant, e.Node, e.Database, e.Run, e.Branch = b.names.Tenant, b.names.Node,
+			b.names.Database, b.names.Run, b.names.Branch
 		if e.kind == appendKind {
 			e.Op, e.Time = Append, time.UnixMicro(occurred).UTC()
 		}
@@ -189,7 +218,13 @@ func eachEntry(ctx context.Context, tx *sqlite.Snapshot, seq int64, visit func(*
 
 func readFeedBranch(ctx context.Context, tx *sqlite.Snapshot, id int64) (*feedBranch, error) {
 	b := &feedBranch{id: id}
-	return b, tx.QueryRowContext(ctx, `SELECT u.tenant, n.name, v.db, u.name, b.ulid, v.lo, v.hi, coalesce(v.undone, ?2)
-		FROM visible v CROSS JOIN branch b ON b.id = v.branch CROSS JOIN run u ON u.id = b.run CROSS JOIN node n ON n.id = u.node WHERE v.branch = ?1`,
-		id, int64(unbounded)).Scan(&b.names.Tenant, &b.names.Node, &b.names.Database, &b.names.Run, &b.names.Branch, &b.lo, &b.hi, &b.undone)
+	return b, tx.QueryRowContext(ctx, `
+		SELECT u.tenant, n.name, v.db, u.name, b.ulid, v.lo, v.hi, coalesce(v.undone, ?2)
+		FROM visible v
+		CROSS JOIN branch b ON b.id = v.branch
+		CROSS JOIN run u ON u.id = b.run
+		CROSS JOIN node n ON n.id = u.node
+		WHERE v.branch = ?1`,
+		id, int64(unbounded)).
+		Scan(&b.names.Tenant, &b.names.Node, &b.names.Database, &b.names.Run, &b.names.Branch, &b.lo, &b.hi, &b.undone)
 }

@@ -16,22 +16,24 @@ import (
 var (
 	// ErrInvalidCursor means that a text is not a cursor.
 	ErrInvalidCursor = errors.New("not a cursor")
-	// ErrForeignCursor means that a cursor is from another fold database, or from this one before it was replaced by a backup.
+	// ErrForeignCursor means that a cursor is from another fold database, or from this one before it was replaced by a
+	// backup.
 	ErrForeignCursor = errors.New("the cursor is not from this fold database")
 	// ErrCursorExpired means that retention has deleted events that follow a cursor.
 	ErrCursorExpired = errors.New("the cursor has expired")
 )
 
-// Cursor is a position in the change feed of one fold database. Store it as text, and treat it as opaque. The empty cursor is
-// the start of the feed.
+// Cursor is a position in the change feed of one fold database. Store it as text, and treat it as opaque. The empty
+// cursor is the start of the feed.
 type Cursor string
 
 // position is a parsed Cursor.
 type position struct {
 	feed string // feed.name
 	seq  int64
-	// stamp depends on when the entry was written, so a database that was rolled back and has reached seq again has another.
-	// Up to feed.start_seq it is the stamp of that entry: the cursor expires when retention next removes an entry.
+	// stamp depends on when the entry was written, so a database that was rolled back and has reached seq again has
+	// another. Up to feed.start_seq it is the stamp of that entry: the cursor expires when retention next removes an
+	// entry.
 	stamp uint32
 }
 
@@ -77,7 +79,9 @@ func readFeedState(ctx context.Context, tx sqlite.ContextQuerier) (s feedState, 
 	if version < feedVersion { // the upgrade would number the entries differently
 		return s, fmt.Errorf("%w, which has no change feed", sqlite.ErrOlder)
 	}
-	err = sqlite.GetRow(ctx, tx, "SELECT name, last_seq, start_seq, start_us, swept_seq, sink_seq FROM feed WHERE id = 1", nil,
+
+	err = sqlite.GetRow(ctx, tx,
+		"SELECT name, last_seq, start_seq, start_us, swept_seq, sink_seq FROM feed WHERE id = 1", nil,
 		&s.name, &s.lastSeq, &s.startSeq, &s.startUS, &s.sweptSeq, &s.sinkSeq)
 	return s, err
 }
@@ -95,8 +99,10 @@ func (s *feedState) lookUp(ctx context.Context, tx sqlite.ContextQuerier, seq in
 	if seq > s.lastSeq {
 		return position{}, nil
 	}
+
 	var steadyUS int64
-	err := sqlite.GetRow(ctx, tx, "SELECT coalesce((SELECT steady_us FROM change WHERE seq >= ? ORDER BY seq LIMIT 1), 0)", []any{seq}, &steadyUS)
+	err := sqlite.GetRow(ctx, tx,
+		"SELECT coalesce((SELECT steady_us FROM change WHERE seq >= ? ORDER BY seq LIMIT 1), 0)", []any{seq}, &steadyUS)
 	return s.at(seq, steadyUS), err
 }
 
@@ -105,6 +111,7 @@ func (s *feedState) resolve(ctx context.Context, tx sqlite.ContextQuerier, c Cur
 	if c == "" {
 		return 0, nil
 	}
+
 	p, err := c.parse()
 	if err != nil {
 		return 0, err
@@ -112,11 +119,13 @@ func (s *feedState) resolve(ctx context.Context, tx sqlite.ContextQuerier, c Cur
 	if p.feed != s.name {
 		return 0, fmt.Errorf("%w: it names database %.20q, and this is %q", ErrForeignCursor, p.feed, s.name)
 	}
+
 	switch own, err := s.lookUp(ctx, tx, p.seq); {
 	case err != nil || own == p:
 		return p.seq, err
 	case p.seq < s.startSeq:
 		return 0, fmt.Errorf("%w: retention has deleted events that follow it", ErrCursorExpired)
 	}
-	return 0, fmt.Errorf("%w as it is now: the file was replaced by an older copy, or the cursor is mistyped", ErrForeignCursor)
+	return 0, fmt.Errorf("%w as it is now: the file was replaced by an older copy, or the cursor is mistyped",
+		ErrForeignCursor)
 }

@@ -9,19 +9,20 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// A sink keeps a copy of the view events that outlives this fold's retention and its file, and that other folds have written
-// before. It cannot replay Changes: an old retraction would delete rows that have become visible again and have since been
-// pruned, and it may hold undone rows that this fold never had.
+// A sink keeps a copy of the view events that outlives this fold's retention and its file, and that other folds have
+// written before. It cannot replay Changes: an old retraction would delete rows that have become visible again and have
+// since been pruned, and it may hold undone rows that this fold never had.
 
-// Updates is like Changes, but for a sink. Each update states what is true now, so repeating updates is harmless, and so is
-// starting again from the empty cursor:
+// Updates is like Changes, but for a sink. Each update states what is true now, so repeating updates is harmless, and
+// so is starting again from the empty cursor:
 //
 //   - An Append is an event that is in the view now. It replaces a row with the same key.
-//   - A Retract is a range that has no visible events now, whether or not this fold ever had them. ToLSN is math.MaxInt64 if
-//     a rewind or a restore has undone the rest of the branch. No Append of the same call is in the range.
+//   - A Retract is a range that has no visible events now, whether or not this fold ever had them. ToLSN is
+//     math.MaxInt64 if a rewind or a restore has undone the rest of the branch. No Append of the same call is in the
+//     range.
 //
-// Updates examines up to limit entries of the feed, and next resumes after them. The list may be empty before the end of the
-// feed. At the end, next equals after. The updates have no Cursor of their own.
+// Updates examines up to limit entries of the feed, and next resumes after them. The list may be empty before the end
+// of the feed. At the end, next equals after. The updates have no Cursor of their own.
 func (f *Fold) Updates(ctx context.Context, after Cursor, limit int) (list []Change, next Cursor, err error) {
 	next = after
 	err = f.readFeed(ctx, after, func(tx *sqlite.Snapshot, feed *feedState, seq int64) error {
@@ -45,8 +46,8 @@ type UpdatePage struct {
 	Last    int64   // the end of the feed when the page was read
 }
 
-// UpdatesAfter is Updates for a reader that audits a sink, and so does not hold back retention. It continues after a sequence
-// number, which does not expire: events that have been pruned meanwhile are left out. The feed starts after 0.
+// UpdatesAfter is Updates for a reader that audits a sink, and so does not hold back retention. It continues after a
+// sequence number, which does not expire: events that have been pruned meanwhile are left out. The feed starts after 0.
 func (f *Fold) UpdatesAfter(ctx context.Context, seq int64, limit int) (page UpdatePage, err error) {
 	err = f.readFeed(ctx, "", func(tx *sqlite.Snapshot, feed *feedState, _ int64) (err error) {
 		page, _, err = readUpdates(ctx, tx, feed, seq, limit)
@@ -69,7 +70,9 @@ func (f *Fold) CursorSeq(ctx context.Context, c Cursor) (seq int64, err error) {
 }
 
 // readUpdates examines up to limit entries after seq, and also returns the position of the last one.
-func readUpdates(ctx context.Context, tx *sqlite.Snapshot, feed *feedState, seq int64, limit int) (p UpdatePage, end position, err error) {
+func readUpdates(
+	ctx context.Context, tx *sqlite.Snapshot, feed *feedState, seq int64, limit int,
+) (p UpdatePage, end position, err error) {
 	p = UpdatePage{Next: seq, Last: feed.lastSeq}
 	page, examined := changePage{limit: limit}, 0
 	var failed error
@@ -82,6 +85,7 @@ func readUpdates(ctx context.Context, tx *sqlite.Snapshot, feed *feedState, seq 
 		examined++
 		return failed == nil && (!current || page.add(&e.Change)) && examined < limit
 	})
+
 	p.Updates = page.list
 	return p, end, errors.Join(err, failed)
 }
@@ -96,23 +100,28 @@ func (e *entry) makeCurrent(ctx context.Context, tx *sqlite.Snapshot) (current b
 		e.LSN, e.ToLSN = b.undone+1, unbounded
 		return b.undone != unbounded, nil
 	}
+
 	if e.LSN <= b.lo { // the branch's start has moved past these events
 		e.ToLSN = min(e.ToLSN, b.lo)
 		return true, nil
 	}
-	err = tx.QueryRowContext(ctx, `SELECT NOT EXISTS (SELECT 1 FROM record WHERE branch = ?1 AND shown = 1 AND lsn BETWEEN ?2 AND ?3)
-		AND NOT EXISTS (SELECT 1 FROM pruned WHERE branch = ?1 AND hi >= ?2 AND lo <= ?3)`, b.id, e.LSN, e.ToLSN).Scan(&current)
+
+	err = tx.QueryRowContext(ctx, `
+		SELECT NOT EXISTS (SELECT 1 FROM record WHERE branch = ?1 AND shown = 1 AND lsn BETWEEN ?2 AND ?3)
+			AND NOT EXISTS (SELECT 1 FROM pruned WHERE branch = ?1 AND hi >= ?2 AND lo <= ?3)`,
+		b.id, e.LSN, e.ToLSN).Scan(&current)
 	return current, err
 }
 
-// SetSinkCursor records that a sink has all updates up to a cursor, which may be earlier than the last one. From then on,
-// Prune deletes nothing after that cursor, also after a restart. The empty cursor holds back everything.
+// SetSinkCursor records that a sink has all updates up to a cursor, which may be earlier than the last one. From then
+// on, Prune deletes nothing after that cursor, also after a restart. The empty cursor holds back everything.
 func (f *Fold) SetSinkCursor(ctx context.Context, c Cursor) error {
 	err := f.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		feed, err := readFeedState(ctx, tx)
 		if err != nil {
 			return err
 		}
+
 		seq, err := feed.resolve(ctx, tx, c)
 		if err == nil {
 			_, _, err = tx.Exec(ctx, "UPDATE feed SET sink_seq = ? WHERE id = 1", seq)
@@ -149,12 +158,15 @@ func (f *Fold) SinkBacklog(ctx context.Context) (b *Backlog, err error) {
 		if !feed.sinkSeq.Valid {
 			return nil
 		}
+
 		b = &Backlog{}
 		if feed.sinkSeq.Int64 >= feed.lastSeq {
 			return nil
 		}
+
 		var us int64
-		err := tx.QueryRowContext(ctx, "SELECT coalesce((SELECT steady_us FROM change WHERE seq > ? ORDER BY seq LIMIT 1) - steady_us + wall_us, 0) FROM meta WHERE id = 1",
+		err := tx.QueryRowContext(ctx,
+			"SELECT coalesce((SELECT steady_us FROM change WHERE seq > ? ORDER BY seq LIMIT 1) - steady_us + wall_us, 0) FROM meta WHERE id = 1",
 			feed.sinkSeq.Int64).Scan(&us)
 		if us != 0 {
 			b.Changes, b.Since = max(feed.lastSeq-max(feed.sinkSeq.Int64, feed.startSeq), 1), time.UnixMicro(us).UTC()
@@ -176,17 +188,35 @@ func (f *Fold) EachPrunedRange(ctx context.Context, visit func([]PrunedRange) er
 	for branch, hi, more := int64(0), int64(0), true; more; {
 		var page []PrunedRange
 		err := f.store.Snapshot(ctx, func(tx *sqlite.Snapshot) error {
-			rows, err := tx.QueryContext(ctx, `SELECT p.branch, p.hi, u.tenant, n.name, u.name, b.ulid, p.lo, min(p.hi, v.hi) AS last, p.events - (p.hi - min(p.hi, v.hi)) AS events
-				FROM pruned p CROSS JOIN visible v ON v.branch = p.branch CROSS JOIN branch b ON b.id = p.branch
-				CROSS JOIN run u ON u.id = b.run CROSS JOIN node n ON n.id = u.node
-				WHERE (p.branch, p.hi) > (?, ?) AND p.events > p.hi - min(p.hi, v.hi) ORDER BY p.branch, p.hi LIMIT ?`, branch, hi, pageSize)
+			rows, err := tx.QueryContext(ctx, `
+				SELECT
+					p.branch,
+					p.hi,
+					u.tenant,
+					n.name,
+					u.name,
+					b.ulid,
+					p.lo,
+					min(p.hi, v.hi) AS last,
+					p.events - (p.hi - min(p.hi, v.hi)) AS events
+				FROM pruned p
+				CROSS JOIN visible v ON v.branch = p.branch
+				CROSS JOIN branch b ON b.id = p.branch
+				CROSS JOIN run u ON u.id = b.run
+				CROSS JOIN node n ON n.id = u.node
+				WHERE (p.branch, p.hi) > (?, ?) AND p.events > p.hi - min(p.hi, v.hi)
+				ORDER BY p.branch, p.hi
+				LIMIT ?`,
+				branch, hi, pageSize)
 			if err != nil {
 				return err
 			}
 			defer rows.Close()
+
 			for rows.Next() {
 				var p PrunedRange
-				if err := rows.Scan(&branch, &hi, &p.Tenant, &p.Node, &p.Run, &p.Branch, &p.FromLSN, &p.ToLSN, &p.Events); err != nil {
+				if err := rows.Scan(&branch, &hi, &p.Tenant, &p.Node, &p.Run, &p.Branch,
+					&p.FromLSN, &p.ToLSN, &p.Events); err != nil {
 					return err
 				}
 				page = append(page, p)
@@ -196,6 +226,7 @@ func (f *Fold) EachPrunedRange(ctx context.Context, visit func([]PrunedRange) er
 		if err != nil {
 			return fmt.Errorf("list pruned events: %w", err)
 		}
+
 		if more = len(page) == pageSize; len(page) > 0 {
 			if err := visit(page); err != nil {
 				return err

@@ -9,13 +9,14 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// The fold rule hides a run whenever its history is in doubt: after a higher epoch, or while a branch's start is missing. A
-// consumer of the feed cannot take back a deletion, so table visible shrinks only on one of these pieces of evidence:
+// The fold rule hides a run whenever its history is in doubt: after a higher epoch, or while a branch's start is
+// missing. A consumer of the feed cannot take back a deletion, so table visible shrinks only on one of these pieces of
+// evidence:
 //
 //   - A lineage leaves the branch at a fork. The events after the fork are undone.
 //   - The branch descends from a lineage whose head is newer. All of its events are undone.
-//   - The branch is from before a restore, and the node's complete heads list neither it nor a descendant, and do not show that
-//     it expired. See feed_undecided.go.
+//   - The branch is from before a restore, and the node's complete heads list neither it nor a descendant, and do not
+//     show that it expired. See feed_undecided.go.
 //
 // Table visible grows as the rule says.
 
@@ -65,6 +66,7 @@ func (w *feedWriter) settle(ctx context.Context, tx *sqlite.Tx, id int64) error 
 	if err != nil {
 		return err
 	}
+
 	var listing headsListing
 	if slices.ContainsFunc(run.branches, func(b *settledBranch) bool { return b.epoch < b.latest }) {
 		if err := listing.read(ctx, tx, id); err != nil {
@@ -78,11 +80,13 @@ func (w *feedWriter) settle(ctx context.Context, tx *sqlite.Tx, id int64) error 
 			return err
 		}
 	}
+
 	live, err := lineages(ctx, tx, id)
 	if err != nil {
 		return err
 	}
 	live = slices.DeleteFunc(live, func(l lineage) bool { return !l.known })
+
 	limits, err := run.limits(ctx, tx, live, &listing)
 	if err != nil {
 		return err
@@ -94,11 +98,13 @@ func (w *feedWriter) settle(ctx context.Context, tx *sqlite.Tx, id int64) error 
 			}
 		}
 	}
+
 	for i := range live {
 		if err := w.extend(ctx, tx, run, &live[i]); err != nil {
 			return err
 		}
 	}
+
 	for _, b := range run.branches {
 		if err := w.save(ctx, tx, b); err != nil {
 			return err
@@ -109,50 +115,76 @@ func (w *feedWriter) settle(ctx context.Context, tx *sqlite.Tx, id int64) error 
 
 func readSettledRun(ctx context.Context, tx *sqlite.Tx, id int64) (*settledRun, error) {
 	run := &settledRun{id: id, byID: map[int64]*settledBranch{}}
-	err := sqlite.EachRow(ctx, tx, "read branches", `SELECT b.id, coalesce(b.parent, 0), b.ulid, b.epoch, b.gen, b.fork_lsn,
-			coalesce(e.owner, ''), coalesce(e.latest, 0), EXISTS (SELECT 1 FROM surviving s WHERE s.branch = b.id),
-			coalesce(v.lo, 0), coalesce(v.hi, 0), coalesce(v.undone, ?2), coalesce(v.undone_seq, 0)
-		FROM run r CROSS JOIN branch b ON b.run = r.id LEFT JOIN epoch e ON e.node = r.node AND e.db = b.db AND e.epoch = b.epoch
-		LEFT JOIN visible v ON v.branch = b.id WHERE r.id = ?1`, []any{id, int64(unbounded)}, func(rows *sql.Rows) error {
-		b := &settledBranch{}
-		v := &b.stored
-		err := rows.Scan(&b.branch, &b.parent, &b.ulid, &b.epoch, &b.gen, &b.lo, &b.owner, &b.latest, &b.surviving, &v.lo, &v.hi, &v.undone, &v.undoneSeq)
-		b.visible, run.branches, run.byID[b.branch] = b.stored, append(run.branches, b), b
-		return err
-	})
+	err := sqlite.EachRow(ctx, tx, "read branches", `
+		SELECT
+			b.id,
+			coalesce(b.parent, 0),
+			b.ulid,
+			b.epoch,
+			b.gen,
+			b.fork_lsn,
+			coalesce(e.owner, ''),
+			coalesce(e.latest, 0),
+			EXISTS (SELECT 1 FROM surviving s WHERE s.branch = b.id),
+			coalesce(v.lo, 0),
+			coalesce(v.hi, 0),
+			coalesce(v.undone, ?2),
+			coalesce(v.undone_seq, 0)
+		FROM run r
+		CROSS JOIN branch b ON b.run = r.id
+		LEFT JOIN epoch e ON e.node = r.node AND e.db = b.db AND e.epoch = b.epoch
+		LEFT JOIN visible v ON v.branch = b.id
+		WHERE r.id = ?1`,
+		[]any{id, int64(unbounded)},
+		func(rows *sql.Rows) error {
+			b := &settledBranch{}
+			v := &b.stored
+			err := rows.Scan(&b.branch, &b.parent, &b.ulid, &b.epoch, &b.gen, &b.lo, &b.owner, &b.latest, &b.surviving,
+				&v.lo, &v.hi, &v.undone, &v.undoneSeq)
+			b.visible, run.branches, run.byID[b.branch] = b.stored, append(run.branches, b), b
+			return err
+		})
+
 	slices.SortFunc(run.branches, (*settledBranch).compare)
 	return run, err
 }
 
-// limits returns the LSN after which each branch is undone. It leaves out the branches about which there is no evidence, and
-// records whether complete heads would provide more.
-func (r *settledRun) limits(ctx context.Context, tx *sqlite.Tx, live []lineage, listing *headsListing) (map[*settledBranch]int64, error) {
+// limits returns the LSN after which each branch is undone. It leaves out the branches about which there is no
+// evidence, and records whether complete heads would provide more.
+func (r *settledRun) limits(
+	ctx context.Context, tx *sqlite.Tx, live []lineage, listing *headsListing,
+) (map[*settledBranch]int64, error) {
 	limits, heads, undecided := map[*settledBranch]int64{}, map[*settledBranch]*settledBranch{}, false
 	for _, l := range live {
 		head := r.byID[l.head().branch]
 		for _, p := range l.segments {
 			b, limit := r.byID[p.branch], p.hi
-			// Heads that list an old branch may be followed by heads that list its child, so they do not reverse a rewind yet.
+			// Heads that list an old branch may be followed by heads that list its child, so they do not reverse a
+			// rewind yet.
 			if head.epoch < head.latest && listing.owner != l.owner && limit > b.stored.undone {
 				limit, undecided = b.stored.undone, true
 			}
 			limits[b], heads[b], b.owner = max(limits[b], limit), head, cmp.Or(b.owner, l.owner)
 		}
 	}
+
 	kept := map[*settledBranch]bool{}
 	for _, b := range r.branches {
 		for p := b; b.surviving && p != nil && !kept[p]; p = r.parent(p) {
 			kept[p] = true
 		}
 	}
+
 	for _, b := range r.branches {
 		if heads[b] != nil || b.stored.undone == 0 {
 			continue
 		}
+
 		ancestor := r.parent(b)
 		for ancestor != nil && heads[ancestor] == nil {
 			ancestor = r.parent(ancestor)
 		}
+
 		mayBeDiscarded := b.epoch < b.latest && !kept[b]
 		if ancestor != nil && b.compare(heads[ancestor]) < 0 || mayBeDiscarded && listing.owner == b.owner {
 			limits[b] = 0
@@ -160,6 +192,7 @@ func (r *settledRun) limits(ctx context.Context, tx *sqlite.Tx, live []lineage, 
 			undecided = true
 		}
 	}
+
 	return limits, listing.setUndecided(ctx, tx, r.id, undecided)
 }
 
@@ -173,11 +206,13 @@ func (w *feedWriter) applyLimit(ctx context.Context, tx *sqlite.Tx, run int64, b
 		}
 		v.hi = max(s.last, v.lo)
 	}
+
 	if v.lo != b.lo {
 		if err := w.moveStart(ctx, tx, b); err != nil {
 			return err
 		}
 	}
+
 	previous := v.undone
 	switch v.undone = limit; {
 	case limit < previous:
@@ -185,7 +220,8 @@ func (w *feedWriter) applyLimit(ctx context.Context, tx *sqlite.Tx, run int64, b
 		err := w.retract(ctx, tx, undoKind, b.branch, end+1, v.hi)
 		v.hi, v.undoneSeq = min(v.hi, end), w.seq
 		return err
-	case limit > previous: // a restore has reversed a rewind; consumers have deleted the events, so pruned ones are missing again
+	case limit > previous:
+		// A restore has reversed a rewind; consumers have deleted the events, so pruned ones are missing again.
 		if err := forgetPruned(ctx, tx, b.branch, previous); err != nil {
 			return err
 		}
@@ -200,12 +236,14 @@ func (w *feedWriter) moveStart(ctx context.Context, tx *sqlite.Tx, b *settledBra
 	v := &b.visible
 	restart := v.hi == v.lo
 	if !restart {
-		err = tx.Get(ctx, "SELECT EXISTS (SELECT 1 FROM record WHERE branch = ? AND shown = 1 AND lsn > ? AND lsn <= ?)",
+		err = tx.Get(ctx,
+			"SELECT EXISTS (SELECT 1 FROM record WHERE branch = ? AND shown = 1 AND lsn > ? AND lsn <= ?)",
 			[]any{b.branch, min(v.lo, b.lo), max(v.lo, b.lo)}, &restart)
 		if err == nil && restart {
 			err = w.retract(ctx, tx, replaceKind, b.branch, v.lo+1, v.hi)
 		}
 	}
+
 	if v.lo = b.lo; restart || v.hi < v.lo {
 		v.hi = v.lo
 	}
@@ -218,22 +256,26 @@ func (w *feedWriter) extend(ctx context.Context, tx *sqlite.Tx, run *settledRun,
 	for _, p := range l.segments {
 		v := &run.byID[p.branch].visible
 		limit := min(p.hi, v.undone)
-		err := tx.Get(ctx, "SELECT coalesce(max(lsn), ?4) FROM record WHERE branch = ?1 AND shown = 1 AND lsn > ?2 AND lsn <= ?3",
+		err := tx.Get(ctx,
+			"SELECT coalesce(max(lsn), ?4) FROM record WHERE branch = ?1 AND shown = 1 AND lsn > ?2 AND lsn <= ?3",
 			[]any{p.branch, v.lo, min(v.hi, limit), last}, &last)
 		if err != nil {
 			return err
 		}
+
 		for more := v.hi < limit; more; {
 			page, err := readParked(ctx, tx, p.branch, v.hi, limit)
 			if err != nil {
 				return err
 			}
+
 			for _, e := range page {
 				if e.prevLSN != last {
 					if waived, err := isWaived(ctx, tx, l.segments, e.prevLSN); !waived {
 						return err
 					}
 				}
+
 				if err := w.append(ctx, tx, e.id); err != nil {
 					return err
 				}
@@ -241,6 +283,7 @@ func (w *feedWriter) extend(ctx context.Context, tx *sqlite.Tx, run *settledRun,
 			}
 			more = len(page) == settlePage
 		}
+
 		if limit == unbounded && v.hi > v.lo {
 			v.hi = unbounded
 		}
@@ -252,8 +295,10 @@ type parkedEvent struct{ id, lsn, prevLSN int64 }
 
 // readParked returns the first page of the events in (lo, hi] of a branch.
 func readParked(ctx context.Context, tx *sqlite.Tx, branch, lo, hi int64) (page []parkedEvent, err error) {
-	err = sqlite.EachRow(ctx, tx, "read parked events", "SELECT id, lsn, prevlsn FROM record WHERE branch = ? AND shown = 1 AND lsn > ? AND lsn <= ? ORDER BY lsn LIMIT ?",
-		[]any{branch, lo, hi, settlePage}, func(rows *sql.Rows) error {
+	err = sqlite.EachRow(ctx, tx, "read parked events",
+		"SELECT id, lsn, prevlsn FROM record WHERE branch = ? AND shown = 1 AND lsn > ? AND lsn <= ? ORDER BY lsn LIMIT ?",
+		[]any{branch, lo, hi, settlePage},
+		func(rows *sql.Rows) error {
 			var e parkedEvent
 			err := rows.Scan(&e.id, &e.lsn, &e.prevLSN)
 			page = append(page, e)
@@ -268,9 +313,17 @@ func (w *feedWriter) save(ctx context.Context, tx *sqlite.Tx, b *settledBranch) 
 	if v == b.stored {
 		return nil
 	}
+
 	w.spans[b.branch], w.changed = nil, true
-	_, _, err := tx.Exec(ctx, `INSERT INTO visible (branch, db, lo, hi, undone, undone_seq) VALUES (?, ?, ?, ?, nullif(?, ?), ?)
-		ON CONFLICT DO UPDATE SET db = iif(hi = lo, excluded.db, db), lo = excluded.lo, hi = excluded.hi, undone = excluded.undone, undone_seq = excluded.undone_seq`,
+	_, _, err := tx.Exec(ctx, `
+		INSERT INTO visible (branch, db, lo, hi, undone, undone_seq)
+		VALUES (?, ?, ?, ?, nullif(?, ?), ?)
+		ON CONFLICT DO UPDATE SET
+			db = iif(hi = lo, excluded.db, db),
+			lo = excluded.lo,
+			hi = excluded.hi,
+			undone = excluded.undone,
+			undone_seq = excluded.undone_seq`,
 		b.branch, b.owner, v.lo, v.hi, v.undone, int64(unbounded), v.undoneSeq)
 	return err
 }

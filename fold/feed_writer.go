@@ -16,7 +16,8 @@ import (
 const (
 	// unbounded is the upper end of a range of LSNs that has none.
 	unbounded = math.MaxInt64
-	// maxEntries limits the appends in one row of table change, so that a search by record has to look back only this far.
+	// maxEntries limits the appends in one row of table change, so that a search by record has to look back only this
+	// far.
 	maxEntries = 1024
 )
 
@@ -35,10 +36,11 @@ type span struct {
 }
 
 // lastHeldSQL is span.last for the row b of table branch.
-const lastHeldSQL = "max(coalesce((SELECT max(lsn) FROM record WHERE branch = b.id AND shown = 1), 0), " + lastPrunedSQL + ")"
+const lastHeldSQL = "max(coalesce((SELECT max(lsn) FROM record WHERE branch = b.id AND shown = 1), 0), " +
+	lastPrunedSQL + ")"
 
-// spanCache holds spans as they were at one value of feed.version. Other processes and concurrent transactions raise the
-// version too, which invalidates the cache.
+// spanCache holds spans as they were at one value of feed.version. Other processes and concurrent transactions raise
+// the version too, which invalidates the cache.
 type spanCache struct {
 	mu      sync.Mutex
 	version int64
@@ -56,9 +58,11 @@ func (c *spanCache) get(version, branch int64) (s span, ok bool) {
 func (c *spanCache) update(w *feedWriter) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if c.spans == nil || c.version != w.version || len(c.spans)+len(w.spans) > maxCached {
 		c.spans = map[int64]span{}
 	}
+
 	c.version = w.version + bit(w.changed)
 	for branch, s := range w.spans {
 		if s == nil {
@@ -75,8 +79,9 @@ type nodePartition struct {
 	partition
 }
 
-// feedWriter keeps table visible and the change feed up to date during one write unit. An event that continues a complete
-// history is appended at once, without a statement of its own. Anything else marks its run, and finish settles those runs.
+// feedWriter keeps table visible and the change feed up to date during one write unit. An event that continues a
+// complete history is appended at once, without a statement of its own. Anything else marks its run, and finish settles
+// those runs.
 type feedWriter struct {
 	cache   *spanCache
 	version int64 // feed.version when the unit began
@@ -93,8 +98,15 @@ type feedWriter struct {
 }
 
 func (f *Fold) beginFeed(ctx context.Context, tx *sqlite.Tx) (*feedWriter, error) {
-	w := &feedWriter{cache: &f.spans, spans: map[int64]*span{}, touched: map[int64]bool{}, regrouped: map[int64]bool{}, decide: map[nodePartition]bool{}}
-	if err := tx.Get(ctx, "SELECT version, forgets, last_seq FROM feed WHERE id = 1", nil, &w.version, &w.forgets, &w.seq); err != nil {
+	w := &feedWriter{
+		cache:     &f.spans,
+		spans:     map[int64]*span{},
+		touched:   map[int64]bool{},
+		regrouped: map[int64]bool{},
+		decide:    map[nodePartition]bool{},
+	}
+	if err := tx.Get(ctx, "SELECT version, forgets, last_seq FROM feed WHERE id = 1",
+		nil, &w.version, &w.forgets, &w.seq); err != nil {
 		return nil, fmt.Errorf("read the position of the change feed: %w", err)
 	}
 	return w, nil
@@ -108,11 +120,13 @@ func (w *feedWriter) finish(ctx context.Context, tx *sqlite.Tx) error {
 	if err := w.touchDecidable(ctx, tx); err != nil {
 		return fmt.Errorf("find the runs that a restore discarded: %w", err)
 	}
+
 	for _, run := range slices.Sorted(maps.Keys(w.touched)) {
 		if err := w.settle(ctx, tx, run); err != nil {
 			return fmt.Errorf("update the visible history of run %d: %w", run, err)
 		}
 	}
+
 	err := w.flush(ctx, tx)
 	if err == nil && w.changed {
 		_, _, err = tx.Exec(ctx, "UPDATE feed SET version = version + 1, last_seq = ? WHERE id = 1", w.seq)
@@ -126,28 +140,35 @@ func (w *feedWriter) span(ctx context.Context, tx *sqlite.Tx, branch int64) (*sp
 	if s != nil {
 		return s, nil
 	}
+
 	cached, ok := w.cache.get(w.version, branch)
 	if s = &cached; !ok || stale {
 		err := tx.Get(ctx, "SELECT coalesce(v.lo, 0), coalesce(v.hi, 0), "+lastHeldSQL+", "+lastPrunedSQL+
-			" FROM branch b LEFT JOIN visible v ON v.branch = b.id WHERE b.id = ?", []any{branch}, &s.lo, &s.hi, &s.last, &s.pruned)
+			" FROM branch b LEFT JOIN visible v ON v.branch = b.id WHERE b.id = ?",
+			[]any{branch}, &s.lo, &s.hi, &s.last, &s.pruned)
 		if err != nil {
 			return nil, err
 		}
 	}
+
 	w.spans[branch] = s
 	return s, nil
 }
 
 // stored must be called when r has been inserted under a new key, as row id. s is the span from before that.
-func (w *feedWriter) stored(ctx context.Context, tx *sqlite.Tx, branch *branchRow, s *span, id int64, r *record.Record) (err error) {
+func (w *feedWriter) stored(
+	ctx context.Context, tx *sqlite.Tx, branch *branchRow, s *span, id int64, r *record.Record,
+) (err error) {
 	switch {
 	case r.LSN > s.last && r.PrevLSN != s.last:
 		err = w.bound(ctx, tx, branch.run, branch.id, s)
 	case r.LSN == 1 && s.last == 0:
 		err = openRoot(ctx, tx, branch.id, s)
 	}
+
 	behindParked := s.hi < s.last && s.last < r.LSN
 	s.last, w.changed = max(s.last, r.LSN), true
+
 	switch {
 	case err != nil:
 		return err
@@ -161,10 +182,18 @@ func (w *feedWriter) stored(ctx context.Context, tx *sqlite.Tx, branch *branchRo
 
 // openRoot makes the only branch of a new run visible. It is a shortcut: settle has the same result.
 func openRoot(ctx context.Context, tx *sqlite.Tx, branch int64, s *span) error {
-	n, _, err := tx.Exec(ctx, `INSERT INTO visible (branch, db, lo, hi, undone_seq) SELECT b.id, e.owner, 0, ?2, 0
-		FROM branch b CROSS JOIN run r ON r.id = b.run CROSS JOIN epoch e ON e.node = r.node AND e.db = b.db AND e.epoch = b.epoch
-		WHERE b.id = ?1 AND b.fork_lsn = 0 AND b.epoch = e.latest AND NOT EXISTS (SELECT 1 FROM branch o WHERE o.run = b.run AND o.id <> b.id)
-		ON CONFLICT DO NOTHING`, branch, int64(unbounded))
+	n, _, err := tx.Exec(ctx, `
+		INSERT INTO visible (branch, db, lo, hi, undone_seq)
+		SELECT b.id, e.owner, 0, ?2, 0
+		FROM branch b
+		CROSS JOIN run r ON r.id = b.run
+		CROSS JOIN epoch e ON e.node = r.node AND e.db = b.db AND e.epoch = b.epoch
+		WHERE b.id = ?1
+			AND b.fork_lsn = 0
+			AND b.epoch = e.latest
+			AND NOT EXISTS (SELECT 1 FROM branch o WHERE o.run = b.run AND o.id <> b.id)
+		ON CONFLICT DO NOTHING`,
+		branch, int64(unbounded))
 	if n > 0 {
 		s.hi = unbounded
 	}
@@ -176,20 +205,25 @@ func (w *feedWriter) bound(ctx context.Context, tx *sqlite.Tx, run, branch int64
 	if s.hi != unbounded {
 		return nil
 	}
+
 	s.hi, w.changed = max(s.last, s.lo), true
 	w.touch(run)
 	_, _, err := tx.Exec(ctx, "UPDATE visible SET hi = ? WHERE branch = ?", s.hi, branch)
 	return err
 }
 
-// reselected must be called when the shown versions of some keys may have changed. s and versions are the state from before
-// that. shown maps each LSN to the record that is now shown.
-func (w *feedWriter) reselected(ctx context.Context, tx *sqlite.Tx, run, branch int64, s *span, versions []version, shown map[int64]int64) error {
+// reselected must be called when the shown versions of some keys may have changed. s and versions are the state from
+// before that. shown maps each LSN to the record that is now shown.
+func (w *feedWriter) reselected(
+	ctx context.Context, tx *sqlite.Tx, run, branch int64, s *span, versions []version, shown map[int64]int64,
+) error {
 	if err := w.bound(ctx, tx, run, branch, s); err != nil {
 		return err
 	}
+
 	w.spans[branch], w.changed = nil, true
 	w.touch(run)
+
 	slices.SortFunc(versions, func(a, b version) int {
 		return cmp.Or(cmp.Compare(a.lsn, b.lsn), cmp.Compare(bit(b.shown), bit(a.shown)))
 	})
@@ -214,6 +248,7 @@ func (w *feedWriter) append(ctx context.Context, tx *sqlite.Tx, id int64) (err e
 	if id != w.firstRecord+w.pending || w.pending == maxEntries {
 		err = w.flush(ctx, tx)
 	}
+
 	if w.pending == 0 {
 		w.firstRecord = id
 	}
@@ -227,6 +262,7 @@ func (w *feedWriter) flush(ctx context.Context, tx *sqlite.Tx) error {
 	if w.pending == 0 {
 		return nil
 	}
+
 	_, _, err := tx.Exec(ctx, insertAppends, w.seq, tx.SteadyUS, w.pending, w.firstRecord)
 	w.pending = 0
 	return err
@@ -239,9 +275,11 @@ func (w *feedWriter) retract(ctx context.Context, tx *sqlite.Tx, kind string, br
 	if err := w.flush(ctx, tx); err != nil {
 		return err
 	}
+
 	w.seq++
 	w.changed = true
-	_, _, err := tx.Exec(ctx, "INSERT INTO change (seq, steady_us, kind, entries, branch, lo, hi) VALUES (?1, ?2, ?3, 1, ?4, ?5, iif(?6 >= ?5, ?6, NULL))",
+	_, _, err := tx.Exec(ctx,
+		"INSERT INTO change (seq, steady_us, kind, entries, branch, lo, hi) VALUES (?1, ?2, ?3, 1, ?4, ?5, iif(?6 >= ?5, ?6, NULL))",
 		w.seq, tx.SteadyUS, kind, branch, lo, hi)
 	return err
 }

@@ -25,8 +25,9 @@ var schemaText string
 
 // Options configures Open. The zero value opens an existing database for reading and writing.
 type Options struct {
-	// Name identifies this fold to the nodes. If empty, an existing database keeps its name, and a new database is named
-	// after the host with a random suffix. The name cannot change later, because the broker's persistent session is tied to it.
+	// Name identifies this fold to the nodes. If empty, an existing database keeps its name, and a new database is
+	// named after the host with a random suffix. The name cannot change later, because the broker's persistent session
+	// is tied to it.
 	Name    string
 	Store   sqlite.Options
 	Logger  *slog.Logger          // nil uses Store.Logger; if both are nil, nothing is logged
@@ -69,12 +70,15 @@ func Open(ctx context.Context, path string, o Options) (*Fold, error) {
 			return nil, fmt.Errorf("open fold %s: name %w", path, err)
 		}
 	}
+
 	store, err := sqlite.Open(ctx, path, schema(o.Name), o.Store)
 	if err != nil {
 		return nil, err
 	}
+
 	f := &Fold{store: store, log: o.Logger.With("component", "fold"), cached: map[branchName]branchRow{}}
-	err = store.Reader().QueryRowContext(ctx, "SELECT name, client_id FROM meta WHERE id = 1").Scan(&f.name, &f.clientID)
+	err = store.Reader().QueryRowContext(ctx,
+		"SELECT name, client_id FROM meta WHERE id = 1").Scan(&f.name, &f.clientID)
 	if err == nil && o.Name != "" && o.Name != f.name {
 		err = fmt.Errorf("%w %s, not %s: a different name requires a new database", ErrOtherName, f.name, o.Name)
 	}
@@ -92,9 +96,16 @@ func Open(ctx context.Context, path string, o Options) (*Fold, error) {
 
 func schema(name string) sqlite.Schema {
 	return sqlite.Schema{
-		Name: "Postrider fold", AppID: 0x50534644, Version: 6, Text: schemaText,
-		Upgrades:  map[int]sqlite.Fill{1: sqlite.FillClocks, 2: {}, 3: {"meta.doubted": "0"}, 4: {}, 5: {}},
-		Backfills: map[int]string{3: backfillIdentitySQL}, Derived: derivedTables, OldestReadable: 3, Locks: []string{".fold"}, Begin: queueAllOnce,
+		Name:           "Postrider fold",
+		AppID:          0x50534644,
+		Version:        6,
+		Text:           schemaText,
+		Upgrades:       map[int]sqlite.Fill{1: sqlite.FillClocks, 2: {}, 3: {"meta.doubted": "0"}, 4: {}, 5: {}},
+		Backfills:      map[int]string{3: backfillIdentitySQL},
+		Derived:        derivedTables,
+		OldestReadable: 3,
+		Locks:          []string{".fold"},
+		Begin:          queueAllOnce,
 		Init: func(ctx context.Context, tx *sqlite.Tx) error {
 			suffix := strings.ToLower(rand.Text()[:8])
 			host := name
@@ -102,10 +113,15 @@ func schema(name string) sqlite.Schema {
 				host = hostName()
 				name = host + "-" + suffix
 			}
+
 			// The client ID gets the suffix even if a name is given. Otherwise two databases with the same name would
 			// share a client ID and keep disconnecting each other.
-			_, _, err := tx.Exec(ctx, `INSERT INTO meta (id, name, client_id, boot, clock_us, up_us, wall_us, steady_us, commit_seq, doubted)
-				VALUES (1, ?, ?, '', ?, 0, ?, ?, 0, 1)`, name, "postrider-fold-"+host+"-"+suffix, tx.NowUS, tx.WallUS, tx.SteadyUS)
+			_, _, err := tx.Exec(ctx, `
+				INSERT INTO meta (
+					id, name, client_id, boot, clock_us, up_us, wall_us, steady_us, commit_seq, doubted
+				)
+				VALUES (1, ?, ?, '', ?, 0, ?, ?, 0, 1)`,
+				name, "postrider-fold-"+host+"-"+suffix, tx.NowUS, tx.WallUS, tx.SteadyUS)
 			if err == nil {
 				_, _, err = tx.Exec(ctx, "INSERT INTO feed "+newFeedSQL)
 			}
@@ -120,6 +136,7 @@ func hostName() string {
 	if err != nil {
 		host = ""
 	}
+
 	host = strings.Map(func(c rune) rune {
 		switch {
 		case 'a' <= c && c <= 'z', 'A' <= c && c <= 'Z', '0' <= c && c <= '9', c == '_', c == '-':
@@ -127,6 +144,7 @@ func hostName() string {
 		}
 		return '-'
 	}, host)
+
 	if host == "" {
 		host = "fold"
 	}
@@ -136,7 +154,8 @@ func hostName() string {
 // Close closes the database. Subscriber.Run must have returned before Close is called.
 func (f *Fold) Close() error { return f.store.Close() }
 
-// Reader returns the pool of read-only connections, for custom queries. These can rely on the tables and views in schema.sql.
+// Reader returns the pool of read-only connections, for custom queries. These can rely on the tables and views in
+// schema.sql.
 func (f *Fold) Reader() *sql.DB { return f.store.Reader() }
 
 // Name returns the name that identifies this fold to the nodes.

@@ -22,7 +22,8 @@ type segment struct {
 // lastPrunedSQL is segment.pruned for the row b of table branch.
 const lastPrunedSQL = "coalesce((SELECT max(hi) FROM pruned WHERE branch = b.id), 0)"
 
-// firstWanted returns where a request for the events from one LSN to another starts, so that it leaves out pruned events.
+// firstWanted returns where a request for the events from one LSN to another starts, so that it leaves out pruned
+// events.
 func (p *segment) firstWanted(from, to int64) int64 {
 	if p.pruned < to {
 		return max(from, p.pruned+1)
@@ -43,16 +44,20 @@ func (l *lineage) head() segment { return l.segments[len(l.segments)-1] }
 
 // contains reports whether an LSN of a branch is part of the lineage.
 func (l *lineage) contains(branch, lsn int64) bool {
-	return slices.ContainsFunc(l.segments, func(p segment) bool { return p.branch == branch && lsn > p.lo && lsn <= p.hi })
+	return slices.ContainsFunc(l.segments, func(p segment) bool {
+		return p.branch == branch && lsn > p.lo && lsn <= p.hi
+	})
 }
 
-// lineages returns the lineages of one run, oldest first. It repeats the logic of the lineage view, because SQLite would
-// evaluate that recursive view for all runs before selecting one. TestOrderNeverMatters checks that the two agree.
+// lineages returns the lineages of one run, oldest first. It repeats the logic of the lineage view, because SQLite
+// would evaluate that recursive view for all runs before selecting one. TestOrderNeverMatters checks that the two
+// agree.
 func lineages(ctx context.Context, tx sqlite.ContextQuerier, run int64) ([]lineage, error) {
 	list, err := listHeads(ctx, tx, run)
 	for i := 0; i < len(list) && err == nil; i++ {
 		err = list[i].addAncestors(ctx, tx)
 	}
+
 	slices.SortFunc(list, func(a, b lineage) int {
 		p, q := a.head(), b.head()
 		return cmp.Or(cmp.Compare(p.epoch, q.epoch), cmp.Compare(p.gen, q.gen), cmp.Compare(p.ulid, q.ulid))
@@ -62,16 +67,33 @@ func lineages(ctx context.Context, tx sqlite.ContextQuerier, run int64) ([]linea
 
 // listHeads returns the lineages of a run with only their last segments.
 func listHeads(ctx context.Context, tx sqlite.ContextQuerier, run int64) (list []lineage, err error) {
-	rows, err := tx.QueryContext(ctx, `SELECT h.owner, h.latest, b.known, coalesce(b.heads_lsn, 0), b.id, b.ulid, b.epoch, b.gen, coalesce(b.parent, 0), b.fork_lsn,
-		`+lastPrunedSQL+` FROM head h CROSS JOIN branch b ON b.id = h.branch WHERE h.run = ?`, run)
+	rows, err := tx.QueryContext(ctx, `
+		SELECT
+			h.owner,
+			h.latest,
+			b.known,
+			coalesce(b.heads_lsn, 0),
+			b.id,
+			b.ulid,
+			b.epoch,
+			b.gen,
+			coalesce(b.parent, 0),
+			b.fork_lsn,
+			`+lastPrunedSQL+`
+		FROM head h
+		CROSS JOIN branch b ON b.id = h.branch
+		WHERE h.run = ?`,
+		run)
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
+
 	for rows.Next() {
 		l := lineage{segments: []segment{{hi: math.MaxInt64}}}
 		p := &l.segments[0]
-		if err := rows.Scan(&l.owner, &l.latest, &l.known, &l.shipped, &p.branch, &p.ulid, &p.epoch, &p.gen, &p.parent, &p.lo, &p.pruned); err != nil {
+		if err := rows.Scan(&l.owner, &l.latest, &l.known, &l.shipped,
+			&p.branch, &p.ulid, &p.epoch, &p.gen, &p.parent, &p.lo, &p.pruned); err != nil {
 			return nil, err
 		}
 		list = append(list, l)
@@ -83,7 +105,8 @@ func listHeads(ctx context.Context, tx sqlite.ContextQuerier, run int64) (list [
 func (l *lineage) addAncestors(ctx context.Context, tx sqlite.ContextQuerier) error {
 	for child := l.segments[0]; child.parent != 0; {
 		p := segment{branch: child.parent, hi: min(child.lo, child.hi)}
-		err := sqlite.GetRow(ctx, tx, "SELECT ulid, epoch, gen, coalesce(parent, 0), fork_lsn, "+lastPrunedSQL+" FROM branch b WHERE id = ?",
+		err := sqlite.GetRow(ctx, tx,
+			"SELECT ulid, epoch, gen, coalesce(parent, 0), fork_lsn, "+lastPrunedSQL+" FROM branch b WHERE id = ?",
 			[]any{p.branch}, &p.ulid, &p.epoch, &p.gen, &p.parent, &p.lo, &p.pruned)
 		if err != nil {
 			return err
@@ -93,6 +116,7 @@ func (l *lineage) addAncestors(ctx context.Context, tx sqlite.ContextQuerier) er
 		}
 		l.segments, child = append(l.segments, p), p
 	}
+
 	slices.Reverse(l.segments)
 	return nil
 }
@@ -103,7 +127,9 @@ func isWaived(ctx context.Context, tx sqlite.ContextQuerier, segments []segment,
 		if lsn <= p.lo || lsn > p.hi {
 			continue
 		}
-		err = sqlite.GetRow(ctx, tx, "SELECT EXISTS (SELECT 1 FROM waived WHERE branch = ?1 AND lo <= ?2 AND hi >= ?2)", []any{p.branch, lsn}, &in)
+
+		err = sqlite.GetRow(ctx, tx, "SELECT EXISTS (SELECT 1 FROM waived WHERE branch = ?1 AND lo <= ?2 AND hi >= ?2)",
+			[]any{p.branch, lsn}, &in)
 		if err != nil || in {
 			return in, err
 		}

@@ -24,22 +24,27 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 	gauge := func(name, help string) prometheus.Gauge {
 		return prometheus.NewGauge(prometheus.GaugeOpts{Name: "postrider_fold_" + name, Help: help})
 	}
+
 	m := &metrics{
-		records:        counter("records_total", "Records stored under a new key."),
-		duplicates:     counter("duplicates_total", "Redelivered records that were already stored."),
-		conflicts:      counter("conflicts_total", "Records whose key was already stored with different content."),
-		malformed:      counter("malformed_total", "Messages that were not a valid event or control message for their topic."),
+		records:    counter("records_total", "Records stored under a new key."),
+		duplicates: counter("duplicates_total", "Redelivered records that were already stored."),
+		conflicts:  counter("conflicts_total", "Records whose key was already stored with different content."),
+		malformed: counter("malformed_total",
+			"Messages that were not a valid event or control message for their topic."),
 		pruned:         counter("pruned_events_total", "Events that retention has deleted."),
 		connected:      gauge("connected", "1 while the fold is subscribed at the broker, otherwise 0."),
 		sharedNames:    gauge("shared_node_names", "Node names that more than one database has used."),
 		silentNodes:    gauge("silent_nodes", "Nodes that did not answer the fold's probes while they were online."),
 		incompleteRuns: gauge("incomplete_runs", "Runs whose missing events have not been repaired in time."),
-		undelivered:    gauge("undelivered_events", "Events for which the fold has only a mark, because the broker does not deliver them."),
+		undelivered: gauge("undelivered_events",
+			"Events for which the fold has only a mark, because the broker does not deliver them."),
 	}
 	if reg == nil {
 		return m, nil
 	}
-	for _, c := range []prometheus.Collector{m.records, m.duplicates, m.conflicts, m.malformed, m.pruned, m.connected, m.sharedNames, m.silentNodes, m.incompleteRuns, m.undelivered} {
+
+	for _, c := range []prometheus.Collector{m.records, m.duplicates, m.conflicts, m.malformed, m.pruned,
+		m.connected, m.sharedNames, m.silentNodes, m.incompleteRuns, m.undelivered} {
 		if err := reg.Register(c); err != nil {
 			return nil, err
 		}

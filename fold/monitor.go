@@ -17,13 +17,18 @@ import (
 	"postrider/internal/retry"
 )
 
-// The monitor counts time in ticks of SubscriberOptions.CheckEvery, and only while the fold is subscribed. An outage or a
-// suspended process therefore never counts against a node.
+// The monitor counts time in ticks of SubscriberOptions.CheckEvery, and only while the fold is subscribed. An outage or
+// a suspended process therefore never counts against a node.
 const (
-	checkInterval     = 4                   // ticks between checks of the database
-	repeatInterval    = 60                  // ticks between repetitions of the confirmations that a node may have missed; they are sent at QoS 0
+	checkInterval = 4 // ticks between checks of the database
+
+	// repeatInterval is the number of ticks between repetitions of the confirmations that a node may have missed. They
+	// are sent at QoS 0.
+	repeatInterval    = 60
 	repeatAllInterval = 60 * repeatInterval // ticks between repetitions of all confirmations
-	busyFactor        = 15                  // how much longer a wait may last while the awaited message may be queued behind others
+
+	// busyFactor is how much longer a wait may last while the awaited message may be queued behind others.
+	busyFactor = 15
 
 	// backlogAge is the age of an arriving event which shows that the fold is catching up.
 	backlogAge = 30 * time.Second
@@ -51,8 +56,8 @@ type activity struct {
 
 func newActivity() *activity { return &activity{events: map[source]bool{}, resent: map[string]bool{}} }
 
-// monitor finds out whether the fold lacks events, and tells the nodes how far it has them. Its findings degrade Health,
-// and are stored in table alarm for Verify.
+// monitor finds out whether the fold lacks events, and tells the nodes how far it has them. Its findings degrade
+// Health, and are stored in table alarm for Verify.
 type monitor struct {
 	s        *Subscriber
 	throttle retry.Throttle
@@ -72,13 +77,14 @@ type monitor struct {
 	seen   *activity // since the last check
 	before *activity // between the two checks before
 	failed []int64   // runs whose resends keep failing, since the last tick
-	// reported holds the sources that have sent heads since the last repetition. A node that lacks a confirmation sends them
-	// at every check.
+	// reported holds the sources that have sent heads since the last repetition. A node that lacks a confirmation sends
+	// them at every check.
 	reported map[source]bool
 	quiet    int // ticks since the last batch
 }
 
-// connected prepares for a new connection, and restores the findings of the previous one. It writes only a changed scope.
+// connected prepares for a new connection, and restores the findings of the previous one. It writes only a changed
+// scope.
 func (m *monitor) connected(ctx context.Context) error {
 	if err := m.s.fold.storeScope(ctx, m.open.scope); err != nil {
 		return err
@@ -87,11 +93,13 @@ func (m *monitor) connected(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	m.mu.Lock()
 	m.prober.connected(stored)
 	m.seen, m.before = newActivity(), newActivity()
 	m.reported, m.quiet = map[source]bool{}, 0
 	m.mu.Unlock()
+
 	m.ticks, m.sent, m.connects = 0, nil, -1
 	m.report(stored)
 	return nil
@@ -101,10 +109,13 @@ func (m *monitor) connected(ctx context.Context) error {
 func (m *monitor) observe(arrived []Arrived, result Result) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	m.quiet = 0
 	m.wake.signal()
+
 	old := time.Now().Add(-backlogAge).UnixMicro()
 	m.seen.catchingUp = m.seen.catchingUp || len(arrived) >= maxBatch
+
 	for i := range arrived {
 		switch a, t := &arrived[i], arrived[i].control; {
 		case a.Err != nil:
@@ -138,8 +149,8 @@ func (m *monitor) repairFailed(run int64) {
 	m.failed = append(m.failed, run)
 }
 
-// run ticks until ctx ends, and sleeps through the ticks in which nothing can happen. A failed tick is logged, and degrades
-// Health until a check succeeds.
+// run ticks until ctx ends, and sleeps through the ticks in which nothing can happen. A failed tick is logged, and
+// degrades Health until a check succeeds.
 func (m *monitor) run(ctx context.Context, publish func(topic string, payload []byte) error) {
 	ticker := time.NewTicker(m.s.o.CheckEvery)
 	defer ticker.Stop()
@@ -149,6 +160,7 @@ func (m *monitor) run(ctx context.Context, publish func(topic string, payload []
 		case <-ctx.Done():
 			return
 		}
+
 		if err := m.tick(ctx, publish); err != nil && ctx.Err() == nil {
 			reason, _, _ := strings.Cut(err.Error(), "\n") // omit the stack trace of a panic
 			m.trouble.Store(new("cannot check for missing events: " + reason))
@@ -156,6 +168,7 @@ func (m *monitor) run(ctx context.Context, publish func(topic string, payload []
 				m.s.log.Warn("cannot check for missing events; will retry", "err", err)
 			}
 		}
+
 		if idle := m.idleTicks(); idle > 0 {
 			ticker.Stop()
 			m.skip(m.wake.sleep(ctx, m.s.o.CheckEvery, idle))
@@ -164,11 +177,12 @@ func (m *monitor) run(ctx context.Context, publish func(topic string, payload []
 	}
 }
 
-// idleTicks returns the number of following ticks that have nothing to do unless a message arrives. The database is still
-// checked at each repetition, because other processes can change it.
+// idleTicks returns the number of following ticks that have nothing to do unless a message arrives. The database is
+// still checked at each repetition, because other processes can change it.
 func (m *monitor) idleTicks() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	// Two checks empty seen and before.
 	if m.quiet < 2*checkInterval || len(m.open.runs) > 0 || m.sent == nil || m.health() != "" {
 		return 0
@@ -190,16 +204,19 @@ func (m *monitor) tick(ctx context.Context, publish func(topic string, payload [
 			err = fmt.Errorf("panic: %v\n%s", p, debug.Stack())
 		}
 	}()
+
 	m.ticks++
 	statuses := map[string]*control.Sync{}
 	for tenant, nodes := range m.advance() {
 		statuses[tenant] = &control.Sync{Probe: nodes}
 	}
+
 	if m.ticks%checkInterval == 0 {
 		if err = m.check(ctx); err == nil {
 			m.addConfirmations(statuses)
 		}
 	}
+
 	part := m.s.o.Partitions[0]
 	for tenant, status := range statuses {
 		status.Fold, status.Topics = m.s.fold.name, m.s.readsTopics()
@@ -217,7 +234,9 @@ func (m *monitor) tick(ctx context.Context, publish func(topic string, payload [
 func (m *monitor) advance() map[string][]string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	m.quiet++
+
 	recent := newActivity()
 	for _, a := range [...]*activity{m.before, m.seen} {
 		recent.catchingUp = recent.catchingUp || a.catchingUp
@@ -226,9 +245,11 @@ func (m *monitor) advance() map[string][]string {
 			recent.resent[node] = recent.resent[node] || resent
 		}
 	}
+
 	if m.ticks%checkInterval == 0 {
 		m.before, m.seen = m.seen, newActivity()
 	}
+
 	m.open.tick(recent, m.failed)
 	m.failed = nil
 	return m.prober.tick(recent)
@@ -251,18 +272,21 @@ func (m *monitor) check(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	alarms := alarmTable{}
 	for _, r := range m.open.runs {
 		if r.overdue {
 			alarms[alarmKey{r.source, missingAlarm}] = alarmRow{}
 		}
 	}
+
 	m.mu.Lock()
 	for src, shipSeq := range m.prober.silent {
 		key := alarmKey{src, silentAlarm}
 		alarms[key] = alarmRow{shipSeq, stored[key].accepted && stored[key].shipSeq == shipSeq}
 	}
 	m.mu.Unlock()
+
 	if err := m.s.fold.storeAlarms(ctx, stored, alarms); err != nil {
 		return fmt.Errorf("store alarms: %w", err)
 	}
@@ -281,20 +305,27 @@ func (m *monitor) report(alarms alarmTable) {
 			incomplete[r.node]++
 		}
 	}
+
 	var problems []string
 	if len(silent) > 0 {
 		problems = append(problems, fmt.Sprintf("no answer to probes from %s: %s", silent, SilentCause))
 	}
 	if len(incomplete) > 0 {
-		problems = append(problems, fmt.Sprintf("events stay missing from %s (runs: %d): the node is offline, or the broker drops the resends", incomplete, incomplete.total()))
+		problems = append(problems, fmt.Sprintf(
+			"events stay missing from %s (runs: %d): the node is offline, or the broker drops the resends",
+			incomplete, incomplete.total()))
 	}
 	if marked := m.open.undelivered; len(marked) > 0 {
-		problems = append(problems, fmt.Sprintf("the broker does not deliver some events of %s (marks: %d): check its size limit, then start the fold with --retry-marks", marked, marked.total()))
+		problems = append(problems, fmt.Sprintf(
+			"the broker does not deliver some events of %s (marks: %d): "+
+				"check its size limit, then start the fold with --retry-marks", marked, marked.total()))
 	}
+
 	metrics := m.s.fold.metrics
 	metrics.silentNodes.Set(float64(len(silent)))
 	metrics.incompleteRuns.Set(float64(incomplete.total()))
 	metrics.undelivered.Set(float64(m.open.undelivered.total()))
+
 	trouble := strings.Join(problems, "; ")
 	switch previous := m.trouble.Swap(&trouble); {
 	case trouble != "" && m.throttle.Allow("trouble"):
@@ -313,6 +344,7 @@ func (m *monitor) addConfirmations(statuses map[string]*control.Sync) {
 		statuses[tenant].Consumes = &control.Scope{Tenant: m.s.o.Tenant, Parts: m.s.o.Partitions}
 		return statuses[tenant]
 	}
+
 	repeat := m.sent == nil || m.ticks%repeatAllInterval == 0
 	var reported map[source]bool
 	m.mu.Lock()
@@ -323,6 +355,7 @@ func (m *monitor) addConfirmations(statuses map[string]*control.Sync) {
 		reported, m.reported = m.reported, map[source]bool{}
 	}
 	m.mu.Unlock()
+
 	if repeat && m.s.o.Tenant != "" { // nodes of other tenants must learn of a narrowed scope
 		status(m.s.o.Tenant)
 	}
@@ -332,6 +365,7 @@ func (m *monitor) addConfirmations(statuses map[string]*control.Sync) {
 			s.Confirmed = append(s.Confirmed, c)
 		}
 	}
+
 	m.sent = current
 }
 

@@ -12,7 +12,8 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// source is the events of one node in one tenant. Access rules can differ between tenants, so each is watched separately.
+// source is the events of one node in one tenant. Access rules can differ between tenants, so each is watched
+// separately.
 type source struct{ node, tenant string }
 
 // The kinds of alarm.
@@ -41,6 +42,7 @@ func readAlarms(ctx context.Context, tx *sql.Tx) (alarmTable, error) {
 		return nil, err
 	}
 	defer rows.Close()
+
 	alarms := alarmTable{}
 	for rows.Next() {
 		var key alarmKey
@@ -58,15 +60,19 @@ func (f *Fold) storeAlarms(ctx context.Context, old, current alarmTable) error {
 	if maps.Equal(old, current) {
 		return nil
 	}
+
 	return f.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
 		for key := range old {
 			if _, kept := current[key]; !kept && err == nil {
-				_, _, err = tx.Exec(ctx, "DELETE FROM alarm WHERE node = ? AND tenant = ? AND kind = ?", key.node, key.tenant, key.kind)
+				_, _, err = tx.Exec(ctx, "DELETE FROM alarm WHERE node = ? AND tenant = ? AND kind = ?",
+					key.node, key.tenant, key.kind)
 			}
 		}
+
 		for key, row := range current {
 			if stored, ok := old[key]; (!ok || stored != row) && err == nil {
-				_, _, err = tx.Exec(ctx, "INSERT OR REPLACE INTO alarm (node, tenant, kind, ship_seq, accepted) VALUES (?, ?, ?, ?, ?)",
+				_, _, err = tx.Exec(ctx,
+					"INSERT OR REPLACE INTO alarm (node, tenant, kind, ship_seq, accepted) VALUES (?, ?, ?, ?, ?)",
 					key.node, key.tenant, key.kind, row.shipSeq, bit(row.accepted))
 			}
 		}
@@ -81,7 +87,8 @@ type SilentNode struct {
 }
 
 // SilentCause is the likely reason for a SilentNode.
-const SilentCause = "the broker's access rules probably deny the heads or sync topics, or the node is down and its retained state is stale"
+const SilentCause = "the broker's access rules probably deny the heads or sync topics, " +
+	"or the node is down and its retained state is stale"
 
 // silent lists the silent nodes that no operator has accepted, sorted by node and tenant.
 func (t alarmTable) silent() (list []SilentNode) {
@@ -90,7 +97,10 @@ func (t alarmTable) silent() (list []SilentNode) {
 			list = append(list, SilentNode{key.node, key.tenant})
 		}
 	}
-	slices.SortFunc(list, func(a, b SilentNode) int { return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Tenant, b.Tenant)) })
+
+	slices.SortFunc(list, func(a, b SilentNode) int {
+		return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Tenant, b.Tenant))
+	})
 	return list
 }
 

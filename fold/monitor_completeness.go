@@ -30,14 +30,14 @@ type incompleteRun struct {
 	seen    int            // the last check that found it open
 }
 
-// completeness tracks how long runs stay incomplete, and derives how far the fold holds each partition. A run that is not open
-// has every event that the stored heads report.
+// completeness tracks how long runs stay incomplete, and derives how far the fold holds each partition. A run that is
+// not open has every event that the stored heads report.
 type completeness struct {
 	scope  scope
 	checks int
 	runs   map[int64]*incompleteRun
-	// listed is the last cursor of each partition that ended a reply, so that heads have listed every branch up to it. Its Seq is
-	// control.Unchanged if this process has seen none.
+	// listed is the last cursor of each partition that ended a reply, so that heads have listed every branch up to it.
+	// Its Seq is control.Unchanged if this process has seen none.
 	listed      map[sourcePart]control.Cursor
 	undelivered nodeCounts
 }
@@ -47,6 +47,7 @@ func (o *completeness) tick(seen *activity, failed []int64) {
 	for _, r := range o.runs {
 		r.waited.tick(seen.catchingUp || seen.resent[r.node])
 	}
+
 	for _, id := range failed {
 		if r := o.runs[id]; r != nil {
 			r.waited = overdueAfter * busyFactor
@@ -54,7 +55,8 @@ func (o *completeness) tick(seen *activity, failed []int64) {
 	}
 }
 
-// check reads the open runs and the cursors. At the first check, runs of a source with a stored alarm are examined at once.
+// check reads the open runs and the cursors. At the first check, runs of a source with a stored alarm are examined at
+// once.
 func (o *completeness) check(ctx context.Context, tx *sql.Tx, stored alarmTable) error {
 	queued, err := o.listQueued(ctx, tx)
 	if err != nil {
@@ -64,6 +66,7 @@ func (o *completeness) check(ctx context.Context, tx *sql.Tx, stored alarmTable)
 	if err != nil {
 		return fmt.Errorf("list undelivered events: %w", err)
 	}
+
 	o.checks++
 	o.undelivered = nodeCounts{}
 	hasMark := map[int64]bool{}
@@ -72,6 +75,7 @@ func (o *completeness) check(ctx context.Context, tx *sql.Tx, stored alarmTable)
 		o.undelivered[e.node]++
 		hasMark[e.run] = true
 	}
+
 	isQueued, examined := map[int64]bool{}, 0
 	for _, d := range queued {
 		isQueued[d.run] = true
@@ -80,6 +84,7 @@ func (o *completeness) check(ctx context.Context, tx *sql.Tx, stored alarmTable)
 		if due := r.waited.reached(overdueAfter) || r.overdue && r.times != d.times || alarmed && o.checks == 1; !due || examined == maxExamined {
 			continue
 		}
+
 		examined++
 		if r.overdue, err = d.lacksEvents(ctx, tx); err != nil {
 			return fmt.Errorf("check run %s of tenant %s for gaps: %w", d.name, d.tenant, err)
@@ -88,6 +93,7 @@ func (o *completeness) check(ctx context.Context, tx *sql.Tx, stored alarmTable)
 			r.held = o.listed[r.sourcePart]
 		}
 	}
+
 	for id, r := range o.runs {
 		if r.seen != o.checks {
 			delete(o.runs, id)
@@ -95,6 +101,7 @@ func (o *completeness) check(ctx context.Context, tx *sql.Tx, stored alarmTable)
 			r.overdue, r.waited = false, 0
 		}
 	}
+
 	if err := o.readCursors(ctx, tx); err != nil {
 		return fmt.Errorf("list cursors: %w", err)
 	}
@@ -111,17 +118,23 @@ func (o *completeness) open(id int64, src source, name string) *incompleteRun {
 		}
 		o.runs[id] = r
 	}
+
 	r.seen = o.checks
 	return r
 }
 
 func (o *completeness) listQueued(ctx context.Context, tx *sql.Tx) (list []gapCheck, err error) {
-	rows, err := tx.QueryContext(ctx, `SELECT d.run, d.times, r.tenant, n.name, r.name
-		FROM doubt d CROSS JOIN run r ON r.id = d.run CROSS JOIN node n ON n.id = r.node ORDER BY d.run`)
+	rows, err := tx.QueryContext(ctx, `
+		SELECT d.run, d.times, r.tenant, n.name, r.name
+		FROM doubt d
+		CROSS JOIN run r ON r.id = d.run
+		CROSS JOIN node n ON n.id = r.node
+		ORDER BY d.run`)
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
+
 	for rows.Next() {
 		var d gapCheck
 		if err := rows.Scan(&d.run, &d.times, &d.tenant, &d.node, &d.name); err != nil {
@@ -142,6 +155,7 @@ func (d *gapCheck) lacksEvents(ctx context.Context, tx *sql.Tx) (bool, error) {
 		if m.Confirm {
 			continue
 		}
+
 		// The start of an unplaced branch is requested even if it is in a hole.
 		var givenUp bool
 		if givenUp, err = isWaived(ctx, tx, []segment{{branch: m.branch, hi: m.To}}, m.To); !givenUp {
@@ -152,11 +166,13 @@ func (d *gapCheck) lacksEvents(ctx context.Context, tx *sql.Tx) (bool, error) {
 }
 
 func (o *completeness) readCursors(ctx context.Context, tx *sql.Tx) error {
-	rows, err := tx.QueryContext(ctx, "SELECT n.name, c.tenant, c.part, c.db, c.epoch, c.seq, c.partial FROM cursor c JOIN node n ON n.id = c.node WHERE c.db <> ''")
+	rows, err := tx.QueryContext(ctx,
+		"SELECT n.name, c.tenant, c.part, c.db, c.epoch, c.seq, c.partial FROM cursor c JOIN node n ON n.id = c.node WHERE c.db <> ''")
 	if err != nil {
 		return err
 	}
 	defer rows.Close()
+
 	listed := make(map[sourcePart]control.Cursor, len(o.listed))
 	for rows.Next() {
 		var p sourcePart
@@ -165,6 +181,7 @@ func (o *completeness) readCursors(ctx context.Context, tx *sql.Tx) error {
 		if err := rows.Scan(&p.node, &p.tenant, &p.part, &c.DB, &c.Epoch, &c.Seq, &partial); err != nil {
 			return err
 		}
+
 		switch {
 		case !o.scope.hasTenant(p.tenant):
 			continue
@@ -175,6 +192,7 @@ func (o *completeness) readCursors(ctx context.Context, tx *sql.Tx) error {
 		}
 		listed[p] = c
 	}
+
 	o.listed = listed
 	return rows.Err()
 }
@@ -200,6 +218,7 @@ func (o *completeness) confirmed(p *prober, parts []int) map[source]control.Conf
 	for src := range p.online {
 		all[src] = control.Confirmed{Node: src.node, DB: p.states[src.node].DB, Epoch: p.states[src.node].Epoch}
 	}
+
 	limits := map[sourcePart]int64{}
 	for _, r := range o.runs {
 		seq := seqIn(r.held, all[r.source].DB, all[r.source].Epoch)
@@ -207,6 +226,7 @@ func (o *completeness) confirmed(p *prober, parts []int) map[source]control.Conf
 			limits[r.sourcePart] = seq
 		}
 	}
+
 	for src, c := range all {
 		for _, part := range parts {
 			seq := seqIn(o.listed[sourcePart{src, part}], c.DB, c.Epoch)

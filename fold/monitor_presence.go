@@ -17,12 +17,14 @@ type presenceTable struct {
 func (p *presenceTable) update(b *control.Birth) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	old := p.nodes[b.Node]
 	now := presence{*b, old.connects}
 	if b.Online && (!old.Online || old.Epoch != b.Epoch || old.Instance != b.Instance || old.DB != b.DB) {
 		now.connects++
 		p.connects.Add(1)
 	}
+
 	if p.nodes == nil {
 		p.nodes = map[string]presence{}
 	}
@@ -41,8 +43,8 @@ type presence struct {
 	connects int // how often the node has come online
 }
 
-// canResend reports whether the database that has the range is online. If another database with the node's name is an earlier
-// version, it would reply that the events are gone.
+// canResend reports whether the database that has the range is online. If another database with the node's name is an
+// earlier version, it would reply that the events are gone.
 func (p *presence) canResend(m missingRange) bool {
 	if p.DB == "" {
 		return p.Online && p.Epoch == m.latest

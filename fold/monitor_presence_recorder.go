@@ -26,8 +26,8 @@ const (
 	lastFlushTimeout = 2 * time.Second
 )
 
-// presenceRow is a row of table presence, with what has been heard since the process started. Writing it merges it with the
-// stored row.
+// presenceRow is a row of table presence, with what has been heard since the process started. Writing it merges it with
+// the stored row.
 type presenceRow struct {
 	announced         string
 	fresh             bool          // announced arrived on the latest connection
@@ -43,8 +43,8 @@ type recordedNode struct {
 	notBefore    int // tick
 }
 
-// presenceRecorder keeps the tables presence and subscribed up to date. The receiving goroutine only updates memory, and run
-// writes the changes in transactions of its own. It writes nothing while nothing changes.
+// presenceRecorder keeps the tables presence and subscribed up to date. The receiving goroutine only updates memory,
+// and run writes the changes in transactions of its own. It writes nothing while nothing changes.
 type presenceRecorder struct {
 	fold  *Fold
 	scope scope
@@ -67,10 +67,12 @@ type connectionState struct {
 func (p *presenceRecorder) setConnected(up bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	p.wake.signal()
 	if p.connection.up = up; !up {
 		return
 	}
+
 	p.connection.number++
 	for _, n := range p.nodes {
 		n.row.fresh, n.written.fresh = false, false
@@ -81,11 +83,14 @@ func (p *presenceRecorder) setConnected(up bool) {
 func (p *presenceRecorder) observe(arrived []Arrived, nowUS int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	p.wake.signal()
+
 	for i := range arrived {
 		switch a, t := &arrived[i], arrived[i].control; {
 		case a.Err != nil:
-		case t == nil && a.added: // it may have waited at the broker, so its arrival does not show that the node is active
+		case t == nil && a.added:
+			// The event may have waited at the broker, so its arrival does not show that the node is active.
 			row := p.row(a.Record.Node)
 			row.see(min(a.Record.Recorded, nowUS))
 			row.delayUS = sql.NullInt64{Int64: nowUS - a.Record.Recorded, Valid: true}
@@ -100,7 +105,8 @@ func (p *presenceRecorder) observe(arrived []Arrived, nowUS int64) {
 			if row.report(t.heads); !a.retained {
 				row.see(nowUS)
 			}
-		case t.topic.Kind == record.NodeStateTopic && t.topic.Node != "" && len(a.Payload) == 0: // the state was deleted
+		case t.topic.Kind == record.NodeStateTopic && t.topic.Node != "" && len(a.Payload) == 0:
+			// The state was deleted.
 			row := p.row(t.topic.Node)
 			row.announced, row.fresh = "", true
 		}
@@ -126,12 +132,15 @@ func (r *presenceRow) see(us int64) {
 
 // announce records a birth or a will.
 func (r *presenceRow) announce(b *control.Birth, own scope) {
-	if r.fresh && r.announced == "online" && !b.Online && b.DB != r.db { // the will of a database that has been replaced
+	// Ignore the will of a database that has been replaced.
+	if r.fresh && r.announced == "online" && !b.Online && b.DB != r.db {
 		return
 	}
+
 	if r.announced, r.fresh = "offline", true; b.Online {
 		r.announced = "online"
 	}
+
 	if b.DB != r.db || b.Epoch != r.epoch {
 		r.db, r.epoch, r.shipSeq, r.headsSeq = b.DB, b.Epoch, 0, 0
 	}
@@ -150,14 +159,15 @@ func (r *presenceRow) report(h *control.Heads) {
 	}
 }
 
-// run flushes at once, which removes the traces of a fold that was killed, then on every tick while there are changes, and
-// when ctx ends.
+// run flushes at once, which removes the traces of a fold that was killed, then on every tick while there are changes,
+// and when ctx ends.
 func (p *presenceRecorder) run(ctx context.Context, tick time.Duration) {
 	var throttle retry.Throttle
 	for more := true; more; more = retry.Sleep(ctx, tick) {
 		if err := p.flush(ctx, false); err != nil && ctx.Err() == nil && throttle.Allow("flush") {
 			p.log.Warn("cannot record which nodes are online; will retry", "err", err)
 		}
+
 		if p.upToDate() {
 			slept := p.wake.sleep(ctx, tick, presenceSleep)
 			p.mu.Lock()
@@ -165,6 +175,7 @@ func (p *presenceRecorder) run(ctx context.Context, tick time.Duration) {
 			p.mu.Unlock()
 		}
 	}
+
 	p.setConnected(false)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastFlushTimeout)
 	defer cancel()
@@ -177,6 +188,7 @@ func (p *presenceRecorder) run(ctx context.Context, tick time.Duration) {
 func (p *presenceRecorder) upToDate() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	for _, n := range p.nodes {
 		if n.row != n.written {
 			return false
@@ -197,17 +209,21 @@ func (p *presenceRecorder) flush(ctx context.Context, all bool) error {
 		}
 	}
 	p.mu.Unlock()
+
 	if len(due) == 0 && previous != nil && *previous == connection {
 		return nil
 	}
+
 	err := p.fold.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		return writePresence(ctx, tx, connection.up, previous == nil || previous.number != connection.number, due)
 	})
 	if err != nil {
 		return fmt.Errorf("write the presence of %d nodes: %w", len(due), err)
 	}
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	p.written = &connection
 	for name, row := range due {
 		row.fresh = row.fresh && p.connection.number == connection.number // otherwise the next flush clears it
@@ -216,7 +232,9 @@ func (p *presenceRecorder) flush(ctx context.Context, all bool) error {
 	return nil
 }
 
-func writePresence(ctx context.Context, tx *sqlite.Tx, subscribed, reconnected bool, rows map[string]presenceRow) error {
+func writePresence(
+	ctx context.Context, tx *sqlite.Tx, subscribed, reconnected bool, rows map[string]presenceRow,
+) error {
 	query := "DELETE FROM subscribed"
 	if subscribed {
 		query = "INSERT INTO subscribed (id) VALUES (1) ON CONFLICT DO NOTHING"
@@ -229,14 +247,21 @@ func writePresence(ctx context.Context, tx *sqlite.Tx, subscribed, reconnected b
 		if err != nil {
 			break
 		}
-		_, _, err = tx.Exec(ctx, `INSERT INTO presence (node, announced, fresh, seen_us, delay_us, db, epoch, ship_seq, heads_seq)
+		_, _, err = tx.Exec(ctx, `
+			INSERT INTO presence (node, announced, fresh, seen_us, delay_us, db, epoch, ship_seq, heads_seq)
 			VALUES (?1, ?2, ?3, iif(?4, ?5, NULL), iif(?6, ?7, NULL), ?8, ?9, ?10, ?11)
-			ON CONFLICT DO UPDATE SET announced = iif(?3 OR ?2 <> '', ?2, announced), fresh = ?3,
-				seen_us = iif(?4, max(?5, coalesce(seen_us, ?5)), seen_us), delay_us = iif(?6, ?7, delay_us),
-				db = iif(?9 = 0, db, ?8), epoch = iif(?9 = 0, epoch, ?9),
+			ON CONFLICT DO UPDATE SET
+				announced = iif(?3 OR ?2 <> '', ?2, announced),
+				fresh = ?3,
+				seen_us = iif(?4, max(?5, coalesce(seen_us, ?5)), seen_us),
+				delay_us = iif(?6, ?7, delay_us),
+				db = iif(?9 = 0, db, ?8),
+				epoch = iif(?9 = 0, epoch, ?9),
 				ship_seq = iif(?9 = 0 OR (db, epoch) = (?8, ?9), max(ship_seq, ?10), ?10),
 				heads_seq = iif(?9 = 0 OR (db, epoch) = (?8, ?9), max(heads_seq, ?11), ?11)`,
-			node, r.announced, bit(r.fresh), bit(r.seenUS.Valid), r.seenUS.Int64, bit(r.delayUS.Valid), r.delayUS.Int64, r.db, r.epoch, r.shipSeq, r.headsSeq)
+			node, r.announced, bit(r.fresh),
+			bit(r.seenUS.Valid), r.seenUS.Int64, bit(r.delayUS.Valid), r.delayUS.Int64,
+			r.db, r.epoch, r.shipSeq, r.headsSeq)
 	}
 	return err
 }

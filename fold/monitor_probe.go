@@ -6,10 +6,11 @@ import (
 	"postrider/internal/record/control"
 )
 
-// If a broker acknowledges and drops a node's events and heads, the fold sees no gap. It therefore probes the nodes that are
-// announced as online: they must reply on the heads topic even with nothing to report. Any heads count as the answer, so a
-// source is probed only if none have arrived since its node came online or announced a higher ship sequence, or for a long
-// time. Nodes of earlier versions do not know probes, and nodes without runs have no tenant to be probed in.
+// If a broker acknowledges and drops a node's events and heads, the fold sees no gap. It therefore probes the nodes
+// that are announced as online: they must reply on the heads topic even with nothing to report. Any heads count as the
+// answer, so a source is probed only if none have arrived since its node came online or announced a higher ship
+// sequence, or for a long time. Nodes of earlier versions do not know probes, and nodes without runs have no tenant to
+// be probed in.
 
 // These durations are in ticks of the monitor.
 const (
@@ -37,9 +38,15 @@ type prober struct {
 	silent map[source]int64 // with the node's ship sequence
 }
 
-// connected starts again for a new connection, on which the broker sends the retained states. Silent sources stay silent.
+// connected starts again for a new connection, on which the broker sends the retained states. Silent sources stay
+// silent.
 func (p *prober) connected(stored alarmTable) {
-	*p = prober{scope: p.scope, states: map[string]control.Birth{}, online: map[source]*probeState{}, silent: map[source]int64{}}
+	*p = prober{
+		scope:  p.scope,
+		states: map[string]control.Birth{},
+		online: map[source]*probeState{},
+		silent: map[source]int64{},
+	}
 	for key, row := range stored {
 		if key.kind == silentAlarm {
 			p.silent[key.source] = row.shipSeq
@@ -53,6 +60,7 @@ func (p *prober) state(b control.Birth) {
 	if old.Online && !b.Online && b.DB != old.DB { // the will of a database that has been replaced
 		return
 	}
+
 	if old.Online && (!b.Online || b.DB != old.DB || b.Epoch != old.Epoch || b.Instance != old.Instance) {
 		for src, s := range p.online {
 			if src.node == b.Node && s.heardSeq >= max(old.ShipSeq, b.ShipSeq) { // no shipment is unaccounted for
@@ -61,11 +69,14 @@ func (p *prober) state(b control.Birth) {
 		}
 		p.dropSources(b.Node)
 	}
+
 	for _, tenant := range b.Tenants { // a long list arrives in several messages
-		if src := (source{b.Node, tenant}); b.Online && b.DB != "" && p.scope.hasTenant(tenant) && p.online[src] == nil {
+		if src := (source{b.Node,
+			tenant}); b.Online && b.DB != "" && p.scope.hasTenant(tenant) && p.online[src] == nil {
 			p.online[src] = &probeState{heardSeq: -1}
 		}
 	}
+
 	b.Tenants, b.Public = nil, nil
 	p.states[b.Node] = b
 }
@@ -91,18 +102,22 @@ func (p *prober) heads(tenant string, h *control.Heads) (recovered bool) {
 	if s == nil || h.DB != p.states[h.Node].DB {
 		return false
 	}
+
 	_, silent := p.silent[src]
 	recovered = silent && (s.ticks > 0 || s.heardSeq < 0)
+
 	// Heads prove that the topic works now, so they cover every shipment announced so far, whatever range they list.
 	*s = probeState{heardSeq: max(s.heardSeq, h.Seq, p.states[h.Node].ShipSeq), heardAt: p.now}
 	return recovered
 }
 
-// idleTicks returns the number of ticks that can pass before the one in which a source is due for a probe, but at most limit.
+// idleTicks returns the number of ticks that can pass before the one in which a source is due for a probe, but at most
+// limit.
 func (p *prober) idleTicks(limit int) int {
 	if len(p.silent) > 0 {
 		return 0
 	}
+
 	for src, s := range p.online {
 		if s.heardSeq < p.states[src.node].ShipSeq {
 			return 0
@@ -115,38 +130,45 @@ func (p *prober) idleTicks(limit int) int {
 // tick advances the time, and returns the nodes to probe in each tenant.
 func (p *prober) tick(seen *activity) (probes map[string][]string) {
 	p.now++
+
 	for src := range p.silent {
 		state, known := p.states[src.node]
 		s := p.online[src]
 		if known && !state.Online && state.DB != "" { // what it shipped is still missing
 			continue
 		}
+
 		gone := s == nil && (known && !state.Online || p.now >= silentAfter)
 		if gone || s != nil && s.heardSeq >= 0 && s.ticks == 0 && p.now-s.heardAt >= recoveryOverlap {
 			delete(p.silent, src)
 		}
 	}
+
 	for src, s := range p.online {
 		shipSeq := p.states[src.node].ShipSeq
 		if s.heardSeq >= shipSeq && p.now-s.heardAt < idleProbe {
 			continue
 		}
+
 		s.ticks++
 		s.waited.tick(seen.catchingUp || seen.events[src]) // the answer may be queued behind these events
 		interval := probeRetry
 		if _, silent := p.silent[src]; silent || s.waited.reached(silentAfter) {
 			p.silent[src] = shipSeq
 		}
+
 		if s.waited.reached(silentAfter) {
 			interval = silentRetry
 		}
-		if s.ticks >= probeRetry/2 && p.now%interval == 0 { // all sources on the same ticks, so that they share messages
+		// All sources are probed on the same ticks, so that they share messages.
+		if s.ticks >= probeRetry/2 && p.now%interval == 0 {
 			if probes == nil {
 				probes = map[string][]string{}
 			}
 			probes[src.tenant] = append(probes[src.tenant], src.node)
 		}
 	}
+
 	for _, nodes := range probes {
 		slices.Sort(nodes)
 	}

@@ -15,15 +15,18 @@ type Branches struct {
 
 // Branch is one line of a run's history.
 type Branch struct {
-	Branch   string
-	Gen      int64  // 0 if the branch has only been named as another branch's parent
-	Epoch    int64  // 0 in the same case
-	Known    bool   // its start is known from LSN 1, branch.opened, heads or a hole; otherwise it cannot be placed in the run
+	Branch string
+	Gen    int64 // 0 if the branch has only been named as another branch's parent
+	Epoch  int64 // 0 in the same case
+	// Known means that its start is known from LSN 1, branch.opened, heads or a hole. Otherwise it cannot be placed in
+	// the run.
+	Known    bool
 	Live     bool   // a history ends on this branch
 	Parent   string // empty for a root or unknown branch
 	ForkStep int64
 	ForkLSN  int64
-	// The number of Records in each state. Parked events follow a gap. Abandoned events were undone by a rewind or a restore.
+	// The number of Records in each state. Parked events follow a gap. Abandoned events were undone by a rewind or a
+	// restore.
 	Shown, Parked, Abandoned int64
 	Records                  []BranchRecord
 }
@@ -39,6 +42,7 @@ func (b *Branches) AppendJSON(dst []byte) []byte {
 	dst = appendString(append(dst, `{"tenant":`...), b.Tenant)
 	dst = appendString(append(dst, `,"node":`...), b.Node)
 	dst = appendString(append(dst, `,"run":`...), b.Run)
+
 	dst = append(dst, `,"branches":[`...)
 	for i := range b.Branches {
 		if i > 0 {
@@ -49,7 +53,8 @@ func (b *Branches) AppendJSON(dst []byte) []byte {
 	return append(dst, "]}"...)
 }
 
-// AppendJSON appends {"branch","gen","epoch","known","live","parent","fork_step","fork_lsn","shown","parked","abandoned",
+// AppendJSON appends
+// {"branch","gen","epoch","known","live","parent","fork_step","fork_lsn","shown","parked","abandoned",
 // "records":[{"lsn","state","type","data","subject","time"}]} to dst.
 func (b *Branch) AppendJSON(dst []byte) []byte {
 	dst = appendString(append(dst, `{"branch":`...), b.Branch)
@@ -63,6 +68,7 @@ func (b *Branch) AppendJSON(dst []byte) []byte {
 	dst = strconv.AppendInt(append(dst, `,"shown":`...), b.Shown, 10)
 	dst = strconv.AppendInt(append(dst, `,"parked":`...), b.Parked, 10)
 	dst = strconv.AppendInt(append(dst, `,"abandoned":`...), b.Abandoned, 10)
+
 	dst = append(dst, `,"records":[`...)
 	for i, r := range b.Records {
 		if i > 0 {
@@ -74,8 +80,8 @@ func (b *Branch) AppendJSON(dst []byte) []byte {
 	return append(dst, "]}"...)
 }
 
-// Branches returns all stored events of a run, whereas Show returns only its live lineage. The arguments and errors are the
-// same as for Show.
+// Branches returns all stored events of a run, whereas Show returns only its live lineage. The arguments and errors are
+// the same as for Show.
 func (f *Fold) Branches(ctx context.Context, tenant, run, node string) (*Branches, error) {
 	all := &Branches{Tenant: tenant, Run: run}
 	err := f.snapshot(ctx, func(tx *sql.Tx) error {
@@ -85,6 +91,7 @@ func (f *Fold) Branches(ctx context.Context, tenant, run, node string) (*Branche
 			return err
 		}
 		all.Node = s.Node
+
 		list, err := lineages(ctx, tx, id)
 		if err != nil {
 			return err
@@ -98,18 +105,35 @@ func (f *Fold) Branches(ctx context.Context, tenant, run, node string) (*Branche
 				shownUpto[i] = part.LSN
 			}
 		}
-		rows, err := tx.QueryContext(ctx, `SELECT b.id, b.ulid, b.gen, b.epoch, b.known, coalesce(p.ulid, ''), coalesce(b.fork_step, 0), b.fork_lsn
-			FROM branch b LEFT JOIN branch p ON p.id = b.parent WHERE b.run = ? ORDER BY b.epoch, b.gen, b.ulid`, id)
+
+		rows, err := tx.QueryContext(ctx, `
+			SELECT
+				b.id,
+				b.ulid,
+				b.gen,
+				b.epoch,
+				b.known,
+				coalesce(p.ulid, ''),
+				coalesce(b.fork_step, 0),
+				b.fork_lsn
+			FROM branch b
+			LEFT JOIN branch p ON p.id = b.parent
+			WHERE b.run = ?
+			ORDER BY b.epoch, b.gen, b.ulid`,
+			id)
 		if err != nil {
 			return err
 		}
 		defer rows.Close()
+
 		for rows.Next() {
 			var branch int64
 			var b Branch
-			if err := rows.Scan(&branch, &b.Branch, &b.Gen, &b.Epoch, &b.Known, &b.Parent, &b.ForkStep, &b.ForkLSN); err != nil {
+			if err := rows.Scan(&branch, &b.Branch, &b.Gen, &b.Epoch, &b.Known,
+				&b.Parent, &b.ForkStep, &b.ForkLSN); err != nil {
 				return err
 			}
+
 			own, upto := segment{}, int64(0) // this branch's part of a lineage, if any
 			for i, l := range list {
 				for _, p := range l.segments {
@@ -119,6 +143,7 @@ func (f *Fold) Branches(ctx context.Context, tenant, run, node string) (*Branche
 				}
 				b.Live = b.Live || l.known && l.head().branch == branch
 			}
+
 			err := b.read(ctx, tx, branch, func(lsn int64) string {
 				switch {
 				case lsn <= own.lo || lsn > own.hi:
@@ -143,16 +168,19 @@ func (f *Fold) Branches(ctx context.Context, tenant, run, node string) (*Branche
 
 // read loads the events of a branch into b, and uses state to classify each one.
 func (b *Branch) read(ctx context.Context, tx *sql.Tx, branch int64, state func(lsn int64) string) error {
-	rows, err := tx.QueryContext(ctx, "SELECT lsn, type, data, subject, occurred_us FROM record WHERE branch = ? AND shown = 1 ORDER BY lsn", branch)
+	rows, err := tx.QueryContext(ctx,
+		"SELECT lsn, type, data, subject, occurred_us FROM record WHERE branch = ? AND shown = 1 ORDER BY lsn", branch)
 	if err != nil {
 		return err
 	}
 	defer rows.Close()
+
 	for rows.Next() {
 		r := BranchRecord{ShownRecord: ShownRecord{Branch: b.Branch}}
 		if err := rows.Scan(&r.LSN, &r.Type, &r.Data, &r.Subject, (*storedTime)(&r.Time)); err != nil {
 			return err
 		}
+
 		r.State = state(r.LSN)
 		switch r.State {
 		case "shown":

@@ -17,13 +17,14 @@ type EventFilter struct {
 	Since, Until      time.Time // Since is inclusive, and Until is exclusive
 }
 
-// Matches reports whether the filter selects a change. Type, Since and Until apply only to appends, because a retraction may
-// cover events of any type and time.
+// Matches reports whether the filter selects a change. Type, Since and Until apply only to appends, because a
+// retraction may cover events of any type and time.
 func (q *EventFilter) Matches(c *Change) bool {
 	is := func(want, value string) bool { return want == "" || want == value }
 	if !is(q.Tenant, c.Tenant) || !is(q.Node, c.Node) || !is(q.Run, c.Run) {
 		return false
 	}
+
 	since, until := q.bounds()
 	return c.Op == Retract || is(q.Type, c.Type) && c.Time.UnixMicro() >= since && c.Time.UnixMicro() <= until
 }
@@ -40,18 +41,21 @@ func (q *EventFilter) bounds() (since, until int64) {
 	return since, until
 }
 
-// Events returns a page of the view events: up to limit rows, and fewer if they are large. If more is true, further events may
-// follow. To continue, pass the page's last event as after, of which only Time, Tenant, Node, Run, Branch and LSN are needed.
-// after is nil for the first page.
+// Events returns a page of the view events: up to limit rows, and fewer if they are large. If more is true, further
+// events may follow. To continue, pass the page's last event as after, of which only Time, Tenant, Node, Run, Branch
+// and LSN are needed. after is nil for the first page.
 //
-// If the filter names a run, its events are in the order of its history, and runs of that name are sorted by tenant and node.
-// Otherwise events are sorted by time, tenant, node, run, LSN and branch. Each page is read in its own transaction, so a
-// listing is not a snapshot. Use Changes to keep a copy of the view.
-func (f *Fold) Events(ctx context.Context, q EventFilter, after *Event, limit int) (list []Event, more bool, err error) {
+// If the filter names a run, its events are in the order of its history, and runs of that name are sorted by tenant and
+// node. Otherwise events are sorted by time, tenant, node, run, LSN and branch. Each page is read in its own
+// transaction, so a listing is not a snapshot. Use Changes to keep a copy of the view.
+func (f *Fold) Events(
+	ctx context.Context, q EventFilter, after *Event, limit int,
+) (list []Event, more bool, err error) {
 	page := eventPage{limit: max(limit, 1)}
 	if after == nil {
 		after = &Event{}
 	}
+
 	err = f.snapshot(ctx, func(tx *sql.Tx) error {
 		if q.Run != "" {
 			return page.readHistories(ctx, tx, &q, after)
@@ -79,8 +83,12 @@ func (p *eventPage) read(ctx context.Context, tx *sql.Tx, query string, args ...
 		return err
 	}
 	defer rows.Close()
+
 	var e Event
-	dest := []any{&e.Tenant, &e.Node, &e.Database, &e.Run, &e.Branch, &e.LSN, &e.Step, &e.Type, &e.Subject, (*storedTime)(&e.Time), &e.Correlation, &e.Data}
+	dest := []any{
+		&e.Tenant, &e.Node, &e.Database, &e.Run, &e.Branch, &e.LSN,
+		&e.Step, &e.Type, &e.Subject, (*storedTime)(&e.Time), &e.Correlation, &e.Data,
+	}
 	for !p.full() && rows.Next() {
 		if err := rows.Scan(dest...); err != nil {
 			return err
@@ -91,24 +99,38 @@ func (p *eventPage) read(ctx context.Context, tx *sql.Tx, query string, args ...
 	return rows.Err()
 }
 
-// historyOrderSQL sorts the branches b of one run u by their rows v of table visible: one database after another, and each
-// parent before its child.
-const historyOrderSQL = "(SELECT min(e.epoch) FROM epoch e WHERE e.node = u.node AND e.owner = v.db), v.db, b.epoch, b.gen, b.ulid"
+// historyOrderSQL sorts the branches b of one run u by their rows v of table visible: one database after another, and
+// each parent before its child.
+const historyOrderSQL = "(SELECT min(e.epoch) FROM epoch e WHERE e.node = u.node AND e.owner = v.db), " +
+	"v.db, b.epoch, b.gen, b.ulid"
 
 // historyBranchesSQL also returns the branches that are undone, because the previous page may have ended on one.
-const historyBranchesSQL = `SELECT u.tenant, n.name, v.db, b.ulid, b.id, v.lo, v.hi
-	FROM run u CROSS JOIN node n ON n.id = u.node CROSS JOIN branch b ON b.run = u.id CROSS JOIN visible v ON v.branch = b.id
+const historyBranchesSQL = `
+	SELECT u.tenant, n.name, v.db, b.ulid, b.id, v.lo, v.hi
+	FROM run u
+	CROSS JOIN node n ON n.id = u.node
+	CROSS JOIN branch b ON b.run = u.id
+	CROSS JOIN visible v ON v.branch = b.id
 	WHERE u.name = ?1 AND ?2 IN ('', u.tenant) AND ?3 IN ('', n.name) AND (+u.tenant, +n.name) >= (?4, ?5)
 	ORDER BY +u.tenant, n.name, ` + historyOrderSQL
 
-const branchEventsSQL = `SELECT ?1, ?2, ?3, ?4, ?5, lsn, step, type, subject, occurred_us, correlation, data FROM record
-	WHERE branch = ?6 AND shown = 1 AND lsn > ?7 AND lsn <= ?8 AND ?9 IN ('', type) AND occurred_us BETWEEN ?10 AND ?11 ORDER BY lsn`
+const branchEventsSQL = `
+	SELECT ?1, ?2, ?3, ?4, ?5, lsn, step, type, subject, occurred_us, correlation, data
+	FROM record
+	WHERE branch = ?6
+		AND shown = 1
+		AND lsn > ?7
+		AND lsn <= ?8
+		AND ?9 IN ('', type)
+		AND occurred_us BETWEEN ?10 AND ?11
+	ORDER BY lsn`
 
-// historyBranches lists the branches of the runs that a filter names, in the order of their histories. It starts with the
-// tenant and node of from.
+// historyBranches lists the branches of the runs that a filter names, in the order of their histories. It starts with
+// the tenant and node of from.
 func historyBranches(ctx context.Context, tx *sql.Tx, q *EventFilter, from *Event) (branches []feedBranch, err error) {
 	err = sqlite.EachRow(ctx, txQuerier{tx}, "list the branches of run "+q.Run, historyBranchesSQL,
-		[]any{q.Run, q.Tenant, q.Node, from.Tenant, from.Node}, func(rows *sql.Rows) error {
+		[]any{q.Run, q.Tenant, q.Node, from.Tenant, from.Node},
+		func(rows *sql.Rows) error {
 			var b feedBranch
 			err := rows.Scan(&b.names.Tenant, &b.names.Node, &b.names.Database, &b.names.Branch, &b.id, &b.lo, &b.hi)
 			branches = append(branches, b)
@@ -127,6 +149,7 @@ func (p *eventPage) readHistories(ctx context.Context, tx *sql.Tx, q *EventFilte
 	if err != nil {
 		return err
 	}
+
 	if after.Branch != "" {
 		i := slices.IndexFunc(branches, func(b feedBranch) bool { return b.has(after) })
 		if i < 0 {
@@ -135,15 +158,20 @@ func (p *eventPage) readHistories(ctx context.Context, tx *sql.Tx, q *EventFilte
 		branches = branches[i:]
 		branches[0].lo = max(branches[0].lo, after.LSN)
 	}
+
 	return p.readBranches(ctx, tx, q, branchEventsSQL, branches)
 }
 
-// readBranches runs a query with the parameters of branchEventsSQL for one branch after another, until the page is full.
-func (p *eventPage) readBranches(ctx context.Context, tx *sql.Tx, q *EventFilter, query string, branches []feedBranch) (err error) {
+// readBranches runs a query with the parameters of branchEventsSQL for one branch after another, until the page is
+// full.
+func (p *eventPage) readBranches(
+	ctx context.Context, tx *sql.Tx, q *EventFilter, query string, branches []feedBranch,
+) (err error) {
 	since, until := q.bounds()
 	for i := 0; i < len(branches) && err == nil && !p.full(); i++ {
 		b, e := &branches[i], &branches[i].names
-		err = p.read(ctx, tx, query, e.Tenant, e.Node, e.Database, q.Run, e.Branch, b.id, b.lo, b.hi, q.Type, since, until)
+		err = p.read(ctx, tx, query, e.Tenant, e.Node, e.Database, q.Run, e.Branch,
+			b.id, b.lo, b.hi, q.Type, since, until)
 	}
 	return err
 }

@@ -8,14 +8,17 @@ import (
 	"slices"
 )
 
-// EventsBefore is like Events, but lists in the reverse order, so the newest event comes first. To continue, pass the page's
-// last event as before, even if a rewind has undone it since. before is nil for the first page.
-func (f *Fold) EventsBefore(ctx context.Context, q EventFilter, before *Event, limit int) (list []Event, more bool, err error) {
+// EventsBefore is like Events, but lists in the reverse order, so the newest event comes first. To continue, pass the
+// page's last event as before, even if a rewind has undone it since. before is nil for the first page.
+func (f *Fold) EventsBefore(
+	ctx context.Context, q EventFilter, before *Event, limit int,
+) (list []Event, more bool, err error) {
 	limit = min(max(limit, 1), math.MaxInt-1)
 	page := eventPage{limit: limit + 1} // the extra event shows whether there are more
 	if before == nil {
 		before = &Event{}
 	}
+
 	err = f.snapshot(ctx, func(tx *sql.Tx) error {
 		if q.Run != "" {
 			return page.readHistoriesBackward(ctx, tx, &q, before)
@@ -46,9 +49,11 @@ func (p *eventPage) readHistoriesBackward(ctx context.Context, tx *sql.Tx, q *Ev
 	if err != nil {
 		return err
 	}
+
 	if before.Branch != "" {
 		branches = branchesBefore(branches, before)
 	}
+
 	slices.Reverse(branches)
 	return p.readBranches(ctx, tx, q, branchEventsSQL+" DESC", branches)
 }
@@ -59,6 +64,7 @@ func branchesBefore(branches []feedBranch, e *Event) []feedBranch {
 		branches[i].hi = min(branches[i].hi, e.LSN-1)
 		return branches[:i+1]
 	}
+
 	// The event's branch is unknown. LSNs ascend along a history, so the LSN still gives a position in the event's run.
 	var kept []feedBranch
 	for _, b := range branches {

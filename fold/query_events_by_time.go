@@ -8,17 +8,20 @@ import (
 )
 
 const (
-	eventColumnsSQL = "SELECT tenant, node, database, run, branch, lsn, step, type, subject, time, correlation, data FROM "
-	timeRangeSQL    = " WHERE time >= ?1 AND time <= ?2 AND ?3 IN ('', tenant) AND ?4 IN ('', node) AND ?5 IN ('', type)"
-	// eventsByTimeSQL walks the index on time, and sorts only the events that share a microsecond; see TestListingsUseIndexes.
-	// It continues with forwardByTimeSQL or backwardByTimeSQL.
+	eventColumnsSQL = "SELECT tenant, node, database, run, branch, lsn, step, type, subject, time, correlation, data " +
+		"FROM "
+	timeRangeSQL = " WHERE time >= ?1 AND time <= ?2" +
+		" AND ?3 IN ('', tenant) AND ?4 IN ('', node) AND ?5 IN ('', type)"
+
+	// eventsByTimeSQL walks the index on time, and sorts only the events that share a microsecond; see
+	// TestListingsUseIndexes. It continues with forwardByTimeSQL or backwardByTimeSQL.
 	eventsByTimeSQL  = eventColumnsSQL + "events" + timeRangeSQL
 	forwardByTimeSQL = ` AND (+time, tenant, node, run, lsn, branch) > (?6, ?7, ?8, ?9, ?10, ?11)
 		ORDER BY time, tenant, node, run, lsn, branch LIMIT ?12`
 )
 
-// fewEvents is the number of stored events below which those of a node or a tenant are read and sorted. The index on time has
-// neither, so finding a few events there could mean reading all others.
+// fewEvents is the number of stored events below which those of a node or a tenant are read and sorted. The index on
+// time has neither, so finding a few events there could mean reading all others.
 const fewEvents = 1000
 
 // These select the runs u, with their nodes n, for the tenant ?3 and the node ?4 of timeRangeSQL.
@@ -29,12 +32,14 @@ const (
 
 // countEventsSQL counts the stored events of some runs, up to ?1.
 func countEventsSQL(runsSQL string) string {
-	return "SELECT count(*) FROM (SELECT 1 FROM " + runsSQL + " CROSS JOIN branch b ON b.run = u.id CROSS JOIN record r ON r.branch = b.id AND r.shown = 1 LIMIT ?1)"
+	return "SELECT count(*) FROM (SELECT 1 FROM " + runsSQL +
+		" CROSS JOIN branch b ON b.run = u.id CROSS JOIN record r ON r.branch = b.id AND r.shown = 1 LIMIT ?1)"
 }
 
 // eventsOfRunsSQL is like eventsByTimeSQL, but finds the events through their runs.
 func eventsOfRunsSQL(runsSQL string) string {
-	return eventColumnsSQL + "(SELECT e.* FROM " + runsSQL + " CROSS JOIN events e ON e.run = u.name AND e.tenant = u.tenant AND e.node = n.name)" + timeRangeSQL
+	return eventColumnsSQL + "(SELECT e.* FROM " + runsSQL +
+		" CROSS JOIN events e ON e.run = u.name AND e.tenant = u.tenant AND e.node = n.name)" + timeRangeSQL
 }
 
 // timeRangeQuery chooses between eventsByTimeSQL and eventsOfRunsSQL.
@@ -46,8 +51,10 @@ func (q *EventFilter) timeRangeQuery(ctx context.Context, tx *sql.Tx) (string, e
 	case q.Node == "":
 		runsSQL = runsOfTenantSQL
 	}
+
 	var count int
-	if err := tx.QueryRowContext(ctx, countEventsSQL(runsSQL), fewEvents, nil, q.Tenant, q.Node).Scan(&count); err != nil || count == fewEvents {
+	if err := tx.QueryRowContext(ctx, countEventsSQL(runsSQL), fewEvents, nil, q.Tenant,
+		q.Node).Scan(&count); err != nil || count == fewEvents {
 		return eventsByTimeSQL, err
 	}
 	return eventsOfRunsSQL(runsSQL), nil
@@ -66,7 +73,9 @@ func (p *eventPage) readByTime(ctx context.Context, tx *sql.Tx, q *EventFilter, 
 }
 
 // readTimeRange reads the events between two times, inclusive, that follow the event last in the given direction.
-func (p *eventPage) readTimeRange(ctx context.Context, tx *sql.Tx, q *EventFilter, directionSQL, since, until, lastTime string, last *Event) error {
+func (p *eventPage) readTimeRange(
+	ctx context.Context, tx *sql.Tx, q *EventFilter, directionSQL, since, until, lastTime string, last *Event,
+) error {
 	query, err := q.timeRangeQuery(ctx, tx)
 	if err != nil {
 		return err

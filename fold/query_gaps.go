@@ -8,9 +8,9 @@ import (
 	"slices"
 )
 
-// Gaps returns up to limit current gaps of a node, or of all nodes if node is empty, in the order of Verification.Findings. It
-// covers the runs that NodeInfo.IncompleteRuns counts, with the first 64 gaps of each branch. Unlike Verify, it reads only
-// the runs that are queued for a gap check.
+// Gaps returns up to limit current gaps of a node, or of all nodes if node is empty, in the order of
+// Verification.Findings. It covers the runs that NodeInfo.IncompleteRuns counts, with the first 64 gaps of each branch.
+// Unlike Verify, it reads only the runs that are queued for a gap check.
 func (f *Fold) Gaps(ctx context.Context, node string, limit int) (list []Finding, err error) {
 	limit = max(limit, 1)
 	err = f.snapshot(ctx, func(tx *sql.Tx) error {
@@ -18,10 +18,12 @@ func (f *Fold) Gaps(ctx context.Context, node string, limit int) (list []Finding
 		if err != nil {
 			return err
 		}
+
 		queued = slices.DeleteFunc(queued, func(d gapCheck) bool { return node != "" && d.node != node })
 		slices.SortFunc(queued, func(a, b gapCheck) int {
 			return cmp.Or(cmp.Compare(a.tenant, b.tenant), cmp.Compare(a.name, b.name), cmp.Compare(a.node, b.node))
 		})
+
 		for i := 0; i < len(queued) && len(list) < limit; i++ {
 			d := &queued[i]
 			gaps, err := d.findings(ctx, tx)
@@ -43,13 +45,26 @@ func (d *gapCheck) findings(ctx context.Context, tx *sql.Tx) (list []Finding, er
 	if missing, err := d.lacksEvents(ctx, tx); err != nil || !missing {
 		return nil, err
 	}
+
 	all, err := lineages(ctx, tx, d.run)
 	for i := 0; i < len(all) && err == nil; i++ {
 		err = all[i].eachGap(ctx, tx, func(branch string, g gap) {
-			list = append(list, Finding{What: "gap", Tenant: d.tenant, Node: d.node, Run: d.name, Branch: branch, After: g.after, Missing: g.missing, LSN: g.next})
+			list = append(list, Finding{
+				What:    "gap",
+				Tenant:  d.tenant,
+				Node:    d.node,
+				Run:     d.name,
+				Branch:  branch,
+				After:   g.after,
+				Missing: g.missing,
+				LSN:     g.next,
+			})
 		})
 	}
-	slices.SortStableFunc(list, func(a, b Finding) int { return cmp.Or(cmp.Compare(a.Branch, b.Branch), cmp.Compare(a.After, b.After)) })
+
+	slices.SortStableFunc(list, func(a, b Finding) int {
+		return cmp.Or(cmp.Compare(a.Branch, b.Branch), cmp.Compare(a.After, b.After))
+	})
 	return list, err
 }
 
@@ -62,6 +77,7 @@ func (l *lineage) eachGap(ctx context.Context, tx *sql.Tx, add func(branch strin
 		}
 		return err
 	}
+
 	last := bit(l.known) - 1 // no prevlsn matches the start of an unplaced branch
 	for _, p := range l.segments {
 		var gaps []gap
@@ -73,6 +89,7 @@ func (l *lineage) eachGap(ctx context.Context, tx *sql.Tx, add func(branch strin
 			return err
 		}
 	}
+
 	head := l.head()
 	if l.shipped <= max(last, head.lo) {
 		return nil

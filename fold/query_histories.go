@@ -49,6 +49,7 @@ func (s *Shown) selectHistory(ctx context.Context, tx *sql.Tx, run int64, number
 	if err != nil {
 		return nil, err
 	}
+
 	list = slices.DeleteFunc(list, func(l lineage) bool { return !l.known })
 	switch {
 	case number < 0 || number > len(list):
@@ -58,6 +59,7 @@ func (s *Shown) selectHistory(ctx context.Context, tx *sql.Tx, run int64, number
 	case len(list) == 1:
 		return list[0].segments, nil
 	}
+
 	// A restore opens a new live branch, so sorting by the root keeps the numbers stable.
 	slices.SortStableFunc(list, func(a, b lineage) int { return cmp.Compare(a.segments[0].epoch, b.segments[0].epoch) })
 	for i := range list {
@@ -65,16 +67,22 @@ func (s *Shown) selectHistory(ctx context.Context, tx *sql.Tx, run int64, number
 		if err != nil {
 			return nil, err
 		}
-		s.Histories = append(s.Histories, History{Number: i + 1, DB: list[i].owner, Branch: list[i].head().ulid, Newest: newest})
+		s.Histories = append(s.Histories, History{
+			Number: i + 1,
+			DB:     list[i].owner,
+			Branch: list[i].head().ulid,
+			Newest: newest,
+		})
 	}
+
 	if s.History = number; number == 0 {
 		s.History = newestHistory(s.Histories)
 	}
 	return list[s.History-1].segments, nil
 }
 
-// newestHistory returns the number of the history with the newest event. Within one database the order of the histories is
-// certain, so times are compared only between databases.
+// newestHistory returns the number of the history with the newest event. Within one database the order of the histories
+// is certain, so times are compared only between databases.
 func newestHistory(list []History) int {
 	best := list[len(list)-1]
 	seen := map[string]bool{}
@@ -93,8 +101,15 @@ func newestHistory(list []History) int {
 func (l *lineage) newest(ctx context.Context, tx *sql.Tx) (time.Time, error) {
 	for _, p := range slices.Backward(l.segments) {
 		var us sql.NullInt64
-		err := tx.QueryRowContext(ctx, `SELECT (SELECT recorded_us FROM record WHERE branch = ? AND shown = 1 AND lsn > ? AND lsn <= ?
-			ORDER BY lsn DESC LIMIT 1)`, p.branch, p.lo, p.hi).Scan(&us)
+		err := tx.QueryRowContext(ctx, `
+			SELECT (
+				SELECT recorded_us
+				FROM record
+				WHERE branch = ? AND shown = 1 AND lsn > ? AND lsn <= ?
+				ORDER BY lsn DESC
+				LIMIT 1
+			)`,
+			p.branch, p.lo, p.hi).Scan(&us)
 		if err != nil || us.Valid {
 			return time.UnixMicro(us.Int64).UTC(), err
 		}

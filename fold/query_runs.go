@@ -19,9 +19,9 @@ type RunFilter struct {
 // RunInfo summarizes the events under one run name of a node.
 type RunInfo struct {
 	Tenant, Node, Run string
-	// Status is "open", "paused", "done" or "failed", according to the last visible events of the newest history, and "unknown"
-	// if they do not tell. After a restore of the node, it is "undecided" until the fold learns whether the backup had the run,
-	// and "discarded" if it did not.
+	// Status is "open", "paused", "done" or "failed", according to the last visible events of the newest history, and
+	// "unknown" if they do not tell. After a restore of the node, it is "undecided" until the fold learns whether the
+	// backup had the run, and "discarded" if it did not.
 	Status    string
 	Events    int64     // rows in the view events
 	LastEvent time.Time // time of the last of them in the order of the history; zero if there is none
@@ -30,8 +30,9 @@ type RunInfo struct {
 	Pruned    int64     // events that retention has deleted
 }
 
-// Runs returns up to limit runs, sorted by tenant and name. Runs of the same name are in the order in which the fold first heard
-// of their nodes. after is nil, or the last run of the previous page, of which only Tenant, Node and Run are needed.
+// Runs returns up to limit runs, sorted by tenant and name. Runs of the same name are in the order in which the fold
+// first heard of their nodes. after is nil, or the last run of the previous page, of which only Tenant, Node and Run
+// are needed.
 func (f *Fold) Runs(ctx context.Context, q RunFilter, after *RunInfo, limit int) (list []RunInfo, err error) {
 	query, args := q.query(after, limit)
 	err = f.snapshot(ctx, func(tx *sql.Tx) error {
@@ -39,7 +40,8 @@ func (f *Fold) Runs(ctx context.Context, q RunFilter, after *RunInfo, limit int)
 		queued := map[int64]bool{}
 		err := sqlite.EachRow(ctx, txQuerier{tx}, "read a page", query, args, func(rows *sql.Rows) error {
 			var b runBranch
-			err := rows.Scan(&b.id, &b.Tenant, &b.Node, &b.Run, &b.queued, &b.hasHead, &b.spansLSNs, &b.Events, (*storedTime)(&b.LastEvent), &b.lastType, &b.Pruned)
+			err := rows.Scan(&b.id, &b.Tenant, &b.Node, &b.Run, &b.queued, &b.hasHead,
+				&b.spansLSNs, &b.Events, (*storedTime)(&b.LastEvent), &b.lastType, &b.Pruned)
 			if len(ids) == 0 || ids[len(ids)-1] != b.id {
 				ids, queued[b.id] = append(ids, b.id), b.queued
 				list = append(list, RunInfo{Tenant: b.Tenant, Node: b.Node, Run: b.Run})
@@ -47,6 +49,7 @@ func (f *Fold) Runs(ctx context.Context, q RunFilter, after *RunInfo, limit int)
 			list[len(list)-1].add(&b)
 			return err
 		})
+
 		for i := 0; i < len(ids) && err == nil; i++ {
 			if queued[ids[i]] {
 				list[i].Missing, list[i].Parked, err = examineRun(ctx, tx, ids[i])
@@ -77,6 +80,7 @@ func (q *RunFilter) query(after *RunInfo, limit int) (query string, args []any) 
 	if after == nil {
 		after = &RunInfo{}
 	}
+
 	start := "tenant = ?1 AND name >= max(?3, ?5) AND name < ?3 || char(0x10ffff)"
 	switch {
 	case q.Node != "":
@@ -84,15 +88,41 @@ func (q *RunFilter) query(after *RunInfo, limit int) (query string, args []any) 
 	case q.Tenant == "":
 		start = "(tenant, name) >= (?4, ?5)"
 	}
-	return `SELECT u.id, u.tenant, n.name, u.name, EXISTS (SELECT 1 FROM doubt d WHERE d.run = u.id), EXISTS (SELECT 1 FROM head h WHERE h.run = u.id),
-			coalesce(v.hi > v.lo, 0), (SELECT count(*) ` + visibleRecordsSQL + `), (SELECT r.occurred_us ` + visibleRecordsSQL + ` ORDER BY r.lsn DESC LIMIT 1),
-			coalesce((SELECT r.type ` + visibleRecordsSQL + ` AND r.type NOT IN (?8, ?9) AND r.type NOT GLOB ?10 ORDER BY r.lsn DESC LIMIT 1), ''),
+
+	return `
+		SELECT
+			u.id,
+			u.tenant,
+			n.name,
+			u.name,
+			EXISTS (SELECT 1 FROM doubt d WHERE d.run = u.id),
+			EXISTS (SELECT 1 FROM head h WHERE h.run = u.id),
+			coalesce(v.hi > v.lo, 0),
+			(SELECT count(*) ` + visibleRecordsSQL + `),
+			(SELECT r.occurred_us ` + visibleRecordsSQL + ` ORDER BY r.lsn DESC LIMIT 1),
+			coalesce((
+				SELECT r.type ` + visibleRecordsSQL + ` AND r.type NOT IN (?8, ?9) AND r.type NOT GLOB ?10
+				ORDER BY r.lsn DESC
+				LIMIT 1
+			), ''),
 			(SELECT coalesce(sum(p.events), 0) FROM pruned p WHERE p.branch = b.id)
-		FROM (SELECT id, tenant, name, node FROM run WHERE ` + start + ` AND substr(name, 1, length(?3)) = ?3
-				AND (+tenant, +name, +node) > (?4, ?5, coalesce((SELECT id FROM node WHERE name = ?6), 0)) ORDER BY tenant, name, node LIMIT ?7) u
-		CROSS JOIN node n ON n.id = u.node LEFT JOIN branch b ON b.run = u.id LEFT JOIN visible v ON v.branch = b.id
+		FROM (
+			SELECT id, tenant, name, node
+			FROM run
+			WHERE ` + start + `
+				AND substr(name, 1, length(?3)) = ?3
+				AND (+tenant, +name, +node) > (?4, ?5, coalesce((SELECT id FROM node WHERE name = ?6), 0))
+			ORDER BY tenant, name, node
+			LIMIT ?7
+		) u
+		CROSS JOIN node n ON n.id = u.node
+		LEFT JOIN branch b ON b.run = u.id
+		LEFT JOIN visible v ON v.branch = b.id
 		ORDER BY u.tenant, u.name, u.node, ` + historyOrderSQL,
-		[]any{q.Tenant, q.Node, q.Prefix, after.Tenant, after.Run, after.Node, max(limit, 1), record.TypeBranchOpened, record.TypeNodeRestored, record.CallEventPrefix + "*"}
+		[]any{
+			q.Tenant, q.Node, q.Prefix, after.Tenant, after.Run, after.Node, max(limit, 1),
+			record.TypeBranchOpened, record.TypeNodeRestored, record.CallEventPrefix + "*",
+		}
 }
 
 // add accounts for the next branch of the run, in the order of its history.
@@ -101,6 +131,7 @@ func (r *RunInfo) add(b *runBranch) {
 	if r.Events += b.Events; b.Events > 0 {
 		r.LastEvent = b.LastEvent
 	}
+
 	switch {
 	case !b.hasHead && (b.spansLSNs || r.Status == "undecided"):
 		r.Status = "undecided"
@@ -124,13 +155,20 @@ func examineRun(ctx context.Context, tx *sql.Tx, run int64) (missing bool, parke
 	if missing, err = (&gapCheck{run: run}).lacksEvents(ctx, tx); err != nil || !missing {
 		return false, 0, err
 	}
+
 	all, err := lineages(ctx, tx, run)
 	for _, l := range all {
 		for i := 0; i < len(l.segments) && err == nil; i++ {
 			var n int64
 			p := l.segments[i]
-			err = tx.QueryRowContext(ctx, `SELECT count(*) FROM record WHERE branch = ?1 AND shown = 1 AND lsn <= ?3
-				AND lsn > max(?2, coalesce((SELECT hi FROM visible WHERE branch = ?1), 0))`, p.branch, p.lo, p.hi).Scan(&n)
+			err = tx.QueryRowContext(ctx, `
+				SELECT count(*)
+				FROM record
+				WHERE branch = ?1
+					AND shown = 1
+					AND lsn <= ?3
+					AND lsn > max(?2, coalesce((SELECT hi FROM visible WHERE branch = ?1), 0))`,
+				p.branch, p.lo, p.hi).Scan(&n)
 			parked += n
 		}
 	}
@@ -139,9 +177,20 @@ func examineRun(ctx context.Context, tx *sql.Tx, run int64) (missing bool, parke
 
 // Tenants returns up to limit tenants of which the fold has runs, in ascending order.
 func (f *Fold) Tenants(ctx context.Context, limit int) ([]string, error) {
-	return f.names(ctx, "list tenants", `WITH RECURSIVE t (name) AS (SELECT min(tenant) FROM run
-		UNION ALL SELECT (SELECT min(tenant) FROM run WHERE tenant > t.name) FROM t WHERE t.name IS NOT NULL)
-		SELECT name FROM t WHERE name IS NOT NULL LIMIT ?`, limit)
+	return f.names(ctx, "list tenants", `
+		WITH RECURSIVE t (name) AS (
+			SELECT min(tenant)
+			FROM run
+			UNION ALL
+			SELECT (SELECT min(tenant) FROM run WHERE tenant > t.name)
+			FROM t
+			WHERE t.name IS NOT NULL
+		)
+		SELECT name
+		FROM t
+		WHERE name IS NOT NULL
+		LIMIT ?`,
+		limit)
 }
 
 // names returns the only column of a query.

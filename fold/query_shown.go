@@ -16,11 +16,15 @@ type Shown struct {
 	Branch            string // the live branch; empty if none is known yet, or if a restore discarded all of them
 	LSN               int64  // LSN of the last record; 0 if there are no records
 	Records           []ShownRecord
-	Holes             [][2]int64 // first and last LSN of each range the node had deleted when it was requested; not in the JSON
-	PrunedLSN         int64      // the last LSN of the lineage that the fold's retention has deleted; 0 if there is none
 
-	// Histories lists all runs that have had this name on the node, and History is the number of the one shown. Both are set
-	// only if there are several.
+	// Holes has the first and last LSN of each range that the node had deleted when it was requested. It is not in the
+	// JSON.
+	Holes [][2]int64
+	// PrunedLSN is the last LSN of the lineage that the fold's retention has deleted, or 0 if there is none.
+	PrunedLSN int64
+
+	// Histories lists all runs that have had this name on the node, and History is the number of the one shown. Both
+	// are set only if there are several.
 	Histories []History
 	History   int
 }
@@ -59,6 +63,7 @@ func (s *Shown) AppendJSON(dst []byte) []byte {
 	dst = appendString(append(dst, `,"run":`...), s.Run)
 	dst = appendString(append(dst, `,"branch":`...), s.Branch)
 	dst = strconv.AppendInt(append(dst, `,"lsn":`...), s.LSN, 10)
+
 	if s.PrunedLSN > 0 {
 		dst = strconv.AppendInt(append(dst, `,"pruned_lsn":`...), s.PrunedLSN, 10)
 	}
@@ -70,6 +75,7 @@ func (s *Shown) AppendJSON(dst []byte) []byte {
 		}
 		dst = append(dst, ']')
 	}
+
 	dst = append(dst, `,"records":[`...)
 	for i := range s.Records {
 		if i > 0 {

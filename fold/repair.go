@@ -13,11 +13,12 @@ import (
 	"postrider/internal/retry"
 )
 
-// A broker's PUBACK does not mean that a consumer received the message: the broker may still drop it. So the fold looks for
-// missing events and requests them from their node:
+// A broker's PUBACK does not mean that a consumer received the message: the broker may still drop it. So the fold looks
+// for missing events and requests them from their node:
 //
 //  1. For each partition of each tenant, the fold asks what was shipped after its cursors (repair_heads.go), or asks
-//     once per tenant what was shipped after its confirmations. Nodes that have shipped more reply with the head of each branch.
+//     once per tenant what was shipped after its confirmations. Nodes that have shipped more reply with the head of
+//     each branch.
 //  2. If an event or a head refers to an event that has not arrived, the fold requests that range (repair_ranges.go).
 //  3. The node sends the events, a hole for those it has removed, and an "answered" message. These replies have lower
 //     priority than the records that it is shipping. Each reply makes room for more requests (repair_window.go).
@@ -66,6 +67,7 @@ func newRequester(s *Subscriber, publish func(topic string, payload []byte) erro
 func (r *requester) observe(arrived []Arrived) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	o := &r.observed
 	o.any = true
 	for i := range arrived {
@@ -82,6 +84,7 @@ func (r *requester) observe(arrived []Arrived) {
 			o.resent[a.Record.Node] = true
 		}
 	}
+
 	if len(o.controls) > 0 || r.asleep {
 		r.stepSoon()
 	}
@@ -93,13 +96,16 @@ func (r *requester) stepSoon() { r.wake.signal() }
 func (r *requester) run(ctx context.Context, lost <-chan struct{}) {
 	defer func() {
 		if p := recover(); p != nil {
-			r.s.log.Error("resend requests stopped until the next session", "err", fmt.Errorf("panic: %v\n%s", p, debug.Stack()))
+			r.s.log.Error("resend requests stopped until the next session",
+				"err", fmt.Errorf("panic: %v\n%s", p, debug.Stack()))
 			r.discardObservations(ctx)
 		}
 	}()
+
 	interval := r.s.tickInterval()
 	ticker := time.NewTicker(interval / pulsesPerTick) // the first tick comes early, because it starts the catch-up
 	defer ticker.Stop()
+
 	var throttle retry.Throttle
 	var pulse <-chan time.Time
 	for {
@@ -117,9 +123,11 @@ func (r *requester) run(ctx context.Context, lost <-chan struct{}) {
 		case <-ctx.Done():
 			return
 		}
+
 		if r.wakeUp() {
 			ticker.Reset(interval)
 		}
+
 		err := r.step(ctx, ticked)
 		if pulsed || ticked && pulse == nil {
 			err = errors.Join(err, r.heads.sendQueued(ctx))
@@ -127,11 +135,13 @@ func (r *requester) run(ctx context.Context, lost <-chan struct{}) {
 				pulse = time.After(interval / pulsesPerTick)
 			}
 		}
+
 		select {
 		case <-lost:
 			return
 		default:
 		}
+
 		if err != nil && ctx.Err() == nil && throttle.Allow("request") {
 			r.s.log.Warn("cannot request missing events; will retry", "err", err)
 		}
@@ -182,13 +192,16 @@ func (r *requester) step(ctx context.Context, ticked bool) error {
 	o := r.takeObservations()
 	r.ranges.observe(o)
 	err := r.heads.observe(ctx, o)
+
 	if ticked {
 		r.tick++
 		err = errors.Join(err, r.ranges.onTick(ctx))
 	}
+
 	err = errors.Join(err, r.ranges.request(ctx))
 	if ticked {
-		// A broker that left gaps has probably dropped the last events of some runs too. See TestGapTriggersAHeadsRequest.
+		// A broker that left gaps has probably dropped the last events of some runs too. See
+		// TestGapTriggersAHeadsRequest.
 		err = errors.Join(err, r.heads.onTick(ctx, r.ranges.finishedRepair() || r.s.monitor.recovered.Swap(false)))
 	}
 	return err

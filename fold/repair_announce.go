@@ -11,9 +11,9 @@ import (
 	"postrider/internal/retry"
 )
 
-// askForBirths asks all nodes to announce themselves, because some brokers send retained messages only to exact filters or
-// keep none. It asks soon after connecting and once more after AskEvery, for nodes that were reconnecting at the same time.
-// Nodes that connect later announce themselves anyway.
+// askForBirths asks all nodes to announce themselves, because some brokers send retained messages only to exact filters
+// or keep none. It asks soon after connecting and once more after AskEvery, for nodes that were reconnecting at the
+// same time. Nodes that connect later announce themselves anyway.
 func (s *Subscriber) askForBirths(ctx context.Context, conn *mqtt.Subscriber) {
 	for _, delay := range []time.Duration{s.o.AskEvery / 60, s.o.AskEvery} {
 		if !retry.Sleep(ctx, delay) {
@@ -25,24 +25,28 @@ func (s *Subscriber) askForBirths(ctx context.Context, conn *mqtt.Subscriber) {
 	}
 }
 
-// requestBirths sends one request, which every node receives whatever its tenants. Nodes of earlier versions ignore it. If no
-// state or run has named the default tenant, the fold therefore also asks them for its heads.
+// requestBirths sends one request, which every node receives whatever its tenants. Nodes of earlier versions ignore it.
+// If no state or run has named the default tenant, the fold therefore also asks them for its heads.
 func (s *Subscriber) requestBirths(ctx context.Context, conn *mqtt.Subscriber) error {
 	tenant, part := s.o.Tenant, s.o.Partitions[0]
 	if tenant == "" {
 		tenant = record.DefaultTenant
 	}
+
 	m := control.Sync{Fold: s.fold.name, Topics: s.readsTopics()}
 	if err := conn.PublishQoS0(s.o.Topics.Sync(tenant, part), m.AnnounceOnly(tenant, part).Append(nil)); err != nil {
 		return err
 	}
+
 	var known bool
-	if err := s.fold.store.Get(ctx, "SELECT EXISTS (SELECT 1 FROM run WHERE tenant = ?)", []any{tenant}, &known); err != nil {
+	if err := s.fold.store.Get(ctx, "SELECT EXISTS (SELECT 1 FROM run WHERE tenant = ?)",
+		[]any{tenant}, &known); err != nil {
 		return err
 	}
 	if known || s.o.Tenant != "" || s.presence.hasTenant(tenant) {
 		return nil
 	}
+
 	m.Nodes = &control.NameSpan{} // empty, so that current nodes ignore the request
 	for _, part := range s.o.Partitions {
 		if err := conn.PublishQoS0(s.o.Topics.Sync(tenant, part), m.Append(nil)); err != nil {
@@ -55,6 +59,7 @@ func (s *Subscriber) requestBirths(ctx context.Context, conn *mqtt.Subscriber) e
 func (p *presenceTable) hasTenant(tenant string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	for _, n := range p.nodes {
 		if slices.Contains(n.Tenants, tenant) {
 			return true

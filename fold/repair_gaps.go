@@ -35,9 +35,15 @@ type gapCheck struct {
 // listGapChecks returns the runs that were queued after the given value of doubt.queued, and the highest such value.
 func (f *Fold) listGapChecks(ctx context.Context, after int64) (list []gapCheck, last int64, err error) {
 	last = after
-	err = sqlite.EachRow(ctx, f.store, "list runs to check for gaps", `SELECT d.run, d.times, r.tenant, n.name, r.name, d.queued
-		FROM doubt d CROSS JOIN run r ON r.id = d.run CROSS JOIN node n ON n.id = r.node WHERE d.queued > ? ORDER BY d.queued`,
-		[]any{after}, func(rows *sql.Rows) error {
+	err = sqlite.EachRow(ctx, f.store, "list runs to check for gaps", `
+		SELECT d.run, d.times, r.tenant, n.name, r.name, d.queued
+		FROM doubt d
+		CROSS JOIN run r ON r.id = d.run
+		CROSS JOIN node n ON n.id = r.node
+		WHERE d.queued > ?
+		ORDER BY d.queued`,
+		[]any{after},
+		func(rows *sql.Rows) error {
 			var d gapCheck
 			err := rows.Scan(&d.run, &d.times, &d.tenant, &d.node, &d.name, &last)
 			list = append(list, d)
@@ -51,6 +57,7 @@ func (f *Fold) dequeueGapChecks(ctx context.Context, complete []gapCheck) error 
 	if len(complete) == 0 {
 		return nil
 	}
+
 	return f.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		for _, d := range complete {
 			if _, _, err := tx.Exec(ctx, "DELETE FROM doubt WHERE run = ? AND times = ?", d.run, d.times); err != nil {
@@ -81,14 +88,28 @@ func (d *gapCheck) findMissing(ctx context.Context, tx sqlite.ReadTx) (list []mi
 		l := &all[i]
 		add := func(confirm bool) func(segment, int64, int64) {
 			return func(p segment, from, to int64) {
-				list = append(list, missingRange{tenant: d.tenant, branch: p.branch, latest: l.latest,
-					Range: control.Range{Node: d.node, DB: databaseID(l.owner), Run: d.name, Branch: p.ulid, From: from, To: to, Confirm: confirm}})
+				list = append(list, missingRange{
+					tenant: d.tenant,
+					branch: p.branch,
+					latest: l.latest,
+					Range: control.Range{
+						Node:    d.node,
+						DB:      databaseID(l.owner),
+						Run:     d.name,
+						Branch:  p.ulid,
+						From:    from,
+						To:      to,
+						Confirm: confirm,
+					},
+				})
 			}
 		}
+
 		if !l.known {
 			err = l.segments[0].findMissingStart(ctx, tx, add(false))
 			continue
 		}
+
 		var skipped int64
 		if skipped, err = l.findMissing(ctx, tx, add(false)); err == nil {
 			err = l.findDisputed(ctx, tx, skipped, add(true))
@@ -97,41 +118,49 @@ func (d *gapCheck) findMissing(ctx context.Context, tx sqlite.ReadTx) (list []mi
 	return list, err
 }
 
-// findMissing calls add for each missing range of a live lineage. skipped is the first stored event that the next event's
-// prevlsn skips, or 0 if there is none.
-func (l *lineage) findMissing(ctx context.Context, tx sqlite.ReadTx, add func(p segment, from, to int64)) (skipped int64, err error) {
+// findMissing calls add for each missing range of a live lineage. skipped is the first stored event that the next
+// event's prevlsn skips, or 0 if there is none.
+func (l *lineage) findMissing(
+	ctx context.Context, tx sqlite.ReadTx, add func(p segment, from, to int64),
+) (skipped int64, err error) {
 	last := int64(0)
 	for _, p := range l.segments {
 		var gaps []gap
 		if gaps, last, err = p.gaps(ctx, tx, last); err != nil {
 			return 0, err
 		}
+
 		for _, g := range gaps {
 			if in, err := isWaived(ctx, tx, l.segments, g.missing); err != nil {
 				return 0, err
 			} else if in {
 				continue
 			}
+
 			if g.missing < g.after && skipped == 0 {
 				skipped = g.after
 			}
 			for _, q := range l.segments {
-				if from := q.firstWanted(max(g.after, q.lo)+1, g.missing); g.missing > q.lo && g.missing <= q.hi && from <= g.missing {
+				if from := q.firstWanted(max(g.after, q.lo)+1,
+					g.missing); g.missing > q.lo && g.missing <= q.hi && from <= g.missing {
 					add(q, from, g.missing)
 				}
 			}
 		}
 	}
+
 	live, end := l.head(), l.shipped
 	from := live.firstWanted(max(last, live.lo)+1, end)
 	if end < from {
 		return skipped, nil
 	}
-	// A missing tail may still be in flight, so request only the last event of a long one. That event arrives after everything
-	// queued at the broker, and its prevlsn then reveals whether earlier events are really missing.
+
+	// A missing tail may still be in flight, so request only the last event of a long one. That event arrives after
+	// everything queued at the broker, and its prevlsn then reveals whether earlier events are really missing.
 	if end-from >= maxPieceLSNs {
 		from = end
 	}
+
 	in, err := isWaived(ctx, tx, l.segments, end)
 	if err == nil && !in {
 		add(live, from, end)
@@ -142,7 +171,9 @@ func (l *lineage) findMissing(ctx context.Context, tx sqlite.ReadTx, add func(p 
 // findMissingStart calls add for the events before the first stored event of an unplaced branch.
 func (p *segment) findMissingStart(ctx context.Context, tx sqlite.ReadTx, add func(p segment, from, to int64)) error {
 	var to int64
-	err := tx.QueryRowContext(ctx, "SELECT coalesce((SELECT prevlsn FROM record WHERE branch = ? AND shown = 1 ORDER BY lsn LIMIT 1), 0)", p.branch).Scan(&to)
+	err := tx.QueryRowContext(ctx,
+		"SELECT coalesce((SELECT prevlsn FROM record WHERE branch = ? AND shown = 1 ORDER BY lsn LIMIT 1), 0)",
+		p.branch).Scan(&to)
 	if err == nil && to > 0 {
 		add(*p, 1, to)
 	}
@@ -152,14 +183,17 @@ func (p *segment) findMissingStart(ctx context.Context, tx sqlite.ReadTx, add fu
 // gap has the LSNs of a row of the view gap.
 type gap struct{ after, missing, next int64 }
 
-// gaps lists the first maxGaps breaks in the segment's chain of events. before is the LSN of the event before the segment.
-// last is that of its last event, or before if it has none.
+// gaps lists the first maxGaps breaks in the segment's chain of events. before is the LSN of the event before the
+// segment. last is that of its last event, or before if it has none.
 func (p *segment) gaps(ctx context.Context, tx sqlite.ReadTx, before int64) (list []gap, last int64, err error) {
-	rows, err := tx.QueryContext(ctx, "SELECT lsn, prevlsn FROM record WHERE branch = ? AND shown = 1 AND lsn > ? AND lsn <= ? ORDER BY lsn", p.branch, p.lo, p.hi)
+	rows, err := tx.QueryContext(ctx,
+		"SELECT lsn, prevlsn FROM record WHERE branch = ? AND shown = 1 AND lsn > ? AND lsn <= ? ORDER BY lsn",
+		p.branch, p.lo, p.hi)
 	if err != nil {
 		return nil, 0, err
 	}
 	defer rows.Close()
+
 	var lsn, prev int64
 	for last = before; rows.Next(); last = lsn {
 		if err := rows.Scan(&lsn, &prev); err != nil {
@@ -174,7 +208,10 @@ func (p *segment) gaps(ctx context.Context, tx sqlite.ReadTx, before int64) (lis
 
 // queueGapCheck schedules a scan of the run for missing events.
 func queueGapCheck(ctx context.Context, tx *sqlite.Tx, run int64) error {
-	_, _, err := tx.Exec(ctx, `INSERT INTO doubt (run, times, queued) VALUES (?, 1, (SELECT commit_seq FROM meta WHERE id = 1) + 1)
-		ON CONFLICT DO UPDATE SET times = times + 1, queued = excluded.queued`, run)
+	_, _, err := tx.Exec(ctx, `
+		INSERT INTO doubt (run, times, queued)
+		VALUES (?, 1, (SELECT commit_seq FROM meta WHERE id = 1) + 1)
+		ON CONFLICT DO UPDATE SET times = times + 1, queued = excluded.queued`,
+		run)
 	return err
 }

@@ -18,18 +18,18 @@ const (
 	maxHeadsRetries = 5
 	headsRetryTicks = 2 // silence after which the first retry is sent; doubles with each retry
 
-	// fullRoundsAfterConnect is the number of full rounds after the fold or a node has connected. Until the node has received
-	// the fold's confirmations, it may rely on those of an earlier fold database with the same name.
+	// fullRoundsAfterConnect is the number of full rounds after the fold or a node has connected. Until the node has
+	// received the fold's confirmations, it may rely on those of an earlier fold database with the same name.
 	fullRoundsAfterConnect = 2
 	fullRoundInterval      = 60 // rounds after which one is full in any case
 )
 
-// headsRequester asks the nodes how far they have shipped. It asks all nodes every AskEvery, when a new tenant appears, and
-// after a repair. A node replies with one page, and the fold requests the next when it has stored that one, so that heads
-// do not pile up at the broker.
+// headsRequester asks the nodes how far they have shipped. It asks all nodes every AskEvery, when a new tenant appears,
+// and after a repair. A node replies with one page, and the fold requests the next when it has stored that one, so that
+// heads do not pile up at the broker.
 //
-// A full round sends the cursors of each partition. Most rounds instead send one check for each tenant (control.Sync.Check),
-// whose size does not depend on the number of nodes.
+// A full round sends the cursors of each partition. Most rounds instead send one check for each tenant
+// (control.Sync.Check), whose size does not depend on the number of nodes.
 type headsRequester struct {
 	*requester
 	lastRound time.Time
@@ -64,8 +64,14 @@ type listing struct {
 }
 
 func newHeadsRequester(r *requester) headsRequester {
-	return headsRequester{requester: r, covered: map[string]bool{}, announced: map[string]map[string]bool{}, listings: map[listingKey]*listing{},
-		fullRounds: fullRoundsAfterConnect, earlier: map[source]bool{}}
+	return headsRequester{
+		requester:  r,
+		covered:    map[string]bool{},
+		announced:  map[string]map[string]bool{},
+		listings:   map[listingKey]*listing{},
+		fullRounds: fullRoundsAfterConnect,
+		earlier:    map[source]bool{},
+	}
 }
 
 func (r *headsRequester) observe(ctx context.Context, o observations) (err error) {
@@ -84,6 +90,7 @@ func (r *headsRequester) observe(ctx context.Context, o observations) (err error
 			r.observeBirth(c.birth)
 		}
 	}
+
 	for key, h := range last {
 		err = errors.Join(err, r.observeHeads(ctx, key, h))
 	}
@@ -98,10 +105,12 @@ func (r *headsRequester) observeBirth(b *control.Birth) {
 		delete(r.announced, b.Node)
 		return
 	}
+
 	if r.announced[b.Node] == nil {
 		r.undecidedDue = true
 		r.announced[b.Node] = map[string]bool{}
 	}
+
 	for _, tenant := range b.Tenants {
 		r.announced[b.Node][tenant] = true
 		if b.DB == "" {
@@ -113,24 +122,28 @@ func (r *headsRequester) observeBirth(b *control.Birth) {
 	}
 }
 
-// observeHeads requests the page after h, and schedules a retry in case part of a reply is lost. Every fold receives every
-// reply, so a page is requested only once for each position of the cursor.
+// observeHeads requests the page after h, and schedules a retry in case part of a reply is lost. Every fold receives
+// every reply, so a page is requested only once for each position of the cursor.
 func (r *headsRequester) observeHeads(ctx context.Context, key listingKey, h *control.Heads) error {
 	cursor, err := r.s.fold.readCursor(ctx, key)
 	if err != nil {
 		return err
 	}
+
 	covered := cursor.Node != "" && cursor.DB == h.DB && (cursor.Epoch > h.Epoch || cursor.Epoch == h.Epoch && cursor.Seq >= h.Seq)
 	l := r.listings[key]
 	if l == nil && covered && !h.More {
 		return nil
 	}
+
 	progress := l == nil || l.asked != cursor
 	if progress {
 		l = &listing{asked: cursor}
 		r.listings[key] = l
 	}
-	l.incomplete, l.paged, l.retryAt = h.More || !covered, h.DB != "", r.tick+1+headsRetryTicks<<min(l.retries, maxHeadsRetries)
+	l.incomplete, l.paged, l.retryAt = h.More || !covered, h.DB != "",
+		r.tick+1+headsRetryTicks<<min(l.retries, maxHeadsRetries)
+
 	if h.More && progress {
 		return r.askNode(key, cursor)
 	}
@@ -152,17 +165,20 @@ func (r *headsRequester) onTick(ctx context.Context, now bool) (err error) {
 		if l.retryAt > r.tick || l.retries >= maxHeadsRetries {
 			continue
 		}
+
 		l.retries++
 		l.retryAt = r.tick + headsRetryTicks<<l.retries
 		if !l.incomplete { // ask once, because the end of a page may have been lost
 			delete(r.listings, key)
 		}
+
 		if l.paged {
 			err = errors.Join(err, r.askNode(key, l.asked))
 		} else if !slices.Contains(r.queue, key.partition) {
 			r.queue = append(r.queue, key.partition)
 		}
 	}
+
 	if now {
 		r.lastRound, r.fullRounds = time.Time{}, max(r.fullRounds, 1)
 	}
@@ -178,25 +194,30 @@ func (r *headsRequester) awaitUndecided(ctx context.Context) error {
 	if regroups == r.regroups && !r.undecidedDue {
 		return nil
 	}
+
 	keys, err := r.s.fold.listUndecided(ctx)
 	if err != nil {
 		return err
 	}
+
 	own := newScope(r.s.o.Tenant, r.s.o.Partitions)
 	for _, key := range keys {
 		state, _ := r.s.presence.get(key.node)
 		if l := r.listings[key]; !state.Online || !own.hasPartition(key.partition) || l != nil && l.retries < maxHeadsRetries {
 			continue
 		}
+
 		cursor, err := r.s.fold.readCursor(ctx, key)
 		if err != nil {
 			return err
 		}
-		if cursor.Node == "" { // a cursor from an earlier epoch makes the node reply even if it has no runs left in the tenant
+		if cursor.Node == "" {
+			// A cursor from an earlier epoch makes the node reply even if it has no runs left in the tenant.
 			cursor = control.Cursor{Node: key.node, DB: state.DB, Epoch: max(state.Epoch-1, 0)}
 		}
 		r.listings[key] = &listing{asked: cursor, incomplete: true, paged: state.DB != "", retryAt: r.tick}
 	}
+
 	r.regroups, r.undecidedDue = regroups, false
 	return nil
 }
@@ -213,6 +234,7 @@ func (r *headsRequester) queueRound(ctx context.Context) error {
 			tenants = slices.AppendSeq(tenants, maps.Keys(announced))
 		}
 	}
+
 	r.lastRound, r.queue, r.checks, r.covered, r.undecidedDue = time.Now(), nil, nil, map[string]bool{}, true
 	if !r.nextRoundIsFull() {
 		r.queueChecks(tenants)
@@ -223,30 +245,33 @@ func (r *headsRequester) queueRound(ctx context.Context) error {
 	return nil
 }
 
-// nextRoundIsFull counts a round. While the fold is degraded, its confirmations stay behind its cursors, and the nodes would
-// repeat the heads between them at every check.
+// nextRoundIsFull counts a round. While the fold is degraded, its confirmations stay behind its cursors, and the nodes
+// would repeat the heads between them at every check.
 func (r *headsRequester) nextRoundIsFull() bool {
 	if connects := r.s.presence.connects.Load(); connects != r.connects {
 		r.connects, r.fullRounds = connects, fullRoundsAfterConnect
 	}
+
 	r.rounds++
 	full := r.fullRounds > 0 || r.rounds%fullRoundInterval == 0 || r.s.monitor.health() != ""
 	r.fullRounds = max(r.fullRounds-1, 0)
 	return full
 }
 
-// queueChecks queues a check for each tenant that has no node of an earlier version. A check is answered with only one page, so
-// the partitions with an unfinished listing also get a request with their cursors.
+// queueChecks queues a check for each tenant that has no node of an earlier version. A check is answered with only one
+// page, so the partitions with an unfinished listing also get a request with their cursors.
 func (r *headsRequester) queueChecks(tenants []string) {
 	needsCursors := map[string]bool{}
 	for src := range r.earlier {
 		needsCursors[src.tenant] = true
 	}
+
 	for _, tenant := range tenants {
 		if !needsCursors[tenant] && !r.covered[tenant] {
 			r.covered[tenant], r.checks = true, append(r.checks, tenant)
 		}
 	}
+
 	unfinished := map[partition]bool{}
 	for key, l := range r.listings {
 		if state, known := r.s.presence.get(key.node); l.incomplete && r.covered[key.tenant] && (!known || state.Online) {
@@ -272,6 +297,7 @@ func (r *headsRequester) cover(tenant string) {
 	if r.covered[tenant] {
 		return
 	}
+
 	r.covered[tenant] = true
 	for _, part := range r.s.o.Partitions {
 		r.queue = append(r.queue, partition{tenant, part})
@@ -282,23 +308,29 @@ func (r *headsRequester) cover(tenant string) {
 func (r *headsRequester) sendQueued(ctx context.Context) error {
 	checks := min(len(r.checks), headsPerPulse)
 	for range checks {
-		if err := r.send(r.checks[0], r.s.o.Partitions[0], control.Sync{Check: uint16(newScope("", r.s.o.Partitions).parts)}); err != nil {
+		if err := r.send(r.checks[0], r.s.o.Partitions[0], control.Sync{
+			Check: uint16(newScope("", r.s.o.Partitions).parts),
+		}); err != nil {
 			return err
 		}
 		r.checks = r.checks[1:]
 	}
+
 	for range min(len(r.queue), headsPerPulse-checks) {
 		p := r.queue[0]
 		cursors, err := r.s.fold.listCursors(ctx, p)
 		if err != nil {
 			return err
 		}
-		// If the cursors of earlier versions do not all fit, the last are left out. Nodes that are offline will not reply.
+
+		// If the cursors of earlier versions do not all fit, the last are left out. Nodes that are offline will not
+		// reply.
 		offline := func(c control.Cursor) int {
 			state, known := r.s.presence.get(c.Node)
 			return int(bit(known && !state.Online))
 		}
 		slices.SortStableFunc(cursors, func(a, b control.Cursor) int { return offline(a) - offline(b) })
+
 		if err := r.send(p.tenant, p.part, control.Sync{After: cursors, Paged: true}); err != nil {
 			return err
 		}

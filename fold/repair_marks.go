@@ -29,20 +29,29 @@ func (f *Fold) RetryMarks(ctx context.Context) (n int64, err error) {
 
 type eventKey struct{ branch, lsn int64 }
 
-// countFailedResends counts, for each event, a reply that ended without delivering it. It returns each event's total, which
-// is 0 if the event has arrived meanwhile.
+// countFailedResends counts, for each event, a reply that ended without delivering it. It returns each event's total,
+// which is 0 if the event has arrived meanwhile.
 func (f *Fold) countFailedResends(ctx context.Context, events []eventKey) ([]int, error) {
 	if len(events) == 0 {
 		return nil, nil
 	}
+
 	times := make([]int, len(events))
 	err := f.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		for i, e := range events {
-			n, _, err := tx.Exec(ctx, `INSERT INTO vain (branch, lsn, times) SELECT ?1, ?2, 1
-				WHERE NOT EXISTS (SELECT 1 FROM record e WHERE e.branch = ?1 AND e.lsn = ?2 AND e.shown = 1 AND e.mark = 0)
-				ON CONFLICT DO UPDATE SET times = min(times + 1, ?3)`, e.branch, e.lsn, maxFailedResends)
+			n, _, err := tx.Exec(ctx, `
+				INSERT INTO vain (branch, lsn, times)
+				SELECT ?1, ?2, 1
+				WHERE NOT EXISTS (
+					SELECT 1
+					FROM record e
+					WHERE e.branch = ?1 AND e.lsn = ?2 AND e.shown = 1 AND e.mark = 0
+				)
+				ON CONFLICT DO UPDATE SET times = min(times + 1, ?3)`,
+				e.branch, e.lsn, maxFailedResends)
 			if times[i] = 0; err == nil && n > 0 {
-				err = tx.Get(ctx, "SELECT times FROM vain WHERE branch = ? AND lsn = ?", []any{e.branch, e.lsn}, &times[i])
+				err = tx.Get(ctx, "SELECT times FROM vain WHERE branch = ? AND lsn = ?",
+					[]any{e.branch, e.lsn}, &times[i])
 			}
 			if err != nil {
 				return err
@@ -56,41 +65,64 @@ func (f *Fold) countFailedResends(ctx context.Context, events []eventKey) ([]int
 	return times, nil
 }
 
-// retryLateMark schedules a request for a mark's event if heads have already reported a requeue on its branch. Heads can
-// overtake a mark that is queued at the broker.
+// retryLateMark schedules a request for a mark's event if heads have already reported a requeue on its branch. Heads
+// can overtake a mark that is queued at the broker.
 func retryLateMark(ctx context.Context, tx *sqlite.Tx, branch, lsn int64) error {
-	_, _, err := tx.Exec(ctx, "INSERT INTO vain (branch, lsn, times) SELECT id, ?, 0 FROM branch WHERE id = ? AND requeue_seq > 0 ON CONFLICT DO NOTHING", lsn, branch)
+	_, _, err := tx.Exec(ctx,
+		"INSERT INTO vain (branch, lsn, times) SELECT id, ?, 0 FROM branch WHERE id = ? AND requeue_seq > 0 ON CONFLICT DO NOTHING", lsn, branch)
 	return err
 }
 
-// listMarkRetries classifies the scheduled retries of marks. A retry is open while the mark can still be replaced. It is
-// finished once the event has arrived, or if it never will because the node deleted it or a rewind undid it.
+// listMarkRetries classifies the scheduled retries of marks. A retry is open while the mark can still be replaced. It
+// is finished once the event has arrived, or if it never will because the node deleted it or a rewind undid it.
 func listMarkRetries(ctx context.Context, tx *sql.Tx) (open, finished []missingRange, err error) {
-	rows, err := tx.QueryContext(ctx, `SELECT r.tenant, b.id, n.name, r.name, b.ulid, v.lsn, v.lsn, r.id, p.owner, p.latest,
+	rows, err := tx.QueryContext(ctx, `
+		SELECT
+			r.tenant,
+			b.id,
+			n.name,
+			r.name,
+			b.ulid,
+			v.lsn,
+			v.lsn,
+			r.id,
+			p.owner,
+			p.latest,
 			e.mark AND NOT EXISTS (SELECT 1 FROM hole o WHERE o.branch = b.id AND v.lsn BETWEEN o.lo AND o.hi)
-		FROM vain v JOIN record e ON e.branch = v.branch AND e.lsn = v.lsn AND e.shown = 1
-		JOIN branch b ON b.id = v.branch JOIN run r ON r.id = b.run JOIN node n ON n.id = r.node
+		FROM vain v
+		JOIN record e ON e.branch = v.branch AND e.lsn = v.lsn AND e.shown = 1
+		JOIN branch b ON b.id = v.branch
+		JOIN run r ON r.id = b.run
+		JOIN node n ON n.id = r.node
 		JOIN epoch p ON p.node = n.id AND p.db = b.db AND p.epoch = b.epoch
-		WHERE e.mark = 0 OR v.times < ? LIMIT ?`, maxFailedResends, scanLimit)
+		WHERE e.mark = 0 OR v.times < ?
+		LIMIT ?`,
+		maxFailedResends, scanLimit)
 	if err != nil {
 		return nil, nil, err
 	}
 	defer rows.Close()
+
 	for rows.Next() {
 		m := missingRange{hasMark: true}
 		var owner string
 		var wanted bool
-		if err := rows.Scan(&m.tenant, &m.branch, &m.Node, &m.Run, &m.Branch, &m.From, &m.To, &m.runID, &owner, &m.latest, &wanted); err != nil {
+		if err := rows.Scan(&m.tenant, &m.branch, &m.Node, &m.Run, &m.Branch, &m.From,
+			&m.To, &m.runID, &owner, &m.latest, &wanted); err != nil {
 			return nil, nil, err
 		}
 		m.DB = databaseID(owner)
+
 		all, err := lineages(ctx, tx, m.runID)
 		if err != nil {
 			return nil, nil, err
 		}
+
 		// A run has no lineage while the events of a restore are still arriving, so the retry stays open.
 		all = slices.DeleteFunc(all, func(l lineage) bool { return !l.known || l.owner != owner })
-		if wanted && (len(all) == 0 || slices.ContainsFunc(all, func(l lineage) bool { return l.contains(m.branch, m.To) })) {
+		if wanted && (len(all) == 0 || slices.ContainsFunc(all, func(l lineage) bool {
+			return l.contains(m.branch, m.To)
+		})) {
 			open = append(open, m)
 		} else {
 			finished = append(finished, m)
@@ -109,6 +141,7 @@ func (f *Fold) markRetries(ctx context.Context) (list []missingRange, err error)
 	if err != nil || len(finished) == 0 {
 		return list, err
 	}
+
 	return list, f.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		for _, m := range finished {
 			if _, _, err := tx.Exec(ctx, "DELETE FROM vain WHERE branch = ? AND lsn = ?", m.branch, m.To); err != nil {

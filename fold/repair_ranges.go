@@ -15,13 +15,14 @@ const (
 	checksPerQuery = 64               // runs checked in one read transaction
 	replyTicks     = 5                // initial timeout for a reply
 	maxRetryTicks  = 16 * ticksPerAsk // limit for the delay between requests for the same event
-	// busyTraffic is the number of messages between a request and its reply from which the broker's queue may have overflowed.
+	// busyTraffic is the number of messages between a request and its reply from which the broker's queue may have
+	// overflowed.
 	busyTraffic = 768
 	never       = math.MaxInt
 )
 
-// rangeRequester requests missing events. It checks a run only when the run was queued in table doubt, when its requests
-// have ended, and when a retry is due. A run whose database is offline costs nothing until a node connects.
+// rangeRequester requests missing events. It checks a run only when the run was queued in table doubt, when its
+// requests have ended, and when a retry is due. A run whose database is offline costs nothing until a node connects.
 //
 //	doubt ─▶ waiting ─▶ nodeQueue.ready ─▶ check ─▶ nodeQueue.wanted ─▶ nodeQueue.inFlight ─▶ ended ─▶ check
 //	            ▲                            │ nothing is due                                            │
@@ -66,8 +67,14 @@ type rangeState struct {
 }
 
 func newRangeRequester(r *requester) rangeRequester {
-	return rangeRequester{requester: r, runs: map[int64]*openRun{}, nodes: map[string]*nodeQueue{}, waiting: map[int][]*openRun{},
-		queuedSeen: -1, changed: true}
+	return rangeRequester{
+		requester:  r,
+		runs:       map[int64]*openRun{},
+		nodes:      map[string]*nodeQueue{},
+		waiting:    map[int][]*openRun{},
+		queuedSeen: -1,
+		changed:    true,
+	}
 }
 
 func (r *rangeRequester) observe(o observations) {
@@ -77,6 +84,7 @@ func (r *rangeRequester) observe(o observations) {
 			n.heard(r.tick)
 		}
 	}
+
 	for _, c := range o.controls {
 		switch n := r.nodes[c.topic.Node]; {
 		case n == nil:
@@ -111,7 +119,8 @@ func (r *rangeRequester) wait(run *openRun, tick int) {
 // timeout returns the initial timeout for a node's replies, in ticks.
 func (r *rangeRequester) timeout(node string) int {
 	ticks := max(replyTicks, int(time.Second/r.s.tickInterval()))
-	if state, known := r.s.presence.get(node); known && state.DB == "" { // an earlier version would serve each repetition
+	if state, known := r.s.presence.get(node); known && state.DB == "" {
+		// An earlier version would serve each repetition.
 		return max(ticks, ticksPerAsk)
 	}
 	return ticks
@@ -125,12 +134,14 @@ func (r *rangeRequester) onTick(ctx context.Context) error {
 		}
 	}
 	delete(r.waiting, r.tick)
+
 	for name, n := range r.nodes {
 		for _, w := range n.expire(r.tick, r.timeout(name)) {
 			r.end(w.run)
 		}
 	}
 	r.wakeReconnected()
+
 	err := r.s.fold.dequeueGapChecks(ctx, r.complete)
 	if err == nil {
 		r.complete = nil
@@ -138,8 +149,8 @@ func (r *rangeRequester) onTick(ctx context.Context) error {
 	return errors.Join(err, r.pollGapChecks(ctx), r.pollRetries(ctx))
 }
 
-// wakeReconnected resets the backoff of the runs whose node has connected again. It also wakes the runs that wait for their
-// database, if the fold has changed its view of which branches belong to which database.
+// wakeReconnected resets the backoff of the runs whose node has connected again. It also wakes the runs that wait for
+// their database, if the fold has changed its view of which branches belong to which database.
 func (r *rangeRequester) wakeReconnected() {
 	woken := map[string]bool{}
 	for name, n := range r.nodes {
@@ -147,11 +158,13 @@ func (r *rangeRequester) wakeReconnected() {
 			n.connects, n.patience, woken[name] = state.connects, 1, true
 		}
 	}
+
 	regroups := r.s.fold.regroups.Load()
 	if len(woken) == 0 && regroups == r.regroups {
 		return
 	}
 	r.regroups = regroups
+
 	for _, run := range r.runs {
 		if woken[run.node] {
 			for _, s := range run.states {
@@ -166,18 +179,22 @@ func (r *rangeRequester) wakeReconnected() {
 
 // open schedules a check of a run for the next tick, because a missing event may be in flight.
 func (r *rangeRequester) open(d gapCheck) {
-	if r.s.o.Tenant != "" && r.s.o.Tenant != d.tenant || !slices.Contains(r.s.o.Partitions, record.Partition(d.tenant, d.name)) {
+	if r.s.o.Tenant != "" && r.s.o.Tenant != d.tenant || !slices.Contains(r.s.o.Partitions,
+		record.Partition(d.tenant, d.name)) {
 		return
 	}
+
 	if r.nodes[d.node] == nil {
 		state, _ := r.s.presence.get(d.node)
 		r.nodes[d.node] = newNodeQueue(state.connects)
 	}
+
 	run := r.runs[d.run]
 	if run == nil {
 		run = &openRun{gapCheck: d, dueAt: never}
 		r.runs[d.run] = run
 	}
+
 	if run.times = max(run.times, d.times); run.dueAt > r.tick+1 {
 		r.wait(run, r.tick+1)
 	}
@@ -188,6 +205,7 @@ func (r *rangeRequester) pollGapChecks(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	r.queuedSeen = seen
 	for _, d := range list {
 		r.open(d)
@@ -203,6 +221,7 @@ func (r *rangeRequester) pollRetries(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	retries := map[int64][]missingRange{}
 	for _, m := range list {
 		retries[m.runID] = append(retries[m.runID], m)
@@ -210,6 +229,7 @@ func (r *rangeRequester) pollRetries(ctx context.Context) error {
 			r.open(gapCheck{run: m.runID, tenant: m.tenant, node: m.Node, name: m.Run})
 		}
 	}
+
 	r.retries, r.changed = retries, false
 	return nil
 }
@@ -220,12 +240,15 @@ func (r *rangeRequester) request(ctx context.Context) (err error) {
 		err = errors.Join(err, r.check(ctx, ended))
 	}
 	r.ended = nil
+
 	room := maxWindow
 	for name, n := range r.nodes {
-		if n.load > 0 && n.patience == 1 && r.tick-n.heardAt <= min(r.timeout(name), ticksPerAsk) { // a silent node must not block the others
+		if n.load > 0 && n.patience == 1 && r.tick-n.heardAt <= min(r.timeout(name), ticksPerAsk) {
+			// A silent node must not block the others.
 			room -= n.load
 		}
 	}
+
 	requests := map[partition][]control.Range{}
 	for _, n := range r.nodes {
 		if n.load > int(n.window)*3/4 { // wait for enough room to fill some messages
@@ -242,6 +265,7 @@ func (r *rangeRequester) request(ctx context.Context) (err error) {
 				err = r.check(ctx, runs)
 				continue
 			}
+
 			if len(n.wanted) == 0 {
 				break
 			}
@@ -249,10 +273,12 @@ func (r *rangeRequester) request(ctx context.Context) (err error) {
 			if !ok {
 				break
 			}
+
 			p := partition{q.tenant, record.Partition(q.tenant, q.Run)}
 			requests[p], room = append(requests[p], q.Range), room-q.cost()
 		}
 	}
+
 	for p, ranges := range requests {
 		err = errors.Join(err, r.send(p.tenant, p.part, control.Sync{Ranges: ranges}))
 	}
@@ -266,6 +292,7 @@ func (r *rangeRequester) check(ctx context.Context, runs []*openRun) error {
 	for i, run := range runs {
 		list[i] = run.gapCheck
 	}
+
 	missing, err := r.s.fold.findGaps(ctx, list)
 	if err != nil {
 		for _, run := range runs {
@@ -273,6 +300,7 @@ func (r *rangeRequester) check(ctx context.Context, runs []*openRun) error {
 		}
 		return err
 	}
+
 	var failed []*rangeState
 	lossy := map[string]bool{}
 	for i, run := range runs {
@@ -284,6 +312,7 @@ func (r *rangeRequester) check(ctx context.Context, runs []*openRun) error {
 	for node := range lossy {
 		r.nodes[node].shrink()
 	}
+
 	err = r.countFailures(ctx, failed)
 	for i, run := range runs {
 		r.schedule(run, missing[i])
@@ -291,17 +320,20 @@ func (r *rangeRequester) check(ctx context.Context, runs []*openRun) error {
 	return err
 }
 
-// updateStates gives a run one state for each missing range, in the same order. It returns the states whose last request was
-// answered without delivering anything.
+// updateStates gives a run one state for each missing range, in the same order. It returns the states whose last
+// request was answered without delivering anything.
 func (r *rangeRequester) updateStates(run *openRun, missing []missingRange) (failed []*rangeState) {
 	old := run.states
 	run.states = make([]*rangeState, len(missing))
 	for i, m := range missing {
 		s := &rangeState{branch: m.branch, to: m.To, confirm: m.Confirm, from: m.From}
-		if k := slices.IndexFunc(old, func(o *rangeState) bool { return o.branch == s.branch && o.to == s.to && o.confirm == s.confirm }); k >= 0 {
+		if k := slices.IndexFunc(old, func(o *rangeState) bool {
+			return o.branch == s.branch && o.to == s.to && o.confirm == s.confirm
+		}); k >= 0 {
 			s = old[k]
 			old = slices.Delete(old, k, k+1)
 		}
+
 		switch {
 		case s.from != m.From:
 			s.from, s.attempts, s.notBefore, s.drops = m.From, 0, 0, 0
@@ -315,6 +347,7 @@ func (r *rangeRequester) updateStates(run *openRun, missing []missingRange) (fai
 		}
 		s.requested, s.answered, run.states[i] = false, false, s
 	}
+
 	r.repaired = r.repaired || slices.ContainsFunc(old, func(s *rangeState) bool { return s.attempts > 0 })
 	return failed
 }
@@ -322,16 +355,19 @@ func (r *rangeRequester) updateStates(run *openRun, missing []missingRange) (fai
 // retryTicks returns the delay after a number of attempts: 1, 1, 2, 4, … ticks.
 func retryTicks(attempts int) int { return min(1<<min(max(attempts-2, 0), 20), maxRetryTicks) }
 
-// countFailures counts failed resends towards a mark. The fold retries such an event quickly, so that a broker that keeps
-// dropping it is reported soon. If the broker's queue may have overflowed, the failure counts only after a long delay.
+// countFailures counts failed resends towards a mark. The fold retries such an event quickly, so that a broker that
+// keeps dropping it is reported soon. If the broker's queue may have overflowed, the failure counts only after a long
+// delay.
 func (r *rangeRequester) countFailures(ctx context.Context, failed []*rangeState) error {
 	failed = slices.DeleteFunc(failed, func(s *rangeState) bool {
 		return s.failures >= maxFailedResends || s.busy && retryTicks(s.attempts) < ticksPerAsk
 	})
+
 	events := make([]eventKey, len(failed))
 	for i, s := range failed {
 		events[i] = eventKey{s.branch, s.to}
 	}
+
 	times, err := r.s.fold.countFailedResends(ctx, events)
 	for i, n := range times {
 		s := failed[i]
@@ -344,13 +380,15 @@ func (r *rangeRequester) countFailures(ctx context.Context, failed []*rangeState
 	return err
 }
 
-// schedule passes a run's due ranges to its node's queue. If there are none, the run waits, or is closed if it is complete.
+// schedule passes a run's due ranges to its node's queue. If there are none, the run waits, or is closed if it is
+// complete.
 func (r *rangeRequester) schedule(run *openRun, missing []missingRange) {
 	if len(missing) == 0 {
 		delete(r.runs, run.run)
 		r.complete = append(r.complete, run.gapCheck)
 		return
 	}
+
 	n, next := r.nodes[run.node], never
 	node, known := r.s.presence.get(run.node)
 	for i, m := range missing {
@@ -363,14 +401,18 @@ func (r *rangeRequester) schedule(run *openRun, missing []missingRange) {
 			next = min(next, s.notBefore)
 		default:
 			if m.Mark && s.attempts == 0 {
-				r.s.log.Warn("the broker keeps dropping an event, which may exceed its size limit; requesting a mark instead",
-					"node", m.Node, "tenant", m.tenant, "run", m.Run, "branch", m.Branch, "lsn", m.To, "resends", s.failures)
+				r.s.log.Warn(
+					"the broker keeps dropping an event, which may exceed its size limit; requesting a mark instead",
+					"node", m.Node, "tenant", m.tenant, "run", m.Run, "branch", m.Branch, "lsn", m.To,
+					"resends", s.failures)
 			}
+
 			s.attempts, s.requested = s.attempts+1, true
 			n.wanted = append(n.wanted, wantedRange{m, run, s})
 			run.outstanding++
 		}
 	}
+
 	if run.outstanding == 0 {
 		r.wait(run, next)
 	}
@@ -396,6 +438,7 @@ func (r *rangeRequester) finishedRepair() bool {
 			return false
 		}
 	}
+
 	r.repaired = false
 	return true
 }

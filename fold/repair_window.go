@@ -6,11 +6,14 @@ import (
 	"postrider/internal/record/control"
 )
 
-// A broker drops messages when too many are queued for a client; Mosquitto and others allow 1,000. The fold therefore limits
-// how many messages its outstanding requests can cause. The limit for one node is its window. It grows with each reply, and
-// is halved when messages are lost.
+// A broker drops messages when too many are queued for a client; Mosquitto and others allow 1,000. The fold therefore
+// limits how many messages its outstanding requests can cause. The limit for one node is its window. It grows with each
+// reply, and is halved when messages are lost.
 const (
-	maxWindow     = 512 // also the limit for all nodes together; each range counts at least twice, so no node gets over 256 requests
+	// maxWindow is also the limit for all nodes together. Each range counts at least twice, so no node gets over 256
+	// requests.
+	maxWindow = 512
+
 	initialWindow = 64
 	minWindow     = 8
 	maxPieceLSNs  = 128 // a longer range is requested in pieces
@@ -36,7 +39,8 @@ type request struct {
 // cost is the largest number of messages that the reply has, unless it includes a hole.
 func (q *request) cost() int { return int(q.To-q.From) + 2 }
 
-// nodeQueue holds the runs and requests of one node name. Each node has its own, so that a slow node does not delay others.
+// nodeQueue holds the runs and requests of one node name. Each node has its own, so that a slow node does not delay
+// others.
 type nodeQueue struct {
 	ready    []*openRun    // due for a check, which waits until the window has room so that its result is fresh
 	wanted   []wantedRange // checked, but not yet requested
@@ -58,8 +62,8 @@ func newNodeQueue(connects int) *nodeQueue {
 
 func (n *nodeQueue) heard(tick int) { n.heardAt, n.patience = tick, 1 }
 
-// take moves the next piece of the first wanted range to inFlight, if room and the window allow. The rest of the range goes to the
-// back, so that a long range does not delay short ones.
+// take moves the next piece of the first wanted range to inFlight, if room and the window allow. The rest of the range
+// goes to the back, so that a long range does not delay short ones.
 func (n *nodeQueue) take(room, tick int, traffic int64) (q request, ok bool) {
 	w := n.wanted[0]
 	q = request{wantedRange: w, number: n.requests + 1, sentAt: tick, traffic: traffic}
@@ -69,12 +73,14 @@ func (n *nodeQueue) take(room, tick int, traffic int64) (q request, ok bool) {
 		}
 		q.To = w.From + size - 1
 	}
+
 	n.wanted = n.wanted[1:]
 	if q.last = q.To == w.To; !q.last {
 		w.From = q.To + 1
 		n.wanted = append(n.wanted, w)
 		w.run.outstanding++
 	}
+
 	if len(n.inFlight) == 0 {
 		n.heardAt = tick
 	}
@@ -88,6 +94,7 @@ func (n *nodeQueue) answer(a *control.Answered) (q request, ok bool) {
 	if i < 0 {
 		return request{}, false
 	}
+
 	q = n.inFlight[i]
 	if i == 0 {
 		n.inFlight = n.inFlight[1:]
@@ -95,6 +102,7 @@ func (n *nodeQueue) answer(a *control.Answered) (q request, ok bool) {
 		n.inFlight = slices.Delete(n.inFlight, i, i+1)
 	}
 	n.load, n.answered = n.load-q.cost(), max(n.answered, q.number)
+
 	growth := float64(q.cost())
 	if n.window >= n.threshold {
 		growth *= 2 / n.window
@@ -114,8 +122,8 @@ func (n *nodeQueue) skipHole(h *control.Hole) {
 
 func (n *nodeQueue) shrink() { n.window = max(n.window/2, minWindow) }
 
-// expire removes and returns the ranges whose replies are overdue. Nodes reply in order, so a request is lost if a later one
-// was answered. Otherwise the fold waits as long as anything arrives, because the link may be slow.
+// expire removes and returns the ranges whose replies are overdue. Nodes reply in order, so a request is lost if a
+// later one was answered. Otherwise the fold waits as long as anything arrives, because the link may be slow.
 func (n *nodeQueue) expire(tick, timeout int) (lost []wantedRange) {
 	silent := len(n.inFlight) > 0 && tick-n.heardAt > timeout*n.patience
 	n.inFlight = slices.DeleteFunc(n.inFlight, func(q request) bool {
@@ -125,9 +133,11 @@ func (n *nodeQueue) expire(tick, timeout int) (lost []wantedRange) {
 		}
 		return overdue
 	})
+
 	if silent {
 		lost, n.wanted, n.patience = append(lost, n.wanted...), nil, min(2*n.patience, maxSilence)
 	}
+
 	if len(lost) > 0 {
 		n.shrink()
 		n.threshold = max(n.window, initialWindow)

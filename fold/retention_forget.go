@@ -12,9 +12,10 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// The rows of a branch outlive its pruned events, so that those are not requested or appended again, and so that a rewind can
-// retract them. Neither can happen once the run has expired on its node, unless a restore brings it back. Retention therefore
-// forgets a history when all its events are pruned, and the node has not had it for the whole retention period.
+// The rows of a branch outlive its pruned events, so that those are not requested or appended again, and so that a
+// rewind can retract them. Neither can happen once the run has expired on its node, unless a restore brings it back.
+// Retention therefore forgets a history when all its events are pruned, and the node has not had it for the whole
+// retention period.
 
 // forgetBatch is the number of branches that one transaction of forget examines.
 const forgetBatch = 256
@@ -23,15 +24,21 @@ const forgetBatch = 256
 func (f *Fold) forget(ctx context.Context, steadyUS int64) error {
 	for afterUS, afterID, more := int64(math.MinInt64), int64(0), true; more; {
 		var runs []int64
-		err := sqlite.EachRow(ctx, f.store, "list expired branches", `SELECT run, gone_us, id FROM branch
-			WHERE (gone_us, id) > (?1, ?2) AND gone_us <= ?3 ORDER BY gone_us, id LIMIT ?4`,
-			[]any{afterUS, afterID, steadyUS, forgetBatch}, func(rows *sql.Rows) error {
+		err := sqlite.EachRow(ctx, f.store, "list expired branches", `
+			SELECT run, gone_us, id
+			FROM branch
+			WHERE (gone_us, id) > (?1, ?2) AND gone_us <= ?3
+			ORDER BY gone_us, id
+			LIMIT ?4`,
+			[]any{afterUS, afterID, steadyUS, forgetBatch},
+			func(rows *sql.Rows) error {
 				runs = append(runs, 0)
 				return rows.Scan(&runs[len(runs)-1], &afterUS, &afterID)
 			})
 		if err != nil || len(runs) == 0 {
 			return err
 		}
+
 		more = len(runs) == forgetBatch
 		if err := f.forgetRuns(ctx, slices.Compact(runs), steadyUS); err != nil {
 			return fmt.Errorf("forget expired runs: %w", err)
@@ -53,6 +60,7 @@ func (f *Fold) forgetRuns(ctx context.Context, runs []int64, steadyUS int64) err
 	if err != nil || len(runs) == 0 {
 		return err
 	}
+
 	return f.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		for _, run := range runs {
 			branches, err := forgettable(ctx, tx, run, steadyUS)
@@ -63,13 +71,14 @@ func (f *Fold) forgetRuns(ctx context.Context, runs []int64, steadyUS int64) err
 				return err
 			}
 		}
+
 		_, _, err := tx.Exec(ctx, "UPDATE feed SET version = version + 1, forgets = forgets + 1 WHERE id = 1")
 		return err
 	})
 }
 
-// forgettable returns the branches of a run that can be deleted. Related branches go together, because a parent would become
-// live again without its child. A run stays while it may lack events, or waits for the outcome of a restore.
+// forgettable returns the branches of a run that can be deleted. Related branches go together, because a parent would
+// become live again without its child. A run stays while it may lack events, or waits for the outcome of a restore.
 func forgettable(ctx context.Context, tx sqlite.ContextQuerier, run, steadyUS int64) (list []int64, err error) {
 	var node int64
 	var tenant, name string
@@ -80,17 +89,30 @@ func forgettable(ctx context.Context, tx sqlite.ContextQuerier, run, steadyUS in
 	if err != nil {
 		return nil, err
 	}
+
 	// A branch with epoch 0 was only named as a parent.
-	rows, err := tx.QueryContext(ctx, `SELECT b.id, coalesce(b.parent, b.id), NOT coalesce(b.gone_us <= ?2, b.epoch = 0)
-			OR EXISTS (SELECT 1 FROM record r WHERE r.branch = b.id AND r.shown = 1) OR EXISTS (SELECT 1 FROM record r WHERE r.branch = b.id AND r.shown = 0)
-			OR EXISTS (SELECT 1 FROM change c WHERE c.branch = b.id AND +c.seq > (SELECT swept_seq FROM feed WHERE id = 1))
-		FROM branch b WHERE b.run = ?1 AND NOT EXISTS (SELECT 1 FROM doubt WHERE run = ?1)
+	rows, err := tx.QueryContext(ctx, `
+		SELECT
+			b.id,
+			coalesce(b.parent, b.id),
+			NOT coalesce(b.gone_us <= ?2, b.epoch = 0)
+				OR EXISTS (SELECT 1 FROM record r WHERE r.branch = b.id AND r.shown = 1)
+				OR EXISTS (SELECT 1 FROM record r WHERE r.branch = b.id AND r.shown = 0)
+				OR EXISTS (
+					SELECT 1
+					FROM change c
+					WHERE c.branch = b.id AND +c.seq > (SELECT swept_seq FROM feed WHERE id = 1)
+				)
+		FROM branch b
+		WHERE b.run = ?1
+			AND NOT EXISTS (SELECT 1 FROM doubt WHERE run = ?1)
 			AND NOT EXISTS (SELECT 1 FROM undecided WHERE node = ?3 AND tenant = ?4 AND part = ?5 AND run = ?1)`,
 		run, steadyUS, node, tenant, record.Partition(tenant, name))
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
+
 	var staying []int64
 	relatives := map[int64][]int64{}
 	for rows.Next() {
@@ -99,11 +121,14 @@ func forgettable(ctx context.Context, tx sqlite.ContextQuerier, run, steadyUS in
 		if err := rows.Scan(&id, &parent, &stays); err != nil {
 			return nil, err
 		}
-		list, relatives[id], relatives[parent] = append(list, id), append(relatives[id], parent), append(relatives[parent], id)
+
+		list, relatives[id], relatives[parent] = append(list, id),
+			append(relatives[id], parent), append(relatives[parent], id)
 		if stays {
 			staying = append(staying, id)
 		}
 	}
+
 	for i := 0; i < len(staying); i++ {
 		staying = append(staying, relatives[staying[i]]...)
 		delete(relatives, staying[i])
@@ -111,13 +136,20 @@ func forgettable(ctx context.Context, tx sqlite.ContextQuerier, run, steadyUS in
 	return slices.DeleteFunc(list, func(id int64) bool { return relatives[id] == nil }), rows.Err()
 }
 
-// deleteBranches deletes branches without events, and their run if it has no others. A cursor of the change feed that precedes
-// one of their retractions expires.
+// deleteBranches deletes branches without events, and their run if it has no others. A cursor of the change feed that
+// precedes one of their retractions expires.
 func deleteBranches(ctx context.Context, tx *sqlite.Tx, run int64, branches []int64) error {
 	for _, branch := range branches {
 		for _, query := range []string{
-			`UPDATE feed SET (start_seq, start_us) = (SELECT seq, steady_us FROM change WHERE branch = ?1 ORDER BY seq DESC LIMIT 1)
-				WHERE id = 1 AND start_seq < (SELECT max(seq) FROM change WHERE branch = ?1)`,
+			`UPDATE feed
+			SET (start_seq, start_us) = (
+				SELECT seq, steady_us
+				FROM change
+				WHERE branch = ?1
+				ORDER BY seq DESC
+				LIMIT 1
+			)
+			WHERE id = 1 AND start_seq < (SELECT max(seq) FROM change WHERE branch = ?1)`,
 			"UPDATE feed SET forgotten = forgotten + (SELECT coalesce(sum(events), 0) FROM pruned WHERE branch = ?) WHERE id = 1",
 			"DELETE FROM change WHERE branch = ?",
 			"DELETE FROM pruned WHERE branch = ?",
@@ -133,6 +165,7 @@ func deleteBranches(ctx context.Context, tx *sqlite.Tx, run int64, branches []in
 			}
 		}
 	}
+
 	_, _, err := tx.Exec(ctx, "DELETE FROM run WHERE id = ?1 AND NOT EXISTS (SELECT 1 FROM branch WHERE run = ?1)", run)
 	return err
 }

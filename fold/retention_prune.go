@@ -11,8 +11,9 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// Retention walks the change feed from its old end. It deletes an event together with the entry that appended it, so the rest
-// of the feed still replays to the view events. Undone events are deleted when it reaches their retraction. It keeps:
+// Retention walks the change feed from its old end. It deletes an event together with the entry that appended it, so
+// the rest of the feed still replays to the view events. Undone events are deleted when it reaches their retraction. It
+// keeps:
 //
 //   - parked events, which no consumer has yet;
 //   - marks and conflicts, with their entries, because they may still be replaced and Verify must go on reporting them;
@@ -21,14 +22,23 @@ import (
 // pruneBatch is about how many events one transaction deletes.
 const pruneBatch = 1024
 
-// Prune deletes the events that became visible, or were undone, more than keepFor ago, and returns their number. It deletes
-// nothing after the cursor of a sink; see SetSinkCursor. A pruned event is not requested again, and counts as a duplicate if it
-// arrives again. Prune also forgets the runs that have no events left, and that expired on their node more than keepFor ago.
-// A Subscriber may be running.
+// Prune deletes the events that became visible, or were undone, more than keepFor ago, and returns their number. It
+// deletes nothing after the cursor of a sink; see SetSinkCursor. A pruned event is not requested again, and counts as a
+// duplicate if it arrives again. Prune also forgets the runs that have no events left, and that expired on their node
+// more than keepFor ago. A Subscriber may be running.
 func (f *Fold) Prune(ctx context.Context, keepFor time.Duration) (events int64, err error) {
 	var due bool // checked first, so that an idle fold writes nothing
-	err = f.store.Get(ctx, `SELECT coalesce((SELECT steady_us <= ? AND seq <= coalesce(f.sink_seq, seq) FROM change WHERE seq > f.swept_seq ORDER BY seq LIMIT 1), 0)
-		FROM feed f WHERE id = 1`, []any{f.store.SteadyUS() - keepFor.Microseconds()}, &due)
+	err = f.store.Get(ctx, `
+		SELECT coalesce((
+			SELECT steady_us <= ? AND seq <= coalesce(f.sink_seq, seq)
+			FROM change
+			WHERE seq > f.swept_seq
+			ORDER BY seq
+			LIMIT 1
+		), 0)
+		FROM feed f
+		WHERE id = 1`,
+		[]any{f.store.SteadyUS() - keepFor.Microseconds()}, &due)
 	for due && err == nil {
 		var p *pruner
 		err = f.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
@@ -86,29 +96,44 @@ type prunable struct {
 }
 
 // prunableColumns selects a prunable from the row r of table record.
-const prunableColumns = `r.id, r.branch, r.lsn, r.prevlsn, EXISTS (SELECT 1 FROM record o WHERE o.branch = r.branch AND o.lsn = r.lsn AND o.shown = 0),
-	r.mark OR EXISTS (SELECT 1 FROM record o WHERE o.branch = r.branch AND o.lsn = r.lsn AND o.shown = 0 AND o.mark = 0 AND o.id NOT IN (SELECT record FROM superseded))`
+const prunableColumns = `r.id, r.branch, r.lsn, r.prevlsn,
+	EXISTS (SELECT 1 FROM record o WHERE o.branch = r.branch AND o.lsn = r.lsn AND o.shown = 0),
+	r.mark OR EXISTS (
+		SELECT 1
+		FROM record o
+		WHERE o.branch = r.branch AND o.lsn = r.lsn AND o.shown = 0 AND o.mark = 0
+			AND o.id NOT IN (SELECT record FROM superseded)
+	)`
 
 // run examines the next rows of table change that were written at or before steadyUS.
 func (p *pruner) run(ctx context.Context, steadyUS int64) (err error) {
 	if p.feed, err = readFeedState(ctx, p.tx); err != nil {
 		return err
 	}
+
 	var next []changeRow
-	err = sqlite.EachRow(ctx, p.tx, "read the change feed", `SELECT seq, steady_us, entries, coalesce(record, 0), coalesce(branch, 0), kind
-		FROM change WHERE seq > ? ORDER BY seq LIMIT ?`, []any{p.feed.sweptSeq, pruneBatch}, func(rows *sql.Rows) error {
-		var c changeRow
-		err := rows.Scan(&c.seq, &c.steadyUS, &c.entries, &c.record, &c.branch, &c.kind)
-		next = append(next, c)
-		return err
-	})
+	err = sqlite.EachRow(ctx, p.tx, "read the change feed", `
+		SELECT seq, steady_us, entries, coalesce(record, 0), coalesce(branch, 0), kind
+		FROM change
+		WHERE seq > ?
+		ORDER BY seq
+		LIMIT ?`,
+		[]any{p.feed.sweptSeq, pruneBatch},
+		func(rows *sql.Rows) error {
+			var c changeRow
+			err := rows.Scan(&c.seq, &c.steadyUS, &c.entries, &c.record, &c.branch, &c.kind)
+			next = append(next, c)
+			return err
+		})
 	if err != nil {
 		return err
 	}
+
 	for _, c := range next {
 		if p.work >= pruneBatch || c.steadyUS > steadyUS || p.feed.sinkSeq.Valid && c.seq > p.feed.sinkSeq.Int64 {
 			break
 		}
+
 		finished := true
 		switch p.work += c.entries; c.kind {
 		case appendKind:
@@ -119,39 +144,50 @@ func (p *pruner) run(ctx context.Context, steadyUS int64) (err error) {
 		if err != nil {
 			return err
 		}
+
 		if finished {
 			p.feed.sweptSeq = c.seq
 		}
 	}
+
 	for branch := range p.ranges {
 		if err := p.storeRange(ctx, branch); err != nil {
 			return err
 		}
 	}
-	_, _, err = p.tx.Exec(ctx, "UPDATE feed SET version = version + 1, start_seq = ?, start_us = ?, swept_seq = ? WHERE id = 1", p.feed.startSeq, p.feed.startUS, p.feed.sweptSeq)
+
+	_, _, err = p.tx.Exec(ctx,
+		"UPDATE feed SET version = version + 1, start_seq = ?, start_us = ?, swept_seq = ? WHERE id = 1",
+		p.feed.startSeq, p.feed.startUS, p.feed.sweptSeq)
 	return err
 }
 
-// pruneAppends deletes a row of appends, and those of its events that are visible and that no later entry appends again.
+// pruneAppends deletes a row of appends, and those of its events that are visible and that no later entry appends
+// again.
 func (p *pruner) pruneAppends(ctx context.Context, c changeRow) error {
 	last := c.record + c.entries - 1
 	var again [][2]int64
-	err := sqlite.EachRow(ctx, p.tx, "find later appends", "SELECT record, record + entries FROM change WHERE record BETWEEN ? AND ? AND +seq > ?",
-		[]any{c.record - maxEntries, last, c.seq}, func(rows *sql.Rows) error {
+	err := sqlite.EachRow(ctx, p.tx, "find later appends",
+		"SELECT record, record + entries FROM change WHERE record BETWEEN ? AND ? AND +seq > ?",
+		[]any{c.record - maxEntries, last, c.seq},
+		func(rows *sql.Rows) error {
 			again = append(again, [2]int64{})
 			return rows.Scan(&again[len(again)-1][0], &again[len(again)-1][1])
 		})
 	if err != nil {
 		return err
 	}
+
 	list, err := p.list(ctx, "SELECT "+prunableColumns+` FROM record r CROSS JOIN visible v ON v.branch = r.branch
 		WHERE r.id BETWEEN ? AND ? AND +r.shown = 1 AND r.lsn > v.lo AND r.lsn <= v.hi ORDER BY r.id`, c.record, last)
 	if err != nil {
 		return err
 	}
+
 	if _, _, err := p.tx.Exec(ctx, "DELETE FROM change WHERE seq = ?", c.seq); err != nil {
 		return err
 	}
+
 	kept := int64(0)
 	for _, e := range list {
 		switch {
@@ -166,14 +202,15 @@ func (p *pruner) pruneAppends(ctx context.Context, c changeRow) error {
 			return err
 		}
 	}
+
 	if kept < c.entries {
 		p.feed.startSeq, p.feed.startUS = c.seq, c.steadyUS
 	}
 	return nil
 }
 
-// pruneUndone deletes a batch of the undone events of a branch, if c is its last retraction. Keys with several versions stay,
-// like marks, because an entry that was kept may refer to them.
+// pruneUndone deletes a batch of the undone events of a branch, if c is its last retraction. Keys with several versions
+// stay, like marks, because an entry that was kept may refer to them.
 func (p *pruner) pruneUndone(ctx context.Context, c changeRow) (finished bool, err error) {
 	list, err := p.list(ctx, "SELECT "+prunableColumns+` FROM visible v CROSS JOIN record r ON r.branch = v.branch AND r.shown = 1 AND r.lsn > v.undone
 		WHERE v.branch = ? AND v.undone_seq = ? AND r.mark = 0
@@ -195,29 +232,34 @@ func (p *pruner) list(ctx context.Context, query string, args ...any) (list []pr
 	return list, err
 }
 
-// delete deletes an event with its other versions, and records its LSN as pruned. So are the LSNs back to the event before it,
-// which commands and messages have used.
+// delete deletes an event with its other versions, and records its LSN as pruned. So are the LSNs back to the event
+// before it, which commands and messages have used.
 func (p *pruner) delete(ctx context.Context, e prunable) error {
 	const versions = "(SELECT id FROM record WHERE branch = ? AND lsn = ? AND shown = 0)"
 	if e.hasVersions {
-		for _, from := range []string{"change WHERE entries = 1 AND record", "superseded WHERE record", "record WHERE id"} {
+		for _, from := range []string{"change WHERE entries = 1 AND record", "superseded WHERE record",
+			"record WHERE id"} {
 			if _, _, err := p.tx.Exec(ctx, "DELETE FROM "+from+" IN "+versions, e.branch, e.lsn); err != nil {
 				return err
 			}
 		}
+
 		// The event may have been kept as a conflict, and been appended again since.
 		if _, _, err := p.tx.Exec(ctx, "DELETE FROM change WHERE entries = 1 AND record = ?", e.id); err != nil {
 			return err
 		}
 	}
+
 	if _, _, err := p.tx.Exec(ctx, "DELETE FROM record WHERE id = ?", e.id); err != nil {
 		return err
 	}
 	p.events++
+
 	if r := p.ranges[e.branch]; r != nil && r.hi == e.prevLSN {
 		r.hi, r.events = e.lsn, r.events+1
 		return nil
 	}
+
 	err := p.storeRange(ctx, e.branch)
 	p.ranges[e.branch] = &prunedRange{e.prevLSN + 1, e.lsn, 1}
 	return err
@@ -229,15 +271,19 @@ func (p *pruner) storeRange(ctx context.Context, branch int64) error {
 	if r == nil {
 		return nil
 	}
-	n, _, err := p.tx.Exec(ctx, "UPDATE OR IGNORE pruned SET hi = ?, events = events + ? WHERE branch = ? AND hi = ?", r.hi, r.events, branch, r.lo-1)
+
+	n, _, err := p.tx.Exec(ctx, "UPDATE OR IGNORE pruned SET hi = ?, events = events + ? WHERE branch = ? AND hi = ?",
+		r.hi, r.events, branch, r.lo-1)
 	if err == nil && n == 0 {
-		_, _, err = p.tx.Exec(ctx, "INSERT INTO pruned (branch, hi, lo, events) VALUES (?, ?, ?, ?) ON CONFLICT DO UPDATE SET lo = min(lo, excluded.lo)", branch, r.hi, r.lo, r.events)
+		_, _, err = p.tx.Exec(ctx,
+			"INSERT INTO pruned (branch, hi, lo, events) VALUES (?, ?, ?, ?) ON CONFLICT DO UPDATE SET lo = min(lo, excluded.lo)", branch, r.hi, r.lo, r.events)
 	}
 	return err
 }
 
 func isPruned(ctx context.Context, tx sqlite.ContextQuerier, branch, lsn int64) (pruned bool, err error) {
-	err = sqlite.GetRow(ctx, tx, "SELECT EXISTS (SELECT 1 FROM pruned WHERE branch = ?1 AND hi >= ?2 AND lo <= ?2)", []any{branch, lsn}, &pruned)
+	err = sqlite.GetRow(ctx, tx, "SELECT EXISTS (SELECT 1 FROM pruned WHERE branch = ?1 AND hi >= ?2 AND lo <= ?2)",
+		[]any{branch, lsn}, &pruned)
 	return pruned, err
 }
 
@@ -248,6 +294,7 @@ func readPruned(ctx context.Context, tx *sql.Tx, branch int64) (list []prunedRan
 		return nil, err
 	}
 	defer rows.Close()
+
 	for rows.Next() {
 		var r prunedRange
 		if err := rows.Scan(&r.lo, &r.hi, &r.events); err != nil {
@@ -262,7 +309,9 @@ func readPruned(ctx context.Context, tx *sql.Tx, branch int64) (list []prunedRan
 func forgetPruned(ctx context.Context, tx *sqlite.Tx, branch, after int64) error {
 	_, _, err := tx.Exec(ctx, "DELETE FROM pruned WHERE branch = ? AND lo > ?", branch, after)
 	if err == nil {
-		_, _, err = tx.Exec(ctx, "UPDATE OR REPLACE pruned SET hi = ?2, events = max(events - (hi - ?2), 0) WHERE branch = ?1 AND hi > ?2", branch, after)
+		_, _, err = tx.Exec(ctx,
+			"UPDATE OR REPLACE pruned SET hi = ?2, events = max(events - (hi - ?2), 0) WHERE branch = ?1 AND hi > ?2",
+			branch, after)
 	}
 	return err
 }

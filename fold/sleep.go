@@ -17,8 +17,8 @@ func (w wakeup) signal() {
 	}
 }
 
-// sleep waits for a signal, for the end of ctx, or for limit ticks. It returns the number of whole ticks that have passed, but
-// never more than limit.
+// sleep waits for a signal, for the end of ctx, or for limit ticks. It returns the number of whole ticks that have
+// passed, but never more than limit.
 func (w wakeup) sleep(ctx context.Context, tick time.Duration, limit int) int {
 	start := time.Now()
 	select {

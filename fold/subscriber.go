@@ -27,14 +27,14 @@ type SubscriberOptions struct {
 	Partitions []int        // nil selects all partitions
 	Tenant     string       // empty selects all tenants
 	Logger     *slog.Logger // nil uses the fold's logger
-	// The delay before reconnecting is random, between 0 and a limit. The limit doubles from MinBackoff to MaxBackoff, and
-	// resets after a session that stored a batch. The defaults are 200ms and 30s.
+	// The delay before reconnecting is random, between 0 and a limit. The limit doubles from MinBackoff to MaxBackoff,
+	// and resets after a session that stored a batch. The defaults are 200ms and 30s.
 	MinBackoff, MaxBackoff time.Duration
-	// AskEvery is the interval at which the fold requests heads from the nodes. The delays of gap repair are multiples of
-	// AskEvery/60. The default is one minute.
+	// AskEvery is the interval at which the fold requests heads from the nodes. The delays of gap repair are multiples
+	// of AskEvery/60. The default is one minute.
 	AskEvery time.Duration
-	// CheckEvery scales the fold's health checks. A node is silent after 24 times this long without an answer to its probes,
-	// and events are overdue after 45 times this long. The default is one second.
+	// CheckEvery scales the fold's health checks. A node is silent after 24 times this long without an answer to its
+	// probes, and events are overdue after 45 times this long. The default is one second.
 	CheckEvery time.Duration
 }
 
@@ -66,6 +66,7 @@ func NewSubscriber(f *Fold, o SubscriberOptions) (*Subscriber, error) {
 			return nil, fmt.Errorf("fold subscriber: root %w", err)
 		}
 	}
+
 	if o.Partitions == nil {
 		for p := range record.Partitions {
 			o.Partitions = append(o.Partitions, p)
@@ -74,6 +75,7 @@ func NewSubscriber(f *Fold, o SubscriberOptions) (*Subscriber, error) {
 	if err := record.CheckPartitions(o.Partitions); err != nil {
 		return nil, fmt.Errorf("fold subscriber: %w", err)
 	}
+
 	if o.MinBackoff == 0 {
 		o.MinBackoff = 200 * time.Millisecond
 	}
@@ -86,28 +88,43 @@ func NewSubscriber(f *Fold, o SubscriberOptions) (*Subscriber, error) {
 	if o.MaxBackoff == 0 {
 		o.MaxBackoff = 30 * time.Second
 	}
+
 	log := f.log
 	if o.Logger != nil {
 		log = o.Logger.With("component", "fold")
 	}
 	o.Broker.ClientID = cmp.Or(o.Broker.ClientID, f.clientID)
+
 	s := &Subscriber{
-		fold: f, o: o, log: log, backoff: retry.Backoff{Min: o.MinBackoff, Max: o.MaxBackoff},
+		fold:    f,
+		o:       o,
+		log:     log,
+		backoff: retry.Backoff{Min: o.MinBackoff, Max: o.MaxBackoff},
 		sub: mqtt.Subscription{
-			Filters:     append(o.Topics.EventsFilters(o.Tenant, o.Partitions), o.Topics.ResendFilters(o.Tenant, f.name, o.Partitions)...),
+			Filters: append(
+				o.Topics.EventsFilters(o.Tenant, o.Partitions),
+				o.Topics.ResendFilters(o.Tenant, f.name, o.Partitions)...,
+			),
 			QoS0Filters: append(headsFilters(o), o.Topics.NodeStateFilter()),
 			Either:      headsAlternatives(o),
 			Buffer:      2 * maxBatch,
 		},
 	}
+
 	own := newScope(o.Tenant, o.Partitions)
 	s.recorder = presenceRecorder{fold: f, scope: own, log: log, wake: newWakeup()}
-	s.monitor = monitor{s: s, wake: newWakeup(), prober: prober{scope: own}, open: completeness{scope: own, runs: map[int64]*incompleteRun{}}}
+	s.monitor = monitor{
+		s:      s,
+		wake:   newWakeup(),
+		prober: prober{scope: own},
+		open:   completeness{scope: own, runs: map[int64]*incompleteRun{}},
+	}
 	return s, nil
 }
 
-// Announce subscribes and then disconnects, so that the broker creates a persistent session for this fold. The broker does
-// not queue events that are published before the first subscription. Announce must not be called while Run is running.
+// Announce subscribes and then disconnects, so that the broker creates a persistent session for this fold. The broker
+// does not queue events that are published before the first subscription. Announce must not be called while Run is
+// running.
 func (s *Subscriber) Announce(ctx context.Context) error {
 	conn, err := mqtt.Subscribe(ctx, s.o.Broker, s.sub)
 	if err != nil {
@@ -117,12 +134,13 @@ func (s *Subscriber) Announce(ctx context.Context) error {
 	return nil
 }
 
-// Run receives events until ctx is done, and then returns nil. It keeps one session open at a time and reconnects after any
-// error or panic. Run must not be called concurrently.
+// Run receives events until ctx is done, and then returns nil. It keeps one session open at a time and reconnects after
+// any error or panic. Run must not be called concurrently.
 func (s *Subscriber) Run(ctx context.Context) error {
 	var recorder sync.WaitGroup
 	defer recorder.Wait()
 	recorder.Go(func() { s.recorder.run(ctx, s.o.CheckEvery) })
+
 	var throttle retry.Throttle
 	for failures := 0; ; failures++ {
 		s.health.loop.Beat()
@@ -130,11 +148,13 @@ func (s *Subscriber) Run(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return nil
 		}
+
 		if progress {
 			failures = 0
 		}
 		delay := s.backoff.Delay(failures)
 		s.health.disconnected(err, progress, delay)
+
 		level := slog.LevelWarn // a broker outage usually needs no operator
 		if f := (*internalError)(nil); errors.As(err, &f) {
 			level = slog.LevelError
@@ -142,6 +162,7 @@ func (s *Subscriber) Run(ctx context.Context) error {
 		if throttle.Allow(level.String()) {
 			s.log.Log(ctx, level, "session ended; will reconnect", "err", err, "next_in", delay.Round(time.Millisecond))
 		}
+
 		if !retry.Sleep(ctx, delay) {
 			return nil
 		}
@@ -161,6 +182,7 @@ func (s *Subscriber) recoverSession(ctx context.Context) (progress bool, err err
 			err = &internalError{fmt.Errorf("panic: %v\n%s", p, debug.Stack())}
 		}
 	}()
+
 	err = s.session(ctx, &progress)
 	return progress, err
 }
@@ -172,26 +194,30 @@ func (s *Subscriber) session(ctx context.Context, progress *bool) error {
 	conn, err := mqtt.Subscribe(ctx, s.o.Broker, s.sub)
 	s.health.loop.Beat()
 	if err != nil {
-		// The broker may have lost the session and created an empty one for this failed attempt, so subscribe again next time.
-		// That causes no redelivery, because events are not retained.
+		// The broker may have lost the session and created an empty one for this failed attempt, so subscribe again
+		// next time. That causes no redelivery, because events are not retained.
 		s.sub.Resume = false
 		return err
 	}
 	defer conn.Close()
 	// Without a SUBACK the session's filters are unknown, so the next connection must subscribe again.
 	defer func() { s.sub.Resume = conn.Confirmed() }()
+
 	s.fold.metrics.connected.Set(1)
 	defer s.fold.metrics.connected.Set(0)
 	s.log.Info("subscribed", "client_id", s.o.Broker.ClientID, "session_kept", conn.SessionPresent())
+
 	if err := s.findStaleFilters(ctx); err != nil {
 		return &internalError{err}
 	}
 	if err := s.monitor.connected(ctx); err != nil {
 		return &internalError{err}
 	}
+
 	s.recorder.setConnected(true)
 	defer s.recorder.setConnected(false)
 	s.health.connected(conn.Refused)
+
 	requestCtx, cancel := context.WithCancel(ctx)
 	requester := newRequester(s, conn.PublishQoS0)
 	var tasks sync.WaitGroup
@@ -201,6 +227,7 @@ func (s *Subscriber) session(ctx context.Context, progress *bool) error {
 		case <-requestCtx.Done():
 			return
 		}
+
 		tasks.Go(func() { s.monitor.run(requestCtx, conn.PublishQoS0) })
 		if err := conn.Refused(); err != nil {
 			s.log.Warn("a subscription was refused; missing events may go unnoticed", "err", err)
@@ -210,8 +237,10 @@ func (s *Subscriber) session(ctx context.Context, progress *bool) error {
 	tasks.Go(func() { s.unsubscribeStale(requestCtx, conn) })
 	tasks.Go(func() { s.askForBirths(requestCtx, conn) })
 	defer func() { cancel(); conn.Close(); tasks.Wait() }() // closing ends a publish that is blocked
+
 	heartbeat := time.NewTicker(heartbeatInterval)
 	defer heartbeat.Stop()
+
 	b := receiveBatch{topics: s.o.Topics, filter: &messageFilter{s: s}}
 	for {
 		select {
@@ -225,11 +254,13 @@ func (s *Subscriber) session(ctx context.Context, progress *bool) error {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
+
 		s.health.loop.Beat()
 		b.fill(conn.C())
 		if err := s.store(ctx, b.arrived, requester); err != nil {
 			return &internalError{err}
 		}
+
 		b.acknowledge()
 		*progress = true
 	}
@@ -241,6 +272,7 @@ func (s *Subscriber) store(ctx context.Context, arrived []Arrived, r *requester)
 	if err != nil {
 		return err
 	}
+
 	s.monitor.observe(arrived, result)
 	s.recorder.observe(arrived, s.fold.store.NowUS())
 	for i := range arrived {
@@ -267,6 +299,7 @@ func (b *receiveBatch) acknowledge() {
 	for _, ack := range b.acks {
 		ack()
 	}
+
 	clear(b.acks)
 	b.arrived, b.acks, b.bytes = b.arrived[:0], b.acks[:0], 0
 }
@@ -279,12 +312,14 @@ func (b *receiveBatch) add(m mqtt.Message) {
 		a = Arrived{control: &controlMessage{}} // keeps its place, so that it is acknowledged in order
 	}
 	a.retained = m.Retained
+
 	b.arrived = append(b.arrived, a)
 	b.acks = append(b.acks, m.Ack)
 	b.bytes += len(m.Payload)
 }
 
-// fill adds the messages that have already arrived, without waiting for more. The next batch accumulates while this one commits.
+// fill adds the messages that have already arrived, without waiting for more. The next batch accumulates while this one
+// commits.
 func (b *receiveBatch) fill(c <-chan mqtt.Message) {
 	for len(b.arrived) < maxBatch && b.bytes < maxBatchBytes {
 		select {

@@ -36,10 +36,12 @@ func (c *healthState) connected(refused func() error) {
 func (c *healthState) disconnected(err error, progress bool, delay time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	now := time.Now()
 	if c.lastErr == nil || progress || c.up {
 		c.since = now
 	}
+
 	c.up, c.lastErr, c.next = false, err, now.Add(delay)
 }
 
@@ -50,8 +52,10 @@ func (s *Subscriber) Health() (trouble string, err error) {
 	if err := s.health.loop.Check("the fold"); err != nil {
 		return "", err
 	}
+
 	s.health.mu.Lock()
 	defer s.health.mu.Unlock()
+
 	switch {
 	case s.health.up:
 		if err := s.health.refused(); err != nil {
@@ -61,17 +65,20 @@ func (s *Subscriber) Health() (trouble string, err error) {
 	case s.health.lastErr == nil:
 		return "not subscribed yet", nil
 	}
+
 	reason, _, _ := strings.Cut(s.health.lastErr.Error(), "\n") // omit the stack trace of a panic
-	return fmt.Sprintf("not subscribed since %s: %s; next retry at %s", s.health.since.UTC().Format(time.RFC3339), reason, s.health.next.UTC().Format(time.RFC3339)), nil
+	return fmt.Sprintf("not subscribed since %s: %s; next retry at %s",
+		s.health.since.UTC().Format(time.RFC3339), reason, s.health.next.UTC().Format(time.RFC3339)), nil
 }
 
-// CheckProgress returns an error if Run has not been called, or if it or a commit has stalled for a minute. It ignores failures that
-// the subscriber retries, such as a full disk.
+// CheckProgress returns an error if Run has not been called, or if it or a commit has stalled for a minute. It ignores
+// failures that the subscriber retries, such as a full disk.
 func (s *Subscriber) CheckProgress() error {
 	return cmp.Or(s.health.loop.Check("the fold"), s.fold.store.CheckProgress())
 }
 
-// Check returns an error if the path no longer refers to the database file that was opened. Further writes would be lost.
+// Check returns an error if the path no longer refers to the database file that was opened. Further writes would be
+// lost.
 func (f *Fold) Check() error { return f.store.Check() }
 
 // Health returns an error if the database cannot be read or its writer has stalled.

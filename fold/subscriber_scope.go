@@ -10,8 +10,8 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// scope is the tenants and partitions that the fold consumes. Missing events outside it, which an earlier configuration may
-// have left behind, do not affect the fold's health.
+// scope is the tenants and partitions that the fold consumes. Missing events outside it, which an earlier configuration
+// may have left behind, do not affect the fold's health.
 type scope struct {
 	tenant string // empty for all tenants
 	parts  int64  // bit n is set for partition n
@@ -68,7 +68,8 @@ func (f *Fold) storeScope(ctx context.Context, s scope) error {
 	stored, err := f.storedScope(ctx)
 	if err == nil && stored != s {
 		err = f.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-			_, _, err := tx.Exec(ctx, "INSERT OR REPLACE INTO scope (id, tenant, parts) VALUES (1, ?, ?)", s.tenant, s.parts)
+			_, _, err := tx.Exec(ctx, "INSERT OR REPLACE INTO scope (id, tenant, parts) VALUES (1, ?, ?)",
+				s.tenant, s.parts)
 			if err == nil {
 				_, _, err = tx.Exec(ctx, "DELETE FROM alarm WHERE kind = 'missing' OR ?1 NOT IN ('', tenant)", s.tenant)
 			}

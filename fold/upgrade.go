@@ -9,49 +9,113 @@ import (
 )
 
 // backfillIdentitySQL fills the tables that version 4 added from the branches that an earlier version stored. Earlier
-// versions took every higher epoch for a restore. Only the restores with evidence are entered here, so the histories that
-// were hidden without evidence become visible again.
+// versions took every higher epoch for a restore. Only the restores with evidence are entered here, so the histories
+// that were hidden without evidence become visible again.
 var backfillIdentitySQL = `
 	INSERT INTO epoch (node, db, epoch, owner, latest)
-		SELECT r.node, '', b.epoch, '', 0 FROM branch b JOIN run r ON r.id = b.run
-			WHERE b.epoch > 0 OR EXISTS (SELECT 1 FROM record e WHERE e.branch = b.id AND e.shown = 1)
-		UNION SELECT r.node, '', b.kept_epoch, '', 0 FROM branch b JOIN run r ON r.id = b.run WHERE b.kept_epoch IS NOT NULL;
-	INSERT INTO restore (node, epoch, backup_epoch) SELECT DISTINCT node, epoch, backup_epoch FROM (
-		SELECT r.node, b.epoch, p.epoch AS backup_epoch FROM branch b JOIN run r ON r.id = b.run JOIN branch p ON p.id = b.parent
-		UNION ALL SELECT r.node, b.kept_epoch, b.epoch FROM branch b JOIN run r ON r.id = b.run
-		UNION ALL SELECT r.node, b.epoch, CAST(json_extract(CAST(e.data AS TEXT), '$.backup_epoch') AS INTEGER)
-			FROM branch b JOIN run r ON r.id = b.run
-			JOIN record e ON e.branch = b.id AND e.shown = 1 AND e.type = '` + record.TypeNodeRestored + `' AND json_valid(CAST(e.data AS TEXT))
-				AND e.lsn IN (b.fork_lsn + 2, (SELECT min(f.lsn) FROM record f WHERE f.branch = b.id AND f.shown = 1))
-			WHERE b.gen > 1
-	) WHERE backup_epoch > 0 AND backup_epoch < epoch;
+	SELECT r.node, '', b.epoch, '', 0
+	FROM branch b
+	JOIN run r ON r.id = b.run
+	WHERE b.epoch > 0 OR EXISTS (SELECT 1 FROM record e WHERE e.branch = b.id AND e.shown = 1)
+	UNION
+	SELECT r.node, '', b.kept_epoch, '', 0
+	FROM branch b
+	JOIN run r ON r.id = b.run
+	WHERE b.kept_epoch IS NOT NULL;
+
+	INSERT INTO restore (node, epoch, backup_epoch)
+	SELECT DISTINCT node, epoch, backup_epoch
+	FROM (
+		SELECT r.node, b.epoch, p.epoch AS backup_epoch
+		FROM branch b
+		JOIN run r ON r.id = b.run
+		JOIN branch p ON p.id = b.parent
+		UNION ALL
+		SELECT r.node, b.kept_epoch, b.epoch
+		FROM branch b
+		JOIN run r ON r.id = b.run
+		UNION ALL
+		SELECT r.node, b.epoch, CAST(json_extract(CAST(e.data AS TEXT), '$.backup_epoch') AS INTEGER)
+		FROM branch b
+		JOIN run r ON r.id = b.run
+		JOIN record e ON e.branch = b.id AND e.shown = 1 AND e.type = '` + record.TypeNodeRestored + `'
+			AND json_valid(CAST(e.data AS TEXT))
+			AND e.lsn IN (b.fork_lsn + 2, (SELECT min(f.lsn) FROM record f WHERE f.branch = b.id AND f.shown = 1))
+		WHERE b.gen > 1
+	)
+	WHERE backup_epoch > 0 AND backup_epoch < epoch;
+
 	` + strings.ReplaceAll(strings.Join(regroupSQL[:], ";\n"), "BETWEEN ?1 AND ?2", "> 0")
 
-// derivedTables give an older file the view events and a change feed that appends each visible event. The events keep the
-// order of their history, and count as appended when they and all before them had arrived.
+// derivedTables give an older file the view events and a change feed that appends each visible event. The events keep
+// the order of their history, and count as appended when they and all before them had arrived.
 var derivedTables = []sqlite.DerivedTable{
-	{Name: "visible", Since: feedVersion, Select: `WITH stop AS MATERIALIZED (SELECT head, min(next) AS next FROM gap GROUP BY head)
-		SELECT c.branch AS branch, min(h.owner) AS db, c.lo AS lo,
-			max(coalesce((SELECT max(r.lsn) FROM record r WHERE r.branch = c.branch AND r.shown = 1 AND r.lsn > c.lo
-				AND r.lsn <= min(c.hi, coalesce(s.next - 1, c.hi))), c.lo)) AS hi,
-			NULL AS undone, 0 AS undone_seq
-		FROM lineage c JOIN head h ON h.branch = c.head AND h.known = 1 LEFT JOIN stop s ON s.head = c.head GROUP BY c.branch`},
-	{Name: "change", Since: feedVersion, Select: `SELECT row_number() OVER (ORDER BY e.at_us, e.run, e.epoch, e.gen, e.lsn) AS seq,
-			min(e.at_us - m.clock_us, 0) + m.steady_us AS steady_us, 'append' AS kind, 1 AS entries, e.id AS record, NULL AS branch, NULL AS lo, NULL AS hi
-		FROM meta m, (SELECT r.id, b.run, b.epoch, b.gen, r.lsn, max(r.arrived_us) OVER (PARTITION BY b.run ORDER BY b.epoch, b.gen, r.lsn) AS at_us
-			FROM visible v JOIN branch b ON b.id = v.branch JOIN record r ON r.branch = v.branch AND r.shown = 1 AND r.lsn > v.lo AND r.lsn <= v.hi) e`},
+	{Name: "visible", Since: feedVersion, Select: `
+		WITH stop AS MATERIALIZED (SELECT head, min(next) AS next FROM gap GROUP BY head)
+		SELECT
+			c.branch AS branch,
+			min(h.owner) AS db,
+			c.lo AS lo,
+			max(coalesce((
+				SELECT max(r.lsn)
+				FROM record r
+				WHERE r.branch = c.branch
+					AND r.shown = 1
+					AND r.lsn > c.lo
+					AND r.lsn <= min(c.hi, coalesce(s.next - 1, c.hi))
+			), c.lo)) AS hi,
+			NULL AS undone,
+			0 AS undone_seq
+		FROM lineage c
+		JOIN head h ON h.branch = c.head AND h.known = 1
+		LEFT JOIN stop s ON s.head = c.head
+		GROUP BY c.branch`},
+	{Name: "change", Since: feedVersion, Select: `
+		SELECT
+			row_number() OVER (ORDER BY e.at_us, e.run, e.epoch, e.gen, e.lsn) AS seq,
+			min(e.at_us - m.clock_us, 0) + m.steady_us AS steady_us,
+			'append' AS kind,
+			1 AS entries,
+			e.id AS record,
+			NULL AS branch,
+			NULL AS lo,
+			NULL AS hi
+		FROM meta m, (
+			SELECT
+				r.id,
+				b.run,
+				b.epoch,
+				b.gen,
+				r.lsn,
+				max(r.arrived_us) OVER (PARTITION BY b.run ORDER BY b.epoch, b.gen, r.lsn) AS at_us
+			FROM visible v
+			JOIN branch b ON b.id = v.branch
+			JOIN record r ON r.branch = v.branch AND r.shown = 1 AND r.lsn > v.lo AND r.lsn <= v.hi
+		) e`},
 	{Name: "feed", Since: feedVersion, Select: newFeedSQL},
 }
 
 // newFeedSQL selects the row of table feed for a new or upgraded database.
-const newFeedSQL = `SELECT 1 AS id, lower(hex(randomblob(6))) AS name, (SELECT coalesce(max(seq), 0) FROM change) AS last_seq, 0 AS version,
-	0 AS start_seq, 0 AS start_us, 0 AS swept_seq, NULL AS sink_seq, 0 AS forgets, 0 AS forgotten`
+const newFeedSQL = `
+	SELECT
+		1 AS id,
+		lower(hex(randomblob(6))) AS name,
+		(SELECT coalesce(max(seq), 0) FROM change) AS last_seq,
+		0 AS version,
+		0 AS start_seq,
+		0 AS start_us,
+		0 AS swept_seq,
+		NULL AS sink_seq,
+		0 AS forgets,
+		0 AS forgotten`
 
-// queueAllOnce queues a gap check for every run after an upgrade. Earlier versions did not check the runs that they hid.
+// queueAllOnce queues a gap check for every run after an upgrade. Earlier versions did not check the runs that they
+// hid.
 func queueAllOnce(ctx context.Context, tx *sqlite.Tx) error {
 	n, _, err := tx.Exec(ctx, "UPDATE meta SET doubted = 1 WHERE id = 1 AND doubted = 0")
 	if err == nil && n > 0 {
-		_, _, err = tx.Exec(ctx, "INSERT INTO doubt (run, times) SELECT id, 1 FROM run WHERE true ON CONFLICT DO NOTHING")
+		_, _, err = tx.Exec(ctx,
+			"INSERT INTO doubt (run, times) SELECT id, 1 FROM run WHERE true ON CONFLICT DO NOTHING")
 	}
 	return err
 }

@@ -26,15 +26,17 @@ type Verification struct {
 	Superseded int64 `json:"superseded,omitempty"`
 	// Databases lists up to 1,000 databases that have used the same node name as another. They do not affect OK.
 	Databases []Database `json:"databases,omitempty"`
-	// Undelivered counts the marks for events that the node has but the broker does not deliver. They are included in Marks.
+	// Undelivered counts the marks for events that the node has but the broker does not deliver. They are included in
+	// Marks.
 	Undelivered int64 `json:"undelivered,omitempty"`
 	// Silent lists the nodes that did not answer the fold's probes when it last checked.
 	Silent []SilentNode `json:"silent,omitempty"`
-	// OtherGaps counts the gaps in tenants and partitions that the fold no longer consumes. They are not included in Gaps, and
-	// neither they nor their parked events affect OK.
+	// OtherGaps counts the gaps in tenants and partitions that the fold no longer consumes. They are not included in
+	// Gaps, and neither they nor their parked events affect OK.
 	OtherGaps int64 `json:"other_gaps,omitempty"`
 
-	// Findings lists up to 1,000 each of gaps, undelivered events and conflicts. Each group is sorted by tenant, run and node.
+	// Findings lists up to 1,000 each of gaps, undelivered events and conflicts. Each group is sorted by tenant, run
+	// and node.
 	Findings []Finding `json:"-"`
 }
 
@@ -52,14 +54,23 @@ func (v *Verification) missing(ctx context.Context, tx *sql.Tx) error {
 	if err := v.gaps(ctx, tx, own); err != nil {
 		return err
 	}
+
 	marked, err := listUndelivered(ctx, tx, own)
 	if err != nil {
 		return err
 	}
 	v.Undelivered = int64(len(marked))
 	for _, e := range marked[:min(len(marked), maxFindings)] {
-		v.Findings = append(v.Findings, Finding{What: "undelivered", Tenant: e.tenant, Node: e.node, Run: e.runName, Branch: e.ulid, LSN: e.lsn})
+		v.Findings = append(v.Findings, Finding{
+			What:   "undelivered",
+			Tenant: e.tenant,
+			Node:   e.node,
+			Run:    e.runName,
+			Branch: e.ulid,
+			LSN:    e.lsn,
+		})
 	}
+
 	alarms, err := readAlarms(ctx, tx)
 	v.Silent = alarms.silent()
 	return err
@@ -67,23 +78,44 @@ func (v *Verification) missing(ctx context.Context, tx *sql.Tx) error {
 
 func (v *Verification) gaps(ctx context.Context, tx *sql.Tx, own scope) error {
 	// This repeats the parked view over the materialized gaps, so that the expensive search for gaps runs only once.
-	rows, err := tx.QueryContext(ctx, `WITH g AS MATERIALIZED (SELECT run, head, branch, after, missing, next FROM gap),
-			parked AS (SELECT count(*) AS n
-				FROM (SELECT head, min(next) AS next FROM g GROUP BY head) f
-				JOIN lineage c ON c.head = f.head
-				JOIN record r ON r.branch = c.branch AND r.shown = 1 AND r.lsn > c.lo AND r.lsn <= c.hi AND r.lsn >= f.next)
-		SELECT (SELECT n FROM parked), r.tenant, n.name, r.name, b.ulid, g.after, g.missing, coalesce(g.next, 0)
-		FROM g JOIN run r ON r.id = g.run JOIN node n ON n.id = r.node JOIN branch b ON b.id = g.branch
+	rows, err := tx.QueryContext(ctx, `
+		WITH g AS MATERIALIZED (SELECT run, head, branch, after, missing, next FROM gap),
+		parked AS (
+			SELECT count(*) AS n
+			FROM (SELECT head, min(next) AS next FROM g GROUP BY head) f
+			JOIN lineage c ON c.head = f.head
+			JOIN record r ON r.branch = c.branch
+				AND r.shown = 1
+				AND r.lsn > c.lo
+				AND r.lsn <= c.hi
+				AND r.lsn >= f.next
+		)
+		SELECT
+			(SELECT n FROM parked),
+			r.tenant,
+			n.name,
+			r.name,
+			b.ulid,
+			g.after,
+			g.missing,
+			coalesce(g.next, 0)
+		FROM g
+		JOIN run r ON r.id = g.run
+		JOIN node n ON n.id = r.node
+		JOIN branch b ON b.id = g.branch
 		ORDER BY r.tenant, r.name, n.name, b.ulid, g.after`)
 	if err != nil {
 		return err
 	}
 	defer rows.Close()
+
 	for rows.Next() {
 		g := Finding{What: "gap"}
-		if err := rows.Scan(&v.Parked, &g.Tenant, &g.Node, &g.Run, &g.Branch, &g.After, &g.Missing, &g.LSN); err != nil {
+		if err := rows.Scan(&v.Parked, &g.Tenant, &g.Node, &g.Run, &g.Branch,
+			&g.After, &g.Missing, &g.LSN); err != nil {
 			return err
 		}
+
 		if !own.hasRun(g.Tenant, g.Run) {
 			v.OtherGaps++
 		} else if v.Gaps++; v.Gaps <= maxFindings {
@@ -94,13 +126,20 @@ func (v *Verification) gaps(ctx context.Context, tx *sql.Tx, own scope) error {
 }
 
 func (v *Verification) conflicts(ctx context.Context, tx *sql.Tx) error {
-	rows, err := tx.QueryContext(ctx, `SELECT r.tenant, n.name, r.name, b.ulid, c.lsn, c.contents
-		FROM conflict c JOIN run r ON r.id = c.run JOIN node n ON n.id = r.node JOIN branch b ON b.id = c.branch
-		ORDER BY r.tenant, r.name, n.name, b.ulid, c.lsn LIMIT ?`, maxFindings)
+	rows, err := tx.QueryContext(ctx, `
+		SELECT r.tenant, n.name, r.name, b.ulid, c.lsn, c.contents
+		FROM conflict c
+		JOIN run r ON r.id = c.run
+		JOIN node n ON n.id = r.node
+		JOIN branch b ON b.id = c.branch
+		ORDER BY r.tenant, r.name, n.name, b.ulid, c.lsn
+		LIMIT ?`,
+		maxFindings)
 	if err != nil {
 		return err
 	}
 	defer rows.Close()
+
 	for rows.Next() {
 		c := Finding{What: "conflict"}
 		if err := rows.Scan(&c.Tenant, &c.Node, &c.Run, &c.Branch, &c.LSN, &c.Contents); err != nil {
@@ -118,14 +157,16 @@ type Finding struct {
 	Branch            string // the branch of the event, or of the first event after the gap
 	After             int64  // gap: LSN of the last event before the gap, or 0 if there is none
 	Missing           int64  // gap: LSN of a missing event
-	LSN               int64  // gap: LSN of the first event after the gap, or 0 if none has arrived; otherwise the event's LSN
-	Contents          int64  // conflict: the number of versions
+	// LSN is the event's LSN. For a gap, it is that of the first event after the gap, or 0 if none has arrived.
+	LSN      int64
+	Contents int64 // conflict: the number of versions
 }
 
 // maxFindings limits each group in Verification.Findings, and Comparison.Differences.
 const maxFindings = 1000
 
-// Verify checks all stored events for gaps and conflicts. It takes one to three seconds per million records (BenchmarkVerify).
+// Verify checks all stored events for gaps and conflicts. It takes one to three seconds per million records
+// (BenchmarkVerify).
 func (f *Fold) Verify(ctx context.Context) (v *Verification, err error) {
 	err = f.snapshot(ctx, func(tx *sql.Tx) (err error) {
 		v, err = verifyIn(ctx, tx)
@@ -136,12 +177,26 @@ func (f *Fold) Verify(ctx context.Context) (v *Verification, err error) {
 
 func verifyIn(ctx context.Context, tx *sql.Tx) (*Verification, error) {
 	v := &Verification{}
-	err := tx.QueryRowContext(ctx, `SELECT (SELECT count(*) FROM live), (SELECT count(*) FROM superseded), count(*), coalesce(sum(mark), 0),
-		(SELECT duplicates FROM meta WHERE id = 1), (SELECT count(*) FROM conflict), (SELECT count(*) FROM hole),
-		(SELECT coalesce(sum(events), 0) FROM pruned) + (SELECT forgotten FROM feed WHERE id = 1), (SELECT coalesce(max(id), 0) FROM malformed),
-		(SELECT count(*) FROM lineage c JOIN record r ON r.branch = c.branch AND r.shown = 1 AND r.lsn > c.lo AND r.lsn <= c.hi)
-		FROM record WHERE shown = 1`).
-		Scan(&v.Runs, &v.Superseded, &v.Records, &v.Marks, &v.Duplicates, &v.Conflicts, &v.Holes, &v.Pruned, &v.Malformed, &v.Abandoned)
+	err := tx.QueryRowContext(ctx, `
+		SELECT
+			(SELECT count(*) FROM live),
+			(SELECT count(*) FROM superseded),
+			count(*),
+			coalesce(sum(mark), 0),
+			(SELECT duplicates FROM meta WHERE id = 1),
+			(SELECT count(*) FROM conflict),
+			(SELECT count(*) FROM hole),
+			(SELECT coalesce(sum(events), 0) FROM pruned) + (SELECT forgotten FROM feed WHERE id = 1),
+			(SELECT coalesce(max(id), 0) FROM malformed),
+			(
+				SELECT count(*)
+				FROM lineage c
+				JOIN record r ON r.branch = c.branch AND r.shown = 1 AND r.lsn > c.lo AND r.lsn <= c.hi
+			)
+		FROM record
+		WHERE shown = 1`).
+		Scan(&v.Runs, &v.Superseded, &v.Records, &v.Marks, &v.Duplicates, &v.Conflicts,
+			&v.Holes, &v.Pruned, &v.Malformed, &v.Abandoned)
 	if err == nil {
 		v.Abandoned = v.Records - v.Abandoned
 		v.Databases, err = sharedDatabases(ctx, tx)

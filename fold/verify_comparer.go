@@ -9,8 +9,9 @@ import (
 	"postrider/internal/record"
 )
 
-// Comparer merges the fold's events with a node's history. Both are ordered by tenant, run and branch ULID, and within a
-// branch from the newest event to the oldest. Comparer implements outbox.Witness, which defines the order of the calls.
+// Comparer merges the fold's events with a node's history. Both are ordered by tenant, run and branch ULID, and within
+// a branch from the newest event to the oldest. Comparer implements outbox.Witness, which defines the order of the
+// calls.
 type Comparer struct {
 	Comparison
 	ctx      context.Context // the context of Compare, which outlives the Comparer
@@ -53,23 +54,47 @@ func (c *Comparer) Expired(branch string) { c.expired = branch }
 // Begin starts reading a snapshot of the events that the fold has stored for node.
 func (c *Comparer) Begin(node string, epoch int64) (err error) {
 	c.Node, c.epoch = node, epoch
-	c.eventsStmt, err = c.tx.PrepareContext(c.ctx, "SELECT lsn, prevlsn, occurred_us, type, subject, data FROM record WHERE branch = ? AND shown = 1 ORDER BY lsn DESC")
+	c.eventsStmt, err = c.tx.PrepareContext(c.ctx,
+		"SELECT lsn, prevlsn, occurred_us, type, subject, data FROM record WHERE branch = ? AND shown = 1 ORDER BY lsn DESC")
 	if err != nil {
 		return err
 	}
+
 	// A branch with epoch 0 has only been named as a parent and has no stored events.
 	//nolint:rowserrcheck // nextBranch checks Err
-	c.branches, err = c.tx.QueryContext(c.ctx, `SELECT b.id, b.known, `+lastPrunedSQL+` > 0, r.tenant, r.name, b.ulid, b.gen, b.epoch, coalesce(p.ulid, ''), b.fork_lsn,
+	c.branches, err = c.tx.QueryContext(c.ctx, `
+		SELECT
+			b.id,
+			b.known,
+			`+lastPrunedSQL+` > 0,
+			r.tenant,
+			r.name,
+			b.ulid,
+			b.gen,
+			b.epoch,
+			coalesce(p.ulid, ''),
+			b.fork_lsn,
 			b.known AND EXISTS (SELECT 1 FROM head h WHERE h.branch = b.id),
-			e.owner <> ?2 AND NOT EXISTS (SELECT 1 FROM epoch o WHERE o.node = e.node AND o.owner = e.owner AND o.epoch IN (?3, ?4, ?5)
-				AND (?2 = '' OR o.owner LIKE '`+unnamedOwner+`%'))
-		FROM run r JOIN branch b ON b.run = r.id CROSS JOIN epoch e ON e.node = r.node AND e.db = b.db AND e.epoch = b.epoch
+			e.owner <> ?2
+				AND NOT EXISTS (
+					SELECT 1
+					FROM epoch o
+					WHERE o.node = e.node
+						AND o.owner = e.owner
+						AND o.epoch IN (?3, ?4, ?5)
+						AND (?2 = '' OR o.owner LIKE '`+unnamedOwner+`%')
+				)
+		FROM run r
+		JOIN branch b ON b.run = r.id
+		CROSS JOIN epoch e ON e.node = r.node AND e.db = b.db AND e.epoch = b.epoch
 		LEFT JOIN branch p ON p.id = b.parent
-		WHERE r.node = (SELECT id FROM node WHERE name = ?1) AND b.epoch > 0 ORDER BY r.tenant, r.name, b.ulid`,
+		WHERE r.node = (SELECT id FROM node WHERE name = ?1) AND b.epoch > 0
+		ORDER BY r.tenant, r.name, b.ulid`,
 		node, c.db, epoch, c.epochs[0], c.epochs[1])
 	if err != nil {
 		return err
 	}
+
 	return c.nextBranch()
 }
 
@@ -91,16 +116,19 @@ func (c *Comparer) nextBranch() error {
 	if c.branch = nil; !c.branches.Next() {
 		return c.branches.Err()
 	}
+
 	h := &storedBranch{}
 	c.branch = h
 	b := &h.record
-	return c.branches.Scan(&h.id, &h.known, &h.pruned, &b.Key.Tenant, &b.Key.Run, &b.Key.Branch, &b.Gen, &b.Epoch, &b.Parent, &b.ForkLSN, &b.Live, &h.foreign)
+	return c.branches.Scan(&h.id, &h.known, &h.pruned, &b.Key.Tenant, &b.Key.Run, &b.Key.Branch,
+		&b.Gen, &b.Epoch, &b.Parent, &b.ForkLSN, &b.Live, &h.foreign)
 }
 
 func (c *Comparer) nextEvent() error {
 	if c.event = nil; !c.events.Next() {
 		return errors.Join(c.events.Err(), c.events.Close())
 	}
+
 	r := &record.Record{Kind: record.Event}
 	c.event = r
 	return c.events.Scan(&r.LSN, &r.PrevLSN, &r.Occurred, &r.Type, &r.Subject, &r.Data)
@@ -114,7 +142,9 @@ func (c *Comparer) enterBranch() (h *storedBranch, err error) {
 			return nil, err
 		}
 	}
-	if c.events, err = c.eventsStmt.QueryContext(c.ctx, h.id); err != nil { //nolint:rowserrcheck // nextEvent checks Err
+
+	if c.events, err = c.eventsStmt.QueryContext(c.ctx, h.id); err != nil {
+		// Olint:rowserrcheck // nextEvent checks Err.
 		return nil, err
 	}
 	return h, errors.Join(c.nextEvent(), c.nextBranch())
@@ -128,6 +158,7 @@ func (c *Comparer) skipBranches(before func(record.BranchKey) bool) error {
 		}
 		c.nodeBranch = nil
 	}
+
 	for c.branch != nil && before(c.branch.record.Key) {
 		h, err := c.enterBranch()
 		for ; err == nil && h.foreign && c.event != nil; err = c.nextEvent() {
@@ -156,6 +187,7 @@ func (c *Comparer) skipEvents(b *record.Branch, lsn int64) error {
 		default:
 			c.addDifference("extra", b.Key, c.event.LSN, "")
 		}
+
 		if err := c.nextEvent(); err != nil {
 			return err
 		}
@@ -163,14 +195,20 @@ func (c *Comparer) skipEvents(b *record.Branch, lsn int64) error {
 	return nil
 }
 
-// Branch compares one branch of the node. It first accounts for the branches that sort before b and exist only in the fold.
+// Branch compares one branch of the node. It first accounts for the branches that sort before b and exist only in the
+// fold.
 func (c *Comparer) Branch(b *record.Branch) error {
 	err := c.skipBranches(func(held record.BranchKey) bool {
-		return cmp.Or(cmp.Compare(held.Tenant, b.Key.Tenant), cmp.Compare(held.Run, b.Key.Run), cmp.Compare(held.Branch, b.Key.Branch)) < 0
+		return cmp.Or(
+			cmp.Compare(held.Tenant, b.Key.Tenant),
+			cmp.Compare(held.Run, b.Key.Run),
+			cmp.Compare(held.Branch, b.Key.Branch),
+		) < 0
 	})
 	if err != nil {
 		return err
 	}
+
 	if b.Key.Branch == "" {
 		c.removed = *b
 		return nil
@@ -181,6 +219,7 @@ func (c *Comparer) Branch(b *record.Branch) error {
 		}
 		return nil
 	}
+
 	c.nodeBranch, c.pruned = b, nil
 	var held record.Branch
 	if c.branch != nil && c.branch.record.Key == b.Key {
@@ -196,6 +235,7 @@ func (c *Comparer) Branch(b *record.Branch) error {
 			c.addDifference("lineage", b.Key, 0, "generation")
 		}
 	}
+
 	// The first record of a branch is an event that makes the branch live, so once it is shipped the fold must agree.
 	// Only the first branch of NodeRun starts with a command, so the fold may not know that branch yet.
 	unknownNodeRun := b.Key.Run == record.NodeRun && b.Parent == "" && held.Key != b.Key
@@ -217,6 +257,7 @@ func (c *Comparer) Event(r *record.Record, dead bool) error {
 	if err := c.skipEvents(c.nodeBranch, r.LSN); err != nil {
 		return err
 	}
+
 	for len(c.pruned) > 0 && c.pruned[0].lo > r.LSN {
 		c.pruned = c.pruned[1:]
 	}
@@ -224,7 +265,8 @@ func (c *Comparer) Event(r *record.Record, dead bool) error {
 		switch {
 		case len(c.pruned) > 0 && c.pruned[0].hi >= r.LSN:
 			c.Pruned++
-		case r.LSN > c.nodeBranch.Exportable: // even if it was shipped before the rewind, because the node will not resend it
+		case r.LSN > c.nodeBranch.Exportable:
+			// The node will not resend the event, even if it was shipped before the rewind.
 			c.Withheld++
 		case r.LSN <= c.nodeBranch.Shipped:
 			c.addDifference("missing", r.Key, r.LSN, "")
@@ -233,6 +275,7 @@ func (c *Comparer) Event(r *record.Record, dead bool) error {
 		}
 		return nil
 	}
+
 	held := c.event
 	// A record that was withheld before a restore may have taken the key of an event that a rollback had lost.
 	mayBeUndone := r.LSN > max(c.nodeBranch.Shipped, c.nodeBranch.Exportable) && c.nodeBranch.Epoch < c.epoch
@@ -255,6 +298,7 @@ func (c *Comparer) Event(r *record.Record, dead bool) error {
 	default:
 		c.addDifference("content", r.Key, r.LSN, differingField(held, r))
 	}
+
 	return c.nextEvent()
 }
 
