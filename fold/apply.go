@@ -86,7 +86,16 @@ func (f *Fold) Apply(ctx context.Context, arrived []Arrived) (Result, error) {
 	}
 
 	f.spans.update(b.feed)
+	f.cacheBranches(b)
+	f.reportBatch(ctx, b)
+	return b.result, nil
+}
+
+// cacheBranches adds the branch rows of a committed batch to the cache.
+func (f *Fold) cacheBranches(b *batch) {
 	f.mu.Lock()
+	defer f.mu.Unlock()
+
 	if len(f.cached)+len(b.branches) > maxCached || f.cachedAt != b.feed.forgets {
 		clear(f.cached)
 	}
@@ -94,13 +103,16 @@ func (f *Fold) Apply(ctx context.Context, arrived []Arrived) (Result, error) {
 	for name, row := range b.branches {
 		f.cached[name] = *row
 	}
-	f.mu.Unlock()
+}
 
+// reportBatch updates the metrics for a committed batch, and logs its problems.
+func (f *Fold) reportBatch(ctx context.Context, b *batch) {
 	if b.result.Malformed > 0 && f.throttle.Allow("malformed") {
 		f.log.Warn("skipped malformed messages",
 			"malformed", b.result.Malformed, "first_topic", b.topic, "err", b.reason)
 	}
 	f.metrics.count(b.result)
+
 	if b.regrouped {
 		if err := f.reportSharedNames(ctx); err != nil && ctx.Err() == nil {
 			f.log.Warn("cannot count the databases of each node", "err", err)
@@ -112,34 +124,12 @@ func (f *Fold) Apply(ctx context.Context, arrived []Arrived) (Result, error) {
 			"node", c.at.node, "tenant", c.at.key.Tenant, "run", c.at.key.Run, "branch", c.at.key.Branch, "lsn", c.lsn,
 			"conflict", i+1, "of", len(b.conflicts))
 	}
-	return b.result, nil
 }
 
 func (b *batch) apply(ctx context.Context, tx *sqlite.Tx, arrived []Arrived) error {
 	for i := range arrived {
-		a := &arrived[i]
-		var opened record.BranchOpened
-		err := a.Err
-		if err == nil && a.control != nil {
-			if err := b.applyControl(ctx, tx, a.control); err != nil {
-				return fmt.Errorf("apply control message on %s: %w", a.Topic, err)
-			}
-			b.result.Told++
-			continue
-		}
-
-		if err == nil {
-			opened, err = validateEvent(&a.Record)
-		}
-		if err != nil {
-			if err := b.storeMalformed(ctx, tx, a, err); err != nil {
-				return fmt.Errorf("store malformed message on %s: %w", a.Topic, err)
-			}
-			continue
-		}
-
-		if err := b.store(ctx, tx, a, opened); err != nil {
-			return fmt.Errorf("store LSN %d of %s: %w", a.Record.LSN, a.Record.Source(), err)
+		if err := b.applyMessage(ctx, tx, &arrived[i]); err != nil {
+			return err
 		}
 	}
 
@@ -150,6 +140,34 @@ func (b *batch) apply(ctx context.Context, tx *sqlite.Tx, arrived []Arrived) err
 	return err
 }
 
+// applyMessage stores one message as a control message, as an event or as malformed.
+func (b *batch) applyMessage(ctx context.Context, tx *sqlite.Tx, a *Arrived) error {
+	if a.Err == nil && a.control != nil {
+		if err := b.applyControl(ctx, tx, a.control); err != nil {
+			return fmt.Errorf("apply control message on %s: %w", a.Topic, err)
+		}
+		b.result.Told++
+		return nil
+	}
+
+	var opened record.BranchOpened
+	invalid := a.Err
+	if invalid == nil {
+		opened, invalid = validateEvent(&a.Record)
+	}
+	if invalid != nil {
+		if err := b.storeMalformed(ctx, tx, a, invalid); err != nil {
+			return fmt.Errorf("store malformed message on %s: %w", a.Topic, err)
+		}
+		return nil
+	}
+
+	if err := b.store(ctx, tx, a, opened); err != nil {
+		return fmt.Errorf("store LSN %d of %s: %w", a.Record.LSN, a.Record.Source(), err)
+	}
+	return nil
+}
+
 func (b *batch) store(ctx context.Context, tx *sqlite.Tx, a *Arrived, opened record.BranchOpened) error {
 	r := &a.Record
 	branch, err := b.branch(ctx, tx, r, a.resent || r.LSN > 1)
@@ -157,37 +175,50 @@ func (b *batch) store(ctx context.Context, tx *sqlite.Tx, a *Arrived, opened rec
 		return err
 	}
 
-	added, err := b.insert(ctx, tx, branch, r)
-	a.added = added
-
-	// Only a restored node may supersede events. A branch.opened event confirms the end of its parent, which is older.
-	if err == nil && (r.Confirmed > r.Epoch || r.Confirmed > 0 && opened.Parent != "") {
-		err = b.confirm(ctx, tx, branch, r, opened)
-	}
-	if err != nil || !added {
+	a.added, err = b.insert(ctx, tx, branch, r)
+	if err != nil {
 		return err
 	}
 
-	switch {
-	case r.LSN == 1:
-		if _, _, err = tx.Exec(ctx, "UPDATE branch SET known = 1 WHERE id = ? AND known = 0", branch.id); err == nil {
-			err = b.placed(ctx, tx, branch)
+	// Only a restored node may supersede events. A branch.opened event confirms the end of its parent, which is older.
+	if r.Confirmed > r.Epoch || r.Confirmed > 0 && opened.Parent != "" {
+		if err := b.confirm(ctx, tx, branch, r, opened); err != nil {
+			return err
 		}
-	case opened.Parent != "":
-		err = b.linkBranchFromEvent(ctx, tx, branch, r, opened)
-	case r.Type == record.TypeNodeRestored:
-		if restored, invalid := record.ParseNodeRestored(r.Data); invalid == nil {
-			err = b.addRestore(ctx, tx, branch.node, r.Epoch, restored.BackupEpoch)
-		}
+	}
+	if !a.added {
+		return nil
 	}
 
-	if err == nil && r.IsMark() {
-		err = retryLateMark(ctx, tx, branch.id, r.LSN)
+	if err := b.updateLineage(ctx, tx, branch, r, opened); err != nil {
+		return err
 	}
-	if err == nil {
-		err = b.checkPredecessor(ctx, tx, branch, r)
+	if r.IsMark() {
+		if err := retryLateMark(ctx, tx, branch.id, r.LSN); err != nil {
+			return err
+		}
 	}
-	return err
+	return b.checkPredecessor(ctx, tx, branch, r)
+}
+
+// updateLineage records the start of a branch, or the restore, that a new event reports.
+func (b *batch) updateLineage(
+	ctx context.Context, tx *sqlite.Tx, branch *branchRow, r *record.Record, opened record.BranchOpened,
+) error {
+	switch {
+	case r.LSN == 1:
+		if _, _, err := tx.Exec(ctx, "UPDATE branch SET known = 1 WHERE id = ? AND known = 0", branch.id); err != nil {
+			return err
+		}
+		return b.placed(ctx, tx, branch)
+	case opened.Parent != "":
+		return b.linkBranchFromEvent(ctx, tx, branch, r, opened)
+	case r.Type == record.TypeNodeRestored:
+		if restored, invalid := record.ParseNodeRestored(r.Data); invalid == nil {
+			return b.addRestore(ctx, tx, branch.node, r.Epoch, restored.BackupEpoch)
+		}
+	}
+	return nil
 }
 
 // checkPredecessor queues a gap check unless the event before r is stored on the same branch.
@@ -268,7 +299,8 @@ func (b *batch) branch(ctx context.Context, tx *sqlite.Tx, r *record.Record, exp
 // storeMalformed keeps a message that is not a valid event. It is acknowledged like the others, because a redelivery
 // would fail in the same way.
 func (b *batch) storeMalformed(ctx context.Context, tx *sqlite.Tx, a *Arrived, reason error) error {
-	if b.result.Malformed++; b.reason == nil {
+	b.result.Malformed++
+	if b.reason == nil {
 		b.topic, b.reason = a.Topic, reason
 	}
 

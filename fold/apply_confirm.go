@@ -52,7 +52,8 @@ func (b *batch) confirm(
 		if err != nil || r.PrevLSN == opened.ForkLSN {
 			return err
 		}
-		branch, c = parent, confirmation{lo: r.PrevLSN, hi: opened.ForkLSN, epoch: r.Confirmed}
+		branch = parent
+		c = confirmation{lo: r.PrevLSN, hi: opened.ForkLSN, epoch: r.Confirmed}
 	}
 
 	var occurred, hash any
@@ -89,8 +90,9 @@ func (b *batch) reselect(ctx context.Context, tx *sqlite.Tx, run, branch, lo, hi
 		return err
 	}
 
-	if _, _, err := tx.Exec(ctx, "UPDATE record SET shown = 0 WHERE branch = ? AND shown = 1 AND lsn > ? AND lsn <= ?",
-		branch, lo, hi); err != nil {
+	_, _, err = tx.Exec(ctx, "UPDATE record SET shown = 0 WHERE branch = ? AND shown = 1 AND lsn > ? AND lsn <= ?",
+		branch, lo, hi)
+	if err != nil {
 		return err
 	}
 
@@ -98,35 +100,48 @@ func (b *batch) reselect(ctx context.Context, tx *sqlite.Tx, run, branch, lo, hi
 	shown := map[int64]int64{} // the record under each LSN
 	for i := range versions {
 		v := &versions[i]
-		var c confirmation
-		err := tx.Get(ctx, `
-			SELECT coalesce(lo, 0), coalesce(hi, 0), occurred_us, hash
-			FROM (SELECT 1)
-			LEFT JOIN (
-				SELECT lo, hi, occurred_us, hash
-				FROM confirmed
-				WHERE branch = ?1 AND hi >= ?2 AND lo < ?2
-				ORDER BY epoch DESC, hi
-				LIMIT 1
-			)`,
-			[]any{branch, v.lsn}, &c.lo, &c.hi, &c.occurred, &c.hash)
+		superseded, err := updateSuperseded(ctx, tx, branch, v)
 		if err != nil {
 			return err
 		}
-
-		if c.hi > 0 && !c.allows(v) {
-			_, _, err = tx.Exec(ctx, "INSERT INTO superseded (record) VALUES (?) ON CONFLICT DO NOTHING", v.id)
-		} else if _, _, err = tx.Exec(ctx, "DELETE FROM superseded WHERE record = ?",
-			v.id); err == nil && shown[v.lsn] == 0 {
-			shown[v.lsn] = v.id
-			_, _, err = tx.Exec(ctx, "UPDATE record SET shown = 1 WHERE id = ?", v.id)
+		if superseded || shown[v.lsn] != 0 {
+			continue
 		}
-		if err != nil {
+
+		shown[v.lsn] = v.id
+		if _, _, err := tx.Exec(ctx, "UPDATE record SET shown = 1 WHERE id = ?", v.id); err != nil {
 			return err
 		}
 	}
 
 	return b.feed.reselected(ctx, tx, run, branch, s, versions, shown)
+}
+
+// updateSuperseded records and reports whether a version contradicts the latest confirmation that covers its LSN.
+func updateSuperseded(ctx context.Context, tx *sqlite.Tx, branch int64, v *version) (bool, error) {
+	var c confirmation
+	err := tx.Get(ctx, `
+		SELECT coalesce(lo, 0), coalesce(hi, 0), occurred_us, hash
+		FROM (SELECT 1)
+		LEFT JOIN (
+			SELECT lo, hi, occurred_us, hash
+			FROM confirmed
+			WHERE branch = ?1 AND hi >= ?2 AND lo < ?2
+			ORDER BY epoch DESC, hi
+			LIMIT 1
+		)`,
+		[]any{branch, v.lsn}, &c.lo, &c.hi, &c.occurred, &c.hash)
+	if err != nil {
+		return false, err
+	}
+
+	if c.hi > 0 && !c.allows(v) {
+		_, _, err = tx.Exec(ctx, "INSERT INTO superseded (record) VALUES (?) ON CONFLICT DO NOTHING", v.id)
+		return true, err
+	}
+
+	_, _, err = tx.Exec(ctx, "DELETE FROM superseded WHERE record = ?", v.id)
+	return false, err
 }
 
 // loadConfirmedBranches fills Fold.confirmedBranches.

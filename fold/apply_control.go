@@ -41,42 +41,62 @@ func (b *batch) applyHeads(ctx context.Context, tx *sqlite.Tx, where record.Topi
 		if err != nil {
 			return err
 		}
-		id, err := b.linkBranchFromHead(ctx, tx, node, run, h.DB, head)
-		if err != nil {
+		if err := b.applyListedBranch(ctx, tx, node, run, h, head); err != nil {
 			return err
-		}
-
-		if err := applyHead(ctx, tx, id, h, head); err != nil {
-			return err
-		}
-		if err := b.addRestore(ctx, tx, node, h.Epoch, head.Epoch); err != nil {
-			return err
-		}
-
-		var held bool
-		if err := tx.Get(ctx, "SELECT EXISTS (SELECT 1 FROM record WHERE branch = ? AND lsn = ? AND shown = 1)",
-			[]any{id, head.EventLSN}, &held); err != nil {
-			return err
-		}
-
-		if head.Epoch < h.Epoch { // the restore may have brought back an expired run
-			b.feed.touch(run)
-			if _, _, err := tx.Exec(ctx, "UPDATE branch SET gone_us = NULL WHERE id = ? AND gone_us IS NOT NULL",
-				id); err != nil {
-				return err
-			}
-		}
-
-		// Runs that a restore had ended were not checked for gaps.
-		if !held && head.EventLSN > 0 || head.Epoch < h.Epoch {
-			if err := queueGapCheck(ctx, tx, run); err != nil {
-				return err
-			}
 		}
 	}
 
-	// The cursor follows the database that replied last, because only one database ships under a name at a time.
-	_, _, err = tx.Exec(ctx, `
+	if err := advanceHeadsCursor(ctx, tx, node, where, h); err != nil {
+		return err
+	}
+
+	b.feed.decide[nodePartition{node, partition{where.Tenant, where.Part}}] = true
+	return markGone(ctx, tx, node, where, h)
+}
+
+// applyListedBranch stores one entry of a heads message, and queues a gap check if its run may lack events.
+func (b *batch) applyListedBranch(
+	ctx context.Context, tx *sqlite.Tx, node, run int64, h *control.Heads, head control.Head,
+) error {
+	id, err := b.linkBranchFromHead(ctx, tx, node, run, h.DB, head)
+	if err != nil {
+		return err
+	}
+
+	if err := applyHead(ctx, tx, id, h, head); err != nil {
+		return err
+	}
+	if err := b.addRestore(ctx, tx, node, h.Epoch, head.Epoch); err != nil {
+		return err
+	}
+
+	var held bool
+	err = tx.Get(ctx, "SELECT EXISTS (SELECT 1 FROM record WHERE branch = ? AND lsn = ? AND shown = 1)",
+		[]any{id, head.EventLSN}, &held)
+	if err != nil {
+		return err
+	}
+
+	if head.Epoch < h.Epoch { // the restore may have brought back an expired run
+		b.feed.touch(run)
+		_, _, err := tx.Exec(ctx, "UPDATE branch SET gone_us = NULL WHERE id = ? AND gone_us IS NOT NULL", id)
+		if err != nil {
+			return err
+		}
+	}
+
+	// Runs that a restore had ended were not checked for gaps.
+	if !held && head.EventLSN > 0 || head.Epoch < h.Epoch {
+		return queueGapCheck(ctx, tx, run)
+	}
+	return nil
+}
+
+// advanceHeadsCursor moves a partition's cursor to the end of h. The cursor follows the database that replied last,
+// because only one database ships under a name at a time.
+func advanceHeadsCursor(ctx context.Context, tx *sqlite.Tx, node int64, where record.Topic, h *control.Heads) error {
+	partial := h.Partial || h.DB == "" && len(h.Runs) >= legacyHeadsPage
+	_, _, err := tx.Exec(ctx, `
 		INSERT INTO cursor (tenant, part, node, epoch, seq, db, partial, expired)
 		SELECT ?1, ?2, ?3, ?4, ?5, ?7, ?8, ?9
 		WHERE ?6 = 0
@@ -94,14 +114,8 @@ func (b *batch) applyHeads(ctx context.Context, tx *sqlite.Tx, where record.Topi
 		WHERE (excluded.epoch, excluded.seq) > (epoch, seq)
 			OR excluded.db <> db
 			OR db = '' AND excluded.epoch <> epoch`,
-		where.Tenant, where.Part, node, h.Epoch, h.Seq, h.After, h.DB,
-		bit(h.Partial || h.DB == "" && len(h.Runs) >= legacyHeadsPage), h.Expired)
-	if err != nil {
-		return err
-	}
-
-	b.feed.decide[nodePartition{node, partition{where.Tenant, where.Part}}] = true
-	return markGone(ctx, tx, node, where, h)
+		where.Tenant, where.Part, node, h.Epoch, h.Seq, h.After, h.DB, bit(partial), h.Expired)
+	return err
 }
 
 // applyHead records the head of one branch, unless a newer head is stored. If the head reports a new requeue, applyHead
@@ -123,9 +137,11 @@ func applyHead(ctx context.Context, tx *sqlite.Tx, branch int64, h *control.Head
 
 	n, _, err = tx.Exec(ctx, "UPDATE branch SET requeue_seq = ?1 WHERE id = ?2 AND requeue_seq < ?1",
 		head.RequeueSeq, branch)
-	if err == nil && n > 0 {
-		_, _, err = tx.Exec(ctx, retryMarks+" AND branch = ? ON CONFLICT DO UPDATE SET times = 0", branch)
+	if err != nil || n == 0 {
+		return err
 	}
+
+	_, _, err = tx.Exec(ctx, retryMarks+" AND branch = ? ON CONFLICT DO UPDATE SET times = 0", branch)
 	return err
 }
 
@@ -160,19 +176,17 @@ func (b *batch) applyHole(ctx context.Context, tx *sqlite.Tx, where record.Topic
 	}
 
 	b.feed.touch(run)
-	branch, err := b.linkBranchFromHead(ctx, tx, node, run, db, control.Head{
-		Branch:  h.Branch,
-		Gen:     h.Gen,
-		Epoch:   h.Epoch,
-		Parent:  h.Parent,
-		ForkLSN: h.ForkLSN,
-	})
-	if err == nil {
-		_, _, err = tx.Exec(ctx, "DELETE FROM hole WHERE branch = ? AND lo >= ? AND hi <= ?", branch, h.From, h.To)
+	head := control.Head{Branch: h.Branch, Gen: h.Gen, Epoch: h.Epoch, Parent: h.Parent, ForkLSN: h.ForkLSN}
+	branch, err := b.linkBranchFromHead(ctx, tx, node, run, db, head)
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		_, _, err = tx.Exec(ctx, "INSERT INTO hole (branch, lo, hi, at_us) VALUES (?, ?, ?, ?) ON CONFLICT DO NOTHING",
-			branch, h.From, h.To, tx.NowUS)
+
+	_, _, err = tx.Exec(ctx, "DELETE FROM hole WHERE branch = ? AND lo >= ? AND hi <= ?", branch, h.From, h.To)
+	if err != nil {
+		return err
 	}
+	_, _, err = tx.Exec(ctx, "INSERT INTO hole (branch, lo, hi, at_us) VALUES (?, ?, ?, ?) ON CONFLICT DO NOTHING",
+		branch, h.From, h.To, tx.NowUS)
 	return err
 }

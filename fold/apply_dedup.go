@@ -96,7 +96,8 @@ func (b *batch) insertVersion(
 		return false, err
 	}
 
-	own, records := rankOf(r), 0
+	own := rankOf(r)
+	records := 0
 	for _, v := range stored {
 		if v.rank == own {
 			b.result.Duplicates++

@@ -104,7 +104,8 @@ func (b *batch) regroupAfter(ctx context.Context, tx *sqlite.Tx, node int64, ins
 		return err
 	}
 
-	b.regrouped, b.feed.regrouped[node] = true, true
+	b.regrouped = true
+	b.feed.regrouped[node] = true
 	for _, query := range regroupSQL {
 		if _, _, err := tx.Exec(ctx, query, node, node); err != nil {
 			return fmt.Errorf("group epochs by database: %w", err)

@@ -26,24 +26,30 @@ type Arrived struct {
 // Arrive parses one MQTT message for Fold.Apply. It reports a malformed message in Arrived.Err.
 func Arrive(topics record.Topics, topic string, payload []byte) Arrived {
 	a := Arrived{Topic: topic, Payload: payload}
-	where, err := topics.Parse(topic)
+	a.Err = a.parse(topics)
+	return a
+}
+
+// parse sets either Record or control from the topic and the payload.
+func (a *Arrived) parse(topics record.Topics) error {
+	where, err := topics.Parse(a.Topic)
 	a.resent = where.Kind == record.ResendTopic
-	if err == nil && where.Kind != record.EventsTopic {
-		a.control, err = parseControl(where, payload)
-	}
-	if a.control != nil {
-		a.Err = err
-		return a
+	if err != nil {
+		return err
 	}
 
-	if err == nil {
-		a.Record, err = record.ParseCloudEvent(payload)
+	if where.Kind != record.EventsTopic {
+		a.control, err = parseControl(where, a.Payload)
+		if err != nil || a.control != nil {
+			return err
+		}
 	}
-	if err == nil {
-		err = where.Carries(&a.Record)
+
+	a.Record, err = record.ParseCloudEvent(a.Payload)
+	if err != nil {
+		return err
 	}
-	a.Err = err
-	return a
+	return where.Carries(&a.Record)
 }
 
 // arriveOversized describes a message that was too large to be received whole. It cannot be an event of a node
@@ -77,16 +83,11 @@ func parseControl(where record.Topic, payload []byte) (t *controlMessage, err er
 		}
 	case where.Kind == record.HeadsTopic:
 		h, err := control.ParseHeads(payload)
-		if err == nil {
-			err = where.CheckWriter(h.Node)
-		}
-		for _, b := range h.Runs {
-			if err == nil && record.Partition(where.Tenant, b.Run) != where.Part {
-				err = fmt.Errorf("heads: run %s is not in partition %d", b.Run, where.Part)
-			}
-		}
 		t.heads = &h
-		return t, err
+		if err != nil {
+			return t, err
+		}
+		return t, validateHeads(where, &h)
 	case where.Kind == record.ResendTopic && control.IsHole(payload):
 		h, err := control.ParseHole(payload)
 		t.hole = &h
@@ -99,6 +100,20 @@ func parseControl(where record.Topic, payload []byte) (t *controlMessage, err er
 		return nil, nil
 	}
 	return t, nil
+}
+
+// validateHeads checks that heads belong on the topic on which they arrived.
+func validateHeads(where record.Topic, h *control.Heads) error {
+	if err := where.CheckWriter(h.Node); err != nil {
+		return err
+	}
+
+	for _, b := range h.Runs {
+		if record.Partition(where.Tenant, b.Run) != where.Part {
+			return fmt.Errorf("heads: run %s is not in partition %d", b.Run, where.Part)
+		}
+	}
+	return nil
 }
 
 // validateEvent performs the checks that the codec does not. opened is set only for a branch.opened event.

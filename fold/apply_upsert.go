@@ -43,11 +43,12 @@ func (b *batch) upsertBranch(ctx context.Context, tx *sqlite.Tx, row *branchRow,
 			gen = max(gen, excluded.gen)
 		RETURNING id, db, epoch, gen, EXISTS (SELECT 1 FROM branch o WHERE o.run = ?1 AND o.ulid <> ?2)`,
 		[]any{row.run, ulid, row.db, row.epoch, row.gen}, &row.id, &row.db, &row.epoch, &row.gen, &related)
-	if err == nil && related {
-		b.feed.touch(row.run)
-		err = b.addForkRestores(ctx, tx, row.node, row.run, row.id)
+	if err != nil || !related {
+		return err
 	}
-	return err
+
+	b.feed.touch(row.run)
+	return b.addForkRestores(ctx, tx, row.node, row.run, row.id)
 }
 
 // upsertParent finds or creates the row of a branch that is only named as a parent.
@@ -127,8 +128,9 @@ func (b *batch) placed(ctx context.Context, tx *sqlite.Tx, row *branchRow) error
 	}
 
 	var related bool // on a node that expires runs, a run's only branch has a higher generation too
-	if err := tx.Get(ctx, "SELECT EXISTS (SELECT 1 FROM branch WHERE run = ? AND id <> ?)",
-		[]any{row.run, row.id}, &related); err != nil || !related {
+	err := tx.Get(ctx, "SELECT EXISTS (SELECT 1 FROM branch WHERE run = ? AND id <> ?)",
+		[]any{row.run, row.id}, &related)
+	if err != nil || !related {
 		return err
 	}
 

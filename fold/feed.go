@@ -204,8 +204,8 @@ func eachEntry(ctx context.Context, tx *sqlite.Snapshot, seq int64, visit func(*
 		}
 
 		e.branch, e.Op, e.Time = b, Retract, time.Time{}
-		e.Tenant, e.Node, e.Database, e.Run, e.Branch = b.names.Tenant, b.names.Node,
-			b.names.Database, b.names.Run, b.names.Branch
+		e.Tenant, e.Node, e.Database = b.names.Tenant, b.names.Node, b.names.Database
+		e.Run, e.Branch = b.names.Run, b.names.Branch
 		if e.kind == appendKind {
 			e.Op, e.Time = Append, time.UnixMicro(occurred).UTC()
 		}

@@ -50,18 +50,16 @@ func (p position) cursor() Cursor {
 	return Cursor(strconv.AppendUint(b, uint64(p.stamp), 16))
 }
 
-func (c Cursor) parse() (p position, err error) {
-	var seq, stamp uint64
+func (c Cursor) parse() (position, error) {
 	parts := strings.SplitN(strings.TrimSpace(string(c)), "-", 3)
-	if len(parts) == 3 {
-		if seq, err = strconv.ParseUint(parts[1], 10, 63); err == nil {
-			stamp, err = strconv.ParseUint(parts[2], 16, 32)
+	if len(parts) == 3 && parts[0] != "" {
+		seq, seqErr := strconv.ParseUint(parts[1], 10, 63)
+		stamp, stampErr := strconv.ParseUint(parts[2], 16, 32)
+		if seqErr == nil && stampErr == nil {
+			return position{parts[0], int64(seq), uint32(stamp)}, nil
 		}
 	}
-	if len(parts) != 3 || parts[0] == "" || err != nil {
-		return p, fmt.Errorf("%.60q is %w", string(c), ErrInvalidCursor)
-	}
-	return position{parts[0], int64(seq), uint32(stamp)}, nil
+	return position{}, fmt.Errorf("%.60q is %w", string(c), ErrInvalidCursor)
 }
 
 // feedState is the row of table feed.

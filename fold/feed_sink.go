@@ -27,7 +27,8 @@ func (f *Fold) Updates(ctx context.Context, after Cursor, limit int) (list []Cha
 	next = after
 	err = f.readFeed(ctx, after, func(tx *sqlite.Snapshot, feed *feedState, seq int64) error {
 		page, end, err := readUpdates(ctx, tx, feed, seq, limit)
-		if list = page.Updates; page.Next != seq {
+		list = page.Updates
+		if page.Next != seq {
 			next = end.cursor()
 		}
 		return err
@@ -74,12 +75,14 @@ func readUpdates(
 	ctx context.Context, tx *sqlite.Snapshot, feed *feedState, seq int64, limit int,
 ) (p UpdatePage, end position, err error) {
 	p = UpdatePage{Next: seq, Last: feed.lastSeq}
-	page, examined := changePage{limit: limit}, 0
+	page := changePage{limit: limit}
+	examined := 0
 	var failed error
 	err = eachEntry(ctx, tx, seq, func(e *entry) bool {
 		p.Next, end = e.seq, feed.at(e.seq, e.steadyUS)
 		var current bool
-		if current, failed = e.makeCurrent(ctx, tx); current {
+		current, failed = e.makeCurrent(ctx, tx)
+		if current {
 			p.Seqs = append(p.Seqs, e.seq)
 		}
 		examined++
@@ -123,9 +126,11 @@ func (f *Fold) SetSinkCursor(ctx context.Context, c Cursor) error {
 		}
 
 		seq, err := feed.resolve(ctx, tx, c)
-		if err == nil {
-			_, _, err = tx.Exec(ctx, "UPDATE feed SET sink_seq = ? WHERE id = 1", seq)
+		if err != nil {
+			return err
 		}
+
+		_, _, err = tx.Exec(ctx, "UPDATE feed SET sink_seq = ? WHERE id = 1", seq)
 		return err
 	})
 	if err != nil {
@@ -169,7 +174,8 @@ func (f *Fold) SinkBacklog(ctx context.Context) (b *Backlog, err error) {
 			"SELECT coalesce((SELECT steady_us FROM change WHERE seq > ? ORDER BY seq LIMIT 1) - steady_us + wall_us, 0) FROM meta WHERE id = 1",
 			feed.sinkSeq.Int64).Scan(&us)
 		if us != 0 {
-			b.Changes, b.Since = max(feed.lastSeq-max(feed.sinkSeq.Int64, feed.startSeq), 1), time.UnixMicro(us).UTC()
+			b.Changes = max(feed.lastSeq-max(feed.sinkSeq.Int64, feed.startSeq), 1)
+			b.Since = time.UnixMicro(us).UTC()
 		}
 		return err
 	})
@@ -215,8 +221,8 @@ func (f *Fold) EachPrunedRange(ctx context.Context, visit func([]PrunedRange) er
 
 			for rows.Next() {
 				var p PrunedRange
-				if err := rows.Scan(&branch, &hi, &p.Tenant, &p.Node, &p.Run, &p.Branch,
-					&p.FromLSN, &p.ToLSN, &p.Events); err != nil {
+				err := rows.Scan(&branch, &hi, &p.Tenant, &p.Node, &p.Run, &p.Branch, &p.FromLSN, &p.ToLSN, &p.Events)
+				if err != nil {
 					return err
 				}
 				page = append(page, p)
@@ -227,7 +233,8 @@ func (f *Fold) EachPrunedRange(ctx context.Context, visit func([]PrunedRange) er
 			return fmt.Errorf("list pruned events: %w", err)
 		}
 
-		if more = len(page) == pageSize; len(page) > 0 {
+		more = len(page) == pageSize
+		if len(page) > 0 {
 			if err := visit(page); err != nil {
 				return err
 			}

@@ -27,8 +27,8 @@ type headsListing struct {
 
 func (l *headsListing) read(ctx context.Context, tx *sqlite.Tx, run int64) error {
 	var name string
-	if err := tx.Get(ctx, "SELECT node, tenant, name FROM run WHERE id = ?",
-		[]any{run}, &l.node, &l.tenant, &name); err != nil {
+	err := tx.Get(ctx, "SELECT node, tenant, name FROM run WHERE id = ?", []any{run}, &l.node, &l.tenant, &name)
+	if err != nil {
 		return err
 	}
 

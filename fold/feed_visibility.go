@@ -73,11 +73,14 @@ func (w *feedWriter) settle(ctx context.Context, tx *sqlite.Tx, id int64) error 
 			return err
 		}
 		kept, err := run.keepExpired(ctx, tx, &listing)
-		if err == nil && kept {
-			run, err = readSettledRun(ctx, tx, id)
-		}
 		if err != nil {
 			return err
+		}
+		if kept {
+			run, err = readSettledRun(ctx, tx, id)
+			if err != nil {
+				return err
+			}
 		}
 	}
 
@@ -141,7 +144,9 @@ func readSettledRun(ctx context.Context, tx *sqlite.Tx, id int64) (*settledRun, 
 			v := &b.stored
 			err := rows.Scan(&b.branch, &b.parent, &b.ulid, &b.epoch, &b.gen, &b.lo, &b.owner, &b.latest, &b.surviving,
 				&v.lo, &v.hi, &v.undone, &v.undoneSeq)
-			b.visible, run.branches, run.byID[b.branch] = b.stored, append(run.branches, b), b
+			b.visible = b.stored
+			run.branches = append(run.branches, b)
+			run.byID[b.branch] = b
 			return err
 		})
 
@@ -154,7 +159,9 @@ func readSettledRun(ctx context.Context, tx *sqlite.Tx, id int64) (*settledRun, 
 func (r *settledRun) limits(
 	ctx context.Context, tx *sqlite.Tx, live []lineage, listing *headsListing,
 ) (map[*settledBranch]int64, error) {
-	limits, heads, undecided := map[*settledBranch]int64{}, map[*settledBranch]*settledBranch{}, false
+	limits := map[*settledBranch]int64{}
+	heads := map[*settledBranch]*settledBranch{}
+	undecided := false
 	for _, l := range live {
 		head := r.byID[l.head().branch]
 		for _, p := range l.segments {
@@ -162,9 +169,12 @@ func (r *settledRun) limits(
 			// Heads that list an old branch may be followed by heads that list its child, so they do not reverse a
 			// rewind yet.
 			if head.epoch < head.latest && listing.owner != l.owner && limit > b.stored.undone {
-				limit, undecided = b.stored.undone, true
+				limit = b.stored.undone
+				undecided = true
 			}
-			limits[b], heads[b], b.owner = max(limits[b], limit), head, cmp.Or(b.owner, l.owner)
+			limits[b] = max(limits[b], limit)
+			heads[b] = head
+			b.owner = cmp.Or(b.owner, l.owner)
 		}
 	}
 
@@ -186,7 +196,8 @@ func (r *settledRun) limits(
 		}
 
 		mayBeDiscarded := b.epoch < b.latest && !kept[b]
-		if ancestor != nil && b.compare(heads[ancestor]) < 0 || mayBeDiscarded && listing.owner == b.owner {
+		undoneByFork := ancestor != nil && b.compare(heads[ancestor]) < 0
+		if undoneByFork || mayBeDiscarded && listing.owner == b.owner {
 			limits[b] = 0
 		} else if mayBeDiscarded {
 			undecided = true
@@ -214,11 +225,13 @@ func (w *feedWriter) applyLimit(ctx context.Context, tx *sqlite.Tx, run int64, b
 	}
 
 	previous := v.undone
-	switch v.undone = limit; {
+	v.undone = limit
+	switch {
 	case limit < previous:
 		end := max(limit, v.lo)
 		err := w.retract(ctx, tx, undoKind, b.branch, end+1, v.hi)
-		v.hi, v.undoneSeq = min(v.hi, end), w.seq
+		v.hi = min(v.hi, end)
+		v.undoneSeq = w.seq
 		return err
 	case limit > previous:
 		// A restore has reversed a rewind; consumers have deleted the events, so pruned ones are missing again.
@@ -232,22 +245,28 @@ func (w *feedWriter) applyLimit(ctx context.Context, tx *sqlite.Tx, run int64, b
 
 // moveStart makes a branch's visible range start at its fork. If that moves the start across stored events, which takes
 // contradictory messages, the range starts again empty.
-func (w *feedWriter) moveStart(ctx context.Context, tx *sqlite.Tx, b *settledBranch) (err error) {
+func (w *feedWriter) moveStart(ctx context.Context, tx *sqlite.Tx, b *settledBranch) error {
 	v := &b.visible
 	restart := v.hi == v.lo
 	if !restart {
-		err = tx.Get(ctx,
+		err := tx.Get(ctx,
 			"SELECT EXISTS (SELECT 1 FROM record WHERE branch = ? AND shown = 1 AND lsn > ? AND lsn <= ?)",
 			[]any{b.branch, min(v.lo, b.lo), max(v.lo, b.lo)}, &restart)
-		if err == nil && restart {
-			err = w.retract(ctx, tx, replaceKind, b.branch, v.lo+1, v.hi)
+		if err != nil {
+			return err
+		}
+		if restart {
+			if err := w.retract(ctx, tx, replaceKind, b.branch, v.lo+1, v.hi); err != nil {
+				return err
+			}
 		}
 	}
 
-	if v.lo = b.lo; restart || v.hi < v.lo {
+	v.lo = b.lo
+	if restart || v.hi < v.lo {
 		v.hi = v.lo
 	}
-	return err
+	return nil
 }
 
 // extend appends the events of a lineage that are not visible yet, up to its first gap.
@@ -314,7 +333,8 @@ func (w *feedWriter) save(ctx context.Context, tx *sqlite.Tx, b *settledBranch) 
 		return nil
 	}
 
-	w.spans[b.branch], w.changed = nil, true
+	w.spans[b.branch] = nil
+	w.changed = true
 	_, _, err := tx.Exec(ctx, `
 		INSERT INTO visible (branch, db, lo, hi, undone, undone_seq)
 		VALUES (?, ?, ?, ?, nullif(?, ?), ?)

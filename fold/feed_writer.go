@@ -105,8 +105,8 @@ func (f *Fold) beginFeed(ctx context.Context, tx *sqlite.Tx) (*feedWriter, error
 		regrouped: map[int64]bool{},
 		decide:    map[nodePartition]bool{},
 	}
-	if err := tx.Get(ctx, "SELECT version, forgets, last_seq FROM feed WHERE id = 1",
-		nil, &w.version, &w.forgets, &w.seq); err != nil {
+	err := tx.Get(ctx, "SELECT version, forgets, last_seq FROM feed WHERE id = 1", nil, &w.version, &w.forgets, &w.seq)
+	if err != nil {
 		return nil, fmt.Errorf("read the position of the change feed: %w", err)
 	}
 	return w, nil
@@ -127,10 +127,10 @@ func (w *feedWriter) finish(ctx context.Context, tx *sqlite.Tx) error {
 		}
 	}
 
-	err := w.flush(ctx, tx)
-	if err == nil && w.changed {
-		_, _, err = tx.Exec(ctx, "UPDATE feed SET version = version + 1, last_seq = ? WHERE id = 1", w.seq)
+	if err := w.flush(ctx, tx); err != nil || !w.changed {
+		return err
 	}
+	_, _, err := tx.Exec(ctx, "UPDATE feed SET version = version + 1, last_seq = ? WHERE id = 1", w.seq)
 	return err
 }
 
@@ -142,7 +142,8 @@ func (w *feedWriter) span(ctx context.Context, tx *sqlite.Tx, branch int64) (*sp
 	}
 
 	cached, ok := w.cache.get(w.version, branch)
-	if s = &cached; !ok || stale {
+	s = &cached
+	if !ok || stale {
 		err := tx.Get(ctx, "SELECT coalesce(v.lo, 0), coalesce(v.hi, 0), "+lastHeldSQL+", "+lastPrunedSQL+
 			" FROM branch b LEFT JOIN visible v ON v.branch = b.id WHERE b.id = ?",
 			[]any{branch}, &s.lo, &s.hi, &s.last, &s.pruned)
@@ -167,7 +168,8 @@ func (w *feedWriter) stored(
 	}
 
 	behindParked := s.hi < s.last && s.last < r.LSN
-	s.last, w.changed = max(s.last, r.LSN), true
+	s.last = max(s.last, r.LSN)
+	w.changed = true
 
 	switch {
 	case err != nil:
@@ -206,7 +208,8 @@ func (w *feedWriter) bound(ctx context.Context, tx *sqlite.Tx, run, branch int64
 		return nil
 	}
 
-	s.hi, w.changed = max(s.last, s.lo), true
+	s.hi = max(s.last, s.lo)
+	w.changed = true
 	w.touch(run)
 	_, _, err := tx.Exec(ctx, "UPDATE visible SET hi = ? WHERE branch = ?", s.hi, branch)
 	return err
@@ -221,7 +224,8 @@ func (w *feedWriter) reselected(
 		return err
 	}
 
-	w.spans[branch], w.changed = nil, true
+	w.spans[branch] = nil
+	w.changed = true
 	w.touch(run)
 
 	slices.SortFunc(versions, func(a, b version) int {

@@ -77,21 +77,29 @@ func Open(ctx context.Context, path string, o Options) (*Fold, error) {
 	}
 
 	f := &Fold{store: store, log: o.Logger.With("component", "fold"), cached: map[branchName]branchRow{}}
-	err = store.Reader().QueryRowContext(ctx,
-		"SELECT name, client_id FROM meta WHERE id = 1").Scan(&f.name, &f.clientID)
-	if err == nil && o.Name != "" && o.Name != f.name {
-		err = fmt.Errorf("%w %s, not %s: a different name requires a new database", ErrOtherName, f.name, o.Name)
-	}
-	if err == nil {
-		f.metrics, err = newMetrics(o.Metrics)
-	}
-	if err == nil {
-		err = errors.Join(f.loadConfirmedBranches(ctx), f.reportSharedNames(ctx))
-	}
-	if err != nil {
+	if err := f.load(ctx, o); err != nil {
 		return nil, errors.Join(fmt.Errorf("open fold %s: %w", path, err), store.Close())
 	}
 	return f, nil
+}
+
+// load checks the stored name, registers the metrics, and reads the state that the fold keeps in memory.
+func (f *Fold) load(ctx context.Context, o Options) error {
+	row := f.store.Reader().QueryRowContext(ctx, "SELECT name, client_id FROM meta WHERE id = 1")
+	err := row.Scan(&f.name, &f.clientID)
+	if err != nil {
+		return err
+	}
+	if o.Name != "" && o.Name != f.name {
+		return fmt.Errorf("%w %s, not %s: a different name requires a new database", ErrOtherName, f.name, o.Name)
+	}
+
+	f.metrics, err = newMetrics(o.Metrics)
+	if err != nil {
+		return err
+	}
+
+	return errors.Join(f.loadConfirmedBranches(ctx), f.reportSharedNames(ctx))
 }
 
 func schema(name string) sqlite.Schema {
@@ -122,9 +130,11 @@ func schema(name string) sqlite.Schema {
 				)
 				VALUES (1, ?, ?, '', ?, 0, ?, ?, 0, 1)`,
 				name, "postrider-fold-"+host+"-"+suffix, tx.NowUS, tx.WallUS, tx.SteadyUS)
-			if err == nil {
-				_, _, err = tx.Exec(ctx, "INSERT INTO feed "+newFeedSQL)
+			if err != nil {
+				return err
 			}
+
+			_, _, err = tx.Exec(ctx, "INSERT INTO feed "+newFeedSQL)
 			return err
 		},
 	}

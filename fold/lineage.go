@@ -54,15 +54,21 @@ func (l *lineage) contains(branch, lsn int64) bool {
 // agree.
 func lineages(ctx context.Context, tx sqlite.ContextQuerier, run int64) ([]lineage, error) {
 	list, err := listHeads(ctx, tx, run)
-	for i := 0; i < len(list) && err == nil; i++ {
-		err = list[i].addAncestors(ctx, tx)
+	if err != nil {
+		return nil, err
+	}
+
+	for i := range list {
+		if err := list[i].addAncestors(ctx, tx); err != nil {
+			return nil, err
+		}
 	}
 
 	slices.SortFunc(list, func(a, b lineage) int {
 		p, q := a.head(), b.head()
 		return cmp.Or(cmp.Compare(p.epoch, q.epoch), cmp.Compare(p.gen, q.gen), cmp.Compare(p.ulid, q.ulid))
 	})
-	return list, err
+	return list, nil
 }
 
 // listHeads returns the lineages of a run with only their last segments.
@@ -92,8 +98,9 @@ func listHeads(ctx context.Context, tx sqlite.ContextQuerier, run int64) (list [
 	for rows.Next() {
 		l := lineage{segments: []segment{{hi: math.MaxInt64}}}
 		p := &l.segments[0]
-		if err := rows.Scan(&l.owner, &l.latest, &l.known, &l.shipped,
-			&p.branch, &p.ulid, &p.epoch, &p.gen, &p.parent, &p.lo, &p.pruned); err != nil {
+		err := rows.Scan(&l.owner, &l.latest, &l.known, &l.shipped,
+			&p.branch, &p.ulid, &p.epoch, &p.gen, &p.parent, &p.lo, &p.pruned)
+		if err != nil {
 			return nil, err
 		}
 		list = append(list, l)
@@ -114,7 +121,8 @@ func (l *lineage) addAncestors(ctx context.Context, tx sqlite.ContextQuerier) er
 		if p.gen >= child.gen { // rules out cycles
 			break
 		}
-		l.segments, child = append(l.segments, p), p
+		l.segments = append(l.segments, p)
+		child = p
 	}
 
 	slices.Reverse(l.segments)

@@ -43,8 +43,11 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 		return m, nil
 	}
 
-	for _, c := range []prometheus.Collector{m.records, m.duplicates, m.conflicts, m.malformed, m.pruned,
-		m.connected, m.sharedNames, m.silentNodes, m.incompleteRuns, m.undelivered} {
+	collectors := []prometheus.Collector{
+		m.records, m.duplicates, m.conflicts, m.malformed, m.pruned,
+		m.connected, m.sharedNames, m.silentNodes, m.incompleteRuns, m.undelivered,
+	}
+	for _, c := range collectors {
 		if err := reg.Register(c); err != nil {
 			return nil, err
 		}

@@ -97,10 +97,13 @@ func (m *monitor) connected(ctx context.Context) error {
 	m.mu.Lock()
 	m.prober.connected(stored)
 	m.seen, m.before = newActivity(), newActivity()
-	m.reported, m.quiet = map[source]bool{}, 0
+	m.reported = map[source]bool{}
+	m.quiet = 0
 	m.mu.Unlock()
 
-	m.ticks, m.sent, m.connects = 0, nil, -1
+	m.ticks = 0
+	m.sent = nil
+	m.connects = -1
 	m.report(stored)
 	return nil
 }
@@ -351,7 +354,8 @@ func (m *monitor) addConfirmations(statuses map[string]*control.Sync) {
 	current := m.open.confirmed(&m.prober, m.s.o.Partitions)
 	if m.ticks%repeatInterval == 0 {
 		connects := m.s.presence.connects.Load()
-		repeat, m.connects = repeat || connects != m.connects, connects
+		repeat = repeat || connects != m.connects
+		m.connects = connects
 		reported, m.reported = m.reported, map[source]bool{}
 	}
 	m.mu.Unlock()

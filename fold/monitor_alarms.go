@@ -61,22 +61,30 @@ func (f *Fold) storeAlarms(ctx context.Context, old, current alarmTable) error {
 		return nil
 	}
 
-	return f.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
+	return f.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		for key := range old {
-			if _, kept := current[key]; !kept && err == nil {
-				_, _, err = tx.Exec(ctx, "DELETE FROM alarm WHERE node = ? AND tenant = ? AND kind = ?",
-					key.node, key.tenant, key.kind)
+			if _, kept := current[key]; kept {
+				continue
+			}
+			_, _, err := tx.Exec(ctx, "DELETE FROM alarm WHERE node = ? AND tenant = ? AND kind = ?",
+				key.node, key.tenant, key.kind)
+			if err != nil {
+				return err
 			}
 		}
 
 		for key, row := range current {
-			if stored, ok := old[key]; (!ok || stored != row) && err == nil {
-				_, _, err = tx.Exec(ctx,
-					"INSERT OR REPLACE INTO alarm (node, tenant, kind, ship_seq, accepted) VALUES (?, ?, ?, ?, ?)",
-					key.node, key.tenant, key.kind, row.shipSeq, bit(row.accepted))
+			if stored, ok := old[key]; ok && stored == row {
+				continue
+			}
+			_, _, err := tx.Exec(ctx,
+				"INSERT OR REPLACE INTO alarm (node, tenant, kind, ship_seq, accepted) VALUES (?, ?, ?, ?, ?)",
+				key.node, key.tenant, key.kind, row.shipSeq, bit(row.accepted))
+			if err != nil {
+				return err
 			}
 		}
-		return err
+		return nil
 	})
 }
 

@@ -76,12 +76,28 @@ func (o *completeness) check(ctx context.Context, tx *sql.Tx, stored alarmTable)
 		hasMark[e.run] = true
 	}
 
-	isQueued, examined := map[int64]bool{}, 0
+	if err := o.examineQueued(ctx, tx, queued, hasMark, stored); err != nil {
+		return err
+	}
+
+	if err := o.readCursors(ctx, tx); err != nil {
+		return fmt.Errorf("list cursors: %w", err)
+	}
+	return nil
+}
+
+// examineQueued examines the queued runs that are due, and drops the state of the runs that are no longer open.
+func (o *completeness) examineQueued(
+	ctx context.Context, tx *sql.Tx, queued []gapCheck, hasMark map[int64]bool, stored alarmTable,
+) (err error) {
+	isQueued := map[int64]bool{}
+	examined := 0
 	for _, d := range queued {
 		isQueued[d.run] = true
 		r := o.open(d.run, source{d.node, d.tenant}, d.name)
 		_, alarmed := stored[alarmKey{r.source, missingAlarm}]
-		if due := r.waited.reached(overdueAfter) || r.overdue && r.times != d.times || alarmed && o.checks == 1; !due || examined == maxExamined {
+		due := r.waited.reached(overdueAfter) || r.overdue && r.times != d.times || alarmed && o.checks == 1
+		if !due || examined == maxExamined {
 			continue
 		}
 
@@ -89,7 +105,9 @@ func (o *completeness) check(ctx context.Context, tx *sql.Tx, stored alarmTable)
 		if r.overdue, err = d.lacksEvents(ctx, tx); err != nil {
 			return fmt.Errorf("check run %s of tenant %s for gaps: %w", d.name, d.tenant, err)
 		}
-		if r.times, r.waited = d.times, 0; !r.overdue && !hasMark[d.run] {
+		r.times = d.times
+		r.waited = 0
+		if !r.overdue && !hasMark[d.run] {
 			r.held = o.listed[r.sourcePart]
 		}
 	}
@@ -101,10 +119,6 @@ func (o *completeness) check(ctx context.Context, tx *sql.Tx, stored alarmTable)
 			r.overdue, r.waited = false, 0
 		}
 	}
-
-	if err := o.readCursors(ctx, tx); err != nil {
-		return fmt.Errorf("list cursors: %w", err)
-	}
 	return nil
 }
 
@@ -113,7 +127,8 @@ func (o *completeness) open(id int64, src source, name string) *incompleteRun {
 	r := o.runs[id]
 	if r == nil {
 		r = &incompleteRun{sourcePart: sourcePart{src, record.Partition(src.tenant, name)}}
-		if r.held = o.listed[r.sourcePart]; o.checks == 1 {
+		r.held = o.listed[r.sourcePart]
+		if o.checks == 1 {
 			r.held.Seq = control.Unchanged
 		}
 		o.runs[id] = r
@@ -150,19 +165,25 @@ func (o *completeness) listQueued(ctx context.Context, tx *sql.Tx) (list []gapCh
 // lacksEvents reports whether the run has a gap or a missing tail.
 func (d *gapCheck) lacksEvents(ctx context.Context, tx *sql.Tx) (bool, error) {
 	ranges, err := d.findMissing(ctx, tx)
-	for i := 0; i < len(ranges) && err == nil; i++ {
-		m := ranges[i]
+	if err != nil {
+		return false, err
+	}
+
+	for _, m := range ranges {
 		if m.Confirm {
 			continue
 		}
 
 		// The start of an unplaced branch is requested even if it is in a hole.
-		var givenUp bool
-		if givenUp, err = isWaived(ctx, tx, []segment{{branch: m.branch, hi: m.To}}, m.To); !givenUp {
-			return err == nil, err
+		waived, err := isWaived(ctx, tx, []segment{{branch: m.branch, hi: m.To}}, m.To)
+		if err != nil {
+			return false, err
+		}
+		if !waived {
+			return true, nil
 		}
 	}
-	return false, err
+	return false, nil
 }
 
 func (o *completeness) readCursors(ctx context.Context, tx *sql.Tx) error {

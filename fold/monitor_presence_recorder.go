@@ -69,7 +69,8 @@ func (p *presenceRecorder) setConnected(up bool) {
 	defer p.mu.Unlock()
 
 	p.wake.signal()
-	if p.connection.up = up; !up {
+	p.connection.up = up
+	if !up {
 		return
 	}
 
@@ -97,12 +98,14 @@ func (p *presenceRecorder) observe(arrived []Arrived, nowUS int64) {
 		case t == nil:
 		case t.birth != nil:
 			row := p.row(t.birth.Node)
-			if row.announce(t.birth, p.scope); t.birth.Online && !a.retained {
+			row.announce(t.birth, p.scope)
+			if t.birth.Online && !a.retained {
 				row.see(nowUS)
 			}
 		case t.heads != nil:
 			row := p.row(t.heads.Node)
-			if row.report(t.heads); !a.retained {
+			row.report(t.heads)
+			if !a.retained {
 				row.see(nowUS)
 			}
 		case t.topic.Kind == record.NodeStateTopic && t.topic.Node != "" && len(a.Payload) == 0:
@@ -116,9 +119,10 @@ func (p *presenceRecorder) observe(arrived []Arrived, nowUS int64) {
 func (p *presenceRecorder) row(node string) *presenceRow {
 	n := p.nodes[node]
 	if n == nil {
-		if n = new(recordedNode); p.nodes == nil {
+		if p.nodes == nil {
 			p.nodes = map[string]*recordedNode{}
 		}
+		n = new(recordedNode)
 		p.nodes[node] = n
 	}
 	return &n.row
@@ -137,7 +141,9 @@ func (r *presenceRow) announce(b *control.Birth, own scope) {
 		return
 	}
 
-	if r.announced, r.fresh = "offline", true; b.Online {
+	r.announced = "offline"
+	r.fresh = true
+	if b.Online {
 		r.announced = "online"
 	}
 
@@ -201,7 +207,9 @@ func (p *presenceRecorder) upToDate() bool {
 func (p *presenceRecorder) flush(ctx context.Context, all bool) error {
 	p.mu.Lock()
 	p.ticks++
-	connection, previous, due := p.connection, p.written, map[string]presenceRow{}
+	connection := p.connection
+	previous := p.written
+	due := map[string]presenceRow{}
 	for name, n := range p.nodes {
 		urgent := n.row.announced != n.written.announced || n.row.fresh != n.written.fresh
 		if n.row != n.written && (all || (urgent || p.ticks >= n.notBefore) && len(due) < presenceWritesPerTick) {
@@ -227,7 +235,8 @@ func (p *presenceRecorder) flush(ctx context.Context, all bool) error {
 	p.written = &connection
 	for name, row := range due {
 		row.fresh = row.fresh && p.connection.number == connection.number // otherwise the next flush clears it
-		p.nodes[name].written, p.nodes[name].notBefore = row, p.ticks+presenceInterval
+		p.nodes[name].written = row
+		p.nodes[name].notBefore = p.ticks + presenceInterval
 	}
 	return nil
 }
@@ -239,15 +248,18 @@ func writePresence(
 	if subscribed {
 		query = "INSERT INTO subscribed (id) VALUES (1) ON CONFLICT DO NOTHING"
 	}
-	_, _, err := tx.Exec(ctx, query)
-	if err == nil && reconnected {
-		_, _, err = tx.Exec(ctx, "UPDATE presence SET fresh = 0 WHERE fresh = 1")
+	if _, _, err := tx.Exec(ctx, query); err != nil {
+		return err
 	}
-	for node, r := range rows {
-		if err != nil {
-			break
+
+	if reconnected {
+		if _, _, err := tx.Exec(ctx, "UPDATE presence SET fresh = 0 WHERE fresh = 1"); err != nil {
+			return err
 		}
-		_, _, err = tx.Exec(ctx, `
+	}
+
+	for node, r := range rows {
+		_, _, err := tx.Exec(ctx, `
 			INSERT INTO presence (node, announced, fresh, seen_us, delay_us, db, epoch, ship_seq, heads_seq)
 			VALUES (?1, ?2, ?3, iif(?4, ?5, NULL), iif(?6, ?7, NULL), ?8, ?9, ?10, ?11)
 			ON CONFLICT DO UPDATE SET
@@ -262,6 +274,9 @@ func writePresence(
 			node, r.announced, bit(r.fresh),
 			bit(r.seenUS.Valid), r.seenUS.Int64, bit(r.delayUS.Valid), r.delayUS.Int64,
 			r.db, r.epoch, r.shipSeq, r.headsSeq)
+		if err != nil {
+			return err
+		}
 	}
-	return err
+	return nil
 }

@@ -71,8 +71,8 @@ func (p *prober) state(b control.Birth) {
 	}
 
 	for _, tenant := range b.Tenants { // a long list arrives in several messages
-		if src := (source{b.Node,
-			tenant}); b.Online && b.DB != "" && p.scope.hasTenant(tenant) && p.online[src] == nil {
+		src := source{b.Node, tenant}
+		if b.Online && b.DB != "" && p.scope.hasTenant(tenant) && p.online[src] == nil {
 			p.online[src] = &probeState{heardSeq: -1}
 		}
 	}
@@ -131,18 +131,7 @@ func (p *prober) idleTicks(limit int) int {
 func (p *prober) tick(seen *activity) (probes map[string][]string) {
 	p.now++
 
-	for src := range p.silent {
-		state, known := p.states[src.node]
-		s := p.online[src]
-		if known && !state.Online && state.DB != "" { // what it shipped is still missing
-			continue
-		}
-
-		gone := s == nil && (known && !state.Online || p.now >= silentAfter)
-		if gone || s != nil && s.heardSeq >= 0 && s.ticks == 0 && p.now-s.heardAt >= recoveryOverlap {
-			delete(p.silent, src)
-		}
-	}
+	p.clearSilent()
 
 	for src, s := range p.online {
 		shipSeq := p.states[src.node].ShipSeq
@@ -173,4 +162,21 @@ func (p *prober) tick(seen *activity) (probes map[string][]string) {
 		slices.Sort(nodes)
 	}
 	return probes
+}
+
+// clearSilent removes the silent sources that have answered again or are no longer announced.
+func (p *prober) clearSilent() {
+	for src := range p.silent {
+		state, known := p.states[src.node]
+		s := p.online[src]
+		if known && !state.Online && state.DB != "" { // what it shipped is still missing
+			continue
+		}
+
+		gone := s == nil && (known && !state.Online || p.now >= silentAfter)
+		recovered := s != nil && s.heardSeq >= 0 && s.ticks == 0 && p.now-s.heardAt >= recoveryOverlap
+		if gone || recovered {
+			delete(p.silent, src)
+		}
+	}
 }

@@ -63,13 +63,19 @@ func (f *Fold) ShowHistory(ctx context.Context, tenant, run, node string, number
 			return err
 		}
 		segments, err := s.selectHistory(ctx, tx, id, number)
-		if err == nil {
-			err = s.readLineage(ctx, tx, segments)
+		if err != nil {
+			return err
 		}
-		for i := 0; i < len(segments) && err == nil; i++ {
-			err = s.readHoles(ctx, tx, segments[i])
+
+		if err := s.readLineage(ctx, tx, segments); err != nil {
+			return err
 		}
-		return err
+		for _, p := range segments {
+			if err := s.readHoles(ctx, tx, p); err != nil {
+				return err
+			}
+		}
+		return nil
 	})
 	if err != nil {
 		return nil, fmt.Errorf("show run %s of tenant %s: %w", run, tenant, err)

@@ -90,80 +90,97 @@ func (f *Fold) Branches(ctx context.Context, tenant, run, node string) (*Branche
 		if err != nil {
 			return err
 		}
+
 		all.Node = s.Node
-
-		list, err := lineages(ctx, tx, id)
-		if err != nil {
-			return err
-		}
-		shownUpto := make([]int64, len(list)) // stays 0 for an unplaced branch
-		for i, l := range list {
-			if part := (Shown{}); l.known {
-				if err := part.readLineage(ctx, tx, l.segments); err != nil {
-					return err
-				}
-				shownUpto[i] = part.LSN
-			}
-		}
-
-		rows, err := tx.QueryContext(ctx, `
-			SELECT
-				b.id,
-				b.ulid,
-				b.gen,
-				b.epoch,
-				b.known,
-				coalesce(p.ulid, ''),
-				coalesce(b.fork_step, 0),
-				b.fork_lsn
-			FROM branch b
-			LEFT JOIN branch p ON p.id = b.parent
-			WHERE b.run = ?
-			ORDER BY b.epoch, b.gen, b.ulid`,
-			id)
-		if err != nil {
-			return err
-		}
-		defer rows.Close()
-
-		for rows.Next() {
-			var branch int64
-			var b Branch
-			if err := rows.Scan(&branch, &b.Branch, &b.Gen, &b.Epoch, &b.Known,
-				&b.Parent, &b.ForkStep, &b.ForkLSN); err != nil {
-				return err
-			}
-
-			own, upto := segment{}, int64(0) // this branch's part of a lineage, if any
-			for i, l := range list {
-				for _, p := range l.segments {
-					if p.branch == branch {
-						own, upto = p, shownUpto[i]
-					}
-				}
-				b.Live = b.Live || l.known && l.head().branch == branch
-			}
-
-			err := b.read(ctx, tx, branch, func(lsn int64) string {
-				switch {
-				case lsn <= own.lo || lsn > own.hi:
-					return "abandoned"
-				case lsn <= upto:
-					return "shown"
-				}
-				return "parked"
-			})
-			if err != nil {
-				return err
-			}
-			all.Branches = append(all.Branches, b)
-		}
-		return rows.Err()
+		return all.read(ctx, tx, id)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("show branches of run %s of tenant %s: %w", run, tenant, err)
 	}
 	return all, nil
+}
+
+// read loads all branches of a run, with their events.
+func (all *Branches) read(ctx context.Context, tx *sql.Tx, run int64) error {
+	list, err := lineages(ctx, tx, run)
+	if err != nil {
+		return err
+	}
+	shownUpto, err := lastShownLSNs(ctx, tx, list)
+	if err != nil {
+		return err
+	}
+
+	rows, err := tx.QueryContext(ctx, `
+		SELECT
+			b.id,
+			b.ulid,
+			b.gen,
+			b.epoch,
+			b.known,
+			coalesce(p.ulid, ''),
+			coalesce(b.fork_step, 0),
+			b.fork_lsn
+		FROM branch b
+		LEFT JOIN branch p ON p.id = b.parent
+		WHERE b.run = ?
+		ORDER BY b.epoch, b.gen, b.ulid`,
+		run)
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+
+	for rows.Next() {
+		var branch int64
+		var b Branch
+		err := rows.Scan(&branch, &b.Branch, &b.Gen, &b.Epoch, &b.Known, &b.Parent, &b.ForkStep, &b.ForkLSN)
+		if err != nil {
+			return err
+		}
+
+		own, upto := segment{}, int64(0) // this branch's part of a lineage, if any
+		for i, l := range list {
+			for _, p := range l.segments {
+				if p.branch == branch {
+					own, upto = p, shownUpto[i]
+				}
+			}
+			b.Live = b.Live || l.known && l.head().branch == branch
+		}
+
+		err = b.read(ctx, tx, branch, func(lsn int64) string {
+			switch {
+			case lsn <= own.lo || lsn > own.hi:
+				return "abandoned"
+			case lsn <= upto:
+				return "shown"
+			}
+			return "parked"
+		})
+		if err != nil {
+			return err
+		}
+		all.Branches = append(all.Branches, b)
+	}
+	return rows.Err()
+}
+
+// lastShownLSNs returns the LSN of the last shown event of each lineage, or 0 for an unplaced branch.
+func lastShownLSNs(ctx context.Context, tx *sql.Tx, list []lineage) ([]int64, error) {
+	lsns := make([]int64, len(list))
+	for i, l := range list {
+		if !l.known {
+			continue
+		}
+
+		var shown Shown
+		if err := shown.readLineage(ctx, tx, l.segments); err != nil {
+			return nil, err
+		}
+		lsns[i] = shown.LSN
+	}
+	return lsns, nil
 }
 
 // read loads the events of a branch into b, and uses state to classify each one.

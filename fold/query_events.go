@@ -166,14 +166,17 @@ func (p *eventPage) readHistories(ctx context.Context, tx *sql.Tx, q *EventFilte
 // full.
 func (p *eventPage) readBranches(
 	ctx context.Context, tx *sql.Tx, q *EventFilter, query string, branches []feedBranch,
-) (err error) {
+) error {
 	since, until := q.bounds()
-	for i := 0; i < len(branches) && err == nil && !p.full(); i++ {
+	for i := 0; i < len(branches) && !p.full(); i++ {
 		b, e := &branches[i], &branches[i].names
-		err = p.read(ctx, tx, query, e.Tenant, e.Node, e.Database, q.Run, e.Branch,
+		err := p.read(ctx, tx, query, e.Tenant, e.Node, e.Database, q.Run, e.Branch,
 			b.id, b.lo, b.hi, q.Type, since, until)
+		if err != nil {
+			return err
+		}
 	}
-	return err
+	return nil
 }
 
 // txQuerier lets sqlite.EachRow read from a transaction of Fold.snapshot.
@@ -190,15 +193,23 @@ func (f *Fold) CatchUp(ctx context.Context, after Cursor, handle func([]Change) 
 		return err
 	}
 	end, err := last.parse()
-	for reached := (position{seq: -1}); err == nil && reached.seq < end.seq; {
-		var list []Change
-		if list, err = f.Changes(ctx, after, followPage); err != nil || len(list) == 0 {
-			break
+	if err != nil {
+		return err
+	}
+
+	for reached := (position{seq: -1}); reached.seq < end.seq; {
+		list, err := f.Changes(ctx, after, followPage)
+		if err != nil || len(list) == 0 {
+			return err
 		}
+
 		after = list[len(list)-1].Cursor
-		if err = handle(list); err == nil {
-			reached, err = after.parse()
+		if err := handle(list); err != nil {
+			return err
+		}
+		if reached, err = after.parse(); err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }

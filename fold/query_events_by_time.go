@@ -53,8 +53,8 @@ func (q *EventFilter) timeRangeQuery(ctx context.Context, tx *sql.Tx) (string, e
 	}
 
 	var count int
-	if err := tx.QueryRowContext(ctx, countEventsSQL(runsSQL), fewEvents, nil, q.Tenant,
-		q.Node).Scan(&count); err != nil || count == fewEvents {
+	err := tx.QueryRowContext(ctx, countEventsSQL(runsSQL), fewEvents, nil, q.Tenant, q.Node).Scan(&count)
+	if err != nil || count == fewEvents {
 		return eventsByTimeSQL, err
 	}
 	return eventsOfRunsSQL(runsSQL), nil

@@ -47,8 +47,12 @@ func (d *gapCheck) findings(ctx context.Context, tx *sql.Tx) (list []Finding, er
 	}
 
 	all, err := lineages(ctx, tx, d.run)
-	for i := 0; i < len(all) && err == nil; i++ {
-		err = all[i].eachGap(ctx, tx, func(branch string, g gap) {
+	if err != nil {
+		return nil, err
+	}
+
+	for i := range all {
+		err := all[i].eachGap(ctx, tx, func(branch string, g gap) {
 			list = append(list, Finding{
 				What:    "gap",
 				Tenant:  d.tenant,
@@ -60,33 +64,41 @@ func (d *gapCheck) findings(ctx context.Context, tx *sql.Tx) (list []Finding, er
 				LSN:     g.next,
 			})
 		})
+		if err != nil {
+			return nil, err
+		}
 	}
 
 	slices.SortStableFunc(list, func(a, b Finding) int {
 		return cmp.Or(cmp.Compare(a.Branch, b.Branch), cmp.Compare(a.After, b.After))
 	})
-	return list, err
+	return list, nil
 }
 
 // eachGap evaluates the view gap for one lineage. SQLite would evaluate the view for all runs before selecting one.
 func (l *lineage) eachGap(ctx context.Context, tx *sql.Tx, add func(branch string, g gap)) (err error) {
 	addUnlessWaived := func(branch string, g gap) error {
 		waived, err := isWaived(ctx, tx, l.segments, g.missing)
-		if g.after = max(g.after, 0); err == nil && !waived {
-			add(branch, g)
+		if err != nil || waived {
+			return err
 		}
-		return err
+
+		g.after = max(g.after, 0)
+		add(branch, g)
+		return nil
 	}
 
 	last := bit(l.known) - 1 // no prevlsn matches the start of an unplaced branch
 	for _, p := range l.segments {
 		var gaps []gap
 		gaps, last, err = p.gaps(ctx, tx, last)
-		for i := 0; i < len(gaps) && err == nil; i++ {
-			err = addUnlessWaived(p.ulid, gaps[i])
-		}
 		if err != nil {
 			return err
+		}
+		for _, g := range gaps {
+			if err := addUnlessWaived(p.ulid, g); err != nil {
+				return err
+			}
 		}
 	}
 

@@ -75,7 +75,8 @@ func (s *Shown) selectHistory(ctx context.Context, tx *sql.Tx, run int64, number
 		})
 	}
 
-	if s.History = number; number == 0 {
+	s.History = number
+	if number == 0 {
 		s.History = newestHistory(s.Histories)
 	}
 	return list[s.History-1].segments, nil
@@ -90,7 +91,8 @@ func newestHistory(list []History) int {
 		if seen[h.DB] || h.Newest.IsZero() {
 			continue
 		}
-		if seen[h.DB] = true; h.Newest.After(best.Newest) {
+		seen[h.DB] = true
+		if h.Newest.After(best.Newest) {
 			best = h
 		}
 	}

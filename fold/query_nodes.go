@@ -32,17 +32,21 @@ type NodeInfo struct {
 // the database and is connected to its broker. That fold may be another process.
 func (f *Fold) Nodes(ctx context.Context, after string, limit int) (list []NodeInfo, subscribed bool, err error) {
 	err = f.snapshot(ctx, func(tx *sql.Tx) (err error) {
-		if err = tx.QueryRowContext(ctx,
-			"SELECT EXISTS (SELECT 1 FROM subscribed)").Scan(&subscribed); err == nil && subscribed {
+		if err := tx.QueryRowContext(ctx, "SELECT EXISTS (SELECT 1 FROM subscribed)").Scan(&subscribed); err != nil {
+			return err
+		}
+		if subscribed {
 			_, subscribed, err = sqlite.LockHolder(f.store.Path(), ".fold")
+			if err != nil {
+				return err
+			}
 		}
-		if err == nil {
-			list, err = readNodes(ctx, tx, subscribed, after, max(limit, 1))
+
+		list, err = readNodes(ctx, tx, subscribed, after, max(limit, 1))
+		if err != nil || len(list) == 0 {
+			return err
 		}
-		if err == nil && len(list) > 0 {
-			err = countIncomplete(ctx, tx, list)
-		}
-		return err
+		return countIncomplete(ctx, tx, list)
 	})
 	if err != nil {
 		return nil, false, fmt.Errorf("list nodes: %w", err)
@@ -80,7 +84,8 @@ func readNodes(ctx context.Context, tx *sql.Tx, subscribed bool, after string, l
 				n.Delay = new(time.UnixMicro(delayUS.Int64).Sub(time.UnixMicro(0))) // Sub does not overflow
 			}
 
-			switch n.Status = n.Announced; {
+			n.Status = n.Announced
+			switch {
 			case !subscribed || !fresh || n.Announced == "":
 				n.Status = "unknown"
 			case silent && n.Announced == "online":

@@ -43,19 +43,27 @@ func (f *Fold) Runs(ctx context.Context, q RunFilter, after *RunInfo, limit int)
 			err := rows.Scan(&b.id, &b.Tenant, &b.Node, &b.Run, &b.queued, &b.hasHead,
 				&b.spansLSNs, &b.Events, (*storedTime)(&b.LastEvent), &b.lastType, &b.Pruned)
 			if len(ids) == 0 || ids[len(ids)-1] != b.id {
-				ids, queued[b.id] = append(ids, b.id), b.queued
+				ids = append(ids, b.id)
+				queued[b.id] = b.queued
 				list = append(list, RunInfo{Tenant: b.Tenant, Node: b.Node, Run: b.Run})
 			}
 			list[len(list)-1].add(&b)
 			return err
 		})
+		if err != nil {
+			return err
+		}
 
-		for i := 0; i < len(ids) && err == nil; i++ {
-			if queued[ids[i]] {
-				list[i].Missing, list[i].Parked, err = examineRun(ctx, tx, ids[i])
+		for i, id := range ids {
+			if !queued[id] {
+				continue
+			}
+			list[i].Missing, list[i].Parked, err = examineRun(ctx, tx, id)
+			if err != nil {
+				return err
 			}
 		}
-		return err
+		return nil
 	})
 	if err != nil {
 		return nil, fmt.Errorf("list runs: %w", err)
@@ -128,7 +136,8 @@ func (q *RunFilter) query(after *RunInfo, limit int) (query string, args []any) 
 // add accounts for the next branch of the run, in the order of its history.
 func (r *RunInfo) add(b *runBranch) {
 	r.Pruned += b.Pruned
-	if r.Events += b.Events; b.Events > 0 {
+	r.Events += b.Events
+	if b.Events > 0 {
 		r.LastEvent = b.LastEvent
 	}
 
@@ -157,11 +166,14 @@ func examineRun(ctx context.Context, tx *sql.Tx, run int64) (missing bool, parke
 	}
 
 	all, err := lineages(ctx, tx, run)
+	if err != nil {
+		return true, 0, err
+	}
+
 	for _, l := range all {
-		for i := 0; i < len(l.segments) && err == nil; i++ {
+		for _, p := range l.segments {
 			var n int64
-			p := l.segments[i]
-			err = tx.QueryRowContext(ctx, `
+			err := tx.QueryRowContext(ctx, `
 				SELECT count(*)
 				FROM record
 				WHERE branch = ?1
@@ -169,10 +181,13 @@ func examineRun(ctx context.Context, tx *sql.Tx, run int64) (missing bool, parke
 					AND lsn <= ?3
 					AND lsn > max(?2, coalesce((SELECT hi FROM visible WHERE branch = ?1), 0))`,
 				p.branch, p.lo, p.hi).Scan(&n)
+			if err != nil {
+				return true, parked, err
+			}
 			parked += n
 		}
 	}
-	return true, parked, err
+	return true, parked, nil
 }
 
 // Tenants returns up to limit tenants of which the fold has runs, in ascending order.

@@ -71,7 +71,8 @@ func (s *Shown) AppendJSON(dst []byte) []byte {
 		dst = strconv.AppendInt(append(dst, `,"history":`...), int64(s.History), 10)
 		separator := `,"histories":[`
 		for i := range s.Histories {
-			dst, separator = s.Histories[i].AppendJSON(append(dst, separator...)), ","
+			dst = s.Histories[i].AppendJSON(append(dst, separator...))
+			separator = ","
 		}
 		dst = append(dst, ']')
 	}

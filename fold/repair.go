@@ -112,7 +112,8 @@ func (r *requester) run(ctx context.Context, lost <-chan struct{}) {
 		ticked, pulsed := false, false
 		select {
 		case <-ticker.C:
-			if ticked = true; r.tick == 0 {
+			ticked = true
+			if r.tick == 0 {
 				ticker.Reset(interval)
 			}
 		case <-pulse:

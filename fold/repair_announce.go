@@ -39,14 +39,19 @@ func (s *Subscriber) requestBirths(ctx context.Context, conn *mqtt.Subscriber) e
 	}
 
 	var known bool
-	if err := s.fold.store.Get(ctx, "SELECT EXISTS (SELECT 1 FROM run WHERE tenant = ?)",
-		[]any{tenant}, &known); err != nil {
+	err := s.fold.store.Get(ctx, "SELECT EXISTS (SELECT 1 FROM run WHERE tenant = ?)", []any{tenant}, &known)
+	if err != nil {
 		return err
 	}
 	if known || s.o.Tenant != "" || s.presence.hasTenant(tenant) {
 		return nil
 	}
 
+	return s.requestLegacyHeads(conn, tenant, m)
+}
+
+// requestLegacyHeads asks the 0.1.0 nodes for their heads in a tenant. m identifies the fold.
+func (s *Subscriber) requestLegacyHeads(conn *mqtt.Subscriber, tenant string, m control.Sync) error {
 	m.Nodes = &control.NameSpan{} // empty, so that current nodes ignore the request
 	for _, part := range s.o.Partitions {
 		if err := conn.PublishQoS0(s.o.Topics.Sync(tenant, part), m.Append(nil)); err != nil {

@@ -84,7 +84,11 @@ func (f *Fold) findGaps(ctx context.Context, runs []gapCheck) ([][]missingRange,
 // findMissing evaluates the gap view for one run, and returns the ranges to request.
 func (d *gapCheck) findMissing(ctx context.Context, tx sqlite.ReadTx) (list []missingRange, err error) {
 	all, err := lineages(ctx, tx, d.run)
-	for i := 0; i < len(all) && err == nil; i++ {
+	if err != nil {
+		return nil, err
+	}
+
+	for i := range all {
 		l := &all[i]
 		add := func(confirm bool) func(segment, int64, int64) {
 			return func(p segment, from, to int64) {
@@ -106,16 +110,21 @@ func (d *gapCheck) findMissing(ctx context.Context, tx sqlite.ReadTx) (list []mi
 		}
 
 		if !l.known {
-			err = l.segments[0].findMissingStart(ctx, tx, add(false))
+			if err := l.segments[0].findMissingStart(ctx, tx, add(false)); err != nil {
+				return nil, err
+			}
 			continue
 		}
 
-		var skipped int64
-		if skipped, err = l.findMissing(ctx, tx, add(false)); err == nil {
-			err = l.findDisputed(ctx, tx, skipped, add(true))
+		skipped, err := l.findMissing(ctx, tx, add(false))
+		if err != nil {
+			return nil, err
+		}
+		if err := l.findDisputed(ctx, tx, skipped, add(true)); err != nil {
+			return nil, err
 		}
 	}
-	return list, err
+	return list, nil
 }
 
 // findMissing calls add for each missing range of a live lineage. skipped is the first stored event that the next
@@ -131,9 +140,11 @@ func (l *lineage) findMissing(
 		}
 
 		for _, g := range gaps {
-			if in, err := isWaived(ctx, tx, l.segments, g.missing); err != nil {
+			waived, err := isWaived(ctx, tx, l.segments, g.missing)
+			if err != nil {
 				return 0, err
-			} else if in {
+			}
+			if waived {
 				continue
 			}
 
@@ -141,8 +152,8 @@ func (l *lineage) findMissing(
 				skipped = g.after
 			}
 			for _, q := range l.segments {
-				if from := q.firstWanted(max(g.after, q.lo)+1,
-					g.missing); g.missing > q.lo && g.missing <= q.hi && from <= g.missing {
+				from := q.firstWanted(max(g.after, q.lo)+1, g.missing)
+				if g.missing > q.lo && g.missing <= q.hi && from <= g.missing {
 					add(q, from, g.missing)
 				}
 			}
@@ -161,11 +172,11 @@ func (l *lineage) findMissing(
 		from = end
 	}
 
-	in, err := isWaived(ctx, tx, l.segments, end)
-	if err == nil && !in {
-		add(live, from, end)
+	if waived, err := isWaived(ctx, tx, l.segments, end); err != nil || waived {
+		return skipped, err
 	}
-	return skipped, err
+	add(live, from, end)
+	return skipped, nil
 }
 
 // findMissingStart calls add for the events before the first stored event of an unplaced branch.

@@ -130,7 +130,8 @@ func (r *headsRequester) observeHeads(ctx context.Context, key listingKey, h *co
 		return err
 	}
 
-	covered := cursor.Node != "" && cursor.DB == h.DB && (cursor.Epoch > h.Epoch || cursor.Epoch == h.Epoch && cursor.Seq >= h.Seq)
+	reached := cursor.Epoch > h.Epoch || cursor.Epoch == h.Epoch && cursor.Seq >= h.Seq
+	covered := cursor.Node != "" && cursor.DB == h.DB && reached
 	l := r.listings[key]
 	if l == nil && covered && !h.More {
 		return nil
@@ -141,8 +142,9 @@ func (r *headsRequester) observeHeads(ctx context.Context, key listingKey, h *co
 		l = &listing{asked: cursor}
 		r.listings[key] = l
 	}
-	l.incomplete, l.paged, l.retryAt = h.More || !covered, h.DB != "",
-		r.tick+1+headsRetryTicks<<min(l.retries, maxHeadsRetries)
+	l.incomplete = h.More || !covered
+	l.paged = h.DB != ""
+	l.retryAt = r.tick + 1 + headsRetryTicks<<min(l.retries, maxHeadsRetries)
 
 	if h.More && progress {
 		return r.askNode(key, cursor)
@@ -180,7 +182,8 @@ func (r *headsRequester) onTick(ctx context.Context, now bool) (err error) {
 	}
 
 	if now {
-		r.lastRound, r.fullRounds = time.Time{}, max(r.fullRounds, 1)
+		r.lastRound = time.Time{}
+		r.fullRounds = max(r.fullRounds, 1)
 	}
 	if r.queued() > 0 && !r.lastRound.IsZero() || time.Since(r.lastRound) < r.s.o.AskEvery {
 		return err
@@ -203,7 +206,9 @@ func (r *headsRequester) awaitUndecided(ctx context.Context) error {
 	own := newScope(r.s.o.Tenant, r.s.o.Partitions)
 	for _, key := range keys {
 		state, _ := r.s.presence.get(key.node)
-		if l := r.listings[key]; !state.Online || !own.hasPartition(key.partition) || l != nil && l.retries < maxHeadsRetries {
+		l := r.listings[key]
+		retrying := l != nil && l.retries < maxHeadsRetries
+		if !state.Online || !own.hasPartition(key.partition) || retrying {
 			continue
 		}
 
@@ -218,7 +223,8 @@ func (r *headsRequester) awaitUndecided(ctx context.Context) error {
 		r.listings[key] = &listing{asked: cursor, incomplete: true, paged: state.DB != "", retryAt: r.tick}
 	}
 
-	r.regroups, r.undecidedDue = regroups, false
+	r.regroups = regroups
+	r.undecidedDue = false
 	return nil
 }
 
@@ -235,7 +241,11 @@ func (r *headsRequester) queueRound(ctx context.Context) error {
 		}
 	}
 
-	r.lastRound, r.queue, r.checks, r.covered, r.undecidedDue = time.Now(), nil, nil, map[string]bool{}, true
+	r.lastRound = time.Now()
+	r.queue = nil
+	r.checks = nil
+	r.covered = map[string]bool{}
+	r.undecidedDue = true
 	if !r.nextRoundIsFull() {
 		r.queueChecks(tenants)
 	}
@@ -249,7 +259,8 @@ func (r *headsRequester) queueRound(ctx context.Context) error {
 // would repeat the heads between them at every check.
 func (r *headsRequester) nextRoundIsFull() bool {
 	if connects := r.s.presence.connects.Load(); connects != r.connects {
-		r.connects, r.fullRounds = connects, fullRoundsAfterConnect
+		r.connects = connects
+		r.fullRounds = fullRoundsAfterConnect
 	}
 
 	r.rounds++
@@ -268,13 +279,15 @@ func (r *headsRequester) queueChecks(tenants []string) {
 
 	for _, tenant := range tenants {
 		if !needsCursors[tenant] && !r.covered[tenant] {
-			r.covered[tenant], r.checks = true, append(r.checks, tenant)
+			r.covered[tenant] = true
+			r.checks = append(r.checks, tenant)
 		}
 	}
 
 	unfinished := map[partition]bool{}
 	for key, l := range r.listings {
-		if state, known := r.s.presence.get(key.node); l.incomplete && r.covered[key.tenant] && (!known || state.Online) {
+		state, known := r.s.presence.get(key.node)
+		if l.incomplete && r.covered[key.tenant] && (!known || state.Online) {
 			unfinished[key.partition] = true
 		}
 	}
@@ -308,9 +321,8 @@ func (r *headsRequester) cover(tenant string) {
 func (r *headsRequester) sendQueued(ctx context.Context) error {
 	checks := min(len(r.checks), headsPerPulse)
 	for range checks {
-		if err := r.send(r.checks[0], r.s.o.Partitions[0], control.Sync{
-			Check: uint16(newScope("", r.s.o.Partitions).parts),
-		}); err != nil {
+		check := control.Sync{Check: uint16(newScope("", r.s.o.Partitions).parts)}
+		if err := r.send(r.checks[0], r.s.o.Partitions[0], check); err != nil {
 			return err
 		}
 		r.checks = r.checks[1:]

@@ -49,10 +49,15 @@ func (f *Fold) countFailedResends(ctx context.Context, events []eventKey) ([]int
 				)
 				ON CONFLICT DO UPDATE SET times = min(times + 1, ?3)`,
 				e.branch, e.lsn, maxFailedResends)
-			if times[i] = 0; err == nil && n > 0 {
-				err = tx.Get(ctx, "SELECT times FROM vain WHERE branch = ? AND lsn = ?",
-					[]any{e.branch, e.lsn}, &times[i])
+			if err != nil {
+				return err
 			}
+			if n == 0 {
+				times[i] = 0
+				continue
+			}
+
+			err = tx.Get(ctx, "SELECT times FROM vain WHERE branch = ? AND lsn = ?", []any{e.branch, e.lsn}, &times[i])
 			if err != nil {
 				return err
 			}
@@ -107,8 +112,9 @@ func listMarkRetries(ctx context.Context, tx *sql.Tx) (open, finished []missingR
 		m := missingRange{hasMark: true}
 		var owner string
 		var wanted bool
-		if err := rows.Scan(&m.tenant, &m.branch, &m.Node, &m.Run, &m.Branch, &m.From,
-			&m.To, &m.runID, &owner, &m.latest, &wanted); err != nil {
+		err := rows.Scan(&m.tenant, &m.branch, &m.Node, &m.Run, &m.Branch,
+			&m.From, &m.To, &m.runID, &owner, &m.latest, &wanted)
+		if err != nil {
 			return nil, nil, err
 		}
 		m.DB = databaseID(owner)
@@ -120,9 +126,8 @@ func listMarkRetries(ctx context.Context, tx *sql.Tx) (open, finished []missingR
 
 		// A run has no lineage while the events of a restore are still arriving, so the retry stays open.
 		all = slices.DeleteFunc(all, func(l lineage) bool { return !l.known || l.owner != owner })
-		if wanted && (len(all) == 0 || slices.ContainsFunc(all, func(l lineage) bool {
-			return l.contains(m.branch, m.To)
-		})) {
+		inLineage := slices.ContainsFunc(all, func(l lineage) bool { return l.contains(m.branch, m.To) })
+		if wanted && (len(all) == 0 || inLineage) {
 			open = append(open, m)
 		} else {
 			finished = append(finished, m)

@@ -78,7 +78,8 @@ func newRangeRequester(r *requester) rangeRequester {
 }
 
 func (r *rangeRequester) observe(o observations) {
-	r.traffic, r.changed = o.traffic, r.changed || o.any
+	r.traffic = o.traffic
+	r.changed = r.changed || o.any
 	for node := range o.resent {
 		if n := r.nodes[node]; n != nil {
 			n.heard(r.tick)
@@ -94,7 +95,8 @@ func (r *rangeRequester) observe(o observations) {
 			n.heard(r.tick)
 			if q, ok := n.answer(c.answered); ok {
 				if q.last {
-					q.state.answered, q.state.busy = true, c.traffic-q.traffic > busyTraffic
+					q.state.answered = true
+					q.state.busy = c.traffic-q.traffic > busyTraffic
 				}
 				r.end(q.run)
 			}
@@ -104,14 +106,16 @@ func (r *rangeRequester) observe(o observations) {
 
 // end notes that one of a run's outstanding ranges was answered or lost.
 func (r *rangeRequester) end(run *openRun) {
-	if run.outstanding--; run.outstanding == 0 {
+	run.outstanding--
+	if run.outstanding == 0 {
 		r.ended = append(r.ended, run)
 	}
 }
 
 // wait schedules the next check of a run that has no outstanding requests.
 func (r *rangeRequester) wait(run *openRun, tick int) {
-	if run.dueAt = max(tick, r.tick+1); tick != never {
+	run.dueAt = max(tick, r.tick+1)
+	if tick != never {
 		r.waiting[run.dueAt] = append(r.waiting[run.dueAt], run)
 	}
 }
@@ -130,7 +134,8 @@ func (r *rangeRequester) onTick(ctx context.Context) error {
 	for _, run := range r.waiting[r.tick] {
 		if run.dueAt == r.tick {
 			n := r.nodes[run.node]
-			run.dueAt, n.ready = 0, append(n.ready, run)
+			run.dueAt = 0
+			n.ready = append(n.ready, run)
 		}
 	}
 	delete(r.waiting, r.tick)
@@ -155,7 +160,9 @@ func (r *rangeRequester) wakeReconnected() {
 	woken := map[string]bool{}
 	for name, n := range r.nodes {
 		if state, _ := r.s.presence.get(name); state.connects != n.connects {
-			n.connects, n.patience, woken[name] = state.connects, 1, true
+			n.connects = state.connects
+			n.patience = 1
+			woken[name] = true
 		}
 	}
 
@@ -179,8 +186,8 @@ func (r *rangeRequester) wakeReconnected() {
 
 // open schedules a check of a run for the next tick, because a missing event may be in flight.
 func (r *rangeRequester) open(d gapCheck) {
-	if r.s.o.Tenant != "" && r.s.o.Tenant != d.tenant || !slices.Contains(r.s.o.Partitions,
-		record.Partition(d.tenant, d.name)) {
+	otherTenant := r.s.o.Tenant != "" && r.s.o.Tenant != d.tenant
+	if otherTenant || !slices.Contains(r.s.o.Partitions, record.Partition(d.tenant, d.name)) {
 		return
 	}
 
@@ -195,7 +202,8 @@ func (r *rangeRequester) open(d gapCheck) {
 		r.runs[d.run] = run
 	}
 
-	if run.times = max(run.times, d.times); run.dueAt > r.tick+1 {
+	run.times = max(run.times, d.times)
+	if run.dueAt > r.tick+1 {
 		r.wait(run, r.tick+1)
 	}
 }
@@ -230,7 +238,8 @@ func (r *rangeRequester) pollRetries(ctx context.Context) error {
 		}
 	}
 
-	r.retries, r.changed = retries, false
+	r.retries = retries
+	r.changed = false
 	return nil
 }
 
@@ -241,14 +250,7 @@ func (r *rangeRequester) request(ctx context.Context) (err error) {
 	}
 	r.ended = nil
 
-	room := maxWindow
-	for name, n := range r.nodes {
-		if n.load > 0 && n.patience == 1 && r.tick-n.heardAt <= min(r.timeout(name), ticksPerAsk) {
-			// A silent node must not block the others.
-			room -= n.load
-		}
-	}
-
+	room := r.sharedRoom()
 	requests := map[partition][]control.Range{}
 	for _, n := range r.nodes {
 		if n.load > int(n.window)*3/4 { // wait for enough room to fill some messages
@@ -256,7 +258,8 @@ func (r *rangeRequester) request(ctx context.Context) (err error) {
 		}
 		for checks := 0; room > 0 && err == nil; {
 			if len(n.ready) > 0 && len(n.wanted) < checksPerQuery/4 {
-				if checks++; checks > maxWindow/checksPerQuery { // let the other nodes and the ticks have their turn
+				checks++
+				if checks > maxWindow/checksPerQuery { // let the other nodes and the ticks have their turn
 					r.stepSoon()
 					break
 				}
@@ -275,7 +278,8 @@ func (r *rangeRequester) request(ctx context.Context) (err error) {
 			}
 
 			p := partition{q.tenant, record.Partition(q.tenant, q.Run)}
-			requests[p], room = append(requests[p], q.Range), room-q.cost()
+			requests[p] = append(requests[p], q.Range)
+			room -= q.cost()
 		}
 	}
 
@@ -283,6 +287,18 @@ func (r *rangeRequester) request(ctx context.Context) (err error) {
 		err = errors.Join(err, r.send(p.tenant, p.part, control.Sync{Ranges: ranges}))
 	}
 	return err
+}
+
+// sharedRoom returns the part of maxWindow that the requests in flight leave free. Silent nodes do not count, so that
+// they cannot block the others.
+func (r *rangeRequester) sharedRoom() int {
+	room := maxWindow
+	for name, n := range r.nodes {
+		if n.load > 0 && n.patience == 1 && r.tick-n.heardAt <= min(r.timeout(name), ticksPerAsk) {
+			room -= n.load
+		}
+	}
+	return room
 }
 
 // check finds the missing ranges of runs that have no outstanding requests, and decides what to do about each.
@@ -306,7 +322,8 @@ func (r *rangeRequester) check(ctx context.Context, runs []*openRun) error {
 	for i, run := range runs {
 		missing[i] = append(missing[i], r.retries[run.run]...)
 		if more := r.updateStates(run, missing[i]); len(more) > 0 {
-			failed, lossy[run.node] = append(failed, more...), true
+			failed = append(failed, more...)
+			lossy[run.node] = true
 		}
 	}
 	for node := range lossy {
@@ -327,9 +344,10 @@ func (r *rangeRequester) updateStates(run *openRun, missing []missingRange) (fai
 	run.states = make([]*rangeState, len(missing))
 	for i, m := range missing {
 		s := &rangeState{branch: m.branch, to: m.To, confirm: m.Confirm, from: m.From}
-		if k := slices.IndexFunc(old, func(o *rangeState) bool {
+		k := slices.IndexFunc(old, func(o *rangeState) bool {
 			return o.branch == s.branch && o.to == s.to && o.confirm == s.confirm
-		}); k >= 0 {
+		})
+		if k >= 0 {
 			s = old[k]
 			old = slices.Delete(old, k, k+1)
 		}
@@ -338,14 +356,18 @@ func (r *rangeRequester) updateStates(run *openRun, missing []missingRange) (fai
 		case s.from != m.From:
 			s.from, s.attempts, s.notBefore, s.drops = m.From, 0, 0, 0
 		case s.requested:
-			if s.notBefore = r.tick + retryTicks(s.attempts); s.answered && !s.confirm {
+			s.notBefore = r.tick + retryTicks(s.attempts)
+			if s.answered && !s.confirm {
 				failed = append(failed, s)
-				if s.drops++; s.drops >= maxFailedResends && s.busy { // countFailures will not end the gap soon
+				s.drops++
+				if s.drops >= maxFailedResends && s.busy { // countFailures will not end the gap soon
 					r.s.monitor.repairFailed(run.run)
 				}
 			}
 		}
-		s.requested, s.answered, run.states[i] = false, false, s
+		s.requested = false
+		s.answered = false
+		run.states[i] = s
 	}
 
 	r.repaired = r.repaired || slices.ContainsFunc(old, func(s *rangeState) bool { return s.attempts > 0 })
@@ -371,7 +393,9 @@ func (r *rangeRequester) countFailures(ctx context.Context, failed []*rangeState
 	times, err := r.s.fold.countFailedResends(ctx, events)
 	for i, n := range times {
 		s := failed[i]
-		if s.failures, r.changed = n, true; n >= maxFailedResends {
+		s.failures = n
+		r.changed = true
+		if n >= maxFailedResends {
 			s.attempts, s.notBefore = 0, 0
 		} else if !s.busy && n > 0 {
 			s.attempts, s.notBefore = n, r.tick+retryTicks(n)
@@ -389,14 +413,17 @@ func (r *rangeRequester) schedule(run *openRun, missing []missingRange) {
 		return
 	}
 
-	n, next := r.nodes[run.node], never
+	n := r.nodes[run.node]
+	next := never
 	node, known := r.s.presence.get(run.node)
 	for i, m := range missing {
 		s := run.states[i]
-		switch m.Mark = s.failures >= maxFailedResends; {
+		m.Mark = s.failures >= maxFailedResends
+		switch {
 		case known && !node.canResend(m):
 		case m.Mark && m.hasMark: // the retry has ended, and the next poll removes it
-			s.failures, next = 0, min(next, r.tick+2)
+			s.failures = 0
+			next = min(next, r.tick+2)
 		case s.notBefore > r.tick:
 			next = min(next, s.notBefore)
 		default:
@@ -407,7 +434,8 @@ func (r *rangeRequester) schedule(run *openRun, missing []missingRange) {
 					"resends", s.failures)
 			}
 
-			s.attempts, s.requested = s.attempts+1, true
+			s.attempts++
+			s.requested = true
 			n.wanted = append(n.wanted, wantedRange{m, run, s})
 			run.outstanding++
 		}

@@ -75,7 +75,8 @@ func (n *nodeQueue) take(room, tick int, traffic int64) (q request, ok bool) {
 	}
 
 	n.wanted = n.wanted[1:]
-	if q.last = q.To == w.To; !q.last {
+	q.last = q.To == w.To
+	if !q.last {
 		w.From = q.To + 1
 		n.wanted = append(n.wanted, w)
 		w.run.outstanding++
@@ -84,7 +85,9 @@ func (n *nodeQueue) take(room, tick int, traffic int64) (q request, ok bool) {
 	if len(n.inFlight) == 0 {
 		n.heardAt = tick
 	}
-	n.inFlight, n.load, n.requests = append(n.inFlight, q), n.load+q.cost(), q.number
+	n.inFlight = append(n.inFlight, q)
+	n.load += q.cost()
+	n.requests = q.number
 	return q, true
 }
 
@@ -101,7 +104,8 @@ func (n *nodeQueue) answer(a *control.Answered) (q request, ok bool) {
 	} else {
 		n.inFlight = slices.Delete(n.inFlight, i, i+1)
 	}
-	n.load, n.answered = n.load-q.cost(), max(n.answered, q.number)
+	n.load -= q.cost()
+	n.answered = max(n.answered, q.number)
 
 	growth := float64(q.cost())
 	if n.window >= n.threshold {
@@ -129,13 +133,16 @@ func (n *nodeQueue) expire(tick, timeout int) (lost []wantedRange) {
 	n.inFlight = slices.DeleteFunc(n.inFlight, func(q request) bool {
 		overdue := silent || q.number < n.answered && tick-q.sentAt > timeout
 		if overdue {
-			lost, n.load = append(lost, q.wantedRange), n.load-q.cost()
+			lost = append(lost, q.wantedRange)
+			n.load -= q.cost()
 		}
 		return overdue
 	})
 
 	if silent {
-		lost, n.wanted, n.patience = append(lost, n.wanted...), nil, min(2*n.patience, maxSilence)
+		lost = append(lost, n.wanted...)
+		n.wanted = nil
+		n.patience = min(2*n.patience, maxSilence)
 	}
 
 	if len(lost) > 0 {

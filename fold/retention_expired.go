@@ -22,12 +22,13 @@ import (
 // runs expire.
 func (r *settledRun) keepExpired(ctx context.Context, tx *sqlite.Tx, listing *headsListing) (kept bool, err error) {
 	for _, b := range r.branches {
-		if b.surviving || b.epoch >= b.latest || b.owner != listing.owner || b.ulid > listing.expired || b.stored.undone == 0 {
+		mayHaveExpired := b.owner == listing.owner && b.ulid <= listing.expired
+		if b.surviving || b.epoch >= b.latest || !mayHaveExpired || b.stored.undone == 0 {
 			continue
 		}
 
-		if _, _, err := tx.Exec(ctx, "UPDATE branch SET kept_epoch = ?, heads_seq = 0 WHERE id = ?",
-			b.latest, b.branch); err != nil {
+		_, _, err := tx.Exec(ctx, "UPDATE branch SET kept_epoch = ?, heads_seq = 0 WHERE id = ?", b.latest, b.branch)
+		if err != nil {
 			return false, err
 		}
 		kept = true
@@ -72,9 +73,14 @@ func markGone(ctx context.Context, tx *sqlite.Tx, node int64, where record.Topic
 			}
 			return err
 		})
-
-	for i := 0; i < len(gone) && err == nil; i++ {
-		_, _, err = tx.Exec(ctx, "UPDATE branch SET gone_us = ? WHERE id = ?", tx.SteadyUS, gone[i])
+	if err != nil {
+		return err
 	}
-	return err
+
+	for _, id := range gone {
+		if _, _, err := tx.Exec(ctx, "UPDATE branch SET gone_us = ? WHERE id = ?", tx.SteadyUS, id); err != nil {
+			return err
+		}
+	}
+	return nil
 }

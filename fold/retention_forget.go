@@ -64,10 +64,13 @@ func (f *Fold) forgetRuns(ctx context.Context, runs []int64, steadyUS int64) err
 	return f.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		for _, run := range runs {
 			branches, err := forgettable(ctx, tx, run, steadyUS)
-			if err == nil && len(branches) > 0 {
-				err = deleteBranches(ctx, tx, run, branches)
-			}
 			if err != nil {
+				return err
+			}
+			if len(branches) == 0 {
+				continue
+			}
+			if err := deleteBranches(ctx, tx, run, branches); err != nil {
 				return err
 			}
 		}
@@ -122,8 +125,8 @@ func forgettable(ctx context.Context, tx sqlite.ContextQuerier, run, steadyUS in
 			return nil, err
 		}
 
-		list, relatives[id], relatives[parent] = append(list, id),
-			append(relatives[id], parent), append(relatives[parent], id)
+		list = append(list, id)
+		relatives[id], relatives[parent] = append(relatives[id], parent), append(relatives[parent], id)
 		if stays {
 			staying = append(staying, id)
 		}

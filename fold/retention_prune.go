@@ -27,6 +27,14 @@ const pruneBatch = 1024
 // duplicate if it arrives again. Prune also forgets the runs that have no events left, and that expired on their node
 // more than keepFor ago. A Subscriber may be running.
 func (f *Fold) Prune(ctx context.Context, keepFor time.Duration) (events int64, err error) {
+	events, err = f.prune(ctx, keepFor)
+	if err != nil {
+		return events, fmt.Errorf("prune events: %w", err)
+	}
+	return events, nil
+}
+
+func (f *Fold) prune(ctx context.Context, keepFor time.Duration) (events int64, err error) {
 	var due bool // checked first, so that an idle fold writes nothing
 	err = f.store.Get(ctx, `
 		SELECT coalesce((
@@ -39,24 +47,26 @@ func (f *Fold) Prune(ctx context.Context, keepFor time.Duration) (events int64, 
 		FROM feed f
 		WHERE id = 1`,
 		[]any{f.store.SteadyUS() - keepFor.Microseconds()}, &due)
-	for due && err == nil {
+	if err != nil {
+		return 0, err
+	}
+
+	for due {
 		var p *pruner
 		err = f.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 			p = &pruner{tx: tx, ranges: map[int64]*prunedRange{}}
 			return p.run(ctx, tx.SteadyUS-keepFor.Microseconds())
 		})
-		if err == nil {
-			events, due = events+p.events, p.work >= pruneBatch
-			f.metrics.pruned.Add(float64(p.events))
+		if err != nil {
+			return events, err
 		}
+
+		events += p.events
+		f.metrics.pruned.Add(float64(p.events))
+		due = p.work >= pruneBatch
 	}
-	if err == nil {
-		err = f.forget(ctx, f.store.SteadyUS()-keepFor.Microseconds())
-	}
-	if err != nil {
-		return events, fmt.Errorf("prune events: %w", err)
-	}
-	return events, nil
+
+	return events, f.forget(ctx, f.store.SteadyUS()-keepFor.Microseconds())
 }
 
 // RunRetention calls Prune regularly until ctx ends, and then returns nil. It logs failures and retries.
@@ -130,12 +140,14 @@ func (p *pruner) run(ctx context.Context, steadyUS int64) (err error) {
 	}
 
 	for _, c := range next {
-		if p.work >= pruneBatch || c.steadyUS > steadyUS || p.feed.sinkSeq.Valid && c.seq > p.feed.sinkSeq.Int64 {
+		afterSink := p.feed.sinkSeq.Valid && c.seq > p.feed.sinkSeq.Int64
+		if p.work >= pruneBatch || c.steadyUS > steadyUS || afterSink {
 			break
 		}
 
 		finished := true
-		switch p.work += c.entries; c.kind {
+		p.work += c.entries
+		switch c.kind {
 		case appendKind:
 			err = p.pruneAppends(ctx, c)
 		case undoKind:
@@ -215,11 +227,18 @@ func (p *pruner) pruneUndone(ctx context.Context, c changeRow) (finished bool, e
 	list, err := p.list(ctx, "SELECT "+prunableColumns+` FROM visible v CROSS JOIN record r ON r.branch = v.branch AND r.shown = 1 AND r.lsn > v.undone
 		WHERE v.branch = ? AND v.undone_seq = ? AND r.mark = 0
 			AND NOT EXISTS (SELECT 1 FROM record o WHERE o.branch = r.branch AND o.lsn = r.lsn AND o.shown = 0) ORDER BY r.lsn LIMIT ?`, c.branch, c.seq, pruneBatch)
-	for i := 0; i < len(list) && err == nil; i++ {
-		err = p.delete(ctx, list[i])
+	if err != nil {
+		return false, err
 	}
+
+	for _, e := range list {
+		if err := p.delete(ctx, e); err != nil {
+			return false, err
+		}
+	}
+
 	p.work += int64(len(list))
-	return len(list) < pruneBatch, err
+	return len(list) < pruneBatch, nil
 }
 
 func (p *pruner) list(ctx context.Context, query string, args ...any) (list []prunable, err error) {
@@ -237,8 +256,8 @@ func (p *pruner) list(ctx context.Context, query string, args ...any) (list []pr
 func (p *pruner) delete(ctx context.Context, e prunable) error {
 	const versions = "(SELECT id FROM record WHERE branch = ? AND lsn = ? AND shown = 0)"
 	if e.hasVersions {
-		for _, from := range []string{"change WHERE entries = 1 AND record", "superseded WHERE record",
-			"record WHERE id"} {
+		targets := []string{"change WHERE entries = 1 AND record", "superseded WHERE record", "record WHERE id"}
+		for _, from := range targets {
 			if _, _, err := p.tx.Exec(ctx, "DELETE FROM "+from+" IN "+versions, e.branch, e.lsn); err != nil {
 				return err
 			}
@@ -256,7 +275,8 @@ func (p *pruner) delete(ctx context.Context, e prunable) error {
 	p.events++
 
 	if r := p.ranges[e.branch]; r != nil && r.hi == e.prevLSN {
-		r.hi, r.events = e.lsn, r.events+1
+		r.hi = e.lsn
+		r.events++
 		return nil
 	}
 
@@ -274,10 +294,12 @@ func (p *pruner) storeRange(ctx context.Context, branch int64) error {
 
 	n, _, err := p.tx.Exec(ctx, "UPDATE OR IGNORE pruned SET hi = ?, events = events + ? WHERE branch = ? AND hi = ?",
 		r.hi, r.events, branch, r.lo-1)
-	if err == nil && n == 0 {
-		_, _, err = p.tx.Exec(ctx,
-			"INSERT INTO pruned (branch, hi, lo, events) VALUES (?, ?, ?, ?) ON CONFLICT DO UPDATE SET lo = min(lo, excluded.lo)", branch, r.hi, r.lo, r.events)
+	if err != nil || n > 0 {
+		return err
 	}
+
+	_, _, err = p.tx.Exec(ctx,
+		"INSERT INTO pruned (branch, hi, lo, events) VALUES (?, ?, ?, ?) ON CONFLICT DO UPDATE SET lo = min(lo, excluded.lo)", branch, r.hi, r.lo, r.events)
 	return err
 }
 
@@ -308,10 +330,12 @@ func readPruned(ctx context.Context, tx *sql.Tx, branch int64) (list []prunedRan
 // forgetPruned makes the pruned events of a branch after an LSN count as missing.
 func forgetPruned(ctx context.Context, tx *sqlite.Tx, branch, after int64) error {
 	_, _, err := tx.Exec(ctx, "DELETE FROM pruned WHERE branch = ? AND lo > ?", branch, after)
-	if err == nil {
-		_, _, err = tx.Exec(ctx,
-			"UPDATE OR REPLACE pruned SET hi = ?2, events = max(events - (hi - ?2), 0) WHERE branch = ?1 AND hi > ?2",
-			branch, after)
+	if err != nil {
+		return err
 	}
+
+	_, _, err = tx.Exec(ctx,
+		"UPDATE OR REPLACE pruned SET hi = ?2, events = max(events - (hi - ?2), 0) WHERE branch = ?1 AND hi > ?2",
+		branch, after)
 	return err
 }

@@ -76,24 +76,16 @@ func NewSubscriber(f *Fold, o SubscriberOptions) (*Subscriber, error) {
 		return nil, fmt.Errorf("fold subscriber: %w", err)
 	}
 
-	if o.MinBackoff == 0 {
-		o.MinBackoff = 200 * time.Millisecond
-	}
-	if o.AskEvery == 0 {
-		o.AskEvery = time.Minute
-	}
-	if o.CheckEvery == 0 {
-		o.CheckEvery = time.Second
-	}
-	if o.MaxBackoff == 0 {
-		o.MaxBackoff = 30 * time.Second
-	}
+	o.MinBackoff = cmp.Or(o.MinBackoff, 200*time.Millisecond)
+	o.MaxBackoff = cmp.Or(o.MaxBackoff, 30*time.Second)
+	o.AskEvery = cmp.Or(o.AskEvery, time.Minute)
+	o.CheckEvery = cmp.Or(o.CheckEvery, time.Second)
+	o.Broker.ClientID = cmp.Or(o.Broker.ClientID, f.clientID)
 
 	log := f.log
 	if o.Logger != nil {
 		log = o.Logger.With("component", "fold")
 	}
-	o.Broker.ClientID = cmp.Or(o.Broker.ClientID, f.clientID)
 
 	s := &Subscriber{
 		fold:    f,
@@ -236,8 +228,17 @@ func (s *Subscriber) session(ctx context.Context, progress *bool) error {
 	})
 	tasks.Go(func() { s.unsubscribeStale(requestCtx, conn) })
 	tasks.Go(func() { s.askForBirths(requestCtx, conn) })
-	defer func() { cancel(); conn.Close(); tasks.Wait() }() // closing ends a publish that is blocked
+	defer func() {
+		cancel()
+		conn.Close() // ends a publish that is blocked
+		tasks.Wait()
+	}()
 
+	return s.receive(ctx, conn, requester, progress)
+}
+
+// receive stores and acknowledges batches until the connection or ctx ends. It sets progress after each batch.
+func (s *Subscriber) receive(ctx context.Context, conn *mqtt.Subscriber, requester *requester, progress *bool) error {
 	heartbeat := time.NewTicker(heartbeatInterval)
 	defer heartbeat.Stop()
 

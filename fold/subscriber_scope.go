@@ -65,19 +65,26 @@ func (f *Fold) storedScope(ctx context.Context) (stored scope, err error) {
 
 // storeScope records the scope for other processes, unless it is unchanged.
 func (f *Fold) storeScope(ctx context.Context, s scope) error {
-	stored, err := f.storedScope(ctx)
-	if err == nil && stored != s {
-		err = f.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-			_, _, err := tx.Exec(ctx, "INSERT OR REPLACE INTO scope (id, tenant, parts) VALUES (1, ?, ?)",
-				s.tenant, s.parts)
-			if err == nil {
-				_, _, err = tx.Exec(ctx, "DELETE FROM alarm WHERE kind = 'missing' OR ?1 NOT IN ('', tenant)", s.tenant)
-			}
-			return err
-		})
-	}
-	if err != nil {
+	if err := f.replaceScope(ctx, s); err != nil {
 		return fmt.Errorf("store tenant and partitions: %w", err)
 	}
 	return nil
+}
+
+func (f *Fold) replaceScope(ctx context.Context, s scope) error {
+	stored, err := f.storedScope(ctx)
+	if err != nil || stored == s {
+		return err
+	}
+
+	return f.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+		_, _, err := tx.Exec(ctx, "INSERT OR REPLACE INTO scope (id, tenant, parts) VALUES (1, ?, ?)",
+			s.tenant, s.parts)
+		if err != nil {
+			return err
+		}
+
+		_, _, err = tx.Exec(ctx, "DELETE FROM alarm WHERE kind = 'missing' OR ?1 NOT IN ('', tenant)", s.tenant)
+		return err
+	})
 }

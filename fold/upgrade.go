@@ -113,9 +113,10 @@ const newFeedSQL = `
 // hid.
 func queueAllOnce(ctx context.Context, tx *sqlite.Tx) error {
 	n, _, err := tx.Exec(ctx, "UPDATE meta SET doubted = 1 WHERE id = 1 AND doubted = 0")
-	if err == nil && n > 0 {
-		_, _, err = tx.Exec(ctx,
-			"INSERT INTO doubt (run, times) SELECT id, 1 FROM run WHERE true ON CONFLICT DO NOTHING")
+	if err != nil || n == 0 {
+		return err
 	}
+
+	_, _, err = tx.Exec(ctx, "INSERT INTO doubt (run, times) SELECT id, 1 FROM run WHERE true ON CONFLICT DO NOTHING")
 	return err
 }

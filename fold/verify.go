@@ -111,14 +111,18 @@ func (v *Verification) gaps(ctx context.Context, tx *sql.Tx, own scope) error {
 
 	for rows.Next() {
 		g := Finding{What: "gap"}
-		if err := rows.Scan(&v.Parked, &g.Tenant, &g.Node, &g.Run, &g.Branch,
-			&g.After, &g.Missing, &g.LSN); err != nil {
+		err := rows.Scan(&v.Parked, &g.Tenant, &g.Node, &g.Run, &g.Branch, &g.After, &g.Missing, &g.LSN)
+		if err != nil {
 			return err
 		}
 
 		if !own.hasRun(g.Tenant, g.Run) {
 			v.OtherGaps++
-		} else if v.Gaps++; v.Gaps <= maxFindings {
+			continue
+		}
+
+		v.Gaps++
+		if v.Gaps <= maxFindings {
 			v.Findings = append(v.Findings, g)
 		}
 	}
@@ -177,6 +181,15 @@ func (f *Fold) Verify(ctx context.Context) (v *Verification, err error) {
 
 func verifyIn(ctx context.Context, tx *sql.Tx) (*Verification, error) {
 	v := &Verification{}
+	if err := v.read(ctx, tx); err != nil {
+		return nil, fmt.Errorf("verify: %w", err)
+	}
+	return v, nil
+}
+
+// read fills in the counts and the findings.
+func (v *Verification) read(ctx context.Context, tx *sql.Tx) error {
+	var inLineages int64
 	err := tx.QueryRowContext(ctx, `
 		SELECT
 			(SELECT count(*) FROM live),
@@ -195,20 +208,20 @@ func verifyIn(ctx context.Context, tx *sql.Tx) (*Verification, error) {
 			)
 		FROM record
 		WHERE shown = 1`).
-		Scan(&v.Runs, &v.Superseded, &v.Records, &v.Marks, &v.Duplicates, &v.Conflicts,
-			&v.Holes, &v.Pruned, &v.Malformed, &v.Abandoned)
-	if err == nil {
-		v.Abandoned = v.Records - v.Abandoned
-		v.Databases, err = sharedDatabases(ctx, tx)
-	}
-	if err == nil {
-		err = v.missing(ctx, tx)
-	}
-	if err == nil && v.Conflicts > 0 {
-		err = v.conflicts(ctx, tx)
-	}
+		Scan(&v.Runs, &v.Superseded, &v.Records, &v.Marks, &v.Duplicates,
+			&v.Conflicts, &v.Holes, &v.Pruned, &v.Malformed, &inLineages)
 	if err != nil {
-		return nil, fmt.Errorf("verify: %w", err)
+		return err
 	}
-	return v, nil
+	v.Abandoned = v.Records - inLineages
+
+	v.Databases, err = sharedDatabases(ctx, tx)
+	if err != nil {
+		return err
+	}
+
+	if err := v.missing(ctx, tx); err != nil || v.Conflicts == 0 {
+		return err
+	}
+	return v.conflicts(ctx, tx)
 }

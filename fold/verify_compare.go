@@ -61,9 +61,12 @@ func (f *Fold) VerifyAgainst(
 ) (v *Verification, c *Comparison, err error) {
 	err = f.snapshot(ctx, func(tx *sql.Tx) (err error) {
 		// The comparison comes first, because the snapshot must start in Comparer.Begin.
-		if c, err = compareIn(ctx, tx, includes, visit); err == nil {
-			v, err = verifyIn(ctx, tx)
+		c, err = compareIn(ctx, tx, includes, visit)
+		if err != nil {
+			return err
 		}
+
+		v, err = verifyIn(ctx, tx)
 		return err
 	})
 	return v, c, err

@@ -113,7 +113,8 @@ func (c *Comparer) close() error {
 }
 
 func (c *Comparer) nextBranch() error {
-	if c.branch = nil; !c.branches.Next() {
+	c.branch = nil
+	if !c.branches.Next() {
 		return c.branches.Err()
 	}
 
@@ -125,7 +126,8 @@ func (c *Comparer) nextBranch() error {
 }
 
 func (c *Comparer) nextEvent() error {
-	if c.event = nil; !c.events.Next() {
+	c.event = nil
+	if !c.events.Next() {
 		return errors.Join(c.events.Err(), c.events.Close())
 	}
 
@@ -143,8 +145,8 @@ func (c *Comparer) enterBranch() (h *storedBranch, err error) {
 		}
 	}
 
-	if c.events, err = c.eventsStmt.QueryContext(c.ctx, h.id); err != nil {
-		// Olint:rowserrcheck // nextEvent checks Err.
+	c.events, err = c.eventsStmt.QueryContext(c.ctx, h.id) //nolint:rowserrcheck // nextEvent checks Err
+	if err != nil {
 		return nil, err
 	}
 	return h, errors.Join(c.nextEvent(), c.nextBranch())
@@ -161,13 +163,17 @@ func (c *Comparer) skipBranches(before func(record.BranchKey) bool) error {
 
 	for c.branch != nil && before(c.branch.record.Key) {
 		h, err := c.enterBranch()
-		for ; err == nil && h.foreign && c.event != nil; err = c.nextEvent() {
-			c.Other++
-		}
-		if err == nil {
-			err = c.skipEvents(&h.record, 0)
-		}
 		if err != nil {
+			return err
+		}
+
+		for h.foreign && c.event != nil {
+			c.Other++
+			if err := c.nextEvent(); err != nil {
+				return err
+			}
+		}
+		if err := c.skipEvents(&h.record, 0); err != nil {
 			return err
 		}
 	}
@@ -220,7 +226,8 @@ func (c *Comparer) Branch(b *record.Branch) error {
 		return nil
 	}
 
-	c.nodeBranch, c.pruned = b, nil
+	c.nodeBranch = b
+	c.pruned = nil
 	var held record.Branch
 	if c.branch != nil && c.branch.record.Key == b.Key {
 		h, err := c.enterBranch()
@@ -316,7 +323,8 @@ func differingField(a, b *record.Record) string {
 }
 
 func (c *Comparer) addDifference(kind string, key record.BranchKey, lsn int64, detail string) {
-	if c.Faults++; len(c.Differences) < maxFindings {
+	c.Faults++
+	if len(c.Differences) < maxFindings {
 		c.Differences = append(c.Differences, Difference{kind, key.Tenant, key.Run, key.Branch, lsn, detail})
 	}
 }
