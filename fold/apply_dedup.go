@@ -135,7 +135,10 @@ type version struct {
 
 // storedVersions returns all versions of the keys (lo, hi] of a branch.
 func storedVersions(ctx context.Context, tx *sqlite.Tx, branch, lo, hi int64) (list []version, err error) {
-	const query = "SELECT id, shown, lsn, prevlsn, occurred_us, type, subject, data FROM record WHERE branch = ?1 AND lsn > ?2 AND lsn <= ?3 AND shown = "
+	const query = `
+		SELECT id, shown, lsn, prevlsn, occurred_us, type, subject, data
+		FROM record
+		WHERE branch = ?1 AND lsn > ?2 AND lsn <= ?3 AND shown = `
 	rows, err := tx.Query(ctx, query+"1 UNION ALL "+query+"0", branch, lo, hi)
 	if err != nil {
 		return nil, err

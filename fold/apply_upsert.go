@@ -53,8 +53,11 @@ func (b *batch) upsertBranch(ctx context.Context, tx *sqlite.Tx, row *branchRow,
 
 // upsertParent finds or creates the row of a branch that is only named as a parent.
 func upsertParent(ctx context.Context, tx *sqlite.Tx, run int64, ulid string) (id int64, err error) {
-	err = tx.Get(ctx,
-		"INSERT INTO branch (run, ulid) VALUES (?, ?) ON CONFLICT (run, ulid) DO UPDATE SET ulid = excluded.ulid RETURNING id",
+	err = tx.Get(ctx, `
+		INSERT INTO branch (run, ulid)
+		VALUES (?, ?)
+		ON CONFLICT (run, ulid) DO UPDATE SET ulid = excluded.ulid
+		RETURNING id`,
 		[]any{run, ulid}, &id)
 	return id, err
 }

@@ -170,8 +170,16 @@ func (f *Fold) SinkBacklog(ctx context.Context) (b *Backlog, err error) {
 		}
 
 		var us int64
-		err := tx.QueryRowContext(ctx,
-			"SELECT coalesce((SELECT steady_us FROM change WHERE seq > ? ORDER BY seq LIMIT 1) - steady_us + wall_us, 0) FROM meta WHERE id = 1",
+		err := tx.QueryRowContext(ctx, `
+			SELECT coalesce((
+				SELECT steady_us
+				FROM change
+				WHERE seq > ?
+				ORDER BY seq
+				LIMIT 1
+			) - steady_us + wall_us, 0)
+			FROM meta
+			WHERE id = 1`,
 			feed.sinkSeq.Int64).Scan(&us)
 		if us != 0 {
 			b.Changes = max(feed.lastSeq-max(feed.sinkSeq.Int64, feed.startSeq), 1)

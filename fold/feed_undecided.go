@@ -33,8 +33,10 @@ func (l *headsListing) read(ctx context.Context, tx *sqlite.Tx, run int64) error
 	}
 
 	l.part = record.Partition(l.tenant, name)
-	return tx.Get(ctx,
-		"SELECT coalesce(max(e.owner), ''), coalesce(c.expired, '') FROM "+completeCursorSQL+" WHERE c.tenant = ? AND c.part = ? AND c.node = ?",
+	return tx.Get(ctx, `
+		SELECT coalesce(max(e.owner), ''), coalesce(c.expired, '')
+		FROM `+completeCursorSQL+`
+		WHERE c.tenant = ? AND c.part = ? AND c.node = ?`,
 		[]any{l.tenant, l.part, l.node}, &l.owner, &l.expired)
 }
 
@@ -83,9 +85,12 @@ func (w *feedWriter) touchDecidable(ctx context.Context, tx *sqlite.Tx) error {
 	}
 
 	for p := range w.decide {
-		runs, err := sqlite.RowIDs(ctx, tx, "list undecided runs", "SELECT u.run FROM "+completeCursorSQL+`
+		runs, err := sqlite.RowIDs(ctx, tx, "list undecided runs", `
+			SELECT u.run
+			FROM `+completeCursorSQL+`
 			CROSS JOIN undecided u ON u.node = c.node AND u.tenant = c.tenant AND u.part = c.part
-			WHERE c.tenant = ? AND c.part = ? AND c.node = ?`, p.tenant, p.part, p.node)
+			WHERE c.tenant = ? AND c.part = ? AND c.node = ?`,
+			p.tenant, p.part, p.node)
 		if err != nil {
 			return err
 		}
@@ -98,8 +103,11 @@ func (w *feedWriter) touchDecidable(ctx context.Context, tx *sqlite.Tx) error {
 
 // listUndecided returns the partitions whose heads the fold is waiting for.
 func (f *Fold) listUndecided(ctx context.Context) (list []listingKey, err error) {
-	err = sqlite.EachRow(ctx, f.store, "list undecided partitions",
-		"SELECT n.name, u.tenant, u.part FROM (SELECT DISTINCT node, tenant, part FROM undecided) u CROSS JOIN node n ON n.id = u.node", nil,
+	err = sqlite.EachRow(ctx, f.store, "list undecided partitions", `
+		SELECT n.name, u.tenant, u.part
+		FROM (SELECT DISTINCT node, tenant, part FROM undecided) u
+		CROSS JOIN node n ON n.id = u.node`,
+		nil,
 		func(rows *sql.Rows) error {
 			var key listingKey
 			err := rows.Scan(&key.node, &key.tenant, &key.part)

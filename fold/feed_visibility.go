@@ -314,8 +314,12 @@ type parkedEvent struct{ id, lsn, prevLSN int64 }
 
 // readParked returns the first page of the events in (lo, hi] of a branch.
 func readParked(ctx context.Context, tx *sqlite.Tx, branch, lo, hi int64) (page []parkedEvent, err error) {
-	err = sqlite.EachRow(ctx, tx, "read parked events",
-		"SELECT id, lsn, prevlsn FROM record WHERE branch = ? AND shown = 1 AND lsn > ? AND lsn <= ? ORDER BY lsn LIMIT ?",
+	err = sqlite.EachRow(ctx, tx, "read parked events", `
+		SELECT id, lsn, prevlsn
+		FROM record
+		WHERE branch = ? AND shown = 1 AND lsn > ? AND lsn <= ?
+		ORDER BY lsn
+		LIMIT ?`,
 		[]any{branch, lo, hi, settlePage},
 		func(rows *sql.Rows) error {
 			var e parkedEvent

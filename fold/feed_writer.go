@@ -144,8 +144,11 @@ func (w *feedWriter) span(ctx context.Context, tx *sqlite.Tx, branch int64) (*sp
 	cached, ok := w.cache.get(w.version, branch)
 	s = &cached
 	if !ok || stale {
-		err := tx.Get(ctx, "SELECT coalesce(v.lo, 0), coalesce(v.hi, 0), "+lastHeldSQL+", "+lastPrunedSQL+
-			" FROM branch b LEFT JOIN visible v ON v.branch = b.id WHERE b.id = ?",
+		err := tx.Get(ctx, `
+			SELECT coalesce(v.lo, 0), coalesce(v.hi, 0), `+lastHeldSQL+`, `+lastPrunedSQL+`
+			FROM branch b
+			LEFT JOIN visible v ON v.branch = b.id
+			WHERE b.id = ?`,
 			[]any{branch}, &s.lo, &s.hi, &s.last, &s.pruned)
 		if err != nil {
 			return nil, err
@@ -282,8 +285,9 @@ func (w *feedWriter) retract(ctx context.Context, tx *sqlite.Tx, kind string, br
 
 	w.seq++
 	w.changed = true
-	_, _, err := tx.Exec(ctx,
-		"INSERT INTO change (seq, steady_us, kind, entries, branch, lo, hi) VALUES (?1, ?2, ?3, 1, ?4, ?5, iif(?6 >= ?5, ?6, NULL))",
+	_, _, err := tx.Exec(ctx, `
+		INSERT INTO change (seq, steady_us, kind, entries, branch, lo, hi)
+		VALUES (?1, ?2, ?3, 1, ?4, ?5, iif(?6 >= ?5, ?6, NULL))`,
 		w.seq, tx.SteadyUS, kind, branch, lo, hi)
 	return err
 }

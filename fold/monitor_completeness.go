@@ -187,8 +187,11 @@ func (d *gapCheck) lacksEvents(ctx context.Context, tx *sql.Tx) (bool, error) {
 }
 
 func (o *completeness) readCursors(ctx context.Context, tx *sql.Tx) error {
-	rows, err := tx.QueryContext(ctx,
-		"SELECT n.name, c.tenant, c.part, c.db, c.epoch, c.seq, c.partial FROM cursor c JOIN node n ON n.id = c.node WHERE c.db <> ''")
+	rows, err := tx.QueryContext(ctx, `
+		SELECT n.name, c.tenant, c.part, c.db, c.epoch, c.seq, c.partial
+		FROM cursor c
+		JOIN node n ON n.id = c.node
+		WHERE c.db <> ''`)
 	if err != nil {
 		return err
 	}

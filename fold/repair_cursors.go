@@ -8,7 +8,11 @@ import (
 	"postrider/internal/sqlite"
 )
 
-const cursorQuery = "SELECT n.name, c.epoch, c.seq, c.db FROM cursor c JOIN node n ON n.id = c.node WHERE c.tenant = ? AND c.part = ?"
+const cursorQuery = `
+	SELECT n.name, c.epoch, c.seq, c.db
+	FROM cursor c
+	JOIN node n ON n.id = c.node
+	WHERE c.tenant = ? AND c.part = ?`
 
 // listCursors returns the cursors of a partition. The nodes that have shipped the most come first.
 func (f *Fold) listCursors(ctx context.Context, p partition) (list []control.Cursor, err error) {

@@ -12,7 +12,11 @@ import (
 // maxFailedResends is how many resends of an event may fail before the fold requests a mark instead.
 const maxFailedResends = 5
 
-const retryMarks = "INSERT INTO vain (branch, lsn, times) SELECT branch, lsn, 0 FROM record INDEXED BY record_mark WHERE mark = 1 AND shown = 1"
+const retryMarks = `
+	INSERT INTO vain (branch, lsn, times)
+	SELECT branch, lsn, 0
+	FROM record INDEXED BY record_mark
+	WHERE mark = 1 AND shown = 1`
 
 // RetryMarks schedules a resend request for every event for which only a mark is stored, and returns the number of such
 // events. Call it before running a Subscriber.
@@ -73,8 +77,13 @@ func (f *Fold) countFailedResends(ctx context.Context, events []eventKey) ([]int
 // retryLateMark schedules a request for a mark's event if heads have already reported a requeue on its branch. Heads
 // can overtake a mark that is queued at the broker.
 func retryLateMark(ctx context.Context, tx *sqlite.Tx, branch, lsn int64) error {
-	_, _, err := tx.Exec(ctx,
-		"INSERT INTO vain (branch, lsn, times) SELECT id, ?, 0 FROM branch WHERE id = ? AND requeue_seq > 0 ON CONFLICT DO NOTHING", lsn, branch)
+	_, _, err := tx.Exec(ctx, `
+		INSERT INTO vain (branch, lsn, times)
+		SELECT id, ?, 0
+		FROM branch
+		WHERE id = ? AND requeue_seq > 0
+		ON CONFLICT DO NOTHING`,
+		lsn, branch)
 	return err
 }
 

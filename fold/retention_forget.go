@@ -153,7 +153,9 @@ func deleteBranches(ctx context.Context, tx *sqlite.Tx, run int64, branches []in
 				LIMIT 1
 			)
 			WHERE id = 1 AND start_seq < (SELECT max(seq) FROM change WHERE branch = ?1)`,
-			"UPDATE feed SET forgotten = forgotten + (SELECT coalesce(sum(events), 0) FROM pruned WHERE branch = ?) WHERE id = 1",
+			`UPDATE feed
+			SET forgotten = forgotten + (SELECT coalesce(sum(events), 0) FROM pruned WHERE branch = ?)
+			WHERE id = 1`,
 			"DELETE FROM change WHERE branch = ?",
 			"DELETE FROM pruned WHERE branch = ?",
 			"DELETE FROM visible WHERE branch = ?",

@@ -190,8 +190,13 @@ func (p *pruner) pruneAppends(ctx context.Context, c changeRow) error {
 		return err
 	}
 
-	list, err := p.list(ctx, "SELECT "+prunableColumns+` FROM record r CROSS JOIN visible v ON v.branch = r.branch
-		WHERE r.id BETWEEN ? AND ? AND +r.shown = 1 AND r.lsn > v.lo AND r.lsn <= v.hi ORDER BY r.id`, c.record, last)
+	list, err := p.list(ctx, `
+		SELECT `+prunableColumns+`
+		FROM record r
+		CROSS JOIN visible v ON v.branch = r.branch
+		WHERE r.id BETWEEN ? AND ? AND +r.shown = 1 AND r.lsn > v.lo AND r.lsn <= v.hi
+		ORDER BY r.id`,
+		c.record, last)
 	if err != nil {
 		return err
 	}
@@ -224,9 +229,17 @@ func (p *pruner) pruneAppends(ctx context.Context, c changeRow) error {
 // pruneUndone deletes a batch of the undone events of a branch, if c is its last retraction. Keys with several versions
 // stay, like marks, because an entry that was kept may refer to them.
 func (p *pruner) pruneUndone(ctx context.Context, c changeRow) (finished bool, err error) {
-	list, err := p.list(ctx, "SELECT "+prunableColumns+` FROM visible v CROSS JOIN record r ON r.branch = v.branch AND r.shown = 1 AND r.lsn > v.undone
-		WHERE v.branch = ? AND v.undone_seq = ? AND r.mark = 0
-			AND NOT EXISTS (SELECT 1 FROM record o WHERE o.branch = r.branch AND o.lsn = r.lsn AND o.shown = 0) ORDER BY r.lsn LIMIT ?`, c.branch, c.seq, pruneBatch)
+	list, err := p.list(ctx, `
+		SELECT `+prunableColumns+`
+		FROM visible v
+		CROSS JOIN record r ON r.branch = v.branch AND r.shown = 1 AND r.lsn > v.undone
+		WHERE v.branch = ?
+			AND v.undone_seq = ?
+			AND r.mark = 0
+			AND NOT EXISTS (SELECT 1 FROM record o WHERE o.branch = r.branch AND o.lsn = r.lsn AND o.shown = 0)
+		ORDER BY r.lsn
+		LIMIT ?`,
+		c.branch, c.seq, pruneBatch)
 	if err != nil {
 		return false, err
 	}
@@ -298,8 +311,11 @@ func (p *pruner) storeRange(ctx context.Context, branch int64) error {
 		return err
 	}
 
-	_, _, err = p.tx.Exec(ctx,
-		"INSERT INTO pruned (branch, hi, lo, events) VALUES (?, ?, ?, ?) ON CONFLICT DO UPDATE SET lo = min(lo, excluded.lo)", branch, r.hi, r.lo, r.events)
+	_, _, err = p.tx.Exec(ctx, `
+		INSERT INTO pruned (branch, hi, lo, events)
+		VALUES (?, ?, ?, ?)
+		ON CONFLICT DO UPDATE SET lo = min(lo, excluded.lo)`,
+		branch, r.hi, r.lo, r.events)
 	return err
 }
 

@@ -54,8 +54,11 @@ func (c *Comparer) Expired(branch string) { c.expired = branch }
 // Begin starts reading a snapshot of the events that the fold has stored for node.
 func (c *Comparer) Begin(node string, epoch int64) (err error) {
 	c.Node, c.epoch = node, epoch
-	c.eventsStmt, err = c.tx.PrepareContext(c.ctx,
-		"SELECT lsn, prevlsn, occurred_us, type, subject, data FROM record WHERE branch = ? AND shown = 1 ORDER BY lsn DESC")
+	c.eventsStmt, err = c.tx.PrepareContext(c.ctx, `
+		SELECT lsn, prevlsn, occurred_us, type, subject, data
+		FROM record
+		WHERE branch = ? AND shown = 1
+		ORDER BY lsn DESC`)
 	if err != nil {
 		return err
 	}
