@@ -193,8 +193,8 @@ func (p *segment) firstDisputed(ctx context.Context, tx sqlite.ReadTx, latest, s
 }
 
 // findDisputed calls add for the ranges that the node must confirm. Only the segments from before its latest restore
-// are confirmed, and earlier versions cannot confirm. skipped is the first stored event that the next event's prevlsn
-// skips, or 0.
+// are confirmed, and a node without a database ID cannot confirm. skipped is the first stored event that the next
+// event's prevlsn skips, or 0.
 func (l *lineage) findDisputed(
 	ctx context.Context, tx sqlite.ReadTx, skipped int64, add func(p segment, from, to int64),
 ) error {

@@ -8,8 +8,8 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// legacyHeadsPage is the number of branches from which the heads of an earlier version may be followed by more. Such
-// nodes do not mark their messages as partial.
+// legacyHeadsPage is the number of branches from which the heads of a 0.1.0 node may be followed by more. Such nodes
+// do not mark their messages as partial.
 const legacyHeadsPage = 256
 
 // applyControl stores the contents of a control message.

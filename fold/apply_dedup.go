@@ -118,7 +118,7 @@ func (b *batch) insertVersion(
 	default:
 		b.result.Conflicts++
 		b.conflicts = append(b.conflicts, conflict{branchName{r.Node, r.Key}, r.LSN})
-		if err := queueGapCheck(ctx, tx, branch.run); err != nil { // the node may be able to settle the conflict
+		if err := queueGapCheck(ctx, tx, branch.run); err != nil { // the node may be able to resolve the conflict
 			return false, err
 		}
 	}

@@ -13,8 +13,8 @@ import (
 // Several databases can use one node name, for example after a device was replaced. Their epochs are unrelated, so the
 // fold groups the epochs by database and compares them only within a group. The group is called the epoch's owner.
 //
-// A current node sends its database ID, which is the owner. An earlier version sends none. Its epochs are grouped by
-// the restores that connect them, and a group joins a database ID once that ID appears with one of the group's epochs.
+// A node sends its database ID, which is the owner. A 0.1.0 node sends none. Its epochs are grouped by the
+// restores that connect them, and a group joins a database ID once that ID appears with one of the group's epochs.
 //
 // Tables epoch and restore only ever gain rows, and regroupSQL derives the owners from all of them. The result
 // therefore does not depend on the order of arrival.
@@ -137,7 +137,7 @@ func (b *batch) applyBirth(ctx context.Context, tx *sqlite.Tx, m *control.Birth)
 // Database is one of several databases that have used the same node name.
 type Database struct {
 	Node string `json:"node"`
-	// ID is the database ID. For a node of an earlier version, which sends none, it is "epoch-" and the first epoch.
+	// ID is the database ID. For a 0.1.0 node, which sends none, it is "epoch-" and the first epoch.
 	ID    string `json:"db"`
 	Epoch int64  `json:"epoch"` // its latest epoch
 	Runs  int64  `json:"runs"`

@@ -187,7 +187,7 @@ func TestSecondDatabaseIsReported(t *testing.T) {
 	}
 }
 
-// An earlier version lists only the last removed run of a name. The runs before it were in the backup too.
+// A 0.1.0 node lists only the last removed run of a name. The runs before it were in the backup too.
 func TestRestoreKeepsRunsThatPrecedeAKeptRun(t *testing.T) {
 	t.Parallel()
 	f := openNew(t, Options{})
@@ -261,7 +261,7 @@ func TestBirthOfAnotherDatabaseDropsTheCursor(t *testing.T) {
 		{control.Birth{Node: "n1", DB: second, Epoch: 2, Online: true}, 0},
 	} {
 		applyMessages(t, f, birthMessage(step.birth))
-		if list, err := f.listCursors(t.Context(), partition{"acme", record.Partition("acme", "r1")}); err != nil || len(list) != step.cursors {
+		if list, err := f.listHeadsCursors(t.Context(), partition{"acme", record.Partition("acme", "r1")}); err != nil || len(list) != step.cursors {
 			t.Errorf("after %+v: got the cursors %+v, %v; want %d", step.birth, list, err, step.cursors)
 		}
 	}

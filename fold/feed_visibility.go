@@ -20,17 +20,17 @@ import (
 //
 // Table visible grows as the rule says.
 
-// settlePage is how many parked events settle reads at a time.
-const settlePage = 512
+// parkedPageSize is how many parked events updateVisibility reads at a time.
+const parkedPageSize = 512
 
-// settledBranch is a branch with its row of table visible.
-type settledBranch struct {
+// branchVisibility is a branch with its row of table visible.
+type branchVisibility struct {
 	segment
 	owner     string // empty if the branch was only named as a parent
 	latest    int64
 	surviving bool
 
-	stored, visible visibleRow // as in the table, and as settle wants it
+	stored, visible visibleRow // as in the table, and as updateVisibility wants it
 }
 
 // visibleRow is a row of table visible. A branch without one has the zero range, and nothing undone.
@@ -41,34 +41,35 @@ type visibleRow struct {
 }
 
 // compare orders the branches of a run from the oldest to the newest.
-func (b *settledBranch) compare(o *settledBranch) int {
+func (b *branchVisibility) compare(o *branchVisibility) int {
 	return cmp.Or(cmp.Compare(b.epoch, o.epoch), cmp.Compare(b.gen, o.gen), cmp.Compare(b.ulid, o.ulid))
 }
 
-// settledRun is the branches of one run, oldest first.
-type settledRun struct {
+// runVisibility is the branches of one run, oldest first.
+type runVisibility struct {
 	id       int64
-	branches []*settledBranch
-	byID     map[int64]*settledBranch
+	branches []*branchVisibility
+	byID     map[int64]*branchVisibility
 }
 
 // parent returns nil for a root, and wherever a lineage would end.
-func (r *settledRun) parent(b *settledBranch) *settledBranch {
+func (r *runVisibility) parent(b *branchVisibility) *branchVisibility {
 	if p := r.byID[b.parent]; p != nil && p.gen < b.gen {
 		return p
 	}
 	return nil
 }
 
-// settle brings a run's rows of table visible up to date, and adds the differences to the feed: retractions first.
-func (w *feedWriter) settle(ctx context.Context, tx *sqlite.Tx, id int64) error {
-	run, err := readSettledRun(ctx, tx, id)
+// updateVisibility brings a run's rows of table visible up to date, and adds the differences to the feed: retractions
+// first.
+func (w *feedWriter) updateVisibility(ctx context.Context, tx *sqlite.Tx, id int64) error {
+	run, err := readRunVisibility(ctx, tx, id)
 	if err != nil {
 		return err
 	}
 
 	var listing headsListing
-	if slices.ContainsFunc(run.branches, func(b *settledBranch) bool { return b.epoch < b.latest }) {
+	if slices.ContainsFunc(run.branches, func(b *branchVisibility) bool { return b.epoch < b.latest }) {
 		if err := listing.read(ctx, tx, id); err != nil {
 			return err
 		}
@@ -77,7 +78,7 @@ func (w *feedWriter) settle(ctx context.Context, tx *sqlite.Tx, id int64) error 
 			return err
 		}
 		if kept {
-			run, err = readSettledRun(ctx, tx, id)
+			run, err = readRunVisibility(ctx, tx, id)
 			if err != nil {
 				return err
 			}
@@ -116,8 +117,8 @@ func (w *feedWriter) settle(ctx context.Context, tx *sqlite.Tx, id int64) error 
 	return nil
 }
 
-func readSettledRun(ctx context.Context, tx *sqlite.Tx, id int64) (*settledRun, error) {
-	run := &settledRun{id: id, byID: map[int64]*settledBranch{}}
+func readRunVisibility(ctx context.Context, tx *sqlite.Tx, id int64) (*runVisibility, error) {
+	run := &runVisibility{id: id, byID: map[int64]*branchVisibility{}}
 	err := sqlite.EachRow(ctx, tx, "read branches", `
 		SELECT
 			b.id,
@@ -140,7 +141,7 @@ func readSettledRun(ctx context.Context, tx *sqlite.Tx, id int64) (*settledRun, 
 		WHERE r.id = ?1`,
 		[]any{id, int64(unbounded)},
 		func(rows *sql.Rows) error {
-			b := &settledBranch{}
+			b := &branchVisibility{}
 			v := &b.stored
 			err := rows.Scan(&b.branch, &b.parent, &b.ulid, &b.epoch, &b.gen, &b.lo, &b.owner, &b.latest, &b.surviving,
 				&v.lo, &v.hi, &v.undone, &v.undoneSeq)
@@ -150,17 +151,17 @@ func readSettledRun(ctx context.Context, tx *sqlite.Tx, id int64) (*settledRun, 
 			return err
 		})
 
-	slices.SortFunc(run.branches, (*settledBranch).compare)
+	slices.SortFunc(run.branches, (*branchVisibility).compare)
 	return run, err
 }
 
 // limits returns the LSN after which each branch is undone. It leaves out the branches about which there is no
 // evidence, and records whether complete heads would provide more.
-func (r *settledRun) limits(
+func (r *runVisibility) limits(
 	ctx context.Context, tx *sqlite.Tx, live []lineage, listing *headsListing,
-) (map[*settledBranch]int64, error) {
-	limits := map[*settledBranch]int64{}
-	heads := map[*settledBranch]*settledBranch{}
+) (map[*branchVisibility]int64, error) {
+	limits := map[*branchVisibility]int64{}
+	heads := map[*branchVisibility]*branchVisibility{}
 	undecided := false
 	for _, l := range live {
 		head := r.byID[l.head().branch]
@@ -178,7 +179,7 @@ func (r *settledRun) limits(
 		}
 	}
 
-	kept := map[*settledBranch]bool{}
+	kept := map[*branchVisibility]bool{}
 	for _, b := range r.branches {
 		for p := b; b.surviving && p != nil && !kept[p]; p = r.parent(p) {
 			kept[p] = true
@@ -208,7 +209,7 @@ func (r *settledRun) limits(
 }
 
 // applyLimit makes limit the LSN after which a branch is undone.
-func (w *feedWriter) applyLimit(ctx context.Context, tx *sqlite.Tx, run int64, b *settledBranch, limit int64) error {
+func (w *feedWriter) applyLimit(ctx context.Context, tx *sqlite.Tx, run int64, b *branchVisibility, limit int64) error {
 	v := &b.visible
 	if v.hi == unbounded && (limit < v.undone || v.lo != b.lo) {
 		s, err := w.span(ctx, tx, b.branch)
@@ -245,7 +246,7 @@ func (w *feedWriter) applyLimit(ctx context.Context, tx *sqlite.Tx, run int64, b
 
 // moveStart makes a branch's visible range start at its fork. If that moves the start across stored events, which takes
 // contradictory messages, the range starts again empty.
-func (w *feedWriter) moveStart(ctx context.Context, tx *sqlite.Tx, b *settledBranch) error {
+func (w *feedWriter) moveStart(ctx context.Context, tx *sqlite.Tx, b *branchVisibility) error {
 	v := &b.visible
 	restart := v.hi == v.lo
 	if !restart {
@@ -270,7 +271,7 @@ func (w *feedWriter) moveStart(ctx context.Context, tx *sqlite.Tx, b *settledBra
 }
 
 // extend appends the events of a lineage that are not visible yet, up to its first gap.
-func (w *feedWriter) extend(ctx context.Context, tx *sqlite.Tx, run *settledRun, l *lineage) error {
+func (w *feedWriter) extend(ctx context.Context, tx *sqlite.Tx, run *runVisibility, l *lineage) error {
 	var last int64 // the last stored event that is visible
 	for _, p := range l.segments {
 		v := &run.byID[p.branch].visible
@@ -300,7 +301,7 @@ func (w *feedWriter) extend(ctx context.Context, tx *sqlite.Tx, run *settledRun,
 				}
 				v.hi, last = e.lsn, e.lsn
 			}
-			more = len(page) == settlePage
+			more = len(page) == parkedPageSize
 		}
 
 		if limit == unbounded && v.hi > v.lo {
@@ -320,7 +321,7 @@ func readParked(ctx context.Context, tx *sqlite.Tx, branch, lo, hi int64) (page 
 		WHERE branch = ? AND shown = 1 AND lsn > ? AND lsn <= ?
 		ORDER BY lsn
 		LIMIT ?`,
-		[]any{branch, lo, hi, settlePage},
+		[]any{branch, lo, hi, parkedPageSize},
 		func(rows *sql.Rows) error {
 			var e parkedEvent
 			err := rows.Scan(&e.id, &e.lsn, &e.prevLSN)
@@ -331,7 +332,7 @@ func readParked(ctx context.Context, tx *sqlite.Tx, branch, lo, hi int64) (page 
 }
 
 // save writes a branch's row of table visible, if it has changed.
-func (w *feedWriter) save(ctx context.Context, tx *sqlite.Tx, b *settledBranch) error {
+func (w *feedWriter) save(ctx context.Context, tx *sqlite.Tx, b *branchVisibility) error {
 	v := b.visible
 	if v == b.stored {
 		return nil

@@ -80,7 +80,7 @@ type nodePartition struct {
 }
 
 // feedWriter keeps table visible and the change feed up to date during one write unit. An event that continues a
-// complete history is appended at once, without a statement of its own. Anything else marks its run, and finish settles
+// complete history is appended at once, without a statement of its own. Anything else marks its run, and finish updates
 // those runs.
 type feedWriter struct {
 	cache   *spanCache
@@ -92,7 +92,7 @@ type feedWriter struct {
 
 	firstRecord, pending int64 // the appends that are not in table change yet
 
-	touched   map[int64]bool         // runs to settle
+	touched   map[int64]bool         // runs whose visibility must be updated
 	regrouped map[int64]bool         // nodes that may have been restored
 	decide    map[nodePartition]bool // partitions whose heads may now be complete
 }
@@ -115,14 +115,14 @@ func (f *Fold) beginFeed(ctx context.Context, tx *sqlite.Tx) (*feedWriter, error
 // touch marks a run whose visible history may have changed.
 func (w *feedWriter) touch(run int64) { w.touched[run] = true }
 
-// finish settles the marked runs and completes the unit's part of the feed.
+// finish updates the visibility of the marked runs and completes the unit's part of the feed.
 func (w *feedWriter) finish(ctx context.Context, tx *sqlite.Tx) error {
 	if err := w.touchDecidable(ctx, tx); err != nil {
 		return fmt.Errorf("find the runs that a restore discarded: %w", err)
 	}
 
 	for _, run := range slices.Sorted(maps.Keys(w.touched)) {
-		if err := w.settle(ctx, tx, run); err != nil {
+		if err := w.updateVisibility(ctx, tx, run); err != nil {
 			return fmt.Errorf("update the visible history of run %d: %w", run, err)
 		}
 	}
@@ -185,7 +185,7 @@ func (w *feedWriter) stored(
 	return nil
 }
 
-// openRoot makes the only branch of a new run visible. It is a shortcut: settle has the same result.
+// openRoot makes the only branch of a new run visible. It is a shortcut: updateVisibility has the same result.
 func openRoot(ctx context.Context, tx *sqlite.Tx, branch int64, s *span) error {
 	n, _, err := tx.Exec(ctx, `
 		INSERT INTO visible (branch, db, lo, hi, undone_seq)
@@ -205,7 +205,7 @@ func openRoot(ctx context.Context, tx *sqlite.Tx, branch int64, s *span) error {
 	return err
 }
 
-// bound ends an unbounded span at its last event, so that settle decides about later ones.
+// bound ends an unbounded span at its last event, so that updateVisibility decides about later ones.
 func (w *feedWriter) bound(ctx context.Context, tx *sqlite.Tx, run, branch int64, s *span) error {
 	if s.hi != unbounded {
 		return nil

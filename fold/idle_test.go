@@ -22,7 +22,7 @@ type idleSim struct {
 	arrived chan Arrived
 
 	mu        sync.Mutex
-	db        string // empty for a node of an earlier version
+	db        string // empty for a 0.1.0 node
 	seq       int64  // the ship sequence number, and the last LSN of r1
 	confirmed int64
 	lose      func(*control.Sync) bool // may be nil

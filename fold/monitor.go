@@ -34,10 +34,10 @@ const (
 	backlogAge = 30 * time.Second
 )
 
-// wait measures how long a message has been overdue.
-type wait int
+// overdueTicks measures how long a message has been overdue, in units of 1/busyFactor ticks.
+type overdueTicks int
 
-func (w *wait) tick(busy bool) {
+func (w *overdueTicks) tick(busy bool) {
 	if busy {
 		*w++
 	} else {
@@ -45,16 +45,18 @@ func (w *wait) tick(busy bool) {
 	}
 }
 
-func (w wait) reached(ticks int) bool { return int(w) >= ticks*busyFactor }
+func (w overdueTicks) reached(ticks int) bool { return int(w) >= ticks*busyFactor }
 
 // activity is what the fold has stored recently.
 type activity struct {
 	catchingUp bool
-	events     map[source]bool
+	events     map[nodeTenant]bool
 	resent     map[string]bool // by node
 }
 
-func newActivity() *activity { return &activity{events: map[source]bool{}, resent: map[string]bool{}} }
+func newActivity() *activity {
+	return &activity{events: map[nodeTenant]bool{}, resent: map[string]bool{}}
+}
 
 // monitor finds out whether the fold lacks events, and tells the nodes how far it has them. Its findings degrade
 // Health, and are stored in table alarm for Verify.
@@ -69,7 +71,7 @@ type monitor struct {
 	// The fields up to mu belong to the goroutine that calls connected, and then tick.
 	ticks    int
 	open     completeness
-	sent     map[source]control.Confirmed
+	sent     map[nodeTenant]control.Confirmed
 	connects int64 // presenceTable.connects at the last repetition
 
 	mu     sync.Mutex
@@ -79,7 +81,7 @@ type monitor struct {
 	failed []int64   // runs whose resends keep failing, since the last tick
 	// reported holds the sources that have sent heads since the last repetition. A node that lacks a confirmation sends
 	// them at every check.
-	reported map[source]bool
+	reported map[nodeTenant]bool
 	quiet    int // ticks since the last batch
 }
 
@@ -97,7 +99,7 @@ func (m *monitor) connected(ctx context.Context) error {
 	m.mu.Lock()
 	m.prober.connected(stored)
 	m.seen, m.before = newActivity(), newActivity()
-	m.reported = map[source]bool{}
+	m.reported = map[nodeTenant]bool{}
 	m.quiet = 0
 	m.mu.Unlock()
 
@@ -123,7 +125,7 @@ func (m *monitor) observe(arrived []Arrived, result Result) {
 		switch a, t := &arrived[i], arrived[i].control; {
 		case a.Err != nil:
 		case t == nil:
-			m.seen.events[source{a.Record.Node, a.Record.Key.Tenant}] = true
+			m.seen.events[nodeTenant{a.Record.Node, a.Record.Key.Tenant}] = true
 			if result.Stored > 0 {
 				m.seen.catchingUp = m.seen.catchingUp || a.Record.Recorded < old
 				m.seen.resent[a.Record.Node] = m.seen.resent[a.Record.Node] || a.resent
@@ -132,7 +134,7 @@ func (m *monitor) observe(arrived []Arrived, result Result) {
 			m.prober.state(*t.birth)
 		case t.heads != nil:
 			if !t.heads.Probe {
-				m.reported[source{t.heads.Node, t.topic.Tenant}] = true
+				m.reported[nodeTenant{t.heads.Node, t.topic.Tenant}] = true
 			}
 			if m.prober.heads(t.topic.Tenant, t.heads) {
 				m.recovered.Store(true)
@@ -279,7 +281,7 @@ func (m *monitor) check(ctx context.Context) error {
 	alarms := alarmTable{}
 	for _, r := range m.open.runs {
 		if r.overdue {
-			alarms[alarmKey{r.source, missingAlarm}] = alarmRow{}
+			alarms[alarmKey{r.nodeTenant, missingAlarm}] = alarmRow{}
 		}
 	}
 
@@ -349,14 +351,14 @@ func (m *monitor) addConfirmations(statuses map[string]*control.Sync) {
 	}
 
 	repeat := m.sent == nil || m.ticks%repeatAllInterval == 0
-	var reported map[source]bool
+	var reported map[nodeTenant]bool
 	m.mu.Lock()
 	current := m.open.confirmed(&m.prober, m.s.o.Partitions)
 	if m.ticks%repeatInterval == 0 {
 		connects := m.s.presence.connects.Load()
 		repeat = repeat || connects != m.connects
 		m.connects = connects
-		reported, m.reported = m.reported, map[source]bool{}
+		reported, m.reported = m.reported, map[nodeTenant]bool{}
 	}
 	m.mu.Unlock()
 

@@ -12,9 +12,9 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// source is the events of one node in one tenant. Access rules can differ between tenants, so each is watched
-// separately.
-type source struct{ node, tenant string }
+// nodeTenant identifies a source: the events of one node in one tenant. Access rules can differ between tenants, so
+// each is watched separately.
+type nodeTenant struct{ node, tenant string }
 
 // The kinds of alarm.
 const (
@@ -24,7 +24,7 @@ const (
 
 // alarmKey is the primary key of table alarm.
 type alarmKey struct {
-	source
+	nodeTenant
 	kind string
 }
 

@@ -14,17 +14,17 @@ const (
 	maxExamined  = 1000 // runs per check
 )
 
-// sourcePart is the events of one source in one partition.
-type sourcePart struct {
-	source
+// nodeTenantPart identifies the events of one source in one partition.
+type nodeTenantPart struct {
+	nodeTenant
 	part int
 }
 
 // incompleteRun is a run that may lack events: it is queued for a gap check, or has an undelivered event.
 type incompleteRun struct {
-	sourcePart
+	nodeTenantPart
 	times   int64          // doubt.times when the run was last examined
-	waited  wait           // since the run was opened or last examined
+	waited  overdueTicks   // since the run was opened or last examined
 	overdue bool           // the last examination found missing events
 	held    control.Cursor // the run is complete up to this position in its node's shipments
 	seen    int            // the last check that found it open
@@ -38,7 +38,7 @@ type completeness struct {
 	runs   map[int64]*incompleteRun
 	// listed is the last cursor of each partition that ended a reply, so that heads have listed every branch up to it.
 	// Its Seq is control.Unchanged if this process has seen none.
-	listed      map[sourcePart]control.Cursor
+	listed      map[nodeTenantPart]control.Cursor
 	undelivered nodeCounts
 }
 
@@ -71,7 +71,7 @@ func (o *completeness) check(ctx context.Context, tx *sql.Tx, stored alarmTable)
 	o.undelivered = nodeCounts{}
 	hasMark := map[int64]bool{}
 	for _, e := range marked {
-		o.open(e.run, e.source, e.runName)
+		o.open(e.run, e.nodeTenant, e.runName)
 		o.undelivered[e.node]++
 		hasMark[e.run] = true
 	}
@@ -80,7 +80,7 @@ func (o *completeness) check(ctx context.Context, tx *sql.Tx, stored alarmTable)
 		return err
 	}
 
-	if err := o.readCursors(ctx, tx); err != nil {
+	if err := o.readHeadsCursors(ctx, tx); err != nil {
 		return fmt.Errorf("list cursors: %w", err)
 	}
 	return nil
@@ -94,8 +94,8 @@ func (o *completeness) examineQueued(
 	examined := 0
 	for _, d := range queued {
 		isQueued[d.run] = true
-		r := o.open(d.run, source{d.node, d.tenant}, d.name)
-		_, alarmed := stored[alarmKey{r.source, missingAlarm}]
+		r := o.open(d.run, nodeTenant{d.node, d.tenant}, d.name)
+		_, alarmed := stored[alarmKey{r.nodeTenant, missingAlarm}]
 		due := r.waited.reached(overdueAfter) || r.overdue && r.times != d.times || alarmed && o.checks == 1
 		if !due || examined == maxExamined {
 			continue
@@ -108,7 +108,7 @@ func (o *completeness) examineQueued(
 		r.times = d.times
 		r.waited = 0
 		if !r.overdue && !hasMark[d.run] {
-			r.held = o.listed[r.sourcePart]
+			r.held = o.listed[r.nodeTenantPart]
 		}
 	}
 
@@ -123,11 +123,11 @@ func (o *completeness) examineQueued(
 }
 
 // open returns the state of a run that is open in this check. A new one was complete at the previous check.
-func (o *completeness) open(id int64, src source, name string) *incompleteRun {
+func (o *completeness) open(id int64, src nodeTenant, name string) *incompleteRun {
 	r := o.runs[id]
 	if r == nil {
-		r = &incompleteRun{sourcePart: sourcePart{src, record.Partition(src.tenant, name)}}
-		r.held = o.listed[r.sourcePart]
+		r = &incompleteRun{nodeTenantPart: nodeTenantPart{src, record.Partition(src.tenant, name)}}
+		r.held = o.listed[r.nodeTenantPart]
 		if o.checks == 1 {
 			r.held.Seq = control.Unchanged
 		}
@@ -186,7 +186,7 @@ func (d *gapCheck) lacksEvents(ctx context.Context, tx *sql.Tx) (bool, error) {
 	return false, nil
 }
 
-func (o *completeness) readCursors(ctx context.Context, tx *sql.Tx) error {
+func (o *completeness) readHeadsCursors(ctx context.Context, tx *sql.Tx) error {
 	rows, err := tx.QueryContext(ctx, `
 		SELECT n.name, c.tenant, c.part, c.db, c.epoch, c.seq, c.partial
 		FROM cursor c
@@ -197,9 +197,9 @@ func (o *completeness) readCursors(ctx context.Context, tx *sql.Tx) error {
 	}
 	defer rows.Close()
 
-	listed := make(map[sourcePart]control.Cursor, len(o.listed))
+	listed := make(map[nodeTenantPart]control.Cursor, len(o.listed))
 	for rows.Next() {
-		var p sourcePart
+		var p nodeTenantPart
 		var c control.Cursor
 		var partial bool
 		if err := rows.Scan(&p.node, &p.tenant, &p.part, &c.DB, &c.Epoch, &c.Seq, &partial); err != nil {
@@ -230,31 +230,31 @@ func seqIn(c control.Cursor, db string, epoch int64) int64 {
 }
 
 // confirmed returns how far the fold holds the given partitions of each source, except those of offline nodes.
-func (o *completeness) confirmed(p *prober, parts []int) map[source]control.Confirmed {
-	all := map[source]control.Confirmed{}
+func (o *completeness) confirmed(p *prober, parts []int) map[nodeTenant]control.Confirmed {
+	all := map[nodeTenant]control.Confirmed{}
 	for at, c := range o.listed { // a node may have no state at the broker
-		if _, known := p.states[at.node]; !known && c.Epoch >= all[at.source].Epoch {
-			all[at.source] = control.Confirmed{Node: at.node, DB: c.DB, Epoch: c.Epoch}
+		if _, known := p.states[at.node]; !known && c.Epoch >= all[at.nodeTenant].Epoch {
+			all[at.nodeTenant] = control.Confirmed{Node: at.node, DB: c.DB, Epoch: c.Epoch}
 		} else if state := p.states[at.node]; state.Online && state.DB != "" {
-			all[at.source] = control.Confirmed{Node: at.node, DB: state.DB, Epoch: state.Epoch}
+			all[at.nodeTenant] = control.Confirmed{Node: at.node, DB: state.DB, Epoch: state.Epoch}
 		}
 	}
 	for src := range p.online {
 		all[src] = control.Confirmed{Node: src.node, DB: p.states[src.node].DB, Epoch: p.states[src.node].Epoch}
 	}
 
-	limits := map[sourcePart]int64{}
+	limits := map[nodeTenantPart]int64{}
 	for _, r := range o.runs {
-		seq := seqIn(r.held, all[r.source].DB, all[r.source].Epoch)
-		if limit, ok := limits[r.sourcePart]; !ok || seq < limit {
-			limits[r.sourcePart] = seq
+		seq := seqIn(r.held, all[r.nodeTenant].DB, all[r.nodeTenant].Epoch)
+		if limit, ok := limits[r.nodeTenantPart]; !ok || seq < limit {
+			limits[r.nodeTenantPart] = seq
 		}
 	}
 
 	for src, c := range all {
 		for _, part := range parts {
-			seq := seqIn(o.listed[sourcePart{src, part}], c.DB, c.Epoch)
-			if limit, ok := limits[sourcePart{src, part}]; ok {
+			seq := seqIn(o.listed[nodeTenantPart{src, part}], c.DB, c.Epoch)
+			if limit, ok := limits[nodeTenantPart{src, part}]; ok {
 				seq = min(seq, limit)
 			}
 			c.Seqs = append(c.Seqs, seq)

@@ -43,8 +43,8 @@ type presence struct {
 	connects int // how often the node has come online
 }
 
-// canResend reports whether the database that has the range is online. If another database with the node's name is an
-// earlier version, it would reply that the events are gone.
+// canResend reports whether the database that has the range is online. If another database with the node's name has no
+// database ID, it would reply that the events are gone.
 func (p *presence) canResend(m missingRange) bool {
 	if p.DB == "" {
 		return p.Online && p.Epoch == m.latest

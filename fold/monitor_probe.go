@@ -9,8 +9,7 @@ import (
 // If a broker acknowledges and drops a node's events and heads, the fold sees no gap. It therefore probes the nodes
 // that are announced as online: they must reply on the heads topic even with nothing to report. Any heads count as the
 // answer, so a source is probed only if none have arrived since its node came online or announced a higher ship
-// sequence, or for a long time. Nodes of earlier versions do not know probes, and nodes without runs have no tenant to
-// be probed in.
+// sequence, or for a long time. 0.1.0 nodes do not know probes, and nodes without runs have no tenant to be probed in.
 
 // These durations are in ticks of the monitor.
 const (
@@ -23,10 +22,10 @@ const (
 
 // probeState tracks one source whose node is online.
 type probeState struct {
-	heardSeq int64 // greatest ship sequence in heads since the node came online; -1 if there were none
-	heardAt  int   // the tick of the last heads
-	waited   wait  // for an answer
-	ticks    int   // since an answer has been due
+	heardSeq int64        // greatest ship sequence in heads since the node came online; -1 if there were none
+	heardAt  int          // the tick of the last heads
+	waited   overdueTicks // for an answer
+	ticks    int          // since an answer has been due
 }
 
 // prober decides which sources to probe, and which are silent. It does no I/O.
@@ -34,8 +33,8 @@ type prober struct {
 	scope  scope
 	now    int                      // ticks since the connection began
 	states map[string]control.Birth // by node, as received on this connection; without Tenants
-	online map[source]*probeState
-	silent map[source]int64 // with the node's ship sequence
+	online map[nodeTenant]*probeState
+	silent map[nodeTenant]int64 // with the node's ship sequence
 }
 
 // connected starts again for a new connection, on which the broker sends the retained states. Silent sources stay
@@ -44,12 +43,12 @@ func (p *prober) connected(stored alarmTable) {
 	*p = prober{
 		scope:  p.scope,
 		states: map[string]control.Birth{},
-		online: map[source]*probeState{},
-		silent: map[source]int64{},
+		online: map[nodeTenant]*probeState{},
+		silent: map[nodeTenant]int64{},
 	}
 	for key, row := range stored {
 		if key.kind == silentAlarm {
-			p.silent[key.source] = row.shipSeq
+			p.silent[key.nodeTenant] = row.shipSeq
 		}
 	}
 }
@@ -71,7 +70,7 @@ func (p *prober) state(b control.Birth) {
 	}
 
 	for _, tenant := range b.Tenants { // a long list arrives in several messages
-		src := source{b.Node, tenant}
+		src := nodeTenant{b.Node, tenant}
 		if b.Online && b.DB != "" && p.scope.hasTenant(tenant) && p.online[src] == nil {
 			p.online[src] = &probeState{heardSeq: -1}
 		}
@@ -97,7 +96,7 @@ func (p *prober) dropSources(node string) {
 
 // heads records an answer. It reports whether it is the first one from a silent source.
 func (p *prober) heads(tenant string, h *control.Heads) (recovered bool) {
-	src := source{h.Node, tenant}
+	src := nodeTenant{h.Node, tenant}
 	s := p.online[src]
 	if s == nil || h.DB != p.states[h.Node].DB {
 		return false

@@ -123,7 +123,7 @@ func TestStatusIsUnknownUnlessTheFoldIsListening(t *testing.T) {
 		s.receive(20, asRetained(stateOf(monitoredDB, true, 0)))
 		s.expect(1, "online"+rest)
 	}
-	if err := s.f.storeAlarms(t.Context(), nil, alarmTable{{source{"n1", "acme"}, silentAlarm}: {}}); err != nil {
+	if err := s.f.storeAlarms(t.Context(), nil, alarmTable{{nodeTenant{"n1", "acme"}, silentAlarm}: {}}); err != nil {
 		t.Fatal(err)
 	}
 	s.expect(0, "silent"+rest)

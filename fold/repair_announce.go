@@ -25,8 +25,8 @@ func (s *Subscriber) askForBirths(ctx context.Context, conn *mqtt.Subscriber) {
 	}
 }
 
-// requestBirths sends one request, which every node receives whatever its tenants. Nodes of earlier versions ignore it.
-// If no state or run has named the default tenant, the fold therefore also asks them for its heads.
+// requestBirths sends one request, which every node receives whatever its tenants. 0.1.0 nodes ignore it. If no
+// state or run has named the default tenant, the fold therefore also asks them for its heads.
 func (s *Subscriber) requestBirths(ctx context.Context, conn *mqtt.Subscriber) error {
 	tenant, part := s.o.Tenant, s.o.Partitions[0]
 	if tenant == "" {
@@ -52,7 +52,7 @@ func (s *Subscriber) requestBirths(ctx context.Context, conn *mqtt.Subscriber) e
 
 // requestLegacyHeads asks the 0.1.0 nodes for their heads in a tenant. m identifies the fold.
 func (s *Subscriber) requestLegacyHeads(conn *mqtt.Subscriber, tenant string, m control.Sync) error {
-	m.Nodes = &control.NameSpan{} // empty, so that current nodes ignore the request
+	m.Nodes = &control.NameSpan{} // empty, so that nodes from 0.2.0 on ignore the request
 	for _, part := range s.o.Partitions {
 		if err := conn.PublishQoS0(s.o.Topics.Sync(tenant, part), m.Append(nil)); err != nil {
 			return err

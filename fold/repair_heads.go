@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// headsPerPulse spreads a round of heads requests over time. Nodes of earlier versions drop requests beyond 256.
+	// headsPerPulse spreads a round of heads requests over time. 0.1.0 nodes drop requests beyond 256.
 	headsPerPulse = 64
 	// maxHeadsRetries is how often lost heads are requested again before that is left to the periodic request.
 	maxHeadsRetries = 5
@@ -42,8 +42,8 @@ type headsRequester struct {
 	rounds     int
 	fullRounds int   // how many of the next rounds must be full
 	connects   int64 // presenceTable.connects at the last round
-	// earlier holds the sources whose node is an earlier version, which would answer a check with all of its heads.
-	earlier map[source]bool
+	// legacy holds the sources whose node runs 0.1.0, and would answer a check with all of its heads.
+	legacy map[nodeTenant]bool
 
 	regroups     int64 // Fold.regroups when table undecided was last read
 	undecidedDue bool  // a node has connected, or a round has begun, since then
@@ -58,7 +58,7 @@ type listingKey struct {
 type listing struct {
 	asked      control.Cursor // the fold's cursor when it last made progress
 	incomplete bool           // the last message showed that heads are outstanding; otherwise that is only possible
-	paged      bool           // the node is a current version
+	paged      bool           // the node supports paging, which 0.1.0 does not
 	retryAt    int            // tick
 	retries    int
 }
@@ -70,7 +70,7 @@ func newHeadsRequester(r *requester) headsRequester {
 		announced:  map[string]map[string]bool{},
 		listings:   map[listingKey]*listing{},
 		fullRounds: fullRoundsAfterConnect,
-		earlier:    map[source]bool{},
+		legacy:     map[nodeTenant]bool{},
 	}
 }
 
@@ -84,7 +84,7 @@ func (r *headsRequester) observe(ctx context.Context, o observations) (err error
 				last[key] = c.heads
 			}
 			if c.heads.DB == "" {
-				r.earlier[source{key.node, key.tenant}] = true
+				r.legacy[nodeTenant{key.node, key.tenant}] = true
 			}
 		case c.birth != nil:
 			r.observeBirth(c.birth)
@@ -99,7 +99,7 @@ func (r *headsRequester) observe(ctx context.Context, o observations) (err error
 
 func (r *headsRequester) observeBirth(b *control.Birth) {
 	if !b.Online || b.DB != "" {
-		maps.DeleteFunc(r.earlier, func(src source, _ bool) bool { return src.node == b.Node })
+		maps.DeleteFunc(r.legacy, func(src nodeTenant, _ bool) bool { return src.node == b.Node })
 	}
 	if !b.Online {
 		delete(r.announced, b.Node)
@@ -114,7 +114,7 @@ func (r *headsRequester) observeBirth(b *control.Birth) {
 	for _, tenant := range b.Tenants {
 		r.announced[b.Node][tenant] = true
 		if b.DB == "" {
-			r.earlier[source{b.Node, tenant}] = true
+			r.legacy[nodeTenant{b.Node, tenant}] = true
 		}
 		if !r.lastRound.IsZero() && r.s.o.Tenant == "" {
 			r.cover(tenant)
@@ -125,7 +125,7 @@ func (r *headsRequester) observeBirth(b *control.Birth) {
 // observeHeads requests the page after h, and schedules a retry in case part of a reply is lost. Every fold receives
 // every reply, so a page is requested only once for each position of the cursor.
 func (r *headsRequester) observeHeads(ctx context.Context, key listingKey, h *control.Heads) error {
-	cursor, err := r.s.fold.readCursor(ctx, key)
+	cursor, err := r.s.fold.readHeadsCursor(ctx, key)
 	if err != nil {
 		return err
 	}
@@ -212,7 +212,7 @@ func (r *headsRequester) awaitUndecided(ctx context.Context) error {
 			continue
 		}
 
-		cursor, err := r.s.fold.readCursor(ctx, key)
+		cursor, err := r.s.fold.readHeadsCursor(ctx, key)
 		if err != nil {
 			return err
 		}
@@ -269,11 +269,11 @@ func (r *headsRequester) nextRoundIsFull() bool {
 	return full
 }
 
-// queueChecks queues a check for each tenant that has no node of an earlier version. A check is answered with only one
-// page, so the partitions with an unfinished listing also get a request with their cursors.
+// queueChecks queues a check for each tenant that has no 0.1.0 node. A check is answered with only one page, so
+// the partitions with an unfinished listing also get a request with their cursors.
 func (r *headsRequester) queueChecks(tenants []string) {
 	needsCursors := map[string]bool{}
-	for src := range r.earlier {
+	for src := range r.legacy {
 		needsCursors[src.tenant] = true
 	}
 
@@ -330,13 +330,12 @@ func (r *headsRequester) sendQueued(ctx context.Context) error {
 
 	for range min(len(r.queue), headsPerPulse-checks) {
 		p := r.queue[0]
-		cursors, err := r.s.fold.listCursors(ctx, p)
+		cursors, err := r.s.fold.listHeadsCursors(ctx, p)
 		if err != nil {
 			return err
 		}
 
-		// If the cursors of earlier versions do not all fit, the last are left out. Nodes that are offline will not
-		// reply.
+		// If the cursors of 0.1.0 nodes do not all fit, the last are left out. Nodes that are offline will not reply.
 		offline := func(c control.Cursor) int {
 			state, known := r.s.presence.get(c.Node)
 			return int(bit(known && !state.Online))

@@ -123,8 +123,7 @@ func (r *rangeRequester) wait(run *openRun, tick int) {
 // timeout returns the initial timeout for a node's replies, in ticks.
 func (r *rangeRequester) timeout(node string) int {
 	ticks := max(replyTicks, int(time.Second/r.s.tickInterval()))
-	if state, known := r.s.presence.get(node); known && state.DB == "" {
-		// An earlier version would serve each repetition.
+	if state, known := r.s.presence.get(node); known && state.DB == "" { // a 0.1.0 node would serve each repetition
 		return max(ticks, ticksPerAsk)
 	}
 	return ticks
@@ -161,7 +160,7 @@ func (r *rangeRequester) wakeReconnected() {
 	for name, n := range r.nodes {
 		if state, _ := r.s.presence.get(name); state.connects != n.connects {
 			n.connects = state.connects
-			n.patience = 1
+			n.timeoutFactor = 1
 			woken[name] = true
 		}
 	}
@@ -294,7 +293,7 @@ func (r *rangeRequester) request(ctx context.Context) (err error) {
 func (r *rangeRequester) sharedRoom() int {
 	room := maxWindow
 	for name, n := range r.nodes {
-		if n.load > 0 && n.patience == 1 && r.tick-n.heardAt <= min(r.timeout(name), ticksPerAsk) {
+		if n.load > 0 && n.timeoutFactor == 1 && r.tick-n.heardAt <= min(r.timeout(name), ticksPerAsk) {
 			room -= n.load
 		}
 	}
@@ -462,7 +461,7 @@ func (r *rangeRequester) finishedRepair() bool {
 		return false
 	}
 	for _, n := range r.nodes {
-		if n.patience == 1 && len(n.ready)+len(n.wanted)+len(n.inFlight) > 0 {
+		if n.timeoutFactor == 1 && len(n.ready)+len(n.wanted)+len(n.inFlight) > 0 {
 			return false
 		}
 	}

@@ -10,7 +10,7 @@ import (
 
 // undeliveredEvent is an event that the node has, and for which the fold holds only a mark because every resend failed.
 type undeliveredEvent struct {
-	source
+	nodeTenant
 	run, branch, lsn int64
 	runName, ulid    string
 }

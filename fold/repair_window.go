@@ -14,10 +14,10 @@ const (
 	// requests.
 	maxWindow = 512
 
-	initialWindow = 64
-	minWindow     = 8
-	maxPieceLSNs  = 128 // a longer range is requested in pieces
-	maxSilence    = 32  // a node's timeout doubles up to this multiple of its initial value
+	initialWindow    = 64
+	minWindow        = 8
+	maxPieceLSNs     = 128 // a longer range is requested in pieces
+	maxTimeoutFactor = 32  // a node's timeout doubles up to this multiple of its initial value
 )
 
 // wantedRange is the part of a missing range that has yet to be requested.
@@ -47,20 +47,20 @@ type nodeQueue struct {
 	inFlight []request     // oldest first
 	connects int           // presence.connects when the node's runs were last woken
 
-	load      int     // total cost of inFlight
-	window    float64 // limit for load
-	threshold float64 // above this, the window grows slowly
-	requests  int64   // number of the last request
-	answered  int64   // highest number of an answered request
-	heardAt   int     // tick of the last reply message, or of the request that ended an idle period
-	patience  int     // multiplies the timeout; doubles while the node stays silent
+	load          int     // total cost of inFlight
+	window        float64 // limit for load
+	threshold     float64 // above this, the window grows slowly
+	requests      int64   // number of the last request
+	answered      int64   // highest number of an answered request
+	heardAt       int     // tick of the last reply message, or of the request that ended an idle period
+	timeoutFactor int     // multiplies the timeout; doubles while the node stays silent
 }
 
 func newNodeQueue(connects int) *nodeQueue {
-	return &nodeQueue{connects: connects, window: initialWindow, threshold: maxWindow, patience: 1}
+	return &nodeQueue{connects: connects, window: initialWindow, threshold: maxWindow, timeoutFactor: 1}
 }
 
-func (n *nodeQueue) heard(tick int) { n.heardAt, n.patience = tick, 1 }
+func (n *nodeQueue) heard(tick int) { n.heardAt, n.timeoutFactor = tick, 1 }
 
 // take moves the next piece of the first wanted range to inFlight, if room and the window allow. The rest of the range
 // goes to the back, so that a long range does not delay short ones.
@@ -129,7 +129,7 @@ func (n *nodeQueue) shrink() { n.window = max(n.window/2, minWindow) }
 // expire removes and returns the ranges whose replies are overdue. Nodes reply in order, so a request is lost if a
 // later one was answered. Otherwise the fold waits as long as anything arrives, because the link may be slow.
 func (n *nodeQueue) expire(tick, timeout int) (lost []wantedRange) {
-	silent := len(n.inFlight) > 0 && tick-n.heardAt > timeout*n.patience
+	silent := len(n.inFlight) > 0 && tick-n.heardAt > timeout*n.timeoutFactor
 	n.inFlight = slices.DeleteFunc(n.inFlight, func(q request) bool {
 		overdue := silent || q.number < n.answered && tick-q.sentAt > timeout
 		if overdue {
@@ -142,7 +142,7 @@ func (n *nodeQueue) expire(tick, timeout int) (lost []wantedRange) {
 	if silent {
 		lost = append(lost, n.wanted...)
 		n.wanted = nil
-		n.patience = min(2*n.patience, maxSilence)
+		n.timeoutFactor = min(2*n.timeoutFactor, maxTimeoutFactor)
 	}
 
 	if len(lost) > 0 {

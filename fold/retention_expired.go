@@ -20,7 +20,7 @@ import (
 // keepExpired treats the expired branches of a run as if the complete heads of a restored node had listed them. A
 // branch that is already undone stays so: Heads.Expired passes the branches that a restore has discarded once later
 // runs expire.
-func (r *settledRun) keepExpired(ctx context.Context, tx *sqlite.Tx, listing *headsListing) (kept bool, err error) {
+func (r *runVisibility) keepExpired(ctx context.Context, tx *sqlite.Tx, listing *headsListing) (kept bool, err error) {
 	for _, b := range r.branches {
 		mayHaveExpired := b.owner == listing.owner && b.ulid <= listing.expired
 		if b.surviving || b.epoch >= b.latest || !mayHaveExpired || b.stored.undone == 0 {

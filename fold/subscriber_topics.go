@@ -78,8 +78,8 @@ type messageFilter struct {
 	s        *Subscriber
 	throttle retry.Throttle
 	// named holds the nodes that have sent heads on a named topic, and their presence.connects at that time. Until such
-	// a node reconnects, it answers this fold there. Legacy heads in its name are therefore meant for an earlier fold,
-	// or forged.
+	// a node reconnects, it answers this fold there. Legacy heads in its name are therefore meant for a 0.1.0 fold, or
+	// forged.
 	named map[string]int
 }
 

@@ -8,7 +8,7 @@ import (
 	"postrider/internal/record/control"
 )
 
-// The session may still have every filter of an earlier version that consumed all partitions.
+// The session may still have every filter of a 0.1.0 fold that consumed all partitions.
 func TestAtMost50Subscriptions(t *testing.T) {
 	t.Parallel()
 	f, topics := openNew(t, Options{}), record.Topics{}

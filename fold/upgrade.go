@@ -8,8 +8,8 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// backfillIdentitySQL fills the tables that version 4 added from the branches that an earlier version stored. Earlier
-// versions took every higher epoch for a restore. Only the restores with evidence are entered here, so the histories
+// backfillIdentitySQL fills the tables that schema version 4 added from the branches that 0.1.0 stored. That
+// release took every higher epoch for a restore. Only the restores with evidence are entered here, so the histories
 // that were hidden without evidence become visible again.
 var backfillIdentitySQL = `
 	INSERT INTO epoch (node, db, epoch, owner, latest)
@@ -109,8 +109,7 @@ const newFeedSQL = `
 		0 AS forgets,
 		0 AS forgotten`
 
-// queueAllOnce queues a gap check for every run after an upgrade. Earlier versions did not check the runs that they
-// hid.
+// queueAllOnce queues a gap check for every run after an upgrade. 0.1.0 did not check the runs that it hid.
 func queueAllOnce(ctx context.Context, tx *sqlite.Tx) error {
 	n, _, err := tx.Exec(ctx, "UPDATE meta SET doubted = 1 WHERE id = 1 AND doubted = 0")
 	if err != nil || n == 0 {
