@@ -32,3 +32,17 @@
 //     Verify.
 //   - A malformed message never blocks valid events. It is stored separately, counted and acknowledged.
 package fold
+
+// The prefix of a file names its job:
+//
+//	apply       parses messages, and stores a batch in one transaction
+//	feed        decides which events are visible, and writes and reads the change feed
+//	monitor     tracks node presence, reports missing events, and sends confirmations to the nodes
+//	query       reads runs, events, branches, nodes and gaps
+//	repair      finds gaps, and requests heads and resends
+//	retention   prunes old events, and forgets expired runs
+//	subscriber  runs the broker session
+//	verify      checks the stored events, alone or against a node's database
+//
+// fold.go opens the database, upgrade.go fills the tables of newer schema versions, and lineage.go reads the histories
+// of a run. subscriber_legacy.go has the functions that serve only 0.1.0 nodes.

@@ -228,3 +228,31 @@ func readFeedBranch(ctx context.Context, tx *sqlite.Snapshot, id int64) (*feedBr
 		id, int64(unbounded)).
 		Scan(&b.names.Tenant, &b.names.Node, &b.names.Database, &b.names.Run, &b.names.Branch, &b.lo, &b.hi, &b.undone)
 }
+
+// CatchUp is like Follow, but returns once it has passed every change that the feed had when CatchUp was called.
+func (f *Fold) CatchUp(ctx context.Context, after Cursor, handle func([]Change) error) error {
+	last, err := f.LastCursor(ctx)
+	if err != nil {
+		return err
+	}
+	end, err := last.parse()
+	if err != nil {
+		return err
+	}
+
+	for reached := (position{seq: -1}); reached.seq < end.seq; {
+		list, err := f.Changes(ctx, after, followPage)
+		if err != nil || len(list) == 0 {
+			return err
+		}
+
+		after = list[len(list)-1].Cursor
+		if err := handle(list); err != nil {
+			return err
+		}
+		if reached, err = after.parse(); err != nil {
+			return err
+		}
+	}
+	return nil
+}

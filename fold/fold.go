@@ -182,3 +182,21 @@ func (f *Fold) snapshot(ctx context.Context, read func(tx *sql.Tx) error) error 
 	}
 	return errors.Join(read(tx), tx.Rollback())
 }
+
+// Check returns an error if the path no longer refers to the database file that was opened. Further writes would be
+// lost.
+func (f *Fold) Check() error { return f.store.Check() }
+
+// Health returns an error if the database cannot be read or its writer has stalled.
+func (f *Fold) Health(ctx context.Context) error { return f.store.Health(ctx) }
+
+// SampleSize stores the size of the database once an hour, for Growth. It returns nil when ctx ends.
+func (f *Fold) SampleSize(ctx context.Context) error { return f.store.SampleSize(ctx, f.log) }
+
+// Growth reports how fast the database has grown recently, and how much space it has left.
+func (f *Fold) Growth(ctx context.Context) (sqlite.Growth, error) { return f.store.Growth(ctx) }
+
+// Examine checks the schema and the integrity of the database. The integrity check stops early when reading is done.
+func (f *Fold) Examine(ctx, reading context.Context) (sqlite.Examination, error) {
+	return f.store.Examine(ctx, reading, schema(f.name))
+}

@@ -5,10 +5,46 @@ import (
 	"database/sql"
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
+	"postrider/internal/record"
 	"postrider/internal/sqlite"
 )
+
+// Event is a row of the view events. Tenant, Node, Run, Branch and LSN identify it.
+type Event struct {
+	Tenant, Node string
+	Database     string // see Database.ID
+	Run, Branch  string
+	LSN, Step    int64
+	Type         string
+	Subject      string    // empty if the event has none
+	Time         time.Time // when the agent returned the event, by the node's clock
+	Correlation  string    // empty if the event has none
+	Data         []byte    // JSON, exactly as the agent wrote it
+}
+
+// AppendJSON appends an object with the columns of the view events to dst. The data is copied byte for byte.
+func (e *Event) AppendJSON(dst []byte) []byte { return append(e.appendMembers(append(dst, '{')), '}') }
+
+func (e *Event) appendMembers(dst []byte) []byte {
+	dst = strconv.AppendInt(append(e.appendBranchMembers(dst), `,"lsn":`...), e.LSN, 10)
+	dst = strconv.AppendInt(append(dst, `,"step":`...), e.Step, 10)
+	dst = appendString(append(dst, `,"type":`...), e.Type)
+	dst = appendString(append(dst, `,"subject":`...), e.Subject)
+	dst = record.AppendTime(append(dst, `,"time":"`...), e.Time.UnixMicro())
+	dst = appendString(append(dst, `","correlation":`...), e.Correlation)
+	return append(append(dst, `,"data":`...), e.Data...)
+}
+
+func (e *Event) appendBranchMembers(dst []byte) []byte {
+	dst = appendString(append(dst, `"tenant":`...), e.Tenant)
+	dst = appendString(append(dst, `,"node":`...), e.Node)
+	dst = appendString(append(dst, `,"database":`...), e.Database)
+	dst = appendString(append(dst, `,"run":`...), e.Run)
+	return appendString(append(dst, `,"branch":`...), e.Branch)
+}
 
 // EventFilter selects events. A field with its zero value selects all.
 type EventFilter struct {
@@ -173,41 +209,6 @@ func (p *eventPage) readBranches(
 		err := p.read(ctx, tx, query, e.Tenant, e.Node, e.Database, q.Run, e.Branch,
 			b.id, b.lo, b.hi, q.Type, since, until)
 		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// txQuerier lets sqlite.EachRow read from a transaction of Fold.snapshot.
-type txQuerier struct{ tx *sql.Tx }
-
-func (q txQuerier) Query(ctx context.Context, query string, args ...any) (*sql.Rows, error) {
-	return q.tx.QueryContext(ctx, query, args...)
-}
-
-// CatchUp is like Follow, but returns once it has passed every change that the feed had when CatchUp was called.
-func (f *Fold) CatchUp(ctx context.Context, after Cursor, handle func([]Change) error) error {
-	last, err := f.LastCursor(ctx)
-	if err != nil {
-		return err
-	}
-	end, err := last.parse()
-	if err != nil {
-		return err
-	}
-
-	for reached := (position{seq: -1}); reached.seq < end.seq; {
-		list, err := f.Changes(ctx, after, followPage)
-		if err != nil || len(list) == 0 {
-			return err
-		}
-
-		after = list[len(list)-1].Cursor
-		if err := handle(list); err != nil {
-			return err
-		}
-		if reached, err = after.parse(); err != nil {
 			return err
 		}
 	}

@@ -208,11 +208,9 @@ func (f *Fold) Tenants(ctx context.Context, limit int) ([]string, error) {
 		limit)
 }
 
-// names returns the only column of a query.
-func (f *Fold) names(ctx context.Context, operation, query string, args ...any) (names []string, err error) {
-	err = sqlite.EachRow(ctx, f.store, operation, query, args, func(rows *sql.Rows) error {
-		names = append(names, "")
-		return rows.Scan(&names[len(names)-1])
-	})
-	return names, err
+// RunNames returns up to limit distinct names of a tenant's runs that start with prefix, in ascending order.
+func (f *Fold) RunNames(ctx context.Context, tenant, prefix string, limit int) (names []string, err error) {
+	return f.names(ctx, "list runs",
+		"SELECT DISTINCT name FROM run WHERE tenant = ? AND name >= ? AND name < ? ORDER BY name LIMIT ?",
+		tenant, prefix, prefix+"\U0010ffff", limit)
 }

@@ -1,12 +1,13 @@
 package fold
 
 import (
+	"context"
+	"database/sql"
+	"fmt"
 	"io"
 	"strconv"
-	"strings"
 	"time"
 
-	"postrider/internal/rawjson"
 	"postrider/internal/record"
 )
 
@@ -93,10 +94,112 @@ func (s *Shown) WriteJSON(w io.Writer) error {
 	return err
 }
 
-// appendString is rawjson.AppendPrintable for a string, with a fast path for one that needs no escapes.
-func appendString(dst []byte, s string) []byte {
-	if !strings.ContainsFunc(s, func(r rune) bool { return r < ' ' || r > '~' || r == '"' || r == '\\' }) {
-		return append(append(append(dst, '"'), s...), '"')
+// Show returns a run's live lineage up to its first gap. If node is empty and several nodes have a run with that name,
+// the error wraps an *AmbiguousError. If the fold has received nothing about the run, the error wraps ErrNotFound.
+//
+// If the name was used more than once on the node, Show returns the history with the newest event; see Shown.Histories.
+func (f *Fold) Show(ctx context.Context, tenant, run, node string) (*Shown, error) {
+	return f.ShowHistory(ctx, tenant, run, node, 0)
+}
+
+// ShowHistory is like Show, but selects a history by its History.Number. The number 0 selects the same history as Show.
+func (f *Fold) ShowHistory(ctx context.Context, tenant, run, node string, number int) (*Shown, error) {
+	s := &Shown{Tenant: tenant, Run: run}
+	err := f.snapshot(ctx, func(tx *sql.Tx) error {
+		id, err := findRun(ctx, tx, s, node)
+		if err != nil {
+			return err
+		}
+		segments, err := s.selectHistory(ctx, tx, id, number)
+		if err != nil {
+			return err
+		}
+
+		if err := s.readLineage(ctx, tx, segments); err != nil {
+			return err
+		}
+		for _, p := range segments {
+			if err := s.readHoles(ctx, tx, p); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, fmt.Errorf("show run %s of tenant %s: %w", run, tenant, err)
 	}
-	return rawjson.AppendPrintable(dst, s)
+	return s, nil
+}
+
+// readLineage fills s with the events of a lineage up to the first gap.
+func (s *Shown) readLineage(ctx context.Context, tx *sql.Tx, segments []segment) error {
+	for i := range segments {
+		s.Branch = segments[len(segments)-1].ulid
+		if p := segments[i]; p.pruned > p.lo && p.hi > p.lo {
+			s.PrunedLSN = min(p.pruned, p.hi)
+		}
+		if more, err := s.readSegment(ctx, tx, segments, i); err != nil || !more {
+			return err
+		}
+	}
+	return nil
+}
+
+// readSegment appends the events of segments[i] to s. more is false if it stopped at a gap.
+func (s *Shown) readSegment(ctx context.Context, tx *sql.Tx, segments []segment, i int) (more bool, err error) {
+	p := segments[i]
+	rows, err := tx.QueryContext(ctx, `
+		SELECT lsn, prevlsn, type, data, subject, occurred_us
+		FROM record
+		WHERE branch = ? AND shown = 1 AND lsn > ? AND lsn <= ?
+		ORDER BY lsn`,
+		p.branch, p.lo, p.hi)
+	if err != nil {
+		return false, err
+	}
+	defer rows.Close()
+
+	for rows.Next() {
+		r := ShownRecord{Branch: p.ulid}
+		var prev int64
+		if err := rows.Scan(&r.LSN, &prev, &r.Type, &r.Data, &r.Subject, (*storedTime)(&r.Time)); err != nil {
+			return false, err
+		}
+
+		if prev != s.LSN {
+			in, err := isWaived(ctx, tx, segments, prev)
+			if err != nil || !in {
+				return false, err
+			}
+		}
+
+		s.Records = append(s.Records, r)
+		s.LSN = r.LSN
+	}
+	return true, rows.Err()
+}
+
+// readHoles appends the holes of segment p to s, and merges adjacent or overlapping holes. Call it in lineage order.
+func (s *Shown) readHoles(ctx context.Context, tx *sql.Tx, p segment) error {
+	rows, err := tx.QueryContext(ctx,
+		"SELECT max(lo, ?2 + 1) AS a, min(hi, ?3) AS z FROM hole WHERE branch = ?1 AND a <= z ORDER BY lo",
+		p.branch, p.lo, p.hi)
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+
+	for rows.Next() {
+		var lo, hi int64
+		if err := rows.Scan(&lo, &hi); err != nil {
+			return err
+		}
+
+		if last := len(s.Holes) - 1; last >= 0 && lo-1 <= s.Holes[last][1] {
+			s.Holes[last][1] = max(s.Holes[last][1], hi)
+		} else {
+			s.Holes = append(s.Holes, [2]int64{lo, hi})
+		}
+	}
+	return rows.Err()
 }

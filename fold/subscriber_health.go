@@ -2,7 +2,6 @@ package fold
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"strings"
 	"sync"
@@ -76,10 +75,3 @@ func (s *Subscriber) Health() (trouble string, err error) {
 func (s *Subscriber) CheckProgress() error {
 	return cmp.Or(s.health.loop.Check("the fold"), s.fold.store.CheckProgress())
 }
-
-// Check returns an error if the path no longer refers to the database file that was opened. Further writes would be
-// lost.
-func (f *Fold) Check() error { return f.store.Check() }
-
-// Health returns an error if the database cannot be read or its writer has stalled.
-func (f *Fold) Health(ctx context.Context) error { return f.store.Health(ctx) }

@@ -19,14 +19,6 @@ func headsFilters(o SubscriberOptions) []string {
 	return filters
 }
 
-// headsAlternatives returns the named and the legacy heads filters, of which a broker's ACL need allow only one set.
-func headsAlternatives(o SubscriberOptions) (either [2][]string) {
-	if filters := headsFilters(o); len(filters) > 1 {
-		either = [2][]string{filters[:1], filters[1:]}
-	}
-	return either
-}
-
 // readsTopics returns the value of control.Sync.Topics for this fold.
 func (s *Subscriber) readsTopics() string {
 	if s.o.Topics.NoLegacy {
