@@ -76,6 +76,7 @@ func (f *Fold) Apply(ctx context.Context, arrived []Arrived) (Result, error) {
 		if b.feed, err = f.beginFeed(ctx, tx); err != nil {
 			return err
 		}
+
 		if err := b.apply(ctx, tx, arrived); err != nil {
 			return err
 		}

@@ -63,6 +63,7 @@ func (b *batch) confirm(
 	if c.hash != nil {
 		hash = c.hash
 	}
+
 	_, _, err := tx.Exec(ctx, `
 		INSERT INTO confirmed (branch, hi, epoch, lo, occurred_us, hash)
 		VALUES (?, ?, ?, ?, ?, ?)

@@ -64,6 +64,7 @@ func (f *Fold) Changes(ctx context.Context, after Cursor, limit int) (list []Cha
 			if e.Op == Retract && e.ToLSN == 0 {
 				return true
 			}
+
 			e.Cursor = feed.at(e.seq, e.steadyUS).cursor()
 			return page.add(&e.Change)
 		})

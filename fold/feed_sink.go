@@ -85,6 +85,7 @@ func readUpdates(
 		if current {
 			p.Seqs = append(p.Seqs, e.seq)
 		}
+
 		examined++
 		return failed == nil && (!current || page.add(&e.Change)) && examined < limit
 	})

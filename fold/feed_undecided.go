@@ -94,6 +94,7 @@ func (w *feedWriter) touchDecidable(ctx context.Context, tx *sqlite.Tx) error {
 		if err != nil {
 			return err
 		}
+
 		for _, run := range runs {
 			w.touch(run)
 		}

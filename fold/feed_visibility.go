@@ -73,6 +73,7 @@ func (w *feedWriter) updateVisibility(ctx context.Context, tx *sqlite.Tx, id int
 		if err := listing.read(ctx, tx, id); err != nil {
 			return err
 		}
+
 		kept, err := run.keepExpired(ctx, tx, &listing)
 		if err != nil {
 			return err
@@ -173,6 +174,7 @@ func (r *runVisibility) limits(
 				limit = b.stored.undone
 				undecided = true
 			}
+
 			limits[b] = max(limits[b], limit)
 			heads[b] = head
 			b.owner = cmp.Or(b.owner, l.owner)

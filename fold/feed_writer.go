@@ -105,6 +105,7 @@ func (f *Fold) beginFeed(ctx context.Context, tx *sqlite.Tx) (*feedWriter, error
 		regrouped: map[int64]bool{},
 		decide:    map[nodePartition]bool{},
 	}
+
 	err := tx.Get(ctx, "SELECT version, forgets, last_seq FROM feed WHERE id = 1", nil, &w.version, &w.forgets, &w.seq)
 	if err != nil {
 		return nil, fmt.Errorf("read the position of the change feed: %w", err)

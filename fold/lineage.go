@@ -121,6 +121,7 @@ func (l *lineage) addAncestors(ctx context.Context, tx sqlite.ContextQuerier) er
 		if p.gen >= child.gen { // rules out cycles
 			break
 		}
+
 		l.segments = append(l.segments, p)
 		child = p
 	}

@@ -39,6 +39,7 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 		undelivered: gauge("undelivered_events",
 			"Events for which the fold has only a mark, because the broker does not deliver them."),
 	}
+
 	if reg == nil {
 		return m, nil
 	}

@@ -77,6 +77,7 @@ func (f *Fold) storeAlarms(ctx context.Context, old, current alarmTable) error {
 			if stored, ok := old[key]; ok && stored == row {
 				continue
 			}
+
 			_, _, err := tx.Exec(ctx,
 				"INSERT OR REPLACE INTO alarm (node, tenant, kind, ship_seq, accepted) VALUES (?, ?, ?, ?, ?)",
 				key.node, key.tenant, key.kind, row.shipSeq, bit(row.accepted))

@@ -44,6 +44,7 @@ func (t *storedTime) Scan(value any) (err error) {
 	default:
 		err = fmt.Errorf("%T is not a time", value)
 	}
+
 	*t = storedTime(parsed)
 	return err
 }

@@ -161,6 +161,7 @@ func (all *Branches) read(ctx context.Context, tx *sql.Tx, run int64) error {
 		if err != nil {
 			return err
 		}
+
 		all.Branches = append(all.Branches, b)
 	}
 	return rows.Err()
@@ -207,6 +208,7 @@ func (b *Branch) read(ctx context.Context, tx *sql.Tx, branch int64, state func(
 		default:
 			b.Abandoned++
 		}
+
 		b.Records = append(b.Records, r)
 	}
 	return rows.Err()

@@ -125,10 +125,12 @@ func (p *eventPage) read(ctx context.Context, tx *sql.Tx, query string, args ...
 		&e.Tenant, &e.Node, &e.Database, &e.Run, &e.Branch, &e.LSN,
 		&e.Step, &e.Type, &e.Subject, (*storedTime)(&e.Time), &e.Correlation, &e.Data,
 	}
+
 	for !p.full() && rows.Next() {
 		if err := rows.Scan(dest...); err != nil {
 			return err
 		}
+
 		p.list = append(p.list, e)
 		p.bytes += len(e.Data) + len(e.Type) + len(e.Subject) + len(e.Correlation)
 	}

@@ -95,6 +95,7 @@ func (l *lineage) eachGap(ctx context.Context, tx *sql.Tx, add func(branch strin
 		if err != nil {
 			return err
 		}
+
 		for _, g := range gaps {
 			if err := addUnlessWaived(p.ulid, g); err != nil {
 				return err

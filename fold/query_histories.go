@@ -67,6 +67,7 @@ func (s *Shown) selectHistory(ctx context.Context, tx *sql.Tx, run int64, number
 		if err != nil {
 			return nil, err
 		}
+
 		s.Histories = append(s.Histories, History{
 			Number: i + 1,
 			DB:     list[i].owner,
@@ -91,6 +92,7 @@ func newestHistory(list []History) int {
 		if seen[h.DB] || h.Newest.IsZero() {
 			continue
 		}
+
 		seen[h.DB] = true
 		if h.Newest.After(best.Newest) {
 			best = h

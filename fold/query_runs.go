@@ -47,6 +47,7 @@ func (f *Fold) Runs(ctx context.Context, q RunFilter, after *RunInfo, limit int)
 				queued[b.id] = b.queued
 				list = append(list, RunInfo{Tenant: b.Tenant, Node: b.Node, Run: b.Run})
 			}
+
 			list[len(list)-1].add(&b)
 			return err
 		})
@@ -58,6 +59,7 @@ func (f *Fold) Runs(ctx context.Context, q RunFilter, after *RunInfo, limit int)
 			if !queued[id] {
 				continue
 			}
+
 			list[i].Missing, list[i].Parked, err = examineRun(ctx, tx, id)
 			if err != nil {
 				return err

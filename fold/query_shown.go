@@ -68,6 +68,7 @@ func (s *Shown) AppendJSON(dst []byte) []byte {
 	if s.PrunedLSN > 0 {
 		dst = strconv.AppendInt(append(dst, `,"pruned_lsn":`...), s.PrunedLSN, 10)
 	}
+
 	if len(s.Histories) > 0 {
 		dst = strconv.AppendInt(append(dst, `,"history":`...), int64(s.History), 10)
 		separator := `,"histories":[`

@@ -251,6 +251,7 @@ func (r *headsRequester) queueRound(ctx context.Context) error {
 	if !r.nextRoundIsFull() {
 		r.queueChecks(tenants)
 	}
+
 	for _, tenant := range tenants {
 		r.cover(tenant)
 	}

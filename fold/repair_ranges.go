@@ -255,6 +255,7 @@ func (r *rangeRequester) request(ctx context.Context) (err error) {
 		if n.load > int(n.window)*3/4 { // wait for enough room to fill some messages
 			continue
 		}
+
 		for checks := 0; room > 0 && err == nil; {
 			if len(n.ready) > 0 && len(n.wanted) < checksPerQuery/4 {
 				checks++
@@ -262,6 +263,7 @@ func (r *rangeRequester) request(ctx context.Context) (err error) {
 					r.stepSoon()
 					break
 				}
+
 				runs := n.ready[:min(len(n.ready), checksPerQuery)]
 				n.ready = n.ready[len(runs):]
 				err = r.check(ctx, runs)
@@ -325,6 +327,7 @@ func (r *rangeRequester) check(ctx context.Context, runs []*openRun) error {
 			lossy[run.node] = true
 		}
 	}
+
 	for node := range lossy {
 		r.nodes[node].shrink()
 	}
@@ -364,6 +367,7 @@ func (r *rangeRequester) updateStates(run *openRun, missing []missingRange) (fai
 				}
 			}
 		}
+
 		s.requested = false
 		s.answered = false
 		run.states[i] = s

@@ -70,6 +70,7 @@ func (f *Fold) forgetRuns(ctx context.Context, runs []int64, steadyUS int64) err
 			if len(branches) == 0 {
 				continue
 			}
+
 			if err := deleteBranches(ctx, tx, run, branches); err != nil {
 				return err
 			}

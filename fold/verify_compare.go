@@ -316,6 +316,7 @@ func (c *Comparer) Branch(b *record.Branch) error {
 		if err != nil {
 			return err
 		}
+
 		held = h.record
 		if h.known && (held.Parent != b.Parent || held.ForkLSN != b.ForkLSN) {
 			c.addDifference("lineage", b.Key, 0, "fork")
@@ -350,6 +351,7 @@ func (c *Comparer) Event(r *record.Record, dead bool) error {
 	for len(c.pruned) > 0 && c.pruned[0].lo > r.LSN {
 		c.pruned = c.pruned[1:]
 	}
+
 	if c.event == nil || c.event.LSN < r.LSN {
 		switch {
 		case len(c.pruned) > 0 && c.pruned[0].hi >= r.LSN:
