@@ -14,7 +14,7 @@ import (
 	"testing"
 )
 
-func TestGoAPI(t *testing.T) {
+func TestPinGoAPI(t *testing.T) {
 	t.Parallel()
 	dir := sourceDir(t)
 	for _, r := range releases {
@@ -121,6 +121,8 @@ func (a *api) describe(t types.Type) string {
 		return "*" + a.describe(t.Elem())
 	case *types.Slice:
 		return "[]" + a.describe(t.Elem())
+	case *types.Array:
+		return fmt.Sprintf("[%d]%s", t.Len(), a.describe(t.Elem()))
 	case *types.Map:
 		return "map[" + a.describe(t.Key()) + "]" + a.describe(t.Elem())
 	case *types.Chan:

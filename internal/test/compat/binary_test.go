@@ -11,11 +11,12 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	"postrider/internal/mqtt/devbroker"
+	"postrider/internal/test/bintest"
 	"postrider/internal/test/testkit"
 )
 
@@ -25,41 +26,7 @@ const (
 	foldDB = "postrider.fold.db"
 )
 
-// buildDir holds the binaries of one test run.
-var buildDir string
-
-func TestMain(m *testing.M) {
-	var err error
-	if buildDir, err = os.MkdirTemp("", "postrider-compat-"); err != nil {
-		panic(err)
-	}
-	defer os.RemoveAll(buildDir)
-	m.Run()
-}
-
-// build compiles a binary at most once per test run.
-type build struct {
-	once sync.Once
-	path string
-}
-
-var currentBuild build
-
-// in returns the binary, set up to run in dir. The first call compiles the module that source returns.
-func (b *build) in(t testing.TB, dir string, source func(testing.TB) string) binary {
-	t.Helper()
-	b.once.Do(func() {
-		out, err := os.MkdirTemp(buildDir, "")
-		must(t, err)
-		// These flags affect only linking, so compiled packages are shared with other builds.
-		must(t, runTool(source(t), "go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", out, "."))
-		b.path = filepath.Join(out, "postrider")
-	})
-	if b.path == "" {
-		t.Fatal("the build failed in another test")
-	}
-	return binary{t, b.path, dir}
-}
+func TestMain(m *testing.M) { bintest.Main(m) }
 
 func runTool(dir, name string, args ...string) error {
 	cmd := exec.Command(name, args...)
@@ -70,8 +37,15 @@ func runTool(dir, name string, args ...string) error {
 	return nil
 }
 
-// current returns the binary under test.
-func current(t testing.TB, dir string) binary { return currentBuild.in(t, dir, sourceDir) }
+// current returns the binary under test: this tree's, or with -pin that release's.
+func current(t testing.TB, dir string) binary {
+	t.Helper()
+	if *pin != "" {
+		return pinned(t).in(t, dir)
+	}
+	must(t, trackSource())
+	return binary{t, bintest.Path(t), dir}
+}
 
 // binary runs one version of postrider in one directory. Its methods split command lines at spaces.
 type binary struct {
@@ -79,7 +53,7 @@ type binary struct {
 	path, dir string
 }
 
-// command inherits no POSTRIDER_ variables, and finds testdata/compat/agent.sh in PATH.
+// command inherits no POSTRIDER_ variables, and finds the scripts of testdata/compat in PATH.
 func (b binary) command(ctx context.Context, args []string, env ...string) *exec.Cmd {
 	agents, err := filepath.Abs(repoRoot + "/testdata/compat")
 	must(b.t, err)
@@ -126,6 +100,20 @@ func (b binary) expect(line string, want ...string) {
 			b.t.Errorf("%s: no %s in %s", line, w, out)
 		}
 	}
+}
+
+// awaitOutput repeats a command until its output contains want.
+func (b binary) awaitOutput(line, want string) {
+	b.t.Helper()
+	testkit.EventuallyEvery(b.t, 100*time.Millisecond, line+" to print "+want, func() bool {
+		return strings.Contains(b.try(strings.Fields(line)).stdout, want)
+	})
+}
+
+// write creates a file in the binary's directory.
+func (b binary) write(name, text string) {
+	b.t.Helper()
+	writeFile(b.t, filepath.Join(b.dir, name), text)
 }
 
 // emit has agent a, which must be agent.sh, commit one step per name, each with an event that has the name as its data.
@@ -216,8 +204,18 @@ func (p *process) stop() {
 	}
 }
 
-// request sends "METHOD /path" with a JSON body and headers of the form "Name: value".
+// request is send, but also reads the whole body.
 func (p *process) request(route, body string, headers ...string) (*http.Response, string) {
+	p.t.Helper()
+	res := p.send(route, body, headers...)
+	defer res.Body.Close()
+	text, err := io.ReadAll(res.Body)
+	must(p.t, err)
+	return res, string(text)
+}
+
+// send sends "METHOD /path" with a JSON body and headers of the form "Name: value". It follows no redirect.
+func (p *process) send(route, body string, headers ...string) *http.Response {
 	p.t.Helper()
 	method, path, _ := strings.Cut(route, " ")
 	req, err := http.NewRequestWithContext(p.t.Context(), method, p.url+path, strings.NewReader(body))
@@ -229,12 +227,14 @@ func (p *process) request(route, body string, headers ...string) (*http.Response
 			req.Header.Set(name, value)
 		}
 	}
-	res, err := (&http.Client{Timeout: testkit.Timeout}).Do(req)
+
+	client := http.Client{
+		Timeout:       testkit.Timeout,
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
+	res, err := client.Do(req)
 	must(p.t, err)
-	defer res.Body.Close()
-	text, err := io.ReadAll(res.Body)
-	must(p.t, err)
-	return res, string(text)
+	return res
 }
 
 // startBroker returns the address of a new in-process broker.

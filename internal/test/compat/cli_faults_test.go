@@ -13,9 +13,11 @@ import (
 
 // These tests take too much processor time for the default run.
 
-func TestJSONLinesOutput(t *testing.T) { testOutput(t, "jsonl") }
+func TestPinJSONLinesOutput(t *testing.T) { testOutput(t, "jsonl") }
 
-func TestDemoJSONOutput(t *testing.T) {
+func TestPinOperatorJSONLines(t *testing.T) { testOperatorOutput(t, "jsonl") }
+
+func TestPinDemoJSONOutput(t *testing.T) {
 	t.Parallel()
 	var f facts
 	f.addJSON(t, "demo", current(t, t.TempDir()).run("demo --keep -o json"))
@@ -25,21 +27,33 @@ func TestDemoJSONOutput(t *testing.T) {
 // The commands below change nothing. A command reads a variable if an invalid value changes its result.
 func TestEnvironmentVariables(t *testing.T) {
 	t.Parallel()
-	b, broker := loadFixtures(t).upgrade(), " --broker "+mqtttest.Port(t)
+	b, broker := v010.loadFixtures(t).upgrade(), " --broker "+mqtttest.Port(t)
 	const noDB = " --db missing/x.db --listen off"
-	tested := []string{"help", "dir"} // --help has no variable
+	noVariable := []string{"help", "version", "status", "result", "error", "follow", "since", "until", "prefix"}
+	tested := []string{"dir", "approve", "idempotent"}
+
+	doctor := strings.Fields("doctor --db missing.db --tool t=exec:cat")
+	if r := b.try(doctor, "POSTRIDER_APPROVE=a", "POSTRIDER_IDEMPOTENT=i"); strings.Count(r.stdout, "matches no tool") != 2 {
+		t.Errorf("doctor ignores POSTRIDER_APPROVE or POSTRIDER_IDEMPOTENT: %v", r)
+	}
 	if r := b.try(strings.Fields("bench --for 100ms"), "POSTRIDER_DIR=missing"); r.code == 0 {
 		t.Error("bench ignores POSTRIDER_DIR")
 	}
 	for command, flags := range map[string]string{
 		"serve --agent a=go:counter" + noDB + broker: `node no-relay agent-procs step-timeout workers max-attempts on-exhausted max-continue
-			max-record route dedup-window keep-shipped keep-steps keep-for min-free-disk max-wal max-backlog token-file`,
+			max-record route dedup-window keep-shipped keep-steps keep-for min-free-disk max-wal max-backlog token-file
+			admin-token-file keep-finished keep-idle mcp-config schedule tls-cert tls-key
+			tool tool-concurrency tool-max-result tool-timeout`,
 		"relay" + noDB + broker: `broker-user broker-password-file broker-ca broker-cert broker-key broker-client-id on-poison public
-			subscribe receipt-timeout topic-root`,
+			subscribe receipt-timeout topic-root legacy-topics broker-alpn broker-keepalive broker-timeout
+			broker-in-cert broker-in-key broker-in-password-file broker-in-user
+			broker-max-inflight broker-max-inflight-bytes broker-max-rate`,
 		"relay" + noDB:                    "broker",
-		"fold" + noDB + broker:            "name partitions retry-marks",
+		"fold" + noDB + broker:            "name partitions retry-marks postgres",
 		"dev --agent invalid":             "mqtt listen",
-		"fold show unknown":               "db branches",
+		"fold show unknown":               "db branches history",
+		"backup " + foldDB:                "salvage",
+		"init " + foldDB:                  "lang",
 		"fold verify":                     "against",
 		"send unknown run":                "type id data in at wait timeout",
 		"runs show unknown":               "db tenant output log-level log-format",
@@ -67,8 +81,10 @@ func TestEnvironmentVariables(t *testing.T) {
 			tested = append(tested, flag)
 		}
 	}
-	for _, m := range regexp.MustCompile(` --(\S+)`).FindAllStringSubmatch(readFile(t, repoRoot+"/testdata/compat/0.1.0/commands.txt"), -1) {
-		if !slices.Contains(tested, m[1]) {
+
+	newest := releases[len(releases)-1]
+	for _, m := range regexp.MustCompile(` --(\S+)`).FindAllStringSubmatch(readFile(t, pinFile(newest.version, "commands.txt")), -1) {
+		if !slices.Contains(tested, m[1]) && !slices.Contains(noVariable, m[1]) {
 			t.Errorf("the variable of --%s is not tested", m[1])
 		}
 	}

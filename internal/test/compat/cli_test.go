@@ -15,16 +15,17 @@ import (
 )
 
 var (
-	helpFlag    = regexp.MustCompile(`(?m)^  (?:(-\w),|   ) (--[\w-]+)( \S+)?(.*(?:\n {8,}.*)*)`)
-	helpDefault = regexp.MustCompile(`\(default\s+(".*"|-?\d\S*|true|\[.*\])\)$`) // a value, not a description
-	helpAliases = regexp.MustCompile(`(?m)^Aliases:\n +(.*)`)
+	helpFlag     = regexp.MustCompile(`(?m)^  (?:(-\w),|   ) (--[\w-]+)( \S+)?(.*(?:\n {8,}.*)*)`)
+	helpDefault  = regexp.MustCompile(`\(default\s+(".*"|-?\d\S*|true|\[.*\])\)$`) // a value, not a description
+	helpQuantity = regexp.MustCompile(`\b\d[\w.]*`)
+	helpAliases  = regexp.MustCompile(`(?m)^Aliases:\n +(.*)`)
 )
 
-func TestCommandsAndFlags(t *testing.T) {
+func TestPinCommandsAndFlags(t *testing.T) {
 	t.Parallel()
 	b := current(t, t.TempDir())
 	global := parseFlags(b.run("--help"))
-	var f facts
+	var f, described facts
 	var visit func(parent []string, name string)
 	visit = func(parent []string, name string) {
 		path := append(slices.Clone(parent), name)
@@ -39,12 +40,13 @@ func TestCommandsAndFlags(t *testing.T) {
 				f.add("%s %s", command, flag)
 			}
 		}
+		described.addDescribedDefaults(command, help)
 		if m := helpAliases.FindStringSubmatch(help); m != nil {
 			for alias := range strings.SplitSeq(m[1], ", ") {
 				visit(parent, alias)
 			}
 		}
-		if len(path) > 2 || name == "help" { // the release has two levels of commands
+		if len(path) > 2 || name == "help" { // the releases have two levels of commands
 			return
 		}
 		// Shell completion lists subcommands however the help groups them.
@@ -56,6 +58,7 @@ func TestCommandsAndFlags(t *testing.T) {
 	}
 	visit(nil, "postrider")
 	checkPins(t, "commands.txt", f)
+	since(t, v020).checkPins(t, "described-defaults.txt", described)
 }
 
 // parseFlags describes each flag in a help text: its name, whether it takes a value, its default and its shorthand.
@@ -76,7 +79,17 @@ func parseFlags(help string) (f facts) {
 	return f
 }
 
-// plainValue spells a duration or size as the release's help does, so that a default is compared by its value.
+// addDescribedDefaults adds the quantities in each default that the help describes in words, which may change.
+func (f *facts) addDescribedDefaults(command, help string) {
+	for _, m := range helpFlag.FindAllStringSubmatch(help, -1) {
+		_, description, _ := strings.Cut(m[4], "(default:")
+		for _, quantity := range helpQuantity.FindAllString(description, -1) {
+			f.add("%s %s %s", command, m[2], quantity)
+		}
+	}
+}
+
+// plainValue spells a duration or size as the help of 0.1.0 does, so that a default is compared by its value.
 func plainValue(placeholder, value string) string {
 	if d, err := units.ParseDuration(value); placeholder == " DURATION" && err == nil {
 		return d.String()
@@ -87,30 +100,34 @@ func plainValue(placeholder, value string) string {
 	return value
 }
 
-func TestJSONOutput(t *testing.T) { testOutput(t, "json") }
+// addOutput runs a command once with each of the operands. The label is the command without them, so that several calls
+// add up to one description.
+func (f *facts) addOutput(t *testing.T, b binary, format, label string, operands ...string) {
+	t.Helper()
+	if operands == nil {
+		operands = []string{""}
+	}
+	for _, o := range operands {
+		r := b.try(strings.Fields(label + " " + o + " -o " + format))
+		if r.stdout == "" {
+			t.Errorf("%s %s printed nothing: %s", label, o, r.stderr)
+		}
+		for line := range strings.Lines(r.stdout) {
+			if format == "jsonl" && !json.Valid([]byte(line)) {
+				t.Errorf("%s %s: line is not one JSON value: %s", label, o, line)
+			}
+		}
+		f.addJSON(t, label, r.stdout)
+	}
+}
+
+func TestPinJSONOutput(t *testing.T) { testOutput(t, "json") }
 
 func testOutput(t *testing.T, format string) {
 	t.Parallel()
-	b := loadFixtures(t).upgrade()
+	b := v010.loadFixtures(t).upgrade()
 	var f facts
-	// The label is the command without its operands, so that several calls add up to one description.
-	add := func(label string, operands ...string) {
-		if operands == nil {
-			operands = []string{""}
-		}
-		for _, o := range operands {
-			r := b.try(strings.Fields(label + " " + o + " -o " + format))
-			if r.stdout == "" {
-				t.Errorf("%s %s printed nothing: %s", label, o, r.stderr)
-			}
-			for line := range strings.Lines(r.stdout) {
-				if format == "jsonl" && !json.Valid([]byte(line)) {
-					t.Errorf("%s %s: line is not one JSON value: %s", label, o, line)
-				}
-			}
-			f.addJSON(t, label, r.stdout)
-		}
-	}
+	add := func(label string, operands ...string) { f.addOutput(t, b, format, label, operands...) }
 	add("version")
 	add("bench", "--for 100ms")
 	add("doctor", "--agent a=go:counter")
@@ -153,9 +170,9 @@ func testOutput(t *testing.T, format string) {
 	checkPins(t, "output-"+format+".txt", f)
 }
 
-func TestExitCodes(t *testing.T) {
+func TestPinExitCodes(t *testing.T) {
 	t.Parallel()
-	b, closedPort := loadFixtures(t).upgrade(), mqtttest.Port(t)
+	b, closedPort := v010.loadFixtures(t).upgrade(), mqtttest.Port(t)
 	var f facts
 	add := func(situation string, commands ...string) {
 		for _, c := range commands {
@@ -185,7 +202,7 @@ func TestExitCodes(t *testing.T) {
 	checkPins(t, "exit-codes.txt", f)
 }
 
-func TestStepFrame(t *testing.T) {
+func TestPinStepFrame(t *testing.T) {
 	t.Parallel()
 	b := current(t, t.TempDir())
 	b.start("serve --no-relay --node n1 --agent a=exec:agent.sh --agent-procs 1 --max-attempts 2")

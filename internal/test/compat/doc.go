@@ -1,12 +1,16 @@
-// Package compat contains only tests. They check that programs, scripts and databases that worked with a released
-// version still work. The files in testdata/compat/VERSION record what it offers, one fact per line. A later
-// version may offer more, but may not remove or change anything.
+// Package compat contains only tests. They check that programs, scripts, peers and databases that worked with a released
+// version still work. The releases are listed in release_test.go.
 //
-// After extending a test, regenerate those files from the git history:
+// The text files in testdata/compat/VERSION record what that version offers, one fact per line. A later version may offer
+// more, but may not remove or change anything. Each test named TestPin collects facts from the current tree, and compares
+// them with the files of all releases that have the feature.
 //
-//	go test -tags faults ./internal/test/compat -pin 0.2.0
+// Never edit those files. After extending a test or listing a new release, generate them from the git history:
 //
-// Add -fixtures to also have the release write new version 3 databases to testdata/schema.
+//	go test -tags faults ./internal/test/compat -run TestPin -pin 0.2.0
 //
-// With the faults tag, the tests build the release from git history and run it together with the current code.
+// For a new release, add -fixtures to also have it write its node and fold databases.
+//
+// With the faults tag, the tests run the released binaries together with the current one. Those binaries are kept in
+// postrider-releases in the user's cache directory, which is safe to delete.
 package compat

@@ -5,13 +5,10 @@ import (
 	"testing"
 )
 
-// The release stored no retention settings, and kept shipped records for 7 days by default.
+// Version 0.1.0 stored no retention settings, and kept shipped records for 7 days by default.
 func TestDoctorAssumesTheDefaultRetentionOfAVersion3Node(t *testing.T) {
-	if *pin != "" { // -pin runs the tests against the released binary; CI never sets it
-		t.Skip("the release has no growth check")
-	}
 	t.Parallel()
-	b := loadFixtures(t)
+	b := v010.loadFixtures(t)
 	check := func(when string) {
 		out := b.try(strings.Fields("doctor -o jsonl")).stdout
 		if want := `"flags":["--keep-steps","--keep-for","--keep-finished","--keep-idle"`; !strings.Contains(out, want) {

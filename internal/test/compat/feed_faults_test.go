@@ -16,7 +16,11 @@ import (
 // The feed retracts what a restore has undone, and nothing else: not the runs in the backup, and not a run that was removed.
 func TestFeedFollowsARestoredNode(t *testing.T) {
 	t.Parallel()
-	for name, version := range map[string]func(testing.TB, string) binary{"0.1.0": v010.in, "current": current} {
+	versions := map[string]func(testing.TB, string) binary{"current": current}
+	for _, r := range releases {
+		versions[r.version] = r.in
+	}
+	for name, version := range versions {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			node, broker := version(t, t.TempDir()), startBroker(t)

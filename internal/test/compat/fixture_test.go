@@ -1,8 +1,6 @@
 package compat
 
 import (
-	"bytes"
-	"flag"
 	"fmt"
 	"path/filepath"
 	"regexp"
@@ -13,19 +11,16 @@ import (
 
 	"postrider/fold"
 	"postrider/internal/sqlite"
-	"postrider/internal/test/mqtttest"
 )
 
 const fixtureDir = repoRoot + "/testdata/schema/"
 
-var regenerate = flag.Bool("fixtures", false, "with -pin, also rewrite the version 3 databases in testdata/schema")
-
 var fixtures = []struct {
-	name, file, schema string
-	appID              int
+	name, file, schema, dump string
+	appID                    int
 }{
-	{"node-3", nodeDB, "schema.sql", 0x50535452},
-	{"fold-3", foldDB, "fold/schema.sql", 0x50534644},
+	{"node-3", nodeDB, "schema.sql", "node.sql", 0x50535452},
+	{"fold-3", foldDB, "fold/schema.sql", "fold.sql", 0x50534644},
 }
 
 // allEffects makes agent.sh return every kind of effect.
@@ -33,87 +28,49 @@ const allEffects = `{"state":{"n":1},"events":[{"type":"e","subject":"s","data":
 	`"commands":[{"type":"timer","in":"1000h","expires_in":"2000h","data":1},{"agent":"a@n2","run":"remote","type":"c","data":1}],` +
 	`"messages":[{"topic":"lamp/set","data":1},{"topic":"lamp/set","text":"on"}]}`
 
-// writeFixtures has the release create a node and a fold database, and saves them as SQL.
-func writeFixtures(t *testing.T) {
-	b, broker := current(t, t.TempDir()), startBroker(t)
-	proxy := mqtttest.NewProxy(t, broker)
-	proxy.OnPublish(func(p mqtttest.Packet) mqtttest.Action {
-		if bytes.Contains(p.Payload(), []byte("undeliverable")) {
-			return mqtttest.CutBefore
-		}
-		return mqtttest.Pass
-	})
-	const serve = "serve --node n1 --max-attempts 1 --agent a=exec:agent.sh --agent b=exec:agent.sh "
-	folder, node := b.start("fold --name f1 --broker "+broker), b.start(serve+"--broker "+proxy.Addr())
-	b.emit("rewound", "kept", "undone")
-	b.awaitFolded()
-	b.run("rewind rewound --to 1 --reason test")
-	b.emit("rewound", "after")
-	b.run(`send a timers --wait --data {"commands":[{"id":"soon","type":"t","in":"1h","data":{"events":[{"type":"emitted","data":"fired"}]}},` +
-		`{"id":"late","type":"t","in":"1000h","data":{"next":"fail"}}]}`)
-	b.run(`send a done --id first --wait --data {"next":"done"}`)
-	b.run(`send a failed --data {"next":"fail"}`)
-	b.run(`send b dead --data {"error":{"code":"terminal","message":"rejected"}}`)
-	b.run(`send b paused --data {"error":{"code":"retryable","message":"unavailable"}}`)
-	b.awaitSQL(`SELECT count(*) = 0 FROM run WHERE status IN ('ready', 'running')`)
-	b.awaitFolded()
-	b.emit("poison", "before", "undeliverable", "after")
-	b.awaitFolded()
-	node.stop()
-	folder.stop()
-
-	node = b.start(serve + "--no-relay")
-	b.emit("backlog", "one", "two", "withheld")
-	b.run("rewind backlog --to 2")
-	b.emit("backlog", "three")
-	b.run("send a effects --wait --data " + allEffects)
-	node.stop()
-	b.run("send b pending")
-
-	for _, f := range fixtures {
-		db := b.open(f.file)
-		lines := []string{"-- Rows that commit ff44241 wrote: rewinds, a backlog, timers and dead letters. See writeFixtures in internal/test/compat."}
-		for _, table := range db.tables() {
-			if table == "sqlite_sequence" {
-				lines = append(lines, "DELETE FROM sqlite_sequence;")
-			}
-			lines = append(lines, db.column(db.dumpQuery(table))...)
-		}
-		db.Close()
-		writeFile(t, fixtureDir+f.name+"-rows.sql", strings.Join(lines, "\n")+"\n")
-		writeFile(t, fixtureDir+f.name+".sql", readFile(t, filepath.Join(sourceDir(t), f.schema)))
-	}
-	// With another file's inode number, the node would treat the loaded database as a copy and fork every run.
-	epoch := regexp.MustCompile(`"file":\d+`).ReplaceAllString(readFile(t, filepath.Join(b.dir, nodeDB+".epoch")), `"file":0`)
-	writeFile(t, fixtureDir+"node-3.epoch", epoch)
-}
-
-// loadFixtures creates both version 3 databases in a new directory. Whatever the date, they look as if the machine had
-// been off for two hours: one timer is due, and nothing is old enough for retention.
-func loadFixtures(t *testing.T) binary {
+// loadFixtures creates the release's databases in a new directory, and returns the binary under test. Whatever the date,
+// they look as if the machine had been off for two hours: one timer is due, and nothing is old enough for retention.
+func (r *release) loadFixtures(t *testing.T) binary {
 	t.Helper()
 	b := current(t, t.TempDir())
+	r.createDatabases(b)
+	stopped := time.Now().Add(-2 * time.Hour).UnixMicro()
 	for _, f := range fixtures {
-		b.execSQL(f.file, fmt.Sprintf(`PRAGMA auto_vacuum = INCREMENTAL; PRAGMA journal_mode = WAL; BEGIN; %s %s
-			PRAGMA application_id = %d; PRAGMA user_version = 3; UPDATE meta SET boot = 'earlier', wall_us = %d, clock_us = %[4]d; COMMIT`,
-			readFile(t, fixtureDir+f.name+".sql"), readFile(t, fixtureDir+f.name+"-rows.sql"), f.appID, time.Now().Add(-2*time.Hour).UnixMicro()))
+		b.execSQL(f.file, fmt.Sprintf(`UPDATE meta SET boot = 'earlier', wall_us = %d, clock_us = %[1]d`, stopped))
 	}
-	writeFile(t, filepath.Join(b.dir, nodeDB+".epoch"), readFile(t, fixtureDir+"node-3.epoch"))
 	return b
 }
 
-// upgrade opens both databases for writing, which brings them to the current schema version without running a step.
+func (b binary) createVersion3() {
+	for i := range fixtures {
+		b.loadVersion(i, 3)
+	}
+	b.write(nodeDB+".epoch", readFile(b.t, fixtureDir+"node-3.epoch"))
+}
+
+func (b binary) loadDumps(version string) {
+	for _, f := range fixtures {
+		b.execSQL(f.file, readFile(b.t, pinFile(version, f.dump)))
+	}
+	b.write(nodeDB+".epoch", readFile(b.t, pinFile(version, "node.epoch")))
+}
+
+// upgrade opens both databases for writing, which brings them to the current format without running a step.
 func (b binary) upgrade() binary {
 	b.t.Helper()
-	if *pin != v010.version {
-		path := filepath.Join(b.dir, nodeDB)
-		store, err := sqlite.Open(b.t.Context(), path, sqlite.NodeSchema("", path), sqlite.Options{})
-		must(b.t, err)
-		must(b.t, store.Close())
-		f, err := fold.Open(b.t.Context(), filepath.Join(b.dir, foldDB), fold.Options{})
-		must(b.t, err)
-		must(b.t, f.Close())
+	if *pin != "" { // these commands open the files for writing, and then find nothing to change
+		b.try(strings.Fields("runs resume unknown"))
+		b.try(strings.Fields("fold accept unknown"))
+		return b
 	}
+
+	path := filepath.Join(b.dir, nodeDB)
+	store, err := sqlite.Open(b.t.Context(), path, sqlite.NodeSchema("", path), sqlite.Options{})
+	must(b.t, err)
+	must(b.t, store.Close())
+	f, err := fold.Open(b.t.Context(), filepath.Join(b.dir, foldDB), fold.Options{})
+	must(b.t, err)
+	must(b.t, f.Close())
 	return b
 }
 
@@ -133,63 +90,64 @@ func (b binary) expectDoctorPasses(checks ...string) {
 	}
 }
 
-func TestVersion3RowsSurviveOpening(t *testing.T) {
-	if *regenerate && *pin == v010.version {
-		writeFixtures(t) // before any parallel test reads them
-	}
+func TestReleasedRowsSurviveOpening(t *testing.T) {
 	t.Parallel()
-	original, opened := loadFixtures(t), loadFixtures(t).upgrade()
-	for _, f := range fixtures {
-		before, after := original.open(f.file), opened.open(f.file)
-		defer before.Close()
-		defer after.Close()
-		for _, table := range before.tables() {
-			query := before.dumpQuery(table)
-			switch table { // every transaction updates these two
-			case "writer":
-				continue
-			case "meta":
-				query = "SELECT client_id FROM meta"
-			}
-			rows := after.column(query)
-			for _, row := range before.column(query) {
-				if !slices.Contains(rows, row) {
-					t.Errorf("%s lost or changed a row: %s", f.name, row)
+	eachRelease(t, func(t *testing.T, r *release) {
+		original, opened := r.loadFixtures(t), r.loadFixtures(t).upgrade()
+		for _, f := range fixtures {
+			before, after := original.open(f.file), opened.open(f.file)
+			defer before.Close()
+			defer after.Close()
+			for _, table := range before.tables() {
+				query := before.dumpQuery(table)
+				switch table { // every transaction updates these two
+				case "writer":
+					continue
+				case "meta":
+					query = "SELECT client_id FROM meta"
+				}
+				rows := after.column(query)
+				for _, row := range before.column(query) {
+					if !slices.Contains(rows, row) {
+						t.Errorf("%s lost or changed a row: %s", f.file, row)
+					}
 				}
 			}
 		}
-	}
-	opened.expectHealthyFile()
+		opened.expectHealthyFile()
+	})
 }
 
 // scheduledTime matches the times that depend on the moment at which the fixture was loaded.
 var scheduledTime = regexp.MustCompile(`"(wake|due)_at":"[^"]*"`)
 
-// Commands that only read must work on the release's files without changing them, and give the same result as after an upgrade.
-func TestVersion3IsReadWithoutAnUpgrade(t *testing.T) {
+// Commands that only read must work on a release's files without changing them, and give the same result as after an upgrade.
+func TestReleasedDatabasesAreReadWithoutAnUpgrade(t *testing.T) {
 	t.Parallel()
-	original, upgraded := loadFixtures(t), loadFixtures(t).upgrade()
-	before := readFile(t, filepath.Join(original.dir, nodeDB)) + readFile(t, filepath.Join(original.dir, foldDB))
-	for _, command := range []string{
-		"runs ls", "runs show rewound", "runs steps rewound", "calls ls", "inbox dead", "inbox ls --run rewound --state all --data", "outbox ls",
-		"outbox ls --state withheld", "outbox dead", "outbox stats", "fold show rewound", "fold show rewound --branches", "fold verify --against " + nodeDB,
-	} {
-		args := strings.Fields(command + " -o json")
-		got, want := original.try(args), upgraded.try(args)
-		got.stdout, want.stdout = scheduledTime.ReplaceAllString(got.stdout, ""), scheduledTime.ReplaceAllString(want.stdout, "")
-		if got != want || got.stdout == "" {
-			t.Errorf("%s: got %+v, want %+v", command, got, want)
+	eachRelease(t, func(t *testing.T, r *release) {
+		original, upgraded := r.loadFixtures(t), r.loadFixtures(t).upgrade()
+		before := readFile(t, filepath.Join(original.dir, nodeDB)) + readFile(t, filepath.Join(original.dir, foldDB))
+		for _, command := range []string{
+			"runs ls", "runs show rewound", "runs steps rewound", "calls ls", "inbox dead", "inbox ls --run rewound --state all --data", "outbox ls",
+			"outbox ls --state withheld", "outbox dead", "outbox stats", "fold show rewound", "fold show rewound --branches", "fold verify --against " + nodeDB,
+		} {
+			args := strings.Fields(command + " -o json")
+			got, want := original.try(args), upgraded.try(args)
+			got.stdout, want.stdout = scheduledTime.ReplaceAllString(got.stdout, ""), scheduledTime.ReplaceAllString(want.stdout, "")
+			if got != want || got.stdout == "" {
+				t.Errorf("%s: got %+v, want %+v", command, got, want)
+			}
 		}
-	}
-	original.expectHealthyFile()
-	original.run("backup backup.db")
-	if before != readFile(t, filepath.Join(original.dir, nodeDB))+readFile(t, filepath.Join(original.dir, foldDB)) {
-		t.Error("a file was changed")
-	}
-	original.run("restore backup.db --db restored.db")
+		original.expectHealthyFile()
+		original.run("backup backup.db")
+		if before != readFile(t, filepath.Join(original.dir, nodeDB))+readFile(t, filepath.Join(original.dir, foldDB)) {
+			t.Error("a file was changed")
+		}
+		original.run("restore backup.db --db restored.db")
+	})
 }
 
-// loadVersion creates a database from the fixture of a format that came after the release.
+// loadVersion creates a database from a format's fixture in testdata/schema.
 func (b binary) loadVersion(fixture, version int) {
 	f := fixtures[fixture]
 	name := fixtureDir + strings.Replace(f.name, "3", fmt.Sprint(version), 1)
@@ -278,31 +236,49 @@ func TestFoldFixturesWithAFeedOpen(t *testing.T) {
 	}
 }
 
-func TestVersion3NodeAndFoldContinue(t *testing.T) {
+func TestReleasedNodeAndFoldContinue(t *testing.T) {
 	t.Parallel()
-	b, broker := loadFixtures(t), startBroker(t)
-	b.start("fold --broker " + broker)
-	b.start("serve --agent a=exec:agent.sh --agent b=go:counter --broker " + broker) // b no longer fails
-	b.awaitStep("timers", 2)
-	b.awaitStep("pending", 1)
-	b.awaitFolded()
-	b.expectHistory("backlog", "one", "two", "three")
-	b.expectHistory("rewound", "kept", "after")
-	b.expectHistory("timers", "fired")
-	b.expectHistory("poison", "before", "after")
-	b.expect("runs show timers -o json", `"status":"waiting"`) // for the later timer
-	b.expect(`send a done --id first -o json --data {"next":"done"}`, `"duplicate":true`)
+	eachRelease(t, func(t *testing.T, r *release) {
+		b, broker := r.loadFixtures(t), startBroker(t)
+		b.start("fold --broker " + broker)
+		b.start("serve --agent a=exec:agent.sh --agent b=go:counter --broker " + broker + toolFlags) // b no longer fails
+		b.awaitStep("timers", 2)
+		b.awaitStep("pending", 1)
+		b.awaitFolded()
+		b.expectHistory("backlog", "one", "two", "three")
+		b.expectHistory("rewound", "kept", "after")
+		b.expectHistory("timers", "fired")
+		b.expectHistory("poison", "before", "after")
+		b.expect("runs show timers -o json", `"status":"waiting"`) // for the later timer
+		b.expect(`send a done --id first -o json --data {"next":"done"}`, `"duplicate":true`)
 
-	b.run("inbox requeue --all")
-	b.awaitStep("dead", 1)
-	b.run("runs resume paused")
-	b.awaitStep("paused", 1)
-	b.run("outbox requeue --all")
-	b.awaitSQL(`SELECT count(*) = 0 FROM dead`)
-	b.expect("rewind rewound --to 1 -o json", `"gen":3`)
-	b.expect("runs show rewound -o json", `"state":{"last":"kept"}`)
-	b.emit("rewound", "again")
-	b.verifyFold()
-	b.expectHistory("poison", "before", "undeliverable", "after")
-	b.expectHistory("rewound", "kept", "again")
+		b.run("inbox requeue --all")
+		b.awaitStep("dead", 1)
+		b.run("runs resume paused")
+		b.awaitStep("paused", 1)
+		b.run("outbox requeue --all")
+		b.awaitSQL(`SELECT count(*) = 0 FROM dead`)
+		b.expect("rewind rewound --to 1 -o json", `"gen":3`)
+		b.expect("runs show rewound -o json", `"state":{"last":"kept"}`)
+		b.emit("rewound", "again")
+		b.verifyFold()
+		b.expectHistory("poison", "before", "undeliverable", "after")
+		b.expectHistory("rewound", "kept", "again")
+	})
+}
+
+func TestReleasedCallsContinue(t *testing.T) {
+	t.Parallel()
+	for _, r := range since(t, v020) {
+		b := r.loadFixtures(t)
+		b.start("serve --no-relay --agent a=exec:agent.sh --tool pay=exec:cat --approve pay --tool lost=exec:cat")
+		for _, decision := range []string{"approve", "retry"} {
+			id := b.callID(decision)
+			b.run("calls " + decision + " " + id)
+			b.awaitStep(decision, 2)
+			b.expect("calls show -o json "+id, `"result":{"eur":12.50}`)
+		}
+		b.expect("calls ls --run reject -o json", `"status":"awaiting_approval"`)
+		b.expect("calls ls --run resolve -o json", `"status":"uncertain"`)
+	}
 }

@@ -15,7 +15,7 @@ import (
 )
 
 // BenchmarkBarLowLoad measures what an input costs a node that receives four a second. Three nodes run side by side: the current
-// version, the release, and the current version on a database that the release created.
+// version, 0.1.0, and the current version on a database that 0.1.0 created.
 func BenchmarkBarLowLoad(b *testing.B) {
 	const inputs, interval = 240, 250 * time.Millisecond
 	oldDir := b.TempDir()
@@ -56,7 +56,7 @@ func BenchmarkBarLowLoad(b *testing.B) {
 	})
 }
 
-// BenchmarkBarIdle measures the CPU time and the MQTT traffic of an idle node that a fold watches, and the same for the release.
+// BenchmarkBarIdle measures the CPU time and the MQTT traffic of an idle node that a fold watches, and the same for 0.1.0.
 // The case "alone" is the CPU time of a node without a relay.
 func BenchmarkBarIdle(b *testing.B) {
 	// A fold sends more requests during the first 135 s. After that, the traffic of both versions repeats every minute.

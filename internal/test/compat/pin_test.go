@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -16,43 +17,74 @@ const repoRoot = "../../.."
 
 var pin = flag.String("pin", "", "rewrite the files in testdata/compat for this released `version`")
 
-// sourceDir returns the module under test: this one, or the release with -pin.
-//
-// Go's test cache does not see the files that a child process such as go build reads. It does record the size and
-// modification time of every file in a directory that the test lists, so listing them all prevents a stale pass.
+// sourceDir returns the module under test: this one, or with -pin that release's.
 func sourceDir(t testing.TB) string {
 	t.Helper()
-	must(t, filepath.WalkDir(repoRoot, func(path string, d fs.DirEntry, err error) error {
+	if *pin != "" {
+		return pinned(t).extract(t)
+	}
+	must(t, trackSource())
+	return repoRoot
+}
+
+// trackSource prevents a stale pass. Go's test cache does not see the files that a child process such as go build reads,
+// but it records the size and modification time of every file in a directory that the test lists.
+var trackSource = sync.OnceValue(func() error {
+	return filepath.WalkDir(repoRoot, func(path string, d fs.DirEntry, err error) error {
 		if err == nil && d.IsDir() && path != repoRoot && strings.HasPrefix(d.Name(), ".") {
 			return fs.SkipDir
 		}
 		return err
-	}))
-	if *pin == "" {
-		return repoRoot
-	}
+	})
+})
+
+// pinned returns the release that -pin names.
+func pinned(t testing.TB) *release {
+	t.Helper()
 	i := slices.IndexFunc(releases, func(r *release) bool { return r.version == *pin })
 	if i < 0 {
 		t.Fatalf("-pin %s: no such release", *pin)
 	}
-	return extract(t, releases[i].commit)
+	return releases[i]
 }
 
-// checkPins compares facts with the file of this name of every release.
-func checkPins(t *testing.T, name string, facts []string) {
+// releaseSet is the releases that have a feature.
+type releaseSet []*release
+
+// since returns first and all later releases. It skips the test if -pin names an earlier one.
+func since(t *testing.T, first *release) releaseSet {
 	t.Helper()
-	for _, r := range releases {
+	set := releases[slices.Index(releases, first):]
+	if *pin != "" && !slices.Contains(set, pinned(t)) {
+		t.Skipf("new in %s", first.version)
+	}
+	return set
+}
+
+func (set releaseSet) checkPins(t *testing.T, name string, facts []string) {
+	t.Helper()
+	for _, r := range set {
 		r.checkPins(t, name, facts)
 	}
+}
+
+// checkPins compares facts with every release's file of this name.
+func checkPins(t *testing.T, name string, facts []string) {
+	t.Helper()
+	releaseSet(releases).checkPins(t, name, facts)
+}
+
+func pinFile(version, name string) string {
+	return filepath.Join(repoRoot, "testdata/compat", version, name)
 }
 
 // checkPins fails the test for each line of the release's file that is missing from facts.
 func (r *release) checkPins(t *testing.T, name string, facts []string) {
 	t.Helper()
-	file := filepath.Join(repoRoot, "testdata/compat", r.version, name)
+	file := pinFile(r.version, name)
 	facts = slices.Compact(slices.Sorted(slices.Values(facts)))
 	if *pin != "" {
-		if *pin == r.version {
+		if *pin == r.version && !t.Failed() {
 			writeFile(t, file, strings.Join(facts, "\n")+"\n")
 		}
 		return
@@ -68,7 +100,9 @@ func (r *release) checkPins(t *testing.T, name string, facts []string) {
 // facts collects the lines for checkPins.
 type facts []string
 
-func (f *facts) add(format string, args ...any) { *f = append(*f, fmt.Sprintf(format, args...)) }
+func (f *facts) add(format string, args ...any) {
+	*f = append(*f, strings.TrimSpace(fmt.Sprintf(format, args...)))
+}
 
 // addJSON adds the path and type of every value in a sequence of JSON documents.
 func (f *facts) addJSON(t *testing.T, label, text string) {
@@ -121,7 +155,7 @@ func readFile(t testing.TB, path string) string {
 	return string(b)
 }
 
-func writeFile(t *testing.T, path, text string) {
+func writeFile(t testing.TB, path, text string) {
 	t.Helper()
 	must(t, os.WriteFile(path, []byte(text), 0o600))
 }

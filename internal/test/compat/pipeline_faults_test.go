@@ -10,7 +10,7 @@ import (
 	"postrider/internal/test/benchtest"
 )
 
-// BenchmarkBarPipeline compares the messages per second of a whole system with the release's, from the device's first publish
+// BenchmarkBarPipeline compares the messages per second of a whole system with that of 0.1.0, from the device's first publish
 // until the fold has stored every event. Each round has new processes and databases.
 func BenchmarkBarPipeline(b *testing.B) {
 	for _, c := range []struct{ runs, readings int }{{1, 5000}, {50, 10_000}} {

@@ -11,22 +11,19 @@ import (
 	"postrider/internal/test/testkit"
 )
 
-// in returns the released binary, set up to run in dir.
-func (r *release) in(t testing.TB, dir string) binary {
-	return r.build.in(t, dir, func(t testing.TB) string { return extract(t, r.commit) })
-}
-
-// bothWays runs a test twice, with the two versions in each order. The versions share a directory.
+// bothWays runs a test twice for each release, with it and the current version in each order. They share a directory.
 func bothWays(t *testing.T, test func(t *testing.T, first, second binary)) {
-	t.Run("release first", func(t *testing.T) {
-		t.Parallel()
-		dir := t.TempDir()
-		test(t, v010.in(t, dir), current(t, dir))
-	})
-	t.Run("current first", func(t *testing.T) {
-		t.Parallel()
-		dir := t.TempDir()
-		test(t, current(t, dir), v010.in(t, dir))
+	eachRelease(t, func(t *testing.T, r *release) {
+		t.Run("released first", func(t *testing.T) {
+			t.Parallel()
+			dir := t.TempDir()
+			test(t, r.in(t, dir), current(t, dir))
+		})
+		t.Run("current first", func(t *testing.T) {
+			t.Parallel()
+			dir := t.TempDir()
+			test(t, current(t, dir), r.in(t, dir))
+		})
 	})
 }
 
@@ -51,7 +48,7 @@ func TestNodeAndFoldOfDifferentVersions(t *testing.T) {
 		fold.expectHistory("live", "one", "undone")
 		node.run("rewind live --to 1")
 		node.emit("live", "two")
-		current(t, fold.dir).verifyFold() // the release cannot read the current version's database
+		current(t, fold.dir).verifyFold() // a release cannot read a newer format
 		fold.expectHistory("live", "one", "two")
 	})
 }
@@ -77,58 +74,67 @@ func TestCommandsBetweenVersions(t *testing.T) {
 	})
 }
 
-// The release ignores the attributes of a handed-over event, and accepts the command.
+// Every release accepts a handed-over event with attributes, although 0.1.0 ignores them.
 func TestReleaseAcceptsACommandWithAttributes(t *testing.T) {
 	t.Parallel()
-	sender, receiver, broker := current(t, t.TempDir()), v010.in(t, t.TempDir()), startBroker(t)
-	serveReceiver := "serve --node n2 --agent counter=go:counter --broker " + broker
-	receiver.start(serveReceiver).stop() // the broker keeps its session
-	node := sender.start("serve --node n1 --agent a=exec:agent.sh --broker " + broker)
-	code, body, err := testkit.Fetch(t.Context(), node.url+"/v1/tenants/default/agents/counter@n2/runs/r/inputs",
-		`{"specversion":"1.0","id":"7","source":"/s","type":"hot","subject":"s","time":"now","n":1}`, "Content-Type: application/cloudevents+json")
-	if code != 202 {
-		t.Fatalf("%d %s %v", code, body, err)
-	}
-	sender.awaitSQL(`SELECT count(*) = 1 FROM outbox WHERE attributes IS NOT NULL`)
-	receiver.start(serveReceiver)
-	receiver.awaitStep("r", 1)
-	receiver.expect("runs steps r -o jsonl", `"input_type":"hot"`)
+	eachRelease(t, func(t *testing.T, r *release) {
+		sender, receiver, broker := current(t, t.TempDir()), r.in(t, t.TempDir()), startBroker(t)
+		serveReceiver := "serve --node n2 --agent counter=go:counter --broker " + broker
+		receiver.start(serveReceiver).stop() // the broker keeps its session
+		node := sender.start("serve --node n1 --agent a=exec:agent.sh --broker " + broker)
+		code, body, err := testkit.Fetch(t.Context(), node.url+"/v1/tenants/default/agents/counter@n2/runs/r/inputs",
+			`{"specversion":"1.0","id":"7","source":"/s","type":"hot","subject":"s","time":"now","n":1}`, "Content-Type: application/cloudevents+json")
+		if code != 202 {
+			t.Fatalf("%d %s %v", code, body, err)
+		}
+		sender.awaitSQL(`SELECT count(*) = 1 FROM outbox WHERE attributes IS NOT NULL`)
+		receiver.start(serveReceiver)
+		receiver.awaitStep("r", 1)
+		receiver.expect("runs steps r -o jsonl", `"input_type":"hot"`)
+	})
 }
 
-// The current version continues on the release's databases. The release refuses the upgraded files.
+// The current version continues on each release's databases. A release refuses a file of a newer format.
 func TestUpgradeContinuesOnTheReleasesDatabases(t *testing.T) {
 	t.Parallel()
-	const serve = "serve --node n1 --agent a=exec:agent.sh "
-	dir, broker := t.TempDir(), startBroker(t)
-	old, upgraded := v010.in(t, dir), current(t, dir)
-	var history []string
-	for turn, b := range []binary{old, upgraded} {
-		fold, node := b.start("fold --broker "+broker), b.start(serve+"--broker "+broker)
-		online, offline := fmt.Sprint("online-", turn), fmt.Sprint("offline-", turn)
-		b.emit("r", online)
-		upgraded.verifyFold()
-		b.expectHistory("r", append(history, online)...)
-		node.stop()
-		fold.stop()
+	eachRelease(t, func(t *testing.T, r *release) {
+		const serve = "serve --node n1 --agent a=exec:agent.sh "
+		dir, broker := t.TempDir(), startBroker(t)
+		old, upgraded := r.in(t, dir), current(t, dir)
+		var history, formats []string
+		for turn, b := range []binary{old, upgraded} {
+			fold, node := b.start("fold --broker "+broker), b.start(serve+"--broker "+broker)
+			online, offline := fmt.Sprint("online-", turn), fmt.Sprint("offline-", turn)
+			b.emit("r", online)
+			upgraded.verifyFold()
+			b.expectHistory("r", append(history, online)...)
+			node.stop()
+			fold.stop()
 
-		// Leave a backlog and a rewind for the next version.
-		node = b.start(serve + "--no-relay")
-		b.emit("r", offline, "withheld")
-		node.stop()
-		history = append(history, online, offline)
-		b.run(fmt.Sprint("rewind r --to ", len(history)))
-		b.expectHealthyFile()
-		upgraded.expectHealthyFile()
-	}
-	if out := upgraded.run("fold verify -o json"); strings.Contains(out, `"databases"`) || !strings.Contains(out, `"runs":1,`) {
-		t.Errorf("the events from before the upgrade did not join the database: %s", out)
-	}
-	if r := old.try([]string{"runs", "ls"}); r.code != 3 || !strings.Contains(r.stderr, "schema 8") {
-		t.Errorf("the release on an upgraded database: %+v", r)
-	}
+			// Leave a backlog and a rewind for the next version.
+			node = b.start(serve + "--no-relay")
+			b.emit("r", offline, "withheld")
+			node.stop()
+			history = append(history, online, offline)
+			b.run(fmt.Sprint("rewind r --to ", len(history)))
+			b.expectHealthyFile()
+			upgraded.expectHealthyFile()
+			formats = append(formats, b.value("PRAGMA user_version"))
+		}
+		if out := upgraded.run("fold verify -o json"); strings.Contains(out, `"databases"`) || !strings.Contains(out, `"runs":1,`) {
+			t.Errorf("the events from before the upgrade did not join the database: %s", out)
+		}
+
+		got := old.try([]string{"runs", "ls"})
+		if formats[0] == formats[1] {
+			old.expectHealthyFile()
+		} else if got.code != 3 || !strings.Contains(got.stderr, "schema "+formats[1]) {
+			t.Errorf("%s on an upgraded database: %+v", r.version, got)
+		}
+	})
 }
 
-// The released fold takes a second database under a node name for a restore, and a reused run name for a rewind.
+// A 0.1.0 fold takes a second database under a node name for a restore, and a reused run name for a rewind.
 func TestUpgradedFoldShowsWhatTheReleaseHid(t *testing.T) {
 	t.Parallel()
 	const serve = "serve --node n1 --agent a=exec:agent.sh --broker "
@@ -159,7 +165,7 @@ func TestUpgradedFoldShowsWhatTheReleaseHid(t *testing.T) {
 	}
 }
 
-// The release stores a message as a dead letter if its topic does not give a valid run name.
+// Version 0.1.0 stores a message as a dead letter if its topic does not give a valid run name.
 func TestReleasesMisnamedDeadLettersCanBeRequeued(t *testing.T) {
 	t.Parallel()
 	dir, broker := t.TempDir(), startBroker(t)

@@ -1,10 +1,12 @@
 package compat
 
 import (
-	"errors"
-	"io/fs"
+	"net/url"
 	"os"
 	"path/filepath"
+	"runtime"
+	"strings"
+	"sync"
 	"testing"
 )
 
@@ -19,14 +21,18 @@ type release struct {
 	// spell those names, so only the members of these types must stay.
 	renamedTypes map[string]string
 
-	build build
+	// createDatabases creates the node and the fold database that this release wrote.
+	createDatabases func(binary)
+
+	building sync.Mutex
 }
 
 var (
 	v010 = &release{
-		version:  "0.1.0",
-		commit:   "ff44241bedc14bb0da0539f9aa2ff3487fcfa130",
-		packages: []string{"executor", "fold", "outbox", "relay"},
+		version:         "0.1.0",
+		commit:          "ff44241bedc14bb0da0539f9aa2ff3487fcfa130",
+		createDatabases: binary.createVersion3,
+		packages:        []string{"executor", "fold", "outbox", "relay"},
 		renamedTypes: map[string]string{
 			"control.Cursor":  "record.Cursor",
 			"control.Head":    "record.Head",
@@ -39,8 +45,9 @@ var (
 		},
 	}
 	v020 = &release{
-		version: "0.2.0",
-		commit:  "075a12eb6aa9107900da7b1b8042da656122abdd",
+		version:         "0.2.0",
+		commit:          "075a12eb6aa9107900da7b1b8042da656122abdd",
+		createDatabases: func(b binary) { b.loadDumps("0.2.0") },
 		packages: []string{
 			"executor", "fold", "outbox", "relay",
 			"node", "agent", "executor/query", "executor/admin", "executor/runner",
@@ -67,24 +74,62 @@ var (
 	releases = []*release{v010, v020}
 )
 
-// extract returns a directory with the source of a commit. It stays in the user's cache directory, because Go's
-// build cache reuses a compiled package only for the same path.
-func extract(t testing.TB, commit string) string {
-	archive := filepath.Join(t.TempDir(), "release.tar")
-	if err := runTool(repoRoot, "git", "archive", "-o", archive, commit); err != nil {
-		t.Fatalf("this test needs commit %.7s in the git history; in a shallow clone, run git fetch --unshallow\n%v", commit, err)
+// eachRelease runs a parallel subtest for each release.
+func eachRelease(t *testing.T, test func(*testing.T, *release)) {
+	for _, r := range releases {
+		t.Run(r.version, func(t *testing.T) {
+			t.Parallel()
+			test(t, r)
+		})
 	}
-	cache, err := os.UserCacheDir()
-	if err != nil || os.MkdirAll(cache, 0o700) != nil {
-		cache = t.TempDir()
+}
+
+// in returns the released binary, set up to run in dir. It is built from the git history, once for each Go version and
+// platform, and kept in the user's cache directory.
+func (r *release) in(t testing.TB, dir string) binary {
+	t.Helper()
+	r.building.Lock()
+	defer r.building.Unlock()
+
+	key := strings.Join([]string{r.commit, runtime.Version(), runtime.GOOS, runtime.GOARCH}, "-")
+	path := filepath.Join(cacheDir(t), url.PathEscape(key), "postrider")
+	if _, err := os.Stat(path); err != nil {
+		r.build(t, path)
 	}
-	staging, err := os.MkdirTemp(cache, "postrider-")
+	return binary{t, path, dir}
+}
+
+// build renames the finished binary to path, so that concurrent test runs never see a partial file.
+func (r *release) build(t testing.TB, path string) {
+	t.Helper()
+	must(t, os.MkdirAll(filepath.Dir(path), 0o700))
+	staging, err := os.MkdirTemp(filepath.Dir(path), "build-")
 	must(t, err)
 	defer os.RemoveAll(staging)
-	must(t, runTool(staging, "tar", "-xf", archive))
-	source := filepath.Join(cache, "postrider-"+commit)
-	if err := os.Rename(staging, source); !errors.Is(err, fs.ErrExist) {
-		must(t, err)
+
+	// GOFLAGS is replaced because it is not part of the cache key.
+	must(t, runTool(r.extract(t), "env", "CGO_ENABLED=0", "GOFLAGS=-buildvcs=false", "GOWORK=off",
+		"go", "build", "-trimpath", "-ldflags=-s -w", "-o", staging, "."))
+	must(t, os.Rename(filepath.Join(staging, "postrider"), path))
+}
+
+// cacheDir falls back to a temporary directory if the user has no cache directory.
+func cacheDir(t testing.TB) string {
+	cache, err := os.UserCacheDir()
+	dir := filepath.Join(cache, "postrider-releases")
+	if err != nil || os.MkdirAll(dir, 0o700) != nil {
+		return t.TempDir()
 	}
+	return dir
+}
+
+// extract returns a temporary directory with the release's source.
+func (r *release) extract(t testing.TB) string {
+	t.Helper()
+	archive, source := filepath.Join(t.TempDir(), "source.tar"), t.TempDir()
+	if err := runTool(repoRoot, "git", "archive", "-o", archive, r.commit); err != nil {
+		t.Fatalf("this test needs %s in the git history; in a shallow clone, run git fetch --unshallow\n%v", r.version, err)
+	}
+	must(t, runTool(source, "tar", "-xf", archive))
 	return source
 }

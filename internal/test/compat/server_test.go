@@ -18,8 +18,8 @@ var (
 	logKey       = regexp.MustCompile(` (\w+)=`)
 )
 
-// TestServers pins the startup log lines, monitoring routes, readiness checks and metrics of each long-running command.
-func TestServers(t *testing.T) {
+// TestPinServers pins the startup log lines, monitoring routes, readiness checks and metrics of each long-running command.
+func TestPinServers(t *testing.T) {
 	t.Parallel()
 	for name, command := range map[string]string{
 		"serve":          "serve --agent a=go:counter --broker ADDR",
@@ -30,7 +30,7 @@ func TestServers(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			p := loadFixtures(t).start(strings.ReplaceAll(command, "ADDR", startBroker(t)))
+			p := v010.loadFixtures(t).start(strings.ReplaceAll(command, "ADDR", startBroker(t)))
 			var f facts
 			for _, route := range []string{"GET /", "GET /livez", "GET /readyz", "GET /metrics"} {
 				// A readiness check that takes too long on a busy machine gives a 503.
@@ -44,7 +44,7 @@ func TestServers(t *testing.T) {
 					return true
 				})
 			}
-			// Whether a check has a detail depends on timing here. TestInputRoutes pins that key.
+			// Whether a check has a detail depends on timing here. TestPinInputRoutes pins that key.
 			f = slices.DeleteFunc(f, func(fact string) bool { return strings.HasSuffix(fact, ".detail string") })
 			p.stop()
 			for _, line := range startupLine.FindAllStringSubmatch(p.output.String(), -1) {
@@ -57,7 +57,7 @@ func TestServers(t *testing.T) {
 	}
 }
 
-func TestInputRoutes(t *testing.T) {
+func TestPinInputRoutes(t *testing.T) {
 	t.Parallel()
 	const token, agent = "0123456789abcdef", "/v1/tenants/default/agents/a"
 	b := current(t, t.TempDir())
@@ -113,4 +113,15 @@ func (f *facts) addMetrics(text string) {
 	for _, series := range metricSeries.FindAllString(text, -1) {
 		f.add("series %s", bucketBound.ReplaceAllString(series, "le"))
 	}
+}
+
+// metrics retries a scrape that times out on a busy machine.
+func (p *process) metrics() (text string) {
+	p.t.Helper()
+	p.await("the metrics", func() bool {
+		var res *http.Response
+		res, text = p.request("GET /metrics", "")
+		return res.StatusCode == http.StatusOK
+	})
+	return text
 }

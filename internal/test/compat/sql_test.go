@@ -59,6 +59,22 @@ func (db database) tables() []string {
 	return db.column(`SELECT name FROM sqlite_schema WHERE type = 'table' ORDER BY name = 'sqlite_sequence', rowid`)
 }
 
+// value returns the first row of a query of the node database.
+func (b binary) value(query string, args ...any) string {
+	b.t.Helper()
+	db := b.open(nodeDB)
+	defer db.Close()
+	var v string
+	must(b.t, db.QueryRow(query, args...).Scan(&v))
+	return v
+}
+
+// callID returns the ID of a run's only call.
+func (b binary) callID(run string) string {
+	b.t.Helper()
+	return b.value(`SELECT ulid FROM call JOIN run ON run.id = call.run WHERE name = ?`, run)
+}
+
 // awaitSQL waits until a query of the node database returns true. That is much cheaper than polling with a command.
 func (b binary) awaitSQL(query string) {
 	b.t.Helper()

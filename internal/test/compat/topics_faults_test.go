@@ -51,7 +51,7 @@ func TestCommandsForAReceiverOfUnknownVersion(t *testing.T) {
 	})
 }
 
-// The release's session has a command queued on the legacy topic when the node is upgraded and turns those topics off.
+// The session of 0.1.0 has a command queued on the legacy topic when the node is upgraded and turns those topics off.
 func TestQueuedLegacyCommandBecomesADeadLetter(t *testing.T) {
 	t.Parallel()
 	dir, broker := t.TempDir(), startBroker(t)
@@ -80,7 +80,12 @@ func TestLateFoldsOfBothVersions(t *testing.T) {
 	node.start("serve --node n1 --agent a=exec:agent.sh --broker " + broker)
 	node.emit("r", "one")
 	node.awaitShipped()
-	for flags, fold := range map[string]binary{"": v010.in(t, t.TempDir()), " --legacy-topics=false": current(t, t.TempDir())} {
+
+	folds := map[binary]string{current(t, t.TempDir()): " --legacy-topics=false"}
+	for _, r := range releases {
+		folds[r.in(t, t.TempDir())] = ""
+	}
+	for fold, flags := range folds {
 		p := fold.start("fold --broker " + broker + flags)
 		p.await("the event", func() bool {
 			return strings.Contains(fold.try(strings.Fields("fold show r -o jsonl")).stdout, `"data":"one"`)
@@ -90,48 +95,56 @@ func TestLateFoldsOfBothVersions(t *testing.T) {
 
 func TestDoctorDisturbsNoReleasedProcess(t *testing.T) {
 	t.Parallel()
-	dir, broker := t.TempDir(), startBroker(t)
-	legacyOnly := mqtttest.NewProxy(t, broker)
-	legacyOnly.OnPublish(func(p mqtttest.Packet) mqtttest.Action {
-		if topic, err := (record.Topics{}).Parse(p.Topic()); err == nil && topic.Writer != "" {
-			return mqtttest.CutBefore
+	eachRelease(t, func(t *testing.T, r *release) {
+		dir, broker := t.TempDir(), startBroker(t)
+		legacyOnly := mqtttest.NewProxy(t, broker)
+		legacyOnly.OnPublish(func(p mqtttest.Packet) mqtttest.Action {
+			if topic, err := (record.Topics{}).Parse(p.Topic()); err == nil && topic.Writer != "" {
+				return mqtttest.CutBefore
+			}
+			return mqtttest.Pass
+		})
+		old := r.in(t, dir)
+		fold, node := old.start("fold --broker "+broker), old.start("serve --node n1 --agent a=exec:agent.sh --broker "+broker)
+		doctor := "doctor --broker-timeout " + testkit.Timeout.String()
+		current(t, t.TempDir()).expect(doctor+" -o jsonl --node n1 --broker "+broker, `"check":"topics","state":"ok"`, `"check":"sync","state":"ok"`)
+		out := current(t, dir).try(strings.Fields(doctor + " --broker " + legacyOnly.Addr())).stdout
+		want := "it allows only the legacy topics"
+		if r == v010 { // it does not know ACL probes, so doctor sends none to its inbox
+			want = "could not verify reading postrider/v1/default/nodes/n1/inbox"
 		}
-		return mqtttest.Pass
+		if !strings.Contains(out, want) {
+			t.Errorf("doctor on a database of %s:\n%s", r.version, out)
+		}
+		old.emit("r", "one")
+		old.verifyFold()
+		old.expect("fold verify -o json", `"malformed":0`)
+		old.awaitSQL(`SELECT count(*) = 1 FROM inbox`)
+		for _, p := range []*process{fold, node} {
+			if out := p.output.String(); strings.Contains(out, "dropped a message") || strings.Contains(out, "invalid sync") || strings.Contains(out, "malformed") {
+				t.Errorf("%s reacted to a probe:\n%s", r.version, out)
+			}
+		}
 	})
-	old := v010.in(t, dir)
-	fold, node := old.start("fold --broker "+broker), old.start("serve --node n1 --agent a=exec:agent.sh --broker "+broker)
-	doctor := "doctor --broker-timeout " + testkit.Timeout.String()
-	current(t, t.TempDir()).expect(doctor+" -o jsonl --node n1 --broker "+broker, `"check":"topics","state":"ok"`, `"check":"sync","state":"ok"`)
-	out := current(t, dir).try(strings.Fields(doctor + " --broker " + legacyOnly.Addr())).stdout
-	if !strings.Contains(out, "could not verify reading postrider/v1/default/nodes/n1/inbox") {
-		t.Errorf("doctor on the release's database:\n%s", out)
-	}
-	old.emit("r", "one")
-	old.verifyFold()
-	old.expect("fold verify -o json", `"malformed":0`)
-	old.awaitSQL(`SELECT count(*) = 1 FROM inbox`)
-	for _, p := range []*process{fold, node} {
-		if out := p.output.String(); strings.Contains(out, "dropped a message") || strings.Contains(out, "invalid sync") || strings.Contains(out, "malformed") {
-			t.Errorf("the release reacted to a probe:\n%s", out)
-		}
-	}
 }
 
 // Subscribing to the named inbox must not make the broker repeat the retained messages of the other filters.
 func TestUpgradeRepeatsNoRetainedInput(t *testing.T) {
 	t.Parallel()
-	dir, broker := t.TempDir(), startBroker(t)
-	publish(t, broker, "sensor", true, "1")
-	old, serve := v010.in(t, dir), serveReceiver+broker+" --subscribe sensor=counter/sensor"
-	p := old.start(serve)
-	old.awaitStep("sensor", 1)
-	p.stop()
+	eachRelease(t, func(t *testing.T, r *release) {
+		dir, broker := t.TempDir(), startBroker(t)
+		publish(t, broker, "sensor", true, "1")
+		old, serve := r.in(t, dir), serveReceiver+broker+" --subscribe sensor=counter/sensor"
+		p := old.start(serve)
+		old.awaitStep("sensor", 1)
+		p.stop()
 
-	node := current(t, dir)
-	node.start(serve + " --broker-timeout " + testkit.Timeout.String()) // a reconnect before the SUBACK would subscribe again
-	publish(t, broker, record.Named(record.Topics{}.NodeInbox("default", "n2"), "shop"), false,
-		`{"specversion":"1.0","id":"1","source":"/shop","type":"t","toagent":"counter","torun":"named"}`)
-	node.awaitStep("named", 1)
-	node.expect("runs show sensor -o json", `"state":{"n":1}`)
-	node.awaitSQL(`SELECT count(*) = 2 FROM inbox`)
+		node := current(t, dir)
+		node.start(serve + " --broker-timeout " + testkit.Timeout.String()) // a reconnect before the SUBACK would subscribe again
+		publish(t, broker, record.Named(record.Topics{}.NodeInbox("default", "n2"), "shop"), false,
+			`{"specversion":"1.0","id":"1","source":"/shop","type":"t","toagent":"counter","torun":"named"}`)
+		node.awaitStep("named", 1)
+		node.expect("runs show sensor -o json", `"state":{"n":1}`)
+		node.awaitSQL(`SELECT count(*) = 2 FROM inbox`)
+	})
 }

@@ -1,0 +1,154 @@
+package compat
+
+import (
+	"bytes"
+	"flag"
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"postrider/internal/test/mqtttest"
+)
+
+var regenerate = flag.Bool("fixtures", false, "with -pin, also rewrite that release's databases")
+
+// toolFlags give a node the tool pay, whose calls need an approval, and the tool lost, whose calls become uncertain.
+const toolFlags = " --tool pay=exec:cat --approve pay --tool lost=exec:lost.sh "
+
+// This test is not parallel, so it finishes before any other test reads the databases.
+func TestPinDatabases(t *testing.T) {
+	if *regenerate {
+		writeFixtures(t)
+	}
+	eachRelease(t, func(t *testing.T, r *release) {
+		since(t, r)
+		r.loadFixtures(t).run("backup backup.db") // verifies the checksums
+	})
+}
+
+// writeFixtures has the release that -pin names create a node and a fold database, and saves them as SQL.
+func writeFixtures(t *testing.T) {
+	b, broker := current(t, t.TempDir()), startBroker(t)
+	proxy := mqtttest.NewProxy(t, broker)
+	proxy.OnPublish(func(p mqtttest.Packet) mqtttest.Action {
+		if bytes.Contains(p.Payload(), []byte("undeliverable")) {
+			return mqtttest.CutBefore
+		}
+		return mqtttest.Pass
+	})
+
+	serve := "serve --node n1 --max-attempts 1 --agent a=exec:agent.sh --agent b=exec:agent.sh "
+	hasCalls := pinned(t) != v010
+	if hasCalls {
+		serve += toolFlags
+	}
+	folder, node := b.start("fold --name f1 --broker "+broker), b.start(serve+"--broker "+proxy.Addr())
+	b.emit("rewound", "kept", "undone")
+	b.awaitFolded()
+	b.run("rewind rewound --to 1 --reason test")
+	b.emit("rewound", "after")
+	b.run(`send a timers --wait --data {"commands":[{"id":"soon","type":"t","in":"1h","data":{"events":[{"type":"emitted","data":"fired"}]}},` +
+		`{"id":"late","type":"t","in":"1000h","data":{"next":"fail"}}]}`)
+	b.run(`send a done --id first --wait --data {"next":"done"}`)
+	b.run(`send a failed --data {"next":"fail"}`)
+	b.run(`send b dead --data {"error":{"code":"terminal","message":"rejected"}}`)
+	b.run(`send b paused --data {"error":{"code":"retryable","message":"unavailable"}}`)
+	b.awaitSQL(`SELECT count(*) = 0 FROM run WHERE status IN ('ready', 'running')`)
+	b.awaitFolded()
+	b.emit("poison", "before", "undeliverable", "after")
+	b.awaitFolded()
+	if hasCalls {
+		b.makeCalls()
+		b.awaitFolded()
+		b.awaitOutput("outbox folds -o json", `"lag":0`)
+	}
+	node.stop()
+	folder.stop()
+
+	node = b.start(serve + "--no-relay")
+	b.emit("backlog", "one", "two", "withheld")
+	b.run("rewind backlog --to 2")
+	b.emit("backlog", "three")
+	b.run("send a effects --wait --data " + allEffects)
+	node.stop()
+	b.run("send b pending")
+
+	if pinned(t) == v010 {
+		b.saveVersion3(t)
+	} else {
+		b.saveDumps(t)
+	}
+}
+
+// makeCalls leaves a finished call in the run paid, and a call in a run for each decision that an operator can make.
+func (b binary) makeCalls() {
+	const send = `send a %s --wait --data {"calls":[{"id":"c","tool":%q,"args":{"eur":12.50}}]}`
+	for _, run := range []string{"paid", "approve", "reject"} {
+		b.run(fmt.Sprintf(send, run, "pay"))
+	}
+	for _, run := range []string{"retry", "resolve", "fail"} {
+		b.run(fmt.Sprintf(send, run, "lost"))
+	}
+	b.run("calls approve --reason checked " + b.callID("paid"))
+	b.awaitStep("paid", 2)
+	b.awaitSQL(`SELECT count(*) = 3 FROM call WHERE status = 'uncertain'`)
+}
+
+// saveVersion3 writes the databases of 0.1.0 to testdata/schema, where the tests of the upgrades also read them.
+func (b binary) saveVersion3(t *testing.T) {
+	for _, f := range fixtures {
+		db := b.open(f.file)
+		defer db.Close()
+		writeFile(t, fixtureDir+f.name+"-rows.sql", dumpText(db.inserts()))
+		writeFile(t, fixtureDir+f.name+".sql", readFile(t, filepath.Join(sourceDir(t), f.schema)))
+	}
+	b.saveEpoch(t, fixtureDir+"node-3.epoch")
+}
+
+// saveDumps writes the files that loadDumps reads.
+func (b binary) saveDumps(t *testing.T) {
+	const objects = `SELECT sql || ';' FROM sqlite_schema WHERE name NOT LIKE 'sqlite_%' AND (type = 'table') = ? ORDER BY rowid`
+	for _, f := range fixtures {
+		db := b.open(f.file)
+		defer db.Close()
+		pragmas := func(names ...string) (lines []string) {
+			for _, name := range names {
+				lines = append(lines, fmt.Sprintf("PRAGMA %s = %s;", name, db.column("PRAGMA " + name)[0]))
+			}
+			return lines
+		}
+		writeFile(t, pinFile(*pin, f.dump), dumpText(slices.Concat(
+			pragmas("page_size", "auto_vacuum", "journal_mode"),
+			[]string{"BEGIN;"},
+			db.column(objects, true),
+			db.inserts(),
+			db.column(objects, false), // after the rows, so that no trigger fires
+			pragmas("application_id", "user_version"),
+			[]string{"COMMIT;"},
+		)))
+	}
+	b.saveEpoch(t, pinFile(*pin, "node.epoch"))
+}
+
+func dumpText(statements []string) string {
+	return "-- Written by Postrider " + *pin + ". See writeFixtures in internal/test/compat.\n" + strings.Join(statements, "\n") + "\n"
+}
+
+func (db database) inserts() (statements []string) {
+	for _, table := range db.tables() {
+		if table == "sqlite_sequence" {
+			statements = append(statements, "DELETE FROM sqlite_sequence;")
+		}
+		statements = append(statements, db.column(db.dumpQuery(table))...)
+	}
+	return statements
+}
+
+// saveEpoch clears the inode number, or the node would treat the loaded database as a copy and fork every run.
+func (b binary) saveEpoch(t *testing.T, path string) {
+	epoch := readFile(t, filepath.Join(b.dir, nodeDB+".epoch"))
+	writeFile(t, path, regexp.MustCompile(`"file":\d+`).ReplaceAllString(epoch, `"file":0`))
+}

@@ -1,0 +1,83 @@
+//go:build faults
+
+package compat
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"postrider/internal/test/pgtest"
+	"postrider/internal/test/testkit"
+)
+
+func TestPinPostgres(t *testing.T) {
+	t.Parallel()
+	pins, b, db := since(t, v020), v020.loadFixtures(t), pgtest.Start(t).CreateDatabase(t)
+	p := b.start("fold --broker " + startBroker(t) + " --postgres " + db.URL)
+	b.awaitExported(db)
+
+	var f facts
+	for _, query := range []string{
+		`SELECT 'column', table_name, to_char(ordinal_position, 'FM00'), column_name, data_type, is_nullable, column_default,
+			collation_name FROM information_schema.columns WHERE table_schema = 'postrider'`,
+		`SELECT 'index', indexdef FROM pg_indexes WHERE schemaname = 'postrider'`,
+		`SELECT 'row', tenant, node, database, run, branch, lsn, step, type, subject, extract(epoch FROM time), correlation, data
+			FROM postrider.events WHERE run IN ('rewound', 'poison')`,
+	} {
+		f = append(f, db.Rows(t, query)...)
+	}
+	f.addMetrics(p.metrics())
+	p.stop()
+
+	db.Exec(t, `DELETE FROM postrider.events WHERE run = 'rewound'`) // gives verify differences to list
+	f.addOutput(t, b, "json", "fold verify --postgres", db.URL)
+	pins.checkPins(t, "postgres.txt", f)
+}
+
+// The upgraded fold continues at the stored cursors, and can retract the rows that the released fold wrote.
+func TestUpgradeContinuesInPostgres(t *testing.T) {
+	t.Parallel()
+	server := pgtest.Start(t)
+	for _, r := range since(t, v020) {
+		dir, broker, db := t.TempDir(), startBroker(t), server.CreateDatabase(t)
+		old, upgraded := r.in(t, dir), current(t, dir)
+		command := "fold --broker " + broker + " --postgres " + db.URL
+		fold := old.start(command)
+		old.start("serve --node n1 --agent a=exec:agent.sh --broker " + broker)
+		old.emit("r", "kept", "undone")
+		old.awaitFolded()
+		old.awaitExported(db)
+		fold.stop()
+
+		const firstWriters = `SELECT xmin FROM postrider.events WHERE lsn <= 2 ORDER BY lsn`
+		before := db.Rows(t, firstWriters)
+		upgraded.start(command)
+		old.run("rewind r --to 1")
+		old.emit("r", "new")
+		upgraded.awaitFolded()
+		upgraded.awaitExported(db)
+
+		got := db.Rows(t, `SELECT data FROM postrider.events WHERE type = 'emitted' ORDER BY lsn`)
+		if want := []string{`"kept"`, `"new"`}; !slices.Equal(got, want) {
+			t.Errorf("after %s, PostgreSQL has %s, want %s", r.version, got, want)
+		}
+		if !slices.Equal(db.Rows(t, firstWriters), before) {
+			t.Errorf("the rows of %s were written again", r.version)
+		}
+		upgraded.expect("fold verify -o json --postgres "+db.URL, `"faults":0`)
+	}
+}
+
+// awaitExported waits until PostgreSQL has exactly the events of the fold's view.
+func (b binary) awaitExported(pg *pgtest.Database) {
+	b.t.Helper()
+	fold := b.open(foldDB)
+	defer fold.Close()
+	const query = `SELECT branch || '/' || lsn FROM %s ORDER BY branch, lsn`
+	testkit.EventuallyEvery(b.t, 50*time.Millisecond, "PostgreSQL to have the fold's events", func() bool {
+		rows, err := pg.TryRows(fmt.Sprintf(query, "postrider.events"))
+		return err == nil && slices.Equal(rows, fold.column(fmt.Sprintf(query, "events")))
+	})
+}
