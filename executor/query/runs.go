@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"regexp"
 
 	"postrider/executor/internal/history"
 	"postrider/executor/internal/validate"
@@ -170,3 +171,22 @@ func CountStuck(ctx context.Context, store *sqlite.Store) (s Stuck, err error) {
 	}
 	return s, nil
 }
+
+// CheckBranch returns ErrNotFound unless the branch belongs to the run.
+func CheckBranch(ctx context.Context, store *sqlite.Store, tenant, run, branch string) error {
+	var found bool
+	if err := store.Get(ctx, "SELECT EXISTS (SELECT 1 FROM branch WHERE ulid = ?3 AND run = ("+runID+"))", []any{tenant, run, branch}, &found); err != nil {
+		return fmt.Errorf("look up branch %s: %w", branch, err)
+	}
+	if !found {
+		return fmt.Errorf("%w: run %s has no branch %s", validate.ErrNotFound, run, branch)
+	}
+	return nil
+}
+
+// stepErrorPrefix matches the start of a step error, which names the agent, the step and the run.
+var stepErrorPrefix = regexp.MustCompile(`^agent [A-Za-z0-9_-]+, step [^ ]+(?: of [^ ]+)?: `)
+
+// Cause returns a step error without the prefix that names the agent, the step and the run. It is for output that already
+// identifies the run. Other text is returned unchanged.
+func Cause(lastError string) string { return stepErrorPrefix.ReplaceAllString(lastError, "") }
