@@ -26,7 +26,7 @@ type Awaited struct {
 // awaitReceipts records that commands await a receipt, in the transaction that acknowledges them.
 func awaitReceipts(ctx context.Context, tx *sqlite.Tx, branch int64, sent []Awaited) error {
 	for _, s := range sent {
-		_, _, err := tx.Exec(ctx, "INSERT INTO unreceipted (branch, lsn, receiver, since_us, sends, next_us) VALUES (?, ?, ?, ?, 1, ?) ON CONFLICT DO NOTHING",
+		_, _, err := tx.Exec(ctx, `INSERT INTO unreceipted (branch, lsn, receiver, since_us, sends, next_us) VALUES (?, ?, ?, ?, 1, ?) ON CONFLICT DO NOTHING`,
 			branch, s.LSN, s.Receiver, tx.NowUS, tx.SteadyUS+receiptBackoff.Min.Microseconds())
 		if err != nil {
 			return fmt.Errorf("mark command %d of branch %d as awaiting a receipt: %w", s.LSN, branch, err)
@@ -141,7 +141,7 @@ func (o *Outbox) SentAgain(ctx context.Context, fence int64, list []Unreceipted)
 			} else {
 				wait := receiptBackoff.Limit(u.Sends)
 				// since_us is in the future if the clock was set back, and the command would then never be overdue.
-				_, _, err = tx.Exec(ctx, "UPDATE unreceipted SET sends = sends + 1, next_us = ?, since_us = min(since_us, ?) WHERE branch = ? AND lsn = ?",
+				_, _, err = tx.Exec(ctx, `UPDATE unreceipted SET sends = sends + 1, next_us = ?, since_us = min(since_us, ?) WHERE branch = ? AND lsn = ?`,
 					tx.SteadyUS+wait.Microseconds(), tx.NowUS, u.Branch, u.LSN)
 			}
 			if err != nil {
@@ -163,7 +163,7 @@ func (o *Outbox) ReceiptedBy(ctx context.Context, r *record.Receipt, instance st
 		n = 0
 		for _, it := range r.Items {
 			var branch, shipped, head int64
-			err := tx.Get(ctx, "SELECT b.id, b.shipped, b.head_lsn FROM branch b JOIN run r ON r.id = b.run WHERE b.ulid = ? AND b.tenant = ? AND r.name = ?",
+			err := tx.Get(ctx, `SELECT b.id, b.shipped, b.head_lsn FROM branch b JOIN run r ON r.id = b.run WHERE b.ulid = ? AND b.tenant = ? AND r.name = ?`,
 				[]any{it.Branch, it.Tenant, it.Run}, &branch, &shipped, &head)
 			if errors.Is(err, sql.ErrNoRows) {
 				continue // the run was removed, or a restore of this node lost the branch

@@ -55,7 +55,7 @@ func (o *Outbox) LogTo(log *slog.Logger) { o.log.Store(log) }
 // NoteDamage adds a row to table damage. lsn is 0 for the next step of the branch's run, and cause must then be the run's
 // last error.
 func NoteDamage(ctx context.Context, tx *sqlite.Tx, branch, lsn int64, cause string) error {
-	_, _, err := tx.Exec(ctx, "INSERT INTO damage (branch, lsn, cause, found_us) VALUES (?, ?, ?, ?) ON CONFLICT DO UPDATE SET cause = excluded.cause",
+	_, _, err := tx.Exec(ctx, `INSERT INTO damage (branch, lsn, cause, found_us) VALUES (?, ?, ?, ?) ON CONFLICT DO UPDATE SET cause = excluded.cause`,
 		branch, lsn, cause, tx.NowUS)
 	if err != nil {
 		return fmt.Errorf("record damage of branch %d: %w", branch, err)
@@ -102,7 +102,7 @@ func (o *Outbox) Damaged(ctx context.Context) (list []Damage, err error) {
 	}
 	rows, err := tx.QueryContext(ctx, `SELECT b.id, b.tenant, r.name, iif(g.lsn = 0, (SELECT ulid FROM branch WHERE id = r.live), b.ulid), g.lsn, g.lsn > b.shipped, g.cause
 		FROM damage g CROSS JOIN branch b ON b.id = g.branch CROSS JOIN run r ON r.id = b.run
-		WHERE iif(g.lsn = 0, r.last_error IS g.cause, `+neededSQL("g.lsn")+`) ORDER BY b.id, g.lsn <= b.shipped, g.lsn`)
+		WHERE iif(g.lsn = 0, r.last_error IS g.cause, `+neededSQL(`g.lsn`)+`) ORDER BY b.id, g.lsn <= b.shipped, g.lsn`)
 	if err != nil {
 		return nil, fmt.Errorf("list damage: %w", err)
 	}

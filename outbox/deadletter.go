@@ -26,7 +26,7 @@ func (o *Outbox) Requeued(ctx context.Context, fence int64, it *Item, expired bo
 	return o.writeFenced(ctx, fence, func(ctx context.Context, tx *sqlite.Tx) error {
 		query := "DELETE FROM dead WHERE branch = ? AND lsn = ? AND requeued_us IS NOT NULL"
 		if expired {
-			query = "UPDATE dead SET reason = 'expired', requeued_us = NULL WHERE branch = ? AND lsn = ? AND requeued_us IS NOT NULL"
+			query = `UPDATE dead SET reason = 'expired', requeued_us = NULL WHERE branch = ? AND lsn = ? AND requeued_us IS NOT NULL`
 		}
 		if _, _, err := tx.Exec(ctx, query, it.Branch, it.LSN); err != nil {
 			return fmt.Errorf("acknowledge requeued record %d of branch %d: %w", it.LSN, it.Branch, err)
@@ -48,7 +48,7 @@ func (o *Outbox) Requeued(ctx context.Context, fence int64, it *Item, expired bo
 // from now on.
 func (o *Outbox) RequeuedSuperseded(ctx context.Context, fence int64, it *Item) error {
 	return o.writeFenced(ctx, fence, func(ctx context.Context, tx *sqlite.Tx) error {
-		_, _, err := tx.Exec(ctx, "UPDATE dead SET reason = 'superseded', requeued_us = NULL WHERE branch = ? AND lsn = ? AND requeued_us IS NOT NULL", it.Branch, it.LSN)
+		_, _, err := tx.Exec(ctx, `UPDATE dead SET reason = 'superseded', requeued_us = NULL WHERE branch = ? AND lsn = ? AND requeued_us IS NOT NULL`, it.Branch, it.LSN)
 		if err != nil {
 			return fmt.Errorf("mark requeued record %d of branch %d as superseded: %w", it.LSN, it.Branch, err)
 		}

@@ -90,7 +90,7 @@ func (o *Outbox) ackUnit(fence int64, shipped []Shipped) sqlite.Unit {
 // markSkipped stores why records of a branch were not sent.
 func markSkipped(ctx context.Context, tx *sqlite.Tx, branch int64, lsns []int64, reason string) error {
 	for _, lsn := range lsns {
-		_, _, err := tx.Exec(ctx, "INSERT INTO dead (branch, lsn, reason, attempts, first_us, last_us) VALUES (?, ?, ?, 0, ?, ?) ON CONFLICT DO NOTHING",
+		_, _, err := tx.Exec(ctx, `INSERT INTO dead (branch, lsn, reason, attempts, first_us, last_us) VALUES (?, ?, ?, 0, ?, ?) ON CONFLICT DO NOTHING`,
 			branch, lsn, reason, tx.NowUS, tx.NowUS)
 		if err != nil {
 			return fmt.Errorf("mark record %d of branch %d as %s: %w", lsn, branch, reason, err)

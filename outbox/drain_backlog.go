@@ -54,7 +54,7 @@ func (o *Outbox) newestBacklog(ctx context.Context, tenant string) (id int64, er
 	return id, nil
 }
 
-const candidatesQuery = "SELECT " + candidateColumns + `
+const candidatesQuery = `SELECT ` + candidateColumns + `
 	FROM branch b JOIN run r ON r.id = b.run LEFT JOIN branch p ON p.id = b.parent
 	WHERE b.tenant = ? AND b.shipped < b.exportable AND b.backlog_id > ? AND b.backlog_id <= ? ORDER BY b.backlog_id LIMIT ?`
 

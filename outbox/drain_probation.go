@@ -26,12 +26,12 @@ func (o *Outbox) Hold(ctx context.Context, fence, branch, lsn int64) error {
 
 const (
 	// As in Drain, the parent's records up to the fork go first.
-	heldQuery = "SELECT " + candidateColumns + `, b.shipped + 1, b.deliveries, 0
+	heldQuery = `SELECT ` + candidateColumns + `, b.shipped + 1, b.deliveries, 0
 	FROM branch b JOIN run r ON r.id = b.run LEFT JOIN branch p ON p.id = b.parent
 	WHERE b.hold_us <= ? AND b.shipped < b.exportable AND (p.id IS NULL OR p.shipped >= p.exportable) ORDER BY b.hold_us LIMIT 1`
 	// A requeued record waits until its branch has passed it, so that it follows its mark. A rewind may have abandoned it
 	// since it was requeued.
-	requeuedQuery = "SELECT " + candidateColumns + `, d.lsn, d.deliveries, 1
+	requeuedQuery = `SELECT ` + candidateColumns + `, d.lsn, d.deliveries, 1
 	FROM dead d JOIN branch b ON b.id = d.branch JOIN run r ON r.id = b.run LEFT JOIN branch p ON p.id = b.parent
 	WHERE d.requeued_us <= ? AND d.lsn <= b.shipped AND d.lsn <= b.exportable ORDER BY d.requeued_us LIMIT 1`
 )

@@ -34,7 +34,7 @@ func (r RetainedOrder) Superseded() bool { return r.Acked > r.Position }
 const (
 	// positionOf is the position of the retained message with outbox.id ?1.
 	positionOf         = "COALESCE((SELECT position FROM moved_message WHERE record = ?1), ?1)"
-	retainedOrderQuery = "SELECT " + positionOf + ", COALESCE((SELECT position FROM retained WHERE topic = ?2), 0), untracked_id FROM meta WHERE id = 1"
+	retainedOrderQuery = `SELECT ` + positionOf + `, COALESCE((SELECT position FROM retained WHERE topic = ?2), 0), untracked_id FROM meta WHERE id = 1`
 )
 
 // RetainedOrder returns the order of a retained message from Drain or Suspect. It takes three lookups by primary key, and
@@ -145,7 +145,7 @@ const (
 	// A pending message that was moved may be older than any row of table retained.
 	unneededRetainedQuery = `SELECT position FROM retained WHERE position <= ?1 AND NOT EXISTS (SELECT 1 FROM moved_message WHERE record > ?1)
 		AND topic NOT IN (SELECT topic FROM outbox WHERE id IN (` + deadLetterIDs + ` AND record <= ?1) AND retain = 1) LIMIT ?2`
-	unneededMovedQuery = "SELECT record FROM moved_message m WHERE record <= ?1 AND NOT EXISTS (" + deadLetterIDs + " AND record = m.record) LIMIT ?2"
+	unneededMovedQuery = `SELECT record FROM moved_message m WHERE record <= ?1 AND NOT EXISTS (` + deadLetterIDs + ` AND record = m.record) LIMIT ?2`
 )
 
 // PruneRetained deletes a batch of the rows that order retained messages, and returns their number. A topic's row stays while

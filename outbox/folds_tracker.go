@@ -272,7 +272,7 @@ func (t *FoldTracker) store(ctx context.Context) error {
 			query, args = "DELETE FROM fold WHERE name = ?", []any{name}
 		case f.positions != row.positions, f.seenUS-row.seenUS >= seenInterval.Microseconds():
 			row = f.foldRow
-			query = "INSERT OR REPLACE INTO fold (name, seen_us, heard_us, lost_us, confirmed_seq, unconfirmed_seq, positions) VALUES (?, ?, ?, ?, ?, ?, ?)"
+			query = `INSERT OR REPLACE INTO fold (name, seen_us, heard_us, lost_us, confirmed_seq, unconfirmed_seq, positions) VALUES (?, ?, ?, ?, ?, ?, ?)`
 			args = []any{name, row.seenUS, row.heardUS, row.lostUS, row.confirmedSeq, row.unconfirmedSeq, row.positions}
 		case f.lostUS != row.lostUS, f.unconfirmedSeq != row.unconfirmedSeq && row.lostUS == 0:
 			// Only these columns, because the relay of another process may have stored newer positions.

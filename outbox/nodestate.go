@@ -20,7 +20,7 @@ type Standing struct {
 }
 
 const (
-	nodeStateQuery = "SELECT epoch, first_epoch, backup_epoch, COALESCE((SELECT seq FROM sqlite_sequence WHERE name = 'ship_log'), 0) FROM meta WHERE id = 1"
+	nodeStateQuery = `SELECT epoch, first_epoch, backup_epoch, COALESCE((SELECT seq FROM sqlite_sequence WHERE name = 'ship_log'), 0) FROM meta WHERE id = 1`
 	// tenantsQuery needs only one lookup per tenant in the run name indexes of run and tombstone.
 	tenantsQuery = `WITH RECURSIVE t (tenant) AS (SELECT min(tenant) FROM run
 		UNION ALL SELECT (SELECT min(tenant) FROM run WHERE tenant > t.tenant) FROM t WHERE t.tenant IS NOT NULL LIMIT 500),

@@ -161,7 +161,7 @@ func (f Filter) spansQuery() string {
 		}
 	}
 	// No record in a span has a greater ID than the record at which the backward walk starts, so ?3 can exclude whole spans.
-	return `WITH spans (branch, lo, hi, low, states) AS (` + strings.Join(parts, " UNION ALL ") + `)
+	return `WITH spans (branch, lo, hi, low, states) AS (` + strings.Join(parts, ` UNION ALL `) + `)
 		SELECT s.branch, s.lo, s.hi, max(s.low, COALESCE((SELECT m.id FROM outbox m WHERE m.branch = s.branch AND m.lsn = s.lo / 16 * 16 AND m.lsn % 16 = 0), 0)), s.states
 		FROM spans s WHERE ?3 < COALESCE((SELECT m.id FROM outbox m WHERE m.branch = s.branch AND m.lsn = (s.hi + 15) / 16 * 16 AND m.lsn % 16 = 0),
 			(SELECT tail_id FROM branch WHERE id = s.branch))`
@@ -213,7 +213,7 @@ func (f Filter) read(ctx context.Context, tx sqlite.ReadTx, s span, upTo int64) 
 	return list, nil
 }
 
-const skipQuery = "SELECT COALESCE(max(lsn), ?2) FROM outbox WHERE branch = ?1 AND lsn > ?2 AND lsn <= ?3 AND lsn % 16 = 0 AND id <= ?4"
+const skipQuery = `SELECT COALESCE(max(lsn), ?2) FROM outbox WHERE branch = ?1 AND lsn > ?2 AND lsn <= ?3 AND lsn % 16 = 0 AND id <= ?4`
 
 // chunkOfSpan selects the records (?8, ?9] of branch ?7. It walks backwards from the first indexed record at or after ?9, or
 // from the newest record.
@@ -228,8 +228,8 @@ const chunkOfSpan = `(WITH RECURSIVE walk (id, prev_id, lsn) AS (
 func listQuery(from string) string {
 	first := "CASE WHEN s.state = 'pending' AND s.lsn = b.shipped + 1 THEN %s WHEN s.state IN ('dead', 'dropped') THEN %s ELSE %s END"
 	return `SELECT s.id, s.tenant, s.run, s.branch, s.gen, s.lsn, s.step, s.kind, s.type, s.destination, s.state, s.recorded_us, length(o.data),
-		` + fmt.Sprintf(first, "b.deliveries", "d.deliveries", "0") + `,
-		` + fmt.Sprintf(first, "b.attempts", "d.attempts", "0") + `,
+		` + fmt.Sprintf(first, `b.deliveries`, `d.deliveries`, `0`) + `,
+		` + fmt.Sprintf(first, `b.attempts`, `d.attempts`, `0`) + `,
 		` + fmt.Sprintf(first, "COALESCE(b.first_error, '')", "COALESCE(d.first_error, '')", "''") + `,
 		` + fmt.Sprintf(first, "COALESCE(b.last_error, l.last_error, '')", "COALESCE(d.last_error, '')", "''") + `,
 		` + fmt.Sprintf(first, "COALESCE(l.next_us, 0)", "0", "0") + `,

@@ -225,7 +225,7 @@ func (o *Outbox) findOldest(ctx context.Context, tx *sql.Tx, all map[string]Stat
 // Backlog returns the number of pending records for each tenant that has any. It reads one row per backlogged branch. A
 // withheld hand-over counts as pending until the relay has skipped it.
 func Backlog(ctx context.Context, store *sqlite.Store) (map[string]int64, error) {
-	rows, err := store.Query(ctx, "SELECT tenant, sum(exportable - shipped) FROM branch INDEXED BY branch_backlog WHERE shipped < exportable GROUP BY tenant")
+	rows, err := store.Query(ctx, `SELECT tenant, sum(exportable - shipped) FROM branch INDEXED BY branch_backlog WHERE shipped < exportable GROUP BY tenant`)
 	if err != nil {
 		return nil, fmt.Errorf("count pending records: %w", err)
 	}

@@ -24,7 +24,7 @@ const (
 		SELECT o.id, o.prev_id, o.lsn, b.shipped FROM branch b INDEXED BY branch_backlog CROSS JOIN run r ON r.id = b.run CROSS JOIN outbox o ON o.id = b.tail_id
 		WHERE b.shipped < b.exportable AND r.name = '` + record.NodeRun + `'
 		UNION ALL SELECT o.id, o.prev_id, o.lsn, w.shipped FROM walk w JOIN outbox o ON o.id = w.prev_id AND o.lsn = w.lsn - 1 WHERE o.lsn > w.shipped) ` +
-		withheldCountsSQL + "walk w CROSS JOIN outbox o ON o.id = w.id" + withheldFilterSQL
+		withheldCountsSQL + `walk w CROSS JOIN outbox o ON o.id = w.id` + withheldFilterSQL
 )
 
 // Summary counts the records that are pending or need an operator, in one snapshot. Unlike that of Stats, its cost does not

@@ -44,7 +44,7 @@ func (g *goneListings) next(ctx context.Context, tx *sqlite.Snapshot, p tenantPa
 		}
 		l = goneListing{end: h.Expired}
 	}
-	rows, err := tx.QueryContext(ctx, "SELECT b.ulid, r.tenant, r.name FROM branch b CROSS JOIN run r ON r.id = b.run WHERE b.ulid > ? AND b.ulid <= ? ORDER BY b.ulid", l.at, l.end)
+	rows, err := tx.QueryContext(ctx, `SELECT b.ulid, r.tenant, r.name FROM branch b CROSS JOIN run r ON r.id = b.run WHERE b.ulid > ? AND b.ulid <= ? ORDER BY b.ulid`, l.at, l.end)
 	if err != nil {
 		return nil, err
 	}

@@ -23,7 +23,7 @@ func Audit(ctx context.Context, store *sqlite.Store, before int64, limit int) (l
 	if before == 0 {
 		before = math.MaxInt64
 	}
-	err = sqlite.EachRow(ctx, store, "read audit log", "SELECT id, at_us, action, subject, COALESCE(detail, '') FROM audit WHERE id < ? ORDER BY id DESC LIMIT ?",
+	err = sqlite.EachRow(ctx, store, "read audit log", `SELECT id, at_us, action, subject, COALESCE(detail, '') FROM audit WHERE id < ? ORDER BY id DESC LIMIT ?`,
 		[]any{before, max(limit, 0)}, func(rows *sql.Rows) error {
 			var e AuditEntry
 			err := rows.Scan(&e.ID, &e.AtUS, &e.Action, &e.Subject, &e.Detail)

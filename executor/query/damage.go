@@ -42,7 +42,7 @@ func DamagedRuns(ctx context.Context, store *sqlite.Store) (list []DamagedRun, e
 			if sqlite.IsDamage(err) {
 				p.Cause = err.Error()
 				var current bool // otherwise the run has moved on, and retention may have deleted the state
-				err = store.Get(ctx, "SELECT EXISTS (SELECT 1 FROM run r JOIN branch b ON b.id = r.live WHERE r.id = ? AND b.head_id = ?)", []any{p.run, p.head}, &current)
+				err = store.Get(ctx, `SELECT EXISTS (SELECT 1 FROM run r JOIN branch b ON b.id = r.live WHERE r.id = ? AND b.head_id = ?)`, []any{p.run, p.head}, &current)
 				if err == nil && current {
 					if p.Readable, err = history.LastReadable(ctx, store, p.live, p.Step, p.oldest); err != nil {
 						p.Readable = -1

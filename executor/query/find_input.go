@@ -19,16 +19,16 @@ import (
 // Handed-over inputs are not searched: there can be any number of them, and their IDs are remembered. Neither are commands
 // that another run cancelled.
 var findQueries = []string{
-	"SELECT id FROM inbox i WHERE i.run = (" + runID + ") AND " + inbox.PendingSQL + " AND i.input_id = ?3 ORDER BY i.id DESC LIMIT 1",
-	"SELECT id FROM main.inbox i INDEXED BY inbox_stray WHERE i.run IS NULL AND " + inbox.PendingSQL + " AND i.tenant = ?1 AND i.run_name = ?2 AND i.input_id = ?3 ORDER BY i.id DESC LIMIT 1",
-	"SELECT id FROM inbox i WHERE i.run = (" + runID + ") AND i.outcome IN ('dead', 'dropped') AND i.input_id = ?3 ORDER BY i.id DESC LIMIT 1",
+	`SELECT id FROM inbox i WHERE i.run = (` + runID + `) AND ` + inbox.PendingSQL + ` AND i.input_id = ?3 ORDER BY i.id DESC LIMIT 1`,
+	`SELECT id FROM main.inbox i INDEXED BY inbox_stray WHERE i.run IS NULL AND ` + inbox.PendingSQL + ` AND i.tenant = ?1 AND i.run_name = ?2 AND i.input_id = ?3 ORDER BY i.id DESC LIMIT 1`,
+	`SELECT id FROM inbox i WHERE i.run = (` + runID + `) AND i.outcome IN ('dead', 'dropped') AND i.input_id = ?3 ORDER BY i.id DESC LIMIT 1`,
 	`SELECT input FROM (WITH RECURSIVE walk (prev_id, input) AS (
 		SELECT * FROM (SELECT c.prev_id, c.input FROM branch b JOIN checkpoint c ON c.id = b.head_id AND c.branch = b.id WHERE b.run = (` + runID + `) ORDER BY b.gen DESC)
 		UNION ALL SELECT c.prev_id, c.input FROM walk w JOIN checkpoint c ON c.id = w.prev_id) SELECT input FROM walk) w CROSS JOIN inbox i ON i.id = w.input
 		WHERE i.input_id = ?3 LIMIT 1`,
 	`SELECT i.id FROM main.inbox i INDEXED BY inbox_ended WHERE i.run IS NULL AND i.outcome IN ('dead', 'dropped')
 		AND i.tenant = ?1 AND i.run_name = ?2 AND i.input_id = ?3 ORDER BY i.id DESC LIMIT 1`,
-	"SELECT i.id FROM main.inbox i INDEXED BY inbox_cancelled WHERE i.cancelled_branch IN (SELECT id FROM branch WHERE run = (" + runID + ")) AND i.run = (" + runID + ") AND i.input_id = ?3 ORDER BY i.id DESC LIMIT 1",
+	`SELECT i.id FROM main.inbox i INDEXED BY inbox_cancelled WHERE i.cancelled_branch IN (SELECT id FROM branch WHERE run = (` + runID + `)) AND i.run = (` + runID + `) AND i.input_id = ?3 ORDER BY i.id DESC LIMIT 1`,
 }
 
 const runID = "SELECT id FROM run WHERE tenant = ?1 AND name = ?2 AND name <> '" + record.NodeRun + "'"

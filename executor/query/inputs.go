@@ -220,7 +220,7 @@ func (f InputFilter) query() (query string, states []any) {
 	}
 	addUnassigned := func(index, where string) { // these inputs have only the name of a run
 		if f.Run != "" {
-			from = append(from, "SELECT i.id FROM main.inbox i INDEXED BY "+index+" WHERE "+where+" AND i.run IS NULL AND i.run_name = ?4"+tenant)
+			from = append(from, `SELECT i.id FROM main.inbox i INDEXED BY `+index+` WHERE `+where+` AND i.run IS NULL AND i.run_name = ?4`+tenant)
 		}
 	}
 	if wants(InputStates[:LiveStates]...) {
@@ -251,9 +251,9 @@ func (f InputFilter) query() (query string, states []any) {
 		placeholders[i] = fmt.Sprint("?", 9+i)
 		states = append(states, s)
 	}
-	return "SELECT i.id FROM (" + strings.Join(from, " UNION ") + ") x JOIN inbox i ON i.id = x.id" + inbox.StateJoinsSQL + `
+	return `SELECT i.id FROM (` + strings.Join(from, ` UNION `) + `) x JOIN inbox i ON i.id = x.id` + inbox.StateJoinsSQL + `
 		WHERE (?3 = '' OR i.tenant = ?3) AND (?5 = '' OR i.agent = ?5) AND (i.due_us, i.id) > (?6, ?7)
-		AND ` + inbox.StateSQL + " IN (" + strings.Join(placeholders, ", ") + ") ORDER BY i.due_us, i.id LIMIT ?8", states
+		AND ` + inbox.StateSQL + ` IN (` + strings.Join(placeholders, `, `) + `) ORDER BY i.due_us, i.id LIMIT ?8`, states
 }
 
 // ReadInput returns the input with the given Row, including its data, or ErrNotFound.

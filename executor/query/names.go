@@ -14,7 +14,7 @@ import (
 // RunNames lists, in order, the names of a tenant's runs that begin with prefix. A non-empty agent limits them to that
 // agent's runs.
 func RunNames(ctx context.Context, store *sqlite.Store, tenant, agent, prefix string, limit int) ([]string, error) {
-	return names(ctx, store, "SELECT name FROM run WHERE tenant = ? AND name >= ? AND name < ? AND name <> ? AND ? IN ('', agent) ORDER BY name LIMIT ?",
+	return names(ctx, store, `SELECT name FROM run WHERE tenant = ? AND name >= ? AND name < ? AND name <> ? AND ? IN ('', agent) ORDER BY name LIMIT ?`,
 		tenant, prefix, prefix+"~", record.NodeRun, agent, limit)
 }
 
@@ -26,13 +26,13 @@ func RunNamesIn(ctx context.Context, store *sqlite.Store, tenant string, statuse
 
 // AgentNames lists the agents whose names begin with prefix, among those that were ever hosted here or have a route.
 func AgentNames(ctx context.Context, store *sqlite.Store, prefix string, limit int) ([]string, error) {
-	return names(ctx, store, "SELECT name FROM (SELECT name FROM agent UNION SELECT agent FROM route) WHERE name >= ? AND name < ? ORDER BY name LIMIT ?",
+	return names(ctx, store, `SELECT name FROM (SELECT name FROM agent UNION SELECT agent FROM route) WHERE name >= ? AND name < ? ORDER BY name LIMIT ?`,
 		prefix, prefix+"~", limit)
 }
 
 // NodeNames lists the nodes whose names begin with prefix, among this node and the targets of its routes.
 func NodeNames(ctx context.Context, store *sqlite.Store, prefix string, limit int) ([]string, error) {
-	return names(ctx, store, "SELECT node FROM (SELECT node FROM meta UNION SELECT node FROM route) WHERE node >= ? AND node < ? ORDER BY node LIMIT ?",
+	return names(ctx, store, `SELECT node FROM (SELECT node FROM meta UNION SELECT node FROM route) WHERE node >= ? AND node < ? ORDER BY node LIMIT ?`,
 		prefix, prefix+"~", limit)
 }
 
@@ -74,7 +74,7 @@ func CallNames(ctx context.Context, store *sqlite.Store, statuses []string, pref
 	if len(statuses) > 0 {
 		where = "c.id IN (SELECT id FROM call WHERE finished = 0) AND instr(c.ulid, ?1) = 1 AND instr(?2, c.status) > 0"
 	}
-	err = sqlite.EachRow(ctx, store, "list call IDs", "SELECT c.ulid, r.name, c.tool, c.status FROM call c CROSS JOIN run r ON r.id = c.run WHERE "+where+" ORDER BY c.ulid DESC LIMIT ?3",
+	err = sqlite.EachRow(ctx, store, "list call IDs", `SELECT c.ulid, r.name, c.tool, c.status FROM call c CROSS JOIN run r ON r.id = c.run WHERE `+where+` ORDER BY c.ulid DESC LIMIT ?3`,
 		[]any{calls.NormalizeID(prefix), strings.Join(statuses, ","), limit}, func(rows *sql.Rows) error {
 			var c CallName
 			err := rows.Scan(&c.ID, &c.Run, &c.Tool, &c.Status)

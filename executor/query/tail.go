@@ -168,7 +168,7 @@ func TailFrom(ctx context.Context, store *sqlite.Store, tenant, run string, last
 		}
 	}
 	// Include at most last dead letters.
-	err = tx.QueryRowContext(ctx, "SELECT ended_us, id FROM inbox WHERE run = ? AND outcome = 'dead' ORDER BY ended_us DESC, id DESC LIMIT 1 OFFSET ?", id, last).
+	err = tx.QueryRowContext(ctx, `SELECT ended_us, id FROM inbox WHERE run = ? AND outcome = 'dead' ORDER BY ended_us DESC, id DESC LIMIT 1 OFFSET ?`, id, last).
 		Scan(&at.deadUS, &at.dead)
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
 		return TailCursor{}, fmt.Errorf("tail run %s: %w", run, err)
