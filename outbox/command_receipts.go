@@ -26,7 +26,9 @@ type Awaited struct {
 // awaitReceipts records that commands await a receipt, in the transaction that acknowledges them.
 func awaitReceipts(ctx context.Context, tx *sqlite.Tx, branch int64, sent []Awaited) error {
 	for _, s := range sent {
-		_, _, err := tx.Exec(ctx, `INSERT INTO unreceipted (branch, lsn, receiver, since_us, sends, next_us) VALUES (?, ?, ?, ?, 1, ?) ON CONFLICT DO NOTHING`,
+		_, _, err := tx.Exec(ctx, `INSERT INTO unreceipted (branch, lsn, receiver, since_us, sends, next_us)
+			VALUES (?, ?, ?, ?, 1, ?)
+			ON CONFLICT DO NOTHING`,
 			branch, s.LSN, s.Receiver, tx.NowUS, tx.SteadyUS+receiptBackoff.Min.Microseconds())
 		if err != nil {
 			return fmt.Errorf("mark command %d of branch %d as awaiting a receipt: %w", s.LSN, branch, err)
@@ -52,17 +54,35 @@ func (o *Outbox) Unreceipted(ctx context.Context, limit int) (list []Unreceipted
 		return nil, fmt.Errorf("list commands without a receipt: %w", err)
 	}
 	defer func() { err = errors.Join(err, tx.Rollback()) }()
-	rows, err := tx.QueryContext(ctx, `SELECT u.branch, u.lsn, u.sends, b.ulid, b.gen, b.epoch, b.tenant, r.name, b.exportable
-		FROM unreceipted u JOIN branch b ON b.id = u.branch JOIN run r ON r.id = b.run WHERE u.next_us <= ? ORDER BY u.next_us LIMIT ?`, o.store.SteadyUS(), limit)
+
+	rows, err := tx.QueryContext(ctx, `SELECT
+			u.branch,
+			u.lsn,
+			u.sends,
+			b.ulid,
+			b.gen,
+			b.epoch,
+			b.tenant,
+			r.name,
+			b.exportable
+		FROM unreceipted u
+		JOIN branch b ON b.id = u.branch
+		JOIN run r ON r.id = b.run
+		WHERE u.next_us <= ?
+		ORDER BY u.next_us
+		LIMIT ?`,
+		o.store.SteadyUS(), limit)
 	if err != nil {
 		return nil, fmt.Errorf("list commands without a receipt: %w", err)
 	}
 	defer rows.Close()
+
 	var due []Unreceipted
 	for rows.Next() {
 		u := Unreceipted{Record: record.Record{Node: o.node}}
 		var exportable int64
-		if err := rows.Scan(&u.Branch, &u.LSN, &u.Sends, &u.Key.Branch, &u.Gen, &u.Epoch, &u.Key.Tenant, &u.Key.Run, &exportable); err != nil {
+		if err := rows.Scan(&u.Branch, &u.LSN, &u.Sends,
+			&u.Key.Branch, &u.Gen, &u.Epoch, &u.Key.Tenant, &u.Key.Run, &exportable); err != nil {
 			return nil, fmt.Errorf("list commands without a receipt: %w", err)
 		}
 		u.Over = u.LSN > exportable
@@ -71,6 +91,7 @@ func (o *Outbox) Unreceipted(ctx context.Context, limit int) (list []Unreceipted
 	if err := errors.Join(rows.Err(), rows.Close()); err != nil {
 		return nil, fmt.Errorf("list commands without a receipt: %w", err)
 	}
+
 	v := verifier{tx: tx}
 	for _, u := range due {
 		var err error
@@ -87,6 +108,7 @@ func (o *Outbox) Unreceipted(ctx context.Context, limit int) (list []Unreceipted
 			return nil, fmt.Errorf("read command %d of branch %s: %w", u.LSN, u.Key.Branch, err)
 		}
 	}
+
 	return list, nil
 }
 
@@ -100,6 +122,7 @@ func (o *Outbox) readCommand(ctx context.Context, v *verifier, u *Unreceipted) e
 	if err != nil {
 		return err
 	}
+
 	r := stored[0].Record
 	r.Node, r.Key, r.Gen, r.Epoch = u.Node, u.Key, u.Gen, u.Epoch
 	u.Record, u.Over = r, stored[0].Withheld || r.Kind != record.Command
@@ -110,8 +133,9 @@ func (o *Outbox) readCommand(ctx context.Context, v *verifier, u *Unreceipted) e
 	return nil
 }
 
-// SetReceiptTimeout stores how long a command may await its receipt before it is shown as unreceipted. The value is rounded
-// down to seconds and applies to every process that reads the database. Nothing is written if the value is unchanged.
+// SetReceiptTimeout stores how long a command may await its receipt before it is shown as unreceipted. The value is
+// rounded down to seconds and applies to every process that reads the database. Nothing is written if the value is
+// unchanged.
 func (o *Outbox) SetReceiptTimeout(ctx context.Context, fence int64, d time.Duration) error {
 	var previous int64
 	err := o.store.Get(ctx, "SELECT receipt_timeout FROM meta WHERE id = 1", nil, &previous)
@@ -127,13 +151,14 @@ func (o *Outbox) SetReceiptTimeout(ctx context.Context, fence int64, d time.Dura
 	return nil
 }
 
-// SentAgain records that the commands are about to be resent, and schedules their next resend. For commands with Over set,
-// it ends the wait for a receipt instead.
+// SentAgain records that the commands are about to be resent, and schedules their next resend. For commands with Over
+// set, it ends the wait for a receipt instead.
 func (o *Outbox) SentAgain(ctx context.Context, fence int64, list []Unreceipted) error {
 	return o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		if err := checkFence(ctx, tx, fence); err != nil {
 			return err
 		}
+
 		for _, u := range list {
 			var err error
 			if u.Over {
@@ -141,7 +166,11 @@ func (o *Outbox) SentAgain(ctx context.Context, fence int64, list []Unreceipted)
 			} else {
 				wait := receiptBackoff.Limit(u.Sends)
 				// since_us is in the future if the clock was set back, and the command would then never be overdue.
-				_, _, err = tx.Exec(ctx, `UPDATE unreceipted SET sends = sends + 1, next_us = ?, since_us = min(since_us, ?) WHERE branch = ? AND lsn = ?`,
+				_, _, err = tx.Exec(ctx, `UPDATE unreceipted SET
+						sends = sends + 1,
+						next_us = ?,
+						since_us = min(since_us, ?)
+					WHERE branch = ? AND lsn = ?`,
 					tx.SteadyUS+wait.Microseconds(), tx.NowUS, u.Branch, u.LSN)
 			}
 			if err != nil {
@@ -163,7 +192,10 @@ func (o *Outbox) ReceiptedBy(ctx context.Context, r *record.Receipt, instance st
 		n = 0
 		for _, it := range r.Items {
 			var branch, shipped, head int64
-			err := tx.Get(ctx, `SELECT b.id, b.shipped, b.head_lsn FROM branch b JOIN run r ON r.id = b.run WHERE b.ulid = ? AND b.tenant = ? AND r.name = ?`,
+			err := tx.Get(ctx, `SELECT b.id, b.shipped, b.head_lsn
+				FROM branch b
+				JOIN run r ON r.id = b.run
+				WHERE b.ulid = ? AND b.tenant = ? AND r.name = ?`,
 				[]any{it.Branch, it.Tenant, it.Run}, &branch, &shipped, &head)
 			if errors.Is(err, sql.ErrNoRows) {
 				continue // the run was removed, or a restore of this node lost the branch
@@ -171,8 +203,18 @@ func (o *Outbox) ReceiptedBy(ctx context.Context, r *record.Receipt, instance st
 			if err != nil {
 				return fmt.Errorf("store receipt from node %s: %w", r.From, err)
 			}
+
 			for _, g := range it.Ranges {
-				part := receiptRange{branch: branch, lo: g[0], hi: min(g[1], head), outcome: it.Outcome, from: r.From, db: r.DB, instance: instance, epoch: r.Epoch}
+				part := receiptRange{
+					branch:   branch,
+					lo:       g[0],
+					hi:       min(g[1], head),
+					outcome:  it.Outcome,
+					from:     r.From,
+					db:       r.DB,
+					instance: instance,
+					epoch:    r.Epoch,
+				}
 				stored, err := part.store(ctx, tx)
 				if err != nil {
 					return err
@@ -198,10 +240,14 @@ type receiptRange struct {
 // store ends the wait of the commands in the range that were sent to r.from, and returns their number.
 func (r receiptRange) store(ctx context.Context, tx *sqlite.Tx) (n int64, err error) {
 	_, _, err = tx.Exec(ctx, `INSERT INTO receipt (branch, lsn, hi, receiver, outcome, epoch, at_us, db, instance)
-		SELECT branch, lsn, lsn, receiver, ?, ?, ?, ?, ? FROM unreceipted WHERE branch = ? AND lsn BETWEEN ? AND ? AND receiver = ? ON CONFLICT DO NOTHING`,
+		SELECT branch, lsn, lsn, receiver, ?, ?, ?, ?, ?
+		FROM unreceipted
+		WHERE branch = ? AND lsn BETWEEN ? AND ? AND receiver = ?
+		ON CONFLICT DO NOTHING`,
 		string(r.outcome), r.epoch, tx.NowUS, r.db, r.instance, r.branch, r.lo, r.hi, r.from)
 	if err == nil {
-		n, _, err = tx.Exec(ctx, "DELETE FROM unreceipted WHERE branch = ? AND lsn BETWEEN ? AND ? AND receiver = ?", r.branch, r.lo, r.hi, r.from)
+		n, _, err = tx.Exec(ctx, "DELETE FROM unreceipted WHERE branch = ? AND lsn BETWEEN ? AND ? AND receiver = ?",
+			r.branch, r.lo, r.hi, r.from)
 	}
 	if err != nil {
 		return 0, fmt.Errorf("store receipt from node %s: %w", r.from, err)
@@ -209,11 +255,15 @@ func (r receiptRange) store(ctx context.Context, tx *sqlite.Tx) (n int64, err er
 	return n, nil
 }
 
-// GiveUp ends the wait for a command's receipt. The command is not resent, and is listed as dropped with why as its last
-// error. id is its outbox.id.
+// GiveUp ends the wait for a command's receipt. The command is not resent, and is listed as dropped with why as its
+// last error. id is its outbox.id.
 func GiveUp(ctx context.Context, tx *sqlite.Tx, branch, lsn, id int64, why string) error {
-	_, _, err := tx.Exec(ctx, `INSERT INTO dead (branch, lsn, record, reason, deliveries, attempts, first_us, last_error, last_us, dropped_us)
-		SELECT branch, lsn, ?3, 'poison', sends, 0, since_us, ?4, ?5, ?5 FROM unreceipted WHERE branch = ?1 AND lsn = ?2 ON CONFLICT DO NOTHING`,
+	_, _, err := tx.Exec(ctx, `INSERT INTO dead
+			(branch, lsn, record, reason, deliveries, attempts, first_us, last_error, last_us, dropped_us)
+		SELECT branch, lsn, ?3, 'poison', sends, 0, since_us, ?4, ?5, ?5
+		FROM unreceipted
+		WHERE branch = ?1 AND lsn = ?2
+		ON CONFLICT DO NOTHING`,
 		branch, lsn, id, why, tx.NowUS)
 	if err == nil {
 		_, _, err = tx.Exec(ctx, "DELETE FROM unreceipted WHERE branch = ? AND lsn = ?", branch, lsn)
@@ -224,8 +274,9 @@ func GiveUp(ctx context.Context, tx *sqlite.Tx, branch, lsn, id int64, why strin
 // maxEarlyReceipts bounds the memory of earlyReceipts. A command whose receipt is forgotten is resent.
 const maxEarlyReceipts = 4096
 
-// earlyReceipts keeps the receipts that arrived before Ack stored their commands as shipped. The receiver only has to commit
-// sooner than this node, so that is common on a fast network. Ack applies them; otherwise those commands would be resent.
+// earlyReceipts keeps the receipts that arrived before Ack stored their commands as shipped. The receiver only has to
+// commit sooner than this node, so that is common on a fast network. Ack applies them; otherwise those commands would
+// be resent.
 //
 // Applying a receipt twice has no effect, so add and apply may be called from a write unit.
 type earlyReceipts struct {
@@ -244,8 +295,10 @@ func (e *earlyReceipts) apply(ctx context.Context, tx *sqlite.Tx, s *Shipped) er
 	if len(s.Commands) == 0 {
 		return nil
 	}
+
 	e.mu.Lock()
 	defer e.mu.Unlock()
+
 	for _, r := range e.list {
 		if r.branch == s.Branch && r.lo <= s.LSN {
 			if _, err := r.store(ctx, tx); err != nil {
@@ -253,6 +306,7 @@ func (e *earlyReceipts) apply(ctx context.Context, tx *sqlite.Tx, s *Shipped) er
 			}
 		}
 	}
+
 	return nil
 }
 

@@ -15,9 +15,17 @@ type Receiver struct {
 }
 
 // receiversQuery needs only a few lookups per node in the index receipt_receiver.
-const receiversQuery = `WITH RECURSIVE t (name) AS (SELECT min(receiver) FROM receipt
-	UNION ALL SELECT (SELECT min(receiver) FROM receipt WHERE receiver > t.name) FROM t WHERE t.name IS NOT NULL)
-	SELECT name, (SELECT db <> '' FROM receipt WHERE receiver = t.name ORDER BY epoch DESC LIMIT 1) FROM t WHERE name IS NOT NULL`
+const receiversQuery = `WITH RECURSIVE t (name) AS (
+		SELECT min(receiver)
+		FROM receipt
+		UNION ALL
+		SELECT (SELECT min(receiver) FROM receipt WHERE receiver > t.name)
+		FROM t
+		WHERE t.name IS NOT NULL
+	)
+	SELECT name, (SELECT db <> '' FROM receipt WHERE receiver = t.name ORDER BY epoch DESC LIMIT 1)
+	FROM t
+	WHERE name IS NOT NULL`
 
 // Receivers lists the nodes whose receipts are stored.
 func (o *Outbox) Receivers(ctx context.Context) (list []Receiver, err error) {
@@ -26,6 +34,7 @@ func (o *Outbox) Receivers(ctx context.Context) (list []Receiver, err error) {
 		return nil, fmt.Errorf("list receiving nodes: %w", err)
 	}
 	defer rows.Close()
+
 	for rows.Next() {
 		var r Receiver
 		if err := rows.Scan(&r.Name, &r.Identified); err != nil {
@@ -33,33 +42,47 @@ func (o *Outbox) Receivers(ctx context.Context) (list []Receiver, err error) {
 		}
 		list = append(list, r)
 	}
+
 	return list, rows.Err()
 }
 
-// ReceiverAnnounced handles the state of another node. If the state is online and shows that a database was restored, it
-// schedules a resend of the commands which that database confirmed in earlier epochs. The receiver recognizes duplicates by
-// their LSNs. A different database with the same node name gets none of them.
+// ReceiverAnnounced handles the state of another node. If the state is online and shows that a database was restored,
+// it schedules a resend of the commands which that database confirmed in earlier epochs. The receiver recognizes
+// duplicates by their LSNs. A different database with the same node name gets none of them.
 //
-// A receipt from an earlier version has no database ID. It joins the database that announces its epoch, as the current one or
-// as that of the restored backup, or its instance. An earlier version announces no ID either, but a higher epoch with the same
-// instance proves a restore, because a new database gets a new instance.
+// A receipt from version 0.1.0 has no database ID. It joins the database that announces its epoch, as the current one
+// or as that of the restored backup, or its instance. Version 0.1.0 announces no ID either, but a higher epoch with the
+// same instance proves a restore, because a new database gets a new instance.
 //
-// again is the number of commands scheduled. doubtful counts the receipts from earlier epochs whose database stays unknown.
+// again is the number of commands scheduled. doubtful counts the receipts from earlier epochs whose database stays
+// unknown.
 func (o *Outbox) ReceiverAnnounced(ctx context.Context, b *control.Birth) (again, doubtful int64, err error) {
 	o.early.forgetBefore(b.Node, b.Epoch)
+
 	var affected bool
-	err = o.store.Get(ctx, `SELECT EXISTS (SELECT 1 FROM receipt WHERE receiver = ?1 AND epoch <= ?2
-		AND (db IN ('', ?3) AND epoch < ?2 OR db = '' AND (?3 <> '' OR instance = '')))`, []any{b.Node, b.Epoch, b.DB}, &affected)
+	err = o.store.Get(ctx, `SELECT EXISTS (
+			SELECT 1
+			FROM receipt
+			WHERE receiver = ?1
+				AND epoch <= ?2
+				AND (db IN ('', ?3) AND epoch < ?2 OR db = '' AND (?3 <> '' OR instance = ''))
+		)`,
+		[]any{b.Node, b.Epoch, b.DB}, &affected)
 	if err == nil && affected {
 		err = o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
 			if again, doubtful, err = 0, 0, identifyReceipts(ctx, tx, b); err != nil || !b.Online {
 				return err
 			}
-			again, err = resendReceipted(ctx, tx, "receiver = ?1 AND epoch < ?2 AND db = ?3 AND (db <> '' OR instance = ?4)", b.Node, b.Epoch, b.DB, b.Instance)
+
+			again, err = resendReceipted(ctx, tx,
+				"receiver = ?1 AND epoch < ?2 AND db = ?3 AND (db <> '' OR instance = ?4)",
+				b.Node, b.Epoch, b.DB, b.Instance)
 			if err != nil {
 				return err
 			}
-			return tx.Get(ctx, "SELECT count(*) FROM receipt WHERE receiver = ? AND epoch < ? AND db = ''", []any{b.Node, b.Epoch}, &doubtful)
+
+			return tx.Get(ctx, "SELECT count(*) FROM receipt WHERE receiver = ? AND epoch < ? AND db = ''",
+				[]any{b.Node, b.Epoch}, &doubtful)
 		})
 	}
 	if err != nil {
@@ -70,18 +93,23 @@ func (o *Outbox) ReceiverAnnounced(ctx context.Context, b *control.Birth) (again
 
 func identifyReceipts(ctx context.Context, tx *sqlite.Tx, b *control.Birth) (err error) {
 	if b.DB == "" {
-		_, _, err = tx.Exec(ctx, "UPDATE receipt SET instance = ? WHERE receiver = ? AND epoch = ? AND db = '' AND instance = ''", b.Instance, b.Node, b.Epoch)
+		_, _, err = tx.Exec(ctx,
+			"UPDATE receipt SET instance = ? WHERE receiver = ? AND epoch = ? AND db = '' AND instance = ''",
+			b.Instance, b.Node, b.Epoch)
 	} else {
-		_, _, err = tx.Exec(ctx, "UPDATE receipt SET db = ? WHERE receiver = ? AND db = '' AND (epoch IN (?, ?) OR instance = ?)",
+		_, _, err = tx.Exec(ctx,
+			"UPDATE receipt SET db = ? WHERE receiver = ? AND db = '' AND (epoch IN (?, ?) OR instance = ?)",
 			b.DB, b.Node, b.Epoch, b.BackupEpoch, b.Instance)
 	}
 	return err
 }
 
-// Reborn schedules a resend of all stored commands that the receiver confirmed in an earlier epoch, whichever database did.
-// It is for a caller that knows of a restore; ReceiverAnnounced looks for evidence. It returns the number of commands.
+// Reborn schedules a resend of all stored commands that the receiver confirmed in an earlier epoch, whichever database
+// did. It is for a caller that knows of a restore; ReceiverAnnounced looks for evidence. It returns the number of
+// commands.
 func (o *Outbox) Reborn(ctx context.Context, receiver string, epoch int64) (n int64, err error) {
 	o.early.forgetBefore(receiver, epoch)
+
 	err = o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
 		n, err = resendReceipted(ctx, tx, "receiver = ?1 AND epoch < ?2", receiver, epoch)
 		return err
@@ -95,7 +123,11 @@ func (o *Outbox) Reborn(ctx context.Context, receiver string, epoch int64) (n in
 // resendReceipted moves the receipts that match a condition with numbered parameters back to unreceipted.
 func resendReceipted(ctx context.Context, tx *sqlite.Tx, where string, args ...any) (int64, error) {
 	n, _, err := tx.Exec(ctx, fmt.Sprintf(`INSERT INTO unreceipted (branch, lsn, receiver, since_us, sends, next_us)
-		SELECT branch, lsn, receiver, ?%d, 0, ?%d FROM receipt WHERE %s ON CONFLICT DO NOTHING`, len(args)+1, len(args)+2, where),
+		SELECT branch, lsn, receiver, ?%d, 0, ?%d
+		FROM receipt
+		WHERE %s
+		ON CONFLICT DO NOTHING`,
+		len(args)+1, len(args)+2, where),
 		append(args, tx.NowUS, tx.SteadyUS)...)
 	if err == nil {
 		_, _, err = tx.Exec(ctx, "DELETE FROM receipt WHERE "+where, args...)

@@ -11,12 +11,12 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// This file gives unshipped records new keys and command IDs during a restore. It holds one record in memory at a time. No
-// relay may be running.
+// This file gives unshipped records new keys and command IDs during a restore. It holds one record in memory at a time.
+// No relay may be running.
 
-// Move moves the records of a branch after lsn to the end of another branch, and returns the new heads of both. The caller
-// must store them in the same transaction. The records keep their order, steps, times and dead letters, but get new row
-// IDs, because IDs ascend with LSNs within a branch. If ctx ends, Move fails.
+// Move moves the records of a branch after lsn to the end of another branch, and returns the new heads of both. The
+// caller must store them in the same transaction. The records keep their order, steps, times and dead letters, but get
+// new row IDs, because IDs ascend with LSNs within a branch. If ctx ends, Move fails.
 func Move(ctx context.Context, tx *sqlite.Tx, from Head, lsn int64, to Head) (rest, moved Head, err error) {
 	rest, shift := from, to.LSN-lsn
 	err = eachAfter(ctx, tx, from.Branch, lsn, from.LSN, func(id int64) error {
@@ -25,19 +25,30 @@ func Move(ctx context.Context, tx *sqlite.Tx, from Head, lsn int64, to Head) (re
 			return err
 		}
 		if old.LSN == lsn+1 {
-			rest = Head{Branch: from.Branch, LSN: lsn, EventLSN: old.PrevLSN, TailID: old.prevID, Bytes: old.bytes - size(&old.Record)}
+			rest = Head{
+				Branch:   from.Branch,
+				LSN:      lsn,
+				EventLSN: old.PrevLSN,
+				TailID:   old.prevID,
+				Bytes:    old.bytes - size(&old.Record),
+			}
 		}
+
 		r := old.Record
 		r.LSN, r.PrevLSN = to.LSN+1, to.EventLSN
 		to.Bytes += size(&r)
-		_, to.TailID, err = tx.Exec(ctx, `INSERT INTO outbox (prev_id, branch, lsn, prevlsn, bytes, checksum, `+unmovedColumns+`)
-			SELECT ?, ?, ?, ?, ?, ?, `+unmovedColumns+` FROM outbox WHERE id = ?`,
+		_, to.TailID, err = tx.Exec(ctx, `INSERT INTO outbox
+				(prev_id, branch, lsn, prevlsn, bytes, checksum, `+unmovedColumns+`)
+			SELECT ?, ?, ?, ?, ?, ?, `+unmovedColumns+`
+			FROM outbox
+			WHERE id = ?`,
 			sqlite.NullIfZero(to.TailID), to.Branch, r.LSN, r.PrevLSN, to.Bytes, old.checksumAs(to.Branch, &r), id)
 		if err == nil {
 			_, _, err = tx.Exec(ctx, "DELETE FROM outbox WHERE id = ?", id)
 		}
 		if err == nil {
-			_, _, err = tx.Exec(ctx, "UPDATE dead SET branch = ?, lsn = ?, record = ? WHERE branch = ? AND lsn = ?", to.Branch, r.LSN, to.TailID, from.Branch, old.LSN)
+			_, _, err = tx.Exec(ctx, "UPDATE dead SET branch = ?, lsn = ?, record = ? WHERE branch = ? AND lsn = ?",
+				to.Branch, r.LSN, to.TailID, from.Branch, old.LSN)
 		}
 		if err == nil && r.Kind == record.Message && r.Retain {
 			err = keepPosition(ctx, tx, id, to.TailID)
@@ -48,10 +59,14 @@ func Move(ctx context.Context, tx *sqlite.Tx, from Head, lsn int64, to Head) (re
 		return err
 	})
 	if err == nil {
-		_, _, err = tx.Exec(ctx, "UPDATE damage SET branch = ?, lsn = lsn + ? WHERE branch = ? AND lsn > ?", to.Branch, shift, from.Branch, lsn)
+		_, _, err = tx.Exec(ctx, "UPDATE damage SET branch = ?, lsn = lsn + ? WHERE branch = ? AND lsn > ?",
+			to.Branch, shift, from.Branch, lsn)
 	}
 	// Only a record that Reship has made pending again has these rows. It gets new ones when it is shipped.
-	for _, query := range []string{"DELETE FROM unreceipted WHERE branch = ? AND lsn > ?", "DELETE FROM receipt WHERE branch = ? AND lsn > ?"} {
+	for _, query := range []string{
+		"DELETE FROM unreceipted WHERE branch = ? AND lsn > ?",
+		"DELETE FROM receipt WHERE branch = ? AND lsn > ?",
+	} {
 		if err == nil {
 			_, _, err = tx.Exec(ctx, query, from.Branch, lsn)
 		}
@@ -63,23 +78,28 @@ func Move(ctx context.Context, tx *sqlite.Tx, from Head, lsn int64, to Head) (re
 }
 
 // unmovedColumns are the columns of table outbox that Move copies unchanged.
-const unmovedColumns = `step, kind, occurred_us, recorded_us, type, subject, correlation, causation, trace, topic, retain, to_node, to_agent, to_run,
-	input_id, hops, expires_us, creator_branch, creator_step, withheld_us, data, attributes`
+const unmovedColumns = `step, kind, occurred_us, recorded_us, type, subject, correlation, causation, trace,
+	topic, retain, to_node, to_agent, to_run, input_id, hops, expires_us,
+	creator_branch, creator_step, withheld_us, data, attributes`
 
 // QualifyCommands qualifies the automatic IDs of a branch's pending commands (see ingress.QualifyID), and returns their
 // number. It skips the commands of steps that are older than a shipped record, and those that came from other nodes.
 func QualifyCommands(ctx context.Context, tx *sqlite.Tx, branch int64) (n int64, err error) {
 	var shipped, exportable int64
 	var handOvers bool
-	err = tx.Get(ctx, "SELECT b.shipped, b.exportable, r.name = ? FROM branch b JOIN run r ON r.id = b.run WHERE b.id = ?", []any{record.NodeRun, branch},
-		&shipped, &exportable, &handOvers)
+	err = tx.Get(ctx,
+		"SELECT b.shipped, b.exportable, r.name = ? FROM branch b JOIN run r ON r.id = b.run WHERE b.id = ?",
+		[]any{record.NodeRun, branch}, &shipped, &exportable, &handOvers)
 	if err != nil {
 		return 0, fmt.Errorf("read branch %d: %w", branch, err)
 	}
+
 	err = eachAfter(ctx, tx, branch, shipped, exportable, func(id int64) error {
 		var creator Creator
-		err := tx.Get(ctx, `SELECT COALESCE(creator_branch, branch), COALESCE(creator_step, step) FROM outbox
-			WHERE id = ? AND kind = 2 AND withheld_us IS NULL AND (creator_branch IS NOT NULL OR NOT ?)`, []any{id, handOvers}, &creator.Branch, &creator.Step)
+		err := tx.Get(ctx, `SELECT COALESCE(creator_branch, branch), COALESCE(creator_step, step)
+			FROM outbox
+			WHERE id = ? AND kind = 2 AND withheld_us IS NULL AND (creator_branch IS NOT NULL OR NOT ?)`,
+			[]any{id, handOvers}, &creator.Branch, &creator.Step)
 		if errors.Is(err, sql.ErrNoRows) {
 			return nil
 		}
@@ -89,15 +109,18 @@ func QualifyCommands(ctx context.Context, tx *sqlite.Tx, branch int64) (n int64,
 		if settled, err := ShippedStep(ctx, tx, creator.Branch); err != nil || creator.Step <= settled {
 			return err
 		}
+
 		old, err := readForRekey(ctx, tx, id)
 		if err != nil {
 			return err
 		}
+
 		r := old.Record
 		var ok bool
 		if r.InputID, ok = ingress.QualifyID(r.InputID, r.Occurred); ok {
 			n++
-			_, _, err = tx.Exec(ctx, "UPDATE outbox SET input_id = ?, checksum = ? WHERE id = ?", r.InputID, old.checksumAs(branch, &r), id)
+			_, _, err = tx.Exec(ctx, "UPDATE outbox SET input_id = ?, checksum = ? WHERE id = ?",
+				r.InputID, old.checksumAs(branch, &r), id)
 		}
 		return err
 	})
@@ -120,10 +143,12 @@ func ShippedStep(ctx context.Context, tx *sqlite.Tx, branch int64) (step int64, 
 	return last.Step, err
 }
 
-// RecordAt reads the Kind, Type, Step and PrevLSN of a record. The error wraps sql.ErrNoRows if the record is not stored.
+// RecordAt reads the Kind, Type, Step and PrevLSN of a record. The error wraps sql.ErrNoRows if the record is not
+// stored.
 func RecordAt(ctx context.Context, tx *sqlite.Tx, branch, lsn int64) (r record.Record, err error) {
-	err = tx.Get(ctx, blockCTE+"SELECT o.kind, o.type, o.step, o.prevlsn FROM walk w JOIN outbox o ON o.id = w.id WHERE w.lsn = ?3", []any{branch, lsn - 1, lsn},
-		&r.Kind, &r.Type, &r.Step, &r.PrevLSN)
+	err = tx.Get(ctx,
+		blockCTE+"SELECT o.kind, o.type, o.step, o.prevlsn FROM walk w JOIN outbox o ON o.id = w.id WHERE w.lsn = ?3",
+		[]any{branch, lsn - 1, lsn}, &r.Kind, &r.Type, &r.Step, &r.PrevLSN)
 	if err != nil {
 		return record.Record{}, fmt.Errorf("read record %d of branch %d: %w", lsn, branch, err)
 	}
@@ -136,11 +161,21 @@ func ResetAttempts(ctx context.Context, tx *sqlite.Tx, branch int64) error {
 	return err
 }
 
-// blockCTE walks branch ?1 backwards to LSN ?2 + 1, from the first indexed record at or after ?3 or from the newest record.
+// blockCTE walks branch ?1 backwards to LSN ?2 + 1, from the first indexed record at or after ?3 or from the newest
+// record.
 const blockCTE = `WITH RECURSIVE walk (id, prev_id, lsn) AS (
-	SELECT id, prev_id, lsn FROM outbox WHERE id = COALESCE((SELECT id FROM outbox WHERE branch = ?1 AND lsn = (?3 + 15) / 16 * 16 AND lsn % 16 = 0),
-		(SELECT tail_id FROM branch WHERE id = ?1 AND head_lsn < (?3 + 15) / 16 * 16))
-	UNION ALL SELECT o.id, o.prev_id, o.lsn FROM walk w JOIN outbox o ON o.id = w.prev_id AND o.lsn = w.lsn - 1 WHERE w.lsn > ?2 + 1) `
+		SELECT id, prev_id, lsn
+		FROM outbox
+		WHERE id = COALESCE(
+			(SELECT id FROM outbox WHERE branch = ?1 AND lsn = (?3 + 15) / 16 * 16 AND lsn % 16 = 0),
+			(SELECT tail_id FROM branch WHERE id = ?1 AND head_lsn < (?3 + 15) / 16 * 16)
+		)
+		UNION ALL
+		SELECT o.id, o.prev_id, o.lsn
+		FROM walk w
+		JOIN outbox o ON o.id = w.prev_id AND o.lsn = w.lsn - 1
+		WHERE w.lsn > ?2 + 1
+	) `
 
 // eachAfter calls visit with the row IDs of a branch's records (lo, hi], in LSN order. visit may delete its record.
 func eachAfter(ctx context.Context, tx *sqlite.Tx, branch, lo, hi int64, visit func(id int64) error) error {
@@ -148,14 +183,17 @@ func eachAfter(ctx context.Context, tx *sqlite.Tx, branch, lo, hi int64, visit f
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
+
 		end := min(hi, (lo+quantum)/stride*stride)
-		ids, err := sqlite.RowIDs(ctx, tx, "list records", blockCTE+"SELECT id FROM walk WHERE lsn > ?2 AND lsn <= ?3 ORDER BY lsn", branch, lo, end)
+		ids, err := sqlite.RowIDs(ctx, tx, "list records",
+			blockCTE+"SELECT id FROM walk WHERE lsn > ?2 AND lsn <= ?3 ORDER BY lsn", branch, lo, end)
 		if err != nil {
 			return err
 		}
 		if int64(len(ids)) != end-lo {
 			return fmt.Errorf("%w: found %d of the records %d to %d", sqlite.ErrDamaged, len(ids), lo+1, end)
 		}
+
 		for _, id := range ids {
 			if err := visit(id); err != nil {
 				return err
@@ -163,6 +201,7 @@ func eachAfter(ctx context.Context, tx *sqlite.Tx, branch, lo, hi int64, visit f
 		}
 		lo = end
 	}
+
 	return nil
 }
 
@@ -176,25 +215,50 @@ type rekeyedRow struct {
 func readForRekey(ctx context.Context, tx *sqlite.Tx, id int64) (r rekeyedRow, err error) {
 	var branch int64
 	var stored sql.NullInt64
-	err = tx.Get(ctx, `SELECT branch, COALESCE(prev_id, 0), bytes, lsn, step, kind, prevlsn, occurred_us, recorded_us, type, COALESCE(subject, ''),
-		COALESCE(correlation, ''), COALESCE(causation, ''), COALESCE(trace, ''), COALESCE(topic, ''), COALESCE(retain, 0), COALESCE(to_node, ''),
-		COALESCE(to_agent, ''), COALESCE(to_run, ''), COALESCE(input_id, ''), COALESCE(hops, 0), COALESCE(expires_us, 0), data,
-		COALESCE(attributes, ''), `+storedChecksum+`
-		FROM outbox o WHERE id = ?`, []any{id},
-		&branch, &r.prevID, &r.bytes, &r.LSN, &r.Step, &r.Kind, &r.PrevLSN, &r.Occurred, &r.Recorded, &r.Type, &r.Subject,
-		&r.Correlation, &r.Causation, &r.Trace, &r.Topic, &r.Retain, &r.ToNode,
-		&r.ToAgent, &r.ToRun, &r.InputID, &r.Hops, &r.Expires, &r.Data, &r.Attributes, &stored)
+	err = tx.Get(ctx, `SELECT
+			branch,
+			COALESCE(prev_id, 0),
+			bytes,
+			lsn,
+			step,
+			kind,
+			prevlsn,
+			occurred_us,
+			recorded_us,
+			type,
+			COALESCE(subject, ''),
+			COALESCE(correlation, ''),
+			COALESCE(causation, ''),
+			COALESCE(trace, ''),
+			COALESCE(topic, ''),
+			COALESCE(retain, 0),
+			COALESCE(to_node, ''),
+			COALESCE(to_agent, ''),
+			COALESCE(to_run, ''),
+			COALESCE(input_id, ''),
+			COALESCE(hops, 0),
+			COALESCE(expires_us, 0),
+			data,
+			COALESCE(attributes, ''),
+			`+storedChecksum+`
+		FROM outbox o
+		WHERE id = ?`,
+		[]any{id},
+		&branch, &r.prevID, &r.bytes, &r.LSN, &r.Step, &r.Kind, &r.PrevLSN, &r.Occurred, &r.Recorded,
+		&r.Type, &r.Subject, &r.Correlation, &r.Causation, &r.Trace, &r.Topic, &r.Retain,
+		&r.ToNode, &r.ToAgent, &r.ToRun, &r.InputID, &r.Hops, &r.Expires, &r.Data, &r.Attributes, &stored)
 	if err != nil {
 		return rekeyedRow{}, fmt.Errorf("read record %d: %w", id, err)
 	}
+
 	if stored.Valid {
 		r.damage = stored.Int64 ^ Checksum(branch, &r.Record)
 	}
 	return r, nil
 }
 
-// checksumAs returns the checksum for the changed record. It is wrong if the stored checksum was wrong, so that a damaged
-// record is still never shipped.
+// checksumAs returns the checksum for the changed record. It is wrong if the stored checksum was wrong, so that a
+// damaged record is still never shipped.
 func (r *rekeyedRow) checksumAs(branch int64, changed *record.Record) int64 {
 	return Checksum(branch, changed) ^ r.damage
 }

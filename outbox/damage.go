@@ -11,16 +11,16 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// A record is damaged if it cannot be read, cannot be found or does not match its checksum. It is never published. A pending
-// one holds its branch, and the other branches keep shipping. The reader that finds it adds a row to table damage, from
-// which every process can report it. The row does not hold the branch: the record is read again after damageRetry and
-// for every report, so the damage is no longer reported if the read error goes away.
+// A record is damaged if it cannot be read, cannot be found or does not match its checksum. It is never published. A
+// pending one holds its branch, and the other branches keep shipping. The reader that finds it adds a row to table
+// damage, from which every process can report it. The row does not hold the branch: the record is read again after
+// damageRetry and for every report, so the damage is no longer reported if the read error goes away.
 
 // damageRetry is how long the relay waits before it reads a damaged record again.
 const damageRetry = time.Minute
 
-// Damage describes a branch with a damaged record, a run whose step failed because the database is damaged, or a table that
-// cannot take new rows.
+// Damage describes a branch with a damaged record, a run whose step failed because the database is damaged, or a table
+// that cannot take new rows.
 type Damage struct {
 	Table               string // if set, the only other field that is set is Cause
 	Tenant, Run, Branch string
@@ -52,10 +52,12 @@ type damagedRecord struct {
 // LogTo makes the outbox log each damaged record that it finds, once.
 func (o *Outbox) LogTo(log *slog.Logger) { o.log.Store(log) }
 
-// NoteDamage adds a row to table damage. lsn is 0 for the next step of the branch's run, and cause must then be the run's
-// last error.
+// NoteDamage adds a row to table damage. lsn is 0 for the next step of the branch's run, and cause must then be the
+// run's last error.
 func NoteDamage(ctx context.Context, tx *sqlite.Tx, branch, lsn int64, cause string) error {
-	_, _, err := tx.Exec(ctx, `INSERT INTO damage (branch, lsn, cause, found_us) VALUES (?, ?, ?, ?) ON CONFLICT DO UPDATE SET cause = excluded.cause`,
+	_, _, err := tx.Exec(ctx, `INSERT INTO damage (branch, lsn, cause, found_us)
+		VALUES (?, ?, ?, ?)
+		ON CONFLICT DO UPDATE SET cause = excluded.cause`,
 		branch, lsn, cause, tx.NowUS)
 	if err != nil {
 		return fmt.Errorf("record damage of branch %d: %w", branch, err)
@@ -70,9 +72,12 @@ func (o *Outbox) report(ctx context.Context, tenant, run, ulid string, d *damage
 	if _, done := o.reported.Load(key); done {
 		return
 	}
+
 	if log := o.log.Load(); log != nil {
-		log.Error("damaged record is not sent; run postrider doctor", "tenant", tenant, "run", run, "branch", ulid, "lsn", d.lsn, "err", d.err)
+		log.Error("damaged record is not sent; run postrider doctor",
+			"tenant", tenant, "run", run, "branch", ulid, "lsn", d.lsn, "err", d.err)
 	}
+
 	err := o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		return NoteDamage(ctx, tx, d.branch, d.lsn, d.err.Error())
 	})
@@ -97,16 +102,29 @@ func (o *Outbox) Damaged(ctx context.Context) (list []Damage, err error) {
 		return nil, fmt.Errorf("list damage: %w", err)
 	}
 	defer tx.Rollback()
+
 	if list, err = unwritableTables(ctx, tx); err != nil {
 		return nil, fmt.Errorf("list damage: %w", err)
 	}
-	rows, err := tx.QueryContext(ctx, `SELECT b.id, b.tenant, r.name, iif(g.lsn = 0, (SELECT ulid FROM branch WHERE id = r.live), b.ulid), g.lsn, g.lsn > b.shipped, g.cause
-		FROM damage g CROSS JOIN branch b ON b.id = g.branch CROSS JOIN run r ON r.id = b.run
-		WHERE iif(g.lsn = 0, r.last_error IS g.cause, `+neededSQL(`g.lsn`)+`) ORDER BY b.id, g.lsn <= b.shipped, g.lsn`)
+
+	rows, err := tx.QueryContext(ctx, `SELECT
+			b.id,
+			b.tenant,
+			r.name,
+			iif(g.lsn = 0, (SELECT ulid FROM branch WHERE id = r.live), b.ulid),
+			g.lsn,
+			g.lsn > b.shipped,
+			g.cause
+		FROM damage g
+		CROSS JOIN branch b ON b.id = g.branch
+		CROSS JOIN run r ON r.id = b.run
+		WHERE iif(g.lsn = 0, r.last_error IS g.cause, `+neededSQL(`g.lsn`)+`)
+		ORDER BY b.id, g.lsn <= b.shipped, g.lsn`)
 	if err != nil {
 		return nil, fmt.Errorf("list damage: %w", err)
 	}
 	defer rows.Close()
+
 	v, listed := verifier{tx: tx}, int64(0)
 	for rows.Next() {
 		var d Damage
@@ -114,6 +132,7 @@ func (o *Outbox) Damaged(ctx context.Context) (list []Damage, err error) {
 		if err := rows.Scan(&branch, &d.Tenant, &d.Run, &d.Branch, &d.LSN, &d.Held, &d.Cause); err != nil {
 			return nil, fmt.Errorf("list damage: %w", err)
 		}
+
 		if d.LSN != 0 {
 			if branch == listed {
 				continue
@@ -127,11 +146,12 @@ func (o *Outbox) Damaged(ctx context.Context) (list []Damage, err error) {
 		}
 		list = append(list, d)
 	}
+
 	return list, rows.Err()
 }
 
-// unwritableTables reads the last page of each table that all runs append to. If it is damaged, no run can start, so there
-// may be no branch to which table damage could attribute the failure.
+// unwritableTables reads the last page of each table that all runs append to. If it is damaged, no run can start, so
+// there may be no branch to which table damage could attribute the failure.
 func unwritableTables(ctx context.Context, tx *sql.Tx) (list []Damage, err error) {
 	for _, table := range []string{"outbox", "checkpoint", "inbox"} {
 		err := tx.QueryRowContext(ctx, "SELECT max(id) FROM main."+table).Scan(new(sql.NullInt64))
@@ -144,23 +164,35 @@ func unwritableTables(ctx context.Context, tx *sql.Tx) (list []Damage, err error
 	return list, nil
 }
 
-// Verify reads the records that may still be sent or resent, and lists the first damaged one of each branch. Branches with
-// pending records come first. If ctx ends, Verify returns the damage found so far, with the context's error.
+// Verify reads the records that may still be sent or resent, and lists the first damaged one of each branch. Branches
+// with pending records come first. If ctx ends, Verify returns the damage found so far, with the context's error.
 func (o *Outbox) Verify(ctx context.Context) (list []Damage, err error) {
 	tx, err := snapshot(ctx, o.store)
 	if err != nil {
 		return nil, fmt.Errorf("verify records: %w", err)
 	}
 	defer tx.Rollback()
+
 	const names = "b.id, b.tenant, r.name, b.ulid FROM branch b JOIN run r ON r.id = b.run"
-	rows, err := tx.QueryContext(ctx, `SELECT b.shipped, b.exportable, 1, `+names+` WHERE b.shipped < b.exportable
-		UNION ALL SELECT max(b.fork_lsn, b.gone_lsn), min(b.shipped, b.exportable), 0, `+names+`
-		UNION ALL SELECT p.lsn - 1, p.lsn, 0, `+names+` JOIN (SELECT branch, lsn FROM dead WHERE reason = 'poison' AND dropped_us IS NULL
-			UNION ALL SELECT branch, lsn FROM unreceipted) p ON p.branch = b.id AND p.lsn <= min(b.gone_lsn, b.exportable)`)
+	rows, err := tx.QueryContext(ctx, `SELECT b.shipped, b.exportable, 1, `+names+`
+		WHERE b.shipped < b.exportable
+		UNION ALL
+		SELECT max(b.fork_lsn, b.gone_lsn), min(b.shipped, b.exportable), 0, `+names+`
+		UNION ALL
+		SELECT p.lsn - 1, p.lsn, 0, `+names+`
+		JOIN (
+			SELECT branch, lsn
+			FROM dead
+			WHERE reason = 'poison' AND dropped_us IS NULL
+			UNION ALL
+			SELECT branch, lsn
+			FROM unreceipted
+		) p ON p.branch = b.id AND p.lsn <= min(b.gone_lsn, b.exportable)`)
 	if err != nil {
 		return nil, fmt.Errorf("verify records: %w", err)
 	}
 	defer rows.Close()
+
 	v, listed := verifier{tx: tx}, map[int64]bool{}
 	for rows.Next() {
 		var d Damage
@@ -168,6 +200,7 @@ func (o *Outbox) Verify(ctx context.Context) (list []Damage, err error) {
 		if err := rows.Scan(&from, &to, &d.Held, &branch, &d.Tenant, &d.Run, &d.Branch); err != nil {
 			return list, fmt.Errorf("verify records: %w", err)
 		}
+
 		for ; from < to && !listed[branch]; from = (from/stride + 4) * stride {
 			_, bad, err := v.readIntact(ctx, branch, from, min(to, (from/stride+4)*stride))
 			if err != nil {
@@ -179,30 +212,37 @@ func (o *Outbox) Verify(ctx context.Context) (list []Damage, err error) {
 			}
 		}
 	}
+
 	return list, rows.Err()
 }
 
-// readUntilDamage is the slow path of readRecords, after a read that looked like damage. It uses a snapshot, because a rewind
-// followed by retention may also make records disappear. It returns the intact records before the first damaged one. If
-// there are none, it reports the damage, and returns it as an error.
-func (o *Outbox) readUntilDamage(ctx context.Context, c candidate, from, hi, budget int64, keepDead bool) (items []Item, err error) {
+// readUntilDamage is the slow path of readRecords, after a read that looked like damage. It uses a snapshot, because a
+// rewind followed by retention may also make records disappear. It returns the intact records before the first damaged
+// one. If there are none, it reports the damage, and returns it as an error.
+func (o *Outbox) readUntilDamage(
+	ctx context.Context, c candidate, from, hi, budget int64, keepDead bool,
+) (items []Item, err error) {
 	base, err := o.emptyItem(ctx, c)
 	if err != nil {
 		return nil, err
 	}
+
 	tx, err := snapshot(ctx, o.store)
 	if err != nil {
 		return nil, err
 	}
 	defer tx.Rollback()
+
 	var exportable int64
-	err = tx.QueryRowContext(ctx, "SELECT b.exportable FROM branch b WHERE b.id = ?1 AND "+neededSQL("?2"), c.id, from+1).Scan(&exportable)
+	err = tx.QueryRowContext(ctx, "SELECT b.exportable FROM branch b WHERE b.id = ?1 AND "+neededSQL("?2"),
+		c.id, from+1).Scan(&exportable)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil, nil
 	}
 	if err != nil {
 		return nil, err
 	}
+
 	v := verifier{tx: tx}
 	for lsn := from + 1; lsn <= min(hi, exportable) && (len(items) == 0 || budget > 0); lsn++ {
 		one, err := v.read(ctx, c.id, lsn-1, lsn)
@@ -215,17 +255,19 @@ func (o *Outbox) readUntilDamage(ctx context.Context, c candidate, from, hi, bud
 		case err != nil:
 			return nil, err
 		}
+
 		it := one[0].Item
 		it.Node, it.DB, it.Key, it.Gen, it.Epoch = base.Node, base.DB, base.Key, base.Gen, base.Epoch
 		budget -= size(&it.Record)
 		o.prepare(&it, one[0].poison, keepDead)
 		items = append(items, it)
 	}
+
 	return items, nil
 }
 
-// postpone runs an update that delays the next read of a damaged record. The update's parameters are the time, the branch
-// and the LSN.
+// postpone runs an update that delays the next read of a damaged record. The update's parameters are the time, the
+// branch and the LSN.
 func (o *Outbox) postpone(ctx context.Context, update string, branch, lsn int64) error {
 	return o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		if _, _, err := tx.Exec(ctx, update, tx.SteadyUS+damageRetry.Microseconds(), branch, lsn); err != nil {

@@ -9,9 +9,9 @@ import (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Checksum returns the value of outbox.checksum for a record of the given branch.id: a CRC-32C of its position and of every
-// column that is published. r.Expires is in steady time, as stored. A record that is copied to another branch or LSN needs
-// a new checksum.
+// Checksum returns the value of outbox.checksum for a record of the given branch.id: a CRC-32C of its position and of
+// every column that is published. r.Expires is in steady time, as stored. A record that is copied to another branch or
+// LSN needs a new checksum.
 //
 // This is a storage format. TestChecksumIsStable pins it.
 func Checksum(branch int64, r *record.Record) int64 {
@@ -26,6 +26,7 @@ func (c *checksummer) sum(branch int64, r *record.Record) int64 {
 	if c.buf == nil {
 		c.buf = make([]byte, 0, 256)
 	}
+
 	b := appendNumbers(c.buf[:0], branch, r.LSN, r.Step, int64(r.Kind), r.PrevLSN, r.Occurred, r.Recorded)
 	b = appendStrings(b, r.Type, r.Subject, r.Correlation, r.Causation, r.Trace)
 	switch r.Kind {
@@ -41,6 +42,7 @@ func (c *checksummer) sum(branch int64, r *record.Record) int64 {
 		}
 		b = appendStrings(appendNumbers(b, r.Expires, retain), r.Topic)
 	}
+
 	c.buf = b
 	return int64(crc32.Update(crc32.Checksum(b, castagnoli), castagnoli, r.Data))
 }
@@ -59,6 +61,6 @@ func appendStrings(b []byte, list ...string) []byte {
 	return b
 }
 
-// storedChecksum selects the checksum of record o. It is NULL only for a record from before schema version 4. The ID decides
-// that, so a checksum that was damaged into NULL fails the comparison instead of turning it off.
+// storedChecksum selects the checksum of record o. It is NULL only for a record from before schema version 4. The ID
+// decides that, so a checksum that was damaged into NULL fails the comparison instead of turning it off.
 const storedChecksum = "iif(o.id > (SELECT unchecked_id FROM meta WHERE id = 1), COALESCE(o.checksum, -1), NULL)"

@@ -12,8 +12,8 @@ import (
 
 var errMissing = fmt.Errorf("%w: the record cannot be found", sqlite.ErrDamaged)
 
-// storedRecord is an outbox row with its row in table dead. The record's node, key, generation and epoch are not set, and
-// its expiry is in steady time.
+// storedRecord is an outbox row with its row in table dead. The record's node, key, generation and epoch are not set,
+// and its expiry is in steady time.
 type storedRecord struct {
 	Item
 	poison   *record.Dead // set for a dead letter
@@ -32,6 +32,7 @@ func (it *Item) verify(c *checksummer) error {
 	if it.Kind == record.Event {
 		it.Expires = 0
 	}
+
 	if it.checksum.Valid && it.checksum.Int64 != c.sum(it.Branch, &it.Record) {
 		return fmt.Errorf("%w: the record does not match its checksum", sqlite.ErrDamaged)
 	}
@@ -47,30 +48,59 @@ func scanDamage(ctx context.Context, err error) error {
 }
 
 // rowColumns are the columns of record o that scanRow reads.
-const rowColumns = `o.id, o.lsn, o.step, o.kind, o.prevlsn, o.bytes, o.occurred_us, o.recorded_us, o.type, COALESCE(o.subject, ''),
-	COALESCE(o.correlation, ''), COALESCE(o.causation, ''), COALESCE(o.trace, ''), COALESCE(o.topic, ''), COALESCE(o.retain, 0),
-	COALESCE(o.to_node, ''), COALESCE(o.to_agent, ''), COALESCE(o.to_run, ''), COALESCE(o.input_id, ''), COALESCE(o.hops, 0),
-	COALESCE(o.expires_us, 0), o.withheld_us IS NOT NULL, o.data, COALESCE(o.attributes, ''), ` + storedChecksum
+const rowColumns = `o.id, o.lsn, o.step, o.kind, o.prevlsn, o.bytes, o.occurred_us, o.recorded_us, o.type,
+	COALESCE(o.subject, ''), COALESCE(o.correlation, ''), COALESCE(o.causation, ''), COALESCE(o.trace, ''),
+	COALESCE(o.topic, ''), COALESCE(o.retain, 0),
+	COALESCE(o.to_node, ''), COALESCE(o.to_agent, ''), COALESCE(o.to_run, ''), COALESCE(o.input_id, ''),
+	COALESCE(o.hops, 0), COALESCE(o.expires_us, 0), o.withheld_us IS NOT NULL,
+	o.data, COALESCE(o.attributes, ''), ` + storedChecksum
 
 // scanRow reads rowColumns into it, and the following columns into more.
 func scanRow(ctx context.Context, rows *sql.Rows, it *Item, more ...any) error {
-	err := rows.Scan(append([]any{&it.ID, &it.LSN, &it.Step, &it.Kind, &it.PrevLSN, &it.Bytes, &it.Occurred, &it.Recorded, &it.Type, &it.Subject,
-		&it.Correlation, &it.Causation, &it.Trace, &it.Topic, &it.Retain, &it.ToNode, &it.ToAgent, &it.ToRun, &it.InputID, &it.Hops,
-		&it.Expires, &it.Withheld, &it.Data, &it.Attributes, &it.checksum}, more...)...)
+	err := rows.Scan(append([]any{
+		&it.ID, &it.LSN, &it.Step, &it.Kind, &it.PrevLSN, &it.Bytes, &it.Occurred, &it.Recorded, &it.Type,
+		&it.Subject, &it.Correlation, &it.Causation, &it.Trace,
+		&it.Topic, &it.Retain,
+		&it.ToNode, &it.ToAgent, &it.ToRun, &it.InputID,
+		&it.Hops, &it.Expires, &it.Withheld,
+		&it.Data, &it.Attributes, &it.checksum,
+	}, more...)...)
 	if err != nil {
 		return scanDamage(ctx, err)
 	}
 	return nil
 }
 
-// rangeQuery reads the records (?2, ?3] of branch ?1, newest first. It walks back from the next indexed record or the tail.
-// The walk ends where the LSNs do not descend by one, so a damaged prev_id cannot make it loop.
+// rangeQuery reads the records (?2, ?3] of branch ?1, newest first. It walks back from the next indexed record or the
+// tail. The walk ends where the LSNs do not descend by one, so a damaged prev_id cannot make it loop.
 const rangeQuery = `WITH RECURSIVE walk (id, prev_id, lsn) AS (
-	SELECT id, prev_id, lsn FROM outbox WHERE id = (SELECT iif(head_lsn < (?3 + 15) / 16 * 16, tail_id,
-		(SELECT id FROM outbox WHERE branch = ?1 AND lsn = (?3 + 15) / 16 * 16 AND lsn % 16 = 0)) FROM branch WHERE id = ?1)
-	UNION ALL SELECT o.id, o.prev_id, o.lsn FROM walk w JOIN outbox o ON o.id = w.prev_id AND o.lsn = w.lsn - 1 WHERE w.lsn > ?2 + 1)
-	SELECT ` + rowColumns + `, d.attempts, COALESCE(d.first_error, ''), COALESCE(d.last_error, ''), d.requeued_us IS NOT NULL
-	FROM walk w JOIN outbox o ON o.id = w.id LEFT JOIN dead d ON d.branch = ?1 AND d.lsn = w.lsn AND d.reason = 'poison' WHERE w.lsn <= ?3`
+		SELECT id, prev_id, lsn
+		FROM outbox
+		WHERE id = (
+			SELECT iif(
+				head_lsn < (?3 + 15) / 16 * 16,
+				tail_id,
+				(SELECT id FROM outbox WHERE branch = ?1 AND lsn = (?3 + 15) / 16 * 16 AND lsn % 16 = 0)
+			)
+			FROM branch
+			WHERE id = ?1
+		)
+		UNION ALL
+		SELECT o.id, o.prev_id, o.lsn
+		FROM walk w
+		JOIN outbox o ON o.id = w.prev_id AND o.lsn = w.lsn - 1
+		WHERE w.lsn > ?2 + 1
+	)
+	SELECT
+		` + rowColumns + `,
+		d.attempts,
+		COALESCE(d.first_error, ''),
+		COALESCE(d.last_error, ''),
+		d.requeued_us IS NOT NULL
+	FROM walk w
+	JOIN outbox o ON o.id = w.id
+	LEFT JOIN dead d ON d.branch = ?1 AND d.lsn = w.lsn AND d.reason = 'poison'
+	WHERE w.lsn <= ?3`
 
 // verifier reads records and verifies them. Set one of tx, snapshot and store.
 type verifier struct {
@@ -88,6 +118,7 @@ func (v *verifier) query(ctx context.Context, args ...any) (_ *sql.Rows, err err
 	if v.tx == nil {
 		return v.store.Query(ctx, rangeQuery, args...)
 	}
+
 	if v.stmt == nil {
 		if v.stmt, err = v.tx.PrepareContext(ctx, rangeQuery); err != nil {
 			return nil, err
@@ -96,14 +127,15 @@ func (v *verifier) query(ctx context.Context, args ...any) (_ *sql.Rows, err err
 	return v.stmt.QueryContext(ctx, args...)
 }
 
-// read returns the records (from, to] of a branch in ascending order. If one is missing, unreadable or changed, the error
-// satisfies sqlite.IsDamage.
+// read returns the records (from, to] of a branch in ascending order. If one is missing, unreadable or changed, the
+// error satisfies sqlite.IsDamage.
 func (v *verifier) read(ctx context.Context, branch, from, to int64) (list []storedRecord, err error) {
 	rows, err := v.query(ctx, branch, from, to)
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
+
 	for to > from && rows.Next() {
 		s := storedRecord{Item: Item{Branch: branch}}
 		dead, strikes := record.Dead{Reason: "poison"}, sql.NullInt64{}
@@ -116,6 +148,7 @@ func (v *verifier) read(ctx context.Context, branch, from, to int64) (list []sto
 		if err := s.verify(&v.checksums); err != nil {
 			return nil, err
 		}
+
 		if strikes.Valid {
 			dead.Attempts, s.poison = strikes.Int64, &dead
 		}
@@ -127,15 +160,19 @@ func (v *verifier) read(ctx context.Context, branch, from, to int64) (list []sto
 	if to > from {
 		return nil, errMissing
 	}
+
 	slices.Reverse(list)
 	return list, nil
 }
 
 // readIntact is like read, but leaves out the damaged records, and returns the first of them separately.
-func (v *verifier) readIntact(ctx context.Context, branch, from, to int64) (list []storedRecord, first *damagedRecord, err error) {
+func (v *verifier) readIntact(
+	ctx context.Context, branch, from, to int64,
+) (list []storedRecord, first *damagedRecord, err error) {
 	if list, err = v.read(ctx, branch, from, to); !sqlite.IsDamage(err) {
 		return list, nil, err
 	}
+
 	for lsn := from + 1; lsn <= to; lsn++ {
 		one, err := v.read(ctx, branch, lsn-1, lsn)
 		if err != nil && !sqlite.IsDamage(err) {
@@ -145,11 +182,12 @@ func (v *verifier) readIntact(ctx context.Context, branch, from, to int64) (list
 			first = &damagedRecord{branch, lsn, err}
 		}
 	}
+
 	return list, first, nil
 }
 
-// DeleteChanged deletes every record that does not match its checksum. It is meant for a salvaged copy of a database, in
-// which the caller then replaces the missing records.
+// DeleteChanged deletes every record that does not match its checksum. It is meant for a salvaged copy of a database,
+// in which the caller then replaces the missing records.
 func DeleteChanged(ctx context.Context, tx *sqlite.Tx) error {
 	var changed []int64
 	var checksums checksummer
@@ -166,10 +204,12 @@ func DeleteChanged(ctx context.Context, tx *sqlite.Tx) error {
 	if err != nil {
 		return err
 	}
+
 	for _, id := range changed {
 		if _, _, err := tx.Exec(ctx, "DELETE FROM outbox WHERE id = ?", id); err != nil {
 			return fmt.Errorf("delete changed record %d: %w", id, err)
 		}
 	}
+
 	return nil
 }

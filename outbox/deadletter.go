@@ -8,11 +8,18 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// Bury turns the first pending record of a branch into a dead letter, so that the branch can continue. lsn and id are the
-// record's LSN and outbox.id. If dropped is set, the record is also marked as dropped by an operator.
+// Bury turns the first pending record of a branch into a dead letter, so that the branch can continue. lsn and id are
+// the record's LSN and outbox.id. If dropped is set, the record is also marked as dropped by an operator.
 func Bury(ctx context.Context, tx *sqlite.Tx, branch, lsn, id int64, dropped bool) error {
-	_, _, err := tx.Exec(ctx, `INSERT INTO dead (branch, lsn, record, reason, deliveries, attempts, first_error, first_us, last_error, last_us, dropped_us)
-		SELECT id, ?1, ?5, 'poison', deliveries, attempts, first_error, COALESCE(first_us, ?2), last_error, ?2, iif(?3, ?2, NULL) FROM branch WHERE id = ?4`,
+	_, _, err := tx.Exec(ctx, `INSERT INTO dead (
+			branch, lsn, record, reason, deliveries, attempts,
+			first_error, first_us, last_error, last_us, dropped_us
+		)
+		SELECT
+			id, ?1, ?5, 'poison', deliveries, attempts,
+			first_error, COALESCE(first_us, ?2), last_error, ?2, iif(?3, ?2, NULL)
+		FROM branch
+		WHERE id = ?4`,
 		lsn, tx.NowUS, dropped, branch, id)
 	if err == nil {
 		_, _, err = tx.Exec(ctx, "UPDATE branch SET "+resetAttempts+" WHERE id = ?", branch)
@@ -20,17 +27,19 @@ func Bury(ctx context.Context, tx *sqlite.Tx, branch, lsn, id int64, dropped boo
 	return err
 }
 
-// Requeued records that a requeued dead letter was acknowledged by the broker or was withheld, so it is no longer a dead
-// letter. If expired is set, the record was not sent and is listed as expired instead.
+// Requeued records that a requeued dead letter was acknowledged by the broker or was withheld, so it is no longer a
+// dead letter. If expired is set, the record was not sent and is listed as expired instead.
 func (o *Outbox) Requeued(ctx context.Context, fence int64, it *Item, expired bool) error {
 	return o.writeFenced(ctx, fence, func(ctx context.Context, tx *sqlite.Tx) error {
 		query := "DELETE FROM dead WHERE branch = ? AND lsn = ? AND requeued_us IS NOT NULL"
 		if expired {
-			query = `UPDATE dead SET reason = 'expired', requeued_us = NULL WHERE branch = ? AND lsn = ? AND requeued_us IS NOT NULL`
+			query = `UPDATE dead SET reason = 'expired', requeued_us = NULL
+				WHERE branch = ? AND lsn = ? AND requeued_us IS NOT NULL`
 		}
 		if _, _, err := tx.Exec(ctx, query, it.Branch, it.LSN); err != nil {
 			return fmt.Errorf("acknowledge requeued record %d of branch %d: %w", it.LSN, it.Branch, err)
 		}
+
 		if it.Kind == record.Command && !expired && !it.Withheld {
 			return awaitReceipts(ctx, tx, it.Branch, []Awaited{{LSN: it.LSN, Receiver: it.ToNode}})
 		}
@@ -44,11 +53,13 @@ func (o *Outbox) Requeued(ctx context.Context, fence int64, it *Item, expired bo
 	})
 }
 
-// RequeuedSuperseded records that a requeued dead letter was not sent because it is superseded. It is listed as superseded
-// from now on.
+// RequeuedSuperseded records that a requeued dead letter was not sent because it is superseded. It is listed as
+// superseded from now on.
 func (o *Outbox) RequeuedSuperseded(ctx context.Context, fence int64, it *Item) error {
 	return o.writeFenced(ctx, fence, func(ctx context.Context, tx *sqlite.Tx) error {
-		_, _, err := tx.Exec(ctx, `UPDATE dead SET reason = 'superseded', requeued_us = NULL WHERE branch = ? AND lsn = ? AND requeued_us IS NOT NULL`, it.Branch, it.LSN)
+		_, _, err := tx.Exec(ctx, `UPDATE dead SET reason = 'superseded', requeued_us = NULL
+			WHERE branch = ? AND lsn = ? AND requeued_us IS NOT NULL`,
+			it.Branch, it.LSN)
 		if err != nil {
 			return fmt.Errorf("mark requeued record %d of branch %d as superseded: %w", it.LSN, it.Branch, err)
 		}
@@ -56,10 +67,11 @@ func (o *Outbox) RequeuedSuperseded(ctx context.Context, fence int64, it *Item) 
 	})
 }
 
-// logRequeuedEvent logs the shipment of a requeued event, so that heads announce it. If the broker lost the event, no gap
-// would reveal that, because the consumer already has its mark.
+// logRequeuedEvent logs the shipment of a requeued event, so that heads announce it. If the broker lost the event, no
+// gap would reveal that, because the consumer already has its mark.
 func logRequeuedEvent(ctx context.Context, tx *sqlite.Tx, it *Item) error {
-	_, seq, err := tx.Exec(ctx, "INSERT INTO ship_log (branch, upto, at_us) VALUES (?, ?, ?)", it.Branch, it.LSN, tx.NowUS)
+	_, seq, err := tx.Exec(ctx, "INSERT INTO ship_log (branch, upto, at_us) VALUES (?, ?, ?)",
+		it.Branch, it.LSN, tx.NowUS)
 	if err == nil {
 		_, _, err = tx.Exec(ctx, "UPDATE branch SET ship_seq = ?1, requeue_seq = ?1 WHERE id = ?2", seq, it.Branch)
 	}
@@ -76,17 +88,27 @@ type Cause struct {
 	FirstUS, LastUS int64 // earliest and latest failure in the group, in microseconds
 }
 
-// Causes counts the dead letters by cause and returns up to 1,000 causes, the most frequent first. An empty tenant or run
-// matches all.
+// Causes counts the dead letters by cause and returns up to 1,000 causes, the most frequent first. An empty tenant or
+// run matches all.
 func (o *Outbox) Causes(ctx context.Context, tenant, run string) (list []Cause, err error) {
 	rows, err := o.store.Query(ctx, `SELECT COALESCE(d.last_error, ''), count(*), min(d.first_us), max(d.last_us)
-		FROM dead d JOIN branch b ON b.id = d.branch JOIN run r ON r.id = b.run
-		WHERE d.reason = 'poison' AND d.dropped_us IS NULL AND d.lsn <= b.shipped AND (?1 = '' OR b.tenant = ?1) AND (?2 = '' OR r.name = ?2)
-		GROUP BY 1 ORDER BY 2 DESC, 1 LIMIT 1000`, tenant, run)
+		FROM dead d
+		JOIN branch b ON b.id = d.branch
+		JOIN run r ON r.id = b.run
+		WHERE d.reason = 'poison'
+			AND d.dropped_us IS NULL
+			AND d.lsn <= b.shipped
+			AND (?1 = '' OR b.tenant = ?1)
+			AND (?2 = '' OR r.name = ?2)
+		GROUP BY 1
+		ORDER BY 2 DESC, 1
+		LIMIT 1000`,
+		tenant, run)
 	if err != nil {
 		return nil, fmt.Errorf("count dead letters by cause: %w", err)
 	}
 	defer rows.Close()
+
 	for rows.Next() {
 		var c Cause
 		if err := rows.Scan(&c.Cause, &c.Records, &c.FirstUS, &c.LastUS); err != nil {
@@ -94,5 +116,6 @@ func (o *Outbox) Causes(ctx context.Context, tenant, run string) (list []Cause, 
 		}
 		list = append(list, c)
 	}
+
 	return list, rows.Err()
 }

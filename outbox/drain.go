@@ -22,8 +22,8 @@ type Item struct {
 	Branch int64 // branch.id
 	ID     int64 // outbox.id, which ascends in commit order
 	Bytes  int64 // cumulative size of the branch's records, up to and including this one
-	// Withheld means that the relay must skip the record. Either it hands over an input whose creating step was rewound, or
-	// it is a dead command or message, which has no mark.
+	// Withheld means that the relay must skip the record. Either it hands over an input whose creating step was
+	// rewound, or it is a dead command or message, which has no mark.
 	Withheld bool
 	// Only Suspect sets these fields.
 	Requeued   bool  // the record is a requeued dead letter
@@ -32,15 +32,15 @@ type Item struct {
 	checksum sql.NullInt64 // see storedChecksum
 }
 
-// Drain returns up to limit pending records after the cursor, and advances the cursor. An empty tenant means all tenants,
-// which are served in turn.
+// Drain returns up to limit pending records after the cursor, and advances the cursor. An empty tenant means all
+// tenants, which are served in turn.
 //
-// Records ascend by LSN within a branch. Branches are served in turn, but a newly backlogged branch goes first for one turn
-// of up to 64 records. A child branch is served only after Drain has returned the records that its parent keeps in the
-// lineage. A branch is not served beyond a damaged record.
+// Records ascend by LSN within a branch. Branches are served in turn, but a newly backlogged branch goes first for one
+// turn of up to 64 records. A child branch is served only after Drain has returned the records that its parent keeps in
+// the lineage. A branch is not served beyond a damaged record.
 //
-// Drain returns fewer than limit records if no more are available, or if they reach about 1 MiB. After an error it returns
-// no records, and the cursor has not moved past any.
+// Drain returns fewer than limit records if no more are available, or if they reach about 1 MiB. After an error it
+// returns no records, and the cursor has not moved past any.
 func (o *Outbox) Drain(ctx context.Context, tenant string, after *Cursor, limit int) ([]Item, error) {
 	var items []Item
 	var err error
@@ -62,11 +62,14 @@ func (o *Outbox) drainAll(ctx context.Context, after *Cursor, limit int) ([]Item
 	if err != nil {
 		return nil, err
 	}
+
 	var items []Item
 	budget := int64(drainBytes)
 	for again := true; again; {
 		again = false
-		// Start after the tenant served last. Each tenant gets an equal share, and an unused share goes to the following ones.
+
+		// Start after the tenant served last. Each tenant gets an equal share, and an unused share goes to the
+		// following ones.
 		first, _ := slices.BinarySearch(tenants, after.tenant+"\x00")
 		for i := range tenants {
 			t, left := tenants[(first+i)%len(tenants)], len(tenants)-i
@@ -74,6 +77,7 @@ func (o *Outbox) drainAll(ctx context.Context, after *Cursor, limit int) ([]Item
 			if share == 0 || budget <= 0 {
 				return items, nil
 			}
+
 			bytes := (budget + int64(left) - 1) / int64(left)
 			more, err := o.drainTenant(ctx, t, after, share, bytes)
 			if items == nil {
@@ -84,11 +88,13 @@ func (o *Outbox) drainAll(ctx context.Context, after *Cursor, limit int) ([]Item
 			if err != nil {
 				return items, err
 			}
+
 			used := sizeOf(more)
 			budget, after.tenant = budget-used, t
 			again = again || len(more) >= share || used >= bytes // otherwise the tenant has no more records
 		}
 	}
+
 	return items, nil
 }
 
@@ -96,11 +102,14 @@ func (o *Outbox) drainAll(ctx context.Context, after *Cursor, limit int) ([]Item
 const maxCandidates = 256
 
 // drainTenant is Drain for one tenant. On error, it also returns the items that the cursor has already passed.
-func (o *Outbox) drainTenant(ctx context.Context, tenant string, after *Cursor, limit int, budget int64) ([]Item, error) {
+func (o *Outbox) drainTenant(
+	ctx context.Context, tenant string, after *Cursor, limit int, budget int64,
+) ([]Item, error) {
 	t, err := o.roundRobinOf(ctx, tenant, after)
 	if err != nil {
 		return nil, err
 	}
+
 	var items []Item
 	// serve gives a branch one turn. It stops when the batch has upTo records or the turn has used the given bytes.
 	serve := func(c candidate, upTo int, bytes int64) error {
@@ -112,6 +121,7 @@ func (o *Outbox) drainTenant(ctx context.Context, tenant string, after *Cursor, 
 		items = append(items, more...)
 		return err
 	}
+
 	// New backlogs go first, but get at most half of the batch, so that a steady stream of them cannot starve the ring.
 	half, rest := (limit+t.odd)/2, budget/2
 	t.odd ^= 1
@@ -128,8 +138,9 @@ func (o *Outbox) drainTenant(ctx context.Context, tenant string, after *Cursor, 
 		}
 		t.maxSeen = c.backlog
 	}
-	// Then serve the ring, until the batch is full or a complete round yields no records. Pages start small, because a few
-	// long backlogs are enough to fill the batch.
+
+	// Then serve the ring, until the batch is full or a complete round yields no records. Pages start small, because a
+	// few long backlogs are enough to fill the batch.
 	budget = max(budget, 1)
 	full := func() bool { return len(items) >= limit || budget <= 0 }
 	for ends, pageSize := 0, min(limit/quantum+1, maxCandidates); ends < 2 && !full(); pageSize = min(2*pageSize, maxCandidates) {
@@ -137,6 +148,7 @@ func (o *Outbox) drainTenant(ctx context.Context, tenant string, after *Cursor, 
 		if err != nil {
 			return items, err
 		}
+
 		for _, c := range ring {
 			if full() {
 				return items, nil
@@ -150,6 +162,7 @@ func (o *Outbox) drainTenant(ctx context.Context, tenant string, after *Cursor, 
 			}
 			t.lastServed, t.maxSeen = c.backlog, max(t.maxSeen, c.backlog)
 		}
+
 		if len(ring) < pageSize {
 			ends++
 			t.lastServed = 0
@@ -158,6 +171,7 @@ func (o *Outbox) drainTenant(ctx context.Context, tenant string, after *Cursor, 
 			}
 		}
 	}
+
 	return items, nil
 }
 
@@ -174,6 +188,7 @@ func (o *Outbox) drainBranch(ctx context.Context, c candidate, after *Cursor, li
 	if p, ok := after.branches[c.id]; ok && p.lsn > from.lsn {
 		from = p
 	}
+
 	if from.lsn >= c.exportable || c.held {
 		return nil, nil
 	}
@@ -183,12 +198,14 @@ func (o *Outbox) drainBranch(ctx context.Context, c candidate, after *Cursor, li
 	if retryUS, held := after.damaged[c.id]; held && o.store.SteadyUS() < retryUS {
 		return nil, nil
 	}
+
 	hi := from.lsn + int64(limit)
 	if aligned := hi / stride * stride; hi >= c.exportable {
 		hi = c.exportable
 	} else if aligned > from.lsn {
 		hi = aligned // end at an indexed LSN, so that no walk reads extra rows
 	}
+
 	if hi-from.lsn >= stride { // small reads are not delayed
 		o.GiveWay()
 	}
@@ -197,6 +214,7 @@ func (o *Outbox) drainBranch(ctx context.Context, c candidate, after *Cursor, li
 		after.damaged[c.id] = o.store.SteadyUS() + damageRetry.Microseconds()
 		return nil, nil
 	}
+
 	if n := len(items); n > 0 {
 		after.branches[c.id] = position{items[n-1].LSN, items[n-1].Bytes}
 	}

@@ -21,10 +21,11 @@ type Shipped struct {
 }
 
 // Ack advances the shipped LSN of each branch and logs the shipments, in one transaction with one update per branch. It
-// never lowers a shipped LSN. It accepts LSNs beyond exportable, because a rewind may commit while a record is in flight.
+// never lowers a shipped LSN. It accepts LSNs beyond exportable, because a rewind may commit while a record is in
+// flight.
 //
-// Ack returns ErrFenced and changes nothing if fence is not the newest. It returns ErrNotNow if the database is temporarily
-// not writable.
+// Ack returns ErrFenced and changes nothing if fence is not the newest. It returns ErrNotNow if the database is
+// temporarily not writable.
 func (o *Outbox) Ack(ctx context.Context, fence int64, shipped []Shipped) error {
 	err := o.store.WriteBulk(ctx, o.ackUnit(fence, shipped))
 	if err == nil {
@@ -50,14 +51,24 @@ func (o *Outbox) ackUnit(fence int64, shipped []Shipped) sqlite.Unit {
 		if err := tx.Get(ctx, lastShipmentQuery, nil, &seq); err != nil {
 			return fmt.Errorf("read last shipment number: %w", err)
 		}
+
 		for _, s := range shipped {
-			n, _, err := tx.Exec(ctx, `UPDATE branch SET shipped = ?1, shipped_bytes = ?2, shipped_us = ?3, ship_seq = ?6, `+resetAttempts+`
-				WHERE id = ?4 AND shipped < ?1 AND ?1 <= head_lsn AND EXISTS (SELECT 1 FROM relay_lease WHERE fence = ?5)`,
+			n, _, err := tx.Exec(ctx, `UPDATE branch SET shipped = ?1,
+					shipped_bytes = ?2,
+					shipped_us = ?3,
+					ship_seq = ?6,
+					`+resetAttempts+`
+				WHERE id = ?4
+					AND shipped < ?1
+					AND ?1 <= head_lsn
+					AND EXISTS (SELECT 1 FROM relay_lease WHERE fence = ?5)`,
 				s.LSN, s.Bytes, s.Recorded, s.Branch, fence, seq+1)
 			if err != nil {
 				return fmt.Errorf("acknowledge branch %d up to %d: %w", s.Branch, s.LSN, err)
 			}
-			if err := trackRetained(ctx, tx, s.Retained...); err != nil { // even if the branch has been removed meanwhile
+
+			// The PUBACKs of retained messages count even if the branch has been removed meanwhile.
+			if err := trackRetained(ctx, tx, s.Retained...); err != nil {
 				return err
 			}
 			if n == 0 {
@@ -66,23 +77,28 @@ func (o *Outbox) ackUnit(fence int64, shipped []Shipped) sqlite.Unit {
 				}
 				continue // already acknowledged
 			}
+
 			if err := markSkipped(ctx, tx, s.Branch, s.Expired, "expired"); err != nil {
 				return err
 			}
 			if err := markSkipped(ctx, tx, s.Branch, s.Superseded, "superseded"); err != nil {
 				return err
 			}
+
 			if err := awaitReceipts(ctx, tx, s.Branch, s.Commands); err != nil {
 				return err
 			}
 			if err := o.early.apply(ctx, tx, &s); err != nil {
 				return err
 			}
+
 			seq++
-			if _, _, err := tx.Exec(ctx, "INSERT INTO ship_log (seq, branch, upto, at_us) VALUES (?, ?, ?, ?)", seq, s.Branch, s.LSN, tx.NowUS); err != nil {
+			if _, _, err := tx.Exec(ctx, "INSERT INTO ship_log (seq, branch, upto, at_us) VALUES (?, ?, ?, ?)",
+				seq, s.Branch, s.LSN, tx.NowUS); err != nil {
 				return fmt.Errorf("log shipment of branch %d: %w", s.Branch, err)
 			}
 		}
+
 		return nil
 	}
 }
@@ -90,7 +106,9 @@ func (o *Outbox) ackUnit(fence int64, shipped []Shipped) sqlite.Unit {
 // markSkipped stores why records of a branch were not sent.
 func markSkipped(ctx context.Context, tx *sqlite.Tx, branch int64, lsns []int64, reason string) error {
 	for _, lsn := range lsns {
-		_, _, err := tx.Exec(ctx, `INSERT INTO dead (branch, lsn, reason, attempts, first_us, last_us) VALUES (?, ?, ?, 0, ?, ?) ON CONFLICT DO NOTHING`,
+		_, _, err := tx.Exec(ctx, `INSERT INTO dead (branch, lsn, reason, attempts, first_us, last_us)
+			VALUES (?, ?, ?, 0, ?, ?)
+			ON CONFLICT DO NOTHING`,
 			branch, lsn, reason, tx.NowUS, tx.NowUS)
 		if err != nil {
 			return fmt.Errorf("mark record %d of branch %d as %s: %w", lsn, branch, reason, err)

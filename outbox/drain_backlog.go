@@ -9,23 +9,35 @@ import (
 // candidate is a branch with a backlog.
 type candidate struct {
 	id, gen, epoch, shipped, shippedBytes, exportable, head, tail, backlog int64
-	tenant, run, ulid                                                      string
-	held                                                                   bool // its first pending record is on probation
-	parent, parentShipped, parentExportable                                sql.NullInt64
+
+	tenant, run, ulid                       string
+	held                                    bool // its first pending record is on probation
+	parent, parentShipped, parentExportable sql.NullInt64
 }
 
 const candidateColumns = `b.id, b.gen, b.epoch, b.shipped, b.shipped_bytes, b.exportable, b.head_lsn, b.tail_id,
 	b.backlog_id, b.hold_us IS NOT NULL, b.tenant, r.name, b.ulid, b.parent, p.shipped, p.exportable`
 
 func (c *candidate) fields() []any {
-	return []any{&c.id, &c.gen, &c.epoch, &c.shipped, &c.shippedBytes, &c.exportable, &c.head, &c.tail,
-		&c.backlog, &c.held, &c.tenant, &c.run, &c.ulid, &c.parent, &c.parentShipped, &c.parentExportable}
+	return []any{
+		&c.id, &c.gen, &c.epoch, &c.shipped, &c.shippedBytes, &c.exportable, &c.head, &c.tail,
+		&c.backlog, &c.held, &c.tenant, &c.run, &c.ulid, &c.parent, &c.parentShipped, &c.parentExportable,
+	}
 }
 
 const backloggedQuery = `WITH RECURSIVE t (tenant) AS (
-	SELECT min(tenant) FROM branch WHERE shipped < exportable
-	UNION ALL SELECT (SELECT min(tenant) FROM branch WHERE shipped < exportable AND tenant > t.tenant) FROM t WHERE t.tenant IS NOT NULL)
-	SELECT tenant FROM t WHERE tenant IS NOT NULL LIMIT 100000`
+		SELECT min(tenant)
+		FROM branch
+		WHERE shipped < exportable
+		UNION ALL
+		SELECT (SELECT min(tenant) FROM branch WHERE shipped < exportable AND tenant > t.tenant)
+		FROM t
+		WHERE t.tenant IS NOT NULL
+	)
+	SELECT tenant
+	FROM t
+	WHERE tenant IS NOT NULL
+	LIMIT 100000`
 
 // backloggedTenants lists the tenants with pending records, using one index lookup per tenant.
 func (o *Outbox) backloggedTenants(ctx context.Context) ([]string, error) {
@@ -34,6 +46,7 @@ func (o *Outbox) backloggedTenants(ctx context.Context) ([]string, error) {
 		return nil, fmt.Errorf("list backlogged tenants: %w", err)
 	}
 	defer rows.Close()
+
 	var tenants []string
 	for rows.Next() {
 		var t string
@@ -42,6 +55,7 @@ func (o *Outbox) backloggedTenants(ctx context.Context) ([]string, error) {
 		}
 		tenants = append(tenants, t)
 	}
+
 	return tenants, rows.Err()
 }
 
@@ -55,19 +69,25 @@ func (o *Outbox) newestBacklog(ctx context.Context, tenant string) (id int64, er
 }
 
 const candidatesQuery = `SELECT ` + candidateColumns + `
-	FROM branch b JOIN run r ON r.id = b.run LEFT JOIN branch p ON p.id = b.parent
-	WHERE b.tenant = ? AND b.shipped < b.exportable AND b.backlog_id > ? AND b.backlog_id <= ? ORDER BY b.backlog_id LIMIT ?`
+	FROM branch b
+	JOIN run r ON r.id = b.run
+	LEFT JOIN branch p ON p.id = b.parent
+	WHERE b.tenant = ? AND b.shipped < b.exportable AND b.backlog_id > ? AND b.backlog_id <= ?
+	ORDER BY b.backlog_id
+	LIMIT ?`
 
 func (o *Outbox) candidates(ctx context.Context, tenant string, after, upTo int64, limit int) ([]candidate, error) {
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
+
 	// The query is short, so it ignores cancellation. Watching ctx would cost two goroutines.
 	rows, err := o.store.Query(context.WithoutCancel(ctx), candidatesQuery, tenant, after, upTo, limit)
 	if err != nil {
 		return nil, fmt.Errorf("list backlogged branches of %s: %w", tenant, err)
 	}
 	defer rows.Close()
+
 	var list []candidate
 	for rows.Next() {
 		var c candidate
@@ -76,5 +96,6 @@ func (o *Outbox) candidates(ctx context.Context, tenant string, after, upTo int6
 		}
 		list = append(list, c)
 	}
+
 	return list, rows.Err()
 }

@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// Cursor is a relay session's position in the outbox. For each branch it tracks the records that Drain has returned and that
-// are not yet acknowledged, and for each tenant the branch to serve next. Drain advances it. The zero value starts at the
-// shipped LSN of every branch. A Cursor is not safe for concurrent use.
+// Cursor is a relay session's position in the outbox. For each branch it tracks the records that Drain has returned and
+// that are not yet acknowledged, and for each tenant the branch to serve next. Drain advances it. The zero value starts
+// at the shipped LSN of every branch. A Cursor is not safe for concurrent use.
 type Cursor struct {
 	branches map[int64]position
 	tenants  map[string]*roundRobin
@@ -25,24 +25,24 @@ type roundRobin struct {
 	odd        int   // alternates between 0 and 1, so that new backlogs and the ring take turns at a batch's odd record
 }
 
-// Settle reports that a branch is acknowledged up to lsn. If that covers every record that Drain returned, the cursor forgets
-// the branch, because the shipped LSN now gives the same position.
+// Settle reports that a branch is acknowledged up to lsn. If that covers every record that Drain returned, the cursor
+// forgets the branch, because the shipped LSN now gives the same position.
 func (c *Cursor) Settle(branch, lsn int64) {
 	if c.branches[branch].lsn <= lsn {
 		delete(c.branches, branch)
 	}
 }
 
-// Return moves the cursor back before items that will not be sent, so that Drain can return them again. The items must be
-// in the order in which Drain returned them.
+// Return moves the cursor back before items that will not be sent, so that Drain can return them again. The items must
+// be in the order in which Drain returned them.
 func (c *Cursor) Return(items []Item) {
 	for _, it := range slices.Backward(items) {
 		c.branches[it.Branch] = position{it.LSN - 1, it.Bytes - size(&it.Record)}
 	}
 }
 
-// roundRobinOf returns the tenant's position. Branches that are backlogged when a session first sees the tenant form its
-// ring; later ones count as new.
+// roundRobinOf returns the tenant's position. Branches that are backlogged when a session first sees the tenant form
+// its ring; later ones count as new.
 func (o *Outbox) roundRobinOf(ctx context.Context, tenant string, after *Cursor) (*roundRobin, error) {
 	if after.branches == nil {
 		after.branches, after.damaged = map[int64]position{}, map[int64]int64{}
@@ -53,10 +53,12 @@ func (o *Outbox) roundRobinOf(ctx context.Context, tenant string, after *Cursor)
 	if t := after.tenants[tenant]; t != nil {
 		return t, nil
 	}
+
 	newest, err := o.newestBacklog(ctx, tenant)
 	if err != nil {
 		return nil, err
 	}
+
 	t := &roundRobin{maxSeen: newest, roundEnd: newest}
 	after.tenants[tenant] = t
 	return t, nil

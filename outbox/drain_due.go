@@ -9,14 +9,22 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// Some of a relay's work becomes due without a commit. The methods in this file tell it how long it may sleep. Each returns
-// the longest possible duration if nothing is scheduled, and zero or less if something is due.
+// Some of a relay's work becomes due without a commit. The methods in this file tell it how long it may sleep. Each
+// returns the longest possible duration if nothing is scheduled, and zero or less if something is due.
 
 // Poller returns a poller for the outbox's database.
 func (o *Outbox) Poller(interval time.Duration) *sqlite.Poller { return o.store.Poller(interval) }
 
-const nextSuspectQuery = `SELECT min(us) FROM (SELECT min(hold_us) AS us FROM branch WHERE hold_us IS NOT NULL AND shipped < exportable
-	UNION ALL SELECT min(requeued_us) FROM dead WHERE requeued_us IS NOT NULL)`
+const nextSuspectQuery = `SELECT min(us)
+	FROM (
+		SELECT min(hold_us) AS us
+		FROM branch
+		WHERE hold_us IS NOT NULL AND shipped < exportable
+		UNION ALL
+		SELECT min(requeued_us)
+		FROM dead
+		WHERE requeued_us IS NOT NULL
+	)`
 
 // UntilSuspect returns the time before which Suspect finds no record.
 func (o *Outbox) UntilSuspect(ctx context.Context) (time.Duration, error) {

@@ -17,27 +17,70 @@ func snapshot(ctx context.Context, store *sqlite.Store) (*sql.Tx, error) {
 	return store.Reader().BeginTx(ctx, &sql.TxOptions{ReadOnly: true})
 }
 
-// Every column read takes time, and most records are events that are neither dead nor withheld. walkQuery therefore reads
-// only the columns of such events. detailsQuery reads the other columns in a second walk, if any record needs them.
+// Every column read takes time, and most records are events that are neither dead nor withheld. walkQuery therefore
+// reads only the columns of such events. detailsQuery reads the other columns in a second walk, if any record needs
+// them.
 const (
 	walkCTE = `WITH RECURSIVE walk (id, prev_id, lsn) AS (
-		SELECT id, prev_id, lsn FROM outbox WHERE id = ?1
-		UNION ALL SELECT o.id, o.prev_id, o.lsn FROM walk w JOIN outbox o ON o.id = w.prev_id AND o.lsn = w.lsn - 1 WHERE w.lsn > ?2 + 1) `
-	walkQuery = walkCTE + `SELECT o.id, o.lsn, o.step, o.prevlsn, o.bytes, o.occurred_us, o.recorded_us, o.type, COALESCE(o.subject, ''),
-		COALESCE(o.correlation, ''), COALESCE(o.causation, ''), COALESCE(o.trace, ''), o.data, ` + storedChecksum + `,
-		o.kind <> 1 OR o.withheld_us IS NOT NULL OR EXISTS (SELECT 1 FROM dead WHERE branch = ?5 AND lsn > ?2 AND lsn <= ?3)
-		FROM walk w JOIN outbox o ON o.id = w.id WHERE w.lsn <= ?3 AND (o.bytes <= ?4 OR w.lsn = ?2 + 1)`
-	detailsQuery = walkCTE + `SELECT o.kind, COALESCE(o.topic, ''), COALESCE(o.retain, 0), COALESCE(o.to_node, ''), COALESCE(o.to_agent, ''),
-		COALESCE(o.to_run, ''), COALESCE(o.input_id, ''), COALESCE(o.hops, 0), COALESCE(o.expires_us, 0), o.withheld_us IS NOT NULL,
-		COALESCE(o.attributes, ''), d.attempts, COALESCE(d.first_error, ''), COALESCE(d.last_error, '')
-		FROM walk w JOIN outbox o ON o.id = w.id LEFT JOIN dead d ON d.branch = o.branch AND d.lsn = o.lsn AND d.reason = 'poison'`
+			SELECT id, prev_id, lsn
+			FROM outbox
+			WHERE id = ?1
+			UNION ALL
+			SELECT o.id, o.prev_id, o.lsn
+			FROM walk w
+			JOIN outbox o ON o.id = w.prev_id AND o.lsn = w.lsn - 1
+			WHERE w.lsn > ?2 + 1
+		) `
+
+	walkQuery = walkCTE + `SELECT
+			o.id,
+			o.lsn,
+			o.step,
+			o.prevlsn,
+			o.bytes,
+			o.occurred_us,
+			o.recorded_us,
+			o.type,
+			COALESCE(o.subject, ''),
+			COALESCE(o.correlation, ''),
+			COALESCE(o.causation, ''),
+			COALESCE(o.trace, ''),
+			o.data,
+			` + storedChecksum + `,
+			o.kind <> 1
+				OR o.withheld_us IS NOT NULL
+				OR EXISTS (SELECT 1 FROM dead WHERE branch = ?5 AND lsn > ?2 AND lsn <= ?3)
+		FROM walk w
+		JOIN outbox o ON o.id = w.id
+		WHERE w.lsn <= ?3 AND (o.bytes <= ?4 OR w.lsn = ?2 + 1)`
+
+	detailsQuery = walkCTE + `SELECT
+			o.kind,
+			COALESCE(o.topic, ''),
+			COALESCE(o.retain, 0),
+			COALESCE(o.to_node, ''),
+			COALESCE(o.to_agent, ''),
+			COALESCE(o.to_run, ''),
+			COALESCE(o.input_id, ''),
+			COALESCE(o.hops, 0),
+			COALESCE(o.expires_us, 0),
+			o.withheld_us IS NOT NULL,
+			COALESCE(o.attributes, ''),
+			d.attempts,
+			COALESCE(d.first_error, ''),
+			COALESCE(d.last_error, '')
+		FROM walk w
+		JOIN outbox o ON o.id = w.id
+		LEFT JOIN dead d ON d.branch = o.branch AND d.lsn = o.lsn AND d.reason = 'poison'`
 )
 
-// readRecords returns the records (from, hi] of a branch in ascending order, within the byte budget. Unless keepDead is set, a
-// dead event is replaced by its mark, and a dead command or message is flagged as withheld.
+// readRecords returns the records (from, hi] of a branch in ascending order, within the byte budget. Unless keepDead is
+// set, a dead event is replaced by its mark, and a dead command or message is flagged as withheld.
 //
 // It stops before a damaged record. If that is the first, the error satisfies sqlite.IsDamage.
-func (o *Outbox) readRecords(ctx context.Context, c candidate, from position, hi, budget int64, keepDead bool) ([]Item, error) {
+func (o *Outbox) readRecords(
+	ctx context.Context, c candidate, from position, hi, budget int64, keepDead bool,
+) ([]Item, error) {
 	items, err := o.walkRecords(ctx, c, from, hi, budget, keepDead)
 	if sqlite.IsDamage(err) || errors.Is(err, sql.ErrNoRows) {
 		items, err = o.readUntilDamage(ctx, c, from.lsn, hi, budget, keepDead)
@@ -50,14 +93,18 @@ func (o *Outbox) readRecords(ctx context.Context, c candidate, from position, hi
 
 // walkRecords is the fast path of readRecords. It walks backwards from the next indexed record or the tail, without a
 // snapshot. It returns sql.ErrNoRows if a record is missing.
-func (o *Outbox) walkRecords(ctx context.Context, c candidate, from position, hi, budget int64, keepDead bool) ([]Item, error) {
+func (o *Outbox) walkRecords(
+	ctx context.Context, c candidate, from position, hi, budget int64, keepDead bool,
+) ([]Item, error) {
 	start := c.tail
 	if mark := (hi + stride - 1) / stride * stride; mark <= c.head {
-		err := o.store.Get(ctx, "SELECT id FROM outbox WHERE branch = ? AND lsn = ? AND lsn % 16 = 0", []any{c.id, mark}, &start)
+		err := o.store.Get(ctx, "SELECT id FROM outbox WHERE branch = ? AND lsn = ? AND lsn % 16 = 0",
+			[]any{c.id, mark}, &start)
 		if err != nil {
 			return nil, err
 		}
 	}
+
 	items, needDetails, err := o.readAsEvents(ctx, c, start, from, hi, budget)
 	if err != nil {
 		return nil, err
@@ -65,6 +112,7 @@ func (o *Outbox) walkRecords(ctx context.Context, c candidate, from position, hi
 	if n := int64(len(items)); n == 0 || items[n-1].LSN != from.lsn+1 || items[0].LSN != from.lsn+n {
 		return nil, sql.ErrNoRows
 	}
+
 	if needDetails {
 		err = o.readDetails(ctx, items, keepDead)
 	} else {
@@ -73,6 +121,7 @@ func (o *Outbox) walkRecords(ctx context.Context, c candidate, from position, hi
 			err = items[i].verify(&checksums)
 		}
 	}
+
 	slices.Reverse(items)
 	return items, err
 }
@@ -80,27 +129,45 @@ func (o *Outbox) walkRecords(ctx context.Context, c candidate, from position, hi
 // emptyItem returns an event with the fields that all records of a branch share.
 func (o *Outbox) emptyItem(ctx context.Context, c candidate) (Item, error) {
 	db, err := o.DB(ctx)
-	return Item{Branch: c.id, Record: record.Record{Kind: record.Event, Node: o.node, DB: db, Key: record.BranchKey{Tenant: c.tenant, Run: c.run, Branch: c.ulid}, Gen: c.gen, Epoch: c.epoch}}, err
+	return Item{
+		Branch: c.id,
+		Record: record.Record{
+			Kind:  record.Event,
+			Node:  o.node,
+			DB:    db,
+			Key:   record.BranchKey{Tenant: c.tenant, Run: c.run, Branch: c.ulid},
+			Gen:   c.gen,
+			Epoch: c.epoch,
+		},
+	}, err
 }
 
 // readAsEvents reads only the columns of plain events, newest first, and reports whether any record needs readDetails.
-func (o *Outbox) readAsEvents(ctx context.Context, c candidate, start int64, from position, hi, budget int64) (items []Item, needDetails bool, err error) {
+func (o *Outbox) readAsEvents(
+	ctx context.Context, c candidate, start int64, from position, hi, budget int64,
+) (items []Item, needDetails bool, err error) {
 	if ctx.Err() != nil {
 		return nil, false, context.Cause(ctx)
 	}
+
 	it, err := o.emptyItem(ctx, c)
 	if err != nil {
 		return nil, false, err
 	}
+
 	// The query is short, so it ignores cancellation. Watching ctx would cost the driver about 10% more per row.
 	rows, err := o.store.Query(context.WithoutCancel(ctx), walkQuery, start, from.lsn, hi, from.bytes+budget, c.id)
 	if err != nil {
 		return nil, false, err
 	}
 	defer rows.Close()
+
 	var more bool
-	fields := []any{&it.ID, &it.LSN, &it.Step, &it.PrevLSN, &it.Bytes, &it.Occurred, &it.Recorded, &it.Type, &it.Subject,
-		&it.Correlation, &it.Causation, &it.Trace, &it.Data, &it.checksum, &more}
+	fields := []any{
+		&it.ID, &it.LSN, &it.Step, &it.PrevLSN, &it.Bytes, &it.Occurred, &it.Recorded, &it.Type,
+		&it.Subject, &it.Correlation, &it.Causation, &it.Trace, &it.Data, &it.checksum, &more,
+	}
+
 	items = make([]Item, 0, min(max(hi-from.lsn, 0), quantum))
 	for rows.Next() {
 		if err := rows.Scan(fields...); err != nil {
@@ -111,6 +178,7 @@ func (o *Outbox) readAsEvents(ctx context.Context, c candidate, start int64, fro
 			runtime.Gosched() // a batch takes milliseconds, during which steps would otherwise wait for the processor
 		}
 	}
+
 	return items, needDetails, rows.Err()
 }
 
@@ -121,6 +189,7 @@ func (o *Outbox) readDetails(ctx context.Context, items []Item, keepDead bool) e
 		return err
 	}
 	defer rows.Close()
+
 	var checksums checksummer
 	for i := range items {
 		it, dead, strikes := &items[i], record.Dead{Reason: "poison"}, sql.NullInt64{}
@@ -134,12 +203,14 @@ func (o *Outbox) readDetails(ctx context.Context, items []Item, keepDead bool) e
 		if err := it.verify(&checksums); err != nil {
 			return err
 		}
+
 		var poison *record.Dead
 		if strikes.Valid {
 			dead.Attempts, poison = strikes.Int64, &dead
 		}
 		o.prepare(it, poison, keepDead)
 	}
+
 	return rows.Err()
 }
 

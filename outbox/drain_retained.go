@@ -9,9 +9,10 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// Branches are shipped in turn, so a retained message can come up after a later-committed one on its topic, and would replace
-// that value at the broker. Table retained therefore holds each topic's last-committed message that has a PUBACK. It is written
-// in the transaction that marks the message as shipped, so it never names a message that the broker may lack.
+// Branches are shipped in turn, so a retained message can come up after a later-committed one on its topic, and would
+// replace that value at the broker. Table retained therefore holds each topic's last-committed message that has a
+// PUBACK. It is written in the transaction that marks the message as shipped, so it never names a message that the
+// broker may lack.
 
 // Retained is a retained message that the broker has acknowledged.
 type Retained struct {
@@ -23,8 +24,8 @@ type Retained struct {
 type RetainedOrder struct {
 	Position int64
 	Acked    int64 // the highest position on the topic whose PUBACK is committed; 0: none
-	// Incomplete means that Acked may be too low, because an earlier version has shipped later records. Call TrackShipped and
-	// ask again.
+	// Incomplete means that Acked may be too low, because version 0.1.0 has shipped later records. Call TrackShipped
+	// and ask again.
 	Incomplete bool
 }
 
@@ -34,14 +35,20 @@ func (r RetainedOrder) Superseded() bool { return r.Acked > r.Position }
 const (
 	// positionOf is the position of the retained message with outbox.id ?1.
 	positionOf         = "COALESCE((SELECT position FROM moved_message WHERE record = ?1), ?1)"
-	retainedOrderQuery = `SELECT ` + positionOf + `, COALESCE((SELECT position FROM retained WHERE topic = ?2), 0), untracked_id FROM meta WHERE id = 1`
+	retainedOrderQuery = `SELECT
+			` + positionOf + `,
+			COALESCE((SELECT position FROM retained WHERE topic = ?2), 0),
+			untracked_id
+		FROM meta
+		WHERE id = 1`
 )
 
-// RetainedOrder returns the order of a retained message from Drain or Suspect. It takes three lookups by primary key, and
-// ignores cancellation of ctx, because the driver would otherwise start a goroutine for every message.
+// RetainedOrder returns the order of a retained message from Drain or Suspect. It takes three lookups by primary key,
+// and ignores cancellation of ctx, because the driver would otherwise start a goroutine for every message.
 func (o *Outbox) RetainedOrder(ctx context.Context, it *Item) (r RetainedOrder, err error) {
 	var untracked int64
-	err = o.store.Get(context.WithoutCancel(ctx), retainedOrderQuery, []any{it.ID, it.Topic}, &r.Position, &r.Acked, &untracked)
+	err = o.store.Get(context.WithoutCancel(ctx), retainedOrderQuery, []any{it.ID, it.Topic},
+		&r.Position, &r.Acked, &untracked)
 	if err != nil {
 		return RetainedOrder{}, fmt.Errorf("read the order of retained message %d: %w", it.ID, err)
 	}
@@ -57,12 +64,17 @@ func trackRetained(ctx context.Context, tx *sqlite.Tx, acked ...Retained) error 
 			continue
 		}
 		stored[m.Topic] = m.Position
-		_, _, err := tx.Exec(ctx, `INSERT INTO retained (topic, position) VALUES (?, ?)
-			ON CONFLICT DO UPDATE SET position = excluded.position WHERE position < excluded.position`, m.Topic, m.Position)
+
+		_, _, err := tx.Exec(ctx, `INSERT INTO retained (topic, position)
+			VALUES (?, ?)
+			ON CONFLICT DO UPDATE SET position = excluded.position
+			WHERE position < excluded.position`,
+			m.Topic, m.Position)
 		if err != nil {
 			return fmt.Errorf("acknowledge retained message %d: %w", m.Position, err)
 		}
 	}
+
 	return nil
 }
 
@@ -78,29 +90,36 @@ func trackRequeued(ctx context.Context, tx *sqlite.Tx, it *Item) error {
 // trackBatch is the number of row IDs that one call of TrackShipped covers.
 const trackBatch = 4096
 
-// TrackShipped adds the next batch of retained messages that an earlier version has shipped to table retained, newest first.
-// The upgrade leaves this to the relay, which needs only the records after the oldest retained message that it still has to
-// send. Each record is read once. Unreadable ones are left out, so that they hold up no other branch.
+// TrackShipped adds the next batch of retained messages that version 0.1.0 has shipped to table retained, newest first.
+// The upgrade leaves this to the relay, which needs only the records after the oldest retained message that it still
+// has to send. Each record is read once. Unreadable ones are left out, so that they hold up no other branch.
 func (o *Outbox) TrackShipped(ctx context.Context, fence int64) error {
 	var hi int64
 	if err := o.store.Get(ctx, "SELECT untracked_id FROM meta WHERE id = 1", nil, &hi); err != nil {
 		return fmt.Errorf("find untracked records: %w", err)
 	}
+
 	lo := max(hi-trackBatch, 0)
 	var acked []Retained
 	err := sqlite.EachRow(ctx, o.store, "list shipped retained messages", `SELECT o.topic, COALESCE(m.position, o.id)
-		FROM outbox o LEFT JOIN moved_message m ON m.record = o.id
-		WHERE o.id > ? AND o.id <= ? AND o.retain = 1 AND (SELECT state FROM record_state WHERE id = o.id) = 'shipped'`, []any{lo, hi}, func(rows *sql.Rows) error {
-		var m Retained
-		if err := rows.Scan(&m.Topic, &m.Position); err != nil {
-			return scanDamage(ctx, err)
-		}
-		acked = append(acked, m)
-		return nil
-	})
+		FROM outbox o
+		LEFT JOIN moved_message m ON m.record = o.id
+		WHERE o.id > ?
+			AND o.id <= ?
+			AND o.retain = 1
+			AND (SELECT state FROM record_state WHERE id = o.id) = 'shipped'`,
+		[]any{lo, hi}, func(rows *sql.Rows) error {
+			var m Retained
+			if err := rows.Scan(&m.Topic, &m.Position); err != nil {
+				return scanDamage(ctx, err)
+			}
+			acked = append(acked, m)
+			return nil
+		})
 	if err != nil && !sqlite.IsDamage(err) {
 		return err
 	}
+
 	return o.writeFenced(ctx, fence, func(ctx context.Context, tx *sqlite.Tx) error {
 		if _, _, err := tx.Exec(ctx, "UPDATE meta SET untracked_id = ? WHERE id = 1", lo); err != nil {
 			return fmt.Errorf("track shipped retained messages: %w", err)
@@ -109,11 +128,14 @@ func (o *Outbox) TrackShipped(ctx context.Context, fence int64) error {
 	})
 }
 
-// untrackRetained follows a change that made a branch's records pending again, from lsn on. Their earlier results no longer
-// count, so TrackShipped must rebuild table retained from the records that stay shipped.
+// untrackRetained follows a change that made a branch's records pending again, from lsn on. Their earlier results no
+// longer count, so TrackShipped must rebuild table retained from the records that stay shipped.
 func untrackRetained(ctx context.Context, tx *sqlite.Tx, branch, lsn int64) error {
 	_, _, err := tx.Exec(ctx, "DELETE FROM dead WHERE branch = ? AND lsn >= ? AND reason = 'superseded'", branch, lsn)
-	for _, query := range []string{"DELETE FROM retained", "UPDATE meta SET untracked_id = " + lastRecordID + " WHERE id = 1"} {
+	for _, query := range []string{
+		"DELETE FROM retained",
+		"UPDATE meta SET untracked_id = " + lastRecordID + " WHERE id = 1",
+	} {
 		if err == nil {
 			_, _, err = tx.Exec(ctx, query)
 		}
@@ -136,26 +158,48 @@ func keepPosition(ctx context.Context, tx *sqlite.Tx, oldID, newID int64) error 
 const (
 	pruneBatch   = 128 // rows per table and transaction; steps wait for that transaction
 	lastRecordID = "COALESCE((SELECT seq FROM sqlite_sequence WHERE name = 'outbox'), 0)"
-	// settledQuery selects an outbox.id up to which no record is pending. A backlog that never ends keeps its backlog_id, so the
-	// last indexed record that was shipped bounds it too.
-	settledQuery = `SELECT COALESCE(min(max(b.backlog_id - 1,
-		COALESCE((SELECT id FROM outbox WHERE branch = b.id AND lsn = b.shipped / 16 * 16 AND lsn % 16 = 0), 0))), ` + lastRecordID + `)
-		FROM branch b WHERE b.shipped < b.exportable`
+
+	// settledQuery selects an outbox.id up to which no record is pending. A backlog that never ends keeps its
+	// backlog_id, so the last indexed record that was shipped bounds it too.
+	settledQuery = `SELECT COALESCE(
+			min(max(
+				b.backlog_id - 1,
+				COALESCE((SELECT id FROM outbox WHERE branch = b.id AND lsn = b.shipped / 16 * 16 AND lsn % 16 = 0), 0)
+			)),
+			` + lastRecordID + `
+		)
+		FROM branch b
+		WHERE b.shipped < b.exportable`
+
 	deadLetterIDs = "SELECT record FROM dead WHERE reason = 'poison' AND dropped_us IS NULL"
+
 	// A pending message that was moved may be older than any row of table retained.
-	unneededRetainedQuery = `SELECT position FROM retained WHERE position <= ?1 AND NOT EXISTS (SELECT 1 FROM moved_message WHERE record > ?1)
-		AND topic NOT IN (SELECT topic FROM outbox WHERE id IN (` + deadLetterIDs + ` AND record <= ?1) AND retain = 1) LIMIT ?2`
-	unneededMovedQuery = `SELECT record FROM moved_message m WHERE record <= ?1 AND NOT EXISTS (` + deadLetterIDs + ` AND record = m.record) LIMIT ?2`
+	unneededRetainedQuery = `SELECT position
+		FROM retained
+		WHERE position <= ?1
+			AND NOT EXISTS (SELECT 1 FROM moved_message WHERE record > ?1)
+			AND topic NOT IN (
+				SELECT topic
+				FROM outbox
+				WHERE id IN (` + deadLetterIDs + ` AND record <= ?1) AND retain = 1
+			)
+		LIMIT ?2`
+
+	unneededMovedQuery = `SELECT record
+		FROM moved_message m
+		WHERE record <= ?1 AND NOT EXISTS (` + deadLetterIDs + ` AND record = m.record)
+		LIMIT ?2`
 )
 
-// PruneRetained deletes a batch of the rows that order retained messages, and returns their number. A topic's row stays while
-// an older record is pending, or while an older dead letter on the topic can be requeued.
+// PruneRetained deletes a batch of the rows that order retained messages, and returns their number. A topic's row stays
+// while an older record is pending, or while an older dead letter on the topic can be requeued.
 func PruneRetained(ctx context.Context, store *sqlite.Store) (removed int, err error) {
 	// Reading outside the transaction is safe: a record that is neither pending nor a dead letter is never sent again.
 	var settled int64
 	if err := store.Get(ctx, settledQuery, nil, &settled); err != nil {
 		return 0, fmt.Errorf("find the oldest pending record: %w", err)
 	}
+
 	for _, table := range []struct{ list, remove string }{
 		{unneededRetainedQuery, "DELETE FROM retained WHERE position = ?"},
 		{unneededMovedQuery, "DELETE FROM moved_message WHERE record = ?"},
@@ -167,6 +211,7 @@ func PruneRetained(ctx context.Context, store *sqlite.Store) (removed int, err e
 		if len(keys) == 0 {
 			continue
 		}
+
 		err = store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 			for _, key := range keys {
 				if _, _, err := tx.Exec(ctx, table.remove, key); err != nil {
@@ -180,5 +225,6 @@ func PruneRetained(ctx context.Context, store *sqlite.Store) (removed int, err e
 		}
 		removed += len(keys)
 	}
+
 	return removed, nil
 }

@@ -8,11 +8,12 @@ import (
 	"fmt"
 )
 
-// Watch detects rewinds. A relay checks it before publishing each pending or requeued record. It holds one read connection
-// until it is closed.
+// Watch detects rewinds. A relay checks it before publishing each pending or requeued record. It holds one read
+// connection until it is closed.
 type Watch struct {
-	conn        *sql.Conn
-	version     driver.Stmt // prepared on conn; used directly, because database/sql would account for a third of the time
+	conn *sql.Conn
+	// version is prepared on conn and used directly, because database/sql would account for a third of the time.
+	version     driver.Stmt
 	rewinds     *sql.Stmt
 	lastVersion int64
 	lastRewinds int64
@@ -24,6 +25,7 @@ func (o *Outbox) Watch(ctx context.Context) (*Watch, error) {
 	if err != nil {
 		return nil, fmt.Errorf("watch for rewinds: %w", err)
 	}
+
 	w := &Watch{conn: conn}
 	err = conn.Raw(func(c any) error {
 		stmt, err := c.(driver.ConnPrepareContext).PrepareContext(ctx, "PRAGMA data_version")
@@ -43,9 +45,9 @@ func (o *Outbox) Watch(ctx context.Context) (*Watch, error) {
 	return w, nil
 }
 
-// Rewound reports whether any process has committed a rewind since the last call. It takes microseconds if nothing at all
-// was committed. It ignores cancellation of ctx, because the driver would otherwise start a goroutine for every record
-// that is sent.
+// Rewound reports whether any process has committed a rewind since the last call. It takes microseconds if nothing at
+// all was committed. It ignores cancellation of ctx, because the driver would otherwise start a goroutine for every
+// record that is sent.
 func (w *Watch) Rewound(ctx context.Context) (bool, error) {
 	ctx = context.WithoutCancel(ctx)
 	version, err := w.dataVersion(ctx)
@@ -55,10 +57,12 @@ func (w *Watch) Rewound(ctx context.Context) (bool, error) {
 	if version == w.lastVersion {
 		return false, nil
 	}
+
 	var rewinds int64
 	if err := w.rewinds.QueryRowContext(ctx).Scan(&rewinds); err != nil {
 		return false, fmt.Errorf("read rewind counter: %w", err)
 	}
+
 	moved := rewinds != w.lastRewinds
 	w.lastVersion, w.lastRewinds = version, rewinds
 	return moved, nil

@@ -20,27 +20,39 @@ func (o *Outbox) Folds(ctx context.Context) ([]FoldStatus, error) {
 	return NewFoldTracker(o, slog.New(slog.DiscardHandler)).evaluate(ctx)
 }
 
-// ConfirmedCursors returns, for each partition of a tenant, the position up to which a fold has confirmed the node's shipments,
-// as stored. It is the start of the current epoch if the fold is unknown or has confirmed nothing.
-func (o *Outbox) ConfirmedCursors(ctx context.Context, fold, tenant string) (cursors [record.Partitions]control.Cursor, err error) {
+// ConfirmedCursors returns, for each partition of a tenant, the position up to which a fold has confirmed the node's
+// shipments, as stored. It is the start of the current epoch if the fold is unknown or has confirmed nothing.
+func (o *Outbox) ConfirmedCursors(
+	ctx context.Context, fold, tenant string,
+) (cursors [record.Partitions]control.Cursor, err error) {
 	db, err := o.DB(ctx)
 	if err != nil {
 		return cursors, err
 	}
+
 	var epoch int64
 	var stored string
 	var seqs [record.Partitions]int64
-	err = o.store.Get(ctx, `SELECT epoch, coalesce((SELECT s.value FROM fold f, json_each(f.positions, '$.seqs') s WHERE f.name = ? AND s.key = ?), '[]')
-		FROM meta WHERE id = 1`, []any{fold, tenant}, &epoch, &stored)
+	err = o.store.Get(ctx, `SELECT
+			epoch,
+			coalesce(
+				(SELECT s.value FROM fold f, json_each(f.positions, '$.seqs') s WHERE f.name = ? AND s.key = ?),
+				'[]'
+			)
+		FROM meta
+		WHERE id = 1`,
+		[]any{fold, tenant}, &epoch, &stored)
 	if err == nil {
 		err = json.Unmarshal([]byte(stored), &seqs)
 	}
 	if err != nil {
 		return cursors, fmt.Errorf("read the confirmations of fold %s: %w", fold, err)
 	}
+
 	for part, seq := range seqs {
 		cursors[part] = control.Cursor{Node: o.node, DB: db, Epoch: epoch, Seq: seq}
 	}
+
 	return cursors, nil
 }
 

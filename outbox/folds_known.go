@@ -13,16 +13,18 @@ import (
 
 const (
 	maxFoldTenants = 1000 // for each fold
-	// scopeWindow is how long a fold of an earlier version must have stopped asking about a partition, while it asks about
-	// others, before that partition no longer counts. Folds ask once a minute.
+	// scopeWindow is how long a 0.1.0 fold must have stopped asking about a partition, while it asks about others,
+	// before that partition no longer counts. Folds ask once a minute.
 	scopeWindow = 5 * time.Minute
 	allTenants  = ""
 )
 
 // foldPositions is what a fold consumes and has confirmed. Its JSON is stored in fold.positions.
 type foldPositions struct {
-	Scope map[string]uint16                   `json:"scope"` // by tenant, or for allTenants: bit n is set for partition n
-	Seqs  map[string][record.Partitions]int64 `json:"seqs"`  // by tenant and partition: the confirmed ship sequence number
+	// Scope has bit n set for partition n, by tenant or for allTenants.
+	Scope map[string]uint16 `json:"scope"`
+	// Seqs holds the confirmed ship sequence number, by tenant and partition.
+	Seqs map[string][record.Partitions]int64 `json:"seqs"`
 	// Declared means that the fold has stated its scope. Otherwise the scope is what the fold has asked about.
 	Declared bool `json:"declared"`
 }
@@ -53,7 +55,7 @@ type foldMessage struct {
 	part         int
 	consumes     *control.Scope     // nil in a request for heads
 	confirmed    *control.Confirmed // nil if there is none for this node
-	// cursorsConfirm is set in the requests of earlier versions, whose cursors are the best confirmation available.
+	// cursorsConfirm is set in the requests of 0.1.0 folds, whose cursors are the best confirmation available.
 	cursorsConfirm bool
 	cursors        []control.Cursor
 }
@@ -91,11 +93,13 @@ func (f *knownFold) apply(m *foldMessage, s *shipState) {
 		}
 		return
 	}
+
 	var parts uint16
 	for _, p := range m.consumes.Parts {
 		parts |= 1 << p
 	}
 	f.setScope(map[string]uint16{m.consumes.Tenant: parts}, true)
+
 	if c := m.confirmed; c != nil {
 		for i, seq := range c.Seqs {
 			if seq != control.Unchanged {
@@ -114,6 +118,7 @@ func (f *knownFold) noteRequest(tenant string, part int, nowUS int64) {
 		f.setScope(f.asked, false)
 		f.asked, f.askedUS = map[string]uint16{}, nowUS
 	}
+
 	if len(f.asked) < maxFoldTenants || f.asked[tenant] != 0 {
 		f.asked[tenant] |= 1 << part
 	}
@@ -139,6 +144,7 @@ func (f *knownFold) confirm(tenant string, part int, seq int64) {
 	if seqs[part] == seq || !known && len(f.Seqs) >= maxFoldTenants {
 		return
 	}
+
 	if seq < seqs[part] {
 		f.confirmedSeq = min(f.confirmedSeq, seq)
 	}
@@ -146,8 +152,8 @@ func (f *knownFold) confirm(tenant string, part int, seq int64) {
 	f.Seqs[tenant], f.changed = seqs, true
 }
 
-// advance moves confirmedSeq up to the first shipment that the fold consumes and has not confirmed, and returns the time of
-// that shipment, or 0. Shipments that the node can no longer resend are passed over.
+// advance moves confirmedSeq up to the first shipment that the fold consumes and has not confirmed, and returns the
+// time of that shipment, or 0. Shipments that the node can no longer resend are passed over.
 func (f *knownFold) advance(ctx context.Context, o *Outbox, s *shipState) (oldestUS int64, err error) {
 	const page = 10_000 // keeps each read transaction short
 	for f.unconfirmedSeq = 0; f.confirmedSeq < s.seq && f.unconfirmedSeq == 0 && err == nil; {
@@ -168,12 +174,18 @@ func (f *knownFold) advance(ctx context.Context, o *Outbox, s *shipState) (oldes
 }
 
 func (f *knownFold) advanceTo(ctx context.Context, o *Outbox, upto int64) (oldestUS int64, err error) {
-	rows, err := o.store.Query(ctx, `SELECT s.seq, s.at_us, r.tenant, r.name FROM ship_log s CROSS JOIN branch b ON b.id = s.branch CROSS JOIN run r ON r.id = b.run
-		WHERE s.seq > ? AND s.seq <= ? ORDER BY s.seq`, f.confirmedSeq, upto)
+	rows, err := o.store.Query(ctx, `SELECT s.seq, s.at_us, r.tenant, r.name
+		FROM ship_log s
+		CROSS JOIN branch b ON b.id = s.branch
+		CROSS JOIN run r ON r.id = b.run
+		WHERE s.seq > ? AND s.seq <= ?
+		ORDER BY s.seq`,
+		f.confirmedSeq, upto)
 	if err != nil {
 		return 0, err
 	}
 	defer rows.Close()
+
 	var seq int64
 	var tenant, run string
 	for rows.Next() {
@@ -188,6 +200,7 @@ func (f *knownFold) advanceTo(ctx context.Context, o *Outbox, upto int64) (oldes
 	if err := rows.Err(); err != nil {
 		return 0, err
 	}
+
 	f.confirmedSeq = upto
 	return 0, nil
 }

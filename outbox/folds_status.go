@@ -12,27 +12,34 @@ import (
 // microseconds since 1970.
 type FoldStatus struct {
 	Name         string
-	SeenUS       int64         // its last sync request; up to an hour too early if it was read from the database
-	ConfirmedSeq int64         // no shipment up to this one that the node still has is unconfirmed
-	ShipSeq      int64         // the node's last shipment
-	OldestUS     int64         // when the oldest unconfirmed shipment was made; 0 if there is none
-	AtRisk       bool          // that shipment is past half of its retention
-	LostUS       int64         // when retention began to delete unconfirmed records; 0 if it has not, or the fold has caught up since
-	Keep         time.Duration // retention of shipped records; 0 means forever
+	SeenUS       int64 // its last sync request; up to an hour too early if it was read from the database
+	ConfirmedSeq int64 // no shipment up to this one that the node still has is unconfirmed
+	ShipSeq      int64 // the node's last shipment
+	OldestUS     int64 // when the oldest unconfirmed shipment was made; 0 if there is none
+	AtRisk       bool  // that shipment is past half of its retention
+	// LostUS is when retention began to delete unconfirmed records; 0 if it has not, or the fold has caught up since.
+	LostUS int64
+	Keep   time.Duration // retention of shipped records; 0 means forever
 }
 
-// FoldWarning returns one line about the folds that are losing records to retention or soon will, or "" if there are none.
+// FoldWarning returns one line about the folds that are losing records to retention or soon will, or "" if there are
+// none.
 func FoldWarning(folds []FoldStatus) string {
 	format := func(us int64) string { return time.UnixMicro(us).UTC().Format(time.RFC3339) }
+
 	var lines []string
 	for _, f := range folds {
 		switch {
 		case f.LostUS != 0:
-			lines = append(lines, fmt.Sprintf("since %s, retention has deleted records that fold %s had not confirmed", format(f.LostUS), f.Name))
+			lines = append(lines, fmt.Sprintf("since %s, retention has deleted records that fold %s had not confirmed",
+				format(f.LostUS), f.Name))
 		case f.AtRisk:
-			lines = append(lines, fmt.Sprintf("fold %s has not confirmed records shipped at %s, and retention deletes them after %s", f.Name, format(f.OldestUS), f.Keep))
+			lines = append(lines, fmt.Sprintf(
+				"fold %s has not confirmed records shipped at %s, and retention deletes them after %s",
+				f.Name, format(f.OldestUS), f.Keep))
 		}
 	}
+
 	return strings.Join(lines, "; ")
 }
 
@@ -40,6 +47,7 @@ func FoldWarning(folds []FoldStatus) string {
 func (t *FoldTracker) Health() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	if t.err != nil {
 		return "cannot track the confirmations of folds: " + t.err.Error()
 	}
@@ -51,15 +59,27 @@ var foldMetrics = []struct {
 	desc  *prometheus.Desc
 	value func(f *FoldStatus) float64
 }{
-	{foldDesc("confirmed_seq", "Ship sequence number up to which the fold has confirmed the records that the node still has."),
-		func(f *FoldStatus) float64 { return float64(f.ConfirmedSeq) }},
-	{foldDesc("lag_shipments", "Shipments after that number."),
-		func(f *FoldStatus) float64 { return float64(f.ShipSeq - f.ConfirmedSeq) }},
-	{foldDesc("oldest_unconfirmed_timestamp_seconds", "Unix time of the oldest shipment that the fold has not confirmed, or 0 if there is none."),
-		func(f *FoldStatus) float64 { return float64(f.OldestUS) / 1e6 }},
-	{foldDesc("last_seen_timestamp_seconds", "Unix time of the fold's last sync request."),
-		func(f *FoldStatus) float64 { return float64(f.SeenUS) / 1e6 }},
-	{foldDesc("retention_risk", "1 if unconfirmed records are past half of their retention, 2 if retention has deleted some, otherwise 0."),
+	{
+		foldDesc("confirmed_seq",
+			"Ship sequence number up to which the fold has confirmed the records that the node still has."),
+		func(f *FoldStatus) float64 { return float64(f.ConfirmedSeq) },
+	},
+	{
+		foldDesc("lag_shipments", "Shipments after that number."),
+		func(f *FoldStatus) float64 { return float64(f.ShipSeq - f.ConfirmedSeq) },
+	},
+	{
+		foldDesc("oldest_unconfirmed_timestamp_seconds",
+			"Unix time of the oldest shipment that the fold has not confirmed, or 0 if there is none."),
+		func(f *FoldStatus) float64 { return float64(f.OldestUS) / 1e6 },
+	},
+	{
+		foldDesc("last_seen_timestamp_seconds", "Unix time of the fold's last sync request."),
+		func(f *FoldStatus) float64 { return float64(f.SeenUS) / 1e6 },
+	},
+	{
+		foldDesc("retention_risk",
+			"1 if unconfirmed records are past half of their retention, 2 if retention has deleted some, otherwise 0."),
 		func(f *FoldStatus) float64 {
 			switch {
 			case f.LostUS != 0:
@@ -68,7 +88,8 @@ var foldMetrics = []struct {
 				return 1
 			}
 			return 0
-		}},
+		},
+	},
 }
 
 func foldDesc(name, help string) *prometheus.Desc {
@@ -87,6 +108,7 @@ func (t *FoldTracker) Collect(ch chan<- prometheus.Metric) {
 	t.mu.Lock()
 	statuses := t.statuses
 	t.mu.Unlock()
+
 	for i := range statuses {
 		for _, m := range foldMetrics {
 			ch <- prometheus.MustNewConstMetric(m.desc, prometheus.GaugeValue, m.value(&statuses[i]), statuses[i].Name)

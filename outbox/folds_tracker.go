@@ -22,13 +22,14 @@ const (
 	maxKnownFolds   = 32
 	maxFoldMessages = 1 << 16 // between two refreshes; folds repeat the dropped ones
 	refreshInterval = 2 * time.Second
-	seenInterval    = time.Hour          // between writes that only record that a fold is still there
-	forgetMargin    = 7 * 24 * time.Hour // a fold is forgotten after being silent for this long plus the retention period
+	seenInterval    = time.Hour // between writes that only record that a fold is still there
+	// A fold is forgotten after being silent for this long plus the retention period.
+	forgetMargin = 7 * 24 * time.Hour
 )
 
-// FoldTracker follows how far the known folds have confirmed the node's shipments. A fold is known once it has sent a sync
-// request. The tracker warns before and after retention deletes records that one has not confirmed; it does not hold up
-// retention.
+// FoldTracker follows how far the known folds have confirmed the node's shipments. A fold is known once it has sent a
+// sync request. The tracker warns before and after retention deletes records that one has not confirmed; it does not
+// hold up retention.
 //
 // The folds are stored in table fold, so that a tracker also works without a broker and in a process without a relay.
 type FoldTracker struct {
@@ -54,7 +55,14 @@ func (t *FoldTracker) Observe(tenant string, part int, request *control.Sync) {
 	if request.Consumes == nil && !request.WantsHeads(node) {
 		return
 	}
-	m := foldMessage{fold: request.Fold, tenant: tenant, part: part, consumes: request.Consumes, cursorsConfirm: request.Topics == ""}
+
+	m := foldMessage{
+		fold:           request.Fold,
+		tenant:         tenant,
+		part:           part,
+		consumes:       request.Consumes,
+		cursorsConfirm: request.Topics == "",
+	}
 	for _, c := range request.Confirmed {
 		if c.Node == node {
 			m.confirmed = &c
@@ -65,12 +73,15 @@ func (t *FoldTracker) Observe(tenant string, part int, request *control.Sync) {
 			m.cursors = append(m.cursors, c)
 		}
 	}
+
 	parts := []int{part}
 	if request.Check != 0 {
 		parts = request.CheckedParts()
 	}
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	for _, m.part = range parts {
 		if len(t.messages) < maxFoldMessages {
 			t.messages = append(t.messages, m)
@@ -85,16 +96,18 @@ func (t *FoldTracker) Run(ctx context.Context) error {
 			t.log.Warn("cannot track the confirmations of folds; will retry", "err", err)
 		}
 	}
+
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
 	_ = t.Refresh(ctx) // folds repeat their confirmations
 	return nil
 }
 
-// Refresh applies the observed requests, updates the statuses, logs warnings and stores what has changed. It must not be
-// called concurrently, or while Run is running.
+// Refresh applies the observed requests, updates the statuses, logs warnings and stores what has changed. It must not
+// be called concurrently, or while Run is running.
 func (t *FoldTracker) Refresh(ctx context.Context) error {
 	statuses, err := t.evaluate(ctx)
+
 	t.mu.Lock()
 	if t.err = err; err == nil {
 		t.statuses = statuses
@@ -103,12 +116,15 @@ func (t *FoldTracker) Refresh(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	for _, s := range statuses {
 		if s.AtRisk && s.LostUS == 0 && t.throttle.Allow("risk "+s.Name) {
 			t.log.Warn("retention will delete records that a fold has not confirmed", "fold", s.Name,
-				"oldest", time.UnixMicro(s.OldestUS).UTC(), "keep_shipped", s.Keep, "last_seen", time.UnixMicro(s.SeenUS).UTC())
+				"oldest", time.UnixMicro(s.OldestUS).UTC(), "keep_shipped", s.Keep,
+				"last_seen", time.UnixMicro(s.SeenUS).UTC())
 		}
 	}
+
 	return t.store(ctx)
 }
 
@@ -117,6 +133,7 @@ func (t *FoldTracker) evaluate(ctx context.Context) (statuses []FoldStatus, err 
 	if err := t.load(ctx); err != nil {
 		return nil, err
 	}
+
 	t.mu.Lock()
 	messages := t.messages
 	t.messages = nil
@@ -124,34 +141,41 @@ func (t *FoldTracker) evaluate(ctx context.Context) (statuses []FoldStatus, err 
 	if len(t.folds) == 0 && len(messages) == 0 {
 		return nil, nil
 	}
+
 	s, err := t.box.shipState(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	for name, f := range t.folds { // before the messages, because a fold also confirms shipments that it has as holes
 		f.heard = false
 		if err := t.checkLoss(ctx, name, f, &s); err != nil {
 			return nil, err
 		}
 	}
+
 	for i := range messages {
 		f := t.fold(messages[i].fold)
 		f.seenUS, f.heardUS, f.heard = s.nowUS, t.box.store.NowUS(), true
 		f.apply(&messages[i], &s)
 		if s.expiry && messages[i].cursorsConfirm && !f.warned {
 			f.warned = true
-			t.log.Warn("a fold of an earlier version will hide expired runs if this node is restored; upgrade the fold", "fold", messages[i].fold)
+			t.log.Warn("a fold of an earlier version will hide expired runs if this node is restored; upgrade the fold",
+				"fold", messages[i].fold)
 		}
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(t.folds)) {
 		f := t.folds[name]
 		if f.seenUS != 0 && s.nowUS-f.seenUS > (s.keep+forgetMargin).Microseconds() {
-			t.log.Warn("forgetting a fold that has sent no sync request for a long time", "fold", name, "last_seen", time.UnixMicro(f.heardUS).UTC())
+			t.log.Warn("forgetting a fold that has sent no sync request for a long time",
+				"fold", name, "last_seen", time.UnixMicro(f.heardUS).UTC())
 			f.seenUS = 0
 		}
 		if f.seenUS == 0 {
 			continue
 		}
+
 		oldestUS, err := f.advance(ctx, t.box, &s)
 		if err != nil {
 			return nil, err
@@ -159,9 +183,18 @@ func (t *FoldTracker) evaluate(ctx context.Context) (statuses []FoldStatus, err 
 		if f.heard && !f.atRisk(&s) {
 			f.lostUS = 0
 		}
-		statuses = append(statuses, FoldStatus{Name: name, SeenUS: f.heardUS, ConfirmedSeq: f.confirmedSeq, ShipSeq: s.seq,
-			OldestUS: oldestUS, AtRisk: f.atRisk(&s), LostUS: f.lostUS, Keep: s.keep})
+		statuses = append(statuses, FoldStatus{
+			Name:         name,
+			SeenUS:       f.heardUS,
+			ConfirmedSeq: f.confirmedSeq,
+			ShipSeq:      s.seq,
+			OldestUS:     oldestUS,
+			AtRisk:       f.atRisk(&s),
+			LostUS:       f.lostUS,
+			Keep:         s.keep,
+		})
 	}
+
 	return statuses, nil
 }
 
@@ -175,10 +208,12 @@ func (t *FoldTracker) load(ctx context.Context) error {
 			return err
 		}
 		found[name] = true
+
 		old := t.folds[name]
 		if old != nil && old.stored == r {
 			return nil
 		}
+
 		f := &knownFold{foldRow: r, stored: r}
 		if err := json.Unmarshal([]byte(r.positions), &f.foldPositions); err != nil || f.Scope == nil || f.Seqs == nil {
 			return fmt.Errorf("the positions of fold %s are invalid; run postrider outbox forget %[1]s", name)
@@ -202,14 +237,33 @@ func (o *Outbox) shipState(ctx context.Context) (s shipState, err error) {
 	if s.db, err = o.DB(ctx); err != nil {
 		return s, err
 	}
-	// The age of a shipment comes from the same samples and clock as in retention, so setting the clock affects neither.
+
+	// The age of a shipment comes from the same samples and clock as in retention, so setting the clock affects
+	// neither.
 	var keepUS int64
-	err = o.store.Get(ctx, `SELECT epoch, (`+lastShipmentQuery+`), keep_shipped_us, keep_finished_us > 0 OR keep_idle_us > 0, `+sqlite.ObservedNowSQL+`,
-		COALESCE((SELECT ship_seq FROM age WHERE keep_shipped_us > 0 AND seen_us <= `+sqlite.ObservedNowSQL+` - keep_shipped_us / 2 ORDER BY seen_us DESC LIMIT 1), 0)
-		FROM meta WHERE id = 1`, []any{o.store.SteadyUS()}, &s.epoch, &s.seq, &keepUS, &s.expiry, &s.nowUS, &s.agedSeq)
+	err = o.store.Get(ctx, `SELECT
+			epoch,
+			(`+lastShipmentQuery+`),
+			keep_shipped_us,
+			keep_finished_us > 0 OR keep_idle_us > 0,
+			`+sqlite.ObservedNowSQL+`,
+			COALESCE(
+				(
+					SELECT ship_seq
+					FROM age
+					WHERE keep_shipped_us > 0 AND seen_us <= `+sqlite.ObservedNowSQL+` - keep_shipped_us / 2
+					ORDER BY seen_us DESC
+					LIMIT 1
+				),
+				0
+			)
+		FROM meta
+		WHERE id = 1`,
+		[]any{o.store.SteadyUS()}, &s.epoch, &s.seq, &keepUS, &s.expiry, &s.nowUS, &s.agedSeq)
 	if err != nil {
 		return s, fmt.Errorf("read retention state: %w", err)
 	}
+
 	s.keep = time.Duration(keepUS) * time.Microsecond
 	return s, nil
 }
@@ -219,14 +273,17 @@ func (t *FoldTracker) checkLoss(ctx context.Context, name string, f *knownFold, 
 	if !f.atRisk(s) {
 		return nil
 	}
+
 	var kept bool
 	if err := t.box.store.Get(ctx, "SELECT EXISTS (SELECT 1 FROM ship_log WHERE seq = ?)", []any{f.unconfirmedSeq}, &kept); err != nil {
 		return fmt.Errorf("read ship log: %w", err)
 	}
+
 	if !kept {
 		f.lostUS = cmp.Or(f.lostUS, t.box.store.NowUS())
 		if t.throttle.Allow("loss " + name) {
-			t.log.Warn("retention has deleted records that a fold had not confirmed", "fold", name, "last_seen", time.UnixMicro(f.heardUS).UTC())
+			t.log.Warn("retention has deleted records that a fold had not confirmed",
+				"fold", name, "last_seen", time.UnixMicro(f.heardUS).UTC())
 		}
 	}
 	return nil
@@ -237,18 +294,28 @@ func (t *FoldTracker) fold(name string) *knownFold {
 	if f := t.folds[name]; f != nil && f.seenUS != 0 {
 		return f
 	}
-	names := slices.DeleteFunc(slices.Sorted(maps.Keys(t.folds)), func(name string) bool { return t.folds[name].seenUS == 0 })
+
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(t.folds)), func(name string) bool {
+		return t.folds[name].seenUS == 0
+	})
 	if len(names) >= maxKnownFolds {
-		oldest := slices.MinFunc(names, func(a, b string) int { return cmp.Compare(t.folds[a].seenUS, t.folds[b].seenUS) })
+		oldest := slices.MinFunc(names, func(a, b string) int {
+			return cmp.Compare(t.folds[a].seenUS, t.folds[b].seenUS)
+		})
 		if t.folds[oldest].seenUS = 0; t.folds[oldest].stored == (foldRow{}) {
 			delete(t.folds, oldest)
 		}
 		if t.throttle.Allow("too many") {
-			t.log.Warn("too many folds are known; forgetting the one that was seen longest ago", "fold", oldest, "limit", maxKnownFolds)
+			t.log.Warn("too many folds are known; forgetting the one that was seen longest ago",
+				"fold", oldest, "limit", maxKnownFolds)
 		}
 	}
+
 	if t.folds[name] == nil {
-		t.folds[name] = &knownFold{foldPositions: foldPositions{Scope: map[string]uint16{}, Seqs: map[string][record.Partitions]int64{}}, changed: true}
+		t.folds[name] = &knownFold{
+			foldPositions: foldPositions{Scope: map[string]uint16{}, Seqs: map[string][record.Partitions]int64{}},
+			changed:       true,
+		}
 	}
 	return t.folds[name]
 }
@@ -264,6 +331,7 @@ func (t *FoldTracker) store(ctx context.Context) error {
 			}
 			f.positions, f.changed = string(positions), false
 		}
+
 		row := f.stored
 		var query string
 		var args []any
@@ -272,7 +340,9 @@ func (t *FoldTracker) store(ctx context.Context) error {
 			query, args = "DELETE FROM fold WHERE name = ?", []any{name}
 		case f.positions != row.positions, f.seenUS-row.seenUS >= seenInterval.Microseconds():
 			row = f.foldRow
-			query = `INSERT OR REPLACE INTO fold (name, seen_us, heard_us, lost_us, confirmed_seq, unconfirmed_seq, positions) VALUES (?, ?, ?, ?, ?, ?, ?)`
+			query = `INSERT OR REPLACE INTO fold
+					(name, seen_us, heard_us, lost_us, confirmed_seq, unconfirmed_seq, positions)
+				VALUES (?, ?, ?, ?, ?, ?, ?)`
 			args = []any{name, row.seenUS, row.heardUS, row.lostUS, row.confirmedSeq, row.unconfirmedSeq, row.positions}
 		case f.lostUS != row.lostUS, f.unconfirmedSeq != row.unconfirmedSeq && row.lostUS == 0:
 			// Only these columns, because the relay of another process may have stored newer positions.
@@ -282,6 +352,7 @@ func (t *FoldTracker) store(ctx context.Context) error {
 		default:
 			continue
 		}
+
 		err := t.box.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 			_, _, err := tx.Exec(ctx, query, args...)
 			return err
@@ -289,9 +360,11 @@ func (t *FoldTracker) store(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("store fold %s: %w", name, err)
 		}
+
 		if f.stored = row; f.seenUS == 0 {
 			delete(t.folds, name)
 		}
 	}
+
 	return nil
 }

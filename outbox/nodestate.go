@@ -8,7 +8,8 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// Standing is the stored part of the node state. Epoch and ShipSeq show which of several copies of a database is the newest.
+// Standing is the stored part of the node state. Epoch and ShipSeq show which of several copies of a database is the
+// newest.
 type Standing struct {
 	Epoch   int64
 	ShipSeq int64    // number of the last shipment, even if retention has deleted its log entry
@@ -20,14 +21,41 @@ type Standing struct {
 }
 
 const (
-	nodeStateQuery = `SELECT epoch, first_epoch, backup_epoch, COALESCE((SELECT seq FROM sqlite_sequence WHERE name = 'ship_log'), 0) FROM meta WHERE id = 1`
+	nodeStateQuery = `SELECT
+			epoch,
+			first_epoch,
+			backup_epoch,
+			COALESCE((SELECT seq FROM sqlite_sequence WHERE name = 'ship_log'), 0)
+		FROM meta
+		WHERE id = 1`
+
 	// tenantsQuery needs only one lookup per tenant in the run name indexes of run and tombstone.
-	tenantsQuery = `WITH RECURSIVE t (tenant) AS (SELECT min(tenant) FROM run
-		UNION ALL SELECT (SELECT min(tenant) FROM run WHERE tenant > t.tenant) FROM t WHERE t.tenant IS NOT NULL LIMIT 500),
-		g (tenant) AS (SELECT min(tenant) FROM tombstone
-		UNION ALL SELECT (SELECT min(tenant) FROM tombstone WHERE tenant > g.tenant) FROM g WHERE g.tenant IS NOT NULL LIMIT 500)
-		SELECT tenant FROM t WHERE tenant IS NOT NULL UNION ALL SELECT tenant FROM g WHERE tenant IS NOT NULL
-			AND NOT EXISTS (SELECT 1 FROM run r WHERE r.tenant = g.tenant) LIMIT 500`
+	tenantsQuery = `WITH RECURSIVE t (tenant) AS (
+			SELECT min(tenant)
+			FROM run
+			UNION ALL
+			SELECT (SELECT min(tenant) FROM run WHERE tenant > t.tenant)
+			FROM t
+			WHERE t.tenant IS NOT NULL
+			LIMIT 500
+		),
+		g (tenant) AS (
+			SELECT min(tenant)
+			FROM tombstone
+			UNION ALL
+			SELECT (SELECT min(tenant) FROM tombstone WHERE tenant > g.tenant)
+			FROM g
+			WHERE g.tenant IS NOT NULL
+			LIMIT 500
+		)
+		SELECT tenant
+		FROM t
+		WHERE tenant IS NOT NULL
+		UNION ALL
+		SELECT tenant
+		FROM g
+		WHERE tenant IS NOT NULL AND NOT EXISTS (SELECT 1 FROM run r WHERE r.tenant = g.tenant)
+		LIMIT 500`
 )
 
 // Standing reads the node state from the database.
@@ -38,11 +66,13 @@ func (o *Outbox) Standing(ctx context.Context) (s Standing, err error) {
 	if s.DB, err = o.DB(ctx); err != nil {
 		return Standing{}, err
 	}
+
 	rows, err := o.store.Query(ctx, tenantsQuery)
 	if err != nil {
 		return Standing{}, fmt.Errorf("list tenants: %w", err)
 	}
 	defer rows.Close()
+
 	for rows.Next() {
 		var t string
 		if err := rows.Scan(&t); err != nil {
@@ -50,6 +80,7 @@ func (o *Outbox) Standing(ctx context.Context) (s Standing, err error) {
 		}
 		s.Tenants = append(s.Tenants, t)
 	}
+
 	return s, rows.Err()
 }
 
@@ -61,10 +92,12 @@ func (o *Outbox) DB(ctx context.Context) (string, error) {
 	if id := o.db.Load(); id != nil {
 		return *id, nil
 	}
+
 	var clientID string
 	if err := o.store.Get(ctx, "SELECT client_id FROM meta WHERE id = 1", nil, &clientID); err != nil {
 		return "", fmt.Errorf("read database ID: %w", err)
 	}
+
 	id := record.DatabaseID(clientID)
 	o.db.Store(&id)
 	return id, nil
@@ -78,8 +111,8 @@ func (o *Outbox) Epoch(ctx context.Context) (epoch int64, err error) {
 	return epoch, nil
 }
 
-// MarkOutdated stores evidence that the database is an older copy. Only a restore removes it, because the broker may lose
-// the state that revealed it.
+// MarkOutdated stores evidence that the database is an older copy. Only a restore removes it, because the broker may
+// lose the state that revealed it.
 func (o *Outbox) MarkOutdated(ctx context.Context, evidence string) error {
 	return o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		if _, _, err := tx.Exec(ctx, "UPDATE meta SET outdated = ? WHERE id = 1 AND outdated = ''", evidence); err != nil {
@@ -107,7 +140,8 @@ func (o *Outbox) RaiseFirstEpoch(ctx context.Context, epoch int64) error {
 	})
 }
 
-// HasSession reports whether the node may have a persistent session for inputs at the broker, or at any if broker is empty.
+// HasSession reports whether the node may have a persistent session for inputs at the broker, or at any if broker is
+// empty.
 func (o *Outbox) HasSession(ctx context.Context, broker string) (has bool, err error) {
 	if err := o.store.Get(ctx, "SELECT EXISTS (SELECT 1 FROM subscription WHERE broker >= ?1 AND ?1 IN ('', broker))", []any{broker}, &has); err != nil {
 		return false, fmt.Errorf("list subscriptions: %w", err)

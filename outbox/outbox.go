@@ -1,19 +1,19 @@
 // Package outbox is the durable queue between the executor and the relay.
 //
-// Append writes a step's records inside the step's own transaction. Drain returns pending records without removing them,
-// in ascending LSN order within each branch. It serves branches and tenants in turn, and returns the records that a parent
-// branch keeps in the lineage before those of its child. Ack advances a branch's shipped LSN once the broker has
-// acknowledged the records.
+// Append writes a step's records inside the step's own transaction. Drain returns pending records without removing
+// them, in ascending LSN order within each branch. It serves branches and tenants in turn, and returns the records that
+// a parent branch keeps in the lineage before those of its child. Ack advances a branch's shipped LSN once the broker
+// has acknowledged the records.
 //
-// A record is pending while shipped < LSN ≤ exportable on its branch. A rewind lowers exportable, and the unshipped records
-// beyond it are withheld.
+// A record is pending while shipped < LSN ≤ exportable on its branch. A rewind lowers exportable, and the unshipped
+// records beyond it are withheld.
 //
 // Every read for publishing verifies the record's checksum. A damaged record holds only its own branch; see damage.go.
 //
 // Retained messages on one topic take effect in commit order, across branches; see drain_retained.go.
 //
-// A relay session starts by calling Lease, and passes the returned fence to every method that records the result of a send.
-// Once a newer lease exists, those methods change nothing and return ErrFenced.
+// A relay session starts by calling Lease, and passes the returned fence to every method that records the result of a
+// send. Once a newer lease exists, those methods change nothing and return ErrFenced.
 package outbox
 
 import (
@@ -31,8 +31,8 @@ import (
 // ErrFenced means that a newer lease exists. Nothing was changed.
 var ErrFenced = errors.New("a newer relay holds the lease")
 
-// ErrNotNow means that the database cannot be written for a reason that may be temporary, such as a full disk, an I/O error
-// or a lock held by another process.
+// ErrNotNow means that the database cannot be written for a reason that may be temporary, such as a full disk, an I/O
+// error or a lock held by another process.
 var ErrNotNow = errors.New("the database is temporarily not writable")
 
 // Outbox reads and writes the outbox tables of one database. It is safe for concurrent use.
@@ -69,19 +69,20 @@ type Head struct {
 // Each kind of record has its own statement, because binding a value takes time and most records are events, which need
 // the fewest columns.
 const (
-	insertColumns = `INSERT INTO outbox (prev_id, branch, lsn, step, kind, prevlsn, bytes, occurred_us, recorded_us, type,
-		subject, correlation, causation, trace, data, checksum`
+	insertColumns = `INSERT INTO outbox (prev_id, branch, lsn, step, kind, prevlsn, bytes, occurred_us, recorded_us,
+		type, subject, correlation, causation, trace, data, checksum`
 	insertValues  = "VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?"
 	eventInsert   = insertColumns + ") " + insertValues + ")"
-	commandInsert = insertColumns + ", to_node, to_agent, to_run, input_id, hops, expires_us, attributes) " + insertValues + ", ?, ?, ?, ?, ?, ?, ?)"
+	commandInsert = insertColumns + ", to_node, to_agent, to_run, input_id, hops, expires_us, attributes) " +
+		insertValues + ", ?, ?, ?, ?, ?, ?, ?)"
 	messageInsert = insertColumns + ", topic, retain, expires_us) " + insertValues + ", ?, ?, ?)"
 )
 
 // Append writes records after head, in order and with consecutive LSNs, and returns the new head. It must run in the
 // transaction of the step that created the records, and the caller must store the new head in the same transaction.
 //
-// Append stores each record's Kind, Type, Subject, Data, Attributes, Occurred, correlation fields, destination and expiry
-// (in steady time), with a checksum. It sets LSN, PrevLSN, Step and Recorded in the elements of records.
+// Append stores each record's Kind, Type, Subject, Data, Attributes, Occurred, correlation fields, destination and
+// expiry (in steady time), with a checksum. It sets LSN, PrevLSN, Step and Recorded in the elements of records.
 func Append(ctx context.Context, tx *sqlite.Tx, head Head, step int64, records []record.Record) (Head, error) {
 	var checksums checksummer
 	for i := range records {
@@ -90,31 +91,39 @@ func Append(ctx context.Context, tx *sqlite.Tx, head Head, step int64, records [
 		if head.TailID != 0 {
 			prev = head.TailID
 		}
+
 		r.LSN, r.PrevLSN, r.Step, r.Recorded = head.LSN+1, head.EventLSN, step, tx.NowUS
 		data := r.Data
 		if data == nil {
 			data = []byte{} // a nil slice would bind NULL
 		}
 		head.Bytes += size(r)
-		query, args := eventInsert, []any{prev, head.Branch, r.LSN, step, int64(r.Kind), r.PrevLSN, head.Bytes, r.Occurred, r.Recorded, r.Type,
-			sqlite.NullIfZero(r.Subject), sqlite.NullIfZero(r.Correlation), sqlite.NullIfZero(r.Causation), sqlite.NullIfZero(r.Trace), data,
-			checksums.sum(head.Branch, r)}
+
+		query, args := eventInsert, []any{
+			prev, head.Branch, r.LSN, step, int64(r.Kind), r.PrevLSN, head.Bytes, r.Occurred, r.Recorded, r.Type,
+			sqlite.NullIfZero(r.Subject), sqlite.NullIfZero(r.Correlation), sqlite.NullIfZero(r.Causation),
+			sqlite.NullIfZero(r.Trace),
+			data, checksums.sum(head.Branch, r),
+		}
 		switch r.Kind {
 		case record.Command:
-			query, args = commandInsert, append(args, r.ToNode, r.ToAgent, r.ToRun, r.InputID, r.Hops, sqlite.NullIfZero(r.Expires),
-				sqlite.NullIfZero(r.Attributes))
+			query, args = commandInsert, append(args, r.ToNode, r.ToAgent, r.ToRun, r.InputID, r.Hops,
+				sqlite.NullIfZero(r.Expires), sqlite.NullIfZero(r.Attributes))
 		case record.Message:
 			query, args = messageInsert, append(args, r.Topic, r.Retain, sqlite.NullIfZero(r.Expires))
 		}
+
 		_, id, err := tx.Exec(ctx, query, args...)
 		if err != nil {
 			return Head{}, fmt.Errorf("append record %d: %w", r.LSN, err)
 		}
+
 		head.LSN, head.TailID = r.LSN, id
 		if r.Kind == record.Event {
 			head.EventLSN = r.LSN
 		}
 	}
+
 	return head, nil
 }
 
@@ -127,15 +136,16 @@ func SetCreator(ctx context.Context, tx *sqlite.Tx, id int64, c Creator) error {
 	if c.Branch == 0 {
 		return nil
 	}
-	_, _, err := tx.Exec(ctx, "UPDATE outbox SET creator_branch = ?, creator_step = ? WHERE id = ?", c.Branch, c.Step, id)
+	_, _, err := tx.Exec(ctx, "UPDATE outbox SET creator_branch = ?, creator_step = ? WHERE id = ?",
+		c.Branch, c.Step, id)
 	if err != nil {
 		return fmt.Errorf("store creator of record %d: %w", id, err)
 	}
 	return nil
 }
 
-// size returns the number of bytes that a record adds to a backlog: its data, type, subject, topic and input attributes,
-// without the envelope.
+// size returns the number of bytes that a record adds to a backlog: its data, type, subject, topic and input
+// attributes, without the envelope.
 func size(r *record.Record) int64 {
 	return int64(len(r.Data) + len(r.Type) + len(r.Subject) + len(r.Topic) + len(r.Attributes))
 }

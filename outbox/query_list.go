@@ -14,8 +14,8 @@ import (
 // States lists every state that a record can have.
 var States = []string{"pending", "shipped", "withheld", "dead", "dropped", "expired", "unreceipted", "superseded"}
 
-// Filter selects the records that List returns. States and Limit are required. Any other field matches all records if it is
-// zero.
+// Filter selects the records that List returns. States and Limit are required. Any other field matches all records if
+// it is zero.
 type Filter struct {
 	Tenant, Run string
 	States      []string // a subset of the package variable States
@@ -35,8 +35,8 @@ type Listed struct {
 	State               string
 	RecordedUS          int64
 	Bytes               int64 // size of the data
-	// The remaining fields are set only for dead and dropped records, and for the first pending record of a branch, which
-	// the branch's other records wait for.
+	// The remaining fields are set only for dead and dropped records, and for the first pending record of a branch,
+	// which the branch's other records wait for.
 	Deliveries, Attempts  int64  // sends without a PUBACK, and the failed deliveries among them
 	FirstError, LastError string // a pending record without its own LastError gets that of the relay's last session
 	NextUS                int64  // next retry by the wall clock; 0: now or unknown, or never for a dead record
@@ -45,8 +45,9 @@ type Listed struct {
 	holdUS int64 // NextUS in steady time
 }
 
-// List returns up to f.Limit records in commit order, and reports whether there are more. Unless f.States includes "shipped",
-// it reads only the LSN ranges that can hold matching records, so its cost does not grow with the number of shipped records.
+// List returns up to f.Limit records in commit order, and reports whether there are more. Unless f.States includes
+// "shipped", it reads only the LSN ranges that can hold matching records, so its cost does not grow with the number of
+// shipped records.
 func (o *Outbox) List(ctx context.Context, f Filter) (list []Listed, more bool, err error) {
 	if f.Limit < 0 {
 		return nil, false, fmt.Errorf("list records: limit %d is negative", f.Limit)
@@ -54,6 +55,7 @@ func (o *Outbox) List(ctx context.Context, f Filter) (list []Listed, more bool, 
 	if !slices.ContainsFunc(f.States, func(s string) bool { return slices.Contains(States, s) }) {
 		return nil, false, fmt.Errorf("list records: states %v include none of %v", f.States, States)
 	}
+
 	if slices.Contains(f.States, "shipped") && f.Run == "" {
 		list, err = f.scan(ctx, o.store.Reader(), listQuery("outbox o"), strings.Join(f.States, " "))
 	} else {
@@ -65,6 +67,7 @@ func (o *Outbox) List(ctx context.Context, f Filter) (list []Listed, more bool, 
 	if err != nil {
 		return nil, false, fmt.Errorf("list records: %w", err)
 	}
+
 	if more = len(list) > f.Limit; more {
 		list = list[:f.Limit]
 	}
@@ -72,7 +75,8 @@ func (o *Outbox) List(ctx context.Context, f Filter) (list []Listed, more bool, 
 	return list, more, nil
 }
 
-// toWallClock sets NextUS from holdUS. The lease's retry time is already by the wall clock, but a record's is in steady time.
+// toWallClock sets NextUS from holdUS. The lease's retry time is already by the wall clock, but a record's is in steady
+// time.
 func (o *Outbox) toWallClock(list []Listed) {
 	for i := range list {
 		if l := &list[i]; l.holdUS != 0 {
@@ -88,48 +92,86 @@ type span struct {
 	states         string
 }
 
-// listRanges merges the records of all spans by ID. It visits the spans in order of their lower ID bound, so it reads only
-// those that can contribute to the page.
+// listRanges merges the records of all spans by ID. It visits the spans in order of their lower ID bound, so it reads
+// only those that can contribute to the page.
 func (f Filter) listRanges(ctx context.Context, tx sqlite.ReadTx) (list []Listed, err error) {
 	spans, err := readSpans(ctx, tx, f.spansQuery(), f.Tenant, f.Run, f.After)
 	if err != nil {
 		return nil, err
 	}
 	slices.SortFunc(spans, func(a, b span) int { return cmp.Compare(a.low, b.low) })
+
 	byID := func(a, b Listed) int { return cmp.Compare(a.ID, b.ID) }
 	upTo := int64(math.MaxInt64) // once the page is full, the ID of the first record after it
 	for _, s := range spans {
 		if s.low >= upTo {
 			break
 		}
+
 		got, err := f.read(ctx, tx, s, upTo)
 		if err != nil {
 			return nil, err
 		}
+
 		if list = append(list, got...); len(list) > f.Limit {
 			slices.SortFunc(list, byID)
 			list = list[:f.Limit+1]
 			upTo = list[f.Limit].ID
 		}
 	}
+
 	slices.SortFunc(list, byID)
 	return list, nil
 }
 
-// These queries select the spans for each state. ?1 is the tenant and ?2 the run. Dead records are grouped into blocks that
-// end at an indexed LSN.
+// These queries select the spans for each state. ?1 is the tenant and ?2 the run. Dead records are grouped into blocks
+// that end at an indexed LSN.
 const (
-	pendingSpans  = `SELECT b.id, b.shipped, b.exportable, b.backlog_id - 1, 'pending withheld' FROM branch b %s WHERE b.shipped < b.exportable AND %s`
-	withheldSpans = `SELECT b.id, max(b.shipped, b.exportable), b.head_lsn, 0, 'withheld' FROM branch b %s WHERE b.exportable < b.head_lsn AND b.shipped < b.head_lsn AND %s`
-	deadSpans     = `SELECT d.branch, min(d.lsn) - 1, max(d.lsn), 0, 'dead dropped expired superseded' FROM dead d JOIN branch b ON b.id = d.branch
-		WHERE %s GROUP BY d.branch, (d.lsn - 1) / 16`
-	deadLetterSpans = `SELECT d.branch, min(d.lsn) - 1, max(d.lsn), 0, 'dead' FROM main.dead d INDEXED BY dead_letter CROSS JOIN branch b ON b.id = d.branch
-		WHERE d.reason = 'poison' AND d.dropped_us IS NULL AND %s GROUP BY d.branch, (d.lsn - 1) / 16`
-	skippedSpans = `SELECT o.branch, min(o.lsn) - 1, max(o.lsn), 0, 'withheld' FROM main.outbox o INDEXED BY outbox_creator JOIN branch b ON b.id = o.branch
-		WHERE o.creator_branch IS NOT NULL AND o.withheld_us IS NOT NULL AND o.lsn <= b.shipped AND %s GROUP BY o.branch, (o.lsn - 1) / 16`
-	overdueSpans = `SELECT u.branch, u.lsn - 1, u.lsn, 0, 'unreceipted' FROM overdue u JOIN branch b ON b.id = u.branch WHERE %s`
-	wholeSpans   = `SELECT b.id, max(b.fork_lsn, b.gone_lsn), b.head_lsn, 0, 'pending shipped withheld dead dropped expired superseded unreceipted' FROM branch b WHERE %[1]s
-		UNION ALL SELECT o.branch, r.low, o.lsn, 0, 'shipped withheld dead dropped expired superseded unreceipted' FROM branch b CROSS JOIN remains r ON r.run = b.run AND r.what = 4 CROSS JOIN outbox o ON o.id = r.row AND o.branch = b.id WHERE %[1]s`
+	pendingSpans = `SELECT b.id, b.shipped, b.exportable, b.backlog_id - 1, 'pending withheld'
+		FROM branch b %s
+		WHERE b.shipped < b.exportable AND %s`
+
+	withheldSpans = `SELECT b.id, max(b.shipped, b.exportable), b.head_lsn, 0, 'withheld'
+		FROM branch b %s
+		WHERE b.exportable < b.head_lsn AND b.shipped < b.head_lsn AND %s`
+
+	deadSpans = `SELECT d.branch, min(d.lsn) - 1, max(d.lsn), 0, 'dead dropped expired superseded'
+		FROM dead d
+		JOIN branch b ON b.id = d.branch
+		WHERE %s
+		GROUP BY d.branch, (d.lsn - 1) / 16`
+
+	deadLetterSpans = `SELECT d.branch, min(d.lsn) - 1, max(d.lsn), 0, 'dead'
+		FROM main.dead d INDEXED BY dead_letter
+		CROSS JOIN branch b ON b.id = d.branch
+		WHERE d.reason = 'poison' AND d.dropped_us IS NULL AND %s
+		GROUP BY d.branch, (d.lsn - 1) / 16`
+
+	skippedSpans = `SELECT o.branch, min(o.lsn) - 1, max(o.lsn), 0, 'withheld'
+		FROM main.outbox o INDEXED BY outbox_creator
+		JOIN branch b ON b.id = o.branch
+		WHERE o.creator_branch IS NOT NULL AND o.withheld_us IS NOT NULL AND o.lsn <= b.shipped AND %s
+		GROUP BY o.branch, (o.lsn - 1) / 16`
+
+	overdueSpans = `SELECT u.branch, u.lsn - 1, u.lsn, 0, 'unreceipted'
+		FROM overdue u
+		JOIN branch b ON b.id = u.branch
+		WHERE %s`
+
+	wholeSpans = `SELECT
+			b.id,
+			max(b.fork_lsn, b.gone_lsn),
+			b.head_lsn,
+			0,
+			'pending shipped withheld dead dropped expired superseded unreceipted'
+		FROM branch b
+		WHERE %[1]s
+		UNION ALL
+		SELECT o.branch, r.low, o.lsn, 0, 'shipped withheld dead dropped expired superseded unreceipted'
+		FROM branch b
+		CROSS JOIN remains r ON r.run = b.run AND r.what = 4
+		CROSS JOIN outbox o ON o.id = r.row AND o.branch = b.id
+		WHERE %[1]s`
 )
 
 func (f Filter) spansQuery() string {
@@ -140,6 +182,7 @@ func (f Filter) spansQuery() string {
 	wants := func(states ...string) bool {
 		return slices.ContainsFunc(states, func(s string) bool { return slices.Contains(f.States, s) })
 	}
+
 	var parts []string
 	if wants("shipped") {
 		parts = append(parts, fmt.Sprintf(wholeSpans, of))
@@ -160,11 +203,24 @@ func (f Filter) spansQuery() string {
 			parts = append(parts, fmt.Sprintf(deadLetterSpans, of))
 		}
 	}
-	// No record in a span has a greater ID than the record at which the backward walk starts, so ?3 can exclude whole spans.
+
+	// No record in a span has a greater ID than the record at which the backward walk starts, so ?3 can exclude whole
+	// spans.
 	return `WITH spans (branch, lo, hi, low, states) AS (` + strings.Join(parts, ` UNION ALL `) + `)
-		SELECT s.branch, s.lo, s.hi, max(s.low, COALESCE((SELECT m.id FROM outbox m WHERE m.branch = s.branch AND m.lsn = s.lo / 16 * 16 AND m.lsn % 16 = 0), 0)), s.states
-		FROM spans s WHERE ?3 < COALESCE((SELECT m.id FROM outbox m WHERE m.branch = s.branch AND m.lsn = (s.hi + 15) / 16 * 16 AND m.lsn % 16 = 0),
-			(SELECT tail_id FROM branch WHERE id = s.branch))`
+		SELECT
+			s.branch,
+			s.lo,
+			s.hi,
+			max(s.low, COALESCE(
+				(SELECT m.id FROM outbox m WHERE m.branch = s.branch AND m.lsn = s.lo / 16 * 16 AND m.lsn % 16 = 0),
+				0
+			)),
+			s.states
+		FROM spans s
+		WHERE ?3 < COALESCE(
+			(SELECT m.id FROM outbox m WHERE m.branch = s.branch AND m.lsn = (s.hi + 15) / 16 * 16 AND m.lsn % 16 = 0),
+			(SELECT tail_id FROM branch WHERE id = s.branch)
+		)`
 }
 
 func readSpans(ctx context.Context, tx sqlite.ReadTx, query string, args ...any) (list []span, err error) {
@@ -173,6 +229,7 @@ func readSpans(ctx context.Context, tx sqlite.ReadTx, query string, args ...any)
 		return nil, err
 	}
 	defer rows.Close()
+
 	for rows.Next() {
 		var s span
 		if err := rows.Scan(&s.branch, &s.lo, &s.hi, &s.low, &s.states); err != nil {
@@ -180,17 +237,19 @@ func readSpans(ctx context.Context, tx sqlite.ReadTx, query string, args ...any)
 		}
 		list = append(list, s)
 	}
+
 	return list, rows.Err()
 }
 
-// read returns the first matching records of a span, until it has more than f.Limit or reaches ID upTo. It reads in chunks
-// that end at indexed LSNs.
+// read returns the first matching records of a span, until it has more than f.Limit or reaches ID upTo. It reads in
+// chunks that end at indexed LSNs.
 func (f Filter) read(ctx context.Context, tx sqlite.ReadTx, s span, upTo int64) (list []Listed, err error) {
 	if f.After > 0 { // skip to the last indexed record at or before f.After
 		if err := tx.QueryRowContext(ctx, skipQuery, s.branch, s.lo, s.hi, f.After).Scan(&s.lo); err != nil {
 			return nil, err
 		}
 	}
+
 	chunk := (int64(f.Limit)/stride + 1) * stride
 	var wanted string
 	for _, state := range strings.Fields(s.states) {
@@ -198,62 +257,107 @@ func (f Filter) read(ctx context.Context, tx sqlite.ReadTx, s span, upTo int64) 
 			wanted += state + " "
 		}
 	}
+
 	for s.lo < s.hi && len(list) <= f.Limit {
 		hi := min(s.hi, (s.lo+chunk)/stride*stride)
 		got, err := f.scan(ctx, tx, listQuery(chunkOfSpan), wanted, s.branch, s.lo, hi)
 		if err != nil {
 			return nil, err
 		}
+
 		list = append(list, got...)
 		s.lo = hi
 		if n := len(list); n > 0 && list[n-1].ID >= upTo {
 			break
 		}
 	}
+
 	return list, nil
 }
 
-const skipQuery = `SELECT COALESCE(max(lsn), ?2) FROM outbox WHERE branch = ?1 AND lsn > ?2 AND lsn <= ?3 AND lsn % 16 = 0 AND id <= ?4`
+const skipQuery = `SELECT COALESCE(max(lsn), ?2)
+	FROM outbox
+	WHERE branch = ?1 AND lsn > ?2 AND lsn <= ?3 AND lsn % 16 = 0 AND id <= ?4`
 
-// chunkOfSpan selects the records (?8, ?9] of branch ?7. It walks backwards from the first indexed record at or after ?9, or
-// from the newest record.
+// chunkOfSpan selects the records (?8, ?9] of branch ?7. It walks backwards from the first indexed record at or after
+// ?9, or from the newest record.
 const chunkOfSpan = `(WITH RECURSIVE walk (id, prev_id, lsn) AS (
-	SELECT id, prev_id, lsn FROM outbox WHERE id = COALESCE((SELECT id FROM outbox WHERE branch = ?7 AND lsn = (?9 + 15) / 16 * 16 AND lsn % 16 = 0),
-		(SELECT tail_id FROM branch WHERE id = ?7 AND head_lsn < (?9 + 15) / 16 * 16))
-	UNION ALL SELECT n.id, n.prev_id, n.lsn FROM walk w JOIN outbox n ON n.id = w.prev_id AND n.lsn = w.lsn - 1 WHERE w.lsn > ?8 + 1)
-	SELECT id FROM walk WHERE lsn > ?8 AND lsn <= ?9) w CROSS JOIN outbox o ON o.id = w.id`
+		SELECT id, prev_id, lsn
+		FROM outbox
+		WHERE id = COALESCE(
+			(SELECT id FROM outbox WHERE branch = ?7 AND lsn = (?9 + 15) / 16 * 16 AND lsn % 16 = 0),
+			(SELECT tail_id FROM branch WHERE id = ?7 AND head_lsn < (?9 + 15) / 16 * 16)
+		)
+		UNION ALL
+		SELECT n.id, n.prev_id, n.lsn
+		FROM walk w
+		JOIN outbox n ON n.id = w.prev_id AND n.lsn = w.lsn - 1
+		WHERE w.lsn > ?8 + 1
+	)
+	SELECT id FROM walk WHERE lsn > ?8 AND lsn <= ?9) w
+	CROSS JOIN outbox o ON o.id = w.id`
 
-// listQuery returns the query that lists records. from is a FROM clause that ends with table outbox as o. View record_state
-// supplies the state. CROSS JOIN fixes the join order: SQLite would otherwise scan the whole outbox by ID to satisfy ORDER BY.
+// listQuery returns the query that lists records. from is a FROM clause that ends with table outbox as o. View
+// record_state supplies the state. CROSS JOIN fixes the join order: SQLite would otherwise scan the whole outbox by ID
+// to satisfy ORDER BY.
 func listQuery(from string) string {
-	first := "CASE WHEN s.state = 'pending' AND s.lsn = b.shipped + 1 THEN %s WHEN s.state IN ('dead', 'dropped') THEN %s ELSE %s END"
-	return `SELECT s.id, s.tenant, s.run, s.branch, s.gen, s.lsn, s.step, s.kind, s.type, s.destination, s.state, s.recorded_us, length(o.data),
-		` + fmt.Sprintf(first, `b.deliveries`, `d.deliveries`, `0`) + `,
-		` + fmt.Sprintf(first, `b.attempts`, `d.attempts`, `0`) + `,
-		` + fmt.Sprintf(first, "COALESCE(b.first_error, '')", "COALESCE(d.first_error, '')", "''") + `,
-		` + fmt.Sprintf(first, "COALESCE(b.last_error, l.last_error, '')", "COALESCE(d.last_error, '')", "''") + `,
-		` + fmt.Sprintf(first, "COALESCE(l.next_us, 0)", "0", "0") + `,
-		` + fmt.Sprintf(first, "0", "d.last_us", "0") + `,
-		` + fmt.Sprintf(first, "COALESCE(b.hold_us, 0)", "COALESCE(d.requeued_us, 0)", "0") + `
-		FROM ` + from + ` CROSS JOIN record_state s ON s.id = o.id CROSS JOIN branch b ON b.id = o.branch
-		LEFT JOIN dead d ON d.branch = o.branch AND d.lsn = o.lsn LEFT JOIN relay_lease l ON l.id = 1
-		WHERE o.id > ?1 AND (?2 = '' OR b.tenant = ?2) AND (?3 = '' OR s.kind = ?3) AND (?4 = '' OR o.type = ?4)
-			AND instr(?5, s.state) > 0 ORDER BY o.id LIMIT ?6`
+	first := "CASE WHEN s.state = 'pending' AND s.lsn = b.shipped + 1 THEN %s " +
+		"WHEN s.state IN ('dead', 'dropped') THEN %s ELSE %s END"
+
+	return `SELECT
+			s.id,
+			s.tenant,
+			s.run,
+			s.branch,
+			s.gen,
+			s.lsn,
+			s.step,
+			s.kind,
+			s.type,
+			s.destination,
+			s.state,
+			s.recorded_us,
+			length(o.data),
+			` + fmt.Sprintf(first, `b.deliveries`, `d.deliveries`, `0`) + `,
+			` + fmt.Sprintf(first, `b.attempts`, `d.attempts`, `0`) + `,
+			` + fmt.Sprintf(first, "COALESCE(b.first_error, '')", "COALESCE(d.first_error, '')", "''") + `,
+			` + fmt.Sprintf(first, "COALESCE(b.last_error, l.last_error, '')", "COALESCE(d.last_error, '')", "''") + `,
+			` + fmt.Sprintf(first, "COALESCE(l.next_us, 0)", "0", "0") + `,
+			` + fmt.Sprintf(first, "0", "d.last_us", "0") + `,
+			` + fmt.Sprintf(first, "COALESCE(b.hold_us, 0)", "COALESCE(d.requeued_us, 0)", "0") + `
+		FROM ` + from + `
+		CROSS JOIN record_state s ON s.id = o.id
+		CROSS JOIN branch b ON b.id = o.branch
+		LEFT JOIN dead d ON d.branch = o.branch AND d.lsn = o.lsn
+		LEFT JOIN relay_lease l ON l.id = 1
+		WHERE o.id > ?1
+			AND (?2 = '' OR b.tenant = ?2)
+			AND (?3 = '' OR s.kind = ?3)
+			AND (?4 = '' OR o.type = ?4)
+			AND instr(?5, s.state) > 0
+		ORDER BY o.id
+		LIMIT ?6`
 }
 
-func (f Filter) scan(ctx context.Context, tx sqlite.ReadTx, query, states string, span ...any) (list []Listed, err error) {
-	rows, err := tx.QueryContext(ctx, query, append([]any{f.After, f.Tenant, f.Kind, f.Type, states, f.Limit + 1}, span...)...)
+func (f Filter) scan(
+	ctx context.Context, tx sqlite.ReadTx, query, states string, span ...any,
+) (list []Listed, err error) {
+	rows, err := tx.QueryContext(ctx, query,
+		append([]any{f.After, f.Tenant, f.Kind, f.Type, states, f.Limit + 1}, span...)...)
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
+
 	for rows.Next() {
 		var l Listed
-		if err := rows.Scan(&l.ID, &l.Tenant, &l.Run, &l.Branch, &l.Gen, &l.LSN, &l.Step, &l.Kind, &l.Type, &l.Destination, &l.State, &l.RecordedUS,
-			&l.Bytes, &l.Deliveries, &l.Attempts, &l.FirstError, &l.LastError, &l.NextUS, &l.DiedUS, &l.holdUS); err != nil {
+		if err := rows.Scan(&l.ID, &l.Tenant, &l.Run, &l.Branch, &l.Gen, &l.LSN, &l.Step,
+			&l.Kind, &l.Type, &l.Destination, &l.State, &l.RecordedUS, &l.Bytes,
+			&l.Deliveries, &l.Attempts, &l.FirstError, &l.LastError, &l.NextUS, &l.DiedUS, &l.holdUS); err != nil {
 			return nil, err
 		}
 		list = append(list, l)
 	}
+
 	return list, rows.Err()
 }

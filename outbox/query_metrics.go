@@ -8,22 +8,40 @@ import (
 )
 
 var (
-	descPending     = prometheus.NewDesc("postrider_outbox_pending_records", "Records waiting for the broker's confirmation.", []string{"tenant"}, nil)
-	descOldest      = prometheus.NewDesc("postrider_outbox_oldest_pending_timestamp_seconds", "Unix time at which the oldest pending record was stored, or 0 if none is pending.", []string{"tenant"}, nil)
-	descBytes       = prometheus.NewDesc("postrider_outbox_pending_bytes", "Size of the pending records' contents.", nil, nil)
-	descDead        = prometheus.NewDesc("postrider_outbox_dead_records", "Dead letters in the outbox.", nil, nil)
-	descWithheld    = prometheus.NewDesc("postrider_outbox_withheld_records", "Records withheld from shipping by a rewind.", nil, nil)
-	descExpired     = prometheus.NewDesc("postrider_outbox_expired_records", "Records that expired before they were sent.", nil, nil)
-	descUnreceipted = prometheus.NewDesc("postrider_outbox_unreceipted_records", "Commands that have awaited a receipt for longer than the receipt timeout.", nil, nil)
-	descDamaged     = prometheus.NewDesc("postrider_damaged_branches", "Branches with a damaged record, or whose run cannot take a step because the database is damaged.", nil, nil)
+	descPending = prometheus.NewDesc("postrider_outbox_pending_records",
+		"Records waiting for the broker's confirmation.", []string{"tenant"}, nil)
+	descOldest = prometheus.NewDesc("postrider_outbox_oldest_pending_timestamp_seconds",
+		"Unix time at which the oldest pending record was stored, or 0 if none is pending.", []string{"tenant"}, nil)
+	descBytes = prometheus.NewDesc("postrider_outbox_pending_bytes",
+		"Size of the pending records' contents.", nil, nil)
+	descDead = prometheus.NewDesc("postrider_outbox_dead_records",
+		"Dead letters in the outbox.", nil, nil)
+	descWithheld = prometheus.NewDesc("postrider_outbox_withheld_records",
+		"Records withheld from shipping by a rewind.", nil, nil)
+	descExpired = prometheus.NewDesc("postrider_outbox_expired_records",
+		"Records that expired before they were sent.", nil, nil)
+	descUnreceipted = prometheus.NewDesc("postrider_outbox_unreceipted_records",
+		"Commands that have awaited a receipt for longer than the receipt timeout.", nil, nil)
+	descDamaged = prometheus.NewDesc("postrider_damaged_branches",
+		"Branches with a damaged record, or whose run cannot take a step because the database is damaged.", nil, nil)
 )
 
-// With those of Summary, these queries give the metrics the values of Stats without reading the branches that are fully shipped.
+// With those of Summary, these queries give the metrics the values of Stats without reading the branches that are fully
+// shipped.
 const (
 	// The tenants that have a run. The query skips from one to the next in the index of names.
-	tenantsSQL = `WITH RECURSIVE tenants (name) AS (SELECT min(tenant) FROM main.run
-		UNION ALL SELECT (SELECT min(tenant) FROM main.run WHERE tenant > t.name) FROM tenants t WHERE t.name IS NOT NULL)
-		SELECT name FROM tenants t WHERE name IS NOT NULL`
+	tenantsSQL = `WITH RECURSIVE tenants (name) AS (
+			SELECT min(tenant)
+			FROM main.run
+			UNION ALL
+			SELECT (SELECT min(tenant) FROM main.run WHERE tenant > t.name)
+			FROM tenants t
+			WHERE t.name IS NOT NULL
+		)
+		SELECT name
+		FROM tenants t
+		WHERE name IS NOT NULL`
+
 	withheldBranchesSQL = branchCountsSQL + "INDEXED BY branch_withheld WHERE exportable < head_lsn GROUP BY tenant"
 	listedWithheldSQL   = withheldCountsSQL + "json_each(?) j CROSS JOIN outbox o ON o.id = j.value" + withheldFilterSQL
 )
@@ -33,16 +51,28 @@ func (o *Outbox) gaugesByTenant(ctx context.Context) (map[string]Stats, error) {
 	return o.count(ctx, []counter{
 		{operation: "list tenants", query: tenantsSQL, add: func(*Stats, [4]int64) {}},
 		{operation: "count pending records", query: backlogCountsSQL, add: addBranches},
-		{operation: "count withheld records", query: withheldBranchesSQL, add: func(s *Stats, n [4]int64) { s.Withheld = n[3] }},
+		{
+			operation: "count withheld records",
+			query:     withheldBranchesSQL,
+			add:       func(s *Stats, n [4]int64) { s.Withheld = n[3] },
+		},
 		deadCounter,
 		overdueCounter,
-		{operation: "count withheld hand-overs", query: listedWithheldSQL, argument: o.withheld.ids, add: addWithheld, readsRecords: true},
+		{
+			operation:    "count withheld hand-overs",
+			query:        listedWithheldSQL,
+			argument:     o.withheld.ids,
+			add:          addWithheld,
+			readsRecords: true,
+		},
 	})
 }
 
 // Describe implements prometheus.Collector.
 func (o *Outbox) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{descPending, descOldest, descBytes, descDead, descWithheld, descExpired, descUnreceipted, descDamaged} {
+	for _, d := range []*prometheus.Desc{
+		descPending, descOldest, descBytes, descDead, descWithheld, descExpired, descUnreceipted, descDamaged,
+	} {
 		ch <- d
 	}
 }
@@ -51,6 +81,7 @@ func (o *Outbox) Describe(ch chan<- *prometheus.Desc) {
 func (o *Outbox) Collect(ch chan<- prometheus.Metric) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
+
 	if damage, err := o.Damaged(ctx); err != nil {
 		ch <- prometheus.NewInvalidMetric(descDamaged, err)
 	} else {
@@ -60,11 +91,13 @@ func (o *Outbox) Collect(ch chan<- prometheus.Metric) {
 		}
 		ch <- prometheus.MustNewConstMetric(descDamaged, prometheus.GaugeValue, float64(len(branches)))
 	}
+
 	all, err := o.gaugesByTenant(ctx)
 	if err != nil {
 		ch <- prometheus.NewInvalidMetric(descPending, err)
 		return
 	}
+
 	var sum Stats
 	for tenant, s := range all {
 		ch <- prometheus.MustNewConstMetric(descPending, prometheus.GaugeValue, float64(s.Pending), tenant)
@@ -75,6 +108,7 @@ func (o *Outbox) Collect(ch chan<- prometheus.Metric) {
 		sum.Expired += s.Expired
 		sum.Unreceipted += s.Unreceipted
 	}
+
 	ch <- prometheus.MustNewConstMetric(descBytes, prometheus.GaugeValue, float64(sum.PendingBytes))
 	ch <- prometheus.MustNewConstMetric(descDead, prometheus.GaugeValue, float64(sum.Dead))
 	ch <- prometheus.MustNewConstMetric(descWithheld, prometheus.GaugeValue, float64(sum.Withheld))

@@ -38,6 +38,7 @@ func total(all map[string]Stats, tenant string) (sum Stats) {
 		if tenant != "" && name != tenant {
 			continue
 		}
+
 		sum.Pending += s.Pending
 		sum.PendingBytes += s.PendingBytes
 		sum.Shipped += s.Shipped
@@ -51,6 +52,7 @@ func total(all map[string]Stats, tenant string) (sum Stats) {
 			sum.OldestUS = s.OldestUS
 		}
 	}
+
 	return sum
 }
 
@@ -58,34 +60,55 @@ func total(all map[string]Stats, tenant string) (sum Stats) {
 type counter struct {
 	operation, query string
 	add              func(s *Stats, n [4]int64)
-	argument         func(context.Context, *sql.Tx) (string, error) // reads the query's only argument; nil if it has none
-	readsRecords     bool                                           // if a record is damaged, the counts stay uncorrected
+	// argument reads the query's only argument; nil if it has none.
+	argument func(context.Context, *sql.Tx) (string, error)
+	// readsRecords means that the query reads table outbox. If a record is damaged, the counts stay uncorrected.
+	readsRecords bool
 }
 
 // branchCountsSQL counts by the LSN ranges of branches. The other counters move the exceptions to their real state.
-const branchCountsSQL = `SELECT tenant, sum(max(exportable - shipped, 0)), sum(iif(shipped < exportable, export_bytes - shipped_bytes, 0)),
-	sum(shipped - max(fork_lsn, gone_lsn)), sum(head_lsn - max(exportable, shipped)) FROM branch `
+const branchCountsSQL = `SELECT
+		tenant,
+		sum(max(exportable - shipped, 0)),
+		sum(iif(shipped < exportable, export_bytes - shipped_bytes, 0)),
+		sum(shipped - max(fork_lsn, gone_lsn)),
+		sum(head_lsn - max(exportable, shipped))
+	FROM branch `
 
 func addBranches(s *Stats, n [4]int64) {
 	s.Pending, s.PendingBytes, s.Shipped, s.Withheld = n[0], n[1], n[2], n[3]
 }
 
 // deadCountsSQL counts rows d of table dead. Those at or below the shipped LSN were counted as shipped.
-const deadCountsSQL = `SELECT b.tenant, sum(d.dropped_us IS NULL AND d.reason = 'poison'), count(d.dropped_us),
-	sum(d.dropped_us IS NULL AND d.reason = 'expired'), sum(d.dropped_us IS NULL AND d.reason = 'superseded') FROM `
+const deadCountsSQL = `SELECT
+		b.tenant,
+		sum(d.dropped_us IS NULL AND d.reason = 'poison'),
+		count(d.dropped_us),
+		sum(d.dropped_us IS NULL AND d.reason = 'expired'),
+		sum(d.dropped_us IS NULL AND d.reason = 'superseded')
+	FROM `
 
 func addDead(s *Stats, n [4]int64) {
 	s.Dead, s.Dropped, s.Expired, s.Superseded = n[0], n[1], n[2], n[3]
 	s.Shipped -= s.Dead + s.Dropped + s.Expired + s.Superseded
 }
 
-// A rewind withholds handed-over inputs individually, so they were counted as pending or shipped. A source of records o goes
-// between these two parts of the query.
+// A rewind withholds handed-over inputs individually, so they were counted as pending or shipped. A source of records o
+// goes between these two parts of the query.
 const (
-	withheldCountsSQL = `SELECT b.tenant, sum(o.lsn > b.shipped), sum(o.lsn <= b.shipped),
-		sum(iif(o.lsn > b.shipped, length(o.data) + length(CAST(o.type AS BLOB)), 0)) FROM `
-	withheldFilterSQL = ` CROSS JOIN branch b ON b.id = o.branch WHERE o.creator_branch IS NOT NULL AND o.withheld_us IS NOT NULL
-		AND NOT EXISTS (SELECT 1 FROM dead d WHERE d.branch = o.branch AND d.lsn = o.lsn) GROUP BY b.tenant`
+	withheldCountsSQL = `SELECT
+			b.tenant,
+			sum(o.lsn > b.shipped),
+			sum(o.lsn <= b.shipped),
+			sum(iif(o.lsn > b.shipped, length(o.data) + length(CAST(o.type AS BLOB)), 0))
+		FROM `
+
+	withheldFilterSQL = `
+		CROSS JOIN branch b ON b.id = o.branch
+		WHERE o.creator_branch IS NOT NULL
+			AND o.withheld_us IS NOT NULL
+			AND NOT EXISTS (SELECT 1 FROM dead d WHERE d.branch = o.branch AND d.lsn = o.lsn)
+		GROUP BY b.tenant`
 )
 
 func addWithheld(s *Stats, n [4]int64) {
@@ -95,8 +118,9 @@ func addWithheld(s *Stats, n [4]int64) {
 
 var deadCounter = counter{
 	operation: "count dead records",
-	query:     deadCountsSQL + "dead d CROSS JOIN branch b ON b.id = d.branch WHERE d.lsn <= b.shipped GROUP BY b.tenant",
-	add:       addDead,
+	query: deadCountsSQL +
+		"dead d CROSS JOIN branch b ON b.id = d.branch WHERE d.lsn <= b.shipped GROUP BY b.tenant",
+	add: addDead,
 }
 
 var overdueCounter = counter{
@@ -107,15 +131,31 @@ var overdueCounter = counter{
 
 // statsByTenant returns an entry for every tenant that has a run.
 func (o *Outbox) statsByTenant(ctx context.Context) (map[string]Stats, error) {
-	// Records that retention kept for a dead letter or a missing receipt lie at or below gone_lsn, outside the counted ranges.
-	const keptSQL = `SELECT b.tenant, sum(o.lsn - r.low) FROM remains r JOIN outbox o ON o.id = r.row JOIN branch b ON b.id = o.branch
-		WHERE r.what = 4 GROUP BY b.tenant`
+	// Records that retention kept for a dead letter or a missing receipt lie at or below gone_lsn, outside the counted
+	// ranges.
+	const keptSQL = `SELECT b.tenant, sum(o.lsn - r.low)
+		FROM remains r
+		JOIN outbox o ON o.id = r.row
+		JOIN branch b ON b.id = o.branch
+		WHERE r.what = 4
+		GROUP BY b.tenant`
+
 	return o.count(ctx, []counter{
 		{operation: "count records", query: branchCountsSQL + "GROUP BY tenant", add: addBranches},
-		{operation: "count records kept past retention", query: keptSQL, add: func(s *Stats, n [4]int64) { s.Shipped += n[0] }, readsRecords: true},
+		{
+			operation:    "count records kept past retention",
+			query:        keptSQL,
+			add:          func(s *Stats, n [4]int64) { s.Shipped += n[0] },
+			readsRecords: true,
+		},
 		deadCounter,
 		overdueCounter,
-		{operation: "count withheld hand-overs", query: withheldCountsSQL + "main.outbox o INDEXED BY outbox_creator" + withheldFilterSQL, add: addWithheld, readsRecords: true},
+		{
+			operation:    "count withheld hand-overs",
+			query:        withheldCountsSQL + "main.outbox o INDEXED BY outbox_creator" + withheldFilterSQL,
+			add:          addWithheld,
+			readsRecords: true,
+		},
 	})
 }
 
@@ -126,12 +166,14 @@ func (o *Outbox) count(ctx context.Context, counters []counter) (map[string]Stat
 		return nil, fmt.Errorf("count records: %w", err)
 	}
 	defer tx.Rollback()
+
 	all := map[string]Stats{}
 	for _, c := range counters {
 		if err := c.apply(ctx, tx, all); err != nil && !(c.readsRecords && sqlite.IsDamage(err)) {
 			return nil, err
 		}
 	}
+
 	if err := o.findOldest(ctx, tx, all); err != nil {
 		return nil, fmt.Errorf("find oldest pending record: %w", err)
 	}
@@ -148,6 +190,7 @@ func (c counter) apply(ctx context.Context, tx *sql.Tx, all map[string]Stats) er
 		}
 		args = []any{arg}
 	}
+
 	return sqlite.EachRow(ctx, snapshotQuerier{tx}, c.operation, c.query, args, func(rows *sql.Rows) error {
 		var tenant string
 		var n [4]int64
@@ -158,6 +201,7 @@ func (c counter) apply(ctx context.Context, tx *sql.Tx, all map[string]Stats) er
 		if err != nil {
 			return err
 		}
+
 		s := all[tenant]
 		c.add(&s, n)
 		all[tenant] = s
@@ -179,18 +223,18 @@ func (o *Outbox) findOldest(ctx context.Context, tx *sql.Tx, all map[string]Stat
 		id, shipped, notBeforeUS, notBefore int64
 	}
 	var list []backlog
-	err := sqlite.EachRow(ctx, snapshotQuerier{tx}, "list backlogged branches", "SELECT tenant, id, shipped, shipped_us, backlog_id FROM branch WHERE shipped < exportable",
-		nil, func(rows *sql.Rows) error {
-			list = append(list, backlog{})
-			b := &list[len(list)-1]
-			return rows.Scan(&b.tenant, &b.id, &b.shipped, &b.notBeforeUS, &b.notBefore)
-		})
+	err := sqlite.EachRow(ctx, snapshotQuerier{tx}, "list backlogged branches", "SELECT tenant, id, shipped, shipped_us, backlog_id FROM branch WHERE shipped < exportable", nil, func(rows *sql.Rows) error {
+		list = append(list, backlog{})
+		b := &list[len(list)-1]
+		return rows.Scan(&b.tenant, &b.id, &b.shipped, &b.notBeforeUS, &b.notBefore)
+	})
 	if err != nil {
 		return err
 	}
-	// No pending record is older than its branch's last shipped record, or than the record that began the backlog, and IDs
-	// ascend with time. These bounds rule out most branches without reading their records. A time in the future is from
-	// before the clock was set back, and bounds nothing.
+
+	// No pending record is older than its branch's last shipped record, or than the record that began the backlog, and
+	// IDs ascend with time. These bounds rule out most branches without reading their records. A time in the future is
+	// from before the clock was set back, and bounds nothing.
 	now := o.store.NowUS()
 	for i := range list {
 		if list[i].notBeforeUS > now {
@@ -198,6 +242,7 @@ func (o *Outbox) findOldest(ctx context.Context, tx *sql.Tx, all map[string]Stat
 		}
 	}
 	slices.SortFunc(list, func(a, b backlog) int { return cmp.Compare(a.notBeforeUS, b.notBeforeUS) })
+
 	oldest := map[string]int64{} // outbox.id by tenant
 	v := verifier{tx: tx}
 	for _, b := range list {
@@ -205,7 +250,9 @@ func (o *Outbox) findOldest(ctx context.Context, tx *sql.Tx, all map[string]Stat
 		if s.OldestUS != 0 && (b.notBeforeUS >= s.OldestUS || b.notBefore > oldest[b.tenant]) {
 			continue
 		}
-		id, at := int64(math.MaxInt64), cmp.Or(b.notBeforeUS, math.MaxInt64) // a damaged record gets the time of its bound
+
+		// A damaged record gets the time of its bound.
+		id, at := int64(math.MaxInt64), cmp.Or(b.notBeforeUS, math.MaxInt64)
 		if first, err := v.read(ctx, b.id, b.shipped, b.shipped+1); err == nil {
 			id, at = first[0].ID, first[0].Recorded
 		} else if !sqlite.IsDamage(err) {
@@ -214,22 +261,28 @@ func (o *Outbox) findOldest(ctx context.Context, tx *sql.Tx, all map[string]Stat
 		if at > now { // otherwise a stuck backlog would have a negative age
 			id, at = math.MaxInt64, o.store.ClockSinceUS()
 		}
+
 		if s.OldestUS == 0 || at < s.OldestUS {
 			s.OldestUS = at
 			all[b.tenant], oldest[b.tenant] = s, id
 		}
 	}
+
 	return nil
 }
 
 // Backlog returns the number of pending records for each tenant that has any. It reads one row per backlogged branch. A
 // withheld hand-over counts as pending until the relay has skipped it.
 func Backlog(ctx context.Context, store *sqlite.Store) (map[string]int64, error) {
-	rows, err := store.Query(ctx, `SELECT tenant, sum(exportable - shipped) FROM branch INDEXED BY branch_backlog WHERE shipped < exportable GROUP BY tenant`)
+	rows, err := store.Query(ctx, `SELECT tenant, sum(exportable - shipped)
+		FROM branch INDEXED BY branch_backlog
+		WHERE shipped < exportable
+		GROUP BY tenant`)
 	if err != nil {
 		return nil, fmt.Errorf("count pending records: %w", err)
 	}
 	defer rows.Close()
+
 	pending := map[string]int64{}
 	for rows.Next() {
 		var tenant string
@@ -239,11 +292,13 @@ func Backlog(ctx context.Context, store *sqlite.Store) (map[string]int64, error)
 		}
 		pending[tenant] = n
 	}
+
 	return pending, rows.Err()
 }
 
-// withheldList remembers which hand-overs are withheld. No index holds them, so finding them reads every hand-over ever stored.
-// Only a rewind withholds one, and only a new epoch moves one to another row, so the list is complete until either happens.
+// withheldList remembers which hand-overs are withheld. No index holds them, so finding them reads every hand-over ever
+// stored. Only a rewind withholds one, and only a new epoch moves one to another row, so the list is complete until
+// either happens.
 type withheldList struct {
 	last atomic.Pointer[withheldIDs]
 }
@@ -262,11 +317,14 @@ func (l *withheldList) ids(ctx context.Context, tx *sql.Tx) (string, error) {
 	if last := l.last.Load(); last != nil && last.rewinds == now.rewinds && last.epoch == now.epoch {
 		return last.json, nil
 	}
-	err := tx.QueryRowContext(ctx, `SELECT json_group_array(id) FROM main.outbox INDEXED BY outbox_creator
+
+	err := tx.QueryRowContext(ctx, `SELECT json_group_array(id)
+		FROM main.outbox INDEXED BY outbox_creator
 		WHERE creator_branch IS NOT NULL AND withheld_us IS NOT NULL`).Scan(&now.json)
 	if err != nil {
 		return "", err
 	}
+
 	l.last.Store(&now)
 	return now.json, nil
 }

@@ -19,17 +19,26 @@ const (
 	backlogCountsSQL = branchCountsSQL + "INDEXED BY branch_backlog WHERE shipped < exportable GROUP BY tenant"
 	deadLettersSQL   = deadCountsSQL + "main.dead d INDEXED BY dead_letter CROSS JOIN branch b ON b.id = d.branch " +
 		"WHERE d.reason = 'poison' AND d.dropped_us IS NULL AND d.lsn <= b.shipped GROUP BY b.tenant"
+
 	// No index holds the withheld hand-overs, so this walks the backlog of the only run that can have them.
 	pendingWithheldSQL = `WITH RECURSIVE walk (id, prev_id, lsn, shipped) AS (
-		SELECT o.id, o.prev_id, o.lsn, b.shipped FROM branch b INDEXED BY branch_backlog CROSS JOIN run r ON r.id = b.run CROSS JOIN outbox o ON o.id = b.tail_id
-		WHERE b.shipped < b.exportable AND r.name = '` + record.NodeRun + `'
-		UNION ALL SELECT o.id, o.prev_id, o.lsn, w.shipped FROM walk w JOIN outbox o ON o.id = w.prev_id AND o.lsn = w.lsn - 1 WHERE o.lsn > w.shipped) ` +
-		withheldCountsSQL + `walk w CROSS JOIN outbox o ON o.id = w.id` + withheldFilterSQL
+			SELECT o.id, o.prev_id, o.lsn, b.shipped
+			FROM branch b INDEXED BY branch_backlog
+			CROSS JOIN run r ON r.id = b.run
+			CROSS JOIN outbox o ON o.id = b.tail_id
+			WHERE b.shipped < b.exportable AND r.name = '` + record.NodeRun + `'
+			UNION ALL
+			SELECT o.id, o.prev_id, o.lsn, w.shipped
+			FROM walk w
+			JOIN outbox o ON o.id = w.prev_id AND o.lsn = w.lsn - 1
+			WHERE o.lsn > w.shipped
+		) ` + withheldCountsSQL + `walk w
+		CROSS JOIN outbox o ON o.id = w.id` + withheldFilterSQL
 )
 
-// Summary counts the records that are pending or need an operator, in one snapshot. Unlike that of Stats, its cost does not
-// grow with the history. It reads the backlogged branches, the dead letters, the commands that await a receipt, and the
-// pending hand-overs of inputs that waited in the inbox.
+// Summary counts the records that are pending or need an operator, in one snapshot. Unlike that of Stats, its cost does
+// not grow with the history. It reads the backlogged branches, the dead letters, the commands that await a receipt, and
+// the pending hand-overs of inputs that waited in the inbox.
 func (o *Outbox) Summary(ctx context.Context) (Summary, error) {
 	all, err := o.count(ctx, []counter{
 		{operation: "count pending records", query: backlogCountsSQL, add: addBranches},
@@ -37,16 +46,26 @@ func (o *Outbox) Summary(ctx context.Context) (Summary, error) {
 		overdueCounter,
 		{operation: "count withheld hand-overs", query: pendingWithheldSQL, add: addWithheld, readsRecords: true},
 	})
+
 	s := total(all, "")
-	return Summary{Pending: s.Pending, PendingBytes: s.PendingBytes, OldestUS: s.OldestUS, Dead: s.Dead, Unreceipted: s.Unreceipted}, err
+	return Summary{
+		Pending:      s.Pending,
+		PendingBytes: s.PendingBytes,
+		OldestUS:     s.OldestUS,
+		Dead:         s.Dead,
+		Unreceipted:  s.Unreceipted,
+	}, err
 }
 
 // heldSpansSQL selects the first pending record of ?1 held branches, as spans.
-const heldSpansSQL = `SELECT id, shipped, shipped + 1, 0, 'pending withheld' FROM branch INDEXED BY branch_held
-	WHERE hold_us IS NOT NULL AND shipped < exportable ORDER BY backlog_id LIMIT ?1`
+const heldSpansSQL = `SELECT id, shipped, shipped + 1, 0, 'pending withheld'
+	FROM branch INDEXED BY branch_held
+	WHERE hold_us IS NOT NULL AND shipped < exportable
+	ORDER BY backlog_id
+	LIMIT ?1`
 
-// Held returns the first pending record of up to limit held branches, oldest backlog first. A branch is held while that record
-// is on probation after repeated failed deliveries.
+// Held returns the first pending record of up to limit held branches, oldest backlog first. A branch is held while that
+// record is on probation after repeated failed deliveries.
 func (o *Outbox) Held(ctx context.Context, limit int) (list []Listed, err error) {
 	err = o.store.Snapshot(ctx, func(tx *sqlite.Snapshot) error {
 		spans, err := readSpans(ctx, tx, heldSpansSQL, max(limit, 0))
@@ -61,6 +80,7 @@ func (o *Outbox) Held(ctx context.Context, limit int) (list []Listed, err error)
 	if err != nil {
 		return nil, fmt.Errorf("list held records: %w", err)
 	}
+
 	o.toWallClock(list)
 	return list, nil
 }

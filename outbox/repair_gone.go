@@ -9,9 +9,10 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// A fold can forget a run only once it knows that the node will never mention the run again. Naming each expired run would
-// take storage and traffic for each. Instead, heads name the branches that are older than the newest expired one and still
-// exist, a few in each reply. Every listing starts at the first branch, so a later one makes up for a lost message.
+// A fold can forget a run only once it knows that the node will never mention the run again. Naming each expired run
+// would take storage and traffic for each. Instead, heads name the branches that are older than the newest expired one
+// and still exist, a few in each reply. Every listing starts at the first branch, so a later one makes up for a lost
+// message.
 
 const (
 	minGoneExceptions = 4
@@ -32,11 +33,15 @@ type goneListings struct {
 // goneListing has reached branch ID at, and is finished when that is end.
 type goneListing struct{ at, end string }
 
-// next returns the next part of a partition's listing for h, or nil if the listing is finished and no newer run has expired.
-// A part names about as many branches as h does, so the listing keeps pace with new runs and adds little to the message.
-func (g *goneListings) next(ctx context.Context, tx *sqlite.Snapshot, p tenantPartition, h *control.Heads) (*control.Gone, error) {
+// next returns the next part of a partition's listing for h, or nil if the listing is finished and no newer run has
+// expired. A part names about as many branches as h does, so the listing keeps pace with new runs and adds little to
+// the message.
+func (g *goneListings) next(
+	ctx context.Context, tx *sqlite.Snapshot, p tenantPartition, h *control.Heads,
+) (*control.Gone, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+
 	l := g.last[p]
 	if l.at == l.end {
 		if l.end == h.Expired {
@@ -44,11 +49,18 @@ func (g *goneListings) next(ctx context.Context, tx *sqlite.Snapshot, p tenantPa
 		}
 		l = goneListing{end: h.Expired}
 	}
-	rows, err := tx.QueryContext(ctx, `SELECT b.ulid, r.tenant, r.name FROM branch b CROSS JOIN run r ON r.id = b.run WHERE b.ulid > ? AND b.ulid <= ? ORDER BY b.ulid`, l.at, l.end)
+
+	rows, err := tx.QueryContext(ctx, `SELECT b.ulid, r.tenant, r.name
+		FROM branch b
+		CROSS JOIN run r ON r.id = b.run
+		WHERE b.ulid > ? AND b.ulid <= ?
+		ORDER BY b.ulid`,
+		l.at, l.end)
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
+
 	gone, limit := &control.Gone{After: l.at, Upto: l.end}, min(max(len(h.Runs), minGoneExceptions), control.MaxGoneExceptions)
 	for n := 1; rows.Next(); n++ {
 		var id, tenant, run string
@@ -66,6 +78,7 @@ func (g *goneListings) next(ctx context.Context, tx *sqlite.Snapshot, p tenantPa
 	if err := rows.Err(); err != nil {
 		return nil, err
 	}
+
 	if g.last == nil {
 		g.last = map[tenantPartition]goneListing{}
 	}

@@ -12,46 +12,87 @@ import (
 )
 
 const (
-	maxHeads   = 128    // branches per page, at about 200 bytes each
-	maxIdleLag = 10_000 // shipments that an idle partition's cursor may lag before it gets an answer with only a new Seq
+	maxHeads = 128 // branches per page, at about 200 bytes each
+	// maxIdleLag is the number of shipments that an idle partition's cursor may lag before it gets an answer with only
+	// a new Seq.
+	maxIdleLag = 10_000
 )
 
-// shippedQuery lists the run of each branch that was last shipped after ?2. The partition is not stored, so a page of heads
-// passes over the branches of all partitions, and reads as little of them as possible. The bound ?2 must come first: SQLite
-// starts the index scan at the first bound, and "> 0" only selects the partial index. See TestHeadsPageSeeksToItsCursor.
-const shippedQuery = `SELECT b.ship_seq AS seq, r.name FROM branch b JOIN run r ON r.id = b.run
+// shippedQuery lists the run of each branch that was last shipped after ?2. The partition is not stored, so a page of
+// heads passes over the branches of all partitions, and reads as little of them as possible. The bound ?2 must come
+// first: SQLite starts the index scan at the first bound, and "> 0" only selects the partial index. See
+// TestHeadsPageSeeksToItsCursor.
+const shippedQuery = `SELECT b.ship_seq AS seq, r.name
+	FROM branch b
+	JOIN run r ON r.id = b.run
 	WHERE b.tenant = ?1 AND b.ship_seq > ?2 AND b.ship_seq > 0
-	UNION ALL SELECT ship_seq, run_name FROM removed_branch WHERE tenant = ?1 AND ship_seq > ?2
+	UNION ALL
+	SELECT ship_seq, run_name
+	FROM removed_branch
+	WHERE tenant = ?1 AND ship_seq > ?2
 	ORDER BY seq`
 
-// headsQuery reads the branches whose last shipments are in the JSON array ?2. It includes the branches of removed runs.
-// Such a branch is not live if a later run has the same name.
-const headsQuery = `SELECT b.id, b.ulid, b.gen, b.epoch, COALESCE(p.ulid, ''), b.fork_lsn, r.live = b.id, b.event_lsn,
-	min(b.shipped, b.exportable), b.head_lsn, b.ship_seq AS seq, r.name, b.requeue_seq
-	FROM branch b JOIN run r ON r.id = b.run LEFT JOIN branch p ON p.id = b.parent
+// headsQuery reads the branches whose last shipments are in the JSON array ?2. It includes the branches of removed
+// runs. Such a branch is not live if a later run has the same name.
+const headsQuery = `SELECT
+		b.id,
+		b.ulid,
+		b.gen,
+		b.epoch,
+		COALESCE(p.ulid, ''),
+		b.fork_lsn,
+		r.live = b.id,
+		b.event_lsn,
+		min(b.shipped, b.exportable),
+		b.head_lsn,
+		b.ship_seq AS seq,
+		r.name,
+		b.requeue_seq
+	FROM branch b
+	JOIN run r ON r.id = b.run
+	LEFT JOIN branch p ON p.id = b.parent
 	WHERE b.tenant = ?1 AND b.ship_seq IN (SELECT value FROM json_each(?2)) AND b.ship_seq > 0
-	UNION ALL SELECT 0, g.ulid, g.gen, g.epoch, g.parent, g.fork_lsn, g.event_lsn > 0 AND r.id IS NULL, g.event_lsn, 0, 0, g.ship_seq, g.run_name, 0
-	FROM removed_branch g LEFT JOIN run r ON r.tenant = g.tenant AND r.name = g.run_name
+	UNION ALL
+	SELECT
+		0,
+		g.ulid,
+		g.gen,
+		g.epoch,
+		g.parent,
+		g.fork_lsn,
+		g.event_lsn > 0 AND r.id IS NULL,
+		g.event_lsn,
+		0,
+		0,
+		g.ship_seq,
+		g.run_name,
+		0
+	FROM removed_branch g
+	LEFT JOIN run r ON r.tenant = g.tenant AND r.name = g.run_name
 	WHERE g.tenant = ?1 AND g.ship_seq IN (SELECT value FROM json_each(?2))
 	ORDER BY seq`
 
-// Heads reports how far the branches in one partition of a tenant were shipped. It lists the branches whose last shipment
-// is after the consumer's cursor, oldest shipment first. The zero cursor, or a cursor from another epoch or database,
-// starts at the beginning. Heads never reports a record that is still pending. After a restore, it reports nothing from the
-// beginning until each of the partition's restored branches has been shipped at least once.
+// Heads reports how far the branches in one partition of a tenant were shipped. It lists the branches whose last
+// shipment is after the consumer's cursor, oldest shipment first. The zero cursor, or a cursor from another epoch or
+// database, starts at the beginning. Heads never reports a record that is still pending. After a restore, it reports
+// nothing from the beginning until each of the partition's restored branches has been shipped at least once.
 //
 // If more is true, call Heads again with a cursor at h.Seq. h is nil if there is nothing to report.
-func (o *Outbox) Heads(ctx context.Context, tenant string, part int, after control.Cursor) (h *control.Heads, more bool, err error) {
+func (o *Outbox) Heads(
+	ctx context.Context, tenant string, part int, after control.Cursor,
+) (h *control.Heads, more bool, err error) {
 	h = &control.Heads{Node: o.node}
 	if h.DB, err = o.DB(ctx); err != nil {
 		return nil, false, err
 	}
+
 	var behind map[int]headPlace
 	var news bool
 	err = o.store.Snapshot(ctx, func(tx *sqlite.Snapshot) error {
 		if err := tx.QueryRowContext(ctx, "SELECT epoch, ("+lastShipmentQuery+"), expired_branch FROM meta WHERE id = 1").Scan(&h.Epoch, &h.Seq, &h.Expired); err != nil {
 			return err
 		}
+
 		known := (after.DB == "" || after.DB == h.DB) && after.Epoch == h.Epoch && after.Seq <= h.Seq
 		if known {
 			h.After = after.Seq
@@ -63,6 +104,7 @@ func (o *Outbox) Heads(ctx context.Context, tenant string, part int, after contr
 			// A consumer from before the restore must learn that its runs are gone, even if the tenant has none left.
 			news = !known && after.DB == h.DB
 		}
+
 		var page []int64
 		err := eachShipped(ctx, tx, tenant, h.After, func(seq int64, partition int) bool {
 			if more = partition == part && len(page) >= maxHeads && seq != page[len(page)-1]; more {
@@ -88,34 +130,42 @@ func (o *Outbox) Heads(ctx context.Context, tenant string, part int, after contr
 	if !news {
 		return nil, false, nil
 	}
+
 	for i, p := range behind {
 		if h.Runs[i].EventLSN, err = o.lastEvent(ctx, p.branch, p.upto); err != nil {
 			return nil, false, err
 		}
 	}
+
 	return h, more, nil
 }
 
-// hasUnlistedBranch reports whether a partition has a branch from before the given epoch that has pending records and was never
-// shipped. The node may have shipped it after the backup. Heads would not list it, and a fold would conclude from them that the
-// restore has discarded it.
+// hasUnlistedBranch reports whether a partition has a branch from before the given epoch that has pending records and
+// was never shipped. The node may have shipped it after the backup. Heads would not list it, and a fold would conclude
+// from them that the restore has discarded it.
 func hasUnlistedBranch(ctx context.Context, tx *sqlite.Snapshot, tenant string, part int, epoch int64) (bool, error) {
-	rows, err := tx.QueryContext(ctx, `SELECT r.name FROM branch b JOIN run r ON r.id = b.run
-		WHERE b.tenant = ? AND b.shipped < b.exportable AND b.ship_seq = 0 AND b.epoch < ?`, tenant, epoch)
+	rows, err := tx.QueryContext(ctx, `SELECT r.name
+		FROM branch b
+		JOIN run r ON r.id = b.run
+		WHERE b.tenant = ? AND b.shipped < b.exportable AND b.ship_seq = 0 AND b.epoch < ?`,
+		tenant, epoch)
 	if err != nil {
 		return false, err
 	}
 	defer rows.Close()
+
 	for rows.Next() {
 		var run string
 		if err := rows.Scan(&run); err != nil || record.Partition(tenant, run) == part {
 			return err == nil, err
 		}
 	}
+
 	return false, rows.Err()
 }
 
-// ShippedPartitions returns the partitions of a tenant in which a branch was shipped after the given ship sequence number.
+// ShippedPartitions returns the partitions of a tenant in which a branch was shipped after the given ship sequence
+// number.
 func (o *Outbox) ShippedPartitions(ctx context.Context, tenant string, after int64) (parts []int, err error) {
 	err = o.store.Snapshot(ctx, func(tx *sqlite.Snapshot) error {
 		return eachShipped(ctx, tx, tenant, after, func(_ int64, part int) bool {
@@ -132,12 +182,15 @@ func (o *Outbox) ShippedPartitions(ctx context.Context, tenant string, after int
 }
 
 // eachShipped visits the branches whose last shipment is after the given one, oldest first, until visit returns false.
-func eachShipped(ctx context.Context, tx *sqlite.Snapshot, tenant string, after int64, visit func(seq int64, part int) bool) error {
+func eachShipped(
+	ctx context.Context, tx *sqlite.Snapshot, tenant string, after int64, visit func(seq int64, part int) bool,
+) error {
 	rows, err := tx.QueryContext(ctx, shippedQuery, tenant, after)
 	if err != nil {
 		return err
 	}
 	defer rows.Close()
+
 	var seq int64
 	var run string
 	for rows.Next() {
@@ -145,32 +198,39 @@ func eachShipped(ctx context.Context, tx *sqlite.Snapshot, tenant string, after 
 			return err
 		}
 	}
+
 	return rows.Err()
 }
 
 // headPlace is a branch and its last shipped LSN.
 type headPlace struct{ branch, upto int64 }
 
-// readHeads reads the heads with the given last shipments. behind lists, by index in heads, the branches whose last shipped
-// event may not be their last event.
-func readHeads(ctx context.Context, tx *sqlite.Snapshot, tenant string, part int, seqs []int64) (heads []control.Head, behind map[int]headPlace, err error) {
+// readHeads reads the heads with the given last shipments. behind lists, by index in heads, the branches whose last
+// shipped event may not be their last event.
+func readHeads(
+	ctx context.Context, tx *sqlite.Snapshot, tenant string, part int, seqs []int64,
+) (heads []control.Head, behind map[int]headPlace, err error) {
 	list, err := json.Marshal(seqs)
 	if err != nil {
 		return nil, nil, err
 	}
+
 	rows, err := tx.QueryContext(ctx, headsQuery, tenant, string(list))
 	if err != nil {
 		return nil, nil, err
 	}
 	defer rows.Close()
+
 	behind = map[int]headPlace{}
 	for rows.Next() {
 		var b control.Head
 		var p headPlace
 		var last int64
-		if err := rows.Scan(&p.branch, &b.Branch, &b.Gen, &b.Epoch, &b.Parent, &b.ForkLSN, &b.Live, &b.EventLSN, &p.upto, &last, &b.ShipSeq, &b.Run, &b.RequeueSeq); err != nil {
+		if err := rows.Scan(&p.branch, &b.Branch, &b.Gen, &b.Epoch, &b.Parent, &b.ForkLSN, &b.Live, &b.EventLSN,
+			&p.upto, &last, &b.ShipSeq, &b.Run, &b.RequeueSeq); err != nil {
 			return nil, nil, err
 		}
+
 		if record.Partition(tenant, b.Run) != part { // in an upgraded database, branches can share a shipment
 			continue
 		}
@@ -179,17 +239,19 @@ func readHeads(ctx context.Context, tx *sqlite.Snapshot, tenant string, part int
 		}
 		heads = append(heads, b)
 	}
+
 	return heads, behind, rows.Err()
 }
 
-// lastEvent returns the LSN of the last event at or before upto, which is the prevlsn of the following record. If that record
-// is damaged, the record at upto gives the answer. lastEvent returns 0 if both are deleted or damaged.
+// lastEvent returns the LSN of the last event at or before upto, which is the prevlsn of the following record. If that
+// record is damaged, the record at upto gives the answer. lastEvent returns 0 if both are deleted or damaged.
 func (o *Outbox) lastEvent(ctx context.Context, branch, upto int64) (int64, error) {
 	v := verifier{store: o.store}
 	stored, err := v.read(ctx, branch, upto, upto+1)
 	if err == nil {
 		return stored[0].PrevLSN, nil
 	}
+
 	if sqlite.IsDamage(err) {
 		stored, err = v.read(ctx, branch, upto-1, upto)
 	}
@@ -201,5 +263,6 @@ func (o *Outbox) lastEvent(ctx context.Context, branch, upto int64) (int64, erro
 	case stored[0].Kind == record.Event:
 		return upto, nil
 	}
+
 	return stored[0].PrevLSN, nil
 }

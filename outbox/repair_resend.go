@@ -25,13 +25,15 @@ type Answer struct {
 const resendBatch = 4 * stride
 
 // Answer returns the first batch of shipped events in the range g. For the next batch, call it again with g.From set to
-// Upto + 1. A branch of a removed run is answered with a hole, and so is a range of an unknown branch. If g.Mark is set,
-// every event is replaced by a mark. A range that names another database gets an empty answer that is not Complete.
+// Upto + 1. A branch of a removed run is answered with a hole, and so is a range of an unknown branch. If g.Mark is
+// set, every event is replaced by a mark. A range that names another database gets an empty answer that is not
+// Complete.
 func (o *Outbox) Answer(ctx context.Context, tenant string, g control.Range) (a Answer, err error) {
 	db, err := o.DB(ctx)
 	if err != nil || g.DB != "" && g.DB != db {
 		return Answer{Upto: g.To}, err
 	}
+
 	err = o.store.Snapshot(ctx, func(tx *sqlite.Snapshot) (err error) { // retention may delete records concurrently
 		a, err = o.answer(ctx, tx, db, tenant, g)
 		return err
@@ -42,30 +44,52 @@ func (o *Outbox) Answer(ctx context.Context, tenant string, g control.Range) (a 
 	return a, nil
 }
 
-func (o *Outbox) answer(ctx context.Context, tx *sqlite.Snapshot, db, tenant string, g control.Range) (a Answer, err error) {
+func (o *Outbox) answer(
+	ctx context.Context, tx *sqlite.Snapshot, db, tenant string, g control.Range,
+) (a Answer, err error) {
 	b := control.Hole{Branch: g.Branch, DB: db}
 	var id, shipped, gone int64
-	err = tx.QueryRowContext(ctx, `SELECT b.id, b.gen, b.epoch, COALESCE(p.ulid, ''), b.fork_lsn, min(b.shipped, b.exportable), max(b.gone_lsn, b.fork_lsn)
-		FROM branch b JOIN run r ON r.id = b.run LEFT JOIN branch p ON p.id = b.parent WHERE b.ulid = ?1 AND b.tenant = ?2 AND r.name = ?3
-		UNION ALL SELECT 0, gen, epoch, parent, fork_lsn, shipped, shipped FROM removed_branch WHERE ulid = ?1 AND tenant = ?2 AND run_name = ?3`,
+	err = tx.QueryRowContext(ctx, `SELECT
+			b.id,
+			b.gen,
+			b.epoch,
+			COALESCE(p.ulid, ''),
+			b.fork_lsn,
+			min(b.shipped, b.exportable),
+			max(b.gone_lsn, b.fork_lsn)
+		FROM branch b
+		JOIN run r ON r.id = b.run
+		LEFT JOIN branch p ON p.id = b.parent
+		WHERE b.ulid = ?1 AND b.tenant = ?2 AND r.name = ?3
+		UNION ALL
+		SELECT 0, gen, epoch, parent, fork_lsn, shipped, shipped
+		FROM removed_branch
+		WHERE ulid = ?1 AND tenant = ?2 AND run_name = ?3`,
 		g.Branch, tenant, g.Run).
 		Scan(&id, &b.Gen, &b.Epoch, &b.Parent, &b.ForkLSN, &shipped, &gone)
 	if errors.Is(err, sql.ErrNoRows) {
-		return Answer{Hole: &control.Hole{Branch: g.Branch, Gen: 1, From: g.From, To: g.To, DB: db}, Upto: g.To, Complete: true}, nil
+		return Answer{
+			Hole:     &control.Hole{Branch: g.Branch, Gen: 1, From: g.From, To: g.To, DB: db},
+			Upto:     g.To,
+			Complete: true,
+		}, nil
 	}
 	if err != nil {
 		return Answer{}, fmt.Errorf("find branch %s: %w", g.Branch, err)
 	}
+
 	if g.From <= gone && gone > b.ForkLSN {
 		b.From, b.To = b.ForkLSN+1, gone
 		a.Hole = &b
 	}
+
 	from, to := max(g.From-1, gone), min(g.To, shipped)
 	a.Upto = min(to, (from+resendBatch)/stride*stride)
 	if a.Complete = g.To <= shipped; a.Upto <= from {
 		a.Upto = g.To
 		return a, nil
 	}
+
 	var damaged *damagedRecord
 	a.Events, damaged, err = readEvents(ctx, &verifier{snapshot: tx}, id, from, a.Upto)
 	if err != nil {
@@ -75,12 +99,14 @@ func (o *Outbox) answer(ctx context.Context, tx *sqlite.Snapshot, db, tenant str
 		a.Complete = false
 		o.report(ctx, tenant, g.Run, g.Branch, damaged)
 	}
+
 	var confirmed int64
 	if g.Confirm {
 		if err := tx.QueryRowContext(ctx, "SELECT epoch FROM meta WHERE id = 1").Scan(&confirmed); err != nil {
 			return Answer{}, fmt.Errorf("read epoch: %w", err)
 		}
 	}
+
 	for i := range a.Events {
 		e := &a.Events[i]
 		e.DB, e.Confirmed = db, confirmed
@@ -89,12 +115,15 @@ func (o *Outbox) answer(ctx context.Context, tx *sqlite.Snapshot, db, tenant str
 			*e = e.Mark(record.Dead{Reason: record.Undelivered})
 		}
 	}
+
 	return a, nil
 }
 
-// readEvents returns the intact events among the records (from, to] of a branch, and the first damaged record. A dead event
-// is replaced by its mark.
-func readEvents(ctx context.Context, v *verifier, branch, from, to int64) (list []record.Record, damaged *damagedRecord, err error) {
+// readEvents returns the intact events among the records (from, to] of a branch, and the first damaged record. A dead
+// event is replaced by its mark.
+func readEvents(
+	ctx context.Context, v *verifier, branch, from, to int64,
+) (list []record.Record, damaged *damagedRecord, err error) {
 	stored, damaged, err := v.readIntact(ctx, branch, from, to)
 	for i := range stored {
 		switch s := &stored[i]; {

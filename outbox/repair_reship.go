@@ -10,26 +10,32 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// sizeOfRow follows "o.bytes - " in a query to subtract the size of record o. That gives the cumulative size before o without
-// reading the previous record, which may have been deleted.
-const sizeOfRow = "length(o.data) - octet_length(o.type) - COALESCE(octet_length(o.subject), 0) - COALESCE(octet_length(o.topic), 0)"
+// sizeOfRow follows "o.bytes - " in a query to subtract the size of record o. That gives the cumulative size before o
+// without reading the previous record, which may have been deleted.
+const sizeOfRow = "length(o.data) - octet_length(o.type) - " +
+	"COALESCE(octet_length(o.subject), 0) - COALESCE(octet_length(o.topic), 0)"
 
-// Reship makes shipped records pending again if a consumer in this process did not receive them. held returns the LSN of the
-// last event that the consumer has from a branch. The next event and all later records of that branch become pending.
-// Reship returns the number of those records.
+// Reship makes shipped records pending again if a consumer in this process did not receive them. held returns the LSN
+// of the last event that the consumer has from a branch. The next event and all later records of that branch become
+// pending. Reship returns the number of those records.
 //
 // It is meant for a broker that loses its messages on restart, as in `postrider dev`. Call it before the relay starts.
-func (o *Outbox) Reship(ctx context.Context, held func(ctx context.Context, key record.BranchKey) (lsn int64, err error)) (records int64, err error) {
+func (o *Outbox) Reship(
+	ctx context.Context, held func(ctx context.Context, key record.BranchKey) (lsn int64, err error),
+) (records int64, err error) {
 	type shipped struct {
 		id, lsn, fork int64
 		key           record.BranchKey
 	}
 	rows, err := o.store.Reader().QueryContext(ctx, `SELECT b.id, b.shipped, b.fork_lsn, b.tenant, r.name, b.ulid
-		FROM branch b JOIN run r ON r.id = b.run WHERE b.shipped > b.fork_lsn`)
+		FROM branch b
+		JOIN run r ON r.id = b.run
+		WHERE b.shipped > b.fork_lsn`)
 	if err != nil {
 		return 0, fmt.Errorf("list shipped branches: %w", err)
 	}
 	defer rows.Close()
+
 	var list []shipped
 	for rows.Next() {
 		var s shipped
@@ -41,6 +47,7 @@ func (o *Outbox) Reship(ctx context.Context, held func(ctx context.Context, key 
 	if err := errors.Join(rows.Err(), rows.Close()); err != nil {
 		return 0, fmt.Errorf("list shipped branches: %w", err)
 	}
+
 	for _, s := range list {
 		at, err := held(ctx, s.key)
 		if err != nil {
@@ -49,27 +56,49 @@ func (o *Outbox) Reship(ctx context.Context, held func(ctx context.Context, key 
 		if at >= s.lsn {
 			continue
 		}
+
 		var n int64
 		err = o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 			n = 0
 			var first, id, bytes, recorded int64
 			err := tx.Get(ctx, `WITH RECURSIVE walk (id, prev_id, lsn) AS (
-				SELECT o.id, o.prev_id, o.lsn FROM outbox o JOIN branch b ON o.id = b.tail_id WHERE b.id = ?1
-				UNION ALL SELECT o.id, o.prev_id, o.lsn FROM walk w JOIN outbox o ON o.id = w.prev_id WHERE w.lsn > ?2 + 1)
-				SELECT o.lsn, o.id, o.bytes - `+sizeOfRow+`, COALESCE(p.recorded_us, 0) FROM walk w JOIN outbox o ON o.id = w.id LEFT JOIN outbox p ON p.id = o.prev_id
-				WHERE w.lsn > ?2 AND w.lsn <= ?3 AND o.kind = 1 ORDER BY w.lsn LIMIT 1`, []any{s.id, max(at, s.fork), s.lsn}, &first, &id, &bytes, &recorded)
+					SELECT o.id, o.prev_id, o.lsn
+					FROM outbox o
+					JOIN branch b ON o.id = b.tail_id
+					WHERE b.id = ?1
+					UNION ALL
+					SELECT o.id, o.prev_id, o.lsn
+					FROM walk w
+					JOIN outbox o ON o.id = w.prev_id
+					WHERE w.lsn > ?2 + 1
+				)
+				SELECT o.lsn, o.id, o.bytes - `+sizeOfRow+`, COALESCE(p.recorded_us, 0)
+				FROM walk w
+				JOIN outbox o ON o.id = w.id
+				LEFT JOIN outbox p ON p.id = o.prev_id
+				WHERE w.lsn > ?2 AND w.lsn <= ?3 AND o.kind = 1
+				ORDER BY w.lsn
+				LIMIT 1`,
+				[]any{s.id, max(at, s.fork), s.lsn}, &first, &id, &bytes, &recorded)
 			if errors.Is(err, sql.ErrNoRows) {
 				return nil // only commands and messages follow, and the consumer does not track those
 			}
 			if err != nil {
 				return fmt.Errorf("find first missing event of branch %s: %w", s.key.Branch, err)
 			}
+
 			n = s.lsn - first + 1
-			_, _, err = tx.Exec(ctx, `UPDATE branch SET shipped = ?, shipped_bytes = ?, shipped_us = iif(? = 0, opened_us, ?), backlog_id = ? WHERE id = ? AND shipped = ?`,
+			_, _, err = tx.Exec(ctx, `UPDATE branch SET
+					shipped = ?,
+					shipped_bytes = ?,
+					shipped_us = iif(? = 0, opened_us, ?),
+					backlog_id = ?
+				WHERE id = ? AND shipped = ?`,
 				first-1, bytes, recorded, recorded, id, s.id, s.lsn)
 			if err != nil {
 				return err
 			}
+
 			return untrackRetained(ctx, tx, s.id, first)
 		})
 		if err != nil {
@@ -77,5 +106,6 @@ func (o *Outbox) Reship(ctx context.Context, held func(ctx context.Context, key 
 		}
 		records += n
 	}
+
 	return records, nil
 }

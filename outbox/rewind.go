@@ -13,16 +13,17 @@ import (
 // Window is the default limit on the number of records that a relay has in flight.
 const Window = 1024
 
-// InDoubt is the number of records after a branch's shipped LSN that may already have been sent: one window in flight, and
-// one whose PUBACKs are not yet committed.
+// InDoubt is the number of records after a branch's shipped LSN that may already have been sent: one window in flight,
+// and one whose PUBACKs are not yet committed.
 const InDoubt = 2 * Window
 
-// Relaying reports whether records beyond the shipped LSNs may have been sent. That is the case if a relay of the database at
-// path is connected, or was killed while connected.
+// Relaying reports whether records beyond the shipped LSNs may have been sent. That is the case if a relay of the
+// database at path is connected, or was killed while connected.
 func Relaying(ctx context.Context, tx *sqlite.Tx, path string) (yes bool, err error) {
 	if !sqlite.LockHasHolder(path + ".relay") {
 		return false, nil
 	}
+
 	err = tx.Get(ctx, "SELECT last_error IS NULL FROM relay_lease WHERE id = 1", nil, &yes)
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
 		return false, fmt.Errorf("read lease: %w", err)
@@ -42,39 +43,68 @@ type Sent struct {
 
 const sentColumns = "SELECT v.branch, v.lsn, v.kind, v.type, v.destination, v.state = 'pending' "
 
-// maybeSent matches a record (outbox o, record_state v) that the broker has accepted or may still accept. Among dropped records,
-// these are the commands that ended in GiveUp. They have no first_error, unlike those that the broker rejected.
+// maybeSent matches a record (outbox o, record_state v) that the broker has accepted or may still accept. Among dropped
+// records, these are the commands that ended in GiveUp. They have no first_error, unlike those that the broker
+// rejected.
 const maybeSent = `(v.state IN ('shipped', 'pending', 'unreceipted')
-	OR v.state = 'dropped' AND EXISTS (SELECT 1 FROM dead d WHERE d.branch = o.branch AND d.lsn = o.lsn AND d.first_error IS NULL))`
+	OR v.state = 'dropped'
+		AND EXISTS (SELECT 1 FROM dead d WHERE d.branch = o.branch AND d.lsn = o.lsn AND d.first_error IS NULL))`
 
-// SentOf lists the commands and messages among the records (lo, hi] of a branch that were shipped or are pending, in LSN
-// order. Pending ones are reported as possibly sent.
+// SentOf lists the commands and messages among the records (lo, hi] of a branch that were shipped or are pending, in
+// LSN order. Pending ones are reported as possibly sent.
 func SentOf(ctx context.Context, tx *sqlite.Tx, branch, lo, hi int64) ([]Sent, error) {
 	if lo >= hi {
 		return nil, nil
 	}
+
 	list, err := scanSent(ctx, tx, `WITH RECURSIVE walk (id, prev_id, lsn) AS (
-		SELECT id, prev_id, lsn FROM outbox WHERE id = COALESCE((SELECT id FROM outbox WHERE branch = ?1 AND lsn = (?3 + 15) / 16 * 16 AND lsn % 16 = 0),
-			(SELECT tail_id FROM branch WHERE id = ?1))
-		UNION ALL SELECT n.id, n.prev_id, n.lsn FROM walk w JOIN outbox n ON n.id = w.prev_id AND n.lsn = w.lsn - 1 WHERE w.lsn > ?2 + 1)
-		`+sentColumns+`FROM walk w CROSS JOIN outbox o ON o.id = w.id CROSS JOIN record_state v ON v.id = o.id
-		WHERE w.lsn > ?2 AND w.lsn <= ?3 AND o.kind <> 1 AND `+maybeSent, branch, lo, hi)
+			SELECT id, prev_id, lsn
+			FROM outbox
+			WHERE id = COALESCE(
+				(SELECT id FROM outbox WHERE branch = ?1 AND lsn = (?3 + 15) / 16 * 16 AND lsn % 16 = 0),
+				(SELECT tail_id FROM branch WHERE id = ?1)
+			)
+			UNION ALL
+			SELECT n.id, n.prev_id, n.lsn
+			FROM walk w
+			JOIN outbox n ON n.id = w.prev_id AND n.lsn = w.lsn - 1
+			WHERE w.lsn > ?2 + 1
+		) `+sentColumns+`FROM walk w
+		CROSS JOIN outbox o ON o.id = w.id
+		CROSS JOIN record_state v ON v.id = o.id
+		WHERE w.lsn > ?2 AND w.lsn <= ?3 AND o.kind <> 1 AND `+maybeSent,
+		branch, lo, hi)
 	slices.Reverse(list)
 	return list, err
 }
 
-// WithholdCreated withholds the unshipped hand-overs of inputs that steps (from, to] of a branch created. Their records stay
-// in the outbox, and the relay skips them. It returns the number withheld, and the hand-overs that were or may have been
-// sent. relaying is the result of Relaying.
-func WithholdCreated(ctx context.Context, tx *sqlite.Tx, branch, from, to int64, relaying bool) (withheld int64, sent []Sent, err error) {
-	sent, err = scanSent(ctx, tx, sentColumns+`FROM outbox o JOIN branch b ON b.id = o.branch JOIN record_state v ON v.id = o.id
-		WHERE o.creator_branch = ?1 AND o.creator_step > ?2 AND o.creator_step <= ?3 AND `+maybeSent+`
-		AND o.lsn <= b.shipped + iif(?4 OR b.deliveries > 0, ?5, 0) ORDER BY o.creator_step, o.id`, branch, from, to, relaying, InDoubt)
+// WithholdCreated withholds the unshipped hand-overs of inputs that steps (from, to] of a branch created. Their records
+// stay in the outbox, and the relay skips them. It returns the number withheld, and the hand-overs that were or may
+// have been sent. relaying is the result of Relaying.
+func WithholdCreated(
+	ctx context.Context, tx *sqlite.Tx, branch, from, to int64, relaying bool,
+) (withheld int64, sent []Sent, err error) {
+	sent, err = scanSent(ctx, tx, sentColumns+`FROM outbox o
+		JOIN branch b ON b.id = o.branch
+		JOIN record_state v ON v.id = o.id
+		WHERE o.creator_branch = ?1
+			AND o.creator_step > ?2
+			AND o.creator_step <= ?3
+			AND `+maybeSent+`
+			AND o.lsn <= b.shipped + iif(?4 OR b.deliveries > 0, ?5, 0)
+		ORDER BY o.creator_step, o.id`,
+		branch, from, to, relaying, InDoubt)
 	if err != nil {
 		return 0, nil, err
 	}
-	withheld, _, err = tx.Exec(ctx, `UPDATE outbox SET withheld_us = ? WHERE creator_branch = ? AND creator_step > ? AND creator_step <= ? AND withheld_us IS NULL
-		AND lsn > (SELECT shipped FROM branch WHERE id = outbox.branch)`, tx.NowUS, branch, from, to)
+
+	withheld, _, err = tx.Exec(ctx, `UPDATE outbox SET withheld_us = ?
+		WHERE creator_branch = ?
+			AND creator_step > ?
+			AND creator_step <= ?
+			AND withheld_us IS NULL
+			AND lsn > (SELECT shipped FROM branch WHERE id = outbox.branch)`,
+		tx.NowUS, branch, from, to)
 	if err != nil {
 		return 0, nil, fmt.Errorf("withhold handed-over inputs: %w", err)
 	}
@@ -87,6 +117,7 @@ func scanSent(ctx context.Context, tx *sqlite.Tx, query string, args ...any) (li
 		return nil, fmt.Errorf("list sent records: %w", err)
 	}
 	defer rows.Close()
+
 	for rows.Next() {
 		var s Sent
 		if err := rows.Scan(&s.Branch, &s.LSN, &s.Kind, &s.Type, &s.Destination, &s.Possibly); err != nil {
@@ -94,5 +125,6 @@ func scanSent(ctx context.Context, tx *sqlite.Tx, query string, args ...any) (li
 		}
 		list = append(list, s)
 	}
+
 	return list, rows.Err()
 }

@@ -9,18 +9,22 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// Subscribing records the filters of this node's persistent session for inputs. Call it before sending SUBSCRIBE. The stored
-// filters then always include those of the broker's session, even if the process exits at any point.
+// Subscribing records the filters of this node's persistent session for inputs. Call it before sending SUBSCRIBE. The
+// stored filters then always include those of the broker's session, even if the process exits at any point.
 //
-// dropped lists the stored filters that are not in filters. The caller must unsubscribe them, or their messages would keep
-// arriving. granted reports whether the session already has all of filters, provided that the broker still has the session.
-func (o *Outbox) Subscribing(ctx context.Context, broker string, filters []string) (dropped []string, granted bool, err error) {
+// dropped lists the stored filters that are not in filters. The caller must unsubscribe them, or their messages would
+// keep arriving. granted reports whether the session already has all of filters, provided that the broker still has the
+// session.
+func (o *Outbox) Subscribing(
+	ctx context.Context, broker string, filters []string,
+) (dropped []string, granted bool, err error) {
 	err = o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		for _, f := range filters {
 			if _, _, err := tx.Exec(ctx, "INSERT INTO subscription (broker, filter) VALUES (?, ?) ON CONFLICT DO NOTHING", broker, f); err != nil {
 				return fmt.Errorf("record subscription to %s: %w", f, err)
 			}
 		}
+
 		dropped, granted, err = subscriptions(ctx, tx, broker, filters)
 		return err
 	})
@@ -30,12 +34,15 @@ func (o *Outbox) Subscribing(ctx context.Context, broker string, filters []strin
 	return dropped, granted, nil
 }
 
-func subscriptions(ctx context.Context, tx *sqlite.Tx, broker string, wanted []string) (dropped []string, granted bool, err error) {
+func subscriptions(
+	ctx context.Context, tx *sqlite.Tx, broker string, wanted []string,
+) (dropped []string, granted bool, err error) {
 	rows, err := tx.Query(ctx, "SELECT filter, granted FROM subscription WHERE broker = ? ORDER BY filter", broker)
 	if err != nil {
 		return nil, false, fmt.Errorf("list subscriptions: %w", err)
 	}
 	defer rows.Close()
+
 	granted = true
 	for rows.Next() {
 		var f string
@@ -52,11 +59,13 @@ func subscriptions(ctx context.Context, tx *sqlite.Tx, broker string, wanted []s
 	if err := errors.Join(rows.Err(), rows.Close()); err != nil {
 		return nil, false, fmt.Errorf("list subscriptions: %w", err)
 	}
+
 	return dropped, granted, nil
 }
 
 // Connecting marks all filters of the broker as not granted. Call it before sending CONNECT. If the broker has lost the
-// session, CONNECT creates an empty one, and the process or the connection may end before a SUBACK restores its filters.
+// session, CONNECT creates an empty one, and the process or the connection may end before a SUBACK restores its
+// filters.
 func (o *Outbox) Connecting(ctx context.Context, broker string) error {
 	return o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		if _, _, err := tx.Exec(ctx, "UPDATE subscription SET granted = 0 WHERE broker = ? AND granted = 1", broker); err != nil {
@@ -66,8 +75,8 @@ func (o *Outbox) Connecting(ctx context.Context, broker string) error {
 	})
 }
 
-// Subscribed records that the broker's session has filters, either because their SUBACK arrived or because a session that
-// had them was resumed.
+// Subscribed records that the broker's session has filters, either because their SUBACK arrived or because a session
+// that had them was resumed.
 func (o *Outbox) Subscribed(ctx context.Context, broker string, filters []string) error {
 	return o.execPerFilter(ctx, "UPDATE subscription SET granted = 1 WHERE broker = ? AND filter = ?", broker, filters)
 }

@@ -21,9 +21,21 @@ type Activity struct {
 
 // ReadActivity reads a run's activity from one snapshot. It returns ErrNotFound if there is no such run.
 func ReadActivity(ctx context.Context, store *sqlite.Store, tenant, run string) (a Activity, err error) {
-	err = store.Get(ctx, `SELECT r.agent, r.status, COALESCE(r.last_error, ''),
-		r.status = 'idle' OR r.status = 'waiting' AND r.last_error IS NULL AND NOT EXISTS (SELECT 1 FROM inbox i WHERE i.run = r.id AND `+inbox.PendingSQL+` AND i.due_us <= ?3),
-		(SELECT count(*) FROM call WHERE run = r.id AND finished = 0 AND undone = 0) FROM run r WHERE r.id = (`+runID+`)`,
+	err = store.Get(ctx, `SELECT
+			r.agent,
+			r.status,
+			COALESCE(r.last_error, ''),
+			r.status = 'idle'
+				OR r.status = 'waiting'
+					AND r.last_error IS NULL
+					AND NOT EXISTS (
+						SELECT 1
+						FROM inbox i
+						WHERE i.run = r.id AND `+inbox.PendingSQL+` AND i.due_us <= ?3
+					),
+			(SELECT count(*) FROM call WHERE run = r.id AND finished = 0 AND undone = 0)
+		FROM run r
+		WHERE r.id = (`+runID+`)`,
 		[]any{tenant, run, store.SteadyUS()}, &a.Agent, &a.Status, &a.LastError, &a.Quiet, &a.Calls)
 	if errors.Is(err, sql.ErrNoRows) {
 		return Activity{}, fmt.Errorf("%w: tenant %s has no run %s", validate.ErrNotFound, tenant, run)

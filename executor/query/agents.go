@@ -17,12 +17,19 @@ type AgentInfo struct {
 
 // HostedAgents lists, by name, every agent that was ever hosted here or has a route.
 func HostedAgents(ctx context.Context, store *sqlite.Store) (list []AgentInfo, err error) {
-	err = sqlite.EachRow(ctx, store, "list agents", `SELECT n.name, COALESCE(a.kind, ''), COALESCE(a.hosted, 0), COALESCE(t.node, '')
-		FROM (SELECT name FROM agent UNION SELECT agent FROM route) n LEFT JOIN agent a ON a.name = n.name LEFT JOIN route t ON t.agent = n.name
-		ORDER BY n.name`, nil, func(rows *sql.Rows) error {
-		list = append(list, AgentInfo{})
-		a := &list[len(list)-1]
-		return rows.Scan(&a.Name, &a.Kind, &a.Hosted, &a.Route)
-	})
+	err = sqlite.EachRow(ctx, store, "list agents", `SELECT
+			n.name,
+			COALESCE(a.kind, ''),
+			COALESCE(a.hosted, 0),
+			COALESCE(t.node, '')
+		FROM (SELECT name FROM agent UNION SELECT agent FROM route) n
+		LEFT JOIN agent a ON a.name = n.name
+		LEFT JOIN route t ON t.agent = n.name
+		ORDER BY n.name`,
+		nil, func(rows *sql.Rows) error {
+			list = append(list, AgentInfo{})
+			a := &list[len(list)-1]
+			return rows.Scan(&a.Name, &a.Kind, &a.Hosted, &a.Route)
+		})
 	return list, err
 }

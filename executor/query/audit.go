@@ -17,13 +17,18 @@ type AuditEntry struct {
 	Detail  string // the operator's reason, and any further details
 }
 
-// Audit lists at most limit operator actions of all tenants, newest first. It starts below the ID before, or at the newest
-// action if before is 0.
+// Audit lists at most limit operator actions of all tenants, newest first. It starts below the ID before, or at the
+// newest action if before is 0.
 func Audit(ctx context.Context, store *sqlite.Store, before int64, limit int) (list []AuditEntry, err error) {
 	if before == 0 {
 		before = math.MaxInt64
 	}
-	err = sqlite.EachRow(ctx, store, "read audit log", `SELECT id, at_us, action, subject, COALESCE(detail, '') FROM audit WHERE id < ? ORDER BY id DESC LIMIT ?`,
+
+	err = sqlite.EachRow(ctx, store, "read audit log", `SELECT id, at_us, action, subject, COALESCE(detail, '')
+		FROM audit
+		WHERE id < ?
+		ORDER BY id DESC
+		LIMIT ?`,
 		[]any{before, max(limit, 0)}, func(rows *sql.Rows) error {
 			var e AuditEntry
 			err := rows.Scan(&e.ID, &e.AtUS, &e.Action, &e.Subject, &e.Detail)

@@ -25,7 +25,9 @@ const (
 )
 
 // CallStatuses lists all statuses of a call.
-var CallStatuses = []string{CallPending, CallAwaitingApproval, CallStarted, CallUncertain, CallDone, CallRejected, CallCancelled}
+var CallStatuses = []string{
+	CallPending, CallAwaitingApproval, CallStarted, CallUncertain, CallDone, CallRejected, CallCancelled,
+}
 
 // CallInfo is a tool call as an operator sees it.
 type CallInfo struct {
@@ -40,15 +42,16 @@ type CallInfo struct {
 	Status             string
 	Outcome            string          // ok, error or rejected; "": unfinished or cancelled
 	Result             json.RawMessage // byte for byte; nil: none, or not read
-	Error              string          // the tool's error, the reason of a rejection, or why the call is uncertain or delayed
-	Attempts           int64
-	Approved           bool
-	Undone             bool   // a rewind has undone its step, so no result is delivered
-	Replayed           bool   // it may repeat an action from before a restore; see docs/reference/restore.md
-	WaitsFor           string // ID of the run's unfinished call that must finish first; "": none
-	Correlation        string
-	CreatedUS          int64
-	UpdatedUS          int64
+	// Error is the tool's error, the reason of a rejection, or why the call is uncertain or delayed.
+	Error       string
+	Attempts    int64
+	Approved    bool
+	Undone      bool   // a rewind has undone its step, so no result is delivered
+	Replayed    bool   // it may repeat an action from before a restore; see docs/reference/restore.md
+	WaitsFor    string // ID of the run's unfinished call that must finish first; "": none
+	Correlation string
+	CreatedUS   int64
+	UpdatedUS   int64
 }
 
 // Finished reports whether the call's status is final.
@@ -62,9 +65,32 @@ type CallFilter struct {
 	Limit             int   // 0: 100
 }
 
-const callColumns = `SELECT c.id, c.ulid, r.tenant, r.name, r.agent, COALESCE(b.ulid, ''), c.step, c.call_id, c.tool, c.args, c.status, c.outcome, c.error, c.attempts,
-	c.approved, c.undone, c.replay_us > 0, iif(c.finished OR c.first, '', COALESCE((SELECT ulid FROM call f WHERE f.run = c.run AND f.finished = 0 ORDER BY f.id LIMIT 1), '')),
-	c.correlation, c.created_us, c.updated_us, `
+const callColumns = `SELECT
+		c.id,
+		c.ulid,
+		r.tenant,
+		r.name,
+		r.agent,
+		COALESCE(b.ulid, ''),
+		c.step,
+		c.call_id,
+		c.tool,
+		c.args,
+		c.status,
+		c.outcome,
+		c.error,
+		c.attempts,
+		c.approved,
+		c.undone,
+		c.replay_us > 0,
+		iif(
+			c.finished OR c.first,
+			'',
+			COALESCE((SELECT ulid FROM call f WHERE f.run = c.run AND f.finished = 0 ORDER BY f.id LIMIT 1), '')
+		),
+		c.correlation,
+		c.created_us,
+		c.updated_us, `
 
 const callJoins = " CROSS JOIN run r ON r.id = c.run LEFT JOIN branch b ON b.id = c.branch "
 
@@ -73,10 +99,12 @@ func Calls(ctx context.Context, store *sqlite.Store, f CallFilter) ([]CallInfo, 
 	unfinished := len(f.Statuses) > 0
 	for _, status := range f.Statuses {
 		if !slices.Contains(CallStatuses, status) {
-			return nil, fmt.Errorf("%w status %q: must be one of %s", validate.ErrInvalid, status, strings.Join(CallStatuses, ", "))
+			return nil, fmt.Errorf("%w status %q: must be one of %s",
+				validate.ErrInvalid, status, strings.Join(CallStatuses, ", "))
 		}
 		unfinished = unfinished && !(&CallInfo{Status: status}).Finished()
 	}
+
 	// The subquery narrows the rows through an index, so that neither case reads all calls of the node.
 	var rows string
 	switch ofRun := "SELECT id FROM run WHERE tenant = ?1 AND name = ?2"; {
@@ -87,17 +115,25 @@ func Calls(ctx context.Context, store *sqlite.Store, f CallFilter) ([]CallInfo, 
 	case unfinished:
 		rows = "c.id IN (SELECT id FROM call WHERE finished = 0) AND "
 	}
+
 	if f.Limit <= 0 {
 		f.Limit = 100
 	}
-	return readCalls(ctx, store, callColumns+"NULL FROM call c"+callJoins+"WHERE "+rows+`c.id > ?5 AND ?1 IN ('', r.tenant) AND ?2 IN ('', r.name) AND ?3 IN ('', c.tool)
-		AND (?4 = '' OR instr(?4, c.status) > 0) ORDER BY c.id LIMIT ?6`, f.Tenant, f.Run, f.Tool, strings.Join(f.Statuses, ","), f.After, f.Limit)
+	return readCalls(ctx, store, callColumns+"NULL FROM call c"+callJoins+"WHERE "+rows+`c.id > ?5
+			AND ?1 IN ('', r.tenant)
+			AND ?2 IN ('', r.name)
+			AND ?3 IN ('', c.tool)
+			AND (?4 = '' OR instr(?4, c.status) > 0)
+		ORDER BY c.id
+		LIMIT ?6`,
+		f.Tenant, f.Run, f.Tool, strings.Join(f.Statuses, ","), f.After, f.Limit)
 }
 
-// ReadCall reads one call with its result. IDs are unique across tenants, and case does not matter. It returns ErrNotFound if
-// there is no such call.
+// ReadCall reads one call with its result. IDs are unique across tenants, and case does not matter. It returns
+// ErrNotFound if there is no such call.
 func ReadCall(ctx context.Context, store *sqlite.Store, id string) (CallInfo, error) {
-	list, err := readCalls(ctx, store, callColumns+"c.result FROM call c"+callJoins+"WHERE c.ulid = ?", calls.NormalizeID(id))
+	list, err := readCalls(ctx, store, callColumns+"c.result FROM call c"+callJoins+"WHERE c.ulid = ?",
+		calls.NormalizeID(id))
 	if err != nil {
 		return CallInfo{}, err
 	}
@@ -110,8 +146,9 @@ func ReadCall(ctx context.Context, store *sqlite.Store, id string) (CallInfo, er
 func readCalls(ctx context.Context, store *sqlite.Store, query string, args ...any) (list []CallInfo, err error) {
 	err = sqlite.EachRow(ctx, store, "list calls", query, args, func(rows *sql.Rows) error {
 		var c CallInfo
-		err := rows.Scan(&c.Row, &c.ID, &c.Tenant, &c.Run, &c.Agent, &c.Branch, &c.Step, &c.CallID, &c.Tool, (*[]byte)(&c.Args), &c.Status, &c.Outcome, &c.Error, &c.Attempts,
-			&c.Approved, &c.Undone, &c.Replayed, &c.WaitsFor, &c.Correlation, &c.CreatedUS, &c.UpdatedUS, (*[]byte)(&c.Result))
+		err := rows.Scan(&c.Row, &c.ID, &c.Tenant, &c.Run, &c.Agent, &c.Branch, &c.Step, &c.CallID, &c.Tool,
+			(*[]byte)(&c.Args), &c.Status, &c.Outcome, &c.Error, &c.Attempts, &c.Approved, &c.Undone, &c.Replayed,
+			&c.WaitsFor, &c.Correlation, &c.CreatedUS, &c.UpdatedUS, (*[]byte)(&c.Result))
 		list = append(list, c)
 		return err
 	})
@@ -121,5 +158,6 @@ func readCalls(ctx context.Context, store *sqlite.Store, query string, args ...a
 // CallsOfStep lists the calls that one step of any branch has requested, in order and without their results.
 func CallsOfStep(ctx context.Context, store *sqlite.Store, branch string, step int64) ([]CallInfo, error) {
 	return readCalls(ctx, store, callColumns+"NULL FROM call c"+callJoins+
-		"WHERE c.run = (SELECT run FROM branch WHERE ulid = ?1) AND c.step = ?2 AND b.ulid = ?1 ORDER BY c.id", branch, step)
+		"WHERE c.run = (SELECT run FROM branch WHERE ulid = ?1) AND c.step = ?2 AND b.ulid = ?1 ORDER BY c.id",
+		branch, step)
 }

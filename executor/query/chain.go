@@ -34,19 +34,21 @@ type RecordInfo struct {
 	Data                          []byte // set only by EffectsOf
 }
 
-// Chain returns the newest steps of a run's live lineage, at most limit, oldest first. It returns ErrNotFound if there is
-// no such run.
+// Chain returns the newest steps of a run's live lineage, at most limit, oldest first. It returns ErrNotFound if there
+// is no such run.
 func Chain(ctx context.Context, store *sqlite.Store, tenant, run string, limit int) ([]Link, error) {
 	tx, err := store.Reader().BeginTx(ctx, nil)
 	if err != nil {
 		return nil, fmt.Errorf("read chain of run %s: %w", run, err)
 	}
 	defer tx.Rollback()
+
 	steps, err := readSteps(ctx, tx, tenant, run, 0, limit)
 	if err != nil {
 		return nil, err
 	}
 	slices.Reverse(steps)
+
 	list := make([]Link, len(steps))
 	for i, s := range steps {
 		list[i] = Link{StepInfo: s, Live: true}
@@ -54,6 +56,7 @@ func Chain(ctx context.Context, store *sqlite.Store, tenant, run string, limit i
 			return nil, fmt.Errorf("read step %d of run %s: %w", s.Step, run, err)
 		}
 	}
+
 	return list, nil
 }
 
@@ -81,9 +84,18 @@ func (l *Link) readEffects(ctx context.Context, store *sqlite.Store, tx *sqlite.
 	}
 	if err == nil {
 		err = tx.QueryRowContext(ctx, `WITH RECURSIVE up (id, parent, fork_step, last) AS (
-			SELECT l.id, l.parent, l.fork_step, l.head_step FROM branch b JOIN run r ON r.id = b.run JOIN branch l ON l.id = r.live WHERE b.id = ?1
-			UNION ALL SELECT p.id, p.parent, p.fork_step, u.fork_step FROM up u JOIN branch p ON p.id = u.parent)
-			SELECT EXISTS (SELECT 1 FROM up WHERE id = ?1 AND last >= ?2)`, l.branch, step).Scan(&l.Live)
+				SELECT l.id, l.parent, l.fork_step, l.head_step
+				FROM branch b
+				JOIN run r ON r.id = b.run
+				JOIN branch l ON l.id = r.live
+				WHERE b.id = ?1
+				UNION ALL
+				SELECT p.id, p.parent, p.fork_step, u.fork_step
+				FROM up u
+				JOIN branch p ON p.id = u.parent
+			)
+			SELECT EXISTS (SELECT 1 FROM up WHERE id = ?1 AND last >= ?2)`,
+			l.branch, step).Scan(&l.Live)
 	}
 	if err == nil {
 		l.State, _, err = history.ReadState(tx.QueryContext(ctx, history.StateQuery, l.row)) //nolint:rowserrcheck // ReadState checks it
@@ -102,6 +114,7 @@ func (l *Link) read(ctx context.Context, store *sqlite.Store, tx sqlite.ReadTx, 
 		}
 		return scanInputs(store, rows)
 	}
+
 	if l.input != 0 {
 		in, err := inputs("WHERE i.id = ?3", l.input)
 		if err != nil {
@@ -111,33 +124,61 @@ func (l *Link) read(ctx context.Context, store *sqlite.Store, tx sqlite.ReadTx, 
 			l.In = &in[0]
 		}
 	}
+
 	var err error
 	if l.Commands, err = inputs("WHERE i.created_branch = ?3 AND i.created_step = ?4 ORDER BY i.id", l.branch, l.Step); err != nil {
 		return err
 	}
+
 	rows, err := tx.QueryContext(ctx, stepRecordsQuery, l.branch, l.LSN, l.Step, data)
 	if err != nil {
 		return err
 	}
 	defer rows.Close()
+
 	for rows.Next() {
 		var r RecordInfo
-		if err := rows.Scan(&r.LSN, &r.Kind, &r.Type, &r.Subject, &r.Destination, &r.Run, &r.InputID, &r.State, &r.Correlation, &r.Causation, &r.Trace, &r.Data); err != nil {
+		if err := rows.Scan(&r.LSN, &r.Kind, &r.Type, &r.Subject, &r.Destination, &r.Run, &r.InputID, &r.State,
+			&r.Correlation, &r.Causation, &r.Trace, &r.Data); err != nil {
 			return err
 		}
 		l.Records = append(l.Records, r)
 	}
+
 	return rows.Err()
 }
 
 // stepRecordsQuery lists the records of step ?3 of branch ?1, which end at LSN ?2. It walks back from the next indexed
-// record, or from the newest, to the previous step. Runtime records appended after the step's checkpoint are above ?2 and
-// are left out.
+// record, or from the newest, to the previous step. Runtime records appended after the step's checkpoint are above ?2
+// and are left out.
 const stepRecordsQuery = `WITH RECURSIVE walk (id, prev_id, lsn, step) AS (
-	SELECT id, prev_id, lsn, step FROM outbox WHERE id = COALESCE(
-		(SELECT id FROM outbox WHERE branch = ?1 AND lsn = (?2 + 15) / 16 * 16 AND lsn % 16 = 0),
-		(SELECT tail_id FROM branch WHERE id = ?1 AND head_lsn < (?2 + 15) / 16 * 16))
-	UNION ALL SELECT o.id, o.prev_id, o.lsn, o.step FROM walk w JOIN outbox o ON o.id = w.prev_id WHERE w.lsn > ?2 OR w.step = ?3)
-	SELECT o.lsn, v.kind, o.type, COALESCE(o.subject, ''), v.destination, COALESCE(o.to_run, ''), COALESCE(o.input_id, ''), v.state,
-	COALESCE(o.correlation, ''), COALESCE(o.causation, ''), COALESCE(o.trace, ''), iif(?4, o.data, NULL)
-	FROM walk w JOIN outbox o ON o.id = w.id JOIN record_state v ON v.id = o.id WHERE w.lsn <= ?2 AND w.step = ?3 ORDER BY o.lsn`
+		SELECT id, prev_id, lsn, step
+		FROM outbox
+		WHERE id = COALESCE(
+			(SELECT id FROM outbox WHERE branch = ?1 AND lsn = (?2 + 15) / 16 * 16 AND lsn % 16 = 0),
+			(SELECT tail_id FROM branch WHERE id = ?1 AND head_lsn < (?2 + 15) / 16 * 16)
+		)
+		UNION ALL
+		SELECT o.id, o.prev_id, o.lsn, o.step
+		FROM walk w
+		JOIN outbox o ON o.id = w.prev_id
+		WHERE w.lsn > ?2 OR w.step = ?3
+	)
+	SELECT
+		o.lsn,
+		v.kind,
+		o.type,
+		COALESCE(o.subject, ''),
+		v.destination,
+		COALESCE(o.to_run, ''),
+		COALESCE(o.input_id, ''),
+		v.state,
+		COALESCE(o.correlation, ''),
+		COALESCE(o.causation, ''),
+		COALESCE(o.trace, ''),
+		iif(?4, o.data, NULL)
+	FROM walk w
+	JOIN outbox o ON o.id = w.id
+	JOIN record_state v ON v.id = o.id
+	WHERE w.lsn <= ?2 AND w.step = ?3
+	ORDER BY o.lsn`

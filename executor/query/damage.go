@@ -18,8 +18,8 @@ type DamagedRun struct {
 	Cause               string
 }
 
-// DamagedRuns reads the state of every run that has not ended, and lists those that are damaged. If ctx ends, it returns the
-// runs found so far, with the context's error.
+// DamagedRuns reads the state of every run that has not ended, and lists those that are damaged. If ctx ends, it
+// returns the runs found so far, with the context's error.
 func DamagedRuns(ctx context.Context, store *sqlite.Store) (list []DamagedRun, err error) {
 	type place struct {
 		DamagedRun
@@ -27,22 +27,42 @@ func DamagedRuns(ctx context.Context, store *sqlite.Store) (list []DamagedRun, e
 	}
 	for after := int64(0); ; {
 		var page []place
-		err := sqlite.EachRow(ctx, store, "list runs", `SELECT r.id, r.tenant, r.name, b.ulid, b.head_step, b.id, b.head_id, r.oldest FROM run r JOIN branch b ON b.id = r.live
-			WHERE r.id > ? AND r.name <> ? AND r.status NOT IN ('done', 'failed') ORDER BY r.id LIMIT 256`, []any{after, record.NodeRun}, func(rows *sql.Rows) error {
-			page = append(page, place{})
-			p := &page[len(page)-1]
-			return rows.Scan(&p.run, &p.Tenant, &p.Run, &p.Branch, &p.Step, &p.live, &p.head, &p.oldest)
-		})
+		err := sqlite.EachRow(ctx, store, "list runs", `SELECT
+				r.id,
+				r.tenant,
+				r.name,
+				b.ulid,
+				b.head_step,
+				b.id,
+				b.head_id,
+				r.oldest
+			FROM run r
+			JOIN branch b ON b.id = r.live
+			WHERE r.id > ? AND r.name <> ? AND r.status NOT IN ('done', 'failed')
+			ORDER BY r.id
+			LIMIT 256`,
+			[]any{after, record.NodeRun}, func(rows *sql.Rows) error {
+				page = append(page, place{})
+				p := &page[len(page)-1]
+				return rows.Scan(&p.run, &p.Tenant, &p.Run, &p.Branch, &p.Step, &p.live, &p.head, &p.oldest)
+			})
 		if err != nil || len(page) == 0 {
 			return list, err
 		}
+
 		for _, p := range page {
 			after = p.run
 			err := history.CheckState(ctx, store, p.head)
 			if sqlite.IsDamage(err) {
 				p.Cause = err.Error()
 				var current bool // otherwise the run has moved on, and retention may have deleted the state
-				err = store.Get(ctx, `SELECT EXISTS (SELECT 1 FROM run r JOIN branch b ON b.id = r.live WHERE r.id = ? AND b.head_id = ?)`, []any{p.run, p.head}, &current)
+				err = store.Get(ctx, `SELECT EXISTS (
+						SELECT 1
+						FROM run r
+						JOIN branch b ON b.id = r.live
+						WHERE r.id = ? AND b.head_id = ?
+					)`,
+					[]any{p.run, p.head}, &current)
 				if err == nil && current {
 					if p.Readable, err = history.LastReadable(ctx, store, p.live, p.Step, p.oldest); err != nil {
 						p.Readable = -1

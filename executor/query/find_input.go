@@ -16,25 +16,73 @@ import (
 // tenant, the run and the ID. They search pending inputs, then ended ones, then the run's checkpoints from the newest
 // (CROSS JOIN fixes that order), and stop at the first match. An index on IDs would slow down every insert.
 //
-// Handed-over inputs are not searched: there can be any number of them, and their IDs are remembered. Neither are commands
-// that another run cancelled.
+// Handed-over inputs are not searched: there can be any number of them, and their IDs are remembered. Neither are
+// commands that another run cancelled.
 var findQueries = []string{
-	`SELECT id FROM inbox i WHERE i.run = (` + runID + `) AND ` + inbox.PendingSQL + ` AND i.input_id = ?3 ORDER BY i.id DESC LIMIT 1`,
-	`SELECT id FROM main.inbox i INDEXED BY inbox_stray WHERE i.run IS NULL AND ` + inbox.PendingSQL + ` AND i.tenant = ?1 AND i.run_name = ?2 AND i.input_id = ?3 ORDER BY i.id DESC LIMIT 1`,
-	`SELECT id FROM inbox i WHERE i.run = (` + runID + `) AND i.outcome IN ('dead', 'dropped') AND i.input_id = ?3 ORDER BY i.id DESC LIMIT 1`,
-	`SELECT input FROM (WITH RECURSIVE walk (prev_id, input) AS (
-		SELECT * FROM (SELECT c.prev_id, c.input FROM branch b JOIN checkpoint c ON c.id = b.head_id AND c.branch = b.id WHERE b.run = (` + runID + `) ORDER BY b.gen DESC)
-		UNION ALL SELECT c.prev_id, c.input FROM walk w JOIN checkpoint c ON c.id = w.prev_id) SELECT input FROM walk) w CROSS JOIN inbox i ON i.id = w.input
-		WHERE i.input_id = ?3 LIMIT 1`,
-	`SELECT i.id FROM main.inbox i INDEXED BY inbox_ended WHERE i.run IS NULL AND i.outcome IN ('dead', 'dropped')
-		AND i.tenant = ?1 AND i.run_name = ?2 AND i.input_id = ?3 ORDER BY i.id DESC LIMIT 1`,
-	`SELECT i.id FROM main.inbox i INDEXED BY inbox_cancelled WHERE i.cancelled_branch IN (SELECT id FROM branch WHERE run = (` + runID + `)) AND i.run = (` + runID + `) AND i.input_id = ?3 ORDER BY i.id DESC LIMIT 1`,
+	`SELECT id
+		FROM inbox i
+		WHERE i.run = (` + runID + `) AND ` + inbox.PendingSQL + ` AND i.input_id = ?3
+		ORDER BY i.id DESC
+		LIMIT 1`,
+
+	`SELECT id
+		FROM main.inbox i INDEXED BY inbox_stray
+		WHERE i.run IS NULL AND ` + inbox.PendingSQL + ` AND i.tenant = ?1 AND i.run_name = ?2 AND i.input_id = ?3
+		ORDER BY i.id DESC
+		LIMIT 1`,
+
+	`SELECT id
+		FROM inbox i
+		WHERE i.run = (` + runID + `) AND i.outcome IN ('dead', 'dropped') AND i.input_id = ?3
+		ORDER BY i.id DESC
+		LIMIT 1`,
+
+	`SELECT input
+		FROM (
+			WITH RECURSIVE walk (prev_id, input) AS (
+				SELECT *
+				FROM (
+					SELECT c.prev_id, c.input
+					FROM branch b
+					JOIN checkpoint c ON c.id = b.head_id AND c.branch = b.id
+					WHERE b.run = (` + runID + `)
+					ORDER BY b.gen DESC
+				)
+				UNION ALL
+				SELECT c.prev_id, c.input
+				FROM walk w
+				JOIN checkpoint c ON c.id = w.prev_id
+			)
+			SELECT input
+			FROM walk
+		) w
+		CROSS JOIN inbox i ON i.id = w.input
+		WHERE i.input_id = ?3
+		LIMIT 1`,
+
+	`SELECT i.id
+		FROM main.inbox i INDEXED BY inbox_ended
+		WHERE i.run IS NULL
+			AND i.outcome IN ('dead', 'dropped')
+			AND i.tenant = ?1
+			AND i.run_name = ?2
+			AND i.input_id = ?3
+		ORDER BY i.id DESC
+		LIMIT 1`,
+
+	`SELECT i.id
+		FROM main.inbox i INDEXED BY inbox_cancelled
+		WHERE i.cancelled_branch IN (SELECT id FROM branch WHERE run = (` + runID + `))
+			AND i.run = (` + runID + `)
+			AND i.input_id = ?3
+		ORDER BY i.id DESC
+		LIMIT 1`,
 }
 
 const runID = "SELECT id FROM run WHERE tenant = ?1 AND name = ?2 AND name <> '" + record.NodeRun + "'"
 
-// FindInput returns the input with the given ID in a run, including its data, or ErrNotFound. If dead letters with other
-// content share the ID, it returns the input that owns the ID.
+// FindInput returns the input with the given ID in a run, including its data, or ErrNotFound. If dead letters with
+// other content share the ID, it returns the input that owns the ID.
 func FindInput(ctx context.Context, store *sqlite.Store, tenant, run, id string) (InputInfo, error) {
 	run = record.ResolveRun(run)
 	row, err := findInputRow(ctx, store, tenant, run, id)
@@ -54,9 +102,11 @@ func findInputRow(ctx context.Context, store *sqlite.Store, tenant, run, id stri
 		return row, err
 	}
 	defer tx.Rollback()
+
 	err = tx.QueryRowContext(ctx, "SELECT input FROM seen WHERE tenant = ? AND run_name = ? AND input_id = ?", tenant, run, id).Scan(&row)
 	for i := 0; i < len(findQueries) && !row.Valid && (err == nil || errors.Is(err, sql.ErrNoRows)); i++ {
 		err = tx.QueryRowContext(ctx, findQueries[i], tenant, run, id).Scan(&row)
 	}
+
 	return row, err
 }

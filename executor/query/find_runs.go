@@ -38,18 +38,20 @@ type RunPage struct {
 	LastTenant, LastRun string // where the next page continues; set only if More is true
 }
 
-// FindRuns lists the runs that match a filter, ordered by tenant and name. The statuses paused and failed have an index, so
-// only their last page is short. With any other filter, one call examines at most 5,000 runs. FindRuns returns ErrInvalid for
-// an unknown status or a negative limit.
+// FindRuns lists the runs that match a filter, ordered by tenant and name. The statuses paused and failed have an
+// index, so only their last page is short. With any other filter, one call examines at most 5,000 runs. FindRuns
+// returns ErrInvalid for an unknown status or a negative limit.
 func FindRuns(ctx context.Context, store *sqlite.Store, f RunFilter) (page RunPage, err error) {
 	switch {
 	case f.Status != "" && !slices.Contains(RunStatuses, f.Status):
-		return RunPage{}, fmt.Errorf("%w status %q: must be one of %s", validate.ErrInvalid, f.Status, strings.Join(RunStatuses, ", "))
+		return RunPage{}, fmt.Errorf("%w status %q: must be one of %s",
+			validate.ErrInvalid, f.Status, strings.Join(RunStatuses, ", "))
 	case f.Limit < 0:
 		return RunPage{}, fmt.Errorf("%w limit: %d is negative", validate.ErrInvalid, f.Limit)
 	case f.Limit == 0:
 		return RunPage{}, nil
 	}
+
 	err = store.Snapshot(ctx, func(tx *sqlite.Snapshot) (err error) {
 		page, err = f.readPage(ctx, store, tx, maxExaminedRuns)
 		return err
@@ -82,8 +84,16 @@ func (f *RunFilter) candidatesSQL() string {
 
 // pageSQL selects the first ?5 matches among ?4 candidates. It computes the costly columns of RunInfo only for those.
 func (f *RunFilter) pageSQL() string {
-	return runQuery + ` WHERE r.id IN (SELECT id FROM (SELECT r.id, r.tenant, r.name, r.agent, ` + runStatusSQL + ` AS status ` + f.candidatesSQL() + ` LIMIT ?4)
-		WHERE ?6 IN ('', agent) AND ?7 IN ('', status) AND (instr(lower(name), lower(?8)) OR name = ?9) ORDER BY tenant, name LIMIT ?5)
+	return runQuery + `
+		WHERE r.id IN (
+			SELECT id
+			FROM (SELECT r.id, r.tenant, r.name, r.agent, ` + runStatusSQL + ` AS status
+				` + f.candidatesSQL() + `
+				LIMIT ?4)
+			WHERE ?6 IN ('', agent) AND ?7 IN ('', status) AND (instr(lower(name), lower(?8)) OR name = ?9)
+			ORDER BY tenant, name
+			LIMIT ?5
+		)
 		ORDER BY +r.tenant, r.name`
 }
 
@@ -92,18 +102,23 @@ func (f *RunFilter) lastExaminedSQL() string {
 	return "SELECT r.tenant, r.name " + f.candidatesSQL() + " LIMIT 2 OFFSET ?4 - 1"
 }
 
-func (f *RunFilter) readPage(ctx context.Context, store *sqlite.Store, tx *sqlite.Snapshot, examine int) (page RunPage, err error) {
+func (f *RunFilter) readPage(
+	ctx context.Context, store *sqlite.Store, tx *sqlite.Snapshot, examine int,
+) (page RunPage, err error) {
 	if f.indexed() {
 		examine = math.MaxInt
 	}
+
 	args := []any{f.Tenant, f.AfterTenant, f.AfterRun, examine}
-	rows, err := tx.QueryContext(ctx, f.pageSQL(), append(args, min(f.Limit, math.MaxInt-1)+1, f.Agent, f.Status, f.namePart(), record.RunName(f.Search))...)
+	rows, err := tx.QueryContext(ctx, f.pageSQL(),
+		append(args, min(f.Limit, math.MaxInt-1)+1, f.Agent, f.Status, f.namePart(), record.RunName(f.Search))...)
 	if err != nil {
 		return RunPage{}, err
 	}
 	if page.Runs, err = scanRuns(store, rows); err != nil {
 		return RunPage{}, err
 	}
+
 	if len(page.Runs) > f.Limit {
 		last := page.Runs[f.Limit-1]
 		return RunPage{Runs: page.Runs[:f.Limit], More: true, LastTenant: last.Tenant, LastRun: last.Run}, nil
@@ -111,6 +126,7 @@ func (f *RunFilter) readPage(ctx context.Context, store *sqlite.Store, tx *sqlit
 	if f.indexed() {
 		return page, nil
 	}
+
 	if rows, err = tx.QueryContext(ctx, f.lastExaminedSQL(), args...); err != nil {
 		return RunPage{}, err
 	}
@@ -120,6 +136,7 @@ func (f *RunFilter) readPage(ctx context.Context, store *sqlite.Store, tx *sqlit
 // continueAfter sets More and the position from the rows of lastExaminedSQL, unless every run has been examined.
 func (p *RunPage) continueAfter(rows *sql.Rows) error {
 	defer rows.Close()
+
 	var tenant, run string
 	if rows.Next() {
 		if err := rows.Scan(&tenant, &run); err != nil {

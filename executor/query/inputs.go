@@ -29,31 +29,36 @@ const (
 )
 
 // InputStates lists all states of an input, live states first.
-var InputStates = []string{InputWaiting, InputPending, InputRunning, InputPaused, InputUnhosted, InputElsewhere,
-	InputConsumed, InputCancelled, InputDead, InputHanded, InputDropped}
+var InputStates = []string{
+	InputWaiting, InputPending, InputRunning, InputPaused, InputUnhosted, InputElsewhere,
+	InputConsumed, InputCancelled, InputDead, InputHanded, InputDropped,
+}
 
 // LiveStates is the number of live states at the start of InputStates.
 const LiveStates = 6
 
 // InputInfo is an input as an operator sees it.
 type InputInfo struct {
-	Row                           int64 // inbox.id: in order of arrival, unique in this database
-	Tenant, Run, Agent            string
-	Node                          string // an explicit @node, or the destination of an input that is elsewhere or handed over
-	ID, Type, Source              string
-	State                         string // one of InputStates
-	ArrivedUS                     int64
-	DueUS, NextUS, ExpiresUS      int64 // wall clock; 0: none
-	Attempts, Hops                int64
-	LastError                     string
-	Reason                        string // why the input ended, or what blocks a live input other than its position in the queue
+	Row                int64 // inbox.id: in order of arrival, unique in this database
+	Tenant, Run, Agent string
+	// Node is an explicit @node, or the destination of an input that is elsewhere or handed over.
+	Node                     string
+	ID, Type, Source         string
+	State                    string // one of InputStates
+	ArrivedUS                int64
+	DueUS, NextUS, ExpiresUS int64 // wall clock; 0: none
+	Attempts, Hops           int64
+	LastError                string
+	// Reason is why the input ended, or what blocks a live input other than its position in the queue.
+	Reason                        string
 	Branch                        string // where it was consumed, or cancelled
 	Step                          int64
 	EndedUS                       int64 // 0 if the input is live, consumed or cancelled
 	Correlation, Causation, Trace string
 	Data                          []byte // as received; nil unless requested
-	Attributes                    string // JSON object with a CloudEvent's subject, time and extensions; "" unless the data is requested
-	RunStatus                     string // run.status; "": there is no such run here
+	// Attributes is a JSON object with a CloudEvent's subject, time and extensions; "" unless the data is requested.
+	Attributes string
+	RunStatus  string // run.status; "": there is no such run here
 
 	steadyDueUS int64
 }
@@ -64,28 +69,57 @@ type InputPosition struct{ SteadyDueUS, Row int64 }
 // Position returns the value of InputFilter.From that continues a list after this input.
 func (in *InputInfo) Position() InputPosition { return InputPosition{in.steadyDueUS, in.Row} }
 
-// inputQuery selects the fields of InputInfo. ?1 is steady time, and ?2 requests the data. Callers append a WHERE clause on
-// i.
-const inputQuery = `SELECT i.id, i.tenant, i.run_name, i.agent, COALESCE(i.node, t.node, ''), i.input_id, i.type, i.source, ` + inbox.StateSQL + `,
-	i.arrived_us, i.due_us, COALESCE(i.next_us, 0), COALESCE(i.expires_us, 0), iif(r.claim_input = i.id, max(r.attempts, i.attempts), i.attempts), i.hops,
-	COALESCE(i.last_error, ''), COALESCE(i.reason, ''), COALESCE(b.ulid, ''), COALESCE(i.consumed_step, i.cancelled_step, 0), COALESCE(i.ended_us, 0),
-	COALESCE(i.correlation, ''), COALESCE(i.causation, ''), COALESCE(i.trace, ''), iif(?2, i.data, NULL), COALESCE(r.status, ''), COALESCE(r.claim_input, 0),
-	iif(t.best_effort, COALESCE(l.last_error, ''), ''), iif(t.best_effort, COALESCE(l.next_us, 0), 0), COALESCE(iif(?2, i.attributes, NULL), '')
-	FROM inbox i LEFT JOIN branch b ON b.id = COALESCE(i.consumed_branch, i.cancelled_branch) LEFT JOIN relay_lease l ON l.id = 1` + inbox.StateJoinsSQL
+// inputQuery selects the fields of InputInfo. ?1 is steady time, and ?2 requests the data. Callers append a WHERE
+// clause on i.
+const inputQuery = `SELECT
+		i.id,
+		i.tenant,
+		i.run_name,
+		i.agent,
+		COALESCE(i.node, t.node, ''),
+		i.input_id,
+		i.type,
+		i.source,
+		` + inbox.StateSQL + `,
+		i.arrived_us,
+		i.due_us,
+		COALESCE(i.next_us, 0),
+		COALESCE(i.expires_us, 0),
+		iif(r.claim_input = i.id, max(r.attempts, i.attempts), i.attempts),
+		i.hops,
+		COALESCE(i.last_error, ''),
+		COALESCE(i.reason, ''),
+		COALESCE(b.ulid, ''),
+		COALESCE(i.consumed_step, i.cancelled_step, 0),
+		COALESCE(i.ended_us, 0),
+		COALESCE(i.correlation, ''),
+		COALESCE(i.causation, ''),
+		COALESCE(i.trace, ''),
+		iif(?2, i.data, NULL),
+		COALESCE(r.status, ''),
+		COALESCE(r.claim_input, 0),
+		iif(t.best_effort, COALESCE(l.last_error, ''), ''),
+		iif(t.best_effort, COALESCE(l.next_us, 0), 0),
+		COALESCE(iif(?2, i.attributes, NULL), '')
+	FROM inbox i
+	LEFT JOIN branch b ON b.id = COALESCE(i.consumed_branch, i.cancelled_branch)
+	LEFT JOIN relay_lease l ON l.id = 1` + inbox.StateJoinsSQL
 
 func scanInputs(store *sqlite.Store, rows *sql.Rows) (list []InputInfo, err error) {
 	defer rows.Close()
+
 	now := store.Wall(store.SteadyUS())
 	for rows.Next() {
 		var in InputInfo
 		var inFlight, reconnectUS int64
 		var relayError string // for a best-effort route, why the relay is disconnected; it retries at reconnectUS
 		if err := rows.Scan(&in.Row, &in.Tenant, &in.Run, &in.Agent, &in.Node, &in.ID, &in.Type, &in.Source, &in.State,
-			&in.ArrivedUS, &in.DueUS, &in.NextUS, &in.ExpiresUS, &in.Attempts, &in.Hops, &in.LastError, &in.Reason, &in.Branch, &in.Step, &in.EndedUS,
-			&in.Correlation, &in.Causation, &in.Trace, &in.Data, &in.RunStatus, &inFlight,
-			&relayError, &reconnectUS, &in.Attributes); err != nil {
+			&in.ArrivedUS, &in.DueUS, &in.NextUS, &in.ExpiresUS, &in.Attempts, &in.Hops, &in.LastError, &in.Reason,
+			&in.Branch, &in.Step, &in.EndedUS, &in.Correlation, &in.Causation, &in.Trace, &in.Data,
+			&in.RunStatus, &inFlight, &relayError, &reconnectUS, &in.Attributes); err != nil {
 			return nil, err
 		}
+
 		in.steadyDueUS = in.DueUS
 		for _, us := range []*int64{&in.DueUS, &in.NextUS, &in.ExpiresUS} {
 			if *us != 0 {
@@ -98,6 +132,7 @@ func scanInputs(store *sqlite.Store, rows *sql.Rows) (list []InputInfo, err erro
 		if in.NextUS <= now { // the retry time has passed, so it no longer delays the input
 			in.NextUS = 0
 		}
+
 		switch {
 		case in.Reason == "":
 			in.Reason = in.waitsFor(inFlight, relayError)
@@ -106,6 +141,7 @@ func scanInputs(store *sqlite.Store, rows *sql.Rows) (list []InputInfo, err erro
 		}
 		list = append(list, in)
 	}
+
 	return list, rows.Err()
 }
 
@@ -114,6 +150,7 @@ func (in *InputInfo) waitsFor(inFlight int64, relayError string) string {
 	if in.RunOver() {
 		return "its run is " + in.RunStatus
 	}
+
 	switch in.State {
 	case InputPending:
 		switch {
@@ -130,6 +167,7 @@ func (in *InputInfo) waitsFor(inFlight int64, relayError string) string {
 		}
 		return "routed to node " + in.Node
 	}
+
 	return ""
 }
 
@@ -162,17 +200,19 @@ func (f InputFilter) validate() error {
 }
 
 // Inputs lists at most f.Limit inputs, ordered by due time and then by arrival, and reports whether there are more.
-// Consumed inputs are read only if f.States includes them, which requires f.Run. Errors: ErrInvalid, ErrNotFound (f.After
-// is not an input).
+// Consumed inputs are read only if f.States includes them, which requires f.Run. Errors: ErrInvalid, ErrNotFound
+// (f.After is not an input).
 func Inputs(ctx context.Context, store *sqlite.Store, f InputFilter) (list []InputInfo, more bool, err error) {
 	if err := f.validate(); err != nil {
 		return nil, false, err
 	}
+
 	tx, err := store.Reader().BeginTx(ctx, nil)
 	if err != nil {
 		return nil, false, fmt.Errorf("list inputs: %w", err)
 	}
 	defer tx.Rollback()
+
 	if f.After != 0 {
 		f.From.Row = f.After
 		err := tx.QueryRowContext(ctx, "SELECT due_us FROM inbox WHERE id = ?", f.After).Scan(&f.From.SteadyDueUS)
@@ -183,25 +223,29 @@ func Inputs(ctx context.Context, store *sqlite.Store, f InputFilter) (list []Inp
 			return nil, false, fmt.Errorf("list inputs: %w", err)
 		}
 	}
+
 	// Choose the page by small columns, so that data is read only for the rows returned.
 	chosen, args := f.query()
 	rows, err := tx.QueryContext(ctx, inputQuery+"WHERE i.id IN ("+chosen+") ORDER BY i.due_us, i.id",
-		append([]any{store.SteadyUS(), f.Data, f.Tenant, f.Run, f.Agent, f.From.SteadyDueUS, f.From.Row, f.Limit + 1}, args...)...)
+		append([]any{
+			store.SteadyUS(), f.Data, f.Tenant, f.Run, f.Agent, f.From.SteadyDueUS, f.From.Row, f.Limit + 1,
+		}, args...)...)
 	if err != nil {
 		return nil, false, fmt.Errorf("list inputs: %w", err)
 	}
 	if list, err = scanInputs(store, rows); err != nil {
 		return nil, false, fmt.Errorf("list inputs: %w", err)
 	}
+
 	if more = len(list) > f.Limit; more {
 		list = list[:f.Limit]
 	}
 	return list, more, nil
 }
 
-// query selects the row IDs of one page. Parameters: ?1 steady time, ?3 tenant, ?4 run, ?5 agent, ?6 and ?7 the due time
-// and row that precede the page, ?8 the limit, and the states from ?9. Partial indexes keep it from reading inputs in
-// unrelated states.
+// query selects the row IDs of one page. Parameters: ?1 steady time, ?3 tenant, ?4 run, ?5 agent, ?6 and ?7 the due
+// time and row that precede the page, ?8 the limit, and the states from ?9. Partial indexes keep it from reading inputs
+// in unrelated states.
 func (f InputFilter) query() (query string, states []any) {
 	wants := func(some ...string) bool {
 		return slices.ContainsFunc(some, func(s string) bool { return slices.Contains(f.States, s) })
@@ -210,6 +254,7 @@ func (f InputFilter) query() (query string, states []any) {
 	if f.Tenant != "" {
 		runs, tenant = "(SELECT id FROM run WHERE tenant = ?3 AND name = ?4)", " AND i.tenant = ?3"
 	}
+
 	var from []string
 	add := func(index, where string) {
 		if f.Run == "" {
@@ -220,14 +265,20 @@ func (f InputFilter) query() (query string, states []any) {
 	}
 	addUnassigned := func(index, where string) { // these inputs have only the name of a run
 		if f.Run != "" {
-			from = append(from, `SELECT i.id FROM main.inbox i INDEXED BY `+index+` WHERE `+where+` AND i.run IS NULL AND i.run_name = ?4`+tenant)
+			from = append(from, `SELECT i.id
+				FROM main.inbox i INDEXED BY `+index+`
+				WHERE `+where+` AND i.run IS NULL AND i.run_name = ?4`+tenant)
 		}
 	}
+
 	if wants(InputStates[:LiveStates]...) {
 		add("inbox_pending", inbox.PendingSQL)
 		addUnassigned("inbox_stray", inbox.PendingSQL)
 	}
-	ended := slices.DeleteFunc([]string{InputDead, InputHanded, InputDropped}, func(s string) bool { return !slices.Contains(f.States, s) })
+
+	ended := slices.DeleteFunc([]string{InputDead, InputHanded, InputDropped}, func(s string) bool {
+		return !slices.Contains(f.States, s)
+	})
 	if i := slices.Index(ended, InputDead); i >= 0 && f.Run == "" {
 		ended = slices.Delete(ended, i, i+1)
 		add("inbox_dead", "i.outcome = 'dead'"+tenant)
@@ -237,23 +288,47 @@ func (f InputFilter) query() (query string, states []any) {
 		add("inbox_ended", outcomes)
 		addUnassigned("inbox_ended", outcomes)
 	}
+
 	if wants(InputCancelled) {
 		add("inbox_cancelled", "i.cancelled_branch IS NOT NULL")
 		addUnassigned("inbox_cancelled", "i.cancelled_branch IS NOT NULL")
 	}
+
 	if wants(InputConsumed) {
-		from = append(from, `SELECT DISTINCT input AS id FROM (WITH RECURSIVE walk (prev_id, input) AS (
-			SELECT c.prev_id, c.input FROM branch b JOIN checkpoint c ON c.id = b.head_id AND c.branch = b.id WHERE b.run IN `+runs+`
-			UNION ALL SELECT c.prev_id, c.input FROM walk w JOIN checkpoint c ON c.id = w.prev_id) SELECT input FROM walk WHERE input IS NOT NULL)`)
+		from = append(from, `SELECT DISTINCT input AS id
+			FROM (
+				WITH RECURSIVE walk (prev_id, input) AS (
+					SELECT c.prev_id, c.input
+					FROM branch b
+					JOIN checkpoint c ON c.id = b.head_id AND c.branch = b.id
+					WHERE b.run IN `+runs+`
+					UNION ALL
+					SELECT c.prev_id, c.input
+					FROM walk w
+					JOIN checkpoint c ON c.id = w.prev_id
+				)
+				SELECT input
+				FROM walk
+				WHERE input IS NOT NULL
+			)`)
 	}
+
 	placeholders := make([]string, len(f.States))
 	for i, s := range f.States {
 		placeholders[i] = fmt.Sprint("?", 9+i)
 		states = append(states, s)
 	}
-	return `SELECT i.id FROM (` + strings.Join(from, ` UNION `) + `) x JOIN inbox i ON i.id = x.id` + inbox.StateJoinsSQL + `
-		WHERE (?3 = '' OR i.tenant = ?3) AND (?5 = '' OR i.agent = ?5) AND (i.due_us, i.id) > (?6, ?7)
-		AND ` + inbox.StateSQL + ` IN (` + strings.Join(placeholders, `, `) + `) ORDER BY i.due_us, i.id LIMIT ?8`, states
+
+	return `SELECT i.id
+		FROM (` + strings.Join(from, ` UNION `) + `) x
+		JOIN inbox i ON i.id = x.id` + inbox.StateJoinsSQL + `
+		WHERE (?3 = '' OR i.tenant = ?3)
+			AND (?5 = '' OR i.agent = ?5)
+			AND (i.due_us, i.id) > (?6, ?7)
+			AND ` + inbox.StateSQL + ` IN (` + strings.Join(placeholders, `, `) + `)
+		ORDER BY i.due_us, i.id
+		LIMIT ?8`,
+		states
 }
 
 // ReadInput returns the input with the given Row, including its data, or ErrNotFound.

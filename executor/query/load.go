@@ -21,41 +21,85 @@ type Load struct {
 }
 
 // loadSQL reads only partial indexes of waiting work. ?1 is steady time.
-const loadSQL = `SELECT inputs.due, inputs.total - inputs.due, scheduled.due + claimed.total - claimed.in_flight, claimed.in_flight, scheduled.retrying,
-	(SELECT count(*) FROM main.run INDEXED BY run_unhosted WHERE status = 'unhosted')
-	FROM (SELECT count(*) AS total, count(*) FILTER (WHERE i.due_us <= ?1) AS due FROM main.inbox i INDEXED BY inbox_pending WHERE ` + inbox.PendingSQL + `) inputs,
-	(SELECT count(*) FILTER (WHERE status = 'ready' OR wake_us <= ?1) AS due,
-		count(*) FILTER (WHERE status = 'waiting' AND wake_us > ?1 AND last_error IS NOT NULL) AS retrying
-		FROM main.run INDEXED BY run_wake WHERE status IN ('ready', 'waiting')) scheduled,
-	(SELECT count(*) AS total, count(claim_alone) AS in_flight FROM main.run INDEXED BY run_running WHERE status = 'running') claimed`
+const loadSQL = `SELECT
+		inputs.due,
+		inputs.total - inputs.due,
+		scheduled.due + claimed.total - claimed.in_flight,
+		claimed.in_flight,
+		scheduled.retrying,
+		(SELECT count(*) FROM main.run INDEXED BY run_unhosted WHERE status = 'unhosted')
+	FROM
+		(
+			SELECT count(*) AS total, count(*) FILTER (WHERE i.due_us <= ?1) AS due
+			FROM main.inbox i INDEXED BY inbox_pending
+			WHERE ` + inbox.PendingSQL + `
+		) inputs,
+		(
+			SELECT
+				count(*) FILTER (WHERE status = 'ready' OR wake_us <= ?1) AS due,
+				count(*) FILTER (WHERE status = 'waiting' AND wake_us > ?1 AND last_error IS NOT NULL) AS retrying
+			FROM main.run INDEXED BY run_wake
+			WHERE status IN ('ready', 'waiting')
+		) scheduled,
+		(
+			SELECT count(*) AS total, count(claim_alone) AS in_flight
+			FROM main.run INDEXED BY run_running
+			WHERE status = 'running'
+		) claimed`
 
 // ReadLoad counts the waiting work in one snapshot. Its cost grows with that work, and not with the history.
 func ReadLoad(ctx context.Context, store *sqlite.Store) (l Load, err error) {
-	if err := store.Get(ctx, loadSQL, []any{store.SteadyUS()}, &l.Due, &l.Timers, &l.Ready, &l.Running, &l.Retrying, &l.Unhosted); err != nil {
+	if err := store.Get(ctx, loadSQL, []any{store.SteadyUS()},
+		&l.Due, &l.Timers, &l.Ready, &l.Running, &l.Retrying, &l.Unhosted); err != nil {
 		return Load{}, fmt.Errorf("count waiting work: %w", err)
 	}
 	return l, nil
 }
 
 // runCountsSQL reads counters and partial indexes. Its first column is the number of all runs except the reserved ones.
-const runCountsSQL = withTenantsSQL + `SELECT COALESCE((SELECT seq FROM sqlite_sequence WHERE name = 'run'), 0) - removed_runs
-		- (SELECT count(*) FROM tenants t CROSS JOIN main.run r ON r.tenant = t.name AND r.name = '` + record.NodeRun + `'),
-	done_runs, failed_runs, scheduled.total - scheduled.ready, scheduled.ready + claimed.total - claimed.in_flight, claimed.in_flight,
-	(SELECT count(*) FROM main.run INDEXED BY run_stopped WHERE status = 'paused'),
-	(SELECT count(*) FROM main.run INDEXED BY run_unhosted WHERE status = 'unhosted')
+const runCountsSQL = withTenantsSQL + `SELECT
+		COALESCE((SELECT seq FROM sqlite_sequence WHERE name = 'run'), 0) - removed_runs - (
+			SELECT count(*)
+			FROM tenants t
+			CROSS JOIN main.run r ON r.tenant = t.name AND r.name = '` + record.NodeRun + `'
+		),
+		done_runs,
+		failed_runs,
+		scheduled.total - scheduled.ready,
+		scheduled.ready + claimed.total - claimed.in_flight,
+		claimed.in_flight,
+		(SELECT count(*) FROM main.run INDEXED BY run_stopped WHERE status = 'paused'),
+		(SELECT count(*) FROM main.run INDEXED BY run_unhosted WHERE status = 'unhosted')
 	FROM meta,
-	(SELECT count(*) AS total, count(*) FILTER (WHERE status = 'ready') AS ready FROM main.run INDEXED BY run_wake WHERE status IN ('ready', 'waiting')) scheduled,
-	(SELECT count(*) AS total, count(claim_alone) AS in_flight FROM main.run INDEXED BY run_running WHERE status = 'running') claimed
+		(
+			SELECT count(*) AS total, count(*) FILTER (WHERE status = 'ready') AS ready
+			FROM main.run INDEXED BY run_wake
+			WHERE status IN ('ready', 'waiting')
+		) scheduled,
+		(
+			SELECT count(*) AS total, count(claim_alone) AS in_flight
+			FROM main.run INDEXED BY run_running
+			WHERE status = 'running'
+		) claimed
 	WHERE meta.id = 1`
 
-// CountRuns returns the number of runs for every status, in one snapshot. A run that waits for an isolated retry counts as ready.
-// Idle, done and failed runs add nothing to the cost.
+// CountRuns returns the number of runs for every status, in one snapshot. A run that waits for an isolated retry counts
+// as ready. Idle, done and failed runs add nothing to the cost.
 func CountRuns(ctx context.Context, store *sqlite.Store) (map[string]int64, error) {
 	var all, done, failed, waiting, ready, running, paused, unhosted int64
 	if err := store.Get(ctx, runCountsSQL, nil, &all, &done, &failed, &waiting, &ready, &running, &paused, &unhosted); err != nil {
 		return nil, fmt.Errorf("count runs: %w", err)
 	}
-	counts := map[string]int64{"done": done, "failed": failed, "waiting": waiting, "ready": ready, "running": running, "paused": paused, "unhosted": unhosted}
+
+	counts := map[string]int64{
+		"done":     done,
+		"failed":   failed,
+		"waiting":  waiting,
+		"ready":    ready,
+		"running":  running,
+		"paused":   paused,
+		"unhosted": unhosted,
+	}
 	for _, n := range counts {
 		all -= n
 	}

@@ -14,31 +14,55 @@ import (
 // RunNames lists, in order, the names of a tenant's runs that begin with prefix. A non-empty agent limits them to that
 // agent's runs.
 func RunNames(ctx context.Context, store *sqlite.Store, tenant, agent, prefix string, limit int) ([]string, error) {
-	return names(ctx, store, `SELECT name FROM run WHERE tenant = ? AND name >= ? AND name < ? AND name <> ? AND ? IN ('', agent) ORDER BY name LIMIT ?`,
+	return names(ctx, store, `SELECT name
+		FROM run
+		WHERE tenant = ? AND name >= ? AND name < ? AND name <> ? AND ? IN ('', agent)
+		ORDER BY name
+		LIMIT ?`,
 		tenant, prefix, prefix+"~", record.NodeRun, agent, limit)
 }
 
 // RunNamesIn is RunNames for runs in one of the statuses.
-func RunNamesIn(ctx context.Context, store *sqlite.Store, tenant string, statuses []string, prefix string, limit int) ([]string, error) {
-	return names(ctx, store, `SELECT name FROM run WHERE tenant = ? AND name >= ? AND name < ? AND name <> ? AND instr(?, ' ' || status || ' ') ORDER BY name LIMIT ?`,
+func RunNamesIn(
+	ctx context.Context, store *sqlite.Store, tenant string, statuses []string, prefix string, limit int,
+) ([]string, error) {
+	return names(ctx, store, `SELECT name
+		FROM run
+		WHERE tenant = ? AND name >= ? AND name < ? AND name <> ? AND instr(?, ' ' || status || ' ')
+		ORDER BY name
+		LIMIT ?`,
 		tenant, prefix, prefix+"~", record.NodeRun, " "+strings.Join(statuses, " ")+" ", limit)
 }
 
 // AgentNames lists the agents whose names begin with prefix, among those that were ever hosted here or have a route.
 func AgentNames(ctx context.Context, store *sqlite.Store, prefix string, limit int) ([]string, error) {
-	return names(ctx, store, `SELECT name FROM (SELECT name FROM agent UNION SELECT agent FROM route) WHERE name >= ? AND name < ? ORDER BY name LIMIT ?`,
+	return names(ctx, store, `SELECT name
+		FROM (SELECT name FROM agent UNION SELECT agent FROM route)
+		WHERE name >= ? AND name < ?
+		ORDER BY name
+		LIMIT ?`,
 		prefix, prefix+"~", limit)
 }
 
 // NodeNames lists the nodes whose names begin with prefix, among this node and the targets of its routes.
 func NodeNames(ctx context.Context, store *sqlite.Store, prefix string, limit int) ([]string, error) {
-	return names(ctx, store, `SELECT node FROM (SELECT node FROM meta UNION SELECT node FROM route) WHERE node >= ? AND node < ? ORDER BY node LIMIT ?`,
+	return names(ctx, store, `SELECT node
+		FROM (SELECT node FROM meta UNION SELECT node FROM route)
+		WHERE node >= ? AND node < ?
+		ORDER BY node
+		LIMIT ?`,
 		prefix, prefix+"~", limit)
 }
 
 // withTenantsSQL seeks from each tenant to the next, so it reads one index entry per tenant.
-const withTenantsSQL = `WITH RECURSIVE tenants (name) AS (SELECT min(tenant) FROM run
-	UNION ALL SELECT (SELECT min(r.tenant) FROM run r WHERE r.tenant > tenants.name) FROM tenants WHERE name IS NOT NULL) `
+const withTenantsSQL = `WITH RECURSIVE tenants (name) AS (
+		SELECT min(tenant)
+		FROM run
+		UNION ALL
+		SELECT (SELECT min(r.tenant) FROM run r WHERE r.tenant > tenants.name)
+		FROM tenants
+		WHERE name IS NOT NULL
+	) `
 
 const tenantsSQL = withTenantsSQL + "SELECT name FROM tenants WHERE name IS NOT NULL LIMIT ?"
 
@@ -54,6 +78,7 @@ func names(ctx context.Context, store *sqlite.Store, query string, args ...any) 
 		return nil, fmt.Errorf("list names: %w", err)
 	}
 	defer rows.Close()
+
 	for rows.Next() {
 		var name string
 		if err := rows.Scan(&name); err != nil {
@@ -61,20 +86,29 @@ func names(ctx context.Context, store *sqlite.Store, query string, args ...any) 
 		}
 		list = append(list, name)
 	}
+
 	return list, rows.Err()
 }
 
 // CallName identifies a call in a list of suggestions.
 type CallName struct{ ID, Run, Tool, Status string }
 
-// CallNames lists the calls of all tenants whose IDs begin with prefix, newest first. If statuses is not empty, it lists only
-// the unfinished calls that have one of them.
-func CallNames(ctx context.Context, store *sqlite.Store, statuses []string, prefix string, limit int) (list []CallName, err error) {
+// CallNames lists the calls of all tenants whose IDs begin with prefix, newest first. If statuses is not empty, it
+// lists only the unfinished calls that have one of them.
+func CallNames(
+	ctx context.Context, store *sqlite.Store, statuses []string, prefix string, limit int,
+) (list []CallName, err error) {
 	where := "c.ulid >= ?1 AND c.ulid < ?1 || '~' AND ?2 = ''"
 	if len(statuses) > 0 {
 		where = "c.id IN (SELECT id FROM call WHERE finished = 0) AND instr(c.ulid, ?1) = 1 AND instr(?2, c.status) > 0"
 	}
-	err = sqlite.EachRow(ctx, store, "list call IDs", `SELECT c.ulid, r.name, c.tool, c.status FROM call c CROSS JOIN run r ON r.id = c.run WHERE `+where+` ORDER BY c.ulid DESC LIMIT ?3`,
+
+	err = sqlite.EachRow(ctx, store, "list call IDs", `SELECT c.ulid, r.name, c.tool, c.status
+		FROM call c
+		CROSS JOIN run r ON r.id = c.run
+		WHERE `+where+`
+		ORDER BY c.ulid DESC
+		LIMIT ?3`,
 		[]any{calls.NormalizeID(prefix), strings.Join(statuses, ","), limit}, func(rows *sql.Rows) error {
 			var c CallName
 			err := rows.Scan(&c.ID, &c.Run, &c.Tool, &c.Status)

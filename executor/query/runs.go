@@ -26,9 +26,11 @@ type RunInfo struct {
 	WakeUS, UpdatedUS          int64  // WakeUS by the wall clock; 0: nothing scheduled
 }
 
-// Runs lists the runs after (afterTenant, afterRun), ordered by tenant and name. An empty tenant selects all tenants. Like
-// the rest of this package, it does not treat the reserved ~node as a run.
-func Runs(ctx context.Context, store *sqlite.Store, tenant string, afterTenant, afterRun string, limit int) (list []RunInfo, err error) {
+// Runs lists the runs after (afterTenant, afterRun), ordered by tenant and name. An empty tenant selects all tenants.
+// Like the rest of this package, it does not treat the reserved ~node as a run.
+func Runs(
+	ctx context.Context, store *sqlite.Store, tenant string, afterTenant, afterRun string, limit int,
+) (list []RunInfo, err error) {
 	rows, err := store.Query(ctx, runsSQL(tenant), tenant, afterTenant, afterRun, limit)
 	if err == nil {
 		list, err = scanRuns(store, rows)
@@ -44,8 +46,8 @@ func runsSQL(tenant string) string {
 	return runQuery + " WHERE " + runsAfterSQL(tenant) + " ORDER BY r.tenant, r.name LIMIT ?4"
 }
 
-// runsAfterSQL returns the condition for the runs r of tenant ?1 that sort after (?2, ?3). One tenant and all tenants need
-// different conditions, so that SQLite can seek to the first run in both cases.
+// runsAfterSQL returns the condition for the runs r of tenant ?1 that sort after (?2, ?3). One tenant and all tenants
+// need different conditions, so that SQLite can seek to the first run in both cases.
 func runsAfterSQL(tenant string) string {
 	const notReserved = " AND r.name <> '" + record.NodeRun + "'"
 	if tenant == "" {
@@ -57,6 +59,7 @@ func runsAfterSQL(tenant string) string {
 // scanRuns reads and closes the rows of a runQuery.
 func scanRuns(store *sqlite.Store, rows *sql.Rows) (list []RunInfo, err error) {
 	defer rows.Close()
+
 	for rows.Next() {
 		var r RunInfo
 		if err := rows.Scan(r.dest()...); err != nil {
@@ -65,18 +68,40 @@ func scanRuns(store *sqlite.Store, rows *sql.Rows) (list []RunInfo, err error) {
 		r.toWallClock(store)
 		list = append(list, r)
 	}
+
 	return list, rows.Err()
 }
 
-// runStatusSQL is the status of run r as an operator sees it. A run that awaits an isolated retry is not in flight, so it is
-// shown as ready.
+// runStatusSQL is the status of run r as an operator sees it. A run that awaits an isolated retry is not in flight, so
+// it is shown as ready.
 const runStatusSQL = "iif(r.status = 'running' AND r.claim_alone IS NULL, 'ready', r.status)"
 
 // runQuery selects the fields of RunInfo.
-const runQuery = `SELECT r.tenant, r.name, r.agent, ` + runStatusSQL + `, b.ulid, b.gen, b.head_step, b.head_lsn,
-	(SELECT count(*) FROM inbox i WHERE i.run = r.id AND i.consumed_branch IS NULL AND i.cancelled_branch IS NULL AND i.ended_us IS NULL),
-	(SELECT count(*) FROM inbox i WHERE i.run = r.id AND i.outcome = 'dead'),
-	r.attempts, COALESCE(r.last_error, (SELECT reason FROM inbox i WHERE i.run = r.id AND i.outcome = 'dead' ORDER BY i.id DESC LIMIT 1), ''), COALESCE(r.wake_us, 0), r.updated_us FROM run r JOIN branch b ON b.id = r.live`
+const runQuery = `SELECT
+		r.tenant,
+		r.name,
+		r.agent,
+		` + runStatusSQL + `,
+		b.ulid,
+		b.gen,
+		b.head_step,
+		b.head_lsn,
+		(
+			SELECT count(*)
+			FROM inbox i
+			WHERE i.run = r.id AND i.consumed_branch IS NULL AND i.cancelled_branch IS NULL AND i.ended_us IS NULL
+		),
+		(SELECT count(*) FROM inbox i WHERE i.run = r.id AND i.outcome = 'dead'),
+		r.attempts,
+		COALESCE(
+			r.last_error,
+			(SELECT reason FROM inbox i WHERE i.run = r.id AND i.outcome = 'dead' ORDER BY i.id DESC LIMIT 1),
+			''
+		),
+		COALESCE(r.wake_us, 0),
+		r.updated_us
+	FROM run r
+	JOIN branch b ON b.id = r.live`
 
 // toWallClock converts WakeUS from steady time to wall-clock time.
 func (r *RunInfo) toWallClock(store *sqlite.Store) {
@@ -86,7 +111,10 @@ func (r *RunInfo) toWallClock(store *sqlite.Store) {
 }
 
 func (r *RunInfo) dest() []any {
-	return []any{&r.Tenant, &r.Run, &r.Agent, &r.Status, &r.Branch, &r.Gen, &r.Step, &r.LSN, &r.Pending, &r.Dead, &r.Attempts, &r.LastError, &r.WakeUS, &r.UpdatedUS}
+	return []any{
+		&r.Tenant, &r.Run, &r.Agent, &r.Status, &r.Branch, &r.Gen, &r.Step, &r.LSN,
+		&r.Pending, &r.Dead, &r.Attempts, &r.LastError, &r.WakeUS, &r.UpdatedUS,
+	}
 }
 
 // BranchInfo describes one branch of a run's history.
@@ -116,8 +144,10 @@ func Show(ctx context.Context, store *sqlite.Store, tenant, run string) (RunDeta
 		return RunDetail{}, fmt.Errorf("show run %s: %w", run, err)
 	}
 	defer tx.Rollback()
+
 	var d RunDetail
-	err = tx.QueryRowContext(ctx, runQuery+" WHERE r.tenant = ? AND r.name = ? AND r.name <> ?", tenant, run, record.NodeRun).Scan(d.dest()...)
+	err = tx.QueryRowContext(ctx, runQuery+" WHERE r.tenant = ? AND r.name = ? AND r.name <> ?",
+		tenant, run, record.NodeRun).Scan(d.dest()...)
 	if errors.Is(err, sql.ErrNoRows) {
 		return RunDetail{}, fmt.Errorf("%w: tenant %s has no run %s", validate.ErrNotFound, tenant, run)
 	}
@@ -125,6 +155,7 @@ func Show(ctx context.Context, store *sqlite.Store, tenant, run string) (RunDeta
 		return RunDetail{}, fmt.Errorf("show run %s: %w", run, err)
 	}
 	d.toWallClock(store)
+
 	var head int64
 	err = tx.QueryRowContext(ctx, "SELECT b.head_id FROM run r JOIN branch b ON b.id = r.live WHERE r.tenant = ? AND r.name = ?", tenant, run).Scan(&head)
 	if err == nil {
@@ -133,12 +164,29 @@ func Show(ctx context.Context, store *sqlite.Store, tenant, run string) (RunDeta
 	if err != nil {
 		return RunDetail{}, fmt.Errorf("read state of run %s: %w", run, err)
 	}
-	rows, err := tx.QueryContext(ctx, `SELECT b.ulid, b.gen, COALESCE(p.ulid, ''), b.fork_step, b.fork_lsn, b.head_step, b.head_lsn, b.shipped, b.id = r.live
-		FROM run r JOIN branch b ON b.run = r.id LEFT JOIN branch p ON p.id = b.parent WHERE r.tenant = ? AND r.name = ? ORDER BY b.gen LIMIT 10000`, tenant, run)
+
+	rows, err := tx.QueryContext(ctx, `SELECT
+			b.ulid,
+			b.gen,
+			COALESCE(p.ulid, ''),
+			b.fork_step,
+			b.fork_lsn,
+			b.head_step,
+			b.head_lsn,
+			b.shipped,
+			b.id = r.live
+		FROM run r
+		JOIN branch b ON b.run = r.id
+		LEFT JOIN branch p ON p.id = b.parent
+		WHERE r.tenant = ? AND r.name = ?
+		ORDER BY b.gen
+		LIMIT 10000`,
+		tenant, run)
 	if err != nil {
 		return RunDetail{}, fmt.Errorf("list branches of run %s: %w", run, err)
 	}
 	defer rows.Close()
+
 	for rows.Next() {
 		var b BranchInfo
 		if err := rows.Scan(&b.Branch, &b.Gen, &b.Parent, &b.ForkStep, &b.ForkLSN, &b.Step, &b.LSN, &b.Shipped, &b.Live); err != nil {
@@ -146,6 +194,7 @@ func Show(ctx context.Context, store *sqlite.Store, tenant, run string) (RunDeta
 		}
 		d.Branches = append(d.Branches, b)
 	}
+
 	return d, rows.Err()
 }
 
@@ -159,9 +208,12 @@ type Stuck struct {
 }
 
 // stuckSQL reads only partial indexes. It cannot name run_stopped, which older files lack.
-const stuckSQL = `SELECT (SELECT count(*) FROM run WHERE status = 'paused'), (SELECT count(*) FROM inbox WHERE outcome = 'dead'),
-	(SELECT count(*) FROM branch WHERE hold_us IS NOT NULL AND shipped < exportable),
-	(SELECT count(*) FROM call WHERE finished = 0 AND status = 'uncertain'), (SELECT count(*) FROM call WHERE finished = 0 AND status = 'awaiting_approval')`
+const stuckSQL = `SELECT
+		(SELECT count(*) FROM run WHERE status = 'paused'),
+		(SELECT count(*) FROM inbox WHERE outcome = 'dead'),
+		(SELECT count(*) FROM branch WHERE hold_us IS NOT NULL AND shipped < exportable),
+		(SELECT count(*) FROM call WHERE finished = 0 AND status = 'uncertain'),
+		(SELECT count(*) FROM call WHERE finished = 0 AND status = 'awaiting_approval')`
 
 // CountStuck counts paused runs, dead inputs, held branches and the calls that wait for an operator.
 func CountStuck(ctx context.Context, store *sqlite.Store) (s Stuck, err error) {
@@ -187,6 +239,6 @@ func CheckBranch(ctx context.Context, store *sqlite.Store, tenant, run, branch s
 // stepErrorPrefix matches the start of a step error, which names the agent, the step and the run.
 var stepErrorPrefix = regexp.MustCompile(`^agent [A-Za-z0-9_-]+, step [^ ]+(?: of [^ ]+)?: `)
 
-// Cause returns a step error without the prefix that names the agent, the step and the run. It is for output that already
-// identifies the run. Other text is returned unchanged.
+// Cause returns a step error without the prefix that names the agent, the step and the run. It is for output that
+// already identifies the run. Other text is returned unchanged.
 func Cause(lastError string) string { return stepErrorPrefix.ReplaceAllString(lastError, "") }

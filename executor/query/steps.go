@@ -29,8 +29,10 @@ type StepInfo struct {
 }
 
 func (s *StepInfo) dest() []any {
-	return []any{&s.Step, &s.Input, &s.InputType, &s.LSN, &s.Next, &s.StartedUS, &s.CommittedUS, &s.InputSource, &s.Correlation, &s.Causation, &s.Trace,
-		&s.row, &s.input}
+	return []any{
+		&s.Step, &s.Input, &s.InputType, &s.LSN, &s.Next, &s.StartedUS, &s.CommittedUS,
+		&s.InputSource, &s.Correlation, &s.Causation, &s.Trace, &s.row, &s.input,
+	}
 }
 
 // Steps lists at most limit steps of a run's live lineage, newest first. It starts below step before, or at the head if
@@ -46,17 +48,20 @@ func Steps(ctx context.Context, store *sqlite.Store, tenant, run string, before 
 
 func readSteps(ctx context.Context, tx *sql.Tx, tenant, run string, before int64, limit int) ([]StepInfo, error) {
 	var next, oldest int64
-	err := tx.QueryRowContext(ctx, "SELECT live, oldest FROM run WHERE tenant = ? AND name = ? AND name <> ?", tenant, run, record.NodeRun).Scan(&next, &oldest)
+	err := tx.QueryRowContext(ctx, "SELECT live, oldest FROM run WHERE tenant = ? AND name = ? AND name <> ?",
+		tenant, run, record.NodeRun).Scan(&next, &oldest)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil, fmt.Errorf("%w: tenant %s has no run %s", validate.ErrNotFound, tenant, run)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("list steps of run %s: %w", run, err)
 	}
+
 	upTo := int64(1<<62) - 1
 	if before != 0 {
 		upTo = before - 1
 	}
+
 	var list []StepInfo
 	for next != 0 && len(list) < limit {
 		var branch, forkStep int64
@@ -64,12 +69,14 @@ func readSteps(ctx context.Context, tx *sql.Tx, tenant, run string, before int64
 		if err := tx.QueryRowContext(ctx, "SELECT id, ulid, fork_step, COALESCE(parent, 0) FROM branch WHERE id = ?", next).Scan(&branch, &ulid, &forkStep, &next); err != nil {
 			return nil, fmt.Errorf("list steps of run %s: %w", run, err)
 		}
+
 		err := func() error {
 			rows, err := tx.QueryContext(ctx, stepsQuery, branch, upTo, limit-len(list))
 			if err != nil {
 				return err
 			}
 			defer rows.Close()
+
 			for rows.Next() {
 				s := StepInfo{Branch: ulid, branch: branch}
 				if err := rows.Scan(s.dest()...); err != nil {
@@ -88,16 +95,40 @@ func readSteps(ctx context.Context, tx *sql.Tx, tenant, run string, before int64
 		}
 		upTo = min(upTo, forkStep)
 	}
+
 	return list, nil
 }
 
-// stepsQuery lists at most ?3 steps of branch ?1, from step ?2 down. It walks back from the next indexed step, or from the
-// newest. The head of a branch without steps is its parent's checkpoint, which the condition on branch excludes.
+// stepsQuery lists at most ?3 steps of branch ?1, from step ?2 down. It walks back from the next indexed step, or from
+// the newest. The head of a branch without steps is its parent's checkpoint, which the condition on branch excludes.
 const stepsQuery = `WITH RECURSIVE walk (id, prev_id, step, input, lsn, next, started_us, committed_us) AS (
-	SELECT id, prev_id, step, input, lsn, next, started_us, committed_us FROM checkpoint WHERE branch = ?1 AND id = COALESCE(
-		(SELECT id FROM checkpoint WHERE branch = ?1 AND step = (?2 + 15) / 16 * 16 AND step % 16 = 0),
-		(SELECT head_id FROM branch WHERE id = ?1 AND head_step < (?2 + 15) / 16 * 16))
-	UNION ALL SELECT c.id, c.prev_id, c.step, c.input, c.lsn, c.next, c.started_us, c.committed_us FROM walk w JOIN checkpoint c ON c.id = w.prev_id)
-	SELECT w.step, COALESCE(i.input_id, ''), COALESCE(i.type, ''), w.lsn, w.next, w.started_us, w.committed_us,
-	COALESCE(i.source, ''), COALESCE(i.correlation, ''), COALESCE(i.causation, ''), COALESCE(i.trace, ''), w.id, COALESCE(w.input, 0)
-	FROM walk w LEFT JOIN inbox i ON i.id = w.input WHERE w.step <= ?2 LIMIT ?3`
+		SELECT id, prev_id, step, input, lsn, next, started_us, committed_us
+		FROM checkpoint
+		WHERE branch = ?1
+			AND id = COALESCE(
+				(SELECT id FROM checkpoint WHERE branch = ?1 AND step = (?2 + 15) / 16 * 16 AND step % 16 = 0),
+				(SELECT head_id FROM branch WHERE id = ?1 AND head_step < (?2 + 15) / 16 * 16)
+			)
+		UNION ALL
+		SELECT c.id, c.prev_id, c.step, c.input, c.lsn, c.next, c.started_us, c.committed_us
+		FROM walk w
+		JOIN checkpoint c ON c.id = w.prev_id
+	)
+	SELECT
+		w.step,
+		COALESCE(i.input_id, ''),
+		COALESCE(i.type, ''),
+		w.lsn,
+		w.next,
+		w.started_us,
+		w.committed_us,
+		COALESCE(i.source, ''),
+		COALESCE(i.correlation, ''),
+		COALESCE(i.causation, ''),
+		COALESCE(i.trace, ''),
+		w.id,
+		COALESCE(w.input, 0)
+	FROM walk w
+	LEFT JOIN inbox i ON i.id = w.input
+	WHERE w.step <= ?2
+	LIMIT ?3`

@@ -42,30 +42,36 @@ type Tailed struct {
 	More   bool // more events are ready; call Tail again at once
 	RunInfo
 	Claim int64 // grows with each step and attempt; if two results have the same value, the run did not step in between
-	// Replaced reports that the cursor came from another history: the run was removed and created again, or a restore has
-	// discarded the cursor's branch. Events may then have been skipped.
+	// Replaced reports that the cursor came from another history: the run was removed and created again, or a restore
+	// has discarded the cursor's branch. Events may then have been skipped.
 	Replaced bool
 
 	oldest int64 // the oldest step kept
 }
 
 // Tail reads a run's events after the cursor from one short snapshot, and advances the cursor. It returns at most limit
-// steps and rewinds, and at most limit dead letters. Repeated calls return each event exactly once, however many commits
-// and rewinds happen in between. withData adds input data and states. The RunInfo has no input counts and no dead-letter
-// reason. Tail returns ErrNotFound if there is no such run.
-func Tail(ctx context.Context, store *sqlite.Store, tenant, run string, after *TailCursor, limit int, withData bool) (Tailed, error) {
+// steps and rewinds, and at most limit dead letters. Repeated calls return each event exactly once, however many
+// commits and rewinds happen in between. withData adds input data and states. The RunInfo has no input counts and no
+// dead-letter reason. Tail returns ErrNotFound if there is no such run.
+func Tail(
+	ctx context.Context, store *sqlite.Store, tenant, run string, after *TailCursor, limit int, withData bool,
+) (Tailed, error) {
 	tx, err := store.Reader().BeginTx(ctx, nil)
 	if err != nil {
 		return Tailed{}, fmt.Errorf("tail run %s: %w", run, err)
 	}
 	defer tx.Rollback()
+
 	id, t, err := readRunStatus(ctx, tx, tenant, run)
 	if err != nil {
 		return Tailed{}, err
 	}
+
 	if after.branch != "" && after.branch != t.Branch {
-		err = tx.QueryRowContext(ctx, "SELECT NOT EXISTS (SELECT 1 FROM branch WHERE ulid = ? AND run = ?)", after.branch, id).Scan(&t.Replaced)
+		err = tx.QueryRowContext(ctx, "SELECT NOT EXISTS (SELECT 1 FROM branch WHERE ulid = ? AND run = ?)",
+			after.branch, id).Scan(&t.Replaced)
 	}
+
 	from := *after
 	if err == nil {
 		err = t.read(ctx, tx, id, after, limit, withData)
@@ -73,6 +79,7 @@ func Tail(ctx context.Context, store *sqlite.Store, tenant, run string, after *T
 	if err != nil {
 		return Tailed{}, fmt.Errorf("tail run %s: %w", run, err)
 	}
+
 	from.branch, after.branch = t.Branch, t.Branch
 	setCursors(t.Events, from)
 	t.RunInfo.toWallClock(store)
@@ -81,22 +88,34 @@ func Tail(ctx context.Context, store *sqlite.Store, tenant, run string, after *T
 
 func (t *Tailed) read(ctx context.Context, tx *sql.Tx, run int64, after *TailCursor, limit int, withData bool) error {
 	at := *after
-	branches, err := readBranches(ctx, tx, run, tailBranchesQuery, at.gen, limit+2) // the first may be reported already, and the last shows that there are more
+	// The first branch may be reported already, and the last shows that there are more.
+	branches, err := readBranches(ctx, tx, run, tailBranchesQuery, at.gen, limit+2)
 	if err != nil {
 		return err
 	}
+
 	for _, b := range branches {
 		if len(t.Events) == limit {
 			t.More = true
 			break
 		}
+
 		if b.gen > at.gen {
 			at.gen, at.step = b.gen, b.forkStep
 			if b.parent != "" {
-				t.Events = append(t.Events, Event{Kind: "rewind", Branch: b.ulid, Gen: b.gen, Step: b.forkStep, LSN: b.forkLSN, Parent: b.parent,
-					Reason: b.reason, AtUS: b.openedUS})
+				t.Events = append(t.Events, Event{
+					Kind:   "rewind",
+					Branch: b.ulid,
+					Gen:    b.gen,
+					Step:   b.forkStep,
+					LSN:    b.forkLSN,
+					Parent: b.parent,
+					Reason: b.reason,
+					AtUS:   b.openedUS,
+				})
 			}
 		}
+
 		at.step = max(at.step, t.oldest-1)
 		upTo := b.headStep
 		if remaining := int64(limit - len(t.Events)); upTo-at.step > remaining {
@@ -105,6 +124,7 @@ func (t *Tailed) read(ctx context.Context, tx *sql.Tx, run int64, after *TailCur
 		if upTo <= at.step {
 			continue
 		}
+
 		steps, err := readStepEvents(ctx, tx, b, at.step, upTo, withData)
 		if err != nil {
 			return err
@@ -114,6 +134,7 @@ func (t *Tailed) read(ctx context.Context, tx *sql.Tx, run int64, after *TailCur
 			break
 		}
 	}
+
 	if !t.More {
 		dead, err := readDeadLetters(ctx, tx, run, &at, limit, withData)
 		if err != nil {
@@ -121,6 +142,7 @@ func (t *Tailed) read(ctx context.Context, tx *sql.Tx, run int64, after *TailCur
 		}
 		t.Events, t.More = merge(t.Events, dead), len(dead) == limit
 	}
+
 	*after = at
 	return nil
 }
@@ -136,14 +158,15 @@ func merge(steps, dead []Event) (all []Event) {
 	return append(all, dead...)
 }
 
-// TailFrom returns a cursor before a run's newest steps and rewinds, at most last of them, and before the dead letters of
-// that period. It returns ErrNotFound if there is no such run.
+// TailFrom returns a cursor before a run's newest steps and rewinds, at most last of them, and before the dead letters
+// of that period. It returns ErrNotFound if there is no such run.
 func TailFrom(ctx context.Context, store *sqlite.Store, tenant, run string, last int) (TailCursor, error) {
 	tx, err := store.Reader().BeginTx(ctx, nil)
 	if err != nil {
 		return TailCursor{}, fmt.Errorf("tail run %s: %w", run, err)
 	}
 	defer tx.Rollback()
+
 	id, t, err := readRunStatus(ctx, tx, tenant, run)
 	if err != nil {
 		return TailCursor{}, err
@@ -152,6 +175,7 @@ func TailFrom(ctx context.Context, store *sqlite.Store, tenant, run string, last
 	if err != nil {
 		return TailCursor{}, fmt.Errorf("tail run %s: %w", run, err)
 	}
+
 	var at TailCursor
 	left := int64(last)
 	for _, b := range newest {
@@ -167,12 +191,18 @@ func TailFrom(ctx context.Context, store *sqlite.Store, tenant, run string, last
 			break
 		}
 	}
+
 	// Include at most last dead letters.
-	err = tx.QueryRowContext(ctx, `SELECT ended_us, id FROM inbox WHERE run = ? AND outcome = 'dead' ORDER BY ended_us DESC, id DESC LIMIT 1 OFFSET ?`, id, last).
-		Scan(&at.deadUS, &at.dead)
+	err = tx.QueryRowContext(ctx, `SELECT ended_us, id
+		FROM inbox
+		WHERE run = ? AND outcome = 'dead'
+		ORDER BY ended_us DESC, id DESC
+		LIMIT 1 OFFSET ?`,
+		id, last).Scan(&at.deadUS, &at.dead)
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
 		return TailCursor{}, fmt.Errorf("tail run %s: %w", run, err)
 	}
+
 	if left == 0 && last > 0 {
 		first, ahead := Tailed{oldest: t.oldest}, at
 		ahead.deadUS = math.MaxInt64 // skip dead letters
@@ -183,16 +213,34 @@ func TailFrom(ctx context.Context, store *sqlite.Store, tenant, run string, last
 			at.deadUS, at.dead = first.Events[0].AtUS, 0
 		}
 	}
+
 	at.branch = t.Branch
 	return at, nil
 }
 
 func readRunStatus(ctx context.Context, tx *sql.Tx, tenant, run string) (id int64, t Tailed, err error) {
-	err = tx.QueryRowContext(ctx, `SELECT r.id, r.tenant, r.name, r.agent,
-		iif(r.status = 'running' AND r.claim_alone IS NULL, 'ready', r.status), b.ulid, b.gen, b.head_step, b.head_lsn, r.attempts,
-		COALESCE(r.last_error, ''), COALESCE(r.wake_us, 0), r.updated_us, r.claim, r.oldest FROM run r JOIN branch b ON b.id = r.live
-		WHERE r.tenant = ? AND r.name = ? AND r.name <> ?`, tenant, run, record.NodeRun).Scan(&id, &t.Tenant, &t.Run, &t.Agent, &t.Status, &t.Branch, &t.Gen, &t.Step, &t.LSN,
-		&t.Attempts, &t.LastError, &t.WakeUS, &t.UpdatedUS, &t.Claim, &t.oldest)
+	err = tx.QueryRowContext(ctx, `SELECT
+			r.id,
+			r.tenant,
+			r.name,
+			r.agent,
+			iif(r.status = 'running' AND r.claim_alone IS NULL, 'ready', r.status),
+			b.ulid,
+			b.gen,
+			b.head_step,
+			b.head_lsn,
+			r.attempts,
+			COALESCE(r.last_error, ''),
+			COALESCE(r.wake_us, 0),
+			r.updated_us,
+			r.claim,
+			r.oldest
+		FROM run r
+		JOIN branch b ON b.id = r.live
+		WHERE r.tenant = ? AND r.name = ? AND r.name <> ?`,
+		tenant, run, record.NodeRun).
+		Scan(&id, &t.Tenant, &t.Run, &t.Agent, &t.Status, &t.Branch, &t.Gen, &t.Step, &t.LSN,
+			&t.Attempts, &t.LastError, &t.WakeUS, &t.UpdatedUS, &t.Claim, &t.oldest)
 	if errors.Is(err, sql.ErrNoRows) {
 		return 0, Tailed{}, fmt.Errorf("%w: tenant %s has no run %s", validate.ErrNotFound, tenant, run)
 	}
@@ -211,44 +259,82 @@ type branchRow struct {
 }
 
 const (
-	branchColumns = `SELECT b.id, b.gen, b.ulid, COALESCE(p.ulid, ''), b.fork_step, b.fork_lsn, b.head_step, b.opened_us, COALESCE(b.reason, '')
-		FROM branch b LEFT JOIN branch p ON p.id = b.parent `
+	branchColumns = `SELECT
+			b.id,
+			b.gen,
+			b.ulid,
+			COALESCE(p.ulid, ''),
+			b.fork_step,
+			b.fork_lsn,
+			b.head_step,
+			b.opened_us,
+			COALESCE(b.reason, '')
+		FROM branch b
+		LEFT JOIN branch p ON p.id = b.parent `
 	tailBranchesQuery   = branchColumns + "WHERE b.run = ? AND b.gen >= ? ORDER BY b.gen LIMIT ?"
 	newestBranchesQuery = branchColumns + "WHERE b.run = ? AND b.gen > ? ORDER BY b.gen DESC LIMIT ?"
 )
 
-func readBranches(ctx context.Context, tx *sql.Tx, run int64, query string, gen int64, limit int) (list []branchRow, err error) {
+func readBranches(
+	ctx context.Context, tx *sql.Tx, run int64, query string, gen int64, limit int,
+) (list []branchRow, err error) {
 	rows, err := tx.QueryContext(ctx, query, run, gen, limit)
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
+
 	for rows.Next() {
 		var b branchRow
-		if err := rows.Scan(&b.id, &b.gen, &b.ulid, &b.parent, &b.forkStep, &b.forkLSN, &b.headStep, &b.openedUS, &b.reason); err != nil {
+		if err := rows.Scan(&b.id, &b.gen, &b.ulid, &b.parent,
+			&b.forkStep, &b.forkLSN, &b.headStep, &b.openedUS, &b.reason); err != nil {
 			return nil, err
 		}
 		list = append(list, b)
 	}
+
 	return list, rows.Err()
 }
 
 // tailQuery lists steps (?2, ?3] of branch ?1, newest first. It walks back like stepsQuery.
 const tailQuery = `WITH RECURSIVE walk (id, prev_id, step) AS (
-	SELECT id, prev_id, step FROM checkpoint WHERE branch = ?1 AND id = COALESCE(
-		(SELECT id FROM checkpoint WHERE branch = ?1 AND step = (?3 + 15) / 16 * 16 AND step % 16 = 0),
-		(SELECT head_id FROM branch WHERE id = ?1 AND head_step < (?3 + 15) / 16 * 16))
-	UNION ALL SELECT c.id, c.prev_id, c.step FROM walk w JOIN checkpoint c ON c.id = w.prev_id WHERE w.step > ?2 + 1)
-	SELECT c.step, COALESCE(i.input_id, ''), COALESCE(i.type, ''), c.lsn, c.next, c.started_us, c.committed_us,
-		iif(?4, i.data, NULL), c.id
-	FROM walk w JOIN checkpoint c ON c.id = w.id LEFT JOIN inbox i ON i.id = c.input WHERE w.step > ?2 AND w.step <= ?3`
+		SELECT id, prev_id, step
+		FROM checkpoint
+		WHERE branch = ?1
+			AND id = COALESCE(
+				(SELECT id FROM checkpoint WHERE branch = ?1 AND step = (?3 + 15) / 16 * 16 AND step % 16 = 0),
+				(SELECT head_id FROM branch WHERE id = ?1 AND head_step < (?3 + 15) / 16 * 16)
+			)
+		UNION ALL
+		SELECT c.id, c.prev_id, c.step
+		FROM walk w
+		JOIN checkpoint c ON c.id = w.prev_id
+		WHERE w.step > ?2 + 1
+	)
+	SELECT
+		c.step,
+		COALESCE(i.input_id, ''),
+		COALESCE(i.type, ''),
+		c.lsn,
+		c.next,
+		c.started_us,
+		c.committed_us,
+		iif(?4, i.data, NULL),
+		c.id
+	FROM walk w
+	JOIN checkpoint c ON c.id = w.id
+	LEFT JOIN inbox i ON i.id = c.input
+	WHERE w.step > ?2 AND w.step <= ?3`
 
-func readStepEvents(ctx context.Context, tx *sql.Tx, b branchRow, after, upTo int64, withData bool) (list []Event, err error) {
+func readStepEvents(
+	ctx context.Context, tx *sql.Tx, b branchRow, after, upTo int64, withData bool,
+) (list []Event, err error) {
 	rows, err := tx.QueryContext(ctx, tailQuery, b.id, after, upTo, withData)
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
+
 	var checkpoints []int64
 	for rows.Next() {
 		e := Event{Kind: "step", Branch: b.ulid, Gen: b.gen}
@@ -261,24 +347,33 @@ func readStepEvents(ctx context.Context, tx *sql.Tx, b branchRow, after, upTo in
 	if err := rows.Err(); err != nil {
 		return nil, err
 	}
+
 	for i := 0; withData && i < len(list); i++ {
 		if list[i].State, _, err = history.ReadState(tx.QueryContext(ctx, history.StateQuery, checkpoints[i])); err != nil { //nolint:rowserrcheck // ReadState checks it
 			return nil, err
 		}
 	}
+
 	slices.Reverse(list)
 	return list, nil
 }
 
-// readDeadLetters reads the dead letters after the cursor and advances it. They are ordered by end time, because an earlier
-// row may fail later.
-func readDeadLetters(ctx context.Context, tx *sql.Tx, run int64, at *TailCursor, limit int, withData bool) (list []Event, err error) {
-	rows, err := tx.QueryContext(ctx, `SELECT id, ended_us, input_id, type, COALESCE(reason, ''), iif(?4, data, NULL) FROM inbox
-		WHERE run = ?1 AND outcome = 'dead' AND (ended_us, id) > (?2, ?3) ORDER BY ended_us, id LIMIT ?5`, run, at.deadUS, at.dead, withData, limit)
+// readDeadLetters reads the dead letters after the cursor and advances it. They are ordered by end time, because an
+// earlier row may fail later.
+func readDeadLetters(
+	ctx context.Context, tx *sql.Tx, run int64, at *TailCursor, limit int, withData bool,
+) (list []Event, err error) {
+	rows, err := tx.QueryContext(ctx, `SELECT id, ended_us, input_id, type, COALESCE(reason, ''), iif(?4, data, NULL)
+		FROM inbox
+		WHERE run = ?1 AND outcome = 'dead' AND (ended_us, id) > (?2, ?3)
+		ORDER BY ended_us, id
+		LIMIT ?5`,
+		run, at.deadUS, at.dead, withData, limit)
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
+
 	for rows.Next() {
 		e := Event{Kind: "dead"}
 		if err := rows.Scan(&at.dead, &e.AtUS, &e.Input, &e.InputType, &e.Reason, &e.Data); err != nil {
@@ -287,13 +382,14 @@ func readDeadLetters(ctx context.Context, tx *sql.Tx, run int64, at *TailCursor,
 		at.deadUS, e.Cursor.dead = e.AtUS, at.dead
 		list = append(list, e)
 	}
+
 	return list, rows.Err()
 }
 
 // TailCursor is the position in a run's history from which Tail continues. The zero value is the start.
 //
-// A run's branches become live in order of generation, and an abandoned branch gets no more steps. So (gen, step) orders a
-// run's whole history, even across rewinds. A branch starts at its fork step.
+// A run's branches become live in order of generation, and an abandoned branch gets no more steps. So (gen, step)
+// orders a run's whole history, even across rewinds. A branch starts at its fork step.
 type TailCursor struct {
 	gen, step    int64
 	deadUS, dead int64 // end time and row of the last dead letter returned
@@ -317,14 +413,16 @@ func ParseTailCursor(text string) (TailCursor, error) {
 			*n, _ = strconv.ParseInt(m[i+2], 16, 64) // an invalid number fails the comparison below
 		}
 	}
+
 	if c.String() != text {
-		return TailCursor{}, fmt.Errorf("%w cursor: %.100q is not a position in a run's history", validate.ErrInvalid, text)
+		return TailCursor{}, fmt.Errorf("%w cursor: %.100q is not a position in a run's history",
+			validate.ErrInvalid, text)
 	}
 	return c, nil
 }
 
-// setCursors gives each event the cursor that follows it. from is the cursor before the first event. Steps and dead letters
-// advance separate parts of a cursor, so it does not matter how a later call interleaves them.
+// setCursors gives each event the cursor that follows it. from is the cursor before the first event. Steps and dead
+// letters advance separate parts of a cursor, so it does not matter how a later call interleaves them.
 func setCursors(events []Event, from TailCursor) {
 	for i := range events {
 		if e := &events[i]; e.Kind == "dead" {
