@@ -3,6 +3,7 @@ package record
 // Attr enumerates the attributes that ParseCloudEvent recognizes.
 type Attr int
 
+// The attributes, in the order of AttrNames. NumAttrs is their number.
 const (
 	AttrSpecversion Attr = iota
 	AttrID
@@ -34,33 +35,37 @@ const (
 	NumAttrs
 )
 
+// AttrNames holds the JSON name of each attribute.
 var AttrNames = [NumAttrs]string{
 	"specversion", "id", "source", "type", "subject", "time", "datacontenttype", "sequence", "partitionkey", "prevlsn",
 	"branchgen", "nodeepoch", "nodedb", "confirmedepoch", "step", "correlationid", "causationid", "traceparent",
 	"recordedtime", "toagent", "torun", "inputid", "hops", "expirytime", "inputattributes", "data_base64", "data",
 }
 
-// IsExtension reports whether an agent receives the attribute of an external event among the extensions. It does not receive
-// the attributes that the input has in another form, or those that control its delivery.
+// IsExtension reports whether an agent receives the attribute of an external event among the extensions. It does not
+// receive the attributes that the input has in another form, or those that control its delivery.
 func (a Attr) IsExtension() bool {
 	switch a {
-	case AttrSpecversion, AttrID, AttrSource, AttrType, AttrSubject, AttrTime, AttrDatacontenttype, AttrData, AttrDataBase64, AttrToagent, AttrTorun, AttrInputid, AttrExpirytime:
+	case AttrSpecversion, AttrID, AttrSource, AttrType, AttrSubject, AttrTime, AttrDatacontenttype,
+		AttrData, AttrDataBase64, AttrToagent, AttrTorun, AttrInputid, AttrExpirytime:
 		return false
 	}
 	return true
 }
 
-// MayBeEmpty reports whether an empty string in an external event means that the attribute is absent. Many senders write
-// unset fields that way. It does not apply to the attributes that address or identify an input, where an empty value would
-// silently send the input to another run.
+// MayBeEmpty reports whether an empty string in an external event means that the attribute is absent. Many senders
+// write unset fields that way. It does not apply to the attributes that address or identify an input, where an empty
+// value would silently send the input to another run.
 func (a Attr) MayBeEmpty() bool {
 	switch a {
-	case AttrSubject, AttrTime, AttrDatacontenttype, AttrCorrelationid, AttrCausationid, AttrTraceparent, AttrExpirytime:
+	case AttrSubject, AttrTime, AttrDatacontenttype,
+		AttrCorrelationid, AttrCausationid, AttrTraceparent, AttrExpirytime:
 		return true
 	}
 	return false
 }
 
+// AttrOf returns the attribute with the given JSON name, and whether there is one.
 func AttrOf(name []byte) (Attr, bool) {
 	switch string(name) {
 	case "specversion":

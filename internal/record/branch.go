@@ -2,7 +2,8 @@ package record
 
 // Branch describes a branch as its node stores it. It is used to compare a node's history with a fold.
 type Branch struct {
-	Key        BranchKey // Key.Branch is empty for a removed run, whose name may be reused; Gen is then its last generation
+	// Key.Branch is empty for a removed run, whose name may be reused; Gen is then its last generation.
+	Key        BranchKey
 	Gen, Epoch int64
 	Parent     string // empty for a run's first branch
 	ForkLSN    int64  // 0 for a run's first branch
@@ -11,5 +12,7 @@ type Branch struct {
 	Exportable int64 // records after this LSN are withheld
 	Gone       int64 // records up to this LSN were deleted after they were shipped
 	Live       bool
-	Cut        bool // retention may have deleted withheld records after HeadLSN; a fold may have some whose PUBACK was lost
+	// Cut means that retention may have deleted withheld records after HeadLSN; a fold may have some whose PUBACK was
+	// lost.
+	Cut bool
 }

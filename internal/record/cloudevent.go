@@ -11,9 +11,10 @@ import (
 	"postrider/internal/rawjson"
 )
 
-// AppendCloudEvent appends an event or a command to dst as structured CloudEvents 1.0 JSON. Data is copied byte for byte,
-// without surrounding whitespace; empty data is written as null. ToNode is not encoded, because the topic carries it.
-// ParseCloudEvent restores any record that passes Check. Raw messages have no envelope: their data is published as it is.
+// AppendCloudEvent appends an event or a command to dst as structured CloudEvents 1.0 JSON. Data is copied byte for
+// byte, without surrounding whitespace; empty data is written as null. ToNode is not encoded, because the topic carries
+// it. ParseCloudEvent restores any record that passes Check. Raw messages have no envelope: their data is published as
+// it is.
 //
 // AppendCloudEvent allocates only to grow dst. Its output is valid JSON whenever Data is.
 func (r *Record) AppendCloudEvent(dst []byte) []byte {
@@ -30,6 +31,7 @@ func (r *Record) AppendCloudEvent(dst []byte) []byte {
 	dst = rawjson.AppendField(dst, `","type":`, r.Type)
 	dst = rawjson.AppendOptional(dst, `,"subject":`, r.Subject)
 	dst = AppendTime(append(dst, `,"time":"`...), r.Occurred)
+
 	dst = append(dst, `","datacontenttype":"application/json","sequence":"`...)
 	dst = appendDigits(dst, r.LSN, 20)
 	dst = append(dst, `","partitionkey":"`...)
@@ -45,11 +47,13 @@ func (r *Record) AppendCloudEvent(dst []byte) []byte {
 	if r.Confirmed != 0 {
 		dst = append(rawjson.AppendNumber(dst, `,"confirmedepoch":"`, r.Confirmed), '"')
 	}
+
 	dst = rawjson.AppendOptional(dst, `,"correlationid":`, r.Correlation)
 	dst = rawjson.AppendOptional(dst, `,"causationid":`, r.Causation)
 	dst = rawjson.AppendOptional(dst, `,"traceparent":`, r.Trace)
 	dst = AppendTime(append(dst, `,"recordedtime":"`...), r.Recorded)
 	dst = append(dst, '"')
+
 	if r.Kind == Command {
 		dst = rawjson.AppendField(dst, `,"toagent":`, r.ToAgent)
 		dst = rawjson.AppendField(dst, `,"torun":`, r.ToRun)
@@ -60,6 +64,7 @@ func (r *Record) AppendCloudEvent(dst []byte) []byte {
 			dst = append(AppendTime(append(dst, `,"expirytime":"`...), r.Expires), '"')
 		}
 	}
+
 	dst = append(dst, `,"data":`...)
 	data := rawjson.TrimSpace(r.Data)
 	if len(data) == 0 {
@@ -68,10 +73,10 @@ func (r *Record) AppendCloudEvent(dst []byte) []byte {
 	return append(append(dst, data...), '}')
 }
 
-// ParseCloudEvent parses the output of AppendCloudEvent. Attributes may appear in any order. Unknown attributes are ignored,
-// and a null attribute counts as absent. Duplicate attributes are rejected, as are numbers and times in any format other
-// than the one AppendCloudEvent writes. The record is a command if it has toagent, and an event otherwise. Errors name the
-// attribute.
+// ParseCloudEvent parses the output of AppendCloudEvent. Attributes may appear in any order. Unknown attributes are
+// ignored, and a null attribute counts as absent. Duplicate attributes are rejected, as are numbers and times in any
+// format other than the one AppendCloudEvent writes. The record is a command if it has toagent, and an event otherwise.
+// Errors name the attribute.
 //
 // The result's Data is a subslice of b, so b must not be modified while the record is in use.
 func ParseCloudEvent(b []byte) (Record, error) {
@@ -79,6 +84,7 @@ func ParseCloudEvent(b []byte) (Record, error) {
 	if err := e.scan(b); err != nil {
 		return Record{}, fmt.Errorf("parse cloudevent: %w", err)
 	}
+
 	r, err := e.record()
 	if err != nil {
 		return Record{}, fmt.Errorf("parse cloudevent: %w", err)
@@ -101,6 +107,7 @@ func (e *envelope) scan(b []byte) error {
 	if err != nil {
 		return err
 	}
+
 	var seen uint32
 	var others map[string]struct{}
 	for more {
@@ -118,6 +125,7 @@ func (e *envelope) scan(b []byte) error {
 		if duplicate || known && seen&(1<<a) != 0 {
 			return fmt.Errorf("attribute %.40q appears twice", name)
 		}
+
 		switch {
 		case !known:
 			if others == nil {
@@ -145,6 +153,7 @@ func (e *envelope) scan(b []byte) error {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -159,6 +168,7 @@ func (e *envelope) record() (Record, error) {
 	if e.text[AttrDataBase64] != nil {
 		e.fail(AttrDataBase64, nil, "is not allowed with JSON data")
 	}
+
 	r := Record{
 		Kind:        Event,
 		LSN:         e.number(AttrID),
@@ -179,11 +189,13 @@ func (e *envelope) record() (Record, error) {
 	if e.text[AttrConfirmedepoch] != nil {
 		r.Confirmed = e.number(AttrConfirmedepoch)
 	}
+
 	var ok bool
 	source := string(e.required(AttrSource))
 	if r.Node, r.Key, ok = SplitSource(source); !ok {
 		e.fail(AttrSource, e.text[AttrSource], "is not /<node>/<tenant>/<run>/<branch>")
 	}
+
 	// Every id fits in 20 digits, so sequence must be the id padded with leading zeros.
 	id, seq := e.text[AttrID], e.required(AttrSequence)
 	if len(seq) != 20 || !bytes.HasSuffix(seq, id) || len(bytes.TrimLeft(seq[:20-len(id)], "0")) != 0 {
@@ -198,6 +210,7 @@ func (e *envelope) record() (Record, error) {
 	if e.data == nil {
 		e.fail(AttrData, nil, "is missing")
 	}
+
 	if e.text[AttrToagent] != nil {
 		r.Kind = Command
 		r.ToAgent = string(e.required(AttrToagent))
@@ -217,12 +230,14 @@ func (e *envelope) record() (Record, error) {
 			}
 		}
 	}
+
 	if e.err != nil {
 		return Record{}, e.err
 	}
 	return r, r.checkFields()
 }
 
+// SplitSource splits a source of the form /<node>/<tenant>/<run>/<branch>. It does not validate the parts.
 func SplitSource(s string) (node string, key BranchKey, ok bool) {
 	rest, ok1 := strings.CutPrefix(s, "/")
 	node, rest, ok2 := strings.Cut(rest, "/")

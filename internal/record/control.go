@@ -5,15 +5,17 @@ import (
 	"fmt"
 )
 
-// Control messages are JSON. Their parsers validate every name and number, and ignore unknown fields so that later versions
-// can add more. A field named DB holds a DatabaseID, and is empty in the messages of earlier versions.
+// Control messages are JSON. Their parsers validate every name and number, and ignore unknown fields so that later
+// versions can add more. A field named DB holds a DatabaseID, and is empty in the messages of version 0.1.0.
 
 // Checker validates the fields of a control message and keeps the first error.
 type Checker struct {
 	what string
-	Err  error
+	Err  error // the first error; nil if the message is valid so far
 }
 
+// UnmarshalControl decodes the JSON in b into v, and returns a Checker that holds any decoding error. what names the
+// kind of message in errors.
 func UnmarshalControl(what string, b []byte, v any) *Checker {
 	c := &Checker{what: what}
 	if err := json.Unmarshal(b, v); err != nil {
@@ -22,18 +24,27 @@ func UnmarshalControl(what string, b []byte, v any) *Checker {
 	return c
 }
 
+// Fail records err for a field, unless err is nil or an error is already recorded. The text of err must read well after
+// the field's name.
 func (c *Checker) Fail(field string, err error) {
 	if err != nil && c.Err == nil {
 		c.Err = fmt.Errorf("parse %s: %s %w", c.what, field, err)
 	}
 }
 
-func (c *Checker) Name(field, s string)   { c.Fail(field, CheckName(s)) }
-func (c *Checker) Run(field, s string)    { c.Fail(field, CheckRun(s)) }
+// Name validates a field with CheckName.
+func (c *Checker) Name(field, s string) { c.Fail(field, CheckName(s)) }
+
+// Run validates a field with CheckRun.
+func (c *Checker) Run(field, s string) { c.Fail(field, CheckRun(s)) }
+
+// Branch validates a field with CheckBranch.
 func (c *Checker) Branch(field, s string) { c.Fail(field, CheckBranch(s)) }
 
+// Database checks that a field is a DatabaseID or empty.
 func (c *Checker) Database(field, s string) { c.Fail(field, checkDatabaseID(s)) }
 
+// Text checks that a field passes CheckText and is not empty.
 func (c *Checker) Text(field, s string) {
 	c.Fail(field, CheckText(s))
 	if s == "" {
@@ -41,22 +52,27 @@ func (c *Checker) Text(field, s string) {
 	}
 }
 
+// AtLeast checks that n is not below least.
 func (c *Checker) AtLeast(field string, n, least int64) {
 	if n < least {
 		c.Fail(field, fmt.Errorf("%d is below %d", n, least))
 	}
 }
 
+// LSNRange checks that from and to are the first and last LSN of a range that is not empty.
 func (c *Checker) LSNRange(field string, from, to int64) {
 	if from < 1 || to < from {
 		c.Fail(field, fmt.Errorf("%d to %d is not a valid LSN range", from, to))
 	}
 }
 
+// Lineage validates the fields that place a branch in its run's history. A branch has a fork LSN if and only if it has
+// a parent.
 func (c *Checker) Lineage(field, branch string, gen, epoch int64, parent string, forkLSN int64) {
 	c.Branch(field+".branch", branch)
 	c.AtLeast(field+".gen", gen, 1)
 	c.AtLeast(field+".epoch", epoch, 0)
+
 	if parent != "" {
 		c.Branch(field+".parent", parent)
 		c.AtLeast(field+".fork_lsn", forkLSN, 1)
@@ -68,12 +84,13 @@ func (c *Checker) Lineage(field, branch string, gen, epoch int64, parent string,
 	}
 }
 
-// MaxControlBytes limits the payload of a control message, because some brokers acknowledge and then drop larger messages.
-// The Split methods divide a message into parts within this limit. Each part is valid by itself, also for earlier versions.
+// MaxControlBytes limits the payload of a control message, because some brokers acknowledge and then drop larger
+// messages. The Split methods divide a message into parts within this limit. Each part is valid by itself, also for
+// version 0.1.0.
 const MaxControlBytes = 4 << 10
 
-// CountFitting returns how many of n leading items fit into one message, but at least one unless n is 0. encode returns the
-// message that holds the first k items.
+// CountFitting returns how many of n leading items fit into one message, but at least one unless n is 0. encode returns
+// the message that holds the first k items.
 func CountFitting(n int, encode func(k int) []byte) int {
 	fits, tooMany := min(n, 1), n+1
 	for k := min(n, 16); fits+1 < tooMany; k = min(2*fits, (fits+tooMany)/2) {

@@ -6,6 +6,8 @@ import (
 	"strings"
 )
 
+// CheckFilter validates an MQTT topic filter, and rejects shared subscriptions. The error text is meant to follow a
+// noun.
 func CheckFilter(s string) error {
 	switch {
 	case s == "":
@@ -13,11 +15,13 @@ func CheckFilter(s string) error {
 	case len(s) > maxTopic:
 		return fmt.Errorf("%.40q… is longer than %d bytes", s, maxTopic)
 	case strings.HasPrefix(s, "$share/") || strings.HasPrefix(s, "$queue/"):
-		return fmt.Errorf("%.40q is a shared subscription, which would split the inputs of a run among nodes; use the filter without its prefix", s)
+		return fmt.Errorf("%.40q is a shared subscription, which would split the inputs of a run among nodes; "+
+			"use the filter without its prefix", s)
 	}
 	if err := CheckText(s); err != nil {
 		return err
 	}
+
 	for rest, more := s, true; more; {
 		var level string
 		level, rest, more = strings.Cut(rest, "/")
@@ -26,12 +30,14 @@ func CheckFilter(s string) error {
 		}
 		return fmt.Errorf("%.80q: + and # must each occupy a whole level, and # must be last", s)
 	}
+
 	return nil
 }
 
 // FiltersOverlap reports whether some topic matches both filters.
 func FiltersOverlap(a, b string) bool {
-	if strings.HasPrefix(a, "$") != strings.HasPrefix(b, "$") { // a wildcard at the first level matches no topic that starts with $
+	// A wildcard at the first level matches no topic that starts with $.
+	if strings.HasPrefix(a, "$") != strings.HasPrefix(b, "$") {
 		return false
 	}
 	for {

@@ -8,8 +8,8 @@ import (
 	"postrider/internal/rawjson"
 )
 
-// ContentHash returns the hash used to compare two records with the same (BranchKey, LSN). It is the SHA-256 of these fields,
-// each preceded by its length as 8 big-endian bytes:
+// ContentHash returns the hash used to compare two records with the same (BranchKey, LSN). It is the SHA-256 of these
+// fields, each preceded by its length as 8 big-endian bytes:
 //
 //  1. The type.
 //  2. The subject, empty if absent.
@@ -22,6 +22,7 @@ func ContentHash(r *Record) [32]byte {
 	b = appendSized(b, r.Subject)
 	var number [20]byte
 	b = appendSized(b, strconv.AppendInt(number[:0], r.Occurred, 10))
+
 	data := rawjson.TrimSpace(r.Data)
 	switch r.Kind {
 	case Command:
@@ -35,6 +36,7 @@ func ContentHash(r *Record) [32]byte {
 	default:
 		b = appendSized(b, "")
 	}
+
 	if len(data) == 0 && r.Kind != Message {
 		data = null // the wire form of absent data
 	}

@@ -29,16 +29,17 @@ type Topic struct {
 	Part                           int
 }
 
-// Parse parses the topic of a received message. It rejects invalid names. It also rejects a partition that does not match the
-// run, so that a consumer never accepts a run from another partition.
+// Parse parses the topic of a received message. It rejects invalid names. It also rejects a partition that does not
+// match the run, so that a consumer never accepts a run from another partition.
 //
-// The receipts that a node named "inbox" sends to a node named "nodes" or "agents" share their topic with an inbox of the
-// tenant "nodes". Parse returns the inbox. ParseReceived tells them apart.
+// The receipts that a node named "inbox" sends to a node named "nodes" or "agents" share their topic with an inbox of
+// the tenant "nodes". Parse returns the inbox. ParseReceived tells them apart.
 func (t Topics) Parse(s string) (Topic, error) {
 	rest, ok := strings.CutPrefix(s, t.Base())
 	if !ok {
 		return Topic{}, fmt.Errorf("topic %.80q is not under %s", s, t.Base())
 	}
+
 	// The buffer holds one level more than the longest valid topic, so that a longer topic matches no case below.
 	var buf [7]string
 	l := buf[:0]
@@ -52,7 +53,8 @@ func (t Topics) Parse(s string) (Topic, error) {
 	var part string
 	var named bool
 	switch {
-	// These two cases come first. They are safe for a tenant named "nodes", because a partition is never "state" or "receipts".
+	// These two cases come first. They are safe for a tenant named "nodes", because a partition is never "state" or
+	// "receipts".
 	case len(l) == 3 && l[0] == "nodes" && l[2] == "state":
 		p = Topic{Kind: NodeStateTopic, Node: l[1]}
 	case len(l) == 3 && l[0] == "nodes" && l[2] == "receipts":
@@ -82,6 +84,7 @@ func (t Topics) Parse(s string) (Topic, error) {
 	if named {
 		p.Writer = l[len(l)-1]
 	}
+
 	if err := p.check(part, named); err != nil {
 		return Topic{}, fmt.Errorf("topic %.80q: %w", s, err)
 	}
@@ -95,6 +98,7 @@ func (p *Topic) check(part string, named bool) error {
 	hasTenant := p.Kind != NodeStateTopic && p.Kind != ReceiptsTopic
 	hasPartition := p.Kind == SyncTopic || p.Kind == HeadsTopic
 	hasRun := p.Kind == EventsTopic || p.Kind == ResendTopic
+
 	for _, level := range [...]struct {
 		has     bool
 		name, s string
@@ -112,11 +116,13 @@ func (p *Topic) check(part string, named bool) error {
 			return fmt.Errorf("%s %w", level.name, err)
 		}
 	}
+
 	if hasPartition {
 		if n, err := parsePartition(part); err != nil || strconv.Itoa(n) != part {
 			return fmt.Errorf("partition %.20q is not in 0-%d", part, Partitions-1)
 		}
 	}
+
 	if hasRun {
 		if err := CheckRun(p.Run); err != nil {
 			return fmt.Errorf("run %w", err)
@@ -128,8 +134,8 @@ func (p *Topic) check(part string, named bool) error {
 	return nil
 }
 
-// Carries returns an error if r does not belong on topic p. Brokers grant permissions by topic, so the identity that a record
-// claims must match the topic it arrived on.
+// Carries returns an error if r does not belong on topic p. Brokers grant permissions by topic, so the identity that a
+// record claims must match the topic it arrived on.
 func (p *Topic) Carries(r *Record) error {
 	ok := r.Key.Tenant == p.Tenant
 	switch p.Kind {
@@ -140,6 +146,7 @@ func (p *Topic) Carries(r *Record) error {
 	default:
 		ok = false
 	}
+
 	if !ok {
 		return fmt.Errorf("%s LSN %d does not belong on this topic (tenant %q, node %q, run %q)",
 			r.Source(), r.LSN, p.Tenant, p.Node, p.Run)

@@ -10,8 +10,8 @@ import (
 // Partitions is the number of partitions that a tenant's runs are spread over. Consumers scale out by partition.
 const Partitions = 16
 
-// Partition returns the partition of a run: the 32-bit FNV-1a hash of the tenant, a zero byte and the run, modulo 16. The
-// partition appears in the run's topics, so this function must never change.
+// Partition returns the partition of a run: the 32-bit FNV-1a hash of the tenant, a zero byte and the run, modulo 16.
+// The partition appears in the run's topics, so this function must never change.
 func Partition(tenant, run string) int {
 	const offset, prime = 2166136261, 16777619
 	h := uint32(offset)
@@ -55,16 +55,19 @@ func ParsePartitions(s string) ([]int, error) {
 		if lo > hi {
 			return nil, fmt.Errorf("partitions %.40q: range %q must be ascending", s, item)
 		}
+
 		for p := lo; p <= hi; p++ {
 			has[p] = true
 		}
 	}
+
 	var parts []int
 	for p, ok := range has {
 		if ok {
 			parts = append(parts, p)
 		}
 	}
+
 	return parts, nil
 }
 
@@ -72,6 +75,7 @@ func parsePartition(s string) (int, error) {
 	if s == "" {
 		return 0, errors.New("a number is missing")
 	}
+
 	n, err := strconv.ParseUint(s, 10, 31)
 	if err != nil && !errors.Is(err, strconv.ErrRange) {
 		return 0, fmt.Errorf("%.20q is not a number", s)

@@ -22,13 +22,15 @@ const (
 type Receipt struct {
 	From string `json:"from"` // the receiving node
 	// Announce asks the addressed node to publish its birth again. Such a receipt has no items.
-	Announce bool          `json:"announce,omitempty"`
-	Epoch    int64         `json:"epoch"` // the receiver's epoch; after a restore to a later epoch, it may have lost the commands
-	Items    []ReceiptItem `json:"items"`
-	DB       string        `json:"db,omitempty"` // of the receiver
+	Announce bool `json:"announce,omitempty"`
+	// Epoch is the receiver's epoch; after a restore to a later epoch, it may have lost the commands.
+	Epoch int64         `json:"epoch"`
+	Items []ReceiptItem `json:"items"`
+	DB    string        `json:"db,omitempty"` // of the receiver
 }
 
-// ReceiptItem is the shared outcome of some commands from one branch. Each range holds a first and a last LSN, inclusive.
+// ReceiptItem is the shared outcome of some commands from one branch. Each range holds a first and a last LSN,
+// inclusive.
 type ReceiptItem struct {
 	Tenant  string     `json:"tenant"`
 	Run     string     `json:"run"`
@@ -58,7 +60,8 @@ func (m *Receipt) Append(dst []byte) []byte {
 
 // ParseReceipt parses and validates a receipt.
 func ParseReceipt(b []byte) (Receipt, error) {
-	// Decode each range into a slice, because encoding/json silently accepts a JSON array of the wrong length for a Go array.
+	// Decode each range into a slice, because encoding/json silently accepts a JSON array of the wrong length for a Go
+	// array.
 	var w struct {
 		From     string `json:"from"`
 		Epoch    int64  `json:"epoch"`
@@ -71,9 +74,11 @@ func ParseReceipt(b []byte) (Receipt, error) {
 	}
 	c := UnmarshalControl("receipt", b, &w)
 	m := Receipt{From: w.From, Epoch: w.Epoch, DB: w.DB, Announce: w.Announce, Items: []ReceiptItem{}}
+
 	c.Database("db", m.DB)
 	c.Name("from", m.From)
 	c.AtLeast("epoch", m.Epoch, 0)
+
 	for _, it := range w.Items {
 		c.Name("items.tenant", it.Tenant)
 		c.Run("items.run", it.Run)
@@ -83,6 +88,7 @@ func ParseReceipt(b []byte) (Receipt, error) {
 		default:
 			c.Fail("items.outcome", fmt.Errorf("%.40q is not a known outcome", it.Outcome))
 		}
+
 		item := it.ReceiptItem
 		for _, g := range it.Ranges {
 			if len(g) != 2 {
@@ -94,6 +100,7 @@ func ParseReceipt(b []byte) (Receipt, error) {
 		}
 		m.Items = append(m.Items, item)
 	}
+
 	return m, c.Err
 }
 
@@ -107,11 +114,16 @@ func (m *Receipt) Split() (parts []Receipt) {
 			items = append(items, item)
 		}
 	}
+
 	for len(items) > 0 {
 		part := *m
-		n := CountFitting(len(items), func(k int) []byte { part.Items = items[:k]; return part.Append(nil) })
+		n := CountFitting(len(items), func(k int) []byte {
+			part.Items = items[:k]
+			return part.Append(nil)
+		})
 		part.Items, items = items[:n], items[n:]
 		parts = append(parts, part)
 	}
+
 	return parts
 }

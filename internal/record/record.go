@@ -30,14 +30,14 @@ type BranchKey struct{ Tenant, Run, Branch string }
 // Record is one row of the outbox. Its identity is (Key, LSN).
 type Record struct {
 	Node    string // the sending node
-	DB      string // events only: the DatabaseID of the sender; empty from earlier versions
+	DB      string // events only: the DatabaseID of the sender; empty from 0.1.0 nodes
 	Key     BranchKey
 	LSN     int64 // position in the branch; consecutive and ascending
 	PrevLSN int64 // LSN of the previous event of the lineage; 0 only for the run's first event
 	Gen     int64 // generation of the branch within its run: 1, 2, …
 	Epoch   int64 // epoch of the sender's database; a restore raises it
 	Step    int64
-	// Confirmed is set only in the reply to a Range with Confirm. It is the sender's current epoch.
+	// Confirmed is set only in the reply to a control.Range with Confirm. It is the sender's current epoch.
 	Confirmed int64
 
 	Kind    Kind
@@ -49,20 +49,21 @@ type Record struct {
 	Correlation, Causation, Trace   string
 	ToNode, ToAgent, ToRun, InputID string // commands only
 	Hops                            int64
-	Attributes                      string // commands only: those of a handed-over input, in the stored form of type Attributes
-	Topic                           string // messages only
-	Retain                          bool
-	Expires                         int64 // microseconds since 1970; 0 means never
+	// Attributes is for commands only. It holds those of a handed-over input, in the stored form of ingress.Attributes.
+	Attributes string
+	Topic      string // messages only
+	Retain     bool
+	Expires    int64 // microseconds since 1970; 0 means never
 }
 
-// Source returns the record's CloudEvents source, /<node>/<tenant>/<run>/<branch>. The source and the CloudEvents id, which
-// is the LSN, together identify the record.
+// Source returns the record's CloudEvents source, /<node>/<tenant>/<run>/<branch>. The source and the CloudEvents id,
+// which is the LSN, together identify the record.
 func (r *Record) Source() string {
 	return "/" + r.Node + "/" + r.Key.Tenant + "/" + r.Key.Run + "/" + r.Key.Branch
 }
 
-// IsMark reports whether r is a mark: a placeholder for the event committed at the same LSN, which was dead-lettered or could
-// not be delivered.
+// IsMark reports whether r is a mark: a placeholder for the event committed at the same LSN, which was dead-lettered or
+// could not be delivered.
 func (r *Record) IsMark() bool { return r.Kind == Event && r.Type == TypeRecordDead }
 
 // Check returns an error that names the attribute if r is not a valid event or command. A valid record is unchanged by
@@ -71,6 +72,7 @@ func (r *Record) Check() error {
 	if r.Kind != Event && r.Kind != Command {
 		return fmt.Errorf("kind %d is neither event nor command", r.Kind)
 	}
+
 	for _, f := range [...]struct{ name, s string }{
 		{"type", r.Type}, {"subject", r.Subject}, {"correlationid", r.Correlation}, {"causationid", r.Causation},
 		{"traceparent", r.Trace}, {"inputid", r.InputID}, {"inputattributes", r.Attributes},
@@ -79,6 +81,7 @@ func (r *Record) Check() error {
 			return fmt.Errorf("%s %.40q is not UTF-8", f.name, f.s)
 		}
 	}
+
 	for _, f := range [...]struct {
 		name string
 		us   int64
@@ -87,6 +90,7 @@ func (r *Record) Check() error {
 			return fmt.Errorf("%s must be within the years 0 to 9999", f.name)
 		}
 	}
+
 	if !utf8.Valid(r.Data) {
 		return errors.New("data is not UTF-8")
 	}
@@ -100,6 +104,7 @@ func (r *Record) Check() error {
 	if end != len(r.Data) {
 		return errors.New("data has trailing bytes after the JSON value")
 	}
+
 	return r.checkFields()
 }
 
@@ -120,6 +125,7 @@ func (r *Record) checkFields() error {
 	if err := checkDatabaseID(r.DB); err != nil {
 		return fmt.Errorf("nodedb %w", err)
 	}
+
 	switch {
 	case r.LSN < 1:
 		return fmt.Errorf("id %d is not a positive number", r.LSN)
@@ -136,12 +142,14 @@ func (r *Record) checkFields() error {
 	case r.Type == "":
 		return errors.New("type is empty")
 	}
+
 	if r.Kind != Command {
 		if r.ToAgent != "" || r.ToRun != "" || r.InputID != "" || r.Hops != 0 || r.Expires != 0 || r.Attributes != "" {
 			return errors.New("an event must not have command attributes")
 		}
 		return nil
 	}
+
 	if err := CheckName(r.ToAgent); err != nil {
 		return fmt.Errorf("toagent %w", err)
 	}

@@ -11,8 +11,8 @@ import (
 	"unicode/utf8"
 )
 
-// A run name that is derived from other text has a readable part, a hyphen and a hash. Derived names are stored and sent
-// to other nodes, so the result for a given text must never change. TestRunNamesAreStable.
+// A run name that is derived from other text has a readable part, a hyphen and a hash. Derived names are stored and
+// sent to other nodes, so the result for a given text must never change. TestRunNamesAreStable.
 const (
 	runHashLength = 10 // base 32 digits, or 50 bits
 	maxReadable   = 64 - 1 - runHashLength
@@ -24,11 +24,14 @@ func RunName(text string) string {
 	if CheckName(text) == nil {
 		return text
 	}
+
 	sum := sha256.Sum256([]byte(text))
-	return cmp.Or(ReadableName(text), "run") + "-" + strings.ToLower(base32.StdEncoding.EncodeToString(sum[:])[:runHashLength])
+	return cmp.Or(ReadableName(text), "run") + "-" +
+		strings.ToLower(base32.StdEncoding.EncodeToString(sum[:])[:runHashLength])
 }
 
-// ReadableName returns the part of a derived run name that precedes the hash. It is empty if text has no usable character.
+// ReadableName returns the part of a derived run name that precedes the hash. It is empty if text has no usable
+// character.
 func ReadableName(text string) string {
 	var b []byte
 	for _, c := range text {
@@ -45,12 +48,13 @@ func ReadableName(text string) string {
 			b = append(b, '-')
 		}
 	}
+
 	readable := strings.TrimLeft(string(b), "-") // a leading hyphen would look like a flag
 	return strings.TrimRight(readable[:min(len(readable), maxReadable)], "-")
 }
 
-// CheckRunText validates the text by which a sender names a run. It may be anything that a topic could contain, except the
-// reserved NodeRun. The error text is meant to follow a noun.
+// CheckRunText validates the text by which a sender names a run. It may be anything that a topic could contain, except
+// the reserved NodeRun. The error text is meant to follow a noun.
 func CheckRunText(text string) error {
 	switch {
 	case text == "":
@@ -72,20 +76,22 @@ func ResolveRun(text string) string {
 	return RunName(text)
 }
 
-// transliterations maps lower-case Latin, Greek and Cyrillic letters to ASCII. It is not taken from a library, because an
-// update of the library would rename runs.
+// transliterations maps lower-case Latin, Greek and Cyrillic letters to ASCII. It is not taken from a library, because
+// an update of the library would rename runs.
 var transliterations = func() map[rune]string {
 	table := map[rune]string{}
 	for ascii, letters := range map[string]string{
-		"": "ъь", "a": "àáâãäåāăąαάа", "ae": "æ", "b": "βб", "c": "çćĉċč", "ch": "χч", "d": "ðďđδд", "e": "èéêëēĕėęěεέеёэє",
-		"f": "φф", "g": "ĝğġģγгґ", "h": "ĥħх", "i": "ìíîïĩīĭįıηήιίϊиіїй", "j": "ĵј", "k": "ķκк", "l": "ĺļľŀłλл", "m": "μм",
-		"n": "ñńņňνн", "o": "òóôõöøōŏőοόωώо", "oe": "œ", "p": "πп", "ps": "ψ", "r": "ŕŗřρр", "s": "śŝşšșσςс", "sh": "ш",
-		"shch": "щ", "ss": "ß", "t": "ţťŧțτт", "th": "þθ", "ts": "ц", "u": "ùúûüũūŭůűųу", "v": "в", "w": "ŵ", "x": "ξ",
+		"": "ъь", "a": "àáâãäåāăąαάа", "ae": "æ", "b": "βб", "c": "çćĉċč", "ch": "χч", "d": "ðďđδд",
+		"e": "èéêëēĕėęěεέеёэє", "f": "φф", "g": "ĝğġģγгґ", "h": "ĥħх", "i": "ìíîïĩīĭįıηήιίϊиіїй",
+		"j": "ĵј", "k": "ķκк", "l": "ĺļľŀłλл", "m": "μм", "n": "ñńņňνн", "o": "òóôõöøōŏőοόωώо", "oe": "œ", "p": "πп",
+		"ps": "ψ", "r": "ŕŗřρр", "s": "śŝşšșσςс", "sh": "ш", "shch": "щ", "ss": "ß", "t": "ţťŧțτт", "th": "þθ",
+		"ts": "ц", "u": "ùúûüũūŭůűųу", "v": "в", "w": "ŵ", "x": "ξ",
 		"y": "ýÿŷυύϋы", "ya": "я", "yu": "ю", "z": "źżžζз", "zh": "ж",
 	} {
 		for _, c := range letters {
 			table[c] = ascii
 		}
 	}
+
 	return table
 }()

@@ -34,8 +34,8 @@ type BranchOpened struct {
 	Reason   string `json:"reason"`   // such as rewind or restore
 }
 
-// AppendData appends the event's data to dst as JSON. The encoding is deterministic, so the event can be rebuilt from the
-// branch row without causing a conflict.
+// AppendData appends the event's data to dst as JSON. The encoding is deterministic, so the event can be rebuilt from
+// the branch row without causing a conflict.
 func (o *BranchOpened) AppendData(dst []byte) []byte {
 	dst = rawjson.AppendField(dst, `{"parent":`, o.Parent)
 	dst = rawjson.AppendNumber(dst, `,"fork_step":`, o.ForkStep)
@@ -49,11 +49,13 @@ func ParseBranchOpened(data []byte) (BranchOpened, error) {
 	if err := json.Unmarshal(data, &o); err != nil {
 		return BranchOpened{}, fmt.Errorf("parse branch.opened: %w", err)
 	}
+
 	if err := CheckBranch(o.Parent); err != nil {
 		return BranchOpened{}, fmt.Errorf("parse branch.opened: parent %w", err)
 	}
 	if o.ForkStep < 0 || o.ForkLSN < 1 {
-		return BranchOpened{}, fmt.Errorf("parse branch.opened: fork_step %d or fork_lsn %d is too small", o.ForkStep, o.ForkLSN)
+		return BranchOpened{}, fmt.Errorf("parse branch.opened: fork_step %d or fork_lsn %d is too small",
+			o.ForkStep, o.ForkLSN)
 	}
 	return o, nil
 }
@@ -76,8 +78,10 @@ func ParseNodeRestored(data []byte) (NodeRestored, error) {
 	if err := json.Unmarshal(data, &n); err != nil {
 		return NodeRestored{}, fmt.Errorf("parse node.restored: %w", err)
 	}
+
 	if n.Epoch < 1 || n.BackupEpoch < 0 || n.BackupEpoch >= n.Epoch {
-		return NodeRestored{}, fmt.Errorf("parse node.restored: epoch %d does not follow backup_epoch %d", n.Epoch, n.BackupEpoch)
+		return NodeRestored{}, fmt.Errorf("parse node.restored: epoch %d does not follow backup_epoch %d",
+			n.Epoch, n.BackupEpoch)
 	}
 	return n, nil
 }
@@ -91,14 +95,15 @@ type Dead struct {
 	LastError  string `json:"last_error"`
 }
 
-// Undelivered is the Reason of a mark that is sent to a single fold, because the broker acknowledges the event but does not
-// deliver it to that fold.
+// Undelivered is the Reason of a mark that is sent to a single fold, because the broker acknowledges the event but does
+// not deliver it to that fold.
 const Undelivered = "acknowledged but not delivered"
 
 // Damaged is the Reason of a mark for an event that was lost in a damaged database. The mark's Type is empty.
 const Damaged = "damaged"
 
-// maxMarkText limits each string in a mark, in bytes. A mark must be deliverable even if its event was rejected for its size.
+// maxMarkText limits each string in a mark, in bytes. A mark must be deliverable even if its event was rejected for its
+// size.
 const maxMarkText = 256
 
 // AppendData appends the mark's data to dst as JSON. Each string is truncated to 256 bytes.
@@ -124,9 +129,20 @@ func ParseDead(data []byte) (Dead, error) {
 func (r *Record) Mark(d Dead) Record {
 	d.Type = r.Type
 	return Record{
-		Node: r.Node, DB: r.DB, Key: r.Key, LSN: r.LSN, PrevLSN: r.PrevLSN, Gen: r.Gen, Epoch: r.Epoch, Step: r.Step, Confirmed: r.Confirmed,
-		Kind: Event, Type: TypeRecordDead, Data: d.AppendData(nil),
-		Occurred: r.Occurred, Recorded: r.Recorded,
+		Node:      r.Node,
+		DB:        r.DB,
+		Key:       r.Key,
+		LSN:       r.LSN,
+		PrevLSN:   r.PrevLSN,
+		Gen:       r.Gen,
+		Epoch:     r.Epoch,
+		Step:      r.Step,
+		Confirmed: r.Confirmed,
+		Kind:      Event,
+		Type:      TypeRecordDead,
+		Data:      d.AppendData(nil),
+		Occurred:  r.Occurred,
+		Recorded:  r.Recorded,
 	}
 }
 

@@ -12,12 +12,13 @@ var (
 	maxTime = time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC).UnixMicro() - 1
 )
 
-// AppendTime appends us, in microseconds since 1970, as RFC 3339 in UTC with six decimals. All times on the wire use this
-// format. A time outside the years 0 to 9999 is clamped to that range.
+// AppendTime appends us, in microseconds since 1970, as RFC 3339 in UTC with six decimals. All times on the wire use
+// this format. A time outside the years 0 to 9999 is clamped to that range.
 func AppendTime(dst []byte, us int64) []byte {
 	t := time.UnixMicro(min(max(us, minTime), maxTime)).UTC()
 	year, month, day := t.Date()
 	hour, minute, second := t.Clock()
+
 	dst = appendDigits(dst, int64(year), 4)
 	dst = appendDigits(append(dst, '-'), int64(month), 2)
 	dst = appendDigits(append(dst, '-'), int64(day), 2)
@@ -44,6 +45,7 @@ func parseTime(b []byte) (int64, bool) {
 	if len(b) != len(form) {
 		return 0, false
 	}
+
 	var n [7]int
 	field := 0
 	for i := range len(form) {
@@ -59,6 +61,7 @@ func parseTime(b []byte) (int64, bool) {
 		}
 		n[field] = n[field]*10 + int(b[i]-'0')
 	}
+
 	if n[1] < 1 || n[1] > 12 || n[2] < 1 || n[3] > 23 || n[4] > 59 || n[5] > 59 {
 		return 0, false
 	}
@@ -69,8 +72,8 @@ func parseTime(b []byte) (int64, bool) {
 	return t.UnixMicro(), true
 }
 
-// ParseExternalTime parses a time in a CloudEvent that another program wrote. Besides the forms of package units, it accepts
-// the deviations from RFC 3339 that time.Parse allows, such as a decimal comma.
+// ParseExternalTime parses a time in a CloudEvent that another program wrote. Besides the forms of package units, it
+// accepts the deviations from RFC 3339 that time.Parse allows, such as a decimal comma.
 func ParseExternalTime(s string) (time.Time, error) {
 	if t, err := time.Parse(time.RFC3339, s); err == nil {
 		return t, nil

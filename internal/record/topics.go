@@ -10,8 +10,8 @@ import (
 // DefaultRoot is the topic root used when none is configured.
 const DefaultRoot = "postrider"
 
-// Topics builds and parses the MQTT topics under one root. The zero value uses DefaultRoot. Name arguments must have passed
-// CheckName. In the methods that return filters, an empty tenant matches every tenant.
+// Topics builds and parses the MQTT topics under one root. The zero value uses DefaultRoot. Name arguments must have
+// passed CheckName. In the methods that return filters, an empty tenant matches every tenant.
 //
 // Heads, NodeInbox and Receipts return legacy topics. Named adds the writer's name to them.
 type Topics struct {
@@ -19,6 +19,7 @@ type Topics struct {
 	NoLegacy bool // neither publish to the legacy topics nor accept messages from them
 }
 
+// Base returns the prefix of all topics: the root, the protocol version and a final slash.
 func (t Topics) Base() string {
 	if t.Root == "" {
 		return DefaultRoot + "/v1/"
@@ -26,7 +27,8 @@ func (t Topics) Base() string {
 	return t.Root + "/v1/"
 }
 
-// Events returns the topic for a run's events. They all share one topic, because MQTT guarantees order only within a topic.
+// Events returns the topic for a run's events. They all share one topic, because MQTT guarantees order only within a
+// topic.
 func (t Topics) Events(tenant, node, run string) string {
 	return t.Base() + tenant + "/events/" + strconv.Itoa(Partition(tenant, run)) + "/" + node + "/" + run
 }
@@ -86,16 +88,17 @@ func (t Topics) HeadsFilters(tenant string, parts []int) []string {
 
 // NamedHeadsFilter returns the filter for the named heads topics of all partitions.
 //
-// A filter per partition would take a fold beyond the 50 subscriptions that cloud brokers allow, because its session may
-// already have 49. heads/<part>/# cannot serve both forms either: AWS IoT Core does not match it with heads/<part>.
+// A filter per partition would take a fold beyond the 50 subscriptions that cloud brokers allow, because its session
+// may already have 49. heads/<part>/# cannot serve both forms either: AWS IoT Core does not match it with heads/<part>.
 func (t Topics) NamedHeadsFilter(tenant string) string {
 	return t.Base() + orAny(tenant) + "/heads/+/+"
 }
 
 // ResendFilters returns the filters for a fold's resend topics in the given partitions.
 //
-// The filters end in /+/+ instead of /#. nats-server allows 63 QoS 1 filters per session and counts a filter that ends in #
-// twice. With the events filters of all partitions, # here would bring the total to 64. "make test-nats" covers this.
+// The filters end in /+/+ instead of /#. nats-server allows 63 QoS 1 filters per session and counts a filter that ends
+// in # twice. With the events filters of all partitions, # here would bring the total to 64. "make test-nats" covers
+// this.
 func (t Topics) ResendFilters(tenant, fold string, parts []int) []string {
 	return t.partFilters(tenant, "/resend/"+fold+"/", "/+/+", parts)
 }
@@ -114,8 +117,8 @@ func (t Topics) AgentInboxFilter(tenant, agent string) string {
 // NodeStateFilter returns the filter for the birth messages and wills of all nodes.
 func (t Topics) NodeStateFilter() string { return t.NodeState("+") }
 
-// partFilters returns one filter per partition. A wider filter would deliver other consumers' partitions too, which would
-// defeat scaling out.
+// partFilters returns one filter per partition. A wider filter would deliver other consumers' partitions too, which
+// would defeat scaling out.
 func (t Topics) partFilters(tenant, before, after string, parts []int) []string {
 	filters := make([]string, 0, len(parts))
 	for _, p := range parts {
@@ -131,8 +134,8 @@ func orAny(tenant string) string {
 	return tenant
 }
 
-// CheckTopic validates the topic of a raw message. The topic must be 1 to 65535 bytes of UTF-8 without control characters,
-// noncharacters or wildcards. It must not start with $, and must not be the root or a topic under the root.
+// CheckTopic validates the topic of a raw message. The topic must be 1 to 65535 bytes of UTF-8 without control
+// characters, noncharacters or wildcards. It must not start with $, and must not be the root or a topic under the root.
 func (t Topics) CheckTopic(s string) error {
 	if s == "" {
 		return errors.New("is empty")
@@ -143,6 +146,7 @@ func (t Topics) CheckTopic(s string) error {
 	if err := checkTopicText(s); err != nil {
 		return err
 	}
+
 	root := strings.TrimSuffix(t.Base(), "/v1/")
 	if rest, ok := strings.CutPrefix(s, root); ok && (rest == "" || rest[0] == '/') {
 		return fmt.Errorf("%.40q is under %s, which is reserved for Postrider", s, root)
@@ -150,6 +154,6 @@ func (t Topics) CheckTopic(s string) error {
 	return nil
 }
 
-// NodeProgress returns the topic on which a node retains its latest ship sequence, in the format of a Birth. Only the node
-// itself reads it, to detect a rollback. Unlike the node state, it is never overwritten by a will.
+// NodeProgress returns the topic on which a node retains its latest ship sequence, in the format of a control.Birth.
+// Only the node itself reads it, to detect a rollback. Unlike the node state, it is never overwritten by a will.
 func (t Topics) NodeProgress(node string) string { return t.Base() + "nodes/" + node + "/progress" }

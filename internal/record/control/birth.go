@@ -15,10 +15,12 @@ type Birth struct {
 	Tenants  []string `json:"tenants"`
 	Public   []string `json:"public"` // agents that accept inputs from any publisher
 
-	DB          string `json:"db,omitempty"`
-	FirstEpoch  int64  `json:"first_epoch,omitempty"`  // shows which of two databases is older; 0 from earlier versions
-	BackupEpoch int64  `json:"backup_epoch,omitempty"` // epoch of the backup that was last restored; 0 if there was none or it is unknown
-	// Session is a hash of the client ID that receives the node's inputs. It shows whether two databases share that session.
+	DB         string `json:"db,omitempty"`
+	FirstEpoch int64  `json:"first_epoch,omitempty"` // shows which of two databases is older; 0 from 0.1.0 nodes
+	// BackupEpoch is the epoch of the backup that was last restored; 0 if there was none or it is unknown.
+	BackupEpoch int64 `json:"backup_epoch,omitempty"`
+	// Session is a hash of the client ID that receives the node's inputs. It shows whether two databases share that
+	// session.
 	Session string `json:"session,omitempty"`
 }
 
@@ -42,6 +44,7 @@ func (m *Birth) Append(dst []byte) []byte {
 func ParseBirth(b []byte) (Birth, error) {
 	var m Birth
 	c := record.UnmarshalControl("birth", b, &m)
+
 	c.Name("node", m.Node)
 	c.Text("instance", m.Instance)
 	c.AtLeast("epoch", m.Epoch, 0)
@@ -56,5 +59,6 @@ func ParseBirth(b []byte) (Birth, error) {
 	for _, s := range m.Public {
 		c.Name("public", s)
 	}
+
 	return m, c.Err
 }

@@ -8,8 +8,8 @@ import (
 // MaxGoneExceptions limits Gone.Except, so that a heads message has room for its branches.
 const MaxGoneExceptions = 32
 
-// Gone states that a node no longer has the branches of a partition whose IDs are in (After, Upto], other than those in Except.
-// The statement is true by itself, whichever other messages are lost.
+// Gone states that a node no longer has the branches of a partition whose IDs are in (After, Upto], other than those in
+// Except. The statement is true by itself, whichever other messages are lost.
 type Gone struct {
 	After  string   `json:"after"` // empty: from the first ID
 	Upto   string   `json:"upto"`
@@ -22,6 +22,7 @@ func (m *Heads) appendExpiry(dst []byte) []byte {
 	if m.Gone == nil {
 		return dst
 	}
+
 	dst = rawjson.AppendField(dst, `,"gone":{"after":`, m.Gone.After)
 	dst = rawjson.AppendField(dst, `,"upto":`, m.Gone.Upto)
 	return append(rawjson.AppendList(dst, `,"except":`, m.Gone.Except, rawjson.AppendString), '}')
@@ -34,6 +35,7 @@ func (m *Heads) checkExpiry(c *record.Checker) {
 	if m.Gone == nil {
 		return
 	}
+
 	if m.Gone.After != "" {
 		c.Branch("gone.after", m.Gone.After)
 	}

@@ -22,8 +22,8 @@ type Head struct {
 }
 
 // Heads is a node's reply to a sync request, or a self-contained part of that reply. It lists every branch whose latest
-// shipment has a sequence number in (After, Seq]. All folds receive it. A fold whose cursor is at or past After can advance
-// the cursor to Seq. The topic names the tenant and the partition.
+// shipment has a sequence number in (After, Seq]. All folds receive it. A fold whose cursor is at or past After can
+// advance the cursor to Seq. The topic names the tenant and the partition.
 type Heads struct {
 	Node  string `json:"node"`
 	Epoch int64  `json:"epoch"`
@@ -33,8 +33,8 @@ type Heads struct {
 	More  bool   `json:"more,omitempty"`   // this message ends a page, and the node has more heads after Seq
 	Probe bool   `json:"probed,omitempty"` // the message only answers Sync.Probe; After equals Seq
 	DB    string `json:"db,omitempty"`
-	// Partial means that this is not the last message of the reply. A branch that was shipped up to Seq, and again later, has
-	// then not been listed yet.
+	// Partial means that this is not the last message of the reply. A branch that was shipped up to Seq, and again
+	// later, has then not been listed yet.
 	Partial bool `json:"partial,omitempty"`
 	// Expired is the greatest ID of a branch that has expired, if there is one. Heads do not list expired branches.
 	Expired string `json:"expired,omitempty"`
@@ -47,6 +47,7 @@ func (m *Heads) Append(dst []byte) []byte {
 	dst = rawjson.AppendNumber(dst, `,"epoch":`, m.Epoch)
 	dst = rawjson.AppendNumber(dst, `,"after":`, m.After)
 	dst = rawjson.AppendNumber(dst, `,"seq":`, m.Seq)
+
 	dst = rawjson.AppendList(dst, `,"runs":`, m.Runs, func(dst []byte, h Head) []byte {
 		dst = rawjson.AppendField(dst, `{"run":`, h.Run)
 		dst = rawjson.AppendField(dst, `,"branch":`, h.Branch)
@@ -58,6 +59,7 @@ func (m *Heads) Append(dst []byte) []byte {
 		dst = rawjson.AppendNumber(dst, `,"event_lsn":`, h.EventLSN)
 		return append(rawjson.AppendNumber(dst, `,"requeue_seq":`, h.RequeueSeq), '}')
 	})
+
 	if m.More {
 		dst = append(dst, `,"more":true`...)
 	}
@@ -74,17 +76,20 @@ func (m *Heads) Append(dst []byte) []byte {
 func ParseHeads(b []byte) (Heads, error) {
 	var m Heads
 	c := record.UnmarshalControl("heads", b, &m)
+
 	c.Name("node", m.Node)
 	c.AtLeast("epoch", m.Epoch, 0)
 	c.AtLeast("after", m.After, 0)
 	c.AtLeast("seq", m.Seq, m.After)
 	c.Database("db", m.DB)
+
 	for _, h := range m.Runs {
 		c.Run("runs.run", h.Run)
 		c.Lineage("runs", h.Branch, h.Gen, h.Epoch, h.Parent, h.ForkLSN)
 		c.AtLeast("runs.event_lsn", h.EventLSN, 0)
 		c.AtLeast("runs.requeue_seq", h.RequeueSeq, 0)
 	}
+
 	m.checkExpiry(c)
 	return m, c.Err
 }

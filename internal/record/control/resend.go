@@ -8,8 +8,8 @@ import (
 	"postrider/internal/record"
 )
 
-// Hole reports that a branch's records From to To, inclusive, will never arrive because retention deleted them. It is sent on
-// a resend topic, which names the tenant, node and run.
+// Hole reports that a branch's records From to To, inclusive, will never arrive because retention deleted them. It is
+// sent on a resend topic, which names the tenant, node and run.
 type Hole struct {
 	Branch  string `json:"branch"`
 	Gen     int64  `json:"gen"`
@@ -43,6 +43,7 @@ func ParseHole(b []byte) (Hole, error) {
 		c.Fail("hole", fmt.Errorf("is missing"))
 		return Hole{}, c.Err
 	}
+
 	m := *w.Hole
 	c.Lineage("hole", m.Branch, m.Gen, m.Epoch, m.Parent, m.ForkLSN)
 	c.LSNRange("hole", m.From, m.To)
@@ -53,8 +54,9 @@ func ParseHole(b []byte) (Hole, error) {
 	return m, c.Err
 }
 
-// Answered ends a node's reply to a resend request for a branch's records From to To. The node has already published every
-// record that it can resend, on the same resend topic. A record that is still missing was therefore lost in transit.
+// Answered ends a node's reply to a resend request for a branch's records From to To. The node has already published
+// every record that it can resend, on the same resend topic. A record that is still missing was therefore lost in
+// transit.
 type Answered struct {
 	Branch string `json:"branch"`
 	From   int64  `json:"from"`
@@ -82,8 +84,8 @@ func ParseAnswered(b []byte) (Answered, error) {
 // IsHole reports whether a payload on a resend topic is a Hole, judging by its first JSON key.
 func IsHole(b []byte) bool { return hasFirstKey(b, `"hole"`) }
 
-// IsAnswered reports whether a payload on a resend topic is an Answered, judging by its first JSON key. A payload that is
-// neither a Hole nor an Answered is an event.
+// IsAnswered reports whether a payload on a resend topic is an Answered, judging by its first JSON key. A payload that
+// is neither a Hole nor an Answered is an event.
 func IsAnswered(b []byte) bool { return hasFirstKey(b, `"answered"`) }
 
 func hasFirstKey(b []byte, name string) bool {

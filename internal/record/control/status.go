@@ -8,7 +8,7 @@ import (
 )
 
 // A fold's status is a Sync with Probe or Consumes set. It requests neither heads nor events. It carries a placeholder
-// range, so that nodes of earlier versions take it for a resend request to another node.
+// range, so that nodes of version 0.1.0 take it for a resend request to another node.
 
 // Scope is the part of a fleet's events that a fold consumes.
 type Scope struct {
@@ -24,8 +24,8 @@ type Confirmed struct {
 	Node  string `json:"node"`
 	DB    string `json:"db"`
 	Epoch int64  `json:"epoch"`
-	// Seqs has a ship sequence number, or Unchanged, for each partition in Sync.Consumes. The fold has every event that was
-	// shipped up to that number, or knows that the node cannot resend it.
+	// Seqs has a ship sequence number, or Unchanged, for each partition in Sync.Consumes. The fold has every event that
+	// was shipped up to that number, or knows that the node cannot resend it.
 	Seqs []int64 `json:"seqs"`
 }
 
@@ -44,20 +44,27 @@ func (m *Sync) appendStatus(dst []byte) []byte {
 	if len(m.Probe) > 0 {
 		dst = rawjson.AppendList(dst, `,"probe_nodes":`, m.Probe, rawjson.AppendString)
 	}
+
 	if m.Consumes != nil {
 		dst = rawjson.AppendField(dst, `,"consumes":{"tenant":`, m.Consumes.Tenant)
-		dst = rawjson.AppendList(dst, `,"parts":`, m.Consumes.Parts, func(dst []byte, p int) []byte { return rawjson.AppendNumber(dst, "", int64(p)) })
+		dst = rawjson.AppendList(dst, `,"parts":`, m.Consumes.Parts, func(dst []byte, p int) []byte {
+			return rawjson.AppendNumber(dst, "", int64(p))
+		})
 		dst = append(dst, '}')
 	}
+
 	if len(m.Confirmed) > 0 {
 		dst = rawjson.AppendList(dst, `,"confirmed":`, m.Confirmed, func(dst []byte, c Confirmed) []byte {
 			dst = rawjson.AppendField(dst, `{"node":`, c.Node)
 			dst = rawjson.AppendField(dst, `,"db":`, c.DB)
 			dst = rawjson.AppendNumber(dst, `,"epoch":`, c.Epoch)
-			dst = rawjson.AppendList(dst, `,"seqs":`, c.Seqs, func(dst []byte, seq int64) []byte { return rawjson.AppendNumber(dst, "", seq) })
+			dst = rawjson.AppendList(dst, `,"seqs":`, c.Seqs, func(dst []byte, seq int64) []byte {
+				return rawjson.AppendNumber(dst, "", seq)
+			})
 			return append(dst, '}')
 		})
 	}
+
 	return dst
 }
 
@@ -65,6 +72,7 @@ func (m *Sync) checkStatus(c *record.Checker) {
 	for _, node := range m.Probe {
 		c.Name("probe_nodes", node)
 	}
+
 	var parts []int
 	if m.Consumes != nil {
 		parts = m.Consumes.Parts
@@ -73,6 +81,7 @@ func (m *Sync) checkStatus(c *record.Checker) {
 			c.Name("consumes.tenant", m.Consumes.Tenant)
 		}
 	}
+
 	for _, e := range m.Confirmed {
 		c.Name("confirmed.node", e.Node)
 		c.Database("confirmed.db", e.DB)
@@ -90,15 +99,20 @@ func (m *Sync) checkStatus(c *record.Checker) {
 func (m *Sync) SplitStatus(tenant string, part int) (parts []Sync) {
 	rest := *m
 	rest.Ranges = []Range{placeholderRange(tenant, part)}
+
 	for len(parts) == 0 || len(rest.Probe)+len(rest.Confirmed) > 0 {
 		first := func(k int) *Sync {
 			p, probes := rest, min(k, len(rest.Probe))
 			p.Probe, p.Confirmed = rest.Probe[:probes], rest.Confirmed[:k-probes]
 			return &p
 		}
-		p := first(record.CountFitting(len(rest.Probe)+len(rest.Confirmed), func(k int) []byte { return first(k).Append(nil) }))
+		p := first(record.CountFitting(len(rest.Probe)+len(rest.Confirmed), func(k int) []byte {
+			return first(k).Append(nil)
+		}))
+
 		rest.Probe, rest.Confirmed = rest.Probe[len(p.Probe):], rest.Confirmed[len(p.Confirmed):]
 		parts = append(parts, *p)
 	}
+
 	return parts
 }

@@ -21,7 +21,8 @@ type Range struct {
 	From   int64  `json:"from"`
 	To     int64  `json:"to"`
 	Mark   bool   `json:"mark"` // send marks instead of the events, because several resends have failed
-	// Confirm asks the node to set Record.Confirmed on the events. A fold uses it to resolve conflicts after a restore.
+	// Confirm asks the node to set record.Record.Confirmed on the events. A fold uses it to resolve conflicts after a
+	// restore.
 	Confirm bool `json:"confirm,omitempty"`
 	// DB, if it is set, makes any other database with the node's name ignore the range.
 	DB string `json:"db,omitempty"`
@@ -29,9 +30,9 @@ type Range struct {
 
 // Sync is a sync request, which a fold sends to all nodes of a tenant. The topic names the tenant and the partition.
 //
-// A request with Ranges asks the nodes to resend those events. A request without Ranges asks for the heads of all branches
-// shipped after the cursors in After. A node that has no cursor in After replies from the beginning, so a nil After (JSON
-// null) requests everything.
+// A request with Ranges asks the nodes to resend those events. A request without Ranges asks for the heads of all
+// branches shipped after the cursors in After. A node that has no cursor in After replies from the beginning, so a nil
+// After (JSON null) requests everything.
 type Sync struct {
 	Fold string `json:"fold"`
 	// Announce also asks every node, whatever its tenants, to publish its birth again.
@@ -39,16 +40,17 @@ type Sync struct {
 	After    []Cursor `json:"after"`
 	Ranges   []Range  `json:"ranges"`
 
-	// Nodes, if it is set, makes this a request for the heads of these nodes only. Ranges is then a placeholder; see Split.
+	// Nodes, if it is set, makes this a request for the heads of these nodes only. Ranges is then a placeholder; see
+	// Split.
 	Nodes *NameSpan `json:"nodes,omitempty"`
 	// Paged asks each node for one page of heads. The fold requests the next page when it has stored this one.
 	Paged bool `json:"paged,omitempty"`
 	// Topics says on which topics the fold reads heads: ReadsNamed, ReadsBoth, or only the legacy ones if it is empty.
 	Topics string `json:"topics,omitempty"`
 
-	// Check, if it is not 0, has bit n set for each partition n that the fold consumes. It replaces the cursors: a node reports
-	// the heads of these partitions after the fold's last confirmation, and sends nothing if the fold has confirmed everything.
-	// Nodes of earlier versions take the request for one without a cursor.
+	// Check, if it is not 0, has bit n set for each partition n that the fold consumes. It replaces the cursors: a node
+	// reports the heads of these partitions after the fold's last confirmation, and sends nothing if the fold has
+	// confirmed everything. Nodes of version 0.1.0 take the request for one without a cursor.
 	Check uint16 `json:"check,omitempty"`
 
 	// Probe lists the nodes that must reply on the heads topic, even if they have nothing to report.
@@ -63,6 +65,7 @@ func (m *Sync) Append(dst []byte) []byte {
 	if m.Announce {
 		dst = append(dst, `,"announce":true`...)
 	}
+
 	if m.After == nil {
 		dst = append(dst, `,"after":null`...)
 	} else {
@@ -73,6 +76,7 @@ func (m *Sync) Append(dst []byte) []byte {
 			return append(rawjson.AppendOptional(dst, `,"db":`, c.DB), '}')
 		})
 	}
+
 	dst = rawjson.AppendList(dst, `,"ranges":`, m.Ranges, func(dst []byte, g Range) []byte {
 		dst = rawjson.AppendField(dst, `{"node":`, g.Node)
 		dst = rawjson.AppendField(dst, `,"run":`, g.Run)
@@ -85,6 +89,7 @@ func (m *Sync) Append(dst []byte) []byte {
 		}
 		return append(rawjson.AppendOptional(dst, `,"db":`, g.DB), '}')
 	})
+
 	if m.Nodes != nil {
 		dst = rawjson.AppendField(dst, `,"nodes":{"from":`, m.Nodes.From)
 		dst = append(rawjson.AppendField(dst, `,"before":`, m.Nodes.Before), '}')
@@ -103,12 +108,14 @@ func ParseSync(b []byte) (Sync, error) {
 	var m Sync
 	c := record.UnmarshalControl("sync", b, &m)
 	c.Name("fold", m.Fold)
+
 	for _, a := range m.After {
 		c.Name("after.node", a.Node)
 		c.AtLeast("after.epoch", a.Epoch, 0)
 		c.AtLeast("after.seq", a.Seq, 0)
 		c.Database("after.db", a.DB)
 	}
+
 	for _, g := range m.Ranges {
 		c.Name("ranges.node", g.Node)
 		c.Run("ranges.run", g.Run)
@@ -116,11 +123,19 @@ func ParseSync(b []byte) (Sync, error) {
 		c.LSNRange("ranges", g.From, g.To)
 		c.Database("ranges.db", g.DB)
 	}
+
 	m.checkStatus(c)
 	return m, c.Err
 }
 
-// AnnounceOnly returns a request for the given sync topic that asks every node for its birth, and no node for heads or events.
+// AnnounceOnly returns a request for the given sync topic that asks every node for its birth, and no node for heads or
+// events.
 func (m *Sync) AnnounceOnly(tenant string, part int) *Sync {
-	return &Sync{Fold: m.Fold, Topics: m.Topics, Announce: true, Nodes: &NameSpan{}, Ranges: []Range{placeholderRange(tenant, part)}}
+	return &Sync{
+		Fold:     m.Fold,
+		Topics:   m.Topics,
+		Announce: true,
+		Nodes:    &NameSpan{},
+		Ranges:   []Range{placeholderRange(tenant, part)},
+	}
 }

@@ -5,9 +5,10 @@ import (
 	"strings"
 )
 
-// A command whose agent gave no ID gets the automatic ID pr:<branch>/<step>/<index>. After a rollback, the lost history may
-// have used the same ID for another command. A restore therefore qualifies the ID with the time of the command, which gives
-// pr:<branch>/<step>/<index>/<microseconds>. Two commands are the same if they have the same time and either form of one ID.
+// A command whose agent gave no ID gets the automatic ID pr:<branch>/<step>/<index>. After a rollback, the lost history
+// may have used the same ID for another command. A restore therefore qualifies the ID with the time of the command,
+// which gives pr:<branch>/<step>/<index>/<microseconds>. Two commands are the same if they have the same time and
+// either form of one ID.
 
 // QualifyID returns the qualified form of an automatic command ID. ok is false for any other ID.
 func QualifyID(id string, occurred int64) (qualified string, ok bool) {

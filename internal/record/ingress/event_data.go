@@ -20,11 +20,13 @@ func (e *externalEvent) inputData() ([]byte, error) {
 		}
 		return e.data, nil
 	}
+
 	encoded, contentType := string(e.text[record.AttrDataBase64]), string(e.text[record.AttrDatacontenttype])
 	content, err := base64.StdEncoding.Strict().DecodeString(encoded)
 	if err != nil {
 		return nil, fmt.Errorf("data_base64: %w", err)
 	}
+
 	data, err := jsonContent(contentType, content)
 	if err != nil {
 		return nil, fmt.Errorf("data_base64 is not valid JSON, although datacontenttype declares JSON: %w", err)
@@ -35,37 +37,42 @@ func (e *externalEvent) inputData() ([]byte, error) {
 	return data, nil
 }
 
-// bodyData converts the body of an event in binary mode to the data that the event has in structured mode. It returns nil
-// for an empty body.
+// bodyData converts the body of an event in binary mode to the data that the event has in structured mode. It returns
+// nil for an empty body.
 func bodyData(contentType string, body []byte) ([]byte, error) {
 	if len(body) == 0 {
 		return nil, nil
 	}
+
 	data, err := jsonContent(contentType, body)
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("the body is not valid JSON, although Content-Type declares JSON: %w; for other data, set the event's datacontenttype", err)
+		return nil, fmt.Errorf("the body is not valid JSON, although Content-Type declares JSON: %w; "+
+			"for other data, set the event's datacontenttype", err)
 	case data != nil:
 		return data, nil
 	case isTextType(contentType) && utf8.Valid(body):
 		return rawjson.AppendString(nil, string(body)), nil
 	}
+
 	return wrapBase64(contentType, base64.StdEncoding.EncodeToString(body)), nil
 }
 
-// jsonContent returns the JSON value in content, or nil if content is something else. The latter is an error if the content
-// type declares JSON.
+// jsonContent returns the JSON value in content, or nil if content is something else. The latter is an error if the
+// content type declares JSON.
 func jsonContent(contentType string, content []byte) ([]byte, error) {
 	declared := isJSONType(contentType)
 	if !declared && contentType != "" {
 		return nil, nil
 	}
+
 	unpadded := TrimPadding(content)
 	value := rawjson.TrimSpace(unpadded)
 	end, err := rawjson.SkipValue(value, 0)
 	if err == nil && (end != len(value) || !utf8.Valid(value)) {
 		err = errors.New("not a single JSON value in UTF-8")
 	}
+
 	switch {
 	case err != nil && declared:
 		return nil, err
@@ -74,6 +81,7 @@ func jsonContent(contentType string, content []byte) ([]byte, error) {
 	case !declared && len(unpadded) < len(content) && value[0] != '{' && value[0] != '[':
 		return nil, nil // a digit followed by NULs is more likely a binary number
 	}
+
 	return value, nil
 }
 

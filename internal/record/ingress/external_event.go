@@ -21,8 +21,8 @@ type externalEvent struct {
 	attributes attributeWriter // the subject, time and extensions, for the agent
 }
 
-// parseExternalEvent returns an error if b does not have the structure of a CloudEvent. Any other defect is recorded in the
-// event's err.
+// parseExternalEvent returns an error if b does not have the structure of a CloudEvent. Any other defect is recorded in
+// the event's err.
 func parseExternalEvent(b []byte) (*externalEvent, error) {
 	var e externalEvent
 	if err := e.scan(b); err != nil {
@@ -33,6 +33,7 @@ func parseExternalEvent(b []byte) (*externalEvent, error) {
 			return nil, fmt.Errorf("%s is missing", record.AttrNames[a])
 		}
 	}
+
 	e.check(b)
 	return &e, nil
 }
@@ -46,12 +47,13 @@ func (e *externalEvent) fail(format string, args ...any) {
 }
 
 // scan reads the attributes of the JSON object in b. It returns an error only if b is not a JSON object, or if a value
-// nests deeper than MaxDepth. Other problems are recorded in e.err.
+// nests deeper than rawjson.MaxDepth. Other problems are recorded in e.err.
 func (e *externalEvent) scan(b []byte) error {
 	i, more, err := rawjson.FirstMember(b)
 	if err != nil {
 		return err
 	}
+
 	for more {
 		end, escaped, err := rawjson.SkipString(b, i)
 		if err != nil {
@@ -63,6 +65,7 @@ func (e *externalEvent) scan(b []byte) error {
 				e.fail("attribute name: %w", err)
 			}
 		}
+
 		if i, err = rawjson.SkipColon(b, end); err != nil {
 			return err
 		}
@@ -70,6 +73,7 @@ func (e *externalEvent) scan(b []byte) error {
 		if end, err = rawjson.SkipValue(b, i); err != nil {
 			return err
 		}
+
 		a, known := record.AttrOf(name)
 		value := b[i:end:end]
 		if known {
@@ -82,10 +86,12 @@ func (e *externalEvent) scan(b []byte) error {
 		case !known || a.IsExtension():
 			e.attributes.addExtension(quoted, value)
 		}
+
 		if i, more, err = rawjson.NextMember(b, end); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -95,16 +101,19 @@ func (e *externalEvent) setAttribute(a record.Attr, value []byte) {
 		return
 	}
 	e.seen |= 1 << a
+
 	if a == record.AttrData {
 		e.data = value
 	}
 	if string(value) == "null" || string(value) == `""` && a.MayBeEmpty() {
 		return
 	}
+
 	e.present |= 1 << a
 	switch a {
-	case record.AttrSpecversion, record.AttrID, record.AttrSource, record.AttrType, record.AttrDatacontenttype, record.AttrCorrelationid, record.AttrCausationid, record.AttrTraceparent, record.AttrToagent, record.AttrTorun, record.AttrInputid,
-		record.AttrExpirytime, record.AttrDataBase64:
+	case record.AttrSpecversion, record.AttrID, record.AttrSource, record.AttrType, record.AttrDatacontenttype,
+		record.AttrCorrelationid, record.AttrCausationid, record.AttrTraceparent,
+		record.AttrToagent, record.AttrTorun, record.AttrInputid, record.AttrExpirytime, record.AttrDataBase64:
 		text, _, err := rawjson.StringAt(value, 0)
 		if value[0] != '"' {
 			e.fail("%s: not a string: %.40s", record.AttrNames[a], value)
@@ -121,6 +130,7 @@ func (e *externalEvent) check(b []byte) {
 		e.err = errors.New("not UTF-8") // replaces any earlier error, whose text might quote the invalid bytes
 		return
 	}
+
 	if v := e.text[record.AttrSpecversion]; string(v) != "1.0" {
 		e.fail("specversion %.40q is not 1.0", v)
 	}
@@ -145,6 +155,7 @@ func (e *externalEvent) name(a record.Attr) (string, error) {
 	if e.err != nil || !e.has(a) {
 		return "", e.err
 	}
+
 	s, check := string(e.text[a]), record.CheckName
 	if a == record.AttrTorun {
 		s, check = record.ResolveRun(s), record.CheckRunText

@@ -67,16 +67,26 @@ type inboundMessage struct {
 
 // deadLetter converts an invalid message. to is its destination, as far as that is known.
 func (m *inboundMessage) deadLetter(to Inbound, err error) Inbound {
-	// The topic is kept only for display, so replace the characters that CheckText would reject.
+	// The topic is kept only for display, so replace the characters that record.CheckText would reject.
 	topic := strings.Map(func(c rune) rune {
 		if record.IsControl(c) || record.IsNonCharacter(c) {
 			return utf8.RuneError
 		}
 		return c
 	}, strings.ToValidUTF8(m.topic, "\ufffd"))
-	f := Inbound{Tenant: to.Tenant, Agent: to.Agent, Run: to.Run, Type: TypeRaw, Source: "mqtt:" + topic, Data: m.payload, Fault: err.Error()}
+
+	f := Inbound{
+		Tenant: to.Tenant,
+		Agent:  to.Agent,
+		Run:    to.Run,
+		Type:   TypeRaw,
+		Source: "mqtt:" + topic,
+		Data:   m.payload,
+		Fault:  err.Error(),
+	}
 	if m.size > MaxInput {
-		f.Data = slices.Clone(m.payload[:min(len(m.payload), maxOversizePrefix)]) // copy, so that the full payload can be freed
+		// Copy, so that the full payload can be freed.
+		f.Data = slices.Clone(m.payload[:min(len(m.payload), maxOversizePrefix)])
 		f.Fault += fmt.Sprintf(" (the first %d of %d bytes are kept)", len(f.Data), m.size)
 	}
 	return f
@@ -95,6 +105,7 @@ func (m *inboundMessage) ruleInput(r Rule) Inbound {
 		}
 		to.Run = record.RunName(run)
 	}
+
 	if !m.isEvent() {
 		return m.rawInput(to)
 	}
@@ -120,25 +131,33 @@ func (m *inboundMessage) eventInput(to Inbound) Inbound {
 	return i
 }
 
-// input adds the event to i, which holds its destination. Events from MQTT and HTTP both pass through it, so an event gets
-// the same input ID and run on either path.
+// input adds the event to i, which holds its destination. Events from MQTT and HTTP both pass through it, so an event
+// gets the same input ID and run on either path.
 func (e *externalEvent) input(i Inbound) (Inbound, error) {
 	if e.err != nil {
 		return Inbound{}, e.err
 	}
-	i.Type, i.Source, i.ID = string(e.text[record.AttrType]), string(e.text[record.AttrSource]), string(e.text[record.AttrInputid])
+
+	i.Type, i.Source, i.ID =
+		string(e.text[record.AttrType]), string(e.text[record.AttrSource]), string(e.text[record.AttrInputid])
 	switch {
 	case e.has(record.AttrInputid):
 	case strings.Contains(i.Source, " "):
-		return Inbound{}, fmt.Errorf("source %.40q contains a space, so it is not a valid URI reference; write it as %%20", i.Source)
+		return Inbound{}, fmt.Errorf(
+			"source %.40q contains a space, so it is not a valid URI reference; write it as %%20", i.Source)
 	default:
 		i.ID = i.Source + " " + string(e.text[record.AttrID])
 	}
+
 	var err error
 	if i.Data, err = e.inputData(); err != nil {
 		return Inbound{}, err
 	}
-	i.Correlation, i.Causation, i.Trace = string(e.text[record.AttrCorrelationid]), string(e.text[record.AttrCausationid]), string(e.text[record.AttrTraceparent])
+	i.Correlation, i.Causation, i.Trace =
+		string(e.text[record.AttrCorrelationid]),
+		string(e.text[record.AttrCausationid]),
+		string(e.text[record.AttrTraceparent])
+
 	if err := checkInput(i.Type, i.ID, i.Data); err != nil {
 		return Inbound{}, err
 	}
@@ -150,13 +169,16 @@ func (e *externalEvent) input(i Inbound) (Inbound, error) {
 		s    string
 		most int
 	}{
-		{"source", i.Source, maxAttribute}, {"correlationid", i.Correlation, maxInputID}, {"causationid", i.Causation, maxInputID},
+		{"source", i.Source, maxAttribute},
+		{"correlationid", i.Correlation, maxInputID},
+		{"causationid", i.Causation, maxInputID},
 		{"traceparent", i.Trace, maxInputID},
 	} {
 		if err := checkAttribute(a.s, 0, a.most); err != nil {
 			return Inbound{}, fmt.Errorf("%s %w", a.name, err)
 		}
 	}
+
 	if e.has(record.AttrExpirytime) {
 		at, err := record.ParseExternalTime(string(e.text[record.AttrExpirytime]))
 		if err != nil {
@@ -166,6 +188,7 @@ func (e *externalEvent) input(i Inbound) (Inbound, error) {
 			i.Expires = 1 // 0 would mean no expiry
 		}
 	}
+
 	if i.Run == "" {
 		i.Run = derivedRunName(i.Agent, i.ID)
 	}
@@ -207,16 +230,21 @@ func (m *inboundMessage) rawInput(to Inbound) Inbound {
 	if err := record.CheckText(m.topic); err != nil {
 		return m.deadLetter(to, fmt.Errorf("topic %w", err))
 	}
+
 	i := to
 	i.Type, i.Source = TypeRaw, "mqtt:"+m.topic
 	data := rawjson.AppendField(make([]byte, 0, len(m.payload)+len(m.topic)+64), `{"topic":`, m.topic)
+
 	text := utf8.Valid(m.payload)
 	end, err := rawjson.SkipValue(m.payload, 0)
 	switch {
-	case text && errors.Is(err, rawjson.ErrTooDeep), text && err == nil && rawjson.SkipSpace(m.payload, end) == len(m.payload) && rawjson.Depth(m.payload) == rawjson.MaxDepth:
-		// A payload that is too deep to scan may or may not be a CloudEvent, so the error gives both limits. The limit for a raw
-		// payload is one lower, because it is wrapped in an object.
-		return m.deadLetter(to, fmt.Errorf("payload nests deeper than %d levels (%d for the data of a CloudEvent)", rawjson.MaxDepth-1, rawjson.MaxDepth))
+	case text && errors.Is(err, rawjson.ErrTooDeep),
+		text && err == nil && rawjson.SkipSpace(m.payload, end) == len(m.payload) &&
+			rawjson.Depth(m.payload) == rawjson.MaxDepth:
+		// A payload that is too deep to scan may or may not be a CloudEvent, so the error gives both limits. The limit
+		// for a raw payload is one lower, because it is wrapped in an object.
+		return m.deadLetter(to, fmt.Errorf("payload nests deeper than %d levels (%d for the data of a CloudEvent)",
+			rawjson.MaxDepth-1, rawjson.MaxDepth))
 	case text && err == nil && rawjson.SkipSpace(m.payload, end) == len(m.payload):
 		data = append(append(data, `,"json":`...), m.payload...)
 	case text:
@@ -224,8 +252,10 @@ func (m *inboundMessage) rawInput(to Inbound) Inbound {
 	default:
 		data = append(base64.StdEncoding.AppendEncode(append(data, `,"base64":"`...), m.payload), '"')
 	}
+
 	if i.Data = fmt.Appendf(data, `,"retained":%t}`, m.retained); len(i.Data) > MaxInput {
-		return m.deadLetter(to, fmt.Errorf("payload has %d bytes when wrapped as JSON; at most %d are allowed", len(i.Data), MaxInput))
+		return m.deadLetter(to, fmt.Errorf("payload has %d bytes when wrapped as JSON; at most %d are allowed",
+			len(i.Data), MaxInput))
 	}
 	return i
 }
@@ -235,6 +265,7 @@ func (m *inboundMessage) isEvent() bool {
 	if m.parsed || m.size > len(m.payload) { // a prefix could look like a whole event
 		return m.event != nil
 	}
+
 	m.parsed = true
 	m.event, m.parseErr = parseExternalEvent(TrimPadding(m.payload))
 	return m.event != nil

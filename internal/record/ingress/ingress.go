@@ -13,40 +13,40 @@ import (
 //
 // Messages arrive in three ways:
 //
-//   - The node inbox accepts only CloudEvents that have toagent: commands from other nodes, and events in the same form from
-//     any other publisher. On the named topic, a command must come from the node that the topic names.
+//   - The node inbox accepts only CloudEvents that have toagent: commands from other nodes, and events in the same form
+//     from any other publisher. On the named topic, a command must come from the node that the topic names.
 //   - The inbox of a public agent accepts any payload. Its topic names the tenant and the agent.
 //   - A Rule accepts any payload on third-party topics. The rule names the agent and, optionally, the run.
 //
-// A payload is a CloudEvent if it is a JSON object whose specversion, id, source and type are present and not null. Any other
-// payload is raw. The agent and the run are chosen as follows:
+// A payload is a CloudEvent if it is a JSON object whose specversion, id, source and type are present and not null. Any
+// other payload is raw. The agent and the run are chosen as follows:
 //
 //	              agent        run of a CloudEvent      run of a raw payload
 //	node inbox    toagent      torun, else derived      (dead letter)
 //	public agent  from topic   torun, else derived      a new run
 //	rule          Rule.Agent   Rule.Run, else derived   Rule.Run, else a new run
 //
-// The input ID of a CloudEvent is its inputid attribute, or else "<source> <id>". A source is a URI reference and contains no
-// space, so different (source, id) pairs give different IDs. Input IDs are deduplicated within a run. A derived run name is
-// therefore a hash of the agent and the input ID, so that a redelivered CloudEvent reaches the same run and counts once. A
-// raw payload has no input ID, so a redelivery counts as a new input.
+// The input ID of a CloudEvent is its inputid attribute, or else "<source> <id>". A source is a URI reference and
+// contains no space, so different (source, id) pairs give different IDs. Input IDs are deduplicated within a run. A
+// derived run name is therefore a hash of the agent and the input ID, so that a redelivered CloudEvent reaches the same
+// run and counts once. A raw payload has no input ID, so a redelivery counts as a new input.
 //
-// The data of a CloudEvent is passed on byte for byte, or as null if it is absent. data_base64 is decoded if it holds JSON
-// and datacontenttype is a JSON type or absent. If datacontenttype is a JSON type but the content is not JSON, the message is
-// invalid. In all other cases the data becomes {"datacontenttype":"…","base64":"…"}.
+// The data of a CloudEvent is passed on byte for byte, or as null if it is absent. data_base64 is decoded if it holds
+// JSON and datacontenttype is a JSON type or absent. If datacontenttype is a JSON type but the content is not JSON, the
+// message is invalid. In all other cases the data becomes {"datacontenttype":"…","base64":"…"}.
 //
-// A raw payload that is JSON becomes {"topic":"…","json":…,"retained":false}, with its bytes unchanged. Other UTF-8 text
-// uses the key "text" instead of "json", and binary data uses "base64".
+// A raw payload that is JSON becomes {"topic":"…","json":…,"retained":false}, with its bytes unchanged. Other UTF-8
+// text uses the key "text" instead of "json", and binary data uses "base64".
 //
-// A byte order mark and trailing NULs are ignored around a CloudEvent. Other JSON with such padding has both "text", with
-// the padding, and "json", without it.
+// A byte order mark and trailing NULs are ignored around a CloudEvent. Other JSON with such padding has both "text",
+// with the padding, and "json", without it.
 //
 // An invalid message is never partly accepted. It becomes an Inbound with Fault set.
 type Ingress struct {
 	Topics record.Topics
 	Node   string
 	Public []string // names of the public agents
-	Rules  []Rule   // their inputs belong to DefaultTenant
+	Rules  []Rule   // their inputs belong to record.DefaultTenant
 }
 
 // Check validates the configuration. It rejects invalid names and filters, duplicate entries, and filters that match
@@ -55,6 +55,7 @@ func (in *Ingress) Check() error {
 	if err := record.CheckName(in.Node); err != nil {
 		return fmt.Errorf("node %w", err)
 	}
+
 	for i, agent := range in.Public {
 		if err := record.CheckName(agent); err != nil {
 			return fmt.Errorf("public agent %w", err)
@@ -63,6 +64,7 @@ func (in *Ingress) Check() error {
 			return fmt.Errorf("public agent %s is given twice", agent)
 		}
 	}
+
 	root := strings.TrimSuffix(in.Topics.Base(), "/v1/")
 	for i, r := range in.Rules {
 		if err := r.check(); err != nil {
@@ -72,14 +74,16 @@ func (in *Ingress) Check() error {
 			return fmt.Errorf("subscription to %.80q for %s is given twice", r.Filter, r.Agent)
 		}
 		if r.Filter == root || strings.HasPrefix(r.Filter, root+"/") || in.reserved(r.Filter) {
-			return fmt.Errorf("subscription to %.80q matches topics under %s, which are reserved for Postrider", r.Filter, root)
+			return fmt.Errorf("subscription to %.80q matches topics under %s, which are reserved for Postrider",
+				r.Filter, root)
 		}
 	}
+
 	return nil
 }
 
-// Filters returns the topic filters to subscribe to, without duplicates: the node inbox and the inboxes of the public agents
-// for every tenant, and filters that cover the rules without overlapping.
+// Filters returns the topic filters to subscribe to, without duplicates: the node inbox and the inboxes of the public
+// agents for every tenant, and filters that cover the rules without overlapping.
 func (in *Ingress) Filters() []string {
 	filters := in.Topics.Accepted(in.Topics.NodeInboxFilter("", in.Node))
 	for _, agent := range in.Public {
@@ -88,9 +92,9 @@ func (in *Ingress) Filters() []string {
 	return append(filters, in.ruleFilters()...)
 }
 
-// Decode converts a message to inputs, one for each inbox or rule that matches its topic. The result may be empty. Decode
-// never fails: an invalid message yields an Inbound with Fault set. Data may be a subslice of payload, so payload must not be
-// modified while the inputs are in use.
+// Decode converts a message to inputs, one for each inbox or rule that matches its topic. The result may be empty.
+// Decode never fails: an invalid message yields an Inbound with Fault set. Data may be a subslice of payload, so
+// payload must not be modified while the inputs are in use.
 func (in *Ingress) Decode(topic string, payload []byte, retained bool) []Inbound {
 	return in.DecodePrefix(topic, payload, len(payload), retained)
 }
@@ -102,7 +106,9 @@ func (in *Ingress) DecodePrefix(topic string, prefix []byte, size int, retained 
 	if strings.ContainsAny(topic, "+#") { // not a valid topic; FilterMatches would treat these as wildcards
 		return nil
 	}
-	if inbox := in.Topics.NodeInboxFilter("", in.Node); record.FilterMatches(inbox, topic) || record.FilterMatches(record.Named(inbox, "+"), topic) {
+
+	if inbox := in.Topics.NodeInboxFilter("", in.Node); record.FilterMatches(inbox, topic) ||
+		record.FilterMatches(record.Named(inbox, "+"), topic) {
 		return []Inbound{in.fromNodeInbox(&m)}
 	}
 	for _, agent := range in.Public {
@@ -110,12 +116,14 @@ func (in *Ingress) DecodePrefix(topic string, prefix []byte, size int, retained 
 			return []Inbound{in.fromAgentInbox(&m)}
 		}
 	}
+
 	var list []Inbound
 	for _, r := range in.Rules {
 		if record.FilterMatches(r.Filter, topic) {
 			list = append(list, m.ruleInput(r))
 		}
 	}
+
 	return list
 }
 
@@ -126,6 +134,7 @@ func (in *Ingress) fromNodeInbox(m *inboundMessage) Inbound {
 		return m.deadLetter(to, err)
 	}
 	to.Tenant = p.Tenant
+
 	if in.Topics.NoLegacy && p.Legacy() { // no receipt is sent, so a sending node retries the command
 		return m.deadLetter(to, record.ErrLegacyTopic)
 	}
@@ -135,6 +144,7 @@ func (in *Ingress) fromNodeInbox(m *inboundMessage) Inbound {
 	if !m.isEvent() {
 		return m.deadLetter(to, fmt.Errorf("not a CloudEvent: %w", m.parseErr))
 	}
+
 	if m.event.isFromNode() {
 		r, err := record.ParseCloudEvent(TrimPadding(m.payload))
 		if err == nil {
@@ -143,18 +153,36 @@ func (in *Ingress) fromNodeInbox(m *inboundMessage) Inbound {
 		if err != nil {
 			return m.deadLetter(to, err)
 		}
+
 		if err := checkInput(r.Type, r.InputID, r.Data); err != nil {
 			dead := m.deadLetter(to, err)
 			dead.FromNode, dead.From, dead.LSN = r.Node, r.Key, r.LSN // the sender is waiting for a receipt
 			dead.Named = !p.Legacy()
 			return dead
 		}
+
 		return Inbound{
-			Tenant: p.Tenant, Agent: r.ToAgent, Run: r.ToRun, ID: r.InputID, Type: r.Type, Source: r.Source(), Data: r.Data,
-			Correlation: r.Correlation, Causation: r.Causation, Trace: r.Trace, Hops: r.Hops, Expires: r.Expires, Attributes: r.Attributes,
-			FromNode: r.Node, From: r.Key, LSN: r.LSN, Occurred: r.Occurred, Named: !p.Legacy(),
+			Tenant:      p.Tenant,
+			Agent:       r.ToAgent,
+			Run:         r.ToRun,
+			ID:          r.InputID,
+			Type:        r.Type,
+			Source:      r.Source(),
+			Data:        r.Data,
+			Correlation: r.Correlation,
+			Causation:   r.Causation,
+			Trace:       r.Trace,
+			Hops:        r.Hops,
+			Expires:     r.Expires,
+			Attributes:  r.Attributes,
+			FromNode:    r.Node,
+			From:        r.Key,
+			LSN:         r.LSN,
+			Occurred:    r.Occurred,
+			Named:       !p.Legacy(),
 		}
 	}
+
 	if to.Agent, err = m.event.name(record.AttrToagent); err == nil && to.Agent == "" {
 		err = errors.New("toagent is missing")
 	}
@@ -171,9 +199,11 @@ func (in *Ingress) fromAgentInbox(m *inboundMessage) Inbound {
 		return m.deadLetter(to, err)
 	}
 	to.Tenant, to.Agent = p.Tenant, p.Agent
+
 	if !m.isEvent() {
 		return m.rawInput(to)
 	}
+
 	agent, err := m.event.name(record.AttrToagent)
 	if err == nil && agent != "" && agent != p.Agent {
 		err = fmt.Errorf("toagent %q does not match the topic's agent %s", agent, p.Agent)

@@ -11,25 +11,29 @@ import (
 
 // Limits of the subject, time and extensions of one input.
 const (
-	MaxAttributes     = 64 << 10 // bytes of their names and values as JSON
-	maxExtensionDepth = 32       // CloudEvents allows no nesting at all, and many JSON parsers fail long before MaxDepth
+	MaxAttributes = 64 << 10 // bytes of their names and values as JSON
+	// CloudEvents allows no nesting at all, and many JSON parsers fail long before rawjson.MaxDepth.
+	maxExtensionDepth = 32
 )
 
-// omittedExtension is the extension that tells an agent how many attributes were left out because they exceed the limits.
+// omittedExtension is the extension that tells an agent how many attributes were left out because they exceed the
+// limits.
 const omittedExtension = "omittedattributes"
 
 // Attributes are the CloudEvents attributes that an agent receives besides the type and the source. They are stored and
 // handed over as the text of a JSON object with these fields, which is empty if the input has none.
 type Attributes struct {
-	Subject    string          `json:"subject"`
-	Time       string          `json:"time"`       // as the sender wrote it
-	Extensions json.RawMessage `json:"extensions"` // a JSON object with the sender's values, byte for byte; nil if there are none
+	Subject string `json:"subject"`
+	Time    string `json:"time"` // as the sender wrote it
+	// Extensions is a JSON object with the sender's values, byte for byte; nil if there are none.
+	Extensions json.RawMessage `json:"extensions"`
 
 	// ReplayUS is not for the agent. It marks the command of a step that a restored node may have taken before.
 	ReplayUS int64 `json:"replay_us,omitempty"`
 }
 
-// ReplayAttributes returns the stored form of Attributes that have only ReplayUS. It is empty unless replayUS is positive.
+// ReplayAttributes returns the stored form of Attributes that have only ReplayUS. It is empty unless replayUS is
+// positive.
 func ReplayAttributes(replayUS int64) string {
 	if replayUS <= 0 {
 		return ""
@@ -48,6 +52,7 @@ func ParseAttributes(s string) (a Attributes, err error) {
 	case !utf8.ValidString(s):
 		return a, errors.New("are not UTF-8")
 	}
+
 	if err := json.Unmarshal([]byte(s), &a); err != nil {
 		return Attributes{}, fmt.Errorf("are malformed: %w", err)
 	}
@@ -57,14 +62,15 @@ func ParseAttributes(s string) (a Attributes, err error) {
 	return a, nil
 }
 
-// attributeWriter builds the stored form of Attributes. It leaves out and counts each attribute that exceeds the limits,
-// so that the rest of the event can still be delivered.
+// attributeWriter builds the stored form of Attributes. It leaves out and counts each attribute that exceeds the
+// limits, so that the rest of the event can still be delivered.
 type attributeWriter struct {
 	fields, extensions []byte // object members, each preceded by a comma
 	omitted            int
 }
 
-// addText adds the subject or the time. A value that is not a valid string, such as a Unix time, is kept as its JSON text.
+// addText adds the subject or the time. A value that is not a valid string, such as a Unix time, is kept as its JSON
+// text.
 func (w *attributeWriter) addText(name string, value []byte) {
 	text, _, err := rawjson.StringAt(value, 0)
 	if err != nil {
@@ -73,6 +79,7 @@ func (w *attributeWriter) addText(name string, value []byte) {
 	if len(text) == 0 {
 		return
 	}
+
 	if member := rawjson.AppendField(nil, `,"`+name+`":`, string(text)); w.admit(len(member)) {
 		w.fields = append(w.fields, member...)
 	}
@@ -80,7 +87,8 @@ func (w *attributeWriter) addText(name string, value []byte) {
 
 // addExtension adds an extension. Both arguments are JSON.
 func (w *attributeWriter) addExtension(name, value []byte) {
-	if nested := value[0] == '{' || value[0] == '['; nested && len(value) <= MaxAttributes && rawjson.Depth(value) > maxExtensionDepth {
+	if nested := value[0] == '{' || value[0] == '['; nested && len(value) <= MaxAttributes &&
+		rawjson.Depth(value) > maxExtensionDepth {
 		w.omitted++
 	} else if w.admit(len(name) + len(value) + len(",:")) {
 		w.extensions = append(append(append(append(w.extensions, ','), name...), ':'), value...)
@@ -104,6 +112,7 @@ func (w *attributeWriter) String() string {
 	if extensions != "" {
 		members += `,"extensions":{` + extensions[1:] + "}"
 	}
+
 	if members == "" {
 		return ""
 	}

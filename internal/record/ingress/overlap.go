@@ -7,11 +7,11 @@ import (
 	"postrider/internal/record"
 )
 
-// MQTT 3.1.1 lets a broker deliver a message once for each matching filter, and does not mark the copies. A node therefore
-// subscribes to filters that do not overlap, and applies its rules to each message itself.
+// MQTT 3.1.1 lets a broker deliver a message once for each matching filter, and does not mark the copies. A node
+// therefore subscribes to filters that do not overlap, and applies its rules to each message itself.
 
-// ruleFilters returns filters that together match every topic of the rules. They may match other topics too. No two of them
-// overlap, except for those that OverlappingFilters reports.
+// ruleFilters returns filters that together match every topic of the rules. They may match other topics too. No two of
+// them overlap, except for those that OverlappingFilters reports.
 func (in *Ingress) ruleFilters() []string {
 	var filters []string
 	for _, r := range in.Rules {
@@ -19,6 +19,7 @@ func (in *Ingress) ruleFilters() []string {
 			filters = append(filters, r.Filter)
 		}
 	}
+
 	for changed := true; changed; {
 		changed = false
 		for i := 0; i < len(filters) && !changed; i++ {
@@ -33,11 +34,12 @@ func (in *Ingress) ruleFilters() []string {
 			}
 		}
 	}
+
 	return filters
 }
 
-// OverlappingFilters returns two subscribed filters that match the same topic, if there are any. That happens only if every
-// filter that covers both would also match Postrider's own topics.
+// OverlappingFilters returns two subscribed filters that match the same topic, if there are any. That happens only if
+// every filter that covers both would also match Postrider's own topics.
 func (in *Ingress) OverlappingFilters() (a, b string, found bool) {
 	filters := in.ruleFilters()
 	for i, a := range filters {
@@ -66,6 +68,7 @@ func separate(a, b string) []string {
 	if len(x) > len(y) || len(x) == len(y) && !openX {
 		a, x, openX, y, openY = b, y, openY, x, openX
 	}
+
 	// Now x has no more levels than y, and ends in # unless both match topics of one and the same depth.
 	var filters []string
 	covers := true
@@ -75,6 +78,7 @@ func separate(a, b string) []string {
 	if covers {
 		return []string{a}
 	}
+
 	for len(x) < len(y) { // keep the depths that y does not reach as they are
 		if f := strings.Join(x, "/"); f != "" {
 			filters = append(filters, f)
@@ -86,6 +90,7 @@ func separate(a, b string) []string {
 			y[i] = "+"
 		}
 	}
+
 	if openY {
 		return append(filters, strings.Join(y, "/")+"/#")
 	}
@@ -105,8 +110,8 @@ func filterLevels(filter string) (levels []string, open bool) {
 	return levels, false
 }
 
-// DottedFilter returns the filter of a rule that would match topic if the dots in the filter were slashes, or "" if there is
-// none. RabbitMQ turns the dots of a topic into slashes.
+// DottedFilter returns the filter of a rule that would match topic if the dots in the filter were slashes, or "" if
+// there is none. RabbitMQ turns the dots of a topic into slashes.
 func (in *Ingress) DottedFilter(topic string) string {
 	for _, r := range in.Rules {
 		if strings.Contains(r.Filter, ".") && record.FilterMatches(strings.ReplaceAll(r.Filter, ".", "/"), topic) {

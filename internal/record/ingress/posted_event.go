@@ -22,8 +22,10 @@ type Posted struct {
 // Structured converts an event in the JSON format. The input's Data may be a subslice of b.
 func (p Posted) Structured(b []byte) (Inbound, error) {
 	if b = TrimPadding(b); bytes.HasPrefix(rawjson.TrimSpace(b), []byte("[")) {
-		return Inbound{}, errors.New("not a CloudEvent: not a JSON object; a batch is one array, sent as application/cloudevents-batch+json")
+		return Inbound{}, errors.New("not a CloudEvent: not a JSON object; " +
+			"a batch is one array, sent as application/cloudevents-batch+json")
 	}
+
 	e, err := parseExternalEvent(b)
 	if err != nil {
 		return Inbound{}, fmt.Errorf("not a CloudEvent: %w", err)
@@ -45,6 +47,7 @@ func (p Posted) Binary(attributes map[string]string, body []byte) (Inbound, erro
 		}
 		object = rawjson.AppendField(rawjson.AppendString(object, name), ":", attributes[name])
 	}
+
 	e, err := parseExternalEvent(append(object, '}'))
 	if err == nil {
 		e.data, err = bodyData(attributes["datacontenttype"], body)
@@ -63,15 +66,18 @@ func (p Posted) input(e *externalEvent) (_ Inbound, err error) {
 	case agent != "" && agent != p.Agent:
 		return Inbound{}, fmt.Errorf("toagent %q does not match the path's agent %.64q", agent, p.Agent)
 	case e.attributes.omitted > 0:
-		return Inbound{}, fmt.Errorf("subject, time and extensions must have at most %d bytes together, and nest at most %d levels deep",
+		return Inbound{}, fmt.Errorf(
+			"subject, time and extensions must have at most %d bytes together, and nest at most %d levels deep",
 			MaxAttributes, maxExtensionDepth)
 	}
+
 	to := Inbound{Agent: p.Agent, Run: p.Run}
 	if to.Run == "" {
 		if to.Run, err = e.name(record.AttrTorun); err != nil {
 			return Inbound{}, err
 		}
 	}
+
 	e.override(record.AttrInputid, p.ID)
 	e.override(record.AttrType, p.Type)
 	return e.input(to)
@@ -95,6 +101,7 @@ func SplitBatch(b []byte, limit int) (events [][]byte, err error) {
 	if i >= len(b) || b[i] != '[' {
 		return nil, errors.New("a batch must be a JSON array")
 	}
+
 	for i = rawjson.SkipSpace(b, i+1); i >= len(b) || b[i] != ']'; {
 		if len(events) > 0 {
 			if i >= len(b) || b[i] != ',' {
@@ -102,6 +109,7 @@ func SplitBatch(b []byte, limit int) (events [][]byte, err error) {
 			}
 			i++
 		}
+
 		end, err := rawjson.SkipValue(b, i)
 		if err != nil {
 			return nil, fmt.Errorf("at index %d: %w", len(events), err)
@@ -111,6 +119,7 @@ func SplitBatch(b []byte, limit int) (events [][]byte, err error) {
 		}
 		events, i = append(events, b[i:end:end]), rawjson.SkipSpace(b, end)
 	}
+
 	if i = rawjson.SkipSpace(b, i+1); i < len(b) {
 		return nil, fmt.Errorf("trailing data after the JSON array: %w", rawjson.Unexpected(b, i))
 	}

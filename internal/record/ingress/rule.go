@@ -12,7 +12,9 @@ import (
 type Rule struct {
 	Filter string // MQTT topic filter
 	Agent  string
-	Run    string // text for RunName; {n} is level n of the topic, counted from 0, and {n...} the levels from n on; if empty, see Ingress
+	// Run is the text for record.RunName. {n} is level n of the topic, counted from 0, and {n...} the levels from n on.
+	// If Run is empty, see Ingress.
+	Run string
 }
 
 func (r *Rule) check() error {
@@ -25,6 +27,7 @@ func (r *Rule) check() error {
 	if r.Run == "" {
 		return nil
 	}
+
 	levels := strings.Split(r.Filter, "/")
 	if n := len(levels) - 1; levels[n] == "#" {
 		levels = levels[:n] // # may match zero levels
@@ -32,6 +35,7 @@ func (r *Rule) check() error {
 	for i := range levels {
 		levels[i] = "x" // a placeholder that is valid in any name
 	}
+
 	run, err := expandTemplate(r.Run, levels, strings.HasSuffix(r.Filter, "#"))
 	if err != nil {
 		return fmt.Errorf("run %w", err)
@@ -42,18 +46,21 @@ func (r *Rule) check() error {
 	return nil
 }
 
-// ParseRule parses and validates FILTER=AGENT[/RUN]. It splits at the last =, because a filter may contain that character.
+// ParseRule parses and validates FILTER=AGENT[/RUN]. It splits at the last =, because a filter may contain that
+// character.
 func ParseRule(s string) (Rule, error) {
 	i := strings.LastIndexByte(s, '=')
 	if i < 0 {
 		return Rule{}, fmt.Errorf("%.80q is not FILTER=AGENT or FILTER=AGENT/RUN", s)
 	}
+
 	r := Rule{Filter: s[:i]}
 	var hasRun bool
 	r.Agent, r.Run, hasRun = strings.Cut(s[i+1:], "/")
 	if hasRun && r.Run == "" {
 		return Rule{}, fmt.Errorf("%.80q has no run after the slash", s)
 	}
+
 	if err := r.check(); err != nil && strings.Contains(r.Filter, "=") {
 		return Rule{}, fmt.Errorf("%.80q: %w; the filter extends to the last =", s, err)
 	} else if err != nil {
@@ -62,8 +69,8 @@ func ParseRule(s string) (Rule, error) {
 	return r, nil
 }
 
-// expandTemplate replaces each {n} by levels[n], and each {n...} by the levels from n on. If emptyRest is set, there may be
-// no such levels.
+// expandTemplate replaces each {n} by levels[n], and each {n...} by the levels from n on. If emptyRest is set, there
+// may be no such levels.
 func expandTemplate(run string, levels []string, emptyRest bool) (string, error) {
 	var b strings.Builder
 	for rest := run; ; {
@@ -74,12 +81,14 @@ func expandTemplate(run string, levels []string, emptyRest bool) (string, error)
 		if strings.Contains(before, "}") || opened && (!closed || !ok) {
 			return "", fmt.Errorf("%.80q: braces must contain the number of a topic level, such as {1} or {1...}", run)
 		}
+
 		b.WriteString(before)
 		switch count := int64(len(levels)); {
 		case !opened:
 			return b.String(), nil
 		case n > count || n == count && !(toEnd && emptyRest):
-			return "", fmt.Errorf("%.80q: the filter guarantees only levels 0 to %d, not {%s}%s", run, count-1, inside, restHint(n == count && emptyRest, number))
+			return "", fmt.Errorf("%.80q: the filter guarantees only levels 0 to %d, not {%s}%s",
+				run, count-1, inside, restHint(n == count && emptyRest, number))
 		case toEnd:
 			b.WriteString(strings.Join(levels[n:], "/"))
 		default:

@@ -8,9 +8,9 @@ import (
 	"postrider/internal/rawjson"
 )
 
-// SameContent reports whether two JSON values can be the data of one CloudEvent that was sent in different modes. SDKs then
-// differ in white space and string escapes, and write text either as a string or as base64. Numbers and the order of object
-// members must be equal.
+// SameContent reports whether two JSON values can be the data of one CloudEvent that was sent in different modes. SDKs
+// then differ in white space and string escapes, and write text either as a string or as base64. Numbers and the order
+// of object members must be equal.
 func SameContent(a, b []byte) bool {
 	return sameTokens(a, b) || isBase64Of(a, b) || isBase64Of(b, a)
 }
@@ -26,6 +26,7 @@ func sameTokens(a, b []byte) bool {
 			i, j = i+1, j+1
 			continue
 		}
+
 		endA, _, errA := rawjson.SkipString(a, i)
 		endB, _, errB := rawjson.SkipString(b, j)
 		if errA != nil || errB != nil || !sameString(a[i:endA], b[j:endB]) {
