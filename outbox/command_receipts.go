@@ -55,40 +55,8 @@ func (o *Outbox) Unreceipted(ctx context.Context, limit int) (list []Unreceipted
 	}
 	defer func() { err = errors.Join(err, tx.Rollback()) }()
 
-	rows, err := tx.QueryContext(ctx, `SELECT
-			u.branch,
-			u.lsn,
-			u.sends,
-			b.ulid,
-			b.gen,
-			b.epoch,
-			b.tenant,
-			r.name,
-			b.exportable
-		FROM unreceipted u
-		JOIN branch b ON b.id = u.branch
-		JOIN run r ON r.id = b.run
-		WHERE u.next_us <= ?
-		ORDER BY u.next_us
-		LIMIT ?`,
-		o.store.SteadyUS(), limit)
+	due, err := o.dueCommands(ctx, tx, limit)
 	if err != nil {
-		return nil, fmt.Errorf("list commands without a receipt: %w", err)
-	}
-	defer rows.Close()
-
-	var due []Unreceipted
-	for rows.Next() {
-		u := Unreceipted{Record: record.Record{Node: o.node}}
-		var exportable int64
-		if err := rows.Scan(&u.Branch, &u.LSN, &u.Sends,
-			&u.Key.Branch, &u.Gen, &u.Epoch, &u.Key.Tenant, &u.Key.Run, &exportable); err != nil {
-			return nil, fmt.Errorf("list commands without a receipt: %w", err)
-		}
-		u.Over = u.LSN > exportable
-		due = append(due, u)
-	}
-	if err := errors.Join(rows.Err(), rows.Close()); err != nil {
 		return nil, fmt.Errorf("list commands without a receipt: %w", err)
 	}
 
@@ -112,11 +80,52 @@ func (o *Outbox) Unreceipted(ctx context.Context, limit int) (list []Unreceipted
 	return list, nil
 }
 
+// dueCommands lists the keys of up to limit commands that are due to be resent. readCommand adds their content.
+func (o *Outbox) dueCommands(ctx context.Context, tx *sql.Tx, limit int) ([]Unreceipted, error) {
+	rows, err := tx.QueryContext(ctx, `SELECT
+			u.branch,
+			u.lsn,
+			u.sends,
+			b.ulid,
+			b.gen,
+			b.epoch,
+			b.tenant,
+			r.name,
+			b.exportable
+		FROM unreceipted u
+		JOIN branch b ON b.id = u.branch
+		JOIN run r ON r.id = b.run
+		WHERE u.next_us <= ?
+		ORDER BY u.next_us
+		LIMIT ?`,
+		o.store.SteadyUS(), limit)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+
+	var due []Unreceipted
+	for rows.Next() {
+		u := Unreceipted{Record: record.Record{Node: o.node}}
+		var exportable int64
+		err := rows.Scan(&u.Branch, &u.LSN, &u.Sends,
+			&u.Key.Branch, &u.Gen, &u.Epoch, &u.Key.Tenant, &u.Key.Run, &exportable)
+		if err != nil {
+			return nil, err
+		}
+		u.Over = u.LSN > exportable
+		due = append(due, u)
+	}
+
+	return due, errors.Join(rows.Err(), rows.Close())
+}
+
 func (o *Outbox) readCommand(ctx context.Context, v *verifier, u *Unreceipted) error {
 	stored, err := v.read(ctx, u.Branch, u.LSN-1, u.LSN)
 	if errors.Is(err, errMissing) { // retention may have deleted it before a receiver's restore made it due again
-		if gerr := v.tx.QueryRowContext(ctx, "SELECT gone_lsn >= ? FROM branch WHERE id = ?", u.LSN, u.Branch).Scan(&u.Over); gerr != nil || u.Over {
-			return gerr
+		const query = "SELECT gone_lsn >= ? FROM branch WHERE id = ?"
+		if err := v.tx.QueryRowContext(ctx, query, u.LSN, u.Branch).Scan(&u.Over); err != nil || u.Over {
+			return err
 		}
 	}
 	if err != nil {
@@ -125,7 +134,8 @@ func (o *Outbox) readCommand(ctx context.Context, v *verifier, u *Unreceipted) e
 
 	r := stored[0].Record
 	r.Node, r.Key, r.Gen, r.Epoch = u.Node, u.Key, u.Gen, u.Epoch
-	u.Record, u.Over = r, stored[0].Withheld || r.Kind != record.Command
+	u.Record = r
+	u.Over = stored[0].Withheld || r.Kind != record.Command
 	if u.Expires != 0 {
 		u.Expires = o.store.Wall(u.Expires)
 		u.Over = u.Over || o.Expired(&u.Record)
@@ -138,13 +148,19 @@ func (o *Outbox) readCommand(ctx context.Context, v *verifier, u *Unreceipted) e
 // unchanged.
 func (o *Outbox) SetReceiptTimeout(ctx context.Context, fence int64, d time.Duration) error {
 	var previous int64
-	err := o.store.Get(ctx, "SELECT receipt_timeout FROM meta WHERE id = 1", nil, &previous)
-	if seconds := int64(d / time.Second); err == nil && seconds != previous {
-		err = o.writeFenced(ctx, fence, func(ctx context.Context, tx *sqlite.Tx) error {
-			_, _, err := tx.Exec(ctx, "UPDATE meta SET receipt_timeout = ? WHERE id = 1", seconds)
-			return err
-		})
+	if err := o.store.Get(ctx, "SELECT receipt_timeout FROM meta WHERE id = 1", nil, &previous); err != nil {
+		return fmt.Errorf("set receipt timeout: %w", err)
 	}
+
+	seconds := int64(d / time.Second)
+	if seconds == previous {
+		return nil
+	}
+
+	err := o.writeFenced(ctx, fence, func(ctx context.Context, tx *sqlite.Tx) error {
+		_, _, err := tx.Exec(ctx, "UPDATE meta SET receipt_timeout = ? WHERE id = 1", seconds)
+		return err
+	})
 	if err != nil {
 		return fmt.Errorf("set receipt timeout: %w", err)
 	}
@@ -219,7 +235,8 @@ func (o *Outbox) ReceiptedBy(ctx context.Context, r *record.Receipt, instance st
 				if err != nil {
 					return err
 				}
-				if n += int(stored); part.hi > shipped {
+				n += int(stored)
+				if part.hi > shipped {
 					o.early.add(part)
 				}
 			}
@@ -245,10 +262,12 @@ func (r receiptRange) store(ctx context.Context, tx *sqlite.Tx) (n int64, err er
 		WHERE branch = ? AND lsn BETWEEN ? AND ? AND receiver = ?
 		ON CONFLICT DO NOTHING`,
 		string(r.outcome), r.epoch, tx.NowUS, r.db, r.instance, r.branch, r.lo, r.hi, r.from)
-	if err == nil {
-		n, _, err = tx.Exec(ctx, "DELETE FROM unreceipted WHERE branch = ? AND lsn BETWEEN ? AND ? AND receiver = ?",
-			r.branch, r.lo, r.hi, r.from)
+	if err != nil {
+		return 0, fmt.Errorf("store receipt from node %s: %w", r.from, err)
 	}
+
+	n, _, err = tx.Exec(ctx, "DELETE FROM unreceipted WHERE branch = ? AND lsn BETWEEN ? AND ? AND receiver = ?",
+		r.branch, r.lo, r.hi, r.from)
 	if err != nil {
 		return 0, fmt.Errorf("store receipt from node %s: %w", r.from, err)
 	}
@@ -265,9 +284,11 @@ func GiveUp(ctx context.Context, tx *sqlite.Tx, branch, lsn, id int64, why strin
 		WHERE branch = ?1 AND lsn = ?2
 		ON CONFLICT DO NOTHING`,
 		branch, lsn, id, why, tx.NowUS)
-	if err == nil {
-		_, _, err = tx.Exec(ctx, "DELETE FROM unreceipted WHERE branch = ? AND lsn = ?", branch, lsn)
+	if err != nil {
+		return err
 	}
+
+	_, _, err = tx.Exec(ctx, "DELETE FROM unreceipted WHERE branch = ? AND lsn = ?", branch, lsn)
 	return err
 }
 

@@ -68,23 +68,29 @@ func (o *Outbox) ReceiverAnnounced(ctx context.Context, b *control.Birth) (again
 				AND (db IN ('', ?3) AND epoch < ?2 OR db = '' AND (?3 <> '' OR instance = ''))
 		)`,
 		[]any{b.Node, b.Epoch, b.DB}, &affected)
-	if err == nil && affected {
-		err = o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
-			if again, doubtful, err = 0, 0, identifyReceipts(ctx, tx, b); err != nil || !b.Online {
-				return err
-			}
-
-			again, err = resendReceipted(ctx, tx,
-				"receiver = ?1 AND epoch < ?2 AND db = ?3 AND (db <> '' OR instance = ?4)",
-				b.Node, b.Epoch, b.DB, b.Instance)
-			if err != nil {
-				return err
-			}
-
-			return tx.Get(ctx, "SELECT count(*) FROM receipt WHERE receiver = ? AND epoch < ? AND db = ''",
-				[]any{b.Node, b.Epoch}, &doubtful)
-		})
+	if err != nil {
+		return 0, 0, fmt.Errorf("apply the state of node %s: %w", b.Node, err)
 	}
+	if !affected {
+		return 0, 0, nil
+	}
+
+	err = o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
+		again, doubtful = 0, 0
+		if err := identifyReceipts(ctx, tx, b); err != nil || !b.Online {
+			return err
+		}
+
+		again, err = resendReceipted(ctx, tx,
+			"receiver = ?1 AND epoch < ?2 AND db = ?3 AND (db <> '' OR instance = ?4)",
+			b.Node, b.Epoch, b.DB, b.Instance)
+		if err != nil {
+			return err
+		}
+
+		return tx.Get(ctx, "SELECT count(*) FROM receipt WHERE receiver = ? AND epoch < ? AND db = ''",
+			[]any{b.Node, b.Epoch}, &doubtful)
+	})
 	if err != nil {
 		return 0, 0, fmt.Errorf("apply the state of node %s: %w", b.Node, err)
 	}
@@ -129,8 +135,10 @@ func resendReceipted(ctx context.Context, tx *sqlite.Tx, where string, args ...a
 		ON CONFLICT DO NOTHING`,
 		len(args)+1, len(args)+2, where),
 		append(args, tx.NowUS, tx.SteadyUS)...)
-	if err == nil {
-		_, _, err = tx.Exec(ctx, "DELETE FROM receipt WHERE "+where, args...)
+	if err != nil {
+		return n, err
 	}
+
+	_, _, err = tx.Exec(ctx, "DELETE FROM receipt WHERE "+where, args...)
 	return n, err
 }

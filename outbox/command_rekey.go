@@ -18,7 +18,8 @@ import (
 // caller must store them in the same transaction. The records keep their order, steps, times and dead letters, but get
 // new row IDs, because IDs ascend with LSNs within a branch. If ctx ends, Move fails.
 func Move(ctx context.Context, tx *sqlite.Tx, from Head, lsn int64, to Head) (rest, moved Head, err error) {
-	rest, shift := from, to.LSN-lsn
+	rest = from
+	shift := to.LSN - lsn
 	err = eachAfter(ctx, tx, from.Branch, lsn, from.LSN, func(id int64) error {
 		old, err := readForRekey(ctx, tx, id)
 		if err != nil {
@@ -34,47 +35,70 @@ func Move(ctx context.Context, tx *sqlite.Tx, from Head, lsn int64, to Head) (re
 			}
 		}
 
-		r := old.Record
-		r.LSN, r.PrevLSN = to.LSN+1, to.EventLSN
-		to.Bytes += size(&r)
-		_, to.TailID, err = tx.Exec(ctx, `INSERT INTO outbox
-				(prev_id, branch, lsn, prevlsn, bytes, checksum, `+unmovedColumns+`)
-			SELECT ?, ?, ?, ?, ?, ?, `+unmovedColumns+`
-			FROM outbox
-			WHERE id = ?`,
-			sqlite.NullIfZero(to.TailID), to.Branch, r.LSN, r.PrevLSN, to.Bytes, old.checksumAs(to.Branch, &r), id)
-		if err == nil {
-			_, _, err = tx.Exec(ctx, "DELETE FROM outbox WHERE id = ?", id)
-		}
-		if err == nil {
-			_, _, err = tx.Exec(ctx, "UPDATE dead SET branch = ?, lsn = ?, record = ? WHERE branch = ? AND lsn = ?",
-				to.Branch, r.LSN, to.TailID, from.Branch, old.LSN)
-		}
-		if err == nil && r.Kind == record.Message && r.Retain {
-			err = keepPosition(ctx, tx, id, to.TailID)
-		}
-		if to.LSN = r.LSN; r.Kind == record.Event {
-			to.EventLSN = r.LSN
-		}
+		to, err = moveRecord(ctx, tx, from.Branch, id, &old, to)
 		return err
 	})
-	if err == nil {
-		_, _, err = tx.Exec(ctx, "UPDATE damage SET branch = ?, lsn = lsn + ? WHERE branch = ? AND lsn > ?",
-			to.Branch, shift, from.Branch, lsn)
-	}
-	// Only a record that Reship has made pending again has these rows. It gets new ones when it is shipped.
-	for _, query := range []string{
-		"DELETE FROM unreceipted WHERE branch = ? AND lsn > ?",
-		"DELETE FROM receipt WHERE branch = ? AND lsn > ?",
-	} {
-		if err == nil {
-			_, _, err = tx.Exec(ctx, query, from.Branch, lsn)
-		}
-	}
 	if err != nil {
 		return Head{}, Head{}, fmt.Errorf("move the records of branch %d after %d: %w", from.Branch, lsn, err)
 	}
+
+	if err := moveDeliveryState(ctx, tx, from.Branch, lsn, to.Branch, shift); err != nil {
+		return Head{}, Head{}, fmt.Errorf("move the records of branch %d after %d: %w", from.Branch, lsn, err)
+	}
 	return rest, to, nil
+}
+
+// moveRecord moves old, which is row id of a branch, after the head to, and returns the new head.
+func moveRecord(ctx context.Context, tx *sqlite.Tx, branch, id int64, old *rekeyedRow, to Head) (_ Head, err error) {
+	r := old.Record
+	r.LSN, r.PrevLSN = to.LSN+1, to.EventLSN
+	to.Bytes += size(&r)
+	_, to.TailID, err = tx.Exec(ctx, `INSERT INTO outbox
+			(prev_id, branch, lsn, prevlsn, bytes, checksum, `+unmovedColumns+`)
+		SELECT ?, ?, ?, ?, ?, ?, `+unmovedColumns+`
+		FROM outbox
+		WHERE id = ?`,
+		sqlite.NullIfZero(to.TailID), to.Branch, r.LSN, r.PrevLSN, to.Bytes, old.checksumAs(to.Branch, &r), id)
+	if err != nil {
+		return Head{}, err
+	}
+	if _, _, err := tx.Exec(ctx, "DELETE FROM outbox WHERE id = ?", id); err != nil {
+		return Head{}, err
+	}
+
+	_, _, err = tx.Exec(ctx, "UPDATE dead SET branch = ?, lsn = ?, record = ? WHERE branch = ? AND lsn = ?",
+		to.Branch, r.LSN, to.TailID, branch, old.LSN)
+	if err != nil {
+		return Head{}, err
+	}
+	if r.Kind == record.Message && r.Retain {
+		if err := keepPosition(ctx, tx, id, to.TailID); err != nil {
+			return Head{}, err
+		}
+	}
+
+	to.LSN = r.LSN
+	if r.Kind == record.Event {
+		to.EventLSN = r.LSN
+	}
+	return to, nil
+}
+
+// moveDeliveryState moves the damage reports after lsn from one branch to another, adding shift to their LSNs, and
+// deletes the receipts of those records.
+func moveDeliveryState(ctx context.Context, tx *sqlite.Tx, from, lsn, to, shift int64) error {
+	_, _, err := tx.Exec(ctx, "UPDATE damage SET branch = ?, lsn = lsn + ? WHERE branch = ? AND lsn > ?",
+		to, shift, from, lsn)
+	if err != nil {
+		return err
+	}
+
+	// Only a record that Reship has made pending again has these rows. It gets new ones when it is shipped.
+	if _, _, err := tx.Exec(ctx, "DELETE FROM unreceipted WHERE branch = ? AND lsn > ?", from, lsn); err != nil {
+		return err
+	}
+	_, _, err = tx.Exec(ctx, "DELETE FROM receipt WHERE branch = ? AND lsn > ?", from, lsn)
+	return err
 }
 
 // unmovedColumns are the columns of table outbox that Move copies unchanged.
@@ -106,7 +130,7 @@ func QualifyCommands(ctx context.Context, tx *sqlite.Tx, branch int64) (n int64,
 		if err != nil {
 			return err
 		}
-		if settled, err := ShippedStep(ctx, tx, creator.Branch); err != nil || creator.Step <= settled {
+		if shippedStep, err := ShippedStep(ctx, tx, creator.Branch); err != nil || creator.Step <= shippedStep {
 			return err
 		}
 

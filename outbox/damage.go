@@ -118,14 +118,15 @@ func (o *Outbox) Damaged(ctx context.Context) (list []Damage, err error) {
 		FROM damage g
 		CROSS JOIN branch b ON b.id = g.branch
 		CROSS JOIN run r ON r.id = b.run
-		WHERE iif(g.lsn = 0, r.last_error IS g.cause, `+neededSQL(`g.lsn`)+`)
+		WHERE iif(g.lsn = 0, r.last_error IS g.cause, `+neededSQL("g.lsn")+`)
 		ORDER BY b.id, g.lsn <= b.shipped, g.lsn`)
 	if err != nil {
 		return nil, fmt.Errorf("list damage: %w", err)
 	}
 	defer rows.Close()
 
-	v, listed := verifier{tx: tx}, int64(0)
+	v := verifier{tx: tx}
+	listed := int64(0)
 	for rows.Next() {
 		var d Damage
 		var branch int64
@@ -193,7 +194,8 @@ func (o *Outbox) Verify(ctx context.Context) (list []Damage, err error) {
 	}
 	defer rows.Close()
 
-	v, listed := verifier{tx: tx}, map[int64]bool{}
+	v := verifier{tx: tx}
+	listed := map[int64]bool{}
 	for rows.Next() {
 		var d Damage
 		var branch, from, to int64
@@ -207,7 +209,9 @@ func (o *Outbox) Verify(ctx context.Context) (list []Damage, err error) {
 				return list, fmt.Errorf("verify records of branch %s: %w", d.Branch, err)
 			}
 			if bad != nil {
-				d.LSN, d.Cause, listed[branch] = bad.lsn, bad.err.Error(), true
+				d.LSN = bad.lsn
+				d.Cause = bad.err.Error()
+				listed[branch] = true
 				list = append(list, d)
 			}
 		}

@@ -138,8 +138,9 @@ func (v *verifier) read(ctx context.Context, branch, from, to int64) (list []sto
 
 	for to > from && rows.Next() {
 		s := storedRecord{Item: Item{Branch: branch}}
-		dead, strikes := record.Dead{Reason: "poison"}, sql.NullInt64{}
-		if err := scanRow(ctx, rows, &s.Item, &strikes, &dead.FirstError, &dead.LastError, &s.requeued); err != nil {
+		dead := record.Dead{Reason: "poison"}
+		var attempts sql.NullInt64
+		if err := scanRow(ctx, rows, &s.Item, &attempts, &dead.FirstError, &dead.LastError, &s.requeued); err != nil {
 			return nil, err
 		}
 		if s.LSN != to {
@@ -149,10 +150,12 @@ func (v *verifier) read(ctx context.Context, branch, from, to int64) (list []sto
 			return nil, err
 		}
 
-		if strikes.Valid {
-			dead.Attempts, s.poison = strikes.Int64, &dead
+		if attempts.Valid {
+			dead.Attempts = attempts.Int64
+			s.poison = &dead
 		}
-		list, to = append(list, s), to-1
+		list = append(list, s)
+		to--
 	}
 	if err := rows.Err(); err != nil {
 		return nil, err
@@ -178,7 +181,8 @@ func (v *verifier) readIntact(
 		if err != nil && !sqlite.IsDamage(err) {
 			return nil, nil, err
 		}
-		if list = append(list, one...); err != nil && first == nil {
+		list = append(list, one...)
+		if err != nil && first == nil {
 			first = &damagedRecord{branch, lsn, err}
 		}
 	}
@@ -191,7 +195,8 @@ func (v *verifier) readIntact(
 func DeleteChanged(ctx context.Context, tx *sqlite.Tx) error {
 	var changed []int64
 	var checksums checksummer
-	err := sqlite.EachRow(ctx, tx, "verify records", "SELECT "+rowColumns+", o.branch FROM outbox o", nil, func(rows *sql.Rows) error {
+	const query = "SELECT " + rowColumns + ", o.branch FROM outbox o"
+	err := sqlite.EachRow(ctx, tx, "verify records", query, nil, func(rows *sql.Rows) error {
 		var it Item
 		if err := scanRow(ctx, rows, &it, &it.Branch); err != nil {
 			return err

@@ -21,9 +21,11 @@ func Bury(ctx context.Context, tx *sqlite.Tx, branch, lsn, id int64, dropped boo
 		FROM branch
 		WHERE id = ?4`,
 		lsn, tx.NowUS, dropped, branch, id)
-	if err == nil {
-		_, _, err = tx.Exec(ctx, "UPDATE branch SET "+resetAttempts+" WHERE id = ?", branch)
+	if err != nil {
+		return err
 	}
+
+	_, _, err = tx.Exec(ctx, "UPDATE branch SET "+resetAttempts+" WHERE id = ?", branch)
 	return err
 }
 
@@ -72,9 +74,11 @@ func (o *Outbox) RequeuedSuperseded(ctx context.Context, fence int64, it *Item) 
 func logRequeuedEvent(ctx context.Context, tx *sqlite.Tx, it *Item) error {
 	_, seq, err := tx.Exec(ctx, "INSERT INTO ship_log (branch, upto, at_us) VALUES (?, ?, ?)",
 		it.Branch, it.LSN, tx.NowUS)
-	if err == nil {
-		_, _, err = tx.Exec(ctx, "UPDATE branch SET ship_seq = ?1, requeue_seq = ?1 WHERE id = ?2", seq, it.Branch)
+	if err != nil {
+		return fmt.Errorf("log shipment of requeued record %d of branch %d: %w", it.LSN, it.Branch, err)
 	}
+
+	_, _, err = tx.Exec(ctx, "UPDATE branch SET ship_seq = ?1, requeue_seq = ?1 WHERE id = ?2", seq, it.Branch)
 	if err != nil {
 		return fmt.Errorf("log shipment of requeued record %d of branch %d: %w", it.LSN, it.Branch, err)
 	}

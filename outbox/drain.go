@@ -72,7 +72,8 @@ func (o *Outbox) drainAll(ctx context.Context, after *Cursor, limit int) ([]Item
 		// following ones.
 		first, _ := slices.BinarySearch(tenants, after.tenant+"\x00")
 		for i := range tenants {
-			t, left := tenants[(first+i)%len(tenants)], len(tenants)-i
+			t := tenants[(first+i)%len(tenants)]
+			left := len(tenants) - i
 			share := (limit - len(items) + left - 1) / left
 			if share == 0 || budget <= 0 {
 				return items, nil
@@ -90,7 +91,8 @@ func (o *Outbox) drainAll(ctx context.Context, after *Cursor, limit int) ([]Item
 			}
 
 			used := sizeOf(more)
-			budget, after.tenant = budget-used, t
+			budget -= used
+			after.tenant = t
 			again = again || len(more) >= share || used >= bytes // otherwise the tenant has no more records
 		}
 	}
@@ -110,69 +112,101 @@ func (o *Outbox) drainTenant(
 		return nil, err
 	}
 
-	var items []Item
-	// serve gives a branch one turn. It stops when the batch has upTo records or the turn has used the given bytes.
-	serve := func(c candidate, upTo int, bytes int64) error {
-		more, err := o.drainBranch(ctx, c, after, min(quantum, upTo-len(items)), bytes)
-		budget -= sizeOf(more)
-		if len(more) == quantum { // the batch will probably fill up
-			items = slices.Grow(items, min(limit, Window)-min(len(items), Window))
-		}
-		items = append(items, more...)
+	b := tenantBatch{tenant: tenant, limit: limit, budget: budget}
+	if err := o.serveNewBacklogs(ctx, &b, t, after); err != nil {
+		return b.items, err
+	}
+
+	err = o.serveRing(ctx, &b, t, after)
+	return b.items, err
+}
+
+// tenantBatch collects the records of one call of drainTenant.
+type tenantBatch struct {
+	tenant string
+	items  []Item
+	limit  int   // maximum number of items
+	budget int64 // bytes left
+}
+
+func (b *tenantBatch) full() bool { return len(b.items) >= b.limit || b.budget <= 0 }
+
+// serveNewBacklogs gives each newly backlogged branch one turn. They get at most half of the batch, so that a steady
+// stream of them cannot starve the ring.
+func (o *Outbox) serveNewBacklogs(ctx context.Context, b *tenantBatch, t *roundRobin, after *Cursor) error {
+	half := (b.limit + t.odd) / 2
+	reserved := b.budget / 2
+	t.odd ^= 1
+
+	fresh, err := o.candidates(ctx, b.tenant, t.maxSeen, math.MaxInt64, min(half, maxCandidates))
+	if err != nil {
 		return err
 	}
 
-	// New backlogs go first, but get at most half of the batch, so that a steady stream of them cannot starve the ring.
-	half, rest := (limit+t.odd)/2, budget/2
-	t.odd ^= 1
-	fresh, err := o.candidates(ctx, tenant, t.maxSeen, math.MaxInt64, min(half, maxCandidates))
-	if err != nil {
-		return items, err
-	}
 	for _, c := range fresh {
-		if len(items) >= half || budget <= rest {
+		if len(b.items) >= half || b.budget <= reserved {
 			break
 		}
-		if err := serve(c, half, budget-rest); err != nil {
-			return items, err
+		if err := o.serve(ctx, b, c, after, half, b.budget-reserved); err != nil {
+			return err
 		}
 		t.maxSeen = c.backlog
 	}
 
-	// Then serve the ring, until the batch is full or a complete round yields no records. Pages start small, because a
-	// few long backlogs are enough to fill the batch.
-	budget = max(budget, 1)
-	full := func() bool { return len(items) >= limit || budget <= 0 }
-	for ends, pageSize := 0, min(limit/quantum+1, maxCandidates); ends < 2 && !full(); pageSize = min(2*pageSize, maxCandidates) {
-		ring, err := o.candidates(ctx, tenant, t.lastServed, t.roundEnd, pageSize)
+	return nil
+}
+
+// serveRing serves the backlogged branches in turn, until the batch is full or a complete round yields no records.
+func (o *Outbox) serveRing(ctx context.Context, b *tenantBatch, t *roundRobin, after *Cursor) error {
+	b.budget = max(b.budget, 1)
+
+	// Pages start small, because a few long backlogs are enough to fill the batch.
+	pageSize := min(b.limit/quantum+1, maxCandidates)
+	for ends := 0; ends < 2 && !b.full(); {
+		ring, err := o.candidates(ctx, b.tenant, t.lastServed, t.roundEnd, pageSize)
 		if err != nil {
-			return items, err
+			return err
 		}
 
 		for _, c := range ring {
-			if full() {
-				return items, nil
+			if b.full() {
+				return nil
 			}
-			before := len(items)
-			if err := serve(c, limit, budget); err != nil {
-				return items, err
+
+			before := len(b.items)
+			if err := o.serve(ctx, b, c, after, b.limit, b.budget); err != nil {
+				return err
 			}
-			if len(items) > before {
+			if len(b.items) > before {
 				ends = 0
 			}
-			t.lastServed, t.maxSeen = c.backlog, max(t.maxSeen, c.backlog)
+			t.lastServed = c.backlog
+			t.maxSeen = max(t.maxSeen, c.backlog)
 		}
 
 		if len(ring) < pageSize {
 			ends++
 			t.lastServed = 0
-			if t.roundEnd, err = o.newestBacklog(ctx, tenant); err != nil {
-				return items, err
+			if t.roundEnd, err = o.newestBacklog(ctx, b.tenant); err != nil {
+				return err
 			}
 		}
+		pageSize = min(2*pageSize, maxCandidates)
 	}
 
-	return items, nil
+	return nil
+}
+
+// serve gives a branch one turn. It stops when the batch has upTo records or the turn has used the given bytes.
+func (o *Outbox) serve(ctx context.Context, b *tenantBatch, c candidate, after *Cursor, upTo int, bytes int64) error {
+	more, err := o.drainBranch(ctx, c, after, min(quantum, upTo-len(b.items)), bytes)
+	b.budget -= sizeOf(more)
+
+	if len(more) == quantum { // the batch will probably fill up
+		b.items = slices.Grow(b.items, min(b.limit, Window)-min(len(b.items), Window))
+	}
+	b.items = append(b.items, more...)
+	return err
 }
 
 func sizeOf(items []Item) (n int64) {
@@ -200,7 +234,8 @@ func (o *Outbox) drainBranch(ctx context.Context, c candidate, after *Cursor, li
 	}
 
 	hi := from.lsn + int64(limit)
-	if aligned := hi / stride * stride; hi >= c.exportable {
+	aligned := hi / stride * stride
+	if hi >= c.exportable {
 		hi = c.exportable
 	} else if aligned > from.lsn {
 		hi = aligned // end at an indexed LSN, so that no walk reads extra rows

@@ -93,8 +93,9 @@ func (o *Outbox) ackUnit(fence int64, shipped []Shipped) sqlite.Unit {
 			}
 
 			seq++
-			if _, _, err := tx.Exec(ctx, "INSERT INTO ship_log (seq, branch, upto, at_us) VALUES (?, ?, ?, ?)",
-				seq, s.Branch, s.LSN, tx.NowUS); err != nil {
+			_, _, err = tx.Exec(ctx, "INSERT INTO ship_log (seq, branch, upto, at_us) VALUES (?, ?, ?, ?)",
+				seq, s.Branch, s.LSN, tx.NowUS)
+			if err != nil {
 				return fmt.Errorf("log shipment of branch %d: %w", s.Branch, err)
 			}
 		}

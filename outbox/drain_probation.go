@@ -118,7 +118,7 @@ func (o *Outbox) Tried(ctx context.Context, fence int64, it *Item, t Trial) (dea
 			return err
 		}
 
-		var strikes int64
+		var attempts int64
 		err := tx.Get(ctx, `UPDATE branch SET
 				hold_us = ?1,
 				deliveries = deliveries + 1,
@@ -127,11 +127,11 @@ func (o *Outbox) Tried(ctx context.Context, fence int64, it *Item, t Trial) (dea
 				attempt_us = ?4
 			WHERE id = ?5 AND shipped = ?6 AND shipped < exportable AND hold_us IS NOT NULL
 			RETURNING attempts`,
-			[]any{next, t.Strike, t.Cause, tx.NowUS, it.Branch, it.LSN - 1}, &strikes)
+			[]any{next, t.Strike, t.Cause, tx.NowUS, it.Branch, it.LSN - 1}, &attempts)
 		if errors.Is(err, sql.ErrNoRows) {
 			return nil // a rewind or an operator has already dealt with the record
 		}
-		if err != nil || !t.Strike || t.Limit == 0 || strikes < t.Limit {
+		if err != nil || !t.Strike || t.Limit == 0 || attempts < t.Limit {
 			return err
 		}
 

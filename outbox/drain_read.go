@@ -173,7 +173,8 @@ func (o *Outbox) readAsEvents(
 		if err := rows.Scan(fields...); err != nil {
 			return nil, false, scanDamage(ctx, err)
 		}
-		items, needDetails = append(items, it), needDetails || more
+		items = append(items, it)
+		needDetails = needDetails || more
 		if len(items)%stride == 0 {
 			runtime.Gosched() // a batch takes milliseconds, during which steps would otherwise wait for the processor
 		}
@@ -192,12 +193,16 @@ func (o *Outbox) readDetails(ctx context.Context, items []Item, keepDead bool) e
 
 	var checksums checksummer
 	for i := range items {
-		it, dead, strikes := &items[i], record.Dead{Reason: "poison"}, sql.NullInt64{}
+		it := &items[i]
 		if !rows.Next() {
 			return cmp.Or(rows.Err(), fmt.Errorf("record %d was deleted during the read: %w", it.LSN, sql.ErrNoRows))
 		}
-		if err := rows.Scan(&it.Kind, &it.Topic, &it.Retain, &it.ToNode, &it.ToAgent, &it.ToRun, &it.InputID, &it.Hops,
-			&it.Expires, &it.Withheld, &it.Attributes, &strikes, &dead.FirstError, &dead.LastError); err != nil {
+
+		dead := record.Dead{Reason: "poison"}
+		var attempts sql.NullInt64
+		err := rows.Scan(&it.Kind, &it.Topic, &it.Retain, &it.ToNode, &it.ToAgent, &it.ToRun, &it.InputID, &it.Hops,
+			&it.Expires, &it.Withheld, &it.Attributes, &attempts, &dead.FirstError, &dead.LastError)
+		if err != nil {
 			return scanDamage(ctx, err)
 		}
 		if err := it.verify(&checksums); err != nil {
@@ -205,8 +210,9 @@ func (o *Outbox) readDetails(ctx context.Context, items []Item, keepDead bool) e
 		}
 
 		var poison *record.Dead
-		if strikes.Valid {
-			dead.Attempts, poison = strikes.Int64, &dead
+		if attempts.Valid {
+			dead.Attempts = attempts.Int64
+			poison = &dead
 		}
 		o.prepare(it, poison, keepDead)
 	}

@@ -132,26 +132,30 @@ func (o *Outbox) TrackShipped(ctx context.Context, fence int64) error {
 // longer count, so TrackShipped must rebuild table retained from the records that stay shipped.
 func untrackRetained(ctx context.Context, tx *sqlite.Tx, branch, lsn int64) error {
 	_, _, err := tx.Exec(ctx, "DELETE FROM dead WHERE branch = ? AND lsn >= ? AND reason = 'superseded'", branch, lsn)
+	if err != nil {
+		return fmt.Errorf("reset the order of retained messages: %w", err)
+	}
+
 	for _, query := range []string{
 		"DELETE FROM retained",
 		"UPDATE meta SET untracked_id = " + lastRecordID + " WHERE id = 1",
 	} {
-		if err == nil {
-			_, _, err = tx.Exec(ctx, query)
+		if _, _, err := tx.Exec(ctx, query); err != nil {
+			return fmt.Errorf("reset the order of retained messages: %w", err)
 		}
 	}
-	if err != nil {
-		return fmt.Errorf("reset the order of retained messages: %w", err)
-	}
+
 	return nil
 }
 
 // keepPosition passes the position of a retained message on to the row that replaces it.
 func keepPosition(ctx context.Context, tx *sqlite.Tx, oldID, newID int64) error {
 	_, _, err := tx.Exec(ctx, "INSERT INTO moved_message (record, position) VALUES (?2, "+positionOf+")", oldID, newID)
-	if err == nil {
-		_, _, err = tx.Exec(ctx, "DELETE FROM moved_message WHERE record = ?", oldID)
+	if err != nil {
+		return err
 	}
+
+	_, _, err = tx.Exec(ctx, "DELETE FROM moved_message WHERE record = ?", oldID)
 	return err
 }
 

@@ -27,22 +27,30 @@ func (o *Outbox) Watch(ctx context.Context) (*Watch, error) {
 	}
 
 	w := &Watch{conn: conn}
-	err = conn.Raw(func(c any) error {
+	if err := w.prepare(ctx); err != nil {
+		return nil, errors.Join(fmt.Errorf("watch for rewinds: %w", err), w.Close())
+	}
+	return w, nil
+}
+
+// prepare prepares the statements and reads the current number of rewinds.
+func (w *Watch) prepare(ctx context.Context) error {
+	err := w.conn.Raw(func(c any) error {
 		stmt, err := c.(driver.ConnPrepareContext).PrepareContext(ctx, "PRAGMA data_version")
 		if err == nil { // with an error, the driver returns a nil pointer in a non-nil interface
 			w.version = stmt
 		}
 		return err
 	})
-	if err == nil {
-		if w.rewinds, err = conn.PrepareContext(ctx, "SELECT rewinds FROM meta WHERE id = 1"); err == nil {
-			_, err = w.Rewound(ctx)
-		}
-	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("watch for rewinds: %w", err), w.Close())
+		return err
 	}
-	return w, nil
+	if w.rewinds, err = w.conn.PrepareContext(ctx, "SELECT rewinds FROM meta WHERE id = 1"); err != nil {
+		return err
+	}
+
+	_, err = w.Rewound(ctx)
+	return err
 }
 
 // Rewound reports whether any process has committed a rewind since the last call. It takes microseconds if nothing at

@@ -32,7 +32,6 @@ func (o *Outbox) ConfirmedCursors(
 
 	var epoch int64
 	var stored string
-	var seqs [record.Partitions]int64
 	err = o.store.Get(ctx, `SELECT
 			epoch,
 			coalesce(
@@ -42,10 +41,12 @@ func (o *Outbox) ConfirmedCursors(
 		FROM meta
 		WHERE id = 1`,
 		[]any{fold, tenant}, &epoch, &stored)
-	if err == nil {
-		err = json.Unmarshal([]byte(stored), &seqs)
-	}
 	if err != nil {
+		return cursors, fmt.Errorf("read the confirmations of fold %s: %w", fold, err)
+	}
+
+	var seqs [record.Partitions]int64
+	if err := json.Unmarshal([]byte(stored), &seqs); err != nil {
 		return cursors, fmt.Errorf("read the confirmations of fold %s: %w", fold, err)
 	}
 

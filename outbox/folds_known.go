@@ -124,13 +124,17 @@ func (f *knownFold) noteRequest(tenant string, part int, nowUS int64) {
 	}
 	if !f.consumes(tenant, part) && (len(f.Scope) < maxFoldTenants || f.Scope[tenant] != 0) {
 		f.Scope[tenant] |= 1 << part
-		f.changed, f.confirmedSeq = true, 0
+		f.changed = true
+		f.confirmedSeq = 0
 	}
 }
 
 func (f *knownFold) setScope(scope map[string]uint16, declared bool) {
 	if !maps.Equal(f.Scope, scope) || f.Declared != declared {
-		f.Scope, f.Declared, f.changed, f.confirmedSeq = scope, declared, true, 0
+		f.Scope = scope
+		f.Declared = declared
+		f.changed = true
+		f.confirmedSeq = 0
 	}
 }
 
@@ -149,27 +153,33 @@ func (f *knownFold) confirm(tenant string, part int, seq int64) {
 		f.confirmedSeq = min(f.confirmedSeq, seq)
 	}
 	seqs[part] = seq
-	f.Seqs[tenant], f.changed = seqs, true
+	f.Seqs[tenant] = seqs
+	f.changed = true
 }
 
 // advance moves confirmedSeq up to the first shipment that the fold consumes and has not confirmed, and returns the
 // time of that shipment, or 0. Shipments that the node can no longer resend are passed over.
 func (f *knownFold) advance(ctx context.Context, o *Outbox, s *shipState) (oldestUS int64, err error) {
 	const page = 10_000 // keeps each read transaction short
-	for f.unconfirmedSeq = 0; f.confirmedSeq < s.seq && f.unconfirmedSeq == 0 && err == nil; {
+
+	f.unconfirmedSeq = 0
+	for f.confirmedSeq < s.seq && f.unconfirmedSeq == 0 {
 		var first sql.NullInt64
-		if err = o.store.Get(ctx, "SELECT min(seq) FROM ship_log WHERE seq > ?", []any{f.confirmedSeq}, &first); err != nil {
-			break
+		err = o.store.Get(ctx, "SELECT min(seq) FROM ship_log WHERE seq > ?", []any{f.confirmedSeq}, &first)
+		if err != nil {
+			return 0, fmt.Errorf("read ship log: %w", err)
 		}
+
 		upto := s.seq
 		if first.Valid {
 			upto = min(upto, first.Int64+page)
 		}
 		oldestUS, err = f.advanceTo(ctx, o, upto)
+		if err != nil {
+			return 0, fmt.Errorf("read ship log: %w", err)
+		}
 	}
-	if err != nil {
-		return 0, fmt.Errorf("read ship log: %w", err)
-	}
+
 	return oldestUS, nil
 }
 

@@ -109,7 +109,8 @@ func (t *FoldTracker) Refresh(ctx context.Context) error {
 	statuses, err := t.evaluate(ctx)
 
 	t.mu.Lock()
-	if t.err = err; err == nil {
+	t.err = err
+	if err == nil {
 		t.statuses = statuses
 	}
 	t.mu.Unlock()
@@ -155,14 +156,7 @@ func (t *FoldTracker) evaluate(ctx context.Context) (statuses []FoldStatus, err 
 	}
 
 	for i := range messages {
-		f := t.fold(messages[i].fold)
-		f.seenUS, f.heardUS, f.heard = s.nowUS, t.box.store.NowUS(), true
-		f.apply(&messages[i], &s)
-		if s.expiry && messages[i].cursorsConfirm && !f.warned {
-			f.warned = true
-			t.log.Warn("a fold of an earlier version will hide expired runs if this node is restored; upgrade the fold",
-				"fold", messages[i].fold)
-		}
+		t.applyMessage(&messages[i], &s)
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(t.folds)) {
@@ -198,13 +192,30 @@ func (t *FoldTracker) evaluate(ctx context.Context) (statuses []FoldStatus, err 
 	return statuses, nil
 }
 
+// applyMessage updates the fold that sent m.
+func (t *FoldTracker) applyMessage(m *foldMessage, s *shipState) {
+	f := t.fold(m.fold)
+	f.seenUS = s.nowUS
+	f.heardUS = t.box.store.NowUS()
+	f.heard = true
+	f.apply(m, s)
+
+	if s.expiry && m.cursorsConfirm && !f.warned {
+		f.warned = true
+		t.log.Warn("a fold of an earlier version will hide expired runs if this node is restored; upgrade the fold",
+			"fold", m.fold)
+	}
+}
+
 // load reads the folds that another process has added, changed or removed.
 func (t *FoldTracker) load(ctx context.Context) error {
 	found := map[string]bool{}
-	err := sqlite.EachRow(ctx, t.box.store, "list known folds", "SELECT name, seen_us, heard_us, lost_us, confirmed_seq, unconfirmed_seq, positions FROM fold", nil, func(rows *sql.Rows) error {
+	const query = "SELECT name, seen_us, heard_us, lost_us, confirmed_seq, unconfirmed_seq, positions FROM fold"
+	err := sqlite.EachRow(ctx, t.box.store, "list known folds", query, nil, func(rows *sql.Rows) error {
 		var name string
 		var r foldRow
-		if err := rows.Scan(&name, &r.seenUS, &r.heardUS, &r.lostUS, &r.confirmedSeq, &r.unconfirmedSeq, &r.positions); err != nil {
+		err := rows.Scan(&name, &r.seenUS, &r.heardUS, &r.lostUS, &r.confirmedSeq, &r.unconfirmedSeq, &r.positions)
+		if err != nil {
 			return err
 		}
 		found[name] = true
@@ -227,10 +238,12 @@ func (t *FoldTracker) load(ctx context.Context) error {
 		t.folds[name] = f
 		return nil
 	})
-	if err == nil {
-		maps.DeleteFunc(t.folds, func(name string, f *knownFold) bool { return f.stored != foldRow{} && !found[name] })
+	if err != nil {
+		return err
 	}
-	return err
+
+	maps.DeleteFunc(t.folds, func(name string, f *knownFold) bool { return f.stored != foldRow{} && !found[name] })
+	return nil
 }
 
 func (o *Outbox) shipState(ctx context.Context) (s shipState, err error) {
@@ -275,7 +288,8 @@ func (t *FoldTracker) checkLoss(ctx context.Context, name string, f *knownFold, 
 	}
 
 	var kept bool
-	if err := t.box.store.Get(ctx, "SELECT EXISTS (SELECT 1 FROM ship_log WHERE seq = ?)", []any{f.unconfirmedSeq}, &kept); err != nil {
+	const query = "SELECT EXISTS (SELECT 1 FROM ship_log WHERE seq = ?)"
+	if err := t.box.store.Get(ctx, query, []any{f.unconfirmedSeq}, &kept); err != nil {
 		return fmt.Errorf("read ship log: %w", err)
 	}
 
@@ -302,7 +316,8 @@ func (t *FoldTracker) fold(name string) *knownFold {
 		oldest := slices.MinFunc(names, func(a, b string) int {
 			return cmp.Compare(t.folds[a].seenUS, t.folds[b].seenUS)
 		})
-		if t.folds[oldest].seenUS = 0; t.folds[oldest].stored == (foldRow{}) {
+		t.folds[oldest].seenUS = 0
+		if t.folds[oldest].stored == (foldRow{}) {
 			delete(t.folds, oldest)
 		}
 		if t.throttle.Allow("too many") {
@@ -329,7 +344,8 @@ func (t *FoldTracker) store(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			f.positions, f.changed = string(positions), false
+			f.positions = string(positions)
+			f.changed = false
 		}
 
 		row := f.stored
@@ -361,7 +377,8 @@ func (t *FoldTracker) store(ctx context.Context) error {
 			return fmt.Errorf("store fold %s: %w", name, err)
 		}
 
-		if f.stored = row; f.seenUS == 0 {
+		f.stored = row
+		if f.seenUS == 0 {
 			delete(t.folds, name)
 		}
 	}

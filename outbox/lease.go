@@ -93,7 +93,8 @@ func (o *Outbox) Failed(ctx context.Context, fence int64, branches []int64, caus
 // Connected clears the error and retry time that Failed stored in the lease.
 func (o *Outbox) Connected(ctx context.Context, fence int64) error {
 	return o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-		n, _, err := tx.Exec(ctx, "UPDATE relay_lease SET last_error = NULL, next_us = NULL WHERE id = 1 AND fence = ?", fence)
+		const query = "UPDATE relay_lease SET last_error = NULL, next_us = NULL WHERE id = 1 AND fence = ?"
+		n, _, err := tx.Exec(ctx, query, fence)
 		if err == nil && n == 0 {
 			err = ErrFenced
 		}

@@ -115,7 +115,8 @@ func (o *Outbox) Epoch(ctx context.Context) (epoch int64, err error) {
 // lose the state that revealed it.
 func (o *Outbox) MarkOutdated(ctx context.Context, evidence string) error {
 	return o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-		if _, _, err := tx.Exec(ctx, "UPDATE meta SET outdated = ? WHERE id = 1 AND outdated = ''", evidence); err != nil {
+		_, _, err := tx.Exec(ctx, "UPDATE meta SET outdated = ? WHERE id = 1 AND outdated = ''", evidence)
+		if err != nil {
 			return fmt.Errorf("mark the database as outdated: %w", err)
 		}
 		return nil
@@ -133,7 +134,8 @@ func (o *Outbox) Outdated(ctx context.Context) (evidence string, err error) {
 // RaiseFirstEpoch makes the database count as newer than every database with a lower first epoch.
 func (o *Outbox) RaiseFirstEpoch(ctx context.Context, epoch int64) error {
 	return o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-		if _, _, err := tx.Exec(ctx, "UPDATE meta SET first_epoch = ?1 WHERE id = 1 AND first_epoch < ?1", epoch); err != nil {
+		_, _, err := tx.Exec(ctx, "UPDATE meta SET first_epoch = ?1 WHERE id = 1 AND first_epoch < ?1", epoch)
+		if err != nil {
 			return fmt.Errorf("raise the first epoch: %w", err)
 		}
 		return nil
@@ -143,7 +145,8 @@ func (o *Outbox) RaiseFirstEpoch(ctx context.Context, epoch int64) error {
 // HasSession reports whether the node may have a persistent session for inputs at the broker, or at any if broker is
 // empty.
 func (o *Outbox) HasSession(ctx context.Context, broker string) (has bool, err error) {
-	if err := o.store.Get(ctx, "SELECT EXISTS (SELECT 1 FROM subscription WHERE broker >= ?1 AND ?1 IN ('', broker))", []any{broker}, &has); err != nil {
+	const query = "SELECT EXISTS (SELECT 1 FROM subscription WHERE broker >= ?1 AND ?1 IN ('', broker))"
+	if err := o.store.Get(ctx, query, []any{broker}, &has); err != nil {
 		return false, fmt.Errorf("list subscriptions: %w", err)
 	}
 	return has, nil
@@ -161,7 +164,8 @@ func (o *Outbox) SessionDiscarded(ctx context.Context, broker string) error {
 
 // LastFailure returns the cause that Failed has stored, or "" if a session has connected since.
 func (o *Outbox) LastFailure(ctx context.Context) (cause string, err error) {
-	if err := o.store.Get(ctx, "SELECT COALESCE((SELECT last_error FROM relay_lease WHERE id = 1), '')", nil, &cause); err != nil {
+	err = o.store.Get(ctx, "SELECT COALESCE((SELECT last_error FROM relay_lease WHERE id = 1), '')", nil, &cause)
+	if err != nil {
 		return "", fmt.Errorf("read lease: %w", err)
 	}
 	return cause, nil

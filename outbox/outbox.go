@@ -92,7 +92,10 @@ func Append(ctx context.Context, tx *sqlite.Tx, head Head, step int64, records [
 			prev = head.TailID
 		}
 
-		r.LSN, r.PrevLSN, r.Step, r.Recorded = head.LSN+1, head.EventLSN, step, tx.NowUS
+		r.LSN = head.LSN + 1
+		r.PrevLSN = head.EventLSN
+		r.Step = step
+		r.Recorded = tx.NowUS
 		data := r.Data
 		if data == nil {
 			data = []byte{} // a nil slice would bind NULL
@@ -107,10 +110,12 @@ func Append(ctx context.Context, tx *sqlite.Tx, head Head, step int64, records [
 		}
 		switch r.Kind {
 		case record.Command:
-			query, args = commandInsert, append(args, r.ToNode, r.ToAgent, r.ToRun, r.InputID, r.Hops,
+			query = commandInsert
+			args = append(args, r.ToNode, r.ToAgent, r.ToRun, r.InputID, r.Hops,
 				sqlite.NullIfZero(r.Expires), sqlite.NullIfZero(r.Attributes))
 		case record.Message:
-			query, args = messageInsert, append(args, r.Topic, r.Retain, sqlite.NullIfZero(r.Expires))
+			query = messageInsert
+			args = append(args, r.Topic, r.Retain, sqlite.NullIfZero(r.Expires))
 		}
 
 		_, id, err := tx.Exec(ctx, query, args...)

@@ -49,7 +49,8 @@ func History(ctx context.Context, store *sqlite.Store, w Witness) error {
 	var node, clientID string
 	var epoch, firstEpoch, backupEpoch int64
 	// The first read starts the snapshot.
-	err = shipped.QueryRowContext(ctx, "SELECT node, client_id, epoch, first_epoch, backup_epoch FROM meta WHERE id = 1").
+	const query = "SELECT node, client_id, epoch, first_epoch, backup_epoch FROM meta WHERE id = 1"
+	err = shipped.QueryRowContext(ctx, query).
 		Scan(&node, &clientID, &epoch, &firstEpoch, &backupEpoch)
 	if err != nil {
 		return fmt.Errorf("read shipped LSNs: %w", err)
@@ -70,7 +71,8 @@ func History(ctx context.Context, store *sqlite.Store, w Witness) error {
 
 	if w, ok := w.(ExpiryWitness); ok {
 		var expired string
-		if err := committed.QueryRowContext(ctx, "SELECT expired_branch FROM meta WHERE id = 1").Scan(&expired); err != nil {
+		err := committed.QueryRowContext(ctx, "SELECT expired_branch FROM meta WHERE id = 1").Scan(&expired)
+		if err != nil {
 			return fmt.Errorf("read history: %w", err)
 		}
 		w.Expired(expired)
@@ -122,12 +124,13 @@ func (h *historyReader) visitBranches(ctx context.Context, committed *sql.Tx) er
 	for rows.Next() {
 		var b record.Branch
 		var id int64
-		if err := rows.Scan(&b.Key.Tenant, &b.Key.Run, &b.Key.Branch, &b.Gen, &b.Epoch, &b.Parent, &b.ForkLSN,
-			&b.Gone, &b.HeadLSN, &b.Exportable, &b.Live, &b.Cut, &id); err != nil {
+		err := rows.Scan(&b.Key.Tenant, &b.Key.Run, &b.Key.Branch, &b.Gen, &b.Epoch, &b.Parent, &b.ForkLSN,
+			&b.Gone, &b.HeadLSN, &b.Exportable, &b.Live, &b.Cut, &id)
+		if err != nil {
 			return fmt.Errorf("read history: %w", err)
 		}
 
-		err := h.shipped.QueryRowContext(ctx, id).Scan(&b.Shipped)
+		err = h.shipped.QueryRowContext(ctx, id).Scan(&b.Shipped)
 		if errors.Is(err, sql.ErrNoRows) { // a branch opened after the older snapshot, or a removed run
 			b.Shipped, err = b.ForkLSN, nil
 		}
@@ -159,7 +162,8 @@ func (h *historyReader) visitEvents(ctx context.Context, branch, from, to int64,
 		}
 
 		for _, s := range slices.Backward(list) {
-			if s.Key = key; s.Kind != record.Event {
+			s.Key = key
+			if s.Kind != record.Event {
 				continue
 			}
 			if err := h.witness.Event(&s.Record, s.poison != nil); err != nil {

@@ -68,7 +68,8 @@ func (o *Outbox) List(ctx context.Context, f Filter) (list []Listed, more bool, 
 		return nil, false, fmt.Errorf("list records: %w", err)
 	}
 
-	if more = len(list) > f.Limit; more {
+	more = len(list) > f.Limit
+	if more {
 		list = list[:f.Limit]
 	}
 	o.toWallClock(list)
@@ -113,7 +114,8 @@ func (f Filter) listRanges(ctx context.Context, tx sqlite.ReadTx) (list []Listed
 			return nil, err
 		}
 
-		if list = append(list, got...); len(list) > f.Limit {
+		list = append(list, got...)
+		if len(list) > f.Limit {
 			slices.SortFunc(list, byID)
 			list = list[:f.Limit+1]
 			upTo = list[f.Limit].ID
@@ -175,9 +177,12 @@ const (
 )
 
 func (f Filter) spansQuery() string {
-	of, backlog, withheld := "(?1 = '' OR b.tenant = ?1) AND ?2 = ''", "INDEXED BY branch_backlog", "INDEXED BY branch_withheld"
+	of := "(?1 = '' OR b.tenant = ?1) AND ?2 = ''"
+	backlog := "INDEXED BY branch_backlog"
+	withheld := "INDEXED BY branch_withheld"
 	if f.Run != "" {
-		of, backlog, withheld = "b.run IN (SELECT id FROM run WHERE name = ?2 AND (?1 = '' OR tenant = ?1))", "", ""
+		of = "b.run IN (SELECT id FROM run WHERE name = ?2 AND (?1 = '' OR tenant = ?1))"
+		backlog, withheld = "", ""
 	}
 	wants := func(states ...string) bool {
 		return slices.ContainsFunc(states, func(s string) bool { return slices.Contains(f.States, s) })
@@ -206,7 +211,7 @@ func (f Filter) spansQuery() string {
 
 	// No record in a span has a greater ID than the record at which the backward walk starts, so ?3 can exclude whole
 	// spans.
-	return `WITH spans (branch, lo, hi, low, states) AS (` + strings.Join(parts, ` UNION ALL `) + `)
+	return `WITH spans (branch, lo, hi, low, states) AS (` + strings.Join(parts, " UNION ALL ") + `)
 		SELECT
 			s.branch,
 			s.lo,
@@ -318,8 +323,8 @@ func listQuery(from string) string {
 			s.state,
 			s.recorded_us,
 			length(o.data),
-			` + fmt.Sprintf(first, `b.deliveries`, `d.deliveries`, `0`) + `,
-			` + fmt.Sprintf(first, `b.attempts`, `d.attempts`, `0`) + `,
+			` + fmt.Sprintf(first, "b.deliveries", "d.deliveries", "0") + `,
+			` + fmt.Sprintf(first, "b.attempts", "d.attempts", "0") + `,
 			` + fmt.Sprintf(first, "COALESCE(b.first_error, '')", "COALESCE(d.first_error, '')", "''") + `,
 			` + fmt.Sprintf(first, "COALESCE(b.last_error, l.last_error, '')", "COALESCE(d.last_error, '')", "''") + `,
 			` + fmt.Sprintf(first, "COALESCE(l.next_us, 0)", "0", "0") + `,
@@ -351,9 +356,10 @@ func (f Filter) scan(
 
 	for rows.Next() {
 		var l Listed
-		if err := rows.Scan(&l.ID, &l.Tenant, &l.Run, &l.Branch, &l.Gen, &l.LSN, &l.Step,
+		err := rows.Scan(&l.ID, &l.Tenant, &l.Run, &l.Branch, &l.Gen, &l.LSN, &l.Step,
 			&l.Kind, &l.Type, &l.Destination, &l.State, &l.RecordedUS, &l.Bytes,
-			&l.Deliveries, &l.Attempts, &l.FirstError, &l.LastError, &l.NextUS, &l.DiedUS, &l.holdUS); err != nil {
+			&l.Deliveries, &l.Attempts, &l.FirstError, &l.LastError, &l.NextUS, &l.DiedUS, &l.holdUS)
+		if err != nil {
 			return nil, err
 		}
 		list = append(list, l)

@@ -113,7 +113,10 @@ const (
 
 func addWithheld(s *Stats, n [4]int64) {
 	ahead, passed, bytes := n[0], n[1], n[2]
-	s.Pending, s.PendingBytes, s.Shipped, s.Withheld = s.Pending-ahead, s.PendingBytes-bytes, s.Shipped-passed, s.Withheld+ahead+passed
+	s.Pending -= ahead
+	s.PendingBytes -= bytes
+	s.Shipped -= passed
+	s.Withheld += ahead + passed
 }
 
 var deadCounter = counter{
@@ -195,10 +198,10 @@ func (c counter) apply(ctx context.Context, tx *sql.Tx, all map[string]Stats) er
 		var tenant string
 		var n [4]int64
 		columns, err := rows.Columns()
-		if err == nil {
-			err = rows.Scan([]any{&tenant, &n[0], &n[1], &n[2], &n[3]}[:len(columns)]...)
-		}
 		if err != nil {
+			return err
+		}
+		if err := rows.Scan([]any{&tenant, &n[0], &n[1], &n[2], &n[3]}[:len(columns)]...); err != nil {
 			return err
 		}
 
@@ -223,7 +226,8 @@ func (o *Outbox) findOldest(ctx context.Context, tx *sql.Tx, all map[string]Stat
 		id, shipped, notBeforeUS, notBefore int64
 	}
 	var list []backlog
-	err := sqlite.EachRow(ctx, snapshotQuerier{tx}, "list backlogged branches", "SELECT tenant, id, shipped, shipped_us, backlog_id FROM branch WHERE shipped < exportable", nil, func(rows *sql.Rows) error {
+	const query = "SELECT tenant, id, shipped, shipped_us, backlog_id FROM branch WHERE shipped < exportable"
+	err := sqlite.EachRow(ctx, snapshotQuerier{tx}, "list backlogged branches", query, nil, func(rows *sql.Rows) error {
 		list = append(list, backlog{})
 		b := &list[len(list)-1]
 		return rows.Scan(&b.tenant, &b.id, &b.shipped, &b.notBeforeUS, &b.notBefore)
@@ -264,7 +268,8 @@ func (o *Outbox) findOldest(ctx context.Context, tx *sql.Tx, all map[string]Stat
 
 		if s.OldestUS == 0 || at < s.OldestUS {
 			s.OldestUS = at
-			all[b.tenant], oldest[b.tenant] = s, id
+			all[b.tenant] = s
+			oldest[b.tenant] = id
 		}
 	}
 
@@ -311,7 +316,8 @@ type withheldIDs struct {
 // ids returns the outbox.id of all withheld hand-overs in a snapshot, as a JSON array.
 func (l *withheldList) ids(ctx context.Context, tx *sql.Tx) (string, error) {
 	var now withheldIDs
-	if err := tx.QueryRowContext(ctx, "SELECT rewinds, epoch FROM meta WHERE id = 1").Scan(&now.rewinds, &now.epoch); err != nil {
+	const query = "SELECT rewinds, epoch FROM meta WHERE id = 1"
+	if err := tx.QueryRowContext(ctx, query).Scan(&now.rewinds, &now.epoch); err != nil {
 		return "", err
 	}
 	if last := l.last.Load(); last != nil && last.rewinds == now.rewinds && last.epoch == now.epoch {

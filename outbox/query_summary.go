@@ -69,13 +69,18 @@ const heldSpansSQL = `SELECT id, shipped, shipped + 1, 0, 'pending withheld'
 func (o *Outbox) Held(ctx context.Context, limit int) (list []Listed, err error) {
 	err = o.store.Snapshot(ctx, func(tx *sqlite.Snapshot) error {
 		spans, err := readSpans(ctx, tx, heldSpansSQL, max(limit, 0))
-		for i := 0; i < len(spans) && err == nil; i++ {
-			var first []Listed
-			s := spans[i]
-			first, err = Filter{}.scan(ctx, tx, listQuery(chunkOfSpan), s.states, s.branch, s.lo, s.hi)
+		if err != nil {
+			return err
+		}
+
+		for _, s := range spans {
+			first, err := Filter{}.scan(ctx, tx, listQuery(chunkOfSpan), s.states, s.branch, s.lo, s.hi)
+			if err != nil {
+				return err
+			}
 			list = append(list, first...)
 		}
-		return err
+		return nil
 	})
 	if err != nil {
 		return nil, fmt.Errorf("list held records: %w", err)

@@ -61,7 +61,8 @@ func (g *goneListings) next(
 	}
 	defer rows.Close()
 
-	gone, limit := &control.Gone{After: l.at, Upto: l.end}, min(max(len(h.Runs), minGoneExceptions), control.MaxGoneExceptions)
+	gone := &control.Gone{After: l.at, Upto: l.end}
+	limit := min(max(len(h.Runs), minGoneExceptions), control.MaxGoneExceptions)
 	for n := 1; rows.Next(); n++ {
 		var id, tenant, run string
 		if err := rows.Scan(&id, &tenant, &run); err != nil {

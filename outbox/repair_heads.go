@@ -87,9 +87,10 @@ func (o *Outbox) Heads(
 	}
 
 	var behind map[int]headPlace
-	var news bool
+	var reply bool // there is something to report
 	err = o.store.Snapshot(ctx, func(tx *sqlite.Snapshot) error {
-		if err := tx.QueryRowContext(ctx, "SELECT epoch, ("+lastShipmentQuery+"), expired_branch FROM meta WHERE id = 1").Scan(&h.Epoch, &h.Seq, &h.Expired); err != nil {
+		const query = "SELECT epoch, (" + lastShipmentQuery + "), expired_branch FROM meta WHERE id = 1"
+		if err := tx.QueryRowContext(ctx, query).Scan(&h.Epoch, &h.Seq, &h.Expired); err != nil {
 			return err
 		}
 
@@ -102,24 +103,28 @@ func (o *Outbox) Heads(
 				return err
 			}
 			// A consumer from before the restore must learn that its runs are gone, even if the tenant has none left.
-			news = !known && after.DB == h.DB
+			reply = !known && after.DB == h.DB
 		}
 
-		var page []int64
-		err := eachShipped(ctx, tx, tenant, h.After, func(seq int64, partition int) bool {
-			if more = partition == part && len(page) >= maxHeads && seq != page[len(page)-1]; more {
-				h.Seq = page[len(page)-1]
-			} else if partition == part {
-				page = append(page, seq)
-			}
-			news = !known // a consumer without a cursor gets one
-			return !more
-		})
-		news = news || len(page) > 0 || known && h.Seq >= h.After+maxIdleLag
-		if err == nil && len(page) > 0 {
-			h.Runs, behind, err = readHeads(ctx, tx, tenant, part, page)
+		page, err := findHeadsPage(ctx, tx, tenant, part, h.After)
+		if err != nil {
+			return err
 		}
-		if err == nil && news {
+		more = page.more
+		if more {
+			h.Seq = page.seqs[len(page.seqs)-1]
+		}
+
+		needsCursor := !known && page.tenantShipped
+		cursorLags := known && h.Seq >= h.After+maxIdleLag
+		reply = reply || len(page.seqs) > 0 || needsCursor || cursorLags
+
+		if len(page.seqs) > 0 {
+			if h.Runs, behind, err = readHeads(ctx, tx, tenant, part, page.seqs); err != nil {
+				return err
+			}
+		}
+		if reply {
 			h.Gone, err = o.gone.next(ctx, tx, tenantPartition{tenant, part}, h)
 		}
 		return err
@@ -127,7 +132,7 @@ func (o *Outbox) Heads(
 	if err != nil {
 		return nil, false, fmt.Errorf("list shipped branches of tenant %s: %w", tenant, err)
 	}
-	if !news {
+	if !reply {
 		return nil, false, nil
 	}
 
@@ -138,6 +143,34 @@ func (o *Outbox) Heads(
 	}
 
 	return h, more, nil
+}
+
+// headsPage selects the branches of one reply.
+type headsPage struct {
+	seqs          []int64 // the last shipment of each branch, ascending
+	more          bool    // further branches of the partition follow
+	tenantShipped bool    // a branch of any partition was shipped after the cursor
+}
+
+// findHeadsPage selects about maxHeads branches of a partition that were last shipped after the given shipment.
+// Branches that share a shipment stay on one page.
+func findHeadsPage(
+	ctx context.Context, tx *sqlite.Snapshot, tenant string, part int, after int64,
+) (page headsPage, err error) {
+	err = eachShipped(ctx, tx, tenant, after, func(seq int64, partition int) bool {
+		page.tenantShipped = true
+		if partition != part {
+			return true
+		}
+
+		if n := len(page.seqs); n >= maxHeads && seq != page.seqs[n-1] {
+			page.more = true
+			return false
+		}
+		page.seqs = append(page.seqs, seq)
+		return true
+	})
+	return page, err
 }
 
 // hasUnlistedBranch reports whether a partition has a branch from before the given epoch that has pending records and
@@ -226,8 +259,9 @@ func readHeads(
 		var b control.Head
 		var p headPlace
 		var last int64
-		if err := rows.Scan(&p.branch, &b.Branch, &b.Gen, &b.Epoch, &b.Parent, &b.ForkLSN, &b.Live, &b.EventLSN,
-			&p.upto, &last, &b.ShipSeq, &b.Run, &b.RequeueSeq); err != nil {
+		err := rows.Scan(&p.branch, &b.Branch, &b.Gen, &b.Epoch, &b.Parent, &b.ForkLSN, &b.Live, &b.EventLSN,
+			&p.upto, &last, &b.ShipSeq, &b.Run, &b.RequeueSeq)
+		if err != nil {
 			return nil, nil, err
 		}
 

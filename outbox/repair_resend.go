@@ -85,7 +85,8 @@ func (o *Outbox) answer(
 
 	from, to := max(g.From-1, gone), min(g.To, shipped)
 	a.Upto = min(to, (from+resendBatch)/stride*stride)
-	if a.Complete = g.To <= shipped; a.Upto <= from {
+	a.Complete = g.To <= shipped
+	if a.Upto <= from {
 		a.Upto = g.To
 		return a, nil
 	}
@@ -100,23 +101,37 @@ func (o *Outbox) answer(
 		o.report(ctx, tenant, g.Run, g.Branch, damaged)
 	}
 
+	if err := o.prepareResend(ctx, tx, a.Events, tenant, &g, &b); err != nil {
+		return Answer{}, err
+	}
+	return a, nil
+}
+
+// prepareResend turns stored events into those to publish for the range g. b describes their branch.
+func (o *Outbox) prepareResend(
+	ctx context.Context, tx *sqlite.Snapshot, events []record.Record, tenant string, g *control.Range, b *control.Hole,
+) error {
 	var confirmed int64
 	if g.Confirm {
 		if err := tx.QueryRowContext(ctx, "SELECT epoch FROM meta WHERE id = 1").Scan(&confirmed); err != nil {
-			return Answer{}, fmt.Errorf("read epoch: %w", err)
+			return fmt.Errorf("read epoch: %w", err)
 		}
 	}
 
-	for i := range a.Events {
-		e := &a.Events[i]
-		e.DB, e.Confirmed = db, confirmed
-		e.Node, e.Key, e.Gen, e.Epoch = o.node, record.BranchKey{Tenant: tenant, Run: g.Run, Branch: g.Branch}, b.Gen, b.Epoch
+	for i := range events {
+		e := &events[i]
+		e.DB = b.DB
+		e.Confirmed = confirmed
+		e.Node = o.node
+		e.Key = record.BranchKey{Tenant: tenant, Run: g.Run, Branch: g.Branch}
+		e.Gen = b.Gen
+		e.Epoch = b.Epoch
 		if g.Mark && !e.IsMark() {
 			*e = e.Mark(record.Dead{Reason: record.Undelivered})
 		}
 	}
 
-	return a, nil
+	return nil
 }
 
 // readEvents returns the intact events among the records (from, to] of a branch, and the first damaged record. A dead

@@ -23,28 +23,8 @@ const sizeOfRow = "length(o.data) - octet_length(o.type) - " +
 func (o *Outbox) Reship(
 	ctx context.Context, held func(ctx context.Context, key record.BranchKey) (lsn int64, err error),
 ) (records int64, err error) {
-	type shipped struct {
-		id, lsn, fork int64
-		key           record.BranchKey
-	}
-	rows, err := o.store.Reader().QueryContext(ctx, `SELECT b.id, b.shipped, b.fork_lsn, b.tenant, r.name, b.ulid
-		FROM branch b
-		JOIN run r ON r.id = b.run
-		WHERE b.shipped > b.fork_lsn`)
+	list, err := o.shippedBranches(ctx)
 	if err != nil {
-		return 0, fmt.Errorf("list shipped branches: %w", err)
-	}
-	defer rows.Close()
-
-	var list []shipped
-	for rows.Next() {
-		var s shipped
-		if err := rows.Scan(&s.id, &s.lsn, &s.fork, &s.key.Tenant, &s.key.Run, &s.key.Branch); err != nil {
-			return 0, fmt.Errorf("list shipped branches: %w", err)
-		}
-		list = append(list, s)
-	}
-	if err := errors.Join(rows.Err(), rows.Close()); err != nil {
 		return 0, fmt.Errorf("list shipped branches: %w", err)
 	}
 
@@ -58,48 +38,9 @@ func (o *Outbox) Reship(
 		}
 
 		var n int64
-		err = o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-			n = 0
-			var first, id, bytes, recorded int64
-			err := tx.Get(ctx, `WITH RECURSIVE walk (id, prev_id, lsn) AS (
-					SELECT o.id, o.prev_id, o.lsn
-					FROM outbox o
-					JOIN branch b ON o.id = b.tail_id
-					WHERE b.id = ?1
-					UNION ALL
-					SELECT o.id, o.prev_id, o.lsn
-					FROM walk w
-					JOIN outbox o ON o.id = w.prev_id
-					WHERE w.lsn > ?2 + 1
-				)
-				SELECT o.lsn, o.id, o.bytes - `+sizeOfRow+`, COALESCE(p.recorded_us, 0)
-				FROM walk w
-				JOIN outbox o ON o.id = w.id
-				LEFT JOIN outbox p ON p.id = o.prev_id
-				WHERE w.lsn > ?2 AND w.lsn <= ?3 AND o.kind = 1
-				ORDER BY w.lsn
-				LIMIT 1`,
-				[]any{s.id, max(at, s.fork), s.lsn}, &first, &id, &bytes, &recorded)
-			if errors.Is(err, sql.ErrNoRows) {
-				return nil // only commands and messages follow, and the consumer does not track those
-			}
-			if err != nil {
-				return fmt.Errorf("find first missing event of branch %s: %w", s.key.Branch, err)
-			}
-
-			n = s.lsn - first + 1
-			_, _, err = tx.Exec(ctx, `UPDATE branch SET
-					shipped = ?,
-					shipped_bytes = ?,
-					shipped_us = iif(? = 0, opened_us, ?),
-					backlog_id = ?
-				WHERE id = ? AND shipped = ?`,
-				first-1, bytes, recorded, recorded, id, s.id, s.lsn)
-			if err != nil {
-				return err
-			}
-
-			return untrackRetained(ctx, tx, s.id, first)
+		err = o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
+			n, err = s.reshipAfter(ctx, tx, at)
+			return err
 		})
 		if err != nil {
 			return records, err
@@ -108,4 +49,75 @@ func (o *Outbox) Reship(
 	}
 
 	return records, nil
+}
+
+// shippedBranch is a branch with its shipped LSN and its fork LSN.
+type shippedBranch struct {
+	id, lsn, fork int64
+	key           record.BranchKey
+}
+
+// shippedBranches lists the branches that have shipped a record.
+func (o *Outbox) shippedBranches(ctx context.Context) (list []shippedBranch, err error) {
+	rows, err := o.store.Reader().QueryContext(ctx, `SELECT b.id, b.shipped, b.fork_lsn, b.tenant, r.name, b.ulid
+		FROM branch b
+		JOIN run r ON r.id = b.run
+		WHERE b.shipped > b.fork_lsn`)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+
+	for rows.Next() {
+		var s shippedBranch
+		if err := rows.Scan(&s.id, &s.lsn, &s.fork, &s.key.Tenant, &s.key.Run, &s.key.Branch); err != nil {
+			return nil, err
+		}
+		list = append(list, s)
+	}
+
+	return list, errors.Join(rows.Err(), rows.Close())
+}
+
+// reshipAfter makes the first shipped event after LSN at and all later records pending, and returns their number.
+func (s shippedBranch) reshipAfter(ctx context.Context, tx *sqlite.Tx, at int64) (int64, error) {
+	var first, id, bytes, recorded int64
+	err := tx.Get(ctx, `WITH RECURSIVE walk (id, prev_id, lsn) AS (
+			SELECT o.id, o.prev_id, o.lsn
+			FROM outbox o
+			JOIN branch b ON o.id = b.tail_id
+			WHERE b.id = ?1
+			UNION ALL
+			SELECT o.id, o.prev_id, o.lsn
+			FROM walk w
+			JOIN outbox o ON o.id = w.prev_id
+			WHERE w.lsn > ?2 + 1
+		)
+		SELECT o.lsn, o.id, o.bytes - `+sizeOfRow+`, COALESCE(p.recorded_us, 0)
+		FROM walk w
+		JOIN outbox o ON o.id = w.id
+		LEFT JOIN outbox p ON p.id = o.prev_id
+		WHERE w.lsn > ?2 AND w.lsn <= ?3 AND o.kind = 1
+		ORDER BY w.lsn
+		LIMIT 1`,
+		[]any{s.id, max(at, s.fork), s.lsn}, &first, &id, &bytes, &recorded)
+	if errors.Is(err, sql.ErrNoRows) {
+		return 0, nil // only commands and messages follow, and the consumer does not track those
+	}
+	if err != nil {
+		return 0, fmt.Errorf("find first missing event of branch %s: %w", s.key.Branch, err)
+	}
+
+	_, _, err = tx.Exec(ctx, `UPDATE branch SET
+			shipped = ?,
+			shipped_bytes = ?,
+			shipped_us = iif(? = 0, opened_us, ?),
+			backlog_id = ?
+		WHERE id = ? AND shipped = ?`,
+		first-1, bytes, recorded, recorded, id, s.id, s.lsn)
+	if err != nil {
+		return 0, err
+	}
+
+	return s.lsn - first + 1, untrackRetained(ctx, tx, s.id, first)
 }

@@ -20,7 +20,8 @@ func (o *Outbox) Subscribing(
 ) (dropped []string, granted bool, err error) {
 	err = o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		for _, f := range filters {
-			if _, _, err := tx.Exec(ctx, "INSERT INTO subscription (broker, filter) VALUES (?, ?) ON CONFLICT DO NOTHING", broker, f); err != nil {
+			const query = "INSERT INTO subscription (broker, filter) VALUES (?, ?) ON CONFLICT DO NOTHING"
+			if _, _, err := tx.Exec(ctx, query, broker, f); err != nil {
 				return fmt.Errorf("record subscription to %s: %w", f, err)
 			}
 		}
@@ -68,7 +69,8 @@ func subscriptions(
 // filters.
 func (o *Outbox) Connecting(ctx context.Context, broker string) error {
 	return o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-		if _, _, err := tx.Exec(ctx, "UPDATE subscription SET granted = 0 WHERE broker = ? AND granted = 1", broker); err != nil {
+		_, _, err := tx.Exec(ctx, "UPDATE subscription SET granted = 0 WHERE broker = ? AND granted = 1", broker)
+		if err != nil {
 			return fmt.Errorf("record connection to %s: %w", broker, err)
 		}
 		return nil

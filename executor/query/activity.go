@@ -48,7 +48,8 @@ func ReadActivity(ctx context.Context, store *sqlite.Store, tenant, run string) 
 
 // IsHosted reports whether the node's most recent process hosts an agent.
 func IsHosted(ctx context.Context, store *sqlite.Store, agent string) (hosted bool, err error) {
-	if err := store.Get(ctx, "SELECT EXISTS (SELECT 1 FROM agent WHERE name = ? AND hosted)", []any{agent}, &hosted); err != nil {
+	err = store.Get(ctx, "SELECT EXISTS (SELECT 1 FROM agent WHERE name = ? AND hosted)", []any{agent}, &hosted)
+	if err != nil {
 		return false, fmt.Errorf("look up agent %s: %w", agent, err)
 	}
 	return hosted, nil

@@ -82,28 +82,34 @@ func (l *Link) readEffects(ctx context.Context, store *sqlite.Store, tx *sqlite.
 	if errors.Is(err, sql.ErrNoRows) || err == nil && l.Step != step {
 		return fmt.Errorf("%w: branch %s has no step %d", validate.ErrNotFound, l.Branch, step)
 	}
-	if err == nil {
-		err = tx.QueryRowContext(ctx, `WITH RECURSIVE up (id, parent, fork_step, last) AS (
-				SELECT l.id, l.parent, l.fork_step, l.head_step
-				FROM branch b
-				JOIN run r ON r.id = b.run
-				JOIN branch l ON l.id = r.live
-				WHERE b.id = ?1
-				UNION ALL
-				SELECT p.id, p.parent, p.fork_step, u.fork_step
-				FROM up u
-				JOIN branch p ON p.id = u.parent
-			)
-			SELECT EXISTS (SELECT 1 FROM up WHERE id = ?1 AND last >= ?2)`,
-			l.branch, step).Scan(&l.Live)
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		l.State, _, err = history.ReadState(tx.QueryContext(ctx, history.StateQuery, l.row)) //nolint:rowserrcheck // ReadState checks it
+
+	err = tx.QueryRowContext(ctx, `WITH RECURSIVE up (id, parent, fork_step, last) AS (
+			SELECT l.id, l.parent, l.fork_step, l.head_step
+			FROM branch b
+			JOIN run r ON r.id = b.run
+			JOIN branch l ON l.id = r.live
+			WHERE b.id = ?1
+			UNION ALL
+			SELECT p.id, p.parent, p.fork_step, u.fork_step
+			FROM up u
+			JOIN branch p ON p.id = u.parent
+		)
+		SELECT EXISTS (SELECT 1 FROM up WHERE id = ?1 AND last >= ?2)`,
+		l.branch, step).Scan(&l.Live)
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		err = l.read(ctx, store, tx, true)
+
+	//nolint:rowserrcheck // ReadState checks it
+	l.State, _, err = history.ReadState(tx.QueryContext(ctx, history.StateQuery, l.row))
+	if err != nil {
+		return err
 	}
-	return err
+
+	return l.read(ctx, store, tx, true)
 }
 
 func (l *Link) read(ctx context.Context, store *sqlite.Store, tx sqlite.ReadTx, data bool) error {
@@ -126,7 +132,8 @@ func (l *Link) read(ctx context.Context, store *sqlite.Store, tx sqlite.ReadTx, 
 	}
 
 	var err error
-	if l.Commands, err = inputs("WHERE i.created_branch = ?3 AND i.created_step = ?4 ORDER BY i.id", l.branch, l.Step); err != nil {
+	l.Commands, err = inputs("WHERE i.created_branch = ?3 AND i.created_step = ?4 ORDER BY i.id", l.branch, l.Step)
+	if err != nil {
 		return err
 	}
 
@@ -138,8 +145,9 @@ func (l *Link) read(ctx context.Context, store *sqlite.Store, tx sqlite.ReadTx, 
 
 	for rows.Next() {
 		var r RecordInfo
-		if err := rows.Scan(&r.LSN, &r.Kind, &r.Type, &r.Subject, &r.Destination, &r.Run, &r.InputID, &r.State,
-			&r.Correlation, &r.Causation, &r.Trace, &r.Data); err != nil {
+		err := rows.Scan(&r.LSN, &r.Kind, &r.Type, &r.Subject, &r.Destination, &r.Run, &r.InputID, &r.State,
+			&r.Correlation, &r.Causation, &r.Trace, &r.Data)
+		if err != nil {
 			return err
 		}
 		l.Records = append(l.Records, r)

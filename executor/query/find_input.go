@@ -103,9 +103,13 @@ func findInputRow(ctx context.Context, store *sqlite.Store, tenant, run, id stri
 	}
 	defer tx.Rollback()
 
-	err = tx.QueryRowContext(ctx, "SELECT input FROM seen WHERE tenant = ? AND run_name = ? AND input_id = ?", tenant, run, id).Scan(&row)
-	for i := 0; i < len(findQueries) && !row.Valid && (err == nil || errors.Is(err, sql.ErrNoRows)); i++ {
-		err = tx.QueryRowContext(ctx, findQueries[i], tenant, run, id).Scan(&row)
+	const seenQuery = "SELECT input FROM seen WHERE tenant = ? AND run_name = ? AND input_id = ?"
+	err = tx.QueryRowContext(ctx, seenQuery, tenant, run, id).Scan(&row)
+	for _, query := range findQueries {
+		if row.Valid || err != nil && !errors.Is(err, sql.ErrNoRows) {
+			break
+		}
+		err = tx.QueryRowContext(ctx, query, tenant, run, id).Scan(&row)
 	}
 
 	return row, err

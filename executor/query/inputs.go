@@ -113,10 +113,11 @@ func scanInputs(store *sqlite.Store, rows *sql.Rows) (list []InputInfo, err erro
 		var in InputInfo
 		var inFlight, reconnectUS int64
 		var relayError string // for a best-effort route, why the relay is disconnected; it retries at reconnectUS
-		if err := rows.Scan(&in.Row, &in.Tenant, &in.Run, &in.Agent, &in.Node, &in.ID, &in.Type, &in.Source, &in.State,
+		err := rows.Scan(&in.Row, &in.Tenant, &in.Run, &in.Agent, &in.Node, &in.ID, &in.Type, &in.Source, &in.State,
 			&in.ArrivedUS, &in.DueUS, &in.NextUS, &in.ExpiresUS, &in.Attempts, &in.Hops, &in.LastError, &in.Reason,
 			&in.Branch, &in.Step, &in.EndedUS, &in.Correlation, &in.Causation, &in.Trace, &in.Data,
-			&in.RunStatus, &inFlight, &relayError, &reconnectUS, &in.Attributes); err != nil {
+			&in.RunStatus, &inFlight, &relayError, &reconnectUS, &in.Attributes)
+		if err != nil {
 			return nil, err
 		}
 
@@ -237,7 +238,8 @@ func Inputs(ctx context.Context, store *sqlite.Store, f InputFilter) (list []Inp
 		return nil, false, fmt.Errorf("list inputs: %w", err)
 	}
 
-	if more = len(list) > f.Limit; more {
+	more = len(list) > f.Limit
+	if more {
 		list = list[:f.Limit]
 	}
 	return list, more, nil
@@ -247,6 +249,27 @@ func Inputs(ctx context.Context, store *sqlite.Store, f InputFilter) (list []Inp
 // time and row that precede the page, ?8 the limit, and the states from ?9. Partial indexes keep it from reading inputs
 // in unrelated states.
 func (f InputFilter) query() (query string, states []any) {
+	placeholders := make([]string, len(f.States))
+	for i, s := range f.States {
+		placeholders[i] = fmt.Sprint("?", 9+i)
+		states = append(states, s)
+	}
+
+	return `SELECT i.id
+		FROM (` + strings.Join(f.candidateQueries(), " UNION ") + `) x
+		JOIN inbox i ON i.id = x.id` + inbox.StateJoinsSQL + `
+		WHERE (?3 = '' OR i.tenant = ?3)
+			AND (?5 = '' OR i.agent = ?5)
+			AND (i.due_us, i.id) > (?6, ?7)
+			AND ` + inbox.StateSQL + ` IN (` + strings.Join(placeholders, ", ") + `)
+		ORDER BY i.due_us, i.id
+		LIMIT ?8`,
+		states
+}
+
+// candidateQueries returns queries that together select the row IDs of all inputs that can be in one of f.States. Their
+// parameters are those of query.
+func (f InputFilter) candidateQueries() []string {
 	wants := func(some ...string) bool {
 		return slices.ContainsFunc(some, func(s string) bool { return slices.Contains(f.States, s) })
 	}
@@ -313,22 +336,7 @@ func (f InputFilter) query() (query string, states []any) {
 			)`)
 	}
 
-	placeholders := make([]string, len(f.States))
-	for i, s := range f.States {
-		placeholders[i] = fmt.Sprint("?", 9+i)
-		states = append(states, s)
-	}
-
-	return `SELECT i.id
-		FROM (` + strings.Join(from, ` UNION `) + `) x
-		JOIN inbox i ON i.id = x.id` + inbox.StateJoinsSQL + `
-		WHERE (?3 = '' OR i.tenant = ?3)
-			AND (?5 = '' OR i.agent = ?5)
-			AND (i.due_us, i.id) > (?6, ?7)
-			AND ` + inbox.StateSQL + ` IN (` + strings.Join(placeholders, `, `) + `)
-		ORDER BY i.due_us, i.id
-		LIMIT ?8`,
-		states
+	return from
 }
 
 // ReadInput returns the input with the given Row, including its data, or ErrNotFound.

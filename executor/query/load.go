@@ -49,8 +49,9 @@ const loadSQL = `SELECT
 
 // ReadLoad counts the waiting work in one snapshot. Its cost grows with that work, and not with the history.
 func ReadLoad(ctx context.Context, store *sqlite.Store) (l Load, err error) {
-	if err := store.Get(ctx, loadSQL, []any{store.SteadyUS()},
-		&l.Due, &l.Timers, &l.Ready, &l.Running, &l.Retrying, &l.Unhosted); err != nil {
+	err = store.Get(ctx, loadSQL, []any{store.SteadyUS()},
+		&l.Due, &l.Timers, &l.Ready, &l.Running, &l.Retrying, &l.Unhosted)
+	if err != nil {
 		return Load{}, fmt.Errorf("count waiting work: %w", err)
 	}
 	return l, nil
@@ -87,7 +88,8 @@ const runCountsSQL = withTenantsSQL + `SELECT
 // as ready. Idle, done and failed runs add nothing to the cost.
 func CountRuns(ctx context.Context, store *sqlite.Store) (map[string]int64, error) {
 	var all, done, failed, waiting, ready, running, paused, unhosted int64
-	if err := store.Get(ctx, runCountsSQL, nil, &all, &done, &failed, &waiting, &ready, &running, &paused, &unhosted); err != nil {
+	err := store.Get(ctx, runCountsSQL, nil, &all, &done, &failed, &waiting, &ready, &running, &paused, &unhosted)
+	if err != nil {
 		return nil, fmt.Errorf("count runs: %w", err)
 	}
 

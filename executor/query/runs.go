@@ -32,9 +32,11 @@ func Runs(
 	ctx context.Context, store *sqlite.Store, tenant string, afterTenant, afterRun string, limit int,
 ) (list []RunInfo, err error) {
 	rows, err := store.Query(ctx, runsSQL(tenant), tenant, afterTenant, afterRun, limit)
-	if err == nil {
-		list, err = scanRuns(store, rows)
+	if err != nil {
+		return nil, fmt.Errorf("list runs: %w", err)
 	}
+
+	list, err = scanRuns(store, rows)
 	if err != nil {
 		return nil, fmt.Errorf("list runs: %w", err)
 	}
@@ -157,10 +159,13 @@ func Show(ctx context.Context, store *sqlite.Store, tenant, run string) (RunDeta
 	d.toWallClock(store)
 
 	var head int64
-	err = tx.QueryRowContext(ctx, "SELECT b.head_id FROM run r JOIN branch b ON b.id = r.live WHERE r.tenant = ? AND r.name = ?", tenant, run).Scan(&head)
-	if err == nil {
-		d.State, _, err = history.ReadState(tx.QueryContext(ctx, history.StateQuery, head)) //nolint:rowserrcheck // ReadState checks it
+	const query = "SELECT b.head_id FROM run r JOIN branch b ON b.id = r.live WHERE r.tenant = ? AND r.name = ?"
+	err = tx.QueryRowContext(ctx, query, tenant, run).Scan(&head)
+	if err != nil {
+		return RunDetail{}, fmt.Errorf("read state of run %s: %w", run, err)
 	}
+	//nolint:rowserrcheck // ReadState checks it
+	d.State, _, err = history.ReadState(tx.QueryContext(ctx, history.StateQuery, head))
 	if err != nil {
 		return RunDetail{}, fmt.Errorf("read state of run %s: %w", run, err)
 	}
@@ -189,7 +194,8 @@ func Show(ctx context.Context, store *sqlite.Store, tenant, run string) (RunDeta
 
 	for rows.Next() {
 		var b BranchInfo
-		if err := rows.Scan(&b.Branch, &b.Gen, &b.Parent, &b.ForkStep, &b.ForkLSN, &b.Step, &b.LSN, &b.Shipped, &b.Live); err != nil {
+		err := rows.Scan(&b.Branch, &b.Gen, &b.Parent, &b.ForkStep, &b.ForkLSN, &b.Step, &b.LSN, &b.Shipped, &b.Live)
+		if err != nil {
 			return RunDetail{}, fmt.Errorf("list branches of run %s: %w", run, err)
 		}
 		d.Branches = append(d.Branches, b)
@@ -227,7 +233,8 @@ func CountStuck(ctx context.Context, store *sqlite.Store) (s Stuck, err error) {
 // CheckBranch returns ErrNotFound unless the branch belongs to the run.
 func CheckBranch(ctx context.Context, store *sqlite.Store, tenant, run, branch string) error {
 	var found bool
-	if err := store.Get(ctx, "SELECT EXISTS (SELECT 1 FROM branch WHERE ulid = ?3 AND run = ("+runID+"))", []any{tenant, run, branch}, &found); err != nil {
+	const query = "SELECT EXISTS (SELECT 1 FROM branch WHERE ulid = ?3 AND run = (" + runID + "))"
+	if err := store.Get(ctx, query, []any{tenant, run, branch}, &found); err != nil {
 		return fmt.Errorf("look up branch %s: %w", branch, err)
 	}
 	if !found {

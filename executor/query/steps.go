@@ -66,37 +66,49 @@ func readSteps(ctx context.Context, tx *sql.Tx, tenant, run string, before int64
 	for next != 0 && len(list) < limit {
 		var branch, forkStep int64
 		var ulid string
-		if err := tx.QueryRowContext(ctx, "SELECT id, ulid, fork_step, COALESCE(parent, 0) FROM branch WHERE id = ?", next).Scan(&branch, &ulid, &forkStep, &next); err != nil {
+		const query = "SELECT id, ulid, fork_step, COALESCE(parent, 0) FROM branch WHERE id = ?"
+		err := tx.QueryRowContext(ctx, query, next).Scan(&branch, &ulid, &forkStep, &next)
+		if err != nil {
 			return nil, fmt.Errorf("list steps of run %s: %w", run, err)
 		}
 
-		err := func() error {
-			rows, err := tx.QueryContext(ctx, stepsQuery, branch, upTo, limit-len(list))
-			if err != nil {
-				return err
-			}
-			defer rows.Close()
-
-			for rows.Next() {
-				s := StepInfo{Branch: ulid, branch: branch}
-				if err := rows.Scan(s.dest()...); err != nil {
-					return err
-				}
-				if s.Step < oldest { // older checkpoints exist only as bases of later states
-					next = 0
-					break
-				}
-				list = append(list, s)
-			}
-			return rows.Err()
-		}()
+		var pruned bool
+		list, pruned, err = appendSteps(ctx, tx, list, StepInfo{Branch: ulid, branch: branch}, oldest, upTo, limit)
 		if err != nil {
 			return nil, fmt.Errorf("list steps of run %s: %w", run, err)
+		}
+		if pruned {
+			break
 		}
 		upTo = min(upTo, forkStep)
 	}
 
 	return list, nil
+}
+
+// appendSteps appends the steps of base's branch from upTo down to oldest, until list has limit steps. pruned reports
+// that it has reached a step below oldest.
+func appendSteps(
+	ctx context.Context, tx *sql.Tx, list []StepInfo, base StepInfo, oldest, upTo int64, limit int,
+) (_ []StepInfo, pruned bool, err error) {
+	rows, err := tx.QueryContext(ctx, stepsQuery, base.branch, upTo, limit-len(list))
+	if err != nil {
+		return nil, false, err
+	}
+	defer rows.Close()
+
+	for rows.Next() {
+		s := base
+		if err := rows.Scan(s.dest()...); err != nil {
+			return nil, false, err
+		}
+		if s.Step < oldest { // older checkpoints exist only as bases of later states
+			return list, true, rows.Err()
+		}
+		list = append(list, s)
+	}
+
+	return list, false, rows.Err()
 }
 
 // stepsQuery lists at most ?3 steps of branch ?1, from step ?2 down. It walks back from the next indexed step, or from

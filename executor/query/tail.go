@@ -70,13 +70,13 @@ func Tail(
 	if after.branch != "" && after.branch != t.Branch {
 		err = tx.QueryRowContext(ctx, "SELECT NOT EXISTS (SELECT 1 FROM branch WHERE ulid = ? AND run = ?)",
 			after.branch, id).Scan(&t.Replaced)
+		if err != nil {
+			return Tailed{}, fmt.Errorf("tail run %s: %w", run, err)
+		}
 	}
 
 	from := *after
-	if err == nil {
-		err = t.read(ctx, tx, id, after, limit, withData)
-	}
-	if err != nil {
+	if err := t.read(ctx, tx, id, after, limit, withData); err != nil {
 		return Tailed{}, fmt.Errorf("tail run %s: %w", run, err)
 	}
 
@@ -119,7 +119,8 @@ func (t *Tailed) read(ctx context.Context, tx *sql.Tx, run int64, after *TailCur
 		at.step = max(at.step, t.oldest-1)
 		upTo := b.headStep
 		if remaining := int64(limit - len(t.Events)); upTo-at.step > remaining {
-			upTo, t.More = at.step+remaining, true
+			upTo = at.step + remaining
+			t.More = true
 		}
 		if upTo <= at.step {
 			continue
@@ -129,7 +130,8 @@ func (t *Tailed) read(ctx context.Context, tx *sql.Tx, run int64, after *TailCur
 		if err != nil {
 			return err
 		}
-		t.Events, at.step = append(t.Events, steps...), upTo
+		t.Events = append(t.Events, steps...)
+		at.step = upTo
 		if t.More {
 			break
 		}
@@ -140,7 +142,8 @@ func (t *Tailed) read(ctx context.Context, tx *sql.Tx, run int64, after *TailCur
 		if err != nil {
 			return err
 		}
-		t.Events, t.More = merge(t.Events, dead), len(dead) == limit
+		t.Events = merge(t.Events, dead)
+		t.More = len(dead) == limit
 	}
 
 	*after = at
@@ -176,21 +179,7 @@ func TailFrom(ctx context.Context, store *sqlite.Store, tenant, run string, last
 		return TailCursor{}, fmt.Errorf("tail run %s: %w", run, err)
 	}
 
-	var at TailCursor
-	left := int64(last)
-	for _, b := range newest {
-		at = TailCursor{gen: b.gen, step: max(b.forkStep, b.headStep-left)}
-		if left -= b.headStep - at.step; left == 0 {
-			break
-		}
-		if at.gen--; b.parent != "" { // the rewind that opened the branch is an event too
-			left--
-		}
-		at.step = math.MaxInt64 // after all steps of the previous branch
-		if left == 0 {
-			break
-		}
-	}
+	at, left := cursorBefore(newest, last)
 
 	// Include at most last dead letters.
 	err = tx.QueryRowContext(ctx, `SELECT ended_us, id
@@ -204,7 +193,8 @@ func TailFrom(ctx context.Context, store *sqlite.Store, tenant, run string, last
 	}
 
 	if left == 0 && last > 0 {
-		first, ahead := Tailed{oldest: t.oldest}, at
+		first := Tailed{oldest: t.oldest}
+		ahead := at
 		ahead.deadUS = math.MaxInt64 // skip dead letters
 		if err := first.read(ctx, tx, id, &ahead, 1, false); err != nil {
 			return TailCursor{}, fmt.Errorf("tail run %s: %w", run, err)
@@ -216,6 +206,30 @@ func TailFrom(ctx context.Context, store *sqlite.Store, tenant, run string, last
 
 	at.branch = t.Branch
 	return at, nil
+}
+
+// cursorBefore returns the cursor before the newest steps and rewinds, at most last of them. The branches must be
+// ordered newest first. left is how many fewer than last there are.
+func cursorBefore(newest []branchRow, last int) (at TailCursor, left int64) {
+	left = int64(last)
+	for _, b := range newest {
+		at = TailCursor{gen: b.gen, step: max(b.forkStep, b.headStep-left)}
+		left -= b.headStep - at.step
+		if left == 0 {
+			break
+		}
+
+		at.gen--
+		if b.parent != "" { // the rewind that opened the branch is an event too
+			left--
+		}
+		at.step = math.MaxInt64 // after all steps of the previous branch
+		if left == 0 {
+			break
+		}
+	}
+
+	return at, left
 }
 
 func readRunStatus(ctx context.Context, tx *sql.Tx, tenant, run string) (id int64, t Tailed, err error) {
@@ -286,8 +300,9 @@ func readBranches(
 
 	for rows.Next() {
 		var b branchRow
-		if err := rows.Scan(&b.id, &b.gen, &b.ulid, &b.parent,
-			&b.forkStep, &b.forkLSN, &b.headStep, &b.openedUS, &b.reason); err != nil {
+		err := rows.Scan(&b.id, &b.gen, &b.ulid, &b.parent,
+			&b.forkStep, &b.forkLSN, &b.headStep, &b.openedUS, &b.reason)
+		if err != nil {
 			return nil, err
 		}
 		list = append(list, b)
@@ -339,17 +354,21 @@ func readStepEvents(
 	for rows.Next() {
 		e := Event{Kind: "step", Branch: b.ulid, Gen: b.gen}
 		var id int64
-		if err := rows.Scan(&e.Step, &e.Input, &e.InputType, &e.LSN, &e.Next, &e.StartedUS, &e.AtUS, &e.Data, &id); err != nil {
+		err := rows.Scan(&e.Step, &e.Input, &e.InputType, &e.LSN, &e.Next, &e.StartedUS, &e.AtUS, &e.Data, &id)
+		if err != nil {
 			return nil, err
 		}
-		list, checkpoints = append(list, e), append(checkpoints, id)
+		list = append(list, e)
+		checkpoints = append(checkpoints, id)
 	}
 	if err := rows.Err(); err != nil {
 		return nil, err
 	}
 
 	for i := 0; withData && i < len(list); i++ {
-		if list[i].State, _, err = history.ReadState(tx.QueryContext(ctx, history.StateQuery, checkpoints[i])); err != nil { //nolint:rowserrcheck // ReadState checks it
+		//nolint:rowserrcheck // ReadState checks it
+		list[i].State, _, err = history.ReadState(tx.QueryContext(ctx, history.StateQuery, checkpoints[i]))
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -379,7 +398,8 @@ func readDeadLetters(
 		if err := rows.Scan(&at.dead, &e.AtUS, &e.Input, &e.InputType, &e.Reason, &e.Data); err != nil {
 			return nil, err
 		}
-		at.deadUS, e.Cursor.dead = e.AtUS, at.dead
+		at.deadUS = e.AtUS
+		e.Cursor.dead = at.dead
 		list = append(list, e)
 	}
 
