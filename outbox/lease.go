@@ -101,3 +101,12 @@ func (o *Outbox) Connected(ctx context.Context, fence int64) error {
 		return err
 	})
 }
+
+// LastFailure returns the cause that Failed has stored, or "" if a session has connected since.
+func (o *Outbox) LastFailure(ctx context.Context) (cause string, err error) {
+	err = o.store.Get(ctx, "SELECT COALESCE((SELECT last_error FROM relay_lease WHERE id = 1), '')", nil, &cause)
+	if err != nil {
+		return "", fmt.Errorf("read lease: %w", err)
+	}
+	return cause, nil
+}

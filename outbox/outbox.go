@@ -1,19 +1,3 @@
-// Package outbox is the durable queue between the executor and the relay.
-//
-// Append writes a step's records inside the step's own transaction. Drain returns pending records without removing
-// them, in ascending LSN order within each branch. It serves branches and tenants in turn, and returns the records that
-// a parent branch keeps in the lineage before those of its child. Ack advances a branch's shipped LSN once the broker
-// has acknowledged the records.
-//
-// A record is pending while shipped < LSN ≤ exportable on its branch. A rewind lowers exportable, and the unshipped
-// records beyond it are withheld.
-//
-// Every read for publishing verifies the record's checksum. A damaged record holds only its own branch; see damage.go.
-//
-// Retained messages on one topic take effect in commit order, across branches; see drain_retained.go.
-//
-// A relay session starts by calling Lease, and passes the returned fence to every method that records the result of a
-// send. Once a newer lease exists, those methods change nothing and return ErrFenced.
 package outbox
 
 import (

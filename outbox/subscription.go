@@ -98,3 +98,23 @@ func (o *Outbox) execPerFilter(ctx context.Context, query, broker string, filter
 		return nil
 	})
 }
+
+// HasSession reports whether the node may have a persistent session for inputs at the broker, or at any if broker is
+// empty.
+func (o *Outbox) HasSession(ctx context.Context, broker string) (has bool, err error) {
+	const query = "SELECT EXISTS (SELECT 1 FROM subscription WHERE broker >= ?1 AND ?1 IN ('', broker))"
+	if err := o.store.Get(ctx, query, []any{broker}, &has); err != nil {
+		return false, fmt.Errorf("list subscriptions: %w", err)
+	}
+	return has, nil
+}
+
+// SessionDiscarded deletes all stored filters of the broker. Call it after a clean connection has removed the session.
+func (o *Outbox) SessionDiscarded(ctx context.Context, broker string) error {
+	return o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+		if _, _, err := tx.Exec(ctx, "DELETE FROM subscription WHERE broker = ?", broker); err != nil {
+			return fmt.Errorf("delete the subscriptions at %s: %w", broker, err)
+		}
+		return nil
+	})
+}

@@ -1,0 +1,32 @@
+// Package outbox is the durable queue between the executor and the relay.
+//
+// Append writes a step's records inside the step's own transaction. Drain returns pending records without removing
+// them, in ascending LSN order within each branch. It serves branches and tenants in turn, and returns the records that
+// a parent branch keeps in the lineage before those of its child. Ack advances a branch's shipped LSN once the broker
+// has acknowledged the records.
+//
+// A record is pending while shipped < LSN ≤ exportable on its branch. A rewind lowers exportable, and the unshipped
+// records beyond it are withheld.
+//
+// Every read for publishing verifies the record's checksum. A damaged record holds only its own branch; see damage.go.
+//
+// Retained messages on one topic take effect in commit order, across branches; see drain_retained.go.
+//
+// A relay session starts by calling Lease, and passes the returned fence to every method that records the result of a
+// send. Once a newer lease exists, those methods change nothing and return ErrFenced.
+//
+// # Files
+//
+//	outbox.go        Outbox and Append
+//	drain*           reading and acknowledging pending records; probation; the order of retained messages
+//	command_*        receipts and resends of commands; new keys and command IDs after a restore
+//	repair_*         heads and resends for a fold that has missed events
+//	folds*           how far each known fold has confirmed the node's shipments
+//	damage*          checksums, verified reads and reports of damaged records
+//	query_*          lists, counts, metrics and history for operators
+//	deadletter.go    dead letters, and the results of requeueing them
+//	lease.go         the relay lock, the lease and its fence
+//	nodestate.go     the database's identity and epoch
+//	rewind.go        the records that a rewind withholds or cannot undo
+//	subscription.go  the filters of the node's persistent MQTT session
+package outbox
