@@ -140,6 +140,7 @@ func (o *Outbox) readCommand(ctx context.Context, v *verifier, u *Unreceipted) e
 		u.Expires = o.store.Wall(u.Expires)
 		u.Over = u.Over || o.Expired(&u.Record)
 	}
+
 	return nil
 }
 
@@ -164,6 +165,7 @@ func (o *Outbox) SetReceiptTimeout(ctx context.Context, fence int64, d time.Dura
 	if err != nil {
 		return fmt.Errorf("set receipt timeout: %w", err)
 	}
+
 	return nil
 }
 

@@ -94,6 +94,7 @@ func (o *Outbox) ReceiverAnnounced(ctx context.Context, b *control.Birth) (again
 	if err != nil {
 		return 0, 0, fmt.Errorf("apply the state of node %s: %w", b.Node, err)
 	}
+
 	return again, doubtful, nil
 }
 

@@ -45,6 +45,7 @@ func Move(ctx context.Context, tx *sqlite.Tx, from Head, lsn int64, to Head) (re
 	if err := moveDeliveryState(ctx, tx, from.Branch, lsn, to.Branch, shift); err != nil {
 		return Head{}, Head{}, fmt.Errorf("move the records of branch %d after %d: %w", from.Branch, lsn, err)
 	}
+
 	return rest, to, nil
 }
 
@@ -81,6 +82,7 @@ func moveRecord(ctx context.Context, tx *sqlite.Tx, branch, id int64, old *rekey
 	if r.Kind == record.Event {
 		to.EventLSN = r.LSN
 	}
+
 	return to, nil
 }
 
@@ -151,6 +153,7 @@ func QualifyCommands(ctx context.Context, tx *sqlite.Tx, branch int64) (n int64,
 	if err != nil {
 		return 0, fmt.Errorf("qualify the command IDs of branch %d: %w", branch, err)
 	}
+
 	return n, nil
 }
 
@@ -278,6 +281,7 @@ func readForRekey(ctx context.Context, tx *sqlite.Tx, id int64) (r rekeyedRow, e
 	if stored.Valid {
 		r.damage = stored.Int64 ^ Checksum(branch, &r.Record)
 	}
+
 	return r, nil
 }
 

@@ -141,6 +141,7 @@ func (o *Outbox) Tried(ctx context.Context, fence int64, it *Item, t Trial) (dea
 	if err != nil {
 		return false, fmt.Errorf("store probation result for record %d of branch %d: %w", it.LSN, it.Branch, err)
 	}
+
 	return dead, nil
 }
 

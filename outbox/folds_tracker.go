@@ -300,6 +300,7 @@ func (t *FoldTracker) checkLoss(ctx context.Context, name string, f *knownFold, 
 				"fold", name, "last_seen", time.UnixMicro(f.heardUS).UTC())
 		}
 	}
+
 	return nil
 }
 

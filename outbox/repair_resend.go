@@ -104,6 +104,7 @@ func (o *Outbox) answer(
 	if err := o.prepareResend(ctx, tx, a.Events, tenant, &g, &b); err != nil {
 		return Answer{}, err
 	}
+
 	return a, nil
 }
 

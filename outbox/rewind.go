@@ -108,6 +108,7 @@ func WithholdCreated(
 	if err != nil {
 		return 0, nil, fmt.Errorf("withhold handed-over inputs: %w", err)
 	}
+
 	return withheld, sent, nil
 }
 

@@ -59,6 +59,7 @@ func FindRuns(ctx context.Context, store *sqlite.Store, f RunFilter) (page RunPa
 	if err != nil {
 		return RunPage{}, fmt.Errorf("find runs: %w", err)
 	}
+
 	return page, nil
 }
 

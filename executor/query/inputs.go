@@ -242,6 +242,7 @@ func Inputs(ctx context.Context, store *sqlite.Store, f InputFilter) (list []Inp
 	if more {
 		list = list[:f.Limit]
 	}
+
 	return list, more, nil
 }
 

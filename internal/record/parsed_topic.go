@@ -91,6 +91,7 @@ func (t Topics) Parse(s string) (Topic, error) {
 	if part != "" {
 		p.Part, _ = strconv.Atoi(part)
 	}
+
 	return p, nil
 }
 
@@ -131,6 +132,7 @@ func (p *Topic) check(part string, named bool) error {
 			return fmt.Errorf("partition %.20q does not match the run's partition %s", part, own)
 		}
 	}
+
 	return nil
 }
 

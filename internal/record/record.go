@@ -162,5 +162,6 @@ func (r *Record) checkFields() error {
 	if r.Hops < 0 {
 		return fmt.Errorf("hops %d is negative", r.Hops)
 	}
+
 	return nil
 }

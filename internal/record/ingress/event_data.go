@@ -34,6 +34,7 @@ func (e *externalEvent) inputData() ([]byte, error) {
 	if data == nil {
 		return wrapBase64(contentType, encoded), nil
 	}
+
 	return data, nil
 }
 

@@ -123,5 +123,6 @@ func SplitBatch(b []byte, limit int) (events [][]byte, err error) {
 	if i = rawjson.SkipSpace(b, i+1); i < len(b) {
 		return nil, fmt.Errorf("trailing data after the JSON array: %w", rawjson.Unexpected(b, i))
 	}
+
 	return events, nil
 }

@@ -43,6 +43,7 @@ func (r *Rule) check() error {
 	if err := record.CheckRunText(run); err != nil && run != "" {
 		return fmt.Errorf("run %w", err)
 	}
+
 	return nil
 }
 
@@ -66,6 +67,7 @@ func ParseRule(s string) (Rule, error) {
 	} else if err != nil {
 		return Rule{}, fmt.Errorf("%.80q: %w", s, err)
 	}
+
 	return r, nil
 }
 
