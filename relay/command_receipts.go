@@ -108,3 +108,21 @@ func (v *Receiver) applyControl(ctx context.Context, topic record.Topic, payload
 		v.log.Warn("receipt or node state could not be applied; unreceipted commands will be resent", "from", topic.Node, "err", err)
 	}
 }
+
+// acceptsReceipt reports whether a receipt may be applied. Refusing one is always safe, because its commands are retried.
+func (v *Receiver) acceptsReceipt(topic record.Topic, m *record.Receipt) bool {
+	err := topic.CheckWriter(m.From)
+	if topic.Legacy() && v.ingress.Topics.NoLegacy {
+		err = record.ErrLegacyTopic
+	}
+	if err != nil {
+		v.refusedReceipts.Inc()
+		if v.throttle.Allow("refused receipt") {
+			v.log.Warn("refused a receipt", "from", m.From, "err", err)
+		}
+		return false
+	}
+	// A peer that got only named commands sends only named receipts.
+	p := v.peers.get(m.From)
+	return topic.Node == v.box.Node() && (!topic.Legacy() || !p.readsNamed || p.sentLegacy)
+}

@@ -29,32 +29,19 @@
 //
 // The path of a record, in reading order:
 //
-//	supervisor.go     Run: the lock, restarts and backoff
-//	session.go        one connection and its goroutines
-//	publish.go        reads the outbox and publishes within the window
-//	publish_ack.go            waits for PUBACKs and commits the shipped marks
-//	publish_retained.go       keeps an older retained message from replacing a newer one
+//	relay.go              the options, New and Notify
+//	supervisor.go         Run: the lock, restarts and backoff
+//	session.go            one connection and its goroutines
+//	publish.go            reads the outbox and publishes within the window
+//	publish_ack.go        waits for PUBACKs
+//	publish_ack_batch.go  commits the shipped marks
 //
-// Failure handling and other traffic:
+// A file's prefix names its job:
 //
-//	publish_probation.go      distinguishes a poison record from an outage
-//	birth*.go         checks, announces and maintains the node's state
-//	birth_admission.go      keeps the receiver away from another database's inputs
-//	birth_shared_id.go      copes with a broker that gives all connections one client ID
-//	command_restored_peers.go repeats commands after their receiver was restored
-//	dial.go           adapts the PUBACK timeout to the link, and interrupts a blocked Publish at shutdown
-//	repair_resend.go         replies to folds that request heads or missing events
-//	repair_sync_queue.go     holds the requests that await a reply
-//	repair_reply_sender.go   publishes the replies, pipelined
-//	repair_announce_heads.go sends the heads of new shipments without a request
-//	repair_fold_status.go    answers the probes of folds, and passes on their confirmations
-//	command_retry.go  resends commands until their receipts arrive
-//	command_forward.go        publishes the inputs of best-effort routes
-//	publish_outofband.go      sends replies, retries and forwarded inputs outside the window
-//	receiver*.go      subscribes to inputs, commits them and acknowledges them
-//	receiver_unmatched.go      reports messages that match no rule, and subscriptions that will not work
-//	command_receipts.go       sends and applies command receipts
-//	topic_choice.go   chooses the named or the legacy topic for heads and commands
-//	topic_access.go   finds out which of those topics the broker allows
-//	repair_queued_syncs.go   detects a broker that queues sync requests for an offline node
+//	publish   ships records, orders retained messages, detects poison records, and sends outside the window
+//	receiver  subscribes to inputs, commits them and acknowledges them
+//	birth     checks and announces the node's state, and keeps the receiver away from another database's inputs
+//	repair    replies to folds that request heads or missing events, and announces new heads
+//	command   sends and applies receipts, retries commands, and forwards the inputs of best-effort routes
+//	topic     probes the broker's ACL, and chooses the named or the legacy topic
 package relay

@@ -291,3 +291,27 @@ func (s *session) pruneCursor(cursor *outbox.Cursor) {
 	}
 	clear(s.committed)
 }
+
+// recordMessages returns the messages that deliver a record from the outbox. encoded holds the one message from encode.
+func (r *Relay) recordMessages(ctx context.Context, rec *record.Record, encoded []message) []message {
+	if rec.Kind != record.Command {
+		return encoded
+	}
+	return r.commandMessages(ctx, rec, 0, encoded[0].payload)
+}
+
+// publishRecord publishes the messages of a record. If there are two, it returns the delivery of the second. That is
+// enough, because a command is retried until it has a receipt.
+func (s *session) publishRecord(rec *record.Record, messages []message) (d mqtt.Delivery) {
+	for _, m := range messages {
+		d = s.conn.Publish(m.topic, rec.Kind == record.Message && rec.Retain, m.payload)
+	}
+	return d
+}
+
+func wireSize(messages []message) (n int64) {
+	for _, m := range messages {
+		n += int64(len(m.topic) + len(m.payload))
+	}
+	return n
+}

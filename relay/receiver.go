@@ -252,28 +252,3 @@ func (v *Receiver) ping() {
 		conn.Ping()
 	}
 }
-
-// recordSubscribed records that the broker's session has all filters except Added. It ignores cancellation, because otherwise
-// the next process would subscribe again.
-func (v *Receiver) recordSubscribed(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
-	defer cancel()
-	return v.stored.subscribed(ctx, without(v.sub.Filters, v.sub.Added))
-}
-
-func (v *Receiver) unsubscribe(ctx context.Context, conn *mqtt.Subscriber) error {
-	if len(v.staleFilters) == 0 {
-		return nil
-	}
-	if conn.SessionPresent() {
-		if err := conn.Unsubscribe(ctx, v.staleFilters...); err != nil {
-			return err
-		}
-	}
-	if err := v.stored.unsubscribed(ctx, v.staleFilters); err != nil {
-		return err
-	}
-	v.log.Info("removed subscriptions that are no longer configured", "filters", len(v.staleFilters))
-	v.staleFilters = nil
-	return nil
-}

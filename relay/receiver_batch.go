@@ -202,3 +202,23 @@ func (v *Receiver) commit(ctx context.Context, conn *mqtt.Subscriber, in []ingre
 		}
 	}
 }
+
+// dropUnmatched counts a message that matches no rule, and warns unless that is expected.
+func (v *Receiver) dropUnmatched(m mqtt.Message) {
+	v.unmatched.Inc()
+	topic := m.Topic
+	switch filter := v.ingress.DottedFilter(topic); {
+	case m.Truncated():
+		if v.throttle.Allow("oversized") {
+			v.log.Warn("dropped an oversized message that is not an input", "topic", truncate(topic), "bytes", m.Size)
+		}
+	case filter != "":
+		if v.throttle.Allow("dotted") {
+			v.log.Warn("dropped a message because the broker turned the dots in its topic into slashes, as RabbitMQ does; "+
+				"write the filter with slashes", "topic", truncate(topic), "filter", filter)
+		}
+	case ingress.Covers(v.sub.Filters, topic): // overlapping rules share a wider subscription
+	case v.throttle.Allow("unmatched"): // a filter is left over from an earlier configuration
+		v.log.Warn("dropped a message that matches no configured subscription", "topic", truncate(topic))
+	}
+}

@@ -3,6 +3,7 @@ package relay
 import (
 	"context"
 	"slices"
+	"time"
 
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
@@ -52,4 +53,40 @@ func (v *Receiver) noteGranted(conn *mqtt.Subscriber) {
 
 func without(list, remove []string) []string {
 	return slices.DeleteFunc(slices.Clone(list), func(s string) bool { return slices.Contains(remove, s) })
+}
+
+// recordSubscribed records that the broker's session has all filters except Added. It ignores cancellation, because otherwise
+// the next process would subscribe again.
+func (v *Receiver) recordSubscribed(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+	defer cancel()
+	return v.stored.subscribed(ctx, without(v.sub.Filters, v.sub.Added))
+}
+
+func (v *Receiver) unsubscribe(ctx context.Context, conn *mqtt.Subscriber) error {
+	if len(v.staleFilters) == 0 {
+		return nil
+	}
+	if conn.SessionPresent() {
+		if err := conn.Unsubscribe(ctx, v.staleFilters...); err != nil {
+			return err
+		}
+	}
+	if err := v.stored.unsubscribed(ctx, v.staleFilters); err != nil {
+		return err
+	}
+	v.log.Info("removed subscriptions that are no longer configured", "filters", len(v.staleFilters))
+	v.staleFilters = nil
+	return nil
+}
+
+// warnAboutSubscriptions logs the subscriptions that will not work as configured.
+func (v *Receiver) warnAboutSubscriptions(refused error) {
+	if refused != nil && v.throttle.Allow("refused subscription") {
+		v.log.Warn("a subscription was refused; lost events or commands may not be sent again", "err", refused)
+	}
+	if a, b, found := v.ingress.OverlappingFilters(); found && v.throttle.Allow("overlap") {
+		v.log.Warn("two filters overlap and cannot share a subscription; some brokers deliver a message that matches both twice",
+			"filter", a, "other_filter", b)
+	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"sync"
 
-	"postrider/internal/mqtt"
 	"postrider/internal/record"
 	"postrider/internal/record/control"
 )
@@ -124,46 +123,4 @@ func (r *Relay) commandForms(ctx context.Context, receiver string, sends int) pu
 		return publishedTo{named: true}
 	}
 	return publishedTo{named: true, legacy: v.access.verdict(ctx, legacyForm) != denied}
-}
-
-// recordMessages returns the messages that deliver a record from the outbox. encoded holds the one message from encode.
-func (r *Relay) recordMessages(ctx context.Context, rec *record.Record, encoded []message) []message {
-	if rec.Kind != record.Command {
-		return encoded
-	}
-	return r.commandMessages(ctx, rec, 0, encoded[0].payload)
-}
-
-// publishRecord publishes the messages of a record. If there are two, it returns the delivery of the second. That is
-// enough, because a command is retried until it has a receipt.
-func (s *session) publishRecord(rec *record.Record, messages []message) (d mqtt.Delivery) {
-	for _, m := range messages {
-		d = s.conn.Publish(m.topic, rec.Kind == record.Message && rec.Retain, m.payload)
-	}
-	return d
-}
-
-func wireSize(messages []message) (n int64) {
-	for _, m := range messages {
-		n += int64(len(m.topic) + len(m.payload))
-	}
-	return n
-}
-
-// acceptsReceipt reports whether a receipt may be applied. Refusing one is always safe, because its commands are retried.
-func (v *Receiver) acceptsReceipt(topic record.Topic, m *record.Receipt) bool {
-	err := topic.CheckWriter(m.From)
-	if topic.Legacy() && v.ingress.Topics.NoLegacy {
-		err = record.ErrLegacyTopic
-	}
-	if err != nil {
-		v.refusedReceipts.Inc()
-		if v.throttle.Allow("refused receipt") {
-			v.log.Warn("refused a receipt", "from", m.From, "err", err)
-		}
-		return false
-	}
-	// A peer that got only named commands sends only named receipts.
-	p := v.peers.get(m.From)
-	return topic.Node == v.box.Node() && (!topic.Legacy() || !p.readsNamed || p.sentLegacy)
 }

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"strings"
 
 	"postrider/outbox"
@@ -30,4 +31,12 @@ func damageCheck(db *database) func(context.Context) (degraded string, err error
 		}
 		return strings.Join(lines, "; ") + "; run postrider doctor for the steps to recover", nil
 	}
+}
+
+// newFoldTracker returns the tracker of a database's known folds, and registers its metrics and health check with http.
+func newFoldTracker(db *database, log *slog.Logger, http *httpServer) *outbox.FoldTracker {
+	folds := outbox.NewFoldTracker(outbox.New(db.store, db.id.Name), log)
+	http.metrics.MustRegister(folds)
+	http.watch("retention", func(context.Context) (string, error) { return folds.Health(), nil })
+	return folds
 }
