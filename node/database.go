@@ -59,7 +59,8 @@ func openLockedDatabase(ctx context.Context, path string, o *Options, metrics pr
 		return nil, err
 	}
 	if o.Name != "" && o.Name != db.id.Name {
-		return nil, errors.Join(fmt.Errorf("%s is %w: %s, not %s", path, sqlite.ErrOtherNode, db.id.Name, o.Name), db.close())
+		err := fmt.Errorf("%s is %w: %s, not %s", path, sqlite.ErrOtherNode, db.id.Name, o.Name)
+		return nil, errors.Join(err, db.close())
 	}
 	if db.lock, err = takeLock(path, "node"); err != nil {
 		return nil, errors.Join(err, db.close())

@@ -56,13 +56,19 @@ func (d *devServices) openFold(ctx context.Context, o *Options, db *database, me
 	if err := d.subscriber.Announce(ctx); err != nil { // subscribe now, because the relay may start first
 		return err
 	}
-	records, err := outbox.New(db.store, db.id.Name).Reship(ctx, func(ctx context.Context, key record.BranchKey) (int64, error) {
+
+	held := func(ctx context.Context, key record.BranchKey) (int64, error) {
 		return d.fold.Held(ctx, db.id.Name, key)
-	})
-	if err == nil && records > 0 {
+	}
+	records, err := outbox.New(db.store, db.id.Name).Reship(ctx, held)
+	if err != nil {
+		return err
+	}
+
+	if records > 0 {
 		o.Logger.Info("resending records that did not reach the fold before the last shutdown", "records", records)
 	}
-	return err
+	return nil
 }
 
 func (d *devServices) health(ctx context.Context) (degraded string, err error) {

@@ -44,31 +44,30 @@ type FoldOptions struct {
 // RunFold subscribes to the events of all nodes and stores each exactly once in the fold database at path, until ctx ends.
 // A missing database is created.
 func RunFold(ctx context.Context, path string, o FoldOptions) (err error) {
-	log, root := cmp.Or(o.Logger, Defaults().Logger), cmp.Or(o.TopicRoot, Defaults().TopicRoot)
-	err = cmp.Or(o.Broker.validate(), optionalName("Name", o.Name), optionalName("Tenant", o.Tenant),
-		optionError("TopicRoot", record.CheckRoot(root)), optionError("Partitions", record.CheckPartitions(o.Partitions)), o.checkPostgres())
-	if err != nil {
+	o.Logger = cmp.Or(o.Logger, Defaults().Logger)
+	o.TopicRoot = cmp.Or(o.TopicRoot, Defaults().TopicRoot)
+	if err := o.validate(); err != nil {
 		return err
 	}
+
+	log := o.Logger
 	http, err := listenForFold(&o, log)
 	if err != nil {
 		return err
 	}
 	defer http.close()
+
 	f, err := openFold(ctx, path, o.Name, log, http.metrics, http.metrics)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, f.close()) }()
-	topics := record.Topics{Root: root, NoLegacy: o.NoLegacyTopics}
-	if err := topics.CheckCloudLimits(o.Tenant, f.Name(), ""); err != nil {
-		log.Warn("some brokers would refuse this fold's topics", "err", err)
-	}
-	subscriber, err := fold.NewSubscriber(f.Fold, fold.SubscriberOptions{Broker: o.Broker.failoverOptions(log), Topics: topics,
-		Partitions: o.Partitions, Tenant: o.Tenant, Logger: log.With("broker", o.Broker.redactedURL())})
+
+	subscriber, err := o.newSubscriber(f.Fold)
 	if err != nil {
 		return err
 	}
+
 	if o.RetryMarks {
 		marks, err := f.RetryMarks(ctx)
 		if err != nil {
@@ -76,10 +75,12 @@ func RunFold(ctx context.Context, path string, o FoldOptions) (err error) {
 		}
 		log.Info("requesting the events that marks replaced", "marks", marks)
 	}
+
 	sink, err := o.newSink(ctx, f.Fold, log, http.metrics)
 	if err != nil {
 		return err
 	}
+
 	http.addConsole(console.Options{Fold: f.Fold, Logger: log})
 	http.addFoldAPI(f.Fold, log)
 	http.require("store", f.Health)
@@ -87,14 +88,23 @@ func RunFold(ctx context.Context, path string, o FoldOptions) (err error) {
 	if sink != nil {
 		http.check("postgres", sink.Health)
 	}
-	log.Info("fold runs", "fold", f.Name(), "db", path, "broker", o.Broker.redactedURL(), "http", cmp.Or(http.addr(), "off"))
-	http.logConsole(log)
 
+	log.Info("fold runs",
+		"fold", f.Name(), "db", path, "broker", o.Broker.redactedURL(), "http", cmp.Or(http.addr(), "off"))
+	http.logConsole(log)
+	return o.supervise(ctx, f.Fold, subscriber, sink, http)
+}
+
+// supervise runs each part of a fold as an actor. When one returns, the group stops the others. sink may be nil.
+func (o *FoldOptions) supervise(
+	ctx context.Context, f *fold.Fold, subscriber *fold.Subscriber, sink *postgres.Sink, http *httpServer,
+) error {
 	var g run.Group
 	g.Add(actor(ctx, subscriber.Run))
 	if sink != nil {
 		g.Add(actor(ctx, sink.Run))
 	}
+
 	if o.KeepFor > 0 {
 		g.Add(actor(ctx, func(ctx context.Context) error {
 			if sink != nil {
@@ -107,14 +117,43 @@ func RunFold(ctx context.Context, path string, o FoldOptions) (err error) {
 			return f.RunRetention(ctx, o.KeepFor)
 		}))
 	}
+
 	g.Add(actor(ctx, f.SampleSize))
 	g.Add(actor(ctx, http.serve))
 	g.Add(actor(ctx, http.sampleForConsole))
 	g.Add(actor(ctx, watchFile(f.Check)))
 	if o.NotifySystemd {
-		notifySystemd(ctx, &g, log, http.checks, subscriber.CheckProgress)
+		notifySystemd(ctx, &g, o.Logger, http.checks, subscriber.CheckProgress)
 	}
+
 	return g.Run()
+}
+
+// validate checks options that have their defaults. It returns the first error.
+func (o *FoldOptions) validate() error {
+	return cmp.Or(
+		o.Broker.validate(),
+		optionalName("Name", o.Name),
+		optionalName("Tenant", o.Tenant),
+		optionError("TopicRoot", record.CheckRoot(o.TopicRoot)),
+		optionError("Partitions", record.CheckPartitions(o.Partitions)),
+		o.checkPostgres(),
+	)
+}
+
+func (o *FoldOptions) newSubscriber(f *fold.Fold) (*fold.Subscriber, error) {
+	topics := record.Topics{Root: o.TopicRoot, NoLegacy: o.NoLegacyTopics}
+	if err := topics.CheckCloudLimits(o.Tenant, f.Name(), ""); err != nil {
+		o.Logger.Warn("some brokers would refuse this fold's topics", "err", err)
+	}
+
+	return fold.NewSubscriber(f, fold.SubscriberOptions{
+		Broker:     o.Broker.failoverOptions(o.Logger),
+		Topics:     topics,
+		Partitions: o.Partitions,
+		Tenant:     o.Tenant,
+		Logger:     o.Logger.With("broker", o.Broker.redactedURL()),
+	})
 }
 
 func (o *FoldOptions) hasSink() bool { return o.Postgres != "" && o.Postgres != "off" }

@@ -36,7 +36,7 @@ type Options struct {
 	Broker Broker
 
 	// NoLegacyTopics turns off the topics for heads, commands and receipts that do not name their writer. Nodes and folds
-	// of earlier versions need those topics.
+	// of version 0.1.0 need those topics.
 	NoLegacyTopics bool
 
 	TopicRoot string // prefix of all topics, the same for nodes and folds; default "postrider"

@@ -86,7 +86,8 @@ func newRelay(db *database, o *Options, receive relay.Receive, folds *outbox.Fol
 	client := func(b Broker, suffix string) mqtt.Options {
 		c := b.clientOptions()
 		c.ClientID = cmp.Or(c.ClientID, db.id.ClientID) + suffix
-		c.Prompt, c.Failover = o.Dev != nil, failover
+		c.Prompt = o.Dev != nil
+		c.Failover = failover
 		return c
 	}
 	log := o.Logger.With("broker", o.Broker.redactedURL())
@@ -95,20 +96,8 @@ func newRelay(db *database, o *Options, receive relay.Receive, folds *outbox.Fol
 		relay.Copy{Instance: db.id.Instance, Origin: db.id.Origin, Older: db.id.Older}, o.Messaging.Public, log)
 	receiver := relay.NewReceiver(box, o.ingress(db.id.Name), client(o.Broker.ForInbound(), "-in"), receive,
 		relay.ReceiverOptions{Session: o.Broker.ClientID, Logger: log, Metrics: http.metrics, Birth: birth})
-	throttle := &mqtt.Throttle{OnLower: func(limit int) {
-		log.Warn("the broker discards messages without acknowledging them; publishing more slowly for 10 minutes; "+
-			"set --broker-max-rate and --broker-max-inflight below its limits", "limit", limit)
-	}}
-	dial := func(ctx context.Context) (relay.Conn, error) {
-		publisher := client(o.Broker, "")
-		publisher.Throttle = throttle
-		publisher.Will, publisher.KeepSession = birth.Will(), birth.KeepSession()
-		c, err := mqtt.Dial(ctx, publisher)
-		if err != nil {
-			return nil, err // not c: a nil *mqtt.Client would make a non-nil Conn
-		}
-		return c, nil
-	}
+
+	dial := publisherDialer(client(o.Broker, ""), birth, log)
 	forwarder := executor.NewForwarder(db.store, db.id)
 	r := relay.New(box, o.topics(), dial, relay.Options{
 		HoldPoison: o.Messaging.HoldPoison, ReceiptTimeout: o.Messaging.ReceiptTimeout, Logger: log, Metrics: http.metrics,
@@ -117,4 +106,24 @@ func newRelay(db *database, o *Options, receive relay.Receive, folds *outbox.Fol
 	http.check("relay", func(context.Context) (string, error) { return r.Health() })
 	http.check("inbound", func(context.Context) (string, error) { return receiver.Health() })
 	return r
+}
+
+// publisherDialer returns the function that opens the connection for publishing. Its throttle outlasts connections.
+func publisherDialer(o mqtt.Options, birth *relay.Birth, log *slog.Logger) func(context.Context) (relay.Conn, error) {
+	o.Throttle = &mqtt.Throttle{OnLower: func(limit int) {
+		log.Warn("the broker discards messages without acknowledging them; publishing more slowly for 10 minutes; "+
+			"set --broker-max-rate and --broker-max-inflight below its limits", "limit", limit)
+	}}
+
+	return func(ctx context.Context) (relay.Conn, error) {
+		publisher := o
+		publisher.Will = birth.Will()
+		publisher.KeepSession = birth.KeepSession()
+
+		c, err := mqtt.Dial(ctx, publisher)
+		if err != nil {
+			return nil, err // not c: a nil *mqtt.Client would make a non-nil Conn
+		}
+		return c, nil
+	}
 }

@@ -25,10 +25,10 @@ func (o *Options) validateSchedules() error {
 func (o *Options) parseSchedules() (list []executor.Schedule, err error) {
 	for _, given := range o.Schedules {
 		s := executor.Schedule{Agent: given.Agent, Run: record.ResolveRun(given.Run)}
-		if s.Spec, err = schedule.Parse(given.Spec); err == nil {
-			err = o.checkSchedule(s, list)
+		if s.Spec, err = schedule.Parse(given.Spec); err != nil {
+			return nil, fmt.Errorf("%.80q: %w", given.Spec, err)
 		}
-		if err != nil {
+		if err := o.checkSchedule(s, list); err != nil {
 			return nil, fmt.Errorf("%.80q: %w", given.Spec, err)
 		}
 		list = append(list, s)
@@ -43,10 +43,14 @@ func (o *Options) checkSchedule(s executor.Schedule, earlier []executor.Schedule
 	if err := record.CheckRunText(s.Run); err != nil {
 		return fmt.Errorf("run %w", err)
 	}
-	if i := slices.IndexFunc(earlier, func(e executor.Schedule) bool { return e.Run == s.Run && e.Agent != s.Agent }); i >= 0 {
+
+	otherAgent := func(e executor.Schedule) bool { return e.Run == s.Run && e.Agent != s.Agent }
+	if i := slices.IndexFunc(earlier, otherAgent); i >= 0 {
 		return fmt.Errorf("run %s already has a schedule for agent %s, and a run belongs to one agent", s.Run, earlier[i].Agent)
 	}
-	if slices.ContainsFunc(earlier, func(e executor.Schedule) bool { return e.Run == s.Run && e.Spec.String() == s.Spec.String() }) {
+
+	same := func(e executor.Schedule) bool { return e.Run == s.Run && e.Spec.String() == s.Spec.String() }
+	if slices.ContainsFunc(earlier, same) {
 		return fmt.Errorf("is given twice for run %s", s.Run)
 	}
 	return nil

@@ -136,8 +136,8 @@ func (b *Birth) awaitQuota(ctx context.Context, next *cooldown) bool {
 	return wait == 0 || b.broker.Prompt || retry.Sleep(ctx, wait)
 }
 
-// confirm publishes the node's current state without retaining it. The delivery is nil if the state topic is unusable.
-func (b *Birth) confirm(ctx context.Context, conn Conn) (mqtt.Delivery, error) {
+// repeatState publishes the node's current state without retaining it. The delivery is nil if the state topic is unusable.
+func (b *Birth) repeatState(ctx context.Context, conn Conn) (mqtt.Delivery, error) {
 	if b.topicErr != nil {
 		return nil, nil
 	}
@@ -154,9 +154,9 @@ func (b *Birth) run(ctx context.Context, conn Conn) error {
 		return b.recheckLoop(ctx)
 	}
 	var g run.Group
-	for _, loop := range []func(context.Context, Conn) error{b.retainLoop, b.answerLoop, b.progressLoop, b.partsLoop} {
-		ctx, cancel := context.WithCancel(ctx)
-		g.Add(recovering(func() error { return loop(ctx, conn) }), func(error) { cancel() })
+	loops := []func(context.Context, Conn) error{b.retainLoop, b.answerLoop, b.progressLoop, b.partsLoop}
+	for _, loop := range loops {
+		g.Add(actor(ctx, func(ctx context.Context) error { return loop(ctx, conn) }))
 	}
 	if err := g.Run(); ctx.Err() == nil {
 		return err
@@ -166,7 +166,10 @@ func (b *Birth) run(ctx context.Context, conn Conn) error {
 
 // retainLoop announces the state when it was overwritten, when a tenant is added, and periodically while records are shipped.
 func (b *Birth) retainLoop(ctx context.Context, conn Conn) error {
-	for start, announcedAt := time.Now(), time.Now(); ; {
+	start := time.Now()
+	announcedAt := start
+
+	for {
 		select {
 		case <-ctx.Done():
 			return nil
@@ -198,7 +201,7 @@ func (b *Birth) retainLoop(ctx context.Context, conn Conn) error {
 // answerLoop confirms the state on request. Requests that arrive within answerInterval share one answer.
 func (b *Birth) answerLoop(ctx context.Context, conn Conn) error {
 	for b.asked.wait(ctx) {
-		if _, err := b.confirm(ctx, conn); err != nil {
+		if _, err := b.repeatState(ctx, conn); err != nil {
 			return err
 		}
 		retry.Sleep(ctx, answerInterval)
@@ -261,7 +264,7 @@ func (b *Birth) announceOffline(ctx context.Context, conn Conn, waitForAck bool,
 // The state of a node with many tenants exceeds the limit for a control message. It is then sent in parts, which differ only
 // in their lists of names. The first part is retained, and the others follow it.
 
-// partInterval separates the parts. A fold of an earlier version keeps only the last part, and looks at it once a second.
+// partInterval separates the parts. A 0.1.0 fold keeps only the last part, and looks at it once a second.
 const partInterval = 2 * time.Second
 
 // firstPart returns the payload of the state's first part, and schedules the others.

@@ -78,9 +78,10 @@ func (v *Receiver) awaitAdmission(ctx context.Context) error {
 			continue
 		}
 		if refusal == nil && b.sharedID.Load() && !waited { // the publisher connects right after the check, and has the first turn
-			if waited = retry.Sleep(ctx, sharedIDTurn); !waited {
+			if !retry.Sleep(ctx, sharedIDTurn) {
 				return context.Cause(ctx)
 			}
+			waited = true
 			continue
 		}
 		if refusal == nil {
@@ -133,8 +134,9 @@ func (v *Receiver) awaitRevocation(ctx context.Context) error {
 // discardSession removes the persistent session, whose queued inputs the other database has received too. A session that both
 // databases use is kept: it holds only inputs that neither has taken.
 func (v *Receiver) discardSession(ctx context.Context, other *control.Birth) error {
-	// An earlier version does not announce its session, which can be the same only if the client ID was configured.
-	if other.Session == sessionHash(&v.broker) || other.Session == "" && v.o.Session != "" || v.o.Birth.sharedID.Load() {
+	// A 0.1.0 node does not announce its session, which can be the same only if the client ID was configured.
+	maybeSame := other.Session == "" && v.o.Session != ""
+	if other.Session == sessionHash(&v.broker) || maybeSame || v.o.Birth.sharedID.Load() {
 		return nil
 	}
 	if known, err := v.stored.knownKeys(ctx); len(known) == 0 || err != nil {

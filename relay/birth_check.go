@@ -46,7 +46,8 @@ func (b *Birth) checkState(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if evidence = cmp.Or(b.copy.Older, evidence); evidence != "" {
+	evidence = cmp.Or(b.copy.Older, evidence)
+	if evidence != "" {
 		return fmt.Errorf("%w: %s", presence.ErrOutdated, evidence)
 	}
 	if b.copy.Instance == "" {
@@ -63,13 +64,15 @@ func (b *Birth) checkState(ctx context.Context) error {
 			return err
 		}
 		// A forbidden client ID, subscription or message; some brokers disconnect, others stay silent. Or an outage.
-		if b.checkFailures++; b.checkFailures < maxCheckFailures && !errors.Is(err, mqtt.ErrNotDelivered) {
+		b.checkFailures++
+		if b.checkFailures < maxCheckFailures && !errors.Is(err, mqtt.ErrNotDelivered) {
 			return err
 		}
 		b.topicErr = err
 		return nil
 	}
-	b.checkFailures, b.progressUsable = 0, report.ProgressUsable
+	b.checkFailures = 0
+	b.progressUsable = report.ProgressUsable
 	if report.Invalid != nil {
 		b.log.Warn("retained message is not a valid state of this node; replacing it", "topic", b.topic, "err", report.Invalid)
 	}
@@ -142,10 +145,10 @@ func (b *Birth) recheckLoop(ctx context.Context) error {
 			continue
 		}
 		self, err := b.self(ctx)
-		if err == nil {
-			_, err = b.read(ctx, self, false)
+		if err != nil {
+			continue
 		}
-		if err == nil {
+		if _, err := b.read(ctx, self, false); err == nil {
 			return errStateUsable
 		}
 	}
@@ -183,7 +186,8 @@ func (b *Birth) observe(ctx context.Context, payload []byte, retained bool) erro
 	case own && other.Online, !own && self.IsCopy(*other) && other.Epoch == self.Epoch:
 		return nil // of two copies in one epoch, the one that connects next finds the other's state
 	case other.Online && !retained && !own:
-		if d := self.Decide(presence.Report{States: []presence.State{{Birth: *other, Live: true}}}); d.Err != nil {
+		live := presence.State{Birth: *other, Live: true}
+		if d := self.Decide(presence.Report{States: []presence.State{live}}); d.Err != nil {
 			b.yield(other, d)
 			return nil
 		}
@@ -226,7 +230,8 @@ const (
 // prevented the test.
 func (b *Birth) checkSharedID(ctx context.Context) error {
 	in, own := b.inbound, b.broker
-	if b.sharedID.Load() || in == nil || !own.HasLogin() || in.Username != own.Username || in.CertFile != own.CertFile {
+	sameLogin := in != nil && own.HasLogin() && in.Username == own.Username && in.CertFile == own.CertFile
+	if b.sharedID.Load() || !sameLogin {
 		return nil
 	}
 	publisher := own
@@ -241,7 +246,8 @@ func (b *Birth) checkSharedID(ctx context.Context) error {
 		}
 		return err
 	}
-	if b.sharedID.Store(shared); shared {
+	b.sharedID.Store(shared)
+	if shared {
 		b.log.Warn(sharedIDMessage)
 	}
 	return nil

@@ -22,7 +22,7 @@ var fallbacks = []features{{}, {noWill: true}, {noRetain: true}, {noRetain: true
 
 // connect checks the node's state, dials, and announces the node before its first record. It admits the Receiver as soon as
 // the check has passed.
-func (b *Birth) connect(ctx context.Context, dial func(context.Context) (Conn, error)) (Conn, error) {
+func (b *Birth) connect(ctx context.Context, dial dialFunc) (Conn, error) {
 	if b.sharedID.Load() && !retry.Sleep(ctx, sharedIDTurn) {
 		return nil, context.Cause(ctx)
 	}
@@ -44,25 +44,18 @@ func (b *Birth) connect(ctx context.Context, dial func(context.Context) (Conn, e
 	}
 	b.asked.clear() // the birth answers all earlier requests, including the probes of the check
 	b.replaced.clear()
-	if b.admission.set(err); err != nil {
+	b.admission.set(err)
+	if err != nil {
 		return nil, err
 	}
+
 	last := b.features
-	conn, err := b.negotiate(ctx, dial)
-	for _, delay := range b.confirmDelays() { // an outage may have ended between two attempts
-		if err != nil || b.features == (features{}) || b.features == last {
-			break
-		}
-		if conn.Close(); delay > 0 && !retry.Sleep(ctx, delay) {
-			err = context.Cause(ctx)
-			break
-		}
-		conn, err = b.negotiate(ctx, dial)
-	}
+	conn, err := b.negotiateStable(ctx, dial, last)
 	if err != nil {
 		b.features = last
 		return nil, err
 	}
+
 	if b.features != last {
 		b.warnFeatures()
 	}
@@ -72,9 +65,28 @@ func (b *Birth) connect(ctx context.Context, dial func(context.Context) (Conn, e
 	return conn, nil
 }
 
-// confirmDelays returns the delay before each negotiation that must confirm a new fallback. After the loss of a server, the
+// negotiateStable negotiates, and does so again if the result is a fallback other than last. An outage that ends
+// between two attempts looks like the refusal of a feature.
+func (b *Birth) negotiateStable(ctx context.Context, dial dialFunc, last features) (Conn, error) {
+	conn, err := b.negotiate(ctx, dial)
+	for _, delay := range b.renegotiationDelays() {
+		newFallback := b.features != (features{}) && b.features != last
+		if err != nil || !newFallback {
+			break
+		}
+
+		conn.Close()
+		if delay > 0 && !retry.Sleep(ctx, delay) {
+			return nil, context.Cause(ctx)
+		}
+		conn, err = b.negotiate(ctx, dial)
+	}
+	return conn, err
+}
+
+// renegotiationDelays returns the delay before each negotiation that must confirm a new fallback. After the loss of a server, the
 // rest of a cluster closes connections for some seconds, which looks like a refusal.
-func (b *Birth) confirmDelays() []time.Duration {
+func (b *Birth) renegotiationDelays() []time.Duration {
 	if b.broker.Failover == nil {
 		return []time.Duration{0}
 	}
@@ -90,32 +102,38 @@ func (b *Birth) disconnected() {
 
 // connectUnchecked connects without the state topic. The check may have failed because of an outage, so it is repeated while
 // the connection is open. If it passes now, connectUnchecked returns neither a connection nor an error.
-func (b *Birth) connectUnchecked(ctx context.Context, dial func(context.Context) (Conn, error)) (Conn, error) {
+func (b *Birth) connectUnchecked(ctx context.Context, dial dialFunc) (Conn, error) {
 	b.will = nil
 	conn, err := dial(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if err = b.checkState(ctx); err == nil && b.topicErr != nil {
-		select {
-		case <-conn.Lost():
-			err = cmp.Or(conn.Err(), errLost)
-		default:
-			if !b.warned {
-				b.log.Warn("node state cannot be stored at the broker; a second database with this node's name would not be detected",
-					"topic", b.topic, "err", b.topicErr)
-			}
-			b.warned = true
-			return conn, nil
-		}
+
+	if err := b.checkState(ctx); err != nil || b.topicErr == nil {
+		conn.Close()
+		return nil, err
 	}
-	conn.Close()
-	return nil, err
+
+	select {
+	case <-conn.Lost():
+		err := cmp.Or(conn.Err(), errLost)
+		conn.Close()
+		return nil, err
+	default:
+	}
+
+	if !b.warned {
+		b.log.Warn("node state cannot be stored at the broker; "+
+			"a second database with this node's name would not be detected",
+			"topic", b.topic, "err", b.topicErr)
+	}
+	b.warned = true
+	return conn, nil
 }
 
 // negotiate connects with the first of the fallbacks that the broker accepts. If it accepts none, negotiate returns the error
 // of the first.
-func (b *Birth) negotiate(ctx context.Context, dial func(context.Context) (Conn, error)) (Conn, error) {
+func (b *Birth) negotiate(ctx context.Context, dial dialFunc) (Conn, error) {
 	var first error
 	for _, f := range fallbacks {
 		conn, err := b.attempt(ctx, dial, f)
@@ -132,34 +150,44 @@ func (b *Birth) negotiate(ctx context.Context, dial func(context.Context) (Conn,
 }
 
 // attempt dials and publishes the birth. It fails if the connection ends before the birth is acknowledged.
-func (b *Birth) attempt(ctx context.Context, dial func(context.Context) (Conn, error), f features) (Conn, error) {
+func (b *Birth) attempt(ctx context.Context, dial dialFunc, f features) (Conn, error) {
 	stored, err := b.box.Standing(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if b.features, b.will = f, nil; !f.noWill {
+	b.features, b.will = f, nil
+	if !f.noWill {
 		b.will = &mqtt.Will{Topic: b.topic, Payload: b.state(stored, false).Append(nil), Retain: !f.noRetain}
 	}
 	conn, err := dial(ctx)
 	if err != nil {
 		return nil, err
 	}
-	d, err := b.publishState(ctx, conn, true)
-	if err == nil {
-		limit := time.NewTimer(birthAckTimeout)
-		defer limit.Stop()
-		select {
-		case <-d.Done():
-			err = d.Error()
-		case <-limit.C: // the session's own timeouts decide whether the link works
-		case <-ctx.Done(): // the session announces the node as offline
-		}
-	}
-	if err != nil {
+
+	if err := b.announceOnline(ctx, conn); err != nil {
 		conn.Close()
 		return nil, err
 	}
 	return conn, nil
+}
+
+// announceOnline publishes the birth and waits for its PUBACK, at most for birthAckTimeout.
+func (b *Birth) announceOnline(ctx context.Context, conn Conn) error {
+	d, err := b.publishState(ctx, conn, true)
+	if err != nil {
+		return err
+	}
+
+	limit := time.NewTimer(birthAckTimeout)
+	defer limit.Stop()
+
+	select {
+	case <-d.Done():
+		return d.Error()
+	case <-limit.C: // the session's own timeouts decide whether the link works
+	case <-ctx.Done(): // the session announces the node as offline
+	}
+	return nil
 }
 
 func (b *Birth) warnFeatures() {

@@ -32,21 +32,12 @@ func (s *session) forwardLoop(ctx context.Context) error {
 		if time.Now().Before(f.retryAt) {
 			continue
 		}
-		sent, taken := 0, 0
-		err := recovering(func() error {
-			_, err := s.r.o.Forward(ctx, func(ctx context.Context, r *record.Record) error {
-				sent++
-				err := s.sendCommand(ctx, r)
-				if err == nil {
-					taken++
-				}
-				return err
-			})
-			return err
-		})()
+
+		sent, acked, err := s.forwardOnce(ctx)
 		switch {
-		case err == nil, ctx.Err() != nil && taken == sent:
-			if f.failures = 0; s.r.o.ForwardDelay != nil {
+		case err == nil, ctx.Err() != nil && acked == sent:
+			f.failures = 0
+			if s.r.o.ForwardDelay != nil {
 				delay = max(delay, s.r.o.ForwardDelay())
 			}
 			if sent == 0 {
@@ -68,7 +59,26 @@ func (s *session) forwardLoop(ctx context.Context) error {
 	return nil
 }
 
+// forwardOnce calls Forward, and returns how many inputs it sent and how many of those the broker acknowledged.
+func (s *session) forwardOnce(ctx context.Context) (sent, acked int, err error) {
+	send := func(ctx context.Context, r *record.Record) error {
+		sent++
+		if err := s.sendCommand(ctx, r); err != nil {
+			return err
+		}
+		acked++
+		return nil
+	}
+
+	err = recovering(func() error {
+		_, err := s.r.o.Forward(ctx, send)
+		return err
+	})()
+	return sent, acked, err
+}
+
 // sendCommand publishes a command and waits for its PUBACK.
 func (s *session) sendCommand(ctx context.Context, r *record.Record) error {
-	return s.sendBurst(ctx, s.r.commandMessages(ctx, r, 0, r.AppendCloudEvent(make([]byte, 0, len(r.Data)+768)))...)
+	payload := r.AppendCloudEvent(make([]byte, 0, len(r.Data)+envelopeBytes))
+	return s.sendBurst(ctx, s.r.commandMessages(ctx, r, 0, payload)...)
 }

@@ -48,7 +48,8 @@ func (r receipts) add(s commandSource, outcome record.Outcome) {
 	}
 	if n := len(m.Items); n > 0 {
 		last := &m.Items[n-1]
-		if last.Tenant == s.key.Tenant && last.Run == s.key.Run && last.Branch == s.key.Branch && last.Outcome == outcome {
+		sameBranch := last.Tenant == s.key.Tenant && last.Run == s.key.Run && last.Branch == s.key.Branch
+		if sameBranch && last.Outcome == outcome {
 			last.Ranges = append(last.Ranges, [2]int64{s.lsn, s.lsn})
 			return
 		}
@@ -76,8 +77,9 @@ func (v *Receiver) sendReceipts(ctx context.Context, conn *mqtt.Subscriber, from
 	}
 	for to, m := range all {
 		m.From, m.Epoch, m.DB = v.box.Node(), epoch, db
+		topic := to.form.of(v.ingress.Topics.Receipts(to.node), m.From)
 		for _, part := range m.Split() {
-			if err := conn.PublishQoS0(to.form.of(v.ingress.Topics.Receipts(to.node), m.From), part.Append(nil)); err != nil {
+			if err := conn.PublishQoS0(topic, part.Append(nil)); err != nil {
 				return err
 			}
 		}
@@ -90,23 +92,44 @@ func (v *Receiver) applyControl(ctx context.Context, topic record.Topic, payload
 	var err error
 	switch topic.Kind {
 	case record.ReceiptsTopic:
-		var m record.Receipt
-		if m, err = record.ParseReceipt(payload); err == nil && m.Announce {
-			v.o.Birth.announceAgain()
-		} else if err == nil && v.acceptsReceipt(topic, &m) {
-			err = v.applyReceipt(ctx, &m)
-		}
+		err = v.handleReceipt(ctx, topic, payload)
 	case record.NodeStateTopic:
-		if topic.Node == v.box.Node() && v.o.Birth != nil {
-			err = v.o.Birth.observe(ctx, payload, retained)
-		}
-		if b, parseErr := control.ParseBirth(payload); err == nil && parseErr == nil && b.Node == topic.Node {
-			err = v.applyPeerState(ctx, &b)
-		}
+		err = v.handleNodeState(ctx, topic, payload, retained)
 	}
 	if err != nil && v.throttle.Allow("receipt") {
 		v.log.Warn("receipt or node state could not be applied; unreceipted commands will be resent", "from", topic.Node, "err", err)
 	}
+}
+
+// handleReceipt handles a message on a receipts topic, which is a receipt or a request for the node's state.
+func (v *Receiver) handleReceipt(ctx context.Context, topic record.Topic, payload []byte) error {
+	m, err := record.ParseReceipt(payload)
+	if err != nil {
+		return err
+	}
+
+	if m.Announce {
+		v.o.Birth.announceAgain()
+		return nil
+	}
+	if !v.acceptsReceipt(topic, &m) {
+		return nil
+	}
+	return v.applyReceipt(ctx, &m)
+}
+
+// handleNodeState handles a message on the state topic of any node, including this one.
+func (v *Receiver) handleNodeState(ctx context.Context, topic record.Topic, payload []byte, retained bool) error {
+	if topic.Node == v.box.Node() && v.o.Birth != nil {
+		if err := v.o.Birth.observe(ctx, payload, retained); err != nil {
+			return err
+		}
+	}
+
+	if b, err := control.ParseBirth(payload); err == nil && b.Node == topic.Node {
+		return v.applyPeerState(ctx, &b)
+	}
+	return nil
 }
 
 // acceptsReceipt reports whether a receipt may be applied. Refusing one is always safe, because its commands are retried.

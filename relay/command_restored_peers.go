@@ -2,6 +2,7 @@ package relay
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -16,8 +17,9 @@ import (
 // send only to exact filters or do not keep at all. The sender therefore also asks its receivers for their states.
 
 const (
-	maxSubscriptions = 50              // per connection; the limit of the cloud brokers
-	peerStateTimeout = 3 * time.Second // how long a sender waits for retained states
+	maxSubscriptions     = 50              // per connection; the limit of the cloud brokers
+	maxFiltersPerRequest = 8               // in one SUBSCRIBE; the limit of some brokers
+	peerStateTimeout     = 3 * time.Second // how long a sender waits for retained states
 )
 
 // peerState is the part of another node's state that identifies the sender of its receipts.
@@ -67,7 +69,7 @@ func (v *Receiver) applyPeerState(ctx context.Context, b *control.Birth) error {
 	return nil
 }
 
-// applyReceipt stores a receipt. One from an earlier version has no database ID, so it gets the instance that has announced
+// applyReceipt stores a receipt. One from a 0.1.0 node has no database ID, so it gets the instance that has announced
 // its epoch.
 func (v *Receiver) applyReceipt(ctx context.Context, m *record.Receipt) error {
 	var instance string
@@ -79,8 +81,8 @@ func (v *Receiver) applyReceipt(ctx context.Context, m *record.Receipt) error {
 }
 
 // askPeers obtains the states of the nodes that have sent receipts, unless the broker delivers them by itself. It runs once
-// per connection. A current node publishes its state when it gets an empty receipt that has Announce set. An earlier
-// version does not, so askPeers subscribes to its exact state topic for a moment.
+// per connection. A node publishes its state when it gets an empty receipt that has Announce set. A 0.1.0
+// node does not, so askPeers subscribes to its exact state topic for a moment.
 func (v *Receiver) askPeers(ctx context.Context, conn *mqtt.Subscriber) error {
 	if !retry.Sleep(ctx, peerStateTimeout) {
 		return nil
@@ -96,7 +98,7 @@ func (v *Receiver) askPeers(ctx context.Context, conn *mqtt.Subscriber) error {
 	request := (&record.Receipt{From: v.box.Node(), Epoch: stored.Epoch, DB: stored.DB, Announce: true}).Append(nil)
 	to := publishedTo{named: true}
 	if len(peers) > 0 && !v.ingress.Topics.NoLegacy {
-		named := v.access.verdict(ctx, namedForm)
+		named := v.access.decision(ctx, namedForm)
 		to = publishedTo{named: named != denied, legacy: named != allowed}
 	}
 	var exact []string
@@ -113,9 +115,19 @@ func (v *Receiver) askPeers(ctx context.Context, conn *mqtt.Subscriber) error {
 			exact = append(exact, v.ingress.Topics.NodeState(p.Name))
 		}
 	}
-	room := min(maxSubscriptions-len(v.sub.Filters)-len(v.sub.QoS0Filters), 8) // some brokers accept 8 filters in one request
-	for ; len(exact) > 0 && room > 0; exact = exact[min(room, len(exact)):] {
-		if err := conn.FetchRetained(ctx, peerStateTimeout, exact[:min(room, len(exact))]...); err != nil {
+
+	return v.fetchLegacyStates(ctx, conn, exact)
+}
+
+// fetchLegacyStates subscribes to the state topics of 0.1.0 nodes, a few at a time, to get their retained states.
+func (v *Receiver) fetchLegacyStates(ctx context.Context, conn *mqtt.Subscriber, topics []string) error {
+	room := min(maxSubscriptions-len(v.sub.Filters)-len(v.sub.QoS0Filters), maxFiltersPerRequest)
+	if room <= 0 {
+		return nil
+	}
+
+	for filters := range slices.Chunk(topics, room) {
+		if err := conn.FetchRetained(ctx, peerStateTimeout, filters...); err != nil {
 			return err
 		}
 	}

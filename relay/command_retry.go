@@ -27,7 +27,8 @@ const isolationPeriod = 2 * time.Hour
 func (s *session) retryCommandsLoop(ctx context.Context) error {
 	poller := s.r.box.Poller(commandRetryInterval)
 	for delay := time.Duration(0); poller.Wait(ctx, nil, max(delay, commandRetryInterval)); {
-		if delay = s.r.resendPause.remaining(); delay > 0 {
+		delay = s.r.resendPause.remaining()
+		if delay > 0 {
 			continue
 		}
 		err := recovering(func() (err error) {
@@ -40,7 +41,7 @@ func (s *session) retryCommandsLoop(ctx context.Context) error {
 			return nil
 		}
 		if err != nil && s.conn.Err() != nil {
-			s.r.cutDuringResend.Store(true)
+			s.r.lostDuringResend.Store(true)
 		}
 		if err != nil && s.r.throttle.Allow("repeat") {
 			s.r.log.Warn("resending unreceipted commands failed; will retry", "err", err)

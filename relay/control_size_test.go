@@ -49,7 +49,7 @@ func TestReplyToAnEarlierFoldDoesNotReplaceTheAnnouncement(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		asking        []string // the topics that each fold reads
-		named, legacy int      // heads messages; this relay has no verdict on the ACL, so it announces on both topics
+		named, legacy int      // heads messages; this relay has no decision on the ACL, so it announces on both topics
 	}{
 		"earlier fold":          {[]string{""}, 1, 2},
 		"current fold":          {[]string{record.ReadsNamed}, 1, 0},

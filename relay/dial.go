@@ -11,9 +11,12 @@ import (
 // ackRoundTrips is the shortest PUBACK timeout, in round trips of the link.
 const ackRoundTrips = 4
 
+// dialFunc connects to the broker.
+type dialFunc = func(context.Context) (Conn, error)
+
 // adaptDial wraps dial so that the PUBACK timeout allows for the round trip of each new connection, and so that a blocked
 // Publish cannot delay shutdown.
-func (r *Relay) adaptDial(dial func(context.Context) (Conn, error)) func(context.Context) (Conn, error) {
+func (r *Relay) adaptDial(dial dialFunc) dialFunc {
 	return func(ctx context.Context) (Conn, error) {
 		conn, err := dial(ctx)
 		if err != nil {
@@ -72,7 +75,8 @@ func (c *interruptibleConn) interrupt(shutdown, closed <-chan struct{}, grace ti
 		case <-closed:
 			return
 		case <-shutdown:
-			shutdown, check = nil, time.Tick(grace)
+			shutdown = nil
+			check = time.Tick(grace)
 		case <-check:
 			if c.publishing.Load() > 0 {
 				c.Conn.Kill()

@@ -66,16 +66,21 @@ func (c *relayHealth) ended(end sessionResult, localFault bool, delay time.Durat
 	if c.lastErr == nil || end.progress || end.connected && len(end.unackedBranches) == 0 {
 		c.since = now
 	}
-	c.session, c.lastErr, c.localFault, c.retryAt = nil, end.err, localFault, now.Add(delay)
+	c.session = nil
+	c.lastErr = end.err
+	c.localFault = localFault
+	c.retryAt = now.Add(delay)
 }
 
 // checkProgress requires c.mu.
 func (c *relayHealth) checkProgress() error {
-	err := c.supervisor.Check("the relay")
-	if err == nil && c.session != nil && !c.waitingForAcks.Load() {
-		err = c.publisher.Check("the relay")
+	if err := c.supervisor.Check("the relay"); err != nil {
+		return err
 	}
-	return err
+	if c.session == nil || c.waitingForAcks.Load() {
+		return nil
+	}
+	return c.publisher.Check("the relay")
 }
 
 // CheckProgress returns an error if Run has not started, or if the relay or its receiver has stalled for a minute. Unlike Health,
@@ -84,9 +89,11 @@ func (r *Relay) CheckProgress() error {
 	r.health.mu.Lock()
 	err := r.health.checkProgress()
 	r.health.mu.Unlock()
-	if err == nil && r.o.Receiver != nil {
-		_, err = r.o.Receiver.Health()
+	if err != nil || r.o.Receiver == nil {
+		return err
 	}
+
+	_, err = r.o.Receiver.Health()
 	return err
 }
 

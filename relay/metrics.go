@@ -42,7 +42,12 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 			Name: "postrider_relay_restarts_total", Help: "Relay sessions that failed or could not start, by reason.",
 		}, []string{"reason"}),
 	}
-	for _, reason := range []string{"refused", "panic", "locked", "fenced", "copy", "name_in_use", "recheck", "credentials", "unreachable", "timeout", "protocol", "closed", "other"} {
+
+	reasons := []string{
+		"refused", "panic", "locked", "fenced", "copy", "name_in_use", "recheck",
+		"credentials", "unreachable", "timeout", "protocol", "closed", "other",
+	}
+	for _, reason := range reasons {
 		m.restarts.WithLabelValues(reason)
 	}
 	if reg != nil {

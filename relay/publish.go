@@ -16,6 +16,7 @@ const (
 	drainLimit         = 512      // records per read of the outbox
 	initialWindowBytes = 64 << 10 // the byte window of a new session; it grows with each PUBACK
 	maxWindowBytes     = 8 << 20
+	envelopeBytes      = 768 // buffer capacity for a CloudEvent, in addition to its data
 )
 
 // Reading the outbox after every commit would take CPU time from the steps, and make a fold commit as often. So once the relay has
@@ -56,88 +57,119 @@ var alreadyDone = func() chan struct{} { c := make(chan struct{}); close(c); ret
 // publishLoop publishes pending records, reading one batch ahead while there is a backlog. After a rewind, records that were read but not published
 // are returned to the cursor and read again.
 func (s *session) publishLoop(ctx context.Context) error {
-	var cursor outbox.Cursor
-	ahead := make(chan outboundBatch, 1)
-	reading := false // a goroutine is reading the next batch and owns the cursor
-	var readAt time.Time
-	fetch := func() {
-		s.pruneCursor(&cursor)
-		reading, readAt = true, time.Now()
-		go func() {
-			var d outboundBatch
-			d.err = recovering(func() (err error) {
-				d.items, err = s.r.box.Drain(ctx, "", &cursor, drainLimit)
-				orderRetained(d.items)
-				d.encode(s.r.topics) // encode here, because the publishing goroutine is the bottleneck
-				return err
-			})()
-			ahead <- d
-		}()
-	}
-	wait := func() outboundBatch { reading = false; return <-ahead }
-	defer func() {
-		if reading {
-			wait()
-		}
-	}()
+	reader := &batchReader{s: s, result: make(chan outboundBatch, 1)}
+	defer reader.wait()
+
 	poller := s.r.box.Poller(s.r.o.Poll)
 	poller.OnIdle = s.r.health.publisher.Beat
-	fetch()
-	for tried := true; ; {
+
+	trialTurn := false // trials (see publish_probation.go) alternate with ordinary batches, which go first
+	for {
+		reader.start(ctx)
 		s.r.health.publisher.Beat()
-		batch := wait()
+		batch := reader.wait()
 		if batch.err != nil {
 			return batch.err
 		}
 		idle := len(batch.items) == 0
-		trialDelay := time.Duration(0)
-		if tried = !tried || idle; tried { // trials (see publish_probation.go) alternate with ordinary batches, which go first
-			var err error
-			trialDelay, err = s.r.box.UntilSuspect(ctx)
-			if tried = err == nil && trialDelay <= 0; tried {
-				tried, err = s.runTrial(ctx, idle)
-			}
+
+		var trialDelay time.Duration
+		if trialTurn || idle {
+			tried, delay, err := s.runDueTrial(ctx, idle)
 			if err != nil || ctx.Err() != nil {
 				return err
 			}
+			if tried { // read the batch again, because the trial may have consumed the notice of a rewind
+				reader.cursor.Return(batch.items)
+				trialTurn = false
+				continue
+			}
+			trialDelay = delay
 		}
-		if tried { // read the batch again, because the trial may have consumed the notice of a rewind
-			cursor.Return(batch.items)
-			fetch()
-			continue
-		}
+		trialTurn = true
+
 		if idle {
-			if !poller.Wait(ctx, s.r.wake, max(min(trialDelay, s.r.box.UntilRetry(&cursor)), s.r.o.Poll)) ||
-				!retry.Sleep(ctx, minLinger-time.Since(readAt)) {
+			delay := max(min(trialDelay, s.r.box.UntilRetry(&reader.cursor)), s.r.o.Poll)
+			if !poller.Wait(ctx, s.r.wake, delay) || !reader.linger(ctx, minLinger) {
 				return nil
 			}
-			fetch()
 			continue
 		}
+
 		linger := batch.linger()
 		if linger == 0 {
-			fetch()
+			reader.start(ctx)
 		}
 		sent, err := s.publishBatch(ctx, batch)
 		if err != nil || ctx.Err() != nil {
 			return err
 		}
+
 		if sent < len(batch.items) {
-			var following outboundBatch
-			if reading {
-				following = wait()
+			if err := reader.unread(batch.items[sent:]); err != nil {
+				return err
 			}
-			if following.err != nil {
-				return following.err
-			}
-			cursor.Return(append(batch.items[sent:], following.items...))
-		} else if !reading && !retry.Sleep(ctx, linger-time.Since(readAt)) {
+		} else if !reader.reading && !reader.linger(ctx, linger) {
 			return nil
 		}
-		if !reading {
-			fetch()
-		}
 	}
+}
+
+// batchReader reads and encodes pending records in the background, one batch at a time. publishLoop owns it.
+type batchReader struct {
+	s         *session
+	cursor    outbox.Cursor
+	result    chan outboundBatch
+	reading   bool      // a goroutine is reading the next batch and owns the cursor
+	startedAt time.Time // of the last read
+}
+
+// start begins to read the next batch, unless a read is in progress.
+func (b *batchReader) start(ctx context.Context) {
+	if b.reading {
+		return
+	}
+
+	b.s.pruneCursor(&b.cursor)
+	b.reading = true
+	b.startedAt = time.Now()
+
+	go func() {
+		var batch outboundBatch
+		batch.err = recovering(func() (err error) {
+			batch.items, err = b.s.r.box.Drain(ctx, "", &b.cursor, drainLimit)
+			orderRetained(batch.items)
+			batch.encode(b.s.r.topics) // encode here, because the publishing goroutine is the bottleneck
+			return err
+		})()
+		b.result <- batch
+	}()
+}
+
+// wait returns the result of the read in progress, or an empty batch if there is none.
+func (b *batchReader) wait() outboundBatch {
+	if !b.reading {
+		return outboundBatch{}
+	}
+
+	b.reading = false
+	return <-b.result
+}
+
+// unread returns unpublished records to the cursor, along with the batch that was read ahead.
+func (b *batchReader) unread(items []outbox.Item) error {
+	following := b.wait()
+	if following.err != nil {
+		return following.err
+	}
+
+	b.cursor.Return(append(items, following.items...))
+	return nil
+}
+
+// linger waits until d has passed since the last read started. It returns false if ctx ends first.
+func (b *batchReader) linger(ctx context.Context, d time.Duration) bool {
+	return retry.Sleep(ctx, d-time.Since(b.startedAt))
 }
 
 // outboundBatch is one result of Drain, encoded for publishing.
@@ -168,13 +200,14 @@ func (d *outboundBatch) encode(topics record.Topics) {
 		w.topic = topics.Of(&it.Record)
 		if it.Kind == record.Message {
 			w.payload = it.Data
-		} else {
-			if size := len(it.Data) + 768; cap(buffer) < size {
-				buffer = make([]byte, 0, max(size, min(size*(len(d.items)-i), 32<<10)))
-			}
-			buffer = it.AppendCloudEvent(buffer)
-			w.payload, buffer = slices.Clip(buffer), buffer[len(buffer):]
+			continue
 		}
+
+		if size := len(it.Data) + envelopeBytes; cap(buffer) < size {
+			buffer = make([]byte, 0, max(size, min(size*(len(d.items)-i), 32<<10)))
+		}
+		buffer = it.AppendCloudEvent(buffer)
+		w.payload, buffer = slices.Clip(buffer), buffer[len(buffer):]
 	}
 }
 
@@ -209,38 +242,63 @@ func (s *session) publishBatch(ctx context.Context, batch outboundBatch) (sent i
 			<-s.slots
 			return i, nil
 		}
-		if last, again := s.r.unacked[it.Branch]; again {
-			if it.LSN <= last {
-				s.r.metrics.redelivered.Inc()
-			}
-			if it.LSN >= last {
-				delete(s.r.unacked, it.Branch)
-			}
-		}
+
+		s.r.countRedelivery(it)
 		s.inFlightBytes.Add(size)
 		s.lastPublished[it.Branch] = it.LSN
-		f := inFlightRecord{shipped: outbox.Shipped{Branch: it.Branch, LSN: it.LSN, Bytes: it.Bytes, Recorded: it.Recorded}, kind: it.Kind, key: it.Key, size: size}
-		switch {
-		case it.Withheld:
-			f.delivery = skippedDelivery{}
-		case s.r.box.Expired(&it.Record):
-			f.shipped.Expired, f.delivery = []int64{it.LSN}, skippedDelivery{}
-		case order.Superseded():
-			f.shipped.Superseded, f.delivery = []int64{it.LSN}, skippedDelivery{}
-		default:
-			f.delivery = s.publishRecord(&it.Record, messages)
-			if it.Retain {
-				f.shipped.Retained = s.retainedSent(it, order)
-			}
-			if it.Kind == record.Command {
-				f.shipped.Commands = []outbox.Awaited{{LSN: it.LSN, Receiver: it.ToNode}}
-			}
-			s.r.metrics.published.Inc()
-		}
-		f.sentAt = time.Now() // after Publish, which may have waited for the connection's limits
-		s.inFlight <- f       // never blocks: its capacity equals that of slots
+		s.inFlight <- s.publishItem(it, order, messages, size) // never blocks: its capacity equals that of slots
 	}
 	return len(batch.items), nil
+}
+
+// countRedelivery counts a record if an earlier session has already published it.
+func (r *Relay) countRedelivery(it *outbox.Item) {
+	last, again := r.unacked[it.Branch]
+	if !again {
+		return
+	}
+
+	if it.LSN <= last {
+		r.metrics.redelivered.Inc()
+	}
+	if it.LSN >= last {
+		delete(r.unacked, it.Branch)
+	}
+}
+
+// publishItem publishes a record, unless it is withheld, expired or superseded. It returns the entry for ackLoop.
+func (s *session) publishItem(
+	it *outbox.Item, order outbox.RetainedOrder, messages []message, size int64,
+) inFlightRecord {
+	f := inFlightRecord{
+		shipped: outbox.Shipped{Branch: it.Branch, LSN: it.LSN, Bytes: it.Bytes, Recorded: it.Recorded},
+		kind:    it.Kind,
+		key:     it.Key,
+		size:    size,
+	}
+
+	switch {
+	case it.Withheld:
+		f.delivery = skippedDelivery{}
+	case s.r.box.Expired(&it.Record):
+		f.delivery = skippedDelivery{}
+		f.shipped.Expired = []int64{it.LSN}
+	case order.Superseded():
+		f.delivery = skippedDelivery{}
+		f.shipped.Superseded = []int64{it.LSN}
+	default:
+		f.delivery = s.publishRecord(&it.Record, messages)
+		if it.Retain {
+			f.shipped.Retained = s.retainedSent(it, order)
+		}
+		if it.Kind == record.Command {
+			f.shipped.Commands = []outbox.Awaited{{LSN: it.LSN, Receiver: it.ToNode}}
+		}
+		s.r.metrics.published.Inc()
+	}
+
+	f.sentAt = time.Now() // after Publish, which may have waited for the connection's limits
+	return f
 }
 
 // acquireWindow takes a slot and waits until size more bytes fit into the window. It returns false if ctx ends first.

@@ -15,99 +15,147 @@ const pubackCheckInterval = 10 * time.Millisecond
 // ackLoop waits for PUBACKs in publish order and commits the acknowledged prefix in batches; see ackBatch. The loop returns at
 // the first record that gets no PUBACK, after committing the earlier records.
 func (s *session) ackLoop(ctx context.Context, stop <-chan struct{}) (err error) {
-	b := newAckBatch(s, stop)
-	defer func() { err = errors.Join(err, b.flush(ctx)) }()
-	check := time.NewTicker(pubackCheckInterval)
-	defer check.Stop()
-	rate := ackRate{lastAck: time.Now()}
-	var grace <-chan time.Time
-	end := func() { // records in flight get the grace period
-		stop = nil
-		grace = time.After(s.r.o.Grace)
+	w := &ackWaiter{
+		s:     s,
+		batch: newAckBatch(s, stop),
+		check: time.NewTicker(pubackCheckInterval),
+		rate:  ackRate{lastAck: time.Now()},
+		stop:  stop,
 	}
+	defer func() { err = errors.Join(err, w.batch.flush(ctx)) }()
+	defer w.check.Stop()
 	defer s.r.health.supervisor.Beat()
+
 	for {
-		var f inFlightRecord
-		var open bool
-		idle := len(s.inFlight) == 0
-		for f.delivery == nil {
-			if idle { // sleep without waking up for heartbeats
-				check.Stop()
-				s.r.health.supervisor.Suspend()
-			}
-			select {
-			case f, open = <-s.inFlight:
-				s.r.health.supervisor.Beat()
-				if !open { // the publisher is exiting; wait, so that its error becomes the session's error
-					if stop != nil {
-						<-stop
-					}
-					return nil
-				}
-			case <-b.timer.C:
-				if err := b.tick(ctx); err != nil {
-					return err
-				}
-			case <-stop:
-				end()
-			case <-grace:
-				return nil
-			}
+		f, ok, err := w.next(ctx)
+		if !ok {
+			return err
 		}
-		if idle {
-			check.Reset(pubackCheckInterval)
-		}
-		for done := false; !done; {
-			select {
-			case <-f.delivery.Done():
-				done = true
-				continue
-			default:
-			}
-			select {
-			case <-f.delivery.Done():
-				done = true
-			case <-b.timer.C:
-				if err := b.tick(ctx); err != nil {
-					s.markUnacked(f)
-					return err
-				}
-			case now := <-check.C: // the time of the tick, so that a slow commit does not cause a PUBACK timeout
-				s.r.health.supervisor.Beat()
-				if s.behindBurst(&f) {
-					rate.lastAck = now
-				}
-				if limit := rate.timeout(s.inFlightBytes.Load(), s.r.ackTimeout); now.Sub(later(rate.lastAck, f.sentAt)) > limit {
-					s.markUnacked(f)
-					s.conn.Kill()
-					return fmt.Errorf("%w: no PUBACK for %s", mqtt.ErrTimeout, limit.Round(time.Millisecond))
-				}
-			case <-stop:
-				end()
-			case <-grace:
-				s.markUnacked(f)
-				return nil
-			}
-		}
-		if err := f.delivery.Error(); err != nil {
+
+		if acked, err := w.await(ctx, &f); !acked {
 			s.markUnacked(f)
 			return err
 		}
 		if _, skipped := f.delivery.(skippedDelivery); !skipped {
-			s.r.probation.confirmed[f.kind] = true
+			s.r.probation.kindAcked[f.kind] = true
 		}
-		rate.acked(f.size)
+
+		w.rate.acked(f.size)
 		if len(s.inFlight) == 0 {
-			rate.sampleStart = time.Time{} // exclude idle time from the measured rate
+			w.rate.sampleStart = time.Time{} // exclude idle time from the measured rate
 		}
-		s.inFlightBytes.Add(-f.size)
-		s.windowBytes.Store(min(s.windowBytes.Load()+f.size, maxWindowBytes))
-		<-s.slots
-		s.wakePublisher()
-		if err := b.add(ctx, &f); err != nil {
+
+		s.releaseWindow(f.size)
+		if err := w.batch.add(ctx, &f); err != nil {
 			return err
 		}
 	}
+}
+
+// ackWaiter is the state of ackLoop. While it waits, it commits the batch whenever that is due.
+type ackWaiter struct {
+	s     *session
+	batch *ackBatch
+	check *time.Ticker // for the PUBACK timeout; stopped while no record is in flight
+	rate  ackRate
+	stop  <-chan struct{}  // closed when the session is stopping; nil during the grace period
+	grace <-chan time.Time // ends the grace period; nil before it starts
+}
+
+// startGrace gives the records in flight a limited time for their PUBACKs.
+func (w *ackWaiter) startGrace() {
+	w.stop = nil
+	w.grace = time.After(w.s.r.o.Grace)
+}
+
+// next waits for the next published record. ok is false after an error, and when the session has stopped.
+func (w *ackWaiter) next(ctx context.Context) (f inFlightRecord, ok bool, err error) {
+	s := w.s
+	idle := len(s.inFlight) == 0
+
+	for f.delivery == nil {
+		if idle { // sleep without waking up for heartbeats
+			w.check.Stop()
+			s.r.health.supervisor.Suspend()
+		}
+
+		select {
+		case f, ok = <-s.inFlight:
+			s.r.health.supervisor.Beat()
+			if !ok { // the publisher is exiting; wait, so that its error becomes the session's error
+				if w.stop != nil {
+					<-w.stop
+				}
+				return f, false, nil
+			}
+		case <-w.batch.timer.C:
+			if err := w.batch.tick(ctx); err != nil {
+				return f, false, err
+			}
+		case <-w.stop:
+			w.startGrace()
+		case <-w.grace:
+			return f, false, nil
+		}
+	}
+
+	if idle {
+		w.check.Reset(pubackCheckInterval)
+	}
+	return f, true, nil
+}
+
+// await waits for the PUBACK of f. acked is false after an error, and when the grace period has ended.
+func (w *ackWaiter) await(ctx context.Context, f *inFlightRecord) (acked bool, err error) {
+	for {
+		select {
+		case <-f.delivery.Done(): // takes precedence over the timers
+			err := f.delivery.Error()
+			return err == nil, err
+		default:
+		}
+
+		select {
+		case <-f.delivery.Done():
+			err := f.delivery.Error()
+			return err == nil, err
+		case <-w.batch.timer.C:
+			if err := w.batch.tick(ctx); err != nil {
+				return false, err
+			}
+		case now := <-w.check.C: // the time of the tick, so that a slow commit does not cause a PUBACK timeout
+			w.s.r.health.supervisor.Beat()
+			if err := w.checkTimeout(f, now); err != nil {
+				w.s.conn.Kill()
+				return false, err
+			}
+		case <-w.stop:
+			w.startGrace()
+		case <-w.grace:
+			return false, nil
+		}
+	}
+}
+
+// checkTimeout returns an error if the PUBACK of f is overdue.
+func (w *ackWaiter) checkTimeout(f *inFlightRecord, now time.Time) error {
+	if w.s.behindBurst(f) {
+		w.rate.lastAck = now
+	}
+
+	limit := w.rate.timeout(w.s.inFlightBytes.Load(), w.s.r.ackTimeout)
+	if now.Sub(later(w.rate.lastAck, f.sentAt)) > limit {
+		return fmt.Errorf("%w: no PUBACK for %s", mqtt.ErrTimeout, limit.Round(time.Millisecond))
+	}
+	return nil
+}
+
+// releaseWindow frees the slot and the bytes of an acknowledged record, and grows the window by its size.
+func (s *session) releaseWindow(size int64) {
+	s.inFlightBytes.Add(-size)
+	s.windowBytes.Store(min(s.windowBytes.Load()+size, maxWindowBytes))
+	<-s.slots
+	s.wakePublisher()
 }
 
 // wakePublisher makes waitWhile check its condition again.

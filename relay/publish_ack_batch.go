@@ -54,13 +54,15 @@ func newAckBatch(s *session, stop <-chan struct{}) *ackBatch {
 }
 
 func (b *ackBatch) add(ctx context.Context, f *inFlightRecord) error {
-	shipped, earlier := f.shipped, b.marks[f.shipped.Branch]
+	shipped := f.shipped
+	earlier := b.marks[f.shipped.Branch]
 	shipped.Expired = append(earlier.Expired, shipped.Expired...)
 	shipped.Commands = append(earlier.Commands, shipped.Commands...)
 	shipped.Retained = append(earlier.Retained, shipped.Retained...)
 	shipped.Superseded = append(earlier.Superseded, shipped.Superseded...)
 	b.marks[shipped.Branch] = shipped
-	if b.n++; b.n == 1 {
+	b.n++
+	if b.n == 1 {
 		b.due = time.Now().Add(maxAckDelay)
 		b.timer.Reset(ackTick)
 	}
@@ -83,7 +85,7 @@ func (b *ackBatch) tick(ctx context.Context) error {
 		return b.flush(ctx)
 	}
 	list := slices.Collect(maps.Values(b.marks))
-	b.deferred = &deferredAcks{b.s.r.box.DeferAck(b.s.fence, list), list, b.n, time.Now()}
+	b.deferred = &deferredAcks{unit: b.s.r.box.DeferAck(b.s.fence, list), list: list, n: b.n, at: time.Now()}
 	b.timer.Reset(min(ackTick, left))
 	return nil
 }
@@ -92,7 +94,8 @@ func (b *ackBatch) tick(ctx context.Context) error {
 // will meet the same error.
 func (b *ackBatch) finishDeferred() {
 	d := b.deferred
-	if b.deferred = nil; d == nil || !d.unit.Finish() {
+	b.deferred = nil
+	if d == nil || !d.unit.Finish() {
 		return
 	}
 	for _, m := range d.list {
@@ -100,17 +103,20 @@ func (b *ackBatch) finishDeferred() {
 			delete(b.marks, m.Branch)
 		}
 	}
-	b.n, b.due = b.n-d.n, d.at.Add(maxAckDelay)
+	b.n -= d.n
+	b.due = d.at.Add(maxAckDelay)
 	b.s.acksCommitted(d.list, d.n)
 }
 
 // flush commits the batch now.
 func (b *ackBatch) flush(ctx context.Context) error {
 	b.timer.Stop()
-	if b.finishDeferred(); b.n == 0 {
+	b.finishDeferred()
+	if b.n == 0 {
 		return nil
 	}
-	list, n := slices.Collect(maps.Values(b.marks)), b.n
+	list := slices.Collect(maps.Values(b.marks))
+	n := b.n
 	clear(b.marks)
 	b.n, b.prompt = 0, false
 	if err := b.store(ctx, list); err != nil {
@@ -147,12 +153,18 @@ func (b *ackBatch) store(ctx context.Context, list []outbox.Shipped) error {
 	}
 }
 
-// acksCommitted records that the acknowledgements of n records are in the outbox.
-func (s *session) acksCommitted(list []outbox.Shipped, n int) {
+// noteShipped reports the progress of n records to the supervisor, the Birth and the metrics.
+func (s *session) noteShipped(n int) {
 	s.acked.Store(true)
 	s.r.o.Birth.shipped()
 	s.r.metrics.countAcked(int64(n))
 	s.r.metrics.lastAck.SetToCurrentTime()
+}
+
+// acksCommitted records that the acknowledgements of n records are in the outbox.
+func (s *session) acksCommitted(list []outbox.Shipped, n int) {
+	s.noteShipped(n)
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, m := range list {

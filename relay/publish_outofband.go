@@ -40,7 +40,8 @@ func (l channelLock) TryLock() bool {
 func burstLen(messages []message) int {
 	size := 0
 	for i, m := range messages {
-		if size += len(m.payload); size > burstBytes && i > 0 {
+		size += len(m.payload)
+		if size > burstBytes && i > 0 {
 			return i
 		}
 	}
@@ -77,8 +78,10 @@ func (s *session) sendBurstLocked(ctx context.Context, messages []message) error
 		size += int64(len(m.topic) + len(m.payload))
 		deliveries = append(deliveries, s.conn.Publish(m.topic, false, m.payload))
 	}
+
+	timeout := s.r.ackTimeout + time.Duration(size/minLinkRate)*time.Second
 	for _, d := range deliveries {
-		if err := s.awaitPuback(ctx, d, s.r.ackTimeout+time.Duration(size/minLinkRate)*time.Second); err != nil {
+		if err := s.awaitPuback(ctx, d, timeout); err != nil {
 			return err
 		}
 	}
@@ -97,11 +100,11 @@ func possiblyRejected(err error) bool {
 	return errors.Is(err, mqtt.ErrPeerClosed) || errors.Is(err, mqtt.ErrTimeout)
 }
 
-// pauseResendsAfterCut is called when a session starts. If the last connection ended during a resend, the broker may reject
+// pauseResendsAfterDisconnect is called when a session starts. If the last connection ended during a resend, the broker may reject
 // the same message again, so replies to folds and command retries wait while the live records ship. The pause outlasts the
 // longest wait for a trial and the poll that starts it. Otherwise a branch on probation would never ship.
-func (r *Relay) pauseResendsAfterCut() {
-	if r.cutDuringResend.Swap(false) {
+func (r *Relay) pauseResendsAfterDisconnect() {
+	if r.lostDuringResend.Swap(false) {
 		r.resendPause.start(maxTrialDelay + r.o.Poll + time.Second)
 	}
 }
@@ -123,7 +126,7 @@ func (p *cooldown) remaining() time.Duration {
 func (s *session) awaitPuback(ctx context.Context, d mqtt.Delivery, timeout time.Duration) error {
 	limit := time.NewTimer(timeout)
 	defer limit.Stop()
-	err := error(nil)
+	var err error
 	select {
 	case <-d.Done():
 	case <-limit.C:

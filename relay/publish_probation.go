@@ -64,7 +64,7 @@ type probation struct {
 	connAge     time.Duration            // age of the last connection without a trial if the broker closed it, else 0
 	ignored     map[recordID]bool        // records on probation that the broker has ignored in a trial
 	trial       *trial                   // the trial in progress, or nil
-	confirmed   [record.Message + 1]bool // whether the broker has acknowledged a record of each kind; also written by ackLoop
+	kindAcked   [record.Message + 1]bool // whether the broker has acknowledged a record of each kind; also written by ackLoop
 }
 
 type recordID struct{ branch, lsn int64 }
@@ -77,91 +77,126 @@ type trial struct {
 	ignored bool          // the broker acknowledged the second probe but not the record
 }
 
+// runDueTrial runs a trial if one is due. Otherwise, delay is the time until the next trial.
+func (s *session) runDueTrial(ctx context.Context, idle bool) (tried bool, delay time.Duration, err error) {
+	delay, err = s.r.box.UntilSuspect(ctx)
+	if err != nil || delay > 0 {
+		return false, delay, err
+	}
+
+	tried, err = s.runTrial(ctx, idle)
+	return tried, delay, err
+}
+
 // runTrial sends the next record on probation, if any, and waits for the result. If idle is true, it also considers
 // requeued dead letters. No other record is in flight during a trial.
 func (s *session) runTrial(ctx context.Context, idle bool) (tried bool, err error) {
-	p := &s.r.probation
-	if time.Since(s.connectedAt) < min(2*p.connAge, maxTrialDelay) || !s.outOfBand.TryLock() {
+	tooEarly := time.Since(s.connectedAt) < min(2*s.r.probation.connAge, maxTrialDelay)
+	if tooEarly || !s.outOfBand.TryLock() {
 		return false, nil
 	}
 	defer s.outOfBand.Unlock()
+
 	it, err := s.r.box.Suspect(ctx, idle)
 	if it == nil || err != nil {
 		return false, err
 	}
+
 	s.r.health.waitingForAcks.Store(true)
-	defer func() { s.r.health.publisher.Beat(); s.r.health.waitingForAcks.Store(false) }()
+	defer func() {
+		s.r.health.publisher.Beat()
+		s.r.health.waitingForAcks.Store(false)
+	}()
+	return true, s.tryRecord(ctx, it)
+}
+
+// tryRecord waits for an idle connection, and sends the first probe and then the record. The caller holds outOfBand.
+func (s *session) tryRecord(ctx context.Context, it *outbox.Item) error {
+	p := &s.r.probation
+	id := recordID{it.Branch, it.LSN}
+
 	if !s.waitWhile(ctx, func() bool { return s.inFlightBytes.Load() > 0 }) {
-		return true, nil
+		return nil
 	}
 	order, err := s.awaitRetainedOrder(ctx, it)
 	if err != nil && ctx.Err() == nil {
-		return true, err
+		return err
 	}
-	if err != nil || p.ignored[recordID{it.Branch, it.LSN}] && !retry.Sleep(ctx, quotaPeriod) {
-		return true, nil
+	if err != nil || p.ignored[id] && !retry.Sleep(ctx, quotaPeriod) {
+		return nil
 	}
-	probe, err := s.probe(ctx)
-	if probe != nil && err == nil {
-		err = s.awaitPuback(ctx, probe, s.r.ackTimeout)
-	}
+
+	probe, err := s.sendTrialProbe(ctx)
 	if err != nil {
-		return true, err
+		return err
 	}
+	if probe != nil {
+		if err := s.awaitPuback(ctx, probe, s.r.ackTimeout); err != nil {
+			return err
+		}
+	}
+
 	if rewound, err := s.watch.Rewound(ctx); rewound || err != nil || ctx.Err() != nil {
-		return true, err
+		return err
 	}
+
 	expired := s.r.box.Expired(&it.Record)
 	superseded := !expired && order.Superseded()
 	if !expired && !superseded && !it.Withheld {
 		p.trial = &trial{Item: it, probed: probe != nil, connAge: time.Since(s.connectedAt)}
 		if err := s.sendIsolated(ctx, p.trial); err != nil {
-			return true, err
+			return err
 		}
-		p.trial, p.confirmed[it.Kind] = nil, true
+		p.trial = nil
+		p.kindAcked[it.Kind] = true
 	}
-	delete(p.ignored, recordID{it.Branch, it.LSN})
-	// Store the result even if the session is stopping, so that the record is not sent twice.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
-	defer cancel()
-	switch {
-	case it.Requeued && superseded:
-		err = s.r.box.RequeuedSuperseded(ctx, s.fence, it)
-	case it.Requeued:
-		err = s.r.box.Requeued(ctx, s.fence, it, expired)
-	default:
-		shipped := outbox.Shipped{Branch: it.Branch, LSN: it.LSN, Bytes: it.Bytes, Recorded: it.Recorded}
-		switch {
-		case expired:
-			shipped.Expired = []int64{it.LSN}
-		case superseded:
-			shipped.Superseded = []int64{it.LSN}
-		case it.Retain && !it.Withheld:
-			shipped.Retained = []outbox.Retained{{Topic: it.Topic, Position: order.Position}}
-		case it.Kind == record.Command && !it.Withheld:
-			shipped.Commands = []outbox.Awaited{{LSN: it.LSN, Receiver: it.ToNode}}
-		}
-		err = s.r.box.Ack(ctx, s.fence, []outbox.Shipped{shipped})
+
+	delete(p.ignored, id)
+	if err := s.ackTrial(ctx, it, order.Position, expired, superseded); err != nil {
+		return err
 	}
-	if err == nil {
-		s.acked.Store(true)
-		s.r.o.Birth.shipped()
-		s.r.metrics.countAcked(1)
-		s.r.metrics.lastAck.SetToCurrentTime()
-		if superseded {
-			s.r.metrics.superseded.Inc()
-		}
+
+	s.noteShipped(1)
+	if superseded {
+		s.r.metrics.superseded.Inc()
 	}
-	return true, err
+	return nil
 }
 
-// probe publishes the node's state, which the broker is known to accept. It returns a nil delivery if the state cannot be
+// ackTrial marks the record of a trial as shipped. It does so even if the session is stopping, so that the record is
+// not sent twice. position applies to a retained message; see outbox.RetainedOrder.
+func (s *session) ackTrial(ctx context.Context, it *outbox.Item, position int64, expired, superseded bool) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
+	defer cancel()
+
+	switch {
+	case it.Requeued && superseded:
+		return s.r.box.RequeuedSuperseded(ctx, s.fence, it)
+	case it.Requeued:
+		return s.r.box.Requeued(ctx, s.fence, it, expired)
+	}
+
+	shipped := outbox.Shipped{Branch: it.Branch, LSN: it.LSN, Bytes: it.Bytes, Recorded: it.Recorded}
+	switch {
+	case expired:
+		shipped.Expired = []int64{it.LSN}
+	case superseded:
+		shipped.Superseded = []int64{it.LSN}
+	case it.Retain && !it.Withheld:
+		shipped.Retained = []outbox.Retained{{Topic: it.Topic, Position: position}}
+	case it.Kind == record.Command && !it.Withheld:
+		shipped.Commands = []outbox.Awaited{{LSN: it.LSN, Receiver: it.ToNode}}
+	}
+	return s.r.box.Ack(ctx, s.fence, []outbox.Shipped{shipped})
+}
+
+// sendTrialProbe publishes the node's state, which the broker is known to accept. It returns a nil delivery if the state cannot be
 // published. A trial without probes never counts as a failed delivery.
-func (s *session) probe(ctx context.Context) (mqtt.Delivery, error) {
+func (s *session) sendTrialProbe(ctx context.Context) (mqtt.Delivery, error) {
 	if s.r.o.Birth == nil {
 		return nil, nil
 	}
-	return s.r.o.Birth.confirm(ctx, s.conn)
+	return s.r.o.Birth.repeatState(ctx, s.conn)
 }
 
 // sendIsolated publishes the trial's record and the second probe. It returns nil only if the broker acknowledges the record.
@@ -171,7 +206,7 @@ func (s *session) sendIsolated(ctx context.Context, t *trial) error {
 	messages := s.r.recordMessages(ctx, &t.Record, one.messages)
 	sent := s.publishRecord(&t.Record, messages)
 	s.r.metrics.published.Inc()
-	probe, err := s.probe(ctx)
+	probe, err := s.sendTrialProbe(ctx)
 	if err != nil {
 		return err
 	}
@@ -186,7 +221,9 @@ func (s *session) sendIsolated(ctx context.Context, t *trial) error {
 			return sent.Error()
 		case <-after:
 			err = probe.Error()
-			after, limit = nil, time.After(s.r.o.AckTimeout/4) // PUBACKs should arrive in order, but allow for a broker that reorders
+			after = nil
+			// PUBACKs should arrive in order, but allow for a broker that reorders them.
+			limit = time.After(s.r.o.AckTimeout / 4)
 		case <-limit:
 			err = fmt.Errorf("%w: no PUBACK for a record on probation", mqtt.ErrTimeout)
 			t.ignored = probe != nil && after == nil
@@ -205,10 +242,12 @@ func (s *session) sendIsolated(ctx context.Context, t *trial) error {
 // classifyFailure decides whether a lost connection counts against a record, and stores the result.
 func (r *Relay) classifyFailure(ctx context.Context, end sessionResult) error {
 	p := &r.probation
-	t, closed := p.trial, errors.Is(end.err, mqtt.ErrPeerClosed)
+	t := p.trial
+	closed := errors.Is(end.err, mqtt.ErrPeerClosed)
 	p.trial = nil
 	if t == nil {
-		if p.connAge = 0; closed {
+		p.connAge = 0
+		if closed {
 			p.connAge = end.age
 		}
 		return r.trackSuspect(ctx, end)
@@ -223,7 +262,7 @@ func (r *Relay) classifyFailure(ctx context.Context, end sessionResult) error {
 	case closed && t.probed && t.connAge > end.age-t.connAge:
 		o.Cause, o.Strike = causeCloses, true
 	}
-	if o.Strike && !p.confirmed[t.Kind] {
+	if o.Strike && !p.kindAcked[t.Kind] {
 		o.Strike = false
 		o.Cause += fmt.Sprintf(causeRefused, kindNames[t.Kind])
 		if r.throttle.Allow("refused record") {
@@ -256,7 +295,8 @@ func (r *Relay) trackSuspect(ctx context.Context, end sessionResult) error {
 	if p.failures == 0 || f.shipped.Branch != p.branch || f.shipped.LSN != p.lsn {
 		p.branch, p.lsn, p.failures = f.shipped.Branch, f.shipped.LSN, 0
 	}
-	if p.failures++; p.failures < failuresBeforeProbation {
+	p.failures++
+	if p.failures < failuresBeforeProbation {
 		return nil
 	}
 	p.failures = 0

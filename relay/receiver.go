@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -36,6 +37,16 @@ type ReceiverOptions struct {
 	// Birth is the Relay's Birth. The receiver does not connect until Birth has found that no other database has the
 	// node's name. If Birth is nil, the receiver accepts inputs regardless of other databases.
 	Birth *Birth
+}
+
+func (o ReceiverOptions) withDefaults() ReceiverOptions {
+	// KeepFor is long, because each reconnect makes the broker redeliver all unacknowledged messages.
+	o.KeepFor = cmp.Or(o.KeepFor, 10*time.Minute)
+	o.BackoffMin = cmp.Or(o.BackoffMin, 200*time.Millisecond)
+	o.BackoffMax = cmp.Or(o.BackoffMax, 30*time.Second)
+	o.Grace = cmp.Or(o.Grace, time.Second)
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	return o
 }
 
 // Receiver receives inputs from a broker. It acknowledges messages in order of arrival, each only after its input has been
@@ -79,50 +90,56 @@ type Receiver struct {
 // NewReceiver returns a receiver that subscribes to the topics of ingress and passes the inputs to receive. ingress must
 // have passed its Check method. The client ID in broker must differ from that of every publisher.
 func NewReceiver(box *outbox.Outbox, decoder *ingress.Ingress, broker mqtt.Options, receive Receive, o ReceiverOptions) *Receiver {
-	if o.KeepFor == 0 {
-		o.KeepFor = 10 * time.Minute // long, because each reconnect makes the broker redeliver all unacknowledged messages
-	}
-	if o.BackoffMin == 0 {
-		o.BackoffMin = 200 * time.Millisecond
-	}
-	if o.BackoffMax == 0 {
-		o.BackoffMax = 30 * time.Second
-	}
-	if o.Grace == 0 {
-		o.Grace = time.Second
-	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o = o.withDefaults()
+	log := o.Logger.With("component", "receiver")
 	v := &Receiver{
-		stored: newStoredSession(box, broker.Broker, o.Session),
-		box:    box, ingress: decoder, broker: broker, receive: receive, o: o, log: o.Logger.With("component", "receiver"),
-		sub: inboundSubscription(decoder, box.Node()),
-		connected: prometheus.NewGauge(prometheus.GaugeOpts{Name: "postrider_inbound_connected",
-			Help: "1 while the node is subscribed to its inputs at the broker, otherwise 0."}),
-		messages: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "postrider_inbound_messages_total",
-			Help: "Inputs received over MQTT, one per message and target agent, by outcome; unmatched counts dropped messages.",
-		}, []string{"outcome"}),
-		refusedReceipts: prometheus.NewCounter(prometheus.CounterOpts{Name: "postrider_inbound_refused_receipts_total",
-			Help: "Receipts refused because their topic names another writer, or is a legacy topic while those are turned off."}),
+		box:     box,
+		ingress: decoder,
+		broker:  broker,
+		receive: receive,
+		o:       o,
+		log:     log,
+		sub:     inboundSubscription(decoder, box.Node()),
+		stored:  newStoredSession(box, broker.Broker, o.Session),
+		access:  newTopicAccess(decoder.Topics, box.Node(), log),
 	}
-	if o.Birth != nil {
-		o.Birth.inbound = &broker
-	}
-	v.access = newTopicAccess(decoder.Topics, box.Node(), v.log)
-	for _, outcome := range []record.Outcome{record.Stored, record.Duplicate, record.Conflict, record.DeadInput} {
-		v.messages.WithLabelValues(string(outcome))
-	}
+
 	v.sub.BeforeConnect = func(ctx context.Context) error {
 		v.sub.Resume = false
 		return v.stored.connecting(ctx)
 	}
-	v.unmatched = v.messages.WithLabelValues("unmatched")
-	if o.Metrics != nil {
-		o.Metrics.MustRegister(v.connected, v.messages, v.refusedReceipts)
+	if o.Birth != nil {
+		o.Birth.inbound = &broker
 	}
+
+	v.initMetrics(o.Metrics)
 	return v
+}
+
+func (v *Receiver) initMetrics(reg prometheus.Registerer) {
+	v.connected = prometheus.NewGauge(prometheus.GaugeOpts{
+		Name: "postrider_inbound_connected",
+		Help: "1 while the node is subscribed to its inputs at the broker, otherwise 0.",
+	})
+	v.messages = prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "postrider_inbound_messages_total",
+		Help: "Inputs received over MQTT, one per message and target agent, by outcome; " +
+			"unmatched counts dropped messages.",
+	}, []string{"outcome"})
+	v.refusedReceipts = prometheus.NewCounter(prometheus.CounterOpts{
+		Name: "postrider_inbound_refused_receipts_total",
+		Help: "Receipts refused because their topic names another writer, " +
+			"or is a legacy topic while those are turned off.",
+	})
+
+	for _, outcome := range []record.Outcome{record.Stored, record.Duplicate, record.Conflict, record.DeadInput} {
+		v.messages.WithLabelValues(string(outcome))
+	}
+	v.unmatched = v.messages.WithLabelValues("unmatched")
+
+	if reg != nil {
+		reg.MustRegister(v.connected, v.messages, v.refusedReceipts)
+	}
 }
 
 // run runs one session at a time until ctx is done. After any error or panic, it reconnects with backoff.
@@ -189,7 +206,8 @@ func (v *Receiver) runSession(ctx context.Context, progress *bool) error {
 	connectedAt := time.Now()
 	defer func() { *progress = *progress || time.Since(connectedAt) > stableSessionAge }()
 	v.health.connected(conn.Refused)
-	if v.noteGranted(conn); v.sub.Resume {
+	v.noteGranted(conn)
+	if v.sub.Resume {
 		if err := v.recordSubscribed(ctx); err != nil {
 			return err
 		}
@@ -201,45 +219,44 @@ func (v *Receiver) runSession(ctx context.Context, progress *bool) error {
 
 	v.queuedSyncs.start()
 	v.announced.current.Clear()
+	return v.runLoops(ctx, conn, progress)
+}
+
+// runLoops runs the goroutines of one connection until one of them returns.
+func (v *Receiver) runLoops(ctx context.Context, conn *mqtt.Subscriber, progress *bool) error {
 	var g run.Group
-	{ // consumer
-		ctx, cancel := context.WithCancel(ctx)
-		g.Add(recovering(func() error { return v.consume(ctx, conn, progress) }), func(error) { cancel() })
-	}
-	{ // ends the session when another database takes over
-		ctx, cancel := context.WithCancel(ctx)
-		g.Add(func() error { return v.awaitRevocation(ctx) }, func(error) { cancel() })
-	}
-	{ // asks for the states of the nodes that have confirmed commands
-		ctx, cancel := context.WithCancel(ctx)
-		g.Add(recovering(func() error {
-			if err := v.askPeers(ctx, conn); err != nil && ctx.Err() == nil && v.throttle.Allow("peers") {
-				v.log.Warn("cannot ask other nodes whether they were restored", "err", err)
-			}
-			<-ctx.Done()
+	g.Add(actor(ctx, func(ctx context.Context) error { return v.consume(ctx, conn, progress) }))
+	g.Add(actor(ctx, v.awaitRevocation)) // ends the session when another database takes over
+
+	g.Add(actor(ctx, func(ctx context.Context) error {
+		if err := v.askPeers(ctx, conn); err != nil && ctx.Err() == nil && v.throttle.Allow("peers") {
+			v.log.Warn("cannot ask other nodes whether they were restored", "err", err)
+		}
+		<-ctx.Done()
+		return context.Cause(ctx)
+	}))
+
+	g.Add(actor(ctx, func(ctx context.Context) error {
+		v.access.probeLoop(ctx, conn)
+		return context.Cause(ctx)
+	}))
+
+	// Check the SUBACKs and remove stale filters. The replies queue behind messages, so consume must run meanwhile.
+	g.Add(actor(ctx, func(ctx context.Context) error {
+		select {
+		case <-conn.Subscribed():
+			v.warnAboutSubscriptions(conn.Refused())
+		case <-ctx.Done():
 			return context.Cause(ctx)
-		}), func(error) { cancel() })
-	}
-	{ // access probes
-		ctx, cancel := context.WithCancel(ctx)
-		g.Add(recovering(func() error { v.access.probeLoop(ctx, conn); return context.Cause(ctx) }), func(error) { cancel() })
-	}
-	{ // checks the SUBACKs and removes stale filters; the replies queue behind messages, so the consumer must run meanwhile
-		ctx, cancel := context.WithCancel(ctx)
-		g.Add(recovering(func() error {
-			select {
-			case <-conn.Subscribed():
-				v.warnAboutSubscriptions(conn.Refused())
-			case <-ctx.Done():
-				return context.Cause(ctx)
-			}
-			err := v.unsubscribe(ctx, conn)
-			if err == nil {
-				<-ctx.Done()
-			}
+		}
+
+		if err := v.unsubscribe(ctx, conn); err != nil {
 			return err
-		}), func(error) { cancel() })
-	}
+		}
+		<-ctx.Done()
+		return nil
+	}))
+
 	return g.Run()
 }
 

@@ -86,27 +86,35 @@ type controlMessage struct {
 	retained bool
 }
 
-func (b *inboundBatch) add(v *Receiver, m mqtt.Message) {
-	if topic, err := v.ingress.Topics.ParseReceived(m.Topic, m.Payload); err == nil {
-		switch {
-		case m.Truncated(): // becomes a dead letter if it is an input
-			topic.Kind = 0
-		case topic.Kind != record.AgentInboxTopic && record.IsAccessProbe(m.Payload):
-			v.receiveAccessProbe(topic, m.Payload)
-		case topic.Kind == record.SyncTopic:
-			v.queuedSyncs.add(topic, m.Payload, v.box.Node())
-			v.onSync(topic, m.Payload)
-		case topic.Kind == record.ReceiptsTopic, topic.Kind == record.NodeStateTopic:
-			v.peers.observe(topic, m.Payload)
-			b.control = append(b.control, controlMessage{topic, m.Payload, m.Retained})
-		default:
-			topic.Kind = 0
-		}
-		if topic.Kind != 0 {
-			b.acks = append(b.acks, m.Ack)
-			return
-		}
+// addControl handles a probe, a sync request, a receipt or a node's state. It returns false for any other message.
+func (b *inboundBatch) addControl(v *Receiver, m mqtt.Message) bool {
+	topic, err := v.ingress.Topics.ParseReceived(m.Topic, m.Payload)
+	if err != nil || m.Truncated() { // a truncated input becomes a dead letter
+		return false
 	}
+
+	switch {
+	case topic.Kind != record.AgentInboxTopic && record.IsAccessProbe(m.Payload):
+		v.receiveAccessProbe(topic, m.Payload)
+	case topic.Kind == record.SyncTopic:
+		v.queuedSyncs.add(topic, m.Payload, v.box.Node())
+		v.onSync(topic, m.Payload)
+	case topic.Kind == record.ReceiptsTopic, topic.Kind == record.NodeStateTopic:
+		v.peers.observe(topic, m.Payload)
+		b.control = append(b.control, controlMessage{topic, m.Payload, m.Retained})
+	default:
+		return false
+	}
+	return true
+}
+
+// add adds a message to the batch. Every message is acknowledged, even if it results in no input.
+func (b *inboundBatch) add(v *Receiver, m mqtt.Message) {
+	if b.addControl(v, m) {
+		b.acks = append(b.acks, m.Ack)
+		return
+	}
+
 	in := v.ingress.DecodePrefix(m.Topic, m.Payload, m.Size, m.Retained)
 	if len(in) == 0 {
 		v.dropUnmatched(m)
@@ -147,18 +155,11 @@ func (b *inboundBatch) fill(v *Receiver, c <-chan mqtt.Message) {
 // When ctx ends, the call in flight gets Grace to finish. An input that is committed but not acknowledged is redelivered,
 // and an input without an ID would then be stored twice.
 func (v *Receiver) commit(ctx context.Context, conn *mqtt.Subscriber, in []ingress.Inbound, next *inboundBatch) error {
-	commitCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	commitCtx, cancel := withGrace(ctx, v.o.Grace)
 	defer cancel()
-	defer context.AfterFunc(ctx, func() {
-		grace := time.NewTimer(v.o.Grace)
-		defer grace.Stop()
-		select {
-		case <-commitCtx.Done():
-		case <-grace.C:
-			cancel()
-		}
-	})()
-	start, from := time.Now(), commandSources(in)
+
+	start := time.Now()
+	from := commandSources(in)
 	for failures := 0; ; failures++ {
 		v.health.loop.Beat()
 		outcomes, err := v.receive(commitCtx, in)
@@ -167,7 +168,7 @@ func (v *Receiver) commit(ctx context.Context, conn *mqtt.Subscriber, in []ingre
 			for _, o := range outcomes {
 				v.messages.WithLabelValues(string(o)).Inc()
 			}
-			if err := v.sendReceipts(commitCtx, conn, from, outcomes); err != nil && v.throttle.Allow("say") {
+			if err := v.sendReceipts(commitCtx, conn, from, outcomes); err != nil && v.throttle.Allow("send receipts") {
 				v.log.Warn("receipts could not be sent; the senders will resend their commands", "err", err)
 			}
 			return nil
@@ -182,24 +183,54 @@ func (v *Receiver) commit(ctx context.Context, conn *mqtt.Subscriber, in []ingre
 		if v.throttle.Allow("store") {
 			v.log.Warn("inputs cannot be stored; will retry", "inputs", len(in), "err", err)
 		}
-		retryTimer := time.After(storeBackoff.Limit(failures))
-		for retryDue := false; !retryDue; {
-			more := conn.C()
-			if next.full() {
-				more = nil
-			}
-			select {
-			case <-retryTimer:
-				retryDue = true
-			case m := <-more:
-				next.add(v, m)
-				next.applyControl(ctx, v)
-			case <-conn.Lost():
-				return conn.Err()
-			case <-ctx.Done():
-				return context.Cause(ctx)
-			}
+		if err := v.awaitRetry(ctx, conn, next, storeBackoff.Limit(failures)); err != nil {
+			return err
 		}
+	}
+}
+
+// awaitRetry waits for delay, and meanwhile adds messages to next. It returns an error if the connection or ctx ends.
+func (v *Receiver) awaitRetry(
+	ctx context.Context, conn *mqtt.Subscriber, next *inboundBatch, delay time.Duration,
+) error {
+	due := time.After(delay)
+	for {
+		more := conn.C()
+		if next.full() {
+			more = nil
+		}
+
+		select {
+		case <-due:
+			return nil
+		case m := <-more:
+			next.add(v, m)
+			next.applyControl(ctx, v)
+		case <-conn.Lost():
+			return conn.Err()
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// withGrace returns a context that outlives parent by the grace period.
+func withGrace(parent context.Context, grace time.Duration) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(parent))
+	stop := context.AfterFunc(parent, func() {
+		timer := time.NewTimer(grace)
+		defer timer.Stop()
+
+		select {
+		case <-ctx.Done():
+		case <-timer.C:
+			cancel()
+		}
+	})
+
+	return ctx, func() {
+		stop()
+		cancel()
 	}
 }
 

@@ -12,7 +12,8 @@ import (
 
 // inboundSubscription returns the filters of a node's receiver.
 func inboundSubscription(in *ingress.Ingress, node string) mqtt.Subscription {
-	inbox, receipts := in.Topics.NodeInboxFilter("", in.Node), in.Topics.Receipts(node)
+	inbox := in.Topics.NodeInboxFilter("", in.Node)
+	receipts := in.Topics.Receipts(node)
 	sub := mqtt.Subscription{
 		Filters:     in.Filters(),
 		QoS0Filters: append(in.Topics.Accepted(receipts), in.Topics.SyncFilter(""), in.Topics.NodeStateFilter()),
@@ -32,21 +33,31 @@ func (v *Receiver) loadFilters(ctx context.Context) error {
 		return err
 	}
 	stale, granted, err := v.stored.subscribing(ctx, known, v.sub.Filters)
+	if err != nil {
+		return err
+	}
+
 	inboxes := v.ingress.Topics.Accepted(v.ingress.Topics.NodeInboxFilter("", v.ingress.Node))
-	if others := without(v.sub.Filters, inboxes); err == nil && !granted && len(others) > 0 {
-		if _, granted, err = v.stored.subscribing(ctx, known, others); granted {
+	if others := without(v.sub.Filters, inboxes); !granted && len(others) > 0 {
+		_, granted, err = v.stored.subscribing(ctx, known, others)
+		if granted {
 			v.sub.Added = inboxes
 		}
+		if err != nil {
+			return err
+		}
 	}
-	if err == nil {
-		v.staleFilters, v.filtersLoaded, v.sub.Resume = stale, true, granted
-	}
-	return err
+
+	v.staleFilters = stale
+	v.filtersLoaded = true
+	v.sub.Resume = granted
+	return nil
 }
 
 // noteGranted updates the subscription for the next connection. An inbox filter that the broker refused is tried again.
 func (v *Receiver) noteGranted(conn *mqtt.Subscriber) {
-	if v.sub.Resume = conn.Confirmed(); v.sub.Resume {
+	v.sub.Resume = conn.Confirmed()
+	if v.sub.Resume {
 		v.sub.Added = conn.Waived()
 	}
 }

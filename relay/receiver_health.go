@@ -64,10 +64,15 @@ func (c *receiverHealth) committed(err error) {
 func (c *receiverHealth) ended(err error, progress bool, delay time.Duration) {
 	c.update(func() {
 		now := time.Now()
-		if c.lastErr == nil && c.commitErr == nil || progress || c.subscribed && !errors.Is(err, errStore) {
+		firstFailure := c.lastErr == nil && c.commitErr == nil
+		wasWorking := progress || c.subscribed && !errors.Is(err, errStore)
+		if firstFailure || wasWorking {
 			c.since = now
 		}
-		c.subscribed, c.commitErr, c.lastErr, c.retryAt = false, nil, err, now.Add(delay)
+		c.subscribed = false
+		c.commitErr = nil
+		c.lastErr = err
+		c.retryAt = now.Add(delay)
 	})
 }
 

@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"sync/atomic"
@@ -57,6 +58,19 @@ type Options struct {
 	Birth *Birth
 }
 
+func (o Options) withDefaults() Options {
+	o.Window = cmp.Or(o.Window, outbox.Window)
+	o.AckBatch = cmp.Or(o.AckBatch, outbox.Window)
+	o.Poll = cmp.Or(o.Poll, 200*time.Millisecond)
+	o.BackoffMin = cmp.Or(o.BackoffMin, 200*time.Millisecond)
+	o.BackoffMax = cmp.Or(o.BackoffMax, 30*time.Second)
+	o.AckTimeout = cmp.Or(o.AckTimeout, 3*time.Second)
+	o.Grace = cmp.Or(o.Grace, time.Second)
+	o.ReceiptTimeout = cmp.Or(o.ReceiptTimeout, 24*time.Hour)
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	return o
+}
+
 // Relay publishes the outbox of one database to a broker.
 type Relay struct {
 	box           *outbox.Outbox
@@ -75,45 +89,19 @@ type Relay struct {
 	forward       forwardState
 	health        relayHealth
 
-	syncRequests    *syncQueue  // requests from folds that await a reply
-	cutDuringResend atomic.Bool // the last connection ended during a reply to a fold or a command retry
-	resendPause     cooldown    // see pauseResendsAfterCut
-	headsPause      cooldown    // no heads are sent after the broker rejected some
-	announcePause   cooldown    // the same for heads that no fold requested
-	headsSent       sentHeads
-	isolateCommands cooldown // commands are retried one at a time after the broker rejected a burst
+	syncRequests     *syncQueue  // requests from folds that await a reply
+	lostDuringResend atomic.Bool // the last connection ended during a reply to a fold or a command retry
+	resendPause      cooldown    // see pauseResendsAfterDisconnect
+	headsPause       cooldown    // no heads are sent after the broker rejected some
+	announcePause    cooldown    // the same for heads that no fold requested
+	headsSent        sentHeads
+	isolateCommands  cooldown // commands are retried one at a time after the broker rejected a burst
 }
 
 // New returns a relay that publishes the records in box. The relay calls dial once per session to connect to the broker.
 // New does no I/O; call Run to start the relay.
 func New(box *outbox.Outbox, topics record.Topics, dial func(context.Context) (Conn, error), o Options) *Relay {
-	if o.Window == 0 {
-		o.Window = outbox.Window
-	}
-	if o.AckBatch == 0 {
-		o.AckBatch = outbox.Window
-	}
-	if o.Poll == 0 {
-		o.Poll = 200 * time.Millisecond
-	}
-	if o.BackoffMin == 0 {
-		o.BackoffMin = 200 * time.Millisecond
-	}
-	if o.BackoffMax == 0 {
-		o.BackoffMax = 30 * time.Second
-	}
-	if o.AckTimeout == 0 {
-		o.AckTimeout = 3 * time.Second
-	}
-	if o.Grace == 0 {
-		o.Grace = time.Second
-	}
-	if o.ReceiptTimeout == 0 {
-		o.ReceiptTimeout = 24 * time.Hour
-	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o = o.withDefaults()
 	r := &Relay{box: box, topics: topics, o: o, log: o.Logger.With("component", "relay"),
 		metrics: newMetrics(o.Metrics), wake: make(chan struct{}, 1), ackTimeout: o.AckTimeout, unacked: map[int64]int64{},
 		forward: forwardState{wake: make(chan struct{}, 1)}, syncRequests: newSyncQueue()}

@@ -47,10 +47,12 @@ func (r *Relay) startAnnouncingHeads(ctx context.Context) error {
 		return nil
 	}
 	stored, err := r.box.Standing(ctx)
-	if err == nil {
-		r.headsSent.announced = &control.Cursor{Node: r.box.Node(), Epoch: stored.Epoch, Seq: stored.ShipSeq, DB: stored.DB}
+	if err != nil {
+		return err
 	}
-	return err
+
+	r.headsSent.announced = &control.Cursor{Node: r.box.Node(), Epoch: stored.Epoch, Seq: stored.ShipSeq, DB: stored.DB}
+	return nil
 }
 
 // announceHeadsLoop runs until ctx ends. Its errors do not end the session.

@@ -62,7 +62,7 @@ func (s *session) syncLoop(ctx context.Context) error {
 		}
 		w = replySender{s: s}
 		if s.conn.Err() != nil {
-			s.r.cutDuringResend.Store(true)
+			s.r.lostDuringResend.Store(true)
 		}
 		s.r.warnReplyFailed(err)
 	}
@@ -82,7 +82,10 @@ func (w *replySender) turn(ctx context.Context) error {
 	s.outOfBand.Lock()
 	defer s.outOfBand.Unlock()
 	defer s.burstAt.Store(nil)
-	for began, sent := time.Now(), 0; ; {
+
+	began := time.Now()
+	sent := 0 // payload bytes
+	for {
 		open := ctx.Err() == nil && s.conn.Err() == nil && time.Since(began) < maxTurn
 		var wake <-chan struct{}
 		switch {
@@ -94,7 +97,8 @@ func (w *replySender) turn(ctx context.Context) error {
 			continue
 		default:
 			size := len(w.unsent[0].messages[w.next].payload)
-			if yield := sent > 0 && sent+size > burstBytes && s.inFlightBytes.Load() > 0; !yield && w.hasRoom(size) {
+			yield := sent > 0 && sent+size > burstBytes && s.inFlightBytes.Load() > 0
+			if !yield && w.hasRoom(size) {
 				w.publish()
 				sent += size
 				continue
@@ -134,12 +138,19 @@ func (w *replySender) read(ctx context.Context) {
 	}
 }
 
+// hasRoom reports whether the next message, of the given size, may be published before another PUBACK arrives.
 func (w *replySender) hasRoom(size int) bool {
-	return len(w.inFlight) == 0 || w.bytes+size <= burstBytes && !w.unsent[0].request.isolated && !w.inFlight[0].reply.request.isolated
+	if len(w.inFlight) == 0 {
+		return true
+	}
+
+	isolated := w.unsent[0].request.isolated || w.inFlight[0].reply.request.isolated
+	return !isolated && w.bytes+size <= burstBytes
 }
 
 func (w *replySender) publish() {
-	p, now := w.unsent[0], time.Now()
+	p := w.unsent[0]
+	now := time.Now()
 	m := p.messages[w.next]
 	if w.next == len(p.messages)-1 && len(p.request.Ranges) > 0 {
 		w.s.r.syncRequests.cancel(p.request)
@@ -147,16 +158,20 @@ func (w *replySender) publish() {
 	if len(w.inFlight) == 0 {
 		w.s.burstAt.Store(&now)
 	}
-	w.inFlight = append(w.inFlight, sentReply{p, w.next, w.s.conn.Publish(m.topic, false, m.payload), now})
+	delivery := w.s.conn.Publish(m.topic, false, m.payload)
+	w.inFlight = append(w.inFlight, sentReply{reply: p, index: w.next, delivery: delivery, at: now})
 	w.bytes += len(m.payload)
-	if w.next++; w.next == len(p.messages) {
-		w.unsent, w.next = slices.Delete(w.unsent, 0, 1), 0
+	w.next++
+	if w.next == len(p.messages) {
+		w.unsent = slices.Delete(w.unsent, 0, 1)
+		w.next = 0
 	}
 }
 
 // awaitOldest waits for the PUBACK of the oldest message in flight. It returns early if wake receives a value.
 func (w *replySender) awaitOldest(ctx context.Context, wake <-chan struct{}) error {
-	s, oldest := w.s, w.inFlight[0]
+	s := w.s
+	oldest := w.inFlight[0]
 	timeout := s.r.ackTimeout + time.Duration((s.inFlightBytes.Load()+int64(w.bytes))/minLinkRate)*time.Second
 	if wake != nil {
 		select {
@@ -171,7 +186,8 @@ func (w *replySender) awaitOldest(ctx context.Context, wake <-chan struct{}) err
 	}
 	p := oldest.reply
 	w.bytes -= len(p.messages[oldest.index].payload)
-	w.inFlight[0], w.inFlight = sentReply{}, w.inFlight[1:]
+	w.inFlight[0] = sentReply{}
+	w.inFlight = w.inFlight[1:]
 	if len(w.inFlight) > 0 {
 		s.burstAt.Store(new(w.inFlight[0].at))
 	} else {
@@ -194,7 +210,8 @@ func (w *replySender) isolate() {
 	}
 	firsts := slices.CompactFunc(w.inFlight, func(a, b sentReply) bool { return a.reply == b.reply })
 	for _, m := range slices.Backward(firsts) {
-		q, lsn := *m.reply.request, m.reply.lsns[m.index]
+		q := *m.reply.request
+		lsn := m.reply.lsns[m.index]
 		switch {
 		case q.unrequested: // there may be no fold, and an ACL that forbids heads
 			r.announcePause.start(rejectedHeadsPause)
@@ -207,7 +224,8 @@ func (w *replySender) isolate() {
 		case q.isolated:
 			q.skipLSN = lsn
 		}
-		q.isolated, q.Ranges[0].From = true, max(q.Ranges[0].From, lsn)
+		q.isolated = true
+		q.Ranges[0].From = max(q.Ranges[0].From, lsn)
 		r.enqueueSync(q)
 	}
 }

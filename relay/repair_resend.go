@@ -61,7 +61,8 @@ type reply struct {
 
 func (p *reply) add(lsn int64, messages ...message) {
 	for _, m := range messages {
-		p.messages, p.lsns = append(p.messages, m), append(p.lsns, lsn)
+		p.messages = append(p.messages, m)
+		p.lsns = append(p.lsns, lsn)
 	}
 }
 
@@ -98,18 +99,20 @@ func (r *Relay) readHeads(ctx context.Context, q *syncRequest) (*reply, error) {
 	if h == nil || err != nil {
 		return p, err
 	}
-	if h.After == 0 && !q.Paged { // a new fold of an earlier version, which cannot ask for the node's state
+	if h.After == 0 && !q.Paged { // a new 0.1.0 fold, which cannot ask for the node's state
 		r.o.Birth.repeatParts()
 	}
 	end := control.Cursor{Node: h.Node, Epoch: h.Epoch, Seq: h.Seq, DB: h.DB}
-	if h.More = more && q.Paged; more && !q.Paged {
+	h.More = more && q.Paged
+	if more && !q.Paged {
 		p.rest = new(*q)
 		p.rest.After = []control.Cursor{end}
 	}
-	if h.Partial = more; more {
+	h.Partial = more
+	if more {
 		end = control.Cursor{}
 	}
-	if q.Topics != "" { // current folds ignore the reply to an earlier fold, so these heads must still be announced
+	if q.Topics != "" { // later folds ignore the reply to a 0.1.0 fold, so these heads must still be announced
 		r.headsSent.set(q.tenant, q.part, end)
 	}
 	for _, part := range h.Split() {
@@ -120,7 +123,8 @@ func (r *Relay) readHeads(ctx context.Context, q *syncRequest) (*reply, error) {
 
 // readRange reads the events of a range, until they fill about one burst.
 func (r *Relay) readRange(ctx context.Context, q *syncRequest) (*reply, error) {
-	p, g := &reply{request: q}, q.Ranges[0]
+	p := &reply{request: q}
+	g := q.Ranges[0]
 	topic := r.topics.Resend(q.tenant, q.Fold, g.Node, g.Run)
 	for batches := 0; batches < 16 && burstLen(p.messages) == len(p.messages); batches++ {
 		a, err := r.box.Answer(ctx, q.tenant, g)
@@ -132,12 +136,13 @@ func (r *Relay) readRange(ctx context.Context, q *syncRequest) (*reply, error) {
 		}
 		for i := range a.Events {
 			if e := &a.Events[i]; e.LSN != q.skipLSN {
-				p.add(e.LSN, message{topic, e.AppendCloudEvent(make([]byte, 0, len(e.Data)+768))})
+				p.add(e.LSN, message{topic, e.AppendCloudEvent(make([]byte, 0, len(e.Data)+envelopeBytes))})
 			}
 		}
 		if a.Upto >= g.To {
 			if a.Complete {
-				p.add(0, message{topic, (&control.Answered{Branch: g.Branch, From: q.Ranges[0].From, To: g.To}).Append(nil)})
+				answered := control.Answered{Branch: g.Branch, From: q.Ranges[0].From, To: g.To}
+				p.add(0, message{topic, answered.Append(nil)})
 			}
 			return p, nil
 		}

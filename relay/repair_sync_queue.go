@@ -8,7 +8,7 @@ import (
 )
 
 // maxQueuedSyncs limits the memory of the queue. A fold has at most a few hundred ranges outstanding, and one heads request
-// for each tenant and partition. Folds of earlier versions request all missing ranges at once.
+// for each tenant and partition. Folds of version 0.1.0 request all missing ranges at once.
 const maxQueuedSyncs = 1 << 16
 
 // syncRequest is a fold's request to this node about one partition: for one range, or for heads if Ranges is empty.
@@ -71,7 +71,8 @@ func (s *syncQueue) push(q syncRequest) bool {
 	if s.queued == nil {
 		s.queued = map[syncKey]*syncRequest{}
 	}
-	s.order, s.queued[key] = append(s.order, &q), &q
+	s.order = append(s.order, &q)
+	s.queued[key] = &q
 	select {
 	case s.added <- struct{}{}:
 	default:
@@ -97,7 +98,8 @@ func (s *syncQueue) pop() *syncRequest {
 		return nil
 	}
 	q := s.order[0]
-	s.order[0], s.order = nil, s.order[1:]
+	s.order[0] = nil
+	s.order = s.order[1:]
 	delete(s.queued, q.key())
 	if len(s.order) == 0 {
 		s.order, s.queued = nil, nil // release the memory of a long queue

@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -60,15 +61,16 @@ type session struct {
 func (r *Relay) runSession(ctx context.Context) (end sessionResult) {
 	// The lease's commit is a durability barrier: after it, every record that Drain can return is on disk.
 	fence, err := r.box.Lease(ctx, processID())
-	if err == nil {
-		err = r.box.SetReceiptTimeout(ctx, fence, r.o.ReceiptTimeout)
-	}
-	if err == nil {
-		err = r.startAnnouncingHeads(ctx)
-	}
 	if err != nil {
 		return sessionResult{err: err}
 	}
+	if err := r.box.SetReceiptTimeout(ctx, fence, r.o.ReceiptTimeout); err != nil {
+		return sessionResult{err: err}
+	}
+	if err := r.startAnnouncingHeads(ctx); err != nil {
+		return sessionResult{err: err}
+	}
+
 	r.health.supervisor.Suspend()
 	conn, err := r.dial(ctx) // with a Birth, this is Birth.connect
 	r.health.supervisor.Beat()
@@ -96,77 +98,110 @@ func (r *Relay) runSession(ctx context.Context) (end sessionResult) {
 		return sessionResult{err: err, fence: fence}
 	}
 	r.log.Info("connected", "fence", fence)
-	s := &session{r: r, conn: conn, fence: fence, connectedAt: time.Now(), watch: watch,
-		slots: make(chan struct{}, r.o.Window), inFlight: make(chan inFlightRecord, r.o.Window),
-		windowFreed: make(chan struct{}, 1), outOfBand: make(channelLock, 1),
-		lastPublished: map[int64]int64{}, unacked: map[int64]int64{}, committed: map[int64]int64{}, retained: map[string]int64{}}
-	s.windowBytes.Store(initialWindowBytes)
-	if r.probation.failures > 0 {
-		s.windowBytes.Store(1) // start with one record: the fewer are in flight, the sooner a poison record is identified
-	}
-	r.pauseResendsAfterCut()
+
+	s := r.newSession(conn, fence, watch)
+	r.pauseResendsAfterDisconnect()
 	r.health.connected(s)
 	return s.run(ctx)
 }
 
+func (r *Relay) newSession(conn Conn, fence int64, watch *outbox.Watch) *session {
+	s := &session{
+		r:             r,
+		conn:          conn,
+		fence:         fence,
+		connectedAt:   time.Now(),
+		watch:         watch,
+		slots:         make(chan struct{}, r.o.Window),
+		inFlight:      make(chan inFlightRecord, r.o.Window),
+		windowFreed:   make(chan struct{}, 1),
+		outOfBand:     make(channelLock, 1),
+		lastPublished: map[int64]int64{},
+		unacked:       map[int64]int64{},
+		committed:     map[int64]int64{},
+		retained:      map[string]int64{},
+	}
+
+	s.windowBytes.Store(initialWindowBytes)
+	if r.probation.failures > 0 {
+		// Start with one record: the fewer are in flight, the sooner a poison record is identified.
+		s.windowBytes.Store(1)
+	}
+	return s
+}
+
 // run runs the session's loops until one of them returns, the connection is lost or ctx is done.
 func (s *session) run(ctx context.Context) sessionResult {
-	end := sessionResult{fence: s.fence, connected: true}
 	var g run.Group
-	{ // publisher
-		publishing, cancel := context.WithCancel(ctx)
-		g.Add(recovering(func() error { defer close(s.inFlight); return s.publishLoop(publishing) }), func(error) { cancel() })
-	}
-	{ // acknowledgements: continues for the grace period while records are in flight
-		stop := make(chan struct{})
-		g.Add(recovering(func() error { return s.ackLoop(context.WithoutCancel(ctx), stop) }), func(error) { close(stop) })
-	}
-	{ // connection watcher
-		watching, cancel := context.WithCancel(ctx)
-		g.Add(recovering(func() error {
-			select {
-			case <-watching.Done():
-				return nil
-			case <-s.conn.Lost():
-			}
-			err := s.conn.Err()
-			switch {
-			case err == nil:
-				return errLost
-			case errors.Is(err, mqtt.ErrClosed): // another actor closed the connection and will return the real cause
-				<-watching.Done()
-				return nil
-			}
-			return err
-		}), func(error) { cancel() })
-	}
-	if s.r.o.Forward != nil { // forwarder
-		forwarding, cancel := context.WithCancel(ctx)
-		g.Add(recovering(func() error { return s.forwardLoop(forwarding) }), func(error) { cancel() })
+	g.Add(actor(ctx, func(ctx context.Context) error {
+		defer close(s.inFlight)
+		return s.publishLoop(ctx)
+	}))
+
+	// ackLoop outlives ctx, because the records in flight get a grace period.
+	stop := make(chan struct{})
+	g.Add(
+		recovering(func() error { return s.ackLoop(context.WithoutCancel(ctx), stop) }),
+		func(error) { close(stop) },
+	)
+
+	g.Add(actor(ctx, s.watchConnection))
+	if s.r.o.Forward != nil {
+		g.Add(actor(ctx, s.forwardLoop))
 	}
 	if s.r.o.Receiver != nil { // sync requests and receipts arrive through the receiver
-		syncing, cancel := context.WithCancel(ctx)
-		g.Add(recovering(func() error { return s.syncLoop(syncing) }), func(error) { cancel() })
-		announcing, stop := context.WithCancel(ctx)
-		g.Add(recovering(func() error { return s.r.announceHeadsLoop(announcing) }), func(error) { stop() })
-		retrying, end := context.WithCancel(ctx)
-		g.Add(recovering(func() error { return s.retryCommandsLoop(retrying) }), func(error) { end() })
+		g.Add(actor(ctx, s.syncLoop))
+		g.Add(actor(ctx, s.r.announceHeadsLoop))
+		g.Add(actor(ctx, s.retryCommandsLoop))
 	}
-	if s.r.o.Birth != nil { // state announcements
-		announcing, cancel := context.WithCancel(ctx)
-		g.Add(recovering(func() error { return s.r.o.Birth.run(announcing, s.conn) }), func(error) { cancel() })
+	if s.r.o.Birth != nil {
+		g.Add(actor(ctx, func(ctx context.Context) error { return s.r.o.Birth.run(ctx, s.conn) }))
 	}
-	end.err = g.Run()
-	end.age = time.Since(s.connectedAt)
-	if end.err == nil {
-		if end.err = context.Cause(ctx); end.err == nil {
-			end.err = errEnded
-		}
+
+	err := g.Run()
+	return s.finish(cmp.Or(err, context.Cause(ctx), errEnded))
+}
+
+// actor adapts a loop that runs until its context ends to run.Group. A panic in the loop becomes its error.
+func actor(ctx context.Context, loop func(context.Context) error) (execute func() error, interrupt func(error)) {
+	ctx, cancel := context.WithCancel(ctx)
+	return recovering(func() error { return loop(ctx) }), func(error) { cancel() }
+}
+
+// watchConnection returns the reason why the connection was lost, or nil when ctx ends.
+func (s *session) watchConnection(ctx context.Context) error {
+	select {
+	case <-ctx.Done():
+		return nil
+	case <-s.conn.Lost():
 	}
-	if errors.Is(end.err, mqtt.ErrTimeout) && s.r.server != nil { // a server without a quorum may answer pings but send no PUBACK
-		end.err = s.r.server.AvoidServer(end.err)
+
+	err := s.conn.Err()
+	switch {
+	case err == nil:
+		return errLost
+	case errors.Is(err, mqtt.ErrClosed): // another actor closed the connection and will return the real cause
+		<-ctx.Done()
+		return nil
 	}
-	end.progress = s.acked.Load()
+	return err
+}
+
+// finish returns the result of a session whose loops have returned, and passes its unacknowledged records to the relay.
+func (s *session) finish(err error) sessionResult {
+	end := sessionResult{
+		err:       err,
+		fence:     s.fence,
+		connected: true,
+		progress:  s.acked.Load(),
+		age:       time.Since(s.connectedAt),
+	}
+
+	// A server without a quorum may answer pings but send no PUBACK.
+	if errors.Is(err, mqtt.ErrTimeout) && s.r.server != nil {
+		end.err = s.r.server.AvoidServer(err)
+	}
+
 	for f := range s.inFlight { // closed by the publisher
 		s.markUnacked(f)
 	}

@@ -47,7 +47,11 @@ func (r *Relay) Run(ctx context.Context) error {
 		}
 		start := time.Now()
 		if lock != nil {
-			if err := recovering(func() error { end = r.runSession(ctx); return nil })(); err != nil {
+			err := recovering(func() error {
+				end = r.runSession(ctx)
+				return nil
+			})()
+			if err != nil {
 				end.err = err
 			}
 		}
@@ -60,50 +64,76 @@ func (r *Relay) Run(ctx context.Context) error {
 		if end.progress || end.connected && time.Since(start) > stableSessionAge {
 			failures = 0
 		}
-		reason, limit := restartReason(end.err), r.o.BackoffMax
-		if reason == "locked" { // polling the lock is cheap, and records are waiting if its holder has died
-			limit = min(limit, maxLockRetryDelay)
-		}
-		if reason == "name_in_use" { // the other database may go offline at any time
-			limit = min(limit, nameInUseInterval)
-		}
-		delay := retry.Backoff{Min: r.o.BackoffMin, Max: limit}.Delay(failures)
-		r.health.ended(end, reason == "other" || reason == "panic", delay)
-		switch {
-		case end.progress:
-			r.ackTimeout = r.o.AckTimeout
-		case reason == "timeout":
-			// On a slow link, a single large record may take longer than the current timeout.
-			r.ackTimeout = min(2*r.ackTimeout, 2*time.Minute)
-		}
-		r.metrics.restarts.WithLabelValues(reason).Inc()
-		log := r.log.With("reason", reason, "err", end.err, "next_in", delay.Round(time.Millisecond))
-		switch {
-		case !r.throttle.Allow(reason):
-		case reason == "locked":
-			r.log.Info("another relay holds the lock on this database; waiting", "err", end.err)
-		case reason == "copy", reason == "name_in_use":
-			log.Error("shipping is blocked; steps continue")
-		case end.connected:
-			log.Warn("session ended; records wait in the outbox", "first_in_flight", end.firstUnacked.String())
-		default:
-			log.Warn("cannot start a session with the broker; records wait in the outbox")
-		}
-		if r.health.countShortSession(end, r.probation.trial != nil) && r.throttle.Allow("cuts") {
-			r.log.Warn(flappingMessage)
-		}
-		if end.fence != 0 {
-			err := r.box.Failed(ctx, end.fence, end.unackedBranches, truncate(end.err.Error()), time.Now().Add(delay))
-			if err == nil && end.connected {
-				err = r.classifyFailure(ctx, end)
-			}
-			if err != nil && ctx.Err() == nil && r.throttle.Allow("record failure") {
-				r.log.Warn("session failure could not be recorded", "err", err)
-			}
+
+		delay := r.prepareRestart(end, failures)
+		err := r.storeFailure(ctx, end, delay)
+		if err != nil && ctx.Err() == nil && r.throttle.Allow("record failure") {
+			r.log.Warn("session failure could not be recorded", "err", err)
 		}
 		retry.Sleep(ctx, delay)
 	}
 	return nil
+}
+
+// prepareRestart reports the end of a session, adapts the PUBACK timeout, and returns the delay until the next session.
+func (r *Relay) prepareRestart(end sessionResult, failures int) time.Duration {
+	reason := restartReason(end.err)
+	limit := r.o.BackoffMax
+	switch reason {
+	case "locked": // polling the lock is cheap, and records are waiting if its holder has died
+		limit = min(limit, maxLockRetryDelay)
+	case "name_in_use": // the other database may go offline at any time
+		limit = min(limit, nameInUseInterval)
+	}
+	delay := retry.Backoff{Min: r.o.BackoffMin, Max: limit}.Delay(failures)
+
+	switch {
+	case end.progress:
+		r.ackTimeout = r.o.AckTimeout
+	case reason == "timeout":
+		// On a slow link, a single large record may take longer than the current timeout.
+		r.ackTimeout = min(2*r.ackTimeout, 2*time.Minute)
+	}
+
+	r.reportRestart(end, reason, delay)
+	return delay
+}
+
+// reportRestart records the end of a session in the health state, the metrics and the log.
+func (r *Relay) reportRestart(end sessionResult, reason string, delay time.Duration) {
+	localFault := reason == "other" || reason == "panic"
+	r.health.ended(end, localFault, delay)
+	r.metrics.restarts.WithLabelValues(reason).Inc()
+
+	log := r.log.With("reason", reason, "err", end.err, "next_in", delay.Round(time.Millisecond))
+	switch {
+	case !r.throttle.Allow(reason):
+	case reason == "locked":
+		r.log.Info("another relay holds the lock on this database; waiting", "err", end.err)
+	case reason == "copy", reason == "name_in_use":
+		log.Error("shipping is blocked; steps continue")
+	case end.connected:
+		log.Warn("session ended; records wait in the outbox", "first_in_flight", end.firstUnacked.String())
+	default:
+		log.Warn("cannot start a session with the broker; records wait in the outbox")
+	}
+
+	if r.health.countShortSession(end, r.probation.trial != nil) && r.throttle.Allow("flapping") {
+		r.log.Warn(flappingMessage)
+	}
+}
+
+// storeFailure writes a session's error and the time of the retry to the outbox, if the session had a lease.
+func (r *Relay) storeFailure(ctx context.Context, end sessionResult, delay time.Duration) error {
+	if end.fence == 0 {
+		return nil
+	}
+
+	err := r.box.Failed(ctx, end.fence, end.unackedBranches, truncate(end.err.Error()), time.Now().Add(delay))
+	if err != nil || !end.connected {
+		return err
+	}
+	return r.classifyFailure(ctx, end)
 }
 
 // startReceiver runs the receiver until ctx is done or stop is called. stop waits for the receiver to exit.

@@ -22,11 +22,11 @@ import (
 // a command is for a node of unknown version.
 
 const (
-	accessProbeWait = 500 * time.Millisecond  // initial wait for a probe; it doubles while no probe returns
-	accessRecheck   = time.Minute             // how often a denied named topic is probed again
-	accessPatience  = 1500 * time.Millisecond // how long messages wait for a verdict before they are sent on both topics
-	maxAccessCuts   = 2                       // consecutive disconnects during a probe that count as a denial
-	accessCutPause  = 10 * time.Minute        // how long a topic is not probed after such a denial
+	accessProbeWait     = 500 * time.Millisecond  // initial wait for a probe; it doubles while no probe returns
+	accessRecheck       = time.Minute             // how often a denied named topic is probed again
+	accessTimeout       = 1500 * time.Millisecond // how long messages wait for a decision before they are sent on both topics
+	maxProbeDisconnects = 2                       // consecutive disconnects during a probe that count as a denial
+	deniedProbePause    = 10 * time.Minute        // how long a topic is not probed after such a denial
 )
 
 // topicForm selects the named or the legacy topics.
@@ -54,21 +54,22 @@ func formOf(topic record.Topic) topicForm {
 	return namedForm
 }
 
-type verdict int
+// decision says whether the broker's ACL allows a form of topic.
+type decision int
 
 const (
-	undecided verdict = iota
+	undecided decision = iota
 	allowed
 	denied
 )
 
 // formAccess is what the probes have shown about one form.
 type formAccess struct {
-	verdict  verdict
-	askedAt  time.Time // when a message first waited for the verdict; zero if none has
-	returned int       // probes that have come back
-	cuts     int       // consecutive disconnects during a probe
-	pause    cooldown
+	decision    decision
+	askedAt     time.Time // when a message first waited for the decision; zero if none has
+	returned    int       // probes that have come back
+	disconnects int       // consecutive disconnects during a probe
+	pause       cooldown
 }
 
 // topicAccess finds out which forms of topic the broker allows for this node.
@@ -114,30 +115,32 @@ func (a *topicAccess) await(ctx context.Context, limit <-chan time.Time, ok func
 	}
 }
 
-// verdict returns the verdict on a form. While there is none, callers wait until accessPatience after the first of them.
-func (a *topicAccess) verdict(ctx context.Context, form topicForm) (v verdict) {
+// decision returns the decision on a form. While there is none, callers wait until accessTimeout after the first of them.
+func (a *topicAccess) decision(ctx context.Context, form topicForm) (d decision) {
 	f := &a.forms[form]
 	var askedAt time.Time
 	a.update(func() {
-		if v = f.verdict; v == undecided && f.askedAt.IsZero() {
+		d = f.decision
+		if d == undecided && f.askedAt.IsZero() {
 			f.askedAt = time.Now()
 		}
 		askedAt = f.askedAt
 	})
-	if v == undecided {
-		a.await(ctx, time.After(accessPatience-time.Since(askedAt)), func() bool { v = f.verdict; return v != undecided })
+	if d == undecided {
+		a.await(ctx, time.After(accessTimeout-time.Since(askedAt)), func() bool { d = f.decision; return d != undecided })
 	}
-	return v
+	return d
 }
 
-// decide records a verdict. The caller holds the lock.
-func (a *topicAccess) decide(form topicForm, v verdict) {
+// decide records a decision. The caller holds the lock.
+func (a *topicAccess) decide(form topicForm, d decision) {
 	f := &a.forms[form]
-	if form == namedForm && v == denied && f.verdict != denied {
+	if form == namedForm && d == denied && f.decision != denied {
 		a.log.Warn("the broker does not allow the topics that name their writer; using the legacy topics until its ACL is updated",
 			"topic", form.of(a.topics.Receipts(a.node), a.node))
 	}
-	f.verdict, f.askedAt = v, time.Time{}
+	f.decision = d
+	f.askedAt = time.Time{}
 }
 
 // received handles a probe that arrived on one of the node's receipts topics.
@@ -148,7 +151,7 @@ func (a *topicAccess) received(topic record.Topic, payload []byte) {
 	a.update(func() {
 		form := formOf(topic)
 		a.decide(form, allowed)
-		a.forms[form].cuts = 0
+		a.forms[form].disconnects = 0
 		a.forms[form].returned++
 		if bytes.Equal(payload, a.awaited) {
 			a.awaited = nil
@@ -170,7 +173,7 @@ func (a *topicAccess) probeLoop(ctx context.Context, conn *mqtt.Subscriber) {
 	}
 	legacy := &a.forms[legacyForm]
 	a.update(func() {
-		if legacy.verdict != undecided && legacy.pause.remaining() == 0 { // the ACL may have changed
+		if legacy.decision != undecided && legacy.pause.remaining() == 0 { // the ACL may have changed
 			a.decide(legacyForm, undecided)
 		}
 	})
@@ -183,38 +186,52 @@ func (a *topicAccess) probeLoop(ctx context.Context, conn *mqtt.Subscriber) {
 	<-ctx.Done()
 }
 
-// check probes a form until there is a verdict or ctx ends. A missing probe may only be late, so the form counts as denied
+// check probes a form until there is a decision or ctx ends. A missing probe may only be late, so the form counts as denied
 // only if a later probe of the other form comes back.
-func (a *topicAccess) check(ctx context.Context, conn *mqtt.Subscriber, form topicForm) (v verdict) {
+func (a *topicAccess) check(ctx context.Context, conn *mqtt.Subscriber, form topicForm) (d decision) {
 	f := &a.forms[form]
 	if f.pause.remaining() > 0 {
 		return denied
 	}
 	var before int
 	a.update(func() { before = f.returned })
-	for wait := accessProbeWait; v == undecided && ctx.Err() == nil; wait = min(2*wait, accessRecheck) {
-		// overtaken: this form's probe is missing, but a later one of the other form has come back.
-		overtaken := !a.probe(ctx, conn, form, wait) && a.forms[form.other()].pause.remaining() == 0 && a.probe(ctx, conn, form.other(), wait)
-		// Probe once more before a denial, because the subscription may have taken effect only after the first probe.
-		overtaken = overtaken && !a.probe(ctx, conn, form, wait) && ctx.Err() == nil
+	for wait := accessProbeWait; d == undecided && ctx.Err() == nil; wait = min(2*wait, accessRecheck) {
+		overtaken := a.overtaken(ctx, conn, form, wait)
 		a.update(func() {
 			switch {
 			case f.returned > before:
-				v = allowed
+				d = allowed
 			case overtaken:
-				v = denied
+				d = denied
 				a.decide(form, denied)
 			}
 		})
 	}
-	return v
+	return d
+}
+
+// overtaken probes a form, and reports whether its probes are missing although a probe of the other form came back.
+func (a *topicAccess) overtaken(ctx context.Context, conn *mqtt.Subscriber, form topicForm, wait time.Duration) bool {
+	if a.probe(ctx, conn, form, wait) {
+		return false
+	}
+
+	other := form.other()
+	if a.forms[other].pause.remaining() > 0 || !a.probe(ctx, conn, other, wait) {
+		return false
+	}
+
+	// Probe once more before a denial, because the subscription may have taken effect only after the first probe.
+	return !a.probe(ctx, conn, form, wait) && ctx.Err() == nil
 }
 
 // probe publishes a probe and reports whether it came back within wait.
 func (a *topicAccess) probe(ctx context.Context, conn *mqtt.Subscriber, form topicForm, wait time.Duration) bool {
 	payload := record.AccessProbe(rand.Text())
 	a.update(func() { a.awaited = payload })
-	if conn.Err() != nil || ctx.Err() != nil || conn.PublishQoS0(form.of(a.topics.Receipts(a.node), a.node), payload) != nil {
+
+	topic := form.of(a.topics.Receipts(a.node), a.node)
+	if conn.Err() != nil || ctx.Err() != nil || conn.PublishQoS0(topic, payload) != nil {
 		<-ctx.Done() // the session is ending
 		return false
 	}
@@ -222,22 +239,24 @@ func (a *topicAccess) probe(ctx context.Context, conn *mqtt.Subscriber, form top
 		return true
 	}
 	if errors.Is(conn.Err(), mqtt.ErrPeerClosed) && !a.topics.NoLegacy {
-		a.update(func() { a.countCut(form) })
+		a.update(func() { a.countDisconnect(form) })
 	}
 	return false
 }
 
-// countCut handles a disconnect during a probe, which is how many brokers deny a publish. The caller holds the lock.
-func (a *topicAccess) countCut(form topicForm) {
+// countDisconnect handles a disconnect during a probe, which is how many brokers deny a publish. The caller holds the lock.
+func (a *topicAccess) countDisconnect(form topicForm) {
 	f, other := &a.forms[form], &a.forms[form.other()]
-	switch f.cuts++; {
-	case f.cuts < maxAccessCuts:
+	f.disconnects++
+
+	switch {
+	case f.disconnects < maxProbeDisconnects:
 	case other.pause.remaining() > 0: // both forms seem to be denied, so the disconnects have another cause
-		f.cuts, other.cuts = 0, 0
+		f.disconnects, other.disconnects = 0, 0
 		other.pause.start(0)
 		a.decide(form.other(), undecided)
 	default:
-		f.pause.start(accessCutPause)
+		f.pause.start(deniedProbePause)
 		a.decide(form, denied)
 	}
 }

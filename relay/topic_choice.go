@@ -15,8 +15,8 @@ import (
 //	command   the receiver's state or an earlier named message shows its version
 //	receipt   uses the form on which its command arrived
 
-// doubtAfterSends is the number of unreceipted sends after which the receiver's version counts as unknown.
-const doubtAfterSends = 2
+// sendsBeforeFallback is the number of unreceipted sends after which the receiver's version counts as unknown.
+const sendsBeforeFallback = 2
 
 // peer is what this process knows about another node. The zero value means nothing is known.
 type peer struct {
@@ -88,7 +88,7 @@ func (r *Relay) headsMessages(ctx context.Context, q syncRequest, payload []byte
 	case q.Topics == "":
 		to = publishedTo{legacy: true}
 	case q.Topics == record.ReadsBoth && !r.topics.NoLegacy:
-		named := r.o.Receiver.access.verdict(ctx, namedForm)
+		named := r.o.Receiver.access.decision(ctx, namedForm)
 		to = publishedTo{named: named != denied, legacy: named != allowed}
 	}
 	return to.messages(r.topics.Heads(q.tenant, q.part), r.box.Node(), payload)
@@ -111,9 +111,9 @@ func (r *Relay) commandForms(ctx context.Context, receiver string, sends int) pu
 	if r.topics.NoLegacy || v == nil { // without a receiver, the relay learns nothing about the broker or other nodes
 		return publishedTo{named: r.topics.NoLegacy, legacy: !r.topics.NoLegacy}
 	}
-	named := v.access.verdict(ctx, namedForm) // first, because the retained states of the peers arrive before the probe
+	named := v.access.decision(ctx, namedForm) // first, because the retained states of the peers arrive before the probe
 	p := v.peers.get(receiver)
-	certain := p.known && (sends < doubtAfterSends || p.offline)
+	certain := p.known && (sends < sendsBeforeFallback || p.offline)
 	switch {
 	case named == denied, certain && !p.readsNamed:
 		return publishedTo{legacy: true}
@@ -122,5 +122,5 @@ func (r *Relay) commandForms(ctx context.Context, receiver string, sends int) pu
 	case certain:
 		return publishedTo{named: true}
 	}
-	return publishedTo{named: true, legacy: v.access.verdict(ctx, legacyForm) != denied}
+	return publishedTo{named: true, legacy: v.access.decision(ctx, legacyForm) != denied}
 }

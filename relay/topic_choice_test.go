@@ -15,11 +15,11 @@ import (
 	"postrider/outbox"
 )
 
-// choosingRelay returns a relay of node "me" that never connects, with the given verdicts.
-func choosingRelay(noLegacy bool, named, legacy verdict) (*Relay, *Receiver) {
+// choosingRelay returns a relay of node "me" that never connects, with the given decisions.
+func choosingRelay(noLegacy bool, named, legacy decision) (*Relay, *Receiver) {
 	box, topics := outbox.New(nil, "me"), record.Topics{NoLegacy: noLegacy}
 	v := NewReceiver(box, &ingress.Ingress{Topics: topics, Node: "me"}, mqtt.Options{}, nil, ReceiverOptions{})
-	v.access.forms[namedForm].verdict, v.access.forms[legacyForm].verdict = named, legacy
+	v.access.forms[namedForm].decision, v.access.forms[legacyForm].decision = named, legacy
 	return New(box, topics, nil, Options{Receiver: v}), v
 }
 
@@ -41,7 +41,7 @@ func TestTopicsOfACommand(t *testing.T) {
 	current := record.DatabaseID("peer")
 	for name, c := range map[string]struct {
 		noLegacy      bool
-		named, legacy verdict
+		named, legacy decision
 		state         func(*Receiver)
 		sends, size   int
 		want          string
@@ -51,7 +51,7 @@ func TestTopicsOfACommand(t *testing.T) {
 		"unknown receiver":        {named: allowed, legacy: allowed, want: "named legacy"},
 		"legacy denied":           {named: allowed, legacy: denied, want: "named"},
 		"named denied":            {named: denied, state: func(v *Receiver) { v.observeState(current, true) }, want: "legacy"},
-		"no verdict":              {state: func(v *Receiver) { v.observeState(current, true) }, want: "named legacy"},
+		"no decision":             {state: func(v *Receiver) { v.observeState(current, true) }, want: "named legacy"},
 		"legacy off":              {noLegacy: true, state: func(v *Receiver) { v.observeState("", true) }, sends: 5, want: "named"},
 		"online without receipt":  {named: allowed, state: func(v *Receiver) { v.observeState(current, true) }, sends: 2, want: "named legacy"},
 		"offline without receipt": {named: allowed, state: func(v *Receiver) { v.observeState(current, false) }, sends: 2, want: "named"},
@@ -82,7 +82,7 @@ func TestTopicsOfHeads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, c := range []struct {
 			noLegacy bool
-			named    verdict
+			named    decision
 			want     []string // for an earlier fold, ReadsBoth and ReadsNamed
 		}{
 			{false, allowed, []string{"legacy", "named", "named"}},
@@ -116,7 +116,7 @@ func TestWhichReceiptsAreAccepted(t *testing.T) {
 	expect("legacy from an unknown node", "", true)
 	v.observeState(record.DatabaseID("peer"), true)
 	expect("legacy from a node that got no legacy command", "", false)
-	r.commandMessages(t.Context(), &record.Record{Kind: record.Command, Node: "me", ToNode: "peer"}, doubtAfterSends, nil)
+	r.commandMessages(t.Context(), &record.Record{Kind: record.Command, Node: "me", ToNode: "peer"}, sendsBeforeFallback, nil)
 	expect("legacy after a legacy command", "", true)
 	v.ingress.Topics.NoLegacy = true
 	expect("legacy while turned off", "", false)

@@ -83,17 +83,21 @@ func (s Self) Decide(r Report) Decision {
 	if d.Behind != "" {
 		outdated = fmt.Errorf("%w: %s", ErrOutdated, d.Behind)
 	}
-	d.Err, d.FirstEpoch = cmp.Or(outdated, inUse), s.FirstEpoch
+	d.Err = cmp.Or(outdated, inUse)
+	d.FirstEpoch = s.FirstEpoch
 	return d
 }
 
-// IsCopy reports whether a state comes from this database or from a copy of it. The state of an earlier version has no
+// IsCopy reports whether a state comes from this database or from a copy of it. The state of a 0.1.0 node has no
 // database ID, but its instance or its epoch may show that it is from before this database was upgraded.
 func (s Self) IsCopy(b control.Birth) bool {
 	if b.DB != "" {
 		return b.DB == s.DB
 	}
-	return b.Instance == s.Instance || b.Instance == s.Origin || b.Epoch == s.BackupEpoch || b.Epoch == s.Epoch && s.ShipSeq > 0
+
+	knownInstance := b.Instance == s.Instance || b.Instance == s.Origin
+	knownEpoch := b.Epoch == s.BackupEpoch || b.Epoch == s.Epoch && s.ShipSeq > 0
+	return knownInstance || knownEpoch
 }
 
 // behind returns the evidence that a copy of this database has come further, or "" if b is not ahead.
@@ -127,8 +131,8 @@ func older(a, b control.Birth) bool {
 	return cmp.Or(cmp.Compare(firstEpoch(a), firstEpoch(b)), cmp.Compare(a.DB, b.DB)) < 0
 }
 
-// hasShipped assumes that an earlier version has shipped, because its state can be a minute old.
+// hasShipped assumes that a 0.1.0 node has shipped, because its state can be a minute old.
 func hasShipped(b control.Birth) bool { return b.ShipSeq > 0 || b.DB == "" }
 
-// firstEpoch falls back to the current epoch for an earlier version, which announces no other.
+// firstEpoch falls back to the current epoch for a 0.1.0 node, which announces no other.
 func firstEpoch(b control.Birth) int64 { return cmp.Or(b.FirstEpoch, b.Epoch) }

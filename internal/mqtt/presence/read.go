@@ -99,14 +99,17 @@ func (l *lookup) run(ctx context.Context) (err error) {
 		return err
 	}
 	defer l.conn.Close()
-	l.state, l.probes = l.Topics.NodeState(l.Self.Node), map[string]time.Time{}
-	if err = l.subscribe(ctx); err == nil {
-		err = l.collect(ctx)
-	}
-	if err != nil {
+	l.state = l.Topics.NodeState(l.Self.Node)
+	l.probes = map[string]time.Time{}
+	if err := l.subscribe(ctx); err != nil {
 		return fmt.Errorf("read %s: %w", l.state, err)
 	}
-	if i := slices.IndexFunc(l.States, func(s State) bool { return s.DB == "" && l.unconfirmed(s) }); i >= 0 && !l.RetainedOnly {
+	if err := l.collect(ctx); err != nil {
+		return fmt.Errorf("read %s: %w", l.state, err)
+	}
+
+	i := slices.IndexFunc(l.States, func(s State) bool { return s.DB == "" && l.unconfirmed(s) })
+	if i >= 0 && !l.RetainedOnly {
 		l.confirmLegacyNode(ctx, &l.States[i])
 	}
 	return context.Cause(ctx)
@@ -135,15 +138,18 @@ func (l *lookup) collect(ctx context.Context) error {
 		select {
 		case m := <-l.conn.C():
 			echoed := l.echoed
-			if l.receive(m); l.echoed != echoed {
+			l.receive(m)
+			if l.echoed != echoed {
 				tick.Reset(probeInterval)
 			}
 		case <-acked:
 			if err := sent.Error(); err != nil {
 				return err
 			}
-			if acked = nil; l.ackedAt.IsZero() {
-				l.ackedAt, l.roundTrip = time.Now(), time.Since(sentAt)
+			acked = nil
+			if l.ackedAt.IsZero() {
+				l.ackedAt = time.Now()
+				l.roundTrip = time.Since(sentAt)
 			}
 		case <-tick.C:
 			if l.echoed {
@@ -185,15 +191,7 @@ func (l *lookup) probe() mqtt.Delivery {
 
 func (l *lookup) receive(m mqtt.Message) {
 	if p, ok := ParseProbe(m.Payload); ok {
-		sentAt, own := l.probes[p.ID]
-		switch {
-		case m.Topic == l.progress:
-			l.ProgressUsable = l.ProgressUsable || own
-		case own && !l.echoed:
-			l.echoed, l.EchoedAt, l.roundTrip, l.prompt = true, time.Now(), time.Since(sentAt), l.hasRetained()
-		case !own && !m.Retained && p.Claim != nil && p.Claim.Node == l.Self.Node:
-			l.Claims = append(l.Claims, *p.Claim)
-		}
+		l.receiveProbe(m, p)
 		return
 	}
 	b, err := control.ParseBirth(m.Payload)
@@ -207,7 +205,8 @@ func (l *lookup) receive(m mqtt.Message) {
 		return
 	}
 	if m.Retained {
-		if l.Invalid = err; err == nil {
+		l.Invalid = err
+		if err == nil {
 			l.Retained = &b
 		}
 	}
@@ -215,11 +214,28 @@ func (l *lookup) receive(m mqtt.Message) {
 		return
 	}
 	now := State{Birth: b, Live: b.Online && !m.Retained}
-	switch i := slices.IndexFunc(l.States, func(s State) bool { return s.DB == b.DB && s.Instance == b.Instance }); {
+	i := slices.IndexFunc(l.States, func(s State) bool { return s.DB == b.DB && s.Instance == b.Instance })
+	switch {
 	case i < 0:
 		l.States = append(l.States, now)
 	case !m.Retained: // a retained message that arrives late is older than any other
 		l.States[i] = now
+	}
+}
+
+// receiveProbe notes the echo of this lookup's own probe, or the claim in another database's probe.
+func (l *lookup) receiveProbe(m mqtt.Message, p Probe) {
+	sentAt, own := l.probes[p.ID]
+	switch {
+	case m.Topic == l.progress:
+		l.ProgressUsable = l.ProgressUsable || own
+	case own && !l.echoed:
+		l.echoed = true
+		l.EchoedAt = time.Now()
+		l.roundTrip = time.Since(sentAt)
+		l.prompt = l.hasRetained()
+	case !own && !m.Retained && p.Claim != nil && p.Claim.Node == l.Self.Node:
+		l.Claims = append(l.Claims, *p.Claim)
 	}
 }
 
@@ -229,7 +245,9 @@ func (l *lookup) complete() bool {
 		return false
 	}
 	var wait time.Duration
-	if !l.Broker.Prompt && !l.prompt && (!l.hasRetained() || l.ProgressUsable && l.Progress == nil) {
+	mayBeLate := !l.Broker.Prompt && !l.prompt
+	missing := !l.hasRetained() || l.ProgressUsable && l.Progress == nil
+	if mayBeLate && missing {
 		wait = lateRetained
 	}
 	switch {
