@@ -11,11 +11,11 @@ import (
 	"postrider/internal/record"
 )
 
-// Broker specifies how to connect to an MQTT broker. The files are read for every connection, so updated credentials are used
-// without a restart.
+// Broker specifies how to connect to an MQTT broker. The files are read for every connection, so updated credentials
+// are used without a restart.
 type Broker struct {
-	// URL starts with tcp://, mqtt://, tls://, ssl://, mqtts://, ws:// or wss://, or is host:port. For a cluster, it is a
-	// comma-separated list of up to 16 addresses. Connections use one of them, and fail over to the others.
+	// URL starts with tcp://, mqtt://, tls://, ssl://, mqtts://, ws:// or wss://, or is host:port. For a cluster, it is
+	// a comma-separated list of up to 16 addresses. Connections use one of them, and fail over to the others.
 	URL string
 
 	ClientID     string // default an ID stored in the database; a node also connects as ID-in and ID-look
@@ -26,22 +26,22 @@ type Broker struct {
 	KeyFile      string // its private key; mode 0600 or 0640
 	ALPN         string // TLS application protocol, such as "x-amzn-mqtt-ca" for AWS IoT Core on port 443; default none
 
-	// Inbound replaces the credentials of the connection that receives a node's inputs. A broker that derives the client ID
-	// from the credentials needs it.
+	// Inbound replaces the credentials of the connection that receives a node's inputs. A broker that derives the
+	// client ID from the credentials needs it.
 	Inbound Credentials
 
-	// Timeout is how long the broker may take to answer. The default is 10 s for each step of connecting, and then 2 to 3 s.
-	// On a link with a long round trip, either value is extended.
+	// Timeout is how long the broker may take to answer. The default is 10 s for each step of connecting, and then 2 to
+	// 3 s. On a link with a long round trip, either value is extended.
 	Timeout time.Duration
 
-	// KeepAlive is the interval between pings on an idle connection, from 1 s to 65535 s. The default is 30 s. The broker
-	// reports a node as offline after 1.5 times this long without a packet. It does not delay the detection of a dead
-	// connection while messages are in flight.
+	// KeepAlive is the interval between pings on an idle connection, from 1 s to 65535 s. The default is 30 s. The
+	// broker reports a node as offline after 1.5 times this long without a packet. It does not delay the detection of a
+	// dead connection while messages are in flight.
 	KeepAlive time.Duration
 
 	// These limits apply to each connection, and to every message that is published on it.
 	MaxInFlight      int // unacknowledged messages; by default, a node has up to 1024 records in flight
-	MaxInFlightBytes int // size of the unacknowledged messages; a larger message is sent alone; by default, 8 MiB of records
+	MaxInFlightBytes int // their total size; a larger message is sent alone; by default, 8 MiB of records
 	MaxRate          int // messages per second; default no limit
 }
 
@@ -53,8 +53,8 @@ type Credentials struct {
 	KeyFile      string
 }
 
-// ForInbound returns the settings of the connection that receives inputs. A login or a certificate that Inbound lacks stays
-// the same.
+// ForInbound returns the settings of the connection that receives inputs. A login or a certificate that Inbound lacks
+// stays the same.
 func (b Broker) ForInbound() Broker {
 	if b.Inbound.User != "" {
 		b.User, b.PasswordFile = b.Inbound.User, b.Inbound.PasswordFile
@@ -66,10 +66,21 @@ func (b Broker) ForInbound() Broker {
 }
 
 func (b Broker) clientOptions() mqtt.Options {
-	return mqtt.Options{Broker: b.URL, ClientID: b.ClientID, Username: b.User, PasswordFile: b.PasswordFile,
-		CAFile: b.CAFile, CertFile: b.CertFile, KeyFile: b.KeyFile, ALPN: b.ALPN,
-		ConnectTimeout: b.Timeout, PingTimeout: b.Timeout, WriteTimeout: b.Timeout, KeepAlive: b.KeepAlive,
-		Limits: mqtt.Limits{InFlight: b.MaxInFlight, InFlightBytes: b.MaxInFlightBytes, Rate: b.MaxRate}}
+	return mqtt.Options{
+		Broker:         b.URL,
+		ClientID:       b.ClientID,
+		Username:       b.User,
+		PasswordFile:   b.PasswordFile,
+		CAFile:         b.CAFile,
+		CertFile:       b.CertFile,
+		KeyFile:        b.KeyFile,
+		ALPN:           b.ALPN,
+		ConnectTimeout: b.Timeout,
+		PingTimeout:    b.Timeout,
+		WriteTimeout:   b.Timeout,
+		KeepAlive:      b.KeepAlive,
+		Limits:         mqtt.Limits{InFlight: b.MaxInFlight, InFlightBytes: b.MaxInFlightBytes, Rate: b.MaxRate},
+	}
 }
 
 // failoverOptions is clientOptions for a process that reconnects, and so must remember which address works.
@@ -90,6 +101,7 @@ func (b Broker) validate() error {
 	if b.Inbound.PasswordFile != "" && b.Inbound.User == "" {
 		return optionError("Broker.Inbound", errors.New("PasswordFile needs a User"))
 	}
+
 	return cmp.Or(
 		optionError("Broker.Inbound.User", record.CheckText(b.Inbound.User)),
 		optionError("Broker.User", record.CheckText(b.User)),
@@ -110,6 +122,7 @@ func (b Broker) redactedURL() string {
 	if err != nil {
 		return "?"
 	}
+
 	shown := make([]string, len(addresses))
 	for i, u := range addresses {
 		shown[i] = mqtt.Redacted(u)

@@ -41,8 +41,10 @@ func (o *Options) validateCalls() error {
 			return optionError("Tools", fmt.Errorf("tool %s is nil", key))
 		}
 	}
+
 	if o.Calls.MaxResult > runner.ResultLimit {
-		return optionError("Calls.MaxResult", fmt.Errorf("%d is above the maximum of %d", o.Calls.MaxResult, runner.ResultLimit))
+		return optionError("Calls.MaxResult",
+			fmt.Errorf("%d is above the maximum of %d", o.Calls.MaxResult, runner.ResultLimit))
 	}
 	return cmp.Or(
 		optionError("Calls.Approve", checkPatterns(o.Calls.Approve)),
@@ -76,10 +78,19 @@ func (o *Options) warnOfUnusedPatterns() {
 func (n *Node) newRunner() *runner.Runner {
 	c := n.o.Calls
 	return runner.New(n.db.store, n.o.Tools, runner.Options{
-		Approve: c.Approve, Idempotent: c.Idempotent, Timeout: c.Timeout, MaxResult: c.MaxResult, Concurrency: c.Concurrency, MaxAttempts: n.o.Steps.MaxAttempts,
-		Logger: n.o.Logger, Metrics: n.http.metrics, BeforeCalls: n.awaitStateCheck,
-		Notify:       n.wake,
-		WriteOutcome: func(ctx context.Context, unit sqlite.Unit) error { return n.executor.WriteAndClaim(ctx, unit) }, // the executor is created later
+		Approve:     c.Approve,
+		Idempotent:  c.Idempotent,
+		Timeout:     c.Timeout,
+		MaxResult:   c.MaxResult,
+		Concurrency: c.Concurrency,
+		MaxAttempts: n.o.Steps.MaxAttempts,
+		Logger:      n.o.Logger,
+		Metrics:     n.http.metrics,
+		BeforeCalls: n.awaitStateCheck,
+		Notify:      n.wake,
+		WriteOutcome: func(ctx context.Context, unit sqlite.Unit) error {
+			return n.executor.WriteAndClaim(ctx, unit) // the executor is created later
+		},
 	})
 }
 
@@ -91,6 +102,7 @@ func (n *Node) awaitStateCheck(ctx context.Context) {
 	if n.relay == nil || n.dev != nil {
 		return
 	}
+
 	select {
 	case <-n.relay.StateChecked():
 	case <-time.After(n.stateCheckWait):

@@ -27,15 +27,23 @@ type database struct {
 var errNoPath = errors.New("the database path is empty")
 
 // openDatabase opens a node database. A missing one is created for the node newName, unless that is empty.
-func openDatabase(ctx context.Context, path, newName string, log *slog.Logger, metrics prometheus.Registerer) (*database, error) {
+func openDatabase(
+	ctx context.Context, path, newName string, log *slog.Logger, metrics prometheus.Registerer,
+) (*database, error) {
 	if path == "" {
 		return nil, errNoPath
 	}
+
 	warnIfUnsafeDisk(path, log)
-	store, err := sqlite.Open(ctx, path, sqlite.NodeSchema(newName, path), sqlite.Options{Create: newName != "", Logger: log, Metrics: metrics})
+	store, err := sqlite.Open(ctx, path, sqlite.NodeSchema(newName, path), sqlite.Options{
+		Create:  newName != "",
+		Logger:  log,
+		Metrics: metrics,
+	})
 	if err != nil {
 		return nil, err
 	}
+
 	id, err := sqlite.ReadNode(ctx, store)
 	if err != nil {
 		return nil, errors.Join(err, store.Close())
@@ -44,13 +52,16 @@ func openDatabase(ctx context.Context, path, newName string, log *slog.Logger, m
 }
 
 // openLockedDatabase opens a database for the one process that executes its steps.
-func openLockedDatabase(ctx context.Context, path string, o *Options, metrics prometheus.Registerer) (*database, error) {
+func openLockedDatabase(
+	ctx context.Context, path string, o *Options, metrics prometheus.Registerer,
+) (*database, error) {
 	// If the file was removed under a running node, do not create another in its place.
 	if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) {
 		if err := checkUnlocked(path, "node"); err != nil {
 			return nil, err
 		}
 	}
+
 	db, err := openDatabase(ctx, path, o.newName(), o.Logger, metrics)
 	if errors.Is(err, sqlite.ErrNotFound) && o.newName() == "" {
 		return nil, optionError("Name", fmt.Errorf("required to create the database: %w", err))
@@ -58,17 +69,20 @@ func openLockedDatabase(ctx context.Context, path string, o *Options, metrics pr
 	if err != nil {
 		return nil, err
 	}
+
 	if o.Name != "" && o.Name != db.id.Name {
 		err := fmt.Errorf("%s is %w: %s, not %s", path, sqlite.ErrOtherNode, db.id.Name, o.Name)
 		return nil, errors.Join(err, db.close())
 	}
+
 	if db.lock, err = takeLock(path, "node"); err != nil {
 		return nil, errors.Join(err, db.close())
 	}
 	return db, nil
 }
 
-// updateEpochFile records the database's progress in the file next to it, so that an older copy put in its place is detected.
+// updateEpochFile records the database's progress in the file next to it, so that an older copy put in its place is
+// detected.
 func (db *database) updateEpochFile(ctx context.Context) {
 	if err := sqlite.UpdateEpochFile(ctx, db.store, db.id); err != nil && ctx.Err() == nil {
 		db.log.Warn("cannot update the epoch file; an older copy of the database may go undetected", "err", err)
@@ -89,6 +103,7 @@ func (db *database) close() error {
 	if db.lock == nil {
 		return db.store.Close()
 	}
+
 	if db.store.Check() == nil { // otherwise the epoch file may belong to another database by now
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
@@ -113,6 +128,7 @@ func takeLock(db, role string) (*sqlite.Lock, error) {
 	if err != nil {
 		host = "?"
 	}
+
 	lock, err := sqlite.TakeLock(lockPath(db, role), fmt.Sprintf("%d@%s", os.Getpid(), host))
 	if errors.Is(err, sqlite.ErrLocked) {
 		err = fmt.Errorf("%s has a running %s: %w", db, role, err)
@@ -125,6 +141,7 @@ func checkUnlocked(db, role string) error {
 	if _, err := os.Stat(lockPath(db, role)); err != nil {
 		return nil
 	}
+
 	lock, err := takeLock(db, role)
 	if err != nil {
 		return err

@@ -15,8 +15,8 @@ import (
 	"postrider/outbox"
 )
 
-// Dev adds an MQTT broker and a fold to a node's process, as postrider dev does. The broker has no authentication and keeps
-// nothing on disk. The fold's database is at DevFoldPath. A new node without a Name gets the host's name.
+// Dev adds an MQTT broker and a fold to a node's process, as postrider dev does. The broker has no authentication and
+// keeps nothing on disk. The fold's database is at DevFoldPath. A new node without a Name gets the host's name.
 type Dev struct {
 	BrokerAddr string // host:port for the broker; default a free loopback port
 }
@@ -24,7 +24,8 @@ type Dev struct {
 // DevFoldPath returns the path of the fold database that Dev uses for a node database: edge.fold.db for edge.db.
 func DevFoldPath(nodePath string) string { return strings.TrimSuffix(nodePath, ".db") + ".fold.db" }
 
-// foldDrainTime is how long the fold runs after the relay has stopped. What it misses is published again at the next start.
+// foldDrainTime is how long the fold runs after the relay has stopped. What it misses is published again at the next
+// start.
 const foldDrainTime = 300 * time.Millisecond
 
 // devServices are the broker and the fold of Dev.
@@ -42,17 +43,22 @@ func startDevBroker(o *Options) (*devServices, error) {
 	return &devServices{broker: broker}, nil
 }
 
-// openFold opens the fold and queues again the records that the previous process's broker acknowledged but never delivered.
-func (d *devServices) openFold(ctx context.Context, o *Options, db *database, metrics prometheus.Registerer) (err error) {
+// openFold opens the fold and queues again the records that the previous process's broker acknowledged but never
+// delivered.
+func (d *devServices) openFold(
+	ctx context.Context, o *Options, db *database, metrics prometheus.Registerer,
+) (err error) {
 	if d.fold, err = openFold(ctx, DevFoldPath(db.path), "", o.Logger, metrics, nil); err != nil {
 		return err
 	}
+
 	client := o.Broker.clientOptions()
 	client.SubscribeRate = devbroker.SubscribeRate
 	d.subscriber, err = fold.NewSubscriber(d.fold.Fold, fold.SubscriberOptions{Broker: client, Topics: o.topics()})
 	if err != nil {
 		return err
 	}
+
 	if err := d.subscriber.Announce(ctx); err != nil { // subscribe now, because the relay may start first
 		return err
 	}
@@ -91,6 +97,7 @@ func (o *Options) newName() string {
 	if o.Name != "" || o.Dev == nil {
 		return o.Name
 	}
+
 	host, _ := os.Hostname() // empty on error
 	host, _, _ = strings.Cut(host, ".")
 	name := strings.Map(func(r rune) rune {

@@ -28,8 +28,8 @@ type FoldOptions struct {
 	// KeepFor is how long events stay in the database after they became visible. Zero keeps them forever.
 	KeepFor time.Duration
 	// Postgres is a postgres:// URL or a list of key=value settings. If it is set, the fold also maintains the table
-	// postrider.events in that database, and prunes only what PostgreSQL has. That limit outlasts the process, until the fold
-	// runs with the value "off".
+	// postrider.events in that database, and prunes only what PostgreSQL has. That limit outlasts the process, until
+	// the fold runs with the value "off".
 	Postgres string
 	Listen   string // host:port for metrics, health, the admin API and the console
 	TLS      TLS
@@ -41,8 +41,8 @@ type FoldOptions struct {
 	NotifySystemd  bool
 }
 
-// RunFold subscribes to the events of all nodes and stores each exactly once in the fold database at path, until ctx ends.
-// A missing database is created.
+// RunFold subscribes to the events of all nodes and stores each exactly once in the fold database at path, until ctx
+// ends. A missing database is created.
 func RunFold(ctx context.Context, path string, o FoldOptions) (err error) {
 	o.Logger = cmp.Or(o.Logger, Defaults().Logger)
 	o.TopicRoot = cmp.Or(o.TopicRoot, Defaults().TopicRoot)
@@ -166,10 +166,19 @@ func (o *FoldOptions) checkPostgres() error {
 }
 
 // newSink returns nil if the fold does not write to PostgreSQL.
-func (o *FoldOptions) newSink(ctx context.Context, f *fold.Fold, log *slog.Logger, metrics prometheus.Registerer) (*postgres.Sink, error) {
+func (o *FoldOptions) newSink(
+	ctx context.Context, f *fold.Fold, log *slog.Logger, metrics prometheus.Registerer,
+) (*postgres.Sink, error) {
 	if o.hasSink() {
-		return postgres.New(f, postgres.Options{URL: o.Postgres, Tenant: o.Tenant, Partitions: o.Partitions, Logger: log, Metrics: metrics})
+		return postgres.New(f, postgres.Options{
+			URL:        o.Postgres,
+			Tenant:     o.Tenant,
+			Partitions: o.Partitions,
+			Logger:     log,
+			Metrics:    metrics,
+		})
 	}
+
 	backlog, err := f.SinkBacklog(ctx)
 	switch {
 	case err != nil || backlog == nil:
@@ -177,8 +186,10 @@ func (o *FoldOptions) newSink(ctx context.Context, f *fold.Fold, log *slog.Logge
 		log.Info("retention no longer waits for PostgreSQL", "pending", backlog.Changes)
 		err = f.ForgetSink(ctx)
 	case o.KeepFor > 0:
-		log.Warn("this fold has written to PostgreSQL before, so retention keeps every event that PostgreSQL does not have",
-			"hint", "start the fold with --postgres URL to continue writing, or once with --postgres off to stop permanently")
+		log.Warn("this fold has written to PostgreSQL before, "+
+			"so retention keeps every event that PostgreSQL does not have",
+			"hint", "start the fold with --postgres URL to continue writing, "+
+				"or once with --postgres off to stop permanently")
 	}
 	return nil, err
 }
@@ -190,15 +201,23 @@ type lockedFold struct {
 }
 
 // openFold opens or creates a fold database. storeMetrics is nil if a node's database already exports those metrics.
-func openFold(ctx context.Context, path, name string, log *slog.Logger, metrics, storeMetrics prometheus.Registerer) (*lockedFold, error) {
+func openFold(
+	ctx context.Context, path, name string, log *slog.Logger, metrics, storeMetrics prometheus.Registerer,
+) (*lockedFold, error) {
 	if path == "" {
 		return nil, errNoPath
 	}
+
 	warnIfUnsafeDisk(path, log)
-	f, err := fold.Open(ctx, path, fold.Options{Name: name, Metrics: metrics, Store: sqlite.Options{Create: true, Logger: log, Metrics: storeMetrics}})
+	f, err := fold.Open(ctx, path, fold.Options{
+		Name:    name,
+		Metrics: metrics,
+		Store:   sqlite.Options{Create: true, Logger: log, Metrics: storeMetrics},
+	})
 	if err != nil {
 		return nil, err
 	}
+
 	lock, err := takeLock(path, "fold")
 	if err != nil {
 		return nil, errors.Join(err, f.Close())

@@ -9,12 +9,12 @@ import (
 	"postrider/outbox"
 )
 
-// maxDamageListed limits the entries in the detail of the readiness check "damage". It exceeds the number of records that
-// fit into one page.
+// maxDamageListed limits the entries in the detail of the readiness check "damage". It exceeds the number of records
+// that fit into one page.
 const maxDamageListed = 100
 
-// damageCheck returns the readiness check that names the damaged branches. They make the process degraded and not failing,
-// because all other runs still work.
+// damageCheck returns the readiness check that names the damaged branches. They make the process degraded and not
+// failing, because all other runs still work.
 func damageCheck(db *database) func(context.Context) (degraded string, err error) {
 	box := outbox.New(db.store, db.id.Name)
 	return func(ctx context.Context) (string, error) {
@@ -22,6 +22,7 @@ func damageCheck(db *database) func(context.Context) (degraded string, err error
 		if err != nil || len(damage) == 0 {
 			return "", err
 		}
+
 		var lines []string
 		for _, d := range damage[:min(len(damage), maxDamageListed)] {
 			lines = append(lines, d.String())

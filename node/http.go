@@ -15,8 +15,8 @@ import (
 	"postrider/internal/web/httpapi"
 )
 
-// TLS makes a listener serve HTTPS instead of HTTP. The files are in PEM format. They are read for every connection, so a
-// renewed certificate takes effect without a restart.
+// TLS makes a listener serve HTTPS instead of HTTP. The files are in PEM format. They are read for every connection, so
+// a renewed certificate takes effect without a restart.
 type TLS struct {
 	CertFile string // the certificate, followed by any intermediate certificates
 	KeyFile  string // the private key; must not be world-readable
@@ -38,7 +38,7 @@ type httpServer struct {
 	metrics *prometheus.Registry
 	checks  []httpapi.Check
 	inputs  *httpapi.Inputs  // nil for a relay or a fold
-	admin   httpapi.Admin    // zero for a relay; otherwise Access is set, and handlers may be added until serve is called
+	admin   httpapi.Admin    // zero for a relay; otherwise Access is set, and handlers may be added before serve
 	server  *httpapi.Server  // nil if HTTP is off
 	console *console.Console // nil if HTTP is off, and for a relay
 }
@@ -49,8 +49,13 @@ func listen(addr string, files TLS, log *slog.Logger) (_ *httpServer, err error)
 	if err != nil {
 		return nil, optionError("TLS", err)
 	}
+
 	h := &httpServer{metrics: prometheus.NewRegistry()}
-	h.metrics.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	h.metrics.MustRegister(
+		collectors.NewGoCollector(),
+		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
+	)
+
 	if addr != "" && addr != "off" {
 		if h.server, err = httpapi.Listen(addr, log); err != nil {
 			return nil, optionError("Listen", err)
@@ -70,18 +75,27 @@ func listenForInputs(o *Options, ingress httpIngress) (_ *httpServer, err error)
 			return nil, optionError("TokenFile", err)
 		}
 	} else if httpapi.IsPublic(o.Listen) {
-		return nil, optionError("Listen", fmt.Errorf("%s is reachable from the network, so TokenFile is required", o.Listen))
+		return nil, optionError("Listen",
+			fmt.Errorf("%s is reachable from the network, so TokenFile is required", o.Listen))
 	}
+
 	adminToken, err := readAdminToken(o.AdminTokenFile, inputs.Token)
 	if err != nil {
 		return nil, err
 	}
+
 	h, err := listen(o.Listen, o.TLS, o.Logger)
 	if err != nil {
 		return nil, err
 	}
+
 	h.inputs = inputs
-	h.setAccess(httpapi.AccessOptions{AdminToken: adminToken, InputToken: inputs.Token, Open: o.Dev != nil, Logger: o.Logger})
+	h.setAccess(httpapi.AccessOptions{
+		AdminToken: adminToken,
+		InputToken: inputs.Token,
+		Open:       o.Dev != nil,
+		Logger:     o.Logger,
+	})
 	return h, nil
 }
 
@@ -91,10 +105,12 @@ func listenForFold(o *FoldOptions, log *slog.Logger) (*httpServer, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	h, err := listen(o.Listen, o.TLS, log)
 	if err != nil {
 		return nil, err
 	}
+
 	h.setAccess(httpapi.AccessOptions{AdminToken: adminToken, Logger: log})
 	return h, nil
 }
@@ -104,6 +120,7 @@ func readAdminToken(path string, inputToken *httpapi.Token) (*httpapi.Token, err
 	if path == "" {
 		return nil, nil
 	}
+
 	token, err := httpapi.ReadToken(path)
 	if token.Equal(inputToken) {
 		err = fmt.Errorf("%s: %w", path, httpapi.ErrSameToken)
@@ -166,6 +183,7 @@ func (h *httpServer) serve(ctx context.Context) error {
 		<-ctx.Done()
 		return nil
 	}
+
 	if h.admin.Access != nil {
 		h.server.UseAdmin(h.admin)
 	}

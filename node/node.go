@@ -37,8 +37,9 @@ type Node struct {
 	close    func() error
 }
 
-// Open opens the node database in the file at path, creating or upgrading it if necessary. It locks the file against other nodes and
-// registers the agents, so Send works before Run. It does not connect to Options.Broker. The caller must call Close.
+// Open opens the node database in the file at path, creating or upgrading it if necessary. It locks the file against
+// other nodes and registers the agents, so Send works before Run. It does not connect to Options.Broker. The caller
+// must call Close.
 //
 // path is always a file name: there is no in-memory mode. ctx applies only to opening. Errors include *OptionError and
 // ErrLocked.
@@ -48,12 +49,14 @@ func Open(ctx context.Context, path string, o Options) (*Node, error) {
 	if err := o.validate(); err != nil {
 		return nil, err
 	}
+
 	n := &Node{o: o, running: make(chan struct{}, 1), stateCheckWait: stateCheckWait}
 	n.lifetime, n.stop = context.WithCancel(context.Background())
 	n.close = sync.OnceValue(n.release)
 	if err := n.acquire(ctx, path); err != nil {
 		return nil, errors.Join(err, n.Close())
 	}
+
 	n.wire()
 	if err := n.executor.Register(ctx); err != nil {
 		return nil, errors.Join(fmt.Errorf("start executor: %w", err), n.Close())
@@ -67,18 +70,21 @@ func (n *Node) acquire(ctx context.Context, path string) (err error) {
 	if n.http, err = listenForInputs(o, httpIngress{n}); err != nil {
 		return err
 	}
+
 	if o.Dev != nil {
 		if n.dev, err = startDevBroker(o); err != nil {
 			return err
 		}
 		o.Broker.URL = n.dev.broker.URL()
 	}
+
 	if n.db, err = openLockedDatabase(ctx, path, o, n.http.metrics); err != nil {
 		return err
 	}
 	if err := o.validateRoutes(n.Name()); err != nil {
 		return optionError("Routes", err)
 	}
+
 	if n.dev != nil {
 		return n.dev.openFold(ctx, o, n.db, n.http.metrics)
 	}
@@ -89,6 +95,7 @@ func (n *Node) acquire(ctx context.Context, path string) (err error) {
 func (n *Node) wire() {
 	store := n.db.store
 	n.http.require("store", store.Health)
+
 	o := n.o.executorOptions()
 	o.Metrics = n.http.metrics
 	n.folds = newFoldTracker(n.db, n.o.Logger, n.http)
@@ -96,9 +103,11 @@ func (n *Node) wire() {
 		n.relay = newRelay(n.db, &n.o, n.receive, n.folds, n.http)
 		o.Notify = n.relay.Notify
 	}
+
 	n.runner = n.newRunner()
 	o.Calls = n.runner
 	n.executor = executor.New(store, n.Name(), n.o.Agents, o)
+
 	n.http.metrics.MustRegister(n.executor, n.runner, outbox.New(store, n.Name()))
 	for name, a := range n.o.Agents {
 		if collector, ok := a.(prometheus.Collector); ok {
@@ -107,6 +116,7 @@ func (n *Node) wire() {
 			}
 		}
 	}
+
 	n.http.require("executor", func(context.Context) error { return n.executor.Health() })
 	n.http.check("inputs", func(ctx context.Context) (string, error) { return executor.Intake(ctx, store, "") })
 	n.http.watch("agents", func(context.Context) (string, error) { return n.executor.Outages(), nil })
@@ -115,6 +125,7 @@ func (n *Node) wire() {
 	if n.dev != nil {
 		n.http.check("fold", n.dev.health)
 	}
+
 	n.http.addConsole(n.consoleOptions())
 	n.addAdminAPI()
 }
@@ -128,12 +139,12 @@ func (n *Node) Store() *Store { return n.db.store }
 // HTTPAddr returns the host:port of the HTTP listener, or "" if there is none.
 func (n *Node) HTTPAddr() string { return n.http.addr() }
 
-// ConsoleURL returns the URL of the web console, or "" if HTTP is off or admin access is disabled. If the node listens on all
-// addresses, the URL has a loopback address.
+// ConsoleURL returns the URL of the web console, or "" if HTTP is off or admin access is disabled. If the node listens
+// on all addresses, the URL has a loopback address.
 func (n *Node) ConsoleURL() string { return n.http.consoleURL() }
 
-// Close stops Run, waits for it to return, and releases the database and the ports. Unpublished records stay in the outbox
-// for the next start. Close may be called more than once, but not from an agent.
+// Close stops Run, waits for it to return, and releases the database and the ports. Unpublished records stay in the
+// outbox for the next start. Close may be called more than once, but not from an agent.
 func (n *Node) Close() error { return n.close() }
 
 // release also cleans up after an Open that failed partway.
@@ -141,6 +152,7 @@ func (n *Node) release() (err error) {
 	n.stop()
 	n.running <- struct{}{}
 	defer func() { <-n.running }()
+
 	if n.db != nil {
 		err = n.db.close()
 	}

@@ -13,13 +13,13 @@ import (
 
 // Options configure a node. Agents is required, and so is Name when the database is created.
 type Options struct {
-	// Name identifies the node in its fleet. It is fixed when the database is created and may be left empty later. Names of
-	// nodes, agents, tenants and runs have 1 to 64 of the characters A-Z a-z 0-9 _ -.
+	// Name identifies the node in its fleet. It is fixed when the database is created and may be left empty later.
+	// Names of nodes, agents, tenants and runs have 1 to 64 of the characters A-Z a-z 0-9 _ -.
 	Name string
 
-	// Agents are the hosted agents by name. A panic in an agent is logged and counts as a failed attempt. If an agent has
-	// the method Close(context.Context) error, Run calls it after the last step. If it is a prometheus.Collector, its metrics
-	// are served with the node's.
+	// Agents are the hosted agents by name. A panic in an agent is logged and counts as a failed attempt. If an agent
+	// has the method Close(context.Context) error, Run calls it after the last step. If it is a prometheus.Collector,
+	// its metrics are served with the node's.
 	Agents map[string]agent.Agent
 
 	// Tools perform the agents' calls. Their names follow the rules for Name.
@@ -35,8 +35,8 @@ type Options struct {
 	// Broker is where records are published. Without a URL the node runs no relay, and records wait in the outbox.
 	Broker Broker
 
-	// NoLegacyTopics turns off the topics for heads, commands and receipts that do not name their writer. Nodes and folds
-	// of version 0.1.0 need those topics.
+	// NoLegacyTopics turns off the topics for heads, commands and receipts that do not name their writer. Nodes and
+	// folds of version 0.1.0 need those topics.
 	NoLegacyTopics bool
 
 	TopicRoot string // prefix of all topics, the same for nodes and folds; default "postrider"
@@ -50,11 +50,13 @@ type Options struct {
 	TLS       TLS    // certificate for Listen; default plain HTTP
 
 	// AdminTokenFile is the file with the token for the admin API and the console, which must differ from the token in
-	// TokenFile. Without it they are disabled, except with Dev on a loopback address without a TokenFile, where they are open.
+	// TokenFile. Without it they are disabled, except with Dev on a loopback address without a TokenFile, where they
+	// are open.
 	AdminTokenFile string
 
-	// NotifySystemd reports readiness, health and progress to systemd, for a unit with Type=notify and optionally WatchdogSec.
-	// It has no effect unless NOTIFY_SOCKET is set. Set it for at most one node, relay or fold in a process.
+	// NotifySystemd reports readiness, health and progress to systemd, for a unit with Type=notify and optionally
+	// WatchdogSec. It has no effect unless NOTIFY_SOCKET is set. Set it for at most one node, relay or fold in a
+	// process.
 	NotifySystemd bool
 
 	Logger *slog.Logger // default slog.Default(); to tell several nodes apart, give each its own Logger.With
@@ -76,17 +78,17 @@ type Steps struct {
 	MaxRecord   int   // bytes of data in one record; default 256 KiB
 }
 
-// Retention specifies how long history is kept. Positive durations must be at least a minute. A step is deleted when neither
-// KeepSteps nor KeepFor keeps it; if neither is set, all steps are kept.
+// Retention specifies how long history is kept. Positive durations must be at least a minute. A step is deleted when
+// neither KeepSteps nor KeepFor keeps it; if neither is set, all steps are kept.
 type Retention struct {
 	DedupWindow time.Duration // input IDs; default 7 days
 	KeepShipped time.Duration // published records; default 7 days, negative means forever
 	KeepSteps   int64         // number of a run's newest steps
 	KeepFor     time.Duration // age of steps
 
-	// KeepFinished and KeepIdle remove a whole run, with its state and all its steps, once it has been inactive for that long
-	// and nothing about it is pending. A run stays at least until KeepShipped has passed for its records, so that must not be
-	// negative. Input IDs stay for DedupWindow.
+	// KeepFinished and KeepIdle remove a whole run, with its state and all its steps, once it has been inactive for
+	// that long and nothing about it is pending. A run stays at least until KeepShipped has passed for its records, so
+	// that must not be negative. Input IDs stay for DedupWindow.
 	KeepFinished time.Duration // done and failed runs; default forever
 	KeepIdle     time.Duration // idle runs; default forever
 }
@@ -103,7 +105,7 @@ type Limits struct {
 type Messaging struct {
 	Public         []string       // agents that accept inputs from anyone on their inbox topic
 	Subscriptions  []Subscription // other topics whose messages become inputs
-	HoldPoison     bool           // hold a branch at a record that the broker rejects, instead of dead-lettering the record
+	HoldPoison     bool           // hold a branch at a record that the broker rejects, instead of dead-lettering it
 	ReceiptTimeout time.Duration  // until a command without a receipt is reported; default 24 hours, at least a minute
 }
 
@@ -111,7 +113,8 @@ type Messaging struct {
 type Subscription struct {
 	Filter string // MQTT topic filter
 	Agent  string
-	Run    string // optional; {n} is level n of the topic, counted from 0, and {n...} the topic from there on; see RunName
+	// Run is optional. {n} is level n of the topic, counted from 0, and {n...} the topic from there on. See RunName.
+	Run string
 }
 
 // Defaults returns the values that zero options stand for. They are also the defaults of the postrider command's flags.
@@ -119,17 +122,21 @@ func Defaults() Options { return Options{}.withDefaults() }
 
 func (o Options) withDefaults() Options {
 	const day = 24 * time.Hour
+
 	o.TopicRoot = cmp.Or(o.TopicRoot, record.DefaultRoot)
 	o.Messaging.ReceiptTimeout = cmp.Or(o.Messaging.ReceiptTimeout, day)
+
 	o.Steps.Workers = cmp.Or(o.Steps.Workers, 64)
 	o.Steps.MaxAttempts = cmp.Or(o.Steps.MaxAttempts, 5)
 	o.Steps.MaxContinue = cmp.Or(o.Steps.MaxContinue, 10_000)
 	o.Steps.MaxRecord = cmp.Or(o.Steps.MaxRecord, 256<<10)
 	o.Calls = o.Calls.withDefaults()
+
 	o.Retention.DedupWindow = cmp.Or(o.Retention.DedupWindow, 7*day)
 	o.Retention.KeepShipped = cmp.Or(o.Retention.KeepShipped, 7*day)
 	o.Limits.MinFree = cmp.Or(o.Limits.MinFree, 64<<20)
 	o.Limits.MaxWAL = cmp.Or(o.Limits.MaxWAL, 256<<20)
+
 	o.Logger = cmp.Or(o.Logger, slog.Default()) //nolint:forbidigo // failures must be visible without configuration
 	return o
 }
@@ -145,6 +152,7 @@ func (o *Options) executorOptions() executor.Options {
 		routes[name] = executor.Route(r)
 	}
 	schedules, _ := o.parseSchedules() // validate has reported any error
+
 	return executor.Options{
 		Workers:      o.Steps.Workers,
 		MaxAttempts:  o.Steps.MaxAttempts,

@@ -29,31 +29,43 @@ type RelayOptions struct {
 	NotifySystemd  bool
 }
 
-// RunRelay publishes the records of the existing node database at path and receives its MQTT inputs, until ctx ends. The node
-// may be stopped, or running without a broker. Of several relays on one database, one works and the others wait.
+// RunRelay publishes the records of the existing node database at path and receives its MQTT inputs, until ctx ends.
+// The node may be stopped, or running without a broker. Of several relays on one database, one works and the others
+// wait.
 func RunRelay(ctx context.Context, path string, r RelayOptions) (err error) {
-	o := Options{Broker: r.Broker, TopicRoot: r.TopicRoot, NoLegacyTopics: r.NoLegacyTopics, Messaging: r.Messaging, Logger: r.Logger}.withDefaults()
+	o := Options{
+		Broker:         r.Broker,
+		TopicRoot:      r.TopicRoot,
+		NoLegacyTopics: r.NoLegacyTopics,
+		Messaging:      r.Messaging,
+		Logger:         r.Logger,
+	}.withDefaults()
 	if err := cmp.Or(o.Broker.validate(), o.validateRelay()); err != nil {
 		return err
 	}
+
 	http, err := listen(r.Listen, r.TLS, o.Logger)
 	if err != nil {
 		return err
 	}
 	defer http.close()
+
 	db, err := openDatabase(ctx, path, "", o.Logger, http.metrics)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, db.close()) }()
+
 	http.metrics.MustRegister(outbox.New(db.store, db.id.Name))
 	http.require("store", db.store.Health)
 	http.watch("damage", damageCheck(db))
-	o.Logger.Info("relay runs", "node", db.id.Name, "db", path, "broker", o.Broker.redactedURL(), "http", cmp.Or(http.addr(), "off"))
+	o.Logger.Info("relay runs",
+		"node", db.id.Name, "db", path, "broker", o.Broker.redactedURL(), "http", cmp.Or(http.addr(), "off"))
 
 	var g run.Group
 	folds := newFoldTracker(db, o.Logger, http)
 	shipper := newRelay(db, &o, receiveOnceRegistered(db.store), folds, http)
+
 	g.Add(actor(ctx, shipper.Run))
 	g.Add(actor(ctx, folds.Run))
 	g.Add(actor(ctx, http.serve))
@@ -61,6 +73,7 @@ func RunRelay(ctx context.Context, path string, r RelayOptions) (err error) {
 	if r.NotifySystemd {
 		notifySystemd(ctx, &g, o.Logger, http.checks, db.store.CheckProgress, shipper.CheckProgress)
 	}
+
 	return g.Run()
 }
 
@@ -75,13 +88,16 @@ func receiveOnceRegistered(store *Store) relay.Receive {
 			}
 			registered = true
 		}
+
 		return executor.Receive(ctx, store, in)
 	}
 }
 
-// newRelay builds a relay with its three connections: one publishes, one receives inputs, and one reads the node's retained
-// state. It registers the relay's metrics and health checks with http.
-func newRelay(db *database, o *Options, receive relay.Receive, folds *outbox.FoldTracker, http *httpServer) *relay.Relay {
+// newRelay builds a relay with its three connections: one publishes, one receives inputs, and one reads the node's
+// retained state. It registers the relay's metrics and health checks with http.
+func newRelay(
+	db *database, o *Options, receive relay.Receive, folds *outbox.FoldTracker, http *httpServer,
+) *relay.Relay {
 	failover := mqtt.NewFailover(o.Broker.URL, o.Logger)
 	client := func(b Broker, suffix string) mqtt.Options {
 		c := b.clientOptions()
@@ -90,6 +106,7 @@ func newRelay(db *database, o *Options, receive relay.Receive, folds *outbox.Fol
 		c.Failover = failover
 		return c
 	}
+
 	log := o.Logger.With("broker", o.Broker.redactedURL())
 	box := outbox.New(db.store, db.id.Name)
 	birth := relay.NewBirth(box, o.topics(), client(o.Broker, "-look"),
@@ -100,9 +117,18 @@ func newRelay(db *database, o *Options, receive relay.Receive, folds *outbox.Fol
 	dial := publisherDialer(client(o.Broker, ""), birth, log)
 	forwarder := executor.NewForwarder(db.store, db.id)
 	r := relay.New(box, o.topics(), dial, relay.Options{
-		HoldPoison: o.Messaging.HoldPoison, ReceiptTimeout: o.Messaging.ReceiptTimeout, Logger: log, Metrics: http.metrics,
-		Receiver: receiver, Birth: birth, Folds: folds, Forward: forwarder.Forward, ForwardDelay: forwarder.Delay, AckTimeout: o.Broker.Timeout,
+		HoldPoison:     o.Messaging.HoldPoison,
+		ReceiptTimeout: o.Messaging.ReceiptTimeout,
+		Logger:         log,
+		Metrics:        http.metrics,
+		Receiver:       receiver,
+		Birth:          birth,
+		Folds:          folds,
+		Forward:        forwarder.Forward,
+		ForwardDelay:   forwarder.Delay,
+		AckTimeout:     o.Broker.Timeout,
 	})
+
 	http.check("relay", func(context.Context) (string, error) { return r.Health() })
 	http.check("inbound", func(context.Context) (string, error) { return receiver.Health() })
 	return r
@@ -110,10 +136,12 @@ func newRelay(db *database, o *Options, receive relay.Receive, folds *outbox.Fol
 
 // publisherDialer returns the function that opens the connection for publishing. Its throttle outlasts connections.
 func publisherDialer(o mqtt.Options, birth *relay.Birth, log *slog.Logger) func(context.Context) (relay.Conn, error) {
-	o.Throttle = &mqtt.Throttle{OnLower: func(limit int) {
-		log.Warn("the broker discards messages without acknowledging them; publishing more slowly for 10 minutes; "+
-			"set --broker-max-rate and --broker-max-inflight below its limits", "limit", limit)
-	}}
+	o.Throttle = &mqtt.Throttle{
+		OnLower: func(limit int) {
+			log.Warn("the broker discards messages without acknowledging them; publishing more slowly for 10 minutes; "+
+				"set --broker-max-rate and --broker-max-inflight below its limits", "limit", limit)
+		},
+	}
 
 	return func(ctx context.Context) (relay.Conn, error) {
 		publisher := o

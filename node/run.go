@@ -16,21 +16,23 @@ import (
 	"postrider/internal/retry"
 )
 
-// Run runs the node until ctx ends or Close is called, and then returns nil. Agent and broker failures do not stop it; it
-// returns an error if the database is removed or cannot be used at startup. Run may be called only once.
+// Run runs the node until ctx ends or Close is called, and then returns nil. Agent and broker failures do not stop it;
+// it returns an error if the database is removed or cannot be used at startup. Run may be called only once.
 //
-// At shutdown, steps in flight get two seconds to finish before their context is cancelled, and calls get four. Run waits for
-// them, so agents and tools must honor cancellation.
+// At shutdown, steps in flight get two seconds to finish before their context is cancelled, and calls get four. Run
+// waits for them, so agents and tools must honor cancellation.
 func (n *Node) Run(ctx context.Context) error {
 	if n.started.Swap(true) {
 		return errors.New("a node runs only once; close it and open it again")
 	}
+
 	n.running <- struct{}{}
 	defer func() { <-n.running }()
 	if n.lifetime.Err() != nil {
 		return nil // Close came before the goroutine that calls Run had started
 	}
 	defer n.stop()
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	context.AfterFunc(n.lifetime, cancel)
@@ -41,8 +43,8 @@ func (n *Node) Run(ctx context.Context) error {
 	return n.supervise(ctx)
 }
 
-// supervise runs each part as an actor. When one returns, the group stops the others. The relay restarts its own sessions
-// and returns only when it is stopped, so a broker outage never stops the executor.
+// supervise runs each part as an actor. When one returns, the group stops the others. The relay restarts its own
+// sessions and returns only when it is stopped, so a broker outage never stops the executor.
 //
 //	                  Send, HTTP, other processes
 //	                       │ inputs
@@ -58,11 +60,13 @@ func (n *Node) supervise(ctx context.Context) error {
 	var g run.Group
 	g.Add(actor(ctx, n.runExecutor))
 	g.Add(actor(ctx, n.runCalls))
+
 	switch {
 	case n.dev != nil:
 		// The fold stops after the relay, because the dev broker forgets what it has not delivered.
 		foldCtx, stopFold := context.WithCancel(context.WithoutCancel(ctx))
 		defer stopFold()
+
 		g.Add(actor(ctx, func(ctx context.Context) error {
 			defer time.AfterFunc(foldDrainTime, stopFold)
 			return n.relay.Run(ctx)
@@ -73,6 +77,7 @@ func (n *Node) supervise(ctx context.Context) error {
 	case n.relay != nil:
 		g.Add(actor(ctx, n.relay.Run))
 	}
+
 	g.Add(actor(ctx, n.folds.Run))
 	g.Add(actor(ctx, n.http.serve))
 	g.Add(actor(ctx, n.http.sampleForConsole))
@@ -82,6 +87,7 @@ func (n *Node) supervise(ctx context.Context) error {
 	if n.o.NotifySystemd {
 		notifySystemd(ctx, &g, n.o.Logger, n.http.checks, n.progressChecks()...)
 	}
+
 	return g.Run()
 }
 
@@ -123,12 +129,14 @@ func (n *Node) runExecutor(ctx context.Context) error {
 func closeAll[T any](ctx context.Context, log *slog.Logger, kind string, byName map[string]T) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
 	defer cancel()
+
 	var closing sync.WaitGroup
 	for name, v := range byName {
 		if closer, ok := any(v).(interface{ Close(context.Context) error }); ok {
 			closing.Go(func() {
 				if err := closer.Close(ctx); err != nil {
-					log.Error(kind+" could not be closed", kind, name, "err", err) //nolint:sloglint // every caller passes a constant
+					//nolint:sloglint // every caller passes a constant
+					log.Error(kind+" could not be closed", kind, name, "err", err)
 				}
 			})
 		}

@@ -9,8 +9,8 @@ import (
 	"postrider/internal/schedule"
 )
 
-// Schedule sends an input of type schedule.tick to a run of the tenant "default". docs/schedules.md describes the input,
-// and what happens after downtime.
+// Schedule sends an input of type schedule.tick to a run of the tenant "default". docs/schedules.md describes the
+// input, and what happens after downtime.
 type Schedule struct {
 	Spec  string // a cron expression such as "CRON_TZ=Europe/Berlin 0 22 * * *", or "@every 30s"
 	Agent string // hosted here, or with a route
@@ -46,7 +46,8 @@ func (o *Options) checkSchedule(s executor.Schedule, earlier []executor.Schedule
 
 	otherAgent := func(e executor.Schedule) bool { return e.Run == s.Run && e.Agent != s.Agent }
 	if i := slices.IndexFunc(earlier, otherAgent); i >= 0 {
-		return fmt.Errorf("run %s already has a schedule for agent %s, and a run belongs to one agent", s.Run, earlier[i].Agent)
+		return fmt.Errorf("run %s already has a schedule for agent %s, and a run belongs to one agent",
+			s.Run, earlier[i].Agent)
 	}
 
 	same := func(e executor.Schedule) bool { return e.Run == s.Run && e.Spec.String() == s.Spec.String() }

@@ -17,13 +17,17 @@ type StoreOptions struct {
 	Logger   *slog.Logger // default slog.Default()
 }
 
-// OpenStore opens an existing node database without hosting agents, as the postrider command does to inspect or change runs.
-// The node may be running in another process. The caller must call the store's Close method.
+// OpenStore opens an existing node database without hosting agents, as the postrider command does to inspect or change
+// runs. The node may be running in another process. The caller must call the store's Close method.
 //
 // It returns ErrNoDatabase if there is no file at path.
 func OpenStore(ctx context.Context, path string, o StoreOptions) (*Store, error) {
 	if path == "" {
 		return nil, errNoPath
 	}
-	return sqlite.Open(ctx, path, sqlite.NodeSchema("", path), sqlite.Options{ReadOnly: o.ReadOnly, Logger: cmp.Or(o.Logger, Defaults().Logger)})
+
+	return sqlite.Open(ctx, path, sqlite.NodeSchema("", path), sqlite.Options{
+		ReadOnly: o.ReadOnly,
+		Logger:   cmp.Or(o.Logger, Defaults().Logger),
+	})
 }

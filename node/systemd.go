@@ -10,13 +10,16 @@ import (
 	"postrider/internal/web/httpapi"
 )
 
-// notifySystemd adds the actor that reports to systemd, if the process runs in a unit that expects it. Each progress check fails
-// while a part of the process has not started or hangs. Failures that a restart cannot fix, such as a broker outage or a full
-// disk, appear only in the status line.
-func notifySystemd(ctx context.Context, g *run.Group, log *slog.Logger, checks []httpapi.Check, progress ...func() error) {
+// notifySystemd adds the actor that reports to systemd, if the process runs in a unit that expects it. Each progress
+// check fails while a part of the process has not started or hangs. Failures that a restart cannot fix, such as a
+// broker outage or a full disk, appear only in the status line.
+func notifySystemd(
+	ctx context.Context, g *run.Group, log *slog.Logger, checks []httpapi.Check, progress ...func() error,
+) {
 	if !systemd.Supervised() {
 		return
 	}
+
 	all := func() error {
 		for _, check := range progress {
 			if err := check(); err != nil {
@@ -25,6 +28,7 @@ func notifySystemd(ctx context.Context, g *run.Group, log *slog.Logger, checks [
 		}
 		return nil
 	}
+
 	g.Add(actor(ctx, func(ctx context.Context) error {
 		summary, wait := httpapi.NewSummary(ctx, checks)
 		defer wait()

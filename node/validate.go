@@ -17,6 +17,7 @@ func (o *Options) validate() error {
 	if o.Dev != nil && o.Broker != (Broker{}) {
 		return optionError("Dev", errors.New("runs its own broker, so Broker must be empty"))
 	}
+
 	return cmp.Or(
 		optionalName("Name", o.Name),
 		optionError("Agents", o.validateAgents()),
@@ -50,6 +51,7 @@ func (o *Options) validateAgents() error {
 	if len(o.Agents) == 0 {
 		return errors.New("at least one agent is required")
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(o.Agents)) {
 		if err := record.CheckName(name); err != nil {
 			return err
@@ -84,6 +86,7 @@ func (o *Options) validateRelay() error {
 			return err
 		}
 	}
+
 	return cmp.Or(
 		optionError("TopicRoot", record.CheckRoot(o.TopicRoot)),
 		optionError("Messaging", o.ingress("node").Check()), // the real name is not known yet
@@ -97,11 +100,13 @@ func (o *Options) validateRecipients() error {
 	for _, s := range o.Messaging.Subscriptions {
 		recipients = append(recipients, s.Agent)
 	}
+
 	for _, name := range recipients {
 		if _, routed := o.Routes[name]; !routed && o.Agents[name] == nil {
 			return fmt.Errorf("agent %s is not hosted here and has no route", name)
 		}
 	}
+
 	if len(recipients) > 0 && o.Broker.URL == "" && o.Dev == nil {
 		return errors.New("public agents and subscriptions need a Broker")
 	}

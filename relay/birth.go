@@ -19,8 +19,8 @@ import (
 
 const (
 	announceInterval   = time.Minute            // how often the node announces a changed ship sequence
-	tenantPollInterval = 2 * time.Second        // how often it checks for a new tenant to announce, so that folds request its events
-	retainInterval     = time.Second            // minimum time between retained messages on one topic; cloud brokers have a quota
+	tenantPollInterval = 2 * time.Second        // how often it checks for a new tenant, which folds must learn of
+	retainInterval     = time.Second            // minimum time between retained messages per topic; a cloud quota
 	answerInterval     = 500 * time.Millisecond // minimum time between answers to probes and to requests for the birth
 )
 
@@ -31,17 +31,17 @@ type Copy struct {
 	Older    string // evidence that this database is an older copy; empty if there is none
 }
 
-// Birth maintains the node's state at the broker, and ensures that only one database ships and receives under the node's
-// name. The state holds the ID and the instance of that database, its epoch, and its ship sequence, which grows as records
-// are shipped.
+// Birth maintains the node's state at the broker, and ensures that only one database ships and receives under the
+// node's name. The state holds the ID and the instance of that database, its epoch, and its ship sequence, which grows
+// as records are shipped.
 //
-// Before each session, the relay reads the state over a separate connection. It ships nothing if it finds a newer copy of its
-// database, or a live database that takes precedence; package presence has the rules. Otherwise it connects and publishes its
-// own state. During the session, the Receiver passes on the messages of the state topic, so that the node answers probes and
-// yields to an older database that returns.
+// Before each session, the relay reads the state over a separate connection. It ships nothing if it finds a newer copy
+// of its database, or a live database that takes precedence; package presence has the rules. Otherwise it connects and
+// publishes its own state. During the session, the Receiver passes on the messages of the state topic, so that the node
+// answers probes and yields to an older database that returns.
 //
-// After an unclean disconnect, the retained state is the will, which holds the ship sequence from the start of its session.
-// The node therefore also retains its current ship sequence on the progress topic.
+// After an unclean disconnect, the retained state is the will, which holds the ship sequence from the start of its
+// session. The node therefore also retains its current ship sequence on the progress topic.
 type Birth struct {
 	box    *outbox.Outbox
 	topics record.Topics
@@ -82,37 +82,60 @@ type Birth struct {
 	checkedOnce sync.Once
 }
 
-// NewBirth returns the Birth for the node that owns box. public lists the agents that accept inputs from any MQTT client.
-// broker configures the connection that reads the retained state; it must have its own client ID.
-func NewBirth(box *outbox.Outbox, topics record.Topics, broker mqtt.Options, copy Copy, public []string, log *slog.Logger) *Birth {
-	b := &Birth{box: box, topics: topics, topic: topics.NodeState(box.Node()), broker: broker, copy: copy, public: public,
-		log: log.With("component", "relay"), readPresence: presence.Read,
-		wantParts: newSignal(), asked: newSignal(), replaced: newSignal(), advanced: newSignal(), yielded: make(chan error, 1),
-		checked: make(chan struct{})}
+// NewBirth returns the Birth for the node that owns box. public lists the agents that accept inputs from any MQTT
+// client. broker configures the connection that reads the retained state; it must have its own client ID.
+func NewBirth(
+	box *outbox.Outbox, topics record.Topics, broker mqtt.Options, copy Copy, public []string, log *slog.Logger,
+) *Birth {
+	b := &Birth{
+		box:          box,
+		topics:       topics,
+		topic:        topics.NodeState(box.Node()),
+		broker:       broker,
+		copy:         copy,
+		public:       public,
+		log:          log.With("component", "relay"),
+		readPresence: presence.Read,
+		wantParts:    newSignal(),
+		asked:        newSignal(),
+		replaced:     newSignal(),
+		advanced:     newSignal(),
+		yielded:      make(chan error, 1),
+		checked:      make(chan struct{}),
+	}
 	b.admission.set(errNotChecked)
 	return b
 }
 
-// Will returns the MQTT will for the next session, which marks the node as offline. It returns nil if the broker does not
-// accept one.
+// Will returns the MQTT will for the next session, which marks the node as offline. It returns nil if the broker does
+// not accept one.
 func (b *Birth) Will() *mqtt.Will { return b.will }
 
-// KeepSession reports whether the next session must connect with mqtt.Options.KeepSession, because a clean connection would
-// discard the inputs that are queued for the Receiver.
+// KeepSession reports whether the next session must connect with mqtt.Options.KeepSession, because a clean connection
+// would discard the inputs that are queued for the Receiver.
 func (b *Birth) KeepSession() bool { return b.sharedID.Load() }
 
 // state returns the node's state message. A will and a progress message carry no tenants.
 func (b *Birth) state(stored outbox.Standing, online bool) *control.Birth {
-	m := &control.Birth{Node: b.box.Node(), Instance: b.copy.Instance, Epoch: stored.Epoch, ShipSeq: stored.ShipSeq, Online: online,
-		DB: stored.DB, FirstEpoch: stored.FirstEpoch, BackupEpoch: stored.BackupEpoch, Session: sessionHash(b.inbound)}
+	m := &control.Birth{
+		Node:        b.box.Node(),
+		Instance:    b.copy.Instance,
+		Epoch:       stored.Epoch,
+		ShipSeq:     stored.ShipSeq,
+		Online:      online,
+		DB:          stored.DB,
+		FirstEpoch:  stored.FirstEpoch,
+		BackupEpoch: stored.BackupEpoch,
+		Session:     sessionHash(b.inbound),
+	}
 	if online {
 		m.Tenants, m.Public = stored.Tenants, b.public
 	}
 	return m
 }
 
-// publishState publishes the node's current state, retained if the broker accepts that. It waits for retainInterval if necessary.
-// The delivery is nil if the state topic is unusable.
+// publishState publishes the node's current state, retained if the broker accepts that. It waits for retainInterval if
+// necessary. The delivery is nil if the state topic is unusable.
 func (b *Birth) publishState(ctx context.Context, conn Conn, online bool) (mqtt.Delivery, error) {
 	if b.topicErr != nil {
 		return nil, nil
@@ -120,10 +143,12 @@ func (b *Birth) publishState(ctx context.Context, conn Conn, online bool) (mqtt.
 	if !b.features.noRetain && !b.awaitQuota(ctx, &b.retainedAt) {
 		return nil, context.Cause(ctx)
 	}
+
 	stored, err := b.box.Standing(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	b.announcedSeq.Store(stored.ShipSeq)
 	b.announcedTenants.Store(int64(len(stored.Tenants)))
 	defer b.retainedAt.start(retainInterval)
@@ -136,11 +161,13 @@ func (b *Birth) awaitQuota(ctx context.Context, next *cooldown) bool {
 	return wait == 0 || b.broker.Prompt || retry.Sleep(ctx, wait)
 }
 
-// repeatState publishes the node's current state without retaining it. The delivery is nil if the state topic is unusable.
+// repeatState publishes the node's current state without retaining it. The delivery is nil if the state topic is
+// unusable.
 func (b *Birth) repeatState(ctx context.Context, conn Conn) (mqtt.Delivery, error) {
 	if b.topicErr != nil {
 		return nil, nil
 	}
+
 	stored, err := b.box.Standing(ctx)
 	if err != nil {
 		return nil, err
@@ -148,23 +175,27 @@ func (b *Birth) repeatState(ctx context.Context, conn Conn) (mqtt.Delivery, erro
 	return conn.Publish(b.topic, false, b.firstPart(stored, true)), nil
 }
 
-// run keeps the node's state current during a session. It returns nil when ctx ends, and an error if the session must end.
+// run keeps the node's state current during a session. It returns nil when ctx ends, and an error if the session must
+// end.
 func (b *Birth) run(ctx context.Context, conn Conn) error {
 	if b.topicErr != nil {
 		return b.recheckLoop(ctx)
 	}
+
 	var g run.Group
 	loops := []func(context.Context, Conn) error{b.retainLoop, b.answerLoop, b.progressLoop, b.partsLoop}
 	for _, loop := range loops {
 		g.Add(actor(ctx, func(ctx context.Context) error { return loop(ctx, conn) }))
 	}
+
 	if err := g.Run(); ctx.Err() == nil {
 		return err
 	}
 	return nil
 }
 
-// retainLoop announces the state when it was overwritten, when a tenant is added, and periodically while records are shipped.
+// retainLoop announces the state when it was overwritten, when a tenant is added, and periodically while records are
+// shipped.
 func (b *Birth) retainLoop(ctx context.Context, conn Conn) error {
 	start := time.Now()
 	announcedAt := start
@@ -180,6 +211,7 @@ func (b *Birth) retainLoop(ctx context.Context, conn Conn) error {
 			if time.Since(start) > sharedIDExpiry {
 				b.sharedID.Store(false)
 			}
+
 			stored, err := b.box.Standing(ctx)
 			if err != nil {
 				return err
@@ -189,7 +221,9 @@ func (b *Birth) retainLoop(ctx context.Context, conn Conn) error {
 				continue
 			}
 		}
-		if b.awaitQuota(ctx, &b.retainedAt) && len(b.yielded) == 0 { // after yielding, the state belongs to the other database
+
+		// After yielding, the state belongs to the other database.
+		if b.awaitQuota(ctx, &b.retainedAt) && len(b.yielded) == 0 {
 			announcedAt = time.Now()
 			if _, err := b.publishState(ctx, conn, true); err != nil {
 				return err
@@ -215,10 +249,12 @@ func (b *Birth) progressLoop(ctx context.Context, conn Conn) error {
 		if !b.progressUsable || b.features.noRetain {
 			continue
 		}
+
 		stored, err := b.box.Standing(ctx)
 		if err != nil {
 			return err
 		}
+
 		conn.Publish(b.topics.NodeProgress(b.box.Node()), true, b.state(stored, false).Append(nil))
 		b.progressAt.start(retainInterval)
 	}
@@ -239,14 +275,16 @@ func (b *Birth) shipped() {
 	}
 }
 
-// announceOffline publishes the offline state, like the last will but with the current ship sequence. With waitForAck it
-// waits for the PUBACK, at most for limit.
+// announceOffline publishes the offline state, like the last will but with the current ship sequence. With waitForAck
+// it waits for the PUBACK, at most for limit.
 func (b *Birth) announceOffline(ctx context.Context, conn Conn, waitForAck bool, limit time.Duration) {
 	if len(b.yielded) > 0 || isBlocked(b.admission.err()) {
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), b.retainedAt.remaining()+limit)
 	defer cancel()
+
 	d, err := b.publishState(ctx, conn, false)
 	if err != nil {
 		b.log.Warn("offline state could not be published", "err", err)
@@ -254,6 +292,7 @@ func (b *Birth) announceOffline(ctx context.Context, conn Conn, waitForAck bool,
 	if d == nil || !waitForAck {
 		return
 	}
+
 	select {
 	case <-d.Done():
 	case <-conn.Lost():
@@ -261,8 +300,8 @@ func (b *Birth) announceOffline(ctx context.Context, conn Conn, waitForAck bool,
 	}
 }
 
-// The state of a node with many tenants exceeds the limit for a control message. It is then sent in parts, which differ only
-// in their lists of names. The first part is retained, and the others follow it.
+// The state of a node with many tenants exceeds the limit for a control message. It is then sent in parts, which differ
+// only in their lists of names. The first part is retained, and the others follow it.
 
 // partInterval separates the parts. A 0.1.0 fold keeps only the last part, and looks at it once a second.
 const partInterval = 2 * time.Second
@@ -291,6 +330,7 @@ func (b *Birth) partsLoop(ctx context.Context, conn Conn) error {
 			if err != nil {
 				return err
 			}
+
 			parts := b.state(stored, true).Split()
 			if i >= len(parts) {
 				break

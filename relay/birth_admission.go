@@ -30,6 +30,7 @@ type admission struct {
 func (a *admission) update(change func()) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
 	change()
 	if a.changed != nil {
 		close(a.changed)
@@ -68,6 +69,7 @@ func (v *Receiver) awaitAdmission(ctx context.Context) error {
 		return nil
 	}
 	defer v.health.waiting(nil)
+
 	for waited := false; ; {
 		takenBy, changed, refusal := b.admission.get()
 		if takenBy != nil {
@@ -77,7 +79,9 @@ func (v *Receiver) awaitAdmission(ctx context.Context) error {
 			b.admission.discarded(takenBy)
 			continue
 		}
-		if refusal == nil && b.sharedID.Load() && !waited { // the publisher connects right after the check, and has the first turn
+
+		// The publisher connects right after the check, and has the first turn.
+		if refusal == nil && b.sharedID.Load() && !waited {
 			if !retry.Sleep(ctx, sharedIDTurn) {
 				return context.Cause(ctx)
 			}
@@ -87,6 +91,7 @@ func (v *Receiver) awaitAdmission(ctx context.Context) error {
 		if refusal == nil {
 			return nil
 		}
+
 		if !errors.Is(refusal, errNotChecked) {
 			v.health.waiting(refusal)
 		}
@@ -100,12 +105,13 @@ func (v *Receiver) awaitAdmission(ctx context.Context) error {
 	}
 }
 
-// revoked returns an error if a connected Receiver must stop. A failed check alone is no reason. changed is closed when the
-// result may differ.
+// revoked returns an error if a connected Receiver must stop. A failed check alone is no reason. changed is closed when
+// the result may differ.
 func (v *Receiver) revoked() (changed <-chan struct{}, err error) {
 	if v.o.Birth == nil {
 		return nil, nil
 	}
+
 	takenBy, changed, refusal := v.o.Birth.admission.get()
 	switch {
 	case isBlocked(refusal):
@@ -123,6 +129,7 @@ func (v *Receiver) awaitRevocation(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+
 		select {
 		case <-changed:
 		case <-ctx.Done():
@@ -131,8 +138,8 @@ func (v *Receiver) awaitRevocation(ctx context.Context) error {
 	}
 }
 
-// discardSession removes the persistent session, whose queued inputs the other database has received too. A session that both
-// databases use is kept: it holds only inputs that neither has taken.
+// discardSession removes the persistent session, whose queued inputs the other database has received too. A session
+// that both databases use is kept: it holds only inputs that neither has taken.
 func (v *Receiver) discardSession(ctx context.Context, other *control.Birth) error {
 	// A 0.1.0 node does not announce its session, which can be the same only if the client ID was configured.
 	maybeSame := other.Session == "" && v.o.Session != ""
@@ -142,13 +149,16 @@ func (v *Receiver) discardSession(ctx context.Context, other *control.Birth) err
 	if known, err := v.stored.knownKeys(ctx); len(known) == 0 || err != nil {
 		return err
 	}
+
 	clean, err := mqtt.Dial(ctx, v.broker)
 	if err != nil {
 		return fmt.Errorf("discard the session for inputs: %w", err)
 	}
 	clean.Close()
+
 	v.filtersLoaded = false
-	v.log.Warn("discarded the inputs queued for this database, because they belong to an older database with this node's name", "other_db", other.DB)
+	v.log.Warn("discarded the inputs queued for this database, "+
+		"because they belong to an older database with this node's name", "other_db", other.DB)
 	return v.stored.discarded(ctx)
 }
 

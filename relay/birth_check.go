@@ -32,16 +32,18 @@ func isBlocked(err error) bool {
 	return errors.Is(err, presence.ErrOutdated) || errors.Is(err, presence.ErrNameInUse)
 }
 
-// olderStateID identifies a state of an older database, so that reading it again does not discard the queued inputs again.
+// olderStateID identifies a state of an older database, so that reading it again does not discard the queued inputs
+// again.
 type olderStateID struct {
 	instance       string
 	epoch, shipSeq int64
 }
 
-// checkState reads the node's state at the broker. It returns an error if no session may start. If it returns nil and sets
-// topicErr, the broker seems to forbid the state topic, which does not stop shipping.
+// checkState reads the node's state at the broker. It returns an error if no session may start. If it returns nil and
+// sets topicErr, the broker seems to forbid the state topic, which does not stop shipping.
 func (b *Birth) checkState(ctx context.Context) error {
 	b.topicErr = nil
+
 	evidence, err := b.box.Outdated(ctx)
 	if err != nil {
 		return err
@@ -50,10 +52,12 @@ func (b *Birth) checkState(ctx context.Context) error {
 	if evidence != "" {
 		return fmt.Errorf("%w: %s", presence.ErrOutdated, evidence)
 	}
+
 	if b.copy.Instance == "" {
 		b.topicErr = errors.New("the epoch file beside the database cannot be read")
 		return nil
 	}
+
 	self, err := b.self(ctx)
 	if err != nil {
 		return err
@@ -63,6 +67,7 @@ func (b *Birth) checkState(ctx context.Context) error {
 		if ctx.Err() != nil || failsAnyConnection(err) {
 			return err
 		}
+
 		// A forbidden client ID, subscription or message; some brokers disconnect, others stay silent. Or an outage.
 		b.checkFailures++
 		if b.checkFailures < maxCheckFailures && !errors.Is(err, mqtt.ErrNotDelivered) {
@@ -71,14 +76,18 @@ func (b *Birth) checkState(ctx context.Context) error {
 		b.topicErr = err
 		return nil
 	}
+
 	b.checkFailures = 0
 	b.progressUsable = report.ProgressUsable
 	if report.Invalid != nil {
-		b.log.Warn("retained message is not a valid state of this node; replacing it", "topic", b.topic, "err", report.Invalid)
+		b.log.Warn("retained message is not a valid state of this node; replacing it",
+			"topic", b.topic, "err", report.Invalid)
 	}
+
 	err = b.decide(ctx, self, report)
 	if errors.Is(err, presence.ErrOutdated) {
-		b.copy.Origin = "" // another copy is in use; if a later check finds the origin offline, that may be only temporary
+		// Another copy is in use; if a later check finds the origin offline, that may be only temporary.
+		b.copy.Origin = ""
 	}
 	b.contested.Store(errors.Is(err, presence.ErrNameInUse))
 	return err
@@ -108,7 +117,11 @@ func (b *Birth) self(ctx context.Context) (presence.Self, error) {
 		return presence.Self{}, err
 	}
 	subscribed, err := b.box.HasSession(ctx, "")
-	return presence.Self{Birth: *b.state(stored, false), Origin: b.copy.Origin, New: stored.ShipSeq == 0 && !subscribed}, err
+	return presence.Self{
+		Birth:  *b.state(stored, false),
+		Origin: b.copy.Origin,
+		New:    stored.ShipSeq == 0 && !subscribed,
+	}, err
 }
 
 // decide stores what a report reveals about this database, and returns an error if it must not ship.
@@ -120,6 +133,7 @@ func (b *Birth) decide(ctx context.Context, self presence.Self, report presence.
 			b.admission.inputsTakenBy(&s.Birth)
 		}
 	}
+
 	var err error
 	if d.Behind != "" {
 		b.copy.Older = d.Behind // in case it cannot be stored
@@ -130,8 +144,8 @@ func (b *Birth) decide(ctx context.Context, self presence.Self, report presence.
 	return errors.Join(d.Err, err)
 }
 
-// recheckLoop runs during a session without the state topic. It returns errStateUsable once the topic can be read, because
-// the cause may have been an outage or an ACL that has been corrected.
+// recheckLoop runs during a session without the state topic. It returns errStateUsable once the topic can be read,
+// because the cause may have been an outage or an ACL that has been corrected.
 func (b *Birth) recheckLoop(ctx context.Context) error {
 	for failures := 0; ; failures++ {
 		select {
@@ -141,6 +155,7 @@ func (b *Birth) recheckLoop(ctx context.Context) error {
 			return err
 		case <-time.After(recheckBackoff.Limit(failures)):
 		}
+
 		if b.copy.Instance == "" {
 			continue
 		}
@@ -160,10 +175,12 @@ func (b *Birth) observe(ctx context.Context, payload []byte, retained bool) erro
 		b.replaced.raise()
 		return nil
 	}
+
 	probe, isProbe := presence.ParseProbe(payload)
 	if isProbe {
 		b.asked.raise()
 	}
+
 	other := probe.Claim
 	if m, err := control.ParseBirth(payload); err == nil {
 		other = &m
@@ -171,12 +188,14 @@ func (b *Birth) observe(ctx context.Context, payload []byte, retained bool) erro
 	if other == nil || other.Node != b.box.Node() {
 		return nil
 	}
+
 	stored, err := b.box.Standing(ctx)
 	if err != nil {
 		return err
 	}
 	self := presence.Self{Birth: *b.state(stored, false)}
 	own := self.IsCopy(*other) && other.Instance == self.Instance
+
 	switch {
 	case isProbe:
 		if self.Decide(presence.Report{Claims: []control.Birth{*other}}).Err != nil {
@@ -192,6 +211,7 @@ func (b *Birth) observe(ctx context.Context, payload []byte, retained bool) erro
 			return nil
 		}
 	}
+
 	if !retained || !own { // the node's last will is still retained if the Receiver subscribes before the birth arrives
 		b.replaced.raise()
 	}
@@ -205,40 +225,45 @@ func (b *Birth) yield(other *control.Birth, d presence.Decision) {
 		b.admission.inputsTakenBy(other)
 	}
 	b.admission.set(d.Err)
+
 	select {
 	case b.yielded <- d.Err:
 	default:
 	}
 }
 
-// Some brokers derive the client ID from the credentials. The publisher and the Receiver then disconnect each other, and
-// every clean connection discards the inputs that are queued for the Receiver. Separate credentials for the Receiver solve
-// that. Without them, the node detects the situation before it connects, opens no clean connection, and lets the two take
-// turns.
+// Some brokers derive the client ID from the credentials. The publisher and the Receiver then disconnect each other,
+// and every clean connection discards the inputs that are queued for the Receiver. Separate credentials for the
+// Receiver solve that. Without them, the node detects the situation before it connects, opens no clean connection, and
+// lets the two take turns.
 
 const (
-	// sharedIDTurn is how long each connection leaves the broker to the other. It is long enough to reset their backoffs.
+	// sharedIDTurn is how long each connection leaves the broker to the other. It is long enough to reset their
+	// backoffs.
 	sharedIDTurn = stableSessionAge + time.Second
 	// sharedIDExpiry is the age of a session which proves that the Receiver no longer displaces it.
 	sharedIDExpiry = time.Minute
 
-	sharedIDMessage = "the broker gives all connections of one user the same client ID, so shipping and receiving take turns; " +
+	sharedIDMessage = "the broker gives all connections of one user the same client ID, " +
+		"so shipping and receiving take turns; " +
 		"give the node separate inbound credentials (--broker-in-user), or turn off use_username_as_clientid"
 )
 
-// checkSharedID sets sharedID if the broker maps the node's client IDs to one. It returns an error only if an outage has
-// prevented the test.
+// checkSharedID sets sharedID if the broker maps the node's client IDs to one. It returns an error only if an outage
+// has prevented the test.
 func (b *Birth) checkSharedID(ctx context.Context) error {
 	in, own := b.inbound, b.broker
 	sameLogin := in != nil && own.HasLogin() && in.Username == own.Username && in.CertFile == own.CertFile
 	if b.sharedID.Load() || !sameLogin {
 		return nil
 	}
+
 	publisher := own
 	publisher.ClientID = strings.TrimSuffix(own.ClientID, "-look")
 	if publisher.ClientID == own.ClientID {
 		return nil
 	}
+
 	shared, err := mqtt.SharesClientID(ctx, own, publisher, true)
 	if err != nil {
 		if _, refused := errors.AsType[*mqtt.RefusedError](err); refused && !failsAnyConnection(err) {
@@ -246,6 +271,7 @@ func (b *Birth) checkSharedID(ctx context.Context) error {
 		}
 		return err
 	}
+
 	b.sharedID.Store(shared)
 	if shared {
 		b.log.Warn(sharedIDMessage)

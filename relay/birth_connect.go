@@ -16,12 +16,12 @@ const birthAckTimeout = 10 * time.Second
 // features lists the optional parts of MQTT that a broker refuses. The zero value is a broker that has them all.
 type features struct{ noRetain, noWill bool }
 
-// fallbacks is the order in which the relay tries to connect. MQTT 3.1.1 has no way to ask for a broker's features, and a
-// broker refuses one by disconnecting.
+// fallbacks is the order in which the relay tries to connect. MQTT 3.1.1 has no way to ask for a broker's features, and
+// a broker refuses one by disconnecting.
 var fallbacks = []features{{}, {noWill: true}, {noRetain: true}, {noRetain: true, noWill: true}}
 
-// connect checks the node's state, dials, and announces the node before its first record. It admits the Receiver as soon as
-// the check has passed.
+// connect checks the node's state, dials, and announces the node before its first record. It admits the Receiver as
+// soon as the check has passed.
 func (b *Birth) connect(ctx context.Context, dial dialFunc) (Conn, error) {
 	if b.sharedID.Load() && !retry.Sleep(ctx, sharedIDTurn) {
 		return nil, context.Cause(ctx)
@@ -30,8 +30,10 @@ func (b *Birth) connect(ctx context.Context, dial dialFunc) (Conn, error) {
 	case <-b.yielded: //nolint:errcheck // left from the last session
 	default:
 	}
+
 	err := b.checkState(ctx)
 	b.checkedOnce.Do(func() { close(b.checked) })
+
 	if err == nil && b.topicErr != nil {
 		var conn Conn
 		if conn, err = b.connectUnchecked(ctx, dial); conn != nil {
@@ -42,6 +44,7 @@ func (b *Birth) connect(ctx context.Context, dial dialFunc) (Conn, error) {
 	if err == nil && len(b.yielded) > 0 { // the Receiver has seen an older database since the check
 		err = <-b.yielded
 	}
+
 	b.asked.clear() // the birth answers all earlier requests, including the probes of the check
 	b.replaced.clear()
 	b.admission.set(err)
@@ -84,8 +87,8 @@ func (b *Birth) negotiateStable(ctx context.Context, dial dialFunc, last feature
 	return conn, err
 }
 
-// renegotiationDelays returns the delay before each negotiation that must confirm a new fallback. After the loss of a server, the
-// rest of a cluster closes connections for some seconds, which looks like a refusal.
+// renegotiationDelays returns the delay before each negotiation that must confirm a new fallback. After the loss of a
+// server, the rest of a cluster closes connections for some seconds, which looks like a refusal.
 func (b *Birth) renegotiationDelays() []time.Duration {
 	if b.broker.Failover == nil {
 		return []time.Duration{0}
@@ -93,15 +96,16 @@ func (b *Birth) renegotiationDelays() []time.Duration {
 	return []time.Duration{time.Second, 2 * time.Second, 4 * time.Second}
 }
 
-// disconnected makes the Receiver's next connection wait for a new check, because another database may take over meanwhile.
+// disconnected makes the Receiver's next connection wait for a new check, because another database may take over
+// meanwhile.
 func (b *Birth) disconnected() {
 	if !isBlocked(b.admission.err()) {
 		b.admission.set(errNotChecked)
 	}
 }
 
-// connectUnchecked connects without the state topic. The check may have failed because of an outage, so it is repeated while
-// the connection is open. If it passes now, connectUnchecked returns neither a connection nor an error.
+// connectUnchecked connects without the state topic. The check may have failed because of an outage, so it is repeated
+// while the connection is open. If it passes now, connectUnchecked returns neither a connection nor an error.
 func (b *Birth) connectUnchecked(ctx context.Context, dial dialFunc) (Conn, error) {
 	b.will = nil
 	conn, err := dial(ctx)
@@ -131,8 +135,8 @@ func (b *Birth) connectUnchecked(ctx context.Context, dial dialFunc) (Conn, erro
 	return conn, nil
 }
 
-// negotiate connects with the first of the fallbacks that the broker accepts. If it accepts none, negotiate returns the error
-// of the first.
+// negotiate connects with the first of the fallbacks that the broker accepts. If it accepts none, negotiate returns the
+// error of the first.
 func (b *Birth) negotiate(ctx context.Context, dial dialFunc) (Conn, error) {
 	var first error
 	for _, f := range fallbacks {
@@ -140,6 +144,7 @@ func (b *Birth) negotiate(ctx context.Context, dial dialFunc) (Conn, error) {
 		if err == nil {
 			return conn, nil
 		}
+
 		_, refused := errors.AsType[*mqtt.RefusedError](err)
 		if failsAnyConnection(err) || !refused && !errors.Is(err, mqtt.ErrPeerClosed) {
 			return nil, err
@@ -155,6 +160,7 @@ func (b *Birth) attempt(ctx context.Context, dial dialFunc, f features) (Conn, e
 	if err != nil {
 		return nil, err
 	}
+
 	b.features, b.will = f, nil
 	if !f.noWill {
 		b.will = &mqtt.Will{Topic: b.topic, Payload: b.state(stored, false).Append(nil), Retain: !f.noRetain}
@@ -192,7 +198,8 @@ func (b *Birth) announceOnline(ctx context.Context, conn Conn) error {
 
 func (b *Birth) warnFeatures() {
 	if b.features.noRetain {
-		b.log.Warn("the broker refuses retained messages; the node state and agents' messages are published without the retain flag, " +
+		b.log.Warn("the broker refuses retained messages; " +
+			"the node state and agents' messages are published without the retain flag, " +
 			"and a rollback of the database may go undetected")
 	}
 	if b.features.noWill {

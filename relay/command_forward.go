@@ -8,9 +8,9 @@ import (
 	"postrider/internal/retry"
 )
 
-// Forward calls send for each due input of a best-effort route, which bypasses the outbox. It returns the number of inputs
-// that were sent successfully. send returns nil only after the PUBACK has arrived on the session's connection, and must
-// not be called after Forward has returned. ctx is canceled when the session ends.
+// Forward calls send for each due input of a best-effort route, which bypasses the outbox. It returns the number of
+// inputs that were sent successfully. send returns nil only after the PUBACK has arrived on the session's connection,
+// and must not be called after Forward has returned. ctx is canceled when the session ends.
 type Forward func(ctx context.Context, send func(ctx context.Context, r *record.Record) error) (n int, err error)
 
 // forwardState is the forwarder's retry state, which outlasts sessions.
@@ -20,13 +20,14 @@ type forwardState struct {
 	retryAt  time.Time
 }
 
-// forwardLoop calls Forward after every Notify and commit, and when ForwardDelay has passed, until ctx ends. Its errors and
-// panics do not end the session. The backoff carries over to the next session, so that records are shipped before an input
-// that broke the last connection is retried.
+// forwardLoop calls Forward after every Notify and commit, and when ForwardDelay has passed, until ctx ends. Its errors
+// and panics do not end the session. The backoff carries over to the next session, so that records are shipped before
+// an input that broke the last connection is retried.
 func (s *session) forwardLoop(ctx context.Context) error {
 	f := &s.r.forward
 	poller := s.r.box.Poller(s.r.o.Poll)
 	var emptyAt time.Time // when Forward last found nothing
+
 	for delay := s.r.o.Poll; poller.Wait(ctx, f.wake, delay); {
 		delay = s.r.o.Poll
 		if time.Now().Before(f.retryAt) {
@@ -40,6 +41,7 @@ func (s *session) forwardLoop(ctx context.Context) error {
 			if s.r.o.ForwardDelay != nil {
 				delay = max(delay, s.r.o.ForwardDelay())
 			}
+
 			if sent == 0 {
 				if time.Since(emptyAt) < 2*maxLinger { // a busy node calls Notify after every step
 					retry.Sleep(ctx, maxLinger)
@@ -50,6 +52,7 @@ func (s *session) forwardLoop(ctx context.Context) error {
 		case sent > 1: // all but the last were delivered, which is progress
 			f.failures = 0
 		}
+
 		f.retryAt = time.Now().Add(retry.Backoff{Min: s.r.o.BackoffMin, Max: s.r.o.BackoffMax}.Delay(f.failures))
 		f.failures++
 		if ctx.Err() == nil && s.r.throttle.Allow("forward") {

@@ -41,11 +41,13 @@ func (r receipts) add(s commandSource, outcome record.Outcome) {
 	if s.lsn == 0 {
 		return
 	}
+
 	m := r[s.to]
 	if m == nil {
 		m = &record.Receipt{}
 		r[s.to] = m
 	}
+
 	if n := len(m.Items); n > 0 {
 		last := &m.Items[n-1]
 		sameBranch := last.Tenant == s.key.Tenant && last.Run == s.key.Run && last.Branch == s.key.Branch
@@ -54,12 +56,21 @@ func (r receipts) add(s commandSource, outcome record.Outcome) {
 			return
 		}
 	}
-	m.Items = append(m.Items, record.ReceiptItem{Tenant: s.key.Tenant, Run: s.key.Run, Branch: s.key.Branch, Ranges: [][2]int64{{s.lsn, s.lsn}}, Outcome: outcome})
+
+	m.Items = append(m.Items, record.ReceiptItem{
+		Tenant:  s.key.Tenant,
+		Run:     s.key.Run,
+		Branch:  s.key.Branch,
+		Ranges:  [][2]int64{{s.lsn, s.lsn}},
+		Outcome: outcome,
+	})
 }
 
-// sendReceipts reports the outcomes to the sending nodes. If a receipt is lost, the sender retries the command and gets a
-// new receipt.
-func (v *Receiver) sendReceipts(ctx context.Context, conn *mqtt.Subscriber, from []commandSource, outcomes []record.Outcome) error {
+// sendReceipts reports the outcomes to the sending nodes. If a receipt is lost, the sender retries the command and gets
+// a new receipt.
+func (v *Receiver) sendReceipts(
+	ctx context.Context, conn *mqtt.Subscriber, from []commandSource, outcomes []record.Outcome,
+) error {
 	all := receipts{}
 	for i, o := range outcomes {
 		all.add(from[i], o)
@@ -67,6 +78,7 @@ func (v *Receiver) sendReceipts(ctx context.Context, conn *mqtt.Subscriber, from
 	if len(all) == 0 {
 		return nil
 	}
+
 	epoch, err := v.box.Epoch(ctx)
 	if err != nil {
 		return err
@@ -75,6 +87,7 @@ func (v *Receiver) sendReceipts(ctx context.Context, conn *mqtt.Subscriber, from
 	if err != nil {
 		return err
 	}
+
 	for to, m := range all {
 		m.From, m.Epoch, m.DB = v.box.Node(), epoch, db
 		topic := to.form.of(v.ingress.Topics.Receipts(to.node), m.From)
@@ -96,8 +109,10 @@ func (v *Receiver) applyControl(ctx context.Context, topic record.Topic, payload
 	case record.NodeStateTopic:
 		err = v.handleNodeState(ctx, topic, payload, retained)
 	}
+
 	if err != nil && v.throttle.Allow("receipt") {
-		v.log.Warn("receipt or node state could not be applied; unreceipted commands will be resent", "from", topic.Node, "err", err)
+		v.log.Warn("receipt or node state could not be applied; unreceipted commands will be resent",
+			"from", topic.Node, "err", err)
 	}
 }
 
@@ -132,12 +147,14 @@ func (v *Receiver) handleNodeState(ctx context.Context, topic record.Topic, payl
 	return nil
 }
 
-// acceptsReceipt reports whether a receipt may be applied. Refusing one is always safe, because its commands are retried.
+// acceptsReceipt reports whether a receipt may be applied. Refusing one is always safe, because its commands are
+// retried.
 func (v *Receiver) acceptsReceipt(topic record.Topic, m *record.Receipt) bool {
 	err := topic.CheckWriter(m.From)
 	if topic.Legacy() && v.ingress.Topics.NoLegacy {
 		err = record.ErrLegacyTopic
 	}
+
 	if err != nil {
 		v.refusedReceipts.Inc()
 		if v.throttle.Allow("refused receipt") {
@@ -145,6 +162,7 @@ func (v *Receiver) acceptsReceipt(topic record.Topic, m *record.Receipt) bool {
 		}
 		return false
 	}
+
 	// A peer that got only named commands sends only named receipts.
 	p := v.peers.get(m.From)
 	return topic.Node == v.box.Node() && (!topic.Legacy() || !p.readsNamed || p.sentLegacy)

@@ -12,9 +12,10 @@ import (
 	"postrider/internal/retry"
 )
 
-// A restored node may have lost commands that it sent receipts for, so their senders repeat them. A sender learns of the
-// restore from the node's state. If the sender was offline at the time, it depends on the retained state, which some brokers
-// send only to exact filters or do not keep at all. The sender therefore also asks its receivers for their states.
+// A restored node may have lost commands that it sent receipts for, so their senders repeat them. A sender learns of
+// the restore from the node's state. If the sender was offline at the time, it depends on the retained state, which
+// some brokers send only to exact filters or do not keep at all. The sender therefore also asks its receivers for their
+// states.
 
 const (
 	maxSubscriptions     = 50              // per connection; the limit of the cloud brokers
@@ -54,16 +55,20 @@ func (v *Receiver) applyPeerState(ctx context.Context, b *control.Birth) error {
 		v.announced.set(b.Node, last)
 		return nil
 	}
+
 	again, doubtful, err := v.box.ReceiverAnnounced(ctx, b)
 	if err != nil {
 		return err
 	}
 	v.announced.set(b.Node, now)
+
 	if again > 0 {
-		v.log.Info("receiving node was restored; resending its commands", "receiver", b.Node, "epoch", b.Epoch, "commands", again)
+		v.log.Info("receiving node was restored; resending its commands",
+			"receiver", b.Node, "epoch", b.Epoch, "commands", again)
 	}
 	if doubtful > 0 {
-		v.log.Warn("receiving node has a new epoch without evidence of a restore; commands that it confirmed earlier are not resent",
+		v.log.Warn("receiving node has a new epoch without evidence of a restore; "+
+			"commands that it confirmed earlier are not resent",
 			"receiver", b.Node, "epoch", b.Epoch, "commands", doubtful)
 	}
 	return nil
@@ -80,13 +85,14 @@ func (v *Receiver) applyReceipt(ctx context.Context, m *record.Receipt) error {
 	return err
 }
 
-// askPeers obtains the states of the nodes that have sent receipts, unless the broker delivers them by itself. It runs once
-// per connection. A node publishes its state when it gets an empty receipt that has Announce set. A 0.1.0
-// node does not, so askPeers subscribes to its exact state topic for a moment.
+// askPeers obtains the states of the nodes that have sent receipts, unless the broker delivers them by itself. It runs
+// once per connection. A node publishes its state when it gets an empty receipt that has Announce set. A 0.1.0 node
+// does not, so askPeers subscribes to its exact state topic for a moment.
 func (v *Receiver) askPeers(ctx context.Context, conn *mqtt.Subscriber) error {
 	if !retry.Sleep(ctx, peerStateTimeout) {
 		return nil
 	}
+
 	peers, err := v.box.Receivers(ctx)
 	if err != nil {
 		return err
@@ -95,17 +101,20 @@ func (v *Receiver) askPeers(ctx context.Context, conn *mqtt.Subscriber) error {
 	if err != nil {
 		return err
 	}
+
 	request := (&record.Receipt{From: v.box.Node(), Epoch: stored.Epoch, DB: stored.DB, Announce: true}).Append(nil)
 	to := publishedTo{named: true}
 	if len(peers) > 0 && !v.ingress.Topics.NoLegacy {
 		named := v.access.decision(ctx, namedForm)
 		to = publishedTo{named: named != denied, legacy: named != allowed}
 	}
+
 	var exact []string
 	for _, p := range peers {
 		if _, ok := v.announced.current.Load(p.Name); ok {
 			continue
 		}
+
 		for _, m := range to.messages(v.ingress.Topics.Receipts(p.Name), v.box.Node(), request) {
 			if err := conn.PublishQoS0(m.topic, m.payload); err != nil {
 				return err

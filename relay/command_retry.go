@@ -7,8 +7,8 @@ import (
 	"postrider/outbox"
 )
 
-// A PUBACK does not prove that a command has arrived; only a receipt from the receiving node does. Until then the command
-// is retried with backoff, and the receiver deduplicates it by LSN.
+// A PUBACK does not prove that a command has arrived; only a receipt from the receiving node does. Until then the
+// command is retried with backoff, and the receiver deduplicates it by LSN.
 //
 //	sending node                                                receiving node
 //	outbox ─▶ command ─▶ PUBACK ─▶ unreceipted ──(retry)──────▶ inbox, one commit
@@ -31,6 +31,7 @@ func (s *session) retryCommandsLoop(ctx context.Context) error {
 		if delay > 0 {
 			continue
 		}
+
 		err := recovering(func() (err error) {
 			if delay, err = s.r.box.UntilUnreceipted(ctx); err != nil || delay > 0 {
 				return err
@@ -40,6 +41,7 @@ func (s *session) retryCommandsLoop(ctx context.Context) error {
 		if ctx.Err() != nil && s.conn.Err() == nil {
 			return nil
 		}
+
 		if err != nil && s.conn.Err() != nil {
 			s.r.lostDuringResend.Store(true)
 		}
@@ -53,13 +55,15 @@ func (s *session) retryCommandsLoop(ctx context.Context) error {
 // retryDueCommands reads and sends one burst at a time, because on a slow link later commands may expire meanwhile.
 func (s *session) retryDueCommands(ctx context.Context) error {
 	for limit := commandRetryBatch; ; {
-		if s.r.isolateCommands.remaining() > 0 { // otherwise a poison command would make the rest of its burst fail every time
+		// Without isolation, a poison command would make the rest of its burst fail every time.
+		if s.r.isolateCommands.remaining() > 0 {
 			limit = 1
 		}
 		due, _, err := s.r.dueCommands(ctx, limit)
 		if err != nil || len(due) == 0 {
 			return err
 		}
+
 		if limit == commandRetryBatch { // yield once per full batch, not before each of many small bursts
 			s.yield(ctx)
 		}
@@ -70,19 +74,22 @@ func (s *session) retryDueCommands(ctx context.Context) error {
 	}
 }
 
-// retryBurst waits for the link, and only then reads the commands to send. A receipt may have arrived during the wait, and
-// a new database under the receiver's name would execute that command again.
+// retryBurst waits for the link, and only then reads the commands to send. A receipt may have arrived during the wait,
+// and a new database under the receiver's name would execute that command again.
 func (s *session) retryBurst(ctx context.Context, limit int) error {
 	s.outOfBand.Lock()
 	defer s.outOfBand.Unlock()
+
 	due, messages, err := s.r.dueCommands(ctx, limit)
 	if err != nil || len(due) == 0 {
 		return err
 	}
+
 	// Record the attempt first. Otherwise a full disk would cause all commands to be resent on every poll.
 	if err := s.r.box.SentAgain(ctx, s.fence, due); err != nil {
 		return err
 	}
+
 	err = s.sendBurstLocked(ctx, messages)
 	if possiblyRejected(err) {
 		s.r.isolateCommands.start(isolationPeriod)
@@ -96,6 +103,7 @@ func (r *Relay) dueCommands(ctx context.Context, limit int) (due []outbox.Unrece
 	if due, err = r.box.Unreceipted(ctx, limit); err != nil {
 		return nil, nil, err
 	}
+
 	for i := range due {
 		before := len(messages)
 		if u := &due[i]; !u.Over {

@@ -14,20 +14,22 @@ const ackRoundTrips = 4
 // dialFunc connects to the broker.
 type dialFunc = func(context.Context) (Conn, error)
 
-// adaptDial wraps dial so that the PUBACK timeout allows for the round trip of each new connection, and so that a blocked
-// Publish cannot delay shutdown.
+// adaptDial wraps dial so that the PUBACK timeout allows for the round trip of each new connection, and so that a
+// blocked Publish cannot delay shutdown.
 func (r *Relay) adaptDial(dial dialFunc) dialFunc {
 	return func(ctx context.Context) (Conn, error) {
 		conn, err := dial(ctx)
 		if err != nil {
 			return nil, err
 		}
+
 		r.minAckTimeout = r.o.AckTimeout
 		if c, ok := conn.(interface{ RoundTrip() time.Duration }); ok {
 			r.minAckTimeout = max(r.minAckTimeout, ackRoundTrips*c.RoundTrip())
 		}
 		r.server, _ = conn.(clusterConn)
 		r.ackTimeout = max(r.ackTimeout, r.minAckTimeout)
+
 		closed, stop := context.WithCancel(context.WithoutCancel(ctx))
 		c := &interruptibleConn{Conn: conn, stop: stop, stopped: make(chan struct{})}
 		go func() {
@@ -41,8 +43,8 @@ func (r *Relay) adaptDial(dial dialFunc) dialFunc {
 // clusterConn is a connection that can make the next one use another server of a cluster.
 type clusterConn interface{ AvoidServer(error) error }
 
-// interruptibleConn kills its connection if a Publish is still blocked after the grace period of a shutdown. Publish blocks
-// while the link is stalled or the connection's limits are reached.
+// interruptibleConn kills its connection if a Publish is still blocked after the grace period of a shutdown. Publish
+// blocks while the link is stalled or the connection's limits are reached.
 type interruptibleConn struct {
 	Conn
 	publishing atomic.Int32 // calls in progress

@@ -9,10 +9,10 @@
 //
 // # Sessions
 //
-// [Relay.Run] supervises one session at a time. A session is one connection to the broker. It reads pending records from
-// the outbox and publishes them at QoS 1, with a limited number in flight (the window). A record counts as shipped only
-// after its PUBACK has arrived on the connection that sent it. The session then advances the branch's shipped mark, which
-// is the last shipped LSN.
+// [Relay.Run] supervises one session at a time. A session is one connection to the broker. It reads pending records
+// from the outbox and publishes them at QoS 1, with a limited number in flight (the window). A record counts as shipped
+// only after its PUBACK has arrived on the connection that sent it. The session then advances the branch's shipped
+// mark, which is the last shipped LSN.
 //
 // Any error or panic while shipping records ends the session, and Run starts a new one after a backoff. The new session
 // continues from the shipped marks, so it may publish a record a second time. Folds discard such duplicates by
@@ -22,8 +22,8 @@
 // # One relay per database
 //
 // Run holds an OS lock on a file next to the database, so a second relay waits. Each session also takes a lease with a
-// new fence number and passes that number with its writes. The outbox rejects writes with an old fence, so a session that
-// has been replaced cannot change anything. [Birth] detects a copy of the database, which the lock cannot do.
+// new fence number and passes that number with its writes. The outbox rejects writes with an old fence, so a session
+// that has been replaced cannot change anything. [Birth] detects a copy of the database, which the lock cannot do.
 //
 // # Files
 //

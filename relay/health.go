@@ -28,18 +28,20 @@ type relayHealth struct {
 	shortSessions int // consecutive connections that the broker accepted and soon closed
 }
 
-// MQTT 3.1.1 does not notify a client that another client has connected with its ID. The only symptom is a series of short
-// sessions.
+// MQTT 3.1.1 does not notify a client that another client has connected with its ID. The only symptom is a series of
+// short sessions.
 const (
 	flappingThreshold = 3
-	flappingMessage   = "the broker keeps closing new connections: another client uses the same client ID, the broker denies a topic, or it keeps restarting"
+	flappingMessage   = "the broker keeps closing new connections: " +
+		"another client uses the same client ID, the broker denies a topic, or it keeps restarting"
 )
 
-// countShortSession counts an ended session and reports whether the connection is flapping. A session does not count if a
-// poison record may have ended it.
+// countShortSession counts an ended session and reports whether the connection is flapping. A session does not count if
+// a poison record may have ended it.
 func (c *relayHealth) countShortSession(end sessionResult, onTrial bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	switch {
 	case onTrial, !end.connected, end.age > stableSessionAge, !errors.Is(end.err, mqtt.ErrPeerClosed):
 		c.shortSessions = 0
@@ -58,14 +60,17 @@ func (c *relayHealth) connected(s *session) {
 	c.session = s
 }
 
-// ended records the end of a session. Progress resets the start of the outage, and so does a session with nothing to ship.
+// ended records the end of a session. Progress resets the start of the outage, and so does a session with nothing to
+// ship.
 func (c *relayHealth) ended(end sessionResult, localFault bool, delay time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	now := time.Now()
 	if c.lastErr == nil || end.progress || end.connected && len(end.unackedBranches) == 0 {
 		c.since = now
 	}
+
 	c.session = nil
 	c.lastErr = end.err
 	c.localFault = localFault
@@ -83,8 +88,8 @@ func (c *relayHealth) checkProgress() error {
 	return c.publisher.Check("the relay")
 }
 
-// CheckProgress returns an error if Run has not started, or if the relay or its receiver has stalled for a minute. Unlike Health,
-// it ignores failures that the relay retries, such as a full disk.
+// CheckProgress returns an error if Run has not started, or if the relay or its receiver has stalled for a minute.
+// Unlike Health, it ignores failures that the relay retries, such as a full disk.
 func (r *Relay) CheckProgress() error {
 	r.health.mu.Lock()
 	err := r.health.checkProgress()
@@ -97,26 +102,29 @@ func (r *Relay) CheckProgress() error {
 	return err
 }
 
-// Health reports the state of the relay. trouble is one line that explains why records are not being shipped, or empty if
-// nothing prevents shipping. An unreachable broker is reported as trouble, not as an error.
+// Health reports the state of the relay. trouble is one line that explains why records are not being shipped, or empty
+// if nothing prevents shipping. An unreachable broker is reported as trouble, not as an error.
 //
-// err is non-nil if Run has not started or has stalled, or if the last session ended because of a local fault, such as a
-// lock file that cannot be opened, a full disk or a panic.
+// err is non-nil if Run has not started or has stalled, or if the last session ended because of a local fault, such as
+// a lock file that cannot be opened, a full disk or a panic.
 //
 // Reconnecting alone does not clear trouble: while records are in flight, trouble remains until one is acknowledged.
 func (r *Relay) Health() (trouble string, err error) {
 	r.health.mu.Lock()
 	defer r.health.mu.Unlock()
+
 	s, failed := r.health.session, r.health.lastErr
 	if err := r.health.checkProgress(); err != nil {
 		return "", err
 	}
+
 	if r.o.Birth != nil && r.o.Birth.sharedID.Load() {
 		return sharedIDMessage, nil
 	}
 	if r.health.shortSessions >= flappingThreshold && (s == nil || time.Since(s.connectedAt) <= stableSessionAge) {
 		return flappingMessage, nil
 	}
+
 	if s != nil && (failed == nil || s.acked.Load() || s.inFlightBytes.Load() == 0) {
 		return "", nil
 	}
@@ -126,6 +134,7 @@ func (r *Relay) Health() (trouble string, err error) {
 	if errors.Is(failed, outbox.ErrLocked) {
 		return "another relay ships the records of this database: " + failed.Error(), nil
 	}
+
 	cause, _, _ := strings.Cut(failed.Error(), "\n") // omit the stack trace of a panic
 	trouble = fmt.Sprintf("nothing shipped since %s: %s", r.health.since.UTC().Format(time.RFC3339), truncate(cause))
 	if s != nil {

@@ -30,16 +30,22 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 	counter := func(name, help string) prometheus.Counter {
 		return prometheus.NewCounter(prometheus.CounterOpts{Name: "postrider_relay_" + name, Help: help})
 	}
+
 	m := &metrics{
-		connected:   gauge("connected", "1 while the relay is connected to the broker, otherwise 0."),
-		lastAck:     gauge("last_ack_timestamp_seconds", "Unix time of the last acknowledgement committed to the outbox, or 0 if none."),
-		sessions:    counter("sessions_total", "Connections established to the broker for publishing."),
-		published:   counter("published_total", "Records passed to the MQTT client, including redeliveries."),
-		acked:       counter("acked_total", "Records acknowledged in the outbox after their PUBACK, or skipped as expired, withheld or superseded."),
-		redelivered: counter("redelivered_total", "Records published again because an earlier session did not acknowledge them."),
-		superseded:  counter("superseded_total", "Retained messages skipped because the broker had acknowledged a later one on their topic."),
+		connected: gauge("connected", "1 while the relay is connected to the broker, otherwise 0."),
+		lastAck: gauge("last_ack_timestamp_seconds",
+			"Unix time of the last acknowledgement committed to the outbox, or 0 if none."),
+		sessions:  counter("sessions_total", "Connections established to the broker for publishing."),
+		published: counter("published_total", "Records passed to the MQTT client, including redeliveries."),
+		acked: counter("acked_total",
+			"Records acknowledged in the outbox after their PUBACK, or skipped as expired, withheld or superseded."),
+		redelivered: counter("redelivered_total",
+			"Records published again because an earlier session did not acknowledge them."),
+		superseded: counter("superseded_total",
+			"Retained messages skipped because the broker had acknowledged a later one on their topic."),
 		restarts: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "postrider_relay_restarts_total", Help: "Relay sessions that failed or could not start, by reason.",
+			Name: "postrider_relay_restarts_total",
+			Help: "Relay sessions that failed or could not start, by reason.",
 		}, []string{"reason"}),
 	}
 
@@ -50,8 +56,11 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 	for _, reason := range reasons {
 		m.restarts.WithLabelValues(reason)
 	}
+
 	if reg != nil {
-		reg.MustRegister(m.connected, m.lastAck, m.sessions, m.published, m.acked, m.redelivered, m.superseded, m.restarts)
+		reg.MustRegister(
+			m.connected, m.lastAck, m.sessions, m.published, m.acked, m.redelivered, m.superseded, m.restarts,
+		)
 	}
 	return m
 }

@@ -19,8 +19,8 @@ const (
 	envelopeBytes      = 768 // buffer capacity for a CloudEvent, in addition to its data
 )
 
-// Reading the outbox after every commit would take CPU time from the steps, and make a fold commit as often. So once the relay has
-// caught up, it lingers between reads: the more records the last read found, the longer.
+// Reading the outbox after every commit would take CPU time from the steps, and make a fold commit as often. So once
+// the relay has caught up, it lingers between reads: the more records the last read found, the longer.
 const (
 	minLinger       = 4 * time.Millisecond
 	lingerPerRecord = 2 * time.Millisecond
@@ -54,8 +54,8 @@ func (skippedDelivery) Error() error { return nil }
 
 var alreadyDone = func() chan struct{} { c := make(chan struct{}); close(c); return c }()
 
-// publishLoop publishes pending records, reading one batch ahead while there is a backlog. After a rewind, records that were read but not published
-// are returned to the cursor and read again.
+// publishLoop publishes pending records, reading one batch ahead while there is a backlog. After a rewind, records that
+// were read but not published are returned to the cursor and read again.
 func (s *session) publishLoop(ctx context.Context) error {
 	reader := &batchReader{s: s, result: make(chan outboundBatch, 1)}
 	defer reader.wait()
@@ -184,7 +184,8 @@ type message struct {
 	payload []byte
 }
 
-// linger returns the time from this read to the next. It is 0 if the batch is so large that more records are probably pending.
+// linger returns the time from this read to the next. It is 0 if the batch is so large that more records are probably
+// pending.
 func (d *outboundBatch) linger() time.Duration {
 	if len(d.items) >= drainLimit || wireSize(d.messages) >= 512<<10 {
 		return 0
@@ -195,6 +196,7 @@ func (d *outboundBatch) linger() time.Duration {
 func (d *outboundBatch) encode(topics record.Topics) {
 	d.messages = make([]message, len(d.items))
 	var buffer []byte // one allocation for many payloads, without the unused capacity that each would have
+
 	for i := range d.items {
 		it, w := &d.items[i], &d.messages[i]
 		w.topic = topics.Of(&it.Record)
@@ -211,17 +213,19 @@ func (d *outboundBatch) encode(topics record.Topics) {
 	}
 }
 
-// publishBatch publishes each record as the window allows and returns how many it handled. It stops early when ctx ends or
-// a rewind has been committed. At most one record, the one being published at that moment, is sent despite a rewind.
+// publishBatch publishes each record as the window allows and returns how many it handled. It stops early when ctx ends
+// or a rewind has been committed. At most one record, the one being published at that moment, is sent despite a rewind.
 func (s *session) publishBatch(ctx context.Context, batch outboundBatch) (sent int, err error) {
 	for i := range batch.items {
 		it := &batch.items[i]
 		messages := s.r.recordMessages(ctx, &it.Record, batch.messages[i:i+1])
 		size := wireSize(messages)
+
 		if i%16 == 15 {
 			s.r.box.GiveWay() // otherwise paho and this loop keep the processor between them, and steps are delayed
 		}
 		s.r.health.publisher.Beat()
+
 		order, err := s.awaitRetainedOrder(ctx, it)
 		if err != nil && ctx.Err() == nil {
 			return i, err
@@ -229,11 +233,15 @@ func (s *session) publishBatch(ctx context.Context, batch outboundBatch) (sent i
 		if err != nil || !s.acquireWindow(ctx, size) {
 			return i, nil
 		}
-		// An acknowledgement advances the shipped mark past all lower LSNs, so a record missing from the sequence would be lost.
+
+		// An acknowledgement advances the shipped mark past all lower LSNs, so a record missing from the sequence would
+		// be lost.
 		if last, ok := s.lastPublished[it.Branch]; ok && it.LSN != last+1 {
 			<-s.slots
-			return i, fmt.Errorf("record %d of branch %s is out of sequence: the previous record was %d", it.LSN, it.Key.Branch, last)
+			return i, fmt.Errorf("record %d of branch %s is out of sequence: the previous record was %d",
+				it.LSN, it.Key.Branch, last)
 		}
+
 		rewound, err := s.watch.Rewound(ctx)
 		if err != nil && ctx.Err() == nil {
 			return i, err
@@ -303,7 +311,11 @@ func (s *session) publishItem(
 
 // acquireWindow takes a slot and waits until size more bytes fit into the window. It returns false if ctx ends first.
 func (s *session) acquireWindow(ctx context.Context, size int64) bool {
-	full := func() bool { n := s.inFlightBytes.Load(); return n > 0 && n+size > s.windowBytes.Load() }
+	full := func() bool {
+		n := s.inFlightBytes.Load()
+		return n > 0 && n+size > s.windowBytes.Load()
+	}
+
 	taken := false
 	select {
 	case s.slots <- struct{}{}:
@@ -313,8 +325,13 @@ func (s *session) acquireWindow(ctx context.Context, size int64) bool {
 	if taken && !full() {
 		return true
 	}
+
 	s.r.health.waitingForAcks.Store(true)
-	defer func() { s.r.health.publisher.Beat(); s.r.health.waitingForAcks.Store(false) }()
+	defer func() {
+		s.r.health.publisher.Beat()
+		s.r.health.waitingForAcks.Store(false)
+	}()
+
 	if !taken {
 		select {
 		case s.slots <- struct{}{}:
@@ -341,6 +358,7 @@ func (s *session) waitWhile(ctx context.Context, blocked func() bool) bool {
 func (s *session) pruneCursor(cursor *outbox.Cursor) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	for branch, lsn := range s.committed {
 		cursor.Settle(branch, lsn)
 		if s.lastPublished[branch] <= lsn { // otherwise a session would remember every run

@@ -12,8 +12,8 @@ import (
 // pubackCheckInterval is how often the PUBACK timeout is checked while records are in flight.
 const pubackCheckInterval = 10 * time.Millisecond
 
-// ackLoop waits for PUBACKs in publish order and commits the acknowledged prefix in batches; see ackBatch. The loop returns at
-// the first record that gets no PUBACK, after committing the earlier records.
+// ackLoop waits for PUBACKs in publish order and commits the acknowledged prefix in batches; see ackBatch. The loop
+// returns at the first record that gets no PUBACK, after committing the earlier records.
 func (s *session) ackLoop(ctx context.Context, stop <-chan struct{}) (err error) {
 	w := &ackWaiter{
 		s:     s,
@@ -189,6 +189,7 @@ func (p *ackRate) acked(n int64) {
 		p.sampleStart = now
 		return
 	}
+
 	p.bytes += n
 	if d := now.Sub(p.sampleStart); d > 100*time.Millisecond {
 		sample := float64(p.bytes) / d.Seconds()

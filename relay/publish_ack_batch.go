@@ -22,10 +22,11 @@ const (
 // ackBatch collects acknowledgements for one transaction. It is committed:
 //
 //   - at once, if it is full;
-//   - within promptAckDelay, if it has a command, a message or the session's first record. A crash before the commit makes the
-//     node send a record again, and the receiver of a message may not recognize a duplicate;
+//   - within promptAckDelay, if it has a command, a message or the session's first record. A crash before the commit
+//     makes the node send a record again, and the receiver of a message may not recognize a duplicate;
 //   - at the next ackTick, if it is large;
-//   - otherwise with the node's next transaction after a tick, so that it needs no fsync of its own, or after maxAckDelay.
+//   - otherwise with the node's next transaction after a tick, so that it needs no fsync of its own, or after
+//     maxAckDelay.
 type ackBatch struct {
 	s     *session
 	stop  <-chan struct{} // closed when the session is stopping
@@ -39,7 +40,8 @@ type ackBatch struct {
 	deferred *deferredAcks // nil if no part of the batch awaits the next transaction
 }
 
-// deferredAcks is a copy of a batch that has only events. They stay in the batch until the copy is known to be committed.
+// deferredAcks is a copy of a batch that has only events. They stay in the batch until the copy is known to be
+// committed.
 type deferredAcks struct {
 	unit *outbox.DeferredAck
 	list []outbox.Shipped
@@ -61,6 +63,7 @@ func (b *ackBatch) add(ctx context.Context, f *inFlightRecord) error {
 	shipped.Retained = append(earlier.Retained, shipped.Retained...)
 	shipped.Superseded = append(earlier.Superseded, shipped.Superseded...)
 	b.marks[shipped.Branch] = shipped
+
 	b.n++
 	if b.n == 1 {
 		b.due = time.Now().Add(maxAckDelay)
@@ -70,6 +73,7 @@ func (b *ackBatch) add(ctx context.Context, f *inFlightRecord) error {
 		b.prompt = true
 		b.timer.Reset(min(promptAckDelay, time.Until(b.due)))
 	}
+
 	if b.n < b.s.r.o.AckBatch && len(b.marks) < maxAckBranches {
 		return nil
 	}
@@ -80,24 +84,27 @@ func (b *ackBatch) add(ctx context.Context, f *inFlightRecord) error {
 func (b *ackBatch) tick(ctx context.Context) error {
 	b.s.r.health.supervisor.Beat()
 	b.finishDeferred()
+
 	left := time.Until(b.due)
 	if b.n == 0 || b.prompt || b.n >= largeAckBatch || left <= 0 {
 		return b.flush(ctx)
 	}
+
 	list := slices.Collect(maps.Values(b.marks))
 	b.deferred = &deferredAcks{unit: b.s.r.box.DeferAck(b.s.fence, list), list: list, n: b.n, at: time.Now()}
 	b.timer.Reset(min(ackTick, left))
 	return nil
 }
 
-// finishDeferred withdraws the deferred copy, or removes its records from the batch if it was committed. If it failed, flush
-// will meet the same error.
+// finishDeferred withdraws the deferred copy, or removes its records from the batch if it was committed. If it failed,
+// flush will meet the same error.
 func (b *ackBatch) finishDeferred() {
 	d := b.deferred
 	b.deferred = nil
 	if d == nil || !d.unit.Finish() {
 		return
 	}
+
 	for _, m := range d.list {
 		if b.marks[m.Branch].LSN == m.LSN {
 			delete(b.marks, m.Branch)
@@ -115,16 +122,19 @@ func (b *ackBatch) flush(ctx context.Context) error {
 	if b.n == 0 {
 		return nil
 	}
+
 	list := slices.Collect(maps.Values(b.marks))
 	n := b.n
 	clear(b.marks)
 	b.n, b.prompt = 0, false
+
 	if err := b.store(ctx, list); err != nil {
 		for _, m := range list {
 			b.s.unacked[m.Branch] = max(b.s.unacked[m.Branch], m.LSN)
 		}
 		return err
 	}
+
 	b.s.acksCommitted(list, n)
 	return nil
 }
@@ -139,9 +149,11 @@ func (b *ackBatch) store(ctx context.Context, list []outbox.Shipped) error {
 		if !errors.Is(err, outbox.ErrNotNow) {
 			return err
 		}
+
 		if b.s.r.throttle.Allow("ack") {
 			b.s.r.log.Warn("acknowledgements cannot be stored; shipping is paused", "err", err)
 		}
+
 		t := time.NewTimer(storeBackoff.Limit(failures))
 		select {
 		case <-t.C:

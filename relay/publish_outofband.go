@@ -10,18 +10,18 @@ import (
 	"postrider/internal/mqtt"
 )
 
-// Replies to folds, retried commands and forwarded inputs are sent out of band. They use the same connection as the live
-// records, which are the pending records that publishLoop ships, but they do not count towards the window. One burst is in
-// flight at a time. A burst is a group of messages that are published together and then awaited together; see replySender
-// for the replies to folds.
+// Replies to folds, retried commands and forwarded inputs are sent out of band. They use the same connection as the
+// live records, which are the pending records that publishLoop ships, but they do not count towards the window. One
+// burst is in flight at a time. A burst is a group of messages that are published together and then awaited together;
+// see replySender for the replies to folds.
 
 const (
-	burstBytes = 64 << 10    // payload limit of a burst, which bounds the delay of live records; a larger message is sent alone
+	burstBytes = 64 << 10    // payload limit of a burst, which bounds the delay of live records
 	maxYield   = time.Second // maximum time that a resend waits for the live records
 )
 
-// channelLock is a mutex that may be held while waiting for the broker. Unlike a sync.Mutex, it lets the clock of a synctest
-// bubble advance meanwhile. Its capacity must be 1.
+// channelLock is a mutex that may be held while waiting for the broker. Unlike a sync.Mutex, it lets the clock of a
+// synctest bubble advance meanwhile. Its capacity must be 1.
 type channelLock chan struct{}
 
 func (l channelLock) Lock()   { l <- struct{}{} }
@@ -36,7 +36,7 @@ func (l channelLock) TryLock() bool {
 	}
 }
 
-// burstLen returns how many of the leading messages fit into one burst.
+// burstLen returns how many of the leading messages fit into one burst. A larger message is sent alone.
 func burstLen(messages []message) int {
 	size := 0
 	for i, m := range messages {
@@ -57,8 +57,8 @@ func (s *session) yield(ctx context.Context) {
 	}
 }
 
-// sendBurst publishes messages and waits for their PUBACKs. The timeout allows for sending them, and the records already
-// in flight, at minLinkRate.
+// sendBurst publishes messages and waits for their PUBACKs. The timeout allows for sending them, and the records
+// already in flight, at minLinkRate.
 func (s *session) sendBurst(ctx context.Context, messages ...message) error {
 	s.outOfBand.Lock()
 	defer s.outOfBand.Unlock()
@@ -70,8 +70,10 @@ func (s *session) sendBurstLocked(ctx context.Context, messages []message) error
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
+
 	s.burstAt.Store(new(time.Now()))
 	defer s.burstAt.Store(nil)
+
 	size := s.inFlightBytes.Load()
 	deliveries := make([]mqtt.Delivery, 0, len(messages))
 	for _, m := range messages {
@@ -88,8 +90,8 @@ func (s *session) sendBurstLocked(ctx context.Context, messages []message) error
 	return nil
 }
 
-// behindBurst reports whether f is queued on the link behind a burst. The wait for that burst does not count towards the
-// PUBACK timeout of f. See TestLargestRecordsOnASlowLink.
+// behindBurst reports whether f is queued on the link behind a burst. The wait for that burst does not count towards
+// the PUBACK timeout of f. See TestLargestRecordsOnASlowLink.
 func (s *session) behindBurst(f *inFlightRecord) bool {
 	at := s.burstAt.Load()
 	return at != nil && !at.After(f.sentAt)
@@ -100,9 +102,10 @@ func possiblyRejected(err error) bool {
 	return errors.Is(err, mqtt.ErrPeerClosed) || errors.Is(err, mqtt.ErrTimeout)
 }
 
-// pauseResendsAfterDisconnect is called when a session starts. If the last connection ended during a resend, the broker may reject
-// the same message again, so replies to folds and command retries wait while the live records ship. The pause outlasts the
-// longest wait for a trial and the poll that starts it. Otherwise a branch on probation would never ship.
+// pauseResendsAfterDisconnect is called when a session starts. If the last connection ended during a resend, the broker
+// may reject the same message again, so replies to folds and command retries wait while the live records ship. The
+// pause outlasts the longest wait for a trial and the poll that starts it. Otherwise a branch on probation would never
+// ship.
 func (r *Relay) pauseResendsAfterDisconnect() {
 	if r.lostDuringResend.Swap(false) {
 		r.resendPause.start(maxTrialDelay + r.o.Poll + time.Second)
@@ -126,6 +129,7 @@ func (p *cooldown) remaining() time.Duration {
 func (s *session) awaitPuback(ctx context.Context, d mqtt.Delivery, timeout time.Duration) error {
 	limit := time.NewTimer(timeout)
 	defer limit.Stop()
+
 	var err error
 	select {
 	case <-d.Done():
@@ -140,6 +144,7 @@ func (s *session) awaitPuback(ctx context.Context, d mqtt.Delivery, timeout time
 			err = context.Cause(ctx)
 		}
 	}
+
 	select {
 	case <-d.Done():
 		return d.Error()

@@ -13,11 +13,12 @@ import (
 )
 
 // A broker may disconnect because of a poison record or because of an outage, and MQTT 3.1.1 does not report which. The
-// relay finds out by experiment. If the same record was first in flight when two consecutive connections ended, the relay
-// puts it on probation: its branch is held while the other branches keep shipping, and the record is retried periodically.
+// relay finds out by experiment. If the same record was first in flight when two consecutive connections ended, the
+// relay puts it on probation: its branch is held while the other branches keep shipping, and the record is retried
+// periodically.
 //
-// Each retry is a trial. With nothing else in flight, the relay publishes a probe, the record, and a second probe. A probe
-// is the node's state message, without the retain flag. The PUBACKs decide the result:
+// Each retry is a trial. With nothing else in flight, the relay publishes a probe, the record, and a second probe. A
+// probe is the node's state message, without the retain flag. The PUBACKs decide the result:
 //
 //	first probe    record                    second probe   result
 //	no PUBACK      –                         –              outage
@@ -28,26 +29,28 @@ import (
 //
 //	(*) only if the connection lasted longer before the record was sent than after
 //
-// Identifiers call a failed delivery a strike. After maxStrikes of them, the record becomes a dead letter and its branch
-// continues, unless Options.HoldPoison is set or the record is one of the runtime's own events. Failed deliveries do not
-// count until the broker has acknowledged a record of the same kind since the relay started, because the node may lack
-// permission to publish that kind. Such a record is reported as rejected and stays pending. Requeued dead letters are also
-// sent as trials, after all pending records.
+// Identifiers call a failed delivery a strike. After maxStrikes of them, the record becomes a dead letter and its
+// branch continues, unless Options.HoldPoison is set or the record is one of the runtime's own events. Failed
+// deliveries do not count until the broker has acknowledged a record of the same kind since the relay started, because
+// the node may lack permission to publish that kind. Such a record is reported as rejected and stays pending. Requeued
+// dead letters are also sent as trials, after all pending records.
 
 const (
 	failuresBeforeProbation = 2
 	maxStrikes              = 3
-	// A trial waits until the connection is twice as old as the last one that the broker closed without a trial. A broker
-	// that closes every connection after a fixed time then causes no failed deliveries. maxTrialDelay caps that wait.
+	// A trial waits until the connection is twice as old as the last one that the broker closed without a trial. A
+	// broker that closes every connection after a fixed time then causes no failed deliveries. maxTrialDelay caps that
+	// wait.
 	maxTrialDelay = 5 * time.Second
-	// quotaPeriod is how long the connection stays idle before the relay retries a record that the broker has ignored. A
-	// broker that discards messages over a rate limit then causes at most one failed delivery.
+	// quotaPeriod is how long the connection stays idle before the relay retries a record that the broker has ignored.
+	// A broker that discards messages over a rate limit then causes at most one failed delivery.
 	quotaPeriod = time.Second
 	// minLinkRate is the slowest link speed that the timeouts of trials and bursts allow for.
 	minLinkRate = 4 << 10 // bytes per second
 )
 
-// These texts are stored as the cause of a failed trial. They are fixed, because dead letters are grouped by their cause.
+// These texts are stored as the cause of a failed trial. They are fixed, because dead letters are grouped by their
+// cause.
 const (
 	causeCloses  = "the broker closes the connection when it gets this record"
 	causeIgnores = "the broker confirms what comes after this record, but not the record"
@@ -64,7 +67,7 @@ type probation struct {
 	connAge     time.Duration            // age of the last connection without a trial if the broker closed it, else 0
 	ignored     map[recordID]bool        // records on probation that the broker has ignored in a trial
 	trial       *trial                   // the trial in progress, or nil
-	kindAcked   [record.Message + 1]bool // whether the broker has acknowledged a record of each kind; also written by ackLoop
+	kindAcked   [record.Message + 1]bool // whether a record of each kind has had a PUBACK; also written by ackLoop
 }
 
 type recordID struct{ branch, lsn int64 }
@@ -190,8 +193,8 @@ func (s *session) ackTrial(ctx context.Context, it *outbox.Item, position int64,
 	return s.r.box.Ack(ctx, s.fence, []outbox.Shipped{shipped})
 }
 
-// sendTrialProbe publishes the node's state, which the broker is known to accept. It returns a nil delivery if the state cannot be
-// published. A trial without probes never counts as a failed delivery.
+// sendTrialProbe publishes the node's state, which the broker is known to accept. It returns a nil delivery if the
+// state cannot be published. A trial without probes never counts as a failed delivery.
 func (s *session) sendTrialProbe(ctx context.Context) (mqtt.Delivery, error) {
 	if s.r.o.Birth == nil {
 		return nil, nil
@@ -199,13 +202,15 @@ func (s *session) sendTrialProbe(ctx context.Context) (mqtt.Delivery, error) {
 	return s.r.o.Birth.repeatState(ctx, s.conn)
 }
 
-// sendIsolated publishes the trial's record and the second probe. It returns nil only if the broker acknowledges the record.
+// sendIsolated publishes the trial's record and the second probe. It returns nil only if the broker acknowledges the
+// record.
 func (s *session) sendIsolated(ctx context.Context, t *trial) error {
 	one := outboundBatch{items: []outbox.Item{*t.Item}}
 	one.encode(s.r.topics)
 	messages := s.r.recordMessages(ctx, &t.Record, one.messages)
 	sent := s.publishRecord(&t.Record, messages)
 	s.r.metrics.published.Inc()
+
 	probe, err := s.sendTrialProbe(ctx)
 	if err != nil {
 		return err
@@ -215,6 +220,7 @@ func (s *session) sendIsolated(ctx context.Context, t *trial) error {
 		after = probe.Done()
 	}
 	limit := time.After(s.r.minAckTimeout + time.Duration(wireSize(messages))*time.Second/minLinkRate)
+
 	for err == nil {
 		select {
 		case <-sent.Done():
@@ -231,6 +237,7 @@ func (s *session) sendIsolated(ctx context.Context, t *trial) error {
 			err = context.Cause(ctx)
 		}
 	}
+
 	select {
 	case <-sent.Done(): // the record's own result takes precedence over a simultaneous error
 		return sent.Error()
@@ -252,16 +259,19 @@ func (r *Relay) classifyFailure(ctx context.Context, end sessionResult) error {
 		}
 		return r.trackSuspect(ctx, end)
 	}
+
 	p.failures = 0
 	log := r.log.With("tenant", t.Key.Tenant, "run", t.Key.Run, "branch", t.Key.Branch, "lsn", t.LSN)
 	backoff := retry.Backoff{Min: r.o.BackoffMin, Max: r.o.BackoffMax}
 	o := outbox.Trial{Cause: truncate(end.err.Error()), Pause: backoff.Limit(int(min(t.Deliveries, 16)))}
+
 	switch {
 	case t.ignored:
 		o.Cause, o.Strike = causeIgnores, true
 	case closed && t.probed && t.connAge > end.age-t.connAge:
 		o.Cause, o.Strike = causeCloses, true
 	}
+
 	if o.Strike && !p.kindAcked[t.Kind] {
 		o.Strike = false
 		o.Cause += fmt.Sprintf(causeRefused, kindNames[t.Kind])
@@ -269,6 +279,7 @@ func (r *Relay) classifyFailure(ctx context.Context, end sessionResult) error {
 			log.Error("broker rejects a record; it and the rest of its branch stay pending", "err", o.Cause)
 		}
 	}
+
 	if !r.o.HoldPoison {
 		o.Limit = maxStrikes
 	}
@@ -278,13 +289,15 @@ func (r *Relay) classifyFailure(ctx context.Context, end sessionResult) error {
 	} else if t.ignored {
 		p.ignored[id] = true
 	}
+
 	if dead && r.throttle.Allow("dead record") {
 		log.Error("record became a dead letter; its branch continues", "err", o.Cause)
 	}
 	return err
 }
 
-// trackSuspect puts a record on probation once it has been first in flight at the end of enough consecutive connections.
+// trackSuspect puts a record on probation once it has been first in flight at the end of enough consecutive
+// connections.
 func (r *Relay) trackSuspect(ctx context.Context, end sessionResult) error {
 	p := &r.probation
 	f := end.firstUnacked
@@ -292,6 +305,7 @@ func (r *Relay) trackSuspect(ctx context.Context, end sessionResult) error {
 		p.failures = 0
 		return nil
 	}
+
 	if p.failures == 0 || f.shipped.Branch != p.branch || f.shipped.LSN != p.lsn {
 		p.branch, p.lsn, p.failures = f.shipped.Branch, f.shipped.LSN, 0
 	}
@@ -299,6 +313,7 @@ func (r *Relay) trackSuspect(ctx context.Context, end sessionResult) error {
 	if p.failures < failuresBeforeProbation {
 		return nil
 	}
+
 	p.failures = 0
 	return r.box.Hold(ctx, end.fence, p.branch, p.lsn)
 }

@@ -8,22 +8,23 @@ import (
 	"postrider/outbox"
 )
 
-// A retained message must not follow a later-committed one on its topic, or the broker would keep the older value. What the
-// relay does with a retained message depends on the later ones on its topic:
+// A retained message must not follow a later-committed one on its topic, or the broker would keep the older value. What
+// the relay does with a retained message depends on the later ones on its topic:
 //
 //	one has a committed PUBACK   skip the message as superseded
 //	one is in flight             wait until its PUBACK is committed, and then skip the message
 //	none was sent                publish the message; a later one that is pending will follow it
 //
-// If the awaited PUBACK does not arrive, the session ends and both messages are still pending. Skipping without the wait
-// would not be safe: the branch's next records would overtake a message that may have to be sent after all.
+// If the awaited PUBACK does not arrive, the session ends and both messages are still pending. Skipping without the
+// wait would not be safe: the branch's next records would overtake a message that may have to be sent after all.
 
-// awaitRetainedOrder waits until the order of a record shows whether it is superseded. The order of anything but a retained
-// message is zero, which is not superseded. Only publishLoop may call it.
+// awaitRetainedOrder waits until the order of a record shows whether it is superseded. The order of anything but a
+// retained message is zero, which is not superseded. Only publishLoop may call it.
 func (s *session) awaitRetainedOrder(ctx context.Context, it *outbox.Item) (outbox.RetainedOrder, error) {
 	if !it.Retain || it.Withheld {
 		return outbox.RetainedOrder{}, nil
 	}
+
 	for ctx.Err() == nil {
 		// Read this first: ackLoop forgets a message only after its commit, so one of the two reads finds it.
 		sent := s.uncommittedPosition(it.Topic)
@@ -43,6 +44,7 @@ func (s *session) awaitRetainedOrder(ctx context.Context, it *outbox.Item) (outb
 		default:
 			return order, nil
 		}
+
 		s.r.health.publisher.Beat()
 	}
 	return outbox.RetainedOrder{}, context.Cause(ctx)
@@ -74,9 +76,9 @@ func (s *session) retainedCommitted(acked []outbox.Retained) {
 	}
 }
 
-// orderRetained sorts a batch into commit order if it has retained messages on one topic out of that order. The publisher
-// then waits only for messages of earlier batches: about one round trip per batch, not one per turn of a branch. IDs ascend
-// within a branch and from parent to child, so those orders are kept.
+// orderRetained sorts a batch into commit order if it has retained messages on one topic out of that order. The
+// publisher then waits only for messages of earlier batches: about one round trip per batch, not one per turn of a
+// branch. IDs ascend within a branch and from parent to child, so those orders are kept.
 func orderRetained(items []outbox.Item) {
 	last := map[string]int64{}
 	for i := range items {
@@ -84,6 +86,7 @@ func orderRetained(items []outbox.Item) {
 		if !it.Retain {
 			continue
 		}
+
 		if it.ID < last[it.Topic] {
 			slices.SortFunc(items, func(a, b outbox.Item) int { return cmp.Compare(a.ID, b.ID) })
 			return

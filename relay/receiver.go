@@ -18,9 +18,9 @@ import (
 	"postrider/outbox"
 )
 
-// Receive stores a batch of inputs atomically and returns the outcome of each. If it returns a nil error, the inputs are
-// durable and their messages may be acknowledged. It must return an error only if a retry may succeed. An invalid input is
-// not an error: it is stored as a dead letter.
+// Receive stores a batch of inputs atomically and returns the outcome of each. If it returns a nil error, the inputs
+// are durable and their messages may be acknowledged. It must return an error only if a retry may succeed. An invalid
+// input is not an error: it is stored as a dead letter.
 type Receive func(ctx context.Context, in []ingress.Inbound) ([]record.Outcome, error)
 
 // ReceiverOptions configures a Receiver. The zero value is valid.
@@ -29,8 +29,8 @@ type ReceiverOptions struct {
 	BackoffMin time.Duration // initial backoff between connections; default 200 ms
 	BackoffMax time.Duration // maximum backoff between connections; default 30 s
 	Grace      time.Duration // how long shutdown waits for the commit in flight; default 1 s
-	// Session names the persistent MQTT session in the database. It keeps the subscriptions of different client IDs at the
-	// same broker separate.
+	// Session names the persistent MQTT session in the database. It keeps the subscriptions of different client IDs at
+	// the same broker separate.
 	Session string
 	Logger  *slog.Logger          // nil discards the log
 	Metrics prometheus.Registerer // nil leaves the metrics unregistered
@@ -49,17 +49,17 @@ func (o ReceiverOptions) withDefaults() ReceiverOptions {
 	return o
 }
 
-// Receiver receives inputs from a broker. It acknowledges messages in order of arrival, each only after its input has been
-// committed. Until then, the broker keeps the message and redelivers it on the next connection.
+// Receiver receives inputs from a broker. It acknowledges messages in order of arrival, each only after its input has
+// been committed. Until then, the broker keeps the message and redelivers it on the next connection.
 //
-// The receiver has its own connection and a persistent MQTT session. It cannot share the publisher's client ID, because the
-// publisher's clean session would discard the queued messages. A Relay runs the receiver while it holds the relay lock.
-// A failure of one connection does not end the other. With a Birth, however, the receiver connects only after the check of
-// the node's state has passed.
+// The receiver has its own connection and a persistent MQTT session. It cannot share the publisher's client ID, because
+// the publisher's clean session would discard the queued messages. A Relay runs the receiver while it holds the relay
+// lock. A failure of one connection does not end the other. With a Birth, however, the receiver connects only after the
+// check of the node's state has passed.
 //
-// Subscribing makes the broker redeliver retained messages, so the receiver subscribes only if the broker has no session or
-// the session may lack some of the filters. An unreachable broker does not cause a new subscription. A connection that ends
-// before the CONNECT is answered does, because the broker may have created an empty session.
+// Subscribing makes the broker redeliver retained messages, so the receiver subscribes only if the broker has no
+// session or the session may lack some of the filters. An unreachable broker does not cause a new subscription. A
+// connection that ends before the CONNECT is answered does, because the broker may have created an empty session.
 type Receiver struct {
 	box           *outbox.Outbox
 	ingress       *ingress.Ingress
@@ -69,7 +69,7 @@ type Receiver struct {
 	log           *slog.Logger
 	sub           mqtt.Subscription
 	stored        storedSession
-	staleFilters  []string                                 // no longer configured, but possibly still in the broker's session
+	staleFilters  []string                                 // no longer configured, but possibly still subscribed
 	filtersLoaded bool                                     // staleFilters has been read from the database
 	onSync        func(topic record.Topic, payload []byte) // passes a fold's request to the Relay
 	announced     peerStates
@@ -87,9 +87,11 @@ type Receiver struct {
 	refusedReceipts prometheus.Counter
 }
 
-// NewReceiver returns a receiver that subscribes to the topics of ingress and passes the inputs to receive. ingress must
-// have passed its Check method. The client ID in broker must differ from that of every publisher.
-func NewReceiver(box *outbox.Outbox, decoder *ingress.Ingress, broker mqtt.Options, receive Receive, o ReceiverOptions) *Receiver {
+// NewReceiver returns a receiver that subscribes to the topics of ingress and passes the inputs to receive. ingress
+// must have passed its Check method. The client ID in broker must differ from that of every publisher.
+func NewReceiver(
+	box *outbox.Outbox, decoder *ingress.Ingress, broker mqtt.Options, receive Receive, o ReceiverOptions,
+) *Receiver {
 	o = o.withDefaults()
 	log := o.Logger.With("component", "receiver")
 	v := &Receiver{
@@ -147,6 +149,7 @@ func (v *Receiver) run(ctx context.Context) {
 	v.health.loop.Beat()
 	v.health.setRunning(true)
 	defer v.health.setRunning(false)
+
 	for failures := 0; ctx.Err() == nil; failures++ {
 		v.health.loop.Beat()
 		progress := false
@@ -157,11 +160,13 @@ func (v *Receiver) run(ctx context.Context) {
 		if err == nil {
 			err = errEnded
 		}
+
 		if progress {
 			failures = 0
 		}
 		delay := retry.Backoff{Min: v.o.BackoffMin, Max: v.o.BackoffMax}.Delay(failures)
 		v.health.ended(err, progress, delay)
+
 		if reason := restartReason(err); v.throttle.Allow(reason) {
 			level := slog.LevelWarn // a broker outage usually resolves itself
 			if errors.Is(err, errPanic) || errors.Is(err, errStore) {
@@ -170,6 +175,7 @@ func (v *Receiver) run(ctx context.Context) {
 			v.log.Log(ctx, level, "cannot receive inputs; they wait at the broker",
 				"reason", reason, "err", err, "next_in", delay.Round(time.Millisecond))
 		}
+
 		retry.Sleep(ctx, delay)
 	}
 }
@@ -184,6 +190,7 @@ func (v *Receiver) runSession(ctx context.Context, progress *bool) error {
 			return err
 		}
 	}
+
 	resume := v.sub.Resume
 	v.health.loop.Suspend()
 	conn, err := mqtt.Subscribe(ctx, v.broker, v.sub)
@@ -197,25 +204,30 @@ func (v *Receiver) runSession(ctx context.Context, progress *bool) error {
 		return err
 	}
 	defer conn.Close()
+
 	v.conn.Store(conn)
 	defer v.conn.Store(nil)
 	// Without a SUBACK, the session's filters are unknown, so the next connection must subscribe again.
 	defer v.noteGranted(conn)
+
 	v.connected.Set(1)
 	defer v.connected.Set(0)
 	connectedAt := time.Now()
 	defer func() { *progress = *progress || time.Since(connectedAt) > stableSessionAge }()
 	v.health.connected(conn.Refused)
+
 	v.noteGranted(conn)
 	if v.sub.Resume {
 		if err := v.recordSubscribed(ctx); err != nil {
 			return err
 		}
 	}
+
 	if resume && !conn.SessionPresent() && v.throttle.Allow("session lost") {
 		v.log.Warn("the broker lost the node's persistent session; inputs sent while it was disconnected are lost")
 	}
-	v.log.Info("subscribed to inputs", "client_id", v.broker.ClientID, "filters", len(v.sub.Filters), "session_kept", conn.SessionPresent())
+	v.log.Info("subscribed to inputs",
+		"client_id", v.broker.ClientID, "filters", len(v.sub.Filters), "session_kept", conn.SessionPresent())
 
 	v.queuedSyncs.start()
 	v.announced.current.Clear()
@@ -260,7 +272,8 @@ func (v *Receiver) runLoops(ctx context.Context, conn *mqtt.Subscriber, progress
 	return g.Run()
 }
 
-// ping tests the receiver's connection, which would otherwise notice a failed link only at its next keep-alive. v may be nil.
+// ping tests the receiver's connection, which would otherwise notice a failed link only at its next keep-alive. v may
+// be nil.
 func (v *Receiver) ping() {
 	if v == nil {
 		return

@@ -27,11 +27,12 @@ var storeBackoff = retry.Backoff{Min: 20 * time.Millisecond, Max: time.Second}
 // errStore means that a commit kept failing for KeepFor. It is a local fault, not the broker's.
 var errStore = errors.New("inputs cannot be stored")
 
-// consume commits messages in batches and acknowledges each batch after its commit. After an error the broker redelivers
-// the unacknowledged messages.
+// consume commits messages in batches and acknowledges each batch after its commit. After an error the broker
+// redelivers the unacknowledged messages.
 func (v *Receiver) consume(ctx context.Context, conn *mqtt.Subscriber, progress *bool) error {
 	tick := time.NewTimer(0)
 	defer tick.Stop()
+
 	var next inboundBatch // messages that arrived while the previous commit was being retried
 	for {
 		b := next
@@ -49,21 +50,25 @@ func (v *Receiver) consume(ctx context.Context, conn *mqtt.Subscriber, progress 
 				return context.Cause(ctx)
 			}
 		}
+
 		select {
 		case <-conn.Lost(): // the batch will be redelivered; committing it would duplicate inputs without an ID
 			return conn.Err()
 		default:
 		}
+
 		b.fill(v, conn.C())
 		b.applyControl(ctx, v)
 		if _, err := v.revoked(); err != nil { // the batch belongs to another database
 			return err
 		}
+
 		if len(b.inputs) > 0 {
 			if err := v.commit(ctx, conn, b.inputs, &next); err != nil {
 				return err
 			}
 		}
+
 		for _, ack := range b.acks {
 			ack()
 		}
@@ -152,8 +157,8 @@ func (b *inboundBatch) fill(v *Receiver, c <-chan mqtt.Message) {
 // commit retries Receive for up to KeepFor, because a locked database or a full disk may be temporary. Between retries,
 // sync requests and control messages are still handled, and new inputs are added to next until it is full.
 //
-// When ctx ends, the call in flight gets Grace to finish. An input that is committed but not acknowledged is redelivered,
-// and an input without an ID would then be stored twice.
+// When ctx ends, the call in flight gets Grace to finish. An input that is committed but not acknowledged is
+// redelivered, and an input without an ID would then be stored twice.
 func (v *Receiver) commit(ctx context.Context, conn *mqtt.Subscriber, in []ingress.Inbound, next *inboundBatch) error {
 	commitCtx, cancel := withGrace(ctx, v.o.Grace)
 	defer cancel()
@@ -173,6 +178,7 @@ func (v *Receiver) commit(ctx context.Context, conn *mqtt.Subscriber, in []ingre
 			}
 			return nil
 		}
+
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
@@ -180,6 +186,7 @@ func (v *Receiver) commit(ctx context.Context, conn *mqtt.Subscriber, in []ingre
 		if time.Since(start) > v.o.KeepFor {
 			return fmt.Errorf("%w: %w", errStore, err)
 		}
+
 		if v.throttle.Allow("store") {
 			v.log.Warn("inputs cannot be stored; will retry", "inputs", len(in), "err", err)
 		}
@@ -237,6 +244,7 @@ func withGrace(parent context.Context, grace time.Duration) (context.Context, co
 // dropUnmatched counts a message that matches no rule, and warns unless that is expected.
 func (v *Receiver) dropUnmatched(m mqtt.Message) {
 	v.unmatched.Inc()
+
 	topic := m.Topic
 	switch filter := v.ingress.DottedFilter(topic); {
 	case m.Truncated():
@@ -245,8 +253,8 @@ func (v *Receiver) dropUnmatched(m mqtt.Message) {
 		}
 	case filter != "":
 		if v.throttle.Allow("dotted") {
-			v.log.Warn("dropped a message because the broker turned the dots in its topic into slashes, as RabbitMQ does; "+
-				"write the filter with slashes", "topic", truncate(topic), "filter", filter)
+			v.log.Warn("dropped a message because the broker turned the dots in its topic into slashes, "+
+				"as RabbitMQ does; write the filter with slashes", "topic", truncate(topic), "filter", filter)
 		}
 	case ingress.Covers(v.sub.Filters, topic): // overlapping rules share a wider subscription
 	case v.throttle.Allow("unmatched"): // a filter is left over from an earlier configuration

@@ -19,14 +19,16 @@ func inboundSubscription(in *ingress.Ingress, node string) mqtt.Subscription {
 		QoS0Filters: append(in.Topics.Accepted(receipts), in.Topics.SyncFilter(""), in.Topics.NodeStateFilter()),
 		Buffer:      inboundBuffer,
 	}
+
 	if !in.Topics.NoLegacy {
 		sub.Either = [2][]string{{record.Named(inbox, "+"), record.Named(receipts, "+")}, {inbox, receipts}}
 	}
 	return sub
 }
 
-// loadFilters compares the configured filters with those that the database lists for the broker's session. If only inbox
-// filters are missing, as after an upgrade, the others are not subscribed again, which would repeat their retained messages.
+// loadFilters compares the configured filters with those that the database lists for the broker's session. If only
+// inbox filters are missing, as after an upgrade, the others are not subscribed again, which would repeat their
+// retained messages.
 func (v *Receiver) loadFilters(ctx context.Context) error {
 	known, err := v.stored.knownKeys(ctx)
 	if err != nil {
@@ -66,8 +68,8 @@ func without(list, remove []string) []string {
 	return slices.DeleteFunc(slices.Clone(list), func(s string) bool { return slices.Contains(remove, s) })
 }
 
-// recordSubscribed records that the broker's session has all filters except Added. It ignores cancellation, because otherwise
-// the next process would subscribe again.
+// recordSubscribed records that the broker's session has all filters except Added. It ignores cancellation, because
+// otherwise the next process would subscribe again.
 func (v *Receiver) recordSubscribed(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 	defer cancel()
@@ -78,6 +80,7 @@ func (v *Receiver) unsubscribe(ctx context.Context, conn *mqtt.Subscriber) error
 	if len(v.staleFilters) == 0 {
 		return nil
 	}
+
 	if conn.SessionPresent() {
 		if err := conn.Unsubscribe(ctx, v.staleFilters...); err != nil {
 			return err
@@ -86,6 +89,7 @@ func (v *Receiver) unsubscribe(ctx context.Context, conn *mqtt.Subscriber) error
 	if err := v.stored.unsubscribed(ctx, v.staleFilters); err != nil {
 		return err
 	}
+
 	v.log.Info("removed subscriptions that are no longer configured", "filters", len(v.staleFilters))
 	v.staleFilters = nil
 	return nil
@@ -96,8 +100,10 @@ func (v *Receiver) warnAboutSubscriptions(refused error) {
 	if refused != nil && v.throttle.Allow("refused subscription") {
 		v.log.Warn("a subscription was refused; lost events or commands may not be sent again", "err", refused)
 	}
+
 	if a, b, found := v.ingress.OverlappingFilters(); found && v.throttle.Allow("overlap") {
-		v.log.Warn("two filters overlap and cannot share a subscription; some brokers deliver a message that matches both twice",
+		v.log.Warn("two filters overlap and cannot share a subscription; "+
+			"some brokers deliver a message that matches both twice",
 			"filter", a, "other_filter", b)
 	}
 }

@@ -69,6 +69,7 @@ func (c *receiverHealth) ended(err error, progress bool, delay time.Duration) {
 		if firstFailure || wasWorking {
 			c.since = now
 		}
+
 		c.subscribed = false
 		c.commitErr = nil
 		c.lastErr = err
@@ -76,16 +77,18 @@ func (c *receiverHealth) ended(err error, progress bool, delay time.Duration) {
 	})
 }
 
-// Health reports the state of the receiver. trouble is one line that explains why inputs are not being received, or empty
-// if they are. err is non-nil only if the receiver has stalled. An unreachable broker or a database that rejects writes is
-// reported as trouble, not as an error, because the inputs wait at the broker.
+// Health reports the state of the receiver. trouble is one line that explains why inputs are not being received, or
+// empty if they are. err is non-nil only if the receiver has stalled. An unreachable broker or a database that rejects
+// writes is reported as trouble, not as an error, because the inputs wait at the broker.
 func (v *Receiver) Health() (trouble string, err error) {
 	v.health.mu.Lock()
 	defer v.health.mu.Unlock()
+
 	line := func(what string, since time.Time, err error) string {
 		cause, _, _ := strings.Cut(err.Error(), "\n") // omit the stack trace of a panic
 		return fmt.Sprintf("%s since %s: %s", what, since.UTC().Format(time.RFC3339), truncate(cause))
 	}
+
 	switch stalled := v.health.loop.Check("the receiver"); {
 	case !v.health.running:
 		return "not subscribed: this process does not hold the relay lock", nil
@@ -104,5 +107,7 @@ func (v *Receiver) Health() (trouble string, err error) {
 	case v.health.lastErr == nil:
 		return "not subscribed yet", nil
 	}
-	return line("not subscribed", v.health.since, v.health.lastErr) + "; next retry at " + v.health.retryAt.UTC().Format(time.RFC3339), nil
+
+	return line("not subscribed", v.health.since, v.health.lastErr) +
+		"; next retry at " + v.health.retryAt.UTC().Format(time.RFC3339), nil
 }

@@ -6,13 +6,15 @@ import (
 )
 
 const (
-	// staleSyncRepeats is how many queued heads requests of one fold for one partition show that the broker queues QoS 0.
+	// staleSyncRepeats is how many queued heads requests of one fold for one partition show that the broker queues
+	// QoS 0 messages.
 	staleSyncRepeats = 3
 	maxCountedSyncs  = 4096 // distinct requests that are counted per connection
 )
 
-// queuedSyncs detects a broker that queues QoS 0 messages for offline clients. Such a broker fills the node's queue with
-// sync requests, and then drops inputs. The requests that arrive before a connection's first access probe were queued.
+// queuedSyncs detects a broker that queues QoS 0 messages for offline clients. Such a broker fills the node's queue
+// with sync requests, and then drops inputs. The requests that arrive before a connection's first access probe were
+// queued.
 type queuedSyncs struct {
 	counts map[syncSource]int // nil once the probe has arrived
 	total  int
@@ -31,10 +33,12 @@ func (q *queuedSyncs) add(topic record.Topic, payload []byte, node string) {
 	if q.counts == nil {
 		return
 	}
+
 	q.total++
 	if q.stale || len(q.counts) >= maxCountedSyncs {
 		return
 	}
+
 	if m, err := control.ParseSync(payload); err == nil && m.WantsHeads(node) {
 		source := syncSource{topic, m.Fold}
 		q.counts[source]++
@@ -56,9 +60,11 @@ func (v *Receiver) receiveAccessProbe(topic record.Topic, payload []byte) {
 	if topic.Kind != record.ReceiptsTopic {
 		return
 	}
+
 	v.access.received(topic, payload)
 	if n := v.queuedSyncs.finish(); n > 0 && v.throttle.Allow("queued syncs") {
-		v.log.Warn("the broker queues QoS 0 messages while the node is offline, so sync requests can displace inputs; turn that off at the broker",
+		v.log.Warn("the broker queues QoS 0 messages while the node is offline, "+
+			"so sync requests can displace inputs; turn that off at the broker",
 			"requests", n)
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"postrider/outbox"
 )
 
-// storedSession is the database's record of the filters in the Receiver's persistent session. The record is kept under each
-// address of a cluster, so that it is still found after addresses are added, removed or reordered.
+// storedSession is the database's record of the filters in the Receiver's persistent session. The record is kept under
+// each address of a cluster, so that it is still found after addresses are added, removed or reordered.
 type storedSession struct {
 	box  *outbox.Outbox
 	keys []string
@@ -37,9 +37,11 @@ func (s storedSession) knownKeys(ctx context.Context) (known []string, err error
 	return known, err
 }
 
-// subscribing combines the results of outbox.Subscribing. The filters are granted if all known keys say so; a new address
-// knows nothing about the session.
-func (s storedSession) subscribing(ctx context.Context, known, filters []string) (stale []string, granted bool, err error) {
+// subscribing combines the results of outbox.Subscribing. The filters are granted if all known keys say so; a new
+// address knows nothing about the session.
+func (s storedSession) subscribing(
+	ctx context.Context, known, filters []string,
+) (stale []string, granted bool, err error) {
 	granted = len(known) > 0
 	err = s.each(func(key string) error {
 		dropped, has, err := s.box.Subscribing(ctx, key, filters)

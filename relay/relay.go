@@ -39,22 +39,24 @@ type Options struct {
 	BackoffMax time.Duration // maximum backoff between sessions; default 30 s
 	AckTimeout time.Duration // time without any PUBACK that ends a session, extended on slow links; default 3 s
 	Grace      time.Duration // how long a stopping session waits for outstanding PUBACKs; default 1 s
-	// HoldPoison keeps a poison record pending, and its branch blocked, until an operator drops the record. By default, the
-	// record becomes a dead letter after three failed deliveries, unless it is one of the runtime's own events.
+	// HoldPoison keeps a poison record pending, and its branch blocked, until an operator drops the record. By default,
+	// the record becomes a dead letter after three failed deliveries, unless it is one of the runtime's own events.
 	HoldPoison bool
-	// ReceiptTimeout is how long a command may go without a receipt before it is reported as unreceipted. The default is 24 h.
+	// ReceiptTimeout is how long a command may go without a receipt before it is reported as unreceipted. The default
+	// is 24 h.
 	ReceiptTimeout time.Duration
 	Logger         *slog.Logger          // nil discards the log
 	Metrics        prometheus.Registerer // nil leaves the metrics unregistered
 	Forward        Forward               // supplies the inputs of best-effort routes; nil disables forwarding
-	Receiver       *Receiver             // runs while Run holds the lock; nil disables receiving, resends and command retries
-	// ForwardDelay is called after a successful Forward, and returns how long Forward will find nothing unless something is
-	// committed. If it is nil, Forward is called at every poll.
+	// Receiver runs while Run holds the lock. If it is nil, receiving, resends and command retries are disabled.
+	Receiver *Receiver
+	// ForwardDelay is called after a successful Forward, and returns how long Forward will find nothing unless
+	// something is committed. If it is nil, Forward is called at every poll.
 	ForwardDelay func() time.Duration
 	// Folds learns from the sync requests how far each fold has confirmed. It may be nil. The caller runs it.
 	Folds *outbox.FoldTracker
-	// Birth publishes the node's state and detects copies of its database. If it is nil, the relay does neither. It then
-	// also has no probe, so it never dead-letters a poison record.
+	// Birth publishes the node's state and detects copies of its database. If it is nil, the relay does neither. It
+	// then also has no probe, so it never dead-letters a poison record.
 	Birth *Birth
 }
 
@@ -98,28 +100,39 @@ type Relay struct {
 	isolateCommands  cooldown // commands are retried one at a time after the broker rejected a burst
 }
 
-// New returns a relay that publishes the records in box. The relay calls dial once per session to connect to the broker.
-// New does no I/O; call Run to start the relay.
+// New returns a relay that publishes the records in box. The relay calls dial once per session to connect to the
+// broker. New does no I/O; call Run to start the relay.
 func New(box *outbox.Outbox, topics record.Topics, dial func(context.Context) (Conn, error), o Options) *Relay {
 	o = o.withDefaults()
-	r := &Relay{box: box, topics: topics, o: o, log: o.Logger.With("component", "relay"),
-		metrics: newMetrics(o.Metrics), wake: make(chan struct{}, 1), ackTimeout: o.AckTimeout, unacked: map[int64]int64{},
-		forward: forwardState{wake: make(chan struct{}, 1)}, syncRequests: newSyncQueue()}
+	r := &Relay{
+		box:          box,
+		topics:       topics,
+		o:            o,
+		log:          o.Logger.With("component", "relay"),
+		metrics:      newMetrics(o.Metrics),
+		wake:         make(chan struct{}, 1),
+		ackTimeout:   o.AckTimeout,
+		unacked:      map[int64]int64{},
+		forward:      forwardState{wake: make(chan struct{}, 1)},
+		syncRequests: newSyncQueue(),
+	}
 	box.LogTo(r.log)
 	r.probation.ignored = map[recordID]bool{}
+
 	dial = r.adaptDial(dial)
 	r.dial = dial
 	if o.Birth != nil {
 		r.dial = func(ctx context.Context) (Conn, error) { return o.Birth.connect(ctx, dial) }
 	}
+
 	if o.Receiver != nil {
 		o.Receiver.onSync = r.handleSync
 	}
 	return r
 }
 
-// StateChecked returns a channel that is closed once the relay has first tried to find out from the broker whether the database
-// is an older copy, and has stored what it found. Without Options.Birth, the channel is never closed.
+// StateChecked returns a channel that is closed once the relay has first tried to find out from the broker whether the
+// database is an older copy, and has stored what it found. Without Options.Birth, the channel is never closed.
 func (r *Relay) StateChecked() <-chan struct{} {
 	if r.o.Birth == nil {
 		return nil

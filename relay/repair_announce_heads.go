@@ -9,8 +9,8 @@ import (
 	"postrider/internal/record/control"
 )
 
-// No later event reveals that the broker dropped the last event of a run, and folds ask for heads only once a minute. A node
-// therefore sends the heads of what it has shipped without being asked. An idle node sends nothing.
+// No later event reveals that the broker dropped the last event of a run, and folds ask for heads only once a minute. A
+// node therefore sends the heads of what it has shipped without being asked. An idle node sends nothing.
 
 const (
 	announceHeadsInterval = 20 * time.Second
@@ -22,7 +22,7 @@ type sentHeads struct {
 	mu      sync.Mutex
 	cursors map[syncKey]control.Cursor
 
-	announced *control.Cursor // shipments up to here have been announced, in every partition; owned by announceHeadsLoop
+	announced *control.Cursor // shipments up to here have been announced in all partitions; owned by announceHeadsLoop
 }
 
 // set records the end of the last heads. The zero cursor means that they were incomplete.
@@ -59,12 +59,14 @@ func (r *Relay) startAnnouncingHeads(ctx context.Context) error {
 func (r *Relay) announceHeadsLoop(ctx context.Context) error {
 	tick := time.NewTicker(announceHeadsInterval)
 	defer tick.Stop()
+
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
 		}
+
 		if r.announcePause.remaining() > 0 {
 			continue
 		}
@@ -74,28 +76,35 @@ func (r *Relay) announceHeadsLoop(ctx context.Context) error {
 	}
 }
 
-// announceHeads queues one page of heads for each partition in which something was shipped since the last call. A fold whose
-// cursor is before that page, or that sees that more follow, requests the others.
+// announceHeads queues one page of heads for each partition in which something was shipped since the last call. A fold
+// whose cursor is before that page, or that sees that more follow, requests the others.
 func (r *Relay) announceHeads(ctx context.Context) error {
 	since := r.headsSent.announced
 	stored, err := r.box.Standing(ctx)
 	if err != nil || stored.ShipSeq == since.Seq {
 		return err
 	}
+
 	for _, tenant := range stored.Tenants {
 		shipped, err := r.box.ShippedPartitions(ctx, tenant, since.Seq)
 		if err != nil {
 			return err
 		}
+
 		for _, part := range shipped {
 			after := r.headsSent.get(tenant, part)
 			if after.Seq == 0 {
 				after = *since
 			}
-			r.enqueueSync(syncRequest{tenant: tenant, part: part, unrequested: true,
-				Sync: control.Sync{After: []control.Cursor{after}, Paged: true, Topics: record.ReadsBoth}})
+			r.enqueueSync(syncRequest{
+				tenant:      tenant,
+				part:        part,
+				unrequested: true,
+				Sync:        control.Sync{After: []control.Cursor{after}, Paged: true, Topics: record.ReadsBoth},
+			})
 		}
 	}
+
 	since.Epoch, since.Seq = stored.Epoch, stored.ShipSeq
 	return nil
 }

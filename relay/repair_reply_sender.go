@@ -17,13 +17,13 @@ const (
 	readAhead = burstBytes / 2
 )
 
-// replySender publishes the replies to sync requests. It keeps up to burstBytes in flight and sends more with each PUBACK.
-// Waiting for all PUBACKs of a reply would cost a round trip per request, plus 40 ms at a broker that uses Nagle's algorithm.
-// While live records are in flight, it yields to them after each burstBytes.
+// replySender publishes the replies to sync requests. It keeps up to burstBytes in flight and sends more with each
+// PUBACK. Waiting for all PUBACKs of a reply would cost a round trip per request, plus 40 ms at a broker that uses
+// Nagle's algorithm. While live records are in flight, it yields to them after each burstBytes.
 //
-// When the broker rejects a message, the unacknowledged requests are queued again and sent one event at a time. An event that
-// is also rejected in isolation is skipped. The fold counts that as a failed resend, and after several failed resends it
-// requests a mark instead.
+// When the broker rejects a message, the unacknowledged requests are queued again and sent one event at a time. An
+// event that is also rejected in isolation is skipped. The fold counts that as a failed resend, and after several
+// failed resends it requests a mark instead.
 type replySender struct {
 	s        *session
 	unsent   []*reply // read from the database, but not completely published
@@ -43,6 +43,7 @@ type sentReply struct {
 // syncLoop replies to sync requests until ctx ends. Its errors and panics do not end the session.
 func (s *session) syncLoop(ctx context.Context) error {
 	retry.Sleep(ctx, s.r.resendPause.remaining())
+
 	w := replySender{s: s}
 	for ctx.Err() == nil && s.conn.Err() == nil { // otherwise, leave the queued requests to the next session
 		if len(w.unsent) == 0 && s.r.syncRequests.empty() {
@@ -52,11 +53,13 @@ func (s *session) syncLoop(ctx context.Context) error {
 			}
 			continue
 		}
+
 		s.yield(ctx)
 		err := recovering(func() error { return w.turn(ctx) })()
 		if err == nil || ctx.Err() != nil && s.conn.Err() == nil {
 			continue
 		}
+
 		if possiblyRejected(err) {
 			w.isolate()
 		}
@@ -66,6 +69,7 @@ func (s *session) syncLoop(ctx context.Context) error {
 		}
 		s.r.warnReplyFailed(err)
 	}
+
 	<-ctx.Done()
 	return nil
 }
@@ -104,6 +108,7 @@ func (w *replySender) turn(ctx context.Context) error {
 				continue
 			}
 		}
+
 		if len(w.inFlight) == 0 {
 			return nil
 		}
@@ -125,12 +130,14 @@ func (w *replySender) read(ctx context.Context) {
 		if err != nil {
 			return
 		}
+
 		if len(p.messages) == 0 {
 			if p.rest != nil {
 				r.enqueueSync(*p.rest)
 			}
 			return // so that turn checks the time
 		}
+
 		w.unsent = append(w.unsent, p)
 		for _, m := range p.messages {
 			size += len(m.payload)
@@ -155,12 +162,14 @@ func (w *replySender) publish() {
 	if w.next == len(p.messages)-1 && len(p.request.Ranges) > 0 {
 		w.s.r.syncRequests.cancel(p.request)
 	}
+
 	if len(w.inFlight) == 0 {
 		w.s.burstAt.Store(&now)
 	}
 	delivery := w.s.conn.Publish(m.topic, false, m.payload)
 	w.inFlight = append(w.inFlight, sentReply{reply: p, index: w.next, delivery: delivery, at: now})
 	w.bytes += len(m.payload)
+
 	w.next++
 	if w.next == len(p.messages) {
 		w.unsent = slices.Delete(w.unsent, 0, 1)
@@ -173,6 +182,7 @@ func (w *replySender) awaitOldest(ctx context.Context, wake <-chan struct{}) err
 	s := w.s
 	oldest := w.inFlight[0]
 	timeout := s.r.ackTimeout + time.Duration((s.inFlightBytes.Load()+int64(w.bytes))/minLinkRate)*time.Second
+
 	if wake != nil {
 		select {
 		case <-wake:
@@ -184,6 +194,7 @@ func (w *replySender) awaitOldest(ctx context.Context, wake <-chan struct{}) err
 	if err := s.awaitPuback(ctx, oldest.delivery, timeout); err != nil {
 		return err
 	}
+
 	p := oldest.reply
 	w.bytes -= len(p.messages[oldest.index].payload)
 	w.inFlight[0] = sentReply{}
@@ -193,14 +204,16 @@ func (w *replySender) awaitOldest(ctx context.Context, wake <-chan struct{}) err
 	} else {
 		s.burstAt.Store(nil)
 	}
-	if oldest.index == len(p.messages)-1 && p.rest != nil { // behind the other requests, so that a long one does not delay them
+
+	// Queue the rest behind the other requests, so that a long one does not delay them.
+	if oldest.index == len(p.messages)-1 && p.rest != nil {
 		s.r.enqueueSync(*p.rest)
 	}
 	return nil
 }
 
-// isolate queues the unacknowledged part of each range again, after the broker may have rejected a message. The oldest is the
-// most likely cause, so it goes last.
+// isolate queues the unacknowledged part of each range again, after the broker may have rejected a message. The oldest
+// is the most likely cause, so it goes last.
 func (w *replySender) isolate() {
 	r := w.s.r
 	for _, p := range w.unsent {
@@ -208,6 +221,7 @@ func (w *replySender) isolate() {
 			r.enqueueSync(*p.request)
 		}
 	}
+
 	firsts := slices.CompactFunc(w.inFlight, func(a, b sentReply) bool { return a.reply == b.reply })
 	for _, m := range slices.Backward(firsts) {
 		q := *m.reply.request
@@ -224,6 +238,7 @@ func (w *replySender) isolate() {
 		case q.isolated:
 			q.skipLSN = lsn
 		}
+
 		q.isolated = true
 		q.Ranges[0].From = max(q.Ranges[0].From, lsn)
 		r.enqueueSync(q)

@@ -8,9 +8,9 @@ import (
 	"postrider/internal/record/control"
 )
 
-// A broker can acknowledge an event and still lose it, so folds check for gaps themselves. A fold sends sync requests for
-// the heads (the last shipped event of each branch) and for ranges of missing events. Requests are not stored: a fold that
-// gets no reply repeats its request. This file turns requests into replies, and replySender publishes them.
+// A broker can acknowledge an event and still lose it, so folds check for gaps themselves. A fold sends sync requests
+// for the heads (the last shipped event of each branch) and for ranges of missing events. Requests are not stored: a
+// fold that gets no reply repeats its request. This file turns requests into replies, and replySender publishes them.
 
 // handleSync parses a message from a sync topic and queues the requests that concern this node.
 func (r *Relay) handleSync(topic record.Topic, payload []byte) {
@@ -21,10 +21,12 @@ func (r *Relay) handleSync(topic record.Topic, payload []byte) {
 		}
 		return
 	}
+
 	if m.Announce {
 		r.o.Birth.announceAgain()
 	}
 	r.handleStatus(topic, &m)
+
 	node := r.box.Node()
 	q := syncRequest{tenant: topic.Tenant, part: topic.Part, Sync: m}
 	q.After, q.Ranges = nil, nil
@@ -37,6 +39,7 @@ func (r *Relay) handleSync(topic record.Topic, payload []byte) {
 		r.enqueueSync(q)
 		return
 	}
+
 	for _, g := range m.Ranges {
 		if g.Node == node && record.Partition(q.tenant, g.Run) == q.part {
 			q.Ranges = []control.Range{g}
@@ -47,7 +50,8 @@ func (r *Relay) handleSync(topic record.Topic, payload []byte) {
 
 func (r *Relay) enqueueSync(q syncRequest) {
 	if !r.syncRequests.push(q) && r.throttle.Allow("sync queue") {
-		r.log.Warn("too many sync requests are waiting; the fold will repeat the dropped ones", "fold", q.Fold, "tenant", q.tenant)
+		r.log.Warn("too many sync requests are waiting; the fold will repeat the dropped ones",
+			"fold", q.Fold, "tenant", q.tenant)
 	}
 }
 
@@ -79,12 +83,14 @@ func (r *Relay) readReply(ctx context.Context, q *syncRequest) (*reply, error) {
 	return r.readRange(ctx, q)
 }
 
-// readHeads reads one page of the heads of the branches that were shipped after the request's cursor. All folds receive it.
+// readHeads reads one page of the heads of the branches that were shipped after the request's cursor. All folds receive
+// it.
 func (r *Relay) readHeads(ctx context.Context, q *syncRequest) (*reply, error) {
 	p := &reply{request: q}
 	if r.headsPause.remaining() > 0 || q.unrequested && r.announcePause.remaining() > 0 {
 		return p, nil
 	}
+
 	db, err := r.box.DB(ctx)
 	if err != nil {
 		return nil, err
@@ -95,6 +101,7 @@ func (r *Relay) readHeads(ctx context.Context, q *syncRequest) (*reply, error) {
 			after = c
 		}
 	}
+
 	h, more, err := r.box.Heads(ctx, q.tenant, q.part, after)
 	if h == nil || err != nil {
 		return p, err
@@ -102,12 +109,14 @@ func (r *Relay) readHeads(ctx context.Context, q *syncRequest) (*reply, error) {
 	if h.After == 0 && !q.Paged { // a new 0.1.0 fold, which cannot ask for the node's state
 		r.o.Birth.repeatParts()
 	}
+
 	end := control.Cursor{Node: h.Node, Epoch: h.Epoch, Seq: h.Seq, DB: h.DB}
 	h.More = more && q.Paged
 	if more && !q.Paged {
 		p.rest = new(*q)
 		p.rest.After = []control.Cursor{end}
 	}
+
 	h.Partial = more
 	if more {
 		end = control.Cursor{}
@@ -115,6 +124,7 @@ func (r *Relay) readHeads(ctx context.Context, q *syncRequest) (*reply, error) {
 	if q.Topics != "" { // later folds ignore the reply to a 0.1.0 fold, so these heads must still be announced
 		r.headsSent.set(q.tenant, q.part, end)
 	}
+
 	for _, part := range h.Split() {
 		p.add(0, r.headsMessages(ctx, *q, part.Append(nil))...)
 	}
@@ -126,11 +136,13 @@ func (r *Relay) readRange(ctx context.Context, q *syncRequest) (*reply, error) {
 	p := &reply{request: q}
 	g := q.Ranges[0]
 	topic := r.topics.Resend(q.tenant, q.Fold, g.Node, g.Run)
+
 	for batches := 0; batches < 16 && burstLen(p.messages) == len(p.messages); batches++ {
 		a, err := r.box.Answer(ctx, q.tenant, g)
 		if err != nil {
 			return nil, err
 		}
+
 		if a.Hole != nil {
 			p.add(0, message{topic, a.Hole.Append(nil)})
 		}
@@ -139,6 +151,7 @@ func (r *Relay) readRange(ctx context.Context, q *syncRequest) (*reply, error) {
 				p.add(e.LSN, message{topic, e.AppendCloudEvent(make([]byte, 0, len(e.Data)+envelopeBytes))})
 			}
 		}
+
 		if a.Upto >= g.To {
 			if a.Complete {
 				answered := control.Answered{Branch: g.Branch, From: q.Ranges[0].From, To: g.To}
@@ -148,46 +161,68 @@ func (r *Relay) readRange(ctx context.Context, q *syncRequest) (*reply, error) {
 		}
 		g.From = a.Upto + 1
 	}
+
 	p.rest = new(*q)
 	p.rest.Ranges = []control.Range{g}
 	return p, nil
 }
 
-// handleStatus passes a fold's sync request to the tracker of known folds, and queues the answer to a probe of this node.
+// handleStatus passes a fold's sync request to the tracker of known folds, and queues the answer to a probe of this
+// node.
 func (r *Relay) handleStatus(topic record.Topic, m *control.Sync) {
 	if r.o.Folds != nil {
 		r.o.Folds.Observe(topic.Tenant, topic.Part, m)
 	}
 	if slices.Contains(m.Probe, r.box.Node()) {
-		r.enqueueSync(syncRequest{tenant: topic.Tenant, part: topic.Part, probe: true, Sync: control.Sync{Fold: m.Fold, Topics: m.Topics}})
+		r.enqueueSync(syncRequest{
+			tenant: topic.Tenant,
+			part:   topic.Part,
+			probe:  true,
+			Sync:   control.Sync{Fold: m.Fold, Topics: m.Topics},
+		})
 	}
 }
 
-// expandCheck queues a heads request for each partition of a check, from where the fold has confirmed it. The node therefore
-// repeats its heads at every check until both they and the fold's confirmation have arrived.
+// expandCheck queues a heads request for each partition of a check, from where the fold has confirmed it. The node
+// therefore repeats its heads at every check until both they and the fold's confirmation have arrived.
 func (r *Relay) expandCheck(ctx context.Context, q *syncRequest) error {
 	cursors, err := r.box.ConfirmedCursors(ctx, q.Fold, q.tenant)
 	if err != nil {
 		return err
 	}
+
 	for _, part := range q.CheckedParts() {
-		r.enqueueSync(syncRequest{tenant: q.tenant, part: part, afterCheck: true,
-			Sync: control.Sync{Fold: q.Fold, Topics: q.Topics, After: cursors[part : part+1], Paged: true}})
+		r.enqueueSync(syncRequest{
+			tenant:     q.tenant,
+			part:       part,
+			afterCheck: true,
+			Sync:       control.Sync{Fold: q.Fold, Topics: q.Topics, After: cursors[part : part+1], Paged: true},
+		})
 	}
 	return nil
 }
 
-// readProbeAnswer returns heads that list nothing and advance no cursor. They show the fold that the node's heads can reach it.
+// readProbeAnswer returns heads that list nothing and advance no cursor. They show the fold that the node's heads can
+// reach it.
 func (r *Relay) readProbeAnswer(ctx context.Context, q *syncRequest) (*reply, error) {
 	p := &reply{request: q}
 	if r.headsPause.remaining() > 0 {
 		return p, nil
 	}
+
 	stored, err := r.box.Standing(ctx)
 	if err != nil {
 		return nil, err
 	}
-	h := control.Heads{Node: r.box.Node(), DB: stored.DB, Epoch: stored.Epoch, After: stored.ShipSeq, Seq: stored.ShipSeq, Probe: true}
+
+	h := control.Heads{
+		Node:  r.box.Node(),
+		DB:    stored.DB,
+		Epoch: stored.Epoch,
+		After: stored.ShipSeq,
+		Seq:   stored.ShipSeq,
+		Probe: true,
+	}
 	p.add(0, r.headsMessages(ctx, *q, h.Append(nil))...)
 	return p, nil
 }

@@ -7,8 +7,8 @@ import (
 	"postrider/internal/record/control"
 )
 
-// maxQueuedSyncs limits the memory of the queue. A fold has at most a few hundred ranges outstanding, and one heads request
-// for each tenant and partition. Folds of version 0.1.0 request all missing ranges at once.
+// maxQueuedSyncs limits the memory of the queue. A fold has at most a few hundred ranges outstanding, and one heads
+// request for each tenant and partition. Folds of version 0.1.0 request all missing ranges at once.
 const maxQueuedSyncs = 1 << 16
 
 // syncRequest is a fold's request to this node about one partition: for one range, or for heads if Ranges is empty.
@@ -35,7 +35,14 @@ type syncKey struct {
 }
 
 func (q *syncRequest) key() syncKey {
-	key := syncKey{tenant: q.tenant, fold: q.Fold, part: q.part, probe: q.probe, check: q.Check, afterCheck: q.afterCheck}
+	key := syncKey{
+		tenant:     q.tenant,
+		fold:       q.Fold,
+		part:       q.part,
+		probe:      q.probe,
+		check:      q.Check,
+		afterCheck: q.afterCheck,
+	}
 	if len(q.Ranges) > 0 {
 		key.wanted = q.Ranges[0]
 		key.wanted.From = 0
@@ -58,6 +65,7 @@ func newSyncQueue() *syncQueue { return &syncQueue{added: make(chan struct{}, 1)
 func (s *syncQueue) push(q syncRequest) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	key := q.key()
 	if earlier := s.queued[key]; earlier != nil {
 		if len(q.Ranges) == 0 || q.isolated { // a newer cursor, or a range that must not be sent as before
@@ -65,6 +73,7 @@ func (s *syncQueue) push(q syncRequest) bool {
 		}
 		return true
 	}
+
 	if len(s.order) >= maxQueuedSyncs {
 		return false
 	}
@@ -73,6 +82,7 @@ func (s *syncQueue) push(q syncRequest) bool {
 	}
 	s.order = append(s.order, &q)
 	s.queued[key] = &q
+
 	select {
 	case s.added <- struct{}{}:
 	default:
@@ -94,9 +104,11 @@ func (s *syncQueue) cancel(q *syncRequest) {
 func (s *syncQueue) pop() *syncRequest {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if len(s.order) == 0 {
 		return nil
 	}
+
 	q := s.order[0]
 	s.order[0] = nil
 	s.order = s.order[1:]

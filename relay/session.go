@@ -25,9 +25,9 @@ type sessionResult struct {
 	age             time.Duration   // how long the session was connected
 }
 
-// session is one connection and the records in flight on it. publishLoop passes records to the MQTT client. ackLoop waits
-// for their PUBACKs in the same order and commits the acknowledged prefix. The window limits both the number and the total
-// size of the records in flight.
+// session is one connection and the records in flight on it. publishLoop passes records to the MQTT client. ackLoop
+// waits for their PUBACKs in the same order and commits the acknowledged prefix. The window limits both the number and
+// the total size of the records in flight.
 //
 //	outbox.Drain ─▶ publishLoop ─▶ inFlight ─▶ ackLoop ─▶ outbox.Ack
 //	                  ▲  window: records, bytes   │
@@ -46,7 +46,7 @@ type session struct {
 	outOfBand     channelLock     // held while sending outside the window
 	lastPublished map[int64]int64 // per branch, the last LSN passed to the client; owned by publishLoop
 	acked         atomic.Bool     // at least one acknowledgement was committed
-	unacked       map[int64]int64 // per branch, the highest LSN that was published but not acknowledged when the session ended
+	unacked       map[int64]int64 // per branch, the highest LSN published but not acknowledged when the session ended
 	firstUnacked  *inFlightRecord // the first record that got no PUBACK
 
 	burstAt atomic.Pointer[time.Time] // when the burst in flight was sent; nil if there is none
@@ -56,8 +56,8 @@ type session struct {
 	retained  map[string]int64 // per topic, the position of the last retained message whose PUBACK is not yet committed
 }
 
-// runSession takes the lease, checks the node's retained state and connects. It then ships records until an error occurs
-// or ctx is done.
+// runSession takes the lease, checks the node's retained state and connects. It then ships records until an error
+// occurs or ctx is done.
 func (r *Relay) runSession(ctx context.Context) (end sessionResult) {
 	// The lease's commit is a durability barrier: after it, every record that Drain can return is on disk.
 	fence, err := r.box.Lease(ctx, processID())
@@ -78,6 +78,7 @@ func (r *Relay) runSession(ctx context.Context) (end sessionResult) {
 		return sessionResult{err: err, fence: fence}
 	}
 	defer conn.Close()
+
 	if b := r.o.Birth; b != nil {
 		defer func() {
 			if ctx.Err() != nil { // Close cancels the will
@@ -86,14 +87,17 @@ func (r *Relay) runSession(ctx context.Context) (end sessionResult) {
 			b.disconnected()
 		}()
 	}
+
 	r.metrics.sessions.Inc()
 	r.metrics.connected.Set(1)
 	defer r.metrics.connected.Set(0)
+
 	watch, err := r.box.Watch(ctx)
 	if err != nil {
 		return sessionResult{err: err, fence: fence}
 	}
 	defer watch.Close()
+
 	if err := r.box.Connected(ctx, fence); err != nil {
 		return sessionResult{err: err, fence: fence}
 	}

@@ -34,8 +34,10 @@ func (r *Relay) Run(ctx context.Context) error {
 		lock, stopReceiver = nil, func() {}
 	}
 	defer release()
+
 	for failures := 0; ctx.Err() == nil; failures++ {
 		r.health.supervisor.Beat()
+
 		var end sessionResult
 		if lock != nil && !lock.Stands() { // the lock file was removed, so another relay may have started
 			release()
@@ -45,6 +47,7 @@ func (r *Relay) Run(ctx context.Context) error {
 				stopReceiver = r.startReceiver(ctx)
 			}
 		}
+
 		start := time.Now()
 		if lock != nil {
 			err := recovering(func() error {
@@ -58,6 +61,7 @@ func (r *Relay) Run(ctx context.Context) error {
 		if ctx.Err() != nil {
 			break
 		}
+
 		if end.connected { // the receiver probably shares the failed link
 			r.o.Receiver.ping()
 		}
@@ -144,7 +148,11 @@ func (r *Relay) startReceiver(ctx context.Context) (stop func()) {
 		defer close(done)
 		r.o.Receiver.run(ctx)
 	}()
-	return func() { cancel(); <-done }
+
+	return func() {
+		cancel()
+		<-done
+	}
 }
 
 // processID returns "pid@host", which identifies this process as the holder of the lock and the lease.

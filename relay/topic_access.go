@@ -14,17 +14,17 @@ import (
 	"postrider/internal/retry"
 )
 
-// A broker's ACL may allow only the named topics, only the legacy topics, or both, and MQTT 3.1.1 does not report a denied
-// publish. So the receiver sends probes to the node's own receipts topics, and sees which of them come back. The result
-// is assumed to hold for heads and commands too.
+// A broker's ACL may allow only the named topics, only the legacy topics, or both, and MQTT 3.1.1 does not report a
+// denied publish. So the receiver sends probes to the node's own receipts topics, and sees which of them come back. The
+// result is assumed to hold for heads and commands too.
 //
-// The named topic is probed on every connection. The legacy topic is probed only if the named one seems to be denied, or
-// a command is for a node of unknown version.
+// The named topic is probed on every connection. The legacy topic is probed only if the named one seems to be denied,
+// or a command is for a node of unknown version.
 
 const (
 	accessProbeWait     = 500 * time.Millisecond  // initial wait for a probe; it doubles while no probe returns
 	accessRecheck       = time.Minute             // how often a denied named topic is probed again
-	accessTimeout       = 1500 * time.Millisecond // how long messages wait for a decision before they are sent on both topics
+	accessTimeout       = 1500 * time.Millisecond // how long messages wait for a decision before they use both topics
 	maxProbeDisconnects = 2                       // consecutive disconnects during a probe that count as a denial
 	deniedProbePause    = 10 * time.Minute        // how long a topic is not probed after such a denial
 )
@@ -105,6 +105,7 @@ func (a *topicAccess) await(ctx context.Context, limit <-chan time.Time, ok func
 		if done {
 			return true
 		}
+
 		select {
 		case <-changed:
 		case <-limit:
@@ -115,7 +116,8 @@ func (a *topicAccess) await(ctx context.Context, limit <-chan time.Time, ok func
 	}
 }
 
-// decision returns the decision on a form. While there is none, callers wait until accessTimeout after the first of them.
+// decision returns the decision on a form. While there is none, callers wait until accessTimeout after the first of
+// them.
 func (a *topicAccess) decision(ctx context.Context, form topicForm) (d decision) {
 	f := &a.forms[form]
 	var askedAt time.Time
@@ -126,8 +128,12 @@ func (a *topicAccess) decision(ctx context.Context, form topicForm) (d decision)
 		}
 		askedAt = f.askedAt
 	})
+
 	if d == undecided {
-		a.await(ctx, time.After(accessTimeout-time.Since(askedAt)), func() bool { d = f.decision; return d != undecided })
+		a.await(ctx, time.After(accessTimeout-time.Since(askedAt)), func() bool {
+			d = f.decision
+			return d != undecided
+		})
 	}
 	return d
 }
@@ -136,9 +142,11 @@ func (a *topicAccess) decision(ctx context.Context, form topicForm) (d decision)
 func (a *topicAccess) decide(form topicForm, d decision) {
 	f := &a.forms[form]
 	if form == namedForm && d == denied && f.decision != denied {
-		a.log.Warn("the broker does not allow the topics that name their writer; using the legacy topics until its ACL is updated",
+		a.log.Warn("the broker does not allow the topics that name their writer; "+
+			"using the legacy topics until its ACL is updated",
 			"topic", form.of(a.topics.Receipts(a.node), a.node))
 	}
+
 	f.decision = d
 	f.askedAt = time.Time{}
 }
@@ -148,6 +156,7 @@ func (a *topicAccess) received(topic record.Topic, payload []byte) {
 	if topic.Writer != "" && topic.Writer != a.node {
 		return
 	}
+
 	a.update(func() {
 		form := formOf(topic)
 		a.decide(form, allowed)
@@ -166,17 +175,20 @@ func (a *topicAccess) probeLoop(ctx context.Context, conn *mqtt.Subscriber) {
 	case <-ctx.Done():
 		return
 	}
+
 	if a.topics.NoLegacy { // there is no choice to make, but the probe also marks the end of the broker's queue
 		a.probe(ctx, conn, namedForm, 0)
 		<-ctx.Done()
 		return
 	}
+
 	legacy := &a.forms[legacyForm]
 	a.update(func() {
 		if legacy.decision != undecided && legacy.pause.remaining() == 0 { // the ACL may have changed
 			a.decide(legacyForm, undecided)
 		}
 	})
+
 	for ctx.Err() == nil && a.check(ctx, conn, namedForm) != allowed {
 		retry.Sleep(ctx, accessRecheck)
 	}
@@ -186,15 +198,17 @@ func (a *topicAccess) probeLoop(ctx context.Context, conn *mqtt.Subscriber) {
 	<-ctx.Done()
 }
 
-// check probes a form until there is a decision or ctx ends. A missing probe may only be late, so the form counts as denied
-// only if a later probe of the other form comes back.
+// check probes a form until there is a decision or ctx ends. A missing probe may only be late, so the form counts as
+// denied only if a later probe of the other form comes back.
 func (a *topicAccess) check(ctx context.Context, conn *mqtt.Subscriber, form topicForm) (d decision) {
 	f := &a.forms[form]
 	if f.pause.remaining() > 0 {
 		return denied
 	}
+
 	var before int
 	a.update(func() { before = f.returned })
+
 	for wait := accessProbeWait; d == undecided && ctx.Err() == nil; wait = min(2*wait, accessRecheck) {
 		overtaken := a.overtaken(ctx, conn, form, wait)
 		a.update(func() {
@@ -238,13 +252,15 @@ func (a *topicAccess) probe(ctx context.Context, conn *mqtt.Subscriber, form top
 	if a.await(ctx, time.After(wait), func() bool { return a.awaited == nil }) {
 		return true
 	}
+
 	if errors.Is(conn.Err(), mqtt.ErrPeerClosed) && !a.topics.NoLegacy {
 		a.update(func() { a.countDisconnect(form) })
 	}
 	return false
 }
 
-// countDisconnect handles a disconnect during a probe, which is how many brokers deny a publish. The caller holds the lock.
+// countDisconnect handles a disconnect during a probe, which is how many brokers deny a publish. The caller holds the
+// lock.
 func (a *topicAccess) countDisconnect(form topicForm) {
 	f, other := &a.forms[form], &a.forms[form.other()]
 	f.disconnects++

@@ -41,6 +41,7 @@ func (t *peerTable) get(node string) peer {
 func (t *peerTable) update(node string, change func(*peer)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	if t.peers == nil {
 		t.peers = map[string]peer{}
 	}
@@ -82,7 +83,8 @@ func (r *Relay) headsMessages(ctx context.Context, q syncRequest, payload []byte
 	switch {
 	case q.Topics == "" && r.topics.NoLegacy:
 		if r.throttle.Allow("legacy fold") {
-			r.log.Warn("cannot send heads to a fold of an earlier version, because legacy topics are turned off", "fold", q.Fold)
+			r.log.Warn("cannot send heads to a fold of an earlier version, because legacy topics are turned off",
+				"fold", q.Fold)
 		}
 		return nil
 	case q.Topics == "":
@@ -91,15 +93,19 @@ func (r *Relay) headsMessages(ctx context.Context, q syncRequest, payload []byte
 		named := r.o.Receiver.access.decision(ctx, namedForm)
 		to = publishedTo{named: named != denied, legacy: named != allowed}
 	}
+
 	return to.messages(r.topics.Heads(q.tenant, q.part), r.box.Node(), payload)
 }
 
-// commandMessages returns the one or two messages that deliver a command which has already been sent the given number of times.
+// commandMessages returns the one or two messages that deliver a command which has already been sent the given number
+// of times.
 func (r *Relay) commandMessages(ctx context.Context, c *record.Record, sends int, payload []byte) []message {
 	to := r.commandForms(ctx, c.ToNode, sends)
-	if to.named && to.legacy && sends > 0 && 2*len(payload) > burstBytes { // retries of a large command alternate, to spare a slow link
+	// Retries of a large command alternate, to spare a slow link.
+	if to.named && to.legacy && sends > 0 && 2*len(payload) > burstBytes {
 		to = publishedTo{named: sends%2 == 0, legacy: sends%2 == 1}
 	}
+
 	if v := r.o.Receiver; v != nil && to.legacy {
 		v.peers.update(c.ToNode, func(p *peer) { p.sentLegacy = true })
 	}
@@ -111,9 +117,12 @@ func (r *Relay) commandForms(ctx context.Context, receiver string, sends int) pu
 	if r.topics.NoLegacy || v == nil { // without a receiver, the relay learns nothing about the broker or other nodes
 		return publishedTo{named: r.topics.NoLegacy, legacy: !r.topics.NoLegacy}
 	}
-	named := v.access.decision(ctx, namedForm) // first, because the retained states of the peers arrive before the probe
+
+	// Wait for the ACL probe first, because the retained states of the peers arrive before it.
+	named := v.access.decision(ctx, namedForm)
 	p := v.peers.get(receiver)
 	certain := p.known && (sends < sendsBeforeFallback || p.offline)
+
 	switch {
 	case named == denied, certain && !p.readsNamed:
 		return publishedTo{legacy: true}

@@ -11,7 +11,8 @@ import (
 var (
 	// ErrOutdated means that another copy of this database is shipping, or has shipped records unknown to this one.
 	// Consumers may already hold different records under this database's next LSNs.
-	ErrOutdated = errors.New("this is not the newest copy of the node's database (run postrider restore to start a new epoch)")
+	ErrOutdated = errors.New("this is not the newest copy of the node's database " +
+		"(run postrider restore to start a new epoch)")
 	// ErrNameInUse means that a different database is online under the node's name and takes precedence.
 	ErrNameInUse = errors.New("another database is online under this node's name")
 )
@@ -26,18 +27,20 @@ type Self struct {
 // Decision is the result of Decide.
 type Decision struct {
 	Err error // why the database must neither ship nor receive; wraps ErrOutdated or ErrNameInUse
-	// Behind is set if the broker knows of a later point in this database's history. No later check can undo that evidence.
+	// Behind is set if the broker knows of a later point in this database's history. No later check can undo that
+	// evidence.
 	Behind string
-	// FirstEpoch is the first epoch that the database must store. It exceeds Self.FirstEpoch if a wrong clock would make a
-	// database that has never shipped look older than one that was there first.
+	// FirstEpoch is the first epoch that the database must store. It exceeds Self.FirstEpoch if a wrong clock would
+	// make a database that has never shipped look older than one that was there first.
 	FirstEpoch int64
-	// OlderDatabase is the state of an older database that has used the name since this one last did, or nil. That database has
-	// taken the node's inputs. One that has shipped nothing does not count against one that has: it may have taken none.
+	// OlderDatabase is the state of an older database that has used the name since this one last did, or nil. That
+	// database has taken the node's inputs. One that has shipped nothing does not count against one that has: it may
+	// have taken none.
 	OlderDatabase *State
 }
 
-// Decide determines whether the database may ship and receive. Epochs and ship sequences are compared only among the copies of
-// one database:
+// Decide determines whether the database may ship and receive. Epochs and ship sequences are compared only among the
+// copies of one database:
 //
 //	state of a copy                    this database
 //	ahead                              ships nothing: it was rolled back or left behind
@@ -48,23 +51,26 @@ type Decision struct {
 //
 // A state is ahead if it has a higher epoch than this database, or the same epoch and a higher ship sequence.
 //
-// A different database blocks this one only while it is live. Of two databases, one that has shipped precedes one that has
-// not, and otherwise the older precedes the newer. A new database yields to any live one.
+// A different database blocks this one only while it is live. Of two databases, one that has shipped precedes one that
+// has not, and otherwise the older precedes the newer. A new database yields to any live one.
 func (s Self) Decide(r Report) Decision {
 	var d Decision
 	var outdated, inUse error
 	if p := r.Progress; p != nil && p.DB == s.DB {
 		d.Behind = s.behind(*p)
 	}
+
 	for _, other := range r.States {
 		if s.IsCopy(other.Birth) {
 			d.Behind = cmp.Or(d.Behind, s.behind(other.Birth))
 			moved := other.Instance == s.Origin && !other.Online
 			if other.Instance != s.Instance && other.Epoch == s.Epoch && !moved {
-				outdated = fmt.Errorf("%w: the broker reports another copy of the database of node %s in epoch %d", ErrOutdated, other.Node, other.Epoch)
+				outdated = fmt.Errorf("%w: the broker reports another copy of the database of node %s in epoch %d",
+					ErrOutdated, other.Node, other.Epoch)
 			}
 			continue
 		}
+
 		if s.New || other.Live && s.ShipSeq == 0 && hasShipped(other.Birth) {
 			s.FirstEpoch = max(s.FirstEpoch, firstEpoch(other.Birth)+1)
 		}
@@ -75,11 +81,13 @@ func (s Self) Decide(r Report) Decision {
 			inUse = s.nameInUse(other)
 		}
 	}
+
 	for _, claim := range r.Claims {
 		if inUse == nil && !s.IsCopy(claim) && precedes(claim, s.Birth) {
 			inUse = s.nameInUse(State{Birth: claim})
 		}
 	}
+
 	if d.Behind != "" {
 		outdated = fmt.Errorf("%w: %s", ErrOutdated, d.Behind)
 	}
@@ -105,7 +113,8 @@ func (s Self) behind(b control.Birth) string {
 	if b.Epoch < s.Epoch || b.Epoch == s.Epoch && b.ShipSeq <= s.ShipSeq {
 		return ""
 	}
-	return fmt.Sprintf("the broker reports ship sequence %d in epoch %d; this database is at %d in epoch %d", b.ShipSeq, b.Epoch, s.ShipSeq, s.Epoch)
+	return fmt.Sprintf("the broker reports ship sequence %d in epoch %d; this database is at %d in epoch %d",
+		b.ShipSeq, b.Epoch, s.ShipSeq, s.Epoch)
 }
 
 func (s Self) nameInUse(other State) error {
@@ -116,7 +125,10 @@ func (s Self) nameInUse(other State) error {
 	case other.DB == "":
 		who = "a database of an earlier version"
 	}
-	return fmt.Errorf("%w %s (%s); this database (%s) ships nothing and takes no MQTT inputs until the other is offline", ErrNameInUse, s.Node, who, s.DB)
+
+	return fmt.Errorf("%w %s (%s); "+
+		"this database (%s) ships nothing and takes no MQTT inputs until the other is offline",
+		ErrNameInUse, s.Node, who, s.DB)
 }
 
 // precedes reports whether database a keeps the name if both are live. Both sides reach the same result.

@@ -14,8 +14,8 @@ const probePrefix = `{"probe":`
 // online answers it with its birth.
 type Probe struct {
 	ID string `json:"probe"`
-	// Claim is the state of a database that is about to connect, or nil. It lets two databases that start at once see each
-	// other before either takes an input.
+	// Claim is the state of a database that is about to connect, or nil. It lets two databases that start at once see
+	// each other before either takes an input.
 	Claim *control.Birth `json:"claim"`
 }
 
@@ -37,6 +37,7 @@ func ParseProbe(payload []byte) (Probe, bool) {
 	if !bytes.HasPrefix(payload, []byte(probePrefix)) || json.Unmarshal(payload, &w) != nil {
 		return Probe{}, false
 	}
+
 	p := Probe{ID: w.ID}
 	if claim, err := control.ParseBirth(w.Claim); err == nil {
 		p.Claim = &claim

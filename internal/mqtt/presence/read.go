@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// probeInterval spaces the probes. They are repeated because a subscription may take effect after its SUBACK, and because
-	// a node that has just connected may miss one.
+	// probeInterval spaces the probes. They are repeated because a subscription may take effect after its SUBACK, and
+	// because a node that has just connected may miss one.
 	probeInterval = 300 * time.Millisecond
 	// lateRetained is how long after the echo a retained message may still arrive. MQTT does not order the two.
 	lateRetained = 1200 * time.Millisecond
@@ -29,8 +29,8 @@ type Query struct {
 	Topics record.Topics
 	Self   Self // only Node is required
 	Claim  bool // the database connects next, so the probes announce it
-	// Contested means that another database was seen recently. Read then waits for its answer whatever is retained, because
-	// a late will may have replaced its state.
+	// Contested means that another database was seen recently. Read then waits for its answer whatever is retained,
+	// because a late will may have replaced its state.
 	Contested bool
 	// RetainedOnly means that Read need not find out whether another database is live.
 	RetainedOnly bool
@@ -55,11 +55,12 @@ type Report struct {
 	ProgressUsable bool           // the broker delivers messages on the progress topic
 }
 
-// Read reads what the broker knows about a node, on a connection of its own. It returns after one round of probes if the
-// retained state is that of q.Self. Otherwise it waits up to a few seconds for late retained messages and for live nodes.
+// Read reads what the broker knows about a node, on a connection of its own. It returns after one round of probes if
+// the retained state is that of q.Self. Otherwise it waits up to a few seconds for late retained messages and for live
+// nodes.
 //
-// It returns the errors of mqtt.Dial, mqtt.ErrNotDelivered, or a *mqtt.SubscribeError. In a cluster, any of these makes it ask
-// the next server.
+// It returns the errors of mqtt.Dial, mqtt.ErrNotDelivered, or a *mqtt.SubscribeError. In a cluster, any of these makes
+// it ask the next server.
 func Read(ctx context.Context, q Query) (Report, error) {
 	return mqtt.FirstWorking(ctx, q.Broker, func(server mqtt.Options) (Report, error) {
 		q.Broker = server
@@ -71,7 +72,8 @@ func Read(ctx context.Context, q Query) (Report, error) {
 func readFrom(ctx context.Context, q Query) (Report, error) {
 	l := &lookup{Query: q, progress: q.Topics.NodeProgress(q.Self.Node)}
 	err := l.run(ctx)
-	if l.conn != nil && errors.Is(err, mqtt.ErrPeerClosed) { // the progress topic is optional, and some brokers deny by disconnecting
+	// The progress topic is optional, and some brokers deny by disconnecting.
+	if l.conn != nil && errors.Is(err, mqtt.ErrPeerClosed) {
 		l = &lookup{Query: q}
 		err = l.run(ctx)
 	}
@@ -99,6 +101,7 @@ func (l *lookup) run(ctx context.Context) (err error) {
 		return err
 	}
 	defer l.conn.Close()
+
 	l.state = l.Topics.NodeState(l.Self.Node)
 	l.probes = map[string]time.Time{}
 	if err := l.subscribe(ctx); err != nil {
@@ -124,6 +127,7 @@ func (l *lookup) subscribe(ctx context.Context) error {
 			return err
 		}
 	}
+
 	return l.conn.Subscribe(ctx, l.state)
 }
 
@@ -132,8 +136,10 @@ func (l *lookup) collect(ctx context.Context) error {
 	timeout := l.conn.ReplyTimeout()
 	tick := time.NewTicker(probeInterval)
 	defer tick.Stop()
+
 	sent, sentAt := l.probe(), time.Now()
 	acked := sent.Done()
+
 	for !l.complete() || len(l.conn.C()) > 0 {
 		select {
 		case m := <-l.conn.C():
@@ -146,6 +152,7 @@ func (l *lookup) collect(ctx context.Context) error {
 			if err := sent.Error(); err != nil {
 				return err
 			}
+
 			acked = nil
 			if l.ackedAt.IsZero() {
 				l.ackedAt = time.Now()
@@ -155,6 +162,7 @@ func (l *lookup) collect(ctx context.Context) error {
 			if l.echoed {
 				l.waited += probeInterval
 			}
+
 			switch {
 			case len(l.conn.C()) > 0: // messages are waiting unread, so any delay was local
 			case acked != nil:
@@ -183,6 +191,7 @@ func (l *lookup) probe() mqtt.Delivery {
 	if l.progress != "" && !l.echoed {
 		l.conn.Publish(l.progress, false, p.Payload())
 	}
+
 	if l.Claim {
 		p.Claim = &l.Self.Birth
 	}
@@ -194,16 +203,19 @@ func (l *lookup) receive(m mqtt.Message) {
 		l.receiveProbe(m, p)
 		return
 	}
+
 	b, err := control.ParseBirth(m.Payload)
 	if err == nil && b.Node != l.Self.Node {
 		err = fmt.Errorf("state belongs to node %s", b.Node)
 	}
+
 	if m.Topic == l.progress {
 		if err == nil {
 			l.Progress = &b
 		}
 		return
 	}
+
 	if m.Retained {
 		l.Invalid = err
 		if err == nil {
@@ -213,6 +225,7 @@ func (l *lookup) receive(m mqtt.Message) {
 	if err != nil {
 		return
 	}
+
 	now := State{Birth: b, Live: b.Online && !m.Retained}
 	i := slices.IndexFunc(l.States, func(s State) bool { return s.DB == b.DB && s.Instance == b.Instance })
 	switch {
@@ -244,12 +257,14 @@ func (l *lookup) complete() bool {
 	if !l.echoed {
 		return false
 	}
+
 	var wait time.Duration
 	mayBeLate := !l.Broker.Prompt && !l.prompt
 	missing := !l.hasRetained() || l.ProgressUsable && l.Progress == nil
 	if mayBeLate && missing {
 		wait = lateRetained
 	}
+
 	switch {
 	case l.RetainedOnly, slices.ContainsFunc(l.States, func(s State) bool { return s.Live }):
 	case l.Contested, slices.ContainsFunc(l.States, func(s State) bool { return s.DB != "" && l.unconfirmed(s) }):

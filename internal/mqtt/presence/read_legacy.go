@@ -25,6 +25,7 @@ const requestInterval = 500 * time.Millisecond
 // for folds. If the request or a test message on the resend topic does not come back, the retained state is trusted.
 func (l *lookup) confirmLegacyNode(ctx context.Context, s *State) {
 	s.Live, s.Assumed = true, true
+
 	tenant := record.DefaultTenant
 	if len(s.Tenants) > 0 {
 		tenant = s.Tenants[0]
@@ -42,9 +43,11 @@ func (l *lookup) confirmLegacyNode(ctx context.Context, s *State) {
 		l.conn.Publish(resend, false, test)
 		l.conn.Publish(sync, false, request)
 	}
+
 	ask()
 	tick := time.NewTicker(requestInterval)
 	defer tick.Stop()
+
 	var waited time.Duration // counted in ticks, so that a stalled process does not use it up
 	var canAsk, canHear bool // the request and the test message have come back
 	for {
@@ -62,6 +65,7 @@ func (l *lookup) confirmLegacyNode(ctx context.Context, s *State) {
 				ask()
 				continue
 			}
+
 			if canAsk && canHear {
 				s.Live, s.Assumed = false, false
 			}
