@@ -32,7 +32,8 @@ type unfinishedCallsError struct {
 }
 
 func (e *unfinishedCallsError) Error() string {
-	return fmt.Sprintf("next: %s is not allowed while the run has unfinished calls (%d); wait for their results", e.next, e.unfinished+e.queued)
+	return fmt.Sprintf("next: %s is not allowed while the run has unfinished calls (%d); wait for their results",
+		e.next, e.unfinished+e.queued)
 }
 
 // planCalls validates a step's calls and adds them to p.
@@ -43,6 +44,7 @@ func (pl planner) planCalls(c *claim, p *stepPlan, list []agent.Call) error {
 	if p.endsRun() {
 		return &unfinishedCallsError{next: p.next, unfinished: int64(len(list))}
 	}
+
 	used := map[string]bool{}
 	for i, call := range list {
 		if call.ID == "" {
@@ -51,6 +53,7 @@ func (pl planner) planCalls(c *claim, p *stepPlan, list []agent.Call) error {
 		if call.Args == nil {
 			call.Args = json.RawMessage("{}")
 		}
+
 		if err := validate.Type(call.ID); err != nil {
 			return fmt.Errorf("calls[%d].id: %w", i, err)
 		}
@@ -58,12 +61,14 @@ func (pl planner) planCalls(c *claim, p *stepPlan, list []agent.Call) error {
 			return fmt.Errorf("calls[%d].id: %q is used by another call of this step", i, call.ID)
 		}
 		used[call.ID] = true
+
 		if err := validate.Type(call.Tool); err != nil {
 			return fmt.Errorf("calls[%d].tool: %w", i, err)
 		}
 		if err := validate.JSON(call.Args, pl.maxRecord); err != nil {
 			return fmt.Errorf("calls[%d].args: %w", i, err)
 		}
+
 		var exists, needsApproval bool
 		if pl.runner != nil {
 			exists, needsApproval = pl.runner.Lookup(call.Tool)
@@ -73,12 +78,13 @@ func (pl planner) planCalls(c *claim, p *stepPlan, list []agent.Call) error {
 	return nil
 }
 
-// refreshHead reads the head of the claim's branch again if the run has calls. Their events may have moved it while the step
-// was in flight.
+// refreshHead reads the head of the claim's branch again if the run has calls. Their events may have moved it while the
+// step was in flight.
 func refreshHead(ctx context.Context, tx *sqlite.Tx, c *claim) error {
 	if !c.hasCalls {
 		return nil
 	}
+
 	err := tx.Get(ctx, "SELECT head_lsn, event_lsn, tail_id, head_bytes FROM branch WHERE id = ? AND head_step = ?",
 		[]any{c.head.Branch, c.step - 1}, &c.head.LSN, &c.head.EventLSN, &c.head.TailID, &c.head.Bytes)
 	if errors.Is(err, sql.ErrNoRows) {
@@ -95,14 +101,25 @@ func commitCalls(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan) (
 	if len(plan.calls) == 0 {
 		return nil, nil
 	}
-	return calls.Create(ctx, tx, calls.Origin{Run: c.run, Tenant: c.tenant, RunName: c.name, Agent: c.agent, Branch: c.head.Branch, Step: c.step,
-		Correlation: c.cause.correlation, Causation: c.cause.causation, Trace: c.cause.trace, ReplayUS: c.cause.replayUS}, plan.calls)
+	return calls.Create(ctx, tx, calls.Origin{
+		Run:         c.run,
+		Tenant:      c.tenant,
+		RunName:     c.name,
+		Agent:       c.agent,
+		Branch:      c.head.Branch,
+		Step:        c.step,
+		Correlation: c.cause.correlation,
+		Causation:   c.cause.causation,
+		Trace:       c.cause.trace,
+		ReplayUS:    c.cause.replayUS,
+	}, plan.calls)
 }
 
 func checkCallsFinished(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next) (err error) {
 	if c.step == 1 && !c.hasCalls { // no earlier step can have a result; this saves a query in each run of one step
 		return nil
 	}
+
 	open := unfinishedCallsError{next: next}
 	if open.queued, err = inbox.PendingResults(ctx, tx, c.run); err == nil && c.hasCalls {
 		open.unfinished, err = calls.Unfinished(ctx, tx, c.run)
@@ -118,8 +135,8 @@ func (e *unfinishedCallsError) resultsCanGoFirst(c *claim) bool {
 	return e.unfinished == 0 && c.input != nil && c.input.Type != agent.TypeCallResult
 }
 
-// yieldToResults releases a claim without counting an attempt, and lets the run's pending results overtake its input. Otherwise
-// that input would fail forever, with the results behind it.
+// yieldToResults releases a claim without counting an attempt, and lets the run's pending results overtake its input.
+// Otherwise that input would fail forever, with the results behind it.
 func yieldToResults(ctx context.Context, tx *sqlite.Tx, c *claim) error {
 	if err := releaseClaim(ctx, tx, c); err != nil {
 		return err
@@ -127,8 +144,8 @@ func yieldToResults(ctx context.Context, tx *sqlite.Tx, c *claim) error {
 	return inbox.AdvanceResults(ctx, tx, c.run, c.input.row)
 }
 
-// saveReplay keeps the mark of a replayed step for the step without input that follows it, and otherwise removes it. It reports
-// whether the run has a mark afterwards. See package inbox.
+// saveReplay keeps the mark of a replayed step for the step without input that follows it, and otherwise removes it. It
+// reports whether the run has a mark afterwards. See package inbox.
 func saveReplay(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next) (marked bool, err error) {
 	var mark int64
 	if next == agent.Continue {
@@ -137,7 +154,9 @@ func saveReplay(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next) (
 	if mark == 0 && !c.runReplays {
 		return false, nil
 	}
-	if _, _, err := tx.Exec(ctx, "UPDATE run SET replay_us = ? WHERE id = ?", sqlite.NullIfZero(mark), c.run); err != nil {
+
+	if _, _, err := tx.Exec(ctx, "UPDATE run SET replay_us = ? WHERE id = ?",
+		sqlite.NullIfZero(mark), c.run); err != nil {
 		return false, fmt.Errorf("mark run %s as replayed: %w", c.name, err)
 	}
 	return mark != 0, nil

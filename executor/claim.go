@@ -49,8 +49,8 @@ func (c *claim) inputRow() any {
 	return c.input.row
 }
 
-// cause links a record or input to its origin: the ID at the start of the chain, the ID of the input that directly caused
-// it, and a W3C traceparent.
+// cause links a record or input to its origin: the ID at the start of the chain, the ID of the input that directly
+// caused it, and a W3C traceparent.
 type cause struct {
 	correlation, causation, trace string
 	replayUS                      int64 // not 0 if the input is replayed after a restore; see package inbox
@@ -70,28 +70,58 @@ func (c *claimedInput) forAgent() (*agent.Input, error) {
 	if err != nil {
 		return nil, fmt.Errorf("attributes of input %s %w", c.ID, err)
 	}
+
 	in := c.Input
 	in.At = time.UnixMicro(c.atUS).UTC()
 	in.Subject, in.Time, in.Extensions = attributes.Subject, attributes.Time, attributes.Extensions
 	return &in, nil
 }
 
-// claimStep claims the next step of a run: a continue, or the first due input. It returns nil if there is nothing to do;
-// the run then waits for its next timer or is idle. hosted reports whether an agent runs on this node. A run that awaits an
-// isolated retry can always be claimed, so the caller must choose the time.
-func claimStep(ctx context.Context, tx *sqlite.Tx, run int64, hosted func(agent string) bool, info claimInfo) (*claim, error) {
+// claimStep claims the next step of a run: a continue, or the first due input. It returns nil if there is nothing to
+// do; the run then waits for its next timer or is idle. hosted reports whether an agent runs on this node. A run that
+// awaits an isolated retry can always be claimed, so the caller must choose the time.
+func claimStep(
+	ctx context.Context, tx *sqlite.Tx, run int64, hosted func(agent string) bool, info claimInfo,
+) (*claim, error) {
 	c := claim{run: run, claimInfo: info}
 	var next string
 	var checkpointBranch, replayUS int64
-	// The checkpoint is missing only if the database is damaged. The claim then has no state, and loadState reports that.
-	err := tx.Get(ctx, `SELECT r.tenant, r.name, r.agent, r.claim + 1, r.attempts + 1, r.continues, COALESCE(r.last_error, ''), r.status = 'running',
-		COALESCE(r.wake_us, 0), b.id, b.ulid, b.head_step + 1, b.head_lsn, b.event_lsn, b.tail_id, b.head_bytes, b.head_id,
-		COALESCE(c.branch, 0), COALESCE(c.next, ''), iif(c.codec = 1 AND length(c.state) < 4096, c.state, NULL),
-		COALESCE(r.replay_us, 0), EXISTS (SELECT 1 FROM call WHERE run = r.id AND finished = 0)
-		FROM run r JOIN branch b ON b.id = r.live LEFT JOIN checkpoint c ON c.id = b.head_id
-		WHERE r.id = ? AND (r.status IN ('ready', 'waiting') AND r.wake_us <= ? OR r.status = 'running' AND r.claim_alone IS NULL)`,
-		[]any{run, tx.SteadyUS}, &c.tenant, &c.name, &c.agent, &c.token, &c.attempt, &c.continues, &c.lastError, &c.isolated,
-		&c.readyUS, &c.head.Branch, &c.branch, &c.step, &c.head.LSN, &c.head.EventLSN, &c.head.TailID, &c.head.Bytes, &c.headID,
+	// The checkpoint is missing only if the database is damaged. The claim then has no state, and loadState reports
+	// that.
+	err := tx.Get(ctx, `SELECT
+			r.tenant,
+			r.name,
+			r.agent,
+			r.claim + 1,
+			r.attempts + 1,
+			r.continues,
+			COALESCE(r.last_error, ''),
+			r.status = 'running',
+			COALESCE(r.wake_us, 0),
+			b.id,
+			b.ulid,
+			b.head_step + 1,
+			b.head_lsn,
+			b.event_lsn,
+			b.tail_id,
+			b.head_bytes,
+			b.head_id,
+			COALESCE(c.branch, 0),
+			COALESCE(c.next, ''),
+			iif(c.codec = 1 AND length(c.state) < 4096, c.state, NULL),
+			COALESCE(r.replay_us, 0),
+			EXISTS (SELECT 1 FROM call WHERE run = r.id AND finished = 0)
+		FROM run r
+		JOIN branch b ON b.id = r.live
+		LEFT JOIN checkpoint c ON c.id = b.head_id
+		WHERE r.id = ?
+			AND (
+				r.status IN ('ready', 'waiting') AND r.wake_us <= ?
+				OR r.status = 'running' AND r.claim_alone IS NULL
+			)`,
+		[]any{run, tx.SteadyUS},
+		&c.tenant, &c.name, &c.agent, &c.token, &c.attempt, &c.continues, &c.lastError, &c.isolated, &c.readyUS,
+		&c.head.Branch, &c.branch, &c.step, &c.head.LSN, &c.head.EventLSN, &c.head.TailID, &c.head.Bytes, &c.headID,
 		&checkpointBranch, &next, &c.state, &replayUS, &c.hasCalls)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil, nil
@@ -99,13 +129,17 @@ func claimStep(ctx context.Context, tx *sqlite.Tx, run int64, hosted func(agent 
 	if err != nil {
 		return nil, fmt.Errorf("claim run %d: %w", run, err)
 	}
+
 	if !hosted(c.agent) {
-		if unassigned, err := inbox.UnassignInputs(ctx, tx, run, inbox.Arrival{Tenant: c.tenant, Run: c.name, Agent: c.agent}); err != nil || unassigned {
+		if unassigned, err := inbox.UnassignInputs(ctx, tx, run,
+			inbox.Arrival{Tenant: c.tenant, Run: c.name, Agent: c.agent}); err != nil || unassigned {
 			return nil, err
 		}
-		_, _, err := tx.Exec(ctx, "UPDATE run SET status = 'unhosted', wake_us = NULL, updated_us = ? WHERE id = ?", tx.NowUS, run)
+		_, _, err := tx.Exec(ctx, "UPDATE run SET status = 'unhosted', wake_us = NULL, updated_us = ? WHERE id = ?",
+			tx.NowUS, run)
 		return nil, err
 	}
+
 	c.ownHead, c.runReplays = checkpointBranch == c.head.Branch, replayUS != 0
 	if c.state != nil {
 		c.bases = []history.Base{{ID: c.headID, Step: c.step - 1, Size: int64(len(c.state))}}
@@ -116,23 +150,40 @@ func claimStep(ctx context.Context, tx *sqlite.Tx, run int64, hosted func(agent 
 		}
 		c.cause.replayUS = replayUS
 	}
+
 	return recordClaim(ctx, tx, &c, agent.Next(next))
 }
 
-// recordClaim stores the claim on the run's next step. If there is no step to take, it marks the run as waiting or idle and
-// returns nil.
+// recordClaim stores the claim on the run's next step. If there is no step to take, it marks the run as waiting or idle
+// and returns nil.
 func recordClaim(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next) (*claim, error) {
 	restStatus, wakeUS, err := nextWork(ctx, tx, c, next)
 	if err != nil {
 		return nil, err
 	}
+
 	if restStatus != "" {
-		_, _, err := tx.Exec(ctx, `UPDATE run SET status = ?, wake_us = ?, claim_step = NULL, claim_input = NULL, updated_us = ? WHERE id = ?`,
+		_, _, err := tx.Exec(ctx, `UPDATE run SET
+				status = ?,
+				wake_us = ?,
+				claim_step = NULL,
+				claim_input = NULL,
+				updated_us = ?
+			WHERE id = ?`,
 			restStatus, wakeUS, tx.NowUS, c.run)
 		return nil, err
 	}
-	_, _, err = tx.Exec(ctx, `UPDATE run SET status = 'running', claim = ?, claim_step = ?, claim_input = ?, claim_alone = ?, claim_boot = ?,
-		alone_us = iif(?, ?, alone_us), wake_us = NULL, updated_us = ? WHERE id = ?`,
+
+	_, _, err = tx.Exec(ctx, `UPDATE run SET status = 'running',
+			claim = ?,
+			claim_step = ?,
+			claim_input = ?,
+			claim_alone = ?,
+			claim_boot = ?,
+			alone_us = iif(?, ?, alone_us),
+			wake_us = NULL,
+			updated_us = ?
+		WHERE id = ?`,
 		c.token, c.step, c.inputRow(), c.alone, c.boot, c.isolated, tx.SteadyUS, tx.NowUS, c.run)
 	if err != nil {
 		return nil, fmt.Errorf("claim step %d of %s: %w", c.step, c.name, err)
@@ -140,19 +191,23 @@ func recordClaim(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next) 
 	return c, nil
 }
 
-// nextWork decides what a run does after its head step. If a step is due, it sets c's input and start time and returns an
-// empty status. Otherwise it returns the run's new status and wake time.
-func nextWork(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next) (restStatus string, wakeUS any, err error) {
+// nextWork decides what a run does after its head step. If a step is due, it sets c's input and start time and returns
+// an empty status. Otherwise it returns the run's new status and wake time.
+func nextWork(
+	ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next,
+) (restStatus string, wakeUS any, err error) {
 	c.input, c.startedUS = nil, tx.NowUS
 	if next == agent.Continue {
 		return "", nil, nil // c.cause stays the same
 	}
+
 	in, due, err := nextInput(ctx, tx, c.run)
 	switch {
 	case err != nil:
 		return "", nil, err
 	case in != nil:
-		c.input, c.cause = in, cause{cmp.Or(in.correlation, in.ID), in.ID, in.traceID, c.restore.ReplayUS(in.row, in.dueUS, in.replayUS)}
+		c.input, c.cause = in, cause{cmp.Or(in.correlation, in.ID), in.ID, in.traceID,
+			c.restore.ReplayUS(in.row, in.dueUS, in.replayUS)}
 		return "", nil, nil
 	case due != 0:
 		return "waiting", due, nil
@@ -162,9 +217,19 @@ func nextWork(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next) (re
 
 // lastCause returns the cause of the newest step that had an input, searching back from a checkpoint within its branch.
 func lastCause(ctx context.Context, tx *sqlite.Tx, checkpoint int64) (c cause, err error) {
-	err = tx.Get(ctx, `WITH RECURSIVE walk (prev_id, input) AS (SELECT prev_id, input FROM checkpoint WHERE id = ?
-		UNION ALL SELECT c.prev_id, c.input FROM walk w JOIN checkpoint c ON c.id = w.prev_id AND COALESCE(c.prev_id, 0) < c.id WHERE w.input IS NULL)
-		SELECT COALESCE(i.correlation, i.input_id), i.input_id, COALESCE(i.trace, '') FROM walk w JOIN inbox i ON i.id = w.input`,
+	err = tx.Get(ctx, `WITH RECURSIVE walk (prev_id, input) AS (
+			SELECT prev_id, input
+			FROM checkpoint
+			WHERE id = ?
+			UNION ALL
+			SELECT c.prev_id, c.input
+			FROM walk w
+			JOIN checkpoint c ON c.id = w.prev_id AND COALESCE(c.prev_id, 0) < c.id
+			WHERE w.input IS NULL
+		)
+		SELECT COALESCE(i.correlation, i.input_id), i.input_id, COALESCE(i.trace, '')
+		FROM walk w
+		JOIN inbox i ON i.id = w.input`,
 		[]any{checkpoint}, &c.correlation, &c.causation, &c.trace)
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
 		return cause{}, fmt.Errorf("find the cause of a step: %w", err)
@@ -179,16 +244,32 @@ func nextInput(ctx context.Context, tx *sqlite.Tx, run int64) (*claimedInput, in
 		in := claimedInput{}
 		var due, expires int64
 		var data []byte
-		err := tx.Get(ctx, `SELECT id, due_us, COALESCE(expires_us, 0), input_id, type, data, source, arrived_us, COALESCE(correlation, ''),
-			COALESCE(trace, ''), COALESCE(attributes, ''), COALESCE(replay_us, 0) FROM inbox
-			WHERE run = ? AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL ORDER BY due_us, id LIMIT 1`, []any{run},
-			&in.row, &due, &expires, &in.ID, &in.Type, &data, &in.Source, &in.atUS, &in.correlation, &in.traceID, &in.attributes, &in.replayUS)
+		err := tx.Get(ctx, `SELECT
+				id,
+				due_us,
+				COALESCE(expires_us, 0),
+				input_id,
+				type,
+				data,
+				source,
+				arrived_us,
+				COALESCE(correlation, ''),
+				COALESCE(trace, ''),
+				COALESCE(attributes, ''),
+				COALESCE(replay_us, 0)
+			FROM inbox
+			WHERE run = ? AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL
+			ORDER BY due_us, id LIMIT 1`,
+			[]any{run},
+			&in.row, &due, &expires, &in.ID, &in.Type, &data, &in.Source, &in.atUS, &in.correlation, &in.traceID,
+			&in.attributes, &in.replayUS)
 		if errors.Is(err, sql.ErrNoRows) {
 			return nil, 0, nil
 		}
 		if err != nil {
 			return nil, 0, fmt.Errorf("find next input: %w", err)
 		}
+
 		if due > tx.SteadyUS {
 			return nil, due, nil
 		}
@@ -196,17 +277,19 @@ func nextInput(ctx context.Context, tx *sqlite.Tx, run int64) (*claimedInput, in
 			in.Data, in.dueUS = data, due
 			return &in, 0, nil
 		}
+
 		if err := inbox.MarkDead(ctx, tx, in.row, "expired before its step"); err != nil {
 			return nil, 0, err
 		}
 	}
 }
 
-// releaseClaim returns a claimed step to its position in the queue without counting an attempt. It is used at shutdown and
-// when the agent has no free slot.
+// releaseClaim returns a claimed step to its position in the queue without counting an attempt. It is used at shutdown
+// and when the agent has no free slot.
 func releaseClaim(ctx context.Context, tx *sqlite.Tx, c *claim) error {
 	n, _, err := tx.Exec(ctx, `UPDATE run SET status = 'ready', wake_us = ?, updated_us = ?
-		WHERE id = ? AND live = ? AND claim = ? AND status = 'running'`, cmp.Or(c.readyUS, tx.SteadyUS), tx.NowUS, c.run, c.head.Branch, c.token)
+		WHERE id = ? AND live = ? AND claim = ? AND status = 'running'`,
+		cmp.Or(c.readyUS, tx.SteadyUS), tx.NowUS, c.run, c.head.Branch, c.token)
 	if err == nil && n != 1 {
 		err = history.ErrFenced
 	}

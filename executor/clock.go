@@ -13,8 +13,9 @@ const (
 	// clockStepThreshold is the change in the wall clock's offset from steady time, in microseconds, that is logged as
 	// setting the clock.
 	clockStepThreshold = 500_000
-	// heartbeatInterval is how often even an idle node commits, so that the next process knows how long this one ran. Time
-	// after the last commit is downtime, of which at most one day counts toward retention and deduplication windows.
+	// heartbeatInterval is how often even an idle node commits, so that the next process knows how long this one ran.
+	// Time after the last commit is downtime, of which at most one day counts toward retention and deduplication
+	// windows.
 	heartbeatInterval = time.Hour
 )
 
@@ -39,11 +40,13 @@ func (e *Executor) watchClocks(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("reschedule wall-clock timers: %w", err)
 		}
+
 		if e.clock.known && max(d, -d) > clockStepThreshold {
 			e.log.Warn("the wall clock was set", "by", time.Duration(d)*time.Microsecond, "timers", moved)
 		}
 		e.clock.known, e.clock.offset, e.clock.heartbeatUS = true, offset, now
 	}
+
 	if now-e.clock.heartbeatUS >= heartbeatInterval.Microseconds() {
 		if err := e.store.Write(ctx, func(context.Context, *sqlite.Tx) error { return nil }); err != nil {
 			return fmt.Errorf("commit heartbeat: %w", err)

@@ -15,10 +15,12 @@ import (
 )
 
 // commitStep commits a step. In one transaction it consumes the input, stores the new state, delivers local commands,
-// stores the calls, appends the records, moves the branch head and, unless yield is set, claims the next step. Each guard is
-// in a write's WHERE clause. If the claim, branch, head or input is stale, it returns history.ErrFenced, which rolls everything
-// back.
-func commitStep(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan, yield bool, maxContinue int64) (next *claim, err error) {
+// stores the calls, appends the records, moves the branch head and, unless yield is set, claims the next step. Each
+// guard is in a write's WHERE clause. If the claim, branch, head or input is stale, it returns history.ErrFenced, which
+// rolls everything back.
+func commitStep(
+	ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan, yield bool, maxContinue int64,
+) (next *claim, err error) {
 	if err := refreshHead(ctx, tx, c); err != nil {
 		return nil, err
 	}
@@ -78,15 +80,27 @@ func commitStep(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan, yi
 	if plan.state != nil {
 		state = plan.encoded.Bytes
 	}
-	_, checkpoint, err := tx.Exec(ctx, `INSERT INTO checkpoint (branch, step, prev_id, next, input, lsn, event_lsn, bytes, started_us, committed_us, codec, base_id, state)
+	_, checkpoint, err := tx.Exec(ctx, `INSERT INTO checkpoint (
+			branch, step, prev_id, next, input, lsn, event_lsn, bytes, started_us, committed_us, codec, base_id,
+			state
+		)
 		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
-		c.head.Branch, c.step, prev, string(plan.next), c.inputRow(), head.LSN, head.EventLSN, head.Bytes, c.startedUS, tx.NowUS, int64(plan.encoded.Codec), plan.encoded.BaseID(), state)
+		c.head.Branch, c.step, prev, string(plan.next), c.inputRow(), head.LSN, head.EventLSN, head.Bytes,
+		c.startedUS, tx.NowUS, int64(plan.encoded.Codec), plan.encoded.BaseID(), state)
 	if err != nil {
 		return nil, fmt.Errorf("store checkpoint: %w", err)
 	}
 	first := head.TailID - int64(len(records)) + 1
-	n, _, err := tx.Exec(ctx, `UPDATE branch SET head_step = ?2, head_lsn = ?3, event_lsn = ?4, head_id = ?5, tail_id = ?6, head_bytes = ?7,
-		exportable = ?3, export_bytes = ?7, backlog_id = iif(shipped < exportable, backlog_id, ?8)
+	n, _, err := tx.Exec(ctx, `UPDATE branch SET
+			head_step = ?2,
+			head_lsn = ?3,
+			event_lsn = ?4,
+			head_id = ?5,
+			tail_id = ?6,
+			head_bytes = ?7,
+			exportable = ?3,
+			export_bytes = ?7,
+			backlog_id = iif(shipped < exportable, backlog_id, ?8)
 		WHERE id = ?1 AND head_step = ?2 - 1 AND head_lsn = ?9`,
 		c.head.Branch, c.step, head.LSN, head.EventLSN, checkpoint, head.TailID, head.Bytes, first, c.head.LSN)
 	if err != nil {
@@ -99,9 +113,27 @@ func commitStep(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan, yi
 	if plan.next == agent.Continue {
 		continues = c.continues + 1
 	}
-	after := &claim{run: c.run, tenant: c.tenant, name: c.name, agent: c.agent, token: c.token + 1, claimInfo: c.claimInfo, branch: c.branch, step: c.step + 1, attempt: 1,
-		state: c.state, bases: c.bases, headID: checkpoint, ownHead: true, head: head, continues: continues, cause: c.cause, readyUS: tx.SteadyUS,
-		hasCalls: c.hasCalls || len(plan.calls) > 0, runReplays: runReplays}
+	after := &claim{
+		run:        c.run,
+		tenant:     c.tenant,
+		name:       c.name,
+		agent:      c.agent,
+		token:      c.token + 1,
+		claimInfo:  c.claimInfo,
+		branch:     c.branch,
+		step:       c.step + 1,
+		attempt:    1,
+		state:      c.state,
+		bases:      c.bases,
+		headID:     checkpoint,
+		ownHead:    true,
+		head:       head,
+		continues:  continues,
+		cause:      c.cause,
+		readyUS:    tx.SteadyUS,
+		hasCalls:   c.hasCalls || len(plan.calls) > 0,
+		runReplays: runReplays,
+	}
 	if plan.state != nil {
 		after.state, after.bases = plan.state, plan.encoded.BasesWith(checkpoint, c.step)
 	}
@@ -124,13 +156,29 @@ func commitStep(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan, yi
 	// One write ends the claim and records what follows. Its guard rejects a fenced claim.
 	const guard = " WHERE id = ? AND live = ? AND claim = ? AND status = 'running'"
 	if restStatus == "" {
-		// Leave out status, wake_us and claim_boot, which do not change: naming them would make SQLite rewrite the run's
-		// index entries.
-		n, _, err = tx.Exec(ctx, "UPDATE run SET claim = claim + 1, claim_step = ?, claim_input = ?, claim_alone = ?, attempts = 0, continues = ?, last_error = NULL, updated_us = ?"+guard,
+		// Leave out status, wake_us and claim_boot, which do not change: naming them would make SQLite rewrite the
+		// run's index entries.
+		n, _, err = tx.Exec(ctx, `UPDATE run SET claim = claim + 1,
+				claim_step = ?,
+				claim_input = ?,
+				claim_alone = ?,
+				attempts = 0,
+				continues = ?,
+				last_error = NULL,
+				updated_us = ?`+guard,
 			after.step, after.inputRow(), after.alone, continues, tx.NowUS, c.run, c.head.Branch, c.token)
 	} else {
-		n, _, err = tx.Exec(ctx, `UPDATE run SET status = ?, wake_us = ?, claim = claim + 1, claim_step = NULL, claim_input = NULL, attempts = 0, continues = ?,
-			last_error = NULL, updated_us = ?`+guard, restStatus, wakeUS, continues, tx.NowUS, c.run, c.head.Branch, c.token)
+		n, _, err = tx.Exec(ctx, `UPDATE run SET
+				status = ?,
+				wake_us = ?,
+				claim = claim + 1,
+				claim_step = NULL,
+				claim_input = NULL,
+				attempts = 0,
+				continues = ?,
+				last_error = NULL,
+				updated_us = ?`+guard,
+			restStatus, wakeUS, continues, tx.NowUS, c.run, c.head.Branch, c.token)
 	}
 	switch {
 	case err != nil:
@@ -140,7 +188,8 @@ func commitStep(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan, yi
 	case restStatus == "":
 		return after, nil
 	case restStatus == "paused":
-		return nil, pauseRun(ctx, tx, c, head, c.step, cmp.Or(record.Truncate(plan.pause, 1024), fmt.Sprintf("%d steps in a row without input", continues)), "")
+		return nil, pauseRun(ctx, tx, c, head, c.step,
+			cmp.Or(record.Truncate(plan.pause, 1024), fmt.Sprintf("%d steps in a row without input", continues)), "")
 	}
 	return nil, nil
 }

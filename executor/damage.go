@@ -15,19 +15,22 @@ import (
 // damageRetry is how long a run waits after damage made its claim or commit fail.
 const damageRetry = time.Minute
 
-// stopDamagedRun stops a run that hit damage in the database, and records that for the health checks. c is its claim, or nil
-// if the claim itself failed.
+// stopDamagedRun stops a run that hit damage in the database, and records that for the health checks. c is its claim,
+// or nil if the claim itself failed.
 //
-// A run whose state is unreadable is paused, because it needs a rewind. Other damage is in a page that runs share, such as
-// the last one of a table. The run then only waits, so that it continues by itself after a salvage.
+// A run whose state is unreadable is paused, because it needs a rewind. Other damage is in a page that runs share, such
+// as the last one of a table. The run then only waits, so that it continues by itself after a salvage.
 func (e *Executor) stopDamagedRun(ctx context.Context, run int64, c *claim, cause error) error {
 	ctx = context.WithoutCancel(ctx)
+
 	var checkpoint int64
-	err := e.store.Get(ctx, "SELECT b.head_id FROM run r JOIN branch b ON b.id = r.live WHERE r.id = ?", []any{run}, &checkpoint)
+	err := e.store.Get(ctx, "SELECT b.head_id FROM run r JOIN branch b ON b.id = r.live WHERE r.id = ?",
+		[]any{run}, &checkpoint)
 	if err != nil {
 		return fmt.Errorf("stop run %d: %w", run, errors.Join(cause, err))
 	}
 	unreadable := sqlite.IsDamage(history.CheckState(ctx, e.store, checkpoint))
+
 	var token any
 	if c != nil {
 		token = c.token
@@ -37,22 +40,32 @@ func (e *Executor) stopDamagedRun(ctx context.Context, run int64, c *claim, caus
 		return e.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 			s := &stopped
 			s.run = run
-			err := tx.Get(ctx, `SELECT r.tenant, r.name, b.ulid, b.head_step, b.id, b.head_lsn, b.event_lsn, b.tail_id, b.head_bytes
-				FROM run r JOIN branch b ON b.id = r.live
-				WHERE r.id = ?1 AND r.status IN ('ready', 'waiting', 'running') AND r.claim = COALESCE(?2, r.claim) AND b.head_id = ?3`,
-				[]any{run, token, checkpoint}, &s.tenant, &s.name, &s.branch, &s.step, &s.head.Branch, &s.head.LSN, &s.head.EventLSN, &s.head.TailID, &s.head.Bytes)
+			err := tx.Get(ctx, `SELECT
+					r.tenant, r.name, b.ulid, b.head_step, b.id, b.head_lsn, b.event_lsn, b.tail_id,
+					b.head_bytes
+				FROM run r
+				JOIN branch b ON b.id = r.live
+				WHERE r.id = ?1
+					AND r.status IN ('ready', 'waiting', 'running')
+					AND r.claim = COALESCE(?2, r.claim)
+					AND b.head_id = ?3`,
+				[]any{run, token, checkpoint},
+				&s.tenant, &s.name, &s.branch, &s.step, &s.head.Branch, &s.head.LSN, &s.head.EventLSN,
+				&s.head.TailID, &s.head.Bytes)
 			if errors.Is(err, sql.ErrNoRows) {
 				return history.ErrFenced
 			}
 			if err != nil {
 				return fmt.Errorf("stop run %d: %w", run, err)
 			}
+
 			reason := fmt.Sprintf("the database is damaged, so step %d cannot be taken", s.step+1)
 			detail := reason + ": " + cause.Error()
 			if pause {
 				err = pauseRun(ctx, tx, s, s.head, s.step, reason, detail)
 			} else {
-				_, _, err = tx.Exec(ctx, "UPDATE run SET status = 'waiting', wake_us = ?, last_error = ?, updated_us = ? WHERE id = ?",
+				_, _, err = tx.Exec(ctx,
+					"UPDATE run SET status = 'waiting', wake_us = ?, last_error = ?, updated_us = ? WHERE id = ?",
 					tx.SteadyUS+damageRetry.Microseconds(), detail, tx.NowUS, run)
 			}
 			if err != nil {
@@ -61,6 +74,7 @@ func (e *Executor) stopDamagedRun(ctx context.Context, run int64, c *claim, caus
 			return outbox.NoteDamage(ctx, tx, s.head.Branch, 0, detail)
 		})
 	}
+
 	err = stop(unreadable)
 	if unreadable && sqlite.IsDamage(err) { // the outbox cannot take postrider.run.paused
 		err = stop(false)
@@ -68,7 +82,9 @@ func (e *Executor) stopDamagedRun(ctx context.Context, run int64, c *claim, caus
 	if err != nil {
 		return err
 	}
-	e.log.Error("run is stopped by damage in the database; run postrider doctor", "tenant", stopped.tenant, "run", stopped.name, "branch", stopped.branch, "err", cause)
+
+	e.log.Error("run is stopped by damage in the database; run postrider doctor",
+		"tenant", stopped.tenant, "run", stopped.name, "branch", stopped.branch, "err", cause)
 	e.o.Notify()
 	return nil
 }

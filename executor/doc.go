@@ -1,6 +1,7 @@
 // Package executor schedules runs, invokes their agents and commits each step. The new state, the consumed input, the
-// outbox records, follow-up inputs and the claim on the next step are committed in one transaction, or not at all. Different
-// runs step concurrently; the steps of one run are strictly ordered. The executor never calls a broker or waits for one.
+// outbox records, follow-up inputs and the claim on the next step are committed in one transaction, or not at all.
+// Different runs step concurrently; the steps of one run are strictly ordered. The executor never calls a broker or
+// waits for one.
 //
 // Most programs use package node instead, which wires an executor to a relay. Package query reads runs and inputs, and
 // package admin has the operator actions.

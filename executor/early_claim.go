@@ -8,17 +8,20 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// The transaction that stores an input also claims the run, so that an input for an idle run costs two commits instead of three.
-// This is only a shortcut: the scheduler starts any run that it passes over.
+// The transaction that stores an input also claims the run, so that an input for an idle run costs two commits instead
+// of three. This is only a shortcut: the scheduler starts any run that it passes over.
 
 // dueRunsQuery selects a few due runs of one agent, in the scheduler's order.
-const dueRunsQuery = "SELECT id FROM run WHERE agent = ? AND status IN ('ready', 'waiting') AND wake_us <= ? ORDER BY wake_us, id LIMIT 8"
+const dueRunsQuery = `SELECT id
+	FROM run
+	WHERE agent = ? AND status IN ('ready', 'waiting') AND wake_us <= ?
+	ORDER BY wake_us, id LIMIT 8`
 
 // errEarlyClaim marks an error that occurred after the inputs were stored.
 var errEarlyClaim = errors.New("claim with the input")
 
-// WriteAndClaim is Store.Write for a unit that stores inputs. In the same unit it claims runs that are due, and it starts their
-// workers after the commit.
+// WriteAndClaim is Store.Write for a unit that stores inputs. In the same unit it claims runs that are due, and it
+// starts their workers after the commit.
 func (e *Executor) WriteAndClaim(ctx context.Context, unit sqlite.Unit) error {
 	var reserved []*worker
 	var claims []*claim // one for each reserved worker; nil if its run has no step to take
@@ -27,6 +30,7 @@ func (e *Executor) WriteAndClaim(ctx context.Context, unit sqlite.Unit) error {
 			e.removeWorker(w)
 		}
 		reserved = nil
+
 		if err := unit(ctx, tx); err != nil {
 			return err
 		}
@@ -38,6 +42,7 @@ func (e *Executor) WriteAndClaim(ctx context.Context, unit sqlite.Unit) error {
 		}
 		return nil
 	})
+
 	for i, w := range reserved {
 		switch {
 		case errors.Is(err, sqlite.ErrCommitUnknown):
@@ -48,6 +53,7 @@ func (e *Executor) WriteAndClaim(ctx context.Context, unit sqlite.Unit) error {
 			e.removeWorker(w)
 		}
 	}
+
 	if errors.Is(err, errEarlyClaim) { // a damaged run must not block inputs; its own worker reports the error
 		err = e.store.Write(ctx, unit)
 	}
@@ -62,10 +68,12 @@ func (e *Executor) reserveWorkers(ctx context.Context, tx *sqlite.Tx, reserved *
 	if !e.mayClaimEarly() {
 		return nil
 	}
+
 	for name, p := range e.pools {
 		if p.outage.current() != "" {
 			continue
 		}
+
 		runs, err := sqlite.RowIDs(ctx, tx, "list due runs", dueRunsQuery, name, tx.SteadyUS)
 		if err != nil {
 			return err
@@ -79,8 +87,8 @@ func (e *Executor) reserveWorkers(ctx context.Context, tx *sqlite.Tx, reserved *
 	return nil
 }
 
-// mayClaimEarly reports whether runs may start outside the scheduler. While runs wait for a worker, only the scheduler starts
-// them, because it serves the agents in turn.
+// mayClaimEarly reports whether runs may start outside the scheduler. While runs wait for a worker, only the scheduler
+// starts them, because it serves the agents in turn.
 func (e *Executor) mayClaimEarly() bool {
 	for _, p := range e.pools {
 		if p.saturated.Load() && p.outage.current() == "" {
@@ -94,9 +102,11 @@ func (e *Executor) mayClaimEarly() bool {
 func (e *Executor) reserveWorker(run int64, p *pool) *worker {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+
 	if e.earlyGroup == nil || e.active[run] != nil || !e.hasCapacity(p) {
 		return nil
 	}
+
 	w := &worker{run: run, pool: p}
 	e.addWorker(w, *e.earlyGroup)
 	return w

@@ -49,8 +49,8 @@ type planner struct {
 	runner    CallRunner // may be nil
 }
 
-// plan validates a step's effects before its transaction. An error names the invalid field. occurred is the time at which
-// the agent returned, in microseconds, and steady is the same moment in steady time.
+// plan validates a step's effects before its transaction. An error names the invalid field. occurred is the time at
+// which the agent returned, in microseconds, and steady is the same moment in steady time.
 func (pl planner) plan(c *claim, e agent.Effects, occurred, steady int64) (*stepPlan, error) {
 	p := &stepPlan{state: bytes.Clone(e.State), next: e.Next, cancel: e.Cancel, pause: e.Pause, occurred: occurred}
 	switch p.next {
@@ -74,10 +74,17 @@ func (pl planner) plan(c *claim, e agent.Effects, occurred, steady int64) (*step
 	if n := len(e.Cancel); n > maxRecords {
 		return nil, fmt.Errorf("cancel: has %d IDs; at most %d per step are allowed", n, maxRecords)
 	}
+
 	for _, id := range e.Cancel {
 		p.freed = append(p.freed, inbox.CommandID(pl.node, c.tenant, c.name, id))
 	}
-	stamp := record.Record{Occurred: occurred, Correlation: c.cause.correlation, Causation: c.cause.causation, Trace: c.cause.trace}
+
+	stamp := record.Record{
+		Occurred:    occurred,
+		Correlation: c.cause.correlation,
+		Causation:   c.cause.causation,
+		Trace:       c.cause.trace,
+	}
 	for i, ev := range e.Events {
 		r := stamp
 		r.Kind, r.Type, r.Subject, r.Data = record.Event, ev.Type, ev.Subject, orNull(ev.Data)
@@ -86,14 +93,17 @@ func (pl planner) plan(c *claim, e agent.Effects, occurred, steady int64) (*step
 		}
 		p.records = append(p.records, r)
 	}
+
 	for i, cmd := range e.Commands {
 		if err := pl.command(c, p, stamp, i, cmd, steady); err != nil {
 			return nil, fmt.Errorf("commands[%d].%w", i, err)
 		}
 	}
+
 	for i, m := range e.Messages {
 		r := stamp
-		r.Kind, r.Topic, r.Retain, r.Data, r.Expires = record.Message, m.Topic, m.Retain, m.Payload, expiryTime(steady, m.ExpiresIn)
+		r.Kind, r.Topic, r.Retain, r.Data, r.Expires = record.Message, m.Topic, m.Retain, m.Payload, expiryTime(steady,
+			m.ExpiresIn)
 		if err := pl.topics.CheckTopic(m.Topic); err != nil {
 			return nil, fmt.Errorf("messages[%d].topic: %w", i, err)
 		}
@@ -101,13 +111,16 @@ func (pl planner) plan(c *claim, e agent.Effects, occurred, steady int64) (*step
 			return nil, fmt.Errorf("messages[%d].%w", i, err)
 		}
 		if len(m.Payload) > pl.maxRecord {
-			return nil, fmt.Errorf("messages[%d]: payload has %d bytes; at most %d are allowed", i, len(m.Payload), pl.maxRecord)
+			return nil, fmt.Errorf("messages[%d]: payload has %d bytes; at most %d are allowed",
+				i, len(m.Payload), pl.maxRecord)
 		}
 		p.records = append(p.records, r)
 	}
+
 	if err := pl.planCalls(c, p, e.Calls); err != nil {
 		return nil, err
 	}
+
 	if p.endsRun() {
 		r := stamp
 		r.Kind, r.Type, r.Data = record.Event, record.TypeRunDone, []byte("null")
@@ -116,6 +129,7 @@ func (pl planner) plan(c *claim, e agent.Effects, occurred, steady int64) (*step
 		}
 		p.records = append(p.records, r)
 	}
+
 	total := 0
 	for i := range p.records {
 		total += len(p.records[i].Data)
@@ -151,8 +165,8 @@ func (pl planner) event(r *record.Record) error {
 	return nil
 }
 
-// command validates a command and adds it to p, either as an input that the step's transaction delivers or as a record for
-// another node.
+// command validates a command and adds it to p, either as an input that the step's transaction delivers or as a record
+// for another node.
 func (pl planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd agent.Command, steady int64) error {
 	name, node, remote := strings.Cut(cmd.Agent, "@")
 	if cmd.Agent == "" {
@@ -166,6 +180,7 @@ func (pl planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd
 			return fmt.Errorf("agent: node %w", err)
 		}
 	}
+
 	isLocal := !remote || node == pl.node
 	run := record.ResolveRun(cmd.Run)
 	switch {
@@ -177,12 +192,14 @@ func (pl planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd
 	if err := record.CheckRunText(run); err != nil {
 		return fmt.Errorf("run: %w", err)
 	}
+
 	if err := validate.InputType(cmd.Type); err != nil {
 		return fmt.Errorf("type: %w", err)
 	}
 	if err := validate.JSON(orNull(cmd.Data), pl.maxRecord); err != nil {
 		return fmt.Errorf("data: %w", err)
 	}
+
 	// The ID is the same on every delivery path and in every attempt of the step.
 	id := fmt.Sprintf("%s%s/%d/%d", validate.CommandIDPrefix, c.branch, c.step, i)
 	if cmd.ID != "" {
@@ -194,6 +211,7 @@ func (pl planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd
 		}
 		id = inbox.CommandID(pl.node, c.tenant, c.name, cmd.ID)
 	}
+
 	if err := checkDue(stamp.Occurred, cmd.In, cmd.At); err != nil {
 		return err
 	}
@@ -204,6 +222,7 @@ func (pl planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd
 	if err := checkExpiry(stamp.Occurred, cmd.ExpiresIn); err != nil {
 		return err
 	}
+
 	route, routed := pl.routes[name]
 	otherNode := remote && node != pl.node
 	switch {
@@ -211,17 +230,36 @@ func (pl planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd
 	case !routed || route.Node == pl.node:
 		return fmt.Errorf("agent: %s is not hosted here and has no route or @node", name)
 	}
-	a := inbox.Arrival{Tenant: c.tenant, Run: run, Agent: name, Node: node, ID: id, ExplicitID: cmd.ID != "", Type: cmd.Type,
-		Source: "/" + pl.node + "/" + c.tenant + "/" + c.name + "/" + c.branch, Data: orNull(cmd.Data), In: cmd.In, AtUS: atUS,
-		Expires: expiryTime(steady, cmd.ExpiresIn), Correlation: stamp.Correlation, Causation: stamp.Causation,
-		Trace: stamp.Trace, CreatedBranch: c.head.Branch, CreatedStep: c.step, CommandID: cmd.ID, ReplayUS: c.cause.replayUS,
-		Routed: otherNode || !pl.hosted(name)}
+
+	a := inbox.Arrival{
+		Tenant:        c.tenant,
+		Run:           run,
+		Agent:         name,
+		Node:          node,
+		ID:            id,
+		ExplicitID:    cmd.ID != "",
+		Type:          cmd.Type,
+		Source:        "/" + pl.node + "/" + c.tenant + "/" + c.name + "/" + c.branch,
+		Data:          orNull(cmd.Data),
+		In:            cmd.In,
+		AtUS:          atUS,
+		Expires:       expiryTime(steady, cmd.ExpiresIn),
+		Correlation:   stamp.Correlation,
+		Causation:     stamp.Causation,
+		Trace:         stamp.Trace,
+		CreatedBranch: c.head.Branch,
+		CreatedStep:   c.step,
+		CommandID:     cmd.ID,
+		ReplayUS:      c.cause.replayUS,
+		Routed:        otherNode || !pl.hosted(name),
+	}
 	if timer {
 		a.Source = "timer"
 	}
 	if a.Routed && a.ReplayUS != 0 {
 		a.Attributes = ingress.ReplayAttributes(a.ReplayUS - max(cmd.In.Microseconds(), atUS-stamp.Occurred, 0))
 	}
+
 	if otherNode && !timer {
 		p.records = append(p.records, inbox.CommandRecord(a, node, stamp.Occurred))
 	} else {

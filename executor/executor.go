@@ -24,22 +24,24 @@ import (
 
 // Options configures an Executor. The zero value works.
 type Options struct {
-	Workers      int              // maximum runs in flight; 0: 64
-	Poll         time.Duration    // interval of polling for other processes' writes; 0: 200 ms
-	MaxAttempts  int              // maximum failed attempts of one step; 0: 5
-	DeadLetter   bool             // after MaxAttempts, make the input a dead letter instead of pausing the run
-	BackoffMin   time.Duration    // limit of the first retry delay; 0: 1 s
-	BackoffMax   time.Duration    // limit of any retry delay; 0: 5 min
-	StepDeadline time.Duration    // timeout of one attempt; 0: 15 min
-	MaxContinue  int64            // maximum consecutive steps without input; 0: 10,000
-	MaxRecord    int              // maximum bytes of one record's data; 0: 256 KiB
-	Alone        time.Duration    // after a crash, how long isolated retries may start, and how long each runs alone; 0: 1 min
-	Grace        time.Duration    // time for steps in flight to finish at shutdown; 0: 2 s
-	DedupWindow  time.Duration    // how long input IDs are remembered; 0: 7 days
-	KeepShipped  time.Duration    // how long shipped records are kept; 0: forever
-	KeepSteps    int64            // minimum number of steps kept per run
-	KeepFor      time.Duration    // minimum time that steps are kept; if KeepSteps is also 0, all steps are kept
-	KeepFinished time.Duration    // how long inactive done and failed runs are kept, at least KeepShipped; 0 in either: forever
+	Workers      int           // maximum runs in flight; 0: 64
+	Poll         time.Duration // interval of polling for other processes' writes; 0: 200 ms
+	MaxAttempts  int           // maximum failed attempts of one step; 0: 5
+	DeadLetter   bool          // after MaxAttempts, make the input a dead letter instead of pausing the run
+	BackoffMin   time.Duration // limit of the first retry delay; 0: 1 s
+	BackoffMax   time.Duration // limit of any retry delay; 0: 5 min
+	StepDeadline time.Duration // timeout of one attempt; 0: 15 min
+	MaxContinue  int64         // maximum consecutive steps without input; 0: 10,000
+	MaxRecord    int           // maximum bytes of one record's data; 0: 256 KiB
+	// After a crash, how long isolated retries may start, and how long each runs alone; 0: 1 min.
+	Alone       time.Duration
+	Grace       time.Duration // time for steps in flight to finish at shutdown; 0: 2 s
+	DedupWindow time.Duration // how long input IDs are remembered; 0: 7 days
+	KeepShipped time.Duration // how long shipped records are kept; 0: forever
+	KeepSteps   int64         // minimum number of steps kept per run
+	KeepFor     time.Duration // minimum time that steps are kept; if KeepSteps is also 0, all steps are kept
+	// How long inactive done and failed runs are kept, at least KeepShipped; 0 in either: forever.
+	KeepFinished time.Duration
 	KeepIdle     time.Duration    // likewise for idle runs
 	Routes       map[string]Route // by agent name: where to send inputs for agents that are not hosted here
 	Schedules    []Schedule       // their agents must be hosted or have a route
@@ -55,8 +57,14 @@ type Options struct {
 type Schedule = ticker.Schedule
 
 func (o *Options) retentionPolicy() retention.Policy {
-	return retention.Policy{DedupWindow: o.DedupWindow, KeepShipped: o.KeepShipped, KeepFor: o.KeepFor, KeepSteps: o.KeepSteps,
-		KeepFinished: o.KeepFinished, KeepIdle: o.KeepIdle}
+	return retention.Policy{
+		DedupWindow:  o.DedupWindow,
+		KeepShipped:  o.KeepShipped,
+		KeepFor:      o.KeepFor,
+		KeepSteps:    o.KeepSteps,
+		KeepFinished: o.KeepFinished,
+		KeepIdle:     o.KeepIdle,
+	}
 }
 
 // Executor runs the steps of one node.
@@ -117,12 +125,24 @@ func New(store *sqlite.Store, node string, agents map[string]agent.Agent, o Opti
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
+
 	log := o.Logger.With("component", "executor")
 	e := &Executor{
-		store: store, node: node, boot: store.Boot(), agents: agents, o: o, log: log, m: newMetrics(o.Metrics, store, agents),
-		wakeScheduler: make(chan struct{}, 1), wakeMaintenance: make(chan struct{}, 1),
-		router: inbox.NewRouter(store, o.Notify), pools: map[string]*pool{}, unhosted: newPool(nil, 1, 1), active: map[int64]*worker{},
+		store:           store,
+		node:            node,
+		boot:            store.Boot(),
+		agents:          agents,
+		o:               o,
+		log:             log,
+		m:               newMetrics(o.Metrics, store, agents),
+		wakeScheduler:   make(chan struct{}, 1),
+		wakeMaintenance: make(chan struct{}, 1),
+		router:          inbox.NewRouter(store, o.Notify),
+		pools:           map[string]*pool{},
+		unhosted:        newPool(nil, 1, 1),
+		active:          map[int64]*worker{},
 	}
+
 	e.cleaner = retention.NewCleaner(store, o.retentionPolicy(), log, e.m.expired)
 	e.ticker = ticker.New(store, e.WriteAndClaim, o.Schedules, log, o.Metrics)
 	for name, a := range agents {
@@ -142,6 +162,7 @@ func (e *Executor) Run(ctx context.Context) error {
 	if err := e.watchClocks(ctx); err != nil {
 		return fmt.Errorf("start executor: %w", err)
 	}
+
 	// Steps outlive ctx by the grace period.
 	steps, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer cancel(errStopped)
@@ -154,18 +175,21 @@ func (e *Executor) Run(ctx context.Context) error {
 		e.markCleanShutdown(context.WithoutCancel(ctx))
 		wg.Wait()
 	}()
+
 	box := outbox.New(e.store, e.node)
 	watch, err := box.Watch(ctx)
 	if err != nil {
 		return fmt.Errorf("start executor: %w", err)
 	}
 	defer func() { watch.Close() }()
+
 	poller := e.store.Poller(e.o.Poll)
 	poller.OnIdle = e.markScanned // never after a failed scan, whose delay leaves no time for a poll
 	wg.Go(func() { e.runMaintenance(ctx) })
 	checkFenced := false
 	for delay := time.Duration(0); poller.Wait(ctx, e.wakeScheduler, delay); {
 		e.loop.Beat()
+
 		rewound, err := watch.Rewound(ctx)
 		if err != nil && ctx.Err() == nil { // its connection may be broken
 			if again, werr := box.Watch(ctx); werr == nil {
@@ -178,6 +202,7 @@ func (e *Executor) Run(ctx context.Context) error {
 			checkFenced, ferr = e.cancelFenced(ctx)
 			err = errors.Join(err, ferr)
 		}
+
 		err = errors.Join(err, e.watchClocks(ctx))
 		nextLimits := e.watchLimits(ctx)
 		nextRun, serr := e.schedule(ctx, steps, &wg)
@@ -186,6 +211,7 @@ func (e *Executor) Run(ctx context.Context) error {
 		} else if ctx.Err() == nil && e.throttle.Allow("scan") {
 			e.log.Error("cannot schedule runs; will retry", "err", err)
 		}
+
 		if delay = min(nextRun, nextLimits); err != nil || checkFenced {
 			delay = min(delay, e.o.Poll)
 		}
@@ -212,8 +238,8 @@ func signal(wake chan struct{}) {
 // stuckAfter is how long Run may go without a successful scan. A poll that finds no change counts as one.
 const stuckAfter = 10 * time.Second
 
-// Health returns an error unless Run has scanned for ready runs in the last ten seconds. An error means that Run has not
-// started, the database cannot be read, or the scheduler hangs. Failing or hanging agents do not affect it.
+// Health returns an error unless Run has scanned for ready runs in the last ten seconds. An error means that Run has
+// not started, the database cannot be read, or the scheduler hangs. Failing or hanging agents do not affect it.
 func (e *Executor) Health() error {
 	at := e.lastScan.Load()
 	if at == nil {
@@ -225,8 +251,8 @@ func (e *Executor) Health() error {
 	return nil
 }
 
-// CheckProgress returns an error if Run has not started, or its scheduler has hung for a minute. Unlike Health, it ignores scans
-// that fail, for example on a full disk.
+// CheckProgress returns an error if Run has not started, or its scheduler has hung for a minute. Unlike Health, it
+// ignores scans that fail, for example on a full disk.
 func (e *Executor) CheckProgress() error { return e.loop.Check("the scheduler") }
 
 func (e *Executor) hosted(name string) bool { return e.agents[name] != nil }

@@ -32,12 +32,18 @@ const (
 
 // classify turns an agent's error into what happens to its input.
 func (e *Executor) classify(c *claim, stepErr error) failure {
-	f := failure{reason: record.Truncate(stepErr.Error(), 4096), public: fmt.Sprintf("%d failed attempts", c.attempt), status: "waiting", attempts: c.attempt}
+	f := failure{
+		reason:   record.Truncate(stepErr.Error(), 4096),
+		public:   fmt.Sprintf("%d failed attempts", c.attempt),
+		status:   "waiting",
+		attempts: c.attempt,
+	}
 	now := e.store.SteadyUS()
 	var agentErr *agent.Error
 	if errors.As(stepErr, &agentErr) {
 		f.public = record.Truncate(agentErr.Error(), 1024)
 	}
+
 	switch {
 	case agentErr != nil && agentErr.Code == agent.Busy:
 		delay := agentErr.RetryAfter
@@ -56,6 +62,7 @@ func (e *Executor) classify(c *claim, stepErr error) failure {
 	default:
 		f.status = "paused"
 	}
+
 	if f.status == "dead" && c.input == nil {
 		f.status = "paused" // there is no input to make a dead letter of
 	}
@@ -64,11 +71,16 @@ func (e *Executor) classify(c *claim, stepErr error) failure {
 
 // outageFailure makes a run wait for the next probe of its agent's outage, without counting the attempt.
 func (e *Executor) outageFailure(c *claim, stepErr error, delay time.Duration) failure {
-	return failure{reason: record.Truncate(stepErr.Error(), 4096), status: "waiting", wakeUS: e.store.SteadyUS() + delay.Microseconds(), attempts: c.attempt - 1}
+	return failure{
+		reason:   record.Truncate(stepErr.Error(), 4096),
+		status:   "waiting",
+		wakeUS:   e.store.SteadyUS() + delay.Microseconds(),
+		attempts: c.attempt - 1,
+	}
 }
 
-// retryDelay returns the delay after a failed attempt, counted from 1. It is at least a tenth of the first limit, so that
-// jitter never causes an immediate retry.
+// retryDelay returns the delay after a failed attempt, counted from 1. It is at least a tenth of the first limit, so
+// that jitter never causes an immediate retry.
 func retryDelay(minDelay, maxDelay time.Duration, attempt int64) time.Duration {
 	b := retry.Backoff{Min: minDelay, Max: maxDelay}
 	return max(b.Delay(int(max(attempt, 1)-1)), b.Limit(0)/10)
@@ -76,24 +88,33 @@ func retryDelay(minDelay, maxDelay time.Duration, attempt int64) time.Duration {
 
 // failStep records a failed attempt. The run then waits for a retry, is paused, or continues without the input.
 func failStep(ctx context.Context, tx *sqlite.Tx, c *claim, f failure) error {
-	n, _, err := tx.Exec(ctx, `UPDATE run SET status = 'waiting', wake_us = ?, attempts = ?, last_error = ?, updated_us = ?
-		WHERE id = ? AND live = ? AND claim = ? AND status = 'running'`, f.wakeUS, f.attempts, f.reason, tx.NowUS, c.run, c.head.Branch, c.token)
+	n, _, err := tx.Exec(ctx, `UPDATE run SET
+			status = 'waiting',
+			wake_us = ?,
+			attempts = ?,
+			last_error = ?,
+			updated_us = ?
+		WHERE id = ? AND live = ? AND claim = ? AND status = 'running'`,
+		f.wakeUS, f.attempts, f.reason, tx.NowUS, c.run, c.head.Branch, c.token)
 	if err != nil {
 		return fmt.Errorf("record failed attempt: %w", err)
 	}
 	if n != 1 {
 		return history.ErrFenced
 	}
+
 	if c.input != nil {
 		var next any
 		if f.status == "waiting" {
 			next = f.wakeUS
 		}
-		_, _, err := tx.Exec(ctx, "UPDATE inbox SET attempts = ?, next_us = ?, last_error = ? WHERE id = ?", f.attempts, next, f.reason, c.input.row)
+		_, _, err := tx.Exec(ctx, "UPDATE inbox SET attempts = ?, next_us = ?, last_error = ? WHERE id = ?",
+			f.attempts, next, f.reason, c.input.row)
 		if err != nil {
 			return fmt.Errorf("record failed attempt: %w", err)
 		}
 	}
+
 	switch {
 	case f.status == "waiting":
 		return nil
@@ -103,25 +124,43 @@ func failStep(ctx context.Context, tx *sqlite.Tx, c *claim, f failure) error {
 		}
 		return pauseRun(ctx, tx, c, c.head, c.step-1, f.public, f.reason)
 	}
+
 	if err := inbox.MarkDead(ctx, tx, c.input.row, f.reason); err != nil {
 		return err
 	}
-	_, _, err = tx.Exec(ctx, "UPDATE run SET status = 'ready', wake_us = ?, claim_step = NULL, claim_input = NULL, attempts = 0, last_error = NULL WHERE id = ?",
+	_, _, err = tx.Exec(ctx, `UPDATE run SET
+			status = 'ready',
+			wake_us = ?,
+			claim_step = NULL,
+			claim_input = NULL,
+			attempts = 0,
+			last_error = NULL
+		WHERE id = ?`,
 		tx.SteadyUS, c.run)
 	return err
 }
 
-// pauseRun pauses a run until an operator acts, and emits postrider.run.paused with reason. detail, if set, is stored as
-// the run's last error and is not published.
+// pauseRun pauses a run until an operator acts, and emits postrider.run.paused with reason. detail, if set, is stored
+// as the run's last error and is not published.
 func pauseRun(ctx context.Context, tx *sqlite.Tx, c *claim, head outbox.Head, step int64, reason, detail string) error {
-	paused := record.Record{Kind: record.Event, Type: record.TypeRunPaused, Data: history.ReasonData(reason), Occurred: tx.NowUS,
-		Correlation: c.cause.correlation, Causation: c.cause.causation, Trace: c.cause.trace}
+	paused := record.Record{
+		Kind:        record.Event,
+		Type:        record.TypeRunPaused,
+		Data:        history.ReasonData(reason),
+		Occurred:    tx.NowUS,
+		Correlation: c.cause.correlation,
+		Causation:   c.cause.causation,
+		Trace:       c.cause.trace,
+	}
 	if detail != "" {
 		reason = detail
 	}
+
 	if _, err := history.Append(ctx, tx, head, step, []record.Record{paused}); err != nil {
 		return err
 	}
-	_, _, err := tx.Exec(ctx, "UPDATE run SET status = 'paused', wake_us = NULL, last_error = ?, updated_us = ? WHERE id = ?", reason, tx.NowUS, c.run)
+	_, _, err := tx.Exec(ctx,
+		"UPDATE run SET status = 'paused', wake_us = NULL, last_error = ?, updated_us = ? WHERE id = ?",
+		reason, tx.NowUS, c.run)
 	return err
 }

@@ -51,14 +51,14 @@ type (
 )
 
 // Submit stores an input durably. No executor has to be running; a running one finds the input at its next poll, or at
-// once after Wake. Errors: ErrInvalid, ErrNotFound (the agent was never hosted here and has no route), ErrConflict (the ID
-// was used for other content, or the run has ended or belongs to another agent), ErrRefused.
+// once after Wake. Errors: ErrInvalid, ErrNotFound (the agent was never hosted here and has no route), ErrConflict (the
+// ID was used for other content, or the run has ended or belongs to another agent), ErrRefused.
 func Submit(ctx context.Context, store *sqlite.Store, in Input) (Submitted, error) {
 	return inbox.Submit(ctx, store, store.Write, in)
 }
 
-// SubmitBatch is Submit for several inputs. It stores all of them in order in one transaction, or none. An error that is
-// caused by one of the inputs is a *BatchError.
+// SubmitBatch is Submit for several inputs. It stores all of them in order in one transaction, or none. An error that
+// is caused by one of the inputs is a *BatchError.
 func SubmitBatch(ctx context.Context, store *sqlite.Store, batch []Input) ([]Submitted, error) {
 	return inbox.SubmitBatch(ctx, store, store.Write, batch)
 }
@@ -69,7 +69,8 @@ func Receive(ctx context.Context, store *sqlite.Store, in []ingress.Inbound) ([]
 	return inbox.Receive(ctx, store, store.Write, in)
 }
 
-// Submit is the function [Submit] for the executor's store, followed by Wake. It saves a commit if the run can start at once.
+// Submit is the function [Submit] for the executor's store, followed by Wake. It saves a commit if the run can start at
+// once.
 func (e *Executor) Submit(ctx context.Context, in Input) (Submitted, error) {
 	return inbox.Submit(ctx, e.store, e.WriteAndClaim, in)
 }
@@ -88,8 +89,8 @@ func (e *Executor) Receive(ctx context.Context, in []ingress.Inbound) ([]record.
 // received input would become a dead letter.
 func Registered(ctx context.Context, store *sqlite.Store) error { return inbox.Registered(ctx, store) }
 
-// Intake checks the Limits that the node last registered. It returns ErrRefused if one is reached; otherwise near describes
-// those that are close. With an empty tenant, a tenant's own limit is only reported in near.
+// Intake checks the Limits that the node last registered. It returns ErrRefused if one is reached; otherwise near
+// describes those that are close. With an empty tenant, a tenant's own limit is only reported in near.
 func Intake(ctx context.Context, store *sqlite.Store, tenant string) (near string, err error) {
 	return inbox.Intake(ctx, store, tenant)
 }

@@ -9,12 +9,13 @@ import (
 	"postrider/executor/internal/inbox"
 )
 
-// runMaintenance stores the ticks of schedules, routes unassigned inputs, expires input IDs and applies retention until ctx
-// ends. Each task works in short transactions, so none delays a step for long. Retention runs only when the others have no
-// backlog.
+// runMaintenance stores the ticks of schedules, routes unassigned inputs, expires input IDs and applies retention until
+// ctx ends. Each task works in short transactions, so none delays a step for long. Retention runs only when the others
+// have no backlog.
 func (e *Executor) runMaintenance(ctx context.Context) {
 	e.cleaner.WarnOfDelayedExpiry()
 	e.idsExpired = time.Now()
+
 	poller := e.store.Poller(e.o.Poll)
 	for delay := time.Duration(0); poller.Wait(ctx, e.wakeMaintenance, delay); {
 		delay = e.ticker.Delay(e.maintain(ctx))
@@ -28,10 +29,12 @@ func (e *Executor) maintain(ctx context.Context) time.Duration {
 		e.runTask(ctx, "expired input IDs could not be removed; will retry", e.expireIDs) {
 		return 0
 	}
+
 	start := time.Now()
 	if e.runTask(ctx, "retention failed; will retry", e.cleaner.RunBatch) {
 		return min(e.o.Poll, time.Since(start)) // retention gets at most half of the time
 	}
+
 	if e.ticker.Waiting() {
 		return e.o.Poll
 	}
@@ -60,9 +63,11 @@ func (e *Executor) expireIDs(ctx context.Context) (more bool, err error) {
 	return more, err
 }
 
-// runTask runs one batch of a maintenance task and reports whether more work is ready. Errors are throttled by message, so
-// that one failing task cannot hide another.
-func (e *Executor) runTask(ctx context.Context, failureMessage string, batch func(context.Context) (more bool, err error)) bool {
+// runTask runs one batch of a maintenance task and reports whether more work is ready. Errors are throttled by message,
+// so that one failing task cannot hide another.
+func (e *Executor) runTask(
+	ctx context.Context, failureMessage string, batch func(context.Context) (more bool, err error),
+) bool {
 	more, err := func() (more bool, err error) {
 		defer recoverAsError(&err)
 		return batch(ctx)

@@ -30,22 +30,28 @@ func (e *Executor) Committed() int64 { return e.m.committed.Load() }
 func newMetrics(reg prometheus.Registerer, store *sqlite.Store, agents map[string]agent.Agent) *metrics {
 	m := &metrics{
 		steps: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "postrider_steps_total", Help: "Step attempts, by agent and outcome.",
+			Name: "postrider_steps_total",
+			Help: "Step attempts, by agent and outcome.",
 		}, []string{"agent", "outcome"}),
 		duration: prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name: "postrider_step_duration_seconds", Help: "Duration of a step attempt, from invoking the agent to the commit.",
+			Name:    "postrider_step_duration_seconds",
+			Help:    "Duration of a step attempt, from invoking the agent to the commit.",
 			Buckets: prometheus.ExponentialBuckets(0.0002, 2, 20),
 		}),
 		refused: prometheus.NewGauge(prometheus.GaugeOpts{
-			Name: "postrider_inputs_refused", Help: "1 while outside inputs are refused because the disk is nearly full, the WAL is too large or too many records are pending.",
+			Name: "postrider_inputs_refused",
+			Help: "1 while outside inputs are refused because the disk is nearly full, the WAL is too large or too many records are pending.",
 		}),
 		expired: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "postrider_runs_expired_total", Help: "Finished and idle runs that retention has deleted.",
+			Name: "postrider_runs_expired_total",
+			Help: "Finished and idle runs that retention has deleted.",
 		}),
 		duplicateCommands: prometheus.NewCounterFunc(prometheus.CounterOpts{
-			Name: "postrider_commands_duplicate_total", Help: "Commands that were dropped because their sender had already used the ID.",
+			Name: "postrider_commands_duplicate_total",
+			Help: "Commands that were dropped because their sender had already used the ID.",
 		}, func() float64 { return float64(inbox.DuplicateCommands(store)) }),
 	}
+
 	for name := range agents {
 		for _, outcome := range []string{"ok", "waiting", "paused", "dead", "fenced", "stopped", "error"} {
 			m.steps.WithLabelValues(name, outcome)
@@ -60,8 +66,9 @@ func newMetrics(reg prometheus.Registerer, store *sqlite.Store, agents map[strin
 var (
 	descRuns         = prometheus.NewDesc("postrider_runs", "Runs by status.", []string{"status"}, nil)
 	descInboxPending = prometheus.NewDesc("postrider_inbox_pending", "Pending inputs, including timers.", nil, nil)
-	descOutage       = prometheus.NewDesc("postrider_agent_outage", "1 while the agent's service is unavailable and its runs wait.", []string{"agent"}, nil)
-	descInboxDead    = prometheus.NewDesc("postrider_inbox_dead", "Dead letters in the inbox.", nil, nil)
+	descOutage       = prometheus.NewDesc("postrider_agent_outage",
+		"1 while the agent's service is unavailable and its runs wait.", []string{"agent"}, nil)
+	descInboxDead = prometheus.NewDesc("postrider_inbox_dead", "Dead letters in the inbox.", nil, nil)
 )
 
 // Describe implements prometheus.Collector.
@@ -81,8 +88,10 @@ func (e *Executor) Collect(ch chan<- prometheus.Metric) {
 		}
 		ch <- prometheus.MustNewConstMetric(descOutage, prometheus.GaugeValue, value, name)
 	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
+
 	counts, err := query.CountRuns(ctx, e.store)
 	if err != nil {
 		ch <- prometheus.NewInvalidMetric(descRuns, err)
@@ -91,6 +100,7 @@ func (e *Executor) Collect(ch chan<- prometheus.Metric) {
 	for status, n := range counts {
 		ch <- prometheus.MustNewConstMetric(descRuns, prometheus.GaugeValue, float64(n), status)
 	}
+
 	var pending, dead int64
 	err = e.store.Reader().QueryRowContext(ctx, inboxCounts).Scan(&pending, &dead)
 	if err != nil {
@@ -103,5 +113,9 @@ func (e *Executor) Collect(ch chan<- prometheus.Metric) {
 
 // inboxCounts counts through partial indexes, so that ended inputs do not slow down a scrape.
 const inboxCounts = `SELECT
-	(SELECT count(*) FROM inbox INDEXED BY inbox_pending WHERE consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL),
-	(SELECT count(*) FROM inbox INDEXED BY inbox_dead WHERE outcome = 'dead')`
+		(
+			SELECT count(*)
+			FROM inbox INDEXED BY inbox_pending
+			WHERE consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL
+		),
+		(SELECT count(*) FROM inbox INDEXED BY inbox_dead WHERE outcome = 'dead')`

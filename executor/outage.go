@@ -17,8 +17,8 @@ import (
 const (
 	maxOutageDelay = 5 * time.Minute // limit of OutageError.RetryAfter
 
-	// probeTimeout is how long a probe must go without an outage error to end the outage. Otherwise one slow step would hold
-	// all other runs after the service is back. It exceeds the time that an HTTP agent may take to connect.
+	// probeTimeout is how long a probe must go without an outage error to end the outage. Otherwise one slow step would
+	// hold all other runs after the service is back. It exceeds the time that an HTTP agent may take to connect.
 	probeTimeout = 12 * time.Second
 
 	// outageExpiry is how long an outage is remembered if no run is left to probe it.
@@ -27,9 +27,9 @@ const (
 
 var outageBackoff = retry.Backoff{Min: 250 * time.Millisecond, Max: 5 * time.Second}
 
-// outage holds the runs of an agent that has returned an *agent.OutageError. They stay in the queue, untouched, while one
-// worker at a time probes the agent with a real step. A failed probe moves its run to the end of the queue, so that one input
-// cannot keep the outage going.
+// outage holds the runs of an agent that has returned an *agent.OutageError. They stay in the queue, untouched, while
+// one worker at a time probes the agent with a real step. A failed probe moves its run to the end of the queue, so that
+// one input cannot keep the outage going.
 type outage struct {
 	mu       sync.Mutex
 	reason   string    // the latest error; empty if there is no outage
@@ -60,12 +60,14 @@ func (o *outage) expire() {
 func (o *outage) admit(w *worker) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+
 	if o.expire(); o.reason == "" {
 		return true
 	}
 	if o.probe != nil || time.Now().Before(o.retryAt) {
 		return false
 	}
+
 	o.probe, o.probeAt = w, time.Now()
 	return true
 }
@@ -79,12 +81,14 @@ func (o *outage) leave(w *worker) {
 	}
 }
 
-// fail records an outage error and returns the delay until the next probe. Steps that were already in flight when the outage
-// started do not lengthen the backoff. mayLog decides whether the failure is logged.
+// fail records an outage error and returns the delay until the next probe. Steps that were already in flight when the
+// outage started do not lengthen the backoff. mayLog decides whether the failure is logged.
 func (o *outage) fail(w *worker, err *agent.OutageError, mayLog bool) time.Duration {
 	reason := record.Truncate(err.Error(), 1024)
+
 	o.mu.Lock()
 	defer o.mu.Unlock()
+
 	now := time.Now()
 	delay := min(err.RetryAfter, maxOutageDelay)
 	switch {
@@ -96,6 +100,7 @@ func (o *outage) fail(w *worker, err *agent.OutageError, mayLog bool) time.Durat
 		o.failures++
 		delay = max(delay, outageBackoff.Limit(o.failures))
 	}
+
 	delay = max(delay, o.retryAt.Sub(now), 0)
 	o.reason, o.retryAt, o.logged = reason, now.Add(delay), o.logged || mayLog
 	return delay
@@ -106,9 +111,11 @@ func (o *outage) fail(w *worker, err *agent.OutageError, mayLog bool) time.Durat
 func (o *outage) pass(w *worker) (log bool, took time.Duration) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+
 	if o.probe == w {
 		o.reason, o.probe = "", nil
 	}
+
 	if o.reason != "" || !o.logged {
 		return false, 0
 	}
@@ -116,12 +123,15 @@ func (o *outage) pass(w *worker) (log bool, took time.Duration) {
 	return true, time.Since(o.since)
 }
 
-// observeOutage updates the agent's outage with the result of an invocation. For an outage error it returns the delay until
-// the run's next try.
-func (e *Executor) observeOutage(ctx context.Context, c *claim, w *worker, stepErr error) (delay time.Duration, isOutage bool) {
+// observeOutage updates the agent's outage with the result of an invocation. For an outage error it returns the delay
+// until the run's next try.
+func (e *Executor) observeOutage(
+	ctx context.Context, c *claim, w *worker, stepErr error,
+) (delay time.Duration, isOutage bool) {
 	if ctx.Err() != nil {
 		return 0, false // a cancelled step says nothing about the agent
 	}
+
 	err, isOutage := errors.AsType[*agent.OutageError](stepErr)
 	if !isOutage || err == nil {
 		if log, took := w.pool.outage.pass(w); log {
@@ -129,6 +139,7 @@ func (e *Executor) observeOutage(ctx context.Context, c *claim, w *worker, stepE
 		}
 		return 0, false
 	}
+
 	log := e.throttle.Allow("outage of " + c.agent)
 	if log {
 		e.log.Warn("agent is unavailable; its runs wait without using attempts", "agent", c.agent, "err", stepErr)

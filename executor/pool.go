@@ -15,18 +15,19 @@ const (
 	growthPoll     = 50 * time.Millisecond // scan interval while runs wait for a pool that may grow
 )
 
-// elastic is an agent that can at times take more steps than its Slots method says. The scheduler calls ExtraSlots in every
-// scan. If such an agent has 0 slots, it gets its share of the workers.
+// elastic is an agent that can at times take more steps than its Slots method says. The scheduler calls ExtraSlots in
+// every scan. If such an agent has 0 slots, it gets its share of the workers.
 type elastic interface{ ExtraSlots() int }
 
-// pool limits the runs in flight of one agent. A hanging agent must leave workers for the others, and a run must not hold a
-// worker for long while it waits for a slot, such as one of the agent's processes. But with only one run per slot, the
-// slots would idle during every commit, and commits would never be grouped. So the capacity is the number of steps that the
-// slots complete in targetSlotWait, at the speed of the last invocation.
+// pool limits the runs in flight of one agent. A hanging agent must leave workers for the others, and a run must not
+// hold a worker for long while it waits for a slot, such as one of the agent's processes. But with only one run per
+// slot, the slots would idle during every commit, and commits would never be grouped. So the capacity is the number of
+// steps that the slots complete in targetSlotWait, at the speed of the last invocation.
 type pool struct {
-	elastic    elastic // nil: the number of slots is fixed
-	baseSlots  int64
-	guaranteed int64 // baseSlots or the agent's share of the workers, whichever is smaller; other pools do not grow into it
+	elastic   elastic // nil: the number of slots is fixed
+	baseSlots int64
+	// baseSlots or the agent's share of the workers, whichever is smaller; other pools do not grow into it.
+	guaranteed int64
 	allowance  int64 // whichever is larger; only extra slots raise the capacity above it
 
 	free      chan struct{} // one token per free slot
@@ -39,11 +40,12 @@ type pool struct {
 	outage    outage
 }
 
-// newPool returns the pool for an agent, given the total numbers of workers and agents. An agent can limit its concurrency
-// with a Slots method.
+// newPool returns the pool for an agent, given the total numbers of workers and agents. An agent can limit its
+// concurrency with a Slots method.
 func newPool(a agent.Agent, workers, agents int) *pool {
 	p := &pool{free: make(chan struct{}, workers)}
 	p.elastic, _ = a.(elastic)
+
 	slots, share := workers, workers/agents
 	if s, ok := a.(interface{ Slots() int }); ok {
 		slots = min(s.Slots(), workers)
@@ -52,6 +54,7 @@ func newPool(a agent.Agent, workers, agents int) *pool {
 		slots = share
 	}
 	slots = max(slots, 1)
+
 	p.baseSlots, p.guaranteed, p.allowance = int64(slots), int64(min(slots, share)), int64(max(slots, share))
 	p.perSlot.Store(1)
 	p.resize(p.baseSlots)
@@ -78,6 +81,7 @@ func (p *pool) mayGrow() bool { return p.elastic != nil && p.slots.Load() < int6
 func (p *pool) resize(slots int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	p.slots.Store(slots)
 	for ; p.tokens < slots; p.tokens++ {
 		p.free <- struct{}{}
@@ -94,6 +98,7 @@ func (p *pool) resize(slots int64) {
 func (p *pool) release() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	if p.tokens > p.slots.Load() {
 		p.tokens--
 		return
@@ -117,6 +122,7 @@ func (p *pool) withSlot(ctx context.Context, invoke func(waited bool)) {
 			return
 		}
 	}
+
 	defer p.release()
 	begin := time.Now()
 	invoke(waited)

@@ -12,16 +12,18 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// A step that did not commit has not happened, so the next process retries the steps that were in flight at a crash. One of
-// them may have caused the crash, and would then crash every later process together with the other steps. Therefore:
+// A step that did not commit has not happened, so the next process retries the steps that were in flight at a crash.
+// One of them may have caused the crash, and would then crash every later process together with the other steps.
+// Therefore:
 //
 //   - Each claim records the machine's boot ID and whether any other step was in flight.
-//   - After a crash within the same boot, each step that was in flight gets an isolated retry: it runs alone, before anything
-//     else is scheduled. A different boot ID suggests a power cut, so no step is suspected.
-//   - A crash counts as a failed attempt only if the step was claimed alone and was the only one in flight. So only the step
-//     that causes the crashes reaches Options.MaxAttempts, and the others commit in their isolated retries.
-//   - Isolation must not become an outage. No retry starts later than Options.Alone after startup, and normal scheduling
-//     resumes if one takes longer than that. The least recently isolated run goes first, so repeated crashes reach them all.
+//   - After a crash within the same boot, each step that was in flight gets an isolated retry: it runs alone, before
+//     anything else is scheduled. A different boot ID suggests a power cut, so no step is suspected.
+//   - A crash counts as a failed attempt only if the step was claimed alone and was the only one in flight. So only the
+//     step that causes the crashes reaches Options.MaxAttempts, and the others commit in their isolated retries.
+//   - Isolation must not become an outage. No retry starts later than Options.Alone after startup, and normal
+//     scheduling resumes if one takes longer than that. The least recently isolated run goes first, so repeated crashes
+//     reach them all.
 //
 // A clean shutdown never counts. An external kill (kill -9, the OOM killer) counts if a step was alone in flight; the
 // step's success then resets its attempts.
@@ -34,8 +36,8 @@ type claimInfo struct {
 	restore inbox.Restore
 }
 
-// claimInfo returns the boot ID and whether the caller's step is the only one in flight. An active worker calls it inside
-// the claiming transaction.
+// claimInfo returns the boot ID and whether the caller's step is the only one in flight. An active worker calls it
+// inside the claiming transaction.
 func (e *Executor) claimInfo() claimInfo {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -47,6 +49,7 @@ func (e *Executor) claimInfo() claimInfo {
 func (e *Executor) markCleanShutdown(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, e.o.Grace)
 	defer cancel()
+
 	err := e.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		_, _, err := tx.Exec(ctx, "UPDATE run SET claim_alone = 0 WHERE status = 'running' AND claim_alone = 1")
 		return err
@@ -59,13 +62,14 @@ func (e *Executor) markCleanShutdown(ctx context.Context) {
 // errCrashed is recorded for a step that was alone in flight when its process crashed.
 var errCrashed = errors.New("the node crashed or was killed while this was the only step in flight")
 
-// recoverClaims registers the hosted agents and takes over the previous process's claims. It counts a failed attempt if one
-// step can be blamed for the crash. Claims from this boot then await an isolated retry, and those from another boot return
-// to the queue.
+// recoverClaims registers the hosted agents and takes over the previous process's claims. It counts a failed attempt if
+// one step can be blamed for the crash. Claims from this boot then await an isolated retry, and those from another boot
+// return to the queue.
 func (e *Executor) recoverClaims(ctx context.Context) error {
 	if err := e.forkCopy(ctx); err != nil {
 		return err
 	}
+
 	var suspect *claim
 	var f failure
 	var retries int64
@@ -76,6 +80,7 @@ func (e *Executor) recoverClaims(ctx context.Context) error {
 		if e.restore, err = inbox.LastRestore(ctx, tx); err != nil {
 			return err
 		}
+
 		if suspect, err = crashSuspect(ctx, tx, e.boot); err != nil {
 			return err
 		}
@@ -85,18 +90,23 @@ func (e *Executor) recoverClaims(ctx context.Context) error {
 				return err
 			}
 			if f.status == "waiting" { // no retry delay: the step joins the isolated retries
-				if _, _, err := tx.Exec(ctx, "UPDATE run SET status = 'running', wake_us = NULL WHERE id = ?", suspect.run); err != nil {
+				if _, _, err := tx.Exec(ctx, "UPDATE run SET status = 'running', wake_us = NULL WHERE id = ?",
+					suspect.run); err != nil {
 					return fmt.Errorf("queue run %s for an isolated retry: %w", suspect.name, err)
 				}
 			}
 		}
+
 		_, _, err = tx.Exec(ctx, `UPDATE run SET status = 'ready', wake_us = ?2, updated_us = ?3
-			WHERE status = 'running' AND claim_boot IS NOT ?1`, e.boot, tx.SteadyUS, tx.NowUS)
+			WHERE status = 'running' AND claim_boot IS NOT ?1`,
+			e.boot, tx.SteadyUS, tx.NowUS)
 		if err != nil {
 			return fmt.Errorf("release claims from a previous boot: %w", err)
 		}
+
 		// A new claim token fences any worker that still has the old one.
-		if retries, _, err = tx.Exec(ctx, "UPDATE run SET claim = claim + 1, claim_alone = NULL WHERE status = 'running'"); err != nil {
+		if retries, _, err = tx.Exec(ctx,
+			"UPDATE run SET claim = claim + 1, claim_alone = NULL WHERE status = 'running'"); err != nil {
 			return fmt.Errorf("queue runs for isolated retries: %w", err)
 		}
 		return nil
@@ -104,6 +114,7 @@ func (e *Executor) recoverClaims(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	e.isolation = isolation{active: retries > 0, started: time.Now()}
 	if suspect != nil {
 		e.m.steps.WithLabelValues(suspect.agent, f.status).Inc()
@@ -118,23 +129,30 @@ func (e *Executor) recoverClaims(ctx context.Context) error {
 	return nil
 }
 
-// crashSuspect returns the claim that a previous process of this boot left in flight, if it was the only one and was made
-// alone. Otherwise the cause of the crash is unknown, and it returns nil.
+// crashSuspect returns the claim that a previous process of this boot left in flight, if it was the only one and was
+// made alone. Otherwise the cause of the crash is unknown, and it returns nil.
 func crashSuspect(ctx context.Context, tx *sqlite.Tx, boot string) (*claim, error) {
 	var c claim
 	var input sql.NullInt64
-	err := tx.Get(ctx, `SELECT r.id, r.tenant, r.name, r.agent, r.claim, r.attempts + 1, r.claim_input,
-		b.id, b.head_step + 1, b.head_lsn, b.event_lsn, b.tail_id, b.head_bytes FROM run r JOIN branch b ON b.id = r.live
-		WHERE r.status = 'running' AND r.claim_alone = 1 AND r.claim_boot = ?
-		AND (SELECT count(*) FROM run WHERE status = 'running' AND claim_alone IS NOT NULL) = 1`, []any{boot},
-		&c.run, &c.tenant, &c.name, &c.agent, &c.token, &c.attempt, &input,
-		&c.head.Branch, &c.step, &c.head.LSN, &c.head.EventLSN, &c.head.TailID, &c.head.Bytes)
+	err := tx.Get(ctx, `SELECT
+			r.id, r.tenant, r.name, r.agent, r.claim, r.attempts + 1, r.claim_input, b.id, b.head_step + 1,
+			b.head_lsn, b.event_lsn, b.tail_id, b.head_bytes
+		FROM run r
+		JOIN branch b ON b.id = r.live
+		WHERE r.status = 'running'
+			AND r.claim_alone = 1
+			AND r.claim_boot = ?
+			AND (SELECT count(*) FROM run WHERE status = 'running' AND claim_alone IS NOT NULL) = 1`,
+		[]any{boot},
+		&c.run, &c.tenant, &c.name, &c.agent, &c.token, &c.attempt, &input, &c.head.Branch, &c.step, &c.head.LSN,
+		&c.head.EventLSN, &c.head.TailID, &c.head.Bytes)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil, nil
 	}
 	if err != nil {
 		return nil, fmt.Errorf("find the step in flight at the crash: %w", err)
 	}
+
 	if input.Valid {
 		c.input = &claimedInput{row: input.Int64}
 	}
@@ -149,10 +167,13 @@ type isolation struct {
 }
 
 // nextIsolatedQuery selects the run for the next isolated retry.
-const nextIsolatedQuery = "SELECT id, agent FROM run WHERE status = 'running' AND claim_alone IS NULL ORDER BY alone_us, id LIMIT 1"
+const nextIsolatedQuery = `SELECT id, agent
+	FROM run
+	WHERE status = 'running' AND claim_alone IS NULL
+	ORDER BY alone_us, id LIMIT 1`
 
-// scheduleIsolated starts the next isolated retry once the previous one has finished. It ends isolation when no retry is
-// left or the time is up. It returns the delay until the next scan.
+// scheduleIsolated starts the next isolated retry once the previous one has finished. It ends isolation when no retry
+// is left or the time is up. It returns the delay until the next scan.
 func (e *Executor) scheduleIsolated(ctx, steps context.Context, wg *sync.WaitGroup) (time.Duration, error) {
 	now := time.Now()
 	e.mu.Lock()
@@ -161,6 +182,7 @@ func (e *Executor) scheduleIsolated(ctx, steps context.Context, wg *sync.WaitGro
 	if busy && now.Before(e.isolation.deadline) {
 		return min(e.o.Poll, e.isolation.deadline.Sub(now)), nil
 	}
+
 	var run int64
 	var name string
 	err := e.store.Get(ctx, nextIsolatedQuery, nil, &run, &name)
@@ -168,6 +190,7 @@ func (e *Executor) scheduleIsolated(ctx, steps context.Context, wg *sync.WaitGro
 		return e.o.Poll, fmt.Errorf("find the next isolated retry: %w", err)
 	}
 	found := err == nil
+
 	if found && !busy && now.Sub(e.isolation.started) < e.o.Alone {
 		p := e.pools[name]
 		if p == nil {
@@ -177,9 +200,11 @@ func (e *Executor) scheduleIsolated(ctx, steps context.Context, wg *sync.WaitGro
 		e.start(steps, run, p, wg)
 		return min(e.o.Poll, e.o.Alone), nil
 	}
+
 	if found {
 		err := e.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-			_, _, err := tx.Exec(ctx, "UPDATE run SET status = 'ready', wake_us = ?, updated_us = ? WHERE status = 'running' AND claim_alone IS NULL",
+			_, _, err := tx.Exec(ctx, `UPDATE run SET status = 'ready', wake_us = ?, updated_us = ?
+				WHERE status = 'running' AND claim_alone IS NULL`,
 				tx.SteadyUS, tx.NowUS)
 			return err
 		})
@@ -187,6 +212,7 @@ func (e *Executor) scheduleIsolated(ctx, steps context.Context, wg *sync.WaitGro
 			return e.o.Poll, fmt.Errorf("end isolated retries: %w", err)
 		}
 	}
+
 	e.isolation.active = false
 	e.log.Info("isolated retries ended; normal scheduling resumed", "took", now.Sub(e.isolation.started))
 	return 0, nil

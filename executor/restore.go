@@ -16,13 +16,18 @@ func Renew(ctx context.Context, tx *sqlite.Tx, epoch, backupEpoch int64) error {
 	return RenewRestored(ctx, tx, &sqlite.Restored{Epoch: epoch, BackupEpoch: backupEpoch})
 }
 
-// RenewRestored updates the runs after a restore, in the transaction that starts the new epoch. Consumers may already have
-// seen records under the next LSNs, so every run continues on a new branch. After a possible rollback that also applies to the
-// pending records and to the IDs of their commands. Steps that were in flight did not commit, and are released without
-// counting an attempt. Unfinished calls become uncertain.
+// RenewRestored updates the runs after a restore, in the transaction that starts the new epoch. Consumers may already
+// have seen records under the next LSNs, so every run continues on a new branch. After a possible rollback that also
+// applies to the pending records and to the IDs of their commands. Steps that were in flight did not commit, and are
+// released without counting an attempt. Unfinished calls become uncertain.
 func RenewRestored(ctx context.Context, tx *sqlite.Tx, r *sqlite.Restored) (err error) {
 	data := record.NodeRestored{Epoch: r.Epoch, BackupEpoch: r.BackupEpoch}
-	restored := record.Record{Kind: record.Event, Type: record.TypeNodeRestored, Data: data.AppendData(nil), Occurred: tx.NowUS}
+	restored := record.Record{
+		Kind:     record.Event,
+		Type:     record.TypeNodeRestored,
+		Data:     data.AppendData(nil),
+		Occurred: tx.NowUS,
+	}
 	if !r.MaybeRolledBack {
 		err = history.ForkAll(ctx, tx, "restore", restored)
 	} else if r.NewIDs, err = inbox.QualifyCommands(ctx, tx); err == nil {
@@ -34,8 +39,18 @@ func RenewRestored(ctx context.Context, tx *sqlite.Tx, r *sqlite.Restored) (err 
 	if err != nil {
 		return err
 	}
-	_, _, err = tx.Exec(ctx, `UPDATE run SET status = 'ready', wake_us = ?, claim = claim + 1, claim_step = NULL, claim_input = NULL, claim_alone = NULL,
-		claim_boot = NULL, updated_us = ? WHERE status = 'running'`, tx.SteadyUS, tx.NowUS)
+
+	_, _, err = tx.Exec(ctx, `UPDATE run SET
+			status = 'ready',
+			wake_us = ?,
+			claim = claim + 1,
+			claim_step = NULL,
+			claim_input = NULL,
+			claim_alone = NULL,
+			claim_boot = NULL,
+			updated_us = ?
+		WHERE status = 'running'`,
+		tx.SteadyUS, tx.NowUS)
 	if err == nil { // the broker session's subscriptions may have changed since the backup
 		_, _, err = tx.Exec(ctx, "UPDATE subscription SET granted = 0")
 	}
@@ -55,7 +70,8 @@ func (e *Executor) forkCopy(ctx context.Context) error {
 	})
 }
 
-// distrustHistory keeps a restored or copied database from repeating the calls that its original may have performed since.
+// distrustHistory keeps a restored or copied database from repeating the calls that its original may have performed
+// since.
 func distrustHistory(ctx context.Context, tx *sqlite.Tx) error {
 	if err := inbox.NoteRestore(ctx, tx); err != nil {
 		return err

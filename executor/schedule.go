@@ -12,7 +12,10 @@ import (
 
 const (
 	agentsQuery = "SELECT name FROM agent ORDER BY name"
-	readyQuery  = "SELECT id, wake_us FROM run WHERE agent = ? AND status IN ('ready', 'waiting') ORDER BY wake_us, id LIMIT ?"
+	readyQuery  = `SELECT id, wake_us
+		FROM run
+		WHERE agent = ? AND status IN ('ready', 'waiting')
+		ORDER BY wake_us, id LIMIT ?`
 )
 
 // schedule starts a worker for each ready run while there is capacity, rotating through the agents. It returns how long
@@ -20,6 +23,7 @@ const (
 func (e *Executor) schedule(ctx, steps context.Context, wg *sync.WaitGroup) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
+
 	if e.checkDisk() {
 		return e.o.Poll, nil
 	}
@@ -28,11 +32,13 @@ func (e *Executor) schedule(ctx, steps context.Context, wg *sync.WaitGroup) (tim
 			return delay, err
 		}
 	}
+
 	e.allowEarlyClaims(&workerGroup{steps, wg})
 	names, err := e.knownAgents(ctx)
 	if err != nil {
 		return e.o.Poll, err
 	}
+
 	delay := sqlite.Forever
 	e.firstAgent++
 	for i := range names {
@@ -41,6 +47,7 @@ func (e *Executor) schedule(ctx, steps context.Context, wg *sync.WaitGroup) (tim
 		if p == nil {
 			p = e.unhosted // this worker only marks the run as unhosted or unassigns its inputs
 		}
+
 		next, err := e.scheduleAgent(ctx, steps, name, p, wg)
 		if err != nil {
 			return e.o.Poll, err
@@ -57,6 +64,7 @@ func (e *Executor) knownAgents(ctx context.Context) (names []string, err error) 
 		return nil, fmt.Errorf("list agents: %w", err)
 	}
 	defer rows.Close()
+
 	for rows.Next() {
 		var name string
 		if err := rows.Scan(&name); err != nil {
@@ -67,13 +75,17 @@ func (e *Executor) knownAgents(ctx context.Context) (names []string, err error) 
 	return names, rows.Err()
 }
 
-func (e *Executor) scheduleAgent(ctx, steps context.Context, name string, p *pool, wg *sync.WaitGroup) (time.Duration, error) {
+func (e *Executor) scheduleAgent(
+	ctx, steps context.Context, name string, p *pool, wg *sync.WaitGroup,
+) (time.Duration, error) {
 	p.adapt()
+
 	rows, err := e.store.Query(ctx, readyQuery, name, 2*p.capacity()+1)
 	if err != nil {
 		return 0, fmt.Errorf("list ready runs of agent %s: %w", name, err)
 	}
 	defer rows.Close()
+
 	delay, now := sqlite.Forever, e.store.SteadyUS()
 	saturated := false
 	for rows.Next() {
@@ -85,11 +97,13 @@ func (e *Executor) scheduleAgent(ctx, steps context.Context, name string, p *poo
 			delay = min(delay, e.store.Until(wakeUS))
 			break
 		}
+
 		delay = e.o.Poll // no commit announces the end of an outage, or that a worker has released its run
 		if saturated = !e.start(steps, id, p, wg); saturated {
 			break
 		}
 	}
+
 	p.saturated.Store(saturated)
 	if saturated && p.mayGrow() && p.outage.current() == "" {
 		delay = min(delay, growthPoll)
@@ -97,24 +111,28 @@ func (e *Executor) scheduleAgent(ctx, steps context.Context, name string, p *poo
 	return delay, rows.Err()
 }
 
-// cancelFenced cancels the steps in flight whose branch was abandoned or whose input was withdrawn, by any process. They
-// could not commit, so their agents can stop. again requests another call, because a worker was still making its claim.
+// cancelFenced cancels the steps in flight whose branch was abandoned or whose input was withdrawn, by any process.
+// They could not commit, so their agents can stop. again requests another call, because a worker was still making its
+// claim.
 func (e *Executor) cancelFenced(ctx context.Context) (again bool, err error) {
 	e.mu.Lock()
 	inFlight := maps.Clone(e.active)
 	e.mu.Unlock()
+
 	for run, w := range inFlight {
 		branch := w.branch.Load()
 		if branch == 0 {
 			again = true
 			continue
 		}
+
 		token := w.claim.Load()
 		var live, claim int64
 		if err := e.store.Get(ctx, "SELECT live, claim FROM run WHERE id = ?", []any{run}, &live, &claim); err != nil {
 			return true, fmt.Errorf("check for rewinds: %w", err)
 		}
-		if live != branch || token != 0 && claim != token && w.claim.Load() == token { // reloaded, because the worker's own commit also changes the token
+		if live != branch || token != 0 && claim != token && w.claim.Load() == token {
+			// Reloaded, because the worker's own commit also changes the token.
 			w.cancel(errRewound)
 		}
 	}

@@ -17,13 +17,16 @@ type workerGroup struct {
 func (e *Executor) start(steps context.Context, run int64, p *pool, wg *sync.WaitGroup) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+
 	if e.active[run] != nil {
 		return true
 	}
+
 	w := &worker{run: run, pool: p, isolated: e.isolation.active}
 	if !e.hasCapacity(p) || !p.outage.admit(w) && !w.isolated {
 		return false
 	}
+
 	e.addWorker(w, workerGroup{steps, wg})
 	go e.runWorker(w, func() { e.work(w.ctx, run, w) })
 	return true
@@ -50,6 +53,7 @@ func (e *Executor) runWorker(w *worker, work func()) {
 		}
 		e.removeWorker(w)
 	}()
+
 	work()
 	returned = true
 }
@@ -58,10 +62,12 @@ func (e *Executor) removeWorker(w *worker) {
 	defer w.wg.Done()
 	w.cancel(nil)
 	w.pool.outage.leave(w)
+
 	e.mu.Lock()
 	delete(e.active, w.run)
 	w.pool.active--
 	e.mu.Unlock()
+
 	signal(e.wakeScheduler) // capacity is free again
 }
 
@@ -71,6 +77,7 @@ func (e *Executor) hasCapacity(p *pool) bool {
 	if p.active >= p.capacity() {
 		return false
 	}
+
 	reserved := 0
 	for _, other := range e.pools {
 		switch {

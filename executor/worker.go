@@ -46,8 +46,8 @@ func (e *Executor) work(ctx context.Context, run int64, w *worker) {
 	e.takeSteps(ctx, run, w, c, err)
 }
 
-// takeSteps executes the steps of a run until the run is idle, waits, ends, yields or is fenced. c and err are the result of the
-// first claim.
+// takeSteps executes the steps of a run until the run is idle, waits, ends, yields or is fenced. c and err are the
+// result of the first claim.
 func (e *Executor) takeSteps(ctx context.Context, run int64, w *worker, c *claim, err error) {
 	if c != nil {
 		if c.state == nil {
@@ -55,6 +55,7 @@ func (e *Executor) takeSteps(ctx context.Context, run int64, w *worker, c *claim
 		}
 		err = history.Intact(c.state, err)
 	}
+
 	for next := c; err == nil && next != nil; {
 		c = next
 		w.branch.Store(c.head.Branch)
@@ -63,14 +64,15 @@ func (e *Executor) takeSteps(ctx context.Context, run int64, w *worker, c *claim
 	if sqlite.IsDamage(err) {
 		err = e.stopDamagedRun(ctx, run, c, err)
 	}
+
 	switch {
 	case err == nil, errors.Is(err, sqlite.ErrClosed), errors.Is(err, errStopped):
 		return
 	case errors.Is(err, history.ErrFenced):
 		e.log.Info("discarded the result of a fenced step", "run_id", run)
 	default:
-		// The run may still be claimed in the database. Wait before releasing it, so that a failing disk is not retried in
-		// a tight loop.
+		// The run may still be claimed in the database. Wait before releasing it, so that a failing disk is not retried
+		// in a tight loop.
 		if e.throttle.Allow("commit") {
 			e.log.Error("step could not be stored", "run_id", run, "err", err)
 		}
@@ -78,16 +80,19 @@ func (e *Executor) takeSteps(ctx context.Context, run int64, w *worker, c *claim
 			return
 		}
 	}
+
 	e.releaseRun(ctx, run)
 }
 
-// releaseRun returns a claimed run to the queue when its worker gives up. It retries until the write succeeds, ctx ends or
-// the store closes.
+// releaseRun returns a claimed run to the queue when its worker gives up. It retries until the write succeeds, ctx ends
+// or the store closes.
 func (e *Executor) releaseRun(ctx context.Context, run int64) {
 	backoff := retry.Backoff{Min: 200 * time.Millisecond, Max: 5 * time.Second}
 	for failures := 0; ; failures++ {
 		err := e.store.Write(context.WithoutCancel(ctx), func(ctx context.Context, tx *sqlite.Tx) error {
-			_, _, err := tx.Exec(ctx, "UPDATE run SET status = 'ready', wake_us = ?, updated_us = ? WHERE id = ? AND status = 'running'", tx.SteadyUS, tx.NowUS, run)
+			_, _, err := tx.Exec(ctx, `UPDATE run SET status = 'ready', wake_us = ?, updated_us = ?
+				WHERE id = ? AND status = 'running'`,
+				tx.SteadyUS, tx.NowUS, run)
 			return err
 		})
 		if err == nil || errors.Is(err, sqlite.ErrClosed) || !retry.Sleep(ctx, backoff.Limit(failures)) {
@@ -99,6 +104,7 @@ func (e *Executor) releaseRun(ctx context.Context, run int64) {
 // step invokes the agent and commits its effects or its failure. It returns the claim on the run's next step, if any.
 func (e *Executor) step(ctx context.Context, c *claim, w *worker) (*claim, error) {
 	w.claim.Store(c.token)
+
 	var begin time.Time
 	var effects agent.Effects
 	var stepErr error
@@ -108,6 +114,7 @@ func (e *Executor) step(ctx context.Context, c *claim, w *worker) (*claim, error
 			_, _ = e.finishStep(ctx, c, w, begin, effects, errors.New("the agent called runtime.Goexit"))
 		}
 	}()
+
 	w.pool.withSlot(ctx, func(waited bool) {
 		if !waited || !e.stopping.Load() && !e.diskLow.Load() && w.pool.outage.current() == "" {
 			begin, inAgent = time.Now(), true
@@ -116,22 +123,29 @@ func (e *Executor) step(ctx context.Context, c *claim, w *worker) (*claim, error
 		}
 	})
 	w.claim.Store(0)
+
 	if begin.IsZero() { // the agent was not invoked, so no attempt counts
-		return nil, e.store.Write(context.WithoutCancel(ctx), func(ctx context.Context, tx *sqlite.Tx) error { return releaseClaim(ctx, tx, c) })
+		return nil, e.store.Write(context.WithoutCancel(ctx), func(ctx context.Context, tx *sqlite.Tx) error {
+			return releaseClaim(ctx, tx, c)
+		})
 	}
 	return e.finishStep(ctx, c, w, begin, effects, stepErr)
 }
 
 // finishStep commits the result of an attempt that started at begin.
-func (e *Executor) finishStep(ctx context.Context, c *claim, w *worker, begin time.Time, effects agent.Effects, stepErr error) (*claim, error) {
+func (e *Executor) finishStep(
+	ctx context.Context, c *claim, w *worker, begin time.Time, effects agent.Effects, stepErr error,
+) (*claim, error) {
 	// The commit is not cancelled with the step: it is short, and its outcome counts.
 	commit := context.WithoutCancel(ctx)
 	outageDelay, isOutage := e.observeOutage(ctx, c, w, stepErr)
+
 	var next *claim
 	var err error
 	if stepErr == nil {
 		next, stepErr, err = e.commitEffects(ctx, c, w, effects)
 	}
+
 	outcome := "ok"
 	switch {
 	case stepErr == nil:
@@ -153,6 +167,7 @@ func (e *Executor) finishStep(ctx context.Context, c *claim, w *worker, begin ti
 			e.o.Notify()
 		}
 	}
+
 	if errors.Is(err, history.ErrFenced) {
 		outcome = "fenced"
 	} else if err != nil {
@@ -166,21 +181,34 @@ func (e *Executor) finishStep(ctx context.Context, c *claim, w *worker, begin ti
 	return next, err
 }
 
-// commitEffects validates and commits the effects of a step. If they are invalid, nothing has changed and the attempt fails.
-// err is an error of the store.
-func (e *Executor) commitEffects(ctx context.Context, c *claim, w *worker, effects agent.Effects) (next *claim, invalid, err error) {
+// commitEffects validates and commits the effects of a step. If they are invalid, nothing has changed and the attempt
+// fails. err is an error of the store.
+func (e *Executor) commitEffects(
+	ctx context.Context, c *claim, w *worker, effects agent.Effects,
+) (next *claim, invalid, err error) {
 	reject := func(cause error) (*claim, error, error) {
-		return nil, fmt.Errorf("agent %s, step %d of %s/%s: invalid effects: %w", c.agent, c.step, c.tenant, c.name, cause), nil
+		return nil, fmt.Errorf("agent %s, step %d of %s/%s: invalid effects: %w",
+			c.agent, c.step, c.tenant, c.name, cause), nil
 	}
-	pl := planner{node: e.node, routes: e.o.Routes, topics: e.o.Topics, maxRecord: e.o.MaxRecord, hosted: e.hosted, runner: e.o.Calls}
+
+	pl := planner{
+		node:      e.node,
+		routes:    e.o.Routes,
+		topics:    e.o.Topics,
+		maxRecord: e.o.MaxRecord,
+		hosted:    e.hosted,
+		runner:    e.o.Calls,
+	}
 	plan, err := pl.plan(c, effects, e.store.NowUS(), e.store.SteadyUS())
 	if err != nil {
 		return reject(err)
 	}
+
 	commit := context.WithoutCancel(ctx)
 	if plan.encoded, err = e.encode(commit, c, plan.state); err != nil {
 		e.stepLog(c).Warn("cannot read the base state; storing the full state", "err", err)
 	}
+
 	err = e.store.Write(commit, func(tctx context.Context, tx *sqlite.Tx) (err error) {
 		c.claimInfo = e.claimInfo()
 		yield := w.isolated || w.pool.saturated.Load() || w.pool.outage.current() != "" || e.stopping.Load() || e.diskLow.Load() || ctx.Err() != nil
@@ -189,14 +217,18 @@ func (e *Executor) commitEffects(ctx context.Context, c *claim, w *worker, effec
 	})
 	if open, ok := errors.AsType[*unfinishedCallsError](err); ok {
 		if open.resultsCanGoFirst(c) {
-			return nil, nil, e.store.Write(commit, func(ctx context.Context, tx *sqlite.Tx) error { return yieldToResults(ctx, tx, c) })
+			return nil, nil, e.store.Write(commit, func(ctx context.Context, tx *sqlite.Tx) error {
+				return yieldToResults(ctx, tx, c)
+			})
 		}
 		return reject(err)
 	}
 	if err != nil {
 		return nil, nil, err
 	}
-	if len(plan.records)+len(plan.local)+len(plan.calls) > 0 || plan.pause != "" { // a local command may start a run, which appends a record
+
+	if len(plan.records)+len(plan.local)+len(plan.calls) > 0 || plan.pause != "" {
+		// A local command may start a run, which appends a record.
 		e.o.Notify()
 	}
 	if len(plan.local) > 0 {
@@ -217,19 +249,32 @@ func (e *Executor) invoke(ctx context.Context, c *claim, now time.Time) (_ agent
 	deadline := now.Add(e.o.StepDeadline)
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
+
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("agent %s, step %d of %s/%s: panic: %v", c.agent, c.step, c.tenant, c.name, p)
 			e.log.Error("agent panicked", "agent", c.agent, "run", c.name, "stack", string(debug.Stack()))
 		}
 	}()
-	s := agent.Step{Tenant: c.tenant, Run: c.name, Branch: c.branch, Agent: c.agent, Number: c.step, Attempt: c.attempt,
-		Now: now.UTC(), Deadline: deadline.UTC(), State: bytes.Clone(c.state), LastError: c.lastError}
+
+	s := agent.Step{
+		Tenant:    c.tenant,
+		Run:       c.name,
+		Branch:    c.branch,
+		Agent:     c.agent,
+		Number:    c.step,
+		Attempt:   c.attempt,
+		Now:       now.UTC(),
+		Deadline:  deadline.UTC(),
+		State:     bytes.Clone(c.state),
+		LastError: c.lastError,
+	}
 	if c.input != nil {
 		if s.Input, err = c.input.forAgent(); err != nil {
 			return agent.Effects{}, err
 		}
 	}
+
 	effects, err := e.agents[c.agent].Step(ctx, s)
 	if err == nil && ctx.Err() != nil {
 		err = context.Cause(ctx) // the agent returned too late
@@ -242,15 +287,18 @@ func (e *Executor) invoke(ctx context.Context, c *claim, now time.Time) (_ agent
 	return effects, err
 }
 
-// loadState reads the state of a claim that came without it, so that large states do not occupy the writer. Checkpoints do
-// not change, but a rewind followed by retention may have deleted this one. The claim is then fenced.
+// loadState reads the state of a claim that came without it, so that large states do not occupy the writer. Checkpoints
+// do not change, but a rewind followed by retention may have deleted this one. The claim is then fenced.
 func (e *Executor) loadState(ctx context.Context, c *claim) (err error) {
 	ctx = context.WithoutCancel(ctx)
-	if c.state, c.bases, err = history.ReadState(e.store.Query(ctx, history.StateQuery, c.headID)); err == nil { //nolint:rowserrcheck // ReadState checks it
+	if c.state, c.bases, err = history.ReadState(e.store.Query(ctx, history.StateQuery,
+		c.headID)); err == nil { //nolint:rowserrcheck // ReadState checks it
 		return nil
 	}
+
 	var now int64
-	if gerr := e.store.Get(ctx, "SELECT claim FROM run WHERE id = ?", []any{c.run}, &now); errors.Is(gerr, sql.ErrNoRows) || gerr == nil && now != c.token {
+	if gerr := e.store.Get(ctx, "SELECT claim FROM run WHERE id = ?",
+		[]any{c.run}, &now); errors.Is(gerr, sql.ErrNoRows) || gerr == nil && now != c.token {
 		return history.ErrFenced
 	}
 	return fmt.Errorf("read state of run %s: %w", c.name, err)

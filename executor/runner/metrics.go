@@ -20,13 +20,16 @@ type metrics struct {
 func newMetrics(reg prometheus.Registerer, tools agent.Tools) *metrics {
 	m := &metrics{
 		attempts: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "postrider_call_attempts_total", Help: "Attempts of calls, by tool or server and by outcome.",
+			Name: "postrider_call_attempts_total",
+			Help: "Attempts of calls, by tool or server and by outcome.",
 		}, []string{"tool", "outcome"}),
 		duration: prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name: "postrider_call_duration_seconds", Help: "Time that a tool took for one attempt of a call.",
+			Name:    "postrider_call_duration_seconds",
+			Help:    "Time that a tool took for one attempt of a call.",
 			Buckets: prometheus.ExponentialBuckets(0.001, 2, 20),
 		}),
 	}
+
 	for key := range tools {
 		for _, outcome := range []string{outcomeOK, outcomeError, outcomeUncertain, outcomeUnreachable} {
 			m.attempts.WithLabelValues(key, outcome)
@@ -40,8 +43,10 @@ func newMetrics(reg prometheus.Registerer, tools agent.Tools) *metrics {
 
 var (
 	descCalls  = prometheus.NewDesc("postrider_calls", "Unfinished calls by status.", []string{"status"}, nil)
-	descOldest = prometheus.NewDesc("postrider_calls_oldest_timestamp_seconds", "Creation time of the oldest unfinished call with a status; 0 if there is none.", []string{"status"}, nil)
-	descOutage = prometheus.NewDesc("postrider_tool_outage", "1 while the tool or server is unreachable and its calls wait.", []string{"tool"}, nil)
+	descOldest = prometheus.NewDesc("postrider_calls_oldest_timestamp_seconds",
+		"Creation time of the oldest unfinished call with a status; 0 if there is none.", []string{"status"}, nil)
+	descOutage = prometheus.NewDesc("postrider_tool_outage",
+		"1 while the tool or server is unreachable and its calls wait.", []string{"tool"}, nil)
 )
 
 // Describe implements prometheus.Collector.
@@ -61,25 +66,35 @@ func (r *Runner) Collect(ch chan<- prometheus.Metric) {
 	for key := range r.tools {
 		ch <- prometheus.MustNewConstMetric(descOutage, prometheus.GaugeValue, down[key], key)
 	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
+
 	type backlog struct{ count, oldestUS float64 }
-	byStatus := map[string]backlog{calls.Pending: {}, calls.AwaitingApproval: {}, calls.Started: {}, calls.Uncertain: {}}
-	err := sqlite.EachRow(ctx, r.store, "count unfinished calls", "SELECT status, created_us FROM call INDEXED BY call_unfinished WHERE finished = 0", nil, func(rows *sql.Rows) error {
-		var status string
-		var createdUS float64
-		err := rows.Scan(&status, &createdUS)
-		b := byStatus[status]
-		if b.count++; b.count == 1 || createdUS < b.oldestUS {
-			b.oldestUS = createdUS
-		}
-		byStatus[status] = b
-		return err
-	})
+	byStatus := map[string]backlog{
+		calls.Pending:          {},
+		calls.AwaitingApproval: {},
+		calls.Started:          {},
+		calls.Uncertain:        {},
+	}
+	err := sqlite.EachRow(ctx, r.store, "count unfinished calls",
+		"SELECT status, created_us FROM call INDEXED BY call_unfinished WHERE finished = 0", nil,
+		func(rows *sql.Rows) error {
+			var status string
+			var createdUS float64
+			err := rows.Scan(&status, &createdUS)
+			b := byStatus[status]
+			if b.count++; b.count == 1 || createdUS < b.oldestUS {
+				b.oldestUS = createdUS
+			}
+			byStatus[status] = b
+			return err
+		})
 	if err != nil {
 		ch <- prometheus.NewInvalidMetric(descCalls, err)
 		return
 	}
+
 	for status, b := range byStatus {
 		ch <- prometheus.MustNewConstMetric(descCalls, prometheus.GaugeValue, b.count, status)
 		ch <- prometheus.MustNewConstMetric(descOldest, prometheus.GaugeValue, b.oldestUS/1e6, status)

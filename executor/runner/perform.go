@@ -46,6 +46,7 @@ type attempt struct {
 func (r *Runner) perform(running, inFlight context.Context, q *queue, row int64) {
 	defer r.Wake()
 	defer q.leave(row)
+
 	tool, key := r.tools.Find(q.tool)
 	err := r.ready(running, tool)
 	if running.Err() != nil {
@@ -55,6 +56,7 @@ func (r *Runner) perform(running, inFlight context.Context, q *queue, row int64)
 		r.settle(inFlight, q, key, row, unreachable(err))
 		return
 	}
+
 	request, err := r.start(running, row)
 	if err != nil && running.Err() == nil || errors.Is(err, sqlite.ErrCommitUnknown) {
 		r.settle(inFlight, q, key, row, unreachable(fmt.Errorf("store the start of the call: %w", err)))
@@ -62,6 +64,7 @@ func (r *Runner) perform(running, inFlight context.Context, q *queue, row int64)
 	if err != nil || request == nil {
 		return
 	}
+
 	begin := time.Now()
 	a := attempt{outcome: outcomeUncertain, text: "the tool called runtime.Goexit"}
 	defer func() {
@@ -84,17 +87,20 @@ func (r *Runner) ready(ctx context.Context, tool agent.Tool) (err error) {
 	if !ok {
 		return nil
 	}
+
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("the tool panicked: %v", p)
 		}
 	}()
+
 	ctx, cancel := context.WithTimeout(ctx, max(r.o.Timeout, minReadyTimeout))
 	defer cancel()
 	return t.Ready(ctx)
 }
 
-// start commits a call as started. It returns nil if the call is no longer due to start, or needs an approval that it lacks.
+// start commits a call as started. It returns nil if the call is no longer due to start, or needs an approval that it
+// lacks.
 func (r *Runner) start(ctx context.Context, row int64) (request *agent.ToolRequest, err error) {
 	var held bool
 	err = r.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
@@ -106,11 +112,21 @@ func (r *Runner) start(ctx context.Context, row int64) (request *agent.ToolReque
 		if err := checkCurrent(ctx, tx, ""); err != nil {
 			return err
 		}
-		// A pattern may be newer than the call's step, and a retry after a restore makes a call pending whether approved or not.
+
+		// A pattern may be newer than the call's step, and a retry after a restore makes a call pending whether
+		// approved or not.
 		if held = !c.Approved && (c.NeedsApproval || glob.Match(r.o.Approve, c.Tool)); held {
 			return c.RequireApproval(ctx, tx)
 		}
-		request = &agent.ToolRequest{Tenant: c.Tenant, Run: c.RunName, Agent: c.Agent, Tool: c.Tool, Key: c.ID, Idempotent: glob.Match(r.o.Idempotent, c.Tool)}
+
+		request = &agent.ToolRequest{
+			Tenant:     c.Tenant,
+			Run:        c.RunName,
+			Agent:      c.Agent,
+			Tool:       c.Tool,
+			Key:        c.ID,
+			Idempotent: glob.Match(r.o.Idempotent, c.Tool),
+		}
 		request.Args, err = c.Start(ctx, tx)
 		return err
 	})
@@ -125,8 +141,10 @@ func (r *Runner) start(ctx context.Context, row int64) (request *agent.ToolReque
 
 // invoke calls the tool and classifies what it returns. See agent.Tool.
 func (r *Runner) invoke(ctx context.Context, tool agent.Tool, request agent.ToolRequest) attempt {
-	ctx, cancel := context.WithTimeoutCause(ctx, r.o.Timeout, fmt.Errorf("timeout: the tool did not finish within %s", r.o.Timeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, r.o.Timeout,
+		fmt.Errorf("timeout: the tool did not finish within %s", r.o.Timeout))
 	defer cancel()
+
 	result, err := tool.Call(ctx, request)
 	_, uncertain := errors.AsType[*agent.UncertainError](err)
 	_, outage := errors.AsType[*agent.OutageError](err)
@@ -141,6 +159,7 @@ func (r *Runner) invoke(ctx context.Context, tool agent.Tool, request agent.Tool
 	default:
 		return attempt{outcome: outcomeError, text: err.Error()}
 	}
+
 	if len(result) == 0 {
 		result = []byte("null")
 	}
@@ -158,8 +177,8 @@ func unreachable(err error) attempt {
 	return a
 }
 
-// settle commits the outcome of an attempt. It retries until the write succeeds or ctx ends, because otherwise the next process
-// finds the call started and the outcome is lost.
+// settle commits the outcome of an attempt. It retries until the write succeeds or ctx ends, because otherwise the next
+// process finds the call started and the outcome is lost.
 func (r *Runner) settle(ctx context.Context, q *queue, key string, row int64, a attempt) {
 	if a.outcome == outcomeUnreachable {
 		q.unreachable(row, a.text)
@@ -169,6 +188,7 @@ func (r *Runner) settle(ctx context.Context, q *queue, key string, row int64, a 
 	} else if q.reached() {
 		r.log.Info("tool is reachable again", "tool", q.tool)
 	}
+
 	stopping := ctx.Err() != nil
 	var c *calls.Call
 	for failures := 0; ; failures++ {
@@ -181,6 +201,7 @@ func (r *Runner) settle(ctx context.Context, q *queue, key string, row int64, a 
 		if err == nil {
 			break
 		}
+
 		if errors.Is(err, validate.ErrNotFound) || errors.Is(err, sqlite.ErrClosed) {
 			return
 		}
@@ -191,6 +212,7 @@ func (r *Runner) settle(ctx context.Context, q *queue, key string, row int64, a 
 			return
 		}
 	}
+
 	if r.tools[key] != nil {
 		r.m.attempts.WithLabelValues(key, a.outcome).Inc()
 	}
@@ -212,6 +234,7 @@ func (r *Runner) apply(ctx context.Context, tx *sqlite.Tx, c *calls.Call, a atte
 	case a.outcome == outcomeError:
 		return c.Finish(ctx, tx, agent.CallError, nil, a.text)
 	}
+
 	if !stopping {
 		c.Failures++
 	}

@@ -38,9 +38,11 @@ func (q *queue) full(limit int) bool {
 func (q *queue) admit(row int64, limit int) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	if q.inFlight[row] || len(q.inFlight) >= limit || time.Now().Before(q.retryAt) {
 		return false
 	}
+
 	if q.outage != "" && q.probe == 0 {
 		q.probe, q.retryAt = row, time.Now().Add(probeTimeout)
 	}
@@ -61,10 +63,12 @@ func (q *queue) leave(row int64) {
 func (q *queue) unreachable(row int64, reason string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+
 	if q.probe == row {
 		q.failures++
 		q.retryAt = time.Time{}
 	}
+
 	q.outage = reason
 	if at := time.Now().Add(outageBackoff.Limit(q.failures)); at.After(q.retryAt) {
 		q.retryAt = at
@@ -90,13 +94,16 @@ func (q *queue) state() (outage string, idle bool) {
 func (r *Runner) keepQueues(names []string) (list []*queue) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	maps.DeleteFunc(r.queues, func(name string, q *queue) bool {
 		outage, idle := q.state()
-		if outage != "" && q.full(r.o.Concurrency) { // the scan may have missed a call that was just returning to the queue
+		if outage != "" && q.full(r.o.Concurrency) {
+			// The scan may have missed a call that was just returning to the queue.
 			return false
 		}
 		return idle && !slices.Contains(names, name)
 	})
+
 	for _, name := range names {
 		if r.queues[name] == nil {
 			r.queues[name] = &queue{tool: name, inFlight: map[int64]bool{}}
@@ -115,6 +122,7 @@ func (r *Runner) setHalted(err error) {
 			r.log.Error("cannot start calls", "err", err)
 		}
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.halted = reason
@@ -124,6 +132,7 @@ func (r *Runner) setHalted(err error) {
 func (r *Runner) outages() map[string]string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	all := map[string]string{}
 	for name, q := range r.queues {
 		if outage, _ := q.state(); outage != "" {
@@ -141,6 +150,7 @@ func (r *Runner) Degraded() string {
 		all = append(all, "tool "+name+": "+reason)
 	}
 	slices.Sort(all)
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.halted != "" {

@@ -1,5 +1,5 @@
-// Package runner performs the tool calls that steps have committed. It is to calls what the relay is to records: it works from
-// the database, concurrently with the executor, and neither waits for the other.
+// Package runner performs the tool calls that steps have committed. It is to calls what the relay is to records: it
+// works from the database, concurrently with the executor, and neither waits for the other.
 //
 // A call is committed as started before its tool is invoked, and the outcome is committed together with the input that
 // carries it. A started call whose outcome is lost becomes uncertain. Only an idempotent tool gets it again without an
@@ -44,9 +44,10 @@ type Options struct {
 	Poll        time.Duration             // interval of polling for other processes' writes; 0: 200 ms
 	Grace       time.Duration             // time for calls in flight to finish at shutdown; 0: 4 s
 	BeforeCalls func(ctx context.Context) // called once at startup; no call starts until it returns
-	Notify      func()                    // called after a commit that may have stored a result or an event; must not block
-	Logger      *slog.Logger
-	Metrics     prometheus.Registerer // nil: none
+	// Called after a commit that may have stored a result or an event; must not block.
+	Notify  func()
+	Logger  *slog.Logger
+	Metrics prometheus.Registerer // nil: none
 
 	// WriteOutcome commits the outcome of an attempt; nil: the store's Write. Executor.WriteAndClaim saves a commit.
 	WriteOutcome func(context.Context, sqlite.Unit) error
@@ -85,8 +86,16 @@ func New(store *sqlite.Store, tools agent.Tools, o Options) *Runner {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	return &Runner{store: store, tools: tools, o: o, log: o.Logger.With("component", "runner"), m: newMetrics(o.Metrics, tools),
-		wake: make(chan struct{}, 1), queues: map[string]*queue{}}
+
+	return &Runner{
+		store:  store,
+		tools:  tools,
+		o:      o,
+		log:    o.Logger.With("component", "runner"),
+		m:      newMetrics(o.Metrics, tools),
+		wake:   make(chan struct{}, 1),
+		queues: map[string]*queue{},
+	}
 }
 
 // Lookup reports whether the node has a tool, and whether its calls need approval.
@@ -111,14 +120,17 @@ func (r *Runner) Run(ctx context.Context) error {
 	if err := r.recoverCalls(ctx); err != nil {
 		return fmt.Errorf("start call runner: %w", err)
 	}
+
 	r.loop.Beat()
 	if r.o.BeforeCalls != nil {
 		r.o.BeforeCalls(ctx)
 	}
+
 	node, err := sqlite.ReadNode(ctx, r.store)
 	if err != nil {
 		return fmt.Errorf("start call runner: %w", err)
 	}
+
 	inFlight, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer cancel(errStopped)
 	var wg sync.WaitGroup
@@ -126,6 +138,7 @@ func (r *Runner) Run(ctx context.Context) error {
 		defer time.AfterFunc(r.o.Grace, func() { cancel(errStopped) }).Stop()
 		wg.Wait()
 	}()
+
 	poller := r.store.Poller(r.o.Poll)
 	for delay := time.Duration(0); poller.Wait(ctx, r.wake, delay); {
 		r.loop.Beat()
@@ -142,17 +155,20 @@ func (r *Runner) Run(ctx context.Context) error {
 	return nil
 }
 
-// CheckProgress returns an error if Run has not started, or has hung for a minute. Slow or failing tools do not affect it.
+// CheckProgress returns an error if Run has not started, or has hung for a minute. Slow or failing tools do not affect
+// it.
 func (r *Runner) CheckProgress() error { return r.loop.Check("the call runner") }
 
-// recoverCalls handles the calls that the previous process left started. It also queues the uncertain calls of idempotent
-// tools, which a restore leaves behind.
+// recoverCalls handles the calls that the previous process left started. It also queues the uncertain calls of
+// idempotent tools, which a restore leaves behind.
 func (r *Runner) recoverCalls(ctx context.Context) error {
 	var exists bool
-	err := r.store.Get(ctx, "SELECT EXISTS (SELECT 1 FROM call INDEXED BY call_unfinished WHERE finished = 0)", nil, &exists)
+	err := r.store.Get(ctx, "SELECT EXISTS (SELECT 1 FROM call INDEXED BY call_unfinished WHERE finished = 0)",
+		nil, &exists)
 	if err != nil || !exists {
 		return err
 	}
+
 	const reason = "the node crashed or was killed during the call"
 	var uncertain []*calls.Call
 	err = r.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
@@ -166,6 +182,7 @@ func (r *Runner) recoverCalls(ctx context.Context) error {
 			case r.mayRepeat(c):
 				return c.Repeat(ctx, tx, reason, 0)
 			}
+
 			uncertain = append(uncertain, c)
 			return c.MarkUncertain(ctx, tx, reason)
 		})
@@ -173,6 +190,7 @@ func (r *Runner) recoverCalls(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	for _, c := range uncertain {
 		r.warnUncertain(c)
 	}
@@ -186,28 +204,43 @@ func (r *Runner) mayRepeat(c *calls.Call) bool {
 }
 
 func (r *Runner) warnUncertain(c *calls.Call) {
-	r.log.Warn("outcome of a call is unknown; it waits to be retried or resolved", "tenant", c.Tenant, "run", c.RunName, "tool", c.Tool, "call", c.ID)
+	r.log.Warn("outcome of a call is unknown; it waits to be retried or resolved",
+		"tenant", c.Tenant, "run", c.RunName, "tool", c.Tool, "call", c.ID)
 }
 
 // readyToolsQuery lists the tools that have a call which could start. It needs one index lookup per tool.
-const readyToolsQuery = `WITH RECURSIVE t (tool) AS (SELECT min(tool) FROM call WHERE status = 'pending' AND first = 1
-	UNION ALL SELECT (SELECT min(tool) FROM call WHERE status = 'pending' AND first = 1 AND tool > t.tool) FROM t WHERE t.tool IS NOT NULL)
-	SELECT tool FROM t WHERE tool IS NOT NULL`
+const readyToolsQuery = `WITH RECURSIVE t (tool) AS (
+		SELECT min(tool)
+		FROM call
+		WHERE status = 'pending' AND first = 1
+		UNION ALL
+		SELECT (SELECT min(tool) FROM call WHERE status = 'pending' AND first = 1 AND tool > t.tool)
+		FROM t
+		WHERE t.tool IS NOT NULL
+	)
+	SELECT tool
+	FROM t
+	WHERE tool IS NOT NULL`
 
-// scan calls start for each call that is due and has capacity, and returns how long the next scan can wait if nothing is
-// committed. older is the evidence from the epoch file that the database is an older copy.
-func (r *Runner) scan(ctx context.Context, older string, start func(q *queue, row int64)) (delay time.Duration, err error) {
+// scan calls start for each call that is due and has capacity, and returns how long the next scan can wait if nothing
+// is committed. older is the evidence from the epoch file that the database is an older copy.
+func (r *Runner) scan(
+	ctx context.Context, older string, start func(q *queue, row int64),
+) (delay time.Duration, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
+
 	delay = sqlite.Forever
 	var names []string
-	err = sqlite.EachRow(ctx, r.store, "list tools with pending calls", readyToolsQuery, nil, func(rows *sql.Rows) error {
-		names = append(names, "")
-		return rows.Scan(&names[len(names)-1])
-	})
+	err = sqlite.EachRow(ctx, r.store, "list tools with pending calls", readyToolsQuery, nil,
+		func(rows *sql.Rows) error {
+			names = append(names, "")
+			return rows.Scan(&names[len(names)-1])
+		})
 	if err != nil {
 		return delay, err
 	}
+
 	queues := r.keepQueues(names)
 	if len(queues) == 0 {
 		return delay, nil
@@ -215,6 +248,7 @@ func (r *Runner) scan(ctx context.Context, older string, start func(q *queue, ro
 	if err := checkCurrent(ctx, r.store, older); err != nil {
 		return delay, err
 	}
+
 	for _, q := range queues {
 		next, err := r.scanQueue(ctx, q, start)
 		if err != nil {
@@ -225,18 +259,27 @@ func (r *Runner) scan(ctx context.Context, older string, start func(q *queue, ro
 	return delay, nil
 }
 
-func (r *Runner) scanQueue(ctx context.Context, q *queue, start func(q *queue, row int64)) (delay time.Duration, err error) {
+func (r *Runner) scanQueue(
+	ctx context.Context, q *queue, start func(q *queue, row int64),
+) (delay time.Duration, err error) {
 	if q.full(r.o.Concurrency) {
 		return r.o.Poll, nil
 	}
+
 	delay = sqlite.Forever
 	now := r.store.SteadyUS()
-	err = sqlite.EachRow(ctx, r.store, "list pending calls", "SELECT id, next_us FROM call WHERE status = 'pending' AND first = 1 AND tool = ? ORDER BY next_us LIMIT ?",
-		[]any{q.tool, r.o.Concurrency}, func(rows *sql.Rows) error {
+	err = sqlite.EachRow(ctx, r.store, "list pending calls",
+		`SELECT id, next_us
+		FROM call
+		WHERE status = 'pending' AND first = 1 AND tool = ?
+		ORDER BY next_us LIMIT ?`,
+		[]any{q.tool, r.o.Concurrency},
+		func(rows *sql.Rows) error {
 			var row, nextUS int64
 			if err := rows.Scan(&row, &nextUS); err != nil {
 				return err
 			}
+
 			if nextUS > now {
 				delay = min(delay, r.store.Until(nextUS))
 			} else if delay = min(delay, r.o.Poll); q.admit(row, r.o.Concurrency) {

@@ -64,10 +64,17 @@ const noEvent = -1
 // Load reads the call in a row. It returns ErrNotFound if there is none, or if its run was removed.
 func Load(ctx context.Context, tx *sqlite.Tx, row int64) (*Call, error) {
 	c := Call{Row: row}
-	err := tx.Get(ctx, `SELECT c.ulid, c.run, r.tenant, r.name, r.agent, c.branch, c.step, c.call_id, c.tool, c.status, c.error, c.outcome, c.undone, c.needs_approval,
-		c.approved, c.repeat_risk, c.attempts, c.failures, c.next_us, c.replay_us, c.correlation, c.trace, c.reported_step FROM call c JOIN run r ON r.id = c.run WHERE c.id = ?`,
-		[]any{row}, &c.ID, &c.Run, &c.Tenant, &c.RunName, &c.Agent, &c.Branch, &c.Step, &c.CallID, &c.Tool, &c.Status, &c.Error, &c.Outcome, &c.Undone, &c.NeedsApproval,
-		&c.Approved, &c.RepeatRisk, &c.Attempts, &c.Failures, &c.NextUS, &c.ReplayUS, &c.Correlation, &c.Trace, &c.reportedStep)
+	err := tx.Get(ctx, `SELECT
+			c.ulid, c.run, r.tenant, r.name, r.agent, c.branch, c.step, c.call_id, c.tool, c.status, c.error,
+			c.outcome, c.undone, c.needs_approval, c.approved, c.repeat_risk, c.attempts, c.failures, c.next_us,
+			c.replay_us, c.correlation, c.trace, c.reported_step
+		FROM call c
+		JOIN run r ON r.id = c.run
+		WHERE c.id = ?`,
+		[]any{row},
+		&c.ID, &c.Run, &c.Tenant, &c.RunName, &c.Agent, &c.Branch, &c.Step, &c.CallID, &c.Tool, &c.Status, &c.Error,
+		&c.Outcome, &c.Undone, &c.NeedsApproval, &c.Approved, &c.RepeatRisk, &c.Attempts, &c.Failures, &c.NextUS,
+		&c.ReplayUS, &c.Correlation, &c.Trace, &c.reportedStep)
 	if errors.Is(err, sql.ErrNoRows) {
 		err = validate.ErrNotFound
 	}
@@ -80,13 +87,15 @@ func Load(ctx context.Context, tx *sqlite.Tx, row int64) (*Call, error) {
 // Find reads the call with an operator's ID, and its arguments. It returns ErrNotFound if there is none.
 func Find(ctx context.Context, tx *sqlite.Tx, id string) (c *Call, args []byte, err error) {
 	var row int64
-	err = tx.Get(ctx, "SELECT c.id, c.args FROM call c JOIN run r ON r.id = c.run WHERE c.ulid = ?", []any{NormalizeID(id)}, &row, &args)
+	err = tx.Get(ctx, "SELECT c.id, c.args FROM call c JOIN run r ON r.id = c.run WHERE c.ulid = ?",
+		[]any{NormalizeID(id)}, &row, &args)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil, nil, NotFound(id)
 	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("look up call %.64q: %w", id, err)
 	}
+
 	c, err = Load(ctx, tx, row)
 	return c, args, err
 }
@@ -131,13 +140,28 @@ func (c *Call) change(ctx context.Context, tx *sqlite.Tx, status string) error {
 // save stores the call. If it is finished, the run's next call becomes the first.
 func (c *Call) save(ctx context.Context, tx *sqlite.Tx) error {
 	c.Error = cleanText(c.Error)
-	_, _, err := tx.Exec(ctx, `UPDATE call SET status = ?, error = ?, outcome = ?, undone = ?, needs_approval = ?, approved = ?, repeat_risk = ?, attempts = ?, failures = ?,
-		next_us = ?, replay_us = ?, reported_step = ?, finished = ?, updated_us = ? WHERE id = ?`,
-		c.Status, c.Error, string(c.Outcome), c.Undone, c.NeedsApproval, c.Approved, c.RepeatRisk, c.Attempts, c.Failures,
-		c.NextUS, c.ReplayUS, c.reportedStep, c.Finished(), tx.NowUS, c.Row)
+	_, _, err := tx.Exec(ctx, `UPDATE call SET
+			status = ?,
+			error = ?,
+			outcome = ?,
+			undone = ?,
+			needs_approval = ?,
+			approved = ?,
+			repeat_risk = ?,
+			attempts = ?,
+			failures = ?,
+			next_us = ?,
+			replay_us = ?,
+			reported_step = ?,
+			finished = ?,
+			updated_us = ?
+		WHERE id = ?`,
+		c.Status, c.Error, string(c.Outcome), c.Undone, c.NeedsApproval, c.Approved, c.RepeatRisk, c.Attempts,
+		c.Failures, c.NextUS, c.ReplayUS, c.reportedStep, c.Finished(), tx.NowUS, c.Row)
 	if err != nil {
 		return fmt.Errorf("store call %s: %w", c.ID, err)
 	}
+
 	if c.Finished() {
 		return promote(ctx, tx, c.Run)
 	}
@@ -147,19 +171,24 @@ func (c *Call) save(ctx context.Context, tx *sqlite.Tx) error {
 // promote lets the oldest unfinished call of a run start.
 func promote(ctx context.Context, tx *sqlite.Tx, run int64) error {
 	_, _, err := tx.Exec(ctx, `UPDATE call SET first = 1, next_us = ?
-		WHERE id = (SELECT id FROM call WHERE run = ? AND finished = 0 ORDER BY id LIMIT 1) AND first = 0`, tx.SteadyUS, run)
+		WHERE id = (SELECT id FROM call WHERE run = ? AND finished = 0 ORDER BY id LIMIT 1) AND first = 0`,
+		tx.SteadyUS, run)
 	if err != nil {
 		return fmt.Errorf("queue the next call of run %d: %w", run, err)
 	}
 	return nil
 }
 
-// report appends the event for the call's status to the run's live branch. A step may be in flight; its commit then reads
-// the branch's head again.
+// report appends the event for the call's status to the run's live branch. A step may be in flight; its commit then
+// reads the branch's head again.
 func (c *Call) report(ctx context.Context, tx *sqlite.Tx) error {
 	var head outbox.Head
-	err := tx.Get(ctx, "SELECT b.head_step, b.id, b.head_lsn, b.event_lsn, b.tail_id, b.head_bytes FROM run r JOIN branch b ON b.id = r.live WHERE r.id = ?",
-		[]any{c.Run}, &c.reportedStep, &head.Branch, &head.LSN, &head.EventLSN, &head.TailID, &head.Bytes)
+	err := tx.Get(ctx, `SELECT b.head_step, b.id, b.head_lsn, b.event_lsn, b.tail_id, b.head_bytes
+		FROM run r
+		JOIN branch b ON b.id = r.live
+		WHERE r.id = ?`,
+		[]any{c.Run},
+		&c.reportedStep, &head.Branch, &head.LSN, &head.EventLSN, &head.TailID, &head.Bytes)
 	if err == nil {
 		_, err = history.Append(ctx, tx, head, c.reportedStep, []record.Record{c.event(tx.NowUS)})
 	}
@@ -177,7 +206,15 @@ func (c *Call) event(nowUS int64) record.Record {
 		Status  string           `json:"status"`
 		Outcome agent.CallStatus `json:"outcome,omitempty"`
 	}{c.ID, c.Tool, c.Status, c.Outcome})
-	return record.Record{Kind: record.Event, Type: record.CallEventPrefix + c.Status, Subject: c.ID, Data: data, Occurred: nowUS, Correlation: c.Correlation, Trace: c.Trace}
+	return record.Record{
+		Kind:        record.Event,
+		Type:        record.CallEventPrefix + c.Status,
+		Subject:     c.ID,
+		Data:        data,
+		Occurred:    nowUS,
+		Correlation: c.Correlation,
+		Trace:       c.Trace,
+	}
 }
 
 // deliver stores the input that carries the call's result. A nil result is null.
@@ -185,11 +222,25 @@ func (c *Call) deliver(ctx context.Context, tx *sqlite.Tx, result []byte) error 
 	if result == nil {
 		result = []byte("null")
 	}
+
 	// The result is not marshalled, because that would change its bytes.
-	data := fmt.Appendf(nil, `{"id":%s,"tool":%s,"status":"%s","result":%s,"error":%s}`, quote(c.CallID), quote(c.Tool), c.Outcome, result, quote(c.Error))
-	return inbox.DeliverResult(ctx, tx, c.Run, inbox.Arrival{Tenant: c.Tenant, Run: c.RunName, Agent: c.Agent, ID: validate.CommandIDPrefix + "call/" + c.ID,
-		Type: agent.TypeCallResult, Source: inbox.SourceCall, Data: data, Correlation: c.Correlation, Causation: c.ID, Trace: c.Trace,
-		CreatedBranch: c.Branch, CreatedStep: c.Step, ReplayUS: c.ReplayUS})
+	data := fmt.Appendf(nil, `{"id":%s,"tool":%s,"status":"%s","result":%s,"error":%s}`,
+		quote(c.CallID), quote(c.Tool), c.Outcome, result, quote(c.Error))
+	return inbox.DeliverResult(ctx, tx, c.Run, inbox.Arrival{
+		Tenant:        c.Tenant,
+		Run:           c.RunName,
+		Agent:         c.Agent,
+		ID:            validate.CommandIDPrefix + "call/" + c.ID,
+		Type:          agent.TypeCallResult,
+		Source:        inbox.SourceCall,
+		Data:          data,
+		Correlation:   c.Correlation,
+		Causation:     c.ID,
+		Trace:         c.Trace,
+		CreatedBranch: c.Branch,
+		CreatedStep:   c.Step,
+		ReplayUS:      c.ReplayUS,
+	})
 }
 
 // CheckResult returns an error unless result is JSON of at most limit bytes that can be nested in an input.
@@ -197,7 +248,8 @@ func CheckResult(result []byte, limit int) error {
 	if err := validate.JSON(result, limit); err != nil {
 		return err
 	}
-	if validate.JSON(fmt.Appendf(nil, "[[[[%s]]]]", result), limit+8) != nil { // an agent's request nests it three levels deep
+	if validate.JSON(fmt.Appendf(nil, "[[[[%s]]]]", result), limit+8) != nil {
+		// An agent's request nests it three levels deep.
 		return errors.New("is nested too deeply")
 	}
 	return nil

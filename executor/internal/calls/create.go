@@ -30,12 +30,28 @@ type Origin struct {
 // Create stores the calls of a step, and returns the events that the step must append for them.
 func Create(ctx context.Context, tx *sqlite.Tx, o Origin, requests []Request) (events []record.Record, err error) {
 	for _, r := range requests {
-		c := Call{ID: ulid.Make().String(), Run: o.Run, Tenant: o.Tenant, RunName: o.RunName, Agent: o.Agent, Branch: o.Branch, Step: o.Step, CallID: r.ID,
-			Tool: r.Tool, Status: Pending, ReplayUS: o.ReplayUS, Correlation: o.Correlation, Trace: o.Trace, reportedStep: noEvent}
+		c := Call{
+			ID:           ulid.Make().String(),
+			Run:          o.Run,
+			Tenant:       o.Tenant,
+			RunName:      o.RunName,
+			Agent:        o.Agent,
+			Branch:       o.Branch,
+			Step:         o.Step,
+			CallID:       r.ID,
+			Tool:         r.Tool,
+			Status:       Pending,
+			ReplayUS:     o.ReplayUS,
+			Correlation:  o.Correlation,
+			Trace:        o.Trace,
+			reportedStep: noEvent,
+		}
+
 		switch {
 		case r.Unknown:
 			c.Status, c.Outcome, c.Error = Done, agent.CallError, fmt.Sprintf("this node has no tool %q", r.Tool)
-			tx.Warn("agent called an unknown tool", "tenant", o.Tenant, "run", o.RunName, "agent", o.Agent, "tool", r.Tool)
+			tx.Warn("agent called an unknown tool",
+				"tenant", o.Tenant, "run", o.RunName, "agent", o.Agent, "tool", r.Tool)
 			if err := c.deliver(ctx, tx, nil); err != nil {
 				return nil, err
 			}
@@ -44,25 +60,35 @@ func Create(ctx context.Context, tx *sqlite.Tx, o Origin, requests []Request) (e
 		case r.NeedsApproval:
 			c.Status = AwaitingApproval
 		}
+
 		if c.Status != Pending {
 			event := c.event(tx.NowUS)
 			event.Causation, c.reportedStep = o.Causation, o.Step-1
 			events = append(events, event)
 		}
-		_, _, err := tx.Exec(ctx, `INSERT INTO call (ulid, run, branch, step, call_id, tool, status, finished, outcome, error, repeat_risk, next_us, replay_us, reported_step,
-			needs_approval, correlation, trace, created_us, updated_us, args) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
-			c.ID, c.Run, c.Branch, c.Step, c.CallID, c.Tool, c.Status, c.Finished(), string(c.Outcome), c.Error, c.RepeatRisk, tx.SteadyUS, c.ReplayUS, c.reportedStep,
-			r.NeedsApproval, c.Correlation, c.Trace, tx.NowUS, tx.NowUS, []byte(r.Args))
+
+		_, _, err := tx.Exec(ctx, `INSERT INTO call (
+				ulid, run, branch, step, call_id, tool, status, finished, outcome, error, repeat_risk, next_us,
+				replay_us, reported_step, needs_approval, correlation, trace, created_us, updated_us, args
+			)
+			VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
+			c.ID, c.Run, c.Branch, c.Step, c.CallID, c.Tool, c.Status, c.Finished(), string(c.Outcome), c.Error,
+			c.RepeatRisk, tx.SteadyUS, c.ReplayUS, c.reportedStep, r.NeedsApproval, c.Correlation, c.Trace, tx.NowUS,
+			tx.NowUS, []byte(r.Args))
 		if err != nil {
 			return nil, fmt.Errorf("store call %s: %w", r.ID, err)
 		}
 	}
+
 	return events, promote(ctx, tx, o.Run)
 }
 
 // Unfinished counts the unfinished calls of a run's live lineage.
 func Unfinished(ctx context.Context, tx *sqlite.Tx, run int64) (n int64, err error) {
-	if err := tx.Get(ctx, "SELECT count(*) FROM call INDEXED BY call_unfinished WHERE run = ? AND finished = 0 AND undone = 0", []any{run}, &n); err != nil {
+	if err := tx.Get(ctx, `SELECT count(*)
+		FROM call INDEXED BY call_unfinished
+		WHERE run = ? AND finished = 0 AND undone = 0`,
+		[]any{run}, &n); err != nil {
 		return 0, fmt.Errorf("count unfinished calls: %w", err)
 	}
 	return n, nil

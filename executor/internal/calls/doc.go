@@ -1,5 +1,5 @@
-// Package calls stores tool calls and changes their status. Every function works in its caller's transaction, so a change,
-// its event and the input with the call's result commit together.
+// Package calls stores tool calls and changes their status. Every function works in its caller's transaction, so a
+// change, its event and the input with the call's result commit together.
 //
 //	                    approve             start
 //	awaiting_approval ──────────▶ pending ─────────▶ started ──────▶ done
@@ -8,10 +8,10 @@
 //	    ▼                          │                    ▼             │
 //	 rejected                      └───── retry ──── uncertain ───────┘
 //
-// A rewind cancels the calls of undone steps, unless they may have been performed. A restore makes every unfinished call
-// uncertain.
+// A rewind cancels the calls of undone steps, unless they may have been performed. A restore makes every unfinished
+// call uncertain.
 //
-// Only the oldest unfinished call of a run can start. A call that becomes done or rejected delivers one result, unless its
-// step was undone. That input counts as created by the call's step, so a rewind removes or redelivers it like a command that
-// the run sent to itself.
+// Only the oldest unfinished call of a run can start. A call that becomes done or rejected delivers one result, unless
+// its step was undone. That input counts as created by the call's step, so a rewind removes or redelivers it like a
+// command that the run sent to itself.
 package calls

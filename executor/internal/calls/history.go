@@ -6,8 +6,9 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// Rewind undoes the calls of a run's steps after step to, and returns them. The run's new branch must be open. If the rewind
-// has retracted the last event about a call, it is emitted again, so that consumers do not take an earlier one for its status.
+// Rewind undoes the calls of a run's steps after step to, and returns them. The run's new branch must be open. If the
+// rewind has retracted the last event about a call, it is emitted again, so that consumers do not take an earlier one
+// for its status.
 func Rewind(ctx context.Context, tx *sqlite.Tx, run, to int64) (undone []*Call, err error) {
 	err = each(ctx, tx, func(c *Call) error {
 		if c.Step > to && !c.Undone {
@@ -19,11 +20,15 @@ func Rewind(ctx context.Context, tx *sqlite.Tx, run, to int64) (undone []*Call, 
 				return c.withdraw(ctx, tx)
 			}
 		}
+
 		if c.reportedStep >= to {
 			return c.change(ctx, tx, c.Status)
 		}
 		return c.save(ctx, tx)
-	}, "SELECT id FROM call WHERE run = ?1 AND (undone = 0 AND step > ?2 OR reported_step >= ?2) ORDER BY step, id", run, to)
+	}, `SELECT id
+		FROM call
+		WHERE run = ?1 AND (undone = 0 AND step > ?2 OR reported_step >= ?2)
+		ORDER BY step, id`, run, to)
 	return undone, err
 }
 
@@ -39,6 +44,7 @@ func Restored(ctx context.Context, tx *sqlite.Tx) error {
 		if c.Status == Uncertain {
 			return c.save(ctx, tx)
 		}
-		return c.MarkUncertain(ctx, tx, "the database was restored or copied while the call was "+c.Status+", so it may have been performed since")
+		return c.MarkUncertain(ctx, tx,
+			"the database was restored or copied while the call was "+c.Status+", so it may have been performed since")
 	})
 }

@@ -17,14 +17,16 @@ func (c *Call) Start(ctx context.Context, tx *sqlite.Tx) (args []byte, err error
 	if err := tx.Get(ctx, "SELECT args FROM call WHERE id = ?", []any{c.Row}, &args); err != nil {
 		return nil, fmt.Errorf("read the arguments of call %s: %w", c.ID, err)
 	}
-	// An operator has retried a replayed call, so the lost history did not get this far in the run. Whatever follows from the
-	// call, and the timers that the run has set since the restore, are new.
+
+	// An operator has retried a replayed call, so the lost history did not get this far in the run. Whatever follows
+	// from the call, and the timers that the run has set since the restore, are new.
 	if c.ReplayUS != 0 && c.RepeatRisk == noRisk {
 		c.ReplayUS = 0
 		if err := inbox.EndReplay(ctx, tx, c.Run); err != nil {
 			return nil, err
 		}
 	}
+
 	c.Status, c.Error = Started, ""
 	c.Attempts++
 	return args, c.save(ctx, tx)
@@ -52,11 +54,13 @@ func (c *Call) Finish(ctx context.Context, tx *sqlite.Tx, outcome agent.CallStat
 	if err := c.change(ctx, tx, status); err != nil {
 		return err
 	}
+
 	if result != nil {
 		if _, _, err := tx.Exec(ctx, "UPDATE call SET result = ? WHERE id = ?", result, c.Row); err != nil {
 			return fmt.Errorf("store the result of call %s: %w", c.ID, err)
 		}
 	}
+
 	if c.Undone {
 		return nil
 	}

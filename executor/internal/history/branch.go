@@ -33,46 +33,69 @@ type BranchStart struct {
 func OpenBranch(ctx context.Context, tx *sqlite.Tx, at BranchStart, first ...record.Record) (outbox.Head, error) {
 	var epoch, gen int64
 	var ulid string
-	err := tx.Get(ctx, `UPDATE run SET gens = gens + 1 WHERE id = ? RETURNING gens, (SELECT epoch FROM meta WHERE id = 1),
-		max(COALESCE((SELECT max(ulid) FROM branch), ''), (SELECT expired_branch FROM meta WHERE id = 1))`, []any{at.Run}, &gen, &epoch, &ulid)
+	err := tx.Get(ctx, `UPDATE run SET gens = gens + 1
+		WHERE id = ?
+		RETURNING
+			gens,
+			(SELECT epoch FROM meta WHERE id = 1),
+			max(COALESCE((SELECT max(ulid) FROM branch), ''), (SELECT expired_branch FROM meta WHERE id = 1))`,
+		[]any{at.Run}, &gen, &epoch, &ulid)
 	if err == nil {
 		ulid, err = branchIDAfter(ulid)
 	}
 	if err != nil {
 		return outbox.Head{}, fmt.Errorf("open branch: %w", err)
 	}
+
 	var parent any
 	if at.Parent != 0 {
 		parent = at.Parent
 	}
-	_, id, err := tx.Exec(ctx, `INSERT INTO branch (ulid, run, tenant, gen, epoch, parent, fork_step, fork_lsn, reason, opened_us,
-		head_step, head_lsn, event_lsn, head_id, tail_id, head_bytes, exportable, export_bytes, shipped, shipped_bytes, shipped_us, backlog_id)
+	_, id, err := tx.Exec(ctx, `INSERT INTO branch (
+			ulid, run, tenant, gen, epoch, parent, fork_step, fork_lsn, reason, opened_us, head_step, head_lsn,
+			event_lsn, head_id, tail_id, head_bytes, exportable, export_bytes, shipped, shipped_bytes,
+			shipped_us, backlog_id
+		)
 		VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?7, ?8, ?11, ?12, 0, 0, ?8, 0, ?8, 0, ?10, 0)`,
-		ulid, at.Run, at.Tenant, gen, epoch, parent, at.Step, at.LSN, sqlite.NullIfZero(at.Reason), tx.NowUS, at.EventLSN, at.Checkpoint)
+		ulid, at.Run, at.Tenant, gen, epoch, parent, at.Step, at.LSN, sqlite.NullIfZero(at.Reason), tx.NowUS,
+		at.EventLSN, at.Checkpoint)
 	if err != nil {
 		return outbox.Head{}, fmt.Errorf("open branch: %w", err)
 	}
+
 	head := outbox.Head{Branch: id, LSN: at.LSN, EventLSN: at.EventLSN}
 	if len(first) > 0 {
 		if head, err = Append(ctx, tx, head, at.Step, first); err != nil {
 			return outbox.Head{}, err
 		}
 	}
+
 	if _, _, err := tx.Exec(ctx, "UPDATE run SET live = ? WHERE id = ?", id, at.Run); err != nil {
 		return outbox.Head{}, fmt.Errorf("open branch: %w", err)
 	}
 	return head, nil
 }
 
-// Append appends records to a live branch and moves its head, without adding a step. It returns ErrFenced if head is stale.
-func Append(ctx context.Context, tx *sqlite.Tx, head outbox.Head, step int64, records []record.Record) (outbox.Head, error) {
+// Append appends records to a live branch and moves its head, without adding a step. It returns ErrFenced if head is
+// stale.
+func Append(
+	ctx context.Context, tx *sqlite.Tx, head outbox.Head, step int64, records []record.Record,
+) (outbox.Head, error) {
 	next, err := outbox.Append(ctx, tx, head, step, records)
 	if err != nil {
 		return outbox.Head{}, err
 	}
+
 	first := next.TailID - int64(len(records)) + 1
-	n, _, err := tx.Exec(ctx, `UPDATE branch SET head_lsn = ?2, event_lsn = ?3, tail_id = ?4, head_bytes = ?5, exportable = ?2, export_bytes = ?5,
-		backlog_id = iif(shipped < exportable, backlog_id, ?6) WHERE id = ?1 AND head_lsn = ?7`,
+	n, _, err := tx.Exec(ctx, `UPDATE branch SET
+			head_lsn = ?2,
+			event_lsn = ?3,
+			tail_id = ?4,
+			head_bytes = ?5,
+			exportable = ?2,
+			export_bytes = ?5,
+			backlog_id = iif(shipped < exportable, backlog_id, ?6)
+		WHERE id = ?1 AND head_lsn = ?7`,
 		head.Branch, next.LSN, next.EventLSN, next.TailID, next.Bytes, first, head.LSN)
 	if err != nil {
 		return outbox.Head{}, fmt.Errorf("move branch head: %w", err)
@@ -83,7 +106,8 @@ func Append(ctx context.Context, tx *sqlite.Tx, head outbox.Head, step int64, re
 	return next, nil
 }
 
-// ReasonData encodes {"reason": …}. It truncates the text and repairs its UTF-8, because the text may be an agent's output.
+// ReasonData encodes {"reason": …}. It truncates the text and repairs its UTF-8, because the text may be an agent's
+// output.
 func ReasonData(reason string) []byte {
 	b, err := json.Marshal(struct {
 		Reason string `json:"reason"`
@@ -97,12 +121,17 @@ func ReasonData(reason string) []byte {
 // NodeHead returns the head of the tenant's ~node branch, which it creates on first use. That branch is never rewound.
 func NodeHead(ctx context.Context, tx *sqlite.Tx, tenant string) (outbox.Head, error) {
 	var h outbox.Head
-	err := tx.Get(ctx, `SELECT b.id, b.head_lsn, b.event_lsn, b.tail_id, b.head_bytes FROM run r JOIN branch b ON b.id = r.live WHERE r.tenant = ? AND r.name = ?`,
+	err := tx.Get(ctx, `SELECT b.id, b.head_lsn, b.event_lsn, b.tail_id, b.head_bytes
+		FROM run r
+		JOIN branch b ON b.id = r.live
+		WHERE r.tenant = ? AND r.name = ?`,
 		[]any{tenant, record.NodeRun}, &h.Branch, &h.LSN, &h.EventLSN, &h.TailID, &h.Bytes)
 	if !errors.Is(err, sql.ErrNoRows) {
 		return h, err
 	}
-	_, run, err := tx.Exec(ctx, `INSERT INTO run (tenant, name, agent, live, gens, status, created_us, updated_us) VALUES (?, ?, ?, 0, 0, 'idle', ?, ?)`,
+
+	_, run, err := tx.Exec(ctx, `INSERT INTO run (tenant, name, agent, live, gens, status, created_us, updated_us)
+		VALUES (?, ?, ?, 0, 0, 'idle', ?, ?)`,
 		tenant, record.NodeRun, record.NodeRun, tx.NowUS, tx.NowUS)
 	if err != nil {
 		return outbox.Head{}, fmt.Errorf("create run %s: %w", record.NodeRun, err)

@@ -13,30 +13,41 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// A state is stored as a delta against the state of an earlier step, its base. The base may be a delta too, and the chain
-// ends in a full state. The base is normally the newest state, but after a full block of 128 steps it is that block's first
-// state. The same holds for blocks of 128 blocks, and so on. A state therefore has at most 128 bases per power of 128 in
-// the number of steps, and added bytes are written about once per power.
+// A state is stored as a delta against the state of an earlier step, its base. The base may be a delta too, and the
+// chain ends in a full state. The base is normally the newest state, but after a full block of 128 steps it is that
+// block's first state. The same holds for blocks of 128 blocks, and so on. A state therefore has at most 128 bases per
+// power of 128 in the number of steps, and added bytes are written about once per power.
 //
-// The bases of a step are a subset of the previous step in the lineage and that step's bases. Keeping a step with its bases
-// therefore keeps all later steps readable.
+// The bases of a step are a subset of the previous step in the lineage and that step's bases. Keeping a step with its
+// bases therefore keeps all later steps readable.
 
 const (
 	// BlockBits is the base-2 logarithm of the number of steps in a block.
-	BlockBits    = 7
-	baseReadCost = 512 // the cost of finding one more checkpoint, as a number of bytes that take at most as long to read
+	BlockBits = 7
+	// The cost of finding one more checkpoint, as a number of bytes that take at most as long to read.
+	baseReadCost = 512
 )
 
 // Base is a checkpoint that a state is built from. Size is the number of bytes that it adds to a read.
 type Base struct{ ID, Step, Size int64 }
 
-// WithBases defines the CTE base, which lists checkpoint ?1 and all checkpoints that its state is built from. They must be
-// kept as long as ?1 is.
-const WithBases = `WITH RECURSIVE base (id, base_id) AS (SELECT id, base_id FROM checkpoint WHERE id = ?1
-	UNION ALL SELECT c.id, c.base_id FROM base b JOIN checkpoint c ON c.id = b.base_id AND c.id < b.id) `
+// WithBases defines the CTE base, which lists checkpoint ?1 and all checkpoints that its state is built from. They must
+// be kept as long as ?1 is.
+const WithBases = `WITH RECURSIVE base (id, base_id) AS (
+		SELECT id, base_id
+		FROM checkpoint
+		WHERE id = ?1
+		UNION ALL
+		SELECT c.id, c.base_id
+		FROM base b
+		JOIN checkpoint c ON c.id = b.base_id AND c.id < b.id
+	) `
 
 // StateQuery selects the rows that ReadState needs for checkpoint ?1, oldest first.
-const StateQuery = WithBases + "SELECT id, step, codec, COALESCE(base_id, 0), state FROM checkpoint WHERE id IN (SELECT id FROM base) ORDER BY id"
+const StateQuery = WithBases + `SELECT id, step, codec, COALESCE(base_id, 0), state
+	FROM checkpoint
+	WHERE id IN (SELECT id FROM base)
+	ORDER BY id`
 
 // ErrPruned means that a checkpoint or one of its bases was deleted.
 var ErrPruned = errors.New("the state is no longer kept")
@@ -50,6 +61,7 @@ func ReadState(rows *sql.Rows, err error) (state []byte, bases []Base, _ error) 
 		return nil, nil, err
 	}
 	defer rows.Close()
+
 	var s delta.State
 	found := false
 	for rows.Next() {
@@ -64,6 +76,7 @@ func ReadState(rows *sql.Rows, err error) (state []byte, bases []Base, _ error) 
 			return nil, nil, ErrPruned
 		}
 		found = true
+
 		size, err := s.Apply(codec, stored)
 		if err != nil {
 			return nil, nil, fmt.Errorf("%w: checkpoint of step %d: %w", sqlite.ErrDamaged, b.Step, err)
@@ -76,6 +89,7 @@ func ReadState(rows *sql.Rows, err error) (state []byte, bases []Base, _ error) 
 	if err := rows.Err(); err != nil {
 		return nil, nil, err
 	}
+
 	if !found {
 		return nil, nil, ErrPruned
 	}
@@ -104,24 +118,30 @@ func (s *Encoded) BasesWith(checkpoint, step int64) []Base {
 	return append(slices.Clip(s.bases), Base{checkpoint, step, int64(s.Size)}) // clipped: the unit may run again
 }
 
-// EncodeState chooses how to store the state after a step. A nil state means unchanged. An error means that the base could
-// not be read; the result is then a full state and can still be stored.
-func EncodeState(ctx context.Context, store *sqlite.Store, step int64, state, previous []byte, previousBases []Base) (Encoded, error) {
+// EncodeState chooses how to store the state after a step. A nil state means unchanged. An error means that the base
+// could not be read; the result is then a full state and can still be stored.
+func EncodeState(
+	ctx context.Context, store *sqlite.Store, step int64, state, previous []byte, previousBases []Base,
+) (Encoded, error) {
 	if state == nil {
 		return Encoded{delta.Stored{Codec: delta.Unchanged}, previousBases}, nil
 	}
+
 	var err error
 	on, bases := previous, basesOf(previousBases, step)
 	size := int64(0)
 	for _, b := range bases {
 		size += b.Size + baseReadCost
 	}
+
 	switch {
-	case len(state) < delta.SmallSize || size > 2*int64(len(state)): // a full state costs little more to write and much less to read
+	// A full state costs little more to write and much less to read.
+	case len(state) < delta.SmallSize || size > 2*int64(len(state)):
 		on = nil
 	case len(bases) < len(previousBases):
 		on, _, err = ReadState(store.Query(ctx, StateQuery, bases[len(bases)-1].ID))
 	}
+
 	s := Encoded{delta.Encode(on, state), bases}
 	if !s.OnBase {
 		s.bases = nil

@@ -11,8 +11,8 @@ import (
 	"postrider/outbox"
 )
 
-// After a rollback, a branch's unshipped LSNs may be keys under which the lost history shipped other records. Nothing in the
-// database shows where the rollback happened, so Rekey keeps only the keys that are certain to be safe:
+// After a rollback, a branch's unshipped LSNs may be keys under which the lost history shipped other records. Nothing
+// in the database shows where the rollback happened, so Rekey keeps only the keys that are certain to be safe:
 //
 //   - the keys of shipped records;
 //   - the rest of a step that is partly shipped, because a step commits as a whole;
@@ -28,9 +28,9 @@ import (
 //	                            └─ C: 8 9   replaces B
 //
 // The rest of the cut branch moves to the new branch, with its steps. All later branches of the run descend from that
-// rest, because a rewind to an earlier step would have withheld it. None of them has shipped a record. Each is replaced by
-// a new branch with the same steps, because its postrider.branch.opened names its parent and fork LSN. The history thus
-// keeps its shape, including abandoned steps. Checkpoints keep their row IDs and step numbers.
+// rest, because a rewind to an earlier step would have withheld it. None of them has shipped a record. Each is replaced
+// by a new branch with the same steps, because its postrider.branch.opened names its parent and fork LSN. The history
+// thus keeps its shape, including abandoned steps. Checkpoints keep their row IDs and step numbers.
 
 // Rekey is like ForkAll, but forks each run before its first unshipped record whose key may have been used already. It
 // returns the number of pending records that got a new key. If ctx ends, it fails.
@@ -43,7 +43,9 @@ func Rekey(ctx context.Context, tx *sqlite.Tx, reason string, first ...record.Re
 	return moved, err
 }
 
-func rekeyRun(ctx context.Context, tx *sqlite.Tx, live *branchRow, reason string, first []record.Record) (moved int64, err error) {
+func rekeyRun(
+	ctx context.Context, tx *sqlite.Tx, live *branchRow, reason string, first []record.Record,
+) (moved int64, err error) {
 	split, lsn, err := findCut(ctx, tx, live.run)
 	if err != nil {
 		return 0, err
@@ -51,10 +53,12 @@ func rekeyRun(ctx context.Context, tx *sqlite.Tx, live *branchRow, reason string
 	if split == nil {
 		return 0, forkAtHead(ctx, tx, live, reason, first)
 	}
+
 	c := cut{lsn: lsn, shift: int64(1 + len(first)), replaced: map[int64]int64{}}
 	if err := c.split(ctx, tx, split, reason, first); err != nil {
 		return 0, err
 	}
+
 	moved = split.exportable - lsn
 	for b := split; b.gen < live.gen; moved += b.exportable - b.forkLSN {
 		if b, err = readBranch(ctx, tx, "WHERE b.run = ? AND b.gen > ? ORDER BY b.gen", live.run, b.gen); err != nil {
@@ -64,21 +68,27 @@ func rekeyRun(ctx context.Context, tx *sqlite.Tx, live *branchRow, reason string
 			return 0, err
 		}
 	}
-	if _, _, err := tx.Exec(ctx, "DELETE FROM branch WHERE run = ? AND gen > ? AND gen <= ?", live.run, split.gen, live.gen); err != nil {
+
+	if _, _, err := tx.Exec(ctx, "DELETE FROM branch WHERE run = ? AND gen > ? AND gen <= ?",
+		live.run, split.gen, live.gen); err != nil {
 		return 0, fmt.Errorf("delete the replaced branches: %w", err)
 	}
 	return moved, nil
 }
 
-// findCut returns the oldest branch of a run that has a pending record with an unsafe key, and the LSN before that record.
-// The branch is nil if there is none. Records that a shipped branch builds on were sent before it, so they keep their keys.
+// findCut returns the oldest branch of a run that has a pending record with an unsafe key, and the LSN before that
+// record. The branch is nil if there is none. Records that a shipped branch builds on were sent before it, so they keep
+// their keys.
 func findCut(ctx context.Context, tx *sqlite.Tx, run int64) (b *branchRow, lsn int64, err error) {
 	var gen int64
-	if err := tx.Get(ctx, "SELECT COALESCE(max(gen), 0) FROM branch WHERE run = ? AND shipped > fork_lsn", []any{run}, &gen); err != nil {
+	if err := tx.Get(ctx, "SELECT COALESCE(max(gen), 0) FROM branch WHERE run = ? AND shipped > fork_lsn",
+		[]any{run}, &gen); err != nil {
 		return nil, 0, fmt.Errorf("find the last shipped branch: %w", err)
 	}
+
 	for ; ; gen = b.gen + 1 {
-		b, err = readBranch(ctx, tx, "WHERE b.run = ? AND b.gen >= ? AND b.exportable > b.shipped ORDER BY b.gen", run, gen)
+		b, err = readBranch(ctx, tx, "WHERE b.run = ? AND b.gen >= ? AND b.exportable > b.shipped ORDER BY b.gen",
+			run, gen)
 		if err != nil || b == nil {
 			return nil, 0, err
 		}
@@ -98,17 +108,33 @@ func lastSafeLSN(ctx context.Context, tx *sqlite.Tx, b *branchRow) (int64, error
 	if second.Kind == record.Event && second.Type == record.TypeNodeRestored {
 		opening++
 	}
-	// If retention has deleted the last shipped record, the cut may divide a step. The step then moves with its other records.
+
+	// If retention has deleted the last shipped record, the cut may divide a step. The step then moves with its other
+	// records.
 	step, err := outbox.ShippedStep(ctx, tx, b.Branch)
 	if err != nil {
 		return 0, err
 	}
 	var stepEnd int64
 	err = tx.Get(ctx, `WITH RECURSIVE walk (prev_id, step, lsn) AS (
-		SELECT prev_id, step, lsn FROM checkpoint WHERE branch = ?1 AND id = COALESCE(
-			(SELECT id FROM checkpoint WHERE branch = ?1 AND step = (?2 + 15) / 16 * 16 AND step % 16 = 0), ?3) AND ?2 >= 0
-		UNION ALL SELECT c.prev_id, c.step, c.lsn FROM walk w JOIN checkpoint c ON c.id = w.prev_id WHERE w.step > ?2)
-		SELECT COALESCE(max(lsn), 0) FROM walk WHERE step = ?2`, []any{b.Branch, step, b.headID}, &stepEnd)
+			SELECT prev_id, step, lsn
+			FROM checkpoint
+			WHERE branch = ?1
+				AND id = COALESCE(
+					(SELECT id FROM checkpoint WHERE branch = ?1 AND step = (?2 + 15) / 16 * 16 AND step % 16 = 0),
+					?3
+				)
+				AND ?2 >= 0
+			UNION ALL
+			SELECT c.prev_id, c.step, c.lsn
+			FROM walk w
+			JOIN checkpoint c ON c.id = w.prev_id
+			WHERE w.step > ?2
+		)
+		SELECT COALESCE(max(lsn), 0)
+		FROM walk
+		WHERE step = ?2`,
+		[]any{b.Branch, step, b.headID}, &stepEnd)
 	if err != nil {
 		return 0, fmt.Errorf("find step %d of branch %d: %w", step, b.Branch, err)
 	}
@@ -122,30 +148,58 @@ type cut struct {
 	replaced map[int64]int64 // new branch.id by old
 }
 
-// after returns the LSN that takes the place of an old LSN in the moved history. For an LSN up to the cut, that is the last
-// inserted record.
+// after returns the LSN that takes the place of an old LSN in the moved history. For an LSN up to the cut, that is the
+// last inserted record.
 func (c *cut) after(lsn int64) int64 { return max(lsn, c.lsn) + c.shift }
 
 // split ends branch b at the cut, and moves the rest to a new child branch.
 func (c *cut) split(ctx context.Context, tx *sqlite.Tx, b *branchRow, reason string, first []record.Record) error {
 	// The branch's last kept step is the newest that ends at or before the cut. The walk finds the step after it.
 	step, checkpoint := b.headStep, b.headID
-	err := tx.Get(ctx, `WITH RECURSIVE walk (prev_id, step) AS (SELECT prev_id, step FROM checkpoint WHERE id = ?1 AND branch = ?2 AND lsn > ?3
-		UNION ALL SELECT c.prev_id, c.step FROM walk w JOIN checkpoint c ON c.id = w.prev_id WHERE c.lsn > ?3)
-		SELECT step - 1, COALESCE(prev_id, 0) FROM walk ORDER BY step LIMIT 1`, []any{b.headID, b.Branch, c.lsn}, &step, &checkpoint)
+	err := tx.Get(ctx, `WITH RECURSIVE walk (prev_id, step) AS (
+			SELECT prev_id, step
+			FROM checkpoint
+			WHERE id = ?1 AND branch = ?2 AND lsn > ?3
+			UNION ALL
+			SELECT c.prev_id, c.step
+			FROM walk w
+			JOIN checkpoint c ON c.id = w.prev_id
+			WHERE c.lsn > ?3
+		)
+		SELECT step - 1, COALESCE(prev_id, 0)
+		FROM walk
+		ORDER BY step LIMIT 1`,
+		[]any{b.headID, b.Branch, c.lsn}, &step, &checkpoint)
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
 		return fmt.Errorf("find the step at LSN %d of branch %d: %w", c.lsn, b.Branch, err)
 	}
+
 	next, err := outbox.RecordAt(ctx, tx, b.Branch, c.lsn+1)
 	if err != nil {
 		return err
 	}
-	rest, err := c.move(ctx, tx, b, c.lsn, BranchStart{Parent: b.Branch, Step: step, LSN: c.lsn, EventLSN: next.PrevLSN, Reason: reason}, first)
+	rest, err := c.move(ctx, tx, b, c.lsn, BranchStart{
+		Parent:   b.Branch,
+		Step:     step,
+		LSN:      c.lsn,
+		EventLSN: next.PrevLSN,
+		Reason:   reason,
+	}, first)
 	if err != nil {
 		return err
 	}
-	_, _, err = tx.Exec(ctx, `UPDATE branch SET head_step = ?2, head_id = ?3, head_lsn = ?4, event_lsn = ?5, tail_id = ?6, head_bytes = ?7, exportable = ?4, export_bytes = ?7
-		WHERE id = ?1`, b.Branch, step, checkpoint, rest.LSN, rest.EventLSN, rest.TailID, rest.Bytes)
+
+	_, _, err = tx.Exec(ctx, `UPDATE branch SET
+			head_step = ?2,
+			head_id = ?3,
+			head_lsn = ?4,
+			event_lsn = ?5,
+			tail_id = ?6,
+			head_bytes = ?7,
+			exportable = ?4,
+			export_bytes = ?7
+		WHERE id = ?1`,
+		b.Branch, step, checkpoint, rest.LSN, rest.EventLSN, rest.TailID, rest.Bytes)
 	if err == nil && b.shipped == c.lsn { // the failed deliveries were those of a record that has moved
 		err = outbox.ResetAttempts(ctx, tx, b.Branch)
 	}
@@ -161,17 +215,28 @@ func (c *cut) replace(ctx context.Context, tx *sqlite.Tx, b *branchRow) error {
 	if err != nil {
 		return err
 	}
-	at := BranchStart{Parent: c.replaced[b.parent], Step: b.forkStep, LSN: c.after(b.forkLSN), EventLSN: c.after(opened.PrevLSN), Reason: b.reason}
+
+	at := BranchStart{
+		Parent:   c.replaced[b.parent],
+		Step:     b.forkStep,
+		LSN:      c.after(b.forkLSN),
+		EventLSN: c.after(opened.PrevLSN),
+		Reason:   b.reason,
+	}
 	if at.Parent == 0 {
 		return fmt.Errorf("branch %d does not descend from the records after %d", b.Branch, c.lsn)
 	}
+
 	rest, err := c.move(ctx, tx, b, b.forkLSN+1, at, nil)
 	if err != nil {
 		return err
 	}
+
 	_, _, err = tx.Exec(ctx, "DELETE FROM outbox WHERE id = ?", rest.TailID) // the old postrider.branch.opened
 	if err == nil {
-		_, _, err = tx.Exec(ctx, "UPDATE branch SET opened_us = (SELECT opened_us FROM branch WHERE id = ?) WHERE id = ?", b.Branch, c.replaced[b.Branch])
+		_, _, err = tx.Exec(ctx,
+			"UPDATE branch SET opened_us = (SELECT opened_us FROM branch WHERE id = ?) WHERE id = ?",
+			b.Branch, c.replaced[b.Branch])
 	}
 	if err != nil {
 		return fmt.Errorf("replace branch %d: %w", b.Branch, err)
@@ -179,23 +244,35 @@ func (c *cut) replace(ctx context.Context, tx *sqlite.Tx, b *branchRow) error {
 	return nil
 }
 
-// move opens a branch, and moves to it the records of b after lsn and the steps of b after the cut. It returns the head of
-// the records that stay on b.
-func (c *cut) move(ctx context.Context, tx *sqlite.Tx, b *branchRow, lsn int64, at BranchStart, first []record.Record) (rest outbox.Head, err error) {
+// move opens a branch, and moves to it the records of b after lsn and the steps of b after the cut. It returns the head
+// of the records that stay on b.
+func (c *cut) move(
+	ctx context.Context, tx *sqlite.Tx, b *branchRow, lsn int64, at BranchStart, first []record.Record,
+) (rest outbox.Head, err error) {
 	at.Run, at.Tenant, at.Checkpoint = b.run, b.tenant, b.headID
 	opened, err := fork(ctx, tx, at, first)
 	if err != nil {
 		return outbox.Head{}, err
 	}
 	c.replaced[b.Branch] = opened.Branch
+
 	rest, head, err := outbox.Move(ctx, tx, b.Head, lsn, opened)
 	if err != nil {
 		return outbox.Head{}, err
 	}
+
 	addedBytes := opened.Bytes - rest.Bytes
-	_, _, err = tx.Exec(ctx, `UPDATE branch SET head_step = ?2, head_lsn = ?3, event_lsn = ?4, tail_id = ?5, head_bytes = ?6, exportable = ?7,
-		export_bytes = (SELECT iif(exportable > fork_lsn, export_bytes + ?8, 0) FROM branch WHERE id = ?9) WHERE id = ?1`,
-		head.Branch, b.headStep, head.LSN, head.EventLSN, head.TailID, head.Bytes, c.after(b.exportable), addedBytes, b.Branch)
+	_, _, err = tx.Exec(ctx, `UPDATE branch SET
+			head_step = ?2,
+			head_lsn = ?3,
+			event_lsn = ?4,
+			tail_id = ?5,
+			head_bytes = ?6,
+			exportable = ?7,
+			export_bytes = (SELECT iif(exportable > fork_lsn, export_bytes + ?8, 0) FROM branch WHERE id = ?9)
+		WHERE id = ?1`,
+		head.Branch, b.headStep, head.LSN, head.EventLSN, head.TailID, head.Bytes, c.after(b.exportable), addedBytes,
+		b.Branch)
 	if err == nil {
 		err = c.moveSteps(ctx, tx, b, head.Branch, at.Step, addedBytes)
 	}
@@ -220,15 +297,28 @@ func (c *cut) moveSteps(ctx context.Context, tx *sqlite.Tx, b *branchRow, to, fo
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
+
 		var prev, input, eventLSN int64
-		err := tx.Get(ctx, "SELECT COALESCE(prev_id, 0), COALESCE(input, 0), event_lsn FROM checkpoint WHERE id = ? AND step = ?", []any{id, step}, &prev, &input, &eventLSN)
+		err := tx.Get(ctx, `SELECT COALESCE(prev_id, 0), COALESCE(input, 0), event_lsn
+			FROM checkpoint
+			WHERE id = ? AND step = ?`,
+			[]any{id, step}, &prev, &input, &eventLSN)
 		if err != nil {
 			return fmt.Errorf("read step %d: %w", step, err)
 		}
-		_, _, err = tx.Exec(ctx, "UPDATE checkpoint SET branch = ?, lsn = lsn + ?, event_lsn = ?, bytes = bytes + ?, prev_id = iif(step > ?, prev_id, NULL) WHERE id = ?",
+
+		_, _, err = tx.Exec(ctx, `UPDATE checkpoint SET
+				branch = ?,
+				lsn = lsn + ?,
+				event_lsn = ?,
+				bytes = bytes + ?,
+				prev_id = iif(step > ?, prev_id, NULL)
+			WHERE id = ?`,
 			to, c.shift, c.after(eventLSN), addedBytes, forkStep+1, id)
 		if err == nil {
-			_, _, err = tx.Exec(ctx, "UPDATE inbox SET consumed_branch = ? WHERE id = ? AND consumed_branch = ? AND consumed_step = ?", to, input, b.Branch, step)
+			_, _, err = tx.Exec(ctx, `UPDATE inbox SET consumed_branch = ?
+				WHERE id = ? AND consumed_branch = ? AND consumed_step = ?`,
+				to, input, b.Branch, step)
 		}
 		for _, query := range stepReferences {
 			if err == nil {
@@ -238,6 +328,7 @@ func (c *cut) moveSteps(ctx context.Context, tx *sqlite.Tx, b *branchRow, to, fo
 		if err != nil {
 			return err
 		}
+
 		id = prev
 	}
 	return nil

@@ -13,11 +13,12 @@ import (
 // ErrRefused means that the node has reached a limit and refuses outside inputs for now. Nothing was stored.
 var ErrRefused = errors.New("the node is not accepting inputs")
 
-// Limits are the thresholds at which a node refuses outside inputs. Steps, the relay and its acknowledgements continue, so
-// that the node can recover. A limit is reported as near when free space is below twice MinFree, or at half of any other
-// limit. Zero turns a limit off.
+// Limits are the thresholds at which a node refuses outside inputs. Steps, the relay and its acknowledgements continue,
+// so that the node can recover. A limit is reported as near when free space is below twice MinFree, or at half of any
+// other limit. Zero turns a limit off.
 type Limits struct {
-	MinFree          int64 // free bytes on the disk, capped at a quarter of its size; below a quarter of this, no step starts
+	// Free bytes on the disk, capped at a quarter of its size; below a quarter of this, no step starts.
+	MinFree          int64
 	MaxBacklog       int64 // pending records
 	MaxTenantBacklog int64 // pending records of one tenant; applies to Submit but not to Receive
 	MaxWAL           int64 // bytes of the WAL, which cannot be truncated while a reader stalls
@@ -32,14 +33,16 @@ func (l Limits) Reserve(size float64) float64 {
 }
 
 // Intake checks the limits that the node last registered, so it works in any process. It returns ErrRefused if one is
-// reached. Otherwise near describes those that are close, if any. A tenant's limit refuses only that tenant's inputs; with
-// an empty tenant it is reported in near even when reached.
+// reached. Otherwise near describes those that are close, if any. A tenant's limit refuses only that tenant's inputs;
+// with an empty tenant it is reported in near even when reached.
 func Intake(ctx context.Context, store *sqlite.Store, tenant string) (near string, err error) {
 	var l Limits
-	err = store.Get(ctx, "SELECT min_free, max_wal, max_backlog, max_tenant_backlog FROM meta WHERE id = 1", nil, &l.MinFree, &l.MaxWAL, &l.MaxBacklog, &l.MaxTenantBacklog)
+	err = store.Get(ctx, "SELECT min_free, max_wal, max_backlog, max_tenant_backlog FROM meta WHERE id = 1",
+		nil, &l.MinFree, &l.MaxWAL, &l.MaxBacklog, &l.MaxTenantBacklog)
 	if err != nil {
 		return "", fmt.Errorf("read limits: %w", err)
 	}
+
 	var warnings, reached []string
 	report := func(refuses bool, format string, args ...any) {
 		if text := fmt.Sprintf(format, args...); refuses {
@@ -48,24 +51,31 @@ func Intake(ctx context.Context, store *sqlite.Store, tenant string) (near strin
 			warnings = append(warnings, text)
 		}
 	}
+
 	free, size, err := store.Disk()
 	if err != nil {
 		return "", err
 	}
 	if reserve := l.Reserve(size); free < 2*reserve {
-		report(free < reserve, "%.1f MiB are free on the disk, and inputs are refused below %.1f MiB", free/(1<<20), reserve/(1<<20))
+		report(free < reserve, "%.1f MiB are free on the disk, and inputs are refused below %.1f MiB",
+			free/(1<<20), reserve/(1<<20))
 	}
+
 	if limit := l.MaxWAL; limit > 0 {
 		if n := store.WAL(ctx, limit/2); n >= limit/2 {
-			report(n >= limit, "the WAL has %d MiB and cannot be truncated (is a program holding a transaction open?), and inputs are refused at %d MiB", n>>20, limit>>20)
+			report(n >= limit,
+				"the WAL has %d MiB and cannot be truncated (is a program holding a transaction open?), and inputs are refused at %d MiB",
+				n>>20, limit>>20)
 		}
 	}
+
 	var pending map[string]int64
 	if l.MaxBacklog > 0 || l.MaxTenantBacklog > 0 {
 		if pending, err = outbox.Backlog(ctx, store); err != nil {
 			return "", err
 		}
 	}
+
 	all, checkedTenant := int64(0), tenant
 	for name, n := range pending {
 		all += n
@@ -73,12 +83,16 @@ func Intake(ctx context.Context, store *sqlite.Store, tenant string) (near strin
 			checkedTenant = name
 		}
 	}
+
 	if n, limit := pending[checkedTenant], l.MaxTenantBacklog; limit > 0 && 2*n >= limit {
-		report(n >= limit && tenant != "", "%d records of tenant %s are pending, and its inputs are refused at %d, except over MQTT", n, checkedTenant, limit)
+		report(n >= limit && tenant != "",
+			"%d records of tenant %s are pending, and its inputs are refused at %d, except over MQTT",
+			n, checkedTenant, limit)
 	}
 	if limit := l.MaxBacklog; limit > 0 && 2*all >= limit {
 		report(all >= limit, "%d records are pending, and inputs are refused at %d", all, limit)
 	}
+
 	if len(reached) > 0 {
 		return "", fmt.Errorf("%w: %s", ErrRefused, strings.Join(reached, "; "))
 	}

@@ -30,8 +30,9 @@ type Arrival struct {
 	CreatedUS          int64 // when a step here or on another node created the command; 0: unknown or not needed
 	CommandID          string
 	ReplayUS           int64 // the mark of the replayed step or call that causes the input; see replay.go
-	OriginUS           int64 // by the wall clock, the creation time of a command or tick that may be redelivered after a restore
-	Routed             bool  // a step's command that may have to go to another node
+	// By the wall clock, the creation time of a command or tick that may be redelivered after a restore.
+	OriginUS int64
+	Routed   bool // a step's command that may have to go to another node
 }
 
 // due returns max(arrival, due) in steady time.
@@ -49,7 +50,8 @@ func (a *Arrival) expireAt(tx *sqlite.Tx, wallUS int64) {
 	}
 }
 
-// correlationID returns the ID shared by the input and all its effects: the sender's correlation, or else the input's ID.
+// correlationID returns the ID shared by the input and all its effects: the sender's correlation, or else the input's
+// ID.
 func (a *Arrival) correlationID() string {
 	if a.Correlation == "" {
 		return a.ID

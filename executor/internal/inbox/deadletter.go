@@ -11,8 +11,8 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// InsertDeadLetter stores an undeliverable input, attached to its run if that exists. The sender need not retry; a repeat
-// with the same explicit ID and content changes nothing.
+// InsertDeadLetter stores an undeliverable input, attached to its run if that exists. The sender need not retry; a
+// repeat with the same explicit ID and content changes nothing.
 func InsertDeadLetter(ctx context.Context, tx *sqlite.Tx, a Arrival, reason string) error {
 	// The ID may belong to another input, so deduplicate the dead letter under a key that no sender can choose.
 	deadKey := a
@@ -20,6 +20,7 @@ func InsertDeadLetter(ctx context.Context, tx *sqlite.Tx, a Arrival, reason stri
 	if fresh, err := isNew(ctx, tx, deadKey); err != nil || !fresh {
 		return err
 	}
+
 	run, _, _, err := findRun(ctx, tx, a.Tenant, a.Run)
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
 		return err
@@ -28,6 +29,7 @@ func InsertDeadLetter(ctx context.Context, tx *sqlite.Tx, a Arrival, reason stri
 	if err != nil {
 		return err
 	}
+
 	if err := RememberID(ctx, tx, deadKey, row, ""); err != nil {
 		return err
 	}
@@ -37,7 +39,9 @@ func InsertDeadLetter(ctx context.Context, tx *sqlite.Tx, a Arrival, reason stri
 // MarkDead makes a dead letter of a pending input.
 func MarkDead(ctx context.Context, tx *sqlite.Tx, row int64, reason string) error {
 	var a Arrival
-	err := tx.Get(ctx, "UPDATE inbox SET ended_us = ?, outcome = 'dead', reason = ? WHERE id = ? RETURNING tenant, run_name, agent, source",
+	err := tx.Get(ctx, `UPDATE inbox SET ended_us = ?, outcome = 'dead', reason = ?
+		WHERE id = ?
+		RETURNING tenant, run_name, agent, source`,
 		[]any{tx.NowUS, reason, row}, &a.Tenant, &a.Run, &a.Agent, &a.Source)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil
@@ -45,6 +49,7 @@ func MarkDead(ctx context.Context, tx *sqlite.Tx, row int64, reason string) erro
 	if err != nil {
 		return fmt.Errorf("dead-letter input %d: %w", row, err)
 	}
+
 	reportDeadLetter(tx, row, a, reason)
 	return nil
 }

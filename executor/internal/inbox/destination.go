@@ -30,15 +30,28 @@ type Destination struct {
 // Local reports whether the input stays on this node.
 func (d Destination) Local() bool { return d.node == "" }
 
-// resolveOpenRun answers Resolve, HasUnassignedBefore and OpenRun with one query for the usual input: its agent is hosted, its run
-// exists and is open, and no unassigned input has that run's name. For any other input, it returns the zero Destination.
+// resolveOpenRun answers Resolve, HasUnassignedBefore and OpenRun with one query for the usual input: its agent is
+// hosted, its run exists and is open, and no unassigned input has that run's name. For any other input, it returns the
+// zero Destination.
 func resolveOpenRun(ctx context.Context, tx *sqlite.Tx, a Arrival) (to Destination, err error) {
 	if a.Node != "" {
 		return Destination{}, nil
 	}
-	err = tx.Get(ctx, `SELECT r.id, r.status = 'running' FROM run r JOIN agent g ON g.name = r.agent
-		WHERE r.tenant = ? AND r.name = ? AND r.agent = ? AND g.hosted = 1 AND r.status <> 'done' AND r.status <> 'failed'
-		AND NOT EXISTS (SELECT 1 FROM inbox i INDEXED BY inbox_stray WHERE i.run IS NULL AND i.tenant = r.tenant AND i.run_name = r.name AND `+PendingSQL+`)`,
+
+	err = tx.Get(ctx, `SELECT r.id, r.status = 'running'
+		FROM run r
+		JOIN agent g ON g.name = r.agent
+		WHERE r.tenant = ?
+			AND r.name = ?
+			AND r.agent = ?
+			AND g.hosted = 1
+			AND r.status <> 'done'
+			AND r.status <> 'failed'
+			AND NOT EXISTS (
+				SELECT 1
+				FROM inbox i INDEXED BY inbox_stray
+				WHERE i.run IS NULL AND i.tenant = r.tenant AND i.run_name = r.name AND `+PendingSQL+`
+			)`,
 		[]any{a.Tenant, a.Run, a.Agent}, &to.run, &to.running)
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
 		return Destination{}, fmt.Errorf("look up run %s: %w", a.Run, err)
@@ -46,9 +59,10 @@ func resolveOpenRun(ctx context.Context, tx *sqlite.Tx, a Arrival) (to Destinati
 	return to, nil
 }
 
-// Resolve decides where an input belongs. It goes to another node if it is addressed to that node, or if its agent has a
-// route, is not hosted here, and its run has no step here. Every other input is local and waits for its agent if necessary.
-// A routed input also stays local while its run has pending inputs; UnassignInputs later releases them together, in order.
+// Resolve decides where an input belongs. It goes to another node if it is addressed to that node, or if its agent has
+// a route, is not hosted here, and its run has no step here. Every other input is local and waits for its agent if
+// necessary. A routed input also stays local while its run has pending inputs; UnassignInputs later releases them
+// together, in order.
 //
 // It returns ErrNotFound if the agent was never hosted here and has no route.
 func Resolve(ctx context.Context, tx *sqlite.Tx, a Arrival) (Destination, error) {
@@ -56,9 +70,20 @@ func Resolve(ctx context.Context, tx *sqlite.Tx, a Arrival) (Destination, error)
 	if err != nil || to.Local() || a.Node == to.node {
 		return to, err
 	}
+
 	var behind bool
-	err = tx.Get(ctx, `SELECT EXISTS (SELECT 1 FROM run r JOIN inbox i ON i.run = r.id WHERE r.tenant = ? AND r.name = ? AND r.agent = ?
-		AND i.consumed_branch IS NULL AND i.cancelled_branch IS NULL AND i.ended_us IS NULL)`, []any{a.Tenant, a.Run, a.Agent}, &behind)
+	err = tx.Get(ctx, `SELECT EXISTS (
+			SELECT 1
+			FROM run r
+			JOIN inbox i ON i.run = r.id
+			WHERE r.tenant = ?
+				AND r.name = ?
+				AND r.agent = ?
+				AND i.consumed_branch IS NULL
+				AND i.cancelled_branch IS NULL
+				AND i.ended_us IS NULL
+		)`,
+		[]any{a.Tenant, a.Run, a.Agent}, &behind)
 	if err != nil {
 		return Destination{}, fmt.Errorf("look up run %s: %w", a.Run, err)
 	}
@@ -73,12 +98,22 @@ func resolveRoute(ctx context.Context, tx *sqlite.Tx, a Arrival) (Destination, e
 	var own, node string
 	var limit int
 	var known, hosted, bestEffort, hasSteps bool
-	err := tx.Get(ctx, `SELECT m.node, m.max_record, g.name IS NOT NULL, COALESCE(g.hosted, 0), COALESCE(t.node, ''), COALESCE(t.best_effort, 0)
-		FROM meta m LEFT JOIN agent g ON g.name = ?1 LEFT JOIN route t ON t.agent = ?1 WHERE m.id = 1`, []any{a.Agent},
-		&own, &limit, &known, &hosted, &node, &bestEffort)
+	err := tx.Get(ctx, `SELECT
+			m.node,
+			m.max_record,
+			g.name IS NOT NULL,
+			COALESCE(g.hosted, 0),
+			COALESCE(t.node, ''),
+			COALESCE(t.best_effort, 0)
+		FROM meta m
+		LEFT JOIN agent g ON g.name = ?1
+		LEFT JOIN route t ON t.agent = ?1
+		WHERE m.id = 1`,
+		[]any{a.Agent}, &own, &limit, &known, &hosted, &node, &bestEffort)
 	if err != nil {
 		return Destination{}, fmt.Errorf("look up agent %s: %w", a.Agent, err)
 	}
+
 	switch {
 	case a.Node != "" && a.Node != own:
 		return Destination{node: a.Node, limit: limit}, nil
@@ -86,11 +121,18 @@ func resolveRoute(ctx context.Context, tx *sqlite.Tx, a Arrival) (Destination, e
 		return Destination{}, nil
 	case node == "" || node == own:
 		if !known {
-			return Destination{}, fmt.Errorf("%w: agent %s was never hosted here and has no route", validate.ErrNotFound, a.Agent)
+			return Destination{}, fmt.Errorf("%w: agent %s was never hosted here and has no route",
+				validate.ErrNotFound, a.Agent)
 		}
 		return Destination{}, nil
 	}
-	err = tx.Get(ctx, `SELECT EXISTS (SELECT 1 FROM run r JOIN branch b ON b.run = r.id WHERE r.tenant = ? AND r.name = ? AND r.agent = ? AND b.head_step > 0)`,
+
+	err = tx.Get(ctx, `SELECT EXISTS (
+			SELECT 1
+			FROM run r
+			JOIN branch b ON b.run = r.id
+			WHERE r.tenant = ? AND r.name = ? AND r.agent = ? AND b.head_step > 0
+		)`,
 		[]any{a.Tenant, a.Run, a.Agent}, &hasSteps)
 	if err != nil {
 		return Destination{}, fmt.Errorf("look up run %s: %w", a.Run, err)
@@ -101,8 +143,8 @@ func resolveRoute(ctx context.Context, tx *sqlite.Tx, a Arrival) (Destination, e
 	return Destination{node: node, bestEffort: bestEffort, limit: limit}, nil
 }
 
-// dataToSend returns an input's data for another node. A plain message that is too large with its payload both as text and
-// as JSON keeps only the text.
+// dataToSend returns an input's data for another node. A plain message that is too large with its payload both as text
+// and as JSON keeps only the text.
 func (d Destination) dataToSend(a Arrival) []byte {
 	if len(a.Data) > d.limit && a.Type == ingress.TypeRaw {
 		return ingress.WithoutJSONCopy(a.Data)

@@ -9,8 +9,8 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// accept decides where an input belongs and stores it. Errors: ErrNotFound (the agent is unknown), ErrInvalid (the data is
-// too large for another node), and those of enqueue.
+// accept decides where an input belongs and stores it. Errors: ErrNotFound (the agent is unknown), ErrInvalid (the data
+// is too large for another node), and those of enqueue.
 func accept(ctx context.Context, tx *sqlite.Tx, a Arrival) (row int64, duplicate bool, err error) {
 	to, err := resolveOpenRun(ctx, tx, a)
 	if err == nil && to.run == 0 {
@@ -19,14 +19,15 @@ func accept(ctx context.Context, tx *sqlite.Tx, a Arrival) (row int64, duplicate
 	if err != nil {
 		return 0, false, err
 	}
+
 	if !to.Local() && len(to.dataToSend(a)) > to.limit {
 		return 0, false, &validate.FieldError{Field: "data", Err: tooLarge(a, to)}
 	}
 	return enqueue(ctx, tx, a, to)
 }
 
-// AcceptOnce is accept for an input whose ID stands for one occurrence, such as a tick of a schedule. If the ID is known, it
-// stores nothing and returns 0, whatever the content.
+// AcceptOnce is accept for an input whose ID stands for one occurrence, such as a tick of a schedule. If the ID is
+// known, it stores nothing and returns 0, whatever the content.
 func AcceptOnce(ctx context.Context, tx *sqlite.Tx, a Arrival) (row int64, err error) {
 	if _, err := isNew(ctx, tx, a); errors.Is(err, validate.ErrConflict) {
 		return 0, nil
@@ -35,15 +36,16 @@ func AcceptOnce(ctx context.Context, tx *sqlite.Tx, a Arrival) (row int64, err e
 	return row, err
 }
 
-// enqueue deduplicates an input, stores it with its ID, and wakes its run. A repeated explicit ID changes nothing: it is a
-// duplicate if the content is the same, and ErrConflict otherwise.
+// enqueue deduplicates an input, stores it with its ID, and wakes its run. A repeated explicit ID changes nothing: it
+// is a duplicate if the content is the same, and ErrConflict otherwise.
 //
-// An input for another node is stored unassigned, without a run, until the Router hands it over. So is a local input that
-// would otherwise overtake unassigned inputs for the same run.
+// An input for another node is stored unassigned, without a run, until the Router hands it over. So is a local input
+// that would otherwise overtake unassigned inputs for the same run.
 func enqueue(ctx context.Context, tx *sqlite.Tx, a Arrival, to Destination) (row int64, duplicate bool, err error) {
 	if fresh, err := isNew(ctx, tx, a); err != nil || !fresh {
 		return 0, err == nil, err
 	}
+
 	run := to.run // 0: unassigned
 	if to.Local() && run == 0 {
 		behind, err := HasUnassignedBefore(ctx, tx, a)
@@ -54,12 +56,14 @@ func enqueue(ctx context.Context, tx *sqlite.Tx, a Arrival, to Destination) (row
 			return 0, false, err
 		}
 	}
+
 	if row, err = Insert(ctx, tx, run, a, ""); err != nil {
 		return 0, false, err
 	}
 	if err := RememberID(ctx, tx, a, row, ""); err != nil {
 		return 0, false, err
 	}
+
 	if run != 0 && !to.running {
 		err = wake(ctx, tx, run, a.due(tx))
 	}
@@ -76,15 +80,21 @@ func Insert(ctx context.Context, tx *sqlite.Tx, run int64, a Arrival, deadReason
 	if a.CreatedBranch != 0 {
 		branch, step = a.CreatedBranch, a.CreatedStep
 	}
-	_, row, err = tx.Exec(ctx, `INSERT INTO inbox (run, tenant, run_name, agent, node, input_id, type, source, hops, correlation, causation, trace,
-		arrived_us, due_us, at_us, expires_us, created_branch, created_step, command_id, ended_us, outcome, reason, data, attributes)
+
+	_, row, err = tx.Exec(ctx, `INSERT INTO inbox (
+			run, tenant, run_name, agent, node, input_id, type, source, hops, correlation, causation, trace,
+			arrived_us, due_us, at_us, expires_us, created_branch, created_step, command_id, ended_us, outcome,
+			reason, data, attributes
+		)
 		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
-		sqlite.NullIfZero(run), a.Tenant, a.Run, a.Agent, sqlite.NullIfZero(a.Node), a.ID, a.Type, a.Source, a.Hops, sqlite.NullIfZero(a.correlationID()), sqlite.NullIfZero(a.Causation), sqlite.NullIfZero(a.Trace),
-		tx.NowUS, a.due(tx), sqlite.NullIfZero(a.AtUS), sqlite.NullIfZero(a.Expires), branch, step, sqlite.NullIfZero(a.CommandID), ended, outcome, reason, a.Data,
-		sqlite.NullIfZero(a.Attributes))
+		sqlite.NullIfZero(run), a.Tenant, a.Run, a.Agent, sqlite.NullIfZero(a.Node), a.ID, a.Type, a.Source, a.Hops,
+		sqlite.NullIfZero(a.correlationID()), sqlite.NullIfZero(a.Causation), sqlite.NullIfZero(a.Trace), tx.NowUS,
+		a.due(tx), sqlite.NullIfZero(a.AtUS), sqlite.NullIfZero(a.Expires), branch, step,
+		sqlite.NullIfZero(a.CommandID), ended, outcome, reason, a.Data, sqlite.NullIfZero(a.Attributes))
 	if err != nil {
 		return 0, fmt.Errorf("store input %s of run %s: %w", a.ID, a.Run, err)
 	}
+
 	if deadReason != "" {
 		reportDeadLetter(tx, row, a, deadReason)
 	}

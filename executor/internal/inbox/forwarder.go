@@ -25,9 +25,11 @@ func NewForwarder(store *sqlite.Store, id sqlite.Node) *Forwarder {
 	return &Forwarder{store: store, node: id.Name, epoch: id.Epoch, branch: ulid.Make().String()}
 }
 
-// Forward calls send for a batch of due inputs of best-effort routes, and marks each as handed over once send returns nil.
-// It returns the number sent. An error from send ends the batch, and the unsent inputs stay for a retry.
-func (f *Forwarder) Forward(ctx context.Context, send func(ctx context.Context, r *record.Record) error) (n int, err error) {
+// Forward calls send for a batch of due inputs of best-effort routes, and marks each as handed over once send returns
+// nil. It returns the number sent. An error from send ends the batch, and the unsent inputs stay for a retry.
+func (f *Forwarder) Forward(
+	ctx context.Context, send func(ctx context.Context, r *record.Record) error,
+) (n int, err error) {
 	rows, err := f.cursor.next(ctx, f.store, bestEffortOnly, RouteBatchSize)
 	if err != nil {
 		return 0, err
@@ -37,6 +39,7 @@ func (f *Forwarder) Forward(ctx context.Context, send func(ctx context.Context, 
 			f.cursor = cursor{} // rescan the inputs that were not sent
 		}
 	}()
+
 	tr := directTransport{f, func(ctx context.Context, r *record.Record) error {
 		err := send(ctx, r)
 		if err == nil {
@@ -44,6 +47,7 @@ func (f *Forwarder) Forward(ctx context.Context, send func(ctx context.Context, 
 		}
 		return err
 	}}
+
 	for len(rows) > 0 && err == nil {
 		err = handOver(ctx, f.store, tr, rows[:1])
 		rows = rows[1:]
@@ -51,7 +55,8 @@ func (f *Forwarder) Forward(ctx context.Context, send func(ctx context.Context, 
 	return n, err
 }
 
-// Delay returns how long Forward will find nothing, unless something is committed. It is at most zero while an input is due.
+// Delay returns how long Forward will find nothing, unless something is committed. It is at most zero while an input is
+// due.
 func (f *Forwarder) Delay() time.Duration { return f.cursor.delay(f.store) }
 
 // directTransport serves best-effort routes. It is not durable.

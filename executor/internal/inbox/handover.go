@@ -19,8 +19,22 @@ const MaxHops = 8
 
 // CommandRecord builds the record in which an input leaves this node. Every delivery path uses it.
 func CommandRecord(a Arrival, node string, occurred int64) record.Record {
-	return record.Record{Kind: record.Command, Type: a.Type, Data: a.Data, Occurred: occurred, Correlation: a.correlationID(), Causation: a.Causation, Trace: a.Trace,
-		ToNode: node, ToAgent: a.Agent, ToRun: a.Run, InputID: a.ID, Hops: a.Hops + 1, Expires: a.Expires, Attributes: a.Attributes}
+	return record.Record{
+		Kind:        record.Command,
+		Type:        a.Type,
+		Data:        a.Data,
+		Occurred:    occurred,
+		Correlation: a.correlationID(),
+		Causation:   a.Causation,
+		Trace:       a.Trace,
+		ToNode:      node,
+		ToAgent:     a.Agent,
+		ToRun:       a.Run,
+		InputID:     a.ID,
+		Hops:        a.Hops + 1,
+		Expires:     a.Expires,
+		Attributes:  a.Attributes,
+	}
 }
 
 // transport is how a command leaves this node.
@@ -29,8 +43,8 @@ type transport interface {
 	Send(ctx context.Context, r *record.Record) error
 }
 
-// durableTransport is a transport backed by the outbox. A stored command survives any failure until a broker accepts it, so
-// the input may be marked as handed over before it is sent. Other transports must send first.
+// durableTransport is a transport backed by the outbox. A stored command survives any failure until a broker accepts
+// it, so the input may be marked as handed over before it is sent. Other transports must send first.
 type durableTransport interface {
 	transport
 	// Store writes the command to the outbox. created identifies the local step that created it, if any.
@@ -44,11 +58,14 @@ type outboxTransport struct{ notify func() }
 func (tr outboxTransport) Send(context.Context, *record.Record) error { tr.notify(); return nil }
 
 // Store appends to the branch of the reserved run ~node, of which each tenant has one.
-func (outboxTransport) Store(ctx context.Context, tx *sqlite.Tx, tenant string, r record.Record, created outbox.Creator) error {
+func (outboxTransport) Store(
+	ctx context.Context, tx *sqlite.Tx, tenant string, r record.Record, created outbox.Creator,
+) error {
 	head, err := history.NodeHead(ctx, tx, tenant)
 	if err != nil {
 		return err
 	}
+
 	head, err = history.Append(ctx, tx, head, 0, []record.Record{r})
 	if err != nil {
 		return err
@@ -56,9 +73,9 @@ func (outboxTransport) Store(ctx context.Context, tx *sqlite.Tx, tenant string, 
 	return outbox.SetCreator(ctx, tx, head.TailID, created)
 }
 
-// handOver sends unassigned inputs to other nodes. With a durable transport it stores and marks them in one transaction,
-// and then sends. With any other it sends first and marks afterwards. An input whose agent is hosted here again is assigned
-// to its run.
+// handOver sends unassigned inputs to other nodes. With a durable transport it stores and marks them in one
+// transaction, and then sends. With any other it sends first and marks afterwards. An input whose agent is hosted here
+// again is assigned to its run.
 func handOver(ctx context.Context, store *sqlite.Store, tr transport, rows []int64) error {
 	d, durable := tr.(durableTransport)
 	if !durable {
@@ -69,6 +86,7 @@ func handOver(ctx context.Context, store *sqlite.Store, tr transport, rows []int
 		}
 		return nil
 	}
+
 	var sent []record.Record
 	err := store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		sent = sent[:0]
@@ -80,7 +98,9 @@ func handOver(ctx context.Context, store *sqlite.Store, tr transport, rows []int
 			if r == nil {
 				continue
 			}
-			if err := d.Store(ctx, tx, in.Tenant, *r, outbox.Creator{Branch: in.CreatedBranch, Step: in.CreatedStep}); err != nil {
+
+			if err := d.Store(ctx, tx, in.Tenant, *r,
+				outbox.Creator{Branch: in.CreatedBranch, Step: in.CreatedStep}); err != nil {
 				return fmt.Errorf("store input %s for node %s: %w", in.ID, r.ToNode, err)
 			}
 			if err := markHandedOver(ctx, tx, in, r.ToNode); err != nil {
@@ -93,6 +113,7 @@ func handOver(ctx context.Context, store *sqlite.Store, tr transport, rows []int
 	if err != nil {
 		return err
 	}
+
 	for i := range sent {
 		if err := tr.Send(ctx, &sent[i]); err != nil {
 			return err
@@ -111,18 +132,26 @@ func sendThenMark(ctx context.Context, store *sqlite.Store, tr transport, row in
 	if err != nil || r == nil {
 		return err
 	}
+
 	if r.Expires != 0 {
 		r.Expires = store.Wall(r.Expires)
 	}
-	if err := tr.Send(ctx, r); err != nil { // delay the retry so that other runs go first, in case the broker rejects only this input
+	if err := tr.Send(ctx, r); err != nil {
+		// Delay the retry so that other runs go first, in case the broker rejects only this input.
 		werr := store.Write(context.WithoutCancel(ctx), func(ctx context.Context, tx *sqlite.Tx) error {
-			_, _, err := tx.Exec(ctx, `UPDATE inbox SET attempts = attempts + 1, next_us = ? + ? * min(60, attempts + 1), last_error = ?
-				WHERE id = ? AND run IS NULL AND ended_us IS NULL`, tx.SteadyUS, time.Second.Microseconds(), record.Truncate(err.Error(), 1024), row)
+			_, _, err := tx.Exec(ctx, `UPDATE inbox SET
+					attempts = attempts + 1,
+					next_us = ? + ? * min(60, attempts + 1),
+					last_error = ?
+				WHERE id = ? AND run IS NULL AND ended_us IS NULL`,
+				tx.SteadyUS, time.Second.Microseconds(), record.Truncate(err.Error(), 1024), row)
 			return err
 		})
 		return errors.Join(err, werr)
 	}
-	return store.Write(context.WithoutCancel(ctx), func(ctx context.Context, tx *sqlite.Tx) error { // even if the session is ending
+
+	return store.Write(context.WithoutCancel(ctx), func(ctx context.Context, tx *sqlite.Tx) error {
+		// Even if the session is ending.
 		if again, err := readUnassigned(ctx, tx, row); err != nil || again == nil {
 			return err // cancelled, or assigned to a local run; best effort allows it to be handled twice
 		}
@@ -130,19 +159,23 @@ func sendThenMark(ctx context.Context, store *sqlite.Store, tr transport, row in
 	})
 }
 
-// prepareHandOver returns an unassigned input and the command that carries it. It returns nil if the input does not leave
-// by this kind of transport. Where that applies, it has then assigned the input to its run, made it a dead letter, or
-// postponed it because its agent is unknown.
-func prepareHandOver(ctx context.Context, tx *sqlite.Tx, row int64, bestEffort bool) (*unassigned, *record.Record, error) {
+// prepareHandOver returns an unassigned input and the command that carries it. It returns nil if the input does not
+// leave by this kind of transport. Where that applies, it has then assigned the input to its run, made it a dead
+// letter, or postponed it because its agent is unknown.
+func prepareHandOver(
+	ctx context.Context, tx *sqlite.Tx, row int64, bestEffort bool,
+) (*unassigned, *record.Record, error) {
 	in, err := readUnassigned(ctx, tx, row)
 	if err != nil || in == nil {
 		return nil, nil, err
 	}
+
 	to, err := Resolve(ctx, tx, in.Arrival)
 	switch {
 	case errors.Is(err, validate.ErrNotFound):
-		_, _, err = tx.Exec(ctx, "UPDATE inbox SET next_us = ?, last_error = ? WHERE id = ?", tx.SteadyUS+unroutableDelay.Microseconds(),
-			"agent "+in.Agent+" is not hosted here and has no route", row)
+		_, _, err = tx.Exec(ctx, "UPDATE inbox SET next_us = ?, last_error = ? WHERE id = ?",
+			tx.SteadyUS+unroutableDelay.Microseconds(), "agent "+in.Agent+" is not hosted here and has no route",
+			row)
 		return nil, nil, err
 	case err != nil:
 		return nil, nil, err
@@ -153,11 +186,14 @@ func prepareHandOver(ctx context.Context, tx *sqlite.Tx, row int64, bestEffort b
 	case to.bestEffort != bestEffort:
 		return nil, nil, nil // the other transport handles it
 	case in.Hops >= MaxHops:
-		return nil, nil, MarkDead(ctx, tx, row, fmt.Sprintf("was handed over %d times; the nodes' routes form a loop", in.Hops))
+		return nil, nil, MarkDead(ctx, tx, row,
+			fmt.Sprintf("was handed over %d times; the nodes' routes form a loop", in.Hops))
 	case len(to.dataToSend(in.Arrival)) > to.limit:
 		return nil, nil, MarkDead(ctx, tx, row, tooLarge(in.Arrival, to).Error())
 	}
-	r := CommandRecord(in.Arrival, to.node, cmp.Or(in.CreatedUS, tx.NowUS)) // a repeated hand-over after a restore has the same time
+
+	// A repeated hand-over after a restore has the same time.
+	r := CommandRecord(in.Arrival, to.node, cmp.Or(in.CreatedUS, tx.NowUS))
 	r.Key.Tenant, r.Data = in.Tenant, to.dataToSend(in.Arrival)
 	return in, &r, nil
 }
@@ -165,7 +201,13 @@ func prepareHandOver(ctx context.Context, tx *sqlite.Tx, row int64, bestEffort b
 // markHandedOver ends the inbox row of an input that left for another node, and records that outcome under the input's
 // original ID and row.
 func markHandedOver(ctx context.Context, tx *sqlite.Tx, in *unassigned, node string) error {
-	_, _, err := tx.Exec(ctx, "UPDATE inbox SET ended_us = ?, outcome = 'handed-over', reason = ?, next_us = NULL, last_error = NULL WHERE id = ?",
+	_, _, err := tx.Exec(ctx, `UPDATE inbox SET
+			ended_us = ?,
+			outcome = 'handed-over',
+			reason = ?,
+			next_us = NULL,
+			last_error = NULL
+		WHERE id = ?`,
 		tx.NowUS, HandOverPrefix+node, in.row)
 	if err != nil {
 		return fmt.Errorf("mark input %s as handed over: %w", in.ID, err)

@@ -14,16 +14,19 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// Receive stores messages from a broker in one transaction and returns the outcome of each: stored, duplicate (no change),
-// or conflict or dead (a dead letter with its reason). If the error is nil, all are durable and may be acknowledged;
-// otherwise none may be. A malformed message becomes a dead letter instead of an error, so that the broker does not
-// redeliver it forever.
+// Receive stores messages from a broker in one transaction and returns the outcome of each: stored, duplicate (no
+// change), or conflict or dead (a dead letter with its reason). If the error is nil, all are durable and may be
+// acknowledged; otherwise none may be. A malformed message becomes a dead letter instead of an error, so that the
+// broker does not redeliver it forever.
 //
 // It returns ErrRefused while a node limit is reached. Tenant limits do not apply, because all tenants share one queue.
-func Receive(ctx context.Context, store *sqlite.Store, write WriteFunc, in []ingress.Inbound) ([]record.Outcome, error) {
+func Receive(
+	ctx context.Context, store *sqlite.Store, write WriteFunc, in []ingress.Inbound,
+) ([]record.Outcome, error) {
 	if _, err := Intake(ctx, store, ""); err != nil {
 		return nil, err
 	}
+
 	out := make([]record.Outcome, len(in))
 	storeRange := func(from, to int) error {
 		return write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
@@ -39,7 +42,9 @@ func Receive(ctx context.Context, store *sqlite.Store, write WriteFunc, in []ing
 	if err == nil || !sqlite.IsConstraint(err) {
 		return out, err
 	}
-	// A message passed validation but violates a constraint. Store them one by one, so that it does not block the others.
+
+	// A message passed validation but violates a constraint. Store them one by one, so that it does not block the
+	// others.
 	for i := range in {
 		if err = storeRange(i, i+1); sqlite.IsConstraint(err) {
 			in[i].Fault, in[i].LSN = "cannot be stored: "+err.Error(), 0
@@ -59,6 +64,7 @@ func receiveOne(ctx context.Context, tx *sqlite.Tx, in *ingress.Inbound) (record
 			return record.Duplicate, err
 		}
 	}
+
 	fault := in.Fault
 	if fault == "" {
 		fault = validateInbound(in)
@@ -67,12 +73,14 @@ func receiveOne(ctx context.Context, tx *sqlite.Tx, in *ingress.Inbound) (record
 		_, err := Insert(ctx, tx, 0, a, record.Truncate(fault, 1024))
 		return record.DeadInput, err
 	}
+
 	if other, ok := ingress.OtherID(in.ID, in.Occurred); ok {
 		a.CreatedUS = in.Occurred
 		if seen, err := seenUnderOtherID(ctx, tx, &a, other); err != nil || seen {
 			return record.Duplicate, err
 		}
 	}
+
 	a.complete(tx, in)
 	_, duplicate, err := accept(ctx, tx, a)
 	switch {
@@ -92,9 +100,23 @@ func receiveOne(ctx context.Context, tx *sqlite.Tx, in *ingress.Inbound) (record
 }
 
 func arrivalOf(in *ingress.Inbound) Arrival {
-	a := Arrival{Tenant: in.Tenant, Run: in.Run, Agent: in.Agent, ID: in.ID, ExplicitID: in.ID != "", Type: in.Type, Source: in.Source, Data: in.Data,
-		Hops: in.Hops, Correlation: in.Correlation, Causation: in.Causation, Trace: in.Trace, Attributes: in.Attributes, CloudEvent: in.ID != "",
-		OriginUS: in.Occurred}
+	a := Arrival{
+		Tenant:      in.Tenant,
+		Run:         in.Run,
+		Agent:       in.Agent,
+		ID:          in.ID,
+		ExplicitID:  in.ID != "",
+		Type:        in.Type,
+		Source:      in.Source,
+		Data:        in.Data,
+		Hops:        in.Hops,
+		Correlation: in.Correlation,
+		Causation:   in.Causation,
+		Trace:       in.Trace,
+		Attributes:  in.Attributes,
+		CloudEvent:  in.ID != "",
+		OriginUS:    in.Occurred,
+	}
 	if a.Data == nil {
 		a.Data = []byte{}
 	}
@@ -109,6 +131,7 @@ func (a *Arrival) complete(tx *sqlite.Tx, in *ingress.Inbound) {
 	if a.Run == "" {
 		a.Run = ulid.Make().String()
 	}
+
 	a.expireAt(tx, in.Expires)
 	if attributes, err := ingress.ParseAttributes(in.Attributes); err == nil {
 		a.ReplayUS = attributes.ReplayUS
@@ -117,11 +140,22 @@ func (a *Arrival) complete(tx *sqlite.Tx, in *ingress.Inbound) {
 
 // validateInbound applies Submit's checks to a message. It returns why the message is invalid, or "".
 func validateInbound(in *ingress.Inbound) string {
-	i := Input{Tenant: in.Tenant, Agent: in.Agent, Run: in.Run, ID: in.ID, Type: in.Type, Data: in.Data, Correlation: in.Correlation, Causation: in.Causation, Trace: in.Trace,
-		Attributes: in.Attributes}
+	i := Input{
+		Tenant:      in.Tenant,
+		Agent:       in.Agent,
+		Run:         in.Run,
+		ID:          in.ID,
+		Type:        in.Type,
+		Data:        in.Data,
+		Correlation: in.Correlation,
+		Causation:   in.Causation,
+		Trace:       in.Trace,
+		Attributes:  in.Attributes,
+	}
 	if strings.HasPrefix(in.ID, validate.CommandIDPrefix) && in.LSN != 0 {
 		i.ID = strings.TrimPrefix(in.ID, validate.CommandIDPrefix) // only a node's commands may use the prefix
 	}
+
 	if err := i.Validate(); err != nil {
 		return strings.TrimPrefix(err.Error(), validate.ErrInvalid.Error()+" ")
 	}

@@ -7,16 +7,17 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// A restored or copied database has lost part of its history, and does not know which calls that part performed. An input
-// is replayed if the lost history may have consumed it too:
+// A restored or copied database has lost part of its history, and does not know which calls that part performed. An
+// input is replayed if the lost history may have consumed it too:
 //
 //   - it was stored before the restore (see Restore.ReplayUS);
 //   - it is a command of another node or a tick of a schedule, and its time is before the restore;
-//   - a step with a replayed input caused it: a command, a timer or a call's result. A command for another node carries the
-//     mark in its attributes.
+//   - a step with a replayed input caused it: a command, a timer or a call's result. A command for another node carries
+//     the mark in its attributes.
 //
-// The calls of such a step are uncertain from the start. The mark is a duration: the longest time for which the lost history
-// can have continued after the input. A timer's delay is subtracted from it, so a periodic timer does not carry it forever.
+// The calls of such a step are uncertain from the start. The mark is a duration: the longest time for which the lost
+// history can have continued after the input. A timer's delay is subtracted from it, so a periodic timer does not carry
+// it forever.
 
 // Restore describes the last restore or copy of the database. The zero value means that there was none.
 type Restore struct {
@@ -24,11 +25,18 @@ type Restore struct {
 	lastInput int64 // highest inbox.id at that time
 }
 
-// NoteRestore records that the database was restored or copied now. It also marks the runs that may take a step without input.
+// NoteRestore records that the database was restored or copied now. It also marks the runs that may take a step without
+// input.
 func NoteRestore(ctx context.Context, tx *sqlite.Tx) error {
-	_, _, err := tx.Exec(ctx, "UPDATE meta SET restored_us = ?, restored_input = COALESCE((SELECT seq FROM sqlite_sequence WHERE name = 'inbox'), 0) WHERE id = 1", tx.SteadyUS)
+	_, _, err := tx.Exec(ctx, `UPDATE meta SET
+			restored_us = ?,
+			restored_input = COALESCE((SELECT seq FROM sqlite_sequence WHERE name = 'inbox'), 0)
+		WHERE id = 1`,
+		tx.SteadyUS)
 	if err == nil {
-		_, _, err = tx.Exec(ctx, "UPDATE run SET replay_us = max(COALESCE(replay_us, 1), ? - updated_us) WHERE status NOT IN ('idle', 'done', 'failed')", tx.NowUS)
+		_, _, err = tx.Exec(ctx, `UPDATE run SET replay_us = max(COALESCE(replay_us, 1), ? - updated_us)
+			WHERE status NOT IN ('idle', 'done', 'failed')`,
+			tx.NowUS)
 	}
 	if err != nil {
 		return fmt.Errorf("record the restore: %w", err)
@@ -38,7 +46,8 @@ func NoteRestore(ctx context.Context, tx *sqlite.Tx) error {
 
 // LastRestore reads what NoteRestore has recorded. It does not change while a node runs.
 func LastRestore(ctx context.Context, tx *sqlite.Tx) (r Restore, err error) {
-	if err := tx.Get(ctx, "SELECT restored_us, restored_input FROM meta WHERE id = 1", nil, &r.steadyUS, &r.lastInput); err != nil {
+	if err := tx.Get(ctx, "SELECT restored_us, restored_input FROM meta WHERE id = 1",
+		nil, &r.steadyUS, &r.lastInput); err != nil {
 		return Restore{}, fmt.Errorf("read the last restore: %w", err)
 	}
 	return r, nil
@@ -67,6 +76,7 @@ func markReplayed(ctx context.Context, tx *sqlite.Tx, row int64, a *Arrival) err
 	if left <= 0 {
 		return nil
 	}
+
 	if _, _, err := tx.Exec(ctx, "UPDATE inbox SET replay_us = ? WHERE id = ?", left, row); err != nil {
 		return fmt.Errorf("mark input %s as replayed: %w", a.ID, err)
 	}
@@ -75,7 +85,9 @@ func markReplayed(ctx context.Context, tx *sqlite.Tx, row int64, a *Arrival) err
 
 // EndReplay removes the mark from the pending timers that a run's steps have set since the restore.
 func EndReplay(ctx context.Context, tx *sqlite.Tx, run int64) error {
-	_, _, err := tx.Exec(ctx, "UPDATE inbox AS i SET replay_us = NULL WHERE run = ? AND source = 'timer' AND replay_us IS NOT NULL AND "+PendingSQL, run)
+	_, _, err := tx.Exec(ctx, `UPDATE inbox AS i SET replay_us = NULL
+		WHERE run = ? AND source = 'timer' AND replay_us IS NOT NULL AND `+PendingSQL,
+		run)
 	if err != nil {
 		return fmt.Errorf("end the replay of run %d: %w", run, err)
 	}

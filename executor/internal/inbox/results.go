@@ -10,7 +10,8 @@ import (
 // SourceCall is the source of the inputs that carry the results of calls.
 const SourceCall = "call"
 
-// pendingResultSQL is true if inbox row i is the pending result of a call. A sender can choose the source, but not the creator.
+// pendingResultSQL is true if inbox row i is the pending result of a call. A sender can choose the source, but not the
+// creator.
 const pendingResultSQL = "i.source = '" + SourceCall + "' AND i.created_branch IS NOT NULL AND " + PendingSQL
 
 // DeliverResult stores the result of a call for its run. No limit applies, because the call has been performed.
@@ -23,18 +24,28 @@ func DeliverResult(ctx context.Context, tx *sqlite.Tx, run int64, a Arrival) err
 
 // PendingResults counts the results that a run has not consumed.
 func PendingResults(ctx context.Context, tx *sqlite.Tx, run int64) (n int64, err error) {
-	if err := tx.Get(ctx, "SELECT count(*) FROM inbox i INDEXED BY inbox_pending WHERE i.run = ? AND "+pendingResultSQL, []any{run}, &n); err != nil {
+	if err := tx.Get(ctx, "SELECT count(*) FROM inbox i INDEXED BY inbox_pending WHERE i.run = ? AND "+pendingResultSQL,
+		[]any{run}, &n); err != nil {
 		return 0, fmt.Errorf("count pending results: %w", err)
 	}
 	return n, nil
 }
 
-// AdvanceResults moves a run's pending results ahead of one of its inputs, and keeps their order. It also ends the retries of
-// that input's step.
+// AdvanceResults moves a run's pending results ahead of one of its inputs, and keeps their order. It also ends the
+// retries of that input's step.
 func AdvanceResults(ctx context.Context, tx *sqlite.Tx, run, input int64) error {
-	_, _, err := tx.Exec(ctx, "UPDATE inbox AS i INDEXED BY inbox_pending SET due_us = (SELECT due_us - 1 FROM inbox WHERE id = ?) WHERE i.run = ? AND "+pendingResultSQL, input, run)
+	_, _, err := tx.Exec(ctx, `UPDATE inbox AS i INDEXED BY inbox_pending SET
+			due_us = (SELECT due_us - 1 FROM inbox WHERE id = ?)
+		WHERE i.run = ? AND `+pendingResultSQL,
+		input, run)
 	if err == nil {
-		_, _, err = tx.Exec(ctx, "UPDATE run SET claim_step = NULL, claim_input = NULL, attempts = 0, last_error = NULL WHERE id = ?", run)
+		_, _, err = tx.Exec(ctx, `UPDATE run SET
+				claim_step = NULL,
+				claim_input = NULL,
+				attempts = 0,
+				last_error = NULL
+			WHERE id = ?`,
+			run)
 	}
 	if err != nil {
 		return fmt.Errorf("move results ahead of input %d: %w", input, err)

@@ -22,14 +22,15 @@ func NewRouter(store *sqlite.Store, notify func()) *Router {
 	return &Router{store: store, notify: notify}
 }
 
-// RouteBatch assigns a batch of due unassigned inputs to their local runs or hands them over through the outbox. It reports
-// whether there may be more. Apart from steps and the Forwarder, only RouteBatch takes inputs out of the inbox: it handles
-// due timers, requeued and received inputs, and those released by UnassignInputs.
+// RouteBatch assigns a batch of due unassigned inputs to their local runs or hands them over through the outbox. It
+// reports whether there may be more. Apart from steps and the Forwarder, only RouteBatch takes inputs out of the inbox:
+// it handles due timers, requeued and received inputs, and those released by UnassignInputs.
 func (r *Router) RouteBatch(ctx context.Context) (more bool, err error) {
 	rows, err := r.cursor.next(ctx, r.store, "NOT "+bestEffortOnly, RouteBatchSize)
 	if err != nil || len(rows) == 0 {
 		return false, err
 	}
+
 	tr := outboxTransport{r.notify}
 	err = handOver(ctx, r.store, tr, rows)
 	if sqlite.IsConstraint(err) { // retry one by one, so that a rejected input does not block the others
@@ -37,17 +38,21 @@ func (r *Router) RouteBatch(ctx context.Context) (more bool, err error) {
 		for i := 0; i < len(rows) && err == nil; i++ {
 			if err = handOver(ctx, r.store, tr, rows[i:i+1]); sqlite.IsConstraint(err) {
 				reason := "cannot be routed: " + err.Error()
-				err = r.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error { return MarkDead(ctx, tx, rows[i], reason) })
+				err = r.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+					return MarkDead(ctx, tx, rows[i], reason)
+				})
 			}
 		}
 	}
+
 	if err != nil {
 		r.cursor = cursor{} // rescan the failed batch
 	}
 	return err == nil && len(rows) == RouteBatchSize, err
 }
 
-// Delay returns how long RouteBatch will find nothing, unless something is committed. It is at most zero while an input is due.
+// Delay returns how long RouteBatch will find nothing, unless something is committed. It is at most zero while an input
+// is due.
 func (r *Router) Delay() time.Duration { return r.cursor.delay(r.store) }
 
 // assignToRun attaches an unassigned input to its local run.
@@ -59,14 +64,16 @@ func assignToRun(ctx context.Context, tx *sqlite.Tx, in *unassigned) error {
 	if err != nil {
 		return err
 	}
-	if _, _, err := tx.Exec(ctx, "UPDATE inbox SET run = ?, next_us = NULL, last_error = NULL WHERE id = ?", run, in.row); err != nil {
+
+	if _, _, err := tx.Exec(ctx, "UPDATE inbox SET run = ?, next_us = NULL, last_error = NULL WHERE id = ?",
+		run, in.row); err != nil {
 		return fmt.Errorf("assign input %s to run %s: %w", in.ID, in.Run, err)
 	}
 	return wake(ctx, tx, run, tx.SteadyUS)
 }
 
-// UnassignInputs detaches the pending inputs from a run that has no step and whose agent has moved to another node, so that
-// they are handed over. It returns false if the run stays here.
+// UnassignInputs detaches the pending inputs from a run that has no step and whose agent has moved to another node, so
+// that they are handed over. It returns false if the run stays here.
 func UnassignInputs(ctx context.Context, tx *sqlite.Tx, run int64, a Arrival) (bool, error) {
 	to, err := resolveRoute(ctx, tx, a)
 	if errors.Is(err, validate.ErrNotFound) || err == nil && to.Local() {
@@ -75,10 +82,21 @@ func UnassignInputs(ctx context.Context, tx *sqlite.Tx, run int64, a Arrival) (b
 	if err != nil {
 		return false, err
 	}
-	_, _, err = tx.Exec(ctx, "UPDATE inbox SET run = NULL WHERE run = ? AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL", run)
+
+	_, _, err = tx.Exec(ctx, `UPDATE inbox SET run = NULL
+		WHERE run = ? AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL`,
+		run)
 	if err == nil {
-		_, _, err = tx.Exec(ctx, `UPDATE run SET status = 'idle', wake_us = NULL, claim_step = NULL, claim_input = NULL, attempts = 0, last_error = NULL, updated_us = ?
-			WHERE id = ?`, tx.NowUS, run)
+		_, _, err = tx.Exec(ctx, `UPDATE run SET
+				status = 'idle',
+				wake_us = NULL,
+				claim_step = NULL,
+				claim_input = NULL,
+				attempts = 0,
+				last_error = NULL,
+				updated_us = ?
+			WHERE id = ?`,
+			tx.NowUS, run)
 	}
 	if err != nil {
 		return false, fmt.Errorf("unassign the inputs of run %s: %w", a.Run, err)

@@ -25,7 +25,8 @@ type Input struct {
 	Data   []byte        // JSON, stored byte for byte
 	Source string        // a CloudEvents source, or cli, http, mqtt:<topic>
 	In     time.Duration // delay until it is due
-	AtUS   int64         // due time by the wall clock, in microseconds since 1970; excludes In; if both are 0, it is due now
+	// Due time by the wall clock, in microseconds since 1970; excludes In; if both are 0, it is due now.
+	AtUS int64
 
 	Correlation, Causation, Trace string // optional; Correlation defaults to the ID
 
@@ -46,7 +47,8 @@ type Submitted struct {
 // WriteFunc commits the unit that stores inputs. It is Store.Write, or a function that adds to the unit.
 type WriteFunc func(context.Context, sqlite.Unit) error
 
-// Submit validates an input, checks the node's limits and stores the input durably. executor.Submit documents the errors.
+// Submit validates an input, checks the node's limits and stores the input durably. executor.Submit documents the
+// errors.
 func Submit(ctx context.Context, store *sqlite.Store, write WriteFunc, in Input) (Submitted, error) {
 	out, err := SubmitBatch(ctx, store, write, []Input{in})
 	if failed, ok := errors.AsType[*BatchError](err); ok {
@@ -79,6 +81,7 @@ func SubmitBatch(ctx context.Context, store *sqlite.Store, write WriteFunc, batc
 		}
 		arrivals[i] = in.arrival()
 	}
+
 	for i, a := range arrivals {
 		if i > 0 && a.Tenant == arrivals[i-1].Tenant {
 			continue
@@ -87,12 +90,14 @@ func SubmitBatch(ctx context.Context, store *sqlite.Store, write WriteFunc, batc
 			return nil, err
 		}
 	}
+
 	out := make([]Submitted, len(batch))
 	err := write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		for i, a := range arrivals {
 			a.expireAt(tx, batch[i].ExpiresUS)
 			row, duplicate, err := accept(ctx, tx, a)
-			if errors.Is(err, validate.ErrInvalid) || errors.Is(err, validate.ErrNotFound) || errors.Is(err, validate.ErrConflict) {
+			if errors.Is(err, validate.ErrInvalid) || errors.Is(err, validate.ErrNotFound) || errors.Is(err,
+				validate.ErrConflict) {
 				return &BatchError{i, err}
 			}
 			if err != nil {
@@ -117,11 +122,25 @@ func (in Input) arrival() Arrival {
 	if in.Run = record.ResolveRun(in.Run); in.Run == "" {
 		in.Run = ulid.Make().String()
 	}
+
 	agent, node, _ := strings.Cut(in.Agent, "@")
 	return Arrival{
-		Tenant: in.Tenant, Run: in.Run, Agent: agent, Node: node, ID: in.ID, ExplicitID: explicit, Type: in.Type, Source: in.Source,
-		Data: in.Data, In: in.In, AtUS: in.AtUS, Correlation: in.Correlation, Causation: in.Causation, Trace: in.Trace,
-		Attributes: in.Attributes, CloudEvent: in.CloudEvent,
+		Tenant:      in.Tenant,
+		Run:         in.Run,
+		Agent:       agent,
+		Node:        node,
+		ID:          in.ID,
+		ExplicitID:  explicit,
+		Type:        in.Type,
+		Source:      in.Source,
+		Data:        in.Data,
+		In:          in.In,
+		AtUS:        in.AtUS,
+		Correlation: in.Correlation,
+		Causation:   in.Causation,
+		Trace:       in.Trace,
+		Attributes:  in.Attributes,
+		CloudEvent:  in.CloudEvent,
 	}
 }
 
@@ -136,6 +155,7 @@ func (in *Input) Validate() error {
 	if err := record.CheckName(node); remote && err != nil {
 		return &validate.FieldError{Field: "agent", Err: fmt.Errorf("its node %w", err)}
 	}
+
 	if in.Run != "" {
 		if err := record.CheckRunText(in.Run); err != nil {
 			return &validate.FieldError{Field: "run", Err: err}
@@ -143,38 +163,55 @@ func (in *Input) Validate() error {
 	}
 	if in.ID != "" {
 		if in.Run == "" {
-			return &validate.FieldError{Field: "id", Err: errors.New("requires a run, because IDs are unique only within a run")}
+			return &validate.FieldError{
+				Field: "id",
+				Err:   errors.New("requires a run, because IDs are unique only within a run"),
+			}
 		}
 		if err := validate.ID(in.ID); err != nil {
 			return &validate.FieldError{Field: "id", Err: err}
 		}
 		if strings.HasPrefix(in.ID, validate.CommandIDPrefix) {
-			return &validate.FieldError{Field: "id", Err: fmt.Errorf("%q starts with %s, which is reserved for agents' commands", in.ID, validate.CommandIDPrefix)}
+			return &validate.FieldError{
+				Field: "id",
+				Err: fmt.Errorf("%q starts with %s, which is reserved for agents' commands",
+					in.ID, validate.CommandIDPrefix),
+			}
 		}
 	}
+
 	if err := validate.InputType(in.Type); err != nil {
 		return &validate.FieldError{Field: "type", Err: err}
 	}
-	for _, f := range []struct{ field, s string }{{"correlation", in.Correlation}, {"causation", in.Causation}, {"traceparent", in.Trace}} {
+	for _, f := range []struct{ field, s string }{{"correlation", in.Correlation}, {"causation", in.Causation},
+		{"traceparent", in.Trace}} {
 		if err := validate.ID(f.s); err != nil && f.s != "" {
 			return &validate.FieldError{Field: f.field, Err: err}
 		}
 	}
+
 	if err := validate.JSON(in.Data, validate.MaxInput); err != nil {
 		return &validate.FieldError{Field: "data", Err: err}
 	}
 	if _, err := ingress.ParseAttributes(in.Attributes); err != nil {
 		return &validate.FieldError{Field: "attributes", Err: err}
 	}
+
 	switch now := time.Now().UnixMicro(); {
 	case in.In < 0:
 		return &validate.FieldError{Field: "in", Err: fmt.Errorf("%s is negative", in.In)}
 	case in.In > 0 && in.AtUS != 0:
 		return &validate.FieldError{Field: "at", Err: errors.New("cannot be combined with in")}
 	case in.In > 0 && now > validate.MaxUS-in.In.Microseconds():
-		return &validate.FieldError{Field: "in", Err: fmt.Errorf("%s from now is after the year %d", in.In, validate.MaxYear)}
+		return &validate.FieldError{
+			Field: "in",
+			Err:   fmt.Errorf("%s from now is after the year %d", in.In, validate.MaxYear),
+		}
 	case in.AtUS < 0 || in.AtUS > validate.MaxUS:
-		return &validate.FieldError{Field: "at", Err: fmt.Errorf("%d microseconds is not a time from 1970 to %d", in.AtUS, validate.MaxYear)}
+		return &validate.FieldError{
+			Field: "at",
+			Err:   fmt.Errorf("%d microseconds is not a time from 1970 to %d", in.AtUS, validate.MaxYear),
+		}
 	}
 	return nil
 }

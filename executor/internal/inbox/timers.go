@@ -11,9 +11,9 @@ import (
 // TimerBatchSize is the number of timers that one transaction examines.
 const TimerBatchSize = 500
 
-// RescheduleTimers recomputes, from the current wall clock, the due times of pending wall-clock timers that were not yet
-// due at steady time since. It works in batches, updates the wake times of the runs, and returns the number of timers
-// moved.
+// RescheduleTimers recomputes, from the current wall clock, the due times of pending wall-clock timers that were not
+// yet due at steady time since. It works in batches, updates the wake times of the runs, and returns the number of
+// timers moved.
 func RescheduleTimers(ctx context.Context, store *sqlite.Store, since int64) (moved int64, err error) {
 	for after := int64(0); after < math.MaxInt64; {
 		var n int64
@@ -30,26 +30,43 @@ func RescheduleTimers(ctx context.Context, store *sqlite.Store, since int64) (mo
 	return moved, nil
 }
 
-// WallTimerDueSQL is the due time of a wall-clock timer in steady time, given the current steady time ?3 and wall clock ?4.
-// A timer that the wall clock has jumped past is due now. A timer that was already due keeps its position.
+// WallTimerDueSQL is the due time of a wall-clock timer in steady time, given the current steady time ?3 and wall clock
+// ?4. A timer that the wall clock has jumped past is due now. A timer that was already due keeps its position.
 const WallTimerDueSQL = "iif(at_us <= ?4, min(due_us, ?3), ?3 + at_us - ?4)"
 
-// rescheduleBatch reschedules the first batch of timers after a row. It returns the row to continue after, or math.MaxInt64
-// at the end.
+// rescheduleBatch reschedules the first batch of timers after a row. It returns the row to continue after, or
+// math.MaxInt64 at the end.
 func rescheduleBatch(ctx context.Context, tx *sqlite.Tx, since, after int64) (moved, next int64, err error) {
 	var last, found int64
-	err = tx.Get(ctx, `SELECT COALESCE(max(id), 0), count(*) FROM (SELECT id FROM inbox INDEXED BY inbox_at WHERE id > ? AND at_us IS NOT NULL
-		AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL ORDER BY id LIMIT ?)`, []any{after, TimerBatchSize}, &last, &found)
+	err = tx.Get(ctx, `SELECT COALESCE(max(id), 0), count(*)
+		FROM (
+			SELECT id
+			FROM inbox INDEXED BY inbox_at
+			WHERE id > ?
+				AND at_us IS NOT NULL
+				AND consumed_branch IS NULL
+				AND cancelled_branch IS NULL
+				AND ended_us IS NULL
+			ORDER BY id LIMIT ?
+		)`,
+		[]any{after, TimerBatchSize}, &last, &found)
 	if err != nil {
 		return 0, 0, fmt.Errorf("find timers: %w", err)
 	}
 	if next = last; found < TimerBatchSize {
 		next = math.MaxInt64
 	}
+
 	// A claimed input, even during a retry delay, was due before since and so does not move.
-	moved, _, err = tx.Exec(ctx, `UPDATE inbox INDEXED BY inbox_at SET due_us = `+WallTimerDueSQL+` WHERE id > ?1 AND id <= ?2 AND at_us IS NOT NULL
-		AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL AND due_us > ?5
-		AND due_us <> `+WallTimerDueSQL,
+	moved, _, err = tx.Exec(ctx, `UPDATE inbox INDEXED BY inbox_at SET due_us = `+WallTimerDueSQL+`
+		WHERE id > ?1
+			AND id <= ?2
+			AND at_us IS NOT NULL
+			AND consumed_branch IS NULL
+			AND cancelled_branch IS NULL
+			AND ended_us IS NULL
+			AND due_us > ?5
+			AND due_us <> `+WallTimerDueSQL,
 		after, last, tx.SteadyUS, tx.WallUS, since)
 	if err != nil {
 		return 0, 0, fmt.Errorf("update timers: %w", err)
@@ -57,12 +74,32 @@ func rescheduleBatch(ctx context.Context, tx *sqlite.Tx, since, after int64) (mo
 	if moved == 0 {
 		return 0, next, nil
 	}
+
 	// Update the runs that wait for a timer. A run in a retry delay has a claim and keeps its wake time.
-	_, _, err = tx.Exec(ctx, `UPDATE run SET wake_us = w.due, status = iif(w.due <= ?3, 'ready', 'waiting'), updated_us = ?4
-		FROM (SELECT i.run AS run, (SELECT min(p.due_us) FROM inbox p WHERE p.run = i.run
-				AND p.consumed_branch IS NULL AND p.cancelled_branch IS NULL AND p.ended_us IS NULL) AS due
-			FROM inbox i INDEXED BY inbox_at WHERE i.id > ?1 AND i.id <= ?2 AND i.at_us IS NOT NULL
-				AND i.consumed_branch IS NULL AND i.cancelled_branch IS NULL AND i.ended_us IS NULL GROUP BY i.run) w
+	_, _, err = tx.Exec(ctx, `UPDATE run SET
+			wake_us = w.due,
+			status = iif(w.due <= ?3, 'ready', 'waiting'),
+			updated_us = ?4
+		FROM (
+			SELECT
+				i.run AS run,
+				(
+					SELECT min(p.due_us)
+					FROM inbox p
+					WHERE p.run = i.run
+						AND p.consumed_branch IS NULL
+						AND p.cancelled_branch IS NULL
+						AND p.ended_us IS NULL
+				) AS due
+			FROM inbox i INDEXED BY inbox_at
+			WHERE i.id > ?1
+				AND i.id <= ?2
+				AND i.at_us IS NOT NULL
+				AND i.consumed_branch IS NULL
+				AND i.cancelled_branch IS NULL
+				AND i.ended_us IS NULL
+			GROUP BY i.run
+		) w
 		WHERE run.id = w.run AND run.status = 'waiting' AND run.claim_step IS NULL AND run.wake_us <> w.due`,
 		after, last, tx.SteadyUS, tx.NowUS)
 	if err != nil {

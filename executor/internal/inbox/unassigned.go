@@ -24,16 +24,40 @@ type unassigned struct {
 	Arrival
 }
 
-// readUnassigned reads an unassigned input. It returns nil if the input is no longer unassigned and pending, or is not due.
+// readUnassigned reads an unassigned input. It returns nil if the input is no longer unassigned and pending, or is not
+// due.
 func readUnassigned(ctx context.Context, tx *sqlite.Tx, row int64) (*unassigned, error) {
 	in := unassigned{row: row}
-	err := tx.Get(ctx, `SELECT tenant, run_name, agent, COALESCE(node, ''), input_id, type, source, hops, COALESCE(correlation, ''),
-		COALESCE(causation, ''), COALESCE(trace, ''), COALESCE(expires_us, 0), COALESCE(created_branch, 0), COALESCE(created_step, 0),
-		iif(created_branch IS NULL, 0, arrived_us), data, COALESCE(attributes, '')
-		FROM inbox WHERE id = ?1 AND run IS NULL AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL
-		AND due_us <= ?2 AND COALESCE(next_us, 0) <= ?2`, []any{row, tx.SteadyUS},
-		&in.Tenant, &in.Run, &in.Agent, &in.Node, &in.ID, &in.Type, &in.Source, &in.Hops, &in.Correlation, &in.Causation, &in.Trace, &in.Expires,
-		&in.CreatedBranch, &in.CreatedStep, &in.CreatedUS, &in.Data, &in.Attributes)
+	err := tx.Get(ctx, `SELECT
+			tenant,
+			run_name,
+			agent,
+			COALESCE(node, ''),
+			input_id,
+			type,
+			source,
+			hops,
+			COALESCE(correlation, ''),
+			COALESCE(causation, ''),
+			COALESCE(trace, ''),
+			COALESCE(expires_us, 0),
+			COALESCE(created_branch, 0),
+			COALESCE(created_step, 0),
+			iif(created_branch IS NULL, 0, arrived_us),
+			data,
+			COALESCE(attributes, '')
+		FROM inbox
+		WHERE id = ?1
+			AND run IS NULL
+			AND consumed_branch IS NULL
+			AND cancelled_branch IS NULL
+			AND ended_us IS NULL
+			AND due_us <= ?2
+			AND COALESCE(next_us, 0) <= ?2`,
+		[]any{row, tx.SteadyUS},
+		&in.Tenant, &in.Run, &in.Agent, &in.Node, &in.ID, &in.Type, &in.Source, &in.Hops, &in.Correlation,
+		&in.Causation, &in.Trace, &in.Expires, &in.CreatedBranch, &in.CreatedStep, &in.CreatedUS, &in.Data,
+		&in.Attributes)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil, nil
 	}
@@ -44,38 +68,68 @@ func readUnassigned(ctx context.Context, tx *sqlite.Tx, row int64) (*unassigned,
 }
 
 // bestEffortOnly selects the Forwarder's inputs. Its negation selects the Router's.
-const bestEffortOnly = `(i.node IS NULL AND i.agent IN (SELECT agent FROM route WHERE best_effort = 1) AND i.agent NOT IN (SELECT name FROM agent WHERE hosted = 1))`
+const bestEffortOnly = `(
+		i.node IS NULL
+		AND i.agent IN (SELECT agent FROM route WHERE best_effort = 1)
+		AND i.agent NOT IN (SELECT name FROM agent WHERE hosted = 1)
+	)`
 
 // firstOfRun selects the first unassigned input, in delivery order, for the same run as i.
-const firstOfRun = `(SELECT h.id FROM inbox h INDEXED BY inbox_stray WHERE h.tenant = i.tenant AND h.run_name = i.run_name AND h.agent = i.agent
-	AND h.node IS i.node AND h.run IS NULL AND h.consumed_branch IS NULL AND h.cancelled_branch IS NULL AND h.ended_us IS NULL
-	ORDER BY h.due_us, h.id LIMIT 1)`
+const firstOfRun = `(
+		SELECT h.id
+		FROM inbox h INDEXED BY inbox_stray
+		WHERE h.tenant = i.tenant
+			AND h.run_name = i.run_name
+			AND h.agent = i.agent
+			AND h.node IS i.node
+			AND h.run IS NULL
+			AND h.consumed_branch IS NULL
+			AND h.cancelled_branch IS NULL
+			AND h.ended_us IS NULL
+		ORDER BY h.due_us, h.id LIMIT 1
+	)`
 
 // cursor is a position in a scan of unassigned inputs, ordered by due time and ID. The zero value is the start.
 type cursor struct {
 	due, id int64
-	// quietUntilUS is the steady time before which no input is due. It is 0 unless the last call of next found none that is due.
+	// quietUntilUS is the steady time before which no input is due. It is 0 unless the last call of next found none
+	// that is due.
 	quietUntilUS int64
 }
 
 // delay returns how long next will find nothing, unless something is committed.
 func (c *cursor) delay(store *sqlite.Store) time.Duration { return store.Until(c.quietUntilUS) }
 
-// next returns, in order, the due unassigned inputs that satisfy condition on row i. It examines at most MaxScanRows rows,
-// and the next call continues from there. An input is returned only with all earlier inputs of its run, so nothing
-// overtakes an input that has to wait.
+// next returns, in order, the due unassigned inputs that satisfy condition on row i. It examines at most MaxScanRows
+// rows, and the next call continues from there. An input is returned only with all earlier inputs of its run, so
+// nothing overtakes an input that has to wait.
 func (c *cursor) next(ctx context.Context, store *sqlite.Store, condition string, limit int) (rows []int64, err error) {
 	type runKey struct{ tenant, run, agent, node string }
 	now, fromStart := store.SteadyUS(), c.id == 0
 	c.quietUntilUS = 0
-	list, err := store.Query(ctx, `SELECT i.id, i.due_us, i.tenant, i.run_name, i.agent, COALESCE(i.node, ''),
-		COALESCE(i.next_us, 0) <= ?1 AND `+condition+`, `+firstOfRun+` FROM inbox i INDEXED BY inbox_pending
-		WHERE i.run IS NULL AND i.consumed_branch IS NULL AND i.cancelled_branch IS NULL AND i.ended_us IS NULL
-		AND (i.due_us, i.id) > (?2, ?3) ORDER BY i.due_us, i.id LIMIT ?4`, now, c.due, c.id, MaxScanRows)
+
+	list, err := store.Query(ctx, `SELECT
+			i.id,
+			i.due_us,
+			i.tenant,
+			i.run_name,
+			i.agent,
+			COALESCE(i.node, ''),
+			COALESCE(i.next_us, 0) <= ?1 AND `+condition+`,
+			`+firstOfRun+`
+		FROM inbox i INDEXED BY inbox_pending
+		WHERE i.run IS NULL
+			AND i.consumed_branch IS NULL
+			AND i.cancelled_branch IS NULL
+			AND i.ended_us IS NULL
+			AND (i.due_us, i.id) > (?2, ?3)
+		ORDER BY i.due_us, i.id LIMIT ?4`,
+		now, c.due, c.id, MaxScanRows)
 	if err != nil {
 		return nil, fmt.Errorf("list inputs to route: %w", err)
 	}
 	defer list.Close()
+
 	scanned, unblocked := 0, map[runKey]bool{}
 	nextDue := int64(math.MaxInt64)
 	for len(rows) < limit && list.Next() {
@@ -89,6 +143,7 @@ func (c *cursor) next(ctx context.Context, store *sqlite.Store, condition string
 			nextDue = due
 			break
 		}
+
 		c.id, c.due = id, due
 		scanned++
 		if unblocked[run] = eligible && (head == c.id || unblocked[run]); unblocked[run] {
@@ -98,6 +153,7 @@ func (c *cursor) next(ctx context.Context, store *sqlite.Store, condition string
 	if err := list.Err(); err != nil {
 		return nil, fmt.Errorf("list inputs to route: %w", err)
 	}
+
 	if len(rows) < limit && scanned < MaxScanRows {
 		*c = cursor{} // the scan is complete
 	}
@@ -107,12 +163,23 @@ func (c *cursor) next(ctx context.Context, store *sqlite.Store, condition string
 	return rows, nil
 }
 
-// HasUnassignedBefore reports whether unassigned inputs for the same run precede a. If so, a must be stored unassigned too,
-// to keep the order.
+// HasUnassignedBefore reports whether unassigned inputs for the same run precede a. If so, a must be stored unassigned
+// too, to keep the order.
 func HasUnassignedBefore(ctx context.Context, tx *sqlite.Tx, a Arrival) (found bool, err error) {
-	err = tx.Get(ctx, `SELECT EXISTS (SELECT 1 FROM inbox INDEXED BY inbox_stray WHERE tenant = ?1 AND run_name = ?2 AND due_us <= ?3 AND agent = ?4
-		AND (node IS NULL OR node = (SELECT node FROM meta WHERE id = 1)) AND run IS NULL AND consumed_branch IS NULL
-		AND cancelled_branch IS NULL AND ended_us IS NULL)`, []any{a.Tenant, a.Run, a.due(tx), a.Agent}, &found)
+	err = tx.Get(ctx, `SELECT EXISTS (
+			SELECT 1
+			FROM inbox INDEXED BY inbox_stray
+			WHERE tenant = ?1
+				AND run_name = ?2
+				AND due_us <= ?3
+				AND agent = ?4
+				AND (node IS NULL OR node = (SELECT node FROM meta WHERE id = 1))
+				AND run IS NULL
+				AND consumed_branch IS NULL
+				AND cancelled_branch IS NULL
+				AND ended_us IS NULL
+		)`,
+		[]any{a.Tenant, a.Run, a.due(tx), a.Agent}, &found)
 	if err != nil {
 		return false, fmt.Errorf("check for inputs before %s: %w", a.ID, err)
 	}

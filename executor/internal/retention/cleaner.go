@@ -56,24 +56,33 @@ func (c *Cleaner) RunBatch(ctx context.Context) (more bool, err error) {
 	if begin.Before(p.next) {
 		return false, nil
 	}
-	stages := []func(context.Context) (more bool, err error){c.recordWatermarks, c.removeShipped, c.pruneSteps, c.removeEndedInputs, c.removeOldCalls, c.unpinRecords,
+
+	stages := []func(context.Context) (more bool, err error){c.recordWatermarks, c.removeShipped, c.pruneSteps,
+		c.removeEndedInputs, c.removeOldCalls, c.unpinRecords,
 		c.pruneRetained, c.expireRuns, c.sweepAll, c.expireTombstones, c.vacuum}
+
 	done := p.removed + p.prunes
 	more, err = stages[p.stage](ctx)
-	// The pause after a pass limits the cost of searching. If deleting lengthened it too, a busy node would fall ever further behind.
+
+	// The pause after a pass limits the cost of searching. If deleting lengthened it too, a busy node would fall ever
+	// further behind.
 	if p.removed+p.prunes == done {
 		p.took += time.Since(begin)
 	}
 	if more && err == nil {
 		return true, nil
 	}
+
 	if p.stage++; p.stage < len(stages) { // a stage that fails must not hold up the others
 		return err == nil, err
 	}
+
 	if p.removed > 0 {
 		c.log.Debug("retention removed expired rows", "rows", p.removed)
 	}
-	*p = passState{next: time.Now().Add(max(min(time.Minute, c.shortestWindow()/8), min(20*p.took, c.shortestWindow())))}
+	*p = passState{
+		next: time.Now().Add(max(min(time.Minute, c.shortestWindow()/8), min(20*p.took, c.shortestWindow()))),
+	}
 	return false, err
 }
 

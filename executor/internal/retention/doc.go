@@ -1,8 +1,9 @@
 // Package retention deletes expired rows in small batches.
 //
-//   - Age does not depend on a clock that can be set. Table age holds watermarks: the highest row IDs at times that a process
-//     observed. Rows up to a watermark are at least that old.
-//   - Rows that can still be requested stay; records.go, steps.go and runs.go say which. One transaction makes rows unreachable and
-//     queues them in table remains, and later ones delete them. The process may stop between any two.
-//   - A step waits for one short transaction at most. Readers find the work, and each transaction has a budget of rows and bytes.
+//   - Age does not depend on a clock that can be set. Table age holds watermarks: the highest row IDs at times that a
+//     process observed. Rows up to a watermark are at least that old.
+//   - Rows that can still be requested stay; records.go, steps.go and runs.go say which. One transaction makes rows
+//     unreachable and queues them in table remains, and later ones delete them. The process may stop between any two.
+//   - A step waits for one short transaction at most. Readers find the work, and each transaction has a budget of rows
+//     and bytes.
 package retention

@@ -21,9 +21,9 @@ type shipment struct {
 	pinned  []pendingDelete // blocks kept for a dead letter or a missing receipt
 }
 
-// removeShipped deletes records that were shipped more than KeepShipped ago, in shipping order. A dead letter or a command
-// without a receipt pins its whole block of 16 records, because it is found by walking back from the indexed record at the
-// block's end.
+// removeShipped deletes records that were shipped more than KeepShipped ago, in shipping order. A dead letter or a
+// command without a receipt pins its whole block of 16 records, because it is found by walking back from the indexed
+// record at the block's end.
 func (c *Cleaner) removeShipped(ctx context.Context) (more bool, err error) {
 	if c.policy.KeepShipped == 0 {
 		return false, nil
@@ -32,17 +32,30 @@ func (c *Cleaner) removeShipped(ctx context.Context) (more bool, err error) {
 	if err != nil {
 		return false, err
 	}
+
 	var list []*shipment
 	deletedLSN := map[int64]int64{} // last deleted LSN by branch, including this batch
-	err = sqlite.EachRow(ctx, c.store, "read ship log", `SELECT s.seq, COALESCE(b.id, 0), COALESCE(b.run, 0), COALESCE(max(b.gone_lsn, b.fork_lsn), 0), COALESCE(min(s.upto, b.shipped), 0)
-		FROM ship_log s LEFT JOIN branch b ON b.id = s.branch WHERE s.seq <= ? ORDER BY s.seq LIMIT ?`, []any{old.ship, batchRows}, func(rows *sql.Rows) error {
-		s := &shipment{}
-		list = append(list, s)
-		return rows.Scan(&s.seq, &s.branch, &s.run, &s.from, &s.upto)
-	})
+	err = sqlite.EachRow(ctx, c.store, "read ship log",
+		`SELECT
+			s.seq,
+			COALESCE(b.id, 0),
+			COALESCE(b.run, 0),
+			COALESCE(max(b.gone_lsn, b.fork_lsn), 0),
+			COALESCE(min(s.upto, b.shipped), 0)
+		FROM ship_log s
+		LEFT JOIN branch b ON b.id = s.branch
+		WHERE s.seq <= ?
+		ORDER BY s.seq LIMIT ?`,
+		[]any{old.ship, batchRows},
+		func(rows *sql.Rows) error {
+			s := &shipment{}
+			list = append(list, s)
+			return rows.Scan(&s.seq, &s.branch, &s.run, &s.from, &s.upto)
+		})
 	if err != nil || len(list) == 0 {
 		return false, err
 	}
+
 	left := fullBudget
 	for i, s := range list {
 		s.from = max(s.from, deletedLSN[s.branch])
@@ -58,6 +71,7 @@ func (c *Cleaner) removeShipped(ctx context.Context) (more bool, err error) {
 			break
 		}
 	}
+
 	remove := func(ctx context.Context, tx *sqlite.Tx) error {
 		for _, s := range list {
 			if moved, err := s.remove(ctx, tx); moved || err != nil {
@@ -77,6 +91,7 @@ func (c *Cleaner) removeShipped(ctx context.Context) (more bool, err error) {
 	if err != nil {
 		return false, err
 	}
+
 	for _, s := range list {
 		c.pass.removed += len(s.records)
 	}
@@ -88,10 +103,23 @@ const nextIndexed = "(?3 + 15) / 16 * 16"
 
 // recordsQuery lists records (?2, ?3] of branch ?1. It walks back from the next indexed record, or from the newest.
 const recordsQuery = `WITH RECURSIVE walk (id, prev_id, lsn) AS (
-	SELECT id, prev_id, lsn FROM outbox WHERE id = COALESCE((SELECT id FROM outbox WHERE branch = ?1 AND lsn = ` + nextIndexed + ` AND lsn % 16 = 0),
-		(SELECT tail_id FROM branch WHERE id = ?1 AND head_lsn < ` + nextIndexed + `))
-	UNION ALL SELECT o.id, o.prev_id, o.lsn FROM walk w JOIN outbox o ON o.id = w.prev_id AND o.lsn = w.lsn - 1 WHERE w.lsn > ?2 + 1)
-	SELECT o.id, o.lsn, length(o.data) FROM walk w JOIN outbox o ON o.id = w.id WHERE w.lsn > ?2 AND w.lsn <= ?3 ORDER BY w.lsn`
+		SELECT id, prev_id, lsn
+		FROM outbox
+		WHERE id = COALESCE(
+			(SELECT id FROM outbox WHERE branch = ?1 AND lsn = ` + nextIndexed + ` AND lsn % 16 = 0),
+			(SELECT tail_id FROM branch WHERE id = ?1 AND head_lsn < ` + nextIndexed + `)
+		)
+		UNION ALL
+		SELECT o.id, o.prev_id, o.lsn
+		FROM walk w
+		JOIN outbox o ON o.id = w.prev_id AND o.lsn = w.lsn - 1
+		WHERE w.lsn > ?2 + 1
+	)
+	SELECT o.id, o.lsn, length(o.data)
+	FROM walk w
+	JOIN outbox o ON o.id = w.id
+	WHERE w.lsn > ?2 AND w.lsn <= ?3
+	ORDER BY w.lsn`
 
 // UndeliveredSQL is true for a row d of table dead whose record may still be requeued.
 const UndeliveredSQL = "d.reason = 'poison' AND d.dropped_us IS NULL"
@@ -99,8 +127,13 @@ const UndeliveredSQL = "d.reason = 'poison' AND d.dropped_us IS NULL"
 // neededRecordsSQL lists the records (lo, hi] of a branch that must outlive their retention: dead letters and commands
 // without a receipt.
 func neededRecordsSQL(branch, lo, hi string) string {
-	return fmt.Sprintf(`SELECT d.lsn FROM dead d WHERE d.branch = %[1]s AND d.lsn > %[2]s AND d.lsn <= %[3]s AND `+UndeliveredSQL+`
-		UNION ALL SELECT u.lsn FROM unreceipted u WHERE u.branch = %[1]s AND u.lsn > %[2]s AND u.lsn <= %[3]s`, branch, lo, hi)
+	return fmt.Sprintf(`SELECT d.lsn
+		FROM dead d
+		WHERE d.branch = %[1]s AND d.lsn > %[2]s AND d.lsn <= %[3]s AND `+UndeliveredSQL+`
+		UNION ALL
+		SELECT u.lsn
+		FROM unreceipted u
+		WHERE u.branch = %[1]s AND u.lsn > %[2]s AND u.lsn <= %[3]s`, branch, lo, hi)
 }
 
 // read chooses the next records to delete or pin, and advances s.to. It reports whether the budget is used up.
@@ -109,40 +142,49 @@ func (s *shipment) read(ctx context.Context, store *sqlite.Store, left *budget) 
 	if aligned := (lo + batchRows) / 16 * 16; hi > aligned { // stop at an indexed record
 		hi = aligned
 	}
+
 	blocks := map[int64]bool{}
-	err = sqlite.EachRow(ctx, store, "list dead letters", neededRecordsSQL("?1", "?2 / 16 * 16", nextIndexed), []any{s.branch, lo, hi}, func(rows *sql.Rows) error {
-		var lsn int64
-		err := rows.Scan(&lsn)
-		blocks[(lsn-1)/16] = true
-		return err
-	})
+	err = sqlite.EachRow(ctx, store, "list dead letters", neededRecordsSQL("?1", "?2 / 16 * 16", nextIndexed),
+		[]any{s.branch, lo, hi},
+		func(rows *sql.Rows) error {
+			var lsn int64
+			err := rows.Scan(&lsn)
+			blocks[(lsn-1)/16] = true
+			return err
+		})
 	if err != nil {
 		return false, err
 	}
-	err = sqlite.EachRow(ctx, store, "list shipped records", recordsQuery, []any{s.branch, lo, hi}, func(rows *sql.Rows) error {
-		var id, lsn, size int64
-		if err := rows.Scan(&id, &lsn, &size); err != nil || full {
-			return err
-		}
-		pinned := blocks[(lsn-1)/16]
-		if pinned && s.to == lsn-1 && lsn%16 != 1 && len(s.pinned) > 0 { // extends the last pinned block
-			s.pinned[len(s.pinned)-1].row = id
-			s.to = lsn
+
+	err = sqlite.EachRow(ctx, store, "list shipped records", recordsQuery,
+		[]any{s.branch, lo, hi},
+		func(rows *sql.Rows) error {
+			var id, lsn, size int64
+			if err := rows.Scan(&id, &lsn, &size); err != nil || full {
+				return err
+			}
+
+			pinned := blocks[(lsn-1)/16]
+			if pinned && s.to == lsn-1 && lsn%16 != 1 && len(s.pinned) > 0 { // extends the last pinned block
+				s.pinned[len(s.pinned)-1].row = id
+				s.to = lsn
+				return nil
+			}
+
+			if pinned {
+				size = 0
+			}
+			if full = !left.take(size); full {
+				return nil
+			}
+
+			if s.to = lsn; pinned {
+				s.pinned = append(s.pinned, pendingDelete{run: s.run, kind: kindPinnedRecords, row: id, low: lsn - 1})
+			} else {
+				s.records = append(s.records, id)
+			}
 			return nil
-		}
-		if pinned {
-			size = 0
-		}
-		if full = !left.take(size); full {
-			return nil
-		}
-		if s.to = lsn; pinned {
-			s.pinned = append(s.pinned, pendingDelete{run: s.run, kind: kindPinnedRecords, row: id, low: lsn - 1})
-		} else {
-			s.records = append(s.records, id)
-		}
-		return nil
-	})
+		})
 	if sqlite.IsDamage(err) {
 		err = nil
 	}
@@ -152,10 +194,13 @@ func (s *shipment) read(ctx context.Context, store *sqlite.Store, left *budget) 
 	return full, err
 }
 
-// remove deletes and pins the records that read chose. It does nothing and reports moved if the branch has changed since.
+// remove deletes and pins the records that read chose. It does nothing and reports moved if the branch has changed
+// since.
 func (s *shipment) remove(ctx context.Context, tx *sqlite.Tx) (moved bool, err error) {
 	if s.to > s.from {
-		n, _, err := tx.Exec(ctx, "UPDATE branch SET gone_lsn = ?3 WHERE id = ?1 AND max(gone_lsn, fork_lsn) = ?2 AND shipped >= ?3", s.branch, s.from, s.to)
+		n, _, err := tx.Exec(ctx, `UPDATE branch SET gone_lsn = ?3
+			WHERE id = ?1 AND max(gone_lsn, fork_lsn) = ?2 AND shipped >= ?3`,
+			s.branch, s.from, s.to)
 		if err != nil {
 			return false, fmt.Errorf("remove shipped records: %w", err)
 		}
@@ -163,6 +208,7 @@ func (s *shipment) remove(ctx context.Context, tx *sqlite.Tx) (moved bool, err e
 			return true, nil
 		}
 	}
+
 	for _, id := range s.records {
 		if err := removeRecord(ctx, tx, id); err != nil {
 			return false, err
@@ -173,6 +219,7 @@ func (s *shipment) remove(ctx context.Context, tx *sqlite.Tx) (moved bool, err e
 			return false, err
 		}
 	}
+
 	if s.to >= s.upto {
 		if _, _, err := tx.Exec(ctx, "DELETE FROM ship_log WHERE seq = ?", s.seq); err != nil {
 			return false, fmt.Errorf("delete from ship log: %w", err)
@@ -203,16 +250,26 @@ func removeRecord(ctx context.Context, tx *sqlite.Tx, id int64) error {
 // unpinRecords queues pinned blocks for deletion once none of their records is needed.
 func (c *Cleaner) unpinRecords(ctx context.Context) (more bool, err error) {
 	var list []pendingDelete
-	err = sqlite.EachRow(ctx, c.store, "list pinned records", `SELECT r.run, r.row, r.low FROM remains r LEFT JOIN outbox o ON o.id = r.row WHERE r.what = 4
-		AND NOT EXISTS (`+neededRecordsSQL("o.branch", "(o.lsn - 1) / 16 * 16", "(o.lsn + 15) / 16 * 16")+`) LIMIT ?`, []any{batchRows}, func(rows *sql.Rows) error {
-		d := pendingDelete{kind: kindRecords}
-		err := rows.Scan(&d.run, &d.row, &d.low)
-		list = append(list, d)
-		return err
-	})
+	err = sqlite.EachRow(ctx, c.store, "list pinned records",
+		`SELECT r.run, r.row, r.low
+		FROM remains r
+		LEFT JOIN outbox o ON o.id = r.row
+		WHERE r.what = 4
+			AND NOT EXISTS (
+				`+neededRecordsSQL("o.branch", "(o.lsn - 1) / 16 * 16", "(o.lsn + 15) / 16 * 16")+`
+			)
+		LIMIT ?`,
+		[]any{batchRows},
+		func(rows *sql.Rows) error {
+			d := pendingDelete{kind: kindRecords}
+			err := rows.Scan(&d.run, &d.row, &d.low)
+			list = append(list, d)
+			return err
+		})
 	if err != nil || len(list) == 0 {
 		return false, err
 	}
+
 	err = c.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		for _, d := range list {
 			n, _, err := tx.Exec(ctx, "DELETE FROM remains WHERE run = ? AND what = 4 AND row = ?", d.run, d.row)
@@ -235,6 +292,7 @@ func (c *Cleaner) pruneRetained(ctx context.Context) (more bool, err error) {
 		c.warnOfDamage(err)
 		return false, nil
 	}
+
 	c.pass.removed += removed
 	return removed > 0, err
 }

@@ -12,38 +12,72 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// An expired run leaves no row behind. Two values in table meta stand for all such runs: expired_gen, from which the generations
-// of new runs continue, and expired_branch, which tells a fold that a restore did not discard them. Input IDs stay in table seen
-// until their window ends.
+// An expired run leaves no row behind. Two values in table meta stand for all such runs: expired_gen, from which the
+// generations of new runs continue, and expired_branch, which tells a fold that a restore did not discard them. Input
+// IDs stay in table seen until their window ends.
 
 // expiryScanRuns is the number of runs that one query examines.
 const expiryScanRuns = 1024
 
-// expirableSQL is true if run r has been inactive long enough, and nothing about it is pending. ?1 and ?2 are the checkpoint
-// and shipment watermarks for finished runs, and ?3 and ?4 those for idle runs. Shipments count as activity, because a rewind,
-// a reopening or a restore appends records without taking a step.
-const expirableSQL = `(r.status IN ('done', 'failed') AND ?1 > 0 OR r.status = 'idle' AND ?3 > 0) AND r.name <> '` + record.NodeRun + `'
-	AND NOT EXISTS (SELECT 1 FROM branch b WHERE b.run = r.id AND (
-		b.head_id > iif(r.status = 'idle', ?3, ?1) OR b.ship_seq > iif(r.status = 'idle', ?4, ?2) OR b.shipped < b.exportable
-		OR EXISTS (` + awaitedRecordSQL + `)
-		OR EXISTS (SELECT 1 FROM inbox i WHERE i.created_branch = b.id AND (` + inbox.PendingSQL + ` OR i.outcome = 'dead'))
-		OR EXISTS (` + awaitedHandOverSQL + `)))
-	AND NOT EXISTS (SELECT 1 FROM inbox i WHERE i.run = r.id AND ` + inbox.PendingSQL + `)
-	AND NOT EXISTS (SELECT 1 FROM inbox i INDEXED BY inbox_stray WHERE i.run IS NULL AND i.tenant = r.tenant AND i.run_name = r.name AND ` + inbox.PendingSQL + `)
-	AND NOT EXISTS (SELECT 1 FROM inbox i WHERE i.run = r.id AND i.outcome = 'dead')
-	AND NOT EXISTS (SELECT 1 FROM call c WHERE c.run = r.id AND c.finished = 0)
-	AND NOT EXISTS (SELECT 1 FROM schedule s WHERE s.run_name = r.name AND r.tenant = '` + record.DefaultTenant + `')`
+// expirableSQL is true if run r has been inactive long enough, and nothing about it is pending. ?1 and ?2 are the
+// checkpoint and shipment watermarks for finished runs, and ?3 and ?4 those for idle runs. Shipments count as activity,
+// because a rewind, a reopening or a restore appends records without taking a step.
+const expirableSQL = `(r.status IN ('done', 'failed') AND ?1 > 0 OR r.status = 'idle' AND ?3 > 0)
+		AND r.name <> '` + record.NodeRun + `'
+		AND NOT EXISTS (
+			SELECT 1
+			FROM branch b
+			WHERE b.run = r.id
+				AND (
+					b.head_id > iif(r.status = 'idle', ?3, ?1)
+					OR b.ship_seq > iif(r.status = 'idle', ?4, ?2)
+					OR b.shipped < b.exportable
+					OR EXISTS (` + awaitedRecordSQL + `)
+					OR EXISTS (
+						SELECT 1
+						FROM inbox i
+						WHERE i.created_branch = b.id AND (` + inbox.PendingSQL + ` OR i.outcome = 'dead')
+					)
+					OR EXISTS (` + awaitedHandOverSQL + `)
+				)
+		)
+		AND NOT EXISTS (SELECT 1 FROM inbox i WHERE i.run = r.id AND ` + inbox.PendingSQL + `)
+		AND NOT EXISTS (
+			SELECT 1
+			FROM inbox i INDEXED BY inbox_stray
+			WHERE i.run IS NULL AND i.tenant = r.tenant AND i.run_name = r.name AND ` + inbox.PendingSQL + `
+		)
+		AND NOT EXISTS (SELECT 1 FROM inbox i WHERE i.run = r.id AND i.outcome = 'dead')
+		AND NOT EXISTS (SELECT 1 FROM call c WHERE c.run = r.id AND c.finished = 0)
+		AND NOT EXISTS (
+			SELECT 1
+			FROM schedule s
+			WHERE s.run_name = r.name AND r.tenant = '` + record.DefaultTenant + `'
+		)`
 
 // awaitedRecordSQL selects the dead letters of branch b, and its commands without a receipt.
-const awaitedRecordSQL = `SELECT 1 FROM dead d WHERE d.branch = b.id AND ` + UndeliveredSQL + ` UNION ALL SELECT 1 FROM unreceipted u WHERE u.branch = b.id`
+const awaitedRecordSQL = `SELECT 1
+	FROM dead d
+	WHERE d.branch = b.id AND ` + UndeliveredSQL + `
+	UNION ALL
+	SELECT 1
+	FROM unreceipted u
+	WHERE u.branch = b.id`
 
-// awaitedHandOverSQL selects the commands that branch b created, and that are on their way on a branch of the run ~node.
-const awaitedHandOverSQL = `SELECT 1 FROM outbox o CROSS JOIN branch n ON n.id = o.branch WHERE o.creator_branch = b.id AND (o.lsn > n.shipped
-	OR EXISTS (SELECT 1 FROM dead d WHERE d.branch = n.id AND d.lsn = o.lsn AND ` + UndeliveredSQL + `)
-	OR EXISTS (SELECT 1 FROM unreceipted u WHERE u.branch = n.id AND u.lsn = o.lsn))`
+// awaitedHandOverSQL selects the commands that branch b created, and that are on their way on a branch of the run
+// ~node.
+const awaitedHandOverSQL = `SELECT 1
+	FROM outbox o
+	CROSS JOIN branch n ON n.id = o.branch
+	WHERE o.creator_branch = b.id
+		AND (
+			o.lsn > n.shipped
+			OR EXISTS (SELECT 1 FROM dead d WHERE d.branch = n.id AND d.lsn = o.lsn AND ` + UndeliveredSQL + `)
+			OR EXISTS (SELECT 1 FROM unreceipted u WHERE u.branch = n.id AND u.lsn = o.lsn)
+		)`
 
-// expiryPeriod returns the shorter of the periods after which runs expire, or 0 if none do. Without KeepShipped, records stay
-// forever, and so do their runs.
+// expiryPeriod returns the shorter of the periods after which runs expire, or 0 if none do. Without KeepShipped,
+// records stay forever, and so do their runs.
 func (p *Policy) expiryPeriod() time.Duration {
 	switch {
 	case p.KeepShipped == 0:
@@ -62,8 +96,8 @@ func (c *Cleaner) WarnOfDelayedExpiry() {
 	}
 }
 
-// expireRuns removes a batch of finished and idle runs. An index by age would cost a page in every step, so it scans table run
-// instead, eight times in a period and at least hourly.
+// expireRuns removes a batch of finished and idle runs. An index by age would cost a page in every step, so it scans
+// table run instead, eight times in a period and at least hourly.
 func (c *Cleaner) expireRuns(ctx context.Context) (more bool, err error) {
 	if period, now := c.policy.expiryPeriod(), c.store.SteadyUS(); c.pass.expiryRun == 0 {
 		if period == 0 || now < c.nextExpiryUS {
@@ -71,19 +105,27 @@ func (c *Cleaner) expireRuns(ctx context.Context) (more bool, err error) {
 		}
 		c.nextExpiryUS = now + min(time.Hour, period/8).Microseconds()
 	}
+
 	limits, err := c.expiryLimits(ctx)
 	if err != nil {
 		return false, err
 	}
+
 	var last sql.NullInt64
-	err = c.store.Get(ctx, "SELECT max(id) FROM (SELECT id FROM run WHERE id > ? ORDER BY id LIMIT ?)", []any{c.pass.expiryRun, expiryScanRuns}, &last)
+	err = c.store.Get(ctx, "SELECT max(id) FROM (SELECT id FROM run WHERE id > ? ORDER BY id LIMIT ?)",
+		[]any{c.pass.expiryRun, expiryScanRuns}, &last)
 	if err != nil {
 		return false, fmt.Errorf("list runs: %w", err)
 	}
 	if !last.Valid {
 		return false, nil
 	}
-	runs, err := sqlite.RowIDs(ctx, c.store, "list expired runs", "SELECT r.id FROM run r WHERE r.id > ?5 AND r.id <= ?6 AND "+expirableSQL+" ORDER BY r.id LIMIT ?7",
+
+	runs, err := sqlite.RowIDs(ctx, c.store, "list expired runs",
+		`SELECT r.id
+		FROM run r
+		WHERE r.id > ?5 AND r.id <= ?6 AND `+expirableSQL+`
+		ORDER BY r.id LIMIT ?7`,
 		append(limits, c.pass.expiryRun, last.Int64, batchRows)...)
 	if len(runs) == batchRows {
 		last.Int64 = runs[batchRows-1]
@@ -95,6 +137,7 @@ func (c *Cleaner) expireRuns(ctx context.Context) (more bool, err error) {
 		c.warnOfDamage(err)
 		err = nil
 	}
+
 	c.pass.expiryRun = last.Int64
 	return err == nil, err
 }
@@ -121,13 +164,16 @@ func (c *Cleaner) expire(ctx context.Context, runs []int64, limits []any) error 
 	if len(runs) == 0 {
 		return nil
 	}
+
 	var removed int
 	err := c.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		removed = 0
 		for _, run := range runs {
 			var live, oldest, gens int64
 			var branch string
-			err := tx.Get(ctx, "SELECT r.live, r.oldest, r.gens, (SELECT max(+ulid) FROM branch WHERE run = r.id) FROM run r WHERE r.id = ?5 AND "+expirableSQL,
+			err := tx.Get(ctx, `SELECT r.live, r.oldest, r.gens, (SELECT max(+ulid) FROM branch WHERE run = r.id)
+				FROM run r
+				WHERE r.id = ?5 AND `+expirableSQL,
 				append(limits, run), &live, &oldest, &gens, &branch)
 			if errors.Is(err, sql.ErrNoRows) {
 				continue
@@ -153,16 +199,21 @@ func (c *Cleaner) expire(ctx context.Context, runs []int64, limits []any) error 
 }
 
 func noteExpired(ctx context.Context, tx *sqlite.Tx, gens int64, branch string) error {
-	_, _, err := tx.Exec(ctx, "UPDATE meta SET expired_gen = max(expired_gen, ?), expired_branch = max(expired_branch, ?) WHERE id = 1", gens, branch)
+	_, _, err := tx.Exec(ctx, `UPDATE meta SET
+			expired_gen = max(expired_gen, ?),
+			expired_branch = max(expired_branch, ?)
+		WHERE id = 1`,
+		gens, branch)
 	return err
 }
 
-// DeleteRun deletes a run and its branches, and queues its other rows for deletion by Sweep. live and oldest are the run's
-// columns of those names. Its rows in ship_log expire by themselves.
+// DeleteRun deletes a run and its branches, and queues its other rows for deletion by Sweep. live and oldest are the
+// run's columns of those names. Its rows in ship_log expire by themselves.
 func DeleteRun(ctx context.Context, tx *sqlite.Tx, run, live, oldest int64) error {
 	if err := queueRun(ctx, tx, run, live, oldest); err != nil {
 		return err
 	}
+
 	for _, q := range []string{
 		"DELETE FROM resend WHERE branch IN (SELECT id FROM branch WHERE run = ?)",
 		"DELETE FROM resend_vain WHERE branch IN (SELECT id FROM branch WHERE run = ?)",

@@ -12,8 +12,8 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// prunePlan is one round of deleting a run's old steps. Branches that were abandoned at those steps are truncated first.
-// Then run.oldest advances, and the unreachable rows are queued for deletion.
+// prunePlan is one round of deleting a run's old steps. Branches that were abandoned at those steps are truncated
+// first. Then run.oldest advances, and the unreachable rows are queued for deletion.
 type prunePlan struct {
 	run, live int64
 	oldest    int64
@@ -27,29 +27,38 @@ type prunePlan struct {
 // truncation shortens an abandoned branch so that it ends with step keep.
 type truncation struct{ branch, keep int64 }
 
-// pruneSteps prunes the old steps of a batch of runs. A run keeps its newest KeepSteps steps, those younger than KeepFor,
-// and those with unshipped records. Abandoned steps are pruned with the step that their rewind returned to.
+// pruneSteps prunes the old steps of a batch of runs. A run keeps its newest KeepSteps steps, those younger than
+// KeepFor, and those with unshipped records. Abandoned steps are pruned with the step that their rewind returned to.
 func (c *Cleaner) pruneSteps(ctx context.Context) (more bool, err error) {
 	if c.policy.KeepSteps == 0 && c.policy.KeepFor == 0 {
 		return false, nil
 	}
+
 	old := watermarks{checkpoint: math.MaxInt64}
 	if c.policy.KeepFor > 0 {
 		if old, err = c.watermarksAt(ctx, c.policy.KeepFor); err != nil {
 			return false, err
 		}
 	}
+
 	// Steps without input take their cause from the last step that had one, so that step is kept with them.
 	var list []*prunePlan
-	err = sqlite.EachRow(ctx, c.store, "list runs with old steps", `SELECT r.id, r.live, r.oldest, b.head_step + 1 - max(?2, r.continues) FROM run r JOIN branch b ON b.id = r.live
-		WHERE r.id > ?1 AND r.oldest < b.head_step + 1 - max(?2, r.continues) ORDER BY r.id LIMIT ?3`, []any{c.pass.run, max(1, c.policy.KeepSteps), batchRows}, func(rows *sql.Rows) error {
-		p := &prunePlan{}
-		list = append(list, p)
-		return rows.Scan(&p.run, &p.live, &p.oldest, &p.limit)
-	})
+	err = sqlite.EachRow(ctx, c.store, "list runs with old steps",
+		`SELECT r.id, r.live, r.oldest, b.head_step + 1 - max(?2, r.continues)
+		FROM run r
+		JOIN branch b ON b.id = r.live
+		WHERE r.id > ?1 AND r.oldest < b.head_step + 1 - max(?2, r.continues)
+		ORDER BY r.id LIMIT ?3`,
+		[]any{c.pass.run, max(1, c.policy.KeepSteps), batchRows},
+		func(rows *sql.Rows) error {
+			p := &prunePlan{}
+			list = append(list, p)
+			return rows.Scan(&p.run, &p.live, &p.oldest, &p.limit)
+		})
 	if err != nil || len(list) == 0 {
 		return false, err
 	}
+
 	next := list[len(list)-1].run
 	var plans []*prunePlan
 	for _, p := range list {
@@ -67,6 +76,7 @@ func (c *Cleaner) pruneSteps(ctx context.Context) (more bool, err error) {
 			break
 		}
 	}
+
 	if len(plans) > 0 {
 		err := c.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 			for _, p := range plans {
@@ -83,17 +93,28 @@ func (c *Cleaner) pruneSteps(ctx context.Context) (more bool, err error) {
 			return false, err
 		}
 	}
+
 	c.pass.run = next
 	c.pass.prunes += len(plans)
 	return true, nil
 }
 
-// stepBranchQuery finds the branch that holds step ?2 of the lineage ending in branch ?1. It selects that branch, its last
-// step in the lineage, its successor (0 for the live branch) and its shipped LSN.
+// stepBranchQuery finds the branch that holds step ?2 of the lineage ending in branch ?1. It selects that branch, its
+// last step in the lineage, its successor (0 for the live branch) and its shipped LSN.
 const stepBranchQuery = `WITH RECURSIVE up (id, parent, fork_step, last, child, n) AS (
-	SELECT id, parent, fork_step, head_step, 0, 0 FROM branch WHERE id = ?1
-	UNION ALL SELECT p.id, p.parent, p.fork_step, u.fork_step, u.id, u.n + 1 FROM up u JOIN branch p ON p.id = u.parent WHERE u.fork_step >= ?2)
-	SELECT b.id, u.last, u.child, b.shipped FROM up u JOIN branch b ON b.id = u.id ORDER BY u.n DESC LIMIT 1`
+		SELECT id, parent, fork_step, head_step, 0, 0
+		FROM branch
+		WHERE id = ?1
+		UNION ALL
+		SELECT p.id, p.parent, p.fork_step, u.fork_step, u.id, u.n + 1
+		FROM up u
+		JOIN branch p ON p.id = u.parent
+		WHERE u.fork_step >= ?2
+	)
+	SELECT b.id, u.last, u.child, b.shipped
+	FROM up u
+	JOIN branch b ON b.id = u.id
+	ORDER BY u.n DESC LIMIT 1`
 
 // plan decides how far run.oldest can advance in one round, at most to the next branch, and which rows that frees. If
 // abandoned branches fork in that range, it plans only their truncation. old is the highest checkpoint ID that is old
@@ -108,10 +129,12 @@ func (p *prunePlan) plan(ctx context.Context, store *sqlite.Store, old int64) er
 	if err != nil {
 		return err
 	}
+
 	own, err := ownSteps(ctx, store, branch, p.oldest, min(last, p.limit, (p.oldest+batchRows)/16*16))
 	if err != nil || len(own) == 0 {
 		return err
 	}
+
 	var first checkpoint // the first step to keep
 	n := slices.IndexFunc(own, func(c checkpoint) bool { return c.step >= p.limit || c.id > old || c.lsn > shipped })
 	switch {
@@ -123,7 +146,8 @@ func (p *prunePlan) plan(ctx context.Context, store *sqlite.Store, old int64) er
 	default: // all steps of this branch are pruned
 		n = len(own)
 		var holder int64 // not always the child: a branch that a restore opened may have no steps
-		if err := store.Get(ctx, stepBranchQuery, []any{p.live, last + 1}, &holder, new(int64), new(int64), new(int64)); err != nil {
+		if err := store.Get(ctx, stepBranchQuery,
+			[]any{p.live, last + 1}, &holder, new(int64), new(int64), new(int64)); err != nil {
 			if errors.Is(err, sql.ErrNoRows) {
 				return nil
 			}
@@ -138,15 +162,19 @@ func (p *prunePlan) plan(ctx context.Context, store *sqlite.Store, old int64) er
 	if n == 0 {
 		return nil
 	}
-	err = sqlite.EachRow(ctx, store, "list abandoned branches", abandonedQuery, []any{branch, child, p.oldest, first.step, last}, func(rows *sql.Rows) error {
-		var tr truncation
-		err := rows.Scan(&tr.branch, &tr.keep)
-		p.truncate = append(p.truncate, tr)
-		return err
-	})
+
+	err = sqlite.EachRow(ctx, store, "list abandoned branches", abandonedQuery,
+		[]any{branch, child, p.oldest, first.step, last},
+		func(rows *sql.Rows) error {
+			var tr truncation
+			err := rows.Scan(&tr.branch, &tr.keep)
+			p.truncate = append(p.truncate, tr)
+			return err
+		})
 	if err != nil || len(p.truncate) > 0 {
 		return err
 	}
+
 	// Keeping the first step and its bases keeps all later states readable; see package history.
 	oldBases, err := stateBases(ctx, store, own[0].id)
 	if err != nil {
@@ -156,6 +184,7 @@ func (p *prunePlan) plan(ctx context.Context, store *sqlite.Store, old int64) er
 	if err != nil {
 		return err
 	}
+
 	slices.Reverse(oldBases)
 	before := int64(-1)
 	for _, c := range append(oldBases, own[1:n]...) {
@@ -166,23 +195,27 @@ func (p *prunePlan) plan(ctx context.Context, store *sqlite.Store, old int64) er
 			}
 			kind = kindStepInputs
 		}
-		if last := len(p.deletes) - 1; c.step > own[0].step && before == c.step-1 && p.deletes[last].kind == kind { // extends the last range
+		if last := len(p.deletes) - 1; c.step > own[0].step && before == c.step-1 && p.deletes[last].kind == kind {
+			// Extends the last range.
 			p.deletes[last].row = c.id
 		} else {
 			p.deletes = append(p.deletes, pendingDelete{run: p.run, kind: kind, row: c.id, low: c.step - 1})
 		}
 		before = c.step
 	}
+
 	p.to = first.step
 	return nil
 }
 
 // apply executes the plan, unless the run was rewound or removed since the plan was made.
 func (p *prunePlan) apply(ctx context.Context, tx *sqlite.Tx) error {
-	n, _, err := tx.Exec(ctx, "UPDATE run SET oldest = ? WHERE id = ? AND oldest = ? AND live = ?", p.to, p.run, p.oldest, p.live)
+	n, _, err := tx.Exec(ctx, "UPDATE run SET oldest = ? WHERE id = ? AND oldest = ? AND live = ?",
+		p.to, p.run, p.oldest, p.live)
 	if err != nil || n == 0 {
 		return err
 	}
+
 	for _, tr := range p.truncate {
 		if err := tr.apply(ctx, tx); err != nil {
 			return fmt.Errorf("truncate branch %d: %w", tr.branch, err)
@@ -201,80 +234,151 @@ type checkpoint struct{ id, step, lsn int64 }
 
 // ownStepsQuery lists steps ?2 to ?3 of branch ?1. It walks back like recordsQuery.
 const ownStepsQuery = `WITH RECURSIVE walk (id, prev_id, step, lsn) AS (
-	SELECT id, prev_id, step, lsn FROM checkpoint WHERE branch = ?1 AND id = COALESCE((SELECT id FROM checkpoint WHERE branch = ?1 AND step = ` + nextIndexed + ` AND step % 16 = 0),
-		(SELECT head_id FROM branch WHERE id = ?1 AND head_step < ` + nextIndexed + `))
-	UNION ALL SELECT c.id, c.prev_id, c.step, c.lsn FROM walk w JOIN checkpoint c ON c.id = w.prev_id AND c.step < w.step WHERE w.step > ?2)
-	SELECT id, step, lsn FROM walk WHERE step >= ?2 AND step <= ?3 ORDER BY step`
+		SELECT id, prev_id, step, lsn
+		FROM checkpoint
+		WHERE branch = ?1
+			AND id = COALESCE(
+				(SELECT id FROM checkpoint WHERE branch = ?1 AND step = ` + nextIndexed + ` AND step % 16 = 0),
+				(SELECT head_id FROM branch WHERE id = ?1 AND head_step < ` + nextIndexed + `)
+			)
+		UNION ALL
+		SELECT c.id, c.prev_id, c.step, c.lsn
+		FROM walk w
+		JOIN checkpoint c ON c.id = w.prev_id AND c.step < w.step
+		WHERE w.step > ?2
+	)
+	SELECT id, step, lsn
+	FROM walk
+	WHERE step >= ?2 AND step <= ?3
+	ORDER BY step`
 
 func ownSteps(ctx context.Context, from sqlite.Querier, branch, first, last int64) (list []checkpoint, err error) {
-	err = sqlite.EachRow(ctx, from, "list old steps", ownStepsQuery, []any{branch, first, last}, func(rows *sql.Rows) error {
-		var c checkpoint
-		err := rows.Scan(&c.id, &c.step, &c.lsn)
-		list = append(list, c)
-		return err
-	})
+	err = sqlite.EachRow(ctx, from, "list old steps", ownStepsQuery,
+		[]any{branch, first, last},
+		func(rows *sql.Rows) error {
+			var c checkpoint
+			err := rows.Scan(&c.id, &c.step, &c.lsn)
+			list = append(list, c)
+			return err
+		})
 	return list, err
 }
 
 // stateBases lists a checkpoint and the bases of its state, newest first.
 func stateBases(ctx context.Context, from sqlite.Querier, id int64) (list []checkpoint, err error) {
-	err = sqlite.EachRow(ctx, from, "list the bases of a state", history.WithBases+"SELECT id, step FROM checkpoint WHERE id IN (SELECT id FROM base) ORDER BY id DESC", []any{id}, func(rows *sql.Rows) error {
-		var c checkpoint
-		err := rows.Scan(&c.id, &c.step)
-		list = append(list, c)
-		return err
-	})
+	err = sqlite.EachRow(ctx, from, "list the bases of a state",
+		history.WithBases+"SELECT id, step FROM checkpoint WHERE id IN (SELECT id FROM base) ORDER BY id DESC",
+		[]any{id},
+		func(rows *sql.Rows) error {
+			var c checkpoint
+			err := rows.Scan(&c.id, &c.step)
+			list = append(list, c)
+			return err
+		})
 	return list, err
 }
 
-// abandonedQuery lists the abandoned branches that fork from steps ?3 to ?4 - 1 of branch ?1, and their descendants, newest
-// first. The live lineage leaves ?1 after step ?5 and continues in branch ?2. If all live steps of ?1 are pruned, its
-// abandoned end is listed too. Branches that are already truncated are left out.
+// abandonedQuery lists the abandoned branches that fork from steps ?3 to ?4 - 1 of branch ?1, and their descendants,
+// newest first. The live lineage leaves ?1 after step ?5 and continues in branch ?2. If all live steps of ?1 are
+// pruned, its abandoned end is listed too. Branches that are already truncated are left out.
 const abandonedQuery = `WITH RECURSIVE off (id, keep) AS (
-	SELECT id, fork_step FROM branch WHERE parent = ?1 AND id <> ?2 AND fork_step >= ?3 AND (fork_step < ?4 OR ?4 > ?5)
-	UNION ALL SELECT b.id, b.fork_step FROM off o JOIN branch b ON b.parent = o.id)
-	SELECT b.id, o.keep FROM (SELECT id, keep FROM off UNION ALL SELECT ?1, ?5 WHERE ?4 > ?5) o JOIN branch b ON b.id = o.id
-	WHERE b.head_step > o.keep OR b.head_lsn > max(b.shipped, b.exportable) ORDER BY b.gen DESC LIMIT 8`
+		SELECT id, fork_step
+		FROM branch
+		WHERE parent = ?1 AND id <> ?2 AND fork_step >= ?3 AND (fork_step < ?4 OR ?4 > ?5)
+		UNION ALL
+		SELECT b.id, b.fork_step
+		FROM off o
+		JOIN branch b ON b.parent = o.id
+	)
+	SELECT b.id, o.keep
+	FROM (SELECT id, keep FROM off UNION ALL SELECT ?1, ?5 WHERE ?4 > ?5) o
+	JOIN branch b ON b.id = o.id
+	WHERE b.head_step > o.keep OR b.head_lsn > max(b.shipped, b.exportable)
+	ORDER BY b.gen DESC LIMIT 8`
 
-// apply ends the branch at its last kept step and its last shipped or exportable record, and queues the rest for deletion.
+// apply ends the branch at its last kept step and its last shipped or exportable record, and queues the rest for
+// deletion.
 func (tr truncation) apply(ctx context.Context, tx *sqlite.Tx) error {
 	var run, step, lsn, end, head, tail int64
-	err := tx.Get(ctx, "SELECT run, head_step, head_lsn, max(shipped, exportable), head_id, tail_id FROM branch WHERE id = ?", []any{tr.branch}, &run, &step, &lsn, &end, &head, &tail)
+	err := tx.Get(ctx, `SELECT run, head_step, head_lsn, max(shipped, exportable), head_id, tail_id
+		FROM branch
+		WHERE id = ?`,
+		[]any{tr.branch}, &run, &step, &lsn, &end, &head, &tail)
 	if err != nil {
 		return err
 	}
+
 	if lsn > end {
 		// The indexed record above the new tail is deleted too, so the kept records must be reachable from tail_id.
 		var before, event int64
 		err := tx.Get(ctx, `WITH RECURSIVE walk (id, prev_id, lsn) AS (
-			SELECT id, prev_id, lsn FROM outbox WHERE id = COALESCE((SELECT id FROM outbox WHERE branch = ?1 AND lsn = `+nextIndexed+` AND lsn % 16 = 0), ?2)
-			UNION ALL SELECT o.id, o.prev_id, o.lsn FROM walk w JOIN outbox o ON o.id = w.prev_id AND o.lsn < w.lsn WHERE w.lsn > ?3)
-			SELECT COALESCE(o.prev_id, 0), o.prevlsn FROM walk w JOIN outbox o ON o.id = w.id WHERE w.lsn = ?3`, []any{tr.branch, tail, end + 1}, &before, &event)
+				SELECT id, prev_id, lsn
+				FROM outbox
+				WHERE id = COALESCE(
+					(SELECT id FROM outbox WHERE branch = ?1 AND lsn = `+nextIndexed+` AND lsn % 16 = 0), ?2
+				)
+				UNION ALL
+				SELECT o.id, o.prev_id, o.lsn
+				FROM walk w
+				JOIN outbox o ON o.id = w.prev_id AND o.lsn < w.lsn
+				WHERE w.lsn > ?3
+			)
+			SELECT COALESCE(o.prev_id, 0), o.prevlsn
+			FROM walk w
+			JOIN outbox o ON o.id = w.id
+			WHERE w.lsn = ?3`,
+			[]any{tr.branch, tail, end + 1}, &before, &event)
 		if err != nil {
 			return fmt.Errorf("find record %d: %w", end+1, err)
 		}
+
 		if err := (pendingDelete{run: run, kind: kindRecords, row: tail, low: end}).queue(ctx, tx); err != nil {
 			return err
 		}
-		_, _, err = tx.Exec(ctx, `UPDATE branch SET tail_id = ?, event_lsn = ?, head_lsn = ?, head_bytes = iif(shipped > exportable, shipped_bytes, export_bytes) WHERE id = ?`,
+		_, _, err = tx.Exec(ctx, `UPDATE branch SET
+				tail_id = ?,
+				event_lsn = ?,
+				head_lsn = ?,
+				head_bytes = iif(shipped > exportable, shipped_bytes, export_bytes)
+			WHERE id = ?`,
 			before, event, end, tr.branch)
 		if err != nil {
 			return err
 		}
 	}
+
 	if step > tr.keep {
 		var before int64
 		err := tx.Get(ctx, `WITH RECURSIVE walk (id, prev_id, step) AS (
-			SELECT id, prev_id, step FROM checkpoint WHERE id = COALESCE((SELECT id FROM checkpoint WHERE branch = ?1 AND step = `+nextIndexed+` AND step % 16 = 0), ?2)
-			UNION ALL SELECT c.id, c.prev_id, c.step FROM walk w JOIN checkpoint c ON c.id = w.prev_id AND c.step < w.step WHERE w.step > ?3)
-			SELECT COALESCE(prev_id, 0) FROM walk WHERE step = ?3`, []any{tr.branch, head, tr.keep + 1}, &before)
+				SELECT id, prev_id, step
+				FROM checkpoint
+				WHERE id = COALESCE(
+					(SELECT id FROM checkpoint WHERE branch = ?1 AND step = `+nextIndexed+` AND step % 16 = 0), ?2
+				)
+				UNION ALL
+				SELECT c.id, c.prev_id, c.step
+				FROM walk w
+				JOIN checkpoint c ON c.id = w.prev_id AND c.step < w.step
+				WHERE w.step > ?3
+			)
+			SELECT COALESCE(prev_id, 0)
+			FROM walk
+			WHERE step = ?3`,
+			[]any{tr.branch, head, tr.keep + 1}, &before)
 		if err != nil {
 			return fmt.Errorf("find step %d: %w", tr.keep+1, err)
 		}
-		if err := (pendingDelete{run: run, kind: kindAbandonedSteps, row: head, low: tr.keep}).queue(ctx, tx); err != nil {
+
+		if err := (pendingDelete{
+			run:  run,
+			kind: kindAbandonedSteps,
+			row:  head,
+			low:  tr.keep,
+		}).queue(ctx, tx); err != nil {
 			return err
 		}
-		if _, _, err := tx.Exec(ctx, "UPDATE branch SET head_id = ?, head_step = ? WHERE id = ?", before, tr.keep, tr.branch); err != nil {
+		if _, _, err := tx.Exec(ctx, "UPDATE branch SET head_id = ?, head_step = ? WHERE id = ?",
+			before, tr.keep, tr.branch); err != nil {
 			return err
 		}
 	}

@@ -13,8 +13,9 @@ import (
 
 // Kinds of pending deletes, stored in remains.what.
 const (
-	kindSteps          = 1 // checkpoints, with the inputs that their steps consumed or cancelled
-	kindAbandonedSteps = 2 // likewise, but inputs from another run stay, because a rewind of that run must free their IDs
+	kindSteps = 1 // checkpoints, with the inputs that their steps consumed or cancelled
+	// Likewise, but inputs from another run stay, because a rewind of that run must free their IDs.
+	kindAbandonedSteps = 2
 	kindRecords        = 3
 	kindPinnedRecords  = 4 // records kept for a dead letter or a missing receipt
 	kindRunInputs      = 5 // inputs of a removed run, with their IDs and its calls
@@ -31,15 +32,18 @@ type pendingDelete struct {
 }
 
 func (d pendingDelete) queue(ctx context.Context, tx *sqlite.Tx) error {
-	_, _, err := tx.Exec(ctx, "INSERT INTO remains (run, what, row, low) VALUES (?, ?, ?, ?) ON CONFLICT DO UPDATE SET low = min(low, excluded.low)", d.run, d.kind, d.row, d.low)
+	_, _, err := tx.Exec(ctx, `INSERT INTO remains (run, what, row, low)
+		VALUES (?, ?, ?, ?)
+		ON CONFLICT DO UPDATE SET low = min(low, excluded.low)`,
+		d.run, d.kind, d.row, d.low)
 	if err != nil {
 		return fmt.Errorf("queue rows of run %d for deletion: %w", d.run, err)
 	}
 	return nil
 }
 
-// queueRun queues all checkpoints, records and inputs of a run for deletion by Sweep. The caller deletes the run and its
-// branches later in the same transaction.
+// queueRun queues all checkpoints, records and inputs of a run for deletion by Sweep. The caller deletes the run and
+// its branches later in the same transaction.
 func queueRun(ctx context.Context, tx *sqlite.Tx, run, live, oldest int64) error {
 	// The bases of the oldest state are queued one by one, because no prev_id leads to them.
 	var branch, last, child, shipped int64
@@ -60,11 +64,20 @@ func queueRun(ctx context.Context, tx *sqlite.Tx, run, live, oldest int64) error
 	if err != nil {
 		return err
 	}
+
 	for _, q := range []string{
 		"UPDATE remains SET what = iif(what = 4, 3, 1) WHERE run = ? AND what IN (2, 4)",
-		`INSERT INTO remains (run, what, row, low) SELECT b.run, 1, c.id, -1 FROM branch b JOIN checkpoint c ON c.id = b.head_id AND c.branch = b.id WHERE b.run = ?
+		`INSERT INTO remains (run, what, row, low)
+			SELECT b.run, 1, c.id, -1
+			FROM branch b
+			JOIN checkpoint c ON c.id = b.head_id AND c.branch = b.id
+			WHERE b.run = ?
 			ON CONFLICT DO UPDATE SET low = -1`,
-		"INSERT INTO remains (run, what, row, low) SELECT run, 3, tail_id, 0 FROM branch WHERE run = ? AND tail_id > 0 ON CONFLICT DO UPDATE SET low = 0",
+		`INSERT INTO remains (run, what, row, low)
+			SELECT run, 3, tail_id, 0
+			FROM branch
+			WHERE run = ? AND tail_id > 0
+			ON CONFLICT DO UPDATE SET low = 0`,
 	} {
 		if _, _, err := tx.Exec(ctx, q, run); err != nil {
 			return err
@@ -73,34 +86,43 @@ func queueRun(ctx context.Context, tx *sqlite.Tx, run, live, oldest int64) error
 	return nil
 }
 
-// sweepAll executes one batch of pending deletes. An entry whose rows are on or next to a damaged page cannot be executed, and
-// is skipped until the next pass.
+// sweepAll executes one batch of pending deletes. An entry whose rows are on or next to a damaged page cannot be
+// executed, and is skipped until the next pass.
 func (c *Cleaner) sweepAll(ctx context.Context) (more bool, err error) {
 	first, removed, err := sweep(ctx, c.store, c.pass.skipped, math.MaxInt64, batchRows)
 	if sqlite.IsDamage(err) && first != nil { // any entry of the batch may be the cause, so try the first one alone
-		if first, removed, err = sweep(ctx, c.store, c.pass.skipped, math.MaxInt64, 1); sqlite.IsDamage(err) && first != nil {
+		if first, removed, err = sweep(ctx, c.store, c.pass.skipped, math.MaxInt64,
+			1); sqlite.IsDamage(err) && first != nil {
 			c.warnOfDamage(err)
 			c.pass.skipped = *first
 			return true, nil
 		}
 	}
+
 	c.pass.removed += removed
 	return first != nil && err == nil, err
 }
 
-// Sweep executes one batch of pending deletes for the runs with IDs from first to last. worked is false if there were none.
+// Sweep executes one batch of pending deletes for the runs with IDs from first to last. worked is false if there were
+// none.
 func Sweep(ctx context.Context, store *sqlite.Store, first, last int64) (worked bool, removed int, err error) {
 	entry, removed, err := sweep(ctx, store, pendingDelete{run: first}, last, batchRows)
 	return entry != nil && err == nil, removed, err
 }
 
-// sweep executes up to limit pending deletes that follow after, up to the run with ID last. It returns the first of them, even
-// with an error, or nil if there is none.
-func sweep(ctx context.Context, store *sqlite.Store, after pendingDelete, last int64, limit int) (first *pendingDelete, removed int, err error) {
+// sweep executes up to limit pending deletes that follow after, up to the run with ID last. It returns the first of
+// them, even with an error, or nil if there is none.
+func sweep(
+	ctx context.Context, store *sqlite.Store, after pendingDelete, last int64, limit int,
+) (first *pendingDelete, removed int, err error) {
 	var list []*pendingDelete
-	err = sqlite.EachRow(ctx, store, "list pending deletes", `SELECT run, what, row, low FROM remains
-		WHERE (run, what, row) > (?, ?, ?) AND run <= ? AND what <> 4 ORDER BY run, what, row LIMIT ?`,
-		[]any{after.run, after.kind, after.row, last, limit}, func(rows *sql.Rows) error {
+	err = sqlite.EachRow(ctx, store, "list pending deletes",
+		`SELECT run, what, row, low
+		FROM remains
+		WHERE (run, what, row) > (?, ?, ?) AND run <= ? AND what <> 4
+		ORDER BY run, what, row LIMIT ?`,
+		[]any{after.run, after.kind, after.row, last, limit},
+		func(rows *sql.Rows) error {
 			d := &pendingDelete{}
 			list = append(list, d)
 			return rows.Scan(&d.run, &d.kind, &d.row, &d.low)
@@ -108,6 +130,7 @@ func sweep(ctx context.Context, store *sqlite.Store, after pendingDelete, last i
 	if err != nil || len(list) == 0 {
 		return nil, 0, err
 	}
+
 	left := fullBudget
 	for i, d := range list {
 		if err := d.read(ctx, store, &left); err != nil {
@@ -119,6 +142,7 @@ func sweep(ctx context.Context, store *sqlite.Store, after pendingDelete, last i
 			break
 		}
 	}
+
 	err = store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		for _, d := range list {
 			if err := d.remove(ctx, tx); err != nil {
@@ -132,37 +156,89 @@ func sweep(ctx context.Context, store *sqlite.Store, after pendingDelete, last i
 
 const (
 	// Rows are deleted from newest to oldest, so the rows reached from an indexed row exist as long as it does.
-	sweepStepsQuery = `WITH RECURSIVE walk (id, prev_id, step) AS (SELECT id, prev_id, step FROM checkpoint WHERE id = ?1 AND step > ?2
-		UNION ALL SELECT c.id, c.prev_id, c.step FROM walk w JOIN checkpoint c ON c.id = w.prev_id AND c.step < w.step WHERE c.step > ?2)
-		SELECT c.id, COALESCE(length(c.state), 0) + COALESCE((SELECT length(data) FROM inbox WHERE id = c.input), 0)
-			+ COALESCE((SELECT sum(length(data)) FROM inbox WHERE cancelled_branch = c.branch AND cancelled_step = c.step), 0) FROM walk w CROSS JOIN checkpoint c ON c.id = w.id LIMIT ?3`
-	sweepRecordsQuery = `WITH RECURSIVE walk (id, prev_id, lsn) AS (SELECT id, prev_id, lsn FROM outbox WHERE id = ?1 AND lsn > ?2
-		UNION ALL SELECT o.id, o.prev_id, o.lsn FROM walk w JOIN outbox o ON o.id = w.prev_id AND o.lsn < w.lsn WHERE o.lsn > ?2)
-		SELECT o.id, length(o.data) FROM walk w CROSS JOIN outbox o ON o.id = w.id LIMIT ?3`
-	sweepInputsQuery = `SELECT id, length(data) FROM inbox WHERE id IN (
-		SELECT id FROM inbox WHERE run = ?1 AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL
-		UNION ALL SELECT id FROM inbox WHERE run = ?1 AND outcome IS NOT NULL LIMIT ?3)`
+	sweepStepsQuery = `WITH RECURSIVE walk (id, prev_id, step) AS (
+			SELECT id, prev_id, step
+			FROM checkpoint
+			WHERE id = ?1 AND step > ?2
+			UNION ALL
+			SELECT c.id, c.prev_id, c.step
+			FROM walk w
+			JOIN checkpoint c ON c.id = w.prev_id AND c.step < w.step
+			WHERE c.step > ?2
+		)
+		SELECT
+			c.id,
+			COALESCE(length(c.state), 0)
+				+ COALESCE((SELECT length(data) FROM inbox WHERE id = c.input), 0)
+				+ COALESCE(
+					(
+						SELECT sum(length(data))
+						FROM inbox
+						WHERE cancelled_branch = c.branch AND cancelled_step = c.step
+					),
+					0
+				)
+		FROM walk w
+		CROSS JOIN checkpoint c ON c.id = w.id
+		LIMIT ?3`
+
+	sweepRecordsQuery = `WITH RECURSIVE walk (id, prev_id, lsn) AS (
+			SELECT id, prev_id, lsn
+			FROM outbox
+			WHERE id = ?1 AND lsn > ?2
+			UNION ALL
+			SELECT o.id, o.prev_id, o.lsn
+			FROM walk w
+			JOIN outbox o ON o.id = w.prev_id AND o.lsn < w.lsn
+			WHERE o.lsn > ?2
+		)
+		SELECT o.id, length(o.data)
+		FROM walk w
+		CROSS JOIN outbox o ON o.id = w.id
+		LIMIT ?3`
+
+	sweepInputsQuery = `SELECT id, length(data)
+		FROM inbox
+		WHERE id IN (
+			SELECT id
+			FROM inbox
+			WHERE run = ?1 AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL
+			UNION ALL
+			SELECT id
+			FROM inbox
+			WHERE run = ?1 AND outcome IS NOT NULL
+			LIMIT ?3
+		)`
 )
 
 // read chooses the next rows to delete, within the budget.
 func (d *pendingDelete) read(ctx context.Context, store *sqlite.Store, left *budget) error {
-	q := map[int64]string{kindSteps: sweepStepsQuery, kindAbandonedSteps: sweepStepsQuery, kindStepInputs: sweepStepsQuery, kindRecords: sweepRecordsQuery, kindRunInputs: sweepInputsQuery}[d.kind]
-	return sqlite.EachRow(ctx, store, "list rows to delete", q, []any{d.row, d.low, left.rows + 1}, func(rows *sql.Rows) error {
-		var id, size int64
-		if err := rows.Scan(&id, &size); err != nil {
-			return err
-		}
-		switch {
-		case d.next != 0:
-		case left.take(size):
-			d.rows = append(d.rows, id)
-		case d.kind == kindRunInputs:
-			d.next = d.row
-		default:
-			d.next = id
-		}
-		return nil
-	})
+	q := map[int64]string{
+		kindSteps:          sweepStepsQuery,
+		kindAbandonedSteps: sweepStepsQuery,
+		kindStepInputs:     sweepStepsQuery,
+		kindRecords:        sweepRecordsQuery,
+		kindRunInputs:      sweepInputsQuery,
+	}[d.kind]
+	return sqlite.EachRow(ctx, store, "list rows to delete", q,
+		[]any{d.row, d.low, left.rows + 1},
+		func(rows *sql.Rows) error {
+			var id, size int64
+			if err := rows.Scan(&id, &size); err != nil {
+				return err
+			}
+
+			switch {
+			case d.next != 0:
+			case left.take(size):
+				d.rows = append(d.rows, id)
+			case d.kind == kindRunInputs:
+				d.next = d.row
+			default:
+				d.next = id
+			}
+			return nil
+		})
 }
 
 func (d *pendingDelete) remove(ctx context.Context, tx *sqlite.Tx) error {
@@ -180,17 +256,27 @@ func (d *pendingDelete) remove(ctx context.Context, tx *sqlite.Tx) error {
 			return err
 		}
 	}
+
 	if d.kind == kindRunInputs && d.next == 0 {
-		n, _, err := tx.Exec(ctx, `DELETE FROM seen WHERE (tenant, run_name, input_id) IN (
-			SELECT s.tenant, s.run_name, s.input_id FROM tombstone t JOIN seen s ON s.tenant = t.tenant AND s.run_name = t.name LEFT JOIN inbox i ON i.id = s.input
-			WHERE t.run = ? AND `+inbox.FreedIDSQL+` LIMIT ?)`, d.row, batchRows)
+		n, _, err := tx.Exec(ctx, `DELETE FROM seen
+			WHERE (tenant, run_name, input_id) IN (
+				SELECT s.tenant, s.run_name, s.input_id
+				FROM tombstone t
+				JOIN seen s ON s.tenant = t.tenant AND s.run_name = t.name
+				LEFT JOIN inbox i ON i.id = s.input
+				WHERE t.run = ? AND `+inbox.FreedIDSQL+`
+				LIMIT ?
+			)`,
+			d.row, batchRows)
 		if err == nil && n < batchRows {
-			n, _, err = tx.Exec(ctx, "DELETE FROM call WHERE id IN (SELECT id FROM call WHERE run = ? LIMIT ?)", d.row, batchRows)
+			n, _, err = tx.Exec(ctx, "DELETE FROM call WHERE id IN (SELECT id FROM call WHERE run = ? LIMIT ?)",
+				d.row, batchRows)
 		}
 		if err != nil || n == batchRows {
 			return err // there may be more
 		}
 	}
+
 	n, _, err := tx.Exec(ctx, "DELETE FROM remains WHERE run = ? AND what = ? AND row = ?", d.run, d.kind, d.row)
 	if err != nil || n == 0 || d.next == 0 { // n == 0: another process ran the same batch
 		return err
@@ -205,19 +291,36 @@ func removeStep(ctx context.Context, tx *sqlite.Tx, id, kind int64) error {
 	if kind == kindStepInputs {
 		q = "SELECT branch, step, COALESCE(input, 0) FROM checkpoint WHERE id = ?"
 	}
+
 	var branch, step, input int64
 	err := tx.Get(ctx, q, []any{id}, &branch, &step, &input)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil
 	}
 	if err == nil && input != 0 && kind == kindAbandonedSteps {
-		_, _, err = tx.Exec(ctx, `UPDATE inbox SET ended_us = ?4, outcome = 'withdrawn', reason = 'the step that consumed it was abandoned by a rewind and then pruned'
-			WHERE id = ?1 AND consumed_branch = ?2 AND consumed_step = ?3 AND ended_us IS NULL AND (SELECT run FROM branch WHERE id = created_branch) <> run
-			AND EXISTS (SELECT 1 FROM seen s WHERE s.tenant = inbox.tenant AND s.run_name = inbox.run_name AND s.input_id = inbox.input_id AND s.input = inbox.id)`,
+		_, _, err = tx.Exec(ctx, `UPDATE inbox SET
+				ended_us = ?4,
+				outcome = 'withdrawn',
+				reason = 'the step that consumed it was abandoned by a rewind and then pruned'
+			WHERE id = ?1
+				AND consumed_branch = ?2
+				AND consumed_step = ?3
+				AND ended_us IS NULL
+				AND (SELECT run FROM branch WHERE id = created_branch) <> run
+				AND EXISTS (
+					SELECT 1
+					FROM seen s
+					WHERE s.tenant = inbox.tenant
+						AND s.run_name = inbox.run_name
+						AND s.input_id = inbox.input_id
+						AND s.input = inbox.id
+				)`,
 			input, branch, step, tx.NowUS)
 	}
 	if err == nil && input != 0 {
-		_, _, err = tx.Exec(ctx, "DELETE FROM inbox WHERE id = ? AND consumed_branch = ? AND consumed_step = ? AND ended_us IS NULL", input, branch, step)
+		_, _, err = tx.Exec(ctx, `DELETE FROM inbox
+			WHERE id = ? AND consumed_branch = ? AND consumed_step = ? AND ended_us IS NULL`,
+			input, branch, step)
 	}
 	if err == nil {
 		_, _, err = tx.Exec(ctx, "DELETE FROM inbox WHERE cancelled_branch = ? AND cancelled_step = ?", branch, step)

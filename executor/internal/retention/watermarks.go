@@ -14,29 +14,46 @@ const (
 	observedNow = sqlite.ObservedNowSQL
 
 	currentWatermarks = `COALESCE((SELECT seq FROM sqlite_sequence WHERE name = 'checkpoint'), 0),
-		COALESCE((SELECT seq FROM sqlite_sequence WHERE name = 'inbox'), 0), COALESCE((SELECT seq FROM sqlite_sequence WHERE name = 'ship_log'), 0)`
+		COALESCE((SELECT seq FROM sqlite_sequence WHERE name = 'inbox'), 0),
+		COALESCE((SELECT seq FROM sqlite_sequence WHERE name = 'ship_log'), 0)`
 
 	// recentWatermarksQuery is true if the newest watermarks are younger than ?2 if they are still current, or else ?3.
-	recentWatermarksQuery = `SELECT COALESCE((SELECT seen_us > ` + observedNow + ` - iif((checkpoint, input, ship_seq) = (` + currentWatermarks + `), ?2, ?3)
-		FROM age WHERE seen_us = (SELECT max(seen_us) FROM age)), 0)`
+	recentWatermarksQuery = `SELECT COALESCE(
+			(
+				SELECT seen_us > ` + observedNow + ` - iif(
+					(checkpoint, input, ship_seq) = (` + currentWatermarks + `), ?2, ?3
+				)
+				FROM age
+				WHERE seen_us = (SELECT max(seen_us) FROM age)
+			),
+			0
+		)`
 )
 
 // watermarks are the highest row IDs of the large tables at one time.
 type watermarks struct{ checkpoint, input, ship int64 }
 
-// recordWatermarks stores the current watermarks. While they move, it does so often enough that rows barely outlive their
-// retention. Otherwise it does so hourly, because only transactions record that time has passed.
+// recordWatermarks stores the current watermarks. While they move, it does so often enough that rows barely outlive
+// their retention. Otherwise it does so hourly, because only transactions record that time has passed.
 func (c *Cleaner) recordWatermarks(ctx context.Context) (bool, error) {
 	var recent bool
-	err := c.store.Get(ctx, recentWatermarksQuery, []any{c.store.SteadyUS(), time.Hour.Microseconds(), min(time.Hour, c.shortestWindow()/64).Microseconds()}, &recent)
+	err := c.store.Get(ctx, recentWatermarksQuery,
+		[]any{c.store.SteadyUS(), time.Hour.Microseconds(), min(time.Hour, c.shortestWindow()/64).Microseconds()},
+		&recent)
 	if err == nil && !recent {
 		err = c.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-			_, _, err := tx.Exec(ctx, "INSERT OR REPLACE INTO age (seen_us, checkpoint, input, ship_seq) SELECT "+observedNow+", "+currentWatermarks, tx.SteadyUS)
+			_, _, err := tx.Exec(ctx,
+				"INSERT OR REPLACE INTO age (seen_us, checkpoint, input, ship_seq) SELECT "+observedNow+", "+currentWatermarks,
+				tx.SteadyUS)
 			if err != nil {
 				return err
 			}
-			longest := max(c.policy.DedupWindow, c.policy.KeepShipped, c.policy.KeepFor, c.policy.KeepFinished, c.policy.KeepIdle).Microseconds()
-			_, _, err = tx.Exec(ctx, "DELETE FROM age WHERE seen_us < (SELECT max(seen_us) FROM age WHERE seen_us <= "+observedNow+" - ?2)", tx.SteadyUS, longest)
+
+			longest := max(c.policy.DedupWindow, c.policy.KeepShipped, c.policy.KeepFor, c.policy.KeepFinished,
+				c.policy.KeepIdle).Microseconds()
+			_, _, err = tx.Exec(ctx, `DELETE FROM age
+				WHERE seen_us < (SELECT max(seen_us) FROM age WHERE seen_us <= `+observedNow+` - ?2)`,
+				tx.SteadyUS, longest)
 			return err
 		})
 	}
@@ -48,7 +65,10 @@ func (c *Cleaner) recordWatermarks(ctx context.Context) (bool, error) {
 
 // watermarksAt returns the newest watermarks that are at least d old.
 func (c *Cleaner) watermarksAt(ctx context.Context, d time.Duration) (at watermarks, err error) {
-	err = c.store.Get(ctx, "SELECT checkpoint, input, ship_seq FROM age WHERE seen_us <= "+observedNow+" - ?2 ORDER BY seen_us DESC LIMIT 1",
+	err = c.store.Get(ctx, `SELECT checkpoint, input, ship_seq
+		FROM age
+		WHERE seen_us <= `+observedNow+` - ?2
+		ORDER BY seen_us DESC LIMIT 1`,
 		[]any{c.store.SteadyUS(), d.Microseconds()}, &at.checkpoint, &at.input, &at.ship)
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
 		return watermarks{}, fmt.Errorf("read retention watermarks: %w", err)

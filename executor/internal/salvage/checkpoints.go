@@ -11,32 +11,70 @@ import (
 	"postrider/outbox"
 )
 
-// lostState is stored with codec 3 in place of a lost state. It is not zstd data, so neither it nor a state that builds on it
-// can be read.
+// lostState is stored with codec 3 in place of a lost state. It is not zstd data, so neither it nor a state that builds
+// on it can be read.
 const lostState = "CAST('lost' AS BLOB)"
 
 // wantedSteps are the steps that a rewind can reach, and the abandoned ones that retention has not pruned.
 const wantedSteps = `SELECT b.id, max(iif(b.parent IS NULL, -1, b.fork_step), r.oldest - 1), b.head_step
-	FROM branch b JOIN run r ON r.id = b.run WHERE r.name <> '` + record.NodeRun + "'"
+	FROM branch b
+	JOIN run r ON r.id = b.run
+	WHERE r.name <> '` + record.NodeRun + `'`
 
-// insertPlaceholder stores checkpoint ?3 for step ?2 of branch ?1. Step 0 always has the state null, so nothing of it is lost.
-const insertPlaceholder = `INSERT INTO checkpoint (id, branch, step, next, input, lsn, event_lsn, bytes, started_us, committed_us, codec, state)
-	SELECT ?3, ?1, ?2, 'wait', (SELECT id FROM inbox WHERE consumed_branch = ?1 AND consumed_step = ?2),
-		COALESCE(o.lsn, max(b.fork_lsn, b.gone_lsn)), COALESCE(iif(o.kind = 1, o.lsn, o.prevlsn), max(b.fork_lsn, b.gone_lsn)), COALESCE(o.bytes, 0),
-		COALESCE(o.recorded_us, b.opened_us), COALESCE(o.recorded_us, b.opened_us), iif(?2 = 0, 1, 3), iif(?2 = 0, CAST('null' AS BLOB), ` + lostState + `)
-	FROM branch b LEFT JOIN outbox o ON o.id = (SELECT id FROM outbox WHERE branch = ?1 AND step <= ?2 AND (?2 > 0 OR lsn = 1) ORDER BY step DESC, lsn DESC LIMIT 1)
+// insertPlaceholder stores checkpoint ?3 for step ?2 of branch ?1. Step 0 always has the state null, so nothing of it
+// is lost.
+const insertPlaceholder = `INSERT INTO checkpoint (
+		id, branch, step, next, input, lsn, event_lsn, bytes, started_us, committed_us, codec, state
+	)
+	SELECT
+		?3,
+		?1,
+		?2,
+		'wait',
+		(SELECT id FROM inbox WHERE consumed_branch = ?1 AND consumed_step = ?2),
+		COALESCE(o.lsn, max(b.fork_lsn, b.gone_lsn)),
+		COALESCE(iif(o.kind = 1, o.lsn, o.prevlsn), max(b.fork_lsn, b.gone_lsn)),
+		COALESCE(o.bytes, 0),
+		COALESCE(o.recorded_us, b.opened_us),
+		COALESCE(o.recorded_us, b.opened_us),
+		iif(?2 = 0, 1, 3),
+		iif(?2 = 0, CAST('null' AS BLOB), ` + lostState + `)
+	FROM branch b
+	LEFT JOIN outbox o
+		ON o.id = (
+			SELECT id
+			FROM outbox
+			WHERE branch = ?1 AND step <= ?2 AND (?2 > 0 OR lsn = 1)
+			ORDER BY step DESC, lsn DESC LIMIT 1
+		)
 	WHERE b.id = ?1`
 
 // relinkHeads recomputes branch.head_id. A branch without steps of its own has an ancestor's checkpoint as its head.
-const relinkHeads = `UPDATE branch SET head_id = COALESCE((WITH RECURSIVE up (id, parent) AS (SELECT branch.id, branch.parent
-		UNION ALL SELECT p.id, p.parent FROM up u JOIN branch p ON p.id = u.parent)
-	SELECT c.id FROM up u CROSS JOIN checkpoint c ON c.branch = u.id AND c.step = branch.head_step LIMIT 1), 0) WHERE head_id <> 0`
+const relinkHeads = `UPDATE branch SET
+		head_id = COALESCE(
+			(
+				WITH RECURSIVE up (id, parent) AS (
+					SELECT branch.id, branch.parent
+					UNION ALL
+					SELECT p.id, p.parent
+					FROM up u
+					JOIN branch p ON p.id = u.parent
+				)
+				SELECT c.id
+				FROM up u
+				CROSS JOIN checkpoint c ON c.branch = u.id AND c.step = branch.head_step
+				LIMIT 1
+			),
+			0
+		)
+	WHERE head_id <> 0`
 
 func replaceCheckpoints(ctx context.Context, tx *sqlite.Tx) ([]gap, error) {
 	gaps, err := findGaps(ctx, tx, "checkpoint", "step", wantedSteps)
 	if err != nil {
 		return nil, err
 	}
+
 	for i := range gaps {
 		g := &gaps[i]
 		g.What = "steps"
@@ -46,6 +84,7 @@ func replaceCheckpoints(ctx context.Context, tx *sqlite.Tx) ([]gap, error) {
 			}
 		}
 	}
+
 	return gaps, execAll(ctx, tx, relink("checkpoint", "step"), relinkHeads)
 }
 
@@ -59,24 +98,46 @@ func endStatelessRuns(ctx context.Context, tx *sqlite.Tx) (ended []string, err e
 		head             outbox.Head
 	}
 	var runs []run
-	err = sqlite.EachRow(ctx, tx, "list runs", `SELECT r.tenant || '/' || r.name, r.id, b.head_step, r.oldest, b.id, b.head_lsn, b.event_lsn, b.tail_id, b.head_bytes
-		FROM run r JOIN branch b ON b.id = r.live WHERE r.name <> ? AND r.status NOT IN ('done', 'failed')`, []any{record.NodeRun}, func(rows *sql.Rows) error {
-		var r run
-		err := rows.Scan(&r.name, &r.id, &r.step, &r.oldest, &r.head.Branch, &r.head.LSN, &r.head.EventLSN, &r.head.TailID, &r.head.Bytes)
-		runs = append(runs, r)
-		return err
-	})
+	err = sqlite.EachRow(ctx, tx, "list runs",
+		`SELECT
+			r.tenant || '/' || r.name, r.id, b.head_step, r.oldest, b.id, b.head_lsn, b.event_lsn, b.tail_id,
+			b.head_bytes
+		FROM run r
+		JOIN branch b ON b.id = r.live
+		WHERE r.name <> ? AND r.status NOT IN ('done', 'failed')`,
+		[]any{record.NodeRun},
+		func(rows *sql.Rows) error {
+			var r run
+			err := rows.Scan(&r.name, &r.id, &r.step, &r.oldest, &r.head.Branch, &r.head.LSN, &r.head.EventLSN,
+				&r.head.TailID, &r.head.Bytes)
+			runs = append(runs, r)
+			return err
+		})
 	if err != nil {
 		return nil, err
 	}
+
 	for _, r := range runs {
 		readable, err := history.LastReadable(ctx, tx, r.head.Branch, r.step, r.oldest)
 		if err == nil && readable < 0 {
 			ended = append(ended, r.name)
-			failed := record.Record{Kind: record.Event, Type: record.TypeRunFailed, Data: history.ReasonData(reason), Occurred: tx.NowUS}
+			failed := record.Record{
+				Kind:     record.Event,
+				Type:     record.TypeRunFailed,
+				Data:     history.ReasonData(reason),
+				Occurred: tx.NowUS,
+			}
 			if _, err = history.Append(ctx, tx, r.head, r.step, []record.Record{failed}); err == nil {
-				_, _, err = tx.Exec(ctx, `UPDATE run SET status = 'failed', wake_us = NULL, claim = claim + 1, claim_step = NULL, claim_input = NULL,
-					last_error = ?, updated_us = ? WHERE id = ?`, reason, tx.NowUS, r.id)
+				_, _, err = tx.Exec(ctx, `UPDATE run SET
+						status = 'failed',
+						wake_us = NULL,
+						claim = claim + 1,
+						claim_step = NULL,
+						claim_input = NULL,
+						last_error = ?,
+						updated_us = ?
+					WHERE id = ?`,
+					reason, tx.NowUS, r.id)
 			}
 			if err == nil {
 				err = history.CountStatusChange(ctx, tx, "", "failed")

@@ -12,22 +12,35 @@ import (
 // lostCause is the error in a mark, and the last error of a dropped placeholder.
 const lostCause = "the record was lost in a damaged database"
 
-// wantedRecords are the records that retention has not deleted. Those include the ones from a dead letter or an unreceipted
-// command up to the indexed record from which it is found.
-const wantedRecords = `SELECT id, max(fork_lsn, gone_lsn), head_lsn FROM branch
-	UNION ALL SELECT b.id, min(p.lsn) - 1, min((min(p.lsn) + 15) / 16 * 16, b.gone_lsn)
-	FROM (SELECT branch, lsn FROM dead WHERE reason = 'poison' AND dropped_us IS NULL UNION SELECT branch, lsn FROM unreceipted) p
-	JOIN branch b ON b.id = p.branch WHERE p.lsn <= b.gone_lsn GROUP BY b.id, (p.lsn - 1) / 16`
+// wantedRecords are the records that retention has not deleted. Those include the ones from a dead letter or an
+// unreceipted command up to the indexed record from which it is found.
+const wantedRecords = `SELECT id, max(fork_lsn, gone_lsn), head_lsn
+	FROM branch
+	UNION ALL
+	SELECT b.id, min(p.lsn) - 1, min((min(p.lsn) + 15) / 16 * 16, b.gone_lsn)
+	FROM (
+		SELECT branch, lsn
+		FROM dead
+		WHERE reason = 'poison' AND dropped_us IS NULL
+		UNION
+		SELECT branch, lsn
+		FROM unreceipted
+	) p
+	JOIN branch b ON b.id = p.branch
+	WHERE p.lsn <= b.gone_lsn
+	GROUP BY b.id, (p.lsn - 1) / 16`
 
 func replaceRecords(ctx context.Context, tx *sqlite.Tx) ([]gap, error) {
 	gaps, err := findGaps(ctx, tx, "outbox", "lsn", wantedRecords)
 	if err != nil {
 		return nil, err
 	}
+
 	for i := range gaps {
 		g := &gaps[i]
 		g.What = "records"
-		err := tx.Get(ctx, "SELECT max(0, min(?3, exportable) - max(?2 - 1, shipped)) FROM branch WHERE id = ?1", []any{g.branch, g.From, g.To}, &g.Unshipped)
+		err := tx.Get(ctx, "SELECT max(0, min(?3, exportable) - max(?2 - 1, shipped)) FROM branch WHERE id = ?1",
+			[]any{g.branch, g.From, g.To}, &g.Unshipped)
 		for n := 0; n < len(g.ids) && err == nil; n++ {
 			err = replaceRecord(ctx, tx, g.branch, g.From+int64(n), g.ids[n])
 		}
@@ -35,23 +48,41 @@ func replaceRecords(ctx context.Context, tx *sqlite.Tx) ([]gap, error) {
 			return nil, fmt.Errorf("replace records %d to %d of branch %s: %w", g.From, g.To, g.Branch, err)
 		}
 	}
+
 	return gaps, execAll(ctx, tx, relink("outbox", "lsn"),
-		"UPDATE branch SET tail_id = COALESCE((SELECT id FROM outbox o WHERE o.branch = branch.id AND o.lsn = branch.head_lsn), 0)")
+		`UPDATE branch SET
+				tail_id = COALESCE(
+					(SELECT id FROM outbox o WHERE o.branch = branch.id AND o.lsn = branch.head_lsn), 0
+				)`)
 }
 
-// neighborsQuery derives what it can about the lost record ?2 of branch ?1 from the rows around it. c is the checkpoint that
-// followed it, n the next record, and p the previous record of the lineage.
+// neighborsQuery derives what it can about the lost record ?2 of branch ?1 from the rows around it. c is the checkpoint
+// that followed it, n the next record, and p the previous record of the lineage.
 //
-// The record was not an event if a later row names an earlier event as the last one, or if it has or awaits a receipt. Any
-// other record is taken for an event, because a missing event would be a permanent gap at the fold.
-const neighborsQuery = `SELECT COALESCE(c.step, n.step, b.head_step), COALESCE(c.committed_us, n.recorded_us, p.recorded_us, b.opened_us),
-	COALESCE(iif(p.kind = 1, p.lsn, p.prevlsn), ?2 - 1), iif(p.branch = ?1, p.bytes, 0),
-	min(COALESCE(c.event_lsn, ?2), COALESCE(n.prevlsn, b.event_lsn)) >= ?2
-		AND NOT EXISTS (SELECT 1 FROM branch k JOIN outbox f ON f.branch = k.id AND f.lsn = k.fork_lsn + 1 WHERE k.parent = ?1 AND k.fork_lsn >= ?2 AND f.prevlsn < ?2)
-		AND NOT EXISTS (SELECT 1 FROM unreceipted WHERE branch = ?1 AND lsn = ?2) AND NOT EXISTS (SELECT 1 FROM receipt WHERE branch = ?1 AND lsn = ?2),
-	COALESCE((SELECT ulid FROM branch WHERE id = b.parent), ''), b.fork_step, b.fork_lsn, COALESCE(b.reason, ''), b.opened_us
+// The record was not an event if a later row names an earlier event as the last one, or if it has or awaits a receipt.
+// Any other record is taken for an event, because a missing event would be a permanent gap at the fold.
+const neighborsQuery = `SELECT
+		COALESCE(c.step, n.step, b.head_step),
+		COALESCE(c.committed_us, n.recorded_us, p.recorded_us, b.opened_us),
+		COALESCE(iif(p.kind = 1, p.lsn, p.prevlsn), ?2 - 1),
+		iif(p.branch = ?1, p.bytes, 0),
+		min(COALESCE(c.event_lsn, ?2), COALESCE(n.prevlsn, b.event_lsn)) >= ?2
+			AND NOT EXISTS (
+				SELECT 1
+				FROM branch k
+				JOIN outbox f ON f.branch = k.id AND f.lsn = k.fork_lsn + 1
+				WHERE k.parent = ?1 AND k.fork_lsn >= ?2 AND f.prevlsn < ?2
+			)
+			AND NOT EXISTS (SELECT 1 FROM unreceipted WHERE branch = ?1 AND lsn = ?2)
+			AND NOT EXISTS (SELECT 1 FROM receipt WHERE branch = ?1 AND lsn = ?2),
+		COALESCE((SELECT ulid FROM branch WHERE id = b.parent), ''),
+		b.fork_step,
+		b.fork_lsn,
+		COALESCE(b.reason, ''),
+		b.opened_us
 	FROM branch b
-	LEFT JOIN checkpoint c ON c.id = (SELECT id FROM checkpoint WHERE branch = ?1 AND lsn >= ?2 ORDER BY lsn, step LIMIT 1)
+	LEFT JOIN checkpoint c
+		ON c.id = (SELECT id FROM checkpoint WHERE branch = ?1 AND lsn >= ?2 ORDER BY lsn, step LIMIT 1)
 	LEFT JOIN outbox n ON n.id = (SELECT id FROM outbox WHERE branch = ?1 AND lsn > ?2 ORDER BY lsn LIMIT 1)
 	LEFT JOIN outbox p ON p.branch = iif(?2 - 1 > b.fork_lsn, ?1, b.parent) AND p.lsn = ?2 - 1
 	WHERE b.id = ?1`
@@ -68,27 +99,40 @@ func replaceRecord(ctx context.Context, tx *sqlite.Tx, branch, lsn, id int64) er
 	if err != nil {
 		return err
 	}
+
 	var topic, retain any
 	switch {
 	case event && opened.Parent != "" && lsn == opened.ForkLSN+1:
 		r.Type, r.Data, r.Step, r.Recorded = record.TypeBranchOpened, opened.AppendData(nil), opened.ForkStep, openedUS
 	case event:
-		r.Type, r.Data = record.TypeRecordDead, (&record.Dead{Reason: record.Damaged, FirstError: lostCause, LastError: lostCause}).AppendData(nil)
+		r.Type, r.Data = record.TypeRecordDead, (&record.Dead{
+			Reason:     record.Damaged,
+			FirstError: lostCause,
+			LastError:  lostCause,
+		}).AppendData(nil)
 	default:
 		r.Kind, r.Data, topic, retain = record.Message, []byte{}, "", 0
 	}
 	r.Occurred = r.Recorded
-	_, _, err = tx.Exec(ctx, `INSERT INTO outbox (id, branch, lsn, step, kind, prevlsn, bytes, occurred_us, recorded_us, type, topic, retain, data, checksum)
+
+	_, _, err = tx.Exec(ctx, `INSERT INTO outbox (
+			id, branch, lsn, step, kind, prevlsn, bytes, occurred_us, recorded_us, type, topic, retain, data,
+			checksum
+		)
 		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
-		id, branch, lsn, r.Step, int64(r.Kind), r.PrevLSN, bytes, r.Occurred, r.Recorded, r.Type, topic, retain, r.Data, outbox.Checksum(branch, &r))
+		id, branch, lsn, r.Step, int64(r.Kind), r.PrevLSN, bytes, r.Occurred, r.Recorded, r.Type, topic, retain,
+		r.Data, outbox.Checksum(branch, &r))
 	for _, table := range []string{"dead", "unreceipted", "receipt"} {
 		if err == nil {
 			_, _, err = tx.Exec(ctx, "DELETE FROM "+table+" WHERE branch = ? AND lsn = ?", branch, lsn)
 		}
 	}
 	if err == nil && !event {
-		_, _, err = tx.Exec(ctx, `INSERT INTO dead (branch, lsn, record, reason, attempts, first_error, first_us, last_error, last_us, dropped_us)
-			VALUES (?1, ?2, ?3, 'poison', 0, ?4, ?5, ?4, ?5, ?5)`, branch, lsn, id, lostCause, tx.NowUS)
+		_, _, err = tx.Exec(ctx, `INSERT INTO dead (
+				branch, lsn, record, reason, attempts, first_error, first_us, last_error, last_us, dropped_us
+			)
+			VALUES (?1, ?2, ?3, 'poison', 0, ?4, ?5, ?4, ?5, ?5)`,
+			branch, lsn, id, lostCause, tx.NowUS)
 	}
 	return err
 }

@@ -1,6 +1,6 @@
-// Package salvage makes a salvaged copy of a node database consistent again. sqlite.Salvage has left out the records and
-// checkpoints that were unreadable. This package puts a placeholder at each of their positions, so that LSNs and steps have
-// no gaps, and reports the losses.
+// Package salvage makes a salvaged copy of a node database consistent again. sqlite.Salvage has left out the records
+// and checkpoints that were unreadable. This package puts a placeholder at each of their positions, so that LSNs and
+// steps have no gaps, and reports the losses.
 package salvage
 
 import (
@@ -39,6 +39,7 @@ func Repair(ctx context.Context, tx *sqlite.Tx) (lost []Loss, ended []string, er
 	if err := outbox.DeleteChanged(ctx, tx); err != nil {
 		return nil, nil, err
 	}
+
 	err = execAll(ctx, tx,
 		"CREATE INDEX salvage_record ON outbox (branch, lsn)",
 		"CREATE INDEX salvage_record_step ON outbox (branch, step, lsn)",
@@ -46,12 +47,16 @@ func Repair(ctx context.Context, tx *sqlite.Tx) (lost []Loss, ended []string, er
 		"CREATE INDEX salvage_step_lsn ON checkpoint (branch, lsn, step)",
 		"CREATE INDEX salvage_input ON inbox (consumed_branch, consumed_step)",
 		// Placeholders reuse free IDs, so no reference to a missing row may remain.
-		`DELETE FROM remains WHERE what IN (3, 4) AND row NOT IN (SELECT id FROM outbox) OR what IN (1, 2, 6) AND row NOT IN (SELECT id FROM checkpoint)`,
-		"UPDATE checkpoint SET codec = 3, base_id = NULL, state = "+lostState+" WHERE base_id NOT IN (SELECT id FROM checkpoint)",
+		`DELETE FROM remains
+			WHERE what IN (3, 4) AND row NOT IN (SELECT id FROM outbox)
+				OR what IN (1, 2, 6) AND row NOT IN (SELECT id FROM checkpoint)`,
+		`UPDATE checkpoint SET codec = 3, base_id = NULL, state = `+lostState+`
+			WHERE base_id NOT IN (SELECT id FROM checkpoint)`,
 		"DELETE FROM damage WHERE lsn <> 0")
 	if err != nil {
 		return nil, nil, err
 	}
+
 	records, err := replaceRecords(ctx, tx)
 	if err != nil {
 		return nil, nil, err
@@ -60,12 +65,14 @@ func Repair(ctx context.Context, tx *sqlite.Tx) (lost []Loss, ended []string, er
 	if err != nil {
 		return nil, nil, err
 	}
+
 	if ended, err = endStatelessRuns(ctx, tx); err != nil {
 		return nil, nil, err
 	}
 	if err := wakeStoppedRuns(ctx, tx); err != nil {
 		return nil, nil, err
 	}
+
 	for _, g := range append(records, steps...) {
 		lost = append(lost, g.Loss)
 		_, _, err := tx.Exec(ctx, "INSERT INTO audit (at_us, action, subject, detail) VALUES (?, 'salvage', ?, ?)",
@@ -74,15 +81,18 @@ func Repair(ctx context.Context, tx *sqlite.Tx) (lost []Loss, ended []string, er
 			return nil, nil, fmt.Errorf("audit salvage: %w", err)
 		}
 	}
-	return lost, ended, execAll(ctx, tx, "DROP INDEX salvage_record", "DROP INDEX salvage_record_step", "DROP INDEX salvage_step",
+
+	return lost, ended, execAll(ctx, tx, "DROP INDEX salvage_record",
+		"DROP INDEX salvage_record_step", "DROP INDEX salvage_step",
 		"DROP INDEX salvage_step_lsn", "DROP INDEX salvage_input")
 }
 
-// wakeStoppedRuns lets the runs that wait because of damage retry at once, and ends their reports in the health checks. Paused
-// runs stay paused, because they need a rewind.
+// wakeStoppedRuns lets the runs that wait because of damage retry at once, and ends their reports in the health checks.
+// Paused runs stay paused, because they need a rewind.
 func wakeStoppedRuns(ctx context.Context, tx *sqlite.Tx) error {
 	_, _, err := tx.Exec(ctx, `UPDATE run SET last_error = NULL, wake_us = min(wake_us, ?)
-		WHERE status IN ('ready', 'waiting', 'running') AND last_error IN (SELECT cause FROM damage WHERE lsn = 0)`, tx.SteadyUS)
+		WHERE status IN ('ready', 'waiting', 'running') AND last_error IN (SELECT cause FROM damage WHERE lsn = 0)`,
+		tx.SteadyUS)
 	if err != nil {
 		return fmt.Errorf("wake the runs that damage has stopped: %w", err)
 	}
@@ -98,16 +108,41 @@ func execAll(ctx context.Context, tx *sqlite.Tx, statements ...string) error {
 	return nil
 }
 
-// findGaps lists the missing rows of a table, with parents before their children. column is a row's position in its branch.
-// wanted is a query for the ranges (lo, hi] of positions that must exist, as (branch, lo, hi).
+// findGaps lists the missing rows of a table, with parents before their children. column is a row's position in its
+// branch. wanted is a query for the ranges (lo, hi] of positions that must exist, as (branch, lo, hi).
 func findGaps(ctx context.Context, tx *sqlite.Tx, table, column, wanted string) (gaps []gap, err error) {
 	query := fmt.Sprintf(`WITH wanted (branch, lo, hi) AS (%[3]s),
-		short AS MATERIALIZED (SELECT * FROM wanted w WHERE hi - lo > (SELECT count(DISTINCT %[2]s) FROM %[1]s WHERE branch = w.branch AND %[2]s > w.lo AND %[2]s <= w.hi)),
-		have (branch, lo, pos, id) AS (SELECT w.branch, w.lo, t.%[2]s, t.id FROM short w JOIN %[1]s t ON t.branch = w.branch AND t.%[2]s > w.lo AND t.%[2]s <= w.hi
-			UNION ALL SELECT branch, lo, lo, 0 FROM short UNION ALL SELECT branch, lo, hi + 1, 1 << 62 FROM short)
+		short AS MATERIALIZED (
+			SELECT *
+			FROM wanted w
+			WHERE hi - lo > (
+				SELECT count(DISTINCT %[2]s)
+				FROM %[1]s
+				WHERE branch = w.branch AND %[2]s > w.lo AND %[2]s <= w.hi
+			)
+		),
+		have (branch, lo, pos, id) AS (
+			SELECT w.branch, w.lo, t.%[2]s, t.id
+			FROM short w
+			JOIN %[1]s t ON t.branch = w.branch AND t.%[2]s > w.lo AND t.%[2]s <= w.hi
+			UNION ALL
+			SELECT branch, lo, lo, 0
+			FROM short
+			UNION ALL
+			SELECT branch, lo, hi + 1, 1 << 62
+			FROM short
+		)
 		SELECT b.id, b.tenant, r.name, b.ulid, g.first, g.last, g.after
-		FROM (SELECT branch, lag(pos) OVER p + 1 AS first, pos - 1 AS last, lag(id) OVER p AS after, id FROM have WINDOW p AS (PARTITION BY branch, lo ORDER BY pos)) g
-		JOIN branch b ON b.id = g.branch JOIN run r ON r.id = b.run WHERE g.first <= g.last ORDER BY g.id`, table, column, wanted)
+		FROM (
+			SELECT branch, lag(pos) OVER p + 1 AS first, pos - 1 AS last, lag(id) OVER p AS after, id
+			FROM have
+			WINDOW p AS (PARTITION BY branch, lo ORDER BY pos)
+		) g
+		JOIN branch b ON b.id = g.branch
+		JOIN run r ON r.id = b.run
+		WHERE g.first <= g.last
+		ORDER BY g.id`, table, column, wanted)
+
 	err = sqlite.EachRow(ctx, tx, "find missing rows of table "+table, query, nil, func(rows *sql.Rows) error {
 		var g gap
 		err := rows.Scan(&g.branch, &g.Tenant, &g.Run, &g.Branch, &g.From, &g.To, &g.after)
@@ -117,21 +152,29 @@ func findGaps(ctx context.Context, tx *sqlite.Tx, table, column, wanted string) 
 	if err != nil || len(gaps) == 0 {
 		return nil, err
 	}
+
 	if err := assignIDs(ctx, tx, table, gaps); err != nil {
 		return nil, err
 	}
-	slices.SortFunc(gaps, func(a, b gap) int { return cmp.Or(cmp.Compare(a.branch, b.branch), cmp.Compare(a.From, b.From)) })
+	slices.SortFunc(gaps, func(a, b gap) int {
+		return cmp.Or(cmp.Compare(a.branch, b.branch), cmp.Compare(a.From, b.From))
+	})
 	return gaps, nil
 }
 
-// assignIDs chooses unused row IDs for the placeholders, so that IDs ascend within each branch. The lost rows' own IDs are
-// unused, so a solution exists. To find it, each gap takes the lowest IDs after its previous row, and gaps must be sorted by
-// the ID of their following row.
+// assignIDs chooses unused row IDs for the placeholders, so that IDs ascend within each branch. The lost rows' own IDs
+// are unused, so a solution exists. To find it, each gap takes the lowest IDs after its previous row, and gaps must be
+// sorted by the ID of their following row.
 func assignIDs(ctx context.Context, tx *sqlite.Tx, table string, gaps []gap) error {
 	type idRange struct{ first, last int64 }
 	var unused []idRange
-	query := `SELECT first, last FROM (SELECT lag(id, 1, 0) OVER (ORDER BY id) + 1 AS first, id - 1 AS last
-		FROM (SELECT id FROM ` + table + ` UNION ALL SELECT 1 << 62)) WHERE first <= last ORDER BY first`
+	query := `SELECT first, last
+		FROM (
+			SELECT lag(id, 1, 0) OVER (ORDER BY id) + 1 AS first, id - 1 AS last
+			FROM (SELECT id FROM ` + table + ` UNION ALL SELECT 1 << 62)
+		)
+		WHERE first <= last
+		ORDER BY first`
 	err := sqlite.EachRow(ctx, tx, "find unused IDs of table "+table, query, nil, func(rows *sql.Rows) error {
 		var r idRange
 		err := rows.Scan(&r.first, &r.last)
@@ -141,9 +184,12 @@ func assignIDs(ctx context.Context, tx *sqlite.Tx, table string, gaps []gap) err
 	if err != nil {
 		return err
 	}
+
 	for i := range gaps {
 		g := &gaps[i]
-		n, _ := slices.BinarySearchFunc(unused, g.after, func(r idRange, id int64) int { return cmp.Compare(r.last, id) })
+		n, _ := slices.BinarySearchFunc(unused, g.after, func(r idRange, id int64) int {
+			return cmp.Compare(r.last, id)
+		})
 		for int64(len(g.ids)) <= g.To-g.From {
 			if r := &unused[n]; r.first <= r.last {
 				g.ids = append(g.ids, r.first)
@@ -158,6 +204,7 @@ func assignIDs(ctx context.Context, tx *sqlite.Tx, table string, gaps []gap) err
 
 // relink returns the statement that recomputes prev_id in a table.
 func relink(table, column string) string {
-	previous := fmt.Sprintf("(SELECT p.id FROM %[1]s p WHERE p.branch = %[1]s.branch AND p.%[2]s = %[1]s.%[2]s - 1)", table, column)
+	previous := fmt.Sprintf("(SELECT p.id FROM %[1]s p WHERE p.branch = %[1]s.branch AND p.%[2]s = %[1]s.%[2]s - 1)",
+		table, column)
 	return "UPDATE " + table + " SET prev_id = " + previous + " WHERE prev_id IS NOT " + previous
 }

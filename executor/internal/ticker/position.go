@@ -38,14 +38,17 @@ type position struct {
 // Register deletes the positions of schedules that are no longer configured.
 func (t *Ticker) Register(ctx context.Context, tx *sqlite.Tx) error {
 	var unused [][]any
-	err := sqlite.EachRow(ctx, tx, "list schedules", "SELECT run_name, agent, spec FROM schedule", nil, func(rows *sql.Rows) error {
-		var run, agent, spec string
-		err := rows.Scan(&run, &agent, &spec)
-		if !slices.ContainsFunc(t.positions, func(p *position) bool { return p.Run == run && p.Agent == agent && p.Spec.String() == spec }) {
-			unused = append(unused, []any{run, agent, spec})
-		}
-		return err
-	})
+	err := sqlite.EachRow(ctx, tx, "list schedules", "SELECT run_name, agent, spec FROM schedule", nil,
+		func(rows *sql.Rows) error {
+			var run, agent, spec string
+			err := rows.Scan(&run, &agent, &spec)
+			if !slices.ContainsFunc(t.positions, func(p *position) bool {
+				return p.Run == run && p.Agent == agent && p.Spec.String() == spec
+			}) {
+				unused = append(unused, []any{run, agent, spec})
+			}
+			return err
+		})
 	for i := 0; i < len(unused) && err == nil; i++ {
 		_, _, err = tx.Exec(ctx, "DELETE FROM schedule WHERE run_name = ? AND agent = ? AND spec = ?", unused[i]...)
 	}
@@ -55,14 +58,16 @@ func (t *Ticker) Register(ctx context.Context, tx *sqlite.Tx) error {
 	return nil
 }
 
-// locate loads the position of a schedule if necessary. A new schedule starts now, and so does one that is far ahead of the
-// clock.
+// locate loads the position of a schedule if necessary. A new schedule starts now, and so does one that is far ahead of
+// the clock.
 func (t *Ticker) locate(ctx context.Context, p *position, now int64) error {
 	if p.loaded && p.latest <= now {
 		return nil
 	}
+
 	var last int64
-	err := t.store.Get(ctx, "SELECT last_us FROM schedule WHERE run_name = ? AND agent = ? AND spec = ?", []any{p.Run, p.Agent, p.Spec.String()}, &last)
+	err := t.store.Get(ctx, "SELECT last_us FROM schedule WHERE run_name = ? AND agent = ? AND spec = ?",
+		[]any{p.Run, p.Agent, p.Spec.String()}, &last)
 	if errors.Is(err, sql.ErrNoRows) || err == nil && last-now > maxSetback.Microseconds() {
 		last = now
 		err = t.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error { return p.save(ctx, tx, now, 0) })
@@ -70,6 +75,7 @@ func (t *Ticker) locate(ctx context.Context, p *position, now int64) error {
 	if p.loaded = err == nil; err != nil {
 		return fmt.Errorf("load schedule %q: %w", p.Spec, err)
 	}
+
 	p.due = 0
 	if p.moveTo(last); !p.announced {
 		p.announced = true
@@ -81,8 +87,10 @@ func (t *Ticker) locate(ctx context.Context, p *position, now int64) error {
 
 // save stores the position and, unless it is 0, the inbox row of the tick at that position.
 func (p *position) save(ctx context.Context, tx *sqlite.Tx, last, input int64) error {
-	_, _, err := tx.Exec(ctx, `INSERT INTO schedule (run_name, agent, spec, last_us, input) VALUES (?1, ?2, ?3, ?4, ?5)
-		ON CONFLICT DO UPDATE SET last_us = ?4, input = COALESCE(?5, input)`, p.Run, p.Agent, p.Spec.String(), last, sqlite.NullIfZero(input))
+	_, _, err := tx.Exec(ctx, `INSERT INTO schedule (run_name, agent, spec, last_us, input)
+		VALUES (?1, ?2, ?3, ?4, ?5)
+		ON CONFLICT DO UPDATE SET last_us = ?4, input = COALESCE(?5, input)`,
+		p.Run, p.Agent, p.Spec.String(), last, sqlite.NullIfZero(input))
 	return err
 }
 
@@ -101,6 +109,7 @@ func (p *position) advance(now int64) {
 		p.due += n
 		p.moveTo(p.latest + n*interval)
 	}
+
 	for i := 0; i < countBatch && p.next <= now; i++ {
 		p.due++
 		p.moveTo(p.next)
@@ -116,7 +125,17 @@ func (p *position) input(wallUS int64) inbox.Arrival {
 		Time     string `json:"time"`
 		Missed   int64  `json:"missed"`
 	}{spec, time.UnixMicro(wallUS).In(p.Spec.Zone()).Format("2006-01-02T15:04:05.999Z07:00"), p.due - 1})
+
 	sum := sha256.Sum256([]byte(spec))
-	return inbox.Arrival{Tenant: record.DefaultTenant, Agent: p.Agent, Run: p.Run, Type: "schedule.tick", Source: "schedule", Data: data,
-		ID: fmt.Sprintf("tick-%x-%d", sum[:4], p.latest/1000), ExplicitID: true, OriginUS: wallUS}
+	return inbox.Arrival{
+		Tenant:     record.DefaultTenant,
+		Agent:      p.Agent,
+		Run:        p.Run,
+		Type:       "schedule.tick",
+		Source:     "schedule",
+		Data:       data,
+		ID:         fmt.Sprintf("tick-%x-%d", sum[:4], p.latest/1000),
+		ExplicitID: true,
+		OriginUS:   wallUS,
+	}
 }

@@ -1,8 +1,8 @@
 // Package ticker turns the ticks of schedules into inputs.
 //
-// A tick is stored in the same transaction as its schedule's position, so it counts once whenever the process is killed. Only
-// the latest due tick of a schedule is stored; it reports the earlier ones as missed. A schedule has at most one pending
-// input, and the ticks for one run are stored in the order of their times.
+// A tick is stored in the same transaction as its schedule's position, so it counts once whenever the process is
+// killed. Only the latest due tick of a schedule is stored; it reports the earlier ones as missed. A schedule has at
+// most one pending input, and the ticks for one run are stored in the order of their times.
 package ticker
 
 import (
@@ -40,22 +40,32 @@ type Ticker struct {
 }
 
 // New returns a Ticker for the schedules, which stores ticks through write. reg may be nil.
-func New(store *sqlite.Store, write inbox.WriteFunc, schedules []Schedule, log *slog.Logger, reg prometheus.Registerer) *Ticker {
-	t := &Ticker{store: store, write: write, log: log, ticks: prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "postrider_schedule_ticks_total", Help: "Ticks of schedules: stored as an input, or missed and reported by a later tick.",
-	}, []string{"outcome"})}
+func New(
+	store *sqlite.Store, write inbox.WriteFunc, schedules []Schedule, log *slog.Logger, reg prometheus.Registerer,
+) *Ticker {
+	t := &Ticker{
+		store: store,
+		write: write,
+		log:   log,
+		ticks: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "postrider_schedule_ticks_total",
+			Help: "Ticks of schedules: stored as an input, or missed and reported by a later tick.",
+		}, []string{"outcome"}),
+	}
 	t.ticks.WithLabelValues("stored")
 	t.ticks.WithLabelValues("missed")
 	if reg != nil {
 		reg.MustRegister(t.ticks)
 	}
+
 	for _, s := range schedules {
 		t.positions = append(t.positions, &position{Schedule: s})
 	}
 	return t
 }
 
-// Tick stores the ticks that are due, and reports whether it stored any. A failing schedule does not stop those of other runs.
+// Tick stores the ticks that are due, and reports whether it stored any. A failing schedule does not stop those of
+// other runs.
 func (t *Ticker) Tick(ctx context.Context) (stored bool, err error) {
 	var due []*position
 	now := t.now()
@@ -72,6 +82,7 @@ func (t *Ticker) Tick(ctx context.Context) (stored bool, err error) {
 			due = append(due, p)
 		}
 	}
+
 	slices.SortStableFunc(due, func(a, b *position) int { return cmp.Compare(now.wallTime(a), now.wallTime(b)) })
 	waiting := map[string]bool{} // runs with an earlier tick that is not stored yet
 	for _, p := range due {
@@ -89,6 +100,7 @@ func (t *Ticker) Delay(limit time.Duration) time.Duration {
 	if len(t.positions) == 0 {
 		return limit
 	}
+
 	now, us := t.now(), limit.Microseconds()
 	for _, p := range t.positions {
 		if p.loaded {
@@ -110,8 +122,13 @@ func (t *Ticker) fire(ctx context.Context, p *position, now clocks) (stored bool
 	}
 	var busy bool
 	var agent, status string
-	err = t.store.Get(ctx, `SELECT EXISTS (SELECT 1 FROM inbox i WHERE i.id = s.input AND `+inbox.PendingSQL+`), COALESCE(r.agent, s.agent), COALESCE(r.status, '')
-		FROM schedule s LEFT JOIN run r ON r.tenant = ? AND r.name = s.run_name AND s.agent IN (SELECT name FROM agent WHERE hosted = 1)
+	err = t.store.Get(ctx, `SELECT
+			EXISTS (SELECT 1 FROM inbox i WHERE i.id = s.input AND `+inbox.PendingSQL+`),
+			COALESCE(r.agent, s.agent),
+			COALESCE(r.status, '')
+		FROM schedule s
+		LEFT JOIN run r
+			ON r.tenant = ? AND r.name = s.run_name AND s.agent IN (SELECT name FROM agent WHERE hosted = 1)
 		WHERE s.run_name = ? AND s.agent = ? AND s.spec = ?`,
 		[]any{record.DefaultTenant, p.Run, p.Agent, p.Spec.String()}, &busy, &agent, &status)
 	switch {
@@ -126,12 +143,14 @@ func (t *Ticker) fire(ctx context.Context, p *position, now clocks) (stored bool
 	case busy:
 		return false, nil
 	}
+
 	if _, err := inbox.Intake(ctx, t.store, record.DefaultTenant); errors.Is(err, inbox.ErrRefused) {
 		t.warn(p, err.Error())
 		return false, nil
 	} else if err != nil {
 		return false, err
 	}
+
 	var row int64
 	err = t.write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
 		if row, err = inbox.AcceptOnce(ctx, tx, p.input(now.wallTime(p))); err != nil {
@@ -143,6 +162,7 @@ func (t *Ticker) fire(ctx context.Context, p *position, now clocks) (stored bool
 		p.loaded = false // the outcome of the commit may be unknown
 		return false, fmt.Errorf("store a tick of schedule %q for run %s: %w", p.Spec, p.Run, err)
 	}
+
 	if row != 0 {
 		t.ticks.WithLabelValues("stored").Inc()
 		t.ticks.WithLabelValues("missed").Add(float64(p.due - 1))

@@ -58,6 +58,7 @@ func JSON(b []byte, limit int) error {
 	if rawjson.Valid(b) {
 		return nil
 	}
+
 	var v json.RawMessage
 	err := json.Unmarshal(b, &v)
 	var syntax *json.SyntaxError
@@ -70,7 +71,10 @@ func JSON(b []byte, limit int) error {
 // Reason checks an operator's reason, which may be empty. Its error wraps ErrInvalid.
 func Reason(reason string) error {
 	if err := record.CheckText(reason); err != nil || len(reason) > 1024 {
-		return &FieldError{Field: "reason", Err: errors.New("must be at most 1024 bytes of text without control characters")}
+		return &FieldError{
+			Field: "reason",
+			Err:   errors.New("must be at most 1024 bytes of text without control characters"),
+		}
 	}
 	return nil
 }
