@@ -24,25 +24,80 @@ func commitStep(
 	if err := refreshHead(ctx, tx, c); err != nil {
 		return nil, err
 	}
-	if c.input != nil {
-		n, _, err := tx.Exec(ctx, `UPDATE inbox SET consumed_branch = ?, consumed_step = ?, next_us = NULL
-			WHERE id = ? AND run = ? AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL`,
-			c.head.Branch, c.step, c.input.row, c.run)
-		if err != nil {
-			return nil, fmt.Errorf("consume input: %w", err)
-		}
-		if n != 1 {
-			return nil, history.ErrFenced
-		}
+	if err := consumeInput(ctx, tx, c); err != nil {
+		return nil, err
 	}
+
+	records, err := applyEffects(ctx, tx, c, plan)
+	if err != nil {
+		return nil, err
+	}
+	runReplays, err := saveReplay(ctx, tx, c, plan.next)
+	if err != nil {
+		return nil, err
+	}
+
+	head, checkpoint, err := appendStep(ctx, tx, c, plan, records)
+	if err != nil {
+		return nil, err
+	}
+
+	after := c.successor(plan, head, checkpoint, runReplays, tx.SteadyUS)
+	return claimNext(ctx, tx, c, after, plan, yield, maxContinue)
+}
+
+// consumeInput marks the step's input, if it has one, as consumed.
+func consumeInput(ctx context.Context, tx *sqlite.Tx, c *claim) error {
+	if c.input == nil {
+		return nil
+	}
+
+	n, _, err := tx.Exec(ctx, `UPDATE inbox SET consumed_branch = ?, consumed_step = ?, next_us = NULL
+		WHERE id = ? AND run = ? AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL`,
+		c.head.Branch, c.step, c.input.row, c.run)
+	if err != nil {
+		return fmt.Errorf("consume input: %w", err)
+	}
+	if n != 1 {
+		return history.ErrFenced
+	}
+	return nil
+}
+
+// applyEffects cancels and delivers commands, ends the run if the step does, and stores the calls. It returns all
+// records of the step.
+func applyEffects(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan) ([]record.Record, error) {
 	if err := inbox.CancelCommands(ctx, tx, c.run, c.head.Branch, c.step, plan.cancel); err != nil {
 		return nil, err
 	}
 	if err := inbox.FreeFiredTimers(ctx, tx, c.tenant, c.name, plan.freed); err != nil {
 		return nil, err
 	}
+
+	records, err := deliverCommands(ctx, tx, c, plan)
+	if err != nil {
+		return nil, err
+	}
+
+	if plan.endsRun() {
+		if err := commitEnd(ctx, tx, c, plan.next); err != nil {
+			return nil, err
+		}
+	}
+
+	callEvents, err := commitCalls(ctx, tx, c, plan)
+	if err != nil {
+		return nil, err
+	}
+	return append(records, callEvents...), nil
+}
+
+// deliverCommands stores the commands of plan.local as inputs. It returns the plan's records, followed by those of the
+// routed commands that can leave at once.
+func deliverCommands(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan) ([]record.Record, error) {
 	records := slices.Clip(plan.records) // the unit may run again
 	for _, a := range plan.local {
+		var err error
 		switch {
 		case a.Routed:
 			records, err = inbox.DeliverRouted(ctx, tx, a, records, plan.occurred)
@@ -55,24 +110,42 @@ func commitStep(
 			return nil, err
 		}
 	}
-	if plan.endsRun() {
-		if err := commitEnd(ctx, tx, c, plan.next); err != nil {
-			return nil, err
-		}
+	return records, nil
+}
+
+// commitEnd checks that a step may end its run, and counts the run as finished.
+func commitEnd(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next) error {
+	if err := checkCallsFinished(ctx, tx, c, next); err != nil {
+		return err
 	}
-	callEvents, err := commitCalls(ctx, tx, c, plan)
-	if err != nil {
-		return nil, err
+
+	status := "done"
+	if next == agent.Fail {
+		status = "failed"
 	}
-	runReplays, err := saveReplay(ctx, tx, c, plan.next)
-	if err != nil {
-		return nil, err
-	}
-	records = append(records, callEvents...)
+	return history.CountStatusChange(ctx, tx, "running", status)
+}
+
+// appendStep adds the step's records and checkpoint to its branch. It returns the new head and the checkpoint's ID.
+func appendStep(
+	ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan, records []record.Record,
+) (outbox.Head, int64, error) {
 	head, err := outbox.Append(ctx, tx, c.head, c.step, records)
 	if err != nil {
-		return nil, err
+		return outbox.Head{}, 0, err
 	}
+
+	checkpoint, err := storeCheckpoint(ctx, tx, c, plan, head)
+	if err != nil {
+		return outbox.Head{}, 0, err
+	}
+
+	first := head.TailID - int64(len(records)) + 1
+	return head, checkpoint, moveHead(ctx, tx, c, head, checkpoint, first)
+}
+
+// storeCheckpoint stores the state after the step, and returns the checkpoint's ID.
+func storeCheckpoint(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan, head outbox.Head) (int64, error) {
 	var prev, state any
 	if c.ownHead {
 		prev = c.headID
@@ -80,6 +153,7 @@ func commitStep(
 	if plan.state != nil {
 		state = plan.encoded.Bytes
 	}
+
 	_, checkpoint, err := tx.Exec(ctx, `INSERT INTO checkpoint (
 			branch, step, prev_id, next, input, lsn, event_lsn, bytes, started_us, committed_us, codec, base_id,
 			state
@@ -88,9 +162,14 @@ func commitStep(
 		c.head.Branch, c.step, prev, string(plan.next), c.inputRow(), head.LSN, head.EventLSN, head.Bytes,
 		c.startedUS, tx.NowUS, int64(plan.encoded.Codec), plan.encoded.BaseID(), state)
 	if err != nil {
-		return nil, fmt.Errorf("store checkpoint: %w", err)
+		return 0, fmt.Errorf("store checkpoint: %w", err)
 	}
-	first := head.TailID - int64(len(records)) + 1
+	return checkpoint, nil
+}
+
+// moveHead makes the step the head of its branch, and its records exportable. first is the outbox row of the first
+// record.
+func moveHead(ctx context.Context, tx *sqlite.Tx, c *claim, head outbox.Head, checkpoint, first int64) error {
 	n, _, err := tx.Exec(ctx, `UPDATE branch SET
 			head_step = ?2,
 			head_lsn = ?3,
@@ -104,15 +183,16 @@ func commitStep(
 		WHERE id = ?1 AND head_step = ?2 - 1 AND head_lsn = ?9`,
 		c.head.Branch, c.step, head.LSN, head.EventLSN, checkpoint, head.TailID, head.Bytes, first, c.head.LSN)
 	if err != nil {
-		return nil, fmt.Errorf("move branch head: %w", err)
+		return fmt.Errorf("move branch head: %w", err)
 	}
 	if n != 1 {
-		return nil, history.ErrFenced
+		return history.ErrFenced
 	}
-	continues := int64(0)
-	if plan.next == agent.Continue {
-		continues = c.continues + 1
-	}
+	return nil
+}
+
+// successor builds the claim on the step after c's. It has no input yet, and is not stored.
+func (c *claim) successor(plan *stepPlan, head outbox.Head, checkpoint int64, runReplays bool, readyUS int64) *claim {
 	after := &claim{
 		run:        c.run,
 		tenant:     c.tenant,
@@ -128,15 +208,27 @@ func commitStep(
 		headID:     checkpoint,
 		ownHead:    true,
 		head:       head,
-		continues:  continues,
 		cause:      c.cause,
-		readyUS:    tx.SteadyUS,
+		readyUS:    readyUS,
 		hasCalls:   c.hasCalls || len(plan.calls) > 0,
 		runReplays: runReplays,
 	}
-	if plan.state != nil {
-		after.state, after.bases = plan.state, plan.encoded.BasesWith(checkpoint, c.step)
+
+	if plan.next == agent.Continue {
+		after.continues = c.continues + 1
 	}
+	if plan.state != nil {
+		after.state = plan.state
+		after.bases = plan.encoded.BasesWith(checkpoint, c.step)
+	}
+	return after
+}
+
+// claimNext ends the claim c. If the run takes another step at once, it stores and returns the claim after. Otherwise
+// it stores the run's new status and returns nil.
+func claimNext(
+	ctx context.Context, tx *sqlite.Tx, c, after *claim, plan *stepPlan, yield bool, maxContinue int64,
+) (next *claim, err error) {
 	var restStatus string
 	var wakeUS any
 	switch {
@@ -144,7 +236,7 @@ func commitStep(
 		restStatus = "done"
 	case plan.next == agent.Fail:
 		restStatus = "failed"
-	case plan.pause != "", plan.next == agent.Continue && continues >= maxContinue:
+	case plan.pause != "", plan.next == agent.Continue && after.continues >= maxContinue:
 		restStatus = "paused"
 	case yield:
 		restStatus, wakeUS = "ready", tx.SteadyUS
@@ -153,8 +245,28 @@ func commitStep(
 			return nil, err
 		}
 	}
-	// One write ends the claim and records what follows. Its guard rejects a fenced claim.
+
+	if err := endClaim(ctx, tx, c, after, restStatus, wakeUS); err != nil {
+		return nil, err
+	}
+
+	switch restStatus {
+	case "":
+		return after, nil
+	case "paused":
+		reason := cmp.Or(record.Truncate(plan.pause, 1024),
+			fmt.Sprintf("%d steps in a row without input", after.continues))
+		return nil, pauseRun(ctx, tx, c, after.head, c.step, reason, "")
+	}
+	return nil, nil
+}
+
+// endClaim ends the claim c and records what follows in one write: restStatus, or the claim after if that is empty. Its
+// guard rejects a fenced claim.
+func endClaim(ctx context.Context, tx *sqlite.Tx, c, after *claim, restStatus string, wakeUS any) (err error) {
 	const guard = " WHERE id = ? AND live = ? AND claim = ? AND status = 'running'"
+
+	var n int64
 	if restStatus == "" {
 		// Leave out status, wake_us and claim_boot, which do not change: naming them would make SQLite rewrite the
 		// run's index entries.
@@ -166,7 +278,7 @@ func commitStep(
 				continues = ?,
 				last_error = NULL,
 				updated_us = ?`+guard,
-			after.step, after.inputRow(), after.alone, continues, tx.NowUS, c.run, c.head.Branch, c.token)
+			after.step, after.inputRow(), after.alone, after.continues, tx.NowUS, c.run, c.head.Branch, c.token)
 	} else {
 		n, _, err = tx.Exec(ctx, `UPDATE run SET
 				status = ?,
@@ -178,30 +290,13 @@ func commitStep(
 				continues = ?,
 				last_error = NULL,
 				updated_us = ?`+guard,
-			restStatus, wakeUS, continues, tx.NowUS, c.run, c.head.Branch, c.token)
+			restStatus, wakeUS, after.continues, tx.NowUS, c.run, c.head.Branch, c.token)
 	}
-	switch {
-	case err != nil:
-		return nil, fmt.Errorf("release claim: %w", err)
-	case n != 1:
-		return nil, history.ErrFenced
-	case restStatus == "":
-		return after, nil
-	case restStatus == "paused":
-		return nil, pauseRun(ctx, tx, c, head, c.step,
-			cmp.Or(record.Truncate(plan.pause, 1024), fmt.Sprintf("%d steps in a row without input", continues)), "")
+	if err != nil {
+		return fmt.Errorf("release claim: %w", err)
 	}
-	return nil, nil
-}
-
-// commitEnd checks that a step may end its run, and counts the run as finished.
-func commitEnd(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next) error {
-	if err := checkCallsFinished(ctx, tx, c, next); err != nil {
-		return err
+	if n != 1 {
+		return history.ErrFenced
 	}
-	status := "done"
-	if next == agent.Fail {
-		status = "failed"
-	}
-	return history.CountStatusChange(ctx, tx, "running", status)
+	return nil
 }
