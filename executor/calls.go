@@ -121,13 +121,19 @@ func checkCallsFinished(ctx context.Context, tx *sqlite.Tx, c *claim, next agent
 	}
 
 	open := unfinishedCallsError{next: next}
-	if open.queued, err = inbox.PendingResults(ctx, tx, c.run); err == nil && c.hasCalls {
-		open.unfinished, err = calls.Unfinished(ctx, tx, c.run)
+	if open.queued, err = inbox.PendingResults(ctx, tx, c.run); err != nil {
+		return err
 	}
-	if err == nil && open.unfinished+open.queued > 0 {
+	if c.hasCalls {
+		if open.unfinished, err = calls.Unfinished(ctx, tx, c.run); err != nil {
+			return err
+		}
+	}
+
+	if open.unfinished+open.queued > 0 {
 		return &open
 	}
-	return err
+	return nil
 }
 
 // resultsCanGoFirst reports whether the step could end its run if the queued results were consumed before its input.
@@ -155,8 +161,8 @@ func saveReplay(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next) (
 		return false, nil
 	}
 
-	if _, _, err := tx.Exec(ctx, "UPDATE run SET replay_us = ? WHERE id = ?",
-		sqlite.NullIfZero(mark), c.run); err != nil {
+	_, _, err = tx.Exec(ctx, "UPDATE run SET replay_us = ? WHERE id = ?", sqlite.NullIfZero(mark), c.run)
+	if err != nil {
 		return false, fmt.Errorf("mark run %s as replayed: %w", c.name, err)
 	}
 	return mark != 0, nil

@@ -77,6 +77,37 @@ func (c *claimedInput) forAgent() (*agent.Input, error) {
 	return &in, nil
 }
 
+// claimQuery reads a run that can be claimed, with the head of its live branch. The checkpoint is missing only if the
+// database is damaged. The claim then has no state, and loadState reports that.
+const claimQuery = `SELECT
+		r.tenant,
+		r.name,
+		r.agent,
+		r.claim + 1,
+		r.attempts + 1,
+		r.continues,
+		COALESCE(r.last_error, ''),
+		r.status = 'running',
+		COALESCE(r.wake_us, 0),
+		b.id,
+		b.ulid,
+		b.head_step + 1,
+		b.head_lsn,
+		b.event_lsn,
+		b.tail_id,
+		b.head_bytes,
+		b.head_id,
+		COALESCE(c.branch, 0),
+		COALESCE(c.next, ''),
+		iif(c.codec = 1 AND length(c.state) < 4096, c.state, NULL),
+		COALESCE(r.replay_us, 0),
+		EXISTS (SELECT 1 FROM call WHERE run = r.id AND finished = 0)
+	FROM run r
+	JOIN branch b ON b.id = r.live
+	LEFT JOIN checkpoint c ON c.id = b.head_id
+	WHERE r.id = ?
+		AND (r.status IN ('ready', 'waiting') AND r.wake_us <= ? OR r.status = 'running' AND r.claim_alone IS NULL)`
+
 // claimStep claims the next step of a run: a continue, or the first due input. It returns nil if there is nothing to
 // do; the run then waits for its next timer or is idle. hosted reports whether an agent runs on this node. A run that
 // awaits an isolated retry can always be claimed, so the caller must choose the time.
@@ -86,40 +117,7 @@ func claimStep(
 	c := claim{run: run, claimInfo: info}
 	var next string
 	var checkpointBranch, replayUS int64
-	// The checkpoint is missing only if the database is damaged. The claim then has no state, and loadState reports
-	// that.
-	err := tx.Get(ctx, `SELECT
-			r.tenant,
-			r.name,
-			r.agent,
-			r.claim + 1,
-			r.attempts + 1,
-			r.continues,
-			COALESCE(r.last_error, ''),
-			r.status = 'running',
-			COALESCE(r.wake_us, 0),
-			b.id,
-			b.ulid,
-			b.head_step + 1,
-			b.head_lsn,
-			b.event_lsn,
-			b.tail_id,
-			b.head_bytes,
-			b.head_id,
-			COALESCE(c.branch, 0),
-			COALESCE(c.next, ''),
-			iif(c.codec = 1 AND length(c.state) < 4096, c.state, NULL),
-			COALESCE(r.replay_us, 0),
-			EXISTS (SELECT 1 FROM call WHERE run = r.id AND finished = 0)
-		FROM run r
-		JOIN branch b ON b.id = r.live
-		LEFT JOIN checkpoint c ON c.id = b.head_id
-		WHERE r.id = ?
-			AND (
-				r.status IN ('ready', 'waiting') AND r.wake_us <= ?
-				OR r.status = 'running' AND r.claim_alone IS NULL
-			)`,
-		[]any{run, tx.SteadyUS},
+	err := tx.Get(ctx, claimQuery, []any{run, tx.SteadyUS},
 		&c.tenant, &c.name, &c.agent, &c.token, &c.attempt, &c.continues, &c.lastError, &c.isolated, &c.readyUS,
 		&c.head.Branch, &c.branch, &c.step, &c.head.LSN, &c.head.EventLSN, &c.head.TailID, &c.head.Bytes, &c.headID,
 		&checkpointBranch, &next, &c.state, &replayUS, &c.hasCalls)
@@ -131,16 +129,11 @@ func claimStep(
 	}
 
 	if !hosted(c.agent) {
-		if unassigned, err := inbox.UnassignInputs(ctx, tx, run,
-			inbox.Arrival{Tenant: c.tenant, Run: c.name, Agent: c.agent}); err != nil || unassigned {
-			return nil, err
-		}
-		_, _, err := tx.Exec(ctx, "UPDATE run SET status = 'unhosted', wake_us = NULL, updated_us = ? WHERE id = ?",
-			tx.NowUS, run)
-		return nil, err
+		return nil, setUnhosted(ctx, tx, &c)
 	}
 
-	c.ownHead, c.runReplays = checkpointBranch == c.head.Branch, replayUS != 0
+	c.ownHead = checkpointBranch == c.head.Branch
+	c.runReplays = replayUS != 0
 	if c.state != nil {
 		c.bases = []history.Base{{ID: c.headID, Step: c.step - 1, Size: int64(len(c.state))}}
 	}
@@ -152,6 +145,20 @@ func claimStep(
 	}
 
 	return recordClaim(ctx, tx, &c, agent.Next(next))
+}
+
+// setUnhosted handles a run whose agent is not hosted here. Its inputs follow the agent's route if they can. Otherwise
+// the run waits for its agent.
+func setUnhosted(ctx context.Context, tx *sqlite.Tx, c *claim) error {
+	unassigned, err := inbox.UnassignInputs(ctx, tx, c.run,
+		inbox.Arrival{Tenant: c.tenant, Run: c.name, Agent: c.agent})
+	if err != nil || unassigned {
+		return err
+	}
+
+	_, _, err = tx.Exec(ctx, "UPDATE run SET status = 'unhosted', wake_us = NULL, updated_us = ? WHERE id = ?",
+		tx.NowUS, c.run)
+	return err
 }
 
 // recordClaim stores the claim on the run's next step. If there is no step to take, it marks the run as waiting or idle
@@ -196,7 +203,8 @@ func recordClaim(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next) 
 func nextWork(
 	ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next,
 ) (restStatus string, wakeUS any, err error) {
-	c.input, c.startedUS = nil, tx.NowUS
+	c.input = nil
+	c.startedUS = tx.NowUS
 	if next == agent.Continue {
 		return "", nil, nil // c.cause stays the same
 	}
@@ -206,8 +214,13 @@ func nextWork(
 	case err != nil:
 		return "", nil, err
 	case in != nil:
-		c.input, c.cause = in, cause{cmp.Or(in.correlation, in.ID), in.ID, in.traceID,
-			c.restore.ReplayUS(in.row, in.dueUS, in.replayUS)}
+		c.input = in
+		c.cause = cause{
+			correlation: cmp.Or(in.correlation, in.ID),
+			causation:   in.ID,
+			trace:       in.traceID,
+			replayUS:    c.restore.ReplayUS(in.row, in.dueUS, in.replayUS),
+		}
 		return "", nil, nil
 	case due != 0:
 		return "waiting", due, nil
@@ -290,8 +303,11 @@ func releaseClaim(ctx context.Context, tx *sqlite.Tx, c *claim) error {
 	n, _, err := tx.Exec(ctx, `UPDATE run SET status = 'ready', wake_us = ?, updated_us = ?
 		WHERE id = ? AND live = ? AND claim = ? AND status = 'running'`,
 		cmp.Or(c.readyUS, tx.SteadyUS), tx.NowUS, c.run, c.head.Branch, c.token)
-	if err == nil && n != 1 {
-		err = history.ErrFenced
+	if err != nil {
+		return err
 	}
-	return err
+	if n != 1 {
+		return history.ErrFenced
+	}
+	return nil
 }

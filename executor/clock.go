@@ -44,7 +44,9 @@ func (e *Executor) watchClocks(ctx context.Context) error {
 		if e.clock.known && max(d, -d) > clockStepThreshold {
 			e.log.Warn("the wall clock was set", "by", time.Duration(d)*time.Microsecond, "timers", moved)
 		}
-		e.clock.known, e.clock.offset, e.clock.heartbeatUS = true, offset, now
+		e.clock.known = true
+		e.clock.offset = offset
+		e.clock.heartbeatUS = now
 	}
 
 	if now-e.clock.heartbeatUS >= heartbeatInterval.Microseconds() {

@@ -37,26 +37,10 @@ func (e *Executor) stopDamagedRun(ctx context.Context, run int64, c *claim, caus
 	}
 	var stopped claim
 	stop := func(pause bool) error {
-		return e.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+		return e.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
 			s := &stopped
-			s.run = run
-			err := tx.Get(ctx, `SELECT
-					r.tenant, r.name, b.ulid, b.head_step, b.id, b.head_lsn, b.event_lsn, b.tail_id,
-					b.head_bytes
-				FROM run r
-				JOIN branch b ON b.id = r.live
-				WHERE r.id = ?1
-					AND r.status IN ('ready', 'waiting', 'running')
-					AND r.claim = COALESCE(?2, r.claim)
-					AND b.head_id = ?3`,
-				[]any{run, token, checkpoint},
-				&s.tenant, &s.name, &s.branch, &s.step, &s.head.Branch, &s.head.LSN, &s.head.EventLSN,
-				&s.head.TailID, &s.head.Bytes)
-			if errors.Is(err, sql.ErrNoRows) {
-				return history.ErrFenced
-			}
-			if err != nil {
-				return fmt.Errorf("stop run %d: %w", run, err)
+			if err := readDamagedRun(ctx, tx, s, run, token, checkpoint); err != nil {
+				return err
 			}
 
 			reason := fmt.Sprintf("the database is damaged, so step %d cannot be taken", s.step+1)
@@ -86,5 +70,29 @@ func (e *Executor) stopDamagedRun(ctx context.Context, run int64, c *claim, caus
 	e.log.Error("run is stopped by damage in the database; run postrider doctor",
 		"tenant", stopped.tenant, "run", stopped.name, "branch", stopped.branch, "err", cause)
 	e.o.Notify()
+	return nil
+}
+
+// readDamagedRun reads a run's name and head into s. It returns history.ErrFenced if the run has moved on from the
+// checkpoint, or from the claim token unless that is nil.
+func readDamagedRun(ctx context.Context, tx *sqlite.Tx, s *claim, run int64, token any, checkpoint int64) error {
+	s.run = run
+	err := tx.Get(ctx, `SELECT
+			r.tenant, r.name, b.ulid, b.head_step, b.id, b.head_lsn, b.event_lsn, b.tail_id, b.head_bytes
+		FROM run r
+		JOIN branch b ON b.id = r.live
+		WHERE r.id = ?1
+			AND r.status IN ('ready', 'waiting', 'running')
+			AND r.claim = COALESCE(?2, r.claim)
+			AND b.head_id = ?3`,
+		[]any{run, token, checkpoint},
+		&s.tenant, &s.name, &s.branch, &s.step, &s.head.Branch, &s.head.LSN, &s.head.EventLSN, &s.head.TailID,
+		&s.head.Bytes)
+	if errors.Is(err, sql.ErrNoRows) {
+		return history.ErrFenced
+	}
+	if err != nil {
+		return fmt.Errorf("stop run %d: %w", run, err)
+	}
 	return nil
 }

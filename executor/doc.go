@@ -15,4 +15,16 @@
 //	commit.go    commits the step; or failure.go records a failed attempt
 //	calls.go     validates and stores its tool calls, which package runner then performs
 //	damage.go    stops the run if the database is damaged
+//
+// The other files support them:
+//
+//	executor.go     Options, New, the scheduler loop and the health checks
+//	input.go        Submit, Receive and the limits on inputs
+//	early_claim.go  claims a run in the transaction that stores its input
+//	start.go        starts and removes workers; pool.go limits them per agent
+//	outage.go       holds the runs of an unavailable agent
+//	register.go     stores the agents, routes and limits at startup
+//	recovery.go     retries steps after a crash; restore.go forks runs after a restore
+//	maintenance.go  schedules, routing and retention
+//	dryrun.go       takes a step without committing it
 package executor

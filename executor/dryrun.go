@@ -70,12 +70,14 @@ func DryStep(
 		out.Said = cmp.Or(agentErr.Message, string(agentErr.Code))
 		return out, nil
 	}
-	if err == nil && ctx.Err() != nil {
-		err = context.Cause(ctx)
+	if err != nil {
+		return out, err
 	}
-	if err == nil {
-		pl := planner{node: "doctor", topics: topics, maxRecord: maxBytes, hosted: func(string) bool { return true }}
-		_, err = pl.plan(c, effects, now.UnixMicro(), now.UnixMicro())
+	if ctx.Err() != nil {
+		return out, context.Cause(ctx)
 	}
+
+	pl := planner{node: "doctor", topics: topics, maxRecord: maxBytes, hosted: func(string) bool { return true }}
+	_, err = pl.plan(c, effects, now.UnixMicro(), now.UnixMicro())
 	return out, err
 }

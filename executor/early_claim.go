@@ -34,10 +34,11 @@ func (e *Executor) WriteAndClaim(ctx context.Context, unit sqlite.Unit) error {
 		if err := unit(ctx, tx); err != nil {
 			return err
 		}
-		if err = e.reserveWorkers(ctx, tx, &reserved); err == nil {
-			claims, err = e.claimRuns(ctx, tx, reserved)
+
+		if err := e.reserveWorkers(ctx, tx, &reserved); err != nil {
+			return fmt.Errorf("%w: %w", errEarlyClaim, err)
 		}
-		if err != nil {
+		if claims, err = e.claimRuns(ctx, tx, reserved); err != nil {
 			return fmt.Errorf("%w: %w", errEarlyClaim, err)
 		}
 		return nil

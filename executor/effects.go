@@ -39,6 +39,21 @@ type stepPlan struct {
 
 func (p *stepPlan) endsRun() bool { return p.next == agent.Done || p.next == agent.Fail }
 
+// dataSize returns the number of bytes that count toward maxBytes.
+func (p *stepPlan) dataSize() int {
+	total := 0
+	for i := range p.records {
+		total += len(p.records[i].Data)
+	}
+	for i := range p.local {
+		total += len(p.local[i].Data)
+	}
+	for i := range p.calls {
+		total += len(p.calls[i].Args)
+	}
+	return total
+}
+
 // planner holds the limits and routes that effects are validated against.
 type planner struct {
 	node      string
@@ -63,16 +78,8 @@ func (pl planner) plan(c *claim, e agent.Effects, occurred, steady int64) (*step
 	if p.pause != "" && p.endsRun() {
 		return nil, fmt.Errorf("pause: cannot be combined with next %s", p.next)
 	}
-	if e.State != nil {
-		if err := validate.JSON(e.State, maxState); err != nil {
-			return nil, fmt.Errorf("state: %w", err)
-		}
-	}
-	if n := len(e.Events) + len(e.Commands) + len(e.Messages) + len(e.Calls); n > maxRecords {
-		return nil, fmt.Errorf("effects: %d records; at most %d per step are allowed", n, maxRecords)
-	}
-	if n := len(e.Cancel); n > maxRecords {
-		return nil, fmt.Errorf("cancel: has %d IDs; at most %d per step are allowed", n, maxRecords)
+	if err := checkEffectLimits(&e); err != nil {
+		return nil, err
 	}
 
 	for _, id := range e.Cancel {
@@ -101,20 +108,9 @@ func (pl planner) plan(c *claim, e agent.Effects, occurred, steady int64) (*step
 	}
 
 	for i, m := range e.Messages {
-		r := stamp
-		r.Kind, r.Topic, r.Retain, r.Data, r.Expires = record.Message, m.Topic, m.Retain, m.Payload, expiryTime(steady,
-			m.ExpiresIn)
-		if err := pl.topics.CheckTopic(m.Topic); err != nil {
-			return nil, fmt.Errorf("messages[%d].topic: %w", i, err)
+		if err := pl.message(p, stamp, i, m, steady); err != nil {
+			return nil, err
 		}
-		if err := checkExpiry(occurred, m.ExpiresIn); err != nil {
-			return nil, fmt.Errorf("messages[%d].%w", i, err)
-		}
-		if len(m.Payload) > pl.maxRecord {
-			return nil, fmt.Errorf("messages[%d]: payload has %d bytes; at most %d are allowed",
-				i, len(m.Payload), pl.maxRecord)
-		}
-		p.records = append(p.records, r)
 	}
 
 	if err := pl.planCalls(c, p, e.Calls); err != nil {
@@ -130,20 +126,45 @@ func (pl planner) plan(c *claim, e agent.Effects, occurred, steady int64) (*step
 		p.records = append(p.records, r)
 	}
 
-	total := 0
-	for i := range p.records {
-		total += len(p.records[i].Data)
-	}
-	for i := range p.local {
-		total += len(p.local[i].Data)
-	}
-	for i := range p.calls {
-		total += len(p.calls[i].Args)
-	}
-	if total > maxBytes {
+	if total := p.dataSize(); total > maxBytes {
 		return nil, fmt.Errorf("effects: records hold %d bytes; at most %d per step are allowed", total, maxBytes)
 	}
 	return p, nil
+}
+
+// checkEffectLimits validates the state and the number of effects.
+func checkEffectLimits(e *agent.Effects) error {
+	if e.State != nil {
+		if err := validate.JSON(e.State, maxState); err != nil {
+			return fmt.Errorf("state: %w", err)
+		}
+	}
+	if n := len(e.Events) + len(e.Commands) + len(e.Messages) + len(e.Calls); n > maxRecords {
+		return fmt.Errorf("effects: %d records; at most %d per step are allowed", n, maxRecords)
+	}
+	if n := len(e.Cancel); n > maxRecords {
+		return fmt.Errorf("cancel: has %d IDs; at most %d per step are allowed", n, maxRecords)
+	}
+	return nil
+}
+
+// message validates the step's message number i and adds it to p.
+func (pl planner) message(p *stepPlan, stamp record.Record, i int, m agent.Message, steady int64) error {
+	if err := pl.topics.CheckTopic(m.Topic); err != nil {
+		return fmt.Errorf("messages[%d].topic: %w", i, err)
+	}
+	if err := checkExpiry(stamp.Occurred, m.ExpiresIn); err != nil {
+		return fmt.Errorf("messages[%d].%w", i, err)
+	}
+	if len(m.Payload) > pl.maxRecord {
+		return fmt.Errorf("messages[%d]: payload has %d bytes; at most %d are allowed", i, len(m.Payload), pl.maxRecord)
+	}
+
+	r := stamp
+	r.Kind, r.Topic, r.Retain, r.Data = record.Message, m.Topic, m.Retain, m.Payload
+	r.Expires = expiryTime(steady, m.ExpiresIn)
+	p.records = append(p.records, r)
+	return nil
 }
 
 func (pl planner) event(r *record.Record) error {
@@ -168,66 +189,31 @@ func (pl planner) event(r *record.Record) error {
 // command validates a command and adds it to p, either as an input that the step's transaction delivers or as a record
 // for another node.
 func (pl planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd agent.Command, steady int64) error {
-	name, node, remote := strings.Cut(cmd.Agent, "@")
-	if cmd.Agent == "" {
-		name = c.agent
+	name, node, run, err := pl.commandTarget(c, &cmd)
+	if err != nil {
+		return err
 	}
-	if err := record.CheckName(name); err != nil {
-		return fmt.Errorf("agent: %w", err)
-	}
-	if remote {
-		if err := record.CheckName(node); err != nil {
-			return fmt.Errorf("agent: node %w", err)
-		}
-	}
-
-	isLocal := !remote || node == pl.node
-	run := record.ResolveRun(cmd.Run)
-	switch {
-	case run == "" && name == c.agent && isLocal:
-		run = c.name
-	case run == "":
-		return fmt.Errorf("run: is required unless the command is for the same agent on this node")
-	}
-	if err := record.CheckRunText(run); err != nil {
-		return fmt.Errorf("run: %w", err)
-	}
-
 	if err := validate.InputType(cmd.Type); err != nil {
 		return fmt.Errorf("type: %w", err)
 	}
 	if err := validate.JSON(orNull(cmd.Data), pl.maxRecord); err != nil {
 		return fmt.Errorf("data: %w", err)
 	}
-
-	// The ID is the same on every delivery path and in every attempt of the step.
-	id := fmt.Sprintf("%s%s/%d/%d", validate.CommandIDPrefix, c.branch, c.step, i)
-	if cmd.ID != "" {
-		if len(cmd.ID) > 255 {
-			return fmt.Errorf("id: has %d bytes; at most 255 are allowed", len(cmd.ID))
-		}
-		if err := record.CheckText(cmd.ID); err != nil {
-			return fmt.Errorf("id: %w", err)
-		}
-		id = inbox.CommandID(pl.node, c.tenant, c.name, cmd.ID)
-	}
-
-	if err := checkDue(stamp.Occurred, cmd.In, cmd.At); err != nil {
+	id, err := pl.commandID(c, i, cmd.ID)
+	if err != nil {
 		return err
 	}
-	timer, atUS := cmd.In > 0 || !cmd.At.IsZero(), int64(0)
-	if !cmd.At.IsZero() {
-		atUS = cmd.At.UnixMicro()
+	if err := checkDue(stamp.Occurred, cmd.In, cmd.At); err != nil {
+		return err
 	}
 	if err := checkExpiry(stamp.Occurred, cmd.ExpiresIn); err != nil {
 		return err
 	}
 
 	route, routed := pl.routes[name]
-	otherNode := remote && node != pl.node
-	switch {
-	case otherNode || pl.hosted(name):
-	case !routed || route.Node == pl.node:
+	hasRoute := routed && route.Node != pl.node
+	otherNode := node != "" && node != pl.node
+	if !otherNode && !pl.hosted(name) && !hasRoute {
 		return fmt.Errorf("agent: %s is not hosted here and has no route or @node", name)
 	}
 
@@ -242,7 +228,6 @@ func (pl planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd
 		Source:        "/" + pl.node + "/" + c.tenant + "/" + c.name + "/" + c.branch,
 		Data:          orNull(cmd.Data),
 		In:            cmd.In,
-		AtUS:          atUS,
 		Expires:       expiryTime(steady, cmd.ExpiresIn),
 		Correlation:   stamp.Correlation,
 		Causation:     stamp.Causation,
@@ -253,11 +238,15 @@ func (pl planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd
 		ReplayUS:      c.cause.replayUS,
 		Routed:        otherNode || !pl.hosted(name),
 	}
+	if !cmd.At.IsZero() {
+		a.AtUS = cmd.At.UnixMicro()
+	}
+	timer := cmd.In > 0 || !cmd.At.IsZero()
 	if timer {
 		a.Source = "timer"
 	}
 	if a.Routed && a.ReplayUS != 0 {
-		a.Attributes = ingress.ReplayAttributes(a.ReplayUS - max(cmd.In.Microseconds(), atUS-stamp.Occurred, 0))
+		a.Attributes = ingress.ReplayAttributes(a.ReplayUS - max(cmd.In.Microseconds(), a.AtUS-stamp.Occurred, 0))
 	}
 
 	if otherNode && !timer {
@@ -266,6 +255,51 @@ func (pl planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd
 		p.local = append(p.local, a)
 	}
 	return nil
+}
+
+// commandTarget validates and returns the agent, node and run that a command is for. node is empty without an @node.
+func (pl planner) commandTarget(c *claim, cmd *agent.Command) (name, node, run string, err error) {
+	name, node, remote := strings.Cut(cmd.Agent, "@")
+	if cmd.Agent == "" {
+		name = c.agent
+	}
+	if err := record.CheckName(name); err != nil {
+		return "", "", "", fmt.Errorf("agent: %w", err)
+	}
+	if remote {
+		if err := record.CheckName(node); err != nil {
+			return "", "", "", fmt.Errorf("agent: node %w", err)
+		}
+	}
+
+	isLocal := !remote || node == pl.node
+	run = record.ResolveRun(cmd.Run)
+	switch {
+	case run == "" && name == c.agent && isLocal:
+		run = c.name
+	case run == "":
+		return "", "", "", fmt.Errorf("run: is required unless the command is for the same agent on this node")
+	}
+	if err := record.CheckRunText(run); err != nil {
+		return "", "", "", fmt.Errorf("run: %w", err)
+	}
+	return name, node, run, nil
+}
+
+// commandID returns the input ID of the step's command number i. explicit is the ID that the agent gave it, if any. The
+// result is the same on every delivery path and in every attempt of the step.
+func (pl planner) commandID(c *claim, i int, explicit string) (string, error) {
+	if explicit == "" {
+		return fmt.Sprintf("%s%s/%d/%d", validate.CommandIDPrefix, c.branch, c.step, i), nil
+	}
+
+	if len(explicit) > 255 {
+		return "", fmt.Errorf("id: has %d bytes; at most 255 are allowed", len(explicit))
+	}
+	if err := record.CheckText(explicit); err != nil {
+		return "", fmt.Errorf("id: %w", err)
+	}
+	return inbox.CommandID(pl.node, c.tenant, c.name, explicit), nil
 }
 
 // checkDue validates the delay or time of a timer. now is in microseconds.

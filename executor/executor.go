@@ -33,24 +33,28 @@ type Options struct {
 	StepDeadline time.Duration // timeout of one attempt; 0: 15 min
 	MaxContinue  int64         // maximum consecutive steps without input; 0: 10,000
 	MaxRecord    int           // maximum bytes of one record's data; 0: 256 KiB
-	// After a crash, how long isolated retries may start, and how long each runs alone; 0: 1 min.
-	Alone       time.Duration
+
+	// Alone is, after a crash, how long isolated retries may start, and how long each runs alone; 0: 1 min.
+	Alone time.Duration
+
 	Grace       time.Duration // time for steps in flight to finish at shutdown; 0: 2 s
 	DedupWindow time.Duration // how long input IDs are remembered; 0: 7 days
 	KeepShipped time.Duration // how long shipped records are kept; 0: forever
 	KeepSteps   int64         // minimum number of steps kept per run
 	KeepFor     time.Duration // minimum time that steps are kept; if KeepSteps is also 0, all steps are kept
+
 	// How long inactive done and failed runs are kept, at least KeepShipped; 0 in either: forever.
 	KeepFinished time.Duration
-	KeepIdle     time.Duration    // likewise for idle runs
-	Routes       map[string]Route // by agent name: where to send inputs for agents that are not hosted here
-	Schedules    []Schedule       // their agents must be hosted or have a route
-	Limits       Limits           // thresholds at which outside inputs are refused
-	Topics       record.Topics    // the node's own topics, to which agents may not send messages
-	Calls        CallRunner       // nil: the node has no tools
-	Notify       func()           // called after a commit with records; must not block
-	Logger       *slog.Logger
-	Metrics      prometheus.Registerer // nil: none
+	KeepIdle     time.Duration // likewise for idle runs
+
+	Routes    map[string]Route // by agent name: where to send inputs for agents that are not hosted here
+	Schedules []Schedule       // their agents must be hosted or have a route
+	Limits    Limits           // thresholds at which outside inputs are refused
+	Topics    record.Topics    // the node's own topics, to which agents may not send messages
+	Calls     CallRunner       // nil: the node has no tools
+	Notify    func()           // called after a commit with records; must not block
+	Logger    *slog.Logger
+	Metrics   prometheus.Registerer // nil: none
 }
 
 // Schedule sends an input to the Run of an Agent, in the default tenant, at each tick of its Spec.
@@ -186,6 +190,7 @@ func (e *Executor) Run(ctx context.Context) error {
 	poller := e.store.Poller(e.o.Poll)
 	poller.OnIdle = e.markScanned // never after a failed scan, whose delay leaves no time for a poll
 	wg.Go(func() { e.runMaintenance(ctx) })
+
 	checkFenced := false
 	for delay := time.Duration(0); poller.Wait(ctx, e.wakeScheduler, delay); {
 		e.loop.Beat()
@@ -197,7 +202,8 @@ func (e *Executor) Run(ctx context.Context) error {
 				watch, rewound = again, true // a rewind may have been missed
 			}
 		}
-		if checkFenced = checkFenced || rewound; checkFenced {
+		checkFenced = checkFenced || rewound
+		if checkFenced {
 			var ferr error
 			checkFenced, ferr = e.cancelFenced(ctx)
 			err = errors.Join(err, ferr)
@@ -206,13 +212,15 @@ func (e *Executor) Run(ctx context.Context) error {
 		err = errors.Join(err, e.watchClocks(ctx))
 		nextLimits := e.watchLimits(ctx)
 		nextRun, serr := e.schedule(ctx, steps, &wg)
-		if err = errors.Join(err, serr); err == nil {
+		err = errors.Join(err, serr)
+		if err == nil {
 			e.markScanned()
 		} else if ctx.Err() == nil && e.throttle.Allow("scan") {
 			e.log.Error("cannot schedule runs; will retry", "err", err)
 		}
 
-		if delay = min(nextRun, nextLimits); err != nil || checkFenced {
+		delay = min(nextRun, nextLimits)
+		if err != nil || checkFenced {
 			delay = min(delay, e.o.Poll)
 		}
 	}

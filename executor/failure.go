@@ -52,7 +52,8 @@ func (e *Executor) classify(c *claim, stepErr error) failure {
 		}
 		// Busy replies never use up attempts, so without bounds the agent could be retried in a tight loop, or never.
 		delay = min(max(delay, min(busyMin, e.o.BackoffMin)), busyMax)
-		f.wakeUS, f.attempts = now+delay.Microseconds(), c.attempt-1
+		f.wakeUS = now + delay.Microseconds()
+		f.attempts = c.attempt - 1
 	case agentErr != nil && agentErr.Code == agent.Terminal:
 		f.status = "dead"
 	case c.attempt < int64(e.o.MaxAttempts):

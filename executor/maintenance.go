@@ -57,7 +57,8 @@ func (e *Executor) expireIDs(ctx context.Context) (more bool, err error) {
 	if time.Since(e.idsExpired) < expiryInterval {
 		return false, nil
 	}
-	if more, err = inbox.ExpireIDs(ctx, e.store, e.o.DedupWindow); !more {
+	more, err = inbox.ExpireIDs(ctx, e.store, e.o.DedupWindow)
+	if !more {
 		e.idsExpired = time.Now()
 	}
 	return more, err

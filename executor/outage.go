@@ -51,7 +51,13 @@ func (o *outage) current() string {
 
 // expire ends an outage that no recent probe has confirmed. The caller holds o.mu.
 func (o *outage) expire() {
-	if o.reason != "" && (o.probe != nil && time.Since(o.probeAt) > probeTimeout || o.probe == nil && time.Since(o.retryAt) > outageExpiry) {
+	if o.reason == "" {
+		return
+	}
+
+	probeSurvived := o.probe != nil && time.Since(o.probeAt) > probeTimeout
+	unprobed := o.probe == nil && time.Since(o.retryAt) > outageExpiry
+	if probeSurvived || unprobed {
 		o.reason, o.probe = "", nil
 	}
 }
@@ -61,7 +67,8 @@ func (o *outage) admit(w *worker) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 
-	if o.expire(); o.reason == "" {
+	o.expire()
+	if o.reason == "" {
 		return true
 	}
 	if o.probe != nil || time.Now().Before(o.retryAt) {
@@ -102,7 +109,9 @@ func (o *outage) fail(w *worker, err *agent.OutageError, mayLog bool) time.Durat
 	}
 
 	delay = max(delay, o.retryAt.Sub(now), 0)
-	o.reason, o.retryAt, o.logged = reason, now.Add(delay), o.logged || mayLog
+	o.reason = reason
+	o.retryAt = now.Add(delay)
+	o.logged = o.logged || mayLog
 	return delay
 }
 
@@ -124,7 +133,7 @@ func (o *outage) pass(w *worker) (log bool, took time.Duration) {
 }
 
 // observeOutage updates the agent's outage with the result of an invocation. For an outage error it returns the delay
-// until the run's next try.
+// until the run's next attempt.
 func (e *Executor) observeOutage(
 	ctx context.Context, c *claim, w *worker, stepErr error,
 ) (delay time.Duration, isOutage bool) {

@@ -24,11 +24,10 @@ type elastic interface{ ExtraSlots() int }
 // slot, the slots would idle during every commit, and commits would never be grouped. So the capacity is the number of
 // steps that the slots complete in targetSlotWait, at the speed of the last invocation.
 type pool struct {
-	elastic   elastic // nil: the number of slots is fixed
-	baseSlots int64
-	// baseSlots or the agent's share of the workers, whichever is smaller; other pools do not grow into it.
-	guaranteed int64
-	allowance  int64 // whichever is larger; only extra slots raise the capacity above it
+	elastic    elastic // nil: the number of slots is fixed
+	baseSlots  int64
+	guaranteed int64 // the smaller of baseSlots and the agent's share of the workers; other pools leave it free
+	allowance  int64 // the larger of them; only extra slots raise the capacity above it
 
 	free      chan struct{} // one token per free slot
 	mu        sync.Mutex
@@ -46,7 +45,8 @@ func newPool(a agent.Agent, workers, agents int) *pool {
 	p := &pool{free: make(chan struct{}, workers)}
 	p.elastic, _ = a.(elastic)
 
-	slots, share := workers, workers/agents
+	slots := workers
+	share := workers / agents
 	if s, ok := a.(interface{ Slots() int }); ok {
 		slots = min(s.Slots(), workers)
 	}
@@ -55,7 +55,9 @@ func newPool(a agent.Agent, workers, agents int) *pool {
 	}
 	slots = max(slots, 1)
 
-	p.baseSlots, p.guaranteed, p.allowance = int64(slots), int64(min(slots, share)), int64(max(slots, share))
+	p.baseSlots = int64(slots)
+	p.guaranteed = int64(min(slots, share))
+	p.allowance = int64(max(slots, share))
 	p.perSlot.Store(1)
 	p.resize(p.baseSlots)
 	return p

@@ -86,30 +86,13 @@ func (e *Executor) recoverClaims(ctx context.Context) error {
 		}
 		if suspect != nil {
 			f = e.classify(suspect, errCrashed)
-			if err := failStep(ctx, tx, suspect, f); err != nil {
+			if err := failCrashedStep(ctx, tx, suspect, f); err != nil {
 				return err
 			}
-			if f.status == "waiting" { // no retry delay: the step joins the isolated retries
-				if _, _, err := tx.Exec(ctx, "UPDATE run SET status = 'running', wake_us = NULL WHERE id = ?",
-					suspect.run); err != nil {
-					return fmt.Errorf("queue run %s for an isolated retry: %w", suspect.name, err)
-				}
-			}
 		}
 
-		_, _, err = tx.Exec(ctx, `UPDATE run SET status = 'ready', wake_us = ?2, updated_us = ?3
-			WHERE status = 'running' AND claim_boot IS NOT ?1`,
-			e.boot, tx.SteadyUS, tx.NowUS)
-		if err != nil {
-			return fmt.Errorf("release claims from a previous boot: %w", err)
-		}
-
-		// A new claim token fences any worker that still has the old one.
-		if retries, _, err = tx.Exec(ctx,
-			"UPDATE run SET claim = claim + 1, claim_alone = NULL WHERE status = 'running'"); err != nil {
-			return fmt.Errorf("queue runs for isolated retries: %w", err)
-		}
-		return nil
+		retries, err = takeOverClaims(ctx, tx, e.boot)
+		return err
 	})
 	if err != nil {
 		return err
@@ -127,6 +110,41 @@ func (e *Executor) recoverClaims(ctx context.Context) error {
 		e.log.Info("unclean shutdown; retrying interrupted steps one at a time", "runs", retries)
 	}
 	return nil
+}
+
+// failCrashedStep records a crash as a failed attempt. If the step is to be retried, it joins the isolated retries
+// without a retry delay.
+func failCrashedStep(ctx context.Context, tx *sqlite.Tx, suspect *claim, f failure) error {
+	if err := failStep(ctx, tx, suspect, f); err != nil {
+		return err
+	}
+	if f.status != "waiting" {
+		return nil
+	}
+
+	_, _, err := tx.Exec(ctx, "UPDATE run SET status = 'running', wake_us = NULL WHERE id = ?", suspect.run)
+	if err != nil {
+		return fmt.Errorf("queue run %s for an isolated retry: %w", suspect.name, err)
+	}
+	return nil
+}
+
+// takeOverClaims releases the claims from other boots, and queues the rest for isolated retries. It returns their
+// number.
+func takeOverClaims(ctx context.Context, tx *sqlite.Tx, boot string) (retries int64, err error) {
+	_, _, err = tx.Exec(ctx, `UPDATE run SET status = 'ready', wake_us = ?2, updated_us = ?3
+		WHERE status = 'running' AND claim_boot IS NOT ?1`,
+		boot, tx.SteadyUS, tx.NowUS)
+	if err != nil {
+		return 0, fmt.Errorf("release claims from a previous boot: %w", err)
+	}
+
+	// A new claim token fences any worker that still has the old one.
+	retries, _, err = tx.Exec(ctx, "UPDATE run SET claim = claim + 1, claim_alone = NULL WHERE status = 'running'")
+	if err != nil {
+		return 0, fmt.Errorf("queue runs for isolated retries: %w", err)
+	}
+	return retries, nil
 }
 
 // crashSuspect returns the claim that a previous process of this boot left in flight, if it was the only one and was

@@ -20,6 +20,23 @@ func (e *Executor) Register(ctx context.Context) error {
 // register stores the hosted agents, routes and limits for every process that accepts inputs. It also reschedules the
 // runs and inputs that were waiting for an agent or route.
 func (e *Executor) register(ctx context.Context, tx *sqlite.Tx) error {
+	if err := e.registerLimits(ctx, tx); err != nil {
+		return err
+	}
+	if err := e.registerAgents(ctx, tx); err != nil {
+		return err
+	}
+	if err := e.registerRoutes(ctx, tx); err != nil {
+		return err
+	}
+	if err := e.ticker.Register(ctx, tx); err != nil {
+		return err
+	}
+
+	return wakeUnhosted(ctx, tx)
+}
+
+func (e *Executor) registerLimits(ctx context.Context, tx *sqlite.Tx) error {
 	_, _, err := tx.Exec(ctx, `UPDATE meta SET
 			max_record = ?,
 			min_free = ?,
@@ -38,10 +55,14 @@ func (e *Executor) register(ctx context.Context, tx *sqlite.Tx) error {
 	if err != nil {
 		return fmt.Errorf("register limits: %w", err)
 	}
+	return nil
+}
 
+func (e *Executor) registerAgents(ctx context.Context, tx *sqlite.Tx) error {
 	if _, _, err := tx.Exec(ctx, "UPDATE agent SET hosted = 0"); err != nil {
 		return fmt.Errorf("register agents: %w", err)
 	}
+
 	for name, a := range e.agents {
 		_, _, err := tx.Exec(ctx, `INSERT INTO agent (name, kind, hosted, first_us, last_us)
 			VALUES (?1, ?2, 1, ?3, ?3)
@@ -51,32 +72,40 @@ func (e *Executor) register(ctx context.Context, tx *sqlite.Tx) error {
 			return fmt.Errorf("register agent %s: %w", name, err)
 		}
 	}
+	return nil
+}
 
+func (e *Executor) registerRoutes(ctx context.Context, tx *sqlite.Tx) error {
 	if _, _, err := tx.Exec(ctx, "DELETE FROM route"); err != nil {
 		return fmt.Errorf("register routes: %w", err)
 	}
+
 	for name, r := range e.o.Routes {
-		if _, _, err := tx.Exec(ctx, "INSERT INTO route (agent, node, best_effort) VALUES (?, ?, ?)",
-			name, r.Node, r.BestEffort); err != nil {
+		_, _, err := tx.Exec(ctx, "INSERT INTO route (agent, node, best_effort) VALUES (?, ?, ?)",
+			name, r.Node, r.BestEffort)
+		if err != nil {
 			return fmt.Errorf("register route of agent %s: %w", name, err)
 		}
 	}
+	return nil
+}
 
-	if err := e.ticker.Register(ctx, tx); err != nil {
-		return err
-	}
-	_, _, err = tx.Exec(ctx, `UPDATE run SET status = 'ready', wake_us = ?, updated_us = ?
+// wakeUnhosted reschedules the runs and inputs that were waiting for an agent or route.
+func wakeUnhosted(ctx context.Context, tx *sqlite.Tx) error {
+	_, _, err := tx.Exec(ctx, `UPDATE run SET status = 'ready', wake_us = ?, updated_us = ?
 		WHERE status = 'unhosted'
 			AND (agent IN (SELECT name FROM agent WHERE hosted = 1) OR agent IN (SELECT agent FROM route))`,
 		tx.SteadyUS, tx.NowUS)
-	if err == nil {
-		_, _, err = tx.Exec(ctx, `UPDATE inbox SET next_us = NULL
-			WHERE run IS NULL
-				AND next_us IS NOT NULL
-				AND consumed_branch IS NULL
-				AND cancelled_branch IS NULL
-				AND ended_us IS NULL`)
+	if err != nil {
+		return fmt.Errorf("reschedule inputs that waited for an agent: %w", err)
 	}
+
+	_, _, err = tx.Exec(ctx, `UPDATE inbox SET next_us = NULL
+		WHERE run IS NULL
+			AND next_us IS NOT NULL
+			AND consumed_branch IS NULL
+			AND cancelled_branch IS NULL
+			AND ended_us IS NULL`)
 	if err != nil {
 		return fmt.Errorf("reschedule inputs that waited for an agent: %w", err)
 	}

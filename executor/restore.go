@@ -20,27 +20,15 @@ func Renew(ctx context.Context, tx *sqlite.Tx, epoch, backupEpoch int64) error {
 // have seen records under the next LSNs, so every run continues on a new branch. After a possible rollback that also
 // applies to the pending records and to the IDs of their commands. Steps that were in flight did not commit, and are
 // released without counting an attempt. Unfinished calls become uncertain.
-func RenewRestored(ctx context.Context, tx *sqlite.Tx, r *sqlite.Restored) (err error) {
-	data := record.NodeRestored{Epoch: r.Epoch, BackupEpoch: r.BackupEpoch}
-	restored := record.Record{
-		Kind:     record.Event,
-		Type:     record.TypeNodeRestored,
-		Data:     data.AppendData(nil),
-		Occurred: tx.NowUS,
+func RenewRestored(ctx context.Context, tx *sqlite.Tx, r *sqlite.Restored) error {
+	if err := forkRestored(ctx, tx, r); err != nil {
+		return err
 	}
-	if !r.MaybeRolledBack {
-		err = history.ForkAll(ctx, tx, "restore", restored)
-	} else if r.NewIDs, err = inbox.QualifyCommands(ctx, tx); err == nil {
-		r.NewKeys, err = history.Rekey(ctx, tx, "restore", restored)
-	}
-	if err == nil {
-		err = distrustHistory(ctx, tx)
-	}
-	if err != nil {
+	if err := distrustHistory(ctx, tx); err != nil {
 		return err
 	}
 
-	_, _, err = tx.Exec(ctx, `UPDATE run SET
+	_, _, err := tx.Exec(ctx, `UPDATE run SET
 			status = 'ready',
 			wake_us = ?,
 			claim = claim + 1,
@@ -51,13 +39,35 @@ func RenewRestored(ctx context.Context, tx *sqlite.Tx, r *sqlite.Restored) (err 
 			updated_us = ?
 		WHERE status = 'running'`,
 		tx.SteadyUS, tx.NowUS)
-	if err == nil { // the broker session's subscriptions may have changed since the backup
-		_, _, err = tx.Exec(ctx, "UPDATE subscription SET granted = 0")
-	}
 	if err != nil {
 		return fmt.Errorf("renew runs: %w", err)
 	}
+
+	// The broker session's subscriptions may have changed since the backup.
+	if _, _, err := tx.Exec(ctx, "UPDATE subscription SET granted = 0"); err != nil {
+		return fmt.Errorf("renew runs: %w", err)
+	}
 	return nil
+}
+
+// forkRestored moves every run to a new branch. After a possible rollback, it sets r.NewIDs and r.NewKeys.
+func forkRestored(ctx context.Context, tx *sqlite.Tx, r *sqlite.Restored) (err error) {
+	data := record.NodeRestored{Epoch: r.Epoch, BackupEpoch: r.BackupEpoch}
+	restored := record.Record{
+		Kind:     record.Event,
+		Type:     record.TypeNodeRestored,
+		Data:     data.AppendData(nil),
+		Occurred: tx.NowUS,
+	}
+	if !r.MaybeRolledBack {
+		return history.ForkAll(ctx, tx, "restore", restored)
+	}
+
+	if r.NewIDs, err = inbox.QualifyCommands(ctx, tx); err != nil {
+		return err
+	}
+	r.NewKeys, err = history.Rekey(ctx, tx, "restore", restored)
+	return err
 }
 
 // forkCopy forks all runs if the database is a copy. It must be the executor's first write. See sqlite.ForkCopy.

@@ -86,7 +86,8 @@ func (e *Executor) scheduleAgent(
 	}
 	defer rows.Close()
 
-	delay, now := sqlite.Forever, e.store.SteadyUS()
+	delay := sqlite.Forever
+	now := e.store.SteadyUS()
 	saturated := false
 	for rows.Next() {
 		var id, wakeUS int64
@@ -99,7 +100,8 @@ func (e *Executor) scheduleAgent(
 		}
 
 		delay = e.o.Poll // no commit announces the end of an outage, or that a worker has released its run
-		if saturated = !e.start(steps, id, p, wg); saturated {
+		if !e.start(steps, id, p, wg) {
+			saturated = true
 			break
 		}
 	}
@@ -131,8 +133,10 @@ func (e *Executor) cancelFenced(ctx context.Context) (again bool, err error) {
 		if err := e.store.Get(ctx, "SELECT live, claim FROM run WHERE id = ?", []any{run}, &live, &claim); err != nil {
 			return true, fmt.Errorf("check for rewinds: %w", err)
 		}
-		if live != branch || token != 0 && claim != token && w.claim.Load() == token {
-			// Reloaded, because the worker's own commit also changes the token.
+
+		// The token is loaded again, because the worker's own commit also changes it.
+		withdrawn := token != 0 && claim != token && w.claim.Load() == token
+		if live != branch || withdrawn {
 			w.cancel(errRewound)
 		}
 	}

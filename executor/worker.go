@@ -116,11 +116,12 @@ func (e *Executor) step(ctx context.Context, c *claim, w *worker) (*claim, error
 	}()
 
 	w.pool.withSlot(ctx, func(waited bool) {
-		if !waited || !e.stopping.Load() && !e.diskLow.Load() && w.pool.outage.current() == "" {
-			begin, inAgent = time.Now(), true
-			effects, stepErr = e.invoke(ctx, c, begin)
-			inAgent = false
+		if waited && e.holdsSteps(w.pool) {
+			return
 		}
+		begin, inAgent = time.Now(), true
+		effects, stepErr = e.invoke(ctx, c, begin)
+		inAgent = false
 	})
 	w.claim.Store(0)
 
@@ -130,6 +131,11 @@ func (e *Executor) step(ctx context.Context, c *claim, w *worker) (*claim, error
 		})
 	}
 	return e.finishStep(ctx, c, w, begin, effects, stepErr)
+}
+
+// holdsSteps reports whether a shutdown, a full disk or an outage keeps the pool's workers from taking another step.
+func (e *Executor) holdsSteps(p *pool) bool {
+	return e.stopping.Load() || e.diskLow.Load() || p.outage.current() != ""
 }
 
 // finishStep commits the result of an attempt that started at begin.
@@ -211,7 +217,7 @@ func (e *Executor) commitEffects(
 
 	err = e.store.Write(commit, func(tctx context.Context, tx *sqlite.Tx) (err error) {
 		c.claimInfo = e.claimInfo()
-		yield := w.isolated || w.pool.saturated.Load() || w.pool.outage.current() != "" || e.stopping.Load() || e.diskLow.Load() || ctx.Err() != nil
+		yield := w.isolated || w.pool.saturated.Load() || e.holdsSteps(w.pool) || ctx.Err() != nil
 		next, err = commitStep(tctx, tx, c, plan, yield, e.o.MaxContinue)
 		return err
 	})
@@ -227,8 +233,14 @@ func (e *Executor) commitEffects(
 		return nil, nil, err
 	}
 
+	e.announceCommit(plan)
+	return next, nil, nil
+}
+
+// announceCommit wakes the relay, the scheduler and the call runner if a committed step has work for them.
+func (e *Executor) announceCommit(plan *stepPlan) {
+	// A local command may start a run, which appends a record.
 	if len(plan.records)+len(plan.local)+len(plan.calls) > 0 || plan.pause != "" {
-		// A local command may start a run, which appends a record.
 		e.o.Notify()
 	}
 	if len(plan.local) > 0 {
@@ -237,7 +249,6 @@ func (e *Executor) commitEffects(
 	if len(plan.calls) > 0 && e.o.Calls != nil {
 		e.o.Calls.Wake()
 	}
-	return next, nil, nil
 }
 
 func (e *Executor) stepLog(c *claim) *slog.Logger {
@@ -291,14 +302,15 @@ func (e *Executor) invoke(ctx context.Context, c *claim, now time.Time) (_ agent
 // do not change, but a rewind followed by retention may have deleted this one. The claim is then fenced.
 func (e *Executor) loadState(ctx context.Context, c *claim) (err error) {
 	ctx = context.WithoutCancel(ctx)
-	if c.state, c.bases, err = history.ReadState(e.store.Query(ctx, history.StateQuery,
-		c.headID)); err == nil { //nolint:rowserrcheck // ReadState checks it
+	//nolint:rowserrcheck // ReadState checks it
+	c.state, c.bases, err = history.ReadState(e.store.Query(ctx, history.StateQuery, c.headID))
+	if err == nil {
 		return nil
 	}
 
-	var now int64
-	if gerr := e.store.Get(ctx, "SELECT claim FROM run WHERE id = ?",
-		[]any{c.run}, &now); errors.Is(gerr, sql.ErrNoRows) || gerr == nil && now != c.token {
+	var token int64
+	gerr := e.store.Get(ctx, "SELECT claim FROM run WHERE id = ?", []any{c.run}, &token)
+	if errors.Is(gerr, sql.ErrNoRows) || gerr == nil && token != c.token {
 		return history.ErrFenced
 	}
 	return fmt.Errorf("read state of run %s: %w", c.name, err)

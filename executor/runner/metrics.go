@@ -84,7 +84,8 @@ func (r *Runner) Collect(ch chan<- prometheus.Metric) {
 			var createdUS float64
 			err := rows.Scan(&status, &createdUS)
 			b := byStatus[status]
-			if b.count++; b.count == 1 || createdUS < b.oldestUS {
+			b.count++
+			if b.count == 1 || createdUS < b.oldestUS {
 				b.oldestUS = createdUS
 			}
 			byStatus[status] = b

@@ -53,13 +53,13 @@ func (r *Runner) perform(running, inFlight context.Context, q *queue, row int64)
 		return
 	}
 	if err != nil {
-		r.settle(inFlight, q, key, row, unreachable(err))
+		r.commitOutcome(inFlight, q, key, row, unreachable(err))
 		return
 	}
 
 	request, err := r.start(running, row)
 	if err != nil && running.Err() == nil || errors.Is(err, sqlite.ErrCommitUnknown) {
-		r.settle(inFlight, q, key, row, unreachable(fmt.Errorf("store the start of the call: %w", err)))
+		r.commitOutcome(inFlight, q, key, row, unreachable(fmt.Errorf("store the start of the call: %w", err)))
 	}
 	if err != nil || request == nil {
 		return
@@ -73,7 +73,7 @@ func (r *Runner) perform(running, inFlight context.Context, q *queue, row int64)
 			r.log.Error("tool panicked", "tool", q.tool, "run", request.Run, "stack", string(debug.Stack()))
 		}
 		r.m.duration.Observe(time.Since(begin).Seconds())
-		r.settle(inFlight, q, key, row, a)
+		r.commitOutcome(inFlight, q, key, row, a)
 	}()
 	a = r.invoke(inFlight, tool, *request)
 }
@@ -115,7 +115,8 @@ func (r *Runner) start(ctx context.Context, row int64) (request *agent.ToolReque
 
 		// A pattern may be newer than the call's step, and a retry after a restore makes a call pending whether
 		// approved or not.
-		if held = !c.Approved && (c.NeedsApproval || glob.Match(r.o.Approve, c.Tool)); held {
+		held = !c.Approved && (c.NeedsApproval || glob.Match(r.o.Approve, c.Tool))
+		if held {
 			return c.RequireApproval(ctx, tx)
 		}
 
@@ -177,9 +178,9 @@ func unreachable(err error) attempt {
 	return a
 }
 
-// settle commits the outcome of an attempt. It retries until the write succeeds or ctx ends, because otherwise the next
-// process finds the call started and the outcome is lost.
-func (r *Runner) settle(ctx context.Context, q *queue, key string, row int64, a attempt) {
+// commitOutcome commits the outcome of an attempt. It retries until the write succeeds or ctx ends, because otherwise
+// the next process finds the call started and the outcome is lost.
+func (r *Runner) commitOutcome(ctx context.Context, q *queue, key string, row int64, a attempt) {
 	if a.outcome == outcomeUnreachable {
 		q.unreachable(row, a.text)
 		if r.throttle.Allow("outage of " + key) {

@@ -4,6 +4,8 @@
 // A call is committed as started before its tool is invoked, and the outcome is committed together with the input that
 // carries it. A started call whose outcome is lost becomes uncertain. Only an idempotent tool gets it again without an
 // operator.
+//
+// runner.go scans for due calls, queue.go admits them per tool, and perform.go makes one attempt.
 package runner
 
 import (
@@ -44,10 +46,9 @@ type Options struct {
 	Poll        time.Duration             // interval of polling for other processes' writes; 0: 200 ms
 	Grace       time.Duration             // time for calls in flight to finish at shutdown; 0: 4 s
 	BeforeCalls func(ctx context.Context) // called once at startup; no call starts until it returns
-	// Called after a commit that may have stored a result or an event; must not block.
-	Notify  func()
-	Logger  *slog.Logger
-	Metrics prometheus.Registerer // nil: none
+	Notify      func()                    // called after a commit that may hold a result or an event; must not block
+	Logger      *slog.Logger
+	Metrics     prometheus.Registerer // nil: none
 
 	// WriteOutcome commits the outcome of an attempt; nil: the store's Write. Executor.WriteAndClaim saves a commit.
 	WriteOutcome func(context.Context, sqlite.Unit) error
@@ -282,7 +283,10 @@ func (r *Runner) scanQueue(
 
 			if nextUS > now {
 				delay = min(delay, r.store.Until(nextUS))
-			} else if delay = min(delay, r.o.Poll); q.admit(row, r.o.Concurrency) {
+				return nil
+			}
+			delay = min(delay, r.o.Poll)
+			if q.admit(row, r.o.Concurrency) {
 				start(q, row)
 			}
 			return nil

@@ -111,13 +111,20 @@ func NotFound(id string) error {
 // each loads and visits the calls whose rows a query selects.
 func each(ctx context.Context, tx *sqlite.Tx, visit func(c *Call) error, query string, args ...any) error {
 	rows, err := sqlite.RowIDs(ctx, tx, "list calls", query, args...)
-	for i := 0; i < len(rows) && err == nil; i++ {
-		var c *Call
-		if c, err = Load(ctx, tx, rows[i]); err == nil {
-			err = visit(c)
+	if err != nil {
+		return err
+	}
+
+	for _, row := range rows {
+		c, err := Load(ctx, tx, row)
+		if err != nil {
+			return err
+		}
+		if err := visit(c); err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }
 
 // Finished reports whether the call's status is final.
@@ -189,10 +196,11 @@ func (c *Call) report(ctx context.Context, tx *sqlite.Tx) error {
 		WHERE r.id = ?`,
 		[]any{c.Run},
 		&c.reportedStep, &head.Branch, &head.LSN, &head.EventLSN, &head.TailID, &head.Bytes)
-	if err == nil {
-		_, err = history.Append(ctx, tx, head, c.reportedStep, []record.Record{c.event(tx.NowUS)})
-	}
 	if err != nil {
+		return fmt.Errorf("report call %s: %w", c.ID, err)
+	}
+
+	if _, err := history.Append(ctx, tx, head, c.reportedStep, []record.Record{c.event(tx.NowUS)}); err != nil {
 		return fmt.Errorf("report call %s: %w", c.ID, err)
 	}
 	return nil
@@ -248,8 +256,9 @@ func CheckResult(result []byte, limit int) error {
 	if err := validate.JSON(result, limit); err != nil {
 		return err
 	}
+
+	// An agent's request nests the result three levels deep.
 	if validate.JSON(fmt.Appendf(nil, "[[[[%s]]]]", result), limit+8) != nil {
-		// An agent's request nests it three levels deep.
 		return errors.New("is nested too deeply")
 	}
 	return nil
@@ -263,7 +272,8 @@ func quote(s string) []byte {
 // cleanText shortens a tool's text and repairs its UTF-8.
 func cleanText(s string) string {
 	const mark = "… (truncated)"
-	if s = strings.ToValidUTF8(s, "\uFFFD"); len(s) > maxError {
+	s = strings.ToValidUTF8(s, "\uFFFD")
+	if len(s) > maxError {
 		s = record.Truncate(s, maxError-len(mark)) + mark
 	}
 	return s

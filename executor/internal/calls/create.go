@@ -56,14 +56,17 @@ func Create(ctx context.Context, tx *sqlite.Tx, o Origin, requests []Request) (e
 				return nil, err
 			}
 		case o.ReplayUS != 0:
-			c.Status, c.RepeatRisk, c.Error = Uncertain, riskOtherKey, "its cause is older than the restore or copy of the database, so the action may have been performed already"
+			c.Status, c.RepeatRisk = Uncertain, riskOtherKey
+			c.Error = "its cause is older than the restore or copy of the database, " +
+				"so the action may have been performed already"
 		case r.NeedsApproval:
 			c.Status = AwaitingApproval
 		}
 
 		if c.Status != Pending {
 			event := c.event(tx.NowUS)
-			event.Causation, c.reportedStep = o.Causation, o.Step-1
+			event.Causation = o.Causation
+			c.reportedStep = o.Step - 1
 			events = append(events, event)
 		}
 
@@ -85,10 +88,11 @@ func Create(ctx context.Context, tx *sqlite.Tx, o Origin, requests []Request) (e
 
 // Unfinished counts the unfinished calls of a run's live lineage.
 func Unfinished(ctx context.Context, tx *sqlite.Tx, run int64) (n int64, err error) {
-	if err := tx.Get(ctx, `SELECT count(*)
+	err = tx.Get(ctx, `SELECT count(*)
 		FROM call INDEXED BY call_unfinished
 		WHERE run = ? AND finished = 0 AND undone = 0`,
-		[]any{run}, &n); err != nil {
+		[]any{run}, &n)
+	if err != nil {
 		return 0, fmt.Errorf("count unfinished calls: %w", err)
 	}
 	return n, nil

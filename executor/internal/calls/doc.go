@@ -14,4 +14,6 @@
 // Only the oldest unfinished call of a run can start. A call that becomes done or rejected delivers one result, unless
 // its step was undone. That input counts as created by the call's step, so a rewind removes or redelivers it like a
 // command that the run sent to itself.
+//
+// call.go loads and stores a call, create.go adds those of a step, and status.go has the transitions.
 package calls

@@ -12,7 +12,8 @@ import (
 func Rewind(ctx context.Context, tx *sqlite.Tx, run, to int64) (undone []*Call, err error) {
 	err = each(ctx, tx, func(c *Call) error {
 		if c.Step > to && !c.Undone {
-			c.Undone, undone = true, append(undone, c)
+			c.Undone = true
+			undone = append(undone, c)
 			if c.Finished() {
 				c.reportedStep = noEvent // all its events are retracted with its step
 			}
@@ -40,7 +41,8 @@ func EachUnfinished(ctx context.Context, tx *sqlite.Tx, visit func(c *Call) erro
 // Restored makes every unfinished call uncertain, because the database has lost whatever happened after it was copied.
 func Restored(ctx context.Context, tx *sqlite.Tx) error {
 	return EachUnfinished(ctx, tx, func(c *Call) error {
-		c.RepeatRisk, c.ReplayUS = max(c.RepeatRisk, riskSameKey), max(c.ReplayUS, tx.SteadyUS-c.NextUS, 1)
+		c.RepeatRisk = max(c.RepeatRisk, riskSameKey)
+		c.ReplayUS = max(c.ReplayUS, tx.SteadyUS-c.NextUS, 1)
 		if c.Status == Uncertain {
 			return c.save(ctx, tx)
 		}

@@ -40,7 +40,8 @@ func (c *Call) RequireApproval(ctx context.Context, tx *sqlite.Tx) error {
 
 // Approve lets a call that awaits approval start.
 func (c *Call) Approve(ctx context.Context, tx *sqlite.Tx) error {
-	c.Approved, c.NextUS = true, tx.SteadyUS
+	c.Approved = true
+	c.NextUS = tx.SteadyUS
 	return c.change(ctx, tx, Pending)
 }
 
@@ -69,10 +70,12 @@ func (c *Call) Finish(ctx context.Context, tx *sqlite.Tx, outcome agent.CallStat
 
 // NotReached records that the tool did not receive a pending or started call. The call is due again after the delay.
 func (c *Call) NotReached(ctx context.Context, tx *sqlite.Tx, reason string, delay time.Duration) error {
-	c.Error, c.NextUS = reason, tx.SteadyUS+delay.Microseconds()
+	c.Error = reason
+	c.NextUS = tx.SteadyUS + delay.Microseconds()
 	if c.Status == Started {
 		c.Status = Pending
-		if c.Attempts--; c.Undone {
+		c.Attempts--
+		if c.Undone {
 			return c.withdraw(ctx, tx)
 		}
 	}
@@ -90,7 +93,8 @@ func (c *Call) MayRepeat() bool { return !c.Undone && c.RepeatRisk != riskOtherK
 
 // Repeat schedules another attempt of a started or uncertain call.
 func (c *Call) Repeat(ctx context.Context, tx *sqlite.Tx, reason string, delay time.Duration) error {
-	c.Error, c.NextUS = reason, tx.SteadyUS+delay.Microseconds()
+	c.Error = reason
+	c.NextUS = tx.SteadyUS + delay.Microseconds()
 	if c.Status == Uncertain {
 		return c.change(ctx, tx, Pending)
 	}

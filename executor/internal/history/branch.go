@@ -40,10 +40,10 @@ func OpenBranch(ctx context.Context, tx *sqlite.Tx, at BranchStart, first ...rec
 			(SELECT epoch FROM meta WHERE id = 1),
 			max(COALESCE((SELECT max(ulid) FROM branch), ''), (SELECT expired_branch FROM meta WHERE id = 1))`,
 		[]any{at.Run}, &gen, &epoch, &ulid)
-	if err == nil {
-		ulid, err = branchIDAfter(ulid)
-	}
 	if err != nil {
+		return outbox.Head{}, fmt.Errorf("open branch: %w", err)
+	}
+	if ulid, err = branchIDAfter(ulid); err != nil {
 		return outbox.Head{}, fmt.Errorf("open branch: %w", err)
 	}
 

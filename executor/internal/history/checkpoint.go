@@ -24,7 +24,7 @@ import (
 const (
 	// BlockBits is the base-2 logarithm of the number of steps in a block.
 	BlockBits = 7
-	// The cost of finding one more checkpoint, as a number of bytes that take at most as long to read.
+	// baseReadCost is the cost of finding one more checkpoint, as a number of bytes that take at most as long to read.
 	baseReadCost = 512
 )
 
@@ -128,7 +128,8 @@ func EncodeState(
 	}
 
 	var err error
-	on, bases := previous, basesOf(previousBases, step)
+	on := previous
+	bases := basesOf(previousBases, step)
 	size := int64(0)
 	for _, b := range bases {
 		size += b.Size + baseReadCost

@@ -25,9 +25,9 @@ func CountStatusChange(ctx context.Context, tx *sqlite.Tx, from, to string) erro
 		return nil
 	}
 
-	if _, _, err := tx.Exec(ctx,
-		"UPDATE meta SET done_runs = done_runs + ?, failed_runs = failed_runs + ? WHERE id = 1",
-		done, failed); err != nil {
+	_, _, err := tx.Exec(ctx, "UPDATE meta SET done_runs = done_runs + ?, failed_runs = failed_runs + ? WHERE id = 1",
+		done, failed)
+	if err != nil {
 		return fmt.Errorf("count finished runs: %w", err)
 	}
 	return nil

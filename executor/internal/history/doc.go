@@ -1,2 +1,8 @@
 // Package history stores the branches and checkpoints of runs. Its writes happen in the caller's transaction.
+//
+//	branch.go      opens branches and appends records to them
+//	checkpoint.go  encodes, reads and checks states
+//	fork.go        moves all runs to new branches after a restore or copy
+//	rekey.go       does the same after a rollback, and gives pending records new keys
+//	counters.go    counts the finished runs
 package history

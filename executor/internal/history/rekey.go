@@ -69,8 +69,8 @@ func rekeyRun(
 		}
 	}
 
-	if _, _, err := tx.Exec(ctx, "DELETE FROM branch WHERE run = ? AND gen > ? AND gen <= ?",
-		live.run, split.gen, live.gen); err != nil {
+	_, _, err = tx.Exec(ctx, "DELETE FROM branch WHERE run = ? AND gen > ? AND gen <= ?", live.run, split.gen, live.gen)
+	if err != nil {
 		return 0, fmt.Errorf("delete the replaced branches: %w", err)
 	}
 	return moved, nil
@@ -81,8 +81,8 @@ func rekeyRun(
 // their keys.
 func findCut(ctx context.Context, tx *sqlite.Tx, run int64) (b *branchRow, lsn int64, err error) {
 	var gen int64
-	if err := tx.Get(ctx, "SELECT COALESCE(max(gen), 0) FROM branch WHERE run = ? AND shipped > fork_lsn",
-		[]any{run}, &gen); err != nil {
+	err = tx.Get(ctx, "SELECT COALESCE(max(gen), 0) FROM branch WHERE run = ? AND shipped > fork_lsn", []any{run}, &gen)
+	if err != nil {
 		return nil, 0, fmt.Errorf("find the last shipped branch: %w", err)
 	}
 
@@ -200,11 +200,14 @@ func (c *cut) split(ctx context.Context, tx *sqlite.Tx, b *branchRow, reason str
 			export_bytes = ?7
 		WHERE id = ?1`,
 		b.Branch, step, checkpoint, rest.LSN, rest.EventLSN, rest.TailID, rest.Bytes)
-	if err == nil && b.shipped == c.lsn { // the failed deliveries were those of a record that has moved
-		err = outbox.ResetAttempts(ctx, tx, b.Branch)
-	}
 	if err != nil {
 		return fmt.Errorf("end branch %d at %d: %w", b.Branch, c.lsn, err)
+	}
+
+	if b.shipped == c.lsn { // the failed deliveries were those of a record that has moved
+		if err := outbox.ResetAttempts(ctx, tx, b.Branch); err != nil {
+			return fmt.Errorf("end branch %d at %d: %w", b.Branch, c.lsn, err)
+		}
 	}
 	return nil
 }
@@ -233,11 +236,11 @@ func (c *cut) replace(ctx context.Context, tx *sqlite.Tx, b *branchRow) error {
 	}
 
 	_, _, err = tx.Exec(ctx, "DELETE FROM outbox WHERE id = ?", rest.TailID) // the old postrider.branch.opened
-	if err == nil {
-		_, _, err = tx.Exec(ctx,
-			"UPDATE branch SET opened_us = (SELECT opened_us FROM branch WHERE id = ?) WHERE id = ?",
-			b.Branch, c.replaced[b.Branch])
+	if err != nil {
+		return fmt.Errorf("replace branch %d: %w", b.Branch, err)
 	}
+	_, _, err = tx.Exec(ctx, "UPDATE branch SET opened_us = (SELECT opened_us FROM branch WHERE id = ?) WHERE id = ?",
+		b.Branch, c.replaced[b.Branch])
 	if err != nil {
 		return fmt.Errorf("replace branch %d: %w", b.Branch, err)
 	}
@@ -273,10 +276,11 @@ func (c *cut) move(
 		WHERE id = ?1`,
 		head.Branch, b.headStep, head.LSN, head.EventLSN, head.TailID, head.Bytes, c.after(b.exportable), addedBytes,
 		b.Branch)
-	if err == nil {
-		err = c.moveSteps(ctx, tx, b, head.Branch, at.Step, addedBytes)
-	}
 	if err != nil {
+		return outbox.Head{}, fmt.Errorf("move the steps of branch %d: %w", b.Branch, err)
+	}
+
+	if err := c.moveSteps(ctx, tx, b, head.Branch, at.Step, addedBytes); err != nil {
 		return outbox.Head{}, fmt.Errorf("move the steps of branch %d: %w", b.Branch, err)
 	}
 	return rest, nil
@@ -315,18 +319,20 @@ func (c *cut) moveSteps(ctx context.Context, tx *sqlite.Tx, b *branchRow, to, fo
 				prev_id = iif(step > ?, prev_id, NULL)
 			WHERE id = ?`,
 			to, c.shift, c.after(eventLSN), addedBytes, forkStep+1, id)
-		if err == nil {
-			_, _, err = tx.Exec(ctx, `UPDATE inbox SET consumed_branch = ?
-				WHERE id = ? AND consumed_branch = ? AND consumed_step = ?`,
-				to, input, b.Branch, step)
-		}
-		for _, query := range stepReferences {
-			if err == nil {
-				_, _, err = tx.Exec(ctx, query, to, b.Branch, step)
-			}
-		}
 		if err != nil {
 			return err
+		}
+
+		_, _, err = tx.Exec(ctx, `UPDATE inbox SET consumed_branch = ?
+			WHERE id = ? AND consumed_branch = ? AND consumed_step = ?`,
+			to, input, b.Branch, step)
+		if err != nil {
+			return err
+		}
+		for _, query := range stepReferences {
+			if _, _, err := tx.Exec(ctx, query, to, b.Branch, step); err != nil {
+				return err
+			}
 		}
 
 		id = prev

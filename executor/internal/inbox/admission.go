@@ -45,7 +45,8 @@ func Intake(ctx context.Context, store *sqlite.Store, tenant string) (near strin
 
 	var warnings, reached []string
 	report := func(refuses bool, format string, args ...any) {
-		if text := fmt.Sprintf(format, args...); refuses {
+		text := fmt.Sprintf(format, args...)
+		if refuses {
 			reached = append(reached, text)
 		} else {
 			warnings = append(warnings, text)
@@ -76,7 +77,8 @@ func Intake(ctx context.Context, store *sqlite.Store, tenant string) (near strin
 		}
 	}
 
-	all, checkedTenant := int64(0), tenant
+	all := int64(0)
+	checkedTenant := tenant
 	for name, n := range pending {
 		all += n
 		if tenant == "" && n > pending[checkedTenant] {

@@ -31,7 +31,11 @@ func DeliverRouted(
 	ctx context.Context, tx *sqlite.Tx, a Arrival, records []record.Record, occurred int64,
 ) ([]record.Record, error) {
 	to, err := Resolve(ctx, tx, a)
-	if err == nil && !to.Local() && !to.bestEffort && a.due(tx) <= tx.SteadyUS {
+	if err != nil {
+		return records, deadLetterIfRejected(ctx, tx, a, err)
+	}
+
+	if !to.Local() && !to.bestEffort && a.due(tx) <= tx.SteadyUS {
 		behind, err := HasUnassignedBefore(ctx, tx, a)
 		if err != nil {
 			return nil, err
@@ -41,17 +45,19 @@ func DeliverRouted(
 		}
 	}
 
-	if err == nil {
-		var duplicate bool
-		if _, duplicate, err = accept(ctx, tx, a); duplicate {
-			reportDuplicate(tx, a)
-		}
+	_, duplicate, err := accept(ctx, tx, a)
+	if duplicate {
+		reportDuplicate(tx, a)
 	}
-	if errors.Is(err, validate.ErrConflict) || errors.Is(err, validate.ErrNotFound) || errors.Is(err,
-		validate.ErrInvalid) {
-		err = InsertDeadLetter(ctx, tx, a, err.Error())
+	return records, deadLetterIfRejected(ctx, tx, a, err)
+}
+
+// deadLetterIfRejected stores a as a dead letter if err rejects it. Otherwise it returns err.
+func deadLetterIfRejected(ctx context.Context, tx *sqlite.Tx, a Arrival, err error) error {
+	if isRejection(err) {
+		return InsertDeadLetter(ctx, tx, a, err.Error())
 	}
-	return records, err
+	return err
 }
 
 // appendCommand appends a command that can leave at once. It deduplicates first, because the ID may have been used

@@ -36,22 +36,28 @@ func isNew(ctx context.Context, tx *sqlite.Tx, a Arrival) (fresh bool, err error
 		LEFT JOIN tombstone t ON t.tenant = s.tenant AND t.name = s.run_name
 		WHERE s.tenant = ?1 AND s.run_name = ?2 AND s.input_id = ?3`,
 		[]any{a.Tenant, a.Run, a.ID, a.Node}, &hash, &hops, &outcome, &elsewhere, &removed)
-	if err == nil && removed { // the ID belongs to a removed run whose rows are not all deleted yet
+	if errors.Is(err, sql.ErrNoRows) {
+		return true, nil
+	}
+	if err != nil {
+		return false, fmt.Errorf("look up input %s: %w", a.ID, err)
+	}
+
+	if removed { // the ID belongs to a removed run whose rows are not all deleted yet
 		_, _, err = tx.Exec(ctx, "DELETE FROM seen WHERE tenant = ? AND run_name = ? AND input_id = ?",
 			a.Tenant, a.Run, a.ID)
 		return err == nil, err
 	}
 
-	same, returned := err == nil && string(hash) == string(a.Hash()), outcome == HandedOver && a.Hops > hops
-	if err == nil && !same && !returned && a.CloudEvent {
-		same, err = isReencoded(ctx, tx, a)
+	same := string(hash) == string(a.Hash())
+	returned := outcome == HandedOver && a.Hops > hops
+	if !same && !returned && a.CloudEvent {
+		if same, err = isReencoded(ctx, tx, a); err != nil {
+			return false, fmt.Errorf("look up input %s: %w", a.ID, err)
+		}
 	}
 
 	switch {
-	case errors.Is(err, sql.ErrNoRows):
-		return true, nil
-	case err != nil:
-		return false, fmt.Errorf("look up input %s: %w", a.ID, err)
 	case !same:
 		return false, fmt.Errorf("%w: input ID %q of run %s was used for other content",
 			validate.ErrConflict, a.ID, a.Run)
@@ -109,16 +115,24 @@ func ForgetID(ctx context.Context, tx *sqlite.Tx, input int64) error {
 			AND input_id < (SELECT input_id || char(1) FROM inbox WHERE id = ?1)
 			AND input = ?1`,
 		input)
-	if err == nil && n == 0 { // IDs from schema 1 have no input column, so match by content
-		var a Arrival
-		err = tx.Get(ctx, "SELECT tenant, run_name, input_id, agent, type, data FROM inbox WHERE id = ?",
-			[]any{input}, &a.Tenant, &a.Run, &a.ID, &a.Agent, &a.Type, &a.Data)
-		if err == nil {
-			_, _, err = tx.Exec(ctx, `DELETE FROM seen
-				WHERE tenant = ? AND run_name = ? AND input_id = ? AND input IS NULL AND hash = ?`,
-				a.Tenant, a.Run, a.ID, a.Hash())
-		}
+	if err != nil {
+		return fmt.Errorf("forget input %d: %w", input, err)
 	}
+	if n > 0 {
+		return nil
+	}
+
+	// IDs from schema 1 have no input column, so match by content.
+	var a Arrival
+	err = tx.Get(ctx, "SELECT tenant, run_name, input_id, agent, type, data FROM inbox WHERE id = ?",
+		[]any{input}, &a.Tenant, &a.Run, &a.ID, &a.Agent, &a.Type, &a.Data)
+	if err != nil {
+		return fmt.Errorf("forget input %d: %w", input, err)
+	}
+
+	_, _, err = tx.Exec(ctx, `DELETE FROM seen
+		WHERE tenant = ? AND run_name = ? AND input_id = ? AND input IS NULL AND hash = ?`,
+		a.Tenant, a.Run, a.ID, a.Hash())
 	if err != nil {
 		return fmt.Errorf("forget input %d: %w", input, err)
 	}
@@ -221,15 +235,16 @@ func recordLSN(
 		RETURNING hi`,
 		args, &next)
 	if errors.Is(err, sql.ErrNoRows) {
-		err, next = nil, lsn
+		next = lsn
+	} else if err != nil {
+		return false, fmt.Errorf("remember record %d of %s: %w", lsn, key.Branch, err)
 	}
-	switch {
-	case err != nil:
-	case hi == lsn-1 && lo > 0:
+
+	if hi == lsn-1 && lo > 0 {
 		_, _, err = tx.Exec(ctx, `UPDATE seen_lsn SET hi = ?6
 			WHERE node = ?1 AND tenant = ?2 AND run_name = ?3 AND branch = ?4 AND lo = ?5`,
 			node, key.Tenant, key.Run, key.Branch, lo, next)
-	default:
+	} else {
 		_, _, err = tx.Exec(ctx,
 			"INSERT INTO seen_lsn (node, tenant, run_name, branch, lo, hi) VALUES (?, ?, ?, ?, ?, ?)",
 			append(args, next)...)

@@ -4,4 +4,14 @@
 // builds an Arrival, and enqueue stores it together with its ID, so an ID counts as seen only if its input is stored.
 // An input for another node stays unassigned, without a run, until the Router moves it to the outbox or the Forwarder
 // sends it.
+//
+//	submit.go, receive.go, commands.go     the sources of inputs; results.go adds the results of calls
+//	admission.go                           the limits at which inputs are refused
+//	arrival.go, enqueue.go, dedup.go       storing an input once, or as a dead letter
+//	runs.go, timers.go                     starting and waking runs
+//	destination.go, unassigned.go          finding the inputs that belong to another node
+//	router.go, forwarder.go, handover.go   sending them there
+//	replay.go, qualify.go                  inputs after a restore
+//	state.go                               an input's state as SQL
+//	*_legacy.go                            dead letters that version 0.1.0 stored
 package inbox

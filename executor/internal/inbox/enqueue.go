@@ -13,17 +13,26 @@ import (
 // is too large for another node), and those of enqueue.
 func accept(ctx context.Context, tx *sqlite.Tx, a Arrival) (row int64, duplicate bool, err error) {
 	to, err := resolveOpenRun(ctx, tx, a)
-	if err == nil && to.run == 0 {
-		to, err = Resolve(ctx, tx, a)
-	}
 	if err != nil {
 		return 0, false, err
+	}
+	if to.run == 0 {
+		if to, err = Resolve(ctx, tx, a); err != nil {
+			return 0, false, err
+		}
 	}
 
 	if !to.Local() && len(to.dataToSend(a)) > to.limit {
 		return 0, false, &validate.FieldError{Field: "data", Err: tooLarge(a, to)}
 	}
 	return enqueue(ctx, tx, a, to)
+}
+
+// isRejection reports whether an error of accept is caused by the input, and not by the store.
+func isRejection(err error) bool {
+	return errors.Is(err, validate.ErrInvalid) ||
+		errors.Is(err, validate.ErrNotFound) ||
+		errors.Is(err, validate.ErrConflict)
 }
 
 // AcceptOnce is accept for an input whose ID stands for one occurrence, such as a tick of a schedule. If the ID is
@@ -49,11 +58,13 @@ func enqueue(ctx context.Context, tx *sqlite.Tx, a Arrival, to Destination) (row
 	run := to.run // 0: unassigned
 	if to.Local() && run == 0 {
 		behind, err := HasUnassignedBefore(ctx, tx, a)
-		if err == nil && !behind {
-			run, err = OpenRun(ctx, tx, a)
-		}
 		if err != nil {
 			return 0, false, err
+		}
+		if !behind {
+			if run, err = OpenRun(ctx, tx, a); err != nil {
+				return 0, false, err
+			}
 		}
 	}
 

@@ -41,18 +41,19 @@ func (f *Forwarder) Forward(
 	}()
 
 	tr := directTransport{f, func(ctx context.Context, r *record.Record) error {
-		err := send(ctx, r)
-		if err == nil {
-			n++
+		if err := send(ctx, r); err != nil {
+			return err
 		}
-		return err
+		n++
+		return nil
 	}}
 
-	for len(rows) > 0 && err == nil {
-		err = handOver(ctx, f.store, tr, rows[:1])
-		rows = rows[1:]
+	for i := range rows {
+		if err := handOver(ctx, f.store, tr, rows[i:i+1]); err != nil {
+			return n, err
+		}
 	}
-	return n, err
+	return n, nil
 }
 
 // Delay returns how long Forward will find nothing, unless something is committed. It is at most zero while an input is

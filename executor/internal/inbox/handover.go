@@ -55,7 +55,10 @@ type durableTransport interface {
 type outboxTransport struct{ notify func() }
 
 // Send wakes the relay.
-func (tr outboxTransport) Send(context.Context, *record.Record) error { tr.notify(); return nil }
+func (tr outboxTransport) Send(context.Context, *record.Record) error {
+	tr.notify()
+	return nil
+}
 
 // Store appends to the branch of the reserved run ~node, of which each tenant has one.
 func (outboxTransport) Store(
@@ -99,8 +102,8 @@ func handOver(ctx context.Context, store *sqlite.Store, tr transport, rows []int
 				continue
 			}
 
-			if err := d.Store(ctx, tx, in.Tenant, *r,
-				outbox.Creator{Branch: in.CreatedBranch, Step: in.CreatedStep}); err != nil {
+			creator := outbox.Creator{Branch: in.CreatedBranch, Step: in.CreatedStep}
+			if err := d.Store(ctx, tx, in.Tenant, *r, creator); err != nil {
 				return fmt.Errorf("store input %s for node %s: %w", in.ID, r.ToNode, err)
 			}
 			if err := markHandedOver(ctx, tx, in, r.ToNode); err != nil {
@@ -150,8 +153,8 @@ func sendThenMark(ctx context.Context, store *sqlite.Store, tr transport, row in
 		return errors.Join(err, werr)
 	}
 
+	// Mark the input even if the session is ending.
 	return store.Write(context.WithoutCancel(ctx), func(ctx context.Context, tx *sqlite.Tx) error {
-		// Even if the session is ending.
 		if again, err := readUnassigned(ctx, tx, row); err != nil || again == nil {
 			return err // cancelled, or assigned to a local run; best effort allows it to be handled twice
 		}
@@ -194,7 +197,8 @@ func prepareHandOver(
 
 	// A repeated hand-over after a restore has the same time.
 	r := CommandRecord(in.Arrival, to.node, cmp.Or(in.CreatedUS, tx.NowUS))
-	r.Key.Tenant, r.Data = in.Tenant, to.dataToSend(in.Arrival)
+	r.Key.Tenant = in.Tenant
+	r.Data = to.dataToSend(in.Arrival)
 	return in, &r, nil
 }
 

@@ -10,9 +10,9 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// DecodeMisnamed returns the input for a dead letter that an earlier version stored, undecoded, because its topic did
-// not give a valid run name. It returns nil for any other dead letter, and an error if the message is invalid. It
-// writes nothing.
+// DecodeMisnamed returns the input for a dead letter that version 0.1.0 stored, undecoded, because its topic did not
+// give a valid run name. It returns nil for any other dead letter, and an error if the message is invalid. It writes
+// nothing.
 func DecodeMisnamed(tx *sqlite.Tx, dead Arrival, reason string) (*Arrival, error) {
 	in, misnamed := ingress.DecodeMisnamed(dead.Agent, dead.Source, reason, dead.Data)
 	if !misnamed || dead.Run != "" {

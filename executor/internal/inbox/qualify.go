@@ -15,12 +15,25 @@ import (
 // are in the outbox, or wait in the inbox as timers or for their hand-over. A restore calls it if the database may have
 // been rolled back; see ingress.QualifyID. If ctx ends, it fails.
 func QualifyCommands(ctx context.Context, tx *sqlite.Tx) (n int64, err error) {
+	inOutbox, err := qualifyOutbox(ctx, tx)
+	if err != nil {
+		return 0, err
+	}
+
+	inInbox, err := qualifyInbox(ctx, tx)
+	if err != nil {
+		return 0, err
+	}
+	return inOutbox + inInbox, nil
+}
+
+func qualifyOutbox(ctx context.Context, tx *sqlite.Tx) (n int64, err error) {
 	for branch := int64(0); ; {
 		err := tx.Get(ctx,
 			"SELECT id FROM branch NOT INDEXED WHERE id > ? AND shipped < exportable ORDER BY id LIMIT 1",
 			[]any{branch}, &branch)
 		if errors.Is(err, sql.ErrNoRows) {
-			break
+			return n, nil
 		}
 		if err != nil {
 			return 0, fmt.Errorf("find pending commands: %w", err)
@@ -32,7 +45,9 @@ func QualifyCommands(ctx context.Context, tx *sqlite.Tx) (n int64, err error) {
 		}
 		n += more
 	}
+}
 
+func qualifyInbox(ctx context.Context, tx *sqlite.Tx) (n int64, err error) {
 	for at := (cursor{}); ctx.Err() == nil; {
 		var id string
 		var arrived, branch, step int64
@@ -48,11 +63,11 @@ func QualifyCommands(ctx context.Context, tx *sqlite.Tx) (n int64, err error) {
 			return 0, fmt.Errorf("find commands that await a hand-over: %w", err)
 		}
 
-		settled, err := outbox.ShippedStep(ctx, tx, branch)
+		shipped, err := outbox.ShippedStep(ctx, tx, branch)
 		if err != nil {
 			return 0, err
 		}
-		if qualified, ok := ingress.QualifyID(id, arrived); ok && step > settled {
+		if qualified, ok := ingress.QualifyID(id, arrived); ok && step > shipped {
 			n++
 			if _, _, err := tx.Exec(ctx, "UPDATE inbox SET input_id = ? WHERE id = ?", qualified, at.id); err != nil {
 				return 0, fmt.Errorf("qualify the ID of input %s: %w", id, err)

@@ -33,11 +33,13 @@ func NoteRestore(ctx context.Context, tx *sqlite.Tx) error {
 			restored_input = COALESCE((SELECT seq FROM sqlite_sequence WHERE name = 'inbox'), 0)
 		WHERE id = 1`,
 		tx.SteadyUS)
-	if err == nil {
-		_, _, err = tx.Exec(ctx, `UPDATE run SET replay_us = max(COALESCE(replay_us, 1), ? - updated_us)
-			WHERE status NOT IN ('idle', 'done', 'failed')`,
-			tx.NowUS)
+	if err != nil {
+		return fmt.Errorf("record the restore: %w", err)
 	}
+
+	_, _, err = tx.Exec(ctx, `UPDATE run SET replay_us = max(COALESCE(replay_us, 1), ? - updated_us)
+		WHERE status NOT IN ('idle', 'done', 'failed')`,
+		tx.NowUS)
 	if err != nil {
 		return fmt.Errorf("record the restore: %w", err)
 	}
@@ -46,8 +48,8 @@ func NoteRestore(ctx context.Context, tx *sqlite.Tx) error {
 
 // LastRestore reads what NoteRestore has recorded. It does not change while a node runs.
 func LastRestore(ctx context.Context, tx *sqlite.Tx) (r Restore, err error) {
-	if err := tx.Get(ctx, "SELECT restored_us, restored_input FROM meta WHERE id = 1",
-		nil, &r.steadyUS, &r.lastInput); err != nil {
+	err = tx.Get(ctx, "SELECT restored_us, restored_input FROM meta WHERE id = 1", nil, &r.steadyUS, &r.lastInput)
+	if err != nil {
 		return Restore{}, fmt.Errorf("read the last restore: %w", err)
 	}
 	return r, nil

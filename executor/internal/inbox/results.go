@@ -24,8 +24,9 @@ func DeliverResult(ctx context.Context, tx *sqlite.Tx, run int64, a Arrival) err
 
 // PendingResults counts the results that a run has not consumed.
 func PendingResults(ctx context.Context, tx *sqlite.Tx, run int64) (n int64, err error) {
-	if err := tx.Get(ctx, "SELECT count(*) FROM inbox i INDEXED BY inbox_pending WHERE i.run = ? AND "+pendingResultSQL,
-		[]any{run}, &n); err != nil {
+	err = tx.Get(ctx, "SELECT count(*) FROM inbox i INDEXED BY inbox_pending WHERE i.run = ? AND "+pendingResultSQL,
+		[]any{run}, &n)
+	if err != nil {
 		return 0, fmt.Errorf("count pending results: %w", err)
 	}
 	return n, nil
@@ -38,15 +39,13 @@ func AdvanceResults(ctx context.Context, tx *sqlite.Tx, run, input int64) error 
 			due_us = (SELECT due_us - 1 FROM inbox WHERE id = ?)
 		WHERE i.run = ? AND `+pendingResultSQL,
 		input, run)
-	if err == nil {
-		_, _, err = tx.Exec(ctx, `UPDATE run SET
-				claim_step = NULL,
-				claim_input = NULL,
-				attempts = 0,
-				last_error = NULL
-			WHERE id = ?`,
-			run)
+	if err != nil {
+		return fmt.Errorf("move results ahead of input %d: %w", input, err)
 	}
+
+	_, _, err = tx.Exec(ctx, `UPDATE run SET claim_step = NULL, claim_input = NULL, attempts = 0, last_error = NULL
+		WHERE id = ?`,
+		run)
 	if err != nil {
 		return fmt.Errorf("move results ahead of input %d: %w", input, err)
 	}

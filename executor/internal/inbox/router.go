@@ -33,22 +33,31 @@ func (r *Router) RouteBatch(ctx context.Context) (more bool, err error) {
 
 	tr := outboxTransport{r.notify}
 	err = handOver(ctx, r.store, tr, rows)
-	if sqlite.IsConstraint(err) { // retry one by one, so that a rejected input does not block the others
-		err = nil
-		for i := 0; i < len(rows) && err == nil; i++ {
-			if err = handOver(ctx, r.store, tr, rows[i:i+1]); sqlite.IsConstraint(err) {
-				reason := "cannot be routed: " + err.Error()
-				err = r.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-					return MarkDead(ctx, tx, rows[i], reason)
-				})
-			}
-		}
+	if sqlite.IsConstraint(err) {
+		err = r.routeEach(ctx, tr, rows)
 	}
-
 	if err != nil {
 		r.cursor = cursor{} // rescan the failed batch
+		return false, err
 	}
-	return err == nil && len(rows) == RouteBatchSize, err
+	return len(rows) == RouteBatchSize, nil
+}
+
+// routeEach routes inputs one by one, so that an input which violates a constraint does not block the others.
+func (r *Router) routeEach(ctx context.Context, tr transport, rows []int64) error {
+	for i := range rows {
+		err := handOver(ctx, r.store, tr, rows[i:i+1])
+		if sqlite.IsConstraint(err) {
+			reason := "cannot be routed: " + err.Error()
+			err = r.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+				return MarkDead(ctx, tx, rows[i], reason)
+			})
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Delay returns how long RouteBatch will find nothing, unless something is committed. It is at most zero while an input
@@ -65,8 +74,8 @@ func assignToRun(ctx context.Context, tx *sqlite.Tx, in *unassigned) error {
 		return err
 	}
 
-	if _, _, err := tx.Exec(ctx, "UPDATE inbox SET run = ?, next_us = NULL, last_error = NULL WHERE id = ?",
-		run, in.row); err != nil {
+	_, _, err = tx.Exec(ctx, "UPDATE inbox SET run = ?, next_us = NULL, last_error = NULL WHERE id = ?", run, in.row)
+	if err != nil {
 		return fmt.Errorf("assign input %s to run %s: %w", in.ID, in.Run, err)
 	}
 	return wake(ctx, tx, run, tx.SteadyUS)
@@ -86,18 +95,20 @@ func UnassignInputs(ctx context.Context, tx *sqlite.Tx, run int64, a Arrival) (b
 	_, _, err = tx.Exec(ctx, `UPDATE inbox SET run = NULL
 		WHERE run = ? AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL`,
 		run)
-	if err == nil {
-		_, _, err = tx.Exec(ctx, `UPDATE run SET
-				status = 'idle',
-				wake_us = NULL,
-				claim_step = NULL,
-				claim_input = NULL,
-				attempts = 0,
-				last_error = NULL,
-				updated_us = ?
-			WHERE id = ?`,
-			tx.NowUS, run)
+	if err != nil {
+		return false, fmt.Errorf("unassign the inputs of run %s: %w", a.Run, err)
 	}
+
+	_, _, err = tx.Exec(ctx, `UPDATE run SET
+			status = 'idle',
+			wake_us = NULL,
+			claim_step = NULL,
+			claim_input = NULL,
+			attempts = 0,
+			last_error = NULL,
+			updated_us = ?
+		WHERE id = ?`,
+		tx.NowUS, run)
 	if err != nil {
 		return false, fmt.Errorf("unassign the inputs of run %s: %w", a.Run, err)
 	}

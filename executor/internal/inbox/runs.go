@@ -172,11 +172,14 @@ func ReleaseRun(ctx context.Context, tx *sqlite.Tx, run, input int64) error {
 			updated_us = ?
 		WHERE id = ?`,
 		tx.SteadyUS, tx.NowUS, run)
-	if err == nil && status == "running" { // makes Executor.cancelFenced cancel the agent
-		_, _, err = tx.Exec(ctx, "UPDATE meta SET rewinds = rewinds + 1 WHERE id = 1")
-	}
 	if err != nil {
 		return fmt.Errorf("release run from its input: %w", err)
+	}
+
+	if status == "running" { // makes Executor.cancelFenced cancel the agent
+		if _, _, err := tx.Exec(ctx, "UPDATE meta SET rewinds = rewinds + 1 WHERE id = 1"); err != nil {
+			return fmt.Errorf("release run from its input: %w", err)
+		}
 	}
 	return nil
 }

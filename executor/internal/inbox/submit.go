@@ -96,8 +96,7 @@ func SubmitBatch(ctx context.Context, store *sqlite.Store, write WriteFunc, batc
 		for i, a := range arrivals {
 			a.expireAt(tx, batch[i].ExpiresUS)
 			row, duplicate, err := accept(ctx, tx, a)
-			if errors.Is(err, validate.ErrInvalid) || errors.Is(err, validate.ErrNotFound) || errors.Is(err,
-				validate.ErrConflict) {
+			if isRejection(err) {
 				return &BatchError{i, err}
 			}
 			if err != nil {
@@ -119,7 +118,8 @@ func (in Input) arrival() Arrival {
 	if !explicit {
 		in.ID = ulid.Make().String()
 	}
-	if in.Run = record.ResolveRun(in.Run); in.Run == "" {
+	in.Run = record.ResolveRun(in.Run)
+	if in.Run == "" {
 		in.Run = ulid.Make().String()
 	}
 
@@ -183,8 +183,11 @@ func (in *Input) Validate() error {
 	if err := validate.InputType(in.Type); err != nil {
 		return &validate.FieldError{Field: "type", Err: err}
 	}
-	for _, f := range []struct{ field, s string }{{"correlation", in.Correlation}, {"causation", in.Causation},
-		{"traceparent", in.Trace}} {
+	for _, f := range []struct{ field, s string }{
+		{"correlation", in.Correlation},
+		{"causation", in.Causation},
+		{"traceparent", in.Trace},
+	} {
 		if err := validate.ID(f.s); err != nil && f.s != "" {
 			return &validate.FieldError{Field: f.field, Err: err}
 		}
@@ -197,6 +200,11 @@ func (in *Input) Validate() error {
 		return &validate.FieldError{Field: "attributes", Err: err}
 	}
 
+	return in.validateDue()
+}
+
+// validateDue checks the input's delay or due time.
+func (in *Input) validateDue() error {
 	switch now := time.Now().UnixMicro(); {
 	case in.In < 0:
 		return &validate.FieldError{Field: "in", Err: fmt.Errorf("%s is negative", in.In)}

@@ -25,7 +25,8 @@ func RescheduleTimers(ctx context.Context, store *sqlite.Store, since int64) (mo
 		if err != nil {
 			return moved, err
 		}
-		moved, after = moved+n, next
+		moved += n
+		after = next
 	}
 	return moved, nil
 }
@@ -53,7 +54,8 @@ func rescheduleBatch(ctx context.Context, tx *sqlite.Tx, since, after int64) (mo
 	if err != nil {
 		return 0, 0, fmt.Errorf("find timers: %w", err)
 	}
-	if next = last; found < TimerBatchSize {
+	next = last
+	if found < TimerBatchSize {
 		next = math.MaxInt64
 	}
 

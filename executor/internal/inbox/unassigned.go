@@ -105,7 +105,8 @@ func (c *cursor) delay(store *sqlite.Store) time.Duration { return store.Until(c
 // nothing overtakes an input that has to wait.
 func (c *cursor) next(ctx context.Context, store *sqlite.Store, condition string, limit int) (rows []int64, err error) {
 	type runKey struct{ tenant, run, agent, node string }
-	now, fromStart := store.SteadyUS(), c.id == 0
+	now := store.SteadyUS()
+	fromStart := c.id == 0
 	c.quietUntilUS = 0
 
 	list, err := store.Query(ctx, `SELECT
@@ -130,7 +131,8 @@ func (c *cursor) next(ctx context.Context, store *sqlite.Store, condition string
 	}
 	defer list.Close()
 
-	scanned, unblocked := 0, map[runKey]bool{}
+	scanned := 0
+	unblocked := map[runKey]bool{}
 	nextDue := int64(math.MaxInt64)
 	for len(rows) < limit && list.Next() {
 		var id, due, head int64
@@ -146,7 +148,8 @@ func (c *cursor) next(ctx context.Context, store *sqlite.Store, condition string
 
 		c.id, c.due = id, due
 		scanned++
-		if unblocked[run] = eligible && (head == c.id || unblocked[run]); unblocked[run] {
+		unblocked[run] = eligible && (head == c.id || unblocked[run])
+		if unblocked[run] {
 			rows = append(rows, c.id)
 		}
 	}

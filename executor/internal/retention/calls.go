@@ -25,8 +25,10 @@ func (c *Cleaner) removeOldCalls(ctx context.Context) (more bool, err error) {
 			if err := rows.Scan(&run, &id, &size); err != nil {
 				return err
 			}
-			if full = full || !left.take(size); !full {
-				ids, c.pass.callRun = append(ids, id), run
+			full = full || !left.take(size)
+			if !full {
+				ids = append(ids, id)
+				c.pass.callRun = run
 			}
 			return nil
 		})

@@ -52,14 +52,25 @@ func NewCleaner(store *sqlite.Store, policy Policy, log *slog.Logger, expired pr
 
 // RunBatch runs the next batch of a pass, at most two transactions, and reports whether the pass has more work.
 func (c *Cleaner) RunBatch(ctx context.Context) (more bool, err error) {
-	p, begin := &c.pass, time.Now()
+	p := &c.pass
+	begin := time.Now()
 	if begin.Before(p.next) {
 		return false, nil
 	}
 
-	stages := []func(context.Context) (more bool, err error){c.recordWatermarks, c.removeShipped, c.pruneSteps,
-		c.removeEndedInputs, c.removeOldCalls, c.unpinRecords,
-		c.pruneRetained, c.expireRuns, c.sweepAll, c.expireTombstones, c.vacuum}
+	stages := []func(context.Context) (more bool, err error){
+		c.recordWatermarks,
+		c.removeShipped,
+		c.pruneSteps,
+		c.removeEndedInputs,
+		c.removeOldCalls,
+		c.unpinRecords,
+		c.pruneRetained,
+		c.expireRuns,
+		c.sweepAll,
+		c.expireTombstones,
+		c.vacuum,
+	}
 
 	done := p.removed + p.prunes
 	more, err = stages[p.stage](ctx)
@@ -73,16 +84,16 @@ func (c *Cleaner) RunBatch(ctx context.Context) (more bool, err error) {
 		return true, nil
 	}
 
-	if p.stage++; p.stage < len(stages) { // a stage that fails must not hold up the others
+	p.stage++
+	if p.stage < len(stages) { // a stage that fails must not hold up the others
 		return err == nil, err
 	}
 
 	if p.removed > 0 {
 		c.log.Debug("retention removed expired rows", "rows", p.removed)
 	}
-	*p = passState{
-		next: time.Now().Add(max(min(time.Minute, c.shortestWindow()/8), min(20*p.took, c.shortestWindow()))),
-	}
+	pause := max(min(time.Minute, c.shortestWindow()/8), min(20*p.took, c.shortestWindow()))
+	*p = passState{next: time.Now().Add(pause)}
 	return false, err
 }
 

@@ -6,4 +6,7 @@
 //     unreachable and queues them in table remains, and later ones delete them. The process may stop between any two.
 //   - A step waits for one short transaction at most. Readers find the work, and each transaction has a budget of rows
 //     and bytes.
+//
+// cleaner.go runs the stages of a pass. watermarks.go measures age. records.go, steps.go, inputs.go (with calls) and
+// runs.go (with tombstones) find the expired rows, and sweep.go deletes the queued ones.
 package retention

@@ -36,7 +36,8 @@ func (c *Cleaner) removeEndedInputs(ctx context.Context) (more bool, err error) 
 			if err := r.Scan(&id, &size); err != nil {
 				return err
 			}
-			if full = full || !left.take(size); !full {
+			full = full || !left.take(size)
+			if !full {
 				rows = append(rows, id)
 			}
 			return nil

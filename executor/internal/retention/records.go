@@ -33,43 +33,9 @@ func (c *Cleaner) removeShipped(ctx context.Context) (more bool, err error) {
 		return false, err
 	}
 
-	var list []*shipment
-	deletedLSN := map[int64]int64{} // last deleted LSN by branch, including this batch
-	err = sqlite.EachRow(ctx, c.store, "read ship log",
-		`SELECT
-			s.seq,
-			COALESCE(b.id, 0),
-			COALESCE(b.run, 0),
-			COALESCE(max(b.gone_lsn, b.fork_lsn), 0),
-			COALESCE(min(s.upto, b.shipped), 0)
-		FROM ship_log s
-		LEFT JOIN branch b ON b.id = s.branch
-		WHERE s.seq <= ?
-		ORDER BY s.seq LIMIT ?`,
-		[]any{old.ship, batchRows},
-		func(rows *sql.Rows) error {
-			s := &shipment{}
-			list = append(list, s)
-			return rows.Scan(&s.seq, &s.branch, &s.run, &s.from, &s.upto)
-		})
+	list, err := c.planShipments(ctx, old.ship)
 	if err != nil || len(list) == 0 {
 		return false, err
-	}
-
-	left := fullBudget
-	for i, s := range list {
-		s.from = max(s.from, deletedLSN[s.branch])
-		s.to = s.from
-		for full := false; s.to < s.upto && !full; {
-			if full, err = s.read(ctx, c.store, &left); err != nil {
-				return false, err
-			}
-		}
-		deletedLSN[s.branch] = s.to
-		if s.to < s.upto {
-			list = list[:i+1]
-			break
-		}
 	}
 
 	remove := func(ctx context.Context, tx *sqlite.Tx) error {
@@ -96,6 +62,47 @@ func (c *Cleaner) removeShipped(ctx context.Context) (more bool, err error) {
 		c.pass.removed += len(s.records)
 	}
 	return true, nil
+}
+
+// planShipments reads the ship log up to lastSeq, and chooses the records that one transaction deletes or pins.
+func (c *Cleaner) planShipments(ctx context.Context, lastSeq int64) (list []*shipment, err error) {
+	err = sqlite.EachRow(ctx, c.store, "read ship log",
+		`SELECT
+			s.seq,
+			COALESCE(b.id, 0),
+			COALESCE(b.run, 0),
+			COALESCE(max(b.gone_lsn, b.fork_lsn), 0),
+			COALESCE(min(s.upto, b.shipped), 0)
+		FROM ship_log s
+		LEFT JOIN branch b ON b.id = s.branch
+		WHERE s.seq <= ?
+		ORDER BY s.seq LIMIT ?`,
+		[]any{lastSeq, batchRows},
+		func(rows *sql.Rows) error {
+			s := &shipment{}
+			list = append(list, s)
+			return rows.Scan(&s.seq, &s.branch, &s.run, &s.from, &s.upto)
+		})
+	if err != nil {
+		return nil, err
+	}
+
+	deletedLSN := map[int64]int64{} // last deleted LSN by branch, including this batch
+	left := fullBudget
+	for i, s := range list {
+		s.from = max(s.from, deletedLSN[s.branch])
+		s.to = s.from
+		for full := false; s.to < s.upto && !full; {
+			if full, err = s.read(ctx, c.store, &left); err != nil {
+				return nil, err
+			}
+		}
+		deletedLSN[s.branch] = s.to
+		if s.to < s.upto {
+			return list[:i+1], nil
+		}
+	}
+	return list, nil
 }
 
 // nextIndexed is the first LSN or step at or above ?3 that is in the sparse indexes.
@@ -174,24 +181,27 @@ func (s *shipment) read(ctx context.Context, store *sqlite.Store, left *budget) 
 			if pinned {
 				size = 0
 			}
-			if full = !left.take(size); full {
+			full = !left.take(size)
+			if full {
 				return nil
 			}
 
-			if s.to = lsn; pinned {
+			s.to = lsn
+			if pinned {
 				s.pinned = append(s.pinned, pendingDelete{run: s.run, kind: kindPinnedRecords, row: id, low: lsn - 1})
 			} else {
 				s.records = append(s.records, id)
 			}
 			return nil
 		})
-	if sqlite.IsDamage(err) {
-		err = nil
+	if err != nil && !sqlite.IsDamage(err) {
+		return full, err
 	}
-	if err == nil && !full {
+
+	if !full {
 		s.to = hi // also skips missing and unreadable records, which cannot be repaired here
 	}
-	return full, err
+	return full, nil
 }
 
 // remove deletes and pins the records that read chose. It does nothing and reports moved if the branch has changed
@@ -235,14 +245,17 @@ func removeRecord(ctx context.Context, tx *sqlite.Tx, id int64) error {
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil
 	}
-	if err == nil {
-		_, _, err = tx.Exec(ctx, "DELETE FROM dead WHERE branch = ? AND lsn = ?", branch, lsn)
-	}
-	if err == nil && kind == int64(record.Command) {
-		_, _, err = tx.Exec(ctx, "DELETE FROM receipt WHERE branch = ? AND lsn = ?", branch, lsn)
-	}
 	if err != nil {
 		return fmt.Errorf("remove record %d: %w", id, err)
+	}
+
+	if _, _, err := tx.Exec(ctx, "DELETE FROM dead WHERE branch = ? AND lsn = ?", branch, lsn); err != nil {
+		return fmt.Errorf("remove record %d: %w", id, err)
+	}
+	if kind == int64(record.Command) {
+		if _, _, err := tx.Exec(ctx, "DELETE FROM receipt WHERE branch = ? AND lsn = ?", branch, lsn); err != nil {
+			return fmt.Errorf("remove record %d: %w", id, err)
+		}
 	}
 	return nil
 }
@@ -273,10 +286,13 @@ func (c *Cleaner) unpinRecords(ctx context.Context) (more bool, err error) {
 	err = c.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		for _, d := range list {
 			n, _, err := tx.Exec(ctx, "DELETE FROM remains WHERE run = ? AND what = 4 AND row = ?", d.run, d.row)
-			if err == nil && n == 1 {
-				err = d.queue(ctx, tx)
-			}
 			if err != nil {
+				return fmt.Errorf("unpin records: %w", err)
+			}
+			if n != 1 {
+				continue
+			}
+			if err := d.queue(ctx, tx); err != nil {
 				return fmt.Errorf("unpin records: %w", err)
 			}
 		}

@@ -99,7 +99,9 @@ func (c *Cleaner) WarnOfDelayedExpiry() {
 // expireRuns removes a batch of finished and idle runs. An index by age would cost a page in every step, so it scans
 // table run instead, eight times in a period and at least hourly.
 func (c *Cleaner) expireRuns(ctx context.Context) (more bool, err error) {
-	if period, now := c.policy.expiryPeriod(), c.store.SteadyUS(); c.pass.expiryRun == 0 {
+	if c.pass.expiryRun == 0 {
+		period := c.policy.expiryPeriod()
+		now := c.store.SteadyUS()
 		if period == 0 || now < c.nextExpiryUS {
 			return false, nil
 		}
@@ -169,33 +171,44 @@ func (c *Cleaner) expire(ctx context.Context, runs []int64, limits []any) error 
 	err := c.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		removed = 0
 		for _, run := range runs {
-			var live, oldest, gens int64
-			var branch string
-			err := tx.Get(ctx, `SELECT r.live, r.oldest, r.gens, (SELECT max(+ulid) FROM branch WHERE run = r.id)
-				FROM run r
-				WHERE r.id = ?5 AND `+expirableSQL,
-				append(limits, run), &live, &oldest, &gens, &branch)
-			if errors.Is(err, sql.ErrNoRows) {
-				continue
-			}
-			if err == nil {
-				err = noteExpired(ctx, tx, gens, branch)
-			}
-			if err == nil {
-				err = DeleteRun(ctx, tx, run, live, oldest)
-			}
+			expired, err := expireRun(ctx, tx, run, limits)
 			if err != nil {
 				return fmt.Errorf("expire run %d: %w", run, err)
 			}
-			removed++
+			if expired {
+				removed++
+			}
 		}
 		return nil
 	})
-	if err == nil {
-		c.pass.removed += removed
-		c.expired.Add(float64(removed))
+	if err != nil {
+		return err
 	}
-	return err
+
+	c.pass.removed += removed
+	c.expired.Add(float64(removed))
+	return nil
+}
+
+// expireRun removes a run if it is still expirable.
+func expireRun(ctx context.Context, tx *sqlite.Tx, run int64, limits []any) (expired bool, err error) {
+	var live, oldest, gens int64
+	var branch string
+	err = tx.Get(ctx, `SELECT r.live, r.oldest, r.gens, (SELECT max(+ulid) FROM branch WHERE run = r.id)
+		FROM run r
+		WHERE r.id = ?5 AND `+expirableSQL,
+		append(limits, run), &live, &oldest, &gens, &branch)
+	if errors.Is(err, sql.ErrNoRows) {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+
+	if err := noteExpired(ctx, tx, gens, branch); err != nil {
+		return false, err
+	}
+	return true, DeleteRun(ctx, tx, run, live, oldest)
 }
 
 func noteExpired(ctx context.Context, tx *sqlite.Tx, gens int64, branch string) error {

@@ -41,20 +41,7 @@ func (c *Cleaner) pruneSteps(ctx context.Context) (more bool, err error) {
 		}
 	}
 
-	// Steps without input take their cause from the last step that had one, so that step is kept with them.
-	var list []*prunePlan
-	err = sqlite.EachRow(ctx, c.store, "list runs with old steps",
-		`SELECT r.id, r.live, r.oldest, b.head_step + 1 - max(?2, r.continues)
-		FROM run r
-		JOIN branch b ON b.id = r.live
-		WHERE r.id > ?1 AND r.oldest < b.head_step + 1 - max(?2, r.continues)
-		ORDER BY r.id LIMIT ?3`,
-		[]any{c.pass.run, max(1, c.policy.KeepSteps), batchRows},
-		func(rows *sql.Rows) error {
-			p := &prunePlan{}
-			list = append(list, p)
-			return rows.Scan(&p.run, &p.live, &p.oldest, &p.limit)
-		})
+	list, err := c.pruneCandidates(ctx)
 	if err != nil || len(list) == 0 {
 		return false, err
 	}
@@ -72,7 +59,8 @@ func (c *Cleaner) pruneSteps(ctx context.Context) (more bool, err error) {
 			continue
 		}
 		next = min(next, p.run-1) // this run may have more to prune
-		if plans = append(plans, p); len(plans) == 8 {
+		plans = append(plans, p)
+		if len(plans) == 8 {
 			break
 		}
 	}
@@ -97,6 +85,24 @@ func (c *Cleaner) pruneSteps(ctx context.Context) (more bool, err error) {
 	c.pass.run = next
 	c.pass.prunes += len(plans)
 	return true, nil
+}
+
+// pruneCandidates returns an empty plan for each of the next runs that have more steps than they must keep.
+func (c *Cleaner) pruneCandidates(ctx context.Context) (list []*prunePlan, err error) {
+	// Steps without input take their cause from the last step that had one, so that step is kept with them.
+	err = sqlite.EachRow(ctx, c.store, "list runs with old steps",
+		`SELECT r.id, r.live, r.oldest, b.head_step + 1 - max(?2, r.continues)
+		FROM run r
+		JOIN branch b ON b.id = r.live
+		WHERE r.id > ?1 AND r.oldest < b.head_step + 1 - max(?2, r.continues)
+		ORDER BY r.id LIMIT ?3`,
+		[]any{c.pass.run, max(1, c.policy.KeepSteps), batchRows},
+		func(rows *sql.Rows) error {
+			p := &prunePlan{}
+			list = append(list, p)
+			return rows.Scan(&p.run, &p.live, &p.oldest, &p.limit)
+		})
+	return list, err
 }
 
 // stepBranchQuery finds the branch that holds step ?2 of the lineage ending in branch ?1. It selects that branch, its
@@ -145,15 +151,7 @@ func (p *prunePlan) plan(ctx context.Context, store *sqlite.Store, old int64) er
 		first = own[n]
 	default: // all steps of this branch are pruned
 		n = len(own)
-		var holder int64 // not always the child: a branch that a restore opened may have no steps
-		if err := store.Get(ctx, stepBranchQuery,
-			[]any{p.live, last + 1}, &holder, new(int64), new(int64), new(int64)); err != nil {
-			if errors.Is(err, sql.ErrNoRows) {
-				return nil
-			}
-			return err
-		}
-		next, err := ownSteps(ctx, store, holder, last+1, last+1)
+		next, err := p.stepAfter(ctx, store, last)
 		if err != nil || len(next) == 0 {
 			return err
 		}
@@ -175,8 +173,30 @@ func (p *prunePlan) plan(ctx context.Context, store *sqlite.Store, old int64) er
 		return err
 	}
 
+	if err := p.planDeletes(ctx, store, own[:n], first); err != nil {
+		return err
+	}
+	p.to = first.step
+	return nil
+}
+
+// stepAfter lists the step of the live lineage that follows step last. The list is empty if the run was removed.
+func (p *prunePlan) stepAfter(ctx context.Context, store *sqlite.Store, last int64) ([]checkpoint, error) {
+	var holder int64 // not always the child: a branch that a restore opened may have no steps
+	err := store.Get(ctx, stepBranchQuery, []any{p.live, last + 1}, &holder, new(int64), new(int64), new(int64))
+	if errors.Is(err, sql.ErrNoRows) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	return ownSteps(ctx, store, holder, last+1, last+1)
+}
+
+// planDeletes adds the pruned steps and their bases to p.deletes. first is the first step to keep.
+func (p *prunePlan) planDeletes(ctx context.Context, store *sqlite.Store, pruned []checkpoint, first checkpoint) error {
 	// Keeping the first step and its bases keeps all later states readable; see package history.
-	oldBases, err := stateBases(ctx, store, own[0].id)
+	oldBases, err := stateBases(ctx, store, pruned[0].id)
 	if err != nil {
 		return err
 	}
@@ -187,24 +207,24 @@ func (p *prunePlan) plan(ctx context.Context, store *sqlite.Store, old int64) er
 
 	slices.Reverse(oldBases)
 	before := int64(-1)
-	for _, c := range append(oldBases, own[1:n]...) {
+	for _, c := range append(oldBases, pruned[1:]...) {
 		kind := int64(kindSteps)
 		if slices.ContainsFunc(needed, func(b checkpoint) bool { return b.id == c.id }) {
-			if c.step < own[0].step {
+			if c.step < pruned[0].step {
 				continue // an earlier round deleted its inputs
 			}
 			kind = kindStepInputs
 		}
-		if last := len(p.deletes) - 1; c.step > own[0].step && before == c.step-1 && p.deletes[last].kind == kind {
-			// Extends the last range.
+
+		last := len(p.deletes) - 1
+		extendsLast := c.step > pruned[0].step && before == c.step-1 && p.deletes[last].kind == kind
+		if extendsLast {
 			p.deletes[last].row = c.id
 		} else {
 			p.deletes = append(p.deletes, pendingDelete{run: p.run, kind: kind, row: c.id, low: c.step - 1})
 		}
 		before = c.step
 	}
-
-	p.to = first.step
 	return nil
 }
 
@@ -309,78 +329,82 @@ func (tr truncation) apply(ctx context.Context, tx *sqlite.Tx) error {
 	}
 
 	if lsn > end {
-		// The indexed record above the new tail is deleted too, so the kept records must be reachable from tail_id.
-		var before, event int64
-		err := tx.Get(ctx, `WITH RECURSIVE walk (id, prev_id, lsn) AS (
-				SELECT id, prev_id, lsn
-				FROM outbox
-				WHERE id = COALESCE(
-					(SELECT id FROM outbox WHERE branch = ?1 AND lsn = `+nextIndexed+` AND lsn % 16 = 0), ?2
-				)
-				UNION ALL
-				SELECT o.id, o.prev_id, o.lsn
-				FROM walk w
-				JOIN outbox o ON o.id = w.prev_id AND o.lsn < w.lsn
-				WHERE w.lsn > ?3
-			)
-			SELECT COALESCE(o.prev_id, 0), o.prevlsn
-			FROM walk w
-			JOIN outbox o ON o.id = w.id
-			WHERE w.lsn = ?3`,
-			[]any{tr.branch, tail, end + 1}, &before, &event)
-		if err != nil {
-			return fmt.Errorf("find record %d: %w", end+1, err)
-		}
-
-		if err := (pendingDelete{run: run, kind: kindRecords, row: tail, low: end}).queue(ctx, tx); err != nil {
-			return err
-		}
-		_, _, err = tx.Exec(ctx, `UPDATE branch SET
-				tail_id = ?,
-				event_lsn = ?,
-				head_lsn = ?,
-				head_bytes = iif(shipped > exportable, shipped_bytes, export_bytes)
-			WHERE id = ?`,
-			before, event, end, tr.branch)
-		if err != nil {
+		if err := tr.cutRecords(ctx, tx, run, tail, end); err != nil {
 			return err
 		}
 	}
-
 	if step > tr.keep {
-		var before int64
-		err := tx.Get(ctx, `WITH RECURSIVE walk (id, prev_id, step) AS (
-				SELECT id, prev_id, step
-				FROM checkpoint
-				WHERE id = COALESCE(
-					(SELECT id FROM checkpoint WHERE branch = ?1 AND step = `+nextIndexed+` AND step % 16 = 0), ?2
-				)
-				UNION ALL
-				SELECT c.id, c.prev_id, c.step
-				FROM walk w
-				JOIN checkpoint c ON c.id = w.prev_id AND c.step < w.step
-				WHERE w.step > ?3
-			)
-			SELECT COALESCE(prev_id, 0)
-			FROM walk
-			WHERE step = ?3`,
-			[]any{tr.branch, head, tr.keep + 1}, &before)
-		if err != nil {
-			return fmt.Errorf("find step %d: %w", tr.keep+1, err)
-		}
-
-		if err := (pendingDelete{
-			run:  run,
-			kind: kindAbandonedSteps,
-			row:  head,
-			low:  tr.keep,
-		}).queue(ctx, tx); err != nil {
-			return err
-		}
-		if _, _, err := tx.Exec(ctx, "UPDATE branch SET head_id = ?, head_step = ? WHERE id = ?",
-			before, tr.keep, tr.branch); err != nil {
-			return err
-		}
+		return tr.cutSteps(ctx, tx, run, head)
 	}
 	return nil
+}
+
+// cutRecords ends the branch at LSN end. tail is the row of its newest record.
+func (tr truncation) cutRecords(ctx context.Context, tx *sqlite.Tx, run, tail, end int64) error {
+	// The indexed record above the new tail is deleted too, so the kept records must be reachable from tail_id.
+	var before, event int64
+	err := tx.Get(ctx, `WITH RECURSIVE walk (id, prev_id, lsn) AS (
+			SELECT id, prev_id, lsn
+			FROM outbox
+			WHERE id = COALESCE(
+				(SELECT id FROM outbox WHERE branch = ?1 AND lsn = `+nextIndexed+` AND lsn % 16 = 0), ?2
+			)
+			UNION ALL
+			SELECT o.id, o.prev_id, o.lsn
+			FROM walk w
+			JOIN outbox o ON o.id = w.prev_id AND o.lsn < w.lsn
+			WHERE w.lsn > ?3
+		)
+		SELECT COALESCE(o.prev_id, 0), o.prevlsn
+		FROM walk w
+		JOIN outbox o ON o.id = w.id
+		WHERE w.lsn = ?3`,
+		[]any{tr.branch, tail, end + 1}, &before, &event)
+	if err != nil {
+		return fmt.Errorf("find record %d: %w", end+1, err)
+	}
+
+	if err := (pendingDelete{run: run, kind: kindRecords, row: tail, low: end}).queue(ctx, tx); err != nil {
+		return err
+	}
+
+	_, _, err = tx.Exec(ctx, `UPDATE branch SET
+			tail_id = ?,
+			event_lsn = ?,
+			head_lsn = ?,
+			head_bytes = iif(shipped > exportable, shipped_bytes, export_bytes)
+		WHERE id = ?`,
+		before, event, end, tr.branch)
+	return err
+}
+
+// cutSteps ends the branch at step tr.keep. head is its newest checkpoint.
+func (tr truncation) cutSteps(ctx context.Context, tx *sqlite.Tx, run, head int64) error {
+	var before int64
+	err := tx.Get(ctx, `WITH RECURSIVE walk (id, prev_id, step) AS (
+			SELECT id, prev_id, step
+			FROM checkpoint
+			WHERE id = COALESCE(
+				(SELECT id FROM checkpoint WHERE branch = ?1 AND step = `+nextIndexed+` AND step % 16 = 0), ?2
+			)
+			UNION ALL
+			SELECT c.id, c.prev_id, c.step
+			FROM walk w
+			JOIN checkpoint c ON c.id = w.prev_id AND c.step < w.step
+			WHERE w.step > ?3
+		)
+		SELECT COALESCE(prev_id, 0)
+		FROM walk
+		WHERE step = ?3`,
+		[]any{tr.branch, head, tr.keep + 1}, &before)
+	if err != nil {
+		return fmt.Errorf("find step %d: %w", tr.keep+1, err)
+	}
+
+	if err := (pendingDelete{run: run, kind: kindAbandonedSteps, row: head, low: tr.keep}).queue(ctx, tx); err != nil {
+		return err
+	}
+
+	_, _, err = tx.Exec(ctx, "UPDATE branch SET head_id = ?, head_step = ? WHERE id = ?", before, tr.keep, tr.branch)
+	return err
 }

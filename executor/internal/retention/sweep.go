@@ -13,9 +13,8 @@ import (
 
 // Kinds of pending deletes, stored in remains.what.
 const (
-	kindSteps = 1 // checkpoints, with the inputs that their steps consumed or cancelled
-	// Likewise, but inputs from another run stay, because a rewind of that run must free their IDs.
-	kindAbandonedSteps = 2
+	kindSteps          = 1 // checkpoints, with the inputs that their steps consumed or cancelled
+	kindAbandonedSteps = 2 // likewise, but inputs from another run stay, because its rewind must free their IDs
 	kindRecords        = 3
 	kindPinnedRecords  = 4 // records kept for a dead letter or a missing receipt
 	kindRunInputs      = 5 // inputs of a removed run, with their IDs and its calls
@@ -45,23 +44,10 @@ func (d pendingDelete) queue(ctx context.Context, tx *sqlite.Tx) error {
 // queueRun queues all checkpoints, records and inputs of a run for deletion by Sweep. The caller deletes the run and
 // its branches later in the same transaction.
 func queueRun(ctx context.Context, tx *sqlite.Tx, run, live, oldest int64) error {
-	// The bases of the oldest state are queued one by one, because no prev_id leads to them.
-	var branch, last, child, shipped int64
-	err := tx.Get(ctx, stepBranchQuery, []any{live, oldest}, &branch, &last, &child, &shipped)
-	var own, chain []checkpoint
-	if err == nil {
-		own, err = ownSteps(ctx, tx, branch, oldest, oldest)
+	if err := queueOldestState(ctx, tx, run, live, oldest); err != nil {
+		return err
 	}
-	if err == nil && len(own) > 0 {
-		chain, err = stateBases(ctx, tx, own[0].id)
-	}
-	for i := 0; i < len(chain) && err == nil; i++ {
-		err = pendingDelete{run: run, kind: kindSteps, row: chain[i].id, low: chain[i].step - 1}.queue(ctx, tx)
-	}
-	if err == nil {
-		err = pendingDelete{run: run, kind: kindRunInputs, row: run}.queue(ctx, tx)
-	}
-	if err != nil {
+	if err := (pendingDelete{run: run, kind: kindRunInputs, row: run}).queue(ctx, tx); err != nil {
 		return err
 	}
 
@@ -86,13 +72,37 @@ func queueRun(ctx context.Context, tx *sqlite.Tx, run, live, oldest int64) error
 	return nil
 }
 
+// queueOldestState queues the oldest checkpoint of a run and its bases one by one, because no prev_id leads to them.
+func queueOldestState(ctx context.Context, tx *sqlite.Tx, run, live, oldest int64) error {
+	var branch, last, child, shipped int64
+	err := tx.Get(ctx, stepBranchQuery, []any{live, oldest}, &branch, &last, &child, &shipped)
+	if err != nil {
+		return err
+	}
+	own, err := ownSteps(ctx, tx, branch, oldest, oldest)
+	if err != nil || len(own) == 0 {
+		return err
+	}
+
+	chain, err := stateBases(ctx, tx, own[0].id)
+	if err != nil {
+		return err
+	}
+	for _, c := range chain {
+		if err := (pendingDelete{run: run, kind: kindSteps, row: c.id, low: c.step - 1}).queue(ctx, tx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // sweepAll executes one batch of pending deletes. An entry whose rows are on or next to a damaged page cannot be
 // executed, and is skipped until the next pass.
 func (c *Cleaner) sweepAll(ctx context.Context) (more bool, err error) {
 	first, removed, err := sweep(ctx, c.store, c.pass.skipped, math.MaxInt64, batchRows)
 	if sqlite.IsDamage(err) && first != nil { // any entry of the batch may be the cause, so try the first one alone
-		if first, removed, err = sweep(ctx, c.store, c.pass.skipped, math.MaxInt64,
-			1); sqlite.IsDamage(err) && first != nil {
+		first, removed, err = sweep(ctx, c.store, c.pass.skipped, math.MaxInt64, 1)
+		if sqlite.IsDamage(err) && first != nil {
 			c.warnOfDamage(err)
 			c.pass.skipped = *first
 			return true, nil
@@ -258,22 +268,8 @@ func (d *pendingDelete) remove(ctx context.Context, tx *sqlite.Tx) error {
 	}
 
 	if d.kind == kindRunInputs && d.next == 0 {
-		n, _, err := tx.Exec(ctx, `DELETE FROM seen
-			WHERE (tenant, run_name, input_id) IN (
-				SELECT s.tenant, s.run_name, s.input_id
-				FROM tombstone t
-				JOIN seen s ON s.tenant = t.tenant AND s.run_name = t.name
-				LEFT JOIN inbox i ON i.id = s.input
-				WHERE t.run = ? AND `+inbox.FreedIDSQL+`
-				LIMIT ?
-			)`,
-			d.row, batchRows)
-		if err == nil && n < batchRows {
-			n, _, err = tx.Exec(ctx, "DELETE FROM call WHERE id IN (SELECT id FROM call WHERE run = ? LIMIT ?)",
-				d.row, batchRows)
-		}
-		if err != nil || n == batchRows {
-			return err // there may be more
+		if more, err := removeIDsAndCalls(ctx, tx, d.row); err != nil || more {
+			return err
 		}
 	}
 
@@ -282,6 +278,29 @@ func (d *pendingDelete) remove(ctx context.Context, tx *sqlite.Tx) error {
 		return err
 	}
 	return pendingDelete{run: d.run, kind: d.kind, row: d.next, low: d.low}.queue(ctx, tx)
+}
+
+// removeIDsAndCalls deletes a batch of the input IDs and calls of a removed run, and reports whether there may be more.
+func removeIDsAndCalls(ctx context.Context, tx *sqlite.Tx, run int64) (more bool, err error) {
+	n, _, err := tx.Exec(ctx, `DELETE FROM seen
+		WHERE (tenant, run_name, input_id) IN (
+			SELECT s.tenant, s.run_name, s.input_id
+			FROM tombstone t
+			JOIN seen s ON s.tenant = t.tenant AND s.run_name = t.name
+			LEFT JOIN inbox i ON i.id = s.input
+			WHERE t.run = ? AND `+inbox.FreedIDSQL+`
+			LIMIT ?
+		)`,
+		run, batchRows)
+	if err != nil {
+		return false, err
+	}
+	if n == batchRows {
+		return true, nil
+	}
+
+	n, _, err = tx.Exec(ctx, "DELETE FROM call WHERE id IN (SELECT id FROM call WHERE run = ? LIMIT ?)", run, batchRows)
+	return n == batchRows, err
 }
 
 // removeStep deletes the inputs that a step consumed or cancelled and, except for kindStepInputs, its checkpoint. A
@@ -297,8 +316,20 @@ func removeStep(ctx context.Context, tx *sqlite.Tx, id, kind int64) error {
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil
 	}
-	if err == nil && input != 0 && kind == kindAbandonedSteps {
-		_, _, err = tx.Exec(ctx, `UPDATE inbox SET
+	if err != nil {
+		return fmt.Errorf("remove step %d of branch %d: %w", step, branch, err)
+	}
+
+	if err := removeStepInputs(ctx, tx, kind, branch, step, input); err != nil {
+		return fmt.Errorf("remove step %d of branch %d: %w", step, branch, err)
+	}
+	return nil
+}
+
+// removeStepInputs deletes the input that a step consumed, unless that is 0, and those that it cancelled.
+func removeStepInputs(ctx context.Context, tx *sqlite.Tx, kind, branch, step, input int64) error {
+	if input != 0 && kind == kindAbandonedSteps {
+		_, _, err := tx.Exec(ctx, `UPDATE inbox SET
 				ended_us = ?4,
 				outcome = 'withdrawn',
 				reason = 'the step that consumed it was abandoned by a rewind and then pruned'
@@ -316,17 +347,20 @@ func removeStep(ctx context.Context, tx *sqlite.Tx, id, kind int64) error {
 						AND s.input = inbox.id
 				)`,
 			input, branch, step, tx.NowUS)
+		if err != nil {
+			return err
+		}
 	}
-	if err == nil && input != 0 {
-		_, _, err = tx.Exec(ctx, `DELETE FROM inbox
+
+	if input != 0 {
+		_, _, err := tx.Exec(ctx, `DELETE FROM inbox
 			WHERE id = ? AND consumed_branch = ? AND consumed_step = ? AND ended_us IS NULL`,
 			input, branch, step)
+		if err != nil {
+			return err
+		}
 	}
-	if err == nil {
-		_, _, err = tx.Exec(ctx, "DELETE FROM inbox WHERE cancelled_branch = ? AND cancelled_step = ?", branch, step)
-	}
-	if err != nil {
-		return fmt.Errorf("remove step %d of branch %d: %w", step, branch, err)
-	}
-	return nil
+
+	_, _, err := tx.Exec(ctx, "DELETE FROM inbox WHERE cancelled_branch = ? AND cancelled_step = ?", branch, step)
+	return err
 }

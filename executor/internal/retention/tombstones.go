@@ -30,38 +30,51 @@ func (c *Cleaner) expireTombstones(ctx context.Context) (more bool, err error) {
 	}
 
 	keep := max(cmp.Or(c.policy.KeepFinished, c.policy.KeepIdle), c.policy.KeepShipped).Microseconds()
-	var tenant, name, branch string
-	var gens int64
-	removed := 0
-	err = c.store.Get(ctx, oldTombstoneQuery, []any{c.store.SteadyUS(), keep}, &tenant, &name, &gens, &branch)
-	if err == nil {
-		err = c.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-			for removed = 0; removed < batchRows; removed++ {
-				err := tx.Get(ctx, oldTombstoneQuery, []any{tx.SteadyUS, keep}, &tenant, &name, &gens, &branch)
-				if errors.Is(err, sql.ErrNoRows) {
-					return nil
-				}
-				if err == nil {
-					err = noteExpired(ctx, tx, gens, branch)
-				}
-				if err == nil {
-					_, _, err = tx.Exec(ctx, "DELETE FROM removed_branch WHERE tenant = ? AND run_name = ?",
-						tenant, name)
-				}
-				if err == nil {
-					_, _, err = tx.Exec(ctx, "DELETE FROM tombstone WHERE tenant = ? AND name = ?", tenant, name)
-				}
-				if err != nil {
-					return err
-				}
-			}
-			return nil
-		})
+	err = c.store.Get(ctx, oldTombstoneQuery,
+		[]any{c.store.SteadyUS(), keep}, new(string), new(string), new(int64), new(string))
+	if errors.Is(err, sql.ErrNoRows) {
+		return false, nil
 	}
-	if err != nil && !errors.Is(err, sql.ErrNoRows) {
+	if err != nil {
+		return false, fmt.Errorf("delete old tombstones: %w", err)
+	}
+
+	removed := 0
+	err = c.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+		for removed = 0; removed < batchRows; removed++ {
+			if found, err := expireTombstone(ctx, tx, keep); err != nil || !found {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
 		return false, fmt.Errorf("delete old tombstones: %w", err)
 	}
 
 	c.pass.removed += removed
 	return removed == batchRows, nil
+}
+
+// expireTombstone deletes the oldest tombstone if it is more than keep microseconds old.
+func expireTombstone(ctx context.Context, tx *sqlite.Tx, keep int64) (found bool, err error) {
+	var tenant, name, branch string
+	var gens int64
+	err = tx.Get(ctx, oldTombstoneQuery, []any{tx.SteadyUS, keep}, &tenant, &name, &gens, &branch)
+	if errors.Is(err, sql.ErrNoRows) {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+
+	if err := noteExpired(ctx, tx, gens, branch); err != nil {
+		return false, err
+	}
+	_, _, err = tx.Exec(ctx, "DELETE FROM removed_branch WHERE tenant = ? AND run_name = ?", tenant, name)
+	if err != nil {
+		return false, err
+	}
+	_, _, err = tx.Exec(ctx, "DELETE FROM tombstone WHERE tenant = ? AND name = ?", tenant, name)
+	return true, err
 }

@@ -37,26 +37,31 @@ type watermarks struct{ checkpoint, input, ship int64 }
 // their retention. Otherwise it does so hourly, because only transactions record that time has passed.
 func (c *Cleaner) recordWatermarks(ctx context.Context) (bool, error) {
 	var recent bool
+	interval := min(time.Hour, c.shortestWindow()/64)
 	err := c.store.Get(ctx, recentWatermarksQuery,
-		[]any{c.store.SteadyUS(), time.Hour.Microseconds(), min(time.Hour, c.shortestWindow()/64).Microseconds()},
-		&recent)
-	if err == nil && !recent {
-		err = c.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-			_, _, err := tx.Exec(ctx,
-				"INSERT OR REPLACE INTO age (seen_us, checkpoint, input, ship_seq) SELECT "+observedNow+", "+currentWatermarks,
-				tx.SteadyUS)
-			if err != nil {
-				return err
-			}
-
-			longest := max(c.policy.DedupWindow, c.policy.KeepShipped, c.policy.KeepFor, c.policy.KeepFinished,
-				c.policy.KeepIdle).Microseconds()
-			_, _, err = tx.Exec(ctx, `DELETE FROM age
-				WHERE seen_us < (SELECT max(seen_us) FROM age WHERE seen_us <= `+observedNow+` - ?2)`,
-				tx.SteadyUS, longest)
-			return err
-		})
+		[]any{c.store.SteadyUS(), time.Hour.Microseconds(), interval.Microseconds()}, &recent)
+	if err != nil {
+		return false, fmt.Errorf("record retention watermarks: %w", err)
 	}
+	if recent {
+		return false, nil
+	}
+
+	err = c.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+		_, _, err := tx.Exec(ctx, `INSERT OR REPLACE INTO age (seen_us, checkpoint, input, ship_seq)
+			SELECT `+observedNow+`, `+currentWatermarks,
+			tx.SteadyUS)
+		if err != nil {
+			return err
+		}
+
+		p := &c.policy
+		longest := max(p.DedupWindow, p.KeepShipped, p.KeepFor, p.KeepFinished, p.KeepIdle).Microseconds()
+		_, _, err = tx.Exec(ctx, `DELETE FROM age
+			WHERE seen_us < (SELECT max(seen_us) FROM age WHERE seen_us <= `+observedNow+` - ?2)`,
+			tx.SteadyUS, longest)
+		return err
+	})
 	if err != nil {
 		return false, fmt.Errorf("record retention watermarks: %w", err)
 	}

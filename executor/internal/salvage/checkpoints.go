@@ -88,16 +88,17 @@ func replaceCheckpoints(ctx context.Context, tx *sqlite.Tx) ([]gap, error) {
 	return gaps, execAll(ctx, tx, relink("checkpoint", "step"), relinkHeads)
 }
 
+// openRun is a run that is neither done nor failed.
+type openRun struct {
+	name             string
+	id, step, oldest int64
+	head             outbox.Head
+}
+
 // endStatelessRuns ends each run as failed that has no readable state to continue from or rewind to. It could otherwise
 // neither take a step nor be removed.
 func endStatelessRuns(ctx context.Context, tx *sqlite.Tx) (ended []string, err error) {
-	const reason = "every state of the run was lost in a damaged database"
-	type run struct {
-		name             string
-		id, step, oldest int64
-		head             outbox.Head
-	}
-	var runs []run
+	var runs []openRun
 	err = sqlite.EachRow(ctx, tx, "list runs",
 		`SELECT
 			r.tenant || '/' || r.name, r.id, b.head_step, r.oldest, b.id, b.head_lsn, b.event_lsn, b.tail_id,
@@ -107,7 +108,7 @@ func endStatelessRuns(ctx context.Context, tx *sqlite.Tx) (ended []string, err e
 		WHERE r.name <> ? AND r.status NOT IN ('done', 'failed')`,
 		[]any{record.NodeRun},
 		func(rows *sql.Rows) error {
-			var r run
+			var r openRun
 			err := rows.Scan(&r.name, &r.id, &r.step, &r.oldest, &r.head.Branch, &r.head.LSN, &r.head.EventLSN,
 				&r.head.TailID, &r.head.Bytes)
 			runs = append(runs, r)
@@ -119,33 +120,46 @@ func endStatelessRuns(ctx context.Context, tx *sqlite.Tx) (ended []string, err e
 
 	for _, r := range runs {
 		readable, err := history.LastReadable(ctx, tx, r.head.Branch, r.step, r.oldest)
-		if err == nil && readable < 0 {
-			ended = append(ended, r.name)
-			failed := record.Record{
-				Kind:     record.Event,
-				Type:     record.TypeRunFailed,
-				Data:     history.ReasonData(reason),
-				Occurred: tx.NowUS,
-			}
-			if _, err = history.Append(ctx, tx, r.head, r.step, []record.Record{failed}); err == nil {
-				_, _, err = tx.Exec(ctx, `UPDATE run SET
-						status = 'failed',
-						wake_us = NULL,
-						claim = claim + 1,
-						claim_step = NULL,
-						claim_input = NULL,
-						last_error = ?,
-						updated_us = ?
-					WHERE id = ?`,
-					reason, tx.NowUS, r.id)
-			}
-			if err == nil {
-				err = history.CountStatusChange(ctx, tx, "", "failed")
-			}
-		}
 		if err != nil {
 			return nil, fmt.Errorf("check states of run %s: %w", r.name, err)
 		}
+		if readable >= 0 {
+			continue
+		}
+
+		if err := r.fail(ctx, tx); err != nil {
+			return nil, fmt.Errorf("check states of run %s: %w", r.name, err)
+		}
+		ended = append(ended, r.name)
 	}
 	return ended, nil
+}
+
+// fail ends the run as failed, and emits postrider.run.failed.
+func (r openRun) fail(ctx context.Context, tx *sqlite.Tx) error {
+	const reason = "every state of the run was lost in a damaged database"
+	failed := record.Record{
+		Kind:     record.Event,
+		Type:     record.TypeRunFailed,
+		Data:     history.ReasonData(reason),
+		Occurred: tx.NowUS,
+	}
+	if _, err := history.Append(ctx, tx, r.head, r.step, []record.Record{failed}); err != nil {
+		return err
+	}
+
+	_, _, err := tx.Exec(ctx, `UPDATE run SET
+			status = 'failed',
+			wake_us = NULL,
+			claim = claim + 1,
+			claim_step = NULL,
+			claim_input = NULL,
+			last_error = ?,
+			updated_us = ?
+		WHERE id = ?`,
+		reason, tx.NowUS, r.id)
+	if err != nil {
+		return err
+	}
+	return history.CountStatusChange(ctx, tx, "", "failed")
 }

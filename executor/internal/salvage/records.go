@@ -39,12 +39,7 @@ func replaceRecords(ctx context.Context, tx *sqlite.Tx) ([]gap, error) {
 	for i := range gaps {
 		g := &gaps[i]
 		g.What = "records"
-		err := tx.Get(ctx, "SELECT max(0, min(?3, exportable) - max(?2 - 1, shipped)) FROM branch WHERE id = ?1",
-			[]any{g.branch, g.From, g.To}, &g.Unshipped)
-		for n := 0; n < len(g.ids) && err == nil; n++ {
-			err = replaceRecord(ctx, tx, g.branch, g.From+int64(n), g.ids[n])
-		}
-		if err != nil {
+		if err := fillRecordGap(ctx, tx, g); err != nil {
 			return nil, fmt.Errorf("replace records %d to %d of branch %s: %w", g.From, g.To, g.Branch, err)
 		}
 	}
@@ -54,6 +49,22 @@ func replaceRecords(ctx context.Context, tx *sqlite.Tx) ([]gap, error) {
 				tail_id = COALESCE(
 					(SELECT id FROM outbox o WHERE o.branch = branch.id AND o.lsn = branch.head_lsn), 0
 				)`)
+}
+
+// fillRecordGap stores the placeholders of a gap, and sets g.Unshipped.
+func fillRecordGap(ctx context.Context, tx *sqlite.Tx, g *gap) error {
+	err := tx.Get(ctx, "SELECT max(0, min(?3, exportable) - max(?2 - 1, shipped)) FROM branch WHERE id = ?1",
+		[]any{g.branch, g.From, g.To}, &g.Unshipped)
+	if err != nil {
+		return err
+	}
+
+	for n, id := range g.ids {
+		if err := replaceRecord(ctx, tx, g.branch, g.From+int64(n), id); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // neighborsQuery derives what it can about the lost record ?2 of branch ?1 from the rows around it. c is the checkpoint
@@ -105,13 +116,13 @@ func replaceRecord(ctx context.Context, tx *sqlite.Tx, branch, lsn, id int64) er
 	case event && opened.Parent != "" && lsn == opened.ForkLSN+1:
 		r.Type, r.Data, r.Step, r.Recorded = record.TypeBranchOpened, opened.AppendData(nil), opened.ForkStep, openedUS
 	case event:
-		r.Type, r.Data = record.TypeRecordDead, (&record.Dead{
-			Reason:     record.Damaged,
-			FirstError: lostCause,
-			LastError:  lostCause,
-		}).AppendData(nil)
+		dead := record.Dead{Reason: record.Damaged, FirstError: lostCause, LastError: lostCause}
+		r.Type, r.Data = record.TypeRecordDead, dead.AppendData(nil)
 	default:
-		r.Kind, r.Data, topic, retain = record.Message, []byte{}, "", 0
+		r.Kind = record.Message
+		r.Data = []byte{}
+		topic = ""
+		retain = 0
 	}
 	r.Occurred = r.Recorded
 
@@ -122,17 +133,23 @@ func replaceRecord(ctx context.Context, tx *sqlite.Tx, branch, lsn, id int64) er
 		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
 		id, branch, lsn, r.Step, int64(r.Kind), r.PrevLSN, bytes, r.Occurred, r.Recorded, r.Type, topic, retain,
 		r.Data, outbox.Checksum(branch, &r))
+	if err != nil {
+		return err
+	}
+
 	for _, table := range []string{"dead", "unreceipted", "receipt"} {
-		if err == nil {
-			_, _, err = tx.Exec(ctx, "DELETE FROM "+table+" WHERE branch = ? AND lsn = ?", branch, lsn)
+		if _, _, err := tx.Exec(ctx, "DELETE FROM "+table+" WHERE branch = ? AND lsn = ?", branch, lsn); err != nil {
+			return err
 		}
 	}
-	if err == nil && !event {
-		_, _, err = tx.Exec(ctx, `INSERT INTO dead (
-				branch, lsn, record, reason, attempts, first_error, first_us, last_error, last_us, dropped_us
-			)
-			VALUES (?1, ?2, ?3, 'poison', 0, ?4, ?5, ?4, ?5, ?5)`,
-			branch, lsn, id, lostCause, tx.NowUS)
+	if event {
+		return nil
 	}
+
+	_, _, err = tx.Exec(ctx, `INSERT INTO dead (
+			branch, lsn, record, reason, attempts, first_error, first_us, last_error, last_us, dropped_us
+		)
+		VALUES (?1, ?2, ?3, 'poison', 0, ?4, ?5, ?4, ?5, ?5)`,
+		branch, lsn, id, lostCause, tx.NowUS)
 	return err
 }

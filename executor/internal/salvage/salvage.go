@@ -82,9 +82,12 @@ func Repair(ctx context.Context, tx *sqlite.Tx) (lost []Loss, ended []string, er
 		}
 	}
 
-	return lost, ended, execAll(ctx, tx, "DROP INDEX salvage_record",
-		"DROP INDEX salvage_record_step", "DROP INDEX salvage_step",
-		"DROP INDEX salvage_step_lsn", "DROP INDEX salvage_input")
+	return lost, ended, execAll(ctx, tx,
+		"DROP INDEX salvage_record",
+		"DROP INDEX salvage_record_step",
+		"DROP INDEX salvage_step",
+		"DROP INDEX salvage_step_lsn",
+		"DROP INDEX salvage_input")
 }
 
 // wakeStoppedRuns lets the runs that wait because of damage retry at once, and ends their reports in the health checks.

@@ -42,18 +42,23 @@ func (t *Ticker) Register(ctx context.Context, tx *sqlite.Tx) error {
 		func(rows *sql.Rows) error {
 			var run, agent, spec string
 			err := rows.Scan(&run, &agent, &spec)
-			if !slices.ContainsFunc(t.positions, func(p *position) bool {
+			configured := slices.ContainsFunc(t.positions, func(p *position) bool {
 				return p.Run == run && p.Agent == agent && p.Spec.String() == spec
-			}) {
+			})
+			if !configured {
 				unused = append(unused, []any{run, agent, spec})
 			}
 			return err
 		})
-	for i := 0; i < len(unused) && err == nil; i++ {
-		_, _, err = tx.Exec(ctx, "DELETE FROM schedule WHERE run_name = ? AND agent = ? AND spec = ?", unused[i]...)
-	}
 	if err != nil {
 		return fmt.Errorf("register schedules: %w", err)
+	}
+
+	for _, key := range unused {
+		_, _, err := tx.Exec(ctx, "DELETE FROM schedule WHERE run_name = ? AND agent = ? AND spec = ?", key...)
+		if err != nil {
+			return fmt.Errorf("register schedules: %w", err)
+		}
 	}
 	return nil
 }
@@ -72,12 +77,14 @@ func (t *Ticker) locate(ctx context.Context, p *position, now int64) error {
 		last = now
 		err = t.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error { return p.save(ctx, tx, now, 0) })
 	}
-	if p.loaded = err == nil; err != nil {
+	p.loaded = err == nil
+	if err != nil {
 		return fmt.Errorf("load schedule %q: %w", p.Spec, err)
 	}
 
 	p.due = 0
-	if p.moveTo(last); !p.announced {
+	p.moveTo(last)
+	if !p.announced {
 		p.announced = true
 		next := time.UnixMicro(p.next + t.now().wallOffset(p)).In(p.Spec.Zone())
 		t.log.Info("schedule started", "schedule", p.Spec.String(), "agent", p.Agent, "run", p.Run, "next", next)

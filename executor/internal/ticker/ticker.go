@@ -43,21 +43,17 @@ type Ticker struct {
 func New(
 	store *sqlite.Store, write inbox.WriteFunc, schedules []Schedule, log *slog.Logger, reg prometheus.Registerer,
 ) *Ticker {
-	t := &Ticker{
-		store: store,
-		write: write,
-		log:   log,
-		ticks: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "postrider_schedule_ticks_total",
-			Help: "Ticks of schedules: stored as an input, or missed and reported by a later tick.",
-		}, []string{"outcome"}),
-	}
-	t.ticks.WithLabelValues("stored")
-	t.ticks.WithLabelValues("missed")
+	ticks := prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "postrider_schedule_ticks_total",
+		Help: "Ticks of schedules: stored as an input, or missed and reported by a later tick.",
+	}, []string{"outcome"})
+	ticks.WithLabelValues("stored")
+	ticks.WithLabelValues("missed")
 	if reg != nil {
-		reg.MustRegister(t.ticks)
+		reg.MustRegister(ticks)
 	}
 
+	t := &Ticker{store: store, write: write, log: log, ticks: ticks}
 	for _, s := range schedules {
 		t.positions = append(t.positions, &position{Schedule: s})
 	}
@@ -78,7 +74,8 @@ func (t *Ticker) Tick(ctx context.Context) (stored bool, err error) {
 			err = errors.Join(err, lerr)
 			continue
 		}
-		if p.advance(now.of(p)); p.due > 0 {
+		p.advance(now.of(p))
+		if p.due > 0 {
 			due = append(due, p)
 		}
 	}
@@ -90,7 +87,9 @@ func (t *Ticker) Tick(ctx context.Context) (stored bool, err error) {
 			continue
 		}
 		ok, ferr := t.fire(ctx, p, now)
-		waiting[p.Run], stored, err = !ok, stored || ok, errors.Join(err, ferr)
+		waiting[p.Run] = !ok
+		stored = stored || ok
+		err = errors.Join(err, ferr)
 	}
 	return stored, err
 }
@@ -101,7 +100,8 @@ func (t *Ticker) Delay(limit time.Duration) time.Duration {
 		return limit
 	}
 
-	now, us := t.now(), limit.Microseconds()
+	now := t.now()
+	us := limit.Microseconds()
 	for _, p := range t.positions {
 		if p.loaded {
 			us = min(us, max(0, p.next-now.of(p)))
@@ -120,34 +120,7 @@ func (t *Ticker) fire(ctx context.Context, p *position, now clocks) (stored bool
 	if p.counting {
 		return false, nil
 	}
-	var busy bool
-	var agent, status string
-	err = t.store.Get(ctx, `SELECT
-			EXISTS (SELECT 1 FROM inbox i WHERE i.id = s.input AND `+inbox.PendingSQL+`),
-			COALESCE(r.agent, s.agent),
-			COALESCE(r.status, '')
-		FROM schedule s
-		LEFT JOIN run r
-			ON r.tenant = ? AND r.name = s.run_name AND s.agent IN (SELECT name FROM agent WHERE hosted = 1)
-		WHERE s.run_name = ? AND s.agent = ? AND s.spec = ?`,
-		[]any{record.DefaultTenant, p.Run, p.Agent, p.Spec.String()}, &busy, &agent, &status)
-	switch {
-	case err != nil:
-		return false, fmt.Errorf("read schedule %q: %w", p.Spec, err)
-	case agent != p.Agent:
-		t.warn(p, "the run belongs to agent "+agent)
-		return false, nil
-	case status == "done" || status == "failed":
-		t.warn(p, "the run is "+status)
-		return false, nil
-	case busy:
-		return false, nil
-	}
-
-	if _, err := inbox.Intake(ctx, t.store, record.DefaultTenant); errors.Is(err, inbox.ErrRefused) {
-		t.warn(p, err.Error())
-		return false, nil
-	} else if err != nil {
+	if ok, err := t.mayFire(ctx, p); !ok {
 		return false, err
 	}
 
@@ -169,6 +142,40 @@ func (t *Ticker) fire(ctx context.Context, p *position, now clocks) (stored bool
 	}
 	p.due = 0
 	return true, nil
+}
+
+// mayFire reports whether the schedule's run and the node accept a tick, and the previous tick is no longer pending.
+func (t *Ticker) mayFire(ctx context.Context, p *position) (bool, error) {
+	var busy bool
+	var agent, status string
+	err := t.store.Get(ctx, `SELECT
+			EXISTS (SELECT 1 FROM inbox i WHERE i.id = s.input AND `+inbox.PendingSQL+`),
+			COALESCE(r.agent, s.agent),
+			COALESCE(r.status, '')
+		FROM schedule s
+		LEFT JOIN run r
+			ON r.tenant = ? AND r.name = s.run_name AND s.agent IN (SELECT name FROM agent WHERE hosted = 1)
+		WHERE s.run_name = ? AND s.agent = ? AND s.spec = ?`,
+		[]any{record.DefaultTenant, p.Run, p.Agent, p.Spec.String()}, &busy, &agent, &status)
+	switch {
+	case err != nil:
+		return false, fmt.Errorf("read schedule %q: %w", p.Spec, err)
+	case agent != p.Agent:
+		t.warn(p, "the run belongs to agent "+agent)
+		return false, nil
+	case status == "done" || status == "failed":
+		t.warn(p, "the run is "+status)
+		return false, nil
+	case busy:
+		return false, nil
+	}
+
+	_, err = inbox.Intake(ctx, t.store, record.DefaultTenant)
+	if errors.Is(err, inbox.ErrRefused) {
+		t.warn(p, err.Error())
+		return false, nil
+	}
+	return err == nil, err
 }
 
 // warn logs, once a minute, that a schedule cannot tick until something changes.
