@@ -62,3 +62,47 @@ func (c *Cleaner) removeEndedInputs(ctx context.Context) (more bool, err error) 
 	c.pass.removed += len(rows)
 	return true, nil
 }
+
+// removeOldCalls deletes the finished calls of pruned steps. A call stays while a rewind could retract its last event,
+// which must then be emitted again.
+func (c *Cleaner) removeOldCalls(ctx context.Context) (more bool, err error) {
+	left, full := fullBudget, false
+	var ids []int64
+	err = sqlite.EachRow(ctx, c.store, "list old calls",
+		`SELECT r.id, c.id, length(c.args) + COALESCE(length(c.result), 0)
+		FROM run r
+		CROSS JOIN call c INDEXED BY call_step ON c.run = r.id AND c.step < r.oldest
+		WHERE r.id >= ? AND r.oldest > 0 AND c.finished = 1 AND c.reported_step < r.oldest
+		ORDER BY r.id LIMIT ?`,
+		[]any{c.pass.callRun, batchRows},
+		func(rows *sql.Rows) error {
+			var run, id, size int64
+			if err := rows.Scan(&run, &id, &size); err != nil {
+				return err
+			}
+			full = full || !left.take(size)
+			if !full {
+				ids = append(ids, id)
+				c.pass.callRun = run
+			}
+			return nil
+		})
+	if err != nil || len(ids) == 0 {
+		return false, err
+	}
+
+	err = c.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+		for _, id := range ids {
+			if _, _, err := tx.Exec(ctx, "DELETE FROM call WHERE id = ?", id); err != nil {
+				return fmt.Errorf("remove call %d: %w", id, err)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return false, err
+	}
+
+	c.pass.removed += len(ids)
+	return true, nil
+}
