@@ -195,6 +195,7 @@ func recordClaim(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next) 
 	if err != nil {
 		return nil, fmt.Errorf("claim step %d of %s: %w", c.step, c.name, err)
 	}
+
 	return c, nil
 }
 
@@ -225,6 +226,7 @@ func nextWork(
 	case due != 0:
 		return "waiting", due, nil
 	}
+
 	return "idle", nil, nil
 }
 

@@ -61,6 +61,7 @@ func consumeInput(ctx context.Context, tx *sqlite.Tx, c *claim) error {
 	if n != 1 {
 		return history.ErrFenced
 	}
+
 	return nil
 }
 
@@ -164,6 +165,7 @@ func storeCheckpoint(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPla
 	if err != nil {
 		return 0, fmt.Errorf("store checkpoint: %w", err)
 	}
+
 	return checkpoint, nil
 }
 
@@ -221,6 +223,7 @@ func (c *claim) successor(plan *stepPlan, head outbox.Head, checkpoint int64, ru
 		after.state = plan.state
 		after.bases = plan.encoded.BasesWith(checkpoint, c.step)
 	}
+
 	return after
 }
 
@@ -258,6 +261,7 @@ func claimNext(
 			fmt.Sprintf("%d steps in a row without input", after.continues))
 		return nil, pauseRun(ctx, tx, c, after.head, c.step, reason, "")
 	}
+
 	return nil, nil
 }
 
@@ -298,5 +302,6 @@ func endClaim(ctx context.Context, tx *sqlite.Tx, c, after *claim, restStatus st
 	if n != 1 {
 		return history.ErrFenced
 	}
+
 	return nil
 }

@@ -41,6 +41,7 @@ func DryStep(
 		step:    1,
 		attempt: 1,
 	}
+
 	effects, err := a.Step(ctx, agent.Step{
 		Tenant:   c.tenant,
 		Run:      c.name,

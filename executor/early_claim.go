@@ -85,6 +85,7 @@ func (e *Executor) reserveWorkers(ctx context.Context, tx *sqlite.Tx, reserved *
 			}
 		}
 	}
+
 	return nil
 }
 

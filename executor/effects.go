@@ -78,6 +78,7 @@ func (pl planner) plan(c *claim, e agent.Effects, occurred, steady int64) (*step
 	if p.pause != "" && p.endsRun() {
 		return nil, fmt.Errorf("pause: cannot be combined with next %s", p.next)
 	}
+
 	if err := checkEffectLimits(&e); err != nil {
 		return nil, err
 	}
@@ -177,6 +178,7 @@ func (pl planner) event(r *record.Record) error {
 	if len(r.Subject) > 1024 {
 		return fmt.Errorf("subject: has %d bytes; at most 1024 are allowed", len(r.Subject))
 	}
+
 	if err := record.CheckText(r.Subject); err != nil {
 		return fmt.Errorf("subject: %w", err)
 	}
@@ -196,6 +198,7 @@ func (pl planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd
 	if err := validate.InputType(cmd.Type); err != nil {
 		return fmt.Errorf("type: %w", err)
 	}
+
 	if err := validate.JSON(orNull(cmd.Data), pl.maxRecord); err != nil {
 		return fmt.Errorf("data: %w", err)
 	}
@@ -203,6 +206,7 @@ func (pl planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd
 	if err != nil {
 		return err
 	}
+
 	if err := checkDue(stamp.Occurred, cmd.In, cmd.At); err != nil {
 		return err
 	}
@@ -280,6 +284,7 @@ func (pl planner) commandTarget(c *claim, cmd *agent.Command) (name, node, run s
 	case run == "":
 		return "", "", "", fmt.Errorf("run: is required unless the command is for the same agent on this node")
 	}
+
 	if err := record.CheckRunText(run); err != nil {
 		return "", "", "", fmt.Errorf("run: %w", err)
 	}

@@ -60,6 +60,7 @@ func newMetrics(reg prometheus.Registerer, store *sqlite.Store, agents map[strin
 	if reg != nil {
 		reg.MustRegister(m.steps, m.duration, m.refused, m.expired, m.duplicateCommands)
 	}
+
 	return m
 }
 

@@ -109,6 +109,7 @@ func (e *Executor) recoverClaims(ctx context.Context) error {
 	if retries > 0 {
 		e.log.Info("unclean shutdown; retrying interrupted steps one at a time", "runs", retries)
 	}
+
 	return nil
 }
 

@@ -26,6 +26,7 @@ func (e *Executor) register(ctx context.Context, tx *sqlite.Tx) error {
 	if err := e.registerAgents(ctx, tx); err != nil {
 		return err
 	}
+
 	if err := e.registerRoutes(ctx, tx); err != nil {
 		return err
 	}
@@ -72,6 +73,7 @@ func (e *Executor) registerAgents(ctx context.Context, tx *sqlite.Tx) error {
 			return fmt.Errorf("register agent %s: %w", name, err)
 		}
 	}
+
 	return nil
 }
 
@@ -109,6 +111,7 @@ func wakeUnhosted(ctx context.Context, tx *sqlite.Tx) error {
 	if err != nil {
 		return fmt.Errorf("reschedule inputs that waited for an agent: %w", err)
 	}
+
 	return nil
 }
 

@@ -73,6 +73,7 @@ func (e *Executor) knownAgents(ctx context.Context) (names []string, err error) 
 		}
 		names = append(names, name)
 	}
+
 	return names, rows.Err()
 }
 
@@ -171,6 +172,7 @@ func (e *Executor) watchClocks(ctx context.Context) error {
 		if !e.clock.known {
 			since = e.store.FoundUS() // include timers that came due while no process was running
 		}
+
 		moved, err := inbox.RescheduleTimers(ctx, e.store, since)
 		if err != nil {
 			return fmt.Errorf("reschedule wall-clock timers: %w", err)

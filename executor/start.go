@@ -91,5 +91,6 @@ func (e *Executor) hasCapacity(p *pool) bool {
 	if e.o.Workers <= len(e.pools) {
 		reserved = 0 // too few workers to reserve any
 	}
+
 	return len(e.active)+reserved < e.o.Workers
 }

@@ -205,6 +205,7 @@ func (e *Executor) commitEffects(
 		hosted:    e.hosted,
 		runner:    e.o.Calls,
 	}
+
 	plan, err := pl.plan(c, effects, e.store.NowUS(), e.store.SteadyUS())
 	if err != nil {
 		return reject(err)
@@ -295,6 +296,7 @@ func (e *Executor) invoke(ctx context.Context, c *claim, now time.Time) (_ agent
 	} else if err != nil {
 		_ = err.Error() // Error is agent code too: call it here, where a panic is recovered
 	}
+
 	return effects, err
 }
 

@@ -38,6 +38,7 @@ func newMetrics(reg prometheus.Registerer, tools agent.Tools) *metrics {
 	if reg != nil {
 		reg.MustRegister(m.attempts, m.duration)
 	}
+
 	return m
 }
 
@@ -77,6 +78,7 @@ func (r *Runner) Collect(ch chan<- prometheus.Metric) {
 		calls.Started:          {},
 		calls.Uncertain:        {},
 	}
+
 	err := sqlite.EachRow(ctx, r.store, "count unfinished calls",
 		"SELECT status, created_us FROM call INDEXED BY call_unfinished WHERE finished = 0", nil,
 		func(rows *sql.Rows) error {

@@ -109,6 +109,7 @@ func (r *Runner) start(ctx context.Context, row int64) (request *agent.ToolReque
 		if err != nil || c.Status != calls.Pending || c.NextUS > tx.SteadyUS {
 			return err
 		}
+
 		if err := checkCurrent(ctx, tx, ""); err != nil {
 			return err
 		}
@@ -137,6 +138,7 @@ func (r *Runner) start(ctx context.Context, row int64) (request *agent.ToolReque
 	if held {
 		r.o.Notify()
 	}
+
 	return request, err
 }
 

@@ -153,6 +153,7 @@ func (r *Runner) Run(ctx context.Context) error {
 			delay = min(delay, r.o.Poll)
 		}
 	}
+
 	return nil
 }
 
@@ -257,6 +258,7 @@ func (r *Runner) scan(
 		}
 		delay = min(delay, next)
 	}
+
 	return delay, nil
 }
 

@@ -124,6 +124,7 @@ func each(ctx context.Context, tx *sqlite.Tx, visit func(c *Call) error, query s
 			return err
 		}
 	}
+
 	return nil
 }
 

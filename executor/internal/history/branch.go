@@ -47,6 +47,7 @@ func OpenBranch(ctx context.Context, tx *sqlite.Tx, at BranchStart, first ...rec
 	if err != nil {
 		return outbox.Head{}, fmt.Errorf("open branch: %w", err)
 	}
+
 	if ulid, err = branchIDAfter(ulid); err != nil {
 		return outbox.Head{}, fmt.Errorf("open branch: %w", err)
 	}
@@ -107,6 +108,7 @@ func Append(
 	if n != 1 {
 		return outbox.Head{}, ErrFenced
 	}
+
 	return next, nil
 }
 

@@ -87,6 +87,7 @@ func ReadState(rows *sql.Rows, err error) (state []byte, bases []Base, _ error) 
 			bases = append(bases, b)
 		}
 	}
+
 	if err := rows.Err(); err != nil {
 		return nil, nil, err
 	}

@@ -138,6 +138,7 @@ func lastSafeLSN(ctx context.Context, tx *sqlite.Tx, b *branchRow) (int64, error
 	if err != nil {
 		return 0, fmt.Errorf("find step %d of branch %d: %w", step, b.Branch, err)
 	}
+
 	return max(b.shipped, opening, stepEnd), nil
 }
 
@@ -244,6 +245,7 @@ func (c *cut) replace(ctx context.Context, tx *sqlite.Tx, b *branchRow) error {
 	if err != nil {
 		return fmt.Errorf("replace branch %d: %w", b.Branch, err)
 	}
+
 	return nil
 }
 

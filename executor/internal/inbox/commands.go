@@ -150,5 +150,6 @@ func CancelCommands(ctx context.Context, tx *sqlite.Tx, run, branch, step int64,
 			}
 		}
 	}
+
 	return nil
 }

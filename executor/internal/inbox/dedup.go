@@ -67,6 +67,7 @@ func isNew(ctx context.Context, tx *sqlite.Tx, a Arrival) (fresh bool, err error
 		return false, fmt.Errorf("%w: input ID %q of run %s was used for another node",
 			validate.ErrConflict, a.ID, a.Run)
 	}
+
 	return false, nil
 }
 
@@ -103,6 +104,7 @@ func RememberID(ctx context.Context, tx *sqlite.Tx, a Arrival, row int64, outcom
 	if err != nil {
 		return fmt.Errorf("remember input %s: %w", a.ID, err)
 	}
+
 	return nil
 }
 
@@ -252,5 +254,6 @@ func recordLSN(
 	if err != nil {
 		return false, fmt.Errorf("remember record %d of %s: %w", lsn, key.Branch, err)
 	}
+
 	return true, nil
 }

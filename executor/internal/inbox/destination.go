@@ -56,6 +56,7 @@ func resolveOpenRun(ctx context.Context, tx *sqlite.Tx, a Arrival) (to Destinati
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
 		return Destination{}, fmt.Errorf("look up run %s: %w", a.Run, err)
 	}
+
 	return to, nil
 }
 
@@ -90,6 +91,7 @@ func Resolve(ctx context.Context, tx *sqlite.Tx, a Arrival) (Destination, error)
 	if behind {
 		return Destination{}, nil
 	}
+
 	return to, nil
 }
 
@@ -140,6 +142,7 @@ func resolveRoute(ctx context.Context, tx *sqlite.Tx, a Arrival) (Destination, e
 	if hasSteps {
 		return Destination{}, nil
 	}
+
 	return Destination{node: node, bestEffort: bestEffort, limit: limit}, nil
 }
 

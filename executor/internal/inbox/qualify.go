@@ -74,6 +74,7 @@ func qualifyInbox(ctx context.Context, tx *sqlite.Tx) (n int64, err error) {
 			}
 		}
 	}
+
 	return 0, context.Cause(ctx)
 }
 

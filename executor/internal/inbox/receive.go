@@ -38,6 +38,7 @@ func Receive(
 			return nil
 		})
 	}
+
 	err := storeRange(0, len(in))
 	if err == nil || !sqlite.IsConstraint(err) {
 		return out, err
@@ -54,6 +55,7 @@ func Receive(
 			return nil, err // earlier messages are stored, and will be duplicates when redelivered
 		}
 	}
+
 	return out, nil
 }
 
@@ -96,6 +98,7 @@ func receiveOne(ctx context.Context, tx *sqlite.Tx, in *ingress.Inbound) (record
 		}
 		return record.Duplicate, nil
 	}
+
 	return record.Stored, nil
 }
 

@@ -40,6 +40,7 @@ func (r *Router) RouteBatch(ctx context.Context) (more bool, err error) {
 		r.cursor = cursor{} // rescan the failed batch
 		return false, err
 	}
+
 	return len(rows) == RouteBatchSize, nil
 }
 
@@ -112,5 +113,6 @@ func UnassignInputs(ctx context.Context, tx *sqlite.Tx, run int64, a Arrival) (b
 	if err != nil {
 		return false, fmt.Errorf("unassign the inputs of run %s: %w", a.Run, err)
 	}
+
 	return true, nil
 }

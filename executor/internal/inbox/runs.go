@@ -30,6 +30,7 @@ func OpenRun(ctx context.Context, tx *sqlite.Tx, a Arrival) (run int64, err erro
 	case status == "done" || status == "failed":
 		return 0, fmt.Errorf("%w: run %s is %s and accepts no input", validate.ErrConflict, a.Run, status)
 	}
+
 	return run, nil
 }
 
@@ -74,6 +75,7 @@ func startRun(ctx context.Context, tx *sqlite.Tx, a Arrival) (id int64, err erro
 		Causation:   a.ID,
 		Trace:       a.Trace,
 	}
+
 	head, err := history.OpenBranch(ctx, tx, history.BranchStart{Run: id, Tenant: tenant}, started)
 	if err != nil {
 		return 0, fmt.Errorf("start run %s: %w", name, err)
@@ -87,6 +89,7 @@ func startRun(ctx context.Context, tx *sqlite.Tx, a Arrival) (id int64, err erro
 	if err != nil {
 		return 0, fmt.Errorf("start run %s: %w", name, err)
 	}
+
 	if _, _, err := tx.Exec(ctx, "UPDATE branch SET head_id = ? WHERE id = ?", checkpoint, head.Branch); err != nil {
 		return 0, fmt.Errorf("start run %s: %w", name, err)
 	}
@@ -156,6 +159,7 @@ func ReleaseRun(ctx context.Context, tx *sqlite.Tx, run, input int64) error {
 			Data:     history.ReasonData("its input was withdrawn"),
 			Occurred: tx.NowUS,
 		}
+
 		if _, err := history.Append(ctx, tx, head, step, []record.Record{resumed}); err != nil {
 			return err
 		}

@@ -109,6 +109,7 @@ func SubmitBatch(ctx context.Context, store *sqlite.Store, write WriteFunc, batc
 	if err != nil {
 		return nil, err
 	}
+
 	return out, nil
 }
 
@@ -152,6 +153,7 @@ func (in *Input) Validate() error {
 			return &validate.FieldError{Field: f.field, Err: err}
 		}
 	}
+
 	if err := record.CheckName(node); remote && err != nil {
 		return &validate.FieldError{Field: "agent", Err: fmt.Errorf("its node %w", err)}
 	}
@@ -168,6 +170,7 @@ func (in *Input) Validate() error {
 				Err:   errors.New("requires a run, because IDs are unique only within a run"),
 			}
 		}
+
 		if err := validate.ID(in.ID); err != nil {
 			return &validate.FieldError{Field: "id", Err: err}
 		}

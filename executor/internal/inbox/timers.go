@@ -107,5 +107,6 @@ func rescheduleBatch(ctx context.Context, tx *sqlite.Tx, since, after int64) (mo
 	if err != nil {
 		return 0, 0, fmt.Errorf("wake runs of timers: %w", err)
 	}
+
 	return moved, next, nil
 }

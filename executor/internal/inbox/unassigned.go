@@ -153,6 +153,7 @@ func (c *cursor) next(ctx context.Context, store *sqlite.Store, condition string
 			rows = append(rows, c.id)
 		}
 	}
+
 	if err := list.Err(); err != nil {
 		return nil, fmt.Errorf("list inputs to route: %w", err)
 	}

@@ -170,5 +170,6 @@ func (c *Cleaner) vacuum(ctx context.Context) (more bool, err error) {
 	if err != nil {
 		return false, fmt.Errorf("release free pages: %w", err)
 	}
+
 	return after < free, nil // a file created elsewhere may not have incremental vacuum enabled
 }

@@ -46,6 +46,7 @@ func (c *Cleaner) removeShipped(ctx context.Context) (more bool, err error) {
 		}
 		return nil
 	}
+
 	if err = c.store.Write(ctx, remove); sqlite.IsDamage(err) {
 		// Rows on or next to a damaged page cannot be deleted. They stay in the file, so that the log can advance.
 		c.warnOfDamage(err)
@@ -102,6 +103,7 @@ func (c *Cleaner) planShipments(ctx context.Context, lastSeq int64) (list []*shi
 			return list[:i+1], nil
 		}
 	}
+
 	return list, nil
 }
 
@@ -257,6 +259,7 @@ func removeRecord(ctx context.Context, tx *sqlite.Tx, id int64) error {
 			return fmt.Errorf("remove record %d: %w", id, err)
 		}
 	}
+
 	return nil
 }
 

@@ -240,6 +240,7 @@ func DeleteRun(ctx context.Context, tx *sqlite.Tx, run, live, oldest int64) erro
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -308,6 +309,7 @@ func expireTombstone(ctx context.Context, tx *sqlite.Tx, keep int64) (found bool
 	if err != nil {
 		return false, err
 	}
+
 	_, _, err = tx.Exec(ctx, "DELETE FROM tombstone WHERE tenant = ? AND name = ?", tenant, name)
 	return true, err
 }

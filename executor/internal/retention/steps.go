@@ -225,6 +225,7 @@ func (p *prunePlan) planDeletes(ctx context.Context, store *sqlite.Store, pruned
 		}
 		before = c.step
 	}
+
 	return nil
 }
 
@@ -246,6 +247,7 @@ func (p *prunePlan) apply(ctx context.Context, tx *sqlite.Tx) error {
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -336,6 +338,7 @@ func (tr truncation) apply(ctx context.Context, tx *sqlite.Tx) error {
 	if step > tr.keep {
 		return tr.cutSteps(ctx, tx, run, head)
 	}
+
 	return nil
 }
 

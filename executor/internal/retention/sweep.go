@@ -69,6 +69,7 @@ func queueRun(ctx context.Context, tx *sqlite.Tx, run, live, oldest int64) error
 			return err
 		}
 	}
+
 	return nil
 }
 
@@ -93,6 +94,7 @@ func queueOldestState(ctx context.Context, tx *sqlite.Tx, run, live, oldest int6
 			return err
 		}
 	}
+
 	return nil
 }
 

@@ -65,6 +65,7 @@ func (c *Cleaner) recordWatermarks(ctx context.Context) (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("record retention watermarks: %w", err)
 	}
+
 	return false, nil
 }
 

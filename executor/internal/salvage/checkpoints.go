@@ -144,6 +144,7 @@ func (r openRun) fail(ctx context.Context, tx *sqlite.Tx) error {
 		Data:     history.ReasonData(reason),
 		Occurred: tx.NowUS,
 	}
+
 	if _, err := history.Append(ctx, tx, r.head, r.step, []record.Record{failed}); err != nil {
 		return err
 	}
@@ -161,5 +162,6 @@ func (r openRun) fail(ctx context.Context, tx *sqlite.Tx) error {
 	if err != nil {
 		return err
 	}
+
 	return history.CountStatusChange(ctx, tx, "", "failed")
 }

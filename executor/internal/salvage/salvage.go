@@ -202,6 +202,7 @@ func assignIDs(ctx context.Context, tx *sqlite.Tx, table string, gaps []gap) err
 			}
 		}
 	}
+
 	return nil
 }
 

@@ -89,6 +89,7 @@ func (t *Ticker) locate(ctx context.Context, p *position, now int64) error {
 		next := time.UnixMicro(p.next + t.now().wallOffset(p)).In(p.Spec.Zone())
 		t.log.Info("schedule started", "schedule", p.Spec.String(), "agent", p.Agent, "run", p.Run, "next", next)
 	}
+
 	return nil
 }
 

@@ -70,6 +70,7 @@ func (t *Ticker) Tick(ctx context.Context) (stored bool, err error) {
 			t.warn(p, "the clock is not set")
 			continue
 		}
+
 		if lerr := t.locate(ctx, p, now.of(p)); lerr != nil {
 			err = errors.Join(err, lerr)
 			continue
@@ -91,6 +92,7 @@ func (t *Ticker) Tick(ctx context.Context) (stored bool, err error) {
 		stored = stored || ok
 		err = errors.Join(err, ferr)
 	}
+
 	return stored, err
 }
 
