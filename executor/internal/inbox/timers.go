@@ -77,8 +77,17 @@ func rescheduleBatch(ctx context.Context, tx *sqlite.Tx, since, after int64) (mo
 		return 0, next, nil
 	}
 
-	// Update the runs that wait for a timer. A run in a retry delay has a claim and keeps its wake time.
-	_, _, err = tx.Exec(ctx, `UPDATE run SET
+	if err := updateWakeTimes(ctx, tx, after, last); err != nil {
+		return 0, 0, fmt.Errorf("wake runs of timers: %w", err)
+	}
+
+	return moved, next, nil
+}
+
+// updateWakeTimes updates the runs that wait for a timer in the rows (after, last]. A run in a retry delay has a claim
+// and keeps its wake time.
+func updateWakeTimes(ctx context.Context, tx *sqlite.Tx, after, last int64) error {
+	_, _, err := tx.Exec(ctx, `UPDATE run SET
 			wake_us = w.due,
 			status = iif(w.due <= ?3, 'ready', 'waiting'),
 			updated_us = ?4
@@ -104,9 +113,5 @@ func rescheduleBatch(ctx context.Context, tx *sqlite.Tx, since, after int64) (mo
 		) w
 		WHERE run.id = w.run AND run.status = 'waiting' AND run.claim_step IS NULL AND run.wake_us <> w.due`,
 		after, last, tx.SteadyUS, tx.NowUS)
-	if err != nil {
-		return 0, 0, fmt.Errorf("wake runs of timers: %w", err)
-	}
-
-	return moved, next, nil
+	return err
 }
