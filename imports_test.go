@@ -110,29 +110,51 @@ var arrows = map[string][]string{
 	"fold": {
 		"internal/mqtt", "internal/record", "internal/record/control", "internal/sqlite",
 	},
-	"internal/cli": {"agent", "executor", "executor/admin", "executor/query", "executor/runner", "fold", "internal/cli/bench", "internal/cli/chat", "internal/cli/cmdkit", "internal/cli/demo", "internal/cli/doctor", "internal/cli/starter", "internal/glob", "internal/host/kind", "internal/host/llm", "internal/host/tool", "internal/mqtt", "internal/mqtt/presence", "internal/ops", "internal/postgres", "internal/record", "internal/record/control", "internal/record/ingress", "internal/schedule", "internal/sqlite", "internal/systemd", "internal/web/httpapi", "node", "outbox"},
+	"internal/cli": {
+		"agent", "executor", "executor/admin", "executor/query", "executor/runner", "fold", "internal/cli/bench",
+		"internal/cli/chat", "internal/cli/cmdkit", "internal/cli/demo", "internal/cli/doctor", "internal/cli/starter",
+		"internal/glob", "internal/host/kind", "internal/host/llm", "internal/host/subprocess", "internal/host/tool",
+		"internal/mqtt", "internal/mqtt/presence", "internal/ops", "internal/postgres", "internal/record",
+		"internal/record/control", "internal/record/ingress", "internal/schedule", "internal/sqlite",
+		"internal/systemd", "internal/web/httpapi", "node", "outbox",
+	},
 	"internal/cli/bench": {
 		"agent", "executor", "executor/admin", "executor/query", "fold", "internal/mqtt", "internal/mqtt/devbroker",
 		"internal/record", "internal/sqlite", "outbox", "relay",
+	},
+	"internal/cli/chat": {
+		"executor", "executor/admin", "executor/query", "internal/cli/cmdkit", "internal/host/llm", "internal/ops",
+		"internal/sqlite", "node",
+	},
+	"internal/cli/cmdkit": {
+		"agent", "executor", "executor/query", "fold", "internal/cli/demo", "internal/cli/starter",
+		"internal/host/kind", "internal/host/llm", "internal/host/subprocess", "internal/mqtt", "internal/record",
+		"internal/sqlite", "node", "outbox",
 	},
 	"internal/cli/demo": {
 		"agent", "executor", "executor/admin", "executor/query", "fold", "internal/host/kind", "internal/mqtt",
 		"internal/mqtt/devbroker", "internal/record", "internal/sqlite", "outbox", "relay",
 	},
-	"internal/cli/cmdkit":               {"agent", "executor", "executor/query", "fold", "internal/cli/demo", "internal/cli/starter", "internal/host/kind", "internal/host/llm", "internal/mqtt", "internal/record", "internal/sqlite", "node", "outbox"},
-	"internal/cli/doctor":               {"agent", "executor", "executor/query", "fold", "internal/cli/cmdkit", "internal/glob", "internal/host/kind", "internal/host/llm", "internal/host/tool", "internal/mqtt", "internal/mqtt/presence", "internal/ops", "internal/record", "internal/record/control", "internal/sqlite", "node", "outbox"},
-	"internal/cli/chat":                 {"executor", "executor/admin", "executor/query", "internal/cli/cmdkit", "internal/host/llm", "internal/ops", "internal/sqlite", "node"},
+	"internal/cli/doctor": {
+		"agent", "executor", "executor/query", "fold", "internal/cli/cmdkit", "internal/glob", "internal/host/kind",
+		"internal/host/llm", "internal/host/tool", "internal/mqtt", "internal/mqtt/presence", "internal/ops",
+		"internal/record", "internal/record/control", "internal/sqlite", "node", "outbox",
+	},
 	"internal/cli/starter":              {},
 	"internal/cli/starter/templates/go": {}, // must build outside this module
 	"internal/delta":                    {},
 	"internal/freeport":                 {},
 	"internal/glob":                     {},
-	"internal/host/kind":                {"agent"},
+	"internal/host/endpoint":            {},
+	"internal/host/kind":                {"agent", "internal/host/endpoint", "internal/host/subprocess"},
 	"internal/host/llm": {
-		"agent", "internal/glob", "internal/host/kind", "internal/record", "internal/record/ingress",
+		"agent", "internal/glob", "internal/host/endpoint", "internal/record", "internal/record/ingress",
 		"internal/secret",
 	},
-	"internal/host/tool":      {"agent", "internal/glob", "internal/host/kind"},
+	"internal/host/subprocess": {},
+	"internal/host/tool": {
+		"agent", "internal/glob", "internal/host/endpoint", "internal/host/subprocess",
+	},
 	"internal/mqtt":           {"internal/secret"},
 	"internal/mqtt/devbroker": {"internal/freeport"},
 	"internal/mqtt/presence":  {"internal/mqtt", "internal/record", "internal/record/control"},
@@ -209,9 +231,9 @@ var onlyImporters = map[string][]string{
 	"github.com/klauspost/compress":    {"internal/delta"},
 	"github.com/netresearch/go-cron":   {"internal/schedule"},
 	"os/signal":                        {"internal/cli", "examples/embed", "examples/embed/follow"},
-	"os/exec":                          {"internal/host/kind", "internal/host/tool", "internal/test/benchtest", "internal/test/bintest", "internal/test/pgtest", "packaging"},
-	"net/http":                         {"internal/web/adminapi", "internal/web/console", "internal/web/httpapi", "internal/host/kind", "internal/host/llm", "internal/test/llmtest", "internal/mqtt", "internal/test/testkit", "internal/host/tool"}, // mqtt: for websockets
-	"github.com/cloudevents/sdk-go":    nil,                                                                                                                                                                                                           // an independent reader, for tests
+	"os/exec":                          {"internal/host/subprocess", "internal/host/kind", "internal/host/tool", "internal/test/benchtest", "internal/test/bintest", "internal/test/pgtest", "packaging"},
+	"net/http":                         {"internal/web/adminapi", "internal/web/console", "internal/web/httpapi", "internal/host/endpoint", "internal/host/kind", "internal/host/llm", "internal/test/llmtest", "internal/mqtt", "internal/test/testkit", "internal/host/tool"}, // mqtt: for websockets
+	"github.com/cloudevents/sdk-go":    nil,                                                                                                                                                                                                                                     // an independent reader, for tests
 }
 
 // TestImportArrows enforces the allowed imports of each package. docs/internals/architecture.md describes the packages.

@@ -9,7 +9,7 @@ import (
 
 	"postrider/agent"
 	"postrider/internal/cli/cmdkit"
-	"postrider/internal/host/kind"
+	"postrider/internal/host/subprocess"
 	"postrider/internal/host/tool"
 )
 
@@ -24,7 +24,7 @@ func toolFlags(f *pflag.FlagSet, o *tool.Options) {
 func loadTools(o tool.Options, agentSpecs []string, log *slog.Logger) (agent.Tools, error) {
 	o.HiddenEnv, o.Logger = cmdkit.KeyVariables(agentSpecs), log
 	tools, err := tool.Load(o)
-	if err != nil && !errors.Is(err, kind.ErrNoProgram) && !errors.Is(err, kind.ErrNoInterpreter) && !errors.Is(err, os.ErrNotExist) {
+	if err != nil && !errors.Is(err, subprocess.ErrNoProgram) && !errors.Is(err, subprocess.ErrNoInterpreter) && !errors.Is(err, os.ErrNotExist) {
 		err = &cmdkit.UsageError{Err: err}
 	}
 	return tools, err

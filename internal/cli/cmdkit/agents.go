@@ -7,6 +7,7 @@ import (
 	"postrider/agent"
 	"postrider/internal/host/kind"
 	"postrider/internal/host/llm"
+	"postrider/internal/host/subprocess"
 )
 
 // HostAgents creates an agent for each value of --agent. An agent starts no process before its first step.
@@ -48,7 +49,7 @@ func HostAgent(flag string, o kind.ExecOptions, models llm.Options) (name string
 	if err == nil {
 		hosted, err = kind.New(kindName, name, spec, o)
 	}
-	if err != nil && !errors.Is(err, kind.ErrNoProgram) {
+	if err != nil && !errors.Is(err, subprocess.ErrNoProgram) {
 		err = &UsageError{err}
 	}
 	return name, hosted, err

@@ -10,7 +10,7 @@ import (
 	"postrider/fold"
 	"postrider/internal/cli/demo"
 	"postrider/internal/cli/starter"
-	"postrider/internal/host/kind"
+	"postrider/internal/host/subprocess"
 	"postrider/internal/mqtt"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
@@ -49,8 +49,8 @@ var exitStatuses = []struct {
 	{fold.ErrForeignCursor, ExitConflict, ""},
 	{outbox.ErrUnknownFold, ExitNotFound, ""},
 	{os.ErrNotExist, ExitNotFound, ""},
-	{kind.ErrNoProgram, ExitNotFound, "put the program in PATH or give its path from the current directory; make a script executable with chmod +x"},
-	{kind.ErrNoInterpreter, ExitNotFound, "name an installed interpreter in the script's first line, and save the file with LF line endings"},
+	{subprocess.ErrNoProgram, ExitNotFound, "put the program in PATH or give its path from the current directory; make a script executable with chmod +x"},
+	{subprocess.ErrNoInterpreter, ExitNotFound, "name an installed interpreter in the script's first line, and save the file with LF line endings"},
 	{sqlite.ErrUnfinished, ExitNotFound, "run the same postrider restore again; the old database is in the same directory, with the suffix .before-NUMBER"},
 	{sqlite.ErrExists, ExitConflict, "choose another name, or remove that file first"},
 	{starter.ErrExists, ExitConflict, "choose another directory, or remove that file first"},

@@ -11,12 +11,12 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"postrider/agent"
+	"postrider/internal/host/endpoint"
 )
 
 // HTTP hosts an agent of kind http. It posts each step to a URL and reads the reply from the response.
@@ -36,13 +36,13 @@ type HTTP struct {
 
 // NewHTTP returns an HTTP that posts the steps of the named agent to rawURL. Of the options, it uses Procs and StepTimeout.
 func NewHTTP(name, rawURL string, o ExecOptions) (*HTTP, error) {
-	u, err := ParseEndpoint(rawURL)
+	u, err := endpoint.Parse(rawURL)
 	if err != nil {
 		return nil, fmt.Errorf("agent %s: %w", name, err)
 	}
 	return &HTTP{
-		name: name, url: u, limit: o.Procs, timeout: cmp.Or(o.StepTimeout, defaultStepTimeout), secrets: SecretHider(u),
-		transport: NewTransport(u),
+		name: name, url: u, limit: o.Procs, timeout: cmp.Or(o.StepTimeout, defaultStepTimeout), secrets: endpoint.SecretHider(u),
+		transport: endpoint.NewTransport(u),
 	}, nil
 }
 
@@ -123,16 +123,16 @@ func (h *HTTP) decode(s agent.Step, resp *http.Response, body []byte, wasAnsweri
 		h.answering.Store(false)
 		return agent.Effects{}, errBadGateway
 	case code == http.StatusBadGateway:
-		return agent.Effects{}, &agent.OutageError{Err: errBadGateway, RetryAfter: RetryAfter(resp)}
+		return agent.Effects{}, &agent.OutageError{Err: errBadGateway, RetryAfter: endpoint.RetryAfter(resp)}
 	case code == http.StatusServiceUnavailable, code == http.StatusTooManyRequests:
-		return agent.Effects{}, &agent.OutageError{Err: errors.New(StatusText(code)), RetryAfter: RetryAfter(resp)}
+		return agent.Effects{}, &agent.OutageError{Err: errors.New(endpoint.StatusText(code)), RetryAfter: endpoint.RetryAfter(resp)}
 	case code/100 == 3:
 		target, _, _ := strings.Cut(resp.Header.Get("Location"), "?")
-		return agent.Effects{}, fmt.Errorf("%s to %s; redirects are not followed, so give the agent its final URL", StatusText(code), h.quote([]byte(target)))
+		return agent.Effects{}, fmt.Errorf("%s to %s; redirects are not followed, so give the agent its final URL", endpoint.StatusText(code), h.quote([]byte(target)))
 	case code/100 != 2:
-		return agent.Effects{}, fmt.Errorf("%s with the body %s", StatusText(code), h.quote(body))
+		return agent.Effects{}, fmt.Errorf("%s with the body %s", endpoint.StatusText(code), h.quote(body))
 	case len(bytes.TrimSpace(body)) == 0:
-		return agent.Effects{}, fmt.Errorf(`invalid reply: %s without a body; reply with at least {"id": …}`, StatusText(code))
+		return agent.Effects{}, fmt.Errorf(`invalid reply: %s without a body; reply with at least {"id": …}`, endpoint.StatusText(code))
 	case err != nil:
 		return agent.Effects{}, fmt.Errorf("invalid reply: %s in the body %s", h.secrets.Replace(err.Error()), h.quote(body))
 	case r.Log != nil || r.Heartbeat:
@@ -146,23 +146,6 @@ func (h *HTTP) decode(s agent.Step, resp *http.Response, body []byte, wasAnsweri
 // quote quotes text from the service, which may repeat the request's URL.
 func (h *HTTP) quote(b []byte) string {
 	return quote([]byte(h.secrets.Replace(string(b[:min(len(b), 64<<10)]))))
-}
-
-// StatusText returns a text such as "status 404 Not Found".
-func StatusText(code int) string {
-	return strings.TrimSpace(fmt.Sprintf("status %d %s", code, http.StatusText(code)))
-}
-
-// RetryAfter returns the delay that a response's Retry-After header requests, or 0.
-func RetryAfter(resp *http.Response) time.Duration {
-	value := resp.Header.Get("Retry-After")
-	if seconds, err := strconv.ParseFloat(value, 64); err == nil && seconds >= 0 && seconds <= math.MaxUint32 { // some servers send fractions
-		return time.Duration(seconds * float64(time.Second))
-	}
-	if at, err := http.ParseTime(value); err == nil {
-		return max(time.Until(at), 0)
-	}
-	return 0
 }
 
 // Slots returns the explicit limit of concurrent steps, or 0 to request the agent's share of the workers.

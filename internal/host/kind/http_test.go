@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"postrider/agent"
+	"postrider/internal/host/endpoint"
 	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/testkit"
 )
@@ -241,7 +242,7 @@ func TestOverloadedServiceIsAnOutage(t *testing.T) {
 			}
 		}
 	}
-	if d := RetryAfter(&http.Response{Header: http.Header{"Retry-After": {"Fri, 01 Jan 2100 00:00:00 GMT"}}}); d < time.Hour {
+	if d := endpoint.RetryAfter(&http.Response{Header: http.Header{"Retry-After": {"Fri, 01 Jan 2100 00:00:00 GMT"}}}); d < time.Hour {
 		t.Errorf("a future date means %v", d)
 	}
 }
@@ -262,16 +263,6 @@ func TestBadGatewayUsesAnAttemptOnlyWhileOtherStepsSucceed(t *testing.T) {
 			}
 		}
 		poison.LastError = fmt.Sprint(checkFailure(t, h, poison, c.outage, "status 502"))
-	}
-}
-
-func TestLocalServicesBypassTheProxy(t *testing.T) {
-	t.Parallel()
-	for host, direct := range map[string]bool{"127.0.0.1": true, "127.1.2.3": true, "::1": true, "0.0.0.0": true, "LocalHost.": true,
-		"agent.localhost": true, "example.com": false, "192.0.2.1": false} {
-		if got := proxyFor(host) == nil; got != direct {
-			t.Errorf("%s: direct = %v", host, got)
-		}
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"postrider/agent"
+	"postrider/internal/host/subprocess"
 )
 
 // Hosted is an agent with the resources that run it. Close releases those resources and returns when all are gone.
@@ -50,11 +51,11 @@ func ParseSpec(s string) (name, kind, spec string, err error) {
 }
 
 // New returns a host for the agent that ParseSpec parsed. No process starts before the first step. New returns an error
-// that wraps ErrNoProgram if it can tell that an exec agent's program cannot be run. For the kind llm, use package llm.
+// that wraps subprocess.ErrNoProgram if it can tell that an exec agent's program cannot be run. For the kind llm, use package llm.
 func New(kind, name, spec string, o ExecOptions) (Hosted, error) {
 	switch kind {
 	case "exec":
-		if _, err := find(spec); err != nil {
+		if _, err := subprocess.FindProgram(spec); err != nil {
 			return nil, fmt.Errorf("agent %s: %w", name, err)
 		}
 		return NewExec(name, spec, o), nil
@@ -78,3 +79,9 @@ func New(kind, name, spec string, o ExecOptions) (Hosted, error) {
 type goHost struct{ agent.Agent }
 
 func (goHost) Close(context.Context) error { return nil }
+
+// urlDetails matches the first URL in a text, and everything after it.
+var urlDetails = regexp.MustCompile(`(?s)://.*`)
+
+// Redact returns a value of the --agent flag for use in a message. It cuts the value at a URL, which may contain secrets.
+func Redact(spec string) string { return urlDetails.ReplaceAllString(spec, "://…") }

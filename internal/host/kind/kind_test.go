@@ -12,6 +12,7 @@ import (
 	"postrider/agent"
 	"postrider/executor"
 	"postrider/executor/query"
+	"postrider/internal/host/subprocess"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/internal/test/testkit"
@@ -78,7 +79,7 @@ func TestMissingProgramIsRefused(t *testing.T) {
 		"sh -c x": "", "./tool": "", dir + "/tool x": "", "exec nosuch": "", "nosuch | cat": "", "X=1 nosuch": "", "$TOOL": "", "if": "",
 	} {
 		_, err := New("exec", "a", command, ExecOptions{})
-		if want == "" && err != nil || want != "" && (!errors.Is(err, ErrNoProgram) || !strings.Contains(err.Error(), want)) {
+		if want == "" && err != nil || want != "" && (!errors.Is(err, subprocess.ErrNoProgram) || !strings.Contains(err.Error(), want)) {
 			t.Errorf("%s: %v, want %q", command, err, want)
 		}
 	}

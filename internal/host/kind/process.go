@@ -11,11 +11,12 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"postrider/internal/host/subprocess"
 )
 
 const (
 	maxLogLine = 4 << 10 // bytes of one line that are logged
-	maxLogRate = 200     // lines logged per process and second
 	maxQuote   = 200     // bytes of one line that an error quotes
 )
 
@@ -51,11 +52,11 @@ type process struct {
 	invoked     bool      // a step has been sent; guarded by mu
 	startupText *textLine // the last plain text before that; guarded by mu
 
-	logLimit LogLimit
+	logLimit subprocess.LogLimit
 }
 
 func startProcess(command string, grace time.Duration, log *slog.Logger, stale *atomic.Int64) (*process, error) {
-	cmd := ShellCommand(command)
+	cmd := subprocess.ShellCommand(command)
 	p := &process{grace: grace, log: log, stale: stale, cmd: cmd, done: make(chan struct{})}
 	var errIn, errOut, errErr error
 	p.stdin, errIn = cmd.StdinPipe()
@@ -74,7 +75,7 @@ func startProcess(command string, grace time.Duration, log *slog.Logger, stale *
 
 // supervise starts the child, waits for it to exit, kills the rest of its group, and then closes p.done.
 func (p *process) supervise(started chan<- error) {
-	// Linux sends the parent-death signal (see ProcAttr) when the forking thread exits, not when the process does. Locking
+	// Linux sends the parent-death signal (see subprocess.ProcAttr) when the forking thread exits, not when the process does. Locking
 	// the thread to this goroutine makes it outlive the child. This is free, because waiting for a child blocks a thread anyway.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"postrider/agent"
+	"postrider/internal/host/subprocess"
 	"postrider/internal/test/testkit"
 )
 
@@ -70,8 +71,8 @@ func TestPlainTextOnStdoutIsLogged(t *testing.T) {
 
 func TestPlainTextIsRateLimited(t *testing.T) {
 	t.Parallel()
-	_, _, log := awaitOutput(t, strings.Repeat("debug\n", 3*maxLogRate), doneReply+"\n", "")
-	if log.Count(`msg="agent stdout"`) != maxLogRate || log.Count(fmt.Sprintf("lines=%d", 2*maxLogRate)) != 1 {
+	_, _, log := awaitOutput(t, strings.Repeat("debug\n", 3*subprocess.MaxLogRate), doneReply+"\n", "")
+	if log.Count(`msg="agent stdout"`) != subprocess.MaxLogRate || log.Count(fmt.Sprintf("lines=%d", 2*subprocess.MaxLogRate)) != 1 {
 		t.Errorf("log:\n%s", log)
 	}
 }

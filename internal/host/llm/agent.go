@@ -8,7 +8,7 @@ import (
 	"log/slog"
 
 	"postrider/agent"
-	"postrider/internal/host/kind"
+	"postrider/internal/host/endpoint"
 	"postrider/internal/record"
 	"postrider/internal/retry"
 )
@@ -55,7 +55,7 @@ func New(name string, f *File, o Options) (*Agent, error) {
 		}
 	}
 	log, m := cmp.Or(o.Logger, slog.New(slog.DiscardHandler)).With("agent", name), newMetrics(name)
-	c := &client{file: f, transport: kind.NewTransport(f.endpoint), metrics: m, log: log}
+	c := &client{file: f, transport: endpoint.NewTransport(f.endpoint), metrics: m, log: log}
 	return &Agent{metrics: m, file: f, client: c, catalog: &catalog{file: f, tools: o.Tools, log: log},
 		topics: o.Topics, maxRecord: cmp.Or(o.MaxRecord, 256<<10), log: log}, nil
 }

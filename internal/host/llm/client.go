@@ -15,7 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"postrider/internal/host/kind"
+	"postrider/internal/host/endpoint"
 	"postrider/internal/retry"
 )
 
@@ -91,7 +91,7 @@ func (c *client) post(ctx context.Context, body []byte) (*reply, *failure) {
 		req.Header.Set("Authorization", "Bearer "+key)
 	}
 	// An error message loses nothing by the removal of a short key, or of the URL's query.
-	redact, others := newRedactor(key), kind.SecretHider(c.file.endpoint, key, url.QueryEscape(key), strings.ReplaceAll(key, "/", `\/`))
+	redact, others := newRedactor(key), endpoint.SecretHider(c.file.endpoint, key, url.QueryEscape(key), strings.ReplaceAll(key, "/", `\/`))
 	hide := func(s string) string { return others.Replace(redact.text(s)) }
 	start := time.Now()
 	resp, err := c.transport.RoundTrip(req)
@@ -111,7 +111,7 @@ func (c *client) post(ctx context.Context, body []byte) (*reply, *failure) {
 	}
 	r, f := parseResponse(resp.StatusCode, body, hide)
 	if f != nil {
-		f.retryAfter = kind.RetryAfter(resp)
+		f.retryAfter = endpoint.RetryAfter(resp)
 		return nil, f
 	}
 	redact.reply(r)

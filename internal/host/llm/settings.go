@@ -15,7 +15,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"postrider/internal/glob"
-	"postrider/internal/host/kind"
+	"postrider/internal/host/endpoint"
 	"postrider/internal/units"
 )
 
@@ -143,7 +143,7 @@ func (f *File) setTimeout(s string) (err error) {
 }
 
 func (f *File) setBaseURL(s string) error {
-	u, err := kind.ParseEndpoint(s)
+	u, err := endpoint.Parse(s)
 	switch {
 	case err != nil:
 		return err

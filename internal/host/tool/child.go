@@ -27,7 +27,7 @@ type child struct {
 	err    error         // the result of Cmd.Wait; valid once exited is closed
 }
 
-// startChild starts cmd, which must have kind.ProcAttr, and runs a reader for each of its output streams. The caller must
+// startChild starts cmd, which must have subprocess.ProcAttr, and runs a reader for each of its output streams. The caller must
 // wait for done.
 func startChild(cmd *exec.Cmd, readStdout, readStderr func(io.Reader)) (*child, error) {
 	c := &child{exited: make(chan struct{}), done: make(chan struct{})}

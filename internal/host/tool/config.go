@@ -13,7 +13,7 @@ import (
 	"slices"
 	"strings"
 
-	"postrider/internal/host/kind"
+	"postrider/internal/host/endpoint"
 )
 
 const maxConfig = 16 << 20
@@ -164,7 +164,7 @@ func (p *configParser) setting(c *serverConfig, key string, v value) {
 		}
 	case "url":
 		var err error
-		if c.url, err = kind.ParseEndpoint(p.text(c, v)); err != nil && !p.failed {
+		if c.url, err = endpoint.Parse(p.text(c, v)); err != nil && !p.failed {
 			p.errorf(v, "%w", err)
 		}
 	case "headers":

@@ -12,7 +12,7 @@ import (
 	"sync"
 
 	"postrider/agent"
-	"postrider/internal/host/kind"
+	"postrider/internal/host/subprocess"
 )
 
 // execTool runs a shell command for each call.
@@ -24,7 +24,7 @@ type execTool struct {
 
 // Ready returns an outage if the program is missing, as it may be during a deployment.
 func (t *execTool) Ready(context.Context) error {
-	if _, err := kind.CheckCommand(t.command); err != nil {
+	if _, err := subprocess.CheckCommand(t.command); err != nil {
 		return outage(err)
 	}
 	return nil
@@ -32,7 +32,7 @@ func (t *execTool) Ready(context.Context) error {
 
 // Check implements Checker.
 func (t *execTool) Check(context.Context) (string, error) {
-	checked, err := kind.CheckCommand(t.command)
+	checked, err := subprocess.CheckCommand(t.command)
 	if !checked {
 		return "", fmt.Errorf("%w: the command uses shell syntax", ErrNotChecked)
 	}
@@ -50,7 +50,7 @@ func (t *execTool) Call(ctx context.Context, r agent.ToolRequest) (json.RawMessa
 	if err := t.Ready(ctx); err != nil {
 		return nil, err
 	}
-	cmd := kind.ShellCommand(t.command)
+	cmd := subprocess.ShellCommand(t.command)
 	// No name may be that of a flag's variable, because the program may itself run postrider.
 	cmd.Env = append(withoutVariables(cmd.Env, t.hiddenEnv), "POSTRIDER_IDEMPOTENCY_KEY="+r.Key, "POSTRIDER_CALL_TOOL="+r.Tool,
 		"POSTRIDER_CALL_RUN="+r.Run, "POSTRIDER_CALL_TENANT="+r.Tenant, "POSTRIDER_CALL_AGENT="+r.Agent)

@@ -16,7 +16,7 @@ import (
 
 // httpTool posts the arguments of each call to a URL.
 type httpTool struct {
-	*endpoint
+	*httpClient
 	maxResult   int
 	unreachable atomic.Bool // the last connection attempt failed
 }

@@ -37,7 +37,7 @@ func withSecrets(url string) string {
 
 // refuseDials makes the connections of e fail while the result is set. Closing a listener instead would let another test take
 // its port.
-func refuseDials(e *endpoint) *atomic.Bool {
+func refuseDials(e *httpClient) *atomic.Bool {
 	var down atomic.Bool
 	dial := e.transport.DialContext
 	e.transport.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -154,7 +154,7 @@ func TestEndlessHTTPResponseIsReported(t *testing.T) {
 func TestUnreachableHTTPToolIsProbed(t *testing.T) {
 	t.Parallel()
 	tool, requests := service(t, func(http.ResponseWriter, *http.Request) {})
-	down := refuseDials(tool.endpoint)
+	down := refuseDials(tool.httpClient)
 	down.Store(true)
 	for _, got := range []string{call(t, tool, "t", ""), outcome(nil, tool.Ready(bounded(t)))} {
 		expect(t, got, "outage: ~connect to 127.0.0.1:~refused")

@@ -102,7 +102,7 @@ func (l *httpLink) send(original *http.Request, x *exchange) (*http.Response, er
 	if version != nil && req.Header.Get("Mcp-Protocol-Version") == "" {
 		req.Header.Set("Mcp-Protocol-Version", *version)
 	}
-	resp, err := s.endpoint.send(req, &x.sent)
+	resp, err := s.httpClient.send(req, &x.sent)
 	status, ok := errors.AsType[*statusError](err)
 	if !ok || version != nil || req.GetBody == nil || status.code != http.StatusTemporaryRedirect && status.code != http.StatusPermanentRedirect {
 		return resp, err
@@ -114,7 +114,7 @@ func (l *httpLink) send(original *http.Request, x *exchange) (*http.Response, er
 		return nil, err
 	}
 	l.url.Store(req.URL)
-	return s.endpoint.send(req, &x.sent)
+	return s.httpClient.send(req, &x.sent)
 }
 
 func (l *httpLink) opened(version string) {

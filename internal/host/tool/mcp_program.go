@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"postrider/internal/host/kind"
+	"postrider/internal/host/subprocess"
 )
 
 // inherited lists the variables that a stdio server receives from the node.
@@ -51,18 +51,18 @@ func (c serverConfig) program(env []string) (*exec.Cmd, error) {
 			path = filepath.Join(dir, path)
 		}
 		if _, err := exec.LookPath(path); err == nil {
-			if err := kind.CheckInterpreter(path); err != nil {
+			if err := subprocess.CheckInterpreter(path); err != nil {
 				return nil, &serverError{err.Error(), err}
 			}
-			return &exec.Cmd{Path: path, Args: append([]string{path}, c.args...), Dir: dir, Env: env, SysProcAttr: kind.ProcAttr()}, nil
+			return &exec.Cmd{Path: path, Args: append([]string{path}, c.args...), Dir: dir, Env: env, SysProcAttr: subprocess.ProcAttr()}, nil
 		} else if errors.Is(err, os.ErrPermission) {
 			problem = "is not executable"
 		}
 	}
 	if first, _, ok := strings.Cut(c.command, " "); ok { // the rest may be secret
-		return nil, &serverError{fmt.Sprintf(`command "%s …" %s; put its arguments in "args"`, first, problem), kind.ErrNoProgram}
+		return nil, &serverError{fmt.Sprintf(`command "%s …" %s; put its arguments in "args"`, first, problem), subprocess.ErrNoProgram}
 	}
-	return nil, &serverError{fmt.Sprintf("command %s %s", c.command, problem), kind.ErrNoProgram}
+	return nil, &serverError{fmt.Sprintf("command %s %s", c.command, problem), subprocess.ErrNoProgram}
 }
 
 func expandHome(path string) string {

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"postrider/agent"
-	"postrider/internal/host/kind"
+	"postrider/internal/host/endpoint"
 	"postrider/internal/retry"
 )
 
@@ -28,8 +28,8 @@ var errClosed = errors.New("the tool is shut down")
 // server performs the calls of one MCP server. It starts a session when it needs one, and shares it between all callers.
 type server struct {
 	serverConfig
-	env         []string  // the whole environment of a stdio server
-	endpoint    *endpoint // nil for a stdio server
+	env         []string    // the whole environment of a stdio server
+	httpClient  *httpClient // nil for a stdio server
 	secrets     *strings.Replacer
 	maxResult   int
 	maxFrame    int
@@ -56,10 +56,10 @@ func newServer(c serverConfig, o Options) *server {
 		backoff:  retry.Backoff{Min: 250 * time.Millisecond, Max: 30 * time.Second},
 	}
 	if c.url != nil {
-		s.endpoint = newEndpoint(c.url, c.secrets...)
-		s.secrets = s.endpoint.secrets
+		s.httpClient = newHTTPClient(c.url, c.secrets...)
+		s.secrets = s.httpClient.secrets
 	} else {
-		s.env, s.secrets = append(minimalEnv(o.HiddenEnv), c.env...), kind.SecretHider(&url.URL{}, c.secrets...)
+		s.env, s.secrets = append(minimalEnv(o.HiddenEnv), c.env...), endpoint.SecretHider(&url.URL{}, c.secrets...)
 	}
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	s.killCtx, s.abort = context.WithCancel(context.Background())
@@ -137,8 +137,8 @@ func (s *server) Close(ctx context.Context) error {
 	s.mu.Unlock()
 	defer context.AfterFunc(ctx, s.abort)()
 	s.tasks.Wait()
-	if s.endpoint != nil {
-		s.endpoint.transport.CloseIdleConnections()
+	if s.httpClient != nil {
+		s.httpClient.transport.CloseIdleConnections()
 	}
 	return nil
 }

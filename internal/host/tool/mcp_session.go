@@ -65,7 +65,7 @@ func newSession(s *server) *session {
 func (c *session) run(previous *session) {
 	s := c.server
 	defer close(c.released)
-	if previous != nil && s.endpoint == nil {
+	if previous != nil && s.httpClient == nil {
 		<-previous.released // the old process may hold a lock or a port
 	}
 	ctx, cancel := context.WithTimeoutCause(s.ctx, startTimeout, fmt.Errorf("no answer within %v", startTimeout))
@@ -101,7 +101,7 @@ func (c *session) connect(ctx context.Context, version string) (l link, err erro
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	if c.server.endpoint != nil {
+	if c.server.httpClient != nil {
 		l, err = dialHTTP(ctx, c)
 	} else {
 		l, err = startProcess(c)

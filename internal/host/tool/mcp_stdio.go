@@ -15,7 +15,7 @@ import (
 
 	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
 
-	"postrider/internal/host/kind"
+	"postrider/internal/host/subprocess"
 )
 
 const closeGrace = 2 * time.Second // between closing stdin and SIGTERM
@@ -31,7 +31,7 @@ type process struct {
 	closing  chan struct{}
 	close    func()
 	writer   sync.WaitGroup
-	logLimit kind.LogLimit
+	logLimit subprocess.LogLimit
 	lastLine string // of stderr; valid once the child is done
 }
 

@@ -324,7 +324,7 @@ func TestUnreachableMCPServerIsAnOutage(t *testing.T) {
 	t.Parallel()
 	w := newWebServer(t, mcp.StreamableHTTPOptions{})
 	s := w.client(t)
-	down := refuseDials(s.endpoint)
+	down := refuseDials(s.httpClient)
 	ready(t, s)
 	down.Store(true)
 	for _, got := range []string{call(t, s, "s.echo", ""), outcome(nil, s.Ready(bounded(t))), outcome(checked(t, s))} {

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"postrider/internal/freeport"
-	"postrider/internal/host/kind"
+	"postrider/internal/host/subprocess"
 	"postrider/internal/test/testkit"
 )
 
@@ -91,7 +91,7 @@ func TestReferenceMCPServers(t *testing.T) {
 		serve := func() (kill func()) {
 			var out testkit.Log
 			cmd := exec.Command("node", "-r", filepath.Join(dir, "loopback.cjs"), script("server-everything"), "streamableHttp")
-			cmd.Env, cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = append(minimalEnv(nil), "PORT="+port), &out, &out, kind.ProcAttr()
+			cmd.Env, cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = append(minimalEnv(nil), "PORT="+port), &out, &out, subprocess.ProcAttr()
 			if err := cmd.Start(); err != nil {
 				t.Fatal(err)
 			}

@@ -16,7 +16,8 @@ import (
 	"strings"
 
 	"postrider/agent"
-	"postrider/internal/host/kind"
+	"postrider/internal/host/endpoint"
+	"postrider/internal/host/subprocess"
 )
 
 const defaultMaxResult = 1 << 20
@@ -43,7 +44,7 @@ type Problem struct {
 }
 
 // Load creates the tools and logs the warnings. It starts no process and opens no connection. Its error wraps
-// kind.ErrNoProgram or kind.ErrNoInterpreter if it can tell that the program of an exec tool cannot be run.
+// subprocess.ErrNoProgram or subprocess.ErrNoInterpreter if it can tell that the program of an exec tool cannot be run.
 func Load(o Options) (agent.Tools, error) {
 	tools, problems := Inspect(o)
 	for _, p := range problems {
@@ -57,7 +58,7 @@ func Load(o Options) (agent.Tools, error) {
 		}
 	}
 	for _, t := range tools {
-		if s, ok := t.(*server); ok && s.endpoint == nil {
+		if s, ok := t.(*server); ok && s.httpClient == nil {
 			if _, err := s.program(s.env); err != nil {
 				s.log.Warn("cannot start an MCP server; its calls will wait", "err", s.position+": "+s.describe(err))
 			}
@@ -119,14 +120,14 @@ func parseSpec(s string, o Options) (name string, t agent.Tool, err error) {
 	case spec == "" || !validName.MatchString(kindName):
 		return name, nil, errors.New(want)
 	case kindName == "exec":
-		_, err := kind.CheckCommand(spec)
+		_, err := subprocess.CheckCommand(spec)
 		return name, &execTool{command: spec, maxResult: o.MaxResult, hiddenEnv: o.HiddenEnv}, err
 	case kindName == "http":
-		u, err := kind.ParseEndpoint(spec)
+		u, err := endpoint.Parse(spec)
 		if err != nil {
 			return name, nil, err
 		}
-		return name, &httpTool{endpoint: newEndpoint(u), maxResult: o.MaxResult}, nil
+		return name, &httpTool{httpClient: newHTTPClient(u), maxResult: o.MaxResult}, nil
 	}
 	return name, nil, fmt.Errorf("unknown kind %q; must be exec or http, and MCP servers are given with --mcp-config", kindName)
 }

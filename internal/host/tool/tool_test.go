@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"postrider/internal/host/kind"
+	"postrider/internal/host/subprocess"
 )
 
 func TestBadSpecsAreRefused(t *testing.T) {
@@ -28,7 +28,7 @@ func TestBadSpecsAreRefused(t *testing.T) {
 		expect(t, outcome(nil, err), "error: "+want)
 		noSecret(t, outcome(nil, err))
 	}
-	if _, err := Load(Options{Specs: []string{"pay=exec:./missing"}}); !errors.Is(err, kind.ErrNoProgram) {
+	if _, err := Load(Options{Specs: []string{"pay=exec:./missing"}}); !errors.Is(err, subprocess.ErrNoProgram) {
 		t.Errorf("a missing program: %v", err)
 	}
 }
@@ -70,7 +70,7 @@ func TestScriptWithoutItsInterpreterIsRefused(t *testing.T) {
 		_, mcpErr := serverConfig{command: script}.program(nil)
 		for _, err := range []error{execErr, mcpErr} {
 			switch {
-			case want == "" && err != nil, want != "" && !errors.Is(err, kind.ErrNoInterpreter):
+			case want == "" && err != nil, want != "" && !errors.Is(err, subprocess.ErrNoInterpreter):
 				t.Errorf("%q: got %v, want %q", text, err, want)
 			case want != "":
 				expect(t, err.Error(), want)

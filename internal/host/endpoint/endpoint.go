@@ -1,21 +1,24 @@
-package kind
+// Package endpoint holds what the HTTP clients of agents, tools and models share: URL validation, a transport that
+// never repeats a request, and the redaction of secrets in responses.
+package endpoint
 
 import (
 	"crypto/tls"
 	"encoding/base64"
 	"errors"
+	"fmt"
+	"math"
 	"net"
 	"net/http"
 	"net/url"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 )
 
-// ParseEndpoint parses the URL of an HTTP agent or tool. Its errors do not quote the URL, which may contain secrets.
-func ParseEndpoint(s string) (*url.URL, error) {
+// Parse parses the URL of an HTTP agent or tool. Its errors do not quote the URL, which may contain secrets.
+func Parse(s string) (*url.URL, error) {
 	u, err := url.Parse(strings.TrimSpace(s))
 	switch {
 	case err != nil && strings.Contains(s, "://"):
@@ -30,12 +33,6 @@ func ParseEndpoint(s string) (*url.URL, error) {
 	}
 	return u, nil
 }
-
-// urlDetails matches the first URL in a text, and everything after it.
-var urlDetails = regexp.MustCompile(`(?s)://.*`)
-
-// Redact returns a value of the --agent flag for use in a message. It cuts the value at a URL, which may contain secrets.
-func Redact(spec string) string { return urlDetails.ReplaceAllString(spec, "://…") }
 
 // minSecret is the length from which a query value or a user name is treated as a secret. Hiding shorter values, such as
 // the 1 in v=1, would garble messages.
@@ -89,4 +86,21 @@ func proxyFor(host string) func(*http.Request) (*url.URL, error) {
 		return nil
 	}
 	return http.ProxyFromEnvironment
+}
+
+// StatusText returns a text such as "status 404 Not Found".
+func StatusText(code int) string {
+	return strings.TrimSpace(fmt.Sprintf("status %d %s", code, http.StatusText(code)))
+}
+
+// RetryAfter returns the delay that a response's Retry-After header requests, or 0.
+func RetryAfter(resp *http.Response) time.Duration {
+	value := resp.Header.Get("Retry-After")
+	if seconds, err := strconv.ParseFloat(value, 64); err == nil && seconds >= 0 && seconds <= math.MaxUint32 { // some servers send fractions
+		return time.Duration(seconds * float64(time.Second))
+	}
+	if at, err := http.ParseTime(value); err == nil {
+		return max(time.Until(at), 0)
+	}
+	return 0
 }

@@ -1,4 +1,4 @@
-package kind
+package subprocess
 
 import (
 	"errors"
@@ -38,7 +38,7 @@ func ShellCommand(command string) *exec.Cmd {
 // CheckCommand returns an ErrNoProgram or an ErrNoInterpreter if it is certain that the shell cannot run command. It reports
 // whether the command is simple enough to be checked.
 func CheckCommand(command string) (checked bool, err error) {
-	path, err := find(command)
+	path, err := FindProgram(command)
 	if path != "" {
 		err = CheckInterpreter(path)
 	}
@@ -48,9 +48,9 @@ func CheckCommand(command string) (checked bool, err error) {
 // ErrNoProgram means that the program in a command does not exist or cannot be executed.
 var ErrNoProgram = errors.New("no such program")
 
-// find returns the path of a simple command's program, or an ErrNoProgram. It searches PATH as the shell will. The path is empty
+// FindProgram returns the path of a simple command's program, or an ErrNoProgram. It searches PATH as the shell will. The path is empty
 // if only the shell can find it; a problem then fails the first step instead.
-func find(command string) (path string, err error) {
+func FindProgram(command string) (path string, err error) {
 	program, _, _ := strings.Cut(command, " ")
 	if !isSimpleCommand(command) || os.Getenv("PATH") == "" { // without PATH, the shell uses its own default
 		return "", nil

@@ -16,23 +16,23 @@ import (
 	"time"
 
 	"postrider/agent"
-	"postrider/internal/host/kind"
+	"postrider/internal/host/endpoint"
 )
 
-// endpoint is the URL of an HTTP tool or an MCP server. Messages name only its host, because the rest may be secret.
-type endpoint struct {
+// httpClient sends requests to an HTTP tool or an MCP server. Messages name only the host, because the rest of the URL may be secret.
+type httpClient struct {
 	url       *url.URL
 	transport *http.Transport
 	secrets   *strings.Replacer
 }
 
-func newEndpoint(u *url.URL, secrets ...string) *endpoint {
-	return &endpoint{url: u, transport: kind.NewTransport(u), secrets: kind.SecretHider(u, secrets...)}
+func newHTTPClient(u *url.URL, secrets ...string) *httpClient {
+	return &httpClient{url: u, transport: endpoint.NewTransport(u), secrets: endpoint.SecretHider(u, secrets...)}
 }
 
 // send sends req once, on a new connection, and follows no redirect. It sets sent before it writes the first byte. A status
 // other than 2xx is a *statusError.
-func (e *endpoint) send(req *http.Request, sent *atomic.Bool) (*http.Response, error) {
+func (e *httpClient) send(req *http.Request, sent *atomic.Bool) (*http.Response, error) {
 	req = req.Clone(httptrace.WithClientTrace(req.Context(), &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { sent.Store(true) }}))
 	req.Header.Set("User-Agent", cmp.Or(req.Header.Get("User-Agent"), "postrider"))
 	if user := e.url.User; user != nil && req.Header.Get("Authorization") == "" {
@@ -47,7 +47,7 @@ func (e *endpoint) send(req *http.Request, sent *atomic.Bool) (*http.Response, e
 		return resp, nil
 	}
 	defer resp.Body.Close()
-	status := &statusError{code: resp.StatusCode, retryAfter: kind.RetryAfter(resp), location: resp.Header.Get("Location")}
+	status := &statusError{code: resp.StatusCode, retryAfter: endpoint.RetryAfter(resp), location: resp.Header.Get("Location")}
 	if resp.StatusCode/100 == 3 {
 		target, _, _ := strings.Cut(status.location, "?")
 		status.detail = "redirects are not followed; the target is " + excerpt(e.secrets.Replace(target), maxExcerpt)
@@ -59,7 +59,7 @@ func (e *endpoint) send(req *http.Request, sent *atomic.Bool) (*http.Response, e
 }
 
 // probe opens and closes a connection without sending a request. If there is a proxy, it connects only to the proxy.
-func (e *endpoint) probe(ctx context.Context) (address string, err error) {
+func (e *httpClient) probe(ctx context.Context) (address string, err error) {
 	target := e.url
 	if e.transport.Proxy != nil {
 		proxy, err := e.transport.Proxy(&http.Request{URL: e.url})
@@ -95,7 +95,7 @@ type statusError struct {
 	retryAfter time.Duration
 }
 
-func (s *statusError) Error() string { return kind.StatusText(s.code) }
+func (s *statusError) Error() string { return endpoint.StatusText(s.code) }
 
 // outcome returns the error of a call that received this response.
 func (s *statusError) outcome(idempotent bool) error {

@@ -1,11 +1,14 @@
-package kind
+package subprocess
 
 import (
 	"sync"
 	"time"
 )
 
-// LogLimit drops and counts the lines of a child process beyond maxLogRate per second, so that a noisy program cannot fill
+// MaxLogRate is the number of lines logged per process and second.
+const MaxLogRate = 200
+
+// LogLimit drops and counts the lines of a child process beyond MaxLogRate per second, so that a noisy program cannot fill
 // the disk. It is safe for concurrent use.
 type LogLimit struct {
 	mu          sync.Mutex
@@ -25,7 +28,7 @@ func (l *LogLimit) Allow(line string, report func(lines int, last string)) bool 
 		l.flush()
 		l.windowStart, l.lines = now, 0
 	}
-	if l.lines++; l.lines <= maxLogRate {
+	if l.lines++; l.lines <= MaxLogRate {
 		return true
 	}
 	if l.dropped++; l.dropped == 1 { // report on a timer, because the next line may not come for a long time
