@@ -75,12 +75,12 @@ var errRetired = errors.New("process retired")
 func (p *process) invoke(ctx context.Context, id string, frame []byte, timeout time.Duration) result {
 	c := &call{id: id, result: make(chan result, 1), heartbeat: make(chan struct{}, 1), notJSON: make(chan string, 1)}
 	p.mu.Lock()
-	fault, used := p.fault, p.served && p.exited
+	fault, used := p.fault, p.served && p.child.HasExited()
 	c.text.Store(p.startupText)
 	p.call, p.invoked, p.startupText = c, true, nil
 	p.mu.Unlock()
 	if fault != nil || used {
-		p.kill(context.WithoutCancel(ctx))
+		p.child.Kill(context.WithoutCancel(ctx))
 		if p.served {
 			return result{fault: errRetired}
 		}
@@ -89,10 +89,10 @@ func (p *process) invoke(ctx context.Context, id string, frame []byte, timeout t
 
 	// Write in a goroutine, because the child may fill its output pipe before it reads, or may never read.
 	wrote := make(chan struct{})
-	go func() { _, _ = p.stdin.Write(frame); close(wrote) }()
+	go func() { _, _ = p.child.Stdin.Write(frame); close(wrote) }()
 	a := p.await(ctx, c, wrote, timeout)
 	if a.fault != nil {
-		p.kill(context.WithoutCancel(ctx))
+		p.child.Kill(context.WithoutCancel(ctx))
 		<-wrote // kill closed the pipe
 	}
 	p.served = true
@@ -134,7 +134,7 @@ func (p *process) await(ctx context.Context, c *call, wrote <-chan struct{}, tim
 				err = c.timedOut(err)
 			}
 			return result{fault: err}
-		case <-p.done:
+		case <-p.child.Done:
 			select {
 			case a := <-c.result:
 				got = &a
@@ -150,10 +150,10 @@ func (p *process) await(ctx context.Context, c *call, wrote <-chan struct{}, tim
 }
 
 func (p *process) exitFault() error {
-	if p.served && p.success && len(p.partialLine) == 0 {
+	if p.served && p.child.Err == nil && len(p.partialLine) == 0 {
 		return errRetired
 	}
-	err := fmt.Errorf("process exited before replying: %s", p.status)
+	err := fmt.Errorf("process exited before replying: %s", p.child.Status())
 	if p.lastStderr != "" {
 		err = fmt.Errorf("%w; last stderr line %s", err, quote([]byte(p.lastStderr)))
 	}

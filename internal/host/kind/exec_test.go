@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"postrider/agent"
+	"postrider/internal/host/subprocess"
 	"postrider/internal/test/testkit"
 )
 
@@ -224,10 +225,10 @@ func TestHeartbeatsKeepAStepAlive(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			r, w := io.Pipe()
 			pending := &call{id: "x", result: make(chan result, 1), heartbeat: make(chan struct{}, 1)}
-			p := &process{stdout: r, call: pending, log: slog.New(slog.DiscardHandler)}
+			p := &process{child: new(subprocess.Process), call: pending, log: slog.New(slog.DiscardHandler)}
 			var running sync.WaitGroup
 			defer running.Wait()
-			running.Go(p.readStdout)
+			running.Go(func() { p.readStdout(r) })
 			running.Go(func() {
 				defer w.Close()
 				for range 14 {
@@ -378,8 +379,8 @@ func TestAgentMayExitAfterEachStep(t *testing.T) {
 
 func TestReplyIsAcceptedAfterItsProcessExits(t *testing.T) {
 	t.Parallel()
-	p := &process{done: make(chan struct{})}
-	close(p.done)
+	p := &process{child: &subprocess.Process{Done: make(chan struct{})}}
+	close(p.child.Done)
 	for range 50 { // select picks at random
 		c := &call{result: make(chan result, 1)}
 		c.result <- result{effects: agent.Effects{Next: agent.Done}}

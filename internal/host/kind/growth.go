@@ -78,7 +78,7 @@ func (e *Exec) sample(now time.Time) {
 	e.mu.Lock()
 	for p := range e.live {
 		if p.usage.needsSample(now) {
-			groups[p.cmd.Process.Pid] = p
+			groups[p.child.PID] = p
 		}
 	}
 	e.mu.Unlock()

@@ -3,6 +3,7 @@ package kind
 import (
 	"bufio"
 	"errors"
+	"io"
 	"regexp"
 	"strings"
 )
@@ -19,8 +20,8 @@ const (
 // crashDetail matches the lines that Node.js writes after the message of an uncaught exception.
 var crashDetail = regexp.MustCompile(`^(\s|\}$|Node\.js v\d)`)
 
-func (p *process) readStderr() {
-	r := bufio.NewReaderSize(p.stderr, maxLogLine)
+func (p *process) readStderr(stderr io.Reader) {
+	r := bufio.NewReaderSize(stderr, maxLogLine)
 	for {
 		line, err := r.ReadSlice('\n')
 		text := strings.TrimRight(string(line), "\r\n")

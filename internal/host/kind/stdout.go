@@ -13,8 +13,8 @@ import (
 // errProtocol is wrapped by every protocol error.
 var errProtocol = errors.New("protocol error")
 
-func (p *process) readStdout() {
-	r := bufio.NewReaderSize(p.stdout, 64<<10)
+func (p *process) readStdout(stdout io.Reader) {
+	r := bufio.NewReaderSize(stdout, 64<<10)
 	for {
 		line, err := readLine(r, maxFrame)
 		if err == nil {

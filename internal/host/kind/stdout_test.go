@@ -23,11 +23,11 @@ func awaitOutput(t *testing.T, output ...string) (got result, took time.Duration
 	synctest.Test(t, func(t *testing.T) {
 		r, w := io.Pipe()
 		pending := &call{id: "t/r/b/1/x", result: make(chan result, 1), heartbeat: make(chan struct{}, 1), notJSON: make(chan string, 1)}
-		p := &process{stdout: r, call: pending, log: log.Logger()}
+		p := &process{child: new(subprocess.Process), call: pending, log: log.Logger()}
 		var running sync.WaitGroup
 		defer running.Wait()
 		defer w.Close()
-		running.Go(p.readStdout)
+		running.Go(func() { p.readStdout(r) })
 		running.Go(func() {
 			for _, part := range output {
 				fmt.Fprint(w, part)
@@ -148,7 +148,7 @@ func TestExpiredDeadlineSuggestsFlushing(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithDeadline(t.Context(), time.Time{})
 	defer cancel()
-	got := new(process).await(ctx, &call{}, nil, time.Hour)
+	got := (&process{child: new(subprocess.Process)}).await(ctx, &call{}, nil, time.Hour)
 	checkError(t, got.fault, "flush stdout")
 }
 

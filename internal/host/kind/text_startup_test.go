@@ -17,7 +17,7 @@ func TestErrorQuotesTextFromBeforeTheFirstStep(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	testkit.Receive(t, "the process has exited", p.done)
+	testkit.Receive(t, "the process has exited", p.child.Done)
 	if got := p.invoke(t.Context(), "1", []byte("{}\n"), testkit.Timeout); got.fault == nil || !strings.Contains(got.fault.Error(), `plain text "hello"`) {
 		t.Errorf("got %v", got.fault)
 	}

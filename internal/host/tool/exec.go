@@ -10,10 +10,13 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"postrider/agent"
 	"postrider/internal/host/subprocess"
 )
+
+const killGrace = time.Second // between SIGTERM and SIGKILL
 
 // execTool runs a shell command for each call.
 type execTool struct {
@@ -56,41 +59,45 @@ func (t *execTool) Call(ctx context.Context, r agent.ToolRequest) (json.RawMessa
 		"POSTRIDER_CALL_RUN="+r.Run, "POSTRIDER_CALL_TENANT="+r.Tenant, "POSTRIDER_CALL_AGENT="+r.Agent)
 	var stdout []byte
 	var stderr string
-	c, err := startChild(cmd, func(out io.Reader) {
-		stdout, _ = io.ReadAll(io.LimitReader(out, int64(outputLimit(t.maxResult))+1))
-		_, _ = io.Copy(io.Discard, out) // let the tool finish its work
-	}, func(out io.Reader) { stderr = readTail(out) })
+	c, err := subprocess.Start(cmd, subprocess.Options{
+		ReadStdout: func(out io.Reader) {
+			stdout, _ = io.ReadAll(io.LimitReader(out, int64(outputLimit(t.maxResult))+1))
+			_, _ = io.Copy(io.Discard, out) // let the tool finish its work
+		},
+		ReadStderr: func(out io.Reader) { stderr = readTail(out) },
+		KillGrace:  killGrace,
+	})
 	if err != nil {
 		return nil, outage(fmt.Errorf("start the program: %w", err))
 	}
 	var writer sync.WaitGroup
 	defer writer.Wait()
 	writer.Go(func() {
-		_, _ = c.stdin.Write(argsOf(r)) // a tool need not read its arguments
-		_ = c.stdin.Close()
+		_, _ = c.Stdin.Write(argsOf(r)) // a tool need not read its arguments
+		_ = c.Stdin.Close()
 	})
 	select {
-	case <-c.exited:
+	case <-c.Exited:
 	case <-ctx.Done():
 	}
-	if !closed(c.exited) {
-		c.kill(context.WithoutCancel(ctx))
+	if !c.HasExited() {
+		c.Kill(context.WithoutCancel(ctx))
 		return nil, uncertainf("the program was killed before it finished: %w", context.Cause(ctx))
 	}
-	if signalled(c.err) {
-		c.kill(ctx)
-		return nil, uncertainf("the program was ended by a signal (%s)", c.status())
+	if signalled(c.Err) {
+		c.Kill(ctx)
+		return nil, uncertainf("the program was ended by a signal (%s)", c.Status())
 	}
-	<-c.done
+	<-c.Done
 	switch {
-	case c.err == nil:
+	case c.Err == nil:
 		return textResult(stdout, t.maxResult)
 	case stderr != "":
-		return nil, fmt.Errorf("%s: %s", c.status(), stderr)
+		return nil, fmt.Errorf("%s: %s", c.Status(), stderr)
 	case excerpt(string(stdout), maxExcerpt) != "":
-		return nil, fmt.Errorf("%s: %s", c.status(), excerpt(string(stdout), maxExcerpt))
+		return nil, fmt.Errorf("%s: %s", c.Status(), excerpt(string(stdout), maxExcerpt))
 	}
-	return nil, errors.New(c.status())
+	return nil, errors.New(c.Status())
 }
 
 // signalled reports whether a program ended without choosing its exit status. A shell exits with 128+n if signal n has

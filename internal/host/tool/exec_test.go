@@ -2,13 +2,11 @@ package tool
 
 import (
 	"context"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"postrider/agent"
 	"postrider/internal/test/testkit"
@@ -62,18 +60,6 @@ func TestExecDoesNotWaitForABackgroundChild(t *testing.T) {
 	if err := syscall.Kill(awaitPID(t, dir, "pid"), syscall.SIGKILL); err != nil {
 		t.Errorf("the child did not outlive the call: %v", err)
 	}
-}
-
-func TestOutputInThePipeSurvivesTheDeadline(t *testing.T) {
-	r, w, err := os.Pipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer r.Close()
-	defer w.Close()
-	w.WriteString("late")
-	r.SetReadDeadline(time.Unix(1, 0))
-	expect(t, outcome(io.ReadAll(&outputPipe{file: r})), "ok: late")
 }
 
 // A program that exits with status 0 on SIGTERM has not finished its work.

@@ -24,7 +24,7 @@ const closeGrace = 2 * time.Second // between closing stdin and SIGTERM
 // call in flight, after one line of plain text or one oversized message.
 type process struct {
 	session  *session
-	child    *child
+	child    *subprocess.Process
 	incoming chan jsonrpc.Message
 	outgoing chan []byte
 	eof      chan struct{} // stdout has ended
@@ -47,7 +47,8 @@ func startProcess(c *session) (link, error) {
 	}
 	p := &process{session: c, incoming: make(chan jsonrpc.Message), outgoing: make(chan []byte), eof: make(chan struct{}), closing: make(chan struct{})}
 	p.close = sync.OnceFunc(func() { close(p.closing) })
-	if p.child, err = startChild(cmd, p.readStdout, p.readStderr); err != nil {
+	o := subprocess.Options{ReadStdout: p.readStdout, ReadStderr: p.readStderr, KillGrace: killGrace}
+	if p.child, err = subprocess.Start(cmd, o); err != nil {
 		return nil, fmt.Errorf("start the program: %w", err)
 	}
 	p.writer.Go(p.writeStdin)
@@ -62,7 +63,7 @@ func (p *process) Write(ctx context.Context, msg jsonrpc.Message) error {
 		return err
 	case ctx.Err() != nil:
 		return ctx.Err()
-	case closed(p.child.exited):
+	case p.child.HasExited():
 		return p.exitError()
 	}
 	select {
@@ -82,7 +83,7 @@ func (p *process) writeStdin() {
 	for {
 		select {
 		case frame := <-p.outgoing:
-			_, _ = p.child.stdin.Write(frame) // Read reports a server that has exited, and probe one that does not answer
+			_, _ = p.child.Stdin.Write(frame) // Read reports a server that has exited, and probe one that does not answer
 		case <-p.closing:
 			return
 		}
@@ -105,11 +106,11 @@ func (p *process) Read(ctx context.Context) (jsonrpc.Message, error) {
 // exitError waits briefly for the exit status of a server whose output has ended.
 func (p *process) exitError() error {
 	select {
-	case <-p.child.done:
+	case <-p.child.Done:
 	case <-time.After(closeGrace):
 		return &exitError{"the process closed its stdout"}
 	}
-	text := "the process exited (" + p.child.status() + ")"
+	text := "the process exited (" + p.child.Status() + ")"
 	if p.lastLine != "" && !closed(p.session.established) { // later lines may repeat the arguments of a call
 		text += ": " + p.lastLine
 	}
@@ -128,13 +129,13 @@ func (p *process) opened(string) {}
 // release asks the server to exit by closing its stdin, and then kills whatever remains of its process group.
 func (p *process) release() {
 	killCtx := p.session.server.killCtx
-	_ = p.child.stdin.Close()
+	_ = p.child.Stdin.Close()
 	select {
-	case <-p.child.exited:
+	case <-p.child.Exited:
 	case <-time.After(closeGrace):
 	case <-killCtx.Done():
 	}
-	p.child.kill(killCtx)
+	p.child.Kill(killCtx)
 	p.writer.Wait()
 	p.logLimit.Flush()
 }

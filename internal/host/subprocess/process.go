@@ -1,0 +1,202 @@
+package subprocess
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+	"os/exec"
+	"runtime"
+	"sync"
+	"syscall"
+	"time"
+)
+
+const (
+	drainGrace = 250 * time.Millisecond // for descendants to finish their output after the child has exited
+	maxPipe    = 1 << 20                // the most that a pipe buffers
+)
+
+// Options configures the supervision of a process.
+type Options struct {
+	// ReadStdout and ReadStderr each run in a goroutine, and must return after a read error.
+	ReadStdout, ReadStderr func(io.Reader)
+
+	KillGrace time.Duration // between SIGTERM and SIGKILL
+
+	// KillOnExit kills the rest of the group when the child exits. Otherwise the descendants keep running, and their
+	// output is read for drainGrace.
+	KillOnExit bool
+
+	// OnStart runs before the readers start, and OnDone after they have returned but before Done is closed. Both are
+	// optional.
+	OnStart, OnDone func(*Process)
+}
+
+// Process is a child that leads its own process group.
+type Process struct {
+	PID    int
+	Stdin  io.WriteCloser
+	Exited chan struct{} // closed when the child has exited; its descendants may still run
+	Done   chan struct{} // closed when the output has been read too
+	Err    error         // as from exec.Cmd.Wait; valid once Exited is closed
+
+	o              Options
+	stdout, stderr *os.File
+}
+
+// Start starts cmd, which must have ProcAttr. The caller must wait for Done or call Kill.
+func Start(cmd *exec.Cmd, o Options) (*Process, error) {
+	p := &Process{o: o, Exited: make(chan struct{}), Done: make(chan struct{})}
+	started := make(chan error)
+	go func() {
+		defer close(p.Done)
+
+		// Linux sends the parent-death signal when the forking thread exits, so that thread must outlive the child.
+		// Locking it costs nothing, because waiting for a child blocks a thread anyway.
+		runtime.LockOSThread()
+		defer runtime.UnlockOSThread()
+
+		err := p.start(cmd)
+		started <- err
+		if err == nil {
+			p.supervise(cmd.Process)
+		}
+	}()
+
+	if err := <-started; err != nil {
+		<-p.Done
+		return nil, err
+	}
+	return p, nil
+}
+
+// start creates the output pipes itself, because it needs files that support deadlines.
+func (p *Process) start(cmd *exec.Cmd) (err error) {
+	stdout, outW, errOut := os.Pipe()
+	defer outW.Close()
+	stderr, errW, errErr := os.Pipe()
+	defer errW.Close()
+	defer func() {
+		if err != nil {
+			_, _ = stdout.Close(), stderr.Close()
+		}
+	}()
+	if err := errors.Join(errOut, errErr); err != nil {
+		return err
+	}
+
+	cmd.Stdout, cmd.Stderr = outW, errW
+	if p.Stdin, err = cmd.StdinPipe(); err != nil {
+		return err
+	}
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+
+	p.PID = cmd.Process.Pid
+	p.stdout, p.stderr = stdout, stderr
+	return nil
+}
+
+// supervise reads the child's output, waits for it to exit, and then drains and closes the pipes.
+func (p *Process) supervise(child *os.Process) {
+	if p.o.OnStart != nil {
+		p.o.OnStart(p)
+	}
+	if p.o.OnDone != nil {
+		defer p.o.OnDone(p)
+	}
+
+	var readers sync.WaitGroup
+	readers.Go(func() { p.o.ReadStdout(&outputPipe{file: p.stdout}) })
+	readers.Go(func() { p.o.ReadStderr(&outputPipe{file: p.stderr}) })
+	eof := make(chan struct{})
+	go func() { readers.Wait(); close(eof) }()
+
+	state, err := child.Wait() // exec.Cmd.Wait would also close stdin
+	if err == nil && !state.Success() {
+		err = &exec.ExitError{ProcessState: state}
+	}
+	p.Err = err
+	close(p.Exited)
+
+	if p.o.KillOnExit {
+		// The other members usually hold the pipes open, so EOF shows without polling that they have exited.
+		p.killGroup(context.Background(), eof)
+	} else {
+		_ = p.Stdin.Close() // ends a blocked write
+		deadline := time.Now().Add(drainGrace)
+		_, _ = p.stdout.SetReadDeadline(deadline), p.stderr.SetReadDeadline(deadline)
+		<-eof
+	}
+
+	// A process that left the group may still hold a pipe open. It must not block the readers.
+	_, _, _ = p.Stdin.Close(), p.stdout.Close(), p.stderr.Close()
+	<-eof
+}
+
+// Kill sends SIGTERM to the group, and then SIGKILL: when the output has ended, after KillGrace, or when ctx is done.
+// It returns when Done is closed.
+func (p *Process) Kill(ctx context.Context) {
+	if p.o.KillOnExit && closed(p.Done) {
+		return // the group may have been gone for long enough that its ID was reused
+	}
+
+	p.killGroup(ctx, p.Done)
+	<-p.Done
+}
+
+// killGroup may signal a group that has just become empty. Its ID could name another group only if PIDs wrapped around
+// in the meantime.
+func (p *Process) killGroup(ctx context.Context, ended <-chan struct{}) {
+	_ = syscall.Kill(-p.PID, syscall.SIGTERM)
+	select {
+	case <-ended:
+	case <-time.After(p.o.KillGrace):
+	case <-ctx.Done():
+	}
+	_ = syscall.Kill(-p.PID, syscall.SIGKILL)
+}
+
+// HasExited reports whether Exited is closed.
+func (p *Process) HasExited() bool { return closed(p.Exited) }
+
+// Status describes how the child has exited.
+func (p *Process) Status() string {
+	if p.Err == nil {
+		return "exit status 0"
+	}
+	return p.Err.Error()
+}
+
+func closed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+// outputPipe reads a child's output. After the file's deadline it returns the data that is still in the pipe, and then
+// io.EOF. So a descendant that holds the pipe open cannot block the reader, and a slow reader loses nothing.
+type outputPipe struct {
+	file *os.File
+	late int // bytes read after the deadline
+}
+
+func (p *outputPipe) Read(b []byte) (int, error) {
+	n, err := p.file.Read(b)
+	if !errors.Is(err, os.ErrDeadlineExceeded) {
+		return n, err
+	}
+	if raw, err := p.file.SyscallConn(); err == nil && p.late < maxPipe {
+		_ = raw.Control(func(fd uintptr) { n, _ = syscall.Read(int(fd), b) }) // the pipe is non-blocking
+	}
+	if n <= 0 {
+		return 0, io.EOF
+	}
+	p.late += n
+	return n, nil
+}
