@@ -62,7 +62,7 @@ linters:
         agent:
           list-mode: strict
           files: ["**/agent/*.go", "!$test"]
-          allow: [$gostd, postrider/internal/units]
+          allow: [$gostd, postrider/internal/rawjson, postrider/internal/units]
         pure:
           list-mode: strict
           files: ["**/internal/record/*.go", "!$test"]

@@ -255,7 +255,7 @@ func TestImportArrows(t *testing.T) {
 					t.Errorf("%s: %s must not import %s", file, dir, name)
 				}
 			}
-			if standard := !strings.Contains(strings.SplitN(name, "/", 2)[0], "."); (dir == "agent" || dir == "internal/units") && !standard {
+			if standard := !strings.Contains(strings.SplitN(name, "/", 2)[0], "."); (dir == "agent" || dir == "internal/units" || dir == "internal/rawjson") && !standard {
 				t.Errorf("%s: package %s may import only the standard library, not %s", file, dir, name)
 			}
 		}

@@ -10,8 +10,9 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
-	"unicode/utf16"
 	"unicode/utf8"
+
+	"postrider/internal/rawjson"
 )
 
 // maxItems limits the length of a list during decoding, because 32 MiB of "{}," would become gigabytes of Go values. The
@@ -49,7 +50,7 @@ func list[T any](to *[]T, one func(path string, raw json.RawMessage) (T, error))
 		if raw[0] != '[' {
 			return wrongType(path, "an array", raw)
 		}
-		for part := range elements(raw) {
+		for _, part := range elements(raw) {
 			if len(*to) == maxItems {
 				return fmt.Errorf("%s: more than %d items", path, maxItems)
 			}
@@ -68,7 +69,7 @@ func document(b []byte, f fields) (seen map[string]bool, err error) {
 	if !utf8.Valid(b) {
 		return nil, errors.New("not UTF-8")
 	}
-	if !json.Valid(b) {
+	if !rawjson.Valid(b) {
 		return nil, fmt.Errorf("not JSON: %w", json.Unmarshal(b, new(json.RawMessage)))
 	}
 	return object("", bytes.TrimSpace(b), f)
@@ -81,12 +82,8 @@ func object(path string, raw json.RawMessage, f fields) (seen map[string]bool, e
 		return nil, wrongType(path, "an object", raw)
 	}
 	seen = make(map[string]bool) // false for a null that means absent, until all duplicates have been found
-	for part := range elements(raw) {
-		end := endOfString(part, 0) + 1
-		key, kerr := unquote(part[:end])
-		if kerr != nil {
-			return nil, kerr // unreachable, because part is valid JSON
-		}
+	for name, value := range elements(raw) {
+		key := memberName(name)
 		at := join(path, key)
 		set, known := f[key]
 		_, duplicate := seen[key]
@@ -97,8 +94,6 @@ func object(path string, raw json.RawMessage, f fields) (seen map[string]bool, e
 		case duplicate:
 			fault = fmt.Errorf("%s: duplicate field", at)
 		default:
-			colon := end + bytes.IndexByte(part[end:], ':')
-			value := bytes.TrimSpace(part[colon+1:])
 			if seen[key] = !isNull(value) || key == "state" || key == "data"; seen[key] {
 				fault = set(at, value)
 			}
@@ -113,47 +108,39 @@ func object(path string, raw json.RawMessage, f fields) (seen map[string]bool, e
 
 func isNull(raw json.RawMessage) bool { return string(raw) == "null" }
 
-// elements yields the elements of an array or the members of an object, without surrounding white space. raw must be valid
-// JSON.
-func elements(raw json.RawMessage) iter.Seq[json.RawMessage] {
-	return func(yield func(json.RawMessage) bool) {
-		start, depth := 1, 0
-		for i := 1; i < len(raw); i++ {
-			switch c := raw[i]; {
-			case c == '"':
-				i = endOfString(raw, i)
-			case c == '{' || c == '[':
-				depth++
-			case depth > 0 && (c == '}' || c == ']'):
-				depth--
-			case depth == 0 && (c == ',' || c == '}' || c == ']'):
-				part := bytes.TrimSpace(raw[start:i])
-				if len(part) > 0 && !yield(part) {
-					return
-				}
-				start = i + 1
+// elements yields the quoted name and the value of each member of an object, or nil and each element of an array. raw
+// must be valid JSON without surrounding white space, so scanning it cannot fail.
+func elements(raw json.RawMessage) iter.Seq2[[]byte, json.RawMessage] {
+	return func(yield func([]byte, json.RawMessage) bool) {
+		i := rawjson.SkipSpace(raw, 1)
+		next := func() []byte {
+			start := i
+			end, _ := rawjson.SkipValue(raw, start)
+			i = rawjson.SkipSpace(raw, rawjson.SkipSpace(raw, end)+1) // skips the colon, comma or closing bracket
+			return raw[start:end]
+		}
+
+		for i < len(raw)-1 {
+			var name []byte
+			if raw[0] == '{' {
+				name = next()
+			}
+			if !yield(name, next()) {
+				return
 			}
 		}
 	}
 }
 
-// endOfString returns the index of the closing quote of the string that opens at index i.
-func endOfString(raw json.RawMessage, i int) int {
-	for {
-		i += 1 + bytes.IndexByte(raw[i+1:], '"')
-		if backslashes := i - len(bytes.TrimRight(raw[:i], `\`)); backslashes%2 == 0 {
-			return i
-		}
+// memberName decodes a valid JSON string. A lone surrogate becomes U+FFFD, so that it is reported as an unknown field.
+func memberName(raw []byte) string {
+	if text, _, err := rawjson.StringAt(raw, 0); err == nil {
+		return string(text)
 	}
-}
 
-// unquote decodes a valid JSON string. It has a fast path, because most strings contain no escapes.
-func unquote(raw []byte) (s string, err error) {
-	if bytes.IndexByte(raw, '\\') < 0 {
-		return string(raw[1 : len(raw)-1]), nil
-	}
-	err = json.Unmarshal(raw, &s)
-	return s, err
+	var name string
+	_ = json.Unmarshal(raw, &name)
+	return name
 }
 
 // decodeString decodes a JSON string. It rejects lone surrogates, which UTF-8 cannot represent and which encoding/json
@@ -162,32 +149,12 @@ func decodeString(path string, raw json.RawMessage) (s string, err error) {
 	if raw[0] != '"' {
 		return "", wrongType(path, "a string", raw)
 	}
-	for i := 0; i < len(raw); i++ {
-		if raw[i] != '\\' {
-			continue
-		}
-		if i++; raw[i] != 'u' {
-			continue
-		}
-		r := hex4(raw[i+1:])
-		if i += 4; !utf16.IsSurrogate(r) {
-			continue
-		}
-		rest := raw[i+1:]
-		if !bytes.HasPrefix(rest, []byte(`\u`)) || utf16.DecodeRune(r, hex4(rest[2:])) == unicode.ReplacementChar {
-			return "", fmt.Errorf("%s: lone surrogate \\u%04x", path, r)
-		}
-		i += 6
-	}
-	if s, err = unquote(raw); err != nil {
-		return "", fmt.Errorf("%s: %w", path, err)
-	}
-	return s, nil
-}
 
-func hex4(b []byte) rune {
-	n, _ := strconv.ParseUint(string(b[:4]), 16, 32) // four hex digits, because raw is valid JSON
-	return rune(n)
+	text, _, err := rawjson.StringAt(raw, 0)
+	if code, ok := errors.AsType[rawjson.SurrogateError](err); ok {
+		return "", fmt.Errorf("%s: lone surrogate \\u%04x", path, rune(code))
+	}
+	return string(text), err
 }
 
 func wrongType(path, want string, raw json.RawMessage) error {

@@ -7,6 +7,7 @@ import (
 	"text/tabwriter"
 
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/rawjson"
 )
 
 // table prints rows in aligned columns. It escapes every cell and prints "-" for an empty one.
@@ -51,14 +52,9 @@ func (a *app) printJSON(value []byte) error {
 	return err
 }
 
-// printLine prints one JSON value on one line, replacing line breaks in value with spaces. This keeps the meaning, because
-// JSON allows line breaks only between tokens.
+// printLine prints one JSON value on one line. It modifies value.
 func (a *app) printLine(value []byte) error {
-	for i, c := range value {
-		if c == '\n' || c == '\r' {
-			value[i] = ' '
-		}
-	}
+	rawjson.JoinLines(value)
 	_, err := a.Stdout.Write(append(value, '\n'))
 	return err
 }

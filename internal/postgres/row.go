@@ -40,24 +40,11 @@ func encode(e *fold.Event) (changed bool) {
 
 // encodeIfDeep is the further step for a server that has run out of stack. Call it after encode.
 func encodeIfDeep(e *fold.Event) (changed bool) {
-	depth, quoted := 0, false
-	for i := 0; i < len(e.Data) && depth <= safeDepth; i++ {
-		switch c := e.Data[i]; {
-		case c == '\\':
-			i++
-		case c == '"':
-			quoted = !quoted
-		case quoted:
-		case c == '[' || c == '{':
-			depth++
-		case c == ']' || c == '}':
-			depth--
-		}
+	if rawjson.Depth(e.Data) <= safeDepth {
+		return false
 	}
-	if depth > safeDepth {
-		encodeData(e)
-	}
-	return depth > safeDepth
+	encodeData(e)
+	return true
 }
 
 func encodeData(e *fold.Event) {

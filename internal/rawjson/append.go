@@ -59,8 +59,10 @@ func AppendNumber(dst []byte, name string, n int64) []byte {
 	return strconv.AppendInt(append(dst, name...), n, 10)
 }
 
+// AppendString appends s as a JSON string.
 func AppendString(dst []byte, s string) []byte { return AppendField(dst, "", s) }
 
+// AppendBool is like AppendField but appends true or false.
 func AppendBool(dst []byte, name string, v bool) []byte {
 	if v {
 		return append(append(dst, name...), "true"...)
@@ -68,6 +70,7 @@ func AppendBool(dst []byte, name string, v bool) []byte {
 	return append(append(dst, name...), "false"...)
 }
 
+// AppendList is like AppendField but appends an array. It calls one to append each element.
 func AppendList[T any](dst []byte, name string, list []T, one func([]byte, T) []byte) []byte {
 	dst = append(append(dst, name...), '[')
 	for i, v := range list {
@@ -79,6 +82,7 @@ func AppendList[T any](dst []byte, name string, list []T, one func([]byte, T) []
 	return append(dst, ']')
 }
 
+// AppendOptional is like AppendField, but omits the field if s is empty.
 func AppendOptional(dst []byte, name, s string) []byte {
 	if s == "" {
 		return dst
@@ -111,4 +115,14 @@ func AppendPrintable(b []byte, v any) []byte {
 		}
 	}
 	return b
+}
+
+// JoinLines replaces each CR and LF in value with a space, in place. This keeps the meaning, because JSON allows line
+// breaks only between tokens.
+func JoinLines(value []byte) {
+	for i, c := range value {
+		if c == '\n' || c == '\r' {
+			value[i] = ' '
+		}
+	}
 }

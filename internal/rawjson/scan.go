@@ -12,10 +12,10 @@ import (
 // wrapped. See TestDataSurvives.
 const MaxDepth = 10_000
 
-var (
-	errTruncated = errors.New("unexpected end of JSON")
-	ErrTooDeep   = fmt.Errorf("nests deeper than %d", MaxDepth)
-)
+// ErrTooDeep reports a value that exceeds MaxDepth.
+var ErrTooDeep = fmt.Errorf("nests deeper than %d", MaxDepth)
+
+var errTruncated = errors.New("unexpected end of JSON")
 
 // Valid reports whether b is valid JSON. It is equivalent to json.Valid but several times faster. It does not validate UTF-8.
 func Valid(b []byte) bool {
@@ -133,6 +133,7 @@ func skipName(b []byte, i int) (int, error) {
 	return SkipColon(b, i)
 }
 
+// SkipColon returns the index after the colon at b[i], which white space may precede.
 func SkipColon(b []byte, i int) (int, error) {
 	i = SkipSpace(b, i)
 	if i >= len(b) {
@@ -217,6 +218,7 @@ func skipDigits(b []byte, i int) int {
 	return i
 }
 
+// SkipLiteral returns the index after word, which must start at b[i].
 func SkipLiteral(b []byte, i int, word string) (int, error) {
 	if len(b)-i < len(word) || string(b[i:i+len(word)]) != word {
 		return 0, Unexpected(b, i)
@@ -224,6 +226,7 @@ func SkipLiteral(b []byte, i int, word string) (int, error) {
 	return i + len(word), nil
 }
 
+// SkipSpace returns the first index from i on that is not white space, or len(b).
 func SkipSpace(b []byte, i int) int {
 	for i < len(b) && IsSpace(b[i]) {
 		i++
@@ -231,8 +234,10 @@ func SkipSpace(b []byte, i int) int {
 	return i
 }
 
+// IsSpace reports whether c is white space in JSON.
 func IsSpace(c byte) bool { return c == ' ' || c == '\n' || c == '\t' || c == '\r' }
 
+// Unexpected returns the syntax error for b[i], or for truncated JSON if i is past the end.
 func Unexpected(b []byte, i int) error {
 	if i >= len(b) {
 		return errTruncated
@@ -251,7 +256,12 @@ func TrimSpace(b []byte) []byte {
 	return b
 }
 
-// Unescape decodes the escapes in the contents of a string that SkipString has accepted. An unpaired surrogate is an error,
+// SurrogateError is the code of an unpaired UTF-16 surrogate in a string.
+type SurrogateError rune
+
+func (SurrogateError) Error() string { return "contains an unpaired surrogate" }
+
+// Unescape decodes the escapes in the contents of a string that SkipString has accepted. An unpaired surrogate is a SurrogateError,
 // because replacing it with U+FFFD would make different strings equal.
 func Unescape(b []byte) ([]byte, error) {
 	out := make([]byte, 0, len(b))
@@ -280,9 +290,11 @@ func Unescape(b []byte) ([]byte, error) {
 				if i+2 < len(b) && b[i+1] == '\\' && b[i+2] == 'u' {
 					low, _ = hex4(b, i+3)
 				}
-				if r = utf16.DecodeRune(r, low); r == utf8.RuneError {
-					return nil, errors.New("contains an unpaired surrogate")
+				pair := utf16.DecodeRune(r, low)
+				if pair == utf8.RuneError {
+					return nil, SurrogateError(r)
 				}
+				r = pair
 				i += 6
 			}
 			out = utf8.AppendRune(out, r)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"postrider/agent"
+	"postrider/internal/rawjson"
 )
 
 // appendFrame appends the request for one step as a single line. It builds the JSON by hand around the state and the data,
@@ -46,6 +47,8 @@ func appendFrame(b []byte, s agent.Step) []byte {
 	return append(b, '}', '\n')
 }
 
+// appendString also escapes <, >, &, U+2028 and U+2029, unlike rawjson.AppendString. Some line readers split at the
+// last two.
 func appendString(b []byte, s string) []byte {
 	q, _ := json.Marshal(s) // a string always marshals; invalid UTF-8 was rejected when the input was accepted
 	return append(b, q...)
@@ -55,18 +58,13 @@ func appendTime(b []byte, t time.Time) []byte {
 	return t.UTC().AppendFormat(b, `"2006-01-02T15:04:05.000000Z"`)
 }
 
-// appendRaw appends raw unchanged, except that it replaces CR and LF with spaces because they would end the line. This is
-// safe, because JSON allows them only between tokens.
+// appendRaw appends raw unchanged, except for line breaks, which would end the frame.
 func appendRaw(b []byte, raw json.RawMessage) []byte {
 	if len(raw) == 0 {
 		return append(b, "null"...)
 	}
-	from := len(b)
+
 	b = append(b, raw...)
-	for i := from; i < len(b); i++ {
-		if b[i] == '\n' || b[i] == '\r' {
-			b[i] = ' '
-		}
-	}
+	rawjson.JoinLines(b[len(b)-len(raw):])
 	return b
 }
