@@ -153,7 +153,7 @@ var arrows = map[string][]string{
 	},
 	"internal/host/subprocess": {},
 	"internal/host/tool": {
-		"agent", "internal/glob", "internal/host/endpoint", "internal/host/subprocess",
+		"agent", "internal/glob", "internal/host/endpoint", "internal/host/subprocess", "internal/secret",
 	},
 	"internal/mqtt":           {"internal/secret"},
 	"internal/mqtt/devbroker": {"internal/freeport"},

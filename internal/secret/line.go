@@ -25,11 +25,7 @@ func ReadLine(path string) ([]byte, error) {
 		if len(b)%2 != 0 {
 			return nil, fmt.Errorf("%s starts as UTF-16 but has an odd number of bytes; save it as UTF-8", path)
 		}
-		codes := make([]uint16, len(b)/2)
-		for i := range codes {
-			codes[i] = order.Uint16(b[2*i:])
-		}
-		b = []byte(string(utf16.Decode(codes)))
+		b = DecodeUTF16(b, order)
 	}
 	return trimBlankLines(bytes.TrimPrefix(b, []byte(bomUTF8))), nil
 }
@@ -57,4 +53,13 @@ func utf16Order(b []byte) binary.ByteOrder {
 		return binary.BigEndian
 	}
 	return nil
+}
+
+// DecodeUTF16 converts a file of even length from UTF-16, which Windows PowerShell writes by default, to UTF-8.
+func DecodeUTF16(b []byte, order binary.ByteOrder) []byte {
+	codes := make([]uint16, len(b)/2)
+	for i := range codes {
+		codes[i] = order.Uint16(b[2*i:])
+	}
+	return []byte(string(utf16.Decode(codes)))
 }

@@ -8,8 +8,9 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
-	"unicode/utf16"
 	"unicode/utf8"
+
+	"postrider/internal/secret"
 )
 
 // value is a JSON value with its place in a file.
@@ -68,11 +69,7 @@ func toUTF8(data []byte) []byte {
 		order = binary.BigEndian
 	}
 	if order != nil {
-		units := make([]uint16, len(data)/2)
-		for i := range units {
-			units[i] = order.Uint16(data[2*i:])
-		}
-		data = []byte(string(utf16.Decode(units)))
+		data = secret.DecodeUTF16(data, order)
 	}
 	return bytes.TrimPrefix(data, []byte(bom))
 }
