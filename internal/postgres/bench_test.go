@@ -58,7 +58,7 @@ func BenchmarkBarSink(b *testing.B) {
 		}
 	}
 	benchtest.Compare(b, 3, "rows/s", rate(func() { writeBacklog(b, f, db.URL, rows) }), rate(func() {
-		_, err := c.pg.CopyFrom(b.Context(), bytes.NewReader(encoded), copySQL)
+		_, err := c.pg.PgConn().CopyFrom(b.Context(), bytes.NewReader(encoded), copySQL)
 		must(b, err)
 	}))
 	for unit, function := range map[string]string{"table-B/row": "pg_table_size", "index-B/row": "pg_indexes_size"} {

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/jackc/pgx/v5"
+
 	"postrider/fold"
 	"postrider/internal/record"
 )
@@ -35,9 +37,9 @@ type scope struct {
 }
 
 // readClaims returns the claims that overlap a scope.
-func readClaims(ctx context.Context, tx transaction, s scope) (list []claim, err error) {
+func readClaims(ctx context.Context, tx pgx.Tx, s scope) (list []claim, err error) {
 	var c claim
-	err = tx.eachRow(ctx, `SELECT tenant, partition, owner, token, cursor FROM postrider.partitions
+	err = eachRow(ctx, tx, `SELECT tenant, partition, owner, token, cursor FROM postrider.partitions
 		WHERE ($1 = '' OR tenant IN ('', $1)) AND partition = ANY ($2::int[]) ORDER BY partition, tenant`,
 		[]any{s.tenant, s.partitions}, []any{&c.tenant, &c.partition, &c.owner, &c.token, (*string)(&c.cursor)}, func() { list = append(list, c) })
 	if err != nil {
@@ -105,13 +107,13 @@ func (l *lease) cursor() fold.Cursor {
 }
 
 // advance stores a cursor in place of the lease's. It checks those again, because an operator resets them without the locks.
-func (l *lease) advance(ctx context.Context, tx transaction, next fold.Cursor) error {
+func (l *lease) advance(ctx context.Context, tx pgx.Tx, next fold.Cursor) error {
 	var partitions []int
 	var cursors []string
 	for _, c := range l.own {
 		partitions, cursors = append(partitions, c.partition), append(cursors, string(c.cursor))
 	}
-	tag, err := tx.exec(ctx, `UPDATE postrider.partitions c SET cursor = $4 FROM unnest($2::int[], $3::text[]) was (partition, cursor)
+	tag, err := tx.Exec(ctx, `UPDATE postrider.partitions c SET cursor = $4 FROM unnest($2::int[], $3::text[]) was (partition, cursor)
 		WHERE c.tenant = $1 AND c.partition = was.partition AND c.cursor = was.cursor`, l.tenant, partitions, cursors, string(next))
 	if err != nil {
 		return fmt.Errorf("store the cursor in postrider.partitions: %w", err)
@@ -124,8 +126,8 @@ func (l *lease) advance(ctx context.Context, tx transaction, next fold.Cursor) e
 
 // lockTables waits only briefly for a session that has locked a table exclusively, well below PostgreSQL's deadlock timeout of one
 // second. A restore locks the tables one by one, and PostgreSQL could end a deadlock by aborting the restore.
-func (c *conn) lockTables(ctx context.Context, tx transaction) error {
-	_, err := tx.exec(ctx, fmt.Sprintf(`SET LOCAL lock_timeout = 200;
+func (c *conn) lockTables(ctx context.Context, tx pgx.Tx) error {
+	_, err := tx.Exec(ctx, fmt.Sprintf(`SET LOCAL lock_timeout = 200;
 		LOCK postrider.schema_version, postrider.partitions, postrider.missing, postrider.events IN ACCESS SHARE MODE; SET LOCAL lock_timeout = %d`, c.lockTimeout().Milliseconds()))
 	if err != nil {
 		return fmt.Errorf("lock the tables of the schema postrider: %w", err)
@@ -133,8 +135,8 @@ func (c *conn) lockTables(ctx context.Context, tx transaction) error {
 	return nil
 }
 
-func lockPartitions(ctx context.Context, tx transaction, function string, partitions []int) error {
-	_, err := tx.exec(ctx, "SELECT "+function+"($1, p) FROM unnest($2::int[]) p", partitionLock, partitions)
+func lockPartitions(ctx context.Context, tx pgx.Tx, function string, partitions []int) error {
+	_, err := tx.Exec(ctx, "SELECT "+function+"($1, p) FROM unnest($2::int[]) p", partitionLock, partitions)
 	if err != nil {
 		return fmt.Errorf("lock the partitions: %w", err)
 	}
@@ -145,7 +147,7 @@ func lockPartitions(ctx context.Context, tx transaction, function string, partit
 // keep it, so that reconnecting takes nothing back from a successor, but repairs claims that a restore has rolled back.
 func (s *Sink) acquire(ctx context.Context, c *conn) (l *lease, err error) {
 	var blocked bool
-	err = c.transact(ctx, func(ctx context.Context, tx transaction) error {
+	err = c.transact(ctx, func(ctx context.Context, tx pgx.Tx) error {
 		if err := c.lockTables(ctx, tx); err != nil {
 			return err
 		}
@@ -161,7 +163,7 @@ func (s *Sink) acquire(ctx context.Context, c *conn) (l *lease, err error) {
 			return err
 		}
 		l = newLease(s.scope, s.token, claims)
-		_, err = tx.exec(ctx, `INSERT INTO postrider.partitions AS c (tenant, partition, owner, token, cursor) SELECT $1, p, $3, $4, '' FROM unnest($2::int[]) p
+		_, err = tx.Exec(ctx, `INSERT INTO postrider.partitions AS c (tenant, partition, owner, token, cursor) SELECT $1, p, $3, $4, '' FROM unnest($2::int[]) p
 			ON CONFLICT (tenant, partition) DO UPDATE SET owner = $3, token = $4, cursor = CASE WHEN c.partition = ANY ($5::int[]) THEN '' ELSE c.cursor END`,
 			l.tenant, l.partitions, s.fold.Name(), s.token, s.stalePartitions(l, claims))
 		if err != nil {
@@ -179,8 +181,8 @@ func (s *Sink) acquire(ctx context.Context, c *conn) (l *lease, err error) {
 	return l, err
 }
 
-func newToken(ctx context.Context, tx transaction, claims []claim) (token int64, err error) {
-	if err := tx.get(ctx, "SELECT (extract(epoch FROM clock_timestamp()) * 1000000)::bigint", nil, &token); err != nil {
+func newToken(ctx context.Context, tx pgx.Tx, claims []claim) (token int64, err error) {
+	if err := tx.QueryRow(ctx, "SELECT (extract(epoch FROM clock_timestamp()) * 1000000)::bigint").Scan(&token); err != nil {
 		return 0, fmt.Errorf("read PostgreSQL's clock: %w", err)
 	}
 	for _, c := range claims {
@@ -208,9 +210,9 @@ func (s *Sink) stalePartitions(l *lease, claims []claim) (stale []int) {
 // endStalledWriters ends the sessions that have held a lock on the fold's partitions for the whole lock timeout. Their own
 // timeouts are not enough: PostgreSQL does not cancel a COPY while it waits for data from a frozen or unreachable client.
 func (s *Sink) endStalledWriters(ctx context.Context, c *conn) error {
-	return c.transact(ctx, func(ctx context.Context, tx transaction) error {
+	return c.transact(ctx, func(ctx context.Context, tx pgx.Tx) error {
 		var pid int
-		return tx.eachRow(ctx, `SELECT a.pid, pg_terminate_backend(a.pid) FROM pg_stat_activity a
+		return eachRow(ctx, tx, `SELECT a.pid, pg_terminate_backend(a.pid) FROM pg_stat_activity a
 			WHERE a.datname = current_database() AND coalesce(a.xact_start <= now() - $3 * interval '1 millisecond', true) AND EXISTS (
 				SELECT FROM pg_locks l WHERE l.pid = a.pid AND l.locktype = 'advisory' AND l.granted AND l.classid = $1 AND l.objid = ANY ($2::oid[]) AND l.objsubid = 2)`,
 			[]any{partitionLock, s.scope.partitions, c.lockTimeout().Milliseconds()}, []any{&pid, nil}, func() {
@@ -220,8 +222,8 @@ func (s *Sink) endStalledWriters(ctx context.Context, c *conn) error {
 }
 
 // transact runs do in a transaction in which the lease is valid. It returns errChanged if the lease is not.
-func (s *session) transact(ctx context.Context, do func(ctx context.Context, tx transaction) error) error {
-	return s.conn.transact(ctx, func(ctx context.Context, tx transaction) error {
+func (s *session) transact(ctx context.Context, do func(ctx context.Context, tx pgx.Tx) error) error {
+	return s.conn.transact(ctx, func(ctx context.Context, tx pgx.Tx) error {
 		if err := s.conn.lockTables(ctx, tx); err != nil {
 			return err
 		}

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
@@ -42,12 +43,12 @@ func CheckURL(url string) error {
 	return err
 }
 
-func parseURL(url string) (*pgconn.Config, error) {
+func parseURL(url string) (*pgx.ConnConfig, error) {
 	isURL := strings.HasPrefix(url, "postgres://") || strings.HasPrefix(url, "postgresql://")
 	if !isURL && !keywordForm.MatchString(url) {
 		return nil, errors.New("not a postgres:// URL or a list of key=value settings")
 	}
-	config, err := pgconn.ParseConfig(url)
+	config, err := pgx.ParseConfig(url)
 	if err != nil {
 		return nil, withoutURL(err)
 	}
@@ -58,6 +59,10 @@ func parseURL(url string) (*pgconn.Config, error) {
 	config.ConnectTimeout = cmp.Or(config.ConnectTimeout, connectTimeout)
 	config.RuntimeParams["client_encoding"] = "UTF8"
 	config.RuntimeParams["application_name"] = cmp.Or(config.RuntimeParams["application_name"], "postrider")
+
+	// A named prepared statement would not survive its transaction behind a connection pooler.
+	config.DefaultQueryExecMode = pgx.QueryExecModeExec
+	config.StatementCacheCapacity, config.DescriptionCacheCapacity = 0, 0
 	return config, nil
 }
 
@@ -76,13 +81,13 @@ func withoutURL(err error) error {
 }
 
 // address names a database without its credentials.
-func address(config *pgconn.Config) string {
+func address(config *pgx.ConnConfig) string {
 	return net.JoinHostPort(config.Host, strconv.Itoa(int(config.Port))) + "/" + cmp.Or(config.Database, config.User)
 }
 
 // conn is a connection that can be closed promptly even if the server hangs.
 type conn struct {
-	pg           *pgconn.PgConn
+	pg           *pgx.Conn
 	address      string
 	closeSockets context.CancelFunc
 	timeout      time.Duration // of a transaction
@@ -109,7 +114,7 @@ func connect(ctx context.Context, url string, timeout time.Duration) (*conn, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, max(timeout, config.ConnectTimeout*time.Duration(1+len(config.Fallbacks))))
 	defer cancel()
-	c, err := pgconn.ConnectConfig(ctx, config)
+	c, err := pgx.ConnectConfig(ctx, config)
 	if err != nil {
 		closeSockets()
 		return nil, connectError{err}
@@ -135,7 +140,7 @@ func (c *conn) close() {
 	defer cancel()
 	_ = c.pg.Close(ctx) // an open transaction is rolled back either way
 	select {
-	case <-c.pg.CleanupDone():
+	case <-c.pg.PgConn().CleanupDone():
 	case <-ctx.Done():
 	}
 	c.closeSockets()
@@ -145,7 +150,7 @@ func (c *conn) close() {
 //
 // The isolation level must let a statement see what was committed while an earlier one waited for a lock. The commit must be
 // durable, because the fold then prunes the events.
-func (c *conn) transact(ctx context.Context, do func(ctx context.Context, tx transaction) error) error {
+func (c *conn) transact(ctx context.Context, do func(ctx context.Context, tx pgx.Tx) error) error {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	begin := fmt.Sprintf(`BEGIN ISOLATION LEVEL READ COMMITTED;
@@ -156,3 +161,30 @@ func (c *conn) transact(ctx context.Context, do func(ctx context.Context, tx tra
 }
 
 func (c *conn) lockTimeout() time.Duration { return c.timeout / 3 }
+
+// runTransaction runs the statements in begin, then do, and commits unless either fails. If it cannot end the
+// transaction, it closes the connection.
+func (c *conn) runTransaction(ctx context.Context, begin string, do func(ctx context.Context, tx pgx.Tx) error) error {
+	o := pgx.TxOptions{BeginQuery: begin, CommitQuery: "COMMIT"}
+	err := pgx.BeginTxFunc(ctx, c.pg, o, func(tx pgx.Tx) error { return do(ctx, tx) })
+
+	// pgx does not roll back if a later statement of begin fails.
+	if !c.pg.IsClosed() && c.pg.PgConn().TxStatus() != 'I' {
+		if _, err := c.pg.Exec(ctx, "ROLLBACK"); err != nil {
+			_ = c.pg.Close(ctx) // the caller gets the first error
+		}
+	}
+	return err
+}
+
+// eachRow scans each row of a query into dest, and then calls visit.
+func eachRow(ctx context.Context, tx pgx.Tx, sql string, args, dest []any, visit func()) error {
+	rows, err := tx.Query(ctx, sql, args...)
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+
+	_, err = pgx.ForEachRow(rows, dest, func() error { visit(); return nil })
+	return err
+}

@@ -5,6 +5,8 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/jackc/pgx/v5"
+
 	"postrider/fold"
 	"postrider/internal/record"
 )
@@ -59,7 +61,7 @@ const (
 )
 
 // lookUp compares encoded events with PostgreSQL. Only digests cross the network.
-func lookUp(ctx context.Context, tx transaction, events []*fold.Event) ([]match, error) {
+func lookUp(ctx context.Context, tx pgx.Tx, events []*fold.Event) ([]match, error) {
 	keys, matches := make([]lsnRange, len(events)), make([]match, len(events))
 	for i, e := range events {
 		keys[i] = keyOf(e)
@@ -68,7 +70,7 @@ func lookUp(ctx context.Context, tx transaction, events []*fold.Event) ([]match,
 	var isMark bool
 	var stored []byte
 	// The LIMIT keeps the planner from scanning the whole table when its statistics are out of date.
-	err := tx.eachRow(ctx, "SELECT r.i - 1, found.* FROM "+rangesSQL+", LATERAL (SELECT "+isMarkSQL+", "+digestSQL+" FROM postrider.events e WHERE "+sameBranchSQL+" AND e.lsn = r.from_lsn LIMIT 1) found",
+	err := eachRow(ctx, tx, "SELECT r.i - 1, found.* FROM "+rangesSQL+", LATERAL (SELECT "+isMarkSQL+", "+digestSQL+" FROM postrider.events e WHERE "+sameBranchSQL+" AND e.lsn = r.from_lsn LIMIT 1) found",
 		rangeArgs(keys), []any{&i, &isMark, &stored}, func() {
 			switch e := *events[i]; {
 			case bytes.Equal(stored, digest(&e)), encodeIfDeep(&e) && bytes.Equal(stored, digest(&e)):
@@ -86,12 +88,12 @@ func lookUp(ctx context.Context, tx transaction, events []*fold.Event) ([]match,
 }
 
 // queryRanges evaluates an integer subquery for each range r.
-func queryRanges(ctx context.Context, tx transaction, subquery string, ranges []lsnRange) (results []int64, err error) {
+func queryRanges(ctx context.Context, tx pgx.Tx, subquery string, ranges []lsnRange) (results []int64, err error) {
 	if len(ranges) == 0 {
 		return nil, nil
 	}
 	var n int64
-	err = tx.eachRow(ctx, "SELECT ("+subquery+") FROM "+rangesSQL+" ORDER BY r.i", rangeArgs(ranges), []any{&n}, func() { results = append(results, n) })
+	err = eachRow(ctx, tx, "SELECT ("+subquery+") FROM "+rangesSQL+" ORDER BY r.i", rangeArgs(ranges), []any{&n}, func() { results = append(results, n) })
 	if err != nil {
 		return nil, fmt.Errorf("count rows: %w", err)
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/jackc/pgx/v5"
+
 	"postrider/fold"
 	"postrider/internal/record"
 )
@@ -21,7 +23,7 @@ type shortfall struct {
 }
 
 // findShortfalls compares the pruned ranges of the covered runs with PostgreSQL.
-func findShortfalls(ctx context.Context, tx transaction, pruned []fold.PrunedRange, covers func(tenant, run string) bool) (list []shortfall, err error) {
+func findShortfalls(ctx context.Context, tx pgx.Tx, pruned []fold.PrunedRange, covers func(tenant, run string) bool) (list []shortfall, err error) {
 	var ranges []lsnRange
 	var expected []int64
 	for _, p := range pruned {
@@ -41,7 +43,7 @@ func findShortfalls(ctx context.Context, tx transaction, pruned []fold.PrunedRan
 // recordMissing adds all shortfalls to postrider.missing. A loss stays accepted unless it has grown.
 func (s *session) recordMissing(ctx context.Context) error {
 	return s.fold.EachPrunedRange(ctx, func(pruned []fold.PrunedRange) error {
-		return s.transact(ctx, func(ctx context.Context, tx transaction) error {
+		return s.transact(ctx, func(ctx context.Context, tx pgx.Tx) error {
 			list, err := findShortfalls(ctx, tx, pruned, s.lease.covers)
 			if err != nil || len(list) == 0 {
 				return err
@@ -52,7 +54,7 @@ func (s *session) recordMissing(ctx context.Context) error {
 				ranges, partitions = append(ranges, m.lsnRange), append(partitions, int64(record.Partition(m.tenant, m.run)))
 				expected, missing = append(expected, m.expected), append(missing, m.missing)
 			}
-			_, err = tx.exec(ctx, `INSERT INTO postrider.missing AS m (tenant, node, run, branch, from_lsn, to_lsn, partition, expected, missing)
+			_, err = tx.Exec(ctx, `INSERT INTO postrider.missing AS m (tenant, node, run, branch, from_lsn, to_lsn, partition, expected, missing)
 				SELECT DISTINCT ON (r.tenant, r.node, r.run, r.branch, r.from_lsn) r.tenant, r.node, r.run, r.branch, r.from_lsn, r.to_lsn, n.partition, n.expected, n.missing
 				FROM `+rangesSQL+` JOIN unnest($7::int[], $8::bigint[], $9::bigint[]) WITH ORDINALITY n (partition, expected, missing, i) USING (i)
 				ON CONFLICT (run, node, tenant, branch, from_lsn) DO UPDATE
@@ -71,12 +73,12 @@ const unacceptedSQL = "NOT r.accepted AND $1 IN ('', r.tenant) AND r.partition =
 
 // recheckMissing removes what has been put back, for example from a later backup.
 func (s *session) recheckMissing(ctx context.Context) error {
-	return s.transact(ctx, func(ctx context.Context, tx transaction) error {
+	return s.transact(ctx, func(ctx context.Context, tx pgx.Tx) error {
 		for _, statement := range []string{
 			"UPDATE postrider.missing r SET missing = least(r.missing, r.expected - (" + countEventsSQL + ")) WHERE " + unacceptedSQL,
 			"DELETE FROM postrider.missing r WHERE r.missing <= 0 AND " + unacceptedSQL,
 		} {
-			if _, err := tx.exec(ctx, statement, s.lease.tenant, s.lease.partitions); err != nil {
+			if _, err := tx.Exec(ctx, statement, s.lease.tenant, s.lease.partitions); err != nil {
 				return fmt.Errorf("recheck postrider.missing: %w", err)
 			}
 		}
@@ -85,11 +87,11 @@ func (s *session) recheckMissing(ctx context.Context) error {
 }
 
 // forgetMissing removes the ranges that have been undone completely.
-func forgetMissing(ctx context.Context, tx transaction, undone []lsnRange) error {
+func forgetMissing(ctx context.Context, tx pgx.Tx, undone []lsnRange) error {
 	if len(undone) == 0 {
 		return nil
 	}
-	_, err := tx.exec(ctx, "DELETE FROM postrider.missing e USING "+rangesSQL+" WHERE "+sameBranchSQL+" AND e.from_lsn >= r.from_lsn AND e.to_lsn <= r.to_lsn", rangeArgs(undone)...)
+	_, err := tx.Exec(ctx, "DELETE FROM postrider.missing e USING "+rangesSQL+" WHERE "+sameBranchSQL+" AND e.from_lsn >= r.from_lsn AND e.to_lsn <= r.to_lsn", rangeArgs(undone)...)
 	if err != nil {
 		return fmt.Errorf("delete from postrider.missing: %w", err)
 	}
@@ -97,8 +99,8 @@ func forgetMissing(ctx context.Context, tx transaction, undone []lsnRange) error
 }
 
 // countMissing returns the number of missing events whose loss has not been accepted.
-func countMissing(ctx context.Context, tx transaction, s scope) (n int64, err error) {
-	if err := tx.get(ctx, "SELECT coalesce(sum(r.missing), 0)::bigint FROM postrider.missing r WHERE "+unacceptedSQL, []any{s.tenant, s.partitions}, &n); err != nil {
+func countMissing(ctx context.Context, tx pgx.Tx, s scope) (n int64, err error) {
+	if err := tx.QueryRow(ctx, "SELECT coalesce(sum(r.missing), 0)::bigint FROM postrider.missing r WHERE "+unacceptedSQL, s.tenant, s.partitions).Scan(&n); err != nil {
 		return 0, fmt.Errorf("read postrider.missing: %w", err)
 	}
 	return n, nil

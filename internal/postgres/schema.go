@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/jackc/pgx/v5"
 )
 
 // The first keys of the advisory locks. They never change, because folds of different versions must exclude each other.
@@ -72,15 +74,15 @@ type installed struct {
 }
 
 // inspect fails if the database cannot be used with this schema.
-func (s *schema) inspect(ctx context.Context, tx transaction) (in installed, err error) {
+func (s *schema) inspect(ctx context.Context, tx pgx.Tx) (in installed, err error) {
 	var encoding, tables string
-	err = tx.get(ctx, `SELECT current_setting('server_encoding'), EXISTS (SELECT FROM pg_namespace WHERE nspname = 'postrider'),
+	err = tx.QueryRow(ctx, `SELECT current_setting('server_encoding'), EXISTS (SELECT FROM pg_namespace WHERE nspname = 'postrider'),
 		(SELECT coalesce(string_agg(c.relname::text, ' '), '') FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
 			WHERE n.nspname = 'postrider' AND c.relname = ANY ($1::name[]))`,
-		[]any{s.names()}, &encoding, &in.exists, &tables)
+		s.names()).Scan(&encoding, &in.exists, &tables)
 	in.tables = strings.Fields(tables)
 	if err == nil && slices.Contains(in.tables, "schema_version") {
-		err = tx.get(ctx, "SELECT coalesce(max(version), 0) FROM postrider.schema_version", nil, &in.version)
+		err = tx.QueryRow(ctx, "SELECT coalesce(max(version), 0) FROM postrider.schema_version").Scan(&in.version)
 	}
 	switch {
 	case err != nil:
@@ -108,8 +110,8 @@ func (s *schema) isCurrent(in installed) bool {
 
 // migrate creates or upgrades the schema, and recreates tables that were dropped. It changes nothing, and so needs no privilege
 // to create, if the schema is current.
-func (s *schema) migrate(ctx context.Context, tx transaction) error {
-	if _, err := tx.exec(ctx, "SELECT pg_advisory_xact_lock($1, 0)", schemaLock); err != nil {
+func (s *schema) migrate(ctx context.Context, tx pgx.Tx) error {
+	if _, err := tx.Exec(ctx, "SELECT pg_advisory_xact_lock($1, 0)", schemaLock); err != nil {
 		return fmt.Errorf("lock the schema postrider: %w", err)
 	}
 	in, err := s.inspect(ctx, tx)
@@ -141,9 +143,9 @@ func (s *schema) migrate(ctx context.Context, tx transaction) error {
 	return execAll(ctx, tx, append(statements, fmt.Sprintf("UPDATE postrider.schema_version SET version = %d", s.version())))
 }
 
-func execAll(ctx context.Context, tx transaction, statements []string) error {
+func execAll(ctx context.Context, tx pgx.Tx, statements []string) error {
 	for _, statement := range statements {
-		if _, err := tx.exec(ctx, statement); err != nil {
+		if _, err := tx.Exec(ctx, statement); err != nil {
 			return fmt.Errorf("create or upgrade the schema postrider: %w", err)
 		}
 	}
@@ -154,7 +156,7 @@ func execAll(ctx context.Context, tx transaction, statements []string) error {
 var errNoSchema = errors.New("the schema postrider is missing, incomplete or of an earlier version")
 
 // require fails unless the schema is current.
-func (s *schema) require(ctx context.Context, tx transaction) error {
+func (s *schema) require(ctx context.Context, tx pgx.Tx) error {
 	in, err := s.inspect(ctx, tx)
 	if err == nil && !s.isCurrent(in) {
 		return errNoSchema

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+
 	"postrider/fold"
 	"postrider/internal/retry"
 )
@@ -137,7 +139,7 @@ func (s *session) storeCursor(ctx context.Context) error {
 // check notices a successor, a restore or an accepted loss even if there is nothing to write. It writes nothing itself.
 func (s *session) check(ctx context.Context) error {
 	var missing int64
-	err := s.transact(ctx, func(ctx context.Context, tx transaction) (err error) {
+	err := s.transact(ctx, func(ctx context.Context, tx pgx.Tx) (err error) {
 		if err = s.schema.require(ctx, tx); err == nil {
 			missing, err = countMissing(ctx, tx, s.lease.scope)
 		}

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+
 	"postrider/fold"
 	"postrider/internal/record"
 )
@@ -63,8 +65,8 @@ func Verify(ctx context.Context, f *fold.Fold, url string) (*Comparison, error) 
 	defer c.close()
 	v := &verifier{fold: f, result: Comparison{Address: c.address, Differences: []Difference{}}}
 	const begin = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET LOCAL jit = off"
-	err = c.runTransaction(ctx, begin, func(ctx context.Context, tx transaction) error {
-		for _, step := range []func(context.Context, transaction) error{currentSchema.require, v.readCursors, v.compareUpdates, v.countOnlyPostgres} {
+	err = c.runTransaction(ctx, begin, func(ctx context.Context, tx pgx.Tx) error {
+		for _, step := range []func(context.Context, pgx.Tx) error{currentSchema.require, v.readCursors, v.compareUpdates, v.countOnlyPostgres} {
 			if err := step(ctx, tx); err != nil {
 				return err
 			}
@@ -74,7 +76,7 @@ func Verify(ctx context.Context, f *fold.Fold, url string) (*Comparison, error) 
 	if err == nil { // outside the snapshot, which lacks what the fold has written and pruned since
 		c.timeout = time.Hour
 		err = f.EachPrunedRange(ctx, func(pruned []fold.PrunedRange) error {
-			return c.transact(ctx, func(ctx context.Context, tx transaction) error { return v.comparePruned(ctx, tx, pruned) })
+			return c.transact(ctx, func(ctx context.Context, tx pgx.Tx) error { return v.comparePruned(ctx, tx, pruned) })
 		})
 	}
 	if err == nil {
@@ -95,7 +97,7 @@ type verifier struct {
 	result   Comparison
 }
 
-func (v *verifier) readCursors(ctx context.Context, tx transaction) error {
+func (v *verifier) readCursors(ctx context.Context, tx pgx.Tx) error {
 	claims, err := readClaims(ctx, tx, scope{"", allPartitions()})
 	if err != nil {
 		return err
@@ -149,7 +151,7 @@ func (v *verifier) eachPage(ctx context.Context, seq int64, visit func(*fold.Upd
 	return nil
 }
 
-func (v *verifier) compareUpdates(ctx context.Context, tx transaction) error {
+func (v *verifier) compareUpdates(ctx context.Context, tx pgx.Tx) error {
 	counted := map[lsnRange]bool{} // the retractions that found rows; each rewind of a branch repeats the same range
 	return v.eachPage(ctx, 0, func(page *fold.UpdatePage) error {
 		var events []*fold.Event
@@ -187,7 +189,7 @@ func (v *verifier) compareUpdates(ctx context.Context, tx transaction) error {
 	})
 }
 
-func (v *verifier) compareEvents(ctx context.Context, tx transaction, events []*fold.Event, pending []bool) error {
+func (v *verifier) compareEvents(ctx context.Context, tx pgx.Tx, events []*fold.Event, pending []bool) error {
 	matches, err := lookUp(ctx, tx, events)
 	for i, m := range matches {
 		if m != absent {
@@ -209,10 +211,10 @@ func (v *verifier) compareEvents(ctx context.Context, tx transaction, events []*
 	return err
 }
 
-func (v *verifier) countOnlyPostgres(ctx context.Context, tx transaction) error {
+func (v *verifier) countOnlyPostgres(ctx context.Context, tx pgx.Tx) error {
 	var tenant, run string
 	var rows, total int64
-	err := tx.eachRow(ctx, "SELECT tenant, run, count(*) FROM postrider.events GROUP BY run, node, tenant", nil, []any{&tenant, &run, &rows}, func() {
+	err := eachRow(ctx, tx, "SELECT tenant, run, count(*) FROM postrider.events GROUP BY run, node, tenant", nil, []any{&tenant, &run, &rows}, func() {
 		if v.covers(tenant, run) {
 			total += rows
 		}
@@ -224,7 +226,7 @@ func (v *verifier) countOnlyPostgres(ctx context.Context, tx transaction) error 
 	return nil
 }
 
-func (v *verifier) comparePruned(ctx context.Context, tx transaction, pruned []fold.PrunedRange) error {
+func (v *verifier) comparePruned(ctx context.Context, tx pgx.Tx, pruned []fold.PrunedRange) error {
 	list, err := findShortfalls(ctx, tx, pruned, v.covers)
 	if err != nil {
 		return err

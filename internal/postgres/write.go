@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/jackc/pgx/v5"
+
 	"postrider/fold"
 )
 
@@ -77,7 +79,7 @@ func (b *batch) encodeDeepData() (changed bool) {
 func (s *session) commit(ctx context.Context, b *batch) error {
 	events := b.events
 	var deleted int64
-	err := s.transact(ctx, func(ctx context.Context, tx transaction) (err error) {
+	err := s.transact(ctx, func(ctx context.Context, tx pgx.Tx) (err error) {
 		var replaced []lsnRange
 		if s.merging && len(events) > 0 {
 			if events, replaced, err = merge(ctx, tx, events); err != nil {
@@ -122,7 +124,7 @@ func (s *Sink) reportEncoded(e *fold.Event) {
 }
 
 // merge returns the events that must be written, and the keys of the rows that they replace.
-func merge(ctx context.Context, tx transaction, events []*fold.Event) (write []*fold.Event, replaced []lsnRange, err error) {
+func merge(ctx context.Context, tx pgx.Tx, events []*fold.Event) (write []*fold.Event, replaced []lsnRange, err error) {
 	matches, err := lookUp(ctx, tx, events)
 	if err != nil {
 		return nil, nil, err
@@ -140,22 +142,22 @@ func merge(ctx context.Context, tx transaction, events []*fold.Event) (write []*
 	return write, replaced, nil
 }
 
-func deleteRows(ctx context.Context, tx transaction, ranges []lsnRange) (int64, error) {
+func deleteRows(ctx context.Context, tx pgx.Tx, ranges []lsnRange) (int64, error) {
 	if len(ranges) == 0 {
 		return 0, nil
 	}
-	tag, err := tx.exec(ctx, "DELETE FROM postrider.events e USING "+rangesSQL+" WHERE "+inRangeSQL, rangeArgs(ranges)...)
+	tag, err := tx.Exec(ctx, "DELETE FROM postrider.events e USING "+rangesSQL+" WHERE "+inRangeSQL, rangeArgs(ranges)...)
 	if err != nil {
 		return 0, fmt.Errorf("delete from postrider.events: %w", err)
 	}
 	return tag.RowsAffected(), nil
 }
 
-func copyRows(ctx context.Context, tx transaction, events []*fold.Event) error {
+func copyRows(ctx context.Context, tx pgx.Tx, events []*fold.Event) error {
 	if len(events) == 0 {
 		return nil
 	}
-	if _, err := tx.pg.CopyFrom(ctx, copyInput(events), copySQL); err != nil {
+	if _, err := tx.Conn().PgConn().CopyFrom(ctx, copyInput(events), copySQL); err != nil {
 		return fmt.Errorf("copy to postrider.events: %w", err)
 	}
 	return nil
