@@ -1,9 +1,12 @@
 package cli
 
 import (
+	"fmt"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 )
 
 // helpOutput is the writer for help text. It records the first write error, which cobra ignores.
@@ -38,4 +41,115 @@ func (a *app) helpCommand(root *cobra.Command) *cobra.Command {
 			return c.Help()
 		},
 	}
+}
+
+// helpWidth is the column at which flag help wraps. It ignores the terminal's width because docs/reference/cli.md is
+// generated from the help.
+const helpWidth = 120
+
+// groupAnnotation is the pflag annotation that holds a flag's group.
+const groupAnnotation = "postrider_group"
+
+// Flag groups. Each value is the heading under which help lists the group.
+const (
+	groupDefault   = "Flags"
+	groupNode      = "Node and agents"
+	groupSteps     = "Steps and retries"
+	groupTools     = "Tools and calls"
+	groupFold      = "Fold"
+	groupBroker    = "Broker"
+	groupMessaging = "MQTT inputs and routing"
+	groupHTTP      = "HTTP"
+	groupRetention = "Retention"
+	groupLimits    = "Limits"
+	groupGlobal    = "Global flags"
+)
+
+// flagGroups lists the groups in the order in which help shows them.
+var flagGroups = []string{
+	groupDefault, groupNode, groupSteps, groupTools, groupFold, groupBroker, groupMessaging, groupHTTP, groupRetention, groupLimits, groupGlobal,
+}
+
+// setFlagGroup assigns the named flags to a group.
+func setFlagGroup(f *pflag.FlagSet, group string, names ...string) {
+	for _, name := range names {
+		if err := f.SetAnnotation(name, groupAnnotation, []string{group}); err != nil {
+			panic(err) // only possible if the flag is not defined
+		}
+	}
+}
+
+// flagGroup returns the group under which the help of c lists f.
+func flagGroup(c *cobra.Command, f *pflag.Flag) string {
+	if c.InheritedFlags().Lookup(f.Name) != nil || f.Name == "help" && c.HasParent() {
+		return groupGlobal
+	}
+	if group := f.Annotations[groupAnnotation]; len(group) > 0 {
+		return group[0]
+	}
+	return groupDefault
+}
+
+// addCommandGroup adds commands to parent, whose help lists them under the given heading.
+func addCommandGroup(parent *cobra.Command, heading string, commands ...*cobra.Command) {
+	parent.AddGroup(&cobra.Group{ID: heading, Title: heading})
+	for _, c := range commands {
+		c.GroupID = heading
+	}
+	parent.AddCommand(commands...)
+}
+
+// printUsage prints the part of the help that follows the description. Unlike cobra's default, it groups and wraps the flags.
+func printUsage(c *cobra.Command) error {
+	var out strings.Builder
+	section := func(heading, body string) {
+		if body != "" {
+			fmt.Fprintf(&out, "\n%s:\n%s\n", heading, strings.TrimRight(body, "\n"))
+		}
+	}
+	fmt.Fprintf(&out, "Usage:\n  %s\n", c.UseLine())
+	if c.HasSubCommands() {
+		fmt.Fprintf(&out, "  %s [command]\n", c.CommandPath())
+	}
+	if len(c.Aliases) > 0 {
+		section("Aliases", "  "+c.NameAndAliases())
+	}
+	section("Examples", c.Example)
+	for _, group := range c.Groups() {
+		section(group.Title, commandUsages(c, group.ID))
+	}
+	section("Commands", commandUsages(c, ""))
+	for _, group := range flagGroups {
+		section(group, flagUsages(c, group))
+	}
+	if c.HasSubCommands() {
+		fmt.Fprintf(&out, "\nUse \"%s [command] --help\" for more information about a command.\n", c.CommandPath())
+	}
+	_, err := fmt.Fprint(c.OutOrStderr(), out.String())
+	return err
+}
+
+// commandUsages lists the subcommands of c that are in a group, one per line.
+func commandUsages(c *cobra.Command, groupID string) string {
+	var out strings.Builder
+	for _, sub := range c.Commands() {
+		if sub.GroupID == groupID && !sub.Hidden {
+			fmt.Fprintf(&out, "  %-*s %s\n", sub.NamePadding(), sub.Name(), sub.Short)
+		}
+	}
+	return out.String()
+}
+
+// flagUsages lists the flags of c that are in a group: inherited flags by name, then its own in the order they were defined.
+func flagUsages(c *cobra.Command, group string) string {
+	listed := pflag.NewFlagSet(group, pflag.ContinueOnError)
+	listed.SortFlags = false
+	for _, flags := range []*pflag.FlagSet{c.InheritedFlags(), c.LocalFlags()} {
+		flags.VisitAll(func(f *pflag.Flag) {
+			if flagGroup(c, f) == group {
+				listed.AddFlag(f)
+			}
+		})
+	}
+	return listed.FlagUsagesWrapped(helpWidth)
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"net"
+	"os"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -172,4 +174,18 @@ func (a *app) exampleSend(spec string) string {
 		command += " --db " + shellQuote(a.db)
 	}
 	return command
+}
+
+// heapBallast is the size of an allocation that only makes the garbage collector run less often. A node's live heap is a few
+// megabytes, so a busy node would otherwise collect dozens of times a second, for a sixth of its CPU time. A higher GOGC would
+// also multiply the memory that large states need. The ballast is never written, so it is not resident itself.
+const heapBallast = 10 << 20
+
+// holdHeapBallast keeps the ballast until release is called, unless the user has configured the garbage collector.
+func holdHeapBallast() (release func()) {
+	if os.Getenv("GOGC") != "" || os.Getenv("GOMEMLIMIT") != "" {
+		return func() {}
+	}
+	ballast := make([]byte, heapBallast)
+	return func() { runtime.KeepAlive(ballast) }
 }

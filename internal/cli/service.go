@@ -1,11 +1,19 @@
 package cli
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/retry"
 	"postrider/internal/sqlite"
 	"postrider/internal/systemd"
@@ -37,4 +45,68 @@ func runService[T any](c *cobra.Command, a *app, command func(context.Context, T
 			}
 		}
 	}, options)
+}
+
+// serviceDatabases maps the default values of --db to the databases of the units in packaging/systemd.
+var serviceDatabases = map[string]string{
+	"postrider.db":      "/var/lib/postrider/postrider.db",
+	"postrider.fold.db": "/var/lib/postrider-fold/postrider.fold.db",
+}
+
+// serviceDatabaseHint names the service's database if the services are installed, and db is a default that does not exist.
+// Otherwise it returns "".
+func serviceDatabaseHint(db string) string {
+	path, isDefault := serviceDatabases[db]
+	if !isDefault || exists(db) || !exists(filepath.Dir(path)) { // only its user and root can enter the directory
+		return ""
+	}
+	return "for the service's database, use sudo and --db " + path
+}
+
+// homePath matches a path that the units' sandbox hides.
+var homePath = regexp.MustCompile(`(^|[\s"'=:])/(home|root)/`)
+
+const homeHint = "the packaged services cannot read /home or /root; move the file to a directory such as /opt/agents"
+
+// hintAtService adapts the hint of an error to the systemd services.
+func hintAtService(c *cobra.Command, err error) error {
+	if err == nil {
+		return nil
+	}
+	code, hint := cmdkit.ExitStatus(err)
+	hint = cmp.Or(cmdkit.HintOf(err), hint)
+	var more string
+	switch {
+	case code == cmdkit.ExitNotFound && errors.Is(err, sqlite.ErrNotFound) && c.Name() != "restore": // restore may lack its backup
+		more = serviceDatabaseHint(c.Flag("db").Value.String())
+	case !systemd.Supervised():
+	case homePath.MatchString(err.Error()) && (code == cmdkit.ExitNotFound || errors.Is(err, fs.ErrPermission)):
+		hint = homeHint
+	case code == cmdkit.ExitUsage && !errors.Is(err, fs.ErrPermission):
+		more = "the packaged services take their flags from the POSTRIDER_ variables in /etc/postrider/node.env and fold.env"
+	}
+	if hint == "" || more == "" || strings.HasSuffix(hint, "?") {
+		return cmdkit.WithHint(err, "%s", cmp.Or(hint, more))
+	}
+	return cmdkit.WithHint(err, "%s; %s", hint, more)
+}
+
+// scriptPath matches an --agent or --tool value that passes a script with an absolute path to an interpreter.
+var scriptPath = regexp.MustCompile(`^[^=]+=exec:\S+ +(/[\w./+-]+\.(?:py|[cm]?js|ts|sh|rb))(?: |$)`)
+
+// warnAboutUnreadableScripts reports at startup what would otherwise fail only at the first input. It is no error, because an
+// interpreter such as ssh may look for the script elsewhere.
+func (a *app) warnAboutUnreadableScripts(specs []string) {
+	for _, spec := range specs {
+		m := scriptPath.FindStringSubmatch(spec)
+		if m == nil {
+			continue
+		}
+		switch _, err := os.Stat(m[1]); {
+		case err != nil && systemd.Supervised() && homePath.MatchString(m[1]):
+			a.Log.Warn("cannot read a script", "err", err, "hint", homeHint)
+		case err != nil:
+			a.Log.Warn("cannot read a script", "err", err)
+		}
+	}
 }

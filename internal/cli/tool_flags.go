@@ -4,13 +4,17 @@ import (
 	"errors"
 	"log/slog"
 	"os"
+	"strings"
 
 	"github.com/spf13/pflag"
 
 	"postrider/agent"
+	"postrider/executor/runner"
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/glob"
 	"postrider/internal/host/subprocess"
 	"postrider/internal/host/tool"
+	"postrider/node"
 )
 
 // toolFlags defines the flags that name the tools.
@@ -28,4 +32,44 @@ func loadTools(o tool.Options, agentSpecs []string, log *slog.Logger) (agent.Too
 		err = &cmdkit.UsageError{Err: err}
 	}
 	return tools, err
+}
+
+// callFlags defines the flags that say how calls are performed.
+func callFlags(f *pflag.FlagSet, c *node.Calls) {
+	f.StringArrayVar(&c.Approve, "approve", nil, "hold the calls of tools that match `GLOB` until an operator approves them; may be repeated")
+	f.StringArrayVar(&c.Idempotent, "idempotent", nil,
+		"retry the calls of tools that match `GLOB` under the same idempotency key if their outcome is unknown; may be repeated")
+	f.DurationVar(&c.Timeout, "tool-timeout", c.Timeout, "stop a call after `DURATION`; its outcome is then unknown")
+	f.IntVar(&c.MaxResult, "tool-max-result", c.MaxResult, "maximum size of a call's result, in `BYTES`; at most 4 MiB")
+	f.IntVar(&c.Concurrency, "tool-concurrency", c.Concurrency, "keep at most `N` calls of each tool in flight at once")
+	setFlagGroup(f, groupTools, "approve", "idempotent", "tool-timeout", "tool-max-result", "tool-concurrency")
+}
+
+// checkCallFlags validates the flags of callFlags, and splits lists of patterns.
+func checkCallFlags(c *node.Calls) (err error) {
+	if c.MaxResult > runner.ResultLimit {
+		return cmdkit.Usagef("--tool-max-result: %s is too large; the maximum is %s", cmdkit.Size(float64(c.MaxResult)), cmdkit.Size(runner.ResultLimit))
+	}
+	if c.Approve, err = splitPatterns("approve", c.Approve); err != nil {
+		return err
+	}
+	c.Idempotent, err = splitPatterns("idempotent", c.Idempotent)
+	return err
+}
+
+// splitPatterns splits each value at commas and white space. Taken as one pattern, "pay, refund" would match neither tool.
+func splitPatterns(flag string, values []string) (patterns []string, err error) {
+	for _, value := range values {
+		parts := strings.Fields(strings.ReplaceAll(value, ",", " "))
+		if len(parts) == 0 {
+			return nil, cmdkit.Usagef("--%s must not be empty", flag)
+		}
+		for _, pattern := range parts {
+			if err := glob.Check(pattern); err != nil {
+				return nil, cmdkit.Usagef("--%s %.80q: %w", flag, value, err)
+			}
+		}
+		patterns = append(patterns, parts...)
+	}
+	return patterns, nil
 }
