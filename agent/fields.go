@@ -15,8 +15,8 @@ import (
 	"postrider/internal/rawjson"
 )
 
-// maxItems limits the length of a list during decoding, because 32 MiB of "{}," would become gigabytes of Go values. The
-// executor enforces the real limits of a step, which are much lower.
+// maxItems limits the length of a list during decoding, because 32 MiB of "{}," would become gigabytes of Go values.
+// The executor enforces the real limits of a step, which are much lower.
 const maxItems = 10_000
 
 // A field decodes the value at path into its target variable. raw is valid JSON without surrounding white space.
@@ -50,6 +50,7 @@ func list[T any](to *[]T, one func(path string, raw json.RawMessage) (T, error))
 		if raw[0] != '[' {
 			return wrongType(path, "an array", raw)
 		}
+
 		for _, part := range elements(raw) {
 			if len(*to) == maxItems {
 				return fmt.Errorf("%s: more than %d items", path, maxItems)
@@ -81,12 +82,14 @@ func object(path string, raw json.RawMessage, f fields) (seen map[string]bool, e
 	if raw[0] != '{' {
 		return nil, wrongType(path, "an object", raw)
 	}
+
 	seen = make(map[string]bool) // false for a null that means absent, until all duplicates have been found
 	for name, value := range elements(raw) {
 		key := memberName(name)
 		at := join(path, key)
 		set, known := f[key]
 		_, duplicate := seen[key]
+
 		var fault error
 		switch {
 		case !known:
@@ -102,6 +105,7 @@ func object(path string, raw json.RawMessage, f fields) (seen map[string]bool, e
 			err = fault
 		}
 	}
+
 	maps.DeleteFunc(seen, func(_ string, present bool) bool { return !present })
 	return seen, err
 }
@@ -171,6 +175,7 @@ func wrongType(path, want string, raw json.RawMessage) error {
 	case 'n':
 		got = "null"
 	}
+
 	if path == "" {
 		return fmt.Errorf("want %s, not %s", want, got)
 	}

@@ -30,8 +30,9 @@ postrider restore first.
 
 A backup fails if the database is damaged. With --salvage, it keeps everything that is readable instead, and lists the
 records and steps that are lost. A lost event becomes a mark. The node must be stopped for this (exit code 4).`,
-		Example: "  postrider backup /mnt/usb/line-1.backup --db /var/lib/postrider/line-1.db\n  postrider backup \"node-$(date +%F).backup\" -o json",
-		Args:    a.rejectFlags(a.args(1, "FILE"), "tenant"),
+		Example: "  postrider backup /mnt/usb/line-1.backup --db /var/lib/postrider/line-1.db\n" +
+			"  postrider backup \"node-$(date +%F).backup\" -o json",
+		Args: a.rejectFlags(a.args(1, "FILE"), "tenant"),
 		RunE: func(c *cobra.Command, given []string) error {
 			if salvage {
 				return untilSignal(c.Context(), a, a.salvage, given[0])
@@ -39,6 +40,7 @@ records and steps that are lost. A lost event becomes a mark. The node must be s
 			return untilSignal(c.Context(), a, a.backup, given[0])
 		},
 	}
+
 	c.Flags().BoolVar(&salvage, "salvage", false, "back up what is readable in a damaged database")
 	return c
 }
@@ -66,9 +68,12 @@ func (a *app) backup(ctx context.Context, file string) error {
 	var c sqlite.BackupInfo
 	err := a.verifyRecords(ctx)
 	if err == nil {
-		c, err = sqlite.Backup(ctx, a.db, file, func(done, total int64) { bar.show(done, total, fmt.Sprintf("of %d MB", total/1e6)) })
+		c, err = sqlite.Backup(ctx, a.db, file, func(done, total int64) {
+			bar.show(done, total, fmt.Sprintf("of %d MB", total/1e6))
+		})
 	}
 	bar.clear()
+
 	if err != nil && ctx.Err() != nil {
 		return errors.New("backup interrupted; no backup was written")
 	}
@@ -81,17 +86,23 @@ func (a *app) backup(ctx context.Context, file string) error {
 	if err != nil {
 		return err
 	}
+
 	if a.output != "table" {
-		return a.printJSON(ops.Object("file", file, "node", c.Node, "epoch", c.Epoch, "commit_seq", c.CommitSeq, "bytes", c.Bytes))
+		return a.printJSON(ops.Object("file", file, "node", c.Node, "epoch", c.Epoch, "commit_seq", c.CommitSeq,
+			"bytes", c.Bytes))
 	}
-	return a.fields("file", file, "node", c.Node, "epoch", number(c.Epoch), "commits", number(c.CommitSeq), "bytes", number(c.Bytes))
+	return a.fields("file", file, "node", c.Node, "epoch", number(c.Epoch), "commits", number(c.CommitSeq), "bytes",
+		number(c.Bytes))
 }
 
 // salvage is backup --salvage.
 func (a *app) salvage(ctx context.Context, file string) error {
 	bar := a.progress()
-	s, err := admin.Salvage(ctx, a.db, file, func(done, total int64) { bar.show(done, total, fmt.Sprintf("of %d MB", total/1e6)) })
+	s, err := admin.Salvage(ctx, a.db, file, func(done, total int64) {
+		bar.show(done, total, fmt.Sprintf("of %d MB", total/1e6))
+	})
 	bar.clear()
+
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return errors.New("backup interrupted; no backup was written")
@@ -100,23 +111,29 @@ func (a *app) salvage(ctx context.Context, file string) error {
 	case err != nil:
 		return err
 	case a.output != "table":
-		return a.printJSON(ops.Object("file", file, "node", s.Node, "epoch", s.Epoch, "commit_seq", s.CommitSeq, "bytes", s.Bytes,
+		return a.printJSON(ops.Object("file", file, "node", s.Node, "epoch", s.Epoch, "commit_seq", s.CommitSeq,
+			"bytes", s.Bytes,
 			"lost", append([]admin.Loss{}, s.Lost...), "ended", append([]string{}, s.Ended...)))
 	}
-	fields := []string{"file", file, "node", s.Node, "epoch", number(s.Epoch), "commits", number(s.CommitSeq), "bytes", number(s.Bytes)}
+
+	fields := []string{"file", file, "node", s.Node, "epoch", number(s.Epoch), "commits", number(s.CommitSeq), "bytes",
+		number(s.Bytes)}
 	if len(s.Lost) == 0 {
 		fields = append(fields, "lost", "no record and no checkpoint")
 	}
 	if len(s.Ended) > 0 {
 		fields = append(fields, "ended as failed", strings.Join(s.Ended, ", "))
 	}
-	err = a.fields(append(fields, "next", fmt.Sprintf("postrider restore %s --db %s, then postrider doctor", file, a.db))...)
+	err = a.fields(append(fields, "next",
+		fmt.Sprintf("postrider restore %s --db %s, then postrider doctor", file, a.db))...)
 	if err != nil || len(s.Lost) == 0 {
 		return err
 	}
+
 	var rows [][]string
 	for _, l := range s.Lost {
-		rows = append(rows, []string{l.Tenant, l.Run, l.Branch, l.What, number(l.From), number(l.To), number(l.Unshipped)})
+		rows = append(rows,
+			[]string{l.Tenant, l.Run, l.Branch, l.What, number(l.From), number(l.To), number(l.Unshipped)})
 	}
 	if err := a.blank(); err != nil {
 		return err

@@ -41,7 +41,9 @@ hosted, 4 if the run has ended or belongs to another agent, 5 if no node is runn
 		Args:              a.rejectFlags(a.args(1, "AGENT", "RUN"), "output"),
 		ValidArgsFunction: a.completeChat,
 	}
-	c.Flags().DurationVar(&o.Timeout, "timeout", 0, "maximum `DURATION` to wait for each answer, including approvals (default: no limit)")
+	c.Flags().DurationVar(&o.Timeout, "timeout", 0,
+		"maximum `DURATION` to wait for each answer, including approvals (default: no limit)")
+
 	c.RunE = func(c *cobra.Command, given []string) error {
 		if err := a.requireTenant(); err != nil {
 			return err
@@ -49,15 +51,18 @@ hosted, 4 if the run has ended or belongs to another agent, 5 if no node is runn
 		if o.Timeout < 0 {
 			return cmdkit.Usagef("--timeout: %s is negative", o.Timeout)
 		}
+
 		if o.Agent, o.Run = given[0], ulid.Make().String(); len(given) > 1 {
 			o.Run = given[1]
 		}
 		if strings.Contains(o.Agent, "@") {
-			return cmdkit.WithHint(cmdkit.Usagef("chat cannot talk to an agent on another node"), "run chat on that node, or use postrider send")
+			return cmdkit.WithHint(cmdkit.Usagef("chat cannot talk to an agent on another node"),
+				"run chat on that node, or use postrider send")
 		}
 		if err := record.CheckRunText(o.Run); err != nil {
 			return cmdkit.Usagef("chat: RUN: %w", err)
 		}
+
 		return untilSignal(c.Context(), a, a.chat, o)
 	}
 	return c

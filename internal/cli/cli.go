@@ -77,7 +77,9 @@ func (a *app) execute(ctx context.Context, root *cobra.Command) error {
 	}
 	if a.deviceName != "" && (errors.Is(err, executor.ErrNotFound) || errors.Is(err, fold.ErrNotFound)) {
 		if run := record.RunName(a.deviceName); strings.Contains(err.Error(), run) {
-			err = cmdkit.WithHint(err, "%s is the run for %q; a device's name must match exactly, including case; run postrider runs ls to list the runs", run, a.deviceName)
+			err = cmdkit.WithHint(err,
+				"%s is the run for %q; a device's name must match exactly, including case; "+
+					"run postrider runs ls to list the runs", run, a.deviceName)
 		}
 	}
 	return errors.Join(hintAtService(c, err), a.help.err)

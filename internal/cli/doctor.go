@@ -47,9 +47,12 @@ must accept connections, and an MCP server must start and list its tools.
 
 Each check reports ok, warn, fail, or skip if it could not check anything. The exit code is 1 if any check failed and 0
 otherwise. The command does not change or create a database. The node may be running.`,
-		Example: "  postrider doctor\n  postrider doctor --broker tcp://broker:1883 --agent counter=exec:'python3 counter.py'\n  postrider doctor --db /var/lib/postrider/line-1.db -o json",
-		Args:    a.rejectFlags(a.noArgs, "tenant"),
+		Example: "  postrider doctor\n" +
+			"  postrider doctor --broker tcp://broker:1883 --agent counter=exec:'python3 counter.py'\n" +
+			"  postrider doctor --db /var/lib/postrider/line-1.db -o json",
+		Args: a.rejectFlags(a.noArgs, "tenant"),
 	}
+
 	f := c.Flags()
 	brokerFlags(f, &d.Broker, "; enables the broker check")
 	inboundFlags(f, &d.Broker.Inbound)
@@ -60,6 +63,7 @@ otherwise. The command does not change or create a database. The node may be run
 	callFlags(f, &d.Calls)
 	topicRootFlag(f, &d.Topics.Root)
 	legacyTopicsFlag(f, &d.Topics.NoLegacy)
+
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if d.Node != "" {
 			if err := record.CheckName(d.Node); err != nil {
@@ -80,6 +84,7 @@ otherwise. The command does not change or create a database. The node may be run
 				return err
 			}
 		}
+
 		return untilSignal(c.Context(), a, a.runDoctor, d)
 	}
 	return c
@@ -94,6 +99,7 @@ func (a *app) runDoctor(ctx context.Context, d doctor.Options) error {
 	if err := a.printFindings(report); err != nil {
 		return err
 	}
+
 	var failed []string
 	for _, f := range report.Findings {
 		if f.State == doctor.StateFail && !slices.Contains(failed, f.Check) {
@@ -118,6 +124,7 @@ func (a *app) printFindings(report doctor.Report) error {
 		}
 		return a.table([]string{"CHECK", "STATE", "DETAIL"}, rows)
 	}
+
 	out := list{app: a}
 	for _, f := range report.Findings {
 		if err := out.add(report.JSON(f)); err != nil {

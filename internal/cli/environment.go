@@ -74,7 +74,8 @@ func (a *app) checkEnvironment(c *cobra.Command, strict bool) error {
 		case similar == "":
 			a.Log.Warn("an environment variable matches no flag", "variable", name)
 		case strict:
-			return cmdkit.WithHint(cmdkit.Usagef("environment variable %s matches no flag", name), "did you mean %s?", similar)
+			return cmdkit.WithHint(cmdkit.Usagef("environment variable %s matches no flag", name), "did you mean %s?",
+				similar)
 		default:
 			a.Log.Warn("an environment variable matches no flag", "variable", name, "hint", "did you mean "+similar+"?")
 		}

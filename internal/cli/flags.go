@@ -46,7 +46,8 @@ func (a *app) prepare(c *cobra.Command) error {
 	}
 	if formats := outputFormats(c); !slices.Contains(formats, a.output) {
 		last := len(formats) - 1
-		return cmdkit.Usagef("--output: %q is not %s or %s", a.output, strings.Join(formats[:last], ", "), formats[last])
+		return cmdkit.Usagef("--output: %q is not %s or %s", a.output, strings.Join(formats[:last], ", "),
+			formats[last])
 	}
 	if a.tenant != "" {
 		if err := record.CheckName(a.tenant); err != nil {

@@ -122,7 +122,8 @@ func (a *app) openFold(c *cobra.Command, limit time.Duration, readOnly bool, use
 		}
 	}
 	if errors.Is(err, sqlite.ErrNotFound) {
-		err = cmdkit.WithHint(err, "create a fold database with postrider fold or postrider dev, or select another with --db FILE")
+		err = cmdkit.WithHint(err,
+			"create a fold database with postrider fold or postrider dev, or select another with --db FILE")
 	}
 	if err != nil {
 		return err

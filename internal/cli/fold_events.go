@@ -98,7 +98,8 @@ func parsePeriod(since, until string, now time.Time) (from, to time.Time, err er
 		return from, to, cmdkit.WithHint(cmdkit.Usagef("--until: %w", err), pastTimeHint)
 	}
 	if !to.IsZero() && from.After(to) {
-		err = cmdkit.Usagef("--since (%s) is later than --until (%s)", from.UTC().Format(time.RFC3339), to.UTC().Format(time.RFC3339))
+		err = cmdkit.Usagef("--since (%s) is later than --until (%s)", from.UTC().Format(time.RFC3339),
+			to.UTC().Format(time.RFC3339))
 	}
 	return from, to, err
 }
@@ -122,7 +123,8 @@ func eventLayout() layout[fold.Event] {
 	return layout[fold.Event]{
 		tableHead: []string{"TIME", "TENANT", "NODE", "RUN", "LSN", "TYPE", "SUBJECT", "DATA"},
 		tableRow: func(e *fold.Event) []string {
-			return []string{ops.EventTime(e.Time), e.Tenant, e.Node, e.Run, number(e.LSN), e.Type, cmdkit.Truncate(e.Subject, 80), cmdkit.Truncate(string(e.Data), 200)}
+			return []string{ops.EventTime(e.Time), e.Tenant, e.Node, e.Run, number(e.LSN), e.Type,
+				cmdkit.Truncate(e.Subject, 80), cmdkit.Truncate(string(e.Data), 200)}
 		},
 		csvHead: []string{"tenant", "node", "database", "run", "branch", "lsn", "step", "type", "subject", "time", "correlation", "data"},
 		csvRow: func(e *fold.Event) []string {

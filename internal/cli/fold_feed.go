@@ -96,13 +96,21 @@ func (a *app) untilOutputCloses(ctx context.Context) (_ context.Context, stop fu
 func withFeedHint(err error) error {
 	switch {
 	case errors.Is(err, fold.ErrInvalidCursor):
-		return cmdkit.WithHint(&cmdkit.UsageError{Err: err}, "give --after the cursor of a change that fold events printed, '' for the start of the feed, or now; to select by time, use --since")
+		return cmdkit.WithHint(&cmdkit.UsageError{Err: err},
+			"give --after the cursor of a change that fold events printed, '' for the start of the feed, or now; "+
+				"to select by time, use --since")
 	case errors.Is(err, fold.ErrForeignCursor):
-		return cmdkit.WithHint(err, "select the cursor's database with --db FILE, or discard what you derived from the feed and start again with --after ''")
+		return cmdkit.WithHint(err,
+			"select the cursor's database with --db FILE, "+
+				"or discard what you derived from the feed and start again with --after ''")
 	case errors.Is(err, fold.ErrCursorExpired):
-		return cmdkit.WithHint(err, "discard what you derived from the feed and start again with --after '', which gives the events that remain; a longer --keep-for of the fold allows longer pauses")
+		return cmdkit.WithHint(err,
+			"discard what you derived from the feed and start again with --after '', "+
+				"which gives the events that remain; a longer --keep-for of the fold allows longer pauses")
 	case errors.Is(err, sqlite.ErrOlder):
-		return cmdkit.WithHint(err, "start postrider fold on this database once, which upgrades it; until then, fold events works without --follow and --after")
+		return cmdkit.WithHint(err,
+			"start postrider fold on this database once, which upgrades it; "+
+				"until then, fold events works without --follow and --after")
 	case errors.Is(err, sqlite.ErrGone):
 		return cmdkit.WithHint(err, "select the database with --db FILE")
 	}

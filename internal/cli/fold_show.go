@@ -63,7 +63,10 @@ are shown, parked behind a gap or abandoned. JSON output also includes the event
 				return foldLookupError(ctx, f, a.tenant, given[0], err)
 			}
 			if errors.Is(err, fold.ErrNotFound) {
-				return cmdkit.WithHint(err, "the fold has no events of this run; run postrider outbox ls on its node to list unshipped records, or select another tenant with --tenant NAME")
+				return cmdkit.WithHint(err,
+					"the fold has no events of this run; "+
+						"run postrider outbox ls on its node to list unshipped records, "+
+						"or select another tenant with --tenant NAME")
 			}
 			return err
 		})
@@ -114,7 +117,8 @@ func (a *app) showLineage(ctx context.Context, f *fold.Fold, run, node string, h
 	}
 	rows := make([][]string, len(s.Records))
 	for i, r := range s.Records {
-		rows[i] = []string{number(r.LSN), r.Branch, ops.EventTime(r.Time), r.Type, cmdkit.Truncate(r.Subject, 80), cmdkit.Truncate(string(r.Data), 200)}
+		rows[i] = []string{number(r.LSN), r.Branch, ops.EventTime(r.Time), r.Type, cmdkit.Truncate(r.Subject, 80),
+			cmdkit.Truncate(string(r.Data), 200)}
 	}
 	return a.table([]string{"LSN", "BRANCH", "TIME", "TYPE", "SUBJECT", "DATA"}, rows)
 }

@@ -102,7 +102,8 @@ Changes that the fold has not written yet, and rows that only PostgreSQL has, ar
 			case v.Against != nil && v.Against.Faults > 0:
 				return fmt.Errorf("fold %s: %w: %d differences from node %s", a.foldDB, errVerifyFailed, v.Against.Faults, v.Against.Node)
 			case v.Postgres != nil && v.Postgres.Faults > 0:
-				return cmdkit.WithHint(fmt.Errorf("fold %s: %w: %d differences from PostgreSQL at %s", a.foldDB, errVerifyFailed, v.Postgres.Faults, v.Postgres.Address),
+				return cmdkit.WithHint(fmt.Errorf("fold %s: %w: %d differences from PostgreSQL at %s", a.foldDB,
+					errVerifyFailed, v.Postgres.Faults, v.Postgres.Address),
 					"to have the fold write the events that it holds again, run UPDATE postrider.partitions SET cursor = ''; "+
 						"the table postrider.missing then lists those that it has already pruned")
 			}

@@ -67,7 +67,8 @@ const (
 
 // flagGroups lists the groups in the order in which help shows them.
 var flagGroups = []string{
-	groupDefault, groupNode, groupSteps, groupTools, groupFold, groupBroker, groupMessaging, groupHTTP, groupRetention, groupLimits, groupGlobal,
+	groupDefault, groupNode, groupSteps, groupTools, groupFold, groupBroker, groupMessaging, groupHTTP, groupRetention,
+	groupLimits, groupGlobal,
 }
 
 // setFlagGroup assigns the named flags to a group.
@@ -99,7 +100,8 @@ func addCommandGroup(parent *cobra.Command, heading string, commands ...*cobra.C
 	parent.AddCommand(commands...)
 }
 
-// printUsage prints the part of the help that follows the description. Unlike cobra's default, it groups and wraps the flags.
+// printUsage prints the part of the help that follows the description. Unlike cobra's default, it groups and wraps the
+// flags.
 func printUsage(c *cobra.Command) error {
 	var out strings.Builder
 	section := func(heading, body string) {
@@ -107,6 +109,7 @@ func printUsage(c *cobra.Command) error {
 			fmt.Fprintf(&out, "\n%s:\n%s\n", heading, strings.TrimRight(body, "\n"))
 		}
 	}
+
 	fmt.Fprintf(&out, "Usage:\n  %s\n", c.UseLine())
 	if c.HasSubCommands() {
 		fmt.Fprintf(&out, "  %s [command]\n", c.CommandPath())
@@ -115,6 +118,7 @@ func printUsage(c *cobra.Command) error {
 		section("Aliases", "  "+c.NameAndAliases())
 	}
 	section("Examples", c.Example)
+
 	for _, group := range c.Groups() {
 		section(group.Title, commandUsages(c, group.ID))
 	}
@@ -125,6 +129,7 @@ func printUsage(c *cobra.Command) error {
 	if c.HasSubCommands() {
 		fmt.Fprintf(&out, "\nUse \"%s [command] --help\" for more information about a command.\n", c.CommandPath())
 	}
+
 	_, err := fmt.Fprint(c.OutOrStderr(), out.String())
 	return err
 }
@@ -140,7 +145,8 @@ func commandUsages(c *cobra.Command, groupID string) string {
 	return out.String()
 }
 
-// flagUsages lists the flags of c that are in a group: inherited flags by name, then its own in the order they were defined.
+// flagUsages lists the flags of c that are in a group: inherited flags by name, then its own in the order they were
+// defined.
 func flagUsages(c *cobra.Command, group string) string {
 	listed := pflag.NewFlagSet(group, pflag.ContinueOnError)
 	listed.SortFlags = false

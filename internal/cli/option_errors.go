@@ -12,16 +12,18 @@ import (
 	"postrider/node"
 )
 
-// inFlagTerms rewrites an error about a node option so that it names the flag and has the right exit code. Most options are
-// checked when the flags are parsed; these are the ones that only package node can check.
+// inFlagTerms rewrites an error about a node option so that it names the flag and has the right exit code. Most options
+// are checked when the flags are parsed; these are the ones that only package node can check.
 func inFlagTerms(err error) error {
 	bad, ok := errors.AsType[*node.OptionError](err)
 	if !ok {
 		return err
 	}
+
 	switch err = bad.Err; {
 	case bad.Option == "Name" && errors.Is(err, sqlite.ErrNotFound):
-		return cmdkit.WithHint(&cmdkit.UsageError{Err: errors.Unwrap(err)}, "use --node NAME on the first start, which creates the database")
+		return cmdkit.WithHint(&cmdkit.UsageError{Err: errors.Unwrap(err)},
+			"use --node NAME on the first start, which creates the database")
 	case bad.Option == "Routes":
 		return cmdkit.Usagef("--route %w", err)
 	case bad.Option == "Schedules":
@@ -35,7 +37,8 @@ func inFlagTerms(err error) error {
 	case bad.Option == "TLS" && errors.Is(err, os.ErrPermission):
 		return cmdkit.WithHint(cmdkit.Usagef("--tls-cert and --tls-key: %w", err), "%s", secretAccessHint)
 	case bad.Option == "TLS":
-		return cmdkit.WithHint(cmdkit.Usagef("--tls-cert and --tls-key: %w", err), "use a certificate and its unencrypted key, both in PEM format; the key file must have mode 0600 or 0640")
+		return cmdkit.WithHint(cmdkit.Usagef("--tls-cert and --tls-key: %w", err),
+			"use a certificate and its unencrypted key, both in PEM format; the key file must have mode 0600 or 0640")
 	case bad.Option == "Listen" && errors.Is(err, syscall.EADDRINUSE):
 		return cmdkit.WithHint(err, "use --listen 127.0.0.1:0 to pick a free port, or --listen off to disable HTTP")
 	case bad.Option == "Listen", bad.Option == "Dev.BrokerAddr", errors.Is(err, os.ErrNotExist):
@@ -44,7 +47,8 @@ func inFlagTerms(err error) error {
 	return &cmdkit.UsageError{Err: err}
 }
 
-const secretAccessHint = "give the file the group of the user who runs postrider, and mode 0640: chgrp GROUP FILE; chmod 640 FILE"
+const secretAccessHint = "give the file the group of the user who runs postrider, and mode 0640: chgrp GROUP FILE; " +
+	"chmod 640 FILE"
 
 func tokenFileError(flag string, err error) error {
 	if errors.Is(err, os.ErrPermission) {
@@ -54,7 +58,9 @@ func tokenFileError(flag string, err error) error {
 		return fmt.Errorf("%s: %w", flag, err)
 	}
 	if errors.Is(err, httpapi.ErrSameToken) {
-		return cmdkit.WithHint(cmdkit.Usagef("%s: %w", flag, err), "create a second token with (umask 077; head -c 24 /dev/urandom | base64 > FILE)")
+		return cmdkit.WithHint(cmdkit.Usagef("%s: %w", flag, err),
+			"create a second token with (umask 077; head -c 24 /dev/urandom | base64 > FILE)")
 	}
-	return cmdkit.WithHint(cmdkit.Usagef("%s: %w", flag, err), "use a file with mode 0600 or 0640 that contains one line of at least 16 printable characters")
+	return cmdkit.WithHint(cmdkit.Usagef("%s: %w", flag, err),
+		"use a file with mode 0600 or 0640 that contains one line of at least 16 printable characters")
 }

@@ -80,8 +80,12 @@ func (a *app) restore(ctx context.Context, r restoreFlags) error {
 		o.LookUpEpoch = func(ctx context.Context, node string) (int64, error) {
 			epoch, err := r.Known(ctx, node, log)
 			if err != nil {
-				hints := slices.DeleteFunc([]string{cmdkit.DiagnosticHint(err), "omit --broker if this machine's clock is correct"}, func(s string) bool { return s == "" })
-				err = cmdkit.WithHint(fmt.Errorf("read the epoch of node %s from the broker: %w", node, err), "%s", strings.Join(hints, "; or "))
+				hints := slices.DeleteFunc([]string{cmdkit.DiagnosticHint(err),
+					"omit --broker if this machine's clock is correct"}, func(s string) bool {
+					return s == ""
+				})
+				err = cmdkit.WithHint(fmt.Errorf("read the epoch of node %s from the broker: %w", node, err), "%s",
+					strings.Join(hints, "; or "))
 			}
 			return epoch, err
 		}

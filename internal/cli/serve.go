@@ -53,13 +53,16 @@ There are four kinds of agents:
 		}
 		switch {
 		case len(n.agentSpecs) == 0:
-			return cmdkit.WithHint(cmdkit.Usagef("--agent NAME=KIND:SPEC is required"), "use --agent counter=go:counter to host the built-in sample agent")
+			return cmdkit.WithHint(cmdkit.Usagef("--agent NAME=KIND:SPEC is required"),
+				"use --agent counter=go:counter to host the built-in sample agent")
 		case noRelay && n.Broker != node.Broker{}:
 			return cmdkit.Usagef("--broker and the --broker-* flags cannot be used with --no-relay")
 		case !noRelay && n.Broker.URL == "":
-			return cmdkit.WithHint(cmdkit.Usagef("--broker URL is required"), "use --no-relay to run without a broker, and postrider relay to ship the records")
+			return cmdkit.WithHint(cmdkit.Usagef("--broker URL is required"),
+				"use --no-relay to run without a broker, and postrider relay to ship the records")
 		case noRelay && slices.ContainsFunc([]string{"on-poison", "receipt-timeout", "public", "subscribe"}, c.Flags().Changed):
-			return cmdkit.WithHint(cmdkit.Usagef("--on-poison, --receipt-timeout, --public and --subscribe cannot be used with --no-relay"),
+			return cmdkit.WithHint(cmdkit.Usagef("--on-poison, --receipt-timeout, "+
+				"--public and --subscribe cannot be used with --no-relay"),
 				"pass these flags to postrider relay instead")
 		}
 		if err := checkBrokerFlags(n.Broker); err != nil && !noRelay {

@@ -96,7 +96,8 @@ func (n *serveFlags) check(f *pflag.FlagSet) error {
 	case f.Changed("token-file") && n.TokenFile == "":
 		return cmdkit.Usagef("--token-file must not be empty")
 	case n.TokenFile == "" && httpapi.IsPublic(n.Listen):
-		return cmdkit.WithHint(cmdkit.Usagef("--listen %s is not a loopback address, so --token-file FILE is required", n.Listen),
+		return cmdkit.WithHint(cmdkit.Usagef("--listen %s is not a loopback address, so --token-file FILE is required",
+			n.Listen),
 			"create a token with (umask 077; head -c 24 /dev/urandom | base64 > FILE), or use --listen 127.0.0.1:8420")
 	}
 	for _, flag := range []struct {
@@ -120,7 +121,8 @@ func (n *serveFlags) check(f *pflag.FlagSet) error {
 		}
 	}
 	if r := n.Retention; r.KeepShipped == 0 && (r.KeepFinished > 0 || r.KeepIdle > 0) {
-		return cmdkit.WithHint(cmdkit.Usagef("--keep-shipped 0 keeps records forever, so no run could expire after --keep-finished or --keep-idle"),
+		return cmdkit.WithHint(cmdkit.Usagef("--keep-shipped 0 keeps records forever, "+
+			"so no run could expire after --keep-finished or --keep-idle"),
 			"give --keep-shipped a duration, such as 7d")
 	}
 	// A flag's 0 turns these off. In node.Options, 0 is the default and a negative value is off.
@@ -189,10 +191,12 @@ func (n *serveFlags) parseSchedule(s string) error {
 	_, to, _ := strings.Cut(rest, "=")
 	agent, run, ok := strings.Cut(to, "/")
 	if !ok {
-		return cmdkit.WithHint(cmdkit.Usagef("--schedule: %.80q is not SPEC=AGENT/RUN", s), "for example, --schedule '0 22 * * *=thermostat/kitchen'")
+		return cmdkit.WithHint(cmdkit.Usagef("--schedule: %.80q is not SPEC=AGENT/RUN", s),
+			"for example, --schedule '0 22 * * *=thermostat/kitchen'")
 	}
 	if strings.ContainsAny(run, "={}") { // any text is a valid run, so these mistakes would go unnoticed
-		return cmdkit.WithHint(cmdkit.Usagef("--schedule: the run %.80q contains = or braces", run), "a schedule has one fixed run; repeat the flag for more")
+		return cmdkit.WithHint(cmdkit.Usagef("--schedule: the run %.80q contains = or braces", run),
+			"a schedule has one fixed run; repeat the flag for more")
 	}
 	spec := strings.TrimSuffix(strings.TrimSpace(s), "="+to)
 	n.Schedules = append(n.Schedules, node.Schedule{Spec: spec, Agent: strings.TrimSpace(agent), Run: run})
@@ -231,16 +235,22 @@ func parseBacklog(s string) (total, tenant int64, err error) {
 		tenant, err = strconv.ParseInt(second, 10, 64)
 	}
 	if err != nil || total < 0 || tenant < 0 {
-		return 0, 0, cmdkit.Usagef("--max-backlog: %q is not N or N,M, where N and M are record counts without thousands separators", s)
+		return 0, 0,
+			cmdkit.Usagef("--max-backlog: %q is not N or N,M, "+
+				"where N and M are record counts without thousands separators", s)
 	}
 	const ambiguous = "--max-backlog: %q is ambiguous; write %s for one limit of that many records, or "
 	switch {
 	case total > 0 && tenant > total:
-		return 0, 0, cmdkit.Usagef(ambiguous+"%d for a limit of %[3]d in total, or 0,%d for a limit of %[4]d for each tenant", s, first+second, total, tenant)
+		return 0, 0,
+			cmdkit.Usagef(ambiguous+"%d for a limit of %[3]d in total, or 0,%d for a limit of %[4]d for each tenant", s,
+				first+second, total, tenant)
 	case len(second) > 1 && tenant == 0:
 		return 0, 0, cmdkit.Usagef(ambiguous+"%d for a limit of %[3]d", s, first+second, total)
 	case len(second) > 1 && second[0] == '0':
-		return 0, 0, cmdkit.Usagef(ambiguous+"%d,%d for separate limits for the node and for each tenant", s, first+second, total, tenant)
+		return 0, 0,
+			cmdkit.Usagef(ambiguous+"%d,%d for separate limits for the node and for each tenant", s, first+second,
+				total, tenant)
 	}
 	return total, tenant, nil
 }

@@ -22,12 +22,13 @@ import (
 // diskRetryDelay is the time between attempts to start a service on a full disk.
 const diskRetryDelay = 2 * time.Second
 
-// runService runs a node, a relay or a fold until a signal. Starting needs a commit, so it fails on a full disk. Under systemd the
-// command then waits for free space, because exiting would cause a restart loop.
+// runService runs a node, a relay or a fold until a signal. Starting needs a commit, so it fails on a full disk. Under
+// systemd the command then waits for free space, because exiting would cause a restart loop.
 func runService[T any](c *cobra.Command, a *app, command func(context.Context, T) error, options T) error {
 	if err := a.checkEnvironment(c, systemd.Supervised()); err != nil {
 		return err
 	}
+
 	return untilSignal(c.Context(), a, func(ctx context.Context, options T) error {
 		notifier := systemd.NewNotifier(a.Log)
 		var throttle retry.Throttle
@@ -53,8 +54,8 @@ var serviceDatabases = map[string]string{
 	"postrider.fold.db": "/var/lib/postrider-fold/postrider.fold.db",
 }
 
-// serviceDatabaseHint names the service's database if the services are installed, and db is a default that does not exist.
-// Otherwise it returns "".
+// serviceDatabaseHint names the service's database if the services are installed, and db is a default that does not
+// exist. Otherwise it returns "".
 func serviceDatabaseHint(db string) string {
 	path, isDefault := serviceDatabases[db]
 	if !isDefault || exists(db) || !exists(filepath.Dir(path)) { // only its user and root can enter the directory
@@ -73,18 +74,22 @@ func hintAtService(c *cobra.Command, err error) error {
 	if err == nil {
 		return nil
 	}
+
 	code, hint := cmdkit.ExitStatus(err)
 	hint = cmp.Or(cmdkit.HintOf(err), hint)
 	var more string
 	switch {
-	case code == cmdkit.ExitNotFound && errors.Is(err, sqlite.ErrNotFound) && c.Name() != "restore": // restore may lack its backup
+	// Restore may lack its backup.
+	case code == cmdkit.ExitNotFound && errors.Is(err, sqlite.ErrNotFound) && c.Name() != "restore":
 		more = serviceDatabaseHint(c.Flag("db").Value.String())
 	case !systemd.Supervised():
 	case homePath.MatchString(err.Error()) && (code == cmdkit.ExitNotFound || errors.Is(err, fs.ErrPermission)):
 		hint = homeHint
 	case code == cmdkit.ExitUsage && !errors.Is(err, fs.ErrPermission):
-		more = "the packaged services take their flags from the POSTRIDER_ variables in /etc/postrider/node.env and fold.env"
+		more = "the packaged services take their flags from the POSTRIDER_ variables " +
+			"in /etc/postrider/node.env and fold.env"
 	}
+
 	if hint == "" || more == "" || strings.HasSuffix(hint, "?") {
 		return cmdkit.WithHint(err, "%s", cmp.Or(hint, more))
 	}
@@ -94,8 +99,8 @@ func hintAtService(c *cobra.Command, err error) error {
 // scriptPath matches an --agent or --tool value that passes a script with an absolute path to an interpreter.
 var scriptPath = regexp.MustCompile(`^[^=]+=exec:\S+ +(/[\w./+-]+\.(?:py|[cm]?js|ts|sh|rb))(?: |$)`)
 
-// warnAboutUnreadableScripts reports at startup what would otherwise fail only at the first input. It is no error, because an
-// interpreter such as ssh may look for the script elsewhere.
+// warnAboutUnreadableScripts reports at startup what would otherwise fail only at the first input. It is no error,
+// because an interpreter such as ssh may look for the script elsewhere.
 func (a *app) warnAboutUnreadableScripts(specs []string) {
 	for _, spec := range specs {
 		m := scriptPath.FindStringSubmatch(spec)

@@ -19,8 +19,10 @@ import (
 
 // toolFlags defines the flags that name the tools.
 func toolFlags(f *pflag.FlagSet, o *tool.Options) {
-	f.StringArrayVar(&o.Specs, "tool", nil, "tool that agents can call, as `NAME=KIND:SPEC`: NAME=exec:COMMAND or NAME=http:URL; may be repeated")
-	f.StringArrayVar(&o.MCPConfigs, "mcp-config", nil, "JSON `FILE` with mcpServers, whose tools are named SERVER.TOOL; may be repeated")
+	f.StringArrayVar(&o.Specs, "tool", nil,
+		"tool that agents can call, as `NAME=KIND:SPEC`: NAME=exec:COMMAND or NAME=http:URL; may be repeated")
+	f.StringArrayVar(&o.MCPConfigs, "mcp-config", nil,
+		"JSON `FILE` with mcpServers, whose tools are named SERVER.TOOL; may be repeated")
 	setFlagGroup(f, groupTools, "tool", "mcp-config")
 }
 
@@ -28,7 +30,8 @@ func toolFlags(f *pflag.FlagSet, o *tool.Options) {
 func loadTools(o tool.Options, agentSpecs []string, log *slog.Logger) (agent.Tools, error) {
 	o.HiddenEnv, o.Logger = cmdkit.KeyVariables(agentSpecs), log
 	tools, err := tool.Load(o)
-	if err != nil && !errors.Is(err, subprocess.ErrNoProgram) && !errors.Is(err, subprocess.ErrNoInterpreter) && !errors.Is(err, os.ErrNotExist) {
+	if err != nil && !errors.Is(err, subprocess.ErrNoProgram) && !errors.Is(err, subprocess.ErrNoInterpreter) &&
+		!errors.Is(err, os.ErrNotExist) {
 		err = &cmdkit.UsageError{Err: err}
 	}
 	return tools, err
@@ -36,9 +39,11 @@ func loadTools(o tool.Options, agentSpecs []string, log *slog.Logger) (agent.Too
 
 // callFlags defines the flags that say how calls are performed.
 func callFlags(f *pflag.FlagSet, c *node.Calls) {
-	f.StringArrayVar(&c.Approve, "approve", nil, "hold the calls of tools that match `GLOB` until an operator approves them; may be repeated")
+	f.StringArrayVar(&c.Approve, "approve", nil,
+		"hold the calls of tools that match `GLOB` until an operator approves them; may be repeated")
 	f.StringArrayVar(&c.Idempotent, "idempotent", nil,
-		"retry the calls of tools that match `GLOB` under the same idempotency key if their outcome is unknown; may be repeated")
+		"retry the calls of tools that match `GLOB` under the same idempotency key if their outcome is unknown; "+
+			"may be repeated")
 	f.DurationVar(&c.Timeout, "tool-timeout", c.Timeout, "stop a call after `DURATION`; its outcome is then unknown")
 	f.IntVar(&c.MaxResult, "tool-max-result", c.MaxResult, "maximum size of a call's result, in `BYTES`; at most 4 MiB")
 	f.IntVar(&c.Concurrency, "tool-concurrency", c.Concurrency, "keep at most `N` calls of each tool in flight at once")
@@ -48,7 +53,8 @@ func callFlags(f *pflag.FlagSet, c *node.Calls) {
 // checkCallFlags validates the flags of callFlags, and splits lists of patterns.
 func checkCallFlags(c *node.Calls) (err error) {
 	if c.MaxResult > runner.ResultLimit {
-		return cmdkit.Usagef("--tool-max-result: %s is too large; the maximum is %s", cmdkit.Size(float64(c.MaxResult)), cmdkit.Size(runner.ResultLimit))
+		return cmdkit.Usagef("--tool-max-result: %s is too large; the maximum is %s", cmdkit.Size(float64(c.MaxResult)),
+			cmdkit.Size(runner.ResultLimit))
 	}
 	if c.Approve, err = splitPatterns("approve", c.Approve); err != nil {
 		return err
@@ -57,7 +63,8 @@ func checkCallFlags(c *node.Calls) (err error) {
 	return err
 }
 
-// splitPatterns splits each value at commas and white space. Taken as one pattern, "pay, refund" would match neither tool.
+// splitPatterns splits each value at commas and white space. Taken as one pattern, "pay, refund" would match neither
+// tool.
 func splitPatterns(flag string, values []string) (patterns []string, err error) {
 	for _, value := range values {
 		parts := strings.Fields(strings.ReplaceAll(value, ",", " "))

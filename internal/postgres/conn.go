@@ -37,7 +37,8 @@ func hasCode(err error, code string) bool {
 
 var keywordForm = regexp.MustCompile(`^\s*[a-z_]+\s*=`)
 
-// CheckURL returns an error if url, together with the PG* variables, does not describe a connection. The error never quotes url.
+// CheckURL returns an error if url, together with the PG* variables, does not describe a connection. The error never
+// quotes url.
 func CheckURL(url string) error {
 	_, err := parseURL(url)
 	return err
@@ -48,14 +49,18 @@ func parseURL(url string) (*pgx.ConnConfig, error) {
 	if !isURL && !keywordForm.MatchString(url) {
 		return nil, errors.New("not a postgres:// URL or a list of key=value settings")
 	}
+
 	config, err := pgx.ParseConfig(url)
 	if err != nil {
 		return nil, withoutURL(err)
 	}
 	// Part of such a password would be taken for a name, and names appear in logs.
-	if isURL && (strings.Contains(config.Host, "@") || strings.Contains(config.Database, "@") && !strings.Contains(url, "%40")) {
+	if isURL &&
+		(strings.Contains(config.Host, "@") ||
+			strings.Contains(config.Database, "@") && !strings.Contains(url, "%40")) {
 		return nil, errors.New("the URL has a misplaced @; in a password, write @ as %40 and / as %2F")
 	}
+
 	config.ConnectTimeout = cmp.Or(config.ConnectTimeout, connectTimeout)
 	config.RuntimeParams["client_encoding"] = "UTF8"
 	config.RuntimeParams["application_name"] = cmp.Or(config.RuntimeParams["application_name"], "postrider")
@@ -66,8 +71,8 @@ func parseURL(url string) (*pgx.ConnConfig, error) {
 	return config, nil
 }
 
-// withoutURL keeps only the reason of a parse error. pgx quotes the URL and parts of it, and cannot find the password in a
-// malformed one.
+// withoutURL keeps only the reason of a parse error. pgx quotes the URL and parts of it, and cannot find the password
+// in a malformed one.
 func withoutURL(err error) error {
 	reason := "cannot be parsed"
 	if bad, ok := errors.AsType[*pgconn.ParseConfigError](err); ok {
@@ -99,7 +104,9 @@ func connect(ctx context.Context, url string, timeout time.Duration) (*conn, err
 	if err != nil {
 		return nil, err
 	}
-	// After an error, pgx cancels the statement through a second socket and waits for the server on both, in the background.
+
+	// After an error, pgx cancels the statement through a second socket and waits for the server on both, in the
+	// background.
 	open, closeSockets := context.WithCancel(context.WithoutCancel(ctx))
 	dial := config.DialFunc
 	config.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -112,6 +119,7 @@ func connect(ctx context.Context, url string, timeout time.Duration) (*conn, err
 		}
 		return socket, err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, max(timeout, config.ConnectTimeout*time.Duration(1+len(config.Fallbacks))))
 	defer cancel()
 	c, err := pgx.ConnectConfig(ctx, config)
@@ -122,8 +130,8 @@ func connect(ctx context.Context, url string, timeout time.Duration) (*conn, err
 	return &conn{c, address(config), closeSockets, timeout}, nil
 }
 
-// connectError puts pgx's list of attempts on one line. By default pgx tries each address with and without TLS, so it leaves out
-// repeated causes, and a refusal of TLS that was not the last word.
+// connectError puts pgx's list of attempts on one line. By default pgx tries each address with and without TLS, so it
+// leaves out repeated causes, and a refusal of TLS that was not the last word.
 type connectError struct{ error }
 
 func (e connectError) Error() string {
@@ -148,13 +156,16 @@ func (c *conn) close() {
 
 // transact runs do in a transaction that both sides abort after c.timeout.
 //
-// The isolation level must let a statement see what was committed while an earlier one waited for a lock. The commit must be
-// durable, because the fold then prunes the events.
+// The isolation level must let a statement see what was committed while an earlier one waited for a lock. The commit
+// must be durable, because the fold then prunes the events.
 func (c *conn) transact(ctx context.Context, do func(ctx context.Context, tx pgx.Tx) error) error {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	begin := fmt.Sprintf(`BEGIN ISOLATION LEVEL READ COMMITTED;
-		SET LOCAL statement_timeout = %[1]d; SET LOCAL idle_in_transaction_session_timeout = %[1]d; SET LOCAL lock_timeout = %[2]d; SET LOCAL jit = off;
+		SET LOCAL statement_timeout = %[1]d;
+		SET LOCAL idle_in_transaction_session_timeout = %[1]d;
+		SET LOCAL lock_timeout = %[2]d;
+		SET LOCAL jit = off;
 		SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') = 'off'`,
 		c.timeout.Milliseconds(), c.lockTimeout().Milliseconds())
 	return c.runTransaction(ctx, begin, do)

@@ -33,7 +33,8 @@ func rangeOf(c *fold.Change) lsnRange {
 
 const (
 	// rangesSQL is the table r of the ranges in rangeArgs. Column i counts from 1.
-	rangesSQL = "unnest($1::text[], $2::text[], $3::text[], $4::text[], $5::bigint[], $6::bigint[]) WITH ORDINALITY r (tenant, node, run, branch, from_lsn, to_lsn, i)"
+	rangesSQL = "unnest($1::text[], $2::text[], $3::text[], $4::text[], $5::bigint[], " +
+		"$6::bigint[]) WITH ORDINALITY r (tenant, node, run, branch, from_lsn, to_lsn, i)"
 	// sameBranchSQL and inRangeSQL relate the row e to the range r.
 	sameBranchSQL = "e.run = r.run AND e.node = r.node AND e.tenant = r.tenant AND e.branch = r.branch"
 	inRangeSQL    = sameBranchSQL + " AND e.lsn BETWEEN r.from_lsn AND r.to_lsn"
@@ -44,7 +45,8 @@ func rangeArgs(ranges []lsnRange) []any {
 	var tenants, nodes, runs, branches []string
 	var from, to []int64
 	for _, r := range ranges {
-		tenants, nodes, runs, branches = append(tenants, r.tenant), append(nodes, r.node), append(runs, r.run), append(branches, r.branch)
+		tenants, nodes, runs, branches = append(tenants, r.tenant), append(nodes, r.node), append(runs, r.run),
+			append(branches, r.branch)
 		from, to = append(from, r.from), append(to, r.to)
 	}
 	return []any{tenants, nodes, runs, branches, from, to}
@@ -66,11 +68,15 @@ func lookUp(ctx context.Context, tx pgx.Tx, events []*fold.Event) ([]match, erro
 	for i, e := range events {
 		keys[i] = keyOf(e)
 	}
+
 	var i int
 	var isMark bool
 	var stored []byte
 	// The LIMIT keeps the planner from scanning the whole table when its statistics are out of date.
-	err := eachRow(ctx, tx, "SELECT r.i - 1, found.* FROM "+rangesSQL+", LATERAL (SELECT "+isMarkSQL+", "+digestSQL+" FROM postrider.events e WHERE "+sameBranchSQL+" AND e.lsn = r.from_lsn LIMIT 1) found",
+	err := eachRow(ctx, tx,
+		"SELECT r.i - 1, found.* FROM "+rangesSQL+", "+
+			"LATERAL (SELECT "+isMarkSQL+", "+digestSQL+" FROM postrider.events e "+
+			"WHERE "+sameBranchSQL+" AND e.lsn = r.from_lsn LIMIT 1) found",
 		rangeArgs(keys), []any{&i, &isMark, &stored}, func() {
 			switch e := *events[i]; {
 			case bytes.Equal(stored, digest(&e)), encodeIfDeep(&e) && bytes.Equal(stored, digest(&e)):
@@ -93,7 +99,10 @@ func queryRanges(ctx context.Context, tx pgx.Tx, subquery string, ranges []lsnRa
 		return nil, nil
 	}
 	var n int64
-	err = eachRow(ctx, tx, "SELECT ("+subquery+") FROM "+rangesSQL+" ORDER BY r.i", rangeArgs(ranges), []any{&n}, func() { results = append(results, n) })
+	err = eachRow(ctx, tx, "SELECT ("+subquery+") FROM "+rangesSQL+" ORDER BY r.i", rangeArgs(ranges), []any{&n},
+		func() {
+			results = append(results, n)
+		})
 	if err != nil {
 		return nil, fmt.Errorf("count rows: %w", err)
 	}

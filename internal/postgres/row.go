@@ -15,8 +15,8 @@ import (
 	"postrider/internal/rawjson"
 )
 
-// A value that PostgreSQL cannot store is replaced by its base64 encoding, marked as such. So is a value that starts like the
-// replacement, which keeps decoding unambiguous.
+// A value that PostgreSQL cannot store is replaced by its base64 encoding, marked as such. So is a value that starts
+// like the replacement, which keeps decoding unambiguous.
 const (
 	encodedText = "postrider.base64:"
 	encodedData = `{"postrider.base64":"`
@@ -54,16 +54,20 @@ func encodeData(e *fold.Event) {
 // postgresTime returns a timestamp in PostgreSQL's binary format: microseconds since the year 2000.
 func postgresTime(t time.Time) int64 { return t.UnixMicro() - 946_684_800_000_000 }
 
-const copySQL = "COPY postrider.events (tenant, node, database, run, branch, type, subject, correlation, lsn, step, time, data) FROM STDIN (FORMAT binary)"
+const copySQL = "COPY postrider.events (tenant, node, database, run, branch, type, subject, correlation, lsn, step, " +
+	"time, data) FROM STDIN (FORMAT binary)"
 
 // copyInput returns the input of copySQL. It refers to large data instead of copying it.
 func copyInput(events []*fold.Event) io.Reader {
 	const chunk, fields = 64 << 10, 12
 	var input net.Buffers
-	b := append(make([]byte, 0, 2*chunk), "PGCOPY\n\xff\r\n\x00"+"\x00\x00\x00\x00"+"\x00\x00\x00\x00"...) // signature, flags, extension
+	// The header is a signature, flags and the length of an extension.
+	b := append(make([]byte, 0, 2*chunk), "PGCOPY\n\xff\r\n\x00"+"\x00\x00\x00\x00"+"\x00\x00\x00\x00"...)
+
 	for _, e := range events {
 		b = binary.BigEndian.AppendUint16(b, fields)
-		for _, text := range [...]string{e.Tenant, e.Node, e.Database, e.Run, e.Branch, e.Type, e.Subject, e.Correlation} {
+		for _, text := range [...]string{e.Tenant, e.Node, e.Database, e.Run, e.Branch, e.Type, e.Subject,
+			e.Correlation} {
 			b = append(binary.BigEndian.AppendUint32(b, uint32(len(text))), text...)
 		}
 		for _, n := range [...]int64{e.LSN, e.Step, postgresTime(e.Time)} {
@@ -75,12 +79,14 @@ func copyInput(events []*fold.Event) io.Reader {
 			input, b = append(input, b), make([]byte, 0, 2*chunk)
 		}
 	}
+
 	input = append(input, append(b, 0xff, 0xff))
 	return &input
 }
 
 // digestSQL is digest for the row e of postrider.events.
-const digestSQL = `sha256(int8send(e.step) || timestamptz_send(e.time) || textsend(e.type) || decode('00', 'hex') || textsend(e.subject) || decode('00', 'hex')
+const digestSQL = `sha256(int8send(e.step) || timestamptz_send(e.time) || textsend(e.type) || decode('00', 'hex')
+	|| textsend(e.subject) || decode('00', 'hex')
 	|| textsend(e.correlation) || decode('00', 'hex') || textsend(e.data::text))`
 
 // digest hashes the content of an encoded event. It leaves out Database, on which two folds may disagree.

@@ -24,17 +24,20 @@ type schema struct {
 
 type table struct{ name, create string }
 
-// Names are ASCII, so the collation "C" loses nothing. It is faster, and an operating system upgrade cannot invalidate its indexes.
-var currentSchema = schema{tables: []table{
-	{"schema_version", `CREATE TABLE postrider.schema_version (version integer PRIMARY KEY); INSERT INTO postrider.schema_version VALUES (0)`},
-	{"partitions", `CREATE TABLE postrider.partitions (
+// Names are ASCII, so the collation "C" loses nothing. It is faster, and an operating system upgrade cannot invalidate
+// its indexes.
+var currentSchema = schema{
+	tables: []table{
+		{"schema_version", `CREATE TABLE postrider.schema_version (version integer PRIMARY KEY);
+			INSERT INTO postrider.schema_version VALUES (0)`},
+		{"partitions", `CREATE TABLE postrider.partitions (
 		tenant      text NOT NULL,
 		partition   integer NOT NULL,
 		owner       text NOT NULL,
 		token       bigint NOT NULL,
 		cursor      text NOT NULL,
 		PRIMARY KEY (tenant, partition))`},
-	{"missing", `CREATE TABLE postrider.missing (
+		{"missing", `CREATE TABLE postrider.missing (
 		tenant      text COLLATE "C" NOT NULL,
 		node        text COLLATE "C" NOT NULL,
 		run         text COLLATE "C" NOT NULL,
@@ -47,7 +50,7 @@ var currentSchema = schema{tables: []table{
 		accepted    boolean NOT NULL DEFAULT false,
 		PRIMARY KEY (run, node, tenant, branch, from_lsn));
 		CREATE INDEX missing_unaccepted ON postrider.missing (partition) WHERE NOT accepted`},
-	{"events", `CREATE TABLE postrider.events (
+		{"events", `CREATE TABLE postrider.events (
 		tenant      text COLLATE "C" NOT NULL,
 		node        text COLLATE "C" NOT NULL,
 		database    text NOT NULL,
@@ -62,7 +65,8 @@ var currentSchema = schema{tables: []table{
 		data        json NOT NULL,
 		PRIMARY KEY (run, node, tenant, branch, lsn));
 		CREATE INDEX events_time ON postrider.events (time)`},
-}}
+	},
+}
 
 func (s *schema) version() int { return len(s.upgrades) + 1 }
 
@@ -76,23 +80,29 @@ type installed struct {
 // inspect fails if the database cannot be used with this schema.
 func (s *schema) inspect(ctx context.Context, tx pgx.Tx) (in installed, err error) {
 	var encoding, tables string
-	err = tx.QueryRow(ctx, `SELECT current_setting('server_encoding'), EXISTS (SELECT FROM pg_namespace WHERE nspname = 'postrider'),
-		(SELECT coalesce(string_agg(c.relname::text, ' '), '') FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
+	err = tx.QueryRow(ctx, `SELECT current_setting('server_encoding'),
+		EXISTS (SELECT FROM pg_namespace WHERE nspname = 'postrider'),
+		(SELECT coalesce(string_agg(c.relname::text, ' '), '')
+		FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
 			WHERE n.nspname = 'postrider' AND c.relname = ANY ($1::name[]))`,
 		s.names()).Scan(&encoding, &in.exists, &tables)
 	in.tables = strings.Fields(tables)
 	if err == nil && slices.Contains(in.tables, "schema_version") {
 		err = tx.QueryRow(ctx, "SELECT coalesce(max(version), 0) FROM postrider.schema_version").Scan(&in.version)
 	}
+
 	switch {
 	case err != nil:
 		return in, fmt.Errorf("read the schema postrider: %w", err)
 	case encoding != "UTF8" && encoding != "SQL_ASCII": // SQL_ASCII stores any bytes
-		return in, fmt.Errorf("the database has the encoding %s, which cannot hold all events; create one with ENCODING 'UTF8'", encoding)
+		return in, fmt.Errorf("the database has the encoding %s, which cannot hold all events; "+
+			"create one with ENCODING 'UTF8'", encoding)
 	case in.version > s.version():
-		return in, fmt.Errorf("the schema postrider has version %d, and this program knows only version %d; upgrade it", in.version, s.version())
+		return in, fmt.Errorf("the schema postrider has version %d, and this program knows only version %d; upgrade it",
+			in.version, s.version())
 	case in.version == 0 && len(in.tables) > 0:
-		return in, fmt.Errorf("the table postrider.%s exists, but the schema has no version; finish restoring the schema, or drop the table", in.tables[0])
+		return in, fmt.Errorf("the table postrider.%s exists, but the schema has no version; "+
+			"finish restoring the schema, or drop the table", in.tables[0])
 	}
 	return in, nil
 }
@@ -108,8 +118,8 @@ func (s *schema) isCurrent(in installed) bool {
 	return in.version == s.version() && len(in.tables) == len(s.tables)
 }
 
-// migrate creates or upgrades the schema, and recreates tables that were dropped. It changes nothing, and so needs no privilege
-// to create, if the schema is current.
+// migrate creates or upgrades the schema, and recreates tables that were dropped. It changes nothing, and so needs no
+// privilege to create, if the schema is current.
 func (s *schema) migrate(ctx context.Context, tx pgx.Tx) error {
 	if _, err := tx.Exec(ctx, "SELECT pg_advisory_xact_lock($1, 0)", schemaLock); err != nil {
 		return fmt.Errorf("lock the schema postrider: %w", err)
@@ -118,6 +128,7 @@ func (s *schema) migrate(ctx context.Context, tx pgx.Tx) error {
 	if err != nil || s.isCurrent(in) {
 		return err
 	}
+
 	var statements []string
 	if !in.exists { // IF NOT EXISTS would need the privilege even if an administrator has created the schema
 		statements = append(statements, "CREATE SCHEMA postrider")
@@ -128,6 +139,7 @@ func (s *schema) migrate(ctx context.Context, tx pgx.Tx) error {
 	if err := execAll(ctx, tx, statements); err != nil {
 		return err
 	}
+
 	if in, err = s.inspect(ctx, tx); err != nil {
 		return err
 	}
@@ -140,7 +152,8 @@ func (s *schema) migrate(ctx context.Context, tx pgx.Tx) error {
 	if len(statements) > 0 { // the cursors vouch for rows that are gone
 		statements = append(statements, "UPDATE postrider.partitions SET cursor = ''")
 	}
-	return execAll(ctx, tx, append(statements, fmt.Sprintf("UPDATE postrider.schema_version SET version = %d", s.version())))
+	return execAll(ctx, tx,
+		append(statements, fmt.Sprintf("UPDATE postrider.schema_version SET version = %d", s.version())))
 }
 
 func execAll(ctx context.Context, tx pgx.Tx, statements []string) error {

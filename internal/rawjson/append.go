@@ -29,6 +29,7 @@ func AppendText(dst []byte, s string) []byte {
 			i++
 			continue
 		}
+
 		dst = append(dst, s[start:i]...)
 		switch c {
 		case '"', '\\':
@@ -99,7 +100,8 @@ func AppendNonzero(dst []byte, before string, n int64) []byte {
 }
 
 // AppendPrintable appends v to b as JSON. Unlike json.Marshal, it does not escape HTML characters. It does escape DEL,
-// bidirectional controls and the C1 controls (U+0080 to U+009F), some of which start a terminal escape sequence just as ESC [ does.
+// bidirectional controls and the C1 controls (U+0080 to U+009F), some of which start a terminal escape sequence just as
+// ESC [ does.
 func AppendPrintable(b []byte, v any) []byte {
 	w := bytes.NewBuffer(nil)
 	enc := json.NewEncoder(w)
@@ -107,6 +109,7 @@ func AppendPrintable(b []byte, v any) []byte {
 	if err := enc.Encode(v); err != nil {
 		panic(err) // callers pass only strings, numbers and structs of them, which always encode
 	}
+
 	for _, r := range string(w.Bytes()[:w.Len()-1]) { // omit Encode's newline; the output is always valid UTF-8
 		if r >= 0x7f && r < 0xa0 || unicode.Is(unicode.Bidi_Control, r) {
 			b = fmt.Appendf(b, `\u%04x`, r)

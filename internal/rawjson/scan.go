@@ -7,9 +7,9 @@ import (
 	"unicode/utf8"
 )
 
-// MaxDepth is the maximum nesting depth of arrays and objects, the same as in encoding/json. The limit applies to a record's
-// data alone, not counting the envelope. Otherwise data that was accepted at the limit could not be parsed once it was
-// wrapped. See TestDataSurvives.
+// MaxDepth is the maximum nesting depth of arrays and objects, the same as in encoding/json. The limit applies to a
+// record's data alone, not counting the envelope. Otherwise data that was accepted at the limit could not be parsed
+// once it was wrapped. See TestDataSurvives.
 const MaxDepth = 10_000
 
 // ErrTooDeep reports a value that exceeds MaxDepth.
@@ -17,7 +17,8 @@ var ErrTooDeep = fmt.Errorf("nests deeper than %d", MaxDepth)
 
 var errTruncated = errors.New("unexpected end of JSON")
 
-// Valid reports whether b is valid JSON. It is equivalent to json.Valid but several times faster. It does not validate UTF-8.
+// Valid reports whether b is valid JSON. It is equivalent to json.Valid but several times faster. It does not validate
+// UTF-8.
 func Valid(b []byte) bool {
 	end, err := SkipValue(b, 0)
 	return err == nil && SkipSpace(b, end) == len(b)
@@ -34,6 +35,7 @@ func SkipValue(b []byte, i int) (int, error) {
 		if i >= len(b) {
 			return 0, errTruncated
 		}
+
 		switch c := b[i]; c {
 		case '{', '[':
 			if len(open) == MaxDepth {
@@ -69,6 +71,7 @@ func SkipValue(b []byte, i int) (int, error) {
 		if err != nil {
 			return 0, err
 		}
+
 		for { // after a value
 			if len(open) == 0 {
 				return i, nil
@@ -109,8 +112,8 @@ func FirstMember(b []byte) (i int, more bool, err error) {
 	return i, true, nil
 }
 
-// NextMember returns the index of the member after the one that ends at index end. If there is none, more is false, and only
-// white space may follow the object.
+// NextMember returns the index of the member after the one that ends at index end. If there is none, more is false, and
+// only white space may follow the object.
 func NextMember(b []byte, end int) (i int, more bool, err error) {
 	switch i = SkipSpace(b, end); {
 	case i < len(b) && b[i] == ',':
@@ -153,6 +156,7 @@ func SkipString(b []byte, i int) (end int, escaped bool, err error) {
 	if b[i] != '"' {
 		return 0, false, Unexpected(b, i)
 	}
+
 	for i++; i < len(b); i++ {
 		c := b[i]
 		if c == '"' {
@@ -164,6 +168,7 @@ func SkipString(b []byte, i int) (end int, escaped bool, err error) {
 		if c != '\\' {
 			continue
 		}
+
 		escaped = true
 		i++
 		if i >= len(b) {
@@ -192,12 +197,14 @@ func skipNumber(b []byte, i int) (int, error) {
 	if i == start || b[start] == '0' && i > start+1 {
 		return 0, Unexpected(b, start)
 	}
+
 	if i < len(b) && b[i] == '.' {
 		start = i + 1
 		if i = skipDigits(b, start); i == start {
 			return 0, Unexpected(b, start)
 		}
 	}
+
 	if i < len(b) && (b[i] == 'e' || b[i] == 'E') {
 		i++
 		if i < len(b) && (b[i] == '+' || b[i] == '-') {
@@ -261,8 +268,8 @@ type SurrogateError rune
 
 func (SurrogateError) Error() string { return "contains an unpaired surrogate" }
 
-// Unescape decodes the escapes in the contents of a string that SkipString has accepted. An unpaired surrogate is a SurrogateError,
-// because replacing it with U+FFFD would make different strings equal.
+// Unescape decodes the escapes in the contents of a string that SkipString has accepted. An unpaired surrogate is a
+// SurrogateError, because replacing it with U+FFFD would make different strings equal.
 func Unescape(b []byte) ([]byte, error) {
 	out := make([]byte, 0, len(b))
 	for i := 0; i < len(b); i++ {
@@ -270,6 +277,7 @@ func Unescape(b []byte) ([]byte, error) {
 			out = append(out, b[i])
 			continue
 		}
+
 		i++
 		switch c := b[i]; c {
 		case 'b':
@@ -309,6 +317,7 @@ func hex4(b []byte, i int) (rune, bool) {
 	if len(b)-i < 4 {
 		return 0, false
 	}
+
 	var r rune
 	for _, c := range b[i : i+4] {
 		switch {

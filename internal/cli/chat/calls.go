@@ -29,11 +29,14 @@ func (c *chat) announce(call *query.CallInfo) {
 	if len(call.Args) <= MaxExcerpt {
 		c.shownCall = call.ID
 	}
-	i, _ := slices.BinarySearchFunc(c.open, call.Row, func(open query.CallInfo, row int64) int { return cmp.Compare(open.Row, row) })
+	i, _ := slices.BinarySearchFunc(c.open, call.Row, func(open query.CallInfo, row int64) int {
+		return cmp.Compare(open.Row, row)
+	})
 	c.open = slices.Insert(c.open, i, query.CallInfo{Row: call.Row, ID: call.ID}) // reportChanges reads the rest
 }
 
-// catchUp prints the run's new history, the unfinished calls of steps from before chat joined, and the changes of all calls.
+// catchUp prints the run's new history, the unfinished calls of steps from before chat joined, and the changes of all
+// calls.
 func (c *chat) catchUp(ctx context.Context, t *turn) error {
 	// The list is read first, so that a new step's calls are printed with that step.
 	calls, err := ops.UnfinishedCalls(ctx, c.store, c.Tenant, c.Run)
@@ -49,7 +52,8 @@ func (c *chat) catchUp(ctx context.Context, t *turn) error {
 	return c.reportChanges(ctx)
 }
 
-// reportChanges prints the status changes of the watched calls. They run in order, so it stops at the first unfinished one.
+// reportChanges prints the status changes of the watched calls. They run in order, so it stops at the first unfinished
+// one.
 func (c *chat) reportChanges(ctx context.Context) error {
 	for ; len(c.open) > 0; c.open = c.open[1:] {
 		before := c.open[0]
@@ -61,13 +65,16 @@ func (c *chat) reportChanges(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+
 		if call.Status == query.CallStarted { // keep the last error, so that each retry does not report it again
 			call.Error = before.Error
 		}
 		text := describeCall(&call)
-		if text != "" && (call.Error != before.Error || call.Status != before.Status && call.Status != query.CallPending) {
+		if text != "" &&
+			(call.Error != before.Error || call.Status != before.Status && call.Status != query.CallPending) {
 			c.report("%s: %s", call.Tool, text)
 		}
+
 		if !call.Finished() {
 			c.open[0] = call
 			break
@@ -104,14 +111,17 @@ func (c *chat) askApproval(ctx context.Context, call query.CallInfo) error {
 	} else if discarded {
 		c.report("the text that you typed before this question was discarded")
 	}
+
 	c.console.print(fmt.Sprintf("Approve call %s? [y/N, or n REASON] ", call.ID))
 	line, err := c.awaitDecision(ctx, call.ID)
 	if errors.Is(err, io.EOF) {
-		return cmdkit.WithHint(fmt.Errorf("stdin has ended, and call %s still awaits approval", call.ID), "%s", cmdkit.CallHint(call.ID, call.Status))
+		return cmdkit.WithHint(fmt.Errorf("stdin has ended, and call %s still awaits approval", call.ID), "%s",
+			cmdkit.CallHint(call.ID, call.Status))
 	}
 	if err == nil {
 		err = c.decide(ctx, call.ID, line)
 	}
+
 	switch {
 	case errors.Is(err, executor.ErrConflict):
 		c.report("the call was decided or cancelled elsewhere in the meantime")
@@ -135,6 +145,7 @@ func (c *chat) awaitDecision(ctx context.Context, id string) (string, error) {
 		if c.console.unread() > 0 { // the line is meant for this question, even if that is now obsolete
 			continue
 		}
+
 		call, err := query.ReadCall(ctx, c.store, id)
 		if err != nil {
 			return "", err
@@ -145,10 +156,12 @@ func (c *chat) awaitDecision(ctx context.Context, id string) (string, error) {
 	}
 }
 
-// decide applies an answer. Only a bare yes approves, because "yes, but only half" is not an approval of these arguments.
+// decide applies an answer. Only a bare yes approves, because "yes, but only half" is not an approval of these
+// arguments.
 func (c *chat) decide(ctx context.Context, id, answer string) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, cmdkit.DatabaseTimeout)
 	defer cancel()
+
 	word, reason, _ := strings.Cut(strings.TrimSpace(answer), " ")
 	switch word = strings.ToLower(word); {
 	case (word == "y" || word == "yes") && reason == "":
@@ -158,7 +171,8 @@ func (c *chat) decide(ctx context.Context, id, answer string) (err error) {
 	case c.console.terminal:
 		c.report("that is not y, n or n REASON; nothing was decided")
 	default: // the script has not expected this question, so a later "y" is not meant for it either
-		err = cmdkit.WithHint(fmt.Errorf("the line is not y, n or n REASON, so call %s still awaits approval", id), "%s", cmdkit.CallHint(id, query.CallAwaitingApproval))
+		err = cmdkit.WithHint(fmt.Errorf("the line is not y, n or n REASON, so call %s still awaits approval", id),
+			"%s", cmdkit.CallHint(id, query.CallAwaitingApproval))
 	}
 	return err
 }

@@ -49,9 +49,11 @@ func Run(ctx context.Context, in io.Reader, out io.Writer, o Options) error {
 	if err != nil {
 		return err
 	}
+
 	c := &chat{Options: o, store: store, console: newConsole(in, out), seenCalls: map[string]bool{}}
 	err = c.converse(ctx)
 	c.console.endLine()
+
 	if ctx.Err() != nil {
 		err = nil
 	}
@@ -66,18 +68,22 @@ func (c *chat) converse(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	c.console.print(cmdkit.Escape(fmt.Sprintf("%s run %s. To continue it later: %s", map[bool]string{true: "Joined", false: "New"}[exists], c.Run, c.ResumeCommand)) + "\n")
+
+	c.console.print(cmdkit.Escape(fmt.Sprintf("%s run %s. To continue it later: %s",
+		map[bool]string{true: "Joined", false: "New"}[exists], c.Run, c.ResumeCommand)) + "\n")
 	if exists {
 		if c.cursor, err = query.TailFrom(ctx, c.store, c.Tenant, c.Run, 0); err == nil {
 			err = c.await(ctx, &turn{})
 		}
 	}
+
 	for err == nil && c.console.err == nil {
 		var line string
 		if line, err = c.console.readMessage(ctx); err == nil {
 			err = c.send(ctx, line)
 		}
 	}
+
 	switch {
 	case c.console.err != nil:
 		return c.console.err
@@ -87,7 +93,8 @@ func (c *chat) converse(ctx context.Context) error {
 		}
 		return err
 	case c.failures > 0:
-		return cmdkit.WithHint(fmt.Errorf("messages that got no answer: %d", c.failures), "the reasons are in the output; run postrider runs show %s to see the run", c.Run)
+		return cmdkit.WithHint(fmt.Errorf("messages that got no answer: %d", c.failures),
+			"the reasons are in the output; run postrider runs show %s to see the run", c.Run)
 	}
 	return nil
 }
@@ -97,6 +104,7 @@ func (c *chat) check(ctx context.Context) (exists bool, err error) {
 	if err := c.checkNode(); err != nil {
 		return false, err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, cmdkit.DatabaseTimeout)
 	defer cancel()
 	if hosted, err := query.IsHosted(ctx, c.store, c.Agent); err != nil {
@@ -104,6 +112,7 @@ func (c *chat) check(ctx context.Context) (exists bool, err error) {
 	} else if !hosted {
 		return false, c.notHosted()
 	}
+
 	run, err := query.ReadActivity(ctx, c.store, c.Tenant, c.Run)
 	switch {
 	case errors.Is(err, executor.ErrNotFound):
@@ -111,7 +120,9 @@ func (c *chat) check(ctx context.Context) (exists bool, err error) {
 	case err != nil:
 		return false, err
 	case run.Agent != c.Agent:
-		return true, cmdkit.WithHint(fmt.Errorf("%w: run %s belongs to agent %s", executor.ErrConflict, c.Run, run.Agent), "omit RUN to start a new run")
+		return true,
+			cmdkit.WithHint(fmt.Errorf("%w: run %s belongs to agent %s", executor.ErrConflict, c.Run, run.Agent),
+				"omit RUN to start a new run")
 	case run.Status == "done" || run.Status == "failed":
 		return true, cmdkit.WithHint(fmt.Errorf("%w: run %s is %s", executor.ErrConflict, c.Run, run.Status),
 			"run postrider runs reopen %s to let it accept inputs again, or omit RUN to start a new run", c.Run)
@@ -125,13 +136,15 @@ func (c *chat) checkNode() error {
 		return fmt.Errorf("check whether a node is running: %w", err)
 	}
 	if !runs {
-		return cmdkit.WithHint(fmt.Errorf("%w on %s", cmdkit.ErrNoNode, c.DB), "start one with postrider dev or postrider serve, and --agent %s=KIND:SPEC", c.Agent)
+		return cmdkit.WithHint(fmt.Errorf("%w on %s", cmdkit.ErrNoNode, c.DB),
+			"start one with postrider dev or postrider serve, and --agent %s=KIND:SPEC", c.Agent)
 	}
 	return nil
 }
 
 func (c *chat) notHosted() error {
-	return cmdkit.WithHint(fmt.Errorf("%w: the node does not host agent %s", executor.ErrNotFound, c.Agent), "check the name, or restart the node with --agent %s=KIND:SPEC", c.Agent)
+	return cmdkit.WithHint(fmt.Errorf("%w: the node does not host agent %s", executor.ErrNotFound, c.Agent),
+		"check the name, or restart the node with --agent %s=KIND:SPEC", c.Agent)
 }
 
 // send stores a message and waits for its answer.
@@ -141,16 +154,26 @@ func (c *chat) send(ctx context.Context, text string) error {
 		c.report("the line was not sent, because it is not valid UTF-8")
 		return nil
 	}
+
 	// The run may have ended since the last message, and the node may have stopped.
 	if _, err := c.check(ctx); err != nil {
 		return fmt.Errorf("the message was not sent: %w", err)
 	}
+
 	submitCtx, cancel := context.WithTimeout(ctx, cmdkit.DatabaseTimeout)
 	defer cancel()
-	sent, err := executor.Submit(submitCtx, c.store, executor.Input{Tenant: c.Tenant, Agent: c.Agent, Run: c.Run, Type: "message", Source: "cli", Data: ops.Object("text", text)})
+	sent, err := executor.Submit(submitCtx, c.store, executor.Input{
+		Tenant: c.Tenant,
+		Agent:  c.Agent,
+		Run:    c.Run,
+		Type:   "message",
+		Source: "cli",
+		Data:   ops.Object("text", text),
+	})
 	if err != nil {
 		return fmt.Errorf("send the message: %w", err)
 	}
+
 	return c.await(ctx, &turn{input: sent})
 }
 

@@ -21,7 +21,8 @@ import (
 // maxReadAhead limits the bytes of stdin that a console holds, and so the length of a line.
 const maxReadAhead = 16 << 20
 
-// console is chat's stdin and stdout. It polls stdin, because a goroutine that is blocked in a read could not be stopped.
+// console is chat's stdin and stdout. It polls stdin, because a goroutine that is blocked in a read could not be
+// stopped.
 type console struct {
 	in       io.Reader
 	fd       int // of in; -1 if it is not a file
@@ -71,13 +72,14 @@ func (c *console) printWrapped(first, rest, text string) {
 	c.print(first + strings.Join(wrapColumns(cmdkit.Escape(text), width-len(first)), "\n"+rest) + "\n")
 }
 
-// wrapColumns splits text into lines of at most width columns, after a space if possible. It removes no character. It does
-// not split if width is below 2.
+// wrapColumns splits text into lines of at most width columns, after a space if possible. It removes no character. It
+// does not split if width is below 2.
 func wrapColumns(text string, width int) (lines []string) {
 	for start, afterSpace, used, i := 0, 0, 0, 0; ; {
 		if i == len(text) || width < 2 {
 			return append(lines, text[start:])
 		}
+
 		r, size := utf8.DecodeRuneInString(text[i:])
 		if used++; r >= 0x1100 { // the first character that can be two columns wide
 			used++
@@ -109,8 +111,8 @@ func (c *console) readMessage(ctx context.Context) (string, error) {
 	}
 }
 
-// nextLine returns a line that has been read, if there is one, or io.EOF if there will be none. Unless a terminal has echoed
-// the line, nextLine prints it after the prefix, so that the output is a complete transcript.
+// nextLine returns a line that has been read, if there is one, or io.EOF if there will be none. Unless a terminal has
+// echoed the line, nextLine prints it after the prefix, so that the output is a complete transcript.
 func (c *console) nextLine(prefix string) (line string, ok bool, err error) {
 	text, rest, found := bytes.Cut(c.buffer, []byte("\n"))
 	switch {
@@ -122,6 +124,7 @@ func (c *console) nextLine(prefix string) (line string, ok bool, err error) {
 	case len(text) == 0:
 		return "", false, io.EOF
 	}
+
 	c.buffer, line = rest, strings.TrimPrefix(strings.TrimSuffix(string(text), "\r"), "\ufeff")
 	if !c.terminal {
 		c.print(prefix + cmdkit.Escape(line) + "\n")
@@ -161,7 +164,8 @@ func (c *console) read(timeout time.Duration) (int, error) {
 	if c.fd >= 0 {
 		var fds unix.FdSet
 		fds.Set(c.fd)
-		ready, err := unix.Select(c.fd+1, &fds, nil, nil, new(unix.NsecToTimeval(timeout.Nanoseconds()))) // on macOS, poll does not support terminals
+		// On macOS, poll does not support terminals.
+		ready, err := unix.Select(c.fd+1, &fds, nil, nil, new(unix.NsecToTimeval(timeout.Nanoseconds())))
 		if err != nil && !errors.Is(err, unix.EINTR) {
 			return 0, fmt.Errorf("wait for stdin: %w", err)
 		}
@@ -169,6 +173,7 @@ func (c *console) read(timeout time.Duration) (int, error) {
 			return 0, nil
 		}
 	}
+
 	chunk := make([]byte, 64<<10)
 	n, err := c.in.Read(chunk)
 	c.buffer, c.eof = append(c.buffer, chunk[:n]...), errors.Is(err, io.EOF)
@@ -183,6 +188,7 @@ func (c *console) discardTypedAhead() (discarded bool, err error) {
 	if !c.terminal {
 		return false, nil
 	}
+
 	mode, err := term.MakeRaw(c.fd) // makes an unfinished line readable
 	if err != nil {
 		return false, fmt.Errorf("discard typed text: %w", err)
@@ -190,6 +196,7 @@ func (c *console) discardTypedAhead() (discarded bool, err error) {
 	for n := 1; n > 0 && err == nil && !c.ended(); {
 		n, err = c.read(0)
 	}
+
 	c.eof = c.eof || bytes.IndexByte(c.buffer, 0) >= 0 // Linux stores a pending Ctrl-D as NUL
 	discarded, c.buffer = len(bytes.Trim(c.buffer, "\x00")) > 0, nil
 	return discarded, errors.Join(err, term.Restore(c.fd, mode))

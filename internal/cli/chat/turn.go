@@ -21,7 +21,8 @@ const (
 	silenceNotice     = 15 * time.Second // a wait without any output is explained after this time
 )
 
-// turn is the wait for the answer to one message. Without an input, it is the wait for the calls of a run that chat has joined.
+// turn is the wait for the answer to one message. Without an input, it is the wait for the calls of a run that chat has
+// joined.
 type turn struct {
 	input    executor.Submitted
 	ended    bool // an answer or error event has arrived
@@ -42,14 +43,17 @@ func (c *chat) await(ctx context.Context, t *turn) (err error) {
 		ctx, cancel = context.WithTimeout(ctx, c.Timeout)
 		defer cancel()
 	}
+
 	t.nodeChecked, c.nodeIsDown = time.Now(), false // the caller has just checked
 	for over := false; !over && err == nil; {
 		if over, err = c.poll(ctx, t); !over && err == nil {
 			err = c.proceed(ctx, t)
 		}
 	}
+
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return cmdkit.WithHint(&cmdkit.TimeoutError{Text: fmt.Sprintf("run %s did not answer within %s", c.Run, c.Timeout)},
+		return cmdkit.WithHint(&cmdkit.TimeoutError{Text: fmt.Sprintf("run %s did not answer within %s", c.Run,
+			c.Timeout)},
 			"the run continues; run postrider runs show %s to see its status", c.Run)
 	}
 	return err
@@ -71,8 +75,9 @@ func (c *chat) proceed(ctx context.Context, t *turn) error {
 func (c *chat) poll(ctx context.Context, t *turn) (over bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, cmdkit.DatabaseTimeout)
 	defer cancel()
-	// The order of the reads matters. If the input was consumed and the run was quiet afterwards, then the history that is
-	// read last has all effects of the input.
+
+	// The order of the reads matters. If the input was consumed and the run was quiet afterwards, then the history that
+	// is read last has all effects of the input.
 	in := query.InputInfo{State: query.InputConsumed}
 	if !t.joining() {
 		if in, err = query.ReadInput(ctx, c.store, t.input.Row); err != nil {
@@ -80,7 +85,8 @@ func (c *chat) poll(ctx context.Context, t *turn) (over bool, err error) {
 		}
 	}
 	run, err := query.ReadActivity(ctx, c.store, c.Tenant, c.Run)
-	if errors.Is(err, executor.ErrNotFound) && in.State == query.InputPending { // the node has yet to assign the input to its run
+	// The node has yet to assign the input to its run.
+	if errors.Is(err, executor.ErrNotFound) && in.State == query.InputPending {
 		return false, nil
 	}
 	if err == nil {
@@ -89,6 +95,7 @@ func (c *chat) poll(ctx context.Context, t *turn) (over bool, err error) {
 	if err != nil {
 		return false, err
 	}
+
 	if c.isOver(t, &in, &run) {
 		return true, nil
 	}
@@ -99,11 +106,13 @@ func (c *chat) poll(ctx context.Context, t *turn) (over bool, err error) {
 func (c *chat) isOver(t *turn, in *query.InputInfo, run *query.Activity) bool {
 	t.hadCalls = t.hadCalls || run.Calls > 0
 	settled := in.State == query.InputConsumed && run.Quiet && run.Calls == 0
+
 	var failure string
 	switch {
 	case t.ended:
 	case in.State == query.InputDead:
-		failure = fmt.Sprintf("the message is a dead letter; run postrider inbox requeue %d to retry it, or postrider inbox drop %[1]d to discard it", in.Row)
+		failure = fmt.Sprintf("the message is a dead letter; "+
+			"run postrider inbox requeue %d to retry it, or postrider inbox drop %[1]d to discard it", in.Row)
 	case in.State == query.InputDropped || in.State == query.InputHanded:
 		failure = fmt.Sprintf("the message was %s: %s", in.State, in.Reason)
 	case run.Status == "failed":
@@ -121,6 +130,7 @@ func (c *chat) isOver(t *turn, in *query.InputInfo, run *query.Activity) bool {
 	case c.isLLM:
 		failure = "the run is idle, but has no answer to the message"
 	}
+
 	if failure != "" {
 		c.failures++
 		c.report("%s", failure)
@@ -128,12 +138,15 @@ func (c *chat) isOver(t *turn, in *query.InputInfo, run *query.Activity) bool {
 	return true
 }
 
-// reportDelay explains why a turn does not proceed. If it needs an operator and stdin has ended, it returns that as an error.
+// reportDelay explains why a turn does not proceed. If it needs an operator and stdin has ended, it returns that as an
+// error.
 func (c *chat) reportDelay(t *turn, run *query.Activity) error {
-	if reason := cmdkit.Truncate(query.Cause(run.LastError), 1000); reason != "" && reason != t.lastError && run.Status != "paused" {
+	if reason := cmdkit.Truncate(query.Cause(run.LastError), 1000); reason != "" && reason != t.lastError &&
+		run.Status != "paused" {
 		t.lastError = reason
 		c.report("the step failed and will be retried: %s", reason)
 	}
+
 	obstacle := c.obstacle(t, run)
 	switch {
 	case obstacle == nil:
@@ -152,20 +165,25 @@ func (c *chat) reportDelay(t *turn, run *query.Activity) error {
 func (c *chat) obstacle(t *turn, run *query.Activity) error {
 	switch {
 	case run.Status == "paused":
-		return cmdkit.WithHint(fmt.Errorf("run %s is paused: %s", c.Run, cmdkit.Truncate(query.Cause(run.LastError), 1000)), "run postrider runs resume %s to continue", c.Run)
+		return cmdkit.WithHint(fmt.Errorf("run %s is paused: %s", c.Run,
+			cmdkit.Truncate(query.Cause(run.LastError), 1000)), "run postrider runs resume %s to continue", c.Run)
 	case run.Status == "unhosted":
 		return c.notHosted()
 	case run.Quiet && run.Calls > 0 && len(c.open) > 0 && c.open[0].Status == query.CallUncertain:
 		id := c.open[0].ID
-		return cmdkit.WithHint(fmt.Errorf("call %s is uncertain: it may or may not have been performed", id), "%s", cmdkit.CallHint(id, query.CallUncertain))
+		return cmdkit.WithHint(fmt.Errorf("call %s is uncertain: it may or may not have been performed", id), "%s",
+			cmdkit.CallHint(id, query.CallUncertain))
 	}
+
 	// Testing the lock of a killed node can make its restart fail, so a node that is known to be down is not polled.
 	if c.nodeIsDown && !c.console.ended() {
-		return cmdkit.WithHint(fmt.Errorf("%w on %s", cmdkit.ErrNoNode, c.DB), "start the node again, and the run continues")
+		return cmdkit.WithHint(fmt.Errorf("%w on %s", cmdkit.ErrNoNode, c.DB),
+			"start the node again, and the run continues")
 	}
 	if time.Since(t.nodeChecked) < nodeCheckInterval {
 		return nil
 	}
+
 	err := c.checkNode()
 	t.nodeChecked, c.nodeIsDown = time.Now(), errors.Is(err, cmdkit.ErrNoNode)
 	return err
@@ -178,6 +196,7 @@ func (c *chat) reportHistory(ctx context.Context, t *turn) error {
 		if err != nil {
 			return err
 		}
+
 		for i := range tail.Events {
 			switch e := &tail.Events[i]; e.Kind {
 			case "step":
@@ -202,6 +221,7 @@ func (c *chat) reportStep(ctx context.Context, t *turn, e *query.Event) error {
 	if err := c.reportChanges(ctx); err != nil {
 		return err
 	}
+
 	step, err := query.EffectsOf(ctx, c.store, e.Branch, e.Step)
 	if errors.Is(err, executor.ErrNotFound) {
 		c.report("step %d cannot be shown, because retention has removed it", e.Step)
@@ -210,6 +230,7 @@ func (c *chat) reportStep(ctx context.Context, t *turn, e *query.Event) error {
 	if err != nil {
 		return err
 	}
+
 	_, c.isLLM = llm.UsageOf(step.State)
 	for i := range step.Records {
 		switch r := &step.Records[i]; {
@@ -219,6 +240,7 @@ func (c *chat) reportStep(ctx context.Context, t *turn, e *query.Event) error {
 			c.reportEvent(t, r)
 		}
 	}
+
 	calls, err := query.CallsOfStep(ctx, c.store, e.Branch, e.Step)
 	for i := range calls {
 		c.announce(&calls[i])
@@ -232,11 +254,13 @@ func (c *chat) reportEvent(t *turn, r *query.RecordInfo) {
 		c.report("event %s %s", r.Type, cmdkit.Truncate(string(r.Data), 2000))
 		return
 	}
+
 	own := r.Subject != "" && r.Subject == t.input.ID
 	t.ended = t.ended || own
 	if c.isLLM && !own && !t.joining() {
 		c.report("for input %s:", r.Subject)
 	}
+
 	if r.Type == "error" {
 		if own || t.joining() {
 			c.failures++
@@ -244,6 +268,7 @@ func (c *chat) reportEvent(t *turn, r *query.RecordInfo) {
 		c.report("error: %s", *data.Text)
 		return
 	}
+
 	c.shownCall = ""
 	for line := range strings.Lines(strings.TrimRight(*data.Text, "\r\n") + "\n") {
 		c.console.printWrapped("| ", "| ", strings.ReplaceAll(strings.TrimRight(line, "\r\n"), "\t", "    "))

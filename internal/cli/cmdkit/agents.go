@@ -59,14 +59,17 @@ func HostAgent(flag string, o kind.ExecOptions, models llm.Options) (name string
 func HostModel(name, path string, o llm.Options) (*llm.Agent, error) {
 	f, err := llm.Load(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, WithHint(Usagef("agent %s: %w", name, err), "check the path, or create an agent file with postrider init DIR --lang llm")
+		return nil, WithHint(Usagef("agent %s: %w", name, err),
+			"check the path, or create an agent file with postrider init DIR --lang llm")
 	}
+
 	var model *llm.Agent
 	if err == nil {
 		model, err = llm.New(name, f, o)
 	}
 	if err != nil {
-		return nil, WithHint(Usagef("agent %s: %w", name, err), "docs/reference/llm.md describes the agent file, its key and its tools")
+		return nil, WithHint(Usagef("agent %s: %w", name, err),
+			"docs/reference/llm.md describes the agent file, its key and its tools")
 	}
 	return model, nil
 }

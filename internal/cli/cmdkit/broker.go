@@ -9,13 +9,26 @@ import (
 	"postrider/node"
 )
 
-// BrokerOptions converts the broker flags to client options. It rejects settings with which no connection could succeed, so
-// that a command fails before it creates a database.
+// BrokerOptions converts the broker flags to client options. It rejects settings with which no connection could
+// succeed, so that a command fails before it creates a database.
 func BrokerOptions(b node.Broker) (mqtt.Options, error) {
-	o := mqtt.Options{Broker: b.URL, ClientID: b.ClientID, Username: b.User, PasswordFile: b.PasswordFile,
-		CAFile: b.CAFile, CertFile: b.CertFile, KeyFile: b.KeyFile, ALPN: b.ALPN, Failover: mqtt.NewFailover(b.URL, nil),
-		ConnectTimeout: b.Timeout, PingTimeout: b.Timeout, WriteTimeout: b.Timeout, KeepAlive: b.KeepAlive,
-		Limits: mqtt.Limits{InFlight: b.MaxInFlight, InFlightBytes: b.MaxInFlightBytes, Rate: b.MaxRate}}
+	o := mqtt.Options{
+		Broker:         b.URL,
+		ClientID:       b.ClientID,
+		Username:       b.User,
+		PasswordFile:   b.PasswordFile,
+		CAFile:         b.CAFile,
+		CertFile:       b.CertFile,
+		KeyFile:        b.KeyFile,
+		ALPN:           b.ALPN,
+		Failover:       mqtt.NewFailover(b.URL, nil),
+		ConnectTimeout: b.Timeout,
+		PingTimeout:    b.Timeout,
+		WriteTimeout:   b.Timeout,
+		KeepAlive:      b.KeepAlive,
+		Limits:         mqtt.Limits{InFlight: b.MaxInFlight, InFlightBytes: b.MaxInFlightBytes, Rate: b.MaxRate},
+	}
+
 	err := o.Check()
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		err = &UsageError{Err: err}
@@ -23,7 +36,8 @@ func BrokerOptions(b node.Broker) (mqtt.Options, error) {
 	return o, err
 }
 
-// LookupClientID returns the client ID for a brief connection on behalf of a node. The node's own ID would disconnect it.
+// LookupClientID returns the client ID for a brief connection on behalf of a node. The node's own ID would disconnect
+// it.
 func LookupClientID(configured, node string) string {
 	if configured == "" {
 		return fmt.Sprintf("postrider-ask-%s-%d", node, os.Getpid())

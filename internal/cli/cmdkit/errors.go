@@ -59,13 +59,17 @@ func CallHint(id, status string) string {
 	format := "the call has ended; run postrider calls show %s to see its outcome"
 	switch status {
 	case query.CallPending:
-		format = "the call needs no further decision; run postrider calls show %s to see what it waits for, or postrider calls resolve %[1]s --error TEXT to mark it as failed"
+		format = "the call needs no further decision; " +
+			"run postrider calls show %s to see what it waits for, " +
+			"or postrider calls resolve %[1]s --error TEXT to mark it as failed"
 	case query.CallAwaitingApproval:
 		format = "run postrider calls approve %s, or postrider calls reject %[1]s --reason TEXT"
 	case query.CallStarted:
-		format = "wait for the tool, and check with postrider calls show %s; if the node is not running, start it, and the call becomes uncertain or is retried"
+		format = "wait for the tool, and check with postrider calls show %s; " +
+			"if the node is not running, start it, and the call becomes uncertain or is retried"
 	case query.CallUncertain:
-		format = "run postrider calls retry %s only if the action did not happen; otherwise run postrider calls resolve %[1]s --result JSON"
+		format = "run postrider calls retry %s only if the action did not happen; " +
+			"otherwise run postrider calls resolve %[1]s --result JSON"
 	case query.CallCancelled:
 		format = "a rewind has cancelled call %s, so it needs no decision"
 	}

@@ -35,8 +35,11 @@ var exitStatuses = []struct {
 }{
 	{executor.ErrInvalid, ExitUsage, ""},
 	{sqlite.ErrSideFile, ExitUsage, "choose another name"},
-	{sqlite.ErrNotFound, ExitNotFound, "create a database with postrider dev or postrider serve, or select another with --db FILE"},
-	{sqlite.ErrAccess, ExitNotFound, "even reading needs write access to the database, its side files and their directory; run the command as their owner, or fix them with chown and chmod"},
+	{sqlite.ErrNotFound, ExitNotFound,
+		"create a database with postrider dev or postrider serve, or select another with --db FILE"},
+	{sqlite.ErrAccess, ExitNotFound,
+		"even reading needs write access to the database, its side files and their directory; " +
+			"run the command as their owner, or fix them with chown and chmod"},
 	{sqlite.ErrForeign, ExitNotFound, "select the database with --db FILE"},
 	{sqlite.ErrGone, ExitNotFound, "put the file back and restart; inputs sent in the meantime are lost"},
 	{sqlite.ErrNewer, ExitNotFound, "use the version of postrider that wrote the database, or a later one"},
@@ -49,22 +52,30 @@ var exitStatuses = []struct {
 	{fold.ErrForeignCursor, ExitConflict, ""},
 	{outbox.ErrUnknownFold, ExitNotFound, ""},
 	{os.ErrNotExist, ExitNotFound, ""},
-	{subprocess.ErrNoProgram, ExitNotFound, "put the program in PATH or give its path from the current directory; make a script executable with chmod +x"},
-	{subprocess.ErrNoInterpreter, ExitNotFound, "name an installed interpreter in the script's first line, and save the file with LF line endings"},
-	{sqlite.ErrUnfinished, ExitNotFound, "run the same postrider restore again; the old database is in the same directory, with the suffix .before-NUMBER"},
+	{subprocess.ErrNoProgram, ExitNotFound,
+		"put the program in PATH or give its path from the current directory; make a script executable with chmod +x"},
+	{subprocess.ErrNoInterpreter, ExitNotFound,
+		"name an installed interpreter in the script's first line, and save the file with LF line endings"},
+	{sqlite.ErrUnfinished, ExitNotFound,
+		"run the same postrider restore again; the old database is in the same directory, " +
+			"with the suffix .before-NUMBER"},
 	{sqlite.ErrExists, ExitConflict, "choose another name, or remove that file first"},
 	{starter.ErrExists, ExitConflict, "choose another directory, or remove that file first"},
 	{sqlite.ErrLocked, ExitConflict, "stop that process first, or select another database with --db FILE"},
 	{fold.ErrOtherName, ExitConflict, "omit --name, or select another database with --db FILE"},
 	{sqlite.ErrOtherNode, ExitConflict, "omit --node, or select another database with --db FILE"},
 	{executor.ErrConflict, ExitConflict, ""},
-	{syscall.EADDRINUSE, ExitConflict, "check whether a broker such as Mosquitto or another postrider dev is running, or use --mqtt 127.0.0.1:0 to pick a free port"},
+	{syscall.EADDRINUSE, ExitConflict,
+		"check whether a broker such as Mosquitto or another postrider dev is running, " +
+			"or use --mqtt 127.0.0.1:0 to pick a free port"},
 	{syscall.EADDRNOTAVAIL, ExitUsage, "listen on an address of this machine, such as 127.0.0.1:0"},
 	{ErrNoNode, ExitUnreachable, ""},
 	{mqtt.ErrUnreachable, ExitUnreachable, "check that the broker is running at this address"},
-	{mqtt.ErrTimeout, ExitUnreachable, "check that the broker is responding and that no other service uses this address"},
+	{mqtt.ErrTimeout, ExitUnreachable,
+		"check that the broker is responding and that no other service uses this address"},
 	{sqlite.ErrBusy, ExitTryLater, "retry the command"},
-	{executor.ErrRefused, ExitTryLater, "retry when the node is back within its limits, which are set by --min-free-disk, --max-wal and --max-backlog"},
+	{executor.ErrRefused, ExitTryLater,
+		"retry when the node is back within its limits, which are set by --min-free-disk, --max-wal and --max-backlog"},
 	{sqlite.ErrFull, ExitTryLater, "free some disk space and retry"},
 	{os.ErrPermission, ExitFailure, "run the command with sudo, or as a user who has access to that file"},
 	{context.DeadlineExceeded, ExitTimeout, ""},
@@ -75,11 +86,13 @@ func ExitStatus(err error) (code int, hint string) {
 	if _, ok := errors.AsType[*UsageError](err); ok {
 		return ExitUsage, ""
 	}
+
 	for _, e := range exitStatuses {
 		if errors.Is(err, e.err) {
 			return e.code, e.hint
 		}
 	}
+
 	if sqlite.IsDamage(err) {
 		return ExitFailure, "the database is damaged; for a node, run postrider doctor for the steps to recover"
 	}
@@ -89,8 +102,8 @@ func ExitStatus(err error) (code int, hint string) {
 	return ExitFailure, ""
 }
 
-// DiagnosticHint returns the hint for a failed doctor check or benchmark. It also covers broker errors that other commands
-// retry instead of returning.
+// DiagnosticHint returns the hint for a failed doctor check or benchmark. It also covers broker errors that other
+// commands retry instead of returning.
 func DiagnosticHint(err error) string {
 	_, refused := errors.AsType[*mqtt.RefusedError](err)
 	_, denied := errors.AsType[*mqtt.SubscribeError](err)
@@ -100,10 +113,13 @@ func DiagnosticHint(err error) string {
 	case denied, errors.Is(err, mqtt.ErrNotDelivered):
 		return "in the broker's access rules, allow this user to publish and subscribe under --topic-root"
 	case errors.Is(err, mqtt.ErrCredentials):
-		return "check --broker-password-file, --broker-ca, --broker-cert and --broker-key; password and key files must have mode 0600 or 0640"
+		return "check --broker-password-file, --broker-ca, --broker-cert and --broker-key; " +
+			"password and key files must have mode 0600 or 0640"
 	case errors.Is(err, mqtt.ErrTimeout), errors.Is(err, mqtt.ErrPeerClosed), errors.Is(err, mqtt.ErrProtocol):
-		return "check that an MQTT broker listens at this address and that the scheme is right: tcp://, tls://, ws:// or wss://"
+		return "check that an MQTT broker listens at this address and that the scheme is right: tcp://, tls://, " +
+			"ws:// or wss://"
 	}
+
 	_, hint := ExitStatus(err)
 	return hint
 }

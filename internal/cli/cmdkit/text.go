@@ -11,12 +11,14 @@ import (
 	"postrider/internal/record"
 )
 
-// Escape makes untrusted text safe to print on one line of a terminal. It replaces unprintable characters with Go escapes.
-// These include control characters, which can start terminal escape sequences, bidirectional controls and invalid UTF-8.
+// Escape makes untrusted text safe to print on one line of a terminal. It replaces unprintable characters with Go
+// escapes. These include control characters, which can start terminal escape sequences, bidirectional controls and
+// invalid UTF-8.
 func Escape(s string) string {
 	if strings.IndexFunc(s, func(r rune) bool { return !unicode.IsPrint(r) || r == utf8.RuneError }) < 0 {
 		return s
 	}
+
 	b := make([]byte, 0, len(s)+16)
 	for len(s) > 0 {
 		r, n := utf8.DecodeRuneInString(s)

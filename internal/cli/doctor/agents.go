@@ -21,32 +21,41 @@ func checkAgent(ctx context.Context, d Options, agent string) Finding {
 	if name, kindName, path, err := kind.ParseSpec(agent); err == nil && kindName == "llm" {
 		return checkModel(ctx, d, name, path)
 	}
+
 	dry, err := dryRunAgent(ctx, agent, d.Topics, d.StepTimeout)
 	switch {
 	case err != nil:
 		f := failedCheck(check, err)
 		if _, usage := errors.AsType[*cmdkit.UsageError](err); f.Hint == "" && !usage {
-			f.Hint = "the test input has the data null, which the agent may not expect; see docs/reference/agent-protocol.md for the agent protocol"
+			f.Hint = "the test input has the data null, which the agent may not expect; " +
+				"see docs/reference/agent-protocol.md for the agent protocol"
 		}
 		return f
 	case dry.Said != "":
-		return Finding{check, StateWarn, fmt.Sprintf("responds, but rejected the test input (type message, data null): %s", dry.Said), "ignore this if the agent is meant to reject that input"}
+		return Finding{check, StateWarn,
+			fmt.Sprintf("responds, but rejected the test input (type message, data null): %s", dry.Said),
+			"ignore this if the agent is meant to reject that input"}
 	}
-	return Finding{check, StateOK, fmt.Sprintf("completed a step in %s; events: %d, commands: %d, messages: %d", dry.Took.Truncate(time.Millisecond)+time.Millisecond, dry.Events, dry.Commands, dry.Messages), ""}
+	return Finding{check, StateOK,
+		fmt.Sprintf("completed a step in %s; events: %d, commands: %d, messages: %d",
+			dry.Took.Truncate(time.Millisecond)+time.Millisecond, dry.Events, dry.Commands, dry.Messages), ""}
 }
 
-// dryRunAgent starts the agent described by one --agent value, invokes it for a step that is not committed, and stops it.
+// dryRunAgent starts the agent described by one --agent value, invokes it for a step that is not committed, and stops
+// it.
 func dryRunAgent(ctx context.Context, spec string, topics record.Topics, timeout time.Duration) (*executor.Dry, error) {
 	name, hosted, err := cmdkit.HostAgent(spec, kind.ExecOptions{Procs: 1, StepTimeout: timeout}, llm.Options{})
 	if err != nil {
 		return nil, err
 	}
+
 	dry, err := executor.DryStep(ctx, hosted, name, topics, timeout)
 	if _, outage := errors.AsType[*agent.OutageError](err); outage {
 		err = cmdkit.WithHint(err, "check that the service is running at this address; a node would wait for it")
 	} else if errors.Is(err, kind.ErrNoReply) {
 		err = cmdkit.WithHint(err, "for a slow agent, raise --step-timeout")
 	}
+
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cmdkit.ShutdownTimeout/2)
 	defer cancel()
 	return dry, errors.Join(err, hosted.Close(ctx))
@@ -60,13 +69,16 @@ func checkModel(ctx context.Context, d Options, name, path string) Finding {
 		return failedCheck(check, err)
 	}
 	defer model.Close(ctx)
+
 	ctx, cancel := context.WithTimeout(ctx, d.StepTimeout)
 	defer cancel()
 	start := time.Now()
 	tools, problem := model.Check(ctx)
 	switch {
 	case problem == nil:
-		return Finding{check, StateOK, fmt.Sprintf("the model responded in %s; tools offered: %d", time.Since(start).Truncate(time.Millisecond)+time.Millisecond, tools), ""}
+		return Finding{check, StateOK,
+			fmt.Sprintf("the model responded in %s; tools offered: %d",
+				time.Since(start).Truncate(time.Millisecond)+time.Millisecond, tools), ""}
 	case problem.Fatal:
 		return Finding{check, StateFail, problem.Text, problem.Hint}
 	}

@@ -19,43 +19,55 @@ import (
 
 const nameInUseHint = "check --db and --node; if this database replaces the other, stop the other node"
 
-// checkBroker checks one address. It returns the finding "broker", followed by those about the broker's sessions, features and topics.
+// checkBroker checks one address. It returns the finding "broker", followed by those about the broker's sessions,
+// features and topics.
 func (ch *checker) checkBroker(ctx context.Context, d Options, node sqlite.Node) []Finding {
 	if d.Broker.URL == "" {
 		return []Finding{ch.checkLastFailure(ctx, node, "no broker specified", "use --broker URL to check a broker")}
 	}
+
 	name := cmp.Or(node.Name, "doctor")
 	logins, err := newTestLogins(ctx, d.Broker, name)
 	if err != nil {
 		return []Finding{failedCheck("broker", err)}
 	}
 	if logins.exclusive && ch.relayRuns() {
-		return []Finding{ch.checkLastFailure(ctx, node, "the broker allows one connection per user, so the test and the running node would disconnect each other",
+		return []Finding{ch.checkLastFailure(ctx, node,
+			"the broker allows one connection per user, so the test and the running node would disconnect each other",
 			"stop the node to check the broker")}
 	}
+
 	o := logins.outbound
 	var rest []Finding
-	if o.HasLogin() { // first, because the other checks would discard the queued inputs of a node that shares their client ID
+	// This check comes first, because the others would discard the queued inputs of a node that shares their client ID.
+	if o.HasLogin() {
 		sessions := logins.checkSessions(ctx)
 		if sessions.State == StateFail {
-			return []Finding{{"broker", StateSkip, "a test connection could discard the node's queued inputs", ""}, sessions}
+			return []Finding{{"broker", StateSkip, "a test connection could discard the node's queued inputs", ""},
+				sessions}
 		}
 		rest = append(rest, sessions)
 	}
+
 	began, topic := time.Now(), d.Topics.NodeState(name)
 	report, verdict, err := ch.lookAtState(ctx, presence.Query{Broker: o, Topics: d.Topics}, node, name)
 	if err != nil {
 		return []Finding{failedCheck("broker", err)}
 	}
-	broker := Finding{"broker", StateOK, fmt.Sprintf("a test message on %s was received after %s", topic, report.EchoedAt.Sub(began).Truncate(time.Millisecond)+time.Millisecond), ""}
+
+	broker := Finding{"broker", StateOK,
+		fmt.Sprintf("a test message on %s was received after %s", topic,
+			report.EchoedAt.Sub(began).Truncate(time.Millisecond)+time.Millisecond), ""}
 	switch {
 	case errors.Is(verdict.Err, presence.ErrNameInUse):
 		return []Finding{{"broker", StateFail, verdict.Err.Error(), nameInUseHint}}
 	case verdict.Err != nil:
 		why := cmp.Or(verdict.Behind, "the broker reports another copy in the same epoch")
 		return []Finding{{"broker", StateFail, why + "; the database is an outdated copy, so its relay ships nothing",
-			fmt.Sprintf("stop the node, then run postrider restore %s --db %[1]s --broker URL to start a new epoch", ch.db)}}
+			fmt.Sprintf("stop the node, then run postrider restore %s --db %[1]s --broker URL to start a new epoch",
+				ch.db)}}
 	}
+
 	rest = append(rest, checkFeatures(ctx, o, topic, report)...)
 	return append(append([]Finding{broker}, rest...), ch.checkTopics(ctx, logins, d.Topics, node)...)
 }
@@ -65,8 +77,8 @@ func (ch *checker) relayRuns() bool {
 	return runs
 }
 
-// checkLastFailure replaces the broker check when that is skipped for the given reason. It fails if the running relay is
-// waiting because another database has the node's name.
+// checkLastFailure replaces the broker check when that is skipped for the given reason. It fails if the running relay
+// is waiting because another database has the node's name.
 func (ch *checker) checkLastFailure(ctx context.Context, node sqlite.Node, reason, hint string) Finding {
 	var cause string
 	if ch.relayRuns() && node.ClientID != "" {
@@ -78,13 +90,16 @@ func (ch *checker) checkLastFailure(ctx context.Context, node sqlite.Node, reaso
 			return failedCheck("broker", err)
 		}
 	}
+
 	if strings.HasPrefix(cause, presence.ErrNameInUse.Error()) {
 		return Finding{"broker", StateFail, cause, nameInUseHint}
 	}
 	return Finding{"broker", StateSkip, reason, hint}
 }
 
-func (ch *checker) readOutbox(ctx context.Context, node sqlite.Node, read func(context.Context, *outbox.Outbox) error) error {
+func (ch *checker) readOutbox(
+	ctx context.Context, node sqlite.Node, read func(context.Context, *outbox.Outbox) error,
+) error {
 	ctx, cancel := context.WithTimeout(ctx, cmdkit.DatabaseTimeout)
 	defer cancel()
 	store, err := sqlite.Open(ctx, ch.db, sqlite.NodeSchema("", ch.db), sqlite.Options{ReadOnly: true, Logger: ch.log})
@@ -95,8 +110,11 @@ func (ch *checker) readOutbox(ctx context.Context, node sqlite.Node, read func(c
 	return read(ctx, outbox.New(store, node.Name))
 }
 
-// lookAtState reads the node's state at the broker and judges it as the relay does. Without a database, the verdict is empty.
-func (ch *checker) lookAtState(ctx context.Context, q presence.Query, node sqlite.Node, name string) (r presence.Report, v presence.Decision, err error) {
+// lookAtState reads the node's state at the broker and judges it as the relay does. Without a database, the verdict is
+// empty.
+func (ch *checker) lookAtState(
+	ctx context.Context, q presence.Query, node sqlite.Node, name string,
+) (r presence.Report, v presence.Decision, err error) {
 	q.Self.Node, q.RetainedOnly = name, node.ClientID == "" || node.Instance == ""
 	describe := func(ctx context.Context, box *outbox.Outbox) error {
 		s, err := box.Standing(ctx)
@@ -104,10 +122,22 @@ func (ch *checker) lookAtState(ctx context.Context, q presence.Query, node sqlit
 			return err
 		}
 		subscribed, err := box.HasSession(ctx, "")
-		q.Self = presence.Self{Origin: node.Origin, New: s.ShipSeq == 0 && !subscribed, Birth: control.Birth{Node: name, Instance: node.Instance,
-			Epoch: s.Epoch, ShipSeq: s.ShipSeq, DB: s.DB, FirstEpoch: s.FirstEpoch, BackupEpoch: s.BackupEpoch}}
+		q.Self = presence.Self{
+			Origin: node.Origin,
+			New:    s.ShipSeq == 0 && !subscribed,
+			Birth: control.Birth{
+				Node:        name,
+				Instance:    node.Instance,
+				Epoch:       s.Epoch,
+				ShipSeq:     s.ShipSeq,
+				DB:          s.DB,
+				FirstEpoch:  s.FirstEpoch,
+				BackupEpoch: s.BackupEpoch,
+			},
+		}
 		return err
 	}
+
 	if !q.RetainedOnly {
 		err = ch.readOutbox(ctx, node, describe)
 	}
@@ -117,12 +147,14 @@ func (ch *checker) lookAtState(ctx context.Context, q presence.Query, node sqlit
 	if err != nil || q.RetainedOnly {
 		return r, v, err
 	}
-	err = ch.readOutbox(ctx, node, describe) // again, because a running node may have announced later shipments meanwhile
+
+	// Read again, because a running node may have announced later shipments meanwhile.
+	err = ch.readOutbox(ctx, node, describe)
 	return r, q.Self.Decide(r), err
 }
 
-// checkFeatures returns a warning if the broker refuses retained messages or wills. Neither test can replace a node's state:
-// the will is a probe, and the empty retained message is sent only if nothing is retained.
+// checkFeatures returns a warning if the broker refuses retained messages or wills. Neither test can replace a node's
+// state: the will is a probe, and the empty retained message is sent only if nothing is retained.
 func checkFeatures(ctx context.Context, o mqtt.Options, topic string, r presence.Report) (all []Finding) {
 	refuses := func(will *mqtt.Will, retain bool) bool {
 		o.Will = will
@@ -135,6 +167,7 @@ func checkFeatures(ctx context.Context, o mqtt.Options, topic string, r presence
 		if !retain {
 			return false
 		}
+
 		sent := c.Publish(topic, true, nil)
 		select {
 		case <-sent.Done():
@@ -143,12 +176,17 @@ func checkFeatures(ctx context.Context, o mqtt.Options, topic string, r presence
 		}
 		return errors.Is(sent.Error(), mqtt.ErrPeerClosed)
 	}
+
 	if r.Retained == nil && r.Invalid == nil && refuses(nil, true) {
-		all = append(all, Finding{"retain", StateWarn, "the broker refuses retained messages; the node ships without them, and a rollback of its database may go undetected",
+		all = append(all, Finding{"retain", StateWarn,
+			"the broker refuses retained messages; " +
+				"the node ships without them, and a rollback of its database may go undetected",
 			"allow retained messages, or always run postrider restore after a rollback"})
 	}
 	if refuses(&mqtt.Will{Topic: topic, Payload: presence.Probe{ID: rand.Text()}.Payload()}, false) {
-		all = append(all, Finding{"will", StateWarn, "the broker refuses wills; the node ships without one, and folds are not told when it loses its connection", ""})
+		all = append(all, Finding{"will", StateWarn,
+			"the broker refuses wills; the node ships without one, " +
+				"and folds are not told when it loses its connection", ""})
 	}
 	return all
 }

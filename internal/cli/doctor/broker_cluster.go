@@ -19,6 +19,7 @@ func (ch *checker) checkBrokers(ctx context.Context, d Options, node sqlite.Node
 	if len(addresses) < 2 {
 		return ch.checkBroker(ctx, d, node)
 	}
+
 	var working []*url.URL
 	for _, u := range addresses {
 		d.Broker.URL = u.String()
@@ -30,34 +31,42 @@ func (ch *checker) checkBrokers(ctx context.Context, d Options, node sqlite.Node
 			all = append(all, f)
 		}
 	}
+
 	return append(all, checkCluster(ctx, d, cmp.Or(node.Name, "doctor"), working))
 }
 
-// checkCluster tests whether the addresses lead to the same persistent sessions. Separate brokers pass every other check.
+// checkCluster tests whether the addresses lead to the same persistent sessions. Separate brokers pass every other
+// check.
 func checkCluster(ctx context.Context, d Options, name string, addresses []*url.URL) Finding {
 	if len(addresses) < 2 {
 		return Finding{"cluster", StateSkip, "fewer than two addresses passed the broker check", ""}
 	}
+
 	d.Broker.URL = addresses[0].String()
 	first, err := cmdkit.BrokerOptions(d.Broker)
 	if err != nil {
 		return failedCheck("cluster", err)
 	}
 	first.ClientID = cmdkit.LookupClientID(first.ClientID, name)
+
 	var hosts []string
 	for i, u := range addresses { // the first round shows whether this broker reports a stored session at all
 		other := first
 		other.Broker = u.String()
 		switch shared, err := mqtt.SharesSessions(ctx, first, other); {
 		case err != nil:
-			return Finding{"cluster", StateWarn, "shared sessions could not be tested: " + err.Error(), cmdkit.DiagnosticHint(err)}
+			return Finding{"cluster", StateWarn, "shared sessions could not be tested: " + err.Error(),
+				cmdkit.DiagnosticHint(err)}
 		case !shared && i == 0:
-			return Finding{"cluster", StateSkip, u.Host + " does not report a stored session that has no subscriptions", ""}
+			return Finding{"cluster", StateSkip,
+				u.Host + " does not report a stored session that has no subscriptions", ""}
 		case !shared:
-			return Finding{"cluster", StateFail, fmt.Sprintf("%s does not have a session that was created at %s", u.Host, hosts[0]),
+			return Finding{"cluster", StateFail,
+				fmt.Sprintf("%s does not have a session that was created at %s", u.Host, hosts[0]),
 				"list only servers of one cluster that shares its sessions; otherwise a failover loses queued inputs"}
 		}
 		hosts = append(hosts, u.Host)
 	}
+
 	return Finding{"cluster", StateOK, strings.Join(hosts, ", ") + " share their sessions", ""}
 }

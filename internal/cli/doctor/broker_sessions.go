@@ -14,8 +14,8 @@ type testLogins struct {
 	outbound, inbound mqtt.Options
 	// separate means that the node has other credentials for its inputs.
 	separate bool
-	// exclusive means that the broker also derives the client ID from those credentials. A connection with them then takes
-	// over the node's persistent session, and a clean one discards the inputs that are queued in it.
+	// exclusive means that the broker also derives the client ID from those credentials. A connection with them then
+	// takes over the node's persistent session, and a clean one discards the inputs that are queued in it.
 	exclusive bool
 }
 
@@ -27,11 +27,14 @@ func newTestLogins(ctx context.Context, b node.Broker, name string) (l testLogin
 	if l.inbound, err = cmdkit.BrokerOptions(b.ForInbound()); err != nil {
 		return l, err
 	}
+
 	l.outbound.ClientID = cmdkit.LookupClientID(b.ClientID, name)
 	l.inbound.ClientID = l.outbound.ClientID + "-in"
-	if l.separate = l.inbound.Username != l.outbound.Username || l.inbound.CertFile != l.outbound.CertFile; !l.separate {
+	if l.separate = l.inbound.Username != l.outbound.Username ||
+		l.inbound.CertFile != l.outbound.CertFile; !l.separate {
 		return l, nil
 	}
+
 	second := l.inbound
 	second.ClientID += "-2"
 	if l.exclusive, err = mqtt.SharesClientID(ctx, l.inbound, second, false); err != nil && !l.exclusive {
@@ -44,10 +47,14 @@ func newTestLogins(ctx context.Context, b node.Broker, name string) (l testLogin
 func (l testLogins) checkSessions(ctx context.Context) Finding {
 	switch shared, err := mqtt.SharesClientID(ctx, l.outbound, l.inbound, false); {
 	case shared:
-		return Finding{"sessions", StateFail, "the broker gives all connections of one user the same client ID, so a node cannot ship and receive at once",
-			"give the node and doctor separate inbound credentials with --broker-in-user, or turn off use_username_as_clientid"}
+		return Finding{"sessions", StateFail,
+			"the broker gives all connections of one user the same client ID, " +
+				"so a node cannot ship and receive at once",
+			"give the node and doctor separate inbound credentials with --broker-in-user, " +
+				"or turn off use_username_as_clientid"}
 	case err != nil:
-		return Finding{"sessions", StateWarn, "two connections at once could not be tested: " + err.Error(), cmdkit.DiagnosticHint(err)}
+		return Finding{"sessions", StateWarn, "two connections at once could not be tested: " + err.Error(),
+			cmdkit.DiagnosticHint(err)}
 	}
 	return Finding{"sessions", StateOK, "two connections stayed open at once", ""}
 }

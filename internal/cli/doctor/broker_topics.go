@@ -15,8 +15,8 @@ import (
 	"postrider/outbox"
 )
 
-// probeLevel stands for the partition, run or fold in a test topic. An ACL has wildcards there, while a fold subscribes to
-// numbered partitions.
+// probeLevel stands for the partition, run or fold in a test topic. An ACL has wildcards there, while a fold subscribes
+// to numbered partitions.
 const probeLevel = "probe"
 
 // maxTestedTenants limits the duration of the check. Further tenants are reported as not verified.
@@ -46,7 +46,9 @@ type topicCheck struct {
 }
 
 // checkTopics returns the findings "topics" and "sync", and "topic size" if there is a problem with that.
-func (ch *checker) checkTopics(ctx context.Context, logins testLogins, topics record.Topics, node sqlite.Node) []Finding {
+func (ch *checker) checkTopics(
+	ctx context.Context, logins testLogins, topics record.Topics, node sqlite.Node,
+) []Finding {
 	c := topicCheck{topics: topics, node: cmp.Or(node.Name, "doctor"), outbound: mqtt.NewAccessTester(logins.outbound)}
 	defer c.outbound.Close()
 	switch {
@@ -56,6 +58,7 @@ func (ch *checker) checkTopics(ctx context.Context, logins testLogins, topics re
 		c.inbound = mqtt.NewAccessTester(logins.inbound)
 		defer c.inbound.Close()
 	}
+
 	tenants := []string{record.DefaultTenant}
 	if node.ClientID != "" { // there is a readable database
 		var err error
@@ -63,27 +66,33 @@ func (ch *checker) checkTopics(ctx context.Context, logins testLogins, topics re
 			return []Finding{failedCheck("topics", err)}
 		}
 	}
+
 	if c.inbound != nil {
 		c.testReceipts(ctx)
 	} else {
 		c.selectFormByHeads(ctx, tenants[0])
-		c.unverified = append(c.unverified, "the rights of the inbound credentials (a test would discard the node's queued inputs)")
+		c.unverified = append(c.unverified,
+			"the rights of the inbound credentials (a test would discard the node's queued inputs)")
 	}
+
 	for _, tenant := range tenants[:min(len(tenants), maxTestedTenants)] {
 		c.testTenant(ctx, tenant)
 	}
 	if n := len(tenants) - maxTestedTenants; n > 0 {
 		c.unverified = append(c.unverified, fmt.Sprintf("the topics of %d more tenants", n))
 	}
+
 	all := c.findings(tenants)
 	longest := slices.MaxFunc(tenants, func(a, b string) int { return len(a) - len(b) })
 	if err := topics.CheckCloudLimits(longest, "", c.node); err != nil {
-		all = append(all, Finding{"topic size", StateWarn, err.Error(), "on those brokers, use a short --topic-root of one level, and shorter names"})
+		all = append(all, Finding{"topic size", StateWarn, err.Error(),
+			"on those brokers, use a short --topic-root of one level, and shorter names"})
 	}
 	return all
 }
 
-// nodeTenants returns the tenants of the node's database, or the default tenant if it has none yet. See topicCheck for upgraded.
+// nodeTenants returns the tenants of the node's database, or the default tenant if it has none yet. See topicCheck for
+// upgraded.
 func (ch *checker) nodeTenants(ctx context.Context, node string) (tenants []string, upgraded bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, cmdkit.DatabaseTimeout)
 	defer cancel()
@@ -92,10 +101,12 @@ func (ch *checker) nodeTenants(ctx context.Context, node string) (tenants []stri
 		return nil, false, err
 	}
 	defer store.Close()
+
 	var version int
 	if err := store.Get(ctx, "PRAGMA user_version", nil, &version); err != nil {
 		return nil, false, err
 	}
+
 	standing, err := outbox.New(store, node).Standing(ctx)
 	if len(standing.Tenants) == 0 {
 		standing.Tenants = []string{record.DefaultTenant}
@@ -118,7 +129,8 @@ func (c *topicCheck) testReceipts(ctx context.Context) {
 // selectFormByHeads selects the named or the legacy topics without the inbound credentials.
 func (c *topicCheck) selectFormByHeads(ctx context.Context, tenant string) {
 	legacy := c.topics.Probe(tenant, "heads", probeLevel)
-	c.legacy = !c.topics.NoLegacy && c.publish(ctx, record.Named(legacy, c.node)) == mqtt.PublishDenied && c.publish(ctx, legacy) == mqtt.AccessAllowed
+	c.legacy = !c.topics.NoLegacy && c.publish(ctx, record.Named(legacy, c.node)) == mqtt.PublishDenied &&
+		c.publish(ctx, legacy) == mqtt.AccessAllowed
 }
 
 func (c *topicCheck) testTenant(ctx context.Context, tenant string) {
@@ -131,7 +143,8 @@ func (c *topicCheck) testTenant(ctx context.Context, tenant string) {
 	}
 
 	inbox := c.topics.NodeInbox(tenant, c.node)
-	// A running node of an earlier version would store the probe as a dead letter, and an inbound user need not write commands.
+	// A running node of an earlier version would store the probe as a dead letter, and an inbound user need not write
+	// commands.
 	if c.legacy && !c.upgraded || c.inbound != c.outbound {
 		other := c.form(c.topics.NodeInbox(tenant, probeLevel+"-"+rand.Text()), c.node)
 		c.notePublish(c.publish(ctx, other), c.form(c.topics.NodeInbox(tenant, "+"), c.node))
@@ -172,7 +185,8 @@ func (c *topicCheck) publish(ctx context.Context, topic string) (access mqtt.Acc
 
 func (c *topicCheck) receive(ctx context.Context, filter, topic string) (access mqtt.Access) {
 	if c.err == nil {
-		if access, c.err = c.inbound.Receive(ctx, filter, topic, record.CompatibleAccessProbe(rand.Text())); c.err != nil {
+		if access, c.err = c.inbound.Receive(ctx, filter, topic,
+			record.CompatibleAccessProbe(rand.Text())); c.err != nil {
 			c.err = fmt.Errorf("test %s: %w", topic, c.err)
 		}
 	}
@@ -188,6 +202,7 @@ func (c *topicCheck) notePublish(access mqtt.Access, topic string) {
 		}
 	}
 	topic = strings.Join(levels, "/")
+
 	switch access {
 	case mqtt.AccessAllowed:
 	case mqtt.AccessUnknown:
@@ -214,22 +229,30 @@ func (c *topicCheck) findings(tenants []string) []Finding {
 	if c.err != nil {
 		return []Finding{failedCheck("topics", c.err)}
 	}
-	topics := Finding{"topics", StateOK, "the broker allows the events, resend, heads, inbox and receipts topics for the tenants: " + strings.Join(tenants, ", "), ""}
+
+	topics := Finding{"topics", StateOK,
+		"the broker allows the events, resend, heads, " +
+			"inbox and receipts topics for the tenants: " + strings.Join(tenants, ", "), ""}
 	switch {
 	case len(c.denied) > 0:
 		topics = Finding{"topics", StateFail, "the broker denies " + strings.Join(c.denied, ", "), aclHint}
 	case len(c.unverified) > 0:
-		topics = Finding{"topics", StateWarn, "nothing was refused, but doctor could not verify " + strings.Join(c.unverified, ", "),
+		topics = Finding{"topics", StateWarn,
+			"nothing was refused, but doctor could not verify " + strings.Join(c.unverified, ", "),
 			"check that events arrive with postrider fold verify --against FILE"}
 	case c.legacy:
 		topics.State, topics.Hint = StateWarn, aclHint
 		topics.Detail += "; it allows only the legacy topics, on which any node can write in another's name"
 	}
+
 	sync := Finding{"sync", StateOK, "a test request on " + c.topics.SyncFilter("") + " was received", ""}
 	if c.syncUnknown {
-		sync = Finding{"sync", StateSkip, "reading " + c.topics.SyncFilter("") + " was not verified, because that needs the right to send a fold's request",
+		sync = Finding{"sync", StateSkip,
+			"reading " + c.topics.SyncFilter("") + " was not verified, " +
+				"because that needs the right to send a fold's request",
 			"a fold reports a node that does not answer"}
 	}
+
 	if c.inbound == nil || len(c.denied) > 0 && !c.syncUnknown {
 		return []Finding{topics}
 	}

@@ -35,6 +35,7 @@ type storeChecks struct {
 func (ch *checker) checkStore(ctx context.Context) storeChecks {
 	ctx, cancel := context.WithTimeout(ctx, cmdkit.DatabaseTimeout)
 	defer cancel()
+
 	c := storeChecks{processes: []string{"node", "relay"}}
 	skipRest := func(reason string, findings ...Finding) storeChecks { // skips the checks that have no finding
 		c.findings, c.growth = findings, growthUnknown(StateSkip, reason)
@@ -43,6 +44,7 @@ func (ch *checker) checkStore(ctx context.Context) storeChecks {
 		}
 		return c
 	}
+
 	const closed = "the database could not be read"
 	schema := sqlite.NodeSchema("", ch.db)
 	store, err := sqlite.Open(ctx, ch.db, schema, sqlite.Options{ReadOnly: true, Logger: ch.log})
@@ -51,19 +53,23 @@ func (ch *checker) checkStore(ctx context.Context) storeChecks {
 			return c
 		}
 	}
+
 	folder, ferr := os.Stat(filepath.Dir(ch.db))
 	switch {
 	case errors.Is(err, sqlite.ErrNotFound) && ferr == nil && folder.IsDir():
 		advice := cmp.Or(ch.missingHint, "start a node to create it, or select another with --db FILE")
-		return skipRest("there is no database", Finding{"file", StateWarn, "database " + ch.db + " does not exist yet", advice})
+		return skipRest("there is no database",
+			Finding{"file", StateWarn, "database " + ch.db + " does not exist yet", advice})
 	case errors.Is(err, sqlite.ErrOlder):
-		return skipRest(closed, Finding{"file", StateOK, ch.db, ""}, Finding{"schema", StateWarn, err.Error(), cmdkit.DiagnosticHint(err)})
+		return skipRest(closed, Finding{"file", StateOK, ch.db, ""},
+			Finding{"schema", StateWarn, err.Error(), cmdkit.DiagnosticHint(err)})
 	case errors.Is(err, sqlite.ErrNewer):
 		return skipRest(closed, Finding{"file", StateOK, ch.db, ""}, failedCheck("schema", err))
 	case err != nil:
 		return skipRest(closed, failedCheck("file", err))
 	}
 	defer store.Close()
+
 	c.growth = checkNodeGrowth(ctx, store) // first, because the other checks can use up the time on a large file
 	checkCtx, end := context.WithTimeout(ctx, IntegrityCheckTimeout)
 	defer end()
@@ -74,7 +80,9 @@ func (ch *checker) checkStore(ctx context.Context) storeChecks {
 	if err != nil {
 		return skipRest(closed, failedCheck("file", err))
 	}
-	c.findings = slices.Concat([]Finding{checkFile(ch.db, c.node, x), checkSchema(x), checkPragmas(x), checkInputs(ctx, store)},
+
+	c.findings = slices.Concat([]Finding{checkFile(ch.db, c.node, x), checkSchema(x), checkPragmas(x),
+		checkInputs(ctx, store)},
 		checkStuck(ctx, store), checkDamage(ctx, store), checkFolds(ctx, store))
 	c.wallUS = x.WallUS
 	return c
@@ -85,7 +93,8 @@ func checkInputs(ctx context.Context, store *sqlite.Store) Finding {
 	case err != nil:
 		return failedCheck("inputs", err)
 	case warning != "":
-		return Finding{"inputs", StateWarn, warning, "set the limits with the node's --min-free-disk, --max-wal and --max-backlog"}
+		return Finding{"inputs", StateWarn, warning,
+			"set the limits with the node's --min-free-disk, --max-wal and --max-backlog"}
 	}
 	return Finding{"inputs", StateOK, "not close to any limit", ""}
 }
@@ -100,17 +109,26 @@ func checkStuck(ctx context.Context, store *sqlite.Store) []Finding {
 	if err != nil {
 		return []Finding{failedCheck("runs", err), failedCheck("outbox", err)}
 	}
+
 	runs := Finding{"runs", StateOK, fmt.Sprintf("paused: %d, dead inputs: %d", stuck.Paused, stuck.DeadInputs), ""}
 	if stuck.Paused+stuck.DeadInputs > 0 {
-		runs.State, runs.Hint = StateWarn, "run postrider runs ls --tenant '' and inbox dead --tenant '' to see the causes"
+		runs.State, runs.Hint = StateWarn,
+			"run postrider runs ls --tenant '' and inbox dead --tenant '' to see the causes"
 	}
 	if stuck.UncertainCalls+stuck.AwaitingApproval > 0 {
-		runs.Detail += fmt.Sprintf(", uncertain calls: %d, calls awaiting approval: %d", stuck.UncertainCalls, stuck.AwaitingApproval)
-		runs.State, runs.Hint = StateWarn, strings.TrimPrefix(runs.Hint+"; run postrider calls ls --tenant '' --status uncertain,awaiting_approval to list the calls", "; ")
+		runs.Detail += fmt.Sprintf(", uncertain calls: %d, calls awaiting approval: %d", stuck.UncertainCalls,
+			stuck.AwaitingApproval)
+		runs.State, runs.Hint = StateWarn,
+			strings.TrimPrefix(runs.Hint+
+				"; run postrider calls ls --tenant '' --status uncertain,awaiting_approval to list the calls", "; ")
 	}
-	box := Finding{"outbox", StateOK, fmt.Sprintf("pending: %d, held branches: %d, dead letters: %d, unreceipted: %d", s.Pending, stuck.Held, s.Dead, s.Unreceipted), ""}
+
+	box := Finding{"outbox", StateOK,
+		fmt.Sprintf("pending: %d, held branches: %d, dead letters: %d, unreceipted: %d", s.Pending, stuck.Held, s.Dead,
+			s.Unreceipted), ""}
 	if stuck.Held+s.Dead+s.Unreceipted > 0 {
-		box.State, box.Hint = StateWarn, "run postrider outbox ls --tenant '' to see the causes, then outbox requeue or outbox drop"
+		box.State, box.Hint = StateWarn,
+			"run postrider outbox ls --tenant '' to see the causes, then outbox requeue or outbox drop"
 	}
 	return []Finding{runs, box}
 }
@@ -122,7 +140,8 @@ func checkFile(db string, node sqlite.Node, x sqlite.Examination) Finding {
 	owner := fmt.Sprintf("node %s, epoch %d", node.Name, node.Epoch)
 	if node.Older != "" && x.Damage == "" {
 		return Finding{"file", StateFail,
-			fmt.Sprintf("%s: %s, %s, an outdated copy of the database, so its relay ships nothing: %s", db, owner, cmdkit.Size(float64(x.Bytes)), node.Older),
+			fmt.Sprintf("%s: %s, %s, an outdated copy of the database, so its relay ships nothing: %s", db, owner,
+				cmdkit.Size(float64(x.Bytes)), node.Older),
 			fmt.Sprintf("stop the node, then run postrider restore %s --db %[1]s to start a new epoch", db)}
 	}
 	return fileFinding(db, owner, x)
@@ -144,32 +163,42 @@ func fileFinding(db, owner string, x sqlite.Examination) Finding {
 
 func checkSchema(x sqlite.Examination) Finding {
 	if len(x.Differs) > 0 {
-		return Finding{"schema", StateFail, fmt.Sprintf("version %d, but these objects were changed or removed: %s", x.Version, strings.Join(x.Differs, ", ")), RestoreHint}
+		return Finding{"schema", StateFail,
+			fmt.Sprintf("version %d, but these objects were changed or removed: %s", x.Version,
+				strings.Join(x.Differs, ", ")), RestoreHint}
 	}
 	return Finding{"schema", StateOK, fmt.Sprintf("version %d", x.Version), ""}
 }
 
 func checkPragmas(x sqlite.Examination) Finding {
-	f := Finding{"pragmas", StateOK, fmt.Sprintf("journal_mode %s, synchronous %d, foreign_keys %t", x.JournalMode, x.Synchronous, x.ForeignKeys), ""}
+	f := Finding{"pragmas", StateOK,
+		fmt.Sprintf("journal_mode %s, synchronous %d, foreign_keys %t", x.JournalMode, x.Synchronous,
+			x.ForeignKeys), ""}
 	switch {
 	case x.Synchronous != 2 || !x.ForeignKeys:
-		f.State, f.Detail, f.Hint = StateFail, f.Detail+" (expected wal, 2, true)", "use an unmodified build of postrider"
+		f.State, f.Detail, f.Hint = StateFail, f.Detail+" (expected wal, 2, true)",
+			"use an unmodified build of postrider"
 	case x.JournalMode != "wal":
-		f.State, f.Detail, f.Hint = StateWarn, f.Detail+" (expected wal, 2, true)", "start the node to reset the journal mode, which was changed outside postrider"
+		f.State, f.Detail, f.Hint = StateWarn, f.Detail+" (expected wal, 2, true)",
+			"start the node to reset the journal mode, which was changed outside postrider"
 	}
 	return f
 }
 
-// checkFolds reports the known folds whose unconfirmed records retention deletes. It returns no finding if none is known.
+// checkFolds reports the known folds whose unconfirmed records retention deletes. It returns no finding if none is
+// known.
 func checkFolds(ctx context.Context, store *sqlite.Store) []Finding {
 	folds, err := outbox.New(store, "").Folds(ctx)
 	switch warning := outbox.FoldWarning(folds); {
 	case err != nil:
 		return []Finding{failedCheck("folds", err)}
 	case warning != "":
-		return []Finding{{"folds", StateWarn, warning, "start the fold or raise --keep-shipped; if the fold was permanently removed, run postrider outbox forget FOLD"}}
+		return []Finding{{"folds", StateWarn, warning,
+			"start the fold or raise --keep-shipped; " +
+				"if the fold was permanently removed, run postrider outbox forget FOLD"}}
 	case len(folds) > 0:
-		return []Finding{{"folds", StateOK, fmt.Sprintf("known: %d, none is close to losing records to retention", len(folds)), ""}}
+		return []Finding{{"folds", StateOK,
+			fmt.Sprintf("known: %d, none is close to losing records to retention", len(folds)), ""}}
 	}
 	return nil
 }
@@ -181,11 +210,14 @@ func (ch *checker) checkFoldStore(ctx context.Context) (c storeChecks, ok bool) 
 		return c, false
 	}
 	defer f.Close()
+
 	c.processes = []string{"fold"}
-	c.growth = growthCheck{bounds: []bound{{"events", []string{"--keep-for"}}}, advice: "to bound the size, start the fold with %s, or shorten that period"}
+	c.growth = growthCheck{bounds: []bound{{"events", []string{"--keep-for"}}},
+		advice: "to bound the size, start the fold with %s, or shorten that period"}
 	if c.growth.Growth, err = f.Growth(ctx); err != nil {
 		c.growth = growthUnknown(StateWarn, err.Error())
 	}
+
 	checkCtx, end := context.WithTimeout(ctx, IntegrityCheckTimeout)
 	defer end()
 	x, err := f.Examine(ctx, checkCtx)
@@ -193,10 +225,12 @@ func (ch *checker) checkFoldStore(ctx context.Context) (c storeChecks, ok bool) 
 		c.findings = []Finding{failedCheck("file", err)}
 		return c, true
 	}
+
 	c.findings, c.wallUS = []Finding{fileFinding(ch.db, "fold "+f.Name(), x), checkSchema(x), checkPragmas(x)}, x.WallUS
 	for i := range c.findings[:2] {
 		if c.findings[i].State == StateFail {
-			c.findings[i].Hint = "stop the fold and replace the file with a backup, or start with a new file, which requests the events that the nodes still have"
+			c.findings[i].Hint = "stop the fold and replace the file with a backup, or start with a new file, " +
+				"which requests the events that the nodes still have"
 		}
 	}
 	return c, true

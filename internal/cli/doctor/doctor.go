@@ -88,10 +88,12 @@ func Run(ctx context.Context, d Options) (Report, error) {
 	if node.Name == "" {
 		node.Name = d.Node
 	}
+
 	var each sync.WaitGroup // the broker and agent checks can be slow, so they run concurrently
 	var broker []Finding
 	rest := make([]Finding, len(d.Agents))
 	each.Go(func() { broker = ch.checkBrokers(ctx, d, node) })
+
 	tools, toolFindings, closeTools := checkTools(ctx, d)
 	defer closeTools()
 	withTools := d
@@ -103,8 +105,10 @@ func Run(ctx context.Context, d Options) (Report, error) {
 	if ctx.Err() != nil {
 		return Report{}, errors.New("the checks were interrupted")
 	}
+
 	if len(d.Agents) == 0 {
-		rest = append(rest, Finding{"agents", StateSkip, "no agent specified", "use --agent NAME=KIND:SPEC to check an agent"})
+		rest = append(rest,
+			Finding{"agents", StateSkip, "no agent specified", "use --agent NAME=KIND:SPEC to check an agent"})
 	}
 	return Report{Findings: slices.Concat(all, broker, toolFindings, rest), growth: store.growth}, nil
 }

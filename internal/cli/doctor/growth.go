@@ -52,18 +52,25 @@ func checkNodeGrowth(ctx context.Context, store *sqlite.Store) growthCheck {
 	if err != nil {
 		return growthUnknown(StateWarn, err.Error())
 	}
-	g := growthCheck{Growth: growth, reserve: executor.Limits{MinFree: set.MinFree}.Reserve(growth.DiskBytes), advice: "to bound the size, start the node with %s"}
+
+	g := growthCheck{
+		Growth:  growth,
+		reserve: executor.Limits{MinFree: set.MinFree}.Reserve(growth.DiskBytes),
+		advice:  "to bound the size, start the node with %s",
+	}
 	add := func(unset bool, data string, flags ...string) {
 		if unset {
 			g.bounds = append(g.bounds, bound{data, flags})
 		}
 	}
+
 	add(!set.Steps, "old steps", "--keep-steps", "--keep-for")
 	add(!set.Shipped, "shipped records", "--keep-shipped")
 	add(!set.Finished, "finished runs", "--keep-finished")
 	add(!set.Idle, "idle runs", "--keep-idle")
 	if box, err := outbox.New(store, "").Summary(ctx); err == nil { // the outbox check reports an error
-		add(!set.Backlog && box.Pending > 0 && store.NowUS()-box.OldestUS > stuckBacklogAge.Microseconds(), "pending records", "--max-backlog")
+		add(!set.Backlog && box.Pending > 0 &&
+			store.NowUS()-box.OldestUS > stuckBacklogAge.Microseconds(), "pending records", "--max-backlog")
 	}
 	return g
 }
@@ -80,21 +87,26 @@ func (g growthCheck) finding() Finding {
 	if g.unknown.Check != "" {
 		return g.unknown
 	}
+
 	f := Finding{"growth", StateOK, "", g.hint()}
 	switch {
 	case g.Day.Period < minGrowthHistory:
-		f.State, f.Detail = StateSkip, "too little history: an estimate needs "+roughDuration(minGrowthHistory)+" between the first start and the last write"
+		f.State, f.Detail = StateSkip,
+			"too little history: an estimate needs "+roughDuration(minGrowthHistory)+
+				" between the first start and the last write"
 		return f
 	case g.Day.PerDay == 0:
 		f.Detail = "the size was level over the last " + roughDuration(g.Day.Period)
 	default:
 		f.Detail = fmt.Sprintf("%s a day over the last %s", cmdkit.Size(g.Day.PerDay), roughDuration(g.Day.Period))
 	}
+
 	if g.Week.Period >= 2*g.Day.Period && g.Week.PerDay > 0 {
 		f.Detail += fmt.Sprintf(" (%s a day over %s)", cmdkit.Size(g.Week.PerDay), roughDuration(g.Week.Period))
 	} else if g.Day.PerDay == 0 {
 		f.Hint = ""
 	}
+
 	if days, ok := g.daysLeft(); ok {
 		limit := "the disk is full"
 		if g.reserve > 0 {
@@ -121,7 +133,8 @@ func formatDaysLeft(days float64) string {
 
 func (g growthCheck) hint() string {
 	if len(g.bounds) == 0 {
-		return "all retention flags are set, so the size should level off after their periods; shorten them if it does not"
+		return "all retention flags are set, so the size should level off after their periods; " +
+			"shorten them if it does not"
 	}
 	var list []string
 	for _, b := range g.bounds {
@@ -130,7 +143,8 @@ func (g growthCheck) hint() string {
 	return fmt.Sprintf(g.advice, strings.Join(list, ", "))
 }
 
-// fields returns the names and values that the JSON form of the finding has in addition. A number that is not known is null.
+// fields returns the names and values that the JSON form of the finding has in addition. A number that is not known is
+// null.
 func (g growthCheck) fields() []any {
 	var perDay, daysLeft any
 	if g.Day.Period >= minGrowthHistory {
@@ -139,11 +153,14 @@ func (g growthCheck) fields() []any {
 	if days, ok := g.daysLeft(); ok {
 		daysLeft = math.Round(days*10) / 10
 	}
+
 	flags := []string{}
 	for _, b := range g.bounds {
 		flags = append(flags, b.flags...)
 	}
-	return []any{"bytes_per_day", perDay, "days_until_full", daysLeft, "period_seconds", int64(g.Day.Period.Seconds()), "flags", flags}
+
+	return []any{"bytes_per_day", perDay, "days_until_full", daysLeft, "period_seconds", int64(g.Day.Period.Seconds()),
+		"flags", flags}
 }
 
 // roughDuration formats a duration of at least two minutes as a whole number of minutes, hours or days.

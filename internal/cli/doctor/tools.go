@@ -27,6 +27,7 @@ func checkTools(ctx context.Context, d Options) (tools agent.Tools, found []Find
 		}
 		found = append(found, f)
 	}
+
 	keys := slices.Sorted(maps.Keys(tools))
 	checked := make([]Finding, len(keys))
 	var each sync.WaitGroup
@@ -34,6 +35,7 @@ func checkTools(ctx context.Context, d Options) (tools agent.Tools, found []Find
 		each.Go(func() { checked[i] = checkTool(ctx, key, tools[key].(tool.Checker)) })
 	}
 	each.Wait()
+
 	return tools, slices.Concat(found, checked, checkPatterns(ctx, d.Calls, tools)), func() {
 		for _, t := range tools {
 			if closer, ok := t.(interface{ Close(context.Context) error }); ok {
@@ -49,6 +51,7 @@ func checkPatterns(ctx context.Context, c node.Calls, tools agent.Tools) (found 
 	if len(c.Approve)+len(c.Idempotent) == 0 {
 		return nil
 	}
+
 	var names []string
 	for key, t := range tools {
 		listed := []agent.ToolInfo{{Name: key}}
@@ -63,6 +66,7 @@ func checkPatterns(ctx context.Context, c node.Calls, tools agent.Tools) (found 
 			names = append(names, info.Name)
 		}
 	}
+
 	const hint = "compare it with the names of the tools above"
 	for _, pattern := range glob.Unused(c.Approve, names) {
 		found = append(found, Finding{"approve", StateFail, pattern + " matches no tool, so it holds no calls", hint})
@@ -76,8 +80,10 @@ func checkPatterns(ctx context.Context, c node.Calls, tools agent.Tools) (found 
 func checkTool(ctx context.Context, key string, t tool.Checker) Finding {
 	check, hint := "tool "+key, "check that the service is running at this address; a node would wait for it"
 	if server, ok := strings.CutSuffix(key, ".*"); ok {
-		check, hint = "mcp "+server, "check the server's command and env, or its URL and headers; a node would keep retrying it"
+		check, hint = "mcp "+server,
+			"check the server's command and env, or its URL and headers; a node would keep retrying it"
 	}
+
 	detail, err := t.Check(ctx)
 	switch {
 	case err == nil:
@@ -85,8 +91,10 @@ func checkTool(ctx context.Context, key string, t tool.Checker) Finding {
 	case errors.Is(err, tool.ErrNotChecked):
 		return Finding{check, StateSkip, err.Error(), "put the command in a script to have it checked"}
 	case errors.Is(err, tool.ErrNoTools):
-		return Finding{check, StateWarn, err.Error(), "check the server's arguments, and any list of included or excluded tools"}
+		return Finding{check, StateWarn, err.Error(),
+			"check the server's arguments, and any list of included or excluded tools"}
 	}
+
 	if outage, ok := errors.AsType[*agent.OutageError](err); ok {
 		err = outage.Err
 	}

@@ -22,20 +22,22 @@ func Parse(s string) (*url.URL, error) {
 	u, err := url.Parse(strings.TrimSpace(s))
 	switch {
 	case err != nil && strings.Contains(s, "://"):
-		return nil, errors.New("the URL is invalid; check its port, and percent-encode special characters in a password")
+		return nil,
+			errors.New("the URL is invalid; check its port, and percent-encode special characters in a password")
 	case err != nil, u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "":
 		return nil, errors.New("the URL must start with http://HOST or https://HOST")
 	case u.Fragment != "":
 		return nil, errors.New("the URL must not have a fragment; write # as %23")
 	}
+
 	if port, err := strconv.ParseUint(u.Port(), 10, 16); u.Port() != "" && (err != nil || port == 0) {
 		return nil, errors.New("the URL's port must be from 1 to 65535")
 	}
 	return u, nil
 }
 
-// minSecret is the length from which a query value or a user name is treated as a secret. Hiding shorter values, such as
-// the 1 in v=1, would garble messages.
+// minSecret is the length from which a query value or a user name is treated as a secret. Hiding shorter values, such
+// as the 1 in v=1, would garble messages.
 const minSecret = 6
 
 // SecretHider returns a replacer that hides the credentials and query values of u and the other values, in text that a
@@ -46,6 +48,7 @@ func SecretHider(u *url.URL, others ...string) *strings.Replacer {
 		password, _ := u.User.Password()
 		secrets = append(secrets, password, base64.StdEncoding.EncodeToString([]byte(u.User.Username()+":"+password)))
 	}
+
 	values := append([]string{u.User.Username(), u.RawQuery}, others...)
 	for pair := range strings.SplitSeq(u.RawQuery, "&") {
 		value := pair[strings.IndexByte(pair, '=')+1:]
@@ -53,6 +56,7 @@ func SecretHider(u *url.URL, others ...string) *strings.Replacer {
 		values = append(values, value, decoded)
 	}
 	secrets = append(secrets, slices.DeleteFunc(values, func(s string) bool { return len(s) < minSecret })...)
+
 	slices.SortFunc(secrets, func(a, b string) int { return len(b) - len(a) }) // the replacer takes the first match
 	var pairs []string
 	for _, s := range secrets {
@@ -66,7 +70,8 @@ func SecretHider(u *url.URL, others ...string) *strings.Replacer {
 // connectTimeout limits the DNS lookup with the TCP handshake, and then the TLS handshake.
 const connectTimeout = 5 * time.Second
 
-// NewTransport returns a transport for requests to u. Each request has its own connection, so net/http never repeats one.
+// NewTransport returns a transport for requests to u. Each request has its own connection, so net/http never repeats
+// one.
 func NewTransport(u *url.URL) *http.Transport {
 	return &http.Transport{
 		Proxy:                  proxyFor(u.Hostname()),
@@ -82,7 +87,8 @@ func NewTransport(u *url.URL) *http.Transport {
 // net/http exempts only some of those names.
 func proxyFor(host string) func(*http.Request) (*url.URL, error) {
 	host = strings.ToLower(strings.TrimSuffix(host, "."))
-	if ip := net.ParseIP(host); ip.IsLoopback() || ip.IsUnspecified() || host == "localhost" || strings.HasSuffix(host, ".localhost") {
+	if ip := net.ParseIP(host); ip.IsLoopback() || ip.IsUnspecified() || host == "localhost" ||
+		strings.HasSuffix(host, ".localhost") {
 		return nil
 	}
 	return http.ProxyFromEnvironment
@@ -96,7 +102,8 @@ func StatusText(code int) string {
 // RetryAfter returns the delay that a response's Retry-After header requests, or 0.
 func RetryAfter(resp *http.Response) time.Duration {
 	value := resp.Header.Get("Retry-After")
-	if seconds, err := strconv.ParseFloat(value, 64); err == nil && seconds >= 0 && seconds <= math.MaxUint32 { // some servers send fractions
+	// Some servers send fractions.
+	if seconds, err := strconv.ParseFloat(value, 64); err == nil && seconds >= 0 && seconds <= math.MaxUint32 {
 		return time.Duration(seconds * float64(time.Second))
 	}
 	if at, err := http.ParseTime(value); err == nil {

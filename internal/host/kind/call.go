@@ -20,8 +20,8 @@ type call struct {
 	text      atomic.Pointer[textLine] // the last plain text on stdout; a line with the step's ID takes precedence
 }
 
-// notJSONGrace is how long a step waits for its reply after the agent has printed it in another notation, such as Python's.
-// If that line was only debug output, the real reply follows at once.
+// notJSONGrace is how long a step waits for its reply after the agent has printed it in another notation, such as
+// Python's. If that line was only debug output, the real reply follows at once.
 const notJSONGrace = 2 * time.Second
 
 // textLine is a line of plain text, quoted for an error.
@@ -47,7 +47,8 @@ func (c *call) withText(err error) error {
 	case text == nil:
 		return err
 	case text.hasID:
-		return fmt.Errorf("%w; stdout had the plain text %s, but a reply must be JSON on a line of its own", err, text.quoted)
+		return fmt.Errorf("%w; stdout had the plain text %s, but a reply must be JSON on a line of its own", err,
+			text.quoted)
 	default:
 		return fmt.Errorf("%w; stdout had the plain text %s", err, text.quoted)
 	}
@@ -67,8 +68,8 @@ type result struct {
 	fault   error
 }
 
-// errRetired marks a process failure that no step caused: the process exited or misbehaved between steps, or exited with
-// status 0 as the next step arrived (an agent may serve one step and exit). The step gets a new process.
+// errRetired marks a process failure that no step caused: the process exited or misbehaved between steps, or exited
+// with status 0 as the next step arrived (an agent may serve one step and exit). The step gets a new process.
 var errRetired = errors.New("process retired")
 
 // invoke sends one step to the process and waits for its result. After a fault the process has been killed.
@@ -79,6 +80,7 @@ func (p *process) invoke(ctx context.Context, id string, frame []byte, timeout t
 	c.text.Store(p.startupText)
 	p.call, p.invoked, p.startupText = c, true, nil
 	p.mu.Unlock()
+
 	if fault != nil || used {
 		p.child.Kill(context.WithoutCancel(ctx))
 		if p.served {
@@ -99,11 +101,12 @@ func (p *process) invoke(ctx context.Context, id string, frame []byte, timeout t
 	return a
 }
 
-// await waits until the reply has arrived and the request is fully written. An unwritten remainder would corrupt the next
-// request.
+// await waits until the reply has arrived and the request is fully written. An unwritten remainder would corrupt the
+// next request.
 func (p *process) await(ctx context.Context, c *call, wrote <-chan struct{}, timeout time.Duration) result {
 	timer := time.NewTimer(timeout)
 	defer timer.Stop()
+
 	var got *result
 	sawHeartbeat := false
 	var notJSON string
@@ -124,10 +127,12 @@ func (p *process) await(ctx context.Context, c *call, wrote <-chan struct{}, tim
 			notJSONTimeout = time.After(notJSONGrace)
 		case <-notJSONTimeout:
 			if got == nil && len(c.result) == 0 {
-				return result{fault: fmt.Errorf("%w: the reply %s is not JSON; print it with json.dumps or JSON.stringify", errProtocol, notJSON)}
+				return result{fault: fmt.Errorf("%w: the reply %s is not JSON; "+
+					"print it with json.dumps or JSON.stringify", errProtocol, notJSON)}
 			}
 		case <-timer.C:
-			return result{fault: c.timedOut(fmt.Errorf("no reply or heartbeat for %v (log lines do not count)", timeout))}
+			return result{fault: c.timedOut(fmt.Errorf("no reply or heartbeat for %v (log lines do not count)",
+				timeout))}
 		case <-ctx.Done():
 			err := fmt.Errorf("wait for reply: %w", context.Cause(ctx))
 			if errors.Is(ctx.Err(), context.DeadlineExceeded) && !sawHeartbeat {
@@ -163,8 +168,8 @@ func (p *process) exitFault() error {
 	return err
 }
 
-// deliver completes the call in flight. If there is none, it stores the fault, so that the next step replaces the process.
-// If the process has served a step before, that does not count as a failed attempt.
+// deliver completes the call in flight. If there is none, it stores the fault, so that the next step replaces the
+// process. If the process has served a step before, that does not count as a failed attempt.
 func (p *process) deliver(a result) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -9,8 +9,9 @@ import (
 	"postrider/internal/rawjson"
 )
 
-// appendFrame appends the request for one step as a single line. It builds the JSON by hand around the state and the data,
-// because json.Marshal would change their bytes: it rewrites escapes, and would rewrite numbers if they were ever decoded.
+// appendFrame appends the request for one step as a single line. It builds the JSON by hand around the state and the
+// data, because json.Marshal would change their bytes: it rewrites escapes, and would rewrite numbers if they were ever
+// decoded.
 func appendFrame(b []byte, s agent.Step) []byte {
 	b = appendString(append(b, `{"id":`...), s.ID())
 	b = appendString(append(b, `,"tenant":`...), s.Tenant)
@@ -21,6 +22,7 @@ func appendFrame(b []byte, s agent.Step) []byte {
 	b = appendTime(append(b, `,"now":`...), s.Now)
 	b = appendTime(append(b, `,"deadline":`...), s.Deadline)
 	b = appendRaw(append(b, `,"state":`...), s.State)
+
 	b = append(b, `,"input":`...)
 	if in := s.Input; in != nil {
 		b = appendString(append(b, `{"id":`...), in.ID)
@@ -41,6 +43,7 @@ func appendFrame(b []byte, s agent.Step) []byte {
 	} else {
 		b = append(b, "null"...)
 	}
+
 	if s.LastError != "" {
 		b = appendString(append(b, `,"last_error":`...), s.LastError)
 	}

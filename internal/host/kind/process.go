@@ -63,8 +63,8 @@ func startProcess(command string, grace time.Duration, log *slog.Logger, stale *
 	return p, nil
 }
 
-// shutdown closes stdin, which tells the agent that there is no more work. It kills the process if it has not exited after
-// grace or when ctx is done.
+// shutdown closes stdin, which tells the agent that there is no more work. It kills the process if it has not exited
+// after grace or when ctx is done.
 func (p *process) shutdown(ctx context.Context, grace time.Duration) {
 	_ = p.child.Stdin.Close()
 	select {

@@ -14,11 +14,13 @@ import (
 var plainWords = regexp.MustCompile(`^[A-Za-z0-9_./+:@,-]+( +[A-Za-z0-9_./+:@,=-]+)*$`)
 
 // shellBuiltins are builtins and keywords, which exec cannot run or would run differently.
-var shellBuiltins = []string{".", ":", "alias", "case", "cd", "command", "do", "done", "else", "esac", "eval", "exec", "exit", "export", "fi", "for",
-	"if", "in", "read", "return", "set", "shift", "source", "then", "time", "trap", "ulimit", "umask", "unset", "until", "wait", "while"}
+var shellBuiltins = []string{".", ":", "alias", "case", "cd", "command", "do", "done", "else", "esac", "eval", "exec",
+	"exit", "export", "fi", "for",
+	"if", "in", "read", "return", "set", "shift", "source", "then", "time", "trap", "ulimit", "umask", "unset", "until",
+	"wait", "while"}
 
-// isSimpleCommand reports whether a command is one program with its arguments. The shell then execs the program instead of
-// forking it, so that Linux's parent-death signal reaches the agent itself.
+// isSimpleCommand reports whether a command is one program with its arguments. The shell then execs the program instead
+// of forking it, so that Linux's parent-death signal reaches the agent itself.
 func isSimpleCommand(command string) bool {
 	first, _, _ := strings.Cut(command, " ")
 	return plainWords.MatchString(command) && !slices.Contains(shellBuiltins, first)
@@ -35,8 +37,8 @@ func ShellCommand(command string) *exec.Cmd {
 	return cmd
 }
 
-// CheckCommand returns an ErrNoProgram or an ErrNoInterpreter if it is certain that the shell cannot run command. It reports
-// whether the command is simple enough to be checked.
+// CheckCommand returns an ErrNoProgram or an ErrNoInterpreter if it is certain that the shell cannot run command. It
+// reports whether the command is simple enough to be checked.
 func CheckCommand(command string) (checked bool, err error) {
 	path, err := FindProgram(command)
 	if path != "" {
@@ -48,13 +50,14 @@ func CheckCommand(command string) (checked bool, err error) {
 // ErrNoProgram means that the program in a command does not exist or cannot be executed.
 var ErrNoProgram = errors.New("no such program")
 
-// FindProgram returns the path of a simple command's program, or an ErrNoProgram. It searches PATH as the shell will. The path is empty
-// if only the shell can find it; a problem then fails the first step instead.
+// FindProgram returns the path of a simple command's program, or an ErrNoProgram. It searches PATH as the shell will.
+// The path is empty if only the shell can find it; a problem then fails the first step instead.
 func FindProgram(command string) (path string, err error) {
 	program, _, _ := strings.Cut(command, " ")
 	if !isSimpleCommand(command) || os.Getenv("PATH") == "" { // without PATH, the shell uses its own default
 		return "", nil
 	}
+
 	path, err = exec.LookPath(program)
 	switch {
 	case err == nil, errors.Is(err, exec.ErrDot): // the shell accepts a program found through a relative PATH entry
@@ -63,7 +66,8 @@ func FindProgram(command string) (path string, err error) {
 		return "", &noProgramError{fmt.Sprintf("command %s not found", program)}
 	case errors.Is(err, os.ErrPermission):
 		if _, err := os.Stat(program); err != nil {
-			return "", &noProgramError{fmt.Sprintf("command %s: %s for one of its directories", program, errors.Unwrap(err))}
+			return "",
+				&noProgramError{fmt.Sprintf("command %s: %s for one of its directories", program, errors.Unwrap(err))}
 		}
 		return "", &noProgramError{fmt.Sprintf("command %s is not executable", program)}
 	}
@@ -77,11 +81,12 @@ func (m *noProgramError) Error() string { return m.text }
 
 func (m *noProgramError) Is(target error) bool { return target == ErrNoProgram }
 
-// childEnv returns the environment without POSTRIDER_ variables, which may hold a broker password, and without those that
-// systemd sets for the node's own notifications.
+// childEnv returns the environment without POSTRIDER_ variables, which may hold a broker password, and without those
+// that systemd sets for the node's own notifications.
 func childEnv() []string {
 	return slices.DeleteFunc(os.Environ(), func(s string) bool {
 		name, _, _ := strings.Cut(s, "=")
-		return strings.HasPrefix(name, "POSTRIDER_") || name == "NOTIFY_SOCKET" || name == "WATCHDOG_USEC" || name == "WATCHDOG_PID"
+		return strings.HasPrefix(name, "POSTRIDER_") || name == "NOTIFY_SOCKET" || name == "WATCHDOG_USEC" ||
+			name == "WATCHDOG_PID"
 	})
 }

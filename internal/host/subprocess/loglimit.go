@@ -8,8 +8,8 @@ import (
 // MaxLogRate is the number of lines logged per process and second.
 const MaxLogRate = 200
 
-// LogLimit drops and counts the lines of a child process beyond MaxLogRate per second, so that a noisy program cannot fill
-// the disk. It is safe for concurrent use.
+// LogLimit drops and counts the lines of a child process beyond MaxLogRate per second, so that a noisy program cannot
+// fill the disk. It is safe for concurrent use.
 type LogLimit struct {
 	mu          sync.Mutex
 	windowStart time.Time // start of the current one-second window
@@ -20,10 +20,12 @@ type LogLimit struct {
 	timer       *time.Timer
 }
 
-// Allow reports whether the line may be logged. If not, report later receives the number of dropped lines and the last one.
+// Allow reports whether the line may be logged. If not, report later receives the number of dropped lines and the last
+// one.
 func (l *LogLimit) Allow(line string, report func(lines int, last string)) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	if now := time.Now(); now.Sub(l.windowStart) >= time.Second {
 		l.flush()
 		l.windowStart, l.lines = now, 0
@@ -31,6 +33,7 @@ func (l *LogLimit) Allow(line string, report func(lines int, last string)) bool 
 	if l.lines++; l.lines <= MaxLogRate {
 		return true
 	}
+
 	if l.dropped++; l.dropped == 1 { // report on a timer, because the next line may not come for a long time
 		l.timer = time.AfterFunc(time.Second, l.Flush)
 	}

@@ -13,17 +13,19 @@ import (
 // ErrNoInterpreter means that the #! line of a script names a program that does not exist.
 var ErrNoInterpreter = errors.New("its interpreter cannot be found")
 
-// CheckInterpreter returns an ErrNoInterpreter if the file is a script that cannot start. The system would report the script
-// itself as not found.
+// CheckInterpreter returns an ErrNoInterpreter if the file is a script that cannot start. The system would report the
+// script itself as not found.
 func CheckInterpreter(path string) error {
 	words := shebang(path)
 	if len(words) == 0 || !filepath.IsAbs(words[0]) {
 		return nil
 	}
+
 	interpreter := words[0]
 	if filepath.Base(interpreter) == "env" && len(words) == 2 {
 		interpreter = words[1]
 	}
+
 	if strings.HasSuffix(interpreter, "\r") {
 		return fmt.Errorf("script %s has Windows line endings (CRLF), so %w", path, ErrNoInterpreter)
 	}
@@ -41,6 +43,7 @@ func shebang(path string) []string {
 		return nil
 	}
 	defer f.Close()
+
 	start, _ := io.ReadAll(io.LimitReader(f, maxLine))
 	line, _, complete := strings.Cut(string(start), "\n")
 	line, isScript := strings.CutPrefix(line, "#!")

@@ -53,10 +53,13 @@ func (t *execTool) Call(ctx context.Context, r agent.ToolRequest) (json.RawMessa
 	if err := t.Ready(ctx); err != nil {
 		return nil, err
 	}
+
 	cmd := subprocess.ShellCommand(t.command)
 	// No name may be that of a flag's variable, because the program may itself run postrider.
-	cmd.Env = append(withoutVariables(cmd.Env, t.hiddenEnv), "POSTRIDER_IDEMPOTENCY_KEY="+r.Key, "POSTRIDER_CALL_TOOL="+r.Tool,
+	cmd.Env = append(withoutVariables(cmd.Env, t.hiddenEnv), "POSTRIDER_IDEMPOTENCY_KEY="+r.Key,
+		"POSTRIDER_CALL_TOOL="+r.Tool,
 		"POSTRIDER_CALL_RUN="+r.Run, "POSTRIDER_CALL_TENANT="+r.Tenant, "POSTRIDER_CALL_AGENT="+r.Agent)
+
 	var stdout []byte
 	var stderr string
 	c, err := subprocess.Start(cmd, subprocess.Options{
@@ -70,12 +73,14 @@ func (t *execTool) Call(ctx context.Context, r agent.ToolRequest) (json.RawMessa
 	if err != nil {
 		return nil, outage(fmt.Errorf("start the program: %w", err))
 	}
+
 	var writer sync.WaitGroup
 	defer writer.Wait()
 	writer.Go(func() {
 		_, _ = c.Stdin.Write(argsOf(r)) // a tool need not read its arguments
 		_ = c.Stdin.Close()
 	})
+
 	select {
 	case <-c.Exited:
 	case <-ctx.Done():
@@ -88,6 +93,7 @@ func (t *execTool) Call(ctx context.Context, r agent.ToolRequest) (json.RawMessa
 		c.Kill(ctx)
 		return nil, uncertainf("the program was ended by a signal (%s)", c.Status())
 	}
+
 	<-c.Done
 	switch {
 	case c.Err == nil:

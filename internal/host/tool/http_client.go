@@ -19,7 +19,8 @@ import (
 	"postrider/internal/host/endpoint"
 )
 
-// httpClient sends requests to an HTTP tool or an MCP server. Messages name only the host, because the rest of the URL may be secret.
+// httpClient sends requests to an HTTP tool or an MCP server. Messages name only the host, because the rest of the URL
+// may be secret.
 type httpClient struct {
 	url       *url.URL
 	transport *http.Transport
@@ -30,15 +31,19 @@ func newHTTPClient(u *url.URL, secrets ...string) *httpClient {
 	return &httpClient{url: u, transport: endpoint.NewTransport(u), secrets: endpoint.SecretHider(u, secrets...)}
 }
 
-// send sends req once, on a new connection, and follows no redirect. It sets sent before it writes the first byte. A status
-// other than 2xx is a *statusError.
+// send sends req once, on a new connection, and follows no redirect. It sets sent before it writes the first byte. A
+// status other than 2xx is a *statusError.
 func (e *httpClient) send(req *http.Request, sent *atomic.Bool) (*http.Response, error) {
-	req = req.Clone(httptrace.WithClientTrace(req.Context(), &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { sent.Store(true) }}))
+	req = req.Clone(httptrace.WithClientTrace(req.Context(),
+		&httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) {
+			sent.Store(true)
+		}}))
 	req.Header.Set("User-Agent", cmp.Or(req.Header.Get("User-Agent"), "postrider"))
 	if user := e.url.User; user != nil && req.Header.Get("Authorization") == "" {
 		password, _ := user.Password()
 		req.SetBasicAuth(user.Username(), password)
 	}
+
 	resp, err := e.transport.RoundTrip(req)
 	if err != nil {
 		return nil, errors.New(e.secrets.Replace(err.Error())) // it may quote a malformed response
@@ -46,13 +51,20 @@ func (e *httpClient) send(req *http.Request, sent *atomic.Bool) (*http.Response,
 	if resp.StatusCode/100 == 2 {
 		return resp, nil
 	}
+
 	defer resp.Body.Close()
-	status := &statusError{code: resp.StatusCode, retryAfter: endpoint.RetryAfter(resp), location: resp.Header.Get("Location")}
+	status := &statusError{
+		code:       resp.StatusCode,
+		retryAfter: endpoint.RetryAfter(resp),
+		location:   resp.Header.Get("Location"),
+	}
 	if resp.StatusCode/100 == 3 {
 		target, _, _ := strings.Cut(status.location, "?")
 		status.detail = "redirects are not followed; the target is " + excerpt(e.secrets.Replace(target), maxExcerpt)
-	} else if resp.StatusCode != http.StatusSwitchingProtocols { // its body is the connection, which ignores the context
-		body, _ := io.ReadAll(io.LimitReader(resp.Body, 4*maxExcerpt)) // the status is the answer, even if the body is cut off
+	} else if resp.StatusCode != http.StatusSwitchingProtocols {
+		// The body of a 101 is the connection, which ignores the context.
+		// The status is the answer, even if the body is cut off.
+		body, _ := io.ReadAll(io.LimitReader(resp.Body, 4*maxExcerpt))
 		status.detail = excerpt(e.secrets.Replace(string(body)), maxExcerpt)
 	}
 	return nil, status
@@ -70,6 +82,7 @@ func (e *httpClient) probe(ctx context.Context) (address string, err error) {
 	}
 	ports := map[string]string{"http": "80", "https": "443", "socks5": "1080", "socks5h": "1080"}
 	address = net.JoinHostPort(target.Hostname(), cmp.Or(target.Port(), ports[target.Scheme]))
+
 	conn, err := e.transport.DialContext(ctx, "tcp", address)
 	if err == nil {
 		defer conn.Close()
