@@ -63,7 +63,7 @@ func TestRewindOpensABranchAtAStep(t *testing.T) {
 	n.ship(root, 13)
 
 	out := n.rewind("r", 10)
-	want := admin.Rewound{Tenant: "d", Run: "r", Branch: out.Branch, Gen: 2, Parent: root, ForkStep: 10, ForkLSN: 11, Abandoned: 10, Withheld: 8, Shipped: 2,
+	want := admin.Rewound{Tenant: "d", Run: "r", Branch: out.Branch, Gen: 2, PreviousBranch: root, Parent: root, ForkStep: 10, ForkLSN: 11, Abandoned: 10, Withheld: 8, Shipped: 2,
 		Sent: []outbox.Sent{}, Inputs: out.Inputs, Calls: []admin.PerformedCall{}}
 	if !reflect.DeepEqual(out, want) || out.Branch == root || record.CheckBranch(out.Branch) != nil {
 		t.Errorf("rewound %+v, want %+v", out, want)

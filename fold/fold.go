@@ -106,9 +106,9 @@ func schema(name string) sqlite.Schema {
 	return sqlite.Schema{
 		Name:           "Postrider fold",
 		AppID:          0x50534644,
-		Version:        6,
+		Version:        7,
 		Text:           schemaText,
-		Upgrades:       map[int]sqlite.Fill{1: sqlite.FillClocks, 2: {}, 3: {"meta.doubted": "0"}, 4: {}, 5: {}},
+		Upgrades:       map[int]sqlite.Fill{1: sqlite.FillClocks, 2: {}, 3: {"meta.doubted": "0"}, 4: {}, 5: {}, 6: {}},
 		Backfills:      map[int]string{3: backfillIdentitySQL},
 		Derived:        derivedTables,
 		OldestReadable: 3,

@@ -5,8 +5,10 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"slices"
 
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/idempotency"
 )
 
 // ErrUnknownNode means that the fold has never heard of a node.
@@ -25,56 +27,80 @@ type lostRange struct{ run, branch, lo, hi int64 }
 // Accept accepts the loss of a node's events that are missing now in the fold's tenants and partitions. Its gaps and undelivered
 // events become holes, so the fold stops requesting them and shows the events after them. If the node is silent, that is no
 // longer reported until the node ships more. A Subscriber may be running.
-func (f *Fold) Accept(ctx context.Context, node string) (a Accepted, err error) {
-	var lost []lostRange
-	err = f.snapshot(ctx, func(tx *sql.Tx) error {
-		var id int64
-		if err := tx.QueryRowContext(ctx, "SELECT id FROM node WHERE name = ?", node).Scan(&id); errors.Is(err, sql.ErrNoRows) {
-			return ErrUnknownNode
-		} else if err != nil {
-			return err
-		}
-		s, err := readScope(ctx, tx)
-		if err != nil {
-			return err
-		}
-		if lost, err = listGapRanges(ctx, tx, s, id); err != nil {
-			return err
-		}
-		a.Gaps = int64(len(lost))
-		marked, err := listUndelivered(ctx, tx, s)
-		for _, e := range marked {
-			if e.node == node {
-				lost = append(lost, lostRange{e.run, e.branch, e.lsn, e.lsn})
-				a.Undelivered++
-			}
-		}
-		return err
-	})
-	if err == nil {
-		err = f.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-			feed, err := f.beginFeed(ctx, tx)
-			if err != nil {
-				return err
-			}
-			for _, r := range lost {
-				if err := r.store(ctx, tx); err != nil {
-					return err
-				}
-				feed.touch(r.run)
-			}
-			if err := feed.finish(ctx, tx); err != nil {
-				return err
-			}
-			n, _, err := tx.Exec(ctx, "UPDATE alarm SET accepted = 1 WHERE node = ? AND kind = 'silent' AND accepted = 0", node)
-			a.Silent = n > 0
-			return err
-		})
-	}
+func (f *Fold) Accept(ctx context.Context, node string) (Accepted, error) {
+	a, err := f.acceptLosses(ctx, node)
 	if err != nil {
 		return Accepted{}, fmt.Errorf("accept the missing events of node %s: %w", node, err)
 	}
 	return a, nil
+}
+
+func (f *Fold) acceptLosses(ctx context.Context, node string) (Accepted, error) {
+	var gaps, undelivered []lostRange
+	err := f.snapshot(ctx, func(tx *sql.Tx) (err error) {
+		gaps, undelivered, err = listLosses(ctx, tx, node)
+		return err
+	})
+	if err != nil {
+		return Accepted{}, err
+	}
+
+	return idempotency.Write(ctx, f.store, func(ctx context.Context, tx *sqlite.Tx) (Accepted, error) {
+		if err := f.storeLosses(ctx, tx, slices.Concat(gaps, undelivered)); err != nil {
+			return Accepted{}, err
+		}
+
+		alarms, _, err := tx.Exec(ctx,
+			"UPDATE alarm SET accepted = 1 WHERE node = ? AND kind = 'silent' AND accepted = 0", node)
+		return Accepted{Gaps: int64(len(gaps)), Undelivered: int64(len(undelivered)), Silent: alarms > 0}, err
+	})
+}
+
+// listLosses returns the gaps and the undelivered events of a node.
+func listLosses(ctx context.Context, tx *sql.Tx, node string) (gaps, undelivered []lostRange, err error) {
+	var id int64
+	err = tx.QueryRowContext(ctx, "SELECT id FROM node WHERE name = ?", node).Scan(&id)
+	if errors.Is(err, sql.ErrNoRows) {
+		return nil, nil, ErrUnknownNode
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+
+	s, err := readScope(ctx, tx)
+	if err != nil {
+		return nil, nil, err
+	}
+
+	gaps, err = listGapRanges(ctx, tx, s, id)
+	if err != nil {
+		return nil, nil, err
+	}
+
+	marked, err := listUndelivered(ctx, tx, s)
+	for _, e := range marked {
+		if e.node == node {
+			undelivered = append(undelivered, lostRange{e.run, e.branch, e.lsn, e.lsn})
+		}
+	}
+	return gaps, undelivered, err
+}
+
+// storeLosses records the ranges as holes, and adds the events that become visible to the feed.
+func (f *Fold) storeLosses(ctx context.Context, tx *sqlite.Tx, lost []lostRange) error {
+	feed, err := f.beginFeed(ctx, tx)
+	if err != nil {
+		return err
+	}
+
+	for _, r := range lost {
+		if err := r.store(ctx, tx); err != nil {
+			return err
+		}
+		feed.touch(r.run)
+	}
+
+	return feed.finish(ctx, tx)
 }
 
 // listGapRanges returns, for each gap of a node, the range that closes it.

@@ -330,6 +330,16 @@ CREATE TABLE malformed (
   payload     BLOB    NOT NULL
 ) STRICT;
 
+-- The responses to operator actions that were requested over HTTP with an idempotency key. Each is stored by its action's
+-- last transaction, and is returned for a repeat of the request. Storing one deletes those older than 7 days.
+CREATE TABLE response (
+  id          INTEGER PRIMARY KEY AUTOINCREMENT,
+  request     BLOB    NOT NULL UNIQUE,                -- SHA-256 of the key, method, path, query and body
+  seen_us     INTEGER NOT NULL,                       -- meta.steady_us - meta.skip_us when it was stored
+  status      INTEGER NOT NULL,                       -- HTTP status
+  body        BLOB    NOT NULL                        -- JSON
+) STRICT;
+
 -- The branches that no restore has ended. The events of an ended branch count only where they are in the lineage of a later
 -- branch. A branch also survives if the backup had a later run of the same name and epoch: earlier versions list only the
 -- last removed run of a name in their heads.

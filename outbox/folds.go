@@ -10,6 +10,7 @@ import (
 	"postrider/internal/record"
 	"postrider/internal/record/control"
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/idempotency"
 )
 
 // ErrUnknownFold means that the node knows no fold of the given name.
@@ -59,12 +60,12 @@ func (o *Outbox) ConfirmedCursors(
 
 // ForgetFold removes a known fold. It becomes known again if it sends another sync request.
 func (o *Outbox) ForgetFold(ctx context.Context, name string) error {
-	err := o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+	_, err := idempotency.Write(ctx, o.store, func(ctx context.Context, tx *sqlite.Tx) (string, error) {
 		n, _, err := tx.Exec(ctx, "DELETE FROM fold WHERE name = ?", name)
 		if err == nil && n == 0 {
-			return ErrUnknownFold
+			return "", ErrUnknownFold
 		}
-		return err
+		return name, err
 	})
 	if err != nil {
 		return fmt.Errorf("forget fold %s: %w", name, err)

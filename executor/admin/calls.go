@@ -13,6 +13,7 @@ import (
 	"postrider/executor/internal/validate"
 	"postrider/executor/runner"
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/idempotency"
 )
 
 // Each function in this file applies one decision to the call with the given ID, and records it in the audit table with a
@@ -92,23 +93,26 @@ type decision struct {
 	change         func(*calls.Call, context.Context, *sqlite.Tx) error
 }
 
-func (d decision) apply(ctx context.Context, store *sqlite.Store, id string) (out Decided, err error) {
+func (d decision) apply(ctx context.Context, store *sqlite.Store, id string) (Decided, error) {
 	if err := validate.Reason(d.reason); err != nil {
 		return Decided{}, err
 	}
-	err = store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+
+	return idempotency.Write(ctx, store, func(ctx context.Context, tx *sqlite.Tx) (Decided, error) {
 		c, args, err := calls.Find(ctx, tx, id)
 		if err != nil {
-			return err
+			return Decided{}, err
 		}
 		if !slices.Contains(d.from, c.Status) {
-			return &CallConflict{c.ID, c.Status, c.Approved, d.from}
+			return Decided{}, &CallConflict{c.ID, c.Status, c.Approved, d.from}
 		}
+
 		was := c.Status
 		if err := d.change(c, ctx, tx); err != nil {
-			return err
+			return Decided{}, err
 		}
-		out = Decided{ID: c.ID, Tenant: c.Tenant, Run: c.RunName, Tool: c.Tool, Was: was, Status: c.Status}
+		out := Decided{ID: c.ID, Tenant: c.Tenant, Run: c.RunName, Tool: c.Tool, Was: was, Status: c.Status}
+
 		detail := fmt.Sprintf("tool %s, arguments sha256:%x", c.Tool, sha256.Sum256(args))
 		if c.Outcome != "" {
 			detail += ", outcome " + string(c.Outcome)
@@ -116,12 +120,8 @@ func (d decision) apply(ctx context.Context, store *sqlite.Store, id string) (ou
 		if d.reason != "" {
 			detail += ": " + d.reason
 		}
-		return audit(ctx, tx, d.action, c.Tenant+"/"+c.RunName+" call "+c.ID, detail)
+		return out, audit(ctx, tx, d.action, c.Tenant+"/"+c.RunName+" call "+c.ID, detail)
 	})
-	if err != nil {
-		return Decided{}, err
-	}
-	return out, nil
 }
 
 // PerformedCall is a call of an abandoned step that a rewind cannot undo. With the status started or uncertain, it may have

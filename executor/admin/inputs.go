@@ -19,7 +19,7 @@ import (
 // from 0. Because an operator requested it, an expired input loses its expiry, and an input at the hop limit may be handed
 // over once more.
 //
-// Selection.Rows are requeued atomically. Run and All work in batches and skip inputs that cannot be requeued. Errors:
+// Selection.Rows are requeued atomically, unless SkipRefused is set. Run and All work in batches and skip inputs that cannot be requeued. Errors:
 // ErrInvalid, ErrNotFound, ErrConflict (the input is not dead or is malformed, its run has ended or belongs to another
 // agent, or its ID now belongs to another input).
 func Requeue(ctx context.Context, store *sqlite.Store, which Selection, reason string) ([]Handled, error) {

@@ -11,6 +11,7 @@ import (
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/idempotency"
 )
 
 // RemovedRun is the result of RemoveRun.
@@ -46,10 +47,12 @@ func RemoveRun(ctx context.Context, store *sqlite.Store, tenant, name, reason st
 	if err := validate.Reason(reason); err != nil {
 		return RemovedRun{}, err
 	}
+
+	// The action is complete once the run is removed, so this transaction stores the response. The node can do the rest.
 	var run int64
-	err = store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
+	out, err = idempotency.Write(ctx, store, func(ctx context.Context, tx *sqlite.Tx) (out RemovedRun, err error) {
 		out, run, err = removeRun(ctx, tx, tenant, name, reason)
-		return err
+		return out, err
 	})
 	if err != nil {
 		return RemovedRun{}, err

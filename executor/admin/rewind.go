@@ -14,6 +14,7 @@ import (
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/idempotency"
 	"postrider/outbox"
 )
 
@@ -31,6 +32,10 @@ type Rewinding struct {
 	Inputs      []string // redeliver only these IDs; a value that matches no ID is split at commas
 	Inject      *Input   // a new input that the branch consumes first; only Type, Data and Source are used
 	DryRun      bool     // report the result without changing anything
+
+	// ExpectBranch fails the rewind unless this is the run's live branch; "": no check. Every rewind opens a new branch,
+	// so a request that names one is applied at most once. Expect alone also matches the same step on a later branch.
+	ExpectBranch string
 }
 
 // Rewound reports what a rewind did, or what a dry run would do.
@@ -55,6 +60,9 @@ type Rewound struct {
 
 	Calls          []PerformedCall `json:"calls"`           // calls of abandoned steps that were or may have been performed
 	CancelledCalls int64           `json:"cancelled_calls"` // their calls that had not started
+
+	// PreviousBranch is the live branch before the rewind. After a dry run, pass it as Rewinding.ExpectBranch.
+	PreviousBranch string `json:"previous_branch"`
 }
 
 // Rewind is shorthand for Rewinding.Do with default options.
@@ -74,7 +82,7 @@ var errDryRun = errors.New("dry run")
 // Otherwise the run takes its first input. A dry run executes the same transaction and rolls it back.
 //
 // Errors: ErrInvalid, ErrNotFound (no such run, step or consumed input), ErrConflict (the run is not at the expected step
-// or accepts no input at the target step, or a rewound step created a requested input).
+// or branch or accepts no input at the target step, or a rewound step created a requested input).
 func (r Rewinding) Do(ctx context.Context, store *sqlite.Store) (Rewound, error) {
 	if err := validate.Reason(r.Reason); err != nil {
 		return Rewound{}, err
@@ -90,36 +98,41 @@ func (r Rewinding) Do(ctx context.Context, store *sqlite.Store) (Rewound, error)
 	if r.Reason == "" {
 		r.Reason = "rewind"
 	}
-	var out Rewound
-	err := store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+
+	var preview Rewound
+	out, err := idempotency.Write(ctx, store, func(ctx context.Context, tx *sqlite.Tx) (Rewound, error) {
 		relaying, err := outbox.Relaying(ctx, tx, store.Path())
 		if err != nil {
-			return err
+			return Rewound{}, err
 		}
-		if out, err = r.rewind(ctx, tx, relaying); err == nil && r.DryRun {
-			err = errDryRun
+
+		out, err := r.rewind(ctx, tx, relaying)
+		if err == nil && r.DryRun {
+			preview = out
+			return Rewound{}, errDryRun
 		}
-		return err
+		return out, err
 	})
-	if r.DryRun && errors.Is(err, errDryRun) {
-		out.Branch, out.Injected, out.DryRun, err = "", "", true, nil // these IDs were rolled back
+	if errors.Is(err, errDryRun) {
+		preview.DryRun = true
+		preview.Branch, preview.Injected = "", "" // these IDs were rolled back
+		return preview, nil
 	}
-	if err != nil {
-		return Rewound{}, err
-	}
-	return out, nil
+	return out, err
 }
 
 func (r *Rewinding) rewind(ctx context.Context, tx *sqlite.Tx, relaying bool) (Rewound, error) {
 	var run, head, oldest int64
-	var oldStatus string
-	err := tx.Get(ctx, "SELECT r.id, r.status, b.head_step, r.oldest FROM run r JOIN branch b ON b.id = r.live WHERE r.tenant = ? AND r.name = ? AND r.name <> ?",
-		[]any{r.Tenant, r.Run, record.NodeRun}, &run, &oldStatus, &head, &oldest) // the reserved run ~node is never rewound
+	var oldStatus, branch string
+	err := tx.Get(ctx, "SELECT r.id, r.status, b.ulid, b.head_step, r.oldest FROM run r JOIN branch b ON b.id = r.live WHERE r.tenant = ? AND r.name = ? AND r.name <> ?",
+		[]any{r.Tenant, r.Run, record.NodeRun}, &run, &oldStatus, &branch, &head, &oldest) // the reserved run ~node is never rewound
 	switch {
 	case errors.Is(err, sql.ErrNoRows):
 		return Rewound{}, fmt.Errorf("%w: tenant %s has no run %s", validate.ErrNotFound, r.Tenant, r.Run)
 	case err != nil:
 		return Rewound{}, fmt.Errorf("look up run %s: %w", r.Run, err)
+	case r.ExpectBranch != "" && r.ExpectBranch != branch:
+		return Rewound{}, fmt.Errorf("%w: run %s is on branch %s, not %.40q", validate.ErrConflict, r.Run, branch, r.ExpectBranch)
 	case r.Expect != nil && *r.Expect != head:
 		return Rewound{}, fmt.Errorf("%w: run %s is at step %d, not %d", validate.ErrConflict, r.Run, head, *r.Expect)
 	case r.To < 0 || r.To > head:
@@ -133,7 +146,7 @@ func (r *Rewinding) rewind(ctx context.Context, tx *sqlite.Tx, relaying bool) (R
 	}
 	// The parent is the branch that holds the step's checkpoint.
 	parent := &ranges[len(ranges)-1]
-	out := Rewound{Tenant: r.Tenant, Run: r.Run, ForkStep: r.To, Abandoned: head - r.To, Sent: []outbox.Sent{}, Inputs: []Undone{}}
+	out := Rewound{Tenant: r.Tenant, Run: r.Run, PreviousBranch: branch, ForkStep: r.To, Abandoned: head - r.To, Sent: []outbox.Sent{}, Inputs: []Undone{}}
 	var checkpoint, eventLSN int64
 	var next string
 	err = tx.Get(ctx, stepQuery, []any{parent.branch, r.To}, &checkpoint, &next, &parent.keep, &eventLSN, &parent.keepBytes)

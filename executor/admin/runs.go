@@ -10,6 +10,7 @@ import (
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/idempotency"
 	"postrider/outbox"
 )
 
@@ -49,18 +50,24 @@ func ResumeAll(ctx context.Context, store *sqlite.Store, tenant, agent, reason s
 		// No index holds the paused runs, so the search stays outside the transaction, which steps wait for.
 		runs, err := sqlite.RowIDs(ctx, store, "list paused runs", `SELECT id FROM run WHERE id > ?1 AND id <= ?2 AND status = 'paused'
 			AND (?3 = '' OR tenant = ?3) AND (?4 = '' OR agent = ?4) ORDER BY id LIMIT ?5`, after, last, tenant, agent, batchSize)
-		if err != nil || len(runs) == 0 {
+		if err != nil || len(runs) == 0 && !idempotency.HasKey(ctx) {
 			return all, err
 		}
-		var some []Resumed
-		err = store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
-			some, err = resumeBatch(ctx, tx, runs, reason)
-			return err
-		})
+
+		final := len(runs) < batchSize
+		batch := func(ctx context.Context, tx *sqlite.Tx) ([]Resumed, bool, error) {
+			some, err := resumeBatch(ctx, tx, runs, reason)
+			return append(all, some...), final, err
+		}
+		resumed, err := idempotency.WriteBatch(ctx, store, batch)
 		if err != nil {
 			return all, err
 		}
-		all, after = append(all, some...), runs[len(runs)-1]
+		if final {
+			return resumed, nil
+		}
+
+		all, after = resumed, runs[len(runs)-1]
 	}
 }
 
@@ -92,18 +99,14 @@ func Reopen(ctx context.Context, store *sqlite.Store, tenant, run, reason string
 }
 
 func restartRun(ctx context.Context, store *sqlite.Store, tenant, run, reason string,
-	do func(ctx context.Context, tx *sqlite.Tx, tenant, run, reason string) (Resumed, error)) (out Resumed, err error) {
+	do func(ctx context.Context, tx *sqlite.Tx, tenant, run, reason string) (Resumed, error)) (Resumed, error) {
 	if err := validate.Reason(reason); err != nil {
 		return Resumed{}, err
 	}
-	err = store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
-		out, err = do(ctx, tx, tenant, run, reason)
-		return err
+
+	return idempotency.Write(ctx, store, func(ctx context.Context, tx *sqlite.Tx) (Resumed, error) {
+		return do(ctx, tx, tenant, run, reason)
 	})
-	if err != nil {
-		return Resumed{}, err
-	}
-	return out, nil
 }
 
 func resume(ctx context.Context, tx *sqlite.Tx, tenant, run, reason string) (Resumed, error) {

@@ -8,7 +8,7 @@
 -- publishes the records to an MQTT broker. Checkpoints and records belong to a branch, which is one line of a run's
 -- history. A rewind opens a new branch. A record is identified by its branch and its LSN, its position in that branch.
 --
---   Node        meta, writer, agent, route, audit, size_sample
+--   Node        meta, writer, agent, route, audit, response, size_sample
 --   History     run, branch, checkpoint, tombstone, removed_branch
 --   Inputs      inbox, seen, seen_lsn, subscription, schedule
 --   Tools       call
@@ -28,7 +28,7 @@
 --                   except in relay_lease.
 --   observed time   Steady time minus meta.skip_us, so that a long downtime counts as one day. Retention and
 --                   deduplication windows use it: age.seen_us, fold.seen_us, seen.at_us, size_sample.seen_us,
---                   tombstone.seen_us.
+--                   tombstone.seen_us, response.seen_us.
 --   wall clock      meta.wall_us, inbox.at_us, relay_lease.next_us.
 --
 -- meta.up_us, meta.skip_us, the columns named keep_*_us and those named replay_us are durations.
@@ -698,6 +698,16 @@ CREATE TABLE audit (
   action      TEXT    NOT NULL,                       -- such as rewind, resume, requeue, drop, remove or approve
   subject     TEXT    NOT NULL,                       -- the run, input, record or call that was affected
   detail      TEXT                                    -- the operator's reason, and any further details
+) STRICT;
+
+-- The responses to operator actions that were requested over HTTP with an idempotency key. Each is stored by its action's
+-- last transaction, and is returned for a repeat of the request. Storing one deletes those older than 7 days.
+CREATE TABLE response (
+  id          INTEGER PRIMARY KEY AUTOINCREMENT,
+  request     BLOB    NOT NULL UNIQUE,                -- SHA-256 of the key, method, path, query and body
+  seen_us     INTEGER NOT NULL,                       -- meta.steady_us - meta.skip_us when it was stored
+  status      INTEGER NOT NULL,                       -- HTTP status
+  body        BLOB    NOT NULL                        -- JSON; for a form of the console, the next URL or a message
 ) STRICT;
 
 -- Commands that have awaited a receipt for longer than meta.receipt_timeout. Operators see them as unreceipted. This is a

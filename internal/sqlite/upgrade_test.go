@@ -32,7 +32,7 @@ func schemaFile(elem ...string) string {
 func schemas(path string) map[string]Schema {
 	return map[string]Schema{
 		"node": NodeSchema("n1", path),
-		"fold": {Name: "fold", AppID: 0x50534644, Version: 6, Text: schemaFile("fold", "schema.sql"), Upgrades: map[int]Fill{1: FillClocks, 2: {}, 3: {}, 4: {}, 5: {}}, Locks: []string{".fold"}},
+		"fold": {Name: "fold", AppID: 0x50534644, Version: 7, Text: schemaFile("fold", "schema.sql"), Upgrades: map[int]Fill{1: FillClocks, 2: {}, 3: {}, 4: {}, 5: {}, 6: {}}, Locks: []string{".fold"}},
 	}
 }
 
@@ -164,7 +164,7 @@ func TestUpgradedSchemaMatchesANewFile(t *testing.T) {
 // The fixtures have done and failed runs. A read-only store computes the counters without an upgrade.
 func TestUpgradeCountsRuns(t *testing.T) {
 	t.Parallel()
-	for old := 3; old < nodeVersion; old++ {
+	for old := 3; old < 8; old++ { // version 8 added the counters
 		path := newPath(t)
 		oldFile(t, path, "node", old, true)
 		withSQL("UPDATE sqlite_sequence SET seq = seq + 5 WHERE name = 'run'")(t, path) // as if runs had been removed
@@ -552,7 +552,7 @@ func TestUpgradeIsSkippedIfAnotherProcessUpgradedFirst(t *testing.T) {
 // successfully and fail later.
 func TestChangedSchemaHasANewVersion(t *testing.T) {
 	t.Parallel()
-	known := map[string]uint32{"node 8": 0xc3f5d03a, "fold 6": 0x40bf0cfb}
+	known := map[string]uint32{"node 8": 0xc3f5d03a, "fold 6": 0x40bf0cfb, "node 9": 0x5afb3cf8, "fold 7": 0xc65477b0}
 	for kind, schema := range schemas("") {
 		words := strings.Join(sqlTokens(schema.Text), " ")
 		if name, sum := fmt.Sprint(kind, " ", schema.Version), crc32.ChecksumIEEE([]byte(words)); known[name] != sum {
