@@ -24,9 +24,9 @@ type Accepted struct {
 // lostRange is the events lo to hi, inclusive, of a branch.
 type lostRange struct{ run, branch, lo, hi int64 }
 
-// Accept accepts the loss of a node's events that are missing now in the fold's tenants and partitions. Its gaps and undelivered
-// events become holes, so the fold stops requesting them and shows the events after them. If the node is silent, that is no
-// longer reported until the node ships more. A Subscriber may be running.
+// Accept accepts the loss of a node's events that are missing now in the fold's tenants and partitions. Its gaps and
+// undelivered events become holes, so the fold stops requesting them and shows the events after them. If the node is
+// silent, that is no longer reported until the node ships more. A Subscriber may be running.
 func (f *Fold) Accept(ctx context.Context, node string) (Accepted, error) {
 	a, err := f.acceptLosses(ctx, node)
 	if err != nil {
@@ -105,14 +105,28 @@ func (f *Fold) storeLosses(ctx context.Context, tx *sqlite.Tx, lost []lostRange)
 
 // listGapRanges returns, for each gap of a node, the range that closes it.
 func listGapRanges(ctx context.Context, tx *sql.Tx, s scope, node int64) (list []lostRange, err error) {
-	rows, err := tx.QueryContext(ctx, `WITH g AS MATERIALIZED (SELECT run, head, after, missing FROM gap)
-		SELECT DISTINCT r.tenant, r.name, r.id, c.branch,
-			min(max(g.after, c.lo, coalesce((SELECT max(hi) FROM pruned WHERE branch = c.branch AND hi < g.missing), 0)) + 1, g.missing), g.missing
-		FROM g JOIN run r ON r.id = g.run JOIN lineage c ON c.head = g.head AND g.missing > c.lo AND g.missing <= c.hi WHERE r.node = ?`, node)
+	rows, err := tx.QueryContext(ctx, `
+		WITH g AS MATERIALIZED (SELECT run, head, after, missing FROM gap)
+		SELECT DISTINCT
+			r.tenant,
+			r.name,
+			r.id,
+			c.branch,
+			min(g.missing, 1 + max(
+				g.after,
+				c.lo,
+				coalesce((SELECT max(hi) FROM pruned WHERE branch = c.branch AND hi < g.missing), 0))),
+			g.missing
+		FROM g
+		JOIN run r ON r.id = g.run
+		JOIN lineage c ON c.head = g.head AND g.missing > c.lo AND g.missing <= c.hi
+		WHERE r.node = ?`,
+		node)
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
+
 	for rows.Next() {
 		var tenant, run string
 		var r lostRange
@@ -128,12 +142,17 @@ func listGapRanges(ctx context.Context, tx *sql.Tx, s scope, node int64) (list [
 
 // store records the range as a hole.
 func (r lostRange) store(ctx context.Context, tx *sqlite.Tx) error {
-	_, _, err := tx.Exec(ctx, "INSERT INTO hole (branch, lo, hi, at_us) VALUES (?, ?, ?, ?) ON CONFLICT DO NOTHING", r.branch, r.lo, r.hi, tx.NowUS)
-	if err == nil { // generation 1 is always a root, so it can be shown without its first event
-		_, _, err = tx.Exec(ctx, "UPDATE branch SET known = 1 WHERE id = ? AND gen = 1", r.branch)
-	}
+	_, _, err := tx.Exec(ctx, "INSERT INTO hole (branch, lo, hi, at_us) VALUES (?, ?, ?, ?) ON CONFLICT DO NOTHING",
+		r.branch, r.lo, r.hi, tx.NowUS)
 	if err != nil {
 		return err
 	}
+
+	// Generation 1 is always a root, so it can be shown without its first event.
+	_, _, err = tx.Exec(ctx, "UPDATE branch SET known = 1 WHERE id = ? AND gen = 1", r.branch)
+	if err != nil {
+		return err
+	}
+
 	return queueGapCheck(ctx, tx, r.run)
 }

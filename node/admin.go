@@ -13,6 +13,7 @@ func (n *Node) addAdminAPI() {
 	if n.dev != nil {
 		o.Fold = n.dev.fold.Fold
 	}
+
 	api := adminapi.New(n.http.admin.Access, o)
 	n.http.admin.API, n.http.admin.Wait = api, api.Wait
 }

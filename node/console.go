@@ -26,9 +26,13 @@ func (h *httpServer) sampleForConsole(ctx context.Context) error {
 
 func (n *Node) consoleOptions() console.Options {
 	o := console.Options{Logger: n.o.Logger, Node: &console.Node{
-		Name: n.Name(), Store: n.db.store, Submit: n.executor.Submit, Steps: n.executor.Committed,
-		Wake: n.wakeAfterAction,
+		Name:   n.Name(),
+		Store:  n.db.store,
+		Submit: n.executor.Submit,
+		Steps:  n.executor.Committed,
+		Wake:   n.wakeAfterAction,
 	}}
+
 	if n.relay != nil {
 		o.Node.Broker, o.Node.Shipped = n.o.Broker.redactedURL(), n.relay.Shipped
 	}

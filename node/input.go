@@ -30,8 +30,8 @@ type Input struct {
 	Trace                  string // W3C traceparent
 }
 
-// RunName returns the name of the run that receives the inputs for text, such as a device's name. Text that is a valid name
-// is returned unchanged. Send applies it itself; packages query and admin need its result.
+// RunName returns the name of the run that receives the inputs for text, such as a device's name. Text that is a valid
+// name is returned unchanged. Send applies it itself; packages query and admin need its result.
 func RunName(text string) string { return record.RunName(text) }
 
 // Sent identifies a stored input.
@@ -42,15 +42,24 @@ type Sent struct {
 	row int64 // in the inbox; 0 if unknown
 }
 
-// Send stores an input and returns when it is durable. It does not wait for the step. The agent sees "go" as the source.
+// Send stores an input and returns when it is durable. It does not wait for the step. The agent sees "go" as the
+// source.
 //
-// Errors: ErrInvalid, ErrNotFound (the agent was never hosted here and has no route), ErrConflict (the ID was used for other
-// content, or the run has ended or belongs to another agent), ErrRefused, ErrStopped.
+// Errors: ErrInvalid, ErrNotFound (the agent was never hosted here and has no route), ErrConflict (the ID was used for
+// other content, or the run has ended or belongs to another agent), ErrRefused, ErrStopped.
 func (n *Node) Send(ctx context.Context, in Input) (Sent, error) {
 	input := executor.Input{
-		Tenant: cmp.Or(in.Tenant, record.DefaultTenant), Agent: in.Agent, Run: in.Run, ID: in.ID,
-		Type: cmp.Or(in.Type, "message"), Data: in.Data, Source: "go", In: in.In,
-		Correlation: in.Correlation, Causation: in.Causation, Trace: in.Trace,
+		Tenant:      cmp.Or(in.Tenant, record.DefaultTenant),
+		Agent:       in.Agent,
+		Run:         in.Run,
+		ID:          in.ID,
+		Type:        cmp.Or(in.Type, "message"),
+		Data:        in.Data,
+		Source:      "go",
+		In:          in.In,
+		Correlation: in.Correlation,
+		Causation:   in.Causation,
+		Trace:       in.Trace,
 	}
 	if len(in.Data) == 0 {
 		input.Data = []byte("null")
@@ -58,6 +67,7 @@ func (n *Node) Send(ctx context.Context, in Input) (Sent, error) {
 	if !in.At.IsZero() {
 		input.AtUS = in.At.UnixMicro()
 	}
+
 	if n.lifetime.Err() != nil {
 		return Sent{}, ErrStopped
 	}
@@ -65,11 +75,12 @@ func (n *Node) Send(ctx context.Context, in Input) (Sent, error) {
 	return Sent{Tenant: s.Tenant, Run: s.Run, ID: s.ID, Duplicate: s.Duplicate, row: s.Row}, err
 }
 
-// Wait blocks until a step has consumed the input, or the input has been queued for another node. Run must be running in
-// another goroutine. Wait does not wait for the step's records to be published.
+// Wait blocks until a step has consumed the input, or the input has been queued for another node. Run must be running
+// in another goroutine. Wait does not wait for the step's records to be published.
 //
-// It returns ErrNotConsumed, with the reason, if the input cannot proceed without an operator: it is a dead letter or was
-// dropped, its agent is not hosted, or its run is paused or has ended. It returns ErrStopped if the node stops first.
+// It returns ErrNotConsumed, with the reason, if the input cannot proceed without an operator: it is a dead letter or
+// was dropped, its agent is not hosted, or its run is paused or has ended. It returns ErrStopped if the node stops
+// first.
 func (n *Node) Wait(ctx context.Context, sent Sent) error {
 	poll := retry.Backoff{Min: time.Millisecond, Max: 100 * time.Millisecond}
 	for polls := 0; ; polls++ {
@@ -109,7 +120,8 @@ func needsOperator(in *query.InputInfo) bool {
 	return in.RunOver() || in.RunStatus == "paused"
 }
 
-// receive stores inputs from the broker. The relay is built before the executor, so it cannot take the executor's method.
+// receive stores inputs from the broker. The relay is built before the executor, so it cannot take the executor's
+// method.
 func (n *Node) receive(ctx context.Context, in []ingress.Inbound) ([]record.Outcome, error) {
 	return n.executor.Receive(ctx, in)
 }

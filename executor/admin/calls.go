@@ -16,8 +16,8 @@ import (
 	"postrider/internal/sqlite/idempotency"
 )
 
-// Each function in this file applies one decision to the call with the given ID, and records it in the audit table with a
-// digest of the call's arguments. Errors: ErrInvalid, ErrNotFound, *CallConflict.
+// Each function in this file applies one decision to the call with the given ID, and records it in the audit table with
+// a digest of the call's arguments. Errors: ErrInvalid, ErrNotFound, *CallConflict.
 
 // Decided is a call after an operator's decision.
 type Decided struct {
@@ -55,13 +55,14 @@ func ApproveCall(ctx context.Context, store *sqlite.Store, id, reason string) (D
 
 // RejectCall refuses a call that awaits approval. The agent receives the reason as the error of the result.
 func RejectCall(ctx context.Context, store *sqlite.Store, id, reason string) (Decided, error) {
-	return decision{"reject", reason, []string{calls.AwaitingApproval}, func(c *calls.Call, ctx context.Context, tx *sqlite.Tx) error {
+	finish := func(c *calls.Call, ctx context.Context, tx *sqlite.Tx) error {
 		return c.Finish(ctx, tx, agent.CallRejected, nil, cmp.Or(reason, "rejected by an operator"))
-	}}.apply(ctx, store, id)
+	}
+	return decision{"reject", reason, []string{calls.AwaitingApproval}, finish}.apply(ctx, store, id)
 }
 
-// RetryCall makes an uncertain call pending again, under the same idempotency key. If its tool needs approval and the call has
-// none, it then awaits approval.
+// RetryCall makes an uncertain call pending again, under the same idempotency key. If its tool needs approval and the
+// call has none, it then awaits approval.
 func RetryCall(ctx context.Context, store *sqlite.Store, id, reason string) (Decided, error) {
 	return decision{"retry", reason, []string{calls.Uncertain}, (*calls.Call).Retry}.apply(ctx, store, id)
 }
@@ -71,20 +72,25 @@ func ResolveCall(ctx context.Context, store *sqlite.Store, id string, result []b
 	if err := calls.CheckResult(result, runner.ResultLimit); err != nil {
 		return Decided{}, &validate.FieldError{Field: "result", Err: err}
 	}
-	return decision{"resolve", reason, []string{calls.Uncertain}, func(c *calls.Call, ctx context.Context, tx *sqlite.Tx) error {
+
+	finish := func(c *calls.Call, ctx context.Context, tx *sqlite.Tx) error {
 		return c.Finish(ctx, tx, agent.CallOK, result, "")
-	}}.apply(ctx, store, id)
+	}
+	return decision{"resolve", reason, []string{calls.Uncertain}, finish}.apply(ctx, store, id)
 }
 
-// FailCall ends an uncertain call with an error, without performing it. It also fails a pending call, for example if the
-// tool stays unreachable.
+// FailCall ends an uncertain call with an error, without performing it. It also fails a pending call, for example if
+// the tool stays unreachable.
 func FailCall(ctx context.Context, store *sqlite.Store, id, text, reason string) (Decided, error) {
 	if strings.TrimSpace(text) == "" || len(text) > 4096 {
-		return Decided{}, &validate.FieldError{Field: "error", Err: fmt.Errorf("has %d bytes; 1 to 4096 bytes of text are allowed", len(strings.TrimSpace(text)))}
+		err := fmt.Errorf("has %d bytes; 1 to 4096 bytes of text are allowed", len(strings.TrimSpace(text)))
+		return Decided{}, &validate.FieldError{Field: "error", Err: err}
 	}
-	return decision{"resolve", reason, []string{calls.Uncertain, calls.Pending}, func(c *calls.Call, ctx context.Context, tx *sqlite.Tx) error {
+
+	finish := func(c *calls.Call, ctx context.Context, tx *sqlite.Tx) error {
 		return c.Finish(ctx, tx, agent.CallError, nil, text)
-	}}.apply(ctx, store, id)
+	}
+	return decision{"resolve", reason, []string{calls.Uncertain, calls.Pending}, finish}.apply(ctx, store, id)
 }
 
 type decision struct {
@@ -124,8 +130,8 @@ func (d decision) apply(ctx context.Context, store *sqlite.Store, id string) (De
 	})
 }
 
-// PerformedCall is a call of an abandoned step that a rewind cannot undo. With the status started or uncertain, it may have
-// been performed, and it blocks the run's later calls until it is done.
+// PerformedCall is a call of an abandoned step that a rewind cannot undo. With the status started or uncertain, it may
+// have been performed, and it blocks the run's later calls until it is done.
 type PerformedCall struct {
 	ID      string `json:"id"`
 	Step    int64  `json:"step"`
@@ -137,6 +143,7 @@ type PerformedCall struct {
 // rewindCalls undoes the calls of the abandoned steps, and reports them in out.
 func rewindCalls(ctx context.Context, tx *sqlite.Tx, run int64, out *Rewound) error {
 	undone, err := calls.Rewind(ctx, tx, run, out.ForkStep)
+
 	out.Calls = []PerformedCall{}
 	for _, c := range undone {
 		if c.MaybePerformed() {

@@ -15,46 +15,55 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// Requeue makes dead inputs pending again. Each keeps its ID and its position in the run's order, and its attempts start
-// from 0. Because an operator requested it, an expired input loses its expiry, and an input at the hop limit may be handed
-// over once more.
+// Requeue makes dead inputs pending again. Each keeps its ID and its position in the run's order, and its attempts
+// start from 0. Because an operator requested it, an expired input loses its expiry, and an input at the hop limit may
+// be handed over once more.
 //
-// Selection.Rows are requeued atomically, unless SkipRefused is set. Run and All work in batches and skip inputs that cannot be requeued. Errors:
-// ErrInvalid, ErrNotFound, ErrConflict (the input is not dead or is malformed, its run has ended or belongs to another
-// agent, or its ID now belongs to another input).
+// Selection.Rows are requeued atomically, unless SkipRefused is set. Run and All work in batches and skip inputs that
+// cannot be requeued. Errors: ErrInvalid, ErrNotFound, ErrConflict (the input is not dead or is malformed, its run has
+// ended or belongs to another agent, or its ID now belongs to another input).
 func Requeue(ctx context.Context, store *sqlite.Store, which Selection, reason string) ([]Handled, error) {
 	return applyToSelection(ctx, store, which, reason, requeue, deadInputs)
 }
 
 // Drop discards dead or live inputs. Their rows stay in state dropped, with the reason, and their IDs still count for
-// deduplication. Both last for at least the deduplication window, counted from the input's arrival. A step in flight for a
-// dropped input is fenced, and a run that is paused at it resumes. Selection.Run and All select only dead letters. Errors:
-// ErrInvalid, ErrNotFound, ErrConflict (the input was consumed, cancelled or handed over, or is the result of a call of a run
-// that has not ended).
+// deduplication. Both last for at least the deduplication window, counted from the input's arrival. A step in flight
+// for a dropped input is fenced, and a run that is paused at it resumes. Selection.Run and All select only dead
+// letters. Errors: ErrInvalid, ErrNotFound, ErrConflict (the input was consumed, cancelled or handed over, or is the
+// result of a call of a run that has not ended).
 func Drop(ctx context.Context, store *sqlite.Store, which Selection, reason string) ([]Handled, error) {
 	return applyToSelection(ctx, store, which, reason, drop, deadInputs)
 }
 
-// deadQuery selects at most ?5 dead letters of tenant ?1 and run ?2, after row ?3 of tenant ?4. Each batch seeks to the end
-// of the previous one instead of scanning. The order is by arrival; when all tenants are selected, by tenant first.
+// deadQuery selects at most ?5 dead letters of tenant ?1 and run ?2, after row ?3 of tenant ?4. Each batch seeks to the
+// end of the previous one instead of scanning. The order is by arrival; when all tenants are selected, by tenant first.
 func (s Selection) deadQuery() string {
 	switch {
 	case s.Run == "" && s.Tenant == "":
-		return "SELECT id FROM inbox INDEXED BY inbox_dead WHERE outcome = 'dead' AND (tenant, id) > (?4, ?3) ORDER BY tenant, id LIMIT ?5"
+		return `SELECT id FROM inbox INDEXED BY inbox_dead
+			WHERE outcome = 'dead' AND (tenant, id) > (?4, ?3)
+			ORDER BY tenant, id LIMIT ?5`
 	case s.Run == "":
-		return "SELECT id FROM inbox INDEXED BY inbox_dead WHERE outcome = 'dead' AND tenant = ?1 AND id > ?3 ORDER BY id LIMIT ?5"
+		return `SELECT id FROM inbox INDEXED BY inbox_dead
+			WHERE outcome = 'dead' AND tenant = ?1 AND id > ?3
+			ORDER BY id LIMIT ?5`
 	}
+
 	tenant := ""
 	if s.Tenant != "" {
 		tenant = "tenant = ?1 AND "
 	}
+
 	const dead = "SELECT id FROM inbox INDEXED BY inbox_ended WHERE outcome = 'dead' AND id > ?3 AND "
-	return dead + "run IN (SELECT id FROM run WHERE " + tenant + "name = ?2) UNION ALL " + dead + "run IS NULL AND " + tenant + "run_name = ?2 ORDER BY id LIMIT ?5"
+	assigned := dead + "run IN (SELECT id FROM run WHERE " + tenant + "name = ?2)"
+	unassigned := dead + "run IS NULL AND " + tenant + "run_name = ?2"
+	return assigned + " UNION ALL " + unassigned + " ORDER BY id LIMIT ?5"
 }
 
 // deadInputs is the selector for the inbox.
 func deadInputs(ctx context.Context, tx *sqlite.Tx, which Selection, after Handled) ([]int64, error) {
-	return sqlite.RowIDs(ctx, tx, "list dead letters", which.deadQuery(), which.Tenant, which.Run, after.Row, after.Tenant, batchSize)
+	return sqlite.RowIDs(ctx, tx, "list dead letters", which.deadQuery(),
+		which.Tenant, which.Run, after.Row, after.Tenant, batchSize)
 }
 
 // storedInput is an inbox row with the status of its run.
@@ -67,19 +76,56 @@ type storedInput struct {
 	runAgent, runStatus string
 }
 
-// isCallResult reports whether the node created the input for a call. A sender can choose the type and source of a dead letter,
-// but cannot make a step its creator.
+// isCallResult reports whether the node created the input for a call. A sender can choose the type and source of a dead
+// letter, but cannot make a step its creator.
 func (stored *storedInput) isCallResult() bool {
 	return stored.Source == inbox.SourceCall && stored.CreatedBranch != 0
 }
 
 func readInput(ctx context.Context, tx *sqlite.Tx, tenant string, row int64) (stored storedInput, err error) {
 	stored.row, stored.ExplicitID = row, true
-	err = tx.Get(ctx, `SELECT i.tenant, i.run_name, i.agent, COALESCE(i.node, ''), i.input_id, i.type, i.source, i.hops, COALESCE(i.expires_us, 0), i.due_us, i.data,
-		COALESCE(i.created_branch, 0), COALESCE(i.created_step, 0), COALESCE(i.run, 0), COALESCE(r.agent, ''), COALESCE(r.status, ''), COALESCE(i.reason, ''), `+inbox.StateSQL+`
-		FROM inbox i `+inbox.StateJoinsSQL+` WHERE i.id = ?2 AND (?3 = '' OR i.tenant = ?3)`, []any{tx.SteadyUS, row, tenant},
-		&stored.Tenant, &stored.Run, &stored.Agent, &stored.Node, &stored.ID, &stored.Type, &stored.Source, &stored.Hops, &stored.Expires, &stored.dueUS, &stored.Data,
-		&stored.CreatedBranch, &stored.CreatedStep, &stored.runID, &stored.runAgent, &stored.runStatus, &stored.reason, &stored.state)
+	err = tx.Get(ctx, `
+		SELECT
+			i.tenant,
+			i.run_name,
+			i.agent,
+			COALESCE(i.node, ''),
+			i.input_id,
+			i.type,
+			i.source,
+			i.hops,
+			COALESCE(i.expires_us, 0),
+			i.due_us,
+			i.data,
+			COALESCE(i.created_branch, 0),
+			COALESCE(i.created_step, 0),
+			COALESCE(i.run, 0),
+			COALESCE(r.agent, ''),
+			COALESCE(r.status, ''),
+			COALESCE(i.reason, ''),
+			`+inbox.StateSQL+`
+		FROM inbox i `+inbox.StateJoinsSQL+`
+		WHERE i.id = ?2 AND (?3 = '' OR i.tenant = ?3)`,
+		[]any{tx.SteadyUS, row, tenant},
+		&stored.Tenant,
+		&stored.Run,
+		&stored.Agent,
+		&stored.Node,
+		&stored.ID,
+		&stored.Type,
+		&stored.Source,
+		&stored.Hops,
+		&stored.Expires,
+		&stored.dueUS,
+		&stored.Data,
+		&stored.CreatedBranch,
+		&stored.CreatedStep,
+		&stored.runID,
+		&stored.runAgent,
+		&stored.runStatus,
+		&stored.reason,
+		&stored.state,
+	)
 	if errors.Is(err, sql.ErrNoRows) {
 		return storedInput{}, fmt.Errorf("%w: there is no input %d", validate.ErrNotFound, row)
 	}
@@ -98,12 +144,13 @@ func (stored *storedInput) subject() string {
 	return stored.Tenant + "/" + stored.Run + " input " + strconv.FormatInt(stored.row, 10) + " " + stored.ID
 }
 
-// validate returns an error if the input cannot be delivered. A message that could not be parsed is stored without an ID,
-// because its own fields cannot be trusted, and so fails here.
+// validate returns an error if the input cannot be delivered. A message that could not be parsed is stored without an
+// ID, because its own fields cannot be trusted, and so fails here.
 func (stored *storedInput) validate() error {
 	if stored.isCallResult() {
 		return nil
 	}
+
 	in := inbox.Input{Tenant: stored.Tenant, Agent: stored.Agent, Run: stored.Run, Type: stored.Type, Data: stored.Data}
 	if err := in.Validate(); err != nil {
 		return err
@@ -114,7 +161,9 @@ func (stored *storedInput) validate() error {
 	if err := validate.ID(stored.ID); err != nil {
 		return &validate.FieldError{Field: "id", Err: err}
 	}
-	if strings.HasPrefix(stored.ID, validate.CommandIDPrefix) && !strings.HasPrefix(stored.Source, "/") && stored.Source != "timer" {
+
+	fromAgent := strings.HasPrefix(stored.Source, "/") || stored.Source == "timer"
+	if strings.HasPrefix(stored.ID, validate.CommandIDPrefix) && !fromAgent {
 		return &validate.FieldError{Field: "id", Err: errors.New("is reserved for agents' commands")}
 	}
 	return nil
@@ -126,86 +175,142 @@ func requeue(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, reaso
 		return Handled{Row: row}, err
 	}
 	h := stored.handled()
-	refuse := func(remedy, format string, args ...any) (Handled, error) {
-		return h, &Refusal{row, fmt.Sprintf("input %d %s", row, fmt.Sprintf(format, args...)), remedy}
-	}
+
 	switch {
 	case stored.state == query.InputPaused:
-		return refuse("resume", "is not dead: run %s is paused at it", stored.Run)
+		return h, stored.refuse("resume", "is not dead: run %s is paused at it", stored.Run)
 	case stored.state != query.InputDead:
-		return refuse("", "is %s, not dead", stored.state)
+		return h, stored.refuse("", "is %s, not dead", stored.state)
 	}
+
+	const malformed = "is malformed and cannot be delivered to an agent: %s"
 	decoded, err := inbox.DecodeMisnamed(tx, stored.Arrival, stored.reason)
 	if err != nil {
-		return refuse("drop", "is malformed and cannot be delivered to an agent: %s", err)
+		return h, stored.refuse("drop", malformed, err)
 	}
 	if decoded != nil {
 		stored.Arrival = *decoded
 		h = stored.handled()
 	}
 	if err := stored.validate(); err != nil {
-		return refuse("drop", "is malformed and cannot be delivered to an agent: %s", cmp.Or(stored.reason, err.Error()))
+		return h, stored.refuse("drop", malformed, cmp.Or(stored.reason, err.Error()))
 	}
-	// If the ID now belongs to another input, requeuing this one would process the ID twice.
-	var hash []byte
-	var owner int64
-	err = tx.Get(ctx, "SELECT hash, COALESCE(input, ?4) FROM seen WHERE tenant = ?1 AND run_name = ?2 AND input_id = ?3", []any{stored.Tenant, stored.Run, stored.ID, row}, &hash, &owner)
-	switch {
-	case errors.Is(err, sql.ErrNoRows):
-	case err != nil:
-		return h, fmt.Errorf("look up input %s: %w", stored.ID, err)
-	case string(hash) != string(stored.Hash()) || owner != row:
-		return refuse("drop", "cannot be requeued: its ID %q belongs to another input of run %s", stored.ID, stored.Run)
+
+	if err := stored.checkID(ctx, tx); err != nil {
+		return h, err
 	}
-	switch {
-	case stored.runID == 0:
-		to, err := inbox.Resolve(ctx, tx, stored.Arrival)
-		if errors.Is(err, validate.ErrNotFound) {
-			return refuse("", "cannot be requeued: agent %s was never hosted here and has no route", stored.Agent)
-		}
-		if err != nil {
-			return h, err
-		}
-		if to.Local() {
-			stored.runID, err = inbox.OpenRun(ctx, tx, stored.Arrival)
-			if behind, serr := inbox.HasUnassignedBefore(ctx, tx, stored.Arrival); err == nil && (behind || serr != nil) {
-				stored.runID, err = 0, serr // stay unassigned, so as not to overtake earlier inputs
-			}
-		}
-		if errors.Is(err, validate.ErrConflict) {
-			return refuse("reopen", "cannot be requeued: %s", strings.TrimPrefix(err.Error(), validate.ErrConflict.Error()+": "))
-		}
-		if err != nil {
-			return h, err
-		}
-	case stored.runAgent != stored.Agent:
-		return refuse("drop", "is for agent %s, but run %s belongs to agent %s", stored.Agent, stored.Run, stored.runAgent)
-	case stored.runStatus == "done" || stored.runStatus == "failed":
-		return refuse("reopen", "cannot be requeued: run %s is %s and accepts no input", stored.Run, stored.runStatus)
+	if err := stored.checkRun(ctx, tx); err != nil {
+		return h, err
 	}
+
 	if decoded != nil {
 		if err := inbox.Replace(ctx, tx, row, stored.Arrival); err != nil {
 			return h, err
 		}
 	}
+
+	h.NoExpiry = stored.Expires != 0 && stored.Expires <= tx.SteadyUS
+	if err := stored.makePending(ctx, tx); err != nil {
+		return h, err
+	}
+
+	return h, audit(ctx, tx, "requeue", stored.subject(), reason)
+}
+
+func (stored *storedInput) refuse(remedy, format string, args ...any) error {
+	return &Refusal{stored.row, fmt.Sprintf("input %d %s", stored.row, fmt.Sprintf(format, args...)), remedy}
+}
+
+// checkID refuses an input whose ID now belongs to another input, because requeuing it would process the ID twice.
+func (stored *storedInput) checkID(ctx context.Context, tx *sqlite.Tx) error {
+	var hash []byte
+	var owner int64
+	err := tx.Get(ctx,
+		"SELECT hash, COALESCE(input, ?4) FROM seen WHERE tenant = ?1 AND run_name = ?2 AND input_id = ?3",
+		[]any{stored.Tenant, stored.Run, stored.ID, stored.row}, &hash, &owner)
+	switch {
+	case errors.Is(err, sql.ErrNoRows):
+	case err != nil:
+		return fmt.Errorf("look up input %s: %w", stored.ID, err)
+	case string(hash) != string(stored.Hash()) || owner != stored.row:
+		return stored.refuse("drop", "cannot be requeued: its ID %q belongs to another input of run %s",
+			stored.ID, stored.Run)
+	}
+	return nil
+}
+
+// checkRun refuses an input that its run does not accept. It assigns an unassigned input to its run, if possible.
+func (stored *storedInput) checkRun(ctx context.Context, tx *sqlite.Tx) error {
+	switch {
+	case stored.runID == 0:
+		return stored.assign(ctx, tx)
+	case stored.runAgent != stored.Agent:
+		return stored.refuse("drop", "is for agent %s, but run %s belongs to agent %s",
+			stored.Agent, stored.Run, stored.runAgent)
+	case stored.runStatus == "done" || stored.runStatus == "failed":
+		return stored.refuse("reopen", "cannot be requeued: run %s is %s and accepts no input",
+			stored.Run, stored.runStatus)
+	}
+	return nil
+}
+
+// assign sets runID, unless the input is for another node or would overtake earlier unassigned inputs.
+func (stored *storedInput) assign(ctx context.Context, tx *sqlite.Tx) error {
+	to, err := inbox.Resolve(ctx, tx, stored.Arrival)
+	if errors.Is(err, validate.ErrNotFound) {
+		return stored.refuse("", "cannot be requeued: agent %s was never hosted here and has no route", stored.Agent)
+	}
+	if err != nil || !to.Local() {
+		return err
+	}
+
+	run, err := inbox.OpenRun(ctx, tx, stored.Arrival)
+	if errors.Is(err, validate.ErrConflict) {
+		cause := strings.TrimPrefix(err.Error(), validate.ErrConflict.Error()+": ")
+		return stored.refuse("reopen", "cannot be requeued: %s", cause)
+	}
+	if err != nil {
+		return err
+	}
+
+	behind, err := inbox.HasUnassignedBefore(ctx, tx, stored.Arrival)
+	if err != nil || behind {
+		return err
+	}
+
+	stored.runID = run
+	return nil
+}
+
+// makePending clears the input's outcome and attempts, and wakes its run.
+func (stored *storedInput) makePending(ctx context.Context, tx *sqlite.Tx) error {
 	// Assume that the operator has fixed the routing loop, and allow one more hop. The count must not restart from 0: a
 	// node that handed the input over treats it as a duplicate unless it returns with more hops.
 	stored.Hops = min(stored.Hops, inbox.MaxHops-1)
-	h.NoExpiry = stored.Expires != 0 && stored.Expires <= tx.SteadyUS
-	_, _, err = tx.Exec(ctx, `UPDATE inbox SET run = ?2, ended_us = NULL, outcome = NULL, reason = NULL, attempts = 0, next_us = NULL, last_error = NULL,
-		expires_us = iif(expires_us <= ?3, NULL, expires_us), hops = ?4 WHERE id = ?1`, row, sqlite.NullIfZero(stored.runID), tx.SteadyUS, stored.Hops)
+
+	_, _, err := tx.Exec(ctx, `UPDATE inbox SET run = ?2,
+			ended_us = NULL,
+			outcome = NULL,
+			reason = NULL,
+			attempts = 0,
+			next_us = NULL,
+			last_error = NULL,
+			expires_us = iif(expires_us <= ?3, NULL, expires_us),
+			hops = ?4
+		WHERE id = ?1`,
+		stored.row, sqlite.NullIfZero(stored.runID), tx.SteadyUS, stored.Hops)
 	if err != nil {
-		return h, fmt.Errorf("requeue input %d: %w", row, err)
+		return fmt.Errorf("requeue input %d: %w", stored.row, err)
 	}
-	if err := inbox.RememberID(ctx, tx, stored.Arrival, row, ""); err != nil {
-		return h, err
+
+	if err := inbox.RememberID(ctx, tx, stored.Arrival, stored.row, ""); err != nil {
+		return err
 	}
-	if stored.runID != 0 {
-		if err := inbox.WakeForRequeued(ctx, tx, stored.runID, stored.dueUS, row); err != nil {
-			return h, err
-		}
+
+	if stored.runID == 0 {
+		return nil
 	}
-	return h, audit(ctx, tx, "requeue", stored.subject(), reason)
+	return inbox.WakeForRequeued(ctx, tx, stored.runID, stored.dueUS, stored.row)
 }
 
 func drop(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, reason string) (Handled, error) {
@@ -214,28 +319,35 @@ func drop(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, reason s
 		return Handled{Row: row}, err
 	}
 	h := stored.handled()
+
 	switch stored.state {
 	case query.InputDropped:
 		return h, nil
 	case query.InputConsumed, query.InputCancelled, query.InputHanded:
-		return h, &Refusal{row, fmt.Sprintf("input %d is %s", row, stored.state), ""}
+		return h, stored.refuse("", "is %s", stored.state)
 	}
 	if stored.isCallResult() && stored.runStatus != "done" && stored.runStatus != "failed" {
-		return h, &Refusal{row, fmt.Sprintf("input %d is the result of a call, which run %s waits for; to discard it, rewind the run to step %d or earlier",
-			row, stored.Run, stored.CreatedStep-1), ""}
+		return h, stored.refuse("",
+			"is the result of a call, which run %s waits for; to discard it, rewind the run to step %d or earlier",
+			stored.Run, stored.CreatedStep-1)
 	}
+
 	if reason == "" {
 		reason = "by an operator"
 	}
-	_, _, err = tx.Exec(ctx, "UPDATE inbox SET ended_us = ?, outcome = 'dropped', reason = ?, next_us = NULL WHERE id = ?", tx.NowUS, reason, row)
+	_, _, err = tx.Exec(ctx,
+		"UPDATE inbox SET ended_us = ?, outcome = 'dropped', reason = ?, next_us = NULL WHERE id = ?",
+		tx.NowUS, reason, row)
 	if err != nil {
 		return h, fmt.Errorf("drop input %d: %w", row, err)
 	}
+
 	if stored.runID != 0 {
 		if err := inbox.ReleaseRun(ctx, tx, stored.runID, row); err != nil {
 			return h, err
 		}
 	}
+
 	if stored.reason != "" { // keep the dead letter's reason in the audit table
 		reason += "; " + stored.state + ": " + stored.reason
 	}

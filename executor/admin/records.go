@@ -14,25 +14,34 @@ import (
 	"postrider/outbox"
 )
 
-// RequeueRecords makes the relay resend dead letters of the outbox. Each is sent on its own, under its original key, after
-// all pending records, and stays a dead letter until the broker acknowledges it. Selection.Rows are values of outbox.id.
-// Otherwise it works like Requeue.
+// RequeueRecords makes the relay resend dead letters of the outbox. Each is sent on its own, under its original key,
+// after all pending records, and stays a dead letter until the broker acknowledges it. Selection.Rows are values of
+// outbox.id. Otherwise it works like Requeue.
 func RequeueRecords(ctx context.Context, store *sqlite.Store, which Selection, reason string) ([]Handled, error) {
 	return applyToSelection(ctx, store, which, reason, requeueRecord, deadRecords)
 }
 
-// DropRecords discards dead letters of the outbox, or the record that holds up a branch, which then continues. Consumers
-// keep the placeholder of a dropped event. Selection.Rows may also name commands that await a receipt. Otherwise it works
-// like Drop.
+// DropRecords discards dead letters of the outbox, or the record that holds up a branch, which then continues.
+// Consumers keep the placeholder of a dropped event. Selection.Rows may also name commands that await a receipt.
+// Otherwise it works like Drop.
 func DropRecords(ctx context.Context, store *sqlite.Store, which Selection, reason string) ([]Handled, error) {
 	return applyToSelection(ctx, store, which, reason, dropRecord, deadRecords)
 }
 
 // deadRecords is the selector for the outbox.
 func deadRecords(ctx context.Context, tx *sqlite.Tx, which Selection, after Handled) ([]int64, error) {
-	return sqlite.RowIDs(ctx, tx, "list dead letters", `SELECT d.record FROM dead d JOIN branch b ON b.id = d.branch JOIN run r ON r.id = b.run
-		WHERE d.record > ?3 AND d.reason = 'poison' AND d.dropped_us IS NULL AND (?1 = '' OR b.tenant = ?1) AND (?2 = '' OR r.name = ?2)
-		ORDER BY d.record LIMIT ?4`, which.Tenant, which.Run, after.Row, batchSize)
+	return sqlite.RowIDs(ctx, tx, "list dead letters", `
+		SELECT d.record
+		FROM dead d
+		JOIN branch b ON b.id = d.branch
+		JOIN run r ON r.id = b.run
+		WHERE d.record > ?3
+			AND d.reason = 'poison'
+			AND d.dropped_us IS NULL
+			AND (?1 = '' OR b.tenant = ?1)
+			AND (?2 = '' OR r.name = ?2)
+		ORDER BY d.record LIMIT ?4`,
+		which.Tenant, which.Run, after.Row, batchSize)
 }
 
 // storedRecord is an outbox row with its delivery state.
@@ -52,13 +61,45 @@ type storedRecord struct {
 
 func readRecord(ctx context.Context, tx *sqlite.Tx, tenant string, row int64) (rec storedRecord, err error) {
 	rec.Row = row
-	err = tx.Get(ctx, `SELECT v.tenant, v.run, v.branch || '/' || v.lsn, o.branch, o.lsn, o.kind, o.type, v.state, COALESCE(o.expires_us <= ?1, 0),
-			o.lsn <= b.exportable AND o.withheld_us IS NULL, b.hold_us IS NOT NULL AND o.lsn = b.shipped + 1 AND o.lsn <= b.exportable,
-			d.reason IS 'poison' AND d.dropped_us IS NULL, d.requeued_us IS NOT NULL, COALESCE(d.last_error, b.last_error, ''),
+	err = tx.Get(ctx, `
+		SELECT
+			v.tenant,
+			v.run,
+			v.branch || '/' || v.lsn,
+			o.branch,
+			o.lsn,
+			o.kind,
+			o.type,
+			v.state,
+			COALESCE(o.expires_us <= ?1, 0),
+			o.lsn <= b.exportable AND o.withheld_us IS NULL,
+			b.hold_us IS NOT NULL AND o.lsn = b.shipped + 1 AND o.lsn <= b.exportable,
+			d.reason IS 'poison' AND d.dropped_us IS NULL,
+			d.requeued_us IS NOT NULL,
+			COALESCE(d.last_error, b.last_error, ''),
 			COALESCE((SELECT receiver FROM unreceipted u WHERE u.branch = o.branch AND u.lsn = o.lsn), '')
-		FROM outbox o JOIN record_state v ON v.id = o.id JOIN branch b ON b.id = o.branch LEFT JOIN dead d ON d.branch = o.branch AND d.lsn = o.lsn
-		WHERE o.id = ?2 AND (?3 = '' OR v.tenant = ?3)`, []any{tx.SteadyUS, row, tenant},
-		&rec.Tenant, &rec.Run, &rec.ID, &rec.branch, &rec.lsn, &rec.kind, &rec.typ, &rec.state, &rec.expired, &rec.exported, &rec.held, &rec.dead, &rec.requeued, &rec.lastError, &rec.awaited)
+		FROM outbox o
+		JOIN record_state v ON v.id = o.id
+		JOIN branch b ON b.id = o.branch
+		LEFT JOIN dead d ON d.branch = o.branch AND d.lsn = o.lsn
+		WHERE o.id = ?2 AND (?3 = '' OR v.tenant = ?3)`,
+		[]any{tx.SteadyUS, row, tenant},
+		&rec.Tenant,
+		&rec.Run,
+		&rec.ID,
+		&rec.branch,
+		&rec.lsn,
+		&rec.kind,
+		&rec.typ,
+		&rec.state,
+		&rec.expired,
+		&rec.exported,
+		&rec.held,
+		&rec.dead,
+		&rec.requeued,
+		&rec.lastError,
+		&rec.awaited,
+	)
 	if errors.Is(err, sql.ErrNoRows) {
 		return rec, fmt.Errorf("%w: there is no record %d", validate.ErrNotFound, row)
 	}
@@ -92,10 +133,13 @@ func requeueRecord(ctx context.Context, tx *sqlite.Tx, tenant string, row int64,
 	case rec.requeued:
 		return rec.Handled, nil
 	}
-	_, _, err = tx.Exec(ctx, "UPDATE dead SET requeued_us = ? WHERE branch = ? AND lsn = ?", tx.SteadyUS, rec.branch, rec.lsn)
+
+	_, _, err = tx.Exec(ctx, "UPDATE dead SET requeued_us = ? WHERE branch = ? AND lsn = ?",
+		tx.SteadyUS, rec.branch, rec.lsn)
 	if err != nil {
 		return rec.Handled, fmt.Errorf("requeue record %d: %w", row, err)
 	}
+
 	return rec.Handled, audit(ctx, tx, "requeue", rec.subject(), reason)
 }
 
@@ -110,7 +154,8 @@ func dropRecord(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, re
 	case rec.state == "dropped":
 		return rec.Handled, nil
 	case rec.dead:
-		_, _, err = tx.Exec(ctx, "UPDATE dead SET dropped_us = ?, requeued_us = NULL WHERE branch = ? AND lsn = ?", tx.NowUS, rec.branch, rec.lsn)
+		_, _, err = tx.Exec(ctx, "UPDATE dead SET dropped_us = ?, requeued_us = NULL WHERE branch = ? AND lsn = ?",
+			tx.NowUS, rec.branch, rec.lsn)
 	case rec.held && rec.kind == record.Event && record.IsReserved(rec.typ):
 		return rec.refuse("", "cannot be dropped: consumers require %s events", rec.typ)
 	case rec.held:
@@ -121,5 +166,6 @@ func dropRecord(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, re
 	if err != nil {
 		return rec.Handled, fmt.Errorf("drop record %d: %w", row, err)
 	}
+
 	return rec.Handled, audit(ctx, tx, "drop", rec.subject(), cmp.Or(reason, "by an operator")+"; "+rec.lastError)
 }

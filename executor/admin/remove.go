@@ -39,16 +39,17 @@ func (k *Kept) Error() string {
 // Unwrap returns ErrConflict.
 func (k *Kept) Unwrap() error { return validate.ErrConflict }
 
-// RemoveRun deletes a done or failed run with all its rows, calls and input IDs, so a later run of the same name accepts the same
-// inputs again. The first transaction removes the run, and later ones delete its rows in batches. If they are interrupted,
-// the node finishes the work. Errors: ErrInvalid, ErrNotFound, ErrConflict (the run has not ended, or has an unfinished
-// call), *Kept.
+// RemoveRun deletes a done or failed run with all its rows, calls and input IDs, so a later run of the same name
+// accepts the same inputs again. The first transaction removes the run, and later ones delete its rows in batches. If
+// they are interrupted, the node finishes the work. Errors: ErrInvalid, ErrNotFound, ErrConflict (the run has not
+// ended, or has an unfinished call), *Kept.
 func RemoveRun(ctx context.Context, store *sqlite.Store, tenant, name, reason string) (out RemovedRun, err error) {
 	if err := validate.Reason(reason); err != nil {
 		return RemovedRun{}, err
 	}
 
-	// The action is complete once the run is removed, so this transaction stores the response. The node can do the rest.
+	// The action is complete once the run is removed, so this transaction stores the response. The node can do the
+	// rest.
 	var run int64
 	out, err = idempotency.Write(ctx, store, func(ctx context.Context, tx *sqlite.Tx) (out RemovedRun, err error) {
 		out, run, err = removeRun(ctx, tx, tenant, name, reason)
@@ -57,6 +58,7 @@ func RemoveRun(ctx context.Context, store *sqlite.Store, tenant, name, reason st
 	if err != nil {
 		return RemovedRun{}, err
 	}
+
 	for worked := true; worked; {
 		if worked, _, err = retention.Sweep(ctx, store, run, run); err != nil {
 			return out, fmt.Errorf("run %s was removed, and the node will delete its remaining rows: %w", name, err)
@@ -65,27 +67,59 @@ func RemoveRun(ctx context.Context, store *sqlite.Store, tenant, name, reason st
 	return out, nil
 }
 
-// awaitedQuery finds the first commands of a run that await a receipt. It walks back to each from the next indexed record,
-// or from the newest.
-const awaitedQuery = `WITH RECURSIVE walk (id, wanted) AS (
-	SELECT * FROM (SELECT COALESCE((SELECT id FROM outbox m WHERE m.branch = b.id AND m.lsn = (u.lsn + 15) / 16 * 16 AND m.lsn % 16 = 0), b.tail_id), u.lsn
-		FROM branch b JOIN unreceipted u ON u.branch = b.id WHERE b.run = ? ORDER BY b.gen, u.lsn LIMIT 20)
-	UNION ALL SELECT o.prev_id, w.wanted FROM walk w JOIN outbox o ON o.id = w.id WHERE o.lsn > w.wanted)
+// awaitedQuery finds the first commands of a run that await a receipt. It walks back to each from the next indexed
+// record, or from the newest.
+const awaitedQuery = `
+	WITH RECURSIVE walk (id, wanted) AS (
+		SELECT * FROM (
+			SELECT
+				COALESCE(
+					(SELECT id FROM outbox m WHERE m.branch = b.id AND m.lsn = (u.lsn + 15) / 16 * 16 AND m.lsn % 16 = 0),
+					b.tail_id),
+				u.lsn
+			FROM branch b JOIN unreceipted u ON u.branch = b.id
+			WHERE b.run = ?
+			ORDER BY b.gen, u.lsn LIMIT 20)
+		UNION ALL
+		SELECT o.prev_id, w.wanted FROM walk w JOIN outbox o ON o.id = w.id WHERE o.lsn > w.wanted)
 	SELECT w.id FROM walk w CROSS JOIN outbox o ON o.id = w.id WHERE o.lsn = w.wanted ORDER BY w.id`
 
 func removeRun(ctx context.Context, tx *sqlite.Tx, tenant, name, reason string) (out RemovedRun, run int64, err error) {
 	out = RemovedRun{Tenant: tenant, Run: name}
+
 	var live, oldest, pending, dead, unreceipted int64
 	var unfinishedCall string
-	err = tx.Get(ctx, `SELECT r.id, r.status, r.live, r.oldest, l.head_step,
-		(SELECT sum(max(b.exportable - b.shipped, 0)) FROM branch b WHERE b.run = r.id),
-		(SELECT count(*) FROM branch b JOIN dead d ON d.branch = b.id WHERE b.run = r.id AND `+retention.UndeliveredSQL+`),
-		(SELECT count(*) FROM branch b JOIN unreceipted u ON u.branch = b.id WHERE b.run = r.id),
-		(SELECT count(*) FROM inbox i WHERE i.run = r.id AND `+inbox.PendingSQL+`),
-		(SELECT count(*) FROM inbox i WHERE i.run = r.id AND i.outcome = 'dead'),
-		COALESCE((SELECT ulid FROM call c WHERE c.run = r.id AND c.finished = 0 ORDER BY c.id LIMIT 1), '')
-		FROM run r JOIN branch l ON l.id = r.live WHERE r.tenant = ? AND r.name = ? AND r.name <> ?`, []any{tenant, name, record.NodeRun},
-		&run, &out.Status, &live, &oldest, &out.Steps, &pending, &dead, &unreceipted, &out.Inputs, &out.DeadInputs, &unfinishedCall)
+	err = tx.Get(ctx, `
+		SELECT
+			r.id,
+			r.status,
+			r.live,
+			r.oldest,
+			l.head_step,
+			(SELECT sum(max(b.exportable - b.shipped, 0)) FROM branch b WHERE b.run = r.id),
+			(SELECT count(*) FROM branch b JOIN dead d ON d.branch = b.id
+				WHERE b.run = r.id AND `+retention.UndeliveredSQL+`),
+			(SELECT count(*) FROM branch b JOIN unreceipted u ON u.branch = b.id WHERE b.run = r.id),
+			(SELECT count(*) FROM inbox i WHERE i.run = r.id AND `+inbox.PendingSQL+`),
+			(SELECT count(*) FROM inbox i WHERE i.run = r.id AND i.outcome = 'dead'),
+			COALESCE((SELECT ulid FROM call c WHERE c.run = r.id AND c.finished = 0 ORDER BY c.id LIMIT 1), '')
+		FROM run r
+		JOIN branch l ON l.id = r.live
+		WHERE r.tenant = ? AND r.name = ? AND r.name <> ?`,
+		[]any{tenant, name, record.NodeRun},
+		&run,
+		&out.Status,
+		&live,
+		&oldest,
+		&out.Steps,
+		&pending,
+		&dead,
+		&unreceipted,
+		&out.Inputs,
+		&out.DeadInputs,
+		&unfinishedCall,
+	)
+
 	switch {
 	case errors.Is(err, sql.ErrNoRows):
 		return out, 0, fmt.Errorf("%w: tenant %s has no run %s", validate.ErrNotFound, tenant, name)
@@ -94,7 +128,8 @@ func removeRun(ctx context.Context, tx *sqlite.Tx, tenant, name, reason string) 
 	case out.Status != "done" && out.Status != "failed":
 		return out, 0, fmt.Errorf("%w: run %s is %s, not done or failed", validate.ErrConflict, name, out.Status)
 	case unfinishedCall != "":
-		return out, 0, fmt.Errorf("%w: run %s cannot be removed: its call %s is unfinished and must be resolved first", validate.ErrConflict, name, unfinishedCall)
+		return out, 0, fmt.Errorf("%w: run %s cannot be removed: its call %s is unfinished and must be resolved first",
+			validate.ErrConflict, name, unfinishedCall)
 	case pending > 0:
 		return out, 0, &Kept{name, fmt.Sprintf("%d of its records are not shipped yet", pending), "pending", nil}
 	case dead > 0:
@@ -106,21 +141,60 @@ func removeRun(ctx context.Context, tx *sqlite.Tx, tenant, name, reason string) 
 		}
 		return out, 0, &Kept{name, fmt.Sprintf("%d of its commands are awaiting a receipt", unreceipted), "", ids}
 	}
-	for _, q := range []string{
-		`INSERT INTO tombstone (tenant, name, gens, removed_us, run, input, seen_us)
-			SELECT r.tenant, r.name, r.gens, m.clock_us, r.id, COALESCE((SELECT max(id) FROM inbox), 0), m.steady_us - m.skip_us
-			FROM run r JOIN meta m ON m.id = 1 WHERE r.id = ?
-			ON CONFLICT DO UPDATE SET gens = excluded.gens, removed_us = excluded.removed_us, run = excluded.run, input = excluded.input, seen_us = excluded.seen_us`,
-		`INSERT INTO removed_branch (tenant, run_name, ulid, gen, epoch, parent, fork_lsn, shipped, event_lsn, ship_seq)
-			SELECT r.tenant, r.name, b.ulid, b.gen, b.epoch, COALESCE(p.ulid, ''), b.fork_lsn, b.exportable, iif(b.id = r.live, b.event_lsn, 0), b.ship_seq
-			FROM run r JOIN branch b ON b.run = r.id LEFT JOIN branch p ON p.id = b.parent WHERE r.id = ? AND b.exportable > b.fork_lsn`,
-	} {
-		if _, _, err := tx.Exec(ctx, q, run); err != nil {
-			return out, 0, fmt.Errorf("remove run %s: %w", name, err)
-		}
+
+	if err := insertTombstone(ctx, tx, run); err != nil {
+		return out, 0, fmt.Errorf("remove run %s: %w", name, err)
 	}
 	if err := retention.DeleteRun(ctx, tx, run, live, oldest); err != nil {
 		return out, 0, fmt.Errorf("remove run %s: %w", name, err)
 	}
+
 	return out, run, audit(ctx, tx, "remove", tenant+"/"+name, reason)
+}
+
+// insertTombstone records the name and the exported branches of a run that is about to be deleted.
+func insertTombstone(ctx context.Context, tx *sqlite.Tx, run int64) error {
+	_, _, err := tx.Exec(ctx, `
+		INSERT INTO tombstone (tenant, name, gens, removed_us, run, input, seen_us)
+		SELECT
+			r.tenant,
+			r.name,
+			r.gens,
+			m.clock_us,
+			r.id,
+			COALESCE((SELECT max(id) FROM inbox), 0),
+			m.steady_us - m.skip_us
+		FROM run r
+		JOIN meta m ON m.id = 1
+		WHERE r.id = ?
+		ON CONFLICT DO UPDATE SET
+			gens = excluded.gens,
+			removed_us = excluded.removed_us,
+			run = excluded.run,
+			input = excluded.input,
+			seen_us = excluded.seen_us`,
+		run)
+	if err != nil {
+		return err
+	}
+
+	_, _, err = tx.Exec(ctx, `
+		INSERT INTO removed_branch (tenant, run_name, ulid, gen, epoch, parent, fork_lsn, shipped, event_lsn, ship_seq)
+		SELECT
+			r.tenant,
+			r.name,
+			b.ulid,
+			b.gen,
+			b.epoch,
+			COALESCE(p.ulid, ''),
+			b.fork_lsn,
+			b.exportable,
+			iif(b.id = r.live, b.event_lsn, 0),
+			b.ship_seq
+		FROM run r
+		JOIN branch b ON b.run = r.id
+		LEFT JOIN branch p ON p.id = b.parent
+		WHERE r.id = ? AND b.exportable > b.fork_lsn`,
+		run)
+	return err
 }

@@ -18,8 +18,8 @@ import (
 	"postrider/outbox"
 )
 
-// Input is the same type as executor.Input. Rewinding.Inject uses three of its fields: Type (string) and Data ([]byte with
-// JSON), which are both required, and Source (string).
+// Input is the same type as executor.Input. Rewinding.Inject uses three of its fields: Type (string) and Data ([]byte
+// with JSON), which are both required, and Source (string).
 type Input = inbox.Input
 
 // Rewinding is a request to rewind a run.
@@ -33,33 +33,43 @@ type Rewinding struct {
 	Inject      *Input   // a new input that the branch consumes first; only Type, Data and Source are used
 	DryRun      bool     // report the result without changing anything
 
-	// ExpectBranch fails the rewind unless this is the run's live branch; "": no check. Every rewind opens a new branch,
-	// so a request that names one is applied at most once. Expect alone also matches the same step on a later branch.
+	// ExpectBranch fails the rewind unless this is the run's live branch; "": no check. Every rewind opens a new
+	// branch, so a request that names one is applied at most once. Expect alone also matches the same step on a later
+	// branch.
 	ExpectBranch string
 }
 
 // Rewound reports what a rewind did, or what a dry run would do.
 type Rewound struct {
-	Tenant    string        `json:"tenant"`
-	Run       string        `json:"run"`
-	Branch    string        `json:"branch"` // the new live branch; "" in a dry run
-	Gen       int64         `json:"gen"`
-	Parent    string        `json:"parent"`
-	ForkStep  int64         `json:"fork_step"`
-	ForkLSN   int64         `json:"fork_lsn"`
-	DryRun    bool          `json:"dry_run"`
-	Abandoned int64         `json:"abandoned"` // number of abandoned steps
-	Withheld  int64         `json:"withheld"`  // their records that were not shipped and will not be
-	Possibly  int64         `json:"possibly"`  // withheld records that may be in flight: a relay is running, or got no PUBACK
-	Shipped   int64         `json:"shipped"`   // records of abandoned steps that were already shipped; consumers undo the events
-	Restored  int64         `json:"restored"`  // inputs that are pending again, including redelivered ones
-	Removed   int64         `json:"removed"`   // inputs deleted because abandoned steps created them
-	Injected  string        `json:"injected"`  // ID of the injected input; "": none, or a dry run
-	Sent      []outbox.Sent `json:"sent"`      // commands and messages that cannot be recalled
-	Inputs    []Undone      `json:"inputs"`    // inputs that abandoned steps touched, except those they both created and consumed
+	Tenant    string `json:"tenant"`
+	Run       string `json:"run"`
+	Branch    string `json:"branch"` // the new live branch; "" in a dry run
+	Gen       int64  `json:"gen"`
+	Parent    string `json:"parent"`
+	ForkStep  int64  `json:"fork_step"`
+	ForkLSN   int64  `json:"fork_lsn"`
+	DryRun    bool   `json:"dry_run"`
+	Abandoned int64  `json:"abandoned"` // number of abandoned steps
+	Withheld  int64  `json:"withheld"`  // their records that were not shipped and will not be
 
-	Calls          []PerformedCall `json:"calls"`           // calls of abandoned steps that were or may have been performed
-	CancelledCalls int64           `json:"cancelled_calls"` // their calls that had not started
+	// Possibly counts the withheld records that may be in flight: a relay is running, or got no PUBACK.
+	Possibly int64 `json:"possibly"`
+
+	// Shipped counts the records of abandoned steps that were already shipped; consumers undo the events.
+	Shipped int64 `json:"shipped"`
+
+	Restored int64         `json:"restored"` // inputs that are pending again, including redelivered ones
+	Removed  int64         `json:"removed"`  // inputs deleted because abandoned steps created them
+	Injected string        `json:"injected"` // ID of the injected input; "": none, or a dry run
+	Sent     []outbox.Sent `json:"sent"`     // commands and messages that cannot be recalled
+
+	// Inputs lists the inputs that abandoned steps touched, except those they both created and consumed.
+	Inputs []Undone `json:"inputs"`
+
+	// Calls lists the calls of abandoned steps that were or may have been performed.
+	Calls []PerformedCall `json:"calls"`
+
+	CancelledCalls int64 `json:"cancelled_calls"` // their calls that had not started
 
 	// PreviousBranch is the live branch before the rewind. After a dry run, pass it as Rewinding.ExpectBranch.
 	PreviousBranch string `json:"previous_branch"`
@@ -74,26 +84,19 @@ func Rewind(ctx context.Context, store *sqlite.Store, tenant, run string, to int
 var errDryRun = errors.New("dry run")
 
 // Do opens a new live branch at a step of the run's live lineage. In one transaction it fences the step in flight,
-// withholds unshipped records after the fork, undoes the abandoned steps' changes to the inbox (see Undone), and appends
-// postrider.branch.opened as the branch's first record. It cancels the calls of abandoned steps that have not started. The
-// results of their other calls are never delivered. The result of a kept step's call is pending again, like its commands.
+// withholds unshipped records after the fork, undoes the abandoned steps' changes to the inbox (see Undone), and
+// appends postrider.branch.opened as the branch's first record. It cancels the calls of abandoned steps that have not
+// started. The results of their other calls are never delivered. The result of a kept step's call is pending again,
+// like its commands.
 //
 // If the target step returned continue, the run takes its next step at once. If it ended the run, the run stays ended.
 // Otherwise the run takes its first input. A dry run executes the same transaction and rolls it back.
 //
-// Errors: ErrInvalid, ErrNotFound (no such run, step or consumed input), ErrConflict (the run is not at the expected step
-// or branch or accepts no input at the target step, or a rewound step created a requested input).
+// Errors: ErrInvalid, ErrNotFound (no such run, step or consumed input), ErrConflict (the run is not at the expected
+// step or branch or accepts no input at the target step, or a rewound step created a requested input).
 func (r Rewinding) Do(ctx context.Context, store *sqlite.Store) (Rewound, error) {
-	if err := validate.Reason(r.Reason); err != nil {
+	if err := r.validate(); err != nil {
 		return Rewound{}, err
-	}
-	if in := r.Inject; in != nil {
-		if err := validate.InputType(in.Type); err != nil {
-			return Rewound{}, &validate.FieldError{Field: "injected type", Err: err}
-		}
-		if err := validate.JSON(in.Data, validate.MaxInput); err != nil {
-			return Rewound{}, &validate.FieldError{Field: "injected data", Err: err}
-		}
 	}
 	if r.Reason == "" {
 		r.Reason = "rewind"
@@ -121,102 +124,231 @@ func (r Rewinding) Do(ctx context.Context, store *sqlite.Store) (Rewound, error)
 	return out, err
 }
 
-func (r *Rewinding) rewind(ctx context.Context, tx *sqlite.Tx, relaying bool) (Rewound, error) {
-	var run, head, oldest int64
-	var oldStatus, branch string
-	err := tx.Get(ctx, "SELECT r.id, r.status, b.ulid, b.head_step, r.oldest FROM run r JOIN branch b ON b.id = r.live WHERE r.tenant = ? AND r.name = ? AND r.name <> ?",
-		[]any{r.Tenant, r.Run, record.NodeRun}, &run, &oldStatus, &branch, &head, &oldest) // the reserved run ~node is never rewound
-	switch {
-	case errors.Is(err, sql.ErrNoRows):
-		return Rewound{}, fmt.Errorf("%w: tenant %s has no run %s", validate.ErrNotFound, r.Tenant, r.Run)
-	case err != nil:
-		return Rewound{}, fmt.Errorf("look up run %s: %w", r.Run, err)
-	case r.ExpectBranch != "" && r.ExpectBranch != branch:
-		return Rewound{}, fmt.Errorf("%w: run %s is on branch %s, not %.40q", validate.ErrConflict, r.Run, branch, r.ExpectBranch)
-	case r.Expect != nil && *r.Expect != head:
-		return Rewound{}, fmt.Errorf("%w: run %s is at step %d, not %d", validate.ErrConflict, r.Run, head, *r.Expect)
-	case r.To < 0 || r.To > head:
-		return Rewound{}, fmt.Errorf("%w: run %s has steps %d to %d, not %d", validate.ErrNotFound, r.Run, oldest, head, r.To)
-	case r.To < oldest:
-		return Rewound{}, fmt.Errorf("%w: step %d of run %s is no longer kept; the oldest is %d", validate.ErrNotFound, r.To, r.Run, oldest)
+func (r *Rewinding) validate() error {
+	if err := validate.Reason(r.Reason); err != nil {
+		return err
 	}
-	ranges, err := abandonedRanges(ctx, tx, run, r.To)
+	if r.Inject == nil {
+		return nil
+	}
+
+	if err := validate.InputType(r.Inject.Type); err != nil {
+		return &validate.FieldError{Field: "injected type", Err: err}
+	}
+	if err := validate.JSON(r.Inject.Data, validate.MaxInput); err != nil {
+		return &validate.FieldError{Field: "injected data", Err: err}
+	}
+	return nil
+}
+
+func (r *Rewinding) rewind(ctx context.Context, tx *sqlite.Tx, relaying bool) (Rewound, error) {
+	run, err := r.readRun(ctx, tx)
 	if err != nil {
 		return Rewound{}, err
 	}
-	// The parent is the branch that holds the step's checkpoint.
-	parent := &ranges[len(ranges)-1]
-	out := Rewound{Tenant: r.Tenant, Run: r.Run, PreviousBranch: branch, ForkStep: r.To, Abandoned: head - r.To, Sent: []outbox.Sent{}, Inputs: []Undone{}}
-	var checkpoint, eventLSN int64
-	var next string
-	err = tx.Get(ctx, stepQuery, []any{parent.branch, r.To}, &checkpoint, &next, &parent.keep, &eventLSN, &parent.keepBytes)
-	if err == nil {
-		err = tx.Get(ctx, "SELECT ulid FROM branch WHERE id = ?", []any{parent.branch}, &out.Parent)
+
+	ranges, err := abandonedRanges(ctx, tx, run.id, r.To)
+	if err != nil {
+		return Rewound{}, err
 	}
+
+	fork, err := readFork(ctx, tx, &ranges[len(ranges)-1], r.To)
 	if err != nil {
 		return Rewound{}, fmt.Errorf("find step %d of run %s: %w", r.To, r.Run, err)
 	}
-	out.ForkLSN = parent.keep
+
+	out := Rewound{
+		Tenant:         r.Tenant,
+		Run:            r.Run,
+		PreviousBranch: run.branch,
+		Parent:         fork.ulid,
+		ForkStep:       r.To,
+		ForkLSN:        fork.lsn,
+		Abandoned:      run.step - r.To,
+		Sent:           []outbox.Sent{},
+		Inputs:         []Undone{},
+	}
 
 	if err := withhold(ctx, tx, ranges, relaying, &out); err != nil {
 		return Rewound{}, err
 	}
-	if err := (&inboxRewind{run: run, to: r.To, ranges: ranges, all: r.AllInputs}).apply(ctx, tx, r.Inputs, &out); err != nil {
+
+	inputs := inboxRewind{run: run.id, to: r.To, ranges: ranges, all: r.AllInputs}
+	if err := inputs.apply(ctx, tx, r.Inputs, &out); err != nil {
 		return Rewound{}, err
 	}
 
-	opened := record.BranchOpened{Parent: out.Parent, ForkStep: r.To, ForkLSN: out.ForkLSN, Reason: r.Reason}
-	first := record.Record{Kind: record.Event, Type: record.TypeBranchOpened, Data: opened.AppendData(nil), Occurred: tx.NowUS}
-	live, err := history.OpenBranch(ctx, tx, history.BranchStart{Run: run, Tenant: r.Tenant, Parent: parent.branch, Step: r.To, LSN: out.ForkLSN, EventLSN: eventLSN,
-		Checkpoint: checkpoint, Reason: r.Reason}, first)
-	if err != nil {
+	if err := r.openBranch(ctx, tx, run.id, fork, &out); err != nil {
 		return Rewound{}, err
 	}
-	if err := tx.Get(ctx, "SELECT ulid, gen FROM branch WHERE id = ?", []any{live.Branch}, &out.Branch, &out.Gen); err != nil {
-		return Rewound{}, fmt.Errorf("read new branch: %w", err)
-	}
-	if err := rewindCalls(ctx, tx, run, &out); err != nil {
+
+	if err := rewindCalls(ctx, tx, run.id, &out); err != nil {
 		return Rewound{}, err
 	}
-	status := map[agent.Next]string{agent.Done: "done", agent.Fail: "failed"}[agent.Next(next)]
+
 	if r.Inject != nil {
-		if status != "" {
-			return Rewound{}, fmt.Errorf("%w: run %s is %s at step %d and accepts no input there", validate.ErrConflict, r.Run, status, r.To)
-		}
-		if out.Injected, err = r.inject(ctx, tx, run); err != nil {
+		out.Injected, err = r.inject(ctx, tx, run.id, fork.status())
+		if err != nil {
 			return Rewound{}, err
 		}
 	}
-	// A new claim token fences the step in flight. The next claim decides what the run does.
-	wakeUS := any(nil)
-	if status == "" {
-		status, wakeUS = "ready", tx.SteadyUS
-	}
-	_, _, err = tx.Exec(ctx, "UPDATE inbox SET attempts = 0, next_us = NULL, last_error = NULL WHERE id = (SELECT claim_input FROM run WHERE id = ?)", run)
-	if err == nil {
-		_, _, err = tx.Exec(ctx, `UPDATE run SET status = ?, wake_us = ?, claim = claim + 1, claim_step = NULL, claim_input = NULL, attempts = 0,
-			continues = 0, last_error = NULL, replay_us = NULL, updated_us = ? WHERE id = ?`, status, wakeUS, tx.NowUS, run)
-	}
-	if err == nil {
-		err = history.CountStatusChange(ctx, tx, oldStatus, status)
-	}
-	if err != nil {
+
+	if err := run.reset(ctx, tx, fork.status()); err != nil {
 		return Rewound{}, fmt.Errorf("rewind run: %w", err)
 	}
 	if _, _, err := tx.Exec(ctx, "UPDATE meta SET rewinds = rewinds + 1 WHERE id = 1"); err != nil {
 		return Rewound{}, fmt.Errorf("update rewind counter: %w", err)
 	}
-	return out, audit(ctx, tx, "rewind", r.Tenant+"/"+r.Run, fmt.Sprintf("from step %d to %d: %s", head, r.To, r.Reason))
+
+	detail := fmt.Sprintf("from step %d to %d: %s", run.step, r.To, r.Reason)
+	return out, audit(ctx, tx, "rewind", r.Tenant+"/"+r.Run, detail)
 }
 
-// stepQuery finds the checkpoint of step ?2 on branch ?1. Only every 16th step is indexed, so it follows prev_id back from
-// the next indexed step, or from the branch's newest.
+// runHead is the position of a run before a rewind.
+type runHead struct {
+	id, step       int64
+	status, branch string
+}
+
+// readRun reads the run, and checks that it is where the request expects it and still has the target step. The reserved
+// run ~node is never rewound.
+func (r *Rewinding) readRun(ctx context.Context, tx *sqlite.Tx) (run runHead, err error) {
+	var oldest int64
+	err = tx.Get(ctx, `
+		SELECT r.id, r.status, b.ulid, b.head_step, r.oldest
+		FROM run r
+		JOIN branch b ON b.id = r.live
+		WHERE r.tenant = ? AND r.name = ? AND r.name <> ?`,
+		[]any{r.Tenant, r.Run, record.NodeRun},
+		&run.id, &run.status, &run.branch, &run.step, &oldest)
+
+	switch {
+	case errors.Is(err, sql.ErrNoRows):
+		return run, fmt.Errorf("%w: tenant %s has no run %s", validate.ErrNotFound, r.Tenant, r.Run)
+	case err != nil:
+		return run, fmt.Errorf("look up run %s: %w", r.Run, err)
+	case r.ExpectBranch != "" && r.ExpectBranch != run.branch:
+		return run, fmt.Errorf("%w: run %s is on branch %s, not %.40q",
+			validate.ErrConflict, r.Run, run.branch, r.ExpectBranch)
+	case r.Expect != nil && *r.Expect != run.step:
+		return run, fmt.Errorf("%w: run %s is at step %d, not %d", validate.ErrConflict, r.Run, run.step, *r.Expect)
+	case r.To < 0 || r.To > run.step:
+		return run, fmt.Errorf("%w: run %s has steps %d to %d, not %d",
+			validate.ErrNotFound, r.Run, oldest, run.step, r.To)
+	case r.To < oldest:
+		return run, fmt.Errorf("%w: step %d of run %s is no longer kept; the oldest is %d",
+			validate.ErrNotFound, r.To, r.Run, oldest)
+	}
+	return run, nil
+}
+
+// reset gives the run its new status. A new claim token fences the step in flight, and the next claim decides what the
+// run does.
+func (run runHead) reset(ctx context.Context, tx *sqlite.Tx, status string) error {
+	if err := resetClaimedInput(ctx, tx, run.id); err != nil {
+		return err
+	}
+
+	var wakeUS any
+	if status == "ready" {
+		wakeUS = tx.SteadyUS
+	}
+	_, _, err := tx.Exec(ctx, `
+		UPDATE run SET
+			status = ?,
+			wake_us = ?,
+			claim = claim + 1,
+			claim_step = NULL,
+			claim_input = NULL,
+			attempts = 0,
+			continues = 0,
+			last_error = NULL,
+			replay_us = NULL,
+			updated_us = ?
+		WHERE id = ?`,
+		status, wakeUS, tx.NowUS, run.id)
+	if err != nil {
+		return err
+	}
+
+	return history.CountStatusChange(ctx, tx, run.status, status)
+}
+
+// forkPoint is the target step of a rewind.
+type forkPoint struct {
+	branch                    int64  // holds the step's checkpoint, and becomes the parent
+	ulid                      string // of that branch
+	checkpoint, lsn, eventLSN int64
+	next                      agent.Next
+}
+
+// readFork reads the target step from the last abandoned range, and makes that range keep the records up to the step.
+func readFork(ctx context.Context, tx *sqlite.Tx, parent *abandonedRange, step int64) (forkPoint, error) {
+	fork := forkPoint{branch: parent.branch}
+	err := tx.Get(ctx, stepQuery, []any{parent.branch, step},
+		&fork.checkpoint, &fork.next, &fork.lsn, &fork.eventLSN, &parent.keepBytes)
+	if err != nil {
+		return fork, err
+	}
+	parent.keep = fork.lsn
+
+	err = tx.Get(ctx, "SELECT ulid FROM branch WHERE id = ?", []any{parent.branch}, &fork.ulid)
+	return fork, err
+}
+
+// status returns the run's status after the rewind.
+func (fork forkPoint) status() string {
+	switch fork.next {
+	case agent.Done:
+		return "done"
+	case agent.Fail:
+		return "failed"
+	}
+	return "ready"
+}
+
+// openBranch opens the new live branch with its first record, and reports the branch in out.
+func (r *Rewinding) openBranch(ctx context.Context, tx *sqlite.Tx, run int64, fork forkPoint, out *Rewound) error {
+	opened := record.BranchOpened{Parent: fork.ulid, ForkStep: r.To, ForkLSN: fork.lsn, Reason: r.Reason}
+	first := record.Record{
+		Kind:     record.Event,
+		Type:     record.TypeBranchOpened,
+		Data:     opened.AppendData(nil),
+		Occurred: tx.NowUS,
+	}
+	start := history.BranchStart{
+		Run:        run,
+		Tenant:     r.Tenant,
+		Parent:     fork.branch,
+		Step:       r.To,
+		LSN:        fork.lsn,
+		EventLSN:   fork.eventLSN,
+		Checkpoint: fork.checkpoint,
+		Reason:     r.Reason,
+	}
+
+	live, err := history.OpenBranch(ctx, tx, start, first)
+	if err != nil {
+		return err
+	}
+
+	err = tx.Get(ctx, "SELECT ulid, gen FROM branch WHERE id = ?", []any{live.Branch}, &out.Branch, &out.Gen)
+	if err != nil {
+		return fmt.Errorf("read new branch: %w", err)
+	}
+	return nil
+}
+
+// stepQuery finds the checkpoint of step ?2 on branch ?1. Only every 16th step is indexed, so it follows prev_id back
+// from the next indexed step, or from the branch's newest.
 const stepQuery = `WITH RECURSIVE walk (id, prev_id, step) AS (
 	SELECT id, prev_id, step FROM checkpoint WHERE id = COALESCE(
 		(SELECT id FROM checkpoint WHERE branch = ?1 AND step = (?2 + 15) / 16 * 16 AND step % 16 = 0),
 		(SELECT head_id FROM branch WHERE id = ?1))
 	UNION ALL SELECT c.id, c.prev_id, c.step FROM walk w JOIN checkpoint c ON c.id = w.prev_id WHERE w.step > ?2)
-	SELECT c.id, c.next, c.lsn, c.event_lsn, c.bytes FROM walk w JOIN checkpoint c ON c.id = w.id WHERE w.step = ?2 AND c.branch = ?1`
+	SELECT c.id, c.next, c.lsn, c.event_lsn, c.bytes
+	FROM walk w JOIN checkpoint c ON c.id = w.id
+	WHERE w.step = ?2 AND c.branch = ?1`
 
 // abandonedRange is the part of one branch that a rewind abandons: steps (from, to], and the records after keep.
 type abandonedRange struct {
@@ -227,21 +359,30 @@ type abandonedRange struct {
 	unacked             bool  // records were published and got no PUBACK
 }
 
-// abandonedRanges lists the parts of a run's live lineage that a rewind to a step abandons. It starts at the live branch
-// and stops at the branch that holds the step, which is the first that forked before it.
+// abandonedRanges lists the parts of a run's live lineage that a rewind to a step abandons. It starts at the live
+// branch and stops at the branch that holds the step, which is the first that forked before it.
 func abandonedRanges(ctx context.Context, tx *sqlite.Tx, run, to int64) (list []abandonedRange, err error) {
-	rows, err := tx.Query(ctx, `WITH RECURSIVE walk (id, parent, fork_step, last) AS (
-		SELECT b.id, b.parent, b.fork_step, b.head_step FROM run r JOIN branch b ON b.id = r.live WHERE r.id = ?1
-		UNION ALL SELECT p.id, p.parent, p.fork_step, w.fork_step FROM walk w JOIN branch p ON p.id = w.parent WHERE w.fork_step >= ?2)
-		SELECT w.id, max(w.fork_step, ?2), w.last, b.fork_lsn, b.exportable, b.shipped, b.gone_lsn, b.deliveries > 0 FROM walk w CROSS JOIN branch b ON b.id = w.id`,
+	rows, err := tx.Query(ctx, `
+		WITH RECURSIVE walk (id, parent, fork_step, last) AS (
+			SELECT b.id, b.parent, b.fork_step, b.head_step
+			FROM run r JOIN branch b ON b.id = r.live
+			WHERE r.id = ?1
+			UNION ALL
+			SELECT p.id, p.parent, p.fork_step, w.fork_step
+			FROM walk w JOIN branch p ON p.id = w.parent
+			WHERE w.fork_step >= ?2)
+		SELECT w.id, max(w.fork_step, ?2), w.last, b.fork_lsn, b.exportable, b.shipped, b.gone_lsn, b.deliveries > 0
+		FROM walk w CROSS JOIN branch b ON b.id = w.id`,
 		run, to)
 	if err != nil {
 		return nil, fmt.Errorf("read lineage: %w", err)
 	}
 	defer rows.Close()
+
 	for rows.Next() {
 		var s abandonedRange
-		if err := rows.Scan(&s.branch, &s.from, &s.to, &s.keep, &s.exportable, &s.shipped, &s.prunedLSN, &s.unacked); err != nil {
+		err := rows.Scan(&s.branch, &s.from, &s.to, &s.keep, &s.exportable, &s.shipped, &s.prunedLSN, &s.unacked)
+		if err != nil {
 			return nil, fmt.Errorf("read lineage: %w", err)
 		}
 		list = append(list, s)
@@ -256,25 +397,31 @@ func withhold(ctx context.Context, tx *sqlite.Tx, ranges []abandonedRange, relay
 		if relaying || s.unacked {
 			window = outbox.InDoubt
 		}
+
 		sent, err := outbox.SentOf(ctx, tx, s.branch, max(s.keep, s.prunedLSN), min(s.exportable, s.shipped+window))
 		if err != nil {
 			return err
 		}
 		out.Sent = append(out.Sent, sent...)
-		_, _, err = tx.Exec(ctx, "UPDATE branch SET exportable = ?, export_bytes = ? WHERE id = ? AND exportable > ?", s.keep, s.keepBytes, s.branch, s.keep)
+
+		_, _, err = tx.Exec(ctx, "UPDATE branch SET exportable = ?, export_bytes = ? WHERE id = ? AND exportable > ?",
+			s.keep, s.keepBytes, s.branch, s.keep)
 		if err != nil {
 			return fmt.Errorf("withhold records: %w", err)
 		}
+
 		pending := max(s.shipped, s.keep)
 		out.Shipped += max(0, min(s.shipped, s.exportable)-s.keep)
 		out.Withheld += max(0, s.exportable-pending)
 		out.Possibly += max(0, min(s.exportable, s.shipped+window)-pending)
 	}
+
 	for _, s := range ranges { // their commands that were handed over through ~node
 		withheld, sent, err := outbox.WithholdCreated(ctx, tx, s.branch, s.from, s.to, relaying)
 		if err != nil {
 			return err
 		}
+
 		out.Withheld += withheld
 		for _, c := range sent {
 			if c.Possibly {
@@ -289,15 +436,35 @@ func withhold(ctx context.Context, tx *sqlite.Tx, ranges []abandonedRange, relay
 }
 
 // inject stores a new input ahead of all pending inputs of its run.
-func (r *Rewinding) inject(ctx context.Context, tx *sqlite.Tx, run int64) (id string, err error) {
-	a := inbox.Arrival{Tenant: r.Tenant, Run: r.Run, ID: ulid.Make().String(), Type: r.Inject.Type, Source: r.Inject.Source, Data: r.Inject.Data}
+func (r *Rewinding) inject(ctx context.Context, tx *sqlite.Tx, run int64, status string) (id string, err error) {
+	if status != "ready" {
+		return "", fmt.Errorf("%w: run %s is %s at step %d and accepts no input there",
+			validate.ErrConflict, r.Run, status, r.To)
+	}
+
+	a := inbox.Arrival{
+		Tenant: r.Tenant,
+		Run:    r.Run,
+		ID:     ulid.Make().String(),
+		Type:   r.Inject.Type,
+		Source: r.Inject.Source,
+		Data:   r.Inject.Data,
+	}
+
 	var first int64
-	err = tx.Get(ctx, `SELECT r.agent, min(?2, COALESCE((SELECT min(due_us) FROM inbox i WHERE i.run = r.id AND `+inbox.PendingSQL+`), ?2),
-		COALESCE((SELECT min(due_us) FROM inbox i INDEXED BY inbox_stray WHERE i.tenant = r.tenant AND i.run_name = r.name AND i.run IS NULL AND `+inbox.PendingSQL+`), ?2))
-		FROM run r WHERE r.id = ?1`, []any{run, tx.SteadyUS}, &a.Agent, &first)
+	err = tx.Get(ctx, `
+		SELECT r.agent, min(
+			?2,
+			COALESCE((SELECT min(due_us) FROM inbox i WHERE i.run = r.id AND `+inbox.PendingSQL+`), ?2),
+			COALESCE((SELECT min(due_us) FROM inbox i INDEXED BY inbox_stray
+				WHERE i.tenant = r.tenant AND i.run_name = r.name AND i.run IS NULL AND `+inbox.PendingSQL+`), ?2))
+		FROM run r
+		WHERE r.id = ?1`,
+		[]any{run, tx.SteadyUS}, &a.Agent, &first)
 	if err != nil {
 		return "", fmt.Errorf("find first input: %w", err)
 	}
+
 	row, err := inbox.Insert(ctx, tx, run, a, "")
 	if err != nil {
 		return "", err

@@ -33,8 +33,9 @@ type Undone struct {
 	creator, consumer struct{ run, branch, step int64 }
 }
 
-// inboxRewind undoes the changes that abandoned steps made to this node's inbox, so that the run's own commands that were
-// pending at the target step are pending again. The method outcome implements this table. All other inputs stay unchanged.
+// inboxRewind undoes the changes that abandoned steps made to this node's inbox, so that the run's own commands that
+// were pending at the target step are pending again. The method outcome implements this table. All other inputs stay
+// unchanged.
 //
 //	created by                      and since then                          becomes
 //	------------------------------  --------------------------------------  ----------------------------------------
@@ -81,52 +82,98 @@ func (u *inboxRewind) outcome(id string, creator, consumer stepClass) string {
 // apply undoes the steps in u.ranges and reports the affected inputs in out.
 func (u *inboxRewind) apply(ctx context.Context, tx *sqlite.Tx, ids []string, out *Rewound) error {
 	// Inputs that the steps created come first, because removing them frees IDs that restored inputs may need.
+	if err := u.undoCreated(ctx, tx, out); err != nil {
+		return err
+	}
+
+	consumed, err := u.consumedToRestore(ctx, tx, ids, out)
+	if err != nil {
+		return err
+	}
+
+	cancelled, err := u.cancelledToRestore(ctx, tx)
+	if err != nil {
+		return err
+	}
+
+	restored := slices.Concat(consumed, cancelled)
+	for _, in := range restored {
+		if err := redeliver(ctx, tx, in); err != nil {
+			return err
+		}
+	}
+
+	out.Restored = int64(len(restored))
+	out.Inputs = append(out.Inputs, restored...)
+	return nil
+}
+
+// undoCreated removes the inputs that the abandoned steps created, except those that stand.
+func (u *inboxRewind) undoCreated(ctx context.Context, tx *sqlite.Tx, out *Rewound) error {
 	for _, s := range u.ranges {
-		created, err := readUndone(ctx, tx, "SELECT "+undoneColumns+" FROM inbox WHERE created_branch = ? AND created_step > ? AND created_step <= ? ORDER BY created_step, id",
+		created, err := readUndone(ctx, tx, "SELECT "+undoneColumns+`
+			FROM inbox
+			WHERE created_branch = ? AND created_step > ? AND created_step <= ?
+			ORDER BY created_step, id`,
 			s.branch, s.from, s.to)
 		if err != nil {
 			return err
 		}
+
 		for _, in := range created {
 			consumer, err := u.classify(ctx, tx, in.consumer)
 			if err != nil {
 				return err
 			}
-			if in.Becomes = u.outcome(in.ID, byAbandoned, consumer); in.Becomes == Removed {
+
+			in.Becomes = u.outcome(in.ID, byAbandoned, consumer)
+			if in.Becomes == Removed {
 				if err := u.remove(ctx, tx, in); err != nil {
 					return err
 				}
-				if in.handedOver || consumer != byNobody { // reported through its record, or seen only by abandoned steps
-					continue
+				if in.handedOver || consumer != byNobody {
+					continue // reported through its record, or seen only by abandoned steps
 				}
 				out.Removed++
 			}
 			out.Inputs = append(out.Inputs, in)
 		}
 	}
-	// Inputs that the steps consumed.
+	return nil
+}
+
+// consumedToRestore returns the inputs that the abandoned steps consumed and that become pending again. It reports
+// those that are left consumed in out.
+func (u *inboxRewind) consumedToRestore(
+	ctx context.Context, tx *sqlite.Tx, ids []string, out *Rewound,
+) ([]Undone, error) {
 	var consumed, restored []Undone
 	for _, s := range u.ranges {
 		undone, err := readUndone(ctx, tx, stepsBack+"SELECT "+undoneColumns+` FROM walk CROSS JOIN inbox ON id = input
 			WHERE step > ?2 AND step <= ?3 AND consumed_branch = ?1 AND consumed_step = step`, s.branch, s.from, s.to)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		slices.Reverse(undone)
 		consumed = append(consumed, undone...)
 	}
+
 	if err := u.resolveRequested(consumed, ids); err != nil {
-		return err
+		return nil, err
 	}
+
 	for _, in := range consumed {
 		creator, err := u.classify(ctx, tx, in.creator)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if u.requested[in.ID] && (creator == byAbandoned || creator == byRewound) {
-			return fmt.Errorf("%w: input %q cannot be redelivered: the step that sent it is abandoned", validate.ErrConflict, in.ID)
+			return nil, fmt.Errorf("%w: input %q cannot be redelivered: the step that sent it is abandoned",
+				validate.ErrConflict, in.ID)
 		}
-		switch in.Becomes = u.outcome(in.ID, creator, byAbandoned); in.Becomes {
+
+		in.Becomes = u.outcome(in.ID, creator, byAbandoned)
+		switch in.Becomes {
 		case Removed: // handled above
 		case LeftConsumed:
 			out.Inputs = append(out.Inputs, in)
@@ -134,30 +181,35 @@ func (u *inboxRewind) apply(ctx context.Context, tx *sqlite.Tx, ids []string, ou
 			restored = append(restored, in)
 		}
 	}
-	// Inputs that the steps cancelled; only the creating run can cancel one. An input stays cancelled if its ID was reused
-	// and still counts.
+	return restored, nil
+}
+
+// cancelledToRestore returns the inputs that the abandoned steps cancelled; only the creating run can cancel one. An
+// input stays cancelled if its ID was reused and still counts.
+func (u *inboxRewind) cancelledToRestore(ctx context.Context, tx *sqlite.Tx) (restored []Undone, _ error) {
 	for _, s := range u.ranges {
-		cancelled, err := readUndone(ctx, tx, "SELECT "+undoneColumns+` FROM inbox i WHERE cancelled_branch = ? AND cancelled_step > ? AND cancelled_step <= ?
-			AND NOT EXISTS (SELECT 1 FROM seen s WHERE s.tenant = i.tenant AND s.run_name = i.run_name AND s.input_id = i.input_id) ORDER BY cancelled_step, id`, s.branch, s.from, s.to)
+		cancelled, err := readUndone(ctx, tx, "SELECT "+undoneColumns+`
+			FROM inbox i
+			WHERE cancelled_branch = ? AND cancelled_step > ? AND cancelled_step <= ?
+				AND NOT EXISTS (
+					SELECT 1 FROM seen s
+					WHERE s.tenant = i.tenant AND s.run_name = i.run_name AND s.input_id = i.input_id)
+			ORDER BY cancelled_step, id`,
+			s.branch, s.from, s.to)
 		if err != nil {
-			return err
+			return nil, err
 		}
+
 		for _, in := range cancelled {
 			in.Becomes = u.outcome(in.ID, byKept, byNobody)
 			restored = append(restored, in)
 		}
 	}
-	for _, in := range restored {
-		if err := redeliver(ctx, tx, in); err != nil {
-			return err
-		}
-	}
-	out.Restored = int64(len(restored))
-	out.Inputs = append(out.Inputs, restored...)
-	return nil
+	return restored, nil
 }
 
-// resolveRequested fills u.requested. An ID may contain commas, so a value is split only if it matches no ID as a whole.
+// resolveRequested fills u.requested. An ID may contain commas, so a value is split only if it matches no ID as a
+// whole.
 func (u *inboxRewind) resolveRequested(consumed []Undone, ids []string) error {
 	u.requested = map[string]bool{}
 	for _, value := range ids {
@@ -168,6 +220,7 @@ func (u *inboxRewind) resolveRequested(consumed []Undone, ids []string) error {
 		if !wasConsumed(value) {
 			list = strings.Split(value, ",")
 		}
+
 		for _, id := range list {
 			if !wasConsumed(id) {
 				return fmt.Errorf("%w: no step after %d consumed an input %q", validate.ErrNotFound, u.to, id)
@@ -180,7 +233,9 @@ func (u *inboxRewind) resolveRequested(consumed []Undone, ids []string) error {
 
 // classify returns the class of the step that created or consumed an input which an abandoned step touched. Within this
 // run, both steps were live until now, so the step number decides.
-func (u *inboxRewind) classify(ctx context.Context, tx *sqlite.Tx, by struct{ run, branch, step int64 }) (stepClass, error) {
+func (u *inboxRewind) classify(
+	ctx context.Context, tx *sqlite.Tx, by struct{ run, branch, step int64 },
+) (stepClass, error) {
 	switch {
 	case by.branch == 0:
 		return byNobody, nil
@@ -189,16 +244,26 @@ func (u *inboxRewind) classify(ctx context.Context, tx *sqlite.Tx, by struct{ ru
 	case by.run == u.run:
 		return byAbandoned, nil
 	}
+
 	// A parent is older than its child, so the walk stops at the step's branch. A step of a removed run counts as live,
 	// because no evidence of a rewind is left.
 	var live bool
-	err := tx.Get(ctx, `WITH RECURSIVE walk (id, parent, fork_step, last) AS (
-		SELECT l.id, l.parent, l.fork_step, l.head_step FROM branch b JOIN run r ON r.id = b.run JOIN branch l ON l.id = r.live WHERE b.id = ?1
-		UNION ALL SELECT p.id, p.parent, p.fork_step, w.fork_step FROM walk w JOIN branch p ON p.id = w.parent WHERE w.id > ?1)
-		SELECT EXISTS (SELECT 1 FROM walk WHERE id = ?1 AND last >= ?2) OR NOT EXISTS (SELECT 1 FROM branch WHERE id = ?1)`, []any{by.branch, by.step}, &live)
+	err := tx.Get(ctx, `
+		WITH RECURSIVE walk (id, parent, fork_step, last) AS (
+			SELECT l.id, l.parent, l.fork_step, l.head_step
+			FROM branch b JOIN run r ON r.id = b.run JOIN branch l ON l.id = r.live
+			WHERE b.id = ?1
+			UNION ALL
+			SELECT p.id, p.parent, p.fork_step, w.fork_step
+			FROM walk w JOIN branch p ON p.id = w.parent
+			WHERE w.id > ?1)
+		SELECT EXISTS (SELECT 1 FROM walk WHERE id = ?1 AND last >= ?2)
+			OR NOT EXISTS (SELECT 1 FROM branch WHERE id = ?1)`,
+		[]any{by.branch, by.step}, &live)
 	if err != nil {
 		return byNobody, fmt.Errorf("look up step %d of another run: %w", by.step, err)
 	}
+
 	if live {
 		return byLive, nil
 	}
@@ -206,16 +271,27 @@ func (u *inboxRewind) classify(ctx context.Context, tx *sqlite.Tx, by struct{ ru
 }
 
 // undoneColumns selects the fields of an Undone.
-const undoneColumns = `id, run_name, input_id, type, COALESCE(run, 0), outcome IS 'handed-over',
-	COALESCE((SELECT run FROM branch WHERE branch.id = created_branch), 0), COALESCE(created_branch, 0), COALESCE(created_step, 0),
-	COALESCE((SELECT run FROM branch WHERE branch.id = consumed_branch), 0), COALESCE(consumed_branch, 0), COALESCE(consumed_step, 0)`
+const undoneColumns = `
+	id,
+	run_name,
+	input_id,
+	type,
+	COALESCE(run, 0),
+	outcome IS 'handed-over',
+	COALESCE((SELECT run FROM branch WHERE branch.id = created_branch), 0),
+	COALESCE(created_branch, 0),
+	COALESCE(created_step, 0),
+	COALESCE((SELECT run FROM branch WHERE branch.id = consumed_branch), 0),
+	COALESCE(consumed_branch, 0),
+	COALESCE(consumed_step, 0)`
 
 // stepsBack walks branch ?1 from step ?3, or the next indexed step, back to step ?2 + 1. See stepQuery.
 const stepsBack = `WITH RECURSIVE walk (prev_id, step, input) AS (
 	SELECT prev_id, step, input FROM checkpoint WHERE branch = ?1 AND id = COALESCE(
 		(SELECT id FROM checkpoint WHERE branch = ?1 AND step = (?3 + 15) / 16 * 16 AND step % 16 = 0),
 		(SELECT head_id FROM branch WHERE id = ?1))
-	UNION ALL SELECT c.prev_id, c.step, c.input FROM walk w JOIN checkpoint c ON c.id = w.prev_id WHERE w.step > ?2 + 1) `
+	UNION ALL SELECT c.prev_id, c.step, c.input
+	FROM walk w JOIN checkpoint c ON c.id = w.prev_id WHERE w.step > ?2 + 1) `
 
 // readUndone reads rows of undoneColumns.
 func readUndone(ctx context.Context, tx *sqlite.Tx, query string, args ...any) (list []Undone, err error) {
@@ -224,10 +300,13 @@ func readUndone(ctx context.Context, tx *sqlite.Tx, query string, args ...any) (
 		return nil, fmt.Errorf("trace inputs: %w", err)
 	}
 	defer rows.Close()
+
 	for rows.Next() {
 		var in Undone
-		if err := rows.Scan(&in.Row, &in.Run, &in.ID, &in.Type, &in.run, &in.handedOver,
-			&in.creator.run, &in.creator.branch, &in.creator.step, &in.consumer.run, &in.consumer.branch, &in.consumer.step); err != nil {
+		err := rows.Scan(&in.Row, &in.Run, &in.ID, &in.Type, &in.run, &in.handedOver,
+			&in.creator.run, &in.creator.branch, &in.creator.step,
+			&in.consumer.run, &in.consumer.branch, &in.consumer.step)
+		if err != nil {
 			return nil, fmt.Errorf("trace inputs: %w", err)
 		}
 		list = append(list, in)
@@ -235,42 +314,58 @@ func readUndone(ctx context.Context, tx *sqlite.Tx, query string, args ...any) (
 	return list, rows.Err()
 }
 
-// remove deletes an input that an abandoned step created, and frees its ID. A consumed input keeps its row for the history
-// of the step that consumed it.
+// remove deletes an input that an abandoned step created, and frees its ID. A consumed input keeps its row for the
+// history of the step that consumed it.
 func (u *inboxRewind) remove(ctx context.Context, tx *sqlite.Tx, in Undone) error {
 	if err := inbox.ForgetID(ctx, tx, in.Row); err != nil || in.consumer.branch != 0 {
 		return err
 	}
+
 	if in.run != u.run { // the rewound run loses its claim anyway
 		if err := inbox.ReleaseRun(ctx, tx, in.run, in.Row); err != nil {
 			return err
 		}
 	}
+
 	if _, _, err := tx.Exec(ctx, "DELETE FROM inbox WHERE id = ?", in.Row); err != nil {
 		return fmt.Errorf("remove input of an abandoned step: %w", err)
 	}
 	return nil
 }
 
-// redeliver makes an input pending again. It recomputes the due time of a wall-clock timer, because the clock may have been
-// set meanwhile. An expired input that the operator requested loses its expiry.
+// redeliver makes an input pending again. It recomputes the due time of a wall-clock timer, because the clock may have
+// been set meanwhile. An expired input that the operator requested loses its expiry.
 func redeliver(ctx context.Context, tx *sqlite.Tx, in Undone) error {
-	_, _, err := tx.Exec(ctx, `UPDATE inbox SET consumed_branch = NULL, consumed_step = NULL, cancelled_branch = NULL, cancelled_step = NULL,
-		attempts = 0, next_us = NULL, last_error = NULL, due_us = iif(at_us IS NULL, due_us, `+inbox.WallTimerDueSQL+`),
-		expires_us = iif(?2 AND expires_us <= ?3, NULL, expires_us) WHERE id = ?1`,
+	_, _, err := tx.Exec(ctx, `
+		UPDATE inbox SET
+			consumed_branch = NULL,
+			consumed_step = NULL,
+			cancelled_branch = NULL,
+			cancelled_step = NULL,
+			attempts = 0,
+			next_us = NULL,
+			last_error = NULL,
+			due_us = iif(at_us IS NULL, due_us, `+inbox.WallTimerDueSQL+`),
+			expires_us = iif(?2 AND expires_us <= ?3, NULL, expires_us)
+		WHERE id = ?1`,
 		in.Row, in.Becomes == GivenAgain, tx.SteadyUS, tx.WallUS)
 	if err != nil {
 		return fmt.Errorf("redeliver input %s: %w", in.ID, err)
 	}
+
 	a := inbox.Arrival{ExplicitID: true}
 	var due int64
-	err = tx.Get(ctx, "SELECT tenant, run_name, input_id, agent, type, data, hops, due_us FROM inbox WHERE id = ?", []any{in.Row},
+	err = tx.Get(ctx, "SELECT tenant, run_name, input_id, agent, type, data, hops, due_us FROM inbox WHERE id = ?",
+		[]any{in.Row},
 		&a.Tenant, &a.Run, &a.ID, &a.Agent, &a.Type, &a.Data, &a.Hops, &due)
-	if err == nil { // cancellation or the deduplication window may have freed its ID
-		err = inbox.RememberID(ctx, tx, a, in.Row, "")
-	}
 	if err != nil {
 		return fmt.Errorf("redeliver input %s: %w", in.ID, err)
 	}
+
+	// Cancellation or the deduplication window may have freed the input's ID.
+	if err := inbox.RememberID(ctx, tx, a, in.Row, ""); err != nil {
+		return fmt.Errorf("redeliver input %s: %w", in.ID, err)
+	}
+
 	return inbox.WakeForRequeued(ctx, tx, in.run, due, in.Row)
 }

@@ -24,32 +24,45 @@ type Resumed struct {
 	Was    string `json:"was"`  // the previous status
 }
 
-// Resume continues a paused run and emits postrider.run.resumed. The counts of attempts and of steps without input restart
-// from 0. Errors: ErrInvalid, ErrNotFound, ErrConflict (the run is not paused).
+// Resume continues a paused run and emits postrider.run.resumed. The counts of attempts and of steps without input
+// restart from 0. Errors: ErrInvalid, ErrNotFound, ErrConflict (the run is not paused).
 func Resume(ctx context.Context, store *sqlite.Store, tenant, run, reason string) (Resumed, error) {
 	return restartRun(ctx, store, tenant, run, reason, resume)
 }
 
 // ResumeAll applies Resume to the paused runs of a tenant and an agent, in order of creation. An empty tenant or agent
-// matches all. It works in batches, and visits each run once, so it ends even if the runs pause again at once. With an error,
-// it also returns the runs that it has resumed. Errors: ErrInvalid, ErrNotFound (the node has never hosted the agent).
+// matches all. It works in batches, and visits each run once, so it ends even if the runs pause again at once. With an
+// error, it also returns the runs that it has resumed. Errors: ErrInvalid, ErrNotFound (the node has never hosted the
+// agent).
 func ResumeAll(ctx context.Context, store *sqlite.Store, tenant, agent, reason string) (all []Resumed, err error) {
 	if err := validate.Reason(reason); err != nil {
 		return nil, err
 	}
+
 	var last int64 // later runs are left out, because new runs could keep pausing
 	var known bool
-	err = store.Get(ctx, "SELECT COALESCE((SELECT max(id) FROM run), 0), ?1 = '' OR EXISTS (SELECT 1 FROM agent WHERE name = ?1)", []any{agent}, &last, &known)
+	err = store.Get(ctx, `
+		SELECT
+			COALESCE((SELECT max(id) FROM run), 0),
+			?1 = '' OR EXISTS (SELECT 1 FROM agent WHERE name = ?1)`,
+		[]any{agent}, &last, &known)
 	if err != nil {
 		return nil, fmt.Errorf("list paused runs: %w", err)
 	}
 	if !known {
 		return nil, fmt.Errorf("%w: this node has never hosted an agent %q", validate.ErrNotFound, agent)
 	}
+
 	for after := int64(0); ; {
 		// No index holds the paused runs, so the search stays outside the transaction, which steps wait for.
-		runs, err := sqlite.RowIDs(ctx, store, "list paused runs", `SELECT id FROM run WHERE id > ?1 AND id <= ?2 AND status = 'paused'
-			AND (?3 = '' OR tenant = ?3) AND (?4 = '' OR agent = ?4) ORDER BY id LIMIT ?5`, after, last, tenant, agent, batchSize)
+		runs, err := sqlite.RowIDs(ctx, store, "list paused runs", `
+			SELECT id FROM run
+			WHERE id > ?1 AND id <= ?2
+				AND status = 'paused'
+				AND (?3 = '' OR tenant = ?3)
+				AND (?4 = '' OR agent = ?4)
+			ORDER BY id LIMIT ?5`,
+			after, last, tenant, agent, batchSize)
 		if err != nil || len(runs) == 0 && !idempotency.HasKey(ctx) {
 			return all, err
 		}
@@ -82,6 +95,7 @@ func resumeBatch(ctx context.Context, tx *sqlite.Tx, runs []int64, reason string
 		if err != nil {
 			return nil, fmt.Errorf("read run %d: %w", id, err)
 		}
+
 		out, err := resume(ctx, tx, tenant, name, reason)
 		if err != nil {
 			return nil, err
@@ -91,9 +105,9 @@ func resumeBatch(ctx context.Context, tx *sqlite.Tx, runs []int64, reason string
 	return list, nil
 }
 
-// Reopen lets a done or failed run consume inputs again, including those it left pending, and emits postrider.run.resumed.
-// A rewind to the step that ended the run ends it again. Errors: ErrInvalid, ErrNotFound, ErrConflict (the run has not
-// ended).
+// Reopen lets a done or failed run consume inputs again, including those it left pending, and emits
+// postrider.run.resumed. A rewind to the step that ended the run ends it again. Errors: ErrInvalid, ErrNotFound,
+// ErrConflict (the run has not ended).
 func Reopen(ctx context.Context, store *sqlite.Store, tenant, run, reason string) (Resumed, error) {
 	return restartRun(ctx, store, tenant, run, reason, reopen)
 }
@@ -127,12 +141,40 @@ func reopen(ctx context.Context, tx *sqlite.Tx, tenant, run, reason string) (Res
 // does.
 func restart(ctx context.Context, tx *sqlite.Tx, tenant, name, action, reason string, from ...string) (Resumed, error) {
 	out := Resumed{Tenant: tenant, Run: name}
+
 	var run int64
 	var head outbox.Head
 	var correlation, trace string
-	err := tx.Get(ctx, `SELECT r.id, r.status, b.ulid, b.head_step, b.id, b.head_lsn, b.event_lsn, b.tail_id, b.head_bytes, COALESCE(i.correlation, ''), COALESCE(i.trace, '')
-		FROM run r JOIN branch b ON b.id = r.live LEFT JOIN inbox i ON i.id = r.claim_input WHERE r.tenant = ? AND r.name = ? AND r.name <> ?`,
-		[]any{tenant, name, record.NodeRun}, &run, &out.Was, &out.Branch, &out.Step, &head.Branch, &head.LSN, &head.EventLSN, &head.TailID, &head.Bytes, &correlation, &trace)
+	err := tx.Get(ctx, `
+		SELECT
+			r.id,
+			r.status,
+			b.ulid,
+			b.head_step,
+			b.id,
+			b.head_lsn,
+			b.event_lsn,
+			b.tail_id,
+			b.head_bytes,
+			COALESCE(i.correlation, ''),
+			COALESCE(i.trace, '')
+		FROM run r
+		JOIN branch b ON b.id = r.live
+		LEFT JOIN inbox i ON i.id = r.claim_input
+		WHERE r.tenant = ? AND r.name = ? AND r.name <> ?`,
+		[]any{tenant, name, record.NodeRun},
+		&run,
+		&out.Was,
+		&out.Branch,
+		&out.Step,
+		&head.Branch,
+		&head.LSN,
+		&head.EventLSN,
+		&head.TailID,
+		&head.Bytes,
+		&correlation,
+		&trace,
+	)
 	if errors.Is(err, sql.ErrNoRows) {
 		return Resumed{}, fmt.Errorf("%w: tenant %s has no run %s", validate.ErrNotFound, tenant, name)
 	}
@@ -142,21 +184,59 @@ func restart(ctx context.Context, tx *sqlite.Tx, tenant, name, action, reason st
 	if out.Was != from[0] && out.Was != from[len(from)-1] {
 		return Resumed{}, fmt.Errorf("%w: run %s is %s, not %s", validate.ErrConflict, name, out.Was, from[0])
 	}
-	event := record.Record{Kind: record.Event, Type: record.TypeRunResumed, Data: history.ReasonData(reason), Occurred: tx.NowUS, Correlation: correlation, Trace: trace}
-	if head, err = history.Append(ctx, tx, head, out.Step, []record.Record{event}); err != nil {
+
+	event := record.Record{
+		Kind:        record.Event,
+		Type:        record.TypeRunResumed,
+		Data:        history.ReasonData(reason),
+		Occurred:    tx.NowUS,
+		Correlation: correlation,
+		Trace:       trace,
+	}
+	head, err = history.Append(ctx, tx, head, out.Step, []record.Record{event})
+	if err != nil {
 		return Resumed{}, err
 	}
 	out.LSN = head.LSN
-	_, _, err = tx.Exec(ctx, "UPDATE inbox SET attempts = 0, next_us = NULL, last_error = NULL WHERE id = (SELECT claim_input FROM run WHERE id = ?)", run)
-	if err == nil {
-		_, _, err = tx.Exec(ctx, `UPDATE run SET status = 'ready', wake_us = ?, claim = claim + 1, claim_step = NULL, claim_input = NULL, attempts = 0, continues = 0,
-			last_error = NULL, updated_us = ? WHERE id = ?`, tx.SteadyUS, tx.NowUS, run)
-	}
-	if err == nil {
-		err = history.CountStatusChange(ctx, tx, out.Was, "ready")
-	}
-	if err != nil {
+
+	if err := makeReady(ctx, tx, run, out.Was); err != nil {
 		return Resumed{}, fmt.Errorf("%s run %s: %w", action, name, err)
 	}
+
 	return out, audit(ctx, tx, action, tenant+"/"+name, reason)
+}
+
+// makeReady makes a run ready, with a new claim token and no failed attempts.
+func makeReady(ctx context.Context, tx *sqlite.Tx, run int64, oldStatus string) error {
+	if err := resetClaimedInput(ctx, tx, run); err != nil {
+		return err
+	}
+
+	_, _, err := tx.Exec(ctx, `
+		UPDATE run SET
+			status = 'ready',
+			wake_us = ?,
+			claim = claim + 1,
+			claim_step = NULL,
+			claim_input = NULL,
+			attempts = 0,
+			continues = 0,
+			last_error = NULL,
+			updated_us = ?
+		WHERE id = ?`,
+		tx.SteadyUS, tx.NowUS, run)
+	if err != nil {
+		return err
+	}
+
+	return history.CountStatusChange(ctx, tx, oldStatus, "ready")
+}
+
+// resetClaimedInput clears the failed attempts of the input that a run has claimed, if any.
+func resetClaimedInput(ctx context.Context, tx *sqlite.Tx, run int64) error {
+	_, _, err := tx.Exec(ctx, `
+		UPDATE inbox SET attempts = 0, next_us = NULL, last_error = NULL
+		WHERE id = (SELECT claim_input FROM run WHERE id = ?)`,
+		run)
+	return err
 }

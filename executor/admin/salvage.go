@@ -7,8 +7,8 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// Loss is a range of records or steps that could not be salvaged. Its fields are Tenant, Run, Branch, What ("records" or
-// "steps"), From and To (LSNs or step numbers, inclusive), and Unshipped (how many of the records were pending).
+// Loss is a range of records or steps that could not be salvaged. Its fields are Tenant, Run, Branch, What ("records"
+// or "steps"), From and To (LSNs or step numbers, inclusive), and Unshipped (how many of the records were pending).
 type Loss = salvage.Loss
 
 // Salvaged is the result of Salvage.
@@ -19,9 +19,9 @@ type Salvaged struct {
 }
 
 // Salvage writes a backup of the damaged database at path to the new file named by to. Records and checkpoints that are
-// unreadable, and records that do not match their checksums, are replaced by placeholders. The placeholder of an event is
-// a mark. The database is not modified, and its node must be stopped. If progress is not nil, it is called every second
-// with the bytes written and the estimated total.
+// unreadable, and records that do not match their checksums, are replaced by placeholders. The placeholder of an event
+// is a mark. The database is not modified, and its node must be stopped. If progress is not nil, it is called every
+// second with the bytes written and the estimated total.
 func Salvage(ctx context.Context, path, to string, progress func(done, total int64)) (out Salvaged, err error) {
 	out.BackupInfo, err = sqlite.Salvage(ctx, path, to, func(ctx context.Context, tx *sqlite.Tx) (err error) {
 		out.Lost, out.Ended, err = salvage.Repair(ctx, tx)
