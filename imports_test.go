@@ -79,6 +79,7 @@ var arrows = map[string][]string{
 		"agent", "executor/internal/calls", "executor/internal/history", "executor/internal/inbox",
 		"executor/internal/retention", "executor/internal/salvage", "executor/internal/validate", "executor/query",
 		"executor/runner", "internal/record", "internal/sqlite", "outbox",
+		"internal/sqlite/idempotency",
 	},
 	"executor/internal/calls": {
 		"agent", "executor/internal/history", "executor/internal/inbox", "executor/internal/validate",
@@ -109,6 +110,7 @@ var arrows = map[string][]string{
 	},
 	"fold": {
 		"internal/mqtt", "internal/record", "internal/record/control", "internal/sqlite",
+		"internal/sqlite/idempotency",
 	},
 	"internal/cli": {
 		"agent", "executor", "executor/admin", "executor/query", "executor/runner", "fold", "internal/cli/bench",
@@ -161,17 +163,19 @@ var arrows = map[string][]string{
 	"internal/ops": {
 		"agent", "executor", "executor/admin", "executor/query", "fold", "internal/host/llm", "internal/record",
 		"internal/sqlite", "outbox",
+		"internal/sqlite/idempotency",
 	},
-	"internal/postgres":       {"fold", "internal/record"},
-	"internal/rawjson":        {},
-	"internal/record":         {},
-	"internal/record/control": {"internal/record"},
-	"internal/record/ingress": {"internal/record"},
-	"internal/retry":          {},
-	"internal/schedule":       {},
-	"internal/secret":         {},
-	"internal/sqlite":         {},
-	"internal/systemd":        {},
+	"internal/postgres":           {"fold", "internal/record"},
+	"internal/rawjson":            {},
+	"internal/record":             {},
+	"internal/record/control":     {"internal/record"},
+	"internal/record/ingress":     {"internal/record"},
+	"internal/retry":              {},
+	"internal/schedule":           {},
+	"internal/secret":             {},
+	"internal/sqlite":             {},
+	"internal/sqlite/idempotency": {"internal/sqlite"},
+	"internal/systemd":            {},
 	"internal/test/benchtest": {
 		"agent", "internal/cli/bench", "internal/sqlite", "internal/test/mqtttest", "internal/test/testkit",
 	},
@@ -189,24 +193,29 @@ var arrows = map[string][]string{
 	"internal/web/adminapi": {
 		"executor", "executor/admin", "executor/query", "executor/runner", "fold", "internal/ops", "internal/record",
 		"internal/record/ingress", "internal/sqlite", "internal/web/httpapi", "outbox",
+		"internal/sqlite/idempotency",
 	},
 	"internal/web/console": {
 		"agent", "executor", "executor/admin", "executor/query", "fold", "internal/host/llm", "internal/ops",
 		"internal/record", "internal/record/ingress", "internal/sqlite", "internal/web/httpapi", "outbox",
+		"internal/sqlite/idempotency",
 	},
 	"internal/web/console/browsertest": {},
 	"internal/web/httpapi": {
 		"executor", "executor/admin", "executor/query", "internal/record", "internal/record/ingress",
 		"internal/secret", "internal/sqlite",
+		"internal/sqlite/idempotency",
 	},
 	"node": {
 		"agent", "executor", "executor/query", "executor/runner", "fold", "internal/glob", "internal/mqtt",
 		"internal/mqtt/devbroker", "internal/postgres", "internal/record", "internal/record/ingress",
 		"internal/schedule", "internal/sqlite", "internal/systemd", "internal/web/adminapi", "internal/web/console",
 		"internal/web/httpapi", "outbox", "relay",
+		"internal/ops",
 	},
 	"outbox": {
 		"internal/record", "internal/record/control", "internal/record/ingress", "internal/sqlite",
+		"internal/sqlite/idempotency",
 	},
 	"packaging": {"internal/cli"},
 	"relay": {

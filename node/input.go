@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"postrider/executor"
-	"postrider/executor/query"
+	"postrider/internal/ops"
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
 	"postrider/internal/retry"
@@ -82,18 +82,21 @@ func (n *Node) Send(ctx context.Context, in Input) (Sent, error) {
 // was dropped, its agent is not hosted, or its run is paused or has ended. It returns ErrStopped if the node stops
 // first.
 func (n *Node) Wait(ctx context.Context, sent Sent) error {
+	stored := executor.Submitted{Tenant: sent.Tenant, Run: sent.Run, ID: sent.ID, Row: sent.row}
 	poll := retry.Backoff{Min: time.Millisecond, Max: 100 * time.Millisecond}
+
 	for polls := 0; ; polls++ {
 		stopped := n.lifetime.Err() != nil // read first, so that the node's last step is not missed
-		in, err := sent.read(ctx, n.Store())
-		switch {
+		in, err := ops.ReadSubmitted(ctx, n.Store(), stored)
+
+		switch outcome := ops.Classify(&in); {
 		case err != nil && n.lifetime.Err() != nil:
 			return ErrStopped // the database is closed
 		case err != nil:
 			return cmp.Or(ctx.Err(), err)
-		case in.State == query.InputConsumed, in.State == query.InputHanded:
+		case outcome.Delivered():
 			return nil
-		case needsOperator(&in):
+		case outcome.NeedsOperator():
 			return fmt.Errorf("%w: input %s of run %s is %s: %s", ErrNotConsumed, in.ID, in.Run, in.State,
 				cmp.Or(in.Reason, in.LastError, "its run is "+in.RunStatus))
 		case stopped:
@@ -102,22 +105,6 @@ func (n *Node) Wait(ctx context.Context, sent Sent) error {
 			return ctx.Err()
 		}
 	}
-}
-
-// read prefers the row, because finding a generated ID scans the run's inputs.
-func (s Sent) read(ctx context.Context, store *Store) (query.InputInfo, error) {
-	if s.row != 0 {
-		return query.ReadInput(ctx, store, s.row)
-	}
-	return query.FindInput(ctx, store, s.Tenant, s.Run, s.ID)
-}
-
-func needsOperator(in *query.InputInfo) bool {
-	switch in.State {
-	case query.InputDead, query.InputDropped, query.InputCancelled, query.InputUnhosted:
-		return true
-	}
-	return in.RunOver() || in.RunStatus == "paused"
 }
 
 // receive stores inputs from the broker. The relay is built before the executor, so it cannot take the executor's

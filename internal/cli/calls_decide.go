@@ -3,19 +3,14 @@ package cli
 import (
 	"context"
 	"errors"
-	"strings"
 
 	"github.com/spf13/cobra"
 
-	"postrider/executor/admin"
 	"postrider/executor/query"
 	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 )
-
-// decideFunc applies a decision to a call.
-type decideFunc func(ctx context.Context, store *sqlite.Store, id, reason string) (admin.Decided, error)
 
 func (a *app) callsApprove() *cobra.Command {
 	c := &cobra.Command{
@@ -28,7 +23,7 @@ The exit code is 4 if the call does not await approval, for example because some
 		Example:           "  postrider calls approve " + exampleCall + "\n  postrider calls approve " + exampleCall + " --reason 'confirmed by phone'",
 		ValidArgsFunction: a.completeCall(query.CallAwaitingApproval),
 	}
-	return a.decision(c, auditedReason, func(string) (decideFunc, error) { return admin.ApproveCall, nil })
+	return a.decision(c, auditedReason, ops.Approve)
 }
 
 func (a *app) callsReject() *cobra.Command {
@@ -42,12 +37,7 @@ The exit code is 4 if the call does not await approval, for example because some
 		Example:           "  postrider calls reject " + exampleCall + " --reason 'amount too high'",
 		ValidArgsFunction: a.completeCall(query.CallAwaitingApproval),
 	}
-	return a.decision(c, "`TEXT` to pass to the agent and to record in the audit table (required)", func(reason string) (decideFunc, error) {
-		if strings.TrimSpace(reason) == "" {
-			return nil, cmdkit.WithHint(cmdkit.Usagef("--reason TEXT is required"), "the agent receives the reason, so that it can act on it")
-		}
-		return admin.RejectCall, nil
-	})
+	return a.decision(c, "`TEXT` to pass to the agent and to record in the audit table (required)", ops.Reject)
 }
 
 func (a *app) callsRetry() *cobra.Command {
@@ -66,11 +56,10 @@ The exit code is 4 if the call is not uncertain.`,
 		Example:           "  postrider calls retry " + exampleCall + " --reason 'not on the bank statement'",
 		ValidArgsFunction: a.completeCall(query.CallUncertain),
 	}
-	return a.decision(c, auditedReason, func(string) (decideFunc, error) { return admin.RetryCall, nil })
+	return a.decision(c, auditedReason, ops.Retry)
 }
 
 func (a *app) callsResolve() *cobra.Command {
-	var result, text string
 	c := &cobra.Command{
 		Use:   "resolve ID {--result JSON | --error TEXT}",
 		Short: "End an uncertain call with a result or an error, without performing it",
@@ -83,49 +72,57 @@ The exit code is 4 if the call has any other status.`,
 			"  postrider calls resolve " + exampleCall + " --error 'the bank has no such payment'",
 		ValidArgsFunction: a.completeCall(query.CallUncertain, query.CallPending),
 	}
-	c.Flags().StringVar(&result, "result", "", "the call's result as `JSON`; @FILE reads a file, - reads stdin")
-	c.Flags().StringVar(&text, "error", "", "the call's error as `TEXT`")
-	return a.decision(c, auditedReason, func(string) (decideFunc, error) {
-		failed := c.Flags().Changed("error")
-		if failed == c.Flags().Changed("result") {
-			return nil, cmdkit.WithHint(cmdkit.Usagef("exactly one of --result and --error is required"), "use --result JSON if the action happened, or --error TEXT to mark it as failed")
-		}
-		if failed {
-			return func(ctx context.Context, store *sqlite.Store, id, reason string) (admin.Decided, error) {
-				return admin.FailCall(ctx, store, id, text, reason)
-			}, nil
-		}
-		data, err := a.data("result", result)
-		if cmdkit.HintOf(err) != "" { // it is about inputs
-			err = cmdkit.WithHint(err, "use null for a call without a result")
-		}
-		return func(ctx context.Context, store *sqlite.Store, id, reason string) (admin.Decided, error) {
-			return admin.ResolveCall(ctx, store, id, data, reason)
-		}, err
-	})
+	c.Flags().String("result", "", "the call's result as `JSON`; @FILE reads a file, - reads stdin")
+	c.Flags().String("error", "", "the call's error as `TEXT`")
+	return a.decision(c, auditedReason, ops.Resolve)
+}
+
+// parseDecision adds --result and --error to a request, and validates it before a file or the database is opened.
+func (a *app) parseDecision(c *cobra.Command, r *ops.DecideCall) error {
+	if c.Flags().Changed("error") {
+		r.Error = new(c.Flag("error").Value.String())
+	}
+	if c.Flags().Changed("result") {
+		r.Result = []byte(c.Flag("result").Value.String())
+	}
+
+	err := r.Validate()
+	switch {
+	case errors.Is(err, ops.ErrNoReason):
+		return cmdkit.WithHint(cmdkit.Usagef("--reason TEXT is required"),
+			"the agent receives the reason, so that it can act on it")
+	case errors.Is(err, ops.ErrResultOrError):
+		return cmdkit.WithHint(cmdkit.Usagef("exactly one of --result and --error is required"),
+			"use --result JSON if the action happened, or --error TEXT to mark it as failed")
+	case err != nil, r.Result == nil:
+		return err
+	}
+
+	r.Result, err = a.data("result", string(r.Result))
+	if cmdkit.HintOf(err) != "" { // it is about inputs
+		return cmdkit.WithHint(err, "use null for a call without a result")
+	}
+	return err
 }
 
 const auditedReason = "`TEXT` to record in the audit table"
 
-// decision completes a command that decides about one call. choose validates the flags before the database is opened.
-func (a *app) decision(c *cobra.Command, reasonUsage string, choose func(reason string) (decideFunc, error)) *cobra.Command {
+// decision completes a command that decides about one call.
+func (a *app) decision(c *cobra.Command, reasonUsage string, decision ops.Decision) *cobra.Command {
 	reason := c.Flags().String("reason", "", reasonUsage)
 	c.Args = a.ignoreEnvironment(a.args(1, "ID"), "reason", "result", "error")
 	c.RunE = func(c *cobra.Command, given []string) error {
-		decide, err := choose(*reason)
-		if err != nil {
+		r := ops.DecideCall{Decision: decision, ID: given[0], Reason: *reason}
+		if err := a.parseDecision(c, &r); err != nil {
 			return err
 		}
 		return a.withNode(c, false, func(ctx context.Context, store *sqlite.Store) error {
 			if _, err := a.findCall(ctx, c, store, given[0]); err != nil {
 				return err
 			}
-			out, err := decide(ctx, store, given[0], *reason)
-			if conflict, ok := errors.AsType[*admin.CallConflict](err); ok {
-				return cmdkit.WithHint(err, "%s", cmdkit.CallHint(conflict.ID, conflict.Status))
-			}
+			out, err := r.Do(ctx, store)
 			if err != nil {
-				return noCall(err)
+				return withRemedy(err)
 			}
 			if a.output != "table" {
 				return a.printJSON(ops.AppendJSON(nil, out))

@@ -2,13 +2,11 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"strconv"
 
 	"github.com/spf13/cobra"
 
 	"postrider/fold"
-	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
 )
 
@@ -27,12 +25,10 @@ If the node is announced as online but does not answer probes, that is no longer
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		return a.openFold(c, fullScanTimeout, false, func(ctx context.Context, f *fold.Fold) error {
-			accepted, err := f.Accept(ctx, args[0])
+			accepted, err := ops.AcceptLosses{Node: args[0]}.Do(ctx, f)
 			switch {
-			case errors.Is(err, fold.ErrUnknownNode):
-				return cmdkit.WithHint(err, "run postrider fold verify to list the nodes with missing events")
 			case err != nil:
-				return err
+				return withRemedy(err)
 			case a.output != "table":
 				return a.printJSON(ops.AppendJSON(nil, accepted))
 			}

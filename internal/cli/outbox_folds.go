@@ -2,11 +2,9 @@ package cli
 
 import (
 	"context"
-	"errors"
 
 	"github.com/spf13/cobra"
 
-	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
@@ -68,12 +66,10 @@ A node also forgets a fold that has sent no request for --keep-shipped plus 7 da
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		return a.withNode(c, false, func(ctx context.Context, store *sqlite.Store) error {
-			err := outbox.New(store, "").ForgetFold(ctx, args[0])
+			_, err := ops.ForgetFold{Name: args[0]}.Do(ctx, store)
 			switch {
-			case errors.Is(err, outbox.ErrUnknownFold):
-				return cmdkit.WithHint(err, "run postrider outbox folds to list the known folds")
 			case err != nil:
-				return err
+				return withRemedy(err)
 			case a.output != "table":
 				return a.printJSON(ops.Forgotten(args[0]))
 			}

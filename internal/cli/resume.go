@@ -2,12 +2,9 @@ package cli
 
 import (
 	"context"
-	"errors"
-	"slices"
 
 	"github.com/spf13/cobra"
 
-	"postrider/executor"
 	"postrider/executor/admin"
 	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
@@ -25,12 +22,12 @@ from the environment.
 To see why a run paused, run postrider runs show RUN. To continue without the input at which it paused, run
 postrider inbox drop N instead.`,
 		"  postrider runs resume run-1\n  postrider runs resume run-1 --reason 'disk replaced'\n  postrider runs resume --all --agent thermostat --tenant ''",
-		admin.Resume, "run postrider runs show %s to see its status", "paused")
+		ops.Restart{}, "paused")
 	c.Use = "resume {RUN | --all}"
 	var all bool
-	var agents []string
+	var r ops.ResumeAll
 	c.Flags().BoolVar(&all, "all", false, "resume all paused runs of the tenant")
-	c.Flags().StringArrayVar(&agents, "agent", nil, "with --all, resume only the runs of the agent with this `NAME`; may be repeated")
+	c.Flags().StringArrayVar(&r.Agents, "agent", nil, "with --all, resume only the runs of the agent with this `NAME`; may be repeated")
 	oneArg, resumeOne := c.Args, c.RunE
 	c.Args = func(c *cobra.Command, given []string) error {
 		a.ignoredFlags = []string{"all", "agent"} // their variables are meant for other commands, such as serve
@@ -38,7 +35,7 @@ postrider inbox drop N instead.`,
 		switch filtered := c.Flags().Changed("agent"); {
 		case filtered && !all:
 			err = cmdkit.Usagef("--agent requires --all")
-		case slices.Contains(agents, ""):
+		case r.Validate() != nil:
 			err = cmdkit.Usagef("--agent must not be empty")
 		case !all:
 			return oneArg(c, given)
@@ -54,16 +51,12 @@ postrider inbox drop N instead.`,
 			return resumeOne(c, given)
 		}
 		return a.withNode(c, false, func(ctx context.Context, store *sqlite.Store) error {
-			resumed, err := ops.ResumeAll(ctx, store, a.tenant, agents, c.Flag("reason").Value.String())
-			switch {
-			case err == nil:
-				return a.printResumed(resumed)
-			case len(resumed) > 0:
-				return cmdkit.WithHint(err, "run the command again to resume the others")
-			case errors.Is(err, executor.ErrNotFound):
-				return cmdkit.WithHint(err, "run postrider runs ls --tenant '' to list all runs with their agents")
+			r.Tenant, r.Reason = a.tenant, c.Flag("reason").Value.String()
+			resumed, err := r.Do(ctx, store)
+			if err != nil {
+				return withRemedy(err)
 			}
-			return err
+			return a.printResumed(resumed)
 		})
 	}
 	return c

@@ -10,17 +10,16 @@ import (
 
 	"postrider/executor"
 	"postrider/executor/admin"
-	"postrider/executor/query"
 	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 )
 
 func (a *app) rewindCommand() *cobra.Command {
-	var r admin.Rewinding
+	var r ops.Rewind
 	var expect int64
 	var inputs []string
-	var inject string
+	var inject, expectBranch string
 	c := &cobra.Command{
 		Use:   "rewind RUN --to STEP",
 		Short: "Rewind a run to an earlier step",
@@ -41,8 +40,11 @@ The output lists what happens to each affected input, the commands and messages 
 recalled, and the calls that were or may have been performed and cannot be undone. Tables show at most 50 rows; -o json
 has them all. --dry-run prints the same report and changes nothing.
 
-The exit code is 3 if the run, the step or a selected input is not found. It is 4 if the run is not at --expect-step, or
-if an input cannot be injected or redelivered.`,
+Every rewind opens a new branch, so a command with --expect-branch is safe to repeat. postrider runs show and --dry-run
+print the live branch. --expect-step alone also matches the same step on a later branch.
+
+The exit code is 3 if the run, the step or a selected input is not found. It is 4 if the run is not at --expect-step or
+on --expect-branch, or if an input cannot be injected or redelivered.`,
 		Example: "  postrider rewind run-1 --to 3 --dry-run\n  postrider rewind run-1 --to 0 --reason 'wrong model' --inputs all\n" +
 			"  postrider rewind run-1 --to 3 --inputs order-17,order-18 --inject 'hint={\"careful\": true}'",
 		Args:              a.args(1, "RUN"),
@@ -55,6 +57,7 @@ if an input cannot be injected or redelivered.`,
 	f.StringArrayVar(&inputs, "inputs", nil, "external inputs to redeliver, as `none|all|ID,ID`; may be repeated (default: none)")
 	f.StringVar(&inject, "inject", "", "input to deliver first, as `TYPE=JSON`; TYPE=@FILE reads a file, TYPE=- reads stdin")
 	f.Int64Var(&expect, "expect-step", 0, "fail with exit code 4 unless the run is at `STEP`")
+	f.StringVar(&expectBranch, "expect-branch", "", "fail with exit code 4 unless `BRANCH` is the run's live branch")
 	f.BoolVar(&r.DryRun, "dry-run", false, "print what would happen without changing anything")
 	c.RunE = func(c *cobra.Command, given []string) (err error) {
 		if err := a.requireTenant(); err != nil {
@@ -63,15 +66,16 @@ if an input cannot be injected or redelivered.`,
 		hint := func(err error) error {
 			return cmdkit.WithHint(err, "run postrider runs steps %s to list its steps, or postrider runs ls --tenant '' to list all runs", given[0])
 		}
-		switch {
-		case !c.Flags().Changed("to"):
+		if !c.Flags().Changed("to") {
 			return hint(cmdkit.Usagef("--to STEP is required"))
-		case r.To < 0:
-			return hint(cmdkit.Usagef("--to: %d is negative", r.To))
 		}
+
 		r.Tenant, r.Run = a.tenant, given[0]
 		if c.Flags().Changed("expect-step") {
-			r.Expect = &expect
+			r.ExpectStep = &expect
+		}
+		if c.Flags().Changed("expect-branch") {
+			r.ExpectBranch = &expectBranch
 		}
 		switch {
 		case len(inputs) != 1 || inputs[0] != "none" && inputs[0] != "all":
@@ -79,6 +83,14 @@ if an input cannot be injected or redelivered.`,
 		default:
 			r.AllInputs = inputs[0] == "all"
 		}
+
+		switch err := r.Validate(); {
+		case errors.Is(err, ops.ErrNegativeStep):
+			return hint(cmdkit.Usagef("--to: %d is negative", r.To))
+		case errors.Is(err, ops.ErrEmptyBranch):
+			return cmdkit.Usagef("--expect-branch must not be empty")
+		}
+
 		if c.Flags().Changed("inject") {
 			typ, data, ok := strings.Cut(inject, "=")
 			if !ok || typ == "" {
@@ -91,16 +103,8 @@ if an input cannot be injected or redelivered.`,
 		}
 		return a.withNode(c, false, func(ctx context.Context, store *sqlite.Store) error {
 			out, err := r.Do(ctx, store)
-			if errors.Is(err, executor.ErrNotFound) {
-				if _, other := query.TailFrom(ctx, store, a.tenant, given[0], 0); other != nil { // the run itself does not exist
-					return noRun(err)
-				}
-			}
-			if errors.Is(err, executor.ErrNotFound) || errors.Is(err, executor.ErrConflict) {
-				return cmdkit.WithHint(err, "run postrider runs steps %s to list its steps and their inputs", given[0])
-			}
 			if err != nil {
-				return err
+				return withRemedy(err)
 			}
 			if a.output != "table" {
 				return a.printJSON(ops.AppendJSON(nil, out))
@@ -131,6 +135,7 @@ func (a *app) printRewound(out *admin.Rewound) error {
 	}
 	if out.DryRun {
 		pairs[4], pairs[5] = "dry run", "nothing was changed"
+		pairs = append(pairs, "live branch", out.PreviousBranch)
 	}
 	if err := a.fields(pairs...); err != nil {
 		return err

@@ -2,15 +2,9 @@ package cli
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"strings"
 
 	"github.com/spf13/cobra"
 
-	"postrider/executor"
-	"postrider/executor/admin"
-	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 )
@@ -38,18 +32,9 @@ A later run with the same name is a new run, and folds keep the events of both.`
 			return err
 		}
 		return a.withNode(c, false, func(ctx context.Context, store *sqlite.Store) error {
-			out, err := admin.RemoveRun(ctx, store, a.tenant, given[0], reason)
-			kept, ok := errors.AsType[*admin.Kept](err)
-			switch {
-			case ok && kept.State != "":
-				return cmdkit.WithHint(err, "run postrider outbox ls --run %s --state %s to list them", given[0], kept.State)
-			case ok:
-				return cmdkit.WithHint(err, "they are resent until a receipt arrives; run postrider outbox drop %s to discard %d of them",
-					strings.Trim(fmt.Sprint(kept.Awaited), "[]"), len(kept.Awaited))
-			case errors.Is(err, executor.ErrConflict):
-				return cmdkit.WithHint(err, "run postrider runs show %s to see its status", given[0])
-			case err != nil:
-				return noRun(err)
+			out, err := ops.RemoveRun{Tenant: a.tenant, Run: given[0], Reason: reason}.Do(ctx, store)
+			if err != nil {
+				return withRemedy(err)
 			}
 			if a.output != "table" {
 				return a.printJSON(ops.AppendJSON(nil, out))

@@ -8,7 +8,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/executor"
-	"postrider/executor/admin"
 	"postrider/executor/query"
 	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
@@ -168,9 +167,7 @@ func chainRows(links []query.Link) (rows [][]string) {
 }
 
 // restartCommand builds runs resume and runs reopen.
-func (a *app) restartCommand(name, short, long, example string, do func(context.Context, *sqlite.Store, string, string, string) (admin.Resumed, error),
-	hint string, statuses ...string) *cobra.Command {
-	var reason string
+func (a *app) restartCommand(name, short, long, example string, r ops.Restart, statuses ...string) *cobra.Command {
 	c := &cobra.Command{
 		Use:               name + " RUN",
 		Short:             short,
@@ -179,18 +176,16 @@ func (a *app) restartCommand(name, short, long, example string, do func(context.
 		Args:              a.args(1, "RUN"),
 		ValidArgsFunction: a.completeRunIn(statuses...),
 	}
-	c.Flags().StringVar(&reason, "reason", "", "`TEXT` to publish in the postrider.run.resumed event and to record in the audit table")
+	c.Flags().StringVar(&r.Reason, "reason", "", "`TEXT` to publish in the postrider.run.resumed event and to record in the audit table")
 	c.RunE = func(c *cobra.Command, given []string) error {
 		if err := a.requireTenant(); err != nil {
 			return err
 		}
 		return a.withNode(c, false, func(ctx context.Context, store *sqlite.Store) error {
-			out, err := do(ctx, store, a.tenant, given[0], reason)
-			if errors.Is(err, executor.ErrConflict) {
-				return cmdkit.WithHint(err, hint, given[0])
-			}
+			r.Tenant, r.Run = a.tenant, given[0]
+			out, err := r.Do(ctx, store)
 			if err != nil {
-				return noRun(err)
+				return withRemedy(err)
 			}
 			if a.output != "table" {
 				return a.printJSON(ops.AppendJSON(nil, out))
@@ -207,8 +202,8 @@ may be running. The exit code is 4 if the run is not done or failed.
 
 Inputs that were dead-lettered because the run had ended can then be requeued; list them with
 postrider inbox dead --run RUN. Rewinding to the step that ended the run ends it again.`,
-		"  postrider runs reopen run-1\n  postrider runs reopen run-1 --reason 'customer came back'", admin.Reopen,
-		"run postrider runs show %s to see its status; use postrider runs resume for a paused run", "done", "failed")
+		"  postrider runs reopen run-1\n  postrider runs reopen run-1 --reason 'customer came back'",
+		ops.Restart{Reopen: true}, "done", "failed")
 }
 
 func (a *app) runsSteps() *cobra.Command {

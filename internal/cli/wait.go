@@ -44,14 +44,14 @@ func (a *app) await(ctx context.Context, store *sqlite.Store, sent executor.Subm
 		if err != nil {
 			return cmdkit.StoredButUnreadable(sent, err)
 		}
-		switch in.State {
-		case query.InputConsumed:
+		switch ops.Classify(&in) {
+		case ops.Consumed:
 			return a.printEffects(ctx, store, sent, &in)
-		case query.InputHanded:
+		case ops.HandedOver:
 			return a.printHandedOver(sent, &in)
 		}
 		if err := ops.NotConsumed(&in); err != nil {
-			return notConsumedHint(err, &in)
+			return withRemedy(err)
 		}
 		select {
 		case <-poll.C:
@@ -59,19 +59,6 @@ func (a *app) await(ctx context.Context, store *sqlite.Store, sent executor.Subm
 			return waitTimeoutError(fmt.Sprintf("input %s of run %s", in.ID, in.Run), &in, limit)
 		}
 	}
-}
-
-// notConsumedHint adds the action that lets an input proceed to an error from ops.NotConsumed.
-func notConsumedHint(err error, in *query.InputInfo) error {
-	switch {
-	case in.State == query.InputDead:
-		return cmdkit.WithHint(err, "run postrider inbox requeue %d to retry it, or postrider inbox drop %d to discard it", in.Row, in.Row)
-	case in.State == query.InputPaused:
-		return cmdkit.WithHint(err, "run postrider runs resume %s to retry the input, or postrider inbox drop %d to continue without it", in.Run, in.Row)
-	case in.RunOver():
-		return cmdkit.WithHint(err, "run postrider runs reopen %s to let the run accept inputs again, or postrider inbox drop %d to discard this input", in.Run, in.Row)
-	}
-	return err
 }
 
 // waitTimeoutError describes the state of an input that was not consumed in time.
@@ -104,7 +91,7 @@ func waitTimeoutError(what string, in *query.InputInfo, limit time.Duration) err
 
 func (a *app) printHandedOver(sent executor.Submitted, in *query.InputInfo) error {
 	if a.output != "table" {
-		return a.printJSON(ops.HandedOver(sent, in))
+		return a.printJSON(ops.HandOver(sent, in))
 	}
 	return a.fields("tenant", sent.Tenant, "run", sent.Run, "id", sent.ID, "duplicate", yesNo(sent.Duplicate), "outcome", in.State, "node", in.Node)
 }

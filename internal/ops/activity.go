@@ -64,3 +64,8 @@ func statusKey(t *query.Tailed) string {
 	}
 	return ""
 }
+
+// AuditEntry returns an operator action as audit lists it.
+func AuditEntry(e *query.AuditEntry) []byte {
+	return Object("id", e.ID, "at", timestampOrNull(e.AtUS), "action", e.Action, "subject", e.Subject, "detail", e.Detail)
+}

@@ -11,6 +11,58 @@ import (
 	"postrider/internal/sqlite"
 )
 
+// Outcome is what has become of an input, for a caller that waits for it.
+type Outcome int
+
+// The outcomes.
+const (
+	InProgress Outcome = iota
+	Consumed
+	HandedOver
+
+	Dead
+	Dropped
+	Cancelled
+	Paused      // its run is paused at this input
+	RunEnded    // its run is done or failed
+	Unhosted    // the node does not host its agent
+	BehindPause // its run is paused, but not at this input
+)
+
+// Classify returns the outcome of an input.
+func Classify(in *query.InputInfo) Outcome {
+	switch in.State {
+	case query.InputConsumed:
+		return Consumed
+	case query.InputHanded:
+		return HandedOver
+	case query.InputDead:
+		return Dead
+	case query.InputDropped:
+		return Dropped
+	case query.InputCancelled:
+		return Cancelled
+	case query.InputPaused:
+		return Paused
+	}
+
+	switch {
+	case in.RunOver():
+		return RunEnded
+	case in.State == query.InputUnhosted:
+		return Unhosted
+	case in.RunStatus == "paused":
+		return BehindPause
+	}
+	return InProgress
+}
+
+// Delivered reports whether a step has consumed the input, or it was queued for another node.
+func (o Outcome) Delivered() bool { return o == Consumed || o == HandedOver }
+
+// NeedsOperator reports whether the input will not be consumed unless an operator acts.
+func (o Outcome) NeedsOperator() bool { return o != InProgress && !o.Delivered() }
+
 // ErrOriginalDeleted means that an input's ID is still known, but its outcome is not.
 var ErrOriginalDeleted = errors.New("is a duplicate and was not stored again; retention has deleted the original and its outcome")
 
@@ -28,46 +80,48 @@ func ReadSubmitted(ctx context.Context, store *sqlite.Store, sent executor.Submi
 	return in, err
 }
 
-// HandedOver returns the output of send --wait for an input that was handed over to another node.
-func HandedOver(sent executor.Submitted, in *query.InputInfo) []byte {
+// HandOver returns the output of send --wait for an input that was handed over to another node.
+func HandOver(sent executor.Submitted, in *query.InputInfo) []byte {
 	return Object(append(outcomePairs(sent, in.State), "node", in.Node)...)
 }
 
-// Blocked returns the outcome of an input that will not be consumed without an operator, or nil if the input can proceed. Unlike
-// NotConsumed, it includes an agent that is not hosted, and a run that is paused at an earlier input.
+// Blocked returns the outcome of an input that needs an operator, as the HTTP API reports it.
 func Blocked(sent executor.Submitted, in *query.InputInfo) []byte {
 	outcome := in.State
-	switch {
-	case in.RunOver():
+	switch Classify(in) {
+	case RunEnded:
 		outcome = "run-ended"
-	case NotConsumed(in) != nil, in.State == query.InputUnhosted:
-	case in.RunStatus == "paused":
+	case BehindPause:
 		outcome = query.InputPaused
-	default:
-		return nil
 	}
-	return Object(append(outcomePairs(sent, outcome), "n", in.Row, "reason", cmp.Or(in.Reason, in.LastError, "the input is "+in.State))...)
+
+	reason := cmp.Or(in.Reason, in.LastError, "the input is "+in.State)
+	return Object(append(outcomePairs(sent, outcome), "n", in.Row, "reason", reason)...)
 }
 
 func outcomePairs(sent executor.Submitted, outcome string) []any {
 	return []any{"tenant", sent.Tenant, "run", sent.Run, "id", sent.ID, "duplicate", sent.Duplicate, "outcome", outcome}
 }
 
-// NotConsumed returns the reason why waiting for an input is pointless: it has ended without a step, its run is paused at it, or
-// its run has ended. Otherwise it returns nil.
+// NotConsumed returns the error, with its remedy, that ends send --wait. It returns nil for the other outcomes. These
+// include Unhosted and BehindPause, which that command waits out.
 func NotConsumed(in *query.InputInfo) error {
-	what := fmt.Sprintf("input %s of run %s", in.ID, in.Run)
-	switch {
-	case in.State == query.InputDead:
-		return fmt.Errorf("%s was dead-lettered: %s", what, in.Reason)
-	case in.State == query.InputDropped:
-		return fmt.Errorf("%s was dropped: %s", what, in.Reason)
-	case in.State == query.InputCancelled:
-		return fmt.Errorf("%s was cancelled by the agent that sent it", what)
-	case in.State == query.InputPaused:
-		return fmt.Errorf("%s was not consumed: the run is paused at this input: %s", what, in.LastError)
-	case in.RunOver():
-		return fmt.Errorf("%s was not consumed: run %s is %s", what, in.Run, in.RunStatus)
+	explain := func(advice Advice, what string) error {
+		err := fmt.Errorf("input %s of run %s %s", in.ID, in.Run, what)
+		return &remedyError{err, Remedy{Advice: advice, Run: in.Run, Row: in.Row}}
+	}
+
+	switch Classify(in) {
+	case Dead:
+		return explain(RequeueOrDrop, "was dead-lettered: "+in.Reason)
+	case Dropped:
+		return explain(NoAdvice, "was dropped: "+in.Reason)
+	case Cancelled:
+		return explain(NoAdvice, "was cancelled by the agent that sent it")
+	case Paused:
+		return explain(ResumeOrDrop, "was not consumed: the run is paused at this input: "+in.LastError)
+	case RunEnded:
+		return explain(ReopenOrDrop, "was not consumed: run "+in.Run+" is "+in.RunStatus)
 	}
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"postrider/executor/query"
 	"postrider/internal/cli/cmdkit"
 	"postrider/internal/host/llm"
+	"postrider/internal/ops"
 )
 
 const (
@@ -105,19 +106,20 @@ func (c *chat) poll(ctx context.Context, t *turn) (over bool, err error) {
 // isOver reports whether a turn has ended. If it has ended without an answer, isOver prints the reason.
 func (c *chat) isOver(t *turn, in *query.InputInfo, run *query.Activity) bool {
 	t.hadCalls = t.hadCalls || run.Calls > 0
-	settled := in.State == query.InputConsumed && run.Quiet && run.Calls == 0
+	outcome := ops.Classify(in)
+	settled := outcome == ops.Consumed && run.Quiet && run.Calls == 0
 
 	var failure string
 	switch {
 	case t.ended:
-	case in.State == query.InputDead:
+	case outcome == ops.Dead:
 		failure = fmt.Sprintf("the message is a dead letter; "+
 			"run postrider inbox requeue %d to retry it, or postrider inbox drop %[1]d to discard it", in.Row)
-	case in.State == query.InputDropped || in.State == query.InputHanded:
+	case outcome == ops.Dropped || outcome == ops.HandedOver:
 		failure = fmt.Sprintf("the message was %s: %s", in.State, in.Reason)
 	case run.Status == "failed":
 		failure = "the run has failed"
-	case run.Status == "done" && in.RunOver():
+	case run.Status == "done" && outcome == ops.RunEnded:
 		failure = "the run ended before it consumed the message"
 	case run.Status == "done":
 		c.report("the run is done")

@@ -80,6 +80,9 @@ func (a *API) serve(w http.ResponseWriter, r *http.Request) *httpapi.Problem {
 	if p != nil {
 		return p
 	}
+	if rt.act != nil {
+		return a.serveAction(w, q, rt)
+	}
 	if rt.stream != nil {
 		next := rt.stream(q)
 		if p := q.problem(); p != nil {
@@ -96,9 +99,6 @@ func (a *API) serve(w http.ResponseWriter, r *http.Request) *httpapi.Problem {
 		body, err = operate(ctx)
 		return err
 	})
-	if rt.method != http.MethodGet && !rt.ofFold() && a.wake != nil {
-		a.wake() // also after an error, because an action may have committed some of its batches
-	}
 	if p == nil {
 		httpapi.WriteBody(w, http.StatusOK, "application/json", append(body, '\n'))
 	}

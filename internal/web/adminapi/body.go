@@ -115,6 +115,15 @@ func decode[T any](o *object, name, want string) (value T) {
 	return value
 }
 
+// ifGiven returns the value that read finds in a field, or nil if the field is absent.
+func ifGiven[T any](o *object, name string, read func(name string) T) *T {
+	value := read(name)
+	if !o.has(name) {
+		return nil
+	}
+	return &value
+}
+
 func (o *object) text(name string) string { return decode[string](o, name, "a string") }
 
 func (o *object) flag(name string) bool { return decode[bool](o, name, "true or false") }

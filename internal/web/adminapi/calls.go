@@ -2,12 +2,9 @@ package adminapi
 
 import (
 	"context"
-	"strings"
 
-	"postrider/executor/admin"
 	"postrider/executor/query"
 	"postrider/internal/ops"
-	"postrider/internal/sqlite"
 )
 
 // callsPerQuery is the number of calls that one query reads. It is small because their arguments may be large.
@@ -49,34 +46,5 @@ func (a *API) showCall(q *request) operation {
 	return func(ctx context.Context) ([]byte, error) {
 		call, err := query.ReadCall(ctx, a.store, id)
 		return ops.Call(&call), err
-	}
-}
-
-// decide serves a decision whose only argument is a reason.
-func (a *API) decide(decide func(ctx context.Context, store *sqlite.Store, id, reason string) (admin.Decided, error)) func(*request) operation {
-	return func(q *request) operation {
-		id, reason := q.wildcards["id"], q.body.text("reason")
-		return func(ctx context.Context) ([]byte, error) { return marshal(decide(ctx, a.store, id, reason)) }
-	}
-}
-
-func (a *API) rejectCall(q *request) operation {
-	id, reason := q.wildcards["id"], q.body.text("reason")
-	if strings.TrimSpace(reason) == "" {
-		q.refuse("reason", "is required, because the agent receives it")
-	}
-	return func(ctx context.Context) ([]byte, error) { return marshal(admin.RejectCall(ctx, a.store, id, reason)) }
-}
-
-func (a *API) resolveCall(q *request) operation {
-	id, result, text, reason := q.wildcards["id"], q.body.raw("result"), q.body.text("error"), q.body.text("reason")
-	if q.body.has("result") == q.body.has("error") {
-		q.refuse("body", "must have exactly one of result and error")
-	}
-	return func(ctx context.Context) ([]byte, error) {
-		if result == nil {
-			return marshal(admin.FailCall(ctx, a.store, id, text, reason))
-		}
-		return marshal(admin.ResolveCall(ctx, a.store, id, result, reason))
 	}
 }

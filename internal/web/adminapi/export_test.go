@@ -16,9 +16,12 @@ func Routes() (list []RouteInfo) {
 	for _, rt := range New(nil, Options{}).routes {
 		r, _ := http.NewRequest(rt.method, "/", nil)
 		q, _ := readRequest(nil, r, &rt)
-		if rt.stream != nil {
+		switch {
+		case rt.stream != nil:
 			rt.stream(q)
-		} else {
+		case rt.act != nil:
+			rt.act(q)
+		default:
 			rt.parse(q)
 		}
 		list = append(list, RouteInfo{rt.method, rt.path, slices.Sorted(slices.Values(q.known)), slices.Sorted(slices.Values(q.body.known))})

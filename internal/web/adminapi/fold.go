@@ -17,13 +17,11 @@ func (a *API) listFoldNodes(q *request) operation {
 	}
 }
 
-func (a *API) acceptGaps(q *request) operation {
-	node := q.wildcards["node"]
-	return func(ctx context.Context) ([]byte, error) { return marshal(a.fold.Accept(ctx, node)) }
-}
-
 func (a *API) verifyFold(*request) operation {
-	return func(ctx context.Context) ([]byte, error) { return marshal(a.fold.Verify(ctx)) }
+	return func(ctx context.Context) ([]byte, error) {
+		verified, err := a.fold.Verify(ctx)
+		return marshal(verified), err
+	}
 }
 
 func (a *API) listFoldRuns(q *request) operation {

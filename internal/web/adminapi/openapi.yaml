@@ -42,6 +42,13 @@ components:
       schema: {type: integer, minimum: 1, maximum: 1000, default: 100}
     before: {name: before, in: query, schema: {type: integer, format: int64, minimum: 1}, description: Start below this step or ID.}
     data: {name: data, in: query, schema: &flag {type: boolean, default: false}, description: "Include the data of inputs, and in a stream the state after each step."}
+    idempotencyKey:
+      name: Idempotency-Key
+      in: header
+      description: |
+        1 to 512 bytes of text, bare or as a quoted string. For at least 7 days, a request with the same key, method, path, query
+        and body changes nothing and gets the first response. Dry runs and errors are not stored.
+      schema: *text
     lastEventID: {name: Last-Event-ID, in: header, schema: *text, description: Resume after the event with this ID. It takes precedence over cursor.}
     feedCursor: {name: cursor, in: query, schema: *text, description: "Continue after this cursor of the feed. The default is its start, and now is its end."}
     onlyTenant: {name: tenant, in: query, schema: *text, description: Select only this tenant.}
@@ -70,6 +77,7 @@ x-anchors:
   - &agent {$ref: "#/components/parameters/agent"}
   - &run {$ref: "#/components/parameters/run"}
   - &call {$ref: "#/components/parameters/call"}
+  - &idempotencyKey {$ref: "#/components/parameters/idempotencyKey"}
   - &cursor {$ref: "#/components/parameters/cursor"}
   - &limit {$ref: "#/components/parameters/limit"}
   - &before {$ref: "#/components/parameters/before"}
@@ -180,6 +188,7 @@ paths:
       operationId: resumeRuns
       tags: [runs]
       summary: Resume a tenant's paused runs
+      parameters: [*idempotencyKey]
       requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/ResumeAll"}}}}
       responses:
         <<: *actionErrors
@@ -201,6 +210,7 @@ paths:
       summary: Remove a done or failed run and all its data
       description: The status is 409 if the run has not ended, or if any of its records or calls are still needed.
       parameters:
+        - *idempotencyKey
         - {name: reason, in: query, schema: *text, description: Text for the audit log.}
       responses:
         <<: *actionErrors
@@ -211,6 +221,7 @@ paths:
       operationId: resumeRun
       tags: [runs]
       summary: Resume a paused run
+      parameters: [*idempotencyKey]
       requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Reason"}}}}
       responses:
         <<: *actionErrors
@@ -221,6 +232,7 @@ paths:
       operationId: reopenRun
       tags: [runs]
       summary: Let a done or failed run accept inputs again
+      parameters: [*idempotencyKey]
       requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Reason"}}}}
       responses:
         <<: *actionErrors
@@ -231,6 +243,7 @@ paths:
       operationId: rewindRun
       tags: [runs]
       summary: Rewind a run to an earlier step
+      parameters: [*idempotencyKey]
       requestBody: {required: true, content: {application/json: {schema: {$ref: "#/components/schemas/Rewind"}}}}
       responses:
         <<: *actionErrors
@@ -312,6 +325,7 @@ paths:
       tags: [inbox]
       summary: Redeliver a tenant's dead-lettered inputs
       description: With run or all, the items that are not eligible are left. The status is 409 if none is eligible.
+      parameters: [*idempotencyKey]
       requestBody: {required: true, content: {application/json: {schema: {$ref: "#/components/schemas/Selection"}}}}
       responses:
         <<: *actionErrors
@@ -325,6 +339,7 @@ paths:
       tags: [inbox]
       summary: Discard a tenant's inputs
       description: With run or all, the items that are not eligible are left. The status is 409 if none is eligible.
+      parameters: [*idempotencyKey]
       requestBody: {required: true, content: {application/json: {schema: {$ref: "#/components/schemas/Selection"}}}}
       responses:
         <<: *actionErrors
@@ -392,6 +407,7 @@ paths:
       tags: [outbox]
       summary: Resend a tenant's dead-lettered records
       description: With run or all, the items that are not eligible are left. The status is 409 if none is eligible.
+      parameters: [*idempotencyKey]
       requestBody: {required: true, content: {application/json: {schema: {$ref: "#/components/schemas/Selection"}}}}
       responses:
         <<: *actionErrors
@@ -405,6 +421,7 @@ paths:
       tags: [outbox]
       summary: Discard a tenant's records
       description: With run or all, the items that are not eligible are left. The status is 409 if none is eligible.
+      parameters: [*idempotencyKey]
       requestBody: {required: true, content: {application/json: {schema: {$ref: "#/components/schemas/Selection"}}}}
       responses:
         <<: *actionErrors
@@ -426,6 +443,7 @@ paths:
       operationId: forgetFold
       tags: [outbox]
       summary: Stop warning about a fold that was permanently removed
+      parameters: [*idempotencyKey]
       responses:
         <<: *actionErrors
         "200": {description: The fold was forgotten., content: {application/json: {schema: {$ref: "#/components/schemas/Forgotten"}}}}
@@ -462,6 +480,7 @@ paths:
       operationId: approveCall
       tags: [calls]
       summary: Let a call that awaits approval start
+      parameters: [*idempotencyKey]
       requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Reason"}}}}
       responses:
         <<: *actionErrors
@@ -472,6 +491,7 @@ paths:
       operationId: rejectCall
       tags: [calls]
       summary: Refuse a call that awaits approval
+      parameters: [*idempotencyKey]
       requestBody: {required: true, content: {application/json: {schema: {$ref: "#/components/schemas/Rejection"}}}}
       responses:
         <<: *actionErrors
@@ -483,6 +503,7 @@ paths:
       tags: [calls]
       summary: Perform an uncertain call again
       description: Retry a call only if its action did not happen; otherwise it happens twice.
+      parameters: [*idempotencyKey]
       requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Reason"}}}}
       responses:
         <<: *actionErrors
@@ -494,6 +515,7 @@ paths:
       tags: [calls]
       summary: End an uncertain call with a result or an error, without performing it
       description: An error also gives up on a pending call.
+      parameters: [*idempotencyKey]
       requestBody: {required: true, content: {application/json: {schema: {$ref: "#/components/schemas/Resolution"}}}}
       responses:
         <<: *actionErrors
@@ -524,6 +546,7 @@ paths:
       operationId: acceptGaps
       tags: [fold]
       summary: Accept the permanent loss of a node's missing events
+      parameters: [*idempotencyKey]
       responses:
         <<: *actionErrors
         "200": {description: The accepted losses., content: {application/json: {schema: {$ref: "#/components/schemas/Accepted"}}}}

@@ -323,12 +323,13 @@ Selection:
     - {optional: [reason], properties: {all: {type: boolean, const: true, description: Select all dead letters.}, reason: *reason}}
 
 Rewind:
-  optional: [reason, dry_run, expect_step, inputs, all_inputs, inject]
+  optional: [reason, dry_run, expect_step, expect_branch, inputs, all_inputs, inject]
   properties:
     to: {type: integer, format: int64, minimum: 0, description: A step of the live lineage. Step 0 is the state before the first step.}
     reason: *reason
     dry_run: {type: boolean, description: Report the result without changing anything.}
-    expect_step: {type: integer, format: int64, minimum: 0, description: Fail with 409 unless the run is at this step.}
+    expect_step: {type: integer, format: int64, minimum: 0, description: Fail with 409 unless the run is at this step. The same step of a later branch also matches.}
+    expect_branch: {type: string, minLength: 1, description: Fail with 409 unless this is the live branch. Every rewind opens a new one.}
     inputs: {type: array, items: *text, description: The IDs of external inputs to redeliver.}
     all_inputs: {type: boolean, description: Redeliver all external inputs of the abandoned steps. Excludes inputs.}
     inject: {description: An input to deliver first., properties: {type: *text, data: *userJSON}}
@@ -361,6 +362,7 @@ Rewound:
       description: Calls that were or may have been performed.
       items: {properties: {id: *text, step: *integer, tool: *text, status: *callStatus, outcome: *callOutcome}}
     cancelled_calls: *integer
+    previous_branch: {type: string, description: "The live branch before the rewind. After a dry run, pass it as expect_branch."}
 
 Resumed:
   description: A run that was resumed or reopened. The field was has its previous status.

@@ -53,10 +53,3 @@ func (a *API) listKnownFolds(q *request) operation {
 		return fill(p, folds, false, func(f *outbox.FoldStatus) ([]byte, position) { return ops.KnownFold(f), position{Name: f.Name} }), err
 	}
 }
-
-func (a *API) forgetFold(q *request) operation {
-	name := q.wildcards["fold"]
-	return func(ctx context.Context) ([]byte, error) {
-		return ops.Forgotten(name), outbox.New(a.store, "").ForgetFold(ctx, name)
-	}
-}

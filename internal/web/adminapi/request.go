@@ -2,6 +2,7 @@ package adminapi
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"iter"
 	"maps"
@@ -25,6 +26,7 @@ type request struct {
 	wildcards map[string]string
 	query     url.Values
 	known     []string // the parameters that the route has read
+	rawBody   []byte
 	body      *object
 	objects   []*object // the body and the objects within it
 	invalid   *httpapi.Problem
@@ -42,13 +44,20 @@ func readRequest(w http.ResponseWriter, r *http.Request, rt *route) (*request, *
 	if p != nil {
 		return nil, p
 	}
-	q.body = q.parseObject("", body)
+	q.rawBody, q.body = body, q.parseObject("", body)
 	return q, nil
 }
 
 // refuse records that a field is invalid, unless another one already is.
 func (q *request) refuse(field, format string, args ...any) {
 	q.invalid = cmp.Or(q.invalid, httpapi.BadField(shorten(field), format, args...))
+}
+
+// check records the result of a Validate method of package ops.
+func (q *request) check(err error) {
+	if rule, ok := errors.AsType[*ops.RuleError](err); ok {
+		q.refuse(rule.Field, "%s", rule.Text)
+	}
 }
 
 // problem returns the reason to refuse the request, or nil. Unknown names come first, because a misspelled name also causes

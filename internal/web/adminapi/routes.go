@@ -7,20 +7,23 @@ import (
 	"strings"
 	"time"
 
-	"postrider/executor/admin"
 	"postrider/executor/runner"
+	"postrider/internal/ops"
 	"postrider/internal/web/httpapi"
 )
 
-// operation uses the database and returns the JSON of a successful response.
+// operation reads the database and returns the JSON of a successful response.
 type operation func(ctx context.Context) ([]byte, error)
 
-// route is a method and a path, in which {name} matches one segment that is not empty. It has either parse or stream. Both must
-// read every parameter and field that the route accepts, because the others are refused as unknown.
+// route is a method and a path, in which {name} matches one segment that is not empty. A GET has either parse or
+// stream, and any other method has act. Each must read every parameter and field that the route accepts, because the
+// others are refused as unknown.
 type route struct {
 	method, path string
 	parse        func(*request) operation
 	stream       func(*request) source
+	act          func(*request) action
+	batches      bool          // the action may take several transactions
 	maxData      int64         // bytes that the body may have in addition to maxBody
 	timeout      time.Duration // of the operation; default databaseTimeout
 }
@@ -40,25 +43,25 @@ func (a *API) newRoutes() []route {
 	)
 	routes := []route{
 		{method: get, path: run, parse: a.showRun},
-		{method: del, path: run, parse: a.removeRun},
-		{method: post, path: run + "/resume", parse: a.restartRun(admin.Resume)},
-		{method: post, path: run + "/reopen", parse: a.restartRun(admin.Reopen)},
-		{method: post, path: run + "/rewind", parse: a.rewind, maxData: maxInjected},
+		{method: del, path: run, act: a.removeRun},
+		{method: post, path: run + "/resume", act: a.resumeRun},
+		{method: post, path: run + "/reopen", act: a.reopenRun},
+		{method: post, path: run + "/rewind", act: a.rewind, maxData: maxInjected},
 		{method: get, path: run + "/steps", parse: a.listSteps},
 		{method: get, path: run + "/steps/{step}", parse: a.showStep},
 		{method: get, path: run + "/activity", stream: a.activity},
 
 		{method: get, path: "/v1/calls/{id}", parse: a.showCall},
-		{method: post, path: "/v1/calls/{id}/approve", parse: a.decide(admin.ApproveCall)},
-		{method: post, path: "/v1/calls/{id}/reject", parse: a.rejectCall},
-		{method: post, path: "/v1/calls/{id}/retry", parse: a.decide(admin.RetryCall)},
-		{method: post, path: "/v1/calls/{id}/resolve", parse: a.resolveCall, maxData: runner.ResultLimit},
+		{method: post, path: "/v1/calls/{id}/approve", act: a.decide(ops.Approve)},
+		{method: post, path: "/v1/calls/{id}/reject", act: a.decide(ops.Reject)},
+		{method: post, path: "/v1/calls/{id}/retry", act: a.decide(ops.Retry)},
+		{method: post, path: "/v1/calls/{id}/resolve", act: a.decide(ops.Resolve), maxData: runner.ResultLimit},
 		{method: get, path: "/v1/outbox/folds", parse: a.listKnownFolds},
-		{method: del, path: "/v1/outbox/folds/{fold}", parse: a.forgetFold},
+		{method: del, path: "/v1/outbox/folds/{fold}", act: a.forgetFold},
 		{method: get, path: "/v1/audit", parse: a.listAudit},
 
 		{method: get, path: "/v1/fold/nodes", parse: a.listFoldNodes},
-		{method: post, path: "/v1/fold/nodes/{node}/accept", parse: a.acceptGaps, timeout: scanTimeout},
+		{method: post, path: "/v1/fold/nodes/{node}/accept", act: a.acceptGaps, timeout: scanTimeout},
 		{method: get, path: "/v1/fold/runs", parse: a.listFoldRuns},
 		{method: get, path: "/v1/fold/tenants/{tenant}/runs/{run}", parse: a.showFoldRun},
 		{method: get, path: "/v1/fold/tenants/{tenant}/runs/{run}/branches", parse: a.showFoldBranches},
@@ -70,17 +73,17 @@ func (a *API) newRoutes() []route {
 	for _, scope := range []string{"/v1/tenants/{tenant}", "/v1"} { // one tenant, and all tenants
 		routes = append(routes, []route{
 			{method: get, path: scope + "/runs", parse: a.listRuns},
-			{method: post, path: scope + "/runs/resume", parse: a.resumeAll},
+			{method: post, path: scope + "/runs/resume", act: a.resumeAll, batches: true},
 			{method: get, path: scope + "/inbox", parse: a.listInputs},
 			{method: get, path: scope + "/inbox/dead", parse: a.listDeadInputs},
-			{method: post, path: scope + "/inbox/requeue", parse: a.applyToSelection("requeue", admin.Requeue)},
-			{method: post, path: scope + "/inbox/drop", parse: a.applyToSelection("drop", admin.Drop)},
+			{method: post, path: scope + "/inbox/requeue", act: a.handleRows(ops.Inbox, ops.Requeue), batches: true},
+			{method: post, path: scope + "/inbox/drop", act: a.handleRows(ops.Inbox, ops.Drop), batches: true},
 			{method: get, path: scope + "/outbox", parse: a.listRecords},
 			{method: get, path: scope + "/outbox/dead", parse: a.listDeadRecords},
 			{method: get, path: scope + "/outbox/causes", parse: a.listCauses},
 			{method: get, path: scope + "/outbox/stats", parse: a.showStats},
-			{method: post, path: scope + "/outbox/requeue", parse: a.applyToSelection("requeue", admin.RequeueRecords)},
-			{method: post, path: scope + "/outbox/drop", parse: a.applyToSelection("drop", admin.DropRecords)},
+			{method: post, path: scope + "/outbox/requeue", act: a.handleRows(ops.Outbox, ops.Requeue), batches: true},
+			{method: post, path: scope + "/outbox/drop", act: a.handleRows(ops.Outbox, ops.Drop), batches: true},
 			{method: get, path: scope + "/calls", parse: a.listCalls},
 		}...)
 	}
@@ -98,8 +101,8 @@ func (a *API) match(r *http.Request) (routes []*route) {
 	return routes
 }
 
-// matches reports whether an escaped path is the route's, and passes each wildcard to set. It splits the path before unescaping
-// it, because a device's name may contain slashes.
+// matches reports whether an escaped path is the route's, and passes each wildcard to set. It splits the path before
+// unescaping it, because a device's name may contain slashes.
 func (rt *route) matches(escaped string, set func(name, value string)) bool {
 	if strings.Count(escaped, "/") != strings.Count(rt.path, "/") {
 		return false

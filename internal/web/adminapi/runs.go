@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"postrider/executor"
-	"postrider/executor/admin"
 	"postrider/executor/query"
 	"postrider/internal/ops"
 	"postrider/internal/record"
@@ -27,23 +26,25 @@ func (at runPath) checkAgent(agent string) error {
 	return nil
 }
 
+// check returns executor.ErrNotFound unless the run exists and belongs to the agent.
+func (at runPath) check(ctx context.Context, store *sqlite.Store) error {
+	activity, err := query.ReadActivity(ctx, store, at.tenant, at.run)
+	if err != nil {
+		return err
+	}
+	return at.checkAgent(activity.Agent)
+}
+
 // onRun returns an operation that calls do if the run in the path exists and belongs to the agent in the path.
 func (a *API) onRun(q *request, do func(ctx context.Context, tenant, run string) ([]byte, error)) operation {
 	at := q.runPath()
 	return func(ctx context.Context) ([]byte, error) {
-		activity, err := query.ReadActivity(ctx, a.store, at.tenant, at.run)
-		if err == nil {
-			err = at.checkAgent(activity.Agent)
-		}
-		if err != nil {
+		if err := at.check(ctx, a.store); err != nil {
 			return nil, err
 		}
 		return do(ctx, at.tenant, at.run)
 	}
 }
-
-// marshal returns the JSON of a result whose type defines that JSON.
-func marshal[T any](result T, err error) ([]byte, error) { return ops.AppendJSON(nil, result), err }
 
 func (a *API) listRuns(q *request) operation {
 	p := q.page()
@@ -72,36 +73,4 @@ func (a *API) showRun(q *request) operation {
 		}
 		return d.JSON(), nil
 	})
-}
-
-func (a *API) removeRun(q *request) operation {
-	reason := q.optional("reason")
-	return a.onRun(q, func(ctx context.Context, tenant, run string) ([]byte, error) {
-		return marshal(admin.RemoveRun(ctx, a.store, tenant, run, reason))
-	})
-}
-
-// restartRun serves resume and reopen.
-func (a *API) restartRun(restart func(ctx context.Context, store *sqlite.Store, tenant, run, reason string) (admin.Resumed, error)) func(*request) operation {
-	return func(q *request) operation {
-		reason := q.body.text("reason")
-		return a.onRun(q, func(ctx context.Context, tenant, run string) ([]byte, error) {
-			return marshal(restart(ctx, a.store, tenant, run, reason))
-		})
-	}
-}
-
-func (a *API) resumeAll(q *request) operation {
-	tenant, agents, reason := q.tenant(), q.body.texts("agents"), q.body.text("reason")
-	if q.body.has("agents") && len(agents) == 0 {
-		q.refuse("agents", "must not be empty; omit it to resume the runs of all agents")
-	}
-	return func(ctx context.Context) ([]byte, error) {
-		resumed, err := ops.ResumeAll(ctx, a.store, tenant, agents, reason)
-		items := make([][]byte, len(resumed))
-		for i, r := range resumed {
-			items[i] = ops.AppendJSON(nil, r)
-		}
-		return listJSON(items, nil), err
-	}
 }

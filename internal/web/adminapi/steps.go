@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"postrider/executor"
-	"postrider/executor/admin"
 	"postrider/executor/query"
 	"postrider/internal/ops"
 )
@@ -49,26 +48,4 @@ func (a *API) liveBranchOf(ctx context.Context, tenant, run string, step int64) 
 		return "", fmt.Errorf("%w: the live lineage of run %s has no step %d", executor.ErrNotFound, run, step)
 	}
 	return steps[0].Branch, nil
-}
-
-func (a *API) rewind(q *request) operation {
-	body := q.body
-	body.require("to")
-	r := admin.Rewinding{To: body.step("to"), Reason: body.text("reason"), DryRun: body.flag("dry_run"),
-		Inputs: body.texts("inputs"), AllInputs: body.flag("all_inputs")}
-	if r.AllInputs && len(r.Inputs) > 0 {
-		q.refuse("inputs", "inputs and all_inputs are mutually exclusive")
-	}
-	if expect := body.step("expect_step"); body.has("expect_step") {
-		r.Expect = &expect
-	}
-	if text := body.raw("inject"); text != nil {
-		inject := q.parseObject("inject", text)
-		inject.require("type", "data")
-		r.Inject = &executor.Input{Type: inject.text("type"), Data: inject.raw("data"), Source: "http"}
-	}
-	return a.onRun(q, func(ctx context.Context, tenant, run string) ([]byte, error) {
-		r.Tenant, r.Run = tenant, run
-		return marshal(r.Do(ctx, a.store))
-	})
 }

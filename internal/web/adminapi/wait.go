@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"postrider/executor"
-	"postrider/executor/query"
 	"postrider/internal/ops"
 	"postrider/internal/retry"
 )
@@ -38,12 +37,12 @@ func (a *API) Wait(ctx context.Context, sent executor.Submitted, limit time.Dura
 // readOutcome returns nil while the input has no outcome yet.
 func (a *API) readOutcome(ctx context.Context, sent executor.Submitted) ([]byte, error) {
 	in, err := ops.ReadSubmitted(ctx, a.store, sent)
-	switch {
-	case err != nil:
+	switch outcome := ops.Classify(&in); {
+	case err != nil, outcome == ops.InProgress:
 		return nil, err
-	case in.State == query.InputHanded:
-		return ops.HandedOver(sent, &in), nil
-	case in.State != query.InputConsumed:
+	case outcome == ops.HandedOver:
+		return ops.HandOver(sent, &in), nil
+	case outcome.NeedsOperator():
 		return ops.Blocked(sent, &in), nil
 	}
 	effects, err := ops.ReadEffects(ctx, a.store, in.Branch, in.Step)

@@ -19,7 +19,7 @@ var (
 func TestEveryRouteNeedsAdminAccess(t *testing.T) {
 	s := newSite(t, func(o *node.Options) { o.Dev = &node.Dev{} })
 	s.send("private-run", "retryable", `"private-data"`)
-	form := url.Values{"rows": {"1"}, "to": {"0"}, "step": {"0"}, "gen": {"1"}, "agent": {"a"}, "run": {"private-run"}}
+	form := url.Values{"rows": {"1"}, "to": {"0"}, "step": {"0"}, "branch": {"B"}, "agent": {"a"}, "run": {"private-run"}}
 	for _, c := range []struct {
 		name   string
 		client *site

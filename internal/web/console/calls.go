@@ -8,8 +8,9 @@ import (
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
 
-	"postrider/executor/admin"
 	"postrider/executor/query"
+	"postrider/internal/ops"
+	"postrider/internal/sqlite/idempotency"
 )
 
 const callsPerPage = 20
@@ -91,24 +92,20 @@ func decisions(call *query.CallInfo, back string) g.Node {
 	return nil
 }
 
-func (c *Console) decide(ctx context.Context, r *http.Request) (_ string, err error) {
-	store, id, decision := c.Node.Store, r.PathValue("id"), r.PathValue("decision")
-	switch decision {
-	case "approve":
-		_, err = admin.ApproveCall(ctx, store, id, auditReason(r))
-	case "reject":
-		if field(r, "reason") == "" {
-			return "", invalid("reason", "is required, because the agent receives it")
-		}
-		_, err = admin.RejectCall(ctx, store, id, field(r, "reason"))
-	case "retry":
-		_, err = admin.RetryCall(ctx, store, id, auditReason(r))
-	case "resolve":
-		_, err = admin.ResolveCall(ctx, store, id, jsonField(r, "result"), auditReason(r))
+func (c *Console) decide(ctx context.Context, r *http.Request, key idempotency.Key) (idempotency.Response, error) {
+	decision := r.PathValue("decision")
+	request := ops.DecideCall{Decision: ops.Decision(decision), ID: r.PathValue("id"), Reason: auditReason(r)}
+	switch request.Decision {
+	case ops.Approve, ops.Retry:
+	case ops.Reject:
+		request.Reason = field(r, "reason") // the agent receives it as typed
+	case ops.Resolve:
+		request.Result = jsonField(r, "result")
 	case "fail":
-		_, err = admin.FailCall(ctx, store, id, field(r, "error"), auditReason(r))
+		request.Decision, request.Error = ops.Resolve, new(field(r, "error"))
 	default:
-		err = errNoPage
+		return idempotency.Response{}, errNoPage
 	}
-	return backTo(r, "/approvals", decision), err
+
+	return applyOnce(ctx, c.Node.Store, key, request.Do, backTo(r, "/approvals", decision))
 }

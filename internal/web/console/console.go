@@ -12,6 +12,7 @@ import (
 
 	"postrider/executor"
 	"postrider/fold"
+	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 	"postrider/internal/web/httpapi"
 )
@@ -68,8 +69,9 @@ func New(o Options) *Console {
 		c.action("/send", c.send)
 		c.page("/inputs/{n}", c.inputPage)
 		c.page("/dead", c.deadPage)
-		for path := range queueActions {
-			c.action(path, c.requeueOrDrop)
+		for _, queue := range []ops.Queue{ops.Inbox, ops.Outbox} {
+			c.action("/"+string(queue)+"/requeue", c.handleRows(queue, ops.Requeue))
+			c.action("/"+string(queue)+"/drop", c.handleRows(queue, ops.Drop))
 		}
 		c.page("/approvals", c.approvalsPage)
 		c.page("/calls/{id}", c.callPage)

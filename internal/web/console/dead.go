@@ -3,11 +3,9 @@ package console
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"hash/fnv"
 	"net/http"
-	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,10 +13,10 @@ import (
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
 
-	"postrider/executor"
 	"postrider/executor/admin"
 	"postrider/executor/query"
-	"postrider/internal/sqlite"
+	"postrider/internal/ops"
+	"postrider/internal/sqlite/idempotency"
 	"postrider/outbox"
 )
 
@@ -167,50 +165,40 @@ func deadCard(d *deadGroup, back string) g.Node {
 			}))))
 }
 
-type queueAction func(context.Context, *sqlite.Store, admin.Selection, string) ([]admin.Handled, error)
+func (c *Console) handleRows(queue ops.Queue, action ops.RowAction) formHandler {
+	return func(ctx context.Context, r *http.Request, key idempotency.Key) (idempotency.Response, error) {
+		rows, err := parseRows(field(r, "rows"))
+		if err != nil {
+			return idempotency.Response{}, err
+		}
 
-var queueActions = map[string]queueAction{
-	"/inbox/requeue": admin.Requeue, "/inbox/drop": admin.Drop, "/outbox/requeue": admin.RequeueRecords, "/outbox/drop": admin.DropRecords,
+		request := ops.HandleRows{
+			Queue:       queue,
+			Action:      action,
+			Reason:      auditReason(r),
+			Rows:        rows,
+			SkipRefused: len(rows) > 1, // one refusal must not block the rest of a group
+		}
+		do := func(ctx context.Context) ([]admin.Handled, error) { return request.Do(ctx, c.Node.Store) }
+		next := backTo(r, "/dead", string(action))
+
+		return idempotency.Do(ctx, c.Node.Store.Reader(), key, do, func(all []admin.Handled) idempotency.Response {
+			if err := request.Skipped(all); err != nil {
+				p := problemOf(err)
+				return idempotency.Response{Status: p.Status, Body: []byte(p.Detail)}
+			}
+			return seeOther(next)
+		})
+	}
 }
 
-var refusalAdvice = map[string]string{
-	"resume": "Resume the run on its page.", "reopen": "Reopen the run on its page first.", "drop": "It can only be dropped.",
-}
-
-func (c *Console) requeueOrDrop(ctx context.Context, r *http.Request) (string, error) {
-	do, action := queueActions[r.URL.Path], path.Base(r.URL.Path)
-	var rows []int64
-	for value := range strings.SplitSeq(field(r, "rows"), ",") {
+func parseRows(list string) (rows []int64, _ error) {
+	for value := range strings.SplitSeq(list, ",") {
 		row, err := parseNumber("rows", value)
 		if err != nil || row == 0 || len(rows) == deadPerPage {
-			return "", invalid("rows", "must be a list of 1 to %d numbers", deadPerPage)
+			return nil, invalid("rows", "must be a list of 1 to %d numbers", deadPerPage)
 		}
 		rows = append(rows, row)
 	}
-	apply := func(rows ...int64) error {
-		_, err := do(ctx, c.Node.Store, admin.Selection{Rows: rows}, auditReason(r))
-		return err
-	}
-	refused := func(err error) bool {
-		return errors.Is(err, executor.ErrConflict) || errors.Is(err, executor.ErrNotFound)
-	}
-	err := apply(rows...)
-	if refused(err) && len(rows) > 1 { // nothing was changed; one refusal must not block the rest of a group
-		var first error
-		left := 0
-		for _, row := range rows {
-			if err := apply(row); refused(err) {
-				first, left = cmp.Or(first, err), left+1
-			} else if err != nil {
-				return "", err
-			}
-		}
-		if err = first; err != nil {
-			err = fmt.Errorf("%d of %d succeeded, and the others were left. The first of those: %w", len(rows)-left, len(rows), first)
-		}
-	}
-	if refusal, ok := errors.AsType[*admin.Refusal](err); ok && refusalAdvice[refusal.Helps] != "" {
-		err = fmt.Errorf("%w. %s", err, refusalAdvice[refusal.Helps])
-	}
-	return backTo(r, "/dead", action), err
+	return rows, nil
 }

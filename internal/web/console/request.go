@@ -3,6 +3,7 @@ package console
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"net/http"
@@ -50,26 +51,6 @@ func (c *Console) page(pattern string, read func(context.Context, *http.Request)
 	}))
 }
 
-// action registers the target of a form. do returns the URL to show next.
-func (c *Console) action(pattern string, do func(context.Context, *http.Request) (next string, err error)) {
-	c.mux.HandleFunc("POST "+pattern, c.authorized(func(w http.ResponseWriter, r *http.Request) *httpapi.Problem {
-		if p := parseForm(w, r, maxForm, formTimeout); p != nil {
-			return p
-		}
-		var next string
-		p := c.withDatabase(r, func(ctx context.Context) (err error) {
-			next, err = do(ctx, r)
-			return err
-		})
-		c.counts.expire() // also after an error, because an action may succeed in part
-		c.Node.Wake()
-		if p == nil {
-			redirect(w, r, next)
-		}
-		return p
-	}))
-}
-
 // authorized wraps a handler that needs admin access, and that either responds or returns a problem.
 func (c *Console) authorized(handle func(http.ResponseWriter, *http.Request) *httpapi.Problem) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
@@ -99,8 +80,7 @@ func (c *Console) withDatabase(r *http.Request, use func(context.Context) error)
 	defer release()
 	if err := use(ctx); err != nil {
 		c.Logger.Debug("console request failed", "err", err)
-		p = httpapi.ProblemOf(err)
-		p.Detail = sentinelText.Replace(p.Detail)
+		p = problemOf(err)
 	}
 	return p
 }
@@ -252,5 +232,5 @@ func backTo(r *http.Request, fallback, confirmation string) string {
 // form returns a form for an action. It works without scripts too.
 func form(action, back string, children ...g.Node) g.Node {
 	return h.Form(h.Method("post"), h.Action(action), g.Attr("hx-post", action), g.Attr("hx-swap", "none"), g.Attr("hx-sync", "this:drop"),
-		g.If(back != "", hidden("back", back)), g.Group(children))
+		hidden(keyField, rand.Text()), g.If(back != "", hidden("back", back)), g.Group(children))
 }

@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 
@@ -11,6 +12,8 @@ import (
 	"postrider/executor"
 	"postrider/executor/admin"
 	"postrider/executor/query"
+	"postrider/internal/ops"
+	"postrider/internal/sqlite/idempotency"
 	"postrider/outbox"
 )
 
@@ -19,7 +22,7 @@ func rewindURL(d *query.RunDetail, to int64) string {
 }
 
 // rewindOf reads the parameters that the dry run and the rewind share.
-func rewindOf(r *http.Request) (w admin.Rewinding, err error) {
+func rewindOf(r *http.Request) (w ops.Rewind, err error) {
 	if field(r, "to") == "" {
 		return w, invalid("to", "the step to rewind to is required")
 	}
@@ -66,7 +69,8 @@ func (c *Console) rewindPage(ctx context.Context, r *http.Request) (view, error)
 			return []g.Node{link(inputURL(in.Row), shorten(in.ID, 80)), text(in.Type), text(in.Run), g.Text(inputOutcomes[in.Becomes])}
 		}),
 		h.Div(h.Class("card"), form(run+"/rewind", "", h.Class("padded stack"),
-			hidden("to", decimal(w.To)), hidden("inputs", when(w.AllInputs, "all")), hidden("step", decimal(w.To+out.Abandoned)), hidden("gen", decimal(out.Gen-1)),
+			hidden("to", decimal(w.To)), hidden("inputs", when(w.AllInputs, "all")), hidden("step", decimal(w.To+out.Abandoned)),
+			hidden("branch", out.PreviousBranch),
 			reasonInput(), h.Label(h.Class("checkbox"), h.Input(h.Type("checkbox"), h.Name("later_steps")),
 				g.Text("Also abandon any steps that the run has taken since this dry run")),
 			actions(button(title, "danger"), link(run, "Cancel")))),
@@ -85,29 +89,42 @@ func rewindTable[T any](id, title string, c columns, items []T, cells func(T) []
 		g.If(rest > 0, padded(h.P(muted(g.Textf("And %s more.", quantity(rest))))))))
 }
 
-func (c *Console) rewind(ctx context.Context, r *http.Request) (string, error) {
+var errRunChanged = fmt.Errorf(
+	"%w: the run has changed since this dry run, so it was not rewound; reload the page to see a new one",
+	executor.ErrConflict)
+
+func (c *Console) rewind(ctx context.Context, r *http.Request, key idempotency.Key) (idempotency.Response, error) {
+	w, err := confirmedRewindOf(r)
+	if err != nil {
+		return idempotency.Response{}, err
+	}
+
+	response, err := applyOnce(ctx, c.Node.Store, key, w.Do, withQuery(runURL(w.Tenant, w.Run), "done", "rewind"))
+	if errors.Is(err, executor.ErrConflict) { // the form names no input, so only its expectations can conflict
+		return response, errRunChanged
+	}
+	return response, err
+}
+
+// confirmedRewindOf reads the form of rewindPage.
+func confirmedRewindOf(r *http.Request) (ops.Rewind, error) {
 	w, err := rewindOf(r)
 	if err != nil {
-		return "", err
+		return w, err
 	}
-	if field(r, "step") == "" || field(r, "gen") == "" {
-		return "", invalid("form", "a rewind must be confirmed on the page of its dry run")
+	if field(r, "step") == "" || field(r, "branch") == "" {
+		return w, invalid("form", "a rewind must be confirmed on the page of its dry run")
 	}
+
 	step, err := parseNumber("step", field(r, "step"))
 	if err != nil {
-		return "", err
+		return w, err
 	}
-	d, err := c.showRun(ctx, r)
-	if err != nil {
-		return "", err
-	}
-	if field(r, "later_steps") == "" {
-		w.Expect = &step // repeats the following check inside the transaction
-	}
-	if w.Expect != nil && d.Step != step || decimal(d.Gen) != field(r, "gen") {
-		return "", fmt.Errorf("%w: the run has changed since this dry run, so it was not rewound; reload the page to see a new one", executor.ErrConflict)
-	}
+
 	w.Reason = auditReason(r)
-	_, err = w.Do(ctx, c.Node.Store)
-	return withQuery(runURL(w.Tenant, w.Run), "done", "rewind"), err
+	w.ExpectBranch = new(field(r, "branch"))
+	if field(r, "later_steps") == "" {
+		w.ExpectStep = &step
+	}
+	return w, nil
 }

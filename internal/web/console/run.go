@@ -9,11 +9,11 @@ import (
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
 
-	"postrider/executor/admin"
 	"postrider/executor/query"
 	"postrider/internal/host/llm"
 	"postrider/internal/ops"
 	"postrider/internal/record"
+	"postrider/internal/sqlite/idempotency"
 )
 
 // runOf returns the run that the path names. The name may be that of a device.
@@ -115,16 +115,16 @@ func resumeForm(r *query.RunInfo, back string) g.Node {
 	return form(runURL(r.Tenant, r.Run)+"/resume", back, button("Resume", "primary"))
 }
 
-func (c *Console) resume(ctx context.Context, r *http.Request) (string, error) {
+func (c *Console) resume(ctx context.Context, r *http.Request, key idempotency.Key) (idempotency.Response, error) {
 	tenant, run := runOf(r)
-	_, err := admin.Resume(ctx, c.Node.Store, tenant, run, auditReason(r))
-	return backTo(r, runURL(tenant, run), "resume"), err
+	request := ops.Restart{Tenant: tenant, Run: run, Reason: auditReason(r)}
+	return applyOnce(ctx, c.Node.Store, key, request.Do, backTo(r, runURL(tenant, run), "resume"))
 }
 
-func (c *Console) reopen(ctx context.Context, r *http.Request) (string, error) {
+func (c *Console) reopen(ctx context.Context, r *http.Request, key idempotency.Key) (idempotency.Response, error) {
 	tenant, run := runOf(r)
-	_, err := admin.Reopen(ctx, c.Node.Store, tenant, run, auditReason(r))
-	return backTo(r, runURL(tenant, run), "reopen"), err
+	request := ops.Restart{Tenant: tenant, Run: run, Reason: auditReason(r), Reopen: true}
+	return applyOnce(ctx, c.Node.Store, key, request.Do, backTo(r, runURL(tenant, run), "reopen"))
 }
 
 // queuedInputs lists the first of a run's inputs that no step has consumed, including its dead letters. pausedAt is the row of the

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"strings"
 
@@ -16,6 +17,7 @@ import (
 	"postrider/executor/query"
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
+	"postrider/internal/sqlite/idempotency"
 )
 
 // newInputID returns the ID for the input of one form, so that sending the form again after a lost response stores nothing new.
@@ -49,8 +51,13 @@ func messageForm(r *query.RunInfo) g.Node {
 		labeled("Message", h.Textarea(h.Name("text"), h.Rows("2"), h.Required())), actions(button("Send", "primary")))
 }
 
-func (c *Console) send(ctx context.Context, r *http.Request) (string, error) {
+// send needs no stored response, because the inbox deduplicates the input by its ID.
+func (c *Console) send(ctx context.Context, r *http.Request, key idempotency.Key) (idempotency.Response, error) {
 	id := field(r, "id")
+	if id == "" && !key.IsZero() {
+		id = fmt.Sprintf("console-%x", key[:10])
+	}
+
 	in := executor.Input{Tenant: cmp.Or(field(r, "tenant"), record.DefaultTenant), Agent: field(r, "agent"), Run: cmp.Or(field(r, "run"), id), ID: id,
 		Type: cmp.Or(field(r, "type"), "message"), Source: "console", Data: jsonField(r, "data")}
 	if r.PostForm.Has("text") {
@@ -58,7 +65,7 @@ func (c *Console) send(ctx context.Context, r *http.Request) (string, error) {
 	}
 	sent, err := c.Node.Submit(ctx, in)
 	if err != nil {
-		return "", err
+		return idempotency.Response{}, err
 	}
 	next := runURL(sent.Tenant, sent.Run)
 	if _, err := query.ReadActivity(ctx, c.Node.Store, sent.Tenant, sent.Run); errors.Is(err, executor.ErrNotFound) { // it is for another node
@@ -66,7 +73,7 @@ func (c *Console) send(ctx context.Context, r *http.Request) (string, error) {
 			next = inputURL(sent.Row)
 		}
 	}
-	return withQuery(next, "done", cmp.Or(when(sent.Duplicate, "duplicate"), "sent")), nil
+	return seeOther(withQuery(next, "done", cmp.Or(when(sent.Duplicate, "duplicate"), "sent"))), nil
 }
 
 // jsonField returns the JSON in a text area, or null if the area is blank.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
+	"sync"
 	"time"
 
 	"postrider/internal/retry"
@@ -28,6 +29,7 @@ type Access struct {
 	adminFailures, inputFailures failureLimiter
 	requests, streams, database  semaphore
 	logThrottle                  retry.Throttle
+	keysInFlight                 sync.Map // from an idempotency.Key to a channel that is closed at its unlock
 }
 
 // NewAccess returns an Access without any sessions.

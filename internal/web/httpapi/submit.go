@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"context"
-	"errors"
 	"net/http"
 	"net/url"
 	"strings"
@@ -34,7 +33,7 @@ func (i *inputAPI) receive(w http.ResponseWriter, r *http.Request, t target, sto
 	if p != nil {
 		return p
 	}
-	if in.ID, p = inputID(r.Header); p != nil {
+	if in.ID, p = headerKey(r.Header, "generate an ID"); p != nil {
 		return p
 	}
 	if p := parseQuery(r.URL.RawQuery, &in); p != nil {
@@ -81,51 +80,6 @@ func (i *inputAPI) submit(ctx context.Context, h http.Header, mode contentMode, 
 func setLocation(w http.ResponseWriter, t target, sent executor.Submitted) {
 	t.run, t.id = sent.Run, sent.ID
 	w.Header().Set("Location", t.path())
-}
-
-const keyHeader = "Idempotency-Key"
-
-// inputID returns the ID in the Idempotency-Key header, or "" if the header is absent. The value is either the bare ID or a
-// quoted string in which quotes and backslashes are escaped with a backslash.
-func inputID(h http.Header) (string, *Problem) {
-	keys := h.Values(keyHeader)
-	if len(keys) == 0 {
-		return "", nil
-	}
-	if len(keys) > 1 {
-		return "", BadField(keyHeader, "is given more than once")
-	}
-	id := keys[0]
-	if strings.HasPrefix(id, `"`) {
-		var err error
-		if id, err = unquote(id); err != nil {
-			return "", BadField(keyHeader, "%s", err)
-		}
-	}
-	if id == "" {
-		return "", BadField(keyHeader, "is empty; omit the header to generate an ID")
-	}
-	return id, nil
-}
-
-// unquote decodes a header value that starts with a double quote.
-func unquote(quoted string) (string, error) {
-	var text strings.Builder
-	for rest := quoted[1:]; ; {
-		n := strings.IndexAny(rest, `"\`)
-		if n < 0 || rest[n] == '\\' && (n+1 == len(rest) || rest[n+1] != '"' && rest[n+1] != '\\') {
-			return "", errors.New("the quoted string is unterminated, or a backslash is not followed by a quote or a backslash")
-		}
-		text.WriteString(rest[:n])
-		if rest[n] == '"' {
-			if n+1 < len(rest) {
-				return "", errors.New("unexpected text follows the quoted string")
-			}
-			return text.String(), nil
-		}
-		text.WriteByte(rest[n+1])
-		rest = rest[n+2:]
-	}
 }
 
 // parseQuery sets the input's type and due time from the query string.
