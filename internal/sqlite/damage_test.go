@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -105,5 +106,21 @@ func TestSalvageUpgradesItsCopy(t *testing.T) {
 	}
 	if files, err := os.ReadDir(dir); err != nil || len(files) != 1 {
 		t.Errorf("the directory has %v, want only the copy; error %v", files, err)
+	}
+}
+
+func TestSalvageKeepsTheReadableResponses(t *testing.T) {
+	t.Parallel()
+	path, salvaged := newPath(t), newPath(t)
+	oldFile(t, path, "node", 9, false)
+	withSQL(`WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 10)
+		INSERT INTO response SELECT i, randomblob(32), 0, 200, zeroblob(3000) FROM n`)(t, path)
+	zeroLeaf(t, path, "response")
+
+	if _, err := Salvage(t.Context(), path, salvaged, func(context.Context, *Tx) error { return nil }, nil); err != nil {
+		t.Fatal(err)
+	}
+	if _, rows := dumpDatabase(t, salvaged); len(strings.Fields(rows["response.id"])) != 9 {
+		t.Errorf("want 9 of 10 responses, have %q", rows["response.id"])
 	}
 }
