@@ -114,7 +114,7 @@ func parseSelection(c *cobra.Command, given []string, r *ops.HandleRows) error {
 
 	err := r.Validate()
 	switch {
-	case errors.Is(err, ops.ErrEmptyRun):
+	case r.Run != nil && *r.Run == "": // ops.ErrEmptyRun, which this command reports before any other
 		return cmdkit.Usagef("--run must not be empty")
 	case errors.Is(err, ops.ErrSeveralSelections):
 		return cmdkit.Usagef("numbers, --run and --all are mutually exclusive")
