@@ -126,7 +126,7 @@ var arrows = map[string][]string{
 	},
 	"internal/cli/chat": {
 		"executor", "executor/admin", "executor/query", "internal/cli/cmdkit", "internal/host/llm", "internal/ops",
-		"internal/sqlite", "node",
+		"internal/record", "internal/sqlite", "node",
 	},
 	"internal/cli/cmdkit": {
 		"agent", "executor", "executor/query", "fold", "internal/cli/demo", "internal/cli/starter",

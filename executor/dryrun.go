@@ -12,6 +12,7 @@ import (
 
 	"postrider/agent"
 	"postrider/internal/record"
+	"postrider/internal/retry"
 )
 
 // Dry is the result of DryStep.
@@ -27,7 +28,7 @@ type Dry struct {
 func DryStep(
 	ctx context.Context, a agent.Agent, name string, topics record.Topics, limit time.Duration,
 ) (_ *Dry, err error) {
-	defer recoverAsError(&err)
+	defer retry.Recover(&err)
 
 	now := time.Now().UTC()
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("no reply within %s", limit))

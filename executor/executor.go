@@ -83,8 +83,8 @@ type Executor struct {
 	throttle retry.Throttle
 	m        *metrics
 
-	wakeScheduler   chan struct{}
-	wakeMaintenance chan struct{}
+	wakeScheduler   retry.Wake
+	wakeMaintenance retry.Wake
 	stopping        atomic.Bool               // workers release their run after the current step
 	diskLow         atomic.Bool               // likewise
 	lastScan        atomic.Pointer[time.Time] // last successful scan for ready runs; nil: none yet
@@ -139,8 +139,8 @@ func New(store *sqlite.Store, node string, agents map[string]agent.Agent, o Opti
 		o:               o,
 		log:             log,
 		m:               newMetrics(o.Metrics, store, agents),
-		wakeScheduler:   make(chan struct{}, 1),
-		wakeMaintenance: make(chan struct{}, 1),
+		wakeScheduler:   retry.NewWake(),
+		wakeMaintenance: retry.NewWake(),
 		router:          inbox.NewRouter(store, o.Notify),
 		pools:           map[string]*pool{},
 		unhosted:        newPool(nil, 1, 1),
@@ -232,15 +232,8 @@ func (e *Executor) markScanned() { e.lastScan.Store(new(time.Now())) }
 // Wake makes the executor scan for ready runs and unassigned inputs now instead of at its next poll. It is safe for
 // concurrent use.
 func (e *Executor) Wake() {
-	signal(e.wakeScheduler)
-	signal(e.wakeMaintenance)
-}
-
-func signal(wake chan struct{}) {
-	select {
-	case wake <- struct{}{}:
-	default:
-	}
+	e.wakeScheduler.Signal()
+	e.wakeMaintenance.Signal()
 }
 
 // stuckAfter is how long Run may go without a successful scan. A poll that finds no change counts as one.

@@ -2,11 +2,10 @@ package executor
 
 import (
 	"context"
-	"fmt"
-	"runtime/debug"
 	"time"
 
 	"postrider/executor/internal/inbox"
+	"postrider/internal/retry"
 )
 
 // runMaintenance stores the ticks of schedules, routes unassigned inputs, expires input IDs and applies retention until
@@ -70,18 +69,11 @@ func (e *Executor) runTask(
 	ctx context.Context, failureMessage string, batch func(context.Context) (more bool, err error),
 ) bool {
 	more, err := func() (more bool, err error) {
-		defer recoverAsError(&err)
+		defer retry.Recover(&err)
 		return batch(ctx)
 	}()
 	if err != nil && ctx.Err() == nil && e.throttle.Allow(failureMessage) {
 		e.log.Error(failureMessage, "err", err) //nolint:sloglint // every caller passes a constant
 	}
 	return more && err == nil
-}
-
-// recoverAsError, when deferred, turns a panic into an error with its stack trace.
-func recoverAsError(err *error) {
-	if p := recover(); p != nil {
-		*err = fmt.Errorf("panic: %v\n%s", p, debug.Stack())
-	}
 }

@@ -15,6 +15,7 @@ import (
 	"postrider/agent"
 	"postrider/executor/admin"
 	"postrider/executor/query"
+	"postrider/internal/retry"
 	"postrider/internal/sqlite"
 	"postrider/internal/test/testkit"
 )
@@ -134,7 +135,7 @@ func TestTailFollowsARunningNode(t *testing.T) {
 	other := n.openSecondStore(t)
 	n.send("a", "r", "first", "{}")
 	n.start(t)
-	ended, submitted := make(chan error, 1), make(chan struct{}, 1)
+	ended, submitted := make(chan error, 1), retry.NewWake()
 	go func() {
 		for i := range 160 {
 			if _, err := Submit(t.Context(), other, Input{Tenant: "d", Agent: "a", Run: "r", ID: fmt.Sprint(i), Type: "t", Data: []byte("{}")}); err != nil {
@@ -142,7 +143,7 @@ func TestTailFollowsARunningNode(t *testing.T) {
 				return
 			}
 			n.Wake()
-			signal(submitted)
+			submitted.Signal()
 			if i%20 == 19 {
 				d, err := query.Show(t.Context(), other, "d", "r")
 				if err == nil {

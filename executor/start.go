@@ -68,7 +68,7 @@ func (e *Executor) removeWorker(w *worker) {
 	w.pool.active--
 	e.mu.Unlock()
 
-	signal(e.wakeScheduler) // capacity is free again
+	e.wakeScheduler.Signal() // capacity is free again
 }
 
 // hasCapacity reports whether one more run fits into a pool. One worker is reserved for each agent that has no run in

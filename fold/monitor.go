@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
-	"runtime/debug"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -63,7 +62,7 @@ func newActivity() *activity {
 type monitor struct {
 	s        *Subscriber
 	throttle retry.Throttle
-	wake     wakeup
+	wake     retry.Wake
 	trouble  atomic.Pointer[string]
 	// recovered is set when a silent node answers again. The requester clears it and requests heads.
 	recovered atomic.Bool
@@ -116,7 +115,7 @@ func (m *monitor) observe(arrived []Arrived, result Result) {
 	defer m.mu.Unlock()
 
 	m.quiet = 0
-	m.wake.signal()
+	m.wake.Signal()
 
 	old := time.Now().Add(-backlogAge).UnixMicro()
 	m.seen.catchingUp = m.seen.catchingUp || len(arrived) >= maxBatch
@@ -176,7 +175,7 @@ func (m *monitor) run(ctx context.Context, publish func(topic string, payload []
 
 		if idle := m.idleTicks(); idle > 0 {
 			ticker.Stop()
-			m.skip(m.wake.sleep(ctx, m.s.o.CheckEvery, idle))
+			m.skip(m.wake.WaitTicks(ctx, m.s.o.CheckEvery, idle))
 			ticker.Reset(m.s.o.CheckEvery)
 		}
 	}
@@ -204,11 +203,7 @@ func (m *monitor) skip(ticks int) {
 }
 
 func (m *monitor) tick(ctx context.Context, publish func(topic string, payload []byte) error) (err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			err = fmt.Errorf("panic: %v\n%s", p, debug.Stack())
-		}
-	}()
+	defer retry.Recover(&err)
 
 	m.ticks++
 	statuses := map[string]*control.Sync{}

@@ -95,7 +95,7 @@ type presenceRecorder struct {
 	fold  *Fold
 	scope scope
 	log   *slog.Logger
-	wake  wakeup
+	wake  retry.Wake
 
 	mu         sync.Mutex
 	nodes      map[string]*recordedNode
@@ -114,7 +114,7 @@ func (p *presenceRecorder) setConnected(up bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
-	p.wake.signal()
+	p.wake.Signal()
 	p.connection.up = up
 	if !up {
 		return
@@ -131,7 +131,7 @@ func (p *presenceRecorder) observe(arrived []Arrived, nowUS int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
-	p.wake.signal()
+	p.wake.Signal()
 
 	for i := range arrived {
 		switch a, t := &arrived[i], arrived[i].control; {
@@ -221,7 +221,7 @@ func (p *presenceRecorder) run(ctx context.Context, tick time.Duration) {
 		}
 
 		if p.upToDate() {
-			slept := p.wake.sleep(ctx, tick, presenceSleep)
+			slept := p.wake.WaitTicks(ctx, tick, presenceSleep)
 			p.mu.Lock()
 			p.ticks += slept
 			p.mu.Unlock()

@@ -3,7 +3,6 @@ package fold
 import (
 	"context"
 	"errors"
-	"fmt"
 	"runtime/debug"
 	"sync"
 	"time"
@@ -34,7 +33,7 @@ const (
 type requester struct {
 	s       *Subscriber
 	publish func(topic string, payload []byte) error
-	wake    wakeup
+	wake    retry.Wake
 	tick    int
 	heads   headsRequester
 	ranges  rangeRequester
@@ -58,7 +57,7 @@ type observedControl struct {
 }
 
 func newRequester(s *Subscriber, publish func(topic string, payload []byte) error) *requester {
-	r := &requester{s: s, publish: publish, wake: newWakeup()}
+	r := &requester{s: s, publish: publish, wake: retry.NewWake()}
 	r.heads, r.ranges = newHeadsRequester(r), newRangeRequester(r)
 	return r
 }
@@ -90,14 +89,14 @@ func (r *requester) observe(arrived []Arrived) {
 	}
 }
 
-func (r *requester) stepSoon() { r.wake.signal() }
+func (r *requester) stepSoon() { r.wake.Signal() }
 
 // run runs until ctx ends or lost is closed. After an error, the work that failed is retried on the next tick.
 func (r *requester) run(ctx context.Context, lost <-chan struct{}) {
 	defer func() {
 		if p := recover(); p != nil {
 			r.s.log.Error("resend requests stopped until the next session",
-				"err", fmt.Errorf("panic: %v\n%s", p, debug.Stack()))
+				"err", &retry.PanicError{Value: p, Stack: debug.Stack()})
 			r.discardObservations(ctx)
 		}
 	}()

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"runtime/debug"
 	"sync"
 	"time"
 
@@ -105,10 +104,10 @@ func NewSubscriber(f *Fold, o SubscriberOptions) (*Subscriber, error) {
 	}
 
 	own := newScope(o.Tenant, o.Partitions)
-	s.recorder = presenceRecorder{fold: f, scope: own, log: log, wake: newWakeup()}
+	s.recorder = presenceRecorder{fold: f, scope: own, log: log, wake: retry.NewWake()}
 	s.monitor = monitor{
 		s:      s,
-		wake:   newWakeup(),
+		wake:   retry.NewWake(),
 		prober: prober{scope: own},
 		open:   completeness{scope: own, runs: map[int64]*incompleteRun{}},
 	}
@@ -149,7 +148,7 @@ func (s *Subscriber) Run(ctx context.Context) error {
 		s.health.disconnected(err, progress, delay)
 
 		level := slog.LevelWarn // a broker outage usually needs no operator
-		if f := (*internalError)(nil); errors.As(err, &f) {
+		if f := (*internalError)(nil); errors.As(err, &f) || retry.IsPanic(err) {
 			level = slog.LevelError
 		}
 		if throttle.Allow(level.String()) {
@@ -162,7 +161,7 @@ func (s *Subscriber) Run(ctx context.Context) error {
 	}
 }
 
-// internalError needs an operator: it is a panic or a failed database write.
+// internalError needs an operator: it is a failed database write.
 type internalError struct{ err error }
 
 func (f *internalError) Error() string { return f.err.Error() }
@@ -170,11 +169,7 @@ func (f *internalError) Unwrap() error { return f.err }
 
 // recoverSession runs a session and turns a panic into its error, so that one bug does not stop the fold.
 func (s *Subscriber) recoverSession(ctx context.Context) (progress bool, err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			err = &internalError{fmt.Errorf("panic: %v\n%s", p, debug.Stack())}
-		}
-	}()
+	defer retry.Recover(&err)
 
 	err = s.session(ctx, &progress)
 	return progress, err

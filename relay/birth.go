@@ -72,10 +72,10 @@ type Birth struct {
 	announcedSeq     atomic.Int64 // ship sequence in the last retained state
 	announcedTenants atomic.Int64 // number of tenants in it
 
-	asked     signal     // a probe or a request for the state has arrived
-	replaced  signal     // another message has overwritten the retained state
-	advanced  signal     // the ship sequence has grown
-	wantParts signal     // the further parts of a long state must be published
+	asked     retry.Wake // a probe or a request for the state has arrived
+	replaced  retry.Wake // another message has overwritten the retained state
+	advanced  retry.Wake // the ship sequence has grown
+	wantParts retry.Wake // the further parts of a long state must be published
 	yielded   chan error // ends the session, because another database takes precedence
 
 	checked     chan struct{} // closed after the first state check
@@ -96,10 +96,10 @@ func NewBirth(
 		public:       public,
 		log:          log.With("component", "relay"),
 		readPresence: presence.Read,
-		wantParts:    newSignal(),
-		asked:        newSignal(),
-		replaced:     newSignal(),
-		advanced:     newSignal(),
+		wantParts:    retry.NewWake(),
+		asked:        retry.NewWake(),
+		replaced:     retry.NewWake(),
+		advanced:     retry.NewWake(),
 		yielded:      make(chan error, 1),
 		checked:      make(chan struct{}),
 	}
@@ -234,7 +234,7 @@ func (b *Birth) retainLoop(ctx context.Context, conn Conn) error {
 
 // answerLoop confirms the state on request. Requests that arrive within answerInterval share one answer.
 func (b *Birth) answerLoop(ctx context.Context, conn Conn) error {
-	for b.asked.wait(ctx) {
+	for b.asked.Wait(ctx) {
 		if _, err := b.repeatState(ctx, conn); err != nil {
 			return err
 		}
@@ -245,7 +245,7 @@ func (b *Birth) answerLoop(ctx context.Context, conn Conn) error {
 
 // progressLoop retains the ship sequence whenever it has grown.
 func (b *Birth) progressLoop(ctx context.Context, conn Conn) error {
-	for b.advanced.wait(ctx) && retry.Sleep(ctx, b.progressAt.remaining()) {
+	for b.advanced.Wait(ctx) && retry.Sleep(ctx, b.progressAt.remaining()) {
 		if !b.progressUsable || b.features.noRetain {
 			continue
 		}
@@ -264,14 +264,14 @@ func (b *Birth) progressLoop(ctx context.Context, conn Conn) error {
 // announceAgain notes that another node or a fold has asked for the state. b may be nil.
 func (b *Birth) announceAgain() {
 	if b != nil {
-		b.asked.raise()
+		b.asked.Signal()
 	}
 }
 
 // shipped notes that the ship sequence has grown. b may be nil.
 func (b *Birth) shipped() {
 	if b != nil {
-		b.advanced.raise()
+		b.advanced.Signal()
 	}
 }
 
@@ -318,13 +318,13 @@ func (b *Birth) firstPart(stored outbox.Standing, online bool) []byte {
 // repeatParts schedules the parts after the first, if there are any. b may be nil.
 func (b *Birth) repeatParts() {
 	if b != nil {
-		b.wantParts.raise()
+		b.wantParts.Signal()
 	}
 }
 
 // partsLoop publishes the parts after the first whenever they are scheduled.
 func (b *Birth) partsLoop(ctx context.Context, conn Conn) error {
-	for b.wantParts.wait(ctx) {
+	for b.wantParts.Wait(ctx) {
 		for i := 1; retry.Sleep(ctx, partInterval) && len(b.yielded) == 0; i++ {
 			stored, err := b.box.Standing(ctx)
 			if err != nil {

@@ -172,13 +172,13 @@ func (b *Birth) recheckLoop(ctx context.Context) error {
 // observe handles a message on the node's own state topic. The Receiver calls it.
 func (b *Birth) observe(ctx context.Context, payload []byte, retained bool) error {
 	if len(payload) == 0 { // the retained state was deleted
-		b.replaced.raise()
+		b.replaced.Signal()
 		return nil
 	}
 
 	probe, isProbe := presence.ParseProbe(payload)
 	if isProbe {
-		b.asked.raise()
+		b.asked.Signal()
 	}
 
 	other := probe.Claim
@@ -213,7 +213,7 @@ func (b *Birth) observe(ctx context.Context, payload []byte, retained bool) erro
 	}
 
 	if !retained || !own { // the node's last will is still retained if the Receiver subscribes before the birth arrives
-		b.replaced.raise()
+		b.replaced.Signal()
 	}
 	return nil
 }

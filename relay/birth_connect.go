@@ -45,8 +45,8 @@ func (b *Birth) connect(ctx context.Context, dial dialFunc) (Conn, error) {
 		err = <-b.yielded
 	}
 
-	b.asked.clear() // the birth answers all earlier requests, including the probes of the check
-	b.replaced.clear()
+	b.asked.Clear() // the birth answers all earlier requests, including the probes of the check
+	b.replaced.Clear()
 	b.admission.set(err)
 	if err != nil {
 		return nil, err

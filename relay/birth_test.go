@@ -210,7 +210,7 @@ func TestAtMostOneRetainedMessageASecond(t *testing.T) {
 		defer cancel()
 		go func() {
 			for range 100 {
-				b.replaced.raise()
+				b.replaced.Signal()
 				b.announceAgain()
 				b.shipped()
 				retry.Sleep(ctx, 50*time.Millisecond)

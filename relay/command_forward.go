@@ -15,7 +15,7 @@ type Forward func(ctx context.Context, send func(ctx context.Context, r *record.
 
 // forwardState is the forwarder's retry state, which outlasts sessions.
 type forwardState struct {
-	wake     chan struct{}
+	wake     retry.Wake
 	failures int // consecutive failed calls of Forward
 	retryAt  time.Time
 }

@@ -2,16 +2,15 @@ package relay
 
 import (
 	"errors"
-	"fmt"
-	"runtime/debug"
 
 	"postrider/internal/mqtt"
 	"postrider/internal/mqtt/presence"
+	"postrider/internal/record"
+	"postrider/internal/retry"
 	"postrider/outbox"
 )
 
 var (
-	errPanic = errors.New("panic")
 	errLost  = errors.New("connection lost for an unknown reason")
 	errEnded = errors.New("session ended unexpectedly")
 )
@@ -19,22 +18,13 @@ var (
 // recovering wraps actor so that a panic is returned as an error. A panic then ends the session instead of the process.
 func recovering(actor func() error) func() error {
 	return func() (err error) {
-		defer func() {
-			if p := recover(); p != nil {
-				err = fmt.Errorf("%w: %v\n%s", errPanic, p, debug.Stack())
-			}
-		}()
+		defer retry.Recover(&err)
 		return actor()
 	}
 }
 
 // truncate limits the length of broker and driver text that is stored or reported.
-func truncate(s string) string {
-	if len(s) > 1024 {
-		return s[:1024]
-	}
-	return s
-}
+func truncate(s string) string { return record.Truncate(s, 1024) }
 
 // restartReason maps a session's error to one of the fixed values of the reason label.
 func restartReason(err error) string {
@@ -42,7 +32,7 @@ func restartReason(err error) string {
 	switch {
 	case errors.As(err, &refused):
 		return "refused"
-	case errors.Is(err, errPanic):
+	case retry.IsPanic(err):
 		return "panic"
 	case errors.Is(err, outbox.ErrLocked):
 		return "locked"

@@ -95,7 +95,7 @@ func TestRestartReasons(t *testing.T) {
 	}{
 		{&mqtt.RefusedError{Code: 5}, "refused"}, {mqtt.ErrUnreachable, "unreachable"}, {mqtt.ErrTimeout, "timeout"},
 		{mqtt.ErrPeerClosed, "closed"}, {mqtt.ErrProtocol, "protocol"}, {outbox.ErrLocked, "locked"}, {outbox.ErrFenced, "fenced"},
-		{errPanic, "panic"}, {errors.New("disk is full"), "other"},
+		{&retry.PanicError{}, "panic"}, {errors.New("disk is full"), "other"},
 	} {
 		if got := restartReason(fmt.Errorf("session: %w", c.err)); got != c.want {
 			t.Errorf("restartReason(%v) = %s, want %s", c.err, got, c.want)

@@ -160,10 +160,7 @@ func (s *session) releaseWindow(size int64) {
 
 // wakePublisher makes waitWhile check its condition again.
 func (s *session) wakePublisher() {
-	select {
-	case s.windowFreed <- struct{}{}:
-	default:
-	}
+	s.windowFreed.Signal()
 }
 
 // markUnacked records that the session has stopped waiting for the PUBACK of f. It is not safe for concurrent use.

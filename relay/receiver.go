@@ -169,7 +169,7 @@ func (v *Receiver) run(ctx context.Context) {
 
 		if reason := restartReason(err); v.throttle.Allow(reason) {
 			level := slog.LevelWarn // a broker outage usually resolves itself
-			if errors.Is(err, errPanic) || errors.Is(err, errStore) {
+			if retry.IsPanic(err) || errors.Is(err, errStore) {
 				level = slog.LevelError
 			}
 			v.log.Log(ctx, level, "cannot receive inputs; they wait at the broker",

@@ -81,7 +81,7 @@ type Relay struct {
 	o             Options
 	log           *slog.Logger
 	metrics       *metrics
-	wake          chan struct{}
+	wake          retry.Wake
 	ackTimeout    time.Duration   // current PUBACK timeout; doubles after each session that times out without progress
 	server        clusterConn     // the last connection; nil if it cannot fail over
 	minAckTimeout time.Duration   // Options.AckTimeout, extended for the round trip of the current connection
@@ -110,10 +110,10 @@ func New(box *outbox.Outbox, topics record.Topics, dial func(context.Context) (C
 		o:            o,
 		log:          o.Logger.With("component", "relay"),
 		metrics:      newMetrics(o.Metrics),
-		wake:         make(chan struct{}, 1),
+		wake:         retry.NewWake(),
 		ackTimeout:   o.AckTimeout,
 		unacked:      map[int64]int64{},
-		forward:      forwardState{wake: make(chan struct{}, 1)},
+		forward:      forwardState{wake: retry.NewWake()},
 		syncRequests: newSyncQueue(),
 	}
 	box.LogTo(r.log)
@@ -143,10 +143,6 @@ func (r *Relay) StateChecked() <-chan struct{} {
 // Notify wakes the relay to check for new records and for inputs to forward. It does no I/O and never blocks. It only
 // reduces latency: the relay also polls, so a missed call loses nothing.
 func (r *Relay) Notify() {
-	for _, wake := range [...]chan struct{}{r.wake, r.forward.wake} {
-		select {
-		case wake <- struct{}{}:
-		default:
-		}
-	}
+	r.wake.Signal()
+	r.forward.wake.Signal()
 }

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"postrider/internal/record/control"
+	"postrider/internal/retry"
 )
 
 // maxQueuedSyncs limits the memory of the queue. A fold has at most a few hundred ranges outstanding, and one heads
@@ -52,14 +53,14 @@ func (q *syncRequest) key() syncKey {
 
 // syncQueue holds the requests that await a reply, in order of arrival and without repetitions.
 type syncQueue struct {
-	added chan struct{} // wakes the reader
+	added retry.Wake // wakes the reader
 
 	mu     sync.Mutex
 	order  []*syncRequest
 	queued map[syncKey]*syncRequest
 }
 
-func newSyncQueue() *syncQueue { return &syncQueue{added: make(chan struct{}, 1)} }
+func newSyncQueue() *syncQueue { return &syncQueue{added: retry.NewWake()} }
 
 // push adds a request. It returns false if the queue is full.
 func (s *syncQueue) push(q syncRequest) bool {
@@ -83,10 +84,7 @@ func (s *syncQueue) push(q syncRequest) bool {
 	s.order = append(s.order, &q)
 	s.queued[key] = &q
 
-	select {
-	case s.added <- struct{}{}:
-	default:
-	}
+	s.added.Signal()
 	return true
 }
 

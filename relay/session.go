@@ -11,6 +11,7 @@ import (
 	"github.com/oklog/run"
 
 	"postrider/internal/mqtt"
+	"postrider/internal/retry"
 	"postrider/outbox"
 )
 
@@ -42,7 +43,7 @@ type session struct {
 	inFlight      chan inFlightRecord // in publish order
 	inFlightBytes atomic.Int64
 	windowBytes   atomic.Int64 // current limit for inFlightBytes
-	windowFreed   chan struct{}
+	windowFreed   retry.Wake
 	outOfBand     channelLock     // held while sending outside the window
 	lastPublished map[int64]int64 // per branch, the last LSN passed to the client; owned by publishLoop
 	acked         atomic.Bool     // at least one acknowledgement was committed
@@ -118,7 +119,7 @@ func (r *Relay) newSession(conn Conn, fence int64, watch *outbox.Watch) *session
 		watch:         watch,
 		slots:         make(chan struct{}, r.o.Window),
 		inFlight:      make(chan inFlightRecord, r.o.Window),
-		windowFreed:   make(chan struct{}, 1),
+		windowFreed:   retry.NewWake(),
 		outOfBand:     make(channelLock, 1),
 		lastPublished: map[int64]int64{},
 		unacked:       map[int64]int64{},

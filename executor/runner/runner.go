@@ -63,7 +63,7 @@ type Runner struct {
 	throttle retry.Throttle
 	loop     retry.Heartbeat
 	m        *metrics
-	wake     chan struct{}
+	wake     retry.Wake
 
 	mu     sync.Mutex
 	queues map[string]*queue // by tool name; only tools with calls that are ready or in flight
@@ -94,7 +94,7 @@ func New(store *sqlite.Store, tools agent.Tools, o Options) *Runner {
 		o:      o,
 		log:    o.Logger.With("component", "runner"),
 		m:      newMetrics(o.Metrics, tools),
-		wake:   make(chan struct{}, 1),
+		wake:   retry.NewWake(),
 		queues: map[string]*queue{},
 	}
 }
@@ -107,10 +107,7 @@ func (r *Runner) Lookup(name string) (exists, needsApproval bool) {
 
 // Wake makes the runner scan for calls now instead of at its next poll. It never blocks.
 func (r *Runner) Wake() {
-	select {
-	case r.wake <- struct{}{}:
-	default:
-	}
+	r.wake.Signal()
 }
 
 var errStopped = errors.New("the node stopped during the call")

@@ -8,6 +8,7 @@ import (
 	"postrider/executor/query"
 	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
+	"postrider/internal/record"
 	"postrider/internal/sqlite"
 )
 
@@ -49,7 +50,7 @@ and removed runs, requeued and dropped dead letters, and decisions about tool ca
 var auditLayout = layout[query.AuditEntry]{
 	tableHead: []string{"ID", "TIME", "ACTION", "SUBJECT", "DETAIL"},
 	tableRow: func(e *query.AuditEntry) []string {
-		return []string{number(e.ID), ops.Timestamp(e.AtUS), e.Action, cmdkit.Truncate(e.Subject, 200), cmdkit.Truncate(e.Detail, 200)}
+		return []string{number(e.ID), ops.Timestamp(e.AtUS), e.Action, record.Shorten(e.Subject, 200), record.Shorten(e.Detail, 200)}
 	},
 	json: func(e *query.AuditEntry, dst []byte) []byte { return append(dst, ops.AuditEntry(e)...) },
 }

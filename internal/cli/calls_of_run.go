@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"postrider/executor/query"
-	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
+	"postrider/internal/record"
 )
 
 // printCallTable prints a blank line and the calls of a run or a step, with title above the IDs. It prints nothing for no calls.
@@ -17,7 +17,7 @@ func (a *app) printCallTable(title string, calls []query.CallInfo) error {
 	var rows [][]string
 	for i := range calls[:min(len(calls), ops.ShownCalls)] {
 		c := &calls[i]
-		rows = append(rows, []string{c.ID, number(c.Step), c.Tool, c.Status, cmdkit.Truncate(string(c.Args), 60), callNote(c)})
+		rows = append(rows, []string{c.ID, number(c.Step), c.Tool, c.Status, record.Shorten(string(c.Args), 60), callNote(c)})
 	}
 	if err := errors.Join(a.blank(), a.table([]string{title, "STEP", "TOOL", "STATUS", "ARGS", "NOTE"}, rows)); err != nil || len(calls) <= ops.ShownCalls {
 		return err

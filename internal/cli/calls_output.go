@@ -5,14 +5,14 @@ import (
 	"strings"
 
 	"postrider/executor/query"
-	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
+	"postrider/internal/record"
 )
 
 var callLayout = layout[query.CallInfo]{
 	tableHead: []string{"ID", "TENANT", "RUN", "STEP", "TOOL", "STATUS", "OUTCOME", "UPDATED", "ARGS", "NOTE"},
 	tableRow: func(c *query.CallInfo) []string {
-		return []string{c.ID, c.Tenant, c.Run, number(c.Step), c.Tool, c.Status, c.Outcome, ops.Timestamp(c.UpdatedUS), cmdkit.Truncate(string(c.Args), 60), callNote(c)}
+		return []string{c.ID, c.Tenant, c.Run, number(c.Step), c.Tool, c.Status, c.Outcome, ops.Timestamp(c.UpdatedUS), record.Shorten(string(c.Args), 60), callNote(c)}
 	},
 	json: func(c *query.CallInfo, b []byte) []byte { return append(b, ops.Call(c)...) },
 }
@@ -27,7 +27,7 @@ func callNote(c *query.CallInfo) string {
 		notes = append(notes, "waits for "+c.WaitsFor)
 	}
 	if c.Error != "" {
-		notes = append(notes, cmdkit.Truncate(c.Error, 200))
+		notes = append(notes, record.Shorten(c.Error, 200))
 	}
 	return strings.Join(notes, "; ")
 }

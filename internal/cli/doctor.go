@@ -116,7 +116,7 @@ func (a *app) printFindings(report doctor.Report) error {
 	if a.output == "table" {
 		var rows [][]string
 		for _, f := range report.Findings {
-			text := cmdkit.Truncate(f.Detail, 600)
+			text := record.Shorten(f.Detail, 600)
 			if f.Hint != "" {
 				text += "; " + f.Hint
 			}

@@ -9,6 +9,7 @@ import (
 	"postrider/fold"
 	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
+	"postrider/internal/record"
 )
 
 // eventsFlags holds the options of fold events.
@@ -124,7 +125,7 @@ func eventLayout() layout[fold.Event] {
 		tableHead: []string{"TIME", "TENANT", "NODE", "RUN", "LSN", "TYPE", "SUBJECT", "DATA"},
 		tableRow: func(e *fold.Event) []string {
 			return []string{ops.EventTime(e.Time), e.Tenant, e.Node, e.Run, number(e.LSN), e.Type,
-				cmdkit.Truncate(e.Subject, 80), cmdkit.Truncate(string(e.Data), 200)}
+				record.Shorten(e.Subject, 80), record.Shorten(string(e.Data), 200)}
 		},
 		csvHead: []string{"tenant", "node", "database", "run", "branch", "lsn", "step", "type", "subject", "time", "correlation", "data"},
 		csvRow: func(e *fold.Event) []string {

@@ -12,6 +12,7 @@ import (
 	"postrider/fold"
 	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
+	"postrider/internal/record"
 )
 
 func (a *app) foldShow() *cobra.Command {
@@ -117,8 +118,8 @@ func (a *app) showLineage(ctx context.Context, f *fold.Fold, run, node string, h
 	}
 	rows := make([][]string, len(s.Records))
 	for i, r := range s.Records {
-		rows[i] = []string{number(r.LSN), r.Branch, ops.EventTime(r.Time), r.Type, cmdkit.Truncate(r.Subject, 80),
-			cmdkit.Truncate(string(r.Data), 200)}
+		rows[i] = []string{number(r.LSN), r.Branch, ops.EventTime(r.Time), r.Type, record.Shorten(r.Subject, 80),
+			record.Shorten(string(r.Data), 200)}
 	}
 	return a.table([]string{"LSN", "BRANCH", "TIME", "TYPE", "SUBJECT", "DATA"}, rows)
 }

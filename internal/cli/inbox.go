@@ -11,6 +11,7 @@ import (
 	"postrider/executor/query"
 	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
+	"postrider/internal/record"
 	"postrider/internal/sqlite"
 )
 
@@ -119,9 +120,9 @@ func inputRow(in *query.InputInfo, columns []string) []string {
 	if in.LastError != "" && reason == "" {
 		reason = query.Cause(in.LastError)
 	}
-	cells := map[string]string{"N": number(in.Row), "TENANT": in.Tenant, "RUN": in.Run, "AGENT": agent, "ID": cmdkit.Truncate(in.ID, 80), "TYPE": cmdkit.Truncate(in.Type, 80), "STATE": in.State,
-		"DUE": ops.Timestamp(in.DueUS), "ATTEMPTS": number(in.Attempts), "NEXT TRY": ops.Timestamp(in.NextUS), "FROM": cmdkit.Truncate(in.Source, 120), "DIED": ops.Timestamp(in.EndedUS),
-		"WHY": cmdkit.Truncate(query.Cause(reason), 200)}
+	cells := map[string]string{"N": number(in.Row), "TENANT": in.Tenant, "RUN": in.Run, "AGENT": agent, "ID": record.Shorten(in.ID, 80), "TYPE": record.Shorten(in.Type, 80), "STATE": in.State,
+		"DUE": ops.Timestamp(in.DueUS), "ATTEMPTS": number(in.Attempts), "NEXT TRY": ops.Timestamp(in.NextUS), "FROM": record.Shorten(in.Source, 120), "DIED": ops.Timestamp(in.EndedUS),
+		"WHY": record.Shorten(query.Cause(reason), 200)}
 	row := make([]string, len(columns))
 	for i, name := range columns {
 		row[i] = cells[name]
@@ -161,7 +162,7 @@ func (a *app) printInputs(ctx context.Context, store *sqlite.Store, f query.Inpu
 			if a.output == "table" {
 				row := inputRow(in, columns)
 				if f.Data {
-					row = append(row, cmdkit.Truncate(string(in.Data), 200))
+					row = append(row, record.Shorten(string(in.Data), 200))
 				}
 				rows = append(rows, row)
 			} else if err := out.add(ops.Input(in, f.Data)); err != nil {

@@ -10,6 +10,7 @@ import (
 	"postrider/internal/cli/cmdkit"
 	"postrider/internal/cli/doctor"
 	"postrider/internal/ops"
+	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
 )
@@ -84,10 +85,10 @@ func (a *app) listRecords(ctx context.Context, store *sqlite.Store, f outbox.Fil
 	showErrors := slices.ContainsFunc(records, func(r outbox.Listed) bool { return r.LastError != "" || r.Deliveries > 0 })
 	for _, r := range records {
 		if a.output == "table" {
-			row := []string{number(r.ID), r.Tenant, r.Run, r.Branch, number(r.LSN), r.Kind, r.Type, cmdkit.Truncate(r.Destination, 120), r.State, ops.Timestamp(r.RecordedUS),
+			row := []string{number(r.ID), r.Tenant, r.Run, r.Branch, number(r.LSN), r.Kind, r.Type, record.Shorten(r.Destination, 120), r.State, ops.Timestamp(r.RecordedUS),
 				number(r.Bytes)}
 			if showErrors {
-				row = append(row, number(r.Deliveries), number(r.Attempts), ops.Timestamp(r.NextUS), cmdkit.Truncate(r.LastError, 200))
+				row = append(row, number(r.Deliveries), number(r.Attempts), ops.Timestamp(r.NextUS), record.Shorten(r.LastError, 200))
 			}
 			rows = append(rows, row)
 			continue

@@ -12,6 +12,7 @@ import (
 	"postrider/executor/query"
 	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
+	"postrider/internal/record"
 	"postrider/internal/sqlite"
 )
 
@@ -132,7 +133,7 @@ func (a *app) printHandled(action ops.RowAction, all []admin.Handled) error {
 	for _, h := range all {
 		if a.output == "table" {
 			result, note := ops.HandledResult(action, &h)
-			rows = append(rows, []string{number(h.Row), h.Tenant, h.Run, cmdkit.Truncate(h.ID, 80), result, cmdkit.Truncate(note, 300)})
+			rows = append(rows, []string{number(h.Row), h.Tenant, h.Run, record.Shorten(h.ID, 80), result, record.Shorten(note, 300)})
 		} else if err := out.add(ops.Handled(action, &h)); err != nil {
 			return err
 		}

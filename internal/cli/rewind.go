@@ -12,6 +12,7 @@ import (
 	"postrider/executor/admin"
 	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
+	"postrider/internal/record"
 	"postrider/internal/sqlite"
 )
 
@@ -149,11 +150,11 @@ func (a *app) printRewound(out *admin.Rewound) error {
 		calls = append(calls, []string{performed, c.ID, number(c.Step), c.Tool, c.Status, c.Outcome})
 	}
 	for _, s := range out.Sent {
-		sent = append(sent, []string{map[bool]string{true: "possibly sent", false: "sent"}[s.Possibly], number(s.LSN), s.Kind, s.Type, cmdkit.Truncate(s.Destination, 120), s.Branch})
+		sent = append(sent, []string{map[bool]string{true: "possibly sent", false: "sent"}[s.Possibly], number(s.LSN), s.Kind, s.Type, record.Shorten(s.Destination, 120), s.Branch})
 	}
 	for i := range out.Inputs {
 		in := &out.Inputs[i]
-		inputs = append(inputs, []string{in.Becomes, number(in.Row), in.Run, cmdkit.Truncate(in.ID, 120), in.Type})
+		inputs = append(inputs, []string{in.Becomes, number(in.Row), in.Run, record.Shorten(in.ID, 120), in.Type})
 	}
 	if err := a.printLimited([]string{"CANNOT BE RECALLED", "LSN", "KIND", "TYPE", "DESTINATION", "BRANCH"}, sent); err != nil {
 		return err

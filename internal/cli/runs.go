@@ -11,6 +11,7 @@ import (
 	"postrider/executor/query"
 	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
+	"postrider/internal/record"
 	"postrider/internal/sqlite"
 )
 
@@ -44,7 +45,7 @@ func (a *app) runsLs() *cobra.Command {
 					for _, r := range runs {
 						if a.output == "table" {
 							rows = append(rows, []string{r.Tenant, r.Run, r.Agent, r.Status, number(r.Step), number(r.LSN), number(r.Pending),
-								number(r.Dead), ops.Timestamp(r.UpdatedUS), cmdkit.Truncate(query.Cause(r.LastError), 120)})
+								number(r.Dead), ops.Timestamp(r.UpdatedUS), record.Shorten(query.Cause(r.LastError), 120)})
 							continue
 						}
 						err := out.add(ops.Run(&r))
@@ -102,7 +103,7 @@ the input that directly caused the row's record or input. An external input has 
 				pairs := []string{"tenant", d.Tenant, "run", d.Run, "agent", d.Agent, "status", d.Status, "branch", d.Branch,
 					"step", number(d.Step), "lsn", number(d.LSN), "pending", number(d.Pending), "dead", number(d.Dead)}
 				if d.LastError != "" {
-					pairs = append(pairs, "attempts", number(d.Attempts), "last error", cmdkit.Truncate(d.LastError, 1000))
+					pairs = append(pairs, "attempts", number(d.Attempts), "last error", record.Shorten(d.LastError, 1000))
 				}
 				if d.WakeUS != 0 {
 					pairs = append(pairs, "wakes", ops.Timestamp(d.WakeUS))
@@ -110,7 +111,7 @@ the input that directly caused the row's record or input. An external input has 
 				if usage := d.Usage; usage != nil {
 					pairs = append(pairs, "usage", fmt.Sprintf("%d turns, %d input tokens, %d output tokens", usage.Turns, usage.InputTokens, usage.OutputTokens))
 				}
-				if err := a.fields(append(pairs, "state", cmdkit.Truncate(string(d.State), 2000))...); err != nil {
+				if err := a.fields(append(pairs, "state", record.Shorten(string(d.State), 2000))...); err != nil {
 					return err
 				}
 				if err := a.printCallTable("UNFINISHED CALL", d.Calls); err != nil {
@@ -145,18 +146,18 @@ func chainRows(links []query.Link) (rows [][]string) {
 		l := &links[i]
 		step := number(l.Step)
 		if in := l.In; in != nil {
-			rows = append(rows, []string{step, "in", "", "input", in.Type, cmdkit.Truncate(in.ID, 80), cmdkit.Truncate(in.Source, 120), "", cmdkit.Truncate(in.Correlation, 80), cmdkit.Truncate(in.Causation, 80)})
+			rows = append(rows, []string{step, "in", "", "input", in.Type, record.Shorten(in.ID, 80), record.Shorten(in.Source, 120), "", record.Shorten(in.Correlation, 80), record.Shorten(in.Causation, 80)})
 		} else {
 			rows = append(rows, []string{step, "in", "", "", "", "", "", "", "", ""})
 		}
 		var to [][]string
 		for j := range l.Records {
 			r := &l.Records[j]
-			to = append(to, []string{step, "to", number(r.LSN), r.Kind, r.Type, cmdkit.Truncate(r.InputID, 80), cmdkit.Truncate(where(r), 120), r.State, cmdkit.Truncate(r.Correlation, 80), cmdkit.Truncate(r.Causation, 80)})
+			to = append(to, []string{step, "to", number(r.LSN), r.Kind, r.Type, record.Shorten(r.InputID, 80), record.Shorten(where(r), 120), r.State, record.Shorten(r.Correlation, 80), record.Shorten(r.Causation, 80)})
 		}
 		for j := range l.Commands {
 			c := &l.Commands[j]
-			to = append(to, []string{step, "to", "", "input", c.Type, cmdkit.Truncate(c.ID, 80), c.Agent + " " + c.Run, c.State, cmdkit.Truncate(c.Correlation, 80), cmdkit.Truncate(c.Causation, 80)})
+			to = append(to, []string{step, "to", "", "input", c.Type, record.Shorten(c.ID, 80), c.Agent + " " + c.Run, c.State, record.Shorten(c.Correlation, 80), record.Shorten(c.Causation, 80)})
 		}
 		if n := len(to); n > chainWidth {
 			to = append(to[:chainWidth], []string{step, "to", "", fmt.Sprintf("and %d more", n-chainWidth), "", "", "", "", "", ""})

@@ -12,6 +12,7 @@ import (
 	"postrider/executor/query"
 	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
+	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/node"
 )
@@ -163,13 +164,13 @@ func (a *app) printEvent(e *query.Event, withData bool) error {
 		case "rewind":
 			detail = e.Reason + ", from " + e.Parent
 		case "dead":
-			detail += ": " + cmdkit.Truncate(query.Cause(e.Reason), 500)
+			detail += ": " + record.Shorten(query.Cause(e.Reason), 500)
 		}
 		if withData && e.Data != nil {
-			detail += " " + cmdkit.Truncate(string(e.Data), 200)
+			detail += " " + record.Shorten(string(e.Data), 200)
 		}
 		if withData && e.State != nil {
-			detail += " -> " + cmdkit.Truncate(string(e.State), 200)
+			detail += " -> " + record.Shorten(string(e.State), 200)
 		}
 		return a.tailRow(e.AtUS, e.Kind, e.Step, e.LSN, e.Branch, e.Next, detail)
 	}
@@ -180,7 +181,7 @@ func (a *app) printStatus(t *query.Tailed) error {
 	if a.output != "table" {
 		return a.printLine(ops.Status(t))
 	}
-	detail := cmdkit.Truncate(query.Cause(t.LastError), 500)
+	detail := record.Shorten(query.Cause(t.LastError), 500)
 	switch {
 	case t.Status == "unhosted":
 		detail = "agent " + t.Agent + " is not hosted on this node"

@@ -10,6 +10,7 @@ import (
 	"postrider/executor/query"
 	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
+	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/node"
 )
@@ -107,7 +108,7 @@ func (a *app) printEffects(ctx context.Context, store *sqlite.Store, sent execut
 		return a.printJSON(l.Consumed(sent))
 	}
 	pairs := []string{"tenant", sent.Tenant, "run", sent.Run, "id", sent.ID, "duplicate", yesNo(sent.Duplicate), "branch", l.Branch, "step", number(l.Step),
-		"next", l.Next, "state", cmdkit.Truncate(string(l.State), 2000)}
+		"next", l.Next, "state", record.Shorten(string(l.State), 2000)}
 	if !l.Live {
 		pairs = append(pairs, "undone", "yes: a rewind abandoned this step")
 	}
@@ -120,11 +121,11 @@ func (a *app) printEffects(ctx context.Context, store *sqlite.Store, sent execut
 	var rows [][]string
 	for i := range l.Records {
 		r := &l.Records[i]
-		rows = append(rows, []string{number(r.LSN), r.Kind, r.Type, cmdkit.Truncate(r.InputID, 80), cmdkit.Truncate(where(r), 120), cmdkit.Truncate(string(r.Data), 200)})
+		rows = append(rows, []string{number(r.LSN), r.Kind, r.Type, record.Shorten(r.InputID, 80), record.Shorten(where(r), 120), record.Shorten(string(r.Data), 200)})
 	}
 	for i := range l.Commands {
 		c := &l.Commands[i]
-		rows = append(rows, []string{"", "command", c.Type, cmdkit.Truncate(c.ID, 80), c.Agent + " " + c.Run, cmdkit.Truncate(string(c.Data), 200)})
+		rows = append(rows, []string{"", "command", c.Type, record.Shorten(c.ID, 80), c.Agent + " " + c.Run, record.Shorten(string(c.Data), 200)})
 	}
 	return a.table([]string{"LSN", "KIND", "TYPE", "ID", "TO", "DATA"}, rows)
 }

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"postrider/internal/retry"
 )
 
 const (
@@ -38,7 +40,7 @@ type conn struct {
 	roundTrip     time.Duration  // set once, after the CONNACK
 	in            *bufio.Reader
 	done          chan struct{}  // closed when the connection ends
-	wakePinger    chan struct{}  // ends the pinger's sleep on an idle connection
+	wakePinger    retry.Wake     // ends the pinger's sleep on an idle connection
 	tasks         sync.WaitGroup // the flusher, the pinger and the subscribing goroutine
 
 	mu          sync.Mutex
@@ -72,9 +74,9 @@ type conn struct {
 
 func newConn(l *transport, o Options, failed func(error)) *conn {
 	c := &conn{transport: l, o: o, onFailure: failed, done: make(chan struct{}), requests: map[uint16]expectedReply{},
-		wakePinger: make(chan struct{}, 1),
+		wakePinger: retry.NewWake(),
 		inFlight:   inFlightPackets{packets: map[uint16]sentPacket{}},
-		window:     window{next: o.Throttle.resumeAt(), turn: make(chan struct{}, 1), freed: make(chan struct{}, 1)}}
+		window:     window{next: o.Throttle.resumeAt(), turn: make(chan struct{}, 1), freed: retry.NewWake()}}
 	c.hasData, c.hasCapacity = sync.NewCond(&c.mu), sync.NewCond(&c.mu)
 	c.in = bufio.NewReaderSize(networkReader{c}, readBuffer)
 	c.started = time.Now()

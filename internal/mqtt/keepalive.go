@@ -125,10 +125,7 @@ func (c *conn) active() bool {
 func (c *conn) markActive() {
 	if c.pingerIdle {
 		c.pingerIdle = false
-		select {
-		case c.wakePinger <- struct{}{}:
-		default:
-		}
+		c.wakePinger.Signal()
 	}
 }
 

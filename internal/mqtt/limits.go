@@ -3,6 +3,8 @@ package mqtt
 import (
 	"fmt"
 	"time"
+
+	"postrider/internal/retry"
 )
 
 // Limits restrict what a connection publishes. A zero field means no limit.
@@ -20,7 +22,7 @@ const rateSlack = 50 * time.Millisecond
 type window struct {
 	turn  chan struct{} // held by the one publisher that is waiting for capacity, so that publishers go in order
 	next  time.Time     // when the rate allows the next message; guarded by turn
-	freed chan struct{} // signalled by release
+	freed retry.Wake    // signalled by release
 
 	messages, bytes int // reserved and not acknowledged; guarded by conn.mu
 }
@@ -28,10 +30,7 @@ type window struct {
 func (w *window) release(size int) {
 	w.messages--
 	w.bytes -= size
-	select {
-	case w.freed <- struct{}{}:
-	default:
-	}
+	w.freed.Signal()
 }
 
 // limits returns the limits now in effect: those of the options, lowered by Options.Throttle.

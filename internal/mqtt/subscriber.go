@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"postrider/internal/retry"
+
 	paho "github.com/eclipse/paho.mqtt.golang"
 )
 
@@ -69,7 +71,7 @@ type Subscriber struct {
 	*session
 	c       chan Message
 	unacked atomic.Int64  // bytes of topics and payloads
-	freed   chan struct{} // signalled when unacked falls
+	freed   retry.Wake    // signalled when unacked falls
 	blocked atomic.Bool   // the reader is waiting for the consumer
 	full    chan struct{} // closed the first time that it does
 	once    sync.Once
@@ -114,7 +116,7 @@ func subscribeAt(ctx context.Context, o Options, sub Subscription) (*Subscriber,
 	if size <= 0 {
 		size = 1024
 	}
-	s := &Subscriber{c: make(chan Message, size), freed: make(chan struct{}, 1), full: make(chan struct{}),
+	s := &Subscriber{c: make(chan Message, size), freed: retry.NewWake(), full: make(chan struct{}),
 		quota: requestQuota{turn: make(chan struct{}, 1)}, subscribed: make(chan struct{})}
 	o.subscriber = s
 	session, err := dial(ctx, o, false, sub.BeforeConnect, s.deliver)
@@ -233,10 +235,7 @@ func (s *Subscriber) deliver(session *session, m Message) {
 		if acked.CompareAndSwap(false, true) {
 			ack()
 			s.unacked.Add(-size)
-			select {
-			case s.freed <- struct{}{}:
-			default:
-			}
+			s.freed.Signal()
 		}
 	}
 	defer s.blocked.Store(false)

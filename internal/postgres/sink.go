@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
-	"runtime/debug"
 	"slices"
 	"sync"
 	"time"
@@ -111,20 +109,8 @@ func (s *Sink) Run(ctx context.Context) error {
 	}
 }
 
-// panicError is a panic with its stack, which goes only to the log.
-type panicError struct {
-	value any
-	stack []byte
-}
-
-func (e *panicError) Error() string { return fmt.Sprint("panic: ", e.value) }
-
 func recovered(f func() error) (err error) {
-	defer func() {
-		if value := recover(); value != nil {
-			err = &panicError{value, debug.Stack()}
-		}
-	}()
+	defer retry.Recover(&err)
 	return f()
 }
 

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"postrider/internal/retry"
 )
 
 // maxLag is how long an update may wait before the sink counts as degraded.
@@ -71,11 +73,18 @@ func (s *Sink) reportFailure(err error) {
 		s.setStatus(func(st *status) { st.writing = false })
 		return
 	}
+
+	p, panicked := errors.AsType[*retry.PanicError](err)
+	if panicked {
+		err = errors.New(p.Summary()) // the stack goes only to the log
+	}
+
 	first := s.getStatus().failure == nil
 	s.setStatus(func(st *status) { st.writing, st.failure = false, err })
 	s.metrics.failures.Inc()
-	if p, ok := errors.AsType[*panicError](err); ok && s.throttle.Allow("panic") {
-		s.log.Error("the PostgreSQL sink panicked; will retry", "err", err, "stack", string(p.stack))
+
+	if panicked && s.throttle.Allow("panic") {
+		s.log.Error("the PostgreSQL sink panicked; will retry", "err", err, "stack", string(p.Stack))
 	} else if s.throttle.Allow("failure") || first {
 		s.log.Warn("cannot write to PostgreSQL; will retry", "err", err)
 	}

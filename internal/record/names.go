@@ -140,5 +140,13 @@ func Truncate(s string, n int) string {
 	return s[:n]
 }
 
+// Shorten is like Truncate, but appends an ellipsis if it removed anything.
+func Shorten(s string, n int) string {
+	if len(s) <= n {
+		return s
+	}
+	return Truncate(s, n) + "…"
+}
+
 // DefaultTenant is the tenant used when none is specified.
 const DefaultTenant = "default"

@@ -1,5 +1,5 @@
-// Package retry provides what retry loops share: exponential backoff, a cancellable sleep, a heartbeat, and a throttle for
-// repeated log messages.
+// Package retry provides what retry loops share: exponential backoff, a cancellable sleep, a wake channel, panic
+// recovery, a heartbeat, and a throttle for repeated log messages.
 package retry
 
 import (

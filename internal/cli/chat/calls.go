@@ -14,6 +14,7 @@ import (
 	"postrider/executor/query"
 	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
+	"postrider/internal/record"
 )
 
 // MaxExcerpt is the number of bytes of arguments and results that chat prints, except in a request for approval.
@@ -25,7 +26,7 @@ func (c *chat) announce(call *query.CallInfo) {
 		return
 	}
 	c.seenCalls[call.ID] = true
-	c.report("call %s %s", call.Tool, cmdkit.Truncate(string(call.Args), MaxExcerpt))
+	c.report("call %s %s", call.Tool, record.Shorten(string(call.Args), MaxExcerpt))
 	if len(call.Args) <= MaxExcerpt {
 		c.shownCall = call.ID
 	}
@@ -85,10 +86,10 @@ func (c *chat) reportChanges(ctx context.Context) error {
 
 // describeCall returns a call's outcome, or why it is delayed. It returns "" for a call that proceeds normally.
 func describeCall(call *query.CallInfo) string {
-	reason := cmdkit.Truncate(call.Error, 1000)
+	reason := record.Shorten(call.Error, 1000)
 	switch {
 	case call.Outcome == "ok":
-		return "ok " + cmdkit.Truncate(string(call.Result), MaxExcerpt)
+		return "ok " + record.Shorten(string(call.Result), MaxExcerpt)
 	case call.Outcome != "":
 		return call.Outcome + ": " + reason
 	case call.Status == query.CallCancelled:

@@ -14,6 +14,7 @@ import (
 	"postrider/internal/cli/cmdkit"
 	"postrider/internal/host/llm"
 	"postrider/internal/ops"
+	"postrider/internal/record"
 )
 
 const (
@@ -143,7 +144,7 @@ func (c *chat) isOver(t *turn, in *query.InputInfo, run *query.Activity) bool {
 // reportDelay explains why a turn does not proceed. If it needs an operator and stdin has ended, it returns that as an
 // error.
 func (c *chat) reportDelay(t *turn, run *query.Activity) error {
-	if reason := cmdkit.Truncate(query.Cause(run.LastError), 1000); reason != "" && reason != t.lastError &&
+	if reason := record.Shorten(query.Cause(run.LastError), 1000); reason != "" && reason != t.lastError &&
 		run.Status != "paused" {
 		t.lastError = reason
 		c.report("the step failed and will be retried: %s", reason)
@@ -168,7 +169,7 @@ func (c *chat) obstacle(t *turn, run *query.Activity) error {
 	switch {
 	case run.Status == "paused":
 		return cmdkit.WithHint(fmt.Errorf("run %s is paused: %s", c.Run,
-			cmdkit.Truncate(query.Cause(run.LastError), 1000)), "run postrider runs resume %s to continue", c.Run)
+			record.Shorten(query.Cause(run.LastError), 1000)), "run postrider runs resume %s to continue", c.Run)
 	case run.Status == "unhosted":
 		return c.notHosted()
 	case run.Quiet && run.Calls > 0 && len(c.open) > 0 && c.open[0].Status == query.CallUncertain:
@@ -210,7 +211,7 @@ func (c *chat) reportHistory(ctx context.Context, t *turn) error {
 				t.rewound = true
 				c.report("the run was rewound to step %d", e.Step)
 			case "dead":
-				c.report("input %s was dead-lettered: %s", e.Input, cmdkit.Truncate(query.Cause(e.Reason), 1000))
+				c.report("input %s was dead-lettered: %s", e.Input, record.Shorten(query.Cause(e.Reason), 1000))
 			}
 		}
 		more = tail.More
@@ -237,7 +238,7 @@ func (c *chat) reportStep(ctx context.Context, t *turn, e *query.Event) error {
 	for i := range step.Records {
 		switch r := &step.Records[i]; {
 		case r.Kind == "message":
-			c.report("publish %s %s", r.Destination, cmdkit.Truncate(string(r.Data), MaxExcerpt))
+			c.report("publish %s %s", r.Destination, record.Shorten(string(r.Data), MaxExcerpt))
 		case r.Kind == "event" && !strings.HasPrefix(r.Type, "postrider."):
 			c.reportEvent(t, r)
 		}
@@ -253,7 +254,7 @@ func (c *chat) reportStep(ctx context.Context, t *turn, e *query.Event) error {
 func (c *chat) reportEvent(t *turn, r *query.RecordInfo) {
 	var data struct{ Text *string }
 	if r.Type != "answer" && r.Type != "error" || json.Unmarshal(r.Data, &data) != nil || data.Text == nil {
-		c.report("event %s %s", r.Type, cmdkit.Truncate(string(r.Data), 2000))
+		c.report("event %s %s", r.Type, record.Shorten(string(r.Data), 2000))
 		return
 	}
 

@@ -7,8 +7,6 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
-
-	"postrider/internal/record"
 )
 
 // Escape makes untrusted text safe to print on one line of a terminal. It replaces unprintable characters with Go
@@ -34,14 +32,6 @@ func Escape(s string) string {
 		s = s[n:]
 	}
 	return string(b)
-}
-
-// Truncate shortens s to at most n bytes, at a character boundary, and appends an ellipsis if it removed anything.
-func Truncate(s string, n int) string {
-	if len(s) <= n {
-		return s
-	}
-	return record.Truncate(s, n) + "…"
 }
 
 // Size formats a number of bytes in binary units, such as "1.5 MiB".

@@ -7,6 +7,7 @@ import (
 	h "maragu.dev/gomponents/html"
 
 	"postrider/executor/query"
+	"postrider/internal/record"
 	"postrider/outbox"
 )
 
@@ -62,9 +63,9 @@ func (c *Console) callItems(status string) func(context.Context) (g.Group, int64
 	return func(ctx context.Context) (g.Group, int64, error) {
 		calls, err := query.Calls(ctx, c.Node.Store, query.CallFilter{Statuses: []string{status}, Limit: attentionItems})
 		return g.Map(calls, func(call query.CallInfo) g.Node {
-			cause, label := code(shorten(string(call.Args), inlineBytes)), "Review"
+			cause, label := code(record.Shorten(string(call.Args), inlineBytes)), "Review"
 			if status == query.CallUncertain {
-				cause, label = text("It may or may not have been performed: "+shorten(call.Error, 300)), "Resolve"
+				cause, label = text("It may or may not have been performed: "+record.Shorten(call.Error, 300)), "Resolve"
 			}
 			// A decision is offered only next to the complete arguments.
 			return item("call-"+call.ID, badge(status), g.Group{h.Strong(text(call.Tool)), g.Text(" called by "), runLink(call.Tenant, call.Run)}, cause,
@@ -77,7 +78,7 @@ func (c *Console) runItems(status string) func(context.Context) (g.Group, int64,
 	return func(ctx context.Context) (g.Group, int64, error) {
 		page, err := query.FindRuns(ctx, c.Node.Store, query.RunFilter{Status: status, Limit: attentionItems})
 		return g.Map(page.Runs, func(run query.RunInfo) g.Node {
-			cause, resolve := text(shorten(causeOf(run.LastError), 300)), resumeForm(&run, "/")
+			cause, resolve := text(record.Shorten(causeOf(run.LastError), 300)), resumeForm(&run, "/")
 			if status == "unhosted" {
 				cause, resolve = unhostedAdvice(run.Agent), nil
 			}
@@ -96,7 +97,7 @@ func (c *Console) deadItems(ctx context.Context) (items g.Group, covered int64, 
 	groups := append(inputs, records...)
 	for _, group := range groups[:min(len(groups), attentionItems)] {
 		covered += int64(len(group.letters))
-		items = append(items, item(group.id(), tonedBadge("bad", "dead letter"), h.Strong(link("/dead#"+group.id(), group.title())), text(shorten(group.cause, 300)),
+		items = append(items, item(group.id(), tonedBadge("bad", "dead letter"), h.Strong(link("/dead#"+group.id(), group.title())), text(record.Shorten(group.cause, 300)),
 			group.forms("/")))
 	}
 	return items, covered, err
@@ -105,7 +106,7 @@ func (c *Console) deadItems(ctx context.Context) (items g.Group, covered int64, 
 func (c *Console) heldItems(ctx context.Context) (g.Group, int64, error) {
 	records, err := c.outbox().Held(ctx, attentionItems)
 	return recordItems(records, "held", func(r *outbox.Listed) string {
-		return "The run's later records wait until the broker accepts this one. Last error: " + shorten(r.LastError, 300)
+		return "The run's later records wait until the broker accepts this one. Last error: " + record.Shorten(r.LastError, 300)
 	}, "The record is never delivered, and the records behind it are shipped."), int64(len(records)), err
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"postrider/executor/query"
 	"postrider/internal/ops"
+	"postrider/internal/record"
 	"postrider/internal/sqlite/idempotency"
 )
 
@@ -59,7 +60,7 @@ func callCard(call *query.CallInfo, back string) g.Node {
 			fact(true, "Idempotency key", link(pathOf("calls", call.ID), call.ID)),
 			fact(call.Attempts > 0, "Attempts", g.Text(quantity(call.Attempts))),
 			fact(call.WaitsFor != "", "Waits for", link(pathOf("calls", call.WaitsFor), "an earlier call of the run")),
-			fact(call.Error != "", "Cause", text(shorten(call.Error, previewBytes)))),
+			fact(call.Error != "", "Cause", text(record.Shorten(call.Error, previewBytes)))),
 		h.Div(h.H3(g.Text("Arguments")), h.Pre(h.Class("arguments"), h.Code(exactText(string(call.Args))))),
 		g.If(call.Result != nil, h.Div(h.H3(g.Text("Result")), jsonBlock(call.Result, fullBytes))),
 		g.If(call.Undone, notice("", g.Text("A rewind has abandoned the step of this call, so the agent gets no result."))),

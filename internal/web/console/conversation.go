@@ -11,6 +11,7 @@ import (
 	"postrider/agent"
 	"postrider/executor/query"
 	"postrider/internal/host/llm"
+	"postrider/internal/record"
 )
 
 const (
@@ -49,7 +50,7 @@ func conversation(messages []llm.Message, newest *step) g.Node {
 	for i := 0; newest != nil && i < len(newest.Records); i++ {
 		var data struct{ Text string }
 		if r := &newest.Records[i]; r.Type == llm.TypeError && json.Unmarshal(r.Data, &data) == nil {
-			failures = append(failures, h.Li(notice("bad", h.Strong(g.Text("No answer: ")), text(shorten(data.Text, previewBytes)))))
+			failures = append(failures, h.Li(notice("bad", h.Strong(g.Text("No answer: ")), text(record.Shorten(data.Text, previewBytes)))))
 		}
 	}
 	if len(messages)+len(failures) == 0 {
@@ -66,7 +67,7 @@ func conversation(messages []llm.Message, newest *step) g.Node {
 			if m.Role == llm.RoleUser {
 				speaker = "User" + when(m.Pending, " · waiting for the model")
 			}
-			return h.Li(h.Class(m.Role), h.Span(h.Class("muted small"), g.Text(speaker)), h.P(text(shorten(m.Text, messageBytes))))
+			return h.Li(h.Class(m.Role), h.Span(h.Class("muted small"), g.Text(speaker)), h.P(text(record.Shorten(m.Text, messageBytes))))
 		}), failures)
 }
 
@@ -79,7 +80,7 @@ func toolMessage(m *llm.Message) g.Node {
 		status = "error"
 	}
 	return h.Li(h.Class("tool"), h.Details(
-		h.Summary(muted(g.Text("Tool")), h.Strong(h.Class("grow"), text(shorten(m.Tool, 100))), badge(status)),
+		h.Summary(muted(g.Text("Tool")), h.Strong(h.Class("grow"), text(record.Shorten(m.Tool, 100))), badge(status)),
 		padded(h.Div(h.H3(g.Text("Arguments")), jsonBlock([]byte(m.Args), previewBytes)),
 			g.If(!m.Pending, h.Div(h.H3(g.Text("Result")), jsonBlock([]byte(m.Text), previewBytes))))))
 }

@@ -16,6 +16,7 @@ import (
 	"postrider/executor/admin"
 	"postrider/executor/query"
 	"postrider/internal/ops"
+	"postrider/internal/record"
 	"postrider/internal/sqlite/idempotency"
 	"postrider/outbox"
 )
@@ -61,7 +62,7 @@ func (c *Console) deadInputs(ctx context.Context, after int64, limit int) (group
 		cause := causeOf(in.Reason)
 		key := strings.ReplaceAll(strings.ReplaceAll(cause, "run "+in.Run+" ", "run … "), "ID "+strconv.Quote(in.ID), "ID …")
 		groups.add("inbox", key, cause, deadLetter{in.Row, in.Tenant, in.Run,
-			link(inputURL(in.Row), shorten(cmp.Or(in.Type, "input"), 60)+" "+shorten(in.ID, 60)), in.Attempts, in.EndedUS})
+			link(inputURL(in.Row), record.Shorten(cmp.Or(in.Type, "input"), 60)+" "+record.Shorten(in.ID, 60)), in.Attempts, in.EndedUS})
 	}
 	if more {
 		next = inputs[len(inputs)-1].Row
@@ -74,7 +75,7 @@ func (c *Console) deadRecords(ctx context.Context, after int64, limit int) (grou
 	records, more, err := c.outbox().List(ctx, outbox.Filter{States: []string{"dead"}, After: after, Limit: limit})
 	for i := range records {
 		r := &records[i]
-		name := g.Group{text(r.Kind + " " + shorten(cmp.Or(r.Destination, r.Type), 100)), muted(g.Textf(" · step %d · %s", r.Step, byteSize(r.Bytes))),
+		name := g.Group{text(r.Kind + " " + record.Shorten(cmp.Or(r.Destination, r.Type), 100)), muted(g.Textf(" · step %d · %s", r.Step, byteSize(r.Bytes))),
 			g.If(r.NextUS != 0, g.Group{g.Text(" "), tonedBadge("busy", "requeued")})}
 		groups.add("outbox", r.LastError, r.LastError, deadLetter{r.ID, r.Tenant, r.Run, name, r.Attempts, r.DiedUS})
 	}
@@ -155,7 +156,7 @@ func (c *Console) deadPage(ctx context.Context, r *http.Request) (view, error) {
 }
 
 func deadCard(d *deadGroup, back string) g.Node {
-	return card(d.id(), d.title(), padded(codeBlock(text(shorten(d.cause, previewBytes))), actions(d.forms(back))),
+	return card(d.id(), d.title(), padded(codeBlock(text(record.Shorten(d.cause, previewBytes))), actions(d.forms(back))),
 		h.Details(h.ID("list-"+d.id()), h.Class("list"), g.If(len(d.letters) <= 5, h.Open()), h.Summary(g.Text("Details")),
 			deadColumns.table(g.Map(d.letters, func(l deadLetter) g.Node {
 				id, row := d.queue+"-row-"+decimal(l.row), decimal(l.row)

@@ -80,8 +80,8 @@ func eventRow(e *fold.Event) g.Node {
 	id := fmt.Sprintf("event:%s:%s:%d", e.Node, e.Branch, e.LSN)
 	return eventColumns.row(id, timestamp(e.Time.UnixMicro()), link(pathOf("fleet", e.Node), e.Node),
 		link(withQuery("/events", "node", e.Node, "tenant", when(e.Tenant != record.DefaultTenant, e.Tenant), "run", e.Run), runName(e.Tenant, e.Run)),
-		text(shorten(e.Type, 100)),
-		h.Details(h.Class("event"), h.Summary(code(shorten(string(e.Data[:min(len(e.Data), inlineBytes+1)]), inlineBytes))),
+		text(record.Shorten(e.Type, 100)),
+		h.Details(h.Class("event"), h.Summary(code(record.Shorten(string(e.Data[:min(len(e.Data), inlineBytes+1)]), inlineBytes))),
 			h.Div(h.Class("stack"), jsonBlock(e.Data, maxData), facts(fact(e.Subject != "", "Subject", text(e.Subject)), fact(true, "Step", g.Text(decimal(e.Step))),
 				fact(true, "Branch and LSN", code(e.Branch+"/"+decimal(e.LSN))), fact(e.Correlation != "", "Correlation", text(e.Correlation))))))
 }

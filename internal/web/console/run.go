@@ -80,7 +80,7 @@ func (c *Console) runPage(ctx context.Context, r *http.Request) (view, error) {
 
 // runNotice explains why a run does not proceed, and offers the action that helps.
 func runNotice(r *query.RunInfo, pausedAt int64, back string) g.Node {
-	cause := codeBlock(text(shorten(causeOf(r.LastError), 2*previewBytes)))
+	cause := codeBlock(text(record.Shorten(causeOf(r.LastError), 2*previewBytes)))
 	var content g.Node
 	switch {
 	case r.Status == "paused":
@@ -143,6 +143,6 @@ func (c *Console) queuedInputs(ctx context.Context, d *query.RunDetail) (_ g.Nod
 		}
 	}
 	return card("inbox", "Inbox", h.Ul(h.Class("lines"), g.Map(inputs, func(in query.InputInfo) g.Node {
-		return h.Li(h.ID("input-"+decimal(in.Row)), link(inputURL(in.Row), shorten(in.Type, 60)), muted(relativeTime(in.DueUS)), badge(in.State))
+		return h.Li(h.ID("input-"+decimal(in.Row)), link(inputURL(in.Row), record.Shorten(in.Type, 60)), muted(relativeTime(in.DueUS)), badge(in.State))
 	}), g.If(more && total > shown, h.Li(muted(g.Text(quantity(total-shown)+" more")))))), pausedAt, err
 }

@@ -84,7 +84,7 @@ func wideRow(content ...g.Node) g.Node { return h.Tr(h.Class("wide"), g.Group(co
 
 func runRow(r query.RunInfo) g.Node {
 	return runColumns.row(runID(&r), h.Strong(runLink(r.Tenant, r.Run)), badge(r.Status), text(r.Agent), g.Text(decimal(r.Step)), g.Text(quantity(r.Pending)),
-		relativeTime(r.UpdatedUS), g.If(r.LastError != "", muted(text(shorten(causeOf(r.LastError), 100)))))
+		relativeTime(r.UpdatedUS), g.If(r.LastError != "", muted(text(record.Shorten(causeOf(r.LastError), 100)))))
 }
 
 func (c *Console) runFilters(ctx context.Context, f query.RunFilter, filtered bool) (g.Node, error) {

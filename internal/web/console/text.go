@@ -62,14 +62,6 @@ func reveal(s string, keep func(rune) bool) g.Node {
 	return append(nodes, g.Text(s[start:]))
 }
 
-// shorten cuts s to at most n bytes at a character boundary, and marks the cut.
-func shorten(s string, n int) string {
-	if len(s) <= n {
-		return s
-	}
-	return record.Truncate(s, n) + "…"
-}
-
 func code(s string) g.Node { return h.Code(text(s)) }
 
 func codeBlock(content g.Node) g.Node { return h.Pre(h.Code(content)) }
@@ -88,7 +80,7 @@ func jsonBlock(data []byte, limit int) g.Node {
 	if len(data) > 80 && len(data) <= limit && !bytes.ContainsRune(data, '\n') && isShallow(data) && json.Indent(&indented, data, "", "  ") == nil {
 		shown, limit = indented.Bytes(), indented.Len()
 	}
-	return g.Group{codeBlock(text(shorten(string(shown[:min(len(shown), limit+1)]), limit))),
+	return g.Group{codeBlock(text(record.Shorten(string(shown[:min(len(shown), limit+1)]), limit))),
 		g.If(len(shown) > limit, h.P(h.Class("muted small"), g.Textf("The first %s of %s.", byteSize(int64(limit)), byteSize(int64(len(data))))))}
 }
 

@@ -13,6 +13,7 @@ import (
 	"postrider/agent"
 	"postrider/executor"
 	"postrider/executor/query"
+	"postrider/internal/record"
 )
 
 const (
@@ -121,7 +122,7 @@ func rewindButton(d *query.RunDetail, s *step) g.Node {
 func stepSummary(s *step) g.Node {
 	input := muted(g.Text("no input"))
 	if s.InputType != "" {
-		input = text(shorten(s.InputType, 60))
+		input = text(record.Shorten(s.InputType, 60))
 	}
 	var states []string
 	count := map[string]int64{}
@@ -141,7 +142,7 @@ func stepSummary(s *step) g.Node {
 func stepDetails(s *step, maxBytes, maxEffects int) g.Node {
 	var input g.Node
 	if s.In != nil {
-		input = h.Div(h.H3(g.Text("Input "), link(inputURL(s.In.Row), shorten(s.In.ID, 80)), muted(g.Text(" from "), text(shorten(s.In.Source, 120)))),
+		input = h.Div(h.H3(g.Text("Input "), link(inputURL(s.In.Row), record.Shorten(s.In.ID, 80)), muted(g.Text(" from "), text(record.Shorten(s.In.Source, 120)))),
 			jsonBlock(s.In.Data, maxBytes))
 	}
 	effects := effectRows(s, min(maxBytes, 16<<10))
@@ -165,11 +166,11 @@ func effectRows(s *step, maxBytes int) (rows g.Group) {
 		if r.Kind == "message" {
 			name = r.Destination
 		}
-		add(r.Kind, g.Group{text(shorten(name, 300)), g.If(r.Subject != "", muted(text(" "+shorten(r.Subject, 100))))}, badge(r.State), r.Data)
+		add(r.Kind, g.Group{text(record.Shorten(name, 300)), g.If(r.Subject != "", muted(text(" "+record.Shorten(r.Subject, 100))))}, badge(r.State), r.Data)
 	}
 	for i := range s.Commands {
 		if in := &s.Commands[i]; in.Type != agent.TypeCallResult { // a result is attributed to the step, but is not its effect
-			add("command", link(inputURL(in.Row), shorten(in.Type, 100)+" → "+in.Run), badge(in.State), in.Data)
+			add("command", link(inputURL(in.Row), record.Shorten(in.Type, 100)+" → "+in.Run), badge(in.State), in.Data)
 		}
 	}
 	for i := range s.calls {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"postrider/executor"
+	"postrider/internal/record"
 	"postrider/internal/units"
 )
 
@@ -121,12 +122,7 @@ func parseQuery(query string, in *executor.Input) *Problem {
 }
 
 // truncate shortens client-supplied text for an error message.
-func truncate(s string) string {
-	if len(s) > 64 {
-		return strings.ToValidUTF8(s[:64], "") + "…"
-	}
-	return s
-}
+func truncate(s string) string { return strings.ToValidUTF8(record.Shorten(s, 64), "") }
 
 // traceparent returns the request's W3C trace context. It returns "" if the header is absent, repeated or malformed, or if
 // its trace ID or parent ID is all zeros. A version later than 00 is parsed and propagated as version 00.
