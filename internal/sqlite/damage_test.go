@@ -2,6 +2,7 @@ package sqlite
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -109,18 +110,24 @@ func TestSalvageUpgradesItsCopy(t *testing.T) {
 	}
 }
 
-func TestSalvageKeepsTheReadableResponses(t *testing.T) {
+// A response that was left out silently would let a retried action be applied twice.
+func TestSalvageKeepsEveryResponseOrFails(t *testing.T) {
 	t.Parallel()
 	path, salvaged := newPath(t), newPath(t)
 	oldFile(t, path, "node", 9, false)
 	withSQL(`WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 10)
 		INSERT INTO response SELECT i, randomblob(32), 0, 200, zeroblob(3000) FROM n`)(t, path)
-	zeroLeaf(t, path, "response")
 
 	if _, err := Salvage(t.Context(), path, salvaged, func(context.Context, *Tx) error { return nil }, nil); err != nil {
 		t.Fatal(err)
 	}
-	if _, rows := dumpDatabase(t, salvaged); len(strings.Fields(rows["response.id"])) != 9 {
-		t.Errorf("want 9 of 10 responses, have %q", rows["response.id"])
+	if _, rows := dumpDatabase(t, salvaged); len(strings.Fields(rows["response.id"])) != 10 {
+		t.Errorf("want 10 responses, have %q", rows["response.id"])
+	}
+
+	zeroLeaf(t, path, "response")
+	_, err := Salvage(t.Context(), path, newPath(t), func(context.Context, *Tx) error { return nil }, nil)
+	if !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "table response") {
+		t.Errorf("got %v, want an error that names the damaged table", err)
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 // Salvage is like Backup, for a damaged node database. It leaves out the rows of the tables outbox and checkpoint that cannot
 // be read, and rebuilds all indexes. It then upgrades the copy if necessary, and runs repair on it, which must replace the
-// missing rows. Unreadable rows of table response are left out. Damage in any other table is an error.
+// missing rows. Damage in any other table is an error.
 //
 // The database is not modified. Salvage cannot read it in one snapshot, so it fails with ErrLocked while a node or relay
 // is running, and with ErrBusy if another process writes meanwhile.
@@ -84,7 +84,7 @@ func copyReadable(ctx context.Context, from, to string, schema Schema) error {
 	for _, o := range objects {
 		switch {
 		case err != nil || o.kind != "table" || o.name == "meta":
-		case o.name == "outbox" || o.name == "checkpoint" || o.name == "response":
+		case o.name == "outbox" || o.name == "checkpoint":
 			err = copyByID(ctx, conn, o.name)
 		default: // the WHERE clause keeps SQLite from copying the old indexes
 			if exec("INSERT INTO main." + o.quoted() + " SELECT * FROM old." + o.quoted() + " NOT INDEXED WHERE true"); isBadRow(err) {
