@@ -515,7 +515,7 @@ CREATE TABLE receipt (
   outcome     TEXT    NOT NULL CHECK (outcome IN ('stored','duplicate','conflict','dead')),
   epoch       INTEGER NOT NULL,                       -- the receiver's epoch when it sent the receipt
   at_us       INTEGER NOT NULL,
-  db          TEXT    NOT NULL DEFAULT '',            -- the receiver's database ID; '': unknown, as for an earlier version
+  db          TEXT    NOT NULL DEFAULT '',            -- the receiver's database ID; '': unknown, as for 0.1.0
   instance    TEXT    NOT NULL DEFAULT '',            -- if db is unknown, the instance that announced this epoch; '': unknown
   PRIMARY KEY (branch, lsn)
 ) STRICT, WITHOUT ROWID;

@@ -15,7 +15,7 @@ CREATE TABLE IF NOT EXISTS record (source TEXT, lsn INTEGER, mark INTEGER, hash 
 -- The version that counts for each key: a real event in preference to a mark, then the smaller hash.
 CREATE VIEW IF NOT EXISTS event AS SELECT * FROM (
   SELECT *, row_number() OVER (PARTITION BY source, lsn ORDER BY mark, hash, prevlsn) AS place FROM record) WHERE place = 1;
--- The database that each branch belongs to. Earlier versions of Postrider do not send it.
+-- The database that each branch belongs to. Postrider 0.1.0 does not send it.
 CREATE TABLE IF NOT EXISTS origin (source TEXT PRIMARY KEY, db TEXT);
 -- Malformed messages. They are acknowledged like the others, because a redelivery would fail in the same way.
 CREATE TABLE IF NOT EXISTS odd (topic TEXT, payload BLOB, PRIMARY KEY (topic, payload))"""

@@ -73,7 +73,7 @@ CREATE TABLE node (
 ) STRICT;
 
 -- The epochs in which each node has been seen. Several databases may have used one node name, and epochs are compared only
--- within one database: the owner. Earlier versions send no database ID. Their epochs are grouped by the rows of table restore.
+-- within one database: the owner. 0.1.0 sends no database ID. Their epochs are grouped by the rows of table restore.
 -- Such a group belongs to the database ID that was seen with one of its epochs, or else is named after its first epoch.
 CREATE TABLE epoch (
   node        INTEGER NOT NULL REFERENCES node (id),
@@ -341,7 +341,7 @@ CREATE TABLE response (
 ) STRICT;
 
 -- The branches that no restore has ended. The events of an ended branch count only where they are in the lineage of a later
--- branch. A branch also survives if the backup had a later run of the same name and epoch: earlier versions list only the
+-- branch. A branch also survives if the backup had a later run of the same name and epoch: 0.1.0 lists only the
 -- last removed run of a name in their heads.
 CREATE VIEW surviving AS
 SELECT b.run, b.id AS branch, r.node, e.owner, e.latest, b.epoch, b.gen, b.ulid, b.known, b.parent, b.fork_lsn

@@ -5,6 +5,6 @@
 //
 //	read.go         reads the state and the progress topic
 //	probe.go        the message that tests the state topic and asks for a birth
-//	read_legacy.go  confirms the state of a node of an earlier version
+//	read_legacy.go  confirms the state of a 0.1.0 node
 //	decide.go       the rules; it does no I/O
 package presence
