@@ -18,7 +18,7 @@ TSC = $(JS_MODULES)/.bin/tsc --allowJs --checkJs --noEmit --strict --skipLibChec
 VENDORED = htmx.org/dist/htmx.min.js idiomorph/dist/idiomorph-ext.min.js uplot/dist/uPlot.iife.min.js uplot/dist/uPlot.min.css
 VENDOR_DIR = internal/web/console/assets/vendor
 
-.PHONY: all build dist docs test stress race vet lint lint-python lint-js lint-packaging bench bars test-browser test-faults test-dist test-brokers test-nats test-rabbitmq test-cloud test-fleet test-soak test-models ci
+.PHONY: all build dist docs test stress race vet lint lint-python lint-js lint-packaging bench bench-report test-browser test-faults test-dist test-brokers test-nats test-rabbitmq test-cloud test-fleet test-soak test-models ci
 
 all: build test
 
@@ -87,19 +87,19 @@ $(JS_MODULES)/.package-lock.json: $(JS_TOOLS)/package-lock.json
 
 # One package at a time, so that they do not disturb each other. A missed target is reported but does not fail the run.
 bench: # lists the ratios and their targets at the end; also measures Mosquitto if it is installed
-	@go test -run '^$$' -bench . -skip '^BenchmarkBar' -benchmem -p 1 -timeout 30m ./... | awk '{ print } /^ok/ { ok = 1 } /^(--- )?FAIL/ { failed = 1 } \
+	@go test -run '^$$' -bench . -skip '^BenchmarkReport' -benchmem -p 1 -timeout 30m ./... | awk '{ print } /^ok/ { ok = 1 } /^(--- )?FAIL/ { failed = 1 } \
 		/^Benchmark/ { bar = ratio = ""; for (i = 4; i <= NF; i += 2) { if ($$i == "bar") bar = $$(i-1); if ($$i == "ratio") ratio = $$(i-1) } \
 			if (bar != "") list[n++] = sprintf("%-40s %6.2f  at least %-4g %s", $$1, ratio, bar, ratio+0 >= bar+0 ? "met" : "NOT MET") } \
 		/^Benchmark.*mosquitto/ { mosquitto = 1 } \
 		END { print ""; for (i = 0; i < n; i++) print list[i]; if (!mosquitto) print "mosquitto was not measured: it is not installed"; \
 			exit failed || !ok }'
 
-# BARS selects benchmarks as -bench does, for example BARS='Pipeline/50|Peer'. The -skip pattern excludes all but BenchmarkBar*.
-RUN_BARS = test -tags faults -run '^$$' -bench '$(or $(value BARS),.)' -skip '^Benchmark([^B]|B[^a])' -benchtime 1x -p 1 -timeout 1h
+# BENCH selects benchmarks as -bench does, for example BENCH='Pipeline/50|Peer'. The -skip pattern excludes all but BenchmarkReport*.
+RUN_REPORT = test -tags faults -run '^$$' -bench '$(or $(value BENCH),.)' -skip '^Benchmark([^R]|R[^e]|Re[^p])' -benchtime 1x -p 1 -timeout 1h
 
-bars: # measures and rewrites the table in docs/internals/benchmarks.md; takes about 35 minutes
-	@{ go $(RUN_BARS) ./internal/test/compat ./executor ./relay ./fold ./node ./internal/postgres ./internal/test/e2e; \
-		go -C internal/test/peerbench $(RUN_BARS) .; } | awk -v all=$(if $(value BARS),0,1) -f testdata/bars.awk - docs/reference/performance.md docs/internals/benchmarks.md
+bench-report: # measures and rewrites the table in docs/internals/benchmarks.md; takes about 35 minutes
+	@{ go $(RUN_REPORT) ./internal/test/compat ./executor ./relay ./fold ./node ./internal/postgres ./internal/test/e2e; \
+		go -C internal/test/peerbench $(RUN_REPORT) .; } | awk -v all=$(if $(value BENCH),0,1) -f testdata/bench-report.awk - docs/reference/performance.md docs/internals/benchmarks.md
 
 test-browser: $(JS_MODULES)/.package-lock.json # the console in Chromium; installs axe-core on first use
 	go test -tags browser -vet=off -count 1 -parallel 4 -timeout 10m ./internal/web/console/browsertest

@@ -15,9 +15,9 @@ import (
 	"postrider/internal/test/benchtest"
 )
 
-// BenchmarkBarSteps compares a whole executor, from its start, with a bare loop over as many runs on the same disk. The
+// BenchmarkReportSteps compares a whole executor, from its start, with a bare loop over as many runs on the same disk. The
 // loop commits one step of each run per transaction.
-func BenchmarkBarSteps(b *testing.B) {
+func BenchmarkReportSteps(b *testing.B) {
 	for _, c := range []struct {
 		name        string
 		runs, steps int

@@ -18,9 +18,9 @@ import (
 	"postrider/relay"
 )
 
-// BenchmarkBarFold compares a fold with a subscriber that acknowledges manually and stores nothing. The events of 1,000 runs
+// BenchmarkReportFold compares a fold with a subscriber that acknowledges manually and stores nothing. The events of 1,000 runs
 // are queued in each subscriber's persistent mosquitto session beforehand, so that the publisher does not limit the rate.
-func BenchmarkBarFold(b *testing.B) {
+func BenchmarkReportFold(b *testing.B) {
 	const runs, records = 1000, 60_000 + 1000
 	n := benchtest.Backlog(b, runs, records-runs, sqlite.Options{})
 	for _, window := range []string{"20", "1024"} { // mosquitto's default, and the recommended setting

@@ -12,16 +12,16 @@ import (
 	"postrider/internal/test/benchtest"
 )
 
-// Sizes of the folds that BenchmarkBarView compares.
+// Sizes of the folds that BenchmarkReportView compares.
 const (
 	viewRunLength  = 100  // events of each run
 	viewActiveRuns = 1000 // runs whose events are interleaved
 	viewHourEvents = 1000 // events in the last hour
 )
 
-// BenchmarkBarView compares queries on the view events of a fold with 1,000,000 events and of one with 100,000. The results have
+// BenchmarkReportView compares queries on the view events of a fold with 1,000,000 events and of one with 100,000. The results have
 // the same number of rows.
-func BenchmarkBarView(b *testing.B) {
+func BenchmarkReportView(b *testing.B) {
 	end := time.Now()
 	large, small := filledFold(b, 1_000_000, end), filledFold(b, 100_000, end)
 	compare := func(b *testing.B, condition string, rows int, arg func(i int) string) {

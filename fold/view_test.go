@@ -33,7 +33,7 @@ func queryPlan(t *testing.T, f *Fold, query string, args ...any) string {
 	return strings.Join(steps, "\n")
 }
 
-// The cost of these queries must not grow with the size of the fold. BenchmarkBarView measures it.
+// The cost of these queries must not grow with the size of the fold. BenchmarkReportView measures it.
 func TestEventsViewUsesIndexes(t *testing.T) {
 	t.Parallel()
 	const hour = "time >= strftime('%Y-%m-%dT%H:%M:%S', 'now', '-1 hour')"

@@ -12,9 +12,9 @@ import (
 	"postrider/internal/test/testkit"
 )
 
-// BenchmarkBarCallCommits counts the commits that a call adds to the step that makes it and the step that takes its result. The
+// BenchmarkReportCallCommits counts the commits that a call adds to the step that makes it and the step that takes its result. The
 // baseline is the same two steps for inputs that are sent one by one, without the commits that store those.
-func BenchmarkBarCallCommits(b *testing.B) {
+func BenchmarkReportCallCommits(b *testing.B) {
 	const calls = 500
 	stepped := make(chan struct{}, 1)
 	n, err := Open(b.Context(), filepath.Join(b.TempDir(), "node.db"), Options{Name: "n1", Logger: slog.New(slog.DiscardHandler),

@@ -56,9 +56,9 @@ func readCounts(n *consoleNode) error {
 	return errors.Join(loadErr, stuckErr, summaryErr)
 }
 
-// BenchmarkBarConsolePages compares each page on a node with 50,000 runs and a run of 50,000 steps with the same page at 5,000.
+// BenchmarkReportConsolePages compares each page on a node with 50,000 runs and a run of 50,000 steps with the same page at 5,000.
 // The case named worst measures the page with the highest ratio again.
-func BenchmarkBarConsolePages(b *testing.B) {
+func BenchmarkReportConsolePages(b *testing.B) {
 	small, large := startConsoleNode(b, b.TempDir(), historyOptions()), startConsoleNode(b, b.TempDir(), historyOptions())
 	small.fill(5_000)
 	large.fill(50_000)
@@ -106,9 +106,9 @@ func (r consoleRead) compare(b *testing.B, large, small *consoleNode) float64 {
 
 func median(values []float64) float64 { return slices.Sorted(slices.Values(values))[len(values)/2] }
 
-// BenchmarkBarConsoleOpen compares the rate of steps while the overview and a busy run's page are each fetched every two seconds
+// BenchmarkReportConsoleOpen compares the rate of steps while the overview and a busy run's page are each fetched every two seconds
 // with the rate while no page is open. Each step of 64 runs sends its run the next input, so the node is always saturated.
-func BenchmarkBarConsoleOpen(b *testing.B) {
+func BenchmarkReportConsoleOpen(b *testing.B) {
 	const runs = 64
 	n := startConsoleNode(b, b.TempDir(), Options{Agents: map[string]agent.Agent{"a": agent.Func(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
 		effects, err := bench.Step(ctx, s)

@@ -14,10 +14,10 @@ import (
 	"postrider/internal/test/benchtest"
 )
 
-// BenchmarkBarMetrics compares the cost of /metrics and /readyz on a node with 50,000 runs with that at 5,000. Each run has taken
+// BenchmarkReportMetrics compares the cost of /metrics and /readyz on a node with 50,000 runs with that at 5,000. Each run has taken
 // one step, and all records are shipped. In the case named waiting, each run has a timer; otherwise the runs are idle, done and
 // failed in equal parts.
-func BenchmarkBarMetrics(b *testing.B) {
+func BenchmarkReportMetrics(b *testing.B) {
 	compare := func(path string, large, small *consoleNode) func(*testing.B) {
 		return func(b *testing.B) {
 			consoleRead{read: func(n *consoleNode) error { return n.get(path) }}.compare(b, large, small)

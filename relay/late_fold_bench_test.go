@@ -19,15 +19,15 @@ import (
 	"postrider/relay"
 )
 
-var lateRuns = flag.Int("late-runs", 50_000, "number of runs in BenchmarkBarLateFold")
+var lateRuns = flag.Int("late-runs", 50_000, "number of runs in BenchmarkReportLateFold")
 
-// BenchmarkBarLateFold measures a new fold that subscribes after a node has shipped many runs of one step, so that it must
+// BenchmarkReportLateFold measures a new fold that subscribes after a node has shipped many runs of one step, so that it must
 // request every event. Mosquitto has its default settings. The time runs from the fold's start until it has stored all events.
 //
-// "rate" compares that with a fold for which the same events are already queued at the broker, as in BenchmarkBarFold. Only
+// "rate" compares that with a fold for which the same events are already queued at the broker, as in BenchmarkReportFold. Only
 // that baseline has an unlimited queue, so that it needs no gap repair. "growth" compares the time with that for a tenth of
 // the runs.
-func BenchmarkBarLateFold(b *testing.B) {
+func BenchmarkReportLateFold(b *testing.B) {
 	const eventsPerRun = 3
 	runs := *lateRuns
 	many, events := benchtest.Backlog(b, runs, 2*runs, sqlite.Options{}), runs*eventsPerRun

@@ -17,16 +17,16 @@ import (
 	"postrider/internal/test/testkit"
 )
 
-// The load of BenchmarkBarLatency. A round is long enough for the relay to time out on a hanging broker and reconnect.
+// The load of BenchmarkReportLatency. A round is long enough for the relay to time out on a hanging broker and reconnect.
 const (
 	inputInterval = 10 * time.Millisecond
 	roundInputs   = 400
 )
 
-// BenchmarkBarLatency measures the 99th percentile of the time from an input to the commit of its step. It compares a relay that
+// BenchmarkReportLatency measures the 99th percentile of the time from an input to the commit of its step. It compares a relay that
 // is failing or draining a backlog with a relay that ships only the records of these steps. The case "rate" compares the drain
 // rate under the same inputs with the rate without them.
-func BenchmarkBarLatency(b *testing.B) {
+func BenchmarkReportLatency(b *testing.B) {
 	const pending = 400_000
 	broker, hanging := benchtest.Mosquitto(b), mqtttest.NewFake(b)
 	hanging.OnPublish(func(mqtttest.FakePublish) mqtttest.Response { return mqtttest.Ignore })

@@ -19,9 +19,9 @@ func benchRelay(n *bench.Node, broker string) *relay.Relay {
 	return n.Relay(mqtt.Options{Broker: broker, ClientID: "bench"}, record.Topics{}, relay.Options{})
 }
 
-// BenchmarkBarRelay compares the relay, shipping a backlog of 1,000 branches to Mosquitto without subscribers, with paho publishing
+// BenchmarkReportRelay compares the relay, shipping a backlog of 1,000 branches to Mosquitto without subscribers, with paho publishing
 // as many messages. Timing starts when the relay starts, and a record counts once it is acknowledged in the outbox.
-func BenchmarkBarRelay(b *testing.B) {
+func BenchmarkReportRelay(b *testing.B) {
 	const pending = 250_000
 	broker := benchtest.Mosquitto(b)
 	n := benchtest.Backlog(b, 1000, pending, sqlite.Options{})

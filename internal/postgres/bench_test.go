@@ -20,10 +20,10 @@ import (
 	"postrider/internal/test/testkit"
 )
 
-// BenchmarkBarSink compares the sink, from its start until it has committed a backlog, with one binary COPY of the same rows that
+// BenchmarkReportSink compares the sink, from its start until it has committed a backlog, with one binary COPY of the same rows that
 // are already encoded in memory. Both fill the same empty table, with its indexes. The events have 300 bytes of data, and
 // alternate between 1,000 runs.
-func BenchmarkBarSink(b *testing.B) {
+func BenchmarkReportSink(b *testing.B) {
 	const rows, runs = 200_000, 1000
 	if !pgtest.Installed() {
 		b.Skip("PostgreSQL is not installed")

@@ -97,7 +97,7 @@ func Compare(b *testing.B, rounds int, unit string, what, against func() float64
 }
 
 // Mosquitto starts a Mosquitto process and returns its URL. The lines in more are appended to its configuration. If Mosquitto
-// is not installed, the benchmark is skipped and "make bars" reports its row as not measured.
+// is not installed, the benchmark is skipped and "make bench-report" reports its row as not measured.
 func Mosquitto(b *testing.B, more ...string) (url string) {
 	b.Helper()
 	path, err := exec.LookPath("mosquitto")

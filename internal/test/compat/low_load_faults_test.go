@@ -14,9 +14,9 @@ import (
 	"postrider/internal/test/benchtest"
 )
 
-// BenchmarkBarLowLoad measures what an input costs a node that receives four a second. Three nodes run side by side: the current
+// BenchmarkReportLowLoad measures what an input costs a node that receives four a second. Three nodes run side by side: the current
 // version, 0.1.0, and the current version on a database that 0.1.0 created.
-func BenchmarkBarLowLoad(b *testing.B) {
+func BenchmarkReportLowLoad(b *testing.B) {
 	const inputs, interval = 240, 250 * time.Millisecond
 	oldDir := b.TempDir()
 	v010.in(b, oldDir).start("serve --node n1 --agent a=go:counter --no-relay").stop()
@@ -56,9 +56,9 @@ func BenchmarkBarLowLoad(b *testing.B) {
 	})
 }
 
-// BenchmarkBarIdle measures the CPU time and the MQTT traffic of an idle node that a fold watches, and the same for 0.1.0.
+// BenchmarkReportIdle measures the CPU time and the MQTT traffic of an idle node that a fold watches, and the same for 0.1.0.
 // The case "alone" is the CPU time of a node without a relay.
-func BenchmarkBarIdle(b *testing.B) {
+func BenchmarkReportIdle(b *testing.B) {
 	// A fold sends more requests during the first 135 s. After that, the traffic of both versions repeats every minute.
 	const settle, window = 140 * time.Second, 2 * time.Minute
 	type cost struct {

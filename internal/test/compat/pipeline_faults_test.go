@@ -10,9 +10,9 @@ import (
 	"postrider/internal/test/benchtest"
 )
 
-// BenchmarkBarPipeline compares the messages per second of a whole system with that of 0.1.0, from the device's first publish
+// BenchmarkReportPipeline compares the messages per second of a whole system with that of 0.1.0, from the device's first publish
 // until the fold has stored every event. Each round has new processes and databases.
-func BenchmarkBarPipeline(b *testing.B) {
+func BenchmarkReportPipeline(b *testing.B) {
 	for _, c := range []struct{ runs, readings int }{{1, 5000}, {50, 10_000}} {
 		b.Run(fmt.Sprint(c.runs), func(b *testing.B) {
 			rate := func(version func(testing.TB, string) binary) func() float64 {

@@ -22,9 +22,9 @@ import (
 
 const stateSize = 1024
 
-// BenchmarkBarPeer compares steps per second with those of DBOS, on the same disk and SQLite driver, with synchronous=FULL. A DBOS
+// BenchmarkReportPeer compares steps per second with those of DBOS, on the same disk and SQLite driver, with synchronous=FULL. A DBOS
 // step stores 1 KiB of state. A Postrider step also consumes a stored input and writes two events.
-func BenchmarkBarPeer(b *testing.B) {
+func BenchmarkReportPeer(b *testing.B) {
 	for _, c := range []struct{ runs, steps int }{{1, 1024}, {64, 4096}} {
 		b.Run(fmt.Sprint(c.runs), func(b *testing.B) {
 			n, p := benchtest.Node(b, sqlite.Options{}), startPeer(b)

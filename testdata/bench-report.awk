@@ -1,4 +1,4 @@
-# Usage: awk -v all=0|1 -f bars.awk OUTPUT docs/reference/performance.md docs/internals/benchmarks.md
+# Usage: awk -v all=0|1 -f bench-report.awk OUTPUT docs/reference/performance.md docs/internals/benchmarks.md
 #
 # Reads the benchmarks' output, and rewrites the results in the tables of both pages. The first page has absolute figures,
 # which the second does not repeat. The targets are defined only in the second page's table. A missed target is listed, but is
@@ -8,7 +8,7 @@ FILENAME != ARGV[2] && FILENAME != ARGV[3] {
 	print
 	fflush()
 	failed = failed || /^(--- )?FAIL/
-	if (sub(/^BenchmarkBar/, "")) {
+	if (sub(/^BenchmarkReport/, "")) {
 		sub(/-[0-9]+$/, "", $1)
 		for (i = 4; i <= NF; i += 2) {
 			value[$1, $i] = $(i - 1)

@@ -17,8 +17,8 @@ import (
 	"postrider/outbox"
 )
 
-// BenchmarkBarGrowth compares a database with 1,000,000 pending records of 1,000 runs to a database with 50,000.
-func BenchmarkBarGrowth(b *testing.B) {
+// BenchmarkReportGrowth compares a database with 1,000,000 pending records of 1,000 runs to a database with 50,000.
+func BenchmarkReportGrowth(b *testing.B) {
 	const runs, few = 1000, 50_000
 	groups := sqlite.Options{MaxGroup: 32}
 	large, small := benchtest.Backlog(b, runs, 1_000_000, groups), benchtest.Backlog(b, runs, few, groups)
@@ -70,9 +70,9 @@ func drainCost(b *testing.B, n *bench.Node, records int) float64 {
 	return time.Since(begin).Seconds() * 1e6 / float64(done)
 }
 
-// BenchmarkBarProgram measures the binary from make build, running serve against mosquitto. It uses an empty database and a
+// BenchmarkReportProgram measures the binary from make build, running serve against mosquitto. It uses an empty database and a
 // database with 1,000,000 pending records of 10,000 runs.
-func BenchmarkBarProgram(b *testing.B) {
+func BenchmarkReportProgram(b *testing.B) {
 	const pending = 1_000_000
 	bin := binary(b)
 	b.Run("binary", func(b *testing.B) {

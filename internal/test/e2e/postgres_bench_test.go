@@ -18,9 +18,9 @@ import (
 	"postrider/internal/test/testkit"
 )
 
-// BenchmarkBarSinkMemory measures the peak memory of the binary while it folds events and writes them to PostgreSQL.
+// BenchmarkReportSinkMemory measures the peak memory of the binary while it folds events and writes them to PostgreSQL.
 // PostgreSQL is down for the first third of the events, so the sink catches up at full speed while the fold is busy too.
-func BenchmarkBarSinkMemory(b *testing.B) {
+func BenchmarkReportSinkMemory(b *testing.B) {
 	if !pgtest.Installed() {
 		b.Skip("PostgreSQL is not installed")
 	}
