@@ -8,7 +8,7 @@ linters:
   default: none
   enable:
     - bidichk # bidirectional control characters make code look different from what compiles
-    - depguard # restricts imports between packages; see below
+    - depguard # confines the SQLite driver and the MQTT client; see below
     - durationcheck # multiplying two durations is usually a mistake
     - errcheck # ignoring an error must be explicit, with _ =
     - errorlint # errors are wrapped, so == does not match them
@@ -28,8 +28,7 @@ linters:
 
   settings:
     depguard:
-      # The imports that each package may use. TestImportArrows checks them too, including files for other operating
-      # systems. These rules let an editor show violations.
+      # TestImportArrows checks the imports of all other code. These two rules also cover tests.
       rules:
         driver:
           list-mode: lax
@@ -43,30 +42,6 @@ linters:
           deny:
             - pkg: github.com/eclipse/paho.mqtt.golang
               desc: only internal/mqtt may import the client, whose defaults lose messages
-        executor:
-          list-mode: lax
-          files: ["**/executor/**", "!$test"]
-          deny:
-            - pkg: postrider/relay
-              desc: execution must not depend on the broker; package node connects the two with Notify
-            - pkg: postrider/internal/mqtt
-              desc: execution must not depend on the broker
-            - pkg: postrider/fold
-              desc: the fold runs in another process
-        relay:
-          list-mode: lax
-          files: ["**/relay/*.go", "!$test"]
-          deny:
-            - pkg: postrider/executor
-              desc: the relay must not call back into the executor
-        agent:
-          list-mode: strict
-          files: ["**/agent/*.go", "!$test"]
-          allow: [$gostd, postrider/internal/rawjson, postrider/internal/units]
-        pure:
-          list-mode: strict
-          files: ["**/internal/record/*.go", "!$test"]
-          allow: [$gostd, postrider/internal/units]
     errcheck:
       exclude-functions:
         - (*database/sql.Tx).Rollback # the transaction only read, or has already failed

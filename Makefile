@@ -6,7 +6,8 @@ NATS = github.com/nats-io/nats-server/v2@v2.15.3 # later versions need Go 1.27
 
 # The slowest packages come first, so that none is left running alone. Many tests wait for a disk or a timer, so more run at
 # once than a small machine has cores. The test targets leave vet to its own target.
-SUITE = -vet=off -p 4 -parallel 8 ./relay ./executor . ./node ./fold ./outbox ./...
+SLOWEST_FIRST = -vet=off -p 4 -parallel 8 ./fold ./executor ./relay . ./internal/sqlite ./node ./outbox
+SUITE = $(SLOWEST_FIRST) ./...
 PYTHON_SOURCE = testdata/agents testdata/consumer internal/cli/starter/templates testdata/tinymodel examples/thermostat examples/feed
 JS_SOURCE = internal/cli/starter/templates/agent.mjs .ci/mcp/loopback.cjs $(wildcard examples/order/*.js)
 BROWSER_JS_SOURCE = $(wildcard internal/web/console/assets/*.js internal/web/console/browsertest/testdata/*.js)
@@ -18,12 +19,14 @@ TSC = $(JS_MODULES)/.bin/tsc --allowJs --checkJs --noEmit --strict --skipLibChec
 VENDORED = htmx.org/dist/htmx.min.js idiomorph/dist/idiomorph-ext.min.js uplot/dist/uPlot.iife.min.js uplot/dist/uPlot.min.css
 VENDOR_DIR = internal/web/console/assets/vendor
 
-.PHONY: all build dist docs test stress race vet lint lint-python lint-js lint-packaging bench bench-report test-browser test-faults test-dist test-brokers test-nats test-rabbitmq test-cloud test-fleet test-soak test-models ci
+.PHONY: all build dist docs test stress race vet lint lint-python lint-js lint-packaging bench bench-report ci \
+	test-browser test-faults test-faults-parallel test-faults-measuring test-dist \
+	test-brokers test-nats test-rabbitmq test-cloud test-fleet test-soak test-models
 
 all: build test
 
 # Less garbage collection in the linker and the tests saves about a tenth of the time.
-test stress race test-soak: export GOGC = 400
+build dist vet test stress race test-browser test-soak: export GOGC = 400
 
 # By default, the race detector delays the exit of every process by a second.
 race: export GORACE = atexit_sleep_ms=0
@@ -31,8 +34,11 @@ race: export GORACE = atexit_sleep_ms=0
 # Records the commit whatever GOFLAGS says, unless git cannot read the checkout.
 BUILDVCS = $(shell git rev-parse HEAD >/dev/null 2>&1 && echo auto || echo false)
 
-build: # a static, stripped binary; HTTP/2 is left out because the listener serves only HTTP/1.1, also with TLS
-	CGO_ENABLED=0 go build -buildvcs=$(BUILDVCS) -trimpath -tags nethttpomithttp2 -ldflags '-s -w' -o $(BINARY) .
+# HTTP/2 is left out because the listener serves only HTTP/1.1, also with TLS.
+RELEASE_TAGS = nethttpomithttp2
+
+build: # a static, stripped binary
+	CGO_ENABLED=0 go build -buildvcs=$(BUILDVCS) -trimpath -tags $(RELEASE_TAGS) -ldflags '-s -w' -o $(BINARY) .
 
 dist: # archives, deb packages and checksums in dist/; MAINTAINER='NAME <ADDRESS>' names the packages' maintainer
 	go run ./packaging
@@ -40,26 +46,39 @@ dist: # archives, deb packages and checksums in dist/; MAINTAINER='NAME <ADDRESS
 docs: # regenerates docs/reference/cli.md
 	go test . -run TestCLIReferenceIsCurrent -update
 
+# TEST_SIZE=full runs the model tests with more cases. Go's test cache does not see a variable that TestMain reads, so a
+# pattern that matches no test puts the size into the cache key.
 test:
-	go test $(SUITE)
+	go test -timeout 20m$(if $(TEST_SIZE), -skip size=$(TEST_SIZE)) $(SUITE)
 
 stress: # the suite, shuffled, alongside two busy loops, which exit with their shell
 	@for i in 1 2; do while kill -0 $$$$ 2>/dev/null; do :; done & done; go test -count 1 -shuffle on -timeout 20m $(SUITE); exit $$?
 
-race: # the race detector needs a C compiler and its headers; SQLite and its C runtime are left out, or they would be 20 times slower
-	CGO_ENABLED=1 go test -race $(foreach p,sqlite/lib libc memory,-gcflags=modernc.org/$(p)=-race=false) -shuffle=on -timeout 15m $(SUITE)
+# Instrumented, SQLite and its C runtime would be 20 times slower. They lock a mutex for every allocation. A mutex reports
+# to the detector by itself, so instrumenting its atomic operations in internal/sync would only report each lock twice.
+UNINSTRUMENTED = modernc.org/sqlite/lib modernc.org/libc modernc.org/memory internal/sync
+
+# The race detector has nothing to find in pure parsers, in checks of the documentation, or in tests that only run a
+# binary. New packages and tests are included unless they are listed here.
+NO_RACE_PACKAGES = agent packaging $(addprefix internal/,glob rawjson record% schedule secret units test/compat test/e2e)
+NO_RACE_TESTS = ^Test(DocLinks|DocsName|TroubleshootingQuotes|SchemaComparison|ReplySchemaAgrees)
+RACE_PACKAGES = $(filter-out $(addprefix postrider/,$(NO_RACE_PACKAGES)),$(shell go list ./...))
+
+race: # needs a C compiler and its headers
+	CGO_ENABLED=1 go test -race $(UNINSTRUMENTED:%=-gcflags=%=-race=false) -shuffle=on -timeout 15m \
+		-skip '$(NO_RACE_TESTS)' $(SLOWEST_FIRST) $(RACE_PACKAGES)
 	@# A program that embeds a node checks SQLite's pointers too.
 	CGO_ENABLED=1 go test -race -vet=off -timeout 5m ./internal/sqlite -run '^TestCommitsOfAnySizeReachTheWAL$$'
 
 ALL_TAGS = -tags browser,dist,faults,fleet,models
 
-vet: # also for 32-bit ARM and macOS
+vet: # also for 32-bit ARM and macOS, with the settings of make dist so that both use the same compiled packages
 	go vet ./...
 	go vet $(ALL_TAGS) ./...
 	go -C examples/embed vet ./...
 	go -C internal/test/peerbench vet ./...
-	GOOS=linux GOARCH=arm GOARM=7 CGO_ENABLED=0 go vet $(ALL_TAGS) ./...
-	GOOS=darwin GOARCH=arm64 CGO_ENABLED=0 go vet ./...
+	GOOS=linux GOARCH=arm GOARM=7 CGO_ENABLED=0 go vet -trimpath $(ALL_TAGS),$(RELEASE_TAGS) ./...
+	GOOS=darwin GOARCH=arm64 CGO_ENABLED=0 go vet -trimpath -tags $(RELEASE_TAGS) ./...
 
 lint: # builds the linter on first use
 	$(GOLANGCI) run ./...
@@ -104,7 +123,7 @@ bench-report: # measures and rewrites the table in docs/internals/benchmarks.md;
 test-browser: $(JS_MODULES)/.package-lock.json # the console in Chromium; installs axe-core on first use
 	go test -tags browser -vet=off -count 1 -parallel 4 -timeout 10m ./internal/web/console/browsertest
 
-# Kill loops, scale tests, failing disks, real brokers and the released binary. Only tests in files with the faults tag run
+# Kill loops, scale tests, failing disks, real brokers and the released binaries. Only tests in files with the faults tag run
 # here. A missing tool fails them; they never skip.
 FAULTS = $(shell grep -l --include='*_test.go' -r '^//go:build.*faults' .)
 TEST_FAULTS = TEST_SIZE=full go test -tags faults -vet=off -count 1 -parallel 4 -timeout 15m
@@ -112,14 +131,19 @@ TEST_FAULTS = TEST_SIZE=full go test -tags faults -vet=off -count 1 -parallel 4 
 # These tests measure a duration, a rate or the peak memory of a process, so they run alone.
 MEASURING = ^Test(OutboxRelayPairedTiming|NodeSlowsDownForABrokerThatDiscards|LargeMessagesNeedLittleMemory)$$
 
-test-faults: # the slowest packages come first; the others use the time in which they wait
+test-faults: test-faults-parallel
+	$(MAKE) test-faults-measuring
+
+test-faults-parallel: # the slowest packages come first; the others use the time in which they wait
 	@test -n "$(FAULTS)"
 	$(TEST_FAULTS) -p 3 -skip '$(MEASURING)' -run '^('"$$(sed -n 's/^func \(Test[A-Za-z0-9_]*\).*/\1/p' $(FAULTS) | paste -sd'|' -)"')$$' \
-		./internal/test/e2e ./fold $(sort $(dir $(FAULTS)))
+		./internal/test/e2e ./internal/test/compat ./internal/sqlite $(sort $(dir $(FAULTS)))
+
+test-faults-measuring:
 	$(TEST_FAULTS) -p 1 -run '$(MEASURING)' ./relay ./internal/test/e2e
 
 test-dist: dist # installs the release files outside the checkout and uses them
-	go test -tags dist -count 1 -parallel 4 -timeout 15m ./packaging -run '^TestDist'
+	go test -tags dist -vet=off -count 1 -parallel 4 -timeout 15m ./packaging -run '^TestDist'
 
 # The contract suite on the brokers other than Mosquitto, which test-faults covers. Not part of ci.
 E2E = go test -tags faults -count 1 -parallel 4 -timeout 15m ./internal/test/e2e -run

@@ -245,6 +245,11 @@ var onlyImporters = map[string][]string{
 	"github.com/cloudevents/sdk-go":    nil,                                                                                                                                                                                                                                     // an independent reader, for tests
 }
 
+// standardOnly lists the packages that import no other module.
+var standardOnly = []string{
+	"agent", "internal/rawjson", "internal/record", "internal/record/control", "internal/record/ingress", "internal/units",
+}
+
 // TestImportArrows enforces the allowed imports of each package. docs/internals/architecture.md describes the packages.
 func TestImportArrows(t *testing.T) {
 	all := sources(t)
@@ -264,7 +269,8 @@ func TestImportArrows(t *testing.T) {
 					t.Errorf("%s: %s must not import %s", file, dir, name)
 				}
 			}
-			if standard := !strings.Contains(strings.SplitN(name, "/", 2)[0], "."); (dir == "agent" || dir == "internal/units" || dir == "internal/rawjson") && !standard {
+			external := strings.Contains(strings.SplitN(name, "/", 2)[0], ".")
+			if external && slices.Contains(standardOnly, dir) {
 				t.Errorf("%s: package %s may import only the standard library, not %s", file, dir, name)
 			}
 		}
