@@ -88,8 +88,8 @@ on --expect-branch, or if an input cannot be injected or redelivered.`,
 		switch err := r.Validate(); {
 		case errors.Is(err, ops.ErrNegativeStep):
 			return hint(cmdkit.Usagef("--to: %d is negative", r.To))
-		case errors.Is(err, ops.ErrEmptyBranch):
-			return cmdkit.Usagef("--expect-branch must not be empty")
+		case errors.Is(err, ops.ErrInvalidBranch):
+			return cmdkit.Usagef("--expect-branch must be a branch ID, which is a ULID of 26 characters")
 		}
 
 		if c.Flags().Changed("inject") {

@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"postrider/executor"
 	"postrider/executor/admin"
 	"postrider/executor/query"
+	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/internal/sqlite/idempotency"
 )
@@ -33,11 +35,15 @@ func (r Rewind) Validate() error {
 		return ErrNegativeStep
 	case r.AllInputs && len(r.Inputs) > 0:
 		return ErrInputsAndAll
-	case r.ExpectBranch != nil && *r.ExpectBranch == "": // an unset variable in a script must not turn the check off
-		return ErrEmptyBranch
+	case r.ExpectBranch != nil && record.CheckBranch(r.expectedBranch()) != nil:
+		// An unset variable in a script must not turn the check off, and a cut ID must not look like a repeated rewind.
+		return ErrInvalidBranch
 	}
 	return nil
 }
+
+// expectedBranch returns ExpectBranch, which must not be nil, in its canonical form. ULIDs are case-insensitive.
+func (r Rewind) expectedBranch() string { return strings.ToUpper(strings.TrimSpace(*r.ExpectBranch)) }
 
 // Do applies the request.
 func (r Rewind) Do(ctx context.Context, store *sqlite.Store) (admin.Rewound, error) {
@@ -57,7 +63,7 @@ func (r Rewind) Do(ctx context.Context, store *sqlite.Store) (admin.Rewound, err
 		DryRun:    r.DryRun,
 	}
 	if r.ExpectBranch != nil {
-		rewinding.ExpectBranch = *r.ExpectBranch
+		rewinding.ExpectBranch = r.expectedBranch()
 	}
 	out, err := rewinding.Do(ctx, store)
 

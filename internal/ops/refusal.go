@@ -19,7 +19,7 @@ func (e *RuleError) Unwrap() error { return executor.ErrInvalid }
 // The rules about arguments.
 var (
 	ErrNegativeStep      = &RuleError{"to", "must not be negative"}
-	ErrEmptyBranch       = &RuleError{"expect_branch", "must not be empty"}
+	ErrInvalidBranch     = &RuleError{"expect_branch", "must be a branch ID, which is a ULID of 26 characters"}
 	ErrInputsAndAll      = &RuleError{"inputs", "inputs and all_inputs are mutually exclusive"}
 	ErrNoAgents          = &RuleError{"agents", "must not be empty; omit it to resume the runs of all agents"}
 	ErrEmptyAgent        = &RuleError{"agents", "must not contain an empty string"}
