@@ -100,7 +100,7 @@ func (s *statements) list() (all []string) {
 func checkPlans(t *testing.T, db *sql.DB, queries []string) {
 	t.Helper()
 	for _, q := range queries {
-		if strings.Contains(q, "UPDATE epoch SET owner") { // groups the few epochs of one node, when it has a new one
+		if strings.HasPrefix(q, "WITH RECURSIVE connected ") { // groups the few epochs of one node, when it has a new one
 			continue
 		}
 		rows, err := db.Query("EXPLAIN QUERY PLAN "+q, slices.Repeat([]any{2}, 30)...)
