@@ -1,11 +1,13 @@
 package compat
 
 import (
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/testkit"
 )
 
 func TestPinOperatorJSON(t *testing.T) { testOperatorOutput(t, "json") }
@@ -45,6 +47,23 @@ func testOperatorOutput(t *testing.T, format string) {
 	// Whether doctor can estimate the growth depends on the date and the disk. testOutput covers those keys.
 	f = slices.DeleteFunc(f, func(fact string) bool { return strings.Contains(fact, "(growth)") })
 	pins.checkPins(t, "operator-"+format+".txt", f)
+}
+
+// Some keys appear only if a salvage loses rows, or if a restore may follow a rollback.
+func TestPinRecoveryJSON(t *testing.T) {
+	t.Parallel()
+	pins := since(t, v020)
+	var f facts
+
+	f.addOutput(t, v020.loadFixtures(t).upgrade(), "json", "restore", nodeDB)
+
+	for _, table := range []string{"outbox", "checkpoint"} {
+		b := v020.loadFixtures(t).upgrade()
+		must(t, testkit.DamagePage(filepath.Join(b.dir, nodeDB), testkit.Page{Of: table, Type: "leaf", Percent: 50}))
+		f.addOutput(t, b, "json", "backup --salvage", "backup.db")
+	}
+
+	pins.checkPins(t, "recovery-json.txt", f)
 }
 
 func TestPinCSVColumns(t *testing.T) {

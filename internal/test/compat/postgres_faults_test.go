@@ -5,8 +5,11 @@ package compat
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/jackc/pgx/v5"
 
 	"postrider/internal/test/pgtest"
 	"postrider/internal/test/testkit"
@@ -67,6 +70,39 @@ func TestUpgradeContinuesInPostgres(t *testing.T) {
 			t.Errorf("the rows of %s were written again", r.version)
 		}
 		upgraded.expect("fold verify -o json --postgres "+db.URL, `"faults":0`)
+	}
+}
+
+// Folds of different versions exclude each other only if they use the same advisory locks.
+func TestAllVersionsTakeTheSamePostgresLocks(t *testing.T) {
+	t.Parallel()
+	const schemaLock, partitionLock = 0x50535343, 0x50535054
+	const databaseID = "SELECT oid FROM pg_database WHERE datname = current_database()"
+	server := pgtest.Start(t, "log_lock_waits=on", "deadlock_timeout=1")
+	versions := map[string]binary{"this version": current(t, t.TempDir())}
+	for _, r := range since(t, v020) {
+		versions[r.version] = r.in(t, t.TempDir())
+	}
+
+	for version, b := range versions {
+		db := server.CreateDatabase(t)
+		holder, err := pgx.Connect(t.Context(), db.URL)
+		must(t, err)
+		_, err = holder.Exec(t.Context(), "SELECT pg_advisory_lock($1, 0), pg_advisory_lock($2, 0)", schemaLock, partitionLock)
+		must(t, err)
+
+		fold := b.start("fold --broker " + startBroker(t) + " --postgres " + db.URL)
+		awaitBlocked := func(key int) {
+			waiting := fmt.Sprintf("on advisory lock [%s,%d,0,2]", db.Rows(t, databaseID)[0], key)
+			fold.await(version+" to wait "+waiting, func() bool { return strings.Contains(server.Log(), waiting) })
+		}
+		awaitBlocked(schemaLock)
+		_, err = holder.Exec(t.Context(), "SELECT pg_advisory_unlock($1, 0)", schemaLock)
+		must(t, err)
+		awaitBlocked(partitionLock)
+
+		_ = holder.Close(t.Context()) // the fold may have ended the session as stalled
+		fold.stop()
 	}
 }
 
