@@ -37,12 +37,21 @@ type RecordInfo struct {
 // Chain returns the newest steps of a run's live lineage, at most limit, oldest first. It returns ErrNotFound if there
 // is no such run.
 func Chain(ctx context.Context, store *sqlite.Store, tenant, run string, limit int) ([]Link, error) {
-	tx, err := store.Reader().BeginTx(ctx, nil)
-	if err != nil {
+	var list []Link
+	var readErr error
+	err := store.Snapshot(ctx, func(tx *sqlite.Snapshot) error {
+		list, readErr = readChain(ctx, store, tx, tenant, run, limit)
+		return readErr
+	})
+	if err != nil && readErr == nil {
 		return nil, fmt.Errorf("read chain of run %s: %w", run, err)
 	}
-	defer tx.Rollback()
+	return list, readErr
+}
 
+func readChain(
+	ctx context.Context, store *sqlite.Store, tx *sqlite.Snapshot, tenant, run string, limit int,
+) ([]Link, error) {
 	steps, err := readSteps(ctx, tx, tenant, run, 0, limit)
 	if err != nil {
 		return nil, err
@@ -112,7 +121,7 @@ func (l *Link) readEffects(ctx context.Context, store *sqlite.Store, tx *sqlite.
 	return l.read(ctx, store, tx, true)
 }
 
-func (l *Link) read(ctx context.Context, store *sqlite.Store, tx sqlite.ReadTx, data bool) error {
+func (l *Link) read(ctx context.Context, store *sqlite.Store, tx *sqlite.Snapshot, data bool) error {
 	inputs := func(where string, args ...any) ([]InputInfo, error) {
 		rows, err := tx.QueryContext(ctx, inputQuery+where, append([]any{store.SteadyUS(), data}, args...)...)
 		if err != nil {

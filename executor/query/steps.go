@@ -46,7 +46,7 @@ func Steps(ctx context.Context, store *sqlite.Store, tenant, run string, before 
 	return readSteps(ctx, tx, tenant, run, before, limit)
 }
 
-func readSteps(ctx context.Context, tx *sql.Tx, tenant, run string, before int64, limit int) ([]StepInfo, error) {
+func readSteps(ctx context.Context, tx sqlite.ReadTx, tenant, run string, before int64, limit int) ([]StepInfo, error) {
 	var next, oldest int64
 	err := tx.QueryRowContext(ctx, "SELECT live, oldest FROM run WHERE tenant = ? AND name = ? AND name <> ?",
 		tenant, run, record.NodeRun).Scan(&next, &oldest)
@@ -89,7 +89,7 @@ func readSteps(ctx context.Context, tx *sql.Tx, tenant, run string, before int64
 // appendSteps appends the steps of base's branch from upTo down to oldest, until list has limit steps. pruned reports
 // that it has reached a step below oldest.
 func appendSteps(
-	ctx context.Context, tx *sql.Tx, list []StepInfo, base StepInfo, oldest, upTo int64, limit int,
+	ctx context.Context, tx sqlite.ReadTx, list []StepInfo, base StepInfo, oldest, upTo int64, limit int,
 ) (_ []StepInfo, pruned bool, err error) {
 	rows, err := tx.QueryContext(ctx, stepsQuery, base.branch, upTo, limit-len(list))
 	if err != nil {
