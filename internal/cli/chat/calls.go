@@ -158,7 +158,7 @@ func (c *chat) awaitDecision(ctx context.Context, id string) (string, error) {
 }
 
 // decide applies an answer. Only a bare yes approves, because "yes, but only half" is not an approval of these
-// arguments.
+// arguments. It does not use ops.DecideCall, which would refuse a bare no for lack of a reason.
 func (c *chat) decide(ctx context.Context, id, answer string) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, cmdkit.DatabaseTimeout)
 	defer cancel()
