@@ -19,7 +19,7 @@ TSC = $(JS_MODULES)/.bin/tsc --allowJs --checkJs --noEmit --strict --skipLibChec
 VENDORED = htmx.org/dist/htmx.min.js idiomorph/dist/idiomorph-ext.min.js uplot/dist/uPlot.iife.min.js uplot/dist/uPlot.min.css
 VENDOR_DIR = internal/web/console/assets/vendor
 
-.PHONY: all build dist docs test stress race vet lint lint-python lint-js lint-packaging bench bench-report ci \
+.PHONY: all build dist docs test stress race vet lint lint-python lint-js lint-packaging bench bench-report ci mcp-servers \
 	test-browser test-faults test-faults-parallel test-faults-measuring test-dist \
 	test-brokers test-nats test-rabbitmq test-cloud test-fleet test-soak test-models
 
@@ -103,6 +103,9 @@ lint-js: $(JS_MODULES)/.package-lock.json # installs the tools on first use
 
 $(JS_MODULES)/.package-lock.json: $(JS_TOOLS)/package-lock.json
 	cd $(JS_TOOLS) && npm ci --include=dev --ignore-scripts --no-audit --no-fund
+
+mcp-servers: # installs the reference MCP servers; their test would too, but within its own time limit
+	cd .ci/mcp && npm ci --include=dev --ignore-scripts --no-audit --no-fund
 
 # One package at a time, so that they do not disturb each other. A missed target is reported but does not fail the run.
 bench: # lists the ratios and their targets at the end; also measures Mosquitto if it is installed

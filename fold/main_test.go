@@ -5,6 +5,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"os"
 	"strconv"
 	"strings"
 	"testing"
@@ -25,7 +26,33 @@ func TestMain(m *testing.M) {
 	if err := errors.Join(flag.Set("rapid.checks", strconv.Itoa(rapidChecks)), flag.Set("rapid.seed", "1")); err != nil {
 		panic(err)
 	}
+	if err := createEmptyDatabase(); err != nil {
+		panic(err)
+	}
 	leaktest.Main(m)
+}
+
+// emptyDatabase is copied by the property tests, which is cheaper than creating the schema for every case.
+var emptyDatabase []byte
+
+func createEmptyDatabase() error {
+	dir, err := os.MkdirTemp("", "fold")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+
+	path := dir + "/fold.db"
+	f, err := Open(context.Background(), path, Options{Store: sqlite.Options{Create: true}})
+	if err != nil {
+		return err
+	}
+	if err := f.Close(); err != nil {
+		return err
+	}
+
+	emptyDatabase, err = os.ReadFile(path)
+	return err
 }
 
 // openAt opens or creates the fold database at path; the caller closes it.

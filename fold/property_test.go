@@ -90,17 +90,19 @@ func tempFold(t *rapid.T, dir string) *rapidFold {
 	if err != nil {
 		t.Fatal(err)
 	}
-	file.Close()
+	_, err = file.Write(emptyDatabase)
+	if err := errors.Join(err, file.Close()); err != nil {
+		t.Fatal(err)
+	}
+
 	f := &rapidFold{path: file.Name()}
 	f.open(t)
 	return f
 }
 
 func (f *rapidFold) open(t *rapid.T) {
-	var o Options
-	o.Store.Create = true
 	var err error
-	if f.Fold, err = Open(context.Background(), f.path, o); err != nil {
+	if f.Fold, err = Open(context.Background(), f.path, Options{}); err != nil {
 		t.Fatal(err)
 	}
 }

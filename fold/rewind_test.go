@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"postrider/internal/record"
+	"postrider/internal/test/testsize"
 )
 
 // permutations permutes list in place, and calls yield for every permutation.
@@ -59,11 +60,14 @@ func TestRewindInEveryOrder(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			f := openNew(t, Options{})
-			nodes, abandoned := 0, 0
+			orders, nodes, abandoned := 0, 0, 0
 			var in []record.Record
 			for _, undone := range [][]record.Record{nil, c.abandoned} {
 				list := slices.Concat(c.live, undone)
 				permutations(list, func() {
+					if orders++; orders%testsize.Race(1, 7) != 0 {
+						return
+					}
 					nodes++
 					abandoned += len(undone)
 					for _, r := range list {

@@ -109,7 +109,7 @@ func version(t *testing.T, path string) int {
 func TestUpgradedSchemaMatchesANewFile(t *testing.T) {
 	t.Parallel()
 	for kind, schema := range schemas("") {
-		for old := range schema.Version - 1 {
+		for old := 0; old < schema.Version-1; old += testsize.Race(1, 4) {
 			for _, filled := range []bool{false, true} {
 				t.Run(fmt.Sprintf("%s %d, rows %v", kind, old+1, filled), func(t *testing.T) {
 					path := newPath(t)

@@ -2,6 +2,7 @@ package adminapi_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"os"
 	"os/exec"
@@ -98,7 +99,8 @@ func command(t *testing.T, dir, line string) string {
 	must(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), testkit.Timeout)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, self, args...)
+	// A prebuilt binary starts much faster than one with the race detector, which checks the commands in TestScript.
+	cmd := exec.CommandContext(ctx, cmp.Or(os.Getenv("TEST_BINARY"), self), args...)
 	var stderr bytes.Buffer
 	cmd.Dir, cmd.Env, cmd.Stderr = dir, []string{asCLI + "=1", "GORACE=atexit_sleep_ms=0"}, &stderr
 	out, err := cmd.Output()
