@@ -40,7 +40,8 @@ func newMetrics(reg prometheus.Registerer, store *sqlite.Store, agents map[strin
 		}),
 		refused: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "postrider_inputs_refused",
-			Help: "1 while outside inputs are refused because the disk is nearly full, the WAL is too large or too many records are pending.",
+			Help: "1 while outside inputs are refused because the disk is nearly full, " +
+				"the WAL is too large or too many records are pending.",
 		}),
 		expired: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "postrider_runs_expired_total",

@@ -106,8 +106,13 @@ func (w warnings) WithAttrs(as []slog.Attr) slog.Handler        { return warning
 func (a *app) printMeasured(m bench.Result) error {
 	fsync, latency := distributionOf(m.Fsync), distributionOf(m.Latency)
 	if a.output != "table" {
-		return a.printJSON(ops.Object("fsync", fsync, "steps_per_second_alone", int64(m.OneRun), "steps_per_second_together", int64(m.ManyRuns),
-			"drained_records_per_second", int64(m.Drain), "commit_to_fold", latency))
+		return a.printJSON(ops.Object(
+			"fsync", fsync,
+			"steps_per_second_alone", int64(m.OneRun),
+			"steps_per_second_together", int64(m.ManyRuns),
+			"drained_records_per_second", int64(m.Drain),
+			"commit_to_fold", latency,
+		))
 	}
 	lines := []string{
 		"fsync", fsync.String(),

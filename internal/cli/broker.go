@@ -138,7 +138,12 @@ func epochLookup(broker node.Broker, topics record.Topics) (func(ctx context.Con
 		if second.ClientID = o.ClientID + "-in"; o.HasLogin() {
 			o.KeepSession, _ = mqtt.SharesClientID(ctx, o, second, true) // Read reports a broker that cannot be reached
 		}
-		r, err := presence.Read(ctx, presence.Query{Broker: o, Topics: topics, Self: presence.Self{Birth: control.Birth{Node: node}}, RetainedOnly: true})
+		r, err := presence.Read(ctx, presence.Query{
+			Broker:       o,
+			Topics:       topics,
+			Self:         presence.Self{Birth: control.Birth{Node: node}},
+			RetainedOnly: true,
+		})
 		if err = cmp.Or(err, r.Invalid); err != nil {
 			return 0, err
 		}

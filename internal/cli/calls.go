@@ -152,7 +152,8 @@ tenants, so no command that takes an ID needs --tenant. With --tenant, a call of
 func (a *app) findCall(ctx context.Context, c *cobra.Command, store *sqlite.Store, id string) (query.CallInfo, error) {
 	call, err := query.ReadCall(ctx, store, id)
 	if err == nil && a.onCommandLine(c, "tenant") && a.tenant != "" && a.tenant != call.Tenant {
-		return call, cmdkit.WithHint(fmt.Errorf("%w: tenant %s has no call %s", executor.ErrNotFound, a.tenant, call.ID), "the call belongs to tenant %s", call.Tenant)
+		err = fmt.Errorf("%w: tenant %s has no call %s", executor.ErrNotFound, a.tenant, call.ID)
+		return call, cmdkit.WithHint(err, "the call belongs to tenant %s", call.Tenant)
 	}
 	return call, noCall(err)
 }

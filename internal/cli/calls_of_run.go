@@ -19,7 +19,8 @@ func (a *app) printCallTable(title string, calls []query.CallInfo) error {
 		c := &calls[i]
 		rows = append(rows, []string{c.ID, number(c.Step), c.Tool, c.Status, record.Shorten(string(c.Args), 60), callNote(c)})
 	}
-	if err := errors.Join(a.blank(), a.table([]string{title, "STEP", "TOOL", "STATUS", "ARGS", "NOTE"}, rows)); err != nil || len(calls) <= ops.ShownCalls {
+	header := []string{title, "STEP", "TOOL", "STATUS", "ARGS", "NOTE"}
+	if err := errors.Join(a.blank(), a.table(header, rows)); err != nil || len(calls) <= ops.ShownCalls {
 		return err
 	}
 	_, err := fmt.Fprintf(a.Stdout, "and more; use postrider calls ls --run %s to list them all\n", calls[0].Run)

@@ -12,7 +12,8 @@ import (
 var callLayout = layout[query.CallInfo]{
 	tableHead: []string{"ID", "TENANT", "RUN", "STEP", "TOOL", "STATUS", "OUTCOME", "UPDATED", "ARGS", "NOTE"},
 	tableRow: func(c *query.CallInfo) []string {
-		return []string{c.ID, c.Tenant, c.Run, number(c.Step), c.Tool, c.Status, c.Outcome, ops.Timestamp(c.UpdatedUS), record.Shorten(string(c.Args), 60), callNote(c)}
+		return []string{c.ID, c.Tenant, c.Run, number(c.Step), c.Tool, c.Status, c.Outcome, ops.Timestamp(c.UpdatedUS),
+			record.Shorten(string(c.Args), 60), callNote(c)}
 	},
 	json: func(c *query.CallInfo, b []byte) []byte { return append(b, ops.Call(c)...) },
 }
@@ -38,8 +39,8 @@ func (a *app) printCall(c *query.CallInfo) error {
 		return a.printJSON(ops.Call(c))
 	}
 	pairs := []string{"id", c.ID, "tenant", c.Tenant, "run", c.Run, "agent", c.Agent, "step", number(c.Step), "call id", c.CallID,
-		"created", ops.Timestamp(c.CreatedUS), "updated", ops.Timestamp(c.UpdatedUS), "attempts", number(c.Attempts), "approved", yesNo(c.Approved),
-		"tool", c.Tool, "args", string(c.Args), "status", c.Status}
+		"created", ops.Timestamp(c.CreatedUS), "updated", ops.Timestamp(c.UpdatedUS), "attempts", number(c.Attempts),
+		"approved", yesNo(c.Approved), "tool", c.Tool, "args", string(c.Args), "status", c.Status}
 	for _, p := range [][2]string{{"outcome", c.Outcome}, {"result", string(c.Result)}, {"error", c.Error}, {"waits for", c.WaitsFor}} {
 		if p[1] != "" {
 			pairs = append(pairs, p[0], p[1])

@@ -129,7 +129,8 @@ func eventLayout() layout[fold.Event] {
 		},
 		csvHead: []string{"tenant", "node", "database", "run", "branch", "lsn", "step", "type", "subject", "time", "correlation", "data"},
 		csvRow: func(e *fold.Event) []string {
-			return append(csvBranch(e), number(e.LSN), number(e.Step), csvText(e.Type), csvText(e.Subject), ops.EventTime(e.Time), csvText(e.Correlation), csvData(e.Data))
+			return append(csvBranch(e), number(e.LSN), number(e.Step), csvText(e.Type), csvText(e.Subject),
+				ops.EventTime(e.Time), csvText(e.Correlation), csvData(e.Data))
 		},
 		json: (*fold.Event).AppendJSON,
 	}

@@ -66,12 +66,13 @@ func runLayout() layout[fold.RunInfo] {
 	return layout[fold.RunInfo]{
 		tableHead: []string{"TENANT", "NODE", "RUN", "STATUS", "EVENTS", "LAST EVENT", "MISSING", "PARKED", "PRUNED"},
 		tableRow: func(r *fold.RunInfo) []string {
-			return []string{r.Tenant, r.Node, r.Run, r.Status, number(r.Events), ops.OptionalTime(r.LastEvent), yesNo(r.Missing), number(r.Parked), number(r.Pruned)}
+			return []string{r.Tenant, r.Node, r.Run, r.Status, number(r.Events), ops.OptionalTime(r.LastEvent),
+				yesNo(r.Missing), number(r.Parked), number(r.Pruned)}
 		},
 		csvHead: []string{"tenant", "node", "run", "status", "events", "last_event_at", "missing", "parked", "pruned"},
 		csvRow: func(r *fold.RunInfo) []string {
-			return []string{csvText(r.Tenant), csvText(r.Node), csvText(r.Run), r.Status, number(r.Events), ops.OptionalTime(r.LastEvent),
-				strconv.FormatBool(r.Missing), number(r.Parked), number(r.Pruned)}
+			return []string{csvText(r.Tenant), csvText(r.Node), csvText(r.Run), r.Status, number(r.Events),
+				ops.OptionalTime(r.LastEvent), strconv.FormatBool(r.Missing), number(r.Parked), number(r.Pruned)}
 		},
 		json: func(r *fold.RunInfo, dst []byte) []byte {
 			return append(dst, ops.FoldRun(r)...)

@@ -120,9 +120,21 @@ func inputRow(in *query.InputInfo, columns []string) []string {
 	if in.LastError != "" && reason == "" {
 		reason = query.Cause(in.LastError)
 	}
-	cells := map[string]string{"N": number(in.Row), "TENANT": in.Tenant, "RUN": in.Run, "AGENT": agent, "ID": record.Shorten(in.ID, 80), "TYPE": record.Shorten(in.Type, 80), "STATE": in.State,
-		"DUE": ops.Timestamp(in.DueUS), "ATTEMPTS": number(in.Attempts), "NEXT TRY": ops.Timestamp(in.NextUS), "FROM": record.Shorten(in.Source, 120), "DIED": ops.Timestamp(in.EndedUS),
-		"WHY": record.Shorten(query.Cause(reason), 200)}
+	cells := map[string]string{
+		"N":        number(in.Row),
+		"TENANT":   in.Tenant,
+		"RUN":      in.Run,
+		"AGENT":    agent,
+		"ID":       record.Shorten(in.ID, 80),
+		"TYPE":     record.Shorten(in.Type, 80),
+		"STATE":    in.State,
+		"DUE":      ops.Timestamp(in.DueUS),
+		"ATTEMPTS": number(in.Attempts),
+		"NEXT TRY": ops.Timestamp(in.NextUS),
+		"FROM":     record.Shorten(in.Source, 120),
+		"DIED":     ops.Timestamp(in.EndedUS),
+		"WHY":      record.Shorten(query.Cause(reason), 200),
+	}
 	row := make([]string, len(columns))
 	for i, name := range columns {
 		row[i] = cells[name]

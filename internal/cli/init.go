@@ -75,7 +75,8 @@ func (a *app) printModelStart(name string, files []string) error {
 	doctor, dev, chat := programName()+" doctor "+flag, programName()+" dev "+flag, programName()+" chat "+name
 	if a.output != "table" {
 		send := fmt.Sprintf(`%s send %s run-1 --data '{"text": "Hello"}' --wait`, programName(), name)
-		return a.printJSON(ops.Object("agent", name, "lang", "llm", "files", files, "doctor", doctor, "dev", dev, "send", send, "chat", chat))
+		return a.printJSON(ops.Object("agent", name, "lang", "llm", "files", files, "doctor", doctor, "dev", dev,
+			"send", send, "chat", chat))
 	}
 	_, err := fmt.Fprintf(a.Stdout, "Created %s. Set its model and base_url, and check that the model responds:\n\n  %s\n\n"+
 		"Start a node that hosts the agent:\n\n  %s\n\nThen, in a second terminal in this directory, talk to it:\n\n  %s\n", files[0], doctor, dev, chat)

@@ -85,8 +85,8 @@ func (a *app) listRecords(ctx context.Context, store *sqlite.Store, f outbox.Fil
 	showErrors := slices.ContainsFunc(records, func(r outbox.Listed) bool { return r.LastError != "" || r.Deliveries > 0 })
 	for _, r := range records {
 		if a.output == "table" {
-			row := []string{number(r.ID), r.Tenant, r.Run, r.Branch, number(r.LSN), r.Kind, r.Type, record.Shorten(r.Destination, 120), r.State, ops.Timestamp(r.RecordedUS),
-				number(r.Bytes)}
+			row := []string{number(r.ID), r.Tenant, r.Run, r.Branch, number(r.LSN), r.Kind, r.Type,
+				record.Shorten(r.Destination, 120), r.State, ops.Timestamp(r.RecordedUS), number(r.Bytes)}
 			if showErrors {
 				row = append(row, number(r.Deliveries), number(r.Attempts), ops.Timestamp(r.NextUS), record.Shorten(r.LastError, 200))
 			}
@@ -120,7 +120,8 @@ func explainDamage(ctx context.Context, box *outbox.Outbox, err error) error {
 	if found, _ := box.Verify(ctx); len(found) > 0 { // even after an error, found has the damage seen so far
 		err = fmt.Errorf("%w; run %s/%s branch %s is damaged at LSN %d", err, found[0].Tenant, found[0].Run, found[0].Branch, found[0].LSN)
 	}
-	return cmdkit.WithHint(err, "postrider doctor lists all damaged runs, and --run selects an intact one; to recover, %s", doctor.SalvageHint)
+	return cmdkit.WithHint(err, "postrider doctor lists all damaged runs, and --run selects an intact one; "+
+		"to recover, %s", doctor.SalvageHint)
 }
 
 func (a *app) outboxStats() *cobra.Command {

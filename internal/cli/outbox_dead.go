@@ -57,7 +57,8 @@ func (a *app) listCauses(ctx context.Context, store *sqlite.Store, f outbox.Filt
 	var rows [][]string
 	for _, s := range causes {
 		if a.output == "table" {
-			rows = append(rows, []string{number(s.Records), ops.Timestamp(s.FirstUS), ops.Timestamp(s.LastUS), record.Shorten(s.Cause, 200)})
+			rows = append(rows, []string{number(s.Records), ops.Timestamp(s.FirstUS), ops.Timestamp(s.LastUS),
+				record.Shorten(s.Cause, 200)})
 		} else if err := out.add(ops.DeadCause(&s)); err != nil {
 			return err
 		}

@@ -42,7 +42,8 @@ func (a *app) printFolds(folds []outbox.FoldStatus) error {
 	var rows [][]string
 	for _, f := range folds {
 		if a.output == "table" {
-			rows = append(rows, []string{f.Name, ops.FoldState(&f), number(f.ConfirmedSeq), number(f.ShipSeq - f.ConfirmedSeq), ops.Timestamp(f.OldestUS), ops.Timestamp(f.SeenUS)})
+			rows = append(rows, []string{f.Name, ops.FoldState(&f), number(f.ConfirmedSeq),
+				number(f.ShipSeq - f.ConfirmedSeq), ops.Timestamp(f.OldestUS), ops.Timestamp(f.SeenUS)})
 		} else if err := out.add(ops.KnownFold(&f)); err != nil {
 			return err
 		}

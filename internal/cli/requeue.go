@@ -17,7 +17,8 @@ import (
 )
 
 func (a *app) inboxRequeue() *cobra.Command {
-	return a.operation(ops.Requeue, "Redeliver dead-lettered inputs to their runs", `Redeliver dead-lettered inputs to their runs. Each input keeps its ID and its position in the run's order, and its
+	return a.operation(ops.Requeue, "Redeliver dead-lettered inputs to their runs",
+		`Redeliver dead-lettered inputs to their runs. Each input keeps its ID and its position in the run's order, and its
 attempt count is reset. An input whose expiry time has passed no longer expires. The node may be running.
 
 If you pass input numbers, either all of them are requeued or none. With --run or --all, the inputs that cannot be
@@ -30,7 +31,8 @@ at which a run is paused is not a dead letter; retry it with postrider runs resu
 }
 
 func (a *app) inboxDrop() *cobra.Command {
-	return a.operation(ops.Drop, "Discard inputs permanently", `Discard inputs permanently. By number, you can drop dead letters and unfinished inputs. --run and --all select only dead
+	return a.operation(ops.Drop, "Discard inputs permanently",
+		`Discard inputs permanently. By number, you can drop dead letters and unfinished inputs. --run and --all select only dead
 letters. The node may be running.
 
 If a step is processing the input, its result is ignored. A run that is paused at the input continues with the next one.
@@ -41,7 +43,8 @@ then, postrider inbox ls --state dropped lists it, and its ID still counts for d
 }
 
 func (a *app) outboxRequeue() *cobra.Command {
-	return a.operation(ops.Requeue, "Resend dead-lettered records", `Resend dead-lettered records. Each is sent on its own, after all pending records. It keeps its original key, so
+	return a.operation(ops.Requeue, "Resend dead-lettered records",
+		`Resend dead-lettered records. Each is sent on its own, after all pending records. It keeps its original key, so
 consumers put it in the right position and count it only once. A record stays a dead letter until the broker
 acknowledges it. A retained message is skipped as superseded if the broker has acknowledged a later one on its topic.
 The node may be running.
@@ -54,7 +57,8 @@ that has expired, or whose step a rewind abandoned, cannot be requeued.`,
 }
 
 func (a *app) outboxDrop() *cobra.Command {
-	return a.operation(ops.Drop, "Discard records permanently", `Discard dead-lettered records permanently. Consumers keep the mark (the placeholder) of a dropped event. Dropped records
+	return a.operation(ops.Drop, "Discard records permanently",
+		`Discard dead-lettered records permanently. Consumers keep the mark (the placeholder) of a dropped event. Dropped records
 are not deleted early: postrider outbox ls --state dropped lists them until retention removes them. The node may be
 running.
 

@@ -27,7 +27,8 @@ postrider inbox drop N instead.`,
 	var all bool
 	var r ops.ResumeAll
 	c.Flags().BoolVar(&all, "all", false, "resume all paused runs of the tenant")
-	c.Flags().StringArrayVar(&r.Agents, "agent", nil, "with --all, resume only the runs of the agent with this `NAME`; may be repeated")
+	c.Flags().StringArrayVar(&r.Agents, "agent", nil,
+		"with --all, resume only the runs of the agent with this `NAME`; may be repeated")
 	oneArg, resumeOne := c.Args, c.RunE
 	c.Args = func(c *cobra.Command, given []string) error {
 		a.ignoredFlags = []string{"all", "agent"} // their variables are meant for other commands, such as serve

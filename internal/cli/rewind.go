@@ -65,7 +65,9 @@ on --expect-branch, or if an input cannot be injected or redelivered.`,
 			return err
 		}
 		hint := func(err error) error {
-			return cmdkit.WithHint(err, "run postrider runs steps %s to list its steps, or postrider runs ls --tenant '' to list all runs", given[0])
+			return cmdkit.WithHint(err,
+				"run postrider runs steps %s to list its steps, or postrider runs ls --tenant '' to list all runs",
+				given[0])
 		}
 		if !c.Flags().Changed("to") {
 			return hint(cmdkit.Usagef("--to STEP is required"))
@@ -150,7 +152,8 @@ func (a *app) printRewound(out *admin.Rewound) error {
 		calls = append(calls, []string{performed, c.ID, number(c.Step), c.Tool, c.Status, c.Outcome})
 	}
 	for _, s := range out.Sent {
-		sent = append(sent, []string{map[bool]string{true: "possibly sent", false: "sent"}[s.Possibly], number(s.LSN), s.Kind, s.Type, record.Shorten(s.Destination, 120), s.Branch})
+		sent = append(sent, []string{map[bool]string{true: "possibly sent", false: "sent"}[s.Possibly], number(s.LSN),
+			s.Kind, s.Type, record.Shorten(s.Destination, 120), s.Branch})
 	}
 	for i := range out.Inputs {
 		in := &out.Inputs[i]

@@ -146,18 +146,23 @@ func chainRows(links []query.Link) (rows [][]string) {
 		l := &links[i]
 		step := number(l.Step)
 		if in := l.In; in != nil {
-			rows = append(rows, []string{step, "in", "", "input", in.Type, record.Shorten(in.ID, 80), record.Shorten(in.Source, 120), "", record.Shorten(in.Correlation, 80), record.Shorten(in.Causation, 80)})
+			rows = append(rows, []string{step, "in", "", "input", in.Type, record.Shorten(in.ID, 80),
+				record.Shorten(in.Source, 120), "", record.Shorten(in.Correlation, 80),
+				record.Shorten(in.Causation, 80)})
 		} else {
 			rows = append(rows, []string{step, "in", "", "", "", "", "", "", "", ""})
 		}
 		var to [][]string
 		for j := range l.Records {
 			r := &l.Records[j]
-			to = append(to, []string{step, "to", number(r.LSN), r.Kind, r.Type, record.Shorten(r.InputID, 80), record.Shorten(where(r), 120), r.State, record.Shorten(r.Correlation, 80), record.Shorten(r.Causation, 80)})
+			to = append(to, []string{step, "to", number(r.LSN), r.Kind, r.Type, record.Shorten(r.InputID, 80),
+				record.Shorten(where(r), 120), r.State, record.Shorten(r.Correlation, 80),
+				record.Shorten(r.Causation, 80)})
 		}
 		for j := range l.Commands {
 			c := &l.Commands[j]
-			to = append(to, []string{step, "to", "", "input", c.Type, record.Shorten(c.ID, 80), c.Agent + " " + c.Run, c.State, record.Shorten(c.Correlation, 80), record.Shorten(c.Causation, 80)})
+			to = append(to, []string{step, "to", "", "input", c.Type, record.Shorten(c.ID, 80), c.Agent + " " + c.Run,
+				c.State, record.Shorten(c.Correlation, 80), record.Shorten(c.Causation, 80)})
 		}
 		if n := len(to); n > chainWidth {
 			to = append(to[:chainWidth], []string{step, "to", "", fmt.Sprintf("and %d more", n-chainWidth), "", "", "", "", "", ""})
@@ -177,7 +182,8 @@ func (a *app) restartCommand(name, short, long, example string, r ops.Restart, s
 		Args:              a.args(1, "RUN"),
 		ValidArgsFunction: a.completeRunIn(statuses...),
 	}
-	c.Flags().StringVar(&r.Reason, "reason", "", "`TEXT` to publish in the postrider.run.resumed event and to record in the audit table")
+	c.Flags().StringVar(&r.Reason, "reason", "",
+		"`TEXT` to publish in the postrider.run.resumed event and to record in the audit table")
 	c.RunE = func(c *cobra.Command, given []string) error {
 		if err := a.requireTenant(); err != nil {
 			return err
@@ -235,7 +241,8 @@ func (a *app) runsSteps() *cobra.Command {
 			var rows [][]string
 			for _, s := range steps {
 				if a.output == "table" {
-					rows = append(rows, []string{number(s.Step), s.Branch, s.Input, s.InputType, number(s.LSN), s.Next, ops.Timestamp(s.CommittedUS)})
+					rows = append(rows, []string{number(s.Step), s.Branch, s.Input, s.InputType, number(s.LSN), s.Next,
+						ops.Timestamp(s.CommittedUS)})
 					continue
 				}
 				err := out.add(ops.Step(&s))

@@ -99,7 +99,8 @@ agent, use postrider chat.`,
 			return err
 		})
 		if errors.Is(err, executor.ErrNotFound) {
-			err = cmdkit.WithHint(err, "start a node on this database once with --agent %s=KIND:SPEC or --route %s=NODE; it does not have to keep running", in.Agent, in.Agent)
+			err = cmdkit.WithHint(err, "start a node on this database once with --agent %s=KIND:SPEC or --route %s=NODE; "+
+				"it does not have to keep running", in.Agent, in.Agent)
 		}
 		if err != nil {
 			return err
@@ -177,7 +178,8 @@ func (a *app) data(flag, arg string) (b []byte, err error) {
 	case len(b) > maxData:
 		return nil, cmdkit.Usagef("--%s: data is larger than %d bytes", flag, maxData)
 	case len(b) == 0:
-		return nil, cmdkit.WithHint(cmdkit.Usagef("--%s: %s is empty, which is not valid JSON", flag, name), "use null for an input without data")
+		return nil, cmdkit.WithHint(cmdkit.Usagef("--%s: %s is empty, which is not valid JSON", flag, name),
+			"use null for an input without data")
 	}
 	return b, nil
 }

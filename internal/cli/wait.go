@@ -121,11 +121,13 @@ func (a *app) printEffects(ctx context.Context, store *sqlite.Store, sent execut
 	var rows [][]string
 	for i := range l.Records {
 		r := &l.Records[i]
-		rows = append(rows, []string{number(r.LSN), r.Kind, r.Type, record.Shorten(r.InputID, 80), record.Shorten(where(r), 120), record.Shorten(string(r.Data), 200)})
+		rows = append(rows, []string{number(r.LSN), r.Kind, r.Type, record.Shorten(r.InputID, 80),
+			record.Shorten(where(r), 120), record.Shorten(string(r.Data), 200)})
 	}
 	for i := range l.Commands {
 		c := &l.Commands[i]
-		rows = append(rows, []string{"", "command", c.Type, record.Shorten(c.ID, 80), c.Agent + " " + c.Run, record.Shorten(string(c.Data), 200)})
+		rows = append(rows, []string{"", "command", c.Type, record.Shorten(c.ID, 80), c.Agent + " " + c.Run,
+			record.Shorten(string(c.Data), 200)})
 	}
 	return a.table([]string{"LSN", "KIND", "TYPE", "ID", "TO", "DATA"}, rows)
 }

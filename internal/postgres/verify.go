@@ -66,7 +66,9 @@ func Verify(ctx context.Context, f *fold.Fold, url string) (*Comparison, error) 
 	v := &verifier{fold: f, result: Comparison{Address: c.address, Differences: []Difference{}}}
 	const begin = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET LOCAL jit = off"
 	err = c.runTransaction(ctx, begin, func(ctx context.Context, tx pgx.Tx) error {
-		for _, step := range []func(context.Context, pgx.Tx) error{currentSchema.require, v.readCursors, v.compareUpdates, v.countOnlyPostgres} {
+		for _, step := range []func(context.Context, pgx.Tx) error{
+			currentSchema.require, v.readCursors, v.compareUpdates, v.countOnlyPostgres,
+		} {
 			if err := step(ctx, tx); err != nil {
 				return err
 			}
@@ -214,7 +216,8 @@ func (v *verifier) compareEvents(ctx context.Context, tx pgx.Tx, events []*fold.
 func (v *verifier) countOnlyPostgres(ctx context.Context, tx pgx.Tx) error {
 	var tenant, run string
 	var rows, total int64
-	err := eachRow(ctx, tx, "SELECT tenant, run, count(*) FROM postrider.events GROUP BY run, node, tenant", nil, []any{&tenant, &run, &rows}, func() {
+	const query = "SELECT tenant, run, count(*) FROM postrider.events GROUP BY run, node, tenant"
+	err := eachRow(ctx, tx, query, nil, []any{&tenant, &run, &rows}, func() {
 		if v.covers(tenant, run) {
 			total += rows
 		}

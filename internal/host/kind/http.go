@@ -128,11 +128,13 @@ func (h *HTTP) decode(s agent.Step, resp *http.Response, body []byte, wasAnsweri
 		return agent.Effects{}, &agent.OutageError{Err: errors.New(endpoint.StatusText(code)), RetryAfter: endpoint.RetryAfter(resp)}
 	case code/100 == 3:
 		target, _, _ := strings.Cut(resp.Header.Get("Location"), "?")
-		return agent.Effects{}, fmt.Errorf("%s to %s; redirects are not followed, so give the agent its final URL", endpoint.StatusText(code), h.quote([]byte(target)))
+		return agent.Effects{}, fmt.Errorf("%s to %s; redirects are not followed, so give the agent its final URL",
+			endpoint.StatusText(code), h.quote([]byte(target)))
 	case code/100 != 2:
 		return agent.Effects{}, fmt.Errorf("%s with the body %s", endpoint.StatusText(code), h.quote(body))
 	case len(bytes.TrimSpace(body)) == 0:
-		return agent.Effects{}, fmt.Errorf(`invalid reply: %s without a body; reply with at least {"id": …}`, endpoint.StatusText(code))
+		return agent.Effects{}, fmt.Errorf(`invalid reply: %s without a body; reply with at least {"id": …}`,
+			endpoint.StatusText(code))
 	case err != nil:
 		return agent.Effects{}, fmt.Errorf("invalid reply: %s in the body %s", h.secrets.Replace(err.Error()), h.quote(body))
 	case r.Log != nil || r.Heartbeat:

@@ -91,7 +91,8 @@ func (c *client) post(ctx context.Context, body []byte) (*reply, *failure) {
 		req.Header.Set("Authorization", "Bearer "+key)
 	}
 	// An error message loses nothing by the removal of a short key, or of the URL's query.
-	redact, others := newRedactor(key), endpoint.SecretHider(c.file.endpoint, key, url.QueryEscape(key), strings.ReplaceAll(key, "/", `\/`))
+	redact := newRedactor(key)
+	others := endpoint.SecretHider(c.file.endpoint, key, url.QueryEscape(key), strings.ReplaceAll(key, "/", `\/`))
 	hide := func(s string) string { return others.Replace(redact.text(s)) }
 	start := time.Now()
 	resp, err := c.transport.RoundTrip(req)

@@ -54,13 +54,20 @@ func (c serverConfig) program(env []string) (*exec.Cmd, error) {
 			if err := subprocess.CheckInterpreter(path); err != nil {
 				return nil, &serverError{err.Error(), err}
 			}
-			return &exec.Cmd{Path: path, Args: append([]string{path}, c.args...), Dir: dir, Env: env, SysProcAttr: subprocess.ProcAttr()}, nil
+			return &exec.Cmd{
+				Path:        path,
+				Args:        append([]string{path}, c.args...),
+				Dir:         dir,
+				Env:         env,
+				SysProcAttr: subprocess.ProcAttr(),
+			}, nil
 		} else if errors.Is(err, os.ErrPermission) {
 			problem = "is not executable"
 		}
 	}
 	if first, _, ok := strings.Cut(c.command, " "); ok { // the rest may be secret
-		return nil, &serverError{fmt.Sprintf(`command "%s …" %s; put its arguments in "args"`, first, problem), subprocess.ErrNoProgram}
+		return nil, &serverError{fmt.Sprintf(`command "%s …" %s; put its arguments in "args"`, first, problem),
+			subprocess.ErrNoProgram}
 	}
 	return nil, &serverError{fmt.Sprintf("command %s %s", c.command, problem), subprocess.ErrNoProgram}
 }

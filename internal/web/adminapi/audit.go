@@ -13,6 +13,8 @@ func (a *API) listAudit(q *request) operation {
 	before := cmp.Or(p.after.Number, q.number("before", 0, 1, maxNumber))
 	return func(ctx context.Context) ([]byte, error) {
 		entries, err := query.Audit(ctx, a.store, before, p.limit+1)
-		return fill(p, entries, false, func(e *query.AuditEntry) ([]byte, position) { return ops.AuditEntry(e), position{Number: e.ID} }), err
+		return fill(p, entries, false, func(e *query.AuditEntry) ([]byte, position) {
+			return ops.AuditEntry(e), position{Number: e.ID}
+		}), err
 	}
 }

@@ -12,7 +12,13 @@ const callsPerQuery = 25
 
 func (a *API) listCalls(q *request) operation {
 	p := q.page()
-	f := query.CallFilter{Tenant: q.tenant(), Run: q.run(), Tool: q.text("tool"), Statuses: q.states("status", ops.CallStatuses), Limit: callsPerQuery}
+	f := query.CallFilter{
+		Tenant:   q.tenant(),
+		Run:      q.run(),
+		Tool:     q.text("tool"),
+		Statuses: q.states("status", ops.CallStatuses),
+		Limit:    callsPerQuery,
+	}
 	return func(ctx context.Context) (_ []byte, err error) {
 		for more := true; more; {
 			f.After = p.after.Number

@@ -9,7 +9,11 @@ import (
 )
 
 func (a *API) listRecords(q *request) operation {
-	return a.records(q, outbox.Filter{States: q.states("state", ops.RecordStates), Kind: q.oneOf("kind", ops.RecordKinds...), Type: q.text("type")})
+	return a.records(q, outbox.Filter{
+		States: q.states("state", ops.RecordStates),
+		Kind:   q.oneOf("kind", ops.RecordKinds...),
+		Type:   q.text("type"),
+	})
 }
 
 func (a *API) listDeadRecords(q *request) operation {
@@ -50,6 +54,8 @@ func (a *API) listKnownFolds(q *request) operation {
 	return func(ctx context.Context) ([]byte, error) {
 		folds, err := outbox.New(a.store, "").Folds(ctx)
 		folds = slices.DeleteFunc(folds, func(f outbox.FoldStatus) bool { return f.Name <= p.after.Name })
-		return fill(p, folds, false, func(f *outbox.FoldStatus) ([]byte, position) { return ops.KnownFold(f), position{Name: f.Name} }), err
+		return fill(p, folds, false, func(f *outbox.FoldStatus) ([]byte, position) {
+			return ops.KnownFold(f), position{Name: f.Name}
+		}), err
 	}
 }

@@ -97,7 +97,8 @@ func (c *Console) deadItems(ctx context.Context) (items g.Group, covered int64, 
 	groups := append(inputs, records...)
 	for _, group := range groups[:min(len(groups), attentionItems)] {
 		covered += int64(len(group.letters))
-		items = append(items, item(group.id(), tonedBadge("bad", "dead letter"), h.Strong(link("/dead#"+group.id(), group.title())), text(record.Shorten(group.cause, 300)),
+		items = append(items, item(group.id(), tonedBadge("bad", "dead letter"),
+			h.Strong(link("/dead#"+group.id(), group.title())), text(record.Shorten(group.cause, 300)),
 			group.forms("/")))
 	}
 	return items, covered, err

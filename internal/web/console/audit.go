@@ -34,7 +34,8 @@ func (c *Console) auditPage(ctx context.Context, r *http.Request) (view, error) 
 		next = withQuery("/audit", "before", decimal(entries[pageRows-1].ID))
 	}
 	content := auditColumns.table(g.Map(entries, func(e query.AuditEntry) g.Node {
-		return auditColumns.row("audit-"+decimal(e.ID), timestamp(e.AtUS), tonedBadge("", e.Action), text(e.Subject), text(record.Shorten(e.Detail, previewBytes)))
+		return auditColumns.row("audit-"+decimal(e.ID), timestamp(e.AtUS), tonedBadge("", e.Action), text(e.Subject),
+			text(record.Shorten(e.Detail, previewBytes)))
 	}))
 	if len(entries) == 0 {
 		content = emptyState("No operator actions yet", g.Text("Every rewind, resume, requeue, drop and decision about a call is recorded here."))

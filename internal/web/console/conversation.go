@@ -50,7 +50,8 @@ func conversation(messages []llm.Message, newest *step) g.Node {
 	for i := 0; newest != nil && i < len(newest.Records); i++ {
 		var data struct{ Text string }
 		if r := &newest.Records[i]; r.Type == llm.TypeError && json.Unmarshal(r.Data, &data) == nil {
-			failures = append(failures, h.Li(notice("bad", h.Strong(g.Text("No answer: ")), text(record.Shorten(data.Text, previewBytes)))))
+			failures = append(failures,
+				h.Li(notice("bad", h.Strong(g.Text("No answer: ")), text(record.Shorten(data.Text, previewBytes)))))
 		}
 	}
 	if len(messages)+len(failures) == 0 {
@@ -67,7 +68,8 @@ func conversation(messages []llm.Message, newest *step) g.Node {
 			if m.Role == llm.RoleUser {
 				speaker = "User" + when(m.Pending, " · waiting for the model")
 			}
-			return h.Li(h.Class(m.Role), h.Span(h.Class("muted small"), g.Text(speaker)), h.P(text(record.Shorten(m.Text, messageBytes))))
+			return h.Li(h.Class(m.Role), h.Span(h.Class("muted small"), g.Text(speaker)),
+				h.P(text(record.Shorten(m.Text, messageBytes))))
 		}), failures)
 }
 

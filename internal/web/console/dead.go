@@ -62,7 +62,8 @@ func (c *Console) deadInputs(ctx context.Context, after int64, limit int) (group
 		cause := causeOf(in.Reason)
 		key := strings.ReplaceAll(strings.ReplaceAll(cause, "run "+in.Run+" ", "run … "), "ID "+strconv.Quote(in.ID), "ID …")
 		groups.add("inbox", key, cause, deadLetter{in.Row, in.Tenant, in.Run,
-			link(inputURL(in.Row), record.Shorten(cmp.Or(in.Type, "input"), 60)+" "+record.Shorten(in.ID, 60)), in.Attempts, in.EndedUS})
+			link(inputURL(in.Row), record.Shorten(cmp.Or(in.Type, "input"), 60)+" "+record.Shorten(in.ID, 60)),
+			in.Attempts, in.EndedUS})
 	}
 	if more {
 		next = inputs[len(inputs)-1].Row
@@ -75,7 +76,8 @@ func (c *Console) deadRecords(ctx context.Context, after int64, limit int) (grou
 	records, more, err := c.outbox().List(ctx, outbox.Filter{States: []string{"dead"}, After: after, Limit: limit})
 	for i := range records {
 		r := &records[i]
-		name := g.Group{text(r.Kind + " " + record.Shorten(cmp.Or(r.Destination, r.Type), 100)), muted(g.Textf(" · step %d · %s", r.Step, byteSize(r.Bytes))),
+		name := g.Group{text(r.Kind + " " + record.Shorten(cmp.Or(r.Destination, r.Type), 100)),
+			muted(g.Textf(" · step %d · %s", r.Step, byteSize(r.Bytes))),
 			g.If(r.NextUS != 0, g.Group{g.Text(" "), tonedBadge("busy", "requeued")})}
 		groups.add("outbox", r.LastError, r.LastError, deadLetter{r.ID, r.Tenant, r.Run, name, r.Attempts, r.DiedUS})
 	}

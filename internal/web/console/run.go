@@ -143,6 +143,7 @@ func (c *Console) queuedInputs(ctx context.Context, d *query.RunDetail) (_ g.Nod
 		}
 	}
 	return card("inbox", "Inbox", h.Ul(h.Class("lines"), g.Map(inputs, func(in query.InputInfo) g.Node {
-		return h.Li(h.ID("input-"+decimal(in.Row)), link(inputURL(in.Row), record.Shorten(in.Type, 60)), muted(relativeTime(in.DueUS)), badge(in.State))
+		return h.Li(h.ID("input-"+decimal(in.Row)), link(inputURL(in.Row), record.Shorten(in.Type, 60)),
+			muted(relativeTime(in.DueUS)), badge(in.State))
 	}), g.If(more && total > shown, h.Li(muted(g.Text(quantity(total-shown)+" more")))))), pausedAt, err
 }

@@ -142,7 +142,8 @@ func stepSummary(s *step) g.Node {
 func stepDetails(s *step, maxBytes, maxEffects int) g.Node {
 	var input g.Node
 	if s.In != nil {
-		input = h.Div(h.H3(g.Text("Input "), link(inputURL(s.In.Row), record.Shorten(s.In.ID, 80)), muted(g.Text(" from "), text(record.Shorten(s.In.Source, 120)))),
+		input = h.Div(h.H3(g.Text("Input "), link(inputURL(s.In.Row), record.Shorten(s.In.ID, 80)),
+			muted(g.Text(" from "), text(record.Shorten(s.In.Source, 120)))),
 			jsonBlock(s.In.Data, maxBytes))
 	}
 	effects := effectRows(s, min(maxBytes, 16<<10))
@@ -166,7 +167,8 @@ func effectRows(s *step, maxBytes int) (rows g.Group) {
 		if r.Kind == "message" {
 			name = r.Destination
 		}
-		add(r.Kind, g.Group{text(record.Shorten(name, 300)), g.If(r.Subject != "", muted(text(" "+record.Shorten(r.Subject, 100))))}, badge(r.State), r.Data)
+		add(r.Kind, g.Group{text(record.Shorten(name, 300)),
+			g.If(r.Subject != "", muted(text(" "+record.Shorten(r.Subject, 100))))}, badge(r.State), r.Data)
 	}
 	for i := range s.Commands {
 		if in := &s.Commands[i]; in.Type != agent.TypeCallResult { // a result is attributed to the step, but is not its effect
