@@ -60,12 +60,13 @@ func TestRewindInEveryOrder(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			f := openNew(t, Options{})
-			orders, nodes, abandoned := 0, 0, 0
+			nodes, abandoned := 0, 0
 			var in []record.Record
 			for _, undone := range [][]record.Record{nil, c.abandoned} {
 				list := slices.Concat(c.live, undone)
+				order := -1 // so that the first order is never skipped
 				permutations(list, func() {
-					if orders++; orders%testsize.Race(1, 7) != 0 {
+					if order++; order%testsize.Race(1, 7) != 0 {
 						return
 					}
 					nodes++

@@ -99,7 +99,7 @@ func command(t *testing.T, dir, line string) string {
 	must(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), testkit.Timeout)
 	defer cancel()
-	// A prebuilt binary starts much faster than one with the race detector, which checks the commands in TestScript.
+	// A prebuilt binary starts much faster. TestScript runs the commands under the race detector.
 	cmd := exec.CommandContext(ctx, cmp.Or(os.Getenv("TEST_BINARY"), self), args...)
 	var stderr bytes.Buffer
 	cmd.Dir, cmd.Env, cmd.Stderr = dir, []string{asCLI + "=1", "GORACE=atexit_sleep_ms=0"}, &stderr
