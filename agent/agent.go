@@ -116,6 +116,7 @@ type Message struct {
 	Payload   []byte
 	Retain    bool
 	ExpiresIn time.Duration // counted from the end of the step; 0 means never
+	Uplink    bool          // publish it at the fleet's broker, even if the node has a device broker
 }
 
 // Code tells the executor how to handle a step that returned an Error.

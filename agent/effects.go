@@ -80,6 +80,7 @@ func decodeMessage(path string, raw json.RawMessage) (m Message, err error) {
 		"text":       text(&plain),
 		"base64":     text(&encoded),
 		"retain":     boolean(&m.Retain),
+		"uplink":     boolean(&m.Uplink),
 		"expires_in": duration(&m.ExpiresIn, 1),
 	})
 	if err != nil {

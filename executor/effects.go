@@ -163,6 +163,7 @@ func (pl planner) message(p *stepPlan, stamp record.Record, i int, m agent.Messa
 
 	r := stamp
 	r.Kind, r.Topic, r.Retain, r.Data = record.Message, m.Topic, m.Retain, m.Payload
+	r.Uplink = m.Uplink
 	r.Expires = expiryTime(steady, m.ExpiresIn)
 	p.records = append(p.records, r)
 	return nil

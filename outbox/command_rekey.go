@@ -105,7 +105,7 @@ func moveDeliveryState(ctx context.Context, tx *sqlite.Tx, from, lsn, to, shift 
 
 // unmovedColumns are the columns of table outbox that Move copies unchanged.
 const unmovedColumns = `step, kind, occurred_us, recorded_us, type, subject, correlation, causation, trace,
-	topic, retain, to_node, to_agent, to_run, input_id, hops, expires_us,
+	topic, retain, uplink, to_node, to_agent, to_run, input_id, hops, expires_us,
 	creator_branch, creator_step, withheld_us, data, attributes`
 
 // QualifyCommands qualifies the automatic IDs of a branch's pending commands (see ingress.QualifyID), and returns their
@@ -259,6 +259,7 @@ func readForRekey(ctx context.Context, tx *sqlite.Tx, id int64) (r rekeyedRow, e
 			COALESCE(trace, ''),
 			COALESCE(topic, ''),
 			COALESCE(retain, 0),
+			COALESCE(uplink, 0),
 			COALESCE(to_node, ''),
 			COALESCE(to_agent, ''),
 			COALESCE(to_run, ''),
@@ -272,7 +273,7 @@ func readForRekey(ctx context.Context, tx *sqlite.Tx, id int64) (r rekeyedRow, e
 		WHERE id = ?`,
 		[]any{id},
 		&branch, &r.prevID, &r.bytes, &r.LSN, &r.Step, &r.Kind, &r.PrevLSN, &r.Occurred, &r.Recorded,
-		&r.Type, &r.Subject, &r.Correlation, &r.Causation, &r.Trace, &r.Topic, &r.Retain,
+		&r.Type, &r.Subject, &r.Correlation, &r.Causation, &r.Trace, &r.Topic, &r.Retain, &r.Uplink,
 		&r.ToNode, &r.ToAgent, &r.ToRun, &r.InputID, &r.Hops, &r.Expires, &r.Data, &r.Attributes, &stored)
 	if err != nil {
 		return rekeyedRow{}, fmt.Errorf("read record %d: %w", id, err)

@@ -36,11 +36,14 @@ func (c *checksummer) sum(branch int64, r *record.Record) int64 {
 			b = appendStrings(b, r.Attributes)
 		}
 	case record.Message:
-		var retain int64
+		var flags int64
 		if r.Retain {
-			retain = 1
+			flags |= 1
 		}
-		b = appendStrings(appendNumbers(b, r.Expires, retain), r.Topic)
+		if r.Uplink {
+			flags |= 2
+		}
+		b = appendStrings(appendNumbers(b, r.Expires, flags), r.Topic)
 	}
 
 	c.buf = b

@@ -27,7 +27,7 @@ func (it *Item) verify(c *checksummer) error {
 		it.ToNode, it.ToAgent, it.ToRun, it.InputID, it.Attributes, it.Hops, it.Withheld = "", "", "", "", "", 0, false
 	}
 	if it.Kind != record.Message {
-		it.Topic, it.Retain = "", false
+		it.Topic, it.Retain, it.Uplink = "", false, false
 	}
 	if it.Kind == record.Event {
 		it.Expires = 0
@@ -50,7 +50,7 @@ func scanDamage(ctx context.Context, err error) error {
 // rowColumns are the columns of record o that scanRow reads.
 const rowColumns = `o.id, o.lsn, o.step, o.kind, o.prevlsn, o.bytes, o.occurred_us, o.recorded_us, o.type,
 	COALESCE(o.subject, ''), COALESCE(o.correlation, ''), COALESCE(o.causation, ''), COALESCE(o.trace, ''),
-	COALESCE(o.topic, ''), COALESCE(o.retain, 0),
+	COALESCE(o.topic, ''), COALESCE(o.retain, 0), COALESCE(o.uplink, 0),
 	COALESCE(o.to_node, ''), COALESCE(o.to_agent, ''), COALESCE(o.to_run, ''), COALESCE(o.input_id, ''),
 	COALESCE(o.hops, 0), COALESCE(o.expires_us, 0), o.withheld_us IS NOT NULL,
 	o.data, COALESCE(o.attributes, ''), ` + storedChecksum
@@ -60,7 +60,7 @@ func scanRow(ctx context.Context, rows *sql.Rows, it *Item, more ...any) error {
 	err := rows.Scan(append([]any{
 		&it.ID, &it.LSN, &it.Step, &it.Kind, &it.PrevLSN, &it.Bytes, &it.Occurred, &it.Recorded, &it.Type,
 		&it.Subject, &it.Correlation, &it.Causation, &it.Trace,
-		&it.Topic, &it.Retain,
+		&it.Topic, &it.Retain, &it.Uplink,
 		&it.ToNode, &it.ToAgent, &it.ToRun, &it.InputID,
 		&it.Hops, &it.Expires, &it.Withheld,
 		&it.Data, &it.Attributes, &it.checksum,

@@ -58,6 +58,7 @@ const (
 			o.kind,
 			COALESCE(o.topic, ''),
 			COALESCE(o.retain, 0),
+			COALESCE(o.uplink, 0),
 			COALESCE(o.to_node, ''),
 			COALESCE(o.to_agent, ''),
 			COALESCE(o.to_run, ''),
@@ -200,7 +201,8 @@ func (o *Outbox) readDetails(ctx context.Context, items []Item, keepDead bool) e
 
 		dead := record.Dead{Reason: "poison"}
 		var attempts sql.NullInt64
-		err := rows.Scan(&it.Kind, &it.Topic, &it.Retain, &it.ToNode, &it.ToAgent, &it.ToRun, &it.InputID, &it.Hops,
+		err := rows.Scan(&it.Kind, &it.Topic, &it.Retain, &it.Uplink,
+			&it.ToNode, &it.ToAgent, &it.ToRun, &it.InputID, &it.Hops,
 			&it.Expires, &it.Withheld, &it.Attributes, &attempts, &dead.FirstError, &dead.LastError)
 		if err != nil {
 			return scanDamage(ctx, err)

@@ -59,7 +59,7 @@ const (
 	eventInsert   = insertColumns + ") " + insertValues + ")"
 	commandInsert = insertColumns + ", to_node, to_agent, to_run, input_id, hops, expires_us, attributes) " +
 		insertValues + ", ?, ?, ?, ?, ?, ?, ?)"
-	messageInsert = insertColumns + ", topic, retain, expires_us) " + insertValues + ", ?, ?, ?)"
+	messageInsert = insertColumns + ", topic, retain, expires_us, uplink) " + insertValues + ", ?, ?, ?, ?)"
 )
 
 // Append writes records after head, in order and with consecutive LSNs, and returns the new head. It must run in the
@@ -99,7 +99,7 @@ func Append(ctx context.Context, tx *sqlite.Tx, head Head, step int64, records [
 				sqlite.NullIfZero(r.Expires), sqlite.NullIfZero(r.Attributes))
 		case record.Message:
 			query = messageInsert
-			args = append(args, r.Topic, r.Retain, sqlite.NullIfZero(r.Expires))
+			args = append(args, r.Topic, r.Retain, sqlite.NullIfZero(r.Expires), r.Uplink)
 		}
 
 		_, id, err := tx.Exec(ctx, query, args...)

@@ -53,6 +53,7 @@ type Record struct {
 	Attributes string
 	Topic      string // messages only
 	Retain     bool
+	Uplink     bool  // the message does not use the device broker
 	Expires    int64 // microseconds since 1970; 0 means never
 }
 

@@ -10,7 +10,7 @@ import (
 
 const (
 	nodeAppID   = 0x50535452 // PSTR
-	nodeVersion = 9          // version of schema.sql
+	nodeVersion = 10         // version of schema.sql
 )
 
 // nodeUpgrades holds the node schema's upgrade steps, keyed by the version that each step starts from.
@@ -37,6 +37,7 @@ var nodeUpgrades = map[int]Fill{
 		"tombstone.seen_us": "(SELECT steady_us - skip_us FROM meta)",
 	},
 	8: {},
+	9: {},
 }
 
 // Node is the identity of a node's database.

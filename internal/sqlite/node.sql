@@ -13,7 +13,7 @@
 --   Inputs      inbox, seen, seen_lsn, subscription, schedule
 --   Tools       call
 --   Delivery    outbox, dead, damage, ship_log, unreceipted, receipt, relay_lease; views overdue and record_state
---   Messages    retained, moved_message
+--   Messages    retained, moved_message, device_queue, device_message
 --   Retention   age, remains, fold
 --   Unused      resend, resend_vain
 --
@@ -60,6 +60,8 @@ CREATE TABLE meta (
   first_epoch INTEGER NOT NULL DEFAULT 0,             -- epoch at creation; of two databases with one node name, the lower is older
   backup_epoch INTEGER NOT NULL DEFAULT 0,            -- epoch of the backup that was last restored; 0: none or unknown
   outdated    TEXT    NOT NULL DEFAULT '',            -- evidence from the broker that this is an older copy; a restore clears it
+  displaced   TEXT    NOT NULL DEFAULT '',            -- why another database or copy had the node's name at the last check; '': none
+  device_broker INTEGER NOT NULL DEFAULT 0,           -- 1: the relay was last started with a device broker; see device_message
   client_id   TEXT    NOT NULL,                       -- the relay's default MQTT client ID; fixed, and its hash is the database ID
   boot        TEXT    NOT NULL,                       -- ID of the machine boot that clock_us and up_us belong to; '': none yet
   clock_us    INTEGER NOT NULL,                       -- recorded time of the last transaction
@@ -354,6 +356,7 @@ CREATE TABLE outbox (
   data         BLOB    NOT NULL,
   checksum     INTEGER,                               -- see outbox.Checksum; after data, so that the upgrade copies no rows
   attributes   TEXT,                                  -- handed-over inputs only: as in table inbox
+  uplink       INTEGER,                               -- messages only; 1: never sent to a device broker
   CHECK (kind <> 2 OR (to_node IS NOT NULL AND to_agent IS NOT NULL AND to_run IS NOT NULL AND input_id IS NOT NULL AND hops IS NOT NULL)),
   CHECK (kind <> 3 OR (topic IS NOT NULL AND retain IS NOT NULL))
 ) STRICT;
@@ -380,6 +383,7 @@ CREATE TABLE dead (
   last_us      INTEGER NOT NULL,                      -- time of last_error; if none, when the record was skipped
   dropped_us   INTEGER,                               -- when an operator dropped the record; NULL: not dropped
   requeued_us  INTEGER,                               -- earliest time to resend the record, alone; NULL: not requeued
+  for_device   INTEGER,                               -- set by a requeue; 1: a message for the device broker, if there is one
   PRIMARY KEY (branch, lsn)
 ) STRICT, WITHOUT ROWID;
 CREATE INDEX dead_letter ON dead (record) WHERE reason = 'poison' AND dropped_us IS NULL;
@@ -389,8 +393,10 @@ CREATE INDEX dead_requeued ON dead (requeued_us) WHERE requeued_us IS NOT NULL;
 -- position is superseded: the relay skips it, because it would replace the newer value. A message's position is its
 -- outbox.id, unless it has a row in moved_message. Retention deletes a row once no older message can be sent.
 CREATE TABLE retained (
-  topic        TEXT    PRIMARY KEY,
-  position     INTEGER NOT NULL
+  topic        TEXT    NOT NULL,
+  position     INTEGER NOT NULL,
+  broker       INTEGER NOT NULL DEFAULT 0,            -- 0: the only broker; with two, 1: the uplink's, 2: the device broker
+  PRIMARY KEY (topic, broker)
 ) STRICT, WITHOUT ROWID;
 CREATE INDEX retained_position ON retained (position);
 
@@ -400,6 +406,40 @@ CREATE TABLE moved_message (
   record       INTEGER PRIMARY KEY,                   -- outbox.id
   position     INTEGER NOT NULL                       -- the outbox.id with which the message was committed
 ) STRICT;
+
+-- The messages that are in the device queue of their branch. While meta.device_broker is set, a step adds a row for each
+-- message without the uplink flag. Such a message keeps its LSN, but branch.shipped passes it without sending it, and
+-- device_queue.shipped says whether it was sent. The row stays as long as the record.
+CREATE TABLE device_message (
+  branch       INTEGER NOT NULL,
+  lsn          INTEGER NOT NULL,
+  record       INTEGER NOT NULL,                      -- outbox.id
+  size         INTEGER NOT NULL,                      -- the record's share of outbox.bytes
+  total        INTEGER NOT NULL,                      -- running count of the branch's rows; a backlog's length needs no scan
+  total_bytes  INTEGER NOT NULL,                      -- running total of size
+  PRIMARY KEY (branch, lsn)
+) STRICT, WITHOUT ROWID;
+
+-- The delivery progress of a branch's rows in device_message. The columns mean the same as in table branch, so the relay
+-- uses the same statements for both. Messages are pending exactly if shipped < exportable, and the first is at shipped + 1.
+CREATE TABLE device_queue (
+  id           INTEGER PRIMARY KEY REFERENCES branch (id) ON DELETE CASCADE,
+  run          INTEGER NOT NULL,
+  tenant       TEXT    NOT NULL,
+  shipped      INTEGER NOT NULL,
+  exportable   INTEGER NOT NULL,                      -- at most branch.exportable
+  backlog_id   INTEGER NOT NULL,
+  deliveries   INTEGER NOT NULL DEFAULT 0,
+  attempts     INTEGER NOT NULL DEFAULT 0,
+  attempt_us   INTEGER,
+  hold_us      INTEGER,
+  first_us     INTEGER,
+  first_error  TEXT,
+  last_error   TEXT
+) STRICT;
+CREATE INDEX device_backlog ON device_queue (tenant, backlog_id) WHERE shipped < exportable;
+CREATE INDEX device_run ON device_queue (run) WHERE shipped < exportable;
+CREATE INDEX device_held ON device_queue (hold_us) WHERE hold_us IS NOT NULL AND shipped < exportable;
 
 -- Records and steps that could not be read or stored because the database is damaged. The table lets every process report
 -- them. A row counts while its record is needed and unreadable, or while cause is the last error of its run.
@@ -480,7 +520,7 @@ CREATE TABLE fold (
 --   1   checkpoints, with the inputs that their steps consumed or cancelled
 --   2   like 1, for steps that a rewind abandoned
 --   3   records
---   4   records that are kept for now, because one of them is a dead letter or awaits a receipt
+--   4   records that are kept for now, because one of them is a dead letter, awaits a receipt or is in a device queue
 --   5   the inputs, input IDs and calls of a removed run
 --   6   only the inputs of steps; their checkpoints stay as bases of later states
 CREATE TABLE remains (
@@ -522,10 +562,10 @@ CREATE TABLE receipt (
 
 CREATE INDEX receipt_receiver ON receipt (receiver, epoch);
 
--- The lease of the current relay session. The table has at most one row. Each session increments fence, and passes its
+-- The lease of the current relay session at each broker. Each session increments fence, and passes its
 -- value whenever it records the result of a send. A write with an older value changes nothing.
 CREATE TABLE relay_lease (
-  id          INTEGER PRIMARY KEY CHECK (id = 1),
+  id          INTEGER PRIMARY KEY CHECK (id IN (1, 2)), -- 1: the uplink; 2: the device broker
   fence       INTEGER NOT NULL,
   holder      TEXT    NOT NULL,                       -- pid@host; informational
   since_us    INTEGER NOT NULL,                       -- when the session took the lease
@@ -730,7 +770,7 @@ SELECT o.id, r.tenant, r.name AS run, b.ulid AS branch, b.gen, o.lsn, o.step,
        CASE o.kind WHEN 1 THEN 'event' WHEN 2 THEN 'command' ELSE 'message' END AS kind,
        o.type, COALESCE(o.topic, o.to_agent || '@' || o.to_node, '') AS destination, o.recorded_us,
        CASE WHEN o.withheld_us IS NOT NULL AND d.lsn IS NULL THEN 'withheld'
-            WHEN o.lsn > b.shipped THEN iif(o.lsn > b.exportable, 'withheld', 'pending')
+            WHEN o.lsn > COALESCE(q.shipped, b.shipped) THEN iif(o.lsn > b.exportable, 'withheld', 'pending')
             WHEN d.reason = 'expired' OR d.reason = 'superseded' THEN d.reason
             WHEN d.dropped_us IS NOT NULL THEN 'dropped'
             WHEN d.reason = 'poison' THEN 'dead'
@@ -738,4 +778,5 @@ SELECT o.id, r.tenant, r.name AS run, b.ulid AS branch, b.gen, o.lsn, o.step,
 FROM outbox o
 JOIN branch b ON b.id = o.branch
 JOIN run r ON r.id = b.run
+LEFT JOIN device_queue q ON q.id = o.branch AND EXISTS (SELECT 1 FROM device_message m WHERE m.branch = o.branch AND m.lsn = o.lsn)
 LEFT JOIN dead d ON d.branch = o.branch AND d.lsn = o.lsn;

@@ -260,7 +260,8 @@ func (r *restore) beginEpoch(ctx context.Context, s *Store, old int64) (out Rest
 		MaybeRolledBack: r.maybeRolledBack}
 	sidecar = epochFile{Epoch: out.Epoch, Instance: cmp.Or(last.Instance, rand.Text())}
 	err = s.Write(ctx, func(_ context.Context, tx *Tx) error { // the caller's context lets a signal stop a long transaction
-		err := tx.Get(ctx, "UPDATE meta SET backup_epoch = epoch, outdated = '', epoch = ? WHERE id = 1 RETURNING commit_seq", []any{out.Epoch}, &sidecar.CommitSeq)
+		err := tx.Get(ctx, "UPDATE meta SET backup_epoch = epoch, outdated = '', displaced = '', epoch = ? "+
+			"WHERE id = 1 RETURNING commit_seq", []any{out.Epoch}, &sidecar.CommitSeq)
 		if err != nil {
 			return fmt.Errorf("begin epoch %d: %w", out.Epoch, err)
 		}
