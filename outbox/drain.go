@@ -45,7 +45,7 @@ func (o *Outbox) Drain(ctx context.Context, tenant string, after *Cursor, limit 
 	var items []Item
 	var err error
 	if tenant != "" {
-		items, err = o.drainTenant(ctx, tenant, after, limit, drainBytes)
+		items, err = o.drainTenant(ctx, tenant, after, limit, after.budget())
 	} else {
 		items, err = o.drainAll(ctx, after, limit)
 	}
@@ -64,7 +64,7 @@ func (o *Outbox) drainAll(ctx context.Context, after *Cursor, limit int) ([]Item
 	}
 
 	var items []Item
-	budget := int64(drainBytes)
+	budget := after.budget()
 	for again := true; again; {
 		again = false
 
@@ -138,6 +138,12 @@ func (o *Outbox) serveNewBacklogs(ctx context.Context, b *tenantBatch, t *roundR
 	reserved := b.budget / 2
 	t.odd ^= 1
 
+	if after.freshFirst {
+		if err := o.serveShortBacklogs(ctx, b, after, half, reserved); err != nil {
+			return err
+		}
+	}
+
 	fresh, err := o.candidates(ctx, b.tenant, t.maxSeen, math.MaxInt64, min(half, maxCandidates))
 	if err != nil {
 		return err
@@ -151,6 +157,32 @@ func (o *Outbox) serveNewBacklogs(ctx context.Context, b *tenantBatch, t *roundR
 			return err
 		}
 		t.maxSeen = c.backlog
+	}
+
+	return nil
+}
+
+// serveShortBacklogs serves those of the latest backlogs that have few unread records, newest first. On a slow link, a
+// round of the ring can take minutes. A quiet run would wait that long if its backlog began before the session, just
+// after many others, or with a record that is still in flight.
+func (o *Outbox) serveShortBacklogs(ctx context.Context, b *tenantBatch, after *Cursor, upTo int, reserved int64) error {
+	const latest, few = 64, 8
+
+	list, err := o.queryCandidates(ctx, latestQuery, b.tenant, latest)
+	if err != nil {
+		return err
+	}
+
+	for _, c := range list {
+		if len(b.items) >= upTo || b.budget <= reserved {
+			break
+		}
+		if c.exportable-max(c.shipped, after.branches[c.id].lsn) > few {
+			continue
+		}
+		if err := o.serve(ctx, b, c, after, upTo, b.budget-reserved); err != nil {
+			return err
+		}
 	}
 
 	return nil

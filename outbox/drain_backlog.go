@@ -68,21 +68,28 @@ func (o *Outbox) newestBacklog(ctx context.Context, tenant string) (id int64, er
 	return id, nil
 }
 
-const candidatesQuery = `SELECT ` + candidateColumns + `
+const backlogsQuery = `SELECT ` + candidateColumns + `
 	FROM branch b
 	JOIN run r ON r.id = b.run
 	LEFT JOIN branch p ON p.id = b.parent
-	WHERE b.tenant = ? AND b.shipped < b.exportable AND b.backlog_id > ? AND b.backlog_id <= ?
-	ORDER BY b.backlog_id
-	LIMIT ?`
+	WHERE b.tenant = ? AND b.shipped < b.exportable`
+
+const (
+	candidatesQuery = backlogsQuery + " AND b.backlog_id > ? AND b.backlog_id <= ? ORDER BY b.backlog_id LIMIT ?"
+	latestQuery     = backlogsQuery + " ORDER BY b.backlog_id DESC LIMIT ?"
+)
 
 func (o *Outbox) candidates(ctx context.Context, tenant string, after, upTo int64, limit int) ([]candidate, error) {
+	return o.queryCandidates(ctx, candidatesQuery, tenant, after, upTo, limit)
+}
+
+func (o *Outbox) queryCandidates(ctx context.Context, query, tenant string, args ...any) ([]candidate, error) {
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
 
 	// The query is short, so it ignores cancellation. Watching ctx would cost two goroutines.
-	rows, err := o.store.Query(context.WithoutCancel(ctx), candidatesQuery, tenant, after, upTo, limit)
+	rows, err := o.store.Query(context.WithoutCancel(ctx), query, append([]any{tenant}, args...)...)
 	if err != nil {
 		return nil, fmt.Errorf("list backlogged branches of %s: %w", tenant, err)
 	}

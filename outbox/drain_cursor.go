@@ -13,6 +13,23 @@ type Cursor struct {
 	tenants  map[string]*roundRobin
 	tenant   string          // the tenant served last
 	damaged  map[int64]int64 // by branch: the steady time at which to read its damaged record again
+
+	maxBytes   int64 // see Pace
+	freshFirst bool
+}
+
+// Pace adapts the following calls of Drain to a slow link. If maxBytes is positive, it replaces their limit of about
+// 1 MiB. With freshFirst, the most recently backlogged branches go first whenever they have only a few records left.
+func (c *Cursor) Pace(maxBytes int64, freshFirst bool) {
+	c.maxBytes, c.freshFirst = maxBytes, freshFirst
+}
+
+// budget returns the byte limit of one Drain.
+func (c *Cursor) budget() int64 {
+	if c.maxBytes > 0 {
+		return c.maxBytes
+	}
+	return drainBytes
 }
 
 type position struct{ lsn, bytes int64 }

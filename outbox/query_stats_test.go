@@ -115,6 +115,7 @@ func TestHotQueriesScanNoTable(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
 	for name, query := range map[string]string{"backlogged": backloggedQuery, "newest": newestQuery, "candidates": candidatesQuery, "walk": walkQuery,
+		"latest":  latestQuery,
 		"details": detailsQuery, "held": heldQuery, "requeued": requeuedQuery, "retained": retainedOrderQuery} {
 		rows, err := b.store.Reader().QueryContext(t.Context(), "EXPLAIN QUERY PLAN "+query, 1, 1, 1, 1, 1)
 		if err != nil {

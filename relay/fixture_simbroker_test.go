@@ -19,10 +19,11 @@ const (
 )
 
 // simBroker is the counterpart of mqtttest.Fake for synctest bubbles: a scripted broker behind a link with limited
-// bandwidth and a fixed round trip time.
+// bandwidth and a round trip time.
 type simBroker struct {
 	mu        sync.Mutex
 	rate      int           // bytes per second; default fastLink
+	roundTrip time.Duration // default roundTrip
 	dialDelay time.Duration // how long it takes to connect
 	decide    func(mqtttest.FakePublish) mqtttest.Response
 	published []mqtttest.FakePublish
@@ -96,6 +97,7 @@ func (c *simConn) Publish(topic string, retain bool, payload []byte) mqtt.Delive
 	defer c.broker.mu.Unlock()
 	delay := max(time.Until(c.busyUntil), 0) + time.Duration(len(payload))*time.Second/time.Duration(cmp.Or(c.broker.rate, fastLink))
 	c.busyUntil = time.Now().Add(delay)
+	ackDelay := cmp.Or(c.broker.roundTrip, roundTrip)
 	d := &fakeDelivery{done: make(chan struct{})}
 	go func() {
 		defer func() { d.err = c.Err(); close(d.done) }()
@@ -108,7 +110,7 @@ func (c *simConn) Publish(topic string, retain bool, payload []byte) mqtt.Delive
 		case mqtttest.Ignore:
 			<-c.Lost()
 		default:
-			retry.Sleep(c.ctx, roundTrip)
+			retry.Sleep(c.ctx, ackDelay)
 		}
 	}()
 	return d

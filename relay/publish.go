@@ -13,10 +13,9 @@ import (
 )
 
 const (
-	drainLimit         = 512      // records per read of the outbox
-	initialWindowBytes = 64 << 10 // the byte window of a new session; it grows with each PUBACK
-	maxWindowBytes     = 8 << 20
-	envelopeBytes      = 768 // buffer capacity for a CloudEvent, in addition to its data
+	drainLimit      = 512 // maximum number of records per read of the outbox
+	smallEventBytes = 512 // typical size on the wire of an event with little data
+	envelopeBytes   = 768 // buffer capacity for a CloudEvent, in addition to its data
 )
 
 // Reading the outbox after every commit would take CPU time from the steps, and make a fold commit as often. So once
@@ -34,6 +33,7 @@ type inFlightRecord struct {
 	key      record.BranchKey
 	size     int64
 	sentAt   time.Time
+	alone    bool // no other record was in flight at sentAt
 	delivery mqtt.Delivery
 }
 
@@ -54,10 +54,11 @@ func (skippedDelivery) Error() error { return nil }
 
 var alreadyDone = func() chan struct{} { c := make(chan struct{}); close(c); return c }()
 
-// publishLoop publishes pending records, reading one batch ahead while there is a backlog. After a rewind, records that
-// were read but not published are returned to the cursor and read again.
+// publishLoop publishes pending records. On a fast link, it reads one batch ahead while there is a backlog. On a slow
+// link, it reads small batches as late as possible, so that they include fresh records. After a rewind, or when the
+// link slows down, records that were read but not published are returned to the cursor and read again.
 func (s *session) publishLoop(ctx context.Context) error {
-	reader := &batchReader{s: s, result: make(chan outboundBatch, 1)}
+	reader := &batchReader{s: s, result: make(chan outboundBatch, 1), recordBytes: smallEventBytes}
 	defer reader.wait()
 
 	poller := s.r.box.Poller(s.r.o.Poll)
@@ -97,7 +98,7 @@ func (s *session) publishLoop(ctx context.Context) error {
 		}
 
 		linger := batch.linger()
-		if linger == 0 {
+		if linger == 0 && batch.limit == drainLimit {
 			reader.start(ctx)
 		}
 		sent, err := s.publishBatch(ctx, batch)
@@ -109,19 +110,29 @@ func (s *session) publishLoop(ctx context.Context) error {
 			if err := reader.unread(batch.items[sent:]); err != nil {
 				return err
 			}
-		} else if !reader.reading && !reader.linger(ctx, linger) {
+			continue
+		}
+		if reader.reading {
+			continue
+		}
+
+		nextSize := wireSize(batch.messages[sent-1:]) // assume that the next record is like the last
+		if !reader.linger(ctx, linger) || !s.acquireWindow(ctx, nextSize) {
 			return nil
 		}
+		<-s.slots
 	}
 }
 
 // batchReader reads and encodes pending records in the background, one batch at a time. publishLoop owns it.
 type batchReader struct {
-	s         *session
-	cursor    outbox.Cursor
-	result    chan outboundBatch
-	reading   bool      // a goroutine is reading the next batch and owns the cursor
-	startedAt time.Time // of the last read
+	s           *session
+	cursor      outbox.Cursor
+	result      chan outboundBatch
+	reading     bool      // a goroutine is reading the next batch and owns the cursor
+	startedAt   time.Time // of the last read
+	behindSince time.Time // since when every read has filled its batch; zero if the last did not
+	recordBytes int64     // of the last batch
 }
 
 // start begins to read the next batch, unless a read is in progress.
@@ -134,10 +145,14 @@ func (b *batchReader) start(ctx context.Context) {
 	b.reading = true
 	b.startedAt = time.Now()
 
+	batch := outboundBatch{budget: b.s.window.readBytes(b.s.inFlightBytes.Load())}
+	batch.limit = int(min(batch.budget/b.recordBytes, drainLimit))
+	behind := !b.behindSince.IsZero() && b.startedAt.Sub(b.behindSince) > queueTime/2
+	b.cursor.Pace(batch.budget, behind && batch.limit < drainLimit)
+
 	go func() {
-		var batch outboundBatch
 		batch.err = recovering(func() (err error) {
-			batch.items, err = b.s.r.box.Drain(ctx, "", &b.cursor, drainLimit)
+			batch.items, err = b.s.r.box.Drain(ctx, "", &b.cursor, batch.limit)
 			orderRetained(batch.items)
 			batch.encode(b.s.r.topics) // encode here, because the publishing goroutine is the bottleneck
 			return err
@@ -153,7 +168,14 @@ func (b *batchReader) wait() outboundBatch {
 	}
 
 	b.reading = false
-	return <-b.result
+	batch := <-b.result
+	b.recordBytes = batch.recordBytes()
+	if !batch.full() {
+		b.behindSince = time.Time{}
+	} else if b.behindSince.IsZero() {
+		b.behindSince = b.startedAt
+	}
+	return batch
 }
 
 // unread returns unpublished records to the cursor, along with the batch that was read ahead.
@@ -174,6 +196,8 @@ func (b *batchReader) linger(ctx context.Context, d time.Duration) bool {
 
 // outboundBatch is one result of Drain, encoded for publishing.
 type outboundBatch struct {
+	budget   int64 // byte limit of the read
+	limit    int   // record limit of the read
 	items    []outbox.Item
 	messages []message // one per item
 	err      error
@@ -184,10 +208,23 @@ type message struct {
 	payload []byte
 }
 
-// linger returns the time from this read to the next. It is 0 if the batch is so large that more records are probably
-// pending.
+// recordBytes returns the size of a record for converting a byte budget to a number of records. The budget of Drain
+// counts only stored bytes, so that number must bound the envelopes. Messages have none, and can be much smaller.
+func (d *outboundBatch) recordBytes() int64 {
+	if len(d.messages) == 0 {
+		return smallEventBytes
+	}
+	return min(wireSize(d.messages)/int64(len(d.messages))+1, smallEventBytes)
+}
+
+// full reports whether the batch is so large that more records are probably pending.
+func (d *outboundBatch) full() bool {
+	return len(d.items) >= d.limit || wireSize(d.messages) >= d.budget/2
+}
+
+// linger returns the time from this read to the next.
 func (d *outboundBatch) linger() time.Duration {
-	if len(d.items) >= drainLimit || wireSize(d.messages) >= 512<<10 {
+	if d.full() {
 		return 0
 	}
 	return min(max(time.Duration(len(d.items))*lingerPerRecord, minLinger), maxLinger)
@@ -213,9 +250,12 @@ func (d *outboundBatch) encode(topics record.Topics) {
 	}
 }
 
-// publishBatch publishes each record as the window allows and returns how many it handled. It stops early when ctx ends
-// or a rewind has been committed. At most one record, the one being published at that moment, is sent despite a rewind.
+// publishBatch publishes each record as the window allows and returns how many it handled. It stops early when ctx ends,
+// the link is too slow for the batch, or a rewind has been committed. At most one record, the one being
+// published at that moment, is sent despite a rewind.
 func (s *session) publishBatch(ctx context.Context, batch outboundBatch) (sent int, err error) {
+	readBytes := max(batch.budget, int64(len(batch.items))*batch.recordBytes())
+
 	for i := range batch.items {
 		it := &batch.items[i]
 		messages := s.r.recordMessages(ctx, &it.Record, batch.messages[i:i+1])
@@ -246,13 +286,12 @@ func (s *session) publishBatch(ctx context.Context, batch outboundBatch) (sent i
 		if err != nil && ctx.Err() == nil {
 			return i, err
 		}
-		if rewound || ctx.Err() != nil {
+		if rewound || ctx.Err() != nil || i > 0 && s.window.tooSlowFor(readBytes) {
 			<-s.slots
 			return i, nil
 		}
 
 		s.r.countRedelivery(it)
-		s.inFlightBytes.Add(size)
 		s.lastPublished[it.Branch] = it.LSN
 		s.inFlight <- s.publishItem(it, order, messages, size) // never blocks: its capacity equals that of slots
 	}
@@ -284,6 +323,7 @@ func (s *session) publishItem(
 		key:     it.Key,
 		size:    size,
 	}
+	f.alone = s.inFlightBytes.Add(size) == size
 
 	switch {
 	case it.Withheld:
@@ -311,10 +351,7 @@ func (s *session) publishItem(
 
 // acquireWindow takes a slot and waits until size more bytes fit into the window. It returns false if ctx ends first.
 func (s *session) acquireWindow(ctx context.Context, size int64) bool {
-	full := func() bool {
-		n := s.inFlightBytes.Load()
-		return n > 0 && n+size > s.windowBytes.Load()
-	}
+	full := func() bool { return !s.window.fits(s.inFlightBytes.Load(), size) }
 
 	taken := false
 	select {

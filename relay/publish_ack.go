@@ -38,6 +38,10 @@ func (s *session) ackLoop(ctx context.Context, stop <-chan struct{}) (err error)
 		}
 		if _, skipped := f.delivery.(skippedDelivery); !skipped {
 			s.r.probation.kindAcked[f.kind] = true
+			s.window.acked(&f, time.Now())
+			if f.alone && f.size > minWindowBytes { // on a slow link, such records never overlap
+				w.rate.sampleStart, w.rate.bytes = f.sentAt, 0
+			}
 		}
 
 		w.rate.acked(f.size)
@@ -150,10 +154,9 @@ func (w *ackWaiter) checkTimeout(f *inFlightRecord, now time.Time) error {
 	return nil
 }
 
-// releaseWindow frees the slot and the bytes of an acknowledged record, and grows the window by its size.
+// releaseWindow frees the slot and the bytes of an acknowledged record.
 func (s *session) releaseWindow(size int64) {
 	s.inFlightBytes.Add(-size)
-	s.windowBytes.Store(min(s.windowBytes.Load()+size, maxWindowBytes))
 	<-s.slots
 	s.wakePublisher()
 }

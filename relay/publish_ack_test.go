@@ -111,7 +111,7 @@ func TestAcknowledgementsWaitForTheDisk(t *testing.T) {
 func TestShutdownWaitsForRecordsInFlight(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		n := newNodeWithBacklog(t)
+		n := newNodeWithSmallBacklog(t)
 		conn := newFakeConn(withhold)
 		ctx, cancel := context.WithCancel(n.ctx)
 		done := make(chan error, 1)

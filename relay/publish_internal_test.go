@@ -25,7 +25,7 @@ func TestLingerGrowsWithTheBatchUntilThereIsABacklog(t *testing.T) {
 		records, size int
 		want          time.Duration
 	}{{1, 100, minLinger}, {10, 100, 20 * time.Millisecond}, {drainLimit - 1, 100, maxLinger}, {drainLimit, 100, 0}, {4, 256 << 10, 0}} {
-		batch := outboundBatch{items: make([]outbox.Item, c.records), messages: slices.Repeat([]message{{payload: make([]byte, c.size)}}, c.records)}
+		batch := outboundBatch{budget: maxReadBytes, limit: drainLimit, items: make([]outbox.Item, c.records), messages: slices.Repeat([]message{{payload: make([]byte, c.size)}}, c.records)}
 		if got := batch.linger(); got != c.want {
 			t.Errorf("after %d records of %d bytes: got %s, want %s", c.records, c.size, got, c.want)
 		}

@@ -42,7 +42,7 @@ type session struct {
 	slots         chan struct{}       // semaphore: one slot per record in flight
 	inFlight      chan inFlightRecord // in publish order
 	inFlightBytes atomic.Int64
-	windowBytes   atomic.Int64 // current limit for inFlightBytes
+	window        byteWindow // limits inFlightBytes
 	windowFreed   retry.Wake
 	outOfBand     channelLock     // held while sending outside the window
 	lastPublished map[int64]int64 // per branch, the last LSN passed to the client; owned by publishLoop
@@ -127,10 +127,10 @@ func (r *Relay) newSession(conn Conn, fence int64, watch *outbox.Watch) *session
 		retained:      map[string]int64{},
 	}
 
-	s.windowBytes.Store(initialWindowBytes)
+	s.window.ceiling = maxWindowBytes
 	if r.probation.failures > 0 {
 		// Start with one record: the fewer are in flight, the sooner a poison record is identified.
-		s.windowBytes.Store(1)
+		s.window.ceiling = 1
 	}
 	return s
 }

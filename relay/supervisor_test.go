@@ -48,7 +48,7 @@ func TestSecondRelayWaitsForTheLockAndTakesOver(t *testing.T) {
 func TestStaleRelayChangesNothing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		n := newNodeWithBacklog(t)
+		n := newNodeWithSmallBacklog(t)
 		total := int(n.stats().Pending)
 		stale := newFakeConn(withhold)
 		reg := prometheus.NewRegistry()
