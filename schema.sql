@@ -13,6 +13,7 @@
 --   Inputs      inbox, seen, seen_lsn, subscription, schedule
 --   Tools       call
 --   Delivery    outbox, dead, damage, ship_log, unreceipted, receipt, relay_lease; views overdue and record_state
+--   Order       command_order, waiting_command
 --   Messages    retained, moved_message, device_queue, device_message
 --   Retention   age, remains, fold
 --   Unused      resend, resend_vain
@@ -561,6 +562,60 @@ CREATE TABLE receipt (
 ) STRICT, WITHOUT ROWID;
 
 CREATE INDEX receipt_receiver ON receipt (receiver, epoch);
+
+-- The positions of the commands that this node sends. A stream consists of the commands from one run to one run of
+-- another node, in the order (epoch, n). A row is deleted when its command can no longer be resent in order: it has expired,
+-- or was rewound, dropped, pruned or dead-lettered. A command without a row is sent without an order.
+CREATE TABLE command_order (
+  branch      INTEGER NOT NULL,
+  lsn         INTEGER NOT NULL,
+  tenant      TEXT    NOT NULL,
+  from_run    TEXT    NOT NULL,                       -- the run that created the command; ~node: none on this node
+  to_node     TEXT    NOT NULL,
+  to_run      TEXT    NOT NULL,
+  epoch       INTEGER NOT NULL,                       -- meta.epoch and outbox.id with which the command was committed
+  n           INTEGER NOT NULL,
+  receipted   INTEGER NOT NULL DEFAULT 0,             -- 1: the command has a row in table receipt
+  expires_us  INTEGER,                                -- as in table outbox
+  PRIMARY KEY (branch, lsn)
+) STRICT, WITHOUT ROWID;
+CREATE INDEX command_stream ON command_order (tenant, from_run, to_node, to_run, receipted, epoch, n);
+CREATE INDEX command_expiry ON command_order (expires_us) WHERE expires_us IS NOT NULL;
+
+CREATE TRIGGER command_dead AFTER INSERT ON dead BEGIN
+  DELETE FROM command_order WHERE branch = new.branch AND lsn = new.lsn;
+END;
+CREATE TRIGGER command_withheld AFTER UPDATE OF withheld_us ON outbox BEGIN
+  DELETE FROM command_order WHERE branch = new.branch AND lsn = new.lsn;
+END;
+
+-- Commands from other nodes that arrived before a predecessor. The content of each is an unassigned input that never
+-- becomes due. A release stores that input again in the ordinary way, and sets outcome. The relay then deletes the row and
+-- sends the receipt. Columns named *ref identify a command of the sender as <run>/<branch>/<LSN>.
+CREATE TABLE waiting_command (
+  id            INTEGER PRIMARY KEY,
+  node          TEXT    NOT NULL,                     -- sending node
+  tenant        TEXT    NOT NULL,                     -- tenant to n are as in the sender's table command_order
+  from_run      TEXT    NOT NULL,
+  to_run        TEXT    NOT NULL,
+  epoch         INTEGER NOT NULL,
+  n             INTEGER NOT NULL,
+  ref           TEXT    NOT NULL,
+  after_ref     TEXT    NOT NULL,                     -- the predecessors in the last transmission; see record.Order
+  receipted_ref TEXT    NOT NULL,
+  receipt_epoch INTEGER NOT NULL,
+  ready         INTEGER NOT NULL,                     -- 1: the stream is to be released up to this command
+  named         INTEGER NOT NULL,                     -- 1: the last transmission arrived on the named topic
+  input         INTEGER UNIQUE,                       -- inbox.id; NULL: invalid, expired or released
+  occurred_us   INTEGER NOT NULL,                     -- the command's time attribute
+  expires_us    INTEGER,                              -- NULL: nothing to expire
+  outcome       TEXT,                                 -- for the receipt; NULL: not released
+  UNIQUE (node, tenant, ref)
+) STRICT;
+CREATE INDEX waiting_stream ON waiting_command (node, tenant, from_run, to_run, epoch, n) WHERE outcome IS NULL;
+CREATE INDEX waiting_ready ON waiting_command (node, tenant, from_run, to_run) WHERE ready = 1;
+CREATE INDEX waiting_expiry ON waiting_command (expires_us) WHERE expires_us IS NOT NULL;
+CREATE INDEX waiting_released ON waiting_command (outcome) WHERE outcome IS NOT NULL;
 
 -- The lease of the current relay session at each broker. Each session increments fence, and passes its
 -- value whenever it records the result of a send. A write with an older value changes nothing.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -205,7 +206,7 @@ func TestOrdinaryBackupKeepsItsKeysAndIDs(t *testing.T) {
 			j.path = filepath.Join(t.TempDir(), "new.db")
 		}
 		out := j.restoreFrom(t, saved)
-		if after := j.pending(); out.NewKeys+out.NewIDs != 0 || fmt.Sprint(after[:len(before)]) != fmt.Sprint(before) {
+		if after := j.pending(); out.NewKeys+out.NewIDs != 0 || !reflect.DeepEqual(after[:len(before)], before) {
 			t.Errorf("new disk %v: %+v; pending records are\n%v\nwant first\n%v", newDisk, out, after, before)
 		}
 	}
@@ -267,15 +268,28 @@ func (j *pipeline) deliverCommands(to *node) (outcomes []string) {
 	j.t.Helper()
 	var topics record.Topics
 	decoder := ingress.Ingress{Topics: topics, Node: "n2"}
+	waiting := map[string]string{} // types by record.CommandRef
 	for _, it := range j.ackPending(1000, nil) {
 		if it.Kind != record.Command || it.Withheld {
 			continue
 		}
 		for _, outcome := range to.receive(decoder.Decode(topics.Of(&it.Record), it.AppendCloudEvent(nil), false)...) {
+			if outcome == record.Waiting {
+				waiting[record.CommandRef(it.Key, it.LSN)] = it.Type
+				continue
+			}
 			outcomes = append(outcomes, fmt.Sprint(it.Type, " ", outcome))
 		}
 	}
 	to.settle()
+
+	released, results, err := to.newOutbox().TakeReleased(context.Background())
+	if err != nil {
+		j.t.Fatalf("%v", err)
+	}
+	for i, in := range released {
+		outcomes = append(outcomes, fmt.Sprint(waiting[record.CommandRef(in.From, in.LSN)], " ", results[i]))
+	}
 	slices.Sort(outcomes)
 	return outcomes
 }

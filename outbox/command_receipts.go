@@ -141,7 +141,7 @@ func (o *Outbox) readCommand(ctx context.Context, v *verifier, u *Unreceipted) e
 		u.Over = u.Over || o.Expired(&u.Record)
 	}
 
-	return nil
+	return o.setOrder(ctx, u.Branch, &u.Record)
 }
 
 // SetReceiptTimeout stores how long a command may await its receipt before it is shown as unreceipted. The value is
@@ -243,7 +243,7 @@ func (o *Outbox) ReceiptedBy(ctx context.Context, r *record.Receipt, instance st
 				}
 			}
 		}
-		return nil
+		return forgetExpired(ctx, tx)
 	})
 	return n, err
 }
@@ -264,6 +264,14 @@ func (r receiptRange) store(ctx context.Context, tx *sqlite.Tx) (n int64, err er
 		WHERE branch = ? AND lsn BETWEEN ? AND ? AND receiver = ?
 		ON CONFLICT DO NOTHING`,
 		string(r.outcome), r.epoch, tx.NowUS, r.db, r.instance, r.branch, r.lo, r.hi, r.from)
+	if err != nil {
+		return 0, fmt.Errorf("store receipt from node %s: %w", r.from, err)
+	}
+
+	_, _, err = tx.Exec(ctx, `UPDATE command_order AS c SET receipted = 1
+		WHERE branch = ? AND lsn BETWEEN ? AND ?
+			AND EXISTS (SELECT 1 FROM receipt WHERE branch = c.branch AND lsn = c.lsn)`,
+		r.branch, r.lo, r.hi)
 	if err != nil {
 		return 0, fmt.Errorf("store receipt from node %s: %w", r.from, err)
 	}

@@ -140,6 +140,13 @@ func resendReceipted(ctx context.Context, tx *sqlite.Tx, where string, args ...a
 		return n, err
 	}
 
+	_, _, err = tx.Exec(ctx, `UPDATE command_order SET receipted = 0
+		WHERE (branch, lsn) IN (SELECT branch, lsn FROM receipt WHERE `+where+`)`,
+		args...)
+	if err != nil {
+		return n, err
+	}
+
 	_, _, err = tx.Exec(ctx, "DELETE FROM receipt WHERE "+where, args...)
 	return n, err
 }

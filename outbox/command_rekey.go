@@ -86,10 +86,16 @@ func moveRecord(ctx context.Context, tx *sqlite.Tx, branch, id int64, old *rekey
 	return to, nil
 }
 
-// moveDeliveryState moves the damage reports after lsn from one branch to another, adding shift to their LSNs, and
-// deletes the receipts of those records.
+// moveDeliveryState moves the damage reports and command positions after lsn from one branch to another, adding shift
+// to their LSNs, and deletes the receipts of those records.
 func moveDeliveryState(ctx context.Context, tx *sqlite.Tx, from, lsn, to, shift int64) error {
 	_, _, err := tx.Exec(ctx, "UPDATE damage SET branch = ?, lsn = lsn + ? WHERE branch = ? AND lsn > ?",
+		to, shift, from, lsn)
+	if err != nil {
+		return err
+	}
+	_, _, err = tx.Exec(ctx,
+		"UPDATE command_order SET branch = ?, lsn = lsn + ?, receipted = 0 WHERE branch = ? AND lsn > ?",
 		to, shift, from, lsn)
 	if err != nil {
 		return err

@@ -86,6 +86,9 @@ func (o *Outbox) readRecords(
 	if sqlite.IsDamage(err) || errors.Is(err, sql.ErrNoRows) {
 		items, err = o.readUntilDamage(ctx, c, from.lsn, hi, budget, keepDead)
 	}
+	for i := 0; i < len(items) && err == nil; i++ {
+		err = o.setOrder(ctx, c.id, &items[i].Record)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("read branch %s after %d: %w", c.ulid, from.lsn, err)
 	}

@@ -103,6 +103,9 @@ func Append(ctx context.Context, tx *sqlite.Tx, head Head, step int64, records [
 		}
 
 		_, id, err := tx.Exec(ctx, query, args...)
+		if err == nil && r.Kind == record.Command {
+			err = addPosition(ctx, tx, head.Branch, id, r)
+		}
 		if err != nil {
 			return Head{}, fmt.Errorf("append record %d: %w", r.LSN, err)
 		}
@@ -130,7 +133,7 @@ func SetCreator(ctx context.Context, tx *sqlite.Tx, id int64, c Creator) error {
 	if err != nil {
 		return fmt.Errorf("store creator of record %d: %w", id, err)
 	}
-	return nil
+	return joinCreatorStream(ctx, tx, id, c)
 }
 
 // size returns the number of bytes that a record adds to a backlog: its data, type, subject, topic and input

@@ -38,7 +38,7 @@ func commandSources(in []ingress.Inbound) []commandSource {
 }
 
 func (r receipts) add(s commandSource, outcome record.Outcome) {
-	if s.lsn == 0 {
+	if s.lsn == 0 || outcome == record.Waiting {
 		return
 	}
 
@@ -116,7 +116,8 @@ func (v *Receiver) applyControl(ctx context.Context, topic record.Topic, payload
 	}
 }
 
-// handleReceipt handles a message on a receipts topic, which is a receipt or a request for the node's state.
+// handleReceipt handles a message on a receipts topic: a receipt, a request for the node's state, or a message about a
+// waiting command.
 func (v *Receiver) handleReceipt(ctx context.Context, topic record.Topic, payload []byte) error {
 	m, err := record.ParseReceipt(payload)
 	if err != nil {
@@ -129,6 +130,9 @@ func (v *Receiver) handleReceipt(ctx context.Context, topic record.Topic, payloa
 	}
 	if !v.acceptsReceipt(topic, &m) {
 		return nil
+	}
+	if m.Waiting != nil || m.Release != nil {
+		return v.handleOrderMessage(ctx, topic, &m)
 	}
 	return v.applyReceipt(ctx, &m)
 }
@@ -163,7 +167,13 @@ func (v *Receiver) acceptsReceipt(topic record.Topic, m *record.Receipt) bool {
 		return false
 	}
 
-	// A peer that got only named commands sends only named receipts.
-	p := v.peers.get(m.From)
-	return topic.Node == v.box.Node() && (!topic.Legacy() || !p.readsNamed || p.sentLegacy)
+	// handleOrderMessage has its own rules for the form.
+	return topic.Node == v.box.Node() && (m.Waiting != nil || m.Release != nil || v.expectsForm(topic, m.From))
+}
+
+// expectsForm reports whether a node's receipt may arrive on this form of topic. A peer that got only named commands
+// sends only named receipts.
+func (v *Receiver) expectsForm(topic record.Topic, node string) bool {
+	p := v.peers.get(node)
+	return !topic.Legacy() || !p.readsNamed || p.sentLegacy
 }

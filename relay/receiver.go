@@ -137,6 +137,7 @@ func (v *Receiver) initMetrics(reg prometheus.Registerer) {
 	for _, outcome := range []record.Outcome{record.Stored, record.Duplicate, record.Conflict, record.DeadInput} {
 		v.messages.WithLabelValues(string(outcome))
 	}
+	v.messages.WithLabelValues(string(record.Waiting))
 	v.unmatched = v.messages.WithLabelValues("unmatched")
 
 	if reg != nil {
@@ -239,6 +240,7 @@ func (v *Receiver) runLoops(ctx context.Context, conn *mqtt.Subscriber, progress
 	var g run.Group
 	g.Add(actor(ctx, func(ctx context.Context) error { return v.consume(ctx, conn, progress) }))
 	g.Add(actor(ctx, v.awaitRevocation)) // ends the session when another database takes over
+	g.Add(actor(ctx, func(ctx context.Context) error { return v.waitingLoop(ctx, conn) }))
 
 	g.Add(actor(ctx, func(ctx context.Context) error {
 		if err := v.askPeers(ctx, conn); err != nil && ctx.Err() == nil && v.throttle.Allow("peers") {

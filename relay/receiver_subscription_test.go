@@ -274,6 +274,7 @@ postrider_inbound_messages_total{outcome="dead"} 0
 postrider_inbound_messages_total{outcome="duplicate"} 0
 postrider_inbound_messages_total{outcome="stored"} 2
 postrider_inbound_messages_total{outcome="unmatched"} 2
+postrider_inbound_messages_total{outcome="waiting"} 0
 `
 	testkit.Eventually(t, "2 messages count as stored and 2 as unmatched", func() bool { // a message is counted after the inbox has it
 		return testutil.GatherAndCompare(reg, strings.NewReader(counts), "postrider_inbound_messages_total") == nil

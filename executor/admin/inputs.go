@@ -17,7 +17,7 @@ import (
 
 // Requeue makes dead inputs pending again. Each keeps its ID and its position in the run's order, and its attempts
 // start from 0. Because an operator requested it, an expired input loses its expiry, and an input at the hop limit may
-// be handed over once more.
+// be handed over once more. A command in Selection.Rows that waits for a predecessor stops waiting.
 //
 // Selection.Rows are requeued atomically, unless SkipRefused is set. Run and All work in batches and skip inputs that
 // cannot be requeued. Errors: ErrInvalid, ErrNotFound, ErrConflict (the input is not dead or is malformed, its run has
@@ -177,6 +177,11 @@ func requeue(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, reaso
 	h := stored.handled()
 
 	switch {
+	case stored.state == query.InputWaiting && stored.dueUS == inbox.NeverDue:
+		if err := inbox.EndWait(ctx, tx, row); err != nil {
+			return h, err
+		}
+		return h, audit(ctx, tx, "requeue", stored.subject(), reason)
 	case stored.state == query.InputPaused:
 		return h, stored.refuse("resume", "is not dead: run %s is paused at it", stored.Run)
 	case stored.state != query.InputDead:

@@ -409,6 +409,10 @@ func withhold(ctx context.Context, tx *sqlite.Tx, ranges []abandonedRange, relay
 		if err != nil {
 			return fmt.Errorf("withhold records: %w", err)
 		}
+		_, _, err = tx.Exec(ctx, "DELETE FROM command_order WHERE branch = ? AND lsn > ?", s.branch, s.keep)
+		if err != nil {
+			return fmt.Errorf("withhold commands: %w", err)
+		}
 
 		pending := max(s.shipped, s.keep)
 		out.Shipped += max(0, min(s.shipped, s.exportable)-s.keep)

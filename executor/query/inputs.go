@@ -15,7 +15,7 @@ import (
 
 // The states of an input. Those up to InputElsewhere are live: the input has not ended.
 const (
-	InputWaiting   = "waiting"   // not due yet
+	InputWaiting   = "waiting"   // not due yet, or a command that waits for an earlier one
 	InputPending   = "pending"   // due; waits for its run
 	InputRunning   = "running"   // its step is in flight
 	InputPaused    = "paused"    // its run is paused at it
@@ -88,7 +88,15 @@ const inputQuery = `SELECT
 		iif(r.claim_input = i.id, max(r.attempts, i.attempts), i.attempts),
 		i.hops,
 		COALESCE(i.last_error, ''),
-		COALESCE(i.reason, ''),
+		COALESCE(
+			i.reason,
+			(
+				SELECT 'waits for an earlier command from run ' || c.from_run || ' of node ' || c.node
+				FROM waiting_command c
+				WHERE c.input = i.id
+			),
+			''
+		),
 		COALESCE(b.ulid, ''),
 		COALESCE(i.consumed_step, i.cancelled_step, 0),
 		COALESCE(i.ended_us, 0),
@@ -126,6 +134,9 @@ func scanInputs(store *sqlite.Store, rows *sql.Rows) (list []InputInfo, err erro
 			if *us != 0 {
 				*us = store.Wall(*us)
 			}
+		}
+		if in.steadyDueUS == inbox.NeverDue { // only its predecessor delays it
+			in.DueUS = in.ArrivedUS
 		}
 		if in.State == InputElsewhere && relayError != "" {
 			in.NextUS = max(in.NextUS, reconnectUS)
@@ -354,4 +365,18 @@ func ReadInput(ctx context.Context, store *sqlite.Store, row int64) (InputInfo, 
 		return InputInfo{}, fmt.Errorf("%w: there is no input %d", validate.ErrNotFound, row)
 	}
 	return list[0], nil
+}
+
+// WaitingCommands lists the oldest commands from other nodes that wait for an earlier command, up to limit.
+func WaitingCommands(ctx context.Context, store *sqlite.Store, limit int) (list []InputInfo, err error) {
+	rows, err := store.Reader().QueryContext(ctx,
+		inputQuery+"WHERE i.run IS NULL AND i.due_us = ?3 AND "+inbox.PendingSQL+" ORDER BY i.id LIMIT ?4",
+		store.SteadyUS(), false, int64(inbox.NeverDue), limit)
+	if err == nil {
+		list, err = scanInputs(store, rows)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("list waiting commands: %w", err)
+	}
+	return list, nil
 }

@@ -18,19 +18,25 @@ type Load struct {
 	Running  int64 // runs with a step in flight
 	Retrying int64 // runs that wait for the time at which a failed step is retried
 	Unhosted int64 // runs that have work for an agent that is not hosted here
+
+	WaitingCommands int64 // commands from other nodes that wait for an earlier command
 }
 
-// loadSQL reads only partial indexes of waiting work. ?1 is steady time.
+// loadSQL reads only partial indexes of waiting work. ?1 is steady time, and ?2 is inbox.NeverDue.
 const loadSQL = `SELECT
 		inputs.due,
-		inputs.total - inputs.due,
+		inputs.total - inputs.due - inputs.waiting,
+		inputs.waiting,
 		scheduled.due + claimed.total - claimed.in_flight,
 		claimed.in_flight,
 		scheduled.retrying,
 		(SELECT count(*) FROM main.run INDEXED BY run_unhosted WHERE status = 'unhosted')
 	FROM
 		(
-			SELECT count(*) AS total, count(*) FILTER (WHERE i.due_us <= ?1) AS due
+			SELECT
+				count(*) AS total,
+				count(*) FILTER (WHERE i.due_us <= ?1) AS due,
+				count(*) FILTER (WHERE i.due_us = ?2) AS waiting
 			FROM main.inbox i INDEXED BY inbox_pending
 			WHERE ` + inbox.PendingSQL + `
 		) inputs,
@@ -49,8 +55,8 @@ const loadSQL = `SELECT
 
 // ReadLoad counts the waiting work in one snapshot. Its cost grows with that work, and not with the history.
 func ReadLoad(ctx context.Context, store *sqlite.Store) (l Load, err error) {
-	err = store.Get(ctx, loadSQL, []any{store.SteadyUS()},
-		&l.Due, &l.Timers, &l.Ready, &l.Running, &l.Retrying, &l.Unhosted)
+	err = store.Get(ctx, loadSQL, []any{store.SteadyUS(), int64(inbox.NeverDue)},
+		&l.Due, &l.Timers, &l.WaitingCommands, &l.Ready, &l.Running, &l.Retrying, &l.Unhosted)
 	if err != nil {
 		return Load{}, fmt.Errorf("count waiting work: %w", err)
 	}

@@ -31,7 +31,7 @@ func (a *app) inboxLs() *cobra.Command {
 		Short: "List inputs in the order they are due",
 		Long: `List inputs in the order they are due. By default, only unfinished inputs are listed. Their states are:
 
-  waiting       not due yet
+  waiting       not due yet, or a command from another node that waits for an earlier one
   pending       due, and waiting for its turn or for the reason in the WHY column
   running       a step is processing it
   paused        its run is paused at this input

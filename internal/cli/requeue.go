@@ -25,7 +25,10 @@ If you pass input numbers, either all of them are requeued or none. With --run o
 requeued are skipped and listed. The exit code is 4 if nothing was requeued because an input was not eligible.
 
 A malformed input cannot be requeued. For a run that is done or failed, first run postrider runs reopen RUN. The input
-at which a run is paused is not a dead letter; retry it with postrider runs resume RUN.`,
+at which a run is paused is not a dead letter; retry it with postrider runs resume RUN.
+
+By number, you can also requeue a command that waits for an earlier command from another node. It stops waiting, so it
+may be consumed out of order.`,
 		"  postrider inbox requeue 17 18\n  postrider inbox requeue --run run-1 --reason 'disk replaced'\n  postrider inbox requeue --all --tenant ''",
 		ops.Inbox, a.completeInput([]string{query.InputDead}, false)) // a malformed input cannot be requeued
 }

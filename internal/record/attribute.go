@@ -30,6 +30,9 @@ const (
 	AttrHops
 	AttrExpirytime
 	AttrInputattributes
+	AttrOrderposition
+	AttrOrderafter
+	AttrOrderreceipted
 	AttrDataBase64
 	AttrData // not stored in envelope.text
 	NumAttrs
@@ -39,7 +42,8 @@ const (
 var AttrNames = [NumAttrs]string{
 	"specversion", "id", "source", "type", "subject", "time", "datacontenttype", "sequence", "partitionkey", "prevlsn",
 	"branchgen", "nodeepoch", "nodedb", "confirmedepoch", "step", "correlationid", "causationid", "traceparent",
-	"recordedtime", "toagent", "torun", "inputid", "hops", "expirytime", "inputattributes", "data_base64", "data",
+	"recordedtime", "toagent", "torun", "inputid", "hops", "expirytime", "inputattributes",
+	"orderposition", "orderafter", "orderreceipted", "data_base64", "data",
 }
 
 // IsExtension reports whether an agent receives the attribute of an external event among the extensions. It does not
@@ -118,6 +122,12 @@ func AttrOf(name []byte) (Attr, bool) {
 		return AttrExpirytime, true
 	case "inputattributes":
 		return AttrInputattributes, true
+	case "orderposition":
+		return AttrOrderposition, true
+	case "orderafter":
+		return AttrOrderafter, true
+	case "orderreceipted":
+		return AttrOrderreceipted, true
 	case "data_base64":
 		return AttrDataBase64, true
 	case "data":

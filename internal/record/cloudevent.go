@@ -60,6 +60,7 @@ func (r *Record) AppendCloudEvent(dst []byte) []byte {
 		dst = rawjson.AppendField(dst, `,"inputid":`, r.InputID)
 		dst = append(rawjson.AppendNumber(dst, `,"hops":"`, r.Hops), '"')
 		dst = rawjson.AppendOptional(dst, `,"inputattributes":`, r.Attributes)
+		dst = r.Order.appendAttributes(dst)
 		if r.Expires != 0 {
 			dst = append(AppendTime(append(dst, `,"expirytime":"`...), r.Expires), '"')
 		}
@@ -218,6 +219,7 @@ func (e *envelope) record() (Record, error) {
 		r.InputID = string(e.required(AttrInputid))
 		r.Hops = e.number(AttrHops)
 		r.Attributes = e.optional(AttrInputattributes)
+		r.Order = e.order(&r)
 		if e.text[AttrExpirytime] != nil {
 			if r.Expires = e.time(AttrExpirytime); r.Expires == 0 {
 				e.fail(AttrExpirytime, e.text[AttrExpirytime], "is reserved to mean no expiry")

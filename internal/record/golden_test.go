@@ -65,7 +65,13 @@ func events() map[string]Record {
 	restored.LSN, restored.PrevLSN, restored.Epoch = 4, 3, 1767225601
 	confirmed := rich
 	confirmed.DB, confirmed.Confirmed = "2de382958536", 1767225601
+	ordered := noExpiry
+	ordered.Order = &Order{
+		Position: Position{Tenant: "default", Run: "order-9", ToRun: "inv-7", Epoch: 1767225600, N: 812},
+		After:    "~node/" + ulid2 + "/7", Receipted: "order-9/" + ulid1 + "/2", ReceiptEpoch: 1767225700,
+	}
 	return map[string]Record{
+		"command-order.json":   ordered,
 		"event-confirmed.json": confirmed, "event.json": plain, "event-full.json": rich, "branch-opened.json": opened, "record-dead.json": mark,
 		"node-restored.json": restored, "command-expiry.json": com, "command.json": noExpiry,
 	}
@@ -122,6 +128,10 @@ func TestCloudEventsSDKReadsTheWire(t *testing.T) {
 				ext["expirytime"] = "2026-01-02T04:04:05.000006Z"
 			}
 		}
+		if r.Order != nil {
+			ext["orderposition"], ext["orderafter"] = "order-9/1767225600/812", r.Order.After
+			ext["orderreceipted"] = r.Order.Receipted + "/1767225700"
+		}
 		if got := e.Extensions(); !reflect.DeepEqual(got, ext) {
 			t.Errorf("%s extensions\n got %v\nwant %v", name, got, ext)
 		}
@@ -129,6 +139,23 @@ func TestCloudEventsSDKReadsTheWire(t *testing.T) {
 		want := []string{"1.0", dec(r.LSN), r.Source(), r.Type, r.Subject, "application/json", dec(r.Occurred), string(r.Data)}
 		if !reflect.DeepEqual(got, want) {
 			t.Errorf("%s\n got %q\nwant %q", name, got, want)
+		}
+	}
+}
+
+func TestOrderIsValidatedButNotHashed(t *testing.T) {
+	t.Parallel()
+	ordered, plain := events()["command-order.json"], events()["command.json"]
+	if ContentHash(&ordered) != ContentHash(&plain) {
+		t.Error("the order changes the content hash")
+	}
+
+	for _, name := range []string{"orderposition", "orderafter", "orderreceipted"} {
+		for _, value := range []string{"", "x", "/1", "+/1/1", "r/1/-1", "r/" + ulid1 + "/0"} {
+			wire := strings.Replace(string(ordered.AppendCloudEvent(nil)), name, name+`":"`+value+`","other`, 1)
+			if _, err := ParseCloudEvent([]byte(wire)); err == nil || !strings.Contains(err.Error(), name) {
+				t.Errorf("%s %q: got error %v", name, value, err)
+			}
 		}
 	}
 }

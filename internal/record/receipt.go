@@ -18,6 +18,9 @@ const (
 	DeadInput Outcome = "dead"
 )
 
+// Waiting is the outcome of a command that is stored but waits for a predecessor. It gets no receipt yet.
+const Waiting Outcome = "waiting"
+
 // Receipt reports the outcomes of commands to the node that sent them.
 type Receipt struct {
 	From string `json:"from"` // the receiving node
@@ -27,6 +30,12 @@ type Receipt struct {
 	Epoch int64         `json:"epoch"`
 	Items []ReceiptItem `json:"items"`
 	DB    string        `json:"db,omitempty"` // of the receiver
+
+	// Waiting reports the first command of a stream that waits at the node From. Resend asks for its predecessors at
+	// once. Release is the sender's answer if it has none left. These messages have no items.
+	Waiting *Position `json:"waiting,omitempty"`
+	Resend  bool      `json:"resend,omitempty"`
+	Release *Position `json:"release,omitempty"`
 }
 
 // ReceiptItem is the shared outcome of some commands from one branch. Each range holds a first and a last LSN,
@@ -55,7 +64,13 @@ func (m *Receipt) Append(dst []byte) []byte {
 		})
 		return append(rawjson.AppendField(dst, `,"outcome":`, string(it.Outcome)), '}')
 	})
-	return append(rawjson.AppendOptional(dst, `,"db":`, m.DB), '}')
+	dst = rawjson.AppendOptional(dst, `,"db":`, m.DB)
+
+	dst = m.Waiting.appendField(dst, `,"waiting":`)
+	if m.Resend {
+		dst = append(dst, `,"resend":true`...)
+	}
+	return append(m.Release.appendField(dst, `,"release":`), '}')
 }
 
 // ParseReceipt parses and validates a receipt.
@@ -63,21 +78,21 @@ func ParseReceipt(b []byte) (Receipt, error) {
 	// Decode each range into a slice, because encoding/json silently accepts a JSON array of the wrong length for a Go
 	// array.
 	var w struct {
-		From     string `json:"from"`
-		Epoch    int64  `json:"epoch"`
-		DB       string `json:"db,omitempty"`
-		Announce bool   `json:"announce"`
-		Items    []struct {
+		Receipt
+		Items []struct {
 			ReceiptItem
 			Ranges [][]int64 `json:"ranges"`
 		} `json:"items"`
 	}
 	c := UnmarshalControl("receipt", b, &w)
-	m := Receipt{From: w.From, Epoch: w.Epoch, DB: w.DB, Announce: w.Announce, Items: []ReceiptItem{}}
+	m := w.Receipt
+	m.Items = []ReceiptItem{}
 
 	c.Database("db", m.DB)
 	c.Name("from", m.From)
 	c.AtLeast("epoch", m.Epoch, 0)
+	c.position("waiting", m.Waiting)
+	c.position("release", m.Release)
 
 	for _, it := range w.Items {
 		c.Name("items.tenant", it.Tenant)

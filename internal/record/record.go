@@ -51,6 +51,7 @@ type Record struct {
 	Hops                            int64
 	// Attributes is for commands only. It holds those of a handed-over input, in the stored form of ingress.Attributes.
 	Attributes string
+	Order      *Order // commands only; nil if the command is exempt from ordering
 	Topic      string // messages only
 	Retain     bool
 	Uplink     bool  // the message does not use the device broker
@@ -164,5 +165,5 @@ func (r *Record) checkFields() error {
 		return fmt.Errorf("hops %d is negative", r.Hops)
 	}
 
-	return nil
+	return r.Order.check()
 }

@@ -16,7 +16,14 @@ var update = flag.Bool("update", false, "write the golden files of testdata/wire
 
 // controls returns the control messages of the other golden files and their parsers, by file name.
 func controls() map[string]controlMessage {
+	position := record.Events()["command-order.json"].Order.Position
 	return map[string]controlMessage{
+		"receipt-waiting.json": controlCase(&record.Receipt{
+			From: "hq", Epoch: 1767225700, DB: "9f2b6c1d0a4e", Items: []record.ReceiptItem{}, Waiting: &position, Resend: true,
+		}, record.ParseReceipt),
+		"receipt-release.json": controlCase(&record.Receipt{
+			From: "edge-1", Epoch: 1767225600, DB: "2de382958536", Items: []record.ReceiptItem{}, Release: &position,
+		}, record.ParseReceipt),
 		"birth.json": controlCase(&control.Birth{Node: "edge-1", Instance: "5f1c", Epoch: 1767225600, ShipSeq: 812, Online: true, Tenants: []string{"acme", "default"}, Public: []string{"billing"}}, control.ParseBirth),
 		"will.json":  controlCase(&control.Birth{Node: "edge-1", Instance: "5f1c", Epoch: 1767225600, ShipSeq: 812, Tenants: []string{}, Public: []string{}}, control.ParseBirth),
 		"birth-session.json": controlCase(&control.Birth{Node: "edge-1", Instance: "5f1c", Epoch: 1767225600, ShipSeq: 812, Online: true, Tenants: []string{"acme"}, Public: []string{},

@@ -107,6 +107,9 @@ func (p *Poller) changed() bool {
 	return p.store.changes.seq.Load() != p.seq || p.store.changes.jumps.Load() != p.jumps
 }
 
+// KnownCommit returns the number of the last transaction that s has committed or that one of its pollers has noticed.
+func KnownCommit(s *Store) int64 { return s.changes.seq.Load() }
+
 // changes is the state that the pollers of a store share.
 type changes struct {
 	seq   atomic.Int64 // the highest meta.commit_seq that is known to be visible to readers

@@ -33,10 +33,14 @@ type Arrival struct {
 	// By the wall clock, the creation time of a command or tick that may be redelivered after a restore.
 	OriginUS int64
 	Routed   bool // a step's command that may have to go to another node
+	waiting  bool // a received command that waits for a predecessor
 }
 
 // due returns max(arrival, due) in steady time.
 func (a *Arrival) due(tx *sqlite.Tx) int64 {
+	if a.waiting {
+		return NeverDue
+	}
 	if a.AtUS != 0 {
 		return max(tx.SteadyUS, tx.SteadyUS+a.AtUS-tx.WallUS)
 	}

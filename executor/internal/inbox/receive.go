@@ -17,7 +17,7 @@ import (
 // Receive stores messages from a broker in one transaction and returns the outcome of each: stored, duplicate (no
 // change), or conflict or dead (a dead letter with its reason). If the error is nil, all are durable and may be
 // acknowledged; otherwise none may be. A malformed message becomes a dead letter instead of an error, so that the
-// broker does not redeliver it forever.
+// broker does not redeliver it forever. A command that arrives before its predecessor has the outcome waiting.
 //
 // It returns ErrRefused while a node limit is reached. Tenant limits do not apply, because all tenants share one queue.
 func Receive(
@@ -31,7 +31,7 @@ func Receive(
 	storeRange := func(from, to int) error {
 		return write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
 			for i := from; i < to; i++ {
-				if out[i], err = receiveOne(ctx, tx, &in[i]); err != nil {
+				if out[i], err = receiveInOrder(ctx, tx, &in[i]); err != nil {
 					return err
 				}
 			}
@@ -67,12 +67,8 @@ func receiveOne(ctx context.Context, tx *sqlite.Tx, in *ingress.Inbound) (record
 		}
 	}
 
-	fault := in.Fault
-	if fault == "" {
-		fault = validateInbound(in)
-	}
-	if fault != "" {
-		_, err := Insert(ctx, tx, 0, a, record.Truncate(fault, 1024))
+	if fault := faultOf(in); fault != "" {
+		_, err := Insert(ctx, tx, 0, a, fault)
 		return record.DeadInput, err
 	}
 
@@ -139,6 +135,15 @@ func (a *Arrival) complete(tx *sqlite.Tx, in *ingress.Inbound) {
 	if attributes, err := ingress.ParseAttributes(in.Attributes); err == nil {
 		a.ReplayUS = attributes.ReplayUS
 	}
+}
+
+// faultOf returns the reason for a message's dead letter, or "" if the message is valid.
+func faultOf(in *ingress.Inbound) string {
+	fault := in.Fault
+	if fault == "" {
+		fault = validateInbound(in)
+	}
+	return record.Truncate(fault, 1024)
 }
 
 // validateInbound applies Submit's checks to a message. It returns why the message is invalid, or "".

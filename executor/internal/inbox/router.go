@@ -15,6 +15,9 @@ type Router struct {
 	store  *sqlite.Store
 	notify func()
 	cursor cursor
+
+	nextExpiryUS int64 // steady time at which the next waiting command expires
+	idleCommit   int64 // sqlite.KnownCommit when releaseBatch last found nothing
 }
 
 // NewRouter returns a Router that calls notify after it has committed a command to the outbox.
@@ -25,7 +28,14 @@ func NewRouter(store *sqlite.Store, notify func()) *Router {
 // RouteBatch assigns a batch of due unassigned inputs to their local runs or hands them over through the outbox. It
 // reports whether there may be more. Apart from steps and the Forwarder, only RouteBatch takes inputs out of the inbox:
 // it handles due timers, requeued and received inputs, and those released by UnassignInputs.
+// It also releases and expires the commands that wait for a predecessor.
 func (r *Router) RouteBatch(ctx context.Context) (more bool, err error) {
+	released, releaseErr := r.releaseBatch(ctx)
+	more, err = r.routeDue(ctx)
+	return more || released, errors.Join(releaseErr, err)
+}
+
+func (r *Router) routeDue(ctx context.Context) (more bool, err error) {
 	rows, err := r.cursor.next(ctx, r.store, "NOT "+bestEffortOnly, RouteBatchSize)
 	if err != nil || len(rows) == 0 {
 		return false, err
@@ -63,7 +73,9 @@ func (r *Router) routeEach(ctx context.Context, tr transport, rows []int64) erro
 
 // Delay returns how long RouteBatch will find nothing, unless something is committed. It is at most zero while an input
 // is due.
-func (r *Router) Delay() time.Duration { return r.cursor.delay(r.store) }
+func (r *Router) Delay() time.Duration {
+	return min(r.cursor.delay(r.store), r.store.Until(r.nextExpiryUS))
+}
 
 // assignToRun attaches an unassigned input to its local run.
 func assignToRun(ctx context.Context, tx *sqlite.Tx, in *unassigned) error {

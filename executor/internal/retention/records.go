@@ -240,7 +240,7 @@ func (s *shipment) remove(ctx context.Context, tx *sqlite.Tx) (moved bool, err e
 	return false, nil
 }
 
-// removeRecord deletes a record with its rows in tables dead and receipt.
+// removeRecord deletes a record with its rows in tables dead, receipt and command_order.
 func removeRecord(ctx context.Context, tx *sqlite.Tx, id int64) error {
 	var branch, lsn, kind int64
 	err := tx.Get(ctx, "DELETE FROM outbox WHERE id = ? RETURNING branch, lsn, kind", []any{id}, &branch, &lsn, &kind)
@@ -255,6 +255,9 @@ func removeRecord(ctx context.Context, tx *sqlite.Tx, id int64) error {
 		return fmt.Errorf("remove record %d: %w", id, err)
 	}
 	if kind == int64(record.Command) {
+		if _, _, err := tx.Exec(ctx, "DELETE FROM command_order WHERE branch = ? AND lsn = ?", branch, lsn); err != nil {
+			return fmt.Errorf("remove record %d: %w", id, err)
+		}
 		if _, _, err := tx.Exec(ctx, "DELETE FROM receipt WHERE branch = ? AND lsn = ?", branch, lsn); err != nil {
 			return fmt.Errorf("remove record %d: %w", id, err)
 		}

@@ -34,7 +34,16 @@ type Inbound struct {
 	Occurred int64 // time attribute of the command, in microseconds since 1970; see OtherID
 	Named    bool  // the command arrived on the named inbox topic, so its receipt uses the named topic too
 
+	Order *record.Order // nil unless the sending node ordered the command
+
 	Fault string // why the message is a dead letter; empty for a valid input
+}
+
+// Waiting identifies a received command that waits for a predecessor.
+type Waiting struct {
+	record.Position
+	Node  string // the sender
+	Named bool   // as in Inbound
 }
 
 // TypeRaw is the type of an input that was not a CloudEvent, and of an invalid message.

@@ -157,7 +157,7 @@ func (in *Ingress) fromNodeInbox(m *inboundMessage) Inbound {
 		if err := checkInput(r.Type, r.InputID, r.Data); err != nil {
 			dead := m.deadLetter(to, err)
 			dead.FromNode, dead.From, dead.LSN = r.Node, r.Key, r.LSN // the sender is waiting for a receipt
-			dead.Named = !p.Legacy()
+			dead.Named, dead.Order = !p.Legacy(), r.Order
 			return dead
 		}
 
@@ -180,6 +180,7 @@ func (in *Ingress) fromNodeInbox(m *inboundMessage) Inbound {
 			LSN:         r.LSN,
 			Occurred:    r.Occurred,
 			Named:       !p.Legacy(),
+			Order:       r.Order,
 		}
 	}
 

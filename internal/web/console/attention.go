@@ -15,7 +15,8 @@ import (
 const attentionItems = 4
 
 func (n *counts) needAttention() int64 {
-	return n.Paused + n.deadLetters() + n.AwaitingApproval + n.UncertainCalls + n.Held + n.Unhosted + n.Unreceipted
+	return n.Paused + n.deadLetters() + n.AwaitingApproval + n.UncertainCalls + n.Held + n.Unhosted + n.Unreceipted +
+		n.WaitingCommands
 }
 
 // attention lists what waits for an operator. It reads only the kinds that n counts.
@@ -33,6 +34,7 @@ func (c *Console) attention(ctx context.Context, n *counts) (items g.Group, err 
 		{n.deadLetters(), c.deadItems, "/dead", "dead letter"},
 		{n.Held, c.heldItems, "", "held record"},
 		{n.Unreceipted, c.unreceiptedItems, "", "overdue command"},
+		{n.WaitingCommands, c.waitingItems, "", "waiting command"},
 	} {
 		if kind.count == 0 {
 			continue
@@ -116,6 +118,15 @@ func (c *Console) unreceiptedItems(ctx context.Context) (g.Group, int64, error) 
 	return recordItems(records, "no receipt", func(r *outbox.Listed) string {
 		return r.Destination + " has not confirmed this command. It is resent until that node is online."
 	}, "The command is not resent. It may or may not have arrived."), int64(len(records)), err
+}
+
+func (c *Console) waitingItems(ctx context.Context) (g.Group, int64, error) {
+	inputs, err := query.WaitingCommands(ctx, c.Node.Store, attentionItems)
+	return g.Map(inputs, func(in query.InputInfo) g.Node {
+		subject := g.Group{h.Strong(link(inputURL(in.Row), record.Shorten(in.Type, 60))), text(" for run " + in.Run)}
+		return item("input-"+decimal(in.Row), tonedBadge("warn", in.State), subject,
+			text("This command "+in.Reason+". It continues when that node is reachable."))
+	}), int64(len(inputs)), err
 }
 
 func recordItems(records []outbox.Listed, status string, cause func(*outbox.Listed) string, dropWarning string) g.Group {

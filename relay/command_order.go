@@ -1,0 +1,145 @@
+package relay
+
+import (
+	"context"
+	"math"
+	"time"
+
+	"postrider/internal/mqtt"
+	"postrider/internal/record"
+	"postrider/internal/record/ingress"
+	"postrider/internal/retry"
+)
+
+// Each transmission of a command names its predecessors (see record.Order). If one is missing, the receiver stores and
+// acknowledges the command, but lets it wait without a receipt, and reports the wait to the sender:
+//
+//	sending node                                     receiving node
+//	OPEN ─▶ (lost)    CLOSE after OPEN ────────────▶ CLOSE waits
+//	                                   ◀──────────── waiting
+//	OPEN again, or release if OPEN is gone ────────▶ CLOSE is released
+//	                                   ◀──────────── receipt
+//
+// The receiver takes the initiative because a sender that was rewound, restored or replaced may have forgotten both
+// commands. One answer thus covers every way in which a predecessor can disappear.
+
+const (
+	waitingInterval = time.Second // minimum time between searches for waiting and released commands
+	waitingBatch    = 32          // streams per search, which bounds the traffic
+	// resendReports is the number of reports of one wait that ask for a resend. After them the sender's own backoff
+	// applies, because the broker may disconnect the sender at every resend.
+	resendReports = 3
+)
+
+// reportBackoff spaces the reports of one wait.
+var reportBackoff = retry.Backoff{Min: 2 * time.Second, Max: 30 * time.Second}
+
+// waitReports is the state of a cyclic scan of the streams that have a waiting command.
+type waitReports struct {
+	cursor            ingress.Waiting
+	previous, current map[ingress.Waiting]waitReport // the waits found in the last cycle, and in this one so far
+}
+
+type waitReport struct {
+	sent int
+	next time.Time
+}
+
+// waitingLoop sends the receipts of released commands and reports the waiting ones, until ctx ends.
+func (v *Receiver) waitingLoop(ctx context.Context, conn *mqtt.Subscriber) error {
+	reports := waitReports{current: map[ingress.Waiting]waitReport{}}
+	poller := v.box.Poller(waitingInterval)
+
+	for delay := waitingInterval; poller.Wait(ctx, nil, delay); {
+		err := v.receiptReleased(ctx, conn)
+		if err == nil {
+			err = v.reportWaits(ctx, conn, &reports)
+		}
+		if err != nil && ctx.Err() == nil && v.throttle.Allow("waiting") {
+			v.log.Warn("cannot report waiting or released commands to their senders; will retry", "err", err)
+		}
+
+		delay = waitingInterval
+		if err == nil && len(reports.previous)+len(reports.current) == 0 {
+			delay = math.MaxInt64 // until a commit
+		}
+	}
+	return context.Cause(ctx)
+}
+
+// receiptReleased sends the receipts of all released commands.
+func (v *Receiver) receiptReleased(ctx context.Context, conn *mqtt.Subscriber) error {
+	for {
+		released, outcomes, err := v.box.TakeReleased(ctx)
+		if err != nil || len(released) == 0 {
+			return err
+		}
+		if err := v.sendReceipts(ctx, conn, commandSources(released), outcomes); err != nil {
+			return err
+		}
+	}
+}
+
+// reportWaits continues the scan, and sends the reports that are due.
+func (v *Receiver) reportWaits(ctx context.Context, conn *mqtt.Subscriber, r *waitReports) error {
+	for range waitingBatch {
+		w, err := v.box.NextWaiting(ctx, r.cursor)
+		if err != nil {
+			return err
+		}
+
+		r.cursor = w
+		if w.Node == "" {
+			r.previous, r.current = r.current, map[ingress.Waiting]waitReport{}
+			return nil
+		}
+
+		report := r.previous[w]
+		switch {
+		case v.peers.get(w.Node).offline:
+			report = waitReport{} // start again when the sender is back
+		case !time.Now().Before(report.next):
+			m := record.Receipt{Waiting: &w.Position, Resend: report.sent < resendReports}
+			if err := v.sendOrderMessage(ctx, conn, w.Node, w.Named, m); err != nil {
+				return err
+			}
+			report = waitReport{report.sent + 1, time.Now().Add(reportBackoff.Limit(report.sent))}
+		}
+		r.current[w] = report
+	}
+	return nil
+}
+
+// handleOrderMessage handles a receipt in which Waiting or Release is set.
+func (v *Receiver) handleOrderMessage(ctx context.Context, topic record.Topic, m *record.Receipt) error {
+	named := !topic.Legacy()
+	if m.Release != nil {
+		return v.box.EndWait(ctx, ingress.Waiting{Node: m.From, Named: named, Position: *m.Release})
+	}
+
+	// A report on an unexpected topic changes nothing here. It is still answered, because an earlier process may have
+	// sent the command on that topic.
+	m.Resend = m.Resend && v.expectsForm(topic, m.From)
+	release, err := v.box.AnswerWaiting(ctx, m)
+	if err != nil || !release {
+		return err
+	}
+	return v.sendOrderMessage(ctx, v.conn.Load(), m.From, named, record.Receipt{Release: m.Waiting})
+}
+
+// sendOrderMessage adds this node's identity to m, and publishes it on a node's receipts topic.
+func (v *Receiver) sendOrderMessage(
+	ctx context.Context, conn *mqtt.Subscriber, node string, named bool, m record.Receipt,
+) error {
+	stored, err := v.box.Standing(ctx)
+	if err != nil {
+		return err
+	}
+	m.From, m.Epoch, m.DB = v.box.Node(), stored.Epoch, stored.DB
+
+	topic := v.ingress.Topics.Receipts(node)
+	if named || v.ingress.Topics.NoLegacy {
+		topic = record.Named(topic, m.From)
+	}
+	return conn.PublishQoS0(topic, m.Append(nil))
+}
