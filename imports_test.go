@@ -93,7 +93,8 @@ var arrows = map[string][]string{
 		"internal/sqlite", "outbox",
 	},
 	"executor/internal/retention": {
-		"executor/internal/history", "executor/internal/inbox", "internal/record", "internal/sqlite", "outbox",
+		"executor/internal/history", "executor/internal/inbox", "internal/record", "internal/record/control",
+		"internal/sqlite", "outbox",
 	},
 	"executor/internal/salvage": {"executor/internal/history", "internal/record", "internal/sqlite", "outbox"},
 	"executor/internal/ticker": {

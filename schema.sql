@@ -268,6 +268,7 @@ CREATE TABLE branch (
   shipped_bytes  INTEGER NOT NULL,                    -- outbox.bytes at shipped
   shipped_us     INTEGER NOT NULL,                    -- outbox.recorded_us at shipped; no pending record is older
   ship_seq       INTEGER NOT NULL DEFAULT 0,          -- ship_log.seq of the last shipment; 0: none yet
+  event_seq      INTEGER NOT NULL DEFAULT 0,          -- ship_log.seq of the last shipment that had or preceded an event; 0: none
   requeue_seq    INTEGER NOT NULL DEFAULT 0,          -- ship_log.seq of the last requeued event, which replaces its mark; 0: none
   gone_lsn       INTEGER NOT NULL DEFAULT 0,          -- retention removed records up to this LSN, except those in table remains
   backlog_id     INTEGER NOT NULL,                    -- outbox.id of the record that began the backlog; new backlogs go first

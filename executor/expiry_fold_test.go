@@ -253,6 +253,9 @@ func TestHoleOfAnExpiredBranchRetractsNothing(t *testing.T) {
 	a, err := f.box.Answer(t.Context(), "d", control.Range{Run: "r", Branch: child, From: 3, To: 3})
 	f.must(err)
 	f.tell(record.Topics{}.Resend("d", f.Name(), "n1", "r"), a.Hole.Append(nil))
+	if accepted, err := f.Accept(t.Context(), "n1"); err != nil || accepted != (fold.Accepted{Lost: 1}) {
+		t.Fatalf("accepted %+v, %v; want only the loss of the branch's first event", accepted, err)
+	}
 	f.mustShow("r:1")
 	f.mustHaveRetracted("")
 }

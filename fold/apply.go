@@ -58,7 +58,9 @@ type batch struct {
 	epochs    map[epochKey]bool // rows that table epoch is known to have
 	regrouped bool              // the databases of a node may have changed
 	conflicts []conflict
-	topic     string // topic of the first malformed message
+	suspects  map[int64]bool // runs to search for losses
+	lost      []Finding      // new losses
+	topic     string         // topic of the first malformed message
 	reason    error
 }
 
@@ -72,7 +74,7 @@ func (f *Fold) Apply(ctx context.Context, arrived []Arrived) (Result, error) {
 
 	var b *batch
 	err := f.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
-		b = &batch{f: f, branches: map[branchName]*branchRow{}, epochs: map[epochKey]bool{}}
+		b = &batch{f: f, branches: map[branchName]*branchRow{}, epochs: map[epochKey]bool{}, suspects: map[int64]bool{}}
 		if b.feed, err = f.beginFeed(ctx, tx); err != nil {
 			return err
 		}
@@ -80,7 +82,10 @@ func (f *Fold) Apply(ctx context.Context, arrived []Arrived) (Result, error) {
 		if err := b.apply(ctx, tx, arrived); err != nil {
 			return err
 		}
-		return b.feed.finish(ctx, tx)
+		if err := b.feed.finish(ctx, tx); err != nil {
+			return err
+		}
+		return b.updateLosses(ctx, tx)
 	})
 	if err != nil {
 		return Result{}, fmt.Errorf("apply %d records: %w", len(arrived), err)
@@ -113,6 +118,7 @@ func (f *Fold) reportBatch(ctx context.Context, b *batch) {
 			"malformed", b.result.Malformed, "first_topic", b.topic, "err", b.reason)
 	}
 	f.metrics.count(b.result)
+	f.logLosses(b.lost)
 
 	if b.regrouped {
 		if err := f.reportSharedNames(ctx); err != nil && ctx.Err() == nil {
@@ -144,7 +150,7 @@ func (b *batch) apply(ctx context.Context, tx *sqlite.Tx, arrived []Arrived) err
 // applyMessage stores one message as a control message, as an event or as malformed.
 func (b *batch) applyMessage(ctx context.Context, tx *sqlite.Tx, a *Arrived) error {
 	if a.Err == nil && a.control != nil {
-		if err := b.applyControl(ctx, tx, a.control); err != nil {
+		if err := b.applyControl(ctx, tx, a); err != nil {
 			return fmt.Errorf("apply control message on %s: %w", a.Topic, err)
 		}
 		b.result.Told++
@@ -236,6 +242,10 @@ func (b *batch) checkPredecessor(ctx context.Context, tx *sqlite.Tx, branch *bra
 	branch.last = r.LSN
 	if held {
 		return nil
+	}
+
+	if err := b.suspectLoss(ctx, tx, branch.run, r.PrevLSN); err != nil {
+		return err
 	}
 	return queueGapCheck(ctx, tx, branch.run)
 }

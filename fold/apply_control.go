@@ -13,10 +13,13 @@ import (
 const legacyHeadsPage = 256
 
 // applyControl stores the contents of a control message.
-func (b *batch) applyControl(ctx context.Context, tx *sqlite.Tx, t *controlMessage) error {
-	switch {
+func (b *batch) applyControl(ctx context.Context, tx *sqlite.Tx, a *Arrived) error {
+	switch t := a.control; {
 	case t.birth != nil:
-		return b.applyBirth(ctx, tx, t.birth)
+		if err := b.applyBirth(ctx, tx, t.birth); err != nil {
+			return err
+		}
+		return joinAtBirth(ctx, tx, a)
 	case t.heads != nil && !t.heads.Probe:
 		return b.applyHeads(ctx, tx, t.topic, t.heads)
 	case t.hole != nil:
@@ -36,17 +39,25 @@ func (b *batch) applyHeads(ctx context.Context, tx *sqlite.Tx, where record.Topi
 		return err
 	}
 
+	join, err := readJoinState(ctx, tx, node, where)
+	if err != nil {
+		return err
+	}
+
 	for _, head := range h.Runs {
 		run, err := upsertRun(ctx, tx, where.Tenant, head.Run, node)
 		if err != nil {
 			return err
 		}
-		if err := b.applyListedBranch(ctx, tx, node, run, h, head); err != nil {
+		if err := b.applyListedBranch(ctx, tx, &join, run, h, head); err != nil {
 			return err
 		}
 	}
 
 	if err := advanceHeadsCursor(ctx, tx, node, where, h); err != nil {
+		return err
+	}
+	if err := join.afterHeads(ctx, tx, h); err != nil {
 		return err
 	}
 
@@ -56,17 +67,20 @@ func (b *batch) applyHeads(ctx context.Context, tx *sqlite.Tx, where record.Topi
 
 // applyListedBranch stores one entry of a heads message, and queues a gap check if its run may lack events.
 func (b *batch) applyListedBranch(
-	ctx context.Context, tx *sqlite.Tx, node, run int64, h *control.Heads, head control.Head,
+	ctx context.Context, tx *sqlite.Tx, join *joinState, run int64, h *control.Heads, head control.Head,
 ) error {
-	id, err := b.linkBranchFromHead(ctx, tx, node, run, h.DB, head)
+	id, err := b.linkBranchFromHead(ctx, tx, join.node, run, h.DB, head)
 	if err != nil {
 		return err
 	}
 
+	if err := join.excuseListed(ctx, tx, id, h, head); err != nil {
+		return err
+	}
 	if err := applyHead(ctx, tx, id, h, head); err != nil {
 		return err
 	}
-	if err := b.addRestore(ctx, tx, node, h.Epoch, head.Epoch); err != nil {
+	if err := b.addRestore(ctx, tx, join.node, h.Epoch, head.Epoch); err != nil {
 		return err
 	}
 
@@ -87,6 +101,9 @@ func (b *batch) applyListedBranch(
 
 	// Runs that a restore had ended were not checked for gaps.
 	if !held && head.EventLSN > 0 || head.Epoch < h.Epoch {
+		if err := b.suspectLoss(ctx, tx, run, head.EventLSN); err != nil {
+			return err
+		}
 		return queueGapCheck(ctx, tx, run)
 	}
 	return nil
@@ -182,7 +199,23 @@ func (b *batch) applyHole(ctx context.Context, tx *sqlite.Tx, where record.Topic
 		return err
 	}
 
-	_, _, err = tx.Exec(ctx, "DELETE FROM hole WHERE branch = ? AND lo >= ? AND hi <= ?", branch, h.From, h.To)
+	join, err := readJoinState(ctx, tx, node, where)
+	if err != nil {
+		return err
+	}
+	if !join.joined() {
+		if err := excuse(ctx, tx, branch, h.To); err != nil {
+			return err
+		}
+	}
+
+	b.suspects[run] = true
+	return storeHole(ctx, tx, branch, h)
+}
+
+// storeHole stores a hole in place of those that it contains.
+func storeHole(ctx context.Context, tx *sqlite.Tx, branch int64, h *control.Hole) error {
+	_, _, err := tx.Exec(ctx, "DELETE FROM hole WHERE branch = ? AND lo >= ? AND hi <= ?", branch, h.From, h.To)
 	if err != nil {
 		return err
 	}

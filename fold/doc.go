@@ -29,7 +29,7 @@
 //     of duplicates.
 //   - Missing events are detected. Events that follow a gap are parked and not shown.
 //   - Events that stay missing, and online nodes that do not answer a probe, degrade [Subscriber.Health] and fail
-//     Verify.
+//     Verify. So do permanently lost events that were shipped after the fold joined, until [Fold.Accept].
 //   - A malformed message never blocks valid events. It is stored separately, counted and acknowledged.
 package fold
 
@@ -37,6 +37,7 @@ package fold
 //
 //	apply       parses messages, and stores a batch in one transaction
 //	feed        decides which events are visible, and writes and reads the change feed
+//	loss        finds the events that a node deleted before they arrived
 //	monitor     tracks node presence, reports missing events, and sends confirmations to the nodes
 //	query       reads runs, events, branches, nodes and gaps
 //	repair      finds gaps, and requests heads and resends

@@ -104,11 +104,13 @@ func (f *Fold) load(ctx context.Context, o Options) error {
 
 func schema(name string) sqlite.Schema {
 	return sqlite.Schema{
-		Name:           "Postrider fold",
-		AppID:          0x50534644,
-		Version:        7,
-		Text:           schemaText,
-		Upgrades:       map[int]sqlite.Fill{1: sqlite.FillClocks, 2: {}, 3: {"meta.doubted": "0"}, 4: {}, 5: {}, 6: {}},
+		Name:    "Postrider fold",
+		AppID:   0x50534644,
+		Version: 8,
+		Text:    schemaText,
+		Upgrades: map[int]sqlite.Fill{
+			1: sqlite.FillClocks, 2: {}, 3: {"meta.doubted": "0"}, 4: {}, 5: {}, 6: {}, 7: {},
+		},
 		Backfills:      map[int]string{3: backfillIdentitySQL},
 		Derived:        derivedTables,
 		OldestReadable: 3,

@@ -9,7 +9,7 @@ import (
 type metrics struct {
 	records, duplicates, conflicts, malformed prometheus.Counter
 	pruned                                    prometheus.Counter
-	connected, sharedNames                    prometheus.Gauge
+	connected, sharedNames, lostRanges        prometheus.Gauge
 	silentNodes, incompleteRuns, undelivered  prometheus.Gauge
 	stored                                    atomic.Int64 // the value of records
 }
@@ -36,6 +36,7 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 		sharedNames:    gauge("shared_node_names", "Node names that more than one database has used."),
 		silentNodes:    gauge("silent_nodes", "Nodes that did not answer the fold's probes while they were online."),
 		incompleteRuns: gauge("incomplete_runs", "Runs whose missing events have not been repaired in time."),
+		lostRanges:     gauge("lost_ranges", "Ranges of permanently lost events that no operator has accepted."),
 		undelivered: gauge("undelivered_events",
 			"Events for which the fold has only a mark, because the broker does not deliver them."),
 	}
@@ -46,7 +47,7 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 
 	collectors := []prometheus.Collector{
 		m.records, m.duplicates, m.conflicts, m.malformed, m.pruned,
-		m.connected, m.sharedNames, m.silentNodes, m.incompleteRuns, m.undelivered,
+		m.connected, m.sharedNames, m.silentNodes, m.incompleteRuns, m.undelivered, m.lostRanges,
 	}
 	for _, c := range collectors {
 		if err := reg.Register(c); err != nil {

@@ -64,6 +64,8 @@ type monitor struct {
 	throttle retry.Throttle
 	wake     retry.Wake
 	trouble  atomic.Pointer[string]
+	// onlyLost is set while the only trouble is lost events, which no request can bring back.
+	onlyLost atomic.Bool
 	// recovered is set when a silent node answers again. The requester clears it and requests heads.
 	recovered atomic.Bool
 
@@ -167,6 +169,7 @@ func (m *monitor) run(ctx context.Context, publish func(topic string, payload []
 
 		if err := m.tick(ctx, publish); err != nil && ctx.Err() == nil {
 			reason, _, _ := strings.Cut(err.Error(), "\n") // omit the stack trace of a panic
+			m.onlyLost.Store(false)
 			m.trouble.Store(new("cannot check for missing events: " + reason))
 			if m.throttle.Allow("check") {
 				m.s.log.Warn("cannot check for missing events; will retry", "err", err)
@@ -321,7 +324,16 @@ func (m *monitor) report(alarms alarmTable) {
 				"check its size limit, then start the fold with --retry-marks", marked, marked.total()))
 	}
 
+	lost := m.open.lost
+	m.onlyLost.Store(len(lost) > 0 && len(problems) == 0)
+	if len(lost) > 0 {
+		problems = append(problems, fmt.Sprintf(
+			"events of %s are permanently lost (ranges: %d): they were deleted there before they arrived; "+
+				"list them with postrider fold verify, then run postrider fold accept NODE", lost, lost.total()))
+	}
+
 	metrics := m.s.fold.metrics
+	metrics.lostRanges.Set(float64(lost.total()))
 	metrics.silentNodes.Set(float64(len(silent)))
 	metrics.incompleteRuns.Set(float64(incomplete.total()))
 	metrics.undelivered.Set(float64(m.open.undelivered.total()))

@@ -40,6 +40,7 @@ type completeness struct {
 	// Its Seq is control.Unchanged if this process has seen none.
 	listed      map[nodeTenantPart]control.Cursor
 	undelivered nodeCounts
+	lost        nodeCounts // ranges; they do not hold back confirmations
 }
 
 // tick advances the time. Waiting for a repair that is making progress takes longer, and the failed runs wait no more.
@@ -65,6 +66,15 @@ func (o *completeness) check(ctx context.Context, tx *sql.Tx, stored alarmTable)
 	marked, err := listUndelivered(ctx, tx, o.scope)
 	if err != nil {
 		return fmt.Errorf("list undelivered events: %w", err)
+	}
+
+	lost, err := listLost(ctx, tx, o.scope)
+	if err != nil {
+		return err
+	}
+	o.lost = nodeCounts{}
+	for _, l := range lost {
+		o.lost[l.Node]++
 	}
 
 	o.checks++

@@ -19,6 +19,7 @@ type Accepted struct {
 	Gaps        int64 `json:"gaps"`
 	Undelivered int64 `json:"undelivered"`
 	Silent      bool  `json:"silent"`
+	Lost        int64 `json:"lost,omitempty"` // see Verification.Lost
 }
 
 // lostRange is the events lo to hi, inclusive, of a branch.
@@ -26,7 +27,8 @@ type lostRange struct{ run, branch, lo, hi int64 }
 
 // Accept accepts the loss of a node's events that are missing now in the fold's tenants and partitions. Its gaps and
 // undelivered events become holes, so the fold stops requesting them and shows the events after them. If the node is
-// silent, that is no longer reported until the node ships more. A Subscriber may be running.
+// silent, that is no longer reported until the node ships more. Nor are the events that it has already deleted.
+// A Subscriber may be running.
 func (f *Fold) Accept(ctx context.Context, node string) (Accepted, error) {
 	a, err := f.acceptLosses(ctx, node)
 	if err != nil {
@@ -50,9 +52,19 @@ func (f *Fold) acceptLosses(ctx context.Context, node string) (Accepted, error) 
 			return Accepted{}, err
 		}
 
+		lost, err := acceptHoles(ctx, tx, node)
+		if err != nil {
+			return Accepted{}, err
+		}
+
 		alarms, _, err := tx.Exec(ctx,
 			"UPDATE alarm SET accepted = 1 WHERE node = ? AND kind = 'silent' AND accepted = 0", node)
-		return Accepted{Gaps: int64(len(gaps)), Undelivered: int64(len(undelivered)), Silent: alarms > 0}, err
+		return Accepted{
+			Gaps:        int64(len(gaps)),
+			Undelivered: int64(len(undelivered)),
+			Silent:      alarms > 0,
+			Lost:        lost,
+		}, err
 	})
 }
 

@@ -197,6 +197,13 @@ type gap struct{ after, missing, next int64 }
 // gaps lists the first maxGaps breaks in the segment's chain of events. before is the LSN of the event before the
 // segment. last is that of its last event, or before if it has none.
 func (p *segment) gaps(ctx context.Context, tx sqlite.ReadTx, before int64) (list []gap, last int64, err error) {
+	return p.firstGaps(ctx, tx, before, maxGaps)
+}
+
+// firstGaps is gaps with another limit.
+func (p *segment) firstGaps(
+	ctx context.Context, tx sqlite.ContextQuerier, before int64, limit int,
+) (list []gap, last int64, err error) {
 	rows, err := tx.QueryContext(ctx,
 		"SELECT lsn, prevlsn FROM record WHERE branch = ? AND shown = 1 AND lsn > ? AND lsn <= ? ORDER BY lsn",
 		p.branch, p.lo, p.hi)
@@ -210,7 +217,7 @@ func (p *segment) gaps(ctx context.Context, tx sqlite.ReadTx, before int64) (lis
 		if err := rows.Scan(&lsn, &prev); err != nil {
 			return nil, 0, err
 		}
-		if prev != last && len(list) < maxGaps {
+		if prev != last && len(list) < limit {
 			list = append(list, gap{after: last, missing: prev, next: lsn})
 		}
 	}

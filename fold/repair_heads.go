@@ -267,7 +267,8 @@ func (r *headsRequester) nextRoundIsFull() bool {
 	}
 
 	r.rounds++
-	full := r.fullRounds > 0 || r.rounds%fullRoundInterval == 0 || r.s.monitor.health() != ""
+	repairing := r.s.monitor.health() != "" && !r.s.monitor.onlyLost.Load()
+	full := r.fullRounds > 0 || r.rounds%fullRoundInterval == 0 || repairing
 	r.fullRounds = max(r.fullRounds-1, 0)
 	return full
 }

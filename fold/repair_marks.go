@@ -174,6 +174,23 @@ type undeliveredEvent struct {
 	runName, ulid    string
 }
 
+// undeliveredSQL is true if row e of table record is the mark of an undelivered event, or hides such a mark.
+const undeliveredSQL = `e.mark = 1
+	AND (
+		instr(CAST(e.data AS TEXT), ` + undeliveredReasonSQL + `)
+		OR EXISTS (
+			SELECT 1
+			FROM record v
+			WHERE v.branch = e.branch
+				AND v.lsn = e.lsn
+				AND v.shown = 0
+				AND v.mark = 1
+				AND instr(CAST(v.data AS TEXT), ` + undeliveredReasonSQL + `)
+		)
+	)`
+
+const undeliveredReasonSQL = `'"reason":"` + record.Undelivered + `"'`
+
 // listUndelivered returns the undelivered events in the current histories of a scope, sorted by tenant, run and node.
 // Events in a hole are left out, because the node has deleted them or an operator has accepted their loss.
 func listUndelivered(ctx context.Context, tx *sql.Tx, s scope) ([]undeliveredEvent, error) {
@@ -193,23 +210,10 @@ func listUndelivered(ctx context.Context, tx *sql.Tx, s scope) ([]undeliveredEve
 		CROSS JOIN run r ON r.id = b.run
 		CROSS JOIN node n ON n.id = r.node
 		CROSS JOIN epoch p ON p.node = n.id AND p.db = b.db AND p.epoch = b.epoch
-		WHERE e.mark = 1
-			AND e.shown = 1
-			AND (
-				instr(CAST(e.data AS TEXT), ?1)
-				OR EXISTS (
-					SELECT 1
-					FROM record v
-					WHERE v.branch = b.id
-						AND v.lsn = e.lsn
-						AND v.shown = 0
-						AND v.mark = 1
-						AND instr(CAST(v.data AS TEXT), ?1)
-				)
-			)
+		WHERE e.shown = 1
+			AND `+undeliveredSQL+`
 			AND NOT EXISTS (SELECT 1 FROM hole h WHERE h.branch = b.id AND e.lsn BETWEEN h.lo AND h.hi)
-		ORDER BY r.tenant, r.name, n.name, b.ulid, e.lsn`,
-		`"reason":"`+record.Undelivered+`"`)
+		ORDER BY r.tenant, r.name, n.name, b.ulid, e.lsn`)
 	if err != nil {
 		return nil, err
 	}

@@ -82,7 +82,8 @@ func (f *Fold) forgetRuns(ctx context.Context, runs []int64, steadyUS int64) err
 }
 
 // forgettable returns the branches of a run that can be deleted. Related branches go together, because a parent would
-// become live again without its child. A run stays while it may lack events, or waits for the outcome of a restore.
+// become live again without its child. A run stays while it may lack events, has a loss that is not accepted, or waits
+// for the outcome of a restore.
 func forgettable(ctx context.Context, tx sqlite.ContextQuerier, run, steadyUS int64) (list []int64, err error) {
 	var node int64
 	var tenant, name string
@@ -100,6 +101,7 @@ func forgettable(ctx context.Context, tx sqlite.ContextQuerier, run, steadyUS in
 			b.id,
 			coalesce(b.parent, b.id),
 			NOT coalesce(b.gone_us <= ?2, b.epoch = 0)
+				OR EXISTS (SELECT 1 FROM loss l WHERE l.branch = b.id)
 				OR EXISTS (SELECT 1 FROM record r WHERE r.branch = b.id AND r.shown = 1)
 				OR EXISTS (SELECT 1 FROM record r WHERE r.branch = b.id AND r.shown = 0)
 				OR EXISTS (
@@ -161,6 +163,7 @@ func deleteBranches(ctx context.Context, tx *sqlite.Tx, run int64, branches []in
 			"DELETE FROM pruned WHERE branch = ?",
 			"DELETE FROM visible WHERE branch = ?",
 			"DELETE FROM hole WHERE branch = ?",
+			"DELETE FROM excused WHERE branch = ?",
 			"DELETE FROM vain WHERE branch = ?",
 			"DELETE FROM confirmed WHERE branch = ?",
 			"UPDATE branch SET parent = NULL WHERE parent = ?", // its children are deleted too

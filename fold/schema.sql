@@ -265,6 +265,31 @@ CREATE TABLE hole (
   PRIMARY KEY (branch, lo, hi)
 ) STRICT, WITHOUT ROWID;
 
+-- The partitions of each node in which the fold knows what was shipped before it joined. This table and the next two depend
+-- on the order of arrival. They decide only whether a hole is reported, and no history is derived from them.
+CREATE TABLE joined (
+  node        INTEGER NOT NULL REFERENCES node (id),
+  tenant      TEXT    NOT NULL,                       -- '': the tenants without a row
+  parts       INTEGER NOT NULL,                       -- bit n is set for partition n
+  expired     TEXT    NOT NULL DEFAULT '',            -- the greatest cursor.expired so far; a restore does not lower it
+  PRIMARY KEY (node, tenant)
+) STRICT, WITHOUT ROWID;
+
+-- The LSN up to which the holes of a branch are not losses: the events were shipped before the fold joined, an operator has
+-- accepted their loss, or the holes are from before schema version 8.
+CREATE TABLE excused (
+  branch      INTEGER PRIMARY KEY REFERENCES branch (id),
+  lsn         INTEGER NOT NULL
+) STRICT;
+
+-- Ranges of LSNs, lo to hi inclusive, whose events the node deleted before they arrived, until an operator accepts that.
+CREATE TABLE loss (
+  branch      INTEGER NOT NULL REFERENCES branch (id),
+  hi          INTEGER NOT NULL,                       -- an event; the other LSNs may be those of commands and messages
+  lo          INTEGER NOT NULL CHECK (lo <= hi),
+  PRIMARY KEY (branch, hi)
+) STRICT, WITHOUT ROWID;
+
 -- The queue of runs to check for gaps. Gaps are derived, and the queue avoids deriving them for every run on every scan.
 CREATE TABLE doubt (
   run         INTEGER PRIMARY KEY REFERENCES run (id),

@@ -84,6 +84,11 @@ func (f *Fold) replaceScope(ctx context.Context, s scope) error {
 			return err
 		}
 
+		// The nodes may have shipped in tenants that the fold did not consume.
+		if _, _, err := tx.Exec(ctx, "DELETE FROM joined WHERE tenant = ''"); err != nil {
+			return err
+		}
+
 		_, _, err = tx.Exec(ctx, "DELETE FROM alarm WHERE kind = 'missing' OR ?1 NOT IN ('', tenant)", s.tenant)
 		return err
 	})

@@ -47,6 +47,9 @@ var backfillIdentitySQL = `
 
 	` + strings.ReplaceAll(strings.Join(regroupSQL[:], ";\n"), "BETWEEN ?1 AND ?2", "> 0")
 
+// lossVersion is the schema version that added the tables joined, excused and loss.
+const lossVersion = 8
+
 // derivedTables give an older file the view events and a change feed that appends each visible event. The events keep
 // the order of their history, and count as appended when they and all before them had arrived.
 var derivedTables = []sqlite.DerivedTable{
@@ -93,6 +96,25 @@ var derivedTables = []sqlite.DerivedTable{
 			JOIN record r ON r.branch = v.branch AND r.shown = 1 AND r.lsn > v.lo AND r.lsn <= v.hi
 		) e`},
 	{Name: "feed", Since: feedVersion, Select: newFeedSQL},
+
+	// An older fold has joined wherever it has complete heads. Its holes are excused, and so is the start of a run that
+	// it is still requesting.
+	{Name: "joined", Since: lossVersion, Select: `
+		SELECT node, tenant, sum(1 << part) AS parts, max(expired) AS expired
+		FROM cursor
+		WHERE partial = 0
+		GROUP BY node, tenant`},
+	{Name: "excused", Since: lossVersion, Select: `
+		SELECT branch, max(lsn) AS lsn
+		FROM (
+			SELECT branch, hi AS lsn
+			FROM hole
+			UNION ALL
+			SELECT b.id, coalesce(` + firstReceivedSQL + `, b.heads_lsn, 0)
+			FROM doubt d
+			JOIN branch b ON b.run = d.run
+		)
+		GROUP BY branch`},
 }
 
 // newFeedSQL selects the row of table feed for a new or upgraded database.

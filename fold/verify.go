@@ -34,18 +34,22 @@ type Verification struct {
 	// OtherGaps counts the gaps in tenants and partitions that the fold no longer consumes. They are not included in
 	// Gaps, and neither they nor their parked events affect OK.
 	OtherGaps int64 `json:"other_gaps,omitempty"`
+	// Lost counts the ranges of events that a node shipped after the fold had joined, and deleted before they arrived.
+	// Accept resets it.
+	Lost int64 `json:"lost,omitempty"`
 
-	// Findings lists up to 1,000 each of gaps, undelivered events and conflicts. Each group is sorted by tenant, run
-	// and node.
+	// Findings lists up to 1,000 each of gaps, undelivered events, lost ranges and conflicts. Each group is sorted by
+	// tenant, run and node.
 	Findings []Finding `json:"-"`
 }
 
-// OK reports whether there are no gaps, undelivered events, silent nodes or conflicts. Parked events imply a gap.
+// OK reports whether there are no gaps, undelivered or lost events, silent nodes or conflicts. Parked events imply a
+// gap.
 func (v *Verification) OK() bool {
-	return v.Gaps == 0 && v.Undelivered == 0 && len(v.Silent) == 0 && v.Conflicts == 0
+	return v.Gaps == 0 && v.Undelivered == 0 && v.Lost == 0 && len(v.Silent) == 0 && v.Conflicts == 0
 }
 
-// missing finds the gaps, undelivered events and silent nodes in the tenants and partitions that the fold consumes.
+// missing finds the gaps, undelivered and lost events, and silent nodes in the fold's tenants and partitions.
 func (v *Verification) missing(ctx context.Context, tx *sql.Tx) error {
 	own, err := readScope(ctx, tx)
 	if err != nil {
@@ -70,6 +74,13 @@ func (v *Verification) missing(ctx context.Context, tx *sql.Tx) error {
 			LSN:    e.lsn,
 		})
 	}
+
+	lost, err := listLost(ctx, tx, own)
+	if err != nil {
+		return err
+	}
+	v.Lost = int64(len(lost))
+	v.Findings = append(v.Findings, lost[:min(len(lost), maxFindings)]...)
 
 	alarms, err := readAlarms(ctx, tx)
 	v.Silent = alarms.silent()
@@ -154,9 +165,9 @@ func (v *Verification) conflicts(ctx context.Context, tx *sql.Tx) error {
 	return rows.Err()
 }
 
-// Finding is one gap, undelivered event or conflict in a run.
+// Finding is one gap, undelivered event, lost range or conflict in a run. A lost range is the LSNs (After, LSN].
 type Finding struct {
-	What              string // "gap", "undelivered" or "conflict"
+	What              string // "gap", "undelivered", "lost" or "conflict"
 	Tenant, Node, Run string
 	Branch            string // the branch of the event, or of the first event after the gap
 	After             int64  // gap: LSN of the last event before the gap, or 0 if there is none

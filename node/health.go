@@ -34,10 +34,11 @@ func damageCheck(db *database) func(context.Context) (degraded string, err error
 	}
 }
 
-// newFoldTracker returns the tracker of a database's known folds, and registers its metrics and health check with http.
+// newFoldTracker returns the tracker of a database's known folds, and adds its metrics and health checks to http.
 func newFoldTracker(db *database, log *slog.Logger, http *httpServer) *outbox.FoldTracker {
 	folds := outbox.NewFoldTracker(outbox.New(db.store, db.id.Name), log)
 	http.metrics.MustRegister(folds)
 	http.watch("retention", func(context.Context) (string, error) { return folds.Health(), nil })
+	http.watch("delivery", func(ctx context.Context) (string, error) { return folds.Overdue(ctx), nil })
 	return folds
 }

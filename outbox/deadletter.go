@@ -78,7 +78,8 @@ func logRequeuedEvent(ctx context.Context, tx *sqlite.Tx, it *Item) error {
 		return fmt.Errorf("log shipment of requeued record %d of branch %d: %w", it.LSN, it.Branch, err)
 	}
 
-	_, _, err = tx.Exec(ctx, "UPDATE branch SET ship_seq = ?1, requeue_seq = ?1 WHERE id = ?2", seq, it.Branch)
+	_, _, err = tx.Exec(ctx, "UPDATE branch SET ship_seq = ?1, event_seq = ?1, requeue_seq = ?1 WHERE id = ?2",
+		seq, it.Branch)
 	if err != nil {
 		return fmt.Errorf("log shipment of requeued record %d of branch %d: %w", it.LSN, it.Branch, err)
 	}

@@ -57,6 +57,7 @@ func (o *Outbox) ackUnit(fence int64, shipped []Shipped) sqlite.Unit {
 					shipped_bytes = ?2,
 					shipped_us = ?3,
 					ship_seq = ?6,
+					event_seq = iif(event_lsn > shipped, ?6, event_seq),
 					`+resetAttempts+`
 				WHERE id = ?4
 					AND shipped < ?1

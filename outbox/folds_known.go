@@ -12,21 +12,21 @@ import (
 )
 
 const (
-	maxFoldTenants = 1000 // for each fold
+	maxFoldTenants = control.MaxPositionTenants // for each fold
 	// scopeWindow is how long a 0.1.0 fold must have stopped asking about a partition, while it asks about others,
 	// before that partition no longer counts. Folds ask once a minute.
 	scopeWindow = 5 * time.Minute
-	allTenants  = ""
 )
 
 // foldPositions is what a fold consumes and has confirmed. Its JSON is stored in fold.positions.
 type foldPositions struct {
-	// Scope has bit n set for partition n, by tenant or for allTenants.
-	Scope map[string]uint16 `json:"scope"`
-	// Seqs holds the confirmed ship sequence number, by tenant and partition.
-	Seqs map[string][record.Partitions]int64 `json:"seqs"`
+	control.Positions
 	// Declared means that the fold has stated its scope. Otherwise the scope is what the fold has asked about.
 	Declared bool `json:"declared"`
+	// Timeout is three of the fold's poll rounds, or 0 unless that exceeds minConfirmTimeout.
+	Timeout time.Duration `json:"timeout_ns,omitempty"`
+	// Waits has the oldest wait of each of its partitions, once that has lasted a minute. The oldest comes first.
+	Waits []eventWait `json:"waits,omitempty"`
 }
 
 // foldRow is a row of table fold, without its name.
@@ -47,6 +47,10 @@ type knownFold struct {
 
 	asked   map[string]uint16 // the scope of the requests since askedUS
 	askedUS int64
+
+	scanned  bool             // the tracker has searched the current scope for unconfirmed events
+	polledUS int64            // observed time of the last request for heads
+	pauses   [3]time.Duration // between the last poll rounds, newest first
 }
 
 // foldMessage is the part of a sync request that concerns this node.
@@ -81,6 +85,7 @@ func (s *shipState) position(db string, epoch, seq int64) int64 {
 // apply updates the fold's scope and positions.
 func (f *knownFold) apply(m *foldMessage, s *shipState) {
 	if m.consumes == nil {
+		f.notePoll(s.nowUS)
 		if m.cursorsConfirm || !f.Declared {
 			f.noteRequest(m.tenant, m.part, s.nowUS)
 		}
@@ -122,8 +127,9 @@ func (f *knownFold) noteRequest(tenant string, part int, nowUS int64) {
 	if len(f.asked) < maxFoldTenants || f.asked[tenant] != 0 {
 		f.asked[tenant] |= 1 << part
 	}
-	if !f.consumes(tenant, part) && (len(f.Scope) < maxFoldTenants || f.Scope[tenant] != 0) {
+	if !f.Consumes(tenant, part) && (len(f.Scope) < maxFoldTenants || f.Scope[tenant] != 0) {
 		f.Scope[tenant] |= 1 << part
+		f.scanned = false
 		f.changed = true
 		f.confirmedSeq = 0
 	}
@@ -133,13 +139,10 @@ func (f *knownFold) setScope(scope map[string]uint16, declared bool) {
 	if !maps.Equal(f.Scope, scope) || f.Declared != declared {
 		f.Scope = scope
 		f.Declared = declared
+		f.scanned = false
 		f.changed = true
 		f.confirmedSeq = 0
 	}
-}
-
-func (f *knownFold) consumes(tenant string, part int) bool {
-	return (f.Scope[allTenants]|f.Scope[tenant])&(1<<part) != 0
 }
 
 // confirm sets one position. It can go back, for example if the fold's database was replaced.
@@ -202,7 +205,7 @@ func (f *knownFold) advanceTo(ctx context.Context, o *Outbox, upto int64) (oldes
 		if err := rows.Scan(&seq, &oldestUS, &tenant, &run); err != nil {
 			return 0, err
 		}
-		if part := record.Partition(tenant, run); f.consumes(tenant, part) && seq > f.Seqs[tenant][part] {
+		if part := record.Partition(tenant, run); f.Consumes(tenant, part) && seq > f.Seqs[tenant][part] {
 			f.confirmedSeq, f.unconfirmedSeq = seq-1, seq
 			return oldestUS, nil
 		}

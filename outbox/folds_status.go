@@ -20,6 +20,9 @@ type FoldStatus struct {
 	// LostUS is when retention began to delete unconfirmed records; 0 if it has not, or the fold has caught up since.
 	LostUS int64
 	Keep   time.Duration // retention of shipped records; 0 means forever
+	// OverdueUS is since when shipped events have waited for the confirmation of this or any other fold. It is 0 until
+	// the node has run for five minutes since then, or for three poll rounds if that is longer.
+	OverdueUS int64
 }
 
 // FoldWarning returns one line about the folds that are losing records to retention or soon will, or "" if there are
@@ -76,6 +79,15 @@ var foldMetrics = []struct {
 	{
 		foldDesc("last_seen_timestamp_seconds", "Unix time of the fold's last sync request."),
 		func(f *FoldStatus) float64 { return float64(f.SeenUS) / 1e6 },
+	},
+	{
+		foldDesc("overdue", "1 if neither this nor any other fold has confirmed a shipped event in time, otherwise 0."),
+		func(f *FoldStatus) float64 {
+			if f.OverdueUS != 0 {
+				return 1
+			}
+			return 0
+		},
 	},
 	{
 		foldDesc("retention_risk",

@@ -23,13 +23,14 @@ const (
 	maxFoldMessages = 1 << 16 // between two refreshes; folds repeat the dropped ones
 	refreshInterval = 2 * time.Second
 	seenInterval    = time.Hour // between writes that only record that a fold is still there
-	// A fold is forgotten after being silent for this long plus the retention period.
+	// A fold is forgotten after being silent for this long plus the retention period, unless its confirmation is
+	// overdue: the node would then look healthy while nothing arrives.
 	forgetMargin = 7 * 24 * time.Hour
 )
 
 // FoldTracker follows how far the known folds have confirmed the node's shipments. A fold is known once it has sent a
 // sync request. The tracker warns before and after retention deletes records that one has not confirmed; it does not
-// hold up retention.
+// hold up retention. It also warns while no fold confirms shipped events.
 //
 // The folds are stored in table fold, so that a tracker also works without a broker and in a process without a relay.
 type FoldTracker struct {
@@ -37,11 +38,13 @@ type FoldTracker struct {
 	log      *slog.Logger
 	throttle retry.Throttle
 	folds    map[string]*knownFold // owned by the caller of Refresh
+	waits    *eventWaits           // likewise; nil until then, so that Outbox.Folds reports only the stored waits
 
-	mu       sync.Mutex
-	messages []foldMessage
-	statuses []FoldStatus
-	err      error // of the last refresh
+	mu        sync.Mutex
+	messages  []foldMessage
+	statuses  []FoldStatus
+	refreshed bool  // statuses is set
+	err       error // of the last refresh
 }
 
 // NewFoldTracker returns a tracker for the node that owns box. It does no I/O.
@@ -106,18 +109,23 @@ func (t *FoldTracker) Run(ctx context.Context) error {
 // Refresh applies the observed requests, updates the statuses, logs warnings and stores what has changed. It must not
 // be called concurrently, or while Run is running.
 func (t *FoldTracker) Refresh(ctx context.Context) error {
+	if t.waits == nil {
+		t.waits = &eventWaits{lists: map[tenantPartition][]eventWait{}}
+	}
 	statuses, err := t.evaluate(ctx)
 
 	t.mu.Lock()
+	previous := t.statuses
 	t.err = err
 	if err == nil {
-		t.statuses = statuses
+		t.statuses, t.refreshed = statuses, true
 	}
 	t.mu.Unlock()
 	if err != nil {
 		return err
 	}
 
+	t.logOverdue(previous, statuses)
 	for _, s := range statuses {
 		if s.AtRisk && s.LostUS == 0 && t.throttle.Allow("risk "+s.Name) {
 			t.log.Warn("retention will delete records that a fold has not confirmed", "fold", s.Name,
@@ -140,6 +148,7 @@ func (t *FoldTracker) evaluate(ctx context.Context) (statuses []FoldStatus, err 
 	t.messages = nil
 	t.mu.Unlock()
 	if len(t.folds) == 0 && len(messages) == 0 {
+		t.waits = nil
 		return nil, nil
 	}
 
@@ -158,10 +167,16 @@ func (t *FoldTracker) evaluate(ctx context.Context) (statuses []FoldStatus, err 
 	for i := range messages {
 		t.applyMessage(&messages[i], &s)
 	}
+	if t.waits != nil {
+		if err := t.updateWaits(ctx, &s); err != nil {
+			return nil, err
+		}
+	}
 
 	for _, name := range slices.Sorted(maps.Keys(t.folds)) {
 		f := t.folds[name]
-		if f.seenUS != 0 && s.nowUS-f.seenUS > (s.keep+forgetMargin).Microseconds() {
+		overdueUS := t.overdueSince(f)
+		if f.seenUS != 0 && overdueUS == 0 && s.nowUS-f.seenUS > (s.keep+forgetMargin).Microseconds() {
 			t.log.Warn("forgetting a fold that has sent no sync request for a long time",
 				"fold", name, "last_seen", time.UnixMicro(f.heardUS).UTC())
 			f.seenUS = 0
@@ -186,6 +201,7 @@ func (t *FoldTracker) evaluate(ctx context.Context) (statuses []FoldStatus, err 
 			AtRisk:       f.atRisk(&s),
 			LostUS:       f.lostUS,
 			Keep:         s.keep,
+			OverdueUS:    overdueUS,
 		})
 	}
 
@@ -231,6 +247,8 @@ func (t *FoldTracker) load(ctx context.Context) error {
 		}
 		if old != nil {
 			f.asked, f.askedUS = old.asked, old.askedUS
+			f.polledUS, f.pauses = old.polledUS, old.pauses
+			f.scanned = old.scanned && maps.Equal(old.Scope, f.Scope)
 			if old.seenUS > f.seenUS {
 				f.seenUS, f.heardUS = old.seenUS, old.heardUS
 			}
@@ -328,10 +346,8 @@ func (t *FoldTracker) fold(name string) *knownFold {
 	}
 
 	if t.folds[name] == nil {
-		t.folds[name] = &knownFold{
-			foldPositions: foldPositions{Scope: map[string]uint16{}, Seqs: map[string][record.Partitions]int64{}},
-			changed:       true,
-		}
+		none := control.Positions{Scope: map[string]uint16{}, Seqs: map[string][record.Partitions]int64{}}
+		t.folds[name] = &knownFold{foldPositions: foldPositions{Positions: none}, changed: true}
 	}
 	return t.folds[name]
 }
@@ -355,6 +371,13 @@ func (t *FoldTracker) store(ctx context.Context) error {
 		switch {
 		case f.seenUS == 0:
 			query, args = "DELETE FROM fold WHERE name = ?", []any{name}
+		case f.positions != row.positions && !f.heard && row != foldRow{}:
+			// A wait has changed. That must not undo a confirmation or a removal by another process.
+			query = `UPDATE fold
+				SET seen_us = ?, heard_us = ?, lost_us = ?, confirmed_seq = ?, unconfirmed_seq = ?, positions = ?
+				WHERE name = ? AND positions = ?`
+			args = []any{f.seenUS, f.heardUS, f.lostUS, f.confirmedSeq, f.unconfirmedSeq, f.positions, name, row.positions}
+			row = f.foldRow
 		case f.positions != row.positions, f.seenUS-row.seenUS >= seenInterval.Microseconds():
 			row = f.foldRow
 			query = `INSERT OR REPLACE INTO fold

@@ -29,7 +29,7 @@ const (
 		FROM meta
 		WHERE id = 1`
 
-	// tenantsQuery needs only one lookup per tenant in the run name indexes of run and tombstone.
+	// tenantsQuery needs only one lookup per tenant in the run name indexes of run, tombstone and removed_branch.
 	tenantsQuery = `WITH RECURSIVE t (tenant) AS (
 			SELECT min(tenant)
 			FROM run
@@ -47,6 +47,15 @@ const (
 			FROM g
 			WHERE g.tenant IS NOT NULL
 			LIMIT 500
+		),
+		w (tenant) AS (
+			SELECT min(tenant)
+			FROM removed_branch
+			UNION ALL
+			SELECT (SELECT min(tenant) FROM removed_branch WHERE tenant > w.tenant)
+			FROM w
+			WHERE w.tenant IS NOT NULL
+			LIMIT 500
 		)
 		SELECT tenant
 		FROM t
@@ -55,6 +64,12 @@ const (
 		SELECT tenant
 		FROM g
 		WHERE tenant IS NOT NULL AND NOT EXISTS (SELECT 1 FROM run r WHERE r.tenant = g.tenant)
+		UNION ALL
+		SELECT tenant
+		FROM w
+		WHERE tenant IS NOT NULL
+			AND NOT EXISTS (SELECT 1 FROM run r WHERE r.tenant = w.tenant)
+			AND NOT EXISTS (SELECT 1 FROM tombstone o WHERE o.tenant = w.tenant)
 		LIMIT 500`
 )
 

@@ -130,11 +130,11 @@ func (f Filter) listRanges(ctx context.Context, tx sqlite.ReadTx) (list []Listed
 // that end at an indexed LSN.
 const (
 	pendingSpans = `SELECT b.id, b.shipped, b.exportable, b.backlog_id - 1, 'pending withheld'
-		FROM branch b %s
+		FROM main.branch b %s
 		WHERE b.shipped < b.exportable AND %s`
 
 	withheldSpans = `SELECT b.id, max(b.shipped, b.exportable), b.head_lsn, 0, 'withheld'
-		FROM branch b %s
+		FROM main.branch b %s
 		WHERE b.exportable < b.head_lsn AND b.shipped < b.head_lsn AND %s`
 
 	deadSpans = `SELECT d.branch, min(d.lsn) - 1, max(d.lsn), 0, 'dead dropped expired superseded'

@@ -73,7 +73,7 @@ const branchCountsSQL = `SELECT
 		sum(iif(shipped < exportable, export_bytes - shipped_bytes, 0)),
 		sum(shipped - max(fork_lsn, gone_lsn)),
 		sum(head_lsn - max(exportable, shipped))
-	FROM branch `
+	FROM main.branch `
 
 func addBranches(s *Stats, n [4]int64) {
 	s.Pending, s.PendingBytes, s.Shipped, s.Withheld = n[0], n[1], n[2], n[3]
@@ -280,7 +280,7 @@ func (o *Outbox) findOldest(ctx context.Context, tx *sql.Tx, all map[string]Stat
 // withheld hand-over counts as pending until the relay has skipped it.
 func Backlog(ctx context.Context, store *sqlite.Store) (map[string]int64, error) {
 	rows, err := store.Query(ctx, `SELECT tenant, sum(exportable - shipped)
-		FROM branch INDEXED BY branch_backlog
+		FROM main.branch INDEXED BY branch_backlog
 		WHERE shipped < exportable
 		GROUP BY tenant`)
 	if err != nil {

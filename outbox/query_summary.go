@@ -23,7 +23,7 @@ const (
 	// No index holds the withheld hand-overs, so this walks the backlog of the only run that can have them.
 	pendingWithheldSQL = `WITH RECURSIVE walk (id, prev_id, lsn, shipped) AS (
 			SELECT o.id, o.prev_id, o.lsn, b.shipped
-			FROM branch b INDEXED BY branch_backlog
+			FROM main.branch b INDEXED BY branch_backlog
 			CROSS JOIN run r ON r.id = b.run
 			CROSS JOIN outbox o ON o.id = b.tail_id
 			WHERE b.shipped < b.exportable AND r.name = '` + record.NodeRun + `'
@@ -59,7 +59,7 @@ func (o *Outbox) Summary(ctx context.Context) (Summary, error) {
 
 // heldSpansSQL selects the first pending record of ?1 held branches, as spans.
 const heldSpansSQL = `SELECT id, shipped, shipped + 1, 0, 'pending withheld'
-	FROM branch INDEXED BY branch_held
+	FROM main.branch INDEXED BY branch_held
 	WHERE hold_us IS NOT NULL AND shipped < exportable
 	ORDER BY backlog_id
 	LIMIT ?1`

@@ -50,12 +50,17 @@ func (g *goneListings) next(
 		l = goneListing{end: h.Expired}
 	}
 
+	// Heads can still list a removed branch. A fold that had forgotten it would then report its events as lost.
 	rows, err := tx.QueryContext(ctx, `SELECT b.ulid, r.tenant, r.name
 		FROM branch b
 		CROSS JOIN run r ON r.id = b.run
-		WHERE b.ulid > ? AND b.ulid <= ?
-		ORDER BY b.ulid`,
-		l.at, l.end)
+		WHERE b.ulid > ?1 AND b.ulid <= ?2
+		UNION ALL
+		SELECT ulid, tenant, run_name
+		FROM removed_branch
+		WHERE tenant = ?3 AND ulid > ?1 AND ulid <= ?2
+		ORDER BY 1`,
+		l.at, l.end, p.tenant)
 	if err != nil {
 		return nil, err
 	}

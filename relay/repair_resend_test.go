@@ -271,7 +271,14 @@ func TestRemovedEventsAreAHole(t *testing.T) {
 	}
 	m.lose(func(mqtttest.Packet) bool { return false })
 	m.ship()
-	c.consume(m.broker, syncNormal)
+	start(t, c.subscribe(m.broker, syncNormal).Run)
+	testkit.Eventually(t, "the fold reports a loss, and has the other events", func() bool {
+		v := c.verify()
+		return v.Holes == 2 && v.Gaps == 0 && v.Lost > 0
+	})
+	if _, err := c.Accept(t.Context(), nodeName); err != nil {
+		t.Fatal(err)
+	}
 	v := m.awaitVerified(c, "two holes", func(v *fold.Verification) bool { return v.Holes == 2 })
 	shown, err := c.Show(t.Context(), "tenant0", "run0", "")
 	if err != nil || shown.Records[0].LSN != 65 || shown.LSN != m.lineage(keys[0]).LSN {

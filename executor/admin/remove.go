@@ -178,23 +178,5 @@ func insertTombstone(ctx context.Context, tx *sqlite.Tx, run int64) error {
 		return err
 	}
 
-	_, _, err = tx.Exec(ctx, `
-		INSERT INTO removed_branch (tenant, run_name, ulid, gen, epoch, parent, fork_lsn, shipped, event_lsn, ship_seq)
-		SELECT
-			r.tenant,
-			r.name,
-			b.ulid,
-			b.gen,
-			b.epoch,
-			COALESCE(p.ulid, ''),
-			b.fork_lsn,
-			b.exportable,
-			iif(b.id = r.live, b.event_lsn, 0),
-			b.ship_seq
-		FROM run r
-		JOIN branch b ON b.run = r.id
-		LEFT JOIN branch p ON p.id = b.parent
-		WHERE r.id = ? AND b.exportable > b.fork_lsn`,
-		run)
-	return err
+	return retention.KeepHeads(ctx, tx, run)
 }

@@ -19,6 +19,8 @@ func (a *app) foldAccept() *cobra.Command {
 The node's gaps and undelivered events become holes. The fold stops requesting them, shows the events that follow them,
 and no longer reports them in /readyz and fold verify. This cannot be undone.
 
+Events that the node deleted before they arrived, which fold verify lists as lost, are accepted too.
+
 If the node is announced as online but does not answer probes, that is no longer reported until it ships more.`,
 		Example: "  postrider fold accept edge-1\n  postrider fold accept edge-1 --db east.db -o json",
 		Args:    a.rejectFlags(a.args(1, "NODE"), "tenant"),
@@ -32,7 +34,11 @@ If the node is announced as online but does not answer probes, that is no longer
 			case a.output != "table":
 				return a.printJSON(ops.AppendJSON(nil, accepted))
 			}
-			return a.fields("gaps", number(accepted.Gaps), "undelivered", number(accepted.Undelivered), "silent", strconv.FormatBool(accepted.Silent))
+			return a.fields(appendCount([]string{
+				"gaps", number(accepted.Gaps),
+				"undelivered", number(accepted.Undelivered),
+				"silent", strconv.FormatBool(accepted.Silent),
+			}, "lost", accepted.Lost)...)
 		})
 	}
 	return c

@@ -31,8 +31,9 @@ func (a *app) foldVerify() *cobra.Command {
 		Short: "Check a fold for missing and conflicting events, across all tenants",
 		Long: `Check every run in a fold's database. The exit code is 1 if there are gaps, events parked behind a gap, or conflicts
 (records that arrived with two different contents). It is also 1 if the fold has only a mark for an event that the
-broker does not deliver, or if an online node did not answer the fold's probes when the fold last ran. Missing events
-count only in the tenants and partitions that the fold consumes. postrider fold accept accepts their loss.
+broker does not deliver, if a node shipped events after the fold had joined and deleted them before they arrived (lost),
+or if an online node did not answer the fold's probes when the fold last ran. Missing events count only in the tenants
+and partitions that the fold consumes. postrider fold accept accepts their loss.
 
 With --against, also compare the fold with a node's database, event by event. The exit code is 1 if any event differs:
 
@@ -124,7 +125,14 @@ func (a *app) verifyFailed(v *fold.Verification) error {
 		err = fmt.Errorf("%w, node %s does not answer probes", err, v.Silent[0].Node)
 		hint = "run postrider doctor --broker URL on the node"
 	}
-	if hint == "" {
+	if v.Lost > 0 {
+		err = fmt.Errorf("%w, %d ranges lost", err, v.Lost)
+	}
+
+	switch {
+	case hint == "" && v.Lost > 0:
+		return cmdkit.WithHint(err, "the node has deleted the lost events; to accept that, run postrider fold accept NODE")
+	case hint == "":
 		return err
 	}
 	return cmdkit.WithHint(err, "%s; to accept the loss instead, run postrider fold accept NODE", hint)
@@ -168,6 +176,7 @@ func (a *app) verification(v verified) error {
 		"parked", number(v.Parked), "conflicts", number(v.Conflicts), "holes", number(v.Holes), "abandoned", number(v.Abandoned),
 		"marks", number(v.Marks), "malformed", number(v.Malformed)}, "superseded", v.Superseded)
 	counts = appendCount(counts, "pruned", v.Pruned)
+	counts = appendCount(counts, "lost", v.Lost)
 	err := a.fields(appendCount(appendCount(counts, "undelivered", v.Undelivered), "other_gaps", v.OtherGaps)...)
 	if err == nil && len(v.Silent) > 0 {
 		rows := make([][]string, len(v.Silent))
@@ -188,8 +197,11 @@ func (a *app) verification(v verified) error {
 		rows := make([][]string, len(v.Findings))
 		for i, w := range v.Findings {
 			lsn := number(w.LSN)
-			if w.What == "gap" {
+			switch w.What {
+			case "gap":
 				lsn = number(w.Missing)
+			case "lost":
+				lsn = number(w.After+1) + "-" + lsn
 			}
 			rows[i] = []string{w.What, w.Tenant, w.Node, w.Run, w.Branch, lsn}
 		}

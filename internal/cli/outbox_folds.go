@@ -21,6 +21,9 @@ confirmed the events of its tenants and partitions, and LAG is the number of lat
   at-risk   retention will delete records that the fold has not confirmed
   lost      retention has deleted such records, and the fold has not caught up since
 
+"(overdue)" after the state means that neither this nor any other fold has confirmed a shipped event for five minutes,
+or for three poll rounds if that is longer.
+
 LAST SEEN can be up to an hour too early, because an idle node rarely writes it.`,
 		Example: "  postrider outbox folds\n  postrider outbox folds -o json",
 		Args:    a.rejectFlags(a.noArgs, "tenant"),
@@ -42,7 +45,11 @@ func (a *app) printFolds(folds []outbox.FoldStatus) error {
 	var rows [][]string
 	for _, f := range folds {
 		if a.output == "table" {
-			rows = append(rows, []string{f.Name, ops.FoldState(&f), number(f.ConfirmedSeq),
+			state := ops.FoldState(&f)
+			if f.OverdueUS != 0 {
+				state += " (overdue)"
+			}
+			rows = append(rows, []string{f.Name, state, number(f.ConfirmedSeq),
 				number(f.ShipSeq - f.ConfirmedSeq), ops.Timestamp(f.OldestUS), ops.Timestamp(f.SeenUS)})
 		} else if err := out.add(ops.KnownFold(&f)); err != nil {
 			return err
@@ -61,7 +68,7 @@ func (a *app) outboxForget() *cobra.Command {
 		Long: `Remove a fold from the node's known folds, so that the node no longer warns about the records that it has not confirmed.
 The fold becomes known again if it sends another sync request. The node may be running.
 
-A node also forgets a fold that has sent no request for --keep-shipped plus 7 days.`,
+A node also forgets a fold that has sent no request for --keep-shipped plus 7 days, unless it is overdue.`,
 		Example: "  postrider outbox forget east",
 		Args:    a.rejectFlags(a.args(1, "FOLD"), "tenant"),
 	}

@@ -61,7 +61,8 @@ func FoldState(f *outbox.FoldStatus) string {
 // KnownFold returns a fold as outbox folds lists it.
 func KnownFold(f *outbox.FoldStatus) []byte {
 	return Object("fold", f.Name, "state", FoldState(f), "confirmed_seq", f.ConfirmedSeq, "lag", f.ShipSeq-f.ConfirmedSeq,
-		"oldest_unconfirmed_at", timestampOrNull(f.OldestUS), "last_seen_at", timestampOrNull(f.SeenUS))
+		"oldest_unconfirmed_at", timestampOrNull(f.OldestUS), "last_seen_at", timestampOrNull(f.SeenUS),
+		"overdue", f.OverdueUS != 0)
 }
 
 // Forgotten returns the output of outbox forget.

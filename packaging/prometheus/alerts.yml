@@ -180,6 +180,17 @@ groups:
           description: The fold {{ $labels.fold }} is {{ $value | humanizeDuration }} behind {{ $labels.instance }}.
           runbook: operating/troubleshooting.md#a-fold-is-behind
 
+      # The node has already waited for five minutes.
+      - alert: PostriderEventsUnconfirmed
+        expr: postrider_outbox_fold_overdue > 0 and ignoring (fold) postrider_inputs_refused
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: No fold confirms a node's events
+          description: Neither {{ $labels.fold }} nor another fold has confirmed events that {{ $labels.instance }} has shipped.
+          runbook: operating/troubleshooting.md#no-fold-confirms-the-events
+
       - alert: PostriderFoldRetentionRisk
         expr: postrider_outbox_fold_retention_risk > 0 and ignoring (fold) postrider_inputs_refused
         for: 5m
@@ -203,6 +214,16 @@ groups:
           summary: A fold may lack events
           description: The fold {{ $labels.instance }} has incomplete runs, undelivered events or silent nodes.
           runbook: operating/troubleshooting.md#events-are-missing-at-the-fold
+
+      - alert: PostriderFoldLostEvents
+        expr: postrider_fold_lost_ranges > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: A fold has permanently lost events
+          description: A node has deleted events before they reached the fold {{ $labels.instance }}.
+          runbook: operating/troubleshooting.md#a-fold-has-lost-events
 
       # increase() misses conflicts that were counted before a fold's first scrape. The second line covers those.
       - alert: PostriderFoldConflicts

@@ -392,6 +392,39 @@ tests:
               runbook: operating/troubleshooting.md#a-fold-is-behind
       - {alertname: PostriderFoldRetentionRisk, eval_time: 30m}
 
+  - name: an outage behind a bridge is reported by the node, and then by the fold
+    interval: 1m
+    input_series:
+      - series: postrider_outbox_fold_overdue{instance="edge:8420", fold="east"}
+        values: 0x9 1x9 0x10
+      - series: postrider_outbox_fold_overdue{instance="edge:8421", fold="east"}
+        values: 0x9 1x9 0x10
+      - series: postrider_inputs_refused{instance="edge:8420"}
+        values: 0x30
+      - series: postrider_fold_lost_ranges{instance="hub:8422"}
+        values: 0x19 2x9 0
+    alert_rule_test:
+      - {alertname: PostriderEventsUnconfirmed, eval_time: 10m}
+      - alertname: PostriderEventsUnconfirmed
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: "edge:8420", fold: east}
+            exp_annotations:
+              summary: No fold confirms a node's events
+              description: Neither east nor another fold has confirmed events that edge:8420 has shipped.
+              runbook: operating/troubleshooting.md#no-fold-confirms-the-events
+      - {alertname: PostriderEventsUnconfirmed, eval_time: 20m}
+      - {alertname: PostriderFoldLostEvents, eval_time: 20m}
+      - alertname: PostriderFoldLostEvents
+        eval_time: 21m
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: "hub:8422"}
+            exp_annotations:
+              summary: A fold has permanently lost events
+              description: A node has deleted events before they reached the fold hub:8422.
+              runbook: operating/troubleshooting.md#a-fold-has-lost-events
+      - {alertname: PostriderFoldLostEvents, eval_time: 30m}
+
   - name: each kind of gap fires on its own
     interval: 1m
     input_series:

@@ -43,8 +43,9 @@ type passState struct {
 	input   int64         // last ended input deleted
 	callRun int64         // run of the last call deleted
 
-	prunes    int   // plans for old steps applied so far
-	expiryRun int64 // last run examined for expiry
+	prunes    int        // plans for old steps applied so far
+	expiryRun int64      // last run examined for expiry
+	heads     []keptHead // rows that releaseHeads has yet to delete
 }
 
 // NewCleaner returns a Cleaner whose first pass is due at once. It counts the runs that expire in expired.
@@ -70,7 +71,7 @@ func (c *Cleaner) RunBatch(ctx context.Context) (more bool, err error) {
 		c.pruneRetained,
 		c.expireRuns,
 		c.sweepAll,
-		c.expireTombstones,
+		c.expireRemoved,
 		c.vacuum,
 	}
 

@@ -15,7 +15,7 @@ import (
 
 // An expired run leaves no row behind. Two values in table meta stand for all such runs: expired_gen, from which the
 // generations of new runs continue, and expired_branch, which tells a fold that a restore did not discard them. Input
-// IDs stay in table seen until their window ends.
+// IDs stay in table seen until their window ends, and heads until the known folds have confirmed them (heads.go).
 
 // expiryScanRuns is the number of runs that one query examines.
 const expiryScanRuns = 1024
@@ -168,11 +168,16 @@ func (c *Cleaner) expire(ctx context.Context, runs []int64, limits []any) error 
 		return nil
 	}
 
+	folds, err := readKnownFolds(ctx, c.store)
+	if err != nil {
+		return err
+	}
+
 	var removed int
-	err := c.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+	err = c.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		removed = 0
 		for _, run := range runs {
-			expired, err := expireRun(ctx, tx, run, limits)
+			expired, err := expireRun(ctx, tx, run, limits, folds)
 			if err != nil {
 				return fmt.Errorf("expire run %d: %w", run, err)
 			}
@@ -192,13 +197,20 @@ func (c *Cleaner) expire(ctx context.Context, runs []int64, limits []any) error 
 }
 
 // expireRun removes a run if it is still expirable.
-func expireRun(ctx context.Context, tx *sqlite.Tx, run int64, limits []any) (expired bool, err error) {
-	var live, oldest, gens int64
-	var branch string
-	err = tx.Get(ctx, `SELECT r.live, r.oldest, r.gens, (SELECT max(+ulid) FROM branch WHERE run = r.id)
+func expireRun(ctx context.Context, tx *sqlite.Tx, run int64, limits []any, folds knownFolds) (expired bool, err error) {
+	var live, oldest, gens, shipSeq int64
+	var tenant, name, branch string
+	err = tx.Get(ctx, `SELECT
+			r.tenant,
+			r.name,
+			r.live,
+			r.oldest,
+			r.gens,
+			(SELECT max(+ulid) FROM branch WHERE run = r.id),
+			(SELECT max(+ship_seq) FROM branch WHERE run = r.id)
 		FROM run r
 		WHERE r.id = ?5 AND `+expirableSQL,
-		append(limits, run), &live, &oldest, &gens, &branch)
+		append(limits, run), &tenant, &name, &live, &oldest, &gens, &branch, &shipSeq)
 	if errors.Is(err, sql.ErrNoRows) {
 		return false, nil
 	}
@@ -208,6 +220,11 @@ func expireRun(ctx context.Context, tx *sqlite.Tx, run int64, limits []any) (exp
 
 	if err := noteExpired(ctx, tx, gens, branch); err != nil {
 		return false, err
+	}
+	if folds.await(tenant, name, shipSeq) {
+		if err := KeepHeads(ctx, tx, run); err != nil {
+			return false, err
+		}
 	}
 	return true, DeleteRun(ctx, tx, run, live, oldest)
 }
@@ -259,10 +276,6 @@ const oldTombstoneQuery = `SELECT
 // expireTombstones deletes a batch of the rows that stand for runs which an operator removed. They are kept as long as
 // a finished run would have been, or an idle one if only those expire.
 func (c *Cleaner) expireTombstones(ctx context.Context) (more bool, err error) {
-	if c.policy.expiryPeriod() == 0 {
-		return false, nil
-	}
-
 	keep := max(cmp.Or(c.policy.KeepFinished, c.policy.KeepIdle), c.policy.KeepShipped).Microseconds()
 	err = c.store.Get(ctx, oldTombstoneQuery,
 		[]any{c.store.SteadyUS(), keep}, new(string), new(string), new(int64), new(string))
@@ -290,7 +303,8 @@ func (c *Cleaner) expireTombstones(ctx context.Context) (more bool, err error) {
 	return removed == batchRows, nil
 }
 
-// expireTombstone deletes the oldest tombstone if it is more than keep microseconds old.
+// expireTombstone deletes the oldest tombstone if it is more than keep microseconds old. releaseHeads then deletes its
+// rows in table removed_branch.
 func expireTombstone(ctx context.Context, tx *sqlite.Tx, keep int64) (found bool, err error) {
 	var tenant, name, branch string
 	var gens int64
@@ -303,10 +317,6 @@ func expireTombstone(ctx context.Context, tx *sqlite.Tx, keep int64) (found bool
 	}
 
 	if err := noteExpired(ctx, tx, gens, branch); err != nil {
-		return false, err
-	}
-	_, _, err = tx.Exec(ctx, "DELETE FROM removed_branch WHERE tenant = ? AND run_name = ?", tenant, name)
-	if err != nil {
 		return false, err
 	}
 

@@ -185,13 +185,20 @@ func checkPragmas(x sqlite.Examination) Finding {
 	return f
 }
 
-// checkFolds reports the known folds whose unconfirmed records retention deletes. It returns no finding if none is
-// known.
+// checkFolds reports the known folds whose unconfirmed records retention deletes, and events that no fold
+// confirms. It returns no finding if no fold is known.
 func checkFolds(ctx context.Context, store *sqlite.Store) []Finding {
 	folds, err := outbox.New(store, "").Folds(ctx)
-	switch warning := outbox.FoldWarning(folds); {
+	switch warning, overdue := outbox.FoldWarning(folds), outbox.OverdueWarning(folds); {
 	case err != nil:
 		return []Finding{failedCheck("folds", err)}
+	case overdue != "":
+		if warning != "" {
+			overdue += "; " + warning
+		}
+		return []Finding{{"folds", StateWarn, overdue,
+			"check the fold and the link to it, and raise --keep-shipped if the repair takes time; " +
+				"if the fold was permanently removed, run postrider outbox forget FOLD"}}
 	case warning != "":
 		return []Finding{{"folds", StateWarn, warning,
 			"start the fold or raise --keep-shipped; " +

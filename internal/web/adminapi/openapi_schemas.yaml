@@ -256,6 +256,7 @@ KnownFold:
   properties:
     fold: *text
     state: {type: string, enum: [ok, at-risk, lost], description: Whether retention deletes records that the fold has not confirmed.}
+    overdue: {type: boolean, description: Neither this nor any other fold has confirmed a shipped event in time.}
     confirmed_seq: *integer
     lag: {type: integer, description: Shipments that the fold has not confirmed.}
     oldest_unconfirmed_at: *optionalTime
@@ -454,17 +455,19 @@ Change:
     - properties: {<<: *foldRunKey, op: {type: string, const: retract}, cursor: *text, database: *text, branch: *text, from_lsn: *lsn, to_lsn: *lsn}
 
 Verification:
-  description: The fold is complete if gaps and conflicts are 0, and undelivered and silent are absent.
-  optional: [pruned, superseded, databases, undelivered, silent, other_gaps]
+  description: The fold is complete if gaps and conflicts are 0, and undelivered, lost and silent are absent.
+  optional: [pruned, superseded, databases, undelivered, silent, other_gaps, lost]
   properties:
     <<: {runs: *integer, records: *integer, duplicates: *integer, gaps: *integer, parked: *parked, conflicts: *integer, holes: *integer,
       abandoned: *integer, marks: *integer, malformed: *integer, pruned: *integer, superseded: *integer, undelivered: *integer, other_gaps: *integer}
+    lost: *integer
     databases: {type: array, items: {properties: {node: *text, db: *text, epoch: *integer, runs: *integer}}}
     silent: {type: array, items: {properties: {node: *text, tenant: *text}}}
 
 Accepted:
-  description: The gaps and undelivered events that were accepted as lost, and whether the node was silent.
-  properties: {gaps: *integer, undelivered: *integer, silent: *boolean}
+  description: The gaps, undelivered events and lost ranges that were accepted, and whether the node was silent.
+  optional: [lost]
+  properties: {gaps: *integer, undelivered: *integer, silent: *boolean, lost: *integer}
 
 # Lists
 

@@ -53,7 +53,7 @@ func (c *Console) overviewPage(ctx context.Context, _ *http.Request) (view, erro
 var checkSubjects = map[string]string{
 	"store": "the database", "executor": "the executor", "inputs": "accepting inputs", "relay": "publishing", "inbound": "receiving over MQTT",
 	"agents": "an agent's service", "calls": "a tool", "damage": "the database's integrity", "retention": "retention", "fold": "the fold",
-	"postgres": "writing to PostgreSQL",
+	"postgres": "writing to PostgreSQL", "delivery": "delivery to the folds",
 }
 
 func checkSubject(name string) string {
