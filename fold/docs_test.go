@@ -40,7 +40,10 @@ func docSection(t *testing.T, page, heading string) string {
 func TestDocumentedMessagesMatchTheWire(t *testing.T) {
 	t.Parallel()
 	var want, got []string
-	for _, name := range []string{"event", "receipt", "birth", "sync-after", "heads", "sync-ranges", "hole", "answered", "sync-check"} {
+	for _, name := range []string{
+		"event", "receipt", "receipt-waiting", "receipt-release",
+		"birth", "sync-after", "heads", "sync-ranges", "hole", "answered", "sync-check",
+	} {
 		want = append(want, readRepositoryFile(t, "testdata/wire/"+name+".json"))
 	}
 	for _, block := range regexp.MustCompile("(?s)```json\n(.*?)```").FindAllStringSubmatch(readRepositoryFile(t, "docs/reference/wire-protocol.md"), -1) {
