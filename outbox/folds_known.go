@@ -48,9 +48,9 @@ type knownFold struct {
 	asked   map[string]uint16 // the scope of the requests since askedUS
 	askedUS int64
 
-	scanned  bool             // the tracker has searched the current scope for unconfirmed events
-	polledUS int64            // observed time of the last request for heads
-	pauses   [3]time.Duration // between the last poll rounds, newest first
+	scanned  bool            // the tracker has searched the current scope for unconfirmed events
+	polledUS int64           // observed time of the last request for heads
+	pauses   []time.Duration // between the last poll rounds, oldest first
 }
 
 // foldMessage is the part of a sync request that concerns this node.

@@ -20,6 +20,7 @@ import (
 const (
 	minConfirmTimeout = 5 * time.Minute
 	timeoutRounds     = 3
+	recentPauses      = 16
 	minPollRound      = 30 * time.Second // requests that are closer together belong to one round
 
 	// maxRefreshGap is the longest pause between refreshes that counts as waiting. A node that is suspended or stopped
@@ -195,8 +196,8 @@ func (t *FoldTracker) overdueSince(f *knownFold) int64 {
 	return 0
 }
 
-// notePoll measures a fold's poll round, which no message states. The round is the median of the last three pauses
-// between its requests for heads, so that one outage does not lengthen it.
+// notePoll measures a fold's poll round, which no message states. The round is the shortest of the recent pauses
+// between its requests for heads, so that outages do not lengthen it.
 func (f *knownFold) notePoll(nowUS int64) {
 	first := f.polledUS == 0
 	pause := time.Duration(nowUS-f.polledUS) * time.Microsecond
@@ -205,13 +206,12 @@ func (f *knownFold) notePoll(nowUS int64) {
 		return
 	}
 
-	f.pauses = [...]time.Duration{pause, f.pauses[0], f.pauses[1]}
-	round := slices.Sorted(slices.Values(f.pauses[:]))[1]
-	timeout := (timeoutRounds * round).Round(time.Minute)
+	f.pauses = append(f.pauses[max(0, len(f.pauses)+1-recentPauses):], pause)
+	timeout := (timeoutRounds * slices.Min(f.pauses)).Round(time.Minute)
 	if timeout <= minConfirmTimeout {
 		timeout = 0
 	}
-	if round > 0 && timeout != f.Timeout {
+	if len(f.pauses) > 1 && timeout != f.Timeout {
 		f.Timeout, f.changed = timeout, true
 	}
 }

@@ -129,7 +129,7 @@ func TestEachEventHasItsOwnTimeout(t *testing.T) {
 
 func TestTimeoutIsThreePollRoundsOfASlowFold(t *testing.T) {
 	t.Parallel()
-	for timeout, pauses := range map[time.Duration][]time.Duration{12: {0, 4, 4}, 5: {0, 1, 1, 60}} { // minutes
+	for timeout, pauses := range map[time.Duration][]time.Duration{12: {0, 4, 4}, 5: {0, 1, 60, 1, 60, 60}} { // minutes
 		t.Run((timeout * time.Minute).String(), func(t *testing.T) {
 			b := newFoldsFixture(t)
 			for _, pause := range pauses {
