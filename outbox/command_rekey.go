@@ -72,6 +72,13 @@ func moveRecord(ctx context.Context, tx *sqlite.Tx, branch, id int64, old *rekey
 	if err != nil {
 		return Head{}, err
 	}
+	if r.Kind == record.Message {
+		_, _, err = tx.Exec(ctx, "UPDATE device_message SET branch = ?, lsn = ?, record = ? WHERE branch = ? AND lsn = ?",
+			to.Branch, r.LSN, to.TailID, branch, old.LSN)
+		if err != nil {
+			return Head{}, err
+		}
+	}
 	if r.Kind == record.Message && r.Retain {
 		if err := keepPosition(ctx, tx, id, to.TailID); err != nil {
 			return Head{}, err
@@ -86,8 +93,8 @@ func moveRecord(ctx context.Context, tx *sqlite.Tx, branch, id int64, old *rekey
 	return to, nil
 }
 
-// moveDeliveryState moves the damage reports and command positions after lsn from one branch to another, adding shift
-// to their LSNs, and deletes the receipts of those records.
+// moveDeliveryState moves the damage reports, command positions and device queue after lsn from one branch to another,
+// adding shift to their LSNs, and deletes the receipts of those records.
 func moveDeliveryState(ctx context.Context, tx *sqlite.Tx, from, lsn, to, shift int64) error {
 	_, _, err := tx.Exec(ctx, "UPDATE damage SET branch = ?, lsn = lsn + ? WHERE branch = ? AND lsn > ?",
 		to, shift, from, lsn)
@@ -98,6 +105,10 @@ func moveDeliveryState(ctx context.Context, tx *sqlite.Tx, from, lsn, to, shift 
 		"UPDATE command_order SET branch = ?, lsn = lsn + ?, receipted = 0 WHERE branch = ? AND lsn > ?",
 		to, shift, from, lsn)
 	if err != nil {
+		return err
+	}
+
+	if err := moveDeviceQueue(ctx, tx, from, lsn, to, shift); err != nil {
 		return err
 	}
 

@@ -90,6 +90,10 @@ func (o *Outbox) report(ctx context.Context, tenant, run, ulid string, d *damage
 func neededSQL(lsn string) string {
 	return fmt.Sprintf(`(%[1]s <= b.exportable AND (%[1]s > max(b.fork_lsn, b.gone_lsn)
 		OR EXISTS (SELECT 1 FROM dead WHERE branch = b.id AND lsn = %[1]s AND reason = 'poison' AND dropped_us IS NULL)
+		OR EXISTS (
+			SELECT 1
+			FROM device_message m
+			WHERE m.branch = b.id AND m.lsn = %[1]s AND m.lsn > (SELECT shipped FROM device_queue WHERE id = b.id))
 		OR EXISTS (SELECT 1 FROM unreceipted WHERE branch = b.id AND lsn = %[1]s)))`, lsn)
 }
 
@@ -113,13 +117,13 @@ func (o *Outbox) Damaged(ctx context.Context) (list []Damage, err error) {
 			r.name,
 			iif(g.lsn = 0, (SELECT ulid FROM branch WHERE id = r.live), b.ulid),
 			g.lsn,
-			g.lsn > b.shipped,
+			g.lsn > min(b.shipped, COALESCE(q.shipped, b.shipped)) AS held,
 			g.cause
 		FROM damage g
 		CROSS JOIN branch b ON b.id = g.branch
-		CROSS JOIN run r ON r.id = b.run
+		CROSS JOIN run r ON r.id = b.run`+joinDeviceQueue("g")+`
 		WHERE iif(g.lsn = 0, r.last_error IS g.cause, `+neededSQL("g.lsn")+`)
-		ORDER BY b.id, g.lsn <= b.shipped, g.lsn`)
+		ORDER BY b.id, held DESC, g.lsn`)
 	if err != nil {
 		return nil, fmt.Errorf("list damage: %w", err)
 	}
@@ -177,6 +181,10 @@ func (o *Outbox) Verify(ctx context.Context) (list []Damage, err error) {
 	const names = "b.id, b.tenant, r.name, b.ulid FROM branch b JOIN run r ON r.id = b.run"
 	rows, err := tx.QueryContext(ctx, `SELECT b.shipped, b.exportable, 1, `+names+`
 		WHERE b.shipped < b.exportable
+		UNION ALL
+		SELECT m.lsn - 1, m.lsn, 1, `+names+`
+		JOIN device_queue q ON q.id = b.id AND q.shipped < q.exportable
+		JOIN device_message m ON m.branch = b.id AND m.lsn > q.shipped AND m.lsn <= min(q.exportable, b.shipped)
 		UNION ALL
 		SELECT max(b.fork_lsn, b.gone_lsn), min(b.shipped, b.exportable), 0, `+names+`
 		UNION ALL

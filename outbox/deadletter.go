@@ -11,7 +11,12 @@ import (
 // Bury turns the first pending record of a branch into a dead letter, so that the branch can continue. lsn and id are
 // the record's LSN and outbox.id. If dropped is set, the record is also marked as dropped by an operator.
 func Bury(ctx context.Context, tx *sqlite.Tx, branch, lsn, id int64, dropped bool) error {
-	_, _, err := tx.Exec(ctx, `INSERT INTO dead (
+	q, err := queueOf(ctx, tx, branch, lsn)
+	if err != nil {
+		return err
+	}
+
+	_, _, err = tx.Exec(ctx, q.sql(`INSERT INTO dead (
 			branch, lsn, record, reason, deliveries, attempts,
 			first_error, first_us, last_error, last_us, dropped_us
 		)
@@ -19,13 +24,13 @@ func Bury(ctx context.Context, tx *sqlite.Tx, branch, lsn, id int64, dropped boo
 			id, ?1, ?5, 'poison', deliveries, attempts,
 			first_error, COALESCE(first_us, ?2), last_error, ?2, iif(?3, ?2, NULL)
 		FROM branch
-		WHERE id = ?4`,
+		WHERE id = ?4`),
 		lsn, tx.NowUS, dropped, branch, id)
 	if err != nil {
 		return err
 	}
 
-	_, _, err = tx.Exec(ctx, "UPDATE branch SET "+resetAttempts+" WHERE id = ?", branch)
+	_, _, err = tx.Exec(ctx, q.sql("UPDATE branch SET "+resetAttempts+" WHERE id = ?"), branch)
 	return err
 }
 
@@ -46,7 +51,7 @@ func (o *Outbox) Requeued(ctx context.Context, fence int64, it *Item, expired bo
 			return awaitReceipts(ctx, tx, it.Branch, []Awaited{{LSN: it.LSN, Receiver: it.ToNode}})
 		}
 		if it.Retain && !expired {
-			return trackRequeued(ctx, tx, it)
+			return o.trackRequeued(ctx, tx, it)
 		}
 		if it.Kind == record.Event {
 			return logRequeuedEvent(ctx, tx, it)
@@ -99,10 +104,10 @@ func (o *Outbox) Causes(ctx context.Context, tenant, run string) (list []Cause, 
 	rows, err := o.store.Query(ctx, `SELECT COALESCE(d.last_error, ''), count(*), min(d.first_us), max(d.last_us)
 		FROM dead d
 		JOIN branch b ON b.id = d.branch
-		JOIN run r ON r.id = b.run
+		JOIN run r ON r.id = b.run`+joinDeviceQueue("d")+`
 		WHERE d.reason = 'poison'
 			AND d.dropped_us IS NULL
-			AND d.lsn <= b.shipped
+			AND d.lsn <= COALESCE(q.shipped, b.shipped)
 			AND (?1 = '' OR b.tenant = ?1)
 			AND (?2 = '' OR r.name = ?2)
 		GROUP BY 1

@@ -19,6 +19,7 @@
 //
 //	outbox.go        Outbox and Append
 //	drain*           reading and acknowledging pending records; probation; the order of retained messages
+//	device*          the second queue of a branch, which holds the messages for a device broker
 //	command_*        receipts and resends of commands; new keys and command IDs after a restore
 //	repair_*         heads and resends for a fold that has missed events
 //	folds*           how far each known fold has confirmed the node's shipments

@@ -23,8 +23,10 @@ type Item struct {
 	ID     int64 // outbox.id, which ascends in commit order
 	Bytes  int64 // cumulative size of the branch's records, up to and including this one
 	// Withheld means that the relay must skip the record. Either it hands over an input whose creating step was
-	// rewound, or it is a dead command or message, which has no mark.
+	// rewound, or it is a dead command or message, which has no mark, or the device queue sends it.
 	Withheld bool
+	// FromDeviceQueue means that the item was read from a device queue, whose LSNs have gaps.
+	FromDeviceQueue bool
 	// Only Suspect sets these fields.
 	Requeued   bool  // the record is a requeued dead letter
 	Deliveries int64 // sends without a PUBACK so far
@@ -42,13 +44,19 @@ type Item struct {
 // Drain returns fewer than limit records if no more are available, or if they reach about 1 MiB. After an error it
 // returns no records, and the cursor has not moved past any.
 func (o *Outbox) Drain(ctx context.Context, tenant string, after *Cursor, limit int) ([]Item, error) {
+	leftovers, err := o.drainLeftovers(ctx, tenant, after, (limit+1)/2)
+	if err != nil {
+		return nil, err
+	}
+	limit -= len(leftovers)
+
 	var items []Item
-	var err error
 	if tenant != "" {
 		items, err = o.drainTenant(ctx, tenant, after, limit, after.budget())
 	} else {
 		items, err = o.drainAll(ctx, after, limit)
 	}
+	items = slices.Insert(items, 0, leftovers...)
 	if err != nil {
 		after.Return(items)
 		return nil, err
@@ -265,6 +273,27 @@ func (o *Outbox) drainBranch(ctx context.Context, c candidate, after *Cursor, li
 		return nil, nil
 	}
 
+	items, err := o.readTurn(ctx, c, from, limit, budget)
+	if sqlite.IsDamage(err) {
+		after.damaged[c.id] = o.store.SteadyUS() + damageRetry.Microseconds()
+		return nil, nil
+	}
+
+	if n := len(items); n > 0 {
+		after.branches[c.id] = position{items[n-1].LSN, items[n-1].Bytes}
+	}
+	return items, err
+}
+
+// readTurn reads up to limit records of the outbox's queue.
+func (o *Outbox) readTurn(ctx context.Context, c candidate, from position, limit int, budget int64) ([]Item, error) {
+	if o.queue == deviceQueue {
+		return o.readMessages(ctx, c, from.lsn, limit, budget)
+	}
+	if waits, err := o.awaitsLeftovers(ctx, c.id); waits || err != nil {
+		return nil, err
+	}
+
 	hi := from.lsn + int64(limit)
 	aligned := hi / stride * stride
 	if hi >= c.exportable {
@@ -276,14 +305,5 @@ func (o *Outbox) drainBranch(ctx context.Context, c candidate, after *Cursor, li
 	if hi-from.lsn >= stride { // small reads are not delayed
 		o.GiveWay()
 	}
-	items, err := o.readRecords(ctx, c, from, hi, budget, false)
-	if sqlite.IsDamage(err) {
-		after.damaged[c.id] = o.store.SteadyUS() + damageRetry.Microseconds()
-		return nil, nil
-	}
-
-	if n := len(items); n > 0 {
-		after.branches[c.id] = position{items[n-1].LSN, items[n-1].Bytes}
-	}
-	return items, err
+	return o.readRecords(ctx, c, from, hi, budget, false)
 }

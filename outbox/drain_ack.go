@@ -40,7 +40,7 @@ func (o *Outbox) Ack(ctx context.Context, fence int64, shipped []Shipped) error 
 // DeferredAck awaits the store's next transaction. Its Finish method withdraws it, or reports whether it was committed.
 type DeferredAck = sqlite.Deferred
 
-// DeferAck is Ack as part of the store's next transaction, for records that are all events. It returns at once.
+// DeferAck is Ack as part of the store's next transaction, for events and withheld records. It returns at once.
 func (o *Outbox) DeferAck(fence int64, shipped []Shipped) *DeferredAck {
 	return o.store.Defer(o.ackUnit(fence, shipped))
 }
@@ -52,30 +52,21 @@ func (o *Outbox) ackUnit(fence int64, shipped []Shipped) sqlite.Unit {
 			return fmt.Errorf("read last shipment number: %w", err)
 		}
 
+		if err := o.queue.checkFence(ctx, tx, fence); err != nil {
+			return err
+		}
+
 		for _, s := range shipped {
-			n, _, err := tx.Exec(ctx, `UPDATE branch SET shipped = ?1,
-					shipped_bytes = ?2,
-					shipped_us = ?3,
-					ship_seq = ?6,
-					event_seq = iif(event_lsn > shipped, ?6, event_seq),
-					`+resetAttempts+`
-				WHERE id = ?4
-					AND shipped < ?1
-					AND ?1 <= head_lsn
-					AND EXISTS (SELECT 1 FROM relay_lease WHERE fence = ?5)`,
-				s.LSN, s.Bytes, s.Recorded, s.Branch, fence, seq+1)
+			q, advanced, err := o.advance(ctx, tx, &s, seq+1)
 			if err != nil {
-				return fmt.Errorf("acknowledge branch %d up to %d: %w", s.Branch, s.LSN, err)
+				return err
 			}
 
 			// The PUBACKs of retained messages count even if the branch has been removed meanwhile.
-			if err := trackRetained(ctx, tx, s.Retained...); err != nil {
+			if err := trackRetained(ctx, tx, o.retainedBroker(), s.Retained...); err != nil {
 				return err
 			}
-			if n == 0 {
-				if err := checkFence(ctx, tx, fence); err != nil {
-					return err
-				}
+			if !advanced {
 				continue // already acknowledged
 			}
 
@@ -84,6 +75,9 @@ func (o *Outbox) ackUnit(fence int64, shipped []Shipped) sqlite.Unit {
 			}
 			if err := markSkipped(ctx, tx, s.Branch, s.Superseded, "superseded"); err != nil {
 				return err
+			}
+			if q == deviceQueue { // folds and retention follow the shipments of the branch queue
+				continue
 			}
 
 			if err := awaitReceipts(ctx, tx, s.Branch, s.Commands); err != nil {
@@ -103,6 +97,29 @@ func (o *Outbox) ackUnit(fence int64, shipped []Shipped) sqlite.Unit {
 
 		return nil
 	}
+}
+
+// advance raises the shipped LSN of the queue that s is about, and returns that queue. seq numbers the shipment.
+func (o *Outbox) advance(ctx context.Context, tx *sqlite.Tx, s *Shipped, seq int64) (q queue, advanced bool, err error) {
+	if o.queue == branchQueue {
+		n, _, err := tx.Exec(ctx, `UPDATE branch SET shipped = ?1,
+				shipped_bytes = ?2,
+				shipped_us = ?3,
+				ship_seq = ?5,
+				event_seq = iif(event_lsn > shipped, ?5, event_seq),
+				`+resetAttempts+`
+			WHERE id = ?4 AND shipped < ?1 AND ?1 <= head_lsn`,
+			s.LSN, s.Bytes, s.Recorded, s.Branch, seq)
+		if err != nil {
+			return 0, false, fmt.Errorf("acknowledge branch %d up to %d: %w", s.Branch, s.LSN, err)
+		}
+		if n > 0 || o.routing.deviceBroker.Load() { // otherwise s may be about leftovers, which the branch has passed
+			return branchQueue, n > 0, nil
+		}
+	}
+
+	advanced, err = ackMessages(ctx, tx, s)
+	return deviceQueue, advanced, err
 }
 
 // markSkipped stores why records of a branch were not sent.

@@ -18,6 +18,8 @@ type candidate struct {
 const candidateColumns = `b.id, b.gen, b.epoch, b.shipped, b.shipped_bytes, b.exportable, b.head_lsn, b.tail_id,
 	b.backlog_id, b.hold_us IS NOT NULL, b.tenant, r.name, b.ulid, b.parent, p.shipped, p.exportable`
 
+const candidateTables = " FROM branch b JOIN run r ON r.id = b.run LEFT JOIN branch p ON p.id = b.parent "
+
 func (c *candidate) fields() []any {
 	return []any{
 		&c.id, &c.gen, &c.epoch, &c.shipped, &c.shippedBytes, &c.exportable, &c.head, &c.tail,
@@ -41,7 +43,7 @@ const backloggedQuery = `WITH RECURSIVE t (tenant) AS (
 
 // backloggedTenants lists the tenants with pending records, using one index lookup per tenant.
 func (o *Outbox) backloggedTenants(ctx context.Context) ([]string, error) {
-	rows, err := o.store.Query(ctx, backloggedQuery)
+	rows, err := o.store.Query(ctx, o.queue.sql(backloggedQuery))
 	if err != nil {
 		return nil, fmt.Errorf("list backlogged tenants: %w", err)
 	}
@@ -62,16 +64,13 @@ func (o *Outbox) backloggedTenants(ctx context.Context) ([]string, error) {
 const newestQuery = "SELECT COALESCE(max(backlog_id), 0) FROM branch WHERE tenant = ? AND shipped < exportable"
 
 func (o *Outbox) newestBacklog(ctx context.Context, tenant string) (id int64, err error) {
-	if err := o.store.Get(ctx, newestQuery, []any{tenant}, &id); err != nil {
+	if err := o.store.Get(ctx, o.queue.sql(newestQuery), []any{tenant}, &id); err != nil {
 		return 0, fmt.Errorf("find newest backlog of %s: %w", tenant, err)
 	}
 	return id, nil
 }
 
-const backlogsQuery = `SELECT ` + candidateColumns + `
-	FROM branch b
-	JOIN run r ON r.id = b.run
-	LEFT JOIN branch p ON p.id = b.parent
+const backlogsQuery = `SELECT ` + candidateColumns + candidateTables + `
 	WHERE b.tenant = ? AND b.shipped < b.exportable`
 
 const (
@@ -89,7 +88,7 @@ func (o *Outbox) queryCandidates(ctx context.Context, query, tenant string, args
 	}
 
 	// The query is short, so it ignores cancellation. Watching ctx would cost two goroutines.
-	rows, err := o.store.Query(context.WithoutCancel(ctx), query, append([]any{tenant}, args...)...)
+	rows, err := o.store.Query(context.WithoutCancel(ctx), o.queue.sql(query), append([]any{tenant}, args...)...)
 	if err != nil {
 		return nil, fmt.Errorf("list backlogged branches of %s: %w", tenant, err)
 	}

@@ -10,7 +10,7 @@ import (
 // at the shipped LSN of every branch. A Cursor is not safe for concurrent use.
 type Cursor struct {
 	branches map[int64]position
-	tenants  map[string]*roundRobin
+	tenants  map[ring]*roundRobin
 	tenant   string          // the tenant served last
 	damaged  map[int64]int64 // by branch: the steady time at which to read its damaged record again
 
@@ -30,6 +30,12 @@ func (c *Cursor) budget() int64 {
 		return c.maxBytes
 	}
 	return drainBytes
+}
+
+// ring identifies the backlogged branches of one tenant.
+type ring struct {
+	queue  queue
+	tenant string
 }
 
 type position struct{ lsn, bytes int64 }
@@ -65,9 +71,9 @@ func (o *Outbox) roundRobinOf(ctx context.Context, tenant string, after *Cursor)
 		after.branches, after.damaged = map[int64]position{}, map[int64]int64{}
 	}
 	if after.tenants == nil {
-		after.tenants = map[string]*roundRobin{}
+		after.tenants = map[ring]*roundRobin{}
 	}
-	if t := after.tenants[tenant]; t != nil {
+	if t := after.tenants[ring{o.queue, tenant}]; t != nil {
 		return t, nil
 	}
 
@@ -77,6 +83,6 @@ func (o *Outbox) roundRobinOf(ctx context.Context, tenant string, after *Cursor)
 	}
 
 	t := &roundRobin{maxSeen: newest, roundEnd: newest}
-	after.tenants[tenant] = t
+	after.tenants[ring{o.queue, tenant}] = t
 	return t, nil
 }

@@ -23,12 +23,20 @@ const nextSuspectQuery = `SELECT min(us)
 		UNION ALL
 		SELECT min(requeued_us)
 		FROM dead
-		WHERE requeued_us IS NOT NULL
+		WHERE requeued_us IS NOT NULL AND ` + requeuedHere + `
 	)`
 
 // UntilSuspect returns the time before which Suspect finds no record.
 func (o *Outbox) UntilSuspect(ctx context.Context) (time.Duration, error) {
-	return o.until(ctx, "find the next record on probation", nextSuspectQuery)
+	soonest := sqlite.Forever
+	for _, q := range o.queues() {
+		delay, err := o.until(ctx, "find the next record on probation", q.sql(nextSuspectQuery), o.requeuedHereArgs()...)
+		if err != nil {
+			return 0, err
+		}
+		soonest = min(soonest, delay)
+	}
+	return soonest, nil
 }
 
 // UntilUnreceipted returns the time before which Unreceipted finds no command.
@@ -47,9 +55,9 @@ func (o *Outbox) UntilRetry(c *Cursor) time.Duration {
 	return delay
 }
 
-func (o *Outbox) until(ctx context.Context, operation, query string) (time.Duration, error) {
+func (o *Outbox) until(ctx context.Context, operation, query string, args ...any) (time.Duration, error) {
 	var dueUS sql.NullInt64
-	if err := o.store.Get(ctx, query, nil, &dueUS); err != nil {
+	if err := o.store.Get(ctx, query, args, &dueUS); err != nil {
 		return 0, fmt.Errorf("%s: %w", operation, err)
 	}
 	if !dueUS.Valid {

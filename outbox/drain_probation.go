@@ -16,7 +16,8 @@ import (
 // and Suspect returns the record.
 func (o *Outbox) Hold(ctx context.Context, fence, branch, lsn int64) error {
 	return o.writeFenced(ctx, fence, func(ctx context.Context, tx *sqlite.Tx) error {
-		_, _, err := tx.Exec(ctx, "UPDATE branch SET hold_us = ? WHERE id = ? AND shipped = ? AND shipped < exportable",
+		err := o.updateProgress(ctx, tx,
+			"UPDATE branch SET hold_us = ? WHERE id = ? AND shipped = ? AND shipped < exportable",
 			tx.SteadyUS, branch, lsn-1)
 		if err != nil {
 			return fmt.Errorf("put branch %d on probation: %w", branch, err)
@@ -27,40 +28,59 @@ func (o *Outbox) Hold(ctx context.Context, fence, branch, lsn int64) error {
 
 const (
 	// As in Drain, the parent's records up to the fork go first.
-	heldQuery = `SELECT ` + candidateColumns + `, b.shipped + 1, b.deliveries, 0
-		FROM branch b
-		JOIN run r ON r.id = b.run
-		LEFT JOIN branch p ON p.id = b.parent
-		WHERE b.hold_us <= ? AND b.shipped < b.exportable AND (p.id IS NULL OR p.shipped >= p.exportable)
+	parentIsShipped = "(p.id IS NULL OR p.shipped >= p.exportable)"
+	heldQuery       = `SELECT ` + candidateColumns + `, b.shipped + 1, b.deliveries` + candidateTables + `
+		WHERE b.hold_us <= ? AND b.shipped < b.exportable AND ` + parentIsShipped + `
 		ORDER BY b.hold_us
 		LIMIT 1`
 
-	// A requeued record waits until its branch has passed it, so that it follows its mark. A rewind may have abandoned
-	// it since it was requeued.
-	requeuedQuery = `SELECT ` + candidateColumns + `, d.lsn, d.deliveries, 1
-		FROM dead d
-		JOIN branch b ON b.id = d.branch
-		JOIN run r ON r.id = b.run
-		LEFT JOIN branch p ON p.id = b.parent
-		WHERE d.requeued_us <= ? AND d.lsn <= b.shipped AND d.lsn <= b.exportable
-		ORDER BY d.requeued_us
-		LIMIT 1`
+	// requeuedHere matches the requeued dead letters that a relay sends; see requeuedHereArgs. A message follows the
+	// current routing, whichever broker has rejected it.
+	requeuedHere = "(for_device IS 1 AND ?) = ?"
 )
+
+func (o *Outbox) requeuedHereArgs() []any {
+	return []any{o.routing.deviceBroker.Load(), o.queue == deviceQueue}
+}
+
+// A requeued record waits until its queue has passed it, so that it follows its mark. A rewind may have abandoned it
+// since it was requeued.
+var requeuedQuery = `SELECT ` + candidateColumns + `, d.lsn, d.deliveries
+	FROM dead d
+	JOIN branch b ON b.id = d.branch
+	JOIN run r ON r.id = b.run
+	LEFT JOIN branch p ON p.id = b.parent` + joinDeviceQueue("d") + `
+	WHERE ` + requeuedHere + `
+		AND d.requeued_us <= ? AND d.lsn <= COALESCE(q.shipped, b.shipped) AND d.lsn <= b.exportable
+	ORDER BY d.requeued_us
+	LIMIT 1`
 
 // Suspect returns the next record that is due to be sent alone, or nil if there is none. Records on probation come
 // first. If all is set, Suspect also returns requeued dead letters. A damaged record is postponed instead.
 func (o *Outbox) Suspect(ctx context.Context, all bool) (*Item, error) {
-	var c candidate
-	var lsn, deliveries int64
-	var requeued bool
-	find := func(query string) error {
-		return o.store.Get(ctx, query, []any{o.store.SteadyUS()}, append(c.fields(), &lsn, &deliveries, &requeued)...)
+	for _, q := range o.queues() {
+		if it, err := o.readSuspect(ctx, q, false); it != nil || err != nil {
+			return it, err
+		}
+	}
+	if !all {
+		return nil, nil
+	}
+	return o.readSuspect(ctx, branchQueue, true)
+}
+
+// readSuspect returns the next due record on probation in q, or the next requeued one.
+func (o *Outbox) readSuspect(ctx context.Context, q queue, requeued bool) (*Item, error) {
+	find, args := q.sql(heldQuery), []any{}
+	postpone := q.sql("UPDATE branch SET hold_us = ? WHERE id = ? AND shipped + 1 = ? AND hold_us IS NOT NULL")
+	if requeued {
+		find, args = requeuedQuery, o.requeuedHereArgs()
+		postpone = "UPDATE dead SET requeued_us = ? WHERE branch = ? AND lsn = ? AND requeued_us IS NOT NULL"
 	}
 
-	err := find(heldQuery)
-	if errors.Is(err, sql.ErrNoRows) && all {
-		err = find(requeuedQuery)
-	}
+	var c candidate
+	var lsn, deliveries int64
+	err := o.store.Get(ctx, find, append(args, o.store.SteadyUS()), append(c.fields(), &lsn, &deliveries)...)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil, nil
 	}
@@ -68,15 +88,16 @@ func (o *Outbox) Suspect(ctx context.Context, all bool) (*Item, error) {
 		return nil, fmt.Errorf("find records on probation: %w", err)
 	}
 
-	items, err := o.readRecords(ctx, c, position{lsn: lsn - 1}, lsn, math.MaxInt64, requeued)
-	switch {
-	case sqlite.IsDamage(err) && requeued:
-		return nil, o.postpone(ctx,
-			"UPDATE dead SET requeued_us = ? WHERE branch = ? AND lsn = ? AND requeued_us IS NOT NULL", c.id, lsn)
-	case sqlite.IsDamage(err):
-		return nil, o.postpone(ctx,
-			"UPDATE branch SET hold_us = ? WHERE id = ? AND shipped + 1 = ? AND hold_us IS NOT NULL", c.id, lsn)
-	case err != nil || len(items) == 0:
+	var items []Item
+	if q == deviceQueue {
+		items, err = o.readMessages(ctx, c, lsn-1, 1, 0)
+	} else {
+		items, err = o.readRecords(ctx, c, position{lsn: lsn - 1}, lsn, math.MaxInt64, requeued)
+	}
+	if sqlite.IsDamage(err) {
+		return nil, o.postpone(ctx, postpone, c.id, lsn)
+	}
+	if err != nil || len(items) == 0 {
 		return nil, err
 	}
 
@@ -118,15 +139,20 @@ func (o *Outbox) Tried(ctx context.Context, fence int64, it *Item, t Trial) (dea
 			return err
 		}
 
+		q, err := queueOf(ctx, tx, it.Branch, it.LSN)
+		if err != nil {
+			return err
+		}
+
 		var attempts int64
-		err := tx.Get(ctx, `UPDATE branch SET
+		err = tx.Get(ctx, q.sql(`UPDATE branch SET
 				hold_us = ?1,
 				deliveries = deliveries + 1,
 				attempts = attempts + ?2,
 				last_error = ?3,
 				attempt_us = ?4
 			WHERE id = ?5 AND shipped = ?6 AND shipped < exportable AND hold_us IS NOT NULL
-			RETURNING attempts`,
+			RETURNING attempts`),
 			[]any{next, t.Strike, t.Cause, tx.NowUS, it.Branch, it.LSN - 1}, &attempts)
 		if errors.Is(err, sql.ErrNoRows) {
 			return nil // a rewind or an operator has already dealt with the record

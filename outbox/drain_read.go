@@ -76,7 +76,8 @@ const (
 )
 
 // readRecords returns the records (from, hi] of a branch in ascending order, within the byte budget. Unless keepDead is
-// set, a dead event is replaced by its mark, and a dead command or message is flagged as withheld.
+// set, a dead event is replaced by its mark, and a dead command or message is flagged as withheld. So is a message in
+// the device queue.
 //
 // It stops before a damaged record. If that is the first, the error satisfies sqlite.IsDamage.
 func (o *Outbox) readRecords(
@@ -88,6 +89,9 @@ func (o *Outbox) readRecords(
 	}
 	for i := 0; i < len(items) && err == nil; i++ {
 		err = o.setOrder(ctx, c.id, &items[i].Record)
+	}
+	if err == nil && !keepDead {
+		err = o.skipDeviceMessages(ctx, items)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read branch %s after %d: %w", c.ulid, from.lsn, err)

@@ -14,6 +14,36 @@ import (
 // PUBACK. It is written in the transaction that marks the message as shipped, so it never names a message that the
 // broker may lack.
 
+// Values of retained.broker.
+const (
+	onlyBroker = iota
+	uplinkBroker
+	deviceBroker
+)
+
+// retainedBroker returns the broker whose PUBACKs this outbox stores.
+func (o *Outbox) retainedBroker() int64 {
+	switch {
+	case !o.routing.twoBrokers.Load():
+		return onlyBroker
+	case o.queue == deviceQueue:
+		return deviceBroker
+	}
+	return uplinkBroker
+}
+
+// otherBroker returns the broker whose messages do not supersede it, or -1. Adding or removing a device broker does not
+// reset the order of the messages for devices, because the devices usually stay where they are.
+func (o *Outbox) otherBroker(it *Item) int64 {
+	switch {
+	case o.queue == deviceQueue:
+		return uplinkBroker
+	case it.Uplink:
+		return deviceBroker
+	}
+	return -1
+}
+
 // Retained is a retained message that the broker has acknowledged.
 type Retained struct {
 	Topic    string
@@ -37,7 +67,7 @@ const (
 	positionOf         = "COALESCE((SELECT position FROM moved_message WHERE record = ?1), ?1)"
 	retainedOrderQuery = `SELECT
 			` + positionOf + `,
-			COALESCE((SELECT position FROM retained WHERE topic = ?2), 0),
+			COALESCE((SELECT max(position) FROM retained WHERE topic = ?2 AND broker <> ?3), 0),
 			untracked_id
 		FROM meta
 		WHERE id = 1`
@@ -47,7 +77,7 @@ const (
 // and ignores cancellation of ctx, because the driver would otherwise start a goroutine for every message.
 func (o *Outbox) RetainedOrder(ctx context.Context, it *Item) (r RetainedOrder, err error) {
 	var untracked int64
-	err = o.store.Get(context.WithoutCancel(ctx), retainedOrderQuery, []any{it.ID, it.Topic},
+	err = o.store.Get(context.WithoutCancel(ctx), retainedOrderQuery, []any{it.ID, it.Topic, o.otherBroker(it)},
 		&r.Position, &r.Acked, &untracked)
 	if err != nil {
 		return RetainedOrder{}, fmt.Errorf("read the order of retained message %d: %w", it.ID, err)
@@ -57,7 +87,7 @@ func (o *Outbox) RetainedOrder(ctx context.Context, it *Item) (r RetainedOrder, 
 }
 
 // trackRetained stores the PUBACKs of retained messages.
-func trackRetained(ctx context.Context, tx *sqlite.Tx, acked ...Retained) error {
+func trackRetained(ctx context.Context, tx *sqlite.Tx, broker int64, acked ...Retained) error {
 	stored := map[string]int64{}
 	for _, m := range slices.Backward(acked) { // newest first, so that most topics are written once
 		if m.Position <= stored[m.Topic] {
@@ -65,11 +95,11 @@ func trackRetained(ctx context.Context, tx *sqlite.Tx, acked ...Retained) error 
 		}
 		stored[m.Topic] = m.Position
 
-		_, _, err := tx.Exec(ctx, `INSERT INTO retained (topic, position)
-			VALUES (?, ?)
+		_, _, err := tx.Exec(ctx, `INSERT INTO retained (topic, position, broker)
+			VALUES (?, ?, ?)
 			ON CONFLICT DO UPDATE SET position = excluded.position
 			WHERE position < excluded.position`,
-			m.Topic, m.Position)
+			m.Topic, m.Position, broker)
 		if err != nil {
 			return fmt.Errorf("acknowledge retained message %d: %w", m.Position, err)
 		}
@@ -79,12 +109,12 @@ func trackRetained(ctx context.Context, tx *sqlite.Tx, acked ...Retained) error 
 }
 
 // trackRequeued is trackRetained for a requeued dead letter.
-func trackRequeued(ctx context.Context, tx *sqlite.Tx, it *Item) error {
+func (o *Outbox) trackRequeued(ctx context.Context, tx *sqlite.Tx, it *Item) error {
 	m := Retained{Topic: it.Topic}
 	if err := tx.Get(ctx, "SELECT "+positionOf, []any{it.ID}, &m.Position); err != nil {
 		return fmt.Errorf("read the position of retained message %d: %w", it.ID, err)
 	}
-	return trackRetained(ctx, tx, m)
+	return trackRetained(ctx, tx, o.retainedBroker(), m)
 }
 
 // trackBatch is the number of row IDs that one call of TrackShipped covers.
@@ -100,20 +130,26 @@ func (o *Outbox) TrackShipped(ctx context.Context, fence int64) error {
 	}
 
 	lo := max(hi-trackBatch, 0)
-	var acked []Retained
-	err := sqlite.EachRow(ctx, o.store, "list shipped retained messages", `SELECT o.topic, COALESCE(m.position, o.id)
+	acked := map[int64][]Retained{} // by broker
+	err := sqlite.EachRow(ctx, o.store, "list shipped retained messages", `SELECT
+			o.topic,
+			COALESCE(m.position, o.id),
+			CASE WHEN o.uplink AND ?3 THEN 1
+				WHEN EXISTS (SELECT 1 FROM device_message WHERE branch = o.branch AND lsn = o.lsn) THEN 2
+				ELSE 0 END
 		FROM outbox o
 		LEFT JOIN moved_message m ON m.record = o.id
-		WHERE o.id > ?
-			AND o.id <= ?
+		WHERE o.id > ?1
+			AND o.id <= ?2
 			AND o.retain = 1
 			AND (SELECT state FROM record_state WHERE id = o.id) = 'shipped'`,
-		[]any{lo, hi}, func(rows *sql.Rows) error {
+		[]any{lo, hi, o.routing.twoBrokers.Load()}, func(rows *sql.Rows) error {
 			var m Retained
-			if err := rows.Scan(&m.Topic, &m.Position); err != nil {
+			var broker int64
+			if err := rows.Scan(&m.Topic, &m.Position, &broker); err != nil {
 				return scanDamage(ctx, err)
 			}
-			acked = append(acked, m)
+			acked[broker] = append(acked[broker], m)
 			return nil
 		})
 	if err != nil && !sqlite.IsDamage(err) {
@@ -124,14 +160,22 @@ func (o *Outbox) TrackShipped(ctx context.Context, fence int64) error {
 		if _, _, err := tx.Exec(ctx, "UPDATE meta SET untracked_id = ? WHERE id = 1", lo); err != nil {
 			return fmt.Errorf("track shipped retained messages: %w", err)
 		}
-		return trackRetained(ctx, tx, acked...)
+		for broker, list := range acked {
+			if err := trackRetained(ctx, tx, broker, list...); err != nil {
+				return err
+			}
+		}
+		return nil
 	})
 }
 
 // untrackRetained follows a change that made a branch's records pending again, from lsn on. Their earlier results no
 // longer count, so TrackShipped must rebuild table retained from the records that stay shipped.
 func untrackRetained(ctx context.Context, tx *sqlite.Tx, branch, lsn int64) error {
-	_, _, err := tx.Exec(ctx, "DELETE FROM dead WHERE branch = ? AND lsn >= ? AND reason = 'superseded'", branch, lsn)
+	_, _, err := tx.Exec(ctx, `DELETE FROM dead
+		WHERE branch = ?1 AND lsn >= ?2 AND reason = 'superseded'
+			AND NOT EXISTS (SELECT 1 FROM device_message m WHERE m.branch = ?1 AND m.lsn = dead.lsn)`,
+		branch, lsn)
 	if err != nil {
 		return fmt.Errorf("reset the order of retained messages: %w", err)
 	}
@@ -175,6 +219,12 @@ const (
 		FROM branch b
 		WHERE b.shipped < b.exportable`
 
+	// allSettledQuery is settledQuery for both queues.
+	allSettledQuery = `SELECT min((` + settledQuery + `), COALESCE(min(m.record) - 1, 1 << 62))
+		FROM device_queue q
+		CROSS JOIN device_message m ON m.branch = q.id AND m.lsn = q.shipped + 1
+		WHERE q.shipped < q.exportable`
+
 	deadLetterIDs = "SELECT record FROM dead WHERE reason = 'poison' AND dropped_us IS NULL"
 
 	// A pending message that was moved may be older than any row of table retained.
@@ -200,7 +250,7 @@ const (
 func PruneRetained(ctx context.Context, store *sqlite.Store) (removed int, err error) {
 	// Reading outside the transaction is safe: a record that is neither pending nor a dead letter is never sent again.
 	var settled int64
-	if err := store.Get(ctx, settledQuery, nil, &settled); err != nil {
+	if err := store.Get(ctx, allSettledQuery, nil, &settled); err != nil {
 		return 0, fmt.Errorf("find the oldest pending record: %w", err)
 	}
 

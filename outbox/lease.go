@@ -27,10 +27,10 @@ func (o *Outbox) Exclude(holder string) (*Lock, error) {
 func (o *Outbox) Lease(ctx context.Context, holder string) (fence int64, err error) {
 	err = o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		return tx.Get(ctx, `INSERT INTO relay_lease (id, fence, holder, since_us)
-			VALUES (1, 1, ?1, ?2)
+			VALUES (?3, 1, ?1, ?2)
 			ON CONFLICT (id) DO UPDATE SET fence = fence + 1, holder = ?1, since_us = ?2
 			RETURNING fence`,
-			[]any{holder, tx.NowUS}, &fence)
+			[]any{holder, tx.NowUS, o.queue.leaseID()}, &fence)
 	})
 	if err != nil {
 		return 0, fmt.Errorf("acquire relay lease: %w", err)
@@ -39,8 +39,12 @@ func (o *Outbox) Lease(ctx context.Context, holder string) (fence int64, err err
 }
 
 func checkFence(ctx context.Context, tx *sqlite.Tx, fence int64) error {
+	return branchQueue.checkFence(ctx, tx, fence)
+}
+
+func (q queue) checkFence(ctx context.Context, tx *sqlite.Tx, fence int64) error {
 	var newest int64
-	if err := tx.Get(ctx, "SELECT fence FROM relay_lease WHERE id = 1", nil, &newest); err != nil {
+	if err := tx.Get(ctx, "SELECT fence FROM relay_lease WHERE id = ?", []any{q.leaseID()}, &newest); err != nil {
 		return fmt.Errorf("read lease: %w", err)
 	}
 	if newest != fence {
@@ -52,7 +56,7 @@ func checkFence(ctx context.Context, tx *sqlite.Tx, fence int64) error {
 // writeFenced runs unit, or fails with ErrFenced if a newer lease than fence exists.
 func (o *Outbox) writeFenced(ctx context.Context, fence int64, unit sqlite.Unit) error {
 	return o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-		if err := checkFence(ctx, tx, fence); err != nil {
+		if err := o.queue.checkFence(ctx, tx, fence); err != nil {
 			return err
 		}
 		return unit(ctx, tx)
@@ -64,8 +68,8 @@ func (o *Outbox) writeFenced(ctx context.Context, fence int64, unit sqlite.Unit)
 // an outage is not the record's fault.
 func (o *Outbox) Failed(ctx context.Context, fence int64, branches []int64, cause string, next time.Time) error {
 	return o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-		n, _, err := tx.Exec(ctx, "UPDATE relay_lease SET last_error = ?, next_us = ? WHERE id = 1 AND fence = ?",
-			cause, next.UnixMicro(), fence)
+		n, _, err := tx.Exec(ctx, "UPDATE relay_lease SET last_error = ?, next_us = ? WHERE id = ? AND fence = ?",
+			cause, next.UnixMicro(), o.queue.leaseID(), fence)
 		if err != nil {
 			return fmt.Errorf("record session failure: %w", err)
 		}
@@ -74,7 +78,7 @@ func (o *Outbox) Failed(ctx context.Context, fence int64, branches []int64, caus
 		}
 
 		for _, b := range branches {
-			_, _, err := tx.Exec(ctx, `UPDATE branch SET
+			err := o.updateProgress(ctx, tx, `UPDATE branch SET
 					deliveries = deliveries + 1,
 					attempt_us = ?1,
 					last_error = ?2,
@@ -93,8 +97,8 @@ func (o *Outbox) Failed(ctx context.Context, fence int64, branches []int64, caus
 // Connected clears the error and retry time that Failed stored in the lease.
 func (o *Outbox) Connected(ctx context.Context, fence int64) error {
 	return o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-		const query = "UPDATE relay_lease SET last_error = NULL, next_us = NULL WHERE id = 1 AND fence = ?"
-		n, _, err := tx.Exec(ctx, query, fence)
+		const query = "UPDATE relay_lease SET last_error = NULL, next_us = NULL WHERE id = ? AND fence = ?"
+		n, _, err := tx.Exec(ctx, query, o.queue.leaseID(), fence)
 		if err == nil && n == 0 {
 			err = ErrFenced
 		}
@@ -104,7 +108,8 @@ func (o *Outbox) Connected(ctx context.Context, fence int64) error {
 
 // LastFailure returns the cause that Failed has stored, or "" if a session has connected since.
 func (o *Outbox) LastFailure(ctx context.Context) (cause string, err error) {
-	err = o.store.Get(ctx, "SELECT COALESCE((SELECT last_error FROM relay_lease WHERE id = 1), '')", nil, &cause)
+	err = o.store.Get(ctx, "SELECT COALESCE((SELECT last_error FROM relay_lease WHERE id = ?), '')",
+		[]any{o.queue.leaseID()}, &cause)
 	if err != nil {
 		return "", fmt.Errorf("read lease: %w", err)
 	}

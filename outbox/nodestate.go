@@ -156,3 +156,25 @@ func (o *Outbox) RaiseFirstEpoch(ctx context.Context, epoch int64) error {
 		return nil
 	})
 }
+
+// SetDisplaced stores why another database or copy has the node's name, or "" if none has. It writes only a change.
+func (o *Outbox) SetDisplaced(ctx context.Context, cause string) error {
+	if stored, err := o.Displaced(ctx); err != nil || stored == cause {
+		return err
+	}
+
+	return o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+		if _, _, err := tx.Exec(ctx, "UPDATE meta SET displaced = ? WHERE id = 1", cause); err != nil {
+			return fmt.Errorf("store whether the database has the node's name: %w", err)
+		}
+		return nil
+	})
+}
+
+// Displaced returns the cause that SetDisplaced has stored since the last restore.
+func (o *Outbox) Displaced(ctx context.Context) (cause string, err error) {
+	if err := o.store.Get(ctx, "SELECT displaced FROM meta WHERE id = 1", nil, &cause); err != nil {
+		return "", fmt.Errorf("read whether the database has the node's name: %w", err)
+	}
+	return cause, nil
+}

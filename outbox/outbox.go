@@ -27,6 +27,9 @@ type Outbox struct {
 	early *earlyReceipts
 	gone  *goneListings
 
+	queue   queue // see DeviceQueue
+	routing *routingState
+
 	log      atomic.Pointer[slog.Logger] // see LogTo
 	reported *sync.Map                   // damaged records that are stored in table damage, by [2]int64{branch, LSN}
 	withheld withheldList
@@ -34,7 +37,14 @@ type Outbox struct {
 
 // New returns the outbox of the database in store. node is the name of the node that owns the database.
 func New(store *sqlite.Store, node string) *Outbox {
-	return &Outbox{store: store, node: node, early: &earlyReceipts{}, gone: &goneListings{}, reported: &sync.Map{}}
+	return &Outbox{
+		store:    store,
+		node:     node,
+		early:    &earlyReceipts{},
+		gone:     &goneListings{},
+		routing:  &routingState{},
+		reported: &sync.Map{},
+	}
 }
 
 // GiveWay briefly yields the processor to this process's writes. A relay calls it every few records, so that shipping a
@@ -113,6 +123,9 @@ func Append(ctx context.Context, tx *sqlite.Tx, head Head, step int64, records [
 		head.LSN, head.TailID = r.LSN, id
 		if r.Kind == record.Event {
 			head.EventLSN = r.LSN
+		}
+		if err := enqueueIfRouted(ctx, tx, head, r); err != nil {
+			return Head{}, fmt.Errorf("queue message %d for the device broker: %w", r.LSN, err)
 		}
 	}
 

@@ -137,6 +137,21 @@ const (
 		FROM main.branch b %s
 		WHERE b.exportable < b.head_lsn AND b.shipped < b.head_lsn AND %s`
 
+	// These device messages are unsent, although their branch has passed them.
+	pendingMessageSpans = `SELECT m.branch, min(m.lsn) - 1, max(m.lsn), 0, 'pending'
+		FROM device_queue q
+		CROSS JOIN branch b ON b.id = q.id
+		CROSS JOIN device_message m ON m.branch = q.id AND m.lsn > q.shipped AND m.lsn <= min(q.exportable, b.shipped)
+		WHERE q.shipped < q.exportable AND %s
+		GROUP BY m.branch, (m.lsn - 1) / 16`
+
+	withheldMessageSpans = `SELECT m.branch, min(m.lsn) - 1, max(m.lsn), 0, 'withheld'
+		FROM main.branch b %s
+		CROSS JOIN device_queue q ON q.id = b.id
+		CROSS JOIN device_message m ON m.branch = q.id AND m.lsn > max(q.shipped, b.exportable) AND m.lsn <= b.shipped
+		WHERE b.exportable < b.head_lsn AND %s
+		GROUP BY m.branch, (m.lsn - 1) / 16`
+
 	deadSpans = `SELECT d.branch, min(d.lsn) - 1, max(d.lsn), 0, 'dead dropped expired superseded'
 		FROM dead d
 		JOIN branch b ON b.id = d.branch
@@ -169,7 +184,7 @@ const (
 		FROM branch b
 		WHERE %[1]s
 		UNION ALL
-		SELECT o.branch, r.low, o.lsn, 0, 'shipped withheld dead dropped expired superseded unreceipted'
+		SELECT o.branch, r.low, o.lsn, 0, 'pending shipped withheld dead dropped expired superseded unreceipted'
 		FROM branch b
 		CROSS JOIN remains r ON r.run = b.run AND r.what = 4
 		CROSS JOIN outbox o ON o.id = r.row AND o.branch = b.id
@@ -196,7 +211,11 @@ func (f Filter) spansQuery() string {
 			parts = append(parts, fmt.Sprintf(pendingSpans, backlog, of))
 		}
 		if wants("withheld") {
-			parts = append(parts, fmt.Sprintf(withheldSpans, withheld, of), fmt.Sprintf(skippedSpans, of))
+			parts = append(parts, fmt.Sprintf(withheldSpans, withheld, of), fmt.Sprintf(skippedSpans, of),
+				fmt.Sprintf(withheldMessageSpans, withheld, of))
+		}
+		if wants("pending") {
+			parts = append(parts, fmt.Sprintf(pendingMessageSpans, of))
 		}
 		if wants("unreceipted") {
 			parts = append(parts, fmt.Sprintf(overdueSpans, of))
@@ -306,8 +325,9 @@ const chunkOfSpan = `(WITH RECURSIVE walk (id, prev_id, lsn) AS (
 // record_state supplies the state. CROSS JOIN fixes the join order: SQLite would otherwise scan the whole outbox by ID
 // to satisfy ORDER BY.
 func listQuery(from string) string {
-	first := "CASE WHEN s.state = 'pending' AND s.lsn = b.shipped + 1 THEN %s " +
+	first := "CASE WHEN s.state = 'pending' AND s.lsn = COALESCE(q.shipped, b.shipped) + 1 THEN %s " +
 		"WHEN s.state IN ('dead', 'dropped') THEN %s ELSE %s END"
+	ofQueue := func(column string) string { return "iif(q.id IS NULL, b." + column + ", q." + column + ")" }
 
 	return `SELECT
 			s.id,
@@ -323,18 +343,19 @@ func listQuery(from string) string {
 			s.state,
 			s.recorded_us,
 			length(o.data),
-			` + fmt.Sprintf(first, "b.deliveries", "d.deliveries", "0") + `,
-			` + fmt.Sprintf(first, "b.attempts", "d.attempts", "0") + `,
-			` + fmt.Sprintf(first, "COALESCE(b.first_error, '')", "COALESCE(d.first_error, '')", "''") + `,
-			` + fmt.Sprintf(first, "COALESCE(b.last_error, l.last_error, '')", "COALESCE(d.last_error, '')", "''") + `,
+			` + fmt.Sprintf(first, ofQueue("deliveries"), "d.deliveries", "0") + `,
+			` + fmt.Sprintf(first, ofQueue("attempts"), "d.attempts", "0") + `,
+			` + fmt.Sprintf(first, "COALESCE("+ofQueue("first_error")+", '')", "COALESCE(d.first_error, '')", "''") + `,
+			` + fmt.Sprintf(first, "COALESCE("+ofQueue("last_error")+", l.last_error, '')",
+		"COALESCE(d.last_error, '')", "''") + `,
 			` + fmt.Sprintf(first, "COALESCE(l.next_us, 0)", "0", "0") + `,
 			` + fmt.Sprintf(first, "0", "d.last_us", "0") + `,
-			` + fmt.Sprintf(first, "COALESCE(b.hold_us, 0)", "COALESCE(d.requeued_us, 0)", "0") + `
+			` + fmt.Sprintf(first, "COALESCE("+ofQueue("hold_us")+", 0)", "COALESCE(d.requeued_us, 0)", "0") + `
 		FROM ` + from + `
 		CROSS JOIN record_state s ON s.id = o.id
 		CROSS JOIN branch b ON b.id = o.branch
-		LEFT JOIN dead d ON d.branch = o.branch AND d.lsn = o.lsn
-		LEFT JOIN relay_lease l ON l.id = 1
+		LEFT JOIN dead d ON d.branch = o.branch AND d.lsn = o.lsn` + joinDeviceQueue("o") + `
+		LEFT JOIN relay_lease l ON l.id = iif(q.id IS NULL, 1, 1 + (` + routedQuery + `))
 		WHERE o.id > ?1
 			AND (?2 = '' OR b.tenant = ?2)
 			AND (?3 = '' OR s.kind = ?3)

@@ -14,6 +14,8 @@ var (
 		"Unix time at which the oldest pending record was stored, or 0 if none is pending.", []string{"tenant"}, nil)
 	descBytes = prometheus.NewDesc("postrider_outbox_pending_bytes",
 		"Size of the pending records' contents.", nil, nil)
+	descDevicePending = prometheus.NewDesc("postrider_outbox_pending_device_messages",
+		"Pending records that are queued for the device broker.", nil, nil)
 	descDead = prometheus.NewDesc("postrider_outbox_dead_records",
 		"Dead letters in the outbox.", nil, nil)
 	descWithheld = prometheus.NewDesc("postrider_outbox_withheld_records",
@@ -56,6 +58,9 @@ func (o *Outbox) gaugesByTenant(ctx context.Context) (map[string]Stats, error) {
 			query:     withheldBranchesSQL,
 			add:       func(s *Stats, n [4]int64) { s.Withheld = n[3] },
 		},
+		skippedMessagesCounter,
+		pendingMessagesCounter,
+		abandonedMessagesCounter,
 		deadCounter,
 		overdueCounter,
 		{
@@ -72,6 +77,7 @@ func (o *Outbox) gaugesByTenant(ctx context.Context) (map[string]Stats, error) {
 func (o *Outbox) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
 		descPending, descOldest, descBytes, descDead, descWithheld, descExpired, descUnreceipted, descDamaged,
+		descDevicePending,
 	} {
 		ch <- d
 	}
@@ -103,6 +109,7 @@ func (o *Outbox) Collect(ch chan<- prometheus.Metric) {
 		ch <- prometheus.MustNewConstMetric(descPending, prometheus.GaugeValue, float64(s.Pending), tenant)
 		ch <- prometheus.MustNewConstMetric(descOldest, prometheus.GaugeValue, float64(s.OldestUS)/1e6, tenant)
 		sum.PendingBytes += s.PendingBytes
+		sum.DevicePending += s.DevicePending
 		sum.Dead += s.Dead
 		sum.Withheld += s.Withheld
 		sum.Expired += s.Expired
@@ -110,6 +117,7 @@ func (o *Outbox) Collect(ch chan<- prometheus.Metric) {
 	}
 
 	ch <- prometheus.MustNewConstMetric(descBytes, prometheus.GaugeValue, float64(sum.PendingBytes))
+	ch <- prometheus.MustNewConstMetric(descDevicePending, prometheus.GaugeValue, float64(sum.DevicePending))
 	ch <- prometheus.MustNewConstMetric(descDead, prometheus.GaugeValue, float64(sum.Dead))
 	ch <- prometheus.MustNewConstMetric(descWithheld, prometheus.GaugeValue, float64(sum.Withheld))
 	ch <- prometheus.MustNewConstMetric(descExpired, prometheus.GaugeValue, float64(sum.Expired))

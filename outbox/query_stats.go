@@ -5,6 +5,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"sync/atomic"
@@ -24,6 +25,8 @@ type Stats struct {
 	Unreceipted  int64 // commands that have awaited a receipt for longer than the receipt timeout
 	OldestUS     int64 // recorded time of the oldest pending record, in microseconds; 0: none
 	Superseded   int64 // retained messages that were skipped after a later one on their topic was acknowledged
+
+	DevicePending int64 // the part of Pending that is queued for the device broker
 }
 
 // Stats counts the records of one tenant, or of all tenants if tenant is empty.
@@ -40,6 +43,7 @@ func total(all map[string]Stats, tenant string) (sum Stats) {
 		}
 
 		sum.Pending += s.Pending
+		sum.DevicePending += s.DevicePending
 		sum.PendingBytes += s.PendingBytes
 		sum.Shipped += s.Shipped
 		sum.Withheld += s.Withheld
@@ -121,8 +125,8 @@ func addWithheld(s *Stats, n [4]int64) {
 
 var deadCounter = counter{
 	operation: "count dead records",
-	query: deadCountsSQL +
-		"dead d CROSS JOIN branch b ON b.id = d.branch WHERE d.lsn <= b.shipped GROUP BY b.tenant",
+	query: deadCountsSQL + "dead d CROSS JOIN branch b ON b.id = d.branch" + joinDeviceQueue("d") +
+		"WHERE d.lsn <= COALESCE(q.shipped, b.shipped) GROUP BY b.tenant",
 	add: addDead,
 }
 
@@ -151,6 +155,9 @@ func (o *Outbox) statsByTenant(ctx context.Context) (map[string]Stats, error) {
 			add:          func(s *Stats, n [4]int64) { s.Shipped += n[0] },
 			readsRecords: true,
 		},
+		skippedMessagesCounter,
+		pendingMessagesCounter,
+		abandonedMessagesCounter,
 		deadCounter,
 		overdueCounter,
 		{
@@ -179,6 +186,9 @@ func (o *Outbox) count(ctx context.Context, counters []counter) (map[string]Stat
 
 	if err := o.findOldest(ctx, tx, all); err != nil {
 		return nil, fmt.Errorf("find oldest pending record: %w", err)
+	}
+	if err := o.findOldestMessage(ctx, tx, all); err != nil {
+		return nil, fmt.Errorf("find oldest pending device message: %w", err)
 	}
 	return all, nil
 }
@@ -222,15 +232,17 @@ func (q snapshotQuerier) Query(ctx context.Context, query string, args ...any) (
 // findOldest sets OldestUS for each tenant that has pending records.
 func (o *Outbox) findOldest(ctx context.Context, tx *sql.Tx, all map[string]Stats) error {
 	type backlog struct {
-		tenant                              string
-		id, shipped, notBeforeUS, notBefore int64
+		tenant                                          string
+		id, shipped, exportable, notBeforeUS, notBefore int64
 	}
 	var list []backlog
-	const query = "SELECT tenant, id, shipped, shipped_us, backlog_id FROM branch WHERE shipped < exportable"
+	const query = `SELECT tenant, id, ` + beforeFirstPendingSQL + `, exportable, shipped_us, backlog_id
+		FROM branch b
+		WHERE shipped < exportable`
 	err := sqlite.EachRow(ctx, snapshotQuerier{tx}, "list backlogged branches", query, nil, func(rows *sql.Rows) error {
 		list = append(list, backlog{})
 		b := &list[len(list)-1]
-		return rows.Scan(&b.tenant, &b.id, &b.shipped, &b.notBeforeUS, &b.notBefore)
+		return rows.Scan(&b.tenant, &b.id, &b.shipped, &b.exportable, &b.notBeforeUS, &b.notBefore)
 	})
 	if err != nil {
 		return err
@@ -251,7 +263,8 @@ func (o *Outbox) findOldest(ctx context.Context, tx *sql.Tx, all map[string]Stat
 	v := verifier{tx: tx}
 	for _, b := range list {
 		s := all[b.tenant]
-		if s.OldestUS != 0 && (b.notBeforeUS >= s.OldestUS || b.notBefore > oldest[b.tenant]) {
+		if b.shipped >= b.exportable ||
+			s.OldestUS != 0 && (b.notBeforeUS >= s.OldestUS || b.notBefore > oldest[b.tenant]) {
 			continue
 		}
 
@@ -276,13 +289,17 @@ func (o *Outbox) findOldest(ctx context.Context, tx *sql.Tx, all map[string]Stat
 	return nil
 }
 
-// Backlog returns the number of pending records for each tenant that has any. It reads one row per backlogged branch. A
-// withheld hand-over counts as pending until the relay has skipped it.
+// Backlog returns the number of pending records for each tenant that has any. It reads a few rows per backlogged
+// branch. A withheld hand-over counts as pending until the relay has skipped it.
 func Backlog(ctx context.Context, store *sqlite.Store) (map[string]int64, error) {
 	rows, err := store.Query(ctx, `SELECT tenant, sum(exportable - shipped)
 		FROM main.branch INDEXED BY branch_backlog
 		WHERE shipped < exportable
-		GROUP BY tenant`)
+		GROUP BY tenant
+		UNION ALL
+		SELECT tenant, -n FROM (`+skippedMessagesCounter.query+`)
+		UNION ALL
+		SELECT tenant, n FROM (`+pendingMessagesCounter.query+`)`)
 	if err != nil {
 		return nil, fmt.Errorf("count pending records: %w", err)
 	}
@@ -295,9 +312,10 @@ func Backlog(ctx context.Context, store *sqlite.Store) (map[string]int64, error)
 		if err := rows.Scan(&tenant, &n); err != nil {
 			return nil, fmt.Errorf("count pending records: %w", err)
 		}
-		pending[tenant] = n
+		pending[tenant] += n
 	}
 
+	maps.DeleteFunc(pending, func(_ string, n int64) bool { return n == 0 })
 	return pending, rows.Err()
 }
 

@@ -12,13 +12,15 @@ import (
 type Summary struct {
 	Pending, PendingBytes, OldestUS int64
 	Dead, Unreceipted               int64
+	DevicePending                   int64
 }
 
 // These queries are the counterparts of those of Stats, restricted to unfinished work.
-const (
+var (
 	backlogCountsSQL = branchCountsSQL + "INDEXED BY branch_backlog WHERE shipped < exportable GROUP BY tenant"
 	deadLettersSQL   = deadCountsSQL + "main.dead d INDEXED BY dead_letter CROSS JOIN branch b ON b.id = d.branch " +
-		"WHERE d.reason = 'poison' AND d.dropped_us IS NULL AND d.lsn <= b.shipped GROUP BY b.tenant"
+		joinDeviceQueue("d") + "WHERE d.reason = 'poison' AND d.dropped_us IS NULL " +
+		"AND d.lsn <= COALESCE(q.shipped, b.shipped) GROUP BY b.tenant"
 
 	// No index holds the withheld hand-overs, so this walks the backlog of the only run that can have them.
 	pendingWithheldSQL = `WITH RECURSIVE walk (id, prev_id, lsn, shipped) AS (
@@ -42,6 +44,8 @@ const (
 func (o *Outbox) Summary(ctx context.Context) (Summary, error) {
 	all, err := o.count(ctx, []counter{
 		{operation: "count pending records", query: backlogCountsSQL, add: addBranches},
+		skippedMessagesCounter,
+		pendingMessagesCounter,
 		{operation: "count dead letters", query: deadLettersSQL, add: addDead},
 		overdueCounter,
 		{operation: "count withheld hand-overs", query: pendingWithheldSQL, add: addWithheld, readsRecords: true},
@@ -49,19 +53,24 @@ func (o *Outbox) Summary(ctx context.Context) (Summary, error) {
 
 	s := total(all, "")
 	return Summary{
-		Pending:      s.Pending,
-		PendingBytes: s.PendingBytes,
-		OldestUS:     s.OldestUS,
-		Dead:         s.Dead,
-		Unreceipted:  s.Unreceipted,
+		Pending:       s.Pending,
+		PendingBytes:  s.PendingBytes,
+		OldestUS:      s.OldestUS,
+		Dead:          s.Dead,
+		Unreceipted:   s.Unreceipted,
+		DevicePending: s.DevicePending,
 	}, err
 }
 
 // heldSpansSQL selects the first pending record of ?1 held branches, as spans.
-const heldSpansSQL = `SELECT id, shipped, shipped + 1, 0, 'pending withheld'
+const heldSpansSQL = `SELECT id, shipped, shipped + 1, backlog_id - 1, 'pending withheld'
 	FROM main.branch INDEXED BY branch_held
 	WHERE hold_us IS NOT NULL AND shipped < exportable
-	ORDER BY backlog_id
+	UNION ALL
+	SELECT id, shipped, shipped + 1, backlog_id - 1, 'pending'
+	FROM device_queue
+	WHERE hold_us IS NOT NULL AND shipped < exportable
+	ORDER BY 4
 	LIMIT ?1`
 
 // Held returns the first pending record of up to limit held branches, oldest backlog first. A branch is held while that

@@ -10,10 +10,10 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// sizeOfRow follows "o.bytes - " in a query to subtract the size of record o. That gives the cumulative size before o
-// without reading the previous record, which may have been deleted.
-const sizeOfRow = "length(o.data) - octet_length(o.type) - " +
-	"COALESCE(octet_length(o.subject), 0) - COALESCE(octet_length(o.topic), 0)"
+// sizeOfRow is the size of an event or message o. Subtracting it from o.bytes gives the cumulative size before o without
+// reading the previous record, which may have been deleted.
+const sizeOfRow = "(length(o.data) + octet_length(o.type) + " +
+	"COALESCE(octet_length(o.subject), 0) + COALESCE(octet_length(o.topic), 0))"
 
 // Reship makes shipped records pending again if a consumer in this process did not receive them. held returns the LSN
 // of the last event that the consumer has from a branch. The next event and all later records of that branch become
@@ -115,6 +115,15 @@ func (s shippedBranch) reshipAfter(ctx context.Context, tx *sqlite.Tx, at int64)
 			backlog_id = ?
 		WHERE id = ? AND shipped = ?`,
 		first-1, bytes, recorded, recorded, id, s.id, s.lsn)
+	if err != nil {
+		return 0, err
+	}
+
+	// A device broker that is added later must not get the messages among these records.
+	_, _, err = tx.Exec(ctx, `INSERT INTO device_queue (id, run, tenant, shipped, exportable, backlog_id)
+		SELECT id, run, tenant, min(?2, exportable), 0, 0 FROM branch WHERE id = ?1
+		ON CONFLICT DO UPDATE SET shipped = max(shipped, excluded.shipped) WHERE shipped >= exportable`,
+		s.id, s.lsn)
 	if err != nil {
 		return 0, err
 	}

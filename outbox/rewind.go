@@ -51,7 +51,7 @@ const maybeSent = `(v.state IN ('shipped', 'pending', 'unreceipted')
 		AND EXISTS (SELECT 1 FROM dead d WHERE d.branch = o.branch AND d.lsn = o.lsn AND d.first_error IS NULL))`
 
 // SentOf lists the commands and messages among the records (lo, hi] of a branch that were shipped or are pending, in
-// LSN order. Pending ones are reported as possibly sent.
+// LSN order. Pending ones are reported as possibly sent. It leaves out the messages in the device queue.
 func SentOf(ctx context.Context, tx *sqlite.Tx, branch, lo, hi int64) ([]Sent, error) {
 	if lo >= hi {
 		return nil, nil
@@ -72,7 +72,9 @@ func SentOf(ctx context.Context, tx *sqlite.Tx, branch, lo, hi int64) ([]Sent, e
 		) `+sentColumns+`FROM walk w
 		CROSS JOIN outbox o ON o.id = w.id
 		CROSS JOIN record_state v ON v.id = o.id
-		WHERE w.lsn > ?2 AND w.lsn <= ?3 AND o.kind <> 1 AND `+maybeSent,
+		WHERE w.lsn > ?2 AND w.lsn <= ?3 AND o.kind <> 1
+			AND NOT EXISTS (SELECT 1 FROM device_message m WHERE m.branch = ?1 AND m.lsn = w.lsn)
+			AND `+maybeSent,
 		branch, lo, hi)
 	slices.Reverse(list)
 	return list, err

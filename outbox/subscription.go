@@ -2,6 +2,7 @@ package outbox
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"slices"
@@ -99,10 +100,11 @@ func (o *Outbox) execPerFilter(ctx context.Context, query, broker string, filter
 	})
 }
 
-// HasSession reports whether the node may have a persistent session for inputs at the broker, or at any if broker is
-// empty.
+// HasSession reports whether the node may have a persistent session for inputs at the broker, or at any but a device
+// broker if broker is empty.
 func (o *Outbox) HasSession(ctx context.Context, broker string) (has bool, err error) {
-	const query = "SELECT EXISTS (SELECT 1 FROM subscription WHERE broker >= ?1 AND ?1 IN ('', broker))"
+	const query = "SELECT EXISTS (SELECT 1 FROM subscription WHERE broker >= ?1 " +
+		"AND (broker = ?1 OR ?1 = '' AND broker NOT GLOB 'device/*'))"
 	if err := o.store.Get(ctx, query, []any{broker}, &has); err != nil {
 		return false, fmt.Errorf("list subscriptions: %w", err)
 	}
@@ -117,4 +119,18 @@ func (o *Outbox) SessionDiscarded(ctx context.Context, broker string) error {
 		}
 		return nil
 	})
+}
+
+// Subscriptions returns the stored filters by broker, and the node's default client ID.
+func (o *Outbox) Subscriptions(ctx context.Context) (filters map[string][]string, clientID string, err error) {
+	filters = map[string][]string{}
+	err = sqlite.EachRow(ctx, o.store, "list subscriptions",
+		"SELECT broker, filter, (SELECT client_id FROM meta WHERE id = 1) FROM subscription WHERE broker > ''",
+		nil, func(rows *sql.Rows) error {
+			var broker, filter string
+			err := rows.Scan(&broker, &filter, &clientID)
+			filters[broker] = append(filters[broker], filter)
+			return err
+		})
+	return filters, clientID, err
 }

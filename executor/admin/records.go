@@ -73,14 +73,17 @@ func readRecord(ctx context.Context, tx *sqlite.Tx, tenant string, row int64) (r
 			v.state,
 			COALESCE(o.expires_us <= ?1, 0),
 			o.lsn <= b.exportable AND o.withheld_us IS NULL,
-			b.hold_us IS NOT NULL AND o.lsn = b.shipped + 1 AND o.lsn <= b.exportable,
+			iif(q.id IS NULL, b.hold_us, q.hold_us) IS NOT NULL
+				AND o.lsn = COALESCE(q.shipped, b.shipped) + 1 AND o.lsn <= b.exportable,
 			d.reason IS 'poison' AND d.dropped_us IS NULL,
 			d.requeued_us IS NOT NULL,
-			COALESCE(d.last_error, b.last_error, ''),
+			COALESCE(d.last_error, q.last_error, b.last_error, ''),
 			COALESCE((SELECT receiver FROM unreceipted u WHERE u.branch = o.branch AND u.lsn = o.lsn), '')
 		FROM outbox o
 		JOIN record_state v ON v.id = o.id
 		JOIN branch b ON b.id = o.branch
+		LEFT JOIN device_message m ON m.branch = o.branch AND m.lsn = o.lsn
+		LEFT JOIN device_queue q ON q.id = m.branch
 		LEFT JOIN dead d ON d.branch = o.branch AND d.lsn = o.lsn
 		WHERE o.id = ?2 AND (?3 = '' OR v.tenant = ?3)`,
 		[]any{tx.SteadyUS, row, tenant},
@@ -134,8 +137,11 @@ func requeueRecord(ctx context.Context, tx *sqlite.Tx, tenant string, row int64,
 		return rec.Handled, nil
 	}
 
-	_, _, err = tx.Exec(ctx, "UPDATE dead SET requeued_us = ? WHERE branch = ? AND lsn = ?",
-		tx.SteadyUS, rec.branch, rec.lsn)
+	_, _, err = tx.Exec(ctx, `UPDATE dead SET
+			requeued_us = ?,
+			for_device = (SELECT kind = 3 AND uplink IS NOT 1 FROM outbox WHERE id = ?)
+		WHERE branch = ? AND lsn = ?`,
+		tx.SteadyUS, row, rec.branch, rec.lsn)
 	if err != nil {
 		return rec.Handled, fmt.Errorf("requeue record %d: %w", row, err)
 	}

@@ -96,7 +96,12 @@ func removeRun(ctx context.Context, tx *sqlite.Tx, tenant, name, reason string) 
 			r.live,
 			r.oldest,
 			l.head_step,
-			(SELECT sum(max(b.exportable - b.shipped, 0)) FROM branch b WHERE b.run = r.id),
+			(SELECT sum(max(b.exportable - b.shipped, 0)) FROM branch b WHERE b.run = r.id) + (
+				SELECT count(*)
+				FROM device_queue q
+				JOIN branch b ON b.id = q.id
+				JOIN device_message m ON m.branch = q.id AND m.lsn > q.shipped AND m.lsn <= min(q.exportable, b.shipped)
+				WHERE q.run = r.id AND q.shipped < q.exportable),
 			(SELECT count(*) FROM branch b JOIN dead d ON d.branch = b.id
 				WHERE b.run = r.id AND `+retention.UndeliveredSQL+`),
 			(SELECT count(*) FROM branch b JOIN unreceipted u ON u.branch = b.id WHERE b.run = r.id),

@@ -1,10 +1,12 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/oklog/ulid/v2"
 
@@ -104,7 +106,7 @@ func (r Rewinding) Do(ctx context.Context, store *sqlite.Store) (Rewound, error)
 
 	var preview Rewound
 	out, err := idempotency.Write(ctx, store, func(ctx context.Context, tx *sqlite.Tx) (Rewound, error) {
-		relaying, err := outbox.Relaying(ctx, tx, store.Path())
+		relaying, err := readRelayState(ctx, tx, store.Path())
 		if err != nil {
 			return Rewound{}, err
 		}
@@ -141,7 +143,7 @@ func (r *Rewinding) validate() error {
 	return nil
 }
 
-func (r *Rewinding) rewind(ctx context.Context, tx *sqlite.Tx, relaying bool) (Rewound, error) {
+func (r *Rewinding) rewind(ctx context.Context, tx *sqlite.Tx, relaying relayState) (Rewound, error) {
 	run, err := r.readRun(ctx, tx)
 	if err != nil {
 		return Rewound{}, err
@@ -391,10 +393,10 @@ func abandonedRanges(ctx context.Context, tx *sqlite.Tx, run, to int64) (list []
 }
 
 // withhold stops the unshipped records of abandoned steps from being shipped, and reports those already sent in out.
-func withhold(ctx context.Context, tx *sqlite.Tx, ranges []abandonedRange, relaying bool, out *Rewound) error {
+func withhold(ctx context.Context, tx *sqlite.Tx, ranges []abandonedRange, relaying relayState, out *Rewound) error {
 	for _, s := range ranges {
 		window := int64(0)
-		if relaying || s.unacked {
+		if relaying.uplink || s.unacked {
 			window = outbox.InDoubt
 		}
 
@@ -402,6 +404,12 @@ func withhold(ctx context.Context, tx *sqlite.Tx, ranges []abandonedRange, relay
 		if err != nil {
 			return err
 		}
+		messages, err := withholdMessages(ctx, tx, s, s.shipped+window, relaying.device, out)
+		if err != nil {
+			return err
+		}
+		sent = append(sent, messages...)
+		slices.SortFunc(sent, func(a, b outbox.Sent) int { return cmp.Compare(a.LSN, b.LSN) })
 		out.Sent = append(out.Sent, sent...)
 
 		_, _, err = tx.Exec(ctx, "UPDATE branch SET exportable = ?, export_bytes = ? WHERE id = ? AND exportable > ?",
@@ -421,7 +429,7 @@ func withhold(ctx context.Context, tx *sqlite.Tx, ranges []abandonedRange, relay
 	}
 
 	for _, s := range ranges { // their commands that were handed over through ~node
-		withheld, sent, err := outbox.WithholdCreated(ctx, tx, s.branch, s.from, s.to, relaying)
+		withheld, sent, err := outbox.WithholdCreated(ctx, tx, s.branch, s.from, s.to, relaying.uplink)
 		if err != nil {
 			return err
 		}

@@ -217,7 +217,8 @@ type Stuck struct {
 const stuckSQL = `SELECT
 		(SELECT count(*) FROM run WHERE status = 'paused'),
 		(SELECT count(*) FROM inbox WHERE outcome = 'dead'),
-		(SELECT count(*) FROM branch WHERE hold_us IS NOT NULL AND shipped < exportable),
+		(SELECT count(*) FROM branch WHERE hold_us IS NOT NULL AND shipped < exportable)
+			+ (SELECT count(*) FROM device_queue WHERE hold_us IS NOT NULL AND shipped < exportable),
 		(SELECT count(*) FROM call WHERE finished = 0 AND status = 'uncertain'),
 		(SELECT count(*) FROM call WHERE finished = 0 AND status = 'awaiting_approval')`
 

@@ -37,9 +37,13 @@ func ReadStats(ctx context.Context, store *sqlite.Store, tenant string) (outbox.
 
 // Stats returns the output of outbox stats.
 func Stats(s *outbox.Stats) []byte {
-	return Object("pending", s.Pending, "pending_bytes", s.PendingBytes, "shipped", s.Shipped, "withheld", s.Withheld,
+	fields := []any{"pending", s.Pending, "pending_bytes", s.PendingBytes, "shipped", s.Shipped, "withheld", s.Withheld,
 		"dead", s.Dead, "expired", s.Expired, "oldest_pending_at", timestampOrNull(s.OldestUS), "dropped", s.Dropped, "unreceipted", s.Unreceipted,
-		"superseded", s.Superseded)
+		"superseded", s.Superseded}
+	if s.DevicePending > 0 {
+		fields = append(fields, "device_pending", s.DevicePending)
+	}
+	return Object(fields...)
 }
 
 // DeadCause returns the number of dead records with one cause.

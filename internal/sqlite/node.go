@@ -93,3 +93,11 @@ func ReadNode(ctx context.Context, s *Store) (Node, error) {
 	}
 	return n, nil
 }
+
+// MaxBacklog returns the limit on pending records with which the node last ran, or 0 if it had none.
+func MaxBacklog(ctx context.Context, s *Store) (limit int64, err error) {
+	if err := s.Get(ctx, "SELECT max_backlog FROM meta WHERE id = 1", nil, &limit); err != nil {
+		return 0, fmt.Errorf("read the backlog limit of %s: %w", s.path, err)
+	}
+	return limit, nil
+}

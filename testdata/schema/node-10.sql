@@ -631,7 +631,7 @@ CREATE TABLE relay_lease (
 
 -- The topic filters that this node's persistent session for inputs may have at a broker. A filter that is no longer
 -- configured must be unsubscribed. A granted filter is not subscribed again, because the broker would then resend all its
--- retained messages.
+-- retained messages. At a device broker, column broker starts with device/, and the session name is the client ID.
 CREATE TABLE subscription (
   broker      TEXT    NOT NULL,                       -- host:port, then a space and the session name if there is one
   filter      TEXT    NOT NULL,

@@ -18,11 +18,11 @@ type shipment struct {
 
 	to      int64           // the last LSN that this batch covers
 	records []int64         // rows to delete
-	pinned  []pendingDelete // blocks kept for a dead letter or a missing receipt
+	pinned  []pendingDelete // blocks kept for a record that is still needed
 }
 
-// removeShipped deletes records that were shipped more than KeepShipped ago, in shipping order. A dead letter or a
-// command without a receipt pins its whole block of 16 records, because it is found by walking back from the indexed
+// removeShipped deletes records that were shipped more than KeepShipped ago, in shipping order. A record that is
+// still needed pins its whole block of 16 records, because it is found by walking back from the indexed
 // record at the block's end.
 func (c *Cleaner) removeShipped(ctx context.Context) (more bool, err error) {
 	if c.policy.KeepShipped == 0 {
@@ -133,8 +133,8 @@ const recordsQuery = `WITH RECURSIVE walk (id, prev_id, lsn) AS (
 // UndeliveredSQL is true for a row d of table dead whose record may still be requeued.
 const UndeliveredSQL = "d.reason = 'poison' AND d.dropped_us IS NULL"
 
-// neededRecordsSQL lists the records (lo, hi] of a branch that must outlive their retention: dead letters and commands
-// without a receipt.
+// neededRecordsSQL lists the records (lo, hi] of a branch that must outlive their retention: dead letters, commands
+// without a receipt, and pending device messages.
 func neededRecordsSQL(branch, lo, hi string) string {
 	return fmt.Sprintf(`SELECT d.lsn
 		FROM dead d
@@ -142,7 +142,12 @@ func neededRecordsSQL(branch, lo, hi string) string {
 		UNION ALL
 		SELECT u.lsn
 		FROM unreceipted u
-		WHERE u.branch = %[1]s AND u.lsn > %[2]s AND u.lsn <= %[3]s`, branch, lo, hi)
+		WHERE u.branch = %[1]s AND u.lsn > %[2]s AND u.lsn <= %[3]s
+		UNION ALL
+		SELECT m.lsn
+		FROM device_queue q
+		CROSS JOIN device_message m ON m.branch = q.id
+		WHERE q.id = %[1]s AND m.lsn > max(%[2]s, q.shipped) AND m.lsn <= min(%[3]s, q.exportable)`, branch, lo, hi)
 }
 
 // read chooses the next records to delete or pin, and advances s.to. It reports whether the budget is used up.
@@ -240,7 +245,7 @@ func (s *shipment) remove(ctx context.Context, tx *sqlite.Tx) (moved bool, err e
 	return false, nil
 }
 
-// removeRecord deletes a record with its rows in tables dead, receipt and command_order.
+// removeRecord deletes a record with its rows in the tables of delivery state.
 func removeRecord(ctx context.Context, tx *sqlite.Tx, id int64) error {
 	var branch, lsn, kind int64
 	err := tx.Get(ctx, "DELETE FROM outbox WHERE id = ? RETURNING branch, lsn, kind", []any{id}, &branch, &lsn, &kind)
@@ -253,6 +258,12 @@ func removeRecord(ctx context.Context, tx *sqlite.Tx, id int64) error {
 
 	if _, _, err := tx.Exec(ctx, "DELETE FROM dead WHERE branch = ? AND lsn = ?", branch, lsn); err != nil {
 		return fmt.Errorf("remove record %d: %w", id, err)
+	}
+	if kind == int64(record.Message) {
+		_, _, err := tx.Exec(ctx, "DELETE FROM device_message WHERE branch = ? AND lsn = ?", branch, lsn)
+		if err != nil {
+			return fmt.Errorf("remove record %d: %w", id, err)
+		}
 	}
 	if kind == int64(record.Command) {
 		if _, _, err := tx.Exec(ctx, "DELETE FROM command_order WHERE branch = ? AND lsn = ?", branch, lsn); err != nil {

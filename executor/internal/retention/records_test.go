@@ -16,7 +16,7 @@ func TestPassPrunesSettledRetainedTopics(t *testing.T) {
 	t.Parallel()
 	store := testkit.NewStore(t, sqlite.Options{})
 	err := store.Write(t.Context(), func(ctx context.Context, tx *sqlite.Tx) error {
-		_, _, err := tx.Exec(ctx, "INSERT INTO retained WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 300) SELECT 'topic/' || i, i FROM n")
+		_, _, err := tx.Exec(ctx, "INSERT INTO retained (topic, position) WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 300) SELECT 'topic/' || i, i FROM n")
 		if err == nil {
 			_, _, err = tx.Exec(ctx, "INSERT INTO sqlite_sequence (name, seq) VALUES ('outbox', 300)")
 		}

@@ -33,6 +33,7 @@ const expirableSQL = `(r.status IN ('done', 'failed') AND ?1 > 0 OR r.status = '
 					b.head_id > iif(r.status = 'idle', ?3, ?1)
 					OR b.ship_seq > iif(r.status = 'idle', ?4, ?2)
 					OR b.shipped < b.exportable
+					OR EXISTS (SELECT 1 FROM device_queue q WHERE q.id = b.id AND q.shipped < q.exportable)
 					OR EXISTS (` + awaitedRecordSQL + `)
 					OR EXISTS (
 						SELECT 1

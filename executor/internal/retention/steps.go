@@ -106,7 +106,7 @@ func (c *Cleaner) pruneCandidates(ctx context.Context) (list []*prunePlan, err e
 }
 
 // stepBranchQuery finds the branch that holds step ?2 of the lineage ending in branch ?1. It selects that branch, its
-// last step in the lineage, its successor (0 for the live branch) and its shipped LSN.
+// last step in the lineage, its successor (0 for the live branch) and the LSN up to which both queues have shipped.
 const stepBranchQuery = `WITH RECURSIVE up (id, parent, fork_step, last, child, n) AS (
 		SELECT id, parent, fork_step, head_step, 0, 0
 		FROM branch
@@ -117,9 +117,10 @@ const stepBranchQuery = `WITH RECURSIVE up (id, parent, fork_step, last, child, 
 		JOIN branch p ON p.id = u.parent
 		WHERE u.fork_step >= ?2
 	)
-	SELECT b.id, u.last, u.child, b.shipped
+	SELECT b.id, u.last, u.child, min(b.shipped, COALESCE(q.shipped, b.shipped))
 	FROM up u
 	JOIN branch b ON b.id = u.id
+	LEFT JOIN device_queue q ON q.id = b.id AND q.shipped < q.exportable
 	ORDER BY u.n DESC LIMIT 1`
 
 // plan decides how far run.oldest can advance in one round, at most to the next branch, and which rows that frees. If

@@ -12,8 +12,8 @@ import (
 // lostCause is the error in a mark, and the last error of a dropped placeholder.
 const lostCause = "the record was lost in a damaged database"
 
-// wantedRecords are the records that retention has not deleted. Those include the ones from a dead letter or an
-// unreceipted command up to the indexed record from which it is found.
+// wantedRecords are the records that retention has not deleted. Those include the ones from a dead letter, an
+// unreceipted command or a pending device message up to the indexed record from which it is found.
 const wantedRecords = `SELECT id, max(fork_lsn, gone_lsn), head_lsn
 	FROM branch
 	UNION ALL
@@ -25,6 +25,10 @@ const wantedRecords = `SELECT id, max(fork_lsn, gone_lsn), head_lsn
 		UNION
 		SELECT branch, lsn
 		FROM unreceipted
+		UNION
+		SELECT m.branch, m.lsn
+		FROM device_queue q
+		JOIN device_message m ON m.branch = q.id AND m.lsn > q.shipped AND m.lsn <= q.exportable
 	) p
 	JOIN branch b ON b.id = p.branch
 	WHERE p.lsn <= b.gone_lsn
@@ -53,7 +57,14 @@ func replaceRecords(ctx context.Context, tx *sqlite.Tx) ([]gap, error) {
 
 // fillRecordGap stores the placeholders of a gap, and sets g.Unshipped.
 func fillRecordGap(ctx context.Context, tx *sqlite.Tx, g *gap) error {
-	err := tx.Get(ctx, "SELECT max(0, min(?3, exportable) - max(?2 - 1, shipped)) FROM branch WHERE id = ?1",
+	err := tx.Get(ctx, `SELECT max(0, min(?3, b.exportable) - max(?2 - 1, b.shipped)) + (
+			SELECT COALESCE(sum((m.lsn > q.shipped) - (m.lsn > b.shipped)), 0)
+			FROM device_message m
+			JOIN device_queue q ON q.id = m.branch
+			WHERE m.branch = ?1 AND m.lsn BETWEEN ?2 AND min(?3, b.exportable)
+		)
+		FROM branch b
+		WHERE b.id = ?1`,
 		[]any{g.branch, g.From, g.To}, &g.Unshipped)
 	if err != nil {
 		return err
@@ -70,8 +81,9 @@ func fillRecordGap(ctx context.Context, tx *sqlite.Tx, g *gap) error {
 // neighborsQuery derives what it can about the lost record ?2 of branch ?1 from the rows around it. c is the checkpoint
 // that followed it, n the next record, and p the previous record of the lineage.
 //
-// The record was not an event if a later row names an earlier event as the last one, or if it has or awaits a receipt.
-// Any other record is taken for an event, because a missing event would be a permanent gap at the fold.
+// The record was not an event if a later row names an earlier event as the last one, if it has or awaits a receipt, or
+// if it is in a device queue. Any other record is taken for an event, because a missing event would be a permanent gap
+// at the fold.
 const neighborsQuery = `SELECT
 		COALESCE(c.step, n.step, b.head_step),
 		COALESCE(c.committed_us, n.recorded_us, p.recorded_us, b.opened_us),
@@ -84,6 +96,7 @@ const neighborsQuery = `SELECT
 				JOIN outbox f ON f.branch = k.id AND f.lsn = k.fork_lsn + 1
 				WHERE k.parent = ?1 AND k.fork_lsn >= ?2 AND f.prevlsn < ?2
 			)
+			AND NOT EXISTS (SELECT 1 FROM device_message WHERE branch = ?1 AND lsn = ?2)
 			AND NOT EXISTS (SELECT 1 FROM unreceipted WHERE branch = ?1 AND lsn = ?2)
 			AND NOT EXISTS (SELECT 1 FROM receipt WHERE branch = ?1 AND lsn = ?2),
 		COALESCE((SELECT ulid FROM branch WHERE id = b.parent), ''),
@@ -146,6 +159,10 @@ func replaceRecord(ctx context.Context, tx *sqlite.Tx, branch, lsn, id int64) er
 		return nil
 	}
 
+	_, _, err = tx.Exec(ctx, "UPDATE device_message SET record = ? WHERE branch = ? AND lsn = ?", id, branch, lsn)
+	if err != nil {
+		return err
+	}
 	_, _, err = tx.Exec(ctx, `INSERT INTO dead (
 			branch, lsn, record, reason, attempts, first_error, first_us, last_error, last_us, dropped_us
 		)

@@ -243,9 +243,10 @@ Record:
     died_at: *optionalTime
 
 Stats:
-  description: The number of records in each state.
+  description: The number of records in each state. If pending messages wait for a device broker, device_pending is their number.
+  optional: [device_pending]
   properties: {pending: *integer, pending_bytes: *integer, shipped: *integer, withheld: *integer, dead: *integer, expired: *integer,
-    dropped: *integer, unreceipted: *integer, superseded: *integer, oldest_pending_at: *optionalTime}
+    dropped: *integer, unreceipted: *integer, superseded: *integer, oldest_pending_at: *optionalTime, device_pending: *integer}
 
 Cause:
   description: The dead records that have one cause.

@@ -1,0 +1,138 @@
+package outbox
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"postrider/internal/record"
+	"postrider/internal/sqlite"
+)
+
+// With a device broker, a branch has two queues. All records share the branch's LSNs, so steps, rewinds and folds see
+// one history. Table device_message lists the records of the second queue, and table device_queue holds its progress:
+//
+//	LSN             1      2        3      4        5      6
+//	record          event  message  event  message  event  message
+//	branch queue    sent | skipped  sent   skipped  sent   skipped     branch.shipped = 1
+//	device queue           sent            sent          | sent        device_queue.shipped = 5
+//
+// Either queue may be ahead of the other. A rewind lowers exportable in both.
+
+// queue selects the table that holds the delivery progress.
+type queue int
+
+const (
+	branchQueue queue = iota
+	deviceQueue
+)
+
+// A run's messages are sent in order, so a device queue counts as held while an earlier branch has pending messages.
+const (
+	behindEarlierBranch = `EXISTS (
+		SELECT 1 FROM device_queue e WHERE e.run = b.run AND e.id < b.id AND e.shipped < e.exportable)`
+
+	deviceColumns = `b.id, h.gen, h.epoch, b.shipped, 0, b.exportable, h.head_lsn, h.tail_id,
+		b.backlog_id, b.hold_us IS NOT NULL OR ` + behindEarlierBranch + `, b.tenant, r.name, h.ulid, NULL, NULL, NULL`
+	deviceTables = " FROM device_queue b CROSS JOIN branch h ON h.id = b.id CROSS JOIN run r ON r.id = b.run "
+)
+
+var toDeviceQueue = strings.NewReplacer(
+	candidateColumns, deviceColumns,
+	candidateTables, deviceTables,
+	parentIsShipped, "NOT "+behindEarlierBranch,
+	"FROM branch", "FROM device_queue",
+	"UPDATE branch", "UPDATE device_queue",
+)
+
+// sql adapts a statement about the delivery columns of table branch to the queue.
+func (q queue) sql(statement string) string {
+	if q == deviceQueue {
+		return toDeviceQueue.Replace(statement)
+	}
+	return statement
+}
+
+// leaseID returns the relay_lease.id of the relay that serves the queue.
+func (q queue) leaseID() int64 { return int64(q) + 1 }
+
+// joinDeviceQueue joins table device_queue as q if the row with the given alias, which has the columns branch and lsn,
+// refers to a message in that queue. COALESCE(q.shipped, b.shipped) is then the shipped LSN that applies to the row.
+func joinDeviceQueue(alias string) string {
+	return fmt.Sprintf(` LEFT JOIN device_queue q ON q.id = %[1]s.branch
+		AND EXISTS (SELECT 1 FROM device_message m WHERE m.branch = %[1]s.branch AND m.lsn = %[1]s.lsn) `, alias)
+}
+
+// queueOf returns the queue that a record is in.
+func queueOf(ctx context.Context, tx *sqlite.Tx, branch, lsn int64) (q queue, err error) {
+	err = tx.Get(ctx, "SELECT count(*) FROM device_message WHERE branch = ? AND lsn = ?", []any{branch, lsn}, &q)
+	return q, err
+}
+
+// DeviceQueue returns the outbox as the relay of the device broker sees it. It has a lease of its own, and its methods
+// for publishing apply to the device queues. Call Route on o first.
+func (o *Outbox) DeviceQueue() *Outbox {
+	d := New(o.store, o.node)
+	d.queue, d.routing, d.reported = deviceQueue, o.routing, o.reported
+	d.log.Store(o.log.Load())
+	return d
+}
+
+// deviceMessage is a message that is about to enter its branch's device queue.
+type deviceMessage struct{ branch, lsn, id, size int64 }
+
+// enqueueIfRouted adds a new record to the device queue, if it is a message for a device broker.
+func enqueueIfRouted(ctx context.Context, tx *sqlite.Tx, head Head, r *record.Record) error {
+	if r.Kind != record.Message || r.Uplink {
+		return nil
+	}
+
+	var routed bool
+	if err := tx.Get(ctx, routedQuery, nil, &routed); err != nil || !routed {
+		return err
+	}
+	return deviceMessage{head.Branch, head.LSN, head.TailID, size(r)}.enqueue(ctx, tx)
+}
+
+// enqueue appends the message to the queue, which must have no later LSN.
+func (m deviceMessage) enqueue(ctx context.Context, tx *sqlite.Tx) error {
+	var total, totalBytes int64
+	err := tx.Get(ctx, `SELECT COALESCE(max(total), 0), COALESCE(max(total_bytes), 0)
+		FROM (SELECT total, total_bytes FROM device_message WHERE branch = ? ORDER BY lsn DESC LIMIT 1)`,
+		[]any{m.branch}, &total, &totalBytes)
+	if err != nil {
+		return err
+	}
+
+	_, _, err = tx.Exec(ctx,
+		"INSERT INTO device_message (branch, lsn, record, size, total, total_bytes) VALUES (?, ?, ?, ?, ?, ?)",
+		m.branch, m.lsn, m.id, m.size, total+1, totalBytes+m.size)
+	if err != nil {
+		return err
+	}
+
+	_, _, err = tx.Exec(ctx, `INSERT INTO device_queue (id, run, tenant, shipped, exportable, backlog_id)
+		SELECT id, run, tenant, ?2 - 1, ?2, ?3 FROM branch WHERE id = ?1
+		ON CONFLICT DO UPDATE SET
+			shipped = iif(shipped < exportable, shipped, ?2 - 1),
+			backlog_id = iif(shipped < exportable, backlog_id, ?3),
+			exportable = ?2`,
+		m.branch, m.lsn, m.id)
+	return err
+}
+
+// moveDeviceQueue gives branch to the progress of the messages that Move has brought there from after lsn. Those that
+// were sent are therefore not sent again under their new keys.
+func moveDeviceQueue(ctx context.Context, tx *sqlite.Tx, from, lsn, to, shift int64) error {
+	_, _, err := tx.Exec(ctx, `INSERT INTO device_queue (id, run, tenant, shipped, exportable, backlog_id)
+		SELECT ?2, q.run, q.tenant, max(q.shipped + ?3, m.lsn - 1), q.exportable + ?3, m.record
+		FROM device_queue q, (SELECT lsn, record FROM device_message WHERE branch = ?2 ORDER BY lsn LIMIT 1) m
+		WHERE q.id = ?1`,
+		from, to, shift)
+	if err != nil {
+		return err
+	}
+
+	_, _, err = tx.Exec(ctx, "UPDATE device_queue SET exportable = min(exportable, ?) WHERE id = ?", lsn, from)
+	return err
+}
