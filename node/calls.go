@@ -94,9 +94,6 @@ func (n *Node) newRunner() *runner.Runner {
 	})
 }
 
-// stateCheckWait is short, because a broker outage must not become an outage of the tools.
-const stateCheckWait = 5 * time.Second
-
 // awaitStateCheck gives the relay time to find out from the broker whether the database is an older copy.
 func (n *Node) awaitStateCheck(ctx context.Context) {
 	if n.relay == nil || n.dev != nil {

@@ -36,6 +36,9 @@ func (n *Node) consoleOptions() console.Options {
 	if n.relay != nil {
 		o.Node.Broker, o.Node.Shipped = n.o.Broker.redactedURL(), n.relay.Shipped
 	}
+	if n.device != nil {
+		o.Node.DeviceBroker = n.o.DeviceBroker.redactedURL()
+	}
 	if n.dev != nil {
 		o.Fold = n.dev.fold.Fold
 	}

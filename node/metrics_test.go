@@ -89,8 +89,9 @@ func realMetrics(t *testing.T) map[string]*metric {
 	node.MustRegister(model)
 	node.MustRegister(outbox.NewFoldTracker(box, slog.New(slog.DiscardHandler)))
 	dial := func(context.Context) (relay.Conn, error) { panic("nobody runs this relay") }
-	relay.New(box, record.Topics{}, dial, relay.Options{Metrics: node})
-	relay.NewReceiver(box, &ingress.Ingress{}, mqtt.Options{}, nil, relay.ReceiverOptions{Metrics: node})
+	receiver := relay.NewReceiver(box, &ingress.Ingress{}, mqtt.Options{}, nil, relay.ReceiverOptions{Metrics: node})
+	uplink := relay.New(box, record.Topics{}, dial, relay.Options{Metrics: node, Receiver: receiver})
+	relay.NewDevice(uplink, dial, mqtt.Options{}, relay.Options{Metrics: node})
 
 	other := &registry{prometheus.NewRegistry(), node.metrics} // another process
 	f, err := fold.Open(t.Context(), filepath.Join(dir, "f.db"), fold.Options{Metrics: other, Store: sqlite.Options{Create: true, Metrics: other}})

@@ -13,6 +13,7 @@ import (
 
 	"postrider/executor"
 	"postrider/executor/runner"
+	"postrider/internal/mqtt/presence"
 	"postrider/outbox"
 	"postrider/relay"
 )
@@ -25,8 +26,9 @@ type Node struct {
 	executor *executor.Executor
 	runner   *runner.Runner
 	folds    *outbox.FoldTracker
-	relay    *relay.Relay // nil without a broker
-	dev      *devServices // nil without Options.Dev
+	relay    *relay.Relay  // nil without a broker
+	device   *relay.Device // nil without a device broker
+	dev      *devServices  // nil without Options.Dev
 
 	stateCheckWait time.Duration // see awaitStateCheck
 
@@ -50,7 +52,7 @@ func Open(ctx context.Context, path string, o Options) (*Node, error) {
 		return nil, err
 	}
 
-	n := &Node{o: o, running: make(chan struct{}, 1), stateCheckWait: stateCheckWait}
+	n := &Node{o: o, running: make(chan struct{}, 1), stateCheckWait: presence.StartupWait}
 	n.lifetime, n.stop = context.WithCancel(context.Background())
 	n.close = sync.OnceValue(n.release)
 	if err := n.acquire(ctx, path); err != nil {
@@ -101,6 +103,7 @@ func (n *Node) wire() {
 	n.folds = newFoldTracker(n.db, n.o.Logger, n.http)
 	if n.o.Broker.URL != "" {
 		n.relay = newRelay(n.db, &n.o, n.receive, n.folds, n.http)
+		n.device = newDevice(n.db, &n.o, n.relay, n.http)
 		o.Notify = n.relay.Notify
 	}
 

@@ -35,6 +35,11 @@ type Options struct {
 	// Broker is where records are published. Without a URL the node runs no relay, and records wait in the outbox.
 	Broker Broker
 
+	// DeviceBroker is an optional second broker, for Messaging.Subscriptions and for messages without Uplink. Either
+	// broker can be down without delaying the other. It needs Broker or Dev, and inherits no settings from Broker, except
+	// that its default ClientID is Broker's with the suffix -device.
+	DeviceBroker Broker
+
 	// NoLegacyTopics turns off the topics for heads, commands and receipts that do not name their writer. Nodes and
 	// folds of version 0.1.0 need those topics.
 	NoLegacyTopics bool

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"sync/atomic"
 
 	"github.com/oklog/run"
 
@@ -12,6 +13,7 @@ import (
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
+	"postrider/internal/sqlite"
 	"postrider/outbox"
 	"postrider/relay"
 )
@@ -27,6 +29,7 @@ type RelayOptions struct {
 
 	NoLegacyTopics bool
 	NotifySystemd  bool
+	DeviceBroker   Broker
 }
 
 // RunRelay publishes the records of the existing node database at path and receives its MQTT inputs, until ctx ends.
@@ -35,6 +38,7 @@ type RelayOptions struct {
 func RunRelay(ctx context.Context, path string, r RelayOptions) (err error) {
 	o := Options{
 		Broker:         r.Broker,
+		DeviceBroker:   r.DeviceBroker,
 		TopicRoot:      r.TopicRoot,
 		NoLegacyTopics: r.NoLegacyTopics,
 		Messaging:      r.Messaging,
@@ -62,16 +66,28 @@ func RunRelay(ctx context.Context, path string, r RelayOptions) (err error) {
 	o.Logger.Info("relay runs",
 		"node", db.id.Name, "db", path, "broker", o.Broker.redactedURL(), "http", cmp.Or(http.addr(), "off"))
 
+	limit, err := sqlite.MaxBacklog(ctx, db.store)
+	if err != nil && ctx.Err() == nil {
+		return err
+	}
+	o.warnOfBacklogLimit(limit)
+
 	var g run.Group
 	folds := newFoldTracker(db, o.Logger, http)
 	shipper := newRelay(db, &o, receiveOnceRegistered(db.store), folds, http)
+
+	progress := []func() error{db.store.CheckProgress, shipper.CheckProgress}
+	if device := newDevice(db, &o, shipper, http); device != nil {
+		g.Add(actor(ctx, device.Run))
+		progress = append(progress, device.CheckProgress)
+	}
 
 	g.Add(actor(ctx, shipper.Run))
 	g.Add(actor(ctx, folds.Run))
 	g.Add(actor(ctx, http.serve))
 	g.Add(actor(ctx, watchFile(db.store.Check)))
 	if r.NotifySystemd {
-		notifySystemd(ctx, &g, o.Logger, http.checks, db.store.CheckProgress, shipper.CheckProgress)
+		notifySystemd(ctx, &g, o.Logger, http.checks, progress...)
 	}
 
 	return g.Run()
@@ -80,13 +96,13 @@ func RunRelay(ctx context.Context, path string, r RelayOptions) (err error) {
 // receiveOnceRegistered stores inputs for a node in another process, which finds them by polling. Until that node has
 // registered its agents, inputs stay at the broker, because each would become a dead letter.
 func receiveOnceRegistered(store *Store) relay.Receive {
-	registered := false // the relay calls from one goroutine
+	var registered atomic.Bool
 	return func(ctx context.Context, in []ingress.Inbound) ([]record.Outcome, error) {
-		if !registered {
+		if !registered.Load() {
 			if err := executor.Registered(ctx, store); err != nil {
 				return nil, err
 			}
-			registered = true
+			registered.Store(true)
 		}
 
 		return executor.Receive(ctx, store, in)
@@ -135,18 +151,25 @@ func newRelay(
 }
 
 // publisherDialer returns the function that opens the connection for publishing. Its throttle outlasts connections.
+// birth is nil for the device broker.
 func publisherDialer(o mqtt.Options, birth *relay.Birth, log *slog.Logger) func(context.Context) (relay.Conn, error) {
 	o.Throttle = &mqtt.Throttle{
 		OnLower: func(limit int) {
-			log.Warn("the broker discards messages without acknowledging them; publishing more slowly for 10 minutes; "+
-				"set --broker-max-rate and --broker-max-inflight below its limits", "limit", limit)
+			const cause = "the broker discards messages without acknowledging them; publishing more slowly for 10 minutes; "
+			if birth == nil {
+				log.Warn(cause+"set --device-broker-max-rate below its limit", "limit", limit)
+			} else {
+				log.Warn(cause+"set --broker-max-rate and --broker-max-inflight below its limits", "limit", limit)
+			}
 		},
 	}
 
 	return func(ctx context.Context) (relay.Conn, error) {
 		publisher := o
-		publisher.Will = birth.Will()
-		publisher.KeepSession = birth.KeepSession()
+		if birth != nil {
+			publisher.Will = birth.Will()
+			publisher.KeepSession = birth.KeepSession()
+		}
 
 		c, err := mqtt.Dial(ctx, publisher)
 		if err != nil {

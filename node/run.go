@@ -40,11 +40,13 @@ func (n *Node) Run(ctx context.Context) error {
 	n.o.Logger.Info("node runs", "node", n.Name(), "db", n.db.path,
 		"agents", strings.Join(slices.Sorted(maps.Keys(n.o.Agents)), ","), "http", cmp.Or(n.HTTPAddr(), "off"))
 	n.http.logConsole(n.o.Logger)
+	n.o.warnOfBacklogLimit(n.o.Limits.MaxBacklog)
 	return n.supervise(ctx)
 }
 
 // supervise runs each part as an actor. When one returns, the group stops the others. The relay restarts its own
-// sessions and returns only when it is stopped, so a broker outage never stops the executor.
+// sessions and returns only when it is stopped, so a broker outage never stops the executor. A device broker has an
+// actor like the relay's.
 //
 //	                  Send, HTTP, other processes
 //	                       │ inputs
@@ -76,6 +78,9 @@ func (n *Node) supervise(ctx context.Context) error {
 		g.Add(actor(ctx, n.dev.fold.SampleSize))
 	case n.relay != nil:
 		g.Add(actor(ctx, n.relay.Run))
+	}
+	if n.device != nil {
+		g.Add(actor(ctx, n.device.Run))
 	}
 
 	g.Add(actor(ctx, n.folds.Run))

@@ -43,6 +43,9 @@ func (n *Node) progressChecks() []func() error {
 	if n.relay != nil {
 		checks = append(checks, n.relay.CheckProgress)
 	}
+	if n.device != nil {
+		checks = append(checks, n.device.CheckProgress)
+	}
 	if n.dev != nil {
 		checks = append(checks, n.dev.subscriber.CheckProgress)
 	}

@@ -88,6 +88,7 @@ func (o *Options) validateRelay() error {
 	}
 
 	return cmp.Or(
+		o.validateDeviceBroker(),
 		optionError("TopicRoot", record.CheckRoot(o.TopicRoot)),
 		optionError("Messaging", o.ingress("node").Check()), // the real name is not known yet
 		atLeast("Messaging.ReceiptTimeout", o.Messaging.ReceiptTimeout, time.Minute),

@@ -64,6 +64,8 @@ type Birth struct {
 
 	inbound   *mqtt.Options // of the Receiver; nil if there is none
 	admission admission
+	displaced admission   // refuses the Device; see birth_displaced.go
+	deciding  channelLock // held while displaced is changed and stored
 	contested atomic.Bool // another database has been seen since the last session began
 	sharedID  atomic.Bool // the broker gives all of the node's connections one client ID
 
@@ -101,9 +103,11 @@ func NewBirth(
 		replaced:     retry.NewWake(),
 		advanced:     retry.NewWake(),
 		yielded:      make(chan error, 1),
+		deciding:     make(channelLock, 1),
 		checked:      make(chan struct{}),
 	}
 	b.admission.set(errNotChecked)
+	b.displaced.set(nil)
 	return b
 }
 

@@ -2,11 +2,13 @@ package relay
 
 import (
 	"context"
+	"time"
 
 	"postrider/internal/mqtt"
 	"postrider/internal/mqtt/presence"
 	"postrider/internal/record"
 	"postrider/internal/record/control"
+	"postrider/internal/retry"
 	"postrider/internal/test/testkit"
 )
 
@@ -18,6 +20,14 @@ func (r *Relay) HandleSync(tenant string, part int, m control.Sync) {
 // AssumeNothingRetained makes the state check succeed without a socket, so that it can run in a synctest bubble.
 func (b *Birth) AssumeNothingRetained() {
 	b.readPresence = func(context.Context, presence.Query) (presence.Report, error) { return presence.Report{}, nil }
+}
+
+// AssumeNothingRetainedAfter is like AssumeNothingRetained, but each check takes some time.
+func (b *Birth) AssumeNothingRetainedAfter(d time.Duration) {
+	b.readPresence = func(ctx context.Context, _ presence.Query) (presence.Report, error) {
+		retry.Sleep(ctx, d)
+		return presence.Report{}, ctx.Err()
+	}
 }
 
 // MQTTOptions returns connection options whose timeouts a stalled test process does not trigger.

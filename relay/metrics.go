@@ -23,12 +23,12 @@ func (m *metrics) countAcked(records int64) {
 // Shipped returns the number of records that the relay has marked as shipped, including those that it skipped.
 func (r *Relay) Shipped() int64 { return r.metrics.shipped.Load() }
 
-func newMetrics(reg prometheus.Registerer) *metrics {
+func newMetrics(reg prometheus.Registerer, prefix string) *metrics {
 	gauge := func(name, help string) prometheus.Gauge {
-		return prometheus.NewGauge(prometheus.GaugeOpts{Name: "postrider_relay_" + name, Help: help})
+		return prometheus.NewGauge(prometheus.GaugeOpts{Name: prefix + name, Help: help})
 	}
 	counter := func(name, help string) prometheus.Counter {
-		return prometheus.NewCounter(prometheus.CounterOpts{Name: "postrider_relay_" + name, Help: help})
+		return prometheus.NewCounter(prometheus.CounterOpts{Name: prefix + name, Help: help})
 	}
 
 	m := &metrics{
@@ -44,7 +44,7 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		superseded: counter("superseded_total",
 			"Retained messages skipped because the broker had acknowledged a later one on their topic."),
 		restarts: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "postrider_relay_restarts_total",
+			Name: prefix + "restarts_total",
 			Help: "Relay sessions that failed or could not start, by reason.",
 		}, []string{"reason"}),
 	}

@@ -35,6 +35,8 @@ type inFlightRecord struct {
 	sentAt   time.Time
 	alone    bool // no other record was in flight at sentAt
 	delivery mqtt.Delivery
+
+	forDevice bool // it is skipped here, because the Device publishes it
 }
 
 // String describes the record for the log, in case the broker rejects it.
@@ -236,6 +238,10 @@ func (d *outboundBatch) encode(topics record.Topics) {
 
 	for i := range d.items {
 		it, w := &d.items[i], &d.messages[i]
+		if it.Withheld && it.Kind == record.Message {
+			continue // it takes no room in the window
+		}
+
 		w.topic = topics.Of(&it.Record)
 		if it.Kind == record.Message {
 			w.payload = it.Data
@@ -292,7 +298,9 @@ func (s *session) publishBatch(ctx context.Context, batch outboundBatch) (sent i
 		}
 
 		s.r.countRedelivery(it)
-		s.lastPublished[it.Branch] = it.LSN
+		if !it.FromDeviceQueue {
+			s.lastPublished[it.Branch] = it.LSN
+		}
 		s.inFlight <- s.publishItem(it, order, messages, size) // never blocks: its capacity equals that of slots
 	}
 	return len(batch.items), nil
@@ -327,6 +335,7 @@ func (s *session) publishItem(
 
 	switch {
 	case it.Withheld:
+		f.forDevice = it.Kind == record.Message && !it.FromDeviceQueue && s.r.device != nil
 		f.delivery = skippedDelivery{}
 	case s.r.box.Expired(&it.Record):
 		f.delivery = skippedDelivery{}

@@ -40,7 +40,7 @@ type ackBatch struct {
 	deferred *deferredAcks // nil if no part of the batch awaits the next transaction
 }
 
-// deferredAcks is a copy of a batch that has only events. They stay in the batch until the copy is known to be
+// deferredAcks is a copy of a batch in which only events were sent. They stay in the batch until the copy is known to be
 // committed.
 type deferredAcks struct {
 	unit *outbox.DeferredAck
@@ -69,7 +69,7 @@ func (b *ackBatch) add(ctx context.Context, f *inFlightRecord) error {
 		b.due = time.Now().Add(maxAckDelay)
 		b.timer.Reset(ackTick)
 	}
-	if !b.prompt && (f.kind != record.Event || !b.s.acked.Load()) {
+	if !b.prompt && (f.kind != record.Event && !f.forDevice || !b.s.acked.Load()) {
 		b.prompt = true
 		b.timer.Reset(min(promptAckDelay, time.Until(b.due)))
 	}

@@ -34,6 +34,9 @@ import (
 // deliveries do not count until the broker has acknowledged a record of the same kind since the relay started, because
 // the node may lack permission to publish that kind. Such a record is reported as rejected and stays pending. Requeued
 // dead letters are also sent as trials, after all pending records.
+//
+// A device broker has no state message, so the probe is an empty message on a topic of its own. The broker may forbid
+// that topic, so a trial has probes only after one in which the record itself got no PUBACK.
 
 const (
 	failuresBeforeProbation = 2
@@ -62,12 +65,13 @@ var kindNames = map[record.Kind]string{record.Event: "event", record.Command: "c
 // probation is the state of poison detection, which outlasts sessions. It is owned by publishLoop, and by Run between
 // sessions.
 type probation struct {
-	branch, lsn int64                    // the record that was first in flight when the last connection ended
-	failures    int                      // consecutive connections that ended with that record first in flight
-	connAge     time.Duration            // age of the last connection without a trial if the broker closed it, else 0
-	ignored     map[recordID]bool        // records on probation that the broker has ignored in a trial
-	trial       *trial                   // the trial in progress, or nil
-	kindAcked   [record.Message + 1]bool // whether a record of each kind has had a PUBACK; also written by ackLoop
+	branch, lsn        int64                    // the record that was first in flight when the last connection ended
+	failures           int                      // consecutive connections that ended with that record first in flight
+	connAge            time.Duration            // age of the last connection without a trial if the broker closed it, else 0
+	ignored            map[recordID]bool        // records on probation that the broker has ignored in a trial
+	probeNext, probing bool                     // whether the next and the current trial at a device broker have probes
+	trial              *trial                   // the trial in progress, or nil
+	kindAcked          [record.Message + 1]bool // whether a record of each kind has had a PUBACK; also written by ackLoop
 }
 
 type recordID struct{ branch, lsn int64 }
@@ -129,6 +133,7 @@ func (s *session) tryRecord(ctx context.Context, it *outbox.Item) error {
 		return nil
 	}
 
+	p.probing, p.probeNext = p.probeNext, false
 	probe, err := s.sendTrialProbe(ctx)
 	if err != nil {
 		return err
@@ -148,6 +153,7 @@ func (s *session) tryRecord(ctx context.Context, it *outbox.Item) error {
 	if !expired && !superseded && !it.Withheld {
 		p.trial = &trial{Item: it, probed: probe != nil, connAge: time.Since(s.connectedAt)}
 		if err := s.sendIsolated(ctx, p.trial); err != nil {
+			p.probeNext = true
 			return err
 		}
 		p.trial = nil
@@ -196,6 +202,9 @@ func (s *session) ackTrial(ctx context.Context, it *outbox.Item, position int64,
 // sendTrialProbe publishes the node's state, which the broker is known to accept. It returns a nil delivery if the
 // state cannot be published. A trial without probes never counts as a failed delivery.
 func (s *session) sendTrialProbe(ctx context.Context) (mqtt.Delivery, error) {
+	if s.r.forDevices && s.r.probation.probing {
+		return s.conn.Publish(s.r.topics.DeviceProbe(s.r.box.Node()), false, nil), nil
+	}
 	if s.r.o.Birth == nil {
 		return nil, nil
 	}

@@ -36,7 +36,8 @@ type modelAction struct {
 
 var modelActions = rapid.SliceOfN(rapid.Custom(func(t *rapid.T) modelAction {
 	a := modelAction{Run: rapid.SampledFrom([]string{"a", "b", "c"}).Draw(t, "run"), N: rapid.IntRange(1, 6).Draw(t, "n"),
-		Kind: rapid.SampledFrom([]string{"step", "step", "step", "start", "wait", "cut", "stop", "step", "kill", "rewind", "requeue", "prune", "rekey", "upgrade"}).Draw(t, "kind")}
+		Kind: rapid.SampledFrom([]string{"step", "step", "step", "start", "wait", "cut", "stop", "step", "kill", "rewind", "requeue", "prune", "rekey", "upgrade",
+			"switch broker", "switch broker"}).Draw(t, "kind")}
 	if a.Kind == "step" {
 		a.Padding = rapid.SampledFrom([]int{0, behindOneBatch, 70}).Draw(t, "padding")
 		a.Messages = rapid.SliceOfN(rapid.Custom(func(t *rapid.T) modelMessage {
@@ -63,10 +64,14 @@ func TestRetainedMessagesAgreeWithTheirModel(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(rt *rapid.T) {
 		actions := modelActions.Draw(rt, "actions")
+		gateway := rapid.Bool().Draw(rt, "device broker")
 		var problem error
 		synctest.Test(t, func(t *testing.T) {
 			m := &retainedModel{deviceNode: newDeviceNode(t), value: map[string]int{}, newest: map[string]int{}}
 			m.sim.OnPublish(m.receive)
+			if gateway {
+				m.uplink = &simBroker{}
+			}
 			for _, a := range actions {
 				m.apply(a)
 			}
@@ -152,6 +157,13 @@ func (m *retainedModel) apply(a modelAction) {
 		m.prune()
 	case "rekey":
 		m.rekey()
+	case "switch broker": // the broker becomes the device broker, or the only one again
+		if m.uplink == nil {
+			m.uplink = &simBroker{}
+		} else {
+			m.uplink = nil
+		}
+		m.restart(relay.Options{})
 	case "upgrade":
 		m.forgetOrder()
 	}

@@ -35,6 +35,9 @@ type deviceNode struct {
 	sim       *simBroker
 	loseAcks  atomic.Bool // PUBACKs are not committed, as if the relay were killed first
 	stopRelay func()
+
+	uplink    *simBroker    // if set, sim is a device broker
+	checkTime time.Duration // of the state check at uplink
 }
 
 // deviceStep is the input of one step: Padding is a number of other messages that go first. They are tiny, so that several
@@ -55,7 +58,8 @@ func newDeviceNode(t *testing.T) *deviceNode {
 	t.Helper()
 	n := &deviceNode{sim: &simBroker{}, stopRelay: func() {}}
 	n.trialNode = &trialNode{openDatabase(t, filepath.Join(t.TempDir(), "node.db"), nodeName, func(query string) error {
-		if n.loseAcks.Load() && strings.HasPrefix(query, "UPDATE branch SET shipped =") {
+		if n.loseAcks.Load() && (strings.HasPrefix(query, "UPDATE branch SET shipped =") ||
+			strings.HasPrefix(query, "UPDATE device_queue SET\n\t\t\tshipped =")) {
 			return errors.New("killed")
 		}
 		return nil
@@ -85,6 +89,10 @@ func deviceRun(run string) runKey { return runKey{"t" + strings.Replace(run, "c"
 // restart stops the relay, if one is running, and starts a new one.
 func (n *deviceNode) restart(o relay.Options) {
 	n.stopRelay()
+	if n.uplink != nil {
+		n.stopRelay = n.shipBoth(o)
+		return
+	}
 	n.stopRelay = n.ship(o)
 }
 

@@ -80,6 +80,11 @@ type Receiver struct {
 	health        receiverHealth
 	conn          atomic.Pointer[mqtt.Subscriber] // nil between sessions
 
+	forDevices   bool            // it only commits inputs: it neither handles control messages nor sends any
+	other        *Receiver       // the receiver at the node's other broker; nil without a Device
+	onSubscribed func()          // may be nil
+	filtersMoved <-chan struct{} // if not nil, stale filters are removed only after it is closed
+
 	connected prometheus.Gauge
 	messages  *prometheus.CounterVec
 	unmatched prometheus.Counter
@@ -106,30 +111,51 @@ func NewReceiver(
 		access:  newTopicAccess(decoder.Topics, box.Node(), log),
 	}
 
-	v.sub.BeforeConnect = func(ctx context.Context) error {
-		v.sub.Resume = false
-		return v.stored.connecting(ctx)
-	}
+	v.sub.BeforeConnect = v.beforeConnect
 	if o.Birth != nil {
 		o.Birth.inbound = &broker
 	}
 
-	v.initMetrics(o.Metrics)
+	v.initMetrics(o.Metrics, "postrider_inbound_")
 	return v
 }
 
-func (v *Receiver) initMetrics(reg prometheus.Registerer) {
+// inputsOnly returns a receiver that commits inputs as v does, from another session. It has no filters yet.
+func (v *Receiver) inputsOnly(broker mqtt.Options, o ReceiverOptions) *Receiver {
+	o = o.withDefaults()
+	d := &Receiver{
+		box:        v.box,
+		ingress:    v.ingress,
+		broker:     broker,
+		receive:    v.receive,
+		o:          o,
+		log:        o.Logger.With("component", "device"),
+		stored:     newDeviceSession(v.box, broker),
+		forDevices: true,
+	}
+
+	d.sub = mqtt.Subscription{Optional: true, Buffer: inboundBuffer, BeforeConnect: d.beforeConnect}
+	d.initMetrics(o.Metrics, "postrider_device_inbound_")
+	return d
+}
+
+func (v *Receiver) beforeConnect(ctx context.Context) error {
+	v.sub.Resume = false
+	return v.stored.connecting(ctx)
+}
+
+func (v *Receiver) initMetrics(reg prometheus.Registerer, prefix string) {
 	v.connected = prometheus.NewGauge(prometheus.GaugeOpts{
-		Name: "postrider_inbound_connected",
+		Name: prefix + "connected",
 		Help: "1 while the node is subscribed to its inputs at the broker, otherwise 0.",
 	})
 	v.messages = prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "postrider_inbound_messages_total",
+		Name: prefix + "messages_total",
 		Help: "Inputs received over MQTT, one per message and target agent, by outcome; " +
 			"unmatched counts dropped messages.",
 	}, []string{"outcome"})
 	v.refusedReceipts = prometheus.NewCounter(prometheus.CounterOpts{
-		Name: "postrider_inbound_refused_receipts_total",
+		Name: prefix + "refused_receipts_total",
 		Help: "Receipts refused because their topic names another writer, " +
 			"or is a legacy topic while those are turned off.",
 	})
@@ -141,7 +167,10 @@ func (v *Receiver) initMetrics(reg prometheus.Registerer) {
 	v.unmatched = v.messages.WithLabelValues("unmatched")
 
 	if reg != nil {
-		reg.MustRegister(v.connected, v.messages, v.refusedReceipts)
+		reg.MustRegister(v.connected, v.messages)
+	}
+	if reg != nil && !v.forDevices {
+		reg.MustRegister(v.refusedReceipts)
 	}
 }
 
@@ -192,6 +221,11 @@ func (v *Receiver) runSession(ctx context.Context, progress *bool) error {
 		}
 	}
 
+	former, err := v.formerSessions(ctx)
+	if err != nil {
+		return err
+	}
+
 	resume := v.sub.Resume
 	v.health.loop.Suspend()
 	conn, err := mqtt.Subscribe(ctx, v.broker, v.sub)
@@ -205,6 +239,10 @@ func (v *Receiver) runSession(ctx context.Context, progress *bool) error {
 		return err
 	}
 	defer conn.Close()
+
+	if err := v.drainFormerSessions(ctx, conn, former); err != nil {
+		return err
+	}
 
 	v.conn.Store(conn)
 	defer v.conn.Store(nil)
@@ -239,6 +277,34 @@ func (v *Receiver) runSession(ctx context.Context, progress *bool) error {
 func (v *Receiver) runLoops(ctx context.Context, conn *mqtt.Subscriber, progress *bool) error {
 	var g run.Group
 	g.Add(actor(ctx, func(ctx context.Context) error { return v.consume(ctx, conn, progress) }))
+	if !v.forDevices {
+		v.addControlLoops(ctx, &g, conn)
+	}
+
+	// Check the SUBACKs and remove stale filters. The replies queue behind messages, so consume must run meanwhile.
+	g.Add(actor(ctx, func(ctx context.Context) error {
+		select {
+		case <-conn.Subscribed():
+			v.warnAboutSubscriptions(conn.Refused())
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+
+		if v.onSubscribed != nil {
+			v.onSubscribed()
+		}
+		if err := v.unsubscribe(ctx, conn); err != nil {
+			return err
+		}
+		<-ctx.Done()
+		return nil
+	}))
+
+	return g.Run()
+}
+
+// addControlLoops adds the goroutines that deal with other nodes and databases.
+func (v *Receiver) addControlLoops(ctx context.Context, g *run.Group, conn *mqtt.Subscriber) {
 	g.Add(actor(ctx, v.awaitRevocation)) // ends the session when another database takes over
 	g.Add(actor(ctx, func(ctx context.Context) error { return v.waitingLoop(ctx, conn) }))
 
@@ -254,24 +320,6 @@ func (v *Receiver) runLoops(ctx context.Context, conn *mqtt.Subscriber, progress
 		v.access.probeLoop(ctx, conn)
 		return context.Cause(ctx)
 	}))
-
-	// Check the SUBACKs and remove stale filters. The replies queue behind messages, so consume must run meanwhile.
-	g.Add(actor(ctx, func(ctx context.Context) error {
-		select {
-		case <-conn.Subscribed():
-			v.warnAboutSubscriptions(conn.Refused())
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-
-		if err := v.unsubscribe(ctx, conn); err != nil {
-			return err
-		}
-		<-ctx.Done()
-		return nil
-	}))
-
-	return g.Run()
 }
 
 // ping tests the receiver's connection, which would otherwise notice a failed link only at its next keep-alive. v may

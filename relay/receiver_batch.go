@@ -99,6 +99,8 @@ func (b *inboundBatch) addControl(v *Receiver, m mqtt.Message) bool {
 	}
 
 	switch {
+	case v.forDevices: // a session that the uplink once used may still deliver control messages
+		return topic.Kind == record.SyncTopic || topic.Kind == record.ReceiptsTopic || topic.Kind == record.NodeStateTopic
 	case topic.Kind != record.AgentInboxTopic && record.IsAccessProbe(m.Payload):
 		v.receiveAccessProbe(topic, m.Payload)
 	case topic.Kind == record.SyncTopic:
@@ -172,6 +174,9 @@ func (v *Receiver) commit(ctx context.Context, conn *mqtt.Subscriber, in []ingre
 			v.health.committed(nil)
 			for _, o := range outcomes {
 				v.messages.WithLabelValues(string(o)).Inc()
+			}
+			if v.forDevices {
+				return nil
 			}
 			if err := v.sendReceipts(commitCtx, conn, from, outcomes); err != nil && v.throttle.Allow("send receipts") {
 				v.log.Warn("receipts could not be sent; the senders will resend their commands", "err", err)

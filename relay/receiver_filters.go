@@ -81,6 +81,14 @@ func (v *Receiver) unsubscribe(ctx context.Context, conn *mqtt.Subscriber) error
 		return nil
 	}
 
+	if v.filtersMoved != nil {
+		select {
+		case <-v.filtersMoved:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+
 	if conn.SessionPresent() {
 		if err := conn.Unsubscribe(ctx, v.staleFilters...); err != nil {
 			return err

@@ -12,18 +12,39 @@ import (
 // storedSession is the database's record of the filters in the Receiver's persistent session. The record is kept under
 // each address of a cluster, so that it is still found after addresses are added, removed or reordered.
 type storedSession struct {
-	box  *outbox.Outbox
-	keys []string
+	box   *outbox.Outbox
+	hosts []string
+	keys  []string // one per host
 }
 
 func newStoredSession(box *outbox.Outbox, broker, session string) storedSession {
 	s := storedSession{box: box}
 	addresses, _ := mqtt.ParseBrokers(broker) // with an invalid URL, the receiver never connects anyway
 	for _, u := range addresses {
+		s.hosts = append(s.hosts, u.Host)
 		s.keys = append(s.keys, strings.TrimSpace(u.Host+" "+session))
 	}
 	return s
 }
+
+// deviceKeyPrefix starts the keys of a session at a device broker.
+const deviceKeyPrefix = "device/"
+
+func newDeviceSession(box *outbox.Outbox, broker mqtt.Options) storedSession {
+	s := newStoredSession(box, broker.Broker, "")
+	for i, host := range s.hosts {
+		s.keys[i] = deviceKeyPrefix + host + " " + broker.ClientID
+	}
+	return s
+}
+
+func parseSessionKey(key string) (host, name string, device bool) {
+	key, device = strings.CutPrefix(key, deviceKeyPrefix)
+	host, name, _ = strings.Cut(key, " ")
+	return host, name, device
+}
+
+func (s storedSession) isAt(host string) bool { return slices.Contains(s.hosts, host) }
 
 // knownKeys returns the keys that have a record.
 func (s storedSession) knownKeys(ctx context.Context) (known []string, err error) {

@@ -90,6 +90,8 @@ type Relay struct {
 	throttle      retry.Throttle
 	forward       forwardState
 	health        relayHealth
+	device        *Device // nil without a device broker
+	forDevices    bool    // this is the publisher of a Device
 
 	syncRequests     *syncQueue  // requests from folds that await a reply
 	lostDuringResend atomic.Bool // the last connection ended during a reply to a fold or a command retry
@@ -103,13 +105,23 @@ type Relay struct {
 // New returns a relay that publishes the records in box. The relay calls dial once per session to connect to the
 // broker. New does no I/O; call Run to start the relay.
 func New(box *outbox.Outbox, topics record.Topics, dial func(context.Context) (Conn, error), o Options) *Relay {
+	return newRelay(box, topics, dial, o, false)
+}
+
+func newRelay(box *outbox.Outbox, topics record.Topics, dial dialFunc, o Options, forDevices bool) *Relay {
+	component := "relay"
+	if forDevices {
+		component = "device"
+	}
+
 	o = o.withDefaults()
 	r := &Relay{
 		box:          box,
 		topics:       topics,
 		o:            o,
-		log:          o.Logger.With("component", "relay"),
-		metrics:      newMetrics(o.Metrics),
+		log:          o.Logger.With("component", component),
+		forDevices:   forDevices,
+		metrics:      newMetrics(o.Metrics, "postrider_"+component+"_"),
 		wake:         retry.NewWake(),
 		ackTimeout:   o.AckTimeout,
 		unacked:      map[int64]int64{},
@@ -140,9 +152,12 @@ func (r *Relay) StateChecked() <-chan struct{} {
 	return r.o.Birth.checked
 }
 
-// Notify wakes the relay to check for new records and for inputs to forward. It does no I/O and never blocks. It only
-// reduces latency: the relay also polls, so a missed call loses nothing.
+// Notify wakes the relay and its Device to check for new records and for inputs to forward. It does no I/O and never
+// blocks. It only reduces latency: the relay also polls, so a missed call loses nothing.
 func (r *Relay) Notify() {
 	r.wake.Signal()
 	r.forward.wake.Signal()
+	if r.device != nil {
+		r.device.publisher.wake.Signal()
+	}
 }

@@ -65,10 +65,7 @@ func (r *Relay) runSession(ctx context.Context) (end sessionResult) {
 	if err != nil {
 		return sessionResult{err: err}
 	}
-	if err := r.box.SetReceiptTimeout(ctx, fence, r.o.ReceiptTimeout); err != nil {
-		return sessionResult{err: err}
-	}
-	if err := r.startAnnouncingHeads(ctx); err != nil {
+	if err := r.prepareUplink(ctx, fence); err != nil {
 		return sessionResult{err: err}
 	}
 
@@ -108,6 +105,18 @@ func (r *Relay) runSession(ctx context.Context) (end sessionResult) {
 	r.pauseResendsAfterDisconnect()
 	r.health.connected(s)
 	return s.run(ctx)
+}
+
+// prepareUplink prepares a session for commands and folds. The publisher of a Device has neither.
+func (r *Relay) prepareUplink(ctx context.Context, fence int64) error {
+	if r.forDevices {
+		return nil
+	}
+
+	if err := r.box.SetReceiptTimeout(ctx, fence, r.o.ReceiptTimeout); err != nil {
+		return err
+	}
+	return r.startAnnouncingHeads(ctx)
 }
 
 func (r *Relay) newSession(conn Conn, fence int64, watch *outbox.Watch) *session {
@@ -154,7 +163,7 @@ func (s *session) run(ctx context.Context) sessionResult {
 	if s.r.o.Forward != nil {
 		g.Add(actor(ctx, s.forwardLoop))
 	}
-	if s.r.o.Receiver != nil { // sync requests and receipts arrive through the receiver
+	if s.r.o.Receiver != nil && !s.r.forDevices { // sync requests and receipts arrive through the receiver
 		g.Add(actor(ctx, s.syncLoop))
 		g.Add(actor(ctx, s.r.announceHeadsLoop))
 		g.Add(actor(ctx, s.retryCommandsLoop))

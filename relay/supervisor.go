@@ -19,37 +19,72 @@ const maxLockRetryDelay = 2 * time.Second
 // Run ships records until ctx is done, and then returns nil. It restarts failed sessions with backoff.
 //
 // Run first acquires the relay lock, and waits if another relay holds it. It keeps the lock between sessions, so that a
-// second relay of this database stays locked out and can report which process holds the lock. The receiver runs for as
-// long as the lock is held.
+// second relay of this database stays locked out and can report which process holds the lock. The receiver and the
+// Device work for as long as the lock is held.
 func (r *Relay) Run(ctx context.Context) error {
-	var lock *outbox.Lock
-	stopReceiver := func() {}
-	release := func() {
-		stopReceiver()
-		if lock != nil {
-			if err := lock.Release(); err != nil {
-				r.log.Warn("lock could not be released", "err", err)
-			}
-		}
-		lock, stopReceiver = nil, func() {}
-	}
-	defer release()
+	held := heldLock{r: r}
+	defer held.release()
 
+	r.supervise(ctx, func() error { return held.acquire(ctx) })
+	return nil
+}
+
+// heldLock is the relay lock, with the parts that work only while it is held.
+type heldLock struct {
+	r     *Relay
+	lock  *outbox.Lock
+	stops []func() // empty until the parts have started
+}
+
+// acquire takes the lock and starts the parts, unless that is already done.
+func (h *heldLock) acquire(ctx context.Context) (err error) {
+	r := h.r
+	if h.lock != nil && !h.lock.Stands() { // the lock file was removed, so another relay may have started
+		h.release()
+	}
+	if h.lock == nil {
+		if h.lock, err = r.box.Exclude(processID()); err != nil {
+			return err
+		}
+	}
+	if len(h.stops) > 0 {
+		return nil
+	}
+
+	if err := r.routeMessages(ctx); err != nil {
+		return err
+	}
+	if err := r.o.Birth.loadDisplaced(ctx); err != nil {
+		return err
+	}
+
+	h.stops = append(h.stops, r.device.start(ctx))
+	if r.o.Receiver != nil {
+		h.stops = append(h.stops, r.startReceiver(ctx))
+	}
+	return nil
+}
+
+func (h *heldLock) release() {
+	for _, stop := range h.stops {
+		stop()
+	}
+	if h.lock != nil {
+		if err := h.lock.Release(); err != nil {
+			h.r.log.Warn("lock could not be released", "err", err)
+		}
+	}
+	h.lock, h.stops = nil, nil
+}
+
+// supervise runs one session after another until ctx is done. An error of prepare takes the place of a session.
+func (r *Relay) supervise(ctx context.Context, prepare func() error) {
 	for failures := 0; ctx.Err() == nil; failures++ {
 		r.health.supervisor.Beat()
 
-		var end sessionResult
-		if lock != nil && !lock.Stands() { // the lock file was removed, so another relay may have started
-			release()
-		}
-		if lock == nil {
-			if lock, end.err = r.box.Exclude(processID()); lock != nil && r.o.Receiver != nil {
-				stopReceiver = r.startReceiver(ctx)
-			}
-		}
-
+		end := sessionResult{err: recovering(prepare)()}
 		start := time.Now()
-		if lock != nil {
+		if end.err == nil {
 			err := recovering(func() error {
 				end = r.runSession(ctx)
 				return nil
@@ -76,7 +111,6 @@ func (r *Relay) Run(ctx context.Context) error {
 		}
 		retry.Sleep(ctx, delay)
 	}
-	return nil
 }
 
 // prepareRestart reports the end of a session, adapts the PUBACK timeout, and returns the delay until the next session.

@@ -89,6 +89,46 @@ func inboundFlags(f *pflag.FlagSet, c *node.Credentials) {
 	setFlagGroup(f, groupBroker, "broker-in-user", "broker-in-password-file", "broker-in-cert", "broker-in-key")
 }
 
+// deviceBrokerFlags defines --device-broker, and a counterpart of each other flag of a node's broker.
+func deviceBrokerFlags(f *pflag.FlagSet, b *node.Broker) {
+	var all pflag.FlagSet
+	brokerFlags(&all, b, "")
+	inboundFlags(&all, &b.Inbound)
+
+	all.VisitAll(func(flag *pflag.Flag) {
+		value, _ := pflag.UnquoteUsage(flag)
+		switch flag.Name {
+		case "broker":
+			flag.Usage = "`URL` of a second broker for --subscribe and the agents' messages, " +
+				"which then work while the first is down; it inherits no credentials or other settings"
+		case "broker-client-id":
+			flag.Usage = "MQTT client `ID` at the device broker; the node also connects as ID-in " +
+				"(default: the other broker's, with the suffix -device)"
+		default:
+			flag.Usage = "`" + value + "` as for --" + flag.Name
+		}
+
+		flag.Name = "device-" + flag.Name
+		f.AddFlag(flag)
+		setFlagGroup(f, groupDeviceBroker, flag.Name)
+	})
+}
+
+// checkDeviceBrokerFlags accepts the absence of all these flags.
+func checkDeviceBrokerFlags(b node.Broker) error {
+	switch {
+	case b == node.Broker{}:
+		return nil
+	case b.URL == "":
+		return cmdkit.Usagef("the --device-broker-* flags need --device-broker URL")
+	}
+
+	if err := checkBrokerFlags(b); err != nil {
+		return cmdkit.Usagef("%s", cmdkit.ForDeviceBroker(err.Error()))
+	}
+	return nil
+}
+
 func checkBrokerFlags(b node.Broker) error {
 	if b.URL == "" {
 		return cmdkit.Usagef("--broker URL is required")

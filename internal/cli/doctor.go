@@ -38,6 +38,9 @@ connections. Then test whether the broker allows the node's topics for events, r
 sync requests. Use the node's credentials. Nodes and folds ignore the test messages. With several addresses, check each
 one, and then whether they share their sessions.
 
+With --device-broker, also check that this broker accepts the node's two connections, and that the database may use it.
+Nothing is published there.
+
 With --agent, which has the same format as for serve, also start each agent and invoke it for one step of a nonexistent
 run named doctor-…, with an input whose data is null. The reply is discarded, but the agent's own side effects, such as
 calling a model, do happen. For an llm agent, check its file, key and tools instead, and send the model a short request.
@@ -56,6 +59,7 @@ otherwise. The command does not change or create a database. The node may be run
 	f := c.Flags()
 	brokerFlags(f, &d.Broker, "; enables the broker check")
 	inboundFlags(f, &d.Broker.Inbound)
+	deviceBrokerFlags(f, &d.DeviceBroker)
 	f.StringVar(&d.Node, "node", "", "node `NAME` for the broker check, if there is no database yet")
 	f.StringArrayVar(&d.Agents, "agent", nil, "agent to check, as `NAME=KIND:SPEC`; may be repeated")
 	f.DurationVar(&d.StepTimeout, "step-timeout", 60*time.Second, "maximum `DURATION` of an agent's test step")
@@ -83,6 +87,9 @@ otherwise. The command does not change or create a database. The node may be run
 			if err := checkBrokerFlags(d.Broker); err != nil {
 				return err
 			}
+		}
+		if err := checkDeviceBrokerFlags(d.DeviceBroker); err != nil {
+			return err
 		}
 
 		return untilSignal(c.Context(), a, a.runDoctor, d)

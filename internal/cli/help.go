@@ -52,22 +52,24 @@ const groupAnnotation = "postrider_group"
 
 // Flag groups. Each value is the heading under which help lists the group.
 const (
-	groupDefault   = "Flags"
-	groupNode      = "Node and agents"
-	groupSteps     = "Steps and retries"
-	groupTools     = "Tools and calls"
-	groupFold      = "Fold"
-	groupBroker    = "Broker"
-	groupMessaging = "MQTT inputs and routing"
-	groupHTTP      = "HTTP"
-	groupRetention = "Retention"
-	groupLimits    = "Limits"
-	groupGlobal    = "Global flags"
+	groupDefault      = "Flags"
+	groupNode         = "Node and agents"
+	groupSteps        = "Steps and retries"
+	groupTools        = "Tools and calls"
+	groupFold         = "Fold"
+	groupBroker       = "Broker"
+	groupDeviceBroker = "Device broker"
+	groupMessaging    = "MQTT inputs and routing"
+	groupHTTP         = "HTTP"
+	groupRetention    = "Retention"
+	groupLimits       = "Limits"
+	groupGlobal       = "Global flags"
 )
 
 // flagGroups lists the groups in the order in which help shows them.
 var flagGroups = []string{
-	groupDefault, groupNode, groupSteps, groupTools, groupFold, groupBroker, groupMessaging, groupHTTP, groupRetention,
+	groupDefault, groupNode, groupSteps, groupTools, groupFold, groupBroker, groupDeviceBroker, groupMessaging,
+	groupHTTP, groupRetention,
 	groupLimits, groupGlobal,
 }
 

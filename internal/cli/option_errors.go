@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"syscall"
 
 	"postrider/internal/cli/cmdkit"
@@ -20,7 +21,12 @@ func inFlagTerms(err error) error {
 		return err
 	}
 
-	switch err = bad.Err; {
+	err = bad.Err
+	if strings.HasPrefix(bad.Option, "DeviceBroker") {
+		err = fmt.Errorf("--device-broker: %w", err)
+	}
+
+	switch {
 	case bad.Option == "Name" && errors.Is(err, sqlite.ErrNotFound):
 		return cmdkit.WithHint(&cmdkit.UsageError{Err: errors.Unwrap(err)},
 			"use --node NAME on the first start, which creates the database")

@@ -139,9 +139,15 @@ func (a *app) outboxStats() *cobra.Command {
 				if a.output != "table" {
 					return a.printJSON(ops.Stats(&s))
 				}
-				return a.table([]string{"PENDING", "PENDING BYTES", "SHIPPED", "WITHHELD", "DEAD", "DROPPED", "EXPIRED", "UNRECEIPTED", "SUPERSEDED", "OLDEST PENDING"},
-					[][]string{{number(s.Pending), number(s.PendingBytes), number(s.Shipped), number(s.Withheld), number(s.Dead), number(s.Dropped), number(s.Expired),
-						number(s.Unreceipted), number(s.Superseded), ops.Timestamp(s.OldestUS)}})
+				head := []string{"PENDING", "PENDING BYTES", "SHIPPED", "WITHHELD", "DEAD", "DROPPED", "EXPIRED",
+					"UNRECEIPTED", "SUPERSEDED", "OLDEST PENDING"}
+				row := []string{number(s.Pending), number(s.PendingBytes), number(s.Shipped), number(s.Withheld),
+					number(s.Dead), number(s.Dropped), number(s.Expired), number(s.Unreceipted), number(s.Superseded),
+					ops.Timestamp(s.OldestUS)}
+				if s.DevicePending > 0 {
+					head, row = append(head, "DEVICE PENDING"), append(row, number(s.DevicePending))
+				}
+				return a.table(head, [][]string{row})
 			})
 		},
 	}

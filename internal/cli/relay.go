@@ -25,6 +25,7 @@ node is stopped. If several relays use the same database, one is active and the 
 	}
 	brokerFlags(c.Flags(), &r.Broker, " (required)")
 	inboundFlags(c.Flags(), &r.Broker.Inbound)
+	deviceBrokerFlags(c.Flags(), &r.DeviceBroker)
 	onPoisonFlag(c.Flags())
 	ingressFlags(c.Flags(), &r.Messaging)
 	receiptTimeoutFlag(c.Flags(), &r.Messaging.ReceiptTimeout)
@@ -43,6 +44,9 @@ node is stopped. If several relays use the same database, one is active and the 
 			return belowMinimum(c.Flag("receipt-timeout"), int64(time.Minute))
 		}
 		if err := checkBrokerFlags(r.Broker); err != nil {
+			return err
+		}
+		if err := checkDeviceBrokerFlags(r.DeviceBroker); err != nil {
 			return err
 		}
 		if err := parseMessaging(c.Flags(), &r.Messaging); err != nil {

@@ -46,6 +46,7 @@ There are four kinds of agents:
 	var noRelay bool
 	c.Flags().BoolVar(&noRelay, "no-relay", false, "do not connect to a broker; run postrider relay separately to ship records")
 	setFlagGroup(c.Flags(), groupBroker, "no-relay")
+	deviceBrokerFlags(c.Flags(), &n.DeviceBroker)
 	n.register(c.Flags(), "node `NAME`, unique in the fleet; required on the first start")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if err := n.check(c.Flags()); err != nil {
@@ -57,6 +58,12 @@ There are four kinds of agents:
 				"use --agent counter=go:counter to host the built-in sample agent")
 		case noRelay && n.Broker != node.Broker{}:
 			return cmdkit.Usagef("--broker and the --broker-* flags cannot be used with --no-relay")
+		case noRelay && n.DeviceBroker != node.Broker{}:
+			return cmdkit.WithHint(cmdkit.Usagef("--device-broker and its flags cannot be used with --no-relay"),
+				"give them to postrider relay")
+		case n.Broker.URL == "" && n.DeviceBroker.URL != "":
+			return cmdkit.WithHint(cmdkit.Usagef("--device-broker needs --broker URL for the events"),
+				"both flags may name the same broker")
 		case !noRelay && n.Broker.URL == "":
 			return cmdkit.WithHint(cmdkit.Usagef("--broker URL is required"),
 				"use --no-relay to run without a broker, and postrider relay to ship the records")
@@ -66,6 +73,9 @@ There are four kinds of agents:
 				"pass these flags to postrider relay instead")
 		}
 		if err := checkBrokerFlags(n.Broker); err != nil && !noRelay {
+			return err
+		}
+		if err := checkDeviceBrokerFlags(n.DeviceBroker); err != nil {
 			return err
 		}
 		if err := checkRecipients(n.Messaging, n.accepts); err != nil {
@@ -95,6 +105,7 @@ Two databases are created if they do not exist: the node's at --db, and the fold
 	n.exec.Reload = true
 	c.Flags().StringVar(&n.Dev.BrokerAddr, "mqtt", "127.0.0.1:1883", "run the embedded broker on `ADDR`; port 0 picks a free port")
 	setFlagGroup(c.Flags(), groupBroker, "mqtt")
+	deviceBrokerFlags(c.Flags(), &n.DeviceBroker)
 	n.register(c.Flags(), "node `NAME` (default: the host name)")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if err := n.check(c.Flags()); err != nil {
@@ -109,6 +120,9 @@ Two databases are created if they do not exist: the node's at --db, and the fold
 		if len(n.agentSpecs) == 0 {
 			n.agentSpecs = []string{"counter=go:counter"}
 			a.Log.Info("no --agent specified; hosting the built-in sample agent", "agent", n.agentSpecs[0])
+		}
+		if err := checkDeviceBrokerFlags(n.DeviceBroker); err != nil {
+			return err
 		}
 		if err := checkRecipients(n.Messaging, n.accepts); err != nil {
 			return err

@@ -16,8 +16,10 @@ import (
 
 // Subscription configures a Subscriber.
 type Subscription struct {
-	// Filters are the topic filters to subscribe to at QoS 1. At least one is required.
+	// Filters are the topic filters to subscribe to at QoS 1. At least one is required, unless Optional is set.
 	Filters []string
+	// Optional allows a connection that only empties or unsubscribes an existing session.
+	Optional bool
 	// QoS0Filters are additional filters for messages that are useless if delivered late. They use QoS 0, so the broker does
 	// not queue their messages while the client is offline, which leaves the session's capacity to the other messages. They
 	// are subscribed on every connection, regardless of Resume, so their retained messages arrive each time. A refusal does
@@ -91,7 +93,7 @@ type Subscriber struct {
 //
 // The client ID identifies the persistent session. No Client may use the same ID.
 func Subscribe(ctx context.Context, o Options, sub Subscription) (*Subscriber, error) {
-	if o.ClientID == "" || len(sub.Filters) == 0 {
+	if o.ClientID == "" || len(sub.Filters) == 0 && !sub.Optional {
 		return nil, errors.New("a subscriber requires a client ID and at least one filter")
 	}
 	return FirstWorking(ctx, o, func(o Options) (*Subscriber, error) {

@@ -157,3 +157,6 @@ func (t Topics) CheckTopic(s string) error {
 // NodeProgress returns the topic on which a node retains its latest ship sequence, in the format of a control.Birth.
 // Only the node itself reads it, to detect a rollback. Unlike the node state, it is never overwritten by a will.
 func (t Topics) NodeProgress(node string) string { return t.Base() + "nodes/" + node + "/progress" }
+
+// DeviceProbe returns the topic of the empty messages with which a node tests whether its device broker works.
+func (t Topics) DeviceProbe(node string) string { return t.Base() + "nodes/" + node + "/probe" }

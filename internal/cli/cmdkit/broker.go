@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 
 	"postrider/internal/mqtt"
 	"postrider/node"
@@ -43,4 +44,9 @@ func LookupClientID(configured, node string) string {
 		return fmt.Sprintf("postrider-ask-%s-%d", node, os.Getpid())
 	}
 	return configured + "-look"
+}
+
+// ForDeviceBroker makes a text that names the flags of the broker name those of the device broker.
+func ForDeviceBroker(text string) string {
+	return strings.ReplaceAll(text, "--broker", "--device-broker")
 }

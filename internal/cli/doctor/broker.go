@@ -32,9 +32,7 @@ func (ch *checker) checkBroker(ctx context.Context, d Options, node sqlite.Node)
 		return []Finding{failedCheck("broker", err)}
 	}
 	if logins.exclusive && ch.relayRuns() {
-		return []Finding{ch.checkLastFailure(ctx, node,
-			"the broker allows one connection per user, so the test and the running node would disconnect each other",
-			"stop the node to check the broker")}
+		return []Finding{ch.checkLastFailure(ctx, node, exclusiveLogins, "stop the node to check the broker")}
 	}
 
 	o := logins.outbound
@@ -100,6 +98,12 @@ func (ch *checker) checkLastFailure(ctx context.Context, node sqlite.Node, reaso
 func (ch *checker) readOutbox(
 	ctx context.Context, node sqlite.Node, read func(context.Context, *outbox.Outbox) error,
 ) error {
+	return ch.readStore(ctx, func(ctx context.Context, store *sqlite.Store) error {
+		return read(ctx, outbox.New(store, node.Name))
+	})
+}
+
+func (ch *checker) readStore(ctx context.Context, read func(context.Context, *sqlite.Store) error) error {
 	ctx, cancel := context.WithTimeout(ctx, cmdkit.DatabaseTimeout)
 	defer cancel()
 	store, err := sqlite.Open(ctx, ch.db, sqlite.NodeSchema("", ch.db), sqlite.Options{ReadOnly: true, Logger: ch.log})
@@ -107,7 +111,7 @@ func (ch *checker) readOutbox(
 		return err
 	}
 	defer store.Close()
-	return read(ctx, outbox.New(store, node.Name))
+	return read(ctx, store)
 }
 
 // lookAtState reads the node's state at the broker and judges it as the relay does. Without a database, the verdict is

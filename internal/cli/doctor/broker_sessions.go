@@ -9,6 +9,15 @@ import (
 	"postrider/node"
 )
 
+const exclusiveLogins = "the broker allows one connection per user, " +
+	"so the test and the running node would disconnect each other"
+
+var sharedClientID = Finding{"sessions", StateFail,
+	"the broker gives all connections of one user the same client ID, " +
+		"so a node cannot ship and receive at once",
+	"give the node and doctor separate inbound credentials with --broker-in-user, " +
+		"or turn off use_username_as_clientid"}
+
 // testLogins holds the options of doctor's connections to the broker. Their client IDs differ from those of the node.
 type testLogins struct {
 	outbound, inbound mqtt.Options
@@ -47,11 +56,7 @@ func newTestLogins(ctx context.Context, b node.Broker, name string) (l testLogin
 func (l testLogins) checkSessions(ctx context.Context) Finding {
 	switch shared, err := mqtt.SharesClientID(ctx, l.outbound, l.inbound, false); {
 	case shared:
-		return Finding{"sessions", StateFail,
-			"the broker gives all connections of one user the same client ID, " +
-				"so a node cannot ship and receive at once",
-			"give the node and doctor separate inbound credentials with --broker-in-user, " +
-				"or turn off use_username_as_clientid"}
+		return sharedClientID
 	case err != nil:
 		return Finding{"sessions", StateWarn, "two connections at once could not be tested: " + err.Error(),
 			cmdkit.DiagnosticHint(err)}

@@ -25,13 +25,14 @@ type Options struct {
 	MissingHint string // replaces the default hint if DB does not exist
 	Log         *slog.Logger
 
-	Node        string      // node name to use if the database does not provide one
-	Broker      node.Broker // the zero value skips the broker check
-	Topics      record.Topics
-	Agents      []string // NAME=KIND:SPEC
-	StepTimeout time.Duration
-	Tools       tool.Options
-	Calls       node.Calls
+	Node         string      // node name to use if the database does not provide one
+	Broker       node.Broker // the zero value skips the broker check
+	DeviceBroker node.Broker
+	Topics       record.Topics
+	Agents       []string // NAME=KIND:SPEC
+	StepTimeout  time.Duration
+	Tools        tool.Options
+	Calls        node.Calls
 
 	tools agent.Tools // set once they are checked
 }
@@ -90,9 +91,10 @@ func Run(ctx context.Context, d Options) (Report, error) {
 	}
 
 	var each sync.WaitGroup // the broker and agent checks can be slow, so they run concurrently
-	var broker []Finding
+	var broker, device []Finding
 	rest := make([]Finding, len(d.Agents))
 	each.Go(func() { broker = ch.checkBrokers(ctx, d, node) })
+	each.Go(func() { device = ch.checkDeviceBroker(ctx, d.DeviceBroker, node) })
 
 	tools, toolFindings, closeTools := checkTools(ctx, d)
 	defer closeTools()
@@ -110,5 +112,5 @@ func Run(ctx context.Context, d Options) (Report, error) {
 		rest = append(rest,
 			Finding{"agents", StateSkip, "no agent specified", "use --agent NAME=KIND:SPEC to check an agent"})
 	}
-	return Report{Findings: slices.Concat(all, broker, toolFindings, rest), growth: store.growth}, nil
+	return Report{Findings: slices.Concat(all, broker, device, toolFindings, rest), growth: store.growth}, nil
 }

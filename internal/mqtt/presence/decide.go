@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"time"
 
 	"postrider/internal/record/control"
 )
@@ -16,6 +17,10 @@ var (
 	// ErrNameInUse means that a different database is online under the node's name and takes precedence.
 	ErrNameInUse = errors.New("another database is online under this node's name")
 )
+
+// StartupWait is how long calls and devices wait for a process's first decision. It is short, because a broker outage
+// must not become their outage.
+const StartupWait = 5 * time.Second
 
 // Self describes the database on whose behalf the broker is read.
 type Self struct {

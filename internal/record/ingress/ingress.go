@@ -89,7 +89,7 @@ func (in *Ingress) Filters() []string {
 	for _, agent := range in.Public {
 		filters = append(filters, in.Topics.AgentInboxFilter("", agent))
 	}
-	return append(filters, in.ruleFilters()...)
+	return append(filters, in.RuleFilters()...)
 }
 
 // Decode converts a message to inputs, one for each inbox or rule that matches its topic. The result may be empty.

@@ -10,9 +10,9 @@ import (
 // MQTT 3.1.1 lets a broker deliver a message once for each matching filter, and does not mark the copies. A node
 // therefore subscribes to filters that do not overlap, and applies its rules to each message itself.
 
-// ruleFilters returns filters that together match every topic of the rules. They may match other topics too. No two of
+// RuleFilters returns filters that together match every topic of the rules. They may match other topics too. No two of
 // them overlap, except for those that OverlappingFilters reports.
-func (in *Ingress) ruleFilters() []string {
+func (in *Ingress) RuleFilters() []string {
 	var filters []string
 	for _, r := range in.Rules {
 		if !slices.Contains(filters, r.Filter) {
@@ -41,7 +41,7 @@ func (in *Ingress) ruleFilters() []string {
 // OverlappingFilters returns two subscribed filters that match the same topic, if there are any. That happens only if
 // every filter that covers both would also match Postrider's own topics.
 func (in *Ingress) OverlappingFilters() (a, b string, found bool) {
-	filters := in.ruleFilters()
+	filters := in.RuleFilters()
 	for i, a := range filters {
 		for _, b := range filters[i+1:] {
 			if record.FiltersOverlap(a, b) {

@@ -33,7 +33,7 @@ func TestOverlappingRulesShareASubscription(t *testing.T) {
 		"a/+/# +/b/#":       "a/+/# +/b/#", // +/+/# would match Postrider's own topics
 	} {
 		in := ingressWith(strings.Fields(rules)...)
-		if got := strings.Join(in.ruleFilters(), " "); got != want {
+		if got := strings.Join(in.RuleFilters(), " "); got != want {
 			t.Errorf("%s: subscribes to %s, want %s", rules, got, want)
 		}
 		if _, _, found := in.OverlappingFilters(); found != (want == "a/+/# +/b/#") {
@@ -57,7 +57,7 @@ func TestEachTopicOfARuleMatchesOneSubscription(t *testing.T) {
 		in := ingressWith(rules...)
 		filters := in.Filters()
 		_, _, overlap := in.OverlappingFilters()
-		if slices.ContainsFunc(in.ruleFilters(), func(f string) bool { return in.reserved(f) || record.CheckFilter(f) != nil }) {
+		if slices.ContainsFunc(in.RuleFilters(), func(f string) bool { return in.reserved(f) || record.CheckFilter(f) != nil }) {
 			t.Fatalf("invalid or reserved filter in %q", filters)
 		}
 		for _, topic := range topics {

@@ -23,6 +23,8 @@ type Node struct {
 	Store  *sqlite.Store
 	Broker string // for display, without credentials; "" if the process has no relay
 
+	DeviceBroker string // like Broker
+
 	Submit func(context.Context, executor.Input) (executor.Submitted, error)
 	Wake   func() // called after an operator action
 

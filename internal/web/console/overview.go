@@ -53,7 +53,7 @@ func (c *Console) overviewPage(ctx context.Context, _ *http.Request) (view, erro
 var checkSubjects = map[string]string{
 	"store": "the database", "executor": "the executor", "inputs": "accepting inputs", "relay": "publishing", "inbound": "receiving over MQTT",
 	"agents": "an agent's service", "calls": "a tool", "damage": "the database's integrity", "retention": "retention", "fold": "the fold",
-	"postgres": "writing to PostgreSQL", "delivery": "delivery to the folds",
+	"postgres": "writing to PostgreSQL", "delivery": "delivery to the folds", "device": "the device broker",
 }
 
 func checkSubject(name string) string {
@@ -86,6 +86,9 @@ func nodeHealth(n *counts, checks []httpapi.CheckResult, hasRelay bool) (tone, s
 	switch degraded := subjectsWith("degraded", checks); {
 	case hasRelay && !passes(checks, "relay"):
 		troubles = append(troubles, "the broker is unavailable"+when(n.Pending > 0, " ("+plural(n.Pending, "record")+" waiting in the outbox)"))
+		if slices.Contains(degraded, checkSubject("device")) {
+			troubles = append(troubles, "there is a problem with the device broker")
+		}
 	case len(degraded) > 0:
 		troubles = append(troubles, "there is a problem with "+joinWords(degraded))
 	}
@@ -138,7 +141,7 @@ func (c *Console) pipeline(n *counts, checks []httpapi.CheckResult, samples []sa
 	case !passes(checks, "relay"):
 		brokerTone, brokerStatus = "bad", "Unavailable"
 	}
-	return h.Ol(h.ID("pipeline"), h.Class("pipeline"), h.Aria("label", "Pipeline"),
+	return h.Ol(h.ID("pipeline"), h.Class("pipeline"+when(c.Node.DeviceBroker != "", " gateway")), h.Aria("label", "Pipeline"),
 		stage("Inbox", when(!passes(checks, "inputs"), "bad"), quantity(n.Due), "due",
 			h.Li(g.Text(quantity(n.Timers)+" scheduled")), detail(n.DeadInputs, "/dead", plural(n.DeadInputs, "dead letter"))),
 		stage("Executor", when(!passes(checks, "executor"), "bad"), quantity(n.Running), "in flight",
@@ -147,10 +150,20 @@ func (c *Console) pipeline(n *counts, checks []httpapi.CheckResult, samples []sa
 			h.Li(g.Text(byteSize(n.PendingBytes))), g.If(n.OldestUS != 0, h.Li(g.Text("oldest from "), relativeTime(n.OldestUS))),
 			detail(n.Dead, "/dead", plural(n.Dead, "dead letter"))),
 		stage("Broker", brokerTone, brokerStatus, "",
-			g.If(c.Node.Broker != "", h.Li(text(c.Node.Broker))), g.If(c.Node.Broker == "", h.Li(g.Text("in this process"))), perSecond(last.shipped, "records")))
+			g.If(c.Node.Broker != "", h.Li(text(c.Node.Broker))), g.If(c.Node.Broker == "", h.Li(g.Text("in this process"))), perSecond(last.shipped, "records")),
+		g.If(c.Node.DeviceBroker != "", c.deviceStage(n, checks)))
+}
+
+func (c *Console) deviceStage(n *counts, checks []httpapi.CheckResult) g.Node {
+	tone, status := "good", "Connected"
+	if !passes(checks, "device") {
+		tone, status = "bad", "Unavailable"
+	}
+	return stage("Device broker", tone, status, "",
+		h.Li(text(c.Node.DeviceBroker)), h.Li(g.Text(plural(n.DevicePending, "message")+" pending")))
 }
 
 func stage(name, tone, value, unit string, details ...g.Node) g.Node {
-	return h.Li(h.ID("stage-"+name), h.Class("card "+tone), h.H2(g.Text(name)),
+	return h.Li(h.ID("stage-"+strings.ReplaceAll(name, " ", "-")), h.Class("card "+tone), h.H2(g.Text(name)),
 		h.P(h.Strong(h.Class("figure"), g.Text(value)), g.Text(" "), muted(g.Text(unit))), h.Ul(details...))
 }

@@ -1,0 +1,63 @@
+package relay
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"postrider/internal/mqtt/presence"
+)
+
+// A database is displaced while another database or copy is known to have its node's name. The uplink needs no memory of
+// that, because it checks before each session. A Device works without the uplink, so the decision is stored, and stands
+// until a completed check or a restore reverses it.
+
+// loadDisplaced reads the last decision. b may be nil.
+func (b *Birth) loadDisplaced(ctx context.Context) error {
+	if b == nil {
+		return nil
+	}
+
+	evidence, err := b.box.Outdated(ctx)
+	if err != nil {
+		return err
+	}
+	stored, err := b.box.Displaced(ctx)
+	if err != nil {
+		return err
+	}
+
+	if evidence = cmp.Or(b.copy.Older, evidence); evidence != "" {
+		b.displaced.set(fmt.Errorf("%w: %s", presence.ErrOutdated, evidence))
+	} else if stored != "" {
+		b.displaced.set(errors.New(stored))
+	}
+	return nil
+}
+
+// setDisplaced applies and stores a decision, which is nil if the database has the name.
+func (b *Birth) setDisplaced(ctx context.Context, decision error) {
+	b.deciding.Lock()
+	defer b.deciding.Unlock()
+
+	if decision == nil && len(b.yielded) > 0 { // the Receiver has newer evidence than this check
+		return
+	}
+	if (decision == nil) != (b.displaced.err() == nil) {
+		b.displaced.set(decision)
+	}
+
+	var cause string
+	if decision != nil {
+		cause = decision.Error()
+	}
+
+	// A decision ends the Receiver's session, and with it ctx.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+	defer cancel()
+	if err := b.box.SetDisplaced(ctx, cause); err != nil {
+		b.log.Warn("result of the node state check could not be stored", "err", err)
+	}
+}

@@ -1,0 +1,213 @@
+package relay
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/oklog/run"
+
+	"postrider/internal/mqtt"
+	"postrider/internal/mqtt/presence"
+	"postrider/outbox"
+)
+
+// deviceBackoffMax is short, because a local broker is cheap to try and devices wait for it.
+const deviceBackoffMax = 3 * time.Second
+
+var errNoRelayLock = errors.New("this process does not hold the relay lock")
+
+// Device connects a node to a second broker, which its devices use. It publishes the agents' messages there, and
+// subscribes to the filters of the rules. It consists of another Relay and Receiver, which have no Birth and exchange no
+// control messages.
+//
+// A Device never waits for the uplink, except briefly for the first check of the node's state. It works while the
+// uplink's Relay holds the relay lock, unless the database is known to be a stale copy or to have lost its node name.
+type Device struct {
+	birth      *Birth // of the uplink
+	publisher  *Relay
+	receiver   *Receiver
+	sameBroker bool
+
+	locked chan context.Context // delivers a context that ends when the relay lock is about to be released
+	active channelLock          // held while the Device relies on that lock
+	idle   admission            // why the Device is not working; no refusal while it is
+}
+
+// NewDevice moves the messages and rules of uplink to a device broker. uplink must have a Receiver and a Birth, and must
+// not be running yet. dial opens the connection for publishing, and inbound configures the one for inputs. The fields of
+// o that concern commands, folds, the Receiver and the Birth are ignored. The caller runs both uplink and the Device.
+func NewDevice(uplink *Relay, dial func(context.Context) (Conn, error), inbound mqtt.Options, o Options) *Device {
+	o.BackoffMax = cmp.Or(o.BackoffMax, deviceBackoffMax)
+	fleet := uplink.o.Receiver
+
+	v := fleet.inputsOnly(inbound, ReceiverOptions{
+		BackoffMin: o.BackoffMin,
+		BackoffMax: o.BackoffMax,
+		Grace:      o.Grace,
+		Logger:     o.Logger,
+		Metrics:    o.Metrics,
+	})
+	v.sub.Filters = fleet.ingress.RuleFilters()
+	v.other, fleet.other = fleet, v
+
+	// The uplink's receiver keeps the rules, for the inputs that are already queued in its session.
+	fleet.sub.Filters = without(fleet.sub.Filters, v.sub.Filters)
+
+	o.Receiver, o.Birth, o.Forward, o.Folds = v, nil, nil, nil
+	d := &Device{
+		birth:      uplink.o.Birth,
+		publisher:  newRelay(uplink.box.DeviceQueue(), uplink.topics, dial, o, true),
+		receiver:   v,
+		sameBroker: slices.ContainsFunc(v.stored.hosts, fleet.stored.isAt),
+		locked:     make(chan context.Context, 1),
+		active:     make(channelLock, 1),
+	}
+	d.idle.set(errNoRelayLock)
+
+	if d.sameBroker { // an input that arrives while a filter moves must find one of the two subscriptions
+		moved := make(chan struct{})
+		fleet.filtersMoved, v.onSubscribed = moved, sync.OnceFunc(func() { close(moved) })
+	}
+
+	uplink.device = d
+	return d
+}
+
+// Run publishes messages and receives inputs until ctx is done, and then returns nil. It restarts failed sessions with
+// backoff.
+func (d *Device) Run(ctx context.Context) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case locked := <-d.locked:
+			both, cancel := context.WithCancel(locked)
+			stop := context.AfterFunc(ctx, cancel)
+			d.runLocked(both) //nolint:contextcheck // it ends with ctx too
+			stop()
+			cancel()
+		}
+	}
+}
+
+// start lets the Device work until ctx is done or stop is called. stop waits until it has stopped. d may be nil.
+func (d *Device) start(ctx context.Context) (stop func()) {
+	if d == nil {
+		return func() {}
+	}
+
+	ctx, cancel := context.WithCancel(ctx)
+	d.locked <- ctx
+	return func() {
+		cancel()
+		d.active.Lock()
+		defer d.active.Unlock()
+
+		select {
+		case <-d.locked: // Run has not seen it
+		default:
+		}
+	}
+}
+
+// runLocked connects whenever the database may use the device broker.
+func (d *Device) runLocked(ctx context.Context) {
+	d.active.Lock()
+	defer d.active.Unlock()
+	defer d.idle.set(errNoRelayLock)
+
+	d.idle.set(cmp.Or(d.birth.displaced.err(), errNotChecked))
+	select {
+	case <-d.birth.checked:
+	case <-time.After(presence.StartupWait):
+	case <-ctx.Done():
+	}
+
+	for ctx.Err() == nil {
+		_, changed, refusal := d.birth.displaced.get()
+		if refusal == nil {
+			d.connect(ctx, changed)
+			continue
+		}
+
+		d.idle.set(refusal)
+		d.publisher.log.Error("the device broker is not used; steps continue", "err", refusal)
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// connect runs the publisher and the receiver until ctx is done or stop is closed.
+func (d *Device) connect(ctx context.Context, stop <-chan struct{}) {
+	d.publisher.health.supervisor.Beat()
+	d.receiver.health.loop.Beat()
+	d.receiver.health.setRunning(true)
+	d.idle.set(nil)
+
+	var g run.Group
+	g.Add(actor(ctx, func(ctx context.Context) error {
+		d.publisher.supervise(ctx, func() error { return nil })
+		return nil
+	}))
+	g.Add(actor(ctx, func(ctx context.Context) error {
+		d.receiver.run(ctx)
+		return nil
+	}))
+	g.Add(actor(ctx, func(ctx context.Context) error {
+		select {
+		case <-stop:
+		case <-ctx.Done():
+		}
+		return nil
+	}))
+
+	// The loops report their own errors, and leave their last state behind.
+	err := cmp.Or(g.Run(), d.birth.displaced.err(), errNoRelayLock)
+	d.idle.set(err)
+	d.publisher.health.ended(sessionResult{err: err}, false, 0)
+	d.receiver.health.ended(err, false, 0)
+}
+
+// Health is like Relay.Health, for both connections to the device broker.
+func (d *Device) Health() (trouble string, err error) {
+	if reason := d.idle.err(); reason != nil {
+		return "not used: " + reason.Error(), nil
+	}
+
+	if trouble, err := d.publisher.Health(); trouble != "" || err != nil {
+		return trouble, err
+	}
+	return d.receiver.Health()
+}
+
+// CheckProgress is like Relay.CheckProgress.
+func (d *Device) CheckProgress() error {
+	if d.idle.err() != nil {
+		return nil
+	}
+	return d.publisher.CheckProgress()
+}
+
+// routeMessages assigns the pending messages to the relay that will send them. The caller has just taken the lock.
+func (r *Relay) routeMessages(ctx context.Context) error {
+	r.health.supervisor.Suspend() // the time grows with the backlog
+	defer r.health.supervisor.Beat()
+
+	d := r.device
+	changed, err := r.box.Route(ctx, outbox.Routing{DeviceBroker: d != nil, SameBroker: d != nil && d.sameBroker})
+	if err != nil || !changed {
+		return err
+	}
+
+	r.log.Info("pending messages now follow the configured brokers", "device_broker", d != nil)
+	if d == nil && r.o.Receiver != nil {
+		return r.o.Receiver.warnOfAbandonedSessions(ctx)
+	}
+	return nil
+}
