@@ -11,6 +11,7 @@ import (
 
 	"postrider/fold"
 	"postrider/internal/sqlite"
+	"postrider/internal/test/mqtttest"
 )
 
 const fixtureDir = repoRoot + "/testdata/schema/"
@@ -218,6 +219,19 @@ func TestVersion8FixtureOpens(t *testing.T) {
 	b.expect("runs ls -o json", `"status":"done"`, `"status":"failed"`)
 	b.run("runs resume paused")
 	b.run("backup backup.db") // verifies the checksums
+}
+
+// The run "lamp" has one message that its device broker has acknowledged, and two that it has not.
+func TestVersion10FixtureKeepsItsDeviceQueue(t *testing.T) {
+	t.Parallel()
+	b := current(t, t.TempDir())
+	b.loadVersion(0, 10)
+	b.expectHealthyFile()
+	b.expect("outbox stats -o json", `"device_pending":2`)
+	b.run("backup backup.db") // verifies the checksums
+
+	b.start("relay --broker " + mqtttest.Port(t) + " --device-broker " + startBroker(t))
+	b.awaitSQL("SELECT count(*) = 3 FROM record_state WHERE destination = 'lamp' AND state = 'shipped'")
 }
 
 func TestFoldFixturesWithAFeedOpen(t *testing.T) {

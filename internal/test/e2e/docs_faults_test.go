@@ -55,7 +55,8 @@ func followPage(t *testing.T, page string, env ...string) {
 	}
 	mqttAddr, httpAddr := mqtttest.Port(t), mqtttest.Port(t)
 	_, mqttPort, _ := net.SplitHostPort(mqttAddr)
-	ports := strings.NewReplacer("1883", mqttPort, "127.0.0.1:8420", httpAddr)
+	_, secondPort, _ := net.SplitHostPort(mqtttest.Port(t))
+	ports := strings.NewReplacer("1883", mqttPort, "1884", secondPort, "127.0.0.1:8420", httpAddr)
 	sh := startShell(t, dir, append(env, "POSTRIDER_MQTT="+mqttAddr, "POSTRIDER_LISTEN="+httpAddr, "TMPDIR="+t.TempDir())...)
 
 	checked := 0
