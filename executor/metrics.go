@@ -71,6 +71,8 @@ var (
 	descOutage       = prometheus.NewDesc("postrider_agent_outage",
 		"1 while the agent's service is unavailable and its runs wait.", []string{"agent"}, nil)
 	descInboxDead = prometheus.NewDesc("postrider_inbox_dead", "Dead letters in the inbox.", nil, nil)
+	descWaiting   = prometheus.NewDesc("postrider_commands_waiting",
+		"Commands from other nodes that wait for an earlier command.", nil, nil)
 )
 
 // Describe implements prometheus.Collector.
@@ -79,6 +81,7 @@ func (e *Executor) Describe(ch chan<- *prometheus.Desc) {
 	ch <- descRuns
 	ch <- descInboxPending
 	ch <- descInboxDead
+	ch <- descWaiting
 }
 
 // Collect implements prometheus.Collector: it reads the values from the database at each scrape.
@@ -103,14 +106,15 @@ func (e *Executor) Collect(ch chan<- prometheus.Metric) {
 		ch <- prometheus.MustNewConstMetric(descRuns, prometheus.GaugeValue, float64(n), status)
 	}
 
-	var pending, dead int64
-	err = e.store.Reader().QueryRowContext(ctx, inboxCounts).Scan(&pending, &dead)
+	var pending, dead, waiting int64
+	err = e.store.Reader().QueryRowContext(ctx, inboxCounts, int64(inbox.NeverDue)).Scan(&pending, &dead, &waiting)
 	if err != nil {
 		ch <- prometheus.NewInvalidMetric(descInboxPending, err)
 		return
 	}
 	ch <- prometheus.MustNewConstMetric(descInboxPending, prometheus.GaugeValue, float64(pending))
 	ch <- prometheus.MustNewConstMetric(descInboxDead, prometheus.GaugeValue, float64(dead))
+	ch <- prometheus.MustNewConstMetric(descWaiting, prometheus.GaugeValue, float64(waiting))
 }
 
 // inboxCounts counts through partial indexes, so that ended inputs do not slow down a scrape.
@@ -120,4 +124,9 @@ const inboxCounts = `SELECT
 			FROM inbox INDEXED BY inbox_pending
 			WHERE consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL
 		),
-		(SELECT count(*) FROM inbox INDEXED BY inbox_dead WHERE outcome = 'dead')`
+		(SELECT count(*) FROM inbox INDEXED BY inbox_dead WHERE outcome = 'dead'),
+		(
+			SELECT count(*)
+			FROM inbox i INDEXED BY inbox_pending
+			WHERE run IS NULL AND due_us = ? AND ` + inbox.PendingSQL + `
+		)`

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus/testutil"
+
 	"postrider/executor/admin"
 	"postrider/executor/internal/inbox"
 	"postrider/executor/query"
@@ -304,7 +306,7 @@ func TestRequeuedCommandsAreExemptFromOrder(t *testing.T) {
 
 func TestWaitingCommandIsVisible(t *testing.T) {
 	t.Parallel()
-	onLink(t, "listing and log", func(l *commandLink) {
+	onLink(t, "listing, log and metric", func(l *commandLink) {
 		l.send("A", "B")
 		l.deliverEarly(l.ship().only("B"))
 
@@ -319,6 +321,10 @@ func TestWaitingCommandIsVisible(t *testing.T) {
 			l.t.Errorf("logged %d warnings, want 1", n)
 		}
 
+		const metric = `# HELP postrider_commands_waiting Commands from other nodes that wait for an earlier command.
+			# TYPE postrider_commands_waiting gauge
+			postrider_commands_waiting 1` + "\n"
+		l.must(testutil.CollectAndCompare(l.to.Executor, strings.NewReader(metric), "postrider_commands_waiting"))
 		l.round()
 	})
 }

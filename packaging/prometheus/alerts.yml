@@ -180,6 +180,17 @@ groups:
           description: The fold {{ $labels.fold }} is {{ $value | humanizeDuration }} behind {{ $labels.instance }}.
           runbook: operating/troubleshooting.md#a-fold-is-behind
 
+      # Without inputs from the devices, no backlog would show this.
+      - alert: PostriderDeviceBrokerDown
+        expr: postrider_device_connected == 0 or postrider_device_inbound_connected == 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: A gateway cannot control its devices
+          description: '{{ $labels.instance }} is not connected to its device broker.'
+          runbook: operating/troubleshooting.md#devices-do-not-respond
+
       # The node has already waited for five minutes.
       - alert: PostriderEventsUnconfirmed
         expr: postrider_outbox_fold_overdue > 0 and ignoring (fold) postrider_inputs_refused

@@ -425,6 +425,27 @@ tests:
               runbook: operating/troubleshooting.md#a-fold-has-lost-events
       - {alertname: PostriderFoldLostEvents, eval_time: 30m}
 
+  - name: either connection to the device broker fires, once
+    interval: 1m
+    input_series:
+      - series: postrider_device_connected{instance="edge:8420"}
+        values: 1x4 0x9 1x5
+      - series: postrider_device_inbound_connected{instance="edge:8420"}
+        values: 0x9 1x10
+    alert_rule_test:
+      - {alertname: PostriderDeviceBrokerDown, eval_time: 1m}
+      - alertname: PostriderDeviceBrokerDown
+        eval_time: 3m
+        exp_alerts: &deviceBrokerDown
+          - exp_labels: {severity: critical, instance: "edge:8420"}
+            exp_annotations:
+              summary: A gateway cannot control its devices
+              description: edge:8420 is not connected to its device broker.
+              runbook: operating/troubleshooting.md#devices-do-not-respond
+      - {alertname: PostriderDeviceBrokerDown, eval_time: 8m, exp_alerts: *deviceBrokerDown}
+      - {alertname: PostriderDeviceBrokerDown, eval_time: 13m, exp_alerts: *deviceBrokerDown}
+      - {alertname: PostriderDeviceBrokerDown, eval_time: 16m}
+
   - name: each kind of gap fires on its own
     interval: 1m
     input_series:
