@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"context"
 	"crypto/rand"
 	"os/exec"
 	"path/filepath"
@@ -11,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"postrider/agent"
 	"postrider/internal/cli/bench"
 	"postrider/internal/mqtt"
 	"postrider/internal/sqlite"
@@ -30,7 +32,14 @@ type benchGateway struct {
 
 // startGateway starts a node whose only run has that many pending events. With a backlog, its uplink carries 64 kbit/s.
 func startGateway(b *testing.B, pending int, deviceBroker bool) *benchGateway {
-	n := benchtest.Backlog(b, 1, pending, sqlite.Options{})
+	n, perStep := benchtest.Node(b, sqlite.Options{}), min(pending, 100)
+	benchtest.Must(b, n.Feed(b.Context(), 1, pending/perStep))
+	_, err := n.Steps(b.Context(), agent.Func(func(context.Context, agent.Step) (agent.Effects, error) {
+		reading := agent.Event{Type: "reading", Data: []byte(`{"celsius":19.5}`)}
+		return agent.Effects{Events: slices.Repeat([]agent.Event{reading}, perStep)}, nil
+	}), 1, pending/perStep)
+	benchtest.Must(b, err)
+
 	var run string
 	benchtest.Must(b, n.Store.Get(b.Context(), "SELECT name FROM run WHERE tenant = 'default'", nil, &run))
 	benchtest.Must(b, n.Store.Close())
@@ -54,7 +63,6 @@ func startGateway(b *testing.B, pending int, deviceBroker bool) *benchGateway {
 		return code == 200 && !strings.Contains(string(body), "degraded")
 	})
 
-	var err error
 	g.button, err = mqtt.Dial(b.Context(), mqtt.Options{Broker: local, ClientID: rand.Text()})
 	benchtest.Must(b, err)
 	b.Cleanup(g.button.Close)
