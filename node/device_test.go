@@ -1,6 +1,7 @@
 package node
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -9,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"postrider/agent"
@@ -39,6 +41,8 @@ type site struct {
 	t      *testing.T
 	direct string
 
+	cutConnect atomic.Pointer[string] // the client ID whose next connection fails
+
 	mu        sync.Mutex
 	published map[string][]string // payloads by topic
 	rejected  string              // the proxy disconnects when it sees this payload
@@ -48,6 +52,10 @@ func newSite(t *testing.T) *site {
 	b := mqtttest.StartBroker(t)
 	s := &site{Proxy: mqtttest.NewProxy(t, b.Addr()), t: t, direct: b.URL(), published: map[string][]string{}}
 	s.OnPacket(func(p mqtttest.Packet, up bool) mqtttest.Action {
+		if id := s.cutConnect.Load(); id != nil && p.Type == mqtttest.Connect && bytes.Contains(p.Raw, []byte(*id)) {
+			s.cutConnect.Store(nil)
+			return mqtttest.CutBefore
+		}
 		if !up || p.Type != mqtttest.Publish {
 			return mqtttest.Pass
 		}
@@ -268,6 +276,10 @@ func TestQueuedInputsSurviveABrokersChangeOfRole(t *testing.T) {
 			g.awaitPending(0)
 			must(t, g.Close())
 
+			if fleet != local { // the former session must not keep queuing anything
+				local.publish("postrider/v1/default/nodes/n1/inbox", false,
+					`{"specversion":"1.0","id":"1","source":"s","type":"t","toagent":"a","torun":"r","data":{"text":"x"}}`)
+			}
 			local.press("c")
 			g.restart(local.broker(), Broker{})
 			g.awaitLog("moved the subscriptions")
@@ -275,6 +287,21 @@ func TestQueuedInputsSurviveABrokersChangeOfRole(t *testing.T) {
 			local.expect("lamp", "a b c d")
 		})
 	}
+}
+
+// Until the former session is unsubscribed, both sessions get every input.
+func TestFormerSessionIsRetriedBeforeNewInputsAreTaken(t *testing.T) {
+	g, local := newGateway(t), newSite(t)
+	g.restart(local.broker(), Broker{})
+	g.awaitCheck("inbound", "")
+	must(t, g.Close())
+
+	local.press("a")
+	local.cutConnect.Store(new(g.db.id.ClientID + "-in"))
+	g.restart(Broker{URL: mqtttest.Port(t)}, local.broker())
+	g.awaitCheck("device", "")
+	local.press("b")
+	local.expect("lamp", "a b")
 }
 
 func TestStaleCopyLeavesTheDevicesAlone(t *testing.T) {
@@ -296,6 +323,14 @@ func TestStaleCopyLeavesTheDevicesAlone(t *testing.T) {
 			g.restart(fleet.broker(), local.broker())
 			g.awaitLog("the device broker is not used")
 			g.awaitCheck("device", "not the newest copy")
+
+			if ahead == 0 { // the uplink accepts a broker that has lost its retained messages
+				g.restart(newSite(t).broker(), local.broker())
+				g.awaitCheck("relay", "")
+				if cause, err := outbox.New(g.Store(), "n1").Displaced(t.Context()); cause == "" {
+					t.Errorf("an empty broker has cleared the finding: %v", err)
+				}
+			}
 
 			must(t, g.Close())
 			if n := local.Counts().Connections; n > 0 {
@@ -325,9 +360,12 @@ func TestDatabaseThatLosesItsNameLeavesTheDevices(t *testing.T) {
 	g.awaitCheck("device", "another database is online")
 	local.expect("lamp", "")
 
+	local.press("for-the-owner")
 	must(t, owner.Close())
 	fleet.Refuse(false)
-	local.expect("lamp", "a")
+	g.awaitCheck("device", "")
+	local.press("b")
+	local.expect("lamp", "a b")
 }
 
 func TestDeviceMessageBecomesADeadLetterWithoutTheUplink(t *testing.T) {

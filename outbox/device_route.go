@@ -12,7 +12,7 @@ import (
 // Routing says where messages are published.
 type Routing struct {
 	DeviceBroker bool // messages without the uplink flag go to the device queues
-	SameBroker   bool // both relays use one broker, so retained messages have one order
+	SameBroker   bool // both relays use one broker, so the retained messages of each can supersede the other's
 }
 
 // routingState is the result of Route. An Outbox shares it with its DeviceQueue.

@@ -69,6 +69,8 @@ type Birth struct {
 	contested atomic.Bool // another database has been seen since the last session began
 	sharedID  atomic.Bool // the broker gives all of the node's connections one client ID
 
+	deviceReceiver *Receiver // nil without a Device
+
 	retainedAt       cooldown     // until the next retained state may be published
 	progressAt       cooldown     // the same for the progress topic
 	announcedSeq     atomic.Int64 // ship sequence in the last retained state

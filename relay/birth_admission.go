@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"time"
 
@@ -66,7 +67,7 @@ func (a *admission) err() error {
 func (v *Receiver) awaitAdmission(ctx context.Context) error {
 	b := v.o.Birth
 	if b == nil {
-		return nil
+		return v.discardTakenInputs(ctx)
 	}
 	defer v.health.waiting(nil)
 
@@ -146,6 +147,11 @@ func (v *Receiver) discardSession(ctx context.Context, other *control.Birth) err
 	if other.Session == sessionHash(&v.broker) || maybeSame || v.o.Birth.sharedID.Load() {
 		return nil
 	}
+	return v.removeSession(ctx, v.log.With("other_db", other.DB))
+}
+
+// removeSession removes the persistent session at the broker, if the database has one there.
+func (v *Receiver) removeSession(ctx context.Context, log *slog.Logger) error {
 	if known, err := v.stored.knownKeys(ctx); len(known) == 0 || err != nil {
 		return err
 	}
@@ -157,8 +163,8 @@ func (v *Receiver) discardSession(ctx context.Context, other *control.Birth) err
 	clean.Close()
 
 	v.filtersLoaded = false
-	v.log.Warn("discarded the inputs queued for this database, "+
-		"because they belong to an older database with this node's name", "other_db", other.DB)
+	log.Warn("discarded the inputs queued for this database, " +
+		"because they belong to an older database with this node's name")
 	return v.stored.discarded(ctx)
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -127,7 +128,10 @@ func (b *Birth) self(ctx context.Context) (presence.Self, error) {
 // decide stores what a report reveals about this database, and returns an error if it must not ship.
 func (b *Birth) decide(ctx context.Context, self presence.Self, report presence.Report) error {
 	d := self.Decide(report)
-	b.setDisplaced(ctx, d.Err)
+	b.setDisplaced(ctx, d.Err, slices.ContainsFunc(report.States, func(s presence.State) bool {
+		return self.IsCopy(s.Birth) && s.Instance != self.Instance
+	}))
+
 	if s := d.OlderDatabase; s != nil {
 		if seen := (olderStateID{s.Instance, s.Epoch, s.ShipSeq}); s.Live || seen != b.lastOlder {
 			b.lastOlder = seen
@@ -209,7 +213,7 @@ func (b *Birth) observe(ctx context.Context, payload []byte, retained bool) erro
 		live := presence.State{Birth: *other, Live: true}
 		if d := self.Decide(presence.Report{States: []presence.State{live}}); d.Err != nil {
 			b.yield(other, d)
-			b.setDisplaced(ctx, d.Err)
+			b.setDisplaced(ctx, d.Err, false)
 			return nil
 		}
 	}

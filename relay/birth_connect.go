@@ -38,6 +38,7 @@ func (b *Birth) connect(ctx context.Context, dial dialFunc) (Conn, error) {
 		var conn Conn
 		if conn, err = b.connectUnchecked(ctx, dial); conn != nil {
 			b.admission.set(nil)
+			b.setDisplaced(ctx, nil, false)
 			return conn, nil
 		}
 	}

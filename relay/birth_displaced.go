@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"postrider/internal/mqtt/presence"
@@ -12,7 +13,7 @@ import (
 
 // A database is displaced while another database or copy is known to have its node's name. The uplink needs no memory of
 // that, because it checks before each session. A Device works without the uplink, so the decision is stored, and stands
-// until a completed check or a restore reverses it.
+// until a later check or a restore reverses it.
 
 // loadDisplaced reads the last decision. b may be nil.
 func (b *Birth) loadDisplaced(ctx context.Context) error {
@@ -37,15 +38,29 @@ func (b *Birth) loadDisplaced(ctx context.Context) error {
 	return nil
 }
 
-// setDisplaced applies and stores a decision, which is nil if the database has the name.
-func (b *Birth) setDisplaced(ctx context.Context, decision error) {
+// isNameInUse is like errors.Is for presence.ErrNameInUse, but also recognizes a decision that was stored as text.
+func isNameInUse(decision error) bool {
+	return decision != nil && strings.HasPrefix(decision.Error(), presence.ErrNameInUse.Error())
+}
+
+// setDisplaced applies and stores a decision, which is nil if the database has the name. A broker that has lost its
+// retained messages knows of no other copy, so a copy stays outdated unless the decision rests on the other's state.
+func (b *Birth) setDisplaced(ctx context.Context, decision error, sawOtherCopy bool) {
 	b.deciding.Lock()
 	defer b.deciding.Unlock()
 
+	last := b.displaced.err()
+	if last != nil && !isNameInUse(last) && !sawOtherCopy {
+		decision = last
+	}
 	if decision == nil && len(b.yielded) > 0 { // the Receiver has newer evidence than this check
 		return
 	}
-	if (decision == nil) != (b.displaced.err() == nil) {
+
+	if decision == nil && isNameInUse(last) && b.deviceReceiver != nil {
+		b.deviceReceiver.inputsTaken.Store(true)
+	}
+	if fmt.Sprint(decision) != fmt.Sprint(last) {
 		b.displaced.set(decision)
 	}
 

@@ -74,6 +74,9 @@ func NewDevice(uplink *Relay, dial func(context.Context) (Conn, error), inbound 
 	}
 
 	uplink.device = d
+	if d.birth != nil {
+		d.birth.deviceReceiver = v
+	}
 	return d
 }
 

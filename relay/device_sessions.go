@@ -3,6 +3,8 @@ package relay
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -24,13 +26,16 @@ import (
 // drainedAfter is how long a former session must deliver nothing. MQTT has no other sign that a queue is empty.
 const drainedAfter = time.Second
 
+// maxDrainAttempts keeps a session that the broker denies from blocking new inputs for good.
+const maxDrainAttempts = 4
+
 // formerSession is a persistent session that no receiver uses any longer.
 type formerSession struct {
 	key, clientID string
 	filters       []string
 }
 
-// formerSessions lists the sessions at the receiver's broker that still have filters of rules.
+// formerSessions lists the sessions at the receiver's broker that the node has used in the other role.
 func (v *Receiver) formerSessions(ctx context.Context) (list []formerSession, err error) {
 	all, defaultID, err := v.box.Subscriptions(ctx)
 	for key, filters := range all {
@@ -39,7 +44,7 @@ func (v *Receiver) formerSessions(ctx context.Context) (list []formerSession, er
 			continue
 		}
 
-		s := formerSession{key: key, clientID: name}
+		s := formerSession{key: key, clientID: name, filters: filters}
 		if !device {
 			if name != "" && name != v.other.o.Session {
 				continue // that client ID may belong to another node by now
@@ -47,8 +52,7 @@ func (v *Receiver) formerSessions(ctx context.Context) (list []formerSession, er
 			s.clientID = cmp.Or(name, defaultID) + "-in"
 		}
 
-		s.filters = slices.DeleteFunc(filters, func(f string) bool { return strings.HasPrefix(f, v.ingress.Topics.Base()) })
-		if len(s.filters) > 0 && s.clientID != v.broker.ClientID {
+		if s.clientID != v.broker.ClientID {
 			list = append(list, s)
 		}
 	}
@@ -56,7 +60,7 @@ func (v *Receiver) formerSessions(ctx context.Context) (list []formerSession, er
 }
 
 // drainFormerSessions empties the former sessions while conn, the receiver's own connection, waits. A session that cannot
-// be emptied is tried again with the next connection.
+// be emptied is given up. It collects a copy of every new input, so a later attempt would repeat them.
 func (v *Receiver) drainFormerSessions(ctx context.Context, conn *mqtt.Subscriber, list []formerSession) error {
 	if len(list) == 0 {
 		return nil
@@ -66,10 +70,19 @@ func (v *Receiver) drainFormerSessions(ctx context.Context, conn *mqtt.Subscribe
 	defer v.health.loop.Beat()
 
 	for _, s := range list {
-		if err := v.drainSession(ctx, s); err == nil {
-			v.log.Info("moved the subscriptions of a former session", "client_id", s.clientID, "filters", len(s.filters))
-		} else if ctx.Err() == nil {
-			v.log.Warn("cannot take the inputs that are queued in a former session", "client_id", s.clientID, "err", err)
+		err := v.drainSession(ctx, s)
+		if err != nil {
+			if v.drainFailures++; v.drainFailures < maxDrainAttempts || ctx.Err() != nil || errors.Is(err, errStore) {
+				return fmt.Errorf("empty the former session %s: %w", s.clientID, err)
+			}
+			v.log.Error("cannot take the inputs of a former session; they stay at the broker",
+				"client_id", s.clientID, "err", err)
+		} else {
+			v.log.Info("moved the subscriptions of a former session", "client_id", s.clientID)
+		}
+
+		if err := v.box.SessionDiscarded(ctx, s.key); err != nil {
+			return err
 		}
 	}
 
@@ -79,6 +92,10 @@ func (v *Receiver) drainFormerSessions(ctx context.Context, conn *mqtt.Subscribe
 
 // drainSession unsubscribes the filters of a former session, and commits its queued inputs.
 func (v *Receiver) drainSession(ctx context.Context, s formerSession) error {
+	if v.other != nil { // the session may be the other receiver's after all, under another name of the broker
+		v.other.resubscribe.Store(true)
+	}
+
 	broker := v.broker
 	broker.ClientID = s.clientID
 	conn, err := mqtt.Subscribe(ctx, broker, mqtt.Subscription{Optional: true, Buffer: inboundBuffer})
@@ -115,12 +132,27 @@ func (v *Receiver) drainSession(ctx context.Context, s formerSession) error {
 				return err
 			}
 			if len(conn.C()) == 0 && !committing.Load() && !committed.Load() {
-				return v.box.Unsubscribed(ctx, s.key, s.filters)
+				return nil
 			}
 		}
 		return context.Cause(ctx)
 	}))
 	return g.Run()
+}
+
+// discardTakenInputs removes the session at the device broker after another database has had the node's name, and so its
+// inputs. A session under a configured client ID is kept: both databases use it, so it holds only what neither has taken.
+func (v *Receiver) discardTakenInputs(ctx context.Context) error {
+	if !v.inputsTaken.Load() {
+		return nil
+	}
+
+	_, defaultID, err := v.box.Subscriptions(ctx)
+	if err == nil && strings.HasPrefix(v.broker.ClientID, defaultID) {
+		err = v.removeSession(ctx, v.log)
+	}
+	v.inputsTaken.Store(err != nil)
+	return err
 }
 
 // warnOfAbandonedSessions logs the sessions at a former device broker, for which the node no longer has settings.

@@ -7,6 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"postrider/agent"
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
@@ -114,6 +116,23 @@ func TestDeviceBrokerOutageIsNoFailedDelivery(t *testing.T) {
 		n.awaitShipped()
 		if s := n.stats(); s.Dead != 0 || s.Shipped != 3 {
 			t.Errorf("stats %+v, want everything shipped", s)
+		}
+	})
+}
+
+func TestSkippedDeviceMessagesAreNoProgressOfTheUplink(t *testing.T) {
+	deviceTest(t, func(t *testing.T, n *deviceNode) {
+		n.uplink = &simBroker{}
+		n.step("a", 0)
+		n.drain()
+
+		metrics := prometheus.NewRegistry()
+		n.restart(relay.Options{Metrics: metrics})
+		n.step("a", 1)
+		n.awaitShipped()
+		n.stopRelay()
+		if at := metricValue(t, metrics, "postrider_relay_last_ack_timestamp_seconds", ""); at != 0 {
+			t.Errorf("the uplink reports an acknowledgement at %v", at)
 		}
 	})
 }

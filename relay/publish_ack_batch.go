@@ -64,12 +64,15 @@ func (b *ackBatch) add(ctx context.Context, f *inFlightRecord) error {
 	shipped.Superseded = append(earlier.Superseded, shipped.Superseded...)
 	b.marks[shipped.Branch] = shipped
 
+	if !f.forDevice {
+		b.s.handledOwn.Store(true)
+	}
 	b.n++
 	if b.n == 1 {
 		b.due = time.Now().Add(maxAckDelay)
 		b.timer.Reset(ackTick)
 	}
-	if !b.prompt && (f.kind != record.Event && !f.forDevice || !b.s.acked.Load()) {
+	if !b.prompt && !f.forDevice && (f.kind != record.Event || !b.s.acked.Load()) {
 		b.prompt = true
 		b.timer.Reset(min(promptAckDelay, time.Until(b.due)))
 	}
@@ -167,10 +170,13 @@ func (b *ackBatch) store(ctx context.Context, list []outbox.Shipped) error {
 
 // noteShipped reports the progress of n records to the supervisor, the Birth and the metrics.
 func (s *session) noteShipped(n int) {
-	s.acked.Store(true)
 	s.r.o.Birth.shipped()
 	s.r.metrics.countAcked(int64(n))
-	s.r.metrics.lastAck.SetToCurrentTime()
+
+	if s.handledOwn.Load() { // passing the Device's messages says nothing about this broker
+		s.acked.Store(true)
+		s.r.metrics.lastAck.SetToCurrentTime()
+	}
 }
 
 // acksCommitted records that the acknowledgements of n records are in the outbox.

@@ -165,6 +165,7 @@ func (s *session) tryRecord(ctx context.Context, it *outbox.Item) error {
 		return err
 	}
 
+	s.handledOwn.Store(true)
 	s.noteShipped(1)
 	if superseded {
 		s.r.metrics.superseded.Inc()

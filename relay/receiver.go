@@ -80,10 +80,13 @@ type Receiver struct {
 	health        receiverHealth
 	conn          atomic.Pointer[mqtt.Subscriber] // nil between sessions
 
-	forDevices   bool            // it only commits inputs: it neither handles control messages nor sends any
-	other        *Receiver       // the receiver at the node's other broker; nil without a Device
-	onSubscribed func()          // may be nil
-	filtersMoved <-chan struct{} // if not nil, stale filters are removed only after it is closed
+	forDevices    bool            // it only commits inputs: it neither handles control messages nor sends any
+	other         *Receiver       // the receiver at the node's other broker; nil without a Device
+	onSubscribed  func()          // may be nil
+	filtersMoved  <-chan struct{} // if not nil, stale filters are removed only after it is closed
+	drainFailures int             // see maxDrainAttempts
+	resubscribe   atomic.Bool     // the next connection must not rely on the session's filters
+	inputsTaken   atomic.Bool     // see discardTakenInputs
 
 	connected prometheus.Gauge
 	messages  *prometheus.CounterVec
@@ -226,6 +229,9 @@ func (v *Receiver) runSession(ctx context.Context, progress *bool) error {
 		return err
 	}
 
+	if v.resubscribe.Swap(false) {
+		v.sub.Resume = false
+	}
 	resume := v.sub.Resume
 	v.health.loop.Suspend()
 	conn, err := mqtt.Subscribe(ctx, v.broker, v.sub)
