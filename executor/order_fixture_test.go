@@ -33,12 +33,12 @@ func newCommandLink(t *testing.T) *commandLink {
 }
 
 func (l *commandLink) replaceSender() {
-	time.Sleep(time.Second) // for a new epoch
+	<-time.After(time.Second) // for a new epoch
 	l.from = newNode(l.t, singleAgent(scripted), routed("valve=n2"))
 }
 
 func (l *commandLink) replaceReceiver() {
-	time.Sleep(time.Second)
+	<-time.After(time.Second)
 	agents := singleAgent(adder)
 	agents["valve"] = agents["a"]
 	l.to = newNode(l.t, agents, noBackoff)

@@ -79,7 +79,7 @@ func TestCommandsKeepTheirOrder(t *testing.T) {
 	onLink(t, "resends", func(l *commandLink) {
 		l.send("A", "B")
 		l.ship()
-		time.Sleep(time.Minute)
+		<-time.After(time.Minute)
 		l.deliver(l.resend().only("B", "A"))
 		l.wantConsumed("A B")
 	})
@@ -164,7 +164,7 @@ func TestCommandsKeepTheirOrder(t *testing.T) {
 func TestVanishedPredecessorDoesNotBlock(t *testing.T) {
 	t.Parallel()
 	for name, vanish := range map[string]func(l *commandLink){
-		"expired":         func(*commandLink) { time.Sleep(6 * time.Second) },
+		"expired":         func(*commandLink) { <-time.After(6 * time.Second) },
 		"withheld":        func(l *commandLink) { l.from.rewind("s", 0) },
 		"dead-lettered":   func(l *commandLink) { l.bury("A") },
 		"sender replaced": (*commandLink).replaceSender,
@@ -219,7 +219,7 @@ func TestVanishedPredecessorDoesNotBlock(t *testing.T) {
 
 		l.from.o.KeepShipped = time.Hour
 		l.from.runRetention()
-		time.Sleep(3 * time.Hour)
+		<-time.After(3 * time.Hour)
 		l.from.runRetention()
 		l.wantRows(l.from, "command_order", 0)
 
@@ -233,7 +233,7 @@ func TestVanishedPredecessorDoesNotBlock(t *testing.T) {
 		l.command("s", "A", expiresSoon)
 		l.send("B")
 		l.deliverEarly(l.ship().only("B"))
-		time.Sleep(time.Minute)
+		<-time.After(time.Minute)
 		l.deliver(l.resend())
 		l.wantConsumed("B")
 	})
@@ -258,7 +258,7 @@ func TestEndedCommandKeepsItsPlace(t *testing.T) {
 
 			switch name {
 			case "expired":
-				time.Sleep(l.to.router.Delay())
+				<-time.After(l.to.router.Delay())
 				l.deliverEarly(nil)
 				l.wantRows(l.to, "inbox WHERE outcome = 'dead' AND reason LIKE 'expired while%'", 1)
 			case "dropped":
@@ -293,7 +293,7 @@ func TestRequeuedCommandsAreExemptFromOrder(t *testing.T) {
 			l.command("s", "B", expiresSoon)
 			sent := l.ship()
 			l.deliverEarly(sent.only("B"))
-			time.Sleep(delay)
+			<-time.After(delay)
 			l.deliverEarly(nil)
 
 			l.operate(admin.Requeue, l.to, "inbox", "B")
@@ -355,7 +355,7 @@ func TestCommandOrderQueryPlans(t *testing.T) {
 		l.handOver("s", "B")
 		l.deliverEarly(l.ship().only("B"))
 		l.report()
-		time.Sleep(6 * time.Second)
+		<-time.After(6 * time.Second)
 		l.round()
 
 		all = slices.Concat(all, l.from.store.Queries(), l.to.store.Queries())
@@ -405,7 +405,7 @@ func TestCommandOrderModel(t *testing.T) {
 				case n < 13:
 					network = append(network, l.inFlight()...)
 				case n < 20:
-					time.Sleep(10 * time.Second)
+					<-time.After(10 * time.Second)
 					network = slices.Concat(network, l.ship(), l.resend())
 				case n < 32:
 					random.Shuffle(len(network), func(a, b int) { network[a], network[b] = network[b], network[a] })
@@ -427,7 +427,7 @@ func TestCommandOrderModel(t *testing.T) {
 
 			l.lose = func() bool { return false }
 			l.announce()
-			time.Sleep(2 * time.Hour)
+			<-time.After(2 * time.Hour)
 			l.round()
 			l.round()
 			if missing := l.wantPrefixes(sent); missing > 0 {

@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -129,11 +130,11 @@ func TestEachEventHasItsOwnTimeout(t *testing.T) {
 
 func TestTimeoutIsThreePollRoundsOfASlowFold(t *testing.T) {
 	t.Parallel()
-	for timeout, pauses := range map[time.Duration][]time.Duration{12: {0, 4, 4}, 5: {0, 1, 60, 1, 60, 60}} { // minutes
-		t.Run((timeout * time.Minute).String(), func(t *testing.T) {
+	for timeout, pauses := range map[int][]int{12: {0, 4, 4}, 5: {0, 1, 60, 1, 60, 60}} { // minutes
+		t.Run(fmt.Sprint(timeout), func(t *testing.T) {
 			b := newFoldsFixture(t)
 			for _, pause := range pauses {
-				b.clock.Advance(pause * time.Minute)
+				b.clock.Advance(time.Duration(pause) * time.Minute)
 				b.ask("released", "", "t1", 2)
 				b.runFor(0)
 			}
@@ -141,7 +142,7 @@ func TestTimeoutIsThreePollRoundsOfASlowFold(t *testing.T) {
 			b.restart()
 			b.fill(1, 1)
 			b.ship()
-			b.expectOverdue((timeout-1)*time.Minute, false)
+			b.expectOverdue(time.Duration(timeout-1)*time.Minute, false)
 			b.expectOverdue(time.Minute, true)
 		})
 	}

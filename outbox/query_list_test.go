@@ -206,7 +206,8 @@ func TestListScansNoTable(t *testing.T) {
 				t.Fatal(err)
 			}
 			scanned, scan := strings.CutPrefix(step, "SCAN ")
-			fine := slices.Contains([]string{"w", "walk", "s", "d", "b USING INDEX branch_backlog", "b USING INDEX branch_withheld", "CONSTANT ROW"}, scanned) ||
+			fine := slices.Contains([]string{"w", "walk", "s", "d", "b USING INDEX branch_backlog", "b USING INDEX branch_withheld",
+				"q USING INDEX device_run", "CONSTANT ROW"}, scanned) ||
 				strings.HasPrefix(scanned, "run USING COVERING INDEX") && q.args == 3 // finds a run name across all tenants
 			scan = scan || strings.Contains(step, "(rowid>?)") && name != "with shipped" // an open rowid range is also a scan
 			if scan && !fine || strings.Contains(step, "TEMP B-TREE") && !q.sort {

@@ -99,7 +99,7 @@ func (u *uplink) checkAlarms(limit time.Duration) {
 	u.t.Helper()
 	began, before := time.Now(), u.carried()
 	for i := 0; time.Since(began) < time.Minute; i++ {
-		time.Sleep(time.Duration(i%3) * 1300 * time.Millisecond)
+		<-time.After(time.Duration(i%3) * 1300 * time.Millisecond)
 		u.raiseAlarm()
 		u.awaitAlarm(limit)
 	}
@@ -138,7 +138,7 @@ func TestAlarmPassesTheBacklogOfOtherRuns(t *testing.T) {
 				if !c.online {
 					u.connect()
 				}
-				time.Sleep(100 * time.Millisecond)
+				<-time.After(100 * time.Millisecond)
 				u.checkAlarms(cmp.Or(c.limit, maxAlarmWait))
 			})
 		})
@@ -163,7 +163,7 @@ func TestWindowForgetsTheRateOfAnIdleLink(t *testing.T) {
 		u.connect()
 		u.emit(1, 500, 500)
 		u.awaitShipped()
-		time.Sleep(2 * time.Second)
+		<-time.After(2 * time.Second)
 
 		u.broker.locked(func() { u.broker.rate, u.broker.roundTrip = meteredLink, meteredRoundTrip })
 		u.emit(1, 1000, 500)
@@ -179,11 +179,11 @@ func TestWindowShrinksWhenABusyLinkSlowsDown(t *testing.T) {
 		u.emit(10, 5000, 500)
 		u.connect()
 		for len(u.broker.Published()) < 1500 {
-			time.Sleep(time.Millisecond)
+			<-time.After(time.Millisecond)
 		}
 
 		u.broker.locked(func() { u.broker.rate = meteredLink })
-		time.Sleep(2 * time.Second)
+		<-time.After(2 * time.Second)
 		var inFlight time.Duration
 		u.broker.locked(func() { inFlight = time.Until(u.broker.conns[0].busyUntil) })
 
@@ -201,7 +201,7 @@ func TestAlarmPassesEventsThatFollowSmallMessages(t *testing.T) {
 		u.submit("worker", "switch", `{"messages":100}`, someRuns(1, 1)...)
 		u.emit(1, 1500, 0)
 		u.connect()
-		time.Sleep(100 * time.Millisecond)
+		<-time.After(100 * time.Millisecond)
 		u.checkAlarms(maxAlarmWait)
 	})
 }
@@ -212,10 +212,10 @@ func TestWindowGrowsWithTheRoundTrip(t *testing.T) {
 		u := newUplink(t, 4*meteredLink, roundTrip)
 		u.emit(1, 1000, 4000)
 		u.connect()
-		time.Sleep(3 * time.Second)
+		<-time.After(3 * time.Second)
 
 		u.broker.locked(func() { u.broker.roundTrip = 4 * time.Second })
-		time.Sleep(30 * time.Second)
+		<-time.After(30 * time.Second)
 		u.checkAlarms(maxAlarmWait)
 	})
 }
@@ -229,7 +229,7 @@ func TestWindowOpensOnAFastLink(t *testing.T) {
 			u.emit(1, events, 0)
 			u.connect()
 
-			time.Sleep(roundTrips * roundTrip)
+			<-time.After(roundTrips * roundTrip)
 			if got := len(u.broker.Published()); got < events {
 				t.Errorf("%d records arrived in %d round trips of %s, want %d", got, roundTrips, roundTrip, events)
 			}

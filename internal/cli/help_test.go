@@ -72,11 +72,11 @@ func TestEveryTopLevelCommandHasAGroup(t *testing.T) {
 
 // Help lists a flag that has no group under "Flags", so that heading must not appear for these commands.
 func TestEveryFlagOfLongRunningCommandsHasAGroup(t *testing.T) {
-	node := []string{"Node and agents", "Steps and retries", "Tools and calls", "Broker", "MQTT inputs and routing", "HTTP", "Retention", "Limits", "Global flags"}
+	node := []string{"Node and agents", "Steps and retries", "Tools and calls", "Broker", "Device broker", "MQTT inputs and routing", "HTTP", "Retention", "Limits", "Global flags"}
 	for command, want := range map[string][]string{
 		"serve": node,
 		"dev":   node,
-		"relay": {"Broker", "MQTT inputs and routing", "HTTP", "Global flags"},
+		"relay": {"Broker", "Device broker", "MQTT inputs and routing", "HTTP", "Global flags"},
 		"fold":  {"Commands", "Fold", "Broker", "HTTP", "Global flags"},
 	} {
 		help, _ := helpOf(t, command)

@@ -11,7 +11,6 @@ import (
 
 	"postrider/fold"
 	"postrider/internal/sqlite"
-	"postrider/internal/test/mqtttest"
 )
 
 const fixtureDir = repoRoot + "/testdata/schema/"
@@ -230,7 +229,7 @@ func TestVersion10FixtureKeepsItsDeviceQueue(t *testing.T) {
 	b.expect("outbox stats -o json", `"device_pending":2`)
 	b.run("backup backup.db") // verifies the checksums
 
-	b.start("relay --broker " + mqtttest.Port(t) + " --device-broker " + startBroker(t))
+	b.start("relay --broker " + startBroker(t) + " --device-broker " + startBroker(t))
 	b.awaitSQL("SELECT count(*) = 3 FROM record_state WHERE destination = 'lamp' AND state = 'shipped'")
 }
 

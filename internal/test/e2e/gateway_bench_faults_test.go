@@ -56,7 +56,7 @@ func startGateway(b *testing.B, pending int, deviceBroker bool) *benchGateway {
 	}
 
 	g.node = benchtest.Start(b, binary(b), append([]string{"serve", "--db", n.Store.Path(), "--listen", http,
-		"--agent", bench.AgentName + "=exec:python3 testdata/lamp.py " + filepath.Join(b.TempDir(), "pid"),
+		"--agent", bench.AgentName + "=exec:python3 ../../../testdata/agents/lamp.py " + filepath.Join(b.TempDir(), "pid"),
 		"--subscribe", "home/button=" + bench.AgentName + "/" + run}, brokers...)...)
 	testkit.Eventually(b, "the node is connected", func() bool {
 		code, body, _ := testkit.Fetch(b.Context(), "http://"+http+"/readyz")

@@ -29,7 +29,7 @@ func TestGatewayControlsDevicesThroughFaults(t *testing.T) {
 	pidFile := filepath.Join(t.TempDir(), "agent.pid")
 	node := newFleet(t, &contractBroker{url: uplink.URL()}).member([]string{"serve", "--node", "home",
 		"--device-broker", localAddr, "--subscribe", "home/button=lamp/r",
-		"--agent", "lamp=exec:exec python3 testdata/lamp.py " + pidFile}).start()
+		"--agent", "lamp=exec:exec python3 ../../../testdata/agents/lamp.py " + pidFile}).start()
 
 	var lamp *process
 	plugIn := func() {

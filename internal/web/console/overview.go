@@ -150,7 +150,8 @@ func (c *Console) pipeline(n *counts, checks []httpapi.CheckResult, samples []sa
 			h.Li(g.Text(byteSize(n.PendingBytes))), g.If(n.OldestUS != 0, h.Li(g.Text("oldest from "), relativeTime(n.OldestUS))),
 			detail(n.Dead, "/dead", plural(n.Dead, "dead letter"))),
 		stage("Broker", brokerTone, brokerStatus, "",
-			g.If(c.Node.Broker != "", h.Li(text(c.Node.Broker))), g.If(c.Node.Broker == "", h.Li(g.Text("in this process"))), perSecond(last.shipped, "records")),
+			g.If(c.Node.Broker != "", h.Li(text(c.Node.Broker))), g.If(c.Node.Broker == "", h.Li(g.Text("in this process"))),
+			perSecond(last.shipped, "records")),
 		g.If(c.Node.DeviceBroker != "", c.deviceStage(n, checks)))
 }
 
