@@ -2,7 +2,6 @@ package node
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"net/url"
@@ -62,7 +61,7 @@ func newDevice(db *database, o *Options, uplink *relay.Relay, http *httpServer) 
 		Metrics:    http.metrics,
 	})
 
-	http.check("device", func(context.Context) (string, error) { return d.Health() })
+	http.check("device", d.Health)
 	return d
 }
 

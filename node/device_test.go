@@ -120,6 +120,8 @@ type gateway struct {
 	t    *testing.T
 	path string
 	log  *testkit.Log
+
+	holdPoison bool
 }
 
 func newGateway(t *testing.T) *gateway {
@@ -143,6 +145,7 @@ func (g *gateway) restart(uplink, devices Broker) {
 	g.log = &testkit.Log{}
 	o := lampOptions(uplink, devices)
 	o.Logger = slog.New(slog.NewMultiHandler(slog.NewTextHandler(g.log, nil), slog.NewTextHandler(g.t.Output(), nil)))
+	o.Messaging.HoldPoison = g.holdPoison
 	g.Node = open(g.t, g.path, o)
 	start(g.t, g.Run)
 }
@@ -246,7 +249,7 @@ func TestAddingAndRemovingTheDeviceBrokerKeepsTheBacklog(t *testing.T) {
 	g.press("last")
 
 	g.restart(fleet.broker(), Broker{})
-	g.awaitLog("former device broker keeps queuing")
+	g.awaitLog("may still queue inputs")
 	fleet.Refuse(false)
 	g.awaitPending(0)
 	fleet.expect("lamp", "a passed last")
@@ -371,19 +374,31 @@ func TestDatabaseThatLosesItsNameLeavesTheDevices(t *testing.T) {
 func TestDeviceMessageBecomesADeadLetterWithoutTheUplink(t *testing.T) {
 	g, local := newGateway(t), newSite(t)
 	g.restart(Broker{URL: mqtttest.Port(t)}, local.broker())
-	g.press("a")
-	g.awaitStats("the first message is shipped", func(s outbox.Stats) bool { return s.Shipped == 1 })
-
 	local.reject("poison")
 	g.press("poison")
 	g.press("b")
-	local.expect("lamp", "a b")
+	local.expect("lamp", "b")
 	g.awaitStats("a dead letter", func(s outbox.Stats) bool { return s.Dead == 1 })
 
 	local.reject("")
 	_, err := admin.RequeueRecords(t.Context(), g.Store(), admin.Selection{All: true}, "")
 	must(t, err)
-	local.expect("lamp", "a b poison")
+	local.expect("lamp", "b poison")
+}
+
+func TestHeldDeviceMessageIsReportedUntilItIsDropped(t *testing.T) {
+	g, local := newGateway(t), newSite(t)
+	g.holdPoison = true
+	g.restart(Broker{URL: mqtttest.Port(t)}, local.broker())
+	local.reject("poison")
+	g.press("poison")
+	g.press("b")
+	g.awaitCheck("device", "run default/r wait behind record 4")
+
+	_, err := admin.DropRecords(t.Context(), g.Store(), admin.Selection{Rows: []int64{4}}, "")
+	must(t, err)
+	local.expect("lamp", "b")
+	g.awaitCheck("device", "")
 }
 
 func TestSeparateRelayServesTheDevices(t *testing.T) {

@@ -73,11 +73,22 @@ const heldSpansSQL = `SELECT id, shipped, shipped + 1, backlog_id - 1, 'pending 
 	ORDER BY 4
 	LIMIT ?1`
 
+const heldMessagesSQL = `SELECT id, shipped, shipped + 1, 0, 'pending'
+	FROM device_queue
+	WHERE hold_us IS NOT NULL AND shipped < exportable
+	ORDER BY backlog_id
+	LIMIT ?1`
+
 // Held returns the first pending record of up to limit held branches, oldest backlog first. A branch is held while that
-// record is on probation after repeated failed deliveries.
+// record is on probation after repeated failed deliveries. The result of DeviceQueue lists only device messages.
 func (o *Outbox) Held(ctx context.Context, limit int) (list []Listed, err error) {
+	query := heldSpansSQL
+	if o.queue == deviceQueue {
+		query = heldMessagesSQL
+	}
+
 	err = o.store.Snapshot(ctx, func(tx *sqlite.Snapshot) error {
-		spans, err := readSpans(ctx, tx, heldSpansSQL, max(limit, 0))
+		spans, err := readSpans(ctx, tx, query, max(limit, 0))
 		if err != nil {
 			return err
 		}

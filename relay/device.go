@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -177,8 +178,8 @@ func (d *Device) connect(ctx context.Context, stop <-chan struct{}) {
 	d.receiver.health.ended(err, false, 0)
 }
 
-// Health is like Relay.Health, for both connections to the device broker.
-func (d *Device) Health() (trouble string, err error) {
+// Health is like Relay.Health, for both connections to the device broker. It also reports a held message.
+func (d *Device) Health(ctx context.Context) (trouble string, err error) {
 	if reason := d.idle.err(); reason != nil {
 		return "not used: " + reason.Error(), nil
 	}
@@ -186,7 +187,19 @@ func (d *Device) Health() (trouble string, err error) {
 	if trouble, err := d.publisher.Health(); trouble != "" || err != nil {
 		return trouble, err
 	}
-	return d.receiver.Health()
+	if trouble, err := d.receiver.Health(); trouble != "" || err != nil {
+		return trouble, err
+	}
+
+	held, err := d.publisher.box.Held(ctx, 1)
+	if err != nil {
+		return err.Error(), nil // the checks of the database decide whether that is a failure
+	}
+	if len(held) > 0 {
+		m := held[0]
+		trouble = fmt.Sprintf("the messages of run %s/%s wait behind record %d: %s", m.Tenant, m.Run, m.ID, m.LastError)
+	}
+	return trouble, nil
 }
 
 // CheckProgress is like Relay.CheckProgress.
@@ -209,7 +222,7 @@ func (r *Relay) routeMessages(ctx context.Context) error {
 	}
 
 	r.log.Info("pending messages now follow the configured brokers", "device_broker", d != nil)
-	if d == nil && r.o.Receiver != nil {
+	if r.o.Receiver != nil {
 		return r.o.Receiver.warnOfAbandonedSessions(ctx)
 	}
 	return nil

@@ -43,15 +43,11 @@ func (v *Receiver) formerSessions(ctx context.Context) (list []formerSession, er
 		if device == v.forDevices || !v.stored.isAt(host) || v.other != nil && slices.Contains(v.other.stored.keys, key) {
 			continue
 		}
-
-		s := formerSession{key: key, clientID: name, filters: filters}
-		if !device {
-			if name != "" && name != v.other.o.Session {
-				continue // that client ID may belong to another node by now
-			}
-			s.clientID = cmp.Or(name, defaultID) + "-in"
+		if !device && name != "" && name != v.other.o.Session {
+			continue // that client ID may belong to another node by now
 		}
 
+		s := formerSession{key: key, clientID: sessionClientID(key, defaultID), filters: filters}
 		if s.clientID != v.broker.ClientID {
 			list = append(list, s)
 		}
@@ -155,14 +151,28 @@ func (v *Receiver) discardTakenInputs(ctx context.Context) error {
 	return err
 }
 
-// warnOfAbandonedSessions logs the sessions at a former device broker, for which the node no longer has settings.
+// warnOfAbandonedSessions logs the sessions with filters of rules at addresses that the node no longer uses.
 func (v *Receiver) warnOfAbandonedSessions(ctx context.Context) error {
-	all, _, err := v.box.Subscriptions(ctx)
-	for key := range all {
-		if host, clientID, device := parseSessionKey(key); device && !v.stored.isAt(host) {
-			v.log.Warn("the former device broker keeps queuing inputs for this node, "+
-				"and delivers them if the node connects to it again", "address", host, "client_id", clientID)
+	ofRule := func(filter string) bool { return !strings.HasPrefix(filter, v.ingress.Topics.Base()) }
+
+	all, defaultID, err := v.box.Subscriptions(ctx)
+	for key, filters := range all {
+		host, _, _ := parseSessionKey(key)
+		used := v.stored.isAt(host) || v.other != nil && v.other.stored.isAt(host)
+		if !used && slices.ContainsFunc(filters, ofRule) {
+			v.log.Warn("a broker that is no longer configured may still queue inputs for this node; "+
+				"they are delivered if the node uses this address again",
+				"address", host, "client_id", sessionClientID(key, defaultID))
 		}
 	}
 	return err
+}
+
+// sessionClientID returns the client ID of the session that is stored under key.
+func sessionClientID(key, defaultID string) string {
+	_, name, device := parseSessionKey(key)
+	if device {
+		return name
+	}
+	return cmp.Or(name, defaultID) + "-in"
 }

@@ -36,7 +36,8 @@ import (
 // dead letters are also sent as trials, after all pending records.
 //
 // A device broker has no state message, so the probe is an empty message on a topic of its own. The broker may forbid
-// that topic, so a trial has probes only after one in which the record itself got no PUBACK.
+// that topic, so a trial has probes only after one in which the record itself got no PUBACK. An acknowledged probe
+// counts as a record of the same kind there, because a gateway may have no other run that could send one.
 
 const (
 	failuresBeforeProbation = 2
@@ -282,7 +283,7 @@ func (r *Relay) classifyFailure(ctx context.Context, end sessionResult) error {
 		o.Cause, o.Strike = causeCloses, true
 	}
 
-	if o.Strike && !p.kindAcked[t.Kind] {
+	if o.Strike && !p.kindAcked[t.Kind] && !r.forDevices {
 		o.Strike = false
 		o.Cause += fmt.Sprintf(causeRefused, kindNames[t.Kind])
 		if r.throttle.Allow("refused record") {

@@ -2,6 +2,7 @@ package cmdkit
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"os"
 	"syscall"
@@ -112,6 +113,8 @@ func DiagnosticHint(err error) string {
 		return "check --broker-user, --broker-password-file and --broker-client-id; the broker's log may have details"
 	case denied, errors.Is(err, mqtt.ErrNotDelivered):
 		return "in the broker's access rules, allow this user to publish and subscribe under --topic-root"
+	case errors.As(err, new(x509.UnknownAuthorityError)):
+		return "give the broker's CA certificate with --broker-ca"
 	case errors.Is(err, mqtt.ErrCredentials):
 		return "check --broker-password-file, --broker-ca, --broker-cert and --broker-key; " +
 			"password and key files must have mode 0600 or 0640"

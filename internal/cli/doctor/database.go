@@ -106,6 +106,10 @@ func checkStuck(ctx context.Context, store *sqlite.Store) []Finding {
 	if err == nil {
 		s, err = outbox.New(store, "").Stats(ctx, "")
 	}
+	var waiting []query.InputInfo
+	if err == nil {
+		waiting, err = query.WaitingCommands(ctx, store, 1)
+	}
 	if err != nil {
 		return []Finding{failedCheck("runs", err), failedCheck("outbox", err)}
 	}
@@ -121,6 +125,11 @@ func checkStuck(ctx context.Context, store *sqlite.Store) []Finding {
 		runs.State, runs.Hint = StateWarn,
 			strings.TrimPrefix(runs.Hint+
 				"; run postrider calls ls --tenant '' --status uncertain,awaiting_approval to list the calls", "; ")
+	}
+	if len(waiting) > 0 {
+		runs.Detail += ", and a command waits for an earlier one"
+		runs.State = StateWarn
+		runs.Hint = strings.TrimPrefix(runs.Hint+"; run postrider inbox ls --tenant '' to see its sender", "; ")
 	}
 
 	box := Finding{"outbox", StateOK,

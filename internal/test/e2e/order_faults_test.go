@@ -36,6 +36,9 @@ func TestCommandOrderSurvivesAKilledBroker(t *testing.T) {
 				out, _ := r.run("n2", "inbox", "ls")
 				return strings.Contains(out, "waits for an earlier command from run c of node n1")
 			})
+			if out, _ := r.run("n2", "doctor"); !strings.Contains(out, "a command waits") {
+				t.Errorf("doctor does not report the wait:\n%s", out)
+			}
 
 			r.start("n2", "--agent", "valve=go:counter")
 			if name == "sender rewound" {
