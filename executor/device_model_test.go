@@ -449,3 +449,18 @@ func TestReshippedMessagesDoNotReachTheDeviceBroker(t *testing.T) {
 		m.ackPending(100, nil)
 	}
 }
+
+// The first branch has more messages than fit into its turn, and the second has none.
+func TestDeviceMessagesKeepTheirOrderAcrossRewinds(t *testing.T) {
+	t.Parallel()
+	m := newQueueModel(t, t, true)
+	m.step("r", queuedStep{Messages: make([]agent.Message, 70)})
+	for step := range int64(2) {
+		m.step("r", queuedStep{})
+		m.step("r", queuedStep{})
+		m.rewindTo("r", 2+step)
+	}
+
+	m.step("r", queuedStep{Messages: make([]agent.Message, 1)})
+	m.shipAll(1)
+}

@@ -12,6 +12,7 @@ import (
 const (
 	overdueAfter = 45   // ticks of the monitor for which a run may lack events; repair normally takes a few
 	maxExamined  = 1000 // runs per check
+	confirmAfter = 8    // checks after which a run that stays open is examined for a confirmation
 )
 
 // nodeTenantPart identifies the events of one source in one partition.
@@ -28,6 +29,7 @@ type incompleteRun struct {
 	overdue bool           // the last examination found missing events
 	held    control.Cursor // the run is complete up to this position in its node's shipments
 	seen    int            // the last check that found it open
+	heldFor int            // checks since confirmQueued last examined it
 }
 
 // completeness tracks how long runs stay incomplete, and derives how far the fold holds each partition. A run that is
@@ -89,6 +91,9 @@ func (o *completeness) check(ctx context.Context, tx *sql.Tx, stored alarmTable)
 	if err := o.examineQueued(ctx, tx, queued, hasMark, stored); err != nil {
 		return err
 	}
+	if err := o.confirmQueued(ctx, tx, queued, hasMark); err != nil {
+		return err
+	}
 
 	if err := o.readHeadsCursors(ctx, tx); err != nil {
 		return fmt.Errorf("list cursors: %w", err)
@@ -127,6 +132,30 @@ func (o *completeness) examineQueued(
 			delete(o.runs, id)
 		} else if !isQueued[id] {
 			r.overdue, r.waited = false, 0
+		}
+	}
+	return nil
+}
+
+// confirmQueued advances the position of runs that stay queued although they are complete, because brief gaps keep
+// recurring. While the fold is catching up, examineQueued would do so only after their node has become degraded.
+func (o *completeness) confirmQueued(ctx context.Context, tx *sql.Tx, queued []gapCheck, hasMark map[int64]bool) error {
+	examined := 0
+	for _, d := range queued {
+		r := o.runs[d.run]
+		r.heldFor++
+		if r.heldFor < confirmAfter || r.overdue || hasMark[d.run] || examined == maxExamined {
+			continue
+		}
+
+		examined++
+		r.heldFor = 0
+		lacks, err := d.lacksEvents(ctx, tx)
+		if err != nil {
+			return fmt.Errorf("check run %s of tenant %s for gaps: %w", d.name, d.tenant, err)
+		}
+		if !lacks {
+			r.held = o.listed[r.nodeTenantPart]
 		}
 	}
 	return nil

@@ -403,3 +403,23 @@ func TestFoldConfirmsOnlyWhatItHolds(t *testing.T) {
 	s.announce("n1", 40, func(b *control.Birth) { b.Epoch, b.BackupEpoch = 2, 1 })
 	s.expectConfirmed(0)
 }
+
+// Brief gaps keep a busy run in the queue of gap checks. Its node is degraded after five minutes without a confirmation.
+func TestBusyRunIsConfirmedWhileTheFoldCatchesUp(t *testing.T) {
+	s := newMonitorSim(t, SubscriberOptions{})
+	s.announce("n1", 0)
+
+	for _, e := range events(15) { // a minute of old events, in which the requester never finishes with the run
+		s.heads(e.LSN-1, e.LSN, e.LSN, false)
+		s.events(e)
+		for range checkInterval {
+			if err := s.m.tick(t.Context(), func(string, []byte) error { return nil }); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+
+	if got := s.m.sent[nodeTenant{"n1", "acme"}].Seqs[record.Partition("acme", "r1")]; got < 1 {
+		t.Errorf("the fold has confirmed shipment %d of 15", got)
+	}
+}

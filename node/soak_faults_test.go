@@ -58,6 +58,7 @@ type soak struct {
 	elapsed   atomic.Int64
 	store     *sqlite.Store
 	fold      *fold.Fold
+	folds     *outbox.FoldTracker
 	publisher *mqtt.Client
 	events    int64 // that the messages so far cause, and the starts of the long-lived runs
 }
@@ -98,7 +99,7 @@ func startSoak(t *testing.T) *soak {
 	must(t, e.Register(t.Context()))
 	start(t, e.Run)
 	start(t, r.Run)
-	start(t, folds.Run)
+	s.folds = folds
 	s.await(s.store.Reader(), "the node subscribes", "SELECT count(*) = 2 FROM subscription WHERE granted AND filter IN ('long/+', 'single/+')")
 
 	client := o.Broker.clientOptions()
@@ -168,6 +169,20 @@ func (s *soak) syncHeads() {
 	s.await(s.fold.Reader(), "the fold has all heads", "SELECT NOT EXISTS (SELECT 1 FROM branch WHERE heads_seq IS NULL)")
 }
 
+// confirm gives the node the confirmation that the fold would otherwise send within a minute. Until then, the node keeps the
+// heads of expired runs.
+func (s *soak) confirm() {
+	at, err := outbox.New(s.store, "n1").Standing(s.t.Context())
+	must(s.t, err)
+
+	scope, c := &control.Scope{}, control.Confirmed{Node: "n1", DB: at.DB, Epoch: at.Epoch}
+	for part := range record.Partitions {
+		scope.Parts, c.Seqs = append(scope.Parts, part), append(c.Seqs, at.ShipSeq)
+	}
+	s.folds.Observe(record.DefaultTenant, 0, &control.Sync{Fold: s.fold.Name(), Consumes: scope, Confirmed: []control.Confirmed{c}})
+	must(s.t, s.folds.Refresh(s.t.Context()))
+}
+
 // advance ends a round, and waits until retention has deleted what has become too old. Each period keeps the round that ends,
 // because its age counts from the watermarks that are recorded after the clock has moved.
 func (s *soak) advance(perRound int) {
@@ -214,6 +229,7 @@ func TestSoak(t *testing.T) {
 	for round := range soakRounds {
 		s.send(perRound)
 		s.syncHeads()
+		s.confirm()
 		sizes := s.measure()
 		for what, size := range sizes {
 			history[what] = append(history[what], size)
