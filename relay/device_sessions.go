@@ -26,7 +26,7 @@ import (
 // drainedAfter is how long a former session must deliver nothing. MQTT has no other sign that a queue is empty.
 const drainedAfter = time.Second
 
-// maxDrainAttempts keeps a session that the broker denies from blocking new inputs for good.
+// maxDrainAttempts keeps a session that the broker denies from permanently blocking new inputs.
 const maxDrainAttempts = 4
 
 // formerSession is a persistent session that no receiver uses any longer.
