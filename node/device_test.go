@@ -343,14 +343,16 @@ func TestStaleCopyLeavesTheDevicesAlone(t *testing.T) {
 	}
 }
 
-func TestDatabaseThatLosesItsNameLeavesTheDevices(t *testing.T) {
+// loseName returns a gateway whose name another database had until just now. Its uplink is down, message "a" is pending,
+// and its session at the device broker holds an input of the other database.
+func loseName(t *testing.T) (g *gateway, fleet, local *site) {
 	owner, fleet, local := newGateway(t), newSite(t), newSite(t)
 	owner.restart(Broker{URL: fleet.direct}, Broker{})
 	owner.press("owner")
 	owner.awaitPending(0)
 
 	fleet.down()
-	g := &gateway{t: t, path: newPath(t)}
+	g = &gateway{t: t, path: newPath(t)}
 	g.restart(fleet.broker(), local.broker())
 	g.awaitCheck("device", "")
 
@@ -365,10 +367,37 @@ func TestDatabaseThatLosesItsNameLeavesTheDevices(t *testing.T) {
 
 	local.press("for-the-owner")
 	must(t, owner.Close())
+	return g, fleet, local
+}
+
+func TestDatabaseThatLosesItsNameLeavesTheDevices(t *testing.T) {
+	g, fleet, local := loseName(t)
 	fleet.Refuse(false)
 	g.awaitCheck("device", "")
 	local.press("b")
 	local.expect("lamp", "a b")
+}
+
+func TestInputsOfAnotherDatabaseAreDiscardedOnceAcrossRestarts(t *testing.T) {
+	g, fleet, local := loseName(t)
+	local.down()
+	fleet.Refuse(false)
+	g.awaitPending(1) // the uplink has shipped, so the name is back
+
+	fleet.down()
+	g.restart(fleet.broker(), local.broker())
+	local.Refuse(false)
+	g.awaitCheck("device", "")
+	local.press("b")
+	local.expect("lamp", "a b")
+	g.awaitStats("an empty device queue", func(s outbox.Stats) bool { return s.DevicePending == 0 })
+	must(t, g.Close())
+
+	local.press("c")
+	g.restart(fleet.broker(), local.broker())
+	g.awaitCheck("device", "")
+	local.press("d")
+	local.expect("lamp", "a b c d")
 }
 
 func TestDeviceMessageBecomesADeadLetterWithoutTheUplink(t *testing.T) {

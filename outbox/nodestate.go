@@ -157,6 +157,10 @@ func (o *Outbox) RaiseFirstEpoch(ctx context.Context, epoch int64) error {
 	})
 }
 
+// NameRegained takes the place of a cause in SetDisplaced once the database has its name back, until it has discarded
+// the other database's inputs at the device broker.
+const NameRegained = "regained"
+
 // SetDisplaced stores why another database or copy has the node's name, or "" if none has. It writes only a change.
 func (o *Outbox) SetDisplaced(ctx context.Context, cause string) error {
 	if stored, err := o.Displaced(ctx); err != nil || stored == cause {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"postrider/internal/mqtt/presence"
+	"postrider/outbox"
 )
 
 // A database is displaced while another database or copy is known to have its node's name. The uplink needs no memory of
@@ -32,8 +33,11 @@ func (b *Birth) loadDisplaced(ctx context.Context) error {
 
 	if evidence = cmp.Or(b.copy.Older, evidence); evidence != "" {
 		b.displaced.set(fmt.Errorf("%w: %s", presence.ErrOutdated, evidence))
-	} else if stored != "" {
+	} else if stored != "" && stored != outbox.NameRegained {
 		b.displaced.set(errors.New(stored))
+	}
+	if b.deviceReceiver != nil {
+		b.deviceReceiver.inputsTaken.Store(stored == outbox.NameRegained)
 	}
 	return nil
 }
@@ -67,6 +71,8 @@ func (b *Birth) setDisplaced(ctx context.Context, decision error, sawOtherCopy b
 	var cause string
 	if decision != nil {
 		cause = decision.Error()
+	} else if b.deviceReceiver != nil && b.deviceReceiver.inputsTaken.Load() {
+		cause = outbox.NameRegained
 	}
 
 	// A decision ends the Receiver's session, and with it ctx.
@@ -75,4 +81,18 @@ func (b *Birth) setDisplaced(ctx context.Context, decision error, sawOtherCopy b
 	if err := b.box.SetDisplaced(ctx, cause); err != nil {
 		b.log.Warn("result of the node state check could not be stored", "err", err)
 	}
+}
+
+// deviceInputsDiscarded records that the session at the device broker no longer holds another database's inputs.
+func (b *Birth) deviceInputsDiscarded(ctx context.Context) error {
+	b.deciding.Lock()
+	defer b.deciding.Unlock()
+
+	if b.displaced.err() == nil {
+		if err := b.box.SetDisplaced(ctx, ""); err != nil {
+			return err
+		}
+	}
+	b.deviceReceiver.inputsTaken.Store(false)
+	return nil
 }

@@ -147,8 +147,10 @@ func (v *Receiver) discardTakenInputs(ctx context.Context) error {
 	if err == nil && strings.HasPrefix(v.broker.ClientID, defaultID) {
 		err = v.removeSession(ctx, v.log)
 	}
-	v.inputsTaken.Store(err != nil)
-	return err
+	if err != nil {
+		return err
+	}
+	return v.other.o.Birth.deviceInputsDiscarded(ctx)
 }
 
 // warnOfAbandonedSessions logs the sessions with filters of rules at addresses that the node no longer uses.

@@ -68,6 +68,9 @@ func (ch *checker) checkDeviceUse(ctx context.Context, id sqlite.Node) (all []Fi
 		return []Finding{failedCheck("device", err)}
 	}
 
+	if displaced == outbox.NameRegained {
+		displaced = ""
+	}
 	if cause := cmp.Or(displaced, id.Older); cause != "" {
 		all = append(all, Finding{"device", StateFail, "this database does not use the device broker: " + cause,
 			fmt.Sprintf("if it is the right one, stop both nodes and run postrider restore %s --db %[1]s", ch.db)})
