@@ -52,8 +52,8 @@
 -- Every write transaction updates the clocks, commit_seq and writer. After a reboot, the difference between the wall clock
 -- and wall_us shows how long the machine was off.
 --
--- rewinds is incremented by every rewind, and when the input of a step in flight is cancelled or dropped. The relay checks
--- it before publishing each pending record, and the executor uses it to cancel steps that can no longer commit.
+-- rewinds is incremented by every rewind, and when a step in flight loses its input or is interrupted by an operator. The
+-- relay checks it before publishing each pending record, and the executor uses it to cancel steps that can no longer commit.
 CREATE TABLE meta (
   id          INTEGER PRIMARY KEY CHECK (id = 1),
   node        TEXT    NOT NULL,                       -- node name; unique in the fleet, and fixed for the life of the file
@@ -135,9 +135,9 @@ CREATE TABLE route (
 --   waiting    Nothing is due before wake_us: the run waits for a timer, or for the retry of a failed step. From then on,
 --              a worker can claim the run directly, without a change to ready.
 --   paused     The run reached the limit on failed attempts or on consecutive steps without input, or a step without input
---              failed with a terminal error, or the agent paused it. An operator must act.
+--              failed with a terminal error, or the agent or an operator paused it. An operator must act.
 --   done       The agent finished the run.
---   failed     The agent ended the run as failed.
+--   failed     The agent ended the run as failed, or an operator cancelled it by force.
 --   unhosted   The node does not currently host the run's agent.
 --
 --                     input due           claim
@@ -149,6 +149,9 @@ CREATE TABLE route (
 -- A worker records a claim before it calls the agent. The step commits only if the claim number is still the same, so
 -- incrementing the number fences a step in flight. After a crash without a reboot, each step that was in flight gets an
 -- isolated retry, in which no other step runs. Such a run waits for its turn with status running and claim_alone NULL.
+--
+-- While hold is set, the run takes no step except for cancel_input, and returns to paused after that step. None of its calls
+-- starts while either column is set.
 --
 -- A tenant may also have a reserved run named ~node. It takes no steps. Its records carry handed-over inputs.
 CREATE TABLE run (
@@ -174,6 +177,9 @@ CREATE TABLE run (
   created_us  INTEGER NOT NULL,
   updated_us  INTEGER NOT NULL,
   replay_us   INTEGER,                                -- like inbox.replay_us, for the next step if it has no input
+  hold        TEXT,                                   -- an operator's reason to pause the run; NULL: not paused by an operator
+  cancellable INTEGER,                                -- 1: a step has declared that the agent handles a cancellation
+  cancel_input INTEGER,                               -- inbox.id of the pending cancellation, which is the next step's input
   UNIQUE (tenant, name)
 ) STRICT;
 -- The index includes status, so that counting the runs of either status reads no rows.
@@ -660,7 +666,7 @@ CREATE TABLE inbox (
   node             TEXT,                              -- node from an explicit agent@node address; NULL: none
   input_id         TEXT    NOT NULL,                  -- the input's public ID; see table seen
   type             TEXT    NOT NULL,
-  source           TEXT    NOT NULL,                  -- origin: a CloudEvents source, cli, http, mqtt:<topic>, timer, schedule or call
+  source           TEXT    NOT NULL,                  -- origin: a CloudEvents source, cli, http, mqtt:<topic>, timer, schedule, call or cancel
   hops             INTEGER NOT NULL DEFAULT 0,        -- number of hand-overs between nodes so far
   correlation      TEXT,                              -- correlation, causation and trace are as in table outbox
   causation        TEXT,
@@ -750,9 +756,9 @@ CREATE TABLE schedule (
 --   uncertain           may have been performed; waiting for an operator to retry or resolve it
 --   done                ended with the outcome ok or error
 --   rejected            refused by an operator
---   cancelled           never performed, because a rewind undid its step
+--   cancelled           never performed, because it was cancelled, it expired, or a rewind undid its step
 --
--- The transaction that makes a call done or rejected also stores the input with its result, unless the call is undone.
+-- The transaction that finishes a call also stores the input with its result, unless the call is undone.
 CREATE TABLE call (
   id            INTEGER PRIMARY KEY AUTOINCREMENT,
   ulid          TEXT    NOT NULL UNIQUE,              -- the ID for operators, and the idempotency key
@@ -764,7 +770,7 @@ CREATE TABLE call (
   status        TEXT    NOT NULL CHECK (status = 'pending' OR status = 'awaiting_approval' OR status = 'started' OR status = 'uncertain'
                                      OR status = 'done' OR status = 'rejected' OR status = 'cancelled'),
   finished      INTEGER NOT NULL CHECK (finished = (status = 'done' OR status = 'rejected' OR status = 'cancelled')),
-  first         INTEGER NOT NULL DEFAULT 0,           -- 1: the run has no earlier unfinished call
+  first         INTEGER NOT NULL DEFAULT 0,           -- 1: neither another call nor an operator keeps it from starting
   undone        INTEGER NOT NULL DEFAULT 0,           -- 1: a rewind has undone the step
   needs_approval INTEGER NOT NULL,                    -- 1: its tool required approval at the step or later
   approved      INTEGER NOT NULL DEFAULT 0,
@@ -778,14 +784,19 @@ CREATE TABLE call (
   updated_us    INTEGER NOT NULL,
   correlation   TEXT    NOT NULL,                     -- as in table outbox; '': none
   trace         TEXT    NOT NULL,
-  outcome       TEXT    NOT NULL,                     -- ok, error or rejected; '': none
+  outcome       TEXT    NOT NULL,                     -- ok, error, rejected, cancelled or expired; '': none
   error         TEXT    NOT NULL,                     -- the error of the result, or why the call is uncertain or delayed
   args          BLOB    NOT NULL,
-  result        BLOB                                  -- NULL unless the outcome is ok
+  result        BLOB,                                 -- NULL unless the outcome is ok
+  parallel      INTEGER,                              -- 1: it is not ordered with the run's other calls
+  expires_us    INTEGER,                              -- no attempt starts from this time on; NULL: never expires
+  stopped       TEXT                                  -- cancelled or expired: it gets no further attempt; NULL: neither
 ) STRICT;
 CREATE INDEX call_step ON call (run, step);
 CREATE INDEX call_unfinished ON call (run, id) WHERE finished = 0;
 CREATE INDEX call_ready ON call (tool, next_us) WHERE status = 'pending' AND first = 1;
+CREATE INDEX call_undone ON call (run) WHERE finished = 0 AND undone = 1;
+CREATE INDEX call_expiry ON call (expires_us) WHERE expires_us IS NOT NULL AND (status = 'pending' OR status = 'awaiting_approval');
 
 -- The log of operator actions.
 CREATE TABLE audit (

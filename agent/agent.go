@@ -41,6 +41,11 @@ type Step struct {
 	State                      json.RawMessage // state after the previous step, byte for byte; JSON null before the first step
 	Input                      *Input          // nil if the previous step returned Continue
 	LastError                  string          // error of the previous attempt; empty on the first
+
+	// Cancelled is set in the one step that an operator requests with runs cancel, and only if an earlier step of the run
+	// returned [Effects.Cancellable]. The agent should clean up and end the run. Input.Data is {"reason": TEXT}. A sender can
+	// imitate that input, but cannot set this field.
+	Cancelled bool
 }
 
 // ID returns the step's idempotency key, in the form tenant/run/branch/number/input-ID. The last part is "-" if the step
@@ -53,12 +58,15 @@ func (s Step) ID() string {
 	return s.Tenant + "/" + s.Run + "/" + s.Branch + "/" + strconv.FormatInt(s.Number, 10) + "/" + in
 }
 
+// TypeCancel is the type of the input of a step with [Step.Cancelled]. The type alone does not identify that step.
+const TypeCancel = "postrider.run.cancel"
+
 // Input is the inbox message that a step consumes.
 type Input struct {
 	ID, Type string
 	Data     json.RawMessage // the sender's JSON, byte for byte
 	At       time.Time       // time at which the input was stored, in UTC
-	Source   string          // a CloudEvents source, or one of cli, go, http, console, mqtt:<topic>, timer, schedule and call
+	Source   string          // a CloudEvents source, or one of cli, go, http, console, mqtt:<topic>, timer, schedule, call and cancel
 
 	// These fields are set only if the input is a CloudEvent that has them.
 	Subject    string
@@ -88,6 +96,14 @@ type Effects struct {
 	Cancel   []string // Command.ID values of this run's commands to cancel if pending on this node; also frees the IDs of its own fired timers
 	Next     Next     // empty means Wait; Done and Fail are errors until the results of all calls have been consumed
 	Pause    string   // if set, the run pauses after this step with this reason, which is published; Next applies once it is resumed
+
+	// CancelCalls has the Call.ID values of the run's unfinished calls to cancel, before Calls are added. A call that has
+	// certainly not run ends with [CallCancelled], and does not keep this step from ending the run. A started call finishes
+	// normally, and any other waits for an operator as uncertain.
+	CancelCalls []string
+
+	// Cancellable declares that the agent handles [Step.Cancelled]. It applies to this run from now on.
+	Cancellable bool
 }
 
 // Event is a fact that is published as a CloudEvent on the run's events topic.

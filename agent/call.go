@@ -1,13 +1,19 @@
 package agent
 
-import "encoding/json"
+import (
+	"encoding/json"
+	"time"
+)
 
 // Call asks the node to perform a tool call after the step has committed. Its outcome arrives as an input of type
-// [TypeCallResult]. The calls of one run are performed in order, and by default at most once.
+// [TypeCallResult]. By default, the calls of one run are performed in order, and at most once.
 type Call struct {
 	ID   string          // returned in the result; unique within the step; generated if empty
 	Tool string          // required
 	Args json.RawMessage // nil means {}
+
+	ExpiresIn time.Duration // no attempt starts later than this after the end of the step; 0 means never
+	Parallel  bool          // the call neither waits for the run's other calls nor makes them wait
 }
 
 // TypeCallResult is the type of the input that carries a [CallResult]. Only the node itself can create such an input.
@@ -21,6 +27,9 @@ const (
 	CallOK       CallStatus = "ok"
 	CallError    CallStatus = "error"    // the tool failed, or the node has no such tool
 	CallRejected CallStatus = "rejected" // an operator refused the call, and it was not performed
+
+	CallCancelled CallStatus = "cancelled" // the agent or an operator cancelled the call, and it was not performed
+	CallExpired   CallStatus = "expired"   // Call.ExpiresIn passed, and the call was not performed
 )
 
 // CallResult is the data of an input of type [TypeCallResult].
@@ -29,14 +38,16 @@ type CallResult struct {
 	Tool   string          `json:"tool"`
 	Status CallStatus      `json:"status"`
 	Result json.RawMessage `json:"result"` // the tool's JSON, byte for byte; null unless Status is CallOK
-	Error  string          `json:"error"`  // the tool's error, or the reason for the rejection
+	Error  string          `json:"error"`  // the tool's error, or why the call was not performed
 }
 
 func decodeCall(path string, raw json.RawMessage) (c Call, err error) {
 	_, err = object(path, raw, fields{
-		"id":   text(&c.ID),
-		"tool": text(&c.Tool),
-		"args": rawJSON(&c.Args),
+		"id":         text(&c.ID),
+		"tool":       text(&c.Tool),
+		"args":       rawJSON(&c.Args),
+		"expires_in": duration(&c.ExpiresIn, 1),
+		"parallel":   boolean(&c.Parallel),
 	})
 	return c, err
 }

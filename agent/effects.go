@@ -24,13 +24,15 @@ func DecodeEffects(b []byte) (Effects, error) {
 
 func (e *Effects) fields() fields {
 	return fields{
-		"state":    rawJSON(&e.State),
-		"events":   list(&e.Events, decodeEvent),
-		"commands": list(&e.Commands, decodeCommand),
-		"messages": list(&e.Messages, decodeMessage),
-		"calls":    list(&e.Calls, decodeCall),
-		"pause":    text(&e.Pause),
-		"cancel":   list(&e.Cancel, decodeString),
+		"state":        rawJSON(&e.State),
+		"events":       list(&e.Events, decodeEvent),
+		"commands":     list(&e.Commands, decodeCommand),
+		"messages":     list(&e.Messages, decodeMessage),
+		"calls":        list(&e.Calls, decodeCall),
+		"pause":        text(&e.Pause),
+		"cancel":       list(&e.Cancel, decodeString),
+		"cancel_calls": list(&e.CancelCalls, decodeString),
+		"cancellable":  boolean(&e.Cancellable),
 		"next": func(path string, raw json.RawMessage) error {
 			s, err := decodeString(path, raw)
 			if err != nil {

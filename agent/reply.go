@@ -45,13 +45,15 @@ func DecodeReply(b []byte) (Reply, error) {
 }
 
 // check rejects a line that mixes the forms of a reply. An agent that encodes one struct for all forms writes a null state
-// and often empty lists beside an error or a heartbeat. They are allowed there, because ignoring them loses nothing.
+// and often empty lists and cancellable beside an error or a heartbeat. They are allowed there, because ignoring them loses
+// nothing.
 func (r *Reply) check(seen map[string]bool) error {
 	e := &r.Effects
 	if isNull(e.State) {
 		delete(seen, "state")
 	}
-	hasEffects := seen["state"] || seen["next"] || e.Pause != "" || len(e.Events)+len(e.Commands)+len(e.Messages)+len(e.Calls)+len(e.Cancel) > 0
+	items := len(e.Events) + len(e.Commands) + len(e.Messages) + len(e.Calls) + len(e.Cancel) + len(e.CancelCalls)
+	hasEffects := seen["state"] || seen["next"] || e.Pause != "" || items > 0
 	switch {
 	case seen["log"] && len(seen) > 1:
 		return errors.New("log: must be the only field")

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// Tool performs calls. Call is invoked concurrently for different runs, and must return soon after ctx is done. Its error
-// tells the node what has happened:
+// Tool performs calls. Call is invoked concurrently for different runs and for parallel calls, and must return soon after
+// ctx is done. Its error tells the node what has happened:
 //
 //	nil              The call succeeded. The result must be JSON; nil means null.
 //	*OutageError     The tool was not reached, so the call has certainly not started. It is retried with backoff.

@@ -37,7 +37,7 @@ func (e *unfinishedCallsError) Error() string {
 }
 
 // planCalls validates a step's calls and adds them to p.
-func (pl planner) planCalls(c *claim, p *stepPlan, list []agent.Call) error {
+func (pl planner) planCalls(c *claim, p *stepPlan, list []agent.Call, steady int64) error {
 	if len(list) == 0 {
 		return nil
 	}
@@ -68,14 +68,31 @@ func (pl planner) planCalls(c *claim, p *stepPlan, list []agent.Call) error {
 		if err := validate.JSON(call.Args, pl.maxRecord); err != nil {
 			return fmt.Errorf("calls[%d].args: %w", i, err)
 		}
+		if err := checkExpiry(p.occurred, call.ExpiresIn); err != nil {
+			return fmt.Errorf("calls[%d].%w", i, err)
+		}
 
 		var exists, needsApproval bool
 		if pl.runner != nil {
 			exists, needsApproval = pl.runner.Lookup(call.Tool)
 		}
-		p.calls = append(p.calls, calls.Request{Call: call, Unknown: !exists, NeedsApproval: needsApproval})
+		p.calls = append(p.calls, calls.Request{
+			Call:          call,
+			Unknown:       !exists,
+			NeedsApproval: needsApproval,
+			ExpiresUS:     expiryTime(steady, call.ExpiresIn),
+		})
 	}
 	return nil
+}
+
+// cancelCalls applies a step's cancel_calls, and returns the number of results that this delivers. The events about the
+// calls precede the step, because a rewind of the step does not revive them.
+func cancelCalls(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan) (results int64, err error) {
+	if len(plan.cancelCalls) == 0 || !c.hasCalls {
+		return 0, nil
+	}
+	return calls.Cancel(ctx, tx, c.run, plan.cancelCalls, plan.olderCopy)
 }
 
 // refreshHead reads the head of the claim's branch again if the run has calls. Their events may have moved it while the
@@ -115,7 +132,9 @@ func commitCalls(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan) (
 	}, plan.calls)
 }
 
-func checkCallsFinished(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next) (err error) {
+// checkCallsFinished returns an error unless the run has consumed the results of all its calls, apart from those that
+// this step has cancelled.
+func checkCallsFinished(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next, cancelled int64) (err error) {
 	if c.step == 1 && !c.hasCalls { // no earlier step can have a result; this saves a query in each run of one step
 		return nil
 	}
@@ -124,6 +143,7 @@ func checkCallsFinished(ctx context.Context, tx *sqlite.Tx, c *claim, next agent
 	if open.queued, err = inbox.PendingResults(ctx, tx, c.run); err != nil {
 		return err
 	}
+	open.queued -= cancelled
 	if c.hasCalls {
 		if open.unfinished, err = calls.Unfinished(ctx, tx, c.run); err != nil {
 			return err
@@ -137,8 +157,9 @@ func checkCallsFinished(ctx context.Context, tx *sqlite.Tx, c *claim, next agent
 }
 
 // resultsCanGoFirst reports whether the step could end its run if the queued results were consumed before its input.
+// Nothing overtakes a cancellation, because the agent would answer a result with its next action.
 func (e *unfinishedCallsError) resultsCanGoFirst(c *claim) bool {
-	return e.unfinished == 0 && c.input != nil && c.input.Type != agent.TypeCallResult
+	return e.unfinished == 0 && c.input != nil && c.input.Type != agent.TypeCallResult && !c.cancelled
 }
 
 // yieldToResults releases a claim without counting an attempt, and lets the run's pending results overtake its input.

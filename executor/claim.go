@@ -34,8 +34,11 @@ type claim struct {
 	input         *claimedInput // nil: a step after next: continue
 	cause         cause         // from the step's input, or else from the run's last input
 	continues     int64
-	hasCalls      bool // the run may have unfinished calls
-	runReplays    bool // run.replay_us is set
+	hasCalls      bool   // the run may have unfinished calls
+	runReplays    bool   // run.replay_us is set
+	hold          string // run.hold; only a cancellation is claimed while it is set
+	cancellable   bool   // run.cancellable
+	cancelled     bool   // input is the run's cancellation
 	lastError     string
 	startedUS     int64
 	readyUS       int64 // steady time at which the step became ready; its position in the queue
@@ -47,6 +50,17 @@ func (c *claim) inputRow() any {
 		return nil
 	}
 	return c.input.row
+}
+
+// setInput makes in the step's input and its cause.
+func (c *claim) setInput(in *claimedInput) {
+	c.input = in
+	c.cause = cause{
+		correlation: cmp.Or(in.correlation, in.ID),
+		causation:   in.ID,
+		trace:       in.traceID,
+		replayUS:    c.restore.ReplayUS(in.row, in.dueUS, in.replayUS),
+	}
 }
 
 // cause links a record or input to its origin: the ID at the start of the chain, the ID of the input that directly
@@ -101,26 +115,29 @@ const claimQuery = `SELECT
 		COALESCE(c.next, ''),
 		iif(c.codec = 1 AND length(c.state) < 4096, c.state, NULL),
 		COALESCE(r.replay_us, 0),
-		EXISTS (SELECT 1 FROM call WHERE run = r.id AND finished = 0)
+		EXISTS (SELECT 1 FROM call WHERE run = r.id AND finished = 0),
+		COALESCE(r.hold, ''),
+		r.cancellable IS 1,
+		COALESCE(r.cancel_input, 0)
 	FROM run r
 	JOIN branch b ON b.id = r.live
 	LEFT JOIN checkpoint c ON c.id = b.head_id
 	WHERE r.id = ?
 		AND (r.status IN ('ready', 'waiting') AND r.wake_us <= ? OR r.status = 'running' AND r.claim_alone IS NULL)`
 
-// claimStep claims the next step of a run: a continue, or the first due input. It returns nil if there is nothing to
-// do; the run then waits for its next timer or is idle. hosted reports whether an agent runs on this node. A run that
-// awaits an isolated retry can always be claimed, so the caller must choose the time.
+// claimStep claims the next step of a run: its cancellation, a continue, or the first due input. It returns nil if
+// there is nothing to do; the run then waits for its next timer, is idle or is paused. hosted reports whether an agent
+// runs on this node. A run that awaits an isolated retry can always be claimed, so the caller must choose the time.
 func claimStep(
 	ctx context.Context, tx *sqlite.Tx, run int64, hosted func(agent string) bool, info claimInfo,
 ) (*claim, error) {
 	c := claim{run: run, claimInfo: info}
 	var next string
-	var checkpointBranch, replayUS int64
+	var checkpointBranch, replayUS, cancelInput int64
 	err := tx.Get(ctx, claimQuery, []any{run, tx.SteadyUS},
 		&c.tenant, &c.name, &c.agent, &c.token, &c.attempt, &c.continues, &c.lastError, &c.isolated, &c.readyUS,
 		&c.head.Branch, &c.branch, &c.step, &c.head.LSN, &c.head.EventLSN, &c.head.TailID, &c.head.Bytes, &c.headID,
-		&checkpointBranch, &next, &c.state, &replayUS, &c.hasCalls)
+		&checkpointBranch, &next, &c.state, &replayUS, &c.hasCalls, &c.hold, &c.cancellable, &cancelInput)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil, nil
 	}
@@ -128,6 +145,9 @@ func claimStep(
 		return nil, fmt.Errorf("claim run %d: %w", run, err)
 	}
 
+	if c.hold != "" && cancelInput == 0 { // whatever has made the run ready, only a resume ends an operator's pause
+		return nil, pauseRun(ctx, tx, &c, c.head, c.step-1, c.hold, "")
+	}
 	if !hosted(c.agent) {
 		return nil, setUnhosted(ctx, tx, &c)
 	}
@@ -137,7 +157,11 @@ func claimStep(
 	if c.state != nil {
 		c.bases = []history.Base{{ID: c.headID, Step: c.step - 1, Size: int64(len(c.state))}}
 	}
-	if agent.Next(next) == agent.Continue {
+	if cancelInput != 0 {
+		if err := takeCancellation(ctx, tx, &c, cancelInput); err != nil {
+			return nil, err
+		}
+	} else if agent.Next(next) == agent.Continue {
 		if c.cause, err = lastCause(ctx, tx, c.headID); err != nil {
 			return nil, err
 		}
@@ -204,10 +228,9 @@ func recordClaim(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next) 
 func nextWork(
 	ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next,
 ) (restStatus string, wakeUS any, err error) {
-	c.input = nil
 	c.startedUS = tx.NowUS
-	if next == agent.Continue {
-		return "", nil, nil // c.cause stays the same
+	if c.cancelled || next == agent.Continue {
+		return "", nil, nil // c.input and c.cause stay the same
 	}
 
 	in, due, err := nextInput(ctx, tx, c.run)
@@ -215,13 +238,7 @@ func nextWork(
 	case err != nil:
 		return "", nil, err
 	case in != nil:
-		c.input = in
-		c.cause = cause{
-			correlation: cmp.Or(in.correlation, in.ID),
-			causation:   in.ID,
-			trace:       in.traceID,
-			replayUS:    c.restore.ReplayUS(in.row, in.dueUS, in.replayUS),
-		}
+		c.setInput(in)
 		return "", nil, nil
 	case due != 0:
 		return "waiting", due, nil

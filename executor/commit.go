@@ -15,12 +15,16 @@ import (
 )
 
 // commitStep commits a step. In one transaction it consumes the input, stores the new state, delivers local commands,
-// stores the calls, appends the records, moves the branch head and, unless yield is set, claims the next step. Each
-// guard is in a write's WHERE clause. If the claim, branch, head or input is stale, it returns history.ErrFenced, which
-// rolls everything back.
+// cancels and stores calls, appends the records, moves the branch head and, unless yield is set, claims the next step.
+// Each guard is in a write's WHERE clause. If the claim, branch, head or input is stale, it returns history.ErrFenced,
+// which rolls everything back.
 func commitStep(
 	ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan, yield bool, maxContinue int64,
 ) (next *claim, err error) {
+	cancelled, err := cancelCalls(ctx, tx, c, plan)
+	if err != nil {
+		return nil, err
+	}
 	if err := refreshHead(ctx, tx, c); err != nil {
 		return nil, err
 	}
@@ -28,8 +32,11 @@ func commitStep(
 		return nil, err
 	}
 
-	records, err := applyEffects(ctx, tx, c, plan)
+	records, err := applyEffects(ctx, tx, c, plan, cancelled)
 	if err != nil {
+		return nil, err
+	}
+	if err := commitCancellation(ctx, tx, c, plan); err != nil {
 		return nil, err
 	}
 	runReplays, err := saveReplay(ctx, tx, c, plan.next)
@@ -66,8 +73,10 @@ func consumeInput(ctx context.Context, tx *sqlite.Tx, c *claim) error {
 }
 
 // applyEffects cancels and delivers commands, ends the run if the step does, and stores the calls. It returns all
-// records of the step.
-func applyEffects(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan) ([]record.Record, error) {
+// records of the step. cancelled is the result of cancelCalls.
+func applyEffects(
+	ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan, cancelled int64,
+) ([]record.Record, error) {
 	if err := inbox.CancelCommands(ctx, tx, c.run, c.head.Branch, c.step, plan.cancel); err != nil {
 		return nil, err
 	}
@@ -81,7 +90,7 @@ func applyEffects(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan) 
 	}
 
 	if plan.endsRun() {
-		if err := commitEnd(ctx, tx, c, plan.next); err != nil {
+		if err := commitEnd(ctx, tx, c, plan.next, cancelled); err != nil {
 			return nil, err
 		}
 	}
@@ -115,8 +124,8 @@ func deliverCommands(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPla
 }
 
 // commitEnd checks that a step may end its run, and counts the run as finished.
-func commitEnd(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next) error {
-	if err := checkCallsFinished(ctx, tx, c, next); err != nil {
+func commitEnd(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next, cancelled int64) error {
+	if err := checkCallsFinished(ctx, tx, c, next, cancelled); err != nil {
 		return err
 	}
 
@@ -196,24 +205,25 @@ func moveHead(ctx context.Context, tx *sqlite.Tx, c *claim, head outbox.Head, ch
 // successor builds the claim on the step after c's. It has no input yet, and is not stored.
 func (c *claim) successor(plan *stepPlan, head outbox.Head, checkpoint int64, runReplays bool, readyUS int64) *claim {
 	after := &claim{
-		run:        c.run,
-		tenant:     c.tenant,
-		name:       c.name,
-		agent:      c.agent,
-		token:      c.token + 1,
-		claimInfo:  c.claimInfo,
-		branch:     c.branch,
-		step:       c.step + 1,
-		attempt:    1,
-		state:      c.state,
-		bases:      c.bases,
-		headID:     checkpoint,
-		ownHead:    true,
-		head:       head,
-		cause:      c.cause,
-		readyUS:    readyUS,
-		hasCalls:   c.hasCalls || len(plan.calls) > 0,
-		runReplays: runReplays,
+		run:         c.run,
+		tenant:      c.tenant,
+		name:        c.name,
+		agent:       c.agent,
+		token:       c.token + 1,
+		claimInfo:   c.claimInfo,
+		branch:      c.branch,
+		step:        c.step + 1,
+		attempt:     1,
+		state:       c.state,
+		bases:       c.bases,
+		headID:      checkpoint,
+		ownHead:     true,
+		head:        head,
+		cause:       c.cause,
+		readyUS:     readyUS,
+		hasCalls:    c.hasCalls || len(plan.calls) > 0,
+		runReplays:  runReplays,
+		cancellable: c.cancellable || plan.cancellable,
 	}
 
 	if plan.next == agent.Continue {
@@ -239,7 +249,7 @@ func claimNext(
 		restStatus = "done"
 	case plan.next == agent.Fail:
 		restStatus = "failed"
-	case plan.pause != "", plan.next == agent.Continue && after.continues >= maxContinue:
+	case c.hold != "", plan.pause != "", plan.next == agent.Continue && after.continues >= maxContinue:
 		restStatus = "paused"
 	case yield:
 		restStatus, wakeUS = "ready", tx.SteadyUS
@@ -257,7 +267,7 @@ func claimNext(
 	case "":
 		return after, nil
 	case "paused":
-		reason := cmp.Or(record.Truncate(plan.pause, 1024),
+		reason := cmp.Or(c.hold, record.Truncate(plan.pause, 1024),
 			fmt.Sprintf("%d steps in a row without input", after.continues))
 		return nil, pauseRun(ctx, tx, c, after.head, c.step, reason, "")
 	}

@@ -14,6 +14,7 @@
 //	effects.go   validates what the agent returned
 //	commit.go    commits the step; or failure.go records a failed attempt
 //	calls.go     validates and stores its tool calls, which package runner then performs
+//	cancel.go    the step that an operator requests to cancel a run
 //	damage.go    stops the run if the database is damaged
 //
 // The other files support them:

@@ -35,6 +35,10 @@ type stepPlan struct {
 	calls    []calls.Request
 	next     agent.Next
 	pause    string // the agent's reason to pause the run
+
+	cancelCalls []string // call IDs
+	olderCopy   bool     // see calls.Cancel
+	cancellable bool
 }
 
 func (p *stepPlan) endsRun() bool { return p.next == agent.Done || p.next == agent.Fail }
@@ -62,12 +66,22 @@ type planner struct {
 	maxRecord int
 	hosted    func(agent string) bool
 	runner    CallRunner // may be nil
+	olderCopy bool       // the epoch file says that the database is an older copy
 }
 
 // plan validates a step's effects before its transaction. An error names the invalid field. occurred is the time at
 // which the agent returned, in microseconds, and steady is the same moment in steady time.
 func (pl planner) plan(c *claim, e agent.Effects, occurred, steady int64) (*stepPlan, error) {
-	p := &stepPlan{state: bytes.Clone(e.State), next: e.Next, cancel: e.Cancel, pause: e.Pause, occurred: occurred}
+	p := &stepPlan{
+		state:       bytes.Clone(e.State),
+		next:        e.Next,
+		cancel:      e.Cancel,
+		pause:       e.Pause,
+		occurred:    occurred,
+		cancelCalls: e.CancelCalls,
+		olderCopy:   pl.olderCopy,
+		cancellable: e.Cancellable,
+	}
 	switch p.next {
 	case "":
 		p.next = agent.Wait
@@ -114,7 +128,7 @@ func (pl planner) plan(c *claim, e agent.Effects, occurred, steady int64) (*step
 		}
 	}
 
-	if err := pl.planCalls(c, p, e.Calls); err != nil {
+	if err := pl.planCalls(c, p, e.Calls, steady); err != nil {
 		return nil, err
 	}
 
@@ -145,6 +159,9 @@ func checkEffectLimits(e *agent.Effects) error {
 	}
 	if n := len(e.Cancel); n > maxRecords {
 		return fmt.Errorf("cancel: has %d IDs; at most %d per step are allowed", n, maxRecords)
+	}
+	if n := len(e.CancelCalls); n > maxRecords {
+		return fmt.Errorf("cancel_calls: has %d IDs; at most %d per step are allowed", n, maxRecords)
 	}
 	return nil
 }

@@ -73,15 +73,16 @@ func (o *Options) retentionPolicy() retention.Policy {
 
 // Executor runs the steps of one node.
 type Executor struct {
-	store    *sqlite.Store
-	node     string
-	boot     string        // boot ID of the machine
-	restore  inbox.Restore // set before the first step
-	agents   map[string]agent.Agent
-	o        Options
-	log      *slog.Logger
-	throttle retry.Throttle
-	m        *metrics
+	store     *sqlite.Store
+	node      string
+	boot      string        // boot ID of the machine
+	restore   inbox.Restore // set before the first step
+	olderCopy bool          // likewise
+	agents    map[string]agent.Agent
+	o         Options
+	log       *slog.Logger
+	throttle  retry.Throttle
+	m         *metrics
 
 	wakeScheduler   retry.Wake
 	wakeMaintenance retry.Wake

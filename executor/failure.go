@@ -64,8 +64,9 @@ func (e *Executor) classify(c *claim, stepErr error) failure {
 		f.status = "paused"
 	}
 
-	if f.status == "dead" && c.input == nil {
-		f.status = "paused" // there is no input to make a dead letter of
+	// A step without input has nothing to make a dead letter of. Without its cancellation, a run would simply continue.
+	if f.status == "dead" && (c.input == nil || c.cancelled) {
+		f.status = "paused"
 	}
 	return f
 }

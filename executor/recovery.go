@@ -70,10 +70,16 @@ func (e *Executor) recoverClaims(ctx context.Context) error {
 		return err
 	}
 
+	node, err := sqlite.ReadNode(ctx, e.store)
+	if err != nil {
+		return err
+	}
+	e.olderCopy = node.Older != ""
+
 	var suspect *claim
 	var f failure
 	var retries int64
-	err := e.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
+	err = e.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
 		if err := e.register(ctx, tx); err != nil {
 			return err
 		}
@@ -155,7 +161,7 @@ func crashSuspect(ctx context.Context, tx *sqlite.Tx, boot string) (*claim, erro
 	var input sql.NullInt64
 	err := tx.Get(ctx, `SELECT
 			r.id, r.tenant, r.name, r.agent, r.claim, r.attempts + 1, r.claim_input, b.id, b.head_step + 1,
-			b.head_lsn, b.event_lsn, b.tail_id, b.head_bytes
+			b.head_lsn, b.event_lsn, b.tail_id, b.head_bytes, COALESCE(r.claim_input = r.cancel_input, 0)
 		FROM run r
 		JOIN branch b ON b.id = r.live
 		WHERE r.status = 'running'
@@ -164,7 +170,7 @@ func crashSuspect(ctx context.Context, tx *sqlite.Tx, boot string) (*claim, erro
 			AND (SELECT count(*) FROM run WHERE status = 'running' AND claim_alone IS NOT NULL) = 1`,
 		[]any{boot},
 		&c.run, &c.tenant, &c.name, &c.agent, &c.token, &c.attempt, &input, &c.head.Branch, &c.step, &c.head.LSN,
-		&c.head.EventLSN, &c.head.TailID, &c.head.Bytes)
+		&c.head.EventLSN, &c.head.TailID, &c.head.Bytes, &c.cancelled)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil, nil
 	}

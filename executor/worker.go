@@ -204,6 +204,7 @@ func (e *Executor) commitEffects(
 		maxRecord: e.o.MaxRecord,
 		hosted:    e.hosted,
 		runner:    e.o.Calls,
+		olderCopy: e.olderCopy,
 	}
 
 	plan, err := pl.plan(c, effects, e.store.NowUS(), e.store.SteadyUS())
@@ -234,20 +235,22 @@ func (e *Executor) commitEffects(
 		return nil, nil, err
 	}
 
-	e.announceCommit(plan)
+	e.announceCommit(c, plan)
 	return next, nil, nil
 }
 
 // announceCommit wakes the relay, the scheduler and the call runner if a committed step has work for them.
-func (e *Executor) announceCommit(plan *stepPlan) {
+func (e *Executor) announceCommit(c *claim, plan *stepPlan) {
+	callsChanged := len(plan.calls)+len(plan.cancelCalls) > 0 || c.cancelled
+
 	// A local command may start a run, which appends a record.
-	if len(plan.records)+len(plan.local)+len(plan.calls) > 0 || plan.pause != "" {
+	if len(plan.records)+len(plan.local) > 0 || callsChanged || plan.pause != "" {
 		e.o.Notify()
 	}
 	if len(plan.local) > 0 {
 		e.Wake()
 	}
-	if len(plan.calls) > 0 && e.o.Calls != nil {
+	if callsChanged && e.o.Calls != nil {
 		e.o.Calls.Wake()
 	}
 }
@@ -280,6 +283,7 @@ func (e *Executor) invoke(ctx context.Context, c *claim, now time.Time) (_ agent
 		Deadline:  deadline.UTC(),
 		State:     bytes.Clone(c.state),
 		LastError: c.lastError,
+		Cancelled: c.cancelled,
 	}
 	if c.input != nil {
 		if s.Input, err = c.input.forAgent(); err != nil {

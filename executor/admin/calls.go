@@ -62,7 +62,7 @@ func RejectCall(ctx context.Context, store *sqlite.Store, id, reason string) (De
 }
 
 // RetryCall makes an uncertain call pending again, under the same idempotency key. If its tool needs approval and the
-// call has none, it then awaits approval.
+// call has none, it then awaits approval. It is performed even if it was cancelled or has expired.
 func RetryCall(ctx context.Context, store *sqlite.Store, id, reason string) (Decided, error) {
 	return decision{"retry", reason, []string{calls.Uncertain}, (*calls.Call).Retry}.apply(ctx, store, id)
 }
@@ -109,6 +109,9 @@ func (d decision) apply(ctx context.Context, store *sqlite.Store, id string) (De
 		if err != nil {
 			return Decided{}, err
 		}
+		if err := c.ExpireIfDue(ctx, tx); err != nil { // the node may be stopped, and a late approval must not seem to work
+			return Decided{}, err
+		}
 		if !slices.Contains(d.from, c.Status) {
 			return Decided{}, &CallConflict{c.ID, c.Status, c.Approved, d.from}
 		}
@@ -148,7 +151,7 @@ func rewindCalls(ctx context.Context, tx *sqlite.Tx, run int64, out *Rewound) er
 	for _, c := range undone {
 		if c.MaybePerformed() {
 			out.Calls = append(out.Calls, PerformedCall{c.ID, c.Step, c.Tool, c.Status, string(c.Outcome)})
-		} else if c.Status == calls.Cancelled {
+		} else if c.Status == calls.Cancelled && c.Outcome == "" {
 			out.CancelledCalls++
 		}
 	}

@@ -28,8 +28,8 @@ func Requeue(ctx context.Context, store *sqlite.Store, which Selection, reason s
 
 // Drop discards dead or live inputs. Their rows stay in state dropped, with the reason, and their IDs still count for
 // deduplication. Both last for at least the deduplication window, counted from the input's arrival. A step in flight
-// for a dropped input is fenced, and a run that is paused at it resumes. Selection.Run and All select only dead
-// letters. Errors: ErrInvalid, ErrNotFound, ErrConflict (the input was consumed, cancelled or handed over, or is the
+// for a dropped input is fenced, and a run that is paused at it resumes, unless Pause has paused it. Selection.Run and
+// All select only dead letters. Errors: ErrInvalid, ErrNotFound, ErrConflict (the input was consumed, cancelled or handed over, or is the
 // result of a call of a run that has not ended).
 func Drop(ctx context.Context, store *sqlite.Store, which Selection, reason string) ([]Handled, error) {
 	return applyToSelection(ctx, store, which, reason, drop, deadInputs)
@@ -349,6 +349,9 @@ func drop(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, reason s
 
 	if stored.runID != 0 {
 		if err := inbox.ReleaseRun(ctx, tx, stored.runID, row); err != nil {
+			return h, err
+		}
+		if err := withdrawCancellation(ctx, tx, stored.runID, row); err != nil {
 			return h, err
 		}
 	}

@@ -92,7 +92,8 @@ var errDryRun = errors.New("dry run")
 // like its commands.
 //
 // If the target step returned continue, the run takes its next step at once. If it ended the run, the run stays ended.
-// Otherwise the run takes its first input. A dry run executes the same transaction and rolls it back.
+// Otherwise the run takes its first input. A run that Pause has paused stays paused. A dry run executes the same
+// transaction and rolls it back.
 //
 // Errors: ErrInvalid, ErrNotFound (no such run, step or consumed input), ErrConflict (the run is not at the expected
 // step or branch or accepts no input at the target step, or a rewound step created a requested input).
@@ -197,6 +198,9 @@ func (r *Rewinding) rewind(ctx context.Context, tx *sqlite.Tx, relaying relaySta
 
 	if err := run.reset(ctx, tx, fork.status()); err != nil {
 		return Rewound{}, fmt.Errorf("rewind run: %w", err)
+	}
+	if err := keepPaused(ctx, tx, run.id); err != nil {
+		return Rewound{}, err
 	}
 	if _, _, err := tx.Exec(ctx, "UPDATE meta SET rewinds = rewinds + 1 WHERE id = 1"); err != nil {
 		return Rewound{}, fmt.Errorf("update rewind counter: %w", err)

@@ -45,6 +45,7 @@ type Undone struct {
 //	                                step
 //	a user, another run or a node   consumed by an abandoned step           LeftConsumed, or GivenAgain on request
 //	a rewound step of another run   consumed by an abandoned step           LeftConsumed, even on request
+//	Cancel                          consumed by an abandoned step           LeftConsumed, even on request
 //
 // An input that is pending again keeps its ID and its position in the order.
 type inboxRewind struct {
@@ -166,6 +167,13 @@ func (u *inboxRewind) consumedToRestore(
 		creator, err := u.classify(ctx, tx, in.creator)
 		if err != nil {
 			return nil, err
+		}
+		if isCancellation(in.ID, in.Type) { // the agent would get it as an ordinary input
+			if u.requested[in.ID] {
+				return nil, fmt.Errorf("%w: input %q cannot be redelivered: it is a cancellation; cancel the run again",
+					validate.ErrConflict, in.ID)
+			}
+			creator = byRewound
 		}
 		if u.requested[in.ID] && (creator == byAbandoned || creator == byRewound) {
 			return nil, fmt.Errorf("%w: input %q cannot be redelivered: the step that sent it is abandoned",

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -11,7 +12,6 @@ import (
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/internal/sqlite/idempotency"
-	"postrider/outbox"
 )
 
 // Resumed is the result of Resume or Reopen.
@@ -25,15 +25,16 @@ type Resumed struct {
 }
 
 // Resume continues a paused run and emits postrider.run.resumed. The counts of attempts and of steps without input
-// restart from 0. Errors: ErrInvalid, ErrNotFound, ErrConflict (the run is not paused).
+// restart from 0. It also ends the pause of Pause, and releases the calls that this held.
+// Errors: ErrInvalid, ErrNotFound, ErrConflict (the run is not paused).
 func Resume(ctx context.Context, store *sqlite.Store, tenant, run, reason string) (Resumed, error) {
 	return restartRun(ctx, store, tenant, run, reason, resume)
 }
 
-// ResumeAll applies Resume to the paused runs of a tenant and an agent, in order of creation. An empty tenant or agent
-// matches all. It works in batches, and visits each run once, so it ends even if the runs pause again at once. With an
-// error, it also returns the runs that it has resumed. Errors: ErrInvalid, ErrNotFound (the node has never hosted the
-// agent).
+// ResumeAll applies Resume to the paused runs of a tenant and an agent, in order of creation, except those that Pause has
+// paused. An empty tenant or agent matches all. It works in batches, and visits each run once, so it ends even if the runs
+// pause again at once. With an error, it also returns the runs that it has resumed. Errors: ErrInvalid, ErrNotFound (the
+// node has never hosted the agent).
 func ResumeAll(ctx context.Context, store *sqlite.Store, tenant, agent, reason string) (all []Resumed, err error) {
 	if err := validate.Reason(reason); err != nil {
 		return nil, err
@@ -59,6 +60,7 @@ func ResumeAll(ctx context.Context, store *sqlite.Store, tenant, agent, reason s
 			SELECT id FROM run
 			WHERE id > ?1 AND id <= ?2
 				AND status = 'paused'
+				AND hold IS NULL
 				AND (?3 = '' OR tenant = ?3)
 				AND (?4 = '' OR agent = ?4)
 			ORDER BY id LIMIT ?5`,
@@ -88,7 +90,8 @@ func ResumeAll(ctx context.Context, store *sqlite.Store, tenant, agent, reason s
 func resumeBatch(ctx context.Context, tx *sqlite.Tx, runs []int64, reason string) (list []Resumed, err error) {
 	for _, id := range runs {
 		var tenant, name string
-		err := tx.Get(ctx, "SELECT tenant, name FROM run WHERE id = ? AND status = 'paused'", []any{id}, &tenant, &name)
+		err := tx.Get(ctx, "SELECT tenant, name FROM run WHERE id = ? AND status = 'paused' AND hold IS NULL",
+			[]any{id}, &tenant, &name)
 		if errors.Is(err, sql.ErrNoRows) {
 			continue
 		}
@@ -123,90 +126,58 @@ func restartRun(ctx context.Context, store *sqlite.Store, tenant, run, reason st
 	})
 }
 
-func resume(ctx context.Context, tx *sqlite.Tx, tenant, run, reason string) (Resumed, error) {
-	if reason == "" {
-		reason = "by an operator"
-	}
-	return restart(ctx, tx, tenant, run, "resume", reason, "paused")
-}
-
-func reopen(ctx context.Context, tx *sqlite.Tx, tenant, run, reason string) (Resumed, error) {
-	if reason != "" {
-		reason = ": " + reason
-	}
-	return restart(ctx, tx, tenant, run, "reopen", "reopened"+reason, "done", "failed")
-}
-
-// restart makes a run ready if its status is in from, which has one or two entries. The next claim decides what the run
-// does.
-func restart(ctx context.Context, tx *sqlite.Tx, tenant, name, action, reason string, from ...string) (Resumed, error) {
-	out := Resumed{Tenant: tenant, Run: name}
-
-	var run int64
-	var head outbox.Head
-	var correlation, trace string
-	err := tx.Get(ctx, `
-		SELECT
-			r.id,
-			r.status,
-			b.ulid,
-			b.head_step,
-			b.id,
-			b.head_lsn,
-			b.event_lsn,
-			b.tail_id,
-			b.head_bytes,
-			COALESCE(i.correlation, ''),
-			COALESCE(i.trace, '')
-		FROM run r
-		JOIN branch b ON b.id = r.live
-		LEFT JOIN inbox i ON i.id = r.claim_input
-		WHERE r.tenant = ? AND r.name = ? AND r.name <> ?`,
-		[]any{tenant, name, record.NodeRun},
-		&run,
-		&out.Was,
-		&out.Branch,
-		&out.Step,
-		&head.Branch,
-		&head.LSN,
-		&head.EventLSN,
-		&head.TailID,
-		&head.Bytes,
-		&correlation,
-		&trace,
-	)
-	if errors.Is(err, sql.ErrNoRows) {
-		return Resumed{}, fmt.Errorf("%w: tenant %s has no run %s", validate.ErrNotFound, tenant, name)
-	}
-	if err != nil {
-		return Resumed{}, fmt.Errorf("%s run %s: %w", action, name, err)
-	}
-	if out.Was != from[0] && out.Was != from[len(from)-1] {
-		return Resumed{}, fmt.Errorf("%w: run %s is %s, not %s", validate.ErrConflict, name, out.Was, from[0])
-	}
-
-	event := record.Record{
-		Kind:        record.Event,
-		Type:        record.TypeRunResumed,
-		Data:        history.ReasonData(reason),
-		Occurred:    tx.NowUS,
-		Correlation: correlation,
-		Trace:       trace,
-	}
-	head, err = history.Append(ctx, tx, head, out.Step, []record.Record{event})
+func resume(ctx context.Context, tx *sqlite.Tx, tenant, name, reason string) (Resumed, error) {
+	run, err := readLiveRun(ctx, tx, tenant, name)
 	if err != nil {
 		return Resumed{}, err
 	}
-	out.LSN = head.LSN
 
-	if err := makeReady(ctx, tx, run, out.Was); err != nil {
-		return Resumed{}, fmt.Errorf("%s run %s: %w", action, name, err)
+	// A run that an operator has paused has another status while it takes the step for a cancellation.
+	if run.status != "paused" && (run.hold == "" || run.ended()) {
+		return Resumed{}, run.conflict("is %s, not paused", run.status)
+	}
+	if run.hold != "" {
+		if err := run.setHold(ctx, tx, ""); err != nil {
+			return Resumed{}, err
+		}
 	}
 
-	return out, audit(ctx, tx, action, tenant+"/"+name, reason)
+	return run.restart(ctx, tx, "resume", cmp.Or(reason, byOperator))
 }
 
-// makeReady makes a run ready, with a new claim token and no failed attempts.
+func reopen(ctx context.Context, tx *sqlite.Tx, tenant, name, reason string) (Resumed, error) {
+	run, err := readLiveRun(ctx, tx, tenant, name)
+	if err != nil {
+		return Resumed{}, err
+	}
+	if !run.ended() {
+		return Resumed{}, run.conflict("is %s, not done", run.status)
+	}
+
+	return run.restart(ctx, tx, "reopen", withReason("reopened", reason))
+}
+
+// restart makes the run ready. The next claim decides what the run does.
+func (run *liveRun) restart(ctx context.Context, tx *sqlite.Tx, action, reason string) (Resumed, error) {
+	if err := run.emit(ctx, tx, record.TypeRunResumed, reason); err != nil {
+		return Resumed{}, err
+	}
+	if err := makeReady(ctx, tx, run.id, run.status); err != nil {
+		return Resumed{}, fmt.Errorf("%s run %s: %w", action, run.name, err)
+	}
+
+	out := Resumed{
+		Tenant: run.tenant,
+		Run:    run.name,
+		Branch: run.branch,
+		Step:   run.step,
+		LSN:    run.head.LSN,
+		Was:    run.status,
+	}
+	return out, audit(ctx, tx, action, run.subject(), reason)
+}
+
+// makeReady makes a run ready, with no failed attempts. Its new claim token fences a step in flight.
 func makeReady(ctx context.Context, tx *sqlite.Tx, run int64, oldStatus string) error {
 	if err := resetClaimedInput(ctx, tx, run); err != nil {
 		return err
@@ -229,6 +200,11 @@ func makeReady(ctx context.Context, tx *sqlite.Tx, run int64, oldStatus string) 
 		return err
 	}
 
+	if oldStatus == "running" { // makes Executor.cancelFenced cancel the agent
+		if _, _, err := tx.Exec(ctx, "UPDATE meta SET rewinds = rewinds + 1 WHERE id = 1"); err != nil {
+			return err
+		}
+	}
 	return history.CountStatusChange(ctx, tx, oldStatus, "ready")
 }
 

@@ -40,9 +40,9 @@ type CallInfo struct {
 	Tool               string
 	Args               json.RawMessage // byte for byte
 	Status             string
-	Outcome            string          // ok, error or rejected; "": unfinished or cancelled
+	Outcome            string          // as in the result; "": unfinished, or cancelled by a rewind
 	Result             json.RawMessage // byte for byte; nil: none, or not read
-	// Error is the tool's error, the reason of a rejection, or why the call is uncertain or delayed.
+	// Error is the tool's error, why the call was not performed, or why it is uncertain or delayed.
 	Error       string
 	Attempts    int64
 	Approved    bool
@@ -52,6 +52,11 @@ type CallInfo struct {
 	Correlation string
 	CreatedUS   int64
 	UpdatedUS   int64
+
+	Parallel  bool
+	Held      bool   // it cannot start, because an operator has paused its run or is cancelling it
+	ExpiresUS int64  // by the wall clock; 0: never
+	Stopped   string // cancelled or expired: it gets no further attempt, unless an operator retries it; "": neither
 }
 
 // Finished reports whether the call's status is final.
@@ -84,13 +89,22 @@ const callColumns = `SELECT
 		c.undone,
 		c.replay_us > 0,
 		iif(
-			c.finished OR c.first,
+			c.finished OR c.first OR c.status = 'started',
 			'',
-			COALESCE((SELECT ulid FROM call f WHERE f.run = c.run AND f.finished = 0 ORDER BY f.id LIMIT 1), '')
+			COALESCE((
+				SELECT b.ulid
+				FROM call b
+				WHERE b.run = c.run AND b.finished = 0 AND ` + calls.BlocksSQL + `
+				ORDER BY b.id LIMIT 1
+			), '')
 		),
 		c.correlation,
 		c.created_us,
-		c.updated_us, `
+		c.updated_us,
+		c.parallel IS 1,
+		(c.status = 'pending' OR c.status = 'awaiting_approval') AND ` + calls.HeldSQL + `,
+		COALESCE(c.expires_us, 0),
+		COALESCE(c.stopped, ''), `
 
 const callJoins = " CROSS JOIN run r ON r.id = c.run LEFT JOIN branch b ON b.id = c.branch "
 
@@ -148,7 +162,11 @@ func readCalls(ctx context.Context, store *sqlite.Store, query string, args ...a
 		var c CallInfo
 		err := rows.Scan(&c.Row, &c.ID, &c.Tenant, &c.Run, &c.Agent, &c.Branch, &c.Step, &c.CallID, &c.Tool,
 			(*[]byte)(&c.Args), &c.Status, &c.Outcome, &c.Error, &c.Attempts, &c.Approved, &c.Undone, &c.Replayed,
-			&c.WaitsFor, &c.Correlation, &c.CreatedUS, &c.UpdatedUS, (*[]byte)(&c.Result))
+			&c.WaitsFor, &c.Correlation, &c.CreatedUS, &c.UpdatedUS, &c.Parallel, &c.Held, &c.ExpiresUS, &c.Stopped,
+			(*[]byte)(&c.Result))
+		if c.ExpiresUS != 0 {
+			c.ExpiresUS = store.Wall(c.ExpiresUS)
+		}
 		list = append(list, c)
 		return err
 	})

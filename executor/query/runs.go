@@ -24,6 +24,10 @@ type RunInfo struct {
 	Attempts                   int64  // failed attempts of the current step
 	LastError                  string // error of the current step, or else the reason of the newest dead letter
 	WakeUS, UpdatedUS          int64  // WakeUS by the wall clock; 0: nothing scheduled
+
+	Held        bool // an operator has paused the run, and only resuming it by name ends that
+	Cancellable bool // a step has declared that the agent handles a cancellation
+	Cancelling  bool // an operator's cancellation waits for its step
 }
 
 // Runs lists the runs after (afterTenant, afterRun), ordered by tenant and name. An empty tenant selects all tenants.
@@ -101,7 +105,10 @@ const runQuery = `SELECT
 			''
 		),
 		COALESCE(r.wake_us, 0),
-		r.updated_us
+		r.updated_us,
+		r.hold IS NOT NULL,
+		r.cancellable IS 1,
+		r.cancel_input IS NOT NULL
 	FROM run r
 	JOIN branch b ON b.id = r.live`
 
@@ -115,7 +122,7 @@ func (r *RunInfo) toWallClock(store *sqlite.Store) {
 func (r *RunInfo) dest() []any {
 	return []any{
 		&r.Tenant, &r.Run, &r.Agent, &r.Status, &r.Branch, &r.Gen, &r.Step, &r.LSN,
-		&r.Pending, &r.Dead, &r.Attempts, &r.LastError, &r.WakeUS, &r.UpdatedUS,
+		&r.Pending, &r.Dead, &r.Attempts, &r.LastError, &r.WakeUS, &r.UpdatedUS, &r.Held, &r.Cancellable, &r.Cancelling,
 	}
 }
 

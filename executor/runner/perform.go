@@ -40,6 +40,7 @@ type attempt struct {
 	result     []byte
 	text       string // the error
 	retryAfter time.Duration
+	received   bool // the tool was unavailable, but may have acted before it said so
 }
 
 // perform makes one attempt of a call. Nothing is started once running ends, and inFlight limits the attempt itself.
@@ -106,7 +107,7 @@ func (r *Runner) start(ctx context.Context, row int64) (request *agent.ToolReque
 	err = r.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		request, held = nil, false
 		c, err := calls.Load(ctx, tx, row)
-		if err != nil || c.Status != calls.Pending || c.NextUS > tx.SteadyUS {
+		if err != nil || !c.MayStart(tx) {
 			return err
 		}
 
@@ -172,11 +173,18 @@ func (r *Runner) invoke(ctx context.Context, tool agent.Tool, request agent.Tool
 	return attempt{outcome: outcomeOK, result: result}
 }
 
+// receivedError is the cause of an outage that a tool reported after it had received the call, such as HTTP status 503.
+type receivedError interface {
+	error
+	CallReceived()
+}
+
 func unreachable(err error) attempt {
 	a := attempt{outcome: outcomeUnreachable, text: record.Truncate(err.Error(), 1024)}
 	if outage, ok := errors.AsType[*agent.OutageError](err); ok {
 		a.retryAfter = outage.RetryAfter
 	}
+	_, a.received = errors.AsType[receivedError](err)
 	return a
 }
 
@@ -227,9 +235,12 @@ func (r *Runner) commitOutcome(ctx context.Context, q *queue, key string, row in
 
 // apply changes a call according to the outcome of its attempt. Applying an outcome again changes nothing.
 func (r *Runner) apply(ctx context.Context, tx *sqlite.Tx, c *calls.Call, a attempt, stopping bool) error {
+	delay := min(max(a.retryAfter, outageBackoff.Min), maxRetryAfter)
 	switch {
+	case a.received && c.Status == calls.Started:
+		return c.Postpone(ctx, tx, a.text, delay)
 	case a.outcome == outcomeUnreachable && (c.Status == calls.Pending || c.Status == calls.Started):
-		return c.NotReached(ctx, tx, a.text, min(max(a.retryAfter, outageBackoff.Min), maxRetryAfter))
+		return c.NotReached(ctx, tx, a.text, delay)
 	case c.Status != calls.Started:
 		return nil
 	case a.outcome == outcomeOK:

@@ -5,7 +5,8 @@
 // carries it. A started call whose outcome is lost becomes uncertain. Only an idempotent tool gets it again without an
 // operator.
 //
-// runner.go scans for due calls, queue.go admits them per tool, and perform.go makes one attempt.
+// runner.go scans for due calls, queue.go admits them per tool, perform.go makes one attempt, and expiry.go ends the
+// calls that are too late.
 package runner
 
 import (
@@ -229,7 +230,10 @@ func (r *Runner) scan(
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 
-	delay = sqlite.Forever
+	if delay, err = r.expireCalls(ctx, older); err != nil {
+		return sqlite.Forever, err
+	}
+
 	var names []string
 	err = sqlite.EachRow(ctx, r.store, "list tools with pending calls", readyToolsQuery, nil,
 		func(rows *sql.Rows) error {

@@ -10,7 +10,7 @@ import (
 
 const (
 	nodeAppID   = 0x50535452 // PSTR
-	nodeVersion = 10         // version of schema.sql
+	nodeVersion = 11         // version of schema.sql
 )
 
 // nodeUpgrades holds the node schema's upgrade steps, keyed by the version that each step starts from.
@@ -36,8 +36,9 @@ var nodeUpgrades = map[int]Fill{
 		"meta.failed_runs":  "(SELECT count(*) FROM main.run WHERE status = 'failed')",
 		"tombstone.seen_us": "(SELECT steady_us - skip_us FROM meta)",
 	},
-	8: {},
-	9: {},
+	8:  {},
+	9:  {},
+	10: {},
 }
 
 // Node is the identity of a node's database.

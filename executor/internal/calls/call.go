@@ -47,7 +47,7 @@ type Call struct {
 	Branch, Step            int64
 	CallID, Tool            string // as the agent gave them
 	Status                  string
-	Outcome                 agent.CallStatus // empty unless the call is done or rejected
+	Outcome                 agent.CallStatus // empty if the call is unfinished, or was cancelled by a rewind
 	Error                   string
 	Undone                  bool
 	NeedsApproval, Approved bool
@@ -55,8 +55,13 @@ type Call struct {
 	Attempts, Failures      int64
 	NextUS, ReplayUS        int64
 	Correlation, Trace      string
+	Parallel                bool
+	Unblocked               bool             // column first; see order.go
+	ExpiresUS               int64            // 0: never
+	Stopped                 agent.CallStatus // cancelled or expired if it may get no further attempt; otherwise empty
 
 	reportedStep int64 // the step that its last event follows, or noEvent
+	rewinding    bool  // Rewind is changing it, and reorders the run's calls once at the end
 }
 
 const noEvent = -1
@@ -67,14 +72,15 @@ func Load(ctx context.Context, tx *sqlite.Tx, row int64) (*Call, error) {
 	err := tx.Get(ctx, `SELECT
 			c.ulid, c.run, r.tenant, r.name, r.agent, c.branch, c.step, c.call_id, c.tool, c.status, c.error,
 			c.outcome, c.undone, c.needs_approval, c.approved, c.repeat_risk, c.attempts, c.failures, c.next_us,
-			c.replay_us, c.correlation, c.trace, c.reported_step
+			c.replay_us, c.correlation, c.trace, c.reported_step, c.parallel IS 1, c.first,
+			COALESCE(c.expires_us, 0), COALESCE(c.stopped, '')
 		FROM call c
 		JOIN run r ON r.id = c.run
 		WHERE c.id = ?`,
 		[]any{row},
 		&c.ID, &c.Run, &c.Tenant, &c.RunName, &c.Agent, &c.Branch, &c.Step, &c.CallID, &c.Tool, &c.Status, &c.Error,
 		&c.Outcome, &c.Undone, &c.NeedsApproval, &c.Approved, &c.RepeatRisk, &c.Attempts, &c.Failures, &c.NextUS,
-		&c.ReplayUS, &c.Correlation, &c.Trace, &c.reportedStep)
+		&c.ReplayUS, &c.Correlation, &c.Trace, &c.reportedStep, &c.Parallel, &c.Unblocked, &c.ExpiresUS, &c.Stopped)
 	if errors.Is(err, sql.ErrNoRows) {
 		err = validate.ErrNotFound
 	}
@@ -145,7 +151,7 @@ func (c *Call) change(ctx context.Context, tx *sqlite.Tx, status string) error {
 	return c.save(ctx, tx)
 }
 
-// save stores the call. If it is finished, the run's next call becomes the first.
+// save stores the call, and lets the calls start that no longer wait for it.
 func (c *Call) save(ctx context.Context, tx *sqlite.Tx) error {
 	c.Error = cleanText(c.Error)
 	_, _, err := tx.Exec(ctx, `UPDATE call SET
@@ -161,28 +167,24 @@ func (c *Call) save(ctx context.Context, tx *sqlite.Tx) error {
 			next_us = ?,
 			replay_us = ?,
 			reported_step = ?,
+			expires_us = ?,
+			stopped = ?,
 			finished = ?,
 			updated_us = ?
 		WHERE id = ?`,
 		c.Status, c.Error, string(c.Outcome), c.Undone, c.NeedsApproval, c.Approved, c.RepeatRisk, c.Attempts,
-		c.Failures, c.NextUS, c.ReplayUS, c.reportedStep, c.Finished(), tx.NowUS, c.Row)
+		c.Failures, c.NextUS, c.ReplayUS, c.reportedStep, sqlite.NullIfZero(c.ExpiresUS),
+		sqlite.NullIfZero(string(c.Stopped)), c.Finished(), tx.NowUS, c.Row)
 	if err != nil {
 		return fmt.Errorf("store call %s: %w", c.ID, err)
 	}
 
-	if c.Finished() {
-		return promote(ctx, tx, c.Run)
-	}
-	return nil
-}
-
-// promote lets the oldest unfinished call of a run start.
-func promote(ctx context.Context, tx *sqlite.Tx, run int64) error {
-	_, _, err := tx.Exec(ctx, `UPDATE call SET first = 1, next_us = ?
-		WHERE id = (SELECT id FROM call WHERE run = ? AND finished = 0 ORDER BY id LIMIT 1) AND first = 0`,
-		tx.SteadyUS, run)
-	if err != nil {
-		return fmt.Errorf("queue the next call of run %d: %w", run, err)
+	switch {
+	case c.rewinding:
+	case c.Undone:
+		return Reorder(ctx, tx, c.Run)
+	case c.Finished() && !c.Parallel:
+		return promote(ctx, tx, c.Run, false)
 	}
 	return nil
 }

@@ -16,6 +16,7 @@ type Request struct {
 	agent.Call
 	Unknown       bool // the node has no such tool
 	NeedsApproval bool
+	ExpiresUS     int64 // steady time; 0: never
 }
 
 // Origin is the step that requests calls.
@@ -29,6 +30,7 @@ type Origin struct {
 
 // Create stores the calls of a step, and returns the events that the step must append for them.
 func Create(ctx context.Context, tx *sqlite.Tx, o Origin, requests []Request) (events []record.Record, err error) {
+	anyParallel := false
 	for _, r := range requests {
 		c := Call{
 			ID:           ulid.Make().String(),
@@ -70,20 +72,25 @@ func Create(ctx context.Context, tx *sqlite.Tx, o Origin, requests []Request) (e
 			events = append(events, event)
 		}
 
+		var parallel any
+		if r.Parallel {
+			parallel, anyParallel = 1, true
+		}
 		_, _, err := tx.Exec(ctx, `INSERT INTO call (
 				ulid, run, branch, step, call_id, tool, status, finished, outcome, error, repeat_risk, next_us,
-				replay_us, reported_step, needs_approval, correlation, trace, created_us, updated_us, args
+				replay_us, reported_step, needs_approval, correlation, trace, created_us, updated_us, args, parallel,
+				expires_us
 			)
-			VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
+			VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
 			c.ID, c.Run, c.Branch, c.Step, c.CallID, c.Tool, c.Status, c.Finished(), string(c.Outcome), c.Error,
 			c.RepeatRisk, tx.SteadyUS, c.ReplayUS, c.reportedStep, r.NeedsApproval, c.Correlation, c.Trace, tx.NowUS,
-			tx.NowUS, []byte(r.Args))
+			tx.NowUS, []byte(r.Args), parallel, sqlite.NullIfZero(r.ExpiresUS))
 		if err != nil {
 			return nil, fmt.Errorf("store call %s: %w", r.ID, err)
 		}
 	}
 
-	return events, promote(ctx, tx, o.Run)
+	return events, promote(ctx, tx, o.Run, anyParallel)
 }
 
 // Unfinished counts the unfinished calls of a run's live lineage.

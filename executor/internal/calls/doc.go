@@ -8,12 +8,12 @@
 //	    ▼                          │                    ▼             │
 //	 rejected                      └───── retry ──── uncertain ───────┘
 //
-// A rewind cancels the calls of undone steps, unless they may have been performed. A restore makes every unfinished
-// call uncertain.
+// A call that waits to start becomes cancelled if it is cancelled, expires, or is undone by a rewind. If it may have been
+// performed, it becomes uncertain instead. A restore makes every unfinished call uncertain.
 //
-// Only the oldest unfinished call of a run can start. A call that becomes done or rejected delivers one result, unless
-// its step was undone. That input counts as created by the call's step, so a rewind removes or redelivers it like a
-// command that the run sent to itself.
+// A call that finishes delivers one result, unless its step was undone. That input counts as created by the call's step,
+// so a rewind removes or redelivers it like a command that the run sent to itself.
 //
-// call.go loads and stores a call, create.go adds those of a step, and status.go has the transitions.
+// call.go loads and stores a call, create.go adds those of a step, order.go decides which may start, cancel.go cancels
+// and expires them, and status.go has the other transitions.
 package calls

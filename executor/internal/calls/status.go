@@ -45,12 +45,16 @@ func (c *Call) Approve(ctx context.Context, tx *sqlite.Tx) error {
 	return c.change(ctx, tx, Pending)
 }
 
-// Finish ends a call and delivers its result. result is JSON or nil, and text explains an error or a rejection.
+// Finish ends a call and delivers its result. result is JSON or nil, and text explains any other outcome than ok.
 func (c *Call) Finish(ctx context.Context, tx *sqlite.Tx, outcome agent.CallStatus, result []byte, text string) error {
 	status := Done
-	if outcome == agent.CallRejected {
+	switch outcome {
+	case agent.CallRejected:
 		status = Rejected
+	case agent.CallCancelled, agent.CallExpired:
+		status = Cancelled
 	}
+
 	c.Outcome, c.Error = outcome, text
 	if err := c.change(ctx, tx, status); err != nil {
 		return err
@@ -70,14 +74,23 @@ func (c *Call) Finish(ctx context.Context, tx *sqlite.Tx, outcome agent.CallStat
 
 // NotReached records that the tool did not receive a pending or started call. The call is due again after the delay.
 func (c *Call) NotReached(ctx context.Context, tx *sqlite.Tx, reason string, delay time.Duration) error {
-	c.Error = reason
-	c.NextUS = tx.SteadyUS + delay.Microseconds()
 	if c.Status == Started {
-		c.Status = Pending
 		c.Attempts--
-		if c.Undone {
-			return c.withdraw(ctx, tx)
-		}
+	}
+	return c.Postpone(ctx, tx, reason, delay)
+}
+
+// Postpone is NotReached for a tool that has received the call and asks for a retry. The attempt may have had its effect.
+func (c *Call) Postpone(ctx context.Context, tx *sqlite.Tx, reason string, delay time.Duration) error {
+	wasStarted := c.Status == Started
+	c.Status, c.Error = Pending, reason
+	c.NextUS = tx.SteadyUS + delay.Microseconds()
+
+	switch {
+	case wasStarted && c.Undone:
+		return c.withdraw(ctx, tx)
+	case c.Stopped != "":
+		return c.stop(ctx, tx, c.Stopped)
 	}
 	return c.save(ctx, tx)
 }
@@ -89,7 +102,7 @@ func (c *Call) MarkUncertain(ctx context.Context, tx *sqlite.Tx, reason string) 
 }
 
 // MayRepeat reports whether an idempotent tool can safely get the call again without an operator.
-func (c *Call) MayRepeat() bool { return !c.Undone && c.RepeatRisk != riskOtherKey }
+func (c *Call) MayRepeat() bool { return !c.Undone && c.Stopped == "" && c.RepeatRisk != riskOtherKey }
 
 // Repeat schedules another attempt of a started or uncertain call.
 func (c *Call) Repeat(ctx context.Context, tx *sqlite.Tx, reason string, delay time.Duration) error {
@@ -102,9 +115,13 @@ func (c *Call) Repeat(ctx context.Context, tx *sqlite.Tx, reason string, delay t
 	return c.save(ctx, tx)
 }
 
-// Retry is Repeat for an operator, who states that the uncertain call has not had its effect.
+// Retry is Repeat for an operator, who states that the uncertain call has not had its effect. The operator's
+// request overrides a cancellation, and an expiry that has passed.
 func (c *Call) Retry(ctx context.Context, tx *sqlite.Tx) error {
-	c.RepeatRisk, c.Failures = noRisk, 0
+	c.RepeatRisk, c.Failures, c.Stopped = noRisk, 0, ""
+	if c.expired(tx) {
+		c.ExpiresUS = 0
+	}
 	return c.Repeat(ctx, tx, "", 0)
 }
 
@@ -122,13 +139,14 @@ func (c *Call) withdraw(ctx context.Context, tx *sqlite.Tx) error {
 // for its status.
 func Rewind(ctx context.Context, tx *sqlite.Tx, run, to int64) (undone []*Call, err error) {
 	err = each(ctx, tx, func(c *Call) error {
+		c.rewinding = true
 		if c.Step > to && !c.Undone {
 			c.Undone = true
 			undone = append(undone, c)
 			if c.Finished() {
 				c.reportedStep = noEvent // all its events are retracted with its step
 			}
-			if c.Status == Pending || c.Status == AwaitingApproval {
+			if c.waitsToStart() {
 				return c.withdraw(ctx, tx)
 			}
 		}
@@ -141,7 +159,11 @@ func Rewind(ctx context.Context, tx *sqlite.Tx, run, to int64) (undone []*Call, 
 		FROM call
 		WHERE run = ?1 AND (undone = 0 AND step > ?2 OR reported_step >= ?2)
 		ORDER BY step, id`, run, to)
-	return undone, err
+	if err != nil {
+		return nil, err
+	}
+
+	return undone, Reorder(ctx, tx, run)
 }
 
 // EachUnfinished visits the unfinished calls of all runs.

@@ -9,6 +9,7 @@ import (
 	"math/bits"
 	"slices"
 
+	"postrider/agent"
 	"postrider/internal/delta"
 	"postrider/internal/rawjson"
 	"postrider/internal/sqlite"
@@ -227,4 +228,28 @@ func LastReadable(ctx context.Context, from sqlite.Querier, live, head, oldest i
 		}
 	}
 	return -1, nil
+}
+
+// AppendUnchanged adds a step without input to a live branch, and leaves the state unchanged. The caller has appended the
+// step's records.
+func AppendUnchanged(ctx context.Context, tx *sqlite.Tx, branch int64, next agent.Next) error {
+	_, checkpoint, err := tx.Exec(ctx, `INSERT INTO checkpoint (
+			branch, step, prev_id, next, lsn, event_lsn, bytes, started_us, committed_us, codec, base_id
+		)
+		SELECT
+			b.id, b.head_step + 1, iif(c.branch = b.id, c.id, NULL), ?2, b.head_lsn, b.event_lsn, b.head_bytes, ?3, ?3, 0,
+			iif(c.codec = 0, c.base_id, b.head_id)
+		FROM branch b
+		LEFT JOIN checkpoint c ON c.id = b.head_id
+		WHERE b.id = ?1`,
+		branch, string(next), tx.NowUS)
+	if err != nil {
+		return fmt.Errorf("store checkpoint: %w", err)
+	}
+
+	_, _, err = tx.Exec(ctx, "UPDATE branch SET head_step = head_step + 1, head_id = ? WHERE id = ?", checkpoint, branch)
+	if err != nil {
+		return fmt.Errorf("move branch head: %w", err)
+	}
+	return nil
 }

@@ -119,37 +119,48 @@ func FreeFiredTimers(ctx context.Context, tx *sqlite.Tx, tenant, run string, inp
 // CancelCommands withdraws a run's own commands by the IDs it gave them, if they are still pending on this node. The
 // IDs become free again, so a timer can be set anew in the same step. branch and step identify the cancelling step.
 func CancelCommands(ctx context.Context, tx *sqlite.Tx, run, branch, step int64, ids []string) error {
-	type input struct{ row, run int64 }
 	for _, id := range ids {
-		var cancelled []input
-		err := sqlite.EachRow(ctx, tx, "cancel command "+id,
-			`UPDATE inbox SET cancelled_branch = ?, cancelled_step = ?
-			WHERE command_id = ?
-				AND created_branch IN (SELECT id FROM branch WHERE run = ?)
-				AND consumed_branch IS NULL
-				AND cancelled_branch IS NULL
-				AND ended_us IS NULL
-			RETURNING id, COALESCE(run, 0)`,
-			[]any{branch, step, id, run},
-			func(rows *sql.Rows) error {
-				var in input
-				err := rows.Scan(&in.row, &in.run)
-				cancelled = append(cancelled, in)
-				return err
-			})
+		_, err := cancelInputs(ctx, tx, "cancel command "+id,
+			`UPDATE inbox AS i SET cancelled_branch = ?, cancelled_step = ?
+			WHERE command_id = ? AND created_branch IN (SELECT id FROM branch WHERE run = ?) AND `+PendingSQL,
+			branch, step, id, run)
 		if err != nil {
 			return err
 		}
+	}
+	return nil
+}
 
-		for _, in := range cancelled {
-			if err := ReleaseRun(ctx, tx, in.run, in.row); err != nil {
-				return err
-			}
-			if err := ForgetID(ctx, tx, in.row); err != nil {
-				return err
-			}
-		}
+// CancelTimers is CancelCommands for every timer that the run has set, for itself or for another run. It returns their
+// number. It reads the pending inputs, because those are far fewer than the inputs that an old run has created.
+func CancelTimers(ctx context.Context, tx *sqlite.Tx, run, branch, step int64) (int64, error) {
+	return cancelInputs(ctx, tx, "cancel timers",
+		`UPDATE inbox AS i INDEXED BY inbox_pending SET cancelled_branch = ?, cancelled_step = ?
+		WHERE source = 'timer' AND created_branch IN (SELECT id FROM branch WHERE run = ?) AND `+PendingSQL,
+		branch, step, run)
+}
+
+// cancelInputs executes an update that cancels inputs, releases their runs and frees their IDs. It returns their number.
+func cancelInputs(ctx context.Context, tx *sqlite.Tx, what, update string, args ...any) (int64, error) {
+	type input struct{ row, run int64 }
+	var cancelled []input
+	err := sqlite.EachRow(ctx, tx, what, update+" RETURNING id, COALESCE(run, 0)", args, func(rows *sql.Rows) error {
+		var in input
+		err := rows.Scan(&in.row, &in.run)
+		cancelled = append(cancelled, in)
+		return err
+	})
+	if err != nil {
+		return 0, err
 	}
 
-	return nil
+	for _, in := range cancelled {
+		if err := ReleaseRun(ctx, tx, in.run, in.row); err != nil {
+			return 0, err
+		}
+		if err := ForgetID(ctx, tx, in.row); err != nil {
+			return 0, err
+		}
+	}
+	return int64(len(cancelled)), nil
 }

@@ -10,9 +10,10 @@ import (
 // SourceCall is the source of the inputs that carry the results of calls.
 const SourceCall = "call"
 
-// pendingResultSQL is true if inbox row i is the pending result of a call. A sender can choose the source, but not the
-// creator.
-const pendingResultSQL = "i.source = '" + SourceCall + "' AND i.created_branch IS NOT NULL AND " + PendingSQL
+// ResultSQL is true if inbox row i is the result of a call. A sender can choose the source, but not the creator.
+const ResultSQL = "(i.source = '" + SourceCall + "' AND i.created_branch IS NOT NULL)"
+
+const pendingResultSQL = ResultSQL + " AND " + PendingSQL
 
 // DeliverResult stores the result of a call for its run. No limit applies, because the call has been performed.
 func DeliverResult(ctx context.Context, tx *sqlite.Tx, run int64, a Arrival) error {

@@ -134,17 +134,18 @@ func WakeForRequeued(ctx context.Context, tx *sqlite.Tx, run, due, row int64) er
 }
 
 // ReleaseRun clears a run's claim on an input that was just withdrawn. A step in flight is fenced, a retry delay ends,
-// and a run that was paused at the input resumes and emits postrider.run.resumed.
+// and a run that was paused at the input resumes and emits postrider.run.resumed, unless an operator has paused it too.
 func ReleaseRun(ctx context.Context, tx *sqlite.Tx, run, input int64) error {
-	var status string
+	var status, hold string
 	var step int64
 	var head outbox.Head
-	err := tx.Get(ctx, `SELECT r.status, b.head_step, b.id, b.head_lsn, b.event_lsn, b.tail_id, b.head_bytes
+	err := tx.Get(ctx, `SELECT
+			r.status, COALESCE(r.hold, ''), b.head_step, b.id, b.head_lsn, b.event_lsn, b.tail_id, b.head_bytes
 		FROM run r
 		JOIN branch b ON b.id = r.live
 		WHERE r.id = ? AND r.claim_input = ?`,
 		[]any{run, input},
-		&status, &step, &head.Branch, &head.LSN, &head.EventLSN, &head.TailID, &head.Bytes)
+		&status, &hold, &step, &head.Branch, &head.LSN, &head.EventLSN, &head.TailID, &head.Bytes)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil
 	}
@@ -152,7 +153,8 @@ func ReleaseRun(ctx context.Context, tx *sqlite.Tx, run, input int64) error {
 		return fmt.Errorf("release run from its input: %w", err)
 	}
 
-	if status == "paused" {
+	staysPaused := status == "paused" && hold != ""
+	if status == "paused" && !staysPaused {
 		resumed := record.Record{
 			Kind:     record.Event,
 			Type:     record.TypeRunResumed,
@@ -166,16 +168,16 @@ func ReleaseRun(ctx context.Context, tx *sqlite.Tx, run, input int64) error {
 	}
 
 	_, _, err = tx.Exec(ctx, `UPDATE run SET
-			status = 'ready',
-			wake_us = ?,
+			status = iif(?1, 'paused', 'ready'),
+			wake_us = iif(?1, NULL, ?2),
 			claim = claim + 1,
 			claim_step = NULL,
 			claim_input = NULL,
 			attempts = 0,
-			last_error = NULL,
-			updated_us = ?
-		WHERE id = ?`,
-		tx.SteadyUS, tx.NowUS, run)
+			last_error = iif(?1, hold, NULL),
+			updated_us = ?3
+		WHERE id = ?4`,
+		staysPaused, tx.SteadyUS, tx.NowUS, run)
 	if err != nil {
 		return fmt.Errorf("release run from its input: %w", err)
 	}

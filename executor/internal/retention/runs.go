@@ -38,12 +38,12 @@ const expirableSQL = `(r.status IN ('done', 'failed') AND ?1 > 0 OR r.status = '
 					OR EXISTS (
 						SELECT 1
 						FROM inbox i
-						WHERE i.created_branch = b.id AND (` + inbox.PendingSQL + ` OR i.outcome = 'dead')
+						WHERE i.created_branch = b.id AND (` + awaitedInputSQL + ` OR i.outcome = 'dead')
 					)
 					OR EXISTS (` + awaitedHandOverSQL + `)
 				)
 		)
-		AND NOT EXISTS (SELECT 1 FROM inbox i WHERE i.run = r.id AND ` + inbox.PendingSQL + `)
+		AND NOT EXISTS (SELECT 1 FROM inbox i WHERE i.run = r.id AND ` + awaitedInputSQL + `)
 		AND NOT EXISTS (
 			SELECT 1
 			FROM inbox i INDEXED BY inbox_stray
@@ -56,6 +56,10 @@ const expirableSQL = `(r.status IN ('done', 'failed') AND ?1 > 0 OR r.status = '
 			FROM schedule s
 			WHERE s.run_name = r.name AND r.tenant = '` + record.DefaultTenant + `'
 		)`
+
+// awaitedInputSQL is true if inbox row i is pending. It leaves out call results, which stay pending only in a run that has
+// cancelled its calls as it ended.
+const awaitedInputSQL = inbox.PendingSQL + " AND NOT " + inbox.ResultSQL
 
 // awaitedRecordSQL selects the dead letters of branch b, and its commands without a receipt.
 const awaitedRecordSQL = `SELECT 1

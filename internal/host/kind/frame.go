@@ -44,6 +44,9 @@ func appendFrame(b []byte, s agent.Step) []byte {
 		b = append(b, "null"...)
 	}
 
+	if s.Cancelled {
+		b = append(b, `,"cancelled":true`...)
+	}
 	if s.LastError != "" {
 		b = appendString(append(b, `,"last_error":`...), s.LastError)
 	}

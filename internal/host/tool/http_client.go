@@ -110,6 +110,12 @@ type statusError struct {
 
 func (s *statusError) Error() string { return endpoint.StatusText(s.code) }
 
+// retryStatus is a status with which a service asks for a call again.
+type retryStatus struct{ *statusError }
+
+// CallReceived tells the runner that the attempt may have had its effect, although it counts as an outage.
+func (retryStatus) CallReceived() {}
+
 // outcome returns the error of a call that received this response.
 func (s *statusError) outcome(idempotent bool) error {
 	switch s.code {
@@ -117,7 +123,7 @@ func (s *statusError) outcome(idempotent bool) error {
 		return uncertainf("%w: the gateway may have forwarded the call", s)
 	case http.StatusRequestTimeout, http.StatusTooManyRequests, http.StatusServiceUnavailable:
 		if idempotent { // a handler can send these after it has done its work, so other calls must not be repeated
-			return &agent.OutageError{Err: s, RetryAfter: s.retryAfter}
+			return &agent.OutageError{Err: retryStatus{s}, RetryAfter: s.retryAfter}
 		}
 	}
 	if s.detail == "" {

@@ -1,0 +1,164 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/oklog/ulid/v2"
+
+	"postrider/agent"
+	"postrider/executor/internal/calls"
+	"postrider/executor/internal/history"
+	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/validate"
+	"postrider/internal/record"
+	"postrider/internal/sqlite"
+)
+
+// ErrNotCancellable is an ErrConflict: no step of the run has returned agent.Effects.Cancellable.
+var ErrNotCancellable = fmt.Errorf("%w: the agent has not declared that it handles a cancellation", validate.ErrConflict)
+
+const cancellationIDPrefix = validate.CommandIDPrefix + "cancel/"
+
+// isCancellation reports whether an input looks like one that Cancel has stored.
+func isCancellation(id, inputType string) bool {
+	return inputType == agent.TypeCancel && strings.HasPrefix(id, cancellationIDPrefix)
+}
+
+// Cancel asks a run's agent to clean up and end the run. The run's next step has agent.Step.Cancelled set, ahead of queued
+// inputs and even if the run is paused. The result of a step in flight is discarded, and no call of the run starts until the
+// new step has committed. A run that Pause has paused is paused again afterwards, unless the step ends it.
+//
+// It replaces a cancellation that is still pending. Errors: ErrInvalid, ErrNotFound, ErrNotCancellable,
+// ErrConflict (the run has ended).
+func Cancel(ctx context.Context, store *sqlite.Store, tenant, run, reason string) (Stopped, error) {
+	return stopRun(ctx, store, tenant, run, reason, func(ctx context.Context, tx *sqlite.Tx, run *liveRun, _ *Stopped) error {
+		if !run.cancellable {
+			return fmt.Errorf("%w: no reply of %s in run %s had \"cancellable\": true", ErrNotCancellable, run.agent, run.name)
+		}
+
+		if run.status == "paused" && run.hold == "" {
+			if err := run.emit(ctx, tx, record.TypeRunResumed, "to be cancelled"); err != nil {
+				return err
+			}
+		}
+		if err := makeReady(ctx, tx, run.id, run.status); err != nil {
+			return fmt.Errorf("cancel run %s: %w", run.name, err)
+		}
+
+		if err := run.storeCancellation(ctx, tx, reason); err != nil {
+			return err
+		}
+		return audit(ctx, tx, "cancel", run.subject(), reason)
+	})
+}
+
+// storeCancellation stores the input of a cancellation in place of any earlier one, and holds the run's calls.
+func (run *liveRun) storeCancellation(ctx context.Context, tx *sqlite.Tx, reason string) error {
+	if err := run.dropCancellation(ctx, tx); err != nil {
+		return err
+	}
+
+	row, err := inbox.Insert(ctx, tx, run.id, inbox.Arrival{
+		Tenant: run.tenant,
+		Run:    run.name,
+		Agent:  run.agent,
+		ID:     cancellationIDPrefix + ulid.Make().String(),
+		Type:   agent.TypeCancel,
+		Source: "cancel",
+		Data:   history.ReasonData(reason),
+	}, "")
+	if err != nil {
+		return err
+	}
+
+	if _, _, err := tx.Exec(ctx, "UPDATE run SET cancel_input = ? WHERE id = ?", row, run.id); err != nil {
+		return fmt.Errorf("cancel run %s: %w", run.name, err)
+	}
+	return calls.Reorder(ctx, tx, run.id)
+}
+
+// dropCancellation drops the input of the run's pending cancellation, if it has one. The caller updates run.cancel_input.
+func (run *liveRun) dropCancellation(ctx context.Context, tx *sqlite.Tx) error {
+	_, _, err := tx.Exec(ctx, `
+		UPDATE inbox AS i SET ended_us = ?, outcome = 'dropped', reason = 'the run was cancelled again', next_us = NULL
+		WHERE id = ? AND `+inbox.PendingSQL,
+		tx.NowUS, run.cancelInput)
+	if err != nil {
+		return fmt.Errorf("replace the cancellation of run %s: %w", run.name, err)
+	}
+	return nil
+}
+
+// withdrawCancellation lets a run continue without its cancellation, if that is the input that was just dropped.
+func withdrawCancellation(ctx context.Context, tx *sqlite.Tx, run, input int64) error {
+	n, _, err := tx.Exec(ctx, "UPDATE run SET cancel_input = NULL WHERE id = ? AND cancel_input = ?", run, input)
+	if err != nil {
+		return fmt.Errorf("withdraw cancellation %d: %w", input, err)
+	}
+	if n == 0 {
+		return nil
+	}
+
+	if err := calls.Reorder(ctx, tx, run); err != nil {
+		return err
+	}
+	return keepPaused(ctx, tx, run)
+}
+
+// ForceCancel ends a run as failed at once, without its agent, in a step that leaves the state unchanged. It cancels the
+// timers that the run has set, and its calls as agent.Effects.CancelCalls does. The result of a step in flight is discarded.
+// Queued inputs and the results of the calls stay pending, for Reopen or a rewind. Errors: ErrInvalid, ErrNotFound,
+// ErrConflict (the run has ended).
+func ForceCancel(ctx context.Context, store *sqlite.Store, tenant, run, reason string) (Stopped, error) {
+	node, err := sqlite.ReadNode(ctx, store)
+	if err != nil {
+		return Stopped{}, err
+	}
+
+	force := func(ctx context.Context, tx *sqlite.Tx, run *liveRun, out *Stopped) (err error) {
+		cause := withReason("cancelled "+byOperator, reason)
+		if err := run.interrupt(ctx, tx, "failed", cause); err != nil {
+			return err
+		}
+
+		if out.CancelledCalls, err = calls.CancelAll(ctx, tx, run.id, node.Older != ""); err != nil {
+			return err
+		}
+		if out.CancelledTimers, err = inbox.CancelTimers(ctx, tx, run.id, run.head.Branch, run.step+1); err != nil {
+			return err
+		}
+
+		if err := run.appendFailure(ctx, tx, cause); err != nil {
+			return err
+		}
+		return audit(ctx, tx, "force-cancel", run.subject(), reason)
+	}
+	return stopRun(ctx, store, tenant, run, reason, force)
+}
+
+// appendFailure adds the step of a forced cancellation, and ends any pause and cancellation. As a step, it can be undone by
+// a rewind, which then restores the timers.
+func (run *liveRun) appendFailure(ctx context.Context, tx *sqlite.Tx, cause string) error {
+	run, err := selectLiveRun(ctx, tx, "r.id = ?", run.id) // the events about calls have moved the head
+	if err != nil {
+		return err
+	}
+
+	run.step++
+	if err := run.emit(ctx, tx, record.TypeRunFailed, cause); err != nil {
+		return err
+	}
+	if err := history.AppendUnchanged(ctx, tx, run.head.Branch, agent.Fail); err != nil {
+		return err
+	}
+
+	if err := run.dropCancellation(ctx, tx); err != nil {
+		return err
+	}
+	if _, _, err := tx.Exec(ctx, "UPDATE run SET cancel_input = NULL WHERE id = ?", run.id); err != nil {
+		return fmt.Errorf("cancel run %s: %w", run.name, err)
+	}
+	return run.setHold(ctx, tx, "")
+}

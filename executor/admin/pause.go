@@ -1,0 +1,141 @@
+package admin
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+
+	"postrider/executor/internal/calls"
+	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/validate"
+	"postrider/internal/record"
+	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/idempotency"
+)
+
+// Stopped is the result of Pause, Cancel and ForceCancel.
+type Stopped struct {
+	Tenant string `json:"tenant"`
+	Run    string `json:"run"`
+	Was    string `json:"was"` // the previous status
+	Status string `json:"status"`
+	Step   int64  `json:"step"`  // the last committed step
+	Input  int64  `json:"input"` // number of the input with the pending cancellation; 0: none
+
+	// Held is set if the run stays paused until Resume, apart from the step for a cancellation.
+	Held bool `json:"held"`
+
+	Pending        int64 `json:"pending"`         // inputs that are still queued, except call results
+	WaitingCalls   int64 `json:"waiting_calls"`   // calls that have not started, and are held
+	StartedCalls   int64 `json:"started_calls"`   // calls that are running, and finish normally
+	UncertainCalls int64 `json:"uncertain_calls"` // calls that may have been performed, and need a decision
+
+	CancelledCalls  int64 `json:"cancelled_calls"`  // only by ForceCancel
+	CancelledTimers int64 `json:"cancelled_timers"` // likewise
+}
+
+// Pause stops a run and emits postrider.run.paused. The result of a step in flight is discarded. The run keeps its inputs,
+// and its calls that have not started are held, but can expire. Only Resume ends this pause; ResumeAll, Drop and Rewind do
+// not. A run that is paused for another reason can be paused too. Errors: ErrInvalid, ErrNotFound, ErrConflict (the run has
+// ended, or Pause has paused it already).
+func Pause(ctx context.Context, store *sqlite.Store, tenant, run, reason string) (Stopped, error) {
+	return stopRun(ctx, store, tenant, run, reason, func(ctx context.Context, tx *sqlite.Tx, run *liveRun, _ *Stopped) error {
+		if run.hold != "" && run.status == "paused" {
+			return run.conflict("is already paused by an operator")
+		}
+
+		if err := run.setHold(ctx, tx, withReason("paused "+byOperator, reason)); err != nil {
+			return err
+		}
+		if err := run.pause(ctx, tx); err != nil {
+			return err
+		}
+		return audit(ctx, tx, "pause", run.subject(), reason)
+	})
+}
+
+// stopRun applies an action to a run that has not ended, and reports what the run has left afterwards.
+func stopRun(
+	ctx context.Context, store *sqlite.Store, tenant, name, reason string,
+	action func(context.Context, *sqlite.Tx, *liveRun, *Stopped) error,
+) (Stopped, error) {
+	if err := validate.Reason(reason); err != nil {
+		return Stopped{}, err
+	}
+
+	return idempotency.Write(ctx, store, func(ctx context.Context, tx *sqlite.Tx) (Stopped, error) {
+		run, err := readLiveRun(ctx, tx, tenant, name)
+		if err != nil {
+			return Stopped{}, err
+		}
+		if run.ended() {
+			return Stopped{}, run.conflict("has ended as %s", run.status)
+		}
+
+		out := Stopped{Tenant: tenant, Run: name, Was: run.status}
+		if err := action(ctx, tx, run, &out); err != nil {
+			return Stopped{}, err
+		}
+		return out, out.read(ctx, tx, run.id)
+	})
+}
+
+// read fills in the fields that describe the run after the action.
+func (s *Stopped) read(ctx context.Context, tx *sqlite.Tx, run int64) error {
+	const unfinished = "(SELECT count(*) FROM call WHERE run = r.id AND finished = 0 AND status IN "
+	err := tx.Get(ctx, `
+		SELECT
+			r.status,
+			b.head_step,
+			COALESCE(r.cancel_input, 0),
+			r.hold IS NOT NULL,
+			(SELECT count(*) FROM inbox i
+				WHERE i.run = r.id AND `+inbox.PendingSQL+` AND NOT `+inbox.ResultSQL+` AND i.id IS NOT r.cancel_input),
+			`+unfinished+`('pending', 'awaiting_approval')),
+			`+unfinished+`('started')),
+			`+unfinished+`('uncertain'))
+		FROM run r
+		JOIN branch b ON b.id = r.live
+		WHERE r.id = ?`,
+		[]any{run},
+		&s.Status, &s.Step, &s.Input, &s.Held, &s.Pending, &s.WaitingCalls, &s.StartedCalls, &s.UncertainCalls)
+	if err != nil {
+		return fmt.Errorf("read run %s: %w", s.Run, err)
+	}
+	return nil
+}
+
+// setHold stores the reason of an operator's pause, or removes it, and holds or releases the run's calls accordingly.
+func (run *liveRun) setHold(ctx context.Context, tx *sqlite.Tx, reason string) error {
+	run.hold = reason
+	if _, _, err := tx.Exec(ctx, "UPDATE run SET hold = ? WHERE id = ?", sqlite.NullIfZero(reason), run.id); err != nil {
+		return fmt.Errorf("store the pause of run %s: %w", run.name, err)
+	}
+	return calls.Reorder(ctx, tx, run.id)
+}
+
+// pause gives the run the status paused because of run.hold. If it has that status already, it keeps its error.
+func (run *liveRun) pause(ctx context.Context, tx *sqlite.Tx) error {
+	if err := run.emit(ctx, tx, record.TypeRunPaused, run.hold); err != nil || run.status == "paused" {
+		return err
+	}
+	return run.interrupt(ctx, tx, "paused", run.hold)
+}
+
+// keepPaused restores an operator's pause after another action has given the run a new status. The pause ends if the run
+// has ended, and a pending cancellation still gets its step.
+func keepPaused(ctx context.Context, tx *sqlite.Tx, id int64) error {
+	run, err := selectLiveRun(ctx, tx, "r.id = ? AND r.hold IS NOT NULL AND r.status <> 'paused'", id)
+	switch {
+	case errors.Is(err, sql.ErrNoRows):
+		return nil
+	case err != nil:
+		return err
+	case run.ended():
+		return run.setHold(ctx, tx, "")
+	case run.cancelInput != 0:
+		return nil
+	}
+	return run.pause(ctx, tx)
+}

@@ -1,0 +1,56 @@
+package executor
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+
+	"postrider/executor/internal/calls"
+	"postrider/executor/internal/inbox"
+	"postrider/internal/sqlite"
+)
+
+// An operator cancels a run by storing an input, and its row in run.cancel_input. Only that column marks the step for the
+// agent, so no sender can imitate it. The same transaction fences the step in flight, so the next step always starts with
+// claimStep, and the steps that follow each other directly need not look for a cancellation.
+
+// takeCancellation makes a run's cancellation the input of its claim.
+func takeCancellation(ctx context.Context, tx *sqlite.Tx, c *claim, row int64) error {
+	in := claimedInput{row: row}
+	err := tx.Get(ctx, `SELECT due_us, input_id, type, data, source, arrived_us
+		FROM inbox i
+		WHERE id = ? AND `+inbox.PendingSQL,
+		[]any{row},
+		&in.dueUS, &in.ID, &in.Type, (*[]byte)(&in.Data), &in.Source, &in.atUS)
+	if errors.Is(err, sql.ErrNoRows) {
+		err = fmt.Errorf("%w: input %d is missing", sqlite.ErrDamaged, row)
+	}
+	if err != nil {
+		return fmt.Errorf("read the cancellation of run %s: %w", c.name, err)
+	}
+
+	c.setInput(&in)
+	c.cancelled = true
+	return nil
+}
+
+// commitCancellation stores a step's first declaration that its run can be cancelled. If the step has consumed a
+// cancellation, it releases the calls that this held.
+func commitCancellation(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan) error {
+	if plan.cancellable && !c.cancellable {
+		if _, _, err := tx.Exec(ctx, "UPDATE run SET cancellable = 1 WHERE id = ?", c.run); err != nil {
+			return fmt.Errorf("mark run %s as cancellable: %w", c.name, err)
+		}
+	}
+	if !c.cancelled {
+		return nil
+	}
+
+	_, _, err := tx.Exec(ctx, "UPDATE run SET cancel_input = NULL, hold = iif(?, NULL, hold) WHERE id = ?",
+		plan.endsRun(), c.run)
+	if err != nil {
+		return fmt.Errorf("consume the cancellation of run %s: %w", c.name, err)
+	}
+	return calls.Reorder(ctx, tx, c.run)
+}

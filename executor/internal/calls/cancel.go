@@ -1,0 +1,101 @@
+package calls
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"slices"
+
+	"postrider/agent"
+	"postrider/internal/sqlite"
+)
+
+// stopReasons has the error of the result for each value of Call.Stopped.
+var stopReasons = map[agent.CallStatus]string{
+	agent.CallCancelled: "the call was cancelled",
+	agent.CallExpired:   "the call expired",
+}
+
+// Cancel cancels a run's unfinished calls to which the agent gave one of the IDs, and returns the number of results that
+// it has delivered. olderCopy is the evidence from the epoch file that the database is an older copy.
+func Cancel(ctx context.Context, tx *sqlite.Tx, run int64, ids []string, olderCopy bool) (results int64, err error) {
+	return cancel(ctx, tx, run, olderCopy, func(id string) bool { return slices.Contains(ids, id) })
+}
+
+// CancelAll is Cancel for every unfinished call of a run.
+func CancelAll(ctx context.Context, tx *sqlite.Tx, run int64, olderCopy bool) (results int64, err error) {
+	return cancel(ctx, tx, run, olderCopy, func(string) bool { return true })
+}
+
+func cancel(
+	ctx context.Context, tx *sqlite.Tx, run int64, olderCopy bool, selects func(id string) bool,
+) (results int64, err error) {
+	var selected []int64
+	err = sqlite.EachRow(ctx, tx, "list the calls to cancel",
+		`SELECT id, call_id, ?2 OR (SELECT outdated <> '' FROM meta WHERE id = 1)
+		FROM call INDEXED BY call_unfinished
+		WHERE run = ?1 AND finished = 0
+		ORDER BY id`,
+		[]any{run, olderCopy},
+		func(rows *sql.Rows) error {
+			var row int64
+			var id string
+			err := rows.Scan(&row, &id, &olderCopy)
+			if selects(id) {
+				selected = append(selected, row)
+			}
+			return err
+		})
+	if err != nil {
+		return 0, err
+	}
+
+	for _, row := range selected {
+		c, err := Load(ctx, tx, row)
+		if err != nil {
+			return 0, err
+		}
+		if olderCopy { // its original may have performed the call
+			c.RepeatRisk = max(c.RepeatRisk, riskSameKey)
+		}
+
+		if err := c.stop(ctx, tx, agent.CallCancelled); err != nil {
+			return 0, err
+		}
+		if c.Finished() && !c.Undone {
+			results++
+		}
+	}
+	return results, nil
+}
+
+// ExpiringQuery selects the ID and expiry time of at most ? calls that wait to start, in the order in which they expire.
+const ExpiringQuery = `SELECT id, expires_us
+	FROM call INDEXED BY call_expiry
+	WHERE expires_us IS NOT NULL AND (status = 'pending' OR status = 'awaiting_approval')
+	ORDER BY expires_us LIMIT ?`
+
+// ExpireIfDue stops a call that waits to start, if its expiry time has passed.
+func (c *Call) ExpireIfDue(ctx context.Context, tx *sqlite.Tx) error {
+	if !c.waitsToStart() || !c.expired(tx) {
+		return nil
+	}
+	return c.stop(ctx, tx, agent.CallExpired)
+}
+
+func (c *Call) expired(tx *sqlite.Tx) bool { return c.ExpiresUS != 0 && c.ExpiresUS <= tx.SteadyUS }
+
+func (c *Call) waitsToStart() bool { return c.Status == Pending || c.Status == AwaitingApproval }
+
+// stop keeps an unfinished call from getting another attempt. Only a call that has certainly not run ends with the outcome.
+// A started one finishes normally; if its tool turns out to be unreachable, Postpone stops it again.
+func (c *Call) stop(ctx context.Context, tx *sqlite.Tx, outcome agent.CallStatus) error {
+	c.Stopped = outcome
+	switch {
+	case !c.waitsToStart():
+		return c.save(ctx, tx)
+	case c.MaybePerformed():
+		return c.MarkUncertain(ctx, tx, fmt.Sprintf("%s, but it may have had its effect already", stopReasons[outcome]))
+	}
+	return c.Finish(ctx, tx, outcome, nil, stopReasons[outcome]+" before it was performed")
+}

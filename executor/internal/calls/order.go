@@ -1,0 +1,111 @@
+package calls
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+
+	"postrider/internal/sqlite"
+)
+
+// Column first is set in the unfinished calls that nothing keeps from starting, so that the runner finds them through an
+// index. A call is blocked while its run is paused by an operator or has a pending cancellation, and by these unfinished
+// calls of its run:
+//
+//   - an earlier one, if neither is parallel;
+//   - an earlier one that is undone;
+//   - any that is undone, and is started or uncertain.
+//
+// A call that waits to start blocks only later ones, so calls never wait for each other in a cycle.
+
+// BlocksSQL is true if the unfinished call b blocks the call c of the same run.
+const BlocksSQL = `(
+	b.id < c.id AND (b.undone OR b.parallel IS NULL AND c.parallel IS NULL)
+	OR b.id > c.id AND b.undone AND (b.status = 'started' OR b.status = 'uncertain'))`
+
+// HeldSQL is true if an operator's pause or cancellation holds the calls of run r.
+const HeldSQL = "(r.hold IS NOT NULL OR r.cancel_input IS NOT NULL)"
+
+// MayStart reports whether the call is pending, due, not blocked and not expired.
+func (c *Call) MayStart(tx *sqlite.Tx) bool {
+	return c.Status == Pending && c.Unblocked && c.NextUS <= tx.SteadyUS && !c.expired(tx)
+}
+
+// promote is Reorder after a call that is not undone has finished, or after new calls. In the usual case it reads only the
+// run's next call, so that finishing many calls takes linear time. newParallel says whether a new call is parallel.
+func promote(ctx context.Context, tx *sqlite.Tx, run int64, newParallel bool) error {
+	var held, hasUndone bool
+	err := tx.Get(ctx, `SELECT
+			`+HeldSQL+`,
+			EXISTS (SELECT 1 FROM call INDEXED BY call_undone WHERE run = r.id AND finished = 0 AND undone = 1)
+		FROM run r
+		WHERE r.id = ?`,
+		[]any{run}, &held, &hasUndone)
+	switch {
+	case err != nil:
+		return fmt.Errorf("queue the next call of run %d: %w", run, err)
+	case held:
+		return nil
+	case hasUndone || newParallel:
+		return Reorder(ctx, tx, run)
+	}
+
+	_, _, err = tx.Exec(ctx, `UPDATE call SET first = 1, next_us = max(next_us, ?)
+		WHERE id = (SELECT id FROM call WHERE run = ? AND finished = 0 AND parallel IS NULL ORDER BY id LIMIT 1)
+			AND first = 0`,
+		tx.SteadyUS, run)
+	if err != nil {
+		return fmt.Errorf("queue the next call of run %d: %w", run, err)
+	}
+	return nil
+}
+
+// queued is an unfinished call with what decides its turn.
+type queued struct {
+	row                         int64
+	parallel, undone, unblocked bool
+}
+
+// Reorder blocks and unblocks all unfinished calls of a run. It must follow every change of run.hold and run.cancel_input.
+func Reorder(ctx context.Context, tx *sqlite.Tx, run int64) error {
+	var list []queued
+	var held bool
+	var lastBlocksAll int64 // row
+	err := sqlite.EachRow(ctx, tx, "order the calls of a run",
+		`SELECT c.id, c.status, c.parallel IS 1, c.undone, c.first, `+HeldSQL+`
+		FROM run r
+		CROSS JOIN call c INDEXED BY call_unfinished ON c.run = r.id AND c.finished = 0
+		WHERE r.id = ?
+		ORDER BY c.id`,
+		[]any{run},
+		func(rows *sql.Rows) error {
+			var c queued
+			var status string
+			err := rows.Scan(&c.row, &status, &c.parallel, &c.undone, &c.unblocked, &held)
+			if c.undone && (status == Started || status == Uncertain) {
+				lastBlocksAll = c.row
+			}
+			list = append(list, c)
+			return err
+		})
+	if err != nil {
+		return err
+	}
+
+	var afterUndone, afterOrdered bool
+	for _, c := range list {
+		blocked := held || afterUndone || afterOrdered && !c.parallel || c.row < lastBlocksAll
+		afterUndone = afterUndone || c.undone
+		afterOrdered = afterOrdered || !c.parallel
+		if blocked != c.unblocked {
+			continue
+		}
+
+		_, _, err := tx.Exec(ctx, "UPDATE call SET first = ?1, next_us = iif(?1, max(next_us, ?2), next_us) WHERE id = ?3",
+			!blocked, tx.SteadyUS, c.row)
+		if err != nil {
+			return fmt.Errorf("order the calls of run %d: %w", run, err)
+		}
+	}
+	return nil
+}
