@@ -1,6 +1,7 @@
 package query
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"encoding/json"
@@ -8,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"postrider/agent"
 	"postrider/executor/internal/calls"
 	"postrider/executor/internal/validate"
 	"postrider/internal/sqlite"
@@ -165,6 +167,9 @@ func readCalls(ctx context.Context, store *sqlite.Store, query string, args ...a
 			&c.WaitsFor, &c.Correlation, &c.CreatedUS, &c.UpdatedUS, &c.Parallel, &c.Held, &c.ExpiresUS, &c.Stopped,
 			(*[]byte)(&c.Result))
 		if c.ExpiresUS != 0 {
+			if c.Status == CallUncertain && c.ExpiresUS <= store.SteadyUS() {
+				c.Stopped = cmp.Or(c.Stopped, string(agent.CallExpired))
+			}
 			c.ExpiresUS = store.Wall(c.ExpiresUS)
 		}
 		list = append(list, c)

@@ -44,7 +44,7 @@ func (a *app) callsLs() *cobra.Command {
   uncertain           may or may not have been performed; waits for postrider calls retry or calls resolve
   done                finished with the outcome ok or error
   rejected            refused by an operator
-  cancelled           withdrawn by a rewind before it started
+  cancelled           never performed: it was cancelled, it expired, or a rewind undid its step
 
 The table truncates the arguments, so read them with postrider calls show before you approve a call. JSON output has the
 complete arguments and results. The flags that select calls are not read from the environment, except --tenant.`,

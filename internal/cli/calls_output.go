@@ -24,6 +24,12 @@ func callNote(c *query.CallInfo) string {
 	if c.Undone {
 		notes = append(notes, "undone by a rewind")
 	}
+	if c.Held {
+		notes = append(notes, "held while an operator pauses or cancels its run")
+	}
+	if c.Stopped != "" && !c.Finished() {
+		notes = append(notes, c.Stopped+" too late")
+	}
 	if c.WaitsFor != "" {
 		notes = append(notes, "waits for "+c.WaitsFor)
 	}
@@ -45,6 +51,18 @@ func (a *app) printCall(c *query.CallInfo) error {
 		if p[1] != "" {
 			pairs = append(pairs, p[0], p[1])
 		}
+	}
+	if c.Parallel {
+		pairs = append(pairs, "parallel", "yes")
+	}
+	if c.ExpiresUS != 0 {
+		pairs = append(pairs, "expires", ops.Timestamp(c.ExpiresUS))
+	}
+	if c.Held {
+		pairs = append(pairs, "held", "yes: it cannot start while an operator pauses or cancels its run")
+	}
+	if c.Stopped != "" && !c.Finished() {
+		pairs = append(pairs, c.Stopped, "yes, but too late to rule out its effect; it is not retried automatically")
 	}
 	if c.Undone {
 		pairs = append(pairs, "undone", "yes: a rewind abandoned its step, so the agent gets no result")
@@ -70,6 +88,9 @@ func callAdvice(c *query.CallInfo) []string {
 			"if it did: postrider calls resolve " + c.ID + " --result JSON",
 			"only if it did not: postrider calls retry " + c.ID,
 			"to mark it as failed: postrider calls resolve " + c.ID + " --error TEXT",
+		}
+		if c.Stopped != "" {
+			lines[2] = "only if it did not, and you still want the " + c.Stopped + " call: postrider calls retry " + c.ID
 		}
 		if c.Undone {
 			lines[2] = "only if it did not, and you still want it despite the rewind: postrider calls retry " + c.ID

@@ -29,6 +29,8 @@ func withRemedy(err error) error {
 		return hint("run postrider runs show %s to see its status", run)
 	case ops.ShowOrResumeRun:
 		return hint("run postrider runs show %s to see its status; use postrider runs resume for a paused run", run)
+	case ops.ForceCancel:
+		return hint("run postrider runs cancel %s --force to end it as failed, without a step to clean up", run)
 	case ops.ResumeRemaining:
 		return hint("run the command again to resume the others")
 

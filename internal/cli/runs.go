@@ -18,9 +18,10 @@ import (
 func (a *app) runsCommand() *cobra.Command {
 	return a.group(&cobra.Command{
 		Use:     "runs",
-		Short:   "List, inspect, resume and remove runs",
+		Short:   "List, inspect, stop, resume and remove runs",
 		Example: "  postrider runs ls\n  postrider runs show run-1 -o json\n  postrider runs tail run-1\n  postrider runs resume run-1",
-	}, a.runsLs(), a.runsShow(), a.runsSteps(), a.runsTail(), a.runsResume(), a.runsReopen(), a.runsRm())
+	}, a.runsLs(), a.runsShow(), a.runsSteps(), a.runsTail(), a.runsPause(), a.runsResume(), a.runsCancel(),
+		a.runsReopen(), a.runsRm())
 }
 
 // page is the number of rows that one query reads.
@@ -104,6 +105,12 @@ the input that directly caused the row's record or input. An external input has 
 					"step", number(d.Step), "lsn", number(d.LSN), "pending", number(d.Pending), "dead", number(d.Dead)}
 				if d.LastError != "" {
 					pairs = append(pairs, "attempts", number(d.Attempts), "last error", record.Shorten(d.LastError, 1000))
+				}
+				if d.Held {
+					pairs = append(pairs, "held", "yes: an operator has paused it, so no call starts until it is resumed by name")
+				}
+				if d.Cancelling {
+					pairs = append(pairs, "cancelling", "yes: its next step is a cancellation, and no call starts before that")
 				}
 				if d.WakeUS != 0 {
 					pairs = append(pairs, "wakes", ops.Timestamp(d.WakeUS))

@@ -14,7 +14,8 @@ func Call(c *query.CallInfo) []byte {
 	return Object("id", c.ID, "tenant", c.Tenant, "run", c.Run, "agent", c.Agent, "branch", c.Branch, "step", c.Step, "call_id", c.CallID,
 		"tool", c.Tool, "args", Raw(c.Args), "status", c.Status, "outcome", c.Outcome, "result", rawOrNull(c.Result), "error", c.Error,
 		"attempts", c.Attempts, "approved", c.Approved, "undone", c.Undone, "replayed", c.Replayed, "waits_for", c.WaitsFor,
-		"correlation", c.Correlation, "created_at", timestampOrNull(c.CreatedUS), "updated_at", timestampOrNull(c.UpdatedUS))
+		"correlation", c.Correlation, "created_at", timestampOrNull(c.CreatedUS), "updated_at", timestampOrNull(c.UpdatedUS),
+		"parallel", c.Parallel, "held", c.Held, "expires_at", timestampOrNull(c.ExpiresUS), "stopped", c.Stopped)
 }
 
 // ReadResults adds the results to calls from query.Calls. A call that retention has deleted in the meantime gets none.

@@ -42,6 +42,7 @@ const (
 	ListSteps                // Run
 	ShowRun                  // Run
 	ShowOrResumeRun          // Run
+	ForceCancel              // Run
 	ResumeRemaining          // repeat the request, which stopped halfway
 	ListDeadLetters          // Queue
 	ListStates               // Queue

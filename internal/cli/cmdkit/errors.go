@@ -71,7 +71,7 @@ func CallHint(id, status string) string {
 		format = "run postrider calls retry %s only if the action did not happen; " +
 			"otherwise run postrider calls resolve %[1]s --result JSON"
 	case query.CallCancelled:
-		format = "a rewind has cancelled call %s, so it needs no decision"
+		format = "call %s was cancelled or has expired, so it needs no decision"
 	}
 	return fmt.Sprintf(format, id)
 }

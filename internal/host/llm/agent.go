@@ -88,13 +88,18 @@ func (a *Agent) Step(ctx context.Context, in agent.Step) (agent.Effects, error) 
 	} else if err != nil {
 		return agent.Effects{}, err
 	}
-	s := &step{Agent: a, state: st, run: in.Run}
+	s := &step{Agent: a, state: st, run: in.Run, effects: agent.Effects{Cancellable: true}}
 	switch {
+	case in.Cancelled:
+		s.cancelCalls()
 	case in.Input == nil:
 	case in.Input.Type == agent.TypeCallResult:
 		s.takeResult(in.Input.Data)
 	default:
 		s.hold(in.Input)
+	}
+	if s.Cancelling {
+		s.windDown()
 	}
 	if s.hasWork() {
 		if err := s.advance(ctx, in.LastError); err != nil {

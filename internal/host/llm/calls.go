@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"postrider/agent"
+	"postrider/internal/glob"
 )
 
 // These limits keep a turn within the executor's limits for a step, and within those of servers for a message.
@@ -90,7 +91,7 @@ func (s *step) perform(c *call, tool *offer) error {
 	}
 	if !s.isPublish(tool) {
 		c.Awaits = tool.name
-		s.effects.Calls = append(s.effects.Calls, agent.Call{ID: c.ID, Tool: tool.name, Args: json.RawMessage(c.Args)})
+		s.effects.Calls = append(s.effects.Calls, s.file.newCall(c.ID, tool.name, c.Args))
 		return nil
 	}
 	m, err := s.message(c.Args)
@@ -99,6 +100,21 @@ func (s *step) perform(c *call, tool *offer) error {
 		s.effects.Messages = append(s.effects.Messages, m)
 	}
 	return err
+}
+
+// newCall returns a call with the settings of the entries that match its tool. The shortest expiry applies.
+func (f *File) newCall(id, tool, args string) agent.Call {
+	c := agent.Call{ID: id, Tool: tool, Args: json.RawMessage(args)}
+	for _, e := range f.tools {
+		if !glob.Match([]string{e.pattern}, tool) {
+			continue
+		}
+		c.Parallel = c.Parallel || e.parallel
+		if e.expiresIn > 0 && (c.ExpiresIn == 0 || e.expiresIn < c.ExpiresIn) {
+			c.ExpiresIn = e.expiresIn
+		}
+	}
+	return c
 }
 
 // takeResult stores a call's result as its tool message.

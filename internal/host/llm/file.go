@@ -49,6 +49,8 @@ type File struct {
 
 // toolEntry is an item of the file's tools.
 type toolEntry struct {
+	expiresIn            time.Duration // of its calls; 0: never
+	parallel             bool
 	pattern, description string
 	schema               []byte // nil: none
 	line                 int

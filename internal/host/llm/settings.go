@@ -197,7 +197,7 @@ func (f *File) setTools(n *yaml.Node) error {
 	for _, item := range items(n) {
 		e := toolEntry{pattern: item.Value, line: item.Line}
 		if item.Kind != yaml.ScalarNode {
-			if err := readMapping(item, map[string]setting{"name": text(&e.pattern), "description": text(&e.description), "parameters": e.setSchema}); err != nil {
+			if err := readMapping(item, e.settings()); err != nil {
 				return err
 			}
 		}
@@ -215,6 +215,35 @@ func (f *File) setTools(n *yaml.Node) error {
 			return lineError{fmt.Errorf("line %d: tools: %w", e.line, err)}
 		}
 		f.tools = append(f.tools, e)
+	}
+	return nil
+}
+
+func (e *toolEntry) settings() map[string]setting {
+	return map[string]setting{
+		"name":        text(&e.pattern),
+		"description": text(&e.description),
+		"parameters":  e.setSchema,
+		"expires_in":  scalar(e.setExpiry),
+		"parallel":    scalar(e.setParallel),
+	}
+}
+
+func (e *toolEntry) setExpiry(s string) (err error) {
+	const longest = 365 * 24 * time.Hour
+	if e.expiresIn, err = units.ParseDuration(s); err != nil || e.expiresIn <= 0 || e.expiresIn > longest {
+		return fmt.Errorf("%.40q is not a duration such as 10m, of at most 365d", s)
+	}
+	return nil
+}
+
+func (e *toolEntry) setParallel(s string) error {
+	switch strings.ToLower(s) {
+	case "true", "yes", "on":
+		e.parallel = true
+	case "false", "no", "off":
+	default:
+		return fmt.Errorf("%.40q is not true or false", s)
 	}
 	return nil
 }

@@ -20,6 +20,8 @@ type state struct {
 	Current *progress   `json:"current,omitempty"` // if set, the last exchange of History is unfinished
 	Held    []heldInput `json:"held,omitempty"`    // inputs that wait for Current to finish, oldest first
 	History history     `json:"history"`
+
+	Cancelling bool `json:"cancelling,omitempty"` // the run fails once the results of its calls have arrived
 }
 
 // progress identifies the input that is being answered.

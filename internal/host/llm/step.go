@@ -30,7 +30,9 @@ type step struct {
 }
 
 // hasWork reports whether the model can take a turn.
-func (s *step) hasWork() bool { return !s.awaitsResults() && (s.Current != nil || len(s.Held) > 0) }
+func (s *step) hasWork() bool {
+	return !s.Cancelling && !s.awaitsResults() && (s.Current != nil || len(s.Held) > 0)
+}
 
 // hold queues a user's input.
 func (s *step) hold(in *agent.Input) {

@@ -129,6 +129,17 @@ func (a *API) removeRun(q *request) action {
 	return newRunAction(a.store, at, ops.RemoveRun{Tenant: at.tenant, Run: at.run, Reason: q.optional("reason")}.Do)
 }
 
+func (a *API) pauseRun(q *request) action {
+	at := q.runPath()
+	return newRunAction(a.store, at, ops.PauseRun{Tenant: at.tenant, Run: at.run, Reason: q.body.text("reason")}.Do)
+}
+
+func (a *API) cancelRun(q *request) action {
+	at := q.runPath()
+	r := ops.CancelRun{Tenant: at.tenant, Run: at.run, Reason: q.body.text("reason"), Force: q.body.flag("force")}
+	return newRunAction(a.store, at, r.Do)
+}
+
 func (a *API) resumeRun(q *request) action { return a.restart(q, ops.Restart{}) }
 
 func (a *API) reopenRun(q *request) action { return a.restart(q, ops.Restart{Reopen: true}) }

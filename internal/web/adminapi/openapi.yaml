@@ -226,6 +226,30 @@ paths:
       responses:
         <<: *actionErrors
         "200": {description: The run was resumed., content: {application/json: {schema: {$ref: "#/components/schemas/Resumed"}}}}
+  /v1/tenants/{tenant}/agents/{agent}/runs/{run}/pause:
+    parameters: [*tenant, *agent, *run]
+    post:
+      operationId: pauseRun
+      tags: [runs]
+      summary: Pause a run and hold its calls, until it is resumed by name
+      parameters: [*idempotencyKey]
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Reason"}}}}
+      responses:
+        <<: *actionErrors
+        "200": {description: The run was paused., content: {application/json: {schema: {$ref: "#/components/schemas/Stopped"}}}}
+  /v1/tenants/{tenant}/agents/{agent}/runs/{run}/cancel:
+    parameters: [*tenant, *agent, *run]
+    post:
+      operationId: cancelRun
+      tags: [runs]
+      summary: Give a run's agent a step to clean up, or end the run by force
+      parameters: [*idempotencyKey]
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Cancel"}}}}
+      responses:
+        <<: *actionErrors
+        "200":
+          description: The cancellation was stored for the run's next step. With force, the run has failed.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Stopped"}}}
   /v1/tenants/{tenant}/agents/{agent}/runs/{run}/reopen:
     parameters: [*tenant, *agent, *run]
     post:

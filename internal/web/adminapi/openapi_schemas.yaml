@@ -48,6 +48,9 @@ Run:
       attempts: {type: integer, description: Failed attempts of the current step.}
       last_error: {type: string, description: "The error of the current step, or else the reason of the newest dead letter."}
       wake_at: &optionalTime {$ref: "#/components/schemas/OptionalTime"}
+      held: {type: boolean, description: "An operator has paused the run, and only resuming it by name ends that."}
+      cancellable: {type: boolean, description: The agent has declared that it handles a cancellation of this run.}
+      cancelling: {type: boolean, description: A cancellation waits for its step.}
     gen: &gen {type: integer, format: int64, description: The branch's number within its run.}
     updated_at: *optionalTime
 
@@ -276,7 +279,7 @@ Call:
     tool: *text
     args: *userJSON
     status: &callStatus {$ref: "#/components/schemas/CallStatus"}
-    outcome: &callOutcome {type: string, enum: ["", ok, error, rejected]}
+    outcome: &callOutcome {type: string, enum: ["", ok, error, rejected, cancelled, expired]}
     result: *userJSON
     error: *text
     attempts: *integer
@@ -287,6 +290,10 @@ Call:
     correlation: *text
     created_at: *optionalTime
     updated_at: *optionalTime
+    parallel: *boolean
+    held: {type: boolean, description: The call cannot start while an operator pauses or cancels its run.}
+    expires_at: *optionalTime
+    stopped: {type: string, enum: ["", cancelled, expired], description: Why the call gets no further attempt unless an operator retries it.}
 
 # Actions and their results
 
@@ -294,6 +301,12 @@ Reason:
   optional: [reason]
   properties:
     reason: &reason {type: string, description: "Text for the audit log: at most 1,024 bytes without control characters."}
+
+Cancel:
+  optional: [force, reason]
+  properties:
+    force: {type: boolean, description: "End the run as failed at once, without its agent."}
+    reason: *reason
 
 Rejection:
   properties:
@@ -369,6 +382,23 @@ Rewound:
 Resumed:
   description: A run that was resumed or reopened. The field was has its previous status.
   properties: {tenant: *text, run: *text, branch: *text, step: *integer, lsn: *lsn, was: *runStatus}
+
+Stopped:
+  description: A run that was paused or cancelled, and what it has left. The field was has its previous status.
+  properties:
+    tenant: *text
+    run: *text
+    was: *runStatus
+    status: *runStatus
+    step: *integer
+    input: {type: integer, format: int64, description: "The number of the input with the pending cancellation, or 0."}
+    held: {type: boolean, description: "The run stays paused until it is resumed by name, apart from the step for a cancellation."}
+    pending: {type: integer, description: "Inputs that are still queued, except call results."}
+    waiting_calls: {type: integer, description: "Calls that have not started, and are held."}
+    started_calls: {type: integer, description: "Calls that are running, and finish normally."}
+    uncertain_calls: *integer
+    cancelled_calls: *integer
+    cancelled_timers: *integer
 
 RemovedRun:
   description: A removed run, with the number of steps, pending inputs and dead letters that were deleted.

@@ -7,6 +7,7 @@ import (
 
 	"postrider/executor"
 	"postrider/fold"
+	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 	"postrider/internal/web/httpapi"
 	"postrider/outbox"
@@ -37,6 +38,9 @@ func problemOf(err error) *httpapi.Problem {
 		return httpapi.NewProblem(http.StatusGone, "%s; %s", err, startAgain)
 	}
 	p := httpapi.ProblemOf(err)
+	if ops.RemedyOf(err).Advice == ops.ForceCancel {
+		p.Detail += `; send "force": true to end the run as failed, without a step to clean up`
+	}
 	if errors.Is(err, sqlite.ErrCommitUnknown) {
 		p.Detail = "the process is stopping and the action may have been applied; check before you repeat it"
 	}

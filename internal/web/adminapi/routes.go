@@ -44,6 +44,8 @@ func (a *API) newRoutes() []route {
 	routes := []route{
 		{method: get, path: run, parse: a.showRun},
 		{method: del, path: run, act: a.removeRun},
+		{method: post, path: run + "/pause", act: a.pauseRun},
+		{method: post, path: run + "/cancel", act: a.cancelRun},
 		{method: post, path: run + "/resume", act: a.resumeRun},
 		{method: post, path: run + "/reopen", act: a.reopenRun},
 		{method: post, path: run + "/rewind", act: a.rewind, maxData: maxInjected},

@@ -76,6 +76,7 @@ func seeOther(next string) idempotency.Response {
 var adviceText = map[ops.Advice]string{
 	ops.ResumeOrDrop: "Resume the run on its page.",
 	ops.ReopenOrDrop: "Reopen the run on its page first.",
+	ops.ForceCancel:  "It can only be cancelled by force.",
 	ops.DropRow:      "It can only be dropped.",
 }
 

@@ -48,7 +48,7 @@ func (c *Console) callPage(ctx context.Context, r *http.Request) (view, error) {
 }
 
 func callBadge(call *query.CallInfo) g.Node {
-	return badge(cmp.Or(when(call.Outcome == "error", "error"), call.Status))
+	return badge(cmp.Or(when(call.Outcome == "error" || call.Outcome == "expired", call.Outcome), call.Status))
 }
 
 // callCard shows a call and the decisions that its status allows. The arguments are never shortened or reformatted, because a
@@ -58,11 +58,15 @@ func callCard(call *query.CallInfo, back string) g.Node {
 		facts(fact(true, "Run", runLink(call.Tenant, call.Run), muted(g.Textf(" · step %d", call.Step))),
 			fact(true, "Requested", relativeTime(call.CreatedUS)),
 			fact(true, "Idempotency key", link(pathOf("calls", call.ID), call.ID)),
+			fact(call.ExpiresUS != 0 && !call.Finished(), "Expires", relativeTime(call.ExpiresUS)),
 			fact(call.Attempts > 0, "Attempts", g.Text(quantity(call.Attempts))),
-			fact(call.WaitsFor != "", "Waits for", link(pathOf("calls", call.WaitsFor), "an earlier call of the run")),
+			fact(call.WaitsFor != "", "Waits for", link(pathOf("calls", call.WaitsFor), "another call of the run")),
 			fact(call.Error != "", "Cause", text(record.Shorten(call.Error, previewBytes)))),
 		h.Div(h.H3(g.Text("Arguments")), h.Pre(h.Class("arguments"), h.Code(exactText(string(call.Args))))),
 		g.If(call.Result != nil, h.Div(h.H3(g.Text("Result")), jsonBlock(call.Result, fullBytes))),
+		g.If(call.Held, notice("", g.Text("This call cannot start while an operator pauses or cancels its run."))),
+		g.If(call.Stopped != "" && !call.Finished(), notice("warn", g.Textf("This call is %s, but that came too late to rule out "+
+			"its effect. It is not retried automatically.", call.Stopped))),
 		g.If(call.Undone, notice("", g.Text("A rewind has abandoned the step of this call, so the agent gets no result."))),
 		g.If(call.Replayed && !call.Finished(), notice("warn", g.Text("The history that was lost in a restore may include this action, possibly under another key."))),
 		decisions(call, back)))

@@ -219,7 +219,9 @@ func pathOf(segments ...string) (path string) {
 var confirmations = map[string]string{
 	"sent": "The input was stored.", "duplicate": "This input had been stored already.",
 	"resume": "The run was resumed.", "reopen": "The run was reopened.", "rewind": "The run was rewound.",
-	"requeue": "Requeued.", "drop": "Dropped.",
+	"pause": "The run was paused.", "cancel": "The agent gets the cancellation in its next step.",
+	"force-cancel": "The run was ended as failed.",
+	"requeue":      "Requeued.", "drop": "Dropped.",
 	"approve": "The call was approved.", "reject": "The call was rejected.", "retry": "The call will be retried.",
 	"resolve": "The call was resolved.", "fail": "The call was ended with an error.",
 }

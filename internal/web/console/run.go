@@ -64,7 +64,8 @@ func (c *Console) runPage(ctx context.Context, r *http.Request) (view, error) {
 	return view{title: d.Run, section: "/runs", body: g.Group{
 		pageHeader(g.Group{text(runName(d.Tenant, d.Run)), g.Text(" "), badge(d.Status)},
 			g.Group{g.Text("Agent "), link(withQuery("/runs", "agent", d.Agent), d.Agent), g.Textf(" · step %d · updated ", d.Step), relativeTime(d.UpdatedUS)},
-			g.If(open && !isLLM, h.A(h.Class("button narrow-only"), h.Href("#send"), g.Text("Go to the input form")))),
+			g.If(open && !isLLM, h.A(h.Class("button narrow-only"), h.Href("#send"), g.Text("Go to the input form"))),
+			g.If(open, stopForms(&d.RunInfo, here))),
 		runNotice(&d.RunInfo, pausedAt, here),
 		h.Div(h.ID("run"), h.Class("columns split"),
 			h.Div(h.ID("run-history"), h.Class("stack"),
@@ -84,7 +85,8 @@ func runNotice(r *query.RunInfo, pausedAt int64, back string) g.Node {
 	var content g.Node
 	switch {
 	case r.Status == "paused":
-		content = notice("warn", h.P(h.Strong(g.Text("This run is paused. ")), g.Text("Fix the cause, and resume it.")), cause,
+		advice := cmp.Or(when(r.Held, "An operator holds it and its calls until it is resumed."), "Fix the cause, and resume it.")
+		content = notice("warn", h.P(h.Strong(g.Text("This run is paused. ")), g.Text(advice)), cause,
 			actions(resumeForm(r, back), g.If(pausedAt != 0, g.Group{linkButton(inputURL(pausedAt), "Show the input"),
 				dropForm("paused", "inbox", decimal(pausedAt), "Drop the input", "The run continues with its next input.", back)})))
 	case r.Status == "unhosted":
@@ -92,6 +94,8 @@ func runNotice(r *query.RunInfo, pausedAt int64, back string) g.Node {
 	case r.Status == "done" || r.Status == "failed":
 		content = notice(when(r.Status == "failed", "bad"), h.P(g.Text("This run has ended, and accepts no inputs.")), g.If(r.LastError != "", cause),
 			actions(form(runURL(r.Tenant, r.Run)+"/reopen", back, button("Reopen", ""))))
+	case r.Cancelling && r.Attempts == 0:
+		content = notice("warn", h.P(g.Text("A cancellation waits for its step. No call of the run starts before that.")))
 	case r.LastError != "" && (r.Attempts > 0 || r.Dead == 0): // otherwise it may be the reason of a dead letter
 		content = notice("warn", h.P(g.Text("The next step has not succeeded yet, and will be retried"),
 			g.If(r.WakeUS != 0, g.Group{g.Text(" "), relativeTime(r.WakeUS)}), g.Text(". "), g.If(r.Attempts > 0, g.Textf("Failed attempts: %d.", r.Attempts))), cause)

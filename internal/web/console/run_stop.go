@@ -1,0 +1,45 @@
+package console
+
+import (
+	"context"
+	"net/http"
+
+	g "maragu.dev/gomponents"
+	h "maragu.dev/gomponents/html"
+
+	"postrider/executor/query"
+	"postrider/internal/ops"
+	"postrider/internal/sqlite/idempotency"
+)
+
+// stopForms offers to pause and to cancel a run that has not ended.
+func stopForms(r *query.RunInfo, back string) g.Node {
+	offer := func(action, label, class, effect string) g.Node {
+		return confirmable(action+"-run", label, form(runURL(r.Tenant, r.Run)+"/"+action, back, h.Class("stack"),
+			h.P(g.Text(effect)), textInput("Reason (optional)", "reason", ""), actions(button(label, class))))
+	}
+
+	return g.Group{
+		g.If(!r.Held, offer("pause", "Pause", "primary",
+			"The run takes no step and starts no call until you resume it. It keeps its inputs.")),
+		g.If(r.Cancellable, offer("cancel", "Cancel the run", "danger",
+			"The agent gets a step to clean up and end the run, before any queued input.")),
+		offer("force-cancel", "Cancel by force", "danger",
+			"The run fails at once, and the agent cannot clean up. Its timers and unstarted calls are cancelled."),
+	}
+}
+
+func (c *Console) pause(ctx context.Context, r *http.Request, key idempotency.Key) (idempotency.Response, error) {
+	tenant, run := runOf(r)
+	request := ops.PauseRun{Tenant: tenant, Run: run, Reason: auditReason(r)}
+	return applyOnce(ctx, c.Node.Store, key, request.Do, backTo(r, runURL(tenant, run), "pause"))
+}
+
+// cancel returns the handler of the form cancel or force-cancel.
+func (c *Console) cancel(action string) formHandler {
+	return func(ctx context.Context, r *http.Request, key idempotency.Key) (idempotency.Response, error) {
+		tenant, run := runOf(r)
+		request := ops.CancelRun{Tenant: tenant, Run: run, Reason: auditReason(r), Force: action == "force-cancel"}
+		return applyOnce(ctx, c.Node.Store, key, request.Do, backTo(r, runURL(tenant, run), action))
+	}
+}
