@@ -19,9 +19,11 @@ func TestDecodeEffectsReadsEveryField(t *testing.T) {
 	              {"at": "2026-02-03T04:05:06.5+01:00"}],
 	 "messages": [{"topic": "zigbee2mqtt/lamp/set", "data": {"state": "ON"}, "retain": true, "expires_in": "30s"},
 	              {"topic": "a", "text": "na\u00efve \ud83d\ude00"}, {"topic": "b", "base64": "AP8="}, {"topic": "c", "data": null}],
-	 "calls":    [{"id": "c1", "tool": "pay", "args": {"eur": 12.50}}, {"tool": "now", "args": null}],
+	 "calls":    [{"id": "c1", "tool": "pay", "args": {"eur": 12.50}}, {"tool": "now", "args": null},
+	              {"tool": "open", "parallel": true, "expires_in": "30s"}],
 	 "pause":    "budget",
 	 "cancel":   ["c-0", ""],
+	 "cancel_calls": ["c0"], "cancellable": true,
 	 "next": "continue"}`))
 	if err != nil {
 		t.Fatal(err)
@@ -39,10 +41,17 @@ func TestDecodeEffectsReadsEveryField(t *testing.T) {
 			{Topic: "b", Payload: []byte{0, 255}},
 			{Topic: "c", Payload: []byte("null")},
 		},
-		Calls:  []Call{{ID: "c1", Tool: "pay", Args: json.RawMessage(`{"eur": 12.50}`)}, {Tool: "now"}},
+		Calls: []Call{
+			{ID: "c1", Tool: "pay", Args: json.RawMessage(`{"eur": 12.50}`)},
+			{Tool: "now"},
+			{Tool: "open", Parallel: true, ExpiresIn: 30 * time.Second},
+		},
 		Pause:  "budget",
 		Cancel: []string{"c-0", ""},
 		Next:   Continue,
+
+		CancelCalls: []string{"c0"},
+		Cancellable: true,
 	}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got  %+v\nwant %+v", got, want)

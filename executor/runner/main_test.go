@@ -25,7 +25,7 @@ import (
 func TestMain(m *testing.M) { leaktest.Main(m) }
 
 // script is an agent whose inputs are the effects that it returns. Its state lists the results of its lineage. The result of
-// the tool echo, and the state {"then": …} before a step without input, hold effects too.
+// the tool echo, the reason of a cancellation, and the state {"then": …} before a step without input, hold effects too.
 func script(_ context.Context, s agent.Step) (agent.Effects, error) {
 	var state struct {
 		Results []agent.CallResult `json:"results"`
@@ -38,6 +38,13 @@ func script(_ context.Context, s agent.Step) (agent.Effects, error) {
 	state.Then = nil
 	if s.Input != nil {
 		effects = s.Input.Data
+	}
+	if s.Cancelled {
+		var cancellation struct{ Reason string }
+		if err := json.Unmarshal(s.Input.Data, &cancellation); err != nil {
+			return agent.Effects{}, err
+		}
+		effects = []byte(cancellation.Reason)
 	}
 	if s.Input != nil && s.Input.Type == agent.TypeCallResult {
 		var r agent.CallResult
@@ -167,15 +174,26 @@ func (w *world) send(run, effects string) {
 	w.settle()
 }
 
-// callsOf returns effects with one call for each "ID TOOL". The arguments are the ID.
+// callsOf returns effects with one call for each "ID TOOL [parallel] [EXPIRY]". The arguments are the ID.
 func callsOf(list ...string) string {
 	var calls []string
 	for _, c := range list {
-		id, tool, _ := strings.Cut(c, " ")
-		calls = append(calls, fmt.Sprintf(`{"id":%q,"tool":%q,"args":%[1]q}`, id, tool))
+		words := strings.Fields(c)
+		call := fmt.Sprintf(`{"id":%q,"tool":%q,"args":%[1]q`, words[0], words[1])
+		for _, option := range words[2:] {
+			if option == "parallel" {
+				call += `,"parallel":true`
+			} else {
+				call += fmt.Sprintf(`,"expires_in":%q`, option)
+			}
+		}
+		calls = append(calls, call+"}")
 	}
 	return `{"calls":[` + strings.Join(calls, ",") + `]}`
 }
+
+// with adds fields to effects.
+func with(effects, fields string) string { return "{" + fields + "," + effects[1:] }
 
 func (w *world) calls() []query.CallInfo {
 	w.Helper()

@@ -49,7 +49,9 @@ func TestRequestSchemaDescribesTheRequest(t *testing.T) {
 	}
 	continued := step("x")
 	continued.Input = nil
-	for _, s := range []agent.Step{step("x"), retry, continued} {
+	cancelled := step("x")
+	cancelled.Cancelled = true
+	for _, s := range []agent.Step{step("x"), retry, continued, cancelled} {
 		frame := appendFrame(nil, s)
 		var request map[string]any
 		if err := json.Unmarshal(frame, &request); err != nil {
@@ -57,6 +59,9 @@ func TestRequestSchemaDescribesTheRequest(t *testing.T) {
 		}
 		if err := validate(schema, frame); err != nil {
 			t.Errorf("%s%v", frame, err)
+		}
+		if _, marked := request["cancelled"]; marked != s.Cancelled {
+			t.Errorf("cancelled is %t, but the request is %s", s.Cancelled, frame)
 		}
 		input, _ := request["input"].(map[string]any)
 		for described, object := range map[*jsonschema.Schema]map[string]any{schema: request, schema.Properties["input"]: input} {
@@ -102,13 +107,15 @@ var (
 		"next": {"wait", "continue", "done", "fail"}, "code": {"retryable", "terminal", "busy"}, "heartbeat": {true}, "retain": {true, false},
 		"in": append([]any{"0"}, durations...), "expires_in": durations, "retry_after": durations, "base64": {"AP8="},
 		"at":     {"2030-01-01T07:00:00Z", "2030-01-01T07:00:00.5+01:00", "2030-01-01 07:00:00+01", "2030-01-01 07:00:00 +0100", "2030-01-01 06:00 UTC"},
-		"cancel": {[]any{}, []any{"x", ""}},
-		"state":  {1, "x", map[string]any{"a": nil}}, "data": {1, "x", []any{nil}},
+		"cancel": {[]any{}, []any{"x", ""}}, "cancel_calls": {[]any{}, []any{"x", ""}},
+		"cancellable": {true, false}, "parallel": {true, false},
+		"state": {1, "x", map[string]any{"a": nil}}, "data": {1, "x", []any{nil}},
 	}
 	oddValues = []any{nil, false, 5, "", "90 seconds", "1.2.3s", "2030-01-01", "2030-01-01 07:00:00", []any{}, []any{nil}, map[string]any{}}
 	// knownFields come from the decoder, so that the test notices a field that only one side has.
 	knownFields = []string{"id", "state", "events", "commands", "messages", "cancel", "next", "error", "heartbeat", "log", "type", "data", "subject",
-		"agent", "run", "in", "at", "expires_in", "topic", "text", "base64", "retain", "code", "message", "retry_after", "calls", "tool", "args", "pause", "unknown"}
+		"agent", "run", "in", "at", "expires_in", "topic", "text", "base64", "retain", "code", "message", "retry_after", "calls", "tool", "args", "pause",
+		"cancel_calls", "cancellable", "parallel", "unknown"}
 )
 
 func (g replyGenerator) object(schema *jsonschema.Schema) map[string]any {

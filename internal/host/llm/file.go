@@ -49,11 +49,12 @@ type File struct {
 
 // toolEntry is an item of the file's tools.
 type toolEntry struct {
-	expiresIn            time.Duration // of its calls; 0: never
-	parallel             bool
 	pattern, description string
 	schema               []byte // nil: none
 	line                 int
+
+	expiresIn time.Duration // of its calls; 0: never
+	parallel  bool
 }
 
 // Load reads an agent file. Its errors name the file and the line.

@@ -80,7 +80,7 @@ func TestMistakesInTheFileAreNamedWithTheirLine(t *testing.T) {
 		"tools: pay, files.[":                        "line 4: tools: malformed pattern",
 		"tools:\n- pay\n- pya":                       "line 6: tools: pya matches no tool of this node, which has files.*, pay, unlisted",
 		"tools: other.read":                          "other.read matches no tool",
-		"tools:\n- name: pay\n  schema: {}":          `line 6: unknown key "schema"; the keys are description, name, parameters`,
+		"tools:\n- name: pay\n  schema: {}":          `line 6: unknown key "schema"; the keys are description, expires_in, name, parallel, parameters`,
 		"tools:\n- {name: p*, description: x}":       "line 5: tools: a description or parameters need the exact name",
 		"tools:\n- {name: pay, parameters: &a [*a]}": "line 5: parameters: want a mapping",
 		"tools:\n- {name: pay, parameters: {amount: {type: number}}}":              "put the arguments under properties",
@@ -97,8 +97,10 @@ func TestMistakesInTheFileAreNamedWithTheirLine(t *testing.T) {
 		"tools:\n- name: pay\n  description: Pay: an invoice":                    `put a value that contains ": " in quotes`,
 		"tools:\n- {name: pay, parameters: {properties: {a: {required: true}}}}": "required must be a list of names",
 		"tools:\n- {name: pay, parameters: {properties: {a: {minimum: low}}}}":   "minimum cannot be a string",
-		"publish: a/#/b":       "line 4: publish",
-		"publish: postrider/#": "line 4: publish",
+		"tools:\n- {name: pay, expires_in: 30}":                                  `line 5: expires_in: "30" is not a duration`,
+		"tools:\n- {name: pay, parallel: maybe}":                                 `line 5: parallel: "maybe" is not true or false`,
+		"publish: a/#/b":                                                         "line 4: publish",
+		"publish: postrider/#":                                                   "line 4: publish",
 	} {
 		mistakes[minimalFile+settings+"\n---\n"] = want
 	}

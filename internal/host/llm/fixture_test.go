@@ -71,6 +71,7 @@ type chat struct {
 	messages []agent.Message
 	paused   string
 	outages  int
+	last     agent.Effects // of the last step
 }
 
 func newChat(t testingT, settings string, model llmtest.Model) *chat {
@@ -135,7 +136,9 @@ func (c *chat) resume() {
 func (c *chat) run(in *agent.Input) {
 	c.t.Helper()
 	for lastError, failures := "", 0; ; {
-		e, err := c.agent.Step(context.Background(), agent.Step{Run: "r", State: c.state, Input: in, LastError: lastError})
+		cancelled := in != nil && in.Source == "cancel"
+		e, err := c.agent.Step(context.Background(),
+			agent.Step{Run: "r", State: c.state, Input: in, LastError: lastError, Cancelled: cancelled})
 		if _, isOutage := errors.AsType[*agent.OutageError](err); isOutage && failures < 50 {
 			lastError, failures, c.outages = err.Error(), failures+1, c.outages+1
 			continue
@@ -143,7 +146,7 @@ func (c *chat) run(in *agent.Input) {
 		if err = errors.Join(err, checkEffects(e)); err != nil {
 			c.t.Fatalf("step: %v", err)
 		}
-		c.state, c.paused = e.State, e.Pause
+		c.state, c.paused, c.last = e.State, e.Pause, e
 		c.events, c.calls, c.messages = append(c.events, e.Events...), append(c.calls, e.Calls...), append(c.messages, e.Messages...)
 		if e.Pause != "" && e.Next != agent.Continue {
 			c.t.Fatalf("the run pauses with %q, and would not continue after a resume", e.Pause)
@@ -180,6 +183,15 @@ func checkEffects(e agent.Effects) error {
 		errs = append(errs, errors.New("the pause is too long, or there are too many effects"))
 	}
 	return errors.Join(errs...)
+}
+
+// describeCalls lists the ID, tool and arguments of each call.
+func describeCalls(calls []agent.Call) string {
+	var list []string
+	for _, c := range calls {
+		list = append(list, fmt.Sprintf("{%s %s %s}", c.ID, c.Tool, c.Args))
+	}
+	return fmt.Sprint(list)
 }
 
 // outcomes lists the events, one per line, as "SUBJECT TYPE: TEXT".

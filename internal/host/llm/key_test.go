@@ -71,7 +71,7 @@ func TestPlaceholderKeyIsNoSecret(t *testing.T) {
 		args := `{"a":"` + key + `"}`
 		c := newChat(t, keySetting(t, key), callThenAnswer(llmtest.Calls("files_read_file", args)))
 		if c.say("go"); len(c.calls) != 1 || string(c.calls[0].Args) != args {
-			t.Errorf("%s: calls %s", key, c.calls)
+			t.Errorf("%s: calls %s", key, describeCalls(c.calls))
 		}
 	}
 }

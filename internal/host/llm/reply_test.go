@@ -155,7 +155,7 @@ func TestBadCallsAreExplainedToTheModel(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			c := newChat(t, payTool, callThenAnswer(tt.reply))
 			if c.say("go"); len(c.calls)+len(c.messages) > 0 {
-				t.Fatalf("performed: %.200s", c.calls)
+				t.Fatalf("performed: %.200s", describeCalls(c.calls))
 			}
 			c.expect("in-1 answer: done")
 			contains(t, "the tool message", c.lastRequest().Last().Content, tt.want)

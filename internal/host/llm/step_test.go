@@ -2,7 +2,6 @@ package llm
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -18,7 +17,7 @@ func TestToolLoopEndsInAnAnswer(t *testing.T) {
 	t.Parallel()
 	c := newChat(t, payTool, callThenAnswer(llmtest.Calls("files_read_file", `{"n": 12345678901234567890}`, "pay", `{"amount":19.99}`)))
 	c.say("go")
-	if got := fmt.Sprintf("%s", c.calls); got != `[{call_0 files.read_file {"n": 12345678901234567890}} {call_1 pay {"amount":19.99}}]` {
+	if got := describeCalls(c.calls); got != `[{call_0 files.read_file {"n": 12345678901234567890}} {call_1 pay {"amount":19.99}}]` {
 		t.Fatalf("calls: %s", got)
 	}
 	c.finishCall(1, agent.CallRejected, "too much")

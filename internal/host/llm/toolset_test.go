@@ -49,7 +49,7 @@ func TestToolWithAnyOddSchemaCanBeCalled(t *testing.T) {
 		}
 		c := newChatWith(t, "tools: files.*", testTools(agent.ToolInfo{Name: "files.read", Schema: []byte(tt.schema)}), callThenAnswer(llmtest.Calls(calls...)))
 		if c.say("go"); len(c.calls) != 1 || string(c.calls[0].Args) != tt.valid {
-			t.Errorf("%.200s: calls %s, want only %s", tt.schema, c.calls, tt.valid)
+			t.Errorf("%.200s: calls %s, want only %s", tt.schema, describeCalls(c.calls), tt.valid)
 		}
 		if body := c.lastRequest().Body; len(body) > 2*maxSchema || strings.Contains(body, "$defs") {
 			t.Errorf("%.200s is offered as %.200s", tt.schema, body)
@@ -114,7 +114,7 @@ func TestToolThatTheServerRefusesIsSimplifiedOrWithdrawn(t *testing.T) {
 	}
 	c := newChatWith(t, "tools: files.*", tools, model)
 	if c.say("go"); len(c.calls) != 1 {
-		t.Fatalf("calls: %s", c.calls)
+		t.Fatalf("calls: %s", describeCalls(c.calls))
 	}
 	before := len(c.server.Requests())
 	c.finishCall(0, agent.CallOK, "1")

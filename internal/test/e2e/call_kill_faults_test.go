@@ -5,6 +5,7 @@ package e2e
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -52,12 +53,14 @@ type killLoop struct {
 	calls    []wantedCall // by N
 	retries  map[int]int  // by N
 	rejected map[int]bool
+	fates    map[string]string // by run: how killWhileStopping has stopped its calls
 	kills    int
 	resolved int
 	hits     map[string]int // by stage, as the database and the tools' log show it after the kill
 }
 
-// The node is killed at every stage of a call of each kind of tool, while other runs make calls at their own pace.
+// The node is killed at every stage of a call of each kind of tool, while other runs make calls at their own pace. It is
+// also killed while calls are cancelled, expire or overlap.
 // POSTRIDER_TEST_SEED selects another schedule.
 func TestKilledNodeNeverRepeatsOrLosesACall(t *testing.T) {
 	t.Parallel()
@@ -66,7 +69,7 @@ func TestKilledNodeNeverRepeatsOrLosesACall(t *testing.T) {
 		t.Fatal(err)
 	}
 	k := &killLoop{T: t, service: newCallService(t), rng: rand.New(rand.NewPCG(seed, 0)), db: filepath.Join(t.TempDir(), "n.db"),
-		retries: map[int]int{}, rejected: map[int]bool{}, hits: map[string]int{}}
+		retries: map[int]int{}, rejected: map[int]bool{}, fates: map[string]string{}, hits: map[string]int{}}
 	k.start()
 	testkit.Eventually(t, "the agent is registered", func() bool { return succeeds(t, binary(t), "send", "a", "idle", "--in", "1000h", "--db", k.db) })
 	k.kill()
@@ -86,6 +89,10 @@ func TestKilledNodeNeverRepeatsOrLosesACall(t *testing.T) {
 		k.operate()
 		k.request(fmt.Sprint("other-", i/3), k.anyTool(), k.anyTool())
 		k.killAt(p[0], fmt.Sprint("target-", i), p[1])
+		if i%3 == 0 {
+			k.operate()
+			k.killWhileStopping(i / 3)
+		}
 	}
 
 	k.start()
@@ -96,6 +103,7 @@ func TestKilledNodeNeverRepeatsOrLosesACall(t *testing.T) {
 	})
 	k.node.stop(syscall.SIGTERM)
 	k.checkLog(k.checkResults())
+	k.checkStopped()
 	t.Logf("seed %d: %d kills, %d calls, %d resolved, %d retried, %d rejected; stages: %v", seed, k.kills, len(k.calls), k.resolved, len(k.retries), len(k.rejected), k.hits)
 	for _, stage := range callStages {
 		if k.hits[stage] == 0 {
@@ -135,20 +143,35 @@ func (k *killLoop) killSoonAfterStart(limit time.Duration) {
 		holder, _ := os.ReadFile(k.db + ".node")
 		return string(holder) != string(before)
 	})
-	<-time.After(time.Duration(k.rng.Float64() * k.rng.Float64() * float64(limit)))
+	k.pause(limit)
 	k.kill()
+}
+
+// pause lets the node work for a random time of at most limit, usually much less.
+func (k *killLoop) pause(limit time.Duration) {
+	<-time.After(time.Duration(k.rng.Float64() * k.rng.Float64() * float64(limit)))
 }
 
 // request sends an input that makes a run call the tools, and returns N of the first call.
 func (k *killLoop) request(run string, tools ...string) (first int) {
 	first = len(k.calls)
 	for _, tool := range tools {
-		k.calls = append(k.calls, wantedCall{strconv.Itoa(len(k.calls)), tool, callArgs{run, len(k.calls)}})
+		k.addCall(run, wantedCall{Tool: tool})
 	}
-	data, _ := json.Marshal(k.calls[first:])
-	_, err := executor.Submit(k.Context(), k.store, executor.Input{Tenant: "default", Agent: "a", Run: run, Type: "call", Source: "test", Data: data})
-	k.must(err)
+	k.submit(run, "call", k.calls[first:])
 	return first
+}
+
+func (k *killLoop) addCall(run string, c wantedCall) {
+	c.ID, c.Args = strconv.Itoa(len(k.calls)), callArgs{run, len(k.calls)}
+	k.calls = append(k.calls, c)
+}
+
+func (k *killLoop) submit(run, inputType string, value any) {
+	data, _ := json.Marshal(value)
+	_, err := executor.Submit(k.Context(), k.store,
+		executor.Input{Tenant: "default", Agent: "a", Run: run, Type: inputType, Source: "test", Data: data})
+	k.must(err)
 }
 
 // stored returns call n, or the zero value if its step has not committed.
@@ -161,10 +184,10 @@ func (k *killLoop) stored(n int) query.CallInfo {
 	return query.CallInfo{}
 }
 
-func (k *killLoop) approve(id string) {
+func (k *killLoop) approve(id string) error {
 	k.service.noteApproval(id)
 	_, err := admin.ApproveCall(k.Context(), k.store, id, "")
-	k.must(err)
+	return err
 }
 
 // killAt starts the node, lets a new run call the tool, and kills the node when that call is at the stage.
@@ -189,7 +212,7 @@ func (k *killLoop) killAt(stage, run, tool string) {
 	if strings.HasPrefix(tool, "gated") && stage != beforeCommit {
 		testkit.Eventually(k, "the call awaits approval", func() bool { return k.stored(n).Status == query.CallAwaitingApproval })
 		if stage != whileAwaiting {
-			k.approve(k.stored(n).ID)
+			k.must(k.approve(k.stored(n).ID))
 		}
 	}
 	if held != nil {
@@ -238,12 +261,13 @@ func (k *killLoop) operate() int {
 		n, _ := strconv.Atoi(c.CallID)
 		switch _, acted := k.service.count(n); {
 		case c.Status == query.CallAwaitingApproval && n%3 == 0:
-			k.rejected[n] = true
-			_, err = admin.RejectCall(k.Context(), k.store, c.ID, "no")
+			if _, err = admin.RejectCall(k.Context(), k.store, c.ID, "no"); err == nil {
+				k.rejected[n] = true
+			}
 		case c.Status == query.CallAwaitingApproval:
-			k.approve(c.ID)
+			err = k.approve(c.ID)
 		case c.Status != query.CallUncertain:
-		case strings.HasPrefix(c.Tool, "idem"):
+		case strings.HasPrefix(c.Tool, "idem") && c.Stopped == "":
 			k.Fatalf("call %d of %s waits for an operator: %s", n, c.Tool, c.Error)
 		case acted > 0:
 			k.resolved++
@@ -251,6 +275,9 @@ func (k *killLoop) operate() int {
 		default:
 			k.retries[n]++
 			_, err = admin.RetryCall(k.Context(), k.store, c.ID, "")
+		}
+		if late, ok := errors.AsType[*admin.CallConflict](err); ok && late.Status == query.CallCancelled && k.fates[c.Run] != "" {
+			err = nil
 		}
 		k.must(err)
 	}
@@ -278,10 +305,13 @@ func (k *killLoop) checkResults() (keys []string) {
 	for n, c := range k.calls {
 		result, _ := json.Marshal(c.Args)
 		line := fmt.Sprintf("%d %s ok %s", n, c.Tool, result)
+		stored := k.stored(n)
 		if k.rejected[n] {
 			line = fmt.Sprintf("%d %s rejected null", n, c.Tool)
+		} else if stored.Status == query.CallCancelled && k.fates[c.Args.Run] != "" {
+			line = fmt.Sprintf("%d %s %s null%s", n, c.Tool, stored.Outcome, stored.Error)
 		}
-		want[c.Args.Run], keys = append(want[c.Args.Run], line), append(keys, k.stored(n).ID)
+		want[c.Args.Run], keys = append(want[c.Args.Run], line), append(keys, stored.ID)
 	}
 	for _, run := range slices.Sorted(maps.Keys(want)) {
 		var got []string
@@ -302,9 +332,9 @@ func (k *killLoop) checkLog(keys []string) {
 	repeated := 0
 	for n, c := range k.calls {
 		switch arrived, acted := k.service.count(n); {
-		case k.rejected[n]:
+		case k.rejected[n] || k.stored(n).Status == query.CallCancelled:
 			if arrived > 0 {
-				k.Errorf("rejected call %d reached %s", n, c.Tool)
+				k.Errorf("call %d was reported as %s, but reached %s", n, k.stored(n).Outcome, c.Tool)
 			}
 		case strings.HasPrefix(c.Tool, "idem") && acted > 0:
 			repeated += acted - 1
@@ -324,6 +354,7 @@ func (k *killLoop) checkLog(keys []string) {
 			k.Errorf("call %d reached %s under the key %q, want %s under %q", a.N, a.tool, a.key, k.calls[a.N].Tool, keys[a.N])
 		case strings.HasPrefix(a.tool, "gated") && !a.approved:
 			k.Errorf("call %d reached %s without approval", a.N, a.tool)
+		case k.calls[a.N].Parallel:
 		case a.acted && a.N < last[a.Run]:
 			k.Errorf("call %d of run %s acted after call %d", a.N, a.Run, last[a.Run])
 		case a.acted:

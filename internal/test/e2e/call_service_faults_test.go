@@ -28,6 +28,9 @@ type wantedCall struct {
 	ID   string   `json:"id"`
 	Tool string   `json:"tool"`
 	Args callArgs `json:"args"`
+
+	Parallel  bool   `json:"parallel,omitempty"`
+	ExpiresIn string `json:"expires_in,omitempty"`
 }
 
 // arrival is an entry in the tools' log.
@@ -53,8 +56,8 @@ type hold struct {
 	reached, released chan struct{}
 }
 
-// callService is an HTTP agent and the service behind its tools. The agent requests the calls that an input lists, and keeps
-// every result in its state. The service logs each request independently of the node.
+// callService is an HTTP agent and the service behind its tools. The agent requests or cancels the calls that an input
+// lists, and keeps every result in its state. The service logs each request independently of the node.
 type callService struct {
 	t   *testing.T
 	url string
@@ -138,6 +141,7 @@ func (s *callService) step(w http.ResponseWriter, r *http.Request) {
 		return // the node was killed while it wrote the request
 	}
 	var calls []wantedCall
+	var cancel []string
 	var err error
 	if step.Input.Type == agent.TypeCallResult {
 		var result agent.CallResult
@@ -145,13 +149,15 @@ func (s *callService) step(w http.ResponseWriter, r *http.Request) {
 		step.State = append(step.State, result)
 		n, _ := strconv.Atoi(result.ID)
 		s.pass(atResult, n)
+	} else if step.Input.Type == "cancel" {
+		err = json.Unmarshal(step.Input.Data, &cancel)
 	} else if err = json.Unmarshal(step.Input.Data, &calls); err == nil {
 		s.pass(atStep, calls[0].Args.N)
 	}
 	if err != nil {
 		s.t.Errorf("input %s: %v", step.Input.Data, err)
 	}
-	_ = json.NewEncoder(w).Encode(map[string]any{"id": step.ID, "state": step.State, "calls": calls})
+	_ = json.NewEncoder(w).Encode(map[string]any{"id": step.ID, "state": step.State, "calls": calls, "cancel_calls": cancel})
 }
 
 func (s *callService) perform(w http.ResponseWriter, r *http.Request) {

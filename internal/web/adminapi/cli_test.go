@@ -80,6 +80,10 @@ func (s sample) actions() []action {
 		call("flaky-x", "retry", `{}`, ""),
 		call("flaky-y", "resolve", `{"result":null}`, " --result null"),
 		call("flaky-z", "resolve", `{"error":"lost"}`, " --error lost"),
+		{"POST", runs + "long/pause", `{"reason":"wait"}`, "runs pause long --reason wait"},
+		{"POST", runs + "long/cancel", `{"reason":"wrong"}`, "runs cancel long --reason wrong"},
+		{"POST", "/v1/tenants/default/agents/a/runs/pay-x/pause", "", "runs pause pay-x"},
+		{"POST", "/v1/tenants/default/agents/a/runs/pay-x/cancel", `{"force":true}`, "runs cancel pay-x --force"},
 		{"POST", "/v1/fold/nodes/n1/accept", "", "fold accept n1"},
 	}
 }
@@ -155,4 +159,11 @@ func TestActionsEqualTheCommands(t *testing.T) {
 	if got, want := audit(api.client), audit(serveIdle(t, twin).client); got != want {
 		t.Errorf("the audit logs differ:\n%s\n%s", got, want)
 	}
+}
+
+func TestRefusedCancellationNamesForce(t *testing.T) {
+	t.Parallel()
+	api := serveIdle(t, newSample(t).dir)
+	contains(t, api.do(409, "POST", runs+"pay-x/cancel", ""), "has not declared", `send \"force\": true`)
+	contains(t, api.post(runs+"pay-x/cancel", `{"force":true}`), `"status":"failed"`, `"cancelled_calls":1`)
 }

@@ -56,7 +56,7 @@ func must(t *testing.T, err error) {
 // step keeps its input as the state and publishes it. Some input types make it do more.
 func step(_ context.Context, s agent.Step) (agent.Effects, error) {
 	in := s.Input
-	e := agent.Effects{State: in.Data, Events: []agent.Event{{Type: "got", Data: in.Data}}}
+	e := agent.Effects{State: in.Data, Events: []agent.Event{{Type: "got", Data: in.Data}}, Cancellable: s.Run == "long"}
 	switch in.Type {
 	case "terminal", "retryable":
 		return e, &agent.Error{Code: agent.Code(in.Type), Message: "out of paper"}

@@ -1,0 +1,36 @@
+package console_test
+
+import (
+	"context"
+	"slices"
+	"testing"
+
+	"postrider/agent"
+	"postrider/node"
+)
+
+func TestPauseAndCancel(t *testing.T) {
+	s := newSite(t, func(o *node.Options) {
+		o.Agents["a"] = agent.Func(func(_ context.Context, step agent.Step) (agent.Effects, error) {
+			if step.Cancelled {
+				return agent.Effects{State: step.Input.Data, Next: agent.Done}, nil
+			}
+			return agent.Effects{Cancellable: step.Run == "new"}, nil
+		})
+	})
+	s.send("new", "t", "1")
+	s.send("old", "t", "1")
+
+	s.get("/runs/default/new").submit("Pause", "reason", "<b>wait").
+		wantText("The run was paused.", "An operator holds it", "<b>wait").
+		submit("Cancel the run", "reason", "wrong order")
+	s.await("/runs/default/new", "This run has ended").wantText("wrong order").wantNoText("Cancel by force")
+
+	p := s.get("/runs/default/old").wantNoText("Cancel the run")
+	p.submit("Cancel by force").wantText("The run was ended as failed.", "cancelled by an operator")
+	p.submit("Pause").wantStatus(409).wantText("has ended as failed")
+
+	if got := s.get("/audit").column("Action"); !slices.Equal(got, []string{"force-cancel", "cancel", "pause"}) {
+		t.Errorf("the audit log has %v", got)
+	}
+}
