@@ -50,11 +50,11 @@ func TestCancellationWithdrawsCallsAndAnswersEveryInput(t *testing.T) {
 	c.finishCall(1, agent.CallCancelled, "the call was cancelled before it was performed")
 	c.expectEnd(agent.Wait, 1) // the first call had started
 	c.finishCall(0, agent.CallOK, `"paid"`)
-	c.expect("in-1 llm.error", "in-2 llm.error")
+	c.expect("in-1 error", "in-2 error")
 	c.expectEnd(agent.Fail, 1)
 
 	c.say("what happened?") // after runs reopen
-	c.expect("in-3 llm.reply: done")
+	c.expect("in-3 answer: done")
 	history := fmt.Sprint(c.lastRequest().Messages)
 	contains(t, "the history", history, "paid")
 	contains(t, "the history", history, "cancelled before it was performed")
