@@ -15,6 +15,7 @@
 //	commit.go    commits the step; or failure.go records a failed attempt
 //	calls.go     validates and stores its tool calls, which package runner then performs
 //	cancel.go    the step that an operator requests to cancel a run
+//	loops.go     warns of a run that keeps commanding itself
 //	damage.go    stops the run if the database is damaged
 //
 // The other files support them:

@@ -82,6 +82,7 @@ type Executor struct {
 	o         Options
 	log       *slog.Logger
 	throttle  retry.Throttle
+	loops     loopWatch
 	m         *metrics
 
 	wakeScheduler   retry.Wake

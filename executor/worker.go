@@ -236,6 +236,7 @@ func (e *Executor) commitEffects(
 	}
 
 	e.announceCommit(c, plan)
+	e.warnOfLoop(c, plan)
 	return next, nil, nil
 }
 
