@@ -132,7 +132,7 @@ var arrows = map[string][]string{
 	"internal/cli/cmdkit": {
 		"agent", "executor", "executor/query", "fold", "internal/cli/demo", "internal/cli/starter",
 		"internal/host/kind", "internal/host/llm", "internal/host/subprocess", "internal/mqtt", "internal/record",
-		"internal/sqlite", "node", "outbox",
+		"internal/ops", "internal/sqlite", "node", "outbox",
 	},
 	"internal/cli/demo": {
 		"agent", "executor", "executor/admin", "executor/query", "fold", "internal/host/kind", "internal/mqtt",
@@ -141,7 +141,7 @@ var arrows = map[string][]string{
 	"internal/cli/doctor": {
 		"agent", "executor", "executor/query", "fold", "internal/cli/cmdkit", "internal/glob", "internal/host/kind",
 		"internal/host/llm", "internal/host/tool", "internal/mqtt", "internal/mqtt/presence", "internal/ops",
-		"internal/record", "internal/record/control", "internal/sqlite", "node", "outbox",
+		"internal/record", "internal/record/control", "internal/record/ingress", "internal/sqlite", "node", "outbox",
 	},
 	"internal/cli/starter":              {},
 	"internal/cli/starter/templates/go": {}, // must build outside this module
@@ -163,7 +163,7 @@ var arrows = map[string][]string{
 	"internal/mqtt/presence":  {"internal/mqtt", "internal/record", "internal/record/control"},
 	"internal/ops": {
 		"agent", "executor", "executor/admin", "executor/query", "fold", "internal/host/llm", "internal/record",
-		"internal/sqlite", "outbox",
+		"internal/reload", "internal/sqlite", "outbox",
 		"internal/sqlite/idempotency",
 	},
 	"internal/postgres":           {"fold", "internal/record"},
@@ -171,6 +171,7 @@ var arrows = map[string][]string{
 	"internal/record":             {},
 	"internal/record/control":     {"internal/record"},
 	"internal/record/ingress":     {"internal/record"},
+	"internal/reload":             {"agent", "internal/sqlite"},
 	"internal/retry":              {},
 	"internal/schedule":           {},
 	"internal/secret":             {},
@@ -213,7 +214,7 @@ var arrows = map[string][]string{
 		"internal/record/ingress",
 		"internal/schedule", "internal/sqlite", "internal/systemd", "internal/web/adminapi", "internal/web/console",
 		"internal/web/httpapi", "outbox", "relay",
-		"internal/ops",
+		"internal/ops", "internal/reload",
 	},
 	"outbox": {
 		"internal/record", "internal/record/control", "internal/record/ingress", "internal/sqlite",

@@ -19,7 +19,8 @@ type Options struct {
 
 	// Agents are the hosted agents by name. A panic in an agent is logged and counts as a failed attempt. If an agent
 	// has the method Close(context.Context) error, Run calls it after the last step. If it is a prometheus.Collector,
-	// its metrics are served with the node's.
+	// its metrics are served with the node's. If it has the method Reload(context.Context) error, an operator's reload
+	// calls it while steps are in flight; after an error, the agent must be unchanged.
 	Agents map[string]agent.Agent
 
 	// Tools perform the agents' calls. Their names follow the rules for Name.
@@ -112,6 +113,10 @@ type Messaging struct {
 	Subscriptions  []Subscription // other topics whose messages become inputs
 	HoldPoison     bool           // hold a branch at a record that the broker rejects, instead of dead-lettering it
 	ReceiptTimeout time.Duration  // until a command without a receipt is reported; default 24 hours, at least a minute
+
+	// Ignore has MQTT topic filters that are excluded from all Subscriptions. Their messages are acknowledged, counted
+	// and discarded.
+	Ignore []string
 }
 
 // Subscription turns MQTT messages into inputs for the tenant "default".
@@ -185,7 +190,7 @@ func (o *Options) executorOptions() executor.Options {
 
 // ingress describes the topics on which the named node receives inputs.
 func (o *Options) ingress(node string) *ingress.Ingress {
-	in := &ingress.Ingress{Topics: o.topics(), Node: node, Public: o.Messaging.Public}
+	in := &ingress.Ingress{Topics: o.topics(), Node: node, Public: o.Messaging.Public, Ignore: o.Messaging.Ignore}
 	for _, s := range o.Messaging.Subscriptions {
 		in.Rules = append(in.Rules, ingress.Rule(s))
 	}

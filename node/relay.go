@@ -72,6 +72,11 @@ func RunRelay(ctx context.Context, path string, r RelayOptions) (err error) {
 	}
 	o.warnOfBacklogLimit(limit)
 
+	if o.Routes, err = storedRoutes(ctx, db.store); err != nil && ctx.Err() == nil {
+		return err
+	}
+	o.warnOfRuleMistakes()
+
 	var g run.Group
 	folds := newFoldTracker(db, o.Logger, http)
 	shipper := newRelay(db, &o, receiveOnceRegistered(db.store), folds, http)

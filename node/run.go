@@ -41,6 +41,7 @@ func (n *Node) Run(ctx context.Context) error {
 		"agents", strings.Join(slices.Sorted(maps.Keys(n.o.Agents)), ","), "http", cmp.Or(n.HTTPAddr(), "off"))
 	n.http.logConsole(n.o.Logger)
 	n.o.warnOfBacklogLimit(n.o.Limits.MaxBacklog)
+	n.o.warnOfRuleMistakes()
 	return n.supervise(ctx)
 }
 

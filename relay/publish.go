@@ -352,6 +352,7 @@ func (s *session) publishItem(
 			f.shipped.Commands = []outbox.Awaited{{LSN: it.LSN, Receiver: it.ToNode}}
 		}
 		s.r.metrics.published.Inc()
+		s.r.warnOfEcho(it)
 	}
 
 	f.sentAt = time.Now() // after Publish, which may have waited for the connection's limits

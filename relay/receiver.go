@@ -87,6 +87,7 @@ type Receiver struct {
 	drainFailures int             // see maxDrainAttempts
 	resubscribe   atomic.Bool     // the next connection must not rely on the session's filters
 	inputsTaken   atomic.Bool     // see discardTakenInputs
+	echoed        []atomic.Bool   // for each rule, shared with other; see warnOfEcho
 
 	connected prometheus.Gauge
 	messages  *prometheus.CounterVec
@@ -112,6 +113,7 @@ func NewReceiver(
 		sub:     inboundSubscription(decoder, box.Node()),
 		stored:  newStoredSession(box, broker.Broker, o.Session),
 		access:  newTopicAccess(decoder.Topics, box.Node(), log),
+		echoed:  make([]atomic.Bool, len(decoder.Rules)),
 	}
 
 	v.sub.BeforeConnect = v.beforeConnect
@@ -135,6 +137,7 @@ func (v *Receiver) inputsOnly(broker mqtt.Options, o ReceiverOptions) *Receiver 
 		log:        o.Logger.With("component", "device"),
 		stored:     newDeviceSession(v.box, broker),
 		forDevices: true,
+		echoed:     v.echoed,
 	}
 
 	d.sub = mqtt.Subscription{Optional: true, Buffer: inboundBuffer, BeforeConnect: d.beforeConnect}
@@ -155,7 +158,7 @@ func (v *Receiver) initMetrics(reg prometheus.Registerer, prefix string) {
 	v.messages = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: prefix + "messages_total",
 		Help: "Inputs received over MQTT, one per message and target agent, by outcome; " +
-			"unmatched counts dropped messages.",
+			"unmatched and ignored count dropped messages.",
 	}, []string{"outcome"})
 	v.refusedReceipts = prometheus.NewCounter(prometheus.CounterOpts{
 		Name: prefix + "refused_receipts_total",
@@ -168,6 +171,7 @@ func (v *Receiver) initMetrics(reg prometheus.Registerer, prefix string) {
 	}
 	v.messages.WithLabelValues(string(record.Waiting))
 	v.unmatched = v.messages.WithLabelValues("unmatched")
+	v.messages.WithLabelValues("ignored")
 
 	if reg != nil {
 		reg.MustRegister(v.connected, v.messages)

@@ -246,8 +246,12 @@ func withGrace(parent context.Context, grace time.Duration) (context.Context, co
 	}
 }
 
-// dropUnmatched counts a message that matches no rule, and warns unless that is expected.
+// dropUnmatched counts a message to which no rule applies, and warns unless that is expected.
 func (v *Receiver) dropUnmatched(m mqtt.Message) {
+	if v.ingress.Ignores(m.Topic) {
+		v.messages.WithLabelValues("ignored").Inc()
+		return
+	}
 	v.unmatched.Inc()
 
 	topic := m.Topic

@@ -48,6 +48,8 @@ calling a model, do happen. For an llm agent, check its file, key and tools inst
 With --tool or --mcp-config, also check each tool without calling it: a program must exist, the address of an HTTP tool
 must accept connections, and an MCP server must start and list its tools.
 
+With --subscribe or --schedule, also check that they do not give the same run names to different agents.
+
 Each check reports ok, warn, fail, or skip if it could not check anything. The exit code is 1 if any check failed and 0
 otherwise. The command does not change or create a database. The node may be running.`,
 		Example: "  postrider doctor\n" +
@@ -67,8 +69,10 @@ otherwise. The command does not change or create a database. The node may be run
 	callFlags(f, &d.Calls)
 	topicRootFlag(f, &d.Topics.Root)
 	legacyTopicsFlag(f, &d.Topics.NoLegacy)
+	var served serveFlags
+	runSourceFlags(f, &served)
 
-	c.RunE = func(c *cobra.Command, _ []string) error {
+	c.RunE = func(c *cobra.Command, _ []string) (err error) {
 		if d.Node != "" {
 			if err := record.CheckName(d.Node); err != nil {
 				return cmdkit.Usagef("--node: %w", err)
@@ -89,6 +93,11 @@ otherwise. The command does not change or create a database. The node may be run
 			}
 		}
 		if err := checkDeviceBrokerFlags(d.DeviceBroker); err != nil {
+			return err
+		}
+
+		served.agentSpecs = d.Agents
+		if d.RunSources, err = served.runSources(f); err != nil {
 			return err
 		}
 

@@ -34,7 +34,8 @@ func (a *app) applyEnvironment(c *cobra.Command) (err error) {
 	c.Flags().VisitAll(func(f *pflag.Flag) {
 		name := variableFor(f)
 		value := environmentValue(name)
-		if err != nil || f.Changed || value == "" || f.Name == "help" || slices.Contains(a.ignoredFlags, f.Name) {
+		if err != nil || f.Changed || value == "" || f.Name == "help" || slices.Contains(a.ignoredFlags, f.Name) ||
+			slices.Contains(discardingFlags, f.Name) {
 			return
 		}
 		values := []string{value}
@@ -55,6 +56,8 @@ func (a *app) applyEnvironment(c *cobra.Command) (err error) {
 // checkEnvironment warns about variables that are probably mistakes, because a misspelled POSTRIDER_APPROVE would turn approvals
 // off. If strict is set, a name that resembles one of c's variables is an error.
 func (a *app) checkEnvironment(c *cobra.Command, strict bool) error {
+	a.warnOfDiscardingVariables(c.Flags())
+
 	known := map[string]bool{}
 	for queue := []*cobra.Command{c.Root()}; len(queue) > 0; queue = append(queue[1:], queue[0].Commands()...) {
 		queue[0].LocalFlags().VisitAll(func(f *pflag.Flag) { known[variableFor(f)] = true })

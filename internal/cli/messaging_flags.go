@@ -17,7 +17,23 @@ func ingressFlags(f *pflag.FlagSet, m *node.Messaging) {
 	f.StringArray("subscribe", nil,
 		"turn messages on other topics into inputs, as `FILTER=AGENT[/RUN]`; {n} in RUN is level n of the topic, counted from 0, "+
 			"and {n...} is the topic from that level on; may be repeated")
-	setFlagGroup(f, groupMessaging, "public", "subscribe")
+	f.StringArrayVar(&m.Ignore, "ignore", nil,
+		"exclude the topics that match `FILTER` from --subscribe, and discard their messages; may be repeated; "+
+			"not read from the environment")
+	setFlagGroup(f, groupMessaging, "public", "subscribe", "ignore")
+}
+
+// discardingFlags make a node discard inputs. They are never read from the environment, where they could be overlooked.
+var discardingFlags = []string{"ignore"}
+
+// warnOfDiscardingVariables tells a user who has set the variable of such a flag that it has no effect.
+func (a *app) warnOfDiscardingVariables(flags *pflag.FlagSet) {
+	for _, name := range discardingFlags {
+		if f := flags.Lookup(name); f != nil && environmentValue(variableFor(f)) != "" {
+			a.Log.Warn("an environment variable is ignored, because its flag discards inputs", "variable", variableFor(f),
+				"hint", "give --"+name+" on the command line")
+		}
+	}
 }
 
 func receiptTimeoutFlag(f *pflag.FlagSet, d *time.Duration) {
@@ -33,8 +49,22 @@ func onPoisonFlag(f *pflag.FlagSet) {
 	setFlagGroup(f, groupBroker, "on-poison")
 }
 
-// parseMessaging reads --subscribe and --on-poison into m.
+// parseMessaging reads --subscribe and --on-poison into m, and checks --ignore.
 func parseMessaging(f *pflag.FlagSet, m *node.Messaging) (err error) {
+	if err := parseSubscriptions(f, m); err != nil {
+		return err
+	}
+	for _, filter := range m.Ignore {
+		if err := record.CheckFilter(filter); err != nil {
+			return cmdkit.Usagef("--ignore: filter %w", err)
+		}
+	}
+
+	m.HoldPoison, err = holdPoison(f)
+	return err
+}
+
+func parseSubscriptions(f *pflag.FlagSet, m *node.Messaging) error {
 	for _, s := range f.Lookup("subscribe").Value.(pflag.SliceValue).GetSlice() {
 		rule, err := ingress.ParseRule(s)
 		if err != nil {
@@ -42,8 +72,7 @@ func parseMessaging(f *pflag.FlagSet, m *node.Messaging) (err error) {
 		}
 		m.Subscriptions = append(m.Subscriptions, node.Subscription(rule))
 	}
-	m.HoldPoison, err = holdPoison(f)
-	return err
+	return nil
 }
 
 func holdPoison(f *pflag.FlagSet) (bool, error) {

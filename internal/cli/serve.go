@@ -34,6 +34,8 @@ There are four kinds of agents:
   --agent helper=llm:helper.md                a language model, with its settings, tools and prompt in a Markdown file
   --agent counter=go:counter                  an agent compiled into the binary
 
+After you edit an agent's files, run postrider reload.
+
 ` + brokerHelp + "\n\n" + inputsHelp,
 		Example: "  postrider serve --broker tcp://broker:1883 --node line-1 --agent counter=exec:'python3 counter.py'\n" +
 			"  postrider serve --broker tls://broker --broker-user line-1 --broker-password-file /etc/postrider/password \\\n" +
@@ -71,6 +73,9 @@ There are four kinds of agents:
 			return cmdkit.WithHint(cmdkit.Usagef("--on-poison, --receipt-timeout, "+
 				"--public and --subscribe cannot be used with --no-relay"),
 				"pass these flags to postrider relay instead")
+		case noRelay && len(n.Messaging.Ignore) > 0:
+			return cmdkit.WithHint(cmdkit.Usagef("--ignore cannot be used with --no-relay"),
+				"pass it to postrider relay instead")
 		}
 		if err := checkBrokerFlags(n.Broker); err != nil && !noRelay {
 			return err

@@ -37,7 +37,8 @@ func (n *serveFlags) register(f *pflag.FlagSet, nodeUsage string) {
 	toolFlags(f, &n.tools)
 	callFlags(f, &n.Calls)
 	onPoisonFlag(f)
-	f.Int64Var(&n.Steps.MaxContinue, "max-continue", n.Steps.MaxContinue, "pause a run after `N` consecutive steps without input")
+	f.Int64Var(&n.Steps.MaxContinue, "max-continue", n.Steps.MaxContinue,
+		"pause a run after `N` consecutive steps without input; warn after N in which it commands itself without a delay")
 	f.IntVar(&n.Steps.MaxRecord, "max-record", n.Steps.MaxRecord, "maximum size of a record's data, in `BYTES`")
 	f.StringArrayVar(&n.routes, "route", nil,
 		"send inputs for an agent that is not hosted here to another node, as `AGENT=NODE`; add \",best-effort\" to bypass the outbox; may be repeated")
@@ -206,7 +207,11 @@ func (n *serveFlags) parseSchedule(s string) error {
 // accepts reports whether an agent is hosted or has a route.
 func (n *serveFlags) accepts(agent string) bool {
 	_, routed := n.Routes[agent]
-	return routed || slices.ContainsFunc(n.agentSpecs, func(spec string) bool {
+	return routed || n.hosts(agent)
+}
+
+func (n *serveFlags) hosts(agent string) bool {
+	return slices.ContainsFunc(n.agentSpecs, func(spec string) bool {
 		name, _, _ := strings.Cut(spec, "=")
 		return name == agent
 	})

@@ -16,6 +16,7 @@ import (
 	"postrider/internal/host/tool"
 	"postrider/internal/ops"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/node"
 )
 
@@ -33,6 +34,7 @@ type Options struct {
 	StepTimeout  time.Duration
 	Tools        tool.Options
 	Calls        node.Calls
+	RunSources   []ingress.RunSource // the subscriptions and schedules
 
 	tools agent.Tools // set once they are checked
 }
@@ -112,5 +114,6 @@ func Run(ctx context.Context, d Options) (Report, error) {
 		rest = append(rest,
 			Finding{"agents", StateSkip, "no agent specified", "use --agent NAME=KIND:SPEC to check an agent"})
 	}
-	return Report{Findings: slices.Concat(all, broker, device, toolFindings, rest), growth: store.growth}, nil
+	findings := slices.Concat(all, broker, device, checkRunNames(d.RunSources), toolFindings, rest)
+	return Report{Findings: findings, growth: store.growth}, nil
 }

@@ -47,6 +47,7 @@ type Ingress struct {
 	Node   string
 	Public []string // names of the public agents
 	Rules  []Rule   // their inputs belong to record.DefaultTenant
+	Ignore []string // filters for the topics to which no rule applies
 }
 
 // Check validates the configuration. It rejects invalid names and filters, duplicate entries, and filters that match
@@ -62,6 +63,12 @@ func (in *Ingress) Check() error {
 		}
 		if slices.Contains(in.Public[:i], agent) {
 			return fmt.Errorf("public agent %s is given twice", agent)
+		}
+	}
+
+	for _, filter := range in.Ignore {
+		if err := record.CheckFilter(filter); err != nil {
+			return fmt.Errorf("ignored filter %w", err)
 		}
 	}
 
@@ -119,7 +126,7 @@ func (in *Ingress) DecodePrefix(topic string, prefix []byte, size int, retained 
 
 	var list []Inbound
 	for _, r := range in.Rules {
-		if record.FilterMatches(r.Filter, topic) {
+		if in.Applies(r, topic) {
 			list = append(list, m.ruleInput(r))
 		}
 	}

@@ -1,0 +1,48 @@
+package node
+
+import (
+	"context"
+
+	"postrider/executor/query"
+	"postrider/internal/record/ingress"
+)
+
+// warnOfRuleMistakes logs the subscriptions and schedules that are valid, but will not work as they were meant to.
+func (o *Options) warnOfRuleMistakes() {
+	in := o.ingress("node")
+	for _, filter := range in.UnusedIgnores() {
+		o.Logger.Warn("an ignored filter matches no topic of any subscription, so it has no effect", "filter", filter)
+	}
+
+	var sources []ingress.RunSource
+	for _, s := range o.Schedules {
+		sources = append(sources, ingress.RunSource{Rule: ingress.Rule{Agent: s.Agent, Run: s.Run}, Schedule: s.Spec})
+	}
+	for _, r := range in.Rules {
+		sources = append(sources, ingress.RunSource{Rule: r})
+	}
+	for i, s := range sources {
+		if o.Agents[s.Agent] == nil {
+			sources[i].Node = o.Routes[s.Agent].Node
+		}
+	}
+
+	for _, shared := range ingress.SharedRuns(sources) {
+		o.Logger.Warn("two agents are given the same run names; a run belongs to one agent, "+
+			"so the inputs for the other become dead letters",
+			"first", shared.First.String(), "second", shared.Second.String(), "hint", shared.Remedy())
+	}
+}
+
+// storedRoutes returns the routes that the node's last process registered for the agents that it does not host.
+func storedRoutes(ctx context.Context, store *Store) (map[string]Route, error) {
+	agents, err := query.HostedAgents(ctx, store)
+
+	routes := map[string]Route{}
+	for _, a := range agents {
+		if !a.Hosted && a.Route != "" {
+			routes[a.Name] = Route{Node: a.Route}
+		}
+	}
+	return routes, err
+}
