@@ -807,6 +807,14 @@ CREATE TABLE audit (
   detail      TEXT                                    -- the operator's reason, and any further details
 ) STRICT;
 
+-- Requests to reload the agents of the running node. The requester deletes its row when it stops waiting.
+CREATE TABLE reload (
+  id          INTEGER PRIMARY KEY AUTOINCREMENT,
+  reason      TEXT    NOT NULL,                       -- for the audit log; may be empty
+  expires_us  INTEGER NOT NULL,                       -- steady time after which nobody waits, so the node ignores the request
+  outcome     TEXT                                    -- JSON; NULL: not answered yet
+) STRICT;
+
 -- The responses to operator actions that were requested over HTTP with an idempotency key. Each is stored by its action's
 -- last transaction, and is returned for a repeat of the request. Storing one deletes those older than 7 days.
 CREATE TABLE response (

@@ -49,7 +49,7 @@ func TestMain(m *testing.M) {
 //	                         publishes a message to the broker at ADDR and waits for the acknowledgement
 //	retained ADDR TOPIC      prints the retained message of a topic at the broker at ADDR, and waits if there is none
 //	terminate                sends SIGTERM to all background commands
-//	signal STOP|CONT         sends SIGSTOP or SIGCONT to all background commands
+//	signal STOP|CONT|HUP     sends that signal to all background commands
 func TestScript(t *testing.T) {
 	goCache, err := exec.Command("go", "env", "GOCACHE").Output() // a script has no home directory, but one compiles an agent
 	if err != nil {
@@ -72,7 +72,8 @@ func TestScript(t *testing.T) {
 		Cmds: map[string]func(ts *testscript.TestScript, neg bool, args []string){
 			"exits": exits, "damage": damage, "eventually": eventually, "free": free, "taken": taken, "foreign": foreign, "newer": newer, "fetch": fetch, "publish": publish, "terminate": terminate,
 			"signal": func(ts *testscript.TestScript, _ bool, args []string) {
-				signalAll(ts, map[string]syscall.Signal{"STOP": syscall.SIGSTOP, "CONT": syscall.SIGCONT}[args[0]])
+				signals := map[string]syscall.Signal{"STOP": syscall.SIGSTOP, "CONT": syscall.SIGCONT, "HUP": syscall.SIGHUP}
+				signalAll(ts, signals[args[0]])
 			},
 			"retained":  retained,
 			"httpagent": httpAgent,

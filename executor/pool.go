@@ -19,12 +19,17 @@ const (
 // every scan. If such an agent has 0 slots, it gets its share of the workers.
 type elastic interface{ ExtraSlots() int }
 
+// resizable is an agent whose number of slots can change, for example when it is reloaded. The scheduler calls
+// CurrentSlots in every scan.
+type resizable interface{ CurrentSlots() int }
+
 // pool limits the runs in flight of one agent. A hanging agent must leave workers for the others, and a run must not
 // hold a worker for long while it waits for a slot, such as one of the agent's processes. But with only one run per
 // slot, the slots would idle during every commit, and commits would never be grouped. So the capacity is the number of
 // steps that the slots complete in targetSlotWait, at the speed of the last invocation.
 type pool struct {
-	elastic    elastic // nil: the number of slots is fixed
+	elastic    elastic // if this and resizable are nil, the number of slots is fixed
+	resizable  resizable
 	baseSlots  int64
 	guaranteed int64 // the smaller of baseSlots and the agent's share of the workers; other pools leave it free
 	allowance  int64 // the larger of them; only extra slots raise the capacity above it
@@ -44,6 +49,7 @@ type pool struct {
 func newPool(a agent.Agent, workers, agents int) *pool {
 	p := &pool{free: make(chan struct{}, workers)}
 	p.elastic, _ = a.(elastic)
+	p.resizable, _ = a.(resizable)
 
 	slots := workers
 	share := workers / agents
@@ -69,9 +75,12 @@ func (p *pool) capacity() int64 {
 	return min(slots*p.perSlot.Load(), max(slots, p.allowance))
 }
 
-// adapt updates the number of slots of an elastic agent.
+// adapt updates the number of slots of an elastic or resizable agent.
 func (p *pool) adapt() {
-	if p.elastic != nil {
+	switch {
+	case p.resizable != nil:
+		p.resize(int64(min(max(p.resizable.CurrentSlots(), 1), cap(p.free))))
+	case p.elastic != nil:
 		p.resize(p.baseSlots + min(max(int64(p.elastic.ExtraSlots()), 0), int64(cap(p.free))-p.baseSlots))
 	}
 }

@@ -99,3 +99,32 @@ func TestGrowingPoolLeavesOtherAgentsTheirWorkers(t *testing.T) {
 		})
 	}
 }
+
+// resized is a slow agent whose slots the test sets, as a reload does.
+type resized struct {
+	agent.Agent
+	slots func() int
+}
+
+func (r resized) Slots() int        { return r.slots() }
+func (r resized) CurrentSlots() int { return r.slots() }
+
+func TestPoolFollowsAChangedLimit(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		a := &growing{}
+		a.extra.Store(4)
+		n := newNode(t, map[string]agent.Agent{"a": resized{a, a.ExtraSlots}}, Options{})
+		n.sendMany(50, 50)
+		n.start(t)
+
+		for _, slots := range []int64{4, 8, 1} {
+			a.extra.Store(slots)
+			n.Wake()
+			advance(2*time.Second + growthPoll)
+			if got := a.inFlight.Load(); got != slots {
+				t.Errorf("%d steps in flight, want %d", got, slots)
+			}
+		}
+	})
+}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/oklog/run"
 
+	"postrider/internal/reload"
 	"postrider/internal/retry"
 )
 
@@ -84,6 +85,7 @@ func (n *Node) supervise(ctx context.Context) error {
 		g.Add(actor(ctx, n.device.Run))
 	}
 
+	g.Add(actor(ctx, func(ctx context.Context) error { return reload.Serve(ctx, n.db.store, n.o.Agents, n.o.Logger) }))
 	g.Add(actor(ctx, n.folds.Run))
 	g.Add(actor(ctx, n.http.serve))
 	g.Add(actor(ctx, n.http.sampleForConsole))

@@ -96,3 +96,20 @@ func TestEnvironmentFilesSuggestValidFlags(t *testing.T) {
 		}
 	}
 }
+
+// SIGHUP stops a node, so the unit must not use it for a reload.
+func TestUnitReloadsWithTheCommand(t *testing.T) {
+	unit, err := os.ReadFile("systemd/postrider.service")
+	if err != nil {
+		t.Fatal(err)
+	}
+	line := regexp.MustCompile(`(?m)^ExecReload=postrider (.*)$`).FindSubmatch(unit)
+	if line == nil {
+		t.Fatal("no ExecReload runs postrider")
+	}
+
+	c, flags, err := cli.Commands().Find(strings.Fields(string(line[1])))
+	if err != nil || c.Name() != "reload" || c.ParseFlags(flags) != nil {
+		t.Errorf("%s is not a valid reload command", line[0])
+	}
+}

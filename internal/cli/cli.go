@@ -96,7 +96,7 @@ whenever the broker is reachable. On the consuming side, a fold counts every eve
 
 Every flag can also be set with an environment variable: POSTRIDER_ followed by the flag name in upper case, with _ in
 place of - (POSTRIDER_LOG_LEVEL for --log-level). For a flag that may be repeated, put one value on each line. The
-command line takes precedence over the environment. The exceptions are --all and --agent of runs resume, the
+command line takes precedence over the environment. The exceptions are --ignore, --all and --agent of runs resume, the
 flags that select the output of calls ls, fold ls and fold events, and the flags of decisions about calls.
 
 A DURATION is written as 90s, 1h30m or 7d, BYTES as 4096, 500MB or 256MiB, and a TIME as 2030-01-01T06:00:00Z or
@@ -143,7 +143,7 @@ Exit codes:
 	cobra.EnableCommandSorting = false // help lists commands in the order they are added
 	help := a.helpCommand(root)
 	addCommandGroup(root, "Get started", a.demoCommand(), a.initCommand(), a.devCommand())
-	addCommandGroup(root, "Run a node", a.serveCommand(), a.relayCommand())
+	addCommandGroup(root, "Run a node", a.serveCommand(), a.reloadCommand(), a.relayCommand())
 	addCommandGroup(root, "Work with runs", a.sendCommand(), a.chatCommand(), a.runsCommand(), a.rewindCommand(), a.callsCommand(), a.inboxCommand(), a.outboxCommand(), a.auditCommand())
 	addCommandGroup(root, "Consume events", a.foldCommand())
 	addCommandGroup(root, "Maintain a database", a.doctorCommand(), a.backupCommand(), a.restoreCommand())

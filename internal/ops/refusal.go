@@ -28,6 +28,7 @@ var (
 	ErrEmptyRun          = &RuleError{"run", "must not be empty"}
 	ErrRowNumbers        = &RuleError{"numbers", "must be positive integers"}
 	ErrNoReason          = &RuleError{"reason", "is required, because the agent receives it"}
+	ErrInvalidReason     = &RuleError{"reason", "must have at most 1024 bytes and no control characters"}
 	ErrResultOrError     = &RuleError{"body", "must have exactly one of result and error"}
 )
 

@@ -43,8 +43,11 @@ func KeyVariables(specs []string) (names []string) {
 func HostAgent(flag string, o kind.ExecOptions, models llm.Options) (name string, hosted kind.Hosted, err error) {
 	name, kindName, spec, err := kind.ParseSpec(flag)
 	if err == nil && kindName == "llm" {
-		hosted, err = HostModel(name, spec, models)
-		return name, hosted, err
+		model, err := HostModel(name, spec, models)
+		if err != nil {
+			return name, nil, err
+		}
+		return name, llm.NewReloadable(name, model, models), nil
 	}
 	if err == nil {
 		hosted, err = kind.New(kindName, name, spec, o)

@@ -7,6 +7,7 @@ import (
 
 	"postrider/executor"
 	"postrider/executor/query"
+	"postrider/internal/ops"
 )
 
 // UsageError reports an invalid command line. The command has changed nothing.
@@ -40,7 +41,7 @@ func HintOf(err error) string {
 }
 
 // ErrNoNode reports that a command needs a running node and found none.
-var ErrNoNode = errors.New("no node is running")
+var ErrNoNode = ops.ErrNoNode
 
 // TimeoutError reports that a wait timed out. It has the exit code of context.DeadlineExceeded.
 type TimeoutError struct{ Text string }

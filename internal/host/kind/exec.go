@@ -27,7 +27,7 @@ type ExecOptions struct {
 	CloseGrace  time.Duration // time between closing stdin and SIGTERM in Close; 0: 5 s
 	KillGrace   time.Duration // time between SIGTERM and SIGKILL; 0: 2 s
 	IdleTimeout time.Duration // time after which an idle process is stopped, if the pool has grown; 0: 30 s
-	Reload      bool          // replace the processes when the agent's source files change
+	Reload      bool          // check the source files before each step, and replace the processes after an edit
 	Logger      *slog.Logger  // receives the agent's stderr and log lines; nil: they are discarded
 }
 
@@ -42,9 +42,9 @@ type Exec struct {
 	o             ExecOptions
 	log           *slog.Logger
 	stale         atomic.Int64
-	baseProcs     int            // the size of the pool before it grows
-	watcher       *watcher       // nil without Reload
-	shrinking     sync.WaitGroup // counts the pending or running call of shrink
+	baseProcs     int // the size of the pool before it grows
+	watcher       *watcher
+	stopping      sync.WaitGroup // counts the pending or running call of shrink, and the stops of outdated processes
 	slots         chan struct{}  // holds one token per step in flight, and so per process in use
 	closing       chan struct{}
 	closed        sync.Once
@@ -53,6 +53,8 @@ type Exec struct {
 	live        map[*process]struct{} // all processes that are not yet known to have exited
 	idle        []*process            // a stack: the most recently used process is reused first
 	shrinkTimer *time.Timer           // non-nil while a call of shrink is pending or running
+
+	changingStarts changingStarts
 }
 
 var errClosed = errors.New("the agent is shut down")
@@ -85,8 +87,10 @@ func NewExec(name, command string, o ExecOptions) *Exec {
 		closing:   make(chan struct{}),
 		live:      make(map[*process]struct{}),
 	}
-	if o.Reload {
-		e.watcher = &watcher{commands: splitCommand(command), log: e.log}
+
+	e.watcher = &watcher{commands: splitCommand(command), log: e.log}
+	if !o.Reload {
+		e.watcher.command, e.watcher.log = command, slog.New(slog.DiscardHandler)
 	}
 	return e
 }
@@ -124,6 +128,11 @@ func (e *Exec) step(ctx context.Context, s agent.Step) (agent.Effects, error) {
 			return agent.Effects{}, err
 		}
 		a := p.invoke(ctx, s.ID(), frame, e.o.StepTimeout)
+		if a.fault == nil && a.err == nil && !p.completed && !e.o.Reload {
+			p.completed = true
+			e.replaceOlder(p)
+		}
+
 		e.release(p, a.fault == nil)
 		switch {
 		case a.fault == nil:
@@ -144,15 +153,32 @@ func newFrame(s agent.Step) ([]byte, error) {
 	return frame, nil
 }
 
-// acquire returns a process for one step. It first stops the idle processes that run outdated code, because they count
-// toward the limit and may hold a port or a device that their successor needs.
+// acquire returns a process for one step.
 func (e *Exec) acquire(ctx context.Context) (*process, error) {
-	version := 0
-	if w := e.watcher; w != nil {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		version = w.check()
+	if e.o.Reload {
+		return e.acquireCurrent(ctx)
 	}
+
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.isClosing() {
+		return nil, errClosed
+	}
+
+	version := 0
+	if len(e.idle) == 0 { // only a new process needs one
+		version = e.watcher.current()
+	}
+	return e.idleOrNew(version)
+}
+
+// acquireCurrent returns a process that runs the current code. It first stops the idle processes that run outdated code,
+// because they count toward the limit and may hold a port or a device that their successor needs.
+func (e *Exec) acquireCurrent(ctx context.Context) (*process, error) {
+	e.watcher.mu.Lock()
+	defer e.watcher.mu.Unlock()
+
+	version := e.watcher.check()
 	for {
 		p, outdated, err := e.take(version)
 		if len(outdated) == 0 {
@@ -175,21 +201,36 @@ func (e *Exec) take(version int) (p *process, outdated []*process, err error) {
 		}
 		return p.version != version
 	})
-	switch n := len(e.idle); {
-	case len(outdated) > 0:
+	if len(outdated) > 0 {
 		return nil, outdated, nil
-	case n > 0:
-		p, e.idle = e.idle[n-1], e.idle[:n-1]
-	default:
-		// Start under the lock, so that Close cannot miss a process that is still starting.
-		if p, err = startProcess(e.command, e.o.KillGrace, e.log, &e.stale); err != nil {
-			return nil, nil, fmt.Errorf("start process: %w", err) // the command may contain a secret
-		}
-		p.version = version
-		e.live[p] = struct{}{}
 	}
+
+	p, err = e.idleOrNew(version)
+	return p, nil, err
+}
+
+// idleOrNew returns the idle process that was used last, or else starts one. The caller holds e.mu.
+func (e *Exec) idleOrNew(version int) (p *process, err error) {
+	if n := len(e.idle); n > 0 {
+		p, e.idle = e.idle[n-1], e.idle[:n-1]
+	} else if p, err = e.start(version); err != nil {
+		return nil, err
+	}
+
 	p.usage.beginStep(time.Now())
-	return p, nil, nil
+	return p, nil
+}
+
+// start starts a process. The caller holds e.mu, so that Close cannot miss a process that is still starting.
+func (e *Exec) start(version int) (*process, error) {
+	p, err := startProcess(e.command, e.o.KillGrace, e.log, &e.stale)
+	if err != nil {
+		return nil, fmt.Errorf("start process: %w", err) // the command may contain a secret
+	}
+
+	p.version = version
+	e.live[p] = struct{}{}
+	return p, nil
 }
 
 func (e *Exec) isClosing() bool {
@@ -208,7 +249,12 @@ func (e *Exec) release(p *process, keep bool) {
 		delete(e.live, p)
 		return
 	}
+
 	p.usage.endStep(time.Now())
+	if p.outdated {
+		e.stopInBackground(p)
+		return
+	}
 	e.idle = append(e.idle, p)
 	e.scheduleShrink()
 }
@@ -233,12 +279,12 @@ func (e *Exec) Close(ctx context.Context) error {
 		e.mu.Lock()
 		close(e.closing)
 		if e.shrinkTimer != nil && e.shrinkTimer.Stop() {
-			e.shrinking.Done()
+			e.stopping.Done()
 		}
 		live := slices.Collect(maps.Keys(e.live))
 		e.mu.Unlock()
 		e.stop(ctx, live)
-		e.shrinking.Wait()
+		e.stopping.Wait()
 		for range cap(e.slots) {
 			e.slots <- struct{}{}
 		}

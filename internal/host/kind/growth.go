@@ -102,14 +102,14 @@ func (e *Exec) sample(now time.Time) {
 // scheduleShrink arranges a call of shrink, if the pool has grown and none is pending. The caller holds e.mu.
 func (e *Exec) scheduleShrink() {
 	if e.shrinkTimer == nil && len(e.live) > e.baseProcs && len(e.idle) > 0 && !e.isClosing() {
-		e.shrinking.Add(1)
+		e.stopping.Add(1)
 		e.shrinkTimer = time.AfterFunc(e.o.IdleTimeout-time.Since(e.idle[0].usage.since), e.shrink)
 	}
 }
 
 // shrink stops the processes beyond baseProcs that have been idle for IdleTimeout.
 func (e *Exec) shrink() {
-	defer e.shrinking.Done()
+	defer e.stopping.Done()
 	var unused []*process
 	e.mu.Lock()
 	for len(e.idle) > 0 && len(e.live)-len(unused) > e.baseProcs && time.Since(e.idle[0].usage.since) >= e.o.IdleTimeout {

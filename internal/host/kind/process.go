@@ -21,12 +21,15 @@ const (
 //	readStdout ── line ── text | log | stale | heartbeat | result | fault ──► call
 //	readStderr ── line ── log
 type process struct {
-	child   *subprocess.Process // set after the readers have started, so they must not use it
-	log     *slog.Logger
-	stale   *atomic.Int64
-	served  bool // the process has handled a step; only the step in flight accesses this field
-	usage   usage
-	version int // of the agent's code when the process started; see watcher
+	child  *subprocess.Process // set after the readers have started, so they must not use it
+	log    *slog.Logger
+	stale  *atomic.Int64
+	served bool // the process has handled a step; only the step in flight accesses this field
+	usage  usage
+
+	version   int  // of the agent's code when the process started; see watcher
+	completed bool // a step has succeeded; accessed like served
+	outdated  bool // it must take no new step; guarded by Exec.mu
 
 	lastStderr     string // last non-empty line on stderr, apart from a stack trace; valid once the child is done
 	partialLine    []byte // start of a final reply that had no line feed; valid once the child is done

@@ -13,15 +13,20 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"postrider/internal/host/subprocess"
 )
 
-// watcher detects edits to an agent's code. It compares the files before each step instead of subscribing to events, so a
-// step that starts after a save never runs the old code, however the editor saves.
+// watcher detects edits to an agent's code. It compares the files instead of subscribing to events, so a check that
+// starts after a save never misses it, however the editor saves.
 type watcher struct {
 	commands [][]string
+	command  string // if set, its program is watched too, even if that is in the PATH
 	log      *slog.Logger
 
-	mu      sync.Mutex // held from a check until the step has a process of that version
+	// With ExecOptions.Reload, mu is held from a check until the step has a process of that version, and so is locked
+	// before Exec.mu. Without it, no other lock is taken while mu is held.
+	mu      sync.Mutex
 	files   map[string]fileState
 	version int // counts the checks that found an edit
 }
@@ -42,6 +47,22 @@ type fileStamp struct {
 // timestampResolution exceeds the coarsest resolution of file times, which is FAT's two seconds.
 const timestampResolution = 3 * time.Second
 
+// current is check for a caller that does not hold w.mu.
+func (w *watcher) current() int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.check()
+}
+
+// sources returns the files to compare.
+func (w *watcher) sources() []string {
+	files := findSources(".", w.commands)
+	if program, _ := subprocess.FindProgram(w.command); program != "" { // a missing program fails the step
+		files = append(files, program)
+	}
+	return files
+}
+
 // check returns the current version of the code. The caller holds w.mu. A missing file is not an edit, because some editors
 // remove a file for a moment while they save it.
 func (w *watcher) check() int {
@@ -50,7 +71,7 @@ func (w *watcher) check() int {
 		w.files = map[string]fileState{}
 	}
 	var edited []string
-	for _, path := range findSources(".", w.commands) {
+	for _, path := range w.sources() {
 		if w.update(path) && !first {
 			edited = append(edited, path)
 			removeBytecode(path)

@@ -43,6 +43,10 @@ type Agent struct {
 // New returns the agent that f describes. It fails if the key is missing, or if f lists tools or topics that the node cannot
 // provide. It contacts no server.
 func New(name string, f *File, o Options) (*Agent, error) {
+	return newWithMetrics(name, f, o, newMetrics(name))
+}
+
+func newWithMetrics(name string, f *File, o Options, m *metrics) (*Agent, error) {
 	if _, err := f.key(); err != nil {
 		return nil, fmt.Errorf("%s: %w", f.path, err)
 	}
@@ -54,7 +58,7 @@ func New(name string, f *File, o Options) (*Agent, error) {
 			return nil, fmt.Errorf("%s: line %d: publish: %w", f.path, f.topicsLine, err)
 		}
 	}
-	log, m := cmp.Or(o.Logger, slog.New(slog.DiscardHandler)).With("agent", name), newMetrics(name)
+	log := cmp.Or(o.Logger, slog.New(slog.DiscardHandler)).With("agent", name)
 	c := &client{file: f, transport: endpoint.NewTransport(f.endpoint), metrics: m, log: log}
 	return &Agent{metrics: m, file: f, client: c, catalog: &catalog{file: f, tools: o.Tools, log: log},
 		topics: o.Topics, maxRecord: cmp.Or(o.MaxRecord, 256<<10), log: log}, nil

@@ -20,7 +20,7 @@ tags:
   - {name: calls, description: Tool calls and decisions about them.}
   - {name: audit, description: The log of operator actions.}
   - {name: fold, description: The events that a fold has received from all nodes.}
-  - {name: process, description: "Metrics, health and this document."}
+  - {name: process, description: "Metrics, health, reloading and this document."}
 
 components:
   securitySchemes:
@@ -544,6 +544,20 @@ paths:
       responses:
         <<: *actionErrors
         "200": {description: The decision was recorded., content: {application/json: {schema: {$ref: "#/components/schemas/Decided"}}}}
+
+  /v1/reload:
+    post:
+      operationId: reloadAgents
+      tags: [process]
+      summary: Replace the processes of exec agents, and read the files of llm agents again
+      description: >-
+        Steps in flight finish with the old code. The status is 409 if an agent keeps its old version because its file is
+        invalid or its new process exits. The other agents are then still reloaded, and the detail names them all.
+      parameters: [*idempotencyKey]
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Reason"}}}}
+      responses:
+        <<: *actionErrors
+        "200": {description: No agent has failed., content: {application/json: {schema: {$ref: "#/components/schemas/Reloaded"}}}}
 
   /v1/audit:
     get:

@@ -415,6 +415,15 @@ Decided:
 Forgotten:
   properties: {forgotten: {type: string, description: The fold's name.}}
 
+Reloaded:
+  properties:
+    agents: {type: array, items: {$ref: "#/components/schemas/ReloadedAgent"}, description: The hosted agents by name.}
+
+ReloadedAgent:
+  properties:
+    agent: *text
+    status: {type: string, enum: [reloaded, skipped], description: An agent is skipped if the node loads no file for it.}
+
 AuditEntry:
   description: An operator action.
   properties: {id: *integer, at: *optionalTime, action: *text, subject: *text, detail: *text}

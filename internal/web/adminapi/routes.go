@@ -60,6 +60,7 @@ func (a *API) newRoutes() []route {
 		{method: post, path: "/v1/calls/{id}/resolve", act: a.decide(ops.Resolve), maxData: runner.ResultLimit},
 		{method: get, path: "/v1/outbox/folds", parse: a.listKnownFolds},
 		{method: del, path: "/v1/outbox/folds/{fold}", act: a.forgetFold},
+		{method: post, path: "/v1/reload", act: a.reload},
 		{method: get, path: "/v1/audit", parse: a.listAudit},
 
 		{method: get, path: "/v1/fold/nodes", parse: a.listFoldNodes},

@@ -38,7 +38,8 @@ func (c *Console) auditPage(ctx context.Context, r *http.Request) (view, error) 
 			text(record.Shorten(e.Detail, previewBytes)))
 	}))
 	if len(entries) == 0 {
-		content = emptyState("No operator actions yet", g.Text("Every rewind, pause, resume, cancellation, requeue, drop and decision about a call is recorded here."))
+		content = emptyState("No operator actions yet",
+			g.Text("Every rewind, pause, resume, cancellation, requeue, drop, reload and decision about a call is recorded here."))
 	}
 	return view{title: "Audit log", section: "/audit", body: g.Group{
 		pageHeader(g.Text("Audit log"), g.Text("Actions from the console, the API and the command line, newest first.")),

@@ -81,6 +81,7 @@ func New(o Options) *Console {
 		c.page("/approvals", c.approvalsPage)
 		c.page("/calls/{id}", c.callPage)
 		c.action("/calls/{id}/{decision}", c.decide)
+		c.action("/reload", c.reload)
 		c.page("/audit", c.auditPage)
 	} else {
 		c.page("/{$}", c.fleetPage)

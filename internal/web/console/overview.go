@@ -37,7 +37,7 @@ func (c *Console) overviewPage(ctx context.Context, _ *http.Request) (view, erro
 	}
 	tone, summary := nodeHealth(&n, checks, c.Node.Broker != "")
 	v.body = g.Group{
-		pageHeader(g.Text("Overview"), nil),
+		pageHeader(g.Text("Overview"), nil, reloadForm()),
 		healthBanner(tone, summary, checks),
 		c.pipeline(&n, checks, samples),
 		card("attention", "Needs attention", items),

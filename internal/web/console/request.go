@@ -221,7 +221,7 @@ var confirmations = map[string]string{
 	"resume": "The run was resumed.", "reopen": "The run was reopened.", "rewind": "The run was rewound.",
 	"pause": "The run was paused.", "cancel": "The agent gets the cancellation in its next step.",
 	"force-cancel": "The run was ended as failed.",
-	"requeue":      "Requeued.", "drop": "Dropped.",
+	"requeue":      "Requeued.", "drop": "Dropped.", "reload": "The reload is complete.",
 	"approve": "The call was approved.", "reject": "The call was rejected.", "retry": "The call will be retried.",
 	"resolve": "The call was resolved.", "fail": "The call was ended with an error.",
 }

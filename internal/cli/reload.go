@@ -1,0 +1,63 @@
+package cli
+
+import (
+	"context"
+	"errors"
+
+	"github.com/spf13/cobra"
+
+	"postrider/internal/cli/cmdkit"
+	"postrider/internal/ops"
+	"postrider/internal/sqlite"
+)
+
+func (a *app) reloadCommand() *cobra.Command {
+	var r ops.Reload
+	c := &cobra.Command{
+		Use:   "reload",
+		Short: "Make a running node use its agents' edited files",
+		Long: `Make the running node replace the processes of its exec agents and read the files of its llm agents again, and wait for
+the outcome. Steps in flight finish with the old code. Agents of other kinds are skipped. Flags and tools change only
+with a restart.
+
+An agent keeps its old version if its file is invalid, or if its new process exits before it gets a request. The other
+agents are still reloaded, and the exit code is 1. It is 5 if no node is running. The command reaches the node through
+the database, so it also works with --listen off.`,
+		Example: "  postrider reload\n  postrider reload --db /var/lib/postrider/postrider.db --reason 'new tariff'",
+		Args:    a.rejectFlags(a.noArgs, "tenant"),
+	}
+	c.Flags().StringVar(&r.Reason, "reason", "", "`TEXT` for the audit log")
+
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		if r.Validate() != nil {
+			return cmdkit.Usagef("--reason %s", ops.ErrInvalidReason.Text)
+		}
+
+		return a.withNodeFor(c, untimed, false, func(ctx context.Context, store *sqlite.Store) error {
+			reloaded, err := r.Do(ctx, store)
+			switch {
+			case errors.Is(err, ops.ErrNoNode):
+				return cmdkit.WithHint(err, "a node reads its agents' files when it starts; "+
+					"to reload another node, select its database with --db FILE")
+			case errors.Is(err, ops.ErrReloadFailed):
+				return cmdkit.WithHint(err, "fix the agent and reload again; the node's log has a process's full output")
+			case err != nil:
+				return err
+			}
+			return a.printReloaded(reloaded)
+		})
+	}
+	return c
+}
+
+func (a *app) printReloaded(reloaded ops.Reloaded) error {
+	if a.output != "table" {
+		return a.printJSON(ops.AppendJSON(nil, reloaded))
+	}
+
+	var rows [][]string
+	for _, outcome := range reloaded.Agents {
+		rows = append(rows, []string{outcome.Agent, string(outcome.Status)})
+	}
+	return a.table([]string{"AGENT", "STATUS"}, rows)
+}

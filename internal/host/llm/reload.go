@@ -1,0 +1,66 @@
+package llm
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+
+	"postrider/agent"
+)
+
+// Reloadable is an Agent whose file can be read again while it takes steps. Its counters continue across reloads.
+type Reloadable struct {
+	*metrics
+
+	name    string
+	o       Options
+	first   *File
+	current atomic.Pointer[Agent]
+}
+
+// NewReloadable returns an agent that starts as a, which New has created with name and o.
+func NewReloadable(name string, a *Agent, o Options) *Reloadable {
+	r := &Reloadable{metrics: a.metrics, name: name, o: o, first: a.file}
+	r.current.Store(a)
+	return r
+}
+
+// Reload reads the file again. Steps in flight finish with the old settings. After an error, nothing has changed.
+func (r *Reloadable) Reload(ctx context.Context) error {
+	f, err := Load(r.first.path)
+	if err != nil {
+		return err
+	}
+
+	next, err := newWithMetrics(r.name, f, r.o, r.metrics)
+	if err != nil {
+		return err
+	}
+	if f.KeyEnv != "" && f.KeyEnv != r.first.KeyEnv && len(r.o.Tools) > 0 {
+		return fmt.Errorf("%s: api_key_env: another variable needs a restart, which hides it from the tools", f.path)
+	}
+
+	return r.current.Swap(next).Close(ctx)
+}
+
+// Step implements agent.Agent.
+func (r *Reloadable) Step(ctx context.Context, in agent.Step) (agent.Effects, error) {
+	a := r.current.Load()
+	effects, err := a.Step(ctx, in)
+	if a != r.current.Load() {
+		_ = a.Close(ctx) // the step's connection will not be used again
+	}
+	return effects, err
+}
+
+// Kind returns "llm".
+func (r *Reloadable) Kind() string { return r.current.Load().Kind() }
+
+// Slots returns the limit of concurrent steps.
+func (r *Reloadable) Slots() int { return r.current.Load().Slots() }
+
+// CurrentSlots is Slots. It tells the executor that the limit can change.
+func (r *Reloadable) CurrentSlots() int { return r.Slots() }
+
+// Close is Agent.Close.
+func (r *Reloadable) Close(ctx context.Context) error { return r.current.Load().Close(ctx) }

@@ -1,0 +1,171 @@
+package reload
+
+import (
+	"context"
+	"database/sql"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"postrider/agent"
+	"postrider/internal/retry"
+	"postrider/internal/sqlite"
+)
+
+// reloader is an agent that can load its code or settings again. Reload runs concurrently with steps, but not with
+// itself. It must return when ctx ends, and must leave the agent unchanged if it fails.
+type reloader interface {
+	Reload(ctx context.Context) error
+}
+
+// agentTimeout bounds one call of Reload.
+const agentTimeout = 30 * time.Second
+
+// server answers requests, one at a time.
+type server struct {
+	store    *sqlite.Store
+	agents   map[string]agent.Agent
+	log      *slog.Logger
+	throttle retry.Throttle
+}
+
+// Serve reloads the agents for each request, until ctx ends.
+func Serve(ctx context.Context, store *sqlite.Store, agents map[string]agent.Agent, log *slog.Logger) error {
+	s := &server{store: store, agents: agents, log: log.With("component", "reload")}
+
+	poller := store.Poller(pollInterval)
+	for delay := time.Duration(0); poller.Wait(ctx, nil, delay); {
+		delay = sqlite.Forever // an answer is a commit, so the next request is found too
+		if err := s.answerNext(ctx); err != nil && ctx.Err() == nil {
+			s.warn(err)
+			delay = time.Second
+		}
+	}
+	return nil
+}
+
+func (s *server) warn(err error) {
+	if s.throttle.Allow("store") {
+		s.log.Warn("cannot answer reload requests; will retry", "err", err)
+	}
+}
+
+// answerNext answers the oldest open request, if there is one.
+func (s *server) answerNext(ctx context.Context) error {
+	var id int64
+	var reason string
+	err := s.store.Get(ctx, "SELECT id, reason FROM reload WHERE outcome IS NULL AND expires_us >= ? ORDER BY id LIMIT 1",
+		[]any{s.store.SteadyUS()}, &id, &reason)
+	if errors.Is(err, sql.ErrNoRows) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("find a request: %w", err)
+	}
+
+	// Retry only the write, so that a full disk does not replace the processes again and again.
+	outcome := s.reloadAll(ctx)
+	for ctx.Err() == nil {
+		err := s.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+			return answer(ctx, tx, id, reason, outcome)
+		})
+		if err == nil || ctx.Err() != nil {
+			break
+		}
+
+		s.warn(err)
+		retry.Sleep(ctx, time.Second)
+	}
+	return nil
+}
+
+// reloadAll reloads the agents concurrently and independently.
+func (s *server) reloadAll(ctx context.Context) Outcome {
+	ctx, cancel := context.WithTimeout(ctx, agentTimeout)
+	defer cancel()
+
+	outcomes := make([]AgentOutcome, len(s.agents))
+	var all sync.WaitGroup
+	for i, name := range slices.Sorted(maps.Keys(s.agents)) {
+		outcomes[i] = AgentOutcome{Agent: name, Status: Skipped}
+		r, ok := s.agents[name].(reloader)
+		if !ok {
+			continue
+		}
+
+		all.Go(func() {
+			if err := s.invoke(ctx, name, r); err != nil {
+				outcomes[i].Status, outcomes[i].Error = Failed, err.Error()
+				s.log.Error("agent was not reloaded", "agent", name, "err", err)
+				return
+			}
+			outcomes[i].Status = Reloaded
+			s.log.Info("agent reloaded", "agent", name)
+		})
+	}
+
+	all.Wait()
+	return Outcome{Agents: outcomes}
+}
+
+// invoke turns a panic into an error, as the executor does for a step.
+func (s *server) invoke(ctx context.Context, name string, r reloader) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("panic: %v", p)
+			s.log.Error("agent panicked", "agent", name, "stack", string(debug.Stack()))
+		}
+	}()
+	return r.Reload(ctx)
+}
+
+// answer stores the outcome. It writes the audit entry even if the request was withdrawn in the meantime.
+func answer(ctx context.Context, tx *sqlite.Tx, id int64, reason string, outcome Outcome) error {
+	text, err := json.Marshal(outcome)
+	if err != nil {
+		return err
+	}
+	if _, _, err := tx.Exec(ctx, "UPDATE reload SET outcome = ? WHERE id = ?", string(text), id); err != nil {
+		return fmt.Errorf("store the outcome: %w", err)
+	}
+
+	detail := outcome.String()
+	if reason != "" {
+		detail = reason + "; " + detail
+	}
+	_, _, err = tx.Exec(ctx, "INSERT INTO audit (at_us, action, subject, detail) VALUES (?, 'reload', 'agents', ?)",
+		tx.NowUS, detail)
+	if err != nil {
+		return fmt.Errorf("audit reload: %w", err)
+	}
+	return nil
+}
+
+// String describes each failure, and then names the agents that were reloaded.
+func (o Outcome) String() string {
+	var parts, reloaded []string
+	for _, a := range o.Agents {
+		switch a.Status {
+		case Failed:
+			parts = append(parts, fmt.Sprintf("agent %s keeps its old version: %s", a.Agent, a.Error))
+		case Reloaded:
+			reloaded = append(reloaded, a.Agent)
+		case Skipped:
+		}
+	}
+
+	if len(reloaded) > 0 {
+		parts = append(parts, "reloaded "+strings.Join(reloaded, ", "))
+	}
+	if len(parts) == 0 {
+		return "no agent has files to reload"
+	}
+	return strings.Join(parts, "; ")
+}
