@@ -150,7 +150,7 @@ func (run *liveRun) appendFailure(ctx context.Context, tx *sqlite.Tx, cause stri
 	if err := run.emit(ctx, tx, record.TypeRunFailed, cause); err != nil {
 		return err
 	}
-	if err := history.AppendUnchanged(ctx, tx, run.head.Branch, agent.Fail); err != nil {
+	if err := history.AppendUnchanged(ctx, tx, run.head.Branch, string(agent.Fail)); err != nil {
 		return err
 	}
 

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"postrider/agent"
 	"postrider/executor/internal/calls"
 	"postrider/executor/internal/validate"
 	"postrider/internal/sqlite"
@@ -168,7 +167,7 @@ func readCalls(ctx context.Context, store *sqlite.Store, query string, args ...a
 			(*[]byte)(&c.Result))
 		if c.ExpiresUS != 0 {
 			if c.Status == CallUncertain && c.ExpiresUS <= store.SteadyUS() {
-				c.Stopped = cmp.Or(c.Stopped, string(agent.CallExpired))
+				c.Stopped = cmp.Or(c.Stopped, "expired")
 			}
 			c.ExpiresUS = store.Wall(c.ExpiresUS)
 		}

@@ -255,17 +255,25 @@ func TestCallThatIsStoppedWhileItsToolStartsIsNotPerformed(t *testing.T) {
 	})
 }
 
+// Calls expire in batches, so some are still pending when the runner looks for calls to start.
 func TestManyCallsExpireAtOnce(t *testing.T) {
-	test(t, runner.Options{Approve: []string{"pay"}}, func(w *world) {
+	test(t, runner.Options{}, func(w *world) {
+		pay := w.tools["pay"]
+		w.tools["pay"] = fail(errDown)
+		w.restart()
 		var list []string
 		for i := range 30 {
-			list = append(list, fmt.Sprintf("c%d pay 5s", i))
+			list = append(list, fmt.Sprintf("c%d pay parallel 1m", i))
 		}
-		for i := range 8 {
+		for i := range 10 {
 			w.submit(fmt.Sprint("r", i), callsOf(list...))
 		}
 		w.settle()
-		w.pass(5 * time.Second)
-		w.equal("outcomes", w.column("SELECT outcome || ' ' || count(*) FROM call GROUP BY outcome"), "expired 240")
+		w.stop()
+
+		w.pass(time.Minute)
+		w.tools["pay"] = pay
+		w.restart()
+		w.equal("outcomes", w.column("SELECT outcome || ' ' || count(*) FROM call GROUP BY outcome"), "expired 300")
 	})
 }

@@ -9,7 +9,6 @@ import (
 	"math/bits"
 	"slices"
 
-	"postrider/agent"
 	"postrider/internal/delta"
 	"postrider/internal/rawjson"
 	"postrider/internal/sqlite"
@@ -232,7 +231,7 @@ func LastReadable(ctx context.Context, from sqlite.Querier, live, head, oldest i
 
 // AppendUnchanged adds a step without input to a live branch, and leaves the state unchanged. The caller has appended the
 // step's records.
-func AppendUnchanged(ctx context.Context, tx *sqlite.Tx, branch int64, next agent.Next) error {
+func AppendUnchanged(ctx context.Context, tx *sqlite.Tx, branch int64, next string) error {
 	_, checkpoint, err := tx.Exec(ctx, `INSERT INTO checkpoint (
 			branch, step, prev_id, next, lsn, event_lsn, bytes, started_us, committed_us, codec, base_id
 		)
@@ -242,7 +241,7 @@ func AppendUnchanged(ctx context.Context, tx *sqlite.Tx, branch int64, next agen
 		FROM branch b
 		LEFT JOIN checkpoint c ON c.id = b.head_id
 		WHERE b.id = ?1`,
-		branch, string(next), tx.NowUS)
+		branch, next, tx.NowUS)
 	if err != nil {
 		return fmt.Errorf("store checkpoint: %w", err)
 	}
