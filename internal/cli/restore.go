@@ -40,7 +40,8 @@ database of a different node is never replaced (exit code 4).
 
 A restore undoes everything after the backup, as a rewind does. Every run continues from its state in the backup, on a
 new branch and in a new epoch, and folds abandon the events that are not in the backup. Commands and messages that were
-already sent cannot be recalled. Inputs that the node received after the backup must be sent again.
+already sent cannot be recalled. Inputs that the node received after the backup must be sent again. Their calls
+will then be performed again, so first check which of them have had their effect.
 
 Every unfinished tool call becomes uncertain, because the lost history may have performed it. So do the calls that
 follow from inputs that were pending in the backup. Use postrider calls retry or postrider calls resolve for each.
@@ -140,7 +141,8 @@ func (a *app) restore(ctx context.Context, r restoreFlags) error {
 	if uncertain > 0 {
 		fields = append(fields, "uncertain calls", number(uncertain)+"; list them with postrider calls ls --tenant '' --status uncertain")
 	}
-	return a.fields(append(fields, "next", "run postrider doctor, start the node, then resend any inputs that it received after the backup")...)
+	return a.fields(append(fields, "next", "run postrider doctor, start the node, then resend any inputs that it received "+
+		"after the backup; their calls will be performed again")...)
 }
 
 // countUncertain counts the uncertain calls in the restored database.
