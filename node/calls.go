@@ -16,7 +16,8 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// Calls configures how tool calls are performed. In a pattern, * matches any text and ? one character.
+// Calls configures how tool calls are performed. In a pattern, * matches any text and ? one character. An
+// approval pattern that matches no tool as written applies without its quotes and regardless of case.
 type Calls struct {
 	Approve     []string      // patterns of the tools whose calls wait for admin.ApproveCall
 	Idempotent  []string      // patterns of the tools whose calls are retried if their outcome is unknown
@@ -66,8 +67,17 @@ func checkPatterns(patterns []string) error {
 
 // warnOfUnusedPatterns logs the patterns that match no tool. A misspelled one would let calls run without approval.
 func (o *Options) warnOfUnusedPatterns() {
-	keys := slices.Collect(maps.Keys(o.Tools))
-	for _, pattern := range glob.Unused(o.Calls.Approve, keys) {
+	keys := slices.Sorted(maps.Keys(o.Tools))
+	unused := glob.Unused(o.Calls.Approve, keys)
+	for _, key := range keys {
+		for _, pattern := range glob.Mistyped(o.Calls.Approve, keys, key) {
+			o.Logger.Warn("approval pattern matches only without its quotes or case; it applies anyway",
+				"pattern", pattern, "tool", key)
+			unused = slices.DeleteFunc(unused, func(p string) bool { return p == pattern })
+		}
+	}
+
+	for _, pattern := range unused {
 		o.Logger.Warn("approval pattern matches no tool, so it holds no calls", "pattern", pattern)
 	}
 	for _, pattern := range glob.Unused(o.Calls.Idempotent, keys) {

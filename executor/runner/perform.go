@@ -58,7 +58,7 @@ func (r *Runner) perform(running, inFlight context.Context, q *queue, row int64)
 		return
 	}
 
-	request, err := r.start(running, row)
+	request, err := r.start(running, row, r.needsApproval(running, tool, q.tool))
 	if err != nil && running.Err() == nil || errors.Is(err, sqlite.ErrCommitUnknown) {
 		r.commitOutcome(inFlight, q, key, row, unreachable(fmt.Errorf("store the start of the call: %w", err)))
 	}
@@ -102,7 +102,7 @@ func (r *Runner) ready(ctx context.Context, tool agent.Tool) (err error) {
 
 // start commits a call as started. It returns nil if the call is no longer due to start, or needs an approval that it
 // lacks.
-func (r *Runner) start(ctx context.Context, row int64) (request *agent.ToolRequest, err error) {
+func (r *Runner) start(ctx context.Context, row int64, needsApproval bool) (request *agent.ToolRequest, err error) {
 	var held bool
 	err = r.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		request, held = nil, false
@@ -117,7 +117,7 @@ func (r *Runner) start(ctx context.Context, row int64) (request *agent.ToolReque
 
 		// A pattern may be newer than the call's step, and a retry after a restore makes a call pending whether
 		// approved or not.
-		held = !c.Approved && (c.NeedsApproval || glob.Match(r.o.Approve, c.Tool))
+		held = !c.Approved && (c.NeedsApproval || needsApproval)
 		if held {
 			return c.RequireApproval(ctx, tx)
 		}

@@ -103,7 +103,7 @@ func New(store *sqlite.Store, tools agent.Tools, o Options) *Runner {
 // Lookup reports whether the node has a tool, and whether its calls need approval.
 func (r *Runner) Lookup(name string) (exists, needsApproval bool) {
 	tool, _ := r.tools.Find(name)
-	return tool != nil, glob.Match(r.o.Approve, name)
+	return tool != nil, r.knownToNeedApproval(name)
 }
 
 // Wake makes the runner scan for calls now instead of at its next poll. It never blocks.

@@ -57,6 +57,7 @@ func (a *app) applyEnvironment(c *cobra.Command) (err error) {
 // off. If strict is set, a name that resembles one of c's variables is an error.
 func (a *app) checkEnvironment(c *cobra.Command, strict bool) error {
 	a.warnOfDiscardingVariables(c.Flags())
+	a.warnOfReplacedApprovals(c)
 
 	known := map[string]bool{}
 	for queue := []*cobra.Command{c.Root()}; len(queue) > 0; queue = append(queue[1:], queue[0].Commands()...) {
@@ -84,6 +85,24 @@ func (a *app) checkEnvironment(c *cobra.Command, strict bool) error {
 		}
 	}
 	return nil
+}
+
+// warnOfReplacedApprovals logs the patterns of POSTRIDER_APPROVE that --approve has replaced, because a user who meant to
+// add a pattern has turned the others off.
+func (a *app) warnOfReplacedApprovals(c *cobra.Command) {
+	given, err := c.Flags().GetStringArray("approve")
+	if err != nil || !a.onCommandLine(c, "approve") {
+		return
+	}
+
+	kept := patternsIn(strings.Join(given, " "))
+	replaced := slices.DeleteFunc(patternsIn(environmentValue(envPrefix+"APPROVE")), func(pattern string) bool {
+		return slices.Contains(kept, pattern)
+	})
+	if len(replaced) > 0 {
+		a.Log.Warn("--approve replaces POSTRIDER_APPROVE, whose patterns do not apply",
+			"patterns", strings.Join(replaced, ","), "hint", "list all patterns in one of the two")
+	}
 }
 
 // similarVariables returns the variables of c that name may be a misspelling of. It uses cobra's suggestions for commands.

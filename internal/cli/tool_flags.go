@@ -67,7 +67,7 @@ func checkCallFlags(c *node.Calls) (err error) {
 // tool.
 func splitPatterns(flag string, values []string) (patterns []string, err error) {
 	for _, value := range values {
-		parts := strings.Fields(strings.ReplaceAll(value, ",", " "))
+		parts := patternsIn(value)
 		if len(parts) == 0 {
 			return nil, cmdkit.Usagef("--%s must not be empty", flag)
 		}
@@ -80,3 +80,5 @@ func splitPatterns(flag string, values []string) (patterns []string, err error) 
 	}
 	return patterns, nil
 }
+
+func patternsIn(value string) []string { return strings.Fields(strings.ReplaceAll(value, ",", " ")) }

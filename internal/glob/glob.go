@@ -45,13 +45,16 @@ func MatchServer(pattern, server string) bool {
 // Unused returns the patterns that match none of the names. The name SERVER.* stands for every tool that the server may have.
 func Unused(patterns, names []string) []string {
 	return slices.DeleteFunc(slices.Clone(patterns), func(pattern string) bool {
-		return slices.ContainsFunc(names, func(name string) bool {
-			if server, ok := strings.CutSuffix(name, ".*"); ok {
-				return MatchServer(pattern, server)
-			}
-			return Match([]string{pattern}, name)
-		})
+		return slices.ContainsFunc(names, func(name string) bool { return covers(pattern, name) })
 	})
+}
+
+// covers reports whether pattern matches a tool's name, or could match a tool of SERVER.*.
+func covers(pattern, name string) bool {
+	if server, ok := strings.CutSuffix(name, ".*"); ok {
+		return MatchServer(pattern, server)
+	}
+	return Match([]string{pattern}, name)
 }
 
 func withoutSlashes(s string) string { return strings.ReplaceAll(s, "/", "\x00") }

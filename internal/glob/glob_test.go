@@ -34,3 +34,21 @@ func TestCheck(t *testing.T) {
 		}
 	}
 }
+
+func TestMistyped(t *testing.T) {
+	known := []string{"pay", "refund", "Refund", "files.*"}
+	for _, c := range []struct {
+		pattern, name string
+		want          bool
+	}{
+		{"Pay", "pay", true}, {"'pay'", "pay", true}, {`"pay`, "pay", true}, {`\"P*\"`, "pay", true}, {"“pay”", "pay", true},
+		{"*Pay", "pay", true}, {"'[!A-Z]*'", "pay", true}, {"files.'write*'", "files.write_file", true},
+		{"Files.*", "files.*", true}, {"files.Write", "files.write", true},
+		{"pay", "pay", false}, {"Pay", "payroll", false}, {"Refund", "refund", false}, {"''", "pay", false},
+		{"files.Write", "files.*", false}, {"Pay", "files.*", false},
+	} {
+		if got := Mistyped([]string{c.pattern}, known, c.name); (len(got) > 0) != c.want {
+			t.Errorf("Mistyped(%q, %q) = %q", c.pattern, c.name, got)
+		}
+	}
+}

@@ -53,28 +53,53 @@ func checkPatterns(ctx context.Context, c node.Calls, tools agent.Tools) (found 
 	}
 
 	var names []string
-	for key, t := range tools {
-		listed := []agent.ToolInfo{{Name: key}}
-		if server, ok := t.(interface {
-			ListTools(context.Context) ([]agent.ToolInfo, error)
-		}); ok {
-			if list, err := server.ListTools(ctx); err == nil { // checkTool reports an error
-				listed = list
+	resembled := map[string][]string{} // by mistyped approval pattern
+	keys := slices.Sorted(maps.Keys(tools))
+	for _, key := range keys {
+		listed := toolNames(ctx, key, tools[key])
+		names = append(names, listed...)
+
+		known := slices.Concat(keys, listed) // a node does not consult the other servers either
+		for _, name := range listed {
+			for _, pattern := range glob.Mistyped(c.Approve, known, name) {
+				resembled[pattern] = append(resembled[pattern], name)
 			}
-		}
-		for _, info := range listed {
-			names = append(names, info.Name)
 		}
 	}
 
 	const hint = "compare it with the names of the tools above"
+	for _, pattern := range slices.Sorted(maps.Keys(resembled)) {
+		found = append(found, Finding{"approve", StateWarn, pattern + " matches " + strings.Join(resembled[pattern], ", ") +
+			" only without its quotes or case, but applies anyway", hint})
+	}
 	for _, pattern := range glob.Unused(c.Approve, names) {
-		found = append(found, Finding{"approve", StateFail, pattern + " matches no tool, so it holds no calls", hint})
+		if resembled[pattern] == nil {
+			found = append(found, Finding{"approve", StateFail, pattern + " matches no tool, so it holds no calls", hint})
+		}
 	}
 	for _, pattern := range glob.Unused(c.Idempotent, names) {
 		found = append(found, Finding{"idempotent", StateWarn, pattern + " matches no tool", hint})
 	}
 	return found
+}
+
+// toolNames returns the names of a server's tools, or else the key.
+func toolNames(ctx context.Context, key string, t agent.Tool) (names []string) {
+	server, ok := t.(interface {
+		ListTools(context.Context) ([]agent.ToolInfo, error)
+	})
+	if !ok {
+		return []string{key}
+	}
+
+	list, err := server.ListTools(ctx)
+	if err != nil { // checkTool reports it
+		return []string{key}
+	}
+	for _, info := range list {
+		names = append(names, info.Name)
+	}
+	return names
 }
 
 func checkTool(ctx context.Context, key string, t tool.Checker) Finding {
