@@ -24,12 +24,16 @@ type Calls struct {
 	Timeout     time.Duration // of one attempt; default 1 minute
 	MaxResult   int           // bytes of one result; default 1 MiB, at most 4 MiB
 	Concurrency int           // calls in flight per tool; default 128
+	StopTimeout time.Duration // for the calls in flight to finish at shutdown; default 4 seconds
 }
+
+const defaultStopTimeout = 4 * time.Second
 
 func (c Calls) withDefaults() Calls {
 	c.Timeout = cmp.Or(c.Timeout, runner.DefaultTimeout)
 	c.MaxResult = cmp.Or(c.MaxResult, runner.DefaultMaxResult)
 	c.Concurrency = cmp.Or(c.Concurrency, runner.DefaultConcurrency)
+	c.StopTimeout = cmp.Or(c.StopTimeout, defaultStopTimeout)
 	return c
 }
 
@@ -53,6 +57,7 @@ func (o *Options) validateCalls() error {
 		atLeast("Calls.Timeout", o.Calls.Timeout, time.Millisecond),
 		atLeast("Calls.MaxResult", o.Calls.MaxResult, 1),
 		atLeast("Calls.Concurrency", o.Calls.Concurrency, 1),
+		atLeast("Calls.StopTimeout", o.Calls.StopTimeout, time.Millisecond),
 	)
 }
 
@@ -93,6 +98,7 @@ func (n *Node) newRunner() *runner.Runner {
 		Timeout:     c.Timeout,
 		MaxResult:   c.MaxResult,
 		Concurrency: c.Concurrency,
+		Grace:       c.StopTimeout,
 		MaxAttempts: n.o.Steps.MaxAttempts,
 		Logger:      n.o.Logger,
 		Metrics:     n.http.metrics,

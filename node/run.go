@@ -15,13 +15,14 @@ import (
 
 	"postrider/internal/reload"
 	"postrider/internal/retry"
+	"postrider/internal/systemd"
 )
 
 // Run runs the node until ctx ends or Close is called, and then returns nil. Agent and broker failures do not stop it;
 // it returns an error if the database is removed or cannot be used at startup. Run may be called only once.
 //
-// At shutdown, steps in flight get two seconds to finish before their context is cancelled, and calls get four. Run
-// waits for them, so agents and tools must honor cancellation.
+// At shutdown, steps in flight get two seconds to finish before their context is cancelled, and calls get
+// Calls.StopTimeout. Run waits for them, so agents and tools must honor cancellation.
 func (n *Node) Run(ctx context.Context) error {
 	if n.started.Swap(true) {
 		return errors.New("a node runs only once; close it and open it again")
@@ -94,6 +95,7 @@ func (n *Node) supervise(ctx context.Context) error {
 	g.Add(actor(ctx, func(ctx context.Context) error { return n.db.store.SampleSize(ctx, n.o.Logger) }))
 	if n.o.NotifySystemd {
 		notifySystemd(ctx, &g, n.o.Logger, n.http.checks, n.progressChecks()...)
+		g.Add(actor(ctx, n.extendSystemdTimeout))
 	}
 
 	return g.Run()
@@ -124,8 +126,18 @@ func watchFile(check func() error) func(context.Context) error {
 	}
 }
 
-// closeTimeout fits into the command's ten seconds for shutdown, of which steps and calls need up to four.
+// closeTimeout fits into the six seconds for shutdown that the command allows after Calls.StopTimeout.
 const closeTimeout = 5 * time.Second
+
+// extendSystemdTimeout asks systemd at shutdown for the time that calls may need, if it exceeds the default. Otherwise
+// the unit's TimeoutStopSec could cut them short.
+func (n *Node) extendSystemdTimeout(ctx context.Context) error {
+	<-ctx.Done()
+	if timeout := n.o.Calls.StopTimeout; timeout > defaultStopTimeout {
+		systemd.NewNotifier(n.o.Logger).Stopping(max(timeout, timeout+2*closeTimeout)) // the sum may overflow
+	}
+	return nil
+}
 
 // runExecutor runs the executor, then closes the agents while the relay may still be stopping.
 func (n *Node) runExecutor(ctx context.Context) error {

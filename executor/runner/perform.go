@@ -66,6 +66,9 @@ func (r *Runner) perform(running, inFlight context.Context, q *queue, row int64)
 		return
 	}
 
+	r.invoked.Store(row, request)
+	defer r.invoked.Delete(row)
+
 	begin := time.Now()
 	a := attempt{outcome: outcomeUncertain, text: "the tool called runtime.Goexit"}
 	defer func() {

@@ -5,8 +5,8 @@
 // carries it. A started call whose outcome is lost becomes uncertain. Only an idempotent tool gets it again without an
 // operator.
 //
-// runner.go scans for due calls, queue.go admits them per tool, perform.go makes one attempt, and expiry.go ends the
-// calls that are too late.
+// runner.go scans for due calls, queue.go admits them per tool, approval.go decides which need approval, perform.go
+// makes one attempt, expiry.go ends the calls that are too late, and stop.go waits for the attempts at shutdown.
 package runner
 
 import (
@@ -65,6 +65,7 @@ type Runner struct {
 	loop     retry.Heartbeat
 	m        *metrics
 	wake     retry.Wake
+	invoked  sync.Map // row → *agent.ToolRequest, while the tool has the call
 
 	mu     sync.Mutex
 	queues map[string]*queue // by tool name; only tools with calls that are ready or in flight
@@ -133,10 +134,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	inFlight, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer cancel(errStopped)
 	var wg sync.WaitGroup
-	defer func() {
-		defer time.AfterFunc(r.o.Grace, func() { cancel(errStopped) }).Stop()
-		wg.Wait()
-	}()
+	defer r.awaitCalls(&wg, cancel)
 
 	poller := r.store.Poller(r.o.Poll)
 	for delay := time.Duration(0); poller.Wait(ctx, r.wake, delay); {

@@ -11,10 +11,11 @@ import (
 	"time"
 
 	"postrider/internal/cli/cmdkit"
+	"postrider/node"
 )
 
 // untilSignal runs a command that needs a graceful shutdown. The first SIGINT, SIGTERM or SIGHUP cancels its context; a second
-// signal, or cmdkit.ShutdownTimeout, exits the process. Other commands die at the first signal. That is safe, because each of their
+// signal, or shutdownTimeout, exits the process. Other commands die at the first signal. That is safe, because each of their
 // transactions leaves the database consistent.
 func untilSignal[T any](ctx context.Context, a *app, command func(context.Context, T) error, options T) error {
 	if a.intercept != nil {
@@ -28,10 +29,16 @@ func untilSignal[T any](ctx context.Context, a *app, command func(context.Contex
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	stop := func() {
+		// Ctrl-C also ends a program that reads the log, such as tee. The next log line must not kill the process.
+		signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
+		cancel()
+	}
+
 	var watcher sync.WaitGroup
 	finished := make(chan struct{})
 	watcher.Go(func() {
-		if a.watchSignals(signals, cancel, finished) {
+		if a.watchSignals(signals, stop, finished, shutdownTimeout(options)) {
 			os.Exit(cmdkit.ExitFailure) //nolint:forbidigo // the command is stuck, so it cannot return an exit code
 		}
 	})
@@ -44,9 +51,23 @@ func untilSignal[T any](ctx context.Context, a *app, command func(context.Contex
 	return err
 }
 
+// shutdownTimeout returns the time that a command with these options has to stop. A node also gets the time by which
+// --stop-timeout exceeds its default.
+func shutdownTimeout(options any) time.Duration {
+	f, ok := options.(serveFlags)
+	if !ok {
+		return cmdkit.ShutdownTimeout
+	}
+
+	extra := f.Calls.StopTimeout - node.Defaults().Calls.StopTimeout
+	return max(cmdkit.ShutdownTimeout, cmdkit.ShutdownTimeout+extra, f.Calls.StopTimeout) // the sum may overflow
+}
+
 // watchSignals calls cancel at the first signal, and reports whether the process must exit before the command has finished.
 // Restoring the default action for the second signal would not work, because a shell starts background jobs with SIGINT ignored.
-func (a *app) watchSignals(signals <-chan os.Signal, cancel func(), finished <-chan struct{}) (exit bool) {
+func (a *app) watchSignals(
+	signals <-chan os.Signal, cancel func(), finished <-chan struct{}, limit time.Duration,
+) (exit bool) {
 	var first os.Signal
 	select {
 	case <-finished:
@@ -54,7 +75,7 @@ func (a *app) watchSignals(signals <-chan os.Signal, cancel func(), finished <-c
 	case first = <-signals:
 	}
 	cancel()
-	start, timeout := time.Now(), time.After(cmdkit.ShutdownTimeout)
+	start, timeout := time.Now(), time.After(limit)
 	for {
 		select {
 		case <-finished:
@@ -65,7 +86,7 @@ func (a *app) watchSignals(signals <-chan os.Signal, cancel func(), finished <-c
 				return true
 			}
 		case <-timeout:
-			fmt.Fprintf(a.Stderr, "postrider: shutdown timed out after %s\n", cmdkit.ShutdownTimeout)
+			fmt.Fprintf(a.Stderr, "postrider: shutdown timed out after %s\n", limit)
 			return true
 		}
 	}

@@ -3,11 +3,14 @@ package cli
 import (
 	"context"
 	"io"
+	"math"
 	"os"
 	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"postrider/node"
 )
 
 func TestSecondSignal(t *testing.T) {
@@ -24,7 +27,8 @@ func TestSecondSignal(t *testing.T) {
 			signals, finished, exit := make(chan os.Signal), make(chan struct{}), make(chan bool)
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
-			go func() { exit <- (&app{Stderr: io.Discard}).watchSignals(signals, cancel, finished) }()
+			limit := shutdownTimeout(serveFlags{Options: node.Defaults()})
+			go func() { exit <- (&app{Stderr: io.Discard}).watchSignals(signals, cancel, finished, limit) }()
 			signals <- syscall.SIGINT
 			<-ctx.Done()
 			<-time.After(c.after)
@@ -37,5 +41,17 @@ func TestSecondSignal(t *testing.T) {
 				t.Errorf("SIGINT, then %v after %v: exit is %t", c.second, c.after, got)
 			}
 		})
+	}
+}
+
+func TestShutdownTimeoutLeavesRoomForCalls(t *testing.T) {
+	for stop, want := range map[time.Duration]time.Duration{
+		time.Second: 10 * time.Second, time.Minute: 66 * time.Second, math.MaxInt64: math.MaxInt64,
+	} {
+		var f serveFlags
+		f.Calls.StopTimeout = stop
+		if got := shutdownTimeout(f); got != want {
+			t.Errorf("--stop-timeout %s: the process has %s, want %s", stop, got, want)
+		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/spf13/pflag"
 
@@ -47,7 +48,10 @@ func callFlags(f *pflag.FlagSet, c *node.Calls) {
 	f.DurationVar(&c.Timeout, "tool-timeout", c.Timeout, "stop a call after `DURATION`; its outcome is then unknown")
 	f.IntVar(&c.MaxResult, "tool-max-result", c.MaxResult, "maximum size of a call's result, in `BYTES`; at most 4 MiB")
 	f.IntVar(&c.Concurrency, "tool-concurrency", c.Concurrency, "keep at most `N` calls of each tool in flight at once")
-	setFlagGroup(f, groupTools, "approve", "idempotent", "tool-timeout", "tool-max-result", "tool-concurrency")
+	f.DurationVar(&c.StopTimeout, "stop-timeout", c.StopTimeout,
+		"at shutdown, give the calls in flight `DURATION` to finish; the outcome of a slower call is unknown")
+	setFlagGroup(f, groupTools, "approve", "idempotent", "tool-timeout", "tool-max-result", "tool-concurrency",
+		"stop-timeout")
 }
 
 // checkCallFlags validates the flags of callFlags, and splits lists of patterns.
@@ -56,6 +60,10 @@ func checkCallFlags(c *node.Calls) (err error) {
 		return cmdkit.Usagef("--tool-max-result: %s is too large; the maximum is %s", cmdkit.Size(float64(c.MaxResult)),
 			cmdkit.Size(runner.ResultLimit))
 	}
+	if c.StopTimeout < time.Millisecond {
+		return cmdkit.Usagef("--stop-timeout: %s is too short; the minimum is 1ms", c.StopTimeout)
+	}
+
 	if c.Approve, err = splitPatterns("approve", c.Approve); err != nil {
 		return err
 	}
