@@ -148,6 +148,7 @@ func TestInvalidCallOptions(t *testing.T) {
 		"Calls.Timeout":     func(o *Options) { o.Calls.Timeout = -1 },
 		"Calls.MaxResult":   func(o *Options) { o.Calls.MaxResult = 5 << 20 },
 		"Calls.Concurrency": func(o *Options) { o.Calls.Concurrency = -1 },
+		"Calls.StopTimeout": func(o *Options) { o.Calls.StopTimeout = -1 },
 	} {
 		o := payerOptions(t, &countingTool{})
 		change(&o)
@@ -161,9 +162,9 @@ func TestInvalidCallOptions(t *testing.T) {
 func TestPatternWithoutAToolIsLogged(t *testing.T) {
 	t.Parallel()
 	var log strings.Builder
-	o := Options{Tools: agent.Tools{"pay": nil, "files.*": nil}, Calls: Calls{Approve: []string{"p*", "files.write", "Pay"}}, Logger: slog.New(slog.NewTextHandler(&log, nil))}
+	o := Options{Tools: agent.Tools{"pay": nil, "files.*": nil}, Calls: Calls{Approve: []string{"p*", "files.write", "pya"}}, Logger: slog.New(slog.NewTextHandler(&log, nil))}
 	o.warnOfUnusedPatterns()
-	if got := log.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, "pattern=Pay") {
+	if got := log.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, "pattern=pya") {
 		t.Errorf("log: %s", got)
 	}
 }
