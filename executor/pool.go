@@ -39,6 +39,7 @@ type pool struct {
 	tokens    int64        // free or in use; exceeds slots after shrinking, until enough invocations have returned
 	slots     atomic.Int64 // written under mu
 	perSlot   atomic.Int64 // steps that one slot completes in targetSlotWait; at least 1
+	inputSize atomic.Int64 // bytes of the latest claimed input
 	active    int64        // runs in flight; guarded by Executor.mu
 	saturated atomic.Bool  // more runs are ready than fit, so workers release their run after each step
 	outage    outage
@@ -69,10 +70,14 @@ func newPool(a agent.Agent, workers, agents int) *pool {
 	return p
 }
 
+// claimedInputBytes keeps large inputs, such as the results of calls, from waiting in memory for a slot.
+const claimedInputBytes = 4 << 20
+
 // capacity returns the maximum number of runs in flight.
 func (p *pool) capacity() int64 {
 	slots := p.slots.Load()
-	return min(slots*p.perSlot.Load(), max(slots, p.allowance))
+	fitting := claimedInputBytes / max(p.inputSize.Load(), 1)
+	return max(slots, min(slots*p.perSlot.Load(), p.allowance, fitting))
 }
 
 // adapt updates the number of slots of an elastic or resizable agent.

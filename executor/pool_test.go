@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -35,6 +36,34 @@ func (g *growing) Step(ctx context.Context, _ agent.Step) (agent.Effects, error)
 func advance(d time.Duration) {
 	<-time.After(d)
 	synctest.Wait()
+}
+
+// stalling is an agent with one slot. Its first step takes no time, and the others do not end.
+type stalling struct{ steps atomic.Int64 }
+
+func (*stalling) Slots() int { return 1 }
+
+func (s *stalling) Step(ctx context.Context, _ agent.Step) (agent.Effects, error) {
+	if s.steps.Add(1) > 1 {
+		<-ctx.Done()
+	}
+	return agent.Effects{}, nil
+}
+
+func TestLargeInputsDoNotWaitForASlotInMemory(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t, map[string]agent.Agent{"a": &stalling{}}, Options{})
+		for i := range 20 {
+			n.send("a", fmt.Sprint("r", i), "1", `"`+strings.Repeat("x", claimedInputBytes/16-2)+`"`)
+		}
+		n.start(t)
+
+		advance(maxSlotWait - time.Millisecond)
+		if got := n.countRuns("running"); got != "16" {
+			t.Errorf("%s runs are claimed, want 16", got)
+		}
+	})
 }
 
 func TestPoolFollowsTheAgentsExtraSlots(t *testing.T) {

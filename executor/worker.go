@@ -104,6 +104,9 @@ func (e *Executor) releaseRun(ctx context.Context, run int64) {
 // step invokes the agent and commits its effects or its failure. It returns the claim on the run's next step, if any.
 func (e *Executor) step(ctx context.Context, c *claim, w *worker) (*claim, error) {
 	w.claim.Store(c.token)
+	if c.input != nil {
+		w.pool.inputSize.Store(int64(len(c.input.Data)))
+	}
 
 	var begin time.Time
 	var effects agent.Effects
