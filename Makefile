@@ -132,7 +132,7 @@ FAULTS = $(shell grep -l --include='*_test.go' -r '^//go:build.*faults' .)
 TEST_FAULTS = TEST_SIZE=full go test -tags faults -vet=off -count 1 -parallel 4 -timeout 15m
 
 # These tests measure a duration, a rate or the peak memory of a process, so they run alone.
-MEASURING = ^Test(OutboxRelayPairedTiming|NodeSlowsDownForABrokerThatDiscards|LargeMessagesNeedLittleMemory)$$
+MEASURING = ^Test(OutboxRelayPairedTiming|NodeSlowsDownForABrokerThatDiscards|Large(Messages|Results)NeedLittleMemory)$$
 
 test-faults: test-faults-parallel
 	$(MAKE) test-faults-measuring

@@ -2,6 +2,7 @@ package runner
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"runtime/debug"
@@ -41,6 +42,10 @@ type attempt struct {
 	text       string // the error
 	retryAfter time.Duration
 	received   bool // the tool was unavailable, but may have acted before it said so
+
+	// If the tool has answered, only these are set until loadResult.
+	load func() (json.RawMessage, error)
+	size int
 }
 
 // perform makes one attempt of a call. Nothing is started once running ends, and inFlight limits the attempt itself.
@@ -49,8 +54,13 @@ func (r *Runner) perform(running, inFlight context.Context, q *queue, row int64)
 	defer q.leave(row)
 
 	tool, key := r.tools.Find(q.tool)
-	err := r.ready(running, tool)
-	if running.Err() != nil {
+
+	// Survivors end before a new server starts, which may need their lock or port, and before start checks the expiry.
+	blocked, err := r.endSurvivors(running, tool, q.tool, row)
+	if !blocked && err == nil {
+		err = r.ready(running, tool)
+	}
+	if blocked || running.Err() != nil {
 		return
 	}
 	if err != nil {
@@ -77,7 +87,10 @@ func (r *Runner) perform(running, inFlight context.Context, q *queue, row int64)
 			r.log.Error("tool panicked", "tool", q.tool, "run", request.Run, "stack", string(debug.Stack()))
 		}
 		r.m.duration.Observe(time.Since(begin).Seconds())
-		r.commitOutcome(inFlight, q, key, row, a)
+
+		loaded, release := r.loadResult(inFlight, a)
+		defer release()
+		r.commitOutcome(inFlight, q, key, row, loaded)
 	}()
 	a = r.invoke(inFlight, tool, *request)
 }
@@ -152,11 +165,12 @@ func (r *Runner) invoke(ctx context.Context, tool agent.Tool, request agent.Tool
 		fmt.Errorf("timeout: the tool did not finish within %s", r.o.Timeout))
 	defer cancel()
 
-	result, err := tool.Call(ctx, request)
+	size, load, err := callDeferred(ctx, tool, request)
 	_, uncertain := errors.AsType[*agent.UncertainError](err)
 	_, outage := errors.AsType[*agent.OutageError](err)
 	switch {
 	case err == nil:
+		return attempt{load: load, size: size}
 	case outage && !uncertain:
 		return unreachable(err)
 	case ctx.Err() != nil:
@@ -166,14 +180,6 @@ func (r *Runner) invoke(ctx context.Context, tool agent.Tool, request agent.Tool
 	default:
 		return attempt{outcome: outcomeError, text: err.Error()}
 	}
-
-	if len(result) == 0 {
-		result = []byte("null")
-	}
-	if err := calls.CheckResult(result, r.o.MaxResult); err != nil {
-		return attempt{outcome: outcomeError, text: "the call was performed, but its result " + err.Error()}
-	}
-	return attempt{outcome: outcomeOK, result: result}
 }
 
 // receivedError is the cause of an outage that a tool reported after it had received the call, such as HTTP status 503.

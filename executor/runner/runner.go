@@ -5,8 +5,9 @@
 // carries it. A started call whose outcome is lost becomes uncertain. Only an idempotent tool gets it again without an
 // operator.
 //
-// runner.go scans for due calls, queue.go admits them per tool, approval.go decides which need approval, perform.go
-// makes one attempt, expiry.go ends the calls that are too late, and stop.go waits for the attempts at shutdown.
+// runner.go scans for due calls, queue.go admits them per tool, approval.go decides which need approval, survivors.go
+// ends the processes of earlier attempts, perform.go makes one attempt, result.go limits the memory for results,
+// expiry.go ends the calls that are too late, and stop.go waits for the attempts at shutdown.
 package runner
 
 import (
@@ -20,6 +21,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"golang.org/x/sync/semaphore"
 
 	"postrider/agent"
 	"postrider/executor/internal/calls"
@@ -65,7 +67,8 @@ type Runner struct {
 	loop     retry.Heartbeat
 	m        *metrics
 	wake     retry.Wake
-	invoked  sync.Map // row → *agent.ToolRequest, while the tool has the call
+	budget   *semaphore.Weighted // see resultBudget
+	invoked  sync.Map            // row → *agent.ToolRequest, while the tool has the call
 
 	mu     sync.Mutex
 	queues map[string]*queue // by tool name; only tools with calls that are ready or in flight
@@ -97,6 +100,7 @@ func New(store *sqlite.Store, tools agent.Tools, o Options) *Runner {
 		log:    o.Logger.With("component", "runner"),
 		m:      newMetrics(o.Metrics, tools),
 		wake:   retry.NewWake(),
+		budget: semaphore.NewWeighted(resultBudget),
 		queues: map[string]*queue{},
 	}
 }
@@ -182,7 +186,7 @@ func (r *Runner) recoverCalls(ctx context.Context) error {
 			}
 
 			uncertain = append(uncertain, c)
-			return c.MarkUncertain(ctx, tx, reason)
+			return c.MarkUncertain(ctx, tx, reason+r.describeSurvivors(c))
 		})
 	})
 	if err != nil {

@@ -154,7 +154,7 @@ format and must contain a different token. Only dev opens them without a token, 
 func (a *app) serve(ctx context.Context, f serveFlags) (err error) {
 	defer holdHeapBallast()()
 	f.Logger, f.exec.Logger, f.NotifySystemd = a.Log, a.Log, true
-	if f.Tools, err = loadTools(f.tools, f.agentSpecs, a.Log); err != nil {
+	if f.Tools, err = loadTools(f.tools, a.db, f.agentSpecs, a.Log); err != nil {
 		return err
 	}
 	models := llm.Options{Tools: f.Tools, Topics: record.Topics{Root: f.TopicRoot}, MaxRecord: f.Steps.MaxRecord, Logger: a.Log}

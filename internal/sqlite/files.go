@@ -43,6 +43,14 @@ func realPath(path string) (string, error) {
 	return "", fmt.Errorf("too many symbolic links")
 }
 
+// SidePath returns the path of the database's side file with the given suffix. The database need not exist.
+func SidePath(db, suffix string) string {
+	if real, err := realPath(db); err == nil { // otherwise opening the database fails too
+		db = real
+	}
+	return db + suffix
+}
+
 // writeFile atomically and durably replaces the file at path with one that belongs to o.
 func writeFile(path string, b []byte, o owner) error {
 	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*")

@@ -37,6 +37,15 @@ func ShellCommand(command string) *exec.Cmd {
 	return cmd
 }
 
+// GatedShellCommand is ShellCommand, but the shell first waits for a line on its stdin, and exits if there is none. So
+// the caller can record the process before the command has any effect.
+func GatedShellCommand(command string) *exec.Cmd {
+	cmd := ShellCommand(command)
+	script := &cmd.Args[len(cmd.Args)-1]
+	*script = "read -r POSTRIDER_GATE || exit; " + *script // on one line, which keeps the line numbers in errors
+	return cmd
+}
+
 // CheckCommand returns an ErrNoProgram or an ErrNoInterpreter if it is certain that the shell cannot run command. It
 // reports whether the command is simple enough to be checked.
 func CheckCommand(command string) (checked bool, err error) {

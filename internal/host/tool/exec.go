@@ -20,6 +20,8 @@ const killGrace = time.Second // between SIGTERM and SIGKILL
 
 // execTool runs a shell command for each call.
 type execTool struct {
+	*groupFiles
+	spooler   *spooler
 	command   string
 	maxResult int
 	hiddenEnv []string
@@ -47,37 +49,74 @@ var ErrNotChecked = errors.New("not checked")
 
 // Call implements agent.Tool.
 func (t *execTool) Call(ctx context.Context, r agent.ToolRequest) (json.RawMessage, error) {
+	return loadNow(t.CallDeferred(ctx, r))
+}
+
+// CallDeferred is Call for the runner, which chooses when to load the result.
+func (t *execTool) CallDeferred(ctx context.Context, r agent.ToolRequest) (int, loader, error) {
 	if ctx.Err() != nil {
-		return nil, outage(context.Cause(ctx))
+		return 0, nil, outage(context.Cause(ctx))
 	}
 	if err := t.Ready(ctx); err != nil {
-		return nil, err
+		return 0, nil, err
 	}
 
-	cmd := subprocess.ShellCommand(t.command)
+	stdout := t.spooler.newSpool()
+	failure, err := t.run(ctx, r, stdout)
+	if err != nil {
+		stdout.close()
+		return 0, nil, err
+	}
+
+	return stdout.deferred(func(output []byte) (json.RawMessage, error) {
+		if failure == "" {
+			return textResult(output, t.maxResult)
+		}
+		if text := excerpt(string(output), maxExcerpt); text != "" {
+			return nil, fmt.Errorf("%s: %s", failure, text)
+		}
+		return nil, errors.New(failure)
+	})
+}
+
+// run runs the program. If it fails without a message on stderr, failure is its exit status.
+func (t *execTool) run(ctx context.Context, r agent.ToolRequest, stdout io.Writer) (failure string, err error) {
+	cmd := subprocess.GatedShellCommand(t.command)
 	// No name may be that of a flag's variable, because the program may itself run postrider.
-	cmd.Env = append(withoutVariables(cmd.Env, t.hiddenEnv), "POSTRIDER_IDEMPOTENCY_KEY="+r.Key,
-		"POSTRIDER_CALL_TOOL="+r.Tool,
+	marker := "POSTRIDER_IDEMPOTENCY_KEY=" + r.Key
+	cmd.Env = append(withoutVariables(cmd.Env, t.hiddenEnv), marker, "POSTRIDER_CALL_TOOL="+r.Tool,
 		"POSTRIDER_CALL_RUN="+r.Run, "POSTRIDER_CALL_TENANT="+r.Tenant, "POSTRIDER_CALL_AGENT="+r.Agent)
 
-	var stdout []byte
 	var stderr string
 	c, err := subprocess.Start(cmd, subprocess.Options{
 		ReadStdout: func(out io.Reader) {
-			stdout, _ = io.ReadAll(io.LimitReader(out, int64(outputLimit(t.maxResult))+1))
+			_, _ = io.Copy(stdout, io.LimitReader(out, int64(outputLimit(t.maxResult))+1))
 			_, _ = io.Copy(io.Discard, out) // let the tool finish its work
 		},
 		ReadStderr: func(out io.Reader) { stderr = readTail(out) },
 		KillGrace:  killGrace,
 	})
 	if err != nil {
-		return nil, outage(fmt.Errorf("start the program: %w", err))
+		return "", outage(fmt.Errorf("start the program: %w", err))
 	}
+
+	group := c.Group(marker)
+	if err := t.record(ctx, r.Key, group); err != nil {
+		c.Kill(ctx)
+		return "", err
+	}
+	defer func() {
+		// Background processes count even after a normal exit, because the node may die before it commits the outcome.
+		if !group.Running() {
+			t.forget(r.Key)
+		}
+	}()
 
 	var writer sync.WaitGroup
 	defer writer.Wait()
 	writer.Go(func() {
-		_, _ = c.Stdin.Write(argsOf(r)) // a tool need not read its arguments
+		_, _ = io.WriteString(c.Stdin, "\n") // opens the gate
+		_, _ = c.Stdin.Write(argsOf(r))      // a tool need not read its arguments
 		_ = c.Stdin.Close()
 	})
 
@@ -87,23 +126,21 @@ func (t *execTool) Call(ctx context.Context, r agent.ToolRequest) (json.RawMessa
 	}
 	if !c.HasExited() {
 		c.Kill(context.WithoutCancel(ctx))
-		return nil, uncertainf("the program was killed before it finished: %w", context.Cause(ctx))
+		return "", uncertainf("the program was killed before it finished: %w", context.Cause(ctx))
 	}
 	if signalled(c.Err) {
 		c.Kill(ctx)
-		return nil, uncertainf("the program was ended by a signal (%s)", c.Status())
+		return "", uncertainf("the program was ended by a signal (%s)", c.Status())
 	}
 
 	<-c.Done
 	switch {
 	case c.Err == nil:
-		return textResult(stdout, t.maxResult)
+		return "", nil
 	case stderr != "":
-		return nil, fmt.Errorf("%s: %s", c.Status(), stderr)
-	case excerpt(string(stdout), maxExcerpt) != "":
-		return nil, fmt.Errorf("%s: %s", c.Status(), excerpt(string(stdout), maxExcerpt))
+		return "", fmt.Errorf("%s: %s", c.Status(), stderr)
 	}
-	return nil, errors.New(c.Status())
+	return c.Status(), nil
 }
 
 // signalled reports whether a program ended without choosing its exit status. A shell exits with 128+n if signal n has

@@ -17,6 +17,7 @@ import (
 // httpTool posts the arguments of each call to a URL.
 type httpTool struct {
 	*httpClient
+	spooler     *spooler
 	maxResult   int
 	unreachable atomic.Bool // the last connection attempt failed
 }
@@ -44,29 +45,45 @@ func (t *httpTool) Check(ctx context.Context) (string, error) {
 
 // Call implements agent.Tool.
 func (t *httpTool) Call(ctx context.Context, r agent.ToolRequest) (json.RawMessage, error) {
+	return loadNow(t.CallDeferred(ctx, r))
+}
+
+// CallDeferred is Call for the runner, which chooses when to load the result.
+func (t *httpTool) CallDeferred(ctx context.Context, r agent.ToolRequest) (int, loader, error) {
+	body := t.spooler.newSpool()
+	if err := t.post(ctx, r, body); err != nil {
+		body.close()
+		return 0, nil, err
+	}
+	return body.deferred(func(output []byte) (json.RawMessage, error) { return textResult(output, t.maxResult) })
+}
+
+// post sends a call, and copies the body of a successful response.
+func (t *httpTool) post(ctx context.Context, r agent.ToolRequest, body io.Writer) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, t.url.String(), bytes.NewReader(argsOf(r)))
 	if err != nil {
-		return nil, errors.New("the URL is invalid") // err quotes the URL
+		return errors.New("the URL is invalid") // err quotes the URL
 	}
 	req.Header = http.Header{"Content-Type": {"application/json"}, "Accept": {"application/json, */*;q=0.8"}, "Idempotency-Key": {r.Key}}
+
 	var sent atomic.Bool
-	var body []byte
 	resp, err := t.send(req, &sent)
 	t.unreachable.Store(!sent.Load())
 	if err == nil {
 		defer resp.Body.Close()
-		body, err = io.ReadAll(io.LimitReader(resp.Body, int64(outputLimit(t.maxResult))+1))
+		_, err = io.Copy(body, io.LimitReader(resp.Body, int64(outputLimit(t.maxResult))+1))
 	}
+
 	if status, ok := errors.AsType[*statusError](err); ok {
-		return nil, status.outcome(r.Idempotent)
+		return status.outcome(r.Idempotent)
 	}
 	switch {
 	case err == nil:
-		return textResult(body, t.maxResult)
+		return nil
 	case !sent.Load():
-		return nil, outage(fmt.Errorf("connect to %s: %w", t.url.Host, err))
+		return outage(fmt.Errorf("connect to %s: %w", t.url.Host, err))
 	}
-	return nil, uncertainf("no complete response from %s: %w", t.url.Host, cmp.Or(context.Cause(ctx), err))
+	return uncertainf("no complete response from %s: %w", t.url.Host, cmp.Or(context.Cause(ctx), err))
 }
 
 // Close cancels the connection attempts that cancelled calls have left behind.

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
@@ -27,8 +28,16 @@ func TestMain(m *testing.M) {
 	case "raw":
 		rawServer(os.Getenv("DIR"), os.Getenv("MODE"))
 	case "node":
-		tools, _ := Load(Options{Specs: []string{"t=exec:" + os.Getenv("COMMAND")}})
-		_, _ = tools["t"].Call(context.Background(), agent.ToolRequest{})
+		o := Options{Specs: []string{"t=exec:" + os.Getenv("COMMAND")}, Dir: os.Getenv("DIR")}
+		if config := os.Getenv("CONFIG"); config != "" {
+			o.Specs, o.MCPConfigs = nil, []string{config}
+		}
+		tools, _ := Load(o)
+		ctx, cancel := context.WithTimeout(context.Background(), time.Hour)
+		defer cancel()
+		for _, only := range tools {
+			_, _ = only.Call(ctx, request("s.slow", ""))
+		}
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 type eventReader struct {
 	io.Closer
 	r        *bufio.Reader
-	limit    int
+	server   *server
 	exchange *exchange
 	pending  bytes.Buffer
 }
@@ -33,29 +33,52 @@ func (e *eventReader) Read(p []byte) (int, error) {
 }
 
 // next returns the next message, also as one line of JSON.
-func (e *eventReader) next() (jsonrpc.Message, []byte, error) {
-	var data []byte
+func (e *eventReader) next() (msg jsonrpc.Message, data []byte, err error) {
+	for msg == nil && err == nil {
+		msg, data, err = e.readEvent()
+	}
+	return msg, data, err
+}
+
+// readEvent reads one event. The message is nil if the event has none.
+func (e *eventReader) readEvent() (jsonrpc.Message, []byte, error) {
+	message := e.server.spooler.newSpool()
+	defer message.close()
+
+	var blank bool
+	var readErr error
+	for !blank && readErr == nil {
+		blank, readErr = e.copyLine(message)
+	}
+	if readErr != nil && !errors.Is(readErr, io.EOF) {
+		return nil, nil, readErr
+	}
+
+	msg, data, err := e.exchange.decode(message)
+	if msg == nil && err == nil {
+		return nil, nil, readErr
+	}
+	return msg, data, err
+}
+
+// copyLine reads one line in parts, and adds it to message if it is data.
+func (e *eventReader) copyLine(message *spool) (blank bool, err error) {
+	part, err := e.r.ReadSlice('\n')
+	part = bytes.TrimRight(bytes.TrimPrefix(part, []byte(bom)), "\r\n")
+	blank = len(part) == 0
+	part, isData := bytes.CutPrefix(part, []byte("data:"))
+
 	for {
-		line, tail, err := readLine(e.r, e.limit)
-		if err != nil && !errors.Is(err, io.EOF) {
-			return nil, nil, err
+		if isData {
+			_, _ = message.Write(bytes.TrimRight(part, "\r\n")) // never fails
 		}
-		line = bytes.TrimRight(bytes.TrimPrefix(line, []byte(bom)), "\r\n")
-		if part, ok := bytes.CutPrefix(line, []byte("data:")); ok {
-			if tail != nil || len(data)+len(part) > e.limit {
-				e.exchange.oversized.Store(true)
-				return nil, nil, errOversized
-			}
-			data = append(data, part...)
+		if message.size() > e.server.maxFrame {
+			e.exchange.oversized.Store(true)
+			return false, errOversized
 		}
-		if len(line) == 0 || err != nil { // the end of an event
-			if msg, err := jsonrpc.DecodeMessage(data); err == nil {
-				return msg, data, nil
-			}
-			data = nil
+		if !errors.Is(err, bufio.ErrBufferFull) {
+			return blank, err
 		}
-		if err != nil {
-			return nil, nil, err
-		}
+		part, err = e.r.ReadSlice('\n')
 	}
 }

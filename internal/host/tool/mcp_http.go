@@ -70,26 +70,52 @@ func (l *httpLink) RoundTrip(req *http.Request) (*http.Response, error) {
 	}
 	switch mediaType, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type")); mediaType {
 	case "text/event-stream":
-		resp.Body = &eventReader{Closer: resp.Body, r: bufio.NewReader(resp.Body), limit: s.maxFrame, exchange: x}
+		resp.Body = &eventReader{Closer: resp.Body, r: bufio.NewReader(resp.Body), server: s, exchange: x}
 	case "application/json":
 		defer resp.Body.Close()
-		body, err := io.ReadAll(io.LimitReader(resp.Body, int64(s.maxFrame)+1))
-		if err != nil {
+		message := s.spooler.newSpool()
+		defer message.close()
+		if _, err := io.Copy(message, io.LimitReader(resp.Body, int64(s.maxFrame)+1)); err != nil {
 			return nil, fmt.Errorf("read the response: %w", err)
 		}
-		if len(body) > s.maxFrame {
+		if message.size() > s.maxFrame {
 			x.oversized.Store(true)
 			return nil, errOversized
 		}
-		body = bytes.TrimPrefix(body, []byte(bom))
-		if x.method != "" {
-			if _, err := jsonrpc.DecodeMessage(body); err != nil {
-				return nil, errors.New("the response is not a JSON-RPC message")
-			}
+
+		msg, body, err := x.decode(message)
+		if err != nil {
+			return nil, err
+		}
+		if msg == nil && x.method != "" {
+			return nil, errors.New("the response is not a JSON-RPC message")
 		}
 		resp.Body = io.NopCloser(bytes.NewReader(body))
 	}
 	return resp, nil
+}
+
+// decode returns the message in a spool, or nil if it has none, and its JSON. If it is the result of the exchange's
+// call, the SDK gets a reply without the result, of which it would otherwise hold copies for all calls at once.
+func (x *exchange) decode(message *spool) (msg jsonrpc.Message, data []byte, err error) {
+	if message.size() > smallOutput {
+		message.decoding.Lock()
+		defer message.decoding.Unlock()
+	}
+
+	if data, err = message.bytes(); err != nil {
+		return nil, nil, err
+	}
+	data = bytes.TrimPrefix(data, []byte(bom))
+	if decoded, err := jsonrpc.DecodeMessage(data); err == nil {
+		msg = decoded
+	}
+
+	if reply, ok := msg.(*jsonrpc.Response); ok && x.method == methodCall && reply.ID == x.id && reply.Error == nil {
+		msg = x.keepResult(reply)
+		data, err = jsonrpc.EncodeMessage(msg)
+	}
+	return msg, data, err
 }
 
 // send adds the URL and the headers to a request of the SDK. During the handshake it follows one redirect within the same

@@ -28,6 +28,8 @@ var errClosed = errors.New("the tool is shut down")
 // server performs the calls of one MCP server. It starts a session when it needs one, and shares it between all callers.
 type server struct {
 	serverConfig
+	*groupFiles
+	spooler     *spooler
 	env         []string    // the whole environment of a stdio server
 	httpClient  *httpClient // nil for a stdio server
 	secrets     *strings.Replacer
@@ -52,6 +54,7 @@ type server struct {
 func newServer(c serverConfig, o Options) *server {
 	s := &server{
 		serverConfig: c, maxResult: o.MaxResult, pingTimeout: pingTimeout, log: o.Logger.With("server", c.name),
+		groupFiles: o.groups, spooler: o.spooler,
 		maxFrame: max(minFrame, 4*o.MaxResult), // servers send a result twice, and escape one of the copies
 		backoff:  retry.Backoff{Min: 250 * time.Millisecond, Max: 30 * time.Second},
 	}
@@ -59,7 +62,8 @@ func newServer(c serverConfig, o Options) *server {
 		s.httpClient = newHTTPClient(c.url, c.secrets...)
 		s.secrets = s.httpClient.secrets
 	} else {
-		s.env, s.secrets = append(minimalEnv(o.HiddenEnv), c.env...), endpoint.SecretHider(&url.URL{}, c.secrets...)
+		s.env = append(append(minimalEnv(o.HiddenEnv), s.serverMarker), c.env...)
+		s.secrets = endpoint.SecretHider(&url.URL{}, c.secrets...)
 	}
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	s.killCtx, s.abort = context.WithCancel(context.Background())
@@ -110,10 +114,16 @@ var ErrNoTools = errors.New("the server answers, but lists no tools")
 
 // Call implements agent.Tool.
 func (s *server) Call(ctx context.Context, r agent.ToolRequest) (json.RawMessage, error) {
+	return loadNow(s.CallDeferred(ctx, r))
+}
+
+// CallDeferred is Call for the runner, which chooses when to load the result.
+func (s *server) CallDeferred(ctx context.Context, r agent.ToolRequest) (int, loader, error) {
 	args, err := objectArgs(r.Args)
 	if err != nil {
-		return nil, err
+		return 0, nil, err
 	}
+
 	var c *session
 	var listed bool
 	err = s.withSession(ctx, func(current *session, _ bool) (err error) {
@@ -123,11 +133,25 @@ func (s *server) Call(ctx context.Context, r agent.ToolRequest) (json.RawMessage
 	})
 	switch {
 	case err != nil:
-		return nil, err
+		return 0, nil, err
 	case !listed: // a server might accept another spelling, which an approval pattern would miss
-		return nil, fmt.Errorf("the MCP server %s has no tool %q", s.name, strings.TrimPrefix(r.Tool, s.name+"."))
+		return 0, nil, fmt.Errorf("the MCP server %s has no tool %q", s.name, strings.TrimPrefix(r.Tool, s.name+"."))
 	}
-	return c.call(ctx, r, args)
+
+	if c.child != nil {
+		if err := s.record(ctx, r.Key, c.child.Group(s.serverMarker)); err != nil {
+			return 0, nil, err
+		}
+	}
+
+	result, err := c.call(ctx, r, args)
+	if _, uncertain := errors.AsType[*agent.UncertainError](err); !uncertain { // otherwise the server may still be at work
+		s.forget(r.Key)
+	}
+	if err != nil {
+		return 0, nil, err
+	}
+	return result.deferred(func(raw []byte) (json.RawMessage, error) { return callResult(raw, s.maxResult) })
 }
 
 // Close ends the session and waits for the server's process to exit. If ctx ends first, the process is killed.

@@ -16,6 +16,7 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"postrider/agent"
+	"postrider/internal/host/subprocess"
 )
 
 const (
@@ -46,10 +47,11 @@ type session struct {
 	released    chan struct{}
 	cause       error // valid once ended is closed
 
-	client   *mcp.ClientSession // valid once established is closed
-	calls    atomic.Int64       // in flight
-	answered atomic.Bool        // the server has answered a call
-	noPing   atomic.Bool        // liveness is checked with tools/list
+	client   *mcp.ClientSession  // valid once established is closed
+	child    *subprocess.Process // the same; nil for an HTTP server
+	calls    atomic.Int64        // in flight
+	answered atomic.Bool         // the server has answered a call
+	noPing   atomic.Bool         // liveness is checked with tools/list
 
 	listing chan struct{} // a lock for tools
 	tools   []agent.ToolInfo
@@ -146,7 +148,7 @@ func transportCause(err error) error {
 // request runs send, which sends one request of the given method, and returns what has happened on the wire. The error is set
 // only if there is no reply.
 func (c *session) request(ctx context.Context, method string, send func(context.Context) error) (*exchange, *jsonrpc.Response, error) {
-	x := &exchange{method: method}
+	x := &exchange{method: method, spooler: c.server.spooler}
 	ctx, cancel := context.WithCancelCause(context.WithValue(ctx, exchangeKey{}, x))
 	defer cancel(nil)
 	defer context.AfterFunc(c.server.ctx, func() { cancel(errClosed) })()
@@ -204,8 +206,8 @@ func (c *session) probe() error {
 	return err
 }
 
-// call sends a call once.
-func (c *session) call(ctx context.Context, r agent.ToolRequest, args json.RawMessage) (json.RawMessage, error) {
+// call sends a call once, and returns the result as the server sent it.
+func (c *session) call(ctx context.Context, r agent.ToolRequest, args json.RawMessage) (*spool, error) {
 	s := c.server
 	c.calls.Add(1)
 	x, reply, err := c.request(ctx, methodCall, func(ctx context.Context) error {
@@ -214,13 +216,18 @@ func (c *session) call(ctx context.Context, r agent.ToolRequest, args json.RawMe
 		return err
 	})
 	c.calls.Add(-1)
-	if reply != nil {
+
+	result := x.takeResult()
+	if result != nil || reply != nil {
 		c.answered.Store(true)
-		if reply.Error != nil {
-			return nil, errors.New(s.describe(replyError(reply.Error)))
-		}
-		return callResult(reply.Result, s.maxResult)
 	}
+	switch {
+	case result != nil:
+		return result, nil
+	case reply != nil:
+		return nil, errors.New(s.describe(replyError(reply.Error)))
+	}
+
 	if errors.Is(err, errOversized) {
 		return nil, tooLarge(s.maxResult)
 	}

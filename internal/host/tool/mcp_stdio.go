@@ -51,6 +51,7 @@ func startProcess(c *session) (link, error) {
 	if p.child, err = subprocess.Start(cmd, o); err != nil {
 		return nil, fmt.Errorf("start the program: %w", err)
 	}
+	c.child = p.child
 	p.writer.Go(p.writeStdin)
 	return p, nil
 }

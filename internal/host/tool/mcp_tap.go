@@ -32,6 +32,32 @@ type exchange struct {
 	sent      atomic.Bool // the server may have received the request
 	oversized atomic.Bool // the reply was discarded
 	reply     atomic.Pointer[jsonrpc.Response]
+
+	// The result of a call may be large, so it is in a spool instead of in reply.
+	spooler *spooler
+	mu      sync.Mutex
+	result  *spool
+	taken   bool
+}
+
+// keepResult stores the first result of a call, unless the caller has given up. It returns a reply without the result.
+func (x *exchange) keepResult(reply *jsonrpc.Response) *jsonrpc.Response {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+
+	if x.result == nil && !x.taken {
+		x.result = x.spooler.newSpool()
+		_, _ = x.result.Write(reply.Result) // never fails
+	}
+	return &jsonrpc.Response{ID: reply.ID, Result: []byte("{}")}
+}
+
+// takeResult returns the result of a call, or nil if there is none. The caller must close it.
+func (x *exchange) takeResult() *spool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.taken = true
+	return x.result
 }
 
 type (
@@ -96,6 +122,9 @@ func (t *tap) Read(ctx context.Context) (jsonrpc.Message, error) {
 			x.oversized.Store(true)
 		}
 		return msg, nil
+	}
+	if x.method == methodCall {
+		resp = x.keepResult(resp)
 	}
 	x.reply.Store(resp)
 	// The SDK needs only the tools' schemas, for the headers of a call. Without the other fields, it does not answer later

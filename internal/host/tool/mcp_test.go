@@ -255,7 +255,8 @@ func TestRestartedHTTPServerGetsANewSession(t *testing.T) {
 		ready(t, s)
 		expect(t, call(t, s, "s.echo", ""), "ok: ~")
 		forget() // between Ready and Call
-		expect(t, outcome(s.current.call(bounded(t), request("s.echo", ""), []byte("{}"))), "outage: ~the session has expired~")
+		_, err := s.current.call(bounded(t), request("s.echo", ""), []byte("{}"))
+		expect(t, outcome(nil, err), "outage: ~the session has expired~")
 		expect(t, call(t, s, "s.echo", ""), "ok: ~")
 		count(t, w.dir, "echo", 2)
 	}

@@ -29,6 +29,13 @@ type Options struct {
 	MaxResult  int      // bytes of one result; 0: 1 MiB
 	HiddenEnv  []string // environment variables that no program inherits
 	Logger     *slog.Logger
+
+	// Dir is the directory for large results and for the process groups of calls. It is created when it is first needed.
+	// Without it, results go to the system's temporary directory, and a retry may overlap an earlier attempt.
+	Dir string
+
+	spooler *spooler // shared by all tools, as is groups
+	groups  *groupFiles
 }
 
 // Checker is implemented by every tool of this package. Check tests the tool without calling it, and describes what it found.
@@ -71,6 +78,8 @@ func Load(o Options) (agent.Tools, error) {
 func Inspect(o Options) (tools agent.Tools, problems []Problem) {
 	o.MaxResult = cmp.Or(max(o.MaxResult, 0), defaultMaxResult)
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler)).With("component", "tool")
+	o.spooler, o.groups = &spooler{dir: o.Dir, log: o.Logger}, newGroupFiles(o.Dir)
+
 	tools = agent.Tools{}
 	for _, spec := range o.Specs {
 		name, t, err := parseSpec(spec, o)
@@ -121,13 +130,15 @@ func parseSpec(s string, o Options) (name string, t agent.Tool, err error) {
 		return name, nil, errors.New(want)
 	case kindName == "exec":
 		_, err := subprocess.CheckCommand(spec)
-		return name, &execTool{command: spec, maxResult: o.MaxResult, hiddenEnv: o.HiddenEnv}, err
+		return name, &execTool{
+			groupFiles: o.groups, spooler: o.spooler, command: spec, maxResult: o.MaxResult, hiddenEnv: o.HiddenEnv,
+		}, err
 	case kindName == "http":
 		u, err := endpoint.Parse(spec)
 		if err != nil {
 			return name, nil, err
 		}
-		return name, &httpTool{httpClient: newHTTPClient(u), maxResult: o.MaxResult}, nil
+		return name, &httpTool{httpClient: newHTTPClient(u), spooler: o.spooler, maxResult: o.MaxResult}, nil
 	}
 	return name, nil, fmt.Errorf("unknown kind %q; must be exec or http, and MCP servers are given with --mcp-config", kindName)
 }

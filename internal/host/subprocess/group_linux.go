@@ -1,0 +1,93 @@
+package subprocess
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"golang.org/x/sys/unix"
+)
+
+// bootID returns the ID of the current boot and PID namespace, or "" if it is unavailable. A process ID means nothing
+// outside of both.
+var bootID = sync.OnceValue(func() string {
+	id, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	namespace, _ := os.Readlink("/proc/self/ns/pid") // a kernel may have no namespaces
+	if len(id) == 0 {
+		return ""
+	}
+	return string(bytes.TrimSpace(id)) + " " + namespace
+})
+
+// processClock returns the time in the unit of a process's start time: hundredths of a second since boot.
+func processClock() int64 {
+	var now unix.Timespec
+	_ = unix.ClockGettime(unix.CLOCK_BOOTTIME, &now) // 0 would identify no process
+	return now.Nano() / 1e7
+}
+
+// inspect returns the live processes with the group's ID, or none if the ID has certainly been reused.
+func (g Group) inspect() (live []member) {
+	if leader, ok := readStat(g.ID); ok && leader.started > g.Seen {
+		return nil
+	}
+
+	// A scan misses a process that starts during it, so finding none counts only the second time.
+	visible := false
+	for range 2 {
+		entries, _ := os.ReadDir("/proc") // without it, no member is visible
+		for _, entry := range entries {
+			pid, err := strconv.Atoi(entry.Name())
+			if err != nil {
+				continue
+			}
+			if group, err := unix.Getpgid(pid); err != nil || group != g.ID {
+				continue
+			}
+
+			s, ok := readStat(pid)
+			visible = visible || ok
+			if ok && s.session == g.Session && !s.zombie {
+				live = append(live, member{pid, s.started})
+			}
+		}
+		if len(live) > 0 {
+			return live
+		}
+	}
+
+	if !visible && g.exists() { // /proc may hide the processes of other users
+		return []member{{}}
+	}
+	return nil
+}
+
+// stat holds fields of /proc/PID/stat.
+type stat struct {
+	zombie  bool
+	session int
+	started int64
+}
+
+func readStat(pid int) (s stat, ok bool) {
+	const state, session, threads, started = 0, 3, 17, 19 // counted from the end of the name, which may be any text
+	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	fields := strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:]))
+	if len(fields) <= started {
+		return stat{}, false
+	}
+
+	s.zombie = fields[state] == "Z" && fields[threads] == "1" // the state is that of the first thread
+	_, err := fmt.Sscan(fields[session]+" "+fields[started], &s.session, &s.started)
+	return s, err == nil
+}
+
+// hasVariable reports whether a process was started with an entry in its environment.
+func hasVariable(pid int, entry string) bool {
+	env, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid))
+	return err == nil && entry != "" && slices.Contains(strings.Split(string(env), "\x00"), entry)
+}

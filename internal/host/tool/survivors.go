@@ -1,0 +1,137 @@
+package tool
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"postrider/internal/host/subprocess"
+)
+
+const (
+	groupSuffix   = ".group"
+	sweepInterval = time.Minute
+)
+
+// groupFiles keeps a retry from overlapping the processes of an earlier attempt, which survive if the node is killed.
+// Each call has a file with its process group, written before the group gets the call. The files are not synced,
+// because no process survives a power cut. Without a directory, nothing is recorded.
+//
+// Survivors are left alone until a retry, because they may be about to finish their work, and nothing else would.
+type groupFiles struct {
+	dir          string
+	serverMarker string // the entry in the environment of this node's MCP servers that identifies their processes
+
+	mu      sync.Mutex // keeps sweep from removing a file that is being written
+	sweptAt time.Time
+}
+
+// groupFile is the content of a call's file.
+type groupFile struct {
+	subprocess.Group
+	Deadline time.Time // of the attempt
+}
+
+func newGroupFiles(dir string) *groupFiles {
+	return &groupFiles{dir: dir, serverMarker: "POSTRIDER_MCP_INSTANCE=" + rand.Text()}
+}
+
+func (g *groupFiles) path(key string) string { return filepath.Join(g.dir, key+groupSuffix) }
+
+// record stores the group that is about to get a call. ctx is that of the attempt.
+func (g *groupFiles) record(ctx context.Context, key string, group subprocess.Group) error {
+	if g.dir == "" {
+		return nil
+	}
+
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.sweep()
+
+	f, err := createIn(g.dir, func() (*os.File, error) {
+		_ = os.Remove(g.path(key)) // that of an earlier attempt; if this fails, so does the creation
+		return os.OpenFile(g.path(key), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+	})
+	if err == nil {
+		deadline, _ := ctx.Deadline()
+		err = errors.Join(json.NewEncoder(f).Encode(groupFile{group, deadline}), f.Close())
+	}
+	if err != nil {
+		return outage(fmt.Errorf("record the call's process group: %w", err))
+	}
+	return nil
+}
+
+// forget removes the file of a call on which no process works any more.
+func (g *groupFiles) forget(key string) {
+	if g.dir != "" {
+		_ = os.Remove(g.path(key)) // otherwise a later sweep does
+	}
+}
+
+// sweep removes the files of the groups that have ended, at most once per sweepInterval. The caller holds mu.
+func (g *groupFiles) sweep() {
+	if time.Since(g.sweptAt) < sweepInterval {
+		return
+	}
+	g.sweptAt = time.Now()
+
+	entries, _ := os.ReadDir(g.dir) // record reports a directory that cannot be used
+	for _, entry := range entries {
+		if key, ok := strings.CutSuffix(entry.Name(), groupSuffix); ok {
+			if earlier, err := g.surviving(key); earlier == nil && err == nil {
+				g.forget(key)
+			}
+		}
+	}
+}
+
+// surviving returns the recorded group of a call, or nil if it has ended or there is none.
+func (g *groupFiles) surviving(key string) (*groupFile, error) {
+	if g.dir == "" {
+		return nil, nil
+	}
+
+	text, err := os.ReadFile(g.path(key))
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return nil, fmt.Errorf("look for processes of an earlier attempt: %w", err)
+	}
+
+	// If the file is incomplete, the group did not get the call.
+	var earlier groupFile
+	if json.Unmarshal(text, &earlier) == nil && earlier.Running() {
+		return &earlier, nil
+	}
+	return nil, nil
+}
+
+// SurvivingGroup returns the ID of a process group that may still work on a call, or 0. The MCP servers of this node do
+// not count, because they serve other calls too, and each ends with its group before its successor starts.
+func (g *groupFiles) SurvivingGroup(key string) (int, error) {
+	earlier, err := g.surviving(key)
+	if earlier == nil || earlier.Marker == g.serverMarker {
+		return 0, err
+	}
+	return earlier.ID, nil
+}
+
+// StopSurvivors ends the group that SurvivingGroup has found. With mayFinish, it refuses until the deadline of the
+// group's attempt.
+func (g *groupFiles) StopSurvivors(ctx context.Context, key string, mayFinish bool) error {
+	earlier, err := g.surviving(key)
+	if earlier == nil {
+		return err
+	}
+
+	if mayFinish && time.Now().Before(earlier.Deadline) {
+		return errors.New("it may finish within --tool-timeout")
+	}
+	return earlier.Stop(ctx, killGrace)
+}
