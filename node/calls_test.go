@@ -162,7 +162,11 @@ func TestInvalidCallOptions(t *testing.T) {
 func TestPatternWithoutAToolIsLogged(t *testing.T) {
 	t.Parallel()
 	var log strings.Builder
-	o := Options{Tools: agent.Tools{"pay": nil, "files.*": nil}, Calls: Calls{Approve: []string{"p*", "files.write", "pya"}}, Logger: slog.New(slog.NewTextHandler(&log, nil))}
+	o := Options{
+		Tools:  agent.Tools{"pay": nil, "files.*": nil},
+		Calls:  Calls{Approve: []string{"p*", "files.write", "pya"}},
+		Logger: slog.New(slog.NewTextHandler(&log, nil)),
+	}
 	o.warnOfUnusedPatterns()
 	if got := log.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, "pattern=pya") {
 		t.Errorf("log: %s", got)

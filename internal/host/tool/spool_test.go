@@ -74,7 +74,9 @@ func wantSpilled(t *testing.T, s *spooler, call func() (int, loader, error), wan
 func TestProgramAndWebServiceSpillTheirResults(t *testing.T) {
 	t.Parallel()
 	text := strings.Repeat("x", 100_000)
-	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, text) }))
+	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, text)
+	}))
 	defer web.Close()
 
 	program := load(t, Options{Specs: []string{"t=exec:cat"}}).(*execTool)
