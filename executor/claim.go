@@ -233,7 +233,7 @@ func nextWork(
 		return "", nil, nil // c.input and c.cause stay the same
 	}
 
-	in, due, err := nextInput(ctx, tx, c.run)
+	in, due, err := nextFreshInput(ctx, tx, c)
 	switch {
 	case err != nil:
 		return "", nil, err

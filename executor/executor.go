@@ -47,6 +47,10 @@ type Options struct {
 	KeepFinished time.Duration
 	KeepIdle     time.Duration // likewise for idle runs
 
+	// By topic filter, the age beyond which an input from a subscription rule is skipped.
+	MaxAge map[string]time.Duration
+	Latest []string // filters of the topics on which only a run's newest pending input is kept
+
 	Routes    map[string]Route // by agent name: where to send inputs for agents that are not hosted here
 	Schedules []Schedule       // their agents must be hosted or have a route
 	Limits    Limits           // thresholds at which outside inputs are refused
@@ -78,6 +82,7 @@ type Executor struct {
 	boot      string        // boot ID of the machine
 	restore   inbox.Restore // set before the first step
 	olderCopy bool          // likewise
+	skip      *inbox.SkipRules
 	agents    map[string]agent.Agent
 	o         Options
 	log       *slog.Logger
@@ -101,6 +106,7 @@ type Executor struct {
 	// Used only by the maintenance loop.
 	ticker     *ticker.Ticker
 	router     *inbox.Router
+	sweeper    *inbox.Sweeper
 	cleaner    *retention.Cleaner
 	idsExpired time.Time
 
@@ -149,6 +155,8 @@ func New(store *sqlite.Store, node string, agents map[string]agent.Agent, o Opti
 		active:          map[int64]*worker{},
 	}
 
+	e.skip = &inbox.SkipRules{MaxAge: o.MaxAge, Latest: o.Latest, Topics: o.Topics}
+	e.sweeper = inbox.NewSweeper(store, e.skip)
 	e.cleaner = retention.NewCleaner(store, o.retentionPolicy(), log, e.m.expired)
 	e.ticker = ticker.New(store, e.WriteAndClaim, o.Schedules, log, o.Metrics)
 	for name, a := range agents {
@@ -192,6 +200,7 @@ func (e *Executor) Run(ctx context.Context) error {
 	poller := e.store.Poller(e.o.Poll)
 	poller.OnIdle = e.markScanned // never after a failed scan, whose delay leaves no time for a poll
 	wg.Go(func() { e.runMaintenance(ctx) })
+	wg.Go(func() { e.watchLeftovers(ctx) })
 
 	checkFenced := false
 	for delay := time.Duration(0); poller.Wait(ctx, e.wakeScheduler, delay); {

@@ -8,22 +8,24 @@ import (
 	"postrider/internal/retry"
 )
 
-// runMaintenance stores the ticks of schedules, routes unassigned inputs, expires input IDs and applies retention until
-// ctx ends. Each task works in short transactions, so none delays a step for long. Retention runs only when the others
-// have no backlog.
+// runMaintenance stores the ticks of schedules, skips stale inputs, routes unassigned inputs, expires input IDs and
+// applies retention until ctx ends. Each task works in short transactions, so none delays a step for long. Retention
+// runs only when routing and expiry have no backlog.
 func (e *Executor) runMaintenance(ctx context.Context) {
 	e.cleaner.WarnOfDelayedExpiry()
 	e.idsExpired = time.Now()
 
 	poller := e.store.Poller(e.o.Poll)
 	for delay := time.Duration(0); poller.Wait(ctx, e.wakeMaintenance, delay); {
-		delay = e.ticker.Delay(e.maintain(ctx))
+		delay = e.maintain(ctx)
+		delay = e.ticker.Delay(min(delay, max(0, e.sweeper.Delay())))
 	}
 }
 
 // maintain runs one round of maintenance and returns how long the next can wait if nothing is committed.
 func (e *Executor) maintain(ctx context.Context) time.Duration {
 	e.runTask(ctx, "a schedule's tick could not be stored; will retry", e.tick)
+	e.runTask(ctx, "stale inputs could not be skipped; will retry", e.sweeper.SweepBatch)
 	if e.runTask(ctx, "routing inputs failed; will retry", e.router.RouteBatch) ||
 		e.runTask(ctx, "expired input IDs could not be removed; will retry", e.expireIDs) {
 		return 0

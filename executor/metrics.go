@@ -59,13 +59,26 @@ func newMetrics(reg prometheus.Registerer, store *sqlite.Store, agents map[strin
 		}
 	}
 	if reg != nil {
-		reg.MustRegister(m.steps, m.duration, m.refused, m.expired, m.duplicateCommands)
+		reg.MustRegister(m.steps, m.duration, m.refused, m.expired, m.duplicateCommands,
+			skipCounter(store, "max_age", inbox.SkippedOld), skipCounter(store, "latest", inbox.SkippedSuperseded))
 	}
 
 	return m
 }
 
+// skipCounter counts the inputs that were skipped with a warning.
+func skipCounter(store *sqlite.Store, reason, warning string) prometheus.Collector {
+	return prometheus.NewCounterFunc(prometheus.CounterOpts{
+		Name:        "postrider_inputs_skipped_total",
+		Help:        "Stale MQTT inputs that were deleted because of --max-age or --latest.",
+		ConstLabels: prometheus.Labels{"reason": reason},
+	}, func() float64 { return float64(store.Warnings(warning)) })
+}
+
 var (
+	descOldestDue = prometheus.NewDesc("postrider_inbox_oldest_due_timestamp_seconds",
+		"When the agent's oldest waiting input became due, or 0. Paused and ended runs are left out.",
+		[]string{"agent"}, nil)
 	descRuns         = prometheus.NewDesc("postrider_runs", "Runs by status.", []string{"status"}, nil)
 	descInboxPending = prometheus.NewDesc("postrider_inbox_pending", "Pending inputs, including timers.", nil, nil)
 	descOutage       = prometheus.NewDesc("postrider_agent_outage",
@@ -82,6 +95,7 @@ func (e *Executor) Describe(ch chan<- *prometheus.Desc) {
 	ch <- descInboxPending
 	ch <- descInboxDead
 	ch <- descWaiting
+	ch <- descOldestDue
 }
 
 // Collect implements prometheus.Collector: it reads the values from the database at each scrape.
@@ -115,6 +129,15 @@ func (e *Executor) Collect(ch chan<- prometheus.Metric) {
 	ch <- prometheus.MustNewConstMetric(descInboxPending, prometheus.GaugeValue, float64(pending))
 	ch <- prometheus.MustNewConstMetric(descInboxDead, prometheus.GaugeValue, float64(dead))
 	ch <- prometheus.MustNewConstMetric(descWaiting, prometheus.GaugeValue, float64(waiting))
+
+	lags, err := query.ReadLag(ctx, e.store)
+	if err != nil {
+		ch <- prometheus.NewInvalidMetric(descOldestDue, err)
+		return
+	}
+	for _, l := range lags {
+		ch <- prometheus.MustNewConstMetric(descOldestDue, prometheus.GaugeValue, float64(l.DueUS)/1e6, l.Agent)
+	}
 }
 
 // inboxCounts counts through partial indexes, so that ended inputs do not slow down a scrape.

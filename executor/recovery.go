@@ -28,12 +28,13 @@ import (
 // A clean shutdown never counts. An external kill (kill -9, the OOM killer) counts if a step was alone in flight; the
 // step's success then resets its attempts.
 
-// claimInfo is the data that a claim needs for recovery from a crash or a restore.
+// claimInfo is the data that a claim needs from the executor, mostly for recovery from a crash or a restore.
 type claimInfo struct {
 	alone bool   // no other step was in flight in this process
 	boot  string // boot ID of the machine
 
 	restore inbox.Restore
+	skip    *inbox.SkipRules
 }
 
 // claimInfo returns the boot ID and whether the caller's step is the only one in flight. An active worker calls it
@@ -41,7 +42,7 @@ type claimInfo struct {
 func (e *Executor) claimInfo() claimInfo {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return claimInfo{alone: len(e.active) <= 1 && !e.stopping.Load(), boot: e.boot, restore: e.restore}
+	return claimInfo{alone: len(e.active) <= 1 && !e.stopping.Load(), boot: e.boot, restore: e.restore, skip: e.skip}
 }
 
 // markCleanShutdown clears the alone flag of the steps in flight, so that a kill during shutdown does not count against

@@ -97,8 +97,11 @@ func (n *Node) Wait(ctx context.Context, sent Sent) error {
 		case outcome.Delivered():
 			return nil
 		case outcome.NeedsOperator():
-			return fmt.Errorf("%w: input %s of run %s is %s: %s", ErrNotConsumed, in.ID, in.Run, in.State,
-				cmp.Or(in.Reason, in.LastError, "its run is "+in.RunStatus))
+			reason := cmp.Or(in.Reason, in.LastError, "its run is "+in.RunStatus)
+			if queue := ops.PausedQueue(&in); queue != "" {
+				reason += "; the run has " + queue
+			}
+			return fmt.Errorf("%w: input %s of run %s is %s: %s", ErrNotConsumed, in.ID, in.Run, in.State, reason)
 		case stopped:
 			return ErrStopped
 		case !retry.Sleep(ctx, poll.Limit(polls)):

@@ -3,6 +3,8 @@ package node
 import (
 	"cmp"
 	"log/slog"
+	"maps"
+	"slices"
 	"time"
 
 	"postrider/agent"
@@ -47,6 +49,7 @@ type Options struct {
 
 	TopicRoot string // prefix of all topics, the same for nodes and folds; default "postrider"
 	Messaging Messaging
+	Skip      Skip
 	Steps     Steps
 	Retention Retention
 	Limits    Limits
@@ -181,6 +184,8 @@ func (o *Options) executorOptions() executor.Options {
 			MaxBacklog:       max(0, o.Limits.MaxBacklog),
 			MaxTenantBacklog: max(0, o.Limits.MaxTenantBacklog),
 		},
+		MaxAge:    maps.Clone(o.Skip.MaxAge),
+		Latest:    slices.Clone(o.Skip.Latest),
 		Routes:    routes,
 		Schedules: schedules,
 		Topics:    o.topics(),

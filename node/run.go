@@ -44,6 +44,7 @@ func (n *Node) Run(ctx context.Context) error {
 	n.http.logConsole(n.o.Logger)
 	n.o.warnOfBacklogLimit(n.o.Limits.MaxBacklog)
 	n.o.warnOfRuleMistakes()
+	n.o.warnOfIneffectiveSkips()
 	return n.supervise(ctx)
 }
 

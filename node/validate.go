@@ -26,6 +26,7 @@ func (o *Options) validate() error {
 		o.validateCalls(),
 		o.validateRelay(),
 		optionError("Messaging", o.validateRecipients()),
+		o.Skip.validate(),
 		atLeast("Steps.Workers", o.Steps.Workers, 1),
 		atLeast("Steps.MaxAttempts", o.Steps.MaxAttempts, 1),
 		atLeast("Steps.MaxContinue", o.Steps.MaxContinue, 1),

@@ -16,8 +16,9 @@ import (
 )
 
 // Requeue makes dead inputs pending again. Each keeps its ID and its position in the run's order, and its attempts
-// start from 0. Because an operator requested it, an expired input loses its expiry, and an input at the hop limit may
-// be handed over once more. A command in Selection.Rows that waits for a predecessor stops waiting.
+// start from 0. Because an operator requested it, an expired input loses its expiry, no input is skipped as stale, and
+// an input at the hop limit may be handed over once more. A command in Selection.Rows that waits for a predecessor
+// stops waiting.
 //
 // Selection.Rows are requeued atomically, unless SkipRefused is set. Run and All work in batches and skip inputs that
 // cannot be requeued. Errors: ErrInvalid, ErrNotFound, ErrConflict (the input is not dead or is malformed, its run has
@@ -301,7 +302,8 @@ func (stored *storedInput) makePending(ctx context.Context, tx *sqlite.Tx) error
 			next_us = NULL,
 			last_error = NULL,
 			expires_us = iif(expires_us <= ?3, NULL, expires_us),
-			hops = ?4
+			hops = ?4,
+			topic = ''
 		WHERE id = ?1`,
 		stored.row, sqlite.NullIfZero(stored.runID), tx.SteadyUS, stored.Hops)
 	if err != nil {

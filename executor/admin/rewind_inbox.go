@@ -342,7 +342,7 @@ func (u *inboxRewind) remove(ctx context.Context, tx *sqlite.Tx, in Undone) erro
 }
 
 // redeliver makes an input pending again. It recomputes the due time of a wall-clock timer, because the clock may have
-// been set meanwhile. An expired input that the operator requested loses its expiry.
+// been set meanwhile. An expired input that the operator requested loses its expiry, and no input is skipped as stale.
 func redeliver(ctx context.Context, tx *sqlite.Tx, in Undone) error {
 	_, _, err := tx.Exec(ctx, `
 		UPDATE inbox SET
@@ -353,6 +353,7 @@ func redeliver(ctx context.Context, tx *sqlite.Tx, in Undone) error {
 			attempts = 0,
 			next_us = NULL,
 			last_error = NULL,
+			topic = '',
 			due_us = iif(at_us IS NULL, due_us, `+inbox.WallTimerDueSQL+`),
 			expires_us = iif(?2 AND expires_us <= ?3, NULL, expires_us)
 		WHERE id = ?1`,

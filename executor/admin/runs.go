@@ -22,6 +22,8 @@ type Resumed struct {
 	Step   int64  `json:"step"` // the last committed step
 	LSN    int64  `json:"lsn"`  // of postrider.run.resumed
 	Was    string `json:"was"`  // the previous status
+
+	Dropped int64 `json:"dropped,omitempty"` // inputs that DropAndResume dropped
 }
 
 // Resume continues a paused run and emits postrider.run.resumed. The counts of attempts and of steps without input
@@ -36,6 +38,14 @@ func Resume(ctx context.Context, store *sqlite.Store, tenant, run, reason string
 // pause again at once. With an error, it also returns the runs that it has resumed. Errors: ErrInvalid, ErrNotFound (the
 // node has never hosted the agent).
 func ResumeAll(ctx context.Context, store *sqlite.Store, tenant, agent, reason string) (all []Resumed, err error) {
+	return resumeAll(ctx, store, tenant, agent, reason, nil)
+}
+
+// resumeAll is ResumeAll. dropOld, if set, is called for each run before it is resumed.
+func resumeAll(
+	ctx context.Context, store *sqlite.Store, tenant, agent, reason string,
+	dropOld func(ctx context.Context, run int64) (dropped int64, err error),
+) (all []Resumed, err error) {
 	if err := validate.Reason(reason); err != nil {
 		return nil, err
 	}
@@ -69,9 +79,16 @@ func ResumeAll(ctx context.Context, store *sqlite.Store, tenant, agent, reason s
 			return all, err
 		}
 
+		dropped := map[int64]int64{}
+		for i := 0; i < len(runs) && dropOld != nil; i++ {
+			if dropped[runs[i]], err = dropOld(ctx, runs[i]); err != nil {
+				return all, err
+			}
+		}
+
 		final := len(runs) < batchSize
 		batch := func(ctx context.Context, tx *sqlite.Tx) ([]Resumed, bool, error) {
-			some, err := resumeBatch(ctx, tx, runs, reason)
+			some, err := resumeBatch(ctx, tx, runs, dropped, reason)
 			return append(all, some...), final, err
 		}
 		resumed, err := idempotency.WriteBatch(ctx, store, batch)
@@ -87,7 +104,9 @@ func ResumeAll(ctx context.Context, store *sqlite.Store, tenant, agent, reason s
 }
 
 // resumeBatch resumes those of the runs that are still paused.
-func resumeBatch(ctx context.Context, tx *sqlite.Tx, runs []int64, reason string) (list []Resumed, err error) {
+func resumeBatch(
+	ctx context.Context, tx *sqlite.Tx, runs []int64, dropped map[int64]int64, reason string,
+) (list []Resumed, err error) {
 	for _, id := range runs {
 		var tenant, name string
 		err := tx.Get(ctx, "SELECT tenant, name FROM run WHERE id = ? AND status = 'paused' AND hold IS NULL",
@@ -103,6 +122,7 @@ func resumeBatch(ctx context.Context, tx *sqlite.Tx, runs []int64, reason string
 		if err != nil {
 			return nil, err
 		}
+		out.Dropped = dropped[id]
 		list = append(list, out)
 	}
 	return list, nil

@@ -17,6 +17,8 @@ type Activity struct {
 	LastError     string // error of the current step, or the reason of a pause
 	Quiet         bool   // no step is due, in flight or waiting for a retry
 	Calls         int64  // unfinished calls, except those of undone steps
+
+	Pending, OldestDueUS int64 // as in RunInfo; 0 unless the run is paused
 }
 
 // ReadActivity reads a run's activity from one snapshot. It returns ErrNotFound if there is no such run.
@@ -33,16 +35,20 @@ func ReadActivity(ctx context.Context, store *sqlite.Store, tenant, run string) 
 						FROM inbox i
 						WHERE i.run = r.id AND `+inbox.PendingSQL+` AND i.due_us <= ?3
 					),
-			(SELECT count(*) FROM call WHERE run = r.id AND finished = 0 AND undone = 0)
+			(SELECT count(*) FROM call WHERE run = r.id AND finished = 0 AND undone = 0),
+			`+pausedQueueSQL+`
 		FROM run r
 		WHERE r.id = (`+runID+`)`,
-		[]any{tenant, run, store.SteadyUS()}, &a.Agent, &a.Status, &a.LastError, &a.Quiet, &a.Calls)
+		[]any{tenant, run, store.SteadyUS()},
+		&a.Agent, &a.Status, &a.LastError, &a.Quiet, &a.Calls, &a.Pending, &a.OldestDueUS)
 	if errors.Is(err, sql.ErrNoRows) {
 		return Activity{}, fmt.Errorf("%w: tenant %s has no run %s", validate.ErrNotFound, tenant, run)
 	}
 	if err != nil {
 		return Activity{}, fmt.Errorf("read activity of run %s: %w", run, err)
 	}
+
+	a.OldestDueUS = dueByWallClock(store, a.OldestDueUS)
 	return a, nil
 }
 

@@ -59,6 +59,9 @@ type InputInfo struct {
 	// Attributes is a JSON object with a CloudEvent's subject, time and extensions; "" unless the data is requested.
 	Attributes string
 	RunStatus  string // run.status; "": there is no such run here
+	// RunPending and RunOldestDueUS are Pending and OldestDueUS of RunInfo. ReadInput and FindInput set them if the run
+	// is paused.
+	RunPending, RunOldestDueUS int64
 
 	steadyDueUS int64
 }
@@ -364,7 +367,23 @@ func ReadInput(ctx context.Context, store *sqlite.Store, row int64) (InputInfo, 
 	if len(list) == 0 {
 		return InputInfo{}, fmt.Errorf("%w: there is no input %d", validate.ErrNotFound, row)
 	}
-	return list[0], nil
+
+	in := list[0]
+	if in.RunStatus == "paused" {
+		err = in.readPausedQueue(ctx, store)
+	}
+	return in, err
+}
+
+func (in *InputInfo) readPausedQueue(ctx context.Context, store *sqlite.Store) error {
+	err := store.Get(ctx, "SELECT "+pausedQueueSQL+" FROM run r WHERE r.tenant = ? AND r.name = ?",
+		[]any{in.Tenant, in.Run}, &in.RunPending, &in.RunOldestDueUS)
+	if err != nil && !errors.Is(err, sql.ErrNoRows) {
+		return fmt.Errorf("read the queue of run %s: %w", in.Run, err)
+	}
+
+	in.RunOldestDueUS = dueByWallClock(store, in.RunOldestDueUS)
+	return nil
 }
 
 // WaitingCommands lists the oldest commands from other nodes that wait for an earlier command, up to limit.

@@ -117,3 +117,22 @@ func TestCountsScanNoTable(t *testing.T) {
 		}
 	}
 }
+
+// Neither the lag nor the search for leftover inputs reads the whole queue of an open run, or the idle and finished runs.
+func TestQueueChecksSeek(t *testing.T) {
+	t.Parallel()
+	store := testkit.NewStore(t, sqlite.Options{})
+	for _, statement := range []string{lagSQL, leftoversSQL} {
+		plan := queryPlan(t, store, statement, 1, 1, 1, 1)
+		for _, detail := range plan {
+			words := strings.Fields(detail)
+			last := words[len(words)-1]
+			allowed := strings.HasPrefix(last, "(subquery") ||
+				slices.Contains(strings.Fields("ROW r s oldest queues ended run_running run_unhosted"), last)
+			if words[0] == "SCAN" && (!allowed || statement == leftoversSQL && last == "r") ||
+				words[0] == "SEARCH" && words[1] == "i" && !strings.Contains(detail, "inbox_pending (run") {
+				t.Errorf("%s in\n%s", detail, strings.Join(plan, "\n"))
+			}
+		}
+	}
+}

@@ -24,6 +24,7 @@ type RunInfo struct {
 	Attempts                   int64  // failed attempts of the current step
 	LastError                  string // error of the current step, or else the reason of the newest dead letter
 	WakeUS, UpdatedUS          int64  // WakeUS by the wall clock; 0: nothing scheduled
+	OldestDueUS                int64  // by the wall clock, when the first pending input became due; 0: none is due
 
 	Held        bool // an operator has paused the run, and only resuming it by name ends that
 	Cancellable bool // a step has declared that the agent handles a cancellation
@@ -108,12 +109,33 @@ const runQuery = `SELECT
 		r.updated_us,
 		r.hold IS NOT NULL,
 		r.cancellable IS 1,
-		r.cancel_input IS NOT NULL
+		r.cancel_input IS NOT NULL,
+		` + firstDueSQL + `
 	FROM run r
 	JOIN branch b ON b.id = r.live`
 
-// toWallClock converts WakeUS from steady time to wall-clock time.
+// firstDueSQL is the due time of run r's first pending input, or 0. See dueByWallClock.
+const firstDueSQL = `COALESCE((SELECT min(p.due_us) FROM inbox p WHERE p.run = r.id AND ` + inQueueSQL + `), 0)`
+
+// pausedQueueSQL has two columns: the number of run r's pending inputs, and firstDueSQL. Both are 0 unless the run is
+// paused, so that a caller who polls an active run does not count its queue each time.
+const pausedQueueSQL = `iif(r.status = 'paused', (SELECT count(*) FROM inbox p WHERE p.run = r.id AND ` + inQueueSQL + `), 0),
+		iif(r.status = 'paused', ` + firstDueSQL + `, 0)`
+
+// inQueueSQL is inbox.PendingSQL for row p.
+const inQueueSQL = "p.consumed_branch IS NULL AND p.cancelled_branch IS NULL AND p.ended_us IS NULL"
+
+// dueByWallClock converts firstDueSQL to wall-clock time. It returns 0 if that input is not due yet.
+func dueByWallClock(store *sqlite.Store, steadyUS int64) int64 {
+	if steadyUS == 0 || steadyUS > store.SteadyUS() {
+		return 0
+	}
+	return store.Wall(steadyUS)
+}
+
+// toWallClock converts WakeUS and OldestDueUS from steady time to wall-clock time.
 func (r *RunInfo) toWallClock(store *sqlite.Store) {
+	r.OldestDueUS = dueByWallClock(store, r.OldestDueUS)
 	if r.WakeUS != 0 {
 		r.WakeUS = store.Wall(r.WakeUS)
 	}
@@ -123,6 +145,7 @@ func (r *RunInfo) dest() []any {
 	return []any{
 		&r.Tenant, &r.Run, &r.Agent, &r.Status, &r.Branch, &r.Gen, &r.Step, &r.LSN,
 		&r.Pending, &r.Dead, &r.Attempts, &r.LastError, &r.WakeUS, &r.UpdatedUS, &r.Held, &r.Cancellable, &r.Cancelling,
+		&r.OldestDueUS,
 	}
 }
 

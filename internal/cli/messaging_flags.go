@@ -23,8 +23,8 @@ func ingressFlags(f *pflag.FlagSet, m *node.Messaging) {
 	setFlagGroup(f, groupMessaging, "public", "subscribe", "ignore")
 }
 
-// discardingFlags make a node discard inputs. They are never read from the environment, where they could be overlooked.
-var discardingFlags = []string{"ignore"}
+// discardingFlags discard inputs. They are never read from the environment, where they could be overlooked.
+var discardingFlags = []string{"ignore", "max-age", "latest", "drop-older", "pending"}
 
 // warnOfDiscardingVariables tells a user who has set the variable of such a flag that it has no effect.
 func (a *app) warnOfDiscardingVariables(flags *pflag.FlagSet) {

@@ -51,7 +51,7 @@ func withRemedy(err error) error {
 		return hint("run postrider inbox requeue %d to retry it, or postrider inbox drop %[1]d to discard it", r.Row)
 	case ops.ResumeOrDrop:
 		return hint("run postrider runs resume %s to retry the input, "+
-			"or postrider inbox drop %d to continue without it", run, r.Row)
+			"or postrider inbox drop %d to continue without it%s", run, r.Row, cmdkit.QueueHint(r.Backlog))
 	case ops.ReopenOrDrop:
 		return hint("run postrider runs reopen %s to let the run accept inputs again, "+
 			"or postrider inbox drop %d to discard this input", run, r.Row)

@@ -34,15 +34,22 @@ may be consumed out of order.`,
 }
 
 func (a *app) inboxDrop() *cobra.Command {
-	return a.operation(ops.Drop, "Discard inputs permanently",
+	c := a.operation(ops.Drop, "Discard inputs permanently",
 		`Discard inputs permanently. By number, you can drop dead letters and unfinished inputs. --run and --all select only dead
 letters. The node may be running.
 
 If a step is processing the input, its result is ignored. A run that is paused at the input continues with the next one.
+
+--pending --run RUN drops all inputs that are due for the run instead, and prints their number. It keeps timers, commands,
+the results of calls and the input of a step in flight. A paused run stays paused.
+
 A dropped input is kept for at least the node's --dedup-window, counted from its arrival and not from the drop. Until
 then, postrider inbox ls --state dropped lists it, and its ID still counts for deduplication.`,
-		"  postrider inbox drop 17 --reason 'ordered twice'\n  postrider inbox drop --run run-1\n  postrider inbox drop --all",
+		"  postrider inbox drop 17 --reason 'ordered twice'\n  postrider inbox drop --run run-1\n"+
+			"  postrider inbox drop --pending --run run-1\n  postrider inbox drop --all",
 		ops.Inbox, a.completeInput(append([]string{query.InputDead}, query.InputStates[:query.LiveStates]...), true))
+	a.addDropPending(c)
+	return c
 }
 
 func (a *app) outboxRequeue() *cobra.Command {

@@ -2,6 +2,8 @@ package cli
 
 import (
 	"context"
+	"errors"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -12,28 +14,42 @@ import (
 )
 
 func (a *app) runsResume() *cobra.Command {
+	var one ops.Restart
 	c := a.restartCommand("resume", "Resume a paused run, or all of them", `Resume a paused run. The run retries the step at which it paused, and its attempt count is reset. The node may be
 running. The exit code is 4 if the run is not paused.
 
 With --all, resume every paused run of the tenant, or of all tenants with --tenant '', and list them. Each run is
-resumed once, even if it pauses again at once. The exit code is 0 if no run is paused. --all and --agent are not read
-from the environment.
+resumed once, even if it pauses again at once. The exit code is 0 if no run is paused. --all, --agent and --drop-older
+are not read from the environment.
 
-To see why a run paused, run postrider runs show RUN. To continue without the input at which it paused, run
-postrider inbox drop N instead.`,
-		"  postrider runs resume run-1\n  postrider runs resume run-1 --reason 'disk replaced'\n  postrider runs resume --all --agent thermostat --tenant ''",
-		ops.Restart{}, "paused")
+A resumed run consumes every input that was queued meanwhile. With --drop-older, the older inputs are dropped first,
+including the one at which the run paused. Timers, commands and the results of calls are kept. If the command is
+interrupted, the run stays paused.
+
+To see why a run paused, and the size and age of its queue, run postrider runs show RUN. To continue without the input
+at which it paused, run postrider inbox drop N instead.`,
+		"  postrider runs resume run-1\n  postrider runs resume run-1 --reason 'disk replaced'\n"+
+			"  postrider runs resume run-1 --drop-older 1m\n  postrider runs resume --all --agent thermostat --tenant ''",
+		&one, "paused")
 	c.Use = "resume {RUN | --all}"
 	var all bool
 	var r ops.ResumeAll
 	c.Flags().BoolVar(&all, "all", false, "resume all paused runs of the tenant")
 	c.Flags().StringArrayVar(&r.Agents, "agent", nil,
 		"with --all, resume only the runs of the agent with this `NAME`; may be repeated")
+	older := c.Flags().Duration("drop-older", 0, "first drop the pending inputs that arrived at least `DURATION` ago")
+
 	oneArg, resumeOne := c.Args, c.RunE
 	c.Args = func(c *cobra.Command, given []string) error {
 		a.ignoredFlags = []string{"all", "agent"} // their variables are meant for other commands, such as serve
+		if c.Flags().Changed("drop-older") {
+			one.DropOlder, r.DropOlder = older, older
+		}
+
 		var err error
 		switch filtered := c.Flags().Changed("agent"); {
+		case errors.Is(r.Validate(), ops.ErrNegativeAge):
+			err = cmdkit.Usagef("--drop-older must not be negative")
 		case filtered && !all:
 			err = cmdkit.Usagef("--agent requires --all")
 		case r.Validate() != nil:
@@ -51,25 +67,36 @@ postrider inbox drop N instead.`,
 		if !all {
 			return resumeOne(c, given)
 		}
-		return a.withNode(c, false, func(ctx context.Context, store *sqlite.Store) error {
+		return a.withNodeFor(c, resumeTimeout(r.DropOlder), false, func(ctx context.Context, store *sqlite.Store) error {
 			r.Tenant, r.Reason = a.tenant, c.Flag("reason").Value.String()
 			resumed, err := r.Do(ctx, store)
 			if err != nil {
 				return withRemedy(err)
 			}
-			return a.printResumed(resumed)
+			return a.printResumed(resumed, r.DropOlder != nil)
 		})
 	}
 	return c
 }
 
-func (a *app) printResumed(resumed []admin.Resumed) error {
+func resumeTimeout(dropOlder *time.Duration) time.Duration {
+	if dropOlder != nil {
+		return dropTimeout
+	}
+	return cmdkit.DatabaseTimeout
+}
+
+func (a *app) printResumed(resumed []admin.Resumed, withDropped bool) error {
 	if a.output == "table" {
+		columns := []string{"TENANT", "RUN", "WAS", "BRANCH", "STEP", "LSN"}
+		if withDropped {
+			columns = append(columns, "DROPPED")
+		}
 		rows := make([][]string, len(resumed))
 		for i, r := range resumed {
-			rows[i] = []string{r.Tenant, r.Run, r.Was, r.Branch, number(r.Step), number(r.LSN)}
+			rows[i] = []string{r.Tenant, r.Run, r.Was, r.Branch, number(r.Step), number(r.LSN), number(r.Dropped)}[:len(columns)]
 		}
-		return a.table([]string{"TENANT", "RUN", "WAS", "BRANCH", "STEP", "LSN"}, rows)
+		return a.table(columns, rows)
 	}
 	out := list{app: a}
 	for _, r := range resumed {

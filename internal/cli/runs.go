@@ -46,7 +46,7 @@ func (a *app) runsLs() *cobra.Command {
 					for _, r := range runs {
 						if a.output == "table" {
 							rows = append(rows, []string{r.Tenant, r.Run, r.Agent, r.Status, number(r.Step), number(r.LSN), number(r.Pending),
-								number(r.Dead), ops.Timestamp(r.UpdatedUS), record.Shorten(query.Cause(r.LastError), 120)})
+								number(r.Dead), ops.Timestamp(r.UpdatedUS), ops.Age(r.OldestDueUS), record.Shorten(query.Cause(r.LastError), 120)})
 							continue
 						}
 						err := out.add(ops.Run(&r))
@@ -55,7 +55,7 @@ func (a *app) runsLs() *cobra.Command {
 						}
 					}
 					if a.output == "table" && (len(rows) > 0 || tenant == "") {
-						if err := a.table([]string{"TENANT", "RUN", "AGENT", "STATUS", "STEP", "LSN", "PENDING", "DEAD", "UPDATED", "LAST ERROR"}, rows); err != nil {
+						if err := a.table([]string{"TENANT", "RUN", "AGENT", "STATUS", "STEP", "LSN", "PENDING", "DEAD", "UPDATED", "OLDEST DUE", "LAST ERROR"}, rows); err != nil {
 							return err
 						}
 					}
@@ -103,6 +103,9 @@ the input that directly caused the row's record or input. An external input has 
 				}
 				pairs := []string{"tenant", d.Tenant, "run", d.Run, "agent", d.Agent, "status", d.Status, "branch", d.Branch,
 					"step", number(d.Step), "lsn", number(d.LSN), "pending", number(d.Pending), "dead", number(d.Dead)}
+				if d.OldestDueUS != 0 {
+					pairs = append(pairs, "oldest due", ops.Timestamp(d.OldestDueUS)+" ("+ops.Age(d.OldestDueUS)+" ago)")
+				}
 				if d.LastError != "" {
 					pairs = append(pairs, "attempts", number(d.Attempts), "last error", record.Shorten(d.LastError, 1000))
 				}
@@ -180,7 +183,7 @@ func chainRows(links []query.Link) (rows [][]string) {
 }
 
 // restartCommand builds runs resume and runs reopen.
-func (a *app) restartCommand(name, short, long, example string, r ops.Restart, statuses ...string) *cobra.Command {
+func (a *app) restartCommand(name, short, long, example string, r *ops.Restart, statuses ...string) *cobra.Command {
 	c := &cobra.Command{
 		Use:               name + " RUN",
 		Short:             short,
@@ -195,7 +198,7 @@ func (a *app) restartCommand(name, short, long, example string, r ops.Restart, s
 		if err := a.requireTenant(); err != nil {
 			return err
 		}
-		return a.withNode(c, false, func(ctx context.Context, store *sqlite.Store) error {
+		return a.withNodeFor(c, resumeTimeout(r.DropOlder), false, func(ctx context.Context, store *sqlite.Store) error {
 			r.Tenant, r.Run = a.tenant, given[0]
 			out, err := r.Do(ctx, store)
 			if err != nil {
@@ -204,7 +207,12 @@ func (a *app) restartCommand(name, short, long, example string, r ops.Restart, s
 			if a.output != "table" {
 				return a.printJSON(ops.AppendJSON(nil, out))
 			}
-			return a.fields("tenant", out.Tenant, "run", out.Run, "was", out.Was, "branch", out.Branch, "step", number(out.Step), "lsn", number(out.LSN))
+			pairs := []string{"tenant", out.Tenant, "run", out.Run, "was", out.Was, "branch", out.Branch,
+				"step", number(out.Step), "lsn", number(out.LSN)}
+			if r.DropOlder != nil {
+				pairs = append(pairs, "dropped", number(out.Dropped))
+			}
+			return a.fields(pairs...)
 		})
 	}
 	return c
@@ -217,7 +225,7 @@ may be running. The exit code is 4 if the run is not done or failed.
 Inputs that were dead-lettered because the run had ended can then be requeued; list them with
 postrider inbox dead --run RUN. Rewinding to the step that ended the run ends it again.`,
 		"  postrider runs reopen run-1\n  postrider runs reopen run-1 --reason 'customer came back'",
-		ops.Restart{Reopen: true}, "done", "failed")
+		&ops.Restart{Reopen: true}, "done", "failed")
 }
 
 func (a *app) runsSteps() *cobra.Command {

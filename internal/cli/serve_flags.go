@@ -62,6 +62,7 @@ func (n *serveFlags) register(f *pflag.FlagSet, nodeUsage string) {
 		"reject new inputs when `N` records are pending; N,M also rejects a tenant's inputs, except those over MQTT, when M of "+
 			"its records are pending (default: no limit)")
 	ingressFlags(f, &n.Messaging)
+	skipFlags(f)
 	receiptTimeoutFlag(f, &n.Messaging.ReceiptTimeout)
 	topicRootFlag(f, &n.TopicRoot)
 	legacyTopicsFlag(f, &n.NoLegacyTopics)
@@ -149,6 +150,9 @@ func (n *serveFlags) check(f *pflag.FlagSet) error {
 		}
 	}
 	if err := parseMessaging(f, &n.Messaging); err != nil {
+		return err
+	}
+	if n.Skip, err = parseSkip(f); err != nil {
 		return err
 	}
 	switch what := f.Lookup("on-exhausted").Value.String(); what {

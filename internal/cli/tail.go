@@ -185,6 +185,8 @@ func (a *app) printStatus(t *query.Tailed) error {
 	switch {
 	case t.Status == "unhosted":
 		detail = "agent " + t.Agent + " is not hosted on this node"
+	case t.Status == "paused":
+		detail += " (" + ops.DescribeQueue(t.Pending, t.OldestDueUS) + ")"
 	case t.WakeUS != 0 && detail == "":
 		detail = "until " + ops.Timestamp(t.WakeUS)
 	case t.WakeUS != 0:

@@ -87,7 +87,7 @@ func waitTimeoutError(what string, in *query.InputInfo, limit time.Duration) err
 	if in.State == query.InputPending && in.LastError == "" && in.Reason == "" {
 		hint = "check that a node is running on this database; the input stays queued"
 	}
-	return cmdkit.WithHint(&cmdkit.TimeoutError{Text: text}, "%s", hint)
+	return cmdkit.WithHint(&cmdkit.TimeoutError{Text: text}, "%s%s", hint, cmdkit.QueueHint(ops.PausedQueue(in)))
 }
 
 func (a *app) printHandedOver(sent executor.Submitted, in *query.InputInfo) error {

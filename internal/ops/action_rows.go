@@ -8,6 +8,7 @@ import (
 
 	"postrider/executor"
 	"postrider/executor/admin"
+	"postrider/executor/query"
 	"postrider/internal/sqlite"
 	"postrider/internal/sqlite/idempotency"
 )
@@ -98,7 +99,20 @@ func (r HandleRows) Do(ctx context.Context, store *sqlite.Store) ([]admin.Handle
 		}
 		return nil, fmt.Errorf("none of the %d dead letters can be %s: %w", len(all), pastTense[r.Action], all[0].Refused)
 	})
-	return all, r.suggest(err)
+	return all, addPausedQueue(ctx, store, r.suggest(err))
+}
+
+// addPausedQueue completes the remedy for an input at which a run is paused.
+func addPausedQueue(ctx context.Context, store *sqlite.Store, err error) error {
+	remedy := RemedyOf(err)
+	if remedy.Advice != ResumeOrDrop {
+		return err
+	}
+
+	if in, readErr := query.ReadInput(ctx, store, remedy.Row); readErr == nil { // otherwise the remedy is only shorter
+		remedy.Backlog = PausedQueue(&in)
+	}
+	return &remedyError{err, remedy}
 }
 
 func succeeded(h admin.Handled) bool { return h.Refused == nil }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"postrider/executor"
 	"postrider/executor/admin"
@@ -81,10 +82,29 @@ func (r Rewind) Do(ctx context.Context, store *sqlite.Store) (admin.Rewound, err
 type Restart struct {
 	Tenant, Run, Reason string
 	Reopen              bool
+	DropOlder           *time.Duration // first drop the inputs of at least this age; nil: none; ignored with Reopen
+}
+
+// Validate returns a *RuleError or nil.
+func (r Restart) Validate() error { return validateDropOlder(r.DropOlder) }
+
+func validateDropOlder(older *time.Duration) error {
+	if older != nil && *older < 0 {
+		return ErrNegativeAge
+	}
+	return nil
 }
 
 // Do applies the request.
 func (r Restart) Do(ctx context.Context, store *sqlite.Store) (admin.Resumed, error) {
+	if err := r.Validate(); err != nil {
+		return admin.Resumed{}, err
+	}
+	if r.DropOlder != nil && !r.Reopen {
+		out, err := admin.DropAndResume(ctx, store, r.Tenant, r.Run, r.Reason, *r.DropOlder)
+		return out, suggestForRun(err, Remedy{Advice: ShowRun, Run: r.Run})
+	}
+
 	restart, advice := admin.Resume, ShowRun
 	if r.Reopen {
 		restart, advice = admin.Reopen, ShowOrResumeRun
@@ -97,7 +117,8 @@ func (r Restart) Do(ctx context.Context, store *sqlite.Store) (admin.Resumed, er
 // ResumeAll resumes the paused runs of a tenant, or of all tenants if Tenant is empty.
 type ResumeAll struct {
 	Tenant, Reason string
-	Agents         []string // nil: every agent
+	Agents         []string       // nil: every agent
+	DropOlder      *time.Duration // as in Restart
 }
 
 // Validate returns a *RuleError or nil.
@@ -108,7 +129,7 @@ func (r ResumeAll) Validate() error {
 	case slices.Contains(r.Agents, ""):
 		return ErrEmptyAgent
 	}
-	return nil
+	return validateDropOlder(r.DropOlder)
 }
 
 // Do applies the request. An error says how many runs were resumed before it, if any.
@@ -124,7 +145,7 @@ func (r ResumeAll) Do(ctx context.Context, store *sqlite.Store) ([]admin.Resumed
 
 	var earlier []admin.Resumed
 	resume := func(ctx context.Context, agent string) ([]admin.Resumed, error) {
-		some, err := admin.ResumeAll(ctx, store, r.Tenant, agent, r.Reason)
+		some, err := r.resumeAgent(ctx, store, agent)
 		if n := len(earlier) + len(some); err != nil && n > 0 {
 			err = fmt.Errorf("stopped after resuming %d runs: %w", n, err)
 			return nil, &remedyError{err, Remedy{Advice: ResumeRemaining}}
@@ -144,6 +165,34 @@ func (r ResumeAll) Do(ctx context.Context, store *sqlite.Store) ([]admin.Resumed
 	return idempotency.Then(ctx,
 		func(ctx context.Context) ([]admin.Resumed, error) { return resume(ctx, agents[last]) },
 		func(some []admin.Resumed) ([]admin.Resumed, error) { return slices.Concat(earlier, some), nil })
+}
+
+func (r ResumeAll) resumeAgent(ctx context.Context, store *sqlite.Store, agent string) ([]admin.Resumed, error) {
+	if r.DropOlder != nil {
+		return admin.DropAndResumeAll(ctx, store, r.Tenant, agent, r.Reason, *r.DropOlder)
+	}
+	return admin.ResumeAll(ctx, store, r.Tenant, agent, r.Reason)
+}
+
+// DropPending drops the due inputs of a run, except those that admin.DropPending keeps.
+type DropPending struct{ Tenant, Run, Reason string }
+
+// Validate returns a *RuleError or nil.
+func (r DropPending) Validate() error {
+	if r.Run == "" {
+		return ErrEmptyRun
+	}
+	return nil
+}
+
+// Do applies the request.
+func (r DropPending) Do(ctx context.Context, store *sqlite.Store) (admin.DroppedInputs, error) {
+	if err := r.Validate(); err != nil {
+		return admin.DroppedInputs{}, err
+	}
+
+	out, err := admin.DropPending(ctx, store, r.Tenant, r.Run, r.Reason)
+	return out, suggestIf(err, executor.ErrNotFound, Remedy{Advice: ListRuns})
 }
 
 // RemoveRun deletes a done or failed run.

@@ -31,8 +31,12 @@ func Event(e *query.Event, withData bool) []byte {
 
 // Status returns a run's status as runs tail prints it.
 func Status(t *query.Tailed) []byte {
-	return Object("kind", "status", "status", t.Status, "branch", t.Branch, "step", t.Step, "lsn", t.LSN, "attempts", t.Attempts,
-		"last_error", t.LastError, "wake_at", timestampOrNull(t.WakeUS), "updated_at", timestampOrNull(t.UpdatedUS))
+	pairs := []any{"kind", "status", "status", t.Status, "branch", t.Branch, "step", t.Step, "lsn", t.LSN, "attempts", t.Attempts,
+		"last_error", t.LastError, "wake_at", timestampOrNull(t.WakeUS), "updated_at", timestampOrNull(t.UpdatedUS)}
+	if t.Status == "paused" {
+		pairs = append(pairs, queuePairs(t.Pending, t.OldestDueUS)...)
+	}
+	return Object(pairs...)
 }
 
 // StatusFilter selects the statuses that a follower of a run is told about. The zero value has reported none.

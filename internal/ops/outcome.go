@@ -96,7 +96,11 @@ func Blocked(sent executor.Submitted, in *query.InputInfo) []byte {
 	}
 
 	reason := cmp.Or(in.Reason, in.LastError, "the input is "+in.State)
-	return Object(append(outcomePairs(sent, outcome), "n", in.Row, "reason", reason)...)
+	pairs := append(outcomePairs(sent, outcome), "n", in.Row, "reason", reason)
+	if outcome == query.InputPaused {
+		pairs = append(pairs, queuePairs(in.RunPending, in.RunOldestDueUS)...)
+	}
+	return Object(pairs...)
 }
 
 func outcomePairs(sent executor.Submitted, outcome string) []any {
@@ -108,7 +112,7 @@ func outcomePairs(sent executor.Submitted, outcome string) []any {
 func NotConsumed(in *query.InputInfo) error {
 	explain := func(advice Advice, what string) error {
 		err := fmt.Errorf("input %s of run %s %s", in.ID, in.Run, what)
-		return &remedyError{err, Remedy{Advice: advice, Run: in.Run, Row: in.Row}}
+		return &remedyError{err, Remedy{Advice: advice, Run: in.Run, Row: in.Row, Backlog: PausedQueue(in)}}
 	}
 
 	switch Classify(in) {

@@ -27,6 +27,7 @@ var (
 	ErrSeveralSelections = &RuleError{"body", ErrNoSelection.Text}
 	ErrEmptyRun          = &RuleError{"run", "must not be empty"}
 	ErrRowNumbers        = &RuleError{"numbers", "must be positive integers"}
+	ErrNegativeAge       = &RuleError{"drop_older", "must not be negative"}
 	ErrNoReason          = &RuleError{"reason", "is required, because the agent receives it"}
 	ErrInvalidReason     = &RuleError{"reason", "must have at most 1024 bytes and no control characters"}
 	ErrResultOrError     = &RuleError{"body", "must have exactly one of result and error"}
@@ -51,7 +52,7 @@ const (
 	DropAwaited              // Awaited
 	DropRow                  // Queue, Row
 	RequeueOrDrop            // Row
-	ResumeOrDrop             // Row, and Run if it is known
+	ResumeOrDrop             // Row, and Run and Backlog if they are known
 	ReopenOrDrop             // Row, and Run if it is known
 	ListCalls                // the call does not exist
 	FollowCallStatus         // Call, State
@@ -64,6 +65,7 @@ type Remedy struct {
 	Advice    Advice
 	Run, Call string
 	State     string // of records, or of the call
+	Backlog   string // see PausedQueue
 	Queue     Queue
 	Row       int64
 	Awaited   []int64 // commands that await a receipt

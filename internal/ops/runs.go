@@ -15,7 +15,7 @@ func Run(r *query.RunInfo) []byte {
 	return Object("tenant", r.Tenant, "run", r.Run, "agent", r.Agent, "status", r.Status, "branch", r.Branch, "gen", r.Gen,
 		"step", r.Step, "lsn", r.LSN, "pending", r.Pending, "dead", r.Dead, "attempts", r.Attempts, "last_error", r.LastError,
 		"wake_at", timestampOrNull(r.WakeUS), "updated_at", timestampOrNull(r.UpdatedUS),
-		"held", r.Held, "cancellable", r.Cancellable, "cancelling", r.Cancelling)
+		"held", r.Held, "cancellable", r.Cancellable, "cancelling", r.Cancelling, "oldest_due_at", timestampOrNull(r.OldestDueUS))
 }
 
 // Step returns a step as runs steps lists it.
@@ -56,7 +56,7 @@ func (d *RunDetail) JSON() []byte {
 	pairs := []any{"tenant", d.Tenant, "run", d.Run, "agent", d.Agent, "status", d.Status, "branch", d.Branch,
 		"step", d.Step, "lsn", d.LSN, "state", Raw(d.State), "branches", d.Branches, "chain", chainJSON(d.Chain),
 		"pending", d.Pending, "dead", d.Dead, "attempts", d.Attempts, "last_error", d.LastError, "wake_at", timestampOrNull(d.WakeUS),
-		"held", d.Held, "cancellable", d.Cancellable, "cancelling", d.Cancelling}
+		"held", d.Held, "cancellable", d.Cancellable, "cancelling", d.Cancelling, "oldest_due_at", timestampOrNull(d.OldestDueUS)}
 	if d.Usage != nil {
 		pairs = append(pairs, "usage", d.Usage)
 	}

@@ -25,7 +25,7 @@
 --   recorded time   Follows the wall clock, but absorbs backward steps of up to two hours within one boot of the machine
 --                   (meta.clock_us). This is the clock of every column that is not listed below.
 --   steady time     Advances with the machine's uptime, even if the wall clock is set (meta.steady_us). Scheduling uses
---                   it: due_us, wake_us, hold_us, requeued_us, expires_us, alone_us, restored_us, and next_us
+--                   it: due_us, wake_us, hold_us, requeued_us, expires_us, alone_us, restored_us, received_us, and next_us
 --                   except in relay_lease.
 --   observed time   Steady time minus meta.skip_us, so that a long downtime counts as one day. Retention and
 --                   deduplication windows use it: age.seen_us, fold.seen_us, seen.at_us, size_sample.seen_us,
@@ -657,6 +657,9 @@ CREATE TABLE subscription (
 --                 the run that created the input needs it to free the input's ID.
 --
 -- An input is replayed if the history that a restore has lost may have consumed it too. The calls that it causes are uncertain.
+--
+-- --max-age and --latest skip a pending input by its topic, which deletes its row. With --latest, the newer input takes the
+-- due_us of the skipped one, so its received_us is later than its due_us. For a delayed input, received_us is earlier.
 CREATE TABLE inbox (
   id               INTEGER PRIMARY KEY AUTOINCREMENT,
   run              INTEGER,                           -- NULL: unassigned, e.g. malformed or for another node
@@ -691,6 +694,8 @@ CREATE TABLE inbox (
   data             BLOB    NOT NULL,
   attributes       TEXT,                              -- JSON: subject, time and extensions of a CloudEvent; NULL: none
   replay_us        INTEGER,                           -- if replayed, how long the lost history may have continued after it
+  topic            TEXT,                              -- MQTT topic, if a subscription rule matched it; '': never skip the input
+  received_us      INTEGER,                           -- steady time of arrival, if that is not due_us; see above
   CHECK ((ended_us IS NULL) = (outcome IS NULL))
 ) STRICT;
 CREATE INDEX inbox_pending ON inbox (run, due_us, id) WHERE consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL;

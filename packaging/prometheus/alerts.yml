@@ -80,6 +80,16 @@ groups:
           description: "Paused runs on {{ $labels.instance }}: {{ $value }}. They take no steps until an operator acts."
           runbook: operating/troubleshooting.md#a-run-is-paused
 
+      - alert: PostriderInputLag
+        expr: time() - (postrider_inbox_oldest_due_timestamp_seconds > 0) > 60
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: An agent is falling behind its inputs
+          description: An input of agent {{ $labels.agent }} on {{ $labels.instance }} has been due for {{ $value | humanizeDuration }}.
+          runbook: operating/troubleshooting.md#an-agent-falls-behind
+
       - alert: PostriderDeadInputs
         expr: postrider_inbox_dead > 0
         for: 5m

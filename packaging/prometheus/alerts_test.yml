@@ -302,6 +302,27 @@ tests:
               runbook: operating/troubleshooting.md#records-stay-pending
       - {alertname: PostriderRelayLag, eval_time: 30m}
 
+  - name: input lag fires for the agent that falls behind, and not for one that is idle or keeps up
+    interval: 1m
+    input_series:
+      - series: postrider_inbox_oldest_due_timestamp_seconds{instance="edge:8420", agent="slow"}
+        values: 0 60+12x18 0 # it consumes a fifth of its inputs
+      - series: postrider_inbox_oldest_due_timestamp_seconds{instance="edge:8420", agent="busy"}
+        values: 0 30+60x19
+      - series: postrider_inbox_oldest_due_timestamp_seconds{instance="edge:8420", agent="idle"}
+        values: 0x20
+    alert_rule_test:
+      - {alertname: PostriderInputLag, eval_time: 7m}
+      - alertname: PostriderInputLag
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: "edge:8420", agent: slow}
+            exp_annotations:
+              summary: An agent is falling behind its inputs
+              description: An input of agent slow on edge:8420 has been due for 5m 36s.
+              runbook: operating/troubleshooting.md#an-agent-falls-behind
+      - {alertname: PostriderInputLag, eval_time: 20m}
+
   - name: an empty or moving outbox has no relay lag
     interval: 1m
     input_series:

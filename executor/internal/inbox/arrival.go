@@ -15,6 +15,7 @@ type Arrival struct {
 	ID                 string
 	ExplicitID         bool // the sender chose the ID and may repeat it
 	Type, Source       string
+	Topic              string // see ingress.Inbound
 	Data               []byte
 	Attributes         string        // see ingress.Attributes
 	CloudEvent         bool          // a repeat may have its data in another encoding; see ingress.SameContent

@@ -12,6 +12,7 @@
 //	runs.go, timers.go                     starting and waking runs
 //	destination.go, unassigned.go          finding the inputs that belong to another node
 //	router.go, forwarder.go, handover.go   sending them there
+//	skip.go, skip_sweeper.go               deleting stale MQTT inputs
 //	replay.go, qualify.go                  inputs after a restore
 //	state.go                               an input's state as SQL
 //	*_legacy.go                            dead letters that version 0.1.0 stored

@@ -107,6 +107,7 @@ func arrivalOf(in *ingress.Inbound) Arrival {
 		ExplicitID:  in.ID != "",
 		Type:        in.Type,
 		Source:      in.Source,
+		Topic:       in.Topic,
 		Data:        in.Data,
 		Hops:        in.Hops,
 		Correlation: in.Correlation,

@@ -1,5 +1,7 @@
 package inbox
 
+import "postrider/executor/internal/validate"
+
 // HandedOver is the outcome, in tables inbox and seen, of an input that left for another node.
 const HandedOver = "handed-over"
 
@@ -52,4 +54,25 @@ const (
 
 	// PendingSQL is true if inbox row i is not consumed, cancelled or ended.
 	PendingSQL = "i.consumed_branch IS NULL AND i.cancelled_branch IS NULL AND i.ended_us IS NULL"
+
+	// ReceivedSQL is the steady time at which inbox row i arrived.
+	ReceivedSQL = "COALESCE(i.received_us, i.due_us)"
+
+	// TimerSQL is true if pending inbox row i is a timer, a delayed input or a tick of a schedule, even if it is due at
+	// steady time ?1. A sender can choose the source, but not the creator.
+	TimerSQL = `(
+		i.due_us > ?1
+		OR i.at_us IS NOT NULL
+		OR ` + ReceivedSQL + ` < i.due_us
+		OR i.source = 'timer' AND i.created_branch IS NOT NULL
+		OR EXISTS (SELECT 1 FROM schedule s WHERE s.input = i.id)
+	)`
+
+	// DroppableSQL is true if pending inbox row i may be dropped for its age at steady time ?1. Local commands and the
+	// results of calls have a creator. The commands of other nodes have an ID that no other sender may use.
+	DroppableSQL = `(
+		NOT ` + TimerSQL + `
+		AND i.created_branch IS NULL
+		AND substr(i.input_id, 1, 3) <> '` + validate.CommandIDPrefix + `'
+	)`
 )

@@ -169,7 +169,8 @@ func (c *chat) obstacle(t *turn, run *query.Activity) error {
 	switch {
 	case run.Status == "paused":
 		return cmdkit.WithHint(fmt.Errorf("run %s is paused: %s", c.Run,
-			record.Shorten(query.Cause(run.LastError), 1000)), "run postrider runs resume %s to continue", c.Run)
+			record.Shorten(query.Cause(run.LastError), 1000)), "run postrider runs resume %s to continue%s", c.Run,
+			cmdkit.QueueHint(ops.DescribeQueue(run.Pending, run.OldestDueUS)))
 	case run.Status == "unhosted":
 		return c.notHosted()
 	case run.Quiet && run.Calls > 0 && len(c.open) > 0 && c.open[0].Status == query.CallUncertain:

@@ -139,7 +139,7 @@ func checkStuck(ctx context.Context, store *sqlite.Store) []Finding {
 		box.State, box.Hint = StateWarn,
 			"run postrider outbox ls --tenant '' to see the causes, then outbox requeue or outbox drop"
 	}
-	return []Finding{runs, box}
+	return []Finding{checkQueues(ctx, store, runs), box}
 }
 
 // RestoreHint is the remedy for a node database that cannot be repaired.

@@ -22,6 +22,7 @@ type Inbound struct {
 	Type, Source  string // Source is a CloudEvents source, or mqtt:<topic>
 	Data          []byte // the original JSON bytes; if Fault is set, the MQTT payload
 	Attributes    string // the stored form of type Attributes
+	Topic         string // set only if a Rule matched it; unlike Source, the sender's payload cannot change it
 
 	Correlation, Causation, Trace string
 	Hops                          int64 // number of hand-overs so far
@@ -106,7 +107,7 @@ func (m *inboundMessage) oversized(to Inbound) Inbound {
 }
 
 func (m *inboundMessage) ruleInput(r Rule) Inbound {
-	to := Inbound{Tenant: record.DefaultTenant, Agent: r.Agent}
+	to := Inbound{Tenant: record.DefaultTenant, Agent: r.Agent, Topic: m.topic}
 	if r.Run != "" {
 		run, err := expandTemplate(r.Run, strings.Split(m.topic, "/"), true)
 		if err != nil {

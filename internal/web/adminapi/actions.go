@@ -140,7 +140,16 @@ func (a *API) cancelRun(q *request) action {
 	return newRunAction(a.store, at, r.Do)
 }
 
-func (a *API) resumeRun(q *request) action { return a.restart(q, ops.Restart{}) }
+func (a *API) dropPending(q *request) action {
+	at := q.runPath()
+	return newRunAction(a.store, at, ops.DropPending{Tenant: at.tenant, Run: at.run, Reason: q.body.text("reason")}.Do)
+}
+
+func (a *API) resumeRun(q *request) action {
+	r := ops.Restart{DropOlder: ifGiven(q.body, "drop_older", q.body.duration)}
+	q.check(r.Validate())
+	return a.restart(q, r)
+}
 
 func (a *API) reopenRun(q *request) action { return a.restart(q, ops.Restart{Reopen: true}) }
 
@@ -152,6 +161,7 @@ func (a *API) restart(q *request, r ops.Restart) action {
 
 func (a *API) resumeAll(q *request) action {
 	r := ops.ResumeAll{Tenant: q.tenant(), Agents: q.body.texts("agents"), Reason: q.body.text("reason")}
+	r.DropOlder = ifGiven(q.body, "drop_older", q.body.duration)
 	q.check(r.Validate())
 	return newAction(a.store, r.Do, listOf(marshal[admin.Resumed]))
 }

@@ -14,6 +14,7 @@ import (
 	"unicode/utf8"
 
 	"postrider/internal/record/ingress"
+	"postrider/internal/units"
 	"postrider/internal/web/httpapi"
 )
 
@@ -134,6 +135,14 @@ func (o *object) step(name string) int64 {
 		o.q.refuse(o.prefix+name, "must not be negative")
 	}
 	return step
+}
+
+func (o *object) duration(name string) time.Duration {
+	d, err := units.ParseDuration(decode[string](o, name, `a duration in a string, such as "5m"`))
+	if err != nil && o.has(name) {
+		o.q.refuse(o.prefix+name, "%s", err)
+	}
+	return d
 }
 
 // texts returns an array of strings, none of which is empty.

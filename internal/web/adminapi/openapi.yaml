@@ -222,10 +222,22 @@ paths:
       tags: [runs]
       summary: Resume a paused run
       parameters: [*idempotencyKey]
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Reason"}}}}
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Resume"}}}}
       responses:
         <<: *actionErrors
         "200": {description: The run was resumed., content: {application/json: {schema: {$ref: "#/components/schemas/Resumed"}}}}
+  /v1/tenants/{tenant}/agents/{agent}/runs/{run}/drop-pending:
+    parameters: [*tenant, *agent, *run]
+    post:
+      operationId: dropPendingInputs
+      tags: [runs]
+      summary: Drop the inputs that are due for a run
+      description: Timers, commands, the results of calls and the input of a step in flight are kept. A paused run stays paused.
+      parameters: [*idempotencyKey]
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Reason"}}}}
+      responses:
+        <<: *actionErrors
+        "200": {description: The inputs were dropped., content: {application/json: {schema: {$ref: "#/components/schemas/DroppedInputs"}}}}
   /v1/tenants/{tenant}/agents/{agent}/runs/{run}/pause:
     parameters: [*tenant, *agent, *run]
     post:

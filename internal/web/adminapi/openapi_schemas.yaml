@@ -48,6 +48,7 @@ Run:
       attempts: {type: integer, description: Failed attempts of the current step.}
       last_error: {type: string, description: "The error of the current step, or else the reason of the newest dead letter."}
       wake_at: &optionalTime {$ref: "#/components/schemas/OptionalTime"}
+      oldest_due_at: *optionalTime
       held: {type: boolean, description: "An operator has paused the run, and only resuming it by name ends that."}
       cancellable: {type: boolean, description: The agent has declared that it handles a cancellation of this run.}
       cancelling: {type: boolean, description: A cancellation waits for its step.}
@@ -159,8 +160,9 @@ Activity:
     - properties: {<<: *fork, kind: {type: string, const: rewind}, reason: *text, opened_at: *optionalTime}
     - optional: [data]
       properties: {kind: {type: string, const: dead}, input: *text, input_type: *text, reason: *text, ended_at: *optionalTime, data: *userJSON}
-    - properties: {kind: {type: string, const: status}, status: *runStatus, branch: *text, step: *integer, lsn: *lsn, attempts: *integer,
-        last_error: *text, wake_at: *optionalTime, updated_at: *optionalTime}
+    - optional: [pending, oldest_due_at] # only for a paused run
+      properties: {kind: {type: string, const: status}, status: *runStatus, branch: *text, step: *integer, lsn: *lsn, attempts: *integer,
+        last_error: *text, wake_at: *optionalTime, updated_at: *optionalTime, pending: *integer, oldest_due_at: *optionalTime}
 
 # Inputs
 
@@ -178,7 +180,9 @@ Outcome:
     - optional: [calls, more_calls]
       properties: {<<: [*submitted, *effects], outcome: {type: string, const: consumed}}
     - properties: {<<: *submitted, outcome: {type: string, const: handed-over}, node: *text}
-    - properties: {<<: *submitted, outcome: {type: string, enum: [dead, dropped, cancelled, paused, unhosted, run-ended]}, "n": *inputNumber, reason: *text}
+    - optional: [pending, oldest_due_at] # only for the outcome paused
+      properties: {<<: *submitted, outcome: {type: string, enum: [dead, dropped, cancelled, paused, unhosted, run-ended]}, "n": *inputNumber, reason: *text,
+        pending: *integer, oldest_due_at: *optionalTime}
 
 InputStatus:
   description: An input without its data. The fields reason and last_error are left out if the node needs no token for inputs.
@@ -317,9 +321,18 @@ Resolution:
     - {optional: [reason], properties: {result: *userJSON, reason: *reason}}
     - {optional: [reason], properties: {error: {type: string, minLength: 1}, reason: *reason}}
 
-ResumeAll:
-  optional: [agents, reason]
+Resume:
+  optional: [drop_older, reason]
   properties:
+    drop_older: &dropOlder
+      type: string
+      description: A duration such as 5m. Pending inputs of at least this age are dropped first, except timers, commands and the results of calls.
+    reason: *reason
+
+ResumeAll:
+  optional: [agents, drop_older, reason]
+  properties:
+    drop_older: *dropOlder
     agents: {type: array, minItems: 1, items: *text, description: Resume only the runs of these agents.}
     reason: *reason
 
@@ -380,8 +393,13 @@ Rewound:
     previous_branch: {type: string, description: "The live branch before the rewind. After a dry run, pass it as expect_branch."}
 
 Resumed:
-  description: A run that was resumed or reopened. The field was has its previous status.
-  properties: {tenant: *text, run: *text, branch: *text, step: *integer, lsn: *lsn, was: *runStatus}
+  description: A run that was resumed or reopened. The field was has its previous status. The field dropped counts the inputs that drop_older dropped, if any.
+  optional: [dropped]
+  properties: {tenant: *text, run: *text, branch: *text, step: *integer, lsn: *lsn, was: *runStatus, dropped: *integer}
+
+DroppedInputs:
+  description: The number of inputs that were dropped, and of those that the run still has.
+  properties: {tenant: *text, run: *text, dropped: *integer, pending: *integer}
 
 Stopped:
   description: A run that was paused or cancelled, and what it has left. The field was has its previous status.

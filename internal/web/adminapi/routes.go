@@ -32,7 +32,7 @@ func (rt *route) ofFold() bool { return strings.HasPrefix(rt.path, "/v1/fold/") 
 
 const (
 	maxInjected = 8 << 20          // the executor's limit on an input's data
-	scanTimeout = 10 * time.Minute // for operations that read a whole fold
+	scanTimeout = 10 * time.Minute // for operations that read a whole fold or drop a whole queue
 )
 
 // newRoutes returns all routes. openapi.yaml must describe the same ones (TestDocumentHasEveryRoute).
@@ -46,7 +46,8 @@ func (a *API) newRoutes() []route {
 		{method: del, path: run, act: a.removeRun},
 		{method: post, path: run + "/pause", act: a.pauseRun},
 		{method: post, path: run + "/cancel", act: a.cancelRun},
-		{method: post, path: run + "/resume", act: a.resumeRun},
+		{method: post, path: run + "/resume", act: a.resumeRun, batches: true, timeout: scanTimeout},
+		{method: post, path: run + "/drop-pending", act: a.dropPending, batches: true, timeout: scanTimeout},
 		{method: post, path: run + "/reopen", act: a.reopenRun},
 		{method: post, path: run + "/rewind", act: a.rewind, maxData: maxInjected},
 		{method: get, path: run + "/steps", parse: a.listSteps},
@@ -76,7 +77,7 @@ func (a *API) newRoutes() []route {
 	for _, scope := range []string{"/v1/tenants/{tenant}", "/v1"} { // one tenant, and all tenants
 		routes = append(routes, []route{
 			{method: get, path: scope + "/runs", parse: a.listRuns},
-			{method: post, path: scope + "/runs/resume", act: a.resumeAll, batches: true},
+			{method: post, path: scope + "/runs/resume", act: a.resumeAll, batches: true, timeout: scanTimeout},
 			{method: get, path: scope + "/inbox", parse: a.listInputs},
 			{method: get, path: scope + "/inbox/dead", parse: a.listDeadInputs},
 			{method: post, path: scope + "/inbox/requeue", act: a.handleRows(ops.Inbox, ops.Requeue), batches: true},

@@ -16,7 +16,7 @@ const attentionItems = 4
 
 func (n *counts) needAttention() int64 {
 	return n.Paused + n.deadLetters() + n.AwaitingApproval + n.UncertainCalls + n.Held + n.Unhosted + n.Unreceipted +
-		n.WaitingCommands
+		n.WaitingCommands + int64(len(n.behind)) + n.leftovers.Runs
 }
 
 // attention lists what waits for an operator. It reads only the kinds that n counts.
@@ -31,6 +31,8 @@ func (c *Console) attention(ctx context.Context, n *counts) (items g.Group, err 
 		{n.AwaitingApproval, c.callItems(query.CallAwaitingApproval), "/approvals", "approval"},
 		{n.Paused, c.runItems("paused"), "/runs?status=paused", "paused run"},
 		{n.Unhosted, c.runItems("unhosted"), "/runs?status=unhosted", "unhosted run"},
+		{int64(len(n.behind)), lagItems(n.behind), "", "slow agent"},
+		{n.leftovers.Runs, leftoverItems(n.leftovers.Newest), "", "ended run"},
 		{n.deadLetters(), c.deadItems, "/dead", "dead letter"},
 		{n.Held, c.heldItems, "", "held record"},
 		{n.Unreceipted, c.unreceiptedItems, "", "overdue command"},
@@ -80,11 +82,14 @@ func (c *Console) runItems(status string) func(context.Context) (g.Group, int64,
 	return func(ctx context.Context) (g.Group, int64, error) {
 		page, err := query.FindRuns(ctx, c.Node.Store, query.RunFilter{Status: status, Limit: attentionItems})
 		return g.Map(page.Runs, func(run query.RunInfo) g.Node {
-			cause, resolve := text(record.Shorten(causeOf(run.LastError), 300)), resumeForm(&run, "/")
+			var resolve g.Node = g.Group{resumeForm(&run, "/"), dropAndResumeForm(&run, "/")}
+			cause := text(record.Shorten(causeOf(run.LastError), 300))
 			if status == "unhosted" {
 				cause, resolve = unhostedAdvice(run.Agent), nil
 			}
-			return item(runID(&run), badge(status), g.Group{h.Strong(runLink(run.Tenant, run.Run)), g.Text(" of agent "), text(run.Agent)}, cause, resolve)
+			subject := g.Group{h.Strong(runLink(run.Tenant, run.Run)), g.Text(" of agent "), text(run.Agent),
+				muted(g.Text(" · "), queueSummary(run.Pending, run.OldestDueUS))}
+			return item(runID(&run), badge(status), subject, cause, resolve)
 		}), int64(len(page.Runs)), err
 	}
 }

@@ -2,11 +2,13 @@ package console
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"postrider/executor/query"
+	"postrider/internal/ops"
 	"postrider/outbox"
 )
 
@@ -15,6 +17,9 @@ type counts struct {
 	query.Load
 	query.Stuck
 	outbox.Summary
+
+	behind    []query.Lag // only hosted agents, because unhosted runs are counted already
+	leftovers query.Leftovers
 }
 
 func (n *counts) deadLetters() int64 { return n.DeadInputs + n.Dead }
@@ -54,6 +59,13 @@ func (c *Console) readCounts(ctx context.Context) (n counts, err error) {
 		return counts{}, err
 	}
 	if n.Summary, err = c.outbox().Summary(ctx); err != nil {
+		return counts{}, err
+	}
+	if n.behind, err = ops.Behind(ctx, c.Node.Store); err != nil {
+		return counts{}, err
+	}
+	n.behind = slices.DeleteFunc(n.behind, func(l query.Lag) bool { return !l.Hosted })
+	if n.leftovers, err = query.ReadLeftovers(ctx, c.Node.Store, attentionItems); err != nil {
 		return counts{}, err
 	}
 	cache.counts, cache.until = n, time.Now().Add(min(max(countReuseFactor*time.Since(start), minCountReuse), maxCountReuse))

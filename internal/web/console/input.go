@@ -38,7 +38,9 @@ func (c *Console) inputPage(ctx context.Context, r *http.Request) (view, error) 
 			g.If(dead || live, dropForm("input", "inbox", decimal(row), "Drop", "The agent never receives this input.", here))),
 		h.Div(h.Class("columns"),
 			card("facts", "Details", padded(facts(
-				fact(in.Run != "", "Run", run), textFact("Agent", in.Agent+when(in.Node != "", "@"+in.Node)),
+				fact(in.Run != "", "Run", run),
+				fact(in.RunStatus == "paused", "Queue", queueSummary(in.RunPending, in.RunOldestDueUS)),
+				textFact("Agent", in.Agent+when(in.Node != "", "@"+in.Node)),
 				textFact("Type", in.Type), textFact("ID", in.ID), textFact("Source", in.Source),
 				fact(true, "Arrived", timestamp(in.ArrivedUS)), fact(live, "Due", relativeTime(in.DueUS)), fact(in.ExpiresUS != 0, "Expires", timestamp(in.ExpiresUS)),
 				fact(in.State == query.InputConsumed, "Consumed by", link(runURL(in.Tenant, in.Run)+pathOf("steps", in.Branch, decimal(in.Step)), "Step "+decimal(in.Step))),

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -54,6 +55,7 @@ var checkSubjects = map[string]string{
 	"store": "the database", "executor": "the executor", "inputs": "accepting inputs", "relay": "publishing", "inbound": "receiving over MQTT",
 	"agents": "an agent's service", "calls": "a tool", "damage": "the database's integrity", "retention": "retention", "fold": "the fold",
 	"postgres": "writing to PostgreSQL", "delivery": "delivery to the folds", "device": "the device broker",
+	"lag": "keeping up with inputs",
 }
 
 func checkSubject(name string) string {
@@ -142,7 +144,7 @@ func (c *Console) pipeline(n *counts, checks []httpapi.CheckResult, samples []sa
 		brokerTone, brokerStatus = "bad", "Unavailable"
 	}
 	return h.Ol(h.ID("pipeline"), h.Class("pipeline"+when(c.Node.DeviceBroker != "", " gateway")), h.Aria("label", "Pipeline"),
-		stage("Inbox", when(!passes(checks, "inputs"), "bad"), quantity(n.Due), "due",
+		stage("Inbox", cmp.Or(when(!passes(checks, "inputs"), "bad"), when(len(n.behind) > 0, "warn")), quantity(n.Due), "due",
 			h.Li(g.Text(quantity(n.Timers)+" scheduled")), detail(n.DeadInputs, "/dead", plural(n.DeadInputs, "dead letter"))),
 		stage("Executor", when(!passes(checks, "executor"), "bad"), quantity(n.Running), "in flight",
 			h.Li(g.Text(quantity(n.Ready)+" ready")), perSecond(last.steps, "steps"), detail(n.Paused, "/runs?status=paused", quantity(n.Paused)+" paused")),

@@ -86,8 +86,10 @@ func runNotice(r *query.RunInfo, pausedAt int64, back string) g.Node {
 	switch {
 	case r.Status == "paused":
 		advice := cmp.Or(when(r.Held, "An operator holds it and its calls until it is resumed."), "Fix the cause, and resume it.")
-		content = notice("warn", h.P(h.Strong(g.Text("This run is paused. ")), g.Text(advice)), cause,
-			actions(resumeForm(r, back), g.If(pausedAt != 0, g.Group{linkButton(inputURL(pausedAt), "Show the input"),
+		content = notice("warn", h.P(h.Strong(g.Text("This run is paused. ")), g.Text(advice+" It has "),
+			queueSummary(r.Pending, r.OldestDueUS), g.Text(".")), cause,
+			actions(resumeForm(r, back), dropAndResumeForm(r, back), g.If(pausedAt != 0, g.Group{
+				linkButton(inputURL(pausedAt), "Show the input"),
 				dropForm("paused", "inbox", decimal(pausedAt), "Drop the input", "The run continues with its next input.", back)})))
 	case r.Status == "unhosted":
 		content = notice("warn", h.P(unhostedAdvice(r.Agent)))
@@ -122,6 +124,9 @@ func resumeForm(r *query.RunInfo, back string) g.Node {
 func (c *Console) resume(ctx context.Context, r *http.Request, key idempotency.Key) (idempotency.Response, error) {
 	tenant, run := runOf(r)
 	request := ops.Restart{Tenant: tenant, Run: run, Reason: auditReason(r)}
+	if err := readDropOlder(r, &request); err != nil {
+		return idempotency.Response{}, err
+	}
 	return applyOnce(ctx, c.Node.Store, key, request.Do, backTo(r, runURL(tenant, run), "resume"))
 }
 
@@ -149,5 +154,6 @@ func (c *Console) queuedInputs(ctx context.Context, d *query.RunDetail) (_ g.Nod
 	return card("inbox", "Inbox", h.Ul(h.Class("lines"), g.Map(inputs, func(in query.InputInfo) g.Node {
 		return h.Li(h.ID("input-"+decimal(in.Row)), link(inputURL(in.Row), record.Shorten(in.Type, 60)),
 			muted(relativeTime(in.DueUS)), badge(in.State))
-	}), g.If(more && total > shown, h.Li(muted(g.Text(quantity(total-shown)+" more")))))), pausedAt, err
+	}), g.If(more && total > shown, h.Li(muted(g.Text(quantity(total-shown)+" more"))))),
+		dropPendingForm(&d.RunInfo, runURL(d.Tenant, d.Run))), pausedAt, err
 }

@@ -36,7 +36,7 @@ func runLink(tenant, run string) g.Node {
 	return link(runURL(tenant, run), runName(tenant, run))
 }
 
-var runColumns = columns{"Run", "Status", "Agent", "#Step", "#Pending", "Updated", "Last error"}
+var runColumns = columns{"Run", "Status", "Agent", "#Step", "#Pending", "Oldest due", "Updated", "Last error"}
 
 func (c *Console) runsPage(ctx context.Context, r *http.Request) (view, error) {
 	f := query.RunFilter{Tenant: field(r, "tenant"), Agent: field(r, "agent"), Status: field(r, "status"), Search: field(r, "q")}
@@ -63,14 +63,14 @@ func (c *Console) runsPage(ctx context.Context, r *http.Request) (view, error) {
 	switch {
 	case searching: // a request examines a limited number of runs, so the browser fetches the rest of the page
 		rows = append(rows, wideRow(g.Attr("hx-get", withQuery(next, "found", decimal(found))), g.Attr("hx-trigger", "load"),
-			g.Attr("hx-select", "#runs tbody > tr"), g.Attr("hx-swap", "outerHTML"), h.Td(h.ColSpan("7"), link(next, "Searching further…"))))
+			g.Attr("hx-select", "#runs tbody > tr"), g.Attr("hx-swap", "outerHTML"), h.Td(h.ColSpan("8"), link(next, "Searching further…"))))
 	case page.More:
-		rows = append(rows, wideRow(h.Td(h.ColSpan("7"), pager("", "", next, "Next page"))))
+		rows = append(rows, wideRow(h.Td(h.ColSpan("8"), pager("", "", next, "Next page"))))
 	case found == 0 && (filtered || f.AfterRun != ""):
-		rows = append(rows, wideRow(h.Td(h.ColSpan("7"), emptyState("No run matches", g.Text("Try a shorter part of the name, or fewer filters."),
+		rows = append(rows, wideRow(h.Td(h.ColSpan("8"), emptyState("No run matches", g.Text("Try a shorter part of the name, or fewer filters."),
 			linkButton("/runs", "Show all runs")))))
 	case found == 0:
-		rows = append(rows, wideRow(h.Td(h.ColSpan("7"), emptyState("No runs yet",
+		rows = append(rows, wideRow(h.Td(h.ColSpan("8"), emptyState("No runs yet",
 			g.Text("A run is one task or conversation of an agent. Its first input creates it."), linkButton("/send", "Send the first input")))))
 	}
 	return view{title: "Runs", section: "/runs", static: searching, body: g.Group{
@@ -84,7 +84,7 @@ func wideRow(content ...g.Node) g.Node { return h.Tr(h.Class("wide"), g.Group(co
 
 func runRow(r query.RunInfo) g.Node {
 	return runColumns.row(runID(&r), h.Strong(runLink(r.Tenant, r.Run)), badge(r.Status), text(r.Agent), g.Text(decimal(r.Step)), g.Text(quantity(r.Pending)),
-		relativeTime(r.UpdatedUS), g.If(r.LastError != "", muted(text(record.Shorten(causeOf(r.LastError), 100)))))
+		g.If(r.OldestDueUS != 0, relativeTime(r.OldestDueUS)), relativeTime(r.UpdatedUS), g.If(r.LastError != "", muted(text(record.Shorten(causeOf(r.LastError), 100)))))
 }
 
 func (c *Console) runFilters(ctx context.Context, f query.RunFilter, filtered bool) (g.Node, error) {

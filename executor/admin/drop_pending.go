@@ -1,0 +1,246 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"time"
+
+	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/validate"
+	"postrider/internal/record"
+	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/idempotency"
+	"postrider/internal/units"
+)
+
+// DroppedInputs is the result of DropPending.
+type DroppedInputs struct {
+	Tenant  string `json:"tenant"`
+	Run     string `json:"run"`
+	Dropped int64  `json:"dropped"`
+	Pending int64  `json:"pending"` // inputs that the run still has, including timers
+}
+
+// DropPending drops the inputs that are due for a run, except timers, commands, the results of calls and the input of
+// a step in flight. A paused run stays paused. It works in batches, so an error may leave some inputs dropped; it then
+// says how many. Errors: ErrInvalid, ErrNotFound.
+func DropPending(ctx context.Context, store *sqlite.Store, tenant, run, reason string) (DroppedInputs, error) {
+	if err := validate.Reason(reason); err != nil {
+		return DroppedInputs{}, err
+	}
+
+	d := queueDrop{tenant: tenant, run: run, reason: reason}
+	return dropThen(ctx, store, d, func(ctx context.Context, tx *sqlite.Tx, d queueDrop) (DroppedInputs, error) {
+		out := DroppedInputs{Tenant: tenant, Run: run, Dropped: d.dropped}
+		err := tx.Get(ctx, "SELECT count(*) FROM inbox i WHERE i.run = ? AND "+inbox.PendingSQL,
+			[]any{d.runID}, &out.Pending)
+		return out, err
+	})
+}
+
+// DropAndResume is DropPending for the inputs of a paused run that arrived at least older ago, followed by Resume. The
+// run stays paused until the last of them is dropped. It has the errors of Resume.
+func DropAndResume(
+	ctx context.Context, store *sqlite.Store, tenant, run, reason string, older time.Duration,
+) (Resumed, error) {
+	if err := cmp.Or(validate.Reason(reason), validateAge(older)); err != nil {
+		return Resumed{}, err
+	}
+
+	d := queueDrop{tenant: tenant, run: run, reason: reason, older: older, onlyPaused: true}
+	return dropThen(ctx, store, d, func(ctx context.Context, tx *sqlite.Tx, d queueDrop) (Resumed, error) {
+		out, err := resume(ctx, tx, tenant, run, reason)
+		out.Dropped = d.dropped
+		return out, err
+	})
+}
+
+// DropAndResumeAll applies DropAndResume to the runs that ResumeAll selects. It has the results of ResumeAll.
+func DropAndResumeAll(
+	ctx context.Context, store *sqlite.Store, tenant, agent, reason string, older time.Duration,
+) ([]Resumed, error) {
+	if err := validateAge(older); err != nil {
+		return nil, err
+	}
+
+	return resumeAll(ctx, store, tenant, agent, reason, func(ctx context.Context, id int64) (int64, error) {
+		d := queueDrop{reason: reason, older: older, onlyPaused: true}
+		err := store.Get(ctx, "SELECT tenant, name FROM run WHERE id = ?", []any{id}, &d.tenant, &d.run)
+		if err == nil {
+			d, err = dropThen(idempotency.WithoutKey(ctx), store, d,
+				func(_ context.Context, _ *sqlite.Tx, d queueDrop) (queueDrop, error) { return d, nil })
+		}
+
+		if errors.Is(err, sql.ErrNoRows) || errors.Is(err, validate.ErrNotFound) || errors.Is(err, validate.ErrConflict) {
+			return 0, nil // the run was resumed or removed meanwhile
+		}
+		return d.dropped, err
+	})
+}
+
+func validateAge(older time.Duration) error {
+	if older < 0 {
+		return &validate.FieldError{Field: "older", Err: fmt.Errorf("%s is negative", older)}
+	}
+	return nil
+}
+
+// queueDrop drops the old inputs of a run. It is copied for each batch, because a unit may be repeated.
+type queueDrop struct {
+	tenant, run, reason string
+	older               time.Duration
+	onlyPaused          bool
+
+	runID      int64 // 0 before the first batch
+	cutoffUS   int64 // steady time; inputs that arrived later are kept
+	dueUS, row int64 // the last input examined
+	dropped    int64
+	auditRow   int64 // 0 until an input is dropped
+}
+
+// dropThen runs the batches of d, and finish in the transaction of the last one.
+func dropThen[T any](
+	ctx context.Context, store *sqlite.Store, d queueDrop, finish func(context.Context, *sqlite.Tx, queueDrop) (T, error),
+) (none T, _ error) {
+	for {
+		var next queueDrop
+		var last bool
+		out, err := idempotency.WriteBatch(ctx, store, func(ctx context.Context, tx *sqlite.Tx) (out T, _ bool, err error) {
+			next = d
+			if last, err = next.batch(ctx, tx); err == nil && last {
+				out, err = finish(ctx, tx, next)
+			}
+			return out, last, err
+		})
+
+		switch {
+		case err != nil && d.dropped > 0:
+			return none, fmt.Errorf("stopped after dropping %d inputs of run %s: %w", d.dropped, d.run, err)
+		case err != nil || last:
+			return out, err
+		}
+		d = next
+	}
+}
+
+// batch examines the next inputs, drops the old ones, and reports whether they were the last.
+func (d *queueDrop) batch(ctx context.Context, tx *sqlite.Tx) (last bool, err error) {
+	status, claimed, err := d.readRun(ctx, tx)
+	if err != nil {
+		return false, err
+	}
+	rows, err := d.nextRows(ctx, tx)
+	if err != nil {
+		return false, err
+	}
+
+	before := d.dropped
+	for _, row := range rows {
+		if row == claimed {
+			continue
+		}
+		if _, err := d.dropIfOld(ctx, tx, row); err != nil {
+			return false, err
+		}
+	}
+
+	// The claimed input goes last, because that ends a retry delay, after which the run would consume old inputs.
+	last = len(rows) < batchSize
+	if last && claimed != 0 && status != "running" {
+		if err := d.dropClaimed(ctx, tx, claimed, status); err != nil {
+			return false, err
+		}
+	}
+
+	if d.dropped == before {
+		return last, nil
+	}
+	return last, d.audit(ctx, tx)
+}
+
+// readRun returns the run's status and the input that it has claimed, or 0. The first call sets the cutoff.
+func (d *queueDrop) readRun(ctx context.Context, tx *sqlite.Tx) (status string, claimed int64, err error) {
+	if d.runID == 0 {
+		d.cutoffUS = tx.SteadyUS - d.older.Microseconds()
+	}
+
+	err = tx.Get(ctx, "SELECT id, status, COALESCE(claim_input, 0) FROM run WHERE tenant = ? AND name = ? AND name <> ?",
+		[]any{d.tenant, d.run, record.NodeRun}, &d.runID, &status, &claimed)
+	switch {
+	case errors.Is(err, sql.ErrNoRows):
+		return "", 0, fmt.Errorf("%w: tenant %s has no run %s", validate.ErrNotFound, d.tenant, d.run)
+	case err != nil:
+		return "", 0, fmt.Errorf("read run %s: %w", d.run, err)
+	case d.onlyPaused && status != "paused":
+		return "", 0, fmt.Errorf("%w: run %s is %s, not paused", validate.ErrConflict, d.run, status)
+	}
+	return status, claimed, nil
+}
+
+// nextRows returns the next batch of inputs that were due at the cutoff, and moves past them.
+func (d *queueDrop) nextRows(ctx context.Context, tx *sqlite.Tx) (list []int64, err error) {
+	err = sqlite.EachRow(ctx, tx, "list pending inputs", `SELECT i.due_us, i.id
+		FROM inbox i INDEXED BY inbox_pending
+		WHERE i.run = ? AND (i.due_us, i.id) > (?, ?) AND i.due_us <= ? AND `+inbox.PendingSQL+`
+		ORDER BY i.due_us, i.id LIMIT ?`,
+		[]any{d.runID, d.dueUS, d.row, d.cutoffUS, batchSize},
+		func(rows *sql.Rows) error {
+			err := rows.Scan(&d.dueUS, &d.row)
+			list = append(list, d.row)
+			return err
+		})
+	return list, err
+}
+
+func (d *queueDrop) dropIfOld(ctx context.Context, tx *sqlite.Tx, row int64) (dropped bool, err error) {
+	n, _, err := tx.Exec(ctx, `UPDATE inbox AS i SET ended_us = ?2, outcome = 'dropped', reason = ?3, next_us = NULL
+		WHERE i.id = ?4 AND `+inbox.ReceivedSQL+` <= ?5 AND `+inbox.PendingSQL+` AND `+inbox.DroppableSQL,
+		tx.SteadyUS, tx.NowUS, cmp.Or(d.reason, "by an operator"), row, d.cutoffUS)
+	if err != nil {
+		return false, fmt.Errorf("drop input %d: %w", row, err)
+	}
+
+	d.dropped += n
+	return n == 1, nil
+}
+
+// dropClaimed drops the input that the run retries or is paused at. Unlike Drop, it does not resume a paused run.
+func (d *queueDrop) dropClaimed(ctx context.Context, tx *sqlite.Tx, row int64, status string) error {
+	if dropped, err := d.dropIfOld(ctx, tx, row); err != nil || !dropped {
+		return err
+	}
+	if status == "ready" || status == "waiting" {
+		return inbox.ReleaseRun(ctx, tx, d.runID, row)
+	}
+
+	_, _, err := tx.Exec(ctx, "UPDATE run SET claim_step = NULL, claim_input = NULL, attempts = 0 WHERE id = ?", d.runID)
+	if err != nil {
+		return fmt.Errorf("release run %s from its input: %w", d.run, err)
+	}
+	return nil
+}
+
+// audit keeps one entry for the whole action. Each batch updates it, so it is correct even if the action stops halfway.
+func (d *queueDrop) audit(ctx context.Context, tx *sqlite.Tx) (err error) {
+	detail := fmt.Sprintf("pending inputs: %d", d.dropped)
+	if d.older > 0 {
+		detail = fmt.Sprintf("pending inputs older than %s: %d", units.FormatDuration(d.older), d.dropped)
+	}
+	if d.reason != "" {
+		detail = d.reason + "; " + detail
+	}
+
+	if d.auditRow == 0 {
+		if err := audit(ctx, tx, "drop", d.tenant+"/"+d.run, detail); err != nil {
+			return err
+		}
+		return tx.Get(ctx, "SELECT last_insert_rowid()", nil, &d.auditRow)
+	}
+	if _, _, err := tx.Exec(ctx, "UPDATE audit SET detail = ? WHERE id = ?", detail, d.auditRow); err != nil {
+		return fmt.Errorf("audit drop: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,161 @@
+package inbox
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"postrider/internal/record"
+	"postrider/internal/sqlite"
+)
+
+// SkipRules says which inputs from subscription rules are deleted instead of consumed. They are applied when a step is
+// claimed, so no step starts with a stale input, and by the Sweeper, so stale inputs do not wait on disk. Nothing about
+// them is stored: they apply to whatever is pending, whichever process received it and whenever it did.
+type SkipRules struct {
+	MaxAge map[string]time.Duration // by topic filter; of several that match, the shortest applies
+	Latest []string                 // topic filters
+	Topics record.Topics            // the node's own topics, to which no rule applies
+}
+
+// skipBatchSize is the number of inputs that one transaction skips, so that steps do not wait long for the writer.
+const skipBatchSize = 200
+
+// The warnings about skipped inputs. The store counts them.
+const (
+	SkippedOld        = "input skipped because it is older than --max-age"
+	SkippedSuperseded = "input skipped because --latest keeps only a newer one"
+)
+
+// topicSQL is the topic by which inbox row i may be skipped, or an empty string. Rows from before schema version 11
+// have no topic. Of those, a plain message has it in its source. The sender of a CloudEvent can imitate that source,
+// but its input is in table seen for as long as it is pending.
+const topicSQL = `COALESCE(i.topic, iif(
+		i.type = 'mqtt.message'
+			AND substr(i.source, 1, 5) = 'mqtt:'
+			AND NOT EXISTS (
+				SELECT 1 FROM seen s WHERE s.tenant = i.tenant AND s.run_name = i.run_name AND s.input_id = i.input_id
+			),
+		substr(i.source, 6),
+		''
+	))`
+
+// queued is a pending input, as far as the rules need it.
+type queued struct {
+	row, dueUS, receivedUS int64
+	topic                  string
+	tenant, run, agent     string
+}
+
+const queuedColumns = "i.id, i.due_us, " + ReceivedSQL + ", " + topicSQL + ", i.tenant, i.run_name, i.agent"
+
+func (q *queued) dest() []any {
+	return []any{&q.row, &q.dueUS, &q.receivedUS, &q.topic, &q.tenant, &q.run, &q.agent}
+}
+
+// Empty reports whether nothing is ever skipped.
+func (r *SkipRules) Empty() bool { return r == nil || len(r.MaxAge)+len(r.Latest) == 0 }
+
+// forTopic returns the rules for a topic. maxAge is 0 if there is no limit.
+func (r *SkipRules) forTopic(topic string) (maxAge time.Duration, latest bool) {
+	if strings.HasPrefix(topic, r.Topics.Base()) {
+		return 0, false
+	}
+
+	for filter, age := range r.MaxAge {
+		if record.FilterMatches(filter, topic) && (maxAge == 0 || age < maxAge) {
+			maxAge = age
+		}
+	}
+	return maxAge, slices.ContainsFunc(r.Latest, func(filter string) bool { return record.FilterMatches(filter, topic) })
+}
+
+func (q *queued) olderThan(maxAge time.Duration, steadyUS int64) bool {
+	return maxAge != 0 && steadyUS-q.receivedUS > maxAge.Microseconds()
+}
+
+// Verdict is the result of SkipRules.Apply.
+type Verdict struct {
+	Matches bool // a rule applies to the input's topic
+	Skipped int  // inputs that were deleted; if there are any, the input is among them
+}
+
+// Apply skips the input that a run is about to claim, if it is stale. For a topic of Latest, it also skips a batch of
+// the later inputs on that topic, all but the newest of them.
+func (r *SkipRules) Apply(ctx context.Context, tx *sqlite.Tx, run, row int64) (Verdict, error) {
+	if r.Empty() {
+		return Verdict{}, nil
+	}
+
+	var in queued
+	if err := tx.Get(ctx, "SELECT "+queuedColumns+" FROM inbox i WHERE i.id = ?", []any{row}, in.dest()...); err != nil {
+		return Verdict{}, fmt.Errorf("read input %d: %w", row, err)
+	}
+	maxAge, latest := r.forTopic(in.topic)
+	v := Verdict{Matches: maxAge != 0 || latest}
+
+	if latest {
+		newer, err := laterOnTopic(ctx, tx, run, in)
+		if err != nil {
+			return v, err
+		}
+		for _, next := range newer {
+			if err := supersede(ctx, tx, in, next.row); err != nil {
+				return v, err
+			}
+			in = next
+			v.Skipped++
+		}
+	}
+
+	if v.Skipped == 0 && in.olderThan(maxAge, tx.SteadyUS) {
+		v.Skipped++
+		return v, skip(ctx, tx, in, SkippedOld)
+	}
+	return v, nil
+}
+
+// BatchFull reports whether a transaction that has skipped n inputs should skip no more.
+func BatchFull(n int) bool { return n >= skipBatchSize }
+
+// laterOnTopic returns, in order, the next batch of a run's inputs that follow in and have its topic.
+func laterOnTopic(ctx context.Context, tx *sqlite.Tx, run int64, in queued) (list []queued, err error) {
+	err = sqlite.EachRow(ctx, tx, "find newer inputs", "SELECT "+queuedColumns+`
+		FROM inbox i INDEXED BY inbox_pending
+		WHERE i.run = ? AND (i.due_us, i.id) > (?, ?) AND i.due_us <= ? AND `+PendingSQL+` AND `+topicSQL+` = ?
+		ORDER BY i.due_us, i.id LIMIT ?`,
+		[]any{run, in.dueUS, in.row, tx.SteadyUS, in.topic, skipBatchSize},
+		func(rows *sql.Rows) error {
+			list = append(list, queued{})
+			return rows.Scan(list[len(list)-1].dest()...)
+		})
+	return list, err
+}
+
+// supersede skips an input, and gives its position in the queue to a newer one. If the newer one stayed at the end, a
+// topic that is updated faster than the queue moves would never get a step. TestLatestStarvesNoTopic.
+func supersede(ctx context.Context, tx *sqlite.Tx, old queued, newer int64) error {
+	_, _, err := tx.Exec(ctx, `UPDATE inbox AS i SET
+			received_us = `+ReceivedSQL+`,
+			due_us = min(due_us, (SELECT due_us FROM inbox WHERE id = ?))
+		WHERE id = ?`,
+		old.row, newer)
+	if err != nil {
+		return fmt.Errorf("move input %d ahead: %w", newer, err)
+	}
+	return skip(ctx, tx, old, SkippedSuperseded)
+}
+
+// skip deletes an input and counts it. An ID that its sender chose stays in table seen, so that a redelivery cannot
+// pass for a fresh input.
+func skip(ctx context.Context, tx *sqlite.Tx, in queued, warning string) error {
+	if _, _, err := tx.Exec(ctx, "DELETE FROM inbox WHERE id = ?", in.row); err != nil {
+		return fmt.Errorf("skip input %d: %w", in.row, err)
+	}
+
+	tx.Warn(warning, "tenant", in.tenant, "run", in.run, "agent", in.agent, "topic", record.Truncate(in.topic, 256))
+	return nil
+}

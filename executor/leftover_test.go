@@ -1,0 +1,66 @@
+package executor
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"postrider/agent"
+	"postrider/executor/query"
+	"postrider/internal/test/testkit"
+)
+
+func TestInputAcceptedDuringTheLastStepIsReported(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var log testkit.Log
+		n := newNode(t, singleAgent(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
+			time.Sleep(time.Second)
+			return scripted(ctx, s)
+		}), Options{Logger: log.Logger()})
+		n.start(t)
+		check := func(inputs int64, lines int) {
+			t.Helper()
+			left, err := query.ReadLeftovers(t.Context(), n.store, 1)
+			if err != nil || left.Inputs != inputs || log.Count("has ended with pending inputs") != lines {
+				t.Fatalf("%+v, %v; want %d inputs and %d lines in\n%s", left, err, inputs, lines, &log)
+			}
+		}
+		endWhileSending := func(run string) {
+			n.send("a", run, "end", `{"next": "done"}`)
+			advance(500 * time.Millisecond)
+			n.mustBe(run, "running", "")
+			n.send("a", run, "late", "{}")
+		}
+
+		n.send("a", "timers", "1", `{"commands": [{"type": "t", "in": "5s"}, {"type": "t", "in": "1h"}]}`)
+		n.send("a", "timers", "2", `{"next": "done"}`)
+		advance(10 * time.Second)
+		n.mustBe("timers", "done", "")
+		check(0, 0)
+
+		endWhileSending("r")
+		advance(2 * time.Second)
+		check(1, 1)
+		if !strings.Contains(log.String(), "run=r agent=a inputs=1") {
+			t.Errorf("the log does not name the run:\n%s", &log)
+		}
+
+		endWhileSending("r2") // is logged when the minute is over, and only once
+		advance(time.Minute)
+		check(2, 2)
+		n.send("a", "other", "1", "{}")
+		advance(5 * time.Minute)
+		check(2, 2)
+
+		n.rewind("r", 0)
+		advance(5 * time.Second)
+		check(1, 2)
+		if got := n.stepInputs("r"); !slices.Equal(got, []string{"late"}) {
+			t.Errorf("after a rewind, the run has consumed %v", got)
+		}
+	})
+}

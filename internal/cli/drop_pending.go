@@ -1,0 +1,56 @@
+package cli
+
+import (
+	"context"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"postrider/internal/cli/cmdkit"
+	"postrider/internal/ops"
+	"postrider/internal/sqlite"
+)
+
+// dropTimeout limits a command that drops a queue, which may have millions of inputs.
+const dropTimeout = time.Hour
+
+// addDropPending adds --pending to inbox drop.
+func (a *app) addDropPending(c *cobra.Command) {
+	c.Use = "drop {N… | --run RUN [--pending] | --all}"
+	pending := c.Flags().Bool("pending", false,
+		"with --run, select the run's due inputs instead of its dead letters; not read from the environment")
+
+	dropRows := c.RunE
+	c.RunE = func(c *cobra.Command, given []string) error {
+		if !*pending {
+			return dropRows(c, given)
+		}
+
+		r := ops.DropPending{Tenant: a.tenant, Run: c.Flag("run").Value.String(), Reason: c.Flag("reason").Value.String()}
+		switch {
+		case len(given) > 0 || a.onCommandLine(c, "all"):
+			return cmdkit.Usagef("--pending cannot be used with numbers or --all")
+		case !a.onCommandLine(c, "run") || r.Validate() != nil:
+			return cmdkit.WithHint(cmdkit.Usagef("--pending requires --run RUN"),
+				"run postrider runs ls to see how many inputs each run has pending")
+		}
+		return a.dropPending(c, r)
+	}
+}
+
+func (a *app) dropPending(c *cobra.Command, r ops.DropPending) error {
+	if err := a.requireTenant(); err != nil {
+		return err
+	}
+
+	return a.withNodeFor(c, dropTimeout, false, func(ctx context.Context, store *sqlite.Store) error {
+		out, err := r.Do(ctx, store)
+		if err != nil {
+			return withRemedy(err)
+		}
+		if a.output != "table" {
+			return a.printJSON(ops.AppendJSON(nil, out))
+		}
+		return a.fields("tenant", out.Tenant, "run", out.Run, "dropped", number(out.Dropped), "pending", number(out.Pending))
+	})
+}
