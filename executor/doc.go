@@ -10,6 +10,7 @@
 //
 //	schedule.go  finds ready runs and starts a worker for each
 //	claim.go     claims the run's next step and picks its input
+//	skip.go      passes over stale inputs
 //	worker.go    invokes the agent
 //	effects.go   validates what the agent returned
 //	commit.go    commits the step; or failure.go records a failed attempt
@@ -28,5 +29,6 @@
 //	register.go     stores the agents, routes and limits at startup
 //	recovery.go     retries steps after a crash; restore.go forks runs after a restore
 //	maintenance.go  schedules, routing and retention
+//	leftover.go     logs the inputs that ended runs have left pending
 //	dryrun.go       takes a step without committing it
 package executor

@@ -1,8 +1,10 @@
 package executor
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -13,6 +15,8 @@ import (
 	"postrider/executor/query"
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
+	"postrider/internal/sqlite"
+	"postrider/internal/test/testkit"
 )
 
 // newPausedNode has a run r that is paused at the first of count readings, which are an hour old.
@@ -166,5 +170,119 @@ func TestDropPending(t *testing.T) {
 		n.receive(reading("s/1", "new"))
 		n.settle()
 		v.mustHave(t, "0 new")
+	})
+}
+
+// newCancellableNode has an idle run r that can be cancelled. Its agent notes the types of the later inputs, and fails
+// on the first cancellation.
+func newCancellableNode(t *testing.T) (n *node, types *[]string) {
+	types = new([]string)
+	n = newNode(t, singleAgent(func(_ context.Context, s agent.Step) (agent.Effects, error) {
+		if *types = append(*types, s.Input.Type); s.Cancelled && len(*types) == 1 {
+			return agent.Effects{}, errors.New("broken")
+		}
+		return agent.Effects{Cancellable: true}, nil
+	}), Options{MaxAttempts: 1})
+	n.send("a", "r", "1", "1")
+	n.settle()
+
+	*types = nil
+	return n, types
+}
+
+// stopR pauses or cancels run r.
+func (n *node) stopR(stop func(context.Context, *sqlite.Store, string, string, string) (admin.Stopped, error)) admin.Stopped {
+	n.t.Helper()
+	out, err := stop(context.Background(), n.store, "d", "r", "")
+	if err != nil {
+		n.t.Fatalf("stop the run: %v", err)
+	}
+	return out
+}
+
+func TestDropKeepsACancellation(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n, types := newCancellableNode(t)
+		n.stopR(admin.Cancel)
+		n.receive(readings("s/1", 2)...)
+		if out, err := admin.DropPending(t.Context(), n.store, "d", "r", ""); err != nil || out.Dropped != 2 {
+			t.Errorf("before its step: %+v, %v", out, err)
+		}
+
+		n.settle()
+		n.mustBe("r", "paused", "")
+		n.receive(readings("s/1", 3)...)
+		advance(time.Hour)
+		if out, err := admin.DropAndResume(t.Context(), n.store, "d", "r", "", 0); err != nil || out.Dropped != 3 {
+			t.Errorf("when the run is paused at it: %+v, %v", out, err)
+		}
+
+		n.settle()
+		if want := []string{agent.TypeCancel, agent.TypeCancel}; !slices.Equal(*types, want) {
+			t.Errorf("the agent got %v, want %v", *types, want)
+		}
+	})
+}
+
+func TestOperatorsPauseEndsOnlyByName(t *testing.T) {
+	t.Parallel()
+	runInBubble(t, "dropping its inputs", func(t *testing.T) {
+		n, _ := newPausedNode(t, 3)
+		out := n.stopR(admin.Pause)
+		if out.Pending != 3 || time.Since(time.UnixMicro(out.OldestDueUS)) != time.Hour {
+			t.Errorf("the pause reports %+v", out)
+		}
+
+		if all, err := admin.DropAndResumeAll(t.Context(), n.store, "", "", "", 0); err != nil || len(all) != 0 {
+			t.Errorf("resuming all runs: %+v, %v", all, err)
+		}
+		if out, err := admin.DropPending(t.Context(), n.store, "d", "r", ""); err != nil || out.Dropped != 3 {
+			t.Errorf("%+v, %v; want 3 dropped", out, err)
+		}
+		n.settle()
+		if d := n.show("r"); d.Status != "paused" || !d.Held {
+			t.Errorf("the run is %s, held: %t", d.Status, d.Held)
+		}
+	})
+
+	runInBubble(t, "a pause after all runs were selected", func(t *testing.T) {
+		n, _ := newPausedNode(t, 3)
+		n.receive(ingress.Inbound{Tenant: "d", Agent: "a", Run: "r2", Type: "t", Data: []byte("1")})
+		n.exec("UPDATE run SET status = 'paused' WHERE name = 'r2'")
+		n.exec(`CREATE TRIGGER pause AFTER INSERT ON audit BEGIN UPDATE run SET hold = 'held' WHERE name = 'r2'; END`)
+
+		all, err := admin.DropAndResumeAll(t.Context(), n.store, "", "", "", 0)
+		if d := n.show("r2"); err != nil || len(all) != 1 || !d.Held || d.Pending != 1 {
+			t.Errorf("%+v, %v; r2 has %d inputs, held: %t", all, err, d.Pending, d.Held)
+		}
+	})
+
+	runInBubble(t, "while a cancellation waits for its step", func(t *testing.T) {
+		n, _ := newCancellableNode(t)
+		n.stopR(admin.Pause)
+		n.receive(readings("s/1", 3)...)
+		n.stopR(admin.Cancel)
+
+		out, err := admin.DropAndResume(t.Context(), n.store, "d", "r", "", 0)
+		if d := n.show("r"); err != nil || out.Dropped != 3 || d.Held || !d.Cancelling {
+			t.Errorf("%+v, %v; held: %t, cancelling: %t", out, err, d.Held, d.Cancelling)
+		}
+	})
+}
+
+func TestPauseIsLoggedWithItsQueue(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var log testkit.Log
+		v := valueLog{during: func() error { return errors.New("broken") }}
+		n := newNode(t, v.agents(), Options{MaxAttempts: 1, Logger: log.Logger()})
+		n.receive(readings("s/1", 3)...)
+		advance(time.Minute)
+		n.settle()
+
+		if log.Count("then=paused pending=3 oldest_due=1m0s") != 1 {
+			t.Errorf("the log lacks the queue:\n%s", &log)
+		}
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"postrider/agent"
 	"postrider/executor/internal/history"
 	"postrider/executor/internal/inbox"
+	"postrider/executor/query"
 	"postrider/internal/record"
 	"postrider/internal/retry"
 	"postrider/internal/sqlite"
@@ -69,6 +70,19 @@ func (e *Executor) classify(c *claim, stepErr error) failure {
 		f.status = "paused"
 	}
 	return f
+}
+
+// logFailure logs a failed attempt. If that pauses the run, it adds the size and age of the run's queue.
+func (e *Executor) logFailure(ctx context.Context, c *claim, stepErr error, f failure) {
+	attrs := []any{"err", stepErr, "then", f.status}
+	if f.status == "paused" {
+		// The line matters more than the queue, so it is logged even if that cannot be read.
+		if pending, dueUS, err := query.ReadQueue(ctx, e.store, c.tenant, c.name); err == nil && dueUS != 0 {
+			age := time.Duration(e.store.Wall(e.store.SteadyUS())-dueUS) * time.Microsecond
+			attrs = append(attrs, "pending", pending, "oldest_due", age.Truncate(time.Second).String())
+		}
+	}
+	e.stepLog(c).Warn("step failed", attrs...)
 }
 
 // outageFailure makes a run wait for the next probe of its agent's outage, without counting the attempt.

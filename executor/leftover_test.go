@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"postrider/agent"
+	"postrider/executor/admin"
 	"postrider/executor/query"
 	"postrider/internal/test/testkit"
 )
@@ -61,6 +62,34 @@ func TestInputAcceptedDuringTheLastStepIsReported(t *testing.T) {
 		check(1, 2)
 		if got := n.stepInputs("r"); !slices.Equal(got, []string{"late"}) {
 			t.Errorf("after a rewind, the run has consumed %v", got)
+		}
+	})
+}
+
+func TestForcedCancelReportsInputsButNotTimersOrResults(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var log testkit.Log
+		n := newNode(t, singleAgent(scripted), Options{Logger: log.Logger()})
+		n.start(t)
+		n.send("a", "r", "1", `{"commands": [{"type": "t", "in": "1h"}]}`)
+		advance(time.Second)
+
+		n.stopR(admin.Pause)
+		n.send("a", "r", "result", "{}")
+		n.exec("UPDATE inbox SET source = 'call', created_branch = 1, created_step = 1 WHERE input_id = 'result'")
+		for _, in := range []Input{{In: time.Second}, {Source: "call"}, {Source: "timer"}} { // a delay and two imitations
+			in.Tenant, in.Agent, in.Run, in.Type, in.Data = "d", "a", "r", "t", []byte("{}")
+			if _, err := n.Submit(t.Context(), in); err != nil {
+				t.Fatal(err)
+			}
+		}
+		n.stopR(admin.ForceCancel)
+		advance(5 * time.Second)
+
+		left, err := query.ReadLeftovers(t.Context(), n.store, 1)
+		if err != nil || left.Inputs != 2 || log.Count("run=r agent=a inputs=2") != 1 {
+			t.Errorf("%+v, %v; want 2 inputs, also in\n%s", left, err, &log)
 		}
 	})
 }

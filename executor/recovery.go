@@ -108,7 +108,7 @@ func (e *Executor) recoverClaims(ctx context.Context) error {
 	e.isolation = isolation{active: retries > 0, started: time.Now()}
 	if suspect != nil {
 		e.m.steps.WithLabelValues(suspect.agent, f.status).Inc()
-		e.stepLog(suspect).Warn("step failed", "err", errCrashed, "then", f.status)
+		e.logFailure(ctx, suspect, errCrashed, f)
 		if f.status == "paused" {
 			e.o.Notify()
 		}

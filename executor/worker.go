@@ -170,7 +170,7 @@ func (e *Executor) finishStep(
 	default:
 		f := e.classify(c, stepErr)
 		outcome = f.status
-		e.stepLog(c).Warn("step failed", "err", stepErr, "then", f.status)
+		e.logFailure(commit, c, stepErr, f)
 		err = e.store.Write(commit, func(ctx context.Context, tx *sqlite.Tx) error { return failStep(ctx, tx, c, f) })
 		if err == nil && f.status == "paused" {
 			e.o.Notify()

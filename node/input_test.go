@@ -63,7 +63,7 @@ func TestWaitReportsTheOutcome(t *testing.T) {
 		{"a@n2", "remote", "", ""},
 		{"a", "dead", "terminal", "is dead: agent says terminal: out of paper"},
 		{"a", "paused", "retryable", "is paused: agent says retryable: out of paper"},
-		{"a", "paused", "", "its run is paused"},
+		{"a", "paused", "", "; the run has 2 pending inputs, the oldest due for "},
 		{"a", "ended", "done", ""},
 		{"a", "ended", "", "its run is done"},
 	} {

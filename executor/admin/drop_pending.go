@@ -10,7 +10,6 @@ import (
 
 	"postrider/executor/internal/inbox"
 	"postrider/executor/internal/validate"
-	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/internal/sqlite/idempotency"
 	"postrider/internal/units"
@@ -24,9 +23,9 @@ type DroppedInputs struct {
 	Pending int64  `json:"pending"` // inputs that the run still has, including timers
 }
 
-// DropPending drops the inputs that are due for a run, except timers, commands, the results of calls and the input of
-// a step in flight. A paused run stays paused. It works in batches, so an error may leave some inputs dropped; it then
-// says how many. Errors: ErrInvalid, ErrNotFound.
+// DropPending drops the inputs that are due for a run, except timers, commands, a cancellation, the results of calls
+// and the input of a step in flight. A paused run stays paused. It works in batches, so an error may leave some inputs
+// dropped; it then says how many. Errors: ErrInvalid, ErrNotFound.
 func DropPending(ctx context.Context, store *sqlite.Store, tenant, run, reason string) (DroppedInputs, error) {
 	if err := validate.Reason(reason); err != nil {
 		return DroppedInputs{}, err
@@ -50,7 +49,7 @@ func DropAndResume(
 		return Resumed{}, err
 	}
 
-	d := queueDrop{tenant: tenant, run: run, reason: reason, older: older, onlyPaused: true}
+	d := queueDrop{tenant: tenant, run: run, reason: reason, older: older, check: (*liveRun).checkPaused}
 	return dropThen(ctx, store, d, func(ctx context.Context, tx *sqlite.Tx, d queueDrop) (Resumed, error) {
 		out, err := resume(ctx, tx, tenant, run, reason)
 		out.Dropped = d.dropped
@@ -67,7 +66,7 @@ func DropAndResumeAll(
 	}
 
 	return resumeAll(ctx, store, tenant, agent, reason, func(ctx context.Context, id int64) (int64, error) {
-		d := queueDrop{reason: reason, older: older, onlyPaused: true}
+		d := queueDrop{reason: reason, older: older, check: checkNotHeld}
 		err := store.Get(ctx, "SELECT tenant, name FROM run WHERE id = ?", []any{id}, &d.tenant, &d.run)
 		if err == nil {
 			d, err = dropThen(idempotency.WithoutKey(ctx), store, d,
@@ -75,10 +74,18 @@ func DropAndResumeAll(
 		}
 
 		if errors.Is(err, sql.ErrNoRows) || errors.Is(err, validate.ErrNotFound) || errors.Is(err, validate.ErrConflict) {
-			return 0, nil // the run was resumed or removed meanwhile
+			return 0, nil // the run was resumed, removed or paused by an operator meanwhile
 		}
 		return d.dropped, err
 	})
+}
+
+// checkNotHeld returns ErrConflict unless ResumeAll would resume the run.
+func checkNotHeld(run *liveRun) error {
+	if run.hold != "" {
+		return run.conflict("is paused by an operator")
+	}
+	return run.checkPaused()
 }
 
 func validateAge(older time.Duration) error {
@@ -92,7 +99,7 @@ func validateAge(older time.Duration) error {
 type queueDrop struct {
 	tenant, run, reason string
 	older               time.Duration
-	onlyPaused          bool
+	check               func(*liveRun) error // called before each batch; may be nil
 
 	runID      int64 // 0 before the first batch
 	cutoffUS   int64 // steady time; inputs that arrived later are kept
@@ -128,7 +135,7 @@ func dropThen[T any](
 
 // batch examines the next inputs, drops the old ones, and reports whether they were the last.
 func (d *queueDrop) batch(ctx context.Context, tx *sqlite.Tx) (last bool, err error) {
-	status, claimed, err := d.readRun(ctx, tx)
+	run, err := d.readRun(ctx, tx)
 	if err != nil {
 		return false, err
 	}
@@ -139,7 +146,7 @@ func (d *queueDrop) batch(ctx context.Context, tx *sqlite.Tx) (last bool, err er
 
 	before := d.dropped
 	for _, row := range rows {
-		if row == claimed {
+		if row == run.claimInput {
 			continue
 		}
 		if _, err := d.dropIfOld(ctx, tx, row); err != nil {
@@ -149,8 +156,8 @@ func (d *queueDrop) batch(ctx context.Context, tx *sqlite.Tx) (last bool, err er
 
 	// The claimed input goes last, because that ends a retry delay, after which the run would consume old inputs.
 	last = len(rows) < batchSize
-	if last && claimed != 0 && status != "running" {
-		if err := d.dropClaimed(ctx, tx, claimed, status); err != nil {
+	if last && run.claimInput != 0 && run.status != "running" {
+		if err := d.dropClaimed(ctx, tx, run.claimInput, run.status); err != nil {
 			return false, err
 		}
 	}
@@ -161,23 +168,21 @@ func (d *queueDrop) batch(ctx context.Context, tx *sqlite.Tx) (last bool, err er
 	return last, d.audit(ctx, tx)
 }
 
-// readRun returns the run's status and the input that it has claimed, or 0. The first call sets the cutoff.
-func (d *queueDrop) readRun(ctx context.Context, tx *sqlite.Tx) (status string, claimed int64, err error) {
+// readRun reads and checks the run. The first call sets the cutoff.
+func (d *queueDrop) readRun(ctx context.Context, tx *sqlite.Tx) (*liveRun, error) {
+	run, err := readLiveRun(ctx, tx, d.tenant, d.run)
+	if err != nil {
+		return nil, err
+	}
 	if d.runID == 0 {
 		d.cutoffUS = tx.SteadyUS - d.older.Microseconds()
 	}
+	d.runID = run.id
 
-	err = tx.Get(ctx, "SELECT id, status, COALESCE(claim_input, 0) FROM run WHERE tenant = ? AND name = ? AND name <> ?",
-		[]any{d.tenant, d.run, record.NodeRun}, &d.runID, &status, &claimed)
-	switch {
-	case errors.Is(err, sql.ErrNoRows):
-		return "", 0, fmt.Errorf("%w: tenant %s has no run %s", validate.ErrNotFound, d.tenant, d.run)
-	case err != nil:
-		return "", 0, fmt.Errorf("read run %s: %w", d.run, err)
-	case d.onlyPaused && status != "paused":
-		return "", 0, fmt.Errorf("%w: run %s is %s, not paused", validate.ErrConflict, d.run, status)
+	if d.check == nil {
+		return run, nil
 	}
-	return status, claimed, nil
+	return run, d.check(run)
 }
 
 // nextRows returns the next batch of inputs that were due at the cutoff, and moves past them.

@@ -31,6 +31,7 @@ type liveRun struct {
 	status, hold        string
 	cancellable         bool
 	cancelInput         int64 // 0: none
+	claimInput          int64 // likewise
 	branch              string
 	step                int64
 	head                outbox.Head
@@ -52,7 +53,7 @@ func selectLiveRun(ctx context.Context, tx *sqlite.Tx, condition string, args ..
 	err := tx.Get(ctx, `
 		SELECT
 			r.id, r.tenant, r.name, r.agent, r.status,
-			COALESCE(r.hold, ''), r.cancellable IS 1, COALESCE(r.cancel_input, 0),
+			COALESCE(r.hold, ''), r.cancellable IS 1, COALESCE(r.cancel_input, 0), COALESCE(r.claim_input, 0),
 			b.ulid, b.head_step, b.id, b.head_lsn, b.event_lsn, b.tail_id, b.head_bytes,
 			COALESCE(i.correlation, ''), COALESCE(i.trace, '')
 		FROM run r
@@ -61,7 +62,7 @@ func selectLiveRun(ctx context.Context, tx *sqlite.Tx, condition string, args ..
 		WHERE `+condition,
 		args,
 		&run.id, &run.tenant, &run.name, &run.agent, &run.status,
-		&run.hold, &run.cancellable, &run.cancelInput,
+		&run.hold, &run.cancellable, &run.cancelInput, &run.claimInput,
 		&run.branch, &run.step, &run.head.Branch, &run.head.LSN, &run.head.EventLSN, &run.head.TailID, &run.head.Bytes,
 		&run.correlation, &run.trace)
 	if err != nil {

@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"database/sql"
+	"encoding/json"
 	"errors"
 	"fmt"
 
@@ -31,8 +32,25 @@ type Stopped struct {
 	StartedCalls   int64 `json:"started_calls"`   // calls that are running, and finish normally
 	UncertainCalls int64 `json:"uncertain_calls"` // calls that may have been performed, and need a decision
 
+	// OldestDueUS is the wall-clock time at which the first of the Pending inputs became due, or 0 if none is due.
+	OldestDueUS int64 `json:"-"`
+
 	CancelledCalls  int64 `json:"cancelled_calls"`  // only by ForceCancel
 	CancelledTimers int64 `json:"cancelled_timers"` // likewise
+}
+
+// MarshalJSON adds OldestDueUS as oldest_due_at, which is a timestamp or null.
+func (s Stopped) MarshalJSON() ([]byte, error) {
+	type fields Stopped // without this method
+	out := struct {
+		fields
+		OldestDueAt any `json:"oldest_due_at"`
+	}{fields: fields(s)}
+
+	if s.OldestDueUS != 0 {
+		out.OldestDueAt = string(record.AppendTime(nil, s.OldestDueUS))
+	}
+	return json.Marshal(out)
 }
 
 // Pause stops a run and emits postrider.run.paused. The result of a step in flight is discarded. The run keeps its inputs,
@@ -77,29 +95,39 @@ func stopRun(
 		if err := action(ctx, tx, run, &out); err != nil {
 			return Stopped{}, err
 		}
-		return out, out.read(ctx, tx, run.id)
+		if err := out.read(ctx, tx, run.id); err != nil {
+			return Stopped{}, err
+		}
+
+		if out.OldestDueUS != 0 {
+			out.OldestDueUS = store.Wall(out.OldestDueUS)
+		}
+		return out, nil
 	})
 }
 
-// read fills in the fields that describe the run after the action.
+// read fills in the fields that describe the run after the action. It leaves OldestDueUS in steady time.
 func (s *Stopped) read(ctx context.Context, tx *sqlite.Tx, run int64) error {
 	const unfinished = "(SELECT count(*) FROM call WHERE run = r.id AND finished = 0 AND status IN "
+	const queued = "FROM inbox i WHERE i.run = r.id AND " + inbox.PendingSQL + " AND NOT " + inbox.ResultSQL +
+		" AND i.id IS NOT r.cancel_input"
 	err := tx.Get(ctx, `
 		SELECT
 			r.status,
 			b.head_step,
 			COALESCE(r.cancel_input, 0),
 			r.hold IS NOT NULL,
-			(SELECT count(*) FROM inbox i
-				WHERE i.run = r.id AND `+inbox.PendingSQL+` AND NOT `+inbox.ResultSQL+` AND i.id IS NOT r.cancel_input),
+			(SELECT count(*) `+queued+`),
+			COALESCE((SELECT min(i.due_us) `+queued+` AND i.due_us <= ?2), 0),
 			`+unfinished+`('pending', 'awaiting_approval')),
 			`+unfinished+`('started')),
 			`+unfinished+`('uncertain'))
 		FROM run r
 		JOIN branch b ON b.id = r.live
-		WHERE r.id = ?`,
-		[]any{run},
-		&s.Status, &s.Step, &s.Input, &s.Held, &s.Pending, &s.WaitingCalls, &s.StartedCalls, &s.UncertainCalls)
+		WHERE r.id = ?1`,
+		[]any{run, tx.SteadyUS},
+		&s.Status, &s.Step, &s.Input, &s.Held, &s.Pending, &s.OldestDueUS,
+		&s.WaitingCalls, &s.StartedCalls, &s.UncertainCalls)
 	if err != nil {
 		return fmt.Errorf("read run %s: %w", s.Run, err)
 	}

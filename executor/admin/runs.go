@@ -152,9 +152,8 @@ func resume(ctx context.Context, tx *sqlite.Tx, tenant, name, reason string) (Re
 		return Resumed{}, err
 	}
 
-	// A run that an operator has paused has another status while it takes the step for a cancellation.
-	if run.status != "paused" && (run.hold == "" || run.ended()) {
-		return Resumed{}, run.conflict("is %s, not paused", run.status)
+	if err := run.checkPaused(); err != nil {
+		return Resumed{}, err
 	}
 	if run.hold != "" {
 		if err := run.setHold(ctx, tx, ""); err != nil {
@@ -163,6 +162,15 @@ func resume(ctx context.Context, tx *sqlite.Tx, tenant, name, reason string) (Re
 	}
 
 	return run.restart(ctx, tx, "resume", cmp.Or(reason, byOperator))
+}
+
+// checkPaused returns ErrConflict unless the run can be resumed by name. A run that an operator has paused has another
+// status while it takes the step for a cancellation.
+func (run *liveRun) checkPaused() error {
+	if run.status != "paused" && (run.hold == "" || run.ended()) {
+		return run.conflict("is %s, not paused", run.status)
+	}
+	return nil
 }
 
 func reopen(ctx context.Context, tx *sqlite.Tx, tenant, name, reason string) (Resumed, error) {

@@ -35,12 +35,10 @@ func ReadActivity(ctx context.Context, store *sqlite.Store, tenant, run string) 
 						FROM inbox i
 						WHERE i.run = r.id AND `+inbox.PendingSQL+` AND i.due_us <= ?3
 					),
-			(SELECT count(*) FROM call WHERE run = r.id AND finished = 0 AND undone = 0),
-			`+pausedQueueSQL+`
+			(SELECT count(*) FROM call WHERE run = r.id AND finished = 0 AND undone = 0)
 		FROM run r
 		WHERE r.id = (`+runID+`)`,
-		[]any{tenant, run, store.SteadyUS()},
-		&a.Agent, &a.Status, &a.LastError, &a.Quiet, &a.Calls, &a.Pending, &a.OldestDueUS)
+		[]any{tenant, run, store.SteadyUS()}, &a.Agent, &a.Status, &a.LastError, &a.Quiet, &a.Calls)
 	if errors.Is(err, sql.ErrNoRows) {
 		return Activity{}, fmt.Errorf("%w: tenant %s has no run %s", validate.ErrNotFound, tenant, run)
 	}
@@ -48,8 +46,10 @@ func ReadActivity(ctx context.Context, store *sqlite.Store, tenant, run string) 
 		return Activity{}, fmt.Errorf("read activity of run %s: %w", run, err)
 	}
 
-	a.OldestDueUS = dueByWallClock(store, a.OldestDueUS)
-	return a, nil
+	if a.Status == "paused" {
+		a.Pending, a.OldestDueUS, err = ReadQueue(ctx, store, tenant, run)
+	}
+	return a, err
 }
 
 // IsHosted reports whether the node's most recent process hosts an agent.

@@ -370,20 +370,9 @@ func ReadInput(ctx context.Context, store *sqlite.Store, row int64) (InputInfo, 
 
 	in := list[0]
 	if in.RunStatus == "paused" {
-		err = in.readPausedQueue(ctx, store)
+		in.RunPending, in.RunOldestDueUS, err = ReadQueue(ctx, store, in.Tenant, in.Run)
 	}
 	return in, err
-}
-
-func (in *InputInfo) readPausedQueue(ctx context.Context, store *sqlite.Store) error {
-	err := store.Get(ctx, "SELECT "+pausedQueueSQL+" FROM run r WHERE r.tenant = ? AND r.name = ?",
-		[]any{in.Tenant, in.Run}, &in.RunPending, &in.RunOldestDueUS)
-	if err != nil && !errors.Is(err, sql.ErrNoRows) {
-		return fmt.Errorf("read the queue of run %s: %w", in.Run, err)
-	}
-
-	in.RunOldestDueUS = dueByWallClock(store, in.RunOldestDueUS)
-	return nil
 }
 
 // WaitingCommands lists the oldest commands from other nodes that wait for an earlier command, up to limit.

@@ -8,7 +8,7 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// Leftovers are the inputs, other than timers, that stay pending because their run is done or failed.
+// Leftovers are the inputs, other than timers and call results, that stay pending because their run is done or failed.
 type Leftovers struct {
 	Runs, Inputs int64
 	Newest       []LeftoverRun // the runs that ended last, newest first
@@ -37,7 +37,11 @@ const leftoversSQL = `WITH RECURSIVE queues (run) AS (
 	),
 	ended AS MATERIALIZED (
 		SELECT r.id, r.tenant, r.name, r.agent, r.status, r.updated_us,
-			(SELECT count(*) FROM inbox i WHERE i.run = r.id AND ` + inbox.PendingSQL + ` AND NOT ` + inbox.TimerSQL + `) AS n
+			(
+				SELECT count(*)
+				FROM inbox i
+				WHERE i.run = r.id AND ` + inbox.PendingSQL + ` AND NOT ` + inbox.TimerSQL + ` AND NOT ` + inbox.ResultSQL + `
+			) AS n
 		FROM queues
 		CROSS JOIN run r ON r.id = queues.run
 		WHERE r.status = 'done' OR r.status = 'failed'

@@ -117,13 +117,21 @@ const runQuery = `SELECT
 // firstDueSQL is the due time of run r's first pending input, or 0. See dueByWallClock.
 const firstDueSQL = `COALESCE((SELECT min(p.due_us) FROM inbox p WHERE p.run = r.id AND ` + inQueueSQL + `), 0)`
 
-// pausedQueueSQL has two columns: the number of run r's pending inputs, and firstDueSQL. Both are 0 unless the run is
-// paused, so that a caller who polls an active run does not count its queue each time.
-const pausedQueueSQL = `iif(r.status = 'paused', (SELECT count(*) FROM inbox p WHERE p.run = r.id AND ` + inQueueSQL + `), 0),
-		iif(r.status = 'paused', ` + firstDueSQL + `, 0)`
-
 // inQueueSQL is inbox.PendingSQL for row p.
 const inQueueSQL = "p.consumed_branch IS NULL AND p.cancelled_branch IS NULL AND p.ended_us IS NULL"
+
+// ReadQueue returns Pending and OldestDueUS of a run's RunInfo, or zeros if there is no such run. Its cost grows with
+// the length of the queue.
+func ReadQueue(ctx context.Context, store *sqlite.Store, tenant, run string) (pending, oldestDueUS int64, err error) {
+	err = store.Get(ctx, `SELECT count(*), COALESCE(min(p.due_us), 0)
+		FROM inbox p
+		WHERE p.run = (`+runID+`) AND `+inQueueSQL,
+		[]any{tenant, run}, &pending, &oldestDueUS)
+	if err != nil {
+		return 0, 0, fmt.Errorf("read the queue of run %s: %w", run, err)
+	}
+	return pending, dueByWallClock(store, oldestDueUS), nil
+}
 
 // dueByWallClock converts firstDueSQL to wall-clock time. It returns 0 if that input is not due yet.
 func dueByWallClock(store *sqlite.Store, steadyUS int64) int64 {

@@ -248,14 +248,13 @@ func readRunStatus(ctx context.Context, tx *sql.Tx, tenant, run string) (id int6
 			COALESCE(r.wake_us, 0),
 			r.updated_us,
 			r.claim,
-			r.oldest,
-			`+pausedQueueSQL+`
+			r.oldest
 		FROM run r
 		JOIN branch b ON b.id = r.live
 		WHERE r.tenant = ? AND r.name = ? AND r.name <> ?`,
 		tenant, run, record.NodeRun).
 		Scan(&id, &t.Tenant, &t.Run, &t.Agent, &t.Status, &t.Branch, &t.Gen, &t.Step, &t.LSN,
-			&t.Attempts, &t.LastError, &t.WakeUS, &t.UpdatedUS, &t.Claim, &t.oldest, &t.Pending, &t.OldestDueUS)
+			&t.Attempts, &t.LastError, &t.WakeUS, &t.UpdatedUS, &t.Claim, &t.oldest)
 	if errors.Is(err, sql.ErrNoRows) {
 		return 0, Tailed{}, fmt.Errorf("%w: tenant %s has no run %s", validate.ErrNotFound, tenant, run)
 	}

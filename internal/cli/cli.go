@@ -98,7 +98,7 @@ Every flag can also be set with an environment variable: POSTRIDER_ followed by 
 place of - (POSTRIDER_LOG_LEVEL for --log-level). For a flag that may be repeated, put one value on each line. The
 command line takes precedence over the environment. The exceptions are --all and --agent of runs resume, the
 flags that select the output of calls ls, fold ls and fold events, the flags of decisions about calls, and the flags
-that discard inputs: --ignore, --max-age, --latest, --drop-older and --pending.
+that discard work: --ignore, --max-age, --latest, --drop-older, --pending, and --force of runs cancel.
 
 A DURATION is written as 90s, 1h30m or 7d, BYTES as 4096, 500MB or 256MiB, and a TIME as 2030-01-01T06:00:00Z or
 '2030-01-01 07:00:00+01:00'.

@@ -113,7 +113,9 @@ func similarVariables(c *cobra.Command, name string) []string {
 		candidates.SuggestionsMinimumDistance = 1
 	}
 	c.Flags().VisitAll(func(f *pflag.Flag) {
-		candidates.AddCommand(&cobra.Command{Use: variableFor(f), Run: func(*cobra.Command, []string) {}})
+		if !slices.Contains(discardingFlags, f.Name) {
+			candidates.AddCommand(&cobra.Command{Use: variableFor(f), Run: func(*cobra.Command, []string) {}})
+		}
 	})
 	return candidates.SuggestionsFor(name)
 }

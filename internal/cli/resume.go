@@ -23,8 +23,8 @@ resumed once, even if it pauses again at once. The exit code is 0 if no run is p
 are not read from the environment.
 
 A resumed run consumes every input that was queued meanwhile. With --drop-older, the older inputs are dropped first,
-including the one at which the run paused. Timers, commands and the results of calls are kept. If the command is
-interrupted, the run stays paused.
+including the one at which the run paused. Timers, commands, cancellations and call results are kept. If the command
+is interrupted, the run stays paused.
 
 To see why a run paused, and the size and age of its queue, run postrider runs show RUN. To continue without the input
 at which it paused, run postrider inbox drop N instead.`,

@@ -24,6 +24,10 @@ func (a *app) runsCommand() *cobra.Command {
 		a.runsReopen(), a.runsRm())
 }
 
+var runColumns = []string{
+	"TENANT", "RUN", "AGENT", "STATUS", "STEP", "LSN", "PENDING", "DEAD", "UPDATED", "OLDEST DUE", "LAST ERROR",
+}
+
 // page is the number of rows that one query reads.
 const page = 1000
 
@@ -46,7 +50,8 @@ func (a *app) runsLs() *cobra.Command {
 					for _, r := range runs {
 						if a.output == "table" {
 							rows = append(rows, []string{r.Tenant, r.Run, r.Agent, r.Status, number(r.Step), number(r.LSN), number(r.Pending),
-								number(r.Dead), ops.Timestamp(r.UpdatedUS), ops.Age(r.OldestDueUS), record.Shorten(query.Cause(r.LastError), 120)})
+								number(r.Dead), ops.Timestamp(r.UpdatedUS), ops.Age(r.OldestDueUS),
+								record.Shorten(query.Cause(r.LastError), 120)})
 							continue
 						}
 						err := out.add(ops.Run(&r))
@@ -55,7 +60,7 @@ func (a *app) runsLs() *cobra.Command {
 						}
 					}
 					if a.output == "table" && (len(rows) > 0 || tenant == "") {
-						if err := a.table([]string{"TENANT", "RUN", "AGENT", "STATUS", "STEP", "LSN", "PENDING", "DEAD", "UPDATED", "OLDEST DUE", "LAST ERROR"}, rows); err != nil {
+						if err := a.table(runColumns, rows); err != nil {
 							return err
 						}
 					}
@@ -104,7 +109,7 @@ the input that directly caused the row's record or input. An external input has 
 				pairs := []string{"tenant", d.Tenant, "run", d.Run, "agent", d.Agent, "status", d.Status, "branch", d.Branch,
 					"step", number(d.Step), "lsn", number(d.LSN), "pending", number(d.Pending), "dead", number(d.Dead)}
 				if d.OldestDueUS != 0 {
-					pairs = append(pairs, "oldest due", ops.Timestamp(d.OldestDueUS)+" ("+ops.Age(d.OldestDueUS)+" ago)")
+					pairs = append(pairs, "oldest due", timeAndAge(d.OldestDueUS))
 				}
 				if d.LastError != "" {
 					pairs = append(pairs, "attempts", number(d.Attempts), "last error", record.Shorten(d.LastError, 1000))
@@ -181,6 +186,8 @@ func chainRows(links []query.Link) (rows [][]string) {
 	}
 	return rows
 }
+
+func timeAndAge(us int64) string { return ops.Timestamp(us) + " (" + ops.Age(us) + " ago)" }
 
 // restartCommand builds runs resume and runs reopen.
 func (a *app) restartCommand(name, short, long, example string, r *ops.Restart, statuses ...string) *cobra.Command {

@@ -106,6 +106,9 @@ func stoppedFields(s *admin.Stopped) []string {
 		}
 	}
 
+	if s.OldestDueUS != 0 {
+		pairs = append(pairs, "oldest due", timeAndAge(s.OldestDueUS))
+	}
 	if s.Input != 0 {
 		pairs = append(pairs, "cancellation", fmt.Sprintf("input %d, for the agent's next step", s.Input))
 	}

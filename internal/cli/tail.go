@@ -122,7 +122,7 @@ func (a *app) follow(ctx context.Context, store *sqlite.Store, o tailFlags) erro
 			continue
 		}
 		if statuses.Report(&t) {
-			if err := a.printStatus(&t); err != nil {
+			if err := a.printStatus(ctx, store, &t); err != nil {
 				return err
 			}
 		}
@@ -177,7 +177,13 @@ func (a *app) printEvent(e *query.Event, withData bool) error {
 	return a.printLine(ops.Event(e, withData))
 }
 
-func (a *app) printStatus(t *query.Tailed) error {
+func (a *app) printStatus(ctx context.Context, store *sqlite.Store, t *query.Tailed) error {
+	ctx, cancel := context.WithTimeout(ctx, cmdkit.DatabaseTimeout)
+	defer cancel()
+	if err := ops.AddQueue(ctx, store, t); err != nil {
+		return err
+	}
+
 	if a.output != "table" {
 		return a.printLine(ops.Status(t))
 	}

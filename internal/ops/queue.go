@@ -73,6 +73,14 @@ func PausedQueue(in *query.InputInfo) string {
 	return DescribeQueue(in.RunPending, in.RunOldestDueUS)
 }
 
+// AddQueue reads the queue of a paused run, which query.Tail leaves out because its callers poll.
+func AddQueue(ctx context.Context, store *sqlite.Store, t *query.Tailed) (err error) {
+	if t.Status == "paused" {
+		t.Pending, t.OldestDueUS, err = query.ReadQueue(ctx, store, t.Tenant, t.Run)
+	}
+	return err
+}
+
 // queuePairs returns the JSON fields for the size and age of a run's queue.
 func queuePairs(pending, oldestDueUS int64) []any {
 	return []any{"pending", pending, "oldest_due_at", timestampOrNull(oldestDueUS)}

@@ -69,7 +69,8 @@ const (
 	)`
 
 	// DroppableSQL is true if pending inbox row i may be dropped for its age at steady time ?1. Local commands and the
-	// results of calls have a creator. The commands of other nodes have an ID that no other sender may use.
+	// results of calls have a creator. The commands of other nodes and cancellations have an ID that no other sender
+	// may use.
 	DroppableSQL = `(
 		NOT ` + TimerSQL + `
 		AND i.created_branch IS NULL

@@ -92,6 +92,9 @@ func (r *activityReader) read(ctx context.Context) (b batch, err error) {
 		b.events = append(b.events, event{e.Kind, r.id(e.Cursor), ops.Event(e, r.data)})
 	}
 	if r.statuses.Report(&t) {
+		if err := ops.AddQueue(ctx, r.store, &t); err != nil {
+			return b, err
+		}
 		b.events = append(b.events, event{"status", r.id(r.cursor), ops.Status(&t)})
 	}
 	b.position, b.more = r.id(r.cursor), t.More

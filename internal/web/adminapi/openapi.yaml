@@ -232,7 +232,7 @@ paths:
       operationId: dropPendingInputs
       tags: [runs]
       summary: Drop the inputs that are due for a run
-      description: Timers, commands, the results of calls and the input of a step in flight are kept. A paused run stays paused.
+      description: Timers, commands, cancellations, call results and the input of a step in flight are kept. A paused run stays paused.
       parameters: [*idempotencyKey]
       requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Reason"}}}}
       responses:

@@ -326,7 +326,7 @@ Resume:
   properties:
     drop_older: &dropOlder
       type: string
-      description: A duration such as 5m. Pending inputs of at least this age are dropped first, except timers, commands and the results of calls.
+      description: A duration such as 5m. Pending inputs of at least this age are dropped first, except timers, commands, cancellations and call results.
     reason: *reason
 
 ResumeAll:
@@ -412,6 +412,7 @@ Stopped:
     input: {type: integer, format: int64, description: "The number of the input with the pending cancellation, or 0."}
     held: {type: boolean, description: "The run stays paused until it is resumed by name, apart from the step for a cancellation."}
     pending: {type: integer, description: "Inputs that are still queued, except call results."}
+    oldest_due_at: *optionalTime
     waiting_calls: {type: integer, description: "Calls that have not started, and are held."}
     started_calls: {type: integer, description: "Calls that are running, and finish normally."}
     uncertain_calls: *integer

@@ -39,3 +39,19 @@ func TestWaitEndsWhenAnOperatorIsNeeded(t *testing.T) {
 	d.post("/v1/inbox/drop", `{"numbers":[3]}`)
 	contains(t, d.do(200, "POST", runs+"r/inputs?wait=5m", "1", "Idempotency-Key: late"), `"outcome":"run-ended","n":5`)
 }
+
+func TestPausedRunIsShownWithItsQueue(t *testing.T) {
+	t.Parallel()
+	d := startDev(t, t.TempDir())
+	d.post(runs+"r/inputs?wait=5m&type=retryable", "1")
+
+	queue := []string{`"pending":2`, `"oldest_due_at":"2`}
+	contains(t, d.post(runs+"r/inputs?wait=5m", "1"), queue...)
+	contains(t, d.get(runs+"r"), queue...)
+	contains(t, d.get("/v1/runs?status=paused"), queue...)
+	contains(t, []byte(d.open(runs+"r/activity").next().data), queue...)
+	contains(t, d.post(runs+"r/pause", ""), queue...)
+
+	contains(t, d.post(runs+"r/resume", `{"drop_older":"0s"}`), `"dropped":2`)
+	contains(t, d.post(runs+"r/pause", ""), `"pending":0`, `"oldest_due_at":null`)
+}
