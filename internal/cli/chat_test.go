@@ -288,7 +288,7 @@ func TestChatWaitsForAnOperatorWhileStdinIsOpen(t *testing.T) {
 	s.await("* waiting; run postrider calls retry")
 	_, err := admin.ResolveCall(t.Context(), n.Store(), n.call(query.CallUncertain), []byte("7"), "")
 	n.must(err)
-	s.await("* waiting; run postrider runs resume r")
+	s.await("* waiting; run postrider runs resume r to continue; the run has 0 pending inputs")
 	n.must(n.run(nil, "runs", "resume", "r").wait())
 	s.end(0, "...* lost: ok 7\n| result ok\n> pause\n* run r is paused: budget exhausted\n...| result\n")
 }

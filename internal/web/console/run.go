@@ -86,11 +86,12 @@ func runNotice(r *query.RunInfo, pausedAt int64, back string) g.Node {
 	switch {
 	case r.Status == "paused":
 		advice := cmp.Or(when(r.Held, "An operator holds it and its calls until it is resumed."), "Fix the cause, and resume it.")
+		afterDrop := cmp.Or(when(r.Held, "The run stays paused."), "The run continues with its next input.")
 		content = notice("warn", h.P(h.Strong(g.Text("This run is paused. ")), g.Text(advice+" It has "),
 			queueSummary(r.Pending, r.OldestDueUS), g.Text(".")), cause,
 			actions(resumeForm(r, back), dropAndResumeForm(r, back), g.If(pausedAt != 0, g.Group{
 				linkButton(inputURL(pausedAt), "Show the input"),
-				dropForm("paused", "inbox", decimal(pausedAt), "Drop the input", "The run continues with its next input.", back)})))
+				dropForm("paused", "inbox", decimal(pausedAt), "Drop the input", afterDrop, back)})))
 	case r.Status == "unhosted":
 		content = notice("warn", h.P(unhostedAdvice(r.Agent)))
 	case r.Status == "done" || r.Status == "failed":

@@ -83,8 +83,9 @@ func (c *Console) runsPage(ctx context.Context, r *http.Request) (view, error) {
 func wideRow(content ...g.Node) g.Node { return h.Tr(h.Class("wide"), g.Group(content)) }
 
 func runRow(r query.RunInfo) g.Node {
-	return runColumns.row(runID(&r), h.Strong(runLink(r.Tenant, r.Run)), badge(r.Status), text(r.Agent), g.Text(decimal(r.Step)), g.Text(quantity(r.Pending)),
-		g.If(r.OldestDueUS != 0, relativeTime(r.OldestDueUS)), relativeTime(r.UpdatedUS), g.If(r.LastError != "", muted(text(record.Shorten(causeOf(r.LastError), 100)))))
+	return runColumns.row(runID(&r), h.Strong(runLink(r.Tenant, r.Run)), badge(r.Status), text(r.Agent), g.Text(decimal(r.Step)),
+		g.Text(quantity(r.Pending)), g.If(r.OldestDueUS != 0, relativeTime(r.OldestDueUS)), relativeTime(r.UpdatedUS),
+		g.If(r.LastError != "", muted(text(record.Shorten(causeOf(r.LastError), 100)))))
 }
 
 func (c *Console) runFilters(ctx context.Context, f query.RunFilter, filtered bool) (g.Node, error) {
