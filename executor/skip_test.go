@@ -325,8 +325,8 @@ func TestLagIsThatOfTheOldestWaitingInput(t *testing.T) {
 			}
 		}
 
-		_, err := n.Submit(t.Context(), Input{Tenant: "d", Agent: "a", Run: "timer", Type: "t", Data: []byte("1"), In: 99 * time.Hour})
-		if err != nil {
+		timer := Input{Tenant: "d", Agent: "a", Run: "timer", Type: "t", Data: []byte("1"), In: 99 * time.Hour}
+		if _, err := n.Submit(t.Context(), timer); err != nil {
 			t.Fatal(err)
 		}
 		check("a timer", "", 0)

@@ -119,7 +119,7 @@ func TestReleasedRowsSurviveOpening(t *testing.T) {
 }
 
 // scheduledTime matches the times that depend on the moment at which the fixture was loaded.
-var scheduledTime = regexp.MustCompile(`"(wake|due)_at":"[^"]*"`)
+var scheduledTime = regexp.MustCompile(`"(wake|due|oldest_due)_at":"[^"]*"`)
 
 // Commands that only read must work on a release's files without changing them, and give the same result as after an upgrade.
 func TestReleasedDatabasesAreReadWithoutAnUpgrade(t *testing.T) {

@@ -63,12 +63,13 @@ func (c *Console) runsPage(ctx context.Context, r *http.Request) (view, error) {
 	switch {
 	case searching: // a request examines a limited number of runs, so the browser fetches the rest of the page
 		rows = append(rows, wideRow(g.Attr("hx-get", withQuery(next, "found", decimal(found))), g.Attr("hx-trigger", "load"),
-			g.Attr("hx-select", "#runs tbody > tr"), g.Attr("hx-swap", "outerHTML"), h.Td(h.ColSpan("8"), link(next, "Searching further…"))))
+			g.Attr("hx-select", "#runs tbody > tr"), g.Attr("hx-swap", "outerHTML"),
+			h.Td(h.ColSpan("8"), link(next, "Searching further…"))))
 	case page.More:
 		rows = append(rows, wideRow(h.Td(h.ColSpan("8"), pager("", "", next, "Next page"))))
 	case found == 0 && (filtered || f.AfterRun != ""):
-		rows = append(rows, wideRow(h.Td(h.ColSpan("8"), emptyState("No run matches", g.Text("Try a shorter part of the name, or fewer filters."),
-			linkButton("/runs", "Show all runs")))))
+		rows = append(rows, wideRow(h.Td(h.ColSpan("8"), emptyState("No run matches",
+			g.Text("Try a shorter part of the name, or fewer filters."), linkButton("/runs", "Show all runs")))))
 	case found == 0:
 		rows = append(rows, wideRow(h.Td(h.ColSpan("8"), emptyState("No runs yet",
 			g.Text("A run is one task or conversation of an agent. Its first input creates it."), linkButton("/send", "Send the first input")))))
