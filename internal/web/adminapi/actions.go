@@ -145,8 +145,13 @@ func (a *API) dropPending(q *request) action {
 	return newRunAction(a.store, at, ops.DropPending{Tenant: at.tenant, Run: at.run, Reason: q.body.text("reason")}.Do)
 }
 
-func (a *API) resumeRun(q *request) action {
+func (a *API) resumeRun(q *request) action { return a.restart(q, ops.Restart{}) }
+
+func (a *API) dropAndResume(q *request) action {
 	r := ops.Restart{DropOlder: ifGiven(q.body, "drop_older", q.body.duration)}
+	if r.DropOlder == nil {
+		q.refuse("drop_older", "is required")
+	}
 	q.check(r.Validate())
 	return a.restart(q, r)
 }

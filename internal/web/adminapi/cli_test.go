@@ -64,6 +64,8 @@ func (s sample) actions() []action {
 		{"DELETE", runs + "ended?reason=old", "", "runs rm ended --reason old"},
 		{"POST", "/v1/tenants/other/agents/a/runs/ended/reopen", `{"reason":"back"}`, "runs reopen ended --tenant other --reason back"},
 		{"POST", "/v1/tenants/default/agents/b/runs/paused-x/resume", "", "runs resume paused-x"},
+		{"POST", "/v1/tenants/default/agents/b/runs/stale/drop-and-resume", `{"drop_older":"0s"}`,
+			"runs resume stale --drop-older 0s"},
 		{"POST", "/v1/tenants/default/runs/resume", `{"agents":["a","b"],"reason":"fixed"}`, "runs resume --all --agent a --agent b --reason fixed"},
 		{"POST", "/v1/tenants/other/agents/b/runs/paused-x/drop-pending", `{"reason":"stale"}`,
 			"inbox drop --pending --run paused-x --tenant other --reason stale"},

@@ -188,6 +188,7 @@ func newSample(t *testing.T) sample {
 			d.send(node.Input{Tenant: tenant, Run: "paused-" + run, Agent: "b", Type: "retryable"})
 		}
 	}
+	d.send(node.Input{Run: "stale", Agent: "b", Type: "retryable"})
 	for _, run := range []string{"paid", "pay-x", "pay-y"} {
 		d.send(node.Input{Run: run, Type: "pay", Data: []byte(odd)})
 		s.calls[run] = d.call(run, query.CallAwaitingApproval)

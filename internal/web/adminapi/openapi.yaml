@@ -222,7 +222,18 @@ paths:
       tags: [runs]
       summary: Resume a paused run
       parameters: [*idempotencyKey]
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Resume"}}}}
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Reason"}}}}
+      responses:
+        <<: *actionErrors
+        "200": {description: The run was resumed., content: {application/json: {schema: {$ref: "#/components/schemas/Resumed"}}}}
+  /v1/tenants/{tenant}/agents/{agent}/runs/{run}/drop-and-resume:
+    parameters: [*tenant, *agent, *run]
+    post:
+      operationId: dropAndResumeRun
+      tags: [runs]
+      summary: Drop the old inputs of a paused run, and resume it
+      parameters: [*idempotencyKey]
+      requestBody: {required: true, content: {application/json: {schema: {$ref: "#/components/schemas/DropAndResume"}}}}
       responses:
         <<: *actionErrors
         "200": {description: The run was resumed., content: {application/json: {schema: {$ref: "#/components/schemas/Resumed"}}}}

@@ -321,8 +321,8 @@ Resolution:
     - {optional: [reason], properties: {result: *userJSON, reason: *reason}}
     - {optional: [reason], properties: {error: {type: string, minLength: 1}, reason: *reason}}
 
-Resume:
-  optional: [drop_older, reason]
+DropAndResume:
+  optional: [reason]
   properties:
     drop_older: &dropOlder
       type: string

@@ -52,6 +52,6 @@ func TestPausedRunIsShownWithItsQueue(t *testing.T) {
 	contains(t, []byte(d.open(runs+"r/activity").next().data), queue...)
 	contains(t, d.post(runs+"r/pause", ""), queue...)
 
-	contains(t, d.post(runs+"r/resume", `{"drop_older":"0s"}`), `"dropped":2`)
+	contains(t, d.post(runs+"r/drop-and-resume", `{"drop_older":"0s"}`), `"dropped":2`)
 	contains(t, d.post(runs+"r/pause", ""), `"pending":0`, `"oldest_due_at":null`)
 }
