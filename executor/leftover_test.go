@@ -19,7 +19,7 @@ func TestInputAcceptedDuringTheLastStepIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log testkit.Log
 		n := newNode(t, singleAgent(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
-			time.Sleep(time.Second)
+			<-time.After(time.Second)
 			return scripted(ctx, s)
 		}), Options{Logger: log.Logger()})
 		n.start(t)
