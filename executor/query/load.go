@@ -2,6 +2,7 @@ package query
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 
 	"postrider/executor/internal/inbox"
@@ -89,6 +90,24 @@ const runCountsSQL = withTenantsSQL + `SELECT
 			WHERE status = 'running'
 		) claimed
 	WHERE meta.id = 1`
+
+// CountHeld returns, by agent, the number of a tenant's runs that an operator has paused. An empty tenant matches all.
+func CountHeld(ctx context.Context, store *sqlite.Store, tenant string) (map[string]int64, error) {
+	counts := map[string]int64{}
+	err := sqlite.EachRow(ctx, store, "count the runs that an operator has paused", `SELECT agent, count(*)
+		FROM run
+		WHERE status = 'paused' AND hold IS NOT NULL AND (?1 = '' OR tenant = ?1)
+		GROUP BY agent`,
+		[]any{tenant},
+		func(rows *sql.Rows) error {
+			var agent string
+			var n int64
+			err := rows.Scan(&agent, &n)
+			counts[agent] = n
+			return err
+		})
+	return counts, err
+}
 
 // CountRuns returns the number of runs for every status, in one snapshot. A run that waits for an isolated retry counts
 // as ready. Idle, done and failed runs add nothing to the cost.

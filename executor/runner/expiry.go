@@ -3,35 +3,26 @@ package runner
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"time"
 
 	"postrider/executor/internal/calls"
-	"postrider/executor/internal/validate"
 	"postrider/internal/sqlite"
 )
 
 // expiryBatch is the number of calls that expire in one transaction.
 const expiryBatch = 100
 
-// expireCalls ends a batch of the calls that have expired while they waited, and returns the time until the next one does.
-func (r *Runner) expireCalls(ctx context.Context, older string) (delay time.Duration, err error) {
-	delay = sqlite.Forever
-	now := r.store.SteadyUS()
-	var due []int64
-	err = sqlite.EachRow(ctx, r.store, "list expiring calls", calls.ExpiringQuery, []any{expiryBatch},
-		func(rows *sql.Rows) error {
-			var row, expiresUS int64
-			err := rows.Scan(&row, &expiresUS)
-			if expiresUS <= now {
-				due = append(due, row)
-			} else {
-				delay = min(delay, r.store.Until(expiresUS))
-			}
-			return err
-		})
-	if err != nil || len(due) == 0 {
-		return delay, err
+// expireCalls ends a batch of the calls that have expired while they waited, and returns how long the next batch can
+// wait. firstUS is the earliest expiry time, or 0.
+func (r *Runner) expireCalls(ctx context.Context, older string, firstUS int64) (delay time.Duration, err error) {
+	if firstUS == 0 {
+		return sqlite.Forever, nil
+	}
+	if firstUS > r.store.SteadyUS() {
+		return r.store.Until(firstUS), nil
+	}
+	if err := checkCurrent(ctx, r.store, older); err != nil {
+		return 0, err
 	}
 
 	var uncertain []*calls.Call
@@ -39,30 +30,36 @@ func (r *Runner) expireCalls(ctx context.Context, older string) (delay time.Dura
 		if err := checkCurrent(ctx, tx, older); err != nil {
 			return err
 		}
-		uncertain, err = expire(ctx, tx, due)
+		uncertain, err = expireBatch(ctx, tx)
 		return err
 	})
 	if err != nil {
-		return delay, err
+		return 0, err
 	}
 
 	for _, c := range uncertain {
 		r.warnUncertain(c)
 	}
 	r.o.Notify()
-	if len(due) == expiryBatch {
-		r.Wake()
-	}
-	return delay, nil
+	return 0, nil
 }
 
-// expire applies their expiry to the calls in the rows, and returns those that are uncertain afterwards.
-func expire(ctx context.Context, tx *sqlite.Tx, rows []int64) (uncertain []*calls.Call, err error) {
-	for _, row := range rows {
+// expireBatch applies their expiry to the calls that are due first, and returns those that are uncertain afterwards.
+func expireBatch(ctx context.Context, tx *sqlite.Tx) (uncertain []*calls.Call, err error) {
+	var due []int64
+	err = sqlite.EachRow(ctx, tx, "list expired calls",
+		"SELECT id FROM "+calls.ExpiringSQL+" AND expires_us <= ? ORDER BY expires_us LIMIT ?",
+		[]any{tx.SteadyUS, expiryBatch},
+		func(rows *sql.Rows) error {
+			due = append(due, 0)
+			return rows.Scan(&due[len(due)-1])
+		})
+	if err != nil {
+		return nil, err
+	}
+
+	for _, row := range due {
 		c, err := calls.Load(ctx, tx, row)
-		if errors.Is(err, validate.ErrNotFound) {
-			continue
-		}
 		if err != nil {
 			return nil, err
 		}

@@ -210,8 +210,9 @@ func (r *Runner) warnUncertain(c *calls.Call) {
 		"tenant", c.Tenant, "run", c.RunName, "tool", c.Tool, "call", c.ID)
 }
 
-// readyToolsQuery lists the tools that have a call which could start. It needs one index lookup per tool.
-const readyToolsQuery = `WITH RECURSIVE t (tool) AS (
+// workQuery lists the tools that have a call which could start, with one index lookup per tool. A last row without a
+// tool has the time at which the next call expires, if any does. That saves each scan a second query.
+const workQuery = `WITH RECURSIVE t (tool) AS (
 		SELECT min(tool)
 		FROM call
 		WHERE status = 'pending' AND first = 1
@@ -220,9 +221,23 @@ const readyToolsQuery = `WITH RECURSIVE t (tool) AS (
 		FROM t
 		WHERE t.tool IS NOT NULL
 	)
-	SELECT tool
-	FROM t
-	WHERE tool IS NOT NULL`
+	SELECT tool, 0 FROM t WHERE tool IS NOT NULL
+	UNION ALL
+	SELECT * FROM (SELECT '', expires_us FROM ` + calls.ExpiringSQL + ` ORDER BY expires_us LIMIT 1)`
+
+// findWork returns the results of workQuery. expiresUS is 0 if no call expires.
+func (r *Runner) findWork(ctx context.Context) (tools []string, expiresUS int64, err error) {
+	err = sqlite.EachRow(ctx, r.store, "list tools with pending calls", workQuery, nil, func(rows *sql.Rows) error {
+		var tool string
+		var us int64
+		err := rows.Scan(&tool, &us)
+		if expiresUS = max(expiresUS, us); tool != "" {
+			tools = append(tools, tool)
+		}
+		return err
+	})
+	return tools, expiresUS, err
+}
 
 // scan calls start for each call that is due and has capacity, and returns how long the next scan can wait if nothing
 // is committed. older is the evidence from the epoch file that the database is an older copy.
@@ -232,18 +247,12 @@ func (r *Runner) scan(
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 
-	if delay, err = r.expireCalls(ctx, older); err != nil {
+	names, expiresUS, err := r.findWork(ctx)
+	if err != nil {
 		return sqlite.Forever, err
 	}
-
-	var names []string
-	err = sqlite.EachRow(ctx, r.store, "list tools with pending calls", readyToolsQuery, nil,
-		func(rows *sql.Rows) error {
-			names = append(names, "")
-			return rows.Scan(&names[len(names)-1])
-		})
-	if err != nil {
-		return delay, err
+	if delay, err = r.expireCalls(ctx, older, expiresUS); err != nil {
+		return sqlite.Forever, err
 	}
 
 	queues := r.keepQueues(names)

@@ -3,11 +3,14 @@ package cli
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"postrider/executor/admin"
+	"postrider/executor/query"
 	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
 	"postrider/internal/sqlite"
@@ -19,8 +22,8 @@ func (a *app) runsResume() *cobra.Command {
 running. The exit code is 4 if the run is not paused.
 
 With --all, resume every paused run of the tenant, or of all tenants with --tenant '', and list them. Each run is
-resumed once, even if it pauses again at once. The exit code is 0 if no run is paused. --all, --agent and --drop-older
-are not read from the environment.
+resumed once, even if it pauses again at once. Runs that postrider runs pause has paused are left out. The exit code is
+0 if no run is paused. --all, --agent and --drop-older are not read from the environment.
 
 A resumed run consumes every input that was queued meanwhile. With --drop-older, the older inputs are dropped first,
 including the one at which the run paused. Timers, commands, cancellations and call results are kept. If the command
@@ -73,10 +76,29 @@ at which it paused, run postrider inbox drop N instead.`,
 			if err != nil {
 				return withRemedy(err)
 			}
-			return a.printResumed(resumed, r.DropOlder != nil)
+			if err := a.printResumed(resumed, r.DropOlder != nil); err != nil {
+				return err
+			}
+			return a.noteHeldRuns(ctx, store, r.Agents)
 		})
 	}
 	return c
+}
+
+// noteHeldRuns says how many runs --all has left paused. No agents means all.
+func (a *app) noteHeldRuns(ctx context.Context, store *sqlite.Store, agents []string) error {
+	counts, err := query.CountHeld(ctx, store, a.tenant)
+
+	var held int64
+	for agent, n := range counts {
+		if agents == nil || slices.Contains(agents, agent) {
+			held += n
+		}
+	}
+	if held > 0 {
+		fmt.Fprintf(a.Stderr, "runs left paused because an operator has paused them: %d; resume each by its name\n", held)
+	}
+	return err
 }
 
 func resumeTimeout(dropOlder *time.Duration) time.Duration {

@@ -45,8 +45,8 @@ func (a *app) runsCancel() *cobra.Command {
 		Use:   "cancel RUN",
 		Short: "Ask a run's agent to clean up and stop, or end the run by force",
 		Long: `Give a run's agent a step in which it can clean up and end the run. That step comes before all queued inputs, even if
-the run is paused, and none of the run's calls starts before it. The result of a step in flight is discarded. The command
-does not wait for the step.
+the run is paused, and none of the run's calls starts before it. The result of a step in flight is discarded. The
+command does not wait for the step.
 
 The agent must have replied "cancellable": true in an earlier step of the run. Otherwise the exit code is 4, as it is
 for a run that has ended.

@@ -69,11 +69,9 @@ func cancel(
 	return results, nil
 }
 
-// ExpiringQuery selects the ID and expiry time of at most ? calls that wait to start, in the order in which they expire.
-const ExpiringQuery = `SELECT id, expires_us
-	FROM call INDEXED BY call_expiry
-	WHERE expires_us IS NOT NULL AND (status = 'pending' OR status = 'awaiting_approval')
-	ORDER BY expires_us LIMIT ?`
+// ExpiringSQL follows FROM, and selects the calls that wait to start and have an expiry time.
+const ExpiringSQL = `call INDEXED BY call_expiry
+	WHERE expires_us IS NOT NULL AND (status = 'pending' OR status = 'awaiting_approval')`
 
 // ExpireIfDue stops a call that waits to start, if its expiry time has passed.
 func (c *Call) ExpireIfDue(ctx context.Context, tx *sqlite.Tx) error {

@@ -77,7 +77,12 @@ func newFixture(dir string, die func()) *mcp.Server {
 		err := json.Unmarshal(p.Arguments, &args)
 		return strings.Repeat("x", args.N), err
 	})
-	add("slow", func(ctx context.Context, _ params) (string, error) {
+	add("slow", func(ctx context.Context, p params) (string, error) {
+		if strings.Contains(string(p.Arguments), "ignore cancellation") {
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), testkit.Timeout)
+			defer cancel()
+		}
 		for len(recorded(dir, "release")) == 0 && retry.Sleep(ctx, 2*time.Millisecond) {
 		}
 		return "finally", nil

@@ -58,7 +58,7 @@ func TestMCPOutcomes(t *testing.T) {
 func TestMCPCallsDoNotDisturbEachOther(t *testing.T) {
 	eachTransport(t, func(t *testing.T, s *server, dir string) {
 		slow, _ := start(t, s, "s.slow", "")
-		cancelled, cancel := start(t, s, "s.slow", "")
+		cancelled, cancel := start(t, s, "s.slow", `{"ignore cancellation":true}`) // a prompt reply could still arrive
 		testkit.Eventually(t, "both calls", func() bool { return len(recorded(dir, "slow")) == 2 })
 		session := s.current
 		cancel()

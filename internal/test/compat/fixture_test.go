@@ -233,6 +233,23 @@ func TestVersion10FixtureKeepsItsDeviceQueue(t *testing.T) {
 	b.awaitSQL("SELECT count(*) = 3 FROM record_state WHERE destination = 'lamp' AND state = 'shipped'")
 }
 
+// An operator has paused the run "held", which has a parallel call and two readings queued, and has cancelled two others.
+func TestVersion11FixtureKeepsItsStoppedRuns(t *testing.T) {
+	t.Parallel()
+	b := current(t, t.TempDir())
+	b.loadVersion(0, 11)
+	b.expectHealthyFile()
+	b.expect("runs show held -o json", `"status":"paused"`, `"pending":2`, `"held":true`)
+	b.expect("calls ls --run held -o json", `"parallel":true,"held":true,"expires_at":"`, `"outcome":"expired"`)
+	b.expect("calls ls --run forced -o json", `"outcome":"cancelled"`)
+	b.run("backup backup.db") // verifies the checksums
+
+	b.start("serve --no-relay --agent order=go:counter --latest meter/+")
+	b.awaitSQL("SELECT count(*) = 1 FROM inbox WHERE type = 'postrider.run.cancel' AND consumed_step = 2")
+	b.awaitSQL("SELECT count(*) = 1 FROM inbox WHERE topic = 'meter/1'")
+	b.expect("runs show held -o json", `"status":"paused"`)
+}
+
 func TestFoldFixturesWithAFeedOpen(t *testing.T) {
 	t.Parallel()
 	for _, version := range []int{5, 6} {

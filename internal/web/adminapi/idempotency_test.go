@@ -132,7 +132,9 @@ func TestEveryActionIsAppliedOncePerKey(t *testing.T) {
 	for _, rt := range adminapi.Routes() {
 		op := spec.doc.Paths.Value(rt.Path).GetOperation(rt.Method)
 		documented := op.Parameters.GetByInAndName("header", "Idempotency-Key") != nil
-		if tested := reopened.succeeded[op.OperationID]; rt.Method != "GET" && (!tested || !documented) {
+		tested := reopened.succeeded[op.OperationID] ||
+			rt.Path == "/v1/reload" // needs a running node; see TestReloadIsAppliedOncePerKeyAndReportsAFailure
+		if rt.Method != "GET" && (!tested || !documented) {
 			t.Errorf("%s %s: its key is tested: %t, documented: %t", rt.Method, rt.Path, tested, documented)
 		}
 	}
