@@ -103,6 +103,9 @@ func checkPlans(t *testing.T, db *sql.DB, queries []string) {
 		if strings.HasPrefix(q, "WITH RECURSIVE connected ") { // groups the few epochs of one node, when it has a new one
 			continue
 		}
+		if strings.HasPrefix(q, "WITH RECURSIVE queues ") { // one lookup per run with pending inputs, in at most 1% of the time
+			continue
+		}
 		rows, err := db.Query("EXPLAIN QUERY PLAN "+q, slices.Repeat([]any{2}, 30)...)
 		benchtest.Must(t, err)
 		for rows.Next() {

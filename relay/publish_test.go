@@ -79,13 +79,17 @@ func TestFailedReadAheadLosesNothing(t *testing.T) {
 		n, keys := newNode(t), someRuns(1, 20)
 		n.feed(keys, 40, "go")
 		n.awaitStatus(keys, "idle")
-		// Make the read of one branch, in the middle of the second batch, fail with an integer overflow.
-		n.write(`INSERT INTO dead (branch, lsn, reason, attempts, first_us, last_us) SELECT id, 40, 'expired', 0, 0, 0 FROM branch ORDER BY backlog_id LIMIT 1 OFFSET 11`)
+		// Make the read of the very last record fail with an integer overflow. The sizes of the first batches vary, but
+		// the record one full batch earlier is always in the batch before it.
+		const fullBatch = 512
+		gate := int(n.count("SELECT count(*) FROM outbox")) - 1 - fullBatch
+		n.write(`INSERT INTO dead (branch, lsn, reason, attempts, first_us, last_us)
+			SELECT id, head_lsn, 'expired', 0, 0, 0 FROM branch ORDER BY backlog_id DESC LIMIT 1`)
 		n.write("ALTER TABLE dead RENAME TO hidden")
 		n.write("CREATE VIEW dead AS SELECT * FROM hidden WHERE abs(-9223372036854775807 - 1 + attempts) > 0")
 		arrived, release := make(chan struct{}), make(chan struct{})
 		conn := newFakeConn(func(i int, _ string, _ []byte) error {
-			if i == 500 {
+			if i == gate {
 				arrived <- struct{}{}
 				<-release
 			}

@@ -267,11 +267,12 @@ func TestDroppedFiltersAreUnsubscribed(t *testing.T) {
 	if n := proxy.Counts().Unsubscribes; n != 1 {
 		t.Errorf("got %d UNSUBSCRIBEs, want 1", n)
 	}
-	const counts = `# HELP postrider_inbound_messages_total Inputs received over MQTT, one per message and target agent, by outcome; unmatched counts dropped messages.
+	const counts = `# HELP postrider_inbound_messages_total Inputs received over MQTT, one per message and target agent, by outcome; unmatched and ignored count dropped messages.
 # TYPE postrider_inbound_messages_total counter
 postrider_inbound_messages_total{outcome="conflict"} 0
 postrider_inbound_messages_total{outcome="dead"} 0
 postrider_inbound_messages_total{outcome="duplicate"} 0
+postrider_inbound_messages_total{outcome="ignored"} 0
 postrider_inbound_messages_total{outcome="stored"} 2
 postrider_inbound_messages_total{outcome="unmatched"} 2
 postrider_inbound_messages_total{outcome="waiting"} 0

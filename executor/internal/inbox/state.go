@@ -65,7 +65,7 @@ const (
 		OR i.at_us IS NOT NULL
 		OR ` + ReceivedSQL + ` < i.due_us
 		OR i.source = 'timer' AND i.created_branch IS NOT NULL
-		OR EXISTS (SELECT 1 FROM schedule s WHERE s.input = i.id)
+		OR EXISTS (SELECT 1 FROM schedule WHERE schedule.input = i.id)
 	)`
 
 	// DroppableSQL is true if pending inbox row i may be dropped for its age at steady time ?1. Local commands and the
