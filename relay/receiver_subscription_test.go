@@ -267,7 +267,8 @@ func TestDroppedFiltersAreUnsubscribed(t *testing.T) {
 	if n := proxy.Counts().Unsubscribes; n != 1 {
 		t.Errorf("got %d UNSUBSCRIBEs, want 1", n)
 	}
-	const counts = `# HELP postrider_inbound_messages_total Inputs received over MQTT, one per message and target agent, by outcome; unmatched and ignored count dropped messages.
+	const counts = `# HELP postrider_inbound_messages_total Inputs received over MQTT, one per message and target agent, ` +
+		`by outcome; unmatched and ignored count dropped messages.
 # TYPE postrider_inbound_messages_total counter
 postrider_inbound_messages_total{outcome="conflict"} 0
 postrider_inbound_messages_total{outcome="dead"} 0

@@ -114,8 +114,8 @@ var (
 	oddValues = []any{nil, false, 5, "", "90 seconds", "1.2.3s", "2030-01-01", "2030-01-01 07:00:00", []any{}, []any{nil}, map[string]any{}}
 	// knownFields come from the decoder, so that the test notices a field that only one side has.
 	knownFields = []string{"id", "state", "events", "commands", "messages", "cancel", "next", "error", "heartbeat", "log", "type", "data", "subject",
-		"agent", "run", "in", "at", "expires_in", "topic", "text", "base64", "retain", "code", "message", "retry_after", "calls", "tool", "args", "pause",
-		"cancel_calls", "cancellable", "parallel", "unknown"}
+		"agent", "run", "in", "at", "expires_in", "topic", "text", "base64", "retain", "code", "message", "retry_after",
+		"calls", "tool", "args", "pause", "cancel_calls", "cancellable", "parallel", "unknown"}
 )
 
 func (g replyGenerator) object(schema *jsonschema.Schema) map[string]any {

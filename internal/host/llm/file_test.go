@@ -80,7 +80,7 @@ func TestMistakesInTheFileAreNamedWithTheirLine(t *testing.T) {
 		"tools: pay, files.[":                        "line 4: tools: malformed pattern",
 		"tools:\n- pay\n- pya":                       "line 6: tools: pya matches no tool of this node, which has files.*, pay, unlisted",
 		"tools: other.read":                          "other.read matches no tool",
-		"tools:\n- name: pay\n  schema: {}":          `line 6: unknown key "schema"; the keys are description, expires_in, name, parallel, parameters`,
+		"tools:\n- name: pay\n  schema: {}":          `line 6: unknown key "schema"; the keys are description, expires_in, name`,
 		"tools:\n- {name: p*, description: x}":       "line 5: tools: a description or parameters need the exact name",
 		"tools:\n- {name: pay, parameters: &a [*a]}": "line 5: parameters: want a mapping",
 		"tools:\n- {name: pay, parameters: {amount: {type: number}}}":              "put the arguments under properties",
