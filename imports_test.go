@@ -162,9 +162,8 @@ var arrows = map[string][]string{
 	"internal/mqtt/devbroker": {"internal/freeport"},
 	"internal/mqtt/presence":  {"internal/mqtt", "internal/record", "internal/record/control"},
 	"internal/ops": {
-		"agent", "executor", "executor/admin", "executor/query", "fold", "internal/host/llm", "internal/record",
-		"internal/reload", "internal/sqlite", "outbox",
-		"internal/sqlite/idempotency",
+		"agent", "executor", "executor/admin", "executor/query", "fold", "internal/host/llm", "internal/host/tool",
+		"internal/record", "internal/reload", "internal/sqlite", "internal/sqlite/idempotency", "outbox",
 	},
 	"internal/postgres":           {"fold", "internal/record"},
 	"internal/rawjson":            {},

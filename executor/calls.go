@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 
 	"postrider/agent"
 	"postrider/executor/internal/calls"
@@ -29,11 +30,16 @@ type unfinishedCallsError struct {
 	next       agent.Next
 	unfinished int64
 	queued     int64 // results that are pending
+	cancels    bool  // the step has cancel_calls
 }
 
 func (e *unfinishedCallsError) Error() string {
-	return fmt.Sprintf("next: %s is not allowed while the run has unfinished calls (%d); wait for their results",
+	text := fmt.Sprintf("next: %s is not allowed while the run has unfinished calls (%d); wait for their results",
 		e.next, e.unfinished+e.queued)
+	if e.cancels {
+		text += "; cancel_calls does not end a call that may have started, and this reply has cancelled nothing"
+	}
+	return text
 }
 
 // planCalls validates a step's calls and adds them to p.
@@ -89,11 +95,39 @@ func (pl planner) planCalls(c *claim, p *stepPlan, list []agent.Call, steady int
 // cancelCalls applies a step's cancel_calls, and returns the number of results that this delivers. The events about the
 // calls precede the step, because a rewind of the step does not revive them.
 func cancelCalls(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan) (results int64, err error) {
-	if len(plan.cancelCalls) == 0 || !c.hasCalls {
+	if !c.hasCalls {
 		return 0, nil
+	}
+	if err := warnOfMisplacedCancel(ctx, tx, c, plan); err != nil || len(plan.cancelCalls) == 0 {
+		return 0, err
 	}
 	return calls.Cancel(ctx, tx, c.run, plan.cancelCalls, plan.olderCopy)
 }
+
+// warnOfMisplacedCancel logs an ID in a step's cancel that names an unfinished call and no pending command. The agent
+// probably believes that it has withdrawn the call.
+func warnOfMisplacedCancel(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan) error {
+	for _, id := range plan.cancel {
+		var misplaced bool
+		err := tx.Get(ctx, `SELECT
+				EXISTS (SELECT 1 FROM call INDEXED BY call_unfinished WHERE run = ?1 AND finished = 0 AND call_id = ?2)
+				AND NOT EXISTS (
+					SELECT 1 FROM inbox i
+					WHERE command_id = ?2 AND created_branch IN (SELECT id FROM branch WHERE run = ?1) AND `+inbox.PendingSQL+`
+				)`,
+			[]any{c.run, id}, &misplaced)
+		if err != nil {
+			return fmt.Errorf("look for call %s: %w", id, err)
+		}
+
+		if misplaced && !slices.Contains(plan.cancelCalls, id) {
+			tx.Warn(warnMisplacedCancel, "tenant", c.tenant, "run", c.name, "agent", c.agent, "call_id", id)
+		}
+	}
+	return nil
+}
+
+const warnMisplacedCancel = "a reply's cancel names an unfinished call, but applies only to commands; use cancel_calls"
 
 // refreshHead reads the head of the claim's branch again if the run has calls. Their events may have moved it while the
 // step was in flight.
@@ -134,12 +168,12 @@ func commitCalls(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan) (
 
 // checkCallsFinished returns an error unless the run has consumed the results of all its calls, apart from those that
 // this step has cancelled.
-func checkCallsFinished(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next, cancelled int64) (err error) {
+func checkCallsFinished(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan, cancelled int64) (err error) {
 	if c.step == 1 && !c.hasCalls { // no earlier step can have a result; this saves a query in each run of one step
 		return nil
 	}
 
-	open := unfinishedCallsError{next: next}
+	open := unfinishedCallsError{next: plan.next, cancels: len(plan.cancelCalls) > 0}
 	if open.queued, err = inbox.PendingResults(ctx, tx, c.run); err != nil {
 		return err
 	}

@@ -39,6 +39,7 @@ type claim struct {
 	hold          string // run.hold; only a cancellation is claimed while it is set
 	cancellable   bool   // run.cancellable
 	cancelled     bool   // input is the run's cancellation
+	inherits      bool   // the failed attempts were those of an input that has been skipped
 	lastError     string
 	startedUS     int64
 	readyUS       int64 // steady time at which the step became ready; its position in the queue
@@ -118,7 +119,8 @@ const claimQuery = `SELECT
 		EXISTS (SELECT 1 FROM call WHERE run = r.id AND finished = 0),
 		COALESCE(r.hold, ''),
 		r.cancellable IS 1,
-		COALESCE(r.cancel_input, 0)
+		COALESCE(r.cancel_input, 0),
+		r.attempts > 0 AND r.claim_input IS NULL
 	FROM run r
 	JOIN branch b ON b.id = r.live
 	LEFT JOIN checkpoint c ON c.id = b.head_id
@@ -137,7 +139,7 @@ func claimStep(
 	err := tx.Get(ctx, claimQuery, []any{run, tx.SteadyUS},
 		&c.tenant, &c.name, &c.agent, &c.token, &c.attempt, &c.continues, &c.lastError, &c.isolated, &c.readyUS,
 		&c.head.Branch, &c.branch, &c.step, &c.head.LSN, &c.head.EventLSN, &c.head.TailID, &c.head.Bytes, &c.headID,
-		&checkpointBranch, &next, &c.state, &replayUS, &c.hasCalls, &c.hold, &c.cancellable, &cancelInput)
+		&checkpointBranch, &next, &c.state, &replayUS, &c.hasCalls, &c.hold, &c.cancellable, &cancelInput, &c.inherits)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil, nil
 	}

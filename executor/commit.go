@@ -90,7 +90,7 @@ func applyEffects(
 	}
 
 	if plan.endsRun() {
-		if err := commitEnd(ctx, tx, c, plan.next, cancelled); err != nil {
+		if err := commitEnd(ctx, tx, c, plan, cancelled); err != nil {
 			return nil, err
 		}
 	}
@@ -124,13 +124,13 @@ func deliverCommands(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPla
 }
 
 // commitEnd checks that a step may end its run, and counts the run as finished.
-func commitEnd(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next, cancelled int64) error {
-	if err := checkCallsFinished(ctx, tx, c, next, cancelled); err != nil {
+func commitEnd(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan, cancelled int64) error {
+	if err := checkCallsFinished(ctx, tx, c, plan, cancelled); err != nil {
 		return err
 	}
 
 	status := "done"
-	if next == agent.Fail {
+	if plan.next == agent.Fail {
 		status = "failed"
 	}
 	return history.CountStatusChange(ctx, tx, "running", status)

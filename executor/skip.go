@@ -26,9 +26,9 @@ func nextFreshInput(ctx context.Context, tx *sqlite.Tx, c *claim) (in *claimedIn
 		}
 	}
 
-	// A reading that replaces a skipped one inherits its failed attempts. Otherwise an agent that fails on all readings
-	// would never be paused. Any other input must not pay for those attempts.
-	if err == nil && skipped > 0 && (in == nil || !verdict.Matches) {
+	// The reading after a skipped one inherits its failed attempts, however much later it arrives. Otherwise an agent
+	// that fails on all readings would never be paused. Any other input must not pay for those attempts.
+	if err == nil && (skipped > 0 || c.inherits) && in != nil && !verdict.Matches {
 		err = forgetAttempts(ctx, tx, c)
 	}
 	return in, due, err

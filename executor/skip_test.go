@@ -230,9 +230,29 @@ func TestRetryTakesNoStaleInput(t *testing.T) {
 
 			v.mustHave(t, c.want)
 			n.mustBe("r", c.status, "")
-			if d := n.show("r"); c.status == "idle" && (d.Attempts != 0 || d.LastError != "") {
+			if d := n.show("r"); c.status == "idle" && (d.Attempts != 1 || d.LastError == "") {
 				t.Errorf("the idle run has %d attempts and the error %q", d.Attempts, d.LastError)
 			}
+		})
+	}
+}
+
+func TestFailedAttemptsOutlastAnEmptyQueue(t *testing.T) {
+	t.Parallel()
+	for topic, want := range map[string][2]string{"s/1": {"old new#2", "paused"}, "order": {"old new", "waiting"}} {
+		runInBubble(t, topic, func(t *testing.T) {
+			v := valueLog{during: func() error { return errors.New("broken") }}
+			n := newNode(t, v.agents(), Options{MaxAge: maxAge30s.MaxAge, MaxAttempts: 2})
+			n.receive(reading("s/1", "old"))
+			n.settle()
+			advance(time.Minute)
+			n.settle()
+			n.mustBe("r", "idle", "")
+
+			n.receive(reading(topic, "new"))
+			n.settle()
+			v.mustHave(t, want[0])
+			n.mustBe("r", want[1], "")
 		})
 	}
 }

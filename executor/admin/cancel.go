@@ -34,6 +34,9 @@ func isCancellation(id, inputType string) bool {
 // ErrConflict (the run has ended).
 func Cancel(ctx context.Context, store *sqlite.Store, tenant, run, reason string) (Stopped, error) {
 	return stopRun(ctx, store, tenant, run, reason, func(ctx context.Context, tx *sqlite.Tx, run *liveRun, _ *Stopped) error {
+		if run.step == 0 && !run.cancellable {
+			return fmt.Errorf("%w: run %s has not completed a step yet", ErrNotCancellable, run.name)
+		}
 		if !run.cancellable {
 			return fmt.Errorf("%w: no reply of %s in run %s had \"cancellable\": true", ErrNotCancellable, run.agent, run.name)
 		}

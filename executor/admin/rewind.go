@@ -73,6 +73,9 @@ type Rewound struct {
 
 	CancelledCalls int64 `json:"cancelled_calls"` // their calls that had not started
 
+	// Resumes is set if the run was paused and the rewind ends that pause, so that it consumes its queued inputs.
+	Resumes bool `json:"resumes"`
+
 	// PreviousBranch is the live branch before the rewind. After a dry run, pass it as Rewinding.ExpectBranch.
 	PreviousBranch string `json:"previous_branch"`
 }
@@ -194,6 +197,12 @@ func (r *Rewinding) rewind(ctx context.Context, tx *sqlite.Tx, relaying relaySta
 		if err != nil {
 			return Rewound{}, err
 		}
+	}
+
+	err = tx.Get(ctx, "SELECT status = 'paused' AND hold IS NULL AND ? NOT IN ('done', 'failed') FROM run WHERE id = ?",
+		[]any{fork.status(), run.id}, &out.Resumes)
+	if err != nil {
+		return Rewound{}, fmt.Errorf("read the status of run %s: %w", r.Run, err)
 	}
 
 	if err := run.reset(ctx, tx, fork.status()); err != nil {

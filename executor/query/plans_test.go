@@ -128,7 +128,7 @@ func TestQueueChecksSeek(t *testing.T) {
 			words := strings.Fields(detail)
 			last := words[len(words)-1]
 			allowed := strings.HasPrefix(last, "(subquery") ||
-				slices.Contains(strings.Fields("ROW r s oldest queues ended run_running run_unhosted"), last)
+				slices.Contains(strings.Fields("ROW r s schedule oldest queues ended run_running run_unhosted"), last)
 			if words[0] == "SCAN" && (!allowed || statement == leftoversSQL && last == "r") ||
 				words[0] == "SEARCH" && words[1] == "i" && !strings.Contains(detail, "inbox_pending (run") {
 				t.Errorf("%s in\n%s", detail, strings.Join(plan, "\n"))

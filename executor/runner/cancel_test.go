@@ -74,6 +74,20 @@ func TestRefusedReplyCancelsNothing(t *testing.T) {
 		w.send("r", with(cancelOf("c1"), `"next":"done"`))
 		w.want("c1:awaiting_approval c2:awaiting_approval", "", "")
 		w.contains("error", w.run("r").LastError, "unfinished calls (1)")
+		w.contains("error", w.run("r").LastError, "this reply has cancelled nothing")
+	})
+}
+
+func TestCancelThatIsMeantForACallCausesAWarning(t *testing.T) {
+	const warning = "a reply's cancel names an unfinished call, but applies only to commands; use cancel_calls"
+	test(t, runner.Options{Approve: []string{"pay"}}, func(w *world) {
+		w.send("r", with(callsOf("c1 pay", "c2 pay"), `"commands":[{"id":"c1","type":"do","in":"1h"}]`))
+		w.send("r", `{"cancel":["c1","c2","other"],"cancel_calls":["c2"]}`)
+		w.equal("warnings", []string{fmt.Sprint(w.store.Warnings(warning))}, "0")
+
+		w.send("r", `{"cancel":["c1"]}`)
+		w.equal("warnings", []string{fmt.Sprint(w.store.Warnings(warning))}, "1")
+		w.want("c1:awaiting_approval c2:cancelled", "", "c2:cancelled")
 	})
 }
 
@@ -131,7 +145,7 @@ func TestStoppedCallThatMayHaveRunIsUncertain(t *testing.T) {
 						w.send("r", cancelOf("c1"))
 					}
 					w.pass(10 * time.Second)
-					w.contains("error", w.call("c1").Error, how+", but it may have had its effect")
+					w.contains("error", w.call("c1").Error, how+", but it may have had its effect already; before that: ")
 
 					attempts := len(w.performed())
 					w.behave(nil)

@@ -19,6 +19,7 @@ func (r *Runner) awaitCalls(attempts *sync.WaitGroup, interrupt context.CancelCa
 	})
 
 	timer := time.AfterFunc(r.o.Grace, func() {
+		r.log.Warn("interrupting the calls that did not finish within --stop-timeout", "timeout", r.o.Grace)
 		interrupt(fmt.Errorf("%w, which did not finish within --stop-timeout (%s)", errStopped, r.o.Grace))
 	})
 	defer timer.Stop()

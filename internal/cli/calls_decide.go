@@ -117,12 +117,17 @@ func (a *app) decision(c *cobra.Command, reasonUsage string, decision ops.Decisi
 			return err
 		}
 		return a.withNode(c, false, func(ctx context.Context, store *sqlite.Store) error {
-			if _, err := a.findCall(ctx, c, store, given[0]); err != nil {
+			call, err := a.findCall(ctx, c, store, given[0])
+			if err != nil {
 				return err
 			}
 			out, err := r.Do(ctx, store)
 			if err != nil {
 				return withRemedy(err)
+			}
+
+			if decision == ops.Resolve { // a retry stops the survivors itself
+				defer a.warnOfSurvivors(ops.SurvivorWarning(store, &call))
 			}
 			if a.output != "table" {
 				return a.printJSON(ops.AppendJSON(nil, out))

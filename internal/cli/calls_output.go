@@ -77,6 +77,13 @@ func (a *app) printCall(c *query.CallInfo) error {
 	return a.fields(pairs...)
 }
 
+// warnOfSurvivors prints the result of ops.SurvivorWarning.
+func (a *app) warnOfSurvivors(warning string) {
+	if warning != "" {
+		fmt.Fprintln(a.Stderr, "warning:", warning)
+	}
+}
+
 // callAdvice returns the instructions for a call that waits for an operator, one per line.
 func callAdvice(c *query.CallInfo) []string {
 	switch c.Status {

@@ -96,6 +96,7 @@ otherwise. The command does not change or create a database. The node may be run
 			return err
 		}
 
+		a.warnOfReplacedApprovals(c)
 		served.agentSpecs = d.Agents
 		if d.RunSources, err = served.runSources(f); err != nil {
 			return err

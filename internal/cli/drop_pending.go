@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -29,7 +30,8 @@ func (a *app) addDropPending(c *cobra.Command) {
 		r := ops.DropPending{Tenant: a.tenant, Run: c.Flag("run").Value.String(), Reason: c.Flag("reason").Value.String()}
 		switch {
 		case len(given) > 0 || a.onCommandLine(c, "all"):
-			return cmdkit.Usagef("--pending cannot be used with numbers or --all")
+			return cmdkit.WithHint(cmdkit.Usagef("--pending cannot be used with arguments or --all"),
+				"name the run as in postrider inbox drop --pending --run RUN")
 		case !a.onCommandLine(c, "run") || r.Validate() != nil:
 			return cmdkit.WithHint(cmdkit.Usagef("--pending requires --run RUN"),
 				"run postrider runs ls to see how many inputs each run has pending")
@@ -48,6 +50,11 @@ func (a *app) dropPending(c *cobra.Command, r ops.DropPending) error {
 		if err != nil {
 			return withRemedy(err)
 		}
+		if out.Pending > 0 {
+			defer fmt.Fprintf(a.Stderr, "timers, commands, cancellations and call results are kept; "+
+				"list them with postrider inbox ls --run %s, and drop one with postrider inbox drop N\n", out.Run)
+		}
+
 		if a.output != "table" {
 			return a.printJSON(ops.AppendJSON(nil, out))
 		}

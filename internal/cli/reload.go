@@ -20,9 +20,10 @@ func (a *app) reloadCommand() *cobra.Command {
 the outcome. Steps in flight finish with the old code. Agents of other kinds are skipped. Flags and tools change only
 with a restart.
 
-An agent keeps its old version if its file is invalid, or if its new process exits before it gets a request. The other
-agents are still reloaded, and the exit code is 1. It is 5 if no node is running. The command reaches the node through
-the database, so it also works with --listen off.`,
+An agent keeps its old version if its file is invalid, or if its new process exits before it has been idle for a
+second. The process gets no test input, so a later failure is not noticed. The other agents are still reloaded, and the
+exit code is 1. It is 5 if no node is running. The command reaches the node through the database, so it also works
+with --listen off. It waits for at most 45 seconds.`,
 		Example: "  postrider reload\n  postrider reload --db /var/lib/postrider/postrider.db --reason 'new tariff'",
 		Args:    a.rejectFlags(a.noArgs, "tenant"),
 	}
@@ -40,7 +41,8 @@ the database, so it also works with --listen off.`,
 				return cmdkit.WithHint(err, "a node reads its agents' files when it starts; "+
 					"to reload another node, select its database with --db FILE")
 			case errors.Is(err, ops.ErrReloadFailed):
-				return cmdkit.WithHint(err, "fix the agent and reload again; the node's log has a process's full output")
+				return cmdkit.WithHint(err, "fix or revert the files at once, because any further process of an exec "+
+					"agent starts from them; the node's log has a process's full output")
 			case err != nil:
 				return err
 			}

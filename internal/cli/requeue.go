@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strconv"
 
@@ -110,6 +111,9 @@ func (a *app) operation(
 			all, err := r.Do(ctx, store)
 			if err != nil {
 				return withRemedy(err)
+			}
+			if len(all) == 0 && r.Run != nil && action == ops.Drop && queue == ops.Inbox {
+				defer fmt.Fprintln(a.Stderr, "the run has no dead letters; to drop its pending inputs, add --pending")
 			}
 			return a.printHandled(action, all)
 		})

@@ -10,6 +10,7 @@ import (
 
 	"postrider/executor"
 	"postrider/executor/admin"
+	"postrider/executor/query"
 	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
 	"postrider/internal/record"
@@ -105,6 +106,7 @@ on --expect-branch, or if an input cannot be injected or redelivered.`,
 			}
 		}
 		return a.withNode(c, false, func(ctx context.Context, store *sqlite.Store) error {
+			pending, oldestDueUS, _ := query.ReadQueue(ctx, store, r.Tenant, r.Run) // the rewind reports any error
 			out, err := r.Do(ctx, store)
 			if err != nil {
 				return withRemedy(err)
@@ -112,7 +114,7 @@ on --expect-branch, or if an input cannot be injected or redelivered.`,
 			if a.output != "table" {
 				return a.printJSON(ops.AppendJSON(nil, out))
 			}
-			return a.printRewound(&out)
+			return a.printRewound(&out, ops.DescribeQueue(pending, oldestDueUS))
 		})
 	}
 	return c
@@ -121,7 +123,8 @@ on --expect-branch, or if an input cannot be injected or redelivered.`,
 // rewoundRows is the maximum number of rows in each table that rewind prints. JSON output is not limited.
 const rewoundRows = 50
 
-func (a *app) printRewound(out *admin.Rewound) error {
+// printRewound prints the result of a rewind. queue describes the run's inputs before it.
+func (a *app) printRewound(out *admin.Rewound, queue string) error {
 	shipped := number(out.Shipped)
 	if out.Possibly > 0 {
 		shipped = fmt.Sprintf("%s, and possibly %d of the withheld records", shipped, out.Possibly)
@@ -135,6 +138,12 @@ func (a *app) printRewound(out *admin.Rewound) error {
 	}
 	if out.CancelledCalls > 0 {
 		pairs = append(pairs, "calls cancelled", number(out.CancelledCalls))
+	}
+	if out.Resumes {
+		pairs = append(pairs, "resumes", "yes: the run was paused, with "+queue)
+	}
+	if out.Resumes && out.DryRun {
+		pairs = append(pairs, "", "to discard its queue first: postrider inbox drop --pending --run "+out.Run)
 	}
 	if out.DryRun {
 		pairs[4], pairs[5] = "dry run", "nothing was changed"

@@ -15,7 +15,7 @@ import (
 	"postrider/internal/glob"
 	"postrider/internal/host/subprocess"
 	"postrider/internal/host/tool"
-	"postrider/internal/sqlite"
+	"postrider/internal/ops"
 	"postrider/node"
 )
 
@@ -31,7 +31,7 @@ func toolFlags(f *pflag.FlagSet, o *tool.Options) {
 // loadTools creates the tools for the agents in agentSpecs. Their directory is beside the database db, because the
 // temporary directory may be in memory, and may not outlast the process.
 func loadTools(o tool.Options, db string, agentSpecs []string, log *slog.Logger) (agent.Tools, error) {
-	o.Dir = sqlite.SidePath(db, ".tools")
+	o.Dir = ops.ToolDir(db)
 	o.HiddenEnv, o.Logger = cmdkit.KeyVariables(agentSpecs), log
 	tools, err := tool.Load(o)
 	if err != nil && !errors.Is(err, subprocess.ErrNoProgram) && !errors.Is(err, subprocess.ErrNoInterpreter) &&

@@ -3,7 +3,6 @@ package calls
 import (
 	"context"
 	"database/sql"
-	"fmt"
 	"slices"
 
 	"postrider/agent"
@@ -93,7 +92,11 @@ func (c *Call) stop(ctx context.Context, tx *sqlite.Tx, outcome agent.CallStatus
 	case !c.waitsToStart():
 		return c.save(ctx, tx)
 	case c.MaybePerformed():
-		return c.MarkUncertain(ctx, tx, fmt.Sprintf("%s, but it may have had its effect already", stopReasons[outcome]))
+		reason := stopReasons[outcome] + ", but it may have had its effect already"
+		if c.Error != "" {
+			reason += "; before that: " + c.Error
+		}
+		return c.MarkUncertain(ctx, tx, reason)
 	}
 	return c.Finish(ctx, tx, outcome, nil, stopReasons[outcome]+" before it was performed")
 }

@@ -73,6 +73,24 @@ func TestFindSources(t *testing.T) {
 	}
 }
 
+func TestImportedDirectoriesAreWatched(t *testing.T) {
+	dir := t.TempDir()
+	for _, name := range []string{"lib/rules.py", "lib/rules.js", "pkg/sub/x.py", "work/generated.py", "work/generated.js"} {
+		writeFile(t, filepath.Join(dir, name), "")
+	}
+	writeFile(t, filepath.Join(dir, "a.py"), "import sys\r\nfrom lib import rules\r\n  import pkg.sub.x\r\nopen('./work/x')")
+	writeFile(t, filepath.Join(dir, "a.js"), `const rules = require("./lib/rules"); fs.mkdirSync("./work")`)
+
+	for command, want := range map[string]string{
+		"python3 a.py": "a.py,lib/rules.py,pkg/sub/x.py",
+		"node a.js":    "a.js,lib/rules.js",
+	} {
+		if got := strings.ReplaceAll(strings.Join(findSources(dir, splitCommand(command)), ","), dir+"/", ""); got != want {
+			t.Errorf("%s: watches %q, want %q", command, got, want)
+		}
+	}
+}
+
 // FuzzSplitCommand checks that any command can be split, and that a quoted word survives unchanged.
 func FuzzSplitCommand(f *testing.F) {
 	for _, s := range []string{`cd "a b" && exec x\ y 2>&1`, `'`, `"\`, `a\`, "${", "~/\n\xff"} {

@@ -1,6 +1,7 @@
 package kind
 
 import (
+	"io"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -95,7 +96,8 @@ func isSource(path string) bool {
 	return slices.Contains(sourceExtensions, filepath.Ext(path)) && !strings.HasPrefix(filepath.Base(path), ".")
 }
 
-// fileSources returns a regular file and the source files beside it that are in its language, which it may import.
+// fileSources returns a regular file and the source files in its language that it may import: those beside it, and
+// those in the subdirectories that its imports name.
 func fileSources(path string) []string {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
 		return nil
@@ -109,8 +111,43 @@ func fileSources(path string) []string {
 				files = append(files, filepath.Join(dir, name))
 			}
 		}
+		files = append(files, importedTrees(path, entries)...)
 	}
 	return files
+}
+
+// localImport matches the first part of what a Python file imports, and of a relative path that a JavaScript file does.
+var localImport = regexp.MustCompile(`(?m)^[ \t]*(?:from|import)[ \t]+(\w+)|(?:from|import|require)[ \t(]*["']\./([\w.-]+)`)
+
+// importedTrees returns the sources in those directories among a file's siblings that it imports from. Other directories
+// may hold code that the agent itself writes.
+func importedTrees(path string, siblings []os.DirEntry) (files []string) {
+	if !slices.ContainsFunc(siblings, os.DirEntry.IsDir) || language(path) != ".py" && language(path) != ".js" {
+		return nil
+	}
+
+	var imported []string
+	for _, match := range localImport.FindAllSubmatch(readStart(path), -1) {
+		imported = append(imported, string(match[1])+string(match[2]))
+	}
+	for _, entry := range siblings {
+		if name := entry.Name(); slices.Contains(imported, name) && !slices.Contains(skippedDirs, name) {
+			files = append(files, treeSources(filepath.Join(filepath.Dir(path), name))...)
+		}
+	}
+	return slices.DeleteFunc(files, func(file string) bool { return language(file) != language(path) })
+}
+
+// readStart returns as much of a file as its imports are likely to take. A bundle may have megabytes.
+func readStart(path string) []byte {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil // the agent cannot read it either
+	}
+	defer f.Close()
+
+	start, _ := io.ReadAll(io.LimitReader(f, 16<<10))
+	return start
 }
 
 // language returns a file's extension, or .js for all those that can import each other.

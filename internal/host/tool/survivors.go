@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"postrider/internal/host/subprocess"
@@ -18,6 +19,8 @@ import (
 const (
 	groupSuffix   = ".group"
 	sweepInterval = time.Minute
+
+	serverVariable = "POSTRIDER_MCP_INSTANCE="
 )
 
 // groupFiles keeps a retry from overlapping the processes of an earlier attempt, which survive if the node is killed.
@@ -40,7 +43,7 @@ type groupFile struct {
 }
 
 func newGroupFiles(dir string) *groupFiles {
-	return &groupFiles{dir: dir, serverMarker: "POSTRIDER_MCP_INSTANCE=" + rand.Text()}
+	return &groupFiles{dir: dir, serverMarker: serverVariable + rand.Text()}
 }
 
 func (g *groupFiles) path(key string) string { return filepath.Join(g.dir, key+groupSuffix) }
@@ -120,6 +123,19 @@ func (g *groupFiles) SurvivingGroup(key string) (int, error) {
 		return 0, err
 	}
 	return earlier.ID, nil
+}
+
+// RunningGroup is SurvivingGroup for another process than the node. dir is Options.Dir. An MCP server that is alive
+// does not count, because it belongs to the running node.
+func RunningGroup(dir, key string) int {
+	earlier, _ := newGroupFiles(dir).surviving(key) // it only adds advice
+	if earlier == nil {
+		return 0
+	}
+	if strings.HasPrefix(earlier.Marker, serverVariable) && !errors.Is(syscall.Kill(earlier.ID, 0), syscall.ESRCH) {
+		return 0
+	}
+	return earlier.ID
 }
 
 // StopSurvivors ends the group that SurvivingGroup has found. With mayFinish, it refuses until the deadline of the

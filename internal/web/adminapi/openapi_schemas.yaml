@@ -390,6 +390,7 @@ Rewound:
       description: Calls that were or may have been performed.
       items: {properties: {id: *text, step: *integer, tool: *text, status: *callStatus, outcome: *callOutcome}}
     cancelled_calls: *integer
+    resumes: {type: boolean, description: "The run was paused, and now consumes its queued inputs."}
     previous_branch: {type: string, description: "The live branch before the rewind. After a dry run, pass it as expect_branch."}
 
 Resumed:

@@ -33,7 +33,7 @@ func (c *Console) approvalsPage(ctx context.Context, r *http.Request) (view, err
 	}
 	return view{title: "Approvals", section: "/approvals", body: g.Group{
 		pageHeader(g.Text("Approvals"), g.Text("Tool calls that wait for your decision, oldest first.")),
-		g.Map(calls, func(call query.CallInfo) g.Node { return callCard(&call, here) }),
+		g.Map(calls, func(call query.CallInfo) g.Node { return c.callCard(&call, here) }),
 		g.If(len(calls) == 0, h.Div(h.Class("card"), emptyState("No call waits for a decision", g.Group{
 			g.Text("Calls of the tools that "), code("--approve"), g.Text(" names wait here. So do calls that were interrupted, and may or may not have been performed.")}))),
 		pager(when(after != 0, "/approvals"), "First page", next, "Next page"),
@@ -43,7 +43,7 @@ func (c *Console) approvalsPage(ctx context.Context, r *http.Request) (view, err
 func (c *Console) callPage(ctx context.Context, r *http.Request) (view, error) {
 	call, err := query.ReadCall(ctx, c.Node.Store, r.PathValue("id"))
 	return view{title: "Call of " + call.Tool, section: "/approvals", static: call.Finished(), body: g.Group{
-		pageHeader(g.Text("Tool call"), nil), callCard(&call, localURL(field(r, "back"), currentURL(r))),
+		pageHeader(g.Text("Tool call"), nil), c.callCard(&call, localURL(field(r, "back"), currentURL(r))),
 	}}, err
 }
 
@@ -53,7 +53,8 @@ func callBadge(call *query.CallInfo) g.Node {
 
 // callCard shows a call and the decisions that its status allows. The arguments are never shortened or reformatted, because a
 // decision covers all of them.
-func callCard(call *query.CallInfo, back string) g.Node {
+func (c *Console) callCard(call *query.CallInfo, back string) g.Node {
+	survivors := ops.SurvivorWarning(c.Node.Store, call)
 	return h.Section(h.ID("call-"+call.ID), h.Class("card"), h.H2(text(call.Tool), g.Text(" "), callBadge(call)), padded(
 		facts(fact(true, "Run", runLink(call.Tenant, call.Run), muted(g.Textf(" · step %d", call.Step))),
 			fact(true, "Requested", relativeTime(call.CreatedUS)),
@@ -64,6 +65,7 @@ func callCard(call *query.CallInfo, back string) g.Node {
 			fact(call.Error != "", "Cause", text(record.Shorten(call.Error, previewBytes)))),
 		h.Div(h.H3(g.Text("Arguments")), h.Pre(h.Class("arguments"), h.Code(exactText(string(call.Args))))),
 		g.If(call.Result != nil, h.Div(h.H3(g.Text("Result")), jsonBlock(call.Result, fullBytes))),
+		g.If(survivors != "", notice("warn", g.Text("Its "+survivors+"."))),
 		g.If(call.Held, notice("", g.Text("This call cannot start while an operator pauses or cancels its run."))),
 		g.If(call.Stopped != "" && !call.Finished(), notice("warn", g.Textf("This call is %s, but that came too late to rule out "+
 			"its effect. It is not retried automatically.", call.Stopped))),

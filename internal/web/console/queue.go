@@ -1,12 +1,14 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
 
+	"postrider/executor/admin"
 	"postrider/executor/query"
 	"postrider/internal/ops"
 	"postrider/internal/sqlite/idempotency"
@@ -56,7 +58,11 @@ func readDropOlder(r *http.Request, request *ops.Restart) error {
 func (c *Console) dropPending(ctx context.Context, r *http.Request, key idempotency.Key) (idempotency.Response, error) {
 	tenant, run := runOf(r)
 	request := ops.DropPending{Tenant: tenant, Run: run, Reason: auditReason(r)}
-	return applyOnce(ctx, c.Node.Store, key, request.Do, backTo(r, runURL(tenant, run), "drop"))
+	return idempotency.Do(ctx, c.Node.Store.Reader(), key,
+		func(ctx context.Context) (admin.DroppedInputs, error) { return request.Do(ctx, c.Node.Store) },
+		func(out admin.DroppedInputs) idempotency.Response {
+			return seeOther(backTo(r, runURL(tenant, run), cmp.Or(when(out.Dropped == 0, "kept"), "drop")))
+		})
 }
 
 // lagItems lists the hosted agents that are falling behind.

@@ -67,6 +67,8 @@ func TestOverviewListsLagAndThenLeftoverInputs(t *testing.T) {
 
 	close(finish)
 	s.await("/", "The run is done, and left 1 input pending").wantNoText("falling behind")
-	s.get("/runs/default/r").submit("Drop pending inputs").wantText("Dropped.")
+	first, second := s.get("/runs/default/r"), s.get("/runs/default/r")
+	first.submit("Drop pending inputs").wantText("Dropped.")
+	second.submit("Drop pending inputs").wantText("Nothing was dropped")
 	s.get("/").wantText("Nothing needs attention")
 }

@@ -45,6 +45,11 @@ func (c *Console) rewindPage(ctx context.Context, r *http.Request) (view, error)
 	if err != nil {
 		return view{}, err
 	}
+	pending, oldestDueUS, err := query.ReadQueue(ctx, c.Node.Store, w.Tenant, w.Run)
+	if err != nil {
+		return view{}, err
+	}
+
 	here, run := currentURL(r), runURL(w.Tenant, w.Run)
 	title := fmt.Sprintf("Rewind to step %d", w.To)
 	redelivery := g.Group{g.Text("The inputs that these steps consumed from outside are not delivered again. "),
@@ -56,6 +61,8 @@ func (c *Console) rewindPage(ctx context.Context, r *http.Request) (view, error)
 	count := func(name string, n int64) g.Node { return fact(true, name, g.Text(quantity(n))) }
 	return view{title: title, section: "/runs", static: true, body: g.Group{
 		pageHeader(g.Text(title), g.Group{g.Text("Run "), runLink(w.Tenant, w.Run), g.Text(". This is a dry run: nothing has changed yet.")}),
+		g.If(out.Resumes, notice("warn", h.P(g.Text("The run is paused, and the rewind resumes it. It has "),
+			queueSummary(pending, oldestDueUS), g.Text(".")))),
 		card("dry-run", "What the rewind does", padded(
 			h.Dl(h.Class("facts figures"), count("Steps abandoned", out.Abandoned), count("Records withheld", out.Withheld), count("Records already shipped", out.Shipped),
 				count("Inputs pending again", out.Restored), count("Inputs removed", out.Removed), count("Calls cancelled", out.CancelledCalls)),

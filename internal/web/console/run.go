@@ -70,7 +70,7 @@ func (c *Console) runPage(ctx context.Context, r *http.Request) (view, error) {
 		h.Div(h.ID("run"), h.Class("columns split"),
 			h.Div(h.ID("run-history"), h.Class("stack"),
 				g.If(isLLM && branch == d.Branch && before == 0, card("conversation", "Conversation", conversation(messages, newest), g.If(open, messageForm(&d.RunInfo)))),
-				g.Map(calls[:min(len(calls), callsPerPage)], func(call query.CallInfo) g.Node { return callCard(&call, here) }),
+				g.Map(calls[:min(len(calls), callsPerPage)], func(call query.CallInfo) g.Node { return c.callCard(&call, here) }),
 				g.If(len(calls) > callsPerPage, h.P(muted(g.Textf("Only the oldest %d unfinished calls are shown.", callsPerPage)))),
 				steps),
 			h.Div(h.ID("run-details"), h.Class("stack"),

@@ -1,0 +1,26 @@
+package ops
+
+import (
+	"fmt"
+
+	"postrider/executor/query"
+	"postrider/internal/host/tool"
+	"postrider/internal/sqlite"
+)
+
+// ToolDir returns the directory of the tools of the node with the database db.
+func ToolDir(db string) string { return sqlite.SidePath(db, ".tools") }
+
+// SurvivorWarning returns a warning if processes of an earlier attempt still work on a call that waits, and otherwise "".
+func SurvivorWarning(store *sqlite.Store, c *query.CallInfo) string {
+	if c.Status != query.CallUncertain && c.Status != query.CallPending {
+		return ""
+	}
+
+	group := tool.RunningGroup(ToolDir(store.Path()), c.ID)
+	if group == 0 {
+		return ""
+	}
+	return fmt.Sprintf("process group %d is still running, and may yet perform the action; "+
+		"wait for it, or end it with kill -- -%[1]d, and then check the call's effect", group)
+}
