@@ -162,7 +162,7 @@ var arrows = map[string][]string{
 	"internal/mqtt/devbroker": {"internal/freeport"},
 	"internal/mqtt/presence":  {"internal/mqtt", "internal/record", "internal/record/control"},
 	"internal/ops": {
-		"agent", "executor", "executor/admin", "executor/query", "fold", "internal/host/llm", "internal/host/tool",
+		"agent", "executor", "executor/admin", "executor/query", "fold", "internal/host/llm", "internal/host/subprocess",
 		"internal/record", "internal/reload", "internal/sqlite", "internal/sqlite/idempotency", "outbox",
 	},
 	"internal/postgres":           {"fold", "internal/record"},

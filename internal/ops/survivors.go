@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"postrider/executor/query"
-	"postrider/internal/host/tool"
+	"postrider/internal/host/subprocess"
 	"postrider/internal/sqlite"
 )
 
@@ -17,10 +17,10 @@ func SurvivorWarning(store *sqlite.Store, c *query.CallInfo) string {
 		return ""
 	}
 
-	group := tool.RunningGroup(ToolDir(store.Path()), c.ID)
-	if group == 0 {
+	group, _ := subprocess.ReadRunningGroup(ToolDir(store.Path()), c.ID) // the user may not be allowed to read it
+	if group == nil || group.HasLiveServer() {
 		return ""
 	}
 	return fmt.Sprintf("process group %d is still running, and may yet perform the action; "+
-		"wait for it, or end it with kill -- -%[1]d, and then check the call's effect", group)
+		"wait for it, or end it with kill -- -%[1]d, and then check the call's effect", group.ID)
 }

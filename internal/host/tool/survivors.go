@@ -7,21 +7,14 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"postrider/internal/host/subprocess"
 )
 
-const (
-	groupSuffix   = ".group"
-	sweepInterval = time.Minute
-
-	serverVariable = "POSTRIDER_MCP_INSTANCE="
-)
+const sweepInterval = time.Minute
 
 // groupFiles keeps a retry from overlapping the processes of an earlier attempt, which survive if the node is killed.
 // Each call has a file with its process group, written before the group gets the call. The files are not synced,
@@ -36,17 +29,11 @@ type groupFiles struct {
 	sweptAt time.Time
 }
 
-// groupFile is the content of a call's file.
-type groupFile struct {
-	subprocess.Group
-	Deadline time.Time // of the attempt
-}
-
 func newGroupFiles(dir string) *groupFiles {
-	return &groupFiles{dir: dir, serverMarker: serverVariable + rand.Text()}
+	return &groupFiles{dir: dir, serverMarker: "POSTRIDER_MCP_INSTANCE=" + rand.Text()}
 }
 
-func (g *groupFiles) path(key string) string { return filepath.Join(g.dir, key+groupSuffix) }
+func (g *groupFiles) path(key string) string { return subprocess.GroupPath(g.dir, key) }
 
 // record stores the group that is about to get a call. ctx is that of the attempt.
 func (g *groupFiles) record(ctx context.Context, key string, group subprocess.Group) error {
@@ -64,7 +51,8 @@ func (g *groupFiles) record(ctx context.Context, key string, group subprocess.Gr
 	})
 	if err == nil {
 		deadline, _ := ctx.Deadline()
-		err = errors.Join(json.NewEncoder(f).Encode(groupFile{group, deadline}), f.Close())
+		content := subprocess.GroupFile{Group: group, Deadline: deadline, Server: group.Marker == g.serverMarker}
+		err = errors.Join(json.NewEncoder(f).Encode(content), f.Close())
 	}
 	if err != nil {
 		return outage(fmt.Errorf("record the call's process group: %w", err))
@@ -88,7 +76,7 @@ func (g *groupFiles) sweep() {
 
 	entries, _ := os.ReadDir(g.dir) // record reports a directory that cannot be used
 	for _, entry := range entries {
-		if key, ok := strings.CutSuffix(entry.Name(), groupSuffix); ok {
+		if key, ok := strings.CutSuffix(entry.Name(), subprocess.GroupSuffix); ok {
 			if earlier, err := g.surviving(key); earlier == nil && err == nil {
 				g.forget(key)
 			}
@@ -97,22 +85,11 @@ func (g *groupFiles) sweep() {
 }
 
 // surviving returns the recorded group of a call, or nil if it has ended or there is none.
-func (g *groupFiles) surviving(key string) (*groupFile, error) {
+func (g *groupFiles) surviving(key string) (*subprocess.GroupFile, error) {
 	if g.dir == "" {
 		return nil, nil
 	}
-
-	text, err := os.ReadFile(g.path(key))
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("look for processes of an earlier attempt: %w", err)
-	}
-
-	// If the file is incomplete, the group did not get the call.
-	var earlier groupFile
-	if json.Unmarshal(text, &earlier) == nil && earlier.Running() {
-		return &earlier, nil
-	}
-	return nil, nil
+	return subprocess.ReadRunningGroup(g.dir, key)
 }
 
 // SurvivingGroup returns the ID of a process group that may still work on a call, or 0. The MCP servers of this node do
@@ -123,19 +100,6 @@ func (g *groupFiles) SurvivingGroup(key string) (int, error) {
 		return 0, err
 	}
 	return earlier.ID, nil
-}
-
-// RunningGroup is SurvivingGroup for another process than the node. dir is Options.Dir. An MCP server that is alive
-// does not count, because it belongs to the running node.
-func RunningGroup(dir, key string) int {
-	earlier, _ := newGroupFiles(dir).surviving(key) // it only adds advice
-	if earlier == nil {
-		return 0
-	}
-	if strings.HasPrefix(earlier.Marker, serverVariable) && !errors.Is(syscall.Kill(earlier.ID, 0), syscall.ESRCH) {
-		return 0
-	}
-	return earlier.ID
 }
 
 // StopSurvivors ends the group that SurvivingGroup has found. With mayFinish, it refuses until the deadline of the
