@@ -8,6 +8,7 @@ import (
 	"regexp"
 
 	"postrider/executor/internal/history"
+	"postrider/executor/internal/inbox"
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
@@ -115,17 +116,14 @@ const runQuery = `SELECT
 	JOIN branch b ON b.id = r.live`
 
 // firstDueSQL is the due time of run r's first pending input, or 0. See dueByWallClock.
-const firstDueSQL = `COALESCE((SELECT min(p.due_us) FROM inbox p WHERE p.run = r.id AND ` + inQueueSQL + `), 0)`
-
-// inQueueSQL is inbox.PendingSQL for row p.
-const inQueueSQL = "p.consumed_branch IS NULL AND p.cancelled_branch IS NULL AND p.ended_us IS NULL"
+const firstDueSQL = `COALESCE((SELECT min(i.due_us) FROM inbox i WHERE i.run = r.id AND ` + inbox.PendingSQL + `), 0)`
 
 // ReadQueue returns Pending and OldestDueUS of a run's RunInfo, or zeros if there is no such run. Its cost grows with
 // the length of the queue.
 func ReadQueue(ctx context.Context, store *sqlite.Store, tenant, run string) (pending, oldestDueUS int64, err error) {
-	err = store.Get(ctx, `SELECT count(*), COALESCE(min(p.due_us), 0)
-		FROM inbox p
-		WHERE p.run = (`+runID+`) AND `+inQueueSQL,
+	err = store.Get(ctx, `SELECT count(*), COALESCE(min(i.due_us), 0)
+		FROM inbox i
+		WHERE i.run = (`+runID+`) AND `+inbox.PendingSQL,
 		[]any{tenant, run}, &pending, &oldestDueUS)
 	if err != nil {
 		return 0, 0, fmt.Errorf("read the queue of run %s: %w", run, err)

@@ -75,11 +75,11 @@ func TestFindSources(t *testing.T) {
 
 func TestImportedDirectoriesAreWatched(t *testing.T) {
 	dir := t.TempDir()
-	for _, name := range []string{"lib/rules.py", "lib/rules.js", "pkg/sub/x.py", "work/generated.py", "work/generated.js"} {
+	for _, name := range []string{"lib/rules.py", "lib/rules.js", "pkg/sub/x.py", "output/generated.py", "output/generated.js"} {
 		writeFile(t, filepath.Join(dir, name), "")
 	}
-	writeFile(t, filepath.Join(dir, "a.py"), "import sys\r\nfrom lib import rules\r\n  import pkg.sub.x\r\nopen('./work/x')")
-	writeFile(t, filepath.Join(dir, "a.js"), `const rules = require("./lib/rules"); fs.mkdirSync("./work")`)
+	writeFile(t, filepath.Join(dir, "a.py"), "import sys\r\nfrom lib import rules\r\n  import pkg.sub.x\r\nopen('./output/x')")
+	writeFile(t, filepath.Join(dir, "a.js"), `const rules = require("./lib/rules"); fs.mkdirSync("./output")`)
 
 	for command, want := range map[string]string{
 		"python3 a.py": "a.py,lib/rules.py,pkg/sub/x.py",

@@ -101,6 +101,19 @@ func TestStopSparesAReusedID(t *testing.T) {
 	}
 }
 
+// An operator must not be told to end the group of a server that the running node uses.
+func TestOnlyAServerWithALeaderIsAlive(t *testing.T) {
+	for _, leader := range []bool{true, false} {
+		g := startGroup(t, leader)
+		if got := (&GroupFile{Group: g, Server: true}).HasLiveServer(); got != leader {
+			t.Errorf("has a leader: %t, but is alive: %t", leader, got)
+		}
+		if (&GroupFile{Group: g}).HasLiveServer() {
+			t.Error("a program counts as a server")
+		}
+	}
+}
+
 func TestGatedCommandDoesNotRunWithoutItsLine(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "ran")
 	p, _ := startGated(t, "touch '"+path+"'")
