@@ -32,7 +32,7 @@
 --                   tombstone.seen_us, response.seen_us.
 --   wall clock      meta.wall_us, inbox.at_us, relay_lease.next_us.
 --
--- meta.up_us, meta.skip_us, the columns named keep_*_us and those named replay_us are durations.
+-- meta.up_us, meta.skip_us, checkpoint.now_delta_us, the columns named keep_*_us and those named replay_us are durations.
 --
 -- Conventions
 --
@@ -180,6 +180,7 @@ CREATE TABLE run (
   hold        TEXT,                                   -- an operator's reason to pause the run; NULL: not paused by an operator
   cancellable INTEGER,                                -- 1: a step has declared that the agent handles a cancellation
   cancel_input INTEGER,                               -- inbox.id of the pending cancellation, which is the next step's input
+  error_detail TEXT,                                  -- the traceback or stderr that belongs to last_error; never published
   UNIQUE (tenant, name)
 ) STRICT;
 -- The index includes status, so that counting the runs of either status reads no rows.
@@ -304,6 +305,9 @@ CREATE INDEX branch_parent ON branch (parent) WHERE parent IS NOT NULL;
 --   3   like 2, but compressed with zstd; without a base_id, the delta applies to an empty state
 --
 -- A base may itself be a delta. Package internal/delta defines the formats.
+--
+-- The columns from now_delta_us to request_branch, with the previous state and the input, reproduce the request that the
+-- agent answered. now_delta_us is NULL if no agent took the step, or if the step is from before schema version 12.
 CREATE TABLE checkpoint (
   id            INTEGER PRIMARY KEY AUTOINCREMENT,
   branch        INTEGER NOT NULL,
@@ -318,7 +322,13 @@ CREATE TABLE checkpoint (
   committed_us  INTEGER NOT NULL,
   codec         INTEGER NOT NULL CHECK (codec BETWEEN 0 AND 3),
   base_id       INTEGER CHECK (iif(codec = 1, base_id IS NULL, codec = 3 OR base_id IS NOT NULL)),
-  state         BLOB    CHECK ((state IS NULL) = (codec = 0))
+  state         BLOB    CHECK ((state IS NULL) = (codec = 0)),
+  now_delta_us  INTEGER,                              -- the request's now minus started_us
+  cancelled     INTEGER,                              -- 1: the request had cancelled; NULL: it did not
+  attempt       INTEGER,                              -- the request's attempt; NULL: 1
+  last_error    TEXT,                                 -- the request's last_error; NULL: none
+  request_branch TEXT,                                -- the request's branch if a restore has moved the step; NULL: branch.ulid
+  sent          TEXT                                  -- the IDs that the step gave its commands for other runs, one per line
 ) STRICT;
 CREATE UNIQUE INDEX checkpoint_mark ON checkpoint (branch, step) WHERE step % 16 = 0;
 
@@ -363,7 +373,7 @@ CREATE TABLE outbox (
   withheld_us  INTEGER,                               -- when a rewind withheld this handed-over input
   data         BLOB    NOT NULL,
   checksum     INTEGER,                               -- see outbox.Checksum; after data, so that the upgrade copies no rows
-  attributes   TEXT,                                  -- handed-over inputs only: as in table inbox
+  attributes   TEXT,                                  -- commands only: as in table inbox
   uplink       INTEGER,                               -- messages only; 1: never sent to a device broker
   CHECK (kind <> 2 OR (to_node IS NOT NULL AND to_agent IS NOT NULL AND to_run IS NOT NULL AND input_id IS NOT NULL AND hops IS NOT NULL)),
   CHECK (kind <> 3 OR (topic IS NOT NULL AND retain IS NOT NULL))
@@ -692,10 +702,11 @@ CREATE TABLE inbox (
   outcome          TEXT CHECK (outcome = 'dead' OR outcome = 'withdrawn' OR outcome = 'handed-over' OR outcome = 'dropped'),
   reason           TEXT,                              -- explanation of the outcome
   data             BLOB    NOT NULL,
-  attributes       TEXT,                              -- JSON: subject, time and extensions of a CloudEvent; NULL: none
+  attributes       TEXT,                              -- JSON: a CloudEvent's subject, time and extensions, or a command's from and reply_to
   replay_us        INTEGER,                           -- if replayed, how long the lost history may have continued after it
   topic            TEXT,                              -- MQTT topic, if a subscription rule matched it; '': never skip the input
   received_us      INTEGER,                           -- steady time of arrival, if that is not due_us; see above
+  error_detail     TEXT,                              -- run.error_detail of the attempt that made the input a dead letter
   CHECK ((ended_us IS NULL) = (outcome IS NULL))
 ) STRICT;
 CREATE INDEX inbox_pending ON inbox (run, due_us, id) WHERE consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL;

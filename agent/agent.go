@@ -46,7 +46,19 @@ type Step struct {
 	// returned [Effects.Cancellable]. The agent should clean up and end the run. Input.Data is {"reason": TEXT}. A sender can
 	// imitate that input, but cannot set this field.
 	Cancelled bool
+
+	// Replay is set only in the requests of postrider replay, which discards the effects.
+	Replay Replay
 }
+
+// Replay says why postrider replay sends a request.
+type Replay string
+
+// Values of Replay.
+const (
+	ReplayStep  Replay = "step"  // repeat a recorded step
+	ReplayCheck Replay = "check" // return an error if the code cannot continue from the state; there is no input
+)
 
 // ID returns the step's idempotency key, in the form tenant/run/branch/number/input-ID. The last part is "-" if the step
 // has no input. The ID is the same on every attempt and is never reused for a different input.
@@ -72,6 +84,17 @@ type Input struct {
 	Subject    string
 	Time       string          // as the sender wrote it; normally RFC 3339
 	Extensions json.RawMessage // a JSON object with the sender's values, byte for byte; nil if there are none
+
+	// These fields are set only if the input is a run's command. No other sender can set them.
+	From    *Sender
+	ReplyTo string // the command's ReplyTo
+}
+
+// Sender identifies a command and the run that sent it. A reply is a [Command] with Agent set to Agent + "@" + Node, Run set
+// to Run, and ReplyTo set to ID.
+type Sender struct {
+	Node, Agent, Run string
+	ID               string // Command.ID, or the generated ID if that was empty
 }
 
 // Next specifies what a run does after a step.
@@ -124,6 +147,10 @@ type Command struct {
 	In        time.Duration   // delay until the command is due; set at most one of In and At
 	At        time.Time       // wall-clock time at which the command is due; if In is also zero, it is due now
 	ExpiresIn time.Duration   // counted from the end of the step, not from the due time; 0 means never
+
+	// ReplyTo is the [Sender.ID] of the command that this one answers. If a rewind of the receiving run keeps the step that
+	// sent that command, and undoes the step that consumed the reply, the reply is delivered again.
+	ReplyTo string
 }
 
 // Message is a raw MQTT message, published at QoS 1. It may be delivered more than once.
@@ -143,6 +170,7 @@ const (
 	Retryable Code = "retryable" // retry with exponential backoff; the default for all errors
 	Terminal  Code = "terminal"  // make the input a dead letter without retrying; a step without input pauses its run
 	Busy      Code = "busy"      // retry after RetryAfter, without counting a failed attempt
+	Pause     Code = "pause"     // pause the run at once and keep its input; runs resume repeats the step
 )
 
 // Error is a failure that the agent reports, with a Code that selects how it is handled. Errors of any other type are
@@ -151,6 +179,7 @@ type Error struct {
 	Code       Code
 	Message    string
 	RetryAfter time.Duration // only for Busy; clamped to between 10 ms and 24 hours; 0 lets the executor choose
+	Detail     string        // a traceback for the operator; unlike Message, it is never published
 }
 
 // Error returns the code and the message.

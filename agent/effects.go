@@ -66,6 +66,7 @@ func decodeCommand(path string, raw json.RawMessage) (c Command, err error) {
 		"in":         duration(&c.In, 0),
 		"at":         timestamp(&c.At),
 		"expires_in": duration(&c.ExpiresIn, 1),
+		"reply_to":   text(&c.ReplyTo),
 	})
 	if err == nil && seen["in"] && seen["at"] {
 		err = fmt.Errorf("%s: in and at are mutually exclusive", path)

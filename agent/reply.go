@@ -75,15 +75,16 @@ func decodeError(path string, raw json.RawMessage) (*Error, error) {
 	seen, err := object(path, raw, fields{
 		"code":        text(&code),
 		"message":     text(&e.Message),
+		"detail":      text(&e.Detail),
 		"retry_after": duration(&e.RetryAfter, 0),
 	})
 	if err != nil {
 		return nil, err
 	}
 	switch e.Code = Code(code); e.Code {
-	case Retryable, Terminal, Busy:
+	case Retryable, Terminal, Busy, Pause:
 	default:
-		return nil, fmt.Errorf("%s.code: want retryable, terminal or busy, not %s", path, quote(code))
+		return nil, fmt.Errorf("%s.code: want retryable, terminal, busy or pause, not %s", path, quote(code))
 	}
 	if seen["retry_after"] && e.Code != Busy {
 		return nil, fmt.Errorf("%s.retry_after: allowed only with code busy", path)

@@ -42,6 +42,7 @@ type claim struct {
 	inherits      bool   // the failed attempts were those of an input that has been skipped
 	lastError     string
 	startedUS     int64
+	nowUS         int64 // agent.Step.Now; set when the agent is invoked
 	readyUS       int64 // steady time at which the step became ready; its position in the queue
 }
 
@@ -89,6 +90,7 @@ func (c *claimedInput) forAgent() (*agent.Input, error) {
 	in := c.Input
 	in.At = time.UnixMicro(c.atUS).UTC()
 	in.Subject, in.Time, in.Extensions = attributes.Subject, attributes.Time, attributes.Extensions
+	in.From, in.ReplyTo = (*agent.Sender)(attributes.From), attributes.ReplyTo
 	return &in, nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"postrider/agent"
 	"postrider/executor/internal/history"
@@ -156,21 +157,29 @@ func appendStep(
 
 // storeCheckpoint stores the state after the step, and returns the checkpoint's ID.
 func storeCheckpoint(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan, head outbox.Head) (int64, error) {
-	var prev, state any
+	var prev, state, cancelled, attempt any
 	if c.ownHead {
 		prev = c.headID
 	}
 	if plan.state != nil {
 		state = plan.encoded.Bytes
 	}
+	if c.cancelled {
+		cancelled = int64(1)
+	}
+	if c.attempt > 1 {
+		attempt = c.attempt
+	}
 
 	_, checkpoint, err := tx.Exec(ctx, `INSERT INTO checkpoint (
 			branch, step, prev_id, next, input, lsn, event_lsn, bytes, started_us, committed_us, codec, base_id,
-			state
+			state, now_delta_us, cancelled, attempt, last_error, sent
 		)
-		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
+		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
 		c.head.Branch, c.step, prev, string(plan.next), c.inputRow(), head.LSN, head.EventLSN, head.Bytes,
-		c.startedUS, tx.NowUS, int64(plan.encoded.Codec), plan.encoded.BaseID(), state)
+		c.startedUS, tx.NowUS, int64(plan.encoded.Codec), plan.encoded.BaseID(), state,
+		c.nowUS-c.startedUS, cancelled, attempt, sqlite.NullIfZero(c.lastError),
+		sqlite.NullIfZero(strings.Join(plan.sent, "\n")))
 	if err != nil {
 		return 0, fmt.Errorf("store checkpoint: %w", err)
 	}

@@ -282,7 +282,7 @@ func TestSalvageReplacesLostRecords(t *testing.T) {
 func TestSalvageLetsRunsRewindPastLostCheckpoints(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	const runs, steps = 9, 6
+	const runs, steps = 9, 3 // a page holds at least three checkpoints, and so the last step of a run
 	n.mixedSteps(t, runs, 1, steps)
 	n.damagePage(t, testkit.Page{Of: "checkpoint", Type: "leaf", Percent: 50})
 	n.mixedSteps(t, runs, steps+1, steps+1)

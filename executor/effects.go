@@ -2,6 +2,7 @@ package executor
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"strings"
@@ -30,6 +31,7 @@ type stepPlan struct {
 	records  []record.Record
 	local    []inbox.Arrival // commands for local runs, and those that the transaction must route
 	occurred int64
+	sent     []string // the IDs that the agent gave its commands for other runs; a rewind matches replies with them
 	cancel   []string // command IDs
 	freed    []string // the input IDs of those commands
 	calls    []calls.Request
@@ -224,6 +226,9 @@ func (pl planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd
 	if err != nil {
 		return err
 	}
+	if err := checkCommandID(cmd.ReplyTo); err != nil {
+		return fmt.Errorf("reply_to: %w", err)
+	}
 
 	if err := checkDue(stamp.Occurred, cmd.In, cmd.At); err != nil {
 		return err
@@ -267,8 +272,15 @@ func (pl planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd
 	if timer {
 		a.Source = "timer"
 	}
-	if a.Routed && a.ReplayUS != 0 {
-		a.Attributes = ingress.ReplayAttributes(a.ReplayUS - max(cmd.In.Microseconds(), a.AtUS-stamp.Occurred, 0))
+
+	var replayUS int64 // only another node needs the mark in the attributes
+	if a.Routed {
+		replayUS = a.ReplayUS - max(cmd.In.Microseconds(), a.AtUS-stamp.Occurred, 0)
+	}
+	from := ingress.Sender{Node: pl.node, Agent: c.agent, Run: c.name, ID: cmp.Or(cmd.ID, id)}
+	a.Attributes = ingress.CommandAttributes(from, cmd.ReplyTo, replayUS)
+	if cmd.ID != "" && (a.Routed || run != c.name) {
+		p.sent = append(p.sent, cmd.ID)
 	}
 
 	if otherNode && !timer {
@@ -316,13 +328,17 @@ func (pl planner) commandID(c *claim, i int, explicit string) (string, error) {
 		return fmt.Sprintf("%s%s/%d/%d", validate.CommandIDPrefix, c.branch, c.step, i), nil
 	}
 
-	if len(explicit) > 255 {
-		return "", fmt.Errorf("id: has %d bytes; at most 255 are allowed", len(explicit))
-	}
-	if err := record.CheckText(explicit); err != nil {
+	if err := checkCommandID(explicit); err != nil {
 		return "", fmt.Errorf("id: %w", err)
 	}
 	return inbox.CommandID(pl.node, c.tenant, c.name, explicit), nil
+}
+
+func checkCommandID(id string) error {
+	if len(id) > 255 {
+		return fmt.Errorf("has %d bytes; at most 255 are allowed", len(id))
+	}
+	return record.CheckText(id)
 }
 
 // checkDue validates the delay or time of a timer. now is in microseconds.

@@ -1,6 +1,7 @@
 package executor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -57,6 +58,9 @@ func (e *Executor) classify(c *claim, stepErr error) failure {
 		f.attempts = c.attempt - 1
 	case agentErr != nil && agentErr.Code == agent.Terminal:
 		f.status = "dead"
+	case agentErr != nil && agentErr.Code == agent.Pause:
+		f.status = "paused"
+		f.public = cmp.Or(record.Truncate(agentErr.Message, 1024), "paused by the agent")
 	case c.attempt < int64(e.o.MaxAttempts):
 		f.wakeUS = now + retryDelay(e.o.BackoffMin, e.o.BackoffMax, c.attempt).Microseconds()
 	case e.o.DeadLetter:

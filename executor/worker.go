@@ -265,6 +265,8 @@ func (e *Executor) stepLog(c *claim) *slog.Logger {
 
 // invoke calls the agent. A panic is a failed attempt.
 func (e *Executor) invoke(ctx context.Context, c *claim, now time.Time) (_ agent.Effects, err error) {
+	// The checkpoint stores microseconds, and a replay must give a Go agent the same time again.
+	c.nowUS = now.UnixMicro()
 	deadline := now.Add(e.o.StepDeadline)
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
@@ -283,8 +285,8 @@ func (e *Executor) invoke(ctx context.Context, c *claim, now time.Time) (_ agent
 		Agent:     c.agent,
 		Number:    c.step,
 		Attempt:   c.attempt,
-		Now:       now.UTC(),
-		Deadline:  deadline.UTC(),
+		Now:       time.UnixMicro(c.nowUS).UTC(),
+		Deadline:  deadline.UTC().Truncate(time.Microsecond),
 		State:     bytes.Clone(c.state),
 		LastError: c.lastError,
 		Cancelled: c.cancelled,

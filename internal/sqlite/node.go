@@ -10,7 +10,7 @@ import (
 
 const (
 	nodeAppID   = 0x50535452 // PSTR
-	nodeVersion = 11         // version of schema.sql
+	nodeVersion = 12         // version of schema.sql
 )
 
 // nodeUpgrades holds the node schema's upgrade steps, keyed by the version that each step starts from.
@@ -39,6 +39,7 @@ var nodeUpgrades = map[int]Fill{
 	8:  {},
 	9:  {},
 	10: {},
+	11: {},
 }
 
 // Node is the identity of a node's database.

@@ -314,6 +314,7 @@ func (c *cut) moveSteps(ctx context.Context, tx *sqlite.Tx, b *branchRow, to, fo
 		}
 
 		_, _, err = tx.Exec(ctx, `UPDATE checkpoint SET
+				request_branch = COALESCE(request_branch, (SELECT ulid FROM branch WHERE id = checkpoint.branch)),
 				branch = ?,
 				lsn = lsn + ?,
 				event_lsn = ?,

@@ -58,11 +58,24 @@ func testCounter(t *testing.T, a agent.Agent) {
 	}
 }
 
+const frameEnd = `,"features":["cancel_calls","cancellable","detail","parallel","pause","reply_to"]}` + "\n"
+
+func TestRequestHasTheSenderOfACommand(t *testing.T) {
+	t.Parallel()
+	s := step("i")
+	s.Input.From, s.Input.ReplyTo = &agent.Sender{Node: "n", Agent: "a", Run: "r", ID: `"é/1`}, `\`
+	s.Replay = agent.ReplayStep
+	const want = `"from":{"node":"n","agent":"a","run":"r","id":"\"é/1"},"reply_to":"\\"},"replay":"step"` + frameEnd
+	if got := appendFrame(nil, s); !bytes.HasSuffix(got, []byte(want)) {
+		t.Errorf("got %s, want it to end with %s", got, want)
+	}
+}
+
 func TestRequestHasTheAttributesOfAnEvent(t *testing.T) {
 	t.Parallel()
 	s := step("i")
 	s.Input.Subject, s.Input.Time, s.Input.Extensions = `a"b`, "2026-01-31T13:00:00+01:00", json.RawMessage("{\"x\":[0.10,\n1]}")
-	const want = `"source":"cli","subject":"a\"b","time":"2026-01-31T13:00:00+01:00","extensions":{"x":[0.10, 1]}}}` + "\n"
+	const want = `"source":"cli","subject":"a\"b","time":"2026-01-31T13:00:00+01:00","extensions":{"x":[0.10, 1]}}` + frameEnd
 	if got := appendFrame(nil, s); !bytes.HasSuffix(got, []byte(want)) {
 		t.Errorf("got %s, want it to end with %s", got, want)
 	}
@@ -77,7 +90,7 @@ func TestRequestEmbedsStateAndDataWithoutReencoding(t *testing.T) {
 	const want = `{"id":"t/r/b/1/i\"1","tenant":"t","run":"r","branch":"b","agent":"a","step":1,"attempt":1,` +
 		`"now":"2026-02-03T04:05:06.000007Z","deadline":"2026-02-03T04:05:06.000000Z",` +
 		`"state":{"n": 9007199254740993,   "x":"\ud800\n<", "input":0.10},` +
-		`"input":{"id":"i\"1","type":"in","data":[-0.0, {"a":1,"a":2}],"at":"2026-02-03T04:05:06.000007Z","source":"cli"}}` + "\n"
+		`"input":{"id":"i\"1","type":"in","data":[-0.0, {"a":1,"a":2}],"at":"2026-02-03T04:05:06.000007Z","source":"cli"}` + frameEnd
 	if got := string(appendFrame(nil, s)); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
@@ -86,7 +99,7 @@ func TestRequestEmbedsStateAndDataWithoutReencoding(t *testing.T) {
 	}
 	s = agent.Step{Tenant: "t", Run: "r", Branch: "b", Agent: "a", Number: 2, Attempt: 3, Now: stepTime, Deadline: stepTime, LastError: "no\nway"}
 	const bare = `{"id":"t/r/b/2/-","tenant":"t","run":"r","branch":"b","agent":"a","step":2,"attempt":3,` +
-		`"now":"2026-02-03T04:05:06.000007Z","deadline":"2026-02-03T04:05:06.000007Z","state":null,"input":null,"last_error":"no\nway"}` + "\n"
+		`"now":"2026-02-03T04:05:06.000007Z","deadline":"2026-02-03T04:05:06.000007Z","state":null,"input":null,"last_error":"no\nway"` + frameEnd
 	if got := string(appendFrame(nil, s)); got != bare {
 		t.Errorf("got  %s\nwant %s", got, bare)
 	}

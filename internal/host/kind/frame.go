@@ -9,6 +9,10 @@ import (
 	"postrider/internal/rawjson"
 )
 
+// features lists the additions to the reply that this node accepts. An older node rejects them as unknown, so an agent
+// that must work on both needs the list.
+const features = `["cancel_calls","cancellable","detail","parallel","pause","reply_to"]`
+
 // appendFrame appends the request for one step as a single line. It builds the JSON by hand around the state and the
 // data, because json.Marshal would change their bytes: it rewrites escapes, and would rewrite numbers if they were ever
 // decoded.
@@ -22,27 +26,7 @@ func appendFrame(b []byte, s agent.Step) []byte {
 	b = appendTime(append(b, `,"now":`...), s.Now)
 	b = appendTime(append(b, `,"deadline":`...), s.Deadline)
 	b = appendRaw(append(b, `,"state":`...), s.State)
-
-	b = append(b, `,"input":`...)
-	if in := s.Input; in != nil {
-		b = appendString(append(b, `{"id":`...), in.ID)
-		b = appendString(append(b, `,"type":`...), in.Type)
-		b = appendRaw(append(b, `,"data":`...), in.Data)
-		b = appendTime(append(b, `,"at":`...), in.At)
-		b = appendString(append(b, `,"source":`...), in.Source)
-		if in.Subject != "" {
-			b = appendString(append(b, `,"subject":`...), in.Subject)
-		}
-		if in.Time != "" {
-			b = appendString(append(b, `,"time":`...), in.Time)
-		}
-		if len(in.Extensions) > 0 {
-			b = appendRaw(append(b, `,"extensions":`...), in.Extensions)
-		}
-		b = append(b, '}')
-	} else {
-		b = append(b, "null"...)
-	}
+	b = appendInput(append(b, `,"input":`...), s.Input)
 
 	if s.Cancelled {
 		b = append(b, `,"cancelled":true`...)
@@ -50,7 +34,43 @@ func appendFrame(b []byte, s agent.Step) []byte {
 	if s.LastError != "" {
 		b = appendString(append(b, `,"last_error":`...), s.LastError)
 	}
-	return append(b, '}', '\n')
+	if s.Replay != "" {
+		b = appendString(append(b, `,"replay":`...), string(s.Replay))
+	}
+	return append(b, `,"features":`+features+"}\n"...)
+}
+
+func appendInput(b []byte, in *agent.Input) []byte {
+	if in == nil {
+		return append(b, "null"...)
+	}
+
+	b = appendString(append(b, `{"id":`...), in.ID)
+	b = appendString(append(b, `,"type":`...), in.Type)
+	b = appendRaw(append(b, `,"data":`...), in.Data)
+	b = appendTime(append(b, `,"at":`...), in.At)
+	b = appendString(append(b, `,"source":`...), in.Source)
+
+	if in.Subject != "" {
+		b = appendString(append(b, `,"subject":`...), in.Subject)
+	}
+	if in.Time != "" {
+		b = appendString(append(b, `,"time":`...), in.Time)
+	}
+	if len(in.Extensions) > 0 {
+		b = appendRaw(append(b, `,"extensions":`...), in.Extensions)
+	}
+
+	if from := in.From; from != nil {
+		b = appendString(append(b, `,"from":{"node":`...), from.Node)
+		b = appendString(append(b, `,"agent":`...), from.Agent)
+		b = appendString(append(b, `,"run":`...), from.Run)
+		b = append(appendString(append(b, `,"id":`...), from.ID), '}')
+	}
+	if in.ReplyTo != "" {
+		b = appendString(append(b, `,"reply_to":`...), in.ReplyTo)
+	}
+	return append(b, '}')
 }
 
 // appendString also escapes <, >, &, U+2028 and U+2029, unlike rawjson.AppendString. Some line readers split at the

@@ -47,8 +47,9 @@ func TestRequestSchemaDescribesTheRequest(t *testing.T) {
 			field.SetString("2030-01-01T00:00:00Z")
 		}
 	}
+	retry.Input.From = &agent.Sender{Node: "n", Agent: "a", Run: "r", ID: "ask"}
 	continued := step("x")
-	continued.Input = nil
+	continued.Input, continued.Replay = nil, agent.ReplayCheck
 	cancelled := step("x")
 	cancelled.Cancelled = true
 	for _, s := range []agent.Step{step("x"), retry, continued, cancelled} {

@@ -20,25 +20,43 @@ const (
 // limits.
 const omittedExtension = "omittedattributes"
 
-// Attributes are the CloudEvents attributes that an agent receives besides the type and the source. They are stored and
-// handed over as the text of a JSON object with these fields, which is empty if the input has none.
+// Attributes are the optional properties of an input: those of a CloudEvent besides the type and the source, or those of
+// a run's command. They are stored and handed over as the text of a JSON object with these fields, which is empty if the
+// input has none. Every node passes that text on unchanged, including the fields that it does not know.
 type Attributes struct {
 	Subject string `json:"subject"`
 	Time    string `json:"time"` // as the sender wrote it
 	// Extensions is a JSON object with the sender's values, byte for byte; nil if there are none.
 	Extensions json.RawMessage `json:"extensions"`
 
+	From    *Sender `json:"from,omitempty"`
+	ReplyTo string  `json:"reply_to,omitempty"`
+
 	// ReplayUS is not for the agent. It marks the command of a step that a restored node may have taken before.
 	ReplayUS int64 `json:"replay_us,omitempty"`
 }
 
-// ReplayAttributes returns the stored form of Attributes that have only ReplayUS. It is empty unless replayUS is
+// Sender identifies a command and the run that sent it. It converts to agent.Sender.
+type Sender struct {
+	Node  string `json:"node"`
+	Agent string `json:"agent"`
+	Run   string `json:"run"`
+	ID    string `json:"id"`
+}
+
+// CommandAttributes returns the stored form of the Attributes of a run's command. It leaves out replayUS unless that is
 // positive.
-func ReplayAttributes(replayUS int64) string {
-	if replayUS <= 0 {
-		return ""
+func CommandAttributes(from Sender, replyTo string, replayUS int64) string {
+	b := rawjson.AppendField(make([]byte, 0, 192), `{"from":{"node":`, from.Node)
+	b = rawjson.AppendField(b, `,"agent":`, from.Agent)
+	b = rawjson.AppendField(b, `,"run":`, from.Run)
+	b = append(rawjson.AppendField(b, `,"id":`, from.ID), '}')
+
+	b = rawjson.AppendOptional(b, `,"reply_to":`, replyTo)
+	if replayUS > 0 {
+		b = rawjson.AppendNumber(b, `,"replay_us":`, replayUS)
 	}
-	return fmt.Sprintf(`{"replay_us":%d}`, replayUS)
+	return string(append(b, '}'))
 }
 
 // ParseAttributes parses and validates the stored form of Attributes. The error text is meant to follow a noun.
