@@ -1,0 +1,127 @@
+"""The effects that handlers and workflows have in common."""
+
+from __future__ import annotations
+
+import base64
+from datetime import datetime
+from typing import Any
+
+from . import _json, _time
+from ._json import Object
+from ._time import Duration
+
+# A command whose ID has this prefix expects an answer, which is a command of one of these types.
+ASK_PREFIX = "ask:"
+ANSWER = "reply"
+FAILED_ANSWER = "reply.failure"
+
+
+class Reply:
+    """Collects the fields of one step's reply. While it is disabled, it discards them."""
+
+    def __init__(self) -> None:
+        self.fields: Object = {}
+        self.enabled = True
+
+    def add(self, field: str, item: Any) -> None:
+        if self.enabled:
+            self.fields.setdefault(field, []).append(item)
+
+    def emit(self, type: str, data: Any) -> None:
+        self.add("events", {"type": type, "data": data})
+
+    def cancel(self, id: str) -> None:
+        """Cancels a command, also one of this reply: the node applies cancellations before commands."""
+        if self.enabled and "commands" in self.fields:
+            self.fields["commands"] = [c for c in self.fields["commands"] if c.get("id") != id]
+        if id not in self.fields.get("cancel", ()):
+            self.add("cancel", id)
+
+    def answer(self, asker: Object | None, type: str, data: Any) -> None:
+        if asker is not None:
+            target = {"agent": f"{asker['agent']}@{asker['node']}", "run": asker["run"], "reply_to": asker["id"]}
+            self.add("commands", {**target, "type": type, "data": data})
+
+
+def asker(input: Object) -> Object | None:
+    """Returns the sender of an input if it waits for an answer."""
+    sender: Object = input.get("from") or {}
+    return sender if sender.get("id", "").startswith(ASK_PREFIX) else None
+
+
+def command(agent: str, run: str, type: str, data: Any) -> Object:
+    return {"agent": name("agent", agent), "run": name("run", run), "type": name("type", type), "data": data}
+
+
+def name(what: str, value: Any) -> str:
+    if not isinstance(value, str) or not value:
+        raise TypeError(f"the {what} must be a string that is not empty, not {value!r}")
+    return value
+
+
+class Effects:
+    """What a step can do. The node commits the effects together with the state, and then carries them out."""
+
+    def __init__(self, request: Object, reply: Reply) -> None:
+        self._reply = reply
+        self._now: str = request["now"]
+        self.tenant: str = request["tenant"]
+        self.agent: str = request["agent"]
+        self.run_name: str = request["run"]
+
+    @property
+    def now(self) -> datetime:
+        """The time of the current step, in UTC. Unlike the clock, it is the same in a replay, and virtual in a Sim."""
+        return _time.parse(self._now)
+
+    def emit(self, type: str, data: Any = None, *, subject: str | None = None) -> None:
+        """Publishes an event for consumers."""
+        if name("type", type).startswith("postrider."):
+            raise ValueError(f"the event type {type} is reserved for the runtime")
+        event = {"type": type, "data": _json.encode(data)}
+        self._act("events", event if subject is None else {**event, "subject": subject})
+
+    def publish(
+        self,
+        topic: str,
+        payload: Any,
+        *,
+        retain: bool = False,
+        expires_in: Duration | None = None,
+        uplink: bool = False,
+    ) -> None:
+        """Publishes an MQTT message. A str or bytes is sent as it is, and any other payload as JSON."""
+        message: Object = {"topic": name("topic", topic)}
+        if "+" in topic or "#" in topic:
+            raise ValueError(f"cannot publish to {topic}, because it has a wildcard")
+
+        if isinstance(payload, (bytes, bytearray)):
+            message["base64"] = base64.b64encode(payload).decode()
+        else:
+            message["text" if isinstance(payload, str) else "data"] = _json.encode(payload)
+        message.update({flag: True for flag, value in (("retain", retain), ("uplink", uplink)) if value})
+        if expires_in is not None:
+            message["expires_in"] = _time.expiry(expires_in)
+        self._act("messages", message, f"publish {topic}", payload)
+
+    def send(
+        self,
+        agent: str,
+        run: str,
+        type: str,
+        data: Any = None,
+        *,
+        delay: Duration | datetime | None = None,
+        expires_in: Duration | None = None,
+    ) -> None:
+        """Sends an input to a run of an agent, which is NAME or NAME@NODE. It does not wait for an answer."""
+        sent = command(agent, run, type, _json.encode(data))
+        if delay is not None:
+            sent.update(_time.due(delay))
+        if expires_in is not None:
+            sent["expires_in"] = _time.expiry(expires_in)
+        self._act("commands", sent, f"send {agent} {type}", [run, data])
+
+    def _act(self, field: str, item: Object, action: str | None = None, arguments: Any = None) -> None:
+        """Adds an effect to the reply. A workflow also records the action and its arguments in its journal."""
+        self._reply.add(field, item)

@@ -1,0 +1,74 @@
+"""The exceptions of the SDK, and how an exception is reported to the node."""
+
+from __future__ import annotations
+
+import os
+import sysconfig
+import traceback
+from types import FrameType
+
+_SDK_DIRECTORY = os.path.dirname(__file__) + os.sep
+
+
+class Failure(Exception):
+    """An expected failure. In a tool, it promises that the action has not happened. In a workflow, it runs the undo list."""
+
+
+class Timeout(Failure):
+    """An operation's timeout has passed. A call that raises it has certainly not run."""
+
+
+class Cancelled(BaseException):
+    """An operator has cancelled the run. It is not an Exception, so that a retry loop does not catch it."""
+
+
+class Refused(BaseException):
+    """The step's input becomes a dead letter."""
+
+
+class Stuck(BaseException):
+    """The run cannot continue until a person has changed something. The message must hold no user data."""
+
+
+def in_sdk(filename: str) -> bool:
+    return filename.startswith(_SDK_DIRECTORY)
+
+
+def in_application(filename: str) -> bool:
+    """Reports whether a source file is the user's own, and not part of the SDK, of Python or of an installed package."""
+    if in_sdk(filename) or filename.startswith("<"):
+        return False
+    installed = {"site-packages", "dist-packages"} & set(filename.split(os.sep))
+    return not installed and not filename.startswith(sysconfig.get_path("stdlib") + os.sep)
+
+
+def location(frame: FrameType | None) -> str | None:
+    """Returns FILE:LINE for the innermost frame of a stack that is outside the SDK."""
+    while frame is not None and in_sdk(frame.f_code.co_filename):
+        frame = frame.f_back
+    return None if frame is None else f"{os.path.basename(frame.f_code.co_filename)}:{frame.f_lineno}"
+
+
+def raised_at(error: BaseException) -> str | None:
+    """Returns FILE:LINE for the last line of the application that an exception has passed through."""
+    frames = [f for f in traceback.extract_tb(error.__traceback__) if in_application(f.filename)]
+    return f"{os.path.basename(frames[-1].filename)}:{frames[-1].lineno}" if frames else None
+
+
+def summary(error: BaseException) -> str:
+    """Returns an exception's type and location. Its text is left out, because a summary may be published."""
+    where = raised_at(error)
+    return f"{type(error).__name__} at {where}" if where else type(error).__name__
+
+
+def last_line(error: BaseException) -> str:
+    text = str(error).partition("\n")[0]
+    return f"{summary(error)}: {text}" if text else summary(error)
+
+
+def detail(error: BaseException) -> str:
+    """Returns an exception's traceback, starting where the SDK called the application."""
+    frames = error.__traceback__
+    while frames is not None and in_sdk(frames.tb_frame.f_code.co_filename):
+        frames = frames.tb_next
+    return "".join(traceback.format_exception(type(error), error, frames))

@@ -1,0 +1,243 @@
+"""The operations of a workflow, rebuilt in each step by applying the journal's entries to its code."""
+
+from __future__ import annotations
+
+import sys
+from collections import Counter
+from collections.abc import Coroutine
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any, Callable
+
+from . import _errors, _time, _types
+from ._effects import ASK_PREFIX, Reply
+from ._errors import Cancelled, Failure, Refused, Stuck, Timeout
+from ._journal import Journal
+from ._json import Object
+from ._scheduler import Operation, Scheduler
+from ._time import Duration
+
+TIMER = "workflow.timer"
+
+_MAX_REFUSALS = 10_000
+
+
+@dataclass
+class Open:
+    """An operation that waits for an entry."""
+
+    kind: str  # call, run, ask, sleep, receive or resume
+    name: str
+    operation: Operation[Any]
+    hint: Any = Any  # the type of the result
+    has_timer: bool = False
+    match: Callable[[Any], bool] | None = None  # of a receive
+    function: Callable[[], Any] | None = None  # of a run
+
+    def __str__(self) -> str:
+        return f"{self.kind} {self.name}".rstrip()
+
+
+class NotPerformed(Failure):
+    """An operator has rejected a call. Unlike a tool's own failure, that is not retried."""
+
+
+class Execution:
+    def __init__(self, journal: Journal, reply: Reply) -> None:
+        self.journal, self.reply = journal, reply
+        self.scheduler = Scheduler()
+        self.open: dict[str, Open] = {}
+        self.unread: list[Object] = []
+        self.work: list[tuple[str, Operation[Any]]] = []  # what the end of the workflow waits for
+        self.stopped: str | None = None  # why new operations raise Cancelled
+        self.compensating = False
+        self.in_run = False
+        self._refusals = 0
+
+    def record(self, operation: str, where: str | None = None) -> str | None:
+        """Records an operation, or compares it with the journal. It returns None if the workflow has halted."""
+        if self.in_run:
+            raise RuntimeError("a function in ctx.run must not use ctx, because a replay does not execute it")
+        if self.scheduler.halted:
+            return None
+
+        id = self.journal.record(operation)
+        if id is None:
+            where = where or self.caller()
+            self.scheduler.halt(self.journal.mismatch(where, f'does "{operation}"'))
+        return id
+
+    def caller(self) -> str:
+        """Returns the line of the workflow that is running or waiting. Frames outside the scheduler do not count."""
+        frame: Any = sys._getframe()
+        while frame is not None and _errors.in_sdk(frame.f_code.co_filename):
+            if frame.f_code.co_name in ("_advance", "apply"):
+                return self.scheduler.waiting_at() or "the workflow"
+            frame = frame.f_back
+        return _errors.location(frame) or "the workflow"
+
+    def start(
+        self, kind: str, name: str, detail: str = "", *, compensation: bool = False, **fields: Any
+    ) -> tuple[str | None, Operation[Any]]:
+        """Opens an operation. Without an ID, it has not been opened: it raises Cancelled, or never finishes."""
+        if self.stopped is not None and not compensation:
+            self._refusals += 1
+            if self._refusals > _MAX_REFUSALS:
+                self.scheduler.halt(Stuck(f"the loop at {self.caller()} catches Cancelled; catch only Failure"))
+            return None, self.scheduler.failed(Cancelled(self.stopped))
+
+        waiting = Open(kind, name, Operation(self.scheduler), **fields)
+        id = self.record(f"{waiting} {detail}".rstrip())
+        if id is not None:
+            self.open[id] = waiting
+        return id, waiting.operation
+
+    def set_timer(self, id: str, when: Duration | datetime) -> None:
+        self.open[id].has_timer = True
+        if self.reply.enabled:
+            self.reply.add("commands", {"type": TIMER, "id": id, "data": id, **_time.due(when)})
+
+    def track(self, name: str, operation: Operation[Any]) -> Operation[Any]:
+        self.work.append((name, operation))
+        return operation
+
+    def spawn(self, name: str, coroutine: Coroutine[Any, Any, Any]) -> Operation[Any]:
+        return self.track(name, self.scheduler.spawn(coroutine))
+
+    async def drain(self) -> None:
+        """Waits for all calls and branches, and reports the failures that the workflow has never awaited."""
+        while self.work:
+            work, self.work = self.work, []
+            for _, operation in work:
+                await settled(operation)
+            for name, operation in work:
+                if not operation._observed and isinstance(operation._error, Failure):
+                    self.warn("workflow.unawaited_failure", {"operation": name, "error": str(operation._error)})
+
+    def warn(self, type: str, data: Object) -> None:
+        if self.reply.enabled:
+            print(f"{type}: {', '.join(f'{k} {v}' for k, v in data.items() if k != 'error')}", file=sys.stderr)
+            self.reply.emit(type, data)
+
+    def stop(self, reason: str) -> None:
+        """Makes every wait and every new operation raise Cancelled. Calls stay open, because they may have started."""
+        self.stopped = self.stopped or reason
+        for id, waiting in list(self.open.items()):
+            if waiting.kind != "call":
+                self._close(id, error=Cancelled(self.stopped))
+
+    def find(self, kind: str) -> str | None:
+        """Returns the ID of the oldest open operation of a kind."""
+        return next((id for id, waiting in self.open.items() if waiting.kind == kind), None)
+
+    def count_unread(self) -> dict[str, int]:
+        return dict(Counter(entry["type"] for entry in self.unread))
+
+    def apply(self, entry: Object) -> None:
+        """Finishes the operations that an entry concerns. The coroutines that wait for them become ready."""
+        kind = entry["kind"]
+        if kind == "input":
+            self._deliver(entry)
+        elif kind == "cancel":
+            self._cancel(entry["reason"])
+        elif entry["op"] not in self.open:
+            raise self.journal.mismatch(self.caller(), "does not wait for this result")
+        elif kind == "timer":
+            waiting = self.open[entry["op"]]
+            waiting.has_timer = False
+            self._close(entry["op"], error=None if waiting.kind == "sleep" else Timeout(f"{waiting} timed out"))
+        else:
+            self._finish(entry)
+
+    def take_unread(self, id: str) -> None:
+        """Gives a new receive the oldest input that suits it. It is too late to make an invalid one a dead letter."""
+        for entry in list(self.unread):
+            try:
+                if self._offer(id, entry):
+                    return
+            except _types.Invalid as error:
+                self.unread.remove(entry)
+                self.record(f"skip {entry['step']}")
+                self.warn("workflow.input_rejected", {"type": entry["type"], "error": f"invalid input: {error}"})
+
+    def _deliver(self, entry: Object) -> None:
+        self.unread.append(entry)
+        errors = []
+        receivers = [id for id, w in self.open.items() if w.kind == "receive" and w.name == entry["type"]]
+        for id in receivers:
+            try:
+                if self._offer(id, entry):
+                    return
+            except _types.Invalid as error:
+                errors.append(error)
+
+        if errors and len(errors) == len(receivers):
+            self._reject(errors[0])
+
+    def _offer(self, id: str, entry: Object) -> bool:
+        waiting = self.open[id]
+        if entry["type"] != waiting.name:
+            return False
+        value = _types.decode(waiting.hint, entry["data"], "data")
+        if waiting.match is not None and not waiting.match(value):
+            return False
+
+        self.unread.remove(entry)
+        self.record(f"take {entry['step']}")  # or changed code could silently take another input
+        self._close(id, value)
+        return True
+
+    def _reject(self, error: _types.Invalid) -> None:
+        if self.journal.live:
+            raise Refused(f"invalid input: {error}")
+        raise self.journal.mismatch(self.caller(), f"refuses the input ({error})")
+
+    def _cancel(self, reason: str) -> None:
+        if self.compensating:
+            return
+        self.stop(f"cancelled: {reason}" if reason else "cancelled")
+        for id in self.open:
+            self.reply.add("cancel_calls", id)
+
+    def _finish(self, entry: Object) -> None:
+        id, waiting, status = entry["op"], self.open[entry["op"]], entry["status"]
+        if status != "ok":
+            self._close(id, error=self._failure(waiting, status, entry["error"]))
+            return
+
+        try:
+            self._close(id, _types.decode(waiting.hint, entry["data"], "result"))
+        except _types.Invalid as error:
+            if waiting.kind == "ask":
+                self._reject(error)
+            raise Stuck(
+                f"{self.caller()}: the result of {waiting.name} does not have its declared type: {error}"
+            ) from None
+
+    def _failure(self, waiting: Open, status: str, text: str) -> BaseException:
+        if status == "error":
+            return Failure(text)
+        if status == "expired":
+            return Timeout(f"{waiting} timed out")
+        if status == "cancelled":
+            return Cancelled(self.stopped or f"{waiting} was cancelled")
+        return NotPerformed(f"{waiting} was {status}" + (f": {text}" if text else ""))
+
+    def _close(self, id: str, value: Any = None, error: BaseException | None = None) -> None:
+        waiting = self.open.pop(id)
+        if waiting.has_timer:
+            self.reply.cancel(id)
+        if waiting.kind == "ask" and error is not None:
+            self.reply.cancel(ASK_PREFIX + id)
+        self.scheduler.finish(waiting.operation, value, error)
+
+
+class settled:
+    """Awaits an operation without taking its result or its error."""
+
+    def __init__(self, operation: Operation[Any]) -> None:
+        self._operation = operation
+
+    def __await__(self) -> Any:
+        while not self._operation._done or self._operation._scheduler.halted:
+            yield self._operation

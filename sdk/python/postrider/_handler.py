@@ -1,0 +1,310 @@
+"""Agents that are classes: the fields are the state, and each input takes one step in one method."""
+
+from __future__ import annotations
+
+import base64
+import copy
+import dataclasses
+import functools
+import inspect
+import sys
+from collections.abc import Hashable
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any, Callable, NamedTuple, TypeVar
+
+from . import _effects, _json, _time, _topics, _types
+from ._effects import Effects, Reply
+from ._errors import Failure, Refused, Stuck
+from ._journal import VERSION_KEY
+from ._json import Object
+from ._time import Duration
+from ._tool import Tools
+
+F = TypeVar("F", bound=Callable[..., Any])
+
+_TRIGGERS = "__postrider_triggers__"
+
+
+class Trigger(NamedTuple):
+    kind: str  # type, topic, schedule or result
+    key: Any
+    run: str | None
+
+
+def on(
+    name: str | None = None,
+    *,
+    topic: str | None = None,
+    schedule: str | None = None,
+    result: Callable[..., Any] | str | None = None,
+    run: str | None = None,
+) -> Callable[[F], F]:
+    """Makes a method the handler of some inputs. A method may have several of these decorators.
+
+    name is an input's type or a timer's name, or an MQTT filter if it contains a slash. topic is always a filter.
+    schedule is a cron expression or an interval such as "@every 30s". result is a tool whose results the method handles.
+
+    A filter's messages and a schedule's ticks go to the run that is named like the agent, unless run names another.
+    For a filter, {1} in run stands for level 1 of the topic, counted from 0.
+    """
+    given = {"type": name, "topic": topic, "schedule": schedule, "result": result}
+    kinds = [kind for kind, key in given.items() if key is not None]
+    if len(kinds) != 1 or callable(name):
+        raise TypeError('@on needs one input type, topic, schedule or result, as in @on("message")')
+
+    kind, key = kinds[0], given[kinds[0]]
+    if name is not None and "/" in name:
+        kind = "topic"
+    if kind == "topic":
+        _topics.check_filter(str(key))
+    if schedule is not None:
+        key = " ".join(schedule.split())
+    if run is not None and kind not in ("topic", "schedule"):
+        raise TypeError("run= applies only to an MQTT filter or a schedule")
+
+    def decorate(method: F) -> F:
+        if inspect.iscoroutinefunction(method):
+            raise TypeError(
+                f"the handler {method.__qualname__} must not be async; to wait for something, use a workflow"
+            )
+        setattr(method, _TRIGGERS, [Trigger(kind, key, run), *getattr(method, _TRIGGERS, [])])
+        return method
+
+    return decorate
+
+
+@dataclass(frozen=True)
+class Result:
+    """The outcome of a call that a handler has requested."""
+
+    id: str
+    tool: str
+    status: str
+    """ok, error, rejected, cancelled or expired"""
+    result: Any = None
+    error: str = ""
+
+    @property
+    def ok(self) -> bool:
+        return self.status == "ok"
+
+
+class Context(Effects):
+    """What a handler can do in its step."""
+
+    def __init__(self, request: Object, reply: Reply, tools: Tools) -> None:
+        super().__init__(request, reply)
+        self._tools = tools
+        self.input: Object = request["input"]
+        """The input as the agent protocol describes it."""
+        self.topic: str = self.input["data"]["topic"] if _is_message(self.input) else ""
+        """The topic of a plain MQTT message, and otherwise empty."""
+
+    def timer(self, name: str, when: Duration | datetime, data: Any = None) -> None:
+        """Sends this run an input of the type name, after a duration or at a time. It replaces the timer of that name."""
+        timer = {"type": _effects.name("name", name), "id": name, "data": _json.encode(data), **_time.due(when)}
+        self._reply.cancel(name)
+        self._reply.add("commands", timer)
+
+    def cancel(self, name: str) -> None:
+        """Cancels the timer of that name, if there is one."""
+        self._reply.cancel(_effects.name("name", name))
+
+    def call(
+        self, tool: Callable[..., Any] | str, /, *args: Any, timeout: Duration | None = None, **kwargs: Any
+    ) -> None:
+        """Requests a call, which expires if it has not started within timeout. @on(result=tool) handles its outcome."""
+        request = self._tools.request(tool, args, kwargs, timeout=timeout)
+        call = {"tool": request.name, "args": request.encode()}
+        self._reply.add("calls", call if timeout is None else {**call, "expires_in": _time.expiry(timeout)})
+
+    def done(self) -> None:
+        """Ends the run after this step."""
+        self._reply.fields["next"] = "done"
+
+
+class _Handler:
+    def __init__(self, trigger: Trigger, method: Callable[..., Any]) -> None:
+        self.trigger, self.method = trigger, method
+        if len(inspect.signature(method).parameters) not in (2, 3):
+            raise TypeError(f"the handler {method.__qualname__} must take (self, ctx) or (self, ctx, data)")
+
+    @functools.cached_property
+    def data(self) -> _types.Field | None:
+        fields = list(_types.parameters(self.method).values())
+        return fields[2] if len(fields) == 3 else None
+
+    def arguments(self, input: Object) -> list[Any]:
+        if self.data is None or (input["data"] is None and not self.data.required):
+            return []
+        if self.trigger.kind == "result":
+            return [_types.decode(Result, input["data"], "data")]
+        if self.trigger.kind == "topic" and _is_message(input):
+            return [_payload(self.data.hint, input["data"])]
+        return [_types.decode(self.data.hint, input["data"], "data")]
+
+
+class HandlerAgent:
+    kind = "handler"
+
+    def __init__(self, cls: type[Any], name: str, tools: Tools) -> None:
+        self.cls: Any = _as_dataclass(cls)
+        self.name, self.tools = name, tools
+
+        members = {key: member for base in reversed(cls.__mro__) for key, member in vars(base).items()}
+        self.handlers = [_Handler(t, member) for member in members.values() for t in getattr(member, _TRIGGERS, [])]
+        if not self.handlers:
+            raise TypeError(f"the agent {name} has no handler; mark a method with @on")
+        for i, handler in enumerate(self.handlers):
+            for earlier in self.handlers[:i]:
+                self._check_distinct(earlier.trigger, handler.trigger)
+
+    def check(self) -> None:
+        """Raises TypeError for an annotation or a trigger that would make a step fail."""
+        _types.schema(self.cls, {})
+        for handler in self.handlers:
+            if handler.trigger.kind == "result":
+                self._tool_name(handler.trigger.key)
+            elif handler.data is not None:
+                _types.schema(handler.data.hint, {})
+
+    def rules(self, kind: str) -> list[tuple[str, str]]:
+        """Returns the agent's filters or schedules, each with its run."""
+        return [(t.key, t.run or self.name) for t in (h.trigger for h in self.handlers) if t.kind == kind]
+
+    def step(self, request: Object, heartbeat: Callable[[], None]) -> Object:
+        input, stored = request["input"], request["state"]
+        if isinstance(stored, dict) and VERSION_KEY in stored:
+            raise Stuck(f"the run's state is the journal of a workflow, but {self.name} is now a class")
+        if input is None:
+            return {}
+
+        reply, asker = Reply(), _effects.asker(input)
+        handler = self._find(input)
+        if handler is None:
+            return self._unhandled(input, reply)
+        try:
+            arguments = handler.arguments(input)
+        except _types.Invalid as error:
+            raise Refused(f"invalid input: {error}") from None
+
+        agent = self._load(stored)
+        try:
+            answer = handler.method(agent, Context(request, reply, self.tools), *arguments)
+        except Failure as failure:
+            if asker is None:
+                raise Refused(str(failure) or type(failure).__name__) from None
+            reply = Reply()
+            reply.answer(asker, _effects.FAILED_ANSWER, {"error": str(failure)})
+            return reply.fields
+
+        if asker is not None:
+            reply.answer(asker, _effects.ANSWER, _json.encode(answer))
+        return {"state": self._save(agent), **reply.fields}
+
+    def _check_distinct(self, first: Trigger, second: Trigger) -> None:
+        """The node does not say which rule an input has matched, so the input alone must determine its handler."""
+        if first.kind != second.kind:
+            return
+        if first.key == second.key:
+            raise ValueError(f"the agent {self.name} has two handlers for {first.key}")
+        same_run = (first.run or self.name) == (second.run or self.name)
+        if first.kind == "topic" and not same_run and _topics.overlap(first.key, second.key):
+            raise ValueError(
+                f"the filters {first.key} and {second.key} of {self.name} overlap, so they need the same run"
+            )
+
+    def _tool_name(self, tool: Callable[..., Any] | str) -> str:
+        return tool if isinstance(tool, str) else self.tools.find(tool).name
+
+    def _find(self, input: Object) -> _Handler | None:
+        """Returns the first handler for the input's topic, schedule or tool, or else the one for its type."""
+        data = input["data"] if isinstance(input["data"], dict) else {}
+        for handler in self.handlers:
+            kind, key, _ = handler.trigger
+            if kind == "topic" and _is_message(input) and _topics.overlap(key, data["topic"]):
+                return handler
+            if kind == "schedule" and input["type"] == "schedule.tick" and key == data.get("schedule"):
+                return handler
+            if kind == "result" and input["type"] == "postrider.call.result" and self._tool_name(key) == data["tool"]:
+                return handler
+        return next((h for h in self.handlers if h.trigger.key == input["type"]), None)
+
+    def _unhandled(self, input: Object, reply: Reply) -> Object:
+        if input["type"] == "postrider.call.result":
+            call = input["data"]
+            if call["status"] != "ok":
+                print(
+                    f"the call of {call['tool']} has no result handler, and ended as {call['status']}", file=sys.stderr
+                )
+                reply.emit("call.failed", {"tool": call["tool"], "status": call["status"]})
+            return reply.fields
+
+        what = f"the topic {input['data']['topic']}" if _is_message(input) else f"the type {input['type']}"
+        known = ", ".join(h.trigger.key for h in self.handlers if h.trigger.kind != "result")
+        raise Refused(f"{self.name} has no handler for {what}; it handles {known}")
+
+    def _load(self, stored: Any) -> Any:
+        if stored is None:
+            return self.cls()
+        if hasattr(self.cls, "migrate"):
+            migrated = self.cls.migrate(stored)
+            stored = _json.encode(stored if migrated is None else migrated)
+
+        try:
+            return _types.decode(self.cls, stored, "state", state=True)
+        except _types.Invalid as error:
+            raise Stuck(
+                f"the stored state does not fit {self.cls.__name__}: {error}; convert it in migrate(old)"
+            ) from None
+
+    def _save(self, agent: Any) -> Any:
+        """Encodes the state. A mistake is reported in the step that makes it, while the stored state is still valid."""
+        fields = _types.record_fields(self.cls)
+        for name in vars(agent):
+            if name not in fields and not name.startswith("_"):
+                raise Stuck(f"self.{name} would be lost; declare it as a field of {self.cls.__name__}, with a type")
+
+        state = _json.encode(agent, state=True)
+        try:
+            _types.decode_fields(fields, state, "self.")
+        except _types.Invalid as error:
+            raise Stuck(f"a handler of {self.cls.__name__} left an invalid state: {error}") from None
+        return state
+
+
+def _as_dataclass(cls: type[Any]) -> type[Any]:
+    if _json.is_model(cls):
+        raise TypeError(f"the agent {cls.__name__} must be a plain class; its fields may be Pydantic models")
+    if "__dataclass_fields__" not in vars(cls):
+        for name, annotation in getattr(cls, "__annotations__", {}).items():
+            default = vars(cls).get(name)
+            if "ClassVar" not in str(annotation) and not isinstance(
+                default, Hashable
+            ):  # each run gets its own list or dict
+                setattr(cls, name, dataclasses.field(default_factory=functools.partial(copy.deepcopy, default)))
+            elif not hasattr(cls, name) and name not in getattr(cls, "__dataclass_fields__", {}):
+                raise TypeError(f"the field {cls.__name__}.{name} needs a default, which is its value in a new run")
+        cls = dataclass(cls)
+    return cls
+
+
+def _is_message(input: Object) -> bool:
+    data = input["data"]
+    return input["type"] == "mqtt.message" and isinstance(data, dict) and isinstance(data.get("topic"), str)
+
+
+def _payload(hint: Any, message: Object) -> Any:
+    """Decodes the payload of a plain MQTT message. A handler that asks for str or bytes gets it even if it is JSON."""
+    if isinstance(message.get("base64"), str):
+        if hint not in (bytes, Any):
+            raise _types.Invalid("payload", "is binary")
+        return base64.b64decode(message["base64"])
+
+    value = message.get("json", message.get("text"))
+    if hint is bytes:
+        return _json.utf8(message["text"] if "text" in message else _json.dumps(value))
+    if hint is str and not isinstance(value, str):
+        return _json.dumps(value)
+    return _types.decode(hint, value, "payload")

@@ -1,0 +1,69 @@
+"""A workflow's stored state. docs/reference/sdk.md describes its format, which both SDKs share."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from ._errors import Stuck
+from ._json import Object
+
+VERSION_KEY = "postrider_journal"
+VERSION = 1
+
+
+class Journal:
+    """The entries of a run, and the position within the entry that is being replayed or written."""
+
+    def __init__(self, state: Any) -> None:
+        if state is None:
+            state = {VERSION_KEY: VERSION, "journal": []}
+        if not isinstance(state, dict) or VERSION_KEY not in state:
+            raise Stuck("the run's state is not the journal of a workflow; it was written by another kind of agent")
+        if state[VERSION_KEY] != VERSION:
+            raise Stuck(f"the run's journal has version {state[VERSION_KEY]}; update this SDK with postrider sdk")
+
+        self.entries: list[Object] = state["journal"]
+        self.changes: list[str] = state.get("changed", [])
+        self.next: Object | None = state.get("next")  # an entry that is committed, but not yet applied
+
+        self.entry: Object = {}
+        self.live = False
+        self._position = 0
+
+    def begin(self, entry: Object, live: bool) -> None:
+        self.entry, self.live, self._position = entry, live, 0
+        if live:
+            self.entries.append(entry)
+
+    @property
+    def expected(self) -> str | None:
+        """The entry's next recorded operation."""
+        recorded: list[str] = self.entry.get("ops", [])
+        return recorded[self._position] if self._position < len(recorded) else None
+
+    def record(self, operation: str) -> str | None:
+        """Records an operation and returns its ID. In a replay, it returns None if another operation was recorded."""
+        if self.live:
+            self.entry.setdefault("ops", []).append(operation)
+        elif operation != self.expected:
+            return None
+
+        self._position += 1
+        return f"{self.entry['tag']}.{self._position - 1}"
+
+    def mismatch(self, where: str, action: str) -> Stuck:
+        """Describes a difference between the code at a source line and the entry that is being replayed."""
+        recorded = "nothing more" if self.expected is None else f'"{self.expected}"'
+        return Stuck(
+            f"the code does not match the run's journal: {where} now {action}, but step {self.entry['step']} recorded "
+            f"{recorded}; restore the old code or guard the change with ctx.changed, then resume the run"
+        )
+
+    def state(self, **status: Any) -> Object:
+        """Returns the state to store. The status is only for people, and comes first so that they see it."""
+        optional = {**status, "changed": self.changes, "next": self.next}
+        return {
+            VERSION_KEY: VERSION,
+            **{key: value for key, value in optional.items() if value},
+            "journal": self.entries,
+        }

@@ -1,0 +1,142 @@
+"""Converts Python values to JSON."""
+
+from __future__ import annotations
+
+import base64
+import dataclasses
+import datetime
+import decimal
+import enum
+import functools
+import hashlib
+import json
+import math
+import struct
+import uuid
+from collections.abc import Mapping
+from typing import Any
+
+Object = dict[str, Any]
+
+# The attribute in which a dataclass within a state keeps the stored fields that it does not declare.
+UNKNOWN_FIELDS = "__postrider_unknown__"
+
+
+def _parse_float(text: str) -> float | str:
+    number = float(text)
+    return number if math.isfinite(number) else text  # infinity could not be written back
+
+
+def _parse_int(text: str) -> int | str:
+    try:
+        return int(text)
+    except ValueError:
+        return text
+
+
+_decoder = json.JSONDecoder(parse_float=_parse_float)
+dumps = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False, allow_nan=False).encode
+_sorted_dumps = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False, sort_keys=True).encode
+
+
+def loads(text: str) -> Any:
+    """Parses JSON. A number that Python cannot represent becomes a string."""
+    try:
+        return _decoder.decode(text)
+    except ValueError:  # Python limits the digits of an integer
+        return json.loads(text, parse_float=_parse_float, parse_int=_parse_int)
+
+
+def utf8(text: str) -> bytes:
+    """Encodes JSON text. A lone surrogate becomes the escape that it arrived as."""
+    return text.encode("utf-8", "backslashreplace")
+
+
+def copy(value: Any) -> Any:
+    return _decoder.decode(dumps(value)) if isinstance(value, (dict, list)) else value
+
+
+def checksum(value: Any) -> str:
+    """Identifies an operation's arguments. Checksums are stored in journals, so the result must never change."""
+    return hashlib.sha256(utf8(_sorted_dumps(encode(value, canonical=True)))).hexdigest()[:12]
+
+
+def encode(value: Any, *, canonical: bool = False, state: bool = False) -> Any:
+    """Returns a copy of value that has only JSON types.
+
+    The canonical form is the same in all languages. It leaves out the fields that have their default, so that a new
+    optional field does not change a checksum. A state keeps its unknown fields.
+    """
+    kind = type(value)
+    if value is None or kind is str or kind is int or kind is bool:
+        return value
+    if isinstance(value, enum.Enum):
+        return encode(value.value, canonical=canonical)
+    if isinstance(value, float):
+        return _encode_float(value, canonical)
+
+    def part(item: Any) -> Any:
+        return encode(item, canonical=canonical, state=state)
+
+    if isinstance(value, (dict, Mapping)):
+        return {_encode_key(key): part(item) for key, item in value.items()}
+    if isinstance(value, (list, tuple)):
+        return [part(item) for item in value]
+    if isinstance(value, (set, frozenset)):
+        return sorted(map(part, value), key=_sorted_dumps)
+
+    if dataclasses.is_dataclass(kind):
+        fields = {
+            field.name: part(getattr(value, field.name))
+            for field in dataclass_fields(kind)
+            if not (canonical and _has_default(value, field))
+        }
+        return {**getattr(value, UNKNOWN_FIELDS, {}), **fields} if state else fields
+    if is_model(kind):
+        return part(value.model_dump(mode="json", by_alias=True, exclude_defaults=canonical))
+    return _encode_scalar(value)
+
+
+def is_model(hint: Any) -> bool:
+    """Reports whether hint is a model of Pydantic 2, which the SDK does not import."""
+    return isinstance(hint, type) and hasattr(hint, "model_validate") and hasattr(hint, "model_dump")
+
+
+@functools.lru_cache(maxsize=1024)
+def dataclass_fields(kind: Any) -> tuple[dataclasses.Field[Any], ...]:
+    return dataclasses.fields(kind)
+
+
+def _has_default(value: Any, field: dataclasses.Field[Any]) -> bool:
+    default = field.default if field.default_factory is dataclasses.MISSING else field.default_factory()
+    return bool(getattr(value, field.name) == default)
+
+
+def _encode_float(value: float, canonical: bool) -> Any:
+    if not math.isfinite(value):
+        raise ValueError(f"{value} cannot be stored as JSON")
+    if not canonical:
+        return float(value)
+    # Languages print the same number differently, and JavaScript cannot tell 1.0 from 1.
+    return int(value) if value.is_integer() else "float:" + struct.pack(">d", value).hex()
+
+
+def _encode_key(key: Any) -> str:
+    plain = encode(key)
+    if type(plain) not in (str, int):
+        raise TypeError(f"a key of type {type(key).__name__} cannot be stored as JSON")
+    return str(plain)
+
+
+def _encode_scalar(value: Any) -> Any:
+    if isinstance(value, (datetime.date, datetime.time)):
+        return value.isoformat()
+    if isinstance(value, (str, decimal.Decimal, uuid.UUID)):
+        return str(value)
+    if isinstance(value, int):
+        return int(value)
+    if isinstance(value, (bytes, bytearray)):
+        return base64.b64encode(value).decode()
+
+    advice = "; is an await missing?" if hasattr(value, "__await__") else ""
+    raise TypeError(f"a value of type {type(value).__name__} cannot be stored as JSON{advice}")

@@ -1,0 +1,140 @@
+"""Runs a workflow's coroutines, in an order that depends only on the journal."""
+
+from __future__ import annotations
+
+import contextlib
+import sys
+from collections import deque
+from collections.abc import Coroutine, Generator
+from typing import Any, Callable, Generic, TypeVar
+
+from . import _errors
+from ._errors import Cancelled, Failure
+
+T = TypeVar("T")
+
+# Each attempt to close a coroutine leaves one finally block that awaits something.
+_CLOSE_ATTEMPTS = 20
+
+FOREIGN_AWAIT = "a workflow may await only ctx operations; use ctx.sleep, ctx.gather, and ctx.run for other async code"
+
+
+class Restart(BaseException):
+    def __init__(self, data: Any) -> None:
+        self.data = data
+
+
+class Operation(Generic[T]):
+    """An operation of a workflow. It has already started; await it for its result."""
+
+    __slots__ = ("_done", "_error", "_observed", "_scheduler", "_value", "_waiters")
+
+    def __init__(self, scheduler: Scheduler) -> None:
+        self._scheduler = scheduler
+        self._done = self._observed = False
+        self._value: Any = None
+        self._error: BaseException | None = None
+        self._waiters: list[Callable[[], None]] = []
+
+    def __await__(self) -> Generator[Any, None, T]:
+        self._observed = True
+        while not self._done or self._scheduler.halted:
+            yield self
+        if self._error is not None:
+            raise self._error
+        value: T = self._value
+        return value
+
+    def __bool__(self) -> bool:
+        raise TypeError("an operation is neither true nor false; is an await missing?")
+
+
+class Scheduler:
+    """Wakes only the coroutines that wait for a finished operation.
+
+    Once it has halted, every await suspends for good. Raising instead would let a loop with a bare except spin.
+    """
+
+    def __init__(self) -> None:
+        self.halted = False
+        self._error: BaseException | None = None
+        self._ready: deque[Callable[[], None]] = deque()
+        self._coroutines: list[Coroutine[Any, Any, Any]] = []
+        self._last: Coroutine[Any, Any, Any] | None = None
+
+    def finish(self, operation: Operation[Any], value: Any = None, error: BaseException | None = None) -> None:
+        operation._done, operation._value, operation._error = True, value, error
+        self._ready.extend(operation._waiters)
+
+    def failed(self, error: BaseException) -> Operation[Any]:
+        operation: Operation[Any] = Operation(self)
+        self.finish(operation, error=error)
+        return operation
+
+    def spawn(self, coroutine: Coroutine[Any, Any, T]) -> Operation[T]:
+        """Runs a coroutine until it first waits, and returns an operation for its result."""
+        task: Operation[T] = Operation(self)
+        index = len(self._coroutines)
+        self._coroutines.append(coroutine)
+        self._advance(index, task)
+        return task
+
+    def run(self) -> None:
+        """Runs until every coroutine waits. It raises the error that has halted the workflow, if any."""
+        while self._ready and not self.halted:
+            self._ready.popleft()()
+        if self._error is not None:
+            raise self._error
+
+    def halt(self, error: BaseException) -> None:
+        if not self.halted:
+            self.halted, self._error = True, error
+
+    def waiting_at(self) -> str | None:
+        """Returns the source line at which the coroutine that ran last is waiting."""
+        where = None
+        coroutine: Any = self._last
+        while frame := getattr(coroutine, "cr_frame", None):
+            if not _errors.in_sdk(frame.f_code.co_filename):
+                where = _errors.location(frame)
+            coroutine = coroutine.cr_await
+        return where
+
+    def close(self) -> None:
+        """Discards the suspended coroutines. That runs their finally blocks, so the caller must turn off effects first."""
+        self.halted, self._last = True, None
+        hook, sys.unraisablehook = sys.unraisablehook, lambda _: None  # reports a coroutine that never lets go
+        try:
+            while self._coroutines:
+                _close(self._coroutines.pop())
+        finally:
+            sys.unraisablehook = hook
+
+    def _advance(self, index: int, task: Operation[Any]) -> None:
+        if self.halted:
+            return
+
+        coroutine = self._coroutines[index]
+        try:
+            awaited = coroutine.send(None)
+        except StopIteration as end:
+            self.finish(task, end.value)
+        except (Failure, Cancelled, Restart) as error:
+            self.finish(task, error=error)
+        except BaseException as bug:  # other branches must not act while this one is broken
+            if isinstance(bug, RuntimeError) and "event loop" in str(bug):
+                bug.args = (f"{bug}: {FOREIGN_AWAIT}",)
+            self.halt(bug)
+        else:
+            self._last = coroutine
+            if isinstance(awaited, Operation):
+                awaited._waiters.append(lambda: self._advance(index, task))
+            else:
+                self.halt(_errors.Stuck(f"{self.waiting_at()}: {FOREIGN_AWAIT}"))
+
+
+def _close(coroutine: Coroutine[Any, Any, Any]) -> None:
+    for _ in range(_CLOSE_ATTEMPTS):
+        with contextlib.suppress(BaseException):
+            coroutine.close()
+            return

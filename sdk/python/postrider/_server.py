@@ -1,0 +1,111 @@
+"""Talks to the node: the agent protocol for steps, and MCP for declarations and tools."""
+
+from __future__ import annotations
+
+import io
+import os
+import shlex
+import sys
+import threading
+from typing import TYPE_CHECKING, Any, BinaryIO
+
+from . import _json
+from ._json import Object
+from ._tool import Call, Outcome
+
+if TYPE_CHECKING:
+    from ._app import App
+
+
+def serve(app: App) -> None:
+    if sys.stdin.isatty():
+        command = shlex.quote(f"python3 {shlex.quote(sys.argv[0])}")
+        sys.exit(f"This program is a Postrider app. Run it with: postrider dev --app {command}")
+
+    requests, replies = _take_pipes()
+    with requests, replies:
+        server = _Server(app, replies)
+        try:
+            for line in requests:
+                if line.strip():
+                    server.handle(_json.loads(line.decode()))
+        finally:
+            server.wait()
+
+
+def _take_pipes() -> tuple[BinaryIO, BinaryIO]:
+    """Moves the protocol away from stdin and stdout, where the application and its child processes could disturb it."""
+    requests, replies = os.fdopen(os.dup(0), "rb"), os.fdopen(os.dup(1), "wb")
+    with open(os.devnull, "rb") as nothing:
+        os.dup2(nothing.fileno(), 0)
+    os.dup2(2, 1)
+
+    if isinstance(sys.stdout, io.TextIOWrapper):
+        sys.stdout.reconfigure(line_buffering=True, errors="backslashreplace")
+    return requests, replies
+
+
+class _Server:
+    def __init__(self, app: App, replies: BinaryIO) -> None:
+        self._app, self._replies = app, replies
+        self._lock = threading.Lock()
+        self._calls: list[threading.Thread] = []
+
+    def handle(self, message: Object) -> None:
+        if "jsonrpc" not in message:
+            heartbeat = {"id": message["id"], "heartbeat": True}
+            reply = self._app._step(message, lambda: self._write(_json.dumps(heartbeat)))
+            sys.stdout.flush()  # the node attributes output to the step in flight
+            sys.stderr.flush()
+            self._write(reply)
+        elif "id" not in message or "method" not in message:
+            pass  # also a cancellation: a function cannot be interrupted, and its response tells the node that it has ended
+        elif message["method"] == "tools/call":
+            thread = threading.Thread(target=lambda: self._respond(message, self._call(message["params"])))
+            self._calls = [*(t for t in self._calls if t.is_alive()), thread]
+            thread.start()
+        else:
+            self._respond(message, self._describe(message["method"], message.get("params") or {}))
+
+    def wait(self) -> None:
+        for thread in self._calls:
+            thread.join()
+
+    def _describe(self, method: str, params: Object) -> Object | None:
+        if method == "initialize":
+            return {
+                "protocolVersion": params["protocolVersion"],
+                "capabilities": {"tools": {}},
+                "serverInfo": {"name": "postrider-app", "version": "1"},
+                "_meta": {"postrider/app": self._app._describe()},
+            }
+        if method == "tools/list":
+            return {"tools": [tool.describe() for tool in self._app._tools.by_name.values()]}
+        return {} if method == "ping" else None
+
+    def _call(self, params: Object) -> Object:
+        meta = params.get("_meta") or {}
+        caller = meta.get("postrider/call", {})
+        call = Call(meta.get("postrider/idempotency-key", ""), *(caller.get(k, "") for k in ("tenant", "agent", "run")))
+
+        tool = self._app._tools.by_name.get(params["name"])
+        if tool is None:
+            outcome = Outcome("error", f"the app has no tool {params['name']}")
+        else:
+            outcome = tool.perform(params.get("arguments") or {}, call)
+
+        result: Object = {"content": [{"type": "text", "text": outcome.text}]}
+        if outcome.status == "ok":
+            return {**result, "_meta": {"postrider/json": True}}
+        if outcome.status == "uncertain":
+            result["_meta"] = {"postrider/uncertain": True}
+        return {**result, "isError": True}
+
+    def _respond(self, request: Object, result: Any) -> None:
+        body = {"error": {"code": -32601, "message": "method not found"}} if result is None else {"result": result}
+        self._write(_json.dumps({"jsonrpc": "2.0", "id": request["id"], **body}))
+
+    def _write(self, line: str) -> None:
+        with self._lock:
+            self._replies.write(_json.utf8(line) + b"\n")
+            self._replies.flush()

@@ -1,0 +1,480 @@
+"""An in-memory node for tests."""
+
+from __future__ import annotations
+
+import base64
+import difflib
+import functools
+import heapq
+import itertools
+import re
+import sys
+from collections import deque
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta, timezone
+from typing import Any, Callable, NamedTuple
+
+from . import _cron, _json, _time, _tool, _topics
+from ._app import FEATURES, App
+from ._json import Object
+from ._time import Duration
+
+_NODE = "sim"
+_MAX_ATTEMPTS = 5
+_MAX_STEPS_AT_ONCE = 100_000
+
+
+class Paused(Exception):
+    """A step has failed, so that a node would pause its run. The message has the traceback."""
+
+
+class Event(NamedTuple):
+    run: str
+    type: str
+    data: Any
+
+
+class Message(NamedTuple):
+    topic: str
+    payload: Any
+
+
+class DeadLetter(NamedTuple):
+    run: str
+    type: str
+    error: str
+
+
+@dataclass
+class _Run:
+    node: str
+    name: str
+    agent: str
+    state: Any = None
+    step: int = 0
+    status: str = "idle"
+    error: str = ""
+    continues: bool = False
+    cancellable: bool = False
+    cancellation: Object | None = None
+    inbox: deque[_Input] = field(default_factory=deque)
+    commands: dict[str, list[_Input]] = field(default_factory=dict)  # by their IDs
+    calls: list[_Call] = field(default_factory=list)  # unfinished
+
+
+@dataclass
+class _Input:
+    agent: str  # NAME or NAME@NODE
+    run: str
+    fields: Object
+    expires: datetime | None = None
+    pending: bool = True
+
+
+@dataclass(eq=False)
+class _Call:
+    run: _Run
+    fields: Object
+    key: str
+    status: str  # awaiting_approval, pending, uncertain or done
+
+
+class Sim:
+    """Runs an app in memory, with virtual time. Each method returns when nothing more is due.
+
+    Keywords replace tools with fakes, which take the same arguments. Other tools run for real. The fake of a tool that
+    the app does not declare takes the call's JSON. Name a run on another node as RUN@NODE.
+    """
+
+    def __init__(self, app: App, /, *, now: datetime | None = None, **fakes: Callable[..., Any]) -> None:
+        self.now = now.astimezone(timezone.utc) if now else datetime(2030, 1, 1, tzinfo=timezone.utc)
+        self.calls: list[str] = []
+        """The names of the tools that were performed, once for each attempt."""
+        self.events: list[Event] = []
+        self.messages: list[Message] = []
+        self.dead_letters: list[DeadLetter] = []
+
+        self._fakes = fakes
+        self._runs: dict[tuple[str, str], _Run] = {}
+        self._active: dict[tuple[str, str], _Run] = {}  # the runs that may have something to do
+        self._timers: list[tuple[datetime, int, Callable[[], None]]] = []
+        self._schedules: set[tuple[str, str, str]] = set()
+        self._ids = itertools.count(1)
+        self._failures: list[str] = []
+        self.deploy(app)
+
+        for name in fakes.keys() - app._tools.by_name.keys():
+            if similar := difflib.get_close_matches(name, app._tools.by_name.keys() - fakes.keys(), 1, 0.8):
+                raise TypeError(f"the app has no tool {name}; did you mean {similar[0]}?")
+
+    def send(self, agent: str, run: str, type: str = "message", data: Any = None) -> None:
+        """Sends an input, as postrider send does."""
+        self._check_agent(agent)
+        self._arrive(_Input(agent, run, {"type": type, "data": _json.encode(data), "source": "cli"}))
+        self._settle()
+
+    def publish(self, topic: str, payload: Any) -> None:
+        """Publishes an MQTT message, as a device does. A str or bytes is sent as it is, and any other payload as JSON."""
+        if not self._route(topic, payload):
+            raise ValueError(f"no handler of the app subscribes to {topic}")
+        self._settle()
+
+    def advance(self, duration: Duration) -> None:
+        """Lets time pass. Timers fire and schedules tick in the order of their times."""
+        end = self.now + timedelta(seconds=max(0, _time.seconds(duration)))
+        while self._timers and self._timers[0][0] <= end:
+            self.now, _, action = heapq.heappop(self._timers)
+            action()
+            self._settle()
+        self.now = end
+
+    def deploy(self, app: App) -> None:
+        """Replaces the code. Runs keep their states, and paused runs stay paused."""
+        app._check()
+        self._app = app
+
+        old = self._schedules
+        self._schedules = {(spec, a.name, run) for a in app._agents.values() for spec, run in a.rules("schedule")}
+        for schedule in sorted(self._schedules - old):
+            self._plan_tick(schedule)
+
+    def resume(self, run: str) -> None:
+        found = self._find(run)
+        if found.status != "paused":
+            raise ValueError(f"the run {run} is {found.status}, not paused")
+        found.status, found.error = "idle", ""
+        self._wake(found)
+        self._settle()
+
+    def cancel(self, run: str, reason: str = "") -> None:
+        """Cancels a workflow, as postrider runs cancel does."""
+        found = self._find(run)
+        if found.status in ("done", "failed") or not found.cancellable:
+            raise ValueError(f"the run {run} is not an unfinished workflow")
+        found.status, found.error = "idle", ""
+        found.cancellation = {"type": "postrider.run.cancel", "data": {"reason": reason}, "source": "cancel"}
+        self._wake(found)
+        self._settle()
+
+    def approve(self, tool: str) -> None:
+        """Approves the oldest call of a tool that awaits approval."""
+        self._release(self._waiting_call(tool, "awaiting_approval"))
+
+    def reject(self, tool: str, reason: str = "") -> None:
+        self._finish(self._waiting_call(tool, "awaiting_approval"), "rejected", error=reason)
+        self._settle()
+
+    def resolve(self, tool: str, result: Any = None, *, error: str | None = None) -> None:
+        """Gives the oldest uncertain call of a tool a result or an error."""
+        call = self._waiting_call(tool, "uncertain")
+        self._finish(call, "ok" if error is None else "error", _json.encode(result), error or "")
+        self._settle()
+
+    def retry(self, tool: str) -> None:
+        """Performs the oldest uncertain call of a tool again."""
+        self._release(self._waiting_call(tool, "uncertain"))
+
+    @property
+    def awaiting_approval(self) -> list[str]:
+        """The tools of the calls that await approval."""
+        return [call.fields["tool"] for call in self._calls("awaiting_approval")]
+
+    @property
+    def uncertain(self) -> list[str]:
+        """The tools of the calls whose outcome is unknown."""
+        return [call.fields["tool"] for call in self._calls("uncertain")]
+
+    def status(self, run: str) -> str:
+        """Returns idle, paused, done or failed."""
+        return self._find(run).status
+
+    def state(self, run: str) -> Any:
+        """Returns a run's state as JSON."""
+        return _json.copy(self._find(run).state)
+
+    def result(self, run: str) -> Any:
+        """Returns the result of a finished workflow as JSON."""
+        found = self._find(run)
+        if found.status != "done":
+            cause = found.error or f"it waits for {', '.join((found.state or {}).get('waiting', ['an input']))}"
+            raise ValueError(f"the run {run} is {found.status}: {cause}")
+        return self.state(run)["outcome"]["result"]
+
+    def error(self, run: str) -> str:
+        """Returns why a run has failed or is paused."""
+        return self._find(run).error
+
+    def _find(self, run: str) -> _Run:
+        name, _, node = run.rpartition("@")
+        candidates = [(_NODE, run), (node, name), *(key for key in self._runs if key[1] == run)]
+        for key in candidates:
+            if key in self._runs:
+                return self._runs[key]
+        raise KeyError(f"there is no run {run}; the runs are {', '.join(name for _, name in self._runs) or 'none'}")
+
+    def _check_agent(self, agent: str) -> None:
+        if agent.partition("@")[0] not in self._app._agents:
+            raise ValueError(f"the app has no agent {agent}; declare a stand-in for it in the test")
+
+    def _at(self, time: datetime, action: Callable[[], None]) -> None:
+        heapq.heappush(self._timers, (time, next(self._ids), action))
+
+    def _after(self, duration: str) -> datetime:
+        return self.now + timedelta(seconds=_time.seconds(duration))
+
+    def _plan_tick(self, schedule: tuple[str, str, str]) -> None:
+        spec, agent, run = schedule
+
+        def tick() -> None:
+            if schedule in self._schedules:
+                data = {"schedule": spec, "time": _time.timestamp(self.now), "missed": 0}
+                self._arrive(_Input(agent, run, {"type": "schedule.tick", "data": data, "source": "schedule"}))
+                self._plan_tick(schedule)
+
+        self._at(_cron.next_tick(spec, self.now), tick)
+
+    def _route(self, topic: str, payload: Any) -> bool:
+        """Gives an MQTT message to the runs that subscribe to it, and reports whether there are any."""
+        levels = topic.split("/")
+
+        def fill(placeholder: re.Match[str]) -> str:
+            return "/".join(levels[int(placeholder[1]) :]) if placeholder[2] else levels[int(placeholder[1])]
+
+        rules = [
+            (a.name, run)
+            for a in self._app._agents.values()
+            for f, run in a.rules("topic")
+            if _topics.overlap(f, topic)
+        ]
+        receivers = dict.fromkeys((agent, re.sub(r"\{(\d+)(\.\.\.)?\}", fill, run)) for agent, run in rules)
+        for agent, run in receivers:
+            data = {"topic": topic, "retained": False, **_payload_field(payload)}
+            self._arrive(_Input(agent, run, {"type": "mqtt.message", "data": data, "source": f"mqtt:{topic}"}))
+        return bool(receivers)
+
+    def _arrive(self, input: _Input) -> None:
+        agent, _, node = input.agent.partition("@")
+        key = (node or _NODE, input.run)
+        if input.pending:
+            run = self._runs.setdefault(key, _Run(*key, agent))
+            run.inbox.append(input)
+            self._wake(run)
+
+    def _wake(self, run: _Run) -> None:
+        self._active[run.node, run.name] = run
+
+    def _settle(self) -> None:
+        for _ in range(_MAX_STEPS_AT_ONCE):
+            if not self._active:
+                break
+            run = self._active.pop(next(iter(self._active)))
+            if self._take_step(run) or self._perform_call(run):
+                self._wake(run)
+        else:
+            raise RuntimeError(f"the app has taken {_MAX_STEPS_AT_ONCE} steps without waiting; is there a loop?")
+
+        failures, self._failures = self._failures, []
+        if failures:
+            raise Paused("\n".join(failures))
+
+    def _take_step(self, run: _Run) -> bool:
+        if run.status == "paused":
+            return False
+        if run.cancellation is not None:
+            if self._step(run, run.cancellation, cancelled=True):
+                run.cancellation = None
+        elif run.continues:
+            self._step(run, None)
+        elif not run.inbox:
+            return False
+        else:
+            input = run.inbox.popleft()
+            pending, input.pending = input.pending, False
+            if pending and self._admit(run, input) and not self._step(run, input.fields):
+                input.pending = True
+                run.inbox.appendleft(input)
+        return True
+
+    def _admit(self, run: _Run, input: _Input) -> bool:
+        if input.agent.partition("@")[0] != run.agent:
+            problem = f"the run belongs to the agent {run.agent}"
+        elif run.status in ("done", "failed"):
+            problem = "the run has ended"
+        elif input.expires is not None and input.expires <= self.now:
+            problem = "the input has expired"
+        else:
+            return True
+        self.dead_letters.append(DeadLetter(run.name, input.fields["type"], problem))
+        return False
+
+    def _step(self, run: _Run, input: Object | None, cancelled: bool = False) -> bool:
+        """Takes one step through JSON, as a node does. It reports whether the input was consumed."""
+        id, now = next(self._ids), _time.timestamp(self.now)
+        request = {
+            "id": f"default/{run.name}/{run.node}/{run.step + 1}/{id}",
+            "tenant": "default",
+            "run": run.name,
+            "agent": run.agent,
+            "step": run.step + 1,
+            "now": now,
+            "state": run.state,
+            "input": input and {"id": str(id), "at": now, **input},
+            "cancelled": cancelled,
+            "features": sorted(FEATURES),
+        }
+        for attempt in range(1, _MAX_ATTEMPTS + 1):
+            reply = _json.loads(self._app._step(_json.copy({**request, "attempt": attempt})))
+            error = reply.get("error")
+            if error is None:
+                self._commit(run, reply)
+                return True
+            if error["code"] == "terminal" and input is not None and not cancelled:
+                self.dead_letters.append(DeadLetter(run.name, input["type"], error["message"]))
+                return True
+            if error["code"] != "retryable":
+                break
+
+        run.status, run.error = "paused", error["message"]
+        self._failures.append(f"the run {run.name} is paused: {run.error}\n{error.get('detail', '')}".rstrip())
+        return False
+
+    def _commit(self, run: _Run, reply: Object) -> None:
+        run.state, run.step = reply.get("state", run.state), run.step + 1
+        run.continues = reply.get("next") == "continue"
+        run.cancellable = run.cancellable or reply.get("cancellable", False)
+        self.events += [Event(run.name, event["type"], event["data"]) for event in reply.get("events", [])]
+
+        for id in reply.get("cancel", []):
+            for input in run.commands.pop(id, []):
+                input.pending = False
+        for command in reply.get("commands", []):
+            self._send_command(run, command)
+
+        for message in reply.get("messages", []):
+            payload = (
+                base64.b64decode(message["base64"]) if "base64" in message else message.get("text", message.get("data"))
+            )
+            self.messages.append(Message(message["topic"], payload))
+            self._route(message["topic"], payload)
+
+        for call in list(run.calls):
+            if call.fields["id"] in reply.get("cancel_calls", []):
+                self._withdraw(call, "cancelled")
+        for i, fields in enumerate(reply.get("calls", [])):
+            self._add_call(run, {"id": f"{run.step}.{i}", **fields})
+
+        if reply.get("pause"):
+            run.status, run.error = "paused", reply["pause"]
+        elif reply.get("next") == "fail":
+            run.status, run.error = "failed", run.state["outcome"]["error"]
+        elif reply.get("next") == "done":
+            run.status = "done"
+
+    def _send_command(self, sender: _Run, command: Object) -> None:
+        agent = command.get("agent", sender.agent)
+        self._check_agent(agent)
+        id = command.get("id", str(next(self._ids)))
+        origin = {"node": sender.node, "agent": sender.agent, "run": sender.name, "id": id}
+        fields = {"type": command["type"], "data": command["data"], "source": f"/{sender.node}", "from": origin}
+        if "reply_to" in command:
+            fields["reply_to"] = command["reply_to"]
+
+        input = _Input(agent if "@" in agent else f"{agent}@{sender.node}", command.get("run", sender.name), fields)
+        if "expires_in" in command:
+            input.expires = self._after(command["expires_in"])
+        if "id" in command:
+            sender.commands.setdefault(id, []).append(input)
+
+        due = _time.parse(command["at"]) if "at" in command else self._after(command.get("in", "0"))
+        if due <= self.now:
+            self._arrive(input)
+        else:
+            fields["source"] = "timer"
+            self._at(due, functools.partial(self._arrive, input))
+
+    def _add_call(self, run: _Run, fields: Object) -> None:
+        tool = self._app._tools.by_name.get(fields["tool"])
+        call = _Call(
+            run, fields, f"key-{next(self._ids):08}", "awaiting_approval" if tool and tool.approve else "pending"
+        )
+        run.calls.append(call)
+        if "expires_in" in fields:
+            self._at(self._after(fields["expires_in"]), functools.partial(self._withdraw, call, "expired"))
+
+    def _withdraw(self, call: _Call, status: str) -> None:
+        if call.status in ("pending", "awaiting_approval"):
+            self._finish(call, status, error=f"the call was {status}")
+
+    def _calls(self, status: str) -> list[_Call]:
+        calls = (call for run in self._runs.values() for call in run.calls if call.status == status)
+        return sorted(calls, key=lambda call: call.key)
+
+    def _waiting_call(self, tool: str, status: str) -> _Call:
+        for call in self._calls(status):
+            if call.fields["tool"] == tool:
+                return call
+        raise ValueError(f"no call of {tool} has the status {status}")
+
+    def _release(self, call: _Call) -> None:
+        call.status = "pending"
+        self._wake(call.run)
+        self._settle()
+
+    def _perform_call(self, run: _Run) -> bool:
+        first = next((call for call in run.calls if not call.fields.get("parallel")), None)
+        call = next((c for c in run.calls if c.status == "pending" and (c is first or c.fields.get("parallel"))), None)
+        if call is None:
+            return False
+
+        name, arguments = call.fields["tool"], call.fields["args"]
+        tool, fake = self._app._tools.by_name.get(name), self._fakes.get(name)
+        identity = _tool.Call(call.key, "default", run.agent, run.name)
+        if tool is not None:
+            attempt = functools.partial(tool.perform, arguments, identity, fake)
+        elif fake is not None:
+            attempt = functools.partial(_tool.attempt, identity, functools.partial(fake, arguments))
+        else:
+            self._finish(call, "error", error=f"this node has no tool {name}")
+            return True
+
+        for _ in range(_MAX_ATTEMPTS if tool and tool.idempotent else 1):
+            self.calls.append(name)
+            outcome = attempt()
+            if outcome.status == "ok":
+                self._finish(call, "ok", _json.loads(outcome.text))
+                return True
+            if outcome.status == "error":
+                self._finish(call, "error", error=outcome.text)
+                return True
+            if isinstance(outcome.error, AssertionError) or not isinstance(outcome.error, Exception):
+                raise outcome.error or AssertionError  # a failed check in a fake, or Ctrl-C
+
+        print(f"the call of {name} is uncertain: {outcome.text}", file=sys.stderr)
+        call.status = "uncertain"
+        return True
+
+    def _finish(self, call: _Call, status: str, result: Any = None, error: str = "") -> None:
+        run, call.status = call.run, "done"
+        run.calls.remove(call)
+        data = {
+            "id": call.fields["id"],
+            "tool": call.fields["tool"],
+            "status": status,
+            "result": result,
+            "error": error,
+        }
+        fields = {"type": "postrider.call.result", "data": data, "source": "call"}
+        self._arrive(_Input(f"{run.agent}@{run.node}", run.name, fields))
+
+
+def _payload_field(payload: Any) -> Object:
+    if not isinstance(payload, (str, bytes)):
+        return {"json": _json.encode(payload)}
+    try:
+        text = payload if isinstance(payload, str) else payload.decode()
+    except UnicodeDecodeError:
+        return {"base64": _json.encode(payload)}
+    try:
+        return {"json": _json.encode(_json.loads(text))}
+    except ValueError:
+        return {"text": text}

@@ -1,0 +1,214 @@
+"""Functions that the node performs as calls."""
+
+from __future__ import annotations
+
+import contextvars
+import functools
+import inspect
+import re
+import threading
+from collections.abc import Coroutine
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, Callable, NamedTuple
+
+from . import _errors, _json, _types
+from ._json import Object
+
+if TYPE_CHECKING:
+    import asyncio
+
+
+@dataclass(frozen=True)
+class Call:
+    """The call that a tool is performing."""
+
+    key: str
+    """The idempotency key. It is the same on every attempt, and is never used for another call."""
+    tenant: str
+    agent: str
+    run: str
+
+
+_current: contextvars.ContextVar[Call] = contextvars.ContextVar("postrider.call")
+
+
+def current_call() -> Call:
+    """Returns the call that the calling tool is performing."""
+    try:
+        return _current.get()
+    except LookupError:
+        raise RuntimeError("current_call() works only inside a tool that is performed with ctx.call") from None
+
+
+class Outcome(NamedTuple):
+    status: str  # ok, error or uncertain
+    text: str  # the result as JSON, or the error
+    error: BaseException | None = None
+
+
+class Tool:
+    def __init__(self, function: Callable[..., Any], name: str, idempotent: bool, approve: bool) -> None:
+        self.function, self.name, self.idempotent, self.approve = function, name, idempotent, approve
+
+        for parameter in inspect.signature(function).parameters.values():
+            if parameter.kind not in (parameter.POSITIONAL_OR_KEYWORD, parameter.KEYWORD_ONLY):
+                raise TypeError(f"tool {name}: the parameter {parameter} cannot be passed by name")
+
+    # Annotations are resolved on first use, because they may name a class that is defined later.
+    @functools.cached_property
+    def parameters(self) -> dict[str, _types.Field]:
+        return _types.parameters(self.function)
+
+    @functools.cached_property
+    def result(self) -> Any:
+        return _types.result_hint(self.function)
+
+    def describe(self) -> Object:
+        _types.schema(self.result, {})
+        definitions: Object = {}
+        schema = _types.object_schema(self.parameters, lambda hint: _types.schema(hint, definitions))
+        if definitions:
+            schema["$defs"] = definitions
+
+        return {
+            "name": self.name,
+            "description": inspect.getdoc(self.function) or "",
+            "inputSchema": schema,
+            "_meta": {"postrider/approve": self.approve, "postrider/idempotent": self.idempotent},
+        }
+
+    def bind(self, args: tuple[Any, ...], kwargs: Object) -> Object:
+        """Names the arguments of a call."""
+        if len(args) > len(self.parameters):
+            raise TypeError(f"{self.name} takes {len(self.parameters)} arguments, but got {len(args)}")
+        named = dict(zip(self.parameters, args))
+        if repeated := named.keys() & kwargs.keys():
+            raise TypeError(f"{self.name} got the argument {min(repeated)} twice")
+        return {**named, **kwargs}
+
+    def decode(self, arguments: Any) -> Object:
+        if not isinstance(arguments, dict):
+            raise _types.Invalid("arguments", "expected object")
+        if unknown := arguments.keys() - self.parameters.keys():
+            raise _types.Invalid(min(unknown), f"is not a parameter of {self.name}")
+        return _types.decode_fields(self.parameters, arguments, "")
+
+    def perform(self, arguments: Any, call: Call, fake: Callable[..., Any] | None = None) -> Outcome:
+        try:
+            values = self.decode(arguments)
+        except _types.Invalid as error:
+            return Outcome("error", f"invalid arguments: {error}")
+
+        if fake is None:
+            return attempt(call, functools.partial(self.function, **values))
+        bound = inspect.signature(self.function).bind(**values)  # a fake may name its parameters differently
+        bound.apply_defaults()
+        return attempt(call, functools.partial(fake, *bound.args, **bound.kwargs))
+
+
+class Request(NamedTuple):
+    """A call as a handler or a workflow has written it."""
+
+    name: str
+    arguments: Any
+    tool: Tool | None  # None if the tool was given by its name
+
+    def encode(self) -> Any:
+        """Returns the arguments as JSON. Wrong arguments for a function are the caller's bug, and not a failed call."""
+        arguments = _json.encode(self.arguments)
+        try:
+            if self.tool is not None:
+                self.tool.decode(arguments)
+        except _types.Invalid as error:
+            raise TypeError(f"invalid arguments for {self.name}: {error}") from None
+        return arguments
+
+
+class Tools:
+    """The tools of an app."""
+
+    def __init__(self) -> None:
+        self.by_name: dict[str, Tool] = {}
+        self._by_function: dict[Callable[..., Any], Tool] = {}
+
+    def add(self, tool: Tool) -> None:
+        check_name("tool", tool.name)
+        if tool.name in self.by_name:
+            raise ValueError(f"there are two tools named {tool.name}")
+        self.by_name[tool.name] = self._by_function[tool.function] = tool
+
+    def find(self, function: Callable[..., Any]) -> Tool:
+        if function not in self._by_function:
+            name = getattr(function, "__name__", repr(function))
+            raise TypeError(
+                f"{name} is not a tool: declare it with @app.tool, and pass the function without calling it"
+            )
+        return self._by_function[function]
+
+    def request(
+        self, target: Callable[..., Any] | str, args: tuple[Any, ...], kwargs: Object, **options: Any
+    ) -> Request:
+        """Interprets the arguments of ctx.call. options are the keywords that ctx.call has taken for itself."""
+        if isinstance(target, str):
+            if len(args) + bool(kwargs) > 1:
+                raise TypeError(f"give the arguments for {target} as one value, or as keywords")
+            return Request(target, args[0] if args else kwargs, None)
+
+        tool = self.find(target)
+        arguments = tool.bind(args, kwargs)
+        for option, value in options.items():
+            if value and option in tool.parameters and option not in arguments:
+                raise TypeError(
+                    f"{option}= is ambiguous, because {tool.name} has such a parameter; pass that by position"
+                )
+        return Request(tool.name, arguments, tool)
+
+
+def check_name(what: str, name: str) -> None:
+    if not re.fullmatch(r"[A-Za-z0-9_-]{1,64}", name):
+        raise ValueError(f"the {what} name {name!r} must have 1 to 64 characters from A-Z a-z 0-9 _ -; set name=")
+
+
+def attempt(call: Call, function: Callable[[], Any]) -> Outcome:
+    """Performs one attempt of a call. Only a Failure says that the action has not happened."""
+    token = _current.set(call)
+    try:
+        return Outcome("ok", _json.dumps(_json.encode(finish(function()))))
+    except _errors.Failure as error:
+        return Outcome("error", str(error) or type(error).__name__)
+    except BaseException as error:
+        return Outcome("uncertain", f"{_errors.last_line(error)}\n{_errors.detail(error)}", error)
+    finally:
+        _current.reset(token)
+
+
+_loop: asyncio.AbstractEventLoop | None = None
+_loop_lock = threading.Lock()
+
+
+def finish(value: Any) -> Any:
+    """Returns a function's result, and waits for it if the function is async.
+
+    All coroutines share one event loop, because async clients bind their connections to a loop.
+    """
+    if not isinstance(value, Coroutine):
+        return value
+
+    import asyncio  # slow to import, and most apps do not need it
+
+    global _loop
+    with _loop_lock:
+        if _loop is None:
+            _loop = asyncio.new_event_loop()
+            threading.Thread(target=_loop.run_forever, daemon=True).start()
+
+    async def outcome() -> tuple[Any, BaseException | None]:
+        try:
+            return await value, None
+        except BaseException as error:  # a SystemExit would stop the loop
+            return None, error
+
+    result, error = asyncio.run_coroutine_threadsafe(outcome(), _loop).result()
+    if error is not None:
+        raise error
+    return result

@@ -1,0 +1,77 @@
+"""Runs the scenarios that the JavaScript SDK and the binary run too."""
+
+import contextlib
+import json
+
+import pytest
+import shop
+from conftest import TESTDATA
+
+from postrider import Paused, Sim
+
+SCENARIOS = json.loads((TESTDATA / "scenarios.json").read_text())
+
+
+class Scenario:
+    def __init__(self):
+        self.lines, self.checked = [], 0
+        self.sim = Sim(shop.build(1, self.log))
+
+    def log(self, line):
+        self.lines.append(line)
+        return self.lines.count(line)
+
+    def act(self, action, value):
+        arguments = value if isinstance(value, list) else [value]
+        with contextlib.suppress(Paused):
+            if action == "deploy":
+                self.sim.deploy(shop.build(value, self.log))
+            elif action == "fail":
+                self.sim.resolve(value[0], error=value[1])
+            else:
+                getattr(self.sim, action)(*arguments)
+
+    def check_log(self, want):
+        for item in want:
+            group = item if isinstance(item, list) else [item]
+            assert sorted(self.lines[self.checked : self.checked + len(group)]) == sorted(group)
+            self.checked += len(group)
+        assert self.lines[self.checked :] == []
+
+    def check_events(self, want):
+        assert {run: [[e.type, e.data] for e in self.sim.events if e.run == run] for run in want} == want
+
+    def check_messages(self, want):
+        assert [list(message) for message in self.sim.messages] == want
+
+    def check_status(self, want):
+        assert {run: self.sim.status(run) for run in want} == want
+
+    def check_state(self, want):
+        assert {run: {key: self.sim.state(run).get(key) for key in want[run]} for run in want} == want
+
+    def check_error(self, want):
+        for run, text in want.items():
+            assert text in self.sim.error(run)
+
+    def check_dead(self, want):
+        assert len(self.sim.dead_letters) == len(want)
+        for letter, text in zip(self.sim.dead_letters, want):
+            assert text in letter.error
+
+    def check_approvals(self, want):
+        assert self.sim.awaiting_approval == want
+
+    def check_uncertain(self, want):
+        assert self.sim.uncertain == want
+
+
+@pytest.mark.parametrize("name", SCENARIOS)
+def test_scenario(name):
+    scenario = Scenario()
+    for step in SCENARIOS[name]:
+        for key, value in step.items():
+            if hasattr(scenario, "check_" + key):
+                getattr(scenario, "check_" + key)(value)
+            else:
+                scenario.act(key, value)
