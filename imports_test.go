@@ -120,6 +120,7 @@ var arrows = map[string][]string{
 		"internal/mqtt", "internal/mqtt/presence", "internal/ops", "internal/postgres", "internal/record",
 		"internal/record/control", "internal/record/ingress", "internal/schedule", "internal/sqlite",
 		"internal/systemd", "internal/web/httpapi", "node", "outbox",
+		"internal/host/app", "internal/mqtt/devbroker", "internal/wiring",
 	},
 	"internal/cli/bench": {
 		"agent", "executor", "executor/admin", "executor/query", "fold", "internal/mqtt", "internal/mqtt/devbroker",
@@ -132,7 +133,7 @@ var arrows = map[string][]string{
 	"internal/cli/cmdkit": {
 		"agent", "executor", "executor/query", "fold", "internal/cli/demo", "internal/cli/starter",
 		"internal/host/kind", "internal/host/llm", "internal/host/subprocess", "internal/mqtt", "internal/record",
-		"internal/ops", "internal/sqlite", "node", "outbox",
+		"internal/ops", "internal/sqlite", "node", "outbox", "internal/host/app", "internal/host/tool",
 	},
 	"internal/cli/demo": {
 		"agent", "executor", "executor/admin", "executor/query", "fold", "internal/host/kind", "internal/mqtt",
@@ -142,6 +143,7 @@ var arrows = map[string][]string{
 		"agent", "executor", "executor/query", "fold", "internal/cli/cmdkit", "internal/glob", "internal/host/kind",
 		"internal/host/llm", "internal/host/tool", "internal/mqtt", "internal/mqtt/presence", "internal/ops",
 		"internal/record", "internal/record/control", "internal/record/ingress", "internal/sqlite", "node", "outbox",
+		"internal/host/app",
 	},
 	"internal/cli/starter":              {},
 	"internal/cli/starter/templates/go": {}, // must build outside this module
@@ -150,6 +152,10 @@ var arrows = map[string][]string{
 	"internal/glob":                     {},
 	"internal/host/endpoint":            {},
 	"internal/host/kind":                {"agent", "internal/host/endpoint", "internal/host/subprocess"},
+	"internal/host/app": {
+		"agent", "internal/host/kind", "internal/host/subprocess", "internal/host/tool", "internal/record",
+		"internal/record/ingress", "internal/schedule",
+	},
 	"internal/host/llm": {
 		"agent", "internal/glob", "internal/host/endpoint", "internal/record", "internal/record/ingress",
 		"internal/secret",
@@ -207,13 +213,14 @@ var arrows = map[string][]string{
 		"internal/secret", "internal/sqlite",
 		"internal/sqlite/idempotency",
 	},
+	"internal/wiring": {"internal/mqtt/devbroker", "internal/record/ingress", "internal/reload"},
 	"node": {
 		"agent", "executor", "executor/query", "executor/runner", "fold", "internal/glob", "internal/mqtt",
 		"internal/mqtt/devbroker", "internal/mqtt/presence", "internal/postgres", "internal/record",
 		"internal/record/ingress",
 		"internal/schedule", "internal/sqlite", "internal/systemd", "internal/web/adminapi", "internal/web/console",
 		"internal/web/httpapi", "outbox", "relay",
-		"internal/ops", "internal/reload",
+		"internal/ops", "internal/reload", "internal/wiring",
 	},
 	"outbox": {
 		"internal/record", "internal/record/control", "internal/record/ingress", "internal/sqlite",

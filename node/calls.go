@@ -39,6 +39,9 @@ func (c Calls) withDefaults() Calls {
 
 func (o *Options) validateCalls() error {
 	for _, key := range slices.Sorted(maps.Keys(o.Tools)) {
+		if key == glob.Apps && len(o.apps.Reloadable) > 0 {
+			continue
+		}
 		if err := record.CheckName(strings.TrimSuffix(key, ".*")); err != nil {
 			return optionError("Tools", err)
 		}
@@ -72,7 +75,7 @@ func checkPatterns(patterns []string) error {
 
 // warnOfUnusedPatterns logs the patterns that match no tool. A misspelled one would let calls run without approval.
 func (o *Options) warnOfUnusedPatterns() {
-	keys := slices.Sorted(maps.Keys(o.Tools))
+	keys := glob.Keys(o.Tools)
 	unused := glob.Unused(o.Calls.Approve, keys)
 	for _, key := range keys {
 		for _, pattern := range glob.Mistyped(o.Calls.Approve, keys, key) {

@@ -31,11 +31,16 @@ const foldDrainTime = 300 * time.Millisecond
 // devServices are the broker and the fold of Dev.
 type devServices struct {
 	broker     *devbroker.Broker
+	borrowed   bool // the broker outlives the node
 	fold       *lockedFold
 	subscriber *fold.Subscriber
 }
 
 func startDevBroker(o *Options) (*devServices, error) {
+	if o.apps.Broker != nil {
+		return &devServices{broker: o.apps.Broker, borrowed: true}, nil
+	}
+
 	broker, err := devbroker.Start(o.Dev.BrokerAddr, o.Logger)
 	if err != nil {
 		return nil, optionError("Dev.BrokerAddr", err)
@@ -85,7 +90,9 @@ func (d *devServices) health(ctx context.Context) (degraded string, err error) {
 }
 
 func (d *devServices) close() error {
-	defer d.broker.Close()
+	if !d.borrowed {
+		defer d.broker.Close()
+	}
 	if d.fold == nil {
 		return nil
 	}

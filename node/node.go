@@ -14,6 +14,7 @@ import (
 	"postrider/executor"
 	"postrider/executor/runner"
 	"postrider/internal/mqtt/presence"
+	"postrider/internal/wiring"
 	"postrider/outbox"
 	"postrider/relay"
 )
@@ -47,6 +48,7 @@ type Node struct {
 // ErrLocked.
 func Open(ctx context.Context, path string, o Options) (*Node, error) {
 	o = o.withDefaults()
+	o.apps = wiring.AppsOf(ctx)
 	o.Agents, o.Tools = maps.Clone(o.Agents), maps.Clone(o.Tools)
 	if err := o.validate(); err != nil {
 		return nil, err

@@ -11,6 +11,7 @@ import (
 	"postrider/executor"
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
+	"postrider/internal/wiring"
 )
 
 // Options configure a node. Agents is required, and so is Name when the database is created.
@@ -70,6 +71,8 @@ type Options struct {
 
 	Logger *slog.Logger // default slog.Default(); to tell several nodes apart, give each its own Logger.With
 	Dev    *Dev         // if set, a broker and a fold run in this process; excludes Broker
+
+	apps wiring.Apps
 }
 
 // Route names the node that hosts an agent.
@@ -196,6 +199,7 @@ func (o *Options) executorOptions() executor.Options {
 // ingress describes the topics on which the named node receives inputs.
 func (o *Options) ingress(node string) *ingress.Ingress {
 	in := &ingress.Ingress{Topics: o.topics(), Node: node, Public: o.Messaging.Public, Ignore: o.Messaging.Ignore}
+	in.Merged = o.apps.Rules
 	for _, s := range o.Messaging.Subscriptions {
 		in.Rules = append(in.Rules, ingress.Rule(s))
 	}

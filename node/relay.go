@@ -14,6 +14,7 @@ import (
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
+	"postrider/internal/wiring"
 	"postrider/outbox"
 	"postrider/relay"
 )
@@ -43,6 +44,7 @@ func RunRelay(ctx context.Context, path string, r RelayOptions) (err error) {
 		NoLegacyTopics: r.NoLegacyTopics,
 		Messaging:      r.Messaging,
 		Logger:         r.Logger,
+		apps:           wiring.AppsOf(ctx),
 	}.withDefaults()
 	if err := cmp.Or(o.Broker.validate(), o.validateRelay()); err != nil {
 		return err

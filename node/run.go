@@ -87,7 +87,9 @@ func (n *Node) supervise(ctx context.Context) error {
 		g.Add(actor(ctx, n.device.Run))
 	}
 
-	g.Add(actor(ctx, func(ctx context.Context) error { return reload.Serve(ctx, n.db.store, n.o.Agents, n.o.Logger) }))
+	g.Add(actor(ctx, func(ctx context.Context) error {
+		return reload.Serve(ctx, n.db.store, n.o.Agents, n.o.Logger, n.o.apps.Reloadable...)
+	}))
 	g.Add(actor(ctx, n.folds.Run))
 	g.Add(actor(ctx, n.http.serve))
 	g.Add(actor(ctx, n.http.sampleForConsole))

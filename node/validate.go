@@ -49,7 +49,7 @@ func (r *Retention) validateExpiry() error {
 }
 
 func (o *Options) validateAgents() error {
-	if len(o.Agents) == 0 {
+	if len(o.Agents) == 0 && len(o.apps.Reloadable) == 0 { // an app may have only tools
 		return errors.New("at least one agent is required")
 	}
 

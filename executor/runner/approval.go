@@ -2,8 +2,6 @@ package runner
 
 import (
 	"context"
-	"maps"
-	"slices"
 
 	"postrider/agent"
 	"postrider/internal/glob"
@@ -13,7 +11,8 @@ import (
 // knownToNeedApproval is needsApproval as far as it can be decided without asking a server for its tools. The other
 // calls are held when they are about to start.
 func (r *Runner) knownToNeedApproval(name string) bool {
-	return glob.Match(r.o.Approve, name) || r.tools[name] != nil && len(r.mistypedPatterns(name, nil)) > 0
+	return glob.Match(r.o.Approve, name) ||
+		len(r.o.Approve) > 0 && r.hasKey(name) && len(r.mistypedPatterns(name, nil)) > 0
 }
 
 // needsApproval reports whether the calls of a tool need approval. A pattern with the wrong case or with quotes applies
@@ -48,7 +47,7 @@ func (r *Runner) mistypedPatterns(name string, listed []string) []string {
 	if len(r.o.Approve) == 0 {
 		return nil
 	}
-	return glob.Mistyped(r.o.Approve, slices.AppendSeq(listed, maps.Keys(r.tools)), name)
+	return glob.Mistyped(r.o.Approve, append(listed, r.keys()...), name)
 }
 
 // listTools returns the names of a server's tools, or none if it cannot list them.

@@ -7,7 +7,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"postrider/agent"
 	"postrider/executor/internal/calls"
 	"postrider/internal/sqlite"
 )
@@ -17,7 +16,7 @@ type metrics struct {
 	duration prometheus.Histogram
 }
 
-func newMetrics(reg prometheus.Registerer, tools agent.Tools) *metrics {
+func newMetrics(reg prometheus.Registerer, keys []string) *metrics {
 	m := &metrics{
 		attempts: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "postrider_call_attempts_total",
@@ -30,7 +29,7 @@ func newMetrics(reg prometheus.Registerer, tools agent.Tools) *metrics {
 		}),
 	}
 
-	for key := range tools {
+	for _, key := range keys {
 		for _, outcome := range []string{outcomeOK, outcomeError, outcomeUncertain, outcomeUnreachable} {
 			m.attempts.WithLabelValues(key, outcome)
 		}
@@ -61,10 +60,10 @@ func (r *Runner) Describe(ch chan<- *prometheus.Desc) {
 func (r *Runner) Collect(ch chan<- prometheus.Metric) {
 	down := map[string]float64{}
 	for name := range r.outages() {
-		_, key := r.tools.Find(name)
+		_, key := r.find(name)
 		down[key] = 1
 	}
-	for key := range r.tools {
+	for _, key := range r.keys() {
 		ch <- prometheus.MustNewConstMetric(descOutage, prometheus.GaugeValue, down[key], key)
 	}
 

@@ -46,6 +46,8 @@ type attempt struct {
 	// If the tool has answered, only these are set until loadResult.
 	load func() (json.RawMessage, error)
 	size int
+
+	ofFunction bool // the tool is a function of an app
 }
 
 // perform makes one attempt of a call. Nothing is started once running ends, and inFlight limits the attempt itself.
@@ -53,14 +55,18 @@ func (r *Runner) perform(running, inFlight context.Context, q *queue, row int64)
 	defer r.Wake()
 	defer q.leave(row)
 
-	tool, key := r.tools.Find(q.tool)
+	tool, key := r.find(q.tool)
 
 	// Survivors end before a new server starts, which may need their lock or port, and before start checks the expiry.
 	blocked, err := r.endSurvivors(running, tool, q.tool, row)
 	if !blocked && err == nil {
-		err = r.ready(running, tool)
+		tool, err = r.prepare(running, tool, q.tool, row)
 	}
-	if blocked || running.Err() != nil {
+	function, bound := tool.(boundTool)
+	if bound {
+		defer function.Release()
+	}
+	if blocked || tool == nil && err == nil || running.Err() != nil {
 		return
 	}
 	if err != nil {
@@ -68,7 +74,11 @@ func (r *Runner) perform(running, inFlight context.Context, q *queue, row int64)
 		return
 	}
 
-	request, err := r.start(running, row, r.needsApproval(running, tool, q.tool))
+	var needsApproval, idempotent bool
+	if bound {
+		needsApproval, idempotent = function.Declared()
+	}
+	request, err := r.start(running, row, needsApproval || r.needsApproval(running, tool, q.tool), idempotent)
 	if err != nil && running.Err() == nil || errors.Is(err, sqlite.ErrCommitUnknown) {
 		r.commitOutcome(inFlight, q, key, row, unreachable(fmt.Errorf("store the start of the call: %w", err)))
 	}
@@ -93,12 +103,23 @@ func (r *Runner) perform(running, inFlight context.Context, q *queue, row int64)
 		r.commitOutcome(inFlight, q, key, row, loaded)
 	}()
 	a = r.invoke(inFlight, tool, *request)
+	a.ofFunction = bound
+}
+
+var errNotConfigured = errors.New("the tool is no longer configured")
+
+// prepare returns the tool that gets the attempt, or an error if it cannot be reached. See bind for a nil tool.
+func (r *Runner) prepare(ctx context.Context, tool agent.Tool, name string, row int64) (agent.Tool, error) {
+	if _, ok := tool.(apps); ok {
+		return r.bind(ctx, name, row)
+	}
+	return tool, r.ready(ctx, tool)
 }
 
 // ready returns an error if the tool cannot be reached.
 func (r *Runner) ready(ctx context.Context, tool agent.Tool) (err error) {
 	if tool == nil {
-		return errors.New("the tool is no longer configured")
+		return errNotConfigured
 	}
 	t, ok := tool.(interface{ Ready(context.Context) error })
 	if !ok {
@@ -116,12 +137,15 @@ func (r *Runner) ready(ctx context.Context, tool agent.Tool) (err error) {
 	return t.Ready(ctx)
 }
 
-// start commits a call as started. It returns nil if the call is no longer due to start, or needs an approval that it
-// lacks.
-func (r *Runner) start(ctx context.Context, row int64, needsApproval bool) (request *agent.ToolRequest, err error) {
+// start commits a call as started. It returns nil if the call is no longer due to start, needs an approval that it
+// lacks, or is a retry that is no longer safe. declared says whether an app declares the tool idempotent.
+func (r *Runner) start(
+	ctx context.Context, row int64, needsApproval, declared bool,
+) (request *agent.ToolRequest, err error) {
 	var held bool
+	var unsafe *calls.Call
 	err = r.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-		request, held = nil, false
+		request, held, unsafe = nil, false, nil
 		c, err := calls.Load(ctx, tx, row)
 		if err != nil || !c.MayStart(tx) {
 			return err
@@ -129,6 +153,14 @@ func (r *Runner) start(ctx context.Context, row int64, needsApproval bool) (requ
 
 		if err := checkCurrent(ctx, tx, ""); err != nil {
 			return err
+		}
+
+		idempotent := declared || glob.Match(r.o.Idempotent, c.Tool)
+		reliesOnKey := c.Failures&declaredIdempotent != 0 && c.MaybePerformed()
+		if reliesOnKey && !idempotent {
+			unsafe = c
+			c.Failures &^= declaredIdempotent
+			return c.MarkUncertain(ctx, tx, "an earlier attempt may have had its effect, and the tool is no longer idempotent")
 		}
 
 		// A pattern may be newer than the call's step, and a retry after a restore makes a call pending whether
@@ -144,7 +176,10 @@ func (r *Runner) start(ctx context.Context, row int64, needsApproval bool) (requ
 			Agent:      c.Agent,
 			Tool:       c.Tool,
 			Key:        c.ID,
-			Idempotent: glob.Match(r.o.Idempotent, c.Tool),
+			Idempotent: idempotent,
+		}
+		if c.Failures &^= declaredIdempotent; declared {
+			c.Failures |= declaredIdempotent
 		}
 		request.Args, err = c.Start(ctx, tx)
 		return err
@@ -152,7 +187,10 @@ func (r *Runner) start(ctx context.Context, row int64, needsApproval bool) (requ
 	if errors.Is(err, errStale) || errors.Is(err, validate.ErrNotFound) {
 		return nil, nil // the next scan reports a stale database
 	}
-	if held {
+	if unsafe != nil && err == nil {
+		r.warnUncertain(unsafe)
+	}
+	if held || unsafe != nil {
 		r.o.Notify()
 	}
 
@@ -233,7 +271,7 @@ func (r *Runner) commitOutcome(ctx context.Context, q *queue, key string, row in
 		}
 	}
 
-	if r.tools[key] != nil {
+	if r.hasKey(key) {
 		r.m.attempts.WithLabelValues(key, a.outcome).Inc()
 	}
 	if c.Status == calls.Uncertain {
@@ -262,7 +300,7 @@ func (r *Runner) apply(ctx context.Context, tx *sqlite.Tx, c *calls.Call, a atte
 		c.Failures++
 	}
 	if r.mayRepeat(c) {
-		return c.Repeat(ctx, tx, a.text, repeatBackoff.Limit(int(c.Failures)-1))
+		return c.Repeat(ctx, tx, a.text, repeatBackoff.Limit(failures(c)-1))
 	}
 	return c.MarkUncertain(ctx, tx, a.text)
 }

@@ -150,6 +150,12 @@ func (r *Runner) Degraded() string {
 		all = append(all, "tool "+name+": "+reason)
 	}
 	slices.Sort(all)
+	if r.apps != nil {
+		// The outage of a function has the same text.
+		if reason := r.apps.Degraded(); reason != "" && !strings.Contains(strings.Join(all, "; "), reason) {
+			all = append(all, reason)
+		}
+	}
 
 	r.mu.Lock()
 	defer r.mu.Unlock()

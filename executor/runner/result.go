@@ -65,7 +65,11 @@ func (r *Runner) loadResult(ctx context.Context, a attempt) (_ attempt, release 
 		result = []byte("null")
 	}
 	if err := calls.CheckResult(result, r.o.MaxResult); err != nil {
-		return attempt{outcome: outcomeError, text: "the call was performed, but its result " + err.Error()}, release
+		failed := attempt{outcome: outcomeError, text: "the call was performed, but its result " + err.Error()}
+		if a.ofFunction { // a workflow would take an error for proof that the action did not happen
+			failed.outcome = outcomeUncertain
+		}
+		return failed, release
 	}
 	return attempt{outcome: outcomeOK, result: result}, release
 }

@@ -7,7 +7,8 @@
 //
 // runner.go scans for due calls, queue.go admits them per tool, approval.go decides which need approval, survivors.go
 // ends the processes of earlier attempts, perform.go makes one attempt, result.go limits the memory for results,
-// expiry.go ends the calls that are too late, and stop.go waits for the attempts at shutdown.
+// expiry.go ends the calls that are too late, stop.go waits for the attempts at shutdown, and apps.go binds a call to a
+// process of an app.
 package runner
 
 import (
@@ -61,6 +62,7 @@ type Options struct {
 type Runner struct {
 	store    *sqlite.Store
 	tools    agent.Tools
+	apps     apps // nil: none
 	o        Options
 	log      *slog.Logger
 	throttle retry.Throttle
@@ -69,6 +71,7 @@ type Runner struct {
 	wake     retry.Wake
 	budget   *semaphore.Weighted // see resultBudget
 	invoked  sync.Map            // row → *agent.ToolRequest, while the tool has the call
+	assumed  sync.Map            // the names that Lookup has accepted without knowing them; see lookupFunction
 
 	mu     sync.Mutex
 	queues map[string]*queue // by tool name; only tools with calls that are ready or in flight
@@ -93,12 +96,15 @@ func New(store *sqlite.Store, tools agent.Tools, o Options) *Runner {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 
+	m := newMetrics(o.Metrics, glob.Keys(tools))
+	tools, apps := splitApps(tools)
 	return &Runner{
 		store:  store,
 		tools:  tools,
+		apps:   apps,
 		o:      o,
 		log:    o.Logger.With("component", "runner"),
-		m:      newMetrics(o.Metrics, tools),
+		m:      m,
 		wake:   retry.NewWake(),
 		budget: semaphore.NewWeighted(resultBudget),
 		queues: map[string]*queue{},
@@ -108,7 +114,10 @@ func New(store *sqlite.Store, tools agent.Tools, o Options) *Runner {
 // Lookup reports whether the node has a tool, and whether its calls need approval.
 func (r *Runner) Lookup(name string) (exists, needsApproval bool) {
 	tool, _ := r.tools.Find(name)
-	return tool != nil, r.knownToNeedApproval(name)
+	if exists = tool != nil; !exists && r.apps != nil {
+		exists, needsApproval = r.lookupFunction(name)
+	}
+	return exists, needsApproval || r.knownToNeedApproval(name)
 }
 
 // Wake makes the runner scan for calls now instead of at its next poll. It never blocks.
@@ -138,7 +147,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	inFlight, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer cancel(errStopped)
 	var wg sync.WaitGroup
-	defer r.awaitCalls(&wg, cancel)
+	defer r.awaitCalls(ctx, &wg, cancel)
 
 	poller := r.store.Poller(r.o.Poll)
 	for delay := time.Duration(0); poller.Wait(ctx, r.wake, delay); {
@@ -202,7 +211,12 @@ func (r *Runner) recoverCalls(ctx context.Context) error {
 
 // mayRepeat reports whether a call with an unknown outcome is retried automatically.
 func (r *Runner) mayRepeat(c *calls.Call) bool {
-	return glob.Match(r.o.Idempotent, c.Tool) && c.MayRepeat() && c.Failures < int64(r.o.MaxAttempts)
+	return r.wasIdempotent(c.Tool, c.Failures) && c.MayRepeat() && failures(c) < r.o.MaxAttempts
+}
+
+// wasIdempotent reports whether a call's last attempt was idempotent, given its tool and its column failures.
+func (r *Runner) wasIdempotent(tool string, failures int64) bool {
+	return failures&declaredIdempotent != 0 || glob.Match(r.o.Idempotent, tool)
 }
 
 func (r *Runner) warnUncertain(c *calls.Call) {

@@ -2,6 +2,7 @@ package runner
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -9,8 +10,14 @@ import (
 	"postrider/agent"
 )
 
+// restart is the cause of a shutdown after which the node starts again in the same process. It interrupts no call.
+type restart interface {
+	error
+	Abandoned() <-chan struct{} // closed if the process must stop after all
+}
+
 // awaitCalls waits for the attempts in flight at shutdown, and interrupts those that exceed the grace period.
-func (r *Runner) awaitCalls(attempts *sync.WaitGroup, interrupt context.CancelCauseFunc) {
+func (r *Runner) awaitCalls(stopped context.Context, attempts *sync.WaitGroup, interrupt context.CancelCauseFunc) {
 	r.invoked.Range(func(_, value any) bool {
 		c := value.(*agent.ToolRequest)
 		r.log.Info("waiting for a call to finish before stopping",
@@ -18,10 +25,21 @@ func (r *Runner) awaitCalls(attempts *sync.WaitGroup, interrupt context.CancelCa
 		return true
 	})
 
-	timer := time.AfterFunc(r.o.Grace, func() {
+	finished := make(chan struct{})
+	go func() { attempts.Wait(); close(finished) }()
+	defer func() { <-finished }()
+
+	if cause, ok := errors.AsType[restart](context.Cause(stopped)); ok {
+		select {
+		case <-finished:
+		case <-cause.Abandoned():
+		}
+	}
+
+	select {
+	case <-finished:
+	case <-time.After(r.o.Grace):
 		r.log.Warn("interrupting the calls that did not finish within --stop-timeout", "timeout", r.o.Grace)
 		interrupt(fmt.Errorf("%w, which did not finish within --stop-timeout (%s)", errStopped, r.o.Grace))
-	})
-	defer timer.Stop()
-	attempts.Wait()
+	}
 }

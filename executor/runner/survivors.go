@@ -9,7 +9,6 @@ import (
 
 	"postrider/agent"
 	"postrider/executor/internal/calls"
-	"postrider/internal/glob"
 	"postrider/internal/sqlite"
 )
 
@@ -27,7 +26,7 @@ type processTool interface {
 
 // describeSurvivors returns a warning for the operator if processes of the previous node still work on a call.
 func (r *Runner) describeSurvivors(c *calls.Call) string {
-	tool, _ := r.tools.Find(c.Tool)
+	tool, _ := r.find(c.Tool)
 	if t, ok := tool.(processTool); ok {
 		if group, _ := t.SurvivingGroup(c.ID); group != 0 { // a retry reports the error
 			return fmt.Sprintf("; its process group %d was still running at the restart, and may complete the call", group)
@@ -47,12 +46,18 @@ func (r *Runner) endSurvivors(ctx context.Context, tool agent.Tool, name string,
 	}
 
 	var key string
-	err = r.store.Get(ctx, "SELECT ulid FROM call WHERE id = ?", []any{row}, &key)
+	var failures int64
+	err = r.store.Get(ctx, "SELECT ulid, failures FROM call WHERE id = ?", []any{row}, &key, &failures)
 	if errors.Is(err, sql.ErrNoRows) {
 		return false, nil // start finds no call either
 	}
 	if err != nil {
 		return false, fmt.Errorf("read the ID of the call: %w", err)
+	}
+
+	idempotent := r.wasIdempotent(name, failures)
+	if waits, err := r.awaitFunction(ctx, row, key, idempotent); waits || err != nil {
+		return waits, err
 	}
 
 	group, err := t.SurvivingGroup(key)
@@ -61,7 +66,7 @@ func (r *Runner) endSurvivors(ctx context.Context, tool agent.Tool, name string,
 	}
 
 	log := r.log.With("tool", name, "call", key, "process_group", group)
-	if err = t.StopSurvivors(ctx, key, glob.Match(r.o.Idempotent, name)); err == nil {
+	if err = t.StopSurvivors(ctx, key, idempotent); err == nil {
 		log.Warn("stopped the processes of an earlier attempt before the retry")
 		return false, nil
 	}

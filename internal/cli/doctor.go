@@ -45,6 +45,9 @@ With --agent, which has the same format as for serve, also start each agent and 
 run named doctor-…, with an input whose data is null. The reply is discarded, but the agent's own side effects, such as
 calling a model, do happen. For an llm agent, check its file, key and tools instead, and send the model a short request.
 
+With --app, also start each app, and list and check what it declares, including the tools that need approval. The app
+gets no input and no call.
+
 With --tool or --mcp-config, also check each tool without calling it: a program must exist, the address of an HTTP tool
 must accept connections, and an MCP server must start and list its tools.
 
@@ -64,6 +67,7 @@ otherwise. The command does not change or create a database. The node may be run
 	deviceBrokerFlags(f, &d.DeviceBroker)
 	f.StringVar(&d.Node, "node", "", "node `NAME` for the broker check, if there is no database yet")
 	f.StringArrayVar(&d.Agents, "agent", nil, "agent to check, as `NAME=KIND:SPEC`; may be repeated")
+	f.StringArrayVar(&d.Apps, "app", nil, "`COMMAND` of an app to check; may be repeated")
 	f.DurationVar(&d.StepTimeout, "step-timeout", 60*time.Second, "maximum `DURATION` of an agent's test step")
 	toolFlags(f, &d.Tools)
 	callFlags(f, &d.Calls)

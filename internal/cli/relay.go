@@ -8,6 +8,7 @@ import (
 
 	"postrider/internal/cli/cmdkit"
 	"postrider/internal/record"
+	"postrider/internal/wiring"
 	"postrider/node"
 )
 
@@ -28,6 +29,10 @@ node is stopped. If several relays use the same database, one is active and the 
 	deviceBrokerFlags(c.Flags(), &r.DeviceBroker)
 	onPoisonFlag(c.Flags())
 	ingressFlags(c.Flags(), &r.Messaging)
+	var apps []string
+	c.Flags().StringArrayVar(&apps, "app", nil,
+		"receive the subscriptions that the program `COMMAND` declares when the relay starts; may be repeated")
+	setFlagGroup(c.Flags(), groupMessaging, "app")
 	receiptTimeoutFlag(c.Flags(), &r.Messaging.ReceiptTimeout)
 	topicRootFlag(c.Flags(), &r.TopicRoot)
 	legacyTopicsFlag(c.Flags(), &r.NoLegacyTopics)
@@ -53,12 +58,17 @@ node is stopped. If several relays use the same database, one is active and the 
 			return err
 		}
 		r.Logger = a.Log
-		return runService(c, a, a.runRelay, r)
+		return runService(c, a, func(ctx context.Context, r node.RelayOptions) error { return a.runRelay(ctx, r, apps) }, r)
 	}
 	return c
 }
 
-func (a *app) runRelay(ctx context.Context, o node.RelayOptions) error {
-	o.NotifySystemd = true
-	return node.RunRelay(ctx, a.db, o)
+func (a *app) runRelay(ctx context.Context, o node.RelayOptions, apps []string) error {
+	rules, err := a.appRules(ctx, apps)
+	if err != nil {
+		return err
+	}
+
+	o.NotifySystemd, o.Messaging.Subscriptions = true, withRules(o.Messaging.Subscriptions, rules)
+	return node.RunRelay(wiring.WithApps(ctx, wiring.Apps{Rules: rules}), a.db, o)
 }

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/spf13/cobra"
 
@@ -17,8 +18,9 @@ func (a *app) reloadCommand() *cobra.Command {
 		Use:   "reload",
 		Short: "Make a running node use its agents' edited files",
 		Long: `Make the running node replace the processes of its exec agents and read the files of its llm agents again, and wait for
-the outcome. Steps in flight finish with the old code. Agents of other kinds are skipped. Flags and tools change only
-with a restart.
+the outcome. Steps in flight finish with the old code. Agents of other kinds are skipped. An app's agents and tools are
+reloaded together, and its running functions finish with the old code. Flags, other tools, and the list of an app's
+agents, subscriptions and schedules change only with a restart; the command warns if an app needs one.
 
 An agent keeps its old version if its file is invalid, or if its new process exits before it has been idle for a
 second. The process gets no test input, so a later failure is not noticed. The other agents are still reloaded, and the
@@ -53,6 +55,9 @@ with --listen off. It waits for at most 45 seconds.`,
 }
 
 func (a *app) printReloaded(reloaded ops.Reloaded) error {
+	for _, note := range reloaded.Restarts() {
+		defer fmt.Fprintln(a.Stderr, "warning:", cmdkit.Escape(note))
+	}
 	if a.output != "table" {
 		return a.printJSON(ops.AppendJSON(nil, reloaded))
 	}
@@ -60,6 +65,9 @@ func (a *app) printReloaded(reloaded ops.Reloaded) error {
 	var rows [][]string
 	for _, outcome := range reloaded.Agents {
 		rows = append(rows, []string{outcome.Agent, string(outcome.Status)})
+	}
+	for _, outcome := range reloaded.Apps {
+		rows = append(rows, []string{"app " + outcome.App, string(outcome.Status)})
 	}
 	return a.table([]string{"AGENT", "STATUS"}, rows)
 }

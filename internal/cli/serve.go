@@ -7,12 +7,13 @@ import (
 	"os"
 	"runtime"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/spf13/cobra"
 
+	"postrider/agent"
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/glob"
 	"postrider/internal/host/llm"
 	"postrider/internal/record"
 	"postrider/node"
@@ -27,17 +28,22 @@ func (a *app) serveCommand() *cobra.Command {
 start creates the database and sets the node name permanently, so later starts may omit --node. Only one node process
 can use a database at a time.
 
-There are four kinds of agents:
+An app is a program, written with an SDK, that declares its own agents, tools, subscriptions and schedules:
+
+  --app 'python3 shop.py'
+
+Besides those, there are four kinds of agents:
 
   --agent counter=exec:'python3 counter.py'   a child process, started with sh -c, that reads and writes JSON lines
   --agent counter=http://127.0.0.1:8000/step  a web service that receives the same JSON by POST; short for http:URL
   --agent helper=llm:helper.md                a language model, with its settings, tools and prompt in a Markdown file
   --agent counter=go:counter                  an agent compiled into the binary
 
-After you edit an agent's files, run postrider reload.
+After you edit the files of an app or an agent, run postrider reload.
 
 ` + brokerHelp + "\n\n" + inputsHelp,
-		Example: "  postrider serve --broker tcp://broker:1883 --node line-1 --agent counter=exec:'python3 counter.py'\n" +
+		Example: "  postrider serve --broker tcp://broker:1883 --node line-1 --app 'python3 shop.py'\n" +
+			"  postrider serve --broker tcp://broker:1883 --node line-1 --agent counter=exec:'python3 counter.py'\n" +
 			"  postrider serve --broker tls://broker --broker-user line-1 --broker-password-file /etc/postrider/password \\\n" +
 			"    --agent counter=go:counter\n" +
 			"  postrider serve --no-relay --node line-1 --agent counter=go:counter",
@@ -55,9 +61,9 @@ After you edit an agent's files, run postrider reload.
 			return err
 		}
 		switch {
-		case len(n.agentSpecs) == 0:
+		case len(n.agentSpecs)+len(n.apps) == 0:
 			return cmdkit.WithHint(cmdkit.Usagef("--agent NAME=KIND:SPEC is required"),
-				"use --agent counter=go:counter to host the built-in sample agent")
+				"use --app COMMAND for a program that uses an SDK, or --agent counter=go:counter to host the built-in sample agent")
 		case noRelay && n.Broker != node.Broker{}:
 			return cmdkit.Usagef("--broker and the --broker-* flags cannot be used with --no-relay")
 		case noRelay && n.DeviceBroker != node.Broker{}:
@@ -83,7 +89,7 @@ After you edit an agent's files, run postrider reload.
 		if err := checkDeviceBrokerFlags(n.DeviceBroker); err != nil {
 			return err
 		}
-		if err := checkRecipients(n.Messaging, n.accepts); err != nil {
+		if err := n.checkRecipients(); err != nil {
 			return err
 		}
 		return runService(c, a, a.serve, n)
@@ -96,15 +102,18 @@ func (a *app) devCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "dev",
 		Short: "Run a node with an embedded broker and fold, for development",
-		Long: `Run a node as serve does, with an MQTT broker and a fold in the same process. Without --agent, the node hosts the
-built-in sample agent, counter. When the source files of an exec agent change, it is reloaded before its next step.
+		Long: `Run a node as serve does, with an MQTT broker and a fold in the same process. Without --app and --agent, the node
+hosts the built-in sample agent, counter. When the source files of an app or an exec agent change, it is reloaded before
+its next step. The agents, subscriptions and schedules that an edit adds to an app or removes from it take effect too.
 
 Two databases are created if they do not exist: the node's at --db, and the fold's next to it with the extension
 .fold.db. The broker has no authentication, so anyone who can reach its address can use it. It keeps nothing on disk.
 
 ` + inputsHelp,
-		Example: "  postrider dev --agent counter=exec:'python3 counter.py'\n  postrider dev --agent counter=go:counter --mqtt 127.0.0.1:0 --db /tmp/try.db",
-		Args:    a.rejectFlags(a.noArgs, "tenant"),
+		Example: "  postrider dev --app 'python3 shop.py'\n" +
+			"  postrider dev --agent counter=exec:'python3 counter.py'\n" +
+			"  postrider dev --agent counter=go:counter --mqtt 127.0.0.1:0 --db /tmp/try.db",
+		Args: a.rejectFlags(a.noArgs, "tenant"),
 	}
 	n.Dev = &node.Dev{}
 	n.exec.Reload = true
@@ -122,14 +131,14 @@ Two databases are created if they do not exist: the node's at --db, and the fold
 		if _, port, _ := net.SplitHostPort(n.Listen); n.Listen == n.Dev.BrokerAddr && port != "0" {
 			return cmdkit.Usagef("--mqtt and --listen must not use the same address: %s", n.Listen)
 		}
-		if len(n.agentSpecs) == 0 {
+		if len(n.agentSpecs)+len(n.apps) == 0 {
 			n.agentSpecs = []string{"counter=go:counter"}
 			a.Log.Info("no --agent specified; hosting the built-in sample agent", "agent", n.agentSpecs[0])
 		}
 		if err := checkDeviceBrokerFlags(n.DeviceBroker); err != nil {
 			return err
 		}
-		if err := checkRecipients(n.Messaging, n.accepts); err != nil {
+		if err := n.checkRecipients(); err != nil {
 			return err
 		}
 		return runService(c, a, a.serve, n)
@@ -151,28 +160,52 @@ The same address serves the admin API and the web console. They require --admin-
 format and must contain a different token. Only dev opens them without a token, and only if neither flag is used.`
 
 // serve runs a node until ctx is canceled.
-func (a *app) serve(ctx context.Context, f serveFlags) (err error) {
+func (a *app) serve(ctx context.Context, f serveFlags) error {
 	defer holdHeapBallast()()
 	f.Logger, f.exec.Logger, f.NotifySystemd = a.Log, a.Log, true
-	if f.Tools, err = loadTools(f.tools, a.db, f.agentSpecs, a.Log); err != nil {
-		return err
-	}
-	models := llm.Options{Tools: f.Tools, Topics: record.Topics{Root: f.TopicRoot}, MaxRecord: f.Steps.MaxRecord, Logger: a.Log}
-	if f.Agents, err = cmdkit.HostAgents(f.agentSpecs, f.exec, models); err != nil {
-		return err
-	}
+	f.tools = toolOptions(f.tools, a.db, f.agentSpecs, a.Log)
 	a.warnAboutUnreadableScripts(slices.Concat(f.agentSpecs, f.tools.Specs))
-	n, err := node.Open(ctx, a.db, f.Options)
+	if len(f.apps) > 0 {
+		return a.serveApps(ctx, f)
+	}
+
+	o, err := a.nodeOptions(f, nil)
+	if err != nil {
+		return err
+	}
+	n, err := node.Open(ctx, a.db, o)
 	if err != nil {
 		return err
 	}
 	if f.Dev != nil {
-		a.Log.Info("to send an input, run this command in another terminal", "command", a.exampleSend(f.agentSpecs[0]))
+		a.logExampleSend(f.agentSpecs, nil, nil)
 	}
-	stopWatching := a.watchWAL(ctx, n.Store())
-	err = n.Run(ctx)
-	stopWatching()
-	return errors.Join(err, n.Close())
+	return a.runNode(ctx, n)
+}
+
+// nodeOptions returns the options with the agents and tools of the flags. apps stands for the apps' tools, or is nil.
+func (a *app) nodeOptions(f serveFlags, apps agent.Tool) (o node.Options, err error) {
+	o = f.Options
+	if o.Tools, err = loadTools(f.tools); err != nil {
+		return o, err
+	}
+	if apps != nil {
+		o.Tools[glob.Apps] = apps
+	}
+
+	models := llm.Options{Tools: o.Tools, Topics: record.Topics{Root: o.TopicRoot}, MaxRecord: o.Steps.MaxRecord, Logger: a.Log}
+	o.Agents, err = cmdkit.HostAgents(f.agentSpecs, f.exec, models)
+	return o, err
+}
+
+// runNode runs a node until ctx is canceled, and closes it.
+func (a *app) runNode(ctx context.Context, n *node.Node) error {
+	return errors.Join(a.runUntilStopped(ctx, n), n.Close())
+}
+
+func (a *app) runUntilStopped(ctx context.Context, n *node.Node) error {
+	defer a.watchWAL(ctx, n.Store())()
+	return n.Run(ctx)
 }
 
 // watchWAL lets an idle node poll less often until stop is called. Node.Run does not do this itself, so that programs can test
@@ -186,16 +219,6 @@ func (a *app) watchWAL(ctx context.Context, store *node.Store) (stop func()) {
 		}
 	})
 	return func() { cancel(); watching.Wait() }
-}
-
-// exampleSend returns a shell command that sends an input to the agent described by one --agent value.
-func (a *app) exampleSend(spec string) string {
-	name, _, _ := strings.Cut(spec, "=")
-	command := programName() + " send " + name + " run-1"
-	if a.db != "postrider.db" {
-		command += " --db " + shellQuote(a.db)
-	}
-	return command
 }
 
 // heapBallast is the size of an allocation that only makes the garbage collector run less often. A node's live heap is a few

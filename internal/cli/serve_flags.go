@@ -24,9 +24,11 @@ import (
 func (n *serveFlags) register(f *pflag.FlagSet, nodeUsage string) {
 	f.SortFlags = false
 	f.StringVar(&n.Name, "node", "", nodeUsage)
+	f.StringArrayVar(&n.apps, "app", nil,
+		"host the agents, tools, subscriptions and schedules that the program `COMMAND` declares; may be repeated")
 	f.StringArrayVar(&n.agentSpecs, "agent", nil, "agent to host, as `NAME=KIND:SPEC`; may be repeated")
 	f.IntVar(&n.exec.Procs, "agent-procs", 0,
-		"run at most `N` processes per exec agent, and N requests at once per http agent (default: one process per CPU core, "+
+		"run at most `N` processes per app or exec agent, and N requests at once per http agent (default: one process per CPU core, "+
 			"or up to 16 while they wait; requests up to --workers)")
 	f.StringArrayVar(&n.schedules, "schedule", nil, "send an input at fixed times, as `SPEC=AGENT/RUN`; SPEC is a cron expression, "+
 		"optionally after CRON_TZ=ZONE, or an interval such as '@every 30s'; may be repeated")
@@ -72,7 +74,7 @@ func (n *serveFlags) register(f *pflag.FlagSet, nodeUsage string) {
 	adminTokenFlag(f, &n.AdminTokenFile)
 	tlsFlags(f, &n.TLS)
 
-	setFlagGroup(f, groupNode, "node", "agent", "agent-procs", "schedule")
+	setFlagGroup(f, groupNode, "node", "app", "agent", "agent-procs", "schedule")
 	setFlagGroup(f, groupSteps, "step-timeout", "workers", "max-attempts", "on-exhausted", "max-continue")
 	setFlagGroup(f, groupMessaging, "route")
 	setFlagGroup(f, groupHTTP, "listen", "token-file")
@@ -215,15 +217,21 @@ func (n *serveFlags) accepts(agent string) bool {
 }
 
 func (n *serveFlags) hosts(agent string) bool {
-	return slices.ContainsFunc(n.agentSpecs, func(spec string) bool {
-		name, _, _ := strings.Cut(spec, "=")
-		return name == agent
-	})
+	return slices.Contains(cmdkit.SpecNames(n.agentSpecs), agent)
+}
+
+// checkRecipients checks --public and --subscribe, unless that must wait until the apps have declared their agents.
+func (n *serveFlags) checkRecipients() error {
+	if len(n.apps) > 0 {
+		return nil
+	}
+	return checkRecipients(n.Messaging, n.accepts)
 }
 
 // serveFlags holds the flags of serve and dev. Most bind directly to node.Options; the rest need parsing first.
 type serveFlags struct {
 	node.Options
+	apps       []string // commands
 	agentSpecs []string // NAME=KIND:SPEC
 	exec       kind.ExecOptions
 	tools      tool.Options

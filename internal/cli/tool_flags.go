@@ -28,11 +28,16 @@ func toolFlags(f *pflag.FlagSet, o *tool.Options) {
 	setFlagGroup(f, groupTools, "tool", "mcp-config")
 }
 
-// loadTools creates the tools for the agents in agentSpecs. Their directory is beside the database db, because the
-// temporary directory may be in memory, and may not outlast the process.
-func loadTools(o tool.Options, db string, agentSpecs []string, log *slog.Logger) (agent.Tools, error) {
+// toolOptions completes the options of the tools for the agents in agentSpecs. Their directory is beside the database db,
+// because the temporary directory may be in memory, and may not outlast the process.
+func toolOptions(o tool.Options, db string, agentSpecs []string, log *slog.Logger) tool.Options {
 	o.Dir = ops.ToolDir(db)
 	o.HiddenEnv, o.Logger = cmdkit.KeyVariables(agentSpecs), log
+	return o.Share()
+}
+
+// loadTools creates the tools.
+func loadTools(o tool.Options) (agent.Tools, error) {
 	tools, err := tool.Load(o)
 	if err != nil && !errors.Is(err, subprocess.ErrNoProgram) && !errors.Is(err, subprocess.ErrNoInterpreter) &&
 		!errors.Is(err, os.ErrNotExist) {

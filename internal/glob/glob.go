@@ -4,10 +4,24 @@ package glob
 
 import (
 	"errors"
+	"maps"
 	"path"
 	"slices"
 	"strings"
 )
+
+// Apps is the key in agent.Tools of the tool that stands for all functions of a node's apps. No real tool has that name.
+const Apps = "*"
+
+// Keys returns the sorted keys of an agent.Tools, with the current names of the functions in place of Apps.
+func Keys[T any](tools map[string]T) []string {
+	keys := slices.DeleteFunc(slices.Collect(maps.Keys(tools)), func(key string) bool { return key == Apps })
+	if apps, ok := any(tools[Apps]).(interface{ ToolNames() []string }); ok {
+		keys = append(keys, apps.ToolNames()...)
+	}
+	slices.Sort(keys)
+	return keys
+}
 
 // Check returns an error if pattern is empty or malformed.
 func Check(pattern string) error {

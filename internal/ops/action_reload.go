@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"postrider/internal/record"
@@ -56,7 +55,7 @@ func (r Reload) Do(ctx context.Context, store *sqlite.Store) (Reloaded, error) {
 		return Reloaded{}, fmt.Errorf("%w: %w", ErrReloadTimeout, context.DeadlineExceeded)
 	case err != nil:
 		return Reloaded{}, err
-	case slices.ContainsFunc(outcome.Agents, func(a reload.AgentOutcome) bool { return a.Status == reload.Failed }):
+	case outcome.HasFailure():
 		return Reloaded{}, fmt.Errorf("%w: %s", ErrReloadFailed, outcome)
 	case !idempotency.HasKey(ctx):
 		return outcome, nil

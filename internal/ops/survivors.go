@@ -18,6 +18,10 @@ func SurvivorWarning(store *sqlite.Store, c *query.CallInfo) string {
 	}
 
 	group, _ := subprocess.ReadRunningGroup(ToolDir(store.Path()), c.ID) // the user may not be allowed to read it
+	if group != nil && group.Function && group.HasLiveServer() {
+		return fmt.Sprintf("the function is still running in process %d, and may yet perform the action; "+
+			"wait until it has returned, and then check the call's effect", group.ID)
+	}
 	if group == nil || group.HasLiveServer() {
 		return ""
 	}

@@ -20,6 +20,15 @@ const pollInterval = 200 * time.Millisecond
 // Outcome is the result of a reload.
 type Outcome struct {
 	Agents []AgentOutcome `json:"agents"` // sorted by name
+	Apps   []AppOutcome   `json:"apps,omitempty"`
+}
+
+// AppOutcome is the result for one app. Its agents have the same status.
+type AppOutcome struct {
+	App          string `json:"app"`
+	Status       Status `json:"status"`
+	Error        string `json:"error,omitempty"`         // only with Failed
+	NeedsRestart string `json:"needs_restart,omitempty"` // the changes that were not applied
 }
 
 // AgentOutcome is the result for one agent.

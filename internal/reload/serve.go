@@ -25,6 +25,15 @@ type reloader interface {
 	Reload(ctx context.Context) error
 }
 
+// App is a program with several agents and tools, which are reloaded together.
+type App interface {
+	String() string
+	Agents() []string
+
+	// Reload is that of reloader. It also describes the changes that only a restart applies.
+	Reload(ctx context.Context) (needsRestart string, err error)
+}
+
 // agentTimeout bounds one call of Reload.
 const agentTimeout = 30 * time.Second
 
@@ -32,13 +41,14 @@ const agentTimeout = 30 * time.Second
 type server struct {
 	store    *sqlite.Store
 	agents   map[string]agent.Agent
+	apps     []App
 	log      *slog.Logger
 	throttle retry.Throttle
 }
 
-// Serve reloads the agents for each request, until ctx ends.
-func Serve(ctx context.Context, store *sqlite.Store, agents map[string]agent.Agent, log *slog.Logger) error {
-	s := &server{store: store, agents: agents, log: log.With("component", "reload")}
+// Serve reloads the agents and the apps for each request, until ctx ends. agents includes those of the apps.
+func Serve(ctx context.Context, store *sqlite.Store, agents map[string]agent.Agent, log *slog.Logger, apps ...App) error {
+	s := &server{store: store, agents: agents, apps: apps, log: log.With("component", "reload")}
 
 	poller := store.Poller(pollInterval)
 	for delay := time.Duration(0); poller.Wait(ctx, nil, delay); {
@@ -86,7 +96,7 @@ func (s *server) answerNext(ctx context.Context) error {
 	return nil
 }
 
-// reloadAll reloads the agents concurrently and independently.
+// reloadAll reloads the agents and the apps concurrently and independently.
 func (s *server) reloadAll(ctx context.Context) Outcome {
 	ctx, cancel := context.WithTimeout(ctx, agentTimeout)
 	defer cancel()
@@ -111,8 +121,34 @@ func (s *server) reloadAll(ctx context.Context) Outcome {
 		})
 	}
 
+	apps := make([]AppOutcome, len(s.apps))
+	for i, app := range s.apps {
+		all.Go(func() { apps[i] = s.reloadApp(ctx, app) })
+	}
 	all.Wait()
-	return Outcome{Agents: outcomes}
+
+	for i, app := range s.apps {
+		for j, o := range outcomes {
+			if slices.Contains(app.Agents(), o.Agent) {
+				outcomes[j].Status = apps[i].Status
+			}
+		}
+	}
+	return Outcome{Agents: outcomes, Apps: apps}
+}
+
+func (s *server) reloadApp(ctx context.Context, app App) AppOutcome {
+	changes, err := app.Reload(ctx)
+	if err != nil {
+		s.log.Error("app was not reloaded", "app", app.String(), "err", err)
+		return AppOutcome{App: app.String(), Status: Failed, Error: err.Error()}
+	}
+
+	s.log.Info("app reloaded", "app", app.String())
+	if changes != "" {
+		s.log.Warn("changes of an app need a restart of the node", "app", app.String(), "changes", changes)
+	}
+	return AppOutcome{App: app.String(), Status: Reloaded, NeedsRestart: changes}
 }
 
 // invoke turns a panic into an error, as the executor does for a step.
@@ -148,22 +184,49 @@ func answer(ctx context.Context, tx *sqlite.Tx, id int64, reason string, outcome
 	return nil
 }
 
+// Restarts describes, for each app, the changes that the reload could not apply.
+func (o Outcome) Restarts() (notes []string) {
+	for _, a := range o.Apps {
+		if a.NeedsRestart != "" {
+			notes = append(notes, fmt.Sprintf("restart the node to apply these changes of app %s: %s", a.App, a.NeedsRestart))
+		}
+	}
+	return notes
+}
+
+// HasFailure reports whether an agent or an app keeps its old version.
+func (o Outcome) HasFailure() bool {
+	return slices.ContainsFunc(o.Agents, func(a AgentOutcome) bool { return a.Status == Failed }) ||
+		slices.ContainsFunc(o.Apps, func(a AppOutcome) bool { return a.Status == Failed })
+}
+
 // String describes each failure, and then names the agents that were reloaded.
 func (o Outcome) String() string {
 	var parts, reloaded []string
 	for _, a := range o.Agents {
 		switch a.Status {
 		case Failed:
-			parts = append(parts, fmt.Sprintf("agent %s keeps its old version: %s", a.Agent, a.Error))
+			if a.Error != "" { // otherwise its app has the error
+				parts = append(parts, fmt.Sprintf("agent %s keeps its old version: %s", a.Agent, a.Error))
+			}
 		case Reloaded:
 			reloaded = append(reloaded, a.Agent)
 		case Skipped:
 		}
 	}
 
+	for _, a := range o.Apps {
+		if a.Status == Failed {
+			parts = append(parts, fmt.Sprintf("app %s keeps its old version: %s", a.App, a.Error))
+		} else {
+			reloaded = append(reloaded, "app "+a.App)
+		}
+	}
+
 	if len(reloaded) > 0 {
 		parts = append(parts, "reloaded "+strings.Join(reloaded, ", "))
 	}
+	parts = append(parts, o.Restarts()...)
 	if len(parts) == 0 {
 		return "no agent has files to reload"
 	}

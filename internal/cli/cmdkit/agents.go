@@ -3,6 +3,7 @@ package cmdkit
 import (
 	"errors"
 	"io/fs"
+	"strings"
 
 	"postrider/agent"
 	"postrider/internal/host/kind"
@@ -24,6 +25,15 @@ func HostAgents(specs []string, o kind.ExecOptions, models llm.Options) (map[str
 		agents[name] = hosted
 	}
 	return agents, nil
+}
+
+// SpecNames returns the names in values of --agent or --tool.
+func SpecNames(specs []string) (names []string) {
+	for _, spec := range specs {
+		name, _, _ := strings.Cut(spec, "=")
+		names = append(names, name)
+	}
+	return names
 }
 
 // KeyVariables lists the environment variables from which the agents read API keys.

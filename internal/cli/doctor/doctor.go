@@ -31,6 +31,7 @@ type Options struct {
 	DeviceBroker node.Broker
 	Topics       record.Topics
 	Agents       []string // NAME=KIND:SPEC
+	Apps         []string // commands
 	StepTimeout  time.Duration
 	Tools        tool.Options
 	Calls        node.Calls
@@ -98,7 +99,14 @@ func Run(ctx context.Context, d Options) (Report, error) {
 	each.Go(func() { broker = ch.checkBrokers(ctx, d, node) })
 	each.Go(func() { device = ch.checkDeviceBroker(ctx, d.DeviceBroker, node) })
 
-	tools, toolFindings, closeTools := checkTools(ctx, d)
+	apps, appFindings := checkApps(ctx, d)
+	sources := d.RunSources
+	if apps != nil {
+		defer cmdkit.CloseApps(ctx, apps)
+		sources = slices.Concat(sources, runSources(apps))
+	}
+
+	tools, toolFindings, closeTools := checkTools(ctx, d, apps)
 	defer closeTools()
 	withTools := d
 	withTools.tools = tools
@@ -110,10 +118,10 @@ func Run(ctx context.Context, d Options) (Report, error) {
 		return Report{}, errors.New("the checks were interrupted")
 	}
 
-	if len(d.Agents) == 0 {
+	if len(d.Agents)+len(d.Apps) == 0 {
 		rest = append(rest,
 			Finding{"agents", StateSkip, "no agent specified", "use --agent NAME=KIND:SPEC to check an agent"})
 	}
-	findings := slices.Concat(all, broker, device, checkRunNames(d.RunSources), toolFindings, rest)
+	findings := slices.Concat(all, broker, device, checkRunNames(sources), appFindings, toolFindings, rest)
 	return Report{Findings: findings, growth: store.growth}, nil
 }

@@ -11,13 +11,14 @@ import (
 	"postrider/agent"
 	"postrider/internal/cli/cmdkit"
 	"postrider/internal/glob"
+	"postrider/internal/host/app"
 	"postrider/internal/host/tool"
 	"postrider/node"
 )
 
 // checkTools checks the tools without calling them. It returns them for the checks of the agents, which must end before
-// closeTools is called.
-func checkTools(ctx context.Context, d Options) (tools agent.Tools, found []Finding, closeTools func()) {
+// closeTools is called. apps may be nil.
+func checkTools(ctx context.Context, d Options, apps *app.Set) (tools agent.Tools, found []Finding, closeTools func()) {
 	d.Tools.HiddenEnv = cmdkit.KeyVariables(d.Agents)
 	tools, problems := tool.Inspect(d.Tools)
 	for _, p := range problems {
@@ -36,6 +37,9 @@ func checkTools(ctx context.Context, d Options) (tools agent.Tools, found []Find
 	}
 	each.Wait()
 
+	if apps != nil {
+		tools[glob.Apps] = apps
+	}
 	return tools, slices.Concat(found, checked, checkPatterns(ctx, d.Calls, tools)), func() {
 		for _, t := range tools {
 			if closer, ok := t.(interface{ Close(context.Context) error }); ok {

@@ -24,11 +24,14 @@ type watcher struct {
 	command  string // if set, its program is watched too, even if that is in the PATH
 	log      *slog.Logger
 
+	onNewCode func(version int) // see NewShared; may be nil
+
 	// With ExecOptions.Reload, mu is held from a check until the step has a process of that version, and so is locked
 	// before Exec.mu. Without it, no other lock is taken while mu is held.
 	mu      sync.Mutex
 	files   map[string]fileState
-	version int // counts the checks that found an edit
+	loaded  []string // more files to compare; see watch
+	version int      // counts the checks that found an edit
 }
 
 // fileState is what a check saw of a file.
@@ -60,7 +63,31 @@ func (w *watcher) sources() []string {
 	if program, _ := subprocess.FindProgram(w.command); program != "" { // a missing program fails the step
 		files = append(files, program)
 	}
-	return files
+	return append(files, w.loaded...)
+}
+
+// watch adds the files that a process has loaded, and those that JavaScript sources import. A file that was not known
+// counts as an edit only if it has changed since that process started.
+func (w *watcher) watch(loaded []string, started time.Time) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.check()
+
+	edited := false
+	for _, path := range slices.Concat(loaded, importedScripts(findSources(".", w.commands))) {
+		if _, known := w.files[path]; known || !w.update(path) {
+			continue
+		}
+
+		w.loaded = append(w.loaded, path)
+		if ctime := w.files[path].stamp.ctime; time.Unix(ctime.Unix()).After(started) {
+			edited = true
+			removeBytecode(path)
+		}
+	}
+	if edited {
+		w.version++
+	}
 }
 
 // check returns the current version of the code. The caller holds w.mu. A missing file is not an edit, because some editors

@@ -15,6 +15,9 @@ import (
 // replaceOlder outdates the processes with older code than p, which has completed its first step.
 func (e *Exec) replaceOlder(p *process) {
 	version := e.watcher.current()
+	if e.watcher.onNewCode != nil {
+		e.watcher.onNewCode(p.version)
+	}
 
 	e.mu.Lock()
 	defer e.mu.Unlock()

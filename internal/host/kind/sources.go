@@ -138,6 +138,46 @@ func importedTrees(path string, siblings []os.DirEntry) (files []string) {
 	return slices.DeleteFunc(files, func(file string) bool { return language(file) != language(path) })
 }
 
+// relativeImport matches a relative path that a JavaScript file imports.
+var relativeImport = regexp.MustCompile(`(?:from|import|require)[\s(]*["'](\.\.?/[^"'\n]*)["']`)
+
+// maxImported bounds the files that importedScripts returns.
+const maxImported = 1000
+
+// importedScripts returns the files that the JavaScript files among roots import by a relative path, directly or not.
+// It is too slow to repeat before every step.
+func importedScripts(roots []string) []string {
+	files := slices.DeleteFunc(slices.Clone(roots), func(path string) bool { return language(path) != ".js" })
+	first := len(files)
+	for i := 0; i < len(files) && len(files)-first < maxImported; i++ {
+		for _, match := range relativeImport.FindAllSubmatch(readStart(files[i]), -1) {
+			path := resolveScript(filepath.Join(filepath.Dir(files[i]), string(match[1])))
+			if path != "" && !slices.Contains(files, path) {
+				files = append(files, path)
+			}
+		}
+	}
+	return files[first:]
+}
+
+// resolveScript returns the file that an import means, or "". The path may lack its extension, name a directory, or end
+// in .js for a TypeScript file.
+func resolveScript(path string) string {
+	candidates := []string{path}
+	for _, stem := range []string{path, strings.TrimSuffix(path, filepath.Ext(path)), filepath.Join(path, "index")} {
+		for _, ext := range []string{".js", ".mjs", ".cjs", ".ts", ".mts", ".cts"} {
+			candidates = append(candidates, stem+ext)
+		}
+	}
+
+	for _, file := range candidates {
+		if info, err := os.Stat(file); err == nil && info.Mode().IsRegular() && language(file) == ".js" {
+			return file
+		}
+	}
+	return ""
+}
+
 // readStart returns as much of a file as its imports are likely to take. A bundle may have megabytes.
 func readStart(path string) []byte {
 	f, err := os.Open(path)

@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"log/slog"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -86,14 +85,14 @@ type replacement struct {
 
 // checkListed returns an error if an entry of the file cannot match any tool of the node.
 func checkListed(f *File, tools agent.Tools) error {
-	keys := slices.Sorted(maps.Keys(tools))
+	keys := glob.Keys(tools)
 	for _, entry := range f.tools {
 		switch {
-		case len(f.topics) > 0 && entry.pattern == publishTool && tools[publishTool] == nil:
+		case len(f.topics) > 0 && entry.pattern == publishTool && !slices.Contains(keys, publishTool):
 		case !slices.ContainsFunc(keys, entry.couldMatch):
 			return fmt.Errorf("line %d: tools: %s matches no tool of this node, which has %s; add it with --tool or --mcp-config",
 				entry.line, entry.pattern, cmp.Or(strings.Join(keys, ", "), "none"))
-		case len(f.topics) > 0 && tools[publishTool] != nil && entry.matches(publishTool):
+		case len(f.topics) > 0 && slices.Contains(keys, publishTool) && entry.matches(publishTool):
 			return fmt.Errorf("line %d: tools: the node's tool %s has the name of the built-in tool; rename it", entry.line, publishTool)
 		}
 	}
@@ -109,7 +108,7 @@ func (e toolEntry) couldMatch(key string) bool {
 	if server, ok := strings.CutSuffix(key, ".*"); ok {
 		return glob.MatchServer(e.pattern, server)
 	}
-	return e.matches(key)
+	return key == glob.Apps || e.matches(key)
 }
 
 // list returns the listed tools that exist now, sorted by name.

@@ -37,6 +37,18 @@ func ShellCommand(command string) *exec.Cmd {
 	return cmd
 }
 
+// WithDefault returns a command that runs command with a variable, unless the environment already sets it. A simple
+// command stays simple. The name and the value must need no quotes.
+func WithDefault(command, name, value string) string {
+	switch {
+	case os.Getenv(name) != "":
+		return command
+	case isSimpleCommand(command):
+		return "env " + name + "=" + value + " " + command
+	}
+	return "export " + name + "=" + value + "; " + command
+}
+
 // GatedShellCommand is ShellCommand, but the shell first waits for a line on its stdin, and exits if there is none. So
 // the caller can record the process before the command has any effect.
 func GatedShellCommand(command string) *exec.Cmd {

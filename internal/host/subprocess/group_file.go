@@ -18,6 +18,7 @@ type GroupFile struct {
 	Group
 	Deadline time.Time // of the attempt
 	Server   bool      // the group's leader serves other calls too
+	Function bool      // that server is an app, and the file exists exactly as long as the call's function is running
 }
 
 // GroupPath returns the path of the GroupFile for the call with the key.

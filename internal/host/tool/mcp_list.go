@@ -91,6 +91,9 @@ func (c *session) fetchTools(ctx context.Context) ([]agent.ToolInfo, error) {
 		if json.Unmarshal(reply.Result, &page) != nil {
 			return nil, errors.New("the reply is not a list of tools")
 		}
+		if s.app != nil { // package app decodes them, strictly
+			s.app.Tools, page.Tools = append(s.app.Tools, page.Tools...), nil
+		}
 		for _, raw := range page.Tools {
 			t := decodeTool(raw)
 			switch {

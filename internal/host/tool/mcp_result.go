@@ -11,6 +11,26 @@ import (
 	"unicode/utf8"
 )
 
+// The fields that any server may set in the _meta of a result.
+const (
+	metaJSON      = "postrider/json"      // the text is the result's JSON
+	metaUncertain = "postrider/uncertain" // the error leaves the outcome unknown
+)
+
+// reportedError is a result with isError.
+type reportedError struct{ text, exact string }
+
+func (e *reportedError) Error() string { return e.text }
+
+// keepEnds shortens a summary with a traceback. It keeps both ends, because languages differ in where the cause is.
+func keepEnds(text string) string {
+	const half = 2 * maxExcerpt
+	if len(text) > 2*half {
+		text = text[:half] + "\n…\n" + text[len(text)-half:]
+	}
+	return strings.ToValidUTF8(text, "\ufffd")
+}
+
 // objectArgs returns the arguments of an MCP call, which must be an object.
 func objectArgs(args json.RawMessage) (json.RawMessage, error) {
 	switch args = bytes.TrimSpace(args); {
@@ -33,6 +53,7 @@ func callResult(raw json.RawMessage, maxResult int) (json.RawMessage, error) {
 		Structured json.RawMessage `json:"structuredContent"`
 		IsError    bool            `json:"isError"`
 		ResultType string          `json:"resultType"`
+		Meta       any             `json:"_meta"`
 	}
 	if !bytes.HasPrefix(raw, []byte("{")) || json.Unmarshal(raw, &r) != nil {
 		return nil, fmt.Errorf("the tool ran, but its reply is not an MCP result: %s", excerpt(string(raw), maxExcerpt))
@@ -45,14 +66,22 @@ func callResult(raw json.RawMessage, maxResult int) (json.RawMessage, error) {
 	}
 	text, onlyText := strings.Join(texts, "\n"), len(texts) == len(r.Content)
 	structured := len(r.Structured) > 0 && string(r.Structured) != "null"
+	meta, _ := r.Meta.(map[string]any)
 	result := raw
 	switch {
+	case r.IsError && meta[metaUncertain] == true:
+		return nil, uncertainf("%s", keepEnds(cmp.Or(strings.TrimSpace(text), "the tool reported an unknown outcome")))
 	case r.IsError:
-		return nil, errors.New(excerpt(cmp.Or(strings.TrimSpace(text), string(r.Structured), "the tool failed without a message"), 4*maxExcerpt))
+		message := cmp.Or(strings.TrimSpace(text), string(r.Structured), "the tool failed without a message")
+		return nil, &reportedError{text: excerpt(message, 4*maxExcerpt), exact: cmp.Or(text, message)}
 	case r.ResultType != "" && r.ResultType != "complete":
 		return nil, fmt.Errorf("the tool did not finish: results of type %q are not supported", excerpt(r.ResultType, 64))
 	case !utf8.Valid(raw):
 		return nil, errNotUTF8
+	case meta[metaJSON] == true && (!onlyText || !json.Valid([]byte(text))):
+		return nil, fmt.Errorf("the tool ran, but its result is not the JSON text that %s announces", metaJSON)
+	case meta[metaJSON] == true:
+		result = json.RawMessage(text)
 	case structured && onlyText && (text == "" || repeats(text, r.Structured)):
 		result = r.Structured
 	case structured || !onlyText || r.Content == nil:

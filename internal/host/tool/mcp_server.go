@@ -30,6 +30,7 @@ type server struct {
 	serverConfig
 	*groupFiles
 	spooler     *spooler
+	app         *AppProcess // set if the server is one process of an app
 	env         []string    // the whole environment of a stdio server
 	httpClient  *httpClient // nil for a stdio server
 	secrets     *strings.Replacer
@@ -233,7 +234,11 @@ func (s *server) end(c *session, cause error) {
 	}
 	c.cause = cause
 	close(c.ended)
-	if s.ctx.Err() == nil && closed(c.established) { // the caller reports a failure to connect
+	switch {
+	case s.ctx.Err() != nil, !closed(c.established), errors.Is(cause, errRetired): // the caller reports a failure to connect
+	case s.app != nil:
+		s.log.Warn("lost an app's tool process", "err", s.describe(cause))
+	default:
 		s.log.Warn("lost the connection to an MCP server", "err", s.describe(cause))
 	}
 }
@@ -253,7 +258,15 @@ func (s *server) outage(cause error, wait time.Duration) error {
 	if status, ok := errors.AsType[*statusError](cause); ok {
 		wait = max(wait, status.retryAfter)
 	}
-	return &agent.OutageError{Err: &serverError{"MCP server " + s.name + ": " + s.describe(cause), cause}, RetryAfter: wait}
+	return &agent.OutageError{Err: &serverError{s.title() + ": " + s.describe(cause), cause}, RetryAfter: wait}
+}
+
+// title names the server in an error.
+func (s *server) title() string {
+	if s.app != nil {
+		return "app " + s.name
+	}
+	return "MCP server " + s.name
 }
 
 // describe returns the text of err, bounded and without secrets.

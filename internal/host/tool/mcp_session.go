@@ -73,7 +73,7 @@ func (c *session) run(previous *session) {
 	ctx, cancel := context.WithTimeoutCause(s.ctx, startTimeout, fmt.Errorf("no answer within %v", startTimeout))
 	defer cancel()
 	l, err := c.connect(ctx, handshakeVersion)
-	if refusedHandshake(err) {
+	if refusedHandshake(err) && s.app == nil {
 		l, err = c.connect(ctx, "")
 	}
 	if err != nil {
@@ -88,7 +88,11 @@ func (c *session) run(previous *session) {
 		s.end(c, err)
 		return
 	}
-	s.log.Info("connected to an MCP server", "tools", len(tools))
+	if s.app == nil {
+		s.log.Info("connected to an MCP server", "tools", len(tools))
+	} else {
+		defer s.app.drain(c)
+	}
 	close(c.established)
 	s.tasks.Go(func() { s.end(c, cmp.Or(c.client.Wait(), errors.New("the connection was closed"))) })
 	select {
@@ -148,19 +152,26 @@ func transportCause(err error) error {
 // request runs send, which sends one request of the given method, and returns what has happened on the wire. The error is set
 // only if there is no reply.
 func (c *session) request(ctx context.Context, method string, send func(context.Context) error) (*exchange, *jsonrpc.Response, error) {
-	x := &exchange{method: method, spooler: c.server.spooler}
+	x := &exchange{method: method}
+	reply, err := c.exchange(ctx, x, send)
+	return x, reply, err
+}
+
+// exchange is request for a caller that has prepared x.
+func (c *session) exchange(ctx context.Context, x *exchange, send func(context.Context) error) (*jsonrpc.Response, error) {
+	x.spooler = c.server.spooler
 	ctx, cancel := context.WithCancelCause(context.WithValue(ctx, exchangeKey{}, x))
 	defer cancel(nil)
 	defer context.AfterFunc(c.server.ctx, func() { cancel(errClosed) })()
 	err := send(ctx)
 	x.forget()
 	if reply := x.reply.Load(); reply != nil {
-		return x, reply, nil
+		return reply, nil
 	}
 	if x.oversized.Load() {
-		return x, nil, errOversized
+		return nil, errOversized
 	}
-	return x, nil, cmp.Or(context.Cause(ctx), transportCause(err), errors.New("the server sent no reply"))
+	return nil, cmp.Or(context.Cause(ctx), transportCause(err), errors.New("the server sent no reply"))
 }
 
 // checkAlive returns an error unless the server answers. The check continues if ctx ends first, so that a hung server is
@@ -189,7 +200,7 @@ func (c *session) probe() error {
 		_, _, err := c.request(ctx, method, send)
 		return err
 	}
-	busy := c.calls.Load() > 0
+	busy := c.busy()
 	err := errSilent
 	if !c.noPing.Load() && c.client.InitializeResult().ProtocolVersion <= handshakeVersion { // later versions have no ping
 		err = try("ping", func(ctx context.Context) error { return c.client.Ping(ctx, nil) })
@@ -200,19 +211,30 @@ func (c *session) probe() error {
 			c.noPing.Store(true)
 		}
 	}
-	if err != nil && !(errors.Is(err, errSilent) && (busy || c.calls.Load() > 0)) {
+	if err != nil && !(errors.Is(err, errSilent) && (busy || c.busy())) {
 		c.server.end(c, err)
 	}
 	return err
 }
 
+// busy reports whether the server works on a call. The function of an app does so even after its timeout.
+func (c *session) busy() bool {
+	return c.calls.Load() > 0 || c.server.app != nil && c.server.app.Functions() > 0
+}
+
 // call sends a call once, and returns the result as the server sent it.
 func (c *session) call(ctx context.Context, r agent.ToolRequest, args json.RawMessage) (*spool, error) {
+	return c.send(ctx, &exchange{method: methodCall}, r.Idempotent, &mcp.CallToolParams{
+		Name: strings.TrimPrefix(r.Tool, c.server.name+"."), Arguments: args, Meta: mcp.Meta{metaIdempotencyKey: r.Key},
+	})
+}
+
+// send is call for a caller that has prepared the exchange and the parameters.
+func (c *session) send(ctx context.Context, x *exchange, idempotent bool, params *mcp.CallToolParams) (*spool, error) {
 	s := c.server
 	c.calls.Add(1)
-	x, reply, err := c.request(ctx, methodCall, func(ctx context.Context) error {
-		_, err := c.client.CallTool(ctx, &mcp.CallToolParams{
-			Name: strings.TrimPrefix(r.Tool, s.name+"."), Arguments: args, Meta: mcp.Meta{metaIdempotencyKey: r.Key}})
+	reply, err := c.exchange(ctx, x, func(ctx context.Context) error {
+		_, err := c.client.CallTool(ctx, params)
 		return err
 	})
 	c.calls.Add(-1)
@@ -235,7 +257,7 @@ func (c *session) call(ctx context.Context, r agent.ToolRequest, args json.RawMe
 		if c.sessionUnknown(ctx, status) {
 			return nil, s.outage(fmt.Errorf("the session has expired: %w", status), 0)
 		}
-		return nil, status.outcome(r.Idempotent)
+		return nil, status.outcome(idempotent)
 	}
 	if ctx.Err() == nil {
 		s.end(c, err)
@@ -243,7 +265,7 @@ func (c *session) call(ctx context.Context, r agent.ToolRequest, args json.RawMe
 	if !x.sent.Load() {
 		return nil, s.outage(err, 0)
 	}
-	return nil, uncertainf("no answer from the MCP server %s: %s", s.name, s.describe(err))
+	return nil, uncertainf("no answer from the %s: %s", s.title(), s.describe(err))
 }
 
 // sessionUnknown reports whether the server has refused a call because it no longer knows the session, as after a restart.

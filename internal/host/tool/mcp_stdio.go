@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os/exec"
 	"regexp"
 	"strconv"
 	"strings"
@@ -41,7 +42,7 @@ type exitError struct{ text string }
 func (e *exitError) Error() string { return e.text }
 
 func startProcess(c *session) (link, error) {
-	cmd, err := c.server.program(c.server.env)
+	cmd, err := c.server.stdioCommand()
 	if err != nil {
 		return nil, err
 	}
@@ -52,8 +53,20 @@ func startProcess(c *session) (link, error) {
 		return nil, fmt.Errorf("start the program: %w", err)
 	}
 	c.child = p.child
+	if c.server.app != nil {
+		c.server.app.onStart(p.child.PID)
+	}
 	p.writer.Go(p.writeStdin)
 	return p, nil
+}
+
+func (s *server) stdioCommand() (*exec.Cmd, error) {
+	if s.app == nil {
+		return s.program(s.env)
+	}
+	cmd := subprocess.ShellCommand(s.command)
+	cmd.Env = s.env
+	return cmd, nil
 }
 
 // Write hands a message to writeStdin, so that a caller who gives up never leaves half a message in the pipe.
@@ -171,6 +184,10 @@ func (p *process) decode(line, tail []byte) jsonrpc.Message {
 		if msg, err := jsonrpc.DecodeMessage(line); err == nil {
 			return msg
 		}
+		if c := p.session; c.server.app != nil && !closed(c.established) && isAgentReply(line) {
+			c.server.end(c, errAgentReply)
+			return nil
+		}
 	} else if replyHead.Match(line) {
 		m := idAtStart.FindSubmatch(line)
 		if m == nil {
@@ -211,8 +228,13 @@ func (p *process) logLine(stream, line string) string {
 	if strings.TrimSpace(line) == "" {
 		return ""
 	}
+	indent := line[:min(len(line)-len(strings.TrimLeft(line, " \t")), 80)]
 	line = excerpt(s.secrets.Replace(line), maxExcerpt)
-	if p.logLimit.Allow(line, p.reportDropped) {
+	switch {
+	case s.app != nil && s.app.keepStartupLine(indent+line), !p.logLimit.Allow(line, p.reportDropped):
+	case s.app != nil:
+		s.log.Info("output of an app's tool process", "text", line)
+	default:
 		s.log.Info("output of an MCP server", "stream", stream, "text", line)
 	}
 	return line

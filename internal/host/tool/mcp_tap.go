@@ -33,6 +33,9 @@ type exchange struct {
 	oversized atomic.Bool // the reply was discarded
 	reply     atomic.Pointer[jsonrpc.Response]
 
+	// onReply, if set, receives the reply before the caller does, and even after the caller has given up.
+	onReply func(*jsonrpc.Response)
+
 	// The result of a call may be large, so it is in a spool instead of in reply.
 	spooler *spooler
 	mu      sync.Mutex
@@ -75,7 +78,7 @@ func exchangeOf(ctx context.Context) *exchange {
 
 // forget stops waiting for the reply.
 func (x *exchange) forget() {
-	if x.tap != nil {
+	if x.tap != nil && (x.onReply == nil || !x.sent.Load()) {
 		x.tap.waiting.Delete(x.id)
 	}
 }
@@ -115,6 +118,9 @@ func (t *tap) Read(ctx context.Context) (jsonrpc.Message, error) {
 		return msg, nil
 	}
 	x := waiting.(*exchange)
+	if x.onReply != nil {
+		x.onReply(resp)
+	}
 	if resp.Error != nil {
 		if _, fromServer := errors.AsType[*jsonrpc.Error](resp.Error); fromServer {
 			x.reply.Store(resp)

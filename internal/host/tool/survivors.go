@@ -37,6 +37,15 @@ func (g *groupFiles) path(key string) string { return subprocess.GroupPath(g.dir
 
 // record stores the group that is about to get a call. ctx is that of the attempt.
 func (g *groupFiles) record(ctx context.Context, key string, group subprocess.Group) error {
+	return g.write(ctx, key, subprocess.GroupFile{Group: group, Server: group.Marker == g.serverMarker})
+}
+
+// recordFunction is record for the process of an app.
+func (g *groupFiles) recordFunction(ctx context.Context, key string, group subprocess.Group) error {
+	return g.write(ctx, key, subprocess.GroupFile{Group: group, Server: true, Function: true})
+}
+
+func (g *groupFiles) write(ctx context.Context, key string, content subprocess.GroupFile) error {
 	if g.dir == "" {
 		return nil
 	}
@@ -50,8 +59,7 @@ func (g *groupFiles) record(ctx context.Context, key string, group subprocess.Gr
 		return os.OpenFile(g.path(key), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
 	})
 	if err == nil {
-		deadline, _ := ctx.Deadline()
-		content := subprocess.GroupFile{Group: group, Deadline: deadline, Server: group.Marker == g.serverMarker}
+		content.Deadline, _ = ctx.Deadline()
 		err = errors.Join(json.NewEncoder(f).Encode(content), f.Close())
 	}
 	if err != nil {

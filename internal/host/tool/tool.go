@@ -38,6 +38,25 @@ type Options struct {
 	groups  *groupFiles
 }
 
+// Share returns the options with their defaults. All tools that are created from the result share the memory for their
+// output and the files in Dir.
+func (o Options) Share() Options {
+	if o.groups == nil {
+		o.MaxResult = cmp.Or(max(o.MaxResult, 0), defaultMaxResult)
+		o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler)).With("component", "tool")
+		o.spooler, o.groups = &spooler{dir: o.Dir, log: o.Logger}, newGroupFiles(o.Dir)
+	}
+	return o
+}
+
+// SurvivingGroup is the method of that name of every tool with processes. o must come from Share.
+func (o Options) SurvivingGroup(key string) (int, error) { return o.groups.SurvivingGroup(key) }
+
+// StopSurvivors is the method of that name of every tool with processes. o must come from Share.
+func (o Options) StopSurvivors(ctx context.Context, key string, mayFinish bool) error {
+	return o.groups.StopSurvivors(ctx, key, mayFinish)
+}
+
 // Checker is implemented by every tool of this package. Check tests the tool without calling it, and describes what it found.
 type Checker interface {
 	Check(ctx context.Context) (string, error)
@@ -53,16 +72,15 @@ type Problem struct {
 // Load creates the tools and logs the warnings. It starts no process and opens no connection. Its error wraps
 // subprocess.ErrNoProgram or subprocess.ErrNoInterpreter if it can tell that the program of an exec tool cannot be run.
 func Load(o Options) (agent.Tools, error) {
+	o = o.Share()
 	tools, problems := Inspect(o)
 	for _, p := range problems {
 		if !p.Warning {
 			return nil, fmt.Errorf("%s: %w", p.Subject, p.Err)
 		}
 	}
-	if o.Logger != nil {
-		for _, p := range problems {
-			o.Logger.Warn("problem in the MCP configuration", "component", "tool", "err", p.Err)
-		}
+	for _, p := range problems {
+		o.Logger.Warn("problem in the MCP configuration", "err", p.Err)
 	}
 	for _, t := range tools {
 		if s, ok := t.(*server); ok && s.httpClient == nil {
@@ -76,10 +94,7 @@ func Load(o Options) (agent.Tools, error) {
 
 // Inspect is like Load, but continues after a problem. It returns the tools that it could create.
 func Inspect(o Options) (tools agent.Tools, problems []Problem) {
-	o.MaxResult = cmp.Or(max(o.MaxResult, 0), defaultMaxResult)
-	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler)).With("component", "tool")
-	o.spooler, o.groups = &spooler{dir: o.Dir, log: o.Logger}, newGroupFiles(o.Dir)
-
+	o = o.Share()
 	tools = agent.Tools{}
 	for _, spec := range o.Specs {
 		name, t, err := parseSpec(spec, o)

@@ -48,6 +48,10 @@ type Ingress struct {
 	Public []string // names of the public agents
 	Rules  []Rule   // their inputs belong to record.DefaultTenant
 	Ignore []string // filters for the topics to which no rule applies
+
+	// Merged lists those of the Rules that an app has declared. They add no input for a run that another rule gives the
+	// same message, because the app selects its handlers by the topic.
+	Merged []Rule
 }
 
 // Check validates the configuration. It rejects invalid names and filters, duplicate entries, and filters that match
@@ -74,7 +78,7 @@ func (in *Ingress) Check() error {
 
 	root := strings.TrimSuffix(in.Topics.Base(), "/v1/")
 	for i, r := range in.Rules {
-		if err := r.check(); err != nil {
+		if err := r.Check(); err != nil {
 			return fmt.Errorf("subscription to %.80q: %w", r.Filter, err)
 		}
 		if slices.Contains(in.Rules[:i], r) {
@@ -125,8 +129,8 @@ func (in *Ingress) DecodePrefix(topic string, prefix []byte, size int, retained 
 	}
 
 	var list []Inbound
-	for _, r := range in.Rules {
-		if in.Applies(r, topic) {
+	for i, r := range in.Rules {
+		if in.Applies(r, topic) && !in.repeats(i, topic) {
 			list = append(list, m.ruleInput(r))
 		}
 	}

@@ -17,7 +17,8 @@ type Rule struct {
 	Run string
 }
 
-func (r *Rule) check() error {
+// Check validates the filter, the agent and the run.
+func (r *Rule) Check() error {
 	if err := record.CheckFilter(r.Filter); err != nil {
 		return fmt.Errorf("filter %w", err)
 	}
@@ -62,7 +63,7 @@ func ParseRule(s string) (Rule, error) {
 		return Rule{}, fmt.Errorf("%.80q has no run after the slash", s)
 	}
 
-	if err := r.check(); err != nil && strings.Contains(r.Filter, "=") {
+	if err := r.Check(); err != nil && strings.Contains(r.Filter, "=") {
 		return Rule{}, fmt.Errorf("%.80q: %w; the filter extends to the last =", s, err)
 	} else if err != nil {
 		return Rule{}, fmt.Errorf("%.80q: %w", s, err)

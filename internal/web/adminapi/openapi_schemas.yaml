@@ -436,8 +436,17 @@ Forgotten:
   properties: {forgotten: {type: string, description: The fold's name.}}
 
 Reloaded:
+  optional: [apps]
   properties:
     agents: {type: array, items: {$ref: "#/components/schemas/ReloadedAgent"}, description: The hosted agents by name.}
+    apps: {type: array, items: {$ref: "#/components/schemas/ReloadedApp"}, description: Only on a node with apps.}
+
+ReloadedApp:
+  optional: [needs_restart]
+  properties:
+    app: *text
+    status: {type: string, enum: [reloaded]}
+    needs_restart: {type: string, description: "The added and removed agents, subscriptions and schedules, if there are any."}
 
 ReloadedAgent:
   properties:

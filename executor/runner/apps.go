@@ -1,0 +1,174 @@
+package runner
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"postrider/agent"
+	"postrider/executor/internal/calls"
+	"postrider/internal/glob"
+	"postrider/internal/sqlite"
+)
+
+// apps is the tool with the key glob.Apps. It stands for the functions of programs that can be edited while the node
+// runs, so neither their names nor their declarations are fixed.
+type apps interface {
+	agent.Tool
+
+	// ToolNames and Lookup use the last declarations. Outdated reports whether there may be newer ones.
+	ToolNames() []string
+	Lookup(name string) (declared, needsApproval bool)
+	Outdated() bool
+
+	// Bind returns a boundTool for one attempt, or nil if the newest declarations have no such tool. An error is an outage.
+	Bind(ctx context.Context, name string) (agent.Tool, error)
+
+	// RunningFunction returns the ID of a process of this node that still works on a call, or 0. With keepResult, the
+	// next attempt returns that process's result if it succeeds.
+	RunningFunction(key string, keepResult bool) (pid int)
+
+	// Degraded says which declarations cannot be read.
+	Degraded() string
+}
+
+// boundTool is a function in one process. The call reaches that process or none, so the declarations by which it is
+// started are those of the code that performs it.
+type boundTool interface {
+	Declared() (needsApproval, idempotent bool)
+	Release()
+}
+
+// declaredIdempotent is a flag in Call.Failures. It is committed with the start of an attempt if the process that gets
+// the attempt declares its function idempotent. A retry without an operator needs both this flag, which shows that the
+// first code honored the key, and the same declaration from the process that would get the retry. An operator's retry
+// resets the failures, and so the flag.
+const declaredIdempotent = 1 << 32
+
+// failures returns the number of a call's attempts that ended without an outcome.
+func failures(c *calls.Call) int { return int(c.Failures &^ declaredIdempotent) }
+
+// splitApps separates the apps from the other tools.
+func splitApps(all agent.Tools) (agent.Tools, apps) {
+	a, ok := all[glob.Apps].(apps)
+	if !ok {
+		return all, nil
+	}
+
+	tools := maps.Clone(all)
+	delete(tools, glob.Apps)
+	return tools, a
+}
+
+// find is Tools.Find, but returns the apps for any name that no other tool has.
+func (r *Runner) find(name string) (tool agent.Tool, key string) {
+	if tool, key = r.tools.Find(name); tool == nil && r.apps != nil {
+		return r.apps, name
+	}
+	return tool, key
+}
+
+// keys returns the keys of the tools, and the names of the apps' functions.
+func (r *Runner) keys() []string {
+	keys := slices.Collect(maps.Keys(r.tools))
+	if r.apps != nil {
+		keys = append(keys, r.apps.ToolNames()...)
+	}
+	return keys
+}
+
+// hasKey reports whether keys would return key.
+func (r *Runner) hasKey(key string) bool {
+	if r.tools[key] != nil || r.apps == nil {
+		return r.tools[key] != nil
+	}
+	declared, _ := r.apps.Lookup(key)
+	return declared
+}
+
+// lookupFunction is Lookup for a name that only an app can have. If the declarations are outdated, an unknown tool is
+// assumed to exist, and its call is decided when it is about to start.
+func (r *Runner) lookupFunction(name string) (exists, needsApproval bool) {
+	if exists, needsApproval = r.apps.Lookup(name); exists {
+		return true, needsApproval
+	}
+	if !r.apps.Outdated() {
+		return r.apps.Lookup(name) // they may just have been read
+	}
+
+	r.assumed.Store(name, true)
+	return true, false
+}
+
+// bind returns the function for a call of an app. It returns nil and no error if the call has ended instead, because its
+// tool was wrongly assumed to exist.
+func (r *Runner) bind(ctx context.Context, name string, row int64) (agent.Tool, error) {
+	bindCtx, cancel := context.WithTimeout(ctx, max(r.o.Timeout, minReadyTimeout))
+	defer cancel()
+
+	tool, err := r.apps.Bind(bindCtx, name)
+	if err != nil {
+		return nil, err
+	}
+	if tool != nil {
+		r.assumed.Delete(name)
+		return tool, nil
+	}
+
+	if _, assumed := r.assumed.Load(name); !assumed {
+		return nil, errNotConfigured
+	}
+	return nil, r.failUnknown(ctx, row)
+}
+
+// failUnknown gives a pending call the result that its step would have given it for an unknown tool.
+func (r *Runner) failUnknown(ctx context.Context, row int64) error {
+	defer r.o.Notify()
+
+	return r.o.WriteOutcome(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+		c, err := calls.Load(ctx, tx, row)
+		switch {
+		case err != nil || c.Status != calls.Pending:
+			return err
+		case c.MaybePerformed():
+			return errNotConfigured
+		}
+
+		tx.Warn("agent called an unknown tool", "tenant", c.Tenant, "run", c.RunName, "agent", c.Agent, "tool", c.Tool)
+		return c.Finish(ctx, tx, agent.CallError, nil, fmt.Sprintf("this node has no tool %q", c.Tool))
+	})
+}
+
+// awaitFunction postpones a call whose earlier attempt is still running in a process of an app, and reports whether it
+// did. A function cannot be interrupted, and its process serves other calls too.
+//
+// If the call is not idempotent, an operator has stated that it had no effect. A late success disproves that, so its
+// result replaces the retry.
+func (r *Runner) awaitFunction(ctx context.Context, row int64, key string, idempotent bool) (waits bool, err error) {
+	if r.apps == nil {
+		return false, nil
+	}
+	pid := r.apps.RunningFunction(key, !idempotent)
+	if pid == 0 {
+		return false, nil
+	}
+
+	if r.throttle.Allow("running function") {
+		r.log.Warn("a retry waits for a function that is still running", "call", key, "pid", pid)
+	}
+	reason := fmt.Sprintf("not retried while the function of an earlier attempt is still running in process %d", pid)
+
+	defer r.o.Notify()
+	err = r.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+		c, err := calls.Load(ctx, tx, row)
+		if err != nil || c.Status != calls.Pending {
+			return err
+		}
+		return c.Postpone(ctx, tx, reason, survivorPoll)
+	})
+	if err != nil {
+		return false, fmt.Errorf("store why the call is not retried: %w", err)
+	}
+	return true, nil
+}

@@ -1,0 +1,59 @@
+package cmdkit
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"postrider/agent"
+	"postrider/internal/host/app"
+	"postrider/internal/host/kind"
+	"postrider/internal/host/subprocess"
+	"postrider/internal/host/tool"
+)
+
+// appCloseTimeout fits into ShutdownTimeout after the default --stop-timeout.
+const appCloseTimeout = ShutdownTimeout / 3
+
+// OpenApps starts the programs of --app, and reads what they declare. The caller must call CloseApps.
+func OpenApps(ctx context.Context, commands []string, o app.Options) (*app.Set, error) {
+	set, err := app.Open(ctx, commands, o)
+	_, failedStart := errors.AsType[*tool.StartError](err)
+	switch {
+	case err == nil, ctx.Err() != nil:
+		return set, err
+	case errors.Is(err, subprocess.ErrNoProgram), errors.Is(err, subprocess.ErrNoInterpreter):
+		return nil, err
+	case errors.Is(err, tool.ErrNoApp):
+		return nil, WithHint(&UsageError{err}, "an app ends with a call of app.main(); see docs/reference/apps.md")
+	case failedStart && len(o.Tools.HiddenEnv) > 0:
+		return nil, WithHint(err, "an app's tool process does not get the API keys of llm agents (%s); "+
+			"if the app needs one, give the agent another variable with api_key_env", strings.Join(o.Tools.HiddenEnv, ", "))
+	case failedStart:
+		return nil, WithHint(err, "fix the program; the command runs with sh -c in the current directory")
+	}
+	return nil, &UsageError{err}
+}
+
+// CloseApps stops the apps' processes, even if ctx has ended.
+func CloseApps(ctx context.Context, set *app.Set) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), appCloseTimeout)
+	defer cancel()
+	set.Close(ctx)
+}
+
+// AppAgents returns the agents that the programs of --app declare, for use without a node. No tool is ever called.
+// Unless there is an error, the caller must call closeAll, which stops their processes.
+func AppAgents(
+	ctx context.Context, commands []string, o kind.ExecOptions,
+) (agents map[string]agent.Agent, closeAll func(), err error) {
+	set, err := OpenApps(ctx, commands, app.Options{Exec: o})
+	if err != nil {
+		return nil, nil, err
+	}
+
+	set.StopTools()
+	plan := set.Plan()
+	plan.Adopt()
+	return plan.Agents, func() { CloseApps(ctx, set) }, nil
+}

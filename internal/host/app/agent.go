@@ -1,0 +1,50 @@
+package app
+
+import (
+	"context"
+	"fmt"
+
+	"postrider/agent"
+)
+
+// hostedAgent is one agent of an app. It has no Close method, because the app's processes outlive a restart of the node.
+type hostedAgent struct {
+	app  *App
+	name string
+}
+
+// Step implements agent.Agent. A step waits, without using an attempt, while the app cannot take it.
+func (h hostedAgent) Step(ctx context.Context, s agent.Step) (agent.Effects, error) {
+	if err := h.check(ctx); err != nil {
+		return agent.Effects{}, &agent.OutageError{Err: err}
+	}
+	return h.app.pool.Step(ctx, s)
+}
+
+func (h hostedAgent) check(ctx context.Context) error {
+	a := h.app
+	if a.set.o.Exec.Reload {
+		if err := a.refresh(ctx, a.target()); err != nil {
+			return err
+		}
+
+		// New code may send a command to an agent that the node does not host yet.
+		if changes := a.hostedLayout().Changes(a.Declaration().Layout); changes != "" {
+			return fmt.Errorf("app %s waits for the node to apply its changes: %s", a.Name, changes)
+		}
+	}
+
+	if !a.Declaration().HasAgent(h.name) {
+		return fmt.Errorf("app %s no longer declares the agent %s; restart the node", a.Name, h.name)
+	}
+	return nil
+}
+
+// Kind returns "exec", because an app's agents speak the same protocol.
+func (h hostedAgent) Kind() string { return h.app.pool.Kind() }
+
+// Slots is kind.Exec.Slots.
+func (h hostedAgent) Slots() int { return h.app.pool.Slots() }
+
+// ExtraSlots is kind.Exec.ExtraSlots.
+func (h hostedAgent) ExtraSlots() int { return h.app.pool.ExtraSlots() }

@@ -1,0 +1,342 @@
+// Package app hosts programs that declare their own agents, tools, subscriptions and schedules. docs/reference/apps.md
+// has the protocol.
+//
+// An app's command runs in two roles. One pool of processes takes the steps of all its agents, and one tool process
+// declares the app and performs its calls. A call is bound to a tool process before it is marked as started, and is
+// judged by that process's own declarations. A tool process that was replaced ends after its last function has returned.
+package app
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"postrider/internal/host/kind"
+	"postrider/internal/host/subprocess"
+	"postrider/internal/host/tool"
+	"postrider/internal/retry"
+)
+
+const (
+	startTimeout = time.Minute      // for a program that is busy, for example with its imports
+	idleTimeout  = 10 * time.Second // for one that neither answers nor computes
+
+	// maxChangingStarts is the number of consecutive starts after which the command itself is taken to change its files,
+	// as "go build && ./app" does. Each start would otherwise cause the next.
+	maxChangingStarts = 3
+)
+
+// startBackoff spaces the starts of a broken app while its files do not change. The fix may be in a file that is not
+// watched, because no process has loaded it yet.
+var startBackoff = retry.Backoff{Min: 500 * time.Millisecond, Max: 5 * time.Second}
+
+// App is one hosted program.
+type App struct {
+	Name string // for messages; the command may contain secrets
+
+	set    *Set
+	launch string // the command, with the variables that an app needs
+	pool   kind.Shared
+	log    *slog.Logger
+
+	loading  chan struct{} // a lock, held while a tool process starts
+	changing int           // consecutive starts during which the files changed; guarded by loading
+
+	mu      sync.Mutex
+	current generation
+	hosted  Layout // what the running node was started with
+	wanted  int    // the newest version of the code that has taken a step
+	failure *failure
+	all     []*tool.AppProcess // current and retired ones
+}
+
+// generation is a tool process and what it has declared.
+type generation struct {
+	*Declaration
+	process *tool.AppProcess // already retired if there are no tools
+	version int              // of the files before the process started
+}
+
+// failure describes the last start, if it has failed.
+type failure struct {
+	err     error
+	version int
+	count   int // of the earlier failures with this version
+	retryAt time.Time
+}
+
+func newApp(set *Set, name, command string) *App {
+	a := &App{
+		Name:    name,
+		set:     set,
+		launch:  subprocess.WithDefault(command, "PYTHONHASHSEED", "0"), // a replay must see sets in the same order
+		log:     set.log.With("app", name),
+		loading: make(chan struct{}, 1),
+		current: generation{Declaration: &Declaration{}, version: -1},
+	}
+
+	a.pool = kind.NewShared(name, command, a.launch, set.o.Exec, func(version int) {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		a.wanted = max(a.wanted, version)
+	})
+	return a
+}
+
+// Declaration returns the last declaration that could be read.
+func (a *App) Declaration() *Declaration { return a.generation().Declaration }
+
+func (a *App) generation() generation {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.current
+}
+
+// target returns the oldest version of the code that may get a call: that of the files if edits are reloaded, and
+// otherwise that of the agents.
+func (a *App) target() int {
+	if a.set.o.Exec.Reload {
+		return a.pool.Version()
+	}
+
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.wanted
+}
+
+// serves reports whether the generation has at least that version, and can perform its calls.
+func (g generation) serves(version int) bool {
+	return g.version >= version && (len(g.Tools) == 0 || g.process.Usable())
+}
+
+// refresh starts a tool process, unless the current one serves the version.
+func (a *App) refresh(ctx context.Context, version int) error {
+	if a.generation().serves(version) {
+		return nil
+	}
+
+	return a.whileLoading(ctx, func() error {
+		if a.generation().serves(version) {
+			return nil
+		}
+		if f := a.lastFailure(); f != nil && time.Now().Before(f.retryAt) && f.version == a.pool.Version() {
+			return f.err
+		}
+		return a.load(ctx, nil)
+	})
+}
+
+func (a *App) whileLoading(ctx context.Context, f func() error) error {
+	select {
+	case a.loading <- struct{}{}:
+		defer func() { <-a.loading }()
+		return f()
+	case <-ctx.Done():
+		return fmt.Errorf("app %s: wait for its start: %w", a.Name, context.Cause(ctx))
+	}
+}
+
+func (a *App) lastFailure() *failure {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.failure
+}
+
+// load starts a tool process from the current files, and makes it the current one if its declarations are valid and
+// confirm, which may be nil, succeeds. The caller holds a.loading.
+func (a *App) load(ctx context.Context, confirm func(*Declaration) error) error {
+	next := generation{version: a.pool.Version()}
+	err := a.start(ctx, &next)
+	if err == nil && confirm != nil {
+		err = confirm(next.Declaration)
+	}
+	if err == nil {
+		err = a.set.install(a, next)
+	}
+
+	if next.process != nil && (err != nil || len(next.Tools) == 0) {
+		next.process.Retire()
+	}
+	if err == nil {
+		return nil
+	}
+
+	err = fmt.Errorf("app %s: %w", a.Name, err)
+	if ctx.Err() == nil {
+		a.noteFailure(err, next.version)
+	}
+	return err
+}
+
+// start fills in g, as far as it gets.
+func (a *App) start(ctx context.Context, g *generation) (err error) {
+	begin := time.Now()
+	g.process, err = a.startProcess(ctx)
+	if err == nil {
+		a.track(ctx, g.process)
+		g.Declaration, err = parseDeclaration(g.process.Meta, g.process.Tools)
+	}
+
+	var files []string
+	if err == nil {
+		files = g.Files
+	}
+	a.pool.Watch(files, begin)
+
+	if after := a.pool.Version(); after == g.version {
+		a.changing = 0
+	} else if a.changing++; a.changing >= maxChangingStarts {
+		g.version = after
+	}
+	if err != nil {
+		return err
+	}
+	return a.set.checkNames(a, g.Declaration)
+}
+
+// startProcess starts a tool process, and gives up early on a program that only waits.
+func (a *App) startProcess(ctx context.Context) (*tool.AppProcess, error) {
+	ctx, cancelTimeout := context.WithTimeoutCause(ctx, startTimeout,
+		fmt.Errorf("the program has not declared anything within %s", startTimeout))
+	defer cancelTimeout()
+
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+
+	limit := a.set.o.IdleTimeout
+	return tool.StartApp(ctx, a.Name, a.launch, a.set.o.Tools, func(pid int) {
+		watching.Go(func() {
+			for active := time.Now(); retry.Sleep(ctx, limit/20); {
+				if kind.IsActive(pid) {
+					active = time.Now()
+				} else if time.Since(active) > limit {
+					cancel(fmt.Errorf("%w: it has been idle for %s without an answer", tool.ErrNoApp, limit))
+				}
+			}
+		})
+	})
+}
+
+// track adds a process to a.all, and drops those that have ended.
+func (a *App) track(ctx context.Context, p *tool.AppProcess) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+
+	a.all = append(slices.DeleteFunc(a.all, func(old *tool.AppProcess) bool {
+		done := old.Done()
+		if done {
+			old.Close(ctx) // returns at once
+		}
+		return done
+	}), p)
+}
+
+func (a *App) processes() []*tool.AppProcess {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return slices.Clone(a.all)
+}
+
+// replace makes next the current generation.
+func (a *App) replace(next generation) {
+	a.mu.Lock()
+	previous, failed := a.current, a.failure != nil
+	a.current, a.failure = next, nil
+	a.mu.Unlock()
+
+	if failed {
+		a.log.Info("app can be loaded again")
+	}
+	if previous.process == nil {
+		return
+	}
+
+	if n := previous.process.Functions(); n > 0 && previous.process.Usable() {
+		a.log.Info("the old tool process ends when its functions have returned", "functions", n)
+	}
+	previous.process.Retire()
+}
+
+func (a *App) noteFailure(err error, version int) {
+	a.mu.Lock()
+	previous, started := a.failure, a.current.process != nil
+	f := &failure{err: err, version: version}
+	if previous != nil && previous.version == version {
+		f.count = previous.count + 1
+	}
+	f.retryAt = time.Now().Add(startBackoff.Limit(f.count))
+	a.failure = f
+	a.mu.Unlock()
+
+	if f.count > 0 && previous.err.Error() == err.Error() {
+		return
+	}
+	if start, ok := errors.AsType[*tool.StartError](err); ok {
+		for _, line := range start.Output {
+			a.log.Info("output of an app's tool process", "text", line)
+		}
+	}
+	if started { // otherwise Open fails
+		a.log.Error("app cannot be loaded", "err", errors.Unwrap(err))
+	}
+}
+
+// problem returns why calls cannot reach the app, or nil.
+func (a *App) problem() error {
+	if f := a.lastFailure(); f != nil && !a.generation().serves(a.target()) {
+		return f.err
+	}
+	return nil
+}
+
+// Agents implements reload.App. It returns the agents that the node hosts for the app.
+func (a *App) Agents() (names []string) {
+	for _, hosted := range a.hostedLayout().Agents {
+		names = append(names, hosted.Name)
+	}
+	return names
+}
+
+func (a *App) hostedLayout() Layout {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.hosted
+}
+
+// String returns the app's name.
+func (a *App) String() string { return a.Name }
+
+// Reload implements reload.App. It replaces the agents' processes and the tool process, or else neither.
+func (a *App) Reload(ctx context.Context) (needsRestart string, err error) {
+	err = a.whileLoading(ctx, func() error {
+		return a.load(ctx, func(d *Declaration) error {
+			if len(d.Agents) == 0 {
+				return nil
+			}
+			return a.pool.Reload(ctx)
+		})
+	})
+	switch {
+	case err != nil:
+		return "", errors.Unwrap(err) // without the name
+	case a.set.o.Exec.Reload: // the node restarts by itself
+		return "", nil
+	}
+	return a.hostedLayout().Changes(a.Declaration().Layout), nil
+}
+
+// close stops all processes.
+func (a *App) close(ctx context.Context) {
+	var closing sync.WaitGroup
+	closing.Go(func() { _ = a.pool.Close(ctx) }) // never fails
+	for _, p := range a.processes() {
+		closing.Go(func() { p.Close(ctx) })
+	}
+	closing.Wait()
+}

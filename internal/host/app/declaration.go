@@ -1,0 +1,220 @@
+package app
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"postrider/agent"
+	"postrider/internal/record"
+	"postrider/internal/record/ingress"
+	"postrider/internal/schedule"
+)
+
+// protocolVersion is the version of the declarations that this node understands.
+const protocolVersion = 1
+
+// Declaration is what one process of an app has declared. It does not change.
+type Declaration struct {
+	Layout
+	Tools []Tool   // sorted by name
+	Files []string // the source files that the process has loaded; may be incomplete
+}
+
+// Layout is the part of a declaration that a running node cannot change.
+type Layout struct {
+	Agents        []Agent // sorted by name
+	Subscriptions []ingress.Rule
+	Schedules     []Schedule
+}
+
+// Agent is a declared agent.
+type Agent struct {
+	Name string
+	Kind string // workflow or handler
+}
+
+// Schedule is a declared schedule.
+type Schedule struct{ Spec, Agent, Run string }
+
+// Tool is a declared function.
+type Tool struct {
+	agent.ToolInfo
+	Approve, Idempotent bool
+}
+
+// tool returns the declaration of a tool, or nil.
+func (d *Declaration) tool(name string) *Tool {
+	i, found := slices.BinarySearchFunc(d.Tools, name, func(t Tool, name string) int { return cmp.Compare(t.Name, name) })
+	if !found {
+		return nil
+	}
+	return &d.Tools[i]
+}
+
+// HasAgent reports whether the layout has an agent of that name.
+func (l Layout) HasAgent(name string) bool {
+	return slices.ContainsFunc(l.Agents, func(a Agent) bool { return a.Name == name })
+}
+
+// Changes describes how next differs from l. It returns "" if a node that hosts l needs no restart for next.
+func (l Layout) Changes(next Layout) string {
+	before, after := l.items(), next.items()
+	var changes []string
+	for _, item := range after {
+		if !slices.Contains(before, item) {
+			changes = append(changes, "added "+item)
+		}
+	}
+	for _, item := range before {
+		if !slices.Contains(after, item) {
+			changes = append(changes, "removed "+item)
+		}
+	}
+	return strings.Join(changes, ", ")
+}
+
+func (l Layout) items() (items []string) {
+	for _, a := range l.Agents {
+		items = append(items, "agent "+a.Name)
+	}
+	for _, r := range l.Subscriptions {
+		items = append(items, "subscription "+r.Filter+"="+strings.TrimSuffix(r.Agent+"/"+r.Run, "/"))
+	}
+	for _, s := range l.Schedules {
+		items = append(items, "schedule "+s.Spec+"="+s.Agent+"/"+s.Run)
+	}
+	return items
+}
+
+// parseDeclaration validates postrider/app from the result of initialize, and the entries of tools/list. It ignores
+// unknown fields, and repetitions of a subscription or a schedule.
+func parseDeclaration(meta json.RawMessage, tools []json.RawMessage) (*Declaration, error) {
+	var header struct{ Version int }
+	if json.Unmarshal(meta, &header) != nil || header.Version < 1 {
+		return nil, errors.New("postrider/app must be an object with a version")
+	}
+	if header.Version > protocolVersion {
+		return nil, fmt.Errorf("the app has protocol version %d, but this postrider knows only version %d; upgrade it",
+			header.Version, protocolVersion)
+	}
+
+	var declared struct {
+		Layout
+		Files []string
+	}
+	if err := json.Unmarshal(meta, &declared); err != nil {
+		return nil, typeError("postrider/app", err)
+	}
+
+	d := &Declaration{Layout: declared.Layout, Files: declared.Files}
+	d.Subscriptions, d.Schedules = distinct(d.Subscriptions), distinct(d.Schedules)
+	if err := cmp.Or(d.checkAgents(), d.checkSubscriptions(), d.checkSchedules(), d.parseTools(tools)); err != nil {
+		return nil, err
+	}
+	return d, nil
+}
+
+func (l *Layout) checkAgents() error {
+	slices.SortFunc(l.Agents, func(a, b Agent) int { return cmp.Compare(a.Name, b.Name) })
+	for i, a := range l.Agents {
+		if err := record.CheckName(a.Name); err != nil {
+			return fmt.Errorf("agent name %w", err)
+		}
+		if i > 0 && a.Name == l.Agents[i-1].Name {
+			return fmt.Errorf("agent %s is declared twice", a.Name)
+		}
+	}
+	return nil
+}
+
+func (l *Layout) checkSubscriptions() error {
+	for _, r := range l.Subscriptions {
+		if err := r.Check(); err != nil {
+			return fmt.Errorf("subscription to %.80q: %w", r.Filter, err)
+		}
+		if !l.HasAgent(r.Agent) {
+			return fmt.Errorf("subscription to %.80q: the app has no agent %s", r.Filter, r.Agent)
+		}
+	}
+	return nil
+}
+
+func (l *Layout) checkSchedules() error {
+	for i, s := range l.Schedules {
+		_, err := schedule.Parse(s.Spec)
+		rival := slices.IndexFunc(l.Schedules[:i], func(e Schedule) bool { return e.Run == s.Run && e.Agent != s.Agent })
+		switch runErr := record.CheckRunText(s.Run); {
+		case err != nil:
+		case !l.HasAgent(s.Agent):
+			err = fmt.Errorf("the app has no agent %.80q", s.Agent)
+		case runErr != nil:
+			err = fmt.Errorf("run %w", runErr)
+		case strings.ContainsAny(s.Run, "{}"):
+			err = fmt.Errorf("the run %.80q contains braces, but a schedule has one fixed run", s.Run)
+		case rival >= 0:
+			err = fmt.Errorf("run %.80q already has a schedule for agent %s, and a run belongs to one agent",
+				s.Run, l.Schedules[rival].Agent)
+		}
+		if err != nil {
+			return fmt.Errorf("schedule %.80q: %w", s.Spec, err)
+		}
+	}
+	return nil
+}
+
+// parseTools is strict about types, because an approval must not get lost.
+func (d *Declaration) parseTools(entries []json.RawMessage) error {
+	for _, entry := range entries {
+		var t struct {
+			Name, Description string
+			InputSchema       json.RawMessage
+			Meta              struct {
+				Approve    bool `json:"postrider/approve"`
+				Idempotent bool `json:"postrider/idempotent"`
+			} `json:"_meta"`
+		}
+		if err := json.Unmarshal(entry, &t); err != nil {
+			return typeError(fmt.Sprintf("tool %.80q", t.Name), err)
+		}
+		if err := record.CheckName(t.Name); err != nil {
+			return fmt.Errorf("tool name %w", err)
+		}
+
+		if !bytes.HasPrefix(t.InputSchema, []byte("{")) {
+			t.InputSchema = nil
+		}
+		info := agent.ToolInfo{Name: t.Name, Description: t.Description, Schema: t.InputSchema}
+		d.Tools = append(d.Tools, Tool{info, t.Meta.Approve, t.Meta.Idempotent})
+	}
+
+	slices.SortFunc(d.Tools, func(a, b Tool) int { return cmp.Compare(a.Name, b.Name) })
+	for i := 1; i < len(d.Tools); i++ {
+		if d.Tools[i].Name == d.Tools[i-1].Name {
+			return fmt.Errorf("tool %s is declared twice", d.Tools[i].Name)
+		}
+	}
+	return nil
+}
+
+// typeError describes a decoding error without the names of Go types.
+func typeError(subject string, err error) error {
+	if e, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		field := strings.ToLower(strings.TrimPrefix(e.Field, "Layout."))
+		return fmt.Errorf("%s: %s must not be a JSON %s", subject, cmp.Or(field, "it"), e.Value)
+	}
+	return fmt.Errorf("%s: %w", subject, err)
+}
+
+func distinct[T comparable](list []T) (kept []T) {
+	for _, v := range list {
+		if !slices.Contains(kept, v) {
+			kept = append(kept, v)
+		}
+	}
+	return kept
+}

@@ -1,0 +1,207 @@
+package app
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"postrider/agent"
+	"postrider/internal/host/kind"
+	"postrider/internal/host/subprocess"
+	"postrider/internal/host/tool"
+	"postrider/internal/record/ingress"
+	"postrider/internal/retry"
+)
+
+// pollInterval is the time between two checks for edits.
+const pollInterval = 250 * time.Millisecond
+
+// Options configure a Set. The zero value works.
+type Options struct {
+	Exec  kind.ExecOptions // of each app's pool; with Reload, edits also replace the tool process
+	Tools tool.Options     // of the tool processes
+
+	// The names that the node has from other flags.
+	OtherAgents, OtherTools []string
+
+	IdleTimeout time.Duration // for a starting program that neither answers nor computes; 0: 10 s
+}
+
+// Set holds the apps of a node. It is also the tool that stands for all their functions; see tools.go.
+type Set struct {
+	Apps []*App
+
+	o   Options
+	log *slog.Logger
+
+	installing sync.Mutex // makes the check of an app's names atomic with their use
+	results    sync.Map   // idempotency key → json.RawMessage; see RunningFunction
+}
+
+// Open starts each command and reads its declarations. The caller must call Close.
+func Open(ctx context.Context, commands []string, o Options) (*Set, error) {
+	o.Tools, o.IdleTimeout = o.Tools.Share(), cmp.Or(o.IdleTimeout, idleTimeout)
+	s := &Set{o: o, log: cmp.Or(o.Exec.Logger, slog.New(slog.DiscardHandler)).With("component", "app")}
+
+	for i, command := range commands {
+		name := kind.ProgramName(command)
+		if slices.ContainsFunc(s.Apps, func(a *App) bool { return a.Name == name }) {
+			name = fmt.Sprintf("%s#%d", name, i+1)
+		}
+		if strings.TrimSpace(command) == "" {
+			return nil, errors.New("the command of an app is empty")
+		}
+		if _, err := subprocess.CheckCommand(command); err != nil {
+			return nil, fmt.Errorf("app %s: %w", name, err)
+		}
+		s.Apps = append(s.Apps, newApp(s, name, command))
+	}
+
+	for _, a := range s.Apps {
+		if err := a.refresh(ctx, 0); err != nil {
+			s.Close(ctx)
+			return nil, err
+		}
+	}
+	return s, nil
+}
+
+// install makes next the current generation of a, unless another app has taken one of its names.
+func (s *Set) install(a *App, next generation) error {
+	s.installing.Lock()
+	defer s.installing.Unlock()
+
+	err := s.checkNames(a, next.Declaration)
+	if err == nil {
+		a.replace(next)
+	}
+	return err
+}
+
+// checkNames returns an error if d, which a has declared, uses a name that belongs to a flag or to another app.
+func (s *Set) checkNames(a *App, d *Declaration) error {
+	for _, name := range s.o.OtherAgents {
+		if d.HasAgent(name) {
+			return fmt.Errorf("its agent %s is also given with --agent; rename one of them", name)
+		}
+	}
+	for _, name := range s.o.OtherTools {
+		if d.tool(name) != nil {
+			return fmt.Errorf("its tool %s is also given with --tool; rename one of them", name)
+		}
+	}
+
+	for _, other := range s.Apps {
+		if other == a {
+			continue
+		}
+
+		taken := other.Declaration()
+		if i := slices.IndexFunc(taken.Agents, func(t Agent) bool { return d.HasAgent(t.Name) }); i >= 0 {
+			return fmt.Errorf("its agent %s is also declared by app %s; rename one of them", taken.Agents[i].Name, other)
+		}
+		if i := slices.IndexFunc(taken.Tools, func(t Tool) bool { return d.tool(t.Name) != nil }); i >= 0 {
+			return fmt.Errorf("its tool %s is also declared by app %s; rename one of them", taken.Tools[i].Name, other)
+		}
+	}
+	return nil
+}
+
+// Plan is what a node must host for the apps, as they were declared at one moment.
+type Plan struct {
+	Agents        map[string]agent.Agent
+	Workflows     []string // those of the agents that start with an input of the type start
+	Subscriptions []ingress.Rule
+	Schedules     []Schedule
+
+	generations map[*App]generation
+}
+
+// Plan returns the plan for the current declarations.
+func (s *Set) Plan() *Plan {
+	p := &Plan{Agents: map[string]agent.Agent{}, generations: map[*App]generation{}}
+	for _, a := range s.Apps {
+		g := a.generation()
+		p.generations[a] = g
+		p.Subscriptions = append(p.Subscriptions, g.Subscriptions...)
+		p.Schedules = append(p.Schedules, g.Schedules...)
+
+		for _, declared := range g.Agents {
+			p.Agents[declared.Name] = hostedAgent{a, declared.Name}
+			if declared.Kind == "workflow" {
+				p.Workflows = append(p.Workflows, declared.Name)
+			}
+		}
+	}
+	return p
+}
+
+// Adopt notes that the node hosts the plan.
+func (p *Plan) Adopt() {
+	for a, g := range p.generations {
+		a.mu.Lock()
+		a.hosted = g.Layout
+		a.mu.Unlock()
+	}
+}
+
+// Outdated reports whether an app has been loaded again since the plan was made.
+func (p *Plan) Outdated() bool {
+	for a, g := range p.generations {
+		if a.Declaration() != g.Declaration {
+			return true
+		}
+	}
+	return false
+}
+
+// Changes describes how the declarations differ from the adopted plan, or returns "".
+func (s *Set) Changes() string {
+	var all []string
+	for _, a := range s.Apps {
+		if changes := a.hostedLayout().Changes(a.Declaration().Layout); changes != "" {
+			all = append(all, changes)
+		}
+	}
+	return strings.Join(all, ", ")
+}
+
+// Run retries the apps that cannot be loaded until ctx ends. If edits are reloaded, it also loads them without waiting
+// for a step or a call.
+func (s *Set) Run(ctx context.Context) {
+	interval := startBackoff.Max
+	if s.o.Exec.Reload {
+		interval = pollInterval
+	}
+
+	for retry.Sleep(ctx, interval) {
+		for _, a := range s.Apps {
+			if version := a.target(); a.generation().version < version || a.problem() != nil {
+				_ = a.refresh(ctx, version) // it logs the error
+			}
+		}
+	}
+}
+
+// StopTools ends the tool processes, for a caller that needs only the agents. A call would start one again.
+func (s *Set) StopTools() {
+	for _, a := range s.Apps {
+		a.generation().process.Retire()
+	}
+}
+
+// Close stops all processes, even if functions are running. If ctx ends first, they are killed. Run, steps and calls
+// must have returned.
+func (s *Set) Close(ctx context.Context) {
+	var closing sync.WaitGroup
+	for _, a := range s.Apps {
+		closing.Go(func() { a.close(ctx) })
+	}
+	closing.Wait()
+}

@@ -1,0 +1,190 @@
+package app
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+
+	"postrider/agent"
+	"postrider/internal/host/tool"
+)
+
+// The methods in this file make a Set the tool with the key glob.Apps. Package runner has their contract.
+
+// Call implements agent.Tool. It always fails, because a call must be bound to a process before it starts.
+func (s *Set) Call(context.Context, agent.ToolRequest) (json.RawMessage, error) {
+	return nil, &agent.OutageError{Err: errors.New("the call is not bound to a tool process")}
+}
+
+// ToolNames returns the tools of the last declarations.
+func (s *Set) ToolNames() (names []string) {
+	for _, a := range s.Apps {
+		for _, t := range a.Declaration().Tools {
+			names = append(names, t.Name)
+		}
+	}
+	return names
+}
+
+// ListTools describes the tools to a model. For an app that cannot be loaded, it uses the last declaration.
+func (s *Set) ListTools(ctx context.Context) (tools []agent.ToolInfo, _ error) {
+	for _, a := range s.Apps {
+		if version := a.target(); a.generation().version < version {
+			_ = a.refresh(ctx, version) // it logs the error
+		}
+		for _, t := range a.Declaration().Tools {
+			tools = append(tools, t.ToolInfo)
+		}
+	}
+	return tools, nil
+}
+
+// Lookup reports what the last declarations say about a tool.
+func (s *Set) Lookup(name string) (declared, needsApproval bool) {
+	if _, t := s.owner(name); t != nil {
+		return true, t.Approve
+	}
+	return false, false
+}
+
+func (s *Set) owner(name string) (*App, *Tool) {
+	for _, a := range s.Apps {
+		if t := a.Declaration().tool(name); t != nil {
+			return a, t
+		}
+	}
+	return nil, nil
+}
+
+// Outdated reports whether the files may declare more tools than Lookup knows.
+func (s *Set) Outdated() bool {
+	for _, a := range s.Apps {
+		if a.generation().version < a.pool.Version() || a.problem() != nil {
+			return true
+		}
+	}
+	return false
+}
+
+// Bind returns a tool for one call, in a process that answers. It returns nil if the current files declare no such tool.
+func (s *Set) Bind(ctx context.Context, name string) (agent.Tool, error) {
+	var err error
+	for range 3 { // a process may have died unnoticed, or may just have been replaced
+		a, findErr := s.locate(ctx, name)
+		if a == nil || findErr != nil {
+			return nil, findErr
+		}
+
+		g := a.generation()
+		t := g.tool(name)
+		if t == nil || !g.process.Hold() {
+			err = fmt.Errorf("app %s: its tool process has ended", a.Name)
+			continue
+		}
+		if err = g.process.CheckAlive(ctx); err == nil {
+			return &boundTool{set: s, process: g.process, tool: t}, nil
+		}
+
+		g.process.Release()
+		if err = fmt.Errorf("app %s: check its tool process: %w", a.Name, err); g.process.Usable() {
+			break
+		}
+	}
+	return nil, err
+}
+
+// locate returns the app whose current tool process declares a tool, or nil.
+func (s *Set) locate(ctx context.Context, name string) (*App, error) {
+	if a, _ := s.owner(name); a != nil {
+		if err := a.refresh(ctx, a.target()); err != nil || a.Declaration().tool(name) != nil {
+			return a, err
+		}
+	}
+
+	// An agent's process may be newer than the tool process.
+	var failed error
+	for _, a := range s.Apps {
+		switch err := a.refresh(ctx, a.pool.Version()); {
+		case err != nil:
+			failed = err
+		case a.Declaration().tool(name) != nil:
+			return a, nil
+		}
+	}
+	return nil, failed
+}
+
+// RunningFunction returns the ID of the process in which an earlier attempt of a call is still running, or 0. With
+// keepResult, the next attempt returns the result of that one if it succeeds, instead of repeating the action.
+func (s *Set) RunningFunction(key string, keepResult bool) (pid int) {
+	var onResult func(json.RawMessage)
+	if keepResult {
+		onResult = func(result json.RawMessage) { s.results.Store(key, result) }
+	}
+
+	for _, a := range s.Apps {
+		for _, p := range a.processes() {
+			if pid := p.Running(key, onResult); pid != 0 {
+				return pid
+			}
+		}
+	}
+	return 0
+}
+
+// SurvivingGroup finds the processes of an earlier node that may still work on a call.
+func (s *Set) SurvivingGroup(key string) (int, error) { return s.o.Tools.SurvivingGroup(key) }
+
+// StopSurvivors ends the group that SurvivingGroup has found.
+func (s *Set) StopSurvivors(ctx context.Context, key string, mayFinish bool) error {
+	return s.o.Tools.StopSurvivors(ctx, key, mayFinish)
+}
+
+// Degraded describes the apps whose declarations cannot be read, or returns "".
+func (s *Set) Degraded() string {
+	var all []string
+	for _, a := range s.Apps {
+		if err := a.problem(); err != nil {
+			all = append(all, err.Error())
+		}
+	}
+	return strings.Join(all, "; ")
+}
+
+// boundTool is a function in one process, which stays until Release.
+type boundTool struct {
+	set     *Set
+	process *tool.AppProcess
+	tool    *Tool
+}
+
+// Declared returns what the process has declared about the function.
+func (b *boundTool) Declared() (needsApproval, idempotent bool) {
+	return b.tool.Approve, b.tool.Idempotent
+}
+
+// Release must be called once, after the attempt.
+func (b *boundTool) Release() { b.process.Release() }
+
+// Call implements agent.Tool.
+func (b *boundTool) Call(ctx context.Context, r agent.ToolRequest) (json.RawMessage, error) {
+	_, load, err := b.CallDeferred(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	return load()
+}
+
+// CallDeferred is Call for the runner, which chooses when to load the result.
+func (b *boundTool) CallDeferred(ctx context.Context, r agent.ToolRequest) (int, func() (json.RawMessage, error), error) {
+	kept, ok := b.set.results.LoadAndDelete(r.Key)
+	if !ok {
+		return b.process.CallDeferred(ctx, r)
+	}
+
+	b.set.log.Info("a function succeeded while its retry waited; using that result", "tool", r.Tool, "call", r.Key)
+	result := kept.(json.RawMessage)
+	return len(result), func() (json.RawMessage, error) { return result, nil }, nil
+}

@@ -1,0 +1,67 @@
+package kind
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"time"
+
+	"postrider/agent"
+)
+
+// Shared is a pool of processes that serves several agents. Its program selects the agent by a field of the request.
+type Shared struct{ *Exec }
+
+// NewShared returns a pool that runs launch, which is command with a prefix that sets variables. onNewCode is called
+// with a process's version of the code when that process has completed its first step, unless o.Reload is set.
+func NewShared(name, command, launch string, o ExecOptions, onNewCode func(version int)) Shared {
+	e := NewExec(name, command, o)
+	e.command, e.watcher.onNewCode = launch, onNewCode
+	return Shared{e}
+}
+
+// Step is Exec.Step, but its errors name the agent instead of the pool.
+func (s Shared) Step(ctx context.Context, step agent.Step) (agent.Effects, error) {
+	effects, err := s.step(ctx, step)
+	if _, fromAgent := errors.AsType[*agent.Error](err); err == nil || fromAgent {
+		return effects, err
+	}
+	return agent.Effects{}, fmt.Errorf("agent %s, step %s: %w", step.Agent, step.ID(), err)
+}
+
+// Version checks the program's files, and returns a number that grows with each edit.
+func (s Shared) Version() int { return s.watcher.current() }
+
+// Watch adds the files that a process has loaded to the program's files, and those that its JavaScript imports. started
+// is when that process started.
+func (s Shared) Watch(files []string, started time.Time) { s.watcher.watch(files, started) }
+
+// plainName matches a path that cannot be a URL, a flag or an assignment.
+var plainName = regexp.MustCompile(`^[\w./][\w./+-]*$`)
+
+// ProgramName returns a name for a command that is safe to log: that of its main file, or else of its program.
+func ProgramName(command string) string {
+	commands := splitCommand(command)
+	if len(commands) == 0 {
+		return "app"
+	}
+
+	for _, words := range commands {
+		for _, word := range words {
+			if name := filepath.Base(word); isSource(word) && plainName.MatchString(name) {
+				return name
+			}
+		}
+	}
+	for _, word := range commands[len(commands)-1] {
+		if name := filepath.Base(word); word != "exec" && word != "env" && plainName.MatchString(word) {
+			return name
+		}
+	}
+	return "app"
+}
+
+// IsActive reports whether a process group computes or waits for the disk. It is always false except on Linux.
+func IsActive(group int) bool { return activeGroups(map[int]*process{group: {}})[group] }

@@ -1,0 +1,296 @@
+package tool
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
+	"github.com/modelcontextprotocol/go-sdk/mcp"
+
+	"postrider/agent"
+	"postrider/internal/host/subprocess"
+)
+
+const (
+	metaApp  = "postrider/app"
+	metaCall = "postrider/call"
+
+	maxStartupLines = 20 // of stderr, for the error of a failed start
+)
+
+// ErrNoApp means that a program runs, but does not speak the app protocol.
+var ErrNoApp = errors.New("the program is not an app")
+
+// AppProcess is one process of an app in the role of a stdio MCP server. Unlike other servers, it is never restarted, so
+// its declarations apply to every call that it gets. It also keeps track of the functions that are still running.
+//
+//	StartApp ── Hold, Call, Release … ── Retire ── last Release and last response ── stdin is closed ── Done
+type AppProcess struct {
+	Meta  json.RawMessage   // postrider/app in the result of initialize
+	Tools []json.RawMessage // the entries of tools/list
+
+	server  *server
+	session *session
+	onStart func(pid int)
+
+	mu        sync.Mutex
+	holders   int
+	running   map[string]*function // by idempotency key
+	idle      chan struct{}        // signalled when holders or running shrinks
+	startup   []string             // the last output before the declarations were read
+	connected bool
+}
+
+// function is a call that was sent and has no response yet.
+type function struct {
+	onResult func(json.RawMessage) // see Running
+}
+
+// StartApp starts command with sh -c and reads its declarations. onStart receives the ID of the process. o must come
+// from Share. The caller must call Retire and wait for Done, or call Close.
+func StartApp(ctx context.Context, name, command string, o Options, onStart func(pid int)) (*AppProcess, error) {
+	p := &AppProcess{onStart: onStart, running: map[string]*function{}, idle: make(chan struct{}, 1)}
+	p.server = newServer(serverConfig{name: name, command: command}, o)
+	p.server.app, p.server.log = p, o.Logger.With("app", name)
+	p.server.env = append(withoutVariables(subprocess.ShellCommand(command).Env, o.HiddenEnv), p.server.serverMarker)
+	p.session, _ = p.server.session()
+
+	var err error
+	select {
+	case <-p.session.established:
+		if err = p.connect(); err == nil {
+			return p, nil
+		}
+	case <-p.session.ended:
+		err = p.session.cause
+	case <-ctx.Done():
+		err = context.Cause(ctx)
+	}
+
+	p.server.abort()
+	p.Close(ctx)
+	return nil, p.startError(err)
+}
+
+// connect reads the result of the handshake, and logs the output that was held back until then.
+func (p *AppProcess) connect() (err error) {
+	meta, ok := p.session.client.InitializeResult().Meta[metaApp]
+	if !ok {
+		return fmt.Errorf("%w: it is a plain MCP server, which belongs in the file of --mcp-config", ErrNoApp)
+	}
+	if p.Meta, err = json.Marshal(meta); err != nil {
+		return err
+	}
+
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, line := range p.startup {
+		p.server.log.Info("output of an app's tool process", "text", line)
+	}
+	p.connected, p.startup = true, nil
+	return nil
+}
+
+// keepStartupLine holds back a line of output until the process has started, and reports whether it did. So a failed
+// start is logged once, however often it is retried.
+func (p *AppProcess) keepStartupLine(line string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.connected {
+		p.startup = append(p.startup[max(len(p.startup)-maxStartupLines+1, 0):], line)
+	}
+	return !p.connected
+}
+
+// StartError is the error of StartApp.
+type StartError struct {
+	Err    error
+	Output []string // the last lines that the process has written
+}
+
+// Error has the last line of output that is not part of a stack trace.
+func (e *StartError) Error() string {
+	for _, line := range slices.Backward(e.Output) {
+		if !crashDetail.MatchString(line) {
+			return e.Err.Error() + ": " + line
+		}
+	}
+	return e.Err.Error()
+}
+
+func (e *StartError) Unwrap() error { return e.Err }
+
+func (p *AppProcess) startError(err error) error {
+	child := p.session.child
+	_, exited := errors.AsType[*exitError](err)
+	refusal, refused := errors.AsType[*jsonrpc.Error](err)
+	switch {
+	case errors.Is(err, errAgentReply):
+		err = errAgentReply
+	case exited && child.Err == nil:
+		err = fmt.Errorf("%w: it exited without an answer", ErrNoApp)
+	case exited:
+		err = fmt.Errorf("the program failed before it declared anything (%s)", child.Status())
+	case refused:
+		err = fmt.Errorf("the program refused to declare itself: %s", excerpt(refusal.Message, maxExcerpt))
+	}
+	return &StartError{Err: err, Output: slices.Clone(p.startup)}
+}
+
+var errAgentReply = fmt.Errorf("%w: it answers like a raw agent, which belongs in --agent NAME=exec:COMMAND", ErrNoApp)
+
+// isAgentReply reports whether a line that is no JSON-RPC message is a reply in the agent protocol.
+func isAgentReply(line []byte) bool {
+	var fields map[string]json.RawMessage
+	return json.Unmarshal(line, &fields) == nil && fields["id"] != nil && fields["jsonrpc"] == nil
+}
+
+// Usable reports whether the process takes calls.
+func (p *AppProcess) Usable() bool { return !closed(p.session.ended) && !p.session.child.HasExited() }
+
+// Hold keeps a usable process from being stopped until Release, and reports whether it is usable.
+func (p *AppProcess) Hold() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.Usable() {
+		return false
+	}
+	p.holders++
+	return true
+}
+
+// Release undoes a successful Hold.
+func (p *AppProcess) Release() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.holders--
+	p.signalIdle()
+}
+
+func (p *AppProcess) signalIdle() {
+	select {
+	case p.idle <- struct{}{}:
+	default:
+	}
+}
+
+// CheckAlive returns an error unless the process answers. A silent process is retired, unless a function is running.
+func (p *AppProcess) CheckAlive(ctx context.Context) error { return p.session.checkAlive(ctx) }
+
+// CallDeferred performs a call in a process that is held.
+func (p *AppProcess) CallDeferred(ctx context.Context, r agent.ToolRequest) (int, loader, error) {
+	s, c := p.server, p.session
+	args, err := objectArgs(r.Args)
+	if err != nil {
+		return 0, nil, fmt.Errorf("the arguments of %s must be a JSON object", r.Tool)
+	}
+	if err := s.recordFunction(ctx, r.Key, c.child.Group(s.serverMarker)); err != nil {
+		return 0, nil, err
+	}
+
+	p.mu.Lock()
+	p.running[r.Key] = &function{}
+	p.mu.Unlock()
+
+	x := &exchange{method: methodCall, onReply: func(reply *jsonrpc.Response) { p.finish(r.Key, reply) }}
+	result, err := c.send(ctx, x, r.Idempotent, &mcp.CallToolParams{Name: r.Tool, Arguments: args, Meta: mcp.Meta{
+		metaIdempotencyKey: r.Key,
+		metaCall:           map[string]string{"tenant": r.Tenant, "agent": r.Agent, "run": r.Run},
+	}})
+	switch {
+	case !x.sent.Load():
+		p.finish(r.Key, nil)
+		return 0, nil, err
+	case err != nil: // an app reports every certain failure with isError
+		return 0, nil, &agent.UncertainError{Err: err}
+	}
+	return result.deferred(p.result)
+}
+
+// result is callResult, except that a function whose result is unusable has not failed.
+func (p *AppProcess) result(raw []byte) (json.RawMessage, error) {
+	result, err := callResult(raw, p.server.maxResult)
+	if failure, ok := errors.AsType[*reportedError](err); ok {
+		return nil, errors.New(failure.exact)
+	}
+	if err != nil {
+		return nil, &agent.UncertainError{Err: err}
+	}
+	return result, nil
+}
+
+// finish notes that a function has returned, or was never called.
+func (p *AppProcess) finish(key string, reply *jsonrpc.Response) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	f := p.running[key]
+	if f == nil {
+		return
+	}
+	if f.onResult != nil && reply != nil && reply.Error == nil {
+		if result, err := p.result(reply.Result); err == nil {
+			f.onResult(result)
+		}
+	}
+
+	p.server.forget(key)
+	delete(p.running, key)
+	p.signalIdle()
+}
+
+// Running returns the ID of the process if the function of a call is still running in it, and otherwise 0. If that
+// function then succeeds, onResult receives its result before Running returns 0. onResult may be nil.
+func (p *AppProcess) Running(key string, onResult func(json.RawMessage)) (pid int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	f := p.running[key]
+	if f == nil || closed(p.session.released) {
+		return 0
+	}
+	f.onResult = onResult
+	return p.session.child.PID
+}
+
+// Functions returns the number of functions that are running.
+func (p *AppProcess) Functions() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.running)
+}
+
+// drain waits until nothing needs the process, whose session has ended. Only Close or an exit cuts that short.
+func (p *AppProcess) drain(c *session) {
+	for {
+		p.mu.Lock()
+		needed := p.holders > 0 || len(p.running) > 0
+		p.mu.Unlock()
+		if !needed {
+			return
+		}
+
+		select {
+		case <-p.idle:
+		case <-c.child.Done:
+			return
+		case <-p.server.ctx.Done():
+			return
+		}
+	}
+}
+
+var errRetired = errors.New("the process was replaced")
+
+// Retire stops the process once it is no longer held and its functions have returned. It does not wait.
+func (p *AppProcess) Retire() { p.server.end(p.session, errRetired) }
+
+// Done reports whether the process and its group have ended.
+func (p *AppProcess) Done() bool { return closed(p.session.released) }
+
+// Close stops the process even if functions are running, and waits for it. If ctx ends first, the process is killed.
+func (p *AppProcess) Close(ctx context.Context) { _ = p.server.Close(ctx) } // never fails
