@@ -12,7 +12,8 @@ import (
 
 // call is one step in flight. Its channels are buffered, so that the stdout reader never blocks.
 type call struct {
-	id        string
+	step      *agent.Step
+	id        string // of step
 	result    chan result
 	heartbeat chan struct{}
 	notJSON   chan string              // a quoted line that is the reply in another notation
@@ -61,6 +62,14 @@ func (p *process) inFlight() *call {
 	return p.call
 }
 
+// stepInFlight returns the step of the call that awaits its reply, or nil.
+func (p *process) stepInFlight() *agent.Step {
+	if c := p.inFlight(); c != nil {
+		return c.step
+	}
+	return nil
+}
+
 // result is the outcome of a call. err fails only the step; fault also means that the process cannot be reused.
 type result struct {
 	effects agent.Effects
@@ -73,8 +82,17 @@ type result struct {
 var errRetired = errors.New("process retired")
 
 // invoke sends one step to the process and waits for its result. After a fault the process has been killed.
-func (p *process) invoke(ctx context.Context, id string, frame []byte, timeout time.Duration) result {
-	c := &call{id: id, result: make(chan result, 1), heartbeat: make(chan struct{}, 1), notJSON: make(chan string, 1)}
+func (p *process) invoke(ctx context.Context, step *agent.Step, frame []byte, timeout time.Duration) (a result) {
+	p.beginStderr(step)
+	defer p.endStderr(&a)
+
+	c := &call{
+		step:      step,
+		id:        step.ID(),
+		result:    make(chan result, 1),
+		heartbeat: make(chan struct{}, 1),
+		notJSON:   make(chan string, 1),
+	}
 	p.mu.Lock()
 	fault, used := p.fault, p.served && p.child.HasExited()
 	c.text.Store(p.startupText)
@@ -92,7 +110,7 @@ func (p *process) invoke(ctx context.Context, id string, frame []byte, timeout t
 	// Write in a goroutine, because the child may fill its output pipe before it reads, or may never read.
 	wrote := make(chan struct{})
 	go func() { _, _ = p.child.Stdin.Write(frame); close(wrote) }()
-	a := p.await(ctx, c, wrote, timeout)
+	a = p.await(ctx, c, wrote, timeout)
 	if a.fault != nil {
 		p.child.Kill(context.WithoutCancel(ctx))
 		<-wrote // kill closed the pipe

@@ -103,10 +103,16 @@ func (e *Exec) Stale() int64 { return e.stale.Load() }
 // offending line if there is one.
 func (e *Exec) Step(ctx context.Context, s agent.Step) (agent.Effects, error) {
 	eff, err := e.step(ctx, s)
-	if _, fromAgent := errors.AsType[*agent.Error](err); err == nil || fromAgent {
+	if err == nil || isFromAgent(err) {
 		return eff, err
 	}
-	return agent.Effects{}, fmt.Errorf("agent %s, step %s: %w", e.name, s.ID(), err)
+	return agent.Effects{}, fmt.Errorf("agent %s, step %s: %w", s.Agent, s.ID(), err)
+}
+
+// isFromAgent reports whether err is a failure that the agent has reported in its reply.
+func isFromAgent(err error) bool {
+	_, ok := errors.AsType[*agent.Error](err)
+	return ok
 }
 
 func (e *Exec) step(ctx context.Context, s agent.Step) (agent.Effects, error) {
@@ -127,7 +133,7 @@ func (e *Exec) step(ctx context.Context, s agent.Step) (agent.Effects, error) {
 		if err != nil {
 			return agent.Effects{}, err
 		}
-		a := p.invoke(ctx, s.ID(), frame, e.o.StepTimeout)
+		a := p.invoke(ctx, &s, frame, e.o.StepTimeout)
 		if a.fault == nil && a.err == nil && !p.completed && !e.o.Reload {
 			p.completed = true
 			e.replaceOlder(p)
@@ -223,7 +229,7 @@ func (e *Exec) idleOrNew(version int) (p *process, err error) {
 
 // start starts a process. The caller holds e.mu, so that Close cannot miss a process that is still starting.
 func (e *Exec) start(version int) (*process, error) {
-	p, err := startProcess(e.command, e.o.KillGrace, e.log, &e.stale)
+	p, err := startProcess(e.name, e.command, e.o.KillGrace, e.o.Logger.With("component", "exec"), &e.stale)
 	if err != nil {
 		return nil, fmt.Errorf("start process: %w", err) // the command may contain a secret
 	}

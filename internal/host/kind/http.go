@@ -55,7 +55,7 @@ func (h *HTTP) Step(ctx context.Context, s agent.Step) (agent.Effects, error) {
 	if err == nil {
 		eff, err = h.decode(s, resp, body, wasAnswering)
 	}
-	if _, fromAgent := errors.AsType[*agent.Error](err); err == nil || fromAgent {
+	if err == nil || isFromAgent(err) {
 		h.answering.Store(true)
 		return eff, err
 	}
@@ -117,6 +117,7 @@ func (h *HTTP) decode(s agent.Step, resp *http.Response, body []byte, wasAnsweri
 	switch {
 	case err == nil && r.ID == s.ID() && r.Error != nil:
 		r.Error.Message = h.secrets.Replace(r.Error.Message) // it is published if the run is paused
+		r.Error.Detail = h.secrets.Replace(r.Error.Detail)
 		return agent.Effects{}, r.Error
 	case code == http.StatusBadGateway && wasAnswering && strings.HasSuffix(s.LastError, errBadGateway.Error()):
 		// The service has answered another step since this one last failed in the same way, so the input is to blame.

@@ -1,12 +1,6 @@
 package kind
 
-import (
-	"bufio"
-	"errors"
-	"io"
-	"regexp"
-	"strings"
-)
+import "postrider/agent"
 
 // logSource says how a process wrote a line for the log.
 type logSource int
@@ -17,41 +11,23 @@ const (
 	fromLogField           // {"log": "text"}
 )
 
-// crashDetail matches the lines that Node.js writes after the message of an uncaught exception.
-var crashDetail = regexp.MustCompile(`^(\s|\}$|Node\.js v\d)`)
-
-func (p *process) readStderr(stderr io.Reader) {
-	r := bufio.NewReaderSize(stderr, maxLogLine)
-	for {
-		line, err := r.ReadSlice('\n')
-		text := strings.TrimRight(string(line), "\r\n")
-		for errors.Is(err, bufio.ErrBufferFull) {
-			_, err = r.ReadSlice('\n')
-		}
-		if text != "" {
-			if p.lastStderr == "" || !crashDetail.MatchString(text) {
-				p.lastStderr = text
-			}
-			p.logLine(fromStderr, text)
-		}
-		if err != nil {
-			return
-		}
-	}
-}
-
-// logLine logs a line from the process, within the rate limit.
-func (p *process) logLine(from logSource, text string) {
+// logLine logs a line from the process, within the rate limit. step is nil if the line was written between steps.
+func (p *process) logLine(from logSource, step *agent.Step, text string) {
 	if !p.logLimit.Allow(text, p.reportDropped) {
 		return
 	}
+
+	log := p.log
+	if step != nil {
+		log = p.stepLog.With("agent", step.Agent, "tenant", step.Tenant, "run", step.Run, "step", step.Number)
+	}
 	switch from {
 	case fromStderr:
-		p.log.Info("agent stderr", "text", text)
+		log.Info("agent stderr", "text", text)
 	case fromStdout:
-		p.log.Info("agent stdout", "text", text)
+		log.Info("agent stdout", "text", text)
 	case fromLogField:
-		p.log.Info("agent log", "text", text)
+		log.Info("agent log", "text", text)
 	}
 }
 

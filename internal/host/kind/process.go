@@ -19,7 +19,7 @@ const (
 // neither blocks the agent nor is mistaken for a reply.
 //
 //	readStdout ── line ── text | log | stale | heartbeat | result | fault ──► call
-//	readStderr ── line ── log
+//	readStderr ── line ── log, and the error of the call
 type process struct {
 	child  *subprocess.Process // set after the readers have started, so they must not use it
 	log    *slog.Logger
@@ -31,7 +31,10 @@ type process struct {
 	completed bool // a step has succeeded; accessed like served
 	outdated  bool // it must take no new step; guarded by Exec.mu
 
-	lastStderr     string // last non-empty line on stderr, apart from a stack trace; valid once the child is done
+	stepLog *slog.Logger // log without the pool's name, because a step names its own agent
+	stderr  stderrState
+
+	lastStderr     string // the step's last line on stderr, apart from a stack trace; valid once the child is done
 	partialLine    []byte // start of a final reply that had no line feed; valid once the child is done
 	warnedOfPrefix bool   // only readStdout accesses this field
 
@@ -45,17 +48,19 @@ type process struct {
 	logLimit subprocess.LogLimit
 }
 
-func startProcess(command string, grace time.Duration, log *slog.Logger, stale *atomic.Int64) (*process, error) {
-	p := &process{log: log, stale: stale}
+func startProcess(name, command string, grace time.Duration, log *slog.Logger, stale *atomic.Int64) (*process, error) {
+	p := &process{log: log.With("agent", name), stepLog: log, stale: stale}
+	p.stderr.feed = subprocess.NewStderrFeed(p.handleStderr)
+
 	child, err := subprocess.Start(subprocess.ShellCommand(command), subprocess.Options{
 		ReadStdout: p.readStdout,
 		ReadStderr: p.readStderr,
 		KillGrace:  grace,
 		KillOnExit: true,
-		OnStart:    func(child *subprocess.Process) { log.Info("agent process started", "pid", child.PID) },
+		OnStart:    func(child *subprocess.Process) { p.log.Info("agent process started", "pid", child.PID) },
 		OnDone: func(child *subprocess.Process) {
 			p.logLimit.Flush()
-			log.Info("agent process exited", "pid", child.PID, "status", child.Status())
+			p.log.Info("agent process exited", "pid", child.PID, "status", child.Status())
 		},
 	})
 	if err != nil {

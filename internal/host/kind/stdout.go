@@ -49,7 +49,7 @@ func (p *process) handleLine(b []byte) error {
 		return fmt.Errorf("%w: %w in the line %s; a line that starts like a JSON object must be a reply, so write other JSON to stderr",
 			errProtocol, err, quote(b))
 	case r.Log != nil:
-		p.logLine(fromLogField, (*r.Log)[:min(len(*r.Log), maxLogLine)])
+		p.logLine(fromLogField, p.stepInFlight(), (*r.Log)[:min(len(*r.Log), maxLogLine)])
 		return nil
 	}
 	c := p.inFlight()

@@ -28,7 +28,7 @@ func (p *process) handleText(line []byte) {
 	if line = bytes.TrimRight(line, " \t\r"); len(line) == 0 {
 		return
 	}
-	p.logLine(fromStdout, string(line[:min(len(line), maxLogLine)]))
+	p.logLine(fromStdout, p.stepInFlight(), string(line[:min(len(line), maxLogLine)]))
 	p.mu.Lock()
 	c := p.call
 	if !p.invoked { // the first step is about to be sent

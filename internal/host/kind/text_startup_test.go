@@ -13,12 +13,12 @@ import (
 // Whether a new process prints before or after its first step is sent depends on timing. The step's error must not.
 func TestErrorQuotesTextFromBeforeTheFirstStep(t *testing.T) {
 	t.Parallel()
-	p, err := startProcess("echo hello", time.Second, slog.New(slog.DiscardHandler), new(atomic.Int64))
+	p, err := startProcess("a", "echo hello", time.Second, slog.New(slog.DiscardHandler), new(atomic.Int64))
 	if err != nil {
 		t.Fatal(err)
 	}
 	testkit.Receive(t, "the process has exited", p.child.Done)
-	if got := p.invoke(t.Context(), "1", []byte("{}\n"), testkit.Timeout); got.fault == nil || !strings.Contains(got.fault.Error(), `plain text "hello"`) {
+	if got := p.invoke(t.Context(), new(step("1")), []byte("{}\n"), testkit.Timeout); got.fault == nil || !strings.Contains(got.fault.Error(), `plain text "hello"`) {
 		t.Errorf("got %v", got.fault)
 	}
 }
