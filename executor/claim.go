@@ -150,7 +150,7 @@ func claimStep(
 	}
 
 	if c.hold != "" && cancelInput == 0 { // whatever has made the run ready, only a resume ends an operator's pause
-		return nil, pauseRun(ctx, tx, &c, c.head, c.step-1, c.hold, "")
+		return nil, pauseRun(ctx, tx, &c, c.head, c.step-1, failure{public: c.hold})
 	}
 	if !hosted(c.agent) {
 		return nil, setUnhosted(ctx, tx, &c)

@@ -278,7 +278,7 @@ func claimNext(
 	case "paused":
 		reason := cmp.Or(c.hold, record.Truncate(plan.pause, 1024),
 			fmt.Sprintf("%d steps in a row without input", after.continues))
-		return nil, pauseRun(ctx, tx, c, after.head, c.step, reason, "")
+		return nil, pauseRun(ctx, tx, c, after.head, c.step, failure{public: reason})
 	}
 
 	return nil, nil
@@ -300,6 +300,7 @@ func endClaim(ctx context.Context, tx *sqlite.Tx, c, after *claim, restStatus st
 				attempts = 0,
 				continues = ?,
 				last_error = NULL,
+				error_detail = NULL,
 				updated_us = ?`+guard,
 			after.step, after.inputRow(), after.alone, after.continues, tx.NowUS, c.run, c.head.Branch, c.token)
 	} else {
@@ -312,6 +313,7 @@ func endClaim(ctx context.Context, tx *sqlite.Tx, c, after *claim, restStatus st
 				attempts = 0,
 				continues = ?,
 				last_error = NULL,
+				error_detail = NULL,
 				updated_us = ?`+guard,
 			restStatus, wakeUS, after.continues, tx.NowUS, c.run, c.head.Branch, c.token)
 	}

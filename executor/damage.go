@@ -46,10 +46,11 @@ func (e *Executor) stopDamagedRun(ctx context.Context, run int64, c *claim, caus
 			reason := fmt.Sprintf("the database is damaged, so step %d cannot be taken", s.step+1)
 			detail := reason + ": " + cause.Error()
 			if pause {
-				err = pauseRun(ctx, tx, s, s.head, s.step, reason, detail)
+				err = pauseRun(ctx, tx, s, s.head, s.step, failure{public: reason, reason: detail})
 			} else {
-				_, _, err = tx.Exec(ctx,
-					"UPDATE run SET status = 'waiting', wake_us = ?, last_error = ?, updated_us = ? WHERE id = ?",
+				_, _, err = tx.Exec(ctx, `UPDATE run SET
+						status = 'waiting', wake_us = ?, last_error = ?, error_detail = NULL, updated_us = ?
+					WHERE id = ?`,
 					tx.SteadyUS+damageRetry.Microseconds(), detail, tx.NowUS, run)
 			}
 			if err != nil {

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 
@@ -325,7 +326,7 @@ func (pl planner) commandTarget(c *claim, cmd *agent.Command) (name, node, run s
 // result is the same on every delivery path and in every attempt of the step.
 func (pl planner) commandID(c *claim, i int, explicit string) (string, error) {
 	if explicit == "" {
-		return fmt.Sprintf("%s%s/%d/%d", validate.CommandIDPrefix, c.branch, c.step, i), nil
+		return ingress.StepIDPrefix(c.branch, c.step) + strconv.Itoa(i), nil
 	}
 
 	if err := checkCommandID(explicit); err != nil {

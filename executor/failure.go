@@ -20,6 +20,7 @@ import (
 // failure is the outcome of a failed attempt.
 type failure struct {
 	reason   string // for this node's operator
+	detail   string // the traceback, also only for the operator
 	public   string // safe to publish; reason may contain an agent's state or secrets from its command line
 	status   string // waiting, paused, or dead (the input becomes a dead letter)
 	wakeUS   int64  // time of the retry, if waiting
@@ -36,6 +37,7 @@ const (
 func (e *Executor) classify(c *claim, stepErr error) failure {
 	f := failure{
 		reason:   record.Truncate(stepErr.Error(), 4096),
+		detail:   detailOf(stepErr),
 		public:   fmt.Sprintf("%d failed attempts", c.attempt),
 		status:   "waiting",
 		attempts: c.attempt,
@@ -113,9 +115,10 @@ func failStep(ctx context.Context, tx *sqlite.Tx, c *claim, f failure) error {
 			wake_us = ?,
 			attempts = ?,
 			last_error = ?,
+			error_detail = ?,
 			updated_us = ?
 		WHERE id = ? AND live = ? AND claim = ? AND status = 'running'`,
-		f.wakeUS, f.attempts, f.reason, tx.NowUS, c.run, c.head.Branch, c.token)
+		f.wakeUS, f.attempts, f.reason, sqlite.NullIfZero(f.detail), tx.NowUS, c.run, c.head.Branch, c.token)
 	if err != nil {
 		return fmt.Errorf("record failed attempt: %w", err)
 	}
@@ -124,12 +127,15 @@ func failStep(ctx context.Context, tx *sqlite.Tx, c *claim, f failure) error {
 	}
 
 	if c.input != nil {
-		var next any
-		if f.status == "waiting" {
+		var next, detail any
+		switch f.status {
+		case "waiting":
 			next = f.wakeUS
+		case "dead": // otherwise the run keeps the detail
+			detail = sqlite.NullIfZero(f.detail)
 		}
-		_, _, err := tx.Exec(ctx, "UPDATE inbox SET attempts = ?, next_us = ?, last_error = ? WHERE id = ?",
-			f.attempts, next, f.reason, c.input.row)
+		_, _, err := tx.Exec(ctx, "UPDATE inbox SET attempts = ?, next_us = ?, last_error = ?, error_detail = ? WHERE id = ?",
+			f.attempts, next, f.reason, detail, c.input.row)
 		if err != nil {
 			return fmt.Errorf("record failed attempt: %w", err)
 		}
@@ -142,7 +148,7 @@ func failStep(ctx context.Context, tx *sqlite.Tx, c *claim, f failure) error {
 		if err := refreshHead(ctx, tx, c); err != nil {
 			return err
 		}
-		return pauseRun(ctx, tx, c, c.head, c.step-1, f.public, f.reason)
+		return pauseRun(ctx, tx, c, c.head, c.step-1, f)
 	}
 
 	if err := inbox.MarkDead(ctx, tx, c.input.row, f.reason); err != nil {
@@ -154,33 +160,31 @@ func failStep(ctx context.Context, tx *sqlite.Tx, c *claim, f failure) error {
 			claim_step = NULL,
 			claim_input = NULL,
 			attempts = 0,
-			last_error = NULL
+			last_error = NULL,
+			error_detail = NULL
 		WHERE id = ?`,
 		tx.SteadyUS, c.run)
 	return err
 }
 
-// pauseRun pauses a run until an operator acts, and emits postrider.run.paused with reason. detail, if set, is stored
-// as the run's last error and is not published.
-func pauseRun(ctx context.Context, tx *sqlite.Tx, c *claim, head outbox.Head, step int64, reason, detail string) error {
+// pauseRun pauses a run until an operator acts, and emits postrider.run.paused with f.public. The run's last error is
+// f.reason, or f.public if that is empty.
+func pauseRun(ctx context.Context, tx *sqlite.Tx, c *claim, head outbox.Head, step int64, f failure) error {
 	paused := record.Record{
 		Kind:        record.Event,
 		Type:        record.TypeRunPaused,
-		Data:        history.ReasonData(reason),
+		Data:        history.ReasonData(f.public),
 		Occurred:    tx.NowUS,
 		Correlation: c.cause.correlation,
 		Causation:   c.cause.causation,
 		Trace:       c.cause.trace,
-	}
-	if detail != "" {
-		reason = detail
 	}
 
 	if _, err := history.Append(ctx, tx, head, step, []record.Record{paused}); err != nil {
 		return err
 	}
 	_, _, err := tx.Exec(ctx,
-		"UPDATE run SET status = 'paused', wake_us = NULL, last_error = ?, updated_us = ? WHERE id = ?",
-		reason, tx.NowUS, c.run)
+		"UPDATE run SET status = 'paused', wake_us = NULL, last_error = ?, error_detail = ?, updated_us = ? WHERE id = ?",
+		cmp.Or(f.reason, f.public), sqlite.NullIfZero(f.detail), tx.NowUS, c.run)
 	return err
 }

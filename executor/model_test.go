@@ -34,8 +34,10 @@ type (
 		steps                          []mStep // from step fork+1
 	}
 	mStep struct {
-		input string
-		lsn   int64
+		input   string
+		lsn     int64
+		replyTo string   // of the input
+		sent    []string // the IDs of its commands for other runs
 	}
 	mPosition struct {
 		line *mBranch
@@ -43,7 +45,7 @@ type (
 	}
 	mInput struct {
 		run                          *mRun
-		id, command                  string
+		id, command, replyTo         string
 		timer                        bool // due far in the future
 		created, consumed, cancelled *mPosition
 		script                       mScript
@@ -54,9 +56,9 @@ type (
 		Cancel   []string
 	}
 	mCommand struct {
-		ID    string
-		To    int
-		Timer bool
+		ID, ReplyTo string
+		To          int
+		Timer       bool
 	}
 	model struct {
 		n      *node
@@ -80,7 +82,8 @@ func (s *mScript) json(m *model) string {
 		if c.Timer {
 			in = "10h"
 		}
-		fmt.Fprintf(&b, `%.*s{"run": %q, "type": "t", "id": %q, "in": %q, "data": {}}`, min(i, 1), ",", m.runs[c.To].name, c.ID, in)
+		fmt.Fprintf(&b, `%.*s{"run": %q, "type": "t", "id": %q, "reply_to": %q, "in": %q, "data": {}}`,
+			min(i, 1), ",", m.runs[c.To].name, c.ID, c.ReplyTo, in)
 	}
 	fmt.Fprintf(&b, `], "cancel": [%s]}`, strings.Join(s.Cancel, ","))
 	return b.String()
@@ -150,9 +153,13 @@ func (m *model) step(r *mRun) {
 			}
 		}
 	}
+	var sent []string
 	for i, c := range in.script.Commands {
 		to := m.runs[c.To]
-		cmd := &mInput{run: to, command: c.ID, timer: c.Timer, created: at}
+		cmd := &mInput{run: to, command: c.ID, replyTo: c.ReplyTo, timer: c.Timer, created: at}
+		if c.ID != "" && to != r {
+			sent = append(sent, c.ID)
+		}
 		if c.ID != "" {
 			cmd.id = "pr:n1/d/" + r.name + "/" + c.ID
 			if m.seen[to.name+" "+cmd.id] {
@@ -166,10 +173,24 @@ func (m *model) step(r *mRun) {
 	}
 	l.lsn += int64(in.script.Events)
 	l.exported = l.lsn
-	l.steps = append(l.steps, mStep{in.id, l.lsn})
+	l.steps = append(l.steps, mStep{in.id, l.lsn, in.replyTo, sent})
+}
+
+// askedAt returns the number of the step whose command the input of step n answers, or 0. A command with the ID of an
+// unanswered one only repeats it.
+func askedAt(steps []mStep, n int) (asked int) {
+	id, answered := steps[n-1].replyTo, true
+	for i, s := range steps[:n-1] {
+		answered = answered || s.replyTo == id
+		if answered && slices.Contains(s.sent, id) {
+			asked, answered = i+1, false
+		}
+	}
+	return asked
 }
 
 func (m *model) rewind(t *rapid.T, r *mRun, to int, given bool, injected string) {
+	before := r.steps()
 	old := map[*mBranch]int{} // last live step of each branch
 	upTo := math.MaxInt
 	for l := r.live; l != nil; l = l.parent {
@@ -204,8 +225,10 @@ func (m *model) rewind(t *rapid.T, r *mRun, to int, given bool, injected string)
 	m.inputs = kept
 	for _, in := range m.inputs {
 		own := in.created != nil && in.created.line.run == r
-		if in.consumed != nil && abandoned(in.consumed) && (in.created == nil || in.created.on()) && (own || given) {
-			in.consumed = nil
+		if in.consumed != nil && abandoned(in.consumed) && (in.created == nil || in.created.on()) {
+			if asked := askedAt(before, in.consumed.step); own || given || 0 < asked && asked <= to {
+				in.consumed = nil
+			}
 		}
 		if in.cancelled != nil && abandoned(in.cancelled) && in.created.on() && !m.seen[in.run.name+" "+in.id] {
 			in.cancelled = nil
@@ -356,8 +379,9 @@ func TestExecutorAgreesWithItsModel(t *testing.T) {
 				var s mScript
 				s.Events = rapid.IntRange(0, 3).Draw(t, "events")
 				for range rapid.IntRange(0, 3).Draw(t, "commands") {
-					s.Commands = append(s.Commands, mCommand{
-						ID: rapid.SampledFrom([]string{"", "c0", "c1", "c2"}).Draw(t, "command"), To: rapid.IntRange(0, 2).Draw(t, "to"), Timer: rapid.Bool().Draw(t, "timer")})
+					id := rapid.SampledFrom([]string{"", "c0", "c1", "c2"})
+					s.Commands = append(s.Commands, mCommand{ID: id.Draw(t, "command"), ReplyTo: id.Draw(t, "reply to"),
+						To: rapid.IntRange(0, 2).Draw(t, "to"), Timer: rapid.Bool().Draw(t, "timer")})
 				}
 				s.Cancel = rapid.SliceOfN(rapid.SampledFrom([]string{`"c0"`, `"c1"`, `"c2"`}), 0, 2).Draw(t, "cancel")
 				m.next++

@@ -41,7 +41,8 @@ func forgetAttempts(ctx context.Context, tx *sqlite.Tx, c *claim) error {
 	}
 
 	c.attempt, c.lastError = 1, ""
-	if _, _, err := tx.Exec(ctx, "UPDATE run SET attempts = 0, last_error = NULL WHERE id = ?", c.run); err != nil {
+	_, _, err := tx.Exec(ctx, "UPDATE run SET attempts = 0, last_error = NULL, error_detail = NULL WHERE id = ?", c.run)
+	if err != nil {
 		return fmt.Errorf("reset the attempts of run %s: %w", c.name, err)
 	}
 	return nil

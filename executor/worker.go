@@ -273,8 +273,9 @@ func (e *Executor) invoke(ctx context.Context, c *claim, now time.Time) (_ agent
 
 	defer func() {
 		if p := recover(); p != nil {
-			err = fmt.Errorf("agent %s, step %d of %s/%s: panic: %v", c.agent, c.step, c.tenant, c.name, p)
-			e.log.Error("agent panicked", "agent", c.agent, "run", c.name, "stack", string(debug.Stack()))
+			stack := string(debug.Stack())
+			err = &panicError{fmt.Sprintf("agent %s, step %d of %s/%s: panic: %v", c.agent, c.step, c.tenant, c.name, p), stack}
+			e.log.Error("agent panicked", "agent", c.agent, "tenant", c.tenant, "run", c.name, "stack", stack)
 		}
 	}()
 

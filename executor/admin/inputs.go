@@ -301,6 +301,7 @@ func (stored *storedInput) makePending(ctx context.Context, tx *sqlite.Tx) error
 			attempts = 0,
 			next_us = NULL,
 			last_error = NULL,
+			error_detail = NULL,
 			expires_us = iif(expires_us <= ?3, NULL, expires_us),
 			hops = ?4,
 			topic = ''

@@ -92,7 +92,7 @@ var errDryRun = errors.New("dry run")
 // withholds unshipped records after the fork, undoes the abandoned steps' changes to the inbox (see Undone), and
 // appends postrider.branch.opened as the branch's first record. It cancels the calls of abandoned steps that have not
 // started. The results of their other calls are never delivered. The result of a kept step's call is pending again,
-// like its commands.
+// like its commands and the replies to them.
 //
 // If the target step returned continue, the run takes its next step at once. If it ended the run, the run stays ended.
 // Otherwise the run takes its first input. A run that Pause has paused stays paused. A dry run executes the same
@@ -278,6 +278,7 @@ func (run runHead) reset(ctx context.Context, tx *sqlite.Tx, status string) erro
 			attempts = 0,
 			continues = 0,
 			last_error = NULL,
+			error_detail = NULL,
 			replay_us = NULL,
 			updated_us = ?
 		WHERE id = ?`,

@@ -15,7 +15,7 @@ import (
 const (
 	Stands       = "stands"        // created by an abandoned step, but a live step of another run has consumed it
 	Removed      = "removed"       // created by an abandoned step, and deleted with its ID
-	PendingAgain = "pending again" // created by a kept step of the run, and restored
+	PendingAgain = "pending again" // created by a kept step of the run, or a reply to such a step, and restored
 	GivenAgain   = "given again"   // came from outside the run, and is redelivered on request
 	LeftConsumed = "left consumed" // came from outside the run, and is not redelivered
 )
@@ -28,6 +28,9 @@ type Undone struct {
 	Type    string `json:"type"`
 	Becomes string `json:"becomes"` // Stands, Removed, PendingAgain, GivenAgain or LeftConsumed
 
+	ReplyTo string `json:"reply_to,omitempty"` // the ID of the command that it answers
+
+	arrivedUS         int64
 	run               int64 // run.id; 0: none
 	handedOver        bool  // to another node
 	creator, consumer struct{ run, branch, step int64 }
@@ -43,6 +46,8 @@ type Undone struct {
 //	an abandoned step               anything else: pending, dead, etc.      Removed, with its ID
 //	a kept step of this run         consumed or cancelled by an abandoned   PendingAgain
 //	                                step
+//	another run, in reply to a      consumed by an abandoned step           PendingAgain, or GivenAgain on request
+//	command of a kept step
 //	a user, another run or a node   consumed by an abandoned step           LeftConsumed, or GivenAgain on request
 //	a rewound step of another run   consumed by an abandoned step           LeftConsumed, even on request
 //	Cancel                          consumed by an abandoned step           LeftConsumed, even on request
@@ -53,6 +58,7 @@ type inboxRewind struct {
 	ranges    []abandonedRange
 	all       bool            // Rewinding.AllInputs
 	requested map[string]bool // the IDs in Rewinding.Inputs
+	replies   map[int64]bool  // the rows of the replies to commands of kept steps
 }
 
 // stepClass classifies the step that created or consumed an input, as it will be after the rewind.
@@ -66,7 +72,7 @@ const (
 	byRewound // a step of another run that an earlier rewind abandoned
 )
 
-func (u *inboxRewind) outcome(id string, creator, consumer stepClass) string {
+func (u *inboxRewind) outcome(in *Undone, creator, consumer stepClass) string {
 	switch {
 	case creator == byAbandoned && consumer == byLive:
 		return Stands
@@ -74,8 +80,10 @@ func (u *inboxRewind) outcome(id string, creator, consumer stepClass) string {
 		return Removed
 	case creator == byKept:
 		return PendingAgain
-	case creator != byRewound && (u.all || u.requested[id]):
+	case creator != byRewound && (u.all || u.requested[in.ID]):
 		return GivenAgain
+	case creator != byRewound && u.replies[in.Row]:
+		return PendingAgain
 	}
 	return LeftConsumed
 }
@@ -127,7 +135,7 @@ func (u *inboxRewind) undoCreated(ctx context.Context, tx *sqlite.Tx, out *Rewou
 				return err
 			}
 
-			in.Becomes = u.outcome(in.ID, byAbandoned, consumer)
+			in.Becomes = u.outcome(&in, byAbandoned, consumer)
 			if in.Becomes == Removed {
 				if err := u.remove(ctx, tx, in); err != nil {
 					return err
@@ -147,8 +155,8 @@ func (u *inboxRewind) undoCreated(ctx context.Context, tx *sqlite.Tx, out *Rewou
 // those that are left consumed in out.
 func (u *inboxRewind) consumedToRestore(
 	ctx context.Context, tx *sqlite.Tx, ids []string, out *Rewound,
-) ([]Undone, error) {
-	var consumed, restored []Undone
+) (restored []Undone, err error) {
+	var consumed []Undone
 	for _, s := range u.ranges {
 		undone, err := readUndone(ctx, tx, stepsBack+"SELECT "+undoneColumns+` FROM walk CROSS JOIN inbox ON id = input
 			WHERE step > ?2 AND step <= ?3 AND consumed_branch = ?1 AND consumed_step = step`, s.branch, s.from, s.to)
@@ -160,6 +168,9 @@ func (u *inboxRewind) consumedToRestore(
 	}
 
 	if err := u.resolveRequested(consumed, ids); err != nil {
+		return nil, err
+	}
+	if u.replies, err = u.keptReplies(ctx, tx, consumed); err != nil {
 		return nil, err
 	}
 
@@ -180,7 +191,7 @@ func (u *inboxRewind) consumedToRestore(
 				validate.ErrConflict, in.ID)
 		}
 
-		in.Becomes = u.outcome(in.ID, creator, byAbandoned)
+		in.Becomes = u.outcome(&in, creator, byAbandoned)
 		switch in.Becomes {
 		case Removed: // handled above
 		case LeftConsumed:
@@ -209,7 +220,7 @@ func (u *inboxRewind) cancelledToRestore(ctx context.Context, tx *sqlite.Tx) (re
 		}
 
 		for _, in := range cancelled {
-			in.Becomes = u.outcome(in.ID, byKept, byNobody)
+			in.Becomes = u.outcome(&in, byKept, byNobody)
 			restored = append(restored, in)
 		}
 	}
@@ -291,14 +302,16 @@ const undoneColumns = `
 	COALESCE(created_step, 0),
 	COALESCE((SELECT run FROM branch WHERE branch.id = consumed_branch), 0),
 	COALESCE(consumed_branch, 0),
-	COALESCE(consumed_step, 0)`
+	COALESCE(consumed_step, 0),
+	arrived_us,
+	` + replyAttributesSQL
 
 // stepsBack walks branch ?1 from step ?3, or the next indexed step, back to step ?2 + 1. See stepQuery.
-const stepsBack = `WITH RECURSIVE walk (prev_id, step, input) AS (
-	SELECT prev_id, step, input FROM checkpoint WHERE branch = ?1 AND id = COALESCE(
+const stepsBack = `WITH RECURSIVE walk (checkpoint, prev_id, step, input) AS (
+	SELECT id, prev_id, step, input FROM checkpoint WHERE branch = ?1 AND id = COALESCE(
 		(SELECT id FROM checkpoint WHERE branch = ?1 AND step = (?3 + 15) / 16 * 16 AND step % 16 = 0),
 		(SELECT head_id FROM branch WHERE id = ?1))
-	UNION ALL SELECT c.prev_id, c.step, c.input
+	UNION ALL SELECT c.id, c.prev_id, c.step, c.input
 	FROM walk w JOIN checkpoint c ON c.id = w.prev_id WHERE w.step > ?2 + 1) `
 
 // readUndone reads rows of undoneColumns.
@@ -311,12 +324,14 @@ func readUndone(ctx context.Context, tx *sqlite.Tx, query string, args ...any) (
 
 	for rows.Next() {
 		var in Undone
+		var attributes string
 		err := rows.Scan(&in.Row, &in.Run, &in.ID, &in.Type, &in.run, &in.handedOver,
 			&in.creator.run, &in.creator.branch, &in.creator.step,
-			&in.consumer.run, &in.consumer.branch, &in.consumer.step)
+			&in.consumer.run, &in.consumer.branch, &in.consumer.step, &in.arrivedUS, &attributes)
 		if err != nil {
 			return nil, fmt.Errorf("trace inputs: %w", err)
 		}
+		in.ReplyTo = replyTo(attributes)
 		list = append(list, in)
 	}
 	return list, rows.Err()

@@ -221,6 +221,7 @@ func makeReady(ctx context.Context, tx *sqlite.Tx, run int64, oldStatus string) 
 			attempts = 0,
 			continues = 0,
 			last_error = NULL,
+			error_detail = NULL,
 			updated_us = ?
 		WHERE id = ?`,
 		tx.SteadyUS, tx.NowUS, run)

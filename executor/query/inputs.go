@@ -49,6 +49,8 @@ type InputInfo struct {
 	DueUS, NextUS, ExpiresUS int64 // wall clock; 0: none
 	Attempts, Hops           int64
 	LastError                string
+	// ErrorDetail is the traceback or stderr that belongs to LastError.
+	ErrorDetail string
 	// Reason is why the input ended, or what blocks a live input other than its position in the queue.
 	Reason                        string
 	Branch                        string // where it was consumed, or cancelled
@@ -56,7 +58,8 @@ type InputInfo struct {
 	EndedUS                       int64 // 0 if the input is live, consumed or cancelled
 	Correlation, Causation, Trace string
 	Data                          []byte // as received; nil unless requested
-	// Attributes is a JSON object with a CloudEvent's subject, time and extensions; "" unless the data is requested.
+	// Attributes is a JSON object with a CloudEvent's subject, time and extensions, or a command's from and reply_to. It
+	// is "" unless the data is requested.
 	Attributes string
 	RunStatus  string // run.status; "": there is no such run here
 	// RunPending and RunOldestDueUS are Pending and OldestDueUS of RunInfo. ReadInput and FindInput set them if the run
@@ -111,7 +114,8 @@ const inputQuery = `SELECT
 		COALESCE(r.claim_input, 0),
 		iif(t.best_effort, COALESCE(l.last_error, ''), ''),
 		iif(t.best_effort, COALESCE(l.next_us, 0), 0),
-		COALESCE(iif(?2, i.attributes, NULL), '')
+		COALESCE(iif(?2, i.attributes, NULL), ''),
+		COALESCE(iif(r.claim_input = i.id, r.error_detail, i.error_detail), '')
 	FROM inbox i
 	LEFT JOIN branch b ON b.id = COALESCE(i.consumed_branch, i.cancelled_branch)
 	LEFT JOIN relay_lease l ON l.id = 1` + inbox.StateJoinsSQL
@@ -127,7 +131,7 @@ func scanInputs(store *sqlite.Store, rows *sql.Rows) (list []InputInfo, err erro
 		err := rows.Scan(&in.Row, &in.Tenant, &in.Run, &in.Agent, &in.Node, &in.ID, &in.Type, &in.Source, &in.State,
 			&in.ArrivedUS, &in.DueUS, &in.NextUS, &in.ExpiresUS, &in.Attempts, &in.Hops, &in.LastError, &in.Reason,
 			&in.Branch, &in.Step, &in.EndedUS, &in.Correlation, &in.Causation, &in.Trace, &in.Data,
-			&in.RunStatus, &inFlight, &relayError, &reconnectUS, &in.Attributes)
+			&in.RunStatus, &inFlight, &relayError, &reconnectUS, &in.Attributes, &in.ErrorDetail)
 		if err != nil {
 			return nil, err
 		}

@@ -84,6 +84,9 @@ func scanRuns(store *sqlite.Store, rows *sql.Rows) (list []RunInfo, err error) {
 // it is shown as ready.
 const runStatusSQL = "iif(r.status = 'running' AND r.claim_alone IS NULL, 'ready', r.status)"
 
+// newestDeadLetterSQL completes a SELECT of the newest dead letter i of run r.
+const newestDeadLetterSQL = "FROM inbox i WHERE i.run = r.id AND i.outcome = 'dead' ORDER BY i.id DESC LIMIT 1"
+
 // runQuery selects the fields of RunInfo.
 const runQuery = `SELECT
 		r.tenant,
@@ -101,11 +104,7 @@ const runQuery = `SELECT
 		),
 		(SELECT count(*) FROM inbox i WHERE i.run = r.id AND i.outcome = 'dead'),
 		r.attempts,
-		COALESCE(
-			r.last_error,
-			(SELECT reason FROM inbox i WHERE i.run = r.id AND i.outcome = 'dead' ORDER BY i.id DESC LIMIT 1),
-			''
-		),
+		COALESCE(r.last_error, (SELECT reason ` + newestDeadLetterSQL + `), ''),
 		COALESCE(r.wake_us, 0),
 		r.updated_us,
 		r.hold IS NOT NULL,
@@ -173,6 +172,8 @@ type RunDetail struct {
 	RunInfo
 	State    []byte // JSON, as the agent returned it
 	Branches []BranchInfo
+
+	ErrorDetail string // the traceback or stderr that belongs to LastError
 }
 
 // Show reads a run from one snapshot. It returns ErrNotFound if there is no such run.
@@ -195,8 +196,13 @@ func Show(ctx context.Context, store *sqlite.Store, tenant, run string) (RunDeta
 	d.toWallClock(store)
 
 	var head int64
-	const query = "SELECT b.head_id FROM run r JOIN branch b ON b.id = r.live WHERE r.tenant = ? AND r.name = ?"
-	err = tx.QueryRowContext(ctx, query, tenant, run).Scan(&head)
+	err = tx.QueryRowContext(ctx, `SELECT
+			b.head_id,
+			COALESCE(iif(r.last_error IS NULL, (SELECT i.error_detail `+newestDeadLetterSQL+`), r.error_detail), '')
+		FROM run r
+		JOIN branch b ON b.id = r.live
+		WHERE r.tenant = ? AND r.name = ?`,
+		tenant, run).Scan(&head, &d.ErrorDetail)
 	if err != nil {
 		return RunDetail{}, fmt.Errorf("read state of run %s: %w", run, err)
 	}

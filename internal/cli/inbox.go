@@ -79,7 +79,7 @@ func (a *app) inboxDead() *cobra.Command {
 
 A malformed message from the broker can only be dropped. To requeue an input for a run that is done or failed, first run
 postrider runs reopen RUN.`,
-		Example: "  postrider inbox dead\n  postrider inbox dead --run run-1 --data\n  postrider inbox dead --tenant '' -o json",
+		Example: "  postrider inbox dead\n  postrider inbox dead --run run-1 --data --detail\n  postrider inbox dead --tenant '' -o json",
 		Args:    a.noArgs,
 	}
 	a.inputFlags(c, &f)
@@ -91,7 +91,8 @@ postrider runs reopen RUN.`,
 func (a *app) inputFlags(c *cobra.Command, f *query.InputFilter) {
 	c.Flags().StringVar(&f.Run, "run", "", "list only inputs of this `RUN`")
 	c.Flags().StringVar(&f.Agent, "agent", "", "list only inputs for this `AGENT`")
-	c.Flags().BoolVar(&f.Data, "data", false, "include each input's data (truncated in table output), and in JSON output a CloudEvent's attributes")
+	c.Flags().BoolVar(&f.Data, "data", false, "include each input's data (truncated in table output), and in JSON output its attributes")
+	c.Flags().Bool("detail", false, "print the traceback or stderr of each failed input below the table; JSON output always has it")
 	c.Flags().IntVar(&f.Limit, "limit", 100, fmt.Sprintf("maximum `NUMBER` of inputs to list, up to %d", maxListed))
 	c.Flags().Int64Var(&f.After, "after", 0, "start the list after input number `N`")
 	must(c.RegisterFlagCompletionFunc("run", a.completeRun(0)))
@@ -146,18 +147,24 @@ func (a *app) listInputs(c *cobra.Command, f query.InputFilter, columns []string
 	if err := checkPage(f.Limit, f.After); err != nil {
 		return err
 	}
+	detail, err := c.Flags().GetBool("detail")
+	if err != nil {
+		return err
+	}
+
 	f.Tenant = a.tenant
 	return a.withNode(c, true, func(ctx context.Context, store *sqlite.Store) error {
-		return a.printInputs(ctx, store, f, columns)
+		return a.printInputs(ctx, store, f, columns, detail)
 	})
 }
 
 // inputsPageWithData is the number of inputs that one query reads with --data. It is small because each may hold 8 MiB.
 const inputsPageWithData = 16
 
-func (a *app) printInputs(ctx context.Context, store *sqlite.Store, f query.InputFilter, columns []string) error {
+func (a *app) printInputs(ctx context.Context, store *sqlite.Store, f query.InputFilter, columns []string, detail bool) error {
 	out := list{app: a}
 	var rows [][]string
+	var details [][2]string // heading and text
 	listed, left, more := 0, f.Limit, true
 	for more && left > 0 {
 		if f.Limit = left; f.Data {
@@ -177,6 +184,9 @@ func (a *app) printInputs(ctx context.Context, store *sqlite.Store, f query.Inpu
 					row = append(row, record.Shorten(string(in.Data), 200))
 				}
 				rows = append(rows, row)
+				if detail {
+					details = append(details, [2]string{"ERROR DETAIL OF INPUT " + number(in.Row), in.ErrorDetail})
+				}
 			} else if err := out.add(ops.Input(in, f.Data)); err != nil {
 				return err
 			}
@@ -195,6 +205,9 @@ func (a *app) printInputs(ctx context.Context, store *sqlite.Store, f query.Inpu
 			columns = append(slices.Clone(columns), "DATA")
 		}
 		err = a.table(columns, rows)
+		for i := 0; err == nil && i < len(details); i++ {
+			err = a.printDetail(details[i][0], details[i][1])
+		}
 	} else {
 		err = out.end()
 	}

@@ -38,6 +38,22 @@ func (a *app) fields(pairs ...string) error {
 	return w.Flush()
 }
 
+// printDetail prints a blank line, a heading and the indented lines of a traceback, which it escapes. It prints nothing if
+// detail is empty.
+func (a *app) printDetail(heading, detail string) error {
+	if detail == "" {
+		return nil
+	}
+
+	b := fmt.Appendf(nil, "\n%s\n", heading)
+	for line := range strings.Lines(detail) {
+		line = strings.ReplaceAll(strings.TrimRight(line, "\r\n"), "\t", "    ")
+		b = fmt.Appendf(b, "  %s\n", cmdkit.Escape(line))
+	}
+	_, err := a.Stdout.Write(b)
+	return err
+}
+
 func (a *app) blank() error {
 	_, err := a.Stdout.Write([]byte("\n"))
 	return err

@@ -30,10 +30,11 @@ step in flight is discarded, later records that were not yet shipped are withhel
 commands that were pending at the target step are pending again. Rewinding a paused run to its last step resumes it. The
 node may be running.
 
-External inputs that the abandoned steps consumed, including commands from other runs, are not redelivered unless you
-select them with --inputs. If the target step returned "continue", the run first takes a step without input. The
---inject input comes next, then all other inputs. If the target step ended the run, the run stays ended: --inject is
-rejected, and pending inputs wait for postrider runs reopen.
+Call results and replies that the abandoned steps consumed are pending again if a kept step made the call or sent the
+command. External inputs, including other commands from other runs, are not redelivered unless you select them with
+--inputs. If the target step returned "continue", the run first takes a step without input. The --inject input comes
+next, then all other inputs. If the target step ended the run, the run stays ended: --inject is rejected, and pending
+inputs wait for postrider runs reopen.
 
 Tool calls of the abandoned steps are cancelled if they have not started. A call that is started or uncertain blocks the
 run's later calls until it ends, and its result is not delivered. The calls of kept steps are not repeated.
@@ -166,7 +167,7 @@ func (a *app) printRewound(out *admin.Rewound, queue string) error {
 	}
 	for i := range out.Inputs {
 		in := &out.Inputs[i]
-		inputs = append(inputs, []string{in.Becomes, number(in.Row), in.Run, record.Shorten(in.ID, 120), in.Type})
+		inputs = append(inputs, []string{in.Becomes, number(in.Row), in.Run, record.Shorten(in.ID, 120), ops.UndoneType(in)})
 	}
 	if err := a.printLimited([]string{"CANNOT BE RECALLED", "LSN", "KIND", "TYPE", "DESTINATION", "BRANCH"}, sent); err != nil {
 		return err

@@ -86,6 +86,8 @@ func (a *app) runsShow() *cobra.Command {
 consumed, and a "to" row for each output: a record to publish over MQTT, or an input for a run on this node. The table
 shows at most 20 outputs per step; -o json has them all.
 
+After a failed step, ERROR DETAIL has the agent's traceback, or the last lines of the step's stderr.
+
 A run with unfinished tool calls also shows the oldest 50 of them; while it waits for them, its status is idle. The run
 of an LLM agent also shows its usage: model turns and tokens on the live lineage.
 
@@ -127,6 +129,9 @@ the input that directly caused the row's record or input. An external input has 
 					pairs = append(pairs, "usage", fmt.Sprintf("%d turns, %d input tokens, %d output tokens", usage.Turns, usage.InputTokens, usage.OutputTokens))
 				}
 				if err := a.fields(append(pairs, "state", record.Shorten(string(d.State), 2000))...); err != nil {
+					return err
+				}
+				if err := a.printDetail("ERROR DETAIL", d.ErrorDetail); err != nil {
 					return err
 				}
 				if err := a.printCallTable("UNFINISHED CALL", d.Calls); err != nil {

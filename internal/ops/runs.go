@@ -56,7 +56,8 @@ func (d *RunDetail) JSON() []byte {
 	pairs := []any{"tenant", d.Tenant, "run", d.Run, "agent", d.Agent, "status", d.Status, "branch", d.Branch,
 		"step", d.Step, "lsn", d.LSN, "state", Raw(d.State), "branches", d.Branches, "chain", chainJSON(d.Chain),
 		"pending", d.Pending, "dead", d.Dead, "attempts", d.Attempts, "last_error", d.LastError, "wake_at", timestampOrNull(d.WakeUS),
-		"held", d.Held, "cancellable", d.Cancellable, "cancelling", d.Cancelling, "oldest_due_at", timestampOrNull(d.OldestDueUS)}
+		"held", d.Held, "cancellable", d.Cancellable, "cancelling", d.Cancelling, "oldest_due_at", timestampOrNull(d.OldestDueUS),
+		"error_detail", d.ErrorDetail}
 	if d.Usage != nil {
 		pairs = append(pairs, "usage", d.Usage)
 	}

@@ -70,7 +70,10 @@ func events() map[string]Record {
 		Position: Position{Tenant: "default", Run: "order-9", ToRun: "inv-7", Epoch: 1767225600, N: 812},
 		After:    "~node/" + ulid2 + "/7", Receipted: "order-9/" + ulid1 + "/2", ReceiptEpoch: 1767225700,
 	}
+	reply := noExpiry
+	reply.Attributes = `{"from":{"node":"edge-1","agent":"order","run":"order-9","id":"c-1"},"reply_to":"quote-1"}`
 	return map[string]Record{
+		"command-reply.json":   reply,
 		"command-order.json":   ordered,
 		"event-confirmed.json": confirmed, "event.json": plain, "event-full.json": rich, "branch-opened.json": opened, "record-dead.json": mark,
 		"node-restored.json": restored, "command-expiry.json": com, "command.json": noExpiry,

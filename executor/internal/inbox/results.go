@@ -44,7 +44,8 @@ func AdvanceResults(ctx context.Context, tx *sqlite.Tx, run, input int64) error 
 		return fmt.Errorf("move results ahead of input %d: %w", input, err)
 	}
 
-	_, _, err = tx.Exec(ctx, `UPDATE run SET claim_step = NULL, claim_input = NULL, attempts = 0, last_error = NULL
+	_, _, err = tx.Exec(ctx, `UPDATE run SET
+			claim_step = NULL, claim_input = NULL, attempts = 0, last_error = NULL, error_detail = NULL
 		WHERE id = ?`,
 		run)
 	if err != nil {

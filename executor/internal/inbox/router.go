@@ -119,6 +119,7 @@ func UnassignInputs(ctx context.Context, tx *sqlite.Tx, run int64, a Arrival) (b
 			claim_input = NULL,
 			attempts = 0,
 			last_error = NULL,
+			error_detail = NULL,
 			updated_us = ?
 		WHERE id = ?`,
 		tx.NowUS, run)

@@ -122,6 +122,7 @@ func WakeForRequeued(ctx context.Context, tx *sqlite.Tx, run, due, row int64) er
 			claim_input = NULL,
 			attempts = 0,
 			last_error = NULL,
+			error_detail = NULL,
 			updated_us = ?5
 		WHERE id = ?1
 			AND status = 'waiting'
@@ -175,6 +176,7 @@ func ReleaseRun(ctx context.Context, tx *sqlite.Tx, run, input int64) error {
 			claim_input = NULL,
 			attempts = 0,
 			last_error = iif(?1, hold, NULL),
+			error_detail = NULL,
 			updated_us = ?3
 		WHERE id = ?4`,
 		staysPaused, tx.SteadyUS, tx.NowUS, run)

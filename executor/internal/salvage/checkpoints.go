@@ -156,6 +156,7 @@ func (r openRun) fail(ctx context.Context, tx *sqlite.Tx) error {
 			claim_step = NULL,
 			claim_input = NULL,
 			last_error = ?,
+			error_detail = NULL,
 			updated_us = ?
 		WHERE id = ?`,
 		reason, tx.NowUS, r.id)

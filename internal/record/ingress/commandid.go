@@ -10,6 +10,16 @@ import (
 // which gives pr:<branch>/<step>/<index>/<microseconds>. Two commands are the same if they have the same time and
 // either form of one ID.
 
+// StepIDPrefix returns the start of the automatic IDs of a step's commands, which the index completes.
+func StepIDPrefix(branch string, step int64) string {
+	return inputPrefix + branch + "/" + strconv.FormatInt(step, 10) + "/"
+}
+
+// AutomaticIDPrefix returns the StepIDPrefix of an automatic command ID. ok is false for any other ID.
+func AutomaticIDPrefix(id string) (prefix string, ok bool) {
+	return id[:strings.LastIndexByte(id, '/')+1], isAutomaticID(id)
+}
+
 // QualifyID returns the qualified form of an automatic command ID. ok is false for any other ID.
 func QualifyID(id string, occurred int64) (qualified string, ok bool) {
 	if !isAutomaticID(id) {

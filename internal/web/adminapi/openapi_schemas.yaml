@@ -60,6 +60,7 @@ RunDetail:
   optional: [usage, calls, more_calls]
   properties:
     <<: *runSummary
+    error_detail: &errorDetail {type: string, description: "The traceback or stderr that belongs to last_error, up to 16 KiB."}
     state: &userJSON {$ref: "#/components/schemas/UserJSON"}
     branches:
       type: array
@@ -211,11 +212,12 @@ InputStatus:
 
 Input:
   description: An input, as `postrider inbox ls` lists it.
-  optional: [data, data_base64, attributes]
+  optional: [data, data_base64, attributes, error_detail]
   properties:
     <<: [*inputStatus, *payload]
     "n": *inputNumber
-    attributes: {type: object, description: "The subject, time and extensions of a CloudEvent."}
+    attributes: {type: object, description: "The subject, time and extensions of a CloudEvent, or from and reply_to of a command."}
+    error_detail: *errorDetail
 
 CloudEvent:
   description: A CloudEvent in the JSON format. It may have further attributes, such as torun and inputid.
@@ -383,7 +385,8 @@ Rewound:
     inputs:
       type: array
       items:
-        properties: {"n": *inputNumber, run: *text, id: *text, type: *text,
+        optional: [reply_to]
+        properties: {"n": *inputNumber, run: *text, id: *text, type: *text, reply_to: *text,
           becomes: {type: string, enum: [stands, removed, pending again, given again, left consumed]}}
     calls:
       type: array

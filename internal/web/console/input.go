@@ -48,5 +48,6 @@ func (c *Console) inputPage(ctx context.Context, r *http.Request) (view, error) 
 				textFact("Reason", in.Reason), textFact("Last error", when(in.LastError != in.Reason, in.LastError)),
 				textFact("Correlation", in.Correlation), textFact("Causation", in.Causation), textFact("Trace", in.Trace), textFact("Attributes", in.Attributes)))),
 			card("data", "Data", padded(jsonBlock(in.Data, fullBytes)))),
+		g.If(in.ErrorDetail != "", card("detail", "Error detail", padded(detailBlock(in.ErrorDetail)))),
 	}}, nil
 }

@@ -66,7 +66,7 @@ func (c *Console) runPage(ctx context.Context, r *http.Request) (view, error) {
 			g.Group{g.Text("Agent "), link(withQuery("/runs", "agent", d.Agent), d.Agent), g.Textf(" · step %d · updated ", d.Step), relativeTime(d.UpdatedUS)},
 			g.If(open && !isLLM, h.A(h.Class("button narrow-only"), h.Href("#send"), g.Text("Go to the input form"))),
 			g.If(open, stopForms(&d.RunInfo, here))),
-		runNotice(&d.RunInfo, pausedAt, here),
+		runNotice(d, pausedAt, here),
 		h.Div(h.ID("run"), h.Class("columns split"),
 			h.Div(h.ID("run-history"), h.Class("stack"),
 				g.If(isLLM && branch == d.Branch && before == 0, card("conversation", "Conversation", conversation(messages, newest), g.If(open, messageForm(&d.RunInfo)))),
@@ -80,8 +80,9 @@ func (c *Console) runPage(ctx context.Context, r *http.Request) (view, error) {
 }
 
 // runNotice explains why a run does not proceed, and offers the action that helps.
-func runNotice(r *query.RunInfo, pausedAt int64, back string) g.Node {
-	cause := codeBlock(text(record.Shorten(causeOf(r.LastError), 2*previewBytes)))
+func runNotice(d *query.RunDetail, pausedAt int64, back string) g.Node {
+	r := &d.RunInfo
+	cause := g.Group{codeBlock(text(record.Shorten(causeOf(r.LastError), 2*previewBytes))), detailBlock(d.ErrorDetail)}
 	var content g.Node
 	switch {
 	case r.Status == "paused":
@@ -104,6 +105,12 @@ func runNotice(r *query.RunInfo, pausedAt int64, back string) g.Node {
 			g.If(r.WakeUS != 0, g.Group{g.Text(" "), relativeTime(r.WakeUS)}), g.Text(". "), g.If(r.Attempts > 0, g.Textf("Failed attempts: %d.", r.Attempts))), cause)
 	}
 	return g.If(content != nil, h.Div(h.ID("run-notice"), content))
+}
+
+// detailBlock shows the traceback of a failed step, if there is one. A long one starts scrolled to its end.
+func detailBlock(detail string) g.Node {
+	return g.If(detail != "", h.Pre(h.Class("detail scroll"), h.TabIndex("0"), h.Role("group"), h.Aria("label", "Error detail"),
+		h.Code(text(detail))))
 }
 
 // agentPrefix matches the start of an error that an agent has reported itself.

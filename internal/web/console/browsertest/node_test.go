@@ -78,7 +78,7 @@ func (n *testNode) step(_ context.Context, s agent.Step) (agent.Effects, error) 
 	code, fails := map[string]agent.Code{"fail": agent.Retryable, "refuse": agent.Terminal}[in.Type]
 	switch {
 	case fails && !n.repaired.Load():
-		return agent.Effects{}, &agent.Error{Code: code, Message: unquote(in.Data)}
+		return agent.Effects{}, &agent.Error{Code: code, Message: unquote(in.Data), Detail: "Traceback\n  " + markup("detail")}
 	case in.Type == "pay" || in.Type == "wire":
 		effects.Calls = []agent.Call{{Tool: in.Type, Args: in.Data}}
 	case in.Type != agent.TypeCallResult:
