@@ -56,8 +56,7 @@ class Execution:
 
     def record(self, operation: str, where: str | None = None) -> str | None:
         """Records an operation, or compares it with the journal. It returns None if the workflow has halted."""
-        if self.in_run:
-            raise RuntimeError("a function in ctx.run must not use ctx, because a replay does not execute it")
+        self.refuse_in_run()
         if self.scheduler.halted:
             return None
 
@@ -66,6 +65,10 @@ class Execution:
             where = where or self.caller()
             self.scheduler.halt(self.journal.mismatch(where, f'does "{operation}"'))
         return id
+
+    def refuse_in_run(self) -> None:
+        if self.in_run:
+            raise RuntimeError("a function in ctx.run must not use ctx, because a replay does not execute it")
 
     def caller(self) -> str:
         """Returns the line of the workflow that is running or waiting. Frames outside the scheduler do not count."""

@@ -14,8 +14,9 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta, timezone
 from typing import Any, Callable, NamedTuple
 
-from . import _cron, _json, _time, _tool, _topics
+from . import _cron, _effects, _json, _time, _tool, _topics
 from ._app import FEATURES, App
+from ._errors import Failure
 from ._json import Object
 from ._time import Duration
 
@@ -37,6 +38,13 @@ class Event(NamedTuple):
 class Message(NamedTuple):
     topic: str
     payload: Any
+
+
+class Command(NamedTuple):
+    agent: str
+    run: str
+    type: str
+    data: Any
 
 
 class DeadLetter(NamedTuple):
@@ -80,18 +88,21 @@ class _Call:
 
 
 class Sim:
-    """Runs an app in memory, with virtual time. Each method returns when nothing more is due.
+    """Runs apps in memory, with virtual time. Each method returns when nothing more is due.
 
-    Keywords replace tools with fakes, which take the same arguments. Other tools run for real. The fake of a tool that
-    the app does not declare takes the call's JSON. Name a run on another node as RUN@NODE.
+    Keywords replace tools with fakes, which take the same arguments. Other tools run for real. For a name that no app
+    declares, a tool's fake takes the call's JSON, and an agent's fake takes (type, data) and returns the answer.
+    Name a run on another node as RUN@NODE.
     """
 
-    def __init__(self, app: App, /, *, now: datetime | None = None, **fakes: Callable[..., Any]) -> None:
+    def __init__(self, *apps: App, now: datetime | None = None, **fakes: Callable[..., Any]) -> None:
         self.now = now.astimezone(timezone.utc) if now else datetime(2030, 1, 1, tzinfo=timezone.utc)
         self.calls: list[str] = []
         """The names of the tools that were performed, once for each attempt."""
         self.events: list[Event] = []
         self.messages: list[Message] = []
+        self.commands: list[Command] = []
+        """What ctx.send and ctx.ask have sent."""
         self.dead_letters: list[DeadLetter] = []
 
         self._fakes = fakes
@@ -101,10 +112,13 @@ class Sim:
         self._schedules: set[tuple[str, str, str]] = set()
         self._ids = itertools.count(1)
         self._failures: list[str] = []
-        self.deploy(app)
+        self.deploy(*apps)
 
-        for name in fakes.keys() - app._tools.by_name.keys():
-            if similar := difflib.get_close_matches(name, app._tools.by_name.keys() - fakes.keys(), 1, 0.8):
+        tools = self._app._tools.by_name.keys()
+        for name in fakes.keys() - tools:
+            if name in self._app._agents:
+                raise TypeError(f"{name} is an agent of the app; a fake can replace only a tool or another app's agent")
+            if similar := difflib.get_close_matches(name, tools - fakes.keys(), 1, 0.8):
                 raise TypeError(f"the app has no tool {name}; did you mean {similar[0]}?")
 
     def send(self, agent: str, run: str, type: str = "message", data: Any = None) -> None:
@@ -128,10 +142,15 @@ class Sim:
             self._settle()
         self.now = end
 
-    def deploy(self, app: App) -> None:
+    def deploy(self, *apps: App) -> None:
         """Replaces the code. Runs keep their states, and paused runs stay paused."""
-        app._check()
-        self._app = app
+        self._app = App()
+        for app in apps:
+            app._check()
+            for agent in app._agents.values():
+                self._app._add(agent)
+            for tool in app._tools.by_name.values():
+                self._app._tools.add(tool)
 
         old = self._schedules
         self._schedules = {(spec, a.name, run) for a in app._agents.values() for spec, run in a.rules("schedule")}
@@ -214,7 +233,7 @@ class Sim:
 
     def _check_agent(self, agent: str) -> None:
         if agent.partition("@")[0] not in self._app._agents:
-            raise ValueError(f"the app has no agent {agent}; declare a stand-in for it in the test")
+            raise ValueError(f"the app has no agent {agent}; give Sim its app too, or a fake")
 
     def _at(self, time: datetime, action: Callable[[], None]) -> None:
         heapq.heappush(self._timers, (time, next(self._ids), action))
@@ -255,10 +274,21 @@ class Sim:
     def _arrive(self, input: _Input) -> None:
         agent, _, node = input.agent.partition("@")
         key = (node or _NODE, input.run)
-        if input.pending:
+        if input.pending and agent in self._app._agents:
             run = self._runs.setdefault(key, _Run(*key, agent))
             run.inbox.append(input)
             self._wake(run)
+        elif input.pending and agent in self._fakes:  # without a fake, the other node never answers
+            self._answer(_Run(*key, agent), input.fields)
+
+    def _answer(self, fake: _Run, input: Object) -> None:
+        reply, asker = _effects.Reply(), _effects.asker(input)
+        try:
+            reply.answer(asker, _effects.ANSWER, _json.encode(self._fakes[fake.agent](input["type"], input["data"])))
+        except Failure as failure:
+            reply.answer(asker, _effects.FAILED_ANSWER, {"error": str(failure)})
+        for command in reply.fields.get("commands", []):
+            self._send_command(fake, command)
 
     def _wake(self, run: _Run) -> None:
         self._active[run.node, run.name] = run
@@ -372,7 +402,6 @@ class Sim:
 
     def _send_command(self, sender: _Run, command: Object) -> None:
         agent = command.get("agent", sender.agent)
-        self._check_agent(agent)
         id = command.get("id", str(next(self._ids)))
         origin = {"node": sender.node, "agent": sender.agent, "run": sender.name, "id": id}
         fields = {"type": command["type"], "data": command["data"], "source": f"/{sender.node}", "from": origin}
@@ -384,6 +413,11 @@ class Sim:
             input.expires = self._after(command["expires_in"])
         if "id" in command:
             sender.commands.setdefault(id, []).append(input)
+
+        if "agent" in command and "reply_to" not in command:
+            self.commands.append(Command(agent, input.run, command["type"], command["data"]))
+        if "@" not in agent and agent not in self._fakes:
+            self._check_agent(agent)
 
         due = _time.parse(command["at"]) if "at" in command else self._after(command.get("in", "0"))
         if due <= self.now:

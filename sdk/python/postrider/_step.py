@@ -6,7 +6,6 @@ import contextlib
 import functools
 import hashlib
 import inspect
-import io
 import sys
 import threading
 from collections.abc import Coroutine, Iterator
@@ -301,19 +300,37 @@ async def _succeeds(operation: Any) -> bool:
     return True
 
 
+class _MutedStream:
+    """Discards output until it is unmuted. A logger that is set up meanwhile keeps this stream."""
+
+    def __init__(self, stream: Any) -> None:
+        self._stream, self.muted = stream, True
+
+    def write(self, text: str) -> int:
+        return len(text) if self.muted else int(self._stream.write(text))
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._stream, name)
+
+
 @contextlib.contextmanager
 def _muted() -> Iterator[None]:
     """Keeps code that is replayed from printing and logging again."""
+    streams = sys.stdout, sys.stderr
+    sys.stdout, sys.stderr = muted = _MutedStream(sys.stdout), _MutedStream(sys.stderr)
     logging = sys.modules.get("logging")
-    with (
-        contextlib.redirect_stdout(io.StringIO()),
-        contextlib.redirect_stderr(io.StringIO()),
-        contextlib.ExitStack() as end,
-    ):
-        if logging is not None:
-            end.callback(logging.disable, logging.root.manager.disable)
-            logging.disable(logging.CRITICAL)
+    if logging is not None:
+        level = logging.root.manager.disable
+        logging.disable(logging.CRITICAL)
+
+    try:
         yield
+    finally:
+        sys.stdout, sys.stderr = streams
+        for stream in muted:
+            stream.muted = False
+        if logging is not None:
+            logging.disable(level)
 
 
 @contextlib.contextmanager

@@ -211,12 +211,14 @@ class Workflow(Effects):
         raise Restart(_json.encode(data))
 
     def _act(self, field: str, item: Object, action: str | None = None, arguments: Any = None) -> None:
+        self._execution.refuse_in_run()
         if action is not None:
             self._execution.record(f"{action} {_json.checksum(arguments)}")
         self._reply.add(field, item)
 
     def _attempt(self, request: Request, timeout: Duration | None, compensation: bool) -> Callable[[], Operation[Any]]:
         """Returns a function that starts the call. The arguments are copied now, because the workflow may change them."""
+        self._execution.refuse_in_run()
         checksum = _json.checksum(request.arguments)
         call = {"tool": request.name, "args": _json.encode(request.arguments), "parallel": True}
         if timeout is not None:

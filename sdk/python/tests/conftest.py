@@ -1,3 +1,5 @@
+import json
+import sys
 from pathlib import Path
 
 import pytest
@@ -10,3 +12,28 @@ TESTDATA = Path(__file__).parents[3] / "testdata" / "sdk"
 @pytest.fixture
 def app():
     return App()
+
+
+def step(app, agent, state=None, input=None, **fields):
+    """Returns the app's reply to one request."""
+    request = {
+        "id": "default/r/b/1/i",
+        "tenant": "default",
+        "run": "r",
+        "agent": agent,
+        "step": 1,
+        "now": "2030-01-01T00:00:00.000000Z",
+        "state": state,
+        "input": input,
+        "features": ["cancel_calls", "cancellable", "detail", "parallel", "pause", "reply_to"],
+    }
+    return json.loads(app._step(json.loads(json.dumps({**request, **fields}))))
+
+
+def line_of(marker):
+    """Returns FILE:LINE for the line of the calling test that ends with the comment marker."""
+    frame = sys._getframe(1)
+    path = Path(frame.f_code.co_filename)
+    lines = path.read_text().splitlines()
+    number = next(n for n in range(frame.f_code.co_firstlineno, len(lines)) if lines[n].endswith(f"# {marker}"))
+    return f"{path.name}:{number + 1}"

@@ -1,0 +1,126 @@
+"""Talks to a real process, as the node does."""
+
+import json
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+PROGRAM = """
+import subprocess, sys, threading
+from postrider import App, Failure, current_call, on
+print("loading")
+app, released = App(), threading.Event()
+
+@app.tool(idempotent=True)
+def act(how: str):
+    print("{ not the protocol")
+    subprocess.run(["cat"])
+    if how == "wait":
+        released.wait()
+    if how == "release":
+        released.set()
+    if how == "fail":
+        raise Failure("declined")
+    if how == "lose":
+        raise TimeoutError("read timed out")
+    if how == "exit":
+        sys.exit(1)
+    return object() if how == "opaque" else [current_call().key, current_call().run, 2**70]
+
+@app.agent
+class Meter:
+    @on("meters/+", run="{1}")
+    @on(schedule="0  22 * * *")
+    def read(self, ctx):
+        print("{ not the protocol")
+
+app.main()
+"""
+
+
+class Process:
+    def __init__(self, popen):
+        self.popen = popen
+
+    def write(self, message):
+        self.popen.stdin.write(json.dumps(message) + "\n")
+        self.popen.stdin.flush()
+
+    def read(self):
+        return json.loads(self.popen.stdout.readline())
+
+    def request(self, id, method, **params):
+        self.write({"jsonrpc": "2.0", "id": id, "method": method, "params": params})
+
+    def call(self, id, **arguments):
+        meta = {"postrider/idempotency-key": "K", "postrider/call": {"tenant": "t", "agent": "a", "run": "r"}}
+        self.request(id, "tools/call", name="act", arguments=arguments, _meta=meta)
+
+
+@pytest.fixture
+def process(tmp_path):
+    (tmp_path / "app.py").write_text(PROGRAM)
+    env = {**os.environ, "PYTHONPATH": str(Path(__file__).parents[1]), "PYTHONUNBUFFERED": ""}
+    command = [sys.executable, "app.py"]
+    with subprocess.Popen(
+        command, cwd=tmp_path, env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+    ) as popen:
+        yield Process(popen)
+        popen.kill()
+
+
+def test_declarations(process, tmp_path):
+    process.request(1, "initialize", protocolVersion="2025-06-18")
+    assert process.read()["result"]["_meta"]["postrider/app"] == {
+        "version": 1,
+        "agents": [{"name": "meter", "kind": "handler"}],
+        "subscriptions": [{"filter": "meters/+", "agent": "meter", "run": "{1}"}],
+        "schedules": [{"spec": "0 22 * * *", "agent": "meter", "run": "meter"}],
+        "files": [str(tmp_path / "app.py")],
+    }
+    process.request(2, "resources/list")
+    assert process.read()["error"]["code"] == -32601
+
+
+@pytest.mark.parametrize(
+    "how, text, error, meta",
+    [
+        ("ok", f'["K","r",{2**70}]', None, {"postrider/json": True}),
+        ("fail", "declined", True, None),
+        (1, "invalid arguments: how: expected string, got integer", True, None),
+        ("lose", "TimeoutError at app.py:18: read timed out", True, {"postrider/uncertain": True}),
+        ("exit", "SystemExit at app.py:20: 1", True, {"postrider/uncertain": True}),
+        ("opaque", "TypeError: a value of type object cannot be stored as JSON", True, {"postrider/uncertain": True}),
+    ],
+)
+def test_only_a_failure_is_an_error(process, how, text, error, meta):
+    process.call(1, how=how)
+    result = process.read()["result"]
+    assert (result["content"][0]["text"].split("\n")[0], result.get("isError"), result.get("_meta")) == (
+        text,
+        error,
+        meta,
+    )
+
+
+def test_a_cancelled_function_still_responds_and_blocks_nothing(process):
+    process.call(1, how="wait")
+    process.write({"jsonrpc": "2.0", "method": "notifications/cancelled", "params": {"requestId": 1}})
+    process.request(2, "ping")
+    assert process.read() == {"jsonrpc": "2.0", "id": 2, "result": {}}
+
+    process.call(3, how="release")
+    process.popen.stdin.close()
+    assert {process.read()["id"], process.read()["id"]} == {1, 3}
+    assert process.popen.wait(60) == 0
+
+
+def test_output_of_a_step_does_not_reach_the_protocol(process):
+    input = {"type": "mqtt.message", "data": {"topic": "meters/a", "json": 1}}
+    features = ["cancel_calls", "cancellable", "detail", "parallel", "pause", "reply_to"]
+    fields = {"tenant": "t", "run": "a", "agent": "meter", "now": "", "state": None, "features": features}
+    process.write({"id": "s1", "input": input, **fields})
+    assert process.read() == {"id": "s1", "state": {}}

@@ -1,0 +1,452 @@
+import asyncio
+import json
+import logging
+import threading
+from dataclasses import dataclass
+from datetime import timedelta
+
+import pytest
+import shop
+from conftest import TESTDATA, line_of, step
+
+from postrider import App, Failure, Paused, Sim, Timeout, _json, _step, on
+
+
+@pytest.mark.parametrize("path", sorted((TESTDATA / "journals").glob("*.json")), ids=lambda path: path.name)
+def test_stored_journals_continue(path):
+    for name, case in json.loads(path.read_text()).items():
+        app = shop.build(case["app"], lambda line: pytest.fail(f"{line} was executed"))
+        assert json.loads(app._step(case["request"])) == case["reply"], name
+
+
+def test_checksums_are_stable():
+    for value, checksum in json.loads((TESTDATA / "checksums.json").read_text()):
+        assert _json.checksum(value) == checksum, value
+
+
+def test_nobody_decides():
+    sim = Sim(shop.build(1, lambda line: 1), charge=lambda o, cents: "receipt")
+    sim.send("order", "o1", "start", {"id": "o1", "customer": "c1", "cents": 1250})
+    sim.advance("25h")
+    assert sim.calls[-2:] == ["refund", "release"]
+    assert sim.events[-1].data == {"cause": "timeout", "error": "receive decision timed out"}
+
+
+def app_of(function):
+    app = App()
+    app.workflow(name="flow")(function)
+    return app
+
+
+def test_a_mismatch_names_the_line():
+    async def old(ctx, n: int):
+        await ctx.receive("a", int)
+        ctx.publish("lamp", "on")
+        await ctx.receive("b")
+
+    async def inserts(ctx, n: int):
+        await ctx.sleep("1s")  # inserts
+
+    async def returns(ctx, n: int):
+        await ctx.receive("a", int)
+        return 1  # returns
+
+    async def waits(ctx, n: int):
+        first = ctx.receive("a", int)
+        await first
+        ctx.publish("lamp", "on")
+        await ctx.gather(first, first)
+        await ctx.receive("b", timeout="1h")  # waits
+
+    async def takes_another(ctx, n: int):
+        await ctx.receive("a", int, match=lambda n: n > 1)  # takes_another
+
+    async def refuses(ctx, n: int):
+        await ctx.receive("a", str)  # refuses
+
+    async def start(ctx, n: str):  # start
+        pass
+
+    for new in (inserts, returns, waits, takes_another, refuses, start):
+        sim = Sim(app_of(old))
+        sim.send("flow", "r", "start", 1)
+        sim.send("flow", "r", "a", 1)
+        sim.deploy(app_of(new))
+        with pytest.raises(Paused, match=f"does not match the run's journal: {line_of(new.__name__)} now"):
+            sim.send("flow", "r", "b")
+
+        sim.deploy(app_of(old))
+        sim.resume("r")
+        assert (sim.status("r"), sim.messages, sim.dead_letters) == ("done", [("lamp", "on")], [])
+
+
+def test_events_durations_and_later_code_may_change():
+    async def old(ctx):
+        await ctx.receive("a", timeout="1h")
+        await ctx.receive("b")
+
+    async def new(ctx):
+        ctx.emit("started")
+        await ctx.receive("a", timeout="2h")
+        return await ctx.receive("c")
+
+    sim = Sim(app_of(old))
+    sim.send("flow", "r", "start")
+    sim.deploy(app_of(new))
+    sim.send("flow", "r", "a")
+    sim.send("flow", "r", "c", 3)
+    assert [e[1:] for e in sim.events] == [("workflow.done", 3)]
+
+
+def test_a_replay_check_applies_nothing():
+    ran = []
+
+    async def flow(ctx):
+        await ctx.run(lambda: ran.append(1))
+
+    async def other(ctx):
+        await ctx.sleep("1s")
+
+    state = step(app_of(flow), "flow", None, {"type": "start", "data": None})["state"]
+    assert step(app_of(flow), "flow", state, replay="check") == {"id": "default/r/b/1/i"}
+    assert "does not match" in step(app_of(other), "flow", state, replay="check")["error"]["message"]
+    assert step(app_of(flow), "flow", state, replay="step")["error"]["code"] == "pause"
+    assert ran == []
+
+
+@pytest.mark.parametrize(
+    "state, problem", [({"n": 1}, "another kind of agent"), ({"postrider_journal": 2}, "version 2; update this SDK")]
+)
+def test_a_foreign_state_pauses_the_run(state, problem):
+    async def flow(ctx):
+        pass
+
+    error = step(app_of(flow), "flow", state, {"type": "start", "data": None})["error"]
+    assert error["code"] == "pause" and problem in error["message"]
+
+
+def test_an_old_node_is_refused():
+    assert "0.3.0" in step(App(), "flow", features=[])["error"]["message"]
+
+
+def test_a_bugs_text_stays_out_of_the_published_message():
+    async def flow(ctx):
+        raise KeyError("secret")  # bug
+
+    error = step(app_of(flow), "flow", None, {"type": "start", "data": None})["error"]
+    assert (error["code"], error["message"]) == ("pause", f"KeyError at {line_of('bug')}")
+    assert "KeyError: 'secret'" in error["detail"] and "postrider/_" not in error["detail"]
+
+
+def test_a_bug_in_a_branch_stops_the_other_branches():
+    async def flow(ctx):
+        async def broken():
+            raise KeyError
+
+        async def acts():
+            ctx.publish("lamp", "on")
+
+        await ctx.gather(broken(), acts())
+
+    sim = Sim(app_of(flow))
+    with pytest.raises(Paused, match="KeyError"):
+        sim.send("flow", "r", "start")
+    assert sim.messages == []
+
+
+def test_operation_ids_differ_on_another_branch():
+    async def flow(ctx):
+        await ctx.call("pay")
+
+    start = {"type": "start", "data": None}
+    ids = {step(app_of(flow), "flow", None, start, id=f"default/r/{branch}/1/i")["calls"][0]["id"] for branch in "aab"}
+    assert len(ids) == 2
+
+
+def test_now_is_the_time_of_the_entry():
+    async def flow(ctx):
+        started = ctx.now
+        await ctx.sleep(started + timedelta(hours=2))
+        slept = ctx.now
+        await ctx.receive("go")
+        return [(slept - started).seconds, (ctx.now - started).seconds]
+
+    sim = Sim(app_of(flow))
+    sim.send("flow", "r", "start")
+    sim.advance("3h")
+    sim.send("flow", "r", "go")
+    assert sim.result("r") == [7200, 10800]
+
+
+def test_retries_back_off():
+    async def flow(ctx):
+        await ctx.call("poll", retry=4, backoff="100s")
+
+    def poll(args):
+        times.append((sim.now - start).seconds)
+        raise Failure("not yet")
+
+    times = []
+    sim = Sim(app_of(flow), poll=poll)
+    start = sim.now
+    sim.send("flow", "r", "start")
+    sim.advance("1d")
+    assert (times, sim.error("r")) == ([0, 100, 300, 600, 900], "not yet")
+
+
+@pytest.mark.parametrize("decide", [lambda sim: sim.reject("pay"), lambda sim: sim.advance("1m")])
+def test_a_rejection_or_a_timeout_is_not_retried(app, decide):
+    @app.tool(approve=True)
+    def pay():
+        pass
+
+    @app.workflow
+    async def flow(ctx):
+        await ctx.call(pay, retry=3, timeout="1m")
+
+    sim = Sim(app)
+    sim.send("flow", "r", "start")
+    decide(sim)
+    assert sim.status("r") == "failed"
+
+
+def test_a_timeout_does_not_pass_an_uncertain_call():
+    async def flow(ctx):
+        ctx.undo("release")
+        return await ctx.call("pay", timeout="1m")
+
+    sim = Sim(app_of(flow), pay=lambda args: 1 / 0, release=lambda args: None)
+    sim.send("flow", "r", "start")
+    sim.advance("1d")
+    assert (sim.calls, sim.uncertain) == (["pay"], ["pay"])
+    sim.resolve("pay", "receipt")
+    assert sim.result("r") == "receipt"
+
+
+def test_undo_waits_for_a_call_without_await_and_retries():
+    async def flow(ctx):
+        ctx.undo("release", retry=1)
+        ctx.call("pay")
+        raise Failure("no")
+
+    def release(args):
+        if sim.calls.count("release") == 1:
+            raise Failure("busy")
+
+    sim = Sim(app_of(flow), pay=lambda args: 1 / 0, release=release)
+    sim.send("flow", "r", "start")
+    assert sim.calls == ["pay"]
+    sim.resolve("pay")
+    sim.cancel("r")
+    sim.advance("1s")
+    assert (sim.calls, sim.error("r")) == (["pay", "release", "release"], "no")
+
+
+def test_wrong_arguments_are_a_bug_and_not_a_failure(app):
+    @app.tool
+    def charge(cents: int, timeout: int = 0):
+        pass
+
+    mistakes = {
+        "cents: expected integer, got string": lambda ctx: ctx.call(charge, "12"),
+        "cents: is missing": lambda ctx: ctx.undo(charge),
+        "takes 2 arguments": lambda ctx: ctx.call(charge, 1, 2, 3),
+        "timeout= is ambiguous": lambda ctx: ctx.call(charge, 1, timeout=5),
+        "print is not a tool": lambda ctx: ctx.call(print),
+        "is an await missing": lambda ctx: ctx.call(charge, ctx.call(charge, 1)),
+        "neither true nor false": lambda ctx: not ctx.receive("x"),
+        "is not a duration": lambda ctx: ctx.sleep("5 minutes"),
+        r"write ctx.gather\(\*": lambda ctx: ctx.gather([ctx.call(charge, 1)]),
+        "needs a function": lambda ctx: ctx.run(42),
+    }
+
+    @app.workflow
+    async def flow(ctx, name: str):
+        ctx.undo(charge, -1)
+        mistakes[name](ctx)
+
+    sim = Sim(app)
+    for i, problem in enumerate(mistakes):
+        with pytest.raises(Paused, match=problem):
+            sim.send("flow", f"r{i}", "start", problem)
+    assert sim.calls == []
+
+
+def test_results_have_their_declared_types(app):
+    @dataclass
+    class Receipt:
+        number: int
+
+    @app.tool
+    async def charge() -> Receipt:
+        await asyncio.sleep(0)
+        return Receipt(1)
+
+    def read() -> Receipt:
+        return Receipt(2)
+
+    @app.workflow
+    async def flow(ctx):
+        receipts = await ctx.gather(ctx.call(charge), ctx.run(read), ctx.ask("bank@hq", "b", "copy", answer=Receipt))
+        return [receipt.number for receipt in receipts]
+
+    sim = Sim(app, bank=lambda type, data: {"number": 3})
+    sim.send("flow", "r", "start")
+    assert sim.result("r") == [1, 2, 3]
+
+
+def test_the_result_of_run_is_committed_before_the_code_continues():
+    executions = []
+
+    def version(fixed):
+        async def flow(ctx):
+            value = await ctx.run(lambda: executions.append(1) or 7)
+            return value if fixed else {}["bug"]
+
+        return app_of(flow)
+
+    sim = Sim(version(False))
+    with pytest.raises(Paused):
+        sim.send("flow", "r", "start")
+    sim.deploy(version(True))
+    sim.resume("r")
+    assert (sim.result("r"), executions) == (7, [1])
+
+
+def test_an_exception_in_run_retries_a_step_that_has_no_input():
+    async def flow(ctx):
+        ctx.emit("thinking")
+        await ctx.run(lambda: 1 / 0)
+
+    first = step(app_of(flow), "flow", None, {"type": "start", "data": None})
+    assert (first["next"], first["events"][0]["type"]) == ("continue", "thinking")
+    error = step(app_of(flow), "flow", first["state"])["error"]
+    assert error["code"] == "retryable" and "ZeroDivisionError" in error["detail"]
+
+
+def test_a_failure_in_run_is_recorded_and_retried():
+    answers = [Failure("busy"), "ok"]
+
+    async def model():
+        answer = answers.pop(0)
+        if isinstance(answer, Failure):
+            raise answer
+        return answer
+
+    async def flow(ctx):
+        return await ctx.run(model, retry=1)
+
+    sim = Sim(app_of(flow))
+    sim.send("flow", "r", "start")
+    sim.advance("1s")
+    assert sim.result("r") == "ok"
+
+
+@pytest.mark.parametrize("use", [lambda ctx: ctx.emit("x"), lambda ctx: ctx.sleep("1s"), lambda ctx: ctx.undo("x")])
+def test_run_cannot_use_the_context(use):
+    async def flow(ctx):
+        await ctx.run(lambda: use(ctx))
+
+    with pytest.raises(Paused, match="must not use ctx"):
+        Sim(app_of(flow)).send("flow", "r", "start")
+
+
+def test_run_sends_heartbeats(monkeypatch):
+    monkeypatch.setattr(_step, "_HEARTBEAT_SECONDS", 0.001)
+    beat = threading.Event()
+
+    async def flow(ctx):
+        await ctx.run(lambda: beat.wait(60))
+
+    app = app_of(flow)
+    request = {"id": "i", "tenant": "t", "run": "r", "agent": "flow", "step": 2, "now": "", "input": None}
+    request["state"] = step(app, "flow", None, {"type": "start", "data": None})["state"]
+    assert app._agents["flow"].step(request, beat.set)["state"]["next"]["data"] is True
+
+
+def test_restart_bounds_the_journal_drops_undo_and_still_answers():
+    app = App()
+
+    @app.workflow
+    async def count(ctx, n: int):
+        if n == 100:
+            raise Failure("enough")
+        ctx.undo("refund")
+        ctx.call("tick")
+        ctx.sleep("1h")
+        ctx.restart(n + 1)
+
+    @app.workflow
+    async def parent(ctx):
+        await ctx.ask("count", "child", "start", 0)
+
+    sim = Sim(app, tick=lambda args: None)
+    sim.send("parent", "r", "start")
+    sim.advance("2h")
+    assert (sim.error("r"), sim.calls, sim.dead_letters) == ("enough", ["tick"] * 100, [])
+    assert len(sim.state("child")["journal"]) == 1
+
+
+def test_a_cancellation_overrides_a_restart():
+    async def flow(ctx):
+        ctx.undo("release")
+        ctx.call("pay")
+        ctx.restart()
+
+    sim = Sim(app_of(flow), pay=lambda args: 1 / 0, release=lambda args: None)
+    sim.send("flow", "r", "start")
+    sim.cancel("r")
+    sim.resolve("pay")
+    assert (sim.status("r"), sim.calls) == ("failed", ["pay", "release"])
+
+
+def test_a_late_answer_is_reported_and_satisfies_nothing(app):
+    @app.workflow
+    async def slow(ctx):
+        await ctx.sleep("2h")
+        return "late"
+
+    @app.workflow
+    async def flow(ctx):
+        with pytest.raises(Timeout):
+            await ctx.ask("slow", "a", "start", timeout="1h")
+        await ctx.ask("nobody@hq", "b", "question")
+
+    sim = Sim(app)
+    sim.send("flow", "r", "start")
+    sim.advance("3h")
+    assert [e.type for e in sim.events if e.run == "r"] == ["workflow.late_result"]
+    assert sim.state("r")["waiting"] == ["ask nobody@hq question"]
+
+
+def test_a_send_gets_no_answer(app):
+    @app.agent
+    class Echo:
+        @on("say")
+        def say(self, ctx, text):
+            return text
+
+    @app.workflow
+    async def flow(ctx):
+        ctx.send("echo", "e", "say", "hi", delay="1m")
+
+    sim = Sim(app)
+    sim.send("flow", "r", "start")
+    sim.advance("1m")
+    assert (sim.commands, sim.status("e"), sim.dead_letters) == ([("echo", "e", "say", "hi")], "idle", [])
+
+
+def test_a_replay_prints_and_logs_nothing(capsys, caplog):
+    async def flow(ctx):
+        print("once")
+        logging.warning("once")
+        try:
+            await ctx.receive("a")
+            await ctx.receive("b")
+        finally:
+            print("end")
+
+    sim = Sim(app_of(flow))
+    for type in ("start", "a", "b"):
+        sim.send("flow", "r", type)
+    assert (capsys.readouterr().out, caplog.messages) == ("once\nend\n", ["once"])
