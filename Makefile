@@ -20,7 +20,7 @@ VENDORED = htmx.org/dist/htmx.min.js idiomorph/dist/idiomorph-ext.min.js uplot/d
 VENDOR_DIR = internal/web/console/assets/vendor
 
 .PHONY: all build dist docs test stress race vet lint lint-python lint-js lint-packaging bench bench-report ci mcp-servers \
-	test-browser test-faults test-faults-parallel test-faults-measuring test-dist \
+	test-sdk test-sdk-python test-browser test-faults test-faults-parallel test-faults-measuring test-dist \
 	test-brokers test-nats test-rabbitmq test-cloud test-fleet test-soak test-models
 
 all: build test
@@ -104,6 +104,22 @@ lint-js: $(JS_MODULES)/.package-lock.json # installs the tools on first use
 $(JS_MODULES)/.package-lock.json: $(JS_TOOLS)/package-lock.json
 	cd $(JS_TOOLS) && npm ci --include=dev --ignore-scripts --no-audit --no-fund
 
+PYTHON_TOOLS = .ci/python/venv
+SDK_PYTHON_SOURCE = sdk/python/postrider testdata/sdk/python
+
+$(PYTHON_TOOLS)/installed: .ci/python/requirements.txt
+	python3 -m venv $(PYTHON_TOOLS)
+	$(PYTHON_TOOLS)/bin/pip install --quiet --disable-pip-version-check -r $<
+	touch $@
+
+test-sdk: test-sdk-python
+
+test-sdk-python: $(PYTHON_TOOLS)/installed # installs the tools on first use
+	$(PYTHON_TOOLS)/bin/ruff check --no-cache --config sdk/python/pyproject.toml $(SDK_PYTHON_SOURCE) sdk/python/tests
+	$(PYTHON_TOOLS)/bin/ruff format --no-cache --config sdk/python/pyproject.toml --check $(SDK_PYTHON_SOURCE) sdk/python/tests
+	MYPYPATH=sdk/python $(PYTHON_TOOLS)/bin/mypy --cache-dir /dev/null --strict $(SDK_PYTHON_SOURCE)
+	$(PYTHON_TOOLS)/bin/pytest -q -p no:cacheprovider sdk/python
+
 mcp-servers: # installs the reference MCP servers; their test would too, but within its own time limit
 	cd .ci/mcp && npm ci --include=dev --ignore-scripts --no-audit --no-fund
 
@@ -175,4 +191,4 @@ test-soak: # a million messages through a node, a broker and a fold with retenti
 test-models: # an LLM agent with a scripted model in real servers; needs llama-server and ollama in the PATH; not part of ci
 	go test -tags faults,models -count 1 -timeout 15m ./internal/test/e2e -run '^TestRealModelServer'
 
-ci: lint lint-python lint-js lint-packaging vet build test race test-browser test-faults test-dist
+ci: lint lint-python lint-js lint-packaging vet build test race test-sdk test-browser test-faults test-dist

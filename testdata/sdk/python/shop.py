@@ -53,7 +53,8 @@ def build(version: int, log: Log) -> App:
 
         return app.tool(name=name, idempotent=idempotent, approve=approve)(tool)
 
-    reserve, release, refund, ship, notify, fraud = map(declare, "reserve release refund ship notify fraud".split())
+    reserve, release, refund = declare("reserve"), declare("release"), declare("refund")
+    ship, notify, fraud = declare("ship"), declare("notify"), declare("fraud")
     stock, payout = declare("stock", idempotent=True), declare("payout", approve=True)
 
     @app.tool
