@@ -73,7 +73,7 @@ var arrows = map[string][]string{
 	"executor": {
 		"agent", "executor/admin", "executor/internal/calls", "executor/internal/history", "executor/internal/inbox",
 		"executor/internal/retention", "executor/internal/ticker", "executor/internal/validate", "executor/query",
-		"internal/delta", "internal/record", "internal/record/ingress", "internal/sqlite", "outbox",
+		"internal/delta", "internal/record", "internal/record/ingress", "internal/replay", "internal/sqlite", "outbox",
 	},
 	"executor/admin": {
 		"agent", "executor/internal/calls", "executor/internal/history", "executor/internal/inbox",
@@ -119,7 +119,7 @@ var arrows = map[string][]string{
 		"internal/glob", "internal/host/kind", "internal/host/llm", "internal/host/subprocess", "internal/host/tool",
 		"internal/mqtt", "internal/mqtt/presence", "internal/ops", "internal/postgres", "internal/record",
 		"internal/record/control", "internal/record/ingress", "internal/schedule", "internal/sqlite",
-		"internal/systemd", "internal/web/httpapi", "node", "outbox",
+		"internal/replay", "internal/systemd", "internal/web/httpapi", "node", "outbox",
 		"internal/host/app", "internal/mqtt/devbroker", "internal/wiring",
 	},
 	"internal/cli/bench": {
@@ -177,6 +177,7 @@ var arrows = map[string][]string{
 	"internal/record/control":     {"internal/record"},
 	"internal/record/ingress":     {"internal/record"},
 	"internal/reload":             {"agent", "internal/sqlite"},
+	"internal/replay":             {"agent", "internal/record", "internal/record/ingress", "internal/sqlite"},
 	"internal/retry":              {},
 	"internal/schedule":           {},
 	"internal/secret":             {},

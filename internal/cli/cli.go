@@ -96,9 +96,10 @@ whenever the broker is reachable. On the consuming side, a fold counts every eve
 
 Every flag can also be set with an environment variable: POSTRIDER_ followed by the flag name in upper case, with _ in
 place of - (POSTRIDER_LOG_LEVEL for --log-level). For a flag that may be repeated, put one value on each line. The
-command line takes precedence over the environment. The exceptions are --all and --agent of runs resume, the
-flags that select the output of calls ls, fold ls and fold events, the flags of decisions about calls, and the flags
-that discard work: --ignore, --max-age, --latest, --drop-older, --pending, and --force of runs cancel.
+command line takes precedence over the environment. The exceptions are --all and --agent of runs resume, --all and
+--skip of replay, the flags that select the output of calls ls, fold ls and fold events, the flags of decisions about
+calls, and the flags that discard work: --ignore, --max-age, --latest, --drop-older, --pending, and --force of runs
+cancel.
 
 A DURATION is written as 90s, 1h30m or 7d, BYTES as 4096, 500MB or 256MiB, and a TIME as 2030-01-01T06:00:00Z or
 '2030-01-01 07:00:00+01:00'.
@@ -145,7 +146,7 @@ Exit codes:
 	help := a.helpCommand(root)
 	addCommandGroup(root, "Get started", a.demoCommand(), a.initCommand(), a.devCommand())
 	addCommandGroup(root, "Run a node", a.serveCommand(), a.reloadCommand(), a.relayCommand())
-	addCommandGroup(root, "Work with runs", a.sendCommand(), a.chatCommand(), a.runsCommand(), a.rewindCommand(), a.callsCommand(), a.inboxCommand(), a.outboxCommand(), a.auditCommand())
+	addCommandGroup(root, "Work with runs", a.sendCommand(), a.chatCommand(), a.runsCommand(), a.rewindCommand(), a.replayCommand(), a.callsCommand(), a.inboxCommand(), a.outboxCommand(), a.auditCommand())
 	addCommandGroup(root, "Consume events", a.foldCommand())
 	addCommandGroup(root, "Maintain a database", a.doctorCommand(), a.backupCommand(), a.restoreCommand())
 	addCommandGroup(root, "Other", a.benchCommand(), a.versionCommand(), a.completion(root))

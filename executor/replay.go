@@ -1,0 +1,83 @@
+package executor
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+
+	"postrider/agent"
+	"postrider/executor/internal/history"
+	"postrider/internal/record"
+	"postrider/internal/replay"
+	"postrider/internal/sqlite"
+)
+
+// Replay implements the command postrider replay. It only reads the store. It returns ErrNotFound if o names a run that
+// does not exist.
+func Replay(ctx context.Context, store *sqlite.Store, o replay.Options) (*replay.Report, error) {
+	report, err := replay.Run(ctx, store, replayRules{}, o)
+	if errors.Is(err, replay.ErrNoRun) {
+		err = fmt.Errorf("%w: tenant %s has no run %s", ErrNotFound, o.Tenant, o.Run)
+	}
+	return report, err
+}
+
+// replayRules implements replay.Executor with the code of real steps.
+type replayRules struct{}
+
+func (replayRules) State(ctx context.Context, tx *sqlite.Snapshot, checkpoint int64) ([]byte, error) {
+	//nolint:rowserrcheck // ReadState checks it
+	state, _, err := history.ReadState(tx.QueryContext(ctx, history.StateQuery, checkpoint))
+	return state, history.Intact(state, err)
+}
+
+func (replayRules) Input(ctx context.Context, tx *sqlite.Snapshot, row int64) (*agent.Input, error) {
+	var in claimedInput
+	err := tx.QueryRowContext(ctx, `SELECT input_id, type, data, source, arrived_us, COALESCE(attributes, '')
+		FROM inbox
+		WHERE id = ?`,
+		row).Scan(&in.ID, &in.Type, (*[]byte)(&in.Data), &in.Source, &in.atUS, &in.attributes)
+	if errors.Is(err, sql.ErrNoRows) {
+		return nil, fmt.Errorf("%w: input %d is missing", sqlite.ErrDamaged, row)
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	input, err := in.forAgent()
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", sqlite.ErrDamaged, err)
+	}
+	return input, nil
+}
+
+func (replayRules) Resolve(node string, s agent.Step, e agent.Effects) (agent.Effects, error) {
+	// The node's agents, topic root and limits may have changed since the step, so nothing is rejected because of them. An
+	// effect that they would reject differs from the recorded one anyway.
+	pl := planner{node: node, topics: record.Topics{Root: "#"}, maxRecord: maxBytes, hosted: func(string) bool { return true }}
+	c := &claim{tenant: s.Tenant, name: s.Run, agent: s.Agent, branch: s.Branch, step: s.Number}
+	plan, err := pl.plan(c, e, s.Now.UnixMicro(), s.Now.UnixMicro())
+	if err != nil {
+		return e, err
+	}
+
+	e.Next, e.Calls = plan.next, nil
+	for _, call := range plan.calls {
+		e.Calls = append(e.Calls, call.Call)
+	}
+
+	e.Commands = slices.Clone(e.Commands)
+	for i := range e.Commands {
+		cmd := &e.Commands[i]
+		var to string
+		if cmd.Agent, to, cmd.Run, err = pl.commandTarget(c, cmd); err != nil {
+			return e, err
+		}
+		if to != "" && to != node {
+			cmd.Agent += "@" + to
+		}
+	}
+	return e, nil
+}

@@ -1,0 +1,231 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"postrider/agent"
+	"postrider/executor"
+	"postrider/internal/cli/cmdkit"
+	apphost "postrider/internal/host/app"
+	"postrider/internal/host/kind"
+	"postrider/internal/host/llm"
+	"postrider/internal/replay"
+	"postrider/node"
+)
+
+// replayFlags holds the arguments of replay.
+type replayFlags struct {
+	tenant, run string
+	all         bool
+	verbose     bool // log the new code's output too
+	agents      []string
+	apps, skip  []string
+	stepTimeout time.Duration
+	limit       int
+}
+
+func (a *app) replayCommand() *cobra.Command {
+	var o replayFlags
+	c := &cobra.Command{
+		Use:   "replay {RUN | --all}",
+		Short: "Give a run's recorded inputs to new code, and show what it would do differently",
+		Long: `Send each step of a run's live lineage to new code, with the recorded state, input and time, and compare the reply
+with what the step committed. Nothing is committed, no call is performed and nothing is published. The node may be
+running, and --db may name a backup. The agent's own side effects, such as its HTTP requests, are repeated.
+
+For a workflow, only check that the new code matches the run's current journal. That applies no input and does not
+execute ctx.run. Runs of an llm agent are not replayed, because that would send billed requests.
+
+--all checks every run that is neither done nor failed, in all tenants unless --tenant names one, and shows its progress
+on stderr. The runs of agents for which no code is given are listed as not compared. With --app, they differ instead if
+the node hosts their agent as a process, because the app may have lost it. Give each agent that is not part of an app
+to --agent or --skip.
+
+Equal differences are grouped, and shown with their first place. The output also lists what could not be compared, such
+as pruned steps. The exit code is 1 if a run differs or the new code fails, if Ctrl-C stops the command, or if there
+are runs with steps but none could be checked. To see what the new code prints, add --log-level info.`,
+		Example: "  postrider replay run-1 --agent counter=exec:'python3 counter_v2.py'\n" +
+			"  postrider replay --all --app 'python3 shop.py'\n" +
+			"  postrider replay --all --app 'python3 shop.py' --db backup.db -o json",
+		Args:              a.ignoreEnvironment(a.args(0, "RUN"), "all", "skip"),
+		ValidArgsFunction: a.completeRun(0),
+	}
+
+	f := c.Flags()
+	f.BoolVar(&o.all, "all", false, "check every unfinished run")
+	f.StringArrayVar(&o.agents, "agent", nil, "new code of an agent, as `NAME=KIND:SPEC`; may be repeated")
+	f.StringArrayVar(&o.apps, "app", nil, "`COMMAND` that starts the new code of an app; may be repeated")
+	f.StringArrayVar(&o.skip, "skip", nil, "do not check the runs of the agent `NAME`; may be repeated")
+	completeFlag(c, "skip", a.completeAgent)
+	f.DurationVar(&o.stepTimeout, "step-timeout", 60*time.Second, "fail a step if the new code is silent for `DURATION`")
+	f.IntVar(&o.limit, "limit", 10, "show at most `N` groups of differences for each agent and field of the reply")
+
+	c.RunE = func(c *cobra.Command, given []string) error {
+		if err := o.check(given); err != nil {
+			return err
+		}
+
+		if !o.all {
+			if err := a.requireTenant(); err != nil {
+				return err
+			}
+			o.tenant, o.run = a.tenant, given[0]
+		} else if a.onCommandLine(c, "tenant") {
+			o.tenant = a.tenant
+		}
+
+		o.verbose = c.Flags().Changed("log-level")
+		return untilSignal(c.Context(), a, a.runReplay, o)
+	}
+	return c
+}
+
+func (o *replayFlags) check(given []string) error {
+	switch {
+	case o.all && len(given) > 0:
+		return cmdkit.Usagef("replay: RUN and --all cannot be combined")
+	case !o.all && len(given) == 0:
+		return cmdkit.Usagef("replay: RUN or --all is required")
+	case len(o.agents)+len(o.apps) == 0:
+		return cmdkit.Usagef("replay: --agent or --app is required, to name the new code")
+	case o.stepTimeout < time.Millisecond:
+		return cmdkit.Usagef("--step-timeout: %s is too short; the minimum is 1ms", o.stepTimeout)
+	}
+	return checkPage(o.limit, 0)
+}
+
+func (a *app) runReplay(ctx context.Context, o replayFlags) error {
+	report, err := a.replay(ctx, o)
+	if ctx.Err() != nil { // not wrapped, because an unfinished check must not exit with 0
+		err = errors.New("replay was interrupted")
+	}
+	if _, outage := errors.AsType[*agent.OutageError](err); outage {
+		err = cmdkit.WithHint(err, "check that the new code is running at this address")
+	}
+	if report == nil || err != nil && report.Runs == 0 {
+		return err
+	}
+
+	if printErr := a.printReplay(report, err == nil); err != nil || printErr != nil {
+		return errors.Join(err, printErr)
+	}
+	switch {
+	case report.Differing > 0:
+		err = fmt.Errorf("the new code differs in %d of %s", report.Differing, counted(report.Runs, "run"))
+	case report.Checked == 0 && len(report.Gaps) > 0:
+		err = errors.New("no run could be checked")
+	}
+
+	if i := slices.IndexFunc(report.Differences, func(d *replay.Difference) bool { return d.Kind == replay.Missing }); i >= 0 {
+		name := report.Differences[i].Agent
+		return cmdkit.WithHint(err, "if %s is not part of the app, add --agent %[1]s=KIND:SPEC or --skip %[1]s", name)
+	}
+	return err
+}
+
+// replay starts the new code, replays the runs and stops the code again.
+func (a *app) replay(ctx context.Context, o replayFlags) (_ *replay.Report, err error) {
+	store, err := node.OpenStore(ctx, a.db, node.StoreOptions{ReadOnly: true, Logger: a.Log})
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, store.Close()) }()
+
+	options := replay.Options{Tenant: o.tenant, Run: o.run, Limit: o.limit, Code: map[string]replay.Code{}}
+	var level slog.LevelVar
+	level.Set(slog.LevelDebug)
+	exec := kind.ExecOptions{Procs: 1, StepTimeout: o.stepTimeout, Logger: slog.New(minimumLevel{a.Log.Handler(), &level})}
+	agents, err := hostNewAgents(o.agents, exec, options.Code)
+	defer func() { err = errors.Join(err, closeAgents(ctx, agents)) }()
+	if err != nil {
+		return nil, err
+	}
+
+	if len(o.apps) > 0 {
+		closeApps, err := hostNewApps(ctx, o.apps, exec, options.Code)
+		if err != nil {
+			return nil, err
+		}
+		defer closeApps()
+
+		// The database does not tell the agents of an app from other exec agents.
+		options.Expected = func(name, kindName string) bool { return kindName == "exec" && !slices.Contains(o.skip, name) }
+	}
+	for _, name := range o.skip {
+		delete(options.Code, name)
+	}
+
+	// The traceback of an app that does not start is needed, but what an agent prints in each step would bury the result.
+	if !o.verbose {
+		level.Set(slog.LevelWarn)
+	}
+
+	progress := &replayProgress{out: a.Stderr, bar: a.progress(), all: o.all}
+	defer progress.bar.clear()
+	options.Progress = progress.show
+	options.BeforeSteps = func(name string) {
+		progress.bar.clear()
+		a.Log.Warn("replaying steps repeats the agent's own side effects, such as HTTP requests", "agent", name)
+	}
+	return executor.Replay(ctx, store, options)
+}
+
+// hostNewAgents adds the values of --agent to code. The caller must close the result, even with an error.
+func hostNewAgents(specs []string, o kind.ExecOptions, code map[string]replay.Code) (agents []kind.Hosted, err error) {
+	for _, spec := range specs {
+		name, kindName, _, err := kind.ParseSpec(spec)
+		if err != nil {
+			return agents, &cmdkit.UsageError{Err: err}
+		}
+		if _, twice := code[name]; twice {
+			return agents, cmdkit.Usagef("agent %s is specified more than once", name)
+		}
+		if kindName == "llm" { // its file is not loaded, so it needs no key
+			code[name] = replay.Code{Model: true}
+			continue
+		}
+
+		_, hosted, err := cmdkit.HostAgent(spec, o, llm.Options{})
+		if err != nil {
+			return agents, err
+		}
+		agents, code[name] = append(agents, hosted), replay.Code{Agent: hosted}
+	}
+	return agents, nil
+}
+
+func closeAgents(ctx context.Context, agents []kind.Hosted) (err error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cmdkit.ShutdownTimeout/2)
+	defer cancel()
+
+	for _, hosted := range agents {
+		err = errors.Join(err, hosted.Close(ctx))
+	}
+	return err
+}
+
+// hostNewApps adds the agents that the apps declare to code. It ends their tool processes, so no function can be called.
+func hostNewApps(
+	ctx context.Context, commands []string, o kind.ExecOptions, code map[string]replay.Code,
+) (closeApps func(), err error) {
+	set, err := cmdkit.OpenApps(ctx, commands, apphost.Options{Exec: o, OtherAgents: slices.Collect(maps.Keys(code))})
+	if err != nil {
+		return nil, err
+	}
+	set.StopTools()
+
+	plan := set.Plan()
+	plan.Adopt()
+	for name, hosted := range plan.Agents {
+		code[name] = replay.Code{Agent: hosted, Workflow: slices.Contains(plan.Workflows, name)}
+	}
+	return func() { cmdkit.CloseApps(ctx, set) }, nil
+}

@@ -1,0 +1,189 @@
+package replay
+
+import (
+	"context"
+	"database/sql"
+	"encoding/json"
+	"regexp"
+	"strings"
+
+	"postrider/agent"
+	"postrider/internal/record"
+	"postrider/internal/sqlite"
+)
+
+// records is the part of a reply that is stored in the outbox.
+type records struct {
+	complete bool // otherwise the lists are empty, or have only the commands that are left
+	events   []agent.Event
+	messages []agent.Message // ExpiresIn says only whether the message expires
+	commands []outboxRow
+
+	pause      string
+	pauseKnown bool
+	held       bool // an operator's pause has taken the place of the agent's
+}
+
+// outboxRow is a row of table outbox.
+type outboxRow struct {
+	step, recordedUS                      int64
+	kind                                  record.Kind
+	typ, subject, topic                   string
+	node, agent, run, inputID, attributes string
+	retain, uplink, expires               bool
+	data                                  []byte
+}
+
+// readOutbox returns the records (after, upTo] of a branch, back to the first that is deleted. It starts at the next indexed
+// record, or at the newest.
+func readOutbox(ctx context.Context, tx *sqlite.Snapshot, branch, after, upTo int64) (list []outboxRow, err error) {
+	if upTo <= after {
+		return nil, nil
+	}
+
+	err = eachRow(ctx, tx, `WITH RECURSIVE walk (id, prev_id, lsn) AS (
+			SELECT id, prev_id, lsn
+			FROM outbox
+			WHERE id = COALESCE(
+				(SELECT id FROM outbox WHERE branch = ?1 AND lsn = (?3 + 15) / 16 * 16 AND lsn % 16 = 0),
+				(SELECT tail_id FROM branch WHERE id = ?1 AND head_lsn < (?3 + 15) / 16 * 16)
+			)
+			UNION ALL
+			SELECT o.id, o.prev_id, o.lsn
+			FROM walk w
+			JOIN outbox o ON o.id = w.prev_id AND o.lsn = w.lsn - 1
+			WHERE w.lsn > ?2 + 1
+		)
+		SELECT
+			o.step, o.recorded_us, o.kind, o.type, COALESCE(o.subject, ''), COALESCE(o.topic, ''),
+			COALESCE(o.to_node, ''), COALESCE(o.to_agent, ''), COALESCE(o.to_run, ''), COALESCE(o.input_id, ''),
+			COALESCE(o.attributes, ''), o.retain IS 1, o.uplink IS 1, o.expires_us IS NOT NULL, o.data
+		FROM walk w
+		CROSS JOIN outbox o ON o.id = w.id
+		WHERE w.lsn > ?2 AND w.lsn <= ?3
+		ORDER BY w.lsn`,
+		[]any{branch, after, upTo},
+		func(rows *sql.Rows) error {
+			var o outboxRow
+			err := rows.Scan(&o.step, &o.recordedUS, &o.kind, &o.typ, &o.subject, &o.topic, &o.node, &o.agent, &o.run,
+				&o.inputID, &o.attributes, &o.retain, &o.uplink, &o.expires, &o.data)
+			list = append(list, o)
+			return err
+		})
+	return list, err
+}
+
+// readRecords reads the step's records, which are among the LSNs (after, upTo], and its pause.
+func (s *step) readRecords(ctx context.Context, tx *sqlite.Snapshot, r *run, after, upTo int64) error {
+	n := s.request.Number
+	b := r.branchOf(n)
+	from := max(after, b.forkLSN)
+	rows, err := readOutbox(ctx, tx, b.id, from, upTo)
+	if err != nil {
+		return err
+	}
+
+	// The range may begin with the runtime's events about the previous step, which need not exist.
+	s.records.complete = int64(len(rows)) == upTo-from || len(rows) > 0 && rows[0].step < n
+	if after < b.forkLSN { // a restore divides a step if retention has deleted its first records; see history.Rekey
+		var divided bool
+		err := tx.QueryRowContext(ctx, `SELECT p.gone_lsn > ? AND b.opened_us > ?
+			FROM branch b
+			JOIN branch p ON p.id = b.parent
+			WHERE b.id = ?`,
+			after, s.committedUS, b.id).Scan(&divided)
+		if err != nil {
+			return err
+		}
+		s.records.complete = s.records.complete && !divided
+	}
+
+	for _, o := range rows {
+		if o.step == n || o.lost() {
+			s.records.add(o)
+		}
+	}
+	return s.readPause(ctx, tx, r, upTo)
+}
+
+// lost reports whether the row is the placeholder for a record of a salvaged database.
+func (o *outboxRow) lost() bool {
+	return o.typ == record.TypeRecordDead || o.kind == record.Message && o.topic == ""
+}
+
+func (r *records) add(o outboxRow) {
+	switch {
+	case o.lost():
+		r.complete = false
+	case o.kind == record.Command:
+		r.commands = append(r.commands, o)
+	case o.kind == record.Message:
+		m := agent.Message{Topic: o.topic, Payload: o.data, Retain: o.retain, Uplink: o.uplink}
+		if o.expires {
+			m.ExpiresIn = 1
+		}
+		r.messages = append(r.messages, m)
+	case !record.IsReserved(o.typ):
+		r.events = append(r.events, agent.Event{Type: o.typ, Subject: o.subject, Data: o.data})
+	}
+}
+
+// tooManySteps matches the reason with which the node itself pauses a run in a step's transaction.
+var tooManySteps = regexp.MustCompile(`^\d+ steps in a row without input$`)
+
+// readPause reads the event with which the step's own transaction paused the run. It follows the step's last LSN.
+func (s *step) readPause(ctx context.Context, tx *sqlite.Snapshot, r *run, lsn int64) error {
+	n := s.request.Number
+	b := r.branchOf(n)
+	type candidates struct{ branch, after, upTo int64 }
+	var places []candidates
+
+	// A restore may have moved the event behind the two records that open a later branch.
+	err := eachRow(ctx, tx, `SELECT id, ?2, min(head_lsn, ?2 + 1) FROM branch WHERE id = ?1
+		UNION ALL
+		SELECT id, fork_lsn, min(head_lsn, fork_lsn + 3) FROM branch WHERE ?5 AND run = ?3 AND id > ?1 AND fork_step = ?4`,
+		[]any{b.id, lsn, r.id, n, n == b.lastStep},
+		func(rows *sql.Rows) error {
+			var c candidates
+			err := rows.Scan(&c.branch, &c.after, &c.upTo)
+			places = append(places, c)
+			return err
+		})
+	if err != nil {
+		return err
+	}
+
+	s.records.pauseKnown = true
+	for _, c := range places {
+		rows, err := readOutbox(ctx, tx, c.branch, c.after, c.upTo)
+		if err != nil {
+			return err
+		}
+		if int64(len(rows)) < c.upTo-c.after {
+			s.records.pauseKnown = false
+		}
+
+		for _, o := range rows {
+			if o.lost() {
+				s.records.pauseKnown = false
+			}
+			if o.typ == record.TypeRunPaused && o.step == n && o.recordedUS == s.committedUS {
+				s.records.setPause(o.data)
+				return nil
+			}
+		}
+	}
+	return nil
+}
+
+func (r *records) setPause(event []byte) {
+	var data struct {
+		Reason string `json:"reason"`
+	}
+	err := json.Unmarshal(event, &data)
+
+	r.pauseKnown, r.held = err == nil, strings.HasPrefix(data.Reason, "paused by an operator")
+	if !tooManySteps.MatchString(data.Reason) {
+		r.pause = data.Reason
+	}
+}

@@ -1,0 +1,384 @@
+// Package replay gives the recorded steps of runs to new code, and compares the replies with what the steps committed.
+//
+//   - It only reads the database, in one short transaction for each step. The node may be running.
+//   - Each step starts from its recorded state, so one difference does not cause others.
+//   - The node does not store replies, only their consequences, and retention deletes those. Where the database cannot
+//     show what a reply had, the Report has a Gap instead of a Difference.
+//   - Its memory use depends on the size of a step, and not on the number of steps or runs.
+//
+// history.go and records.go read a step. effects.go, commands.go and cancellations.go compare it with a reply, using
+// diff.go. report.go groups the results.
+package replay
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"postrider/agent"
+	"postrider/internal/retry"
+	"postrider/internal/sqlite"
+)
+
+const (
+	stepDeadline = 15 * time.Minute // as on a node
+
+	// maxFaults is the number of crashes and timeouts in a row after which an agent gets no more requests. Otherwise a
+	// program that does not start would be started for every step.
+	maxFaults = 20
+)
+
+// ErrNoRun means that Options.Run does not exist.
+var ErrNoRun = errors.New("no such run")
+
+// Options selects the runs and the code for Run.
+type Options struct {
+	Tenant string          // "": all tenants
+	Run    string          // "": every unfinished run
+	Code   map[string]Code // by the agent's name
+	Limit  int             // maximum number of groups of differences for each agent and field; 0: 10
+
+	// Expected reports whether Code ought to have an agent that the node hosts with the given kind. The runs of such an
+	// agent differ if it is missing; those of others are a Gap. nil: none is expected.
+	Expected func(name, kind string) bool
+
+	BeforeSteps func(agent string)             // if set, it is called before an agent's first recorded step
+	Progress    func(runs, total, steps int64) // if set, it is called after each step and each run
+}
+
+// Code is the new code of an agent.
+type Code struct {
+	Agent    agent.Agent
+	Workflow bool // it gets only checks, whatever a run's state is
+	Model    bool // it is an llm agent, and gets no request
+}
+
+// Executor has the rules that a replay shares with real steps. Package executor implements it.
+type Executor interface {
+	// State returns the state after a checkpoint. If it cannot be rebuilt, the error satisfies sqlite.IsDamage.
+	State(ctx context.Context, tx *sqlite.Snapshot, checkpoint int64) ([]byte, error)
+	// Input returns an inbox row as an agent receives it. If it is missing, the error satisfies sqlite.IsDamage.
+	Input(ctx context.Context, tx *sqlite.Snapshot, row int64) (*agent.Input, error)
+	// Resolve validates effects, and fills in next, the targets of commands, and the IDs and arguments of calls.
+	Resolve(node string, s agent.Step, e agent.Effects) (agent.Effects, error)
+}
+
+// replayer holds the state of one call of Run.
+type replayer struct {
+	store    *sqlite.Store
+	executor Executor
+	o        Options
+	node     nodeFacts
+	report   *Report
+	total    int64
+	faults   map[string]int // by agent, in a row
+	warned   map[string]bool
+}
+
+// Run replays the selected runs, one after another. If it is cut short, it returns the report so far with the error.
+func Run(ctx context.Context, store *sqlite.Store, executor Executor, o Options) (*Report, error) {
+	p := &replayer{
+		store:    store,
+		executor: executor,
+		o:        o,
+		report:   newReport(cmp.Or(o.Limit, 10)),
+		faults:   map[string]int{},
+		warned:   map[string]bool{},
+	}
+
+	err := p.replayRuns(ctx)
+	p.report.finish(err == nil)
+	return p.report, err
+}
+
+func (p *replayer) replayRuns(ctx context.Context) (err error) {
+	if p.node, err = readNodeFacts(ctx, p.store); err != nil {
+		return err
+	}
+
+	if p.o.Run != "" {
+		id, err := findRun(ctx, p.store, p.o.Tenant, p.o.Run)
+		if err != nil {
+			return err
+		}
+		p.total = 1
+		return p.replayRun(ctx, id)
+	}
+
+	if err := p.eachUnfinished(ctx, func(context.Context, int64) error { p.total++; return nil }); err != nil {
+		return err
+	}
+	p.showProgress()
+	return p.eachUnfinished(ctx, p.replayRun)
+}
+
+func (p *replayer) showProgress() {
+	if p.o.Progress != nil {
+		p.o.Progress(p.report.Runs, p.total, p.report.Steps)
+	}
+}
+
+func (p *replayer) replayRun(ctx context.Context, id int64) error {
+	r, err := p.readRun(ctx, id)
+	if err != nil || r == nil {
+		return err
+	}
+
+	code, given := p.o.Code[r.agent]
+	switch {
+	case !given && p.o.Expected != nil && p.o.Expected(r.agent, r.kind):
+		p.report.addError(Missing, r.agent, r.at(0), "", "the new code does not have this agent", "")
+	case !given:
+		p.report.addGap(NoAgent, r.agent, r.at(0), r.head)
+	case code.Model:
+		p.report.addGap(Model, r.agent, r.at(0), r.head)
+	case r.head == 0:
+		p.report.Unstarted++
+	case p.faults[r.agent] >= maxFaults:
+		p.report.addGap(GaveUp, r.agent, r.at(0), r.head)
+	case r.state == nil: // it may be a journal, so no step is safe to repeat
+		p.report.addGap(Damaged, r.agent, r.at(0), r.head)
+	case code.Workflow || isJournal(r.state):
+		err = p.checkJournal(ctx, r, code.Agent)
+	default:
+		err = p.replaySteps(ctx, r, code.Agent)
+	}
+
+	p.report.Runs++
+	p.showProgress()
+	return err
+}
+
+// isJournal reports whether a state is the journal of a workflow.
+func isJournal(state []byte) bool {
+	const key = "postrider_journal"
+	object := bytes.TrimSpace(state)
+	if !bytes.HasPrefix(object, []byte("{")) || !bytes.Contains(object, []byte(key)) {
+		return false
+	}
+
+	_, values := members(object)
+	return values[key] != nil
+}
+
+// checkJournal asks the new code whether it can continue a workflow.
+func (p *replayer) checkJournal(ctx context.Context, r *run, a agent.Agent) error {
+	e, failed, err := p.ask(ctx, a, agent.Step{
+		Tenant:  r.tenant,
+		Run:     r.name,
+		Branch:  r.lineage[len(r.lineage)-1].ulid,
+		Agent:   r.agent,
+		Number:  r.head + 1,
+		Attempt: 1,
+		Now:     time.Now().UTC(),
+		State:   r.state,
+		Replay:  agent.ReplayCheck,
+	})
+	if err != nil {
+		return err
+	}
+
+	effects := len(e.Events) + len(e.Commands) + len(e.Messages) + len(e.Calls) + len(e.Cancel) + len(e.CancelCalls)
+	if failed == nil && (e.State != nil || effects > 0 || e.Next != agent.Wait || e.Pause != "") {
+		failed = &failure{message: "the new code answered the check with a state or effects, so it is not a workflow"}
+	}
+	if failed != nil {
+		p.report.addError(Journal, r.agent, r.at(0), "", failed.message, failed.detail)
+	}
+
+	p.report.Checked++
+	p.report.Journals++
+	return nil
+}
+
+// replaySteps replays the kept steps of a run's live lineage.
+func (p *replayer) replaySteps(ctx context.Context, r *run, a agent.Agent) error {
+	if r.oldest > 0 {
+		p.report.addGap(Pruned, r.agent, r.at(1), r.oldest)
+	}
+
+	before := p.report.Steps
+	defer func() {
+		if p.report.Steps > before {
+			p.report.Checked++
+		}
+	}()
+
+	r.partial = r.oldest > 0
+	for n := r.oldest + 1; n <= r.head; n++ {
+		s, err := p.readStep(ctx, r, n)
+		var skipped Reason
+		switch {
+		case errors.Is(err, errRewound):
+			p.report.addGap(Rewound, r.agent, r.at(n), r.head-n+1)
+			return nil
+		case errors.Is(err, errPruned):
+			skipped = Pruned
+		case sqlite.IsDamage(err):
+			skipped = Damaged
+		case err != nil:
+			return fmt.Errorf("read step %d of run %s: %w", n, r.name, err)
+		case p.faults[r.agent] >= maxFaults:
+			p.report.addGap(GaveUp, r.agent, r.at(n), r.head-n+1)
+			return nil
+		case isJournal(s.request.State) || isJournal(s.state):
+			skipped = FormerJournal
+		case !s.byOperator:
+			if err := p.replayStep(ctx, r, a, s); err != nil {
+				return err
+			}
+		}
+
+		if skipped != "" {
+			r.partial = true
+			p.report.addGap(skipped, r.agent, r.at(n), 1)
+			continue
+		}
+		r.remember(s)
+	}
+
+	if p.node.deletesInputs && p.report.Steps > before {
+		p.report.addGap(DeletedInputs, r.agent, r.at(0), 0)
+	}
+	if r.lostCancellable() {
+		p.report.addChange(r.agent, r.at(0), "", change{root("cancellable"), []byte("true"), []byte("false")})
+	}
+	return nil
+}
+
+// replayStep sends one recorded step, and reports how the reply differs.
+func (p *replayer) replayStep(ctx context.Context, r *run, a agent.Agent, s *step) error {
+	if !p.warned[r.agent] && p.o.BeforeSteps != nil {
+		p.o.BeforeSteps(r.agent)
+	}
+	p.warned[r.agent] = true
+
+	c, err := p.try(ctx, r, a, s, s.request)
+	if err != nil {
+		return err
+	}
+
+	// An older step started between two known times. Only a difference that appears at both is certain.
+	if s.latest != nil {
+		c.gap(NoTime)
+		if c.failed != nil || len(c.changes) > 0 {
+			other, err := p.try(ctx, r, a, s, *s.latest)
+			if err != nil {
+				return err
+			}
+			c.keepConfirmed(other)
+		}
+	}
+
+	at, input := r.at(s.request.Number), ""
+	if s.request.Input != nil {
+		input = s.request.Input.Type
+	}
+	if c.failed != nil {
+		r.failed = true
+		p.report.addError(Failed, r.agent, at, input, c.failed.message, c.failed.detail)
+	}
+	for _, change := range c.changes {
+		p.report.addChange(r.agent, at, input, change)
+	}
+	for _, reason := range c.gaps {
+		p.report.addGap(reason, r.agent, at, 1)
+	}
+
+	p.report.Steps++
+	p.showProgress()
+	return nil
+}
+
+// try sends a request, and compares the reply with the recorded step.
+func (p *replayer) try(ctx context.Context, r *run, a agent.Agent, s *step, request agent.Step) (*comparison, error) {
+	e, failed, err := p.ask(ctx, a, request)
+	if err != nil {
+		return nil, err
+	}
+
+	c := &comparison{store: p.store, node: &p.node, run: r, step: s, failed: failed}
+	if failed != nil {
+		return c, nil
+	}
+	return c, c.compare(ctx, e)
+}
+
+// keepConfirmed drops the differences that other does not have too.
+func (c *comparison) keepConfirmed(other *comparison) {
+	if other.failed == nil {
+		c.failed = nil
+	}
+
+	again := map[string][]byte{}
+	for _, o := range other.changes {
+		again[o.at.text] = o.replayed
+	}
+
+	// If the time is in a key, the recorded key is missing both times, but the added keys differ.
+	unstable := map[string]bool{}
+	c.changes = slices.DeleteFunc(c.changes, func(x change) bool {
+		replayed, found := again[x.at.text]
+		if !found && x.recorded == nil {
+			unstable[x.at.parent] = true
+		}
+		return !found || x.recorded != nil && !bytes.Equal(replayed, x.replayed)
+	})
+	c.changes = slices.DeleteFunc(c.changes, func(x change) bool { return x.replayed == nil && unstable[x.at.parent] })
+}
+
+// failure is an error of the new code.
+type failure struct{ message, detail string }
+
+// detailedError is the error of a crashed process, with the end of its stderr.
+type detailedError interface {
+	error
+	ErrorDetail() string
+}
+
+// ask sends a request, and returns the resolved effects or the failure. err is set if the replay cannot go on.
+func (p *replayer) ask(ctx context.Context, a agent.Agent, s agent.Step) (_ agent.Effects, _ *failure, err error) {
+	e, stepErr := invoke(ctx, a, s)
+	if ctx.Err() != nil {
+		return e, nil, context.Cause(ctx)
+	}
+	if _, outage := errors.AsType[*agent.OutageError](stepErr); outage {
+		return e, nil, stepErr
+	}
+
+	said, answered := errors.AsType[*agent.Error](stepErr)
+	if stepErr != nil && !answered {
+		p.faults[s.Agent]++
+		message := strings.TrimPrefix(stepErr.Error(), "agent "+s.Agent+", step "+s.ID()+": ")
+		message, detail, _ := strings.Cut(message, "\n")
+		if detailed, ok := errors.AsType[detailedError](stepErr); ok {
+			detail = detailed.ErrorDetail()
+		}
+		return e, &failure{message, detail}, nil
+	}
+
+	p.faults[s.Agent] = 0
+	if answered {
+		return e, &failure{cmp.Or(said.Message, string(said.Code)), said.Detail}, nil
+	}
+	if e, err = p.executor.Resolve(p.node.name, s, e); err != nil {
+		return e, &failure{message: "invalid effects: " + err.Error()}, nil
+	}
+	return e, nil, nil
+}
+
+// invoke calls the agent. The deadline is a real one, because the recorded deadline has passed.
+func invoke(ctx context.Context, a agent.Agent, s agent.Step) (_ agent.Effects, err error) {
+	defer retry.Recover(&err)
+
+	s.State = bytes.Clone(s.State) // a Go agent may modify it
+	s.Deadline = time.Now().Add(stepDeadline).UTC()
+	ctx, cancel := context.WithDeadline(ctx, s.Deadline)
+	defer cancel()
+	return a.Step(ctx, s)
+}
