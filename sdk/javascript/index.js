@@ -1,0 +1,22 @@
+// Durable agents, tools and workflows for Postrider, as ordinary JavaScript.
+//
+// Declare them on an App, call app.main(import.meta), and run the program with: postrider dev --app 'node app.mjs'
+
+export { App } from "./lib/app.js";
+export { Cancelled, Failure, Timeout } from "./lib/errors.js";
+export { Agent, Context } from "./lib/handler.js";
+export { Paused, Sim } from "./lib/sim.js";
+export { currentCall } from "./lib/tool.js";
+export { Workflow } from "./lib/workflow.js";
+
+export const version = "0.3.0";
+
+/** @typedef {import("./lib/tool.js").Call} Call */
+/**
+ * @template [T=any]
+ * @typedef {import("./lib/handler.js").Result<T>} Result
+ */
+/**
+ * @template [T=any]
+ * @typedef {import("./lib/validate.js").Validator<T>} Validator
+ */

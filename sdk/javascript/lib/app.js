@@ -1,0 +1,135 @@
+// The declarations of a program.
+
+import { createRequire } from "node:module";
+import { fileURLToPath } from "node:url";
+import { Agent, HandlerAgent } from "./handler.js";
+import { Program, programs } from "./program.js";
+import { serve } from "./server.js";
+import { WorkflowAgent } from "./step.js";
+import { Tool, checkName } from "./tool.js";
+import { optionalValidator } from "./validate.js";
+
+/** @import { AnyFunction, Arguments, Param, ToolOptions } from "./tool.js" */
+/** @import { Validator } from "./validate.js" */
+/** @import { Workflow } from "./workflow.js" */
+
+/**
+ * A tool's function. If its options have a result validator, ctx.call returns that validator's type.
+ * @template F, O
+ * @typedef {O extends Validator<infer T> ? F & { readonly "~result": T } : F} Declared
+ */
+
+/** The agents, workflows and tools of a program. */
+export class App {
+  #program = new Program();
+
+  constructor() {
+    programs.set(this, this.#program);
+  }
+
+  /**
+   * Declares a function as a tool, and returns it. A call names its arguments like the function's parameters.
+   *
+   * Throw Failure if the action has not happened. After any other error its outcome is unknown: the node then retries an
+   * idempotent tool, and otherwise waits for an operator.
+   * @template {AnyFunction} F
+   * @overload
+   * @param {string} name
+   * @param {F} fn
+   * @returns {F}
+   */
+  /**
+   * Declares a function as a tool whose arguments are validated, and returns it.
+   * @template {readonly Param[] | []} P
+   * @template {(...args: Arguments<P>) => unknown} G
+   * @template {Validator | undefined} [V=undefined]
+   * @overload
+   * @param {string} name
+   * @param {ToolOptions & { params: P, result?: V }} options
+   * @param {G} fn
+   * @returns {Declared<G, V>}
+   */
+  /**
+   * Declares a function as a tool with options, and returns it.
+   * @template {AnyFunction} H
+   * @template {Validator | undefined} [W=undefined]
+   * @overload
+   * @param {string} name
+   * @param {ToolOptions & { params?: undefined, result?: W }} options
+   * @param {H} fn
+   * @returns {Declared<H, W>}
+   */
+  /**
+   * @param {string} name
+   * @param {any[]} rest
+   */
+  tool(name, ...rest) {
+    const [options, fn] = rest.length > 1 ? rest : [{}, rest[0]];
+    checkName("tool", name);
+    if (typeof fn !== "function") throw new TypeError(`the last argument for the tool ${name} must be its function`);
+
+    this.#program.tools.add(new Tool(name, options, fn));
+    return fn;
+  }
+
+  /**
+   * Declares an async function as a workflow. An input of the type start begins it, and its result ends the run.
+   * @overload
+   * @param {string} name
+   * @param {(ctx: Workflow, data: any) => Promise<unknown>} fn
+   * @returns {void}
+   */
+  /**
+   * Declares an async function as a workflow whose start data is validated.
+   * @template T
+   * @overload
+   * @param {string} name
+   * @param {Validator<T>} validator
+   * @param {(ctx: Workflow, data: T) => Promise<unknown>} fn
+   * @returns {void}
+   */
+  /**
+   * @param {string} name
+   * @param {any[]} rest
+   */
+  workflow(name, ...rest) {
+    const [given, fn] = rest.length > 1 ? rest : [undefined, rest[0]];
+    const validator = optionalValidator(`the second argument for the workflow ${checkName("workflow", name)}`, given);
+    this.#program.add(new WorkflowAgent(name, validator, fn, this.#program.tools));
+  }
+
+  /**
+   * Declares an agent, whose method on adds handlers. The state is an object with the values for a new run, or a validator
+   * with defaults. migrate can convert the stored state before each step.
+   * @template {object} [S={}]
+   * @param {string} name
+   * @param {{ state?: S, migrate?: (old: any) => unknown }} [options]
+   * @returns {Agent<S extends Validator<infer T> ? T : S>}
+   */
+  agent(name, options = {}) {
+    const agent = new HandlerAgent(checkName("agent", name), options, this.#program.tools);
+    this.#program.add(agent);
+    return new Agent(agent);
+  }
+
+  /**
+   * Serves the node on stdin and stdout, until the node closes stdin. Given import.meta, it does nothing unless that module
+   * is the program, so that a test can import it.
+   * @param {{ url: string }} [meta]
+   */
+  main(meta) {
+    if (meta !== undefined && !isProgram(meta.url)) return;
+    this.#program.check();
+    serve(this.#program);
+  }
+}
+
+/** @param {string} url */
+function isProgram(url) {
+  const { resolve } = createRequire(url); // follows links and adds the extension, as Node.js has done
+  try {
+    return resolve(process.argv[1]) === resolve(fileURLToPath(url));
+  } catch {
+    return false;
+  }
+}

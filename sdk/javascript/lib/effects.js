@@ -1,0 +1,161 @@
+// The effects that handlers and workflows have in common.
+
+import * as json from "./json.js";
+import * as time from "./time.js";
+import { checkOptions, checkText } from "./validate.js";
+
+// A command whose ID has this prefix expects an answer, which is a command of one of these types.
+export const ASK_PREFIX = "ask:";
+export const ANSWER = "reply";
+export const FAILED_ANSWER = "reply.failure";
+
+/** Collects the fields of one step's reply. While it is disabled, it discards them. */
+export class Reply {
+  /** @type {json.Fields} */
+  fields = {};
+  enabled = true;
+
+  /**
+   * @param {string} field
+   * @param {unknown} item
+   */
+  add(field, item) {
+    if (this.enabled) (this.fields[field] ??= []).push(item);
+  }
+
+  /**
+   * @param {string} type
+   * @param {unknown} data
+   */
+  emit(type, data) {
+    this.add("events", { type, data });
+  }
+
+  /**
+   * Cancels a command, also one of this reply: the node applies cancellations before commands.
+   * @param {string} id
+   */
+  cancel(id) {
+    if (!this.enabled) return;
+    this.fields.commands &&= this.fields.commands.filter((/** @type {json.Fields} */ command) => command.id !== id);
+    if (!this.fields.cancel?.includes(id)) this.add("cancel", id);
+  }
+
+  /**
+   * @param {json.Fields | undefined} asker
+   * @param {string} type
+   * @param {unknown} data
+   */
+  answer(asker, type, data) {
+    if (asker) this.add("commands", { agent: `${asker.agent}@${asker.node}`, run: asker.run, reply_to: asker.id, type, data });
+  }
+}
+
+/**
+ * Returns the sender of an input if it waits for an answer.
+ * @param {json.Fields} input
+ * @returns {json.Fields | undefined}
+ */
+export function askerOf(input) {
+  return input.from?.id?.startsWith(ASK_PREFIX) ? input.from : undefined;
+}
+
+/**
+ * @param {string} agent
+ * @param {string} run
+ * @param {string} type
+ * @param {unknown} data
+ * @returns {json.Fields}
+ */
+export function command(agent, run, type, data) {
+  return {
+    agent: checkText("agent", agent),
+    run: checkText("run", run),
+    type: checkText("type", type),
+    data: json.encode(data),
+  };
+}
+
+/**
+ * An item for a field of the reply. A workflow also records the action and its arguments in its journal.
+ * @typedef {{ field: string, item: json.Fields, action?: string, args?: unknown }} Effect
+ */
+
+/** What a step can do. The node commits the effects together with the state, and then carries them out. */
+export class Effects {
+  #step;
+
+  /**
+   * @param {json.Fields} request
+   * @param {{ now(): string, act(build: () => Effect): void }} step
+   */
+  constructor(request, step) {
+    this.#step = step;
+    /** @readonly @type {string} */
+    this.tenant = request.tenant;
+    /** @readonly @type {string} */
+    this.agent = request.agent;
+    /** @readonly @type {string} */
+    this.runName = request.run;
+  }
+
+  /** The time of the step that runs this line first. Unlike the clock, it is the same in a replay, and virtual in a Sim. */
+  get now() {
+    return new Date(this.#step.now());
+  }
+
+  /**
+   * Publishes an event for consumers.
+   * @param {string} type
+   * @param {unknown} [data]
+   * @param {{ subject?: string }} [options]
+   */
+  emit(type, data, options = {}) {
+    this.#step.act(() => {
+      const { subject } = checkOptions("ctx.emit", options, ["subject"]);
+      if (checkText("type", type).startsWith("postrider.")) {
+        throw new TypeError(`the event type ${type} is reserved for the runtime`);
+      }
+      return { field: "events", item: { type, data: json.encode(data), subject } };
+    });
+  }
+
+  /**
+   * Publishes an MQTT message. A string or a Uint8Array is sent as it is, and any other payload as JSON.
+   * @param {string} topic
+   * @param {unknown} payload
+   * @param {{ retain?: boolean, expiresIn?: time.Duration, uplink?: boolean }} [options]
+   */
+  publish(topic, payload, options = {}) {
+    this.#step.act(() => {
+      const { retain, expiresIn, uplink } = checkOptions("ctx.publish", options, ["retain", "expiresIn", "uplink"]);
+      if (/[+#]/.test(checkText("topic", topic))) throw new TypeError(`cannot publish to ${topic}, because it has a wildcard`);
+
+      const form = payload instanceof Uint8Array ? "base64" : typeof payload === "string" ? "text" : "data";
+      /** @type {json.Fields} */
+      const item = { topic, [form]: json.encode(payload) };
+      if (retain) item.retain = true;
+      if (uplink) item.uplink = true;
+      if (expiresIn != null) item.expires_in = time.expiry(expiresIn);
+      return { field: "messages", item, action: `publish ${topic}`, args: payload };
+    });
+  }
+
+  /**
+   * Sends an input to a run of an agent, which is NAME or NAME@NODE. It does not wait for an answer.
+   * @param {string} agent
+   * @param {string} run
+   * @param {string} type
+   * @param {unknown} [data]
+   * @param {{ delay?: time.Duration | Date, expiresIn?: time.Duration }} [options]
+   */
+  send(agent, run, type, data, options = {}) {
+    this.#step.act(() => {
+      const { delay, expiresIn } = checkOptions("ctx.send", options, ["delay", "expiresIn"]);
+      const item = command(agent, run, type, data);
+      if (delay != null) Object.assign(item, time.due(delay));
+      if (expiresIn != null) item.expires_in = time.expiry(expiresIn);
+      return { field: "commands", item, action: `send ${agent} ${type}`, args: [run, data] };
+    });
+  }
+}

@@ -1,0 +1,135 @@
+// The errors of the SDK, and how an error is reported to the node.
+
+import { basename, dirname, sep } from "node:path";
+import { fileURLToPath } from "node:url";
+import { inspect } from "node:util";
+
+const SDK_DIRECTORY = dirname(dirname(fileURLToPath(import.meta.url))) + sep;
+const FRAME = /^\s+at (?:async |.*? \()?((?:file:\/)?\/.*):(\d+):\d+\)?$/gm;
+
+/** An expected failure. In a tool, it promises that the action has not happened. In a workflow, it runs the undo list. */
+export class Failure extends Error {
+  name = "Failure";
+}
+
+/** An operation's timeout has passed. A call that throws it has certainly not run. */
+export class Timeout extends Failure {
+  name = "Timeout";
+}
+
+/** An operator has rejected a call. Unlike a tool's own failure, that is not retried. */
+export class NotPerformed extends Failure {}
+
+/**
+ * The Cancelled errors that the application has tested for. A catch block that has not may mistake one for a Failure.
+ * @type {WeakSet<object>}
+ */
+export const recognized = new WeakSet();
+
+/** An operator has cancelled the run. It is not a Failure, and a catch block should throw it again. */
+export class Cancelled extends Error {
+  /** @readonly */
+  name = "Cancelled";
+
+  /** @param {unknown} value */
+  static [Symbol.hasInstance](value) {
+    if (isCancelled(value)) recognized.add(value);
+    return isCancelled(value);
+  }
+}
+
+/**
+ * Tests for Cancelled without marking it as recognized.
+ * @param {any} value
+ * @returns {value is Cancelled}
+ */
+export function isCancelled(value) {
+  return Object.prototype.isPrototypeOf.call(Cancelled.prototype, value);
+}
+
+/** Carries the data of ctx.restart to the top of the workflow. */
+export class Restart extends Error {
+  name = "Restart";
+
+  /** @param {unknown} data */
+  constructor(data) {
+    super("ctx.restart ends the function with this error; do not catch it");
+    this.data = data;
+  }
+}
+
+/** The step's input becomes a dead letter. */
+export class Refused extends Error {}
+
+/** The run cannot continue until a person has changed something. The message must hold no user data. */
+export class Stuck extends Error {}
+
+/** A function in ctx.run has thrown the cause. Unlike the workflow's own code, it may succeed in a retry. */
+export class RunFailed extends Error {}
+
+/**
+ * Reports whether a workflow may throw an error without having a bug.
+ * @param {unknown} error
+ */
+export function isExpected(error) {
+  return error instanceof Failure || error instanceof Restart || isCancelled(error);
+}
+
+/**
+ * Reports whether a source file is the user's own, and not part of the SDK or of an installed package.
+ * @param {string} path
+ */
+export function inApplication(path) {
+  const inSDK = path.startsWith(`${SDK_DIRECTORY}lib${sep}`) || path === `${SDK_DIRECTORY}index.js`;
+  return !inSDK && !path.split(sep).includes("node_modules");
+}
+
+/**
+ * Returns FILE:LINE for the innermost frame of the application in an error's stack.
+ * @param {unknown} error
+ */
+export function location(error) {
+  for (const [, file, line] of String(Object(error).stack).matchAll(FRAME)) {
+    const path = file.startsWith("file:") ? decodeURI(file.replace(/^file:\/\/|\?.*/g, "")) : file;
+    if (inApplication(path)) return `${basename(path)}:${line}`;
+  }
+  return undefined;
+}
+
+/**
+ * Returns an error's type and location. Its text is left out, because a summary may be published.
+ * @param {unknown} error
+ */
+export function summary(error) {
+  const type = error instanceof Error ? error.constructor.name || error.name : `a thrown ${typeof error}`;
+  const where = location(error);
+  return where ? `${type} at ${where}` : type;
+}
+
+/** @param {unknown} error */
+export function lastLine(error) {
+  const text = (error instanceof Error ? String(error.message) : inspect(error)).split("\n", 1)[0];
+  return text ? `${summary(error)}: ${text}` : summary(error);
+}
+
+/**
+ * Returns an error's stack and causes. Its other properties are left out, because HTTP clients keep credentials there.
+ * @param {unknown} error
+ * @returns {string}
+ */
+export function detail(error, depth = 0) {
+  if (!(error instanceof Error)) return `${inspect(error, { depth: 0 })}\n`;
+
+  const cause = error.cause === undefined || depth === 5 ? "" : `Caused by ${detail(error.cause, depth + 1)}`;
+  return `${error.stack ?? error.message}\n${cause}`;
+}
+
+/** @param {Error} error */
+export function failureText(error) {
+  return error.message || error.constructor.name;
+}
+
+/** @param {string} line */
+export function log(line) {
+  process.stderr.write(`${line}\n`);
+}

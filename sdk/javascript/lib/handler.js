@@ -1,0 +1,367 @@
+// Agents with handlers: each input takes one step in one function, which may change the run's state.
+
+import { ANSWER, Effects, FAILED_ANSWER, Reply, askerOf } from "./effects.js";
+import { Failure, Refused, Stuck, failureText, location, log } from "./errors.js";
+import { isJournal } from "./journal.js";
+import * as json from "./json.js";
+import { State } from "./state.js";
+import * as time from "./time.js";
+import { checkArguments } from "./tool.js";
+import { checkFilter, overlap } from "./topics.js";
+import { Invalid, checkOptions, checkText, decode, optionalValidator, validate } from "./validate.js";
+
+/** @import { AnyFunction, Tools } from "./tool.js" */
+/** @import { Validator } from "./validate.js" */
+/** @import { CallArguments } from "./workflow.js" */
+
+const CALL_RESULT = "postrider.call.result";
+
+/**
+ * The inputs of a handler. A string is an input's type or a timer's name, or an MQTT filter if it contains a slash. topic is
+ * always a filter. schedule is a cron expression or an interval.
+ *
+ * A filter's messages and a schedule's ticks go to the run that is named like the agent, unless run names another. For a
+ * filter, {1} in run stands for level 1 of the topic, counted from 0.
+ * @typedef {string | { topic: string, run?: string } | { schedule: string, run?: string }} Trigger
+ */
+
+/**
+ * The outcome of a call that a handler has requested.
+ * @template [T=any]
+ * @typedef {{ id: string, tool: string, error: string } & (
+ *   { ok: true, status: "ok", result: T } |
+ *   { ok: false, status: "error" | "rejected" | "cancelled" | "expired", result: null })} Result
+ */
+
+/** @typedef {{ kind: string, key: any, run: string, validator?: Validator, fn: AnyFunction }} Handler */
+
+/** What a handler can do in its step. */
+export class Context extends Effects {
+  #reply;
+  #tools;
+
+  /**
+   * @param {json.Fields} request
+   * @param {Reply} reply
+   * @param {Tools} tools
+   */
+  constructor(request, reply, tools) {
+    super(request, {
+      now: () => request.now,
+      act: (build) => {
+        const { field, item } = build();
+        this.#open().add(field, item);
+      },
+    });
+    this.#reply = reply;
+    this.#tools = tools;
+
+    /** @readonly @type {json.Fields} The input as the agent protocol describes it. */
+    this.input = request.input;
+    /** @readonly @type {string} The topic of a plain MQTT message, and otherwise empty. */
+    this.topic = isMessage(request.input) ? request.input.data.topic : "";
+  }
+
+  /**
+   * Sends this run an input of the type name, after a duration or at a time. It replaces the timer of that name.
+   * @param {string} name
+   * @param {time.Duration | Date} when
+   * @param {unknown} [data]
+   */
+  timer(name, when, data) {
+    const timer = { type: checkText("name", name), id: name, data: json.encode(data), ...time.due(when) };
+    this.cancel(name);
+    this.#reply.add("commands", timer);
+  }
+
+  /**
+   * Cancels the timer of that name, if there is one.
+   * @param {string} name
+   */
+  cancel(name) {
+    this.#open().cancel(checkText("name", name));
+  }
+
+  /**
+   * Requests a call. The handler for { result: tool } gets its outcome.
+   * @template {AnyFunction | string} T
+   * @param {T} tool
+   * @param {CallArguments<T>} args
+   */
+  call(tool, ...args) {
+    this.with({}).call(tool, ...args);
+  }
+
+  /**
+   * Returns call with a timeout, after which a call that has not started expires.
+   * @param {{ timeout?: time.Duration }} options
+   * @returns {Pick<Context, "call">}
+   */
+  with(options) {
+    const { timeout } = checkOptions("ctx.call", options, ["timeout"]);
+    return {
+      call: (target, ...positional) => {
+        const { name, args, tool } = this.#tools.request(target, positional);
+        const call = { tool: name, args: json.encode(args), expires_in: timeout == null ? undefined : time.expiry(timeout) };
+        checkArguments(tool, call.args);
+        this.#open().add("calls", call);
+      },
+    };
+  }
+
+  /** Ends the run after this step. */
+  done() {
+    if (this.#open().enabled) this.#reply.fields.next = "done";
+  }
+
+  #open() {
+    if (!this.#reply.enabled) {
+      log(`${location(new Error()) ?? "a handler"} uses ctx after its step has ended, which has no effect`);
+    }
+    return this.#reply;
+  }
+}
+
+/**
+ * An agent whose runs each have a state of the type S.
+ * @template S
+ */
+export class Agent {
+  #agent;
+
+  /** @param {HandlerAgent} agent */
+  constructor(agent) {
+    this.#agent = agent;
+  }
+
+  /**
+   * Adds a handler for validated data. It changes the state in place, and its return value answers an ask.
+   * @template T
+   * @overload
+   * @param {Trigger | Trigger[]} trigger
+   * @param {Validator<T>} validator
+   * @param {(state: S, ctx: Context, data: T) => unknown} handler
+   * @returns {Agent<S>}
+   */
+  /**
+   * Adds a handler. It changes the state in place, and its return value answers an ask.
+   * @overload
+   * @param {Trigger | Trigger[]} trigger
+   * @param {(state: S, ctx: Context, data: any) => unknown} handler
+   * @returns {Agent<S>}
+   */
+  /**
+   * Adds a handler for the outcomes of a tool's calls.
+   * @template {AnyFunction | string} F
+   * @overload
+   * @param {{ result: F }} trigger
+   * @param {(state: S, ctx: Context, outcome: Result<F extends AnyFunction ? json.Stored<Awaited<ReturnType<F>>> : any>) => unknown} handler
+   * @returns {Agent<S>}
+   */
+  /**
+   * @param {unknown} trigger
+   * @param {any[]} rest
+   * @returns {Agent<S>}
+   */
+  on(trigger, ...rest) {
+    const [validator, handler] = rest.length > 1 ? rest : [undefined, rest[0]];
+    for (const one of [trigger].flat()) this.#agent.add(one, validator, handler);
+    return this;
+  }
+}
+
+export class HandlerAgent {
+  kind = "handler";
+  /** @type {Handler[]} */
+  #handlers = [];
+  #state;
+  #tools;
+
+  /**
+   * @param {string} name
+   * @param {{ state?: unknown, migrate?: (old: any) => unknown }} options
+   * @param {Tools} tools
+   */
+  constructor(name, options, tools) {
+    const { state = {}, migrate } = checkOptions(`the agent ${name}`, options, ["state", "migrate"]);
+    this.name = name;
+    this.#state = new State(name, state, migrate);
+    this.#tools = tools;
+  }
+
+  /**
+   * @param {any} trigger
+   * @param {unknown} validator
+   * @param {AnyFunction} fn
+   */
+  add(trigger, validator, fn) {
+    if (typeof fn !== "function" || fn.length > 3) {
+      throw new TypeError(`a handler of ${this.name} must be a function that takes (state, ctx, data)`);
+    }
+    if (fn.constructor.name === "AsyncFunction") throw this.#asyncHandler();
+
+    const { kind, key, run = this.name } = readTrigger(trigger);
+    const handler = { kind, key, run, validator: optionalValidator("the second argument of on", validator), fn };
+    for (const earlier of this.#handlers) this.#checkDistinct(earlier, handler);
+    this.#handlers.push(handler);
+  }
+
+  /** Throws for a declaration that would make a step fail. */
+  check() {
+    if (this.#handlers.length === 0) throw new TypeError(`the agent ${this.name} has no handler; add one with on`);
+    for (const { kind, key } of this.#handlers) if (kind === "result") this.#toolName(key);
+  }
+
+  /**
+   * Returns the agent's filters or schedules, each with its run.
+   * @param {string} kind
+   * @returns {{ rule: string, run: string }[]}
+   */
+  rules(kind) {
+    return this.#handlers.filter((handler) => handler.kind === kind).map(({ key, run }) => ({ rule: key, run }));
+  }
+
+  /**
+   * @param {json.Fields} request
+   * @returns {json.Fields}
+   */
+  step(request) {
+    const { input } = request;
+    if (isJournal(request.state)) {
+      throw new Stuck(`the run's state is the journal of a workflow, but ${this.name} now has handlers`);
+    }
+    if (input === null) return {};
+
+    const handler = this.#find(input);
+    if (handler === undefined) return this.#unhandled(input);
+    const { fn } = handler;
+    const data = dataFor(handler, input);
+
+    const [reply, asker, state] = [new Reply(), askerOf(input), this.#state.load(request.state)];
+    try {
+      const answer = fn(state, new Context(request, reply, this.#tools), data === null && fn.length < 3 ? undefined : data);
+      if (typeof answer?.then === "function") throw this.#asyncHandler();
+      if (asker) reply.answer(asker, ANSWER, json.encode(answer));
+    } catch (error) {
+      if (!(error instanceof Failure)) throw error;
+      if (!asker) throw new Refused(failureText(error));
+      reply.fields = {};
+      reply.answer(asker, FAILED_ANSWER, { error: error.message });
+      return reply.fields;
+    } finally {
+      reply.enabled = false;
+    }
+    return { state: this.#state.save(state), ...reply.fields };
+  }
+
+  #asyncHandler() {
+    return new TypeError(`a handler of ${this.name} must not be async; to wait for something, use a workflow`);
+  }
+
+  /**
+   * The node does not say which rule an input has matched, so the input alone must determine its handler.
+   * @param {Handler} first
+   * @param {Handler} second
+   */
+  #checkDistinct(first, second) {
+    if (first.kind !== second.kind) return;
+    if (first.key === second.key) {
+      throw new TypeError(`the agent ${this.name} has two handlers for ${this.#toolName(first.key)}`);
+    }
+    if (first.kind === "topic" && first.run !== second.run && overlap(first.key, second.key)) {
+      throw new TypeError(`the filters ${first.key} and ${second.key} of ${this.name} overlap, so they need the same run`);
+    }
+  }
+
+  /** @param {unknown} tool */
+  #toolName(tool) {
+    return typeof tool === "string" ? tool : this.#tools.find(tool).name;
+  }
+
+  /**
+   * Returns the first handler for the input's topic, schedule or tool, or else the one for its type.
+   * @param {json.Fields} input
+   */
+  #find(input) {
+    const { type, data } = input;
+    const specific = this.#handlers.find(
+      ({ kind, key }) =>
+        (kind === "topic" && isMessage(input) && overlap(key, data.topic)) ||
+        (kind === "schedule" && type === "schedule.tick" && key === data?.schedule) ||
+        (kind === "result" && type === CALL_RESULT && this.#toolName(key) === data.tool),
+    );
+    return specific ?? this.#handlers.find(({ kind, key }) => kind !== "result" && key === type);
+  }
+
+  /** @param {json.Fields} input */
+  #unhandled(input) {
+    if (input.type === CALL_RESULT) {
+      const { tool, status } = input.data;
+      if (status === "ok") return {};
+      log(`the call of ${tool} has no result handler, and ended as ${status}`);
+      return { events: [{ type: "call.failed", data: { tool, status } }] };
+    }
+
+    const what = isMessage(input) ? `the topic ${input.data.topic}` : `the type ${input.type}`;
+    const known = this.#handlers.filter(({ kind }) => kind !== "result").map(({ key }) => key);
+    throw new Refused(`${this.name} has no handler for ${what}; it handles ${known.join(", ")}`);
+  }
+}
+
+/**
+ * @param {any} trigger
+ * @returns {{ kind: string, key: any, run?: string }}
+ */
+function readTrigger(trigger) {
+  if (typeof trigger === "string") {
+    if (!trigger.includes("/")) return { kind: "type", key: checkText("type", trigger) };
+    trigger = { topic: trigger };
+  }
+
+  const kinds = ["topic", "schedule", "result"].filter((kind) => trigger?.[kind] !== undefined);
+  if (kinds.length !== 1) throw new TypeError('on needs one input type, topic, schedule or result, as in on("message", ...)');
+  const [kind] = kinds;
+  const { [kind]: key, run } = checkOptions("the trigger", trigger, kind === "result" ? [kind] : [kind, "run"]);
+
+  if (run !== undefined) checkText("run", run);
+  if (kind === "topic") checkFilter(checkText("topic", key));
+  return { kind, key: kind === "schedule" ? checkText("schedule", key).trim().replace(/\s+/g, " ") : key, run };
+}
+
+/** @param {json.Fields} input */
+function isMessage({ type, data }) {
+  return type === "mqtt.message" && typeof data?.topic === "string";
+}
+
+/**
+ * @param {Handler} handler
+ * @param {json.Fields} input
+ */
+function dataFor({ kind, validator }, input) {
+  try {
+    if (kind === "topic" && isMessage(input)) return payload(validator, input.data);
+    return decode(validator, kind === "result" ? { ...input.data, ok: input.data.status === "ok" } : input.data, "data");
+  } catch (error) {
+    throw error instanceof Invalid ? new Refused(`invalid input: ${error.message}`) : error;
+  }
+}
+
+/**
+ * Decodes the payload of a plain MQTT message. A validator that asks for a string gets the text even if it is JSON.
+ * @param {Validator | undefined} validator
+ * @param {json.Fields} message
+ */
+function payload(validator, message) {
+  const binary = typeof message.base64 === "string";
+  const value = binary ? Buffer.from(message.base64, "base64") : "json" in message ? message.json : message.text;
+  try {
+    return decode(validator, value, "payload");
+  } catch (error) {
+    if (!(error instanceof Invalid) || !validator || typeof value === "string") throw error;
+    if (binary) throw new Invalid("payload: is binary");
+
+    const text = validate(validator, json.stringify(value ?? null), "payload");
+    if (text.issues || typeof text.value !== "string") throw error;
+    return text.value;
+  }
+}

@@ -1,0 +1,224 @@
+// JSON in which integers beyond 2^53 are BigInts.
+
+import { createHash, randomUUID } from "node:crypto";
+
+/** @typedef {Record<string, any>} Fields */
+
+/**
+ * The type that a value has after it was stored as JSON.
+ * @template T
+ * @typedef {unknown extends T ? T
+ *   : T extends string | number | bigint | boolean | null ? T
+ *   : T extends Uint8Array ? string
+ *   : T extends { toJSON(): infer J } ? J
+ *   : T extends object ? { [K in keyof T]: Stored<T[K]> | Extract<T[K], undefined> }
+ *   : null} Stored
+ */
+
+// Matches every number that a double may not hold, and a few strings.
+const LONG_NUMBER = /(?:^|[:,[])\s*-?(?:\d{16}|[\d.]+[eE]\+?\d{3})/;
+const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
+
+// While the built-in parser or printer works, such a number is a string with this prefix.
+const MARK = randomUUID();
+const MARKED = new RegExp(`"${MARK}([^"]*)"`, "g");
+
+/**
+ * The fields that a validator has filled with defaults, each with its canonical text. The key is a symbol, so that a copy
+ * such as {...order} has it too. Frozen objects are in the map.
+ */
+const DEFAULTS = Symbol("postrider.defaults");
+/** @type {WeakMap<object, Map<string, string>>} */
+const frozenDefaults = new WeakMap();
+
+/**
+ * The stored fields of the objects in a state that its validator does not know.
+ * @type {WeakMap<object, Fields>}
+ */
+export const unknownFields = new WeakMap();
+
+/**
+ * Parses JSON. A number that is neither an integer nor within the range of a double becomes a string.
+ * @param {string} text
+ * @returns {any}
+ */
+export function parse(text) {
+  const value = JSON.parse(text);
+  if (!LONG_NUMBER.test(text)) return value;
+
+  const marked = text.replace(TOKEN, (token) => {
+    if (token[0] === '"') return token;
+    if (/^-?\d+$/.test(token)) return Number.isSafeInteger(Number(token)) ? token : `"${MARK}${token}"`;
+    return Number.isFinite(Number(token)) ? token : `"${token}"`;
+  });
+  return marked === text ? value : unmark(JSON.parse(marked));
+}
+
+/** @param {any} value */
+function unmark(value) {
+  if (typeof value === "string") return value.startsWith(MARK) ? BigInt(value.slice(MARK.length)) : value;
+  if (typeof value === "object" && value !== null) {
+    for (const key of Object.keys(value)) value[key] = unmark(value[key]);
+  }
+  return value;
+}
+
+/**
+ * Prints a value that has only JSON types. A large double gets an exponent, so that it is not read back as a BigInt.
+ * @param {unknown} value
+ */
+export function stringify(value) {
+  try {
+    const text = JSON.stringify(value);
+    if (!LONG_NUMBER.test(text) && !("toJSON" in BigInt.prototype)) return text;
+  } catch {
+    // The value has a BigInt.
+  }
+
+  const marked = JSON.stringify(value, function (key) {
+    const item = this[key];
+    if (typeof item === "bigint") return MARK + item;
+    return Number.isInteger(item) && !Number.isSafeInteger(item) ? MARK + item.toExponential() : item;
+  });
+  return marked.replace(MARKED, "$1");
+}
+
+/**
+ * @param {unknown} value
+ * @returns {value is Fields}
+ */
+export function isObject(value) {
+  return typeof value === "object" && value !== null && !Array.isArray(value);
+}
+
+/**
+ * Sets a field, even if its name is __proto__.
+ * @param {Fields} object
+ * @param {string} key
+ * @param {unknown} value
+ */
+export function set(object, key, value) {
+  if (key !== "__proto__") object[key] = value;
+  else Object.defineProperty(object, key, { value, enumerable: true, writable: true, configurable: true });
+}
+
+/**
+ * Copies arrays, plain objects, dates and bytes. Instances of other classes are shared.
+ * @param {any} value
+ * @returns {any}
+ */
+export function copy(value) {
+  if (typeof value !== "object" || value === null) return value;
+  if (Array.isArray(value)) return value.map(copy);
+  if (value instanceof Date) return new Date(value);
+  if (value instanceof Uint8Array) return Uint8Array.prototype.slice.call(value);
+  if (Object.getPrototypeOf(value) !== Object.prototype) return value;
+
+  const result = {};
+  for (const key of Object.keys(value)) set(result, key, copy(value[key]));
+  return result;
+}
+
+/**
+ * Returns a copy of a value that has only JSON types.
+ *
+ * The mode "state" keeps unknown fields. "exact" refuses values that would be read back as another type. "canonical" leaves
+ * out the fields that still have the default from a validator, so that a new optional field does not change a checksum.
+ * @param {any} value
+ * @param {"state" | "exact" | "canonical"} [mode]
+ * @returns {any}
+ */
+export function encode(value, mode) {
+  if (value === undefined || value === null) return null;
+  if (typeof value === "string" || typeof value === "boolean") return value;
+  if (typeof value === "bigint") return Number.isSafeInteger(Number(value)) ? Number(value) : value;
+  if (typeof value === "number") {
+    if (!Number.isFinite(value)) throw new TypeError(`${value} cannot be stored as JSON`);
+    return value;
+  }
+  if (Array.isArray(value)) return Array.from(value, (item) => encode(item, mode));
+
+  const prototype = Object.getPrototypeOf(value);
+  if (prototype !== Object.prototype && prototype !== null) {
+    if (mode === "exact" && Object.getPrototypeOf(prototype) !== null) throw unstorable(value, mode);
+    if (value instanceof Uint8Array) return Buffer.from(value).toString("base64");
+    if (value instanceof Date) return value.toISOString();
+    if (typeof value.toJSON === "function") return encode(value.toJSON(), mode);
+    if (Object.prototype.toString.call(value) !== "[object Object]") throw unstorable(value, mode);
+  }
+
+  const result = mode === "state" ? { ...unknownFields.get(value) } : {};
+  const defaults = mode === "canonical" ? (value[DEFAULTS] ?? frozenDefaults.get(value)) : undefined;
+  for (const key of Object.keys(value)) {
+    if (value[key] === undefined) continue;
+    if (defaults?.has(key) && defaults.get(key) === canonical(encode(value[key]))) continue;
+    set(result, key, encode(value[key], mode));
+  }
+  return result;
+}
+
+/**
+ * @param {any} value
+ * @param {string} [mode]
+ */
+function unstorable(value, mode) {
+  let advice = mode === "exact" ? " without a validator that restores it" : "";
+  if (typeof value.then === "function") advice = "; is an await missing?";
+  if (value instanceof Set) advice = "; convert it with [...set]";
+  if (value instanceof Map) advice = "; convert it with Object.fromEntries(map)";
+  return new TypeError(`a value of type ${value.constructor?.name} cannot be stored as JSON${advice}`);
+}
+
+/**
+ * Notes that a field has its default, which checksums leave out.
+ * @param {any} object
+ * @param {string} key
+ */
+export function markDefault(object, key) {
+  const defaults = new Map(object[DEFAULTS] ?? frozenDefaults.get(object));
+  defaults.set(key, canonical(encode(object[key])));
+  if (!Reflect.set(object, DEFAULTS, defaults)) frozenDefaults.set(object, defaults);
+}
+
+/**
+ * Identifies an operation's arguments. Checksums are stored in journals, so the result must never change.
+ * @param {unknown} value
+ */
+export function checksum(value) {
+  return sha256(canonical(encode(value, "canonical"))).slice(0, 12);
+}
+
+/** @param {string} text */
+export function sha256(text) {
+  return createHash("sha256").update(text).digest("hex");
+}
+
+/**
+ * Prints a value that has only JSON types in the form that is the same in all languages.
+ * @param {any} value
+ * @returns {string}
+ */
+function canonical(value) {
+  if (typeof value === "bigint" || Number.isInteger(value)) return String(BigInt(value));
+  if (typeof value === "number") {
+    const bytes = Buffer.alloc(8);
+    bytes.writeDoubleBE(value);
+    return `"float:${bytes.toString("hex")}"`;
+  }
+  if (Array.isArray(value)) return `[${value.map(canonical).join(",")}]`;
+  if (!isObject(value)) return JSON.stringify(value);
+
+  const keys = Object.keys(value).sort(byCodePoint);
+  return `{${keys.map((key) => `${JSON.stringify(key)}:${canonical(value[key])}`).join(",")}}`;
+}
+
+/**
+ * @param {string} a
+ * @param {string} b
+ */
+function byCodePoint(a, b) {
+  for (let i = 0; ; i++) {
+    const difference = (a.codePointAt(i) ?? -1) - (b.codePointAt(i) ?? -1);
+    if (difference !== 0 || i >= a.length) return difference;
+  }
+}

@@ -1,0 +1,73 @@
+// What an App has declared, as the server and Sim use it.
+
+import { Refused, RunFailed, Stuck, detail, lastLine, log, summary } from "./errors.js";
+import * as json from "./json.js";
+import { Tools, checkName } from "./tool.js";
+
+/** @typedef {import("./handler.js").HandlerAgent | import("./step.js").WorkflowAgent} AnyAgent */
+
+export const FEATURES = ["cancel_calls", "cancellable", "detail", "parallel", "pause", "reply_to"];
+
+/** @type {WeakMap<object, Program>} */
+export const programs = new WeakMap();
+
+export class Program {
+  tools = new Tools();
+  /** @type {Map<string, AnyAgent>} */
+  agents = new Map();
+
+  /** @param {AnyAgent} agent */
+  add(agent) {
+    if (this.agents.has(agent.name)) throw new TypeError(`there are two agents or workflows named ${agent.name}`);
+    this.agents.set(checkName("agent", agent.name), agent);
+  }
+
+  check() {
+    for (const agent of this.agents.values()) agent.check();
+  }
+
+  /** @param {"topic" | "schedule"} kind */
+  rules(kind) {
+    return [...this.agents.values()].flatMap((agent) => agent.rules(kind).map((rule) => ({ ...rule, agent: agent.name })));
+  }
+
+  /**
+   * Answers one request of the agent protocol. A handler's answer is not a promise, which saves time.
+   * @param {json.Fields} request
+   * @param {() => void} [heartbeat]
+   * @returns {string | Promise<string>}
+   */
+  step(request, heartbeat = () => {}) {
+    const agent = this.agents.get(request.agent);
+    const answer = (/** @type {json.Fields} */ fields) => json.stringify({ id: request.id, ...fields });
+    const fail = (/** @type {unknown} */ error) => answer({ error: report(error, agent) });
+    if (!FEATURES.every((feature) => request.features?.includes(feature))) {
+      return answer({ error: { code: "retryable", message: "this SDK needs Postrider 0.3.0 or later" } });
+    }
+
+    try {
+      if (agent === undefined) {
+        throw new Stuck(`the app has no agent ${request.agent}; it has ${[...this.agents.keys()].join(", ") || "none"}`);
+      }
+      const fields = agent.step(request, heartbeat);
+      return fields instanceof Promise ? fields.then(answer).catch(fail) : answer(fields);
+    } catch (error) {
+      return fail(error);
+    }
+  }
+}
+
+/**
+ * @param {unknown} error
+ * @param {AnyAgent} [agent]
+ */
+function report(error, agent) {
+  if (error instanceof Refused) return { code: "terminal", message: error.message };
+  if (error instanceof Stuck) return { code: "pause", message: error.message };
+
+  // A workflow is deterministic, so a retry could not help it.
+  const code = agent?.kind === "workflow" && !(error instanceof RunFailed) ? "pause" : "retryable";
+  const bug = error instanceof RunFailed ? error.cause : error;
+  log(lastLine(bug));
+  return { code, message: summary(bug), detail: detail(bug) };
+}

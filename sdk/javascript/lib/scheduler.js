@@ -1,0 +1,229 @@
+// Runs a workflow's code until all of it waits, and halts it after a bug.
+
+import { Failure, Restart, Stuck, detail, isCancelled, isExpected, location, log, recognized } from "./errors.js";
+import { microtasks } from "./scope.js";
+
+/** @import { Combinator, Observer } from "./scope.js" */
+
+export const FOREIGN_AWAIT =
+  "a workflow may await only ctx operations; use ctx.sleep, ctx.gather, and ctx.run for other async code";
+
+const ignore = () => {};
+
+/** The promise of an operation. Unlike a plain one, it knows whether the workflow waits for it. */
+export class Operation {
+  done = false;
+  /** @type {unknown} */
+  error;
+  observed = false;
+  waiters = 0;
+  /** @type {(() => void) | undefined} Called when it has lost a race, and nothing else waits for it. */
+  onAbandon;
+  /** @type {(() => void) | undefined} Called once, when the workflow next waits for it. */
+  onWait;
+
+  #scheduler;
+  /** @type {(value: unknown) => void} */
+  #resolve = ignore;
+  /** @type {(error: unknown) => void} */
+  #reject = ignore;
+  /** @type {Promise<any>} */
+  promise = new Promise((resolve, reject) => {
+    this.#resolve = resolve;
+    this.#reject = reject;
+  });
+
+  /** @param {Scheduler} scheduler */
+  constructor(scheduler) {
+    this.#scheduler = scheduler;
+  }
+
+  /** @param {unknown} value */
+  resolve(value) {
+    this.done = true;
+    this.#resolve(value);
+  }
+
+  /** @param {unknown} error */
+  reject(error) {
+    this.done = true;
+    this.error = error;
+    if (isCancelled(error)) this.#scheduler.cancelled.push(this);
+    this.promise.catch(ignore); // the workflow may await it in a later step
+    this.#reject(error);
+  }
+
+  /** Returns the promise for code that waits. After a halt it never settles: a rejection would let a retry loop spin. */
+  wait() {
+    const { onWait } = this;
+    this.onWait = undefined;
+    this.observed = true;
+    this.waiters++;
+    if (onWait && !this.#scheduler.halted) this.#scheduler.guard(onWait);
+    return this.#scheduler.halted ? new Promise(ignore) : this.promise;
+  }
+
+  /** @type {Promise<any>["then"]} */
+  then(onResult, onError) {
+    return this.wait().then(onResult, onError);
+  }
+
+  /** @type {Promise<any>["catch"]} */
+  catch(onError) {
+    return this.wait().catch(onError);
+  }
+
+  /** @type {Promise<any>["finally"]} */
+  finally(onEnd) {
+    return this.wait().finally(onEnd);
+  }
+
+  get [Symbol.toStringTag]() {
+    return "Promise";
+  }
+}
+
+/** @implements {Observer} */
+export class Scheduler {
+  muted = true;
+  /** Once it has halted, the code has no effects, and its operations never finish. */
+  halted = false;
+  /** @type {Failure[]} The failures of branches that nothing has awaited so far. */
+  unawaited = [];
+  /** @type {Operation[]} The operations that have thrown Cancelled in the current entry. */
+  cancelled = [];
+  /** @type {Restart | undefined} A restart on its way to the top of the workflow. */
+  restarting;
+  /** @type {Error} Has the stack of the latest operation, or of the declaration. */
+  latest;
+
+  /** @type {{ error: unknown } | undefined} */
+  #bug;
+  #reported = false;
+  /** @type {((value?: unknown) => void)[]} */
+  #idle = [];
+
+  /** @param {Error} declaration */
+  constructor(declaration) {
+    this.latest = declaration;
+  }
+
+  /** Runs until all code waits. It throws the error that has halted the workflow, if any. */
+  async run() {
+    await microtasks();
+    while (this.#idle.length > 0 && !this.halted) {
+      this.#idle.shift()?.();
+      await microtasks();
+    }
+
+    if (this.restarting) this.haltCaughtRestart();
+    this.cancelled = [];
+    if (this.#bug) throw this.#bug.error;
+  }
+
+  /** Resolves when all other code waits, within the same entry. */
+  idle() {
+    return new Promise((resolve) => this.#idle.push(resolve));
+  }
+
+  /** Throws an error that has come up since the last run. Later ones are only logged. */
+  report() {
+    this.#reported = true;
+    if (this.#bug) throw this.#bug.error;
+  }
+
+  /** @param {unknown} error */
+  halt(error) {
+    this.halted = true;
+    this.#bug ??= { error };
+  }
+
+  haltCaughtRestart() {
+    const where = location(this.restarting) ?? this.waitingAt();
+    this.halt(new Stuck(`ctx.restart at ${where} did not end the function; call it outside of try, in awaited code`));
+  }
+
+  /**
+   * Halts if the body throws. A catch block in the workflow must not mistake a misuse of ctx for a failed operation.
+   * @template T
+   * @param {() => T} body
+   */
+  guard(body) {
+    try {
+      return body();
+    } catch (bug) {
+      this.halt(bug);
+      return undefined;
+    }
+  }
+
+  /**
+   * Returns an operation for the result of a branch. Other branches must not act while this one has a bug.
+   * @param {PromiseLike<unknown>} branch
+   */
+  spawn(branch) {
+    const operation = new Operation(this);
+    branch.then(
+      (value) => operation.resolve(value),
+      (error) => {
+        if (error === this.restarting) this.restarting = undefined;
+        if (isExpected(error)) operation.reject(error);
+        else this.halt(error);
+      },
+    );
+    return operation;
+  }
+
+  /** Returns the Cancelled that the code has been thrown in the current entry, unless it has tested for that class. */
+  unrecognizedCancellation() {
+    if (this.cancelled.some(({ error }) => recognized.has(Object(error)))) return undefined;
+    return this.cancelled.find(({ waiters }) => waiters > 0)?.error;
+  }
+
+  waitingAt() {
+    return location(this.latest) ?? "the workflow";
+  }
+
+  /** Returns the line of the workflow that is running, or else of its latest operation. */
+  caller() {
+    return location(new Error()) ?? this.waitingAt();
+  }
+
+  /** @param {unknown} error */
+  uncaught(error) {
+    if (this.#reported) log(`code that a workflow has left behind threw ${detail(error)}`.trimEnd());
+    else if (error instanceof Failure) this.unawaited.push(error);
+    else if (!isExpected(error)) this.halt(error);
+  }
+
+  /** @param {Error} stack */
+  foreign(stack) {
+    if (!this.halted) this.halt(new Stuck(`${location(stack) ?? this.waitingAt()}: ${FOREIGN_AWAIT}`));
+  }
+
+  /**
+   * Performs Promise.all, any or race. Once one member has decided the result, nothing waits for the others.
+   * @param {Combinator} kind
+   * @param {unknown[]} members
+   * @param {(members: unknown[]) => Promise<unknown>} combine
+   */
+  combine(kind, members, combine) {
+    const promises = members.map((member) => (member instanceof Operation ? member.wait() : Promise.resolve(member)));
+    let decided = false;
+
+    const decide = (/** @type {number} */ winner) => {
+      decided = true;
+      for (const member of members) {
+        if (!(member instanceof Operation) || member === members[winner] || (kind === "all" && member.done)) continue;
+        if (--member.waiters === 0 && member.onAbandon && !this.halted) this.guard(member.onAbandon);
+      }
+    };
+    promises.forEach((promise, i) =>
+      promise.then(
+        () => !decided && kind !== "all" && decide(i),
+        (error) => (decided ? isExpected(error) || this.halt(error) : kind !== "any" && decide(i)),
+      ),
+    );
+    return combine(promises);
+  }
+}

@@ -1,0 +1,161 @@
+// Tells which workflow or call the running code belongs to, and keeps a workflow's code apart from the process.
+//
+// A workflow runs on the engine's own promises. Its replay never returns to the event loop, so no timer and no I/O can
+// change the order in which its branches run.
+
+import { AsyncLocalStorage, createHook } from "node:async_hooks";
+
+const { nextTick } = process;
+const { setImmediate } = globalThis; // a test may replace both with fakes
+
+/**
+ * What the process reports to a workflow's step.
+ * @typedef {object} Observer
+ * @property {boolean} muted Output is discarded.
+ * @property {(error: unknown) => void} uncaught
+ * @property {(stack: Error) => void} foreign The code has made a promise for a timer or for I/O.
+ * @property {(kind: Combinator, members: unknown[], combine: (members: unknown[]) => Promise<unknown>) => Promise<unknown>} combine
+ */
+/** @typedef {"all" | "any" | "race"} Combinator */
+/** @typedef {{ workflow?: Observer, runOf?: object, call?: import("./tool.js").Call }} Scope */
+
+/** @type {AsyncLocalStorage<Scope>} */
+const scopes = new AsyncLocalStorage();
+
+export function currentScope() {
+  return scopes.getStore();
+}
+
+/**
+ * @template T
+ * @param {Scope} scope
+ * @param {() => T} body
+ */
+export function within(scope, body) {
+  return scopes.run(scope, body);
+}
+
+let isolated = 0;
+let interceptsErrors = false;
+/** @type {(() => void)[]} */
+let restores = [];
+
+/**
+ * Runs a workflow's code. When the promise settles, the observer has seen all unhandled rejections.
+ * @param {Observer} workflow
+ * @param {() => Promise<void>} body
+ */
+export async function isolate(workflow, body) {
+  if (!interceptsErrors) interceptErrors();
+  if (isolated++ === 0) restores = [mute(process.stdout), mute(process.stderr), ...COMBINATORS.map(observe)];
+  try {
+    await undefined; // see microtasks
+    await scopes.run({ workflow }, body);
+  } finally {
+    if (--isolated === 0) restores.forEach((restore) => restore());
+    await new Promise((resolve) => setImmediate(resolve));
+  }
+}
+
+/** Resolves when no microtask is left. The caller must itself be a microtask, because only then does a tick run last. */
+export function microtasks() {
+  return unwatched(() => new Promise((resolve) => nextTick(resolve)));
+}
+
+// A listener would not be enough: test runners have their own, which would fail the test for a Failure that a later step
+// awaits. This stays in place, because a timer that a workflow has left behind can throw at any time.
+function interceptErrors() {
+  interceptsErrors = true;
+  replace(process, "emit", (emit, self, args) => {
+    const isError = args[0] === "unhandledRejection" || args[0] === "uncaughtException";
+    const workflow = isError ? scopes.getStore()?.workflow : undefined;
+    if (workflow === undefined) return emit.apply(self, args);
+
+    workflow.uncaught(args[1]);
+    return true;
+  });
+}
+
+/** @param {object} stream */
+function mute(stream) {
+  return replace(stream, "write", (write, self, args) => {
+    if (!scopes.getStore()?.workflow?.muted) return unwatched(() => write.apply(self, args));
+
+    if (typeof args.at(-1) === "function") queueMicrotask(args.at(-1));
+    return true;
+  });
+}
+
+/** @type {Combinator[]} */
+const COMBINATORS = ["all", "any", "race"];
+
+/**
+ * These functions abandon their other members when one decides the result. The workflow must know which.
+ * @param {Combinator} kind
+ */
+function observe(kind) {
+  return replace(Promise, kind, (combine, self, args) => {
+    const workflow = scopes.getStore()?.workflow;
+    if (workflow === undefined || !args[0]?.[Symbol.iterator]) return combine.apply(self, args);
+    return workflow.combine(kind, [...args[0]], (members) => combine.call(self, members));
+  });
+}
+
+/**
+ * Wraps a method, and returns a function that restores it.
+ * @param {any} object
+ * @param {string} name
+ * @param {(original: Function, self: unknown, args: any[]) => unknown} wrapper
+ */
+function replace(object, name, wrapper) {
+  const original = object[name];
+  Reflect.set(object, name, /** @this {unknown} */ function (/** @type {any[]} */ ...args) {
+    return wrapper(original, this, args);
+  });
+  return () => void Reflect.set(object, name, original);
+}
+
+// A timer or I/O with a plain callback is tolerated, because loggers use those.
+const PROMISED = /^\s+at (new Promise |.*node:.*(promises|undici|webcrypto))/m;
+
+let watchers = 0;
+let watching = true;
+const hook = createHook({
+  init(_id, type) {
+    const workflow = watching && type !== "PROMISE" && type !== "Microtask" ? scopes.getStore()?.workflow : undefined;
+    if (workflow === undefined) return;
+
+    const limit = Error.stackTraceLimit;
+    Reflect.set(Error, "stackTraceLimit", 30);
+    const stack = new Error();
+    Reflect.set(Error, "stackTraceLimit", limit);
+    if (type.endsWith("PROMISE") || PROMISED.test(String(stack.stack))) workflow.foreign(stack);
+  },
+});
+
+/**
+ * Reports foreign promises to the observer while the body runs.
+ * @param {() => Promise<void>} body
+ */
+export async function watchForeign(body) {
+  if (watchers++ === 0) hook.enable();
+  try {
+    await body();
+  } finally {
+    if (--watchers === 0) hook.disable();
+  }
+}
+
+/**
+ * @template T
+ * @param {() => T} body
+ */
+function unwatched(body) {
+  const before = watching;
+  watching = false;
+  try {
+    return body();
+  } finally {
+    watching = before;
+  }
+}

@@ -1,0 +1,138 @@
+// Talks to the node: the agent protocol for steps, and MCP for declarations and tools.
+
+import { createRequire } from "node:module";
+import { relative } from "node:path";
+import { isatty } from "node:tty";
+import { fileURLToPath } from "node:url";
+import { detail, inApplication, log } from "./errors.js";
+import * as json from "./json.js";
+import { readLines, takeOutput } from "./stdio.js";
+
+/** @import { Program } from "./program.js" */
+
+/** @param {Program} program */
+export function serve(program) {
+  if (isatty(0)) {
+    log(`This program is a Postrider app. Run it with: postrider dev --app 'node ${relative(".", process.argv[1] ?? ".")}'`);
+    process.exit(1);
+  }
+
+  // By default the process would end, which would make the outcomes of all its calls unknown. After an uncaught exception
+  // it still does: the function that it belongs to may never return.
+  process.on("unhandledRejection", (error) => log(`unhandled rejection: ${detail(error)}`.trimEnd()));
+
+  const server = new Server(program);
+  readLines(
+    (line) => server.handle(json.parse(line)),
+    () => server.close(),
+  );
+}
+
+class Server {
+  #program;
+  #output = takeOutput();
+  /** @type {Set<Promise<unknown>>} */
+  #running = new Set();
+
+  /** @param {Program} program */
+  constructor(program) {
+    this.#program = program;
+  }
+
+  /** @param {json.Fields} message */
+  handle(message) {
+    const { id, method, params } = message;
+    if (!("jsonrpc" in message)) {
+      this.#send(this.#program.step(message, () => this.#send(json.stringify({ id, heartbeat: true }))));
+    } else if (id === undefined || method === undefined) {
+      // Also a cancellation: a function cannot be interrupted, and its response tells the node that it has ended.
+    } else if (method === "tools/call") {
+      this.#send(this.#call(params ?? {}).then((result) => response(id, result)));
+    } else {
+      this.#send(response(id, this.#describe(method, params ?? {})));
+    }
+  }
+
+  /** Exits when all functions have returned, even if the application has open connections. */
+  async close() {
+    await Promise.all(this.#running);
+    this.#output("", () => process.stderr.write("", () => process.exit()));
+  }
+
+  /** @param {string | Promise<string>} line */
+  #send(line) {
+    if (typeof line === "string") return this.#output(`${line}\n`);
+
+    const sent = line.then((text) => {
+      this.#running.delete(sent);
+      this.#send(text);
+    });
+    this.#running.add(sent);
+  }
+
+  /**
+   * @param {string} method
+   * @param {json.Fields} params
+   */
+  #describe(method, params) {
+    const program = this.#program;
+    if (method === "ping") return {};
+    if (method === "tools/list") return { tools: [...program.tools.byName.values()].map((tool) => tool.describe()) };
+    if (method !== "initialize") return undefined;
+
+    const app = {
+      version: 1,
+      agents: [...program.agents.values()].map(({ name, kind }) => ({ name, kind })),
+      subscriptions: program.rules("topic").map(({ rule, agent, run }) => ({ filter: rule, agent, run })),
+      schedules: program.rules("schedule").map(({ rule, agent, run }) => ({ spec: rule, agent, run })),
+      files: loadedFiles(),
+    };
+    return {
+      protocolVersion: params.protocolVersion,
+      capabilities: { tools: {} },
+      serverInfo: { name: "postrider-app", version: "1" },
+      _meta: { "postrider/app": app },
+    };
+  }
+
+  /** @param {json.Fields} params */
+  async #call({ name, arguments: args, _meta: meta }) {
+    const { tenant = "", agent = "", run = "" } = meta?.["postrider/call"] ?? {};
+    const call = { key: meta?.["postrider/idempotency-key"] ?? "", tenant, agent, run };
+
+    const tool = this.#program.tools.byName.get(name);
+    const { status, text } = (await tool?.perform(args ?? {}, call)) ?? { status: "error", text: `the app has no tool ${name}` };
+
+    const content = [{ type: "text", text }];
+    if (status === "ok") return { content, _meta: { "postrider/json": true } };
+    return { content, isError: true, _meta: status === "uncertain" ? { "postrider/uncertain": true } : undefined };
+  }
+}
+
+/**
+ * @param {unknown} id
+ * @param {unknown} result
+ */
+function response(id, result) {
+  const body = result === undefined ? { error: { code: -32601, message: "method not found" } } : { result };
+  return json.stringify({ jsonrpc: "2.0", id, ...body });
+}
+
+/** Lists the application's modules. Only the inspector knows them, and Node.js can be built without it. */
+function loadedFiles() {
+  /** @type {Set<string>} */
+  const files = new Set();
+  try {
+    /** @type {import("node:inspector").Session} */
+    const session = new (createRequire(import.meta.url)("node:inspector").Session)();
+    session.connect();
+    session.on("Debugger.scriptParsed", ({ params }) => {
+      if (params.url.startsWith("file:///")) files.add(fileURLToPath(params.url));
+    });
+    session.post("Debugger.enable");
+    session.disconnect();
+  } catch {
+    return [];
+  }
+  return [...files].filter(inApplication).sort();
+}

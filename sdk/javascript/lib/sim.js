@@ -1,0 +1,281 @@
+// An in-memory node for tests.
+
+import * as json from "./json.js";
+import { programs } from "./program.js";
+import { NODE, SimNode } from "./simnode.js";
+import { milliseconds } from "./time.js";
+
+/** @import { App } from "./app.js" */
+
+/** A step has failed, so that a node would pause its run. The message has the stack. */
+export class Paused extends Error {
+  name = "Paused";
+}
+
+/**
+ * Runs an app in memory, with virtual time. The promise of each action resolves when nothing more is due. Name a run on
+ * another node as RUN@NODE.
+ */
+export class Sim {
+  /** @type {string[]} The names of the tools that were performed, once for each attempt. */
+  calls = [];
+  /** @type {{ run: string, type: string, data: any }[]} */
+  events = [];
+  /** @type {{ topic: string, payload: any }[]} */
+  messages = [];
+  /** @type {{ run: string, type: string, error: string }[]} */
+  deadLetters = [];
+
+  #node;
+  #busy = false;
+
+  /**
+   * Fakes replace tools, and take the same arguments. Other tools run for real. The fake of a tool that the app does not
+   * declare takes the call's JSON.
+   * @param {App} app
+   * @param {Record<string, import("./tool.js").AnyFunction>} [fakes]
+   * @param {{ now?: Date }} [options]
+   */
+  constructor(app, fakes = {}, { now = new Date("2030-01-01T00:00:00Z") } = {}) {
+    const program = programOf(app);
+    const unfaked = [...program.tools.byName.keys()].filter((name) => !Object.hasOwn(fakes, name));
+    for (const [name, fake] of Object.entries(fakes)) {
+      if (typeof fake !== "function") throw new TypeError(`the fake ${name} must be a function; options come third`);
+      const similar = program.tools.byName.has(name) ? undefined : unfaked.find((tool) => isSimilar(name, tool));
+      if (similar) throw new TypeError(`the app has no tool ${name}; did you mean ${similar}?`);
+    }
+    this.#node = new SimNode(this, program, new Map(Object.entries(fakes)), now.getTime());
+  }
+
+  get now() {
+    return new Date(this.#node.now);
+  }
+
+  /**
+   * Sends an input, as postrider send does.
+   * @param {string} agent
+   * @param {string} run
+   * @param {string} [type]
+   * @param {unknown} [data]
+   */
+  send(agent, run, type = "message", data = null) {
+    return this.#act(() => {
+      this.#node.checkAgent(agent);
+      this.#node.arrive({ agent, run, fields: { type, data: json.encode(data), source: "cli" } });
+    });
+  }
+
+  /**
+   * Publishes an MQTT message, as a device does. A string or a Uint8Array is sent as it is, and any other payload as JSON.
+   * @param {string} topic
+   * @param {unknown} payload
+   */
+  publish(topic, payload) {
+    return this.#act(() => {
+      if (!this.#node.route(topic, payload)) throw new Error(`no handler of the app subscribes to ${topic}`);
+    });
+  }
+
+  /**
+   * Lets time pass. Timers fire and schedules tick in the order of their times.
+   * @param {import("./time.js").Duration} duration
+   */
+  advance(duration) {
+    return this.#act(async () => {
+      const end = this.#node.now + milliseconds(duration);
+      while (this.#node.fireTimer(end)) await this.#settle();
+      this.#node.now = end;
+    });
+  }
+
+  /**
+   * Replaces the code. Runs keep their states, and paused runs stay paused.
+   * @param {App} app
+   */
+  deploy(app) {
+    this.#checkIdle();
+    this.#node.deploy(programOf(app));
+  }
+
+  /** @param {string} run */
+  resume(run) {
+    return this.#act(() => {
+      const found = this.#find(run);
+      if (found.status !== "paused") throw new Error(`the run ${run} is ${found.status}, not paused`);
+      [found.status, found.error] = ["idle", ""];
+      this.#node.wake(found);
+    });
+  }
+
+  /**
+   * Cancels a workflow, as postrider runs cancel does.
+   * @param {string} run
+   */
+  cancel(run, reason = "") {
+    return this.#act(() => {
+      const found = this.#find(run);
+      if (["done", "failed"].includes(found.status) || !found.cancellable) {
+        throw new Error(`the run ${run} is not an unfinished workflow`);
+      }
+      [found.status, found.error] = ["idle", ""];
+      found.cancellation = { type: "postrider.run.cancel", data: { reason }, source: "cancel" };
+      this.#node.wake(found);
+    });
+  }
+
+  /**
+   * Approves the oldest call of a tool that awaits approval.
+   * @param {string} tool
+   */
+  approve(tool) {
+    return this.#release(tool, "awaiting_approval");
+  }
+
+  /** @param {string} tool */
+  reject(tool, reason = "") {
+    return this.#act(() => this.#node.finish(this.#waitingCall(tool, "awaiting_approval"), "rejected", null, reason));
+  }
+
+  /**
+   * Gives the oldest uncertain call of a tool a result or an error.
+   * @param {string} tool
+   * @param {unknown} [result]
+   * @param {{ error?: string }} [options]
+   */
+  resolve(tool, result, { error } = {}) {
+    return this.#act(() => {
+      const call = this.#waitingCall(tool, "uncertain");
+      this.#node.finish(call, error === undefined ? "ok" : "error", json.encode(result), error ?? "");
+    });
+  }
+
+  /**
+   * Performs the oldest uncertain call of a tool again.
+   * @param {string} tool
+   */
+  retry(tool) {
+    return this.#release(tool, "uncertain");
+  }
+
+  /** @returns {string[]} The tools of the calls that await approval. */
+  get awaitingApproval() {
+    return this.#calls("awaiting_approval").map((call) => call.fields.tool);
+  }
+
+  /** @returns {string[]} The tools of the calls whose outcome is unknown. */
+  get uncertain() {
+    return this.#calls("uncertain").map((call) => call.fields.tool);
+  }
+
+  /** @param {string} run */
+  status(run) {
+    return this.#find(run).status;
+  }
+
+  /**
+   * Returns a run's state as JSON.
+   * @param {string} run
+   */
+  state(run) {
+    return json.copy(this.#find(run).state);
+  }
+
+  /**
+   * Returns the result of a finished workflow as JSON.
+   * @param {string} run
+   */
+  result(run) {
+    const { status, error, state } = this.#find(run);
+    if (status === "done") return json.copy(state?.outcome?.result);
+    throw new Error(`the run ${run} is ${status}: ${error || `it waits for ${state?.waiting?.join(", ") ?? "an input"}`}`);
+  }
+
+  /**
+   * Returns why a run has failed or is paused.
+   * @param {string} run
+   */
+  error(run) {
+    return this.#find(run).error;
+  }
+
+  /** @param {() => unknown} action */
+  async #act(action) {
+    this.#checkIdle();
+    const started = action();
+    this.#busy = true;
+    try {
+      await started;
+      await this.#settle();
+    } finally {
+      this.#busy = false;
+    }
+  }
+
+  async #settle() {
+    await this.#node.settle();
+    const failures = this.#node.failures.splice(0);
+    if (failures.length > 0) throw new Paused(failures.join("\n"));
+  }
+
+  #checkIdle() {
+    if (this.#busy) throw new Error("the Sim has not finished its previous action; is an await missing?");
+  }
+
+  /** @param {string} run */
+  #find(run) {
+    const { runs } = this.#node;
+    const found = runs.get(`${run}@${NODE}`) ?? runs.get(run) ?? [...runs.values()].find(({ name }) => name === run);
+    if (found) return found;
+    throw new Error(`there is no run ${run}; the runs are ${[...runs.values()].map(({ name }) => name).join(", ") || "none"}`);
+  }
+
+  /** @param {string} status */
+  #calls(status) {
+    const calls = [...this.#node.runs.values()].flatMap((run) => run.calls.filter((call) => call.status === status));
+    return calls.sort((a, b) => a.key.localeCompare(b.key));
+  }
+
+  /**
+   * @param {string} tool
+   * @param {string} status
+   */
+  #waitingCall(tool, status) {
+    const call = this.#calls(status).find(({ fields }) => fields.tool === tool);
+    if (call === undefined) throw new Error(`no call of ${tool} has the status ${status}`);
+    return call;
+  }
+
+  /**
+   * @param {string} tool
+   * @param {string} status
+   */
+  #release(tool, status) {
+    return this.#act(() => {
+      const call = this.#waitingCall(tool, status);
+      call.status = "pending";
+      this.#node.wake(call.run);
+    });
+  }
+}
+
+/** @param {App} app */
+function programOf(app) {
+  const program = programs.get(app);
+  if (program === undefined) throw new TypeError("a Sim needs an App from the same copy of the SDK");
+  return program;
+}
+
+/**
+ * Reports whether two names have four fifths of their characters in common, in the same order.
+ * @param {string} a
+ * @param {string} b
+ */
+function isSimilar(a, b) {
+  let common = Array(b.length + 1).fill(0);
+  for (const character of a) {
+    const row = [0];
+    for (let i = 0; i < b.length; i++) row.push(character === b[i] ? common[i] + 1 : Math.max(row[i], common[i + 1]));
+    common = row;
+  }
+  return 2 * common[b.length] >= 0.8 * (a.length + b.length);
+}

@@ -1,0 +1,390 @@
+// The node behind a Sim: runs, inboxes, timers and calls in memory.
+
+import { nextTick } from "./cron.js";
+import { log } from "./errors.js";
+import * as json from "./json.js";
+import { FEATURES } from "./program.js";
+import * as time from "./time.js";
+import { attempt } from "./tool.js";
+import { overlap } from "./topics.js";
+
+/** @import { Program } from "./program.js" */
+
+export const NODE = "sim";
+
+const MAX_ATTEMPTS = 5;
+const MAX_STEPS_AT_ONCE = 100_000;
+
+/** @typedef {{ agent: string, run: string, fields: json.Fields, expires?: number, gone?: boolean }} Input */
+/** @typedef {{ run: Run, fields: json.Fields, key: string, status: string }} SimCall */
+
+export class Run {
+  /** @type {any} */
+  state = null;
+  step = 0;
+  /** @type {"idle" | "paused" | "done" | "failed"} */
+  status = "idle";
+  error = "";
+  continues = false;
+  cancellable = false;
+  /** @type {json.Fields | undefined} */
+  cancellation;
+  /** @type {Input[]} */
+  inbox = [];
+  /** @type {Map<string, Input[]>} By their IDs. */
+  commands = new Map();
+  /** @type {SimCall[]} Unfinished. */
+  calls = [];
+
+  /**
+   * @param {string} node
+   * @param {string} name
+   * @param {string} agent
+   */
+  constructor(node, name, agent) {
+    this.node = node;
+    this.name = name;
+    this.agent = agent;
+  }
+}
+
+export class SimNode {
+  /** @type {Map<string, Run>} By RUN@NODE. */
+  runs = new Map();
+  /** @type {string[]} Why runs have paused. */
+  failures = [];
+
+  #sim;
+  #fakes;
+  #ids = 0;
+  /** @type {Set<Run>} The runs that may have something to do. */
+  #active = new Set();
+  /** @type {{ at: number, action: () => void }[]} The latest first. */
+  #timers = [];
+  /** @type {Set<string>} */
+  #schedules = new Set();
+
+  /**
+   * @param {import("./sim.js").Sim} sim Gets the calls, events, messages and dead letters.
+   * @param {Program} program
+   * @param {Map<string, import("./tool.js").AnyFunction>} fakes
+   * @param {number} now
+   */
+  constructor(sim, program, fakes, now) {
+    this.#sim = sim;
+    this.#fakes = fakes;
+    this.now = now;
+    this.program = program;
+    this.deploy(program);
+  }
+
+  /** @param {Program} program */
+  deploy(program) {
+    program.check();
+    this.program = program;
+
+    const old = this.#schedules;
+    const rules = program.rules("schedule");
+    this.#schedules = new Set(rules.map((rule) => JSON.stringify(rule)));
+    for (const rule of rules) if (!old.has(JSON.stringify(rule))) this.#planTick(rule);
+  }
+
+  /** @param {string} agent */
+  checkAgent(agent) {
+    if (!this.program.agents.has(agent.split("@")[0])) {
+      throw new Error(`the app has no agent ${agent}; declare a stand-in for it in the test`);
+    }
+  }
+
+  /**
+   * Fires the next timer that is due by a time, and reports whether there was one.
+   * @param {number} end
+   */
+  fireTimer(end) {
+    const timer = this.#timers.at(-1);
+    if (timer === undefined || timer.at > end) return false;
+
+    this.#timers.pop();
+    this.now = timer.at;
+    timer.action();
+    return true;
+  }
+
+  /**
+   * Gives an MQTT message to the runs that subscribe to it, and reports whether there are any.
+   * @param {string} topic
+   * @param {unknown} payload
+   */
+  route(topic, payload) {
+    const levels = topic.split("/");
+    const receivers = new Set();
+    for (const { rule, agent, run: template } of this.program.rules("topic")) {
+      const run = template.replace(/\{(\d+)(\.\.\.)?\}/g, (_, n, rest) => (rest ? levels.slice(n).join("/") : levels[n]));
+      if (!overlap(rule, topic) || receivers.has(`${agent} ${run}`)) continue;
+
+      receivers.add(`${agent} ${run}`);
+      const data = { topic, retained: false, ...payloadField(payload) };
+      this.arrive({ agent, run, fields: { type: "mqtt.message", data, source: `mqtt:${topic}` } });
+    }
+    return receivers.size > 0;
+  }
+
+  /** @param {Input} input */
+  arrive(input) {
+    if (input.gone) return;
+
+    const [agent, node = NODE] = input.agent.split("@");
+    const run = this.runs.get(`${input.run}@${node}`) ?? new Run(node, input.run, agent);
+    this.runs.set(`${input.run}@${node}`, run);
+    run.inbox.push(input);
+    this.wake(run);
+  }
+
+  /** @param {Run} run */
+  wake(run) {
+    this.#active.add(run);
+  }
+
+  /** Takes steps and performs calls until nothing more is due. */
+  async settle() {
+    let steps = 0;
+    for (const run of this.#active) {
+      if (++steps > MAX_STEPS_AT_ONCE) {
+        throw new Error(`the app has taken ${MAX_STEPS_AT_ONCE} steps without waiting; is there a loop?`);
+      }
+      this.#active.delete(run);
+      if ((await this.#takeStep(run)) || (await this.#performCall(run))) this.wake(run);
+    }
+  }
+
+  /**
+   * @param {SimCall} call
+   * @param {string} status
+   * @param {unknown} result
+   * @param {string} error
+   */
+  finish(call, status, result, error) {
+    const { run } = call;
+    call.status = "done";
+    run.calls.splice(run.calls.indexOf(call), 1);
+
+    const data = { id: call.fields.id, tool: call.fields.tool, status, result, error };
+    const fields = { type: "postrider.call.result", data, source: "call" };
+    this.arrive({ agent: `${run.agent}@${run.node}`, run: run.name, fields });
+  }
+
+  /**
+   * @param {number} at
+   * @param {() => void} action
+   */
+  #at(at, action) {
+    this.#timers.splice(this.#timers.findLastIndex((timer) => timer.at > at) + 1, 0, { at, action });
+  }
+
+  /** @param {string} duration */
+  #after(duration) {
+    return this.now + time.milliseconds(duration);
+  }
+
+  /** @param {{ rule: string, agent: string, run: string }} schedule */
+  #planTick(schedule) {
+    this.#at(nextTick(schedule.rule, this.now), () => {
+      if (!this.#schedules.has(JSON.stringify(schedule))) return;
+
+      const data = { schedule: schedule.rule, time: time.timestamp(new Date(this.now)), missed: 0 };
+      this.arrive({ agent: schedule.agent, run: schedule.run, fields: { type: "schedule.tick", data, source: "schedule" } });
+      this.#planTick(schedule);
+    });
+  }
+
+  /** @param {Run} run */
+  async #takeStep(run) {
+    if (run.status === "paused") return false;
+    if (run.cancellation) {
+      if (await this.#step(run, run.cancellation, true)) run.cancellation = undefined;
+      return true;
+    }
+    if (run.continues) {
+      await this.#step(run, null, false);
+      return true;
+    }
+
+    const [input] = run.inbox;
+    if (input === undefined) return false;
+    if (input.gone || !this.#admit(run, input) || (await this.#step(run, input.fields, false))) run.inbox.shift();
+    return true;
+  }
+
+  /**
+   * @param {Run} run
+   * @param {Input} input
+   */
+  #admit(run, input) {
+    let error;
+    if (input.agent.split("@")[0] !== run.agent) error = `the run belongs to the agent ${run.agent}`;
+    else if (run.status === "done" || run.status === "failed") error = "the run has ended";
+    else if (input.expires !== undefined && input.expires <= this.now) error = "the input has expired";
+    else return true;
+
+    this.#sim.deadLetters.push({ run: run.name, type: input.fields.type, error });
+    return false;
+  }
+
+  /**
+   * Takes one step through JSON, as a node does. It reports whether the input was consumed.
+   * @param {Run} run
+   * @param {json.Fields | null} input
+   * @param {boolean} cancelled
+   */
+  async #step(run, input, cancelled) {
+    const [id, now] = [++this.#ids, time.timestamp(new Date(this.now))];
+    const request = {
+      id: `default/${run.name}/${run.node}/${run.step + 1}/${id}`,
+      tenant: "default",
+      run: run.name,
+      agent: run.agent,
+      step: run.step + 1,
+      now,
+      state: run.state,
+      input: input && { id: String(id), at: now, ...input },
+      cancelled,
+      features: FEATURES,
+    };
+
+    for (let attempt = 1; ; attempt++) {
+      const { error, ...reply } = json.parse(await this.program.step(json.parse(json.stringify({ ...request, attempt }))));
+      if (error === undefined) {
+        this.#commit(run, reply);
+        return true;
+      }
+      if (error.code === "terminal" && input !== null && !cancelled) {
+        this.#sim.deadLetters.push({ run: run.name, type: input.type, error: error.message });
+        return true;
+      }
+      if (error.code !== "retryable" || attempt === MAX_ATTEMPTS) {
+        [run.status, run.error] = ["paused", error.message];
+        this.failures.push(`the run ${run.name} is paused: ${run.error}\n${error.detail ?? ""}`.trimEnd());
+        return false;
+      }
+    }
+  }
+
+  /**
+   * @param {Run} run
+   * @param {json.Fields} reply
+   */
+  #commit(run, reply) {
+    const { state = run.state, events = [], cancel = [], commands = [], messages = [], calls = [] } = reply;
+    run.state = state;
+    run.step++;
+    run.continues = reply.next === "continue";
+    run.cancellable ||= Boolean(reply.cancellable);
+    for (const { type, data } of events) this.#sim.events.push({ run: run.name, type, data });
+
+    for (const id of cancel) {
+      for (const input of run.commands.get(id) ?? []) input.gone = true;
+      run.commands.delete(id);
+    }
+    for (const command of commands) this.#sendCommand(run, command);
+
+    for (const { topic, base64, text, data } of messages) {
+      const payload = base64 === undefined ? (text ?? data) : Buffer.from(base64, "base64");
+      this.#sim.messages.push({ topic, payload });
+      this.route(topic, payload);
+    }
+
+    for (const call of [...run.calls]) if (reply.cancel_calls?.includes(call.fields.id)) this.#withdraw(call, "cancelled");
+    for (const [i, fields] of calls.entries()) this.#addCall(run, { id: `${run.step}.${i}`, ...fields });
+
+    if (reply.pause) [run.status, run.error] = ["paused", reply.pause];
+    else if (reply.next === "fail") [run.status, run.error] = ["failed", state.outcome.error];
+    else if (reply.next === "done") run.status = "done";
+  }
+
+  /**
+   * @param {Run} sender
+   * @param {json.Fields} command
+   */
+  #sendCommand(sender, command) {
+    const { agent = sender.agent, run = sender.name, id = String(++this.#ids), type, data, reply_to } = command;
+    this.checkAgent(agent);
+    const from = { node: sender.node, agent: sender.agent, run: sender.name, id };
+
+    /** @type {Input} */
+    const input = {
+      agent: agent.includes("@") ? agent : `${agent}@${sender.node}`,
+      run,
+      fields: { type, data, source: `/${sender.node}`, from, reply_to },
+      expires: command.expires_in && this.#after(command.expires_in),
+    };
+    if (command.id) sender.commands.set(id, [...(sender.commands.get(id) ?? []), input]);
+
+    const due = command.at ? Date.parse(command.at) : this.#after(command.in ?? "0");
+    if (due <= this.now) return this.arrive(input);
+    input.fields.source = "timer";
+    this.#at(due, () => this.arrive(input));
+  }
+
+  /**
+   * @param {Run} run
+   * @param {json.Fields} fields
+   */
+  #addCall(run, fields) {
+    const status = this.program.tools.byName.get(fields.tool)?.options.approve ? "awaiting_approval" : "pending";
+    const call = { run, fields, key: `key-${String(++this.#ids).padStart(8, "0")}`, status };
+    run.calls.push(call);
+    if (fields.expires_in) this.#at(this.#after(fields.expires_in), () => this.#withdraw(call, "expired"));
+  }
+
+  /**
+   * @param {SimCall} call
+   * @param {string} status
+   */
+  #withdraw(call, status) {
+    if (["pending", "awaiting_approval"].includes(call.status)) this.finish(call, status, null, `the call was ${status}`);
+  }
+
+  /** @param {Run} run */
+  async #performCall(run) {
+    const first = run.calls.find((call) => !call.fields.parallel);
+    const call = run.calls.find((call) => call.status === "pending" && (call === first || call.fields.parallel));
+    if (call === undefined) return false;
+
+    const { tool: name, args } = call.fields;
+    const [tool, fake] = [this.program.tools.byName.get(name), this.#fakes.get(name)];
+    if (tool === undefined && fake === undefined) {
+      this.finish(call, "error", null, `this node has no tool ${name}`);
+      return true;
+    }
+
+    const identity = { key: call.key, tenant: "default", agent: run.agent, run: run.name };
+    for (let attempts = tool?.options.idempotent ? MAX_ATTEMPTS : 1; call.status === "pending"; attempts--) {
+      this.#sim.calls.push(name);
+      const { status, text, error } = await (tool?.perform(args, identity, fake) ?? attempt(identity, () => fake?.(args)));
+      if (status === "ok") this.finish(call, "ok", json.parse(text), "");
+      else if (status === "error") this.finish(call, "error", null, text);
+      else if (Object(error).name === "AssertionError") throw error; // a failed check in a fake
+      else if (attempts === 1) {
+        log(`the call of ${name} is uncertain: ${text}`);
+        call.status = "uncertain";
+      }
+    }
+    return true;
+  }
+}
+
+/** @param {unknown} payload */
+function payloadField(payload) {
+  if (payload instanceof Uint8Array) {
+    const text = Buffer.from(payload).toString();
+    if (!Buffer.from(text).equals(payload)) return { base64: json.encode(payload) };
+    payload = text;
+  }
+  if (typeof payload !== "string") return { json: json.encode(payload) };
+
+  try {
+    return { json: json.parse(payload) };
+  } catch {
+    return { text: payload };
+  }
+}

@@ -1,0 +1,242 @@
+// Functions that the node performs as calls.
+
+import { Failure, detail, failureText, lastLine } from "./errors.js";
+import * as json from "./json.js";
+import { readParameters } from "./parameters.js";
+import { currentScope, within } from "./scope.js";
+import { Invalid, checkOptions, checkText, decode, isValidator, jsonSchema, optionalValidator, validate } from "./validate.js";
+
+/** @import { Validator } from "./validate.js" */
+
+/**
+ * The call that a tool is performing.
+ * @typedef {object} Call
+ * @property {string} key The idempotency key. It is the same on every attempt, and is never used for another call.
+ * @property {string} tenant
+ * @property {string} agent
+ * @property {string} run
+ */
+
+/**
+ * A parameter's validator, its name, or both. Without a name here, it has the name in the function's source.
+ * @typedef {Validator | string | readonly [string, Validator]} Param
+ */
+
+/**
+ * The types of the arguments that a list of Params describes.
+ * @template {readonly Param[]} P
+ * @typedef {{ -readonly [I in keyof P]:
+ *   P[I] extends Validator<infer T> ? T : P[I] extends readonly [string, Validator<infer T>] ? T : any }} Arguments
+ */
+
+/**
+ * @typedef {object} ToolOptions
+ * @property {string} [description] Tells a model what the tool does.
+ * @property {boolean} [idempotent] The node may retry a call whose outcome is unknown.
+ * @property {boolean} [approve] Each call needs an approval.
+ * @property {Validator} [result] Validates the result when a workflow reads it.
+ * @property {json.Fields} [inputSchema] The JSON Schema of the arguments, in place of the one from the validators.
+ */
+
+/** @typedef {(...args: any[]) => any} AnyFunction */
+/** @typedef {{ status: "ok" | "error" | "uncertain", text: string, error?: unknown }} Outcome */
+
+/** Returns the call that the calling tool is performing. */
+export function currentCall() {
+  const call = currentScope()?.call;
+  if (call === undefined) throw new Error("currentCall() works only inside a tool that is performed with ctx.call");
+  return call;
+}
+
+export class Tool {
+  /**
+   * @param {string} name
+   * @param {ToolOptions & { params?: readonly Param[] }} options
+   * @param {AnyFunction} fn
+   */
+  constructor(name, options, fn) {
+    const known = ["params", "result", "description", "idempotent", "approve", "inputSchema"];
+    this.name = checkName("tool", name);
+    this.options = checkOptions(`the tool ${name}`, options, known);
+    this.fn = fn;
+    this.parameters = parametersOf(name, fn, options.params);
+    this.result = optionalValidator(`the result of ${name}`, options.result);
+  }
+
+  describe() {
+    const { description = "", approve, idempotent, inputSchema } = this.options;
+    const properties = this.parameters.map((p) => [p.name, jsonSchema(p.validator, `#/properties/${p.name}`)]);
+    const required = this.parameters.filter((p) => !p.optional && !acceptsNothing(p)).map((p) => p.name);
+
+    return {
+      name: this.name,
+      description,
+      inputSchema: inputSchema ?? { type: "object", properties: Object.fromEntries(properties), required },
+      _meta: { "postrider/approve": Boolean(approve), "postrider/idempotent": Boolean(idempotent) },
+    };
+  }
+
+  /**
+   * Names the arguments of a call.
+   * @param {unknown[]} args
+   */
+  bind(args) {
+    if (args.length > this.parameters.length) {
+      const advice = "options go into ctx.with(options).call(...)";
+      throw new TypeError(`${this.name} takes ${this.parameters.length} arguments, but got ${args.length}; ${advice}`);
+    }
+    return Object.fromEntries(args.map((value, i) => [this.parameters[i].name, value]));
+  }
+
+  /**
+   * Returns the function's arguments for a call's JSON, or throws Invalid.
+   * @param {unknown} named
+   */
+  decode(named) {
+    if (!json.isObject(named)) throw new Invalid("arguments: expected object");
+    const unknown = Object.keys(named).filter((key) => !this.parameters.some((p) => p.name === key));
+    if (unknown.length > 0) throw new Invalid(`${unknown.sort()[0]}: is not a parameter of ${this.name}`);
+
+    return this.parameters.map((p) => {
+      if (Object.hasOwn(named, p.name)) return decode(p.validator, named[p.name], p.name);
+      if (acceptsNothing(p)) return decode(p.validator, undefined, p.name);
+      if (p.optional) return undefined;
+      throw new Invalid(`${p.name}: is missing`);
+    });
+  }
+
+  /**
+   * @param {unknown} named
+   * @param {Call} call
+   * @param {AnyFunction} [fn] A fake.
+   * @returns {Promise<Outcome>}
+   */
+  async perform(named, call, fn = this.fn) {
+    try {
+      const args = this.decode(named);
+      return await attempt(call, () => fn(...args));
+    } catch (error) {
+      // The function has not run, even if the validator is at fault.
+      return { status: "error", text: `invalid arguments: ${error instanceof Invalid ? error.message : lastLine(error)}` };
+    }
+  }
+}
+
+/** @param {{ name: string, validator?: Validator }} parameter */
+function acceptsNothing({ name, validator }) {
+  return validator !== undefined && !validate(validator, undefined, name).issues;
+}
+
+/**
+ * @param {string} tool
+ * @param {AnyFunction} fn
+ * @param {readonly Param[]} [params]
+ * @returns {{ name: string, optional: boolean, validator?: Validator }[]}
+ */
+function parametersOf(tool, fn, params) {
+  const example = 'as in params: [["order", Order], "cents"]';
+  const unnamed = () => new TypeError(`cannot read the parameter names of the tool ${tool}; give them, ${example}`);
+  const written = readParameters(fn);
+  if (params === undefined) {
+    if (written === undefined) throw unnamed();
+    return written;
+  }
+
+  if (!Array.isArray(params)) throw new TypeError(`the params of ${tool} must be a list, ${example}`);
+  const count = written?.length ?? fn.length;
+  if (params.length < count) throw new TypeError(`the tool ${tool} has ${count} parameters, but ${params.length} params`);
+
+  const parameters = params.map((param, i) => {
+    const pair = Array.isArray(param) ? param : typeof param === "string" ? [param] : [written?.[i]?.name, param];
+    if (pair.length > 1 && !isValidator(pair[1])) throw new TypeError(`params[${i}] of ${tool} has no validator`);
+    if (pair[0] === undefined) throw unnamed();
+    return { name: checkText("parameter name", pair[0]), validator: pair[1], optional: written?.[i]?.optional ?? false };
+  });
+  if (new Set(parameters.map((p) => p.name)).size < parameters.length) {
+    throw new TypeError(`the tool ${tool} has two parameters with the same name`);
+  }
+  return parameters;
+}
+
+/** The tools of an app. */
+export class Tools {
+  /** @type {Map<string, Tool>} */
+  byName = new Map();
+  /** @type {Map<unknown, Tool>} */
+  #byFunction = new Map();
+
+  /** @param {Tool} tool */
+  add(tool) {
+    if (this.byName.has(tool.name)) throw new TypeError(`there are two tools named ${tool.name}`);
+    const same = this.#byFunction.get(tool.fn);
+    if (same) throw new TypeError(`the tools ${same.name} and ${tool.name} need different functions`);
+
+    this.byName.set(tool.name, tool);
+    this.#byFunction.set(tool.fn, tool);
+  }
+
+  /** @param {unknown} fn */
+  find(fn) {
+    const tool = this.#byFunction.get(fn);
+    if (tool !== undefined) return tool;
+
+    const name = typeof fn === "function" ? fn.name || "the function" : `a value of type ${typeof fn}`;
+    throw new TypeError(`${name} is not a tool: declare it with app.tool, and pass the function without calling it`);
+  }
+
+  /**
+   * Interprets the arguments of ctx.call.
+   * @param {AnyFunction | string} target
+   * @param {unknown[]} args
+   * @returns {{ name: string, args: unknown, tool?: Tool }}
+   */
+  request(target, args) {
+    if (typeof target !== "string") {
+      const tool = this.find(target);
+      return { name: tool.name, args: tool.bind(args), tool };
+    }
+    if (args.length > 1) throw new TypeError(`give the arguments for ${target} as one value`);
+    return { name: checkText("tool", target), args: args[0] === undefined ? {} : args[0] };
+  }
+}
+
+/**
+ * Wrong arguments for a function are the caller's bug, and not a failed call.
+ * @param {Tool | undefined} tool
+ * @param {unknown} named
+ */
+export function checkArguments(tool, named) {
+  try {
+    tool?.decode(named);
+  } catch (error) {
+    throw error instanceof Invalid ? new TypeError(`invalid arguments for ${tool?.name}: ${error.message}`) : error;
+  }
+}
+
+/**
+ * @param {string} what
+ * @param {unknown} name
+ */
+export function checkName(what, name) {
+  if (typeof name === "string" && /^[A-Za-z0-9_-]{1,64}$/.test(name)) return name;
+  const given = typeof name === "string" ? ` "${name}"` : "";
+  throw new TypeError(`the ${what} name${given} must have 1 to 64 characters from A-Z a-z 0-9 _ -; give it first`);
+}
+
+/**
+ * Performs one attempt of a call. Only a Failure says that the action has not happened.
+ * @param {Call} call
+ * @param {() => unknown} fn
+ * @returns {Promise<Outcome>}
+ */
+export async function attempt(call, fn) {
+  let returned = false;
+  try {
+    const result = await within({ call }, async () => fn());
+    returned = true;
+    return { status: "ok", text: json.stringify(json.encode(result)) };
+  } catch (error) {
+    if (error instanceof Failure && !returned) return { status: "error", text: failureText(error) };
+    return { status: "uncertain", text: `${lastLine(error)}\n${detail(error)}`, error };
+  }
+}

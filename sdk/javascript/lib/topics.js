@@ -1,0 +1,25 @@
+// MQTT topic filters.
+
+/** @param {string} text */
+export function checkFilter(text) {
+  const levels = text.split("/");
+  if (!text || levels.slice(0, -1).includes("#") || levels.some((level) => level.length > 1 && /[+#]/.test(level))) {
+    throw new TypeError(`"${text}" is not an MQTT filter: + must be a whole level, and # the whole last level`);
+  }
+}
+
+/**
+ * Reports whether some topic matches both filters. A topic is a filter that matches only itself.
+ * @param {string} first
+ * @param {string} second
+ */
+export function overlap(first, second) {
+  if ((/^[+#]/.test(first) && second[0] === "$") || (/^[+#]/.test(second) && first[0] === "$")) return false;
+
+  const [a, b] = [first.split("/"), second.split("/")];
+  for (let i = 0; i < Math.max(a.length, b.length); i++) {
+    if (a[i] === "#" || b[i] === "#") return true;
+    if (i >= a.length || i >= b.length || (a[i] !== b[i] && a[i] !== "+" && b[i] !== "+")) return false;
+  }
+  return true;
+}

@@ -1,0 +1,397 @@
+// The context of a workflow.
+
+import { ASK_PREFIX, Effects, command } from "./effects.js";
+import { Failure, NotPerformed, Restart, Timeout, location, log } from "./errors.js";
+import * as json from "./json.js";
+import { Operation } from "./scheduler.js";
+import { currentScope } from "./scope.js";
+import * as time from "./time.js";
+import { checkArguments } from "./tool.js";
+import { checkOptions, checkText, isValidator, optionalValidator } from "./validate.js";
+
+/** @import { AnyFunction } from "./tool.js" */
+/** @import { Validator } from "./validate.js" */
+
+const MAX_BACKOFF_MS = 300_000;
+const MAX_CAUGHT_RESTARTS = 100;
+
+/**
+ * @typedef {object} CallOptions
+ * @property {time.Duration} [timeout] A call throws Timeout if it has not started by then. A started call is waited for.
+ * @property {number} [retry] How often to repeat the operation after a Failure.
+ * @property {time.Duration} [backoff] The first delay, 1s by default. It doubles up to 5 minutes.
+ */
+
+/**
+ * The arguments for a tool: those of its function, or one JSON value if it is given by its name.
+ * @template T
+ * @typedef {T extends (...args: infer A) => any ? A : [args?: unknown]} CallArguments
+ */
+
+/**
+ * @template T
+ * @typedef {T extends { readonly "~result": infer R } ? R
+ *   : T extends (...args: any[]) => infer R ? json.Stored<Awaited<R>> : any} CallResult
+ */
+
+/**
+ * @template T
+ * @typedef {{ timeout?: time.Duration | Date, match?: (data: T) => boolean }} ReceiveOptions
+ */
+
+/**
+ * What a workflow can do. Each step runs the function again from its start, and replays the recorded results.
+ *
+ * So the function must do the same each time. Get times from now, and everything else that varies from call or run.
+ */
+export class Workflow extends Effects {
+  #execution;
+  #tools;
+  /** @type {Map<string, boolean>} */
+  #changes = new Map();
+  #restarts = 0;
+
+  /**
+   * @param {json.Fields} request
+   * @param {import("./execution.js").Execution} execution
+   * @param {import("./tool.js").Tools} tools
+   */
+  constructor(request, execution, tools) {
+    super(request, { now: () => execution.journal.entry.now, act: (build) => this.#act(build) });
+    this.#execution = execution;
+    this.#tools = tools;
+  }
+
+  /**
+   * Performs a tool at most once. The tool is a function of the app, or the name of any tool of the node.
+   * @template {AnyFunction | string} T
+   * @param {T} tool
+   * @param {CallArguments<T>} args
+   * @returns {Promise<CallResult<T>>}
+   */
+  call(tool, ...args) {
+    return this.#call({}, tool, args);
+  }
+
+  /**
+   * Registers a call that is performed if the workflow fails, times out or is cancelled, latest first.
+   * @template {AnyFunction | string} T
+   * @param {T} tool
+   * @param {CallArguments<T>} args
+   */
+  undo(tool, ...args) {
+    this.#undo({}, tool, args);
+  }
+
+  /**
+   * Executes a function that is harmless to repeat, such as a read or a model request, and records its result.
+   *
+   * It may run again after a crash, but never in a replay. The arguments are compared in a replay, but not stored.
+   * @template {unknown[]} A
+   * @template R
+   * @param {(...args: A) => R} fn
+   * @param {A} args
+   * @returns {Promise<json.Stored<Awaited<R>>>}
+   */
+  run(fn, ...args) {
+    return this.#run({}, fn, args);
+  }
+
+  /**
+   * Returns call, undo and run with options, as in ctx.with({ retry: 3 }).call(ship, order). Only call has a timeout.
+   * @param {CallOptions} options
+   * @returns {Pick<Workflow, "call" | "undo" | "run">}
+   */
+  with(options) {
+    return {
+      call: (tool, ...args) => this.#call(options, tool, args),
+      undo: (tool, ...args) => this.#undo(options, tool, args),
+      run: (fn, ...args) => this.#run(options, fn, args),
+    };
+  }
+
+  /**
+   * Waits for a duration or until a time, across restarts.
+   * @param {time.Duration | Date} until
+   * @returns {Promise<void>}
+   */
+  sleep(until) {
+    return this.#operation(() => this.#sleep(until, false));
+  }
+
+  /**
+   * Returns the data of the oldest unread input of a type for which match is true, or waits for one.
+   * @template T
+   * @overload
+   * @param {string} type
+   * @param {Validator<T>} validator
+   * @param {ReceiveOptions<T>} [options]
+   * @returns {Promise<T>}
+   */
+  /**
+   * Returns the data of the oldest unread input of a type for which match is true, or waits for one.
+   * @overload
+   * @param {string} type
+   * @param {ReceiveOptions<any>} [options]
+   * @returns {Promise<any>}
+   */
+  /**
+   * @param {string} type
+   * @param {any[]} rest
+   */
+  receive(type, ...rest) {
+    return this.#operation(() => {
+      const [validator, options = {}] = isValidator(rest[0]) || rest.length > 1 ? rest : [undefined, rest[0]];
+      const { timeout, match } = checkOptions("ctx.receive", options, ["timeout", "match"]);
+      const due = timeout == null ? undefined : time.due(timeout);
+      optionalValidator("the second argument of ctx.receive", validator);
+
+      const name = checkText("type", type);
+      const { id, operation } = this.#execution.start({ kind: "receive", name, validator, match }, timed(due));
+      if (id !== undefined) {
+        this.#execution.takeUnread(id);
+        if (due) this.#execution.setTimer(id, due);
+      }
+      return operation;
+    });
+  }
+
+  /**
+   * Sends an input as send does, and returns what its handler returns. With the type start, it runs a workflow.
+   * @template [T=any]
+   * @param {string} agent
+   * @param {string} run
+   * @param {string} type
+   * @param {unknown} [data]
+   * @param {{ timeout?: time.Duration, answer?: Validator<T> }} [options]
+   * @returns {Promise<T>}
+   */
+  ask(agent, run, type, data, options = {}) {
+    return this.#operation(() => {
+      const { timeout, answer } = checkOptions("ctx.ask", options, ["timeout", "answer"]);
+      const validator = optionalValidator("the answer of ctx.ask", answer);
+      const question = command(agent, run, type, data);
+      if (timeout != null) question.expires_in = time.expiry(timeout); // nobody would wait for the answer
+
+      const detail = `${json.checksum([run, data])} ${timed(timeout)}`;
+      const { id, operation } = this.#execution.start({ kind: "ask", name: `${agent} ${type}`, validator }, detail);
+      if (id !== undefined) {
+        this.#execution.reply.add("commands", { ...question, id: ASK_PREFIX + id });
+        if (timeout != null) this.#execution.setTimer(id, time.due(timeout));
+      }
+      return operation;
+    });
+  }
+
+  /**
+   * Waits for all operations and async functions. It then returns their results, or throws the first one's error.
+   * @template {PromiseLike<unknown>[]} T
+   * @param {T} branches
+   * @returns {Promise<{ [I in keyof T]: Awaited<T[I]> }>}
+   */
+  gather(...branches) {
+    return this.#operation(() => {
+      const { scheduler } = this.#execution;
+      const promises = branches.map((branch) => {
+        if (typeof branch?.then === "function") return (branch instanceof Operation ? branch : scheduler.spawn(branch)).wait();
+        const advice = Array.isArray(branch) ? "write ctx.gather(...branches)" : "pass promises, without await";
+        throw new TypeError(`ctx.gather cannot wait for a value of type ${Object(branch).constructor?.name}: ${advice}`);
+      });
+
+      const results = Promise.allSettled(promises).then((outcomes) =>
+        outcomes.map((outcome) => {
+          if (outcome.status === "rejected") throw outcome.reason;
+          return outcome.value;
+        }),
+      );
+      return this.#execution.track("gather", scheduler.spawn(results));
+    });
+  }
+
+  /**
+   * Guards a change of the code. It is false in a run that had already passed this line, and otherwise true.
+   * @param {string} name
+   */
+  changed(name) {
+    this.#guard(() => {
+      if (this.#changes.has(checkText("name", name))) return;
+      const { journal } = this.#execution;
+      if (journal.live && !journal.changes.includes(name)) journal.changes.push(name);
+      this.#changes.set(name, journal.changes.includes(name));
+    });
+    return this.#changes.get(name) ?? false;
+  }
+
+  /**
+   * Starts the function again with this data and an empty journal. It keeps unread inputs, but no undo.
+   * @param {unknown} [data]
+   * @returns {never}
+   */
+  restart(data) {
+    const execution = this.#execution;
+    const error = this.#guard(() => {
+      if (execution.stopped !== undefined) return execution.refusal();
+      execution.scheduler.restarting = new Restart(json.encode(data));
+      if (++this.#restarts > MAX_CAUGHT_RESTARTS) execution.scheduler.haltCaughtRestart();
+      return execution.scheduler.restarting;
+    });
+
+    // A loop that catches the error gets to its next operation this way, and stays there.
+    if (execution.scheduler.halted) return /** @type {never} */ (new Operation(execution.scheduler));
+    throw error;
+  }
+
+  /**
+   * Runs the body of a method, unless the workflow has halted or its step is over.
+   * @template T
+   * @param {() => T} body
+   */
+  #guard(body) {
+    const { scheduler } = this.#execution;
+    if (currentScope()?.runOf === this) {
+      throw new Error("a function in ctx.run must not use ctx, because a replay does not execute it");
+    }
+    if (!scheduler.halted) return scheduler.guard(body);
+
+    if (!this.#execution.reply.enabled && this.#execution.journal.live) {
+      log(`${location(new Error()) ?? "the workflow"} uses ctx after its step has ended, which has no effect`);
+    }
+    return undefined;
+  }
+
+  /**
+   * @param {() => Operation} start
+   * @returns {Promise<any>}
+   */
+  #operation(start) {
+    const { scheduler } = this.#execution;
+    scheduler.latest = new Error();
+    return this.#guard(start) ?? new Operation(scheduler);
+  }
+
+  /** @param {() => import("./effects.js").Effect} build */
+  #act(build) {
+    this.#guard(() => {
+      const { field, item, action, args } = build();
+      if (action !== undefined) this.#execution.act(`${action} ${json.checksum(args)}`);
+      this.#execution.reply.add(field, item);
+    });
+  }
+
+  /**
+   * @param {CallOptions} options
+   * @param {AnyFunction | string} tool
+   * @param {unknown[]} args
+   */
+  #call(options, tool, args) {
+    return this.#operation(() => {
+      checkOptions("ctx.call", options, ["timeout", "retry", "backoff"]);
+      const { name, attempt } = this.#prepare(tool, args, options.timeout, false);
+      return this.#withRetries(`call ${name}`, attempt, options, false)();
+    });
+  }
+
+  /**
+   * @param {CallOptions} options
+   * @param {AnyFunction | string} tool
+   * @param {unknown[]} args
+   */
+  #undo(options, tool, args) {
+    this.#guard(() => {
+      checkOptions("ctx.undo", options, ["retry", "backoff"]);
+      const { name, attempt } = this.#prepare(tool, args, undefined, true);
+      this.#execution.compensations.push({ name, perform: this.#withRetries(`undo ${name}`, attempt, options, true) });
+    });
+  }
+
+  /**
+   * @param {CallOptions} options
+   * @param {AnyFunction} fn
+   * @param {unknown[]} args
+   */
+  #run(options, fn, args) {
+    return this.#operation(() => {
+      checkOptions("ctx.run", options, ["retry", "backoff"]);
+      if (typeof fn !== "function") {
+        throw new TypeError("ctx.run needs a function, not its result: write ctx.run(f, x) or ctx.run(() => f(x))");
+      }
+      const name = /^[\p{ID_Continue}$]+$/u.test(fn.name) ? fn.name : "";
+      const detail = args.length > 0 ? json.checksum([args, {}]) : ""; // the object stands for Python's keywords
+
+      // The function gets copies, because a replay would not repeat what it does to them.
+      const copies = json.copy(args);
+      const attempt = () => this.#execution.start({ kind: "run", name, fn: () => fn(...copies) }, detail).operation;
+      return this.#withRetries(`run ${name}`.trimEnd(), attempt, options, false)();
+    });
+  }
+
+  /**
+   * Returns a function that starts a call. The arguments are copied now, because the workflow may change them.
+   * @param {AnyFunction | string} target
+   * @param {unknown[]} positional
+   * @param {time.Duration | undefined} timeout
+   * @param {boolean} compensation
+   */
+  #prepare(target, positional, timeout, compensation) {
+    const execution = this.#execution;
+    const { name, args, tool } = this.#tools.request(target, positional);
+    const checksum = json.checksum(args);
+    /** @type {json.Fields} */
+    const call = { tool: name, args: json.encode(args), parallel: true };
+    if (timeout != null) call.expires_in = time.expiry(timeout);
+    if (execution.reply.enabled) checkArguments(tool, call.args);
+    const validator = compensation ? undefined : tool?.result;
+
+    const attempt = () => {
+      const { id, operation } = execution.start({ kind: "call", name, validator, compensation }, checksum);
+      if (id !== undefined && execution.reply.enabled) execution.reply.add("calls", { id, ...call });
+      return operation;
+    };
+    return { name, attempt };
+  }
+
+  /**
+   * Returns a function that starts the first attempt.
+   * @param {string} name
+   * @param {() => Operation} attempt
+   * @param {CallOptions} options
+   * @param {boolean} compensation
+   */
+  #withRetries(name, attempt, { retry = 0, backoff }, compensation) {
+    const execution = this.#execution;
+    if (!Number.isInteger(retry) || retry < 0) throw new TypeError(`retry must be a number of retries, not ${retry}`);
+    const first = backoff === undefined ? 1000 : time.milliseconds(backoff);
+
+    const repeat = async () => {
+      for (let i = 0, delay = first; i < retry; i++, delay = Math.max(first, Math.min(2 * delay, MAX_BACKOFF_MS))) {
+        try {
+          return await attempt();
+        } catch (error) {
+          if (!(error instanceof Failure) || error instanceof Timeout || error instanceof NotPerformed) throw error;
+        }
+        await this.#sleep(`${Math.round(delay)}ms`, compensation);
+      }
+      return await attempt();
+    };
+    return () => execution.track(name, retry === 0 ? attempt() : execution.scheduler.spawn(repeat()));
+  }
+
+  /**
+   * @param {time.Duration | Date} until
+   * @param {boolean} compensation
+   */
+  #sleep(until, compensation) {
+    const due = time.due(until);
+    const { id, operation } = this.#execution.start({ kind: "sleep", name: "", compensation });
+    if (id !== undefined) this.#execution.setTimer(id, due);
+    return operation;
+  }
+}
+
+/**
+ * Marks a wait that has a timer. Its duration is not compared, so a run that already waits keeps the old one.
+ * @param {unknown} timeout
+ */
+function timed(timeout) {
+  return timeout == null ? "" : "timeout";
+}

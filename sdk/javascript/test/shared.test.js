@@ -1,0 +1,83 @@
+// Runs the scenarios and the fixtures that the Python SDK runs too.
+
+import assert from "node:assert/strict";
+import { readFileSync, readdirSync } from "node:fs";
+import { test } from "node:test";
+import { build } from "../../../testdata/sdk/javascript/shop.mjs";
+import { Paused, Sim } from "../index.js";
+import * as json from "../lib/json.js";
+import { programs } from "../lib/program.js";
+
+const TESTDATA = new URL("../../../testdata/sdk/", import.meta.url);
+
+const read = (path) => json.parse(readFileSync(new URL(path, TESTDATA), "utf8"));
+
+class Scenario {
+  lines = [];
+  checked = 0;
+  log = (line) => {
+    this.lines.push(line);
+    return this.lines.filter((logged) => logged === line).length;
+  };
+  sim = new Sim(build(1, this.log));
+
+  async act(action, value) {
+    try {
+      if (action === "deploy") this.sim.deploy(build(value, this.log));
+      else if (action === "fail") await this.sim.resolve(value[0], null, { error: value[1] });
+      else await this.sim[action](...(Array.isArray(value) ? value : [value]));
+    } catch (error) {
+      if (!(error instanceof Paused)) throw error;
+    }
+  }
+
+  checks = {
+    log: (want) => {
+      for (const group of want.map((item) => [item].flat())) {
+        assert.deepEqual(this.lines.slice(this.checked, (this.checked += group.length)).sort(), group.sort());
+      }
+      assert.deepEqual(this.lines.slice(this.checked), []);
+    },
+    events: eachRun((run, want) => {
+      assert.deepEqual(this.sim.events.filter((event) => event.run === run).map(({ type, data }) => [type, data]), want);
+    }),
+    messages: (want) => assert.deepEqual(this.sim.messages.map(({ topic, payload }) => [topic, payload]), want),
+    status: eachRun((run, want) => assert.equal(this.sim.status(run), want)),
+    state: eachRun((run, want) => {
+      for (const key of Object.keys(want)) assert.deepEqual(this.sim.state(run)[key] ?? null, want[key]);
+    }),
+    error: eachRun((run, want) => assert.ok(this.sim.error(run).includes(want), this.sim.error(run))),
+    dead: (want) => {
+      assert.equal(this.sim.deadLetters.length, want.length);
+      this.sim.deadLetters.forEach(({ error }, i) => assert.ok(error.includes(want[i]), error));
+    },
+    approvals: (want) => assert.deepEqual(this.sim.awaitingApproval, want),
+    uncertain: (want) => assert.deepEqual(this.sim.uncertain, want),
+  };
+}
+
+function eachRun(check) {
+  return (want) => Object.entries(want).forEach(([run, value]) => check(run, value));
+}
+
+for (const [name, steps] of Object.entries(read("scenarios.json"))) {
+  test(`scenario: ${name}`, async () => {
+    const scenario = new Scenario();
+    for (const [key, value] of steps.flatMap(Object.entries)) {
+      if (key in scenario.checks) scenario.checks[key](value);
+      else await scenario.act(key, value);
+    }
+  });
+}
+
+for (const file of readdirSync(new URL("journals", TESTDATA))) {
+  for (const [name, { app, request, reply }] of Object.entries(read(`journals/${file}`))) {
+    test(`journal ${file}: ${name}`, async () => {
+      assert.deepEqual(json.parse(await programs.get(build(app, () => 1)).step(request)), reply);
+    });
+  }
+}
+
+test("checksums are those of every SDK", () => {
+  for (const [value, checksum] of read("checksums.json")) assert.equal(json.checksum(value), checksum, json.stringify(value));
+});
