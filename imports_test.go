@@ -187,6 +187,7 @@ var arrows = map[string][]string{
 	"internal/test/benchtest": {
 		"agent", "internal/cli/bench", "internal/sqlite", "internal/test/mqtttest", "internal/test/testkit",
 	},
+	"internal/test/apptest":   {},
 	"internal/test/compat":    {},
 	"internal/test/e2e":       {},
 	"internal/test/leaktest":  {},

@@ -19,12 +19,16 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"postrider/internal/mqtt"
+	"postrider/internal/test/apptest"
 	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/testkit"
 )
 
 func TestMain(m *testing.M) {
-	testscript.Main(m, map[string]func(){"postrider": main})
+	testscript.Main(m, map[string]func(){
+		"postrider": main,
+		"fakeapp":   func() { os.Exit(apptest.Main(os.Args[1])) },
+	})
 }
 
 // TestScript runs the scripts in testdata/script against the real main function. In addition to testscript's built-in

@@ -105,15 +105,16 @@ func (n *Node) supervise(ctx context.Context) error {
 }
 
 // actor adapts a function that runs until its context ends to run.Group. Being stopped during startup is not an error.
-func actor(ctx context.Context, f func(context.Context) error) (execute func() error, interrupt func(error)) {
-	ctx, cancel := context.WithCancel(ctx)
+// The function sees the cause of parent even if the group interrupts it first.
+func actor(parent context.Context, f func(context.Context) error) (execute func() error, interrupt func(error)) {
+	ctx, cancel := context.WithCancelCause(parent)
 	return func() error {
 		err := f(ctx)
 		if ctx.Err() != nil && errors.Is(err, ctx.Err()) {
 			return nil
 		}
 		return err
-	}, func(error) { cancel() }
+	}, func(error) { cancel(context.Cause(parent)) }
 }
 
 // watchFile returns an actor that fails when check reports that a database was removed or replaced. Without it, commits

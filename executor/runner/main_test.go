@@ -75,6 +75,7 @@ type world struct {
 	behavior agent.ToolFunc // of pay and refund; nil: they return their arguments
 	runner   *runner.Runner
 	stop     func()
+	cause    error // of stop
 
 	mu       sync.Mutex
 	requests []agent.ToolRequest
@@ -120,7 +121,7 @@ func (w *world) restart() {
 	steps.Logger, steps.Calls = log, r
 	e = executor.New(w.store, "n1", map[string]agent.Agent{"a": w.agent}, steps)
 	w.must(e.Register(w.Context()))
-	ctx, cancel := context.WithCancel(w.Context())
+	ctx, cancel := context.WithCancelCause(w.Context())
 	var wg sync.WaitGroup
 	for _, run := range []func(context.Context) error{e.Run, r.Run} {
 		wg.Go(func() {
@@ -129,7 +130,7 @@ func (w *world) restart() {
 			}
 		})
 	}
-	w.runner, w.stop = r, func() { cancel(); wg.Wait() }
+	w.runner, w.stop = r, func() { cancel(w.cause); wg.Wait() }
 	w.settle()
 }
 

@@ -29,3 +29,28 @@ func TestShutdownWaitsForTheGracePeriod(t *testing.T) {
 		w.contains("error", w.call("s1").Error, "--stop-timeout (30s)")
 	})
 }
+
+// restartCause is the cause of a shutdown after which the node starts again.
+type restartCause chan struct{}
+
+func (restartCause) Error() string { return "restart" }
+
+func (r restartCause) Abandoned() <-chan struct{} { return r }
+
+func TestRestartInterruptsNoCallUntilItIsAbandoned(t *testing.T) {
+	test(t, runner.Options{Grace: time.Second}, func(w *world) {
+		w.behave(func(ctx context.Context, r agent.ToolRequest) (json.RawMessage, error) {
+			retry.Sleep(ctx, map[string]time.Duration{"pay": 12 * time.Second, "refund": time.Hour}[r.Tool])
+			return nil, ctx.Err()
+		})
+		w.send("r", callsOf("c1 pay"))
+		w.send("s", callsOf("s1 refund"))
+
+		cause := make(restartCause)
+		time.AfterFunc(20*time.Second, func() { close(cause) })
+		w.cause = cause
+		w.stop()
+		w.want("c1:done s1:uncertain", "c1 s1", "")
+		w.contains("error", w.call("s1").Error, "--stop-timeout (1s)")
+	})
+}

@@ -33,8 +33,8 @@ func callNote(c *query.CallInfo) string {
 	if c.WaitsFor != "" {
 		notes = append(notes, "waits for "+c.WaitsFor)
 	}
-	if c.Error != "" {
-		notes = append(notes, record.Shorten(c.Error, 200))
+	if summary, _ := ops.CallError(c); summary != "" {
+		notes = append(notes, record.Shorten(summary, 200))
 	}
 	return strings.Join(notes, "; ")
 }
@@ -47,7 +47,8 @@ func (a *app) printCall(c *query.CallInfo) error {
 	pairs := []string{"id", c.ID, "tenant", c.Tenant, "run", c.Run, "agent", c.Agent, "step", number(c.Step), "call id", c.CallID,
 		"created", ops.Timestamp(c.CreatedUS), "updated", ops.Timestamp(c.UpdatedUS), "attempts", number(c.Attempts),
 		"approved", yesNo(c.Approved), "tool", c.Tool, "args", string(c.Args), "status", c.Status}
-	for _, p := range [][2]string{{"outcome", c.Outcome}, {"result", string(c.Result)}, {"error", c.Error}, {"waits for", c.WaitsFor}} {
+	summary, detail := ops.CallError(c)
+	for _, p := range [][2]string{{"outcome", c.Outcome}, {"result", string(c.Result)}, {"error", summary}, {"waits for", c.WaitsFor}} {
 		if p[1] != "" {
 			pairs = append(pairs, p[0], p[1])
 		}
@@ -74,7 +75,10 @@ func (a *app) printCall(c *query.CallInfo) error {
 	for _, line := range callAdvice(c) {
 		pairs, label = append(pairs, label, line), ""
 	}
-	return a.fields(pairs...)
+	if err := a.fields(pairs...); err != nil {
+		return err
+	}
+	return a.printDetail("ERROR DETAIL", detail)
 }
 
 // warnOfSurvivors prints the result of ops.SurvivorWarning.

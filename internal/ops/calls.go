@@ -1,6 +1,8 @@
 package ops
 
 import (
+	"strings"
+
 	"context"
 	"errors"
 
@@ -8,6 +10,15 @@ import (
 	"postrider/executor/query"
 	"postrider/internal/sqlite"
 )
+
+// CallError splits the error of a call. For an unknown outcome, the lines after the first are a traceback.
+func CallError(c *query.CallInfo) (summary, detail string) {
+	if c.Finished() {
+		return c.Error, ""
+	}
+	summary, detail, _ = strings.Cut(c.Error, "\n")
+	return summary, detail
+}
 
 // Call returns a call as calls ls and calls show print it.
 func Call(c *query.CallInfo) []byte {

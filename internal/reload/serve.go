@@ -96,13 +96,20 @@ func (s *server) answerNext(ctx context.Context) error {
 	return nil
 }
 
-// reloadAll reloads the agents and the apps concurrently and independently.
+// reloadAll reloads the agents concurrently and independently. The apps come first, because the edited file of an llm
+// agent may name a new tool.
 func (s *server) reloadAll(ctx context.Context) Outcome {
 	ctx, cancel := context.WithTimeout(ctx, agentTimeout)
 	defer cancel()
 
-	outcomes := make([]AgentOutcome, len(s.agents))
 	var all sync.WaitGroup
+	apps := make([]AppOutcome, len(s.apps))
+	for i, app := range s.apps {
+		all.Go(func() { apps[i] = s.reloadApp(ctx, app) })
+	}
+	all.Wait()
+
+	outcomes := make([]AgentOutcome, len(s.agents))
 	for i, name := range slices.Sorted(maps.Keys(s.agents)) {
 		outcomes[i] = AgentOutcome{Agent: name, Status: Skipped}
 		r, ok := s.agents[name].(reloader)
@@ -119,11 +126,6 @@ func (s *server) reloadAll(ctx context.Context) Outcome {
 			outcomes[i].Status = Reloaded
 			s.log.Info("agent reloaded", "agent", name)
 		})
-	}
-
-	apps := make([]AppOutcome, len(s.apps))
-	for i, app := range s.apps {
-		all.Go(func() { apps[i] = s.reloadApp(ctx, app) })
 	}
 	all.Wait()
 
@@ -145,9 +147,6 @@ func (s *server) reloadApp(ctx context.Context, app App) AppOutcome {
 	}
 
 	s.log.Info("app reloaded", "app", app.String())
-	if changes != "" {
-		s.log.Warn("changes of an app need a restart of the node", "app", app.String(), "changes", changes)
-	}
 	return AppOutcome{App: app.String(), Status: Reloaded, NeedsRestart: changes}
 }
 

@@ -86,7 +86,8 @@ func (c *chat) reportChanges(ctx context.Context) error {
 
 // describeCall returns a call's outcome, or why it is delayed. It returns "" for a call that proceeds normally.
 func describeCall(call *query.CallInfo) string {
-	reason := record.Shorten(call.Error, 1000)
+	summary, _ := ops.CallError(call)
+	reason := record.Shorten(summary, 1000)
 	switch {
 	case call.Outcome == "ok":
 		return "ok " + record.Shorten(string(call.Result), MaxExcerpt)

@@ -30,7 +30,7 @@ func OpenApps(ctx context.Context, commands []string, o app.Options) (*app.Set, 
 		return nil, WithHint(err, "an app's tool process does not get the API keys of llm agents (%s); "+
 			"if the app needs one, give the agent another variable with api_key_env", strings.Join(o.Tools.HiddenEnv, ", "))
 	case failedStart:
-		return nil, WithHint(err, "fix the program; the command runs with sh -c in the current directory")
+		return nil, WithHint(err, "fix the program; if it does not use an SDK, host it with --agent NAME=exec:COMMAND")
 	}
 	return nil, &UsageError{err}
 }

@@ -126,8 +126,25 @@ func (a *App) refresh(ctx context.Context, version int) error {
 		if f := a.lastFailure(); f != nil && time.Now().Before(f.retryAt) && f.version == a.pool.Version() {
 			return f.err
 		}
-		return a.load(ctx, nil)
+
+		before := a.generation()
+		if err := a.load(ctx, nil); err != nil || before.process == nil || a.set.o.Exec.Reload {
+			return err
+		}
+		if before.Changes(a.Declaration().Layout) != "" {
+			a.warnOfChanges()
+		}
+		return nil
 	})
+}
+
+// warnOfChanges logs and returns the declared changes that the node cannot apply while it runs.
+func (a *App) warnOfChanges() string {
+	changes := a.hostedLayout().Changes(a.Declaration().Layout)
+	if changes != "" {
+		a.log.Warn("changes of an app need a restart of the node", "changes", changes)
+	}
+	return changes
 }
 
 func (a *App) whileLoading(ctx context.Context, f func() error) error {
@@ -328,7 +345,7 @@ func (a *App) Reload(ctx context.Context) (needsRestart string, err error) {
 	case a.set.o.Exec.Reload: // the node restarts by itself
 		return "", nil
 	}
-	return a.hostedLayout().Changes(a.Declaration().Layout), nil
+	return a.warnOfChanges(), nil
 }
 
 // close stops all processes.

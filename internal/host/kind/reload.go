@@ -75,11 +75,14 @@ func (w *watcher) watch(loaded []string, started time.Time) {
 
 	edited := false
 	for _, path := range slices.Concat(loaded, importedScripts(findSources(".", w.commands))) {
-		if _, known := w.files[path]; known || !w.update(path) {
+		if slices.Contains(w.loaded, path) {
 			continue
 		}
 
 		w.loaded = append(w.loaded, path)
+		if _, known := w.files[path]; known || !w.update(path) {
+			continue
+		}
 		if ctime := w.files[path].stamp.ctime; time.Unix(ctime.Unix()).After(started) {
 			edited = true
 			removeBytecode(path)
@@ -105,6 +108,8 @@ func (w *watcher) check() int {
 		}
 	}
 	switch {
+	case first && len(w.files) == 0 && w.onNewCode != nil:
+		w.log.Info("found no source file in the app's command, so only the files that the app reports are watched")
 	case first && len(w.files) == 0:
 		w.log.Info("found no source file in the agent's command, so edits are not reloaded")
 	case first:

@@ -16,7 +16,7 @@ import (
 func (e *Exec) replaceOlder(p *process) {
 	version := e.watcher.current()
 	if e.watcher.onNewCode != nil {
-		e.watcher.onNewCode(p.version)
+		e.watcher.onNewCode(version) // p may have loaded an edit that was made during its start
 	}
 
 	e.mu.Lock()

@@ -1,34 +1,20 @@
 package kind
 
 import (
-	"context"
-	"errors"
-	"fmt"
 	"path/filepath"
 	"regexp"
 	"time"
-
-	"postrider/agent"
 )
 
 // Shared is a pool of processes that serves several agents. Its program selects the agent by a field of the request.
 type Shared struct{ *Exec }
 
 // NewShared returns a pool that runs launch, which is command with a prefix that sets variables. onNewCode is called
-// with a process's version of the code when that process has completed its first step, unless o.Reload is set.
+// with the current version of the code whenever a process has completed its first step, unless o.Reload is set.
 func NewShared(name, command, launch string, o ExecOptions, onNewCode func(version int)) Shared {
 	e := NewExec(name, command, o)
 	e.command, e.watcher.onNewCode = launch, onNewCode
 	return Shared{e}
-}
-
-// Step is Exec.Step, but its errors name the agent instead of the pool.
-func (s Shared) Step(ctx context.Context, step agent.Step) (agent.Effects, error) {
-	effects, err := s.step(ctx, step)
-	if _, fromAgent := errors.AsType[*agent.Error](err); err == nil || fromAgent {
-		return effects, err
-	}
-	return agent.Effects{}, fmt.Errorf("agent %s, step %s: %w", step.Agent, step.ID(), err)
 }
 
 // Version checks the program's files, and returns a number that grows with each edit.

@@ -127,7 +127,7 @@ func importedTrees(path string, siblings []os.DirEntry) (files []string) {
 	}
 
 	var imported []string
-	for _, match := range localImport.FindAllSubmatch(readStart(path), -1) {
+	for _, match := range localImport.FindAllSubmatch(readStart(path, 16<<10), -1) {
 		imported = append(imported, string(match[1])+string(match[2]))
 	}
 	for _, entry := range siblings {
@@ -150,7 +150,7 @@ func importedScripts(roots []string) []string {
 	files := slices.DeleteFunc(slices.Clone(roots), func(path string) bool { return language(path) != ".js" })
 	first := len(files)
 	for i := 0; i < len(files) && len(files)-first < maxImported; i++ {
-		for _, match := range relativeImport.FindAllSubmatch(readStart(files[i]), -1) {
+		for _, match := range relativeImport.FindAllSubmatch(readStart(files[i], 1<<20), -1) {
 			path := resolveScript(filepath.Join(filepath.Dir(files[i]), string(match[1])))
 			if path != "" && !slices.Contains(files, path) {
 				files = append(files, path)
@@ -178,15 +178,15 @@ func resolveScript(path string) string {
 	return ""
 }
 
-// readStart returns as much of a file as its imports are likely to take. A bundle may have megabytes.
-func readStart(path string) []byte {
+// readStart returns at most limit bytes of a file. A bundle may have megabytes.
+func readStart(path string, limit int64) []byte {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil // the agent cannot read it either
 	}
 	defer f.Close()
 
-	start, _ := io.ReadAll(io.LimitReader(f, 16<<10))
+	start, _ := io.ReadAll(io.LimitReader(f, limit))
 	return start
 }
 

@@ -47,6 +47,7 @@ type AppProcess struct {
 
 // function is a call that was sent and has no response yet.
 type function struct {
+	attempt  context.Context       // ends with its timeout
 	onResult func(json.RawMessage) // see Running
 }
 
@@ -193,7 +194,7 @@ func (p *AppProcess) CallDeferred(ctx context.Context, r agent.ToolRequest) (int
 	}
 
 	p.mu.Lock()
-	p.running[r.Key] = &function{}
+	p.running[r.Key] = &function{attempt: ctx}
 	p.mu.Unlock()
 
 	x := &exchange{method: methodCall, onReply: func(reply *jsonrpc.Response) { p.finish(r.Key, reply) }}
@@ -232,8 +233,10 @@ func (p *AppProcess) finish(key string, reply *jsonrpc.Response) {
 	if f == nil {
 		return
 	}
-	if f.onResult != nil && reply != nil && reply.Error == nil {
-		if result, err := p.result(reply.Result); err == nil {
+	if reply != nil && f.attempt.Err() != nil {
+		result, err := p.result(reply.Result)
+		p.server.log.Warn("a function has returned after its timeout", "call", key, "succeeded", err == nil)
+		if err == nil && f.onResult != nil {
 			f.onResult(result)
 		}
 	}

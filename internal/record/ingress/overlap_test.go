@@ -99,3 +99,31 @@ func TestTopicsThatStartWithADollar(t *testing.T) {
 		}
 	}
 }
+
+func TestMergedRulesGiveARunOneInput(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		second Rule
+		merged bool
+		want   int
+	}{
+		{Rule{"hall/#", "a", "hall"}, true, 1},
+		{Rule{"hall/#", "a", "{0}"}, true, 1},
+		{Rule{"hall/#", "a", "hall"}, false, 2},
+		{Rule{"hall/#", "a", "{1...}"}, true, 2},
+		{Rule{"hall/#", "a", ""}, true, 2},
+		{Rule{"hall/#", "b", "hall"}, true, 2},
+	} {
+		in := &Ingress{Node: "n", Rules: []Rule{{"hall/+", "a", "hall"}, c.second}}
+		if c.merged {
+			in.Merged = in.Rules[1:]
+		}
+
+		if got := len(in.Decode("hall/door", []byte("1"), false)); got != c.want {
+			t.Errorf("%+v: %d inputs, want %d", c, got, c.want)
+		}
+		if got := len(in.Decode("hall/door/lock", []byte("1"), false)); got != 1 {
+			t.Errorf("%+v: %d inputs for a topic of the second rule, want 1", c, got)
+		}
+	}
+}

@@ -7,6 +7,7 @@ import (
 	h "maragu.dev/gomponents/html"
 
 	"postrider/executor/query"
+	"postrider/internal/ops"
 	"postrider/internal/record"
 	"postrider/outbox"
 )
@@ -69,7 +70,8 @@ func (c *Console) callItems(status string) func(context.Context) (g.Group, int64
 		return g.Map(calls, func(call query.CallInfo) g.Node {
 			cause, label := code(record.Shorten(string(call.Args), inlineBytes)), "Review"
 			if status == query.CallUncertain {
-				cause, label = text("It may or may not have been performed: "+record.Shorten(call.Error, 300)), "Resolve"
+				summary, _ := ops.CallError(&call)
+				cause, label = text("It may or may not have been performed: "+record.Shorten(summary, 300)), "Resolve"
 			}
 			// A decision is offered only next to the complete arguments.
 			return item("call-"+call.ID, badge(status), g.Group{h.Strong(text(call.Tool)), g.Text(" called by "), runLink(call.Tenant, call.Run)}, cause,

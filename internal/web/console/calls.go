@@ -54,6 +54,7 @@ func callBadge(call *query.CallInfo) g.Node {
 // callCard shows a call and the decisions that its status allows. The arguments are never shortened or reformatted, because a
 // decision covers all of them.
 func (c *Console) callCard(call *query.CallInfo, back string) g.Node {
+	summary, detail := ops.CallError(call)
 	survivors := ops.SurvivorWarning(c.Node.Store, call)
 	return h.Section(h.ID("call-"+call.ID), h.Class("card"), h.H2(text(call.Tool), g.Text(" "), callBadge(call)), padded(
 		facts(fact(true, "Run", runLink(call.Tenant, call.Run), muted(g.Textf(" · step %d", call.Step))),
@@ -62,7 +63,8 @@ func (c *Console) callCard(call *query.CallInfo, back string) g.Node {
 			fact(call.ExpiresUS != 0 && !call.Finished(), "Expires", relativeTime(call.ExpiresUS)),
 			fact(call.Attempts > 0, "Attempts", g.Text(quantity(call.Attempts))),
 			fact(call.WaitsFor != "", "Waits for", link(pathOf("calls", call.WaitsFor), "another call of the run")),
-			fact(call.Error != "", "Cause", text(record.Shorten(call.Error, previewBytes)))),
+			fact(summary != "", "Cause", text(record.Shorten(summary, previewBytes)))),
+		g.If(detail != "", h.Div(h.H3(g.Text("Error detail")), h.Pre(h.Class("arguments"), h.Code(exactText(detail))))),
 		h.Div(h.H3(g.Text("Arguments")), h.Pre(h.Class("arguments"), h.Code(exactText(string(call.Args))))),
 		g.If(call.Result != nil, h.Div(h.H3(g.Text("Result")), jsonBlock(call.Result, fullBytes))),
 		g.If(survivors != "", notice("warn", g.Text("Its "+survivors+"."))),

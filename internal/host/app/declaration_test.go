@@ -1,0 +1,40 @@
+package app
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"postrider/internal/record"
+)
+
+func TestDeclarationNeedsAKnownVersion(t *testing.T) {
+	t.Parallel()
+	for meta, want := range map[string]string{
+		`null`:                      "must be an object with a version",
+		`{"version":"1"}`:           "must be an object with a version",
+		`{"version":2,"agents":42}`: "protocol version 2",
+	} {
+		if _, err := parseDeclaration([]byte(meta), nil); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %s", meta, err, want)
+		}
+	}
+}
+
+func FuzzParseDeclaration(f *testing.F) {
+	f.Add(`{"version":1,"agents":[{"name":"a"}],"subscriptions":[{"filter":"x/+","agent":"a","run":"{1}"}],
+		"schedules":[{"spec":"@every 1m","agent":"a","run":"r"}]}`, `{"name":"pay","_meta":{"postrider/approve":true}}`)
+
+	f.Fuzz(func(t *testing.T, meta, tool string) {
+		d, err := parseDeclaration([]byte(meta), []json.RawMessage{[]byte(tool)})
+		if err != nil {
+			return
+		}
+		if name := d.Tools[0].Name; record.CheckName(name) != nil || d.tool(name) == nil {
+			t.Errorf("the tool %q was accepted, but is invalid or cannot be found", name)
+		}
+		if changes := d.Changes(d.Layout); changes != "" {
+			t.Errorf("the layout differs from itself: %s", changes)
+		}
+	})
+}
