@@ -117,8 +117,10 @@ func randomScript(random *rand.Rand) string {
 	pick := func(options ...string) string { return options[random.IntN(len(options))] }
 	command := func() string {
 		return `{"type": "t", "data": ` + pick(`{}`, `{"events": [{"type": "got"}]}`) +
-			pick(``, ``, `, "run": "r0"`, `, "run": "r1"`, `, "agent": "a@n1"`, `, "agent": "b", "run": "x"`, `, "agent": "c@n3", "run": "x"`) +
-			pick(``, `, "id": "t0"`, `, "id": "t1"`) + pick(``, ``, `, "in": "1m"`, `, "in": "30h"`, `, "at": "2100-01-01T00:00:00+01:00"`) +
+			pick(``, ``, `, "run": "r0"`, `, "run": "r1"`, `, "agent": "a@n1"`,
+				`, "agent": "b", "run": "x"`, `, "agent": "c@n3", "run": "x"`) +
+			pick(``, `, "id": "t0"`, `, "id": "t1"`) +
+			pick(``, ``, `, "in": "1m"`, `, "in": "30h"`, `, "at": "2100-01-01T00:00:00+01:00"`) +
 			pick(``, ``, `, "expires_in": "1h"`, `, "reply_to": "t1"`) + `}`
 	}
 
@@ -180,7 +182,12 @@ func (n *node) operate(random *rand.Rand, clock *testkit.Clock, run string, rete
 
 func TestReplayOfUnchangedCodeHasNoDifferences(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(testsize.Full(3, 12)) {
+	seeds := []uint64{0, 35, 56, 106} // apart from 0, each has a rare combination with retention
+	for seed := range uint64(testsize.Full(0, 8)) {
+		seeds = append(seeds, seed+1)
+	}
+
+	for _, seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 0))
 			n, clock := newReplayNode(t, digesting)
@@ -200,8 +207,9 @@ func TestReplayOfUnchangedCodeHasNoDifferences(t *testing.T) {
 				if steps += report.Steps; len(report.Differences) > 0 {
 					t.Fatalf("after %d actions, in %v: %q", i+1, report.DifferingRuns, differences(report))
 				}
+				neverStored := []replay.Reason{replay.NoCommand, replay.NoCancel, replay.NoExpiry}
 				for _, g := range report.Gaps {
-					if !retention && !slices.Contains([]replay.Reason{replay.NoCommand, replay.NoCancel, replay.NoExpiry}, g.Reason) {
+					if !retention && !slices.Contains(neverStored, g.Reason) {
 						t.Errorf("without retention, there is the gap %+v", g)
 					}
 				}
@@ -358,7 +366,8 @@ func TestReplayReadsOlderFormatsWithoutUpgrading(t *testing.T) {
 				t.Fatal(err, readErr)
 			}
 		}
-		_, err = db.Exec(fmt.Sprintf("PRAGMA application_id = %d; PRAGMA user_version = %d", sqlite.NodeSchema("", path).AppID, version))
+		_, err = db.Exec(fmt.Sprintf("PRAGMA application_id = %d; PRAGMA user_version = %d",
+			sqlite.NodeSchema("", path).AppID, version))
 		if err := errors.Join(err, db.Close()); err != nil {
 			t.Fatal(err)
 		}

@@ -110,7 +110,7 @@ func (a *app) runReplay(ctx context.Context, o replayFlags) error {
 	if _, outage := errors.AsType[*agent.OutageError](err); outage {
 		err = cmdkit.WithHint(err, "check that the new code is running at this address")
 	}
-	if report == nil || err != nil && report.Runs == 0 {
+	if report == nil || err != nil && report.Checked == 0 && report.Differing == 0 {
 		return err
 	}
 

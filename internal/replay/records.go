@@ -85,13 +85,13 @@ func (s *step) readRecords(ctx context.Context, tx *sqlite.Snapshot, r *run, aft
 
 	// The range may begin with the runtime's events about the previous step, which need not exist.
 	s.records.complete = int64(len(rows)) == upTo-from || len(rows) > 0 && rows[0].step < n
-	if after < b.forkLSN { // a restore divides a step if retention has deleted its first records; see history.Rekey
+
+	// A restore divides a step if retention has deleted its first records; see history.Rekey.
+	if after < b.forkLSN && b.openedUS > s.committedUS {
 		var divided bool
-		err := tx.QueryRowContext(ctx, `SELECT p.gone_lsn > ? AND b.opened_us > ?
-			FROM branch b
-			JOIN branch p ON p.id = b.parent
-			WHERE b.id = ?`,
-			after, s.committedUS, b.id).Scan(&divided)
+		err := tx.QueryRowContext(ctx,
+			"SELECT EXISTS (SELECT 1 FROM branch WHERE run = ? AND id < ? AND head_step = ? AND gone_lsn > ?)",
+			r.id, b.id, n-1, after).Scan(&divided)
 		if err != nil {
 			return err
 		}

@@ -92,6 +92,9 @@ func Run(ctx context.Context, store *sqlite.Store, executor Executor, o Options)
 	}
 
 	err := p.replayRuns(ctx)
+	if err != nil {
+		p.report.Runs = p.total
+	}
 	p.report.finish(err == nil)
 	return p.report, err
 }
