@@ -3,9 +3,17 @@
 package main
 
 import (
+	"embed"
 	"os"
 
 	"postrider/internal/cli"
 )
 
-func main() { os.Exit(cli.Main()) }
+// sdkSources is embedded here because a package in sdk would be public, and one in internal cannot reach these files.
+// The patterns name files, because a directory would include caches and leave out names that start with an underscore.
+//
+//go:embed sdk/python/pyproject.toml sdk/python/postrider/*.py sdk/python/postrider/py.typed
+//go:embed sdk/javascript/package.json sdk/javascript/index.* sdk/javascript/lib/*.js
+var sdkSources embed.FS
+
+func main() { os.Exit(cli.Main(sdkSources)) }

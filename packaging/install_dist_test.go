@@ -121,6 +121,29 @@ func (s *terminal) getStarted(program string) {
 	if hints += log.String(); !strings.Contains(hints, `"`+program+" send hello") || strings.Contains(hints, "go run") || strings.Contains(hints, "devel") {
 		s.t.Errorf("the hints must use %s:\n%s", program, hints)
 	}
+
+	for _, lang := range []string{"python", "node"} {
+		s.startApp(program, lang)
+	}
+}
+
+// startApp tests and runs an app with the SDK that the program has embedded.
+func (s *terminal) startApp(program, lang string) {
+	s.t.Helper()
+	var printed struct{ Test, Dev, Send, Deliver, Show string }
+	if err := json.Unmarshal([]byte(s.run(program+" init "+lang+"-app --sdk --lang "+lang+" -o json")), &printed); err != nil {
+		s.t.Fatal(err)
+	}
+	s.run(printed.Test)
+
+	db := " --db " + lang + ".db"
+	_, stop := s.startNode(printed.Dev + db)
+	s.run(printed.Send + db + "\n" + printed.Deliver + db)
+	testkit.Eventually(s.t, "the fold shows the workflow's result", func() bool {
+		out, _ := s.command(printed.Show + db).Output()
+		return bytes.Contains(out, []byte(`"charged 1250"`))
+	})
+	stop()
 }
 
 func checkout(t *testing.T) string {

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"log/slog"
 	"os"
 	"slices"
@@ -26,9 +27,9 @@ import (
 	"postrider/node"
 )
 
-// Main runs the command that os.Args names and returns the exit code.
-func Main() int {
-	a := &app{Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr}
+// Main runs the command that os.Args names and returns the exit code. sdkSources has the repository's directory sdk.
+func Main(sdkSources fs.FS) int {
+	a := &app{Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, sdkSources: sdkSources}
 	err := a.execute(context.Background(), a.rootCommand())
 	if err == nil {
 		return 0
@@ -46,6 +47,7 @@ func Commands() *cobra.Command { return (&app{Stdout: io.Discard, Stderr: io.Dis
 type app struct {
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
+	sdkSources     fs.FS
 
 	Log        *slog.Logger
 	db, foldDB string
@@ -144,7 +146,7 @@ Exit codes:
 	f.StringVar(&a.logFormat, "log-format", "text", "log `FORMAT`: text or json")
 	cobra.EnableCommandSorting = false // help lists commands in the order they are added
 	help := a.helpCommand(root)
-	addCommandGroup(root, "Get started", a.demoCommand(), a.initCommand(), a.devCommand())
+	addCommandGroup(root, "Get started", a.demoCommand(), a.initCommand(), a.sdkCommand(), a.devCommand())
 	addCommandGroup(root, "Run a node", a.serveCommand(), a.reloadCommand(), a.relayCommand())
 	addCommandGroup(root, "Work with runs", a.sendCommand(), a.chatCommand(), a.runsCommand(), a.rewindCommand(), a.replayCommand(), a.callsCommand(), a.inboxCommand(), a.outboxCommand(), a.auditCommand())
 	addCommandGroup(root, "Consume events", a.foldCommand())

@@ -16,37 +16,93 @@ import (
 
 func (a *app) initCommand() *cobra.Command {
 	var lang string
+	var withSDK bool
 	c := &cobra.Command{
 		Use:   "init DIR",
-		Short: "Write a working agent in Python, Node.js or Go, or an LLM agent",
-		Long: `Write a small agent into DIR, and print the commands that run it from the current directory. The agent is named after
-DIR, and needs no libraries. In a programming language, it counts the inputs of each run and emits an event for each.
+		Short: "Write a working app or agent in Python, Node.js or Go, or an LLM agent",
+		Long: `Write a small program into DIR, and print the commands that run it from the current directory. It needs no network, and
+nothing to be installed but its language.
+
+With --sdk, it is an app with a workflow, two tools and an agent. DIR/postrider gets a copy of the SDK.
+
+  --lang python   app.py and test_app.py, for Python 3.9 or later
+  --lang node     app.mjs and app.test.mjs, for Node.js 18 or later
+
+Without --sdk, it is one agent that is named after DIR. In a programming language, it uses the agent protocol directly,
+counts the inputs of each run, and emits an event for each.
 
   --lang python   agent.py, for Python 3.9 or later
   --lang node     agent.mjs, for Node.js 18 or later
   --lang go       main.go and go.mod, for Go 1.21 or later
   --lang llm      agent.md, an assistant for a model server such as Ollama
 
-DIR is created if it does not exist. No file is overwritten: an existing go.mod is kept, and if the agent's source file
-exists, the command fails with exit code 4.`,
-		Example: "  postrider init counter --lang python\n  postrider init . --lang go",
+DIR is created if it does not exist. No file is overwritten: an existing go.mod is kept, and so is an up-to-date copy
+of the SDK. If another of the files exists, the command writes nothing, and fails with exit code 4.`,
+		Example: "  postrider init shop --sdk\n  postrider init counter --lang python\n  postrider init . --lang go",
 		Args:    a.rejectFlags(a.args(1, "DIR"), "db", "tenant"),
-		RunE:    func(_ *cobra.Command, given []string) error { return a.initAgent(given[0], lang) },
+		RunE:    func(_ *cobra.Command, given []string) error { return a.initProject(given[0], lang, withSDK) },
 
 		ValidArgsFunction: cobra.FixedCompletions(nil, cobra.ShellCompDirectiveFilterDirs),
 	}
 	c.Flags().StringVar(&lang, "lang", "python", "`LANGUAGE` of the agent: python, node, go or llm")
+	c.Flags().BoolVar(&withSDK, "sdk", false, "write an app that uses the SDK, and its test; for python and node")
 	return c
 }
 
-func (a *app) initAgent(dir, lang string) error {
+func (a *app) initProject(dir, lang string, withSDK bool) error {
 	language, err := starter.Lookup(lang)
 	if err != nil {
 		return cmdkit.Usagef("--lang: %w", err)
 	}
-	if cmdkit.Escape(dir) != dir { // the commands could not be printed as they must be typed
-		return cmdkit.Usagef("init: DIR %q has a control character or is not UTF-8", dir)
+	if err := checkProjectDir("init", dir); err != nil {
+		return err
 	}
+
+	if withSDK {
+		return a.initApp(dir, language)
+	}
+	return a.initAgent(dir, language)
+}
+
+// checkProjectDir refuses a directory whose name could not be printed as it must be typed.
+func checkProjectDir(command, dir string) error {
+	if cmdkit.Escape(dir) != dir {
+		return cmdkit.Usagef("%s: DIR %q has a control character or is not UTF-8", command, dir)
+	}
+	return nil
+}
+
+func (a *app) initApp(dir string, language starter.Language) error {
+	sdk, err := a.embeddedSDK(language)
+	if err != nil {
+		return cmdkit.WithHint(err, "leave out --sdk to write an agent that needs none")
+	}
+	files, err := sdk.WriteApp(dir)
+	if err != nil {
+		return fmt.Errorf("write the app: %w", err)
+	}
+
+	var words []string
+	for _, word := range sdk.TestCommand(dir) {
+		words = append(words, shellQuote(word)) // an interactive shell would expand a ! in double quotes
+	}
+	test := strings.Join(words, " ")
+	dev := programName() + " dev --app " + shellQuote(shellCommand(sdk.AppCommand(dir)))
+	start := programName() + " send order order-1 --type start --data 1250"
+	deliver := programName() + " send order order-1 --type delivered"
+	show := programName() + " fold show order-1"
+	if a.output != "table" {
+		return a.printJSON(ops.Object("agent", "order", "lang", language.Name, "files", files, "test", test, "dev", dev,
+			"send", start, "deliver", deliver, "show", show))
+	}
+
+	_, err = fmt.Fprintf(a.Stdout, "Created %s. Test the app:\n\n  %s\n\nStart a node that hosts it:\n\n  %s\n\n"+
+		"Then, in a second terminal in this directory, start an order, report its delivery, and list its events:\n\n"+
+		"  %s\n  %s\n  %s\n", strings.Join(files, ", "), test, dev, start, deliver, show)
+	return err
+}
+
+func (a *app) initAgent(dir string, language starter.Language) error {
 	absolute, err := filepath.Abs(dir)
 	if err != nil {
 		return fmt.Errorf("find the directory %s: %w", dir, err)
@@ -66,6 +122,9 @@ func (a *app) initAgent(dir, lang string) error {
 	}
 	_, err = fmt.Fprintf(a.Stdout, "Created %s. Start a node that hosts the agent:\n\n  %s\n\nThen, in a second terminal in this directory, send it an input:\n\n  %s\n",
 		strings.Join(files, " and "), dev, send)
+	if err == nil && language.HasSDK() {
+		_, err = fmt.Fprint(a.Stdout, "\nTo write workflows, tools and agents as ordinary functions, with tests, run init with --sdk.\n")
+	}
 	return err
 }
 

@@ -1,4 +1,5 @@
-// Package starter writes the source of a small working agent, for postrider init. It never overwrites a file.
+// Package starter writes the source of a small working agent or app, and keeps a project's copy of the SDK up to date. It
+// never overwrites a file of the user's.
 package starter
 
 import (
@@ -21,12 +22,20 @@ var (
 	goSource string
 	//go:embed templates/agent.md
 	llmSource string
+	//go:embed templates/python/app.py
+	pythonApp string
+	//go:embed templates/python/test_app.py
+	pythonAppTest string
+	//go:embed templates/node/app.mjs
+	nodeApp string
+	//go:embed templates/node/app.test.mjs
+	nodeAppTest string
 )
 
 // goMod is not a template file, because go:embed cannot read from a directory that has a go.mod.
 const goMod = "module agent\n\ngo 1.21\n"
 
-// ErrExists means that the directory already has a file with the name of the agent's source.
+// ErrExists means that the directory already has a file that init would write.
 var ErrExists = errors.New("already exists")
 
 type file struct{ name, text string }
@@ -38,12 +47,15 @@ type Language struct {
 	source  file
 	support []file                            // written only if missing
 	command func(dir, source string) []string // nil for an LLM agent, which is not a program
+	sdk     *sdkSupport                       // nil if the language has no SDK
 }
 
 var languages = []Language{
-	{Name: "python", aliases: []string{"py", "python3"}, source: file{"agent.py", pythonSource}, command: interpretedBy("python3")},
+	{Name: "python", aliases: []string{"py", "python3"}, source: file{"agent.py", pythonSource}, command: interpretedBy("python3"),
+		sdk: pythonSDK},
 	// An .mjs file is a module whatever a package.json above it says.
-	{Name: "node", aliases: []string{"js", "javascript", "nodejs", "node.js"}, source: file{"agent.mjs", nodeSource}, command: interpretedBy("node")},
+	{Name: "node", aliases: []string{"js", "javascript", "nodejs", "node.js"}, source: file{"agent.mjs", nodeSource}, command: interpretedBy("node"),
+		sdk: nodeSDK},
 	{Name: "go", aliases: []string{"golang"}, source: file{"main.go", goSource}, support: []file{{"go.mod", goMod}}, command: goRun},
 	{Name: "llm", aliases: []string{"markdown", "md"}, source: file{"agent.md", llmSource}},
 }
@@ -104,6 +116,9 @@ func Lookup(name string) (Language, error) {
 // IsLLM reports whether the agent is of kind llm, so that it has no Command.
 func (l Language) IsLLM() bool { return l.command == nil }
 
+// HasSDK reports whether there is an SDK for the language.
+func (l Language) HasSDK() bool { return l.sdk != nil }
+
 // Command returns the program and arguments that run the agent in dir from the current directory.
 func (l Language) Command(dir string) []string { return l.command(filepath.Clean(dir), l.source.name) }
 
@@ -138,7 +153,7 @@ func create(path, text string) error {
 		return err
 	}
 	_, err = f.WriteString(text)
-	if err = errors.Join(err, f.Close()); err != nil {
+	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return errors.Join(err, os.Remove(path))
 	}
 	return nil

@@ -31,7 +31,7 @@ const asCLI = "ADMINAPI_TEST_AS_CLI"
 
 func TestMain(m *testing.M) {
 	if os.Getenv(asCLI) != "" {
-		os.Exit(cli.Main())
+		os.Exit(cli.Main(nil))
 	}
 	leaktest.Main(m)
 }

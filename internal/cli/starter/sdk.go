@@ -1,0 +1,219 @@
+package starter
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+)
+
+// SDKDir is the name of the directory in a project that holds its copy of the SDK.
+const SDKDir = "postrider"
+
+var (
+	// ErrNoSDK means that there is no SDK for a language.
+	ErrNoSDK = errors.New("there is an SDK only for python and node")
+
+	// ErrUnknownLanguage means that a project's files do not determine its language.
+	ErrUnknownLanguage = errors.New("cannot tell the project's language")
+)
+
+// sdkSupport describes the SDK of a language.
+type sdkSupport struct {
+	title   string
+	read    func(sources fs.FS) (map[string][]byte, error) // returns the files of a copy
+	markers []string                                       // patterns for the files of a project in this language
+	app     file
+	test    file
+	runTest func(dir, test string) []string
+}
+
+var pythonSDK = &sdkSupport{
+	title:   "Python",
+	read:    readPythonSDK,
+	markers: []string{"*.py", "pyproject.toml", "requirements.txt"},
+	app:     file{"app.py", pythonApp},
+	test:    file{"test_app.py", pythonAppTest},
+	runTest: func(dir, test string) []string {
+		return []string{"python3", "-m", "unittest", "discover", operand(dir), test}
+	},
+}
+
+var nodeSDK = &sdkSupport{
+	title:   "JavaScript",
+	read:    func(sources fs.FS) (map[string][]byte, error) { return readTree(sources, "sdk/javascript") },
+	markers: []string{"*.[jt]s", "*.[cm][jt]s", "package.json"},
+	app:     file{"app.mjs", nodeApp},
+	test:    file{"app.test.mjs", nodeAppTest},
+	runTest: func(dir, test string) []string {
+		return []string{"node", "--test", operand(filepath.Join(dir, test))}
+	},
+}
+
+// readPythonSDK returns the package, and within it a pyproject.toml that lets pip install the copy.
+func readPythonSDK(sources fs.FS) (map[string][]byte, error) {
+	files, err := readTree(sources, "sdk/python/postrider")
+	if err != nil {
+		return nil, err
+	}
+	project, err := fs.ReadFile(sources, "sdk/python/pyproject.toml")
+	if err != nil {
+		return nil, err
+	}
+
+	const table = "[tool.setuptools]\n"
+	project, _, _ = bytes.Cut(project, []byte("\n[tool.ruff]\n")) // the rest is for developing the SDK
+	files["pyproject.toml"] = bytes.Replace(project, []byte(table), []byte(table+`package-dir = { postrider = "." }`+"\n"), 1)
+	return files, nil
+}
+
+func readTree(sources fs.FS, root string) (map[string][]byte, error) {
+	tree, err := fs.Sub(sources, root)
+	if err != nil {
+		return nil, err
+	}
+
+	files := map[string][]byte{}
+	err = fs.WalkDir(tree, ".", func(name string, d fs.DirEntry, err error) error {
+		if err == nil && !d.IsDir() {
+			files[name], err = fs.ReadFile(tree, name)
+		}
+		return err
+	})
+	return files, err
+}
+
+// SDK is the SDK of one language, as this program has embedded it.
+type SDK struct {
+	Language Language
+	Version  string
+	files    map[string][]byte // by their slash-separated paths in a copy
+}
+
+// SDK reads the language's SDK from sources, which has the layout of the repository.
+func (l Language) SDK(sources fs.FS, version string) (SDK, error) {
+	if l.sdk == nil {
+		return SDK{}, ErrNoSDK
+	}
+	files, err := l.sdk.read(sources)
+	if err != nil {
+		return SDK{}, fmt.Errorf("read the embedded SDK: %w", err)
+	}
+	return SDK{Language: l, Version: version, files: files}, nil
+}
+
+// Title returns the name of the SDK's language for a sentence.
+func (s SDK) Title() string { return s.Language.sdk.title }
+
+// AppCommand returns the program and arguments that run the app in dir from the current directory.
+func (s SDK) AppCommand(dir string) []string {
+	return s.Language.command(filepath.Clean(dir), s.Language.sdk.app.name)
+}
+
+// TestCommand is like AppCommand for the app's test.
+func (s SDK) TestCommand(dir string) []string {
+	return s.Language.sdk.runTest(filepath.Clean(dir), s.Language.sdk.test.name)
+}
+
+// WriteApp creates dir if necessary, and writes an app, its test and a copy of the SDK. It returns the paths that it has
+// created. An existing copy is kept if it is up to date. After an error, nothing has changed.
+func (s SDK) WriteApp(dir string) (created []string, err error) {
+	update, err := s.plan(dir)
+	if err != nil {
+		return nil, err
+	}
+	if update.Previous != "" && !update.UpToDate() {
+		return nil, fmt.Errorf("%s %w, and differs from this version of the SDK", update.Path, ErrExists)
+	}
+
+	undo, err := makeDir(dir)
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, removeEach(slices.Concat(undo, created)))
+			created = nil
+		}
+	}()
+	if err != nil {
+		return nil, err
+	}
+
+	for _, f := range []file{s.Language.sdk.app, s.Language.sdk.test} {
+		path := filepath.Join(dir, f.name)
+		if err := create(path, f.text); err != nil {
+			return created, err
+		}
+		created = append(created, path)
+	}
+
+	if update.UpToDate() {
+		return created, nil
+	}
+	if err := s.apply(update); err != nil {
+		return created, err
+	}
+	return append(created, update.Path), nil
+}
+
+// DetectLanguage returns the language of the SDK in a project, or else that of the files at its top level.
+func DetectLanguage(dir string) (Language, error) {
+	entries, err := os.ReadDir(filepath.Clean(dir))
+	if err != nil {
+		return Language{}, err
+	}
+	installed, err := readManifest(filepath.Join(dir, SDKDir))
+	if err != nil {
+		return Language{}, err
+	}
+
+	var found []Language
+	for _, l := range languages {
+		if l.sdk != nil && l.Name == installed.Lang {
+			return l, nil
+		}
+		if l.sdk != nil && slices.ContainsFunc(entries, l.sdk.isMarker) {
+			found = append(found, l)
+		}
+	}
+
+	switch len(found) {
+	case 0:
+		return Language{}, fmt.Errorf("%w: %s has neither Python nor JavaScript files", ErrUnknownLanguage, dir)
+	case 1:
+		return found[0], nil
+	}
+	return Language{}, fmt.Errorf("%w: %s has both Python and JavaScript files", ErrUnknownLanguage, dir)
+}
+
+func (s *sdkSupport) isMarker(entry fs.DirEntry) bool {
+	return slices.ContainsFunc(s.markers, func(pattern string) bool {
+		matches, _ := filepath.Match(pattern, entry.Name()) // the patterns are valid
+		return matches
+	})
+}
+
+// makeDir is os.MkdirAll. Even after an error, it returns the directories that it has created, parents first.
+func makeDir(dir string) (created []string, err error) {
+	dir = filepath.Clean(dir)
+	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) || dir == filepath.Dir(dir) {
+		return nil, err
+	}
+
+	if created, err = makeDir(filepath.Dir(dir)); err != nil {
+		return created, err
+	}
+	if err := os.Mkdir(dir, 0o777); err != nil {
+		return created, err
+	}
+	return append(created, dir), nil
+}
+
+// removeEach removes files and empty directories, in reverse order.
+func removeEach(paths []string) (err error) {
+	for _, path := range slices.Backward(paths) {
+		err = errors.Join(err, os.Remove(path))
+	}
+	return err
+}
