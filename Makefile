@@ -13,14 +13,19 @@ JS_SOURCE = internal/cli/starter/templates/agent.mjs .ci/mcp/loopback.cjs $(wild
 BROWSER_JS_SOURCE = $(wildcard internal/web/console/assets/*.js internal/web/console/browsertest/testdata/*.js)
 JS_TOOLS = .ci/js
 JS_MODULES = $(JS_TOOLS)/node_modules
+ESLINT = $(JS_MODULES)/.bin/eslint --config $(JS_TOOLS)/eslint.config.mjs --max-warnings 0
 TSC = $(JS_MODULES)/.bin/tsc --allowJs --checkJs --noEmit --strict --skipLibCheck --target es2022
+SDK_JS = sdk/javascript
+SDK_JS_SOURCE = $(SDK_JS)/index.js $(SDK_JS)/lib $(SDK_JS)/test testdata/sdk/javascript
+SDK_TSC = $(TSC) --lib es2023 --module nodenext --typeRoots $(JS_MODULES)/@types --types node
+SDK_DECLARATIONS = $(SDK_TSC) --noEmit false --declaration --emitDeclarationOnly $(SDK_JS)/index.js --outDir
 
 # The files that the console embeds, as paths in their npm packages.
 VENDORED = htmx.org/dist/htmx.min.js idiomorph/dist/idiomorph-ext.min.js uplot/dist/uPlot.iife.min.js uplot/dist/uPlot.min.css
 VENDOR_DIR = internal/web/console/assets/vendor
 
 .PHONY: all build dist docs test stress race vet lint lint-python lint-js lint-packaging bench bench-report ci mcp-servers \
-	test-sdk test-sdk-python test-browser test-faults test-faults-parallel test-faults-measuring test-dist \
+	test-sdk test-sdk-python test-sdk-javascript sdk-types test-browser test-faults test-faults-parallel test-faults-measuring test-dist \
 	test-brokers test-nats test-rabbitmq test-cloud test-fleet test-soak test-models
 
 all: build test
@@ -96,7 +101,7 @@ lint-packaging: # the package's scripts and the alert rules
 	promtool test rules packaging/prometheus/alerts_test.yml
 
 lint-js: $(JS_MODULES)/.package-lock.json # installs the tools on first use
-	$(JS_MODULES)/.bin/eslint --config $(JS_TOOLS)/eslint.config.mjs --max-warnings 0 $(JS_SOURCE) $(BROWSER_JS_SOURCE)
+	$(ESLINT) $(JS_SOURCE) $(BROWSER_JS_SOURCE) $(SDK_JS_SOURCE)
 	$(TSC) --lib es2022 --module nodenext --typeRoots $(JS_MODULES)/@types --types node $(JS_SOURCE)
 	$(TSC) --lib es2022,dom,dom.iterable --module preserve --baseUrl $(JS_MODULES) $(JS_TOOLS)/globals.d.ts $(BROWSER_JS_SOURCE)
 	for file in $(VENDORED); do cmp $(JS_MODULES)/$$file $(VENDOR_DIR)/$${file##*/} || exit; done
@@ -112,13 +117,24 @@ $(PYTHON_TOOLS)/installed: .ci/python/requirements.txt
 	$(PYTHON_TOOLS)/bin/pip install --quiet --disable-pip-version-check -r $<
 	touch $@
 
-test-sdk: test-sdk-python
+test-sdk: test-sdk-python test-sdk-javascript
 
 test-sdk-python: $(PYTHON_TOOLS)/installed # installs the tools on first use
 	$(PYTHON_TOOLS)/bin/ruff check --no-cache --config sdk/python/pyproject.toml $(SDK_PYTHON_SOURCE) sdk/python/tests
 	$(PYTHON_TOOLS)/bin/ruff format --no-cache --config sdk/python/pyproject.toml --check $(SDK_PYTHON_SOURCE) sdk/python/tests
 	MYPYPATH=sdk/python $(PYTHON_TOOLS)/bin/mypy --cache-dir /dev/null --strict $(SDK_PYTHON_SOURCE)
 	$(PYTHON_TOOLS)/bin/pytest -q -p no:cacheprovider sdk/python
+
+test-sdk-javascript: $(JS_MODULES)/.package-lock.json # installs the tools on first use
+	$(ESLINT) $(SDK_JS_SOURCE)
+	dir=$$(mktemp -d) && trap 'rm -r "$$dir"' EXIT && $(SDK_DECLARATIONS) $$dir && \
+		{ diff -ru $(SDK_JS)/types $$dir || { echo 'the declarations are out of date; run make sdk-types'; exit 1; }; }
+	$(SDK_TSC) $(SDK_JS)/test/inference.ts $(wildcard testdata/sdk/javascript/*.mjs)
+	node --test $(SDK_JS)/test/*.test.js
+
+sdk-types: $(JS_MODULES)/.package-lock.json # regenerates the declarations of the JavaScript SDK from its JSDoc
+	rm -rf $(SDK_JS)/types
+	$(SDK_DECLARATIONS) $(SDK_JS)/types
 
 mcp-servers: # installs the reference MCP servers; their test would too, but within its own time limit
 	cd .ci/mcp && npm ci --include=dev --ignore-scripts --no-audit --no-fund

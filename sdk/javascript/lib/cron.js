@@ -40,10 +40,12 @@ export function nextTick(spec, after) {
   const offset = offsetIn(zone);
 
   const first = Math.floor((after + offset(after)) / DAY) * DAY;
-  for (let day = first; day < first + 9 * 366 * DAY; day += DAY) { // 29 February can be eight years away
+  for (let day = first; day < first + 9 * 366 * DAY; day += DAY) {
+    // 29 February can be eight years away
     const date = new Date(day);
     const matches = [days.includes(date.getUTCDate()), weekdays.some((weekday) => weekday % 7 === date.getUTCDay())];
-    if (!months.includes(date.getUTCMonth() + 1) || !(eitherDay ? matches.includes(true) : !matches.includes(false))) continue;
+    if (!months.includes(date.getUTCMonth() + 1) || !(eitherDay ? matches.includes(true) : !matches.includes(false)))
+      continue;
 
     // A time that a change of the clocks repeats or skips has the offset from before the change.
     const [before, later] = [offset(day - DAY), offset(day + 2 * DAY)];

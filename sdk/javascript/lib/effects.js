@@ -47,7 +47,8 @@ export class Reply {
    * @param {unknown} data
    */
   answer(asker, type, data) {
-    if (asker) this.add("commands", { agent: `${asker.agent}@${asker.node}`, run: asker.run, reply_to: asker.id, type, data });
+    if (asker)
+      this.add("commands", { agent: `${asker.agent}@${asker.node}`, run: asker.run, reply_to: asker.id, type, data });
   }
 }
 
@@ -129,7 +130,8 @@ export class Effects {
   publish(topic, payload, options = {}) {
     this.#step.act(() => {
       const { retain, expiresIn, uplink } = checkOptions("ctx.publish", options, ["retain", "expiresIn", "uplink"]);
-      if (/[+#]/.test(checkText("topic", topic))) throw new TypeError(`cannot publish to ${topic}, because it has a wildcard`);
+      if (/[+#]/.test(checkText("topic", topic)))
+        throw new TypeError(`cannot publish to ${topic}, because it has a wildcard`);
 
       const form = payload instanceof Uint8Array ? "base64" : typeof payload === "string" ? "text" : "data";
       /** @type {json.Fields} */

@@ -102,7 +102,11 @@ export class Context extends Effects {
     return {
       call: (target, ...positional) => {
         const { name, args, tool } = this.#tools.request(target, positional);
-        const call = { tool: name, args: json.encode(args), expires_in: timeout == null ? undefined : time.expiry(timeout) };
+        const call = {
+          tool: name,
+          args: json.encode(args),
+          expires_in: timeout == null ? undefined : time.expiry(timeout),
+        };
         checkArguments(tool, call.args);
         this.#open().add("calls", call);
       },
@@ -239,7 +243,11 @@ export class HandlerAgent {
 
     const [reply, asker, state] = [new Reply(), askerOf(input), this.#state.load(request.state)];
     try {
-      const answer = fn(state, new Context(request, reply, this.#tools), data === null && fn.length < 3 ? undefined : data);
+      const answer = fn(
+        state,
+        new Context(request, reply, this.#tools),
+        data === null && fn.length < 3 ? undefined : data,
+      );
       if (typeof answer?.then === "function") throw this.#asyncHandler();
       if (asker) reply.answer(asker, ANSWER, json.encode(answer));
     } catch (error) {
@@ -269,7 +277,9 @@ export class HandlerAgent {
       throw new TypeError(`the agent ${this.name} has two handlers for ${this.#toolName(first.key)}`);
     }
     if (first.kind === "topic" && first.run !== second.run && overlap(first.key, second.key)) {
-      throw new TypeError(`the filters ${first.key} and ${second.key} of ${this.name} overlap, so they need the same run`);
+      throw new TypeError(
+        `the filters ${first.key} and ${second.key} of ${this.name} overlap, so they need the same run`,
+      );
     }
   }
 
@@ -319,7 +329,8 @@ function readTrigger(trigger) {
   }
 
   const kinds = ["topic", "schedule", "result"].filter((kind) => trigger?.[kind] !== undefined);
-  if (kinds.length !== 1) throw new TypeError('on needs one input type, topic, schedule or result, as in on("message", ...)');
+  if (kinds.length !== 1)
+    throw new TypeError('on needs one input type, topic, schedule or result, as in on("message", ...)');
   const [kind] = kinds;
   const { [kind]: key, run } = checkOptions("the trigger", trigger, kind === "result" ? [kind] : [kind, "run"]);
 
@@ -340,7 +351,11 @@ function isMessage({ type, data }) {
 function dataFor({ kind, validator }, input) {
   try {
     if (kind === "topic" && isMessage(input)) return payload(validator, input.data);
-    return decode(validator, kind === "result" ? { ...input.data, ok: input.data.status === "ok" } : input.data, "data");
+    return decode(
+      validator,
+      kind === "result" ? { ...input.data, ok: input.data.status === "ok" } : input.data,
+      "data",
+    );
   } catch (error) {
     throw error instanceof Invalid ? new Refused(`invalid input: ${error.message}`) : error;
   }

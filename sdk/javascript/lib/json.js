@@ -140,6 +140,7 @@ export function encode(value, mode) {
 
   const prototype = Object.getPrototypeOf(value);
   if (prototype !== Object.prototype && prototype !== null) {
+    // A test runner may run the application in another realm, whose plain objects have another prototype.
     if (mode === "exact" && Object.getPrototypeOf(prototype) !== null) throw unstorable(value, mode);
     if (value instanceof Uint8Array) return Buffer.from(value).toString("base64");
     if (value instanceof Date) return value.toISOString();

@@ -28,7 +28,9 @@ export class Program {
 
   /** @param {"topic" | "schedule"} kind */
   rules(kind) {
-    return [...this.agents.values()].flatMap((agent) => agent.rules(kind).map((rule) => ({ ...rule, agent: agent.name })));
+    return [...this.agents.values()].flatMap((agent) =>
+      agent.rules(kind).map((rule) => ({ ...rule, agent: agent.name })),
+    );
   }
 
   /**
@@ -47,7 +49,9 @@ export class Program {
 
     try {
       if (agent === undefined) {
-        throw new Stuck(`the app has no agent ${request.agent}; it has ${[...this.agents.keys()].join(", ") || "none"}`);
+        throw new Stuck(
+          `the app has no agent ${request.agent}; it has ${[...this.agents.keys()].join(", ") || "none"}`,
+        );
       }
       const fields = agent.step(request, heartbeat);
       return fields instanceof Promise ? fields.then(answer).catch(fail) : answer(fields);

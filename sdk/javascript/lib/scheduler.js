@@ -3,7 +3,7 @@
 import { Failure, Restart, Stuck, detail, isCancelled, isExpected, location, log, recognized } from "./errors.js";
 import { microtasks } from "./scope.js";
 
-/** @import { Combinator, Observer } from "./scope.js" */
+/** @import { Combinator } from "./scope.js" */
 
 export const FOREIGN_AWAIT =
   "a workflow may await only ctx operations; use ctx.sleep, ctx.gather, and ctx.run for other async code";
@@ -83,11 +83,13 @@ export class Operation {
   }
 }
 
-/** @implements {Observer} */
+/** It is also the Observer of the workflow's scope. */
 export class Scheduler {
   muted = true;
   /** Once it has halted, the code has no effects, and its operations never finish. */
   halted = false;
+  /** The step is over, so any code that still runs was left behind. */
+  ended = false;
   /** @type {Failure[]} The failures of branches that nothing has awaited so far. */
   unawaited = [];
   /** @type {Operation[]} The operations that have thrown Cancelled in the current entry. */
@@ -160,13 +162,14 @@ export class Scheduler {
   /**
    * Returns an operation for the result of a branch. Other branches must not act while this one has a bug.
    * @param {PromiseLike<unknown>} branch
+   * @param {boolean} [gathered] A restart in the branch is held until the other branches have finished.
    */
-  spawn(branch) {
+  spawn(branch, gathered = false) {
     const operation = new Operation(this);
     branch.then(
       (value) => operation.resolve(value),
       (error) => {
-        if (error === this.restarting) this.restarting = undefined;
+        if (error instanceof Restart) this.restarting = gathered ? undefined : error;
         if (isExpected(error)) operation.reject(error);
         else this.halt(error);
       },

@@ -109,9 +109,13 @@ function observe(kind) {
  */
 function replace(object, name, wrapper) {
   const original = object[name];
-  Reflect.set(object, name, /** @this {unknown} */ function (/** @type {any[]} */ ...args) {
-    return wrapper(original, this, args);
-  });
+  Reflect.set(
+    object,
+    name,
+    /** @this {unknown} */ function (/** @type {any[]} */ ...args) {
+      return wrapper(original, this, args);
+    },
+  );
   return () => void Reflect.set(object, name, original);
 }
 

@@ -13,7 +13,9 @@ import { readLines, takeOutput } from "./stdio.js";
 /** @param {Program} program */
 export function serve(program) {
   if (isatty(0)) {
-    log(`This program is a Postrider app. Run it with: postrider dev --app 'node ${relative(".", process.argv[1] ?? ".")}'`);
+    log(
+      `This program is a Postrider app. Run it with: postrider dev --app 'node ${relative(".", process.argv[1] ?? ".")}'`,
+    );
     process.exit(1);
   }
 
@@ -101,7 +103,10 @@ class Server {
     const call = { key: meta?.["postrider/idempotency-key"] ?? "", tenant, agent, run };
 
     const tool = this.#program.tools.byName.get(name);
-    const { status, text } = (await tool?.perform(args ?? {}, call)) ?? { status: "error", text: `the app has no tool ${name}` };
+    const { status, text } = (await tool?.perform(args ?? {}, call)) ?? {
+      status: "error",
+      text: `the app has no tool ${name}`,
+    };
 
     const content = [{ type: "text", text }];
     if (status === "ok") return { content, _meta: { "postrider/json": true } };

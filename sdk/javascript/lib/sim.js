@@ -1,11 +1,10 @@
 // An in-memory node for tests.
 
+import { App } from "./app.js";
 import * as json from "./json.js";
-import { programs } from "./program.js";
+import { Program, programs } from "./program.js";
 import { NODE, SimNode } from "./simnode.js";
 import { milliseconds } from "./time.js";
-
-/** @import { App } from "./app.js" */
 
 /** A step has failed, so that a node would pause its run. The message has the stack. */
 export class Paused extends Error {
@@ -13,7 +12,7 @@ export class Paused extends Error {
 }
 
 /**
- * Runs an app in memory, with virtual time. The promise of each action resolves when nothing more is due. Name a run on
+ * Runs apps in memory, with virtual time. The promise of each action resolves when nothing more is due. Name a run on
  * another node as RUN@NODE.
  */
 export class Sim {
@@ -23,6 +22,8 @@ export class Sim {
   events = [];
   /** @type {{ topic: string, payload: any }[]} */
   messages = [];
+  /** @type {{ agent: string, run: string, type: string, data: any }[]} What ctx.send and ctx.ask have sent. */
+  commands = [];
   /** @type {{ run: string, type: string, error: string }[]} */
   deadLetters = [];
 
@@ -30,18 +31,24 @@ export class Sim {
   #busy = false;
 
   /**
-   * Fakes replace tools, and take the same arguments. Other tools run for real. The fake of a tool that the app does not
-   * declare takes the call's JSON.
-   * @param {App} app
+   * Fakes replace tools, and take the same arguments. Other tools run for real. For a name that no app declares, a
+   * tool's fake takes the call's JSON, and an agent's fake takes (type, data) and returns the answer.
+   * @param {App | App[]} apps
    * @param {Record<string, import("./tool.js").AnyFunction>} [fakes]
    * @param {{ now?: Date }} [options]
    */
-  constructor(app, fakes = {}, { now = new Date("2030-01-01T00:00:00Z") } = {}) {
-    const program = programOf(app);
+  constructor(apps, fakes = {}, { now = new Date("2030-01-01T00:00:00Z") } = {}) {
+    if (fakes instanceof App) throw new TypeError("give several apps as a list, as in new Sim([shop, bank])");
+    const program = merge([apps].flat());
     const unfaked = [...program.tools.byName.keys()].filter((name) => !Object.hasOwn(fakes, name));
     for (const [name, fake] of Object.entries(fakes)) {
       if (typeof fake !== "function") throw new TypeError(`the fake ${name} must be a function; options come third`);
-      const similar = program.tools.byName.has(name) ? undefined : unfaked.find((tool) => isSimilar(name, tool));
+      if (program.tools.byName.has(name)) continue;
+
+      if (program.agents.has(name)) {
+        throw new TypeError(`${name} is an agent of the app; a fake can replace only a tool or another app's agent`);
+      }
+      const similar = unfaked.find((tool) => isSimilar(name, tool));
       if (similar) throw new TypeError(`the app has no tool ${name}; did you mean ${similar}?`);
     }
     this.#node = new SimNode(this, program, new Map(Object.entries(fakes)), now.getTime());
@@ -90,11 +97,11 @@ export class Sim {
 
   /**
    * Replaces the code. Runs keep their states, and paused runs stay paused.
-   * @param {App} app
+   * @param {App[]} apps
    */
-  deploy(app) {
+  deploy(...apps) {
     this.#checkIdle();
-    this.#node.deploy(programOf(app));
+    this.#node.deploy(merge(apps));
   }
 
   /** @param {string} run */
@@ -187,7 +194,9 @@ export class Sim {
   result(run) {
     const { status, error, state } = this.#find(run);
     if (status === "done") return json.copy(state?.outcome?.result);
-    throw new Error(`the run ${run} is ${status}: ${error || `it waits for ${state?.waiting?.join(", ") ?? "an input"}`}`);
+    throw new Error(
+      `the run ${run} is ${status}: ${error || `it waits for ${state?.waiting?.join(", ") ?? "an input"}`}`,
+    );
   }
 
   /**
@@ -226,7 +235,9 @@ export class Sim {
     const { runs } = this.#node;
     const found = runs.get(`${run}@${NODE}`) ?? runs.get(run) ?? [...runs.values()].find(({ name }) => name === run);
     if (found) return found;
-    throw new Error(`there is no run ${run}; the runs are ${[...runs.values()].map(({ name }) => name).join(", ") || "none"}`);
+    throw new Error(
+      `there is no run ${run}; the runs are ${[...runs.values()].map(({ name }) => name).join(", ") || "none"}`,
+    );
   }
 
   /** @param {string} status */
@@ -258,11 +269,16 @@ export class Sim {
   }
 }
 
-/** @param {App} app */
-function programOf(app) {
-  const program = programs.get(app);
-  if (program === undefined) throw new TypeError("a Sim needs an App from the same copy of the SDK");
-  return program;
+/** @param {App[]} apps */
+function merge(apps) {
+  const merged = new Program();
+  for (const app of apps) {
+    const program = programs.get(app);
+    if (program === undefined) throw new TypeError("a Sim needs an App from the same copy of the SDK");
+    for (const agent of program.agents.values()) merged.add(agent);
+    for (const tool of program.tools.byName.values()) merged.tools.add(tool);
+  }
+  return merged;
 }
 
 /**

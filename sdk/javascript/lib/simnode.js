@@ -1,7 +1,8 @@
 // The node behind a Sim: runs, inboxes, timers and calls in memory.
 
 import { nextTick } from "./cron.js";
-import { log } from "./errors.js";
+import { ANSWER, FAILED_ANSWER, Reply, askerOf } from "./effects.js";
+import { Failure, log } from "./errors.js";
 import * as json from "./json.js";
 import { FEATURES } from "./program.js";
 import * as time from "./time.js";
@@ -35,6 +36,8 @@ export class Run {
   commands = new Map();
   /** @type {SimCall[]} Unfinished. */
   calls = [];
+  /** @type {import("./tool.js").AnyFunction | undefined} Stands in for an agent that no app declares. */
+  fake;
 
   /**
    * @param {string} node
@@ -92,7 +95,7 @@ export class SimNode {
   /** @param {string} agent */
   checkAgent(agent) {
     if (!this.program.agents.has(agent.split("@")[0])) {
-      throw new Error(`the app has no agent ${agent}; declare a stand-in for it in the test`);
+      throw new Error(`the app has no agent ${agent}; give Sim its app too, or a fake`);
     }
   }
 
@@ -119,7 +122,9 @@ export class SimNode {
     const levels = topic.split("/");
     const receivers = new Set();
     for (const { rule, agent, run: template } of this.program.rules("topic")) {
-      const run = template.replace(/\{(\d+)(\.\.\.)?\}/g, (_, n, rest) => (rest ? levels.slice(n).join("/") : levels[n]));
+      const run = template.replace(/\{(\d+)(\.\.\.)?\}/g, (_, n, rest) =>
+        rest ? levels.slice(n).join("/") : levels[n],
+      );
       if (!overlap(rule, topic) || receivers.has(`${agent} ${run}`)) continue;
 
       receivers.add(`${agent} ${run}`);
@@ -134,8 +139,12 @@ export class SimNode {
     if (input.gone) return;
 
     const [agent, node = NODE] = input.agent.split("@");
-    const run = this.runs.get(`${input.run}@${node}`) ?? new Run(node, input.run, agent);
-    this.runs.set(`${input.run}@${node}`, run);
+    const known = this.program.agents.has(agent);
+    if (!known && !this.#fakes.has(agent)) return; // the other node never answers
+
+    const run = (known && this.runs.get(`${input.run}@${node}`)) || new Run(node, input.run, agent);
+    if (known) this.runs.set(`${input.run}@${node}`, run);
+    else run.fake = this.#fakes.get(agent);
     run.inbox.push(input);
     this.wake(run);
   }
@@ -192,13 +201,21 @@ export class SimNode {
       if (!this.#schedules.has(JSON.stringify(schedule))) return;
 
       const data = { schedule: schedule.rule, time: time.timestamp(new Date(this.now)), missed: 0 };
-      this.arrive({ agent: schedule.agent, run: schedule.run, fields: { type: "schedule.tick", data, source: "schedule" } });
+      this.arrive({
+        agent: schedule.agent,
+        run: schedule.run,
+        fields: { type: "schedule.tick", data, source: "schedule" },
+      });
       this.#planTick(schedule);
     });
   }
 
   /** @param {Run} run */
   async #takeStep(run) {
+    if (run.fake) {
+      await this.#answer(run, run.fake, run.inbox[0].fields);
+      return false;
+    }
     if (run.status === "paused") return false;
     if (run.cancellation) {
       if (await this.#step(run, run.cancellation, true)) run.cancellation = undefined;
@@ -213,6 +230,22 @@ export class SimNode {
     if (input === undefined) return false;
     if (input.gone || !this.#admit(run, input) || (await this.#step(run, input.fields, false))) run.inbox.shift();
     return true;
+  }
+
+  /**
+   * @param {Run} run
+   * @param {import("./tool.js").AnyFunction} fake
+   * @param {json.Fields} input
+   */
+  async #answer(run, fake, input) {
+    const reply = new Reply();
+    try {
+      reply.answer(askerOf(input), ANSWER, json.encode(await fake(input.type, input.data)));
+    } catch (error) {
+      if (!(error instanceof Failure)) throw error;
+      reply.answer(askerOf(input), FAILED_ANSWER, { error: error.message });
+    }
+    for (const command of reply.fields.commands ?? []) this.#sendCommand(run, command);
   }
 
   /**
@@ -252,7 +285,9 @@ export class SimNode {
     };
 
     for (let attempt = 1; ; attempt++) {
-      const { error, ...reply } = json.parse(await this.program.step(json.parse(json.stringify({ ...request, attempt }))));
+      const { error, ...reply } = json.parse(
+        await this.program.step(json.parse(json.stringify({ ...request, attempt }))),
+      );
       if (error === undefined) {
         this.#commit(run, reply);
         return true;
@@ -293,7 +328,8 @@ export class SimNode {
       this.route(topic, payload);
     }
 
-    for (const call of [...run.calls]) if (reply.cancel_calls?.includes(call.fields.id)) this.#withdraw(call, "cancelled");
+    for (const call of [...run.calls])
+      if (reply.cancel_calls?.includes(call.fields.id)) this.#withdraw(call, "cancelled");
     for (const [i, fields] of calls.entries()) this.#addCall(run, { id: `${run.step}.${i}`, ...fields });
 
     if (reply.pause) [run.status, run.error] = ["paused", reply.pause];
@@ -307,7 +343,8 @@ export class SimNode {
    */
   #sendCommand(sender, command) {
     const { agent = sender.agent, run = sender.name, id = String(++this.#ids), type, data, reply_to } = command;
-    this.checkAgent(agent);
+    if (command.agent && !reply_to) this.#sim.commands.push({ agent, run, type, data });
+    if (!agent.includes("@") && !this.#fakes.has(agent)) this.checkAgent(agent);
     const from = { node: sender.node, agent: sender.agent, run: sender.name, id };
 
     /** @type {Input} */
@@ -341,7 +378,8 @@ export class SimNode {
    * @param {string} status
    */
   #withdraw(call, status) {
-    if (["pending", "awaiting_approval"].includes(call.status)) this.finish(call, status, null, `the call was ${status}`);
+    if (["pending", "awaiting_approval"].includes(call.status))
+      this.finish(call, status, null, `the call was ${status}`);
   }
 
   /** @param {Run} run */
@@ -360,10 +398,12 @@ export class SimNode {
     const identity = { key: call.key, tenant: "default", agent: run.agent, run: run.name };
     for (let attempts = tool?.options.idempotent ? MAX_ATTEMPTS : 1; call.status === "pending"; attempts--) {
       this.#sim.calls.push(name);
-      const { status, text, error } = await (tool?.perform(args, identity, fake) ?? attempt(identity, () => fake?.(args)));
+      const { status, text, error } = await (tool?.perform(args, identity, fake) ??
+        attempt(identity, () => fake?.(args)));
       if (status === "ok") this.finish(call, "ok", json.parse(text), "");
       else if (status === "error") this.finish(call, "error", null, text);
-      else if (Object(error).name === "AssertionError") throw error; // a failed check in a fake
+      else if (Object(error).name === "AssertionError")
+        throw error; // a failed check in a fake
       else if (attempts === 1) {
         log(`the call of ${name} is uncertain: ${text}`);
         call.status = "uncertain";

@@ -2,11 +2,16 @@
 
 import fs from "node:fs";
 import { Socket } from "node:net";
+import { isMainThread } from "node:worker_threads";
 
 const { O_APPEND, O_NONBLOCK, O_RDONLY, O_WRONLY } = fs.constants;
 
 /** @type {((text: string, done?: () => void) => void) | undefined} */
 let writer;
+
+// An app may print before it calls main. The node sets this variable for every app, whatever its language.
+if (process.env.PYTHONHASHSEED && !process.env.NODE_TEST_CONTEXT && isMainThread && isPipe(0) && isPipe(1))
+  takeOutput();
 
 /** Sends all other output to stderr, and returns the function that writes to the node. */
 export function takeOutput() {
@@ -58,9 +63,10 @@ export function readLines(onLine, onEnd) {
  * @param {number} replacementFlags
  */
 function move(fd, flags, replacement, replacementFlags) {
+  if (!isPipe(fd)) return undefined;
+
   let moved;
   try {
-    if (!fs.fstatSync(fd).isFIFO()) return undefined;
     fs.closeSync(fs.openSync(replacement, replacementFlags));
     moved = fs.openSync(`/dev/fd/${fd}`, flags);
   } catch {
@@ -68,6 +74,12 @@ function move(fd, flags, replacement, replacementFlags) {
   }
 
   fs.closeSync(fd);
-  if (fs.openSync(replacement, replacementFlags) !== fd) throw new Error(`another thread has taken the descriptor ${fd}`);
+  if (fs.openSync(replacement, replacementFlags) !== fd)
+    throw new Error(`another thread has taken the descriptor ${fd}`);
   return moved;
+}
+
+/** @param {number} fd */
+function isPipe(fd) {
+  return fs.fstatSync(fd).isFIFO();
 }

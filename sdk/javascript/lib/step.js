@@ -94,7 +94,7 @@ class Step {
       } catch (error) {
         scheduler.halt(error);
       }
-      scheduler.halted = true;
+      scheduler.halted = scheduler.ended = true;
     });
 
     try {
@@ -254,7 +254,8 @@ class Step {
 
     execution.compensating = true;
     for (const { name, perform } of [...execution.compensations].reverse()) {
-      while (!(await succeeds(perform()))) await execution.start({ kind: "resume", name, compensation: true }).operation;
+      while (!(await succeeds(perform())))
+        await execution.start({ kind: "resume", name, compensation: true }).operation;
     }
     this.#fail(error);
   }
@@ -341,7 +342,10 @@ class Step {
     const unread = execution.countUnread();
     if (ending) {
       const done = "result" in ending;
-      return { state: journal.state({ outcome: done ? ending : { error: ending.error }, unread }), next: done ? "done" : "fail" };
+      return {
+        state: journal.state({ outcome: done ? ending : { error: ending.error }, unread }),
+        next: done ? "done" : "fail",
+      };
     }
 
     if (this.restart) {
@@ -353,7 +357,12 @@ class Step {
 
     const state = journal.state({ waiting: this.#waiting(), unread });
     const failed = execution.open.get(execution.find("resume") ?? "");
-    if (failed) return { state, next: "continue", pause: `the compensation ${failed.name} has failed; resume the run to retry it` };
+    if (failed)
+      return {
+        state,
+        next: "continue",
+        pause: `the compensation ${failed.name} has failed; resume the run to retry it`,
+      };
     return { state, next: execution.find("run") === undefined ? "wait" : "continue" };
   }
 }

@@ -4,7 +4,16 @@ import { Failure, detail, failureText, lastLine } from "./errors.js";
 import * as json from "./json.js";
 import { readParameters } from "./parameters.js";
 import { currentScope, within } from "./scope.js";
-import { Invalid, checkOptions, checkText, decode, isValidator, jsonSchema, optionalValidator, validate } from "./validate.js";
+import {
+  Invalid,
+  checkOptions,
+  checkText,
+  decode,
+  isValidator,
+  jsonSchema,
+  optionalValidator,
+  validate,
+} from "./validate.js";
 
 /** @import { Validator } from "./validate.js" */
 
@@ -117,7 +126,10 @@ export class Tool {
       return await attempt(call, () => fn(...args));
     } catch (error) {
       // The function has not run, even if the validator is at fault.
-      return { status: "error", text: `invalid arguments: ${error instanceof Invalid ? error.message : lastLine(error)}` };
+      return {
+        status: "error",
+        text: `invalid arguments: ${error instanceof Invalid ? error.message : lastLine(error)}`,
+      };
     }
   }
 }
@@ -144,13 +156,18 @@ function parametersOf(tool, fn, params) {
 
   if (!Array.isArray(params)) throw new TypeError(`the params of ${tool} must be a list, ${example}`);
   const count = written?.length ?? fn.length;
-  if (params.length < count) throw new TypeError(`the tool ${tool} has ${count} parameters, but ${params.length} params`);
+  if (params.length < count)
+    throw new TypeError(`the tool ${tool} has ${count} parameters, but ${params.length} params`);
 
   const parameters = params.map((param, i) => {
     const pair = Array.isArray(param) ? param : typeof param === "string" ? [param] : [written?.[i]?.name, param];
     if (pair.length > 1 && !isValidator(pair[1])) throw new TypeError(`params[${i}] of ${tool} has no validator`);
     if (pair[0] === undefined) throw unnamed();
-    return { name: checkText("parameter name", pair[0]), validator: pair[1], optional: written?.[i]?.optional ?? false };
+    return {
+      name: checkText("parameter name", pair[0]),
+      validator: pair[1],
+      optional: written?.[i]?.optional ?? false,
+    };
   });
   if (new Set(parameters.map((p) => p.name)).size < parameters.length) {
     throw new TypeError(`the tool ${tool} has two parameters with the same name`);

@@ -193,9 +193,11 @@ export class Workflow extends Effects {
     return this.#operation(() => {
       const { scheduler } = this.#execution;
       const promises = branches.map((branch) => {
-        if (typeof branch?.then === "function") return (branch instanceof Operation ? branch : scheduler.spawn(branch)).wait();
+        if (typeof branch?.then === "function") return scheduler.spawn(branch, true).wait();
         const advice = Array.isArray(branch) ? "write ctx.gather(...branches)" : "pass promises, without await";
-        throw new TypeError(`ctx.gather cannot wait for a value of type ${Object(branch).constructor?.name}: ${advice}`);
+        throw new TypeError(
+          `ctx.gather cannot wait for a value of type ${Object(branch).constructor?.name}: ${advice}`,
+        );
       });
 
       const results = Promise.allSettled(promises).then((outcomes) =>
@@ -253,7 +255,7 @@ export class Workflow extends Effects {
     }
     if (!scheduler.halted) return scheduler.guard(body);
 
-    if (!this.#execution.reply.enabled && this.#execution.journal.live) {
+    if (scheduler.ended) {
       log(`${location(new Error()) ?? "the workflow"} uses ctx after its step has ended, which has no effect`);
     }
     return undefined;

@@ -39,9 +39,16 @@ class Scenario {
       assert.deepEqual(this.lines.slice(this.checked), []);
     },
     events: eachRun((run, want) => {
-      assert.deepEqual(this.sim.events.filter((event) => event.run === run).map(({ type, data }) => [type, data]), want);
+      assert.deepEqual(
+        this.sim.events.filter((event) => event.run === run).map(({ type, data }) => [type, data]),
+        want,
+      );
     }),
-    messages: (want) => assert.deepEqual(this.sim.messages.map(({ topic, payload }) => [topic, payload]), want),
+    messages: (want) =>
+      assert.deepEqual(
+        this.sim.messages.map(({ topic, payload }) => [topic, payload]),
+        want,
+      ),
     status: eachRun((run, want) => assert.equal(this.sim.status(run), want)),
     state: eachRun((run, want) => {
       for (const key of Object.keys(want)) assert.deepEqual(this.sim.state(run)[key] ?? null, want[key]);
@@ -79,5 +86,6 @@ for (const file of readdirSync(new URL("journals", TESTDATA))) {
 }
 
 test("checksums are those of every SDK", () => {
-  for (const [value, checksum] of read("checksums.json")) assert.equal(json.checksum(value), checksum, json.stringify(value));
+  for (const [value, checksum] of read("checksums.json"))
+    assert.equal(json.checksum(value), checksum, json.stringify(value));
 });

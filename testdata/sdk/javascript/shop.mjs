@@ -14,7 +14,9 @@ import { App, Failure, Timeout } from "../../../sdk/javascript/index.js";
  * @returns {Validator}
  */
 function scalar(name, accepts) {
-  return { "~standard": { validate: (value) => (accepts(value) ? { value } : { issues: [{ message: `expected ${name}` }] }) } };
+  return {
+    "~standard": { validate: (value) => (accepts(value) ? { value } : { issues: [{ message: `expected ${name}` }] }) },
+  };
 }
 
 /**
@@ -226,7 +228,9 @@ export function build(version, log) {
 function fileLog(path) {
   return (/** @type {string} */ line) => {
     appendFileSync(path, `${line}\n`);
-    return readFileSync(path, "utf8").split("\n").filter((logged) => logged === line).length;
+    return readFileSync(path, "utf8")
+      .split("\n")
+      .filter((logged) => logged === line).length;
   };
 }
 

@@ -1,0 +1,57 @@
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { basename } from "node:path";
+import { App, Paused, Sim } from "../index.js";
+import * as json from "../lib/json.js";
+import { FEATURES, programs } from "../lib/program.js";
+
+export { z } from "../../../.ci/js/node_modules/zod/index.js";
+
+export function request(agent, fields) {
+  const now = "2030-01-01T00:00:00.000000Z";
+  const identity = { id: "default/r/b/1/i", tenant: "default", run: "r", agent, step: 1 };
+  return { ...identity, now, state: null, input: null, features: FEATURES, ...fields };
+}
+
+/** Returns the app's reply to one request. */
+export async function step(app, agent, fields) {
+  return json.parse(await programs.get(app).step(json.copy(request(agent, fields))));
+}
+
+/** Returns an app with the workflow w, which gets these tools as its third argument. */
+export function appWith(workflow, validator) {
+  const app = new App();
+  const tools = {
+    act: app.tool("act", (value = null) => value),
+    revert: app.tool("revert", (value = null) => value),
+    gated: app.tool("gated", { approve: true }, () => "approved"),
+  };
+  app.workflow("w", validator, (ctx, data) => workflow(ctx, data, tools));
+  return app;
+}
+
+/** Starts the run r of a workflow, and returns the Sim even if the run pauses. */
+export async function start(workflow, { data, fakes, validator } = {}) {
+  const sim = new Sim(appWith(workflow, validator), fakes);
+  await sim.send("w", "r", "start", data).catch((error) => assert.ok(error instanceof Paused, error));
+  return sim;
+}
+
+export function assertPaused(sim, text) {
+  assert.equal(sim.status("r"), "paused");
+  assert.ok(sim.error("r").includes(text), `"${sim.error("r")}" lacks "${text}"`);
+}
+
+/** Returns FILE:LINE for the only line of a module that ends with the comment marker. */
+export function lineOf(meta, marker) {
+  const lines = readFileSync(new URL(meta.url), "utf8").split("\n");
+  return `${basename(meta.url)}:${lines.findIndex((line) => line.endsWith(`// ${marker}`)) + 1}`;
+}
+
+/** Returns a seeded source of integers below a bound. */
+export function random(seed) {
+  return (bound) => {
+    seed = (Math.imul(seed, 1664525) + 1013904223) >>> 0;
+    return Math.floor((seed / 2 ** 32) * bound);
+  };
+}

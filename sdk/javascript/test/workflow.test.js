@@ -1,0 +1,299 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { App, Failure, Sim, currentCall } from "../index.js";
+import { programs } from "../lib/program.js";
+import { appWith, assertPaused, lineOf, random, request, start, step, z } from "./support.js";
+
+const START = { type: "start", data: null };
+const refuse = () => {
+  throw new Failure("refused");
+};
+
+test("a mismatch names the line", async () => {
+  const changes = {
+    call: async (ctx, _, { act }) => {
+      await ctx.call(act, 2); // call
+    },
+    retry: async (ctx, _, { act }) => {
+      await ctx.with({ retry: 1 }).call(act, 2); // retry
+    },
+    end: async (ctx, _, { act }) => {
+      await ctx.call(act, 1); // end
+    },
+    waits: async (ctx, _, { act }) => {
+      await ctx.call(act, 1); // waits
+      await new Promise(() => {});
+    },
+    fail: async () => {
+      throw new Failure("no"); // fail
+    },
+  };
+  for (const [marker, changed] of Object.entries(changes)) {
+    const sim = await start((ctx, _, { act }) => ctx.call(act, 1).then(() => ctx.receive("go")));
+    sim.deploy(appWith(changed));
+    await assert.rejects(sim.send("w", "r", "go"), RegExp(`journal: .*${lineOf(import.meta, marker)} now`));
+  }
+});
+
+test("a replay check applies nothing", async () => {
+  let runs = 0;
+  const app = appWith(async (ctx) => await ctx.run(() => runs++));
+  const { id, state } = await step(app, "w", { input: START });
+  assert.deepEqual([await step(app, "w", { state, replay: "check" }), runs], [{ id }, 0]);
+
+  const changed = appWith(async (ctx) => await ctx.sleep("1s"));
+  assert.match(
+    (await step(changed, "w", { state, replay: "check" })).error.message,
+    /workflow.test.js:\d+ now does "sleep"/,
+  );
+});
+
+test("a foreign state, an unknown agent and an old node are refused", async () => {
+  const app = appWith(async () => {});
+  const message = async (agent, fields) => (await step(app, agent, { input: START, ...fields })).error.message;
+  assert.match(await message("w", { state: { count: 1 } }), /not the journal of a workflow/);
+  assert.match(await message("w", { state: { postrider_journal: 2 } }), /version 2; update this SDK/);
+  assert.match(await message("x"), /no agent x; it has w/);
+  assert.match(await message("w", { features: undefined }), /needs Postrider 0.3.0/);
+});
+
+test("a bug's text stays out of the published message", async () => {
+  const app = appWith(() => JSON.parse("secret"));
+  const { error } = await step(app, "w", { input: START });
+  assert.match(error.message, /^SyntaxError at workflow.test.js:\d+$/);
+  assert.match(error.detail, /Unexpected token[^]*workflow.test.js/);
+});
+
+test("operation IDs differ on another branch", async () => {
+  const app = appWith(async (ctx, _, { act }) => await ctx.call(act));
+  const [a, b] = await Promise.all(["a", "b"].map((id) => step(app, "w", { id, input: START })));
+  assert.notEqual(a.calls[0].id, b.calls[0].id);
+});
+
+test("a misuse of ctx is a bug with a clear message", async () => {
+  const mistakes = [
+    [(ctx) => ctx.sleep(5), /the duration 5 needs a unit/],
+    [(ctx) => ctx.receive("go", { timeout: 5 }), /needs a unit/],
+    [(ctx) => ctx.receive("go", { timeut: "1s" }), /no option timeut/],
+    [(ctx) => ctx.receive("go", "1s"), /options of ctx.receive must be an object/],
+    [(ctx, { act }) => ctx.with({ retries: 1 }).call(act), /no option retries/],
+    [(ctx, { act }) => ctx.with({ timeout: "1s" }).undo(act), /ctx.undo has no option timeout/],
+    [(ctx, { act }) => ctx.call(act, 1, { retry: 1 }), /takes 1 arguments, but got 2; options go into ctx.with/],
+    [(ctx, { act }) => ctx.call(act(1)), /is not a tool/],
+    [(ctx, { act }) => ctx.call(act, ctx.call(act)), /is an await missing/],
+    [(ctx) => ctx.run(1), /needs a function/],
+    [(ctx) => ctx.gather([ctx.sleep("1s")]), /write ctx.gather\(...branches\)/],
+    [(ctx) => ctx.publish("a/+", 1), /has a wildcard/],
+    [(ctx) => ctx.emit("postrider.x"), /reserved/],
+  ];
+  for (const [mistake, problem] of mistakes) {
+    const app = appWith(async (ctx, _, tools) => await mistake(ctx, tools)?.catch(() => {}));
+    const { error } = await step(app, "w", { input: START });
+    assert.equal(error.code, "pause");
+    assert.match(error.detail, problem);
+  }
+});
+
+test("retries back off, and now is the time of the entry", async () => {
+  const workflow = async (ctx, _, { act }) => {
+    const before = ctx.now;
+    const call = ctx.with({ retry: 4, backoff: "2m" }).call(act);
+    return await call.catch(() => (ctx.now - before) / 60_000);
+  };
+  const sim = await start(workflow, { fakes: { act: refuse } });
+  await sim.advance("1h");
+  assert.deepEqual([sim.result("r"), sim.calls.length], [2 + 4 + 5 + 5, 5]);
+});
+
+test("a rejection or a timeout is not retried", async () => {
+  for (const decide of [(sim) => sim.reject("gated"), (sim) => sim.advance("1m")]) {
+    const sim = await start((ctx, _, { gated }) => ctx.with({ retry: 3, timeout: "1m" }).call(gated));
+    await decide(sim);
+    assert.equal(sim.status("r"), "failed");
+  }
+});
+
+test("arguments and results are validated", async () => {
+  const app = new App();
+  const options = { params: [z.number()], result: z.coerce.date() };
+  const when = app.tool("when", options, (ms) => (ms < 0 ? "never" : new Date(ms)));
+  app.workflow("w", async (ctx, ms) => (await ctx.call(when, ms)).getTime());
+
+  const sim = new Sim(app);
+  await sim.send("w", "r", "start", 5);
+  assert.equal(sim.result("r"), 5);
+  await assert.rejects(sim.send("w", "a", "start", "5"), /invalid arguments for when: ms: /);
+  await assert.rejects(sim.send("w", "b", "start", -1), /the result of when does not have its declared type: result: /);
+});
+
+test("a tool knows its call, and a tool of the node takes JSON", async () => {
+  const fakes = { act: async () => (await null, currentCall()), remote: (args) => args };
+  const sim = await start((ctx) => ctx.gather(ctx.call("act"), ctx.call("remote", [1])), { fakes });
+  const [{ key, ...call }, echoed] = sim.result("r");
+  assert.deepEqual([typeof key, call, echoed], ["string", { tenant: "default", agent: "w", run: "r" }, [1]]);
+  assert.throws(currentCall, /only inside a tool/);
+});
+
+test("an exception in run retries the step, and a Failure is recorded", async () => {
+  let attempts = 0;
+  const flaky = async () => {
+    if (++attempts === 1) throw new Error("offline");
+    return attempts === 2 ? refuse() : attempts;
+  };
+  const sim = await start((ctx) => ctx.with({ retry: 1 }).run(flaky));
+  assert.deepEqual([attempts, sim.state("r").waiting], [2, ["sleep"]]);
+  await sim.advance("1s");
+  assert.equal(sim.result("r"), 3);
+});
+
+test("a function in run cannot use the context", async () => {
+  for (const use of [(ctx) => ctx.sleep("1s"), (ctx) => ctx.emit("x"), (ctx) => ctx.undo("act")]) {
+    const sim = new Sim(appWith((ctx) => ctx.run(async () => (await null, use(ctx)))));
+    await assert.rejects(sim.send("w", "r", "start"), /must not use ctx/);
+  }
+});
+
+test("run sends heartbeats", async () => {
+  let beat;
+  const beaten = new Promise((resolve) => (beat = resolve));
+  const app = appWith((ctx) => ctx.run(() => beaten));
+  const { state } = await step(app, "w", { input: START });
+  assert.match(await programs.get(app).step(request("w", { state }), () => beat("alive")), /"data":"alive"/);
+});
+
+test("restart drops the undo list and still answers; a cancellation overrides it", async () => {
+  const app = appWith(async (ctx, n, { gated, revert }) => {
+    if (n === 2) throw new Failure("two");
+    ctx.undo(revert);
+    ctx.call(gated);
+    ctx.restart(n + 1);
+  });
+  app.workflow("parent", (ctx) => ctx.ask("w", "child", "start", 1));
+
+  const sim = new Sim(app);
+  await sim.send("parent", "p", "start");
+  await sim.approve("gated");
+  assert.deepEqual([sim.error("p"), sim.calls, sim.state("child").journal.length], ["two", ["gated"], 1]);
+
+  await sim.send("w", "r", "start", 0);
+  await sim.cancel("r");
+  assert.deepEqual([sim.error("r"), sim.calls.at(-1)], ["cancelled", "revert"]);
+});
+
+test("a late answer is reported and satisfies nothing", async () => {
+  const app = appWith(async (ctx) => {
+    await ctx.ask("slow", "s", "start", null, { timeout: "1m" }).catch(() => {});
+    await ctx.receive("reply");
+  });
+  app.workflow("slow", (ctx) => ctx.sleep("1h"));
+
+  const sim = new Sim(app);
+  await sim.send("w", "r", "start");
+  await sim.advance("2h");
+  assert.deepEqual([sim.status("r"), sim.events.at(-1).type], ["idle", "workflow.late_result"]);
+});
+
+test("Promise.all and Promise.race replay in the order of the journal", async () => {
+  const workflow = async (ctx, _, { act }) => {
+    const order = [];
+    const branch = async (type, hops) => {
+      await ctx.receive(type);
+      while (hops-- > 0) await null;
+      order.push(type);
+      return await ctx.call(act, order);
+    };
+    const branches = [branch("a", 30), branch("b", 0), branch("c", 7)];
+    return [await Promise.race(branches), (await Promise.all(branches)).length, order];
+  };
+
+  const next = random(1);
+  for (let i = 0; i < 10; i++) {
+    const types = ["a", "b", "c"].sort(() => next(3) - 1);
+    const sim = await start(workflow);
+    for (const type of types) await sim.send("w", "r", type);
+    assert.deepEqual(sim.result("r"), [[types[0]], 3, types]);
+  }
+});
+
+test("a receive that has lost a race takes no input", async () => {
+  for (const options of [{}, { timeout: "1d" }]) {
+    const sim = await start(async (ctx) => {
+      for (;;) {
+        const input = await Promise.race([ctx.receive("go", options), ctx.sleep("1m")]);
+        if (input) return input;
+      }
+    });
+    await sim.advance("150s");
+    assert.deepEqual(sim.state("r").waiting, ["receive go", "sleep"]);
+    await sim.send("w", "r", "go", "seen");
+    assert.equal(sim.result("r"), "seen");
+  }
+});
+
+test("a receive that has lost a race can be awaited again", async () => {
+  const sim = await start(async (ctx) => {
+    const go = ctx.receive("go");
+    await Promise.race([go, ctx.sleep("1m")]);
+    await ctx.sleep("1m");
+    return await go;
+  });
+  await sim.advance("90s");
+  await sim.send("w", "r", "go", "seen");
+  await sim.advance("1m");
+  assert.deepEqual(sim.events, [{ run: "r", type: "workflow.done", data: "seen" }]);
+});
+
+test("a race between unread inputs loses none", async () => {
+  const sim = await start(async (ctx) => {
+    await ctx.sleep("1m");
+    const seen = [];
+    while (seen.length < 4) seen.push(await Promise.race([ctx.receive("a"), ctx.receive("b")]));
+    return seen;
+  });
+  for (const input of ["b1", "a1", "b2", "a2"]) await sim.send("w", "r", input[0], input);
+  await sim.advance("1m");
+  assert.deepEqual(sim.result("r"), ["a1", "a2", "b1", "b2"]);
+});
+
+test("a call that has lost a race is still performed and waited for", async () => {
+  const sim = await start((ctx, _, { gated }) => Promise.race([ctx.call(gated), ctx.sleep("1m")]));
+  await sim.advance("1h");
+  assert.deepEqual(sim.state("r").waiting, ["call gated"]);
+  await sim.approve("gated");
+  assert.deepEqual([sim.result("r"), sim.calls], [null, ["gated"]]);
+});
+
+test("a step leaves the process as it was, and steps of several Sims may overlap", async () => {
+  const before = [Promise.race, Promise.all, process.stdout.write];
+  const broken = (ctx) => (Promise.reject(new RangeError()), ctx.receive("go"));
+  const sims = await Promise.all([start(broken), start((ctx, _, { act }) => ctx.call(act, 1))]);
+  assertPaused(sims[0], "RangeError");
+  assert.equal(sims[1].result("r"), 1);
+  assert.deepEqual([Promise.race, Promise.all, process.stdout.write], before);
+});
+
+test("Sim runs several apps, and fakes other agents", async () => {
+  const bank = new App();
+  bank.agent("bank").on("check", () => "real");
+  const ask = (ctx, agent) => ctx.ask(agent, "x", "check", 1, { timeout: "1m" }).catch((error) => error.message);
+  const shop = appWith((ctx) =>
+    ctx.gather(...["bank", "kind@hq", "strict", "silent@hq"].map((agent) => ask(ctx, agent))),
+  );
+
+  const sim = new Sim([shop, bank], { kind: (type, data) => [type, data], strict: refuse });
+  await sim.send("w", "r", "start");
+  await sim.advance("1m");
+  assert.deepEqual(sim.result("r"), ["real", ["check", 1], "refused", "ask silent@hq check timed out"]);
+  assert.deepEqual(sim.commands[1], { agent: "kind@hq", run: "x", type: "check", data: 1 });
+});
+
+test("Sim refuses mistakes in a test, and passes on a failed assertion", async () => {
+  const app = appWith((ctx, _, { act }) => ctx.call(act));
+  assert.throws(() => new Sim(app, { revrt() {} }), /did you mean revert/);
+  assert.throws(() => new Sim(app, { w() {} }), /w is an agent of the app/);
+
+  const sim = new Sim(app, { act: () => assert.fail("checked") });
+  const first = assert.rejects(sim.send("w", "r", "start"), /checked/);
+  await assert.rejects(sim.advance("1s"), /is an await missing/);
+  await first;
+});

@@ -1,0 +1,104 @@
+/** @import { AnyFunction, Arguments, Param, ToolOptions } from "./tool.js" */
+/** @import { Validator } from "./validate.js" */
+/** @import { Workflow } from "./workflow.js" */
+/**
+ * A tool's function. If its options have a result validator, ctx.call returns that validator's type.
+ * @template F, O
+ * @typedef {O extends Validator<infer T> ? F & { readonly "~result": T } : F} Declared
+ */
+/** The agents, workflows and tools of a program. */
+export class App {
+    /**
+     * Declares a function as a tool, and returns it. A call names its arguments like the function's parameters.
+     *
+     * Throw Failure if the action has not happened. After any other error its outcome is unknown: the node then retries an
+     * idempotent tool, and otherwise waits for an operator.
+     * @template {AnyFunction} F
+     * @overload
+     * @param {string} name
+     * @param {F} fn
+     * @returns {F}
+     */
+    tool<F extends AnyFunction>(name: string, fn: F): F;
+    /**
+     * Declares a function as a tool whose arguments are validated, and returns it.
+     * @template {readonly Param[] | []} P
+     * @template {(...args: Arguments<P>) => unknown} G
+     * @template {Validator | undefined} [V=undefined]
+     * @overload
+     * @param {string} name
+     * @param {ToolOptions & { params: P, result?: V }} options
+     * @param {G} fn
+     * @returns {Declared<G, V>}
+     */
+    tool<P extends readonly Param[] | [], G extends (...args: Arguments<P>) => unknown, V extends Validator | undefined = undefined>(name: string, options: ToolOptions & {
+        params: P;
+        result?: V;
+    }, fn: G): Declared<G, V>;
+    /**
+     * Declares a function as a tool with options, and returns it.
+     * @template {AnyFunction} H
+     * @template {Validator | undefined} [W=undefined]
+     * @overload
+     * @param {string} name
+     * @param {ToolOptions & { params?: undefined, result?: W }} options
+     * @param {H} fn
+     * @returns {Declared<H, W>}
+     */
+    tool<H extends AnyFunction, W extends Validator | undefined = undefined>(name: string, options: ToolOptions & {
+        params?: undefined;
+        result?: W;
+    }, fn: H): Declared<H, W>;
+    /**
+     * Declares an async function as a workflow. An input of the type start begins it, and its result ends the run.
+     * @overload
+     * @param {string} name
+     * @param {(ctx: Workflow, data: any) => Promise<unknown>} fn
+     * @returns {void}
+     */
+    workflow(name: string, fn: (ctx: Workflow, data: any) => Promise<unknown>): void;
+    /**
+     * Declares an async function as a workflow whose start data is validated.
+     * @template T
+     * @overload
+     * @param {string} name
+     * @param {Validator<T>} validator
+     * @param {(ctx: Workflow, data: T) => Promise<unknown>} fn
+     * @returns {void}
+     */
+    workflow<T>(name: string, validator: Validator<T>, fn: (ctx: Workflow, data: T) => Promise<unknown>): void;
+    /**
+     * Declares an agent, whose method on adds handlers. The state is an object with the values for a new run, or a validator
+     * with defaults. migrate can convert the stored state before each step.
+     * @template {object} [S={}]
+     * @param {string} name
+     * @param {{ state?: S, migrate?: (old: any) => unknown }} [options]
+     * @returns {Agent<S extends Validator<infer T> ? T : S>}
+     */
+    agent<S extends object = {}>(name: string, options?: {
+        state?: S;
+        migrate?: (old: any) => unknown;
+    }): Agent<S extends Validator<infer T> ? T : S>;
+    /**
+     * Serves the node on stdin and stdout, until the node closes stdin. Given import.meta, it does nothing unless that module
+     * is the program, so that a test can import it.
+     * @param {{ url: string }} [meta]
+     */
+    main(meta?: {
+        url: string;
+    }): void;
+    #private;
+}
+/**
+ * A tool's function. If its options have a result validator, ctx.call returns that validator's type.
+ */
+export type Declared<F, O> = O extends Validator<infer T> ? F & {
+    readonly "~result": T;
+} : F;
+import type { AnyFunction } from "./tool.js";
+import type { Param } from "./tool.js";
+import type { Arguments } from "./tool.js";
+import type { Validator } from "./validate.js";
+import type { ToolOptions } from "./tool.js";
+import type { Workflow } from "./workflow.js";
+import { Agent } from "./handler.js";

@@ -1,0 +1,111 @@
+/**
+ * Returns the sender of an input if it waits for an answer.
+ * @param {json.Fields} input
+ * @returns {json.Fields | undefined}
+ */
+export function askerOf(input: json.Fields): json.Fields | undefined;
+/**
+ * @param {string} agent
+ * @param {string} run
+ * @param {string} type
+ * @param {unknown} data
+ * @returns {json.Fields}
+ */
+export function command(agent: string, run: string, type: string, data: unknown): json.Fields;
+export const ASK_PREFIX: "ask:";
+export const ANSWER: "reply";
+export const FAILED_ANSWER: "reply.failure";
+/** Collects the fields of one step's reply. While it is disabled, it discards them. */
+export class Reply {
+    /** @type {json.Fields} */
+    fields: json.Fields;
+    enabled: boolean;
+    /**
+     * @param {string} field
+     * @param {unknown} item
+     */
+    add(field: string, item: unknown): void;
+    /**
+     * @param {string} type
+     * @param {unknown} data
+     */
+    emit(type: string, data: unknown): void;
+    /**
+     * Cancels a command, also one of this reply: the node applies cancellations before commands.
+     * @param {string} id
+     */
+    cancel(id: string): void;
+    /**
+     * @param {json.Fields | undefined} asker
+     * @param {string} type
+     * @param {unknown} data
+     */
+    answer(asker: json.Fields | undefined, type: string, data: unknown): void;
+}
+/**
+ * An item for a field of the reply. A workflow also records the action and its arguments in its journal.
+ * @typedef {{ field: string, item: json.Fields, action?: string, args?: unknown }} Effect
+ */
+/** What a step can do. The node commits the effects together with the state, and then carries them out. */
+export class Effects {
+    /**
+     * @param {json.Fields} request
+     * @param {{ now(): string, act(build: () => Effect): void }} step
+     */
+    constructor(request: json.Fields, step: {
+        now(): string;
+        act(build: () => Effect): void;
+    });
+    /** @readonly @type {string} */
+    readonly tenant: string;
+    /** @readonly @type {string} */
+    readonly agent: string;
+    /** @readonly @type {string} */
+    readonly runName: string;
+    /** The time of the step that runs this line first. Unlike the clock, it is the same in a replay, and virtual in a Sim. */
+    get now(): Date;
+    /**
+     * Publishes an event for consumers.
+     * @param {string} type
+     * @param {unknown} [data]
+     * @param {{ subject?: string }} [options]
+     */
+    emit(type: string, data?: unknown, options?: {
+        subject?: string;
+    }): void;
+    /**
+     * Publishes an MQTT message. A string or a Uint8Array is sent as it is, and any other payload as JSON.
+     * @param {string} topic
+     * @param {unknown} payload
+     * @param {{ retain?: boolean, expiresIn?: time.Duration, uplink?: boolean }} [options]
+     */
+    publish(topic: string, payload: unknown, options?: {
+        retain?: boolean;
+        expiresIn?: time.Duration;
+        uplink?: boolean;
+    }): void;
+    /**
+     * Sends an input to a run of an agent, which is NAME or NAME@NODE. It does not wait for an answer.
+     * @param {string} agent
+     * @param {string} run
+     * @param {string} type
+     * @param {unknown} [data]
+     * @param {{ delay?: time.Duration | Date, expiresIn?: time.Duration }} [options]
+     */
+    send(agent: string, run: string, type: string, data?: unknown, options?: {
+        delay?: time.Duration | Date;
+        expiresIn?: time.Duration;
+    }): void;
+    #private;
+}
+/**
+ * An item for a field of the reply. A workflow also records the action and its arguments in its journal.
+ */
+export type Effect = {
+    field: string;
+    item: json.Fields;
+    action?: string;
+    args?: unknown;
+};
+import * as json from "./json.js";
+import * as time from "./time.js";

@@ -1,0 +1,74 @@
+/**
+ * Tests for Cancelled without marking it as recognized.
+ * @param {any} value
+ * @returns {value is Cancelled}
+ */
+export function isCancelled(value: any): value is Cancelled;
+/**
+ * Reports whether a workflow may throw an error without having a bug.
+ * @param {unknown} error
+ */
+export function isExpected(error: unknown): error is Failure | Cancelled | Restart;
+/**
+ * Reports whether a source file is the user's own, and not part of the SDK or of an installed package.
+ * @param {string} path
+ */
+export function inApplication(path: string): boolean;
+/**
+ * Returns FILE:LINE for the innermost frame of the application in an error's stack.
+ * @param {unknown} error
+ */
+export function location(error: unknown): string | undefined;
+/**
+ * Returns an error's type and location. Its text is left out, because a summary may be published.
+ * @param {unknown} error
+ */
+export function summary(error: unknown): string;
+/** @param {unknown} error */
+export function lastLine(error: unknown): string;
+/**
+ * Returns an error's stack and causes. Its other properties are left out, because HTTP clients keep credentials there.
+ * @param {unknown} error
+ * @returns {string}
+ */
+export function detail(error: unknown, depth?: number): string;
+/** @param {Error} error */
+export function failureText(error: Error): string;
+/** @param {string} line */
+export function log(line: string): void;
+/** An expected failure. In a tool, it promises that the action has not happened. In a workflow, it runs the undo list. */
+export class Failure extends Error {
+}
+/** An operation's timeout has passed. A call that throws it has certainly not run. */
+export class Timeout extends Failure {
+}
+/** An operator has rejected a call. Unlike a tool's own failure, that is not retried. */
+export class NotPerformed extends Failure {
+}
+/**
+ * The Cancelled errors that the application has tested for. A catch block that has not may mistake one for a Failure.
+ * @type {WeakSet<object>}
+ */
+export const recognized: WeakSet<object>;
+/** An operator has cancelled the run. It is not a Failure, and a catch block should throw it again. */
+export class Cancelled extends Error {
+    /** @param {unknown} value */
+    static [Symbol.hasInstance](value: unknown): value is Cancelled;
+    /** @readonly */
+    readonly name: "Cancelled";
+}
+/** Carries the data of ctx.restart to the top of the workflow. */
+export class Restart extends Error {
+    /** @param {unknown} data */
+    constructor(data: unknown);
+    data: unknown;
+}
+/** The step's input becomes a dead letter. */
+export class Refused extends Error {
+}
+/** The run cannot continue until a person has changed something. The message must hold no user data. */
+export class Stuck extends Error {
+}
+/** A function in ctx.run has thrown the cause. Unlike the workflow's own code, it may succeed in a retry. */
+export class RunFailed extends Error {
+}

@@ -1,0 +1,178 @@
+/**
+ * The inputs of a handler. A string is an input's type or a timer's name, or an MQTT filter if it contains a slash. topic is
+ * always a filter. schedule is a cron expression or an interval.
+ *
+ * A filter's messages and a schedule's ticks go to the run that is named like the agent, unless run names another. For a
+ * filter, {1} in run stands for level 1 of the topic, counted from 0.
+ * @typedef {string | { topic: string, run?: string } | { schedule: string, run?: string }} Trigger
+ */
+/**
+ * The outcome of a call that a handler has requested.
+ * @template [T=any]
+ * @typedef {{ id: string, tool: string, error: string } & (
+ *   { ok: true, status: "ok", result: T } |
+ *   { ok: false, status: "error" | "rejected" | "cancelled" | "expired", result: null })} Result
+ */
+/** @typedef {{ kind: string, key: any, run: string, validator?: Validator, fn: AnyFunction }} Handler */
+/** What a handler can do in its step. */
+export class Context extends Effects {
+    /**
+     * @param {json.Fields} request
+     * @param {Reply} reply
+     * @param {Tools} tools
+     */
+    constructor(request: json.Fields, reply: Reply, tools: Tools);
+    /** @readonly @type {json.Fields} The input as the agent protocol describes it. */
+    readonly input: json.Fields;
+    /** @readonly @type {string} The topic of a plain MQTT message, and otherwise empty. */
+    readonly topic: string;
+    /**
+     * Sends this run an input of the type name, after a duration or at a time. It replaces the timer of that name.
+     * @param {string} name
+     * @param {time.Duration | Date} when
+     * @param {unknown} [data]
+     */
+    timer(name: string, when: time.Duration | Date, data?: unknown): void;
+    /**
+     * Cancels the timer of that name, if there is one.
+     * @param {string} name
+     */
+    cancel(name: string): void;
+    /**
+     * Requests a call. The handler for { result: tool } gets its outcome.
+     * @template {AnyFunction | string} T
+     * @param {T} tool
+     * @param {CallArguments<T>} args
+     */
+    call<T extends AnyFunction | string>(tool: T, ...args: CallArguments<T>): void;
+    /**
+     * Returns call with a timeout, after which a call that has not started expires.
+     * @param {{ timeout?: time.Duration }} options
+     * @returns {Pick<Context, "call">}
+     */
+    with(options: {
+        timeout?: time.Duration;
+    }): Pick<Context, "call">;
+    /** Ends the run after this step. */
+    done(): void;
+    #private;
+}
+/**
+ * An agent whose runs each have a state of the type S.
+ * @template S
+ */
+export class Agent<S> {
+    /** @param {HandlerAgent} agent */
+    constructor(agent: HandlerAgent);
+    /**
+     * Adds a handler for validated data. It changes the state in place, and its return value answers an ask.
+     * @template T
+     * @overload
+     * @param {Trigger | Trigger[]} trigger
+     * @param {Validator<T>} validator
+     * @param {(state: S, ctx: Context, data: T) => unknown} handler
+     * @returns {Agent<S>}
+     */
+    on<T>(trigger: Trigger | Trigger[], validator: Validator<T>, handler: (state: S, ctx: Context, data: T) => unknown): Agent<S>;
+    /**
+     * Adds a handler. It changes the state in place, and its return value answers an ask.
+     * @overload
+     * @param {Trigger | Trigger[]} trigger
+     * @param {(state: S, ctx: Context, data: any) => unknown} handler
+     * @returns {Agent<S>}
+     */
+    on(trigger: Trigger | Trigger[], handler: (state: S, ctx: Context, data: any) => unknown): Agent<S>;
+    /**
+     * Adds a handler for the outcomes of a tool's calls.
+     * @template {AnyFunction | string} F
+     * @overload
+     * @param {{ result: F }} trigger
+     * @param {(state: S, ctx: Context, outcome: Result<F extends AnyFunction ? json.Stored<Awaited<ReturnType<F>>> : any>) => unknown} handler
+     * @returns {Agent<S>}
+     */
+    on<F extends AnyFunction | string>(trigger: {
+        result: F;
+    }, handler: (state: S, ctx: Context, outcome: Result<F extends AnyFunction ? json.Stored<Awaited<ReturnType<F>>> : any>) => unknown): Agent<S>;
+    #private;
+}
+export class HandlerAgent {
+    /**
+     * @param {string} name
+     * @param {{ state?: unknown, migrate?: (old: any) => unknown }} options
+     * @param {Tools} tools
+     */
+    constructor(name: string, options: {
+        state?: unknown;
+        migrate?: (old: any) => unknown;
+    }, tools: Tools);
+    kind: string;
+    name: string;
+    /**
+     * @param {any} trigger
+     * @param {unknown} validator
+     * @param {AnyFunction} fn
+     */
+    add(trigger: any, validator: unknown, fn: AnyFunction): void;
+    /** Throws for a declaration that would make a step fail. */
+    check(): void;
+    /**
+     * Returns the agent's filters or schedules, each with its run.
+     * @param {string} kind
+     * @returns {{ rule: string, run: string }[]}
+     */
+    rules(kind: string): {
+        rule: string;
+        run: string;
+    }[];
+    /**
+     * @param {json.Fields} request
+     * @returns {json.Fields}
+     */
+    step(request: json.Fields): json.Fields;
+    #private;
+}
+/**
+ * The inputs of a handler. A string is an input's type or a timer's name, or an MQTT filter if it contains a slash. topic is
+ * always a filter. schedule is a cron expression or an interval.
+ *
+ * A filter's messages and a schedule's ticks go to the run that is named like the agent, unless run names another. For a
+ * filter, {1} in run stands for level 1 of the topic, counted from 0.
+ */
+export type Trigger = string | {
+    topic: string;
+    run?: string;
+} | {
+    schedule: string;
+    run?: string;
+};
+/**
+ * The outcome of a call that a handler has requested.
+ */
+export type Result<T = any> = {
+    id: string;
+    tool: string;
+    error: string;
+} & ({
+    ok: true;
+    status: "ok";
+    result: T;
+} | {
+    ok: false;
+    status: "error" | "rejected" | "cancelled" | "expired";
+    result: null;
+});
+export type Handler = {
+    kind: string;
+    key: any;
+    run: string;
+    validator?: Validator;
+    fn: AnyFunction;
+};
+import { Effects } from "./effects.js";
+import * as json from "./json.js";
+import * as time from "./time.js";
+import type { AnyFunction } from "./tool.js";
+import type { CallArguments } from "./workflow.js";
+import { Reply } from "./effects.js";
+import type { Tools } from "./tool.js";
+import type { Validator } from "./validate.js";

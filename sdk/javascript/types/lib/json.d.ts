@@ -1,0 +1,64 @@
+/**
+ * Parses JSON. A number that is neither an integer nor within the range of a double becomes a string.
+ * @param {string} text
+ * @returns {any}
+ */
+export function parse(text: string): any;
+/**
+ * Prints a value that has only JSON types. A large double gets an exponent, so that it is not read back as a BigInt.
+ * @param {unknown} value
+ */
+export function stringify(value: unknown): string;
+/**
+ * @param {unknown} value
+ * @returns {value is Fields}
+ */
+export function isObject(value: unknown): value is Fields;
+/**
+ * Sets a field, even if its name is __proto__.
+ * @param {Fields} object
+ * @param {string} key
+ * @param {unknown} value
+ */
+export function set(object: Fields, key: string, value: unknown): void;
+/**
+ * Copies arrays, plain objects, dates and bytes. Instances of other classes are shared.
+ * @param {any} value
+ * @returns {any}
+ */
+export function copy(value: any): any;
+/**
+ * Returns a copy of a value that has only JSON types.
+ *
+ * The mode "state" keeps unknown fields. "exact" refuses values that would be read back as another type. "canonical" leaves
+ * out the fields that still have the default from a validator, so that a new optional field does not change a checksum.
+ * @param {any} value
+ * @param {"state" | "exact" | "canonical"} [mode]
+ * @returns {any}
+ */
+export function encode(value: any, mode?: "state" | "exact" | "canonical"): any;
+/**
+ * Notes that a field has its default, which checksums leave out.
+ * @param {any} object
+ * @param {string} key
+ */
+export function markDefault(object: any, key: string): void;
+/**
+ * Identifies an operation's arguments. Checksums are stored in journals, so the result must never change.
+ * @param {unknown} value
+ */
+export function checksum(value: unknown): string;
+/** @param {string} text */
+export function sha256(text: string): string;
+/**
+ * The stored fields of the objects in a state that its validator does not know.
+ * @type {WeakMap<object, Fields>}
+ */
+export const unknownFields: WeakMap<object, Fields>;
+export type Fields = Record<string, any>;
+/**
+ * The type that a value has after it was stored as JSON.
+ */
+export type Stored<T> = unknown extends T ? T : T extends string | number | bigint | boolean | null ? T : T extends Uint8Array ? string : T extends {
+    toJSON(): infer J;
+} ? J : T extends object ? { [K in keyof T]: Stored<T[K]> | Extract<T[K], undefined>; } : null;

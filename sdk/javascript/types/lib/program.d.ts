@@ -1,0 +1,28 @@
+/** @typedef {import("./handler.js").HandlerAgent | import("./step.js").WorkflowAgent} AnyAgent */
+export const FEATURES: string[];
+/** @type {WeakMap<object, Program>} */
+export const programs: WeakMap<object, Program>;
+export class Program {
+    tools: Tools;
+    /** @type {Map<string, AnyAgent>} */
+    agents: Map<string, AnyAgent>;
+    /** @param {AnyAgent} agent */
+    add(agent: AnyAgent): void;
+    check(): void;
+    /** @param {"topic" | "schedule"} kind */
+    rules(kind: "topic" | "schedule"): {
+        agent: string;
+        rule: string;
+        run: string;
+    }[];
+    /**
+     * Answers one request of the agent protocol. A handler's answer is not a promise, which saves time.
+     * @param {json.Fields} request
+     * @param {() => void} [heartbeat]
+     * @returns {string | Promise<string>}
+     */
+    step(request: json.Fields, heartbeat?: () => void): string | Promise<string>;
+}
+export type AnyAgent = import("./handler.js").HandlerAgent | import("./step.js").WorkflowAgent;
+import { Tools } from "./tool.js";
+import * as json from "./json.js";

@@ -1,0 +1,88 @@
+/** @import { Combinator } from "./scope.js" */
+export const FOREIGN_AWAIT: "a workflow may await only ctx operations; use ctx.sleep, ctx.gather, and ctx.run for other async code";
+/** The promise of an operation. Unlike a plain one, it knows whether the workflow waits for it. */
+export class Operation {
+    /** @param {Scheduler} scheduler */
+    constructor(scheduler: Scheduler);
+    done: boolean;
+    /** @type {unknown} */
+    error: unknown;
+    observed: boolean;
+    waiters: number;
+    /** @type {(() => void) | undefined} Called when it has lost a race, and nothing else waits for it. */
+    onAbandon: (() => void) | undefined;
+    /** @type {(() => void) | undefined} Called once, when the workflow next waits for it. */
+    onWait: (() => void) | undefined;
+    /** @type {Promise<any>} */
+    promise: Promise<any>;
+    /** @param {unknown} value */
+    resolve(value: unknown): void;
+    /** @param {unknown} error */
+    reject(error: unknown): void;
+    /** Returns the promise for code that waits. After a halt it never settles: a rejection would let a retry loop spin. */
+    wait(): Promise<any>;
+    then<TResult1 = any, TResult2 = never>(onfulfilled?: ((value: any) => TResult1 | PromiseLike<TResult1>) | null | undefined, onrejected?: ((reason: any) => TResult2 | PromiseLike<TResult2>) | null | undefined): Promise<TResult1 | TResult2>;
+    catch<TResult = never>(onrejected?: ((reason: any) => TResult | PromiseLike<TResult>) | null | undefined): Promise<any>;
+    finally(onfinally?: (() => void) | null | undefined): Promise<any>;
+    get [Symbol.toStringTag](): string;
+    #private;
+}
+/** It is also the Observer of the workflow's scope. */
+export class Scheduler {
+    /** @param {Error} declaration */
+    constructor(declaration: Error);
+    muted: boolean;
+    /** Once it has halted, the code has no effects, and its operations never finish. */
+    halted: boolean;
+    /** The step is over, so any code that still runs was left behind. */
+    ended: boolean;
+    /** @type {Failure[]} The failures of branches that nothing has awaited so far. */
+    unawaited: Failure[];
+    /** @type {Operation[]} The operations that have thrown Cancelled in the current entry. */
+    cancelled: Operation[];
+    /** @type {Restart | undefined} A restart on its way to the top of the workflow. */
+    restarting: Restart | undefined;
+    /** @type {Error} Has the stack of the latest operation, or of the declaration. */
+    latest: Error;
+    /** Runs until all code waits. It throws the error that has halted the workflow, if any. */
+    run(): Promise<void>;
+    /** Resolves when all other code waits, within the same entry. */
+    idle(): Promise<any>;
+    /** Throws an error that has come up since the last run. Later ones are only logged. */
+    report(): void;
+    /** @param {unknown} error */
+    halt(error: unknown): void;
+    haltCaughtRestart(): void;
+    /**
+     * Halts if the body throws. A catch block in the workflow must not mistake a misuse of ctx for a failed operation.
+     * @template T
+     * @param {() => T} body
+     */
+    guard<T>(body: () => T): T | undefined;
+    /**
+     * Returns an operation for the result of a branch. Other branches must not act while this one has a bug.
+     * @param {PromiseLike<unknown>} branch
+     * @param {boolean} [gathered] A restart in the branch is held until the other branches have finished.
+     */
+    spawn(branch: PromiseLike<unknown>, gathered?: boolean): Operation;
+    /** Returns the Cancelled that the code has been thrown in the current entry, unless it has tested for that class. */
+    unrecognizedCancellation(): unknown;
+    waitingAt(): string;
+    /** Returns the line of the workflow that is running, or else of its latest operation. */
+    caller(): string;
+    /** @param {unknown} error */
+    uncaught(error: unknown): void;
+    /** @param {Error} stack */
+    foreign(stack: Error): void;
+    /**
+     * Performs Promise.all, any or race. Once one member has decided the result, nothing waits for the others.
+     * @param {Combinator} kind
+     * @param {unknown[]} members
+     * @param {(members: unknown[]) => Promise<unknown>} combine
+     */
+    combine(kind: Combinator, members: unknown[], combine: (members: unknown[]) => Promise<unknown>): Promise<unknown>;
+    #private;
+}
+import { Failure } from "./errors.js";
+import { Restart } from "./errors.js";
+import type { Combinator } from "./scope.js";

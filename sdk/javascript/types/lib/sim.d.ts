@@ -1,0 +1,121 @@
+/** A step has failed, so that a node would pause its run. The message has the stack. */
+export class Paused extends Error {
+}
+/**
+ * Runs apps in memory, with virtual time. The promise of each action resolves when nothing more is due. Name a run on
+ * another node as RUN@NODE.
+ */
+export class Sim {
+    /**
+     * Fakes replace tools, and take the same arguments. Other tools run for real. For a name that no app declares, a
+     * tool's fake takes the call's JSON, and an agent's fake takes (type, data) and returns the answer.
+     * @param {App | App[]} apps
+     * @param {Record<string, import("./tool.js").AnyFunction>} [fakes]
+     * @param {{ now?: Date }} [options]
+     */
+    constructor(apps: App | App[], fakes?: Record<string, import("./tool.js").AnyFunction>, { now }?: {
+        now?: Date;
+    });
+    /** @type {string[]} The names of the tools that were performed, once for each attempt. */
+    calls: string[];
+    /** @type {{ run: string, type: string, data: any }[]} */
+    events: {
+        run: string;
+        type: string;
+        data: any;
+    }[];
+    /** @type {{ topic: string, payload: any }[]} */
+    messages: {
+        topic: string;
+        payload: any;
+    }[];
+    /** @type {{ agent: string, run: string, type: string, data: any }[]} What ctx.send and ctx.ask have sent. */
+    commands: {
+        agent: string;
+        run: string;
+        type: string;
+        data: any;
+    }[];
+    /** @type {{ run: string, type: string, error: string }[]} */
+    deadLetters: {
+        run: string;
+        type: string;
+        error: string;
+    }[];
+    get now(): Date;
+    /**
+     * Sends an input, as postrider send does.
+     * @param {string} agent
+     * @param {string} run
+     * @param {string} [type]
+     * @param {unknown} [data]
+     */
+    send(agent: string, run: string, type?: string, data?: unknown): Promise<void>;
+    /**
+     * Publishes an MQTT message, as a device does. A string or a Uint8Array is sent as it is, and any other payload as JSON.
+     * @param {string} topic
+     * @param {unknown} payload
+     */
+    publish(topic: string, payload: unknown): Promise<void>;
+    /**
+     * Lets time pass. Timers fire and schedules tick in the order of their times.
+     * @param {import("./time.js").Duration} duration
+     */
+    advance(duration: import("./time.js").Duration): Promise<void>;
+    /**
+     * Replaces the code. Runs keep their states, and paused runs stay paused.
+     * @param {App[]} apps
+     */
+    deploy(...apps: App[]): void;
+    /** @param {string} run */
+    resume(run: string): Promise<void>;
+    /**
+     * Cancels a workflow, as postrider runs cancel does.
+     * @param {string} run
+     */
+    cancel(run: string, reason?: string): Promise<void>;
+    /**
+     * Approves the oldest call of a tool that awaits approval.
+     * @param {string} tool
+     */
+    approve(tool: string): Promise<void>;
+    /** @param {string} tool */
+    reject(tool: string, reason?: string): Promise<void>;
+    /**
+     * Gives the oldest uncertain call of a tool a result or an error.
+     * @param {string} tool
+     * @param {unknown} [result]
+     * @param {{ error?: string }} [options]
+     */
+    resolve(tool: string, result?: unknown, { error }?: {
+        error?: string;
+    }): Promise<void>;
+    /**
+     * Performs the oldest uncertain call of a tool again.
+     * @param {string} tool
+     */
+    retry(tool: string): Promise<void>;
+    /** @returns {string[]} The tools of the calls that await approval. */
+    get awaitingApproval(): string[];
+    /** @returns {string[]} The tools of the calls whose outcome is unknown. */
+    get uncertain(): string[];
+    /** @param {string} run */
+    status(run: string): "done" | "idle" | "paused" | "failed";
+    /**
+     * Returns a run's state as JSON.
+     * @param {string} run
+     */
+    state(run: string): any;
+    /**
+     * Returns the result of a finished workflow as JSON.
+     * @param {string} run
+     */
+    result(run: string): any;
+    /**
+     * Returns why a run has failed or is paused.
+     * @param {string} run
+     */
+    error(run: string): string;
+    #private;
+}
+import { App } from "./app.js";

@@ -1,0 +1,92 @@
+/** @import { Program } from "./program.js" */
+export const NODE: "sim";
+/** @typedef {{ agent: string, run: string, fields: json.Fields, expires?: number, gone?: boolean }} Input */
+/** @typedef {{ run: Run, fields: json.Fields, key: string, status: string }} SimCall */
+export class Run {
+    /**
+     * @param {string} node
+     * @param {string} name
+     * @param {string} agent
+     */
+    constructor(node: string, name: string, agent: string);
+    /** @type {any} */
+    state: any;
+    step: number;
+    /** @type {"idle" | "paused" | "done" | "failed"} */
+    status: "idle" | "paused" | "done" | "failed";
+    error: string;
+    continues: boolean;
+    cancellable: boolean;
+    /** @type {json.Fields | undefined} */
+    cancellation: json.Fields | undefined;
+    /** @type {Input[]} */
+    inbox: Input[];
+    /** @type {Map<string, Input[]>} By their IDs. */
+    commands: Map<string, Input[]>;
+    /** @type {SimCall[]} Unfinished. */
+    calls: SimCall[];
+    /** @type {import("./tool.js").AnyFunction | undefined} Stands in for an agent that no app declares. */
+    fake: import("./tool.js").AnyFunction | undefined;
+    node: string;
+    name: string;
+    agent: string;
+}
+export class SimNode {
+    /**
+     * @param {import("./sim.js").Sim} sim Gets the calls, events, messages and dead letters.
+     * @param {Program} program
+     * @param {Map<string, import("./tool.js").AnyFunction>} fakes
+     * @param {number} now
+     */
+    constructor(sim: import("./sim.js").Sim, program: Program, fakes: Map<string, import("./tool.js").AnyFunction>, now: number);
+    /** @type {Map<string, Run>} By RUN@NODE. */
+    runs: Map<string, Run>;
+    /** @type {string[]} Why runs have paused. */
+    failures: string[];
+    now: number;
+    program: Program;
+    /** @param {Program} program */
+    deploy(program: Program): void;
+    /** @param {string} agent */
+    checkAgent(agent: string): void;
+    /**
+     * Fires the next timer that is due by a time, and reports whether there was one.
+     * @param {number} end
+     */
+    fireTimer(end: number): boolean;
+    /**
+     * Gives an MQTT message to the runs that subscribe to it, and reports whether there are any.
+     * @param {string} topic
+     * @param {unknown} payload
+     */
+    route(topic: string, payload: unknown): boolean;
+    /** @param {Input} input */
+    arrive(input: Input): void;
+    /** @param {Run} run */
+    wake(run: Run): void;
+    /** Takes steps and performs calls until nothing more is due. */
+    settle(): Promise<void>;
+    /**
+     * @param {SimCall} call
+     * @param {string} status
+     * @param {unknown} result
+     * @param {string} error
+     */
+    finish(call: SimCall, status: string, result: unknown, error: string): void;
+    #private;
+}
+export type Input = {
+    agent: string;
+    run: string;
+    fields: json.Fields;
+    expires?: number;
+    gone?: boolean;
+};
+export type SimCall = {
+    run: Run;
+    fields: json.Fields;
+    key: string;
+    status: string;
+};
+import * as json from "./json.js";
+import type { Program } from "./program.js";

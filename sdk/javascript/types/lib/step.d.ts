@@ -1,0 +1,28 @@
+export class WorkflowAgent {
+    /**
+     * @param {string} name
+     * @param {import("./validate.js").Validator | undefined} validator
+     * @param {(ctx: Workflow, data: any) => unknown} fn
+     * @param {import("./tool.js").Tools} tools
+     */
+    constructor(name: string, validator: import("./validate.js").Validator | undefined, fn: (ctx: Workflow, data: any) => unknown, tools: import("./tool.js").Tools);
+    kind: string;
+    declaration: Error;
+    name: string;
+    validator: import("./validate.js").Validator<any> | undefined;
+    fn: (ctx: Workflow, data: any) => unknown;
+    tools: import("./tool.js").Tools;
+    check(): void;
+    /** @returns {{ rule: string, run: string }[]} */
+    rules(): {
+        rule: string;
+        run: string;
+    }[];
+    /**
+     * @param {json.Fields} request
+     * @param {() => void} heartbeat
+     */
+    step(request: json.Fields, heartbeat: () => void): Promise<json.Fields>;
+}
+import { Workflow } from "./workflow.js";
+import * as json from "./json.js";

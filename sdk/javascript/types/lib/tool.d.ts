@@ -1,0 +1,169 @@
+/** @import { Validator } from "./validate.js" */
+/**
+ * The call that a tool is performing.
+ * @typedef {object} Call
+ * @property {string} key The idempotency key. It is the same on every attempt, and is never used for another call.
+ * @property {string} tenant
+ * @property {string} agent
+ * @property {string} run
+ */
+/**
+ * A parameter's validator, its name, or both. Without a name here, it has the name in the function's source.
+ * @typedef {Validator | string | readonly [string, Validator]} Param
+ */
+/**
+ * The types of the arguments that a list of Params describes.
+ * @template {readonly Param[]} P
+ * @typedef {{ -readonly [I in keyof P]:
+ *   P[I] extends Validator<infer T> ? T : P[I] extends readonly [string, Validator<infer T>] ? T : any }} Arguments
+ */
+/**
+ * @typedef {object} ToolOptions
+ * @property {string} [description] Tells a model what the tool does.
+ * @property {boolean} [idempotent] The node may retry a call whose outcome is unknown.
+ * @property {boolean} [approve] Each call needs an approval.
+ * @property {Validator} [result] Validates the result when a workflow reads it.
+ * @property {json.Fields} [inputSchema] The JSON Schema of the arguments, in place of the one from the validators.
+ */
+/** @typedef {(...args: any[]) => any} AnyFunction */
+/** @typedef {{ status: "ok" | "error" | "uncertain", text: string, error?: unknown }} Outcome */
+/** Returns the call that the calling tool is performing. */
+export function currentCall(): Call;
+/**
+ * Wrong arguments for a function are the caller's bug, and not a failed call.
+ * @param {Tool | undefined} tool
+ * @param {unknown} named
+ */
+export function checkArguments(tool: Tool | undefined, named: unknown): void;
+/**
+ * @param {string} what
+ * @param {unknown} name
+ */
+export function checkName(what: string, name: unknown): string;
+/**
+ * Performs one attempt of a call. Only a Failure says that the action has not happened.
+ * @param {Call} call
+ * @param {() => unknown} fn
+ * @returns {Promise<Outcome>}
+ */
+export function attempt(call: Call, fn: () => unknown): Promise<Outcome>;
+export class Tool {
+    /**
+     * @param {string} name
+     * @param {ToolOptions & { params?: readonly Param[] }} options
+     * @param {AnyFunction} fn
+     */
+    constructor(name: string, options: ToolOptions & {
+        params?: readonly Param[];
+    }, fn: AnyFunction);
+    name: string;
+    options: ToolOptions & {
+        params?: readonly Param[];
+    };
+    fn: AnyFunction;
+    parameters: {
+        name: string;
+        optional: boolean;
+        validator?: Validator;
+    }[];
+    result: Validator<any> | undefined;
+    describe(): {
+        name: string;
+        description: string;
+        inputSchema: json.Fields;
+        _meta: {
+            "postrider/approve": boolean;
+            "postrider/idempotent": boolean;
+        };
+    };
+    /**
+     * Names the arguments of a call.
+     * @param {unknown[]} args
+     */
+    bind(args: unknown[]): {
+        [k: string]: unknown;
+    };
+    /**
+     * Returns the function's arguments for a call's JSON, or throws Invalid.
+     * @param {unknown} named
+     */
+    decode(named: unknown): any[];
+    /**
+     * @param {unknown} named
+     * @param {Call} call
+     * @param {AnyFunction} [fn] A fake.
+     * @returns {Promise<Outcome>}
+     */
+    perform(named: unknown, call: Call, fn?: AnyFunction): Promise<Outcome>;
+}
+/** The tools of an app. */
+export class Tools {
+    /** @type {Map<string, Tool>} */
+    byName: Map<string, Tool>;
+    /** @param {Tool} tool */
+    add(tool: Tool): void;
+    /** @param {unknown} fn */
+    find(fn: unknown): Tool;
+    /**
+     * Interprets the arguments of ctx.call.
+     * @param {AnyFunction | string} target
+     * @param {unknown[]} args
+     * @returns {{ name: string, args: unknown, tool?: Tool }}
+     */
+    request(target: AnyFunction | string, args: unknown[]): {
+        name: string;
+        args: unknown;
+        tool?: Tool;
+    };
+    #private;
+}
+/**
+ * The call that a tool is performing.
+ */
+export type Call = {
+    /**
+     * The idempotency key. It is the same on every attempt, and is never used for another call.
+     */
+    key: string;
+    tenant: string;
+    agent: string;
+    run: string;
+};
+/**
+ * A parameter's validator, its name, or both. Without a name here, it has the name in the function's source.
+ */
+export type Param = Validator | string | readonly [string, Validator];
+/**
+ * The types of the arguments that a list of Params describes.
+ */
+export type Arguments<P extends readonly Param[]> = { -readonly [I in keyof P]: P[I] extends Validator<infer T> ? T : P[I] extends readonly [string, Validator<infer T>] ? T : any; };
+export type ToolOptions = {
+    /**
+     * Tells a model what the tool does.
+     */
+    description?: string | undefined;
+    /**
+     * The node may retry a call whose outcome is unknown.
+     */
+    idempotent?: boolean | undefined;
+    /**
+     * Each call needs an approval.
+     */
+    approve?: boolean | undefined;
+    /**
+     * Validates the result when a workflow reads it.
+     */
+    result?: Validator | undefined;
+    /**
+     * The JSON Schema of the arguments, in place of the one from the validators.
+     */
+    inputSchema?: json.Fields | undefined;
+};
+export type AnyFunction = (...args: any[]) => any;
+export type Outcome = {
+    status: "ok" | "error" | "uncertain";
+    text: string;
+    error?: unknown;
+};
+import type { Validator } from "./validate.js";
+import * as json from "./json.js";

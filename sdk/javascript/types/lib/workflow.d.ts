@@ -1,0 +1,152 @@
+/**
+ * @typedef {object} CallOptions
+ * @property {time.Duration} [timeout] A call throws Timeout if it has not started by then. A started call is waited for.
+ * @property {number} [retry] How often to repeat the operation after a Failure.
+ * @property {time.Duration} [backoff] The first delay, 1s by default. It doubles up to 5 minutes.
+ */
+/**
+ * The arguments for a tool: those of its function, or one JSON value if it is given by its name.
+ * @template T
+ * @typedef {T extends (...args: infer A) => any ? A : [args?: unknown]} CallArguments
+ */
+/**
+ * @template T
+ * @typedef {T extends { readonly "~result": infer R } ? R
+ *   : T extends (...args: any[]) => infer R ? json.Stored<Awaited<R>> : any} CallResult
+ */
+/**
+ * @template T
+ * @typedef {{ timeout?: time.Duration | Date, match?: (data: T) => boolean }} ReceiveOptions
+ */
+/**
+ * What a workflow can do. Each step runs the function again from its start, and replays the recorded results.
+ *
+ * So the function must do the same each time. Get times from now, and everything else that varies from call or run.
+ */
+export class Workflow extends Effects {
+    /**
+     * @param {json.Fields} request
+     * @param {import("./execution.js").Execution} execution
+     * @param {import("./tool.js").Tools} tools
+     */
+    constructor(request: json.Fields, execution: import("./execution.js").Execution, tools: import("./tool.js").Tools);
+    /**
+     * Performs a tool at most once. The tool is a function of the app, or the name of any tool of the node.
+     * @template {AnyFunction | string} T
+     * @param {T} tool
+     * @param {CallArguments<T>} args
+     * @returns {Promise<CallResult<T>>}
+     */
+    call<T extends AnyFunction | string>(tool: T, ...args: CallArguments<T>): Promise<CallResult<T>>;
+    /**
+     * Registers a call that is performed if the workflow fails, times out or is cancelled, latest first.
+     * @template {AnyFunction | string} T
+     * @param {T} tool
+     * @param {CallArguments<T>} args
+     */
+    undo<T extends AnyFunction | string>(tool: T, ...args: CallArguments<T>): void;
+    /**
+     * Executes a function that is harmless to repeat, such as a read or a model request, and records its result.
+     *
+     * It may run again after a crash, but never in a replay. The arguments are compared in a replay, but not stored.
+     * @template {unknown[]} A
+     * @template R
+     * @param {(...args: A) => R} fn
+     * @param {A} args
+     * @returns {Promise<json.Stored<Awaited<R>>>}
+     */
+    run<A extends unknown[], R>(fn: (...args: A) => R, ...args: A): Promise<json.Stored<Awaited<R>>>;
+    /**
+     * Returns call, undo and run with options, as in ctx.with({ retry: 3 }).call(ship, order). Only call has a timeout.
+     * @param {CallOptions} options
+     * @returns {Pick<Workflow, "call" | "undo" | "run">}
+     */
+    with(options: CallOptions): Pick<Workflow, "call" | "undo" | "run">;
+    /**
+     * Waits for a duration or until a time, across restarts.
+     * @param {time.Duration | Date} until
+     * @returns {Promise<void>}
+     */
+    sleep(until: time.Duration | Date): Promise<void>;
+    /**
+     * Returns the data of the oldest unread input of a type for which match is true, or waits for one.
+     * @template T
+     * @overload
+     * @param {string} type
+     * @param {Validator<T>} validator
+     * @param {ReceiveOptions<T>} [options]
+     * @returns {Promise<T>}
+     */
+    receive<T>(type: string, validator: Validator<T>, options?: ReceiveOptions<T> | undefined): Promise<T>;
+    /**
+     * Returns the data of the oldest unread input of a type for which match is true, or waits for one.
+     * @overload
+     * @param {string} type
+     * @param {ReceiveOptions<any>} [options]
+     * @returns {Promise<any>}
+     */
+    receive(type: string, options?: ReceiveOptions<any> | undefined): Promise<any>;
+    /**
+     * Sends an input as send does, and returns what its handler returns. With the type start, it runs a workflow.
+     * @template [T=any]
+     * @param {string} agent
+     * @param {string} run
+     * @param {string} type
+     * @param {unknown} [data]
+     * @param {{ timeout?: time.Duration, answer?: Validator<T> }} [options]
+     * @returns {Promise<T>}
+     */
+    ask<T = any>(agent: string, run: string, type: string, data?: unknown, options?: {
+        timeout?: time.Duration;
+        answer?: Validator<T>;
+    }): Promise<T>;
+    /**
+     * Waits for all operations and async functions. It then returns their results, or throws the first one's error.
+     * @template {PromiseLike<unknown>[]} T
+     * @param {T} branches
+     * @returns {Promise<{ [I in keyof T]: Awaited<T[I]> }>}
+     */
+    gather<T extends PromiseLike<unknown>[]>(...branches: T): Promise<{ [I in keyof T]: Awaited<T[I]>; }>;
+    /**
+     * Guards a change of the code. It is false in a run that had already passed this line, and otherwise true.
+     * @param {string} name
+     */
+    changed(name: string): boolean;
+    /**
+     * Starts the function again with this data and an empty journal. It keeps unread inputs, but no undo.
+     * @param {unknown} [data]
+     * @returns {never}
+     */
+    restart(data?: unknown): never;
+    #private;
+}
+export type CallOptions = {
+    /**
+     * A call throws Timeout if it has not started by then. A started call is waited for.
+     */
+    timeout?: string | undefined;
+    /**
+     * How often to repeat the operation after a Failure.
+     */
+    retry?: number | undefined;
+    /**
+     * The first delay, 1s by default. It doubles up to 5 minutes.
+     */
+    backoff?: string | undefined;
+};
+/**
+ * The arguments for a tool: those of its function, or one JSON value if it is given by its name.
+ */
+export type CallArguments<T> = T extends (...args: infer A) => any ? A : [args?: unknown];
+export type CallResult<T> = T extends {
+    readonly "~result": infer R;
+} ? R : T extends (...args: any[]) => infer R ? json.Stored<Awaited<R>> : any;
+export type ReceiveOptions<T> = {
+    timeout?: time.Duration | Date;
+    match?: (data: T) => boolean;
+};
+import { Effects } from "./effects.js";
+import type { AnyFunction } from "./tool.js";
+import * as json from "./json.js";
+import * as time from "./time.js";
+import type { Validator } from "./validate.js";
