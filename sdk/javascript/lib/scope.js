@@ -122,6 +122,9 @@ function replace(object, name, wrapper) {
 // A timer or I/O with a plain callback is tolerated, because loggers use those.
 const PROMISED = /^\s+at (new Promise |.*node:.*(promises|undici|webcrypto))/m;
 
+// Node.js schedules its own work when a promise is resolved twice, as in Promise.race.
+const BOOKKEEPING = "node:internal/process/promises";
+
 let watchers = 0;
 let watching = true;
 const hook = createHook({
@@ -133,7 +136,9 @@ const hook = createHook({
     Reflect.set(Error, "stackTraceLimit", 30);
     const stack = new Error();
     Reflect.set(Error, "stackTraceLimit", limit);
-    if (type.endsWith("PROMISE") || PROMISED.test(String(stack.stack))) workflow.foreign(stack);
+
+    const frames = String(stack.stack);
+    if (type.endsWith("PROMISE") || (PROMISED.test(frames) && !frames.includes(BOOKKEEPING))) workflow.foreign(stack);
   },
 });
 
