@@ -25,7 +25,7 @@ VENDORED = htmx.org/dist/htmx.min.js idiomorph/dist/idiomorph-ext.min.js uplot/d
 VENDOR_DIR = internal/web/console/assets/vendor
 
 .PHONY: all build dist docs test stress race vet lint lint-python lint-js lint-packaging bench bench-report ci mcp-servers \
-	test-sdk test-sdk-python test-sdk-javascript sdk-types test-browser test-faults test-faults-parallel test-faults-measuring test-dist \
+	test-sdk test-sdk-binary test-sdk-python test-sdk-javascript sdk-types test-browser test-faults test-faults-parallel test-faults-measuring test-dist \
 	test-brokers test-nats test-rabbitmq test-cloud test-fleet test-soak test-models
 
 all: build test
@@ -75,7 +75,7 @@ race: # needs a C compiler and its headers
 	@# A program that embeds a node checks SQLite's pointers too.
 	CGO_ENABLED=1 go test -race -vet=off -timeout 5m ./internal/sqlite -run '^TestCommitsOfAnySizeReachTheWAL$$'
 
-ALL_TAGS = -tags browser,dist,faults,fleet,models
+ALL_TAGS = -tags browser,dist,faults,fleet,models,sdk
 
 vet: # also for 32-bit ARM and macOS, with the settings of make dist so that both use the same compiled packages
 	go vet ./...
@@ -117,7 +117,7 @@ $(PYTHON_TOOLS)/installed: .ci/python/requirements.txt
 	$(PYTHON_TOOLS)/bin/pip install --quiet --disable-pip-version-check -r $<
 	touch $@
 
-test-sdk: test-sdk-python test-sdk-javascript
+test-sdk: test-sdk-binary test-sdk-python test-sdk-javascript
 
 test-sdk-python: $(PYTHON_TOOLS)/installed # installs the tools on first use
 	$(PYTHON_TOOLS)/bin/ruff check --no-cache --config sdk/python/pyproject.toml $(SDK_PYTHON_SOURCE) sdk/python/tests
@@ -136,6 +136,9 @@ sdk-types: $(JS_MODULES)/.package-lock.json # regenerates the declarations of th
 	rm -rf $(SDK_JS)/types
 	$(SDK_DECLARATIONS) $(SDK_JS)/types
 
+test-sdk-binary: # the apps of testdata/sdk on the binary, in both languages; needs Mosquitto
+	go test -tags sdk -vet=off -count 1 -parallel 4 -timeout 15m ./internal/test/sdktest
+
 mcp-servers: # installs the reference MCP servers; their test would too, but within its own time limit
 	cd .ci/mcp && npm ci --include=dev --ignore-scripts --no-audit --no-fund
 
@@ -149,10 +152,10 @@ bench: # lists the ratios and their targets at the end; also measures Mosquitto 
 			exit failed || !ok }'
 
 # BENCH selects benchmarks as -bench does, for example BENCH='Pipeline/50|Peer'. The -skip pattern excludes all but BenchmarkReport*.
-RUN_REPORT = test -tags faults -run '^$$' -bench '$(or $(value BENCH),.)' -skip '^Benchmark([^R]|R[^e]|Re[^p])' -benchtime 1x -p 1 -timeout 1h
+RUN_REPORT = test -tags faults,sdk -run '^$$' -bench '$(or $(value BENCH),.)' -skip '^Benchmark([^R]|R[^e]|Re[^p])' -benchtime 1x -p 1 -timeout 1h
 
 bench-report: # measures and rewrites the table in docs/internals/benchmarks.md; takes about 35 minutes
-	@{ go $(RUN_REPORT) ./internal/test/compat ./executor ./relay ./fold ./node ./internal/postgres ./internal/test/e2e; \
+	@{ go $(RUN_REPORT) ./internal/test/compat ./executor ./relay ./fold ./node ./internal/postgres ./internal/test/e2e ./internal/test/sdktest; \
 		go -C internal/test/peerbench $(RUN_REPORT) .; } | awk -v all=$(if $(value BENCH),0,1) -f testdata/bench-report.awk - docs/reference/performance.md docs/internals/benchmarks.md
 
 test-browser: $(JS_MODULES)/.package-lock.json # the console in Chromium; installs axe-core on first use

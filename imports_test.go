@@ -197,6 +197,7 @@ var arrows = map[string][]string{
 	"internal/test/mqtttest":  {"internal/freeport", "internal/mqtt/devbroker", "internal/test/testkit"},
 	"internal/test/peerbench": {},
 	"internal/test/pgtest":    {"internal/freeport", "internal/test/testkit"},
+	"internal/test/sdktest":   {},
 	"internal/test/testkit":   {"internal/sqlite"},
 	"internal/units":          {},
 	"internal/web/adminapi": {

@@ -97,12 +97,15 @@ func Compare(b *testing.B, rounds int, unit string, what, against func() float64
 }
 
 // Mosquitto starts a Mosquitto process and returns its URL. The lines in more are appended to its configuration. If Mosquitto
-// is not installed, the benchmark is skipped and "make bench-report" reports its row as not measured.
-func Mosquitto(b *testing.B, more ...string) (url string) {
+// is not installed, a test fails. A benchmark is skipped, and "make bench-report" reports its row as not measured.
+func Mosquitto(b testing.TB, more ...string) (url string) {
 	b.Helper()
 	path, err := exec.LookPath("mosquitto")
 	if err != nil {
 		if path, err = exec.LookPath("/usr/sbin/mosquitto"); err != nil { // Debian installs it outside a normal user's PATH
+			if _, isBenchmark := b.(*testing.B); !isBenchmark {
+				b.Fatal("mosquitto is not installed")
+			}
 			b.Skip("mosquitto is not installed")
 		}
 	}

@@ -1,0 +1,244 @@
+//go:build sdk
+
+package sdktest
+
+import (
+	"crypto/rand"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"postrider/internal/mqtt"
+	"postrider/internal/test/testkit"
+)
+
+// The binary must do what both Sims do. testdata/sdk/README.md describes the scenarios.
+func TestScenariosOnTheBinary(t *testing.T) {
+	t.Parallel()
+	text, err := os.ReadFile(filepath.Join(repository, "testdata", "sdk", "scenarios.json"))
+	must(t, err)
+	var scenarios map[string][]map[string]json.RawMessage
+	must(t, json.Unmarshal(text, &scenarios))
+
+	for _, name := range slices.Sorted(maps.Keys(scenarios)) {
+		t.Run(name, func(t *testing.T) {
+			inBothLanguages(t, func(_ *testing.T, p *project) {
+				s := &scenario{node: p.dev("shop", "--agent-procs", "1")}
+				for i, step := range scenarios[name] {
+					s.take(i+1, step)
+				}
+			})
+		})
+	}
+}
+
+type scenario struct {
+	*node
+	where  string // the step and its key, for errors
+	logged int    // the lines of the log that have been checked
+}
+
+// take performs a step's action, and checks its expectations once the node has done all that follows from it.
+func (s *scenario) take(number int, step map[string]json.RawMessage) {
+	var expectations []string
+	for key, value := range step {
+		if !s.act(key, value) {
+			expectations = append(expectations, key)
+		}
+	}
+
+	s.settle()
+	for _, key := range expectations {
+		s.where = fmt.Sprintf("step %d, %s", number, key)
+		s.check(key, step[key])
+	}
+}
+
+func as[T any](s *scenario, text json.RawMessage) (value T) {
+	s.t.Helper()
+	must(s.t, decode(text, &value))
+	return value
+}
+
+// act returns false if the key is not an action.
+func (s *scenario) act(key string, value json.RawMessage) bool {
+	args := []json.RawMessage{value}
+	if value[0] == '[' {
+		args = as[[]json.RawMessage](s, value)
+	}
+	text := func(i int) string { return as[string](s, args[i]) }
+	decide := func(status, decision string, body object) {
+		s.post("/calls/"+s.onlyCall(text(0), status).ID+"/"+decision, body)
+	}
+
+	switch key {
+	case "send":
+		s.deliver(text(0), text(1), text(2), args[3])
+	case "publish":
+		s.publish(text(0), args[1])
+	case "advance": // settle waits for every short timer
+	case "approve":
+		decide("awaiting_approval", "approve", nil)
+	case "reject":
+		decide("awaiting_approval", "reject", object{"reason": args[1]})
+	case "resolve":
+		decide("uncertain", "resolve", object{"result": args[1]})
+	case "fail":
+		decide("uncertain", "resolve", object{"error": args[1]})
+	case "retry":
+		decide("uncertain", "retry", nil)
+	case "cancel":
+		s.post(s.run(text(0)).path()+"/cancel", object{"reason": args[1]})
+	case "resume":
+		s.post(s.run(text(0)).path()+"/resume", nil)
+	case "deploy":
+		s.deploy(as[int](s, value))
+	default:
+		return false
+	}
+	return true
+}
+
+// deliver sends an input over HTTP. That refuses one for an ended run, which then comes over MQTT, where it is stored.
+func (s *scenario) deliver(agent, name, typ string, data json.RawMessage) {
+	code, response := s.request(runPath(agent, name)+"/inputs?type="+typ, data)
+	if code == http.StatusAccepted {
+		return
+	}
+	wantText(s.t, "the refusal", string(response), "accepts no input")
+
+	event, err := json.Marshal(object{
+		"specversion": "1.0", "id": rand.Text(), "source": "/test", "type": typ, "toagent": agent, "torun": name, "data": data,
+	})
+	must(s.t, err)
+	s.publish("postrider/v1/default/nodes/"+s.name+"/inbox/test", event)
+}
+
+// publish sends a device's message, and waits until it has become a step or a dead letter.
+func (s *scenario) publish(topic string, payload []byte) {
+	handled := func() (n int) {
+		for _, r := range s.runs() {
+			n += r.Step + r.Dead
+		}
+		return n
+	}
+	before := handled()
+
+	device, err := mqtt.Dial(s.t.Context(), mqtt.Options{Broker: s.broker, ClientID: "device", ConnectTimeout: testkit.Timeout})
+	must(s.t, err)
+	defer device.Close()
+	device.Publish(topic, false, payload)
+	testkit.Eventually(s.t, "the message is handled", func() bool { return handled() > before })
+}
+
+func (s *scenario) check(key string, want json.RawMessage) {
+	switch key {
+	case "log":
+		s.checkLog(as[[]json.RawMessage](s, want))
+	case "events":
+		for name, events := range as[object](s, want) {
+			got, _ := s.effects(s.run(name))
+			s.equal(got, events)
+		}
+	case "messages":
+		got := []any{}
+		for _, r := range s.runs() {
+			_, messages := s.effects(r)
+			got = append(got, messages...)
+		}
+		s.equal(got, as[any](s, want))
+	case "status":
+		for name, status := range as[object](s, want) {
+			s.equal(s.run(name).Status, status)
+		}
+	case "state":
+		for name, fields := range as[map[string]object](s, want) {
+			state := s.state(name)
+			for field, value := range fields {
+				s.equal(state[field], value)
+			}
+		}
+	case "error":
+		for name, part := range as[map[string]string](s, want) {
+			wantText(s.t, s.where, s.run(name).LastError, part)
+		}
+	case "dead":
+		parts, letters := as[[]string](s, want), s.deadLetters()
+		s.equal(len(letters), len(parts))
+		for i, letter := range letters {
+			wantText(s.t, s.where, letter.Reason, parts[i])
+		}
+	case "approvals":
+		s.equal(s.toolsOf("awaiting_approval"), as[[]string](s, want))
+	case "uncertain":
+		s.equal(s.toolsOf("uncertain"), as[[]string](s, want))
+	default:
+		s.t.Fatalf("%s: unknown key", s.where)
+	}
+}
+
+func (s *scenario) equal(got, want any) {
+	s.t.Helper()
+	if !sameJSON(got, want) {
+		s.t.Fatalf("%s: got %v, want %v", s.where, got, want)
+	}
+}
+
+func (s *scenario) checkLog(items []json.RawMessage) {
+	got, want := s.log()[s.logged:], []string{}
+	s.logged += len(got)
+
+	for _, item := range items {
+		if item[0] != '[' {
+			want = append(want, as[string](s, item))
+			continue
+		}
+
+		start := len(want)
+		want = append(want, slices.Sorted(slices.Values(as[[]string](s, item)))...)
+		if len(got) >= len(want) {
+			slices.Sort(got[start:len(want)])
+		}
+	}
+	s.equal(got, want)
+}
+
+// effects returns the app's events and messages that a run has committed, in the notation of the scenarios.
+func (s *scenario) effects(r run) (events, messages []any) {
+	type record struct {
+		Type, Topic string
+		Data        any
+		Text        []byte `json:"data_base64"`
+	}
+
+	events = []any{}
+	for number := 1; number <= r.Step; number++ {
+		step := fetch[struct{ Events, Messages []record }](s.node, fmt.Sprint(r.path(), "/steps/", number), nil)
+		for _, event := range step.Events {
+			if !strings.HasPrefix(event.Type, "postrider.") {
+				events = append(events, []any{event.Type, event.Data})
+			}
+		}
+		for _, message := range step.Messages {
+			if message.Text != nil {
+				message.Data = string(message.Text)
+			}
+			messages = append(messages, []any{message.Topic, message.Data})
+		}
+	}
+	return events, messages
+}
+
+func (s *scenario) toolsOf(status string) []string {
+	tools := []string{}
+	for _, c := range s.calls(status) {
+		tools = append(tools, c.Tool)
+	}
+	return tools
+}

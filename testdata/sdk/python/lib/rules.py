@@ -1,0 +1,3 @@
+"""A module of traps.py that a test edits."""
+
+DISCOUNT = 5
