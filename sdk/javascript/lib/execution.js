@@ -253,7 +253,10 @@ export class Execution {
    */
   #giveBack(entry, operation) {
     this.unread.splice(this.unread.findLastIndex(({ step }) => step < entry.step) + 1, 0, entry);
-    operation.onWait = () => this.#markRead(entry);
+    operation.onWait = () => {
+      if (!this.unread.includes(entry)) operation.onAbandon = undefined; // another receive has taken it meanwhile
+      this.#markRead(entry);
+    };
     for (const id of this.#receivers(entry)) this.takeUnread(id);
   }
 
