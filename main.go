@@ -10,10 +10,11 @@ import (
 )
 
 // sdkSources is embedded here because a package in sdk would be public, and one in internal cannot reach these files.
-// The patterns name files, because a directory would include caches and leave out names that start with an underscore.
+// The patterns for Python name files, because a directory would include caches and leave out names that start with "_".
 //
 //go:embed sdk/python/pyproject.toml sdk/python/postrider/*.py sdk/python/postrider/py.typed
 //go:embed sdk/javascript/package.json sdk/javascript/index.* sdk/javascript/lib/*.js
+//go:embed sdk/javascript/types
 var sdkSources embed.FS
 
 func main() { os.Exit(cli.Main(sdkSources)) }

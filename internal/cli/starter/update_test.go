@@ -191,6 +191,14 @@ func TestReaderSeesAWholeCopyDuringUpdates(t *testing.T) {
 		install(t, newSDK, dir)
 		install(t, oldSDK, dir)
 	}
+
+	// The gap between two renames is short, so finding one takes more rounds than whole updates allow.
+	write(t, dir, "other/changed.py", "new\n")
+	for range 2000 {
+		if err := exchange(dir+"/other", dir+"/postrider"); err != nil {
+			t.Fatal(err)
+		}
+	}
 }
 
 func TestExchangeInStepsSwapsDirectories(t *testing.T) {
