@@ -8,8 +8,8 @@ NATS = github.com/nats-io/nats-server/v2@v2.15.3 # later versions need Go 1.27
 # once than a small machine has cores. The test targets leave vet to its own target.
 SLOWEST_FIRST = -vet=off -p 4 -parallel 8 ./fold ./executor ./relay . ./internal/sqlite ./node ./outbox
 SUITE = $(SLOWEST_FIRST) ./...
-PYTHON_SOURCE = testdata/agents testdata/consumer internal/cli/starter/templates testdata/tinymodel examples/thermostat examples/feed
-JS_SOURCE = internal/cli/starter/templates/agent.mjs .ci/mcp/loopback.cjs $(wildcard examples/order/*.js)
+PYTHON_SOURCE = testdata/agents testdata/consumer internal/cli/starter/templates/agent.py testdata/tinymodel examples/feed
+JS_SOURCE = internal/cli/starter/templates/agent.mjs .ci/mcp/loopback.cjs
 BROWSER_JS_SOURCE = $(wildcard internal/web/console/assets/*.js internal/web/console/browsertest/testdata/*.js)
 JS_TOOLS = .ci/js
 JS_MODULES = $(JS_TOOLS)/node_modules
@@ -25,7 +25,8 @@ VENDORED = htmx.org/dist/htmx.min.js idiomorph/dist/idiomorph-ext.min.js uplot/d
 VENDOR_DIR = internal/web/console/assets/vendor
 
 .PHONY: all build dist docs test stress race vet lint lint-python lint-js lint-packaging bench bench-report ci mcp-servers \
-	test-sdk test-sdk-binary test-sdk-python test-sdk-javascript sdk-types test-browser test-faults test-faults-parallel test-faults-measuring test-dist \
+	test-sdk test-sdk-binary test-sdk-python test-sdk-javascript sdk-types test-apps-python test-apps-javascript \
+	test-browser test-faults test-faults-parallel test-faults-measuring test-dist \
 	test-brokers test-nats test-rabbitmq test-cloud test-fleet test-soak test-models
 
 all: build test
@@ -117,7 +118,7 @@ $(PYTHON_TOOLS)/installed: .ci/python/requirements.txt
 	$(PYTHON_TOOLS)/bin/pip install --quiet --disable-pip-version-check -r $<
 	touch $@
 
-test-sdk: test-sdk-binary test-sdk-python test-sdk-javascript
+test-sdk: test-sdk-binary test-sdk-python test-sdk-javascript test-apps-python test-apps-javascript
 
 test-sdk-python: $(PYTHON_TOOLS)/installed # installs the tools on first use
 	$(PYTHON_TOOLS)/bin/ruff check --no-cache --config sdk/python/pyproject.toml $(SDK_PYTHON_SOURCE) sdk/python/tests
@@ -138,6 +139,24 @@ sdk-types: $(JS_MODULES)/.package-lock.json # regenerates the declarations of th
 
 test-sdk-binary: # the apps of testdata/sdk on the binary, in both languages; needs Mosquitto
 	go test -tags sdk -vet=off -count 1 -parallel 4 -timeout 15m ./internal/test/sdktest
+
+# The examples reach the SDK through a link named postrider.
+PYTHON_APPS = examples/assistant examples/thermostat internal/cli/starter/templates/python
+PYTHON_APP_SOURCE = $(wildcard $(PYTHON_APPS:=/*.py))
+RUFF_APPS = --no-cache --config sdk/python/pyproject.toml --config "lint.isort.known-first-party = ['postrider', 'app', 'assistant', 'thermostat']"
+
+test-apps-python: $(PYTHON_TOOLS)/installed # the examples, and the app that init writes
+	$(PYTHON_TOOLS)/bin/ruff check $(RUFF_APPS) $(PYTHON_APP_SOURCE)
+	$(PYTHON_TOOLS)/bin/ruff format $(RUFF_APPS) --check $(PYTHON_APP_SOURCE)
+	MYPYPATH=sdk/python $(PYTHON_TOOLS)/bin/mypy --cache-dir /dev/null --strict $(PYTHON_APP_SOURCE)
+	PYTHONPATH=sdk/python $(PYTHON_TOOLS)/bin/pytest -q -p no:cacheprovider $(wildcard $(PYTHON_APPS:=/test_*.py))
+
+JS_APP_SOURCE = $(wildcard examples/order/*.mjs internal/cli/starter/templates/node/*.mjs)
+
+test-apps-javascript: $(JS_MODULES)/.package-lock.json
+	$(ESLINT) $(JS_APP_SOURCE)
+	$(SDK_TSC) $(JS_APP_SOURCE)
+	node --test $(filter %.test.mjs,$(JS_APP_SOURCE))
 
 mcp-servers: # installs the reference MCP servers; their test would too, but within its own time limit
 	cd .ci/mcp && npm ci --include=dev --ignore-scripts --no-audit --no-fund

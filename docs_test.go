@@ -282,11 +282,14 @@ func TestTroubleshootingQuotesRealErrors(t *testing.T) {
 
 func TestDocumentedAgentExamples(t *testing.T) {
 	_, program, _ := strings.Cut(read(t, "testdata/agents/counter.py"), "\n") // without the #! line
-	for _, page := range []string{"README.md", "docs/agents.md"} {
-		if !strings.Contains(read(t, page), "```python\n"+program+"```") {
-			t.Errorf("%s does not show testdata/agents/counter.py", page)
-		}
+	if !strings.Contains(read(t, "docs/raw-agents.md"), "```python\n"+program+"```") {
+		t.Error("docs/raw-agents.md does not show testdata/agents/counter.py")
 	}
+	excerpts := matches("(?s)```python\n(.*?)```", read(t, "README.md"))
+	if len(excerpts) != 1 || !strings.Contains(read(t, "internal/cli/starter/templates/python/app.py"), excerpts[0]) {
+		t.Errorf("the README does not show a part of the app that init writes: %q", excerpts)
+	}
+
 	_, text, _ := strings.Cut(read(t, "docs/reference/agent-protocol.md"), "\n## The reply\n")
 	replies := matches("(?s)```json\n(.*?)```", text)
 	if len(replies) == 0 {

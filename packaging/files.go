@@ -15,10 +15,13 @@ import (
 // files holds the contents of files by their relative paths.
 type files map[string][]byte
 
-// add reads the files and directories with the given paths under root, except for hidden files.
+// add reads the files and directories with the given paths under root, except for hidden files, links and Python's caches.
 func (f files) add(root string, paths ...string) error {
 	for _, p := range paths {
 		err := fs.WalkDir(os.DirFS(root), p, func(name string, d fs.DirEntry, err error) error {
+			if err == nil && d.IsDir() && (d.Name() == "__pycache__" || strings.HasPrefix(d.Name(), ".")) {
+				return fs.SkipDir
+			}
 			if err == nil && d.Type().IsRegular() && !strings.HasPrefix(d.Name(), ".") {
 				f[name], err = os.ReadFile(filepath.Join(root, name))
 			}
@@ -58,10 +61,11 @@ func modeOf(name string) fs.FileMode {
 // binary and a database in its directory.
 var manualPaths = []string{
 	"README.md", "CHANGELOG.md", "CONTRIBUTING.md", "docs", "schema.sql", "fold/schema.sql",
-	"examples/alarm", "examples/feed/consumer.py", "examples/mosquitto", "examples/order", "examples/thermostat",
-	"examples/embed/main.go", "examples/embed/follow/main.go",
+	"examples/alarm", "examples/assistant", "examples/feed/consumer.py", "examples/mosquitto",
+	"examples/order", "examples/thermostat", "examples/embed/main.go", "examples/embed/follow/main.go",
 	"packaging/systemd", "packaging/prometheus/alerts.yml", "packaging/grafana",
-	"testdata/agents/counter.py", "testdata/consumer/consumer.py", "testdata/consumer/fold.py", "testdata/wire", consoleLicenses,
+	"testdata/agents/counter.py", "testdata/consumer/consumer.py", "testdata/consumer/fold.py", "testdata/sdk/README.md", "testdata/wire",
+	consoleLicenses,
 }
 
 func readManual(root string) (files, error) {

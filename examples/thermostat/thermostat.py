@@ -1,61 +1,82 @@
-"""Controls one zigbee2mqtt radiator valve per run. README.md shows how to start it."""
+"""Controls zigbee2mqtt radiator valves. README.md shows how to start it."""
 
-import json
-import sys
-from datetime import datetime
-from typing import Any
+import os
+from dataclasses import dataclass, field
+from typing import Optional
 
-Json = dict[str, Any]
+from postrider import App, Context, on
 
 DAY, NIGHT = 21, 17  # setpoints in °C
-SILENCE = sys.argv[1] if len(sys.argv) > 1 else "2h"  # a valve that reports nothing for this long is silent
+SILENCE = os.environ.get("SILENCE", "2h")  # a valve that reports nothing for this long is silent
+
+app = App()
 
 
-def on_report(state: Json, reply: Json, message: Json) -> None:
-    report = message.get("json")
-    if not isinstance(report, dict) or "local_temperature" not in report:
-        return  # another kind of device
-    if state["silent"]:
-        reply["events"].append({"type": "valve.recovered"})
-    if state["topic"] is None:
-        state["topic"] = message["topic"]
-        send_setpoint(state, reply)
-    state.update(celsius=report["local_temperature"], silent=False)
-    # The watchdog: each report replaces the timer, whether it is still pending or has fired.
-    reply["cancel"] = ["watchdog"]
-    reply["commands"] = [{"type": "silence", "id": "watchdog", "in": SILENCE}]
+@dataclass
+class Report:
+    local_temperature: Optional[float] = None
 
 
-def on_silence(state: Json, reply: Json) -> None:
-    state["silent"] = True
-    reply["events"].append({"type": "valve.silent", "data": {"last_celsius": state["celsius"]}})
+@app.agent
+class Thermostat:
+    """Each valve has its own run."""
+
+    topic: str = ""
+    celsius: Optional[float] = None
+    silent: bool = False
+
+    @on("zigbee2mqtt/+", run="valve-{1}")
+    def report(self, ctx: Context, report: Report) -> None:
+        if report.local_temperature is None:
+            return  # another kind of device
+        if not self.topic:
+            ctx.send("house", "house", "join", ctx.run_name)
+        if self.silent:
+            ctx.emit("valve.recovered")
+
+        self.topic, self.celsius, self.silent = ctx.topic, report.local_temperature, False
+        ctx.timer("silence", SILENCE)  # each report replaces the timer
+
+    @on("silence")
+    def silence(self, ctx: Context) -> None:
+        self.silent = True
+        ctx.emit("valve.silent", {"last_celsius": self.celsius})
+
+    @on("setpoint")
+    def setpoint(self, ctx: Context, celsius: int) -> None:
+        ctx.publish(f"{self.topic}/set", {"occupied_heating_setpoint": celsius})
+        ctx.emit("setpoint.changed", {"celsius": celsius})
 
 
-def on_tick(state: Json, reply: Json, tick: Json) -> None:
-    # After downtime only the latest tick arrives, so its time decides and not the number of ticks.
-    hour = datetime.fromisoformat(tick["time"].replace("Z", "+00:00")).hour
-    state["setpoint"] = DAY if 6 <= hour < 22 else NIGHT
-    reply["events"].append({"type": "setpoint.changed", "data": {"celsius": state["setpoint"]}})
-    if state["topic"] is not None:
-        send_setpoint(state, reply)
+@app.agent
+class House:
+    """One run knows all valves, and switches them between day and night."""
+
+    setpoint: int = DAY
+    valves: list[str] = field(default_factory=list)
+
+    @on("join")
+    def join(self, ctx: Context, valve: str) -> None:
+        if valve not in self.valves:
+            self.valves.append(valve)
+        ctx.send("thermostat", valve, "setpoint", self.setpoint)
+
+    # After downtime, the latest tick of each schedule arrives, in the order of their times.
+    @on(schedule="CRON_TZ=Europe/Berlin 0 6 * * *")
+    @on("day")
+    def day(self, ctx: Context) -> None:
+        self.switch(ctx, DAY)
+
+    @on(schedule="CRON_TZ=Europe/Berlin 0 22 * * *")
+    @on("night")
+    def night(self, ctx: Context) -> None:
+        self.switch(ctx, NIGHT)
+
+    def switch(self, ctx: Context, celsius: int) -> None:
+        self.setpoint = celsius
+        for valve in self.valves:
+            ctx.send("thermostat", valve, "setpoint", celsius)
 
 
-def send_setpoint(state: Json, reply: Json) -> None:
-    reply["messages"] = [{"topic": state["topic"] + "/set", "data": {"occupied_heating_setpoint": state["setpoint"]}}]
-
-
-def handle(step: Json) -> Json:
-    state = step["state"] or {"topic": None, "celsius": None, "setpoint": DAY, "silent": False}
-    reply: Json = {"id": step["id"], "state": state, "events": []}
-    kind, data = step["input"]["type"], step["input"]["data"]
-    if kind == "mqtt.message":
-        on_report(state, reply, data)
-    elif kind == "silence":
-        on_silence(state, reply)
-    elif kind == "schedule.tick":
-        on_tick(state, reply, data)
-    return reply
-
-
-for line in sys.stdin:
-    print(json.dumps(handle(json.loads(line))), flush=True)
+if __name__ == "__main__":
+    app.main()

@@ -28,14 +28,57 @@ func TestTutorialCommands(t *testing.T) {
 	followPage(t, "docs/tutorial.md")
 }
 
+// The guides assume an installed program.
+func TestGuideCommands(t *testing.T) {
+	t.Parallel()
+	for _, guide := range []string{"agents", "workflows", "testing"} {
+		t.Run(guide, func(t *testing.T) {
+			t.Parallel()
+			followPage(t, "docs/"+guide+".md", pathWith(filepath.Dir(binary(t))))
+		})
+	}
+}
+
+// The JavaScript beside a guide's Python must do the same.
+func TestGuideJavaScript(t *testing.T) {
+	t.Parallel()
+	const dev = `"$BIN" dev --app 'node guide.mjs' & until curl -sf "$POSTRIDER_LISTEN/readyz"; do sleep 0.1; done; `
+	for guide, c := range map[string]struct{ script, check, want string }{
+		"agents": {
+			dev + `"$BIN" send light hall --type motion --data '{"occupancy": true}'`,
+			`"$BIN" runs show hall`, `... state {"visits":1} ...`,
+		},
+		"workflows": {
+			dev + `"$BIN" send order o1 --type start --data '{"item": "lamp"}'; "$BIN" send order o1 --type decision --data true`,
+			`"$BIN" fold show o1`, `... workflow.done - "lamp shipped" ...`,
+		},
+		"testing": {"node --test guide.mjs", "node --test guide.mjs", "... pass 1 ..."},
+	} {
+		t.Run(guide, func(t *testing.T) {
+			t.Parallel()
+			sh := startShell(t, t.TempDir(), "BIN="+binary(t), "PAGE="+filepath.Join(repositoryRoot(t), "docs", guide+".md"),
+				"POSTRIDER_MQTT=127.0.0.1:0", "POSTRIDER_LISTEN="+mqtttest.Port(t))
+			sh.expect(`"$BIN" init . --sdk --lang node`+"\nsed -n '/^```js$/,/^```$/{/```/!p}' \"$PAGE\" >guide.mjs", "")
+			sh.expect(c.script, "")
+			sh.poll(c.check, c.want)
+		})
+	}
+}
+
+// pathWith returns an assignment that puts dir first in the PATH.
+func pathWith(dir string) string { return "PATH=" + dir + ":" + os.Getenv("PATH") }
+
 var (
+	// foreground matches a command that the reader leaves running in its own terminal.
+	foreground = regexp.MustCompile(`^(postrider|go run \.) dev [^&\n]*\n$`)
+
 	// codeBlock matches a fenced block. Its groups are the file to save it as, its language, its code, and the expected output
 	// in a text block that follows it.
 	codeBlock = regexp.MustCompile("(?s)(?:Save this as `([\\w.]+)`:\n\n)?```(\\w*)\n(.*?)```\n(?:\n```text\n(.*?)```\n)?")
 
 	// readOnly matches a block of one command that changes nothing. Its result depends on work that the node does in the
 	// background, so it is polled.
-	readOnly = regexp.MustCompile(`^((postrider|go run \.) (runs show|inbox ls|outbox ls|fold show|fold verify)|curl -s|mosquitto_sub) .*\n$`)
+	readOnly = regexp.MustCompile(`^((postrider|go run \.) (runs show|inbox ls|inbox dead|outbox ls|fold show|fold verify)|curl -s|mosquitto_sub) .*\n$`)
 
 	// varying matches ULIDs, which differ in every run.
 	varying = regexp.MustCompile(`\b[0-9A-Z]{26}\b`)
@@ -69,7 +112,7 @@ func followPage(t *testing.T, page string, env ...string) {
 		case file != "":
 			sh.expect("cat > "+file+" <<'END'\n"+code+"END\n", "")
 		case language != "sh":
-		case strings.HasPrefix(code, "go run . dev "): // the reader leaves it running in its own terminal
+		case foreground.MatchString(code):
 			sh.expect(strings.TrimSpace(code)+" &\n", "")
 			awaitReady(t, httpAddr)
 		case readOnly.MatchString(code):

@@ -32,8 +32,7 @@ func TestThermostatExampleControlsAValve(t *testing.T) {
 	_, url := mosquitto(t)
 	const valve = "zigbee2mqtt/Küche"
 	node := newFleet(t, &contractBroker{url: url}).member([]string{"serve", "--node", "home",
-		"--agent", "thermostat=exec:python3 ../../../examples/thermostat/thermostat.py 100ms", "--subscribe", "zigbee2mqtt/+=thermostat/{1}",
-		"--schedule", "CRON_TZ=Europe/Berlin 0 6 * * *=thermostat/Küche", "--schedule", "CRON_TZ=Europe/Berlin 0 22 * * *=thermostat/Küche"})
+		"--app", "SILENCE=100ms exec python3 ../../../examples/thermostat/thermostat.py"})
 	host, port, _ := net.SplitHostPort(strings.TrimPrefix(url, "tcp://"))
 	device := spawn(t, "stdbuf", "-oL", "mosquitto_sub", "-d", "-h", host, "-p", port, "-q", "1", "-t", valve+"/set")
 	testkit.Eventually(t, "the valve subscribes", func() bool { return device.stdout.Count("Subscribed") > 0 })
@@ -65,7 +64,7 @@ func TestThermostatExampleControlsAValve(t *testing.T) {
 	node.start()
 	for _, setpoint := range []string{"17", "21"} {
 		testkit.Eventually(t, "the valve is set to "+setpoint, func() bool {
-			return device.stdout.Count(`{"occupied_heating_setpoint": `+setpoint+`}`) > 0
+			return device.stdout.Count(`{"occupied_heating_setpoint":`+setpoint+`}`) > 0
 		})
 	}
 	awaitCount("SELECT count(*) FROM inbox WHERE consumed_step IS NOT NULL AND json_extract(CAST(data AS TEXT), '$.missed') > 0", 2)

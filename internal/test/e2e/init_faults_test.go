@@ -52,3 +52,62 @@ func TestStarterAgents(t *testing.T) {
 		}
 	}
 }
+
+// The same for the apps of init --sdk. The copy of the SDK is replaced while an order waits.
+func TestStarterApps(t *testing.T) {
+	t.Parallel()
+	for lang, main := range map[string]string{"python": "__init__.py", "node": "index.js"} {
+		for name, dir := range map[string]string{"here": ".", "quotes": `-Bob's "new" $app!/Küche 1`} {
+			t.Run(lang+"/"+name, func(t *testing.T) {
+				t.Parallel()
+				addr := mqtttest.Port(t)
+				sh := startShell(t, t.TempDir(), "BIN="+binary(t), "DIR="+dir, "POSTRIDER_MQTT=127.0.0.1:0", "POSTRIDER_LISTEN="+addr,
+					"POSTRIDER_MAX_ATTEMPTS=1")
+				sh.expect(`echo '{"type": "commonjs"}' >package.json`, "")
+
+				out, ok := sh.run(`"$BIN" init --sdk --lang ` + lang + ` -- "$DIR"`)
+				commands := printedCommand.FindAllString(out, -1)
+				if !ok || len(commands) != 5 {
+					t.Fatalf("init printed:\n%s", out)
+				}
+				test, dev, start, deliver, show := commands[0], commands[1], commands[2], commands[3], commands[4]
+				sh.expect(test, map[string]string{"python": "... Ran 2 tests ... OK", "node": "... pass 2 ..."}[lang])
+
+				sh.expect(dev+" &\n", "")
+				awaitReady(t, addr)
+				sh.expect(start, "")
+				sh.poll(`"$BIN" runs show order-1`, `... "waiting":["receive delivered"] ...`)
+
+				sh.expect(`rm -- "$DIR/postrider/`+main+`"; "$BIN" sdk -- "$DIR"`, "Updated ... added ..."+main)
+				sh.expect(deliver, "")
+				sh.poll(show, `... workflow.done - "charged 1250" ...`)
+				sh.poll(`"$BIN" runs show total`, `... state {"cents":1250} ...`)
+				sh.expect("kill $!; wait $!", "")
+			})
+		}
+	}
+}
+
+// The installed package must work without the directory that it came from. pip downloads setuptools.
+func TestSDKInstallsFromAPath(t *testing.T) {
+	t.Parallel()
+	install := map[string]string{
+		"python": `python3 -m pip install --quiet --target app "$from"
+			rm -r "$from"; test -f app/postrider/py.typed; python3 -m unittest discover app`,
+		"node": `(cd app; echo {} >package.json; npm install --offline --install-links --no-audit "$from")
+			rm -r "$from"; sed -i 's|"./postrider/index.js"|"postrider"|' app/*.mjs; node --test app/app.test.mjs`,
+	}
+	for lang, checkout := range map[string]string{"python": "sdk/python", "node": "sdk/javascript"} {
+		for name, prepare := range map[string]string{
+			"checkout": `cp -r "$ROOT/` + checkout + `" sdk; from=$PWD/sdk`,
+			"binary":   `"$BIN" sdk vendor --lang ` + lang + `; from=$PWD/vendor/postrider`,
+		} {
+			t.Run(lang+"/"+name, func(t *testing.T) {
+				t.Parallel()
+				sh := startShell(t, t.TempDir(), "BIN="+binary(t), "ROOT="+repositoryRoot(t), pathWith(pythonTools(t)))
+				sh.expect(`"$BIN" init app --sdk --lang `+lang+"; rm -r app/postrider; "+prepare, "")
+				sh.expect(install[lang], "")
+			})
+		}
+	}
+}
