@@ -128,6 +128,16 @@ func TestHTTPErrorReplyCountsWithAnyStatus(t *testing.T) {
 	}
 }
 
+func TestHTTPPauseReplyHasItsDetail(t *testing.T) {
+	t.Parallel()
+	h := respond(t, 500, `{"id":"t/r/b/1/x","error":{"code":"pause","message":"m","detail":"POST hunter/3"}}`)
+	_, err := h.Step(t.Context(), step("x"))
+	want := agent.Error{Code: agent.Pause, Message: "m", Detail: "POST xxxxx"}
+	if got, ok := errors.AsType[*agent.Error](err); !ok || *got != want {
+		t.Errorf("got %#v, want %#v", err, want)
+	}
+}
+
 func TestBadHTTPResponseUsesAnAttempt(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {

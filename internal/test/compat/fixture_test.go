@@ -250,6 +250,19 @@ func TestVersion11FixtureKeepsItsStoppedRuns(t *testing.T) {
 	b.expect("runs show held -o json", `"status":"paused"`)
 }
 
+// The version 12 fixture is the version 11 node after an upgrade. Run asking has consumed a reply, and the runs pause and
+// terminal have failed with these codes.
+func TestVersion12FixtureKeepsItsReplyAndDetails(t *testing.T) {
+	t.Parallel()
+	b := current(t, t.TempDir())
+	b.loadVersion(0, 12)
+	b.expectHealthyFile()
+	b.expect("runs show pause -o json", `"status":"paused"`, `"error_detail":"line 1\nline 2"`)
+	b.expect("inbox dead --run terminal -o json", `"error_detail":"line 1\nline 2"`)
+	b.expect("rewind asking --to 1 -o json", `"becomes":"pending again","reply_to":"q1"`)
+	b.run("backup backup.db") // verifies the checksums
+}
+
 func TestFoldFixturesWithAFeedOpen(t *testing.T) {
 	t.Parallel()
 	for _, version := range []int{5, 6} {
