@@ -78,7 +78,7 @@ var arrows = map[string][]string{
 	"executor/admin": {
 		"agent", "executor/internal/calls", "executor/internal/history", "executor/internal/inbox",
 		"executor/internal/retention", "executor/internal/salvage", "executor/internal/validate", "executor/query",
-		"executor/runner", "internal/record", "internal/sqlite", "outbox",
+		"executor/runner", "internal/record", "internal/record/ingress", "internal/sqlite", "outbox",
 		"internal/sqlite/idempotency",
 	},
 	"executor/internal/calls": {

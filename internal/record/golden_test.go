@@ -117,7 +117,8 @@ func TestCloudEventsSDKReadsTheWire(t *testing.T) {
 			"prevlsn": dec(r.PrevLSN), "branchgen": dec(r.Gen), "nodeepoch": dec(r.Epoch), "step": dec(r.Step),
 			"recordedtime": "2026-01-02T03:04:05.120006Z",
 		}
-		for k, v := range map[string]string{"correlationid": r.Correlation, "causationid": r.Causation, "traceparent": r.Trace, "nodedb": r.DB} {
+		for k, v := range map[string]string{"correlationid": r.Correlation, "causationid": r.Causation, "traceparent": r.Trace,
+			"nodedb": r.DB, "inputattributes": r.Attributes} {
 			if v != "" {
 				ext[k] = v
 			}
