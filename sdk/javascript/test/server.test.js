@@ -2,11 +2,10 @@
 
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
-import { once } from "node:events";
+import { on, once } from "node:events";
 import { cpSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { createInterface } from "node:readline";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import * as json from "../lib/json.js";
@@ -61,6 +60,22 @@ function project(t) {
   return directory;
 }
 
+/** Unlike node:readline, it does not end a line at U+2028. It reads on even if a failed test takes no more lines. */
+function linesOf(stream) {
+  const chunks = on(stream.setEncoding("utf8"), "data");
+  stream.on("end", () => stream.emit("data", null));
+
+  return (async function* () {
+    let rest = "";
+    for await (const [chunk] of chunks) {
+      if (chunk === null) return;
+      const lines = (rest + chunk).split("\n");
+      rest = lines.pop();
+      yield* lines;
+    }
+  })();
+}
+
 /** The shell gives the app pipes, as the node does. Without it, the app has sockets. */
 function launch(t, command = '{ cat | "$0" link.mjs 2>&1 >&3 | cat >&2; } 3>&1 | cat') {
   const cwd = project(t);
@@ -69,7 +84,7 @@ function launch(t, command = '{ cat | "$0" link.mjs 2>&1 >&3 | cat >&2; } 3>&1 |
     env: { PATH: process.env.PATH, PYTHONHASHSEED: "0" },
   });
   const closed = once(child, "close");
-  const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
+  const lines = linesOf(child.stdout);
   let stderr = "";
   child.stderr.on("data", (chunk) => (stderr += chunk));
   t.after(() => child.stdin.end());
