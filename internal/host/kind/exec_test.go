@@ -58,14 +58,14 @@ func testCounter(t *testing.T, a agent.Agent) {
 	}
 }
 
-const frameEnd = `,"features":["cancel_calls","cancellable","detail","parallel","pause","reply_to"]}` + "\n"
+const wantFeatures = `"features":["cancel_calls","cancellable","detail","parallel","pause","reply_to"],`
 
 func TestRequestHasTheSenderOfACommand(t *testing.T) {
 	t.Parallel()
 	s := step("i")
 	s.Input.From, s.Input.ReplyTo = &agent.Sender{Node: "n", Agent: "a", Run: "r", ID: `"é/1`}, `\`
 	s.Replay = agent.ReplayStep
-	const want = `"from":{"node":"n","agent":"a","run":"r","id":"\"é/1"},"reply_to":"\\"},"replay":"step"` + frameEnd
+	const want = `"from":{"node":"n","agent":"a","run":"r","id":"\"é/1"},"reply_to":"\\"},"replay":"step"}` + "\n"
 	if got := appendFrame(nil, s); !bytes.HasSuffix(got, []byte(want)) {
 		t.Errorf("got %s, want it to end with %s", got, want)
 	}
@@ -75,7 +75,7 @@ func TestRequestHasTheAttributesOfAnEvent(t *testing.T) {
 	t.Parallel()
 	s := step("i")
 	s.Input.Subject, s.Input.Time, s.Input.Extensions = `a"b`, "2026-01-31T13:00:00+01:00", json.RawMessage("{\"x\":[0.10,\n1]}")
-	const want = `"source":"cli","subject":"a\"b","time":"2026-01-31T13:00:00+01:00","extensions":{"x":[0.10, 1]}}` + frameEnd
+	const want = `"source":"cli","subject":"a\"b","time":"2026-01-31T13:00:00+01:00","extensions":{"x":[0.10, 1]}}}` + "\n"
 	if got := appendFrame(nil, s); !bytes.HasSuffix(got, []byte(want)) {
 		t.Errorf("got %s, want it to end with %s", got, want)
 	}
@@ -88,9 +88,9 @@ func TestRequestEmbedsStateAndDataWithoutReencoding(t *testing.T) {
 	s.Input.Data = json.RawMessage("[-0.0,\n{\"a\":1,\"a\":2}]")
 	s.Now, s.Deadline = stepTime.In(time.FixedZone("", 3600)), stepTime.Truncate(time.Second)
 	const want = `{"id":"t/r/b/1/i\"1","tenant":"t","run":"r","branch":"b","agent":"a","step":1,"attempt":1,` +
-		`"now":"2026-02-03T04:05:06.000007Z","deadline":"2026-02-03T04:05:06.000000Z",` +
+		`"now":"2026-02-03T04:05:06.000007Z","deadline":"2026-02-03T04:05:06.000000Z",` + wantFeatures +
 		`"state":{"n": 9007199254740993,   "x":"\ud800\n<", "input":0.10},` +
-		`"input":{"id":"i\"1","type":"in","data":[-0.0, {"a":1,"a":2}],"at":"2026-02-03T04:05:06.000007Z","source":"cli"}` + frameEnd
+		`"input":{"id":"i\"1","type":"in","data":[-0.0, {"a":1,"a":2}],"at":"2026-02-03T04:05:06.000007Z","source":"cli"}}` + "\n"
 	if got := string(appendFrame(nil, s)); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
@@ -99,7 +99,8 @@ func TestRequestEmbedsStateAndDataWithoutReencoding(t *testing.T) {
 	}
 	s = agent.Step{Tenant: "t", Run: "r", Branch: "b", Agent: "a", Number: 2, Attempt: 3, Now: stepTime, Deadline: stepTime, LastError: "no\nway"}
 	const bare = `{"id":"t/r/b/2/-","tenant":"t","run":"r","branch":"b","agent":"a","step":2,"attempt":3,` +
-		`"now":"2026-02-03T04:05:06.000007Z","deadline":"2026-02-03T04:05:06.000007Z","state":null,"input":null,"last_error":"no\nway"` + frameEnd
+		`"now":"2026-02-03T04:05:06.000007Z","deadline":"2026-02-03T04:05:06.000007Z",` + wantFeatures +
+		`"state":null,"input":null,"last_error":"no\nway"}` + "\n"
 	if got := string(appendFrame(nil, s)); got != bare {
 		t.Errorf("got  %s\nwant %s", got, bare)
 	}

@@ -25,6 +25,7 @@ func appendFrame(b []byte, s agent.Step) []byte {
 	b = fmt.Appendf(b, `,"step":%d,"attempt":%d`, s.Number, s.Attempt)
 	b = appendTime(append(b, `,"now":`...), s.Now)
 	b = appendTime(append(b, `,"deadline":`...), s.Deadline)
+	b = append(b, `,"features":`+features...) // not last, because shell agents match the end of the line
 	b = appendRaw(append(b, `,"state":`...), s.State)
 	b = appendInput(append(b, `,"input":`...), s.Input)
 
@@ -37,7 +38,7 @@ func appendFrame(b []byte, s agent.Step) []byte {
 	if s.Replay != "" {
 		b = appendString(append(b, `,"replay":`...), string(s.Replay))
 	}
-	return append(b, `,"features":`+features+"}\n"...)
+	return append(b, '}', '\n')
 }
 
 func appendInput(b []byte, in *agent.Input) []byte {
