@@ -160,7 +160,8 @@ func (r *Runner) start(
 		if reliesOnKey && !idempotent {
 			unsafe = c
 			c.Failures &^= declaredIdempotent
-			return c.MarkUncertain(ctx, tx, "an earlier attempt may have had its effect, and the tool is no longer idempotent")
+			return c.MarkUncertain(ctx, tx,
+				"an earlier attempt may have had its effect, and the tool is no longer idempotent")
 		}
 
 		// A pattern may be newer than the call's step, and a retry after a restore makes a call pending whether

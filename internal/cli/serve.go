@@ -63,7 +63,8 @@ After you edit the files of an app or an agent, run postrider reload.
 		switch {
 		case len(n.agentSpecs)+len(n.apps) == 0:
 			return cmdkit.WithHint(cmdkit.Usagef("--agent NAME=KIND:SPEC is required"),
-				"use --app COMMAND for a program that uses an SDK, or --agent counter=go:counter to host the built-in sample agent")
+				"use --app COMMAND for a program that uses an SDK, "+
+					"or --agent counter=go:counter to host the built-in sample agent")
 		case noRelay && n.Broker != node.Broker{}:
 			return cmdkit.Usagef("--broker and the --broker-* flags cannot be used with --no-relay")
 		case noRelay && n.DeviceBroker != node.Broker{}:
@@ -193,7 +194,9 @@ func (a *app) nodeOptions(f serveFlags, apps agent.Tool) (o node.Options, err er
 		o.Tools[glob.Apps] = apps
 	}
 
-	models := llm.Options{Tools: o.Tools, Topics: record.Topics{Root: o.TopicRoot}, MaxRecord: o.Steps.MaxRecord, Logger: a.Log}
+	models := llm.Options{
+		Tools: o.Tools, Topics: record.Topics{Root: o.TopicRoot}, MaxRecord: o.Steps.MaxRecord, Logger: a.Log,
+	}
 	o.Agents, err = cmdkit.HostAgents(f.agentSpecs, f.exec, models)
 	return o, err
 }

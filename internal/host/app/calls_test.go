@@ -320,7 +320,8 @@ func TestModelUsesFunctions(t *testing.T) {
 
 	var offered []string
 	for _, tool := range model.Requests()[0].Tools {
-		offered = append(offered, fmt.Sprint(tool.Function.Name, " ", tool.Function.Description, tool.Function.Parameters["properties"]))
+		f := tool.Function
+		offered = append(offered, fmt.Sprint(f.Name, " ", f.Description, f.Parameters["properties"]))
 	}
 	const want = "pay Performs pay.map[wait:map[type:string]]; refund Performs refund.map[wait:map[type:string]]"
 	if got := strings.Join(offered, "; "); got != want {

@@ -158,7 +158,8 @@ func start(t *testing.T, source string, s settings) *host {
 	plan.Adopt()
 	s.calls.StopTimeout = time.Millisecond
 	o := node.Options{
-		Name: "n1", Agents: plan.Agents, Tools: agent.Tools{glob.Apps: h.set}, Calls: s.calls, Logger: log, Listen: "127.0.0.1:0",
+		Name: "n1", Agents: plan.Agents, Tools: agent.Tools{glob.Apps: h.set}, Calls: s.calls,
+		Logger: log, Listen: "127.0.0.1:0",
 	}
 	if s.more != nil {
 		s.more(&o)
@@ -219,7 +220,8 @@ func (h *host) await(run, status, text string) (call query.CallInfo) {
 		call, err = query.ReadCall(h.Context(), h.Store(), list[0].ID)
 		h.must(err)
 		if call.Finished() && (call.Status != status || !strings.Contains(call.Error, text)) {
-			h.Fatalf("the call of %s has ended as %s %s %s, want %s %q", run, call.Outcome, call.Result, call.Error, status, text)
+			h.Fatalf("the call of %s has ended as %s %s %s, want %s %q",
+				run, call.Outcome, call.Result, call.Error, status, text)
 		}
 		return call.Status == status && strings.Contains(call.Error, text)
 	})

@@ -14,7 +14,7 @@ import (
 
 func reloadForm() g.Node {
 	return confirmable("reload", "Reload agents", form("/reload", "", h.Class("stack"),
-		h.P(g.Text("Replace the processes of apps and exec agents, and read the files of llm agents again. " +
+		h.P(g.Text("Replace the processes of apps and exec agents, and read the files of llm agents again. "+
 			"Steps in flight finish.")),
 		reasonInput(), actions(button("Reload", "primary"))))
 }
