@@ -140,7 +140,7 @@ func (s *terminal) startApp(program, lang string) {
 	_, stop := s.startNode(printed.Dev + db)
 	s.run(printed.Send + db + "\n" + printed.Deliver + db)
 	testkit.Eventually(s.t, "the fold shows the workflow's result", func() bool {
-		out, _ := s.command(printed.Show + db).Output()
+		out, _ := s.command(printed.Show + " --db " + lang + ".fold.db").Output()
 		return bytes.Contains(out, []byte(`"charged 1250"`))
 	})
 	stop()
