@@ -450,3 +450,16 @@ def test_a_replay_prints_and_logs_nothing(capsys, caplog):
     for type in ("start", "a", "b"):
         sim.send("flow", "r", type)
     assert (capsys.readouterr().out, caplog.messages) == ("once\nend\n", ["once"])
+
+
+def test_a_cancellation_during_a_restart_answers_the_asker():
+    async def flow(ctx):
+        ctx.restart()
+
+    question = {"type": "start", "data": None, "from": {"node": "hq", "agent": "a", "run": "p", "id": "ask:1"}}
+    state = step(app_of(flow), "flow", None, question)["state"]
+    reply = step(app_of(flow), "flow", state, {"type": "postrider.run.cancel", "data": {"reason": ""}}, cancelled=True)
+    assert reply["next"] == "fail"
+    assert reply["commands"] == [
+        {"agent": "a@hq", "run": "p", "reply_to": "ask:1", "type": "reply.failure", "data": {"error": "cancelled"}}
+    ]
