@@ -806,7 +806,8 @@ CREATE TABLE call (
   result        BLOB,                                 -- NULL unless the outcome is ok
   parallel      INTEGER,                              -- 1: it is not ordered with the run's other calls
   expires_us    INTEGER,                              -- no attempt starts from this time on; NULL: never expires
-  stopped       TEXT                                  -- cancelled or expired: it gets no further attempt; NULL: neither
+  stopped       TEXT,                                 -- cancelled or expired: it gets no further attempt; NULL: neither
+  idempotent    INTEGER                               -- 1: the app that got the last attempt declared the tool idempotent
 ) STRICT;
 CREATE INDEX call_step ON call (run, step);
 CREATE INDEX call_unfinished ON call (run, id) WHERE finished = 0;

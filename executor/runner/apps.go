@@ -40,15 +40,6 @@ type boundTool interface {
 	Release()
 }
 
-// declaredIdempotent is a flag in Call.Failures. It is committed with the start of an attempt if the process that gets
-// the attempt declares its function idempotent. A retry without an operator needs both this flag, which shows that the
-// first code honored the key, and the same declaration from the process that would get the retry. An operator's retry
-// resets the failures, and so the flag.
-const declaredIdempotent = 1 << 32
-
-// failures returns the number of a call's attempts that ended without an outcome.
-func failures(c *calls.Call) int { return int(c.Failures &^ declaredIdempotent) }
-
 // splitApps separates the apps from the other tools.
 func splitApps(all agent.Tools) (agent.Tools, apps) {
 	a, ok := all[glob.Apps].(apps)

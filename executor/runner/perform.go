@@ -156,10 +156,9 @@ func (r *Runner) start(
 		}
 
 		idempotent := declared || glob.Match(r.o.Idempotent, c.Tool)
-		reliesOnKey := c.Failures&declaredIdempotent != 0 && c.MaybePerformed()
-		if reliesOnKey && !idempotent {
+		if c.DeclaredIdempotent && c.MaybePerformed() && !idempotent {
 			unsafe = c
-			c.Failures &^= declaredIdempotent
+			c.DeclaredIdempotent = false
 			return c.MarkUncertain(ctx, tx,
 				"an earlier attempt may have had its effect, and the tool is no longer idempotent")
 		}
@@ -179,9 +178,7 @@ func (r *Runner) start(
 			Key:        c.ID,
 			Idempotent: idempotent,
 		}
-		if c.Failures &^= declaredIdempotent; declared {
-			c.Failures |= declaredIdempotent
-		}
+		c.DeclaredIdempotent = declared
 		request.Args, err = c.Start(ctx, tx)
 		return err
 	})
@@ -301,7 +298,7 @@ func (r *Runner) apply(ctx context.Context, tx *sqlite.Tx, c *calls.Call, a atte
 		c.Failures++
 	}
 	if r.mayRepeat(c) {
-		return c.Repeat(ctx, tx, a.text, repeatBackoff.Limit(failures(c)-1))
+		return c.Repeat(ctx, tx, a.text, repeatBackoff.Limit(int(c.Failures)-1))
 	}
 	return c.MarkUncertain(ctx, tx, a.text)
 }

@@ -211,12 +211,12 @@ func (r *Runner) recoverCalls(ctx context.Context) error {
 
 // mayRepeat reports whether a call with an unknown outcome is retried automatically.
 func (r *Runner) mayRepeat(c *calls.Call) bool {
-	return r.wasIdempotent(c.Tool, c.Failures) && c.MayRepeat() && failures(c) < r.o.MaxAttempts
+	return r.wasIdempotent(c.Tool, c.DeclaredIdempotent) && c.MayRepeat() && c.Failures < int64(r.o.MaxAttempts)
 }
 
-// wasIdempotent reports whether a call's last attempt was idempotent, given its tool and its column failures.
-func (r *Runner) wasIdempotent(tool string, failures int64) bool {
-	return failures&declaredIdempotent != 0 || glob.Match(r.o.Idempotent, tool)
+// wasIdempotent reports whether a call's last attempt was idempotent, by a flag or by an app's declaration.
+func (r *Runner) wasIdempotent(tool string, declared bool) bool {
+	return declared || glob.Match(r.o.Idempotent, tool)
 }
 
 func (r *Runner) warnUncertain(c *calls.Call) {

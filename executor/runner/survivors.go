@@ -46,8 +46,8 @@ func (r *Runner) endSurvivors(ctx context.Context, tool agent.Tool, name string,
 	}
 
 	var key string
-	var failures int64
-	err = r.store.Get(ctx, "SELECT ulid, failures FROM call WHERE id = ?", []any{row}, &key, &failures)
+	var declared bool
+	err = r.store.Get(ctx, "SELECT ulid, idempotent IS 1 FROM call WHERE id = ?", []any{row}, &key, &declared)
 	if errors.Is(err, sql.ErrNoRows) {
 		return false, nil // start finds no call either
 	}
@@ -55,7 +55,7 @@ func (r *Runner) endSurvivors(ctx context.Context, tool agent.Tool, name string,
 		return false, fmt.Errorf("read the ID of the call: %w", err)
 	}
 
-	idempotent := r.wasIdempotent(name, failures)
+	idempotent := r.wasIdempotent(name, declared)
 	if waits, err := r.awaitFunction(ctx, row, key, idempotent); waits || err != nil {
 		return waits, err
 	}

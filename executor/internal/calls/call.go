@@ -60,6 +60,11 @@ type Call struct {
 	ExpiresUS               int64            // 0: never
 	Stopped                 agent.CallStatus // cancelled or expired if it may get no further attempt; otherwise empty
 
+	// DeclaredIdempotent is committed with the start of an attempt if the process of an app that gets the attempt declares
+	// the tool idempotent. An automatic retry needs both this, which shows that the first code honored the key, and the
+	// same declaration from the process that would get the retry.
+	DeclaredIdempotent bool
+
 	reportedStep int64 // the step that its last event follows, or noEvent
 	rewinding    bool  // Rewind is changing it, and reorders the run's calls once at the end
 }
@@ -73,14 +78,15 @@ func Load(ctx context.Context, tx *sqlite.Tx, row int64) (*Call, error) {
 			c.ulid, c.run, r.tenant, r.name, r.agent, c.branch, c.step, c.call_id, c.tool, c.status, c.error,
 			c.outcome, c.undone, c.needs_approval, c.approved, c.repeat_risk, c.attempts, c.failures, c.next_us,
 			c.replay_us, c.correlation, c.trace, c.reported_step, c.parallel IS 1, c.first,
-			COALESCE(c.expires_us, 0), COALESCE(c.stopped, '')
+			COALESCE(c.expires_us, 0), COALESCE(c.stopped, ''), c.idempotent IS 1
 		FROM call c
 		JOIN run r ON r.id = c.run
 		WHERE c.id = ?`,
 		[]any{row},
 		&c.ID, &c.Run, &c.Tenant, &c.RunName, &c.Agent, &c.Branch, &c.Step, &c.CallID, &c.Tool, &c.Status, &c.Error,
 		&c.Outcome, &c.Undone, &c.NeedsApproval, &c.Approved, &c.RepeatRisk, &c.Attempts, &c.Failures, &c.NextUS,
-		&c.ReplayUS, &c.Correlation, &c.Trace, &c.reportedStep, &c.Parallel, &c.Unblocked, &c.ExpiresUS, &c.Stopped)
+		&c.ReplayUS, &c.Correlation, &c.Trace, &c.reportedStep, &c.Parallel, &c.Unblocked, &c.ExpiresUS, &c.Stopped,
+		&c.DeclaredIdempotent)
 	if errors.Is(err, sql.ErrNoRows) {
 		err = validate.ErrNotFound
 	}
@@ -169,12 +175,13 @@ func (c *Call) save(ctx context.Context, tx *sqlite.Tx) error {
 			reported_step = ?,
 			expires_us = ?,
 			stopped = ?,
+			idempotent = NULLIF(?, 0),
 			finished = ?,
 			updated_us = ?
 		WHERE id = ?`,
 		c.Status, c.Error, string(c.Outcome), c.Undone, c.NeedsApproval, c.Approved, c.RepeatRisk, c.Attempts,
 		c.Failures, c.NextUS, c.ReplayUS, c.reportedStep, sqlite.NullIfZero(c.ExpiresUS),
-		sqlite.NullIfZero(string(c.Stopped)), c.Finished(), tx.NowUS, c.Row)
+		sqlite.NullIfZero(string(c.Stopped)), c.DeclaredIdempotent, c.Finished(), tx.NowUS, c.Row)
 	if err != nil {
 		return fmt.Errorf("store call %s: %w", c.ID, err)
 	}

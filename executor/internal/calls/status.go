@@ -118,7 +118,7 @@ func (c *Call) Repeat(ctx context.Context, tx *sqlite.Tx, reason string, delay t
 // Retry is Repeat for an operator, who states that the uncertain call has not had its effect. The operator's
 // request overrides a cancellation, and an expiry that has passed.
 func (c *Call) Retry(ctx context.Context, tx *sqlite.Tx) error {
-	c.RepeatRisk, c.Failures, c.Stopped = noRisk, 0, ""
+	c.RepeatRisk, c.Failures, c.Stopped, c.DeclaredIdempotent = noRisk, 0, "", false
 	if c.expired(tx) {
 		c.ExpiresUS = 0
 	}

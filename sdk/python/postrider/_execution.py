@@ -21,6 +21,9 @@ TIMER = "workflow.timer"
 
 _MAX_REFUSALS = 10_000
 
+# How the node's error starts if a tool outside the app has acted, but its result is too large or unreadable.
+_PERFORMED = ("the tool ran, but ", "the call was performed, but ")
+
 
 @dataclass
 class Open:
@@ -38,8 +41,8 @@ class Open:
         return f"{self.kind} {self.name}".rstrip()
 
 
-class NotPerformed(Failure):
-    """An operator has rejected a call. Unlike a tool's own failure, that is not retried."""
+class FinalFailure(Failure):
+    """A call's failure that is not retried: an operator has rejected it, or it was performed but has no usable result."""
 
 
 class Execution:
@@ -219,12 +222,12 @@ class Execution:
 
     def _failure(self, waiting: Open, status: str, text: str) -> BaseException:
         if status == "error":
-            return Failure(text)
+            return FinalFailure(text) if text.startswith(_PERFORMED) else Failure(text)
         if status == "expired":
             return Timeout(f"{waiting} timed out")
         if status == "cancelled":
             return Cancelled(self.stopped or f"{waiting} was cancelled")
-        return NotPerformed(f"{waiting} was {status}" + (f": {text}" if text else ""))
+        return FinalFailure(f"{waiting} was {status}" + (f": {text}" if text else ""))
 
     def _close(self, id: str, value: Any = None, error: BaseException | None = None) -> None:
         waiting = self.open.pop(id)

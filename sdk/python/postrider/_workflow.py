@@ -11,7 +11,7 @@ from typing import Any, Callable, NamedTuple, NoReturn, TypeVar, overload
 from . import _effects, _json, _time, _types
 from ._effects import Effects
 from ._errors import Cancelled, Failure, Timeout
-from ._execution import Execution, NotPerformed, settled
+from ._execution import Execution, FinalFailure, settled
 from ._json import Object
 from ._scheduler import FOREIGN_AWAIT, Operation, Restart
 from ._time import Duration
@@ -249,7 +249,7 @@ class Workflow(Effects):
             for _ in range(retry):
                 try:
                     return await attempt()
-                except (Timeout, NotPerformed):
+                except (Timeout, FinalFailure):
                     raise
                 except Failure:
                     pass

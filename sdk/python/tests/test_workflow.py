@@ -463,3 +463,16 @@ def test_a_cancellation_during_a_restart_answers_the_asker():
     assert reply["commands"] == [
         {"agent": "a@hq", "run": "p", "reply_to": "ask:1", "type": "reply.failure", "data": {"error": "cancelled"}}
     ]
+
+
+@pytest.mark.parametrize("error", ["the tool ran, but its result exceeds", "the call was performed, but its result is"])
+def test_a_tool_that_ran_without_a_usable_result_is_not_retried(error):
+    async def flow(ctx):
+        await ctx.call("pay", retry=3)
+
+    def pay(args):
+        raise Failure(error)
+
+    sim = Sim(app_of(flow), pay=pay)
+    sim.send("flow", "r", "start")
+    assert (sim.status("r"), sim.calls) == ("failed", ["pay"])
