@@ -65,6 +65,7 @@ func (r *Runner) loadResult(ctx context.Context, a attempt) (_ attempt, release 
 		result = []byte("null")
 	}
 	if err := calls.CheckResult(result, r.o.MaxResult); err != nil {
+		// The SDKs recognize the start of this text, and do not retry the call.
 		failed := attempt{outcome: outcomeError, text: "the call was performed, but its result " + err.Error()}
 		if a.ofFunction { // a workflow would take an error for proof that the action did not happen
 			failed.outcome = outcomeUncertain

@@ -5,9 +5,7 @@ import (
 	"errors"
 	"strings"
 
-	"postrider/agent"
 	"postrider/internal/host/app"
-	"postrider/internal/host/kind"
 	"postrider/internal/host/subprocess"
 	"postrider/internal/host/tool"
 )
@@ -40,20 +38,4 @@ func CloseApps(ctx context.Context, set *app.Set) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), appCloseTimeout)
 	defer cancel()
 	set.Close(ctx)
-}
-
-// AppAgents returns the agents that the programs of --app declare, for use without a node. No tool is ever called.
-// Unless there is an error, the caller must call closeAll, which stops their processes.
-func AppAgents(
-	ctx context.Context, commands []string, o kind.ExecOptions,
-) (agents map[string]agent.Agent, closeAll func(), err error) {
-	set, err := OpenApps(ctx, commands, app.Options{Exec: o})
-	if err != nil {
-		return nil, nil, err
-	}
-
-	set.StopTools()
-	plan := set.Plan()
-	plan.Adopt()
-	return plan.Agents, func() { CloseApps(ctx, set) }, nil
 }

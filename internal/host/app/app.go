@@ -70,10 +70,11 @@ type failure struct {
 }
 
 func newApp(set *Set, name, command string) *App {
+	launch := subprocess.WithDefault(command, "PYTHONHASHSEED", "0") // a replay must see sets in the same order
 	a := &App{
 		Name:    name,
 		set:     set,
-		launch:  subprocess.WithDefault(command, "PYTHONHASHSEED", "0"), // a replay must see sets in the same order
+		launch:  subprocess.WithDefault(launch, "POSTRIDER_HOSTED", "1"),
 		log:     set.log.With("app", name),
 		loading: make(chan struct{}, 1),
 		current: generation{Declaration: &Declaration{}, version: -1},

@@ -16,6 +16,7 @@ const (
 	bom        = "\ufeff"
 )
 
+// The SDKs recognize "the tool ran, but" at the start of an error, and do not retry such a call.
 var errNotUTF8 = errors.New("the tool ran, but its result is not valid UTF-8; encode binary data, for example as base64")
 
 func tooLarge(limit int) error {

@@ -17,8 +17,8 @@ export class Timeout extends Failure {
   name = "Timeout";
 }
 
-/** An operator has rejected a call. Unlike a tool's own failure, that is not retried. */
-export class NotPerformed extends Failure {}
+/** A call's failure that is not retried: an operator has rejected it, or it was performed but has no usable result. */
+export class FinalFailure extends Failure {}
 
 /**
  * The Cancelled errors that the application has tested for. A catch block that has not may mistake one for a Failure.

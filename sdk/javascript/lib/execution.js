@@ -1,7 +1,7 @@
 // The operations of a workflow, rebuilt in each step by applying the journal's entries to its code.
 
 import { ASK_PREFIX } from "./effects.js";
-import { Cancelled, Failure, NotPerformed, Refused, Stuck, Timeout, log } from "./errors.js";
+import { Cancelled, Failure, FinalFailure, Refused, Stuck, Timeout, log } from "./errors.js";
 import { Operation } from "./scheduler.js";
 import { Invalid, decodeMarked } from "./validate.js";
 
@@ -10,6 +10,9 @@ import { Invalid, decodeMarked } from "./validate.js";
 export const TIMER = "workflow.timer";
 
 const MAX_REFUSALS = 10_000;
+
+/** How the node's error starts if a tool outside the app has acted, but its result is too large or unreadable. */
+const PERFORMED = /^(the tool ran|the call was performed), but /;
 
 /**
  * @typedef {object} Wait
@@ -345,10 +348,10 @@ export class Execution {
    * @param {string} text
    */
   #failure({ label }, status, text) {
-    if (status === "error") return new Failure(text);
+    if (status === "error") return PERFORMED.test(text) ? new FinalFailure(text) : new Failure(text);
     if (status === "expired") return new Timeout(`${label} timed out`);
     if (status === "cancelled") return new Cancelled(this.stopped ?? `${label} was cancelled`);
-    return new NotPerformed(`${label} was ${status}${text ? `: ${text}` : ""}`);
+    return new FinalFailure(`${label} was ${status}${text ? `: ${text}` : ""}`);
   }
 
   /**

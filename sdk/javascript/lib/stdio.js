@@ -9,8 +9,8 @@ const { O_APPEND, O_NONBLOCK, O_RDONLY, O_WRONLY } = fs.constants;
 /** @type {((text: string, done?: () => void) => void) | undefined} */
 let writer;
 
-// An app may print before it calls main. The node sets this variable for every app, whatever its language.
-if (process.env.PYTHONHASHSEED && !process.env.NODE_TEST_CONTEXT && isMainThread && isPipe(0) && isPipe(1))
+// An app may print before it calls main. The node sets this variable for every app.
+if (process.env.POSTRIDER_HOSTED && !process.env.NODE_TEST_CONTEXT && isMainThread && isPipe(0) && isPipe(1))
   takeOutput();
 
 /** Sends all other output to stderr, and returns the function that writes to the node. */

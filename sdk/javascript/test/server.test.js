@@ -17,7 +17,7 @@ import { writeSync } from "node:fs";
 import { App, Failure, currentCall } from "./postrider/index.js";
 import "./rules.cjs";
 
-if (process.env.PYTHONHASHSEED) console.log("loading");
+if (process.env.POSTRIDER_HOSTED) console.log("loading");
 const app = new App();
 let release;
 
@@ -45,7 +45,7 @@ app.workflow("chatty", async (ctx) => {
   console.error("third");
 });
 
-if (process.env.PYTHONHASHSEED) setInterval(() => {}, 1000);
+if (process.env.POSTRIDER_HOSTED) setInterval(() => {}, 1000);
 app.main(import.meta);
 `;
 
@@ -81,7 +81,7 @@ function launch(t, command = '{ cat | "$0" link.mjs 2>&1 >&3 | cat >&2; } 3>&1 |
   const cwd = project(t);
   const child = spawn("sh", ["-c", command, process.execPath], {
     cwd,
-    env: { PATH: process.env.PATH, PYTHONHASHSEED: "0" },
+    env: { PATH: process.env.PATH, POSTRIDER_HOSTED: "1" },
   });
   const closed = once(child, "close");
   const lines = linesOf(child.stdout);
@@ -184,7 +184,7 @@ test("output does not reach the protocol, and a replay prints nothing", async (t
 });
 
 test("an app also works on sockets", async (t) => {
-  const app = launch(t, 'PYTHONHASHSEED= exec "$0" app.mjs');
+  const app = launch(t, 'POSTRIDER_HOSTED= exec "$0" app.mjs');
   assert.equal((await app.ask(request("chatty", { input: { type: "start", data: null } }))).next, "wait");
   assert.equal(await app.end(), "first\nsecond\n");
 });

@@ -297,3 +297,13 @@ test("Sim refuses mistakes in a test, and passes on a failed assertion", async (
   await assert.rejects(sim.advance("1s"), /is an await missing/);
   await first;
 });
+
+test("a tool that ran without a usable result is not retried", async () => {
+  for (const error of ["the tool ran, but its result exceeds", "the call was performed, but its result is"]) {
+    const pay = () => {
+      throw new Failure(error);
+    };
+    const sim = await start(async (ctx) => ctx.with({ retry: 3 }).call("pay"), { fakes: { pay } });
+    assert.deepEqual([sim.status("r"), sim.calls], ["failed", ["pay"]]);
+  }
+});

@@ -98,6 +98,8 @@ class Tool:
             values = self.decode(arguments)
         except _types.Invalid as error:
             return Outcome("error", f"invalid arguments: {error}")
+        except BaseException as error:  # of a validator, so the function has not run
+            return Outcome("error", f"invalid arguments: {_errors.last_line(error)}")
 
         if fake is None:
             return attempt(call, functools.partial(self.function, **values))

@@ -309,9 +309,9 @@ def _validator(path: str) -> abc.Iterator[None]:
     """Turns the errors of Pydantic and of __post_init__ into Invalid."""
     try:
         yield
-    except (ValueError, TypeError) as error:
+    except (ValueError, TypeError, AssertionError) as error:
         if not hasattr(error, "errors"):
-            raise Invalid(path, str(error)) from None
+            raise Invalid(path, str(error) or "is invalid") from None
         first = error.errors()[0]
         inner = "".join(f"[{part}]" if isinstance(part, int) else f".{part}" for part in first["loc"])
         raise Invalid(path + inner, first["msg"]) from None

@@ -6,7 +6,7 @@ import copy
 import functools
 from collections.abc import Awaitable, Coroutine
 from datetime import datetime
-from typing import Any, Callable, NamedTuple, NoReturn, TypeVar, overload
+from typing import Any, Callable, NamedTuple, NoReturn, TypeVar, cast, overload
 
 from . import _effects, _json, _time, _types
 from ._effects import Effects
@@ -17,6 +17,7 @@ from ._scheduler import FOREIGN_AWAIT, Operation, Restart
 from ._time import Duration
 from ._tool import Request, Tools
 
+F = TypeVar("F", bound=Callable[..., Any])
 T = TypeVar("T")
 U = TypeVar("U")
 V = TypeVar("V")
@@ -27,6 +28,23 @@ _MAX_BACKOFF = 300
 class Compensation(NamedTuple):
     name: str
     perform: Callable[[], Operation[Any]]
+
+
+def _halts_on_misuse(method: F) -> F:
+    """Makes wrong arguments pause the run even if the workflow catches the error, which only a new step may raise."""
+
+    @functools.wraps(method)
+    def checked(self: Workflow, /, *args: Any, **kwargs: Any) -> Any:
+        try:
+            return method(self, *args, **kwargs)
+        except Exception as error:
+            scheduler = self._execution.scheduler
+            if scheduler.halted:
+                return Operation(scheduler)  # never finishes, so that a loop cannot spin
+            scheduler.halt(error)
+            raise
+
+    return cast(F, checked)
 
 
 class Workflow(Effects):
@@ -52,6 +70,7 @@ class Workflow(Effects):
     def call(self, tool: Callable[..., T], /, *args: Any, **kwargs: Any) -> Operation[T]: ...
     @overload
     def call(self, tool: str, /, *args: Any, **kwargs: Any) -> Operation[Any]: ...
+    @_halts_on_misuse
     def call(
         self,
         tool: Callable[..., Any] | str,
@@ -71,6 +90,7 @@ class Workflow(Effects):
         attempt = self._attempt(request, timeout, compensation=False)
         return self._with_retries(f"call {request.name}", attempt, retry, backoff, compensation=False)
 
+    @_halts_on_misuse
     def undo(
         self, tool: Callable[..., Any] | str, /, *args: Any, retry: int = 0, backoff: Duration = "1s", **kwargs: Any
     ) -> None:
@@ -84,6 +104,7 @@ class Workflow(Effects):
     def run(self, function: Callable[..., Coroutine[Any, Any, T]], /, *args: Any, **kwargs: Any) -> Operation[T]: ...
     @overload
     def run(self, function: Callable[..., T], /, *args: Any, **kwargs: Any) -> Operation[T]: ...
+    @_halts_on_misuse
     def run(
         self, function: Callable[..., Any], /, *args: Any, retry: int = 0, backoff: Duration = "1s", **kwargs: Any
     ) -> Operation[Any]:
@@ -107,6 +128,7 @@ class Workflow(Effects):
 
         return self._with_retries(f"run {name}".rstrip(), attempt, retry, backoff, compensation=False)
 
+    @_halts_on_misuse
     def sleep(self, until: Duration | datetime) -> Operation[None]:
         """Waits for a duration or until a time, across restarts."""
         return self._sleep(until, compensation=False)
@@ -129,6 +151,7 @@ class Workflow(Effects):
         timeout: Duration | datetime | None = ...,
         match: Callable[[Any], bool] | None = ...,
     ) -> Operation[Any]: ...
+    @_halts_on_misuse
     def receive(
         self,
         type: str,
@@ -154,6 +177,7 @@ class Workflow(Effects):
     def ask(
         self, agent: str, run: str, type: str, data: Any = ..., *, timeout: Duration | None = ..., answer: Any = ...
     ) -> Operation[Any]: ...
+    @_halts_on_misuse
     def ask(
         self, agent: str, run: str, type: str, data: Any = None, *, timeout: Duration | None = None, answer: Any = Any
     ) -> Operation[Any]:
@@ -176,6 +200,7 @@ class Workflow(Effects):
     def gather(self, a: Awaitable[T], b: Awaitable[U], c: Awaitable[V], /) -> Operation[tuple[T, U, V]]: ...
     @overload
     def gather(self, *branches: Awaitable[T]) -> Operation[tuple[T, ...]]: ...
+    @_halts_on_misuse
     def gather(self, *branches: Awaitable[Any]) -> Operation[Any]:
         """Waits for all operations and coroutines. It then returns their results, or raises the first one's error."""
         operations = []

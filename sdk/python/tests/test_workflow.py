@@ -476,3 +476,41 @@ def test_a_tool_that_ran_without_a_usable_result_is_not_retried(error):
     sim = Sim(app_of(flow), pay=pay)
     sim.send("flow", "r", "start")
     assert (sim.status("r"), sim.calls) == ("failed", ["pay"])
+
+
+def test_a_caught_mistake_still_pauses_the_run(app):
+    @app.tool
+    def charge(cents: int):
+        pass
+
+    @app.workflow
+    async def flow(ctx):
+        while True:
+            try:
+                await ctx.call(charge, "12")  # mistake
+            except Exception:
+                ctx.publish("alarm", "declined")
+
+    sim = Sim(app)
+    with pytest.raises(Paused, match=f"TypeError at {line_of('mistake')}"):
+        sim.send("flow", "r", "start")
+    assert sim.messages == []
+
+
+def test_a_broken_validator_fails_the_call_without_invoking_the_tool(app):
+    @dataclass
+    class Amount:
+        def __post_init__(self):
+            raise KeyError("currency")
+
+    @app.tool
+    def charge(amount: Amount):
+        pytest.fail("invoked")
+
+    @app.workflow
+    async def flow(ctx):
+        await ctx.call("charge", amount={})
+
+    sim = Sim(app)
+    sim.send("flow", "r", "start")
+    assert sim.error("r").startswith("invalid arguments: KeyError at ")

@@ -42,8 +42,8 @@ export class Failure extends Error {
 /** An operation's timeout has passed. A call that throws it has certainly not run. */
 export class Timeout extends Failure {
 }
-/** An operator has rejected a call. Unlike a tool's own failure, that is not retried. */
-export class NotPerformed extends Failure {
+/** A call's failure that is not retried: an operator has rejected it, or it was performed but has no usable result. */
+export class FinalFailure extends Failure {
 }
 /**
  * The Cancelled errors that the application has tested for. A catch block that has not may mistake one for a Failure.
