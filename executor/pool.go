@@ -32,7 +32,7 @@ type pool struct {
 	resizable  resizable
 	baseSlots  int64
 	guaranteed int64 // the smaller of baseSlots and the agent's share of the workers; other pools leave it free
-	allowance  int64 // the larger of them; only extra slots raise the capacity above it
+	allowance  int64 // the larger of them; further runs get only workers that no other pool is guaranteed
 
 	free      chan struct{} // one token per free slot
 	mu        sync.Mutex
@@ -77,7 +77,7 @@ const claimedInputBytes = 4 << 20
 func (p *pool) capacity() int64 {
 	slots := p.slots.Load()
 	fitting := claimedInputBytes / max(p.inputSize.Load(), 1)
-	return max(slots, min(slots*p.perSlot.Load(), p.allowance, fitting))
+	return max(slots, min(slots*p.perSlot.Load(), int64(cap(p.free)), fitting))
 }
 
 // adapt updates the number of slots of an elastic or resizable agent.

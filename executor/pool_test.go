@@ -157,3 +157,25 @@ func TestPoolFollowsAChangedLimit(t *testing.T) {
 		}
 	})
 }
+
+// An app has many agents, of which few are busy. With only its share of the workers, an agent could not group its commits.
+func TestFastAgentBorrowsTheWorkersOfIdleAgents(t *testing.T) {
+	t.Parallel()
+	runInBubble(t, "one of eight", func(t *testing.T) {
+		const workers, slots, idle = 32, 2, 7
+		e := &Executor{o: Options{Workers: workers}, pools: map[string]*pool{}, active: map[int64]*worker{}}
+		for i := range idle + 1 {
+			e.pools[fmt.Sprint(i)] = newPool(bounded{slots: slots}, workers, idle+1)
+		}
+
+		busy := e.pools["0"]
+		busy.withSlot(t.Context(), func(bool) {}) // takes no time
+		for e.hasCapacity(busy) {
+			busy.active++
+			e.active[busy.active] = &worker{}
+		}
+		if want := int64(workers - idle*slots); busy.active != want {
+			t.Errorf("%d runs are in flight, want %d, which leaves a worker for each slot of the other agents", busy.active, want)
+		}
+	})
+}
