@@ -5,14 +5,14 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Coroutine
-from typing import Any, Callable, TypeVar, overload
+from typing import Any, Callable, TypeVar, cast, overload
 
 from . import _errors, _json, _server
 from ._errors import Refused, Stuck
 from ._handler import HandlerAgent
 from ._json import Object
 from ._step import RunFailed, WorkflowAgent
-from ._tool import Tool, Tools, check_name
+from ._tool import Tool, Tools, check_name, in_step
 
 F = TypeVar("F", bound=Callable[..., Any])
 W = TypeVar("W", bound=Callable[..., Coroutine[Any, Any, Any]])
@@ -42,8 +42,9 @@ class App:
         """
 
         def declare(function: F) -> F:
-            self._tools.add(Tool(_decorated(function), name or function.__name__, idempotent, approve))
-            return function
+            tool = Tool(_decorated(function), name or function.__name__, idempotent, approve)
+            self._tools.add(tool)
+            return cast(F, tool.guarded)
 
         return declare if function is None else declare(function)
 
@@ -119,6 +120,7 @@ class App:
                 }
             )
 
+        token = in_step.set(True)
         try:
             if agent is None:
                 raise Stuck(f"the app has no agent {request['agent']}; it has {', '.join(self._agents) or 'none'}")
@@ -133,6 +135,8 @@ class App:
             raise
         except BaseException as bug:  # a workflow is deterministic, so a retry could not help it
             error = _report("pause" if isinstance(agent, WorkflowAgent) else "retryable", bug)
+        finally:
+            in_step.reset(token)
         return _json.dumps({"id": request["id"], "error": error})
 
 

@@ -78,7 +78,7 @@ class Effects:
         """Publishes an event for consumers."""
         if name("type", type).startswith("postrider."):
             raise ValueError(f"the event type {type} is reserved for the runtime")
-        event = {"type": type, "data": _json.encode(data)}
+        event = {"type": type, "data": _json.encode(data, lossy=True)}
         self._act("events", event if subject is None else {**event, "subject": subject})
 
     def publish(
@@ -92,8 +92,8 @@ class Effects:
     ) -> None:
         """Publishes an MQTT message. A str or bytes is sent as it is, and any other payload as JSON."""
         message: Object = {"topic": name("topic", topic)}
-        if "+" in topic or "#" in topic:
-            raise ValueError(f"cannot publish to {topic}, because it has a wildcard")
+        if "+" in topic or "#" in topic or topic.startswith("$"):
+            raise ValueError(f"cannot publish to {topic}, because it has a wildcard or starts with $")
 
         if isinstance(payload, (bytes, bytearray)):
             message["base64"] = base64.b64encode(payload).decode()

@@ -14,7 +14,7 @@ class Failure(Exception):
     """An expected failure. In a tool, it promises that the action has not happened. In a workflow, it runs the undo list."""
 
 
-class Timeout(Failure):
+class Timeout(Failure, TimeoutError):
     """An operation's timeout has passed. A call that raises it has certainly not run."""
 
 

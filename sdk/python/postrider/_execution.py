@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
+import functools
 import sys
+import weakref
 from collections import Counter
 from collections.abc import Coroutine
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Callable
 
-from . import _errors, _time, _types
+from . import _errors, _json, _time, _types
 from ._effects import ASK_PREFIX, Reply
 from ._errors import Cancelled, Failure, Refused, Stuck, Timeout
 from ._journal import Journal
 from ._json import Object
-from ._scheduler import Operation, Scheduler
+from ._scheduler import Operation, Scheduler, Wait
 from ._time import Duration
 
 TIMER = "workflow.timer"
@@ -31,7 +33,7 @@ class Open:
 
     kind: str  # call, run, ask, sleep, receive or resume
     name: str
-    operation: Operation[Any]
+    operation: Callable[[], Operation[Any] | None]  # a weak reference if the operation is a Wait
     hint: Any = Any  # the type of the result
     has_timer: bool = False
     match: Callable[[Any], bool] | None = None  # of a receive
@@ -56,6 +58,8 @@ class Execution:
         self.compensating = False
         self.in_run = False
         self._refusals = 0
+        self._actions = 0
+        self._forgotten: Stuck | None = None
 
     def record(self, operation: str, where: str | None = None) -> str | None:
         """Records an operation, or compares it with the journal. It returns None if the workflow has halted."""
@@ -92,11 +96,27 @@ class Execution:
                 self.scheduler.halt(Stuck(f"the loop at {self.caller()} catches Cancelled; catch only Failure"))
             return None, self.scheduler.failed(Cancelled(self.stopped))
 
-        waiting = Open(kind, name, Operation(self.scheduler), **fields)
+        self.refuse_forgotten_wait()
+        operation: Operation[Any] = Operation(self.scheduler)
+        waiting = Open(kind, name, lambda: operation, **fields)
+        if kind in ("sleep", "receive"):
+            operation = Wait(self.scheduler, functools.partial(self._note_forgotten, kind, self._actions))
+            waiting.operation = weakref.ref(operation)
+
         id = self.record(f"{waiting} {detail}".rstrip())
         if id is not None:
             self.open[id] = waiting
-        return id, waiting.operation
+        return id, operation
+
+    def refuse_forgotten_wait(self) -> None:
+        """Halts the workflow if it acts right after discarding a wait, and so earlier than its author meant."""
+        self._actions += 1
+        if self._forgotten is not None:
+            self.scheduler.halt(self._forgotten)
+
+    def _note_forgotten(self, kind: str, actions: int) -> None:
+        if actions == self._actions:
+            self._forgotten = Stuck(f"{self.caller()}: ctx.{kind} has no effect without await")
 
     def set_timer(self, id: str, when: Duration | datetime) -> None:
         self.open[id].has_timer = True
@@ -189,6 +209,7 @@ class Execution:
             return False
 
         self.unread.remove(entry)
+        _json.pin_defaults(entry["data"], value)
         self.record(f"take {entry['step']}")  # or changed code could silently take another input
         self._close(id, value)
         return True
@@ -212,13 +233,18 @@ class Execution:
             return
 
         try:
-            self._close(id, _types.decode(waiting.hint, entry["data"], "result"))
+            value = _types.decode(waiting.hint, entry["data"], "result")
         except _types.Invalid as error:
             if waiting.kind == "ask":
                 self._reject(error)
             raise Stuck(
-                f"{self.caller()}: the result of {waiting.name} does not have its declared type: {error}"
+                f"{self.caller()}: the result of {waiting.name} does not have its declared type: {error}; "
+                "change the return annotation so that it accepts this result, then resume the run"
             ) from None
+
+        if waiting.hint is not Any:
+            _json.pin_defaults(entry["data"], value)
+        self._close(id, value)
 
     def _failure(self, waiting: Open, status: str, text: str) -> BaseException:
         if status == "error":
@@ -235,7 +261,8 @@ class Execution:
             self.reply.cancel(id)
         if waiting.kind == "ask" and error is not None:
             self.reply.cancel(ASK_PREFIX + id)
-        self.scheduler.finish(waiting.operation, value, error)
+        if (operation := waiting.operation()) is not None:
+            self.scheduler.finish(operation, value, error)
 
 
 class settled:

@@ -158,7 +158,8 @@ class HandlerAgent:
             raise TypeError(f"the agent {name} has no handler; mark a method with @on")
         for i, handler in enumerate(self.handlers):
             for earlier in self.handlers[:i]:
-                self._check_distinct(earlier.trigger, handler.trigger)
+                if earlier.method is not handler.method or earlier.trigger == handler.trigger:
+                    self._check_distinct(earlier.trigger, handler.trigger)
 
     def check(self) -> None:
         """Raises TypeError for an annotation or a trigger that would make a step fail."""
@@ -199,6 +200,8 @@ class HandlerAgent:
             reply.answer(asker, _effects.FAILED_ANSWER, {"error": str(failure)})
             return reply.fields
 
+        if "next" in reply.fields and "calls" in reply.fields:
+            raise Stuck(f"{handler.method.__qualname__} requests a call, so ctx.done belongs in @on(result=...)")
         if asker is not None:
             reply.answer(asker, _effects.ANSWER, _json.encode(answer))
         return {"state": self._save(agent), **reply.fields}

@@ -61,11 +61,12 @@ def checksum(value: Any) -> str:
     return hashlib.sha256(utf8(_sorted_dumps(encode(value, canonical=True)))).hexdigest()[:12]
 
 
-def encode(value: Any, *, canonical: bool = False, state: bool = False) -> Any:
+def encode(value: Any, *, canonical: bool = False, state: bool = False, lossy: bool = False) -> Any:
     """Returns a copy of value that has only JSON types.
 
     The canonical form is the same in all languages. It leaves out the fields that have their default, so that a new
-    optional field does not change a checksum. A state keeps its unknown fields.
+    optional field does not change a checksum. A state keeps its unknown fields. Only a lossy result may lack the fields
+    that Pydantic hides.
     """
     kind = type(value)
     if value is None or kind is str or kind is int or kind is bool:
@@ -76,7 +77,7 @@ def encode(value: Any, *, canonical: bool = False, state: bool = False) -> Any:
         return _encode_float(value, canonical)
 
     def part(item: Any) -> Any:
-        return encode(item, canonical=canonical, state=state)
+        return encode(item, canonical=canonical, state=state, lossy=lossy)
 
     if isinstance(value, (dict, Mapping)):
         return {_encode_key(key): part(item) for key, item in value.items()}
@@ -93,6 +94,8 @@ def encode(value: Any, *, canonical: bool = False, state: bool = False) -> Any:
         }
         return {**getattr(value, UNKNOWN_FIELDS, {}), **fields} if state else fields
     if is_model(kind):
+        if not lossy:
+            _refuse_hidden(value, kind.__name__)
         return part(value.model_dump(mode="json", by_alias=True, exclude_defaults=canonical))
     return _encode_scalar(value)
 
@@ -108,8 +111,51 @@ def dataclass_fields(kind: Any) -> tuple[dataclasses.Field[Any], ...]:
 
 
 def _has_default(value: Any, field: dataclasses.Field[Any]) -> bool:
-    default = field.default if field.default_factory is dataclasses.MISSING else field.default_factory()
-    return bool(getattr(value, field.name) == default)
+    item = getattr(value, field.name)
+    if field.default_factory is dataclasses.MISSING:
+        return bool(item == field.default)
+    # A factory of anything else makes IDs or times, which may equal its next result today but not tomorrow.
+    return (
+        isinstance(item, (list, tuple, set, dict)) or dataclasses.is_dataclass(item)
+    ) and item == field.default_factory()
+
+
+def _refuse_hidden(value: Any, path: str) -> None:
+    if hasattr(value, "get_secret_value"):
+        raise TypeError(f"{path} is a secret, which would be stored as asterisks; read secrets inside the tool")
+    if is_model(type(value)):
+        for name, field in type(value).model_fields.items():
+            if field.exclude and getattr(value, name) != field.default:
+                raise TypeError(f"{path}.{name} is excluded from JSON, so its value would be lost")
+            _refuse_hidden(getattr(value, name), f"{path}.{name}")
+    elif isinstance(value, (list, tuple, dict)):
+        for item in value.values() if isinstance(value, dict) else value:
+            _refuse_hidden(item, path)
+
+
+def pin_defaults(data: Any, value: Any) -> None:
+    """Adds to data the defaults that factories have made for value, its decoded form, so that a replay gets the same."""
+    if isinstance(data, list) and isinstance(value, (list, tuple)):
+        for stored, item in zip(data, value):
+            pin_defaults(stored, item)
+    elif isinstance(data, dict) and isinstance(value, dict):
+        for key, item in value.items():
+            pin_defaults(data.get(_encode_key(key)), item)
+    elif isinstance(data, dict):
+        for name, key, has_factory in _factories(value):
+            if key in data or name in data:
+                pin_defaults(data.get(key, data.get(name)), getattr(value, name))
+            elif has_factory and (made := encode(getattr(value, name))) not in ([], {}):
+                data[key] = made
+
+
+def _factories(value: Any) -> list[tuple[str, str, bool]]:
+    """Returns the name and the JSON key of each of a record's fields, and whether a factory makes its default."""
+    kind: Any = type(value)
+    if is_model(kind):
+        return [(name, f.alias or name, f.default_factory is not None) for name, f in kind.model_fields.items()]
+    fields = dataclass_fields(kind) if hasattr(kind, "__dataclass_fields__") else ()
+    return [(f.name, f.name, f.default_factory is not dataclasses.MISSING) for f in fields]
 
 
 def _encode_float(value: float, canonical: bool) -> Any:

@@ -6,7 +6,7 @@ import contextlib
 import sys
 from collections import deque
 from collections.abc import Coroutine, Generator
-from typing import Any, Callable, Generic, TypeVar
+from typing import Any, Callable, Generic, NoReturn, TypeVar
 
 from . import _errors
 from ._errors import Cancelled, Failure
@@ -45,8 +45,25 @@ class Operation(Generic[T]):
         value: T = self._value
         return value
 
-    def __bool__(self) -> bool:
-        raise TypeError("an operation is neither true nor false; is an await missing?")
+    def _refuse(self, *_: object) -> NoReturn:
+        raise TypeError("an operation is not its result; is an await missing?")
+
+    __bool__ = __str__ = __format__ = __eq__ = __ne__ = _refuse
+    __hash__ = object.__hash__
+
+
+class Wait(Operation[T]):
+    """An operation that is useless unless it is awaited. It reports if the workflow drops it without that."""
+
+    __slots__ = ("__weakref__", "_on_forgotten")
+
+    def __init__(self, scheduler: Scheduler, on_forgotten: Callable[[], None]) -> None:
+        super().__init__(scheduler)
+        self._on_forgotten = on_forgotten
+
+    def __del__(self) -> None:
+        if not self._observed:
+            self._on_forgotten()
 
 
 class Scheduler:

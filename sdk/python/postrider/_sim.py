@@ -354,7 +354,7 @@ class Sim:
         }
         for attempt in range(1, _MAX_ATTEMPTS + 1):
             reply = _json.loads(self._app._step(_json.copy({**request, "attempt": attempt})))
-            error = reply.get("error")
+            error: Any = reply.get("error") or self._check_reply(run, reply)
             if error is None:
                 self._commit(run, reply)
                 return True
@@ -367,6 +367,15 @@ class Sim:
         run.status, run.error = "paused", error["message"]
         self._failures.append(f"the run {run.name} is paused: {run.error}\n{error.get('detail', '')}".rstrip())
         return False
+
+    def _check_reply(self, run: _Run, reply: Object) -> Object | None:
+        """Returns the error for a reply that a node would refuse."""
+        if reply.get("next") == "done" and run.calls:
+            return {"code": "pause", "message": "ctx.done is not allowed while the run has unfinished calls"}
+        for message in reply.get("messages", []):
+            if message["topic"].split("/")[0] == "postrider":
+                return {"code": "pause", "message": f"the topic {message['topic']} is reserved for Postrider"}
+        return None
 
     def _commit(self, run: _Run, reply: Object) -> None:
         run.state, run.step = reply.get("state", run.state), run.step + 1
@@ -432,7 +441,9 @@ class Sim:
             run, fields, f"key-{next(self._ids):08}", "awaiting_approval" if tool and tool.approve else "pending"
         )
         run.calls.append(call)
-        if "expires_in" in fields:
+        if fields.get("expires_in") == _time.expiry(0):
+            self._withdraw(call, "expired")
+        elif "expires_in" in fields:
             self._at(self._after(fields["expires_in"]), functools.partial(self._withdraw, call, "expired"))
 
     def _withdraw(self, call: _Call, status: str) -> None:
@@ -480,7 +491,7 @@ class Sim:
             if outcome.status == "error":
                 self._finish(call, "error", error=outcome.text)
                 return True
-            if isinstance(outcome.error, AssertionError) or not isinstance(outcome.error, Exception):
+            if isinstance(outcome.error, AssertionError) or not isinstance(outcome.error, (Exception, SystemExit)):
                 raise outcome.error or AssertionError  # a failed check in a fake, or Ctrl-C
 
         print(f"the call of {name} is uncertain: {outcome.text}", file=sys.stderr)

@@ -168,6 +168,8 @@ class _Step:
             where = f"{code.co_filename.rpartition('/')[2]}:{code.co_firstlineno}"
             raise self.journal.mismatch(where, f"refuses its start data ({error})") from None
 
+        for argument in arguments:
+            _json.pin_defaults(entry["data"], argument)
         self.started, self.asker = True, entry.get("asker")
         self.execution.scheduler.spawn(self._main(arguments))
 
@@ -176,7 +178,7 @@ class _Step:
         coroutine: Any = self.agent.function(self.context, *arguments)
         frame = coroutine.cr_frame
         try:
-            result = _json.encode(await coroutine)
+            result = _encode_result(await coroutine, _errors.location(frame))
             execution.record("return", _errors.location(frame))
             await self._finish_branches()
         except Restart as restart:
@@ -282,6 +284,13 @@ class _Step:
         if failed is not None or execution.find("run") is not None:
             fields["next"] = "continue"
         return fields
+
+
+def _encode_result(value: Any, where: str | None) -> Any:
+    try:
+        return _json.encode(value)
+    except (TypeError, ValueError) as error:
+        raise Stuck(f"{where}: the workflow's result is invalid: {error}") from None
 
 
 def _start(data: Any, asker: Object | None) -> Object:

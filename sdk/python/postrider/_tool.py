@@ -32,6 +32,10 @@ class Call:
 _current: contextvars.ContextVar[Call] = contextvars.ContextVar("postrider.call")
 
 
+# Whether the code belongs to a step, which may be repeated, and which no approval guards.
+in_step = contextvars.ContextVar("postrider.in_step", default=False)
+
+
 def current_call() -> Call:
     """Returns the call that the calling tool is performing."""
     try:
@@ -48,11 +52,21 @@ class Outcome(NamedTuple):
 
 class Tool:
     def __init__(self, function: Callable[..., Any], name: str, idempotent: bool, approve: bool) -> None:
+        function = getattr(function, "__postrider_tool__", function)  # another app may have declared it too
         self.function, self.name, self.idempotent, self.approve = function, name, idempotent, approve
 
         for parameter in inspect.signature(function).parameters.values():
             if parameter.kind not in (parameter.POSITIONAL_OR_KEYWORD, parameter.KEYWORD_ONLY):
                 raise TypeError(f"tool {name}: the parameter {parameter} cannot be passed by name")
+
+        @functools.wraps(function)
+        def guarded(*args: Any, **kwargs: Any) -> Any:
+            if in_step.get():
+                raise RuntimeError(f"{name} is a tool, so it must be performed with ctx.call({name}, ...)")
+            return function(*args, **kwargs)
+
+        vars(guarded)["__postrider_tool__"] = function
+        self.guarded = guarded  # takes the function's place in the application
 
     # Annotations are resolved on first use, because they may name a class that is defined later.
     @functools.cached_property
@@ -137,7 +151,7 @@ class Tools:
         check_name("tool", tool.name)
         if tool.name in self.by_name:
             raise ValueError(f"there are two tools named {tool.name}")
-        self.by_name[tool.name] = self._by_function[tool.function] = tool
+        self.by_name[tool.name] = self._by_function[tool.function] = self._by_function[tool.guarded] = tool
 
     def find(self, function: Callable[..., Any]) -> Tool:
         if function not in self._by_function:

@@ -160,7 +160,8 @@ def resolve(target: Any) -> Object:
     try:
         return typing.get_type_hints(target)
     except (NameError, TypeError) as error:
-        raise TypeError(f"cannot resolve the annotations of {target.__qualname__}: {error}") from None
+        advice = "; before Python 3.10, write Optional[X] or Union[X, Y]" if "for |" in str(error) else ""
+        raise TypeError(f"cannot resolve the annotations of {target.__qualname__}: {error}{advice}") from None
 
 
 def parameters(function: Callable[..., Any]) -> dict[str, Field]:
@@ -235,7 +236,7 @@ def _expect(kind: Any, value: Any, path: str) -> Any:
 
 def _decode_scalar(kind: Any, value: Any, path: str) -> Any:
     if kind is float and type(value) is int:
-        return float(value) if abs(value) <= 2**53 else value
+        return value  # as a float, 17 would be written back as 17.0
     if kind is int and type(value) is float and value.is_integer():
         return int(value)
     return _expect(kind, value, path)

@@ -238,6 +238,7 @@ class Workflow(Effects):
     def _act(self, field: str, item: Object, action: str | None = None, arguments: Any = None) -> None:
         self._execution.refuse_in_run()
         if action is not None:
+            self._execution.refuse_forgotten_wait()
             self._execution.record(f"{action} {_json.checksum(arguments)}")
         self._reply.add(field, item)
 

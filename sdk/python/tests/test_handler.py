@@ -226,3 +226,45 @@ def test_sim_refuses_a_misspelled_fake_and_passes_on_a_failed_assertion(app):
         Sim(app, chrage=fake)
     with pytest.raises(AssertionError):
         Sim(app, charge=fake).send("order", "r", "start")
+
+
+@pytest.mark.parametrize(
+    "steps, problem",
+    [
+        ([["call", "done"]], r"ctx.done belongs in @on\(result"),
+        ([["call"], ["done"]], "while the run has unfinished calls"),
+        ([["reserved"]], "reserved for Postrider"),
+    ],
+)
+def test_sim_refuses_what_a_node_refuses(app, steps, problem):
+    @app.tool
+    def stop():
+        raise SystemExit
+
+    @app.agent
+    class Pump:
+        @on("message")
+        def message(self, ctx, actions):
+            for action in actions:
+                {"call": lambda: ctx.call(stop), "done": ctx.done, "reserved": lambda: ctx.publish("postrider/x", 1)}[
+                    action
+                ]()
+
+    sim = Sim(app)
+    with pytest.raises(Paused, match=problem):
+        for actions in steps:
+            sim.send("pump", "r", "message", actions)
+    assert sim.uncertain == ["stop"] * (len(steps) - 1)
+
+
+def test_one_method_may_serve_several_runs_with_one_schedule(app):
+    @app.agent
+    class Room:
+        @on(schedule="@daily", run="hall")
+        @on(schedule="@daily", run="kitchen")
+        def night(self, ctx):
+            ctx.emit("night")
+
+    sim = Sim(app)
+    sim.advance("1d")
+    assert [e.run for e in sim.events] == ["hall", "kitchen"]

@@ -111,7 +111,7 @@ def test_another_order_of_arguments_pauses_the_run(operation):
             for fruit in fruits:
                 {
                     "call": lambda f: ctx.call(price, f),
-                    "run": lambda f: ctx.run(price, f),
+                    "run": lambda f: ctx.run(len, f),
                     "ask": lambda f: ctx.ask("shop@hq", "r", "price", f),
                     "send": lambda f: ctx.send("shop@hq", "r", "price", f),
                     "publish": lambda f: ctx.publish("price", f),

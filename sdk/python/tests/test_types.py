@@ -51,7 +51,7 @@ class Customer(pydantic.BaseModel):
 VALID = [
     (int, 3.0, 3),
     (int, 2**70, 2**70),
-    (float, 3, 3.0),
+    (float, 3, 3),
     (NewType("Cents", int), 5, 5),
     (Union[float, int], 3, 3),
     (Optional[Item], {"name": "a", "battery": 90}, Item("a")),

@@ -1,10 +1,12 @@
 import asyncio
+import itertools
 import json
 import logging
 import threading
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import timedelta
 
+import pydantic
 import pytest
 import shop
 from conftest import TESTDATA, line_of, step
@@ -254,7 +256,10 @@ def test_wrong_arguments_are_a_bug_and_not_a_failure(app):
         "timeout= is ambiguous": lambda ctx: ctx.call(charge, 1, timeout=5),
         "print is not a tool": lambda ctx: ctx.call(print),
         "is an await missing": lambda ctx: ctx.call(charge, ctx.call(charge, 1)),
-        "neither true nor false": lambda ctx: not ctx.receive("x"),
+        "is not its result": lambda ctx: not ctx.receive("x"),
+        "not its result": lambda ctx: f"{ctx.call(charge, 1)}",
+        "its result; is an await": lambda ctx: ctx.call(charge, 1) != "declined",
+        r"must be performed with ctx.call\(charge": lambda ctx: charge(1),
         "is not a duration": lambda ctx: ctx.sleep("5 minutes"),
         r"write ctx.gather\(\*": lambda ctx: ctx.gather([ctx.call(charge, 1)]),
         "needs a function": lambda ctx: ctx.run(42),
@@ -514,3 +519,109 @@ def test_a_broken_validator_fails_the_call_without_invoking_the_tool(app):
     sim = Sim(app)
     sim.send("flow", "r", "start")
     assert sim.error("r").startswith("invalid arguments: KeyError at ")
+
+
+@pytest.mark.parametrize("wait", ["sleep", "receive"])
+@pytest.mark.parametrize("act", [lambda ctx: ctx.call("close"), lambda ctx: ctx.publish("valve", "off")])
+def test_acting_after_a_wait_without_await_pauses_the_run(wait, act):
+    async def flow(ctx):
+        getattr(ctx, wait)("1h")  # forgotten
+        act(ctx)
+
+    sim = Sim(app_of(flow), close=lambda args: None)
+    with pytest.raises(Paused, match=f"{line_of('forgotten')}: ctx.{wait} has no effect without await"):
+        sim.send("flow", "r", "start")
+    assert (sim.calls, sim.messages) == ([], [])
+
+
+def test_a_wait_may_be_awaited_later_or_never():
+    async def flow(ctx):
+        minimum, unused = ctx.sleep("1h"), ctx.receive("veto")
+        await ctx.call("heat")
+        del unused
+        await minimum
+        await ctx.call("cool")
+        return ctx.call("cool")  # result
+
+    sim = Sim(app_of(flow), heat=lambda args: None, cool=lambda args: None)
+    sim.send("flow", "r", "start")
+    assert sim.calls == ["heat"]
+    with pytest.raises(Paused, match=f"{line_of('result')}: the workflow's result is invalid.*await missing"):
+        sim.advance("1h")
+    assert sim.calls == ["heat", "cool"]
+
+
+@pytest.mark.parametrize("kind", ["dataclass", "pydantic"])
+def test_a_default_from_a_factory_keeps_its_value(app, kind):
+    numbers = itertools.count()
+
+    @dataclass
+    class Plain:
+        id: int = field(default_factory=lambda: next(numbers))
+
+    class Model(pydantic.BaseModel):
+        id: int = pydantic.Field(default_factory=lambda: next(numbers), alias="ID")
+
+    Job = Plain if kind == "dataclass" else Model
+
+    @app.tool
+    def act(job: Job):
+        performed.append(job.id)
+
+    @app.workflow
+    async def flow(ctx, first: Job):
+        (second,) = await ctx.receive("more", list[Job])
+        for job in (first, second, await ctx.ask("hq@hq", "r", "job", answer=Job)):
+            await ctx.call(act, job)
+            ctx.undo(act, job)
+        raise Failure("undo")
+
+    performed = []
+    sim = Sim(app, hq=lambda type, data: {})
+    sim.send("flow", "r", "more", [{}])
+    sim.send("flow", "r", "start", {})
+    assert (sim.status("r"), len(set(performed)), performed) == ("failed", 3, performed[::-1])
+
+
+def test_a_hidden_field_is_refused_except_in_an_event():
+    class Login(pydantic.BaseModel):
+        password: list[pydantic.SecretStr] = []
+        token: str = pydantic.Field(default="", exclude=True)
+
+    async def flow(ctx, login: Login):
+        ctx.emit("seen", login)
+        await ctx.receive("go")
+        await ctx.call("connect", login)
+
+    sim = Sim(app_of(flow))
+    for field_name, value in (("password", ["hunter2"]), ("token", "hunter2")):
+        sim.send("flow", field_name, "start", {field_name: value})
+        with pytest.raises(Paused, match=f"Login.{field_name} is"):
+            sim.send("flow", field_name, "go")
+    assert len(sim.events) == 2 and "hunter2" not in str(sim.events)
+
+
+def test_run_cannot_perform_a_tool(app):
+    @app.tool(approve=True)
+    def pay():
+        return "paid"
+
+    @app.workflow
+    async def flow(ctx):
+        await ctx.run(pay)
+
+    with pytest.raises(Paused, match="must be performed with"):
+        Sim(app).send("flow", "r", "start")
+    assert pay() == "paid"
+
+
+def test_a_timeout_of_zero_performs_nothing():
+    async def flow(ctx):
+        try:
+            await ctx.call("pay", timeout=0)
+        except TimeoutError as timeout:
+            return str(timeout)
+
+    sim = Sim(app_of(flow), pay=lambda args: None)
+    sim.send("flow", "r", "start")
+    assert (sim.result("r"), sim.calls) == ("call pay timed out", [])
