@@ -95,6 +95,7 @@ func (e *Executor) logFailure(ctx context.Context, c *claim, stepErr error, f fa
 func (e *Executor) outageFailure(c *claim, stepErr error, delay time.Duration) failure {
 	return failure{
 		reason:   record.Truncate(stepErr.Error(), 4096),
+		detail:   detailOf(stepErr),
 		status:   "waiting",
 		wakeUS:   e.store.SteadyUS() + delay.Microseconds(),
 		attempts: c.attempt - 1,

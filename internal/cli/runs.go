@@ -122,6 +122,10 @@ the input that directly caused the row's record or input. An external input has 
 				if d.Cancelling {
 					pairs = append(pairs, "cancelling", "yes: its next step is a cancellation, and no call starts before that")
 				}
+				if c := lastDeadCommand(d.Chain); c != nil {
+					pairs = append(pairs, "dead command",
+						fmt.Sprintf("%s to %s %s: %s", c.Type, c.Agent, c.Run, record.Shorten(c.Reason, 1000)))
+				}
 				if d.WakeUS != 0 {
 					pairs = append(pairs, "wakes", ops.Timestamp(d.WakeUS))
 				}
@@ -155,6 +159,19 @@ the input that directly caused the row's record or input. An external input has 
 			})
 		},
 	}
+}
+
+// lastDeadCommand returns the newest command of these steps that is a dead letter on this node, or nil. A run that waits
+// for the reply shows nothing else.
+func lastDeadCommand(links []query.Link) (last *query.InputInfo) {
+	for i := range links {
+		for j := range links[i].Commands {
+			if c := &links[i].Commands[j]; c.State == "dead" {
+				last = c
+			}
+		}
+	}
+	return last
 }
 
 // chainWidth is the maximum number of outputs per step in the table. JSON output is not limited.

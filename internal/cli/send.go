@@ -14,8 +14,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/executor"
+	"postrider/executor/query"
 	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
+	"postrider/internal/record"
 	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
 )
@@ -96,12 +98,11 @@ agent, use postrider chat.`,
 		var out executor.Submitted
 		err = a.withNode(c, false, func(ctx context.Context, store *sqlite.Store) (err error) {
 			out, err = executor.Submit(ctx, store, in)
+			if errors.Is(err, executor.ErrNotFound) {
+				return unknownAgent(ctx, store, err, in.Agent)
+			}
 			return err
 		})
-		if errors.Is(err, executor.ErrNotFound) {
-			err = cmdkit.WithHint(err, "start a node on this database once with --agent %s=KIND:SPEC or --route %s=NODE; "+
-				"it does not have to keep running", in.Agent, in.Agent)
-		}
 		if err != nil {
 			return err
 		}
@@ -182,4 +183,22 @@ func (a *app) data(flag, arg string) (b []byte, err error) {
 			"use null for an input without data")
 	}
 	return b, nil
+}
+
+// unknownAgent adds a hint to the error for an agent that the database does not know.
+func unknownAgent(ctx context.Context, store *sqlite.Store, err error, name string) error {
+	agents, _ := query.HostedAgents(ctx, store) // the hint does without them
+	var hosted []string
+	for _, a := range agents {
+		if a.Hosted {
+			hosted = append(hosted, a.Name)
+		}
+	}
+
+	hint := fmt.Sprintf("start a node on this database once with --agent %[1]s=KIND:SPEC, --route %[1]s=NODE or an --app "+
+		"that declares it", name)
+	if len(hosted) > 0 {
+		hint = fmt.Sprintf("the node hosts %s; for another agent, %s", record.Shorten(strings.Join(hosted, ", "), 200), hint)
+	}
+	return cmdkit.WithHint(err, "%s", hint)
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
@@ -124,6 +125,9 @@ func (e *StartError) Error() string {
 }
 
 func (e *StartError) Unwrap() error { return e.Err }
+
+// ErrorDetail returns the output, which the executor stores with the runs that wait for the app.
+func (e *StartError) ErrorDetail() string { return strings.Join(e.Output, "\n") }
 
 func (p *AppProcess) startError(err error) error {
 	child := p.session.child

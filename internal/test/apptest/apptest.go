@@ -129,14 +129,14 @@ func (p *program) step(r request) {
 	state := r.State
 	state.Version, state.Agent, state.Seed = p.Version, r.Agent, os.Getenv("PYTHONHASHSEED")
 
-	var data struct{ Calls json.RawMessage }
+	var data struct{ Calls, Commands json.RawMessage }
 	if r.Input.Type == "postrider.call.result" {
 		state.Results = append(state.Results, r.Input.Data)
 	} else {
 		state.Inputs++
 		_ = json.Unmarshal(r.Input.Data, &data) // other data makes no calls
 	}
-	p.write(object{"id": r.ID, "state": state, "calls": data.Calls})
+	p.write(object{"id": r.ID, "state": state, "calls": data.Calls, "commands": data.Commands})
 }
 
 func (p *program) answer(r request) {
