@@ -54,6 +54,8 @@ type Exec struct {
 	idle        []*process            // a stack: the most recently used process is reused first
 	shrinkTimer *time.Timer           // non-nil while a call of shrink is pending or running
 
+	reserved map[string]chan struct{} // by agent, like slots; nil unless the pool is shared and has no explicit limit
+
 	changingStarts changingStarts
 }
 
@@ -120,9 +122,12 @@ func (e *Exec) step(ctx context.Context, s agent.Step) (agent.Effects, error) {
 	if err != nil {
 		return agent.Effects{}, err
 	}
+	reserved := e.reservedSlot(s.Agent)
 	select {
 	case e.slots <- struct{}{}:
 		defer func() { <-e.slots }()
+	case reserved <- struct{}{}:
+		defer func() { <-reserved }()
 	case <-e.closing:
 		return agent.Effects{}, errClosed
 	case <-ctx.Done():
@@ -293,6 +298,9 @@ func (e *Exec) Close(ctx context.Context) error {
 		e.stopping.Wait()
 		for range cap(e.slots) {
 			e.slots <- struct{}{}
+		}
+		for _, slot := range e.reserved { // no longer changes
+			slot <- struct{}{}
 		}
 	})
 	return nil

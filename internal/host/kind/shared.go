@@ -14,7 +14,22 @@ type Shared struct{ *Exec }
 func NewShared(name, command, launch string, o ExecOptions, onNewCode func(version int)) Shared {
 	e := NewExec(name, command, o)
 	e.command, e.watcher.onNewCode = launch, onNewCode
+	if o.Procs == 0 {
+		e.reserved = map[string]chan struct{}{}
+	}
 	return Shared{e}
+}
+
+// reservedSlot returns the slot that an agent has in addition to the shared ones, or nil. Without it, the slow steps of
+// one agent, such as model requests, would hold up all others.
+func (e *Exec) reservedSlot(agent string) chan struct{} {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+
+	if e.reserved != nil && e.reserved[agent] == nil && !e.isClosing() {
+		e.reserved[agent] = make(chan struct{}, 1)
+	}
+	return e.reserved[agent]
 }
 
 // Version checks the program's files, and returns a number that grows with each edit.

@@ -4,6 +4,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"postrider/internal/test/testkit"
 )
 
 func TestSharedWatchesIndirectJavaScriptImports(t *testing.T) {
@@ -66,6 +68,41 @@ func TestProgramName(t *testing.T) {
 	} {
 		if got := ProgramName(command); got != want {
 			t.Errorf("%s: got %s, want %s", command, got, want)
+		}
+	}
+}
+
+func TestSlowAgentDoesNotHoldUpTheOthersOfItsPool(t *testing.T) {
+	t.Parallel()
+	command, release := blocking(t)
+	h := newHost(t, command, ExecOptions{})
+	h.slots, h.reserved = make(chan struct{}, 1), map[string]chan struct{}{}
+
+	steps := h.startSteps(3)
+	h.waitLog("in flight", 2)
+	steps.Go(func() {
+		other := step("other")
+		other.Agent = "light"
+		if _, err := h.Step(t.Context(), other); err != nil {
+			t.Error(err)
+		}
+	})
+	testkit.Eventually(t, "the other agent's step starts", func() bool {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		return len(h.reserved["light"]) == 1 && len(h.live) == 3
+	})
+
+	release()
+	steps.Wait()
+}
+
+func TestExplicitLimitCoversTheWholeSharedPool(t *testing.T) {
+	t.Parallel()
+	for procs, want := range map[int]bool{0: true, 1: false} {
+		s := NewShared("shop", "true", "true", ExecOptions{Procs: procs}, nil)
+		if got := s.reservedSlot("light") != nil; got != want {
+			t.Errorf("with the limit %d, an agent has a slot of its own: %t, want %t", procs, got, want)
 		}
 	}
 }
