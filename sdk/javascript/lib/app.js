@@ -29,6 +29,7 @@ export class App {
 
   /**
    * Declares a function as a tool, and returns it. A call names its arguments like the function's parameters.
+   * A handler or a workflow must perform the returned function with ctx.call, and cannot invoke it.
    *
    * Throw Failure if the action has not happened. After any other error its outcome is unknown: the node then retries an
    * idempotent tool, and otherwise waits for an operator.
@@ -68,8 +69,9 @@ export class App {
     checkName("tool", name);
     if (typeof fn !== "function") throw new TypeError(`the last argument for the tool ${name} must be its function`);
 
-    this.#program.tools.add(new Tool(name, options, fn));
-    return fn;
+    const tool = new Tool(name, options, fn);
+    this.#program.tools.add(tool);
+    return tool.guarded;
   }
 
   /**
@@ -113,22 +115,25 @@ export class App {
   }
 
   /**
-   * Serves the node on stdin and stdout, until the node closes stdin. Given import.meta, it does nothing unless that module
-   * is the program, so that a test can import it.
-   * @param {{ url: string }} [meta]
+   * Serves the node on stdin and stdout, until the node closes stdin. Given import.meta, or module in CommonJS, it does
+   * nothing unless that module is the program, so that a test can import it.
+   * @param {{ url: string } | { filename: string }} [meta]
    */
   main(meta) {
-    if (meta !== undefined && !isProgram(meta.url)) return;
+    if (meta !== undefined && !isProgram(meta)) return;
     this.#program.check();
     serve(this.#program);
   }
 }
 
-/** @param {string} url */
-function isProgram(url) {
-  const { resolve } = createRequire(url); // follows links and adds the extension, as Node.js has done
+/** @param {{ url?: string, filename?: string }} meta */
+function isProgram(meta) {
+  const path = meta?.url ? fileURLToPath(meta.url) : meta?.filename;
+  if (typeof path !== "string") throw new TypeError("app.main takes import.meta, or module in CommonJS");
+
+  const { resolve } = createRequire(path); // follows links and adds the extension, as Node.js has done
   try {
-    return resolve(process.argv[1]) === resolve(fileURLToPath(url));
+    return resolve(process.argv[1]) === resolve(path);
   } catch {
     return false;
   }

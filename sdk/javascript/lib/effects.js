@@ -130,8 +130,9 @@ export class Effects {
   publish(topic, payload, options = {}) {
     this.#step.act(() => {
       const { retain, expiresIn, uplink } = checkOptions("ctx.publish", options, ["retain", "expiresIn", "uplink"]);
-      if (/[+#]/.test(checkText("topic", topic)))
-        throw new TypeError(`cannot publish to ${topic}, because it has a wildcard`);
+      if (/[+#]|^\$/.test(checkText("topic", topic))) {
+        throw new TypeError(`cannot publish to ${topic}, because it has a wildcard or starts with $`);
+      }
 
       const form = payload instanceof Uint8Array ? "base64" : typeof payload === "string" ? "text" : "data";
       /** @type {json.Fields} */

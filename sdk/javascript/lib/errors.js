@@ -20,31 +20,10 @@ export class Timeout extends Failure {
 /** A call's failure that is not retried: an operator has rejected it, or it was performed but has no usable result. */
 export class FinalFailure extends Failure {}
 
-/**
- * The Cancelled errors that the application has tested for. A catch block that has not may mistake one for a Failure.
- * @type {WeakSet<object>}
- */
-export const recognized = new WeakSet();
-
 /** An operator has cancelled the run. It is not a Failure, and a catch block should throw it again. */
 export class Cancelled extends Error {
   /** @readonly */
   name = "Cancelled";
-
-  /** @param {unknown} value */
-  static [Symbol.hasInstance](value) {
-    if (isCancelled(value)) recognized.add(value);
-    return isCancelled(value);
-  }
-}
-
-/**
- * Tests for Cancelled without marking it as recognized.
- * @param {any} value
- * @returns {value is Cancelled}
- */
-export function isCancelled(value) {
-  return Object.prototype.isPrototypeOf.call(Cancelled.prototype, value);
 }
 
 /** Carries the data of ctx.restart to the top of the workflow. */
@@ -72,7 +51,7 @@ export class RunFailed extends Error {}
  * @param {unknown} error
  */
 export function isExpected(error) {
-  return error instanceof Failure || error instanceof Restart || isCancelled(error);
+  return error instanceof Failure || error instanceof Restart || error instanceof Cancelled;
 }
 
 /**
@@ -82,6 +61,34 @@ export function isExpected(error) {
 export function inApplication(path) {
   const inSDK = path.startsWith(`${SDK_DIRECTORY}lib${sep}`) || path === `${SDK_DIRECTORY}index.js`;
   return !inSDK && !path.split(sep).includes("node_modules");
+}
+
+/**
+ * Creates an error with a stack of that many frames. By default, the SDK's own frames can crowd out the application's.
+ * @template {Error} E
+ * @param {() => E} create
+ */
+export function withStack(create, frames = Infinity) {
+  const limit = Error.stackTraceLimit;
+  Reflect.set(Error, "stackTraceLimit", frames);
+  try {
+    return create();
+  } finally {
+    Reflect.set(Error, "stackTraceLimit", limit);
+  }
+}
+
+/** Returns FILE:LINE for the application's code that is running. */
+export function runningLine() {
+  return synchronousLocation(withStack(() => new Error()));
+}
+
+/**
+ * Is like location, but ignores the frames that only await the code, such as the test that drives a Sim.
+ * @param {unknown} error
+ */
+export function synchronousLocation(error) {
+  return location({ stack: String(Object(error).stack).split(/^\s+at async /m, 1)[0] });
 }
 
 /**

@@ -1,9 +1,10 @@
 // The operations of a workflow, rebuilt in each step by applying the journal's entries to its code.
 
+import { decodeEntry } from "./defaults.js";
 import { ASK_PREFIX } from "./effects.js";
 import { Cancelled, Failure, FinalFailure, Refused, Stuck, Timeout, log } from "./errors.js";
 import { Operation } from "./scheduler.js";
-import { Invalid, decodeMarked } from "./validate.js";
+import { Invalid } from "./validate.js";
 
 /** @import { Fields } from "./json.js" */
 
@@ -42,8 +43,12 @@ export class Execution {
 
   /** @type {{ name: string, operation: Operation }[]} What the end of the workflow waits for. */
   #work = [];
+  /** @type {{ label: string, operation: Operation }[]} Each sleep and receive, which is useless without await. */
+  #waits = [];
+  /** @type {{ label: string, operation: Operation }[]} What branches were waiting for when the workflow ended. */
+  #cutOff = [];
   #refusals = 0;
-  /** @type {string | undefined} The line that has published or sent something after an unrecognized Cancelled. */
+  /** @type {string | undefined} The line that has published or sent something after a Cancelled. */
   #actedAt;
 
   /**
@@ -77,13 +82,13 @@ export class Execution {
    */
   act(action) {
     this.record(action);
-    if (this.journal.live && this.scheduler.unrecognizedCancellation()) this.#actedAt ??= this.scheduler.caller();
+    if (this.journal.live && this.scheduler.cancellation()) this.#actedAt ??= this.scheduler.caller();
   }
 
   /** The code goes on. If it has acted since a Cancelled, it did so in a catch block, and not in a finally block. */
   checkSwallowed() {
-    if (this.#actedAt === undefined || !this.scheduler.unrecognizedCancellation()) return;
-    this.scheduler.halt(new Stuck(`the code before ${this.#actedAt} catches Cancelled; catch only Failure`));
+    if (this.#actedAt === undefined || !this.scheduler.cancellation()) return;
+    this.scheduler.halt(new Stuck(`the code before ${this.#actedAt} catches Cancelled; throw it again`));
   }
 
   /** Returns the error for an operation after the workflow has stopped. */
@@ -111,6 +116,7 @@ export class Execution {
     const label = `${wait.kind} ${wait.name}`.trimEnd();
     const id = this.record(`${label} ${detail}`.trimEnd());
     if (id !== undefined) this.open.set(id, { label, operation, hasTimer: false, abandoned: false, ...wait });
+    if (wait.kind === "sleep" || wait.kind === "receive") this.#waits.push({ label, operation });
     return { id, operation };
   }
 
@@ -146,6 +152,22 @@ export class Execution {
       for (const { name, operation } of work) {
         if (!operation.observed && operation.error instanceof Failure) this.warnUnawaited(name, operation.error);
       }
+    }
+  }
+
+  /** Ends the branches that still wait after the function has returned or restarted. */
+  cutOffBranches() {
+    this.#cutOff = [...this.open.values()].filter(({ operation }) => operation.waiters > 0);
+    this.stop("the workflow has ended");
+  }
+
+  /** Reports forgotten awaits. Before the end, they cannot be told from an operation that is awaited later. */
+  warnForgotten() {
+    const unawaited = this.#waits.filter(({ operation }) => !operation.observed);
+    const kinds = { "workflow.unawaited": unawaited, "workflow.unfinished_branch": this.#cutOff };
+    for (const [type, waits] of Object.entries(kinds)) {
+      const all = waits.map(({ label, operation }) => ({ operation: label, line: operation.line }));
+      for (const data of new Map(all.map((data) => [data.line, data])).values()) this.warn(type, data);
     }
   }
 
@@ -293,11 +315,12 @@ export class Execution {
    */
   #offer(id, entry) {
     const { validator, match, operation } = this.#get(id);
-    const value = decodeMarked(validator, entry.data, "data");
+    const { value, keep } = decodeEntry(validator, entry, id, "data");
     const matches = match === undefined || match(value);
     if (typeof Object(matches).then === "function") throw new TypeError("the match of ctx.receive must not be async");
     if (!matches) return false;
 
+    keep();
     this.#markRead(entry);
     this.record(`take ${entry.step}`); // or changed code could silently take another input
     operation.onAbandon = () => this.#giveBack(entry, operation);
@@ -332,7 +355,8 @@ export class Execution {
     if (entry.status !== "ok") return this.#fail(entry.op, this.#failure(waiting, entry.status, entry.error));
 
     try {
-      const value = decodeMarked(waiting.validator, entry.data, "result");
+      const { value, keep } = decodeEntry(waiting.validator, entry, entry.op, "result");
+      keep();
       this.#close(entry.op).resolve(value);
     } catch (error) {
       if (!(error instanceof Invalid)) throw error;

@@ -33,6 +33,11 @@ const CALL_RESULT = "postrider.call.result";
  *   { ok: false, status: "error" | "rejected" | "cancelled" | "expired", result: null })} Result
  */
 
+/**
+ * What a handler may return, which is anything but a promise.
+ * @typedef {void | null | string | number | bigint | boolean | (object & { then?: undefined })} Answer
+ */
+
 /** @typedef {{ kind: string, key: any, run: string, validator?: Validator, fn: AnyFunction }} Handler */
 
 /** What a handler can do in its step. */
@@ -113,7 +118,7 @@ export class Context extends Effects {
     };
   }
 
-  /** Ends the run after this step. */
+  /** Ends the run after this step. The run must have no unfinished call. */
   done() {
     if (this.#open().enabled) this.#reply.fields.next = "done";
   }
@@ -144,14 +149,14 @@ export class Agent {
    * @overload
    * @param {Trigger | Trigger[]} trigger
    * @param {Validator<T>} validator
-   * @param {(state: S, ctx: Context, data: T) => unknown} handler
+   * @param {(state: S, ctx: Context, data: T) => Answer} handler
    * @returns {Agent<S>}
    */
   /**
    * Adds a handler. It changes the state in place, and its return value answers an ask.
    * @overload
    * @param {Trigger | Trigger[]} trigger
-   * @param {(state: S, ctx: Context, data: any) => unknown} handler
+   * @param {(state: S, ctx: Context, data: any) => Answer} handler
    * @returns {Agent<S>}
    */
   /**
@@ -159,7 +164,7 @@ export class Agent {
    * @template {AnyFunction | string} F
    * @overload
    * @param {{ result: F }} trigger
-   * @param {(state: S, ctx: Context, outcome: Result<F extends AnyFunction ? json.Stored<Awaited<ReturnType<F>>> : any>) => unknown} handler
+   * @param {(state: S, ctx: Context, outcome: Result<F extends AnyFunction ? json.Stored<Awaited<ReturnType<F>>> : any>) => Answer} handler
    * @returns {Agent<S>}
    */
   /**
@@ -259,6 +264,11 @@ export class HandlerAgent {
     } finally {
       reply.enabled = false;
     }
+
+    if (reply.fields.next && reply.fields.calls) {
+      const where = `the handler of ${this.name} for ${input.type}`;
+      throw new Stuck(`${where} requests a call, so ctx.done belongs in the handler for { result: tool }`);
+    }
     return { state: this.#state.save(state), ...reply.fields };
   }
 
@@ -273,6 +283,7 @@ export class HandlerAgent {
    */
   #checkDistinct(first, second) {
     if (first.kind !== second.kind) return;
+    if (first.fn === second.fn && first.validator === second.validator && first.run !== second.run) return;
     if (first.key === second.key) {
       throw new TypeError(`the agent ${this.name} has two handlers for ${this.#toolName(first.key)}`);
     }

@@ -33,9 +33,9 @@ export class Journal {
     }
 
     /** @type {Fields[]} */
-    this.entries = state.journal;
+    this.entries = [...state.journal];
     /** @type {string[]} */
-    this.changes = state.changed ?? [];
+    this.changes = [...(state.changed ?? [])];
     /** @type {Fields | undefined} An entry that is committed, but not yet applied. */
     this.next = state.next;
   }

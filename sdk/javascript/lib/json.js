@@ -1,6 +1,7 @@
 // JSON in which integers beyond 2^53 are BigInts.
 
 import { createHash, randomUUID } from "node:crypto";
+import { withStack } from "./errors.js";
 
 /** @typedef {Record<string, any>} Fields */
 
@@ -133,7 +134,7 @@ export function encode(value, mode) {
   if (typeof value === "string" || typeof value === "boolean") return value;
   if (typeof value === "bigint") return Number.isSafeInteger(Number(value)) ? Number(value) : value;
   if (typeof value === "number") {
-    if (!Number.isFinite(value)) throw new TypeError(`${value} cannot be stored as JSON`);
+    if (!Number.isFinite(value)) throw withStack(() => new TypeError(`${value} cannot be stored as JSON`));
     return value;
   }
   if (Array.isArray(value)) return Array.from(value, (item) => encode(item, mode));
@@ -167,7 +168,8 @@ function unstorable(value, mode) {
   if (typeof value.then === "function") advice = "; is an await missing?";
   if (value instanceof Set) advice = "; convert it with [...set]";
   if (value instanceof Map) advice = "; convert it with Object.fromEntries(map)";
-  return new TypeError(`a value of type ${value.constructor?.name} cannot be stored as JSON${advice}`);
+  const message = `a value of type ${value.constructor?.name} cannot be stored as JSON${advice}`;
+  return withStack(() => new TypeError(message));
 }
 
 /**

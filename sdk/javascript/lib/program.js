@@ -2,6 +2,7 @@
 
 import { Refused, RunFailed, Stuck, detail, lastLine, log, summary } from "./errors.js";
 import * as json from "./json.js";
+import { within } from "./scope.js";
 import { Tools, checkName } from "./tool.js";
 
 /** @typedef {import("./handler.js").HandlerAgent | import("./step.js").WorkflowAgent} AnyAgent */
@@ -53,7 +54,7 @@ export class Program {
           `the app has no agent ${request.agent}; it has ${[...this.agents.keys()].join(", ") || "none"}`,
         );
       }
-      const fields = agent.step(request, heartbeat);
+      const fields = within({ step: true }, () => agent.step(request, heartbeat));
       return fields instanceof Promise ? fields.then(answer).catch(fail) : answer(fields);
     } catch (error) {
       return fail(error);

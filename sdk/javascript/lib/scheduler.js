@@ -1,12 +1,15 @@
 // Runs a workflow's code until all of it waits, and halts it after a bug.
 
-import { Failure, Restart, Stuck, detail, isCancelled, isExpected, location, log, recognized } from "./errors.js";
+import { Cancelled, Failure, Restart, Stuck } from "./errors.js";
+import { detail, isExpected, location, log, runningLine, synchronousLocation } from "./errors.js";
 import { microtasks } from "./scope.js";
 
 /** @import { Combinator } from "./scope.js" */
 
 export const FOREIGN_AWAIT =
   "a workflow may await only ctx operations; use ctx.sleep, ctx.gather, and ctx.run for other async code";
+
+const MAX_PROMISES = 64;
 
 const ignore = () => {};
 
@@ -23,6 +26,7 @@ export class Operation {
   onWait;
 
   #scheduler;
+  #origin;
   /** @type {(value: unknown) => void} */
   #resolve = ignore;
   /** @type {(error: unknown) => void} */
@@ -36,6 +40,12 @@ export class Operation {
   /** @param {Scheduler} scheduler */
   constructor(scheduler) {
     this.#scheduler = scheduler;
+    this.#origin = scheduler.latest;
+  }
+
+  /** The line that has created it. */
+  get line() {
+    return location(this.#origin) ?? "an unknown line";
   }
 
   /** @param {unknown} value */
@@ -48,7 +58,7 @@ export class Operation {
   reject(error) {
     this.done = true;
     this.error = error;
-    if (isCancelled(error)) this.#scheduler.cancelled.push(this);
+    if (error instanceof Cancelled) this.#scheduler.cancelled.push(this);
     this.promise.catch(ignore); // the workflow may await it in a later step
     this.#reject(error);
   }
@@ -59,6 +69,7 @@ export class Operation {
     this.onWait = undefined;
     this.observed = true;
     this.waiters++;
+    if (this.error instanceof Cancelled) this.#scheduler.cancelled.push(this);
     if (onWait && !this.#scheduler.halted) this.#scheduler.guard(onWait);
     return this.#scheduler.halted ? new Promise(ignore) : this.promise;
   }
@@ -81,11 +92,32 @@ export class Operation {
   get [Symbol.toStringTag]() {
     return "Promise";
   }
+
+  [Symbol.toPrimitive]() {
+    throw this.#misuse();
+  }
+
+  toString() {
+    throw this.#misuse();
+  }
+
+  toJSON() {
+    throw this.#misuse();
+  }
+
+  #misuse() {
+    const problem = `the operation from ${this.line} is not its result; is an await missing?`;
+    const error = new Stuck(`${runningLine() ?? "the workflow's result"}: ${problem}`);
+    this.#scheduler.halt(error);
+    return error;
+  }
 }
 
 /** It is also the Observer of the workflow's scope. */
 export class Scheduler {
   muted = true;
+  /** Whether it gets the stack of each promise, which is slow. */
+  tracing = false;
   /** Once it has halted, the code has no effects, and its operations never finish. */
   halted = false;
   /** The step is over, so any code that still runs was left behind. */
@@ -94,6 +126,8 @@ export class Scheduler {
   unawaited = [];
   /** @type {Operation[]} The operations that have thrown Cancelled in the current entry. */
   cancelled = [];
+  /** @type {unknown} The first Cancelled that the code was thrown in an earlier entry. */
+  earlierCancellation;
   /** @type {Restart | undefined} A restart on its way to the top of the workflow. */
   restarting;
   /** @type {Error} Has the stack of the latest operation, or of the declaration. */
@@ -104,6 +138,8 @@ export class Scheduler {
   #reported = false;
   /** @type {((value?: unknown) => void)[]} */
   #idle = [];
+  /** @type {Error[]} The stacks of the latest promises of the step's own entry. */
+  #promises = [];
 
   /** @param {Error} declaration */
   constructor(declaration) {
@@ -119,6 +155,7 @@ export class Scheduler {
     }
 
     if (this.restarting) this.haltCaughtRestart();
+    this.earlierCancellation ??= this.cancellation();
     this.cancelled = [];
     if (this.#bug) throw this.#bug.error;
   }
@@ -154,6 +191,7 @@ export class Scheduler {
     try {
       return body();
     } catch (bug) {
+      if (bug instanceof Error && synchronousLocation(bug) === undefined) Error.captureStackTrace(bug);
       this.halt(bug);
       return undefined;
     }
@@ -177,9 +215,8 @@ export class Scheduler {
     return operation;
   }
 
-  /** Returns the Cancelled that the code has been thrown in the current entry, unless it has tested for that class. */
-  unrecognizedCancellation() {
-    if (this.cancelled.some(({ error }) => recognized.has(Object(error)))) return undefined;
+  /** Returns the Cancelled that the code has been thrown in the current entry. */
+  cancellation() {
     return this.cancelled.find(({ waiters }) => waiters > 0)?.error;
   }
 
@@ -189,7 +226,7 @@ export class Scheduler {
 
   /** Returns the line of the workflow that is running, or else of its latest operation. */
   caller() {
-    return location(new Error()) ?? this.waitingAt();
+    return runningLine() ?? this.waitingAt();
   }
 
   /** @param {unknown} error */
@@ -197,6 +234,16 @@ export class Scheduler {
     if (this.#reported) log(`code that a workflow has left behind threw ${detail(error)}`.trimEnd());
     else if (error instanceof Failure) this.unawaited.push(error);
     else if (!isExpected(error)) this.halt(error);
+  }
+
+  /** @param {Error} stack */
+  promised(stack) {
+    if (this.#promises.push(stack) > MAX_PROMISES) this.#promises.shift();
+  }
+
+  /** Returns the line that has last created or awaited a promise of any kind. */
+  promisedAt() {
+    return this.#promises.map(synchronousLocation).findLast(Boolean) ?? this.waitingAt();
   }
 
   /** @param {Error} stack */

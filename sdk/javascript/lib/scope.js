@@ -4,6 +4,7 @@
 // change the order in which its branches run.
 
 import { AsyncLocalStorage, createHook } from "node:async_hooks";
+import { withStack } from "./errors.js";
 
 const { nextTick } = process;
 const { setImmediate } = globalThis; // a test may replace both with fakes
@@ -13,11 +14,14 @@ const { setImmediate } = globalThis; // a test may replace both with fakes
  * @typedef {object} Observer
  * @property {boolean} muted Output is discarded.
  * @property {(error: unknown) => void} uncaught
+ * @property {boolean} tracing It wants promised to be called.
+ * @property {(error: unknown) => void} halt
+ * @property {(stack: Error) => void} promised The code has made or awaited a promise.
  * @property {(stack: Error) => void} foreign The code has made a promise for a timer or for I/O.
  * @property {(kind: Combinator, members: unknown[], combine: (members: unknown[]) => Promise<unknown>) => Promise<unknown>} combine
  */
 /** @typedef {"all" | "any" | "race"} Combinator */
-/** @typedef {{ workflow?: Observer, runOf?: object, call?: import("./tool.js").Call }} Scope */
+/** @typedef {{ workflow?: Observer, runOf?: object, step?: boolean, call?: import("./tool.js").Call }} Scope */
 
 /** @type {AsyncLocalStorage<Scope>} */
 const scopes = new AsyncLocalStorage();
@@ -47,7 +51,9 @@ let restores = [];
  */
 export async function isolate(workflow, body) {
   if (!interceptsErrors) interceptErrors();
-  if (isolated++ === 0) restores = [mute(process.stdout), mute(process.stderr), ...COMBINATORS.map(observe)];
+  if (isolated++ === 0) {
+    restores = [mute(process.stdout), mute(process.stderr), refuseFetch(), ...COMBINATORS.map(observe)];
+  }
   try {
     await undefined; // see microtasks
     await scopes.run({ workflow }, body);
@@ -83,6 +89,19 @@ function mute(stream) {
 
     if (typeof args.at(-1) === "function") queueMicrotask(args.at(-1));
     return true;
+  });
+}
+
+// The hook would see fetch only after the request has begun, and without the caller's frames.
+function refuseFetch() {
+  if (globalThis.fetch === undefined) return () => {};
+
+  return replace(globalThis, "fetch", (fetch, self, args) => {
+    const workflow = scopes.getStore()?.workflow;
+    if (workflow === undefined) return fetch.apply(self, args);
+
+    workflow.foreign(withStack(() => new Error()));
+    return new Promise(() => {});
   });
 }
 
@@ -129,13 +148,12 @@ let watchers = 0;
 let watching = true;
 const hook = createHook({
   init(_id, type) {
-    const workflow = watching && type !== "PROMISE" && type !== "Microtask" ? scopes.getStore()?.workflow : undefined;
+    const workflow = watching && type !== "Microtask" ? scopes.getStore()?.workflow : undefined;
     if (workflow === undefined) return;
+    if (type === "PROMISE" && !workflow.tracing) return;
 
-    const limit = Error.stackTraceLimit;
-    Reflect.set(Error, "stackTraceLimit", 30);
-    const stack = new Error();
-    Reflect.set(Error, "stackTraceLimit", limit);
+    const stack = withStack(() => new Error(), 30);
+    if (type === "PROMISE") return workflow.promised(stack);
 
     const frames = String(stack.stack);
     if (type.endsWith("PROMISE") || (PROMISED.test(frames) && !frames.includes(BOOKKEEPING))) workflow.foreign(stack);

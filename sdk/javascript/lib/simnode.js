@@ -285,9 +285,8 @@ export class SimNode {
     };
 
     for (let attempt = 1; ; attempt++) {
-      const { error, ...reply } = json.parse(
-        await this.program.step(json.parse(json.stringify({ ...request, attempt }))),
-      );
+      const reply = json.parse(await this.program.step(json.parse(json.stringify({ ...request, attempt }))));
+      const error = reply.error ?? refusal(run, reply);
       if (error === undefined) {
         this.#commit(run, reply);
         return true;
@@ -370,7 +369,8 @@ export class SimNode {
     const status = this.program.tools.byName.get(fields.tool)?.options.approve ? "awaiting_approval" : "pending";
     const call = { run, fields, key: `key-${String(++this.#ids).padStart(8, "0")}`, status };
     run.calls.push(call);
-    if (fields.expires_in) this.#at(this.#after(fields.expires_in), () => this.#withdraw(call, "expired"));
+    if (fields.expires_in === time.expiry("0s")) this.#withdraw(call, "expired");
+    else if (fields.expires_in) this.#at(this.#after(fields.expires_in), () => this.#withdraw(call, "expired"));
   }
 
   /**
@@ -411,6 +411,21 @@ export class SimNode {
     }
     return true;
   }
+}
+
+/**
+ * Returns the error for a reply that a node would refuse.
+ * @param {Run} run
+ * @param {json.Fields} reply
+ */
+function refusal(run, { next, messages = [] }) {
+  if (next === "done" && run.calls.length > 0) {
+    return { code: "pause", message: "ctx.done is not allowed while the run has unfinished calls" };
+  }
+  for (const { topic } of messages) {
+    if (/^postrider(\/|$)/.test(topic)) return { code: "pause", message: `the topic ${topic} is reserved` };
+  }
+  return undefined;
 }
 
 /** @param {unknown} payload */

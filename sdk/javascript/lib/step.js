@@ -1,14 +1,15 @@
 // One step of a workflow: replay the journal, apply the input, and return only the new effects.
 
+import { decodeEntry } from "./defaults.js";
 import { ANSWER, ASK_PREFIX, FAILED_ANSWER, Reply, askerOf } from "./effects.js";
 import { Cancelled, Failure, Refused, Restart, RunFailed, Stuck, Timeout } from "./errors.js";
-import { failureText, isCancelled, isExpected, location, log } from "./errors.js";
+import { failureText, isExpected, location, log, synchronousLocation } from "./errors.js";
 import { Execution, TIMER } from "./execution.js";
 import { Journal } from "./journal.js";
 import * as json from "./json.js";
 import { FOREIGN_AWAIT, Scheduler } from "./scheduler.js";
 import { isolate, watchForeign, within } from "./scope.js";
-import { Invalid, decodeMarked } from "./validate.js";
+import { Invalid } from "./validate.js";
 import { Workflow } from "./workflow.js";
 
 const WARN_ENTRIES = 500;
@@ -16,6 +17,9 @@ const MAX_ENTRIES = 5000;
 const MAX_UNREAD = 1000;
 
 const HEARTBEAT_MS = 250;
+
+/** An error that can name its line only if the step has traced its promises. */
+class Untraced extends Stuck {}
 
 export class WorkflowAgent {
   kind = "workflow";
@@ -52,7 +56,18 @@ export class WorkflowAgent {
     if (request.replay === "step") {
       throw new Stuck(`${this.name} is now a workflow, but the run was recorded by another kind of agent`);
     }
-    return new Step(this, request).take(heartbeat);
+
+    try {
+      return await new Step(this, request).take(heartbeat);
+    } catch (error) {
+      if (!(error instanceof Untraced)) throw error;
+
+      // The code has started no I/O, so repeating it is as harmless as a replay.
+      const traced = new Step(this, request);
+      traced.scheduler.tracing = true;
+      await traced.execute();
+      throw error;
+    }
   }
 }
 
@@ -85,6 +100,17 @@ class Step {
    * @returns {Promise<json.Fields>}
    */
   async take(heartbeat) {
+    const { request, reply } = this;
+    await this.execute();
+    if (request.replay) return {};
+
+    // A step with an input could become a dead letter if the function fails, and effects should not wait for it.
+    if (request.input === null && Object.keys(reply.fields).length === 0) await this.#executeRun(heartbeat);
+    return { ...reply.fields, ...this.#conclude(), cancellable: true };
+  }
+
+  /** Runs the workflow's code, and collects its effects. */
+  async execute() {
     const { request, reply, scheduler } = this;
     await isolate(scheduler, async () => {
       try {
@@ -99,15 +125,10 @@ class Step {
 
     try {
       scheduler.report();
-      if (request.replay) return {};
-      this.#announceEnd();
+      if (!request.replay) this.#announceEnd();
     } finally {
       reply.enabled = false;
     }
-
-    // A step with an input could become a dead letter if the function fails, and effects should not wait for it.
-    if (request.input === null && Object.keys(reply.fields).length === 0) await this.#executeRun(heartbeat);
-    return { ...reply.fields, ...this.#conclude(), cancellable: true };
   }
 
   async #replay() {
@@ -123,7 +144,7 @@ class Step {
     if (this.ending) throw new Refused("the workflow has ended; rewind the run, or start another");
 
     this.reply.enabled = true;
-    this.scheduler.muted = false;
+    this.scheduler.muted = this.scheduler.tracing;
     const fields = this.#readInput();
     if (fields === undefined) return;
 
@@ -195,7 +216,9 @@ class Step {
     const { validator, fn } = this.agent;
     let data;
     try {
-      data = decodeMarked(validator, entry.data, "data");
+      const { value, keep } = decodeEntry(validator, entry, "start", "data");
+      keep();
+      data = value;
     } catch (error) {
       if (!(error instanceof Invalid)) throw error;
       if (this.journal.live && this.request.input !== null) throw new Refused(`invalid input: ${error.message}`);
@@ -213,15 +236,15 @@ class Step {
     const { fn } = this.agent;
     let result, error;
     try {
-      result = json.encode(await fn(this.context, data));
-      error = scheduler.unrecognizedCancellation(); // a catch block has mistaken it for a Failure
+      result = this.#encodeResult(await fn(this.context, data));
+      error = scheduler.earlierCancellation ?? scheduler.cancellation(); // catching it does not revoke it
     } catch (thrown) {
       if (!isExpected(thrown)) throw thrown;
       error = thrown;
     }
 
     this.returned = true;
-    if (!isCancelled(error) || result !== undefined) execution.checkSwallowed();
+    if (!(error instanceof Cancelled) || result !== undefined) execution.checkSwallowed();
     const where = () => location(error) ?? `the end after ${scheduler.waitingAt()}`;
     if (error instanceof Restart) {
       scheduler.restarting = undefined;
@@ -240,9 +263,19 @@ class Step {
     }
   }
 
+  /** @param {unknown} result */
+  #encodeResult(result) {
+    try {
+      return json.encode(result);
+    } catch (error) {
+      if (!(error instanceof TypeError) || synchronousLocation(error) !== undefined) throw error;
+      throw new Untraced(`the workflow's result after ${this.scheduler.promisedAt()} is invalid: ${error.message}`);
+    }
+  }
+
   async #finishBranches() {
     await this.execution.drain();
-    this.execution.stop("the workflow has ended");
+    this.execution.cutOffBranches();
     await this.execution.drain();
   }
 
@@ -270,6 +303,7 @@ class Step {
     const { ending, execution, reply } = this;
     if (ending || this.restart) {
       for (const failure of new Set(this.scheduler.unawaited)) execution.warnUnawaited("branch", failure);
+      if (Object(ending).cause !== "cancelled") execution.warnForgotten();
     }
     if (!ending) return;
 
@@ -287,7 +321,7 @@ class Step {
   #checkProgress() {
     if (!this.started || this.ending || this.restart) return;
     for (const { operation } of this.execution.open.values()) if (this.returned || operation.waiters > 0) return;
-    throw new Stuck(`after ${this.scheduler.waitingAt()}: ${FOREIGN_AWAIT}`);
+    throw new Untraced(`after ${this.scheduler.promisedAt()}: ${FOREIGN_AWAIT}`);
   }
 
   /** @param {json.Fields} entry */
@@ -323,6 +357,7 @@ class Step {
     try {
       value = await within({ runOf: this.context }, async () => this.execution.open.get(id)?.fn?.());
     } catch (error) {
+      if (error instanceof Stuck) throw error;
       if (!(error instanceof Failure)) throw new RunFailed("", { cause: error });
       this.journal.next = resultEntry(id, "error", null, failureText(error));
       return;
@@ -349,7 +384,7 @@ class Step {
     }
 
     if (this.restart) {
-      journal.entries = execution.unread.map((entry) => ({ ...entry, ops: undefined }));
+      journal.entries = execution.unread.map((entry) => ({ ...entry, ops: undefined, defaults: undefined }));
       journal.changes = [];
       journal.next = { kind: "start", data: this.restart.data, asker: this.asker };
       return { state: journal.state({ waiting: ["restart"], unread }), next: "continue" };

@@ -1,6 +1,6 @@
 // Functions that the node performs as calls.
 
-import { Failure, detail, failureText, lastLine } from "./errors.js";
+import { Failure, Stuck, detail, failureText, lastLine, runningLine } from "./errors.js";
 import * as json from "./json.js";
 import { readParameters } from "./parameters.js";
 import { currentScope, within } from "./scope.js";
@@ -57,6 +57,34 @@ export function currentCall() {
   return call;
 }
 
+/** @type {WeakMap<AnyFunction, AnyFunction>} The function behind each guarded one, which another app may declare too. */
+const originals = new WeakMap();
+
+/**
+ * Returns a function that refuses to run in a step, because a step may be repeated and needs no approval.
+ * @param {string} name
+ * @param {AnyFunction} fn
+ */
+function guard(name, fn) {
+  const guarded = new Proxy(fn, {
+    apply(target, self, args) {
+      const scope = currentScope();
+      if (scope === undefined || scope.call) return Reflect.apply(target, self, args);
+
+      const error = invokedDirectly(name);
+      scope.workflow?.halt(error);
+      throw error;
+    },
+  });
+  originals.set(guarded, fn);
+  return guarded;
+}
+
+/** @param {string} name */
+function invokedDirectly(name) {
+  return new Stuck(`${runningLine() ?? "the step"}: ${name} is a tool, so perform it with ctx.call(${name}, ...)`);
+}
+
 export class Tool {
   /**
    * @param {string} name
@@ -67,8 +95,9 @@ export class Tool {
     const known = ["params", "result", "description", "idempotent", "approve", "inputSchema"];
     this.name = checkName("tool", name);
     this.options = checkOptions(`the tool ${name}`, options, known);
-    this.fn = fn;
-    this.parameters = parametersOf(name, fn, options.params);
+    this.fn = originals.get(fn) ?? fn;
+    this.guarded = guard(name, this.fn);
+    this.parameters = parametersOf(name, this.fn, options.params);
     this.result = optionalValidator(`the result of ${name}`, options.result);
   }
 
@@ -192,9 +221,15 @@ export class Tools {
     this.#byFunction.set(tool.fn, tool);
   }
 
-  /** @param {unknown} fn */
+  /** @param {AnyFunction} fn */
+  refuseTool(fn) {
+    const tool = this.#byFunction.get(originals.get(fn) ?? fn);
+    if (tool !== undefined) throw invokedDirectly(tool.name);
+  }
+
+  /** @param {any} fn */
   find(fn) {
-    const tool = this.#byFunction.get(fn);
+    const tool = this.#byFunction.get(originals.get(fn) ?? fn);
     if (tool !== undefined) return tool;
 
     const name = typeof fn === "function" ? fn.name || "the function" : `a value of type ${typeof fn}`;

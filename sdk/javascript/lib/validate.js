@@ -1,6 +1,6 @@
 // Validates JSON with the application's validators, through the Standard Schema interface.
 
-import { inspect, isDeepStrictEqual } from "node:util";
+import { inspect } from "node:util";
 import * as json from "./json.js";
 
 /**
@@ -96,74 +96,13 @@ export function decode(validator, value, path) {
 }
 
 /**
- * Decodes a value for a workflow, and marks the fields that the validator has filled with defaults.
- * @param {Validator | undefined} validator
- * @param {unknown} value
- * @param {string} path
- */
-export function decodeMarked(validator, value, path) {
-  const output = decode(validator, value, path);
-  if (validator === undefined) return output;
-
-  /** @type {Map<string, boolean>} One verdict for a field of all items of an array, which keeps the cost linear. */
-  const verdicts = new Map();
-  /** @type {{ value?: any } | undefined} */
-  let second;
-  eachObject(value, output, [], (input, object, keys) => {
-    for (const key of Object.keys(object)) {
-      if (Object.hasOwn(input, key) || object[key] === undefined) continue;
-
-      // A default that varies, such as a random ID, must fail the replay.
-      second ??= validate(validator, json.copy(value), path);
-      if (!isDeepStrictEqual(json.copy(object[key]), json.copy(at(second.value, keys)?.[key]))) continue;
-
-      const field = JSON.stringify([...keys.map((part) => (typeof part === "number" ? 0 : part)), key]);
-      if (!verdicts.has(field)) verdicts.set(field, readsField(validator, value, keys, key, object[key]));
-      if (verdicts.get(field)) markIfStorable(object, key);
-    }
-  });
-  return output;
-}
-
-/**
- * Tells a default from a field that a transform computes, whose value does not depend on an input field of its name.
- * @param {Validator} validator
- * @param {unknown} value
- * @param {(string | number)[]} keys
- * @param {string} key
- * @param {unknown} filled
- */
-function readsField(validator, value, keys, key, filled) {
-  const probe = json.copy(value);
-  json.set(at(probe, keys), key, { probe: true });
-  try {
-    const result = validate(validator, probe, key);
-    return Boolean(result.issues) || !isDeepStrictEqual(json.copy(at(result.value, keys)?.[key]), json.copy(filled));
-  } catch {
-    return true;
-  }
-}
-
-/**
- * @param {json.Fields} object
- * @param {string} key
- */
-function markIfStorable(object, key) {
-  try {
-    json.markDefault(object, key);
-  } catch {
-    // Such a value is refused if it becomes an argument.
-  }
-}
-
-/**
  * Decodes a state, and keeps the fields that the validator drops for json.encode.
  * @param {Validator} validator
  * @param {unknown} stored
  */
 export function decodeState(validator, stored) {
   const state = json.copy(decode(validator, stored, "state")); // a validator may share a default between runs
-  eachObject(stored, state, [], (input, object) => {
+  eachObject(stored, state, (input, object) => {
     const unknown = Object.entries(input).filter(([key]) => !Object.hasOwn(object, key));
     if (unknown.length > 0) json.unknownFields.set(object, Object.fromEntries(unknown));
   });
@@ -174,26 +113,17 @@ export function decodeState(validator, stored) {
  * Visits each object of a validator's output together with the object at the same place in its input.
  * @param {any} input
  * @param {any} output
- * @param {(string | number)[]} keys
- * @param {(input: json.Fields, output: json.Fields, keys: (string | number)[]) => void} visit
+ * @param {(input: json.Fields, output: json.Fields) => void} visit
  */
-function eachObject(input, output, keys, visit) {
+function eachObject(input, output, visit) {
   if (Array.isArray(input) && Array.isArray(output) && input.length === output.length) {
-    input.forEach((item, i) => typeof item === "object" && eachObject(item, output[i], [...keys, i], visit));
+    input.forEach((item, i) => typeof item === "object" && eachObject(item, output[i], visit));
   } else if (json.isObject(input) && json.isObject(output)) {
-    visit(input, output, keys);
+    visit(input, output);
     for (const [key, item] of Object.entries(input)) {
-      if (typeof item === "object" && Object.hasOwn(output, key)) eachObject(item, output[key], [...keys, key], visit);
+      if (typeof item === "object" && Object.hasOwn(output, key)) eachObject(item, output[key], visit);
     }
   }
-}
-
-/**
- * @param {any} value
- * @param {(string | number)[]} keys
- */
-function at(value, keys) {
-  return keys.reduce((inner, key) => inner?.[key], value);
 }
 
 /**

@@ -317,6 +317,8 @@ export class Workflow extends Effects {
       if (typeof fn !== "function") {
         throw new TypeError("ctx.run needs a function, not its result: write ctx.run(f, x) or ctx.run(() => f(x))");
       }
+      this.#tools.refuseTool(fn);
+
       const name = /^[\p{ID_Continue}$]+$/u.test(fn.name) ? fn.name : "";
       const detail = args.length > 0 ? json.checksum([args, {}]) : ""; // the object stands for Python's keywords
 

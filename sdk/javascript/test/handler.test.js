@@ -147,7 +147,7 @@ test("wrong declarations are refused at once", () => {
     [(app) => app.agent("a").on("go", async () => {}), /must not be async/],
     [(app) => app.agent("a").on(["go", "go"], nothing), /two handlers for go/],
     [(app) => app.agent("a").on("a/b+", nothing), /not an MQTT filter/],
-    [(app) => app.agent("a").on(["a/+", { topic: "a/#", run: "x" }], nothing), /overlap/],
+    [(app) => app.agent("a").on("a/+", nothing).on({ topic: "a/#", run: "x" }, () => {}), /overlap/],
     [(app) => (app.agent("a").on({ result: nothing }, nothing), new Sim(app)), /is not a tool/],
     [(app) => app.tool("t", ({ id }) => id), /cannot read the parameter names/],
     [(app) => app.tool("t", { aprove: true }, nothing), /no option aprove/],

@@ -66,5 +66,9 @@ app.agent("meter", { state: z.object({ last: z.number().default(0) }) }).on("rea
   is<{ last: number }>()(state);
 });
 
+// @ts-expect-error A handler must not be async.
+app.agent("eager").on("go", async () => {});
+app.agent("answers").on("object", () => ({ ok: true })).on("list", () => [1]);
+
 is<Promise<void>>()(new Sim(app, { charge: () => "receipt" }).send("order", "o1", "start", { id: "o1" }));
 app.main(import.meta);

@@ -1,10 +1,12 @@
 // Mistakes that are easy to make in a workflow. None may lead to a wrong action, a stall or a crash.
 
 import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import { test } from "node:test";
 import { setImmediate as turn, setTimeout as delay } from "node:timers/promises";
-import { Cancelled, Failure, Paused } from "../index.js";
+import { inspect } from "node:util";
+import { Cancelled, Failure, Paused, Sim } from "../index.js";
 import { appWith, assertPaused, lineOf, start, step, z } from "./support.js";
 
 const refuse = () => {
@@ -79,23 +81,51 @@ test("a workflow that swallows Cancelled is still compensated", async () => {
   assert.deepEqual([sim.status("r"), sim.error("r"), sim.calls], ["failed", "cancelled", ["revert"]]);
 });
 
-test("a workflow that tests for Cancelled may act and return", async () => {
+test("inspecting Cancelled does not change the outcome", async () => {
+  for (const look of [inspect, (error) => error instanceof Cancelled]) {
+    const workflow = async (ctx, opens, { revert }) => {
+      ctx.undo(revert);
+      await ctx.receive("go").catch(look);
+      if (opens) ctx.publish("door", "open");
+    };
+    const quiet = await start(workflow);
+    await quiet.cancel("r");
+    assert.deepEqual([quiet.error("r"), quiet.calls], ["cancelled", ["revert"]]);
+
+    const acting = await start(workflow, { data: true });
+    await assert.rejects(acting.cancel("r"), /catches Cancelled/);
+    assert.deepEqual(acting.messages, []);
+  }
+});
+
+test("a catch block that throws Cancelled again may act", async () => {
   const sim = await start(async (ctx) => {
     try {
       await ctx.receive("go");
     } catch (error) {
       if (error instanceof Cancelled) ctx.publish("log", "bye");
+      throw error;
     }
-    return "fine";
   });
   await sim.cancel("r");
-  assert.deepEqual([sim.result("r"), payloads(sim)], ["fine", ["bye"]]);
+  assert.deepEqual([sim.error("r"), payloads(sim)], ["cancelled", ["bye"]]);
+});
+
+test("a workflow that swallows Cancelled and returns in a later step is still compensated", async () => {
+  const workflow = async (ctx, _, { act, revert }) => {
+    ctx.undo(revert);
+    await Promise.allSettled([ctx.call(act), ctx.receive("go")]);
+  };
+  const sim = await start(workflow, { fakes: { act: lose } });
+  await sim.cancel("r");
+  await sim.resolve("act");
+  assert.deepEqual([sim.error("r"), sim.calls], ["cancelled", ["act", "revert"]]);
 });
 
 test("a cancellation that comes during the last call does not undo it", async () => {
   const workflow = async (ctx, _, { act, revert }) => {
     ctx.undo(revert);
-    ctx.sleep("1h").catch(() => {});
+    await Promise.race([ctx.sleep("1h"), "won"]);
     return await ctx.call(act);
   };
   const sim = await start(workflow, { fakes: { act: lose } });
@@ -203,12 +233,56 @@ test("a new optional field keeps the checksums", async () => {
   assert.deepEqual(sim.result("r"), { items: [{ id: 1, tags: [] }], note: "none" });
 });
 
-test("a field that is changed, computed or random stays in the checksum", async () => {
+test("a default that varies has one value in all replays", async () => {
+  let clock; // stands still within a step, so that validating twice does not reveal it
+  const id = z.string().default(randomUUID);
+  const at = z.date().default(() => new Date(clock));
+  const cases = [
+    [z.object({ id, at, ms: z.number().default(() => clock) }).readonly(), {}],
+    [z.object({ items: z.array(z.object({ id })), inner: z.object({ id, at }).prefault({}) }), { items: [{}, {}] }],
+    [z.object({ id: id.transform((text) => `o-${text}`) }), {}],
+    [z.object({ id }).transform((o) => ({ key: o.id })), {}],
+    [z.object({ at }).transform((o) => ({ ...o, due: o.at.getTime() + 1 })), {}],
+    [z.object({ id: z.string().catch(() => randomUUID()) }), { id: 1 }],
+    [at, null],
+  ];
+  for (const [validator, data] of cases) {
+    clock = 1000;
+    const seen = [new Set(), new Set(), new Set()];
+    const app = appWith(async (ctx, first) => {
+      const sources = [() => first, () => ctx.receive("input", validator), () => ctx.call(echo, data)];
+      for (const [i, source] of sources.entries()) {
+        const value = await source();
+        seen[i].add(inspect(JSON.parse(JSON.stringify(value))) + (value.at ?? value).constructor.name);
+        await ctx.call("act", { value });
+      }
+      await ctx.receive("end");
+    }, validator);
+    const echo = app.tool("echo", { result: validator }, (value) => value);
+
+    const sim = new Sim(app);
+    for (const type of ["start", "input", "other", "end"]) {
+      await sim.send("w", "r", type, data);
+      clock += 1000;
+    }
+    assert.deepEqual([sim.status("r"), ...seen.map(({ size }) => size)], ["done", 1, 1, 1], inspect(seen));
+  }
+});
+
+test("a default that varies and cannot be restored pauses the run", async () => {
+  class Ticket {
+    id = randomUUID();
+  }
+  const validator = z.object({}).transform(() => ({ ticket: new Ticket() }));
+  const sim = await start((ctx) => ctx.receive("go"), { validator, data: {} });
+  await assert.rejects(sim.send("w", "r", "go"), /another Ticket for data.ticket/);
+});
+
+test("a field that is changed or computed stays in the checksum", async () => {
   let n = 0;
   const cases = [
     [z.object({ note: z.string().default("") }), (data) => Object.assign(data, { note: `note ${n}` })],
     [z.object({}).transform(() => ({ total: n })), (data) => data],
-    [z.object({ id: z.number().default(() => n++) }), (data) => data],
   ];
   for (const [validator, change] of cases) {
     const sim = await start((ctx, data, { act }) => ctx.gather(ctx.call(act, change(data))), {

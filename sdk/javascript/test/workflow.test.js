@@ -79,7 +79,7 @@ test("a misuse of ctx is a bug with a clear message", async () => {
     [(ctx, { act }) => ctx.with({ retries: 1 }).call(act), /no option retries/],
     [(ctx, { act }) => ctx.with({ timeout: "1s" }).undo(act), /ctx.undo has no option timeout/],
     [(ctx, { act }) => ctx.call(act, 1, { retry: 1 }), /takes 1 arguments, but got 2; options go into ctx.with/],
-    [(ctx, { act }) => ctx.call(act(1)), /is not a tool/],
+    [(ctx) => ctx.call(() => {}), /is not a tool/],
     [(ctx, { act }) => ctx.call(act, ctx.call(act)), /is an await missing/],
     [(ctx) => ctx.run(1), /needs a function/],
     [(ctx) => ctx.gather([ctx.sleep("1s")]), /write ctx.gather\(...branches\)/],
@@ -90,7 +90,7 @@ test("a misuse of ctx is a bug with a clear message", async () => {
     const app = appWith(async (ctx, _, tools) => await mistake(ctx, tools)?.catch(() => {}));
     const { error } = await step(app, "w", { input: START });
     assert.equal(error.code, "pause");
-    assert.match(error.detail, problem);
+    assert.match(error.detail ?? error.message, problem);
   }
 });
 

@@ -10,6 +10,7 @@
 export class App {
     /**
      * Declares a function as a tool, and returns it. A call names its arguments like the function's parameters.
+     * A handler or a workflow must perform the returned function with ctx.call, and cannot invoke it.
      *
      * Throw Failure if the action has not happened. After any other error its outcome is unknown: the node then retries an
      * idempotent tool, and otherwise waits for an operator.
@@ -80,12 +81,14 @@ export class App {
         migrate?: (old: any) => unknown;
     }): Agent<S extends Validator<infer T> ? T : S>;
     /**
-     * Serves the node on stdin and stdout, until the node closes stdin. Given import.meta, it does nothing unless that module
-     * is the program, so that a test can import it.
-     * @param {{ url: string }} [meta]
+     * Serves the node on stdin and stdout, until the node closes stdin. Given import.meta, or module in CommonJS, it does
+     * nothing unless that module is the program, so that a test can import it.
+     * @param {{ url: string } | { filename: string }} [meta]
      */
     main(meta?: {
         url: string;
+    } | {
+        filename: string;
     }): void;
     #private;
 }

@@ -1,10 +1,4 @@
 /**
- * Tests for Cancelled without marking it as recognized.
- * @param {any} value
- * @returns {value is Cancelled}
- */
-export function isCancelled(value: any): value is Cancelled;
-/**
  * Reports whether a workflow may throw an error without having a bug.
  * @param {unknown} error
  */
@@ -14,6 +8,19 @@ export function isExpected(error: unknown): error is Failure | Cancelled | Resta
  * @param {string} path
  */
 export function inApplication(path: string): boolean;
+/**
+ * Creates an error with a stack of that many frames. By default, the SDK's own frames can crowd out the application's.
+ * @template {Error} E
+ * @param {() => E} create
+ */
+export function withStack<E extends Error>(create: () => E, frames?: number): E;
+/** Returns FILE:LINE for the application's code that is running. */
+export function runningLine(): string | undefined;
+/**
+ * Is like location, but ignores the frames that only await the code, such as the test that drives a Sim.
+ * @param {unknown} error
+ */
+export function synchronousLocation(error: unknown): string | undefined;
 /**
  * Returns FILE:LINE for the innermost frame of the application in an error's stack.
  * @param {unknown} error
@@ -45,15 +52,8 @@ export class Timeout extends Failure {
 /** A call's failure that is not retried: an operator has rejected it, or it was performed but has no usable result. */
 export class FinalFailure extends Failure {
 }
-/**
- * The Cancelled errors that the application has tested for. A catch block that has not may mistake one for a Failure.
- * @type {WeakSet<object>}
- */
-export const recognized: WeakSet<object>;
 /** An operator has cancelled the run. It is not a Failure, and a catch block should throw it again. */
 export class Cancelled extends Error {
-    /** @param {unknown} value */
-    static [Symbol.hasInstance](value: unknown): value is Cancelled;
     /** @readonly */
     readonly name: "Cancelled";
 }

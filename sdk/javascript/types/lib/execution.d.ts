@@ -72,6 +72,10 @@ export class Execution {
     track(name: string, operation: Operation): Operation;
     /** Waits for all calls and branches, and reports the failures that the workflow has never awaited. */
     drain(): Promise<void>;
+    /** Ends the branches that still wait after the function has returned or restarted. */
+    cutOffBranches(): void;
+    /** Reports forgotten awaits. Before the end, they cannot be told from an operation that is awaited later. */
+    warnForgotten(): void;
     /**
      * @param {string} operation
      * @param {Failure} failure

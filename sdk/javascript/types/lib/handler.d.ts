@@ -13,6 +13,10 @@
  *   { ok: true, status: "ok", result: T } |
  *   { ok: false, status: "error" | "rejected" | "cancelled" | "expired", result: null })} Result
  */
+/**
+ * What a handler may return, which is anything but a promise.
+ * @typedef {void | null | string | number | bigint | boolean | (object & { then?: undefined })} Answer
+ */
 /** @typedef {{ kind: string, key: any, run: string, validator?: Validator, fn: AnyFunction }} Handler */
 /** What a handler can do in its step. */
 export class Context extends Effects {
@@ -53,7 +57,7 @@ export class Context extends Effects {
     with(options: {
         timeout?: time.Duration;
     }): Pick<Context, "call">;
-    /** Ends the run after this step. */
+    /** Ends the run after this step. The run must have no unfinished call. */
     done(): void;
     #private;
 }
@@ -70,29 +74,29 @@ export class Agent<S> {
      * @overload
      * @param {Trigger | Trigger[]} trigger
      * @param {Validator<T>} validator
-     * @param {(state: S, ctx: Context, data: T) => unknown} handler
+     * @param {(state: S, ctx: Context, data: T) => Answer} handler
      * @returns {Agent<S>}
      */
-    on<T>(trigger: Trigger | Trigger[], validator: Validator<T>, handler: (state: S, ctx: Context, data: T) => unknown): Agent<S>;
+    on<T>(trigger: Trigger | Trigger[], validator: Validator<T>, handler: (state: S, ctx: Context, data: T) => Answer): Agent<S>;
     /**
      * Adds a handler. It changes the state in place, and its return value answers an ask.
      * @overload
      * @param {Trigger | Trigger[]} trigger
-     * @param {(state: S, ctx: Context, data: any) => unknown} handler
+     * @param {(state: S, ctx: Context, data: any) => Answer} handler
      * @returns {Agent<S>}
      */
-    on(trigger: Trigger | Trigger[], handler: (state: S, ctx: Context, data: any) => unknown): Agent<S>;
+    on(trigger: Trigger | Trigger[], handler: (state: S, ctx: Context, data: any) => Answer): Agent<S>;
     /**
      * Adds a handler for the outcomes of a tool's calls.
      * @template {AnyFunction | string} F
      * @overload
      * @param {{ result: F }} trigger
-     * @param {(state: S, ctx: Context, outcome: Result<F extends AnyFunction ? json.Stored<Awaited<ReturnType<F>>> : any>) => unknown} handler
+     * @param {(state: S, ctx: Context, outcome: Result<F extends AnyFunction ? json.Stored<Awaited<ReturnType<F>>> : any>) => Answer} handler
      * @returns {Agent<S>}
      */
     on<F extends AnyFunction | string>(trigger: {
         result: F;
-    }, handler: (state: S, ctx: Context, outcome: Result<F extends AnyFunction ? json.Stored<Awaited<ReturnType<F>>> : any>) => unknown): Agent<S>;
+    }, handler: (state: S, ctx: Context, outcome: Result<F extends AnyFunction ? json.Stored<Awaited<ReturnType<F>>> : any>) => Answer): Agent<S>;
     #private;
 }
 export class HandlerAgent {
@@ -160,6 +164,12 @@ export type Result<T = any> = {
     ok: false;
     status: "error" | "rejected" | "cancelled" | "expired";
     result: null;
+});
+/**
+ * What a handler may return, which is anything but a promise.
+ */
+export type Answer = void | null | string | number | bigint | boolean | (object & {
+    then?: undefined;
 });
 export type Handler = {
     kind: string;

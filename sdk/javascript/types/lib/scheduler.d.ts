@@ -15,6 +15,8 @@ export class Operation {
     onWait: (() => void) | undefined;
     /** @type {Promise<any>} */
     promise: Promise<any>;
+    /** The line that has created it. */
+    get line(): string;
     /** @param {unknown} value */
     resolve(value: unknown): void;
     /** @param {unknown} error */
@@ -24,7 +26,10 @@ export class Operation {
     then<TResult1 = any, TResult2 = never>(onfulfilled?: ((value: any) => TResult1 | PromiseLike<TResult1>) | null | undefined, onrejected?: ((reason: any) => TResult2 | PromiseLike<TResult2>) | null | undefined): Promise<TResult1 | TResult2>;
     catch<TResult = never>(onrejected?: ((reason: any) => TResult | PromiseLike<TResult>) | null | undefined): Promise<any>;
     finally(onfinally?: (() => void) | null | undefined): Promise<any>;
+    toString(): void;
+    toJSON(): void;
     get [Symbol.toStringTag](): string;
+    [Symbol.toPrimitive](): void;
     #private;
 }
 /** It is also the Observer of the workflow's scope. */
@@ -32,6 +37,8 @@ export class Scheduler {
     /** @param {Error} declaration */
     constructor(declaration: Error);
     muted: boolean;
+    /** Whether it gets the stack of each promise, which is slow. */
+    tracing: boolean;
     /** Once it has halted, the code has no effects, and its operations never finish. */
     halted: boolean;
     /** The step is over, so any code that still runs was left behind. */
@@ -40,6 +47,8 @@ export class Scheduler {
     unawaited: Failure[];
     /** @type {Operation[]} The operations that have thrown Cancelled in the current entry. */
     cancelled: Operation[];
+    /** @type {unknown} The first Cancelled that the code was thrown in an earlier entry. */
+    earlierCancellation: unknown;
     /** @type {Restart | undefined} A restart on its way to the top of the workflow. */
     restarting: Restart | undefined;
     /** @type {Error} Has the stack of the latest operation, or of the declaration. */
@@ -65,13 +74,17 @@ export class Scheduler {
      * @param {boolean} [gathered] A restart in the branch is held until the other branches have finished.
      */
     spawn(branch: PromiseLike<unknown>, gathered?: boolean): Operation;
-    /** Returns the Cancelled that the code has been thrown in the current entry, unless it has tested for that class. */
-    unrecognizedCancellation(): unknown;
+    /** Returns the Cancelled that the code has been thrown in the current entry. */
+    cancellation(): unknown;
     waitingAt(): string;
     /** Returns the line of the workflow that is running, or else of its latest operation. */
     caller(): string;
     /** @param {unknown} error */
     uncaught(error: unknown): void;
+    /** @param {Error} stack */
+    promised(stack: Error): void;
+    /** Returns the line that has last created or awaited a promise of any kind. */
+    promisedAt(): string;
     /** @param {Error} stack */
     foreign(stack: Error): void;
     /**

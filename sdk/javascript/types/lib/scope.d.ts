@@ -28,6 +28,15 @@ export type Observer = {
     muted: boolean;
     uncaught: (error: unknown) => void;
     /**
+     * It wants promised to be called.
+     */
+    tracing: boolean;
+    halt: (error: unknown) => void;
+    /**
+     * The code has made or awaited a promise.
+     */
+    promised: (stack: Error) => void;
+    /**
      * The code has made a promise for a timer or for I/O.
      */
     foreign: (stack: Error) => void;
@@ -37,5 +46,6 @@ export type Combinator = "all" | "any" | "race";
 export type Scope = {
     workflow?: Observer;
     runOf?: object;
+    step?: boolean;
     call?: import("./tool.js").Call;
 };

@@ -61,6 +61,7 @@ export class Tool {
         params?: readonly Param[];
     };
     fn: AnyFunction;
+    guarded: AnyFunction;
     parameters: {
         name: string;
         optional: boolean;
@@ -102,8 +103,10 @@ export class Tools {
     byName: Map<string, Tool>;
     /** @param {Tool} tool */
     add(tool: Tool): void;
-    /** @param {unknown} fn */
-    find(fn: unknown): Tool;
+    /** @param {AnyFunction} fn */
+    refuseTool(fn: AnyFunction): void;
+    /** @param {any} fn */
+    find(fn: any): Tool;
     /**
      * Interprets the arguments of ctx.call.
      * @param {AnyFunction | string} target

@@ -43,13 +43,6 @@ export function validate(validator: Validator, value: unknown, path: string): {
  */
 export function decode(validator: Validator | undefined, value: unknown, path: string): any;
 /**
- * Decodes a value for a workflow, and marks the fields that the validator has filled with defaults.
- * @param {Validator | undefined} validator
- * @param {unknown} value
- * @param {string} path
- */
-export function decodeMarked(validator: Validator | undefined, value: unknown, path: string): any;
-/**
  * Decodes a state, and keeps the fields that the validator drops for json.encode.
  * @param {Validator} validator
  * @param {unknown} stored
