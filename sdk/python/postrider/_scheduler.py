@@ -40,6 +40,8 @@ class Operation(Generic[T]):
         self._observed = True
         while not self._done or self._scheduler.halted:
             yield self
+        if isinstance(self._error, Cancelled):
+            self._scheduler.cancelled = self._error
         if self._error is not None:
             raise self._error
         value: T = self._value
@@ -74,6 +76,7 @@ class Scheduler:
 
     def __init__(self) -> None:
         self.halted = False
+        self.cancelled: Cancelled | None = None  # what an await has raised, even if the workflow has caught it
         self._error: BaseException | None = None
         self._ready: deque[Callable[[], None]] = deque()
         self._coroutines: list[Coroutine[Any, Any, Any]] = []

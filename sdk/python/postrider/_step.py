@@ -179,6 +179,8 @@ class _Step:
         frame = coroutine.cr_frame
         try:
             result = _encode_result(await coroutine, _errors.location(frame))
+            if execution.scheduler.cancelled is not None:
+                raise execution.scheduler.cancelled
             execution.record("return", _errors.location(frame))
             await self._finish_branches()
         except Restart as restart:

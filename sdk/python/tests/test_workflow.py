@@ -1,4 +1,5 @@
 import asyncio
+import contextlib
 import itertools
 import json
 import logging
@@ -625,3 +626,28 @@ def test_a_timeout_of_zero_performs_nothing():
     sim = Sim(app_of(flow), pay=lambda args: None)
     sim.send("flow", "r", "start")
     assert (sim.result("r"), sim.calls) == ("call pay timed out", [])
+
+
+def test_a_workflow_that_swallows_a_cancellation_still_compensates():
+    async def flow(ctx):
+        ctx.undo("refund")
+        with contextlib.suppress(BaseException):
+            await ctx.receive("delivered")
+        return "delivered"
+
+    sim = Sim(app_of(flow), refund=lambda args: None)
+    sim.send("flow", "r", "start")
+    sim.cancel("r", "lost")
+    assert (sim.error("r"), sim.calls) == ("cancelled: lost", ["refund"])
+
+
+def test_a_cancellation_during_the_last_call_lets_the_workflow_finish():
+    async def flow(ctx):
+        ctx.undo("refund")
+        return await ctx.call("ship")
+
+    sim = Sim(app_of(flow), ship=lambda args: 1 / 0)
+    sim.send("flow", "r", "start")
+    sim.cancel("r")
+    sim.resolve("ship", "shipped")
+    assert (sim.result("r"), sim.calls) == ("shipped", ["ship"])
