@@ -145,8 +145,14 @@ def pin_defaults(data: Any, value: Any) -> None:
         for name, key, has_factory in _factories(value):
             if key in data or name in data:
                 pin_defaults(data.get(key, data.get(name)), getattr(value, name))
-            elif has_factory and (made := encode(getattr(value, name))) not in ([], {}):
+            elif has_factory and (made := _encode_field(value, name)) not in ([], {}):
                 data[key] = made
+
+
+def _encode_field(record: Any, name: str) -> Any:
+    if is_model(type(record)):  # Pydantic knows more types
+        return next(iter(record.model_dump(mode="json", by_alias=True, include={name}).values()), {})
+    return encode(getattr(record, name))
 
 
 def _factories(value: Any) -> list[tuple[str, str, bool]]:

@@ -562,6 +562,7 @@ def test_a_default_from_a_factory_keeps_its_value(app, kind):
 
     class Model(pydantic.BaseModel):
         id: int = pydantic.Field(default_factory=lambda: next(numbers), alias="ID")
+        limit: timedelta = pydantic.Field(default_factory=lambda: timedelta(hours=1))
 
     Job = Plain if kind == "dataclass" else Model
 
