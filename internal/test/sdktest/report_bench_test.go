@@ -23,7 +23,7 @@ const dbosRequirement = "dbos==3.9.0"
 // BenchmarkReportHandler compares a handler's steps per second with those of an agent that speaks the protocol itself.
 func BenchmarkReportHandler(b *testing.B) {
 	for _, l := range languages {
-		for _, c := range []struct{ runs, steps int }{{1, 2000}, {50, 8000}} {
+		for _, c := range []struct{ runs, steps int }{{1, 1000}, {50, 5000}} {
 			b.Run(fmt.Sprint(l.name, "/", c.runs), func(b *testing.B) {
 				p, q := newProject(b, l), newProject(b, l)
 				handler := p.serve("--app", p.program("bench")).counting(c.runs, c.steps)
@@ -134,11 +134,18 @@ func (n *node) loop(tool string, calls int) float64 {
 	return used
 }
 
+// awaitDone waits for as long as the run takes steps.
 func (n *node) awaitDone(name string, interval time.Duration) (r run) {
-	testkit.EventuallyEvery(n.t, interval, "the workflow is done", func() bool {
-		r = n.run(name)
-		return r.Status == "done"
-	})
+	for r.Status != "done" {
+		next := r.Step + 500
+		testkit.EventuallyEvery(n.t, interval, "the workflow makes progress", func() bool {
+			r = n.run(name)
+			if r.Status == "paused" {
+				n.t.Fatalf("run %s is paused: %s", name, r.LastError)
+			}
+			return r.Status == "done" || r.Step >= next
+		})
+	}
 	return r
 }
 
@@ -174,7 +181,7 @@ func (n *node) cpuSeconds() float64 {
 // BenchmarkReportPythonPeer compares a workflow of ten operations with ten steps of DBOS for Python. The operations are
 // either ctx.call, which is performed at most once, or ctx.run, which may be repeated after a crash as a DBOS step may.
 func BenchmarkReportPythonPeer(b *testing.B) {
-	const one, many, threads = 30, 128, 1
+	const one, many, threads = 30, 128, 2
 	environment := b.TempDir()
 	for _, args := range [][]string{
 		{"python3", "-m", "venv", environment},

@@ -50,7 +50,7 @@ async def loop(ctx: Workflow, state: Loop) -> int:
 async def ten(ctx: Workflow, operation: str) -> int:
     n = 0
     for _ in range(10):
-        n = await (ctx.call(increment, n) if operation == "call" else ctx.run(increment, n))
+        n = await (ctx.call(increment, n) if operation == "call" else ctx.run(lambda n: n + 1, n))
     return n
 
 
