@@ -86,7 +86,9 @@ def decode(hint: Any, value: Any, path: str, *, state: bool = False) -> Any:
     if hint is Any or hint is object:
         return _json.copy(value)
     if hint in (str, int, bool, float, type(None)):
-        return _decode_scalar(hint, value, path)
+        return value if type(value) is hint else _decode_scalar(hint, value, path)
+    if type(hint) is type and _is_plain_dataclass(hint):  # most states and inputs, so they skip the checks below
+        return _decode_record(hint, _expect(dict, value, path), path, state)
 
     origin, arguments = typing.get_origin(hint) or hint, typing.get_args(hint)
     if origin in _UNIONS:
@@ -212,6 +214,11 @@ def _is_record(kind: Any) -> bool:
     return isinstance(kind, type) and (dataclasses.is_dataclass(kind) or hasattr(kind, "__required_keys__"))
 
 
+@functools.lru_cache(maxsize=1024)
+def _is_plain_dataclass(kind: Any) -> bool:
+    return dataclasses.is_dataclass(kind) and not _json.is_model(kind)
+
+
 def _choices(hint: Any) -> list[Any] | None:
     if typing.get_origin(hint) is Literal:
         return list(typing.get_args(hint))
@@ -292,12 +299,15 @@ def _decode_record(kind: Any, value: Object, path: str, state: bool) -> Any:
     fields = record_fields(kind)
     decoded = decode_fields(fields, value, path + ".", state=state)
     unknown = {name: item for name, item in value.items() if name not in fields} if state else {}
-    if not dataclasses.is_dataclass(kind):
+    if not _is_plain_dataclass(kind):
         return {**unknown, **decoded}
 
-    computed = {f.name: decoded.pop(f.name) for f in dataclasses.fields(kind) if not f.init and f.name in decoded}
-    with _validator(path):
-        record = typing.cast(Any, kind)(**decoded)
+    computed = {f.name: decoded.pop(f.name) for f in _json.dataclass_fields(kind) if not f.init and f.name in decoded}
+    try:
+        record = kind(**decoded)
+    except Exception:
+        with _validator(path):  # entering it takes longer than the constructor
+            raise
     for name, item in computed.items():
         object.__setattr__(record, name, item)
     if unknown and hasattr(record, "__dict__"):
