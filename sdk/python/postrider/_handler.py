@@ -154,6 +154,7 @@ class HandlerAgent:
 
         members = {key: member for base in reversed(cls.__mro__) for key, member in vars(base).items()}
         self.handlers = [_Handler(t, member) for member in members.values() for t in getattr(member, _TRIGGERS, [])]
+        self.by_type = {h.trigger.key: h for h in reversed(self.handlers)}  # a CloudEvent's type may have a slash
         if not self.handlers:
             raise TypeError(f"the agent {name} has no handler; mark a method with @on")
         for i, handler in enumerate(self.handlers):
@@ -223,6 +224,9 @@ class HandlerAgent:
 
     def _find(self, input: Object) -> _Handler | None:
         """Returns the first handler for the input's topic, schedule or tool, or else the one for its type."""
+        if input["type"] not in ("mqtt.message", "schedule.tick", "postrider.call.result"):
+            return self.by_type.get(input["type"])
+
         data = input["data"] if isinstance(input["data"], dict) else {}
         for handler in self.handlers:
             kind, key, _ = handler.trigger
@@ -232,7 +236,7 @@ class HandlerAgent:
                 return handler
             if kind == "result" and input["type"] == "postrider.call.result" and self._tool_name(key) == data["tool"]:
                 return handler
-        return next((h for h in self.handlers if h.trigger.key == input["type"]), None)
+        return self.by_type.get(input["type"])
 
     def _unhandled(self, input: Object, reply: Reply) -> Object:
         if input["type"] == "postrider.call.result":

@@ -21,6 +21,8 @@ Object = dict[str, Any]
 # The attribute in which a dataclass within a state keeps the stored fields that it does not declare.
 UNKNOWN_FIELDS = "__postrider_unknown__"
 
+SCALARS = frozenset({str, int, bool, float, type(None)})
+
 
 def _parse_float(text: str) -> float | str:
     number = float(text)
@@ -68,31 +70,32 @@ def encode(value: Any, *, canonical: bool = False, state: bool = False, lossy: b
     optional field does not change a checksum. A state keeps its unknown fields. Only a lossy result may lack the fields
     that Pydantic hides.
     """
-    kind = type(value)
+    kind: Any = type(value)
     if value is None or kind is str or kind is int or kind is bool:
         return value
-    if isinstance(value, enum.Enum):
-        return encode(value.value, canonical=canonical)
-    if isinstance(value, float):
+    if kind is float:
         return _encode_float(value, canonical)
 
     def part(item: Any) -> Any:
         return encode(item, canonical=canonical, state=state, lossy=lossy)
 
-    if isinstance(value, (dict, Mapping)):
-        return {_encode_key(key): part(item) for key, item in value.items()}
+    if kind is dict:
+        return {key if type(key) is str else _encode_key(key): part(item) for key, item in value.items()}
+    if hasattr(kind, "__dataclass_fields__"):
+        fields = dict(getattr(value, UNKNOWN_FIELDS, ())) if state else {}
+        for field in dataclass_fields(kind):
+            if not (canonical and _has_default(value, field)):
+                fields[field.name] = part(getattr(value, field.name))
+        return fields
+
     if isinstance(value, (list, tuple)):
         return [part(item) for item in value]
     if isinstance(value, (set, frozenset)):
         return sorted(map(part, value), key=_sorted_dumps)
-
-    if dataclasses.is_dataclass(kind):
-        fields = {
-            field.name: part(getattr(value, field.name))
-            for field in dataclass_fields(kind)
-            if not (canonical and _has_default(value, field))
-        }
-        return {**getattr(value, UNKNOWN_FIELDS, {}), **fields} if state else fields
+    if isinstance(value, enum.Enum):
+        return part(value.value)
+    if isinstance(value, (Mapping, float)):
+        return part(float(value) if isinstance(value, float) else dict(value))
     if is_model(kind):
         if not lossy:
             _refuse_hidden(value, kind.__name__)
@@ -168,7 +171,7 @@ def _encode_float(value: float, canonical: bool) -> Any:
     if not math.isfinite(value):
         raise ValueError(f"{value} cannot be stored as JSON")
     if not canonical:
-        return float(value)
+        return value
     # Languages print the same number differently, and JavaScript cannot tell 1.0 from 1.
     return int(value) if value.is_integer() else "float:" + struct.pack(">d", value).hex()
 

@@ -85,10 +85,10 @@ def decode(hint: Any, value: Any, path: str, *, state: bool = False) -> Any:
     """
     if hint is Any or hint is object:
         return _json.copy(value)
+    if type(hint) is type and _is_plain_dataclass(hint):  # most states and inputs, so they come first
+        return _decode_record(hint, _expect(dict, value, path), path, state)
     if hint in (str, int, bool, float, type(None)):
         return value if type(value) is hint else _decode_scalar(hint, value, path)
-    if type(hint) is type and _is_plain_dataclass(hint):  # most states and inputs, so they skip the checks below
-        return _decode_record(hint, _expect(dict, value, path), path, state)
 
     origin, arguments = typing.get_origin(hint) or hint, typing.get_args(hint)
     if origin in _UNIONS:
@@ -198,10 +198,12 @@ def record_fields(kind: Any) -> dict[str, Field]:
 
 def decode_fields(fields: dict[str, Field], value: Object, prefix: str, *, state: bool = False) -> Object:
     decoded = {}
-    for name, field in fields.items():
+    for name, (hint, required) in fields.items():
         if name in value:
-            decoded[name] = decode(field.hint, value[name], prefix + name, state=state)
-        elif field.required:
+            item = value[name]
+            is_valid = type(item) is hint and hint in _json.SCALARS
+            decoded[name] = item if is_valid else decode(hint, item, prefix + name, state=state)
+        elif required:
             raise Invalid(prefix + name, "is missing")
     return decoded
 
@@ -217,6 +219,12 @@ def _is_record(kind: Any) -> bool:
 @functools.lru_cache(maxsize=1024)
 def _is_plain_dataclass(kind: Any) -> bool:
     return dataclasses.is_dataclass(kind) and not _json.is_model(kind)
+
+
+@functools.lru_cache(maxsize=1024)
+def _computed_fields(kind: Any) -> list[str]:
+    """Returns the fields of a dataclass that its constructor does not take."""
+    return [field.name for field in dataclasses.fields(kind) if not field.init]
 
 
 def _choices(hint: Any) -> list[Any] | None:
@@ -298,11 +306,12 @@ def _decode_array(origin: Any, arguments: tuple[Any, ...], items: list[Any], pat
 def _decode_record(kind: Any, value: Object, path: str, state: bool) -> Any:
     fields = record_fields(kind)
     decoded = decode_fields(fields, value, path + ".", state=state)
-    unknown = {name: item for name, item in value.items() if name not in fields} if state else {}
+    unknown = {name: value[name] for name in value if name not in fields} if state and len(value) > len(decoded) else {}
     if not _is_plain_dataclass(kind):
         return {**unknown, **decoded}
 
-    computed = {f.name: decoded.pop(f.name) for f in _json.dataclass_fields(kind) if not f.init and f.name in decoded}
+    names = _computed_fields(kind)
+    computed = {name: decoded.pop(name) for name in names if name in decoded} if names else {}
     try:
         record = kind(**decoded)
     except Exception:
