@@ -137,7 +137,9 @@ func TestReplyIsRedeliveredAfterRetention(t *testing.T) {
 		n.runRetention()
 		clock.Advance(2 * time.Hour)
 	}
-	if left := n.value("SELECT (SELECT count(*) FROM outbox WHERE input_id LIKE '%/old') + count(*) FROM checkpoint WHERE sent = 'old'"); left != "0" {
+	left := n.value("SELECT (SELECT count(*) FROM outbox WHERE input_id LIKE '%/old') + count(*) " +
+		"FROM checkpoint WHERE sent = 'old'")
+	if left != "0" {
 		t.Fatalf("%s rows of the command are left", left)
 	}
 	n.want("replies", repliesOf(n.rewind("r", 20)), []string{"undone: left consumed", "old: pending again"})

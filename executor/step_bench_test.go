@@ -156,7 +156,8 @@ func (l *bareLoop) step(r *bareRun, now int64) {
 		r.lsn, r.bytes = r.lsn+1, r.bytes+int64(len(e.Data)+len(e.Type))
 		r.tail = l.exec(l.stmts[firstRecord+i], r.tail, r.branch, r.lsn, r.step, 1, r.lsn-1, r.bytes, now, now, e.Type, nil, someULID, someULID, nil, []byte(e.Data), int64(1<<31))
 	}
-	r.checkpoint = l.exec(l.stmts[checkpoint], r.branch, r.step, r.checkpoint, "wait", r.input, r.lsn, r.lsn, r.bytes, now, now, 1, nil, []byte(l.effects.State),
+	r.checkpoint = l.exec(l.stmts[checkpoint], r.branch, r.step, r.checkpoint, "wait", r.input, r.lsn, r.lsn, r.bytes,
+		now, now, 1, nil, []byte(l.effects.State),
 		1000, nil, nil, nil, nil)
 	l.exec(l.stmts[moveHead], r.branch, r.step, r.lsn, r.lsn, r.checkpoint, r.tail, r.bytes, r.tail-1, r.lsn-2)
 	l.next(r)

@@ -148,7 +148,8 @@ Exit codes:
 	help := a.helpCommand(root)
 	addCommandGroup(root, "Get started", a.demoCommand(), a.initCommand(), a.sdkCommand(), a.devCommand())
 	addCommandGroup(root, "Run a node", a.serveCommand(), a.reloadCommand(), a.relayCommand())
-	addCommandGroup(root, "Work with runs", a.sendCommand(), a.chatCommand(), a.runsCommand(), a.rewindCommand(), a.replayCommand(), a.callsCommand(), a.inboxCommand(), a.outboxCommand(), a.auditCommand())
+	addCommandGroup(root, "Work with runs", a.sendCommand(), a.chatCommand(), a.runsCommand(), a.rewindCommand(),
+		a.replayCommand(), a.callsCommand(), a.inboxCommand(), a.outboxCommand(), a.auditCommand())
 	addCommandGroup(root, "Consume events", a.foldCommand())
 	addCommandGroup(root, "Maintain a database", a.doctorCommand(), a.backupCommand(), a.restoreCommand())
 	addCommandGroup(root, "Other", a.benchCommand(), a.versionCommand(), a.completion(root))

@@ -54,8 +54,9 @@ var languages = []Language{
 	{Name: "python", aliases: []string{"py", "python3"}, source: file{"agent.py", pythonSource}, command: interpretedBy("python3"),
 		sdk: pythonSDK},
 	// An .mjs file is a module whatever a package.json above it says.
-	{Name: "node", aliases: []string{"js", "javascript", "nodejs", "node.js"}, source: file{"agent.mjs", nodeSource}, command: interpretedBy("node"),
-		sdk: nodeSDK},
+	{Name: "node", aliases: []string{"js", "javascript", "nodejs", "node.js"}, source: file{"agent.mjs", nodeSource},
+		command: interpretedBy("node"),
+		sdk:     nodeSDK},
 	{Name: "go", aliases: []string{"golang"}, source: file{"main.go", goSource}, support: []file{{"go.mod", goMod}}, command: goRun},
 	{Name: "llm", aliases: []string{"markdown", "md"}, source: file{"agent.md", llmSource}},
 }

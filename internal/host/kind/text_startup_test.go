@@ -18,7 +18,8 @@ func TestErrorQuotesTextFromBeforeTheFirstStep(t *testing.T) {
 		t.Fatal(err)
 	}
 	testkit.Receive(t, "the process has exited", p.child.Done)
-	if got := p.invoke(t.Context(), new(step("1")), []byte("{}\n"), testkit.Timeout); got.fault == nil || !strings.Contains(got.fault.Error(), `plain text "hello"`) {
+	got := p.invoke(t.Context(), new(step("1")), []byte("{}\n"), testkit.Timeout)
+	if got.fault == nil || !strings.Contains(got.fault.Error(), `plain text "hello"`) {
 		t.Errorf("got %v", got.fault)
 	}
 }

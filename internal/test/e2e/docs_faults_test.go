@@ -78,7 +78,8 @@ var (
 
 	// readOnly matches a block of one command that changes nothing. Its result depends on work that the node does in the
 	// background, so it is polled.
-	readOnly = regexp.MustCompile(`^((postrider|go run \.) (runs show|inbox ls|inbox dead|outbox ls|fold show|fold verify)|curl -s|mosquitto_sub) .*\n$`)
+	readOnly = regexp.MustCompile(`^((postrider|go run \.) (runs show|inbox ls|inbox dead|outbox ls|fold show|fold verify)|` +
+		`curl -s|mosquitto_sub) .*\n$`)
 
 	// varying matches ULIDs, which differ in every run.
 	varying = regexp.MustCompile(`\b[0-9A-Z]{26}\b`)

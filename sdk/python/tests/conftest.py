@@ -37,3 +37,9 @@ def line_of(marker):
     lines = path.read_text().splitlines()
     number = next(n for n in range(frame.f_code.co_firstlineno, len(lines)) if lines[n].endswith(f"# {marker}"))
     return f"{path.name}:{number + 1}"
+
+
+def app_of(function):
+    app = App()
+    app.workflow(name="flow")(function)
+    return app

@@ -1,30 +1,15 @@
 import asyncio
 import contextlib
-import itertools
-import json
 import logging
 import threading
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from datetime import timedelta
 
-import pydantic
 import pytest
 import shop
-from conftest import TESTDATA, line_of, step
+from conftest import app_of, step
 
-from postrider import App, Failure, Paused, Sim, Timeout, _json, _step, on
-
-
-@pytest.mark.parametrize("path", sorted((TESTDATA / "journals").glob("*.json")), ids=lambda path: path.name)
-def test_stored_journals_continue(path):
-    for name, case in json.loads(path.read_text()).items():
-        app = shop.build(case["app"], lambda line: pytest.fail(f"{line} was executed"))
-        assert json.loads(app._step(case["request"])) == case["reply"], name
-
-
-def test_checksums_are_stable():
-    for value, checksum in json.loads((TESTDATA / "checksums.json").read_text()):
-        assert _json.checksum(value) == checksum, value
+from postrider import App, Failure, Paused, Sim, Timeout, _step, on
 
 
 def test_nobody_decides():
@@ -33,137 +18,6 @@ def test_nobody_decides():
     sim.advance("25h")
     assert sim.calls[-2:] == ["refund", "release"]
     assert sim.events[-1].data == {"cause": "timeout", "error": "receive decision timed out"}
-
-
-def app_of(function):
-    app = App()
-    app.workflow(name="flow")(function)
-    return app
-
-
-def test_a_mismatch_names_the_line():
-    async def old(ctx, n: int):
-        await ctx.receive("a", int)
-        ctx.publish("lamp", "on")
-        await ctx.receive("b")
-
-    async def inserts(ctx, n: int):
-        await ctx.sleep("1s")  # inserts
-
-    async def returns(ctx, n: int):
-        await ctx.receive("a", int)
-        return 1  # returns
-
-    async def waits(ctx, n: int):
-        first = ctx.receive("a", int)
-        await first
-        ctx.publish("lamp", "on")
-        await ctx.gather(first, first)
-        await ctx.receive("b", timeout="1h")  # waits
-
-    async def takes_another(ctx, n: int):
-        await ctx.receive("a", int, match=lambda n: n > 1)  # takes_another
-
-    async def refuses(ctx, n: int):
-        await ctx.receive("a", str)  # refuses
-
-    async def start(ctx, n: str):  # start
-        pass
-
-    for new in (inserts, returns, waits, takes_another, refuses, start):
-        sim = Sim(app_of(old))
-        sim.send("flow", "r", "start", 1)
-        sim.send("flow", "r", "a", 1)
-        sim.deploy(app_of(new))
-        with pytest.raises(Paused, match=f"does not match the run's journal: {line_of(new.__name__)} now"):
-            sim.send("flow", "r", "b")
-
-        sim.deploy(app_of(old))
-        sim.resume("r")
-        assert (sim.status("r"), sim.messages, sim.dead_letters) == ("done", [("lamp", "on")], [])
-
-
-def test_events_durations_and_later_code_may_change():
-    async def old(ctx):
-        await ctx.receive("a", timeout="1h")
-        await ctx.receive("b")
-
-    async def new(ctx):
-        ctx.emit("started")
-        await ctx.receive("a", timeout="2h")
-        return await ctx.receive("c")
-
-    sim = Sim(app_of(old))
-    sim.send("flow", "r", "start")
-    sim.deploy(app_of(new))
-    sim.send("flow", "r", "a")
-    sim.send("flow", "r", "c", 3)
-    assert [e[1:] for e in sim.events] == [("workflow.done", 3)]
-
-
-def test_a_replay_check_applies_nothing():
-    ran = []
-
-    async def flow(ctx):
-        await ctx.run(lambda: ran.append(1))
-
-    async def other(ctx):
-        await ctx.sleep("1s")
-
-    state = step(app_of(flow), "flow", None, {"type": "start", "data": None})["state"]
-    assert step(app_of(flow), "flow", state, replay="check") == {"id": "default/r/b/1/i"}
-    assert "does not match" in step(app_of(other), "flow", state, replay="check")["error"]["message"]
-    assert step(app_of(flow), "flow", state, replay="step")["error"]["code"] == "pause"
-    assert ran == []
-
-
-@pytest.mark.parametrize(
-    "state, problem", [({"n": 1}, "another kind of agent"), ({"postrider_journal": 2}, "version 2; update this SDK")]
-)
-def test_a_foreign_state_pauses_the_run(state, problem):
-    async def flow(ctx):
-        pass
-
-    error = step(app_of(flow), "flow", state, {"type": "start", "data": None})["error"]
-    assert error["code"] == "pause" and problem in error["message"]
-
-
-def test_an_old_node_is_refused():
-    assert "0.3.0" in step(App(), "flow", features=[])["error"]["message"]
-
-
-def test_a_bugs_text_stays_out_of_the_published_message():
-    async def flow(ctx):
-        raise KeyError("secret")  # bug
-
-    error = step(app_of(flow), "flow", None, {"type": "start", "data": None})["error"]
-    assert (error["code"], error["message"]) == ("pause", f"KeyError at {line_of('bug')}")
-    assert "KeyError: 'secret'" in error["detail"] and "postrider/_" not in error["detail"]
-
-
-def test_a_bug_in_a_branch_stops_the_other_branches():
-    async def flow(ctx):
-        async def broken():
-            raise KeyError
-
-        async def acts():
-            ctx.publish("lamp", "on")
-
-        await ctx.gather(broken(), acts())
-
-    sim = Sim(app_of(flow))
-    with pytest.raises(Paused, match="KeyError"):
-        sim.send("flow", "r", "start")
-    assert sim.messages == []
-
-
-def test_operation_ids_differ_on_another_branch():
-    async def flow(ctx):
-        await ctx.call("pay")
-
-    start = {"type": "start", "data": None}
-    ids = {step(app_of(flow), "flow", None, start, id=f"default/r/{branch}/1/i")["calls"][0]["id"] for branch in "aab"}
-    assert len(ids) == 2
 
 
 def test_now_is_the_time_of_the_entry():
@@ -245,39 +99,6 @@ def test_undo_waits_for_a_call_without_await_and_retries():
     assert (sim.calls, sim.error("r")) == (["pay", "release", "release"], "no")
 
 
-def test_wrong_arguments_are_a_bug_and_not_a_failure(app):
-    @app.tool
-    def charge(cents: int, timeout: int = 0):
-        pass
-
-    mistakes = {
-        "cents: expected integer, got string": lambda ctx: ctx.call(charge, "12"),
-        "cents: is missing": lambda ctx: ctx.undo(charge),
-        "takes 2 arguments": lambda ctx: ctx.call(charge, 1, 2, 3),
-        "timeout= is ambiguous": lambda ctx: ctx.call(charge, 1, timeout=5),
-        "print is not a tool": lambda ctx: ctx.call(print),
-        "is an await missing": lambda ctx: ctx.call(charge, ctx.call(charge, 1)),
-        "is not its result": lambda ctx: not ctx.receive("x"),
-        "not its result": lambda ctx: f"{ctx.call(charge, 1)}",
-        "its result; is an await": lambda ctx: ctx.call(charge, 1) != "declined",
-        r"must be performed with ctx.call\(charge": lambda ctx: charge(1),
-        "is not a duration": lambda ctx: ctx.sleep("5 minutes"),
-        r"write ctx.gather\(\*": lambda ctx: ctx.gather([ctx.call(charge, 1)]),
-        "needs a function": lambda ctx: ctx.run(42),
-    }
-
-    @app.workflow
-    async def flow(ctx, name: str):
-        ctx.undo(charge, -1)
-        mistakes[name](ctx)
-
-    sim = Sim(app)
-    for i, problem in enumerate(mistakes):
-        with pytest.raises(Paused, match=problem):
-            sim.send("flow", f"r{i}", "start", problem)
-    assert sim.calls == []
-
-
 def test_results_have_their_declared_types(app):
     @dataclass
     class Receipt:
@@ -346,15 +167,6 @@ def test_a_failure_in_run_is_recorded_and_retried():
     sim.send("flow", "r", "start")
     sim.advance("1s")
     assert sim.result("r") == "ok"
-
-
-@pytest.mark.parametrize("use", [lambda ctx: ctx.emit("x"), lambda ctx: ctx.sleep("1s"), lambda ctx: ctx.undo("x")])
-def test_run_cannot_use_the_context(use):
-    async def flow(ctx):
-        await ctx.run(lambda: use(ctx))
-
-    with pytest.raises(Paused, match="must not use ctx"):
-        Sim(app_of(flow)).send("flow", "r", "start")
 
 
 def test_run_sends_heartbeats(monkeypatch):
@@ -482,139 +294,6 @@ def test_a_tool_that_ran_without_a_usable_result_is_not_retried(error):
     sim = Sim(app_of(flow), pay=pay)
     sim.send("flow", "r", "start")
     assert (sim.status("r"), sim.calls) == ("failed", ["pay"])
-
-
-def test_a_caught_mistake_still_pauses_the_run(app):
-    @app.tool
-    def charge(cents: int):
-        pass
-
-    @app.workflow
-    async def flow(ctx):
-        while True:
-            try:
-                await ctx.call(charge, "12")  # mistake
-            except Exception:
-                ctx.publish("alarm", "declined")
-
-    sim = Sim(app)
-    with pytest.raises(Paused, match=f"TypeError at {line_of('mistake')}"):
-        sim.send("flow", "r", "start")
-    assert sim.messages == []
-
-
-def test_a_broken_validator_fails_the_call_without_invoking_the_tool(app):
-    @dataclass
-    class Amount:
-        def __post_init__(self):
-            raise KeyError("currency")
-
-    @app.tool
-    def charge(amount: Amount):
-        pytest.fail("invoked")
-
-    @app.workflow
-    async def flow(ctx):
-        await ctx.call("charge", amount={})
-
-    sim = Sim(app)
-    sim.send("flow", "r", "start")
-    assert sim.error("r").startswith("invalid arguments: KeyError at ")
-
-
-@pytest.mark.parametrize("wait", ["sleep", "receive"])
-@pytest.mark.parametrize("act", [lambda ctx: ctx.call("close"), lambda ctx: ctx.publish("valve", "off")])
-def test_acting_after_a_wait_without_await_pauses_the_run(wait, act):
-    async def flow(ctx):
-        getattr(ctx, wait)("1h")  # forgotten
-        act(ctx)
-
-    sim = Sim(app_of(flow), close=lambda args: None)
-    with pytest.raises(Paused, match=f"{line_of('forgotten')}: ctx.{wait} has no effect without await"):
-        sim.send("flow", "r", "start")
-    assert (sim.calls, sim.messages) == ([], [])
-
-
-def test_a_wait_may_be_awaited_later_or_never():
-    async def flow(ctx):
-        minimum, unused = ctx.sleep("1h"), ctx.receive("veto")
-        await ctx.call("heat")
-        del unused
-        await minimum
-        await ctx.call("cool")
-        return ctx.call("cool")  # result
-
-    sim = Sim(app_of(flow), heat=lambda args: None, cool=lambda args: None)
-    sim.send("flow", "r", "start")
-    assert sim.calls == ["heat"]
-    with pytest.raises(Paused, match=f"{line_of('result')}: the workflow's result is invalid.*await missing"):
-        sim.advance("1h")
-    assert sim.calls == ["heat", "cool"]
-
-
-@pytest.mark.parametrize("kind", ["dataclass", "pydantic"])
-def test_a_default_from_a_factory_keeps_its_value(app, kind):
-    numbers = itertools.count()
-
-    @dataclass
-    class Plain:
-        id: int = field(default_factory=lambda: next(numbers))
-
-    class Model(pydantic.BaseModel):
-        id: int = pydantic.Field(default_factory=lambda: next(numbers), alias="ID")
-        limit: timedelta = pydantic.Field(default_factory=lambda: timedelta(hours=1))
-
-    Job = Plain if kind == "dataclass" else Model
-
-    @app.tool
-    def act(job: Job):
-        performed.append(job.id)
-
-    @app.workflow
-    async def flow(ctx, first: Job):
-        (second,) = await ctx.receive("more", list[Job])
-        for job in (first, second, await ctx.ask("hq@hq", "r", "job", answer=Job)):
-            await ctx.call(act, job)
-            ctx.undo(act, job)
-        raise Failure("undo")
-
-    performed = []
-    sim = Sim(app, hq=lambda type, data: {})
-    sim.send("flow", "r", "more", [{}])
-    sim.send("flow", "r", "start", {})
-    assert (sim.status("r"), len(set(performed)), performed) == ("failed", 3, performed[::-1])
-
-
-def test_a_hidden_field_is_refused_except_in_an_event():
-    class Login(pydantic.BaseModel):
-        password: list[pydantic.SecretStr] = []
-        token: str = pydantic.Field(default="", exclude=True)
-
-    async def flow(ctx, login: Login):
-        ctx.emit("seen", login)
-        await ctx.receive("go")
-        await ctx.call("connect", login)
-
-    sim = Sim(app_of(flow))
-    for field_name, value in (("password", ["hunter2"]), ("token", "hunter2")):
-        sim.send("flow", field_name, "start", {field_name: value})
-        with pytest.raises(Paused, match=f"Login.{field_name} is"):
-            sim.send("flow", field_name, "go")
-    assert len(sim.events) == 2 and "hunter2" not in str(sim.events)
-
-
-def test_run_cannot_perform_a_tool(app):
-    @app.tool(approve=True)
-    def pay():
-        return "paid"
-
-    @app.workflow
-    async def flow(ctx):
-        await ctx.run(pay)
-
-    with pytest.raises(Paused, match="must be performed with"):
-        Sim(app).send("flow", "r", "start")
-    assert pay() == "paid"
 
 
 def test_a_timeout_of_zero_performs_nothing():

@@ -1,0 +1,158 @@
+"""Stored journals, and code that no longer matches them."""
+
+import itertools
+import json
+from dataclasses import dataclass, field
+from datetime import timedelta
+
+import pydantic
+import pytest
+import shop
+from conftest import TESTDATA, app_of, line_of, step
+
+from postrider import App, Failure, Paused, Sim, _json
+
+
+@pytest.mark.parametrize("path", sorted((TESTDATA / "journals").glob("*.json")), ids=lambda path: path.name)
+def test_stored_journals_continue(path):
+    for name, case in json.loads(path.read_text()).items():
+        app = shop.build(case["app"], lambda line: pytest.fail(f"{line} was executed"))
+        assert json.loads(app._step(case["request"])) == case["reply"], name
+
+
+def test_checksums_are_stable():
+    for value, checksum in json.loads((TESTDATA / "checksums.json").read_text()):
+        assert _json.checksum(value) == checksum, value
+
+
+def test_a_mismatch_names_the_line():
+    async def old(ctx, n: int):
+        await ctx.receive("a", int)
+        ctx.publish("lamp", "on")
+        await ctx.receive("b")
+
+    async def inserts(ctx, n: int):
+        await ctx.sleep("1s")  # inserts
+
+    async def returns(ctx, n: int):
+        await ctx.receive("a", int)
+        return 1  # returns
+
+    async def waits(ctx, n: int):
+        first = ctx.receive("a", int)
+        await first
+        ctx.publish("lamp", "on")
+        await ctx.gather(first, first)
+        await ctx.receive("b", timeout="1h")  # waits
+
+    async def takes_another(ctx, n: int):
+        await ctx.receive("a", int, match=lambda n: n > 1)  # takes_another
+
+    async def refuses(ctx, n: int):
+        await ctx.receive("a", str)  # refuses
+
+    async def start(ctx, n: str):  # start
+        pass
+
+    for new in (inserts, returns, waits, takes_another, refuses, start):
+        sim = Sim(app_of(old))
+        sim.send("flow", "r", "start", 1)
+        sim.send("flow", "r", "a", 1)
+        sim.deploy(app_of(new))
+        with pytest.raises(Paused, match=f"does not match the run's journal: {line_of(new.__name__)} now"):
+            sim.send("flow", "r", "b")
+
+        sim.deploy(app_of(old))
+        sim.resume("r")
+        assert (sim.status("r"), sim.messages, sim.dead_letters) == ("done", [("lamp", "on")], [])
+
+
+def test_events_durations_and_later_code_may_change():
+    async def old(ctx):
+        await ctx.receive("a", timeout="1h")
+        await ctx.receive("b")
+
+    async def new(ctx):
+        ctx.emit("started")
+        await ctx.receive("a", timeout="2h")
+        return await ctx.receive("c")
+
+    sim = Sim(app_of(old))
+    sim.send("flow", "r", "start")
+    sim.deploy(app_of(new))
+    sim.send("flow", "r", "a")
+    sim.send("flow", "r", "c", 3)
+    assert [e[1:] for e in sim.events] == [("workflow.done", 3)]
+
+
+def test_a_replay_check_applies_nothing():
+    ran = []
+
+    async def flow(ctx):
+        await ctx.run(lambda: ran.append(1))
+
+    async def other(ctx):
+        await ctx.sleep("1s")
+
+    state = step(app_of(flow), "flow", None, {"type": "start", "data": None})["state"]
+    assert step(app_of(flow), "flow", state, replay="check") == {"id": "default/r/b/1/i"}
+    assert "does not match" in step(app_of(other), "flow", state, replay="check")["error"]["message"]
+    assert step(app_of(flow), "flow", state, replay="step")["error"]["code"] == "pause"
+    assert ran == []
+
+
+@pytest.mark.parametrize(
+    "state, problem", [({"n": 1}, "another kind of agent"), ({"postrider_journal": 2}, "version 2; update this SDK")]
+)
+def test_a_foreign_state_pauses_the_run(state, problem):
+    async def flow(ctx):
+        pass
+
+    error = step(app_of(flow), "flow", state, {"type": "start", "data": None})["error"]
+    assert error["code"] == "pause" and problem in error["message"]
+
+
+def test_an_old_node_is_refused():
+    assert "0.3.0" in step(App(), "flow", features=[])["error"]["message"]
+
+
+def test_operation_ids_differ_on_another_branch():
+    async def flow(ctx):
+        await ctx.call("pay")
+
+    start = {"type": "start", "data": None}
+    ids = {step(app_of(flow), "flow", None, start, id=f"default/r/{branch}/1/i")["calls"][0]["id"] for branch in "aab"}
+    assert len(ids) == 2
+
+
+@pytest.mark.parametrize("kind", ["dataclass", "pydantic"])
+def test_a_default_from_a_factory_keeps_its_value(app, kind):
+    numbers = itertools.count()
+
+    @dataclass
+    class Plain:
+        id: int = field(default_factory=lambda: next(numbers))
+
+    class Model(pydantic.BaseModel):
+        id: int = pydantic.Field(default_factory=lambda: next(numbers), alias="ID")
+        limit: timedelta = pydantic.Field(default_factory=lambda: timedelta(hours=1))
+
+    Job = Plain if kind == "dataclass" else Model
+
+    @app.tool
+    def act(job: Job):
+        performed.append(job.id)
+
+    @app.workflow
+    async def flow(ctx, first: Job):
+        (second,) = await ctx.receive("more", list[Job])
+        for job in (first, second, await ctx.ask("hq@hq", "r", "job", answer=Job)):
+            await ctx.call(act, job)
+            ctx.undo(act, job)
+        raise Failure("undo")
+
+    performed = []
+    sim = Sim(app, hq=lambda type, data: {})
+    sim.send("flow", "r", "more", [{}])
+    sim.send("flow", "r", "start", {})
+    assert (sim.status("r"), len(set(performed)), performed) == ("failed", 3, performed[::-1])
