@@ -113,8 +113,9 @@ $(JS_MODULES)/.package-lock.json: $(JS_TOOLS)/package-lock.json
 PYTHON_TOOLS = .ci/python/venv
 SDK_PYTHON_SOURCE = sdk/python/postrider testdata/sdk/python
 
+# The environment links to its interpreter, and python3 may itself be a temporary link, as in .ci/run.
 $(PYTHON_TOOLS)/installed: .ci/python/requirements.txt
-	python3 -m venv $(PYTHON_TOOLS)
+	"$$(python3 -c 'import os, sys; print(os.path.realpath(sys.executable))')" -m venv --clear $(PYTHON_TOOLS)
 	$(PYTHON_TOOLS)/bin/pip install --quiet --disable-pip-version-check -r $<
 	touch $@
 
