@@ -19,7 +19,7 @@ type files map[string][]byte
 func (f files) add(root string, paths ...string) error {
 	for _, p := range paths {
 		err := fs.WalkDir(os.DirFS(root), p, func(name string, d fs.DirEntry, err error) error {
-			if err == nil && d.IsDir() && (d.Name() == "__pycache__" || strings.HasPrefix(d.Name(), ".")) {
+			if err == nil && d.IsDir() && name != p && (d.Name() == "__pycache__" || strings.HasPrefix(d.Name(), ".")) {
 				return fs.SkipDir
 			}
 			if err == nil && d.Type().IsRegular() && !strings.HasPrefix(d.Name(), ".") {
