@@ -164,7 +164,9 @@ export class Agent {
    * @template {AnyFunction | string} F
    * @overload
    * @param {{ result: F }} trigger
-   * @param {(state: S, ctx: Context, outcome: Result<F extends AnyFunction ? json.Stored<Awaited<ReturnType<F>>> : any>) => Answer} handler
+   * @param {(
+   *   state: S, ctx: Context, outcome: Result<F extends AnyFunction ? json.Stored<Awaited<ReturnType<F>>> : any>
+   * ) => Answer} handler
    * @returns {Agent<S>}
    */
   /**

@@ -71,7 +71,7 @@ class Wait(Operation[T]):
 class Scheduler:
     """Wakes only the coroutines that wait for a finished operation.
 
-    Once it has halted, every await suspends for good. Raising instead would let a loop with a bare except spin.
+    Once it has halted, every await suspends permanently. Raising instead would let a loop with a bare except spin.
     """
 
     def __init__(self) -> None:

@@ -91,7 +91,9 @@ export class Agent<S> {
      * @template {AnyFunction | string} F
      * @overload
      * @param {{ result: F }} trigger
-     * @param {(state: S, ctx: Context, outcome: Result<F extends AnyFunction ? json.Stored<Awaited<ReturnType<F>>> : any>) => Answer} handler
+     * @param {(
+     *   state: S, ctx: Context, outcome: Result<F extends AnyFunction ? json.Stored<Awaited<ReturnType<F>>> : any>
+     * ) => Answer} handler
      * @returns {Agent<S>}
      */
     on<F extends AnyFunction | string>(trigger: {
