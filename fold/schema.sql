@@ -106,6 +106,7 @@ CREATE TABLE cursor (
   expired     TEXT    NOT NULL DEFAULT '',            -- the greatest expired branch ID in those heads; '': none
   PRIMARY KEY (tenant, part, node)
 ) STRICT, WITHOUT ROWID;
+CREATE INDEX cursor_node ON cursor (node);
 
 -- The run names that the fold has seen on each node. A name that was used again has several live branches.
 CREATE TABLE run (
@@ -338,6 +339,12 @@ CREATE TABLE presence (
   ship_seq    INTEGER NOT NULL,                       -- the greatest ship sequence number that the node has announced
   heads_seq   INTEGER NOT NULL                        -- the greatest one in its heads
 ) STRICT, WITHOUT ROWID;
+
+-- The nodes that an operator has retired. The fold does not monitor them. A row is deleted when its node returns.
+CREATE TABLE retired (
+  node        INTEGER PRIMARY KEY REFERENCES node (id),
+  at_us       INTEGER NOT NULL
+) STRICT;
 
 -- Has a row while the fold is subscribed. A fold that is killed leaves the row behind, so readers also test the lock file.
 CREATE TABLE subscribed (

@@ -19,6 +19,7 @@ const (
 	SyncTopic
 	HeadsTopic
 	ResendTopic
+	DirectSyncTopic
 )
 
 // Topic is a parsed topic. Fields that do not apply to its Kind are zero.
@@ -59,6 +60,8 @@ func (t Topics) Parse(s string) (Topic, error) {
 		p = Topic{Kind: NodeStateTopic, Node: l[1]}
 	case len(l) == 3 && l[0] == "nodes" && l[2] == "receipts":
 		p = Topic{Kind: ReceiptsTopic, Node: l[1]}
+	case len(l) == 3 && l[1] == "sync" && strings.HasPrefix(l[2], directPrefix):
+		p = Topic{Kind: DirectSyncTopic, Tenant: l[0], Node: l[2][len(directPrefix):]}
 	case len(l) == 3 && l[1] == "sync":
 		p, part = Topic{Kind: SyncTopic, Tenant: l[0]}, l[2]
 	case len(l) == 3 && l[1] == "heads":

@@ -49,9 +49,18 @@ func (t Topics) NodeState(node string) string { return t.Base() + "nodes/" + nod
 // Receipts returns the topic on which the node named sender receives the receipts for its commands.
 func (t Topics) Receipts(sender string) string { return t.Base() + "nodes/" + sender + "/receipts" }
 
-// Sync returns the topic on which folds send sync requests to the nodes of a tenant.
+// Sync returns the shared topic on which folds send sync requests to all nodes of a tenant.
 func (t Topics) Sync(tenant string, part int) string {
 	return t.Base() + tenant + "/sync/" + strconv.Itoa(part)
+}
+
+// directPrefix and a node's name take the place of the partition in a direct sync topic. The topic has as many levels
+// as a shared one, so an access rule for sync/+ covers both.
+const directPrefix = "to-"
+
+// DirectSync returns the topic on which folds send the sync requests for one node. The request names the partition.
+func (t Topics) DirectSync(tenant, node string) string {
+	return t.Base() + tenant + "/sync/" + directPrefix + node
 }
 
 // Heads returns the topic on which the nodes of a tenant reply with their heads.

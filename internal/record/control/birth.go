@@ -22,6 +22,8 @@ type Birth struct {
 	// Session is a hash of the client ID that receives the node's inputs. It shows whether two databases share that
 	// session.
 	Session string `json:"session,omitempty"`
+	// Direct means that the node reads its direct sync topic, and answers a poll from the numbers in it.
+	Direct bool `json:"direct,omitempty"`
 }
 
 // Append appends the message to dst as JSON.
@@ -37,6 +39,9 @@ func (m *Birth) Append(dst []byte) []byte {
 	dst = rawjson.AppendNonzero(dst, `,"first_epoch":`, m.FirstEpoch)
 	dst = rawjson.AppendNonzero(dst, `,"backup_epoch":`, m.BackupEpoch)
 	dst = rawjson.AppendOptional(dst, `,"session":`, m.Session)
+	if m.Direct {
+		dst = append(dst, `,"direct":true`...)
+	}
 	return append(dst, '}')
 }
 

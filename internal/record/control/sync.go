@@ -28,7 +28,8 @@ type Range struct {
 	DB string `json:"db,omitempty"`
 }
 
-// Sync is a sync request, which a fold sends to all nodes of a tenant. The topic names the tenant and the partition.
+// Sync is a sync request, which a fold sends to one node or to all nodes of a tenant. The topic names the tenant, and
+// either the node or the partition.
 //
 // A request with Ranges asks the nodes to resend those events. A request without Ranges asks for the heads of all
 // branches shipped after the cursors in After. A node that has no cursor in After replies from the beginning, so a nil
@@ -40,6 +41,8 @@ type Sync struct {
 	After    []Cursor `json:"after"`
 	Ranges   []Range  `json:"ranges"`
 
+	// Part is the partition of a request on a direct sync topic.
+	Part int `json:"part,omitempty"`
 	// Nodes, if it is set, makes this a request for the heads of these nodes only. Ranges is then a placeholder; see
 	// Split.
 	Nodes *NameSpan `json:"nodes,omitempty"`
@@ -90,6 +93,7 @@ func (m *Sync) Append(dst []byte) []byte {
 		return append(rawjson.AppendOptional(dst, `,"db":`, g.DB), '}')
 	})
 
+	dst = rawjson.AppendNonzero(dst, `,"part":`, int64(m.Part))
 	if m.Nodes != nil {
 		dst = rawjson.AppendField(dst, `,"nodes":{"from":`, m.Nodes.From)
 		dst = append(rawjson.AppendField(dst, `,"before":`, m.Nodes.Before), '}')
@@ -108,6 +112,7 @@ func ParseSync(b []byte) (Sync, error) {
 	var m Sync
 	c := record.UnmarshalControl("sync", b, &m)
 	c.Name("fold", m.Fold)
+	c.Fail("part", record.CheckPartitions([]int{m.Part}))
 
 	for _, a := range m.After {
 		c.Name("after.node", a.Node)
