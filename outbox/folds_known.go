@@ -23,7 +23,9 @@ type foldPositions struct {
 	control.Positions
 	// Declared means that the fold has stated its scope. Otherwise the scope is what the fold has asked about.
 	Declared bool `json:"declared"`
-	// Timeout is three of the fold's poll rounds, or 0 unless that exceeds minConfirmTimeout.
+	// Round is the time between two polls, as the fold has stated it. It is 0 for a fold that sends no polls.
+	Round time.Duration `json:"round_ns,omitempty"`
+	// Timeout is three of the fold's measured rounds, or 0 unless that exceeds minConfirmTimeout.
 	Timeout time.Duration `json:"timeout_ns,omitempty"`
 	// Waits has the oldest wait of each of its partitions, once that has lasted a minute. The oldest comes first.
 	Waits []eventWait `json:"waits,omitempty"`
@@ -59,6 +61,7 @@ type foldMessage struct {
 	part         int
 	consumes     *control.Scope     // nil in a request for heads
 	confirmed    *control.Confirmed // nil if there is none for this node
+	round        time.Duration      // 0 unless the message is a poll
 	// cursorsConfirm is set in the requests of 0.1.0 folds, whose cursors are the best confirmation available.
 	cursorsConfirm bool
 	cursors        []control.Cursor
@@ -97,6 +100,12 @@ func (f *knownFold) apply(m *foldMessage, s *shipState) {
 			f.confirm(m.tenant, m.part, seq)
 		}
 		return
+	}
+
+	if m.round != 0 {
+		f.notePoll(s.nowUS)
+		f.changed = f.changed || f.Round != m.round
+		f.Round = m.round
 	}
 
 	var parts uint16
@@ -221,4 +230,10 @@ func (f *knownFold) advanceTo(ctx context.Context, o *Outbox, upto int64) (oldes
 // atRisk reports whether the oldest unconfirmed shipment is past half of its retention.
 func (f *knownFold) atRisk(s *shipState) bool {
 	return f.unconfirmedSeq > 0 && f.unconfirmedSeq <= s.agedSeq
+}
+
+// awaitsPoll reports whether a shipment of this age is too young to be confirmed: the node must announce its heads, the
+// fold must check them, and only the next poll carries the result.
+func (f *knownFold) awaitsPoll(age time.Duration) bool {
+	return f.Round != 0 && age >= 0 && age < f.Round+checkDelay
 }

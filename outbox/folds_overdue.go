@@ -22,6 +22,8 @@ const (
 	timeoutRounds     = 3
 	recentPauses      = 16
 	minPollRound      = 30 * time.Second // requests that are closer together belong to one round
+	maxPollRound      = 24 * time.Hour
+	checkDelay        = time.Minute // from a shipment until the fold can confirm it, with a margin
 
 	// maxRefreshGap is the longest pause between refreshes that counts as waiting. A node that is suspended or stopped
 	// cannot receive a confirmation.
@@ -178,7 +180,7 @@ func (t *FoldTracker) confirmTimeout(w *eventWait) (timeout time.Duration) {
 		switch {
 		case f.seenUS == 0 || !f.Consumes(w.Tenant, w.Part):
 		case f.Awaits(w.Tenant, w.Part, w.Seq):
-			timeout = max(timeout, f.Timeout, minConfirmTimeout)
+			timeout = max(timeout, f.Timeout, timeoutRounds*f.Round, minConfirmTimeout)
 		default:
 			return 0
 		}
@@ -196,8 +198,14 @@ func (t *FoldTracker) overdueSince(f *knownFold) int64 {
 	return 0
 }
 
-// notePoll measures a fold's poll round, which no message states. The round is the shortest of the recent pauses
-// between its requests for heads, so that outages do not lengthen it.
+// pollRound converts the round in a poll to whole minutes, so that small changes cause no writes.
+func pollRound(seconds int64) time.Duration {
+	stated := time.Duration(min(seconds, int64(maxPollRound/time.Second))) * time.Second
+	return max((stated + time.Minute - 1).Truncate(time.Minute), time.Minute)
+}
+
+// notePoll measures a fold's round, which earlier versions and other consumers do not state. The round is the shortest
+// of the recent pauses between its requests for heads, so that outages do not lengthen it.
 func (f *knownFold) notePoll(nowUS int64) {
 	first := f.polledUS == 0
 	pause := time.Duration(nowUS-f.polledUS) * time.Microsecond

@@ -168,3 +168,14 @@ func TestNodeAndSeparateRelayAgreeOnOverdueEvents(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+// The first poll is enough, and the requests between polls do not shorten the round.
+func TestTimeoutIsThreeOfTheRoundsThatAPollStates(t *testing.T) {
+	b := newFoldsFixture(t)
+	b.poll("wall", b.Node(), 0, 360)
+	for range 17 {
+		b.ask("wall", record.ReadsBoth, "t1", 0)
+		b.expectOverdue(time.Minute, false)
+	}
+	b.expectOverdue(time.Minute, true)
+}

@@ -16,7 +16,7 @@ type FoldStatus struct {
 	ConfirmedSeq int64 // no shipment up to this one that the node still has is unconfirmed
 	ShipSeq      int64 // the node's last shipment
 	OldestUS     int64 // when the oldest unconfirmed shipment was made; 0 if there is none
-	AtRisk       bool  // that shipment is past half of its retention
+	AtRisk       bool  // that shipment is past half of its retention, and a poll could have confirmed it
 	// LostUS is when retention began to delete unconfirmed records; 0 if it has not, or the fold has caught up since.
 	LostUS int64
 	Keep   time.Duration // retention of shipped records; 0 means forever

@@ -68,6 +68,17 @@ func (b *foldsFixture) confirm(fold, scope, tenant string, seq int64) {
 	b.tracker.Observe(tenant, 0, &m)
 }
 
+// poll sends a poll for a node on the shared topic of tenant t1, with the same position in all partitions.
+func (b *foldsFixture) poll(fold, node string, seq, round int64) {
+	m := control.Sync{Fold: fold, Topics: record.ReadsBoth, Check: 0xffff, Round: round, Nodes: control.OnlyName(node),
+		Consumes:  &control.Scope{Tenant: "t1"},
+		Confirmed: []control.Confirmed{{Node: node, DB: b.cursor.DB, Epoch: b.cursor.Epoch}}}
+	for part := range record.Partitions {
+		m.Consumes.Parts, m.Confirmed[0].Seqs = append(m.Consumes.Parts, part), append(m.Confirmed[0].Seqs, seq)
+	}
+	b.tracker.Observe("t1", 0, &m)
+}
+
 // ask sends a request for the heads of the tenant's run. topics is empty for a fold of an earlier version.
 func (b *foldsFixture) ask(fold, topics, tenant string, seq int64) {
 	b.tracker.Observe(tenant, b.parts[tenant], &control.Sync{Fold: fold, Topics: topics, After: []control.Cursor{{Node: b.Node(), Epoch: b.cursor.Epoch, Seq: seq}}})
@@ -230,4 +241,31 @@ func TestCheckCountsAsARequestForEachOfItsPartitions(t *testing.T) {
 	b := newFoldsFixture(t)
 	b.tracker.Observe("t1", (b.parts["t1"]+1)%record.Partitions, &control.Sync{Fold: "wall", Topics: record.ReadsBoth, Check: 0xffff})
 	b.expect("wall:0", "")
+}
+
+func TestOnlyTheNodesOwnPollsCount(t *testing.T) {
+	b := newFoldsFixture(t)
+	b.poll("wall", "other", 2, 0)
+	b.expect("", "")
+	b.poll("wall", b.Node(), 0, 0)
+	b.expect("wall:0", "")
+	b.poll("wall", "other", 2, 0)
+	b.expect("wall:0", "")
+	b.poll("wall", b.Node(), 2, 0)
+	b.expect("wall:2", "")
+}
+
+func TestRetentionWarningWaitsForTheNextPoll(t *testing.T) {
+	t.Parallel()
+	for round, due := range map[int64]time.Duration{0: 2 * time.Minute, 111: 3 * time.Minute} {
+		t.Run(fmt.Sprint(round), func(t *testing.T) {
+			b := newFoldsFixture(t)
+			b.exec("UPDATE meta SET keep_shipped_us = ?", (3 * time.Minute).Microseconds())
+			b.poll("wall", b.Node(), 0, round)
+			b.clock.Advance(due - 20*time.Second)
+			b.expect("wall:0", "")
+			b.clock.Advance(20 * time.Second)
+			b.expect("wall:0", "fold wall has not confirmed records")
+		})
+	}
 }

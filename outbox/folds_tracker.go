@@ -52,10 +52,11 @@ func NewFoldTracker(box *Outbox, log *slog.Logger) *FoldTracker {
 	return &FoldTracker{box: box, log: log.With("component", "outbox"), folds: map[string]*knownFold{}}
 }
 
-// Observe notes a sync request on the topic of a tenant and partition for the next refresh. It does no I/O.
+// Observe notes a sync request for a tenant and partition for the next refresh. It does no I/O.
 func (t *FoldTracker) Observe(tenant string, part int, request *control.Sync) {
 	node := t.box.node
-	if request.Consumes == nil && !request.WantsHeads(node) {
+	isStatus := request.Consumes != nil && request.Check == 0 // for all nodes, unlike a poll
+	if !isStatus && !request.WantsHeads(node) {
 		return
 	}
 
@@ -78,8 +79,12 @@ func (t *FoldTracker) Observe(tenant string, part int, request *control.Sync) {
 	}
 
 	parts := []int{part}
-	if request.Check != 0 {
+	switch {
+	case request.Check == 0:
+	case request.Consumes == nil:
 		parts = request.CheckedParts()
+	default:
+		m.round = pollRound(request.Round)
 	}
 
 	t.mu.Lock()
@@ -192,13 +197,14 @@ func (t *FoldTracker) evaluate(ctx context.Context) (statuses []FoldStatus, err 
 		if f.heard && !f.atRisk(&s) {
 			f.lostUS = 0
 		}
+		age := time.Duration(t.box.store.NowUS()-oldestUS) * time.Microsecond
 		statuses = append(statuses, FoldStatus{
 			Name:         name,
 			SeenUS:       f.heardUS,
 			ConfirmedSeq: f.confirmedSeq,
 			ShipSeq:      s.seq,
 			OldestUS:     oldestUS,
-			AtRisk:       f.atRisk(&s),
+			AtRisk:       f.atRisk(&s) && !f.awaitsPoll(age),
 			LostUS:       f.lostUS,
 			Keep:         s.keep,
 			OverdueUS:    overdueUS,

@@ -136,6 +136,7 @@ func (b *Birth) state(stored outbox.Standing, online bool) *control.Birth {
 	}
 	if online {
 		m.Tenants, m.Public = stored.Tenants, b.public
+		m.Direct = b.inbound != nil
 	}
 	return m
 }

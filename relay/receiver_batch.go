@@ -98,12 +98,15 @@ func (b *inboundBatch) addControl(v *Receiver, m mqtt.Message) bool {
 		return false
 	}
 
+	isSync := topic.Kind == record.SyncTopic || topic.Kind == record.DirectSyncTopic
 	switch {
 	case v.forDevices: // a session that the uplink once used may still deliver control messages
-		return topic.Kind == record.SyncTopic || topic.Kind == record.ReceiptsTopic || topic.Kind == record.NodeStateTopic
+		return isSync || topic.Kind == record.ReceiptsTopic || topic.Kind == record.NodeStateTopic
 	case topic.Kind != record.AgentInboxTopic && record.IsAccessProbe(m.Payload):
 		v.receiveAccessProbe(topic, m.Payload)
-	case topic.Kind == record.SyncTopic:
+	case topic.Kind == record.DirectSyncTopic && topic.Node != v.box.Node(): // delivered by a wildcard
+		v.queuedSyncs.addForeign()
+	case isSync:
 		v.queuedSyncs.add(topic, m.Payload, v.box.Node())
 		v.onSync(topic, m.Payload)
 	case topic.Kind == record.ReceiptsTopic, topic.Kind == record.NodeStateTopic:

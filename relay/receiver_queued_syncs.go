@@ -6,8 +6,8 @@ import (
 )
 
 const (
-	// staleSyncRepeats is how many queued heads requests of one fold for one partition show that the broker queues
-	// QoS 0 messages.
+	// staleSyncRepeats is how many queued polls of one fold, or heads requests for one partition, show that the
+	// broker queues QoS 0 messages.
 	staleSyncRepeats = 3
 	maxCountedSyncs  = 4096 // distinct requests that are counted per connection
 )
@@ -24,6 +24,8 @@ type queuedSyncs struct {
 type syncSource struct {
 	topic record.Topic
 	fold  string
+	part  int    // of a direct request
+	check uint16 // tells a poll from the heads requests that follow it
 }
 
 // start begins a count for a new connection.
@@ -40,11 +42,14 @@ func (q *queuedSyncs) add(topic record.Topic, payload []byte, node string) {
 	}
 
 	if m, err := control.ParseSync(payload); err == nil && m.WantsHeads(node) {
-		source := syncSource{topic, m.Fold}
+		source := syncSource{topic, m.Fold, m.Part, m.Check}
 		q.counts[source]++
 		q.stale = q.counts[source] >= staleSyncRepeats
 	}
 }
+
+// addForeign counts a direct request to another node.
+func (q *queuedSyncs) addForeign() { q.total++ }
 
 // finish ends the count. It returns the number of queued requests, or 0 if they may all be recent.
 func (q *queuedSyncs) finish() (n int) {

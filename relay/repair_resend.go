@@ -22,6 +22,9 @@ func (r *Relay) handleSync(topic record.Topic, payload []byte) {
 		return
 	}
 
+	if topic.Kind == record.DirectSyncTopic {
+		topic.Part = m.Part
+	}
 	if m.Announce {
 		r.o.Birth.announceAgain()
 	}
@@ -173,22 +176,43 @@ func (r *Relay) handleStatus(topic record.Topic, m *control.Sync) {
 	if r.o.Folds != nil {
 		r.o.Folds.Observe(topic.Tenant, topic.Part, m)
 	}
-	if slices.Contains(m.Probe, r.box.Node()) {
-		r.enqueueSync(syncRequest{
-			tenant: topic.Tenant,
-			part:   topic.Part,
-			probe:  true,
-			Sync:   control.Sync{Fold: m.Fold, Topics: m.Topics},
-		})
+	if !slices.Contains(m.Probe, r.box.Node()) {
+		return
 	}
+
+	part := topic.Part
+	if checked := m.CheckedParts(); len(checked) > 0 && !slices.Contains(checked, part) {
+		part = checked[0] // the fold reads only the heads of its own partitions
+	}
+	r.enqueueSync(syncRequest{
+		tenant: topic.Tenant,
+		part:   part,
+		probe:  true,
+		Sync:   control.Sync{Fold: m.Fold, Topics: m.Topics},
+	})
 }
 
 // expandCheck queues a heads request for each partition of a check, from where the fold has confirmed it. The node
-// therefore repeats its heads at every check until both they and the fold's confirmation have arrived.
+// therefore repeats its heads at every check until both they and the fold's confirmation have arrived. The numbers in a
+// poll take precedence over the stored ones, which may come from an earlier fold database of the same name.
 func (r *Relay) expandCheck(ctx context.Context, q *syncRequest) error {
 	cursors, err := r.box.ConfirmedCursors(ctx, q.Fold, q.tenant)
 	if err != nil {
 		return err
+	}
+
+	own := cursors[0]
+	if at := slices.IndexFunc(q.Confirmed, func(c control.Confirmed) bool { return c.Node == own.Node }); at >= 0 {
+		c := q.Confirmed[at]
+		for i, seq := range c.Seqs {
+			switch part := q.Consumes.Parts[i]; {
+			case seq == control.Unchanged:
+			case seq == 0 && c.Epoch == own.Epoch: // no cursor; an earlier epoch stays, because it asks about a restore
+				cursors[part] = control.Cursor{}
+			default:
+				cursors[part] = control.Cursor{Node: c.Node, DB: c.DB, Epoch: c.Epoch, Seq: seq}
+			}
+		}
 	}
 
 	for _, part := range q.CheckedParts() {

@@ -55,6 +55,8 @@ type Sync struct {
 	// reports the heads of these partitions after the fold's last confirmation, and sends nothing if the fold has
 	// confirmed everything. Nodes of version 0.1.0 take the request for one without a cursor.
 	Check uint16 `json:"check,omitempty"`
+	// Round is the number of seconds between two polls of one node. It may be 0 if that is at most a minute.
+	Round int64 `json:"round,omitempty"`
 
 	// Probe lists the nodes that must reply on the heads topic, even if they have nothing to report.
 	Probe     []string    `json:"probe_nodes,omitempty"`
@@ -103,6 +105,7 @@ func (m *Sync) Append(dst []byte) []byte {
 	}
 	dst = rawjson.AppendOptional(dst, `,"topics":`, m.Topics)
 	dst = rawjson.AppendNonzero(dst, `,"check":`, int64(m.Check))
+	dst = rawjson.AppendNonzero(dst, `,"round":`, m.Round)
 	dst = m.appendStatus(dst)
 	return append(dst, '}')
 }
@@ -113,6 +116,7 @@ func ParseSync(b []byte) (Sync, error) {
 	c := record.UnmarshalControl("sync", b, &m)
 	c.Name("fold", m.Fold)
 	c.Fail("part", record.CheckPartitions([]int{m.Part}))
+	c.AtLeast("round", m.Round, 0)
 
 	for _, a := range m.After {
 		c.Name("after.node", a.Node)
