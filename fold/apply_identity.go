@@ -118,7 +118,10 @@ func (b *batch) regroupAfter(ctx context.Context, tx *sqlite.Tx, node int64, ins
 // because its epoch may belong to a restored database or to a new one.
 func (b *batch) applyBirth(ctx context.Context, tx *sqlite.Tx, m *control.Birth) error {
 	node, err := upsertNode(ctx, tx, m.Node, m.Epoch)
-	if err != nil || m.DB == "" {
+	if err != nil {
+		return err
+	}
+	if err := storePublicURL(ctx, tx, node, m.URL); err != nil || m.DB == "" {
 		return err
 	}
 

@@ -346,6 +346,12 @@ CREATE TABLE retired (
   at_us       INTEGER NOT NULL
 ) STRICT;
 
+-- The URL of each node's console, from the node's last state. Only a valid http or https URL is stored.
+CREATE TABLE public_url (
+  node        INTEGER PRIMARY KEY REFERENCES node (id),
+  url         TEXT    NOT NULL                        -- ASCII, without a final slash
+) STRICT;
+
 -- Has a row while the fold is subscribed. A fold that is killed leaves the row behind, so readers also test the lock file.
 CREATE TABLE subscribed (
   id          INTEGER PRIMARY KEY CHECK (id = 1)

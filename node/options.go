@@ -64,6 +64,10 @@ type Options struct {
 	// are open.
 	AdminTokenFile string
 
+	// PublicURL is the http or https URL at which people reach this node's console. The relay publishes it in the node's
+	// state, and folds link to it. It must not contain credentials.
+	PublicURL string
+
 	// NotifySystemd reports readiness, health and progress to systemd, for a unit with Type=notify and optionally
 	// WatchdogSec. It has no effect unless NOTIFY_SOCKET is set. Set it for at most one node, relay or fold in a
 	// process.

@@ -31,6 +31,7 @@ type RelayOptions struct {
 	NoLegacyTopics bool
 	NotifySystemd  bool
 	DeviceBroker   Broker
+	PublicURL      string // of the node's console, not of Listen
 }
 
 // RunRelay publishes the records of the existing node database at path and receives its MQTT inputs, until ctx ends.
@@ -43,6 +44,7 @@ func RunRelay(ctx context.Context, path string, r RelayOptions) (err error) {
 		TopicRoot:      r.TopicRoot,
 		NoLegacyTopics: r.NoLegacyTopics,
 		Messaging:      r.Messaging,
+		PublicURL:      r.PublicURL,
 		Logger:         r.Logger,
 		apps:           wiring.AppsOf(ctx),
 	}.withDefaults()
@@ -132,8 +134,9 @@ func newRelay(
 
 	log := o.Logger.With("broker", o.Broker.redactedURL())
 	box := outbox.New(db.store, db.id.Name)
-	birth := relay.NewBirth(box, o.topics(), client(o.Broker, "-look"),
-		relay.Copy{Instance: db.id.Instance, Origin: db.id.Origin, Older: db.id.Older}, o.Messaging.Public, log)
+	self := relay.Copy{Instance: db.id.Instance, Origin: db.id.Origin, Older: db.id.Older}
+	self.URL, _ = o.publicURL() // validateRelay has reported any error
+	birth := relay.NewBirth(box, o.topics(), client(o.Broker, "-look"), self, o.Messaging.Public, log)
 	receiver := relay.NewReceiver(box, o.ingress(db.id.Name), client(o.Broker.ForInbound(), "-in"), receive,
 		relay.ReceiverOptions{Session: o.Broker.ClientID, Logger: log, Metrics: http.metrics, Birth: birth})
 

@@ -10,6 +10,7 @@ import (
 
 	"postrider/agent"
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 )
 
 // validate checks options that have their defaults, before any file is created. It returns the first error.
@@ -88,12 +89,22 @@ func (o *Options) validateRelay() error {
 		}
 	}
 
+	_, invalidURL := o.publicURL()
 	return cmp.Or(
 		o.validateDeviceBroker(),
+		optionError("PublicURL", invalidURL),
 		optionError("TopicRoot", record.CheckRoot(o.TopicRoot)),
 		optionError("Messaging", o.ingress("node").Check()), // the real name is not known yet
 		atLeast("Messaging.ReceiptTimeout", o.Messaging.ReceiptTimeout, time.Minute),
 	)
+}
+
+// publicURL returns PublicURL in the form that the node publishes.
+func (o *Options) publicURL() (string, error) {
+	if o.PublicURL == "" {
+		return "", nil
+	}
+	return control.ParsePublicURL(o.PublicURL)
 }
 
 // validateRecipients rejects MQTT inputs that could never reach an agent.

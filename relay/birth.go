@@ -24,11 +24,13 @@ const (
 	answerInterval     = 500 * time.Millisecond // minimum time between answers to probes and to requests for the birth
 )
 
-// Copy identifies one copy of a node's database. Its values come from the epoch file next to the database.
+// Copy identifies one copy of a node's database. Its values, except URL, come from the epoch file next to the
+// database.
 type Copy struct {
 	Instance string // random ID of this copy; if it is empty (unknown), other copies cannot be detected
 	Origin   string // instance that this database was copied from together with its epoch file; empty if none is known
 	Older    string // evidence that this database is an older copy; empty if there is none
+	URL      string // where people reach the console of this copy; empty if it has no public URL
 }
 
 // Birth maintains the node's state at the broker, and ensures that only one database ships and receives under the
@@ -133,6 +135,7 @@ func (b *Birth) state(stored outbox.Standing, online bool) *control.Birth {
 		FirstEpoch:  stored.FirstEpoch,
 		BackupEpoch: stored.BackupEpoch,
 		Session:     sessionHash(b.inbound),
+		URL:         b.copy.URL,
 	}
 	if online {
 		m.Tenants, m.Public = stored.Tenants, b.public
@@ -262,7 +265,9 @@ func (b *Birth) progressLoop(ctx context.Context, conn Conn) error {
 			return err
 		}
 
-		conn.Publish(b.topics.NodeProgress(b.box.Node()), true, b.state(stored, false).Append(nil))
+		progress := b.state(stored, false)
+		progress.URL = "" // folds read it from the state, and this message is frequent
+		conn.Publish(b.topics.NodeProgress(b.box.Node()), true, progress.Append(nil))
 		b.progressAt.start(retainInterval)
 	}
 	return nil

@@ -20,6 +20,12 @@ func adminTokenFlag(f *pflag.FlagSet, path *string) {
 	setFlagGroup(f, groupHTTP, "admin-token-file")
 }
 
+func publicURLFlag(f *pflag.FlagSet, url *string) {
+	f.StringVar(url, "public-url", "",
+		"publish the http or https `URL` at which people reach the node's console, so that folds can link to it")
+	setFlagGroup(f, groupHTTP, "public-url")
+}
+
 func tlsFlags(f *pflag.FlagSet, files *node.TLS) {
 	f.StringVar(&files.CertFile, "tls-cert", "", "serve HTTPS on --listen with the certificate chain in `FILE`, in PEM format; a renewed file needs no restart")
 	f.StringVar(&files.KeyFile, "tls-key", "", "private key `FILE` for --tls-cert; mode 0600 or 0640")

@@ -34,6 +34,8 @@ func inFlagTerms(err error) error {
 		return cmdkit.Usagef("--route %w", err)
 	case bad.Option == "Schedules":
 		return cmdkit.Usagef("--schedule %w", err)
+	case bad.Option == "PublicURL":
+		return cmdkit.WithHint(cmdkit.Usagef("--public-url %w", err), "for example, --public-url https://edge-1.example.com:8420")
 	case bad.Option == "TokenFile":
 		return tokenFileError("--token-file", err)
 	case bad.Option == "AdminTokenFile":

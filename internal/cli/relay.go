@@ -37,6 +37,7 @@ node is stopped. If several relays use the same database, one is active and the 
 	topicRootFlag(c.Flags(), &r.TopicRoot)
 	legacyTopicsFlag(c.Flags(), &r.NoLegacyTopics)
 	listenFlag(c.Flags(), &r.Listen, "127.0.0.1:8421")
+	publicURLFlag(c.Flags(), &r.PublicURL)
 	tlsFlags(c.Flags(), &r.TLS)
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if err := record.CheckRoot(r.TopicRoot); err != nil {

@@ -72,6 +72,7 @@ func (n *serveFlags) register(f *pflag.FlagSet, nodeUsage string) {
 		"serve inputs, metrics and health checks on `ADDR`; port 0 picks a free port, \"off\" disables HTTP")
 	f.StringVar(&n.TokenFile, "token-file", "", "`FILE` with the token for HTTP inputs; required unless --listen is a loopback address")
 	adminTokenFlag(f, &n.AdminTokenFile)
+	publicURLFlag(f, &n.PublicURL)
 	tlsFlags(f, &n.TLS)
 
 	setFlagGroup(f, groupNode, "node", "app", "agent", "agent-procs", "schedule")

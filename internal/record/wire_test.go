@@ -28,6 +28,10 @@ func controls() map[string]controlMessage {
 		"will.json":  controlCase(&control.Birth{Node: "edge-1", Instance: "5f1c", Epoch: 1767225600, ShipSeq: 812, Tenants: []string{}, Public: []string{}}, control.ParseBirth),
 		"birth-session.json": controlCase(&control.Birth{Node: "edge-1", Instance: "5f1c", Epoch: 1767225600, ShipSeq: 812, Online: true, Tenants: []string{"acme"}, Public: []string{},
 			DB: "2de382958536", FirstEpoch: 1767000000, BackupEpoch: 1767000000, Session: "9f2b6c1d0a4e7788"}, control.ParseBirth),
+		"birth-url.json": controlCase(&control.Birth{
+			Node: "edge-1", Instance: "5f1c", Epoch: 1767225600, ShipSeq: 812, Online: true, Tenants: []string{"acme"},
+			Public: []string{}, DB: "2de382958536", URL: "https://edge-1.example.com:8420",
+		}, control.ParseBirth),
 		"sync-announce.json":    controlCase(&control.Sync{Fold: "wall", Ranges: []control.Range{}, Announce: true}, control.ParseSync),
 		"receipt-announce.json": controlCase(&record.Receipt{From: "edge-1", Epoch: 1767225600, DB: "2de382958536", Announce: true, Items: []record.ReceiptItem{}}, record.ParseReceipt),
 		"sync-all.json":         controlCase(&control.Sync{Fold: "wall", Ranges: []control.Range{}}, control.ParseSync),

@@ -24,6 +24,8 @@ type Birth struct {
 	Session string `json:"session,omitempty"`
 	// Direct means that the node reads its direct sync topic, and answers a poll from the numbers in it.
 	Direct bool `json:"direct,omitempty"`
+	// URL is where people reach the node's console, as ParsePublicURL returns it; empty if the node has none.
+	URL string `json:"url,omitempty"`
 }
 
 // Append appends the message to dst as JSON.
@@ -42,13 +44,23 @@ func (m *Birth) Append(dst []byte) []byte {
 	if m.Direct {
 		dst = append(dst, `,"direct":true`...)
 	}
+	dst = rawjson.AppendOptional(dst, `,"url":`, m.URL)
 	return append(dst, '}')
 }
 
-// ParseBirth parses and validates a birth message or a will.
+// ParseBirth parses and validates a birth message or a will. An invalid URL is left out, and the rest of the state
+// stays valid.
 func ParseBirth(b []byte) (Birth, error) {
-	var m Birth
-	c := record.UnmarshalControl("birth", b, &m)
+	var wire struct {
+		Birth
+		URL any `json:"url"`
+	}
+	c := record.UnmarshalControl("birth", b, &wire)
+
+	m := wire.Birth
+	if s, ok := wire.URL.(string); ok {
+		m.URL, _ = ParsePublicURL(s)
+	}
 
 	c.Name("node", m.Node)
 	c.Text("instance", m.Instance)
