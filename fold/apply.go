@@ -205,7 +205,7 @@ func (b *batch) store(ctx context.Context, tx *sqlite.Tx, a *Arrived, opened rec
 			return err
 		}
 	}
-	return b.checkPredecessor(ctx, tx, branch, r)
+	return b.checkPredecessor(ctx, tx, branch, a)
 }
 
 // updateLineage records the start of a branch, or the restore, that a new event reports.
@@ -228,8 +228,9 @@ func (b *batch) updateLineage(
 	return nil
 }
 
-// checkPredecessor queues a gap check unless the event before r is stored on the same branch.
-func (b *batch) checkPredecessor(ctx context.Context, tx *sqlite.Tx, branch *branchRow, r *record.Record) error {
+// checkPredecessor queues a gap check unless the event before a is stored on the same branch.
+func (b *batch) checkPredecessor(ctx context.Context, tx *sqlite.Tx, branch *branchRow, a *Arrived) error {
+	r := &a.Record
 	held := r.PrevLSN == 0 || r.PrevLSN == branch.last
 	if !held {
 		err := tx.Get(ctx, "SELECT EXISTS (SELECT 1 FROM record WHERE branch = ? AND lsn = ? AND shown = 1)",
@@ -239,6 +240,7 @@ func (b *batch) checkPredecessor(ctx context.Context, tx *sqlite.Tx, branch *bra
 		}
 	}
 
+	a.afterGap, a.outOfOrder = !held, r.LSN < branch.last
 	branch.last = r.LSN
 	if held {
 		return nil

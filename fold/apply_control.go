@@ -21,7 +21,7 @@ func (b *batch) applyControl(ctx context.Context, tx *sqlite.Tx, a *Arrived) err
 		}
 		return joinAtBirth(ctx, tx, a)
 	case t.heads != nil && !t.heads.Probe:
-		return b.applyHeads(ctx, tx, t.topic, t.heads)
+		return b.applyHeads(ctx, tx, a)
 	case t.hole != nil:
 		return b.applyHole(ctx, tx, t.topic, t.hole)
 	}
@@ -30,7 +30,8 @@ func (b *batch) applyControl(ctx context.Context, tx *sqlite.Tx, a *Arrived) err
 
 // applyHeads records which branches a node has shipped, and how far. Every fold receives the reply to any fold's
 // request, so the cursor advances only if the reply starts at or before it.
-func (b *batch) applyHeads(ctx context.Context, tx *sqlite.Tx, where record.Topic, h *control.Heads) error {
+func (b *batch) applyHeads(ctx context.Context, tx *sqlite.Tx, a *Arrived) error {
+	where, h := a.control.topic, a.control.heads
 	node, err := upsertNode(ctx, tx, h.Node, h.Epoch)
 	if err != nil {
 		return err
@@ -44,13 +45,19 @@ func (b *batch) applyHeads(ctx context.Context, tx *sqlite.Tx, where record.Topi
 		return err
 	}
 
-	for _, head := range h.Runs {
+	a.awaited = nil
+	for i, head := range h.Runs {
 		run, err := upsertRun(ctx, tx, where.Tenant, head.Run, node)
 		if err != nil {
 			return err
 		}
-		if err := b.applyListedBranch(ctx, tx, &join, run, h, head); err != nil {
+
+		held, err := b.applyListedBranch(ctx, tx, &join, run, h, head)
+		if err != nil {
 			return err
+		}
+		if !held && head.EventLSN > 0 && a.awaited == nil {
+			a.awaited = &h.Runs[i]
 		}
 	}
 
@@ -66,47 +73,47 @@ func (b *batch) applyHeads(ctx context.Context, tx *sqlite.Tx, where record.Topi
 }
 
 // applyListedBranch stores one entry of a heads message, and queues a gap check if its run may lack events.
+// held reports whether the event at the head is stored.
 func (b *batch) applyListedBranch(
 	ctx context.Context, tx *sqlite.Tx, join *joinState, run int64, h *control.Heads, head control.Head,
-) error {
+) (held bool, err error) {
 	id, err := b.linkBranchFromHead(ctx, tx, join.node, run, h.DB, head)
 	if err != nil {
-		return err
+		return false, err
 	}
 
 	if err := join.excuseListed(ctx, tx, id, h, head); err != nil {
-		return err
+		return false, err
 	}
 	if err := applyHead(ctx, tx, id, h, head); err != nil {
-		return err
+		return false, err
 	}
 	if err := b.addRestore(ctx, tx, join.node, h.Epoch, head.Epoch); err != nil {
-		return err
+		return false, err
 	}
 
-	var held bool
 	err = tx.Get(ctx, "SELECT EXISTS (SELECT 1 FROM record WHERE branch = ? AND lsn = ? AND shown = 1)",
 		[]any{id, head.EventLSN}, &held)
 	if err != nil {
-		return err
+		return false, err
 	}
 
 	if head.Epoch < h.Epoch { // the restore may have brought back an expired run
 		b.feed.touch(run)
 		_, _, err := tx.Exec(ctx, "UPDATE branch SET gone_us = NULL WHERE id = ? AND gone_us IS NOT NULL", id)
 		if err != nil {
-			return err
+			return false, err
 		}
 	}
 
 	// Runs that a restore had ended were not checked for gaps.
 	if !held && head.EventLSN > 0 || head.Epoch < h.Epoch {
 		if err := b.suspectLoss(ctx, tx, run, head.EventLSN); err != nil {
-			return err
+			return false, err
 		}
-		return queueGapCheck(ctx, tx, run)
+		return held, queueGapCheck(ctx, tx, run)
 	}
-	return nil
+	return held, nil
 }
 
 // advanceHeadsCursor moves a partition's cursor to the end of h. The cursor follows the database that replied last,

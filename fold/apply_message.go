@@ -19,8 +19,13 @@ type Arrived struct {
 	Payload   []byte
 	resent    bool // it arrived on a resend topic
 	retained  bool // the broker sent it because of a new subscription
-	added     bool // Apply stored the event, which was not a duplicate
 	discarded int  // bytes that were cut off the end of Payload
+
+	// Apply sets the remaining fields.
+	added      bool          // it stored the event, which was not a duplicate
+	afterGap   bool          // the event before it was missing
+	outOfOrder bool          // a later event of its branch had just arrived
+	awaited    *control.Head // the first of these heads whose last event is missing
 }
 
 // Arrive parses one MQTT message for Fold.Apply. It reports a malformed message in Arrived.Err.

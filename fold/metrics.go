@@ -11,6 +11,7 @@ type metrics struct {
 	pruned                                    prometheus.Counter
 	connected, sharedNames, lostRanges        prometheus.Gauge
 	silentNodes, incompleteRuns, undelivered  prometheus.Gauge
+	fallingBehind                             prometheus.Gauge
 	stored                                    atomic.Int64 // the value of records
 }
 
@@ -37,6 +38,7 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 		silentNodes:    gauge("silent_nodes", "Nodes that did not answer the fold's probes while they were online."),
 		incompleteRuns: gauge("incomplete_runs", "Runs whose missing events have not been repaired in time."),
 		lostRanges:     gauge("lost_ranges", "Ranges of permanently lost events that no operator has accepted."),
+		fallingBehind:  gauge("falling_behind", "1 while messages keep arriving faster than the fold stores them, otherwise 0."),
 		undelivered: gauge("undelivered_events",
 			"Events for which the fold has only a mark, because the broker does not deliver them."),
 	}
@@ -47,7 +49,7 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 
 	collectors := []prometheus.Collector{
 		m.records, m.duplicates, m.conflicts, m.malformed, m.pruned,
-		m.connected, m.sharedNames, m.silentNodes, m.incompleteRuns, m.undelivered, m.lostRanges,
+		m.connected, m.sharedNames, m.silentNodes, m.incompleteRuns, m.undelivered, m.lostRanges, m.fallingBehind,
 	}
 	for _, c := range collectors {
 		if err := reg.Register(c); err != nil {

@@ -52,6 +52,7 @@ type Subscriber struct {
 	presence presenceTable
 	recorder presenceRecorder
 	monitor  monitor
+	lag      *lagMeter
 }
 
 // NewSubscriber validates the options and returns a Subscriber for f. It does not connect; Run does.
@@ -91,6 +92,7 @@ func NewSubscriber(f *Fold, o SubscriberOptions) (*Subscriber, error) {
 		fold:    f,
 		o:       o,
 		log:     log,
+		lag:     newLagMeter(log, f.metrics.fallingBehind),
 		backoff: retry.Backoff{Min: o.MinBackoff, Max: o.MaxBackoff},
 		sub: mqtt.Subscription{
 			Filters: append(
@@ -204,6 +206,7 @@ func (s *Subscriber) session(ctx context.Context, progress *bool) error {
 
 	s.recorder.setConnected(true)
 	defer s.recorder.setConnected(false)
+	s.lag.connected()
 	s.health.connected(conn.Refused)
 
 	requestCtx, cancel := context.WithCancel(ctx)
@@ -243,6 +246,7 @@ func (s *Subscriber) receive(ctx context.Context, conn *mqtt.Subscriber, request
 		select {
 		case <-heartbeat.C:
 			s.health.loop.Beat()
+			s.lag.check()
 			continue
 		case m := <-conn.C():
 			b.add(m)
@@ -253,6 +257,7 @@ func (s *Subscriber) receive(ctx context.Context, conn *mqtt.Subscriber, request
 		}
 
 		s.health.loop.Beat()
+		s.lag.begin()
 		b.fill(conn.C())
 		if err := s.store(ctx, b.arrived, requester); err != nil {
 			return &internalError{err}
@@ -270,6 +275,7 @@ func (s *Subscriber) store(ctx context.Context, arrived []Arrived, r *requester)
 		return err
 	}
 
+	s.lag.stored(arrived)
 	s.monitor.observe(arrived, result)
 	s.recorder.observe(arrived, s.fold.store.NowUS())
 	for i := range arrived {

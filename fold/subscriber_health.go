@@ -44,9 +44,9 @@ func (c *healthState) disconnected(err error, progress bool, delay time.Duration
 	c.up, c.lastErr, c.next = false, err, now.Add(delay)
 }
 
-// Health reports the state of the subscriber. trouble is a one-line reason why no events can arrive or why the fold may
-// lack some, and is otherwise empty. err is non-nil if Run has not been called or has stalled. An unreachable broker is
-// reported as trouble, not as an error.
+// Health reports the state of the subscriber. trouble is a one-line reason why no events can arrive, why the fold may
+// lack some or that it keeps falling behind, and is otherwise empty. err is non-nil if Run has not been called or has
+// stalled. An unreachable broker is reported as trouble, not as an error.
 func (s *Subscriber) Health() (trouble string, err error) {
 	if err := s.health.loop.Check("the fold"); err != nil {
 		return "", err
@@ -60,7 +60,11 @@ func (s *Subscriber) Health() (trouble string, err error) {
 		if err := s.health.refused(); err != nil {
 			return "missing events may go unnoticed: " + err.Error(), nil
 		}
-		return s.monitor.health(), nil
+		behind, lacking := s.lag.check(), s.monitor.health()
+		if behind != "" && lacking != "" {
+			return behind + "; " + lacking, nil
+		}
+		return behind + lacking, nil
 	case s.health.lastErr == nil:
 		return "not subscribed yet", nil
 	}

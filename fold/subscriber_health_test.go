@@ -55,7 +55,7 @@ func TestHealthOfASubscriber(t *testing.T) {
 func TestHealthDistinguishesAStallFromAnOutage(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := Subscriber{fold: &Fold{store: &sqlite.Store{}}}
+		s := Subscriber{fold: &Fold{store: &sqlite.Store{}}, lag: newLagMeter(nil, nil)}
 		s.health.loop.Beat()
 		if degraded, err := s.Health(); err != nil || degraded != "not subscribed yet" {
 			t.Errorf("%q, %v", degraded, err)

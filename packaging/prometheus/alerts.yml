@@ -236,6 +236,16 @@ groups:
           description: The fold {{ $labels.instance }} has incomplete runs, undelivered events or silent nodes.
           runbook: operating/troubleshooting.md#events-are-missing-at-the-fold
 
+      - alert: PostriderFoldFallingBehind
+        expr: postrider_fold_falling_behind > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: A fold keeps falling behind
+          description: Messages arrive faster than the fold {{ $labels.instance }} stores them.
+          runbook: operating/troubleshooting.md#a-fold-keeps-falling-behind
+
       - alert: PostriderFoldLostEvents
         expr: postrider_fold_lost_ranges > 0
         for: 1m

@@ -467,6 +467,23 @@ tests:
       - {alertname: PostriderDeviceBrokerDown, eval_time: 13m, exp_alerts: *deviceBrokerDown}
       - {alertname: PostriderDeviceBrokerDown, eval_time: 16m}
 
+  - name: a fold that falls behind fires after five minutes
+    interval: 1m
+    input_series:
+      - series: postrider_fold_falling_behind{instance="hub:8422"}
+        values: 0x4 1x9 0x5
+    alert_rule_test:
+      - {alertname: PostriderFoldFallingBehind, eval_time: 9m}
+      - alertname: PostriderFoldFallingBehind
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: "hub:8422"}
+            exp_annotations:
+              summary: A fold keeps falling behind
+              description: Messages arrive faster than the fold hub:8422 stores them.
+              runbook: operating/troubleshooting.md#a-fold-keeps-falling-behind
+      - {alertname: PostriderFoldFallingBehind, eval_time: 15m}
+
   - name: each kind of gap fires on its own
     interval: 1m
     input_series:
