@@ -61,7 +61,7 @@ func (b *batch) applyHeads(ctx context.Context, tx *sqlite.Tx, a *Arrived) error
 		}
 	}
 
-	if err := advanceHeadsCursor(ctx, tx, node, where, h); err != nil {
+	if a.control.advanced, err = advanceHeadsCursor(ctx, tx, node, where, h); err != nil {
 		return err
 	}
 	if err := join.afterHeads(ctx, tx, h); err != nil {
@@ -118,9 +118,11 @@ func (b *batch) applyListedBranch(
 
 // advanceHeadsCursor moves a partition's cursor to the end of h. The cursor follows the database that replied last,
 // because only one database ships under a name at a time.
-func advanceHeadsCursor(ctx context.Context, tx *sqlite.Tx, node int64, where record.Topic, h *control.Heads) error {
+func advanceHeadsCursor(
+	ctx context.Context, tx *sqlite.Tx, node int64, where record.Topic, h *control.Heads,
+) (advanced bool, err error) {
 	partial := h.Partial || h.DB == "" && len(h.Runs) >= legacyHeadsPage
-	_, _, err := tx.Exec(ctx, `
+	n, _, err := tx.Exec(ctx, `
 		INSERT INTO cursor (tenant, part, node, epoch, seq, db, partial, expired)
 		SELECT ?1, ?2, ?3, ?4, ?5, ?7, ?8, ?9
 		WHERE ?6 = 0
@@ -139,7 +141,7 @@ func advanceHeadsCursor(ctx context.Context, tx *sqlite.Tx, node int64, where re
 			OR excluded.db <> db
 			OR db = '' AND excluded.epoch <> epoch`,
 		where.Tenant, where.Part, node, h.Epoch, h.Seq, h.After, h.DB, bit(partial), h.Expired)
-	return err
+	return n > 0, err
 }
 
 // applyHead records the head of one branch, unless a newer head is stored. If the head reports a new requeue, applyHead

@@ -261,8 +261,9 @@ func TestBirthOfAnotherDatabaseDropsTheCursor(t *testing.T) {
 		{control.Birth{Node: "n1", DB: second, Epoch: 2, Online: true}, 0},
 	} {
 		applyMessages(t, f, birthMessage(step.birth))
-		if list, err := f.listHeadsCursors(t.Context(), partition{"acme", record.Partition("acme", "r1")}); err != nil || len(list) != step.cursors {
-			t.Errorf("after %+v: got the cursors %+v, %v; want %d", step.birth, list, err, step.cursors)
+		var cursors int
+		if err := f.store.Get(t.Context(), "SELECT count(*) FROM cursor", nil, &cursors); err != nil || cursors != step.cursors {
+			t.Errorf("after %+v: got %d cursors, %v; want %d", step.birth, cursors, err, step.cursors)
 		}
 	}
 }

@@ -75,6 +75,8 @@ type controlMessage struct {
 	heads    *control.Heads
 	hole     *control.Hole
 	answered *control.Answered
+
+	advanced bool // set by Apply: the heads have moved their partition's cursor
 }
 
 // parseControl parses a control message, or returns nil if the payload is an event. An unreadable node state is

@@ -31,11 +31,11 @@ type idleSim struct {
 }
 
 // idleTraffic counts what the node receives.
-type idleTraffic struct{ checks, cursorRequests, statuses, bytes int }
+type idleTraffic struct{ polls, sharedChecks, cursorRequests, bytes int }
 
 var idlePart = record.Partition("acme", "r1")
 
-// inIdleSim calls test when the fold has stored one event and has stopped sending full rounds.
+// inIdleSim calls test when the fold has stored one event and has sent its first polls.
 func inIdleSim(t *testing.T, db string, test func(*testing.T, *idleSim)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -56,6 +56,7 @@ func inIdleSim(t *testing.T, db string, test func(*testing.T, *idleSim)) {
 		loops.Go(func() { s.recorder.run(ctx, time.Second) })
 		loops.Go(func() { s.monitor.run(ctx, m.serve) })
 		loops.Go(func() { m.r.run(ctx, nil) })
+		loops.Go(func() { m.r.sync.discover(ctx) })
 		loops.Go(func() { m.receive(ctx) })
 		m.announce(true)
 		m.pass(150 * time.Second)
@@ -83,7 +84,8 @@ func (m *idleSim) send(topic string, payload []byte) {
 
 func (m *idleSim) announce(online bool) {
 	m.change(func() { m.offline = !online })
-	b := control.Birth{Node: "n1", Instance: "i", Epoch: 1, ShipSeq: 1, Online: online, Tenants: []string{"acme"}, DB: m.db}
+	b := control.Birth{Node: "n1", Instance: "i", Epoch: 1, ShipSeq: 1, Online: online, Tenants: []string{"acme"}, DB: m.db,
+		Direct: m.db != ""}
 	m.send(record.Topics{}.NodeState("n1"), b.Append(nil))
 }
 
@@ -113,7 +115,6 @@ func (m *idleSim) serve(topic string, payload []byte) error {
 		m.send(topics.Heads("acme", where.Part), probed.Append(nil))
 	}
 	for _, c := range q.Confirmed {
-		m.traffic.statuses++
 		m.confirmed = c.Seqs[idlePart]
 	}
 	for _, g := range q.Ranges {
@@ -124,14 +125,19 @@ func (m *idleSim) serve(topic string, payload []byte) error {
 			m.send(topics.Resend("acme", q.Fold, "n1", "r1"), (&control.Answered{Branch: g.Branch, From: g.From, To: g.To}).Append(nil))
 		}
 	}
-	if !q.WantsHeads("n1") {
+	if m.db == "" && len(q.Ranges) > 0 || m.db != "" && !q.WantsHeads("n1") {
 		return nil
 	}
-	parts := []int{where.Part}
+	parts := []int{max(where.Part, q.Part)}
 	if q.Check != 0 {
-		m.traffic.checks++
 		parts, h.After = q.CheckedParts(), m.confirmed
-	} else {
+	}
+	switch {
+	case q.Confirmed != nil:
+		m.traffic.polls++
+	case q.Check != 0:
+		m.traffic.sharedChecks++
+	default:
 		m.traffic.cursorRequests++
 	}
 	for _, c := range q.After {
@@ -178,11 +184,11 @@ func (m *idleSim) commits() (n int64) {
 	return n
 }
 
-func TestIdleFoldSendsOneCheckAMinuteAndOneFullRoundAnHour(t *testing.T) {
+func TestIdleFoldSendsOnePollAMinuteAndOneSharedCheckAnHour(t *testing.T) {
 	inIdleSim(t, monitoredDB, func(t *testing.T, m *idleSim) {
 		got := m.pass(time.Hour)
-		if got.checks != 59 || got.cursorRequests != record.Partitions || got.statuses != 1 || got.bytes > 11_000 {
-			t.Errorf("in one hour: %+v", got)
+		if got.polls < 60 || got.polls > 66 || got.sharedChecks != 1 || got.cursorRequests != 0 || got.bytes > 21_000 {
+			t.Errorf("in one hour, with up to six probes: %+v", got)
 		}
 		m.expect(1)
 	})
@@ -211,11 +217,12 @@ func TestIdleFoldSleepsAndWritesNothing(t *testing.T) {
 	})
 }
 
-func TestIdleFoldFindsALostLastEventAtTheNextCheck(t *testing.T) {
+func TestIdleFoldFindsALostLastEventAtTheNextPoll(t *testing.T) {
 	inIdleSim(t, monitoredDB, func(t *testing.T, m *idleSim) {
-		m.pass(31 * time.Second) // just after a check
+		for m.pass(time.Second).polls == 0 {
+		}
 		m.change(func() { m.seq++ })
-		m.pass(70 * time.Second)
+		m.pass(75 * time.Second)
 		m.expect(2)
 	})
 }
@@ -224,50 +231,58 @@ func TestSleepingFoldRepairsAGapWithinSeconds(t *testing.T) {
 	inIdleSim(t, monitoredDB, func(t *testing.T, m *idleSim) {
 		m.change(func() { m.seq = 3 })
 		m.send(record.Topics{}.Of(new(ev("A", 3, 2))), m.event(3))
-		m.pass(10 * time.Second)
+		m.pass(4 * time.Second)
+		if v := verify(t, m.s.fold); !v.OK() || v.Records != 3 {
+			t.Fatalf("after 4 s: %+v", *v)
+		}
+		m.pass(75 * time.Second)
 		m.expect(3)
 	})
 }
 
-func TestLostConfirmationIsRepeated(t *testing.T) {
+func TestLostPollsAreRepeated(t *testing.T) {
 	inIdleSim(t, monitoredDB, func(t *testing.T, m *idleSim) {
 		m.change(func() { m.seq, m.lose = 2, func(q *control.Sync) bool { return q.Consumes != nil } })
 		m.pass(5 * time.Minute)
 		m.change(func() { m.lose = nil })
-		m.pass(2 * time.Minute)
+		m.pass(75 * time.Second)
 		m.expect(2)
 	})
 }
 
-// The node comes back with the confirmations of an earlier fold database, and the new ones are lost.
-func TestConnectingNodeIsAskedWithCursors(t *testing.T) {
+// The node comes back with the confirmations of an earlier fold database.
+func TestConnectingNodeIsPolledAtOnce(t *testing.T) {
 	inIdleSim(t, monitoredDB, func(t *testing.T, m *idleSim) {
 		m.announce(false)
-		m.pass(time.Minute)
-		m.change(func() { m.seq, m.confirmed, m.lose = 2, 2, func(q *control.Sync) bool { return q.Consumes != nil } })
+		if got := m.pass(2 * time.Minute); got.bytes > 0 {
+			t.Errorf("while the node is offline: %+v", got)
+		}
+		m.change(func() { m.seq, m.confirmed = 2, 2 })
 		m.announce(true)
-		m.pass(65 * time.Second)
+		m.pass(20 * time.Second)
 		m.expect(2)
 	})
 }
 
 func TestEarlierVersionIsAskedWithCursorsWhileItIsOnline(t *testing.T) {
 	inIdleSim(t, "", func(t *testing.T, m *idleSim) {
-		if got := m.pass(5 * time.Minute); got.checks != 0 || got.cursorRequests != 5*record.Partitions {
+		if got := m.pass(5 * time.Minute); got.polls != 0 || got.cursorRequests != 5*record.Partitions {
 			t.Errorf("while the node is online: %+v", got)
 		}
 		m.announce(false)
-		if got := m.pass(5 * time.Minute); got.checks != 5 || got.cursorRequests != 0 {
+		if got := m.pass(5 * time.Minute); got.bytes > 0 {
 			t.Errorf("while the node is offline: %+v", got)
 		}
-		m.change(func() { m.offline = false }) // its birth is lost, but it answers a check
-		if got := m.pass(5 * time.Minute); got.checks != 1 {
+
+		m.change(func() { m.offline, m.seq = false, 2 }) // its birth is lost, but it answers the shared check
+		m.pass(time.Hour)
+		if got := m.pass(5 * time.Minute); got.cursorRequests != 5*record.Partitions {
 			t.Errorf("after the node has returned: %+v", got)
 		}
 	})
 }
 
-func TestSleepingFoldReportsASilentNodeAndThenAsksWithCursors(t *testing.T) {
+func TestSleepingFoldReportsASilentNode(t *testing.T) {
 	inIdleSim(t, monitoredDB, func(t *testing.T, m *idleSim) {
 		m.change(func() { m.lose = func(q *control.Sync) bool { return len(q.Probe) > 0 } })
 		m.pass((idleProbe - 150) * time.Second)
@@ -276,9 +291,10 @@ func TestSleepingFoldReportsASilentNodeAndThenAsksWithCursors(t *testing.T) {
 		if got := m.s.monitor.health(); !strings.Contains(got, isSilent) {
 			t.Fatalf("health is %q", got)
 		}
-		if got := m.pass(2 * time.Minute); got.checks != 0 || got.cursorRequests != 2*record.Partitions {
-			t.Errorf("while the fold is degraded: %+v", got)
-		}
+
+		m.change(func() { m.seq, m.lose = 2, nil })
+		m.pass(30 * time.Second)
+		m.expect(2)
 	})
 }
 
@@ -292,12 +308,12 @@ func TestSleepingFoldRecordsAWillAtOnce(t *testing.T) {
 	})
 }
 
-// A check is answered with the first page after the confirmation, which may end before the fold's cursor.
+// A poll is answered with the first page after the confirmation, which may end before the fold's cursor.
 func TestUnfinishedListingIsRequestedInEveryRound(t *testing.T) {
 	inIdleSim(t, monitoredDB, func(t *testing.T, m *idleSim) {
 		m.send(record.Topics{}.Heads("acme", idlePart), (&control.Heads{Node: "n1", DB: m.db, Epoch: 1, Seq: 1, More: true}).Append(nil))
 		m.pass(3 * time.Minute) // the retries end
-		if got := m.pass(2 * time.Minute); got.checks != 2 || got.cursorRequests != 2 {
+		if got := m.pass(2 * time.Minute); got.polls != 2 || got.cursorRequests != 2 {
 			t.Errorf("got %+v", got)
 		}
 	})

@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"fmt"
 	"maps"
-	"reflect"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -21,10 +20,9 @@ import (
 const (
 	checkInterval = 4 // ticks between checks of the database
 
-	// repeatInterval is the number of ticks between repetitions of the confirmations that a node may have missed. They
-	// are sent at QoS 0.
-	repeatInterval    = 60
-	repeatAllInterval = 60 * repeatInterval // ticks between repetitions of all confirmations
+	// maxSleep is the number of ticks for which an idle monitor sleeps at most, because other processes can change the
+	// database.
+	maxSleep = 60
 
 	// busyFactor is how much longer a wait may last while the awaited message may be queued behind others.
 	busyFactor = 15
@@ -64,26 +62,20 @@ type monitor struct {
 	throttle retry.Throttle
 	wake     retry.Wake
 	trouble  atomic.Pointer[string]
-	// onlyLost is set while the only trouble is lost events, which no request can bring back.
-	onlyLost atomic.Bool
-	// recovered is set when a silent node answers again. The requester clears it and requests heads.
-	recovered atomic.Bool
 
 	// The fields up to mu belong to the goroutine that calls connected, and then tick.
-	ticks    int
-	open     completeness
-	sent     map[nodeTenant]control.Confirmed
-	connects int64 // presenceTable.connects at the last repetition
+	ticks     int
+	checkedAt int // the tick of the last check
+	open      completeness
 
 	mu     sync.Mutex
-	prober prober
+	poller poller
 	seen   *activity // since the last check
 	before *activity // between the two checks before
 	failed []int64   // runs whose resends keep failing, since the last tick
-	// reported holds the sources that have sent heads since the last repetition. A node that lacks a confirmation sends
-	// them at every check.
-	reported map[nodeTenant]bool
-	quiet    int // ticks since the last batch
+	// moved holds the partitions whose heads have arrived since the last check.
+	moved map[nodeTenantPart]bool
+	quiet int // ticks since the last batch
 }
 
 // connected prepares for a new connection, and restores the findings of the previous one. It writes only a changed
@@ -98,15 +90,12 @@ func (m *monitor) connected(ctx context.Context) error {
 	}
 
 	m.mu.Lock()
-	m.prober.connected(stored)
+	m.poller.connected(stored)
 	m.seen, m.before = newActivity(), newActivity()
-	m.reported = map[nodeTenant]bool{}
 	m.quiet = 0
 	m.mu.Unlock()
 
-	m.ticks = 0
-	m.sent = nil
-	m.connects = -1
+	m.ticks, m.checkedAt = 0, 0
 	m.report(stored)
 	return nil
 }
@@ -126,24 +115,27 @@ func (m *monitor) observe(arrived []Arrived, result Result) {
 		switch a, t := &arrived[i], arrived[i].control; {
 		case a.Err != nil:
 		case t == nil:
-			m.seen.events[nodeTenant{a.Record.Node, a.Record.Key.Tenant}] = true
+			src := nodeTenant{a.Record.Node, a.Record.Key.Tenant}
+			m.seen.events[src] = true
+			m.poller.heard(src, a.Record.DB, a.Record.Epoch)
 			if result.Stored > 0 {
 				m.seen.catchingUp = m.seen.catchingUp || a.Record.Recorded < old
-				m.seen.resent[a.Record.Node] = m.seen.resent[a.Record.Node] || a.resent
+			}
+			if result.Stored > 0 && a.resent {
+				m.seen.resent[src.node] = true
+				m.poller.resent(src)
 			}
 		case t.birth != nil:
-			m.prober.state(*t.birth)
+			m.poller.state(*t.birth)
 		case t.heads != nil:
+			m.poller.heads(t.topic.Tenant, t.heads)
 			if !t.heads.Probe {
-				m.reported[nodeTenant{t.heads.Node, t.topic.Tenant}] = true
-			}
-			if m.prober.heads(t.topic.Tenant, t.heads) {
-				m.recovered.Store(true)
+				m.moved[nodeTenantPart{nodeTenant{t.heads.Node, t.topic.Tenant}, t.topic.Part}] = true
 			}
 		case t.hole != nil:
 			m.seen.resent[t.topic.Node] = true
 		case t.topic.Kind == record.NodeStateTopic && t.topic.Node != "" && len(a.Payload) == 0:
-			m.prober.stateDeleted(t.topic.Node)
+			m.poller.stateDeleted(t.topic.Node)
 		}
 	}
 }
@@ -158,43 +150,50 @@ func (m *monitor) repairFailed(run int64) {
 // run ticks until ctx ends, and sleeps through the ticks in which nothing can happen. A failed tick is logged, and
 // degrades Health until a check succeeds.
 func (m *monitor) run(ctx context.Context, publish func(topic string, payload []byte) error) {
-	ticker := time.NewTicker(m.s.o.CheckEvery)
+	ticker := time.NewTicker(m.s.stepInterval())
 	defer ticker.Stop()
-	for {
+
+	stepsPerTick := int(m.s.o.CheckEvery / m.s.stepInterval())
+	for step := 1; ; step++ {
 		select {
 		case <-ticker.C:
 		case <-ctx.Done():
 			return
 		}
 
+		if step%stepsPerTick != 0 {
+			m.poll(publish, nil)
+			continue
+		}
 		if err := m.tick(ctx, publish); err != nil && ctx.Err() == nil {
 			reason, _, _ := strings.Cut(err.Error(), "\n") // omit the stack trace of a panic
-			m.onlyLost.Store(false)
 			m.trouble.Store(new("cannot check for missing events: " + reason))
 			if m.throttle.Allow("check") {
 				m.s.log.Warn("cannot check for missing events; will retry", "err", err)
 			}
 		}
 
-		if idle := m.idleTicks(); idle > 0 {
+		if idle := m.idleTicks(); idle > 0 && stepsPerTick == 1 {
 			ticker.Stop()
 			m.skip(m.wake.WaitTicks(ctx, m.s.o.CheckEvery, idle))
-			ticker.Reset(m.s.o.CheckEvery)
+			ticker.Reset(m.s.stepInterval())
 		}
 	}
 }
 
-// idleTicks returns the number of following ticks that have nothing to do unless a message arrives. The database is
-// still checked at each repetition, because other processes can change it.
+// stepInterval returns the duration of one step of the poller.
+func (s *Subscriber) stepInterval() time.Duration { return min(s.o.CheckEvery, s.tickInterval()) }
+
+// idleTicks returns the number of following ticks that have nothing to do unless a message arrives.
 func (m *monitor) idleTicks() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
 	// Two checks empty seen and before.
-	if m.quiet < 2*checkInterval || len(m.open.runs) > 0 || m.sent == nil || m.health() != "" {
+	if m.quiet < 2*checkInterval || len(m.open.runs) > 0 || m.health() != "" {
 		return 0
 	}
-	return m.prober.idleTicks(repeatInterval - m.ticks%repeatInterval - 1)
+	return m.poller.idleTicks(m.checkedAt + maxSleep - m.ticks - 1)
 }
 
 // skip counts idle ticks.
@@ -202,39 +201,26 @@ func (m *monitor) skip(ticks int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.ticks += ticks
-	m.prober.now += ticks
+	m.poller.now += ticks
+	m.poller.step += ticks
 }
 
 func (m *monitor) tick(ctx context.Context, publish func(topic string, payload []byte) error) (err error) {
 	defer retry.Recover(&err)
 
 	m.ticks++
-	statuses := map[string]*control.Sync{}
-	for tenant, nodes := range m.advance() {
-		statuses[tenant] = &control.Sync{Probe: nodes}
+	checking := m.ticks-m.checkedAt >= checkInterval
+	m.poll(publish, m.advance(checking))
+	if !checking {
+		return nil
 	}
 
-	if m.ticks%checkInterval == 0 {
-		if err = m.check(ctx); err == nil {
-			m.addConfirmations(statuses)
-		}
-	}
-
-	part := m.s.o.Partitions[0]
-	for tenant, status := range statuses {
-		status.Fold, status.Topics = m.s.fold.name, m.s.readsTopics()
-		for _, message := range status.SplitStatus(tenant, part) {
-			if publish(m.s.o.Topics.Sync(tenant, part), message.Append(nil)) != nil {
-				m.sent = nil // the connection is ending or overloaded; probes are repeated anyway
-				return err
-			}
-		}
-	}
-	return err
+	m.checkedAt = m.ticks
+	return m.check(ctx)
 }
 
-// advance counts one tick, and returns the nodes to probe in each tenant.
-func (m *monitor) advance() map[string][]string {
+// advance counts one tick, and returns the recent activity.
+func (m *monitor) advance(checking bool) *activity {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
@@ -244,29 +230,72 @@ func (m *monitor) advance() map[string][]string {
 	for _, a := range [...]*activity{m.before, m.seen} {
 		recent.catchingUp = recent.catchingUp || a.catchingUp
 		maps.Copy(recent.events, a.events)
-		for node, resent := range a.resent {
-			recent.resent[node] = recent.resent[node] || resent
-		}
+		maps.Copy(recent.resent, a.resent)
 	}
 
-	if m.ticks%checkInterval == 0 {
+	if checking {
 		m.before, m.seen = m.seen, newActivity()
 	}
 
 	m.open.tick(recent, m.failed)
 	m.failed = nil
-	return m.prober.tick(recent)
+	return recent
 }
 
-// read updates the open runs, and returns the stored alarms.
+// poll advances the poller by one step, and sends the polls that are due. Publishing blocks at the connection's rate
+// limit. The steps then take longer, and so do the round and all of the monitor's waits.
+func (m *monitor) poll(publish func(topic string, payload []byte) error, recent *activity) {
+	due, round := m.duePolls(recent)
+	for i := range due {
+		if (syncSender{m.s, publish}).poll(&due[i], round) != nil {
+			return // the connection is ending
+		}
+	}
+}
+
+// duePolls also returns the time between two polls of a source.
+func (m *monitor) duePolls(recent *activity) (due []poll, round time.Duration) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+
+	due = m.poller.advance(recent, func(src nodeTenant, db string, epoch int64) control.Confirmed {
+		return m.open.confirmed(src, db, epoch, m.s.o.Partitions)
+	})
+
+	round = m.s.o.AskEvery
+	if rate := m.s.o.Broker.Limits.Rate; rate > 0 {
+		round = max(round, time.Duration(m.poller.sources)*time.Second/time.Duration(rate))
+	}
+	return due, round
+}
+
+// read updates the open runs, the cursors and the retired nodes, and returns the stored alarms.
 func (m *monitor) read(ctx context.Context) (stored alarmTable, err error) {
+	m.mu.Lock()
+	moved := m.moved // these heads were committed before the snapshot begins
+	m.moved = map[nodeTenantPart]bool{}
+	m.mu.Unlock()
+
+	var retired map[string]bool
 	err = m.s.fold.snapshot(ctx, func(tx *sql.Tx) error {
 		if stored, err = readAlarms(ctx, tx); err != nil {
 			return fmt.Errorf("read alarms: %w", err)
 		}
-		return m.open.check(ctx, tx, stored)
+		if retired, err = readRetired(ctx, tx); err != nil {
+			return err
+		}
+		return m.open.check(ctx, tx, stored, moved)
 	})
-	return stored, err
+
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if err != nil {
+		maps.Copy(m.moved, moved)
+		return nil, err
+	}
+
+	m.poller.retired = retired
+	return stored, nil
 }
 
 // check brings table alarm, Health and the metrics up to date.
@@ -284,7 +313,7 @@ func (m *monitor) check(ctx context.Context) error {
 	}
 
 	m.mu.Lock()
-	for src, shipSeq := range m.prober.silent {
+	for src, shipSeq := range m.poller.silent {
 		key := alarmKey{src, silentAlarm}
 		alarms[key] = alarmRow{shipSeq, stored[key].accepted && stored[key].shipSeq == shipSeq}
 	}
@@ -325,7 +354,6 @@ func (m *monitor) report(alarms alarmTable) {
 	}
 
 	lost := m.open.lost
-	m.onlyLost.Store(len(lost) > 0 && len(problems) == 0)
 	if len(lost) > 0 {
 		problems = append(problems, fmt.Sprintf(
 			"events of %s are permanently lost (ranges: %d): they were deleted there before they arrived; "+
@@ -347,39 +375,11 @@ func (m *monitor) report(alarms alarmTable) {
 	}
 }
 
-// addConfirmations adds the confirmations that have changed, and from time to time those that a node may have missed.
-func (m *monitor) addConfirmations(statuses map[string]*control.Sync) {
-	status := func(tenant string) *control.Sync {
-		if statuses[tenant] == nil {
-			statuses[tenant] = &control.Sync{}
-		}
-		statuses[tenant].Consumes = &control.Scope{Tenant: m.s.o.Tenant, Parts: m.s.o.Partitions}
-		return statuses[tenant]
-	}
-
-	repeat := m.sent == nil || m.ticks%repeatAllInterval == 0
-	var reported map[nodeTenant]bool
+// isRetired reports whether the last check found a node retired.
+func (m *monitor) isRetired(node string) bool {
 	m.mu.Lock()
-	current := m.open.confirmed(&m.prober, m.s.o.Partitions)
-	if m.ticks%repeatInterval == 0 {
-		connects := m.s.presence.connects.Load()
-		repeat = repeat || connects != m.connects
-		m.connects = connects
-		reported, m.reported = m.reported, map[nodeTenant]bool{}
-	}
-	m.mu.Unlock()
-
-	if repeat && m.s.o.Tenant != "" { // nodes of other tenants must learn of a narrowed scope
-		status(m.s.o.Tenant)
-	}
-	for src, c := range current {
-		if repeat || reported[src] || !reflect.DeepEqual(m.sent[src], c) {
-			s := status(src.tenant)
-			s.Confirmed = append(s.Confirmed, c)
-		}
-	}
-
-	m.sent = current
+	defer m.mu.Unlock()
+	return m.poller.retired[node]
 }
 
 // health returns why the fold may lack events, or "".

@@ -3,10 +3,12 @@ package fold
 import (
 	"context"
 	"database/sql"
+	"encoding/json"
 	"fmt"
 
 	"postrider/internal/record"
 	"postrider/internal/record/control"
+	"postrider/internal/sqlite"
 )
 
 const (
@@ -40,7 +42,8 @@ type completeness struct {
 	runs   map[int64]*incompleteRun
 	// listed is the last cursor of each partition that ended a reply, so that heads have listed every branch up to it.
 	// Its Seq is control.Unchanged if this process has seen none.
-	listed      map[nodeTenantPart]control.Cursor
+	listed      map[nodeTenant]*[record.Partitions]control.Cursor
+	bySource    map[nodeTenant][]*incompleteRun // an index of runs
 	undelivered nodeCounts
 	lost        nodeCounts // ranges; they do not hold back confirmations
 }
@@ -58,9 +61,9 @@ func (o *completeness) tick(seen *activity, failed []int64) {
 	}
 }
 
-// check reads the open runs and the cursors. At the first check, runs of a source with a stored alarm are examined at
-// once.
-func (o *completeness) check(ctx context.Context, tx *sql.Tx, stored alarmTable) error {
+// check reads the open runs, and the cursors that have moved. At the first check, it reads all cursors, and runs of a
+// source with a stored alarm are examined at once.
+func (o *completeness) check(ctx context.Context, tx *sql.Tx, stored alarmTable, moved map[nodeTenantPart]bool) error {
 	queued, err := o.listQueued(ctx, tx)
 	if err != nil {
 		return fmt.Errorf("list incomplete runs: %w", err)
@@ -95,10 +98,11 @@ func (o *completeness) check(ctx context.Context, tx *sql.Tx, stored alarmTable)
 		return err
 	}
 
-	if err := o.readHeadsCursors(ctx, tx); err != nil {
-		return fmt.Errorf("list cursors: %w", err)
+	o.bySource = map[nodeTenant][]*incompleteRun{}
+	for _, r := range o.runs {
+		o.bySource[r.nodeTenant] = append(o.bySource[r.nodeTenant], r)
 	}
-	return nil
+	return o.readCursors(ctx, tx, moved)
 }
 
 // examineQueued examines the queued runs that are due, and drops the state of the runs that are no longer open.
@@ -123,7 +127,7 @@ func (o *completeness) examineQueued(
 		r.times = d.times
 		r.waited = 0
 		if !r.overdue && !hasMark[d.run] {
-			r.held = o.listed[r.nodeTenantPart]
+			r.held = o.cursor(r.nodeTenantPart)
 		}
 	}
 
@@ -155,7 +159,7 @@ func (o *completeness) confirmQueued(ctx context.Context, tx *sql.Tx, queued []g
 			return fmt.Errorf("check run %s of tenant %s for gaps: %w", d.name, d.tenant, err)
 		}
 		if !lacks {
-			r.held = o.listed[r.nodeTenantPart]
+			r.held = o.cursor(r.nodeTenantPart)
 		}
 	}
 	return nil
@@ -166,7 +170,7 @@ func (o *completeness) open(id int64, src nodeTenant, name string) *incompleteRu
 	r := o.runs[id]
 	if r == nil {
 		r = &incompleteRun{nodeTenantPart: nodeTenantPart{src, record.Partition(src.tenant, name)}}
-		r.held = o.listed[r.nodeTenantPart]
+		r.held = o.cursor(r.nodeTenantPart)
 		if o.checks == 1 {
 			r.held.Seq = control.Unchanged
 		}
@@ -225,19 +229,42 @@ func (d *gapCheck) lacksEvents(ctx context.Context, tx *sql.Tx) (bool, error) {
 	return false, nil
 }
 
-func (o *completeness) readHeadsCursors(ctx context.Context, tx *sql.Tx) error {
-	rows, err := tx.QueryContext(ctx, `
+// The two queries select the same columns.
+const (
+	allCursorsSQL = `
 		SELECT n.name, c.tenant, c.part, c.db, c.epoch, c.seq, c.partial
 		FROM cursor c
-		JOIN node n ON n.id = c.node
-		WHERE c.db <> ''`)
-	if err != nil {
-		return err
-	}
-	defer rows.Close()
+		JOIN node n ON n.id = c.node`
+	// The parameter is a JSON array of [node, tenant, partition].
+	movedCursorsSQL = `
+		SELECT n.name, c.tenant, c.part, c.db, c.epoch, c.seq, c.partial
+		FROM json_each(?) j
+		CROSS JOIN node n ON n.name = j.value ->> 0
+		CROSS JOIN cursor c ON c.tenant = j.value ->> 1 AND c.part = j.value ->> 2 AND c.node = n.id`
+)
 
-	listed := make(map[nodeTenantPart]control.Cursor, len(o.listed))
-	for rows.Next() {
+// readCursors brings listed up to date.
+func (o *completeness) readCursors(ctx context.Context, tx *sql.Tx, moved map[nodeTenantPart]bool) error {
+	first := o.listed == nil
+	listed, query, args := o.listed, movedCursorsSQL, []any(nil)
+	switch {
+	case first:
+		listed, query = map[nodeTenant]*[record.Partitions]control.Cursor{}, allCursorsSQL
+	case len(moved) == 0:
+		return nil
+	default:
+		keys := make([][3]any, 0, len(moved))
+		for p := range moved {
+			keys = append(keys, [...]any{p.node, p.tenant, p.part})
+		}
+		text, err := json.Marshal(keys)
+		if err != nil {
+			return err
+		}
+		args = []any{string(text)}
+	}
+
+	err := sqlite.EachRow(ctx, txQuerier{tx}, "list cursors", query, args, func(rows *sql.Rows) error {
 		var p nodeTenantPart
 		var c control.Cursor
 		var partial bool
@@ -246,18 +273,32 @@ func (o *completeness) readHeadsCursors(ctx context.Context, tx *sql.Tx) error {
 		}
 
 		switch {
-		case !o.scope.hasTenant(p.tenant):
-			continue
-		case partial && o.checks == 1:
+		case c.DB == "" || !o.scope.hasTenant(p.tenant):
+			return nil
+		case partial && first:
 			c.Seq = control.Unchanged
 		case partial:
-			c.Seq = seqIn(o.listed[p], c.DB, c.Epoch)
+			c.Seq = seqIn(o.cursor(p), c.DB, c.Epoch)
 		}
-		listed[p] = c
-	}
 
-	o.listed = listed
-	return rows.Err()
+		if listed[p.nodeTenant] == nil {
+			listed[p.nodeTenant] = new([record.Partitions]control.Cursor)
+		}
+		listed[p.nodeTenant][p.part] = c
+		return nil
+	})
+	if err == nil {
+		o.listed = listed
+	}
+	return err
+}
+
+// cursor returns an entry of listed, or the zero cursor.
+func (o *completeness) cursor(p nodeTenantPart) control.Cursor {
+	if cursors := o.listed[p.nodeTenant]; cursors != nil {
+		return cursors[p.part]
+	}
+	return control.Cursor{}
 }
 
 // seqIn returns the position of a cursor in one epoch of a database.
@@ -268,37 +309,19 @@ func seqIn(c control.Cursor, db string, epoch int64) int64 {
 	return c.Seq
 }
 
-// confirmed returns how far the fold holds the given partitions of each source, except those of offline nodes.
-func (o *completeness) confirmed(p *prober, parts []int) map[nodeTenant]control.Confirmed {
-	all := map[nodeTenant]control.Confirmed{}
-	for at, c := range o.listed { // a node may have no state at the broker
-		if _, known := p.states[at.node]; !known && c.Epoch >= all[at.nodeTenant].Epoch {
-			all[at.nodeTenant] = control.Confirmed{Node: at.node, DB: c.DB, Epoch: c.Epoch}
-		} else if state := p.states[at.node]; state.Online && state.DB != "" {
-			all[at.nodeTenant] = control.Confirmed{Node: at.node, DB: state.DB, Epoch: state.Epoch}
-		}
+// confirmed returns how far the fold holds the given partitions of a source, in one epoch of its database.
+func (o *completeness) confirmed(src nodeTenant, db string, epoch int64, parts []int) control.Confirmed {
+	var seqs [record.Partitions]int64
+	for _, part := range parts {
+		seqs[part] = seqIn(o.cursor(nodeTenantPart{src, part}), db, epoch)
 	}
-	for src := range p.online {
-		all[src] = control.Confirmed{Node: src.node, DB: p.states[src.node].DB, Epoch: p.states[src.node].Epoch}
+	for _, r := range o.bySource[src] {
+		seqs[r.part] = min(seqs[r.part], seqIn(r.held, db, epoch))
 	}
 
-	limits := map[nodeTenantPart]int64{}
-	for _, r := range o.runs {
-		seq := seqIn(r.held, all[r.nodeTenant].DB, all[r.nodeTenant].Epoch)
-		if limit, ok := limits[r.nodeTenantPart]; !ok || seq < limit {
-			limits[r.nodeTenantPart] = seq
-		}
+	c := control.Confirmed{Node: src.node, DB: db, Epoch: epoch, Seqs: make([]int64, len(parts))}
+	for i, part := range parts {
+		c.Seqs[i] = seqs[part]
 	}
-
-	for src, c := range all {
-		for _, part := range parts {
-			seq := seqIn(o.listed[nodeTenantPart{src, part}], c.DB, c.Epoch)
-			if limit, ok := limits[nodeTenantPart{src, part}]; ok {
-				seq = min(seq, limit)
-			}
-			c.Seqs = append(c.Seqs, seq)
-		}
-		all[src] = c
-	}
-	return all
+	return c
 }

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"postrider/internal/record"
@@ -18,9 +17,8 @@ import (
 
 // presenceTable holds the latest birth message or will of each node.
 type presenceTable struct {
-	mu       sync.Mutex
-	nodes    map[string]presence
-	connects atomic.Int64 // how often any node has come online
+	mu    sync.Mutex
+	nodes map[string]presence
 }
 
 func (p *presenceTable) update(b *control.Birth) {
@@ -31,7 +29,6 @@ func (p *presenceTable) update(b *control.Birth) {
 	now := presence{*b, old.connects}
 	if b.Online && (!old.Online || old.Epoch != b.Epoch || old.Instance != b.Instance || old.DB != b.DB) {
 		now.connects++
-		p.connects.Add(1)
 	}
 
 	if p.nodes == nil {
@@ -45,6 +42,20 @@ func (p *presenceTable) get(node string) (at presence, known bool) {
 	defer p.mu.Unlock()
 	at, known = p.nodes[node]
 	return at, known
+}
+
+// tenants returns the tenants that the states name.
+func (p *presenceTable) tenants() map[string]bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	tenants := map[string]bool{}
+	for _, n := range p.nodes {
+		for _, tenant := range n.Tenants {
+			tenants[tenant] = true
+		}
+	}
+	return tenants
 }
 
 type presence struct {

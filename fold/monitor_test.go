@@ -17,12 +17,19 @@ var monitoredDB = record.DatabaseID("n1")
 
 // monitorSim drives the monitor of a fold tick by tick. Its nodes have the tenant acme and epoch 1.
 type monitorSim struct {
-	t        *testing.T
-	f        *Fold
-	reg      *prometheus.Registry
-	m        *monitor
-	statuses []control.Sync
-	answers  bool // the nodes answer probes
+	t       *testing.T
+	f       *Fold
+	reg     *prometheus.Registry
+	m       *monitor
+	sent    []sentSync
+	answers bool // the nodes answer probes
+}
+
+// sentSync is a request that the fold has published.
+type sentSync struct {
+	control.Sync
+	topic record.Topic
+	tick  int
 }
 
 func newMonitorSim(t *testing.T, o SubscriberOptions) *monitorSim {
@@ -37,7 +44,7 @@ func (s *monitorSim) restart(o SubscriberOptions) {
 	s.t.Helper()
 	sub, err := NewSubscriber(s.f, o)
 	if err == nil {
-		s.m, s.statuses = &sub.monitor, nil
+		s.m, s.sent = &sub.monitor, nil
 		err = s.m.connected(s.t.Context())
 	}
 	if err != nil {
@@ -52,11 +59,14 @@ func (s *monitorSim) receive(topic string, payload []byte) {
 	if err != nil || result.Malformed > 0 {
 		s.t.Fatalf("apply %s: %v, %v", payload, err, batch[0].Err)
 	}
+	if t := batch[0].control; t != nil && t.birth != nil {
+		s.m.s.presence.update(t.birth)
+	}
 	s.m.observe(batch, result)
 }
 
 func (s *monitorSim) announce(node string, shipSeq int64, change ...func(*control.Birth)) {
-	b := control.Birth{Node: node, Instance: "i", Epoch: 1, ShipSeq: shipSeq, Online: true, Tenants: []string{"acme"}, DB: monitoredDB}
+	b := control.Birth{Node: node, Instance: "i", Epoch: 1, ShipSeq: shipSeq, Online: true, Tenants: []string{"acme"}, DB: monitoredDB, Direct: true}
 	for _, c := range change {
 		c(&b)
 	}
@@ -88,12 +98,13 @@ func (s *monitorSim) tick(n int) {
 			s.t.Fatal(err)
 		}
 		var probed []string
-		err := s.m.tick(s.t.Context(), func(_ string, payload []byte) error {
+		err := s.m.tick(s.t.Context(), func(topic string, payload []byte) error {
+			where, topicErr := record.Topics{}.Parse(topic)
 			m, err := control.ParseSync(payload)
-			if err != nil || len(payload) > record.MaxControlBytes || m.WantsHeads("n1") {
-				s.t.Errorf("status %s: %v", payload, err)
+			if err != nil || topicErr != nil {
+				s.t.Errorf("request %s: %v, %v", payload, topicErr, err)
 			}
-			s.statuses, probed = append(s.statuses, m), append(probed, m.Probe...)
+			s.sent, probed = append(s.sent, sentSync{m, where, s.m.ticks}), append(probed, m.Probe...)
 			return nil
 		})
 		if err != nil {
@@ -108,7 +119,7 @@ func (s *monitorSim) tick(n int) {
 }
 
 func (s *monitorSim) probes() (n int) {
-	for _, m := range s.statuses {
+	for _, m := range s.sent {
 		n += len(m.Probe)
 	}
 	return n
@@ -135,8 +146,8 @@ func (s *monitorSim) expectMetric(name string, want float64) {
 // expectConfirmed checks the last position that the fold sent for the partition of run r1.
 func (s *monitorSim) expectConfirmed(want int64) {
 	s.t.Helper()
-	s.tick(2 * checkInterval)
-	for _, m := range slices.Backward(s.statuses) {
+	s.tick(2*checkInterval + s.m.poller.interval)
+	for _, m := range slices.Backward(s.sent) {
 		if len(m.Confirmed) > 0 {
 			if got := m.Confirmed[0].Seqs[record.Partition("acme", "r1")]; got != want {
 				s.t.Fatalf("the fold confirms %d, want %d", got, want)
@@ -183,9 +194,6 @@ func TestSilentNodeDegradesTheFoldUntilItAnswers(t *testing.T) {
 	s.tick(silentRetry + recoveryOverlap + checkInterval)
 	s.expect("")
 	s.expectMetric("postrider_fold_silent_nodes", 0)
-	if !s.m.recovered.Load() {
-		t.Error("the fold does not request the heads that it has missed")
-	}
 
 	s.answers = false // the access rules change while the node is online
 	s.announce("n1", 6)
@@ -276,10 +284,10 @@ func TestQuietFleetIsProbedOnceAndCausesNoWrites(t *testing.T) {
 		return n
 	}
 	before := commits()
-	s.tick(2 * repeatInterval)
+	s.tick(2 * s.m.poller.interval)
 	s.expect("")
-	if s.probes() != nodes || len(s.statuses) > nodes/5 || commits() != before {
-		t.Errorf("%d probes in %d messages, and %d writes", s.probes(), len(s.statuses), commits()-before)
+	if s.probes() != nodes || commits() != before {
+		t.Errorf("%d probes and %d writes", s.probes(), commits()-before)
 	}
 }
 
@@ -379,7 +387,8 @@ func TestUndeliveredEventDegradesTheFold(t *testing.T) {
 }
 
 func TestFoldConfirmsOnlyWhatItHolds(t *testing.T) {
-	s := newMonitorSim(t, SubscriberOptions{})
+	o := SubscriberOptions{AskEvery: 4 * time.Second}
+	s := newMonitorSim(t, o)
 	s.announce("n1", 0)
 	s.expectConfirmed(0)
 	s.events(events(2)...)
@@ -388,7 +397,8 @@ func TestFoldConfirmsOnlyWhatItHolds(t *testing.T) {
 
 	s.heads(10, 20, 4, false)
 	s.expectConfirmed(10)
-	s.restart(SubscriberOptions{})
+	s.restart(o)
+	s.announce("n1", 0)
 	s.expectConfirmed(control.Unchanged)
 	s.events(ev("A", 3, 2), mark(ev("A", 4, 3), record.Undelivered))
 	s.expectConfirmed(control.Unchanged)
@@ -419,7 +429,7 @@ func TestBusyRunIsConfirmedWhileTheFoldCatchesUp(t *testing.T) {
 		}
 	}
 
-	if got := s.m.sent[nodeTenant{"n1", "acme"}].Seqs[record.Partition("acme", "r1")]; got < 1 {
+	if got := s.m.open.confirmed(nodeTenant{"n1", "acme"}, monitoredDB, 1, []int{idlePart}).Seqs[0]; got < 1 {
 		t.Errorf("the fold has confirmed shipment %d of 15", got)
 	}
 }

@@ -8,16 +8,14 @@ import (
 	"time"
 
 	"postrider/internal/record"
-	"postrider/internal/record/control"
 	"postrider/internal/retry"
 )
 
 // A broker's PUBACK does not mean that a consumer received the message: the broker may still drop it. So the fold looks
 // for missing events and requests them from their node:
 //
-//  1. For each partition of each tenant, the fold asks what was shipped after its cursors (repair_heads.go), or asks
-//     once per tenant what was shipped after its confirmations. Nodes that have shipped more reply with the head of
-//     each branch.
+//  1. The fold polls each node for what it has shipped after the fold's confirmations (monitor_poll.go). A node that
+//     has shipped more replies with the head of each branch, in pages (repair_heads.go).
 //  2. If an event or a head refers to an event that has not arrived, the fold requests that range (repair_ranges.go).
 //  3. The node sends the events, a hole for those it has removed, and an "answered" message. These replies have lower
 //     priority than the records that it is shipping. Each reply makes room for more requests (repair_window.go).
@@ -26,17 +24,17 @@ import (
 
 const (
 	ticksPerAsk   = 60 // delays are counted in ticks of AskEvery/ticksPerAsk, which is a second by default
-	pulsesPerTick = 10 // heads requests are sent in this many portions per tick
+	pulsesPerTick = 10 // the requests to 0.1.0 nodes are sent in this many portions per tick
 )
 
 // requester requests heads and missing events on one connection. Only observe may be called from another goroutine.
 type requester struct {
-	s       *Subscriber
-	publish func(topic string, payload []byte) error
-	wake    retry.Wake
-	tick    int
-	heads   headsRequester
-	ranges  rangeRequester
+	s      *Subscriber
+	sync   syncSender
+	wake   retry.Wake
+	tick   int
+	heads  headsRequester
+	ranges rangeRequester
 
 	mu       sync.Mutex
 	observed observations
@@ -48,7 +46,8 @@ type observations struct {
 	any      bool
 	traffic  int64 // the weight of all messages of the connection so far
 	controls []observedControl
-	resent   map[string]bool // nodes that have resent events
+	resent   map[string]bool     // nodes that have resent events
+	legacy   map[nodeTenant]bool // sources of events without a database ID
 }
 
 type observedControl struct {
@@ -57,7 +56,7 @@ type observedControl struct {
 }
 
 func newRequester(s *Subscriber, publish func(topic string, payload []byte) error) *requester {
-	r := &requester{s: s, publish: publish, wake: retry.NewWake()}
+	r := &requester{s: s, sync: syncSender{s, publish}, wake: retry.NewWake()}
 	r.heads, r.ranges = newHeadsRequester(r), newRangeRequester(r)
 	return r
 }
@@ -81,6 +80,11 @@ func (r *requester) observe(arrived []Arrived) {
 				o.resent = map[string]bool{}
 			}
 			o.resent[a.Record.Node] = true
+		case a.Record.DB == "":
+			if o.legacy == nil {
+				o.legacy = map[nodeTenant]bool{}
+			}
+			o.legacy[nodeTenant{a.Record.Node, a.Record.Key.Tenant}] = true
 		}
 	}
 
@@ -130,8 +134,8 @@ func (r *requester) run(ctx context.Context, lost <-chan struct{}) {
 
 		err := r.step(ctx, ticked)
 		if pulsed || ticked && pulse == nil {
-			err = errors.Join(err, r.heads.sendQueued(ctx))
-			if r.heads.queued() > 0 {
+			err = errors.Join(err, r.heads.legacy.sendQueued(ctx))
+			if len(r.heads.legacy.queue) > 0 {
 				pulse = time.After(interval / pulsesPerTick)
 			}
 		}
@@ -156,7 +160,7 @@ func (r *requester) fallAsleep() bool {
 	idle := r.heads.idle() && r.ranges.idle()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.asleep = idle && !r.observed.any && !r.s.monitor.recovered.Load()
+	r.asleep = idle && !r.observed.any
 	return r.asleep
 }
 
@@ -200,21 +204,12 @@ func (r *requester) step(ctx context.Context, ticked bool) error {
 
 	err = errors.Join(err, r.ranges.request(ctx))
 	if ticked {
-		// A broker that left gaps has probably dropped the last events of some runs too. See
-		// TestGapTriggersAHeadsRequest.
-		err = errors.Join(err, r.heads.onTick(ctx, r.ranges.finishedRepair() || r.s.monitor.recovered.Swap(false)))
+		if r.ranges.finishedRepair() { // a broker that left gaps has probably dropped the last events of some runs too
+			r.heads.legacy.queueRound()
+		}
+		err = errors.Join(err, r.heads.onTick(ctx))
 	}
 	return err
-}
-
-func (r *requester) send(tenant string, part int, m control.Sync) error {
-	m.Fold, m.Topics = r.s.fold.name, r.s.readsTopics()
-	for _, p := range m.Split(tenant, part) {
-		if err := r.publish(r.s.o.Topics.Sync(tenant, part), p.Append(nil)); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // partition is one partition of a tenant.

@@ -285,7 +285,7 @@ func (r *rangeRequester) request(ctx context.Context) (err error) {
 	}
 
 	for p, ranges := range requests {
-		err = errors.Join(err, r.send(p.tenant, p.part, control.Sync{Ranges: ranges}))
+		err = errors.Join(err, r.sync.requestRanges(p, ranges))
 	}
 	return err
 }

@@ -62,14 +62,18 @@ func newRepairSim(t *testing.T) *repairSim {
 		t.Fatal(err)
 	}
 	m.r = newRequester(s, m.serve)
+	if err := s.monitor.connected(t.Context()); err != nil {
+		t.Fatal(err)
+	}
 	m.announce(true)
 	return m
 }
 
 func (m *repairSim) announce(online bool) {
-	b := control.Birth{Node: "n", Instance: "i", Epoch: 1, Online: online, Tenants: []string{simTenant}, DB: simDB}
-	m.send(record.Topics{}.NodeState("n"), b.Append(nil))
-	m.r.s.presence.update(&b)
+	b := control.Birth{Node: "n", Instance: "i", Epoch: 1, Online: online, Tenants: []string{simTenant}, DB: simDB, Direct: true}
+	if err := m.r.s.store(m.t.Context(), []Arrived{birthMessage(b)}, m.r); err != nil {
+		m.t.Fatal(err)
+	}
 }
 
 // ship adds runs with the given number of events, none of which reach the fold.
@@ -101,22 +105,18 @@ func (m *repairSim) serve(topic string, payload []byte) error {
 	if err != nil || len(payload) > record.MaxControlBytes {
 		m.t.Fatalf("request of %d bytes: %v", len(payload), err)
 	}
-	if q.WantsHeads("n") {
-		m.headsRequests++
-		h := control.Heads{Node: "n", Epoch: 1, Seq: m.shipped, DB: simDB}
-		for _, c := range q.After {
-			h.After = c.Seq
-		}
-		h.Runs = slices.DeleteFunc(slices.Clone(m.heads[where.Part]), func(b control.Head) bool { return b.ShipSeq <= h.After })
-		if h.More = len(h.Runs) > simPage; h.More {
-			h.Runs, h.Seq = h.Runs[:simPage], h.Runs[simPage-1].ShipSeq
-		}
-		for _, part := range h.Split() {
-			if len(part.Runs) > 0 {
-				m.send(topics.Heads(simTenant, where.Part), part.Append(nil))
-			}
-		}
-		return nil
+	if where.Node != "n" {
+		m.t.Fatalf("request on topic %s", topic)
+	}
+	for i, part := range q.CheckedParts() {
+		m.sendHeads(part, q.Confirmed[0].Seqs[i])
+	}
+	if q.Probe != nil {
+		h := control.Heads{Node: "n", Epoch: 1, After: m.shipped, Seq: m.shipped, DB: simDB, Probe: true}
+		m.send(topics.Heads(simTenant, 0), h.Append(nil))
+	}
+	if q.Paged {
+		m.sendHeads(q.Part, append(q.After, control.Cursor{})[0].Seq)
 	}
 	for _, g := range q.Ranges {
 		m.rangeRequests++
@@ -134,6 +134,21 @@ func (m *repairSim) serve(topic string, payload []byte) error {
 	return nil
 }
 
+// sendHeads sends one page.
+func (m *repairSim) sendHeads(part int, after int64) {
+	m.headsRequests++
+	h := control.Heads{Node: "n", Epoch: 1, After: max(after, 0), Seq: m.shipped, DB: simDB}
+	h.Runs = slices.DeleteFunc(slices.Clone(m.heads[part]), func(b control.Head) bool { return b.ShipSeq <= h.After })
+	if h.More = len(h.Runs) > simPage; h.More {
+		h.Runs, h.Seq = h.Runs[:simPage], h.Runs[simPage-1].ShipSeq
+	}
+	for _, piece := range h.Split() {
+		if len(piece.Runs) > 0 {
+			m.send(record.Topics{}.Heads(simTenant, part), piece.Append(nil))
+		}
+	}
+}
+
 // tick lets seconds pass. In each, the fold and the node exchange messages until both are idle.
 func (m *repairSim) tick(seconds int) {
 	m.t.Helper()
@@ -145,13 +160,11 @@ func (m *repairSim) tick(seconds int) {
 	}
 	for range seconds {
 		must(m.r.step(m.t.Context(), true))
-		must(m.r.heads.sendQueued(m.t.Context()))
+		must(m.r.s.monitor.tick(m.t.Context(), m.serve))
 		for len(m.queue) > 0 && !m.stalled || len(m.r.wake) > 0 {
 			if batch := m.queue; !m.stalled {
 				m.queue = nil
-				_, err := m.f.Apply(m.t.Context(), batch)
-				must(err)
-				m.r.observe(batch)
+				must(m.r.s.store(m.t.Context(), batch, m.r))
 			}
 			select {
 			case <-m.r.wake:
@@ -294,9 +307,6 @@ func TestBusyFoldReportsADroppedEventWithinAMinute(t *testing.T) {
 	t.Parallel()
 	m := newRepairSim(t)
 	monitor, others := &m.r.s.monitor, make([]Arrived, maxBatch)
-	if err := monitor.connected(t.Context()); err != nil {
-		t.Fatal(err)
-	}
 	m.ship(1, 3)
 	m.drop = func(a *Arrived) bool {
 		m.r.observe(others)
@@ -306,9 +316,6 @@ func TestBusyFoldReportsADroppedEventWithinAMinute(t *testing.T) {
 		for range seconds {
 			m.tick(1)
 			monitor.observe(others, Result{})
-			if err := monitor.tick(t.Context(), func(string, []byte) error { return nil }); err != nil {
-				t.Fatal(err)
-			}
 		}
 	}
 	if busyFor(8); monitor.health() != "" {

@@ -11,7 +11,6 @@ import (
 
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
-	"postrider/internal/record/control"
 	"postrider/internal/retry"
 )
 
@@ -30,7 +29,7 @@ type SubscriberOptions struct {
 	// The delay before reconnecting is random, between 0 and a limit. The limit doubles from MinBackoff to MaxBackoff,
 	// and resets after a session that stored a batch. The defaults are 200ms and 30s.
 	MinBackoff, MaxBackoff time.Duration
-	// AskEvery is the interval at which the fold requests heads from the nodes. The delays of gap repair are multiples
+	// AskEvery is the interval at which the fold requests heads from each node. The delays of gap repair are multiples
 	// of AskEvery/60. The default is one minute.
 	AskEvery time.Duration
 	// CheckEvery scales the fold's health checks. A node is silent after 24 times this long without an answer to its
@@ -110,8 +109,9 @@ func NewSubscriber(f *Fold, o SubscriberOptions) (*Subscriber, error) {
 	s.monitor = monitor{
 		s:      s,
 		wake:   retry.NewWake(),
-		prober: prober{scope: own},
+		poller: poller{scope: own, homeTenant: s.homeTenant(), interval: int(max(o.AskEvery/s.stepInterval(), 1))},
 		open:   completeness{scope: own, runs: map[int64]*incompleteRun{}},
+		moved:  map[nodeTenantPart]bool{},
 	}
 	return s, nil
 }
@@ -220,13 +220,13 @@ func (s *Subscriber) session(ctx context.Context, progress *bool) error {
 		}
 
 		tasks.Go(func() { s.monitor.run(requestCtx, conn.PublishQoS0) })
+		tasks.Go(func() { requester.sync.discover(requestCtx) })
 		if err := conn.Refused(); err != nil {
 			s.log.Warn("a subscription was refused; missing events may go unnoticed", "err", err)
 		}
 		requester.run(requestCtx, conn.Lost())
 	})
 	tasks.Go(func() { s.unsubscribeStale(requestCtx, conn) })
-	tasks.Go(func() { s.askForBirths(requestCtx, conn) })
 	defer func() {
 		cancel()
 		conn.Close() // ends a publish that is blocked
@@ -332,43 +332,4 @@ func (b *receiveBatch) fill(c <-chan mqtt.Message) {
 			return
 		}
 	}
-}
-
-// askForBirths asks all nodes to announce themselves, because some brokers send retained messages only to exact filters
-// or keep none. It asks soon after connecting and once more after AskEvery, for nodes that were reconnecting at the
-// same time. Nodes that connect later announce themselves anyway.
-func (s *Subscriber) askForBirths(ctx context.Context, conn *mqtt.Subscriber) {
-	for _, delay := range []time.Duration{s.o.AskEvery / 60, s.o.AskEvery} {
-		if !retry.Sleep(ctx, delay) {
-			return
-		}
-		if err := s.requestBirths(ctx, conn); err != nil && ctx.Err() == nil && conn.Err() == nil {
-			s.log.Warn("cannot ask the nodes to announce themselves", "err", err)
-		}
-	}
-}
-
-// requestBirths sends one request, which every node receives whatever its tenants. 0.1.0 nodes ignore it. If no
-// state or run has named the default tenant, the fold therefore also asks them for its heads.
-func (s *Subscriber) requestBirths(ctx context.Context, conn *mqtt.Subscriber) error {
-	tenant, part := s.o.Tenant, s.o.Partitions[0]
-	if tenant == "" {
-		tenant = record.DefaultTenant
-	}
-
-	m := control.Sync{Fold: s.fold.name, Topics: s.readsTopics()}
-	if err := conn.PublishQoS0(s.o.Topics.Sync(tenant, part), m.AnnounceOnly(tenant, part).Append(nil)); err != nil {
-		return err
-	}
-
-	var known bool
-	err := s.fold.store.Get(ctx, "SELECT EXISTS (SELECT 1 FROM run WHERE tenant = ?)", []any{tenant}, &known)
-	if err != nil {
-		return err
-	}
-	if known || s.o.Tenant != "" || s.presence.hasTenant(tenant) {
-		return nil
-	}
-
-	return s.requestLegacyHeads(conn, tenant, m)
 }

@@ -79,7 +79,7 @@ func TestNodeAnswersAProbeWithNothingToReport(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	conn.Publish(record.Topics{Root: root}.Sync("acme", 3), false, probe.SplitStatus("acme", 3)[0].Append(nil))
+	conn.Publish(record.Topics{Root: root}.Sync("acme", 3), false, probe.Append(nil))
 	if h := testkit.Receive(t, "the answer", answers); !h.Probe || h.Node != nodeName || h.DB == "" || h.After != h.Seq || len(h.Runs) > 0 {
 		t.Errorf("got %+v", h)
 	}

@@ -61,67 +61,6 @@ func TestSplitHeadsAdvanceTheCursorInSteps(t *testing.T) {
 	})
 }
 
-// Every node, with or without a cursor, is asked exactly once and finds its cursor in that part.
-func TestSplitHeadsRequestAsksEachNodeOnce(t *testing.T) {
-	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) {
-		length, part := rapid.IntRange(4, 64).Draw(t, "length"), rapid.IntRange(0, record.Partitions-1).Draw(t, "partition")
-		nodes, released := rapid.IntRange(0, 400).Draw(t, "nodes"), rapid.IntRange(0, 25).Draw(t, "released nodes")
-		m := Sync{Fold: paddedName(0, 64), Paged: true}
-		for i := range nodes {
-			c := Cursor{Node: paddedName(nodes-i, length), Epoch: math.MaxInt64, Seq: math.MaxInt64}
-			if i < released {
-				m.After = append(m.After, c)
-				continue
-			}
-			for db := range 1 + i%3 {
-				c.DB = record.DatabaseID(fmt.Sprint(db))
-				m.After = append(m.After, c)
-			}
-		}
-		var parts []Sync
-		for _, p := range m.Split("t", part) {
-			parts = append(parts, overTheWire(t, &p, ParseSync))
-			if len(p.Ranges) > 0 && record.Partition("t", p.Ranges[0].Run) == part {
-				t.Fatalf("a node would serve the placeholder %+v", p.Ranges[0])
-			}
-		}
-		for i, c := range append(m.After, Cursor{Node: "-"}, Cursor{Node: "zz"}, Cursor{Node: "-", DB: "new"}, Cursor{Node: "zz", DB: "new"}) {
-			asked := 0
-			for _, p := range parts {
-				if c.DB == "" && len(p.Ranges) == 0 || c.DB != "" && p.WantsHeads(c.Node) {
-					if asked++; i < len(m.After) && !slices.Contains(p.After, c) {
-						t.Fatalf("%+v is asked without its cursor", c)
-					}
-				}
-			}
-			if asked != 1 {
-				t.Fatalf("%+v is asked %d times", c, asked)
-			}
-		}
-	})
-}
-
-// Cursors that cannot be divided are left out, which only makes their nodes reply from the beginning.
-func TestSplitHeadsRequestIsAlwaysBounded(t *testing.T) {
-	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) {
-		m, length := Sync{Fold: "f"}, rapid.IntRange(4, 64).Draw(t, "length")
-		for i := range 200 {
-			m.After = append(m.After, Cursor{Node: paddedName(i, length)}, Cursor{Node: paddedName(7, length), DB: record.DatabaseID(fmt.Sprint(i))})
-		}
-		asked := 0
-		for _, p := range m.Split("t", 0) {
-			if p = overTheWire(t, &p, ParseSync); p.WantsHeads(paddedName(7, length)) && slices.Contains(p.After, m.After[1]) {
-				asked++
-			}
-		}
-		if asked != 1 {
-			t.Fatalf("the first database is asked %d times", asked)
-		}
-	})
-}
-
 func TestSplitKeepsEveryItem(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
@@ -135,7 +74,7 @@ func TestSplitKeepsEveryItem(t *testing.T) {
 			receipt.Items[0].Ranges = append(receipt.Items[0].Ranges, [2]int64{math.MaxInt64 - int64(i), math.MaxInt64})
 		}
 		var ranges []Range
-		for _, p := range request.Split("t", 0) {
+		for _, p := range request.SplitRanges() {
 			ranges = append(ranges, overTheWire(t, &p, ParseSync).Ranges...)
 		}
 		var tenants, public []string

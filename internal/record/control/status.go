@@ -7,8 +7,8 @@ import (
 	"postrider/internal/record"
 )
 
-// A fold's status is a Sync with Probe or Consumes set. It requests neither heads nor events. It carries a placeholder
-// range, so that nodes of version 0.1.0 take it for a resend request to another node.
+// A fold's status consists of the fields Probe, Consumes and Confirmed of a Sync. A poll is a request to one node with
+// that status and a Check. Folds of version 0.2.0 send the status of many nodes together, with a placeholder range.
 
 // Scope is the part of a fleet's events that a fold consumes.
 type Scope struct {
@@ -93,26 +93,4 @@ func (m *Sync) checkStatus(c *record.Checker) {
 			c.AtLeast("confirmed.seqs", seq, Unchanged)
 		}
 	}
-}
-
-// SplitStatus returns the messages to publish for a status on the sync topic of a tenant and partition.
-func (m *Sync) SplitStatus(tenant string, part int) (parts []Sync) {
-	rest := *m
-	rest.Ranges = []Range{placeholderRange(tenant, part)}
-
-	for len(parts) == 0 || len(rest.Probe)+len(rest.Confirmed) > 0 {
-		first := func(k int) *Sync {
-			p, probes := rest, min(k, len(rest.Probe))
-			p.Probe, p.Confirmed = rest.Probe[:probes], rest.Confirmed[:k-probes]
-			return &p
-		}
-		p := first(record.CountFitting(len(rest.Probe)+len(rest.Confirmed), func(k int) []byte {
-			return first(k).Append(nil)
-		}))
-
-		rest.Probe, rest.Confirmed = rest.Probe[len(p.Probe):], rest.Confirmed[len(p.Confirmed):]
-		parts = append(parts, *p)
-	}
-
-	return parts
 }

@@ -1,34 +1,28 @@
 package control
 
 import (
-	"fmt"
+	"math"
 	"reflect"
-	"slices"
 	"strings"
 	"testing"
 
 	"postrider/internal/record"
 )
 
-func TestStatusIsSplitWithinTheLimit(t *testing.T) {
+func TestLargestPollFitsIntoOneMessage(t *testing.T) {
 	t.Parallel()
-	m := Sync{Fold: "wall", Consumes: &Scope{Parts: []int{0, 15}}}
-	for i := range 500 {
-		node := fmt.Sprintf("%060d", i)
-		m.Probe = append(m.Probe, node)
-		m.Confirmed = append(m.Confirmed, Confirmed{Node: node, DB: record.DatabaseID(node), Epoch: 1, Seqs: []int64{Unchanged, 1 << 60}})
+	name := paddedName(0, 64)
+	m := Sync{Fold: name, Check: math.MaxUint16, Probe: []string{name}, Consumes: &Scope{Tenant: name}, Round: 86400,
+		Confirmed: []Confirmed{{Node: name, DB: record.DatabaseID(name), Epoch: math.MaxInt64}}}
+	for part := range record.Partitions {
+		m.Consumes.Parts = append(m.Consumes.Parts, part)
+		m.Confirmed[0].Seqs = append(m.Confirmed[0].Seqs, math.MaxInt64)
 	}
-	var joined Sync
-	for _, part := range m.SplitStatus("acme", 3) {
-		payload := part.Append(nil)
-		got, err := ParseSync(payload)
-		if err != nil || len(payload) > record.MaxControlBytes || got.WantsHeads(m.Probe[0]) || !reflect.DeepEqual(got.Consumes, m.Consumes) {
-			t.Fatalf("%s: %v", payload, err)
-		}
-		joined.Probe, joined.Confirmed = append(joined.Probe, got.Probe...), append(joined.Confirmed, got.Confirmed...)
-	}
-	if !slices.Equal(joined.Probe, m.Probe) || !reflect.DeepEqual(joined.Confirmed, m.Confirmed) {
-		t.Errorf("the parts have %d probes and %d confirmations", len(joined.Probe), len(joined.Confirmed))
+
+	want := m.OnlyFor(name, name, 0)
+	payload := want.Append(nil)
+	if got, err := ParseSync(payload); err != nil || len(payload) > record.MaxControlBytes || !reflect.DeepEqual(&got, want) {
+		t.Errorf("%s: %v", payload, err)
 	}
 }
 

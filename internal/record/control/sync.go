@@ -44,7 +44,7 @@ type Sync struct {
 	// Part is the partition of a request on a direct sync topic.
 	Part int `json:"part,omitempty"`
 	// Nodes, if it is set, makes this a request for the heads of these nodes only. Ranges is then a placeholder; see
-	// Split.
+	// OnlyFor.
 	Nodes *NameSpan `json:"nodes,omitempty"`
 	// Paged asks each node for one page of heads. The fold requests the next page when it has stored this one.
 	Paged bool `json:"paged,omitempty"`
@@ -52,8 +52,8 @@ type Sync struct {
 	Topics string `json:"topics,omitempty"`
 
 	// Check, if it is not 0, has bit n set for each partition n that the fold consumes. It replaces the cursors: a node
-	// reports the heads of these partitions after the fold's last confirmation, and sends nothing if the fold has
-	// confirmed everything. Nodes of version 0.1.0 take the request for one without a cursor.
+	// reports the heads of these partitions after its entry in Confirmed, or else after the fold's last confirmation.
+	// Nodes of version 0.1.0 take the request for one without a cursor.
 	Check uint16 `json:"check,omitempty"`
 	// Round is the number of seconds between two polls of one node. It may be 0 if that is at most a minute.
 	Round int64 `json:"round,omitempty"`
@@ -135,16 +135,4 @@ func ParseSync(b []byte) (Sync, error) {
 
 	m.checkStatus(c)
 	return m, c.Err
-}
-
-// AnnounceOnly returns a request for the given sync topic that asks every node for its birth, and no node for heads or
-// events.
-func (m *Sync) AnnounceOnly(tenant string, part int) *Sync {
-	return &Sync{
-		Fold:     m.Fold,
-		Topics:   m.Topics,
-		Announce: true,
-		Nodes:    &NameSpan{},
-		Ranges:   []Range{placeholderRange(tenant, part)},
-	}
 }
