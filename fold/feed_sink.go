@@ -191,63 +191,22 @@ func (f *Fold) SinkBacklog(ctx context.Context) (b *Backlog, err error) {
 	return b, err
 }
 
-// PrunedRange is a range of visible events that retention has deleted. A complete sink has at least Events rows in it.
-type PrunedRange struct {
-	Tenant, Node, Run, Branch string
-	FromLSN, ToLSN, Events    int64
+// sinkCheckAge is how long a pass of retention relies on one check of the sink.
+const sinkCheckAge = 250 * time.Millisecond
+
+// sinkCheck is the check of RunCheckedRetention during one pass. The zero value always passes.
+type sinkCheck struct {
+	check    func(context.Context) error
+	passedAt time.Time
 }
 
-// EachPrunedRange passes all pruned ranges to visit, in pages. No transaction is open while visit runs.
-func (f *Fold) EachPrunedRange(ctx context.Context, visit func([]PrunedRange) error) error {
-	const pageSize = 1000
-	for branch, hi, more := int64(0), int64(0), true; more; {
-		var page []PrunedRange
-		err := f.store.Snapshot(ctx, func(tx *sqlite.Snapshot) error {
-			rows, err := tx.QueryContext(ctx, `
-				SELECT
-					p.branch,
-					p.hi,
-					u.tenant,
-					n.name,
-					u.name,
-					b.ulid,
-					p.lo,
-					min(p.hi, v.hi) AS last,
-					p.events - (p.hi - min(p.hi, v.hi)) AS events
-				FROM pruned p
-				CROSS JOIN visible v ON v.branch = p.branch
-				CROSS JOIN branch b ON b.id = p.branch
-				CROSS JOIN run u ON u.id = b.run
-				CROSS JOIN node n ON n.id = u.node
-				WHERE (p.branch, p.hi) > (?, ?) AND p.events > p.hi - min(p.hi, v.hi)
-				ORDER BY p.branch, p.hi
-				LIMIT ?`,
-				branch, hi, pageSize)
-			if err != nil {
-				return err
-			}
-			defer rows.Close()
-
-			for rows.Next() {
-				var p PrunedRange
-				err := rows.Scan(&branch, &hi, &p.Tenant, &p.Node, &p.Run, &p.Branch, &p.FromLSN, &p.ToLSN, &p.Events)
-				if err != nil {
-					return err
-				}
-				page = append(page, p)
-			}
-			return rows.Err()
-		})
-		if err != nil {
-			return fmt.Errorf("list pruned events: %w", err)
-		}
-
-		more = len(page) == pageSize
-		if len(page) > 0 {
-			if err := visit(page); err != nil {
-				return err
-			}
-		}
+func (c *sinkCheck) await(ctx context.Context) error {
+	if c.check == nil || time.Since(c.passedAt) < sinkCheckAge {
+		return nil
 	}
+	if err := c.check(ctx); err != nil {
+		return fmt.Errorf("check the sink: %w", err)
+	}
+	c.passedAt = time.Now()
 	return nil
 }

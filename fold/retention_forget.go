@@ -145,6 +145,10 @@ func forgettable(ctx context.Context, tx sqlite.ContextQuerier, run, steadyUS in
 // deleteBranches deletes branches without events, and their run if it has no others. A cursor of the change feed that
 // precedes one of their retractions expires.
 func deleteBranches(ctx context.Context, tx *sqlite.Tx, run int64, branches []int64) error {
+	if err := storeLastForgotten(ctx, tx, run, branches); err != nil {
+		return err
+	}
+
 	for _, branch := range branches {
 		for _, query := range []string{
 			`UPDATE feed

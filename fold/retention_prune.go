@@ -27,14 +27,18 @@ const pruneBatch = 1024
 // duplicate if it arrives again. Prune also forgets the runs that have no events left, and that expired on their node
 // more than keepFor ago. A Subscriber may be running.
 func (f *Fold) Prune(ctx context.Context, keepFor time.Duration) (events int64, err error) {
-	events, err = f.prune(ctx, keepFor)
+	return f.pruneChecked(ctx, keepFor, &sinkCheck{})
+}
+
+func (f *Fold) pruneChecked(ctx context.Context, keepFor time.Duration, sink *sinkCheck) (events int64, err error) {
+	events, err = f.prune(ctx, keepFor, sink)
 	if err != nil {
 		return events, fmt.Errorf("prune events: %w", err)
 	}
 	return events, nil
 }
 
-func (f *Fold) prune(ctx context.Context, keepFor time.Duration) (events int64, err error) {
+func (f *Fold) prune(ctx context.Context, keepFor time.Duration, sink *sinkCheck) (events int64, err error) {
 	var due bool // checked first, so that an idle fold writes nothing
 	err = f.store.Get(ctx, `
 		SELECT coalesce((
@@ -52,6 +56,10 @@ func (f *Fold) prune(ctx context.Context, keepFor time.Duration) (events int64, 
 	}
 
 	for due {
+		if err := sink.await(ctx); err != nil {
+			return events, err
+		}
+
 		var p *pruner
 		err = f.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 			p = &pruner{tx: tx, ranges: map[int64]*prunedRange{}}
@@ -66,13 +74,24 @@ func (f *Fold) prune(ctx context.Context, keepFor time.Duration) (events int64, 
 		due = p.work >= pruneBatch
 	}
 
+	if err := sink.await(ctx); err != nil {
+		return events, err
+	}
 	return events, f.forget(ctx, f.store.SteadyUS()-keepFor.Microseconds())
 }
 
 // RunRetention calls Prune regularly until ctx ends, and then returns nil. It logs failures and retries.
 func (f *Fold) RunRetention(ctx context.Context, keepFor time.Duration) error {
+	return f.RunCheckedRetention(ctx, keepFor, nil)
+}
+
+// RunCheckedRetention is RunRetention for a fold with a sink that can lose data. It calls check before each pass
+// deletes anything, and several times a second during a long pass. check must block, or fail, unless the sink still has
+// all updates up to the cursor of SetSinkCursor.
+func (f *Fold) RunCheckedRetention(ctx context.Context, keepFor time.Duration, check func(context.Context) error) error {
 	for {
-		if _, err := f.Prune(ctx, keepFor); err != nil && ctx.Err() == nil && f.throttle.Allow("prune") {
+		_, err := f.pruneChecked(ctx, keepFor, &sinkCheck{check: check})
+		if err != nil && ctx.Err() == nil && f.throttle.Allow("prune") {
 			f.log.Warn("retention failed; will retry", "err", err)
 		}
 		if !retry.Sleep(ctx, min(max(keepFor/10, time.Second), time.Minute)) {
@@ -90,7 +109,10 @@ type pruner struct {
 	work   int64                  // entries and events examined
 }
 
-type prunedRange struct{ lo, hi, events int64 }
+type prunedRange struct {
+	lo, hi, events     int64
+	earliestUS, lastUS int64 // set only by a pruner
+}
 
 // changeRow is a row of table change. The columns that are NULL are 0.
 type changeRow struct {
@@ -101,12 +123,13 @@ type changeRow struct {
 // prunable is a shown row of table record.
 type prunable struct {
 	id, branch, lsn, prevLSN int64
+	occurredUS               int64
 	hasVersions              bool // other versions are stored under its key
 	keep                     bool // it is a mark or a conflict
 }
 
 // prunableColumns selects a prunable from the row r of table record.
-const prunableColumns = `r.id, r.branch, r.lsn, r.prevlsn,
+const prunableColumns = `r.id, r.branch, r.lsn, r.prevlsn, r.occurred_us,
 	EXISTS (SELECT 1 FROM record o WHERE o.branch = r.branch AND o.lsn = r.lsn AND o.shown = 0),
 	r.mark OR EXISTS (
 		SELECT 1
@@ -257,7 +280,7 @@ func (p *pruner) pruneUndone(ctx context.Context, c changeRow) (finished bool, e
 func (p *pruner) list(ctx context.Context, query string, args ...any) (list []prunable, err error) {
 	err = sqlite.EachRow(ctx, p.tx, "list events to prune", query, args, func(rows *sql.Rows) error {
 		var e prunable
-		err := rows.Scan(&e.id, &e.branch, &e.lsn, &e.prevLSN, &e.hasVersions, &e.keep)
+		err := rows.Scan(&e.id, &e.branch, &e.lsn, &e.prevLSN, &e.occurredUS, &e.hasVersions, &e.keep)
 		list = append(list, e)
 		return err
 	})
@@ -288,13 +311,13 @@ func (p *pruner) delete(ctx context.Context, e prunable) error {
 	p.events++
 
 	if r := p.ranges[e.branch]; r != nil && r.hi == e.prevLSN {
-		r.hi = e.lsn
+		r.hi, r.earliestUS, r.lastUS = e.lsn, min(r.earliestUS, e.occurredUS), e.occurredUS
 		r.events++
 		return nil
 	}
 
 	err := p.storeRange(ctx, e.branch)
-	p.ranges[e.branch] = &prunedRange{e.prevLSN + 1, e.lsn, 1}
+	p.ranges[e.branch] = &prunedRange{e.prevLSN + 1, e.lsn, 1, e.occurredUS, e.occurredUS}
 	return err
 }
 
@@ -305,17 +328,20 @@ func (p *pruner) storeRange(ctx context.Context, branch int64) error {
 		return nil
 	}
 
-	n, _, err := p.tx.Exec(ctx, "UPDATE OR IGNORE pruned SET hi = ?, events = events + ? WHERE branch = ? AND hi = ?",
-		r.hi, r.events, branch, r.lo-1)
+	n, _, err := p.tx.Exec(ctx, `
+		UPDATE OR IGNORE pruned
+		SET hi = ?, events = events + ?, earliest_us = min(earliest_us, ?), last_us = ?
+		WHERE branch = ? AND hi = ?`,
+		r.hi, r.events, r.earliestUS, r.lastUS, branch, r.lo-1)
 	if err != nil || n > 0 {
 		return err
 	}
 
 	_, _, err = p.tx.Exec(ctx, `
-		INSERT INTO pruned (branch, hi, lo, events)
-		VALUES (?, ?, ?, ?)
-		ON CONFLICT DO UPDATE SET lo = min(lo, excluded.lo)`,
-		branch, r.hi, r.lo, r.events)
+		INSERT INTO pruned (branch, hi, lo, events, earliest_us, last_us)
+		VALUES (?, ?, ?, ?, ?, ?)
+		ON CONFLICT DO UPDATE SET lo = min(lo, excluded.lo), earliest_us = min(earliest_us, excluded.earliest_us)`,
+		branch, r.hi, r.lo, r.events, r.earliestUS, r.lastUS)
 	return err
 }
 
@@ -350,8 +376,10 @@ func forgetPruned(ctx context.Context, tx *sqlite.Tx, branch, after int64) error
 		return err
 	}
 
-	_, _, err = tx.Exec(ctx,
-		"UPDATE OR REPLACE pruned SET hi = ?2, events = max(events - (hi - ?2), 0) WHERE branch = ?1 AND hi > ?2",
+	_, _, err = tx.Exec(ctx, `
+		UPDATE OR REPLACE pruned
+		SET hi = ?2, events = max(events - (hi - ?2), 0), last_us = NULL
+		WHERE branch = ?1 AND hi > ?2`,
 		branch, after)
 	return err
 }

@@ -236,8 +236,24 @@ CREATE TABLE pruned (
   hi          INTEGER NOT NULL,
   lo          INTEGER NOT NULL CHECK (lo <= hi),
   events      INTEGER NOT NULL,                       -- how many events the range had, at least
+  earliest_us INTEGER,                                -- none of them has a smaller occurred_us; NULL: unknown
+  last_us     INTEGER,                                -- occurred_us of the event at hi; NULL: unknown
   PRIMARY KEY (branch, hi)
 ) STRICT, WITHOUT ROWID;
+
+-- The pruned range that retention forgot last in each partition, so that a sink can still notice the loss of forgotten runs.
+CREATE TABLE last_forgotten (
+  part        INTEGER PRIMARY KEY,
+  tenant      TEXT    NOT NULL,
+  node        TEXT    NOT NULL,
+  run         TEXT    NOT NULL,
+  branch      TEXT    NOT NULL,                       -- branch.ulid
+  lo          INTEGER NOT NULL,                       -- this column and the following are those of table pruned
+  hi          INTEGER NOT NULL,
+  events      INTEGER NOT NULL,
+  earliest_us INTEGER,
+  last_us     INTEGER
+) STRICT;
 
 -- What a restored node has stated about disputed keys: in this epoch, it has no event between lo and hi, exclusive, and the
 -- given event at hi. If several rows cover an LSN, the one with the greatest epoch counts.

@@ -108,11 +108,7 @@ func (o *FoldOptions) supervise(
 	if o.KeepFor > 0 {
 		g.Add(actor(ctx, func(ctx context.Context) error {
 			if sink != nil {
-				select {
-				case <-sink.Resumed():
-				case <-ctx.Done():
-					return nil
-				}
+				return f.RunCheckedRetention(ctx, o.KeepFor, sink.AwaitCheck)
 			}
 			return f.RunRetention(ctx, o.KeepFor)
 		}))

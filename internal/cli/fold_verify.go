@@ -228,6 +228,7 @@ func (a *app) postgresComparison(p *postgres.Comparison) error {
 	counts := []string{"postgres", p.Address, "same", number(p.Same), "pending", number(p.Pending), "only_postgres", number(p.OnlyPostgres),
 		"missing", number(p.Missing), "different", number(p.Different), "undone", number(p.Undone), "faults", number(p.Faults)}
 	counts = appendCount(appendCount(appendCount(counts, "marks", p.Marks), "other", p.Other), "accepted", p.Accepted)
+	counts = appendCount(counts, "deleted", p.Deleted)
 	if err := errors.Join(a.blank(), a.fields(counts...)); err != nil || p.Faults == 0 {
 		return err
 	}

@@ -1,7 +1,9 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -111,19 +113,24 @@ func (l *lease) cursor() fold.Cursor {
 	return l.own[0].cursor
 }
 
-// advance stores a cursor in place of the lease's. It checks those again, because an operator resets them without the
-// locks.
-func (l *lease) advance(ctx context.Context, tx pgx.Tx, next fold.Cursor) error {
+// advance stores a cursor, with its witnesses, in place of the lease's. It checks those again, because an operator resets
+// them without the locks.
+func (l *lease) advance(ctx context.Context, tx pgx.Tx, next fold.Cursor, witnesses []witness) error {
+	text, err := json.Marshal(append([]witness{}, witnesses...))
+	if err != nil {
+		return err
+	}
+
 	var partitions []int
 	var cursors []string
 	for _, c := range l.own {
 		partitions, cursors = append(partitions, c.partition), append(cursors, string(c.cursor))
 	}
 
-	tag, err := tx.Exec(ctx, `UPDATE postrider.partitions c SET cursor = $4
+	tag, err := tx.Exec(ctx, `UPDATE postrider.partitions c SET cursor = $4, witnesses = $5::text::json
 		FROM unnest($2::int[], $3::text[]) was (partition, cursor)
 		WHERE c.tenant = $1 AND c.partition = was.partition AND c.cursor = was.cursor`,
-		l.tenant, partitions, cursors, string(next))
+		l.tenant, partitions, cursors, string(next), string(text))
 	if err != nil {
 		return fmt.Errorf("store the cursor in postrider.partitions: %w", err)
 	}
@@ -247,9 +254,11 @@ func (s *Sink) endStalledWriters(ctx context.Context, c *conn) error {
 	})
 }
 
-// transact runs do in a transaction in which the lease is valid. It returns errChanged if the lease is not.
+// transact runs do in a transaction in which the lease is valid and the witnesses exist. Otherwise it returns errChanged.
+// If a witness is gone, it first resets the cursor, so that the next session starts from the beginning.
 func (s *session) transact(ctx context.Context, do func(ctx context.Context, tx pgx.Tx) error) error {
-	return s.conn.transact(ctx, func(ctx context.Context, tx pgx.Tx) error {
+	var gone *witness
+	err := s.conn.transact(ctx, func(ctx context.Context, tx pgx.Tx) error {
 		if err := s.conn.lockTables(ctx, tx); err != nil {
 			return err
 		}
@@ -265,6 +274,19 @@ func (s *session) transact(ctx context.Context, do func(ctx context.Context, tx 
 			return errChanged
 		}
 
+		if gone, err = s.checkWitnesses(ctx, tx); err != nil {
+			return err
+		}
+		if gone != nil {
+			return s.lease.advance(ctx, tx, "", nil)
+		}
 		return do(ctx, tx)
 	})
+	if err != nil || gone == nil {
+		return err
+	}
+
+	s.reportLoss(gone)
+	s.cursor = ""
+	return cmp.Or(s.fold.SetSinkCursor(ctx, ""), errChanged)
 }

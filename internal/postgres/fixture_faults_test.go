@@ -17,6 +17,7 @@ import (
 
 	"postrider/fold"
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/retry"
 	"postrider/internal/test/pgtest"
 	"postrider/internal/test/testkit"
@@ -223,4 +224,24 @@ func wantComparison(t *testing.T, f *fold.Fold, db *pgtest.Database, want Compar
 		t.Errorf("Verify:\ngot  %+v\nwant %+v", *got, want)
 	}
 	return got
+}
+
+// applyHeads applies a message in which the node n1 lists the branch A of some runs, in each partition.
+func applyHeads(t *testing.T, f *fold.Fold, h control.Heads, runs ...string) {
+	t.Helper()
+	h.Node, h.DB = "n1", record.DatabaseID("n1")
+	for p := range record.Partitions {
+		h.Runs = nil
+		for _, run := range runs {
+			if record.Partition("acme", run) == p {
+				h.Runs = append(h.Runs, control.Head{Run: run, Branch: event(run, "A", 1).Key.Branch, Gen: 1, Epoch: 1, Live: true, EventLSN: 1})
+			}
+		}
+
+		topic := fmt.Sprintf("postrider/v1/acme/heads/%d/n1", p)
+		result, err := f.Apply(t.Context(), []fold.Arrived{fold.Arrive(record.Topics{}, topic, h.Append(nil))})
+		if err != nil || result.Malformed > 0 {
+			t.Fatalf("apply heads: %+v, %v", result, err)
+		}
+	}
 }

@@ -13,7 +13,7 @@ import (
 const scrapeTimeout = 5 * time.Second
 
 type metrics struct {
-	inserted, deleted, encoded, failures prometheus.Counter
+	inserted, deleted, encoded, skipped, refills, failures prometheus.Counter
 }
 
 func newMetrics(reg prometheus.Registerer, s *Sink) (*metrics, error) {
@@ -42,12 +42,14 @@ func newMetrics(reg prometheus.Registerer, s *Sink) (*metrics, error) {
 		inserted: counter("inserted_rows_total", "Rows inserted into postrider.events."),
 		deleted:  counter("deleted_rows_total", "Rows deleted from postrider.events because they were undone or replaced."),
 		encoded:  counter("encoded_events_total", "Events that were stored partly in base64, because PostgreSQL cannot hold them unchanged."),
+		skipped:  counter("skipped_events_total", "Events that were not written, because their time is before the horizon."),
+		refills:  counter("refills_total", "Times that the fold found postrider.events emptied or replaced, and began to refill it."),
 		failures: counter("failures_total", "Failed attempts to connect or write to PostgreSQL."),
 	}
 	if reg == nil {
 		return m, nil
 	}
-	for _, c := range []prometheus.Collector{m.inserted, m.deleted, m.encoded, m.failures,
+	for _, c := range []prometheus.Collector{m.inserted, m.deleted, m.encoded, m.skipped, m.refills, m.failures,
 		gauge("up", "1 while the fold can write to PostgreSQL, otherwise 0.", func() float64 {
 			if s.getStatus().writing {
 				return 1

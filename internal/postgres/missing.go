@@ -17,37 +17,78 @@ import (
 // countEventsSQL counts the events in the range r. A fold never prunes a mark, so a mark there stands for a lost event.
 const countEventsSQL = "SELECT count(*) FROM postrider.events e WHERE " + inRangeSQL + " AND NOT " + isMarkSQL
 
+// lastEventSQL selects the last event in the range r.
+const lastEventSQL = "SELECT e.lsn, e.time FROM postrider.events e WHERE " + inRangeSQL + " AND NOT " + isMarkSQL +
+	" ORDER BY e.lsn DESC LIMIT 1"
+
 // shortfall is a pruned range of which PostgreSQL lacks events.
 type shortfall struct {
 	lsnRange
 	expected, missing int64
+	exact             bool // otherwise the last event is missing, and the counts are upper bounds
 }
 
-// findShortfalls compares the pruned ranges of the covered runs with PostgreSQL.
-func findShortfalls(
-	ctx context.Context, tx pgx.Tx, pruned []fold.PrunedRange, covers func(tenant, run string) bool,
-) (list []shortfall, err error) {
-	var ranges []lsnRange
-	var expected []int64
+func coveredRanges(
+	pruned []fold.DatedRange, covers func(tenant, run string) bool,
+) (covered []fold.DatedRange, ranges []lsnRange) {
 	for _, p := range pruned {
 		if covers(p.Tenant, p.Run) {
-			ranges, expected = append(ranges,
-				lsnRange{branchKey{p.Tenant, p.Node, p.Run, p.Branch}, p.FromLSN, p.ToLSN}), append(expected, p.Events)
+			covered = append(covered, p)
+			ranges = append(ranges, lsnRange{branchKey{p.Tenant, p.Node, p.Run, p.Branch}, p.FromLSN, p.ToLSN})
 		}
+	}
+	return covered, ranges
+}
+
+// findShortfalls compares the pruned ranges of the covered runs with PostgreSQL. If a range begins before the horizon, the
+// fold cannot know how many of its events should be left. Then it only requires the last one, unless that is before the
+// horizon too.
+func findShortfalls(
+	ctx context.Context, tx pgx.Tx, pruned []fold.DatedRange, covers func(tenant, run string) bool,
+) (list []shortfall, err error) {
+	pruned, ranges := coveredRanges(pruned, covers)
+	if len(ranges) == 0 {
+		return nil, nil
 	}
 
-	counts, err := queryRanges(ctx, tx, countEventsSQL, ranges)
-	for i, n := range counts {
-		if n < expected[i] {
-			list = append(list, shortfall{ranges[i], expected[i], expected[i] - n})
+	type found struct {
+		events, lastLSN int64
+		accepted        bool // the loss of the range's last event
+	}
+	var all []found
+	var one found
+	err = eachRow(ctx, tx, `SELECT found.*, EXISTS (SELECT FROM postrider.missing e
+			WHERE e.accepted AND `+sameBranchSQL+` AND r.to_lsn BETWEEN e.from_lsn AND e.to_lsn)
+		FROM `+rangesSQL+`, LATERAL (SELECT count(*), coalesce(max(e.lsn), r.from_lsn - 1) FROM postrider.events e
+			WHERE `+inRangeSQL+` AND NOT `+isMarkSQL+`) found
+		ORDER BY r.i`,
+		rangeArgs(ranges), []any{&one.events, &one.lastLSN, &one.accepted}, func() { all = append(all, one) })
+	if err != nil {
+		return nil, fmt.Errorf("count the pruned events in postrider.events: %w", err)
+	}
+
+	h, err := readHorizon(ctx, tx)
+	if err != nil {
+		return nil, err
+	}
+
+	for i, f := range all {
+		switch p, r := pruned[i], ranges[i]; {
+		case f.events >= p.Events:
+		case !h.excludes(p.EarliestUS):
+			list = append(list, shortfall{r, p.Events, p.Events - f.events, true})
+		case !h.excludes(p.LastUS) && f.lastLSN < r.to && !f.accepted:
+			r.from = f.lastLSN + 1
+			atMost := min(p.Events-f.events, r.to-f.lastLSN)
+			list = append(list, shortfall{r, atMost, atMost, false})
 		}
 	}
-	return list, err
+	return list, nil
 }
 
 // recordMissing adds all shortfalls to postrider.missing. A loss stays accepted unless it has grown.
 func (s *session) recordMissing(ctx context.Context) error {
-	return s.fold.EachPrunedRange(ctx, func(pruned []fold.PrunedRange) error {
+	return s.fold.EachDatedRange(ctx, func(pruned []fold.DatedRange) error {
 		return s.transact(ctx, func(ctx context.Context, tx pgx.Tx) error {
 			list, err := findShortfalls(ctx, tx, pruned, s.lease.covers)
 			if err != nil || len(list) == 0 {
@@ -55,24 +96,25 @@ func (s *session) recordMissing(ctx context.Context) error {
 			}
 			var ranges []lsnRange
 			var partitions, expected, missing []int64
+			var exact []bool
 			for _, m := range list {
 				ranges, partitions = append(ranges, m.lsnRange),
 					append(partitions, int64(record.Partition(m.tenant, m.run)))
-				expected, missing = append(expected, m.expected), append(missing, m.missing)
+				expected, missing, exact = append(expected, m.expected), append(missing, m.missing), append(exact, m.exact)
 			}
 
 			_, err = tx.Exec(ctx, `INSERT INTO postrider.missing AS m
-				(tenant, node, run, branch, from_lsn, to_lsn, partition, expected, missing)
+				(tenant, node, run, branch, from_lsn, to_lsn, partition, expected, missing, exact)
 				SELECT DISTINCT ON (r.tenant, r.node, r.run, r.branch, r.from_lsn)
-				r.tenant, r.node, r.run, r.branch, r.from_lsn, r.to_lsn, n.partition, n.expected, n.missing
+				r.tenant, r.node, r.run, r.branch, r.from_lsn, r.to_lsn, n.partition, n.expected, n.missing, n.exact
 				FROM `+rangesSQL+`
-				JOIN unnest($7::int[], $8::bigint[], $9::bigint[])
-				WITH ORDINALITY n (partition, expected, missing, i) USING (i)
+				JOIN unnest($7::int[], $8::bigint[], $9::bigint[], $10::boolean[])
+				WITH ORDINALITY n (partition, expected, missing, exact, i) USING (i)
 				ON CONFLICT (run, node, tenant, branch, from_lsn) DO UPDATE
 				SET to_lsn = excluded.to_lsn, expected = excluded.expected, missing = excluded.missing,
-				accepted = m.accepted AND excluded.missing <= m.missing
+				exact = excluded.exact, accepted = m.accepted AND excluded.missing <= m.missing
 				WHERE excluded.to_lsn >= m.to_lsn OR excluded.missing > m.missing`,
-				append(rangeArgs(ranges), partitions, expected, missing)...)
+				append(rangeArgs(ranges), partitions, expected, missing, exact)...)
 			if err != nil {
 				return fmt.Errorf("write postrider.missing: %w", err)
 			}
@@ -88,8 +130,8 @@ const unacceptedSQL = "NOT r.accepted AND $1 IN ('', r.tenant) AND r.partition =
 func (s *session) recheckMissing(ctx context.Context) error {
 	return s.transact(ctx, func(ctx context.Context, tx pgx.Tx) error {
 		for _, statement := range []string{
-			"UPDATE postrider.missing r SET missing = least(r.missing, " +
-				"r.expected - (" + countEventsSQL + ")) WHERE " + unacceptedSQL,
+			"UPDATE postrider.missing r SET missing = CASE WHEN NOT r.exact AND (" + hasEventSQL + ") > 0 THEN 0 " +
+				"ELSE least(r.missing, r.expected - (" + countEventsSQL + ")) END WHERE " + unacceptedSQL,
 			"DELETE FROM postrider.missing r WHERE r.missing <= 0 AND " + unacceptedSQL,
 		} {
 			if _, err := tx.Exec(ctx, statement, s.lease.tenant, s.lease.partitions); err != nil {

@@ -183,14 +183,15 @@ func TestFoldThatHasPrunedEverythingNoticesALoss(t *testing.T) {
 func TestCursorResetDuringAWriteIsNotOverwritten(t *testing.T) {
 	t.Parallel()
 	db, f := server.CreateDatabase(t), newFold(t, "a")
-	apply(t, f, event("r", "A", 1))
+	apply(t, f, events("r", "A", 1, 2)...)
 	s := start(t, f, Options{URL: db.URL}).awaitHealthy()
-	db.Exec(t, `DELETE FROM postrider.events; CREATE FUNCTION await_reset() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+	db.Exec(t, `DELETE FROM postrider.events WHERE lsn = 1;
+		CREATE FUNCTION await_reset() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
 			WHILE EXISTS (SELECT FROM postrider.partitions WHERE cursor <> '') LOOP PERFORM pg_sleep(0.01); END LOOP; RETURN NULL;
 		END $$; CREATE TRIGGER await_reset AFTER INSERT ON postrider.events EXECUTE FUNCTION await_reset()`)
-	apply(t, f, event("r", "A", 2))
+	apply(t, f, event("r", "A", 3))
 	awaitRows(t, db, "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND state = 'active' AND query LIKE 'COPY%'", "1")
 	db.Exec(t, "UPDATE postrider.partitions SET cursor = ''")
 	s.awaitHealthy()
-	wantHistory(t, db, "r", "A1 A2")
+	wantHistory(t, db, "r", "A1 A2 A3")
 }

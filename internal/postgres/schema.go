@@ -24,11 +24,22 @@ type schema struct {
 
 type table struct{ name, create string }
 
+// A horizon in the future would discard all new events.
+const horizonColumn = "horizon timestamptz CONSTRAINT horizon_is_in_the_past CHECK (horizon <= clock_timestamp())"
+
 // Names are ASCII, so the collation "C" loses nothing. It is faster, and an operating system upgrade cannot invalidate
 // its indexes.
+//
+// Version 2 adds columns but no table. A new table would lack the grants of the others, and would make
+// pg_restore --clean fail for a dump of version 1.
 var currentSchema = schema{
+	upgrades: []string{
+		`ALTER TABLE postrider.schema_version ADD ` + horizonColumn + `;
+		ALTER TABLE IF EXISTS postrider.partitions ADD IF NOT EXISTS witnesses json NOT NULL DEFAULT '[]';
+		ALTER TABLE IF EXISTS postrider.missing ADD IF NOT EXISTS exact boolean NOT NULL DEFAULT true`,
+	},
 	tables: []table{
-		{"schema_version", `CREATE TABLE postrider.schema_version (version integer PRIMARY KEY);
+		{"schema_version", `CREATE TABLE postrider.schema_version (version integer PRIMARY KEY, ` + horizonColumn + `);
 			INSERT INTO postrider.schema_version VALUES (0)`},
 		{"partitions", `CREATE TABLE postrider.partitions (
 		tenant      text NOT NULL,
@@ -36,6 +47,7 @@ var currentSchema = schema{
 		owner       text NOT NULL,
 		token       bigint NOT NULL,
 		cursor      text NOT NULL,
+		witnesses   json NOT NULL DEFAULT '[]',
 		PRIMARY KEY (tenant, partition))`},
 		{"missing", `CREATE TABLE postrider.missing (
 		tenant      text COLLATE "C" NOT NULL,
@@ -48,6 +60,7 @@ var currentSchema = schema{
 		expected    bigint NOT NULL,
 		missing     bigint NOT NULL,
 		accepted    boolean NOT NULL DEFAULT false,
+		exact       boolean NOT NULL DEFAULT true,
 		PRIMARY KEY (run, node, tenant, branch, from_lsn));
 		CREATE INDEX missing_unaccepted ON postrider.missing (partition) WHERE NOT accepted`},
 		{"events", `CREATE TABLE postrider.events (

@@ -4,11 +4,13 @@ package postgres
 
 import (
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 
 	"postrider/fold"
 	"postrider/internal/test/pgtest"
+	"postrider/internal/test/testkit"
 )
 
 func TestFoldsCreateTheSchemaAtOnce(t *testing.T) {
@@ -70,6 +72,9 @@ func TestLeastPrivileges(t *testing.T) {
 	start(t, f, Options{URL: writerURL}).awaitHealthy()
 	wantHistory(t, db, "r", "A1 B2")
 	wantComparison(t, f, &pgtest.Database{URL: readerURL}, Comparison{Same: 2})
+
+	db.Exec(t, "TRUNCATE postrider.events")
+	awaitHistory(t, db, "r", "A1 B2")
 }
 
 func TestUnusableDatabaseIsRefused(t *testing.T) {
@@ -92,4 +97,64 @@ func TestSQLASCIIDatabaseKeepsUTF8(t *testing.T) {
 	start(t, f, Options{URL: db.URL}).awaitHealthy()
 	wantView(t, db, f)
 	wantComparison(t, f, db, Comparison{Same: 1})
+}
+
+// toVersion1 replaces the schema with that of 0.2.0, and keeps the rows.
+func toVersion1(t *testing.T, db *pgtest.Database) {
+	t.Helper()
+	fixture, err := os.ReadFile("../../testdata/schema/postgres-1.sql")
+	must(t, err)
+	db.Exec(t, "ALTER SCHEMA postrider RENAME TO later;"+string(fixture)+`
+		INSERT INTO postrider.events SELECT * FROM later.events;
+		INSERT INTO postrider.partitions SELECT tenant, partition, owner, token, cursor FROM later.partitions;
+		DROP SCHEMA later CASCADE`)
+}
+
+func TestUpgradeFromVersion1(t *testing.T) {
+	t.Parallel()
+	const shapeSQL = `SELECT table_name, ordinal_position, column_name, udt_name, is_nullable, column_default, collation_name
+			FROM information_schema.columns WHERE table_schema = 'postrider' ORDER BY 1, 2;
+		SELECT indexdef FROM pg_indexes WHERE schemaname = 'postrider' ORDER BY 1;
+		SELECT conname, pg_get_constraintdef(oid) FROM pg_constraint WHERE connamespace = 'postrider'::regnamespace ORDER BY 1;
+		SELECT * FROM postrider.schema_version`
+
+	for name, c := range map[string]struct {
+		pruned       int64
+		before, want string
+		degraded     string
+	}{
+		"plain delete":              {0, "DELETE FROM postrider.events WHERE lsn = 1", "A2 A3", ""},
+		"plain delete, all pruned":  {3, "DELETE FROM postrider.events WHERE lsn = 1", "A2 A3", ""},
+		"emptied table":             {0, "TRUNCATE postrider.events", "A1 A2 A3", ""},
+		"emptied table, all pruned": {3, "TRUNCATE postrider.events", "", "events are missing: 3;"},
+		"dropped tables":            {0, "DROP TABLE postrider.partitions, postrider.missing", "A1 A2 A3", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			db, f, s, _ := prepareLoss(t)
+			s.stop()
+			if c.pruned > 0 {
+				prune(t, f, c.pruned)
+			}
+			shape := db.Rows(t, shapeSQL)
+			toVersion1(t, db)
+			backup := db.Dump(t)
+			db.Exec(t, c.before)
+
+			s = start(t, f, Options{URL: db.URL}).awaitWritten()
+			if got := s.health(); (got == "") != (c.degraded == "") || !strings.Contains(got, c.degraded) {
+				t.Errorf("the sink reports %q, want %q", got, c.degraded)
+			}
+			wantHistory(t, db, "r", c.want)
+			wantRows(t, db, shapeSQL, shape...)
+
+			db.Restore(t, backup)
+			awaitRows(t, db, "SELECT version FROM postrider.schema_version", "2")
+			s.awaitCheck().awaitHealthy()
+			db.Exec(t, "TRUNCATE postrider.events")
+			testkit.Eventually(t, "the loss is noticed", func() bool {
+				return history(db, "r") == "A1 A2 A3" || s.metric("missing_events") == 3
+			})
+		})
+	}
 }

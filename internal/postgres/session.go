@@ -9,7 +9,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"postrider/fold"
-	"postrider/internal/retry"
 )
 
 // batchSize is the most entries of the feed in one transaction. The fold also limits their size.
@@ -22,6 +21,9 @@ type session struct {
 	lease *lease
 	// merging means that PostgreSQL may have some of the next events already, so they are looked up before they are copied.
 	merging bool
+
+	witnesses testimony
+	horizon   horizon // as of the last transaction
 
 	stored                         fold.Cursor // in the fold
 	resumedAt, storedAt, checkedAt time.Time
@@ -55,21 +57,33 @@ func (s *session) resume(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	select {
-	case <-s.resumed:
-		if cursor != s.cursor {
-			s.log.Warn("the cursor in PostgreSQL is not the last one written; it was restored, or the reply to a commit was lost", "cursor", cursor, "expected", s.cursor)
-		}
-	default:
-		close(s.resumed)
+
+	if s.resumed && cursor != s.cursor {
+		s.log.Warn("the cursor in PostgreSQL is not the last one written; it was restored, or the reply to a commit was lost",
+			"cursor", cursor, "expected", s.cursor)
 	}
-	s.cursor, s.stored, s.merging = cursor, cursor, cursor == ""
-	if cursor == "" {
-		if err := s.recordMissing(ctx); err != nil {
-			return err
+	s.resumed, s.cursor, s.stored, s.merging = true, cursor, cursor, cursor == ""
+	return s.audit(ctx)
+}
+
+// audit finds out what PostgreSQL lacks. It needs a witness first, so that a loss during the comparison is noticed too.
+func (s *session) audit(ctx context.Context) error {
+	err := s.transact(ctx, func(ctx context.Context, tx pgx.Tx) error {
+		if s.cursor == "" {
+			return nil
 		}
+		return s.loadWitnesses(ctx, tx)
+	})
+	if err == nil && len(s.witnesses.list) == 0 {
+		err = s.findWitness(ctx)
 	}
-	if err := s.recheckMissing(ctx); err != nil {
+	if err == nil && s.cursor == "" {
+		err = s.recordMissing(ctx)
+	}
+	if err == nil {
+		err = s.recheckMissing(ctx)
+	}
+	if err != nil {
 		return err
 	}
 	return s.check(ctx)
@@ -83,16 +97,47 @@ func (s *session) follow(ctx context.Context) (err error) {
 		if b, err = s.step(ctx, b); err != nil {
 			break
 		}
-		if time.Since(s.storedAt) >= s.timing.store {
+		if s.witnesses.vacant || b == nil && len(s.witnesses.list) > 1 {
+			err = s.settleWitnesses(ctx)
+		}
+		if err == nil && time.Since(s.storedAt) >= s.timing.store {
 			err = s.storeCursor(ctx)
 		}
 		if err == nil && time.Since(s.checkedAt) >= s.timing.check {
 			err = s.check(ctx)
 		}
-		if err == nil && b == nil && !retry.Sleep(ctx, s.timing.poll) {
-			err = ctx.Err()
+		if err == nil {
+			err = s.pause(ctx, b == nil)
 		}
 	}
+	return err
+}
+
+// pause runs the check that retention is waiting for, if any. An idle sink waits for such a request until its next poll.
+func (s *session) pause(ctx context.Context, idle bool) (err error) {
+	requests := s.checks
+	if len(s.fences) > 0 { // the fold cannot check the runs that it has lost to another
+		requests = nil
+	}
+
+	var result chan error
+	select {
+	case result = <-requests:
+	default:
+		if !idle {
+			return nil
+		}
+		select {
+		case result = <-requests:
+		case <-time.After(s.timing.poll):
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+
+	err = recovered(func() error { return s.check(ctx) })
+	result <- err
 	return err
 }
 
@@ -136,7 +181,7 @@ func (s *session) storeCursor(ctx context.Context) error {
 	return nil
 }
 
-// check notices a successor, a restore or an accepted loss even if there is nothing to write. It writes nothing itself.
+// check notices a successor, a restore, a loss or its acceptance even if there is nothing to write.
 func (s *session) check(ctx context.Context) error {
 	var missing int64
 	err := s.transact(ctx, func(ctx context.Context, tx pgx.Tx) (err error) {
@@ -145,6 +190,12 @@ func (s *session) check(ctx context.Context) error {
 		}
 		return err
 	})
+	if err == nil && s.witnesses.vacant { // the horizon has passed the witness
+		if err := s.settleWitnesses(ctx); err != nil {
+			return err
+		}
+		return s.check(ctx)
+	}
 	if err == nil {
 		s.checkedAt = time.Now()
 		s.reportMissing(missing)

@@ -38,8 +38,8 @@ var defaultTiming = timing{100 * time.Millisecond, 2 * time.Second, time.Second,
 
 const maxTimeoutDoublings = 6
 
-// errChanged means that postrider.partitions is not as the sink left it: another fold has claimed a partition, or PostgreSQL was
-// restored.
+// errChanged means that postrider.partitions is not as the sink left it: another fold has claimed a partition, PostgreSQL was
+// restored, or the sink has reset its cursor after a loss.
 var errChanged = errors.New("postrider.partitions has changed")
 
 // Sink writes a fold's events to PostgreSQL.
@@ -53,9 +53,10 @@ type Sink struct {
 	log      *slog.Logger
 	throttle retry.Throttle
 	metrics  *metrics
-	resumed  chan struct{}
+	checks   chan chan error // retention's requests for a check, each with a buffer for the result
 
 	// Only Run uses these.
+	resumed  bool  // a session has resumed before
 	token    int64 // 0 until the first claim
 	fences   []fence
 	cursor   fold.Cursor // the last one that is known to be committed in PostgreSQL
@@ -72,7 +73,7 @@ func New(f *fold.Fold, o Options) (*Sink, error) {
 	if err = cmp.Or(err, record.CheckPartitions(o.Partitions)); err != nil {
 		return nil, err
 	}
-	s := &Sink{fold: f, url: o.URL, address: address(config), scope: scope{o.Tenant, allPartitions()}, schema: &currentSchema, timing: defaultTiming, resumed: make(chan struct{})}
+	s := &Sink{fold: f, url: o.URL, address: address(config), scope: scope{o.Tenant, allPartitions()}, schema: &currentSchema, timing: defaultTiming, checks: make(chan chan error)}
 	if o.Partitions != nil {
 		s.scope.partitions = slices.Compact(slices.Sorted(slices.Values(o.Partitions)))
 	}
@@ -88,9 +89,28 @@ func allPartitions() (all []int) {
 	return all
 }
 
-// Resumed is closed once the fold knows how far PostgreSQL is. Retention must wait for that, because the cursor that the fold
-// has stored may be from another database, or from before a restore.
-func (s *Sink) Resumed() <-chan struct{} { return s.resumed }
+// AwaitCheck returns once a check that began after the call has found that PostgreSQL has everything up to the cursor that
+// the fold has stored. It waits while PostgreSQL is down or the fold is fenced, and fails only when ctx ends. Retention must
+// call it, because that cursor may be from another database, or from before a loss.
+func (s *Sink) AwaitCheck(ctx context.Context) error {
+	for {
+		result := make(chan error, 1)
+		select {
+		case s.checks <- result:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+
+		select {
+		case err := <-result:
+			if err == nil {
+				return nil
+			}
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
 
 // Run writes until ctx ends, and then returns nil. It logs every failure, including a panic, and retries. Call it once.
 func (s *Sink) Run(ctx context.Context) error {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"postrider/fold"
 	"postrider/internal/retry"
 )
 
@@ -55,7 +56,8 @@ func (s *Sink) Health(ctx context.Context) (degraded string, err error) {
 		causes = append(causes, fmt.Sprintf("%d changes behind, since %s", backlog.Changes, backlog.Since.Format(time.RFC3339)))
 	}
 	if st.missing > 0 {
-		causes = append(causes, fmt.Sprintf("pruned events are missing: %d; see the table postrider.missing", st.missing))
+		causes = append(causes, fmt.Sprintf("pruned events are missing: %d; see the table postrider.missing, "+
+			"and restore them or run UPDATE postrider.missing SET accepted = true", st.missing))
 	}
 	return strings.Join(causes, "; "), nil
 }
@@ -111,6 +113,23 @@ func (s *Sink) reportFences(fences []fence) {
 	}
 	s.fences = fences
 	s.setStatus(func(st *status) { st.fences = fences })
+}
+
+func (s *Sink) reportLoss(gone *witness) {
+	s.setStatus(func(st *status) { st.writing = false })
+	s.metrics.refills.Inc()
+	s.log.Warn("postrider.events has lost rows; writing again the events that the fold holds",
+		"tenant", gone.Tenant, "node", gone.Node, "run", gone.Run, "branch", gone.Branch, "lsn", gone.LSN,
+		"hint", "to delete old rows on purpose, first set the column horizon of postrider.schema_version")
+}
+
+func (s *Sink) reportSkipped(events []*fold.Event) {
+	if s.metrics.skipped.Add(float64(len(events))); len(events) > 0 && s.throttle.Allow("skipped") {
+		e := events[0]
+		s.log.Warn("did not write events from before the horizon in postrider.schema_version", "events", len(events),
+			"tenant", e.Tenant, "node", e.Node, "run", e.Run, "occurred", e.Time,
+			"hint", "this is normal during a refill; if the events are new, check the node's clock")
+	}
 }
 
 func (s *Sink) reportMissing(events int64) {

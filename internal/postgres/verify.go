@@ -33,6 +33,7 @@ type Comparison struct {
 	OnlyPostgres int64        `json:"only_postgres"` // pruned by the fold, or written by an earlier one
 	Other        int64        `json:"other"`         // in partitions that this fold does not write
 	Accepted     int64        `json:"accepted"`      // pruned and missing, and accepted in postrider.missing
+	Deleted      int64        `json:"deleted"`       // held by the fold, but before the horizon and not the same
 	Missing      int64        `json:"missing"`
 	Different    int64        `json:"different"`
 	Undone       int64        `json:"undone"` // still in PostgreSQL
@@ -77,7 +78,7 @@ func Verify(ctx context.Context, f *fold.Fold, url string) (*Comparison, error) 
 	})
 	if err == nil { // outside the snapshot, which lacks what the fold has written and pruned since
 		c.timeout = time.Hour
-		err = f.EachPrunedRange(ctx, func(pruned []fold.PrunedRange) error {
+		err = f.EachDatedRange(ctx, func(pruned []fold.DatedRange) error {
 			return c.transact(ctx, func(ctx context.Context, tx pgx.Tx) error { return v.comparePruned(ctx, tx, pruned) })
 		})
 	}
@@ -94,7 +95,8 @@ type verifier struct {
 	fold     *fold.Fold
 	claims   map[slot]claim
 	written  map[slot]int64 // for the fold's own claims, the sequence number of the cursor
-	found    int64          // rows of the snapshot that an update accounts for
+	horizon  horizon
+	found    int64 // rows of the snapshot that an update accounts for
 	suspects suspects
 	result   Comparison
 }
@@ -104,6 +106,10 @@ func (v *verifier) readCursors(ctx context.Context, tx pgx.Tx) error {
 	if err != nil {
 		return err
 	}
+	if v.horizon, err = readHorizon(ctx, tx); err != nil {
+		return err
+	}
+
 	v.claims, v.written = map[slot]claim{}, map[slot]int64{}
 	for _, c := range claims {
 		if v.claims[c.slot] = c; c.owner != v.fold.Name() {
@@ -202,6 +208,8 @@ func (v *verifier) compareEvents(ctx context.Context, tx pgx.Tx, events []*fold.
 			v.result.Same++
 		case m == outranked:
 			v.result.Marks++
+		case v.horizon.excludes(events[i].Time.UnixMicro()):
+			v.result.Deleted++
 		case pending[i]:
 			v.result.Pending++
 		case m == absent:
@@ -229,7 +237,7 @@ func (v *verifier) countOnlyPostgres(ctx context.Context, tx pgx.Tx) error {
 	return nil
 }
 
-func (v *verifier) comparePruned(ctx context.Context, tx pgx.Tx, pruned []fold.PrunedRange) error {
+func (v *verifier) comparePruned(ctx context.Context, tx pgx.Tx, pruned []fold.DatedRange) error {
 	list, err := findShortfalls(ctx, tx, pruned, v.covers)
 	if err != nil {
 		return err

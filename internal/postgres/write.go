@@ -77,36 +77,52 @@ func (b *batch) encodeDeepData() (changed bool) {
 }
 
 func (s *session) commit(ctx context.Context, b *batch) error {
-	events := b.events
+	var wanted, skipped, events []*fold.Event
 	var deleted int64
+	var witnesses testimony
 	err := s.transact(ctx, func(ctx context.Context, tx pgx.Tx) (err error) {
+		wanted, skipped = splitAt(s.horizon, b.events)
+		events = wanted
 		var replaced []lsnRange
 		if s.merging && len(events) > 0 {
 			if events, replaced, err = merge(ctx, tx, events); err != nil {
 				return err
 			}
 		}
-		if deleted, err = deleteRows(ctx, tx, slices.Concat(b.undone, replaced)); err != nil {
+
+		ranges := slices.Concat(b.undone, replaced)
+		if deleted, err = deleteRows(ctx, tx, ranges); err != nil {
 			return err
 		}
 		if err := forgetMissing(ctx, tx, b.undone); err != nil {
 			return err
 		}
-		if err := copyRows(ctx, tx, events); err != nil {
+		copied, err := copyRows(ctx, tx, events)
+		if err != nil {
 			return err
 		}
-		return s.lease.advance(ctx, tx, b.next)
+
+		if copied == int64(len(events)) {
+			witnesses = s.witnesses.afterWrite(ranges, events, wanted)
+		} else { // a user's trigger has discarded rows, and such a witness would cause one refill after another
+			witnesses = s.witnesses.afterWrite(ranges, nil, nil)
+		}
+		witnesses.stored = witnesses.toStore()
+		return s.lease.advance(ctx, tx, b.next, witnesses.stored)
 	})
 	if err != nil {
 		return err
 	}
+
 	for i := range s.lease.own {
 		s.lease.own[i].cursor = b.next
 	}
-	s.cursor = b.next
-	if len(b.events) > 0 && len(events) == len(b.events) && deleted == 0 {
+	s.cursor, s.witnesses = b.next, witnesses
+	if len(wanted) > 0 && len(events) == len(wanted) && deleted == 0 {
 		s.merging = false
 	}
+
+	s.reportSkipped(skipped)
 	s.metrics.inserted.Add(float64(len(events)))
 	s.metrics.deleted.Add(float64(deleted))
 	for _, e := range events {
@@ -115,6 +131,17 @@ func (s *session) commit(ctx context.Context, b *batch) error {
 		}
 	}
 	return nil
+}
+
+func splitAt(h horizon, events []*fold.Event) (wanted, skipped []*fold.Event) {
+	for _, e := range events {
+		if h.excludes(e.Time.UnixMicro()) {
+			skipped = append(skipped, e)
+		} else {
+			wanted = append(wanted, e)
+		}
+	}
+	return wanted, skipped
 }
 
 func (s *Sink) reportEncoded(e *fold.Event) {
@@ -153,12 +180,13 @@ func deleteRows(ctx context.Context, tx pgx.Tx, ranges []lsnRange) (int64, error
 	return tag.RowsAffected(), nil
 }
 
-func copyRows(ctx context.Context, tx pgx.Tx, events []*fold.Event) error {
+func copyRows(ctx context.Context, tx pgx.Tx, events []*fold.Event) (int64, error) {
 	if len(events) == 0 {
-		return nil
+		return 0, nil
 	}
-	if _, err := tx.Conn().PgConn().CopyFrom(ctx, copyInput(events), copySQL); err != nil {
-		return fmt.Errorf("copy to postrider.events: %w", err)
+	tag, err := tx.Conn().PgConn().CopyFrom(ctx, copyInput(events), copySQL)
+	if err != nil {
+		return 0, fmt.Errorf("copy to postrider.events: %w", err)
 	}
-	return nil
+	return tag.RowsAffected(), nil
 }

@@ -290,6 +290,19 @@ groups:
           description: "Partitions of {{ $labels.instance }} that another fold has taken over: {{ $value }}."
           runbook: operating/troubleshooting.md#two-folds-claim-the-same-partitions
 
+      # The second term covers a fold that finds the loss as it starts, before its first scrape.
+      - alert: PostriderPostgresRefilled
+        expr: |
+          increase(postrider_postgres_refills_total[1h]) > 0
+          or (postrider_postgres_refills_total > 0 unless last_over_time(postrider_postgres_refills_total[1d] offset 1h))
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: PostgreSQL has lost rows
+          description: The fold {{ $labels.instance }} has found the table postrider.events emptied or replaced.
+          runbook: operating/troubleshooting.md#postgresql-has-lost-rows
+
       - alert: PostriderPostgresMissingEvents
         expr: postrider_postgres_missing_events > 0
         for: 5m

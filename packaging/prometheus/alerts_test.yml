@@ -597,6 +597,23 @@ tests:
               runbook: operating/troubleshooting.md#two-folds-claim-the-same-partitions
       - {alertname: PostriderPostgresFenced, eval_time: 40m}
 
+  - name: a refill of PostgreSQL fires for an hour
+    interval: 1m
+    input_series:
+      - series: postrider_postgres_refills_total{instance="hub:8422"}
+        values: 0x69 1x70
+    alert_rule_test:
+      - {alertname: PostriderPostgresRefilled, eval_time: 69m}
+      - alertname: PostriderPostgresRefilled
+        eval_time: 72m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: "hub:8422"}
+            exp_annotations:
+              summary: PostgreSQL has lost rows
+              description: The fold hub:8422 has found the table postrider.events emptied or replaced.
+              runbook: operating/troubleshooting.md#postgresql-has-lost-rows
+      - {alertname: PostriderPostgresRefilled, eval_time: 135m}
+
   - name: PostgreSQL lacks pruned events
     interval: 1m
     input_series:

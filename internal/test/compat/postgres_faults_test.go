@@ -73,6 +73,30 @@ func TestUpgradeContinuesInPostgres(t *testing.T) {
 	}
 }
 
+// A fold of 0.2.0 would ignore the horizon and the witnesses, so it must stop writing, and lose nothing by that.
+func TestReleasedFoldWaitsForItsUpgradeInASharedDatabase(t *testing.T) {
+	t.Parallel()
+	dir, broker, db := t.TempDir(), startBroker(t), pgtest.Start(t).CreateDatabase(t)
+	old := v020.in(t, dir)
+	command := "fold --broker " + broker + " --postgres " + db.URL
+	fold := old.start(command + " --tenant default")
+	old.start("serve --node n1 --agent a=exec:agent.sh --broker " + broker)
+	old.emit("r", "before")
+	old.awaitFolded()
+	old.awaitExported(db)
+
+	current(t, t.TempDir()).start(command + " --tenant other")
+	fold.awaitOutput("has version 2, and this program knows only version 1")
+	old.emit("r", "meanwhile")
+	old.awaitFolded()
+	fold.stop()
+
+	upgraded := current(t, dir)
+	upgraded.start(command + " --tenant default")
+	upgraded.awaitExported(db)
+	upgraded.expect("fold verify -o json --postgres "+db.URL, `"faults":0`)
+}
+
 // Folds of different versions exclude each other only if they use the same advisory locks.
 func TestAllVersionsTakeTheSamePostgresLocks(t *testing.T) {
 	t.Parallel()

@@ -131,3 +131,41 @@ func TestPostgresFromTheCommandLine(t *testing.T) {
 		t.Error("the password was printed")
 	}
 }
+
+func TestTruncatedTableIsRefilledBeforePruning(t *testing.T) {
+	t.Parallel()
+	const events, total = 100, 101
+	bin, db, foldDB := binary(t), pgtest.Start(t).CreateDatabase(t), filepath.Join(t.TempDir(), "f.db")
+	_, broker := mosquitto(t)
+	n := benchtest.Backlog(t, 1, events, sqlite.Options{})
+	benchtest.Must(t, n.Store.Close())
+	addr := mqtttest.Port(t)
+	args := []string{"fold", "--broker", broker, "--db", foldDB, "--listen", addr, "--postgres", db.URL}
+	awaitPage := func(path, text string) {
+		t.Helper()
+		testkit.Eventually(t, path+" has "+text, func() bool {
+			_, body, err := testkit.Fetch(t.Context(), "http://"+addr+path)
+			return err == nil && strings.Contains(string(body), text)
+		})
+	}
+
+	fold := spawn(t, bin, args...)
+	awaitReady(t, addr)
+	spawn(t, bin, "relay", "--broker", broker, "--db", n.Store.Path())
+	testkit.Eventually(t, "the rows are written", func() bool { return sinkRows(db) == total })
+	fold.stop(syscall.SIGTERM)
+
+	db.Exec(t, "TRUNCATE postrider.events")
+	spawn(t, bin, append(args, "--keep-for", "1ms")...)
+	awaitPage("/metrics", fmt.Sprintf("postrider_fold_pruned_events_total %d\n", total))
+	if got := sinkRows(db); got != total {
+		t.Fatalf("PostgreSQL has %d rows after pruning, want %d", got, total)
+	}
+	awaitReady(t, addr)
+
+	db.Exec(t, "TRUNCATE postrider.events")
+	awaitPage("/readyz", fmt.Sprintf("pruned events are missing: %d", total))
+	db.Exec(t, "UPDATE postrider.missing SET accepted = true")
+	awaitReady(t, addr)
+	output(t, bin, "fold", "verify", "--db", foldDB, "--postgres", db.URL)
+}

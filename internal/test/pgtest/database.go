@@ -84,10 +84,11 @@ func (d *Database) Dump(t testing.TB) []byte {
 	return d.run(t, nil, "pg_dump", "--format", "custom")
 }
 
-// Restore replaces the objects that are in a backup, in one transaction. Clients may stay connected.
-func (d *Database) Restore(t testing.TB, dump []byte) {
+// Restore replaces the objects that are in a backup, in one transaction. Clients may stay connected. The options are
+// passed to pg_restore.
+func (d *Database) Restore(t testing.TB, dump []byte, options ...string) {
 	t.Helper()
-	d.run(t, dump, "pg_restore", "--clean", "--if-exists", "--single-transaction")
+	d.run(t, dump, "pg_restore", append(options, "--clean", "--if-exists", "--single-transaction")...)
 }
 
 func (d *Database) run(t testing.TB, input []byte, program string, args ...string) []byte {

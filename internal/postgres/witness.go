@@ -1,0 +1,252 @@
+package postgres
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
+
+	"postrider/fold"
+	"postrider/internal/record"
+)
+
+// A cursor says what was written to postrider.events, but not that it is still there. So the sink stores a witness with
+// the cursor: the key of a row from its last write. An emptied table lacks that row, and so does an older copy, whereas
+// maintenance keeps it. Each transaction looks the witness up before it writes, so that new rows cannot hide a loss.
+//
+// A DELETE spares the rows that are written while it runs. The sink therefore keeps its previous witness too, until it
+// sees that no other program is changing the table. TestLongDeleteIsNoticedDespiteNewRows.
+
+// witness is an event that postrider.events must have. It is never a mark, because a mark can be replaced.
+type witness struct {
+	Tenant string `json:"tenant"`
+	Node   string `json:"node"`
+	Run    string `json:"run"`
+	Branch string `json:"branch"`
+	LSN    int64  `json:"lsn"`
+	TimeUS int64  `json:"time_us"`
+}
+
+func witnessOf(e *fold.Event) witness {
+	return witness{e.Tenant, e.Node, e.Run, e.Branch, e.LSN, e.Time.UnixMicro()}
+}
+
+func (w witness) key() lsnRange {
+	return lsnRange{branchKey{w.Tenant, w.Node, w.Run, w.Branch}, w.LSN, w.LSN}
+}
+
+// testimony is a session's witnesses.
+type testimony struct {
+	list   []witness // at most two, the older one first
+	stored []witness // in postrider.partitions
+	editor bool      // another program was changing the table when the sink last looked
+	vacant bool      // the list has become empty, so the sink must look for another witness
+}
+
+// remove removes the witnesses whose rows may be absent.
+func (t testimony) remove(excused func(witness) bool) testimony {
+	had := len(t.list) > 0
+	t.list = slices.DeleteFunc(slices.Clone(t.list), excused)
+	t.vacant = t.vacant || had && len(t.list) == 0
+	return t
+}
+
+// add makes w the newest witness, and keeps the oldest.
+func (t testimony) add(w witness) testimony {
+	t.list, t.vacant = append(slices.Clone(t.list[:min(len(t.list), 1)]), w), false
+	return t
+}
+
+// toStore leaves out the older witness unless it is known to be needed, which saves a write after each batch.
+func (t testimony) toStore() []witness {
+	if t.editor || len(t.list) < 2 {
+		return t.list
+	}
+	return t.list[1:]
+}
+
+// afterWrite returns the witnesses after a transaction has deleted ranges, inserted some events, and found others.
+func (t testimony) afterWrite(deleted []lsnRange, inserted, found []*fold.Event) testimony {
+	t = t.remove(func(w witness) bool {
+		return slices.ContainsFunc(deleted, func(r lsnRange) bool {
+			return r.branchKey == w.key().branchKey && r.from <= w.LSN && w.LSN <= r.to
+		})
+	})
+
+	if w, ok := latest(inserted); ok {
+		return t.add(w)
+	}
+	if w, ok := latest(found); ok && (len(t.list) == 0 || w.TimeUS >= t.list[len(t.list)-1].TimeUS) {
+		return t.add(w)
+	}
+	return t
+}
+
+// latest returns the event that a DELETE of old rows would reach last.
+func latest(events []*fold.Event) (w witness, ok bool) {
+	for _, e := range events {
+		if e.Type != record.TypeRecordDead && (!ok || e.Time.UnixMicro() >= w.TimeUS) {
+			w, ok = witnessOf(e), true
+		}
+	}
+	return w, ok
+}
+
+// hasEventSQL counts the event at the end of the range r, with one lookup in the primary key.
+const hasEventSQL = "SELECT count(*) FROM postrider.events e WHERE " + sameBranchSQL +
+	" AND e.lsn = r.to_lsn AND NOT " + isMarkSQL
+
+// editorSQL reports whether a transaction other than a fold's has begun to change rows of postrider.events.
+const editorSQL = `SELECT EXISTS (SELECT FROM pg_locks GROUP BY virtualtransaction
+	HAVING bool_or(relation = 'postrider.events'::regclass AND mode = 'RowExclusiveLock'
+		AND database = (SELECT oid FROM pg_database WHERE datname = current_database()))
+	AND NOT bool_or(locktype = 'advisory' AND classid = $1))`
+
+// checkWitnesses reads the horizon, and returns a witness that is gone, or nil. The order of its queries matters. A
+// DELETE that has ended by the first is visible to the second, and the horizon of that DELETE is visible to the third.
+func (s *session) checkWitnesses(ctx context.Context, tx pgx.Tx) (gone *witness, err error) {
+	t := &s.witnesses
+	if t.editor = false; len(t.list) > 1 {
+		if err := tx.QueryRow(ctx, editorSQL, partitionLock).Scan(&t.editor); err != nil {
+			return nil, fmt.Errorf("read pg_locks: %w", err)
+		}
+	}
+
+	var keys []lsnRange
+	for _, w := range t.list {
+		keys = append(keys, w.key())
+	}
+	counts, err := queryRanges(ctx, tx, hasEventSQL, keys)
+	if err != nil {
+		return nil, err
+	}
+
+	if s.horizon, err = readHorizon(ctx, tx); err != nil {
+		return nil, err
+	}
+	for i, w := range t.list {
+		if counts[i] == 0 && !s.horizon.excludes(w.TimeUS) {
+			return &w, nil
+		}
+	}
+
+	*t = t.remove(func(w witness) bool { return s.horizon.excludes(w.TimeUS) })
+	t.list = t.toStore()
+	return nil, nil
+}
+
+// loadWitnesses reads those that belong to the lease's cursor. The fold may have given up some of its runs since.
+func (s *session) loadWitnesses(ctx context.Context, tx pgx.Tx) error {
+	var text []byte
+	err := tx.QueryRow(ctx, "SELECT witnesses FROM postrider.partitions WHERE tenant = $1 AND partition = $2",
+		s.lease.tenant, s.lease.partitions[0]).Scan(&text)
+	if err == nil {
+		err = json.Unmarshal(text, &s.witnesses.stored)
+	}
+	if err != nil {
+		return fmt.Errorf("read the witnesses in postrider.partitions: %w", err)
+	}
+
+	s.witnesses.list = slices.DeleteFunc(slices.Clone(s.witnesses.stored), func(w witness) bool {
+		return !s.lease.covers(w.Tenant, w.Run)
+	})
+	return nil
+}
+
+// settleWitnesses checks the witnesses, replaces them if none is left, and stores them if they have changed.
+func (s *session) settleWitnesses(ctx context.Context) error {
+	for settled := false; !settled; settled = !s.witnesses.vacant {
+		if s.witnesses.vacant {
+			if err := s.findWitness(ctx); err != nil {
+				return err
+			}
+		}
+
+		err := s.transact(ctx, func(ctx context.Context, tx pgx.Tx) error {
+			if slices.Equal(s.witnesses.list, s.witnesses.stored) {
+				return nil
+			}
+			return s.lease.advance(ctx, tx, s.cursor, s.witnesses.list)
+		})
+		if err != nil {
+			return err
+		}
+		s.witnesses.stored = s.witnesses.list
+	}
+	return nil
+}
+
+// findWitness chooses a witness if the sink has none: after an upgrade, a rewind or a loss, or when the horizon has
+// passed the last one. Only a fold that expects no event in PostgreSQL stays without one.
+func (s *session) findWitness(ctx context.Context) error {
+	s.witnesses.vacant = false
+	w, err := s.lastWritten(ctx)
+	if err == nil && w == nil {
+		w, err = s.latestPruned(ctx)
+	}
+
+	switch {
+	case err != nil:
+		return err
+	case w != nil:
+		s.witnesses = s.witnesses.add(*w)
+	case s.cursor != "": // with the empty cursor, resume does this
+		return s.recordMissing(ctx)
+	}
+	return nil
+}
+
+// lastWritten returns the last event up to the cursor that the fold holds and that PostgreSQL must have, or nil. It reads
+// the feed backwards, in windows that double in size.
+func (s *session) lastWritten(ctx context.Context) (w *witness, err error) {
+	end, err := s.fold.CursorSeq(ctx, s.cursor)
+	for size := int64(16); err == nil && w == nil && end > 0; size *= 2 {
+		start := max(end-size, 0)
+		for seq := start; seq < end; {
+			page, err := s.fold.UpdatesAfter(ctx, seq, int(min(end-seq, batchSize)))
+			if err != nil {
+				return nil, err
+			}
+			if page.Next == seq {
+				break
+			}
+
+			for i := range page.Updates {
+				u := &page.Updates[i]
+				if page.Seqs[i] <= end && u.Op == fold.Append && u.Type != record.TypeRecordDead &&
+					s.lease.covers(u.Tenant, u.Run) && !s.horizon.excludes(u.Time.UnixMicro()) {
+					w = new(witnessOf(&u.Event))
+				}
+			}
+			seq = page.Next
+		}
+		end = start
+	}
+	return w, err
+}
+
+// latestPruned returns the latest of the pruned events that PostgreSQL has, or nil. It reads one row of each range.
+func (s *session) latestPruned(ctx context.Context) (best *witness, err error) {
+	const query = "SELECT r.tenant, r.node, r.run, r.branch, found.* FROM " + rangesSQL +
+		", LATERAL (" + lastEventSQL + ") found ORDER BY found.time DESC LIMIT 1"
+
+	err = s.fold.EachDatedRange(ctx, func(pruned []fold.DatedRange) error {
+		_, ranges := coveredRanges(pruned, s.lease.covers)
+		return s.transact(ctx, func(ctx context.Context, tx pgx.Tx) error {
+			var w witness
+			columns := []any{&w.Tenant, &w.Node, &w.Run, &w.Branch, &w.LSN, (*timestamp)(&w.TimeUS)}
+			return eachRow(ctx, tx, query, rangeArgs(ranges), columns, func() {
+				if !s.horizon.excludes(w.TimeUS) && w.TimeUS >= cmp.Or(best, &w).TimeUS {
+					best = &w
+				}
+			})
+		})
+	})
+	if err != nil {
+		return nil, fmt.Errorf("look for pruned events in postrider.events: %w", err)
+	}
+	return best, nil
+}
