@@ -38,12 +38,12 @@ package fold
 //	apply       parses messages, and stores a batch in one transaction
 //	feed        decides which events are visible, and writes and reads the change feed
 //	loss        finds the events that a node deleted before they arrived
-//	monitor     tracks node presence, reports missing events, and sends confirmations to the nodes
+//	monitor     tracks node presence, polls the nodes, and reports missing events
 //	query       reads runs, events, branches, nodes and gaps
 //	repair      finds gaps, and requests heads and resends
 //	retention   prunes old events, and forgets expired runs
-//	subscriber  runs the broker session
+//	subscriber  runs the broker session, and chooses the topic of each request
 //	verify      checks the stored events, alone or against a node's database
 //
 // fold.go opens the database, upgrade.go fills the tables of newer schema versions, and lineage.go reads the histories
-// of a run. subscriber_legacy.go has the functions that serve only 0.1.0 nodes.
+// of a run. The files named *_legacy.go serve only 0.1.0 nodes.
