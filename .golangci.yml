@@ -32,7 +32,7 @@ linters:
       rules:
         driver:
           list-mode: lax
-          files: ["$all", "!**/internal/sqlite/*.go"]
+          files: ["$all", "!**/internal/sqlite/*.go", "!**/internal/test/sqlsteps/*.go"]
           deny:
             - pkg: modernc.org
               desc: only internal/sqlite may import the driver

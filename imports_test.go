@@ -191,6 +191,7 @@ var arrows = map[string][]string{
 	"internal/test/compat":    {},
 	"internal/test/e2e":       {},
 	"internal/test/leaktest":  {},
+	"internal/test/sqlsteps":  {},
 	"internal/test/llmtest":   {},
 	"internal/test/bintest":   {},
 	"internal/test/testsize":  {},
@@ -238,7 +239,7 @@ var arrows = map[string][]string{
 
 // onlyImporters maps an external import prefix to the packages that may use it. This confines each technology to few packages.
 var onlyImporters = map[string][]string{
-	"modernc.org/":                     {"internal/sqlite"},
+	"modernc.org/":                     {"internal/sqlite", "internal/test/sqlsteps"},
 	"github.com/eclipse/paho.mqtt":     {"internal/mqtt"},
 	"github.com/mochi-mqtt/":           {"internal/mqtt/devbroker"},
 	"github.com/jackc/":                {"internal/postgres", "internal/test/pgtest"},

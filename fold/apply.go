@@ -56,7 +56,8 @@ type batch struct {
 	result    Result
 	branches  map[branchName]*branchRow
 	epochs    map[epochKey]bool // rows that table epoch is known to have
-	regrouped bool              // the databases of a node may have changed
+	regrouped map[int64]string  // names of the nodes whose databases may have changed
+	nodes     map[string]nodeRow
 	conflicts []conflict
 	suspects  map[int64]bool // runs to search for losses
 	lost      []Finding      // new losses
@@ -74,7 +75,14 @@ func (f *Fold) Apply(ctx context.Context, arrived []Arrived) (Result, error) {
 
 	var b *batch
 	err := f.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
-		b = &batch{f: f, branches: map[branchName]*branchRow{}, epochs: map[epochKey]bool{}, suspects: map[int64]bool{}}
+		b = &batch{
+			f:         f,
+			branches:  map[branchName]*branchRow{},
+			epochs:    map[epochKey]bool{},
+			regrouped: map[int64]string{},
+			nodes:     map[string]nodeRow{},
+			suspects:  map[int64]bool{},
+		}
 		if b.feed, err = f.beginFeed(ctx, tx); err != nil {
 			return err
 		}
@@ -120,8 +128,8 @@ func (f *Fold) reportBatch(ctx context.Context, b *batch) {
 	f.metrics.count(b.result)
 	f.logLosses(b.lost)
 
-	if b.regrouped {
-		if err := f.reportSharedNames(ctx); err != nil && ctx.Err() == nil {
+	for node, name := range b.regrouped {
+		if err := f.reportRegrouped(ctx, node, name); err != nil && ctx.Err() == nil && f.throttle.Allow("databases") {
 			f.log.Warn("cannot count the databases of each node", "err", err)
 		}
 	}
@@ -289,7 +297,7 @@ func (b *batch) branch(ctx context.Context, tx *sqlite.Tx, r *record.Record, exp
 
 	if row.id == 0 || r.DB > row.db || r.Epoch > row.epoch || r.Gen > row.gen {
 		var err error
-		if row.node, err = upsertNode(ctx, tx, r.Node, r.Epoch); err != nil {
+		if row.node, err = b.upsertNode(ctx, tx, r.Node, r.Epoch); err != nil {
 			return nil, err
 		}
 		if row.run, err = upsertRun(ctx, tx, r.Key.Tenant, r.Key.Run, row.node); err != nil {

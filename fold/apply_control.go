@@ -32,7 +32,7 @@ func (b *batch) applyControl(ctx context.Context, tx *sqlite.Tx, a *Arrived) err
 // request, so the cursor advances only if the reply starts at or before it.
 func (b *batch) applyHeads(ctx context.Context, tx *sqlite.Tx, a *Arrived) error {
 	where, h := a.control.topic, a.control.heads
-	node, err := upsertNode(ctx, tx, h.Node, h.Epoch)
+	node, err := b.upsertNode(ctx, tx, h.Node, h.Epoch)
 	if err != nil {
 		return err
 	}
@@ -173,7 +173,7 @@ func applyHead(ctx context.Context, tx *sqlite.Tx, branch int64, h *control.Head
 
 // applyHole records which events of a branch will never arrive. A hole only grows.
 func (b *batch) applyHole(ctx context.Context, tx *sqlite.Tx, where record.Topic, h *control.Hole) error {
-	node, err := upsertNode(ctx, tx, where.Node, 0)
+	node, err := b.upsertNode(ctx, tx, where.Node, 0)
 	if err != nil {
 		return err
 	}

@@ -104,8 +104,18 @@ func (b *batch) regroupAfter(ctx context.Context, tx *sqlite.Tx, node int64, ins
 		return err
 	}
 
-	b.regrouped = true
-	b.feed.regrouped[node] = true
+	var name string
+	var epochs int
+	err = tx.Get(ctx, "SELECT name, (SELECT count(*) FROM epoch WHERE node = ?1) FROM node WHERE id = ?1",
+		[]any{node}, &name, &epochs)
+	if err != nil {
+		return err
+	}
+	if epochs > 1 { // a node's first epoch changes nothing about its other rows
+		b.regrouped[node] = name
+		b.feed.regrouped[node] = true
+	}
+
 	for _, query := range regroupSQL {
 		if _, _, err := tx.Exec(ctx, query, node, node); err != nil {
 			return fmt.Errorf("group epochs by database: %w", err)
@@ -117,7 +127,7 @@ func (b *batch) regroupAfter(ctx context.Context, tx *sqlite.Tx, node int64, ins
 // applyBirth records the database that a node announces. A birth without a database ID says nothing about history,
 // because its epoch may belong to a restored database or to a new one.
 func (b *batch) applyBirth(ctx context.Context, tx *sqlite.Tx, m *control.Birth) error {
-	node, err := upsertNode(ctx, tx, m.Node, m.Epoch)
+	node, err := b.upsertNode(ctx, tx, m.Node, m.Epoch)
 	if err != nil {
 		return err
 	}
@@ -181,45 +191,52 @@ func sharedDatabases(ctx context.Context, tx *sql.Tx) (list []Database, err erro
 	return list, rows.Err()
 }
 
-// reportSharedNames logs each node name that has gained a database since the last call, and updates the metric.
-func (f *Fold) reportSharedNames(ctx context.Context) error {
-	f.regroups.Add(1)
+// reportRegrouped notes that a node's epochs may have been regrouped.
+func (f *Fold) reportRegrouped(ctx context.Context, node int64, name string) error {
+	f.mu.Lock()
+	f.regroupedAt[name] = f.regroups.Add(1)
+	f.mu.Unlock()
 
-	rows, err := f.store.Query(ctx, `
-		SELECT n.name, count(DISTINCT e.owner) AS databases
-		FROM epoch e
-		JOIN node n ON n.id = e.node
-		GROUP BY e.node
-		HAVING databases > 1`)
-	if err != nil {
-		return err
-	}
-	defer rows.Close()
+	return f.countDatabases(ctx, node, node, func(node string, databases int) {
+		f.log.Warn("more than one database has used this node name; the fold keeps all their histories",
+			"node", node, "databases", databases)
+	})
+}
 
-	shared := map[string]int{}
-	for rows.Next() {
-		var node string
-		var databases int
-		if err := rows.Scan(&node, &databases); err != nil {
-			return err
-		}
-		shared[node] = databases
-	}
-	if err := rows.Err(); err != nil {
-		return err
-	}
-
+// regroupsOf returns a number that changes whenever a node's epochs may have been regrouped.
+func (f *Fold) regroupsOf(node string) int64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	return f.regroupedAt[node]
+}
 
-	for node, databases := range shared {
-		if f.sharedNames != nil && databases > f.sharedNames[node] {
-			f.log.Warn("more than one database has used this node name; the fold keeps all their histories",
-				"node", node, "databases", databases)
-		}
-	}
+// countDatabases updates Fold.sharedNames and its metric for the nodes whose row ID is between first and last. It calls
+// gained for each shared name that has gained a database.
+func (f *Fold) countDatabases(ctx context.Context, first, last int64, gained func(node string, databases int)) error {
+	return sqlite.EachRow(ctx, f.store, "count the databases of each node", `
+		SELECT n.name, count(DISTINCT e.owner)
+		FROM epoch e
+		CROSS JOIN node n ON n.id = e.node
+		WHERE e.node BETWEEN ? AND ?
+		GROUP BY e.node`,
+		[]any{first, last},
+		func(rows *sql.Rows) error {
+			var node string
+			var databases int
+			if err := rows.Scan(&node, &databases); err != nil {
+				return err
+			}
 
-	f.sharedNames = shared
-	f.metrics.sharedNames.Set(float64(len(shared)))
-	return nil
+			f.mu.Lock()
+			defer f.mu.Unlock()
+
+			if databases > max(f.sharedNames[node], 1) {
+				gained(node, databases)
+			}
+			if f.sharedNames[node] = databases; databases == 1 {
+				delete(f.sharedNames, node)
+			}
+			f.metrics.sharedNames.Set(float64(len(f.sharedNames)))
+			return nil
+		})
 }

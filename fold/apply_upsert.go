@@ -2,31 +2,42 @@ package fold
 
 import (
 	"context"
+	"database/sql"
+	"errors"
 
 	"postrider/internal/record"
 	"postrider/internal/record/control"
 	"postrider/internal/sqlite"
 )
 
-// upsertNode finds or creates the row of a node, and raises its epoch.
-func upsertNode(ctx context.Context, tx *sqlite.Tx, name string, epoch int64) (id int64, err error) {
-	err = tx.Get(ctx, `
-		INSERT INTO node (name, epoch)
-		VALUES (?, ?)
-		ON CONFLICT (name) DO UPDATE SET epoch = max(epoch, excluded.epoch)
-		RETURNING id`,
-		[]any{name, epoch}, &id)
-	return id, err
+// nodeRow is a row of table node.
+type nodeRow struct{ id, epoch int64 }
+
+// upsertNode finds or creates the row of a node, and raises its epoch. Like upsertRun, it reads first, because an upsert
+// that changes nothing still costs several times as much.
+func (b *batch) upsertNode(ctx context.Context, tx *sqlite.Tx, name string, epoch int64) (id int64, err error) {
+	row, found := b.nodes[name]
+	if !found {
+		err = tx.Get(ctx, "SELECT id, epoch FROM node WHERE name = ?", []any{name}, &row.id, &row.epoch)
+	}
+
+	switch {
+	case errors.Is(err, sql.ErrNoRows):
+		_, row.id, err = tx.Exec(ctx, "INSERT INTO node (name, epoch) VALUES (?, ?)", name, epoch)
+	case err == nil && epoch > row.epoch:
+		_, _, err = tx.Exec(ctx, "UPDATE node SET epoch = ? WHERE id = ?", epoch, row.id)
+	}
+
+	b.nodes[name] = nodeRow{row.id, max(row.epoch, epoch)}
+	return row.id, err
 }
 
 // upsertRun finds or creates the row of a node's run.
 func upsertRun(ctx context.Context, tx *sqlite.Tx, tenant, name string, node int64) (id int64, err error) {
-	err = tx.Get(ctx, `
-		INSERT INTO run (tenant, name, node)
-		VALUES (?, ?, ?)
-		ON CONFLICT (tenant, name, node) DO UPDATE SET node = excluded.node
-		RETURNING id`,
-		[]any{tenant, name, node}, &id)
+	err = tx.Get(ctx, "SELECT id FROM run WHERE tenant = ? AND name = ? AND node = ?", []any{tenant, name, node}, &id)
+	if errors.Is(err, sql.ErrNoRows) {
+		_, id, err = tx.Exec(ctx, "INSERT INTO run (tenant, name, node) VALUES (?, ?, ?)", tenant, name, node)
+	}
 	return id, err
 }
 

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"os"
 	"strings"
 	"sync"
@@ -46,7 +47,7 @@ type Fold struct {
 	// confirmedBranches has the row ID of every branch with rows in table confirmed. It may also have others.
 	confirmedBranches sync.Map
 
-	regroups atomic.Int64 // counts the batches that may have changed which database a branch belongs to
+	regroups atomic.Int64 // counts the changes that may affect which database a branch belongs to
 
 	spans spanCache
 
@@ -54,6 +55,7 @@ type Fold struct {
 	cached      map[branchName]branchRow // holds committed rows only
 	cachedAt    int64                    // feed.forgets when those rows were read
 	sharedNames map[string]int           // number of databases, for each node name that has several
+	regroupedAt map[string]int64         // the value of regroups after each node's last change
 }
 
 // Open opens the fold database at path, and creates it if Options.Store.Create is set. The error wraps ErrOtherName if
@@ -76,7 +78,13 @@ func Open(ctx context.Context, path string, o Options) (*Fold, error) {
 		return nil, err
 	}
 
-	f := &Fold{store: store, log: o.Logger.With("component", "fold"), cached: map[branchName]branchRow{}}
+	f := &Fold{
+		store:       store,
+		log:         o.Logger.With("component", "fold"),
+		cached:      map[branchName]branchRow{},
+		sharedNames: map[string]int{},
+		regroupedAt: map[string]int64{},
+	}
 	if err := f.load(ctx, o); err != nil {
 		return nil, errors.Join(fmt.Errorf("open fold %s: %w", path, err), store.Close())
 	}
@@ -99,7 +107,8 @@ func (f *Fold) load(ctx context.Context, o Options) error {
 		return err
 	}
 
-	return errors.Join(f.loadConfirmedBranches(ctx), f.reportSharedNames(ctx))
+	f.regroups.Add(1) // table undecided may have rows
+	return errors.Join(f.loadConfirmedBranches(ctx), f.countDatabases(ctx, 0, math.MaxInt64, func(string, int) {}))
 }
 
 func schema(name string) sqlite.Schema {

@@ -48,14 +48,15 @@ type lagMeter struct {
 	gauge    prometheus.Gauge
 	throttle retry.Throttle
 
-	mu      sync.Mutex
-	origin  time.Time // delays are measured from here, so that they follow the monotonic clock
-	nodes   map[string]*nodeLag
-	period  lagTotals
-	storing time.Time // when the current batch began; zero between batches
-	late    bool      // in the last period
-	score   int       // from 0 to lagPeriods
-	trouble string
+	mu        sync.Mutex
+	origin    time.Time // delays are measured from here, so that they follow the monotonic clock
+	nodes     map[string]*nodeLag
+	period    lagTotals
+	storing   time.Time // when the current batch began; zero between batches
+	fullSince time.Time // when the current series of full batches began; zero if the last batch was not full
+	late      bool      // in the last period
+	score     int       // from 0 to lagPeriods
+	trouble   string
 
 	overtakenAt time.Time // when an event last arrived after its heads
 	reached     time.Time // the queue has delivered what was published before this time
@@ -96,7 +97,7 @@ func (l *lagMeter) connected() {
 	defer l.mu.Unlock()
 
 	clear(l.nodes)
-	l.origin, l.storing = l.now(), time.Time{}
+	l.origin, l.storing, l.fullSince = l.now(), time.Time{}, time.Time{}
 	l.period = lagTotals{start: l.origin}
 }
 
@@ -117,6 +118,11 @@ func (l *lagMeter) stored(arrived []Arrived) {
 	p.batches++
 	p.fullBatches += int(bit(len(arrived) >= maxBatch))
 	p.messages += len(arrived)
+	if len(arrived) < maxBatch {
+		l.fullSince = time.Time{}
+	} else if l.fullSince.IsZero() {
+		l.fullSince = l.storing
+	}
 	l.storing = time.Time{}
 
 	for i := range arrived {
@@ -186,14 +192,17 @@ func (l *lagMeter) queueDelay() (delay time.Duration) {
 	if !l.storing.IsZero() {
 		free = l.storing
 	}
-	if free.Sub(l.overtakenAt) > overtakenFor {
-		return now.Sub(free)
+	if free.Sub(l.overtakenAt) <= overtakenFor {
+		delay = now.Sub(l.reached)
+	}
+	if !l.fullSince.IsZero() && !l.storing.IsZero() {
+		delay = max(delay, now.Sub(l.fullSince))
 	}
 
-	if delay = now.Sub(l.reached); !l.late {
+	if !l.late {
 		delay = min(delay, maxUnprovenDelay)
 	}
-	return delay
+	return max(delay, now.Sub(free))
 }
 
 // check returns why the fold is falling behind, or "". An idle fold must call it regularly, so that it recovers.

@@ -19,6 +19,7 @@ type missingRange struct {
 	tenant string
 	branch int64 // row id
 	latest int64 // the latest epoch of the branch's database
+	tail   bool  // only heads show that it exists, so its events may still be queued at the broker
 	control.Range
 
 	// hasMark means that a mark is stored for the range's only event. runID is set only in that case.
@@ -90,12 +91,13 @@ func (d *gapCheck) findMissing(ctx context.Context, tx sqlite.ReadTx) (list []mi
 
 	for i := range all {
 		l := &all[i]
-		add := func(confirm bool) func(segment, int64, int64) {
+		add := func(confirm, tail bool) func(segment, int64, int64) {
 			return func(p segment, from, to int64) {
 				list = append(list, missingRange{
 					tenant: d.tenant,
 					branch: p.branch,
 					latest: l.latest,
+					tail:   tail,
 					Range: control.Range{
 						Node:    d.node,
 						DB:      databaseID(l.owner),
@@ -110,27 +112,27 @@ func (d *gapCheck) findMissing(ctx context.Context, tx sqlite.ReadTx) (list []mi
 		}
 
 		if !l.known {
-			if err := l.segments[0].findMissingStart(ctx, tx, add(false)); err != nil {
+			if err := l.segments[0].findMissingStart(ctx, tx, add(false, false)); err != nil {
 				return nil, err
 			}
 			continue
 		}
 
-		skipped, err := l.findMissing(ctx, tx, add(false))
+		skipped, err := l.findMissing(ctx, tx, add(false, false), add(false, true))
 		if err != nil {
 			return nil, err
 		}
-		if err := l.findDisputed(ctx, tx, skipped, add(true)); err != nil {
+		if err := l.findDisputed(ctx, tx, skipped, add(true, false)); err != nil {
 			return nil, err
 		}
 	}
 	return list, nil
 }
 
-// findMissing calls add for each missing range of a live lineage. skipped is the first stored event that the next
-// event's prevlsn skips, or 0 if there is none.
+// findMissing calls add for each gap of a live lineage, and addTail for its missing last events. skipped is the first
+// stored event that the next event's prevlsn skips, or 0 if there is none.
 func (l *lineage) findMissing(
-	ctx context.Context, tx sqlite.ReadTx, add func(p segment, from, to int64),
+	ctx context.Context, tx sqlite.ReadTx, add, addTail func(p segment, from, to int64),
 ) (skipped int64, err error) {
 	last := int64(0)
 	for _, p := range l.segments {
@@ -175,7 +177,7 @@ func (l *lineage) findMissing(
 	if waived, err := isWaived(ctx, tx, l.segments, end); err != nil || waived {
 		return skipped, err
 	}
-	add(live, from, end)
+	addTail(live, from, end)
 	return skipped, nil
 }
 

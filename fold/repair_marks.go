@@ -105,11 +105,11 @@ func listMarkRetries(ctx context.Context, tx *sql.Tx) (open, finished []missingR
 			p.latest,
 			e.mark AND NOT EXISTS (SELECT 1 FROM hole o WHERE o.branch = b.id AND v.lsn BETWEEN o.lo AND o.hi)
 		FROM vain v
-		JOIN record e ON e.branch = v.branch AND e.lsn = v.lsn AND e.shown = 1
-		JOIN branch b ON b.id = v.branch
-		JOIN run r ON r.id = b.run
-		JOIN node n ON n.id = r.node
-		JOIN epoch p ON p.node = n.id AND p.db = b.db AND p.epoch = b.epoch
+		CROSS JOIN record e ON e.branch = v.branch AND e.lsn = v.lsn AND e.shown = 1
+		CROSS JOIN branch b ON b.id = v.branch
+		CROSS JOIN run r ON r.id = b.run
+		CROSS JOIN node n ON n.id = r.node
+		CROSS JOIN epoch p ON p.node = n.id AND p.db = b.db AND p.epoch = b.epoch
 		WHERE e.mark = 0 OR v.times < ?
 		LIMIT ?`,
 		maxFailedResends, scanLimit)

@@ -29,8 +29,8 @@ const (
 //	            └────────────────────────────┴───────────────────────────────────────────────────────────┘
 type rangeRequester struct {
 	*requester
-	runs     map[int64]*openRun
 	nodes    map[string]*nodeQueue
+	shared   sharedWindow
 	waiting  map[int][]*openRun // by tick; an entry is stale unless the run's dueAt matches
 	ended    []*openRun         // runs whose requests were answered or lost
 	complete []gapCheck         // to delete from table doubt
@@ -39,7 +39,7 @@ type rangeRequester struct {
 	retries    map[int64][]missingRange // marks whose events are wanted, by run
 	changed    bool                     // retries may be out of date
 	traffic    int64                    // see observations
-	regroups   int64                    // Fold.regroups when the runs were last woken
+	delay      int                      // lagMeter.queueDelay at the last tick, in ticks
 	repaired   bool                     // a requested event has arrived
 	checks     int                      // number of runs checked so far
 }
@@ -57,6 +57,7 @@ type rangeState struct {
 	branch, to int64
 	confirm    bool
 	from       int64 // start of the range in the last check
+	foundAt    int   // tick of the first check
 	attempts   int   // requests since the last progress
 	notBefore  int   // tick
 	requested  bool  // the check after the last request has yet to happen
@@ -69,7 +70,6 @@ type rangeState struct {
 func newRangeRequester(r *requester) rangeRequester {
 	return rangeRequester{
 		requester:  r,
-		runs:       map[int64]*openRun{},
 		nodes:      map[string]*nodeQueue{},
 		waiting:    map[int][]*openRun{},
 		queuedSeen: -1,
@@ -83,6 +83,7 @@ func (r *rangeRequester) observe(o observations) {
 	for node := range o.resent {
 		if n := r.nodes[node]; n != nil {
 			n.heard(r.tick)
+			r.shared.heardAt = r.tick
 		}
 	}
 
@@ -98,8 +99,10 @@ func (r *rangeRequester) observe(o observations) {
 					q.state.answered = true
 					q.state.busy = c.traffic-q.traffic > busyTraffic
 				}
+				r.shared.answer(q.number, r.tick)
 				r.end(q.run)
 			}
+			r.shared.enqueue(n)
 		}
 	}
 }
@@ -130,21 +133,29 @@ func (r *rangeRequester) timeout(node string) int {
 }
 
 func (r *rangeRequester) onTick(ctx context.Context) error {
+	r.delay = int(r.s.lag.queueDelay() / r.s.tickInterval())
 	for _, run := range r.waiting[r.tick] {
 		if run.dueAt == r.tick {
 			n := r.nodes[run.node]
 			run.dueAt = 0
 			n.ready = append(n.ready, run)
+			r.shared.enqueue(n)
 		}
 	}
 	delete(r.waiting, r.tick)
 
+	r.shared.release(r.tick, r.delay)
 	for name, n := range r.nodes {
-		for _, w := range n.expire(r.tick, r.timeout(name)) {
+		if len(n.runs) == 0 {
+			continue
+		}
+
+		for _, w := range n.expire(r.tick, r.timeout(name)+r.delay) {
 			r.end(w.run)
 		}
+		r.shared.enqueue(n)
+		r.wakeRuns(name, n)
 	}
-	r.wakeReconnected()
 
 	err := r.s.fold.dequeueGapChecks(ctx, r.complete)
 	if err == nil {
@@ -153,31 +164,28 @@ func (r *rangeRequester) onTick(ctx context.Context) error {
 	return errors.Join(err, r.pollGapChecks(ctx), r.pollRetries(ctx))
 }
 
-// wakeReconnected resets the backoff of the runs whose node has connected again. It also wakes the runs that wait for
-// their database, if the fold has changed its view of which branches belong to which database.
-func (r *rangeRequester) wakeReconnected() {
-	woken := map[string]bool{}
-	for name, n := range r.nodes {
-		if state, _ := r.s.presence.get(name); state.connects != n.connects {
-			n.connects = state.connects
-			n.timeoutFactor = 1
-			woken[name] = true
-		}
-	}
-
-	regroups := r.s.fold.regroups.Load()
-	if len(woken) == 0 && regroups == r.regroups {
+// wakeRuns resets the backoff of a node's runs if it has connected again. It also wakes the runs that wait for their
+// database, if the fold has changed its view of which branches belong to which database.
+func (r *rangeRequester) wakeRuns(name string, n *nodeQueue) {
+	state, _ := r.s.presence.get(name)
+	regroups := r.s.fold.regroupsOf(name)
+	reconnected := state.connects != n.connects
+	if !reconnected && regroups == n.regroups {
 		return
 	}
-	r.regroups = regroups
 
-	for _, run := range r.runs {
-		if woken[run.node] {
+	n.connects, n.regroups = state.connects, regroups
+	if reconnected {
+		n.timeoutFactor = 1
+	}
+
+	for _, run := range n.runs {
+		if reconnected {
 			for _, s := range run.states {
 				s.attempts, s.notBefore = 0, 0
 			}
 		}
-		if run.dueAt == never || woken[run.node] && run.dueAt > r.tick+1 {
+		if run.dueAt == never || reconnected && run.dueAt > r.tick+1 {
 			r.wait(run, r.tick+1)
 		}
 	}
@@ -190,15 +198,16 @@ func (r *rangeRequester) open(d gapCheck) {
 		return
 	}
 
-	if r.nodes[d.node] == nil {
-		state, _ := r.s.presence.get(d.node)
-		r.nodes[d.node] = newNodeQueue(state.connects)
+	n := r.nodes[d.node]
+	if n == nil {
+		n = newNodeQueue()
+		r.nodes[d.node] = n
 	}
 
-	run := r.runs[d.run]
+	run := n.runs[d.run]
 	if run == nil {
 		run = &openRun{gapCheck: d, dueAt: never}
-		r.runs[d.run] = run
+		n.runs[d.run] = run
 	}
 
 	run.times = max(run.times, d.times)
@@ -232,7 +241,7 @@ func (r *rangeRequester) pollRetries(ctx context.Context) error {
 	retries := map[int64][]missingRange{}
 	for _, m := range list {
 		retries[m.runID] = append(retries[m.runID], m)
-		if r.runs[m.runID] == nil || !slices.Contains(r.retries[m.runID], m) {
+		if n := r.nodes[m.Node]; n == nil || n.runs[m.runID] == nil || !slices.Contains(r.retries[m.runID], m) {
 			r.open(gapCheck{run: m.runID, tenant: m.tenant, node: m.Node, name: m.Run})
 		}
 	}
@@ -242,45 +251,32 @@ func (r *rangeRequester) pollRetries(ctx context.Context) error {
 	return nil
 }
 
-// request checks the runs whose requests have ended, and fills the windows of the nodes.
+// request checks the runs whose requests have ended, and fills the shared window. The nodes take turns.
 func (r *rangeRequester) request(ctx context.Context) (err error) {
 	for ended := range slices.Chunk(r.ended, checksPerQuery) {
 		err = errors.Join(err, r.check(ctx, ended))
 	}
 	r.ended = nil
 
-	room := r.sharedRoom()
 	requests := map[partition][]control.Range{}
-	for _, n := range r.nodes {
-		if n.load > int(n.window)*3/4 { // wait for enough room to fill some messages
-			continue
+	for lastCheck := r.checks + maxWindow; err == nil; {
+		n, room := r.shared.next()
+		if n == nil {
+			break
+		}
+		if r.checks >= lastCheck { // let the ticks and the replies have their turn
+			r.stepSoon()
+			break
 		}
 
-		for checks := 0; room > 0 && err == nil; {
-			if len(n.ready) > 0 && len(n.wanted) < checksPerQuery/4 {
-				checks++
-				if checks > maxWindow/checksPerQuery { // let the other nodes and the ticks have their turn
-					r.stepSoon()
-					break
-				}
+		finished, checks := false, r.checks
+		if finished, err = r.takeTurn(ctx, n, room, requests); !finished {
+			break
+		}
 
-				runs := n.ready[:min(len(n.ready), checksPerQuery)]
-				n.ready = n.ready[len(runs):]
-				err = r.check(ctx, runs)
-				continue
-			}
-
-			if len(n.wanted) == 0 {
-				break
-			}
-			q, ok := n.take(room, r.tick, r.traffic)
-			if !ok {
-				break
-			}
-
-			p := partition{q.tenant, record.Partition(q.tenant, q.Run)}
-			requests[p] = append(requests[p], q.Range)
-			room -= q.cost()
+		r.shared.endTurn(n)
+		if r.checks > checks && len(n.wanted) == 0 { // otherwise it waits for a reply
+			r.shared.enqueue(n)
 		}
 	}
 
@@ -290,16 +286,34 @@ func (r *rangeRequester) request(ctx context.Context) (err error) {
 	return err
 }
 
-// sharedRoom returns the part of maxWindow that the requests in flight leave free. Silent nodes do not count, so that
-// they cannot block the others.
-func (r *rangeRequester) sharedRoom() int {
-	room := maxWindow
-	for name, n := range r.nodes {
-		if n.load > 0 && n.timeoutFactor == 1 && r.tick-n.heardAt <= min(r.timeout(name), ticksPerAsk) {
-			room -= n.load
-		}
+// takeTurn adds a node's next ranges to requests, up to its share. The turn is not finished if the node must wait for
+// room in the shared window.
+func (r *rangeRequester) takeTurn(
+	ctx context.Context, n *nodeQueue, room int, requests map[partition][]control.Range,
+) (finished bool, err error) {
+	limit := min(int(n.window), r.shared.share())
+	if n.load > limit*3/4 { // wait for enough room to fill some messages
+		return true, nil
 	}
-	return room
+
+	if len(n.ready) > 0 && len(n.wanted) < checksPerQuery/4 {
+		runs := n.ready[:min(len(n.ready), checksPerQuery, limit)]
+		n.ready = n.ready[len(runs):]
+		err = r.check(ctx, runs)
+	}
+
+	for taken := false; len(n.wanted) > 0; taken = true {
+		q, ok := n.take(min(room, limit-n.load), limit/minWindow, r.shared.requests+1, r.tick, r.traffic)
+		if !ok {
+			return taken || room >= limit-n.load, err
+		}
+
+		p := partition{q.tenant, record.Partition(q.tenant, q.Run)}
+		requests[p] = append(requests[p], q.Range)
+		r.shared.add(&q)
+		room -= q.cost()
+	}
+	return true, err
 }
 
 // check finds the missing ranges of runs that have no outstanding requests, and decides what to do about each.
@@ -345,7 +359,7 @@ func (r *rangeRequester) updateStates(run *openRun, missing []missingRange) (fai
 	old := run.states
 	run.states = make([]*rangeState, len(missing))
 	for i, m := range missing {
-		s := &rangeState{branch: m.branch, to: m.To, confirm: m.Confirm, from: m.From}
+		s := &rangeState{branch: m.branch, to: m.To, confirm: m.Confirm, from: m.From, foundAt: r.tick}
 		k := slices.IndexFunc(old, func(o *rangeState) bool {
 			return o.branch == s.branch && o.to == s.to && o.confirm == s.confirm
 		})
@@ -410,13 +424,13 @@ func (r *rangeRequester) countFailures(ctx context.Context, failed []*rangeState
 // schedule passes a run's due ranges to its node's queue. If there are none, the run waits, or is closed if it is
 // complete.
 func (r *rangeRequester) schedule(run *openRun, missing []missingRange) {
+	n := r.nodes[run.node]
 	if len(missing) == 0 {
-		delete(r.runs, run.run)
+		delete(n.runs, run.run)
 		r.complete = append(r.complete, run.gapCheck)
 		return
 	}
 
-	n := r.nodes[run.node]
 	next := never
 	node, known := r.s.presence.get(run.node)
 	for i, m := range missing {
@@ -427,6 +441,8 @@ func (r *rangeRequester) schedule(run *openRun, missing []missingRange) {
 		case m.Mark && m.hasMark: // the retry has ended, and the next poll removes it
 			s.failures = 0
 			next = min(next, r.tick+2)
+		case m.tail && r.delay > 0 && r.tick <= s.foundAt+r.delay: // heads have overtaken the events in the queue
+			next = min(next, s.foundAt+r.delay+1)
 		case s.notBefore > r.tick:
 			next = min(next, s.notBefore)
 		default:
@@ -447,6 +463,7 @@ func (r *rangeRequester) schedule(run *openRun, missing []missingRange) {
 	if run.outstanding == 0 {
 		r.wait(run, next)
 	}
+	r.shared.enqueue(n)
 }
 
 // idle reports whether only a new message can give onTick work. Runs that wait for their node to connect do not count.

@@ -197,8 +197,8 @@ func TestCatchUpRequestsEachRunOnce(t *testing.T) {
 		if most := 4*record.Partitions + runs/simPage; m.headsRequests > most {
 			t.Errorf("%d runs: %d heads requests, want at most %d", runs, m.headsRequests, most)
 		}
-		if left, _, err := m.f.listGapChecks(t.Context(), -1); len(left) > 0 || len(m.r.ranges.runs) > 0 || err != nil {
-			t.Errorf("%d runs: %d are still queued and %d open: %v", runs, len(left), len(m.r.ranges.runs), err)
+		if left, _, err := m.f.listGapChecks(t.Context(), -1); len(left) > 0 || len(m.r.ranges.nodes["n"].runs) > 0 || err != nil {
+			t.Errorf("%d runs: %d are still queued and %d open: %v", runs, len(left), len(m.r.ranges.nodes["n"].runs), err)
 		}
 	}
 }

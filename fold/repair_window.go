@@ -31,7 +31,7 @@ type wantedRange struct {
 type request struct {
 	wantedRange
 	last    bool  // the piece ends the range
-	number  int64 // counts the node's requests
+	number  int64 // counts the requests to all nodes
 	sentAt  int   // tick
 	traffic int64 // observations.traffic when it was sent
 }
@@ -42,33 +42,36 @@ func (q *request) cost() int { return int(q.To-q.From) + 2 }
 // nodeQueue holds the runs and requests of one node name. Each node has its own, so that a slow node does not delay
 // others.
 type nodeQueue struct {
+	runs     map[int64]*openRun
 	ready    []*openRun    // due for a check, which waits until the window has room so that its result is fresh
 	wanted   []wantedRange // checked, but not yet requested
 	inFlight []request     // oldest first
 	connects int           // presence.connects when the node's runs were last woken
+	regroups int64         // Fold.regroupsOf at that time
+	queued   bool          // it is waiting for its turn in the shared window
 
 	load          int     // total cost of inFlight
 	window        float64 // limit for load
 	threshold     float64 // above this, the window grows slowly
-	requests      int64   // number of the last request
 	answered      int64   // highest number of an answered request
 	heardAt       int     // tick of the last reply message, or of the request that ended an idle period
 	timeoutFactor int     // multiplies the timeout; doubles while the node stays silent
 }
 
-func newNodeQueue(connects int) *nodeQueue {
-	return &nodeQueue{connects: connects, window: initialWindow, threshold: maxWindow, timeoutFactor: 1}
+func newNodeQueue() *nodeQueue {
+	return &nodeQueue{runs: map[int64]*openRun{}, window: initialWindow, threshold: maxWindow, timeoutFactor: 1}
 }
 
 func (n *nodeQueue) heard(tick int) { n.heardAt, n.timeoutFactor = tick, 1 }
 
-// take moves the next piece of the first wanted range to inFlight, if room and the window allow. The rest of the range
-// goes to the back, so that a long range does not delay short ones.
-func (n *nodeQueue) take(room, tick int, traffic int64) (q request, ok bool) {
+// take moves the next piece of the first wanted range to inFlight, if its cost fits into room. A range is not cut
+// into pieces of fewer than minSize LSNs. The rest of the range goes to the back, so that a long range does not delay
+// short ones.
+func (n *nodeQueue) take(room, minSize int, number int64, tick int, traffic int64) (q request, ok bool) {
 	w := n.wanted[0]
-	q = request{wantedRange: w, number: n.requests + 1, sentAt: tick, traffic: traffic}
-	if size := int64(min(maxPieceLSNs, min(room, int(n.window)-n.load)-1)); w.To-w.From >= size {
-		if size < int64(n.window)/minWindow { // not worth a request
+	q = request{wantedRange: w, number: number, sentAt: tick, traffic: traffic}
+	if size := int64(min(maxPieceLSNs, room-1)); w.To-w.From >= size {
+		if size < int64(minSize) {
 			return request{}, false
 		}
 		q.To = w.From + size - 1
@@ -87,7 +90,6 @@ func (n *nodeQueue) take(room, tick int, traffic int64) (q request, ok bool) {
 	}
 	n.inFlight = append(n.inFlight, q)
 	n.load += q.cost()
-	n.requests = q.number
 	return q, true
 }
 
@@ -150,4 +152,91 @@ func (n *nodeQueue) expire(tick, timeout int) (lost []wantedRange) {
 		n.threshold = max(n.window, initialWindow)
 	}
 	return lost
+}
+
+// sharedWindow keeps the requests to all nodes within maxWindow, and gives the nodes turns at filling it.
+type sharedWindow struct {
+	// The nodes that have work, in the order of their turns. Those that were silent get only what the others leave.
+	responsive, silent []*nodeQueue
+
+	charges  []charge // oldest first
+	load     int      // their total cost
+	requests int64    // number of the last request
+	answered int64    // highest number of an answered request
+	heardAt  int      // tick of the last reply message
+}
+
+// charge is a request whose reply may be in the broker's queue.
+type charge struct {
+	number       int64
+	cost, sentAt int
+}
+
+// enqueue gives a node a turn, if it has work. Call it whenever the node gains work, or room in its own window.
+func (w *sharedWindow) enqueue(n *nodeQueue) {
+	if n.queued || len(n.ready)+len(n.wanted) == 0 {
+		return
+	}
+
+	n.queued = true
+	if n.timeoutFactor == 1 {
+		w.responsive = append(w.responsive, n)
+	} else {
+		w.silent = append(w.silent, n)
+	}
+}
+
+// next returns the node whose turn it is and the room that it may use, or nil if there is no node or no room.
+func (w *sharedWindow) next() (n *nodeQueue, room int) {
+	nodes, room := w.responsive, maxWindow-w.load
+	if len(nodes) == 0 {
+		nodes, room = w.silent, maxWindow/2-w.load
+	}
+	if len(nodes) == 0 || room <= 0 {
+		return nil, 0
+	}
+	return nodes[0], room
+}
+
+// endTurn removes the node that next returned.
+func (w *sharedWindow) endTurn(n *nodeQueue) {
+	if len(w.responsive) > 0 && w.responsive[0] == n {
+		w.responsive = w.responsive[1:]
+	} else {
+		w.silent = w.silent[1:]
+	}
+	n.queued = false
+}
+
+// share returns the limit for the load of one node.
+func (w *sharedWindow) share() int {
+	return max(maxWindow/max(len(w.responsive), 1), minWindow)
+}
+
+func (w *sharedWindow) add(q *request) {
+	w.charges = append(w.charges, charge{q.number, q.cost(), q.sentAt})
+	w.load += q.cost()
+	w.requests = q.number
+}
+
+func (w *sharedWindow) answer(number int64, tick int) {
+	w.answered, w.heardAt = max(w.answered, number), tick
+	w.remove(func(c charge) bool { return c.number == number })
+}
+
+// release stops counting the requests whose replies are not in the broker's queue, so that slow and unresponsive nodes
+// cannot block the others. Either a later request was answered, or no reply has arrived for a whole tick and the queue's
+// delay. The requests stay in their node's own window.
+func (w *sharedWindow) release(tick, delay int) {
+	w.remove(func(c charge) bool { return c.number < w.answered || tick-max(c.sentAt, w.heardAt+1) > delay })
+}
+
+func (w *sharedWindow) remove(match func(charge) bool) {
+	w.charges = slices.DeleteFunc(w.charges, func(c charge) bool {
+		if !match(c) {
+			return false
+		}
+		w.load -= c.cost
+		return true
+	})
 }

@@ -200,6 +200,7 @@ CREATE TABLE undecided (
   run         INTEGER NOT NULL REFERENCES run (id),
   PRIMARY KEY (node, tenant, part, run)
 ) STRICT, WITHOUT ROWID;
+CREATE INDEX undecided_run ON undecided (run);        -- for the foreign key check when retention deletes a run
 
 -- The change feed. Each entry has a sequence number. A row holds one retraction, or the appends of consecutive rows of table
 -- record, so a batch that arrives in order takes one row.
