@@ -31,7 +31,8 @@ const (
 	resendPause = 2
 	// firstPolls is the number of polls that introduce the fold to a source. The others are spread over the interval.
 	firstPolls = 2
-	// firstRepliesPerStep limits the messages that new sources are expected to send at once.
+	// firstRepliesPerStep limits the messages that new sources are expected to send at once. Those that are still
+	// outstanding from the last followUp steps count too.
 	firstRepliesPerStep = 2000
 	// unannouncedPolls is how many polls a node without a state may leave unanswered before it counts as offline.
 	unannouncedPolls = 5
@@ -55,6 +56,7 @@ type polledSource struct {
 	dueAt      int  // the step of the next one
 	unanswered int  // polls since the last heads
 	repaired   bool // the next poll ends a repair or a silence
+	expected   int  // messages in the reply to the first poll, until it begins to arrive
 
 	heardSeq int64        // greatest ship sequence in heads since the node came online; -1 if there were none
 	heardAt  int          // the tick of the last heads
@@ -104,12 +106,13 @@ type poller struct {
 	homeTenant string
 	interval   int // steps between the polls of a source
 
-	now     int // ticks since the connection began
-	step    int
-	nodes   map[string]*polledNode
-	sources int                  // how many are polled regularly
-	silent  map[nodeTenant]int64 // with the node's ship sequence
-	retired map[string]bool
+	now         int // ticks since the connection began
+	step        int
+	nodes       map[string]*polledNode
+	sources     int                  // how many are polled regularly
+	outstanding int                  // replies to recent first polls that the last step found outstanding
+	silent      map[nodeTenant]int64 // with the node's ship sequence
+	retired     map[string]bool
 }
 
 // connected starts again for a new connection, on which the broker sends the retained states. Silent sources stay
@@ -209,6 +212,11 @@ func (p *poller) heads(tenant string, h *control.Heads) {
 		s.dueAt, s.repaired = p.step, true
 	}
 
+	if s.expected > 0 && s.polls < firstPolls {
+		s.dueAt = min(s.dueAt, p.step+followUp)
+	}
+	s.expected = 0
+
 	// Heads prove that the topic works now, so they cover every shipment announced so far, whatever range they list.
 	s.heardSeq = max(s.heardSeq, h.Seq, p.nodes[h.Node].state.ShipSeq)
 	s.heardAt, s.unanswered = p.now, 0
@@ -253,8 +261,8 @@ func (p *poller) advance(
 		p.clearSilent()
 	}
 
-	p.sources = 0
-	room := firstRepliesPerStep
+	room := firstRepliesPerStep - p.outstanding
+	p.sources, p.outstanding = 0, 0
 	for name, n := range p.nodes {
 		if n.unannounced && !slices.ContainsFunc(n.sources, (*polledSource).answers) {
 			delete(p.nodes, name)
@@ -272,6 +280,9 @@ func (p *poller) advance(
 			}
 
 			p.sources++
+			if s.polls == 1 && !s.idle && p.step-s.polledAt < followUp {
+				p.outstanding += s.expected
+			}
 			if s.polls == 0 && room <= 0 {
 				continue
 			}
@@ -289,9 +300,10 @@ func (p *poller) advance(
 				unannounced: n.unannounced,
 			}
 			if s.polls == 0 {
-				room -= 1 + len(q.unlisted())
+				s.expected = 1 + len(q.unlisted())
+				room -= s.expected
 			}
-			p.schedule(src, s)
+			p.schedule(src, s, q.probe && !q.unannounced)
 			due = append(due, q)
 		}
 	}
@@ -335,12 +347,14 @@ func (p *poller) awaitAnswer(n *polledNode, s *polledSource, busy bool) (probe b
 
 // schedule counts a poll, and chooses the step of the next. Sources that appear together, as after a restart of the
 // broker, are spread over the interval by their names.
-func (p *poller) schedule(src nodeTenant, s *polledSource) {
+func (p *poller) schedule(src nodeTenant, s *polledSource, awaitsAnswer bool) {
 	s.polls++
 	s.unanswered++
 	s.polledAt = p.step
 
 	switch {
+	case s.polls < firstPolls && awaitsAnswer: // an earlier poll would make the node repeat a reply that is still queued
+		s.dueAt = p.step + p.interval
 	case s.polls < firstPolls || s.repaired:
 		s.dueAt, s.repaired = p.step+followUp, false
 	case s.polls == firstPolls:

@@ -90,6 +90,25 @@ func TestFirstPollsArePaced(t *testing.T) {
 	}
 }
 
+func TestFirstPollsWaitForAFoldThatIsBehind(t *testing.T) {
+	s := newMonitorSim(t, SubscriberOptions{})
+	const perTick = firstRepliesPerStep/(1+record.Partitions) + 1
+	s.announceFleet(20 * perTick)
+
+	polls := map[string]int{}
+	for range 2 * followUp {
+		s.m.observe(make([]Arrived, maxBatch), Result{})
+		for _, m := range s.during(1) {
+			if polls[m.topic.Node]++; polls[m.topic.Node] > 1 {
+				t.Fatalf("%s is polled again before its reply has arrived", m.topic.Node)
+			}
+		}
+	}
+	if len(polls) <= 2*perTick || len(polls) > 4*perTick {
+		t.Errorf("%d first polls in %d s without a reply", len(polls), 2*followUp)
+	}
+}
+
 func TestNodeOfVersion020IsPolledOnTheSharedTopic(t *testing.T) {
 	s := newMonitorSim(t, SubscriberOptions{Partitions: []int{3, 4}})
 	s.answers = true
