@@ -61,6 +61,7 @@ type batch struct {
 	conflicts []conflict
 	suspects  map[int64]bool // runs to search for losses
 	lost      []Finding      // new losses
+	returned  []string       // nodes whose retirement has ended
 	topic     string         // topic of the first malformed message
 	reason    error
 }
@@ -127,6 +128,9 @@ func (f *Fold) reportBatch(ctx context.Context, b *batch) {
 	}
 	f.metrics.count(b.result)
 	f.logLosses(b.lost)
+	for _, node := range b.returned {
+		f.log.Warn("a retired node has returned; monitoring and repair resume", "node", node)
+	}
 
 	for node, name := range b.regrouped {
 		if err := f.reportRegrouped(ctx, node, name); err != nil && ctx.Err() == nil && f.throttle.Allow("databases") {

@@ -14,6 +14,10 @@ const legacyHeadsPage = 256
 
 // applyControl stores the contents of a control message.
 func (b *batch) applyControl(ctx context.Context, tx *sqlite.Tx, a *Arrived) error {
+	if err := b.noteSignOfLife(ctx, tx, a); err != nil {
+		return err
+	}
+
 	switch t := a.control; {
 	case t.birth != nil:
 		if err := b.applyBirth(ctx, tx, t.birth); err != nil {

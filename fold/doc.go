@@ -30,6 +30,7 @@
 //   - Missing events are detected. Events that follow a gap are parked and not shown.
 //   - Events that stay missing, and online nodes that do not answer a probe, degrade [Subscriber.Health] and fail
 //     Verify. So do permanently lost events that were shipped after the fold joined, until [Fold.Accept].
+//     [Fold.Retire] exempts a node until it returns.
 //   - A malformed message never blocks valid events. It is stored separately, counted and acknowledged.
 package fold
 
@@ -42,6 +43,7 @@ package fold
 //	query       reads runs, events, branches, nodes and gaps
 //	repair      finds gaps, and requests heads and resends
 //	retention   prunes old events, and forgets expired runs
+//	retire      stops monitoring a node until it returns
 //	subscriber  runs the broker session, and chooses the topic of each request
 //	verify      checks the stored events, alone or against a node's database
 //

@@ -307,7 +307,7 @@ func (m *monitor) check(ctx context.Context) error {
 
 	alarms := alarmTable{}
 	for _, r := range m.open.runs {
-		if r.overdue {
+		if r.overdue && !m.isRetired(r.node) {
 			alarms[alarmKey{r.nodeTenant, missingAlarm}] = alarmRow{}
 		}
 	}
@@ -336,6 +336,10 @@ func (m *monitor) report(alarms alarmTable) {
 		if r.overdue {
 			incomplete[r.node]++
 		}
+	}
+
+	for _, counts := range []nodeCounts{silent, incomplete, m.open.undelivered, m.open.lost} {
+		maps.DeleteFunc(counts, func(node string, _ int) bool { return m.isRetired(node) })
 	}
 
 	var problems []string

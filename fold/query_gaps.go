@@ -12,30 +12,37 @@ import (
 // Verification.Findings. It covers the runs that NodeInfo.IncompleteRuns counts, with the first 64 gaps of each branch.
 // Unlike Verify, it reads only the runs that are queued for a gap check.
 func (f *Fold) Gaps(ctx context.Context, node string, limit int) (list []Finding, err error) {
-	limit = max(limit, 1)
-	err = f.snapshot(ctx, func(tx *sql.Tx) error {
-		queued, err := listQueuedInScope(ctx, tx)
-		if err != nil {
-			return err
-		}
-
-		queued = slices.DeleteFunc(queued, func(d gapCheck) bool { return node != "" && d.node != node })
-		slices.SortFunc(queued, func(a, b gapCheck) int {
-			return cmp.Or(cmp.Compare(a.tenant, b.tenant), cmp.Compare(a.name, b.name), cmp.Compare(a.node, b.node))
-		})
-
-		for i := 0; i < len(queued) && len(list) < limit; i++ {
-			d := &queued[i]
-			gaps, err := d.findings(ctx, tx)
-			if err != nil {
-				return fmt.Errorf("check run %s of tenant %s: %w", d.name, d.tenant, err)
-			}
-			list = append(list, gaps...)
-		}
-		return nil
+	err = f.snapshot(ctx, func(tx *sql.Tx) (err error) {
+		list, err = listGaps(ctx, tx, node, max(limit, 1))
+		return err
 	})
 	if err != nil {
 		return nil, fmt.Errorf("list gaps: %w", err)
+	}
+	return list, nil
+}
+
+func listGaps(ctx context.Context, tx *sql.Tx, node string, limit int) (list []Finding, err error) {
+	own, err := readScope(ctx, tx)
+	if err != nil {
+		return nil, err
+	}
+	queued, err := listQueuedOf(ctx, tx, own, node, cmp.Or(node, "\U0010ffff"))
+	if err != nil {
+		return nil, err
+	}
+
+	slices.SortFunc(queued, func(a, b queuedRun) int {
+		return cmp.Or(cmp.Compare(a.tenant, b.tenant), cmp.Compare(a.name, b.name), cmp.Compare(a.node, b.node))
+	})
+
+	for i := 0; i < len(queued) && len(list) < limit; i++ {
+		d := &queued[i]
+		gaps, err := d.findings(ctx, tx)
+		if err != nil {
+			return nil, fmt.Errorf("check run %s of tenant %s: %w", d.name, d.tenant, err)
+		}
+		list = append(list, gaps...)
 	}
 	return list[:min(len(list), limit)], nil
 }

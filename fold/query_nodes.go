@@ -4,7 +4,9 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"strings"
 	"time"
+	"unicode"
 
 	"postrider/internal/sqlite"
 )
@@ -13,7 +15,8 @@ import (
 type NodeInfo struct {
 	Node string
 	// Status is "online", "offline", or "silent" for a node that is announced as online but does not answer probes. It
-	// is "unknown" unless the fold is subscribed and has received the node's state on its current connection.
+	// is "unknown" unless the fold is subscribed and has received the node's state on its current connection. It is
+	// "retired" for a retired node.
 	Status    string
 	Announced string // "online" or "offline", as the fold last received it; empty if there is no such state
 	// LastSeen is when a live message from the node arrived, or when the node committed its newest event if that is
@@ -26,27 +29,45 @@ type NodeInfo struct {
 	Unconfirmed    int64 // shipments that the node has announced, and that the last report of its heads does not cover
 	IncompleteRuns int64 // runs with RunInfo.Missing, in the tenants and partitions that the fold consumes
 	Parked         int64 // the sum of their RunInfo.Parked
+	Unchecked      int64 // runs that count as incomplete only because of NodeFilter.MaxChecks
+	Undelivered    int64 // its share of Verification.Undelivered
+	Lost           int64 // its share of Verification.Lost
+
+	RetiredAt time.Time // zero unless the node is retired; see Fold.Retire
+	URL       string    // the http or https URL of the node's console, from its last state; empty if it has none
 }
 
-// Nodes returns up to limit nodes whose names sort after the given one. subscribed reports whether a fold is running on
-// the database and is connected to its broker. That fold may be another process.
+// NodeFilter selects nodes. The zero value selects all that are not retired.
+type NodeFilter struct {
+	Name    string // only this node, whether or not it is retired
+	Search  string // only names that contain each word of this text, in any case
+	Retired bool   // the retired nodes instead of the others
+
+	// MaxChecks limits the runs that are checked for gaps, unless it is 0. Any further run that the fold suspects of a gap
+	// counts as incomplete, and its parked events are estimated.
+	MaxChecks int
+}
+
+// Nodes is FindNodes for all nodes that are not retired.
 func (f *Fold) Nodes(ctx context.Context, after string, limit int) (list []NodeInfo, subscribed bool, err error) {
+	return f.FindNodes(ctx, NodeFilter{}, after, limit)
+}
+
+// FindNodes returns up to limit selected nodes whose names sort after the given one. subscribed reports whether a fold
+// is running on the database and is connected to its broker. That fold may be another process.
+func (f *Fold) FindNodes(
+	ctx context.Context, filter NodeFilter, after string, limit int,
+) (list []NodeInfo, subscribed bool, err error) {
 	err = f.snapshot(ctx, func(tx *sql.Tx) (err error) {
-		if err := tx.QueryRowContext(ctx, "SELECT EXISTS (SELECT 1 FROM subscribed)").Scan(&subscribed); err != nil {
+		if subscribed, err = f.isSubscribed(ctx, tx); err != nil {
 			return err
 		}
-		if subscribed {
-			_, subscribed, err = sqlite.LockHolder(f.store.Path(), ".fold")
-			if err != nil {
-				return err
-			}
-		}
 
-		list, err = readNodes(ctx, tx, subscribed, after, max(limit, 1))
+		list, err = readNodes(ctx, txQuerier{tx}, subscribed, filter, after, max(limit, 1))
 		if err != nil || len(list) == 0 {
 			return err
 		}
-		return countIncomplete(ctx, tx, list)
+		return countMissing(ctx, tx, list, filter.MaxChecks)
 	})
 	if err != nil {
 		return nil, false, fmt.Errorf("list nodes: %w", err)
@@ -54,84 +75,195 @@ func (f *Fold) Nodes(ctx context.Context, after string, limit int) (list []NodeI
 	return list, subscribed, nil
 }
 
-func readNodes(ctx context.Context, tx *sql.Tx, subscribed bool, after string, limit int) (list []NodeInfo, err error) {
-	// Table cursor has the heads that arrived before the file had table presence.
-	err = sqlite.EachRow(ctx, txQuerier{tx}, "read their presence", `
-		SELECT
-			n.name,
-			coalesce(p.announced, ''),
-			coalesce(p.fresh, 0),
-			p.seen_us,
-			p.delay_us,
-			coalesce(max(0, p.ship_seq - max(p.heads_seq, coalesce(c.seq, 0))), 0),
-			EXISTS (SELECT 1 FROM alarm a WHERE a.node = n.name AND a.kind = 'silent')
-		FROM node n
-		LEFT JOIN presence p ON p.node = n.name
-		LEFT JOIN (SELECT node, db, epoch, max(seq) AS seq FROM cursor GROUP BY node, db, epoch) c ON c.node = n.id
-			AND c.db = p.db
-			AND c.epoch = p.epoch
-		WHERE n.name > ?
-		ORDER BY n.name
-		LIMIT ?`,
-		[]any{after, limit},
-		func(rows *sql.Rows) error {
-			var n NodeInfo
-			var fresh, silent bool
-			var delayUS sql.NullInt64
-			err := rows.Scan(&n.Node, &n.Announced, &fresh, (*storedTime)(&n.LastSeen),
-				&delayUS, &n.Unconfirmed, &silent)
-			if delayUS.Valid {
-				n.Delay = new(time.UnixMicro(delayUS.Int64).Sub(time.UnixMicro(0))) // Sub does not overflow
-			}
+// isSubscribed reports whether a process is running the fold, and is connected to its broker.
+func (f *Fold) isSubscribed(ctx context.Context, tx *sql.Tx) (subscribed bool, err error) {
+	err = tx.QueryRowContext(ctx, "SELECT EXISTS (SELECT 1 FROM subscribed)").Scan(&subscribed)
+	if err != nil || !subscribed {
+		return false, err
+	}
 
-			n.Status = n.Announced
-			switch {
-			case !subscribed || !fresh || n.Announced == "":
-				n.Status = "unknown"
-			case silent && n.Announced == "online":
-				n.Status = "silent"
-			}
+	_, subscribed, err = sqlite.LockHolder(f.store.Path(), ".fold")
+	return subscribed, err
+}
 
-			list = append(list, n)
-			return err
-		})
+// unconfirmedSQL is NodeInfo.Unconfirmed for row n of table node and row p of table presence. Table cursor has the heads
+// that arrived before the file had table presence. It is read only for the few nodes that appear to be behind.
+const unconfirmedSQL = `CASE WHEN p.ship_seq > p.heads_seq THEN
+	max(0, p.ship_seq - max(p.heads_seq, (
+		SELECT coalesce(max(c.seq), 0) FROM cursor c WHERE c.node = n.id AND c.db = p.db AND c.epoch = p.epoch
+	)))
+	ELSE 0 END`
+
+// nodesSQL takes the name to start after, the condition's arguments and the limit.
+const nodesSQL = `
+	SELECT
+		n.name,
+		coalesce(p.announced, ''),
+		coalesce(p.fresh, 0),
+		p.seen_us,
+		p.delay_us,
+		` + unconfirmedSQL + `,
+		EXISTS (SELECT 1 FROM alarm a WHERE a.node = n.name AND a.kind = 'silent'),
+		x.at_us,
+		coalesce(u.url, '')
+	FROM node n
+	LEFT JOIN retired x ON x.node = n.id
+	LEFT JOIN presence p ON p.node = n.name
+	LEFT JOIN public_url u ON u.node = n.id
+	WHERE n.name > ? AND %s
+	ORDER BY n.name
+	LIMIT ?`
+
+// maxSearchWords limits the conditions of a search. No name has more different words than characters.
+const maxSearchWords = 64
+
+// condition returns the filter as a condition for nodesSQL.
+func (f NodeFilter) condition() (condition string, args []any) {
+	switch {
+	case f.Name != "":
+		condition, args = "n.name = ?", []any{f.Name}
+	case f.Retired:
+		condition = "x.node IS NOT NULL"
+	default:
+		condition = "x.node IS NULL"
+	}
+
+	words := strings.Fields(strings.Map(searchRune, f.Search))
+	for _, word := range words[:min(len(words), maxSearchWords)] {
+		condition += " AND instr(lower(n.name), ?)"
+		args = append(args, word)
+	}
+	return condition, args
+}
+
+// searchRune lowers the case, and undoes what keyboards and documents do to a name: no name has a dash or a quote.
+func searchRune(c rune) rune {
+	switch {
+	case unicode.Is(unicode.Dash, c):
+		return '-'
+	case unicode.Is(unicode.Quotation_Mark, c):
+		return ' '
+	}
+	return unicode.ToLower(c)
+}
+
+// readNodes returns a page of nodes, without the counts of their missing events.
+func readNodes(
+	ctx context.Context, tx sqlite.Querier, subscribed bool, filter NodeFilter, after string, limit int,
+) (list []NodeInfo, err error) {
+	condition, args := filter.condition()
+	args = append(append([]any{after}, args...), limit)
+
+	err = sqlite.EachRow(ctx, tx, "read their presence", fmt.Sprintf(nodesSQL, condition), args, func(rows *sql.Rows) error {
+		var n NodeInfo
+		var fresh, silent bool
+		var delayUS sql.NullInt64
+		err := rows.Scan(&n.Node, &n.Announced, &fresh, (*storedTime)(&n.LastSeen),
+			&delayUS, &n.Unconfirmed, &silent, (*storedTime)(&n.RetiredAt), &n.URL)
+		if delayUS.Valid {
+			n.Delay = new(time.UnixMicro(delayUS.Int64).Sub(time.UnixMicro(0))) // Sub does not overflow
+		}
+
+		n.Status = n.Announced
+		switch {
+		case !n.RetiredAt.IsZero():
+			n.Status = "retired"
+		case !subscribed || !fresh || n.Announced == "":
+			n.Status = "unknown"
+		case silent && n.Announced == "online":
+			n.Status = "silent"
+		}
+
+		list = append(list, n)
+		return err
+	})
 	return list, err
 }
 
-// countIncomplete sets IncompleteRuns and Parked in a page of nodes. Only a run that is queued for a gap check can lack
-// events.
-func countIncomplete(ctx context.Context, tx *sql.Tx, page []NodeInfo) error {
-	queued, err := listQueuedInScope(ctx, tx)
-	if err != nil {
-		return err
-	}
-
+// countMissing counts the missing events of a page of nodes. Only a run that is queued for a gap check can lack events.
+func countMissing(ctx context.Context, tx *sql.Tx, page []NodeInfo, maxChecks int) error {
 	byName := make(map[string]*NodeInfo, len(page))
 	for i := range page {
 		byName[page[i].Node] = &page[i]
 	}
 
-	for _, d := range queued {
-		if n := byName[d.node]; n != nil {
-			missing, parked, err := examineRun(ctx, tx, d.run)
-			if err != nil {
-				return fmt.Errorf("check run %s of tenant %s for gaps: %w", d.name, d.tenant, err)
-			}
-			n.IncompleteRuns += bit(missing)
-			n.Parked += parked
-		}
-	}
-	return nil
-}
-
-// listQueuedInScope returns the runs that are queued for a gap check, in the tenants and partitions that the fold
-// consumes.
-func listQueuedInScope(ctx context.Context, tx *sql.Tx) ([]gapCheck, error) {
 	own, err := readScope(ctx, tx)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return (&completeness{scope: own}).listQueued(ctx, tx)
+	queued, err := listQueuedOf(ctx, tx, own, page[0].Node, page[len(page)-1].Node)
+	if err != nil {
+		return err
+	}
+
+	checks := 0
+	for _, d := range queued {
+		n := byName[d.node]
+		if n == nil {
+			continue
+		}
+
+		missing, parked := true, d.hidden
+		if checks++; maxChecks > 0 && checks > maxChecks {
+			n.Unchecked++
+		} else if missing, parked, err = examineRun(ctx, tx, d.run); err != nil {
+			return fmt.Errorf("check run %s of tenant %s for gaps: %w", d.name, d.tenant, err)
+		}
+		n.IncompleteRuns += bit(missing)
+		n.Parked += parked
+	}
+
+	undelivered, lost, err := listUnrepairable(ctx, tx, own)
+	for _, e := range undelivered {
+		if n := byName[e.Node]; n != nil {
+			n.Undelivered++
+		}
+	}
+	for _, l := range lost {
+		if n := byName[l.Node]; n != nil {
+			n.Lost++
+		}
+	}
+	return err
+}
+
+// queuedRun is a run that may lack events.
+type queuedRun struct {
+	gapCheck
+	hidden int64 // events that are neither visible nor on a branch that was rewound: about the parked ones
+}
+
+// queuedOfNodesSQL starts at table doubt, which is normally almost empty, because one node may have millions of runs.
+const queuedOfNodesSQL = `
+	SELECT
+		d.run,
+		r.tenant,
+		n.name,
+		r.name,
+		(
+			SELECT count(*)
+			FROM branch b
+			LEFT JOIN visible v ON v.branch = b.id
+			CROSS JOIN record e ON e.branch = b.id AND e.shown = 1 AND e.lsn > coalesce(v.hi, 0)
+			WHERE b.run = d.run AND v.undone IS NULL
+		)
+	FROM doubt d
+	CROSS JOIN run r ON r.id = d.run
+	CROSS JOIN node n ON n.id = r.node
+	WHERE n.name BETWEEN ? AND ?`
+
+// listQueuedOf returns the runs in a scope that are queued for a gap check, of the nodes from first to last.
+func listQueuedOf(ctx context.Context, tx *sql.Tx, own scope, first, last string) (list []queuedRun, err error) {
+	err = sqlite.EachRow(ctx, txQuerier{tx}, "list incomplete runs", queuedOfNodesSQL, []any{first, last},
+		func(rows *sql.Rows) error {
+			var d queuedRun
+			err := rows.Scan(&d.run, &d.tenant, &d.node, &d.name, &d.hidden)
+			if err == nil && own.hasRun(d.tenant, d.name) {
+				list = append(list, d)
+			}
+			return err
+		})
+	return list, err
 }
 
 // NodeNames returns up to limit names of nodes that start with prefix, in ascending order.

@@ -2,6 +2,7 @@ package fold
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -187,5 +188,31 @@ func TestSubscriberRecordsPresence(t *testing.T) {
 	stop()
 	if n := firstNode(t, s.f); n.Status != "unknown" {
 		t.Errorf("after the subscriber has stopped: %+v", n)
+	}
+}
+
+func TestSearchFindsNodesAsPeopleTypeThem(t *testing.T) {
+	t.Parallel()
+	f := openNew(t, Options{})
+	for _, name := range []string{"Plant-7-oven", "plant-70-pump", "plant_7", "plantX7"} {
+		applyMessages(t, f, birthMessage(control.Birth{Node: name, Epoch: 1}))
+	}
+
+	for search, want := range map[string]string{
+		"PLANT-7":         "Plant-7-oven plant-70-pump",
+		" oven\tplant ":   "Plant-7-oven",
+		"“plant–70”":      "plant-70-pump",
+		"t_7":             "plant_7",
+		"%":               "",
+		"'; DROP TABLE x": "",
+	} {
+		nodes, _, err := f.FindNodes(t.Context(), NodeFilter{Search: search}, "", 10)
+		var names []string
+		for _, n := range nodes {
+			names = append(names, n.Node)
+		}
+		if got := strings.Join(names, " "); got != want || err != nil {
+			t.Errorf("%q finds %q, %v; want %q", search, got, err, want)
+		}
 	}
 }

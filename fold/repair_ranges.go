@@ -348,7 +348,10 @@ func (r *rangeRequester) check(ctx context.Context, runs []*openRun) error {
 
 	err = r.countFailures(ctx, failed)
 	for i, run := range runs {
-		r.schedule(run, missing[i])
+		held, holdErr := r.holdIfRetired(ctx, run, missing[i])
+		if err = errors.Join(err, holdErr); !held {
+			r.schedule(run, missing[i])
+		}
 	}
 	return err
 }

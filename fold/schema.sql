@@ -369,6 +369,12 @@ CREATE TABLE public_url (
   url         TEXT    NOT NULL                        -- ASCII, without a final slash
 ) STRICT;
 
+-- The topic root under which the fold last subscribed, for other processes to read. Without a row, it is the default.
+CREATE TABLE topic_root (
+  id          INTEGER PRIMARY KEY CHECK (id = 1),
+  root        TEXT    NOT NULL
+) STRICT;
+
 -- Has a row while the fold is subscribed. A fold that is killed leaves the row behind, so readers also test the lock file.
 CREATE TABLE subscribed (
   id          INTEGER PRIMARY KEY CHECK (id = 1)

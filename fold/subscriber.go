@@ -200,6 +200,9 @@ func (s *Subscriber) session(ctx context.Context, progress *bool) error {
 	if err := s.findStaleFilters(ctx); err != nil {
 		return &internalError{err}
 	}
+	if err := s.fold.storeTopics(ctx, s.o.Topics); err != nil {
+		return &internalError{err}
+	}
 	if err := s.monitor.connected(ctx); err != nil {
 		return &internalError{err}
 	}

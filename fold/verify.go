@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"math"
 )
 
 // Verification is the result of Verify. Its JSON form is the output of `postrider fold verify -o json`.
@@ -37,6 +38,10 @@ type Verification struct {
 	// Lost counts the ranges of events that a node shipped after the fold had joined, and deleted before they arrived.
 	// Accept resets it.
 	Lost int64 `json:"lost,omitempty"`
+	// RetiredNodes counts the retired nodes. Retired lists up to 1,000 of them that lack events or may lack some, by
+	// name. Their missing events and their silence are in no other field, and do not affect OK.
+	RetiredNodes int64         `json:"retired_nodes,omitempty"`
+	Retired      []RetiredNode `json:"retired,omitempty"`
 
 	// Findings lists up to 1,000 each of gaps, undelivered events, lost ranges and conflicts. Each group is sorted by
 	// tenant, run and node.
@@ -49,23 +54,87 @@ func (v *Verification) OK() bool {
 	return v.Gaps == 0 && v.Undelivered == 0 && v.Lost == 0 && len(v.Silent) == 0 && v.Conflicts == 0
 }
 
-// missing finds the gaps, undelivered and lost events, and silent nodes in the fold's tenants and partitions.
+// RetiredNode is what a retired node lacks. Its fields are those of Verification and NodeInfo.
+type RetiredNode struct {
+	Node        string `json:"node"`
+	Gaps        int64  `json:"gaps"`
+	Undelivered int64  `json:"undelivered"`
+	Lost        int64  `json:"lost"`
+	Unconfirmed int64  `json:"unconfirmed"`
+}
+
+// missing finds the gaps, undelivered and lost events, and silent nodes in the fold's tenants and partitions. Those of
+// retired nodes are counted separately.
 func (v *Verification) missing(ctx context.Context, tx *sql.Tx) error {
 	own, err := readScope(ctx, tx)
 	if err != nil {
 		return err
 	}
-	if err := v.gaps(ctx, tx, own); err != nil {
-		return err
-	}
 
-	marked, err := listUndelivered(ctx, tx, own)
+	nodes, err := readNodes(ctx, txQuerier{tx}, false, NodeFilter{Retired: true}, "", math.MaxInt)
 	if err != nil {
 		return err
 	}
-	v.Undelivered = int64(len(marked))
-	for _, e := range marked[:min(len(marked), maxFindings)] {
-		v.Findings = append(v.Findings, Finding{
+	retired := make(map[string]*RetiredNode, len(nodes))
+	for _, n := range nodes {
+		retired[n.Node] = &RetiredNode{Node: n.Node, Unconfirmed: n.Unconfirmed}
+	}
+
+	if err := v.gaps(ctx, tx, own, retired); err != nil {
+		return err
+	}
+
+	undelivered, lost, err := listUnrepairable(ctx, tx, own)
+	if err != nil {
+		return err
+	}
+	for _, e := range undelivered {
+		if r := retired[e.Node]; r != nil {
+			r.Undelivered++
+		} else {
+			v.add(&v.Undelivered, e)
+		}
+	}
+	for _, l := range lost {
+		if r := retired[l.Node]; r != nil {
+			r.Lost++
+		} else {
+			v.add(&v.Lost, l)
+		}
+	}
+
+	v.RetiredNodes = int64(len(nodes))
+	for _, n := range nodes {
+		if r := *retired[n.Node]; r != (RetiredNode{Node: n.Node}) && len(v.Retired) < maxFindings {
+			v.Retired = append(v.Retired, r)
+		}
+	}
+
+	alarms, err := readAlarms(ctx, tx)
+	for _, s := range alarms.silent() {
+		if retired[s.Node] == nil {
+			v.Silent = append(v.Silent, s)
+		}
+	}
+	return err
+}
+
+// add counts a finding, and lists it unless its group is full.
+func (v *Verification) add(count *int64, f Finding) {
+	*count++
+	if *count <= maxFindings {
+		v.Findings = append(v.Findings, f)
+	}
+}
+
+// listUnrepairable returns the missing events in a scope that the fold no longer requests.
+func listUnrepairable(ctx context.Context, tx *sql.Tx, own scope) (undelivered, lost []Finding, err error) {
+	marked, err := listUndelivered(ctx, tx, own)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, e := range marked {
+		undelivered = append(undelivered, Finding{
 			What:   "undelivered",
 			Tenant: e.tenant,
 			Node:   e.node,
@@ -75,19 +144,11 @@ func (v *Verification) missing(ctx context.Context, tx *sql.Tx) error {
 		})
 	}
 
-	lost, err := listLost(ctx, tx, own)
-	if err != nil {
-		return err
-	}
-	v.Lost = int64(len(lost))
-	v.Findings = append(v.Findings, lost[:min(len(lost), maxFindings)]...)
-
-	alarms, err := readAlarms(ctx, tx)
-	v.Silent = alarms.silent()
-	return err
+	lost, err = listLost(ctx, tx, own)
+	return undelivered, lost, err
 }
 
-func (v *Verification) gaps(ctx context.Context, tx *sql.Tx, own scope) error {
+func (v *Verification) gaps(ctx context.Context, tx *sql.Tx, own scope, retired map[string]*RetiredNode) error {
 	// This repeats the parked view over the materialized gaps, so that the expensive search for gaps runs only once.
 	rows, err := tx.QueryContext(ctx, `
 		WITH g AS MATERIALIZED (SELECT run, head, branch, after, missing, next FROM gap),
@@ -127,14 +188,13 @@ func (v *Verification) gaps(ctx context.Context, tx *sql.Tx, own scope) error {
 			return err
 		}
 
-		if !own.hasRun(g.Tenant, g.Run) {
+		switch {
+		case !own.hasRun(g.Tenant, g.Run):
 			v.OtherGaps++
-			continue
-		}
-
-		v.Gaps++
-		if v.Gaps <= maxFindings {
-			v.Findings = append(v.Findings, g)
+		case retired[g.Node] != nil:
+			retired[g.Node].Gaps++
+		default:
+			v.add(&v.Gaps, g)
 		}
 	}
 	return rows.Err()
