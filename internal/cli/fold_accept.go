@@ -24,6 +24,8 @@ Events that the node deleted before they arrived, which fold verify lists as los
 If the node is announced as online but does not answer probes, that is no longer reported until it ships more.`,
 		Example: "  postrider fold accept edge-1\n  postrider fold accept edge-1 --db east.db -o json",
 		Args:    a.rejectFlags(a.args(1, "NODE"), "tenant"),
+
+		ValidArgsFunction: a.completeFoldedNodeArgument,
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		return a.openFold(c, fullScanTimeout, false, func(ctx context.Context, f *fold.Fold) error {

@@ -13,10 +13,11 @@ import (
 )
 
 func (a *app) foldNodes() *cobra.Command {
-	return &cobra.Command{
+	var query ops.NodeQuery
+	c := &cobra.Command{
 		Use:   "nodes",
 		Short: "List the nodes, whether they are online, and how far the fold is behind each",
-		Long: `List the nodes that the fold has heard of, in all tenants.
+		Long: `List the nodes that the fold has heard of, in all tenants, except those that are retired.
 
   STATUS       online, offline, or silent if the node is announced as online but does not answer the fold's probes;
                unknown while the fold is not running, is not connected, or has not received the node's state
@@ -26,25 +27,39 @@ func (a *app) foldNodes() *cobra.Command {
   INCOMPLETE   runs in which events are known to be missing; fold ls shows which
   PARKED       events that are stored, but hidden until the missing ones arrive
 
-The running fold records a change of status within about a second, and the next three columns within 15 seconds.`,
-		Example:     "  postrider fold nodes\n  postrider fold nodes -o jsonl | jq 'select(.status != \"online\")'",
+The running fold records a change of status within about a second, and the next three columns within 15 seconds.
+
+--problems lists only the nodes that are not online, or that have missing, undelivered or lost events.`,
+		Example: "  postrider fold nodes\n  postrider fold nodes --problems --search plant-7\n" +
+			"  postrider fold nodes -o jsonl | jq 'select(.status != \"online\")'",
 		Annotations: map[string]string{printsCSV: ""},
-		Args:        a.rejectFlags(a.noArgs, "tenant"),
-		RunE: func(c *cobra.Command, _ []string) error {
-			return a.withFold(c, untimed, func(ctx context.Context, f *fold.Fold) error {
-				var subscribed bool
-				out := newListing(a, a.output, nodeLayout())
-				err := printPages(ctx, out, func(ctx context.Context, after *fold.NodeInfo) (nodes []fold.NodeInfo, more bool, err error) {
-					nodes, subscribed, err = f.Nodes(ctx, cmp.Or(after, &fold.NodeInfo{}).Node, page)
-					return nodes, len(nodes) == page, err
-				})
-				if err == nil && !subscribed {
-					fmt.Fprintln(a.Stderr, "hint: the status is unknown, because the fold is not running, is not connected to its broker, or is of an earlier version")
-				}
-				return err
-			})
+		Args: func(c *cobra.Command, given []string) error {
+			err := a.rejectFlags(a.noArgs, "tenant")(c, given)
+			a.ignoredFlags = append(a.ignoredFlags, "search", "problems", "retired") // they must not narrow a script's list
+			return err
 		},
 	}
+	c.Flags().StringVar(&query.Search, "search", "", "list only the nodes whose names contain each word of `TEXT`, in any case")
+	c.Flags().BoolVar(&query.Problems, "problems", false, "list only the nodes that have a problem")
+	c.Flags().BoolVar(&query.Retired, "retired", false, "list the retired nodes instead of the others")
+
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		return a.withFold(c, untimed, func(ctx context.Context, f *fold.Fold) error {
+			var subscribed bool
+			read := func(ctx context.Context, after *fold.NodeInfo) (nodes []fold.NodeInfo, more bool, err error) {
+				nodes, subscribed, err = query.Read(ctx, f, cmp.Or(after, &fold.NodeInfo{}).Node, page)
+				return nodes, len(nodes) == page, err
+			}
+
+			err := printPages(ctx, newListing(a, a.output, nodeLayout()), read)
+			if err == nil && !subscribed && !query.Retired {
+				fmt.Fprintln(a.Stderr, "hint: the status is unknown, because the fold is not running, "+
+					"is not connected to its broker, or is of an earlier version")
+			}
+			return err
+		})
+	}
+	return c
 }
 
 func nodeLayout() layout[fold.NodeInfo] {
@@ -54,6 +69,12 @@ func nodeLayout() layout[fold.NodeInfo] {
 			status, delay := n.Status, ""
 			if status == "unknown" && n.Announced != "" {
 				status += " (was " + n.Announced + ")"
+			}
+			if n.Lost > 0 {
+				status += ", lost events"
+			}
+			if n.Undelivered > 0 {
+				status += ", undelivered events"
 			}
 			if n.Delay != nil {
 				delay = n.Delay.Round(time.Millisecond).String()

@@ -33,7 +33,8 @@ func (a *app) foldVerify() *cobra.Command {
 (records that arrived with two different contents). It is also 1 if the fold has only a mark for an event that the
 broker does not deliver, if a node shipped events after the fold had joined and deleted them before they arrived (lost),
 or if an online node did not answer the fold's probes when the fold last ran. Missing events count only in the tenants
-and partitions that the fold consumes. postrider fold accept accepts their loss.
+and partitions that the fold consumes. postrider fold accept accepts their loss. What a retired node lacks is
+listed, but fails only the comparison with --against.
 
 With --against, also compare the fold with a node's database, event by event. The exit code is 1 if any event differs:
 
@@ -177,6 +178,7 @@ func (a *app) verification(v verified) error {
 		"marks", number(v.Marks), "malformed", number(v.Malformed)}, "superseded", v.Superseded)
 	counts = appendCount(counts, "pruned", v.Pruned)
 	counts = appendCount(counts, "lost", v.Lost)
+	counts = appendCount(counts, "retired_nodes", v.RetiredNodes)
 	err := a.fields(appendCount(appendCount(counts, "undelivered", v.Undelivered), "other_gaps", v.OtherGaps)...)
 	if err == nil && len(v.Silent) > 0 {
 		rows := make([][]string, len(v.Silent))
@@ -194,18 +196,10 @@ func (a *app) verification(v verified) error {
 			a.table([]string{"NODE", "DATABASE", "EPOCH", "RUNS"}, rows))
 	}
 	if err == nil && len(v.Findings) > 0 {
-		rows := make([][]string, len(v.Findings))
-		for i, w := range v.Findings {
-			lsn := number(w.LSN)
-			switch w.What {
-			case "gap":
-				lsn = number(w.Missing)
-			case "lost":
-				lsn = number(w.After+1) + "-" + lsn
-			}
-			rows[i] = []string{w.What, w.Tenant, w.Node, w.Run, w.Branch, lsn}
-		}
-		err = errors.Join(a.blank(), a.table([]string{"WHAT", "TENANT", "NODE", "RUN", "BRANCH", "LSN"}, rows))
+		err = a.findings(v.Findings)
+	}
+	if err == nil && len(v.Retired) > 0 {
+		err = a.retiredNodes(v.Retired)
 	}
 	if err != nil || v.Against == nil {
 		return err
@@ -222,6 +216,32 @@ func (a *app) verification(v verified) error {
 		rows[i] = []string{d.Kind, d.Tenant, d.Run, d.Branch, number(d.LSN), d.Detail}
 	}
 	return errors.Join(a.blank(), a.table([]string{"DIFFERENCE", "TENANT", "RUN", "BRANCH", "LSN", "DETAIL"}, rows))
+}
+
+// findings prints a table after a blank line.
+func (a *app) findings(list []fold.Finding) error {
+	rows := make([][]string, len(list))
+	for i, w := range list {
+		lsn := number(w.LSN)
+		switch w.What {
+		case "gap", "tail":
+			lsn = number(w.Missing)
+		case "lost":
+			lsn = number(w.After+1) + "-" + lsn
+		}
+		rows[i] = []string{w.What, w.Tenant, w.Node, w.Run, w.Branch, lsn}
+	}
+	return errors.Join(a.blank(), a.table([]string{"WHAT", "TENANT", "NODE", "RUN", "BRANCH", "LSN"}, rows))
+}
+
+func (a *app) retiredNodes(list []fold.RetiredNode) error {
+	rows := make([][]string, len(list))
+	for i, r := range list {
+		rows[i] = []string{r.Node, number(r.Gaps), number(r.Undelivered), number(r.Lost), number(r.Unconfirmed)}
+	}
+	return errors.Join(a.blank(),
+		a.fields("retired", "the fold lacks events of these retired nodes, or may lack some; postrider fold retire NODE lists them"),
+		a.table([]string{"NODE", "GAPS", "UNDELIVERED", "LOST", "UNCONFIRMED"}, rows))
 }
 
 func (a *app) postgresComparison(p *postgres.Comparison) error {

@@ -65,6 +65,10 @@ func withRemedy(err error) error {
 		return hint("run postrider outbox folds to list the known folds")
 	case ops.VerifyFold:
 		return hint("run postrider fold verify to list the nodes with missing events")
+	case ops.ListNodes:
+		return hint("run postrider fold nodes to list the nodes, or add --search TEXT to find one by a part of its name")
+	case ops.StopNode:
+		return hint("%s", ops.StopNodeAdvice)
 	}
 	return err
 }

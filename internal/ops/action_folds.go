@@ -2,7 +2,9 @@ package ops
 
 import (
 	"context"
+	"errors"
 
+	"postrider/executor"
 	"postrider/fold"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
@@ -25,3 +27,30 @@ func (r AcceptLosses) Do(ctx context.Context, f *fold.Fold) (fold.Accepted, erro
 	accepted, err := f.Accept(ctx, r.Node)
 	return accepted, suggestIf(err, fold.ErrUnknownNode, Remedy{Advice: VerifyFold})
 }
+
+// RetireNode makes a fold stop monitoring a node.
+type RetireNode struct{ Node string }
+
+// Do applies the request. A node that may be running is an executor.ErrConflict.
+func (r RetireNode) Do(ctx context.Context, f *fold.Fold) (fold.Retirement, error) {
+	retirement, err := f.Retire(ctx, r.Node)
+	switch {
+	case errors.Is(err, fold.ErrNodeOnline):
+		err = &remedyError{sameTextError{err, executor.ErrConflict}, Remedy{Advice: StopNode}}
+	case errors.Is(err, fold.ErrUnknownNode):
+		err = &remedyError{sameTextError{err, executor.ErrNotFound}, Remedy{Advice: ListNodes}}
+	}
+	return retirement, err
+}
+
+// StopNodeAdvice words the advice StopNode, which is the same for all front ends.
+const StopNodeAdvice = "stop the node, and retry when the running fold lists it as offline or silent, which can take " +
+	"eleven minutes; a 0.1.0 node or one without runs is never probed, so if it is gone, delete its retained state at the broker"
+
+// sameTextError is an error that also matches kind, without mentioning it.
+type sameTextError struct {
+	error
+	kind error
+}
+
+func (e sameTextError) Unwrap() []error { return []error{e.error, e.kind} }

@@ -1,7 +1,6 @@
 package ops
 
 import (
-	"cmp"
 	"strconv"
 	"time"
 
@@ -12,12 +11,6 @@ import (
 func FoldRun(r *fold.RunInfo) []byte {
 	return Object("tenant", r.Tenant, "node", r.Node, "run", r.Run, "status", r.Status, "events", r.Events,
 		"last_event_at", orNull(OptionalTime(r.LastEvent)), "missing", r.Missing, "parked", r.Parked, "pruned", r.Pruned)
-}
-
-// FoldNode returns a node as fold nodes lists it.
-func FoldNode(n *fold.NodeInfo) []byte {
-	return Object("node", n.Node, "status", n.Status, "announced", orNull(n.Announced), "last_seen_at", orNull(OptionalTime(n.LastSeen)),
-		"delay_seconds", Raw(cmp.Or(Seconds(n.Delay), "null")), "unconfirmed", n.Unconfirmed, "incomplete_runs", n.IncompleteRuns, "parked", n.Parked)
 }
 
 // Seconds formats a duration as a decimal number of seconds. It returns "" for nil.

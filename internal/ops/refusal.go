@@ -58,6 +58,8 @@ const (
 	FollowCallStatus         // Call, State
 	ListFolds                // the node does not know the fold
 	VerifyFold               // the fold does not know the node
+	ListNodes                // the same, for a node that need not lack events
+	StopNode                 // the node may be running
 )
 
 // Remedy is advice with the objects that it applies to.

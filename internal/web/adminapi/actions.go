@@ -219,3 +219,7 @@ func (a *API) forgetFold(q *request) action {
 func (a *API) acceptGaps(q *request) action {
 	return newAction(a.fold, ops.AcceptLosses{Node: q.wildcards["node"]}.Do, marshal)
 }
+
+func (a *API) retireNode(q *request) action {
+	return newAction(a.fold, ops.RetireNode{Node: q.wildcards["node"]}.Do, ops.Retirement)
+}

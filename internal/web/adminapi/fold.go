@@ -11,8 +11,9 @@ import (
 
 func (a *API) listFoldNodes(q *request) operation {
 	p := q.page()
+	query := ops.NodeQuery{Search: q.text("search"), Problems: q.flag("problems"), Retired: q.flag("retired")}
 	return func(ctx context.Context) ([]byte, error) {
-		nodes, _, err := a.fold.Nodes(ctx, p.after.Node, p.limit+1)
+		nodes, _, err := query.Read(ctx, a.fold, p.after.Node, p.limit+1)
 		return fill(p, nodes, false, func(n *fold.NodeInfo) ([]byte, position) { return ops.FoldNode(n), position{Node: n.Node} }), err
 	}
 }

@@ -597,7 +597,12 @@ paths:
       operationId: listFoldNodes
       tags: [fold]
       summary: List the nodes and how far the fold is behind each
-      parameters: [*cursor, *limit]
+      parameters:
+        - *cursor
+        - *limit
+        - {name: search, in: query, schema: *text, description: "Select only names that contain each word of this text, in any case."}
+        - {name: problems, in: query, schema: {type: boolean}, description: "Select only nodes that are not online, or that lack events."}
+        - {name: retired, in: query, schema: {type: boolean}, description: List the retired nodes instead of the others.}
       responses:
         <<: *readErrors
         "200": {description: A page of nodes., content: {application/json: {schema: {$ref: "#/components/schemas/FoldNodeList"}}}}
@@ -611,6 +616,17 @@ paths:
       responses:
         <<: *actionErrors
         "200": {description: The accepted losses., content: {application/json: {schema: {$ref: "#/components/schemas/Accepted"}}}}
+  /v1/fold/nodes/{node}/retire:
+    parameters: [{name: node, in: path, required: true, schema: *text, description: The node's name.}]
+    post:
+      operationId: retireNode
+      tags: [fold]
+      summary: Stop monitoring a node until it returns
+      description: The status is 409 if the node may be running. Its events and gaps stay.
+      parameters: [*idempotencyKey]
+      responses:
+        <<: *actionErrors
+        "200": {description: What the fold lacks of the node., content: {application/json: {schema: {$ref: "#/components/schemas/Retirement"}}}}
   /v1/fold/runs:
     get:
       operationId: listFoldRuns

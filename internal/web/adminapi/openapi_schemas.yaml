@@ -464,15 +464,19 @@ AuditEntry:
 
 FoldNode:
   description: A node, as `postrider fold nodes` lists it.
+  optional: [undelivered, lost, retired_at]
   properties:
     node: *text
-    status: {type: string, enum: [online, offline, silent, unknown]}
+    status: {type: string, enum: [online, offline, silent, unknown, retired]}
     announced: {type: [string, "null"], description: "The last state that the fold received: online or offline."}
     last_seen_at: *optionalTime
     delay_seconds: {type: [number, "null"], description: From the commit of the last stored event to its arrival.}
     unconfirmed: {type: integer, description: Shipments that the node has announced but not yet reported.}
     incomplete_runs: *integer
     parked: &parked {type: integer, description: Events that are stored but hidden behind a gap.}
+    undelivered: &undelivered {type: integer, description: Events that the broker does not deliver.}
+    lost: &lost {type: integer, description: Ranges of events that the node deleted before they arrived.}
+    retired_at: *optionalTime
 
 FoldRun:
   description: A run, as `postrider fold ls` lists it.
@@ -528,11 +532,16 @@ Change:
 
 Verification:
   description: The fold is complete if gaps and conflicts are 0, and undelivered, lost and silent are absent.
-  optional: [pruned, superseded, databases, undelivered, silent, other_gaps, lost]
+  optional: [pruned, superseded, databases, undelivered, silent, other_gaps, lost, retired_nodes, retired]
   properties:
     <<: {runs: *integer, records: *integer, duplicates: *integer, gaps: *integer, parked: *parked, conflicts: *integer, holes: *integer,
       abandoned: *integer, marks: *integer, malformed: *integer, pruned: *integer, superseded: *integer, undelivered: *integer, other_gaps: *integer}
     lost: *integer
+    retired_nodes: *integer
+    retired:
+      type: array
+      description: The retired nodes that lack events or may lack some. They do not count in gaps, undelivered, lost and silent.
+      items: {properties: {node: *text, gaps: *integer, undelivered: *undelivered, lost: *lost, unconfirmed: *integer}}
     databases: {type: array, items: {properties: {node: *text, db: *text, epoch: *integer, runs: *integer}}}
     silent: {type: array, items: {properties: {node: *text, tenant: *text}}}
 
@@ -540,6 +549,21 @@ Accepted:
   description: The gaps, undelivered events and lost ranges that were accepted, and whether the node was silent.
   optional: [lost]
   properties: {gaps: *integer, undelivered: *integer, silent: *boolean, lost: *integer}
+
+Retirement:
+  description: A retired node, and what the fold lacks of it.
+  properties:
+    node: *text
+    previous_status: {type: string, enum: [offline, silent, unknown, retired]}
+    retired_at: *optionalTime
+    last_seen_at: *optionalTime
+    <<: {unconfirmed: *integer, incomplete_runs: *integer, parked: *parked, marks: *integer, undelivered: *undelivered, lost: *lost}
+    missing:
+      type: array
+      description: Up to 1,000 each of gaps with tails, undelivered events and lost ranges. lsn is the last missing event.
+      items:
+        properties: {what: {type: string, enum: [gap, tail, undelivered, lost]}, tenant: *text, run: *text, branch: *text, lsn: *lsn}
+    topics: {type: array, items: *text, description: "The node's retained messages, which an operator can delete at the broker."}
 
 # Lists
 

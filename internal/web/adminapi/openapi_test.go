@@ -116,7 +116,9 @@ func TestValidatorRejectsWrongExchanges(t *testing.T) {
 func TestEveryOperationMatchesTheDocument(t *testing.T) {
 	t.Parallel()
 	s := newSample(t)
+	s.addNodes(t)
 	d := startDev(t, s.dir)
+	d.post("/v1/fold/nodes/gone/retire", "")
 	for _, path := range append(slices.Collect(maps.Keys(s.reads())), "/metrics", "/livez", "/readyz", "/openapi.json", runs+"long/inputs/one") {
 		d.get(path)
 	}

@@ -41,6 +41,9 @@ func problemOf(err error) *httpapi.Problem {
 	if ops.RemedyOf(err).Advice == ops.ForceCancel {
 		p.Detail += `; send "force": true to end the run as failed, without a step to clean up`
 	}
+	if ops.RemedyOf(err).Advice == ops.StopNode {
+		p.Detail += "; " + ops.StopNodeAdvice
+	}
 	if errors.Is(err, sqlite.ErrCommitUnknown) {
 		p.Detail = "the process is stopping and the action may have been applied; check before you repeat it"
 	}

@@ -89,6 +89,7 @@ func TestRefusedRequestsChangeNothing(t *testing.T) {
 		{404, "", "GET /v1/fold/tenants/default/runs/none", ""},
 		{404, "", "GET /v1/fold/tenants/default/runs/long?history=2", ""},
 		{404, "", "POST /v1/fold/nodes/none/accept", ""},
+		{404, "", "POST /v1/fold/nodes/none/retire", ""},
 		{409, "", rewind, `{"to":1,"expect_step":0}`},
 		{409, "", "DELETE " + runs + "long", ""},
 		{409, "", "POST " + runs + "long/resume", ""},

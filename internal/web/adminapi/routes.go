@@ -67,6 +67,7 @@ func (a *API) newRoutes() []route {
 
 		{method: get, path: "/v1/fold/nodes", parse: a.listFoldNodes},
 		{method: post, path: "/v1/fold/nodes/{node}/accept", act: a.acceptGaps, timeout: scanTimeout},
+		{method: post, path: "/v1/fold/nodes/{node}/retire", act: a.retireNode, timeout: scanTimeout},
 		{method: get, path: "/v1/fold/runs", parse: a.listFoldRuns},
 		{method: get, path: "/v1/fold/tenants/{tenant}/runs/{run}", parse: a.showFoldRun},
 		{method: get, path: "/v1/fold/tenants/{tenant}/runs/{run}/branches", parse: a.showFoldBranches},

@@ -26,7 +26,9 @@ func (c *Console) action(pattern string, handle formHandler) {
 
 		response, p := c.submit(r, handle)
 		c.counts.expire() // also after an error, because the page may have been stale
-		c.Node.Wake()
+		if c.Node != nil {
+			c.Node.Wake()
+		}
 		if p != nil {
 			return p
 		}
@@ -78,6 +80,7 @@ var adviceText = map[ops.Advice]string{
 	ops.ReopenOrDrop: "Reopen the run on its page first.",
 	ops.ForceCancel:  "It can only be cancelled by force.",
 	ops.DropRow:      "It can only be dropped.",
+	ops.StopNode:     capitalize(ops.StopNodeAdvice) + ".",
 }
 
 // problemOf converts an error, with its remedy, to a message for a page.

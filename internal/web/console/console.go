@@ -47,6 +47,8 @@ type Console struct {
 	mux     *http.ServeMux
 	counts  countCache
 	history history
+
+	fleet, fleetSearch fleetCache // all nodes, and those of the last search
 }
 
 // New returns a console. Its charts stay empty unless Run is running.
@@ -90,6 +92,7 @@ func New(o Options) *Console {
 	if o.Fold != nil {
 		c.page("/fleet", c.fleetPage)
 		c.page("/fleet/{node}", c.fleetNodePage)
+		c.action("/fleet/{node}/retire", c.retireNode)
 		c.page("/events", c.eventsPage)
 	}
 	return c

@@ -171,6 +171,7 @@ func TestFleetIsHealthyOnlyIfNothingIsMissing(t *testing.T) {
 		{nil, true, "ok", "", "waiting for its first node"},
 		{[]fold.NodeInfo{online, {Status: "offline"}}, true, "ok", "warn", "1 of 2 nodes online"},
 		{[]fold.NodeInfo{{Status: "online", IncompleteRuns: 2}}, true, "ok", "warn", "events missing in 2 runs"},
+		{[]fold.NodeInfo{{Status: "online", IncompleteRuns: 2, Unchecked: 1}}, true, "ok", "warn", "missing in up to 2 runs"},
 		{[]fold.NodeInfo{{Status: "unknown"}}, false, "degraded", "warn", "not connected to its broker"},
 		{[]fold.NodeInfo{online}, true, "degraded", "warn", "writing to PostgreSQL"},
 		{[]fold.NodeInfo{online}, true, "failing", "bad", "not working"},

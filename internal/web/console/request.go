@@ -225,6 +225,7 @@ var confirmations = map[string]string{
 	"kept":    "Nothing was dropped, because timers, commands and call results are kept. Drop such an input on its own page.",
 	"approve": "The call was approved.", "reject": "The call was rejected.", "retry": "The call will be retried.",
 	"resolve": "The call was resolved.", "fail": "The call was ended with an error.",
+	"retire": "The node was retired.",
 }
 
 // backTo returns the page that a form was sent from, with a confirmation.

@@ -139,4 +139,22 @@ func TestFleetWithAGapIsAccessible(t *testing.T) {
 	fold.follow("line-1")
 	fold.see("Gaps", "oven")
 	fold.wantAccessible("node with a gap")
+	fold.see("Retirement", "once it is offline or silent")
+
+	n.stop()
+	fold.see(wholePage, "not connected to the broker")
+	fold.click("Retire…")
+	fold.wantAccessible("node with the form to retire it")
+	fold.follow("Retire the node")
+	fold.wantConfirmation("The node was retired.")
+	fold.see("Gaps", "oven", "if the node returns")
+	fold.wantAccessible("retired node")
+
+	fold.follow("Fleet")
+	fold.seeNo("Nodes", "line-1")
+	fold.open("/fleet?show=retired")
+	fold.fill("Name contains", " LINE 1")
+	fold.follow("Apply")
+	fold.see("Nodes", "line-1 retired")
+	fold.wantAccessible("retired nodes")
 }

@@ -101,6 +101,7 @@ func startSample(t *testing.T) (*testNode, []samplePage) {
 		{"rejected call", "/calls/" + rejected, []string{"rejection"}},
 		{"audit log", "/audit", []string{"approval", "rejection", "rewind"}},
 		{"fleet", "/fleet", nil},
+		{"filtered fleet", "/fleet?show=problems&q=" + parameter, nil},
 		{"node of the fleet", "/fleet/line-1", nil},
 		{"events", "/events", []string{"event", "subject", "event-data", "answer"}},
 		{"filtered runs", "/runs?q=" + parameter + "&agent=" + parameter + "&tenant=" + parameter + "&done=" + parameter, []string{"query"}},

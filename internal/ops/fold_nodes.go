@@ -1,0 +1,126 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+
+	"postrider/fold"
+)
+
+// NodeProblem is the most serious problem of a node. The lower value is the more urgent.
+type NodeProblem int
+
+// The problems of a node.
+const (
+	NodeSilent      NodeProblem = iota
+	NodeLostEvents              // or undelivered ones; repair will not bring them
+	NodeLacksEvents             // repair may bring them
+	NodeUnconfirmed             // it is not online, so it cannot report its last shipments
+	NodeOffline
+	NodeUnknown
+	NoNodeProblem
+)
+
+// ProblemOfNode classifies a node. An online node normally has unconfirmed shipments for some seconds, and becomes silent
+// if they stay unconfirmed.
+func ProblemOfNode(n *fold.NodeInfo) NodeProblem {
+	switch {
+	case n.Status == "silent":
+		return NodeSilent
+	case n.Lost > 0 || n.Undelivered > 0:
+		return NodeLostEvents
+	case n.IncompleteRuns > 0:
+		return NodeLacksEvents
+	case n.Unconfirmed > 0 && n.Status != "online":
+		return NodeUnconfirmed
+	case n.Status == "offline":
+		return NodeOffline
+	case n.Status == "unknown":
+		return NodeUnknown
+	}
+	return NoNodeProblem
+}
+
+// NodeQuery selects the nodes of a fold. Search and Retired are those of fold.NodeFilter.
+type NodeQuery struct {
+	Search            string
+	Problems, Retired bool
+}
+
+// nodesPerRead is the least number of nodes that a search for problems reads at a time.
+const nodesPerRead = 1000
+
+// Read returns up to limit selected nodes after the given name, as fold.Fold.FindNodes does.
+func (q NodeQuery) Read(
+	ctx context.Context, f *fold.Fold, after string, limit int,
+) (list []fold.NodeInfo, subscribed bool, err error) {
+	filter := fold.NodeFilter{Search: q.Search, Retired: q.Retired}
+	if !q.Problems {
+		return f.FindNodes(ctx, filter, after, limit)
+	}
+
+	for size := max(limit, nodesPerRead); ; {
+		page, subscribed, err := f.FindNodes(ctx, filter, after, size)
+		if err != nil {
+			return nil, false, err
+		}
+
+		for i := range page {
+			if ProblemOfNode(&page[i]) != NoNodeProblem {
+				list = append(list, page[i])
+			}
+		}
+		if len(page) < size || len(list) >= limit {
+			return list[:min(len(list), limit)], subscribed, nil
+		}
+		after = page[size-1].Node
+	}
+}
+
+// FoldNode returns a node as fold nodes lists it.
+func FoldNode(n *fold.NodeInfo) []byte {
+	fields := []any{
+		"node", n.Node,
+		"status", n.Status,
+		"announced", orNull(n.Announced),
+		"last_seen_at", orNull(OptionalTime(n.LastSeen)),
+		"delay_seconds", Raw(cmp.Or(Seconds(n.Delay), "null")),
+		"unconfirmed", n.Unconfirmed,
+		"incomplete_runs", n.IncompleteRuns,
+		"parked", n.Parked,
+	}
+
+	if n.Undelivered > 0 {
+		fields = append(fields, "undelivered", n.Undelivered)
+	}
+	if n.Lost > 0 {
+		fields = append(fields, "lost", n.Lost)
+	}
+	if !n.RetiredAt.IsZero() {
+		fields = append(fields, "retired_at", OptionalTime(n.RetiredAt))
+	}
+	return Object(fields...)
+}
+
+// Retirement returns the result of RetireNode.
+func Retirement(r fold.Retirement) []byte {
+	missing := make([][]byte, len(r.Missing))
+	for i, f := range r.Missing {
+		missing[i] = Object("what", f.What, "tenant", f.Tenant, "run", f.Run, "branch", f.Branch, "lsn", cmp.Or(f.Missing, f.LSN))
+	}
+
+	return Object(
+		"node", r.Node,
+		"previous_status", r.Status,
+		"retired_at", OptionalTime(r.RetiredAt),
+		"last_seen_at", orNull(OptionalTime(r.LastSeen)),
+		"unconfirmed", r.Unconfirmed,
+		"incomplete_runs", r.IncompleteRuns,
+		"parked", r.Parked,
+		"marks", r.Marks,
+		"undelivered", r.Undelivered,
+		"lost", r.Lost,
+		"missing", Array(missing),
+		"topics", r.Topics,
+	)
+}
