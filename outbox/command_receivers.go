@@ -2,6 +2,7 @@ package outbox
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 
 	"postrider/internal/record/control"
@@ -44,6 +45,22 @@ func (o *Outbox) Receivers(ctx context.Context) (list []Receiver, err error) {
 	}
 
 	return list, rows.Err()
+}
+
+// Peers lists the nodes whose states this node needs: those of its routes, the receivers of its stored commands, and
+// the senders of the commands that wait for a predecessor. Commands that were not shipped yet do not count.
+func (o *Outbox) Peers(ctx context.Context) (names []string, err error) {
+	const query = `SELECT name FROM (` + receiversQuery + `)
+		UNION SELECT receiver FROM unreceipted
+		UNION SELECT node FROM route
+		UNION SELECT node FROM waiting_command WHERE outcome IS NULL`
+	err = sqlite.EachRow(ctx, o.store, "list peers", query, nil, func(rows *sql.Rows) error {
+		var name string
+		err := rows.Scan(&name)
+		names = append(names, name)
+		return err
+	})
+	return names, err
 }
 
 // ReceiverAnnounced handles the state of another node. If the state is online and shows that a database was restored,

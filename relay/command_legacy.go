@@ -9,8 +9,8 @@ import (
 
 // fetchLegacyStates subscribes to the state topics of 0.1.0 nodes, a few at a time, to get their retained states.
 func (v *Receiver) fetchLegacyStates(ctx context.Context, conn *mqtt.Subscriber, topics []string) error {
-	room := min(maxSubscriptions-len(v.sub.Filters)-len(v.sub.QoS0Filters), maxFiltersPerRequest)
-	if room <= 0 {
+	room := min(v.controlRoom()-len(v.control.held), maxFiltersPerRequest)
+	if room <= 0 || v.control.pause.remaining() > 0 {
 		return nil
 	}
 

@@ -94,6 +94,7 @@ func (v *Receiver) reportWaits(ctx context.Context, conn *mqtt.Subscriber, r *wa
 			return nil
 		}
 
+		v.follow(w.Node)
 		report := r.previous[w]
 		switch {
 		case v.peers.get(w.Node).offline:

@@ -8,7 +8,6 @@ import (
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
 	"postrider/internal/record/control"
-	"postrider/internal/retry"
 )
 
 // A restored node may have lost commands that it sent receipts for, so their senders repeat them. A sender learns of
@@ -17,7 +16,6 @@ import (
 // states.
 
 const (
-	maxSubscriptions     = 50              // per connection; the limit of the cloud brokers
 	maxFiltersPerRequest = 8               // in one SUBSCRIBE; the limit of some brokers
 	peerStateTimeout     = 3 * time.Second // how long a sender waits for retained states
 )
@@ -45,6 +43,15 @@ func (p *peerStates) get(node string) peerState {
 	v, _ := p.byName.Load(node)
 	s, _ := v.(peerState)
 	return s
+}
+
+// keep forgets all nodes but the given ones.
+func (p *peerStates) keep(nodes map[string]bool) {
+	for node := range p.byName.Range {
+		if !nodes[node.(string)] {
+			p.byName.Delete(node)
+		}
+	}
 }
 
 // applyPeerState queues the commands again that the node's database may have lost in a restore.
@@ -86,12 +93,8 @@ func (v *Receiver) applyReceipt(ctx context.Context, m *record.Receipt) error {
 
 // askPeers obtains the states of the nodes that have sent receipts, unless the broker delivers them by itself. It runs
 // once per connection. A node publishes its state when it gets an empty receipt that has Announce set. A 0.1.0 node
-// does not, so askPeers subscribes to its exact state topic for a moment.
+// does not, so if the node uses the wildcard, askPeers subscribes to that node's exact state topic for a moment.
 func (v *Receiver) askPeers(ctx context.Context, conn *mqtt.Subscriber) error {
-	if !retry.Sleep(ctx, peerStateTimeout) {
-		return nil
-	}
-
 	peers, err := v.box.Receivers(ctx)
 	if err != nil {
 		return err
@@ -124,5 +127,5 @@ func (v *Receiver) askPeers(ctx context.Context, conn *mqtt.Subscriber) error {
 		}
 	}
 
-	return v.fetchLegacyStates(ctx, conn, exact)
+	return v.fetchLegacyStates(ctx, conn, without(exact, v.control.held))
 }

@@ -40,7 +40,7 @@ func TestSenderAsksAgainAfterAnOutage(t *testing.T) {
 }
 
 // A node of an earlier version ignores requests for its state. Like RabbitMQ, this broker sends the retained state only to an
-// exact filter.
+// exact filter. The sender has so many receivers that it uses the wildcard.
 func TestSenderFetchesTheStateOfAnEarlierVersion(t *testing.T) {
 	t.Parallel()
 	b, path := mqtttest.StartBroker(t), filepath.Join(t.TempDir(), "edge.db")
@@ -51,6 +51,10 @@ func TestSenderFetchesTheStateOfAnEarlierVersion(t *testing.T) {
 	item := record.ReceiptItem{Tenant: "default", Run: "s", Branch: shown.Branch, Ranges: [][2]int64{{1, shown.LSN}}, Outcome: record.Stored}
 	if n, err := edge.box.ReceiptedBy(t.Context(), &record.Receipt{From: "hq", Epoch: 1, Items: []record.ReceiptItem{item}}, "i"); n != 3 || err != nil {
 		t.Fatalf("%d commands receipted, error %v", n, err)
+	}
+	for i := range 50 {
+		edge.write("INSERT INTO receipt (branch, lsn, hi, receiver, outcome, epoch, at_us, db) "+
+			"VALUES (0, ?1, ?1, 'other' || ?1, 'stored', 1, 0, 'db')", i)
 	}
 	edge.shutdown()
 

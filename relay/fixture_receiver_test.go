@@ -110,9 +110,10 @@ func awaitClosed(proxy *mqtttest.Proxy) {
 }
 
 // awaitControlTopics waits until the first receiver behind proxy gets sync requests and receipts. Health does not wait
-// for that QoS 0 subscription, and Counts.Subscribes does not include it.
+// for those QoS 0 subscriptions, and Counts.Subscribes does not include them.
 func awaitControlTopics(proxy *mqtttest.Proxy) {
-	proxy.Await("the control topics are subscribed", func(c mqtttest.Counts) bool { return c.Subacks > c.Subscribes })
+	const packets = 4 // one for the receipts, and three for the sync topics and the node's state
+	proxy.Await("the control topics are subscribed", func(c mqtttest.Counts) bool { return c.Subacks >= c.Subscribes+packets })
 }
 
 func awaitHealthy(t *testing.T, v interface{ Health() (string, error) }) {
@@ -158,4 +159,11 @@ func orderEvents(from, to int) (payloads, data []string) {
 		payloads, data = append(payloads, orderEvent(i)), append(data, fmt.Sprint(i))
 	}
 	return payloads, data
+}
+
+// inputFilters selects the rows of table subscription that are not control filters.
+const inputFilters = "filter NOT LIKE '%/sync/%' AND filter NOT LIKE '%/state'"
+
+func (n *node) inputsGranted() bool {
+	return n.count("SELECT coalesce(min(granted), 0) FROM subscription WHERE "+inputFilters) == 1
 }

@@ -262,6 +262,12 @@ func (d *outboundBatch) encode(topics record.Topics) {
 func (s *session) publishBatch(ctx context.Context, batch outboundBatch) (sent int, err error) {
 	readBytes := max(batch.budget, int64(len(batch.items))*batch.recordBytes())
 
+	for i := range batch.items { // so that the commands for several new receivers share one wait for their states
+		if it := &batch.items[i]; it.Kind == record.Command {
+			s.r.o.Receiver.follow(it.ToNode)
+		}
+	}
+
 	for i := range batch.items {
 		it := &batch.items[i]
 		messages := s.r.recordMessages(ctx, &it.Record, batch.messages[i:i+1])

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -75,6 +76,8 @@ type Receiver struct {
 	announced     peerStates
 	access        *topicAccess
 	peers         peerTable
+	followed      followedPeers
+	control       controlFilters
 	queuedSyncs   queuedSyncs
 	throttle      retry.Throttle
 	health        receiverHealth
@@ -114,6 +117,8 @@ func NewReceiver(
 		stored:  newStoredSession(box, broker.Broker, o.Session),
 		access:  newTopicAccess(decoder.Topics, box.Node(), log),
 		echoed:  make([]atomic.Bool, len(decoder.Rules)),
+
+		followed: followedPeers{changed: retry.NewWake(), byName: map[string]*followedPeer{}},
 	}
 
 	v.sub.BeforeConnect = v.beforeConnect
@@ -237,6 +242,7 @@ func (v *Receiver) runSession(ctx context.Context, progress *bool) error {
 		v.sub.Resume = false
 	}
 	resume := v.sub.Resume
+	v.sub.Surplus = v.surplusControlFilters()
 	v.health.loop.Suspend()
 	conn, err := mqtt.Subscribe(ctx, v.broker, v.sub)
 	v.health.loop.Beat()
@@ -263,7 +269,7 @@ func (v *Receiver) runSession(ctx context.Context, progress *bool) error {
 	defer v.connected.Set(0)
 	connectedAt := time.Now()
 	defer func() { *progress = *progress || time.Since(connectedAt) > stableSessionAge }()
-	v.health.connected(conn.Refused)
+	v.health.connected(func() error { return cmp.Or(conn.Refused(), v.control.err()) })
 
 	v.noteGranted(conn)
 	if v.sub.Resume {
@@ -318,16 +324,13 @@ func (v *Receiver) addControlLoops(ctx context.Context, g *run.Group, conn *mqtt
 	g.Add(actor(ctx, v.awaitRevocation)) // ends the session when another database takes over
 	g.Add(actor(ctx, func(ctx context.Context) error { return v.waitingLoop(ctx, conn) }))
 
+	// The probes come after the subscriptions, because a broker may refuse either by disconnecting.
+	subscribed := make(chan struct{})
 	g.Add(actor(ctx, func(ctx context.Context) error {
-		if err := v.askPeers(ctx, conn); err != nil && ctx.Err() == nil && v.throttle.Allow("peers") {
-			v.log.Warn("cannot ask other nodes whether they were restored", "err", err)
-		}
-		<-ctx.Done()
-		return context.Cause(ctx)
+		return v.controlLoop(ctx, conn, sync.OnceFunc(func() { close(subscribed) }))
 	}))
-
 	g.Add(actor(ctx, func(ctx context.Context) error {
-		v.access.probeLoop(ctx, conn)
+		v.access.probeLoop(ctx, conn, subscribed)
 		return context.Cause(ctx)
 	}))
 }

@@ -111,6 +111,9 @@ func (b *inboundBatch) addControl(v *Receiver, m mqtt.Message) bool {
 		v.onSync(topic, m.Payload)
 	case topic.Kind == record.ReceiptsTopic, topic.Kind == record.NodeStateTopic:
 		v.peers.observe(topic, m.Payload)
+		if topic.Kind == record.NodeStateTopic {
+			v.followed.stateArrived(topic.Node)
+		}
 		b.control = append(b.control, controlMessage{topic, m.Payload, m.Retained})
 	default:
 		return false

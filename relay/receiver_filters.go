@@ -10,13 +10,13 @@ import (
 	"postrider/internal/record/ingress"
 )
 
-// inboundSubscription returns the filters of a node's receiver.
+// inboundSubscription returns the filters of a node's receiver, except those that controlLoop maintains.
 func inboundSubscription(in *ingress.Ingress, node string) mqtt.Subscription {
 	inbox := in.Topics.NodeInboxFilter("", in.Node)
 	receipts := in.Topics.Receipts(node)
 	sub := mqtt.Subscription{
 		Filters:     in.Filters(),
-		QoS0Filters: append(in.Topics.Accepted(receipts), in.Topics.SyncFilter(""), in.Topics.NodeStateFilter()),
+		QoS0Filters: in.Topics.Accepted(receipts),
 		Buffer:      inboundBuffer,
 	}
 
@@ -50,7 +50,7 @@ func (v *Receiver) loadFilters(ctx context.Context) error {
 		}
 	}
 
-	v.staleFilters = stale
+	v.staleFilters = v.adoptControlFilters(stale)
 	v.filtersLoaded = true
 	v.sub.Resume = granted
 	return nil
@@ -100,18 +100,23 @@ func (v *Receiver) unsubscribe(ctx context.Context, conn *mqtt.Subscriber) error
 
 	v.log.Info("removed subscriptions that are no longer configured", "filters", len(v.staleFilters))
 	v.staleFilters = nil
+	v.control.stale.Store(0)
+	v.followed.changed.Signal() // exact control filters may fit now
 	return nil
 }
 
 // warnAboutSubscriptions logs the subscriptions that will not work as configured.
 func (v *Receiver) warnAboutSubscriptions(refused error) {
-	if refused != nil && v.throttle.Allow("refused subscription") {
-		v.log.Warn("a subscription was refused; lost events or commands may not be sent again", "err", refused)
-	}
-
+	v.warnOfRefusal(refused)
 	if a, b, found := v.ingress.OverlappingFilters(); found && v.throttle.Allow("overlap") {
 		v.log.Warn("two filters overlap and cannot share a subscription; "+
 			"some brokers deliver a message that matches both twice",
 			"filter", a, "other_filter", b)
+	}
+}
+
+func (v *Receiver) warnOfRefusal(refused error) {
+	if refused != nil && v.throttle.Allow("refused subscription") {
+		v.log.Warn("a subscription was refused; lost events or commands may not be sent again", "err", refused)
 	}
 }

@@ -18,7 +18,7 @@ func TestSessionIsKeptWhenTheAddressesChange(t *testing.T) {
 		v := db.receiver(list, newIngress(t, rules...), (&fakeInbox{}).receive, relay.ReceiverOptions{})
 		stop = db.startReceiver(broker.URL(), v)
 		awaitHealthy(t, v)
-		testkit.Eventually(t, "the filters are granted", func() bool { return db.count("SELECT min(granted) FROM subscription") == 1 })
+		testkit.Eventually(t, "the filters are granted", func() bool { return db.inputsGranted() })
 		return stop
 	}
 	for _, list := range []string{a, a + "," + b, b + "," + a, c + "," + b, c} {

@@ -106,7 +106,7 @@ func TestEmptySessionIsResubscribed(t *testing.T) {
 					db.startReceiver(after.URL(), v)
 				}
 				// Being connected is not enough: wait until the SUBACK is recorded in the database.
-				testkit.Eventually(t, "the filters are granted again", func() bool { return db.count("SELECT min(granted) FROM subscription") == 1 })
+				testkit.Eventually(t, "the filters are granted again", func() bool { return db.inputsGranted() })
 				awaitHealthy(t, v)
 				newPublisher(t, after.URL())(nodeTopic, orderEvent(1))
 				d.await(t, "1")
@@ -149,7 +149,7 @@ func TestSubscriptionIsRecordedAfterItsSuback(t *testing.T) {
 	v := db.receiver(b.URL(), newIngress(t), (&fakeInbox{}).receive, relay.ReceiverOptions{})
 	stop := db.startReceiver(b.URL(), v)
 	awaitHealthy(t, v)
-	testkit.Eventually(t, "the SUBACK is recorded", func() bool { return db.count("SELECT min(granted) FROM subscription") == 1 })
+	testkit.Eventually(t, "the SUBACK is recorded", func() bool { return db.inputsGranted() })
 	stop()
 	db.write("UPDATE subscription SET granted = 0")
 	payloads, _ := orderEvents(0, 2000)
@@ -236,7 +236,7 @@ func TestDroppedFiltersAreUnsubscribed(t *testing.T) {
 	db.startReceiver(b.URL(), v)
 	d.await(t, raw("b/1", "1"), raw("a/1", "4"))
 	filters := func() (list []string) {
-		rows, err := db.store.Reader().QueryContext(t.Context(), "SELECT filter FROM subscription ORDER BY filter")
+		rows, err := db.store.Reader().QueryContext(t.Context(), "SELECT filter FROM subscription WHERE "+inputFilters+" ORDER BY filter")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -257,6 +257,7 @@ func TestDroppedFiltersAreUnsubscribed(t *testing.T) {
 	if got := filters(); !slices.Equal(got, []string{"a/+", "postrider/v1/+/agents/counter/inbox", "postrider/v1/+/nodes/n1/inbox", "postrider/v1/+/nodes/n1/inbox/+"}) {
 		t.Errorf("stored subscriptions: %v", got)
 	}
+	proxy.Await("the wildcards are removed too", func(c mqtttest.Counts) bool { return c.Unsubscribes >= 2 })
 	delivered := proxy.Counts().Delivered
 	send("b/1", "5")
 	send("a/1", "6")
@@ -264,8 +265,8 @@ func TestDroppedFiltersAreUnsubscribed(t *testing.T) {
 	if n := proxy.Counts().Delivered; n != delivered+1 {
 		t.Errorf("got %d messages, want 1 for the remaining filter", n-delivered)
 	}
-	if n := proxy.Counts().Unsubscribes; n != 1 {
-		t.Errorf("got %d UNSUBSCRIBEs, want 1", n)
+	if n := proxy.Counts().Unsubscribes; n != 2 {
+		t.Errorf("got %d UNSUBSCRIBEs, want 2", n)
 	}
 	const counts = `# HELP postrider_inbound_messages_total Inputs received over MQTT, one per message and target agent, ` +
 		`by outcome; unmatched and ignored count dropped messages.

@@ -168,10 +168,10 @@ func (a *topicAccess) received(topic record.Topic, payload []byte) {
 	})
 }
 
-// probeLoop probes on one connection until ctx ends.
-func (a *topicAccess) probeLoop(ctx context.Context, conn *mqtt.Subscriber) {
+// probeLoop probes on one connection from when subscribed is closed until ctx ends.
+func (a *topicAccess) probeLoop(ctx context.Context, conn *mqtt.Subscriber, subscribed <-chan struct{}) {
 	select {
-	case <-conn.Subscribed():
+	case <-subscribed:
 	case <-ctx.Done():
 		return
 	}

@@ -2,6 +2,7 @@ package relay
 
 import (
 	"context"
+	"maps"
 	"sync"
 
 	"postrider/internal/record"
@@ -48,6 +49,13 @@ func (t *peerTable) update(node string, change func(*peer)) {
 	p := t.peers[node]
 	change(&p)
 	t.peers[node] = p
+}
+
+// keep forgets all nodes but the given ones.
+func (t *peerTable) keep(nodes map[string]bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	maps.DeleteFunc(t.peers, func(node string, _ peer) bool { return !nodes[node] })
 }
 
 // observe learns a peer's version from its state, or from a receipt that it sent on a named topic.
@@ -114,13 +122,13 @@ func (r *Relay) commandMessages(ctx context.Context, c *record.Record, sends int
 
 func (r *Relay) commandForms(ctx context.Context, receiver string, sends int) publishedTo {
 	v := r.o.Receiver
+	v.follow(receiver)
 	if r.topics.NoLegacy || v == nil { // without a receiver, the relay learns nothing about the broker or other nodes
 		return publishedTo{named: r.topics.NoLegacy, legacy: !r.topics.NoLegacy}
 	}
 
-	// Wait for the ACL probe first, because the retained states of the peers arrive before it.
 	named := v.access.decision(ctx, namedForm)
-	p := v.peers.get(receiver)
+	p := v.awaitPeer(ctx, receiver)
 	certain := p.known && (sends < sendsBeforeFallback || p.offline)
 
 	switch {

@@ -81,12 +81,10 @@ func TestRefusedControlSubscriptionDegradesHealth(t *testing.T) {
 	broker := mqtttest.NewFake(t)
 	proxy, filter := mqtttest.NewProxy(t, broker.Addr()), record.Topics{}.SyncFilter("")
 	proxy.OnPacket(func(p mqtttest.Packet, _ bool) mqtttest.Action {
-		if p.Type != mqtttest.Subscribe || !bytes.Contains(p.Raw, []byte(filter)) {
-			return mqtttest.Pass
+		if p.Type == mqtttest.Subscribe && bytes.Contains(p.Raw, []byte("/sync/")) {
+			return mqtttest.DenyFilters
 		}
-		codes := bytes.Repeat([]byte{0x80}, bytes.Count(p.Raw, []byte(record.DefaultRoot+"/")))
-		broker.Send(1, append([]byte{mqtttest.Suback << 4, byte(2 + len(codes)), 0, byte(p.ID())}, codes...)...)
-		return mqtttest.Drop
+		return mqtttest.Pass
 	})
 	var log testkit.Log
 	v := scriptedReceiver(t, proxy.URL(), log.Logger(), &fakeInbox{})

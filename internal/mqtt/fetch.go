@@ -10,11 +10,29 @@ import (
 	"postrider/internal/retry"
 )
 
+// SubscribeQoS0 adds filters at QoS 0 to the broker's session, and waits for the SUBACKs. refused has a *SubscribeError
+// for each filter that the broker refused. The caller must keep reading from C meanwhile.
+func (s *Subscriber) SubscribeQoS0(ctx context.Context, filters ...string) (refused map[string]error, err error) {
+	refused = map[string]error{}
+	err = s.request(ctx, s.subscribeRequests(0, filters), func(t paho.Token) error {
+		for filter, code := range t.(*paho.SubscribeToken).Result() {
+			if code > 2 {
+				refused[filter] = &SubscribeError{Filter: filter, Code: code}
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, fmt.Errorf("subscribe at %s: %w", s.host, err)
+	}
+	return refused, nil
+}
+
 // FetchRetained subscribes to exact topics at QoS 0 for the duration d, so that their retained messages arrive on C. Some
 // brokers send none to a filter with a wildcard. The caller must keep reading from C meanwhile.
 func (s *Subscriber) FetchRetained(ctx context.Context, d time.Duration, topics ...string) error {
-	if err := s.request(ctx, s.subscribeRequests(0, topics), func(paho.Token) error { return nil }); err != nil {
-		return fmt.Errorf("subscribe at %s: %w", s.host, err)
+	if _, err := s.SubscribeQoS0(ctx, topics...); err != nil {
+		return err
 	}
 	if !retry.Sleep(ctx, d) {
 		return context.Cause(ctx)

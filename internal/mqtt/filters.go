@@ -22,7 +22,7 @@ type requestQuota struct {
 	lastReply time.Time
 }
 
-// subscribe subscribes to all filters. It ends the connection unless every QoS 1 filter is granted at QoS 1.
+// subscribe subscribes to all filters. It returns an error unless every QoS 1 filter is granted at QoS 1.
 func (s *Subscriber) subscribe(qos1, qos0 []string, either [2][]string) error {
 	codes := map[string]byte{}
 	refused := func(filter string) bool {
@@ -43,7 +43,6 @@ func (s *Subscriber) subscribe(qos1, qos0 []string, either [2][]string) error {
 		return nil
 	})
 	if err != nil {
-		s.conn.end(err, true)
 		return err
 	}
 	for _, filter := range qos1 {

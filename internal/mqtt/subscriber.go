@@ -32,6 +32,8 @@ type Subscription struct {
 	Resume bool
 	// Added lists the Filters that Resume does not cover. Only these are subscribed if the session is resumed.
 	Added []string
+	// Surplus lists filters that are removed from an existing session first, to make room for the others.
+	Surplus []string
 	// Either holds two sets of the Filters and QoS0Filters, one of which is enough. If the broker grants all of one set,
 	// refusals in the other are ignored.
 	Either [2][]string
@@ -133,10 +135,18 @@ func subscribeAt(ctx context.Context, o Options, sub Subscription) (*Subscriber,
 	}
 	granted := make(chan error, 1)
 	session.conn.tasks.Go(func() {
-		err := s.subscribe(filters, sub.QoS0Filters, sub.Either)
+		var err error
+		if session.present {
+			err = s.Unsubscribe(context.Background(), sub.Surplus...)
+		}
+		if err == nil {
+			err = s.subscribe(filters, sub.QoS0Filters, sub.Either)
+		}
 		if err == nil {
 			s.confirmed.Store(true)
 			close(s.subscribed)
+		} else {
+			s.conn.end(err, true)
 		}
 		granted <- err
 	})

@@ -16,12 +16,16 @@ import (
 )
 
 // Brokers' access rules depend on the topics that each process publishes and subscribes to. The current version uses the
-// topics of 0.1.0 only with such a peer, which the mixed-version tests cover.
+// topics of 0.1.0 only with such a peer, which the mixed-version tests cover. The proxies refuse every filter that 0.2.0
+// did not use, like an ACL that compares the text of filters. The nodes must then use the pinned ones.
 func TestPinTopics(t *testing.T) {
 	t.Parallel()
 	pins, broker := since(t, v020), startBroker(t)
 	sender, receiver := current(t, t.TempDir()), current(t, t.TempDir())
-	var seen traffic
+	seen := traffic{allowed: readFile(t, pinFile(v020.version, "topics.txt"))}
+	if *pin != "" {
+		seen.allowed = ""
+	}
 
 	receiver.start("serve --node n2 --agent a=go:counter --public a --broker " + seen.watch(t, "n2", broker))
 	node := sender.start("serve --node n1 --agent a=exec:agent.sh --broker " + seen.watch(t, "n1", broker))
@@ -37,6 +41,10 @@ func TestPinTopics(t *testing.T) {
 		node.await(topic, func() bool { return seen.Count("publishes postrider/v1/nodes/"+topic) > 0 })
 	}
 
+	for _, wildcard := range []string{"+/sync/+", "nodes/+/state"} {
+		node.await(wildcard, func() bool { return seen.Count("n2 subscribes postrider/v1/"+wildcard) > 0 })
+	}
+
 	lines := strings.Split(strings.TrimSpace(seen.String()), "\n")
 	pins.checkPins(t, "topics.txt", slices.DeleteFunc(lines, dependsOnTiming.MatchString))
 }
@@ -46,11 +54,15 @@ var (
 	// for which the test does not wait.
 	dependsOnTiming = regexp.MustCompile(`publishes \S+/(inbox|receipts) |^n2 publishes \S+/(progress|heads|resend)`)
 
-	controlPartition = regexp.MustCompile(`/(sync|heads)/\d+`)
+	// An access rule has a wildcard for the last level of a sync topic, which is a partition or names a node.
+	controlPartition = regexp.MustCompile(`/(sync|heads)/(\d+|to-\w+)`)
 )
 
-// traffic has a line for each PUBLISH and each subscribed filter.
-type traffic struct{ testkit.Log }
+// traffic has a line for each PUBLISH, and each subscribed or unsubscribed filter.
+type traffic struct {
+	testkit.Log
+	allowed string // the lines of the only subscriptions that are not refused; empty allows all
+}
 
 // watch returns the address of a proxy for one process.
 func (tr *traffic) watch(t *testing.T, process, broker string) string {
@@ -60,7 +72,17 @@ func (tr *traffic) watch(t *testing.T, process, broker string) string {
 		case up && p.Type == mqtttest.Publish:
 			topic := controlPartition.ReplaceAllString(p.Topic(), "/$1/PARTITION")
 			fmt.Fprintf(tr, "%s publishes %s qos=%d retain=%t\n", process, topic, p.QoS(), p.Retain())
+		case up && p.Type == mqtttest.Unsubscribe && *pin == "":
+			for _, filter := range p.Filters() {
+				fmt.Fprintf(tr, "%s unsubscribes %s\n", process, filter)
+			}
 		case up && p.Type == mqtttest.Subscribe:
+			if tr.allowed != "" && slices.ContainsFunc(p.Filters(), func(filter string) bool {
+				return !strings.Contains(tr.allowed, process+" subscribes "+filter+" ")
+			}) {
+				return mqtttest.DenyFilters
+			}
+
 			// The filters follow the fixed header and the packet ID. Each has a length, its text and a QoS.
 			_, lengthBytes := byteorder.Uvarint(p.Raw[1:])
 			for rest := p.Raw[1+lengthBytes+2:]; len(rest) > 0; {

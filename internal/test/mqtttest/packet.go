@@ -62,6 +62,12 @@ func (p Packet) ID() uint16 {
 	return 0
 }
 
+// Filters returns the topic filters of a SUBSCRIBE or UNSUBSCRIBE.
+func (p Packet) Filters() []string {
+	filters, _ := p.filters(0)
+	return filters
+}
+
 // Login returns the user name and password of a CONNECT. Each is "" if absent.
 func (p Packet) Login() (user, password string) {
 	if p.Type != Connect || len(p.body) < 10 {

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"io"
 	"net"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -50,13 +51,14 @@ type Action int
 
 // Actions on a packet.
 const (
-	Pass       Action = iota // forward the packet
-	Drop                     // discard the packet
-	CutBefore                // close the connection without forwarding the packet
-	CutAfter                 // forward the packet, then close the connection
-	CutInside                // forward the first half of the packet, then close the connection
-	AckAndDrop               // discard a PUBLISH and acknowledge it on behalf of its recipient
-	Split                    // forward the packet in two halves, with a delay between them
+	Pass        Action = iota // forward the packet
+	Drop                      // discard the packet
+	CutBefore                 // close the connection without forwarding the packet
+	CutAfter                  // forward the packet, then close the connection
+	CutInside                 // forward the first half of the packet, then close the connection
+	AckAndDrop                // discard a PUBLISH and acknowledge it on behalf of its recipient
+	Split                     // forward the packet in two halves, with a delay between them
+	DenyFilters               // discard a SUBSCRIBE and refuse all of its filters on behalf of the broker
 )
 
 // splitDelay keeps TCP from joining the halves again.
@@ -222,6 +224,10 @@ func (p *Proxy) forwardPacket(client *peer, r *bufio.Reader, from io.Writer, que
 		if packet.QoS() > 0 {
 			_, err = from.Write([]byte{Puback << 4, 2, byte(packet.ID() >> 8), byte(packet.ID())})
 		}
+		return err
+	case DenyFilters:
+		body := append(slices.Clone(packet.body[:2]), slices.Repeat([]byte{0x80}, len(packet.Filters()))...)
+		_, err = from.Write(append([]byte{Suback << 4, byte(len(body))}, body...))
 		return err
 	}
 	if action == CutInside {

@@ -1,0 +1,145 @@
+package relay
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"postrider/internal/retry"
+)
+
+// A node follows the states of the nodes with which it exchanges commands:
+//
+//	receiver of a command       its version selects the topics, and its epoch reveals a restore
+//	sender of a waiting command the wait is not reported while that node is offline
+//
+// The database lists them at each connection, and any other is added when a command first names it.
+
+// retainedDelay is how long after the SUBACK a retained state is still expected.
+const retainedDelay = 500 * time.Millisecond
+
+// followedPeers is the set of those nodes.
+type followedPeers struct {
+	changed retry.Wake // the control filters must be updated
+
+	mu       sync.Mutex
+	byName   map[string]*followedPeer
+	wildcard bool // the states of all nodes are subscribed
+}
+
+type followedPeer struct {
+	used       bool            // since the last call of expire
+	subscribed bool            // its state has been subscribed
+	settled    <-chan struct{} // closed when its retained state has arrived or is no longer expected
+	settle     func()
+}
+
+// follow adds a node. It returns a channel that is closed once it is pointless to wait for the node's state.
+func (f *followedPeers) follow(node string) (settled <-chan struct{}) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+
+	p := f.byName[node]
+	if p == nil {
+		p = &followedPeer{subscribed: f.wildcard, settled: alreadyDone, settle: func() {}}
+		if !f.wildcard {
+			wait, cancel := context.WithTimeout(context.Background(), accessTimeout)
+			p.settled, p.settle = wait.Done(), cancel
+			f.changed.Signal()
+		}
+		f.byName[node] = p
+	}
+
+	p.used = true
+	return p.settled
+}
+
+func (f *followedPeers) names() []string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.Sorted(maps.Keys(f.byName))
+}
+
+// subscribed notes that the broker has answered the subscriptions to the states of these nodes.
+func (f *followedPeers) subscribed(nodes []string, wildcard bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+
+	f.wildcard = wildcard
+	for _, node := range nodes {
+		if p := f.byName[node]; !p.subscribed {
+			p.subscribed = true
+			time.AfterFunc(retainedDelay, p.settle)
+		}
+	}
+	if len(f.byName) > len(nodes) { // added meanwhile, perhaps while a wildcard still covered them
+		f.changed.Signal()
+	}
+}
+
+// stateArrived ends the wait for a node's state.
+func (f *followedPeers) stateArrived(node string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if p := f.byName[node]; p != nil {
+		p.settle()
+	}
+}
+
+// expire removes the nodes that follow was not called for since the last call. It returns the remaining ones, or nil
+// if the states of all nodes arrive anyway.
+func (f *followedPeers) expire() (remaining map[string]bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+
+	remaining = map[string]bool{}
+	for node, p := range f.byName {
+		if !p.used {
+			delete(f.byName, node)
+			continue
+		}
+		p.used, remaining[node] = false, true
+	}
+
+	if f.wildcard {
+		return nil
+	}
+	return remaining
+}
+
+// refreshPeers follows the nodes that the database names, and forgets those that are no longer needed.
+func (v *Receiver) refreshPeers(ctx context.Context) error {
+	stored, err := v.box.Peers(ctx)
+	if err != nil {
+		return err
+	}
+	for _, node := range stored {
+		v.followed.follow(node)
+	}
+
+	if remaining := v.followed.expire(); remaining != nil { // what is known about the others would become outdated
+		v.peers.keep(remaining)
+		v.announced.keep(remaining)
+	}
+	return nil
+}
+
+// awaitPeer follows a node and returns what is known about it. For a new node, it waits for the retained state.
+func (v *Receiver) awaitPeer(ctx context.Context, node string) peer {
+	if settled := v.followed.follow(node); !v.peers.get(node).known {
+		select {
+		case <-settled:
+		case <-ctx.Done():
+		}
+	}
+	return v.peers.get(node)
+}
+
+// follow makes the receiver subscribe to a node's state. v may be nil.
+func (v *Receiver) follow(node string) {
+	if v != nil {
+		v.followed.follow(node)
+	}
+}

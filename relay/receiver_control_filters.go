@@ -1,0 +1,276 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"postrider/internal/mqtt"
+	"postrider/internal/record"
+	"postrider/internal/retry"
+)
+
+// The wildcards +/sync/+ and nodes/+/state deliver the control traffic of the whole fleet. A node therefore subscribes
+// to exact filters: its direct sync topic and the shared ones, and the states of itself and of its followed peers. It
+// uses a group's wildcard only if the broker refuses an exact filter, or if there would be too many.
+//
+// These filters use QoS 0, but they stay in the persistent session like any other. So they are stored before they are
+// subscribed. Earlier versions did not store their wildcards, so each process assumes that the session has them. A
+// filter is removed only after its replacement has been granted. A message that matches both may arrive twice, which
+// changes nothing.
+
+const (
+	maxSubscriptions = 50 // per session; the limit of the cloud brokers
+	// maxFilterDisconnects is the number of consecutive disconnects during a SUBSCRIBE that count as a refusal.
+	maxFilterDisconnects = 2
+	// controlFiltersInterval is how often the node looks for peers that it no longer needs to follow.
+	controlFiltersInterval = 5 * time.Minute
+)
+
+// exactFiltersBackoff spaces the attempts at a broker that disconnects for exact filters. The disconnects may have had
+// another cause, so the wildcards must not stay forever.
+var exactFiltersBackoff = retry.Backoff{Min: 4 * time.Minute, Max: 24 * time.Hour}
+
+// controlFilterPattern matches the filters of this file under any topic root.
+var controlFilterPattern = regexp.MustCompile(`/v1/(\+/sync/[^/]+|nodes/[^/]+/state)$`)
+
+// controlFilters is the state of the subscriptions to sync requests and node states. The fields that are not atomic
+// belong to controlLoop while it runs.
+type controlFilters struct {
+	held        []string         // the filters that the broker's session may have
+	answers     map[string]error // the filters subscribed on this connection; not nil if the broker refused one
+	disconnects int              // consecutive disconnects while subscribing to exact filters
+	pause       cooldown         // the exact filters count as refused
+
+	stale   atomic.Int64          // number of Receiver.staleFilters, which take room until they are removed
+	refusal atomic.Pointer[error] // the broker has refused a filter and its alternative
+}
+
+// err returns why sync requests or states do not arrive, or nil.
+func (c *controlFilters) err() error {
+	if err := c.refusal.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
+// refused returns the first refusal of one of the filters on this connection, or nil.
+func (c *controlFilters) refused(filters ...string) error {
+	for _, f := range filters {
+		if err := c.answers[f]; err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (v *Receiver) controlWildcards() []string {
+	return []string{v.ingress.Topics.SyncFilter(""), v.ingress.Topics.NodeStateFilter()}
+}
+
+// adoptControlFilters takes the control filters out of the stored ones that are not configured, and returns the rest.
+func (v *Receiver) adoptControlFilters(stored []string) (stale []string) {
+	if v.forDevices {
+		return stored
+	}
+
+	stale = slices.DeleteFunc(slices.Clone(stored), controlFilterPattern.MatchString)
+	v.control.held = union(without(stored, stale), without(v.controlWildcards(), v.sub.Filters))
+	v.control.stale.Store(int64(len(stale)))
+	return stale
+}
+
+// controlRoom returns how many control filters fit into the session.
+func (v *Receiver) controlRoom() int {
+	return maxSubscriptions - len(v.sub.Filters) - len(v.sub.QoS0Filters) - int(v.control.stale.Load())
+}
+
+// surplusControlFilters returns the filters that must be removed before newly configured ones fit into the session.
+func (v *Receiver) surplusControlFilters() []string {
+	if len(v.control.held) <= v.controlRoom() {
+		return nil
+	}
+	return without(v.control.held, v.controlWildcards())
+}
+
+// controlLoop keeps the control filters of one connection current. It calls subscribed once they have been granted.
+func (v *Receiver) controlLoop(ctx context.Context, conn *mqtt.Subscriber, subscribed func()) error {
+	select {
+	case <-conn.Subscribed():
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+
+	v.control.answers = map[string]error{}
+	refresh := time.NewTicker(controlFiltersInterval)
+	defer refresh.Stop()
+	ask := time.After(peerStateTimeout)
+
+	for err := v.refreshPeers(ctx); ; {
+		if err != nil && ctx.Err() == nil && v.throttle.Allow("peers") {
+			v.log.Warn("cannot ask other nodes whether they were restored", "err", err)
+		}
+		if err := v.updateControlFilters(ctx, conn, subscribed); err != nil {
+			return err
+		}
+
+		select {
+		case <-v.followed.changed:
+			err = nil
+		case <-refresh.C:
+			err = v.refreshPeers(ctx)
+		case <-ask:
+			err = v.askPeers(ctx, conn)
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// updateControlFilters subscribes to the wanted filters, or to their alternatives, and then removes the others.
+func (v *Receiver) updateControlFilters(ctx context.Context, conn *mqtt.Subscriber, subscribed func()) error {
+	c := &v.control
+	peers := v.followed.names()
+
+	wanted := v.wantedControlFilters(peers)
+	for missing := c.unanswered(wanted); len(missing) > 0; missing = c.unanswered(wanted) {
+		if len(union(c.held, missing)) > v.controlRoom() {
+			surplus := without(without(c.held, wanted), v.controlWildcards())
+			if err := v.unsubscribeControl(ctx, conn, surplus); err != nil {
+				return err
+			}
+		}
+		if err := v.subscribeControl(ctx, conn, missing); err != nil {
+			return err
+		}
+		wanted = v.wantedControlFilters(peers)
+	}
+
+	refusal := c.refused(wanted...)
+	if wildcards := c.refused(v.controlWildcards()...); refusal != nil && wildcards != nil && !errors.Is(refusal, wildcards) {
+		refusal = fmt.Errorf("%w, and %w", refusal, wildcards)
+	}
+	c.refusal.Store(&refusal)
+	v.warnOfRefusal(refusal)
+	v.followed.subscribed(peers, slices.Contains(wanted, v.ingress.Topics.NodeStateFilter()))
+	subscribed()
+
+	return v.unsubscribeControl(ctx, conn, without(c.held, wanted))
+}
+
+func (c *controlFilters) unanswered(filters []string) []string {
+	return slices.DeleteFunc(slices.Clone(filters), func(f string) bool {
+		_, answered := c.answers[f]
+		return answered
+	})
+}
+
+// wantedControlFilters returns the best filters that the broker has not refused.
+func (v *Receiver) wantedControlFilters(peers []string) []string {
+	topics, node := v.ingress.Topics, v.box.Node()
+	requests := []string{topics.DirectSync("+", node)}
+	for part := range record.Partitions {
+		requests = append(requests, topics.Sync("+", part))
+	}
+	states := []string{topics.NodeState(node)}
+	for _, peer := range without(peers, []string{node}) {
+		states = append(states, topics.NodeState(peer))
+	}
+
+	// Both wildcards must always fit too, for a change of filters without a gap, and for an earlier version.
+	room := v.controlRoom() - len(v.controlWildcards())
+	requests = v.chooseFilters(requests, topics.SyncFilter(""), room-1)
+	states = v.chooseFilters(states, topics.NodeStateFilter(), room-len(requests))
+	return without(slices.Concat(requests, states), v.sub.Filters)
+}
+
+// chooseFilters returns either the exact filters or the wildcard that covers them.
+func (v *Receiver) chooseFilters(exact []string, wildcard string, room int) []string {
+	c := &v.control
+	reason := c.refused(exact...)
+	switch {
+	case c.pause.remaining() > 0:
+		reason = errors.New("the broker closes the connection when the node subscribes to exact filters")
+	case c.refused(wildcard) != nil:
+		return exact
+	case len(exact) > room:
+		reason = errors.New("the exact filters would exceed the limit of 50 subscriptions")
+	case reason == nil:
+		return exact
+	}
+
+	if _, active := c.answers[wildcard]; !active && v.throttle.Allow("wildcard "+wildcard) {
+		v.log.Warn("subscribing to a wildcard, so the node's traffic grows with the fleet",
+			"filter", wildcard, "err", reason)
+	}
+	return []string{wildcard}
+}
+
+func (v *Receiver) subscribeControl(ctx context.Context, conn *mqtt.Subscriber, filters []string) error {
+	c := &v.control
+	if _, _, err := v.stored.subscribing(ctx, nil, filters); err != nil {
+		return err
+	}
+	c.held = union(c.held, filters)
+
+	open := conn.Err() == nil
+	refused, err := conn.SubscribeQoS0(ctx, filters...)
+	exact := len(without(filters, v.controlWildcards())) > 0
+	if err != nil {
+		if open && errors.Is(conn.Err(), mqtt.ErrPeerClosed) {
+			c.countDisconnect(exact)
+		}
+		return err
+	}
+
+	if exact {
+		c.disconnects = 0
+	}
+	for _, f := range filters {
+		c.answers[f] = refused[f]
+	}
+	return nil
+}
+
+// countDisconnect handles a disconnect during a SUBSCRIBE, which is how some brokers refuse a filter.
+func (c *controlFilters) countDisconnect(exact bool) {
+	if !exact { // the wildcards are no better
+		c.disconnects = 0
+		c.pause.start(0)
+		return
+	}
+
+	if c.disconnects++; c.disconnects >= maxFilterDisconnects {
+		c.pause.start(exactFiltersBackoff.Limit(c.disconnects - maxFilterDisconnects))
+	}
+}
+
+func (v *Receiver) unsubscribeControl(ctx context.Context, conn *mqtt.Subscriber, filters []string) error {
+	c := &v.control
+	if len(filters) == 0 {
+		return nil
+	}
+
+	var inSession []string
+	for _, f := range filters {
+		refusal, answered := c.answers[f]
+		if refusal == nil {
+			delete(c.answers, f)
+		}
+		if answered && refusal == nil || conn.SessionPresent() {
+			inSession = append(inSession, f)
+		}
+	}
+	if err := conn.Unsubscribe(ctx, inSession...); err != nil {
+		return err
+	}
+
+	c.held = without(c.held, filters)
+	return v.stored.unsubscribed(ctx, filters)
+}
+
+func union(a, b []string) []string { return slices.Concat(a, without(b, a)) }
