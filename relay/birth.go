@@ -290,10 +290,6 @@ func (b *Birth) shipped() {
 // announceOffline publishes the offline state, like the last will but with the current ship sequence. With waitForAck
 // it waits for the PUBACK, at most for limit.
 func (b *Birth) announceOffline(ctx context.Context, conn Conn, waitForAck bool, limit time.Duration) {
-	if len(b.yielded) > 0 || isBlocked(b.admission.err()) {
-		return
-	}
-
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), b.retainedAt.remaining()+limit)
 	defer cancel()
 

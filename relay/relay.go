@@ -38,7 +38,7 @@ type Options struct {
 	BackoffMin time.Duration // initial backoff between sessions; default 200 ms
 	BackoffMax time.Duration // maximum backoff between sessions; default 30 s
 	AckTimeout time.Duration // time without any PUBACK that ends a session, extended on slow links; default 3 s
-	Grace      time.Duration // how long a stopping session waits for outstanding PUBACKs; default 1 s
+	Grace      time.Duration // limit of each wait at shutdown: for PUBACKs, last heads and offline state; default 1 s
 	// HoldPoison keeps a poison record pending, and its branch blocked, until an operator drops the record. By default,
 	// the record becomes a dead letter after three failed deliveries, unless it is one of the runtime's own events.
 	HoldPoison bool

@@ -23,6 +23,7 @@ type sentHeads struct {
 	cursors map[syncKey]control.Cursor
 
 	announced *control.Cursor // shipments up to here have been announced in all partitions; owned by announceHeadsLoop
+	firstSeq  int64           // the last shipment before the first session
 }
 
 // set records the end of the last heads. The zero cursor means that they were incomplete.
@@ -51,6 +52,7 @@ func (r *Relay) startAnnouncingHeads(ctx context.Context) error {
 		return err
 	}
 
+	r.headsSent.firstSeq = stored.ShipSeq
 	r.headsSent.announced = &control.Cursor{Node: r.box.Node(), Epoch: stored.Epoch, Seq: stored.ShipSeq, DB: stored.DB}
 	return nil
 }

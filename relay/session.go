@@ -79,13 +79,13 @@ func (r *Relay) runSession(ctx context.Context) (end sessionResult) {
 	defer conn.Close()
 
 	if b := r.o.Birth; b != nil {
-		defer func() {
-			if ctx.Err() != nil { // Close cancels the will
-				b.announceOffline(ctx, conn, len(end.unackedBranches) == 0, r.o.Grace)
-			}
-			b.disconnected()
-		}()
+		defer b.disconnected()
 	}
+	defer func() {
+		if ctx.Err() != nil {
+			r.announceStop(ctx, conn, len(end.unackedBranches) == 0)
+		}
+	}()
 
 	r.metrics.sessions.Inc()
 	r.metrics.connected.Set(1)
@@ -106,6 +106,20 @@ func (r *Relay) runSession(ctx context.Context) (end sessionResult) {
 	r.pauseResendsAfterDisconnect()
 	r.health.connected(s)
 	return s.run(ctx)
+}
+
+// announceStop publishes the last heads, and then the offline state, because Close cancels the will. responsive means
+// that the broker has acknowledged all records; otherwise the wait for more PUBACKs would only delay the shutdown.
+func (r *Relay) announceStop(ctx context.Context, conn Conn, responsive bool) {
+	b := r.o.Birth
+	if b != nil && (len(b.yielded) > 0 || isBlocked(b.admission.err())) { // the name belongs to another database
+		return
+	}
+
+	responsive = r.announceLastHeads(ctx, conn) && responsive
+	if b != nil {
+		b.announceOffline(ctx, conn, responsive, r.o.Grace)
+	}
 }
 
 // prepareUplink prepares a session for commands and folds. The publisher of a Device has neither.

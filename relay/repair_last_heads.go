@@ -1,0 +1,161 @@
+package relay
+
+import (
+	"context"
+	"slices"
+
+	"postrider/internal/mqtt"
+	"postrider/internal/record"
+	"postrider/internal/record/control"
+	"postrider/outbox"
+)
+
+// A node that has stopped answers no poll, and may never return. Its last heads are then a fold's only way to notice
+// that the broker lost its last events. They list everything that no fold has confirmed, because earlier announcements
+// may have been lost too, and a killed process has announced nothing.
+
+// announceLastHeads publishes those heads after a session has stopped shipping. It takes at most Options.Grace, and
+// reports whether the broker has acknowledged everything in that time.
+func (r *Relay) announceLastHeads(stopped context.Context, conn Conn) (acked bool) {
+	if r.forDevices || r.o.Receiver == nil {
+		return true
+	}
+	if r.headsPause.remaining() > 0 || r.announcePause.remaining() > 0 {
+		return true // the broker would disconnect before the offline state
+	}
+
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(stopped), r.o.Grace)
+	defer cancel()
+
+	w := lastHeadsWriter{conn: conn}
+	err := r.eachLastHeads(ctx, func(tenant string, part int, h *control.Heads) error {
+		// The Receiver is stopping too, so do not wait for the result of an access probe.
+		q := syncRequest{tenant: tenant, part: part, Sync: control.Sync{Topics: record.ReadsBoth}}
+		return w.publish(ctx, r.headsMessages(stopped, q, h.Append(nil)))
+	})
+	if err == nil {
+		err = w.awaitBelow(ctx, 1)
+	}
+
+	if err != nil {
+		r.log.Warn("the last heads could not be announced; folds check the last events when the node returns", "err", err)
+	}
+	return err == nil || len(w.inFlight) == 0
+}
+
+// eachLastHeads visits the messages of the last heads.
+func (r *Relay) eachLastHeads(ctx context.Context, visit func(tenant string, part int, h *control.Heads) error) error {
+	stored, err := r.box.Standing(ctx)
+	if err != nil {
+		return err
+	}
+	folds, err := r.box.Folds(ctx)
+	if err != nil {
+		return err
+	}
+
+	for _, tenant := range stored.Tenants {
+		starts, err := r.lastHeadsStarts(ctx, folds, tenant)
+		if err != nil {
+			return err
+		}
+		parts, err := r.box.ShippedPartitions(ctx, tenant, slices.Min(starts[:]))
+		if err != nil {
+			return err
+		}
+
+		for _, part := range parts {
+			after := control.Cursor{Node: r.box.Node(), DB: stored.DB, Epoch: stored.Epoch, Seq: starts[part]}
+			err := r.eachHeadsPage(ctx, tenant, part, after, func(h *control.Heads) error { return visit(tenant, part, h) })
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// lastHeadsStarts returns the shipment after which the last heads of each partition start. No fold that is up to date
+// has its cursor before it, so each can advance to the end.
+func (r *Relay) lastHeadsStarts(
+	ctx context.Context, folds []outbox.FoldStatus, tenant string,
+) (starts [record.Partitions]int64, err error) {
+	unconfirmed := r.headsSent.firstSeq
+	for _, f := range folds {
+		cursors, err := r.box.ConfirmedCursors(ctx, f.Name, tenant)
+		if err != nil {
+			return starts, err
+		}
+
+		unconfirmed = min(unconfirmed, f.ConfirmedSeq)
+		for part, c := range cursors {
+			starts[part] = max(starts[part], c.Seq)
+		}
+	}
+
+	for part, confirmed := range starts {
+		if confirmed == 0 {
+			starts[part] = unconfirmed
+		}
+	}
+	return starts, nil
+}
+
+// eachHeadsPage visits the messages that list all heads of a partition after a cursor.
+func (r *Relay) eachHeadsPage(
+	ctx context.Context, tenant string, part int, after control.Cursor, visit func(*control.Heads) error,
+) error {
+	for {
+		h, more, err := r.box.Heads(ctx, tenant, part, after)
+		if h == nil || err != nil {
+			return err
+		}
+
+		h.Partial = more
+		for _, m := range h.Split() {
+			if err := visit(&m); err != nil {
+				return err
+			}
+		}
+		if !more {
+			return nil
+		}
+		after.Seq = h.Seq
+	}
+}
+
+// lastHeadsWindow is the number of messages in flight, which the offline state may have to wait behind.
+const lastHeadsWindow = burstBytes / record.MaxControlBytes
+
+// lastHeadsWriter publishes within that window.
+type lastHeadsWriter struct {
+	conn     Conn
+	inFlight []mqtt.Delivery
+}
+
+func (w *lastHeadsWriter) publish(ctx context.Context, messages []message) error {
+	for _, m := range messages {
+		if err := w.awaitBelow(ctx, lastHeadsWindow); err != nil {
+			return err
+		}
+		w.inFlight = append(w.inFlight, w.conn.Publish(m.topic, false, m.payload))
+	}
+	return ctx.Err()
+}
+
+// awaitBelow waits until fewer than n messages are in flight.
+func (w *lastHeadsWriter) awaitBelow(ctx context.Context, n int) error {
+	for ; len(w.inFlight) >= n; w.inFlight = w.inFlight[1:] {
+		select {
+		case <-w.inFlight[0].Done():
+			if err := w.inFlight[0].Error(); err != nil {
+				return err
+			}
+		case <-w.conn.Lost():
+			return errLost
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return nil
+}
