@@ -25,6 +25,10 @@ const maxTestedTenants = 20
 // firstProbeSchema is the first schema version of nodes that ignore a probe in their inbox.
 const firstProbeSchema = 4
 
+// firstDirectSchema is a schema version that only nodes with a direct sync topic can have. An earlier node would log a
+// warning about a probe on that topic.
+const firstDirectSchema = 9
+
 const aclHint = "compare the broker's ACL with docs/operating/brokers.md#access-rules"
 
 // topicCheck tests the topics that one node uses.
@@ -35,13 +39,13 @@ type topicCheck struct {
 
 	topics record.Topics
 	node   string
-	// upgraded means that the database has a schema on which no earlier version can run.
-	upgraded bool
+	schema int // version of the node's database, on which no earlier binary can run; 0 if there is none
 
 	legacy      bool // the broker allows only the legacy topics, so the node uses those
 	denied      []string
 	unverified  []string
 	syncUnknown bool
+	syncWide    bool  // the broker allows only the wildcard for sync requests
 	err         error // ends the tests
 }
 
@@ -62,7 +66,7 @@ func (ch *checker) checkTopics(
 	tenants := []string{record.DefaultTenant}
 	if node.ClientID != "" { // there is a readable database
 		var err error
-		if tenants, c.upgraded, err = ch.nodeTenants(ctx, node.Name); err != nil {
+		if tenants, c.schema, err = ch.nodeTenants(ctx, node.Name); err != nil {
 			return []Finding{failedCheck("topics", err)}
 		}
 	}
@@ -91,27 +95,26 @@ func (ch *checker) checkTopics(
 	return all
 }
 
-// nodeTenants returns the tenants of the node's database, or the default tenant if it has none yet. See topicCheck for
-// upgraded.
-func (ch *checker) nodeTenants(ctx context.Context, node string) (tenants []string, upgraded bool, err error) {
+// nodeTenants returns the tenants of the node's database, or the default tenant if it has none yet, and the version
+// of its schema.
+func (ch *checker) nodeTenants(ctx context.Context, node string) (tenants []string, schema int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, cmdkit.DatabaseTimeout)
 	defer cancel()
 	store, err := sqlite.Open(ctx, ch.db, sqlite.NodeSchema("", ch.db), sqlite.Options{ReadOnly: true, Logger: ch.log})
 	if err != nil {
-		return nil, false, err
+		return nil, 0, err
 	}
 	defer store.Close()
 
-	var version int
-	if err := store.Get(ctx, "PRAGMA user_version", nil, &version); err != nil {
-		return nil, false, err
+	if err := store.Get(ctx, "PRAGMA user_version", nil, &schema); err != nil {
+		return nil, 0, err
 	}
 
 	standing, err := outbox.New(store, node).Standing(ctx)
 	if len(standing.Tenants) == 0 {
 		standing.Tenants = []string{record.DefaultTenant}
 	}
-	return standing.Tenants, version >= firstProbeSchema, err
+	return standing.Tenants, schema, err
 }
 
 // testReceipts also selects the named or the legacy topics for the other tests, in the same way as the node does.
@@ -145,7 +148,7 @@ func (c *topicCheck) testTenant(ctx context.Context, tenant string) {
 	inbox := c.topics.NodeInbox(tenant, c.node)
 	// A running node of an earlier version would store the probe as a dead letter, and an inbound user need not write
 	// commands.
-	if c.legacy && !c.upgraded || c.inbound != c.outbound {
+	if c.legacy && c.schema < firstProbeSchema || c.inbound != c.outbound {
 		other := c.form(c.topics.NodeInbox(tenant, probeLevel+"-"+rand.Text()), c.node)
 		c.notePublish(c.publish(ctx, other), c.form(c.topics.NodeInbox(tenant, "+"), c.node))
 		c.unverified = append(c.unverified, "reading "+c.form(inbox, "+"))
@@ -157,10 +160,34 @@ func (c *topicCheck) testTenant(ctx context.Context, tenant string) {
 	if c.inbound == nil {
 		return
 	}
-	switch c.receive(ctx, c.topics.SyncFilter(""), c.topics.Sync(tenant, 0)) {
+	for _, topic := range c.syncTopics(tenant) {
+		if c.testSync(ctx, tenant, topic); c.syncUnknown {
+			break
+		}
+	}
+}
+
+// syncTopics returns the sync topics of a tenant that are tested.
+func (c *topicCheck) syncTopics(tenant string) []string {
+	if c.schema < firstDirectSchema {
+		return []string{c.topics.Sync(tenant, 0)}
+	}
+	return []string{c.topics.Sync(tenant, 0), c.topics.DirectSync(tenant, c.node)}
+}
+
+// testSync tries the exact filter and then the wildcard, as the node does.
+func (c *topicCheck) testSync(ctx context.Context, tenant, topic string) {
+	exact := c.topics.Base() + "+" + strings.TrimPrefix(topic, c.topics.Base()+tenant)
+	access := c.receive(ctx, exact, topic)
+	if access == mqtt.SubscribeDenied {
+		access = c.receive(ctx, c.topics.SyncFilter(""), topic)
+		c.syncWide = c.syncWide || access != mqtt.SubscribeDenied
+	}
+
+	switch access {
 	case mqtt.AccessAllowed:
 	case mqtt.SubscribeDenied, mqtt.DeliveryDenied:
-		c.denied = append(c.denied, "reading "+c.topics.SyncFilter(tenant))
+		c.denied = append(c.denied, "reading "+topic)
 	default: // only folds need the right to publish there
 		c.syncUnknown = true
 	}
@@ -245,11 +272,16 @@ func (c *topicCheck) findings(tenants []string) []Finding {
 		topics.Detail += "; it allows only the legacy topics, on which any node can write in another's name"
 	}
 
-	sync := Finding{"sync", StateOK, "a test request on " + c.topics.SyncFilter("") + " was received", ""}
-	if c.syncUnknown {
+	tested := strings.Join(c.syncTopics("+"), " and ")
+	sync := Finding{"sync", StateOK, "a test request on " + tested + " was received", ""}
+	switch {
+	case c.syncWide:
+		sync = Finding{"sync", StateWarn,
+			"the broker allows only the filter " + c.topics.SyncFilter("") + ", so the node's traffic grows with the fleet",
+			"allow the exact filters in docs/reference/broker-settings.md#subscriptions"}
+	case c.syncUnknown:
 		sync = Finding{"sync", StateSkip,
-			"reading " + c.topics.SyncFilter("") + " was not verified, " +
-				"because that needs the right to send a fold's request",
+			"reading " + tested + " was not verified, because that needs the right to send a fold's request",
 			"a fold reports a node that does not answer"}
 	}
 

@@ -161,6 +161,38 @@ func TestFleetWorksUnderEitherACL(t *testing.T) {
 	}
 }
 
+// Mosquitto's dynamic security plugin can allow a filter by its text, as the policies of other brokers do.
+func TestFleetWorksIfOnlyTheSyncWildcardIsAllowed(t *testing.T) {
+	t.Parallel()
+	plugins, _ := filepath.Glob("/usr/lib/*/mosquitto_dynamic_security.so")
+	if len(plugins) == 0 {
+		t.Fatal("this test needs Mosquitto's dynamic security plugin")
+	}
+	config := filepath.Join(t.TempDir(), "security.json")
+	err := os.WriteFile(config, []byte(`{
+		"defaultACLAccess": {"publishClientSend": true, "publishClientReceive": true, "subscribe": true, "unsubscribe": true},
+		"anonymousGroup": "all",
+		"clients": [],
+		"groups": [{"groupname": "all", "roles": [{"rolename": "all"}]}],
+		"roles": [{"rolename": "all", "acls": [
+			{"acltype": "subscribeLiteral", "topic": "postrider/v1/+/sync/+", "allow": true},
+			{"acltype": "subscribePattern", "topic": "postrider/v1/+/sync/+", "allow": false}]}]}`), 0o600)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	f := aclFleet(t, "", "plugin "+plugins[0], "plugin_opt_config_file "+config)
+	a := f.node("a").start()
+	a.post(3, "early")
+	awaitShipped(t, a.db)
+	f.member([]string{"fold"}).start().awaitHistory(a, 4) // a late fold must request these events
+
+	checks, passed := a.doctor()
+	if !passed || !strings.HasPrefix(checks["sync"], "warn") || !strings.Contains(a.log.String(), "grows with the fleet") {
+		t.Errorf("doctor passed: %t, checks: %q, log:\n%s", passed, checks, a.log.String())
+	}
+}
+
 // The sender cannot know the version of a receiver that is offline and has no retained state.
 func TestCommandForAnUnknownReceiverUnderEitherACL(t *testing.T) {
 	t.Parallel()
@@ -311,7 +343,7 @@ func TestOpenBrokerSeesNeitherLegacyTopicsNorEventProbes(t *testing.T) {
 	a.start().post(3, "r")
 	fold.start().awaitHistory(a, 4)
 	checks, passed := c.doctor()
-	if !passed || !strings.HasPrefix(checks["topics"], "ok") || !strings.HasPrefix(checks["sync"], "ok") {
+	if !passed || !strings.HasPrefix(checks["topics"], "ok") || !strings.HasSuffix(checks["sync"], "sync/to-c was received") {
 		t.Errorf("doctor passed: %t, checks: %q", passed, checks)
 	}
 	a.run("send", "durable", "d")
