@@ -32,6 +32,19 @@ func controls() map[string]controlMessage {
 			Node: "edge-1", Instance: "5f1c", Epoch: 1767225600, ShipSeq: 812, Online: true, Tenants: []string{"acme"},
 			Public: []string{}, DB: "2de382958536", URL: "https://edge-1.example.com:8420",
 		}, control.ParseBirth),
+		"birth-direct.json": controlCase(&control.Birth{
+			Node: "edge-1", Instance: "5f1c", Epoch: 1767225600, ShipSeq: 812, Online: true, Tenants: []string{"acme"},
+			Public: []string{}, DB: "2de382958536", Direct: true,
+		}, control.ParseBirth),
+		"sync-poll.json": controlCase(&control.Sync{
+			Fold: "wall", Ranges: []control.Range{}, Topics: record.ReadsBoth, Check: 7, Round: 120,
+			Consumes:  &control.Scope{Parts: []int{0, 1, 2}},
+			Confirmed: []control.Confirmed{{Node: "edge-1", DB: "2de382958536", Epoch: 1767225600, Seqs: []int64{812, 0, 790}}},
+		}, control.ParseSync),
+		"sync-direct-ranges.json": controlCase(&control.Sync{
+			Fold: "wall", Part: 12, Topics: record.ReadsBoth,
+			Ranges: []control.Range{{Node: "edge-1", Run: "order-9", Branch: record.Branch1, From: 2, To: 5, DB: "2de382958536"}},
+		}, control.ParseSync),
 		"sync-announce.json":    controlCase(&control.Sync{Fold: "wall", Ranges: []control.Range{}, Announce: true}, control.ParseSync),
 		"receipt-announce.json": controlCase(&record.Receipt{From: "edge-1", Epoch: 1767225600, DB: "2de382958536", Announce: true, Items: []record.ReceiptItem{}}, record.ParseReceipt),
 		"sync-all.json":         controlCase(&control.Sync{Fold: "wall", Ranges: []control.Range{}}, control.ParseSync),

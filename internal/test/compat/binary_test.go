@@ -127,13 +127,17 @@ func (b binary) emit(run string, names ...string) {
 // expectHistory checks which events from emit the fold shows for a run.
 func (b binary) expectHistory(run string, want ...string) {
 	b.t.Helper()
-	var got []string
-	for _, m := range regexp.MustCompile(`"type":"emitted","data":"(.*?)"`).FindAllStringSubmatch(b.run("fold show -o jsonl "+run), -1) {
-		got = append(got, m[1])
-	}
-	if !slices.Equal(got, want) {
+	if got := emitted(b.run("fold show -o jsonl " + run)); !slices.Equal(got, want) {
 		b.t.Errorf("the fold shows %q for %s, want %q", got, run, want)
 	}
+}
+
+// emitted returns the names of the events from emit in the output of fold show.
+func emitted(shown string) (names []string) {
+	for _, m := range regexp.MustCompile(`"type":"emitted","data":"(.*?)"`).FindAllStringSubmatch(shown, -1) {
+		names = append(names, m[1])
+	}
+	return names
 }
 
 // process is a command that runs in the background.
