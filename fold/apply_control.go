@@ -126,15 +126,18 @@ func advanceHeadsCursor(
 	ctx context.Context, tx *sqlite.Tx, node int64, where record.Topic, h *control.Heads,
 ) (advanced bool, err error) {
 	partial := h.Partial || h.DB == "" && len(h.Runs) >= legacyHeadsPage
+	if h.After != 0 {
+		n, _, err := tx.Exec(ctx, `
+			UPDATE cursor
+			SET seq = ?1, partial = ?2, expired = ?3
+			WHERE tenant = ?4 AND part = ?5 AND node = ?6 AND epoch = ?7 AND db = ?8 AND seq >= ?9 AND seq < ?1`,
+			h.Seq, bit(partial), h.Expired, where.Tenant, where.Part, node, h.Epoch, h.DB, h.After)
+		return n > 0, err
+	}
+
 	n, _, err := tx.Exec(ctx, `
 		INSERT INTO cursor (tenant, part, node, epoch, seq, db, partial, expired)
-		SELECT ?1, ?2, ?3, ?4, ?5, ?7, ?8, ?9
-		WHERE ?6 = 0
-			OR EXISTS (
-				SELECT 1
-				FROM cursor
-				WHERE tenant = ?1 AND part = ?2 AND node = ?3 AND epoch = ?4 AND db = ?7 AND seq >= ?6
-			)
+		VALUES (?, ?, ?, ?, ?, ?, ?, ?)
 		ON CONFLICT DO UPDATE SET
 			epoch = excluded.epoch,
 			seq = excluded.seq,
@@ -144,7 +147,7 @@ func advanceHeadsCursor(
 		WHERE (excluded.epoch, excluded.seq) > (epoch, seq)
 			OR excluded.db <> db
 			OR db = '' AND excluded.epoch <> epoch`,
-		where.Tenant, where.Part, node, h.Epoch, h.Seq, h.After, h.DB, bit(partial), h.Expired)
+		where.Tenant, where.Part, node, h.Epoch, h.Seq, h.DB, bit(partial), h.Expired)
 	return n > 0, err
 }
 

@@ -13,8 +13,8 @@ import (
 // nodeRow is a row of table node.
 type nodeRow struct{ id, epoch int64 }
 
-// upsertNode finds or creates the row of a node, and raises its epoch. Like upsertRun, it reads first, because an upsert
-// that changes nothing still costs several times as much.
+// upsertNode finds or creates the row of a node, and raises its epoch. Like upsertRun and upsertBranch, it reads first,
+// because an upsert that changes nothing still costs more.
 func (b *batch) upsertNode(ctx context.Context, tx *sqlite.Tx, name string, epoch int64) (id int64, err error) {
 	row, found := b.nodes[name]
 	if !found {
@@ -44,16 +44,31 @@ func upsertRun(ctx context.Context, tx *sqlite.Tx, tenant, name string, node int
 // upsertBranch finds or creates the row of a branch in row.run, and raises its database ID, epoch and generation to
 // those in row. It then sets row to the stored values.
 func (b *batch) upsertBranch(ctx context.Context, tx *sqlite.Tx, row *branchRow, ulid string) error {
+	var stored branchRow
 	var related bool
 	err := tx.Get(ctx, `
-		INSERT INTO branch (run, ulid, db, epoch, gen)
-		VALUES (?1, ?2, ?3, ?4, ?5)
-		ON CONFLICT (run, ulid) DO UPDATE SET
-			db = max(db, excluded.db),
-			epoch = max(epoch, excluded.epoch),
-			gen = max(gen, excluded.gen)
-		RETURNING id, db, epoch, gen, EXISTS (SELECT 1 FROM branch o WHERE o.run = ?1 AND o.ulid <> ?2)`,
-		[]any{row.run, ulid, row.db, row.epoch, row.gen}, &row.id, &row.db, &row.epoch, &row.gen, &related)
+		SELECT
+			coalesce(b.id, 0),
+			coalesce(b.db, ''),
+			coalesce(b.epoch, 0),
+			coalesce(b.gen, 0),
+			EXISTS (SELECT 1 FROM branch o WHERE o.run = ?1 AND o.ulid <> ?2)
+		FROM (SELECT 1)
+		LEFT JOIN branch b ON b.run = ?1 AND b.ulid = ?2`,
+		[]any{row.run, ulid}, &row.id, &stored.db, &stored.epoch, &stored.gen, &related)
+	if err != nil {
+		return err
+	}
+
+	row.db, row.epoch, row.gen = max(row.db, stored.db), max(row.epoch, stored.epoch), max(row.gen, stored.gen)
+	switch {
+	case row.id == 0:
+		_, row.id, err = tx.Exec(ctx, "INSERT INTO branch (run, ulid, db, epoch, gen) VALUES (?, ?, ?, ?, ?)",
+			row.run, ulid, row.db, row.epoch, row.gen)
+	case row.db != stored.db || row.epoch != stored.epoch || row.gen != stored.gen:
+		_, _, err = tx.Exec(ctx, "UPDATE branch SET db = ?, epoch = ?, gen = ? WHERE id = ?",
+			row.db, row.epoch, row.gen, row.id)
+	}
 	if err != nil || !related {
 		return err
 	}

@@ -84,6 +84,14 @@ func (w *feedWriter) touchDecidable(ctx context.Context, tx *sqlite.Tx) error {
 		}
 	}
 
+	if len(w.decide) == 0 {
+		return nil
+	}
+	var exist bool
+	if err := tx.Get(ctx, "SELECT min(node) IS NOT NULL FROM undecided", nil, &exist); err != nil || !exist {
+		return err
+	}
+
 	for p := range w.decide {
 		runs, err := sqlite.RowIDs(ctx, tx, "list undecided runs", `
 			SELECT u.run

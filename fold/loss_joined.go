@@ -60,10 +60,11 @@ type joinState struct {
 func readJoinState(ctx context.Context, tx *sqlite.Tx, node int64, where record.Topic) (joinState, error) {
 	j := joinState{nodePartition: nodePartition{node, partition{where.Tenant, where.Part}}}
 	err := tx.Get(ctx, `
-		SELECT max(tenant), coalesce(parts, 0), coalesce(expired, '')
-		FROM joined
-		WHERE node = ? AND tenant IN (?, '')`,
-		[]any{node, where.Tenant}, new(any), &j.parts, &j.expired)
+		SELECT coalesce(own.parts, other.parts, 0), coalesce(own.expired, other.expired, '')
+		FROM (SELECT 1)
+		LEFT JOIN joined own ON own.node = ?1 AND own.tenant = ?2
+		LEFT JOIN joined other ON other.node = ?1 AND other.tenant = ''`,
+		[]any{node, where.Tenant}, &j.parts, &j.expired)
 	return j, err
 }
 
