@@ -460,7 +460,7 @@ func TestSubscriberRetriesQuietly(t *testing.T) {
 
 func TestDefaultReconnectBackoff(t *testing.T) {
 	t.Parallel()
-	s, err := NewSubscriber(&Fold{}, SubscriberOptions{})
+	s, err := NewSubscriber(&Fold{metrics: &metrics{}}, SubscriberOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
