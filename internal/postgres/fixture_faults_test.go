@@ -234,7 +234,8 @@ func applyHeads(t *testing.T, f *fold.Fold, h control.Heads, runs ...string) {
 		h.Runs = nil
 		for _, run := range runs {
 			if record.Partition("acme", run) == p {
-				h.Runs = append(h.Runs, control.Head{Run: run, Branch: event(run, "A", 1).Key.Branch, Gen: 1, Epoch: 1, Live: true, EventLSN: 1})
+				branch := event(run, "A", 1).Key.Branch
+				h.Runs = append(h.Runs, control.Head{Run: run, Branch: branch, Gen: 1, Epoch: 1, Live: true, EventLSN: 1})
 			}
 		}
 

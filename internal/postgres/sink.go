@@ -73,7 +73,10 @@ func New(f *fold.Fold, o Options) (*Sink, error) {
 	if err = cmp.Or(err, record.CheckPartitions(o.Partitions)); err != nil {
 		return nil, err
 	}
-	s := &Sink{fold: f, url: o.URL, address: address(config), scope: scope{o.Tenant, allPartitions()}, schema: &currentSchema, timing: defaultTiming, checks: make(chan chan error)}
+	s := &Sink{
+		fold: f, url: o.URL, address: address(config), scope: scope{o.Tenant, allPartitions()},
+		schema: &currentSchema, timing: defaultTiming, checks: make(chan chan error),
+	}
 	if o.Partitions != nil {
 		s.scope.partitions = slices.Compact(slices.Sorted(slices.Values(o.Partitions)))
 	}

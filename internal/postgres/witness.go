@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -38,11 +39,21 @@ func (w witness) key() lsnRange {
 	return lsnRange{branchKey{w.Tenant, w.Node, w.Run, w.Branch}, w.LSN, w.LSN}
 }
 
+func (w witness) isIn(ranges []lsnRange) bool {
+	return slices.ContainsFunc(ranges, func(r lsnRange) bool {
+		return r.branchKey == w.key().branchKey && r.from <= w.LSN && w.LSN <= r.to
+	})
+}
+
+// errEditing delays a retraction that would remove the only evidence of a DELETE that is still running.
+var errEditing = errors.New("another session is changing postrider.events; waiting for its transaction to end")
+
 // testimony is a session's witnesses.
 type testimony struct {
 	list   []witness // at most two, the older one first
 	stored []witness // in postrider.partitions
 	editor bool      // another program was changing the table when the sink last looked
+	doomed bool      // the batch that is being written retracts the older witness
 	vacant bool      // the list has become empty, so the sink must look for another witness
 }
 
@@ -70,11 +81,8 @@ func (t testimony) toStore() []witness {
 
 // afterWrite returns the witnesses after a transaction has deleted ranges, inserted some events, and found others.
 func (t testimony) afterWrite(deleted []lsnRange, inserted, found []*fold.Event) testimony {
-	t = t.remove(func(w witness) bool {
-		return slices.ContainsFunc(deleted, func(r lsnRange) bool {
-			return r.branchKey == w.key().branchKey && r.from <= w.LSN && w.LSN <= r.to
-		})
-	})
+	t = t.remove(func(w witness) bool { return w.isIn(deleted) })
+	t.doomed = false
 
 	if w, ok := latest(inserted); ok {
 		return t.add(w)
@@ -109,7 +117,7 @@ const editorSQL = `SELECT EXISTS (SELECT FROM pg_locks GROUP BY virtualtransacti
 // DELETE that has ended by the first is visible to the second, and the horizon of that DELETE is visible to the third.
 func (s *session) checkWitnesses(ctx context.Context, tx pgx.Tx) (gone *witness, err error) {
 	t := &s.witnesses
-	if t.editor = false; len(t.list) > 1 {
+	if t.editor = false; len(t.list) > 1 || t.doomed {
 		if err := tx.QueryRow(ctx, editorSQL, partitionLock).Scan(&t.editor); err != nil {
 			return nil, fmt.Errorf("read pg_locks: %w", err)
 		}

@@ -363,3 +363,23 @@ func TestLossOfForgottenRunsIsReported(t *testing.T) {
 	db.Exec(t, "TRUNCATE postrider.events")
 	s.awaitDegraded("events are missing: 3;")
 }
+
+func TestRewindOfTheWitnessDoesNotHideALongDelete(t *testing.T) {
+	t.Parallel()
+	db, f, s, _ := prepareLoss(t)
+	other, err := pgx.Connect(t.Context(), db.URL)
+	must(t, err)
+	defer other.Close(t.Context())
+	_, err = other.Exec(t.Context(), "BEGIN; DELETE FROM postrider.events")
+	must(t, err)
+
+	apply(t, f, rewind("r", 2))
+	testkit.Eventually(t, "the sink waits for the DELETE", func() bool {
+		waiting := db.Rows(t, "SELECT pid FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'transactionid'")
+		return len(waiting) > 0 || strings.Contains(s.health(), "another session is changing")
+	})
+	_, err = other.Exec(t.Context(), "COMMIT")
+	must(t, err)
+	s.awaitHealthy()
+	wantHistory(t, db, "r", "A1 A2 B3")
+}

@@ -80,7 +80,12 @@ func (s *session) commit(ctx context.Context, b *batch) error {
 	var wanted, skipped, events []*fold.Event
 	var deleted int64
 	var witnesses testimony
+	s.witnesses.doomed = len(s.witnesses.list) > 0 && s.witnesses.list[0].isIn(b.undone)
 	err := s.transact(ctx, func(ctx context.Context, tx pgx.Tx) (err error) {
+		if s.witnesses.doomed && s.witnesses.editor {
+			return errEditing
+		}
+
 		wanted, skipped = splitAt(s.horizon, b.events)
 		events = wanted
 		var replaced []lsnRange
