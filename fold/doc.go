@@ -46,6 +46,7 @@ package fold
 //	retire      stops monitoring a node until it returns
 //	subscriber  runs the broker session, and chooses the topic of each request
 //	verify      checks the stored events, alone or against a node's database
+//	waiting     tracks the paused runs, and the calls that wait for an operator
 //
 // fold.go opens the database, upgrade.go fills the tables of newer schema versions, and lineage.go reads the histories
 // of a run. The files named *_legacy.go serve only 0.1.0 nodes.

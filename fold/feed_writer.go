@@ -131,6 +131,9 @@ func (w *feedWriter) finish(ctx context.Context, tx *sqlite.Tx) error {
 	if err := w.flush(ctx, tx); err != nil || !w.changed {
 		return err
 	}
+	if err := updateWaits(ctx, tx); err != nil {
+		return err
+	}
 	_, _, err := tx.Exec(ctx, "UPDATE feed SET version = version + 1, last_seq = ? WHERE id = 1", w.seq)
 	return err
 }

@@ -103,6 +103,9 @@ func (f *Fold) load(ctx context.Context, o Options) error {
 	}
 
 	f.metrics, err = newMetrics(o.Metrics)
+	if err == nil && o.Metrics != nil {
+		err = o.Metrics.Register(waitingCollector{f})
+	}
 	if err != nil {
 		return err
 	}

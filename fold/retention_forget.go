@@ -165,6 +165,7 @@ func deleteBranches(ctx context.Context, tx *sqlite.Tx, run int64, branches []in
 			WHERE id = 1`,
 			"DELETE FROM change WHERE branch = ?",
 			"DELETE FROM pruned WHERE branch = ?",
+			"DELETE FROM wait WHERE branch = ?",
 			"DELETE FROM visible WHERE branch = ?",
 			"DELETE FROM hole WHERE branch = ?",
 			"DELETE FROM excused WHERE branch = ?",

@@ -327,6 +327,9 @@ func (p *pruner) storeRange(ctx context.Context, branch int64) error {
 	if r == nil {
 		return nil
 	}
+	if err := pruneWaits(ctx, p.tx, branch, r.hi); err != nil {
+		return err
+	}
 
 	n, _, err := p.tx.Exec(ctx, `
 		UPDATE OR IGNORE pruned

@@ -256,6 +256,22 @@ CREATE TABLE last_forgotten (
   last_us     INTEGER
 ) STRICT;
 
+-- The visible events that paused a run, or made a call await approval or become uncertain. A row outlives its pruned event,
+-- and is deleted if the event is retracted. fold/waiting.go has the rules.
+CREATE TABLE wait (
+  branch      INTEGER NOT NULL REFERENCES branch (id),
+  lsn         INTEGER NOT NULL,
+  end_lsn     INTEGER NOT NULL,                       -- of the event that ended the wait; the greatest integer: none
+  step        INTEGER NOT NULL,
+  since_us    INTEGER NOT NULL,
+  kind        TEXT    NOT NULL CHECK (kind IN ('paused', 'awaiting_approval', 'uncertain')),
+  call        TEXT    NOT NULL,                       -- ID of the call; '' for a pause
+  detail      TEXT    NOT NULL,                       -- the reason for a pause, or the call's tool
+  PRIMARY KEY (branch, lsn)
+) STRICT;
+CREATE INDEX wait_end ON wait (branch, end_lsn);
+CREATE INDEX wait_open ON wait (since_us) WHERE end_lsn = 9223372036854775807;
+
 -- What a restored node has stated about disputed keys: in this epoch, it has no event between lo and hi, exclusive, and the
 -- given event at hi. If several rows cover an LSN, the one with the greatest epoch counts.
 CREATE TABLE confirmed (

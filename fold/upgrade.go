@@ -50,6 +50,9 @@ var backfillIdentitySQL = `
 // lossVersion is the schema version that added the tables joined, excused and loss.
 const lossVersion = 8
 
+// waitVersion is the schema version that added table wait.
+const waitVersion = 9
+
 // derivedTables give an older file the view events and a change feed that appends each visible event. The events keep
 // the order of their history, and count as appended when they and all before them had arrived.
 var derivedTables = []sqlite.DerivedTable{
@@ -115,6 +118,11 @@ var derivedTables = []sqlite.DerivedTable{
 			JOIN branch b ON b.run = d.run
 		)
 		GROUP BY branch`},
+
+	{Name: "wait", Since: waitVersion, Select: selectWaitsSQL(`
+		visible v
+		CROSS JOIN record r ON r.branch = v.branch AND r.shown = 1 AND r.lsn > v.lo AND r.lsn <= v.hi
+		WHERE true`)},
 }
 
 // newFeedSQL selects the row of table feed for a new or upgraded database.
