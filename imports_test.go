@@ -221,7 +221,7 @@ var arrows = map[string][]string{
 	"node": {
 		"agent", "executor", "executor/query", "executor/runner", "fold", "internal/glob", "internal/mqtt",
 		"internal/mqtt/devbroker", "internal/mqtt/presence", "internal/postgres", "internal/record",
-		"internal/record/ingress",
+		"internal/record/control", "internal/record/ingress",
 		"internal/schedule", "internal/sqlite", "internal/systemd", "internal/web/adminapi", "internal/web/console",
 		"internal/web/httpapi", "outbox", "relay",
 		"internal/ops", "internal/reload", "internal/wiring",

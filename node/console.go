@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"net/url"
 
 	"postrider/internal/web/console"
 )
@@ -33,6 +34,9 @@ func (n *Node) consoleOptions() console.Options {
 		Wake:   n.wakeAfterAction,
 	}}
 
+	if public, err := n.o.publicURL(); err == nil { // validate has reported any error
+		o.PublicURL, _ = url.Parse(public)
+	}
 	if n.relay != nil {
 		o.Node.Broker, o.Node.Shipped = n.o.Broker.redactedURL(), n.relay.Shipped
 	}

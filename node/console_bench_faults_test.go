@@ -42,6 +42,7 @@ func consoleReads() []consoleRead {
 		page("audit", "/audit"),
 		page("fleet", "/fleet"),
 		page("node", "/fleet/n1"),
+		page("waiting", "/waiting"),
 		page("events", "/events"),
 		page("events-of-node", "/events?node=n1"),
 		page("events-of-run", "/events?run=long"),

@@ -65,7 +65,7 @@ type Options struct {
 	AdminTokenFile string
 
 	// PublicURL is the http or https URL at which people reach this node's console. The relay publishes it in the node's
-	// state, and folds link to it. It must not contain credentials.
+	// state, and folds link to it. It must not contain credentials. If it has a path, a reverse proxy must remove that.
 	PublicURL string
 
 	// NotifySystemd reports readiness, health and progress to systemd, for a unit with Type=notify and optionally

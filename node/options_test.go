@@ -44,6 +44,7 @@ func TestBadOptionIsNamedAndCreatesNothing(t *testing.T) {
 		`Agents: "a/b"`:                   func(o *Options) { o.Agents["a/b"] = o.Agents["a"] },
 		"Routes: b=n1 names this node":    func(o *Options) { o.Routes = map[string]Route{"b": {Node: "n1"}} },
 		"Routes: agent b: node name":      func(o *Options) { o.Routes = map[string]Route{"b": {}} },
+		"PublicURL: must start with http": func(o *Options) { o.PublicURL = "edge-1:8420" },
 		"Broker: broker address is empty": func(o *Options) { o.Broker.User = "u" },
 		"Broker: CertFile and KeyFile":    func(o *Options) { o.Broker = Broker{URL: "127.0.0.1", CertFile: "c"} },
 		"Broker.KeepAlive: 30ns":          func(o *Options) { o.Broker = Broker{URL: "127.0.0.1", KeepAlive: 30} },

@@ -45,6 +45,18 @@ func (d *fakeDialer) dial(context.Context) (Conn, error) {
 	return &idleConn{}, nil
 }
 
+// A fold that starts while the node is offline reads the URL from the will.
+func TestBirthAndWillHaveThePublicURL(t *testing.T) {
+	t.Parallel()
+	const url = "https://edge-1.example"
+	b, _ := newBirth(t, "127.0.0.1:1", Copy{Instance: "i", URL: url})
+	for _, online := range []bool{true, false} {
+		if m, err := control.ParseBirth(b.firstPart(outbox.Standing{}, online)); m.URL != url || err != nil {
+			t.Errorf("online %v: %+v, %v", online, m, err)
+		}
+	}
+}
+
 // idleConn acknowledges and records every message.
 type idleConn struct {
 	Conn

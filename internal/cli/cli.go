@@ -99,7 +99,7 @@ whenever the broker is reachable. On the consuming side, a fold counts every eve
 Every flag can also be set with an environment variable: POSTRIDER_ followed by the flag name in upper case, with _ in
 place of - (POSTRIDER_LOG_LEVEL for --log-level). For a flag that may be repeated, put one value on each line. The
 command line takes precedence over the environment. The exceptions are --all and --agent of runs resume, --all and
---skip of replay, the flags that select the output of calls ls, fold ls and fold events, the flags of decisions about
+--skip of replay, the flags that select the output of calls ls and the fold's listings, the flags of decisions about
 calls, and the flags that discard work: --ignore, --max-age, --latest, --drop-older, --pending, and --force of runs
 cancel.
 

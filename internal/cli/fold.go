@@ -86,7 +86,8 @@ even after a restart without --postgres. Use "--postgres off" to end that.
 		o.Logger = a.Log
 		return runService(c, a, a.runFold, o)
 	}
-	c.AddCommand(a.foldLs(), a.foldNodes(), a.foldEvents(), a.foldShow(), a.foldVerify(), a.foldAccept(), a.foldRetire())
+	c.AddCommand(a.foldLs(), a.foldNodes(), a.foldWaiting(), a.foldEvents(), a.foldShow())
+	c.AddCommand(a.foldVerify(), a.foldAccept(), a.foldRetire())
 	return c
 }
 

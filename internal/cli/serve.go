@@ -80,9 +80,6 @@ After you edit the files of an app or an agent, run postrider reload.
 			return cmdkit.WithHint(cmdkit.Usagef("--on-poison, --receipt-timeout, "+
 				"--public and --subscribe cannot be used with --no-relay"),
 				"pass these flags to postrider relay instead")
-		case noRelay && n.PublicURL != "" && a.onCommandLine(c, "public-url"): // both may read one environment file
-			return cmdkit.WithHint(cmdkit.Usagef("--public-url cannot be used with --no-relay"),
-				"give it to postrider relay, which publishes the node's state")
 		case noRelay && len(n.Messaging.Ignore) > 0:
 			return cmdkit.WithHint(cmdkit.Usagef("--ignore cannot be used with --no-relay"),
 				"pass it to postrider relay instead")

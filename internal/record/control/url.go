@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"net/url"
+	"path"
 	"regexp"
 	"strconv"
 	"strings"
@@ -45,7 +46,8 @@ func ParsePublicURL(s string) (string, error) {
 		return "", err
 	}
 
-	s = scheme + "://" + strings.ToLower(u.Host) + strings.TrimRight(u.EscapedPath(), "/")
+	// A browser would resolve dot segments, and take a path that starts with two slashes for a host.
+	s = scheme + "://" + strings.ToLower(u.Host) + strings.TrimSuffix(path.Clean("/"+u.EscapedPath()), "/")
 	if len(s) > MaxURLBytes {
 		return "", fmt.Errorf("has %d bytes; at most %d are allowed", len(s), MaxURLBytes)
 	}

@@ -16,6 +16,7 @@ func TestPublicURLIsNormalized(t *testing.T) {
 		" HTTP://Edge_1.Example:8420/\r\n": "http://edge_1.example:8420",
 		"https://gw.example/Sites/a%2Fb//": "https://gw.example/Sites/a%2Fb",
 		`https://gw.example/Köln 1/"<b>`:   "https://gw.example/K%C3%B6ln%201/%22%3Cb%3E",
+		"https://gw.example//a/../b":       "https://gw.example/b",
 		"http://192.0.2.7:/":               "http://192.0.2.7",
 		"http://[2001:DB8::1]:8420":        "http://[2001:db8::1]:8420",
 		"https://xn--bcher-kva.example.":   "https://xn--bcher-kva.example.",

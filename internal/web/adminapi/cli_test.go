@@ -28,6 +28,8 @@ func (s sample) reads() map[string]string {
 		"/v1/fold/nodes?search=N1&problems=true": "fold nodes --search N1 --problems",
 		"/v1/fold/verify":                        "fold verify",
 		"/v1/fold/runs":                          "fold ls --tenant=",
+		"/v1/fold/waiting":                       "fold waiting",
+		"/v1/fold/waiting?kind=paused":           "fold waiting --kind Paused",
 		"/v1/fold/events":                        "fold events --tenant=",
 		"/v1/fold/changes":                       "fold events --after=",
 		"/v1/fold/changes?type=got":              "fold events --after= --type got",

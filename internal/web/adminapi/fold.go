@@ -82,3 +82,24 @@ func (a *API) listEvents(q *request) operation {
 		}), err
 	}
 }
+
+func (a *API) listWaiting(q *request) operation {
+	p := q.page()
+	f := fold.WaitFilter{
+		Tenant:  q.text("tenant"),
+		Node:    q.text("node"),
+		Kind:    q.oneOf("kind", ops.WaitKinds...),
+		Retired: q.flag("retired"),
+	}
+
+	var after *fold.Wait
+	if at := p.after; at.Branch != "" {
+		after = &fold.Wait{Since: time.UnixMicro(at.US), Node: at.Node, Branch: at.Branch, LSN: at.Number}
+	}
+	return func(ctx context.Context) ([]byte, error) {
+		waits, err := a.fold.Waiting(ctx, f, after, p.limit+1)
+		return fill(p, waits, false, func(w *fold.Wait) ([]byte, position) {
+			return ops.FoldWait(w), position{US: w.Since.UnixMicro(), Node: w.Node, Branch: w.Branch, Number: w.LSN}
+		}), err
+	}
+}

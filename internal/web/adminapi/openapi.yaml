@@ -665,6 +665,21 @@ paths:
       responses:
         <<: *readErrors
         "200": {description: The branches., content: {application/json: {schema: {$ref: "#/components/schemas/FoldBranches"}}}}
+  /v1/fold/waiting:
+    get:
+      operationId: listWaiting
+      tags: [fold]
+      summary: List the paused runs, approvals and uncertain calls of all nodes, oldest first
+      parameters:
+        - *cursor
+        - *limit
+        - *onlyTenant
+        - *onlyNode
+        - {name: kind, in: query, schema: {type: string, enum: [paused, awaiting_approval, uncertain]}, description: Select only this kind.}
+        - {name: retired, in: query, schema: {type: boolean}, description: Select the retired nodes instead of the others.}
+      responses:
+        <<: *readErrors
+        "200": {description: A page of waits., content: {application/json: {schema: {$ref: "#/components/schemas/WaitList"}}}}
   /v1/fold/events:
     get:
       operationId: listEvents

@@ -489,6 +489,20 @@ FoldRun:
     parked: *parked
     pruned: *integer
 
+Wait:
+  description: A paused run or a call that needs a decision, as `postrider fold waiting` lists it.
+  properties:
+    <<: *foldRunKey
+    kind: {type: string, enum: [paused, awaiting_approval, uncertain]}
+    since: {type: string, format: date-time}
+    node_status: {type: string, description: The status of the node in FoldNode.}
+    reason: {type: [string, "null"], description: Why the run is paused.}
+    call: {type: [string, "null"], description: The ID of the call.}
+    tool: {type: [string, "null"]}
+    maybe_stale: {type: boolean, description: "Later events of the run were lost, so the wait may have ended."}
+    url: {type: [string, "null"], description: "The page in the node's console, if the node has a public URL."}
+    command: {type: string, description: The command that shows the run or call on the node.}
+
 FoldHistory:
   description: The events of a run's live lineage up to the first gap. If the name was used more than once, histories lists its uses.
   optional: [pruned_lsn, history, histories]
@@ -582,5 +596,6 @@ HandledList: {properties: {next_cursor: *cursor, items: {type: array, items: {$r
 AuditEntryList: {properties: {next_cursor: *cursor, items: {type: array, items: {$ref: "#/components/schemas/AuditEntry"}}}}
 FoldNodeList: {properties: {next_cursor: *cursor, items: {type: array, items: {$ref: "#/components/schemas/FoldNode"}}}}
 FoldRunList: {properties: {next_cursor: *cursor, items: {type: array, items: {$ref: "#/components/schemas/FoldRun"}}}}
+WaitList: {properties: {next_cursor: *cursor, items: {type: array, items: {$ref: "#/components/schemas/Wait"}}}}
 EventList: {properties: {next_cursor: *cursor, items: {type: array, items: {$ref: "#/components/schemas/Event"}}}}
 ChangeList: {properties: {next_cursor: *cursor, items: {type: array, items: {$ref: "#/components/schemas/Change"}}}}

@@ -71,6 +71,7 @@ func (a *API) newRoutes() []route {
 		{method: get, path: "/v1/fold/runs", parse: a.listFoldRuns},
 		{method: get, path: "/v1/fold/tenants/{tenant}/runs/{run}", parse: a.showFoldRun},
 		{method: get, path: "/v1/fold/tenants/{tenant}/runs/{run}/branches", parse: a.showFoldBranches},
+		{method: get, path: "/v1/fold/waiting", parse: a.listWaiting},
 		{method: get, path: "/v1/fold/events", parse: a.listEvents},
 		{method: get, path: "/v1/fold/changes", parse: a.listChanges},
 		{method: get, path: "/v1/fold/changes/stream", stream: a.followChanges},

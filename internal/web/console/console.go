@@ -9,6 +9,7 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
+	"net/url"
 
 	"postrider/executor"
 	"postrider/fold"
@@ -39,6 +40,7 @@ type Options struct {
 	Node      *Node
 	Fold      *fold.Fold
 	Logger    *slog.Logger
+	PublicURL *url.URL // its path is added to the links of the pages for its host; may be nil
 }
 
 // Console is the handler for all pages, forms and assets.
@@ -46,6 +48,7 @@ type Console struct {
 	Options
 	mux     *http.ServeMux
 	counts  countCache
+	waiting waitCount
 	history history
 
 	fleet, fleetSearch fleetCache // all nodes, and those of the last search
@@ -94,6 +97,7 @@ func New(o Options) *Console {
 		c.page("/fleet/{node}", c.fleetNodePage)
 		c.action("/fleet/{node}/retire", c.retireNode)
 		c.page("/events", c.eventsPage)
+		c.page("/waiting", c.waitingPage)
 	}
 	return c
 }
@@ -115,5 +119,5 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.Set("Cross-Origin-Opener-Policy", "same-origin")
 	h.Set("Cross-Origin-Resource-Policy", "same-origin")
 	h.Set("X-Content-Type-Options", "nosniff")
-	c.mux.ServeHTTP(w, r)
+	c.mux.ServeHTTP(w, httpapi.WithBasePath(r, c.PublicURL))
 }

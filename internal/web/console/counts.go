@@ -20,6 +20,8 @@ type counts struct {
 
 	behind    []query.Lag // only hosted agents, because unhosted runs are counted already
 	leftovers query.Leftovers
+
+	fleetWaiting int64 // of the fold, for the navigation
 }
 
 func (n *counts) deadLetters() int64 { return n.DeadInputs + n.Dead }

@@ -87,7 +87,8 @@ func (c *Console) navigation(section string, n counts) g.Node {
 	return h.Nav(h.Aria("label", "Main"),
 		g.If(c.Node != nil, g.Group{heading("Node"), item("/", "Overview", 0), item("/runs", "Runs", 0),
 			item("/approvals", "Approvals", n.AwaitingApproval+n.UncertainCalls), item("/dead", "Dead letters", n.deadLetters()), item("/audit", "Audit log", 0)}),
-		g.If(c.Fold != nil, g.Group{heading("Fold"), item("/fleet", "Fleet", 0), item("/events", "Events", 0)}))
+		g.If(c.Fold != nil, g.Group{heading("Fold"), item("/fleet", "Fleet", 0),
+			item("/waiting", "Waiting", n.fleetWaiting), item("/events", "Events", 0)}))
 }
 
 func logo() g.Node {

@@ -22,13 +22,13 @@ func (c *Console) refuse(w http.ResponseWriter, r *http.Request, p *httpapi.Prob
 	case isScripted(r):
 		writePlain(w, p)
 	case !c.Access.Enabled():
-		render(w, p.Status, disabledPage())
+		render(w, r, p.Status, disabledPage())
 	case p.Status == http.StatusUnauthorized && r.Method == http.MethodPost:
-		render(w, p.Status, loginForm("/", "Your session has ended, so nothing was changed. Log in, and try again."))
+		render(w, r, p.Status, loginForm("/", "Your session has ended, so nothing was changed. Log in, and try again."))
 	case p.Status == http.StatusUnauthorized:
-		render(w, p.Status, loginForm(currentURL(r), ""))
+		render(w, r, p.Status, loginForm(currentURL(r), ""))
 	default:
-		render(w, p.Status, standalone(p.Title, h.P(text(p.Detail))))
+		render(w, r, p.Status, standalone(p.Title, h.P(text(p.Detail))))
 	}
 }
 
@@ -37,7 +37,7 @@ func (c *Console) loginPage(w http.ResponseWriter, r *http.Request) {
 		redirect(w, r, "/")
 		return
 	}
-	render(w, http.StatusOK, loginForm(localURL(r.URL.Query().Get("next"), "/"), ""))
+	render(w, r, http.StatusOK, loginForm(localURL(r.URL.Query().Get("next"), "/"), ""))
 }
 
 func (c *Console) login(w http.ResponseWriter, r *http.Request) {
@@ -54,9 +54,9 @@ func (c *Console) login(w http.ResponseWriter, r *http.Request) {
 	case p == nil:
 		redirect(w, r, next)
 	case p.Status == http.StatusUnauthorized:
-		render(w, p.Status, loginForm(next, "This is not the admin token."))
+		render(w, r, p.Status, loginForm(next, "This is not the admin token."))
 	default:
-		render(w, p.Status, loginForm(next, capitalize(p.Detail)+"."))
+		render(w, r, p.Status, loginForm(next, capitalize(p.Detail)+"."))
 	}
 }
 

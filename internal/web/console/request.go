@@ -6,8 +6,10 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"html/template"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -42,10 +44,13 @@ func (c *Console) page(pattern string, read func(context.Context, *http.Request)
 			if v, err = read(ctx, r); err == nil && c.Node != nil {
 				badges, _ = c.readCounts(ctx) // a page is useful without badges, and the overview reports the error
 			}
+			if err == nil && c.Fold != nil {
+				badges.fleetWaiting, _ = c.countWaiting(ctx)
+			}
 			return err
 		})
 		if p == nil {
-			render(w, http.StatusOK, c.layout(r, v, badges))
+			render(w, r, http.StatusOK, c.layout(r, v, badges))
 		}
 		return p
 	}))
@@ -65,7 +70,7 @@ func (c *Console) authorized(handle func(http.ResponseWriter, *http.Request) *ht
 		case isScripted(r):
 			writePlain(w, p)
 		default:
-			render(w, p.Status, c.layout(r, errorView(r, p), counts{}))
+			render(w, r, p.Status, c.layout(r, errorView(r, p), counts{}))
 		}
 	}
 }
@@ -105,13 +110,25 @@ func writePlain(w http.ResponseWriter, p *httpapi.Problem) {
 	httpapi.WriteBody(w, p.Status, "text/plain; charset=utf-8", []byte(p.Detail))
 }
 
-func render(w http.ResponseWriter, status int, page g.Node) {
+// localAttribute matches the start of an attribute with a path on this server. Users' text cannot match, because its
+// quotes are escaped.
+var localAttribute = regexp.MustCompile(` (href|src|action|hx-get|hx-post)="/`)
+
+func render(w http.ResponseWriter, r *http.Request, status int, page g.Node) {
 	var b bytes.Buffer
 	_ = page.Render(&b) // writes to a buffer cannot fail
-	httpapi.WriteBody(w, status, "text/html; charset=utf-8", b.Bytes())
+
+	body := b.Bytes()
+	if base := template.HTMLEscapeString(httpapi.BasePath(r)); base != "" {
+		body = localAttribute.ReplaceAllFunc(body, func(start []byte) []byte {
+			return fmt.Appendf(nil, "%s%s/", start[:len(start)-1], base)
+		})
+	}
+	httpapi.WriteBody(w, status, "text/html; charset=utf-8", body)
 }
 
 func redirect(w http.ResponseWriter, r *http.Request, to string) {
+	to = httpapi.BasePath(r) + to
 	w.Header().Set("Cache-Control", "no-store")
 	if isScripted(r) {
 		w.Header().Set("HX-Redirect", to)

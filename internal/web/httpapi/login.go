@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"net"
 	"net/http"
 	"strconv"
@@ -37,7 +38,7 @@ func (a *Access) Logout(w http.ResponseWriter, r *http.Request) {
 
 func setSessionCookie(w http.ResponseWriter, r *http.Request, id string, maxAge int) {
 	http.SetCookie(w, &http.Cookie{
-		Name: cookieName(r), Value: id, Path: "/", MaxAge: maxAge, HttpOnly: true,
+		Name: cookieName(r), Value: id, Path: cmp.Or(BasePath(r), "/"), MaxAge: maxAge, HttpOnly: true,
 		SameSite: http.SameSiteLaxMode,                                                  // with Strict, a link in an alert would lead to the login page
 		Secure:   r.TLS != nil || strings.HasPrefix(r.Header.Get("Origin"), "https://"), // a proxy may have ended TLS
 	})

@@ -70,7 +70,8 @@
       showConnection("Your session has ended.");
       if (!banner.querySelector("a")) {
         const login = document.createElement("a");
-        login.href = "/login?next=" + encodeURIComponent(location.pathname + location.search);
+        const root = document.querySelector("a.brand")?.getAttribute("href") ?? "/"; // longer behind a reverse proxy
+        login.href = `${root}login?next=${encodeURIComponent(location.pathname.slice(root.length - 1) + location.search)}`;
         login.textContent = "Log in again";
         banner.append(" ", login);
       }

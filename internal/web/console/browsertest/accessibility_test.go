@@ -66,7 +66,7 @@ func TestEmptyPagesAreAccessible(t *testing.T) {
 	b := newTab(t, startNode(t).origin)
 	for path, text := range map[string]string{
 		"/": "Nothing needs attention", "/runs": "No runs yet", "/approvals": "No call waits", "/dead": "No dead letters",
-		"/audit": "No operator actions", "/events": "No events yet",
+		"/audit": "No operator actions", "/events": "No events yet", "/waiting": "Nothing is waiting",
 	} {
 		b.open(path)
 		b.see(wholePage, text)

@@ -104,6 +104,8 @@ func startSample(t *testing.T) (*testNode, []samplePage) {
 		{"filtered fleet", "/fleet?show=problems&q=" + parameter, nil},
 		{"node of the fleet", "/fleet/line-1", nil},
 		{"events", "/events", []string{"event", "subject", "event-data", "answer"}},
+		{"waiting", "/waiting", []string{"pause", "step-error"}},
+		{"filtered waiting", "/waiting?node=" + parameter + "&tenant=" + parameter, []string{"query"}},
 		{"filtered runs", "/runs?q=" + parameter + "&agent=" + parameter + "&tenant=" + parameter + "&done=" + parameter, []string{"query"}},
 		{"filtered events", "/events?type=" + parameter + "&node=" + parameter + "&run=" + parameter + "&tenant=" + parameter, []string{"query"}},
 		{"send", "/send?run=" + parameter + "&tenant=" + parameter, nil},

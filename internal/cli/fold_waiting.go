@@ -1,0 +1,90 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"postrider/fold"
+	"postrider/internal/cli/cmdkit"
+	"postrider/internal/ops"
+	"postrider/internal/record"
+)
+
+func (a *app) foldWaiting() *cobra.Command {
+	var filter fold.WaitFilter
+	c := &cobra.Command{
+		Use:   "waiting",
+		Short: "List the paused runs, approvals and uncertain calls of all nodes, oldest first",
+		Long: `List what waits for a person: paused runs, calls that await approval, and uncertain calls. The list covers all
+tenants unless --tenant is given, and includes waits whose events --keep-for has deleted.
+
+  STATUS  of the node, as in fold nodes; if it is not online, the wait may have ended since
+  DETAIL  the reason for a pause, or the tool and ID of a call
+  OPEN    the page in the node's console if the node has a --public-url, or else a command to run on the node
+
+A kind is followed by "(stale?)" if later events of the run were lost, so that the wait may have ended.`,
+		Example: "  postrider fold waiting\n  postrider fold waiting --kind awaiting_approval --node edge-1\n" +
+			"  postrider fold waiting -o jsonl | jq -r '.url // .command'",
+		Annotations: map[string]string{printsCSV: ""},
+		Args: func(c *cobra.Command, given []string) error {
+			a.ignoredFlags = []string{"tenant", "node", "kind", "retired"} // the environment must not hide a wait
+			return a.noArgs(c, given)
+		},
+	}
+	c.Flags().StringVar(&filter.Kind, "kind", "", "list only one `KIND`: paused, awaiting_approval or uncertain")
+	c.Flags().StringVar(&filter.Node, "node", "", "list only the waits of node `NAME`, even if it is retired")
+	c.Flags().BoolVar(&filter.Retired, "retired", false, "list the waits of the retired nodes instead of the others")
+	completeFlag(c, "kind", cobra.FixedCompletions(ops.WaitKinds, cobra.ShellCompDirectiveNoFileComp))
+	completeFlag(c, "node", a.completeFoldedNode)
+
+	c.RunE = func(c *cobra.Command, _ []string) (err error) {
+		if filter.Kind, err = ops.ParseWaitKind(filter.Kind); err != nil {
+			return cmdkit.Usagef("--kind: %w", err)
+		}
+		if a.onCommandLine(c, "tenant") {
+			filter.Tenant = a.tenant
+		}
+
+		return a.withFold(c, untimed, func(ctx context.Context, f *fold.Fold) error {
+			read := func(ctx context.Context, after *fold.Wait) ([]fold.Wait, bool, error) {
+				waits, err := f.Waiting(ctx, filter, after, page)
+				return waits, len(waits) == page, err
+			}
+			return printPages(ctx, newListing(a, a.output, waitLayout()), read)
+		})
+	}
+	return c
+}
+
+func waitLayout() layout[fold.Wait] {
+	const maxDetail = 80 // bytes in a table, in which one long reason would widen every row
+
+	return layout[fold.Wait]{
+		tableHead: []string{"SINCE", "KIND", "NODE", "STATUS", "TENANT", "RUN", "DETAIL", "OPEN"},
+		tableRow: func(w *fold.Wait) []string {
+			kind, detail := w.Kind, record.Shorten(w.Reason, maxDetail)
+			if w.MaybeStale {
+				kind += " (stale?)"
+			}
+			if w.Call != "" {
+				detail = record.Shorten(w.Tool, maxDetail) + " " + w.Call
+			}
+			open := cmp.Or(ops.WaitURL(w), ops.WaitCommand(w))
+			return []string{ops.EventTime(w.Since), kind, w.Node, w.NodeStatus, w.Tenant, w.Run, detail, open}
+		},
+		csvHead: []string{
+			"kind", "since", "tenant", "node", "node_status", "run", "reason", "call", "tool", "maybe_stale", "url", "command",
+		},
+		csvRow: func(w *fold.Wait) []string {
+			return []string{
+				w.Kind, ops.EventTime(w.Since), csvText(w.Tenant), csvText(w.Node), w.NodeStatus, csvText(w.Run),
+				csvText(w.Reason), csvText(w.Call), csvText(w.Tool), strconv.FormatBool(w.MaybeStale),
+				csvText(ops.WaitURL(w)), csvText(ops.WaitCommand(w)),
+			}
+		},
+		json: func(w *fold.Wait, dst []byte) []byte { return append(dst, ops.FoldWait(w)...) },
+	}
+}
