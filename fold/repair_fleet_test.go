@@ -117,7 +117,7 @@ func TestFoldThatIsBehindDoesNotRepeatRequests(t *testing.T) {
 // A broker has lost the last events of all nodes. A third of them are offline, and a third do not reply.
 func TestUnavailableNodesDoNotDelayRepair(t *testing.T) {
 	t.Parallel()
-	const nodes, events = 600, 20
+	const nodes, events = 300, 60
 	m, fleet := newFleetSim(t, nodes)
 	var wills []Arrived
 	for i := 0; i < nodes; i += 3 {
@@ -126,7 +126,7 @@ func TestUnavailableNodesDoNotDelayRepair(t *testing.T) {
 	m.store(wills)
 	m.announce(fleet, events)
 
-	for range 10 {
+	for range 8 {
 		m.second(100_000)
 	}
 	if n := countRecords(t, m.s.fold); n != nodes/3*events || m.longestQueue > maxWindow || len(m.requests) != nodes*2/3 {
