@@ -119,7 +119,9 @@ func (m *lagModel) run(d time.Duration) (degraded bool) {
 
 const slowCommit = 200 * time.Millisecond
 
-func unusedGauge() prometheus.Gauge { return prometheus.NewGauge(prometheus.GaugeOpts{Name: "unused"}) }
+func unusedGauge() prometheus.Gauge {
+	return prometheus.NewGauge(prometheus.GaugeOpts{Name: "unused", Help: "Not registered."})
+}
 
 func TestFoldThatKeepsFallingBehindIsDegraded(t *testing.T) {
 	t.Parallel()

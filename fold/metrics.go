@@ -38,7 +38,8 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 		silentNodes:    gauge("silent_nodes", "Nodes that did not answer the fold's probes while they were online."),
 		incompleteRuns: gauge("incomplete_runs", "Runs whose missing events have not been repaired in time."),
 		lostRanges:     gauge("lost_ranges", "Ranges of permanently lost events that no operator has accepted."),
-		fallingBehind:  gauge("falling_behind", "1 while messages keep arriving faster than the fold stores them, otherwise 0."),
+		fallingBehind: gauge("falling_behind",
+			"1 while messages keep arriving faster than the fold stores them, otherwise 0."),
 		undelivered: gauge("undelivered_events",
 			"Events for which the fold has only a mark, because the broker does not deliver them."),
 	}

@@ -269,7 +269,8 @@ func (r *rangeRequester) request(ctx context.Context) (err error) {
 			break
 		}
 
-		finished, checks := false, r.checks
+		var finished bool
+		checks := r.checks
 		if finished, err = r.takeTurn(ctx, n, room, requests); !finished {
 			break
 		}
