@@ -42,7 +42,7 @@ func TestDocumentedMessagesMatchTheWire(t *testing.T) {
 	var want, got []string
 	for _, name := range []string{
 		"event", "receipt", "receipt-waiting", "receipt-release",
-		"birth", "sync-after", "heads", "sync-ranges", "hole", "answered", "sync-check",
+		"birth", "sync-after", "heads", "sync-ranges", "hole", "answered", "sync-poll",
 	} {
 		want = append(want, readRepositoryFile(t, "testdata/wire/"+name+".json"))
 	}
