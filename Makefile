@@ -27,7 +27,7 @@ VENDOR_DIR = internal/web/console/assets/vendor
 .PHONY: all build dist docs test stress race vet lint lint-python lint-js lint-packaging bench bench-report ci mcp-servers \
 	test-sdk test-sdk-binary test-sdk-python test-sdk-javascript sdk-types test-apps-python test-apps-javascript \
 	test-browser test-faults test-faults-parallel test-faults-measuring test-dist \
-	test-brokers test-nats test-rabbitmq test-cloud test-fleet test-soak test-models
+	test-brokers test-nats test-rabbitmq test-cloud test-fleet test-scale test-soak test-models
 
 all: build test
 
@@ -223,6 +223,9 @@ test-cloud: # Mosquitto behind a proxy that enforces the limits of AWS IoT Core 
 
 test-fleet: # 20 nodes, a NATS cluster, two folds and PostgreSQL, killed under load; not part of ci
 	$(WITH_NATS) go test -tags faults,fleet -count 1 -timeout 15m ./internal/test/e2e -run '^TestFleetSurvivesKills$$'
+
+test-scale: # 1,000 real nodes, then 10,000 simulated ones, with churn, lost events and a broker restart; not part of ci
+	go test -tags faults,fleet -vet=off -count 1 -timeout 30m -v ./internal/test/e2e -run '^TestLargeFleetRecovers$$/$(FLEET)'
 
 test-soak: # a million messages through a node, a broker and a fold with retention; not part of ci
 	go test -tags faults -count 1 -timeout 1h -v ./node -run '^TestSoak$$' -soak 1000000

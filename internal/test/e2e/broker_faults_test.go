@@ -26,7 +26,7 @@ func mosquitto(t *testing.T, lines ...string) (broker *process, url string) {
 	return mosquittoAt(t, addr, lines...), "tcp://" + addr
 }
 
-func mosquittoAt(t *testing.T, addr string, lines ...string) (broker *process) {
+func mosquittoAt(t testing.TB, addr string, lines ...string) (broker *process) {
 	t.Helper()
 	conf := filepath.Join(t.TempDir(), "mosquitto.conf")
 	_, port, _ := strings.Cut(addr, ":")
@@ -48,7 +48,7 @@ func anyBroker(t *testing.T) (broker *process, url string) {
 	return natsAt(t, addr)(), "tcp://" + addr
 }
 
-func listening(t *testing.T, broker *process, addr string) *process {
+func listening(t testing.TB, broker *process, addr string) *process {
 	t.Helper()
 	testkit.Eventually(t, "the broker listens", func() bool {
 		if broker.exited() {

@@ -80,7 +80,7 @@ func checkCloudLimits(t *testing.T, cloud *mqtttest.Cloud) {
 }
 
 // tool returns the first of paths that is an executable. If there is none, it fails the test with the install hint.
-func tool(t *testing.T, install string, paths ...string) string {
+func tool(t testing.TB, install string, paths ...string) string {
 	t.Helper()
 	for _, path := range paths {
 		if found, err := exec.LookPath(path); err == nil {

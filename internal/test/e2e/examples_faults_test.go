@@ -110,7 +110,7 @@ func TestScheduleCountsEachTickOnceAcrossKills(t *testing.T) {
 }
 
 // openDatabase opens a node's database for the rest of the test.
-func openDatabase(t *testing.T, path string) *sql.DB {
+func openDatabase(t testing.TB, path string) *sql.DB {
 	t.Helper()
 	db, err := sql.Open("sqlite", "file:"+path+"?_pragma=busy_timeout(60000)")
 	if err != nil {

@@ -16,7 +16,6 @@ import (
 
 	"postrider/internal/mqtt"
 	"postrider/internal/test/pgtest"
-	"postrider/internal/test/testkit"
 )
 
 const fleetNodes = 20
@@ -206,23 +205,4 @@ func (f *loadedFleet) awaitFlow(after string) {
 		return nil
 	})
 	f.t.Logf("%s: events flow %s after %s", time.Since(f.began).Round(time.Second), time.Since(began).Round(100*time.Millisecond), after)
-}
-
-// awaitSlowly polls an expensive check until it returns nil. It gives up before the timeout of go test, which would print no
-// logs and leave the processes running.
-func awaitSlowly(t *testing.T, what string, check func() error) {
-	t.Helper()
-	var err error
-	defer func() {
-		if err != nil {
-			t.Logf("%s: %v", what, err)
-		}
-	}()
-	testkit.EventuallyEvery(t, 500*time.Millisecond, what, func() bool {
-		if deadline, ok := t.Deadline(); ok && time.Until(deadline) < 15*time.Second {
-			t.Fatalf("%s: the test is about to time out", what)
-		}
-		err = check()
-		return err == nil
-	})
 }

@@ -24,6 +24,11 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	if dir := os.Getenv(hostVariable); dir != "" {
+		hostNodes(dir)
+		return
+	}
+
 	os.Setenv("POSTRIDER_LISTEN", "off") // the default ports may be in use
 	bintest.Main(m)
 }
@@ -49,12 +54,12 @@ type process struct {
 	err    error // valid after done is closed
 }
 
-func spawn(t *testing.T, name string, args ...string) *process {
+func spawn(t testing.TB, name string, args ...string) *process {
 	t.Helper()
 	return spawnCmd(t, exec.Command(name, args...))
 }
 
-func spawnCmd(t *testing.T, cmd *exec.Cmd) *process {
+func spawnCmd(t testing.TB, cmd *exec.Cmd) *process {
 	t.Helper()
 	s := &process{Cmd: cmd, done: make(chan struct{})}
 	s.Stdout = &s.stdout
@@ -93,7 +98,7 @@ func succeeds(t *testing.T, bin string, args ...string) bool {
 }
 
 // output runs a command that must succeed, and returns its stdout.
-func output(t *testing.T, name string, args ...string) string {
+func output(t testing.TB, name string, args ...string) string {
 	t.Helper()
 	var stderr bytes.Buffer
 	cmd := exec.Command(name, args...)
@@ -119,11 +124,32 @@ func showRun(t *testing.T, bin, db string) (r shownRun) {
 }
 
 // awaitReady waits until every readiness check at addr is ok. The broker drops messages published before the process subscribes.
-func awaitReady(t *testing.T, addr string) {
+func awaitReady(t testing.TB, addr string) {
 	t.Helper()
 	testkit.Eventually(t, addr+" is ready and subscribed", func() bool {
 		code, body, err := testkit.Fetch(t.Context(), "http://"+addr+"/readyz")
 		return err == nil && code == http.StatusOK && !bytes.Contains(body, []byte(`"degraded"`))
+	})
+}
+
+// awaitSlowly polls an expensive check until it returns nil. It gives up before the timeout of go test, which would print no
+// logs and leave the processes running.
+func awaitSlowly(t testing.TB, what string, check func() error) {
+	t.Helper()
+	var err error
+	defer func() {
+		if err != nil {
+			t.Logf("%s: %v", what, err)
+		}
+	}()
+	testkit.EventuallyEvery(t, 500*time.Millisecond, what, func() bool {
+		if test, ok := t.(*testing.T); ok {
+			if deadline, ok := test.Deadline(); ok && time.Until(deadline) < 15*time.Second {
+				t.Fatalf("%s: the test is about to time out", what)
+			}
+		}
+		err = check()
+		return err == nil
 	})
 }
 

@@ -20,7 +20,7 @@ import (
 )
 
 // peakMemory returns the highest resident set size of a running process, in MiB.
-func peakMemory(t *testing.T, p *process) int {
+func peakMemory(t testing.TB, p *process) int {
 	t.Helper()
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.Process.Pid))
 	if err != nil {

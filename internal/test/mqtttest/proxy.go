@@ -22,7 +22,8 @@ type Proxy struct {
 	cutAt     int // value of counts.Publishes at which to close the connection; 0 for never
 	stalled   bool
 	delay     time.Duration
-	rate      int
+	rate      int // from clients to the broker
+	downRate  int
 	onPublish func(Packet) Action
 	onPacket  func(packet Packet, up bool) Action
 }
@@ -92,6 +93,9 @@ func (p *Proxy) Delay(d time.Duration) { p.set(func() { p.delay = d }) }
 
 // Throttle limits each connection's client-to-broker traffic to rate bytes per second. A rate of 0 means no limit.
 func (p *Proxy) Throttle(rate int) { p.set(func() { p.rate = rate }) }
+
+// ThrottleDown is Throttle for broker-to-client traffic.
+func (p *Proxy) ThrottleDown(rate int) { p.set(func() { p.downRate = rate }) }
 
 // OnPublish sets the function that chooses the action for each PUBLISH from a client; nil means Pass. Calls to decide are
 // serialized, and decide must not call the Proxy.
@@ -310,7 +314,7 @@ func (p *Proxy) classify(packet Packet, up bool) (action Action, delay time.Dura
 	return action, delay
 }
 
-// throttledReader limits client-to-broker reads to the proxy's rate. Each read returns at most 50 ms worth of data.
+// throttledReader limits reads to the proxy's rate for their direction. Each read returns at most 50 ms worth of data.
 type throttledReader struct {
 	io.Reader
 	p      *Proxy
@@ -321,8 +325,11 @@ type throttledReader struct {
 func (r *throttledReader) Read(b []byte) (int, error) {
 	r.p.mu.Lock()
 	rate := r.p.rate
+	if !r.up {
+		rate = r.p.downRate
+	}
 	r.p.mu.Unlock()
-	if rate == 0 || !r.up {
+	if rate == 0 {
 		return r.Reader.Read(b)
 	}
 	n, err := r.Reader.Read(b[:max(1, min(len(b), rate/20))])

@@ -1,0 +1,25 @@
+//go:build faults && fleet
+
+package e2e
+
+import (
+	"testing"
+	"time"
+)
+
+// The fleets run one after the other, because each needs most of two cores.
+func TestLargeFleetRecovers(t *testing.T) {
+	const period = 30 * time.Second
+	scaled := func(t *testing.T, nodes int) int {
+		return nodes * int(envNumber(t, "POSTRIDER_TEST_PERCENT", 100)) / 100
+	}
+
+	t.Run("real", func(t *testing.T) {
+		runScaleTest(t, scaleSize{real: scaled(t, 1000), hosts: 5, period: period, joining: 3 * period, share: 10})
+	})
+	t.Run("simulated", func(t *testing.T) {
+		runScaleTest(t, scaleSize{
+			real: 20, simulated: scaled(t, 10_000), hosts: 2, slowLink: true, period: period, joining: period, share: 10,
+		})
+	})
+}
