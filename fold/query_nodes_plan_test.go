@@ -10,6 +10,7 @@ import (
 	"postrider/internal/record"
 	"postrider/internal/record/control"
 	"postrider/internal/sqlite"
+	"postrider/internal/test/sqlsteps"
 )
 
 // The cost of a page of nodes must not grow with the fleet, and that of one node not with the runs of the others.
@@ -36,8 +37,7 @@ func TestNodeQueriesUseIndexes(t *testing.T) {
 }
 
 // fillFleet stores nodes with one run and 16 cursors each. The run of every nth node has a gap.
-func fillFleet(b testing.TB, nodes, nth int) *Fold {
-	f := openNew(b, Options{})
+func fillFleet(b testing.TB, f *Fold, nodes, nth int) *Fold {
 	var batch []Arrived
 	for i := range nodes {
 		name := fmt.Sprintf("gw-%05d", i)
@@ -67,9 +67,67 @@ func fillFleet(b testing.TB, nodes, nth int) *Fold {
 	return f
 }
 
+// stepsOfFleetReads returns the steps of SQLite for each way to read a fleet in which every tenth node is retired with a
+// gap.
+func stepsOfFleetReads(t *testing.T, nodes int) map[string]int {
+	counter, path := sqlsteps.New(t)
+	f, err := Open(t.Context(), path, Options{Store: sqlite.Options{Create: true}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+
+	fillFleet(t, f, nodes, 5)
+	err = f.store.Write(t.Context(), func(ctx context.Context, tx *sqlite.Tx) error {
+		_, _, err := tx.Exec(ctx, "INSERT INTO retired (node, at_us) SELECT id, 1 FROM node WHERE name LIKE '%0'")
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	steps := map[string]int{}
+	for name, read := range fleetReads(t.Context(), f) {
+		counter.Take()
+		if err := read(); err != nil {
+			t.Fatal(err)
+		}
+		for _, n := range counter.Take() {
+			steps[name] += n
+		}
+	}
+	return steps
+}
+
+func fleetReads(ctx context.Context, f *Fold) map[string]func() error {
+	find := func(filter NodeFilter, limit int) func() error {
+		return func() error {
+			_, _, err := f.FindNodes(ctx, filter, "", limit)
+			return err
+		}
+	}
+
+	return map[string]func() error{
+		"page":    find(NodeFilter{}, 10),
+		"console": find(NodeFilter{MaxChecks: 100}, math.MaxInt),
+		"search":  find(NodeFilter{Search: "GW 0001"}, 100),
+		"verify":  func() error { _, err := f.Verify(ctx); return err },
+	}
+}
+
+func TestReadingTheFleetIsLinear(t *testing.T) {
+	t.Parallel()
+	few, many := stepsOfFleetReads(t, 30), stepsOfFleetReads(t, 300)
+	for name, factor := range map[string]int{"page": 2, "console": 11, "search": 11, "verify": 11} {
+		if few[name] == 0 || many[name] > factor*few[name] {
+			t.Errorf("%s takes %d steps for 30 nodes, and %d for 300", name, few[name], many[name])
+		}
+	}
+}
+
 func TestMaxChecksEstimatesTheOtherRuns(t *testing.T) {
 	t.Parallel()
-	nodes, _, err := fillFleet(t, 6, 2).FindNodes(t.Context(), NodeFilter{MaxChecks: 2}, "", 10)
+	nodes, _, err := fillFleet(t, openNew(t, Options{}), 6, 2).FindNodes(t.Context(), NodeFilter{MaxChecks: 2}, "", 10)
 
 	var got []string
 	for _, n := range nodes {
@@ -84,19 +142,11 @@ func TestMaxChecksEstimatesTheOtherRuns(t *testing.T) {
 func BenchmarkFleetQueries(b *testing.B) {
 	for _, size := range []struct{ nodes, nth int }{{1000, 100}, {10_000, 100}, {10_000, 1}} {
 		b.Run(fmt.Sprintf("nodes=%d/gaps=%d", size.nodes, size.nodes/size.nth), func(b *testing.B) {
-			f, ctx := fillFleet(b, size.nodes, size.nth), b.Context()
-			for _, c := range []struct {
-				name string
-				read func() error
-			}{
-				{"page", func() error { _, _, err := f.Nodes(ctx, "gw-00500", 100); return err }},
-				{"console", func() error { _, _, err := f.FindNodes(ctx, NodeFilter{MaxChecks: 100}, "", math.MaxInt); return err }},
-				{"search", func() error { _, _, err := f.FindNodes(ctx, NodeFilter{Search: "GW 0077"}, "", 100); return err }},
-				{"verify", func() error { _, err := f.Verify(ctx); return err }},
-			} {
-				b.Run(c.name, func(b *testing.B) {
+			f := fillFleet(b, openNew(b, Options{}), size.nodes, size.nth)
+			for name, read := range fleetReads(b.Context(), f) {
+				b.Run(name, func(b *testing.B) {
 					for b.Loop() {
-						if err := c.read(); err != nil {
+						if err := read(); err != nil {
 							b.Fatal(err)
 						}
 					}

@@ -242,6 +242,46 @@ func TestRetiredNodeDoesNotDegradeTheFoldUntilItReturns(t *testing.T) {
 	s.expect(isIncomplete)
 }
 
+func TestLossOfARetiredNodeIsOnlyMentioned(t *testing.T) {
+	s := newMonitorSim(t, SubscriberOptions{})
+	s.events(ev("A", 1, 0))
+	s.heads(0, 1, 1, false)
+	s.heads(1, 5, 9, false)
+	s.deleted(9)
+	s.expectLost(1)
+
+	if r := retire(t, s.f, "n1"); r.Lost != 1 || len(r.Missing) != 1 || r.Missing[0].What != "lost" {
+		t.Errorf("retirement: %+v", r)
+	}
+	s.expectLost(0)
+	if v := verify(t, s.f); !slices.Equal(v.Retired, []RetiredNode{{Node: "n1", Lost: 1}}) {
+		t.Errorf("verification: %+v", *v)
+	}
+}
+
+// Otherwise the node would take its missing events for delivered.
+func TestGapOfAReturnedNodeIsNotConfirmed(t *testing.T) {
+	s := newMonitorSim(t, SubscriberOptions{AskEvery: 4 * time.Second})
+	s.announce("n1", 0)
+	s.events(events(2)...)
+	s.heads(0, 10, 2, false)
+	s.expectConfirmed(10)
+
+	s.heads(10, 20, 4, false)
+	s.announce("n1", 20, goesOffline)
+	s.tick(2 * checkInterval)
+	s.m.s.recorder.observe([]Arrived{stateOf(monitoredDB, false, 20)}, 1)
+	if err := s.m.s.recorder.flush(t.Context(), true); err != nil {
+		t.Fatal(err)
+	}
+	retire(t, s.f, "n1")
+	s.tick(2 * overdueAfter)
+
+	s.sent = nil
+	s.announce("n1", 20)
+	s.expectConfirmed(10)
+}
+
 func TestRepairPausesWhileANodeIsRetired(t *testing.T) {
 	t.Parallel()
 	m := newRepairSim(t)

@@ -133,6 +133,8 @@ func (a *app) verifyFailed(v *fold.Verification) error {
 	switch {
 	case hint == "" && v.Lost > 0:
 		return cmdkit.WithHint(err, "the node has deleted the lost events; to accept that, run postrider fold accept NODE")
+	case hint == "" && v.Gaps > 0:
+		return cmdkit.WithHint(err, "the running fold requests missing events; if their node is gone, run postrider fold retire NODE")
 	case hint == "":
 		return err
 	}

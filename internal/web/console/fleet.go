@@ -19,7 +19,7 @@ import (
 	"postrider/internal/web/httpapi"
 )
 
-var fleetColumns = columns{"Node", "Status", "Last seen", "#Lag", "#Unconfirmed", "#Runs with gaps", "#Parked events", "Console"}
+var fleetColumns = columns{"Node", "Status", "Last seen", "#Lag", "#Unconfirmed", "#Runs with gaps", "#Parked events"}
 
 // fleetPosition is a place in the order of the fleet page: by problem, and then by name.
 type fleetPosition struct {
@@ -126,14 +126,16 @@ func fleetList(here string, query ops.NodeQuery, selected []fold.NodeInfo, after
 
 func fleetRow(n fold.NodeInfo) g.Node {
 	return fleetColumns.row("node:"+n.Node,
-		h.Strong(link(pathOf("fleet", n.Node), n.Node)),
+		g.Group{
+			h.Strong(link(pathOf("fleet", n.Node), n.Node)),
+			g.If(n.URL != "", h.Div(h.Class("muted small"), g.Text("Console: "), consoleLink(n.URL))),
+		},
 		nodeBadges(&n),
 		lastSeen(&n),
 		lag(&n),
 		g.Text(quantity(n.Unconfirmed)),
 		alarming(n.IncompleteRuns),
-		g.Text(quantity(n.Parked)),
-		g.If(n.URL != "", consoleLink(n.URL)))
+		g.Text(quantity(n.Parked)))
 }
 
 // consoleLink links to a node's own console. Its label is the host, because the node chooses the URL.
