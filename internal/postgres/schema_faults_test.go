@@ -110,14 +110,26 @@ func toVersion1(t *testing.T, db *pgtest.Database) {
 		DROP SCHEMA later CASCADE`)
 }
 
+const shapeSQL = `SELECT table_name, ordinal_position, column_name, udt_name, is_nullable, column_default, collation_name
+		FROM information_schema.columns WHERE table_schema = 'postrider' ORDER BY 1, 2;
+	SELECT indexdef FROM pg_indexes WHERE schemaname = 'postrider' ORDER BY 1;
+	SELECT conname, pg_get_constraintdef(oid) FROM pg_constraint WHERE connamespace = 'postrider'::regnamespace ORDER BY 1;
+	SELECT * FROM postrider.schema_version`
+
+func TestNewSchemaEqualsTheFixtureOfItsVersion(t *testing.T) {
+	t.Parallel()
+	db, _, s, _ := prepareLoss(t)
+	s.stop()
+	shape := db.Rows(t, shapeSQL)
+
+	fixture, err := os.ReadFile(fmt.Sprintf("../../testdata/schema/postgres-%d.sql", currentSchema.version()))
+	must(t, err)
+	db.Exec(t, "DROP SCHEMA postrider CASCADE;"+string(fixture))
+	wantRows(t, db, shapeSQL, shape...)
+}
+
 func TestUpgradeFromVersion1(t *testing.T) {
 	t.Parallel()
-	const shapeSQL = `SELECT table_name, ordinal_position, column_name, udt_name, is_nullable, column_default, collation_name
-			FROM information_schema.columns WHERE table_schema = 'postrider' ORDER BY 1, 2;
-		SELECT indexdef FROM pg_indexes WHERE schemaname = 'postrider' ORDER BY 1;
-		SELECT conname, pg_get_constraintdef(oid) FROM pg_constraint WHERE connamespace = 'postrider'::regnamespace ORDER BY 1;
-		SELECT * FROM postrider.schema_version`
-
 	for name, c := range map[string]struct {
 		pruned       int64
 		before, want string
