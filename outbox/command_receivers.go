@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"slices"
 
 	"postrider/internal/record/control"
 	"postrider/internal/sqlite"
@@ -47,20 +48,23 @@ func (o *Outbox) Receivers(ctx context.Context) (list []Receiver, err error) {
 	return list, rows.Err()
 }
 
-// Peers lists the nodes whose states this node needs: those of its routes, the receivers of its stored commands, and
-// the senders of the commands that wait for a predecessor. Commands that were not shipped yet do not count.
+// Peers lists the nodes of the routes, the nodes whose receipts are stored, and the receivers of the next 1,000 commands
+// to be resent. That limit keeps the cost independent of the backlog. The names are sorted.
 func (o *Outbox) Peers(ctx context.Context) (names []string, err error) {
 	const query = `SELECT name FROM (` + receiversQuery + `)
-		UNION SELECT receiver FROM unreceipted
-		UNION SELECT node FROM route
-		UNION SELECT node FROM waiting_command WHERE outcome IS NULL`
+		UNION ALL
+		SELECT node FROM route
+		UNION ALL
+		SELECT receiver FROM (SELECT receiver FROM unreceipted WHERE next_us >= 0 ORDER BY next_us LIMIT 1000)`
 	err = sqlite.EachRow(ctx, o.store, "list peers", query, nil, func(rows *sql.Rows) error {
 		var name string
 		err := rows.Scan(&name)
 		names = append(names, name)
 		return err
 	})
-	return names, err
+
+	slices.Sort(names)
+	return slices.Compact(names), err
 }
 
 // ReceiverAnnounced handles the state of another node. If the state is online and shows that a database was restored,

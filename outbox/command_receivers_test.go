@@ -63,3 +63,16 @@ func TestCommandsAreRepeatedOnlyAfterARestoreOfTheirReceiver(t *testing.T) {
 		})
 	}
 }
+
+func TestPeersAreTheNodesOfRoutesAndStoredCommands(t *testing.T) {
+	b := newFoldsFixture(t)
+	b.exec("INSERT INTO route (agent, node, best_effort) VALUES ('a', 'routed', 1), ('b', 'confirmed', 0)")
+	b.exec("INSERT INTO unreceipted (branch, lsn, receiver, since_us, sends, next_us) VALUES (1, 1, 'awaited', 0, 1, 0)")
+	b.exec("INSERT INTO receipt (branch, lsn, hi, receiver, outcome, epoch, at_us) " +
+		"VALUES (1, 2, 2, 'confirmed', 'stored', 1, 0), (1, 3, 3, 'earlier', 'stored', 1, 0)")
+
+	got, err := b.Peers(t.Context())
+	if want := []string{"awaited", "confirmed", "earlier", "routed"}; err != nil || !slices.Equal(got, want) {
+		t.Errorf("got %q, %v; want %q", got, err, want)
+	}
+}

@@ -287,9 +287,18 @@ func (b *Birth) shipped() {
 	}
 }
 
+// lostName reports whether another database has the node's name. b may be nil.
+func (b *Birth) lostName() bool {
+	return b != nil && (len(b.yielded) > 0 || isBlocked(b.admission.err()))
+}
+
 // announceOffline publishes the offline state, like the last will but with the current ship sequence. With waitForAck
 // it waits for the PUBACK, at most for limit.
 func (b *Birth) announceOffline(ctx context.Context, conn Conn, waitForAck bool, limit time.Duration) {
+	if b.lostName() {
+		return
+	}
+
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), b.retainedAt.remaining()+limit)
 	defer cancel()
 

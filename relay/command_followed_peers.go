@@ -12,10 +12,11 @@ import (
 
 // A node follows the states of the nodes with which it exchanges commands:
 //
-//	receiver of a command       its version selects the topics, and its epoch reveals a restore
-//	sender of a waiting command the wait is not reported while that node is offline
+//	receiver of a command         its version selects the topics, and its epoch reveals a restore
+//	sender of a waiting command   the wait is not reported while that node is offline
 //
-// The database lists them at each connection, and any other is added when a command first names it.
+// The database lists most of them at each connection. Any other is added when a command, a receipt or a waiting command
+// names it.
 
 // retainedDelay is how long after the SUBACK a retained state is still expected.
 const retainedDelay = 500 * time.Millisecond

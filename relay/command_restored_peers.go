@@ -87,7 +87,11 @@ func (v *Receiver) applyReceipt(ctx context.Context, m *record.Receipt) error {
 	if last := v.announced.get(m.From); m.DB == "" && last.epoch == m.Epoch {
 		instance = last.instance
 	}
-	_, err := v.box.ReceiptedBy(ctx, m, instance)
+
+	stored, err := v.box.ReceiptedBy(ctx, m, instance)
+	if stored > 0 {
+		v.follow(m.From)
+	}
 	return err
 }
 

@@ -17,7 +17,7 @@ import (
 // announceLastHeads publishes those heads after a session has stopped shipping. It takes at most Options.Grace, and
 // reports whether the broker has acknowledged everything in that time.
 func (r *Relay) announceLastHeads(stopped context.Context, conn Conn) (acked bool) {
-	if r.forDevices || r.o.Receiver == nil {
+	if r.forDevices || r.o.Receiver == nil || r.o.Birth.lostName() {
 		return true
 	}
 	if r.headsPause.remaining() > 0 || r.announcePause.remaining() > 0 {

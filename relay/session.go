@@ -111,13 +111,8 @@ func (r *Relay) runSession(ctx context.Context) (end sessionResult) {
 // announceStop publishes the last heads, and then the offline state, because Close cancels the will. responsive means
 // that the broker has acknowledged all records; otherwise the wait for more PUBACKs would only delay the shutdown.
 func (r *Relay) announceStop(ctx context.Context, conn Conn, responsive bool) {
-	b := r.o.Birth
-	if b != nil && (len(b.yielded) > 0 || isBlocked(b.admission.err())) { // the name belongs to another database
-		return
-	}
-
 	responsive = r.announceLastHeads(ctx, conn) && responsive
-	if b != nil {
+	if b := r.o.Birth; b != nil {
 		b.announceOffline(ctx, conn, responsive, r.o.Grace)
 	}
 }
