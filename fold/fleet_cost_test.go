@@ -226,3 +226,45 @@ func TestCostOfANodeDoesNotDependOnTheFleet(t *testing.T) {
 		})
 	}
 }
+
+// The monitor reads only the cursors that have moved, and the heads requester only those of an unfinished reply.
+func TestCostOfPollingANodeDoesNotDependOnAHealthyFleet(t *testing.T) {
+	t.Parallel()
+	steps := func(fleet int) map[string]int {
+		counter, path := sqlsteps.New(t)
+		f := openAt(t, path, Options{})
+		d := newRangeDriver(t, f, func(control.Range) {})
+		defer func() { d.must(f.Close()) }()
+		d.must(d.s.monitor.connected(t.Context()))
+
+		join := func(first, last int) {
+			var batch []Arrived
+			for i := first; i <= last; i++ {
+				g := newGateway(i, "acme")
+				batch = slices.Concat(batch, []Arrived{g.state(true)}, g.heads(nil))
+				batch[len(batch)-1].control.heads.More = i == 0
+			}
+			d.must(d.s.store(t.Context(), batch, d.r))
+			for range 2 * checkInterval {
+				d.must(d.r.step(t.Context(), true))
+				d.must(d.s.monitor.tick(t.Context(), d.r.sync.publish))
+			}
+		}
+
+		join(1, fleet)
+		counter.Take()
+		join(0, 0)
+		return counter.Take()
+	}
+
+	const small, large = 2, 50
+	few, many := steps(small), steps(large)
+	for query, n := range many {
+		if n >= few[query]+large {
+			t.Errorf("%d steps among %d nodes, but %d among %d: %s", n, large, few[query], small, query)
+		}
+	}
+	if many[movedCursorsSQL] == 0 {
+		t.Error("no steps were counted for the cursors that have moved")
+	}
+}
