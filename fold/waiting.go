@@ -83,7 +83,8 @@ func selectWaitsSQL(from string) string {
 				r.lsn,
 				r.step,
 				r.occurred_us AS since_us,
-				iif(r.type = '` + record.TypeRunPaused + `', 'paused', replace(r.type, '` + record.CallEventPrefix + `', '')) AS kind,
+				iif(r.type = '` + record.TypeRunPaused + `',
+					'paused', replace(r.type, '` + record.CallEventPrefix + `', '')) AS kind,
 				iif(r.type = '` + record.TypeRunPaused + `', '', r.subject) AS call,
 				coalesce(substr(
 					iif(json_valid(CAST(r.data AS TEXT)), CAST(r.data AS TEXT), 'null')

@@ -99,7 +99,7 @@ func TestWaitsFollowTheVisibleEvents(t *testing.T) {
 }
 
 // TestRetentionChangesNoWait also prunes at random. The model reads a consumer that has kept all events. A wait may be
-// missing only in a run in which a mark or a conflict was replaced, and an ended one must never be open.
+// missing only after a mark or a conflict was replaced, and an ended one must never be open.
 func TestRetentionChangesNoWait(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -108,8 +108,8 @@ func TestRetentionChangesNoWait(t *testing.T) {
 		f, consumer := tempFold(t, dir), newReplica()
 		defer f.remove()
 
-		replaced := false
-		for batch := range slices.Chunk(slices.Concat(all.messages, all.heads, all.messages), rapid.IntRange(1, 12).Draw(t, "batch")) {
+		messages, replaced := slices.Concat(all.messages, all.heads, all.messages), false
+		for batch := range slices.Chunk(messages, rapid.IntRange(1, 12).Draw(t, "batch")) {
 			applyMessages(t, f.Fold, batch...)
 			consumer.follow(t, f.Fold, 100)
 			kinds, err := f.names(t.Context(), "list retractions", "SELECT kind FROM change")
