@@ -87,7 +87,7 @@ func TestEveryTopicIsDocumented(t *testing.T) {
 	want := []string{
 		generic(pattern.Events("<tenant>", "<node>", "<run>")), record.Named(pattern.NodeInbox("<tenant>", "<node>"), "<writer>"), pattern.AgentInbox("<tenant>", "<agent>"),
 		record.Named(pattern.Receipts("<node>"), "<writer>"), pattern.NodeState("<node>"), pattern.NodeProgress("<node>"),
-		pattern.DeviceProbe("<node>"), generic(pattern.Sync("<tenant>", part)),
+		pattern.DeviceProbe("<node>"), generic(pattern.Sync("<tenant>", part)), pattern.DirectSync("<tenant>", "<node>"),
 		record.Named(generic(pattern.Heads("<tenant>", part)), "<node>"),
 		generic(pattern.Resend("<tenant>", "<fold>", "<node>", "<run>")),
 		topics.Of(&event), allEvents(""), allEvents("acme"), topics.EventsFilters("", []int{3})[0],
