@@ -35,9 +35,10 @@ func TestFirstCommandWaitsForTheStateOfItsReceiver(t *testing.T) {
 					c.broker(v)
 				}()
 
+				command := &record.Record{Kind: record.Command, Node: "me", ToNode: "peer"}
 				start := time.Now()
 				for range 2 { // only the first waits
-					got := formNames(r.commandMessages(t.Context(), &record.Record{Kind: record.Command, Node: "me", ToNode: "peer"}, 0, nil))
+					got := formNames(r.commandMessages(t.Context(), command, 0, nil))
 					if got != c.forms || time.Since(start) != c.wait {
 						t.Errorf("got %q after %s, want %q after %s", got, time.Since(start), c.forms, c.wait)
 					}

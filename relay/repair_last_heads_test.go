@@ -169,7 +169,8 @@ func TestLastHeadsEndWithTheGracePeriod(t *testing.T) {
 	birth := newBirth(m.box, m.broker, relay.Copy{Instance: "i"})
 	v := relay.NewReceiver(m.box, &ingress.Ingress{Node: nodeName}, relay.MQTTOptions(m.broker, "inputs"), (&fakeInbox{}).receive,
 		relay.ReceiverOptions{Birth: birth})
-	stop := m.runRelay(newFakeRelay(m.node, dialTo(conn), relay.Options{Birth: birth, Receiver: v, Grace: time.Second, Logger: log.Logger()}))
+	o := relay.Options{Birth: birth, Receiver: v, Grace: time.Second, Logger: log.Logger()}
+	stop := m.runRelay(newFakeRelay(m.node, dialTo(conn), o))
 	m.awaitShipped()
 	stop()
 
