@@ -106,7 +106,9 @@ func TestRetireSuggestsASimilarName(t *testing.T) {
 	f := openNew(t, Options{})
 	applyMessages(t, f, birthMessage(control.Birth{Node: "Edge-1", Epoch: 1}))
 
-	for name, suggested := range map[string]bool{"edge-1": true, " Edge-1\n": true, "edge_1": true, "edge 1": true, "edge": false, "": false, "%": false} {
+	for name, suggested := range map[string]bool{
+		"edge-1": true, " Edge-1\n": true, "edge_1": true, "edge 1": true, "edge": false, "": false, "%": false,
+	} {
 		_, err := f.Retire(t.Context(), name)
 		if !errors.Is(err, ErrUnknownNode) || strings.Contains(err.Error(), "did you mean Edge-1?") != suggested {
 			t.Errorf("%q: %v", name, err)

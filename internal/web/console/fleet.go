@@ -172,7 +172,8 @@ func fleetHealth(nodes []fold.NodeInfo, subscribed bool, checks []httpapi.CheckR
 	summary = fmt.Sprintf("%s of %s online", quantity(online), plural(total, "node"))
 	switch degraded := subjectsWith("degraded", checks); {
 	case !subscribed:
-		return "warn", "The fold is not connected to its broker, so the status of the nodes is unknown" + when(incomplete > 0, ", with "+missing) + "."
+		return "warn", "The fold is not connected to its broker, so the status of the nodes is unknown" +
+			when(incomplete > 0, ", with "+missing) + "."
 	case incomplete > 0:
 		return "warn", summary + ", with " + missing + "."
 	case len(degraded) > 0:
