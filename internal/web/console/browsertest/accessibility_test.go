@@ -13,6 +13,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"postrider/internal/test/mqtttest"
+	"postrider/node"
 )
 
 const axePath = "../../../../.ci/js/node_modules/axe-core/axe.min.js"
@@ -128,13 +129,14 @@ func TestFleetWithAGapIsAccessible(t *testing.T) {
 		return mqtttest.Pass
 	})
 	fold := newTab(t, startFold(t, broker.URL()))
-	n := startNode(t, withLogin(t, proxy.URL()))
+	n := startNode(t, withLogin(t, proxy.URL()), func(o *node.Options) { o.PublicURL = "https://line-1.example:8443" })
 	for _, eventType := range []string{"first", "lost-on-the-way", "last"} {
 		n.send("oven", eventType, "{}")
 	}
 
 	fold.logIn("/fleet")
 	fold.see(statuses, "events missing in 1 run")
+	fold.see("Nodes", "Console: line-1.example:8443")
 	fold.wantAccessible("fleet with a gap")
 	fold.follow("line-1")
 	fold.see("Gaps", "oven")
