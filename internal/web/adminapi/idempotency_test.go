@@ -102,11 +102,13 @@ func (c *client) atOnce(a action) string {
 func TestEveryActionIsAppliedOncePerKey(t *testing.T) {
 	t.Parallel()
 	s := newSample(t)
+	s.addNodes(t)
 	api := serveIdle(t, s.dir)
 	actions := slices.DeleteFunc(s.actions(), func(a action) bool { return strings.Contains(a.body, "dry_run") })
 	actions = slices.Insert(actions, 0,
 		action{method: "POST", path: runs + "long/rewind", body: `{"to":2}`},
 		action{method: "POST", path: runs + "long/rewind", body: `{"to":1}`},
+		action{method: "POST", path: "/v1/fold/nodes/gone/retire"},
 		action{method: "POST", path: "/v1/tenants/empty/runs/resume"},
 		action{method: "POST", path: "/v1/tenants/other/runs/resume", body: `{"agents":["b","a"]}`})
 

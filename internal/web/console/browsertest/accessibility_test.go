@@ -157,6 +157,6 @@ func TestFleetWithAGapIsAccessible(t *testing.T) {
 	fold.open("/fleet?show=retired")
 	fold.fill("Name contains", " LINE 1")
 	fold.follow("Apply")
-	fold.see("Nodes", "line-1 retired")
+	fold.see("Nodes", "line-1.example:8443 retired")
 	fold.wantAccessible("retired nodes")
 }
