@@ -67,7 +67,10 @@ func (f *scaleFleet) takeProblems() (problems []string) {
 	}
 
 	problems, f.problems = append(problems, f.problems...), nil
-	return slices.DeleteFunc(problems, func(p string) bool { return f.busyMachine && localTimeout.MatchString(p) })
+	all := len(problems)
+	problems = slices.DeleteFunc(problems, func(p string) bool { return f.busyMachine && localTimeout.MatchString(p) })
+	f.timeouts += all - len(problems)
+	return problems
 }
 
 var (
@@ -119,20 +122,25 @@ func (f *scaleFleet) expectedEvents() (events []expectedEvent) {
 	return events
 }
 
-// awaitEvents waits until PostgreSQL has that many events of the inputs up to a round.
+// awaitEvents waits until PostgreSQL has that many events of the inputs up to a round. Only a standstill times out.
 func (f *scaleFleet) awaitEvents(want, round int) {
 	f.t.Helper()
 	query := fmt.Sprint("SELECT count(*) FROM postrider.events WHERE split_part(correlation, '-', 2)::int <= ", round)
-	awaitSlowly(f.t, fmt.Sprintf("PostgreSQL has the %d events up to round %d", want, round), func() error {
-		rows, err := f.sink.TryRows(query)
-		if err != nil {
-			return err
+	for got, before := 0, 0; got < want; before = got {
+		awaitSlowly(f.t, fmt.Sprintf("PostgreSQL has more of the %d events up to round %d", want, round), func() error {
+			rows, err := f.sink.TryRows(query)
+			if err != nil {
+				return err
+			}
+			if got, _ = strconv.Atoi(rows[0]); got <= before {
+				return fmt.Errorf("it has %d", got)
+			}
+			return nil
+		})
+		if got < want {
+			retry.Sleep(f.t.Context(), time.Second) // the query reads the whole table
 		}
-		if got, _ := strconv.Atoi(rows[0]); got < want {
-			return fmt.Errorf("it has %d", got)
-		}
-		return nil
-	})
+	}
 }
 
 func (f *scaleFleet) awaitAllEvents() {

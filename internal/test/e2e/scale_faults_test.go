@@ -77,6 +77,7 @@ func runScaleTest(t *testing.T, size scaleSize) {
 	}
 
 	fmt.Fprintf(&s.table, "%d events, of which the link lost %d\n", len(s.expectedEvents()), s.checkLosses(s.rounds))
+	fmt.Fprintf(&s.table, "%d local timeouts were not counted as warnings\n", s.timeouts)
 	fmt.Fprintf(&s.table, "complete and healthy %.0f s after the broker's return, and %.0f s after the last input",
 		recovery.Seconds(), repair.Seconds())
 }

@@ -41,8 +41,8 @@ type scaleSize struct {
 	share           int           // each kind of fault hits one in this many nodes
 	slowLink        bool          // the first real node has 64 kbit/s in each direction
 
-	// busyMachine means that other tests run too. The fold then has a long broker timeout, and a local operation that times
-	// out is no alarm.
+	// busyMachine means that other tests, or the nodes themselves, may use up the cores. The fold then has a long broker
+	// timeout, and a local operation that times out is no alarm.
 	busyMachine bool
 }
 
@@ -72,6 +72,7 @@ type scaleFleet struct {
 
 	mu       sync.Mutex
 	problems []string // signs of bad health since the last call of takeProblems
+	timeouts int      // local ones that takeProblems has left out
 	logsRead map[*testkit.Log]int
 }
 

@@ -15,7 +15,9 @@ func TestLargeFleetRecovers(t *testing.T) {
 	}
 
 	t.Run("real", func(t *testing.T) {
-		runScaleTest(t, scaleSize{real: scaled(t, 1000), hosts: 5, period: period, joining: 3 * period, share: 10})
+		runScaleTest(t, scaleSize{
+			real: scaled(t, 1000), hosts: 10, busyMachine: true, period: period, joining: 4 * period, share: 20,
+		})
 	})
 	t.Run("simulated", func(t *testing.T) {
 		runScaleTest(t, scaleSize{
