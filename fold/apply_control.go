@@ -2,6 +2,8 @@ package fold
 
 import (
 	"context"
+	"database/sql"
+	"errors"
 
 	"postrider/internal/record"
 	"postrider/internal/record/control"
@@ -21,6 +23,9 @@ func (b *batch) applyControl(ctx context.Context, tx *sqlite.Tx, a *Arrived) err
 	switch t := a.control; {
 	case t.birth != nil:
 		if err := b.applyBirth(ctx, tx, t.birth); err != nil {
+			return err
+		}
+		if err := b.applyLastEvents(ctx, tx, t.birth); err != nil {
 			return err
 		}
 		return joinAtBirth(ctx, tx, a)
@@ -176,6 +181,40 @@ func applyHead(ctx context.Context, tx *sqlite.Tx, branch int64, h *control.Head
 
 	_, _, err = tx.Exec(ctx, retryMarks+" AND branch = ? ON CONFLICT DO UPDATE SET times = 0", branch)
 	return err
+}
+
+// applyLastEvents records how far a stopped node has shipped the branches that the fold knows. The state is retained,
+// so this works although the fold has missed the node's last heads.
+func (b *batch) applyLastEvents(ctx context.Context, tx *sqlite.Tx, m *control.Birth) error {
+	for _, e := range m.Last {
+		var branch, run int64
+		err := tx.Get(ctx, `
+			SELECT b.id, b.run
+			FROM branch b
+			CROSS JOIN run r ON r.id = b.run
+			WHERE b.db = ?1 AND b.ulid = ?2 AND b.gone_us IS NULL
+				AND r.node = (SELECT id FROM node WHERE name = ?3)
+				AND coalesce(b.heads_lsn, 0) < ?4
+				AND coalesce(b.kept_epoch, 0) <= ?5`,
+			[]any{m.DB, e.Branch, m.Node, e.LSN, m.Epoch}, &branch, &run)
+		if errors.Is(err, sql.ErrNoRows) {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+
+		if _, _, err := tx.Exec(ctx, "UPDATE branch SET heads_lsn = ? WHERE id = ?", e.LSN, branch); err != nil {
+			return err
+		}
+		if err := b.suspectLoss(ctx, tx, run, e.LSN); err != nil {
+			return err
+		}
+		if err := queueGapCheck(ctx, tx, run); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // applyHole records which events of a branch will never arrive. A hole only grows.

@@ -23,3 +23,33 @@ func TestLateMarkOfARequeuedEventIsRequested(t *testing.T) {
 		t.Errorf("%+v, %v", list, err)
 	}
 }
+
+func TestOfflineStateRevealsAMissingTail(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*control.Birth)
+		gaps   int64
+	}{
+		"lost":           {func(*control.Birth) {}, 1},
+		"complete":       {func(b *control.Birth) { b.Last[0].LSN = 2 }, 0},
+		"unknown branch": {func(b *control.Birth) { b.Last[0].Branch = ulid("B") }, 0},
+		"other node":     {func(b *control.Birth) { b.Node = "n2" }, 0},
+		"other database": {func(b *control.Birth) { b.DB = record.DatabaseID("other") }, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newMonitorSim(t, SubscriberOptions{})
+			s.events(events(2)...)
+
+			b := control.Birth{Node: "n1", Instance: "i", Epoch: 1, ShipSeq: 3, DB: monitoredDB,
+				Last: []control.LastEvent{{Branch: ulid("A"), LSN: 7}}}
+			c.change(&b)
+			s.receive(record.Topics{}.NodeState(b.Node), b.Append(nil))
+			if v := verify(t, s.f); v.Gaps != c.gaps {
+				t.Fatalf("%d gaps, want %d", v.Gaps, c.gaps)
+			}
+
+			s.events(events(7)...) // they were only queued
+			s.receive(record.Topics{}.NodeState(b.Node), b.Append(nil))
+			s.expect("")
+		})
+	}
+}

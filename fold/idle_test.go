@@ -316,5 +316,11 @@ func TestUnfinishedListingIsRequestedInEveryRound(t *testing.T) {
 		if got := m.pass(2 * time.Minute); got.polls != 2 || got.cursorRequests != 2 {
 			t.Errorf("got %+v", got)
 		}
+
+		m.announce(false)
+		m.send(record.Topics{}.Heads("acme", idlePart), (&control.Heads{Node: "n1", DB: m.db, Epoch: 1, Seq: 2, More: true}).Append(nil))
+		if got := m.pass(3 * time.Minute); got.bytes > 0 {
+			t.Errorf("while the node is offline: %+v", got)
+		}
 	})
 }

@@ -101,6 +101,10 @@ func (r *headsRequester) observeHeads(ctx context.Context, key listingKey, h *co
 }
 
 func (r *headsRequester) askNode(key listingKey, cursor control.Cursor) error {
+	if !r.mayAnswer(key.node) { // the request would go to a shared topic, and a poll resumes the listing
+		return nil
+	}
+
 	m := control.Sync{Paged: true}
 	if cursor.Node != "" {
 		m.After = []control.Cursor{cursor}
@@ -122,7 +126,7 @@ func (r *headsRequester) onTick(ctx context.Context) (err error) {
 		case l.retries < maxHeadsRetries && l.retryAt <= r.tick:
 			l.retries++
 			l.retryAt = r.tick + headsRetryTicks<<l.retries
-		case l.retries >= maxHeadsRetries && round && l.paged && r.mayAnswer(key.node):
+		case l.retries >= maxHeadsRetries && round && l.paged:
 			// A poll is answered with the first page after the confirmation, which may end before the cursor.
 		default:
 			continue

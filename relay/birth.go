@@ -145,8 +145,10 @@ func (b *Birth) state(stored outbox.Standing, online bool) *control.Birth {
 }
 
 // publishState publishes the node's current state, retained if the broker accepts that. It waits for retainInterval if
-// necessary. The delivery is nil if the state topic is unusable.
-func (b *Birth) publishState(ctx context.Context, conn Conn, online bool) (mqtt.Delivery, error) {
+// necessary. last is for the offline state. The delivery is nil if the state topic is unusable.
+func (b *Birth) publishState(
+	ctx context.Context, conn Conn, online bool, last ...control.LastEvent,
+) (mqtt.Delivery, error) {
 	if b.topicErr != nil {
 		return nil, nil
 	}
@@ -162,7 +164,7 @@ func (b *Birth) publishState(ctx context.Context, conn Conn, online bool) (mqtt.
 	b.announcedSeq.Store(stored.ShipSeq)
 	b.announcedTenants.Store(int64(len(stored.Tenants)))
 	defer b.retainedAt.start(retainInterval)
-	return conn.Publish(b.topic, !b.features.noRetain, b.firstPart(stored, online)), nil
+	return conn.Publish(b.topic, !b.features.noRetain, b.firstPart(stored, online, last...)), nil
 }
 
 // awaitQuota waits until the next retained message may be published, and reports false if ctx ends first.
@@ -294,7 +296,9 @@ func (b *Birth) lostName() bool {
 
 // announceOffline publishes the offline state, like the last will but with the current ship sequence. With waitForAck
 // it waits for the PUBACK, at most for limit.
-func (b *Birth) announceOffline(ctx context.Context, conn Conn, waitForAck bool, limit time.Duration) {
+func (b *Birth) announceOffline(
+	ctx context.Context, conn Conn, last []control.LastEvent, waitForAck bool, limit time.Duration,
+) {
 	if b.lostName() {
 		return
 	}
@@ -302,7 +306,7 @@ func (b *Birth) announceOffline(ctx context.Context, conn Conn, waitForAck bool,
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), b.retainedAt.remaining()+limit)
 	defer cancel()
 
-	d, err := b.publishState(ctx, conn, false)
+	d, err := b.publishState(ctx, conn, false, last...)
 	if err != nil {
 		b.log.Warn("offline state could not be published", "err", err)
 	}
@@ -324,11 +328,13 @@ func (b *Birth) announceOffline(ctx context.Context, conn Conn, waitForAck bool,
 const partInterval = 2 * time.Second
 
 // firstPart returns the payload of the state's first part, and schedules the others.
-func (b *Birth) firstPart(stored outbox.Standing, online bool) []byte {
+func (b *Birth) firstPart(stored outbox.Standing, online bool, last ...control.LastEvent) []byte {
 	parts := b.state(stored, online).Split()
 	if len(parts) > 1 {
 		b.repeatParts()
 	}
+
+	parts[0].SetLast(last)
 	return parts[0].Append(nil)
 }
 

@@ -180,7 +180,7 @@ func TestYieldedDatabaseDoesNotReplaceTheState(t *testing.T) {
 		t.Fatal(err)
 	}
 	conn := &idleConn{}
-	if b.announceOffline(t.Context(), conn, true, testkit.Timeout); conn.retained != nil {
+	if b.announceOffline(t.Context(), conn, nil, true, testkit.Timeout); conn.retained != nil {
 		t.Error("the offline state has replaced the older database's state")
 	}
 }
@@ -232,7 +232,7 @@ func TestAtMostOneRetainedMessageASecond(t *testing.T) {
 			t.Fatal(err)
 		}
 		for range 2 {
-			b.announceOffline(ctx, conn, true, time.Second)
+			b.announceOffline(ctx, conn, nil, true, time.Second)
 		}
 		for topic, times := range conn.retained {
 			for i := 1; i < len(times); i++ {

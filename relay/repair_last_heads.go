@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -15,20 +16,23 @@ import (
 // may have been lost too, and a killed process has announced nothing.
 
 // announceLastHeads publishes those heads after a session has stopped shipping. It takes at most Options.Grace, and
-// reports whether the broker has acknowledged everything in that time.
-func (r *Relay) announceLastHeads(stopped context.Context, conn Conn) (acked bool) {
+// reports whether the broker has acknowledged everything in that time. last has the heads' events, latest shipment first.
+func (r *Relay) announceLastHeads(stopped context.Context, conn Conn) (last []control.LastEvent, acked bool) {
 	if r.forDevices || r.o.Receiver == nil || r.o.Birth.lostName() {
-		return true
+		return nil, true
 	}
 	if r.headsPause.remaining() > 0 || r.announcePause.remaining() > 0 {
-		return true // the broker would disconnect before the offline state
+		return nil, true // the broker would disconnect before the offline state
 	}
 
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(stopped), r.o.Grace)
 	defer cancel()
 
 	w := lastHeadsWriter{conn: conn}
+	var listed []control.Head
 	err := r.eachLastHeads(ctx, func(tenant string, part int, h *control.Heads) error {
+		listed = append(listed, h.Runs...)
+
 		// The Receiver is stopping too, so do not wait for the result of an access probe.
 		q := syncRequest{tenant: tenant, part: part, Sync: control.Sync{Topics: record.ReadsBoth}}
 		return w.publish(ctx, r.headsMessages(stopped, q, h.Append(nil)))
@@ -40,7 +44,17 @@ func (r *Relay) announceLastHeads(stopped context.Context, conn Conn) (acked boo
 	if err != nil {
 		r.log.Warn("the last heads could not be announced; folds check the last events when the node returns", "err", err)
 	}
-	return err == nil || len(w.inFlight) == 0
+	return lastEvents(listed), err == nil || len(w.inFlight) == 0
+}
+
+func lastEvents(heads []control.Head) (last []control.LastEvent) {
+	slices.SortStableFunc(heads, func(a, b control.Head) int { return cmp.Compare(b.ShipSeq, a.ShipSeq) })
+	for _, h := range heads {
+		if h.EventLSN > 0 {
+			last = append(last, control.LastEvent{Branch: h.Branch, LSN: h.EventLSN})
+		}
+	}
+	return last
 }
 
 // eachLastHeads visits the messages of the last heads.

@@ -111,9 +111,9 @@ func (r *Relay) runSession(ctx context.Context) (end sessionResult) {
 // announceStop publishes the last heads, and then the offline state, because Close cancels the will. responsive means
 // that the broker has acknowledged all records; otherwise the wait for more PUBACKs would only delay the shutdown.
 func (r *Relay) announceStop(ctx context.Context, conn Conn, responsive bool) {
-	responsive = r.announceLastHeads(ctx, conn) && responsive
+	last, acked := r.announceLastHeads(ctx, conn)
 	if b := r.o.Birth; b != nil {
-		b.announceOffline(ctx, conn, responsive, r.o.Grace)
+		b.announceOffline(ctx, conn, last, responsive && acked, r.o.Grace)
 	}
 }
 

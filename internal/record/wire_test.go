@@ -32,6 +32,10 @@ func controls() map[string]controlMessage {
 			Node: "edge-1", Instance: "5f1c", Epoch: 1767225600, ShipSeq: 812, Online: true, Tenants: []string{"acme"},
 			Public: []string{}, DB: "2de382958536", URL: "https://edge-1.example.com:8420",
 		}, control.ParseBirth),
+		"will-last.json": controlCase(&control.Birth{
+			Node: "edge-1", Instance: "5f1c", Epoch: 1767225600, ShipSeq: 812, Tenants: []string{}, Public: []string{},
+			DB: "2de382958536", Last: []control.LastEvent{{Branch: "01KE0Z3Q6V4W8N2M5T7R9X1Y3B", LSN: 9}},
+		}, control.ParseBirth),
 		"birth-direct.json": controlCase(&control.Birth{
 			Node: "edge-1", Instance: "5f1c", Epoch: 1767225600, ShipSeq: 812, Online: true, Tenants: []string{"acme"},
 			Public: []string{}, DB: "2de382958536", Direct: true,

@@ -26,6 +26,23 @@ type Birth struct {
 	Direct bool `json:"direct,omitempty"`
 	// URL is where people reach the node's console, as ParsePublicURL returns it; empty if the node has none.
 	URL string `json:"url,omitempty"`
+	// Last repeats the last heads of a stopped node for the folds that were not connected. Other nodes can read a state,
+	// so it names no runs.
+	Last []LastEvent `json:"last,omitempty"`
+}
+
+// LastEvent is the last event that a node has shipped on a branch.
+type LastEvent struct {
+	Branch string `json:"branch"`
+	LSN    int64  `json:"lsn"`
+}
+
+// SetLast sets Last to as many of the leading events as fit into one message.
+func (m *Birth) SetLast(events []LastEvent) {
+	m.Last = events[:record.CountFitting(len(events), func(k int) []byte {
+		m.Last = events[:k]
+		return m.Append(nil)
+	})]
 }
 
 // Append appends the message to dst as JSON.
@@ -45,6 +62,11 @@ func (m *Birth) Append(dst []byte) []byte {
 		dst = append(dst, `,"direct":true`...)
 	}
 	dst = rawjson.AppendOptional(dst, `,"url":`, m.URL)
+	if len(m.Last) > 0 {
+		dst = rawjson.AppendList(dst, `,"last":`, m.Last, func(dst []byte, e LastEvent) []byte {
+			return append(rawjson.AppendNumber(rawjson.AppendField(dst, `{"branch":`, e.Branch), `,"lsn":`, e.LSN), '}')
+		})
+	}
 	return append(dst, '}')
 }
 
@@ -75,6 +97,10 @@ func ParseBirth(b []byte) (Birth, error) {
 	}
 	for _, s := range m.Public {
 		c.Name("public", s)
+	}
+	for _, e := range m.Last {
+		c.Branch("last.branch", e.Branch)
+		c.AtLeast("last.lsn", e.LSN, 1)
 	}
 
 	return m, c.Err

@@ -93,3 +93,15 @@ func TestSplitKeepsEveryItem(t *testing.T) {
 		}
 	})
 }
+
+func TestLastEventsFitIntoTheState(t *testing.T) {
+	t.Parallel()
+	events := slices.Repeat([]LastEvent{{Branch: someBranch, LSN: math.MaxInt64}}, 500)
+	m := Birth{Node: paddedName(0, 64), Instance: "i"}
+	m.SetLast(events)
+
+	payload := m.Append(nil)
+	if got, err := ParseBirth(payload); err != nil || len(payload) > record.MaxControlBytes || len(got.Last) < 50 {
+		t.Errorf("%d events in %d bytes: %v", len(got.Last), len(payload), err)
+	}
+}

@@ -233,3 +233,42 @@ func TestFoldNoticesWhatAStoppedNodeLost(t *testing.T) {
 		})
 	}
 }
+
+// The last heads are not queued for a fold, but the offline state is retained.
+func TestFoldThatWasDownNoticesWhatAStoppedNodeLost(t *testing.T) {
+	t.Parallel()
+	for name, lost := range map[string]bool{"lost": true, "nothing lost": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			broker, node, fold := startBroker(t), current(t, t.TempDir()), current(t, t.TempDir())
+			var lose atomic.Bool
+			link := mqtttest.NewProxy(t, broker)
+			link.OnPublish(func(p mqtttest.Packet) mqtttest.Action {
+				if topic, _ := (record.Topics{}).Parse(p.Topic()); topic.Kind == record.EventsTopic && lose.Load() {
+					return mqtttest.AckAndDrop
+				}
+				return mqtttest.Pass
+			})
+
+			consumer := fold.start("fold --broker " + broker)
+			p := node.start("serve --node n1 --agent a=exec:agent.sh --broker " + link.Addr())
+			node.emit("r", "first")
+			fold.awaitHistory("r", "first")
+			consumer.stop()
+
+			lose.Store(lost)
+			node.emit("r", "second")
+			node.awaitShipped()
+			p.stop()
+
+			fold.start("fold --broker " + broker)
+			if !lost {
+				fold.awaitHistory("r", "first", "second")
+			}
+			fold.awaitOutput("fold nodes -o jsonl", `"status":"offline"`)
+			if got := fold.try([]string{"fold", "verify"}); (got.code != 0) != lost {
+				t.Errorf("fold verify: %+v", got)
+			}
+		})
+	}
+}
