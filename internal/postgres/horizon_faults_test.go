@@ -113,10 +113,10 @@ func TestLossAfterTheHorizonIsStillReported(t *testing.T) {
 
 	db.Exec(t, `CREATE TABLE saved AS SELECT * FROM postrider.events;
 		DELETE FROM postrider.events WHERE (run, lsn) <> ('long', 3)`)
-	s.awaitDegraded("events are missing: 4;")
+	s.awaitDegraded("events are missing: up to 4;")
 	wantRows(t, db, "SELECT run, from_lsn, to_lsn, missing, exact FROM postrider.missing ORDER BY run",
 		"long|4|5|2|f", "new|1|2|2|t")
-	wantComparison(t, f, db, Comparison{OnlyPostgres: 1, Deleted: 1, Missing: 4, Faults: 4})
+	wantComparison(t, f, db, Comparison{OnlyPostgres: 1, Deleted: 1, Missing: 4, Faults: 4, Inexact: true})
 	s.stop()
 
 	const putBack = "INSERT INTO postrider.events SELECT * FROM saved ON CONFLICT DO NOTHING"
@@ -125,18 +125,44 @@ func TestLossAfterTheHorizonIsStillReported(t *testing.T) {
 
 	// Without any row of the long run, the count is an upper bound.
 	db.Exec(t, "TRUNCATE postrider.events")
-	s.awaitDegraded("events are missing: 7;")
+	s.awaitDegraded("events are missing: up to 7;")
 	s.stop()
 	db.Exec(t, putBack)
 	s = start(t, f, Options{URL: db.URL}).awaitHealthy()
 
 	db.Exec(t, "TRUNCATE postrider.events")
-	s.awaitDegraded("events are missing: 7;")
+	s.awaitDegraded("events are missing: up to 7;")
 	db.Exec(t, "UPDATE postrider.missing SET accepted = true")
 	s.awaitHealthy().stop()
 	db.Exec(t, resetSQL)
 	start(t, f, Options{URL: db.URL}).awaitHealthy()
 	wantComparison(t, f, db, Comparison{Deleted: 1, Accepted: 2})
+}
+
+// Once a run that began before the horizon has gone on, only postrider.missing knows of its loss.
+func TestVerifyReportsALossInTheMiddleOfALongRun(t *testing.T) {
+	t.Parallel()
+	db, f := server.CreateDatabase(t), newFold(t, "a")
+	apply(t, f, slices.Concat(events("long", "A", 1, 2), recent(events("long", "A", 3, 5)))...)
+	s := start(t, f, Options{URL: db.URL}).awaitHealthy()
+	prune(t, f, 5)
+	deleteOldRows(t, db, "90 days")
+	s.wantNoRefill()
+
+	db.Exec(t, "CREATE TABLE saved AS SELECT * FROM postrider.events; TRUNCATE postrider.events")
+	s.awaitDegraded("5; see the table postrider.missing")
+	s.stop()
+	apply(t, f, recent(events("long", "A", 6, 7))...)
+	s = start(t, f, Options{URL: db.URL})
+	awaitHistory(t, db, "long", "A6 A7")
+	prune(t, f, 2)
+	s.stop()
+	wantComparison(t, f, db, Comparison{OnlyPostgres: 2, Missing: 5, Faults: 5, Inexact: true})
+
+	db.Exec(t, "UPDATE postrider.missing SET accepted = true")
+	wantComparison(t, f, db, Comparison{OnlyPostgres: 2})
+	db.Exec(t, "UPDATE postrider.missing SET accepted = false; INSERT INTO postrider.events SELECT * FROM saved")
+	wantComparison(t, f, db, Comparison{OnlyPostgres: 5})
 }
 
 func TestHorizonCannotBeInTheFuture(t *testing.T) {

@@ -126,12 +126,33 @@ func (s *session) recordMissing(ctx context.Context) error {
 // unacceptedSQL selects the rows r of postrider.missing that concern the tenant $1 and the partitions $2.
 const unacceptedSQL = "NOT r.accepted AND $1 IN ('', r.tenant) AND r.partition = ANY ($2::int[])"
 
+// stillMissingSQL counts the events of the row r of postrider.missing that have not been put back.
+const stillMissingSQL = "CASE WHEN NOT r.exact AND (" + hasEventSQL + ") > 0 THEN 0 " +
+	"ELSE least(r.missing, r.expected - (" + countEventsSQL + ")) END"
+
+// readMissing returns the unaccepted losses of the covered runs, without what has been put back.
+func readMissing(ctx context.Context, tx pgx.Tx, covers func(tenant, run string) bool) (map[branchKey][]shortfall, error) {
+	losses := map[branchKey][]shortfall{}
+	var m shortfall
+	err := eachRow(ctx, tx,
+		"SELECT r.tenant, r.node, r.run, r.branch, r.from_lsn, r.to_lsn, r.exact, "+stillMissingSQL+
+			" FROM postrider.missing r WHERE NOT r.accepted",
+		nil, []any{&m.tenant, &m.node, &m.run, &m.branch, &m.from, &m.to, &m.exact, &m.missing}, func() {
+			if m.missing > 0 && covers(m.tenant, m.run) {
+				losses[m.branchKey] = append(losses[m.branchKey], m)
+			}
+		})
+	if err != nil {
+		return nil, fmt.Errorf("read postrider.missing: %w", err)
+	}
+	return losses, nil
+}
+
 // recheckMissing removes what has been put back, for example from a later backup.
 func (s *session) recheckMissing(ctx context.Context) error {
 	return s.transact(ctx, func(ctx context.Context, tx pgx.Tx) error {
 		for _, statement := range []string{
-			"UPDATE postrider.missing r SET missing = CASE WHEN NOT r.exact AND (" + hasEventSQL + ") > 0 THEN 0 " +
-				"ELSE least(r.missing, r.expected - (" + countEventsSQL + ")) END WHERE " + unacceptedSQL,
+			"UPDATE postrider.missing r SET missing = " + stillMissingSQL + " WHERE " + unacceptedSQL,
 			"DELETE FROM postrider.missing r WHERE r.missing <= 0 AND " + unacceptedSQL,
 		} {
 			if _, err := tx.Exec(ctx, statement, s.lease.tenant, s.lease.partitions); err != nil {
@@ -156,12 +177,21 @@ func forgetMissing(ctx context.Context, tx pgx.Tx, undone []lsnRange) error {
 	return nil
 }
 
-// countMissing returns the number of missing events whose loss has not been accepted.
-func countMissing(ctx context.Context, tx pgx.Tx, s scope) (n int64, err error) {
+// countMissing returns the number of missing events whose loss has not been accepted. It is an upper bound if inexact.
+func countMissing(ctx context.Context, tx pgx.Tx, s scope) (n int64, inexact bool, err error) {
 	if err := tx.QueryRow(ctx,
-		"SELECT coalesce(sum(r.missing), 0)::bigint FROM postrider.missing r WHERE "+unacceptedSQL,
-		s.tenant, s.partitions).Scan(&n); err != nil {
-		return 0, fmt.Errorf("read postrider.missing: %w", err)
+		"SELECT coalesce(sum(r.missing), 0)::bigint, coalesce(bool_or(NOT r.exact), false) "+
+			"FROM postrider.missing r WHERE "+unacceptedSQL,
+		s.tenant, s.partitions).Scan(&n, &inexact); err != nil {
+		return 0, false, fmt.Errorf("read postrider.missing: %w", err)
 	}
-	return n, nil
+	return n, inexact, nil
+}
+
+// FormatCount formats a number of events, which is an upper bound if it is inexact.
+func FormatCount(n int64, inexact bool) string {
+	if inexact {
+		return fmt.Sprint("up to ", n)
+	}
+	return fmt.Sprint(n)
 }

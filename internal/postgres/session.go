@@ -184,9 +184,10 @@ func (s *session) storeCursor(ctx context.Context) error {
 // check notices a successor, a restore, a loss or its acceptance even if there is nothing to write.
 func (s *session) check(ctx context.Context) error {
 	var missing int64
+	var inexact bool
 	err := s.transact(ctx, func(ctx context.Context, tx pgx.Tx) (err error) {
 		if err = s.schema.require(ctx, tx); err == nil {
-			missing, err = countMissing(ctx, tx, s.lease.scope)
+			missing, inexact, err = countMissing(ctx, tx, s.lease.scope)
 		}
 		return err
 	})
@@ -198,7 +199,7 @@ func (s *session) check(ctx context.Context) error {
 	}
 	if err == nil {
 		s.checkedAt = time.Now()
-		s.reportMissing(missing)
+		s.reportMissing(missing, inexact)
 	}
 	return err
 }

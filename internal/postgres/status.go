@@ -22,6 +22,7 @@ type status struct {
 	resumedAt time.Time // of the current session
 	fences    []fence
 	missing   int64
+	inexact   bool // missing is an upper bound
 }
 
 func (s *Sink) setStatus(change func(*status)) {
@@ -56,8 +57,9 @@ func (s *Sink) Health(ctx context.Context) (degraded string, err error) {
 		causes = append(causes, fmt.Sprintf("%d changes behind, since %s", backlog.Changes, backlog.Since.Format(time.RFC3339)))
 	}
 	if st.missing > 0 {
-		causes = append(causes, fmt.Sprintf("pruned events are missing: %d; see the table postrider.missing, "+
-			"and restore them or run UPDATE postrider.missing SET accepted = true", st.missing))
+		causes = append(causes, fmt.Sprintf("pruned events are missing: %s; see the table postrider.missing, "+
+			"then restore them and restart the fold, or run UPDATE postrider.missing SET accepted = true",
+			FormatCount(st.missing, st.inexact)))
 	}
 	return strings.Join(causes, "; "), nil
 }
@@ -132,10 +134,10 @@ func (s *Sink) reportSkipped(events []*fold.Event) {
 	}
 }
 
-func (s *Sink) reportMissing(events int64) {
+func (s *Sink) reportMissing(events int64, inexact bool) {
 	if events > s.getStatus().missing {
-		s.log.Error("events are missing in PostgreSQL that the fold has already pruned", "events", events,
+		s.log.Error("events are missing in PostgreSQL that the fold has already pruned", "events", events, "exact", !inexact,
 			"hint", "the table postrider.missing lists them; restore them and restart the fold, or set its column accepted")
 	}
-	s.setStatus(func(st *status) { st.missing = events })
+	s.setStatus(func(st *status) { st.missing, st.inexact = events, inexact })
 }

@@ -12,6 +12,7 @@ type suspect struct {
 	lsnRange
 	kind      string
 	events    int64
+	inexact   bool // events is an upper bound
 	explained bool
 }
 
@@ -23,18 +24,23 @@ type suspects struct {
 	wide     map[branchKey][]*suspect // those with more than one LSN
 }
 
-func (s *suspects) add(kind string, r lsnRange, events int64) {
+func (s *suspects) add(kind string, r lsnRange, events int64) *suspect {
 	if s.byKey == nil {
 		s.byKey, s.byBranch, s.wide = map[lsnRange]*suspect{}, map[branchKey][]*suspect{}, map[branchKey][]*suspect{}
 	}
-	if s.byKey[r] != nil {
-		return
+	if x := s.byKey[r]; x != nil {
+		return x
 	}
 	x := &suspect{lsnRange: r, kind: kind, events: events}
 	s.list, s.byKey[r], s.byBranch[r.branchKey] = append(s.list, x), x, append(s.byBranch[r.branchKey], x)
 	if r.from < r.to {
 		s.wide[r.branchKey] = append(s.wide[r.branchKey], x)
 	}
+	return x
+}
+
+func (s *suspects) addShortfall(m shortfall) {
+	s.add(kindMissing, m.lsnRange, m.missing).inexact = !m.exact
 }
 
 // explain marks the suspects that overlap an update.
@@ -91,12 +97,14 @@ func (c *Comparison) count(x *suspect) {
 		return
 	case x.kind == kindMissing:
 		c.Missing += x.events
+		c.Inexact = c.Inexact || x.inexact
 	case x.kind == kindDifferent:
 		c.Different += x.events
 	default:
 		c.Undone += x.events
 	}
 	if c.Faults += x.events; len(c.Differences) < maxDifferences {
-		c.Differences = append(c.Differences, Difference{x.kind, x.tenant, x.node, x.run, x.branch, x.from, x.to, x.events})
+		c.Differences = append(c.Differences,
+			Difference{x.kind, x.tenant, x.node, x.run, x.branch, x.from, x.to, x.events, x.inexact})
 	}
 }

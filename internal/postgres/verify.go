@@ -1,9 +1,12 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -36,8 +39,9 @@ type Comparison struct {
 	Deleted      int64        `json:"deleted"`       // held by the fold, but before the horizon and not the same
 	Missing      int64        `json:"missing"`
 	Different    int64        `json:"different"`
-	Undone       int64        `json:"undone"` // still in PostgreSQL
-	Faults       int64        `json:"faults"` // the sum of Missing, Different and Undone
+	Undone       int64        `json:"undone"`            // still in PostgreSQL
+	Faults       int64        `json:"faults"`            // the sum of Missing, Different and Undone
+	Inexact      bool         `json:"inexact,omitempty"` // Missing and Faults are upper bounds
 	Differences  []Difference `json:"differences"`
 }
 
@@ -51,6 +55,7 @@ type Difference struct {
 	FromLSN int64  `json:"from_lsn"`
 	ToLSN   int64  `json:"to_lsn"`
 	Events  int64  `json:"events"`
+	Inexact bool   `json:"inexact,omitempty"` // Events is an upper bound
 }
 
 // Verify compares a fold with PostgreSQL, in the partitions that the fold has claimed there. It changes neither, and both may be
@@ -78,9 +83,7 @@ func Verify(ctx context.Context, f *fold.Fold, url string) (*Comparison, error) 
 	})
 	if err == nil { // outside the snapshot, which lacks what the fold has written and pruned since
 		c.timeout = time.Hour
-		err = f.EachDatedRange(ctx, func(pruned []fold.DatedRange) error {
-			return c.transact(ctx, func(ctx context.Context, tx pgx.Tx) error { return v.comparePruned(ctx, tx, pruned) })
-		})
+		err = v.findLosses(ctx, c)
 	}
 	if err == nil {
 		err = v.confirm(ctx)
@@ -96,7 +99,8 @@ type verifier struct {
 	claims   map[slot]claim
 	written  map[slot]int64 // for the fold's own claims, the sequence number of the cursor
 	horizon  horizon
-	found    int64 // rows of the snapshot that an update accounts for
+	found    int64                     // rows of the snapshot that an update accounts for
+	recorded map[branchKey][]shortfall // the losses in postrider.missing that no suspect accounts for
 	suspects suspects
 	result   Comparison
 }
@@ -237,6 +241,51 @@ func (v *verifier) countOnlyPostgres(ctx context.Context, tx pgx.Tx) error {
 	return nil
 }
 
+// findLosses looks for pruned events that PostgreSQL lacks. The fold's ranges do not reveal all of them: the fold may have
+// forgotten the run, or the range begins before the horizon and has grown since. So postrider.missing counts too.
+func (v *verifier) findLosses(ctx context.Context, c *conn) error {
+	err := c.transact(ctx, func(ctx context.Context, tx pgx.Tx) (err error) {
+		v.recorded, err = readMissing(ctx, tx, v.covers)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+
+	err = v.fold.EachDatedRange(ctx, func(pruned []fold.DatedRange) error {
+		return c.transact(ctx, func(ctx context.Context, tx pgx.Tx) error { return v.comparePruned(ctx, tx, pruned) })
+	})
+	if err != nil {
+		return err
+	}
+
+	rest := slices.Concat(slices.Collect(maps.Values(v.recorded))...)
+	slices.SortFunc(rest, func(a, b shortfall) int {
+		return cmp.Or(cmp.Compare(a.tenant, b.tenant), cmp.Compare(a.run, b.run), cmp.Compare(a.node, b.node),
+			cmp.Compare(a.branch, b.branch), cmp.Compare(a.from, b.from))
+	})
+	for _, m := range rest {
+		v.suspects.addShortfall(m)
+	}
+	return nil
+}
+
+// addLoss counts a shortfall together with the recorded losses that overlap it, so that none counts twice.
+func (v *verifier) addLoss(m shortfall) {
+	found := m.lsnRange
+	v.recorded[m.branchKey] = slices.DeleteFunc(v.recorded[m.branchKey], func(r shortfall) bool {
+		if r.to < found.from || found.to < r.from {
+			return false
+		}
+		if r.from < m.from || r.to > m.to { // the shortfall accounts for only a part of it
+			m.from, m.to = min(m.from, r.from), max(m.to, r.to)
+			m.missing, m.exact = min(m.missing+r.missing, m.to-m.from+1), false
+		}
+		return true
+	})
+	v.suspects.addShortfall(m)
+}
+
 func (v *verifier) comparePruned(ctx context.Context, tx pgx.Tx, pruned []fold.DatedRange) error {
 	list, err := findShortfalls(ctx, tx, pruned, v.covers)
 	if err != nil {
@@ -253,7 +302,8 @@ func (v *verifier) comparePruned(ctx context.Context, tx pgx.Tx, pruned []fold.D
 	}
 	for i, m := range list {
 		if v.result.Accepted += min(accepted[i], m.missing); m.missing > accepted[i] {
-			v.suspects.add(kindMissing, m.lsnRange, m.missing-accepted[i])
+			m.missing -= accepted[i]
+			v.addLoss(m)
 		}
 	}
 	return v.confirmIfFull(ctx)
