@@ -53,7 +53,9 @@ func (c *Console) eventsPage(ctx context.Context, r *http.Request) (_ view, err 
 	case badTime != "":
 		content = emptyState(badTime+" is not a time", g.Text("Enter a duration before now, such as 90m or 7d, or a time such as 2030-01-01 06:00:00."))
 	case filtered || before != nil:
-		content = emptyState("No event matches", g.Text("Names and types must match exactly."), linkButton("/events", "Show all events"))
+		content = emptyState("No event matches",
+			g.Text("Names and types must match exactly. Events that the fold's retention has deleted are not listed."),
+			linkButton("/events", "Show all events"))
 	default:
 		content = emptyState("No events yet", g.Text("The events that agents emit appear here when they have arrived from the broker."))
 	}

@@ -82,7 +82,7 @@ func (c *Console) fleetPage(ctx context.Context, r *http.Request) (view, error) 
 		healthBanner(tone, summary, checks),
 		filterForm("/fleet", query != ops.NodeQuery{},
 			textInput("Name contains", "q", query.Search),
-			selectInput("Show", "show", show, "", "problems", "retired")),
+			showInput(show)),
 		card("nodes", "Nodes", fleetList(currentURL(r), query, selected, after)),
 		chart("throughput", "Throughput", "Up to 15 minutes, since the process started.", c.history.recent(),
 			series{"Events stored/s", func(s sample) *float64 { return s.stored }}),
@@ -145,6 +145,13 @@ func consoleLink(base string) g.Node {
 		return text(base)
 	}
 	return h.A(h.Href(base+"/"), h.Rel("noreferrer"), text(u.Host))
+}
+
+func showInput(selected string) g.Node {
+	option := func(value, label string) g.Node {
+		return h.Option(h.Value(value), g.If(value == selected, h.Selected()), g.Text(label))
+	}
+	return labeled("Show", h.Select(h.Name("show"), option("", "All"), option("problems", "Problems"), option("retired", "Retired")))
 }
 
 // nodeBadges shows a node's status, and the problems that have no column.

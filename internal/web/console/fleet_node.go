@@ -41,6 +41,7 @@ func (c *Console) fleetNodePage(ctx context.Context, r *http.Request) (view, err
 	return view{title: n.Node, section: "/fleet", body: g.Group{
 		pageHeader(g.Group{text(n.Node), g.Text(" "), nodeBadges(n)},
 			g.If(n.URL != "", g.Group{g.Text("Its own console is at "), consoleLink(n.URL), g.Text(".")}),
+			linkButton(withQuery("/waiting", "node", n.Node), "See what waits"),
 			linkButton(withQuery("/events", "node", n.Node), "Browse its events")),
 		g.If(nodeAdvice[n.Status] != "", notice("warn", g.Text(nodeAdvice[n.Status]))),
 		card("node", "Delivery", padded(h.Dl(h.Class("facts figures"),

@@ -86,12 +86,15 @@ func TestFleetPutsProblemsFirstAcrossPages(t *testing.T) {
 	}
 
 	for path, want := range map[string]string{
-		"/fleet?q=gw-000":  "events missing in 3 runs", // the summary covers the whole fleet
-		"/fleet?q=none":    "No node matches",
-		"/fleet?after=x":   "is not a position",
-		"/fleet?show=some": "is neither problems nor retired",
-		"/fleet":           `href="https://gw0.example:8443/plant/" rel="noreferrer">gw0.example:8443<`,
-		"/fleet/gw-000":    ">gw0.example:8443<",
+		"/fleet?q=gw-000":      "events missing in 3 runs", // the summary covers the whole fleet
+		"/fleet?show=problems": "selected>Problems<",
+		"/fleet/gw-001":        `href="/waiting?node=gw-001"`,
+		"/events?run=pruned":   "retention has deleted",
+		"/fleet?q=none":        "No node matches",
+		"/fleet?after=x":       "is not a position",
+		"/fleet?show=some":     "is neither problems nor retired",
+		"/fleet":               `href="https://gw0.example:8443/plant/" rel="noreferrer">gw0.example:8443<`,
+		"/fleet/gw-000":        ">gw0.example:8443<",
 	} {
 		if got := fetch(c, path); !strings.Contains(got, want) {
 			t.Errorf("%s does not show %q:\n%s", path, want, got)

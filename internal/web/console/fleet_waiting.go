@@ -71,7 +71,7 @@ func waitRow(w *fold.Wait) g.Node {
 	if w.Call != "" {
 		detail = g.Group{text(record.Shorten(w.Tool, inlineBytes)), h.Div(h.Class("muted small"), code(w.Call))}
 	}
-	stale := h.Div(h.Class("muted small"), g.Text("Later events were lost, so this may have ended."))
+	stale := h.Div(h.Class("muted small"), g.Text("Later events are missing, so this may have ended."))
 
 	return waitColumns.row("wait:"+waitCursor(w),
 		relativeTime(w.Since.UnixMicro()),
