@@ -44,7 +44,45 @@ func listGaps(ctx context.Context, tx *sql.Tx, node string, limit int) (list []F
 		}
 		list = append(list, gaps...)
 	}
-	return list[:min(len(list), limit)], nil
+
+	list = list[:min(len(list), limit)]
+	return list, correctGapStarts(ctx, tx, list)
+}
+
+// gapStartSQL selects the last pruned LSN up to ?5 in the history of a branch, and the LSN at which the branch forked.
+const gapStartSQL = `
+	WITH RECURSIVE own AS (
+		SELECT b.id, b.fork_lsn
+		FROM node n
+		CROSS JOIN run r ON r.tenant = ?1 AND r.node = n.id AND r.name = ?3
+		CROSS JOIN branch b ON b.run = r.id AND b.ulid = ?4
+		WHERE n.name = ?2
+	),
+	line (id, top) AS (
+		SELECT id, ?5 FROM own
+		UNION
+		SELECT b.parent, min(line.top, b.fork_lsn) FROM line CROSS JOIN branch b ON b.id = line.id
+	)
+	SELECT coalesce(max(min(p.hi, line.top)), 0), (SELECT fork_lsn FROM own)
+	FROM line
+	CROSS JOIN pruned p ON p.branch = line.id AND p.lo <= line.top`
+
+// correctGapStarts raises Finding.After where the view gap overlooks the event before a gap: it is pruned, or a missing
+// tail starts at a fork.
+func correctGapStarts(ctx context.Context, tx *sql.Tx, gaps []Finding) error {
+	for i := range gaps {
+		g := &gaps[i]
+		var pruned, fork int64
+		err := tx.QueryRowContext(ctx, gapStartSQL, g.Tenant, g.Node, g.Run, g.Branch, g.Missing-1).Scan(&pruned, &fork)
+		if err != nil {
+			return fmt.Errorf("find the start of a gap in run %s of tenant %s: %w", g.Run, g.Tenant, err)
+		}
+
+		if g.After = max(g.After, pruned); g.LSN == 0 {
+			g.After = max(g.After, fork)
+		}
+	}
+	return nil
 }
 
 // findings returns the run's rows of the view gap, if the run lacks events.

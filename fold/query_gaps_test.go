@@ -68,3 +68,21 @@ func TestGapsAreThoseOfVerify(t *testing.T) {
 		}
 	}
 }
+
+func TestGapStartsAfterThePrunedEvents(t *testing.T) {
+	t.Parallel()
+	f := openNew(t, Options{})
+	apply(t, f, ev("A", 1, 0), ev("A", 4, 1))
+	if n := prune(t, f); n != 2 {
+		t.Fatalf("pruned %d events", n)
+	}
+	apply(t, f, ev("A", 9, 8))
+
+	want := []Finding{{What: "gap", Tenant: "acme", Node: "n1", Run: "r1", Branch: ulid("A"), After: 4, Missing: 8, LSN: 9}}
+	if got, err := f.Gaps(t.Context(), "n1", 10); err != nil || !slices.Equal(got, want) {
+		t.Errorf("Gaps: %+v, %v", got, err)
+	}
+	if got := verify(t, f).Findings; !slices.Equal(got, want) {
+		t.Errorf("Verify: %+v", got)
+	}
+}

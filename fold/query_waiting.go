@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -24,7 +25,7 @@ type Wait struct {
 	Call, Tool string // the call's ID and tool; empty for a paused run
 	NodeStatus string // see NodeInfo.Status
 	NodeURL    string // the public URL of the node's console, without a final slash; empty if it has none
-	MaybeStale bool   // the fold may lack a later event of the run for good, which may have ended the wait
+	MaybeStale bool   // the fold lacks a later event of the run, which may have ended the wait
 }
 
 // WaitFilter selects waits. The zero value selects all, except those of retired nodes.
@@ -60,7 +61,8 @@ const openWaitsSQL = `wait w
 			WHERE p.node = n.name AND now.owner <> own.owner
 		)`
 
-// maybeStaleSQL is Wait.MaybeStale. A mark has the type of the event that it replaces, unless the event was damaged.
+// maybeStaleSQL is Wait.MaybeStale, except for gaps. A mark has the type of the event that it replaces, unless the event
+// was damaged.
 const maybeStaleSQL = `EXISTS (
 	WITH RECURSIVE line (id) AS (SELECT w.branch UNION SELECT c.id FROM line CROSS JOIN branch c ON c.parent = line.id)
 	SELECT 1
@@ -83,7 +85,8 @@ const maybeStaleSQL = `EXISTS (
 const waitingSQL = `
 	SELECT
 		w.kind, w.since_us, u.tenant, n.name, u.name, b.ulid, w.lsn, w.call, w.detail,
-		` + maybeStaleSQL + `
+		` + maybeStaleSQL + `,
+		coalesce((SELECT d.run FROM doubt d WHERE d.run = u.id), 0)
 	FROM ` + openWaitsSQL + `
 		AND w.since_us >= ?5
 		AND (w.since_us, n.name, b.ulid, w.lsn) > (?5, ?6, ?7, ?8)
@@ -102,10 +105,15 @@ func (f *Fold) Waiting(ctx context.Context, q WaitFilter, after *Wait, limit int
 	}
 
 	err = f.snapshot(ctx, func(tx *sql.Tx) error {
+		queued := map[int64][]int{} // for each run that is queued for a gap check, its indexes in list
 		err := sqlite.EachRow(ctx, txQuerier{tx}, "read a page", waitingSQL, args, func(rows *sql.Rows) error {
 			var w Wait
+			var run int64
 			err := rows.Scan(&w.Kind, (*storedTime)(&w.Since), &w.Tenant, &w.Node, &w.Run, &w.Branch, &w.LSN,
-				&w.Call, &w.Reason, &w.MaybeStale)
+				&w.Call, &w.Reason, &w.MaybeStale, &run)
+			if run != 0 {
+				queued[run] = append(queued[run], len(list))
+			}
 			if w.Call != "" {
 				w.Tool, w.Reason = w.Reason, ""
 			}
@@ -114,6 +122,10 @@ func (f *Fold) Waiting(ctx context.Context, q WaitFilter, after *Wait, limit int
 			return err
 		})
 		if err != nil {
+			return err
+		}
+
+		if err := markWaitsBeforeGaps(ctx, tx, list, queued); err != nil {
 			return err
 		}
 		return f.describeNodes(ctx, tx, list)
@@ -125,6 +137,22 @@ func (f *Fold) Waiting(ctx context.Context, q WaitFilter, after *Wait, limit int
 }
 
 func (q WaitFilter) args() []any { return []any{q.Tenant, q.Kind, q.Node, bit(q.Retired)} }
+
+// markWaitsBeforeGaps sets MaybeStale for the waits that a gap or a missing tail follows.
+func markWaitsBeforeGaps(ctx context.Context, tx *sql.Tx, page []Wait, queued map[int64][]int) error {
+	for run, indexes := range queued {
+		gaps, err := (&gapCheck{run: run}).findings(ctx, tx)
+		if err != nil {
+			return err
+		}
+
+		for _, i := range indexes {
+			w := &page[i]
+			w.MaybeStale = w.MaybeStale || slices.ContainsFunc(gaps, func(g Finding) bool { return g.Missing > w.LSN })
+		}
+	}
+	return nil
+}
 
 // describeNodes sets NodeStatus and NodeURL.
 func (f *Fold) describeNodes(ctx context.Context, tx *sql.Tx, page []Wait) error {

@@ -327,3 +327,23 @@ func TestRetiredNodeDoesNotHoldBackRetention(t *testing.T) {
 		t.Errorf("after pruning: %+v", r)
 	}
 }
+
+func TestVerifyListsOfflineNodesWithUnconfirmedShipments(t *testing.T) {
+	s := newPresenceSim(t)
+	after := func(what string, message Arrived, want ...string) {
+		t.Helper()
+		s.receive(10, message)
+		s.tick(presenceInterval)
+		if v := verify(t, s.f); !v.OK() || !slices.Equal(v.Unconfirmed, want) || v.UnconfirmedNodes != int64(len(want)) {
+			t.Errorf("%s: %+v", what, *v)
+		}
+	}
+
+	after("0.1.0", stateOf("", false, 3))
+	after("online", stateOf(monitoredDB, true, 3))
+	after("offline", stateOf(monitoredDB, false, 3), "n1")
+	after("confirmed", headsOfN1(3))
+	after("offline again", stateOf(monitoredDB, false, 4), "n1")
+	retire(t, s.f, "n1")
+	after("retired", stateOf(monitoredDB, false, 4))
+}

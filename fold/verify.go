@@ -5,6 +5,8 @@ import (
 	"database/sql"
 	"fmt"
 	"math"
+
+	"postrider/internal/sqlite"
 )
 
 // Verification is the result of Verify. Its JSON form is the output of `postrider fold verify -o json`.
@@ -42,6 +44,10 @@ type Verification struct {
 	// name. Their missing events and their silence are in no other field, and do not affect OK.
 	RetiredNodes int64         `json:"retired_nodes,omitempty"`
 	Retired      []RetiredNode `json:"retired,omitempty"`
+	// UnconfirmedNodes counts the offline nodes that are not retired and whose last heads did not arrive, so that the fold
+	// cannot tell whether it has their last events. Unconfirmed lists up to 1,000 of them, by name. They do not affect OK.
+	UnconfirmedNodes int64    `json:"unconfirmed_nodes,omitempty"`
+	Unconfirmed      []string `json:"unconfirmed,omitempty"`
 
 	// Findings lists up to 1,000 each of gaps, undelivered events, lost ranges and conflicts. Each group is sorted by
 	// tenant, run and node.
@@ -83,6 +89,12 @@ func (v *Verification) missing(ctx context.Context, tx *sql.Tx) error {
 	if err := v.gaps(ctx, tx, own, retired); err != nil {
 		return err
 	}
+	if err := correctGapStarts(ctx, tx, v.Findings); err != nil {
+		return err
+	}
+	if err := v.unconfirmed(ctx, tx, own); err != nil {
+		return err
+	}
 
 	undelivered, lost, err := listUnrepairable(ctx, tx, own)
 	if err != nil {
@@ -117,6 +129,32 @@ func (v *Verification) missing(ctx context.Context, tx *sql.Tx) error {
 		}
 	}
 	return err
+}
+
+// unconfirmed finds the offline nodes with unconfirmed shipments. That number proves nothing for a 0.1.0 node, which has
+// no database ID, or at a fold that does not receive the heads of all tenants and partitions.
+func (v *Verification) unconfirmed(ctx context.Context, tx *sql.Tx, own scope) error {
+	if own != fullScope {
+		return nil
+	}
+
+	return sqlite.EachRow(ctx, txQuerier{tx}, "list the nodes with unconfirmed shipments", `
+		SELECT n.name
+		FROM presence p
+		CROSS JOIN node n ON n.name = p.node
+		WHERE p.announced = 'offline'
+			AND p.db <> ''
+			AND `+unconfirmedSQL+` > 0
+			AND NOT EXISTS (SELECT 1 FROM retired x WHERE x.node = n.id)
+		ORDER BY p.node`,
+		nil, func(rows *sql.Rows) error {
+			var name string
+			err := rows.Scan(&name)
+			if v.UnconfirmedNodes++; v.UnconfirmedNodes <= maxFindings {
+				v.Unconfirmed = append(v.Unconfirmed, name)
+			}
+			return err
+		})
 }
 
 // add counts a finding, and lists it unless its group is full.
@@ -230,7 +268,7 @@ type Finding struct {
 	What              string // "gap", "undelivered", "lost" or "conflict"
 	Tenant, Node, Run string
 	Branch            string // the branch of the event, or of the first event after the gap
-	After             int64  // gap: LSN of the last event before the gap, or 0 if there is none
+	After             int64  // gap: LSN of the last event before the gap, even if it is pruned, or 0 if there is none
 	Missing           int64  // gap: LSN of a missing event
 	// LSN is the event's LSN. For a gap, it is that of the first event after the gap, or 0 if none has arrived.
 	LSN      int64

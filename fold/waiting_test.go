@@ -72,7 +72,7 @@ func TestWaitsOfAHistory(t *testing.T) {
 			[]record.Record{ev("A", 2, 1, awaiting), ev("A", 3, 2, uncertain), ev("A", 4, 3, runEvent("done", ""))},
 			"r1 uncertain pay1",
 		},
-		"resume behind a gap": {[]record.Record{ev("A", 2, 1, paused), ev("A", 4, 3, resumed)}, "r1 paused why"},
+		"resume behind a gap": {[]record.Record{ev("A", 2, 1, paused), ev("A", 4, 3, resumed)}, "r1 paused why?"},
 		"pause behind a gap":  {[]record.Record{ev("A", 3, 2, paused)}, ""},
 		"rewind retracts the pause": {
 			[]record.Record{ev("A", 2, 1, paused), opened("B", "A", 1, 1, gen(2, 1))}, "",
@@ -139,6 +139,19 @@ func TestWaitIsMarkedIfLaterEventsWereLost(t *testing.T) {
 	apply(t, f, ev("A", 1, 0), ev("A", 2, 1, callEvent("1", "uncertain")), ev("A", 5, 4, runEvent("paused", "why")))
 	applyMessages(t, f, holeMessage("r1", control.Hole{Branch: ulid("A"), Gen: 1, Epoch: 1, From: 1, To: 4}))
 	mustWait(t, f, WaitFilter{}, "r1 uncertain pay1?, r1 paused why")
+}
+
+func TestWaitIsMarkedWhileLaterEventsAreMissing(t *testing.T) {
+	t.Parallel()
+	f := openNew(t, Options{})
+	apply(t, f, ev("A", 1, 0, runEvent("paused", "why")), ev("A", 3, 2))
+	mustWait(t, f, WaitFilter{}, "r1 paused why?")
+	apply(t, f, ev("A", 2, 1))
+	mustWait(t, f, WaitFilter{}, "r1 paused why")
+
+	applyMessages(t, f, headsMessage("r1", control.Heads{Node: "n1", Epoch: 1, Seq: 5,
+		Runs: []control.Head{{Run: "r1", Branch: ulid("A"), Gen: 1, Epoch: 1, Live: true, EventLSN: 6}}}))
+	mustWait(t, f, WaitFilter{}, "r1 paused why?")
 }
 
 // The event that ended the wait was pruned while the fold had only a mark for the event that started it.
@@ -272,6 +285,7 @@ func TestOlderFilesHaveTheirWaits(t *testing.T) {
 			VALUES (1, 'f', 'c', '', 0, 0, 0, 0, 0, 1);
 			INSERT INTO node VALUES (1, 'n1', 1);
 			INSERT INTO run VALUES (1, 'acme', 'r1', 1);
+			INSERT INTO doubt (run, times) VALUES (1, 1);
 			INSERT INTO branch (id, run, ulid, epoch, gen, known) VALUES (1, 1, 'A', 1, 1, 1);
 			INSERT INTO record
 			SELECT column1, 1, column1, column1 - 1, 1, 0, 0, column1, 0, 0, 'postrider.' || column2, column3, '', '', '',
@@ -291,7 +305,7 @@ func TestOlderFilesHaveTheirWaits(t *testing.T) {
 
 		for _, readOnly := range []bool{true, false} {
 			f := openAt(t, path, Options{Store: sqlite.Options{ReadOnly: readOnly}})
-			mustWait(t, f, WaitFilter{}, "r1 uncertain pay1, r1 paused why")
+			mustWait(t, f, WaitFilter{}, "r1 uncertain pay1?, r1 paused why?")
 			if !readOnly {
 				apply(t, f, ev("A", 6, 5, func(r *record.Record) { r.Key.Branch = "A" }))
 				mustWait(t, f, WaitFilter{}, "r1 uncertain pay1")

@@ -141,7 +141,7 @@ Exit codes:
 	f := root.PersistentFlags()
 	f.StringVar(&a.db, "db", "postrider.db", "database `FILE`")
 	f.StringVar(&a.tenant, "tenant", "default", "tenant `NAME`; in commands that list or count, '' selects all tenants")
-	f.StringVarP(&a.output, "output", "o", "table", "output `FORMAT`: table, json or jsonl; csv for fold events, ls and nodes")
+	f.StringVarP(&a.output, "output", "o", "table", "output `FORMAT`: table, json or jsonl; csv for fold events, ls, nodes, waiting")
 	f.StringVar(&a.logLevel, "log-level", "info", "minimum `LEVEL` to log to stderr: debug, info, warn or error")
 	f.StringVar(&a.logFormat, "log-format", "text", "log `FORMAT`: text or json")
 	cobra.EnableCommandSorting = false // help lists commands in the order they are added

@@ -45,16 +45,30 @@ The running fold records a change of status within about a second, and the next 
 
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		return a.withFold(c, untimed, func(ctx context.Context, f *fold.Fold) error {
-			var subscribed bool
+			var subscribed, found bool
 			read := func(ctx context.Context, after *fold.NodeInfo) (nodes []fold.NodeInfo, more bool, err error) {
 				nodes, subscribed, err = query.Read(ctx, f, cmp.Or(after, &fold.NodeInfo{}).Node, page)
+				found = found || len(nodes) > 0
 				return nodes, len(nodes) == page, err
 			}
 
 			err := printPages(ctx, newListing(a, a.output, nodeLayout()), read)
-			if err == nil && !subscribed && !query.Retired {
+			if err != nil || query.Retired {
+				return err
+			}
+
+			if !subscribed {
 				fmt.Fprintln(a.Stderr, "hint: the status is unknown, because the fold is not running, "+
 					"is not connected to its broker, or is of an earlier version")
+			}
+			if found || query.Search == "" {
+				return nil
+			}
+
+			query.Retired = true
+			retired, _, err := query.Read(ctx, f, "", 1)
+			if len(retired) > 0 {
+				fmt.Fprintf(a.Stderr, "hint: the retired node %s matches; add --retired to list it\n", retired[0].Node)
 			}
 			return err
 		})

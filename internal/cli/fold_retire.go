@@ -61,7 +61,7 @@ func (a *app) retirement(r *fold.Retirement) error {
 		"lost", number(r.Lost),
 	)
 	if err == nil && len(r.Missing) > 0 {
-		err = a.findings(r.Missing)
+		err = a.findings(r.Missing, missingLSNs)
 	}
 	if err != nil {
 		return err
@@ -81,15 +81,24 @@ func (a *app) retirement(r *fold.Retirement) error {
 	return nil
 }
 
+func missingLSNs(f *fold.Finding) string {
+	from, to := ops.MissingLSNs(f)
+	if from == to {
+		return number(to)
+	}
+	return number(from) + "-" + number(to)
+}
+
 func retirementHints(r *fold.Retirement) (hints []string) {
 	if r.Status == "unknown" {
 		hints = append(hints, "the fold has no current state of this node; if the node is running, its retirement ends "+
 			"when the fold hears from it")
 	}
 	if r.Unconfirmed > 0 {
-		hints = append(hints, "the node has not reported its last shipments, so more events may be missing; "+
-			"postrider fold verify --against FILE checks that with its database")
+		hints = append(hints, "the node has not reported its last shipments, so more events may be missing")
 	}
+	hints = append(hints, "if the node was not stopped cleanly, these counts can omit its last events; "+
+		"only postrider fold verify --against FILE, with the node's database, can check that")
 	if len(r.Missing) > 0 {
 		hints = append(hints, "to recover the missing events, start the node again before you erase it")
 	}

@@ -1,10 +1,12 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -96,49 +98,84 @@ Changes that the fold has not written yet, and rows that only PostgreSQL has, ar
 			} else if err = a.verification(v); err == nil && v.Postgres != nil {
 				err = a.postgresComparison(v.Postgres)
 			}
-			switch {
-			case err != nil:
+			if err != nil {
 				return err
-			case !v.OK():
-				return a.verifyFailed(v.Verification)
-			case v.Against != nil && v.Against.Faults > 0:
-				return fmt.Errorf("fold %s: %w: %d differences from node %s", a.foldDB, errVerifyFailed, v.Against.Faults, v.Against.Node)
-			case v.Postgres != nil && v.Postgres.Faults > 0:
-				return cmdkit.WithHint(fmt.Errorf("fold %s: %w: %d differences from PostgreSQL at %s", a.foldDB,
-					errVerifyFailed, v.Postgres.Faults, v.Postgres.Address),
-					"to have the fold write the events that it holds again, run UPDATE postrider.partitions SET cursor = ''; "+
-						"the table postrider.missing then lists those that it has already pruned")
 			}
-			return nil
+
+			if hint := unconfirmedHint(v); hint != "" && a.output == "table" {
+				fmt.Fprintln(a.Stderr, "hint:", hint)
+			}
+			return a.verifyError(v)
 		})
 	}
 	return c
 }
 
-func (a *app) verifyFailed(v *fold.Verification) error {
-	err := fmt.Errorf("fold %s: %w: %d gaps, %d parked, %d conflicts", a.foldDB, errVerifyFailed, v.Gaps, v.Parked, v.Conflicts)
+// unconfirmedHint names the first offline nodes whose last events may be missing, except one that was compared.
+func unconfirmedHint(v verified) string {
+	const maxNames = 5
+	names := slices.DeleteFunc(slices.Clone(v.Unconfirmed), func(n string) bool { return v.Against != nil && v.Against.Node == n })
+	if len(names) == 0 {
+		return ""
+	}
+
+	list := strings.Join(names[:min(len(names), maxNames)], ", ")
+	if more := int(v.UnconfirmedNodes) - (len(v.Unconfirmed) - len(names)) - maxNames; more > 0 {
+		list += fmt.Sprintf(" and %d more", more)
+	}
+	return "these offline nodes have not reported their last shipments, so events may be missing: " + list +
+		"; start each node, or check its database with --against FILE"
+}
+
+// verifyError names every check that failed, with the remedy for the first that has one. It is nil if all passed.
+func (a *app) verifyError(v verified) error {
+	var faults []string
 	var hint string
+	if !v.OK() {
+		faults, hint = foldFaults(v.Verification)
+	}
+	if v.Against != nil && v.Against.Faults > 0 {
+		faults = append(faults, fmt.Sprintf("%d differences from node %s", v.Against.Faults, v.Against.Node))
+	}
+	if p := v.Postgres; p != nil && p.Faults > 0 {
+		faults = append(faults, postgres.FormatCount(p.Faults, p.Inexact)+" differences from PostgreSQL at "+p.Address)
+		hint = cmp.Or(hint, "to have the fold write the events that it holds again, run UPDATE postrider.partitions SET cursor = ''; "+
+			"the table postrider.missing then lists those that it has already pruned")
+	}
+	if len(faults) == 0 {
+		return nil
+	}
+
+	err := fmt.Errorf("fold %s: %w: %s", a.foldDB, errVerifyFailed, strings.Join(faults, ", "))
+	if hint == "" {
+		return err
+	}
+	return cmdkit.WithHint(err, "%s", hint)
+}
+
+func foldFaults(v *fold.Verification) (faults []string, hint string) {
+	faults = []string{fmt.Sprintf("%d gaps, %d parked, %d conflicts", v.Gaps, v.Parked, v.Conflicts)}
 	if v.Undelivered > 0 {
-		err = fmt.Errorf("%w, %d undelivered", err, v.Undelivered)
+		faults = append(faults, fmt.Sprintf("%d undelivered", v.Undelivered))
 		hint = "check the broker's size limit, then start the fold with --retry-marks"
 	}
 	if len(v.Silent) > 0 {
-		err = fmt.Errorf("%w, node %s does not answer probes", err, v.Silent[0].Node)
+		faults = append(faults, fmt.Sprintf("node %s does not answer probes", v.Silent[0].Node))
 		hint = "run postrider doctor --broker URL on the node"
 	}
 	if v.Lost > 0 {
-		err = fmt.Errorf("%w, %d ranges lost", err, v.Lost)
+		faults = append(faults, fmt.Sprintf("%d ranges lost", v.Lost))
 	}
 
 	switch {
-	case hint == "" && v.Lost > 0:
-		return cmdkit.WithHint(err, "the node has deleted the lost events; to accept that, run postrider fold accept NODE")
-	case hint == "" && v.Gaps > 0:
-		return cmdkit.WithHint(err, "the running fold requests missing events; if their node is gone, run postrider fold retire NODE")
-	case hint == "":
-		return err
+	case hint != "":
+		hint += "; to accept the loss instead, run postrider fold accept NODE"
+	case v.Lost > 0:
+		hint = "the node has deleted the lost events; to accept that, run postrider fold accept NODE"
+	case v.Gaps > 0:
+		hint = "the running fold requests missing events; if their node is gone, run postrider fold retire NODE"
 	}
-	return cmdkit.WithHint(err, "%s; to accept the loss instead, run postrider fold accept NODE", hint)
+	return faults, hint
 }
 
 // verified is the output of `fold verify -o json`.
@@ -198,7 +235,7 @@ func (a *app) verification(v verified) error {
 			a.table([]string{"NODE", "DATABASE", "EPOCH", "RUNS"}, rows))
 	}
 	if err == nil && len(v.Findings) > 0 {
-		err = a.findings(v.Findings)
+		err = a.findings(v.Findings, findingLSN)
 	}
 	if err == nil && len(v.Retired) > 0 {
 		err = a.retiredNodes(v.Retired)
@@ -220,18 +257,21 @@ func (a *app) verification(v verified) error {
 	return errors.Join(a.blank(), a.table([]string{"DIFFERENCE", "TENANT", "RUN", "BRANCH", "LSN", "DETAIL"}, rows))
 }
 
+func findingLSN(f *fold.Finding) string {
+	switch f.What {
+	case "gap":
+		return number(f.Missing)
+	case "lost":
+		return number(f.After+1) + "-" + number(f.LSN)
+	}
+	return number(f.LSN)
+}
+
 // findings prints a table after a blank line.
-func (a *app) findings(list []fold.Finding) error {
+func (a *app) findings(list []fold.Finding, lsn func(*fold.Finding) string) error {
 	rows := make([][]string, len(list))
 	for i, w := range list {
-		lsn := number(w.LSN)
-		switch w.What {
-		case "gap", "tail":
-			lsn = number(w.Missing)
-		case "lost":
-			lsn = number(w.After+1) + "-" + lsn
-		}
-		rows[i] = []string{w.What, w.Tenant, w.Node, w.Run, w.Branch, lsn}
+		rows[i] = []string{w.What, w.Tenant, w.Node, w.Run, w.Branch, lsn(&w)}
 	}
 	return errors.Join(a.blank(), a.table([]string{"WHAT", "TENANT", "NODE", "RUN", "BRANCH", "LSN"}, rows))
 }
@@ -248,7 +288,8 @@ func (a *app) retiredNodes(list []fold.RetiredNode) error {
 
 func (a *app) postgresComparison(p *postgres.Comparison) error {
 	counts := []string{"postgres", p.Address, "same", number(p.Same), "pending", number(p.Pending), "only_postgres", number(p.OnlyPostgres),
-		"missing", number(p.Missing), "different", number(p.Different), "undone", number(p.Undone), "faults", number(p.Faults)}
+		"missing", postgres.FormatCount(p.Missing, p.Inexact), "different", number(p.Different), "undone", number(p.Undone),
+		"faults", postgres.FormatCount(p.Faults, p.Inexact)}
 	counts = appendCount(appendCount(appendCount(counts, "marks", p.Marks), "other", p.Other), "accepted", p.Accepted)
 	counts = appendCount(counts, "deleted", p.Deleted)
 	if err := errors.Join(a.blank(), a.fields(counts...)); err != nil || p.Faults == 0 {
@@ -256,7 +297,7 @@ func (a *app) postgresComparison(p *postgres.Comparison) error {
 	}
 	rows := make([][]string, len(p.Differences))
 	for i, d := range p.Differences {
-		rows[i] = []string{d.Kind, d.Tenant, d.Node, d.Run, d.Branch, number(d.FromLSN), number(d.Events)}
+		rows[i] = []string{d.Kind, d.Tenant, d.Node, d.Run, d.Branch, number(d.FromLSN), postgres.FormatCount(d.Events, d.Inexact)}
 	}
 	return errors.Join(a.blank(), a.table([]string{"DIFFERENCE", "TENANT", "NODE", "RUN", "BRANCH", "FROM_LSN", "EVENTS"}, rows))
 }

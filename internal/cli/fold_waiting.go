@@ -3,10 +3,13 @@ package cli
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"slices"
 	"strconv"
 
 	"github.com/spf13/cobra"
 
+	"postrider/executor"
 	"postrider/fold"
 	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
@@ -25,7 +28,7 @@ tenants unless --tenant is given, and includes waits whose events --keep-for has
   DETAIL  the reason for a pause, or the tool and ID of a call
   OPEN    the page in the node's console if the node has a --public-url, or else a command to run on the node
 
-A kind is followed by "(stale?)" if later events of the run were lost, so that the wait may have ended.`,
+A kind is followed by "(stale?)" if later events of the run are missing, so that the wait may have ended.`,
 		Example: "  postrider fold waiting\n  postrider fold waiting --kind awaiting_approval --node edge-1\n" +
 			"  postrider fold waiting -o jsonl | jq -r '.url // .command'",
 		Annotations: map[string]string{printsCSV: ""},
@@ -49,6 +52,10 @@ A kind is followed by "(stale?)" if later events of the run were lost, so that t
 		}
 
 		return a.withFold(c, untimed, func(ctx context.Context, f *fold.Fold) error {
+			if err := requireFoldedNode(ctx, f, filter.Node); err != nil {
+				return err
+			}
+
 			read := func(ctx context.Context, after *fold.Wait) ([]fold.Wait, bool, error) {
 				waits, err := f.Waiting(ctx, filter, after, page)
 				return waits, len(waits) == page, err
@@ -57,6 +64,20 @@ A kind is followed by "(stale?)" if later events of the run were lost, so that t
 		})
 	}
 	return c
+}
+
+// requireFoldedNode fails if a name is given that the fold does not know, because an empty list would hide a typo.
+func requireFoldedNode(ctx context.Context, f *fold.Fold, name string) error {
+	if name == "" {
+		return nil
+	}
+
+	names, err := f.NodeNames(ctx, name, 1)
+	if err != nil || slices.Contains(names, name) {
+		return err
+	}
+	return cmdkit.WithHint(fmt.Errorf("node %.70q %w: %w", name, executor.ErrNotFound, fold.ErrUnknownNode),
+		"run postrider fold nodes to list the nodes")
 }
 
 func waitLayout() layout[fold.Wait] {

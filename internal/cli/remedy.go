@@ -69,6 +69,8 @@ func withRemedy(err error) error {
 		return hint("run postrider fold nodes to list the nodes, or add --search TEXT to find one by a part of its name")
 	case ops.StopNode:
 		return hint("%s", ops.StopNodeAdvice)
+	case ops.StartFold:
+		return hint("%s", ops.StartFoldAdvice)
 	}
 	return err
 }

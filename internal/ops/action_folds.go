@@ -36,7 +36,12 @@ func (r RetireNode) Do(ctx context.Context, f *fold.Fold) (fold.Retirement, erro
 	retirement, err := f.Retire(ctx, r.Node)
 	switch {
 	case errors.Is(err, fold.ErrNodeOnline):
-		err = &remedyError{sameTextError{err, executor.ErrConflict}, Remedy{Advice: StopNode}}
+		remedy := Remedy{Advice: StopNode}
+		_, subscribed, readErr := f.FindNodes(ctx, fold.NodeFilter{Name: r.Node, MaxChecks: 1}, "", 1)
+		if readErr == nil && !subscribed {
+			remedy.Advice = StartFold
+		}
+		err = &remedyError{sameTextError{err, executor.ErrConflict}, remedy}
 	case errors.Is(err, fold.ErrUnknownNode):
 		err = &remedyError{sameTextError{err, executor.ErrNotFound}, Remedy{Advice: ListNodes}}
 	}
@@ -46,6 +51,9 @@ func (r RetireNode) Do(ctx context.Context, f *fold.Fold) (fold.Retirement, erro
 // StopNodeAdvice words the advice StopNode, which is the same for all front ends.
 const StopNodeAdvice = "stop the node, and retry when the running fold lists it as offline or silent, which can take " +
 	"eleven minutes; a 0.1.0 node or one without runs is never probed, so if it is gone, delete its retained state at the broker"
+
+// StartFoldAdvice words the advice StartFold.
+const StartFoldAdvice = "start the fold or reconnect it to its broker, and retry when it lists the node as offline or silent"
 
 // sameTextError is an error that also matches kind, without mentioning it.
 type sameTextError struct {

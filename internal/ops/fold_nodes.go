@@ -102,11 +102,21 @@ func FoldNode(n *fold.NodeInfo) []byte {
 	return Object(fields...)
 }
 
+// MissingLSNs returns the range of LSNs in which the events of a finding are missing.
+func MissingLSNs(f *fold.Finding) (from, to int64) {
+	if f.What == "undelivered" {
+		return f.LSN, f.LSN
+	}
+	to = cmp.Or(f.Missing, f.LSN)
+	return min(f.After+1, to), to
+}
+
 // Retirement returns the result of RetireNode.
 func Retirement(r fold.Retirement) []byte {
 	missing := make([][]byte, len(r.Missing))
 	for i, f := range r.Missing {
-		missing[i] = Object("what", f.What, "tenant", f.Tenant, "run", f.Run, "branch", f.Branch, "lsn", cmp.Or(f.Missing, f.LSN))
+		from, to := MissingLSNs(&f)
+		missing[i] = Object("what", f.What, "tenant", f.Tenant, "run", f.Run, "branch", f.Branch, "from_lsn", from, "lsn", to)
 	}
 
 	return Object(

@@ -60,6 +60,7 @@ const (
 	VerifyFold               // the fold does not know the node
 	ListNodes                // the same, for a node that need not lack events
 	StopNode                 // the node may be running
+	StartFold                // the same, and the fold is not running or not connected
 )
 
 // Remedy is advice with the objects that it applies to.

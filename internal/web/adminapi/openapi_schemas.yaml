@@ -499,7 +499,7 @@ Wait:
     reason: {type: [string, "null"], description: Why the run is paused.}
     call: {type: [string, "null"], description: The ID of the call.}
     tool: {type: [string, "null"]}
-    maybe_stale: {type: boolean, description: "Later events of the run were lost, so the wait may have ended."}
+    maybe_stale: {type: boolean, description: "Later events of the run are missing, so the wait may have ended."}
     url: {type: [string, "null"], description: "The page in the node's console, if the node has a public URL."}
     command: {type: string, description: The command that shows the run or call on the node.}
 
@@ -546,11 +546,13 @@ Change:
 
 Verification:
   description: The fold is complete if gaps and conflicts are 0, and undelivered, lost and silent are absent.
-  optional: [pruned, superseded, databases, undelivered, silent, other_gaps, lost, retired_nodes, retired]
+  optional: [pruned, superseded, databases, undelivered, silent, other_gaps, lost, unconfirmed_nodes, unconfirmed, retired_nodes, retired]
   properties:
     <<: {runs: *integer, records: *integer, duplicates: *integer, gaps: *integer, parked: *parked, conflicts: *integer, holes: *integer,
       abandoned: *integer, marks: *integer, malformed: *integer, pruned: *integer, superseded: *integer, undelivered: *integer, other_gaps: *integer}
     lost: *integer
+    unconfirmed_nodes: *integer
+    unconfirmed: {type: array, items: *text, description: "Up to 1,000 offline nodes whose last events may be missing."}
     retired_nodes: *integer
     retired:
       type: array
@@ -574,9 +576,10 @@ Retirement:
     <<: {unconfirmed: *integer, incomplete_runs: *integer, parked: *parked, marks: *integer, undelivered: *undelivered, lost: *lost}
     missing:
       type: array
-      description: Up to 1,000 each of gaps with tails, undelivered events and lost ranges. lsn is the last missing event.
+      description: Up to 1,000 each of gaps with tails, undelivered events and lost ranges. Each spans from_lsn to lsn.
       items:
-        properties: {what: {type: string, enum: [gap, tail, undelivered, lost]}, tenant: *text, run: *text, branch: *text, lsn: *lsn}
+        properties: {what: {type: string, enum: [gap, tail, undelivered, lost]}, tenant: *text, run: *text, branch: *text,
+          from_lsn: *lsn, lsn: *lsn}
     topics: {type: array, items: *text, description: "The node's retained messages, which an operator can delete at the broker."}
 
 # Lists

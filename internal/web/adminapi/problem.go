@@ -41,8 +41,10 @@ func problemOf(err error) *httpapi.Problem {
 	if ops.RemedyOf(err).Advice == ops.ForceCancel {
 		p.Detail += `; send "force": true to end the run as failed, without a step to clean up`
 	}
-	if ops.RemedyOf(err).Advice == ops.StopNode {
+	if advice := ops.RemedyOf(err).Advice; advice == ops.StopNode {
 		p.Detail += "; " + ops.StopNodeAdvice
+	} else if advice == ops.StartFold {
+		p.Detail += "; " + ops.StartFoldAdvice
 	}
 	if errors.Is(err, sqlite.ErrCommitUnknown) {
 		p.Detail = "the process is stopping and the action may have been applied; check before you repeat it"

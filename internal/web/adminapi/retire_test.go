@@ -31,7 +31,7 @@ func TestRetireNode(t *testing.T) {
 	s.addNodes(t)
 	api := serveIdle(t, s.dir)
 
-	contains(t, api.do(409, "POST", "/v1/fold/nodes/up/retire", ""), "last announced as online", "stop the node")
+	contains(t, api.do(409, "POST", "/v1/fold/nodes/up/retire", ""), "last announced as online", "start the fold")
 	contains(t, api.do(404, "POST", "/v1/fold/nodes/Gone/retire", ""), "did you mean gone?")
 
 	const retire = "/v1/fold/nodes/gone/retire"

@@ -81,6 +81,7 @@ var adviceText = map[ops.Advice]string{
 	ops.ForceCancel:  "It can only be cancelled by force.",
 	ops.DropRow:      "It can only be dropped.",
 	ops.StopNode:     capitalize(ops.StopNodeAdvice) + ".",
+	ops.StartFold:    capitalize(ops.StartFoldAdvice) + ".",
 }
 
 // problemOf converts an error, with its remedy, to a message for a page.
