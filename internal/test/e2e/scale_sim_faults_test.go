@@ -193,9 +193,19 @@ func (n *simNode) stop(killed bool) {
 		n.publishState(false, n.willSeq, true)
 	} else if n.online {
 		n.announceHeads()
-		n.publishState(false, n.shipSeq, true)
+		n.publishState(false, n.shipSeq, true, n.unconfirmed()...)
 	}
 	n.running, n.online = false, false
+}
+
+// unconfirmed returns the last event of each run whose last shipment the fold has not confirmed.
+func (n *simNode) unconfirmed() (last []control.LastEvent) {
+	for _, r := range n.runs {
+		if r.head.ShipSeq > n.confirmed[r.part] {
+			last = append(last, control.LastEvent{Branch: r.head.Branch, LSN: r.head.EventLSN})
+		}
+	}
+	return last
 }
 
 // give takes the step that emitInput would take.
@@ -269,10 +279,10 @@ func (n *simNode) tick(now time.Time) {
 	}
 }
 
-func (n *simNode) publishState(online bool, shipSeq int64, retain bool) {
+func (n *simNode) publishState(online bool, shipSeq int64, retain bool, last ...control.LastEvent) {
 	b := control.Birth{
 		Node: n.name, Instance: n.db, DB: n.db, Session: n.db, Epoch: simEpoch, FirstEpoch: simEpoch,
-		ShipSeq: shipSeq, Online: online, Tenants: []string{record.DefaultTenant}, Direct: true,
+		ShipSeq: shipSeq, Online: online, Tenants: []string{record.DefaultTenant}, Direct: true, Last: last,
 	}
 	n.stateSeq = shipSeq
 	n.sim.out.Publish(record.Topics{}.NodeState(n.name), retain, b.Append(nil))
