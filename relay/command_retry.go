@@ -45,7 +45,7 @@ func (s *session) retryCommandsLoop(ctx context.Context) error {
 		if err != nil && s.conn.Err() != nil {
 			s.r.lostDuringResend.Store(true)
 		}
-		if err != nil && s.r.throttle.Allow("repeat") {
+		if err != nil && ctx.Err() == nil && s.r.throttle.Allow("repeat") {
 			s.r.log.Warn("resending unreceipted commands failed; will retry", "err", err)
 		}
 	}

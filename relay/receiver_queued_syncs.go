@@ -41,7 +41,8 @@ func (q *queuedSyncs) add(topic record.Topic, payload []byte, node string) {
 		return
 	}
 
-	if m, err := control.ParseSync(payload); err == nil && m.WantsHeads(node) {
+	// Probes repeat within seconds, so a slow node may receive several before its access probe.
+	if m, err := control.ParseSync(payload); err == nil && m.WantsHeads(node) && len(m.Probe) == 0 {
 		source := syncSource{topic, m.Fold, m.Part, m.Check}
 		q.counts[source]++
 		q.stale = q.counts[source] >= staleSyncRepeats

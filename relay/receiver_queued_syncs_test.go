@@ -20,6 +20,7 @@ func TestOnlyQueuedSyncRequestsCauseAWarning(t *testing.T) {
 		return mqtt.Message{Topic: topics.DirectSync("t", node), Payload: m.Append(nil)}
 	}
 	poll, foreign := direct("me", control.Sync{Check: 1}), direct("other", control.Sync{Check: 1})
+	nodeProbe := direct("me", control.Sync{Check: 1, Probe: []string{"me"}})
 	part := func(n int) mqtt.Message { return direct("me", control.Sync{Part: n, Paged: true}) }
 	probe := mqtt.Message{Topic: record.Named(topics.Receipts("me"), "me"), Payload: record.AccessProbe("1")}
 	for name, c := range map[string]struct {
@@ -30,6 +31,7 @@ func TestOnlyQueuedSyncRequestsCauseAWarning(t *testing.T) {
 		"queued polls":           {[]mqtt.Message{poll, poll, poll, probe}, 1},
 		"polls of others":        {[]mqtt.Message{foreign, foreign, foreign, probe}, 0},
 		"one poll and its pages": {[]mqtt.Message{poll, poll, part(0), part(1), part(2), probe}, 0},
+		"probes of a slow node":  {[]mqtt.Message{nodeProbe, nodeProbe, nodeProbe, probe}, 0},
 		"live":                   {[]mqtt.Message{request, probe, request, request, request, probe}, 0},
 	} {
 		var log testkit.Log
