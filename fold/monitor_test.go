@@ -66,7 +66,8 @@ func (s *monitorSim) receive(topic string, payload []byte) {
 }
 
 func (s *monitorSim) announce(node string, shipSeq int64, change ...func(*control.Birth)) {
-	b := control.Birth{Node: node, Instance: "i", Epoch: 1, ShipSeq: shipSeq, Online: true, Tenants: []string{"acme"}, DB: monitoredDB, Direct: true}
+	b := control.Birth{Node: node, Instance: "i", Epoch: 1, ShipSeq: shipSeq, Online: true, Tenants: []string{"acme"},
+		DB: monitoredDB, Direct: true}
 	for _, c := range change {
 		c(&b)
 	}

@@ -27,7 +27,8 @@ var scale = flag.Int("scale", 2000, "number of records in TestScale's database; 
 
 // harmless matches scans whose cost does not grow with the file: of tables with one row per flag, fold or process, of a query's
 // few intermediate rows, and of partial indexes that hold only the wanted rows.
-var harmless = regexp.MustCompile(`^SCAN ((agent|route|fold|json_each|schedule|writer|pragma_\w+|relay_lease|sqlite_sequence)\b|(CONSTANT ROW|w|t|g|\(subquery-\d+\))$|` +
+var harmless = regexp.MustCompile(`^SCAN ((agent|route|fold|json_each|schedule|writer|pragma_\w+|relay_lease|sqlite_sequence)\b|` +
+	`(CONSTANT ROW|w|t|g|\(subquery-\d+\))$|` +
 	`\w+ USING (COVERING )?INDEX (run_running|run_unhosted|call_unfinished)$)`)
 
 // A node starts, accepts inputs, takes steps and ships records, and a fold applies some of them. TestScale checks the query

@@ -32,7 +32,8 @@ func schemaFile(elem ...string) string {
 func schemas(path string) map[string]Schema {
 	return map[string]Schema{
 		"node": NodeSchema("n1", path),
-		"fold": {Name: "fold", AppID: 0x50534644, Version: 9, Text: schemaFile("fold", "schema.sql"), Upgrades: map[int]Fill{1: FillClocks, 2: {}, 3: {}, 4: {}, 5: {}, 6: {}, 7: {}, 8: {}}, Locks: []string{".fold"}},
+		"fold": {Name: "fold", AppID: 0x50534644, Version: 9, Text: schemaFile("fold", "schema.sql"),
+			Upgrades: map[int]Fill{1: FillClocks, 2: {}, 3: {}, 4: {}, 5: {}, 6: {}, 7: {}, 8: {}}, Locks: []string{".fold"}},
 	}
 }
 

@@ -37,7 +37,8 @@ func TestSplitHeadsRequestAsksEachNodeOnce(t *testing.T) {
 				t.Fatalf("a node would serve the placeholder %+v", p.Ranges[0])
 			}
 		}
-		for i, c := range append(m.After, Cursor{Node: "-"}, Cursor{Node: "zz"}, Cursor{Node: "-", DB: "new"}, Cursor{Node: "zz", DB: "new"}) {
+		unlisted := []Cursor{{Node: "-"}, {Node: "zz"}, {Node: "-", DB: "new"}, {Node: "zz", DB: "new"}}
+		for i, c := range slices.Concat(m.After, unlisted) {
 			asked := 0
 			for _, p := range parts {
 				if c.DB == "" && len(p.Ranges) == 0 || c.DB != "" && p.WantsHeads(c.Node) {
@@ -59,7 +60,8 @@ func TestSplitHeadsRequestIsAlwaysBounded(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m, length := Sync{Fold: "f"}, rapid.IntRange(4, 64).Draw(t, "length")
 		for i := range 200 {
-			m.After = append(m.After, Cursor{Node: paddedName(i, length)}, Cursor{Node: paddedName(7, length), DB: record.DatabaseID(fmt.Sprint(i))})
+			m.After = append(m.After, Cursor{Node: paddedName(i, length)},
+				Cursor{Node: paddedName(7, length), DB: record.DatabaseID(fmt.Sprint(i))})
 		}
 		asked := 0
 		for _, p := range m.Split("t", 0) {
@@ -85,7 +87,8 @@ func TestStatusIsSplitWithinTheLimit(t *testing.T) {
 	for _, part := range m.SplitStatus("acme", 3) {
 		payload := part.Append(nil)
 		got, err := ParseSync(payload)
-		if err != nil || len(payload) > record.MaxControlBytes || got.WantsHeads(m.Probe[0]) || !reflect.DeepEqual(got.Consumes, m.Consumes) {
+		if err != nil || len(payload) > record.MaxControlBytes || got.WantsHeads(m.Probe[0]) ||
+			!reflect.DeepEqual(got.Consumes, m.Consumes) {
 			t.Fatalf("%s: %v", payload, err)
 		}
 		joined.Probe, joined.Confirmed = append(joined.Probe, got.Probe...), append(joined.Confirmed, got.Confirmed...)
