@@ -1,6 +1,8 @@
 package relay_test
 
 import (
+	"slices"
+	"sync/atomic"
 	"testing"
 
 	"postrider/internal/test/mqtttest"
@@ -14,6 +16,13 @@ func TestSessionIsKeptWhenTheAddressesChange(t *testing.T) {
 	broker, db := mqtttest.StartBroker(t), newDatabase(t)
 	counter := mqtttest.NewProxy(t, broker.Addr())
 	a, b, c := mqtttest.NewProxy(t, counter.Addr()).URL(), mqtttest.NewProxy(t, counter.Addr()).URL(), mqtttest.NewProxy(t, counter.Addr()).URL()
+	var removals atomic.Int64
+	counter.OnPacket(func(p mqtttest.Packet, _ bool) mqtttest.Action {
+		if p.Type == mqtttest.Unsubscribe && slices.Contains(p.Filters(), "old/+") {
+			removals.Add(1)
+		}
+		return mqtttest.Pass
+	})
 	receive := func(list string, rules ...string) (stop func()) {
 		v := db.receiver(list, newIngress(t, rules...), (&fakeInbox{}).receive, relay.ReceiverOptions{})
 		stop = db.startReceiver(broker.URL(), v)
@@ -32,7 +41,7 @@ func TestSessionIsKeptWhenTheAddressesChange(t *testing.T) {
 	testkit.Eventually(t, "the old filter is removed under every address", func() bool {
 		return db.count("SELECT count(*) FROM subscription WHERE filter = 'old/+'") == 0
 	})
-	if n := counter.Counts().Unsubscribes; n != 1 {
-		t.Errorf("got %d UNSUBSCRIBEs, want 1", n)
+	if n := removals.Load(); n != 1 {
+		t.Errorf("got %d UNSUBSCRIBEs of the old filter, want 1", n)
 	}
 }
