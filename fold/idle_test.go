@@ -202,6 +202,8 @@ func TestIdleFoldSleepsAndWritesNothing(t *testing.T) {
 			defer m.s.monitor.mu.Unlock()
 			m.s.recorder.mu.Lock()
 			defer m.s.recorder.mu.Unlock()
+			m.r.mu.Lock() // the requester takes it before it counts its next tick
+			defer m.r.mu.Unlock()
 			return [...]int{m.r.tick, m.s.monitor.quiet, m.s.recorder.ticks}
 		}
 		before, commits := ticks(), m.commits()
