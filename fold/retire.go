@@ -22,6 +22,9 @@ var ErrNodeOnline = errors.New("the node may be running")
 // some seconds. The value is below silentAfter, so that a node that has just become silent can be retired.
 const recentlySeen = 20 * time.Second
 
+// recentlyPolled is that time for a node without a state, which answers a probe once a minute and never becomes silent.
+const recentlyPolled = 90 * time.Second
+
 // Retirement is the result of Retire.
 type Retirement struct {
 	NodeInfo       // Status is the node's status before the call, so it is "retired" only for a repetition
@@ -37,7 +40,8 @@ type Retirement struct {
 // degrade Subscriber.Health or fail Verify, and nothing is requested from it. Its events and gaps stay as they are. The
 // retirement ends when the fold receives a sign that the node is running.
 //
-// The error wraps ErrNodeOnline if the node is announced as online and is not silent. A Subscriber may be running.
+// The error wraps ErrNodeOnline if the node is announced as online and is not silent, or has no state but still sends
+// messages. A Subscriber may be running.
 func (f *Fold) Retire(ctx context.Context, node string) (Retirement, error) {
 	r, err := f.retire(ctx, node)
 	if err != nil {
@@ -165,9 +169,14 @@ func listMissing(ctx context.Context, tx *sql.Tx, node string) ([]Finding, error
 	return list, err
 }
 
-// checkGone returns ErrNodeOnline unless the fold has evidence that the node is not running: it is not announced as
-// online, the broker no longer has its state, or it is silent in all tenants.
+// checkGone returns ErrNodeOnline unless the fold has evidence that the node is not running: it is announced as
+// offline, it has no state and sends nothing, or it is silent in all tenants.
 func checkGone(ctx context.Context, tx *sqlite.Tx, n *NodeInfo, subscribed bool) error {
+	age := max(time.UnixMicro(tx.NowUS).Sub(n.LastSeen), 0)
+	if subscribed && n.Status == "unknown" && n.Announced != "offline" && age < recentlyPolled {
+		return fmt.Errorf("%w: it has no state at the broker, but sent a message %s ago; retry after %s without one",
+			ErrNodeOnline, age.Round(time.Second), recentlyPolled)
+	}
 	if n.Announced != "online" || subscribed && n.Status == "unknown" {
 		return nil
 	}
@@ -186,7 +195,7 @@ func checkGone(ctx context.Context, tx *sqlite.Tx, n *NodeInfo, subscribed bool)
 			), '')`,
 		[]any{n.Node}, &silent, &answering)
 
-	switch age := time.UnixMicro(tx.NowUS).Sub(n.LastSeen); {
+	switch {
 	case err != nil:
 		return err
 	case !silent && !subscribed:
@@ -199,7 +208,7 @@ func checkGone(ctx context.Context, tx *sqlite.Tx, n *NodeInfo, subscribed bool)
 			ErrNodeOnline, answering)
 	case age < recentlySeen:
 		return fmt.Errorf("%w: it is announced as online, and sent a message %s ago",
-			ErrNodeOnline, max(age, 0).Round(time.Second))
+			ErrNodeOnline, age.Round(time.Second))
 	}
 	return nil
 }

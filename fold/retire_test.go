@@ -74,6 +74,8 @@ func TestRetireRefusesANodeThatMayBeRunning(t *testing.T) {
 		"online, fold disconnected": {steps{online, disconnect}, "", "the fold is not running"},
 		"silent in another tenant":  {steps{online, answers, func(s *presenceSim) { s.silence("other") }}, "", "in tenant acme"},
 		"silent, but answers again": {steps{online, silent, justAnswered}, "", "sent a message"},
+		"answers without a state":   {steps{justAnswered}, "", "has no state"},
+		"answers, state lost":       {steps{online, reconnect, justAnswered}, "", "has no state"},
 
 		"offline":                    {steps{online, offline}, "offline", ""},
 		"offline, fold disconnected": {steps{online, offline, disconnect}, "unknown", ""},
