@@ -210,7 +210,7 @@ func (s *Subscriber) session(ctx context.Context, progress *bool) error {
 	s.recorder.setConnected(true)
 	defer s.recorder.setConnected(false)
 	s.lag.connected()
-	s.health.connected(conn.Refused)
+	s.health.connected(func() string { return missingFilters(conn) })
 
 	requestCtx, cancel := context.WithCancel(ctx)
 	requester := newRequester(s, conn.PublishQoS0)

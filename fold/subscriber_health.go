@@ -3,10 +3,12 @@ package fold
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"postrider/internal/mqtt"
 	"postrider/internal/retry"
 )
 
@@ -17,18 +19,29 @@ const heartbeatInterval = 20 * time.Second
 type healthState struct {
 	loop retry.Heartbeat
 
-	mu      sync.Mutex
-	up      bool         // subscribed
-	refused func() error // reports the subscriptions that the broker refused on this connection
-	lastErr error        // why the last session ended
-	since   time.Time
-	next    time.Time // when the next session starts
+	mu             sync.Mutex
+	up             bool          // connected
+	missingFilters func() string // explains which subscriptions this connection lacks; empty if none
+	lastErr        error         // why the last session ended
+	since          time.Time
+	next           time.Time // when the next session starts
 }
 
-func (c *healthState) connected(refused func() error) {
+func (c *healthState) connected(missingFilters func() string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.up, c.refused = true, refused
+	c.up, c.missingFilters = true, missingFilters
+}
+
+// missingFilters explains which subscriptions a connection lacks. It returns "" once the broker has granted all.
+func missingFilters(conn *mqtt.Subscriber) string {
+	if !conn.Answered() {
+		return "not subscribed to all topics yet"
+	}
+	if err := conn.Refused(); err != nil {
+		return "missing events may go unnoticed: " + err.Error()
+	}
+	return ""
 }
 
 // disconnected records why a session ended. A session that subscribed or made progress starts a new outage.
@@ -57,14 +70,8 @@ func (s *Subscriber) Health() (trouble string, err error) {
 
 	switch {
 	case s.health.up:
-		if err := s.health.refused(); err != nil {
-			return "missing events may go unnoticed: " + err.Error(), nil
-		}
-		behind, lacking := s.lag.check(), s.monitor.health()
-		if behind != "" && lacking != "" {
-			return behind + "; " + lacking, nil
-		}
-		return behind + lacking, nil
+		reasons := []string{s.health.missingFilters(), s.lag.check(), s.monitor.health()}
+		return strings.Join(slices.DeleteFunc(reasons, func(r string) bool { return r == "" }), "; "), nil
 	case s.health.lastErr == nil:
 		return "not subscribed yet", nil
 	}

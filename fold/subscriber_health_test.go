@@ -3,6 +3,7 @@ package fold
 import (
 	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -52,6 +53,37 @@ func TestHealthOfASubscriber(t *testing.T) {
 	}
 }
 
+// The fold monitors no node before it has subscribed to their heads and states.
+func TestSubscriberIsDegradedUntilAllSubscriptionsAreAnswered(t *testing.T) {
+	t.Parallel()
+	proxy := mqtttest.NewProxy(t, mqtttest.StartBroker(t).Addr())
+	s, err := NewSubscriber(openNew(t, Options{}), subscriberOptions(proxy.URL()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	runSubscriber(t, s)
+	testkit.Eventually(t, "the fold is healthy", func() bool { trouble, err := s.Health(); return trouble == "" && err == nil })
+
+	var withheld atomic.Bool
+	proxy.OnPacket(func(p mqtttest.Packet, _ bool) mqtttest.Action {
+		if p.Type == mqtttest.Subscribe {
+			withheld.Store(true)
+			return mqtttest.Drop
+		}
+		return mqtttest.Pass
+	})
+	proxy.Cut()
+	testkit.Eventually(t, "the fold resumes its session", func() bool {
+		subscribing := withheld.Load()
+		s.health.mu.Lock()
+		defer s.health.mu.Unlock()
+		return subscribing && s.health.up
+	})
+	if trouble, err := s.Health(); trouble != "not subscribed to all topics yet" || err != nil {
+		t.Errorf("Health = %q, %v", trouble, err)
+	}
+}
+
 func TestHealthDistinguishesAStallFromAnOutage(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -69,7 +101,7 @@ func TestHealthDistinguishesAStallFromAnOutage(t *testing.T) {
 		if degraded, err := s.Health(); err != nil || degraded != want {
 			t.Errorf("%q, %v", degraded, err)
 		}
-		s.health.connected(func() error { return nil })
+		s.health.connected(func() string { return "" })
 		<-time.After(retry.StallTimeout) // synctest's fake time
 		if degraded, err := s.Health(); err != nil || degraded != "" {
 			t.Errorf("%q, %v", degraded, err)

@@ -109,8 +109,8 @@ func awaitClosed(proxy *mqtttest.Proxy) {
 	proxy.Await("all connections are closed", func(c mqtttest.Counts) bool { return c.Open == 0 })
 }
 
-// awaitControlTopics waits until the first receiver behind proxy gets sync requests and receipts. Health does not wait
-// for those QoS 0 subscriptions, and Counts.Subscribes does not include them.
+// awaitControlTopics waits until the first receiver behind proxy gets sync requests and receipts. Counts.Subscribes does
+// not include those QoS 0 subscriptions.
 func awaitControlTopics(proxy *mqtttest.Proxy) {
 	const packets = 4 // one for the receipts, and three for the sync topics and the node's state
 	proxy.Await("the control topics are subscribed", func(c mqtttest.Counts) bool { return c.Subacks >= c.Subscribes+packets })

@@ -269,7 +269,8 @@ func (v *Receiver) runSession(ctx context.Context, progress *bool) error {
 	defer v.connected.Set(0)
 	connectedAt := time.Now()
 	defer func() { *progress = *progress || time.Since(connectedAt) > stableSessionAge }()
-	v.health.connected(func() error { return cmp.Or(conn.Refused(), v.control.err()) })
+	v.control.refusal.Store(nil)
+	v.health.connected(func() string { return v.missingFilters(conn) })
 
 	v.noteGranted(conn)
 	if v.sub.Resume {

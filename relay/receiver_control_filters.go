@@ -47,15 +47,16 @@ type controlFilters struct {
 	pause       cooldown         // the exact filters count as refused
 
 	stale   atomic.Int64          // number of Receiver.staleFilters, which take room until they are removed
-	refusal atomic.Pointer[error] // the broker has refused a filter and its alternative
+	refusal atomic.Pointer[error] // see result; a nil pointer until the broker has answered
 }
 
-// err returns why sync requests or states do not arrive, or nil.
-func (c *controlFilters) err() error {
+// result reports whether the broker has answered the first SUBSCRIBEs of this connection. refusal is not nil if it has
+// refused a filter and its alternative, so that sync requests or states do not arrive.
+func (c *controlFilters) result() (answered bool, refusal error) {
 	if err := c.refusal.Load(); err != nil {
-		return *err
+		return true, *err
 	}
-	return nil
+	return false, nil
 }
 
 // refused returns the first refusal of one of the filters on this connection, or nil.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"postrider/internal/mqtt"
@@ -145,6 +146,38 @@ func TestUpgradeReplacesTheWildcardsWithoutAGap(t *testing.T) {
 	f.await(exactSyncFilters(), states)
 	if f.gaps > 0 {
 		t.Error("the wildcard was removed before the exact filters were subscribed")
+	}
+}
+
+// A script may start a fold or a peer as soon as the node is ready, and their first requests must not be lost.
+func TestReceiverIsDegradedUntilAllSubscriptionsAreAnswered(t *testing.T) {
+	t.Parallel()
+	for _, unanswered := range []string{"nodes/n1/receipts", "+/sync/to-n1", "nodes/n1/state"} {
+		t.Run(unanswered, func(t *testing.T) {
+			t.Parallel()
+			f := newFilterFixture(t)
+			var withhold atomic.Bool
+			var withheld atomic.Int64
+			f.acl = func(filter string) mqtttest.Action {
+				if filter == unanswered && withhold.Load() {
+					withheld.Add(1)
+					return mqtttest.Drop
+				}
+				return mqtttest.Pass
+			}
+			v, _ := f.start(0)
+			f.await(exactSyncFilters(), []string{"nodes/n1/state"})
+			awaitHealthy(t, v)
+
+			withhold.Store(true)
+			f.proxy.Cut()
+			testkit.Eventually(t, "the next connection subscribes", func() bool { return withheld.Load() > 0 })
+			newPublisher(t, f.broker)(nodeTopic, orderEvent(1))
+			f.inbox.await(t, "1")
+			if trouble, err := v.Health(); trouble != "not subscribed to all topics yet" || err != nil {
+				t.Errorf("Health = %q, %v", trouble, err)
+			}
+		})
 	}
 }
 

@@ -1,12 +1,14 @@
 package relay
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
 	"sync"
 	"time"
 
+	"postrider/internal/mqtt"
 	"postrider/internal/retry"
 )
 
@@ -17,10 +19,10 @@ type receiverHealth struct {
 	mu             sync.Mutex
 	running        bool
 	subscribed     bool
-	refusedFilters func() error // reports the control topics that the broker refused on this connection
-	commitErr      error        // why the current commit is failing; nil if it is not
-	lastErr        error        // why the last session ended
-	refusal        error        // why the receiver is not allowed to connect; nil if it is
+	missingFilters func() string // explains which subscriptions this connection lacks; empty if none
+	commitErr      error         // why the current commit is failing; nil if it is not
+	lastErr        error         // why the last session ended
+	refusal        error         // why the receiver is not allowed to connect; nil if it is
 	since          time.Time
 	retryAt        time.Time
 }
@@ -33,8 +35,8 @@ func (c *receiverHealth) update(change func()) {
 
 func (c *receiverHealth) setRunning(on bool) { c.update(func() { c.running = on }) }
 
-func (c *receiverHealth) connected(refusedFilters func() error) {
-	c.update(func() { c.subscribed, c.refusedFilters = true, refusedFilters })
+func (c *receiverHealth) connected(missingFilters func() string) {
+	c.update(func() { c.subscribed, c.missingFilters = true, missingFilters })
 }
 
 // waiting records why the receiver is not allowed to connect.
@@ -77,6 +79,18 @@ func (c *receiverHealth) ended(err error, progress bool, delay time.Duration) {
 	})
 }
 
+// missingFilters explains which subscriptions a connection lacks. It returns "" once the broker has granted all.
+func (v *Receiver) missingFilters(conn *mqtt.Subscriber) string {
+	answered, refusal := v.control.result()
+	if !conn.Answered() || !answered && !v.forDevices {
+		return "not subscribed to all topics yet"
+	}
+	if err := cmp.Or(conn.Refused(), refusal); err != nil {
+		return "lost events or commands may not be sent again: " + err.Error()
+	}
+	return ""
+}
+
 // Health reports the state of the receiver. trouble is one line that explains why inputs are not being received, or
 // empty if they are. err is non-nil only if the receiver has stalled. An unreachable broker or a database that rejects
 // writes is reported as trouble, not as an error, because the inputs wait at the broker.
@@ -98,10 +112,8 @@ func (v *Receiver) Health() (trouble string, err error) {
 		return line("inputs cannot be stored", v.health.since, v.health.commitErr), nil
 	case v.health.subscribed && errors.Is(v.health.lastErr, errStore):
 		return line("no input stored", v.health.since, v.health.lastErr), nil
-	case v.health.subscribed && v.health.refusedFilters() != nil:
-		return "lost events or commands may not be sent again: " + v.health.refusedFilters().Error(), nil
 	case v.health.subscribed:
-		return "", nil
+		return v.health.missingFilters(), nil
 	case v.health.refusal != nil:
 		return line("not subscribed", v.health.since, v.health.refusal), nil
 	case v.health.lastErr == nil:

@@ -170,6 +170,16 @@ func subscribeAt(ctx context.Context, o Options, sub Subscription) (*Subscriber,
 // or never if the connection ends.
 func (s *Subscriber) Subscribed() <-chan struct{} { return s.subscribed }
 
+// Answered reports whether Subscribed is closed.
+func (s *Subscriber) Answered() bool {
+	select {
+	case <-s.subscribed:
+		return true
+	default:
+		return false
+	}
+}
+
 // Waived returns the QoS 1 filters that the broker refused and that Subscription.Either made unnecessary. Call it only
 // after Confirmed has reported true.
 func (s *Subscriber) Waived() []string { return s.waived }
@@ -177,9 +187,7 @@ func (s *Subscriber) Waived() []string { return s.waived }
 // Refused returns an error that names the QoS 0 filters that the broker refused. It returns nil if there are none, and
 // until Subscribed is closed.
 func (s *Subscriber) Refused() error {
-	select {
-	case <-s.subscribed:
-	default:
+	if !s.Answered() {
 		return nil
 	}
 	switch n := len(s.refused); n {
