@@ -326,6 +326,7 @@ func (v *Receiver) addControlLoops(ctx context.Context, g *run.Group, conn *mqtt
 	g.Add(actor(ctx, func(ctx context.Context) error { return v.waitingLoop(ctx, conn) }))
 
 	// The probes come after the subscriptions, because a broker may refuse either by disconnecting.
+	v.access.startConnection()
 	subscribed := make(chan struct{})
 	g.Add(actor(ctx, func(ctx context.Context) error {
 		return v.controlLoop(ctx, conn, sync.OnceFunc(func() { close(subscribed) }))

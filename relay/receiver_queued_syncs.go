@@ -13,8 +13,8 @@ const (
 )
 
 // queuedSyncs detects a broker that queues QoS 0 messages for offline clients. Such a broker fills the node's queue
-// with sync requests, and then drops inputs. The requests that arrive before a connection's first access probe were
-// queued.
+// with sync requests, and then drops inputs. The requests that arrive before the connection's own first access probe
+// were queued.
 type queuedSyncs struct {
 	counts map[syncSource]int // nil once the probe has arrived
 	total  int
@@ -67,7 +67,9 @@ func (v *Receiver) receiveAccessProbe(topic record.Topic, payload []byte) {
 		return
 	}
 
-	v.access.received(topic, payload)
+	if !v.access.received(topic, payload) { // the broker may have queued the probe too
+		return
+	}
 	if n := v.queuedSyncs.finish(); n > 0 && v.throttle.Allow("queued syncs") {
 		v.log.Warn("the broker queues QoS 0 messages while the node is offline, "+
 			"so sync requests can displace inputs; turn that off at the broker",

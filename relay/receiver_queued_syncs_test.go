@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"log/slog"
 	"testing"
 
 	"postrider/internal/mqtt"
@@ -22,12 +23,18 @@ func TestOnlyQueuedSyncRequestsCauseAWarning(t *testing.T) {
 	poll, foreign := direct("me", control.Sync{Check: 1}), direct("other", control.Sync{Check: 1})
 	nodeProbe := direct("me", control.Sync{Check: 1, Probe: []string{"me"}})
 	part := func(n int) mqtt.Message { return direct("me", control.Sync{Part: n, Paged: true}) }
-	probe := mqtt.Message{Topic: record.Named(topics.Receipts("me"), "me"), Payload: record.AccessProbe("1")}
+	access := newTopicAccess(topics, "me", slog.New(slog.DiscardHandler))
+	newProbe := func() mqtt.Message {
+		access.startConnection()
+		return mqtt.Message{Topic: record.Named(topics.Receipts("me"), "me"), Payload: access.newProbe()}
+	}
+	earlierProbe, probe := newProbe(), newProbe()
 	for name, c := range map[string]struct {
 		messages []mqtt.Message
 		warnings int
 	}{
 		"queued":                 {[]mqtt.Message{request, request, request, probe}, 1},
+		"after a queued probe":   {[]mqtt.Message{earlierProbe, request, request, request, probe}, 1},
 		"queued polls":           {[]mqtt.Message{poll, poll, poll, probe}, 1},
 		"polls of others":        {[]mqtt.Message{foreign, foreign, foreign, probe}, 0},
 		"one poll and its pages": {[]mqtt.Message{poll, poll, part(0), part(1), part(2), probe}, 0},
@@ -37,6 +44,7 @@ func TestOnlyQueuedSyncRequestsCauseAWarning(t *testing.T) {
 		var log testkit.Log
 		v := NewReceiver(outbox.New(nil, "me"), &ingress.Ingress{Node: "me"}, mqtt.Options{}, nil, ReceiverOptions{Logger: log.Logger()})
 		v.onSync = func(record.Topic, []byte) {}
+		v.access = access
 		v.queuedSyncs.start()
 		for _, m := range c.messages {
 			new(inboundBatch).add(v, m)

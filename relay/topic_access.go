@@ -27,6 +27,7 @@ const (
 	accessTimeout       = 1500 * time.Millisecond // how long messages wait for a decision before they use both topics
 	maxProbeDisconnects = 2                       // consecutive disconnects during a probe that count as a denial
 	deniedProbePause    = 10 * time.Minute        // how long a topic is not probed after such a denial
+	probeIDPart         = 13                      // characters of a probe's ID for the connection, and again for the probe
 )
 
 // topicForm selects the named or the legacy topics.
@@ -80,6 +81,7 @@ type topicAccess struct {
 
 	mu      sync.Mutex
 	forms   [2]formAccess
+	nonce   string        // is part of each probe of the current connection
 	awaited []byte        // the probe in flight; nil after it has come back
 	changed chan struct{} // closed and replaced by update
 }
@@ -151,10 +153,23 @@ func (a *topicAccess) decide(form topicForm, d decision) {
 	f.askedAt = time.Time{}
 }
 
-// received handles a probe that arrived on one of the node's receipts topics.
-func (a *topicAccess) received(topic record.Topic, payload []byte) {
+// startConnection must be called before the first probe of a connection is sent or received.
+func (a *topicAccess) startConnection() { a.update(func() { a.nonce = rand.Text()[:probeIDPart] }) }
+
+// newProbe returns the payload of the next probe, and marks it as in flight.
+func (a *topicAccess) newProbe() (payload []byte) {
+	a.update(func() {
+		payload = record.AccessProbe(a.nonce + rand.Text()[:probeIDPart])
+		a.awaited = payload
+	})
+	return payload
+}
+
+// received handles a probe that arrived on one of the node's receipts topics. It reports whether the probe was sent on
+// the current connection, and not by doctor or before a reconnect.
+func (a *topicAccess) received(topic record.Topic, payload []byte) (current bool) {
 	if topic.Writer != "" && topic.Writer != a.node {
-		return
+		return false
 	}
 
 	a.update(func() {
@@ -165,7 +180,9 @@ func (a *topicAccess) received(topic record.Topic, payload []byte) {
 		if bytes.Equal(payload, a.awaited) {
 			a.awaited = nil
 		}
+		current = bytes.Contains(payload, []byte(a.nonce))
 	})
+	return current
 }
 
 // probeLoop probes on one connection from when subscribed is closed until ctx ends.
@@ -241,9 +258,7 @@ func (a *topicAccess) overtaken(ctx context.Context, conn *mqtt.Subscriber, form
 
 // probe publishes a probe and reports whether it came back within wait.
 func (a *topicAccess) probe(ctx context.Context, conn *mqtt.Subscriber, form topicForm, wait time.Duration) bool {
-	payload := record.AccessProbe(rand.Text())
-	a.update(func() { a.awaited = payload })
-
+	payload := a.newProbe()
 	topic := form.of(a.topics.Receipts(a.node), a.node)
 	if conn.Err() != nil || ctx.Err() != nil || conn.PublishQoS0(topic, payload) != nil {
 		<-ctx.Done() // the session is ending
