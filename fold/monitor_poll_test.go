@@ -3,12 +3,14 @@ package fold
 import (
 	"fmt"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
 	"postrider/internal/record/control"
+	"postrider/internal/test/testkit"
 )
 
 // announceFleet stores the births of nodes named node-0, node-1 and so on.
@@ -67,6 +69,33 @@ func TestEachNodeGetsOnlyItsOwnPollAndThePollsAreSpread(t *testing.T) {
 		if n > 3*nodes/60 {
 			t.Errorf("%d polls in tick %d", n, tick)
 		}
+	}
+}
+
+// The monitor ticks on its own goroutine, so it may poll a node before Subscriber.store has returned.
+func TestNodeIsPolledOnItsOwnTopicAsSoonAsTheMonitorKnowsIt(t *testing.T) {
+	s := newMonitorSim(t, SubscriberOptions{})
+	sub := s.m.s
+	birth := control.Birth{Node: "n1", Instance: "i", Epoch: 1, Online: true, Tenants: []string{"acme"},
+		DB: monitoredDB, Direct: true}
+
+	var receiver sync.WaitGroup
+	defer receiver.Wait()
+	sub.recorder.mu.Lock() // stops the receiver after it has told the monitor
+	defer sub.recorder.mu.Unlock()
+	receiver.Go(func() {
+		if err := sub.store(t.Context(), []Arrived{birthMessage(birth)}, newRequester(sub, nil)); err != nil {
+			t.Error(err)
+		}
+	})
+	testkit.Eventually(t, "the monitor knows the node", func() bool {
+		s.m.mu.Lock()
+		defer s.m.mu.Unlock()
+		return s.m.poller.nodes["n1"] != nil
+	})
+
+	if got := s.during(1); len(got) != 1 || got[0].topic.Kind != record.DirectSyncTopic {
+		t.Errorf("got %d requests, want one on the node's topic: %+v", len(got), got[:min(len(got), 1)])
 	}
 }
 

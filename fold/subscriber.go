@@ -278,14 +278,16 @@ func (s *Subscriber) store(ctx context.Context, arrived []Arrived, r *requester)
 		return err
 	}
 
-	s.lag.stored(arrived)
-	s.monitor.observe(arrived, result)
-	s.recorder.observe(arrived, s.fold.store.NowUS())
+	// The states come first, because they choose the topic of each poll.
 	for i := range arrived {
 		if t := arrived[i].control; t != nil && t.birth != nil {
 			s.presence.update(t.birth)
 		}
 	}
+
+	s.lag.stored(arrived)
+	s.monitor.observe(arrived, result)
+	s.recorder.observe(arrived, s.fold.store.NowUS())
 	r.observe(arrived)
 	return nil
 }
