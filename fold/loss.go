@@ -2,7 +2,6 @@ package fold
 
 import (
 	"context"
-	"database/sql"
 	"fmt"
 	"math"
 
@@ -165,7 +164,7 @@ func (f *Fold) logLosses(lost []Finding) {
 }
 
 // listLost returns the losses in a scope, sorted by tenant, run and node.
-func listLost(ctx context.Context, tx *sql.Tx, s scope) ([]Finding, error) {
+func listLost(ctx context.Context, tx sqlite.ReadTx, s scope) ([]Finding, error) {
 	return queryLosses(ctx, tx, s, "ORDER BY r.tenant, r.name, n.name, b.ulid, l.hi")
 }
 

@@ -206,7 +206,7 @@ func (o *completeness) listQueued(ctx context.Context, tx *sql.Tx) (list []gapCh
 }
 
 // lacksEvents reports whether the run has a gap or a missing tail.
-func (d *gapCheck) lacksEvents(ctx context.Context, tx *sql.Tx) (bool, error) {
+func (d *gapCheck) lacksEvents(ctx context.Context, tx sqlite.ReadTx) (bool, error) {
 	ranges, err := d.findMissing(ctx, tx)
 	if err != nil {
 		return false, err

@@ -99,8 +99,8 @@ func (f *Fold) Held(ctx context.Context, node string, key record.BranchKey) (lsn
 	return lsn, nil
 }
 
-// txQuerier lets sqlite.EachRow read from a transaction of Fold.snapshot.
-type txQuerier struct{ tx *sql.Tx }
+// txQuerier lets sqlite.EachRow read from a read transaction.
+type txQuerier struct{ tx sqlite.ReadTx }
 
 func (q txQuerier) Query(ctx context.Context, query string, args ...any) (*sql.Rows, error) {
 	return q.tx.QueryContext(ctx, query, args...)

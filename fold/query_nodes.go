@@ -58,7 +58,8 @@ func (f *Fold) Nodes(ctx context.Context, after string, limit int) (list []NodeI
 func (f *Fold) FindNodes(
 	ctx context.Context, filter NodeFilter, after string, limit int,
 ) (list []NodeInfo, subscribed bool, err error) {
-	err = f.snapshot(ctx, func(tx *sql.Tx) (err error) {
+	// Checking a run takes several short queries, which only this kind of snapshot does not compile again each time.
+	err = f.store.Snapshot(ctx, func(tx *sqlite.Snapshot) (err error) {
 		if subscribed, err = f.isSubscribed(ctx, tx); err != nil {
 			return err
 		}
@@ -76,7 +77,7 @@ func (f *Fold) FindNodes(
 }
 
 // isSubscribed reports whether a process is running the fold, and is connected to its broker.
-func (f *Fold) isSubscribed(ctx context.Context, tx *sql.Tx) (subscribed bool, err error) {
+func (f *Fold) isSubscribed(ctx context.Context, tx sqlite.ReadTx) (subscribed bool, err error) {
 	err = tx.QueryRowContext(ctx, "SELECT EXISTS (SELECT 1 FROM subscribed)").Scan(&subscribed)
 	if err != nil || !subscribed {
 		return false, err
@@ -181,7 +182,7 @@ func readNodes(
 }
 
 // countMissing counts the missing events of a page of nodes. Only a run that is queued for a gap check can lack events.
-func countMissing(ctx context.Context, tx *sql.Tx, page []NodeInfo, maxChecks int) error {
+func countMissing(ctx context.Context, tx sqlite.ReadTx, page []NodeInfo, maxChecks int) error {
 	byName := make(map[string]*NodeInfo, len(page))
 	for i := range page {
 		byName[page[i].Node] = &page[i]
@@ -253,7 +254,7 @@ const queuedOfNodesSQL = `
 	WHERE n.name BETWEEN ? AND ?`
 
 // listQueuedOf returns the runs in a scope that are queued for a gap check, of the nodes from first to last.
-func listQueuedOf(ctx context.Context, tx *sql.Tx, own scope, first, last string) (list []queuedRun, err error) {
+func listQueuedOf(ctx context.Context, tx sqlite.ReadTx, own scope, first, last string) (list []queuedRun, err error) {
 	err = sqlite.EachRow(ctx, txQuerier{tx}, "list incomplete runs", queuedOfNodesSQL, []any{first, last},
 		func(rows *sql.Rows) error {
 			var d queuedRun

@@ -109,6 +109,7 @@ func fleetReads(ctx context.Context, f *Fold) map[string]func() error {
 
 	return map[string]func() error{
 		"page":    find(NodeFilter{}, 10),
+		"all":     find(NodeFilter{}, math.MaxInt),
 		"console": find(NodeFilter{MaxChecks: 100}, math.MaxInt),
 		"search":  find(NodeFilter{Search: "GW 0001"}, 100),
 		"verify":  func() error { _, err := f.Verify(ctx); return err },
@@ -118,7 +119,7 @@ func fleetReads(ctx context.Context, f *Fold) map[string]func() error {
 func TestReadingTheFleetIsLinear(t *testing.T) {
 	t.Parallel()
 	few, many := stepsOfFleetReads(t, 30), stepsOfFleetReads(t, 300)
-	for name, factor := range map[string]int{"page": 2, "console": 11, "search": 11, "verify": 11} {
+	for name, factor := range map[string]int{"page": 2, "all": 11, "console": 11, "search": 11, "verify": 11} {
 		if few[name] == 0 || many[name] > factor*few[name] {
 			t.Errorf("%s takes %d steps for 30 nodes, and %d for 300", name, few[name], many[name])
 		}

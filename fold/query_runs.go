@@ -162,7 +162,7 @@ func (r *RunInfo) add(b *runBranch) {
 }
 
 // examineRun reports whether a run lacks events, and counts the stored events that are hidden until those arrive.
-func examineRun(ctx context.Context, tx *sql.Tx, run int64) (missing bool, parked int64, err error) {
+func examineRun(ctx context.Context, tx sqlite.ReadTx, run int64) (missing bool, parked int64, err error) {
 	if missing, err = (&gapCheck{run: run}).lacksEvents(ctx, tx); err != nil || !missing {
 		return false, 0, err
 	}

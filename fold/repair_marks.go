@@ -193,7 +193,7 @@ const undeliveredReasonSQL = `'"reason":"` + record.Undelivered + `"'`
 
 // listUndelivered returns the undelivered events in the current histories of a scope, sorted by tenant, run and node.
 // Events in a hole are left out, because the node has deleted them or an operator has accepted their loss.
-func listUndelivered(ctx context.Context, tx *sql.Tx, s scope) ([]undeliveredEvent, error) {
+func listUndelivered(ctx context.Context, tx sqlite.ReadTx, s scope) ([]undeliveredEvent, error) {
 	// The last column spares most runs the query for their lineages.
 	rows, err := tx.QueryContext(ctx, `
 		SELECT

@@ -47,7 +47,7 @@ func (s scope) hasPartition(p partition) bool {
 }
 
 // readScope returns the scope of the subscriber that ran last.
-func readScope(ctx context.Context, tx *sql.Tx) (s scope, err error) {
+func readScope(ctx context.Context, tx sqlite.ReadTx) (s scope, err error) {
 	err = tx.QueryRowContext(ctx, "SELECT tenant, parts FROM scope WHERE id = 1").Scan(&s.tenant, &s.parts)
 	if errors.Is(err, sql.ErrNoRows) {
 		return fullScope, nil

@@ -166,7 +166,7 @@ func (v *Verification) add(count *int64, f Finding) {
 }
 
 // listUnrepairable returns the missing events in a scope that the fold no longer requests.
-func listUnrepairable(ctx context.Context, tx *sql.Tx, own scope) (undelivered, lost []Finding, err error) {
+func listUnrepairable(ctx context.Context, tx sqlite.ReadTx, own scope) (undelivered, lost []Finding, err error) {
 	marked, err := listUndelivered(ctx, tx, own)
 	if err != nil {
 		return nil, nil, err
