@@ -303,7 +303,7 @@ func (b *Birth) announceOffline(
 		return
 	}
 
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), b.retainedAt.remaining()+limit)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), b.retainedAt.remaining()+max(stopReadTimeout, limit))
 	defer cancel()
 
 	d, err := b.publishState(ctx, conn, false, last...)
@@ -317,7 +317,7 @@ func (b *Birth) announceOffline(
 	select {
 	case <-d.Done():
 	case <-conn.Lost():
-	case <-ctx.Done():
+	case <-time.After(limit):
 	}
 }
 

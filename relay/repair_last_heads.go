@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"sync"
+	"time"
 
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
@@ -15,8 +17,13 @@ import (
 // that the broker lost its last events. They list everything that no fold has confirmed, because earlier announcements
 // may have been lost too, and a killed process has announced nothing.
 
-// announceLastHeads publishes those heads after a session has stopped shipping. It takes at most Options.Grace, and
-// reports whether the broker has acknowledged everything in that time. last has the heads' events, latest shipment first.
+// stopReadTimeout limits the database reads that precede the last heads, and again the offline state. Options.Grace is
+// too short for a stalled disk.
+const stopReadTimeout = 4 * time.Second
+
+// announceLastHeads publishes those heads after a session has stopped shipping. From the first message, it takes at
+// most Options.Grace, and reports whether the broker has acknowledged everything in that time. last has the heads'
+// events, latest shipment first.
 func (r *Relay) announceLastHeads(stopped context.Context, conn Conn) (last []control.LastEvent, acked bool) {
 	if r.forDevices || r.o.Receiver == nil || r.o.Birth.lostName() {
 		return nil, true
@@ -25,12 +32,16 @@ func (r *Relay) announceLastHeads(stopped context.Context, conn Conn) (last []co
 		return nil, true // the broker would disconnect before the offline state
 	}
 
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(stopped), r.o.Grace)
-	defer cancel()
+	ctx, cancel := context.WithCancelCause(context.WithoutCancel(stopped))
+	defer cancel(nil)
+	limit := time.AfterFunc(max(stopReadTimeout, r.o.Grace), func() { cancel(context.DeadlineExceeded) })
+	defer limit.Stop()
+	startGrace := sync.OnceFunc(func() { limit.Reset(r.o.Grace) })
 
 	w := lastHeadsWriter{conn: conn}
 	var listed []control.Head
 	err := r.eachLastHeads(ctx, func(tenant string, part int, h *control.Heads) error {
+		startGrace()
 		listed = append(listed, h.Runs...)
 
 		// The Receiver is stopping too, so do not wait for the result of an access probe.
@@ -42,7 +53,8 @@ func (r *Relay) announceLastHeads(stopped context.Context, conn Conn) (last []co
 	}
 
 	if err != nil {
-		r.log.Warn("the last heads could not be announced; folds check the last events when the node returns", "err", err)
+		r.log.Warn("the last heads could not be announced; folds check the last events when the node returns",
+			"err", cmp.Or(context.Cause(ctx), err))
 	}
 	return lastEvents(listed), err == nil || len(w.inFlight) == 0
 }
