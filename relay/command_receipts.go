@@ -110,7 +110,7 @@ func (v *Receiver) applyControl(ctx context.Context, topic record.Topic, payload
 		err = v.handleNodeState(ctx, topic, payload, retained)
 	}
 
-	if err != nil && v.throttle.Allow("receipt") {
+	if err != nil && ctx.Err() == nil && v.throttle.Allow("receipt") {
 		v.log.Warn("receipt or node state could not be applied; unreceipted commands will be resent",
 			"from", topic.Node, "err", err)
 	}

@@ -38,13 +38,6 @@ func (s *session) retryCommandsLoop(ctx context.Context) error {
 			}
 			return s.retryDueCommands(ctx)
 		})()
-		if ctx.Err() != nil && s.conn.Err() == nil {
-			return nil
-		}
-
-		if err != nil && s.conn.Err() != nil {
-			s.r.lostDuringResend.Store(true)
-		}
 		if err != nil && ctx.Err() == nil && s.r.throttle.Allow("repeat") {
 			s.r.log.Warn("resending unreceipted commands failed; will retry", "err", err)
 		}
@@ -91,6 +84,9 @@ func (s *session) retryBurst(ctx context.Context, limit int) error {
 	}
 
 	err = s.sendBurstLocked(ctx, messages)
+	if err != nil && s.conn.Err() != nil {
+		s.r.lostDuringResend.Store(true)
+	}
 	if possiblyRejected(err) {
 		s.r.isolateCommands.start(isolationPeriod)
 	}

@@ -64,3 +64,27 @@ func TestStoppingNodeAnnouncesItselfDespiteSlowReads(t *testing.T) {
 		}
 	})
 }
+
+// The connection is lost while the relay looks for commands to retry, of which there are none.
+func TestLostConnectionIsNotBlamedOnCommandRetries(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		key := runKey{"t", "r"}
+		h := newHookedRelay(t, key)
+		h.beforeRead.Store(new(func(query string) {
+			if strings.Contains(query, "FROM unreceipted") && h.broker.connections() == 1 {
+				h.broker.Cut()
+				<-time.After(time.Millisecond) // until the session has noticed
+			}
+		}))
+		h.submit("worker", "go", "null", key)
+		<-time.After(3 * time.Second)
+
+		h.relay.Load().HandleSync(key.tenant, record.Partition(key.tenant, key.run), control.Sync{Fold: "wall"})
+		<-time.After(time.Second)
+		replies, conns := len(h.publishedOn("/heads/")), h.broker.connections()
+		if replies != 1 || conns != 2 || h.log.Count("unreceipted") > 0 {
+			t.Errorf("got %d replies and %d connections, want 1 and 2; log:\n%s", replies, conns, &h.log)
+		}
+	})
+}
