@@ -317,13 +317,13 @@ func TestUndeliverableEventBecomesAMark(t *testing.T) {
 	m.awaitConverged(c, keys)
 }
 
-// A fold that has confirmed everything asks about each partition of each tenant once a round, and the node does not reply.
+// A fold that has confirmed everything polls each tenant of the node once a round, and the node does not reply.
 // Because no heads arrive, the fold then probes the node, which answers only the probes.
 func TestIdleFoldSendsFewRequests(t *testing.T) {
 	t.Parallel()
 	m, c := newSyncFixture(t), newFold(t)
 	m.folds = outbox.NewFoldTracker(m.box, slog.New(slog.DiscardHandler))
-	var heads, checks, ranges, probes atomic.Int64
+	var polls, heads, ranges, probes atomic.Int64
 	foldProxy := mqtttest.NewProxy(t, strings.TrimPrefix(m.broker, "tcp://"))
 	foldProxy.OnPublish(func(p mqtttest.Packet) mqtttest.Action {
 		switch q, err := control.ParseSync(p.Payload()); {
@@ -331,13 +331,11 @@ func TestIdleFoldSendsFewRequests(t *testing.T) {
 			t.Error(err)
 		case len(q.Probe) > 0:
 			probes.Add(1)
-		case q.Consumes != nil: // a confirmation, which requests nothing
+		case len(q.Confirmed) > 0:
+			polls.Add(1)
 		case len(q.Ranges) > 0 && q.Nodes == nil: // in the other messages, the range is a placeholder
 			ranges.Add(1)
-		case q.Check != 0:
-			checks.Add(1)
-			heads.Add(record.Partitions)
-		default:
+		case q.Check == 0 && q.WantsHeads(nodeName): // not part of the search for nodes
 			heads.Add(1)
 		}
 		return mqtttest.Pass
@@ -368,13 +366,12 @@ func TestIdleFoldSendsFewRequests(t *testing.T) {
 	stop()
 	awaitClosed(foldProxy)
 	awaitClosed(m.proxy)
-	replies, asked, from, began := m.replies.Load(), ranges.Load(), heads.Load(), time.Now()
-	probed, answered, checked := probes.Load(), m.probeAnswers.Load(), checks.Load()
+	replies, asked, polled, began := m.replies.Load(), ranges.Load()+heads.Load(), polls.Load(), time.Now()
+	probed, answered := probes.Load(), m.probeAnswers.Load()
 	m.ship()
 	c.consume(foldProxy.URL(), syncNormal/4)
-	const round = 2 * record.Partitions
-	testkit.Eventually(t, "six rounds of heads requests", func() bool { return heads.Load() >= from+6*round })
-	testkit.Eventually(t, "two rounds of checks", func() bool { return checks.Load() >= checked+4 })
+	const tenants = 2
+	testkit.Eventually(t, "six rounds of polls", func() bool { return polls.Load() >= polled+6*tenants })
 	testkit.Eventually(t, "the node answers a probe", func() bool { return m.probeAnswers.Load() > answered })
 	if n, sent := m.probeAnswers.Load()-answered, probes.Load()-probed; n > 2*sent { // on the named topic and the legacy one
 		t.Errorf("got %d answers to %d probes", n, sent)
@@ -382,11 +379,12 @@ func TestIdleFoldSendsFewRequests(t *testing.T) {
 	if n := m.replies.Load() - replies; n != 0 {
 		t.Errorf("got %d replies although nothing new was shipped", n)
 	}
-	if n := ranges.Load() - asked; n != 0 {
-		t.Errorf("got %d resend requests although nothing is missing", n)
+	if n := ranges.Load() + heads.Load() - asked; n != 0 {
+		t.Errorf("got %d requests for events or heads although nothing is missing", n)
 	}
-	if n, most := heads.Load()-from, (int64(time.Since(began)/(syncNormal/4))+2)*round; n > most {
-		t.Errorf("too many heads requests: %d in %s", n, time.Since(began))
+	const early = 3 // polls of a tenant that may come before the first full interval
+	if n, most := polls.Load()-polled, (int64(time.Since(began)/(syncNormal/4))+early)*tenants; n > most {
+		t.Errorf("too many polls: %d in %s", n, time.Since(began))
 	}
 }
 
