@@ -170,11 +170,14 @@ func (b binary) start(line string) *process {
 	p.url = "http://" + p.awaitOutput(` http=(\S+)\s`)[1]
 	disconnected := regexp.MustCompile(`(?m)^postrider_\w+_connected 0$`)
 	p.await("readiness", func() bool {
-		if res, _ := p.request("GET /readyz", ""); res.StatusCode != http.StatusOK {
+		res, metrics := p.request("GET /metrics", "")
+		if res.StatusCode == http.StatusServiceUnavailable || disconnected.MatchString(metrics) {
 			return false
 		}
-		res, metrics := p.request("GET /metrics", "")
-		return res.StatusCode != http.StatusServiceUnavailable && !disconnected.MatchString(metrics)
+
+		// A connection counts in the metrics before the broker has answered its subscriptions to control messages.
+		res, checks := p.request("GET /readyz", "")
+		return res.StatusCode == http.StatusOK && !strings.Contains(checks, "not subscribed")
 	})
 	return p
 }

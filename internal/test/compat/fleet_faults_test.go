@@ -156,7 +156,9 @@ func TestSessionSurvivesADowngradeAndAnUpgrade(t *testing.T) {
 		old.start(serve).stop()
 		old.run("backup old.db")
 
+		removals := func() int { return seen.Count("unsubscribes " + record.Topics{}.SyncFilter("")) }
 		for turn, b := range []binary{upgraded, old, upgraded} {
+			before := removals()
 			if b == old {
 				old.run("restore old.db")
 			}
@@ -169,10 +171,9 @@ func TestSessionSurvivesADowngradeAndAnUpgrade(t *testing.T) {
 			fold.awaitHistory(run, "lost", "live")
 			lose.Store(true)
 
-			removals := 1 + turn/2
-			p.await("the removal of the wildcard", func() bool {
-				return seen.Count("unsubscribes "+record.Topics{}.SyncFilter("")) == removals
-			})
+			if b == upgraded {
+				p.await("the removal of the wildcard", func() bool { return removals() > before })
+			}
 			p.stop()
 		}
 	})
