@@ -190,23 +190,3 @@ func (f *Fold) SinkBacklog(ctx context.Context) (b *Backlog, err error) {
 	})
 	return b, err
 }
-
-// sinkCheckAge is how long a pass of retention relies on one check of the sink.
-const sinkCheckAge = 250 * time.Millisecond
-
-// sinkCheck is the check of RunCheckedRetention during one pass. The zero value always passes.
-type sinkCheck struct {
-	check    func(context.Context) error
-	passedAt time.Time
-}
-
-func (c *sinkCheck) await(ctx context.Context) error {
-	if c.check == nil || time.Since(c.passedAt) < sinkCheckAge {
-		return nil
-	}
-	if err := c.check(ctx); err != nil {
-		return fmt.Errorf("check the sink: %w", err)
-	}
-	c.passedAt = time.Now()
-	return nil
-}

@@ -58,6 +58,7 @@ func TestRetentionPrunesOnlyAfterACheck(t *testing.T) {
 		mustHaveView(t, f, "A.1")
 		answer(errors.New("test"), "A.1")
 		answer(nil, "")
+		answer(nil, "") // before runs are forgotten
 
 		apply(t, f, ev("A", 2, 1))
 		<-time.After(time.Hour)
@@ -65,5 +66,57 @@ func TestRetentionPrunesOnlyAfterACheck(t *testing.T) {
 		stop()
 		close(results)
 		synctest.Wait()
+	})
+}
+
+// pruneUntilTheSecondCheck runs retention for a sink that loses its data as soon as it has passed one check. It calls
+// duringCheck in that check, and returns the number of pruned events.
+func pruneUntilTheSecondCheck(t *testing.T, f *Fold, duringCheck func()) int64 {
+	t.Helper()
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+
+	checks := 0
+	err := f.RunCheckedRetention(ctx, 0, func(context.Context) error {
+		if checks++; checks == 1 {
+			duringCheck()
+		} else {
+			stop()
+		}
+		return ctx.Err()
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	v, err := f.Verify(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return v.Pruned
+}
+
+func TestEachTransactionOfRetentionNeedsItsOwnCheck(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := openNew(t, Options{})
+		apply(t, f, chain("A", 1, pruneBatch)...)
+		apply(t, f, ev("A", pruneBatch+1, pruneBatch))
+		if got := pruneUntilTheSecondCheck(t, f, func() {}); got != pruneBatch {
+			t.Errorf("pruned %d events, want %d", got, pruneBatch)
+		}
+	})
+}
+
+func TestCheckCoversOnlyEventsThatWereDueBeforeIt(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := openNew(t, Options{})
+		apply(t, f, ev("A", 1, 0))
+		pruneUntilTheSecondCheck(t, f, func() {
+			<-time.After(time.Second)
+			apply(t, f, ev("A", 2, 1))
+		})
+		mustHaveView(t, f, "A.2")
 	})
 }

@@ -27,18 +27,21 @@ const pruneBatch = 1024
 // duplicate if it arrives again. Prune also forgets the runs that have no events left, and that expired on their node
 // more than keepFor ago. A Subscriber may be running.
 func (f *Fold) Prune(ctx context.Context, keepFor time.Duration) (events int64, err error) {
-	return f.pruneChecked(ctx, keepFor, &sinkCheck{})
+	return f.pruneChecked(ctx, keepFor, nil)
 }
 
-func (f *Fold) pruneChecked(ctx context.Context, keepFor time.Duration, sink *sinkCheck) (events int64, err error) {
-	events, err = f.prune(ctx, keepFor, sink)
+// sinkCheck is the check of RunCheckedRetention, or nil.
+type sinkCheck func(context.Context) error
+
+func (f *Fold) pruneChecked(ctx context.Context, keepFor time.Duration, check sinkCheck) (events int64, err error) {
+	events, err = f.prune(ctx, keepFor, check)
 	if err != nil {
 		return events, fmt.Errorf("prune events: %w", err)
 	}
 	return events, nil
 }
 
-func (f *Fold) prune(ctx context.Context, keepFor time.Duration, sink *sinkCheck) (events int64, err error) {
+func (f *Fold) prune(ctx context.Context, keepFor time.Duration, check sinkCheck) (events int64, err error) {
 	var due bool // checked first, so that an idle fold writes nothing
 	err = f.store.Get(ctx, `
 		SELECT coalesce((
@@ -56,14 +59,15 @@ func (f *Fold) prune(ctx context.Context, keepFor time.Duration, sink *sinkCheck
 	}
 
 	for due {
-		if err := sink.await(ctx); err != nil {
+		cutoffUS, err := f.checkedCutoff(ctx, keepFor, check)
+		if err != nil {
 			return events, err
 		}
 
 		var p *pruner
 		err = f.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 			p = &pruner{tx: tx, ranges: map[int64]*prunedRange{}}
-			return p.run(ctx, tx.SteadyUS-keepFor.Microseconds())
+			return p.run(ctx, cutoffUS)
 		})
 		if err != nil {
 			return events, err
@@ -74,10 +78,23 @@ func (f *Fold) prune(ctx context.Context, keepFor time.Duration, sink *sinkCheck
 		due = p.work >= pruneBatch
 	}
 
-	if err := sink.await(ctx); err != nil {
+	cutoffUS, err := f.checkedCutoff(ctx, keepFor, check)
+	if err != nil {
 		return events, err
 	}
-	return events, f.forget(ctx, f.store.SteadyUS()-keepFor.Microseconds())
+	return events, f.forget(ctx, cutoffUS)
+}
+
+// checkedCutoff checks the sink, and returns the steady time up to which retention may delete. It reads the clock first,
+// so that the check begins after everything up to that time has become due. TestCheckCoversOnlyEventsThatWereDueBeforeIt.
+func (f *Fold) checkedCutoff(ctx context.Context, keepFor time.Duration, check sinkCheck) (steadyUS int64, err error) {
+	steadyUS = f.store.SteadyUS() - keepFor.Microseconds()
+	if check != nil {
+		if err := check(ctx); err != nil {
+			return 0, fmt.Errorf("check the sink: %w", err)
+		}
+	}
+	return steadyUS, nil
 }
 
 // RunRetention calls Prune regularly until ctx ends, and then returns nil. It logs failures and retries.
@@ -85,12 +102,12 @@ func (f *Fold) RunRetention(ctx context.Context, keepFor time.Duration) error {
 	return f.RunCheckedRetention(ctx, keepFor, nil)
 }
 
-// RunCheckedRetention is RunRetention for a fold with a sink that can lose data. It calls check before each pass
-// deletes anything, and several times a second during a long pass. check must block, or fail, unless the sink still has
-// all updates up to the cursor of SetSinkCursor.
+// RunCheckedRetention is RunRetention for a fold with a sink that can lose data. It calls check before each
+// transaction that deletes events, and before it forgets runs. check must block, or fail, unless the sink still has all
+// updates up to the cursor of SetSinkCursor.
 func (f *Fold) RunCheckedRetention(ctx context.Context, keepFor time.Duration, check func(context.Context) error) error {
 	for {
-		_, err := f.pruneChecked(ctx, keepFor, &sinkCheck{check: check})
+		_, err := f.pruneChecked(ctx, keepFor, check)
 		if err != nil && ctx.Err() == nil && f.throttle.Allow("prune") {
 			f.log.Warn("retention failed; will retry", "err", err)
 		}
