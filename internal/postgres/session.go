@@ -97,7 +97,7 @@ func (s *session) follow(ctx context.Context) (err error) {
 		if b, err = s.step(ctx, b); err != nil {
 			break
 		}
-		if s.witnesses.vacant || b == nil && len(s.witnesses.list) > 1 {
+		if s.witnesses.vacant || b == nil && len(s.witnesses.stored) > 1 {
 			err = s.settleWitnesses(ctx)
 		}
 		if err == nil && time.Since(s.storedAt) >= s.timing.store {

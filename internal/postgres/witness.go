@@ -48,6 +48,10 @@ func (w witness) isIn(ranges []lsnRange) bool {
 // errEditing delays a retraction that would remove the only evidence of a DELETE that is still running.
 var errEditing = errors.New("another session is changing postrider.events; waiting for its transaction to end")
 
+// errVacant delays a write until the sink has replaced the witness that the horizon has passed. The new rows could hide
+// a loss otherwise.
+var errVacant = errors.New("the sink has no witness")
+
 // testimony is a session's witnesses.
 type testimony struct {
 	list   []witness // at most two, the older one first
@@ -69,14 +73,6 @@ func (t testimony) remove(excused func(witness) bool) testimony {
 func (t testimony) add(w witness) testimony {
 	t.list, t.vacant = append(slices.Clone(t.list[:min(len(t.list), 1)]), w), false
 	return t
-}
-
-// toStore leaves out the older witness unless it is known to be needed, which saves a write after each batch.
-func (t testimony) toStore() []witness {
-	if t.editor || len(t.list) < 2 {
-		return t.list
-	}
-	return t.list[1:]
 }
 
 // afterWrite returns the witnesses after a transaction has deleted ranges, inserted some events, and found others.
@@ -142,7 +138,9 @@ func (s *session) checkWitnesses(ctx context.Context, tx pgx.Tx) (gone *witness,
 	}
 
 	*t = t.remove(func(w witness) bool { return s.horizon.excludes(w.TimeUS) })
-	t.list = t.toStore()
+	if !t.editor && len(t.list) > 1 {
+		t.list = t.list[1:]
+	}
 	return nil, nil
 }
 

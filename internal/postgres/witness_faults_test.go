@@ -4,6 +4,7 @@ package postgres
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -183,6 +184,65 @@ func TestLongDeleteIsNoticedDespiteNewRows(t *testing.T) {
 		}
 		awaitHistory(t, db, "r", "A1 A2 A3 A4 A5 A6")
 	}
+}
+
+// openSession returns a session that does only what the test calls, and that has written the fold's events.
+func openSession(t *testing.T, f *fold.Fold, db *pgtest.Database) *session {
+	t.Helper()
+	sink, err := New(f, Options{URL: db.URL})
+	must(t, err)
+	c, err := connect(t.Context(), sink.url, testkit.Timeout)
+	must(t, err)
+	t.Cleanup(c.close)
+
+	s := &session{Sink: sink, conn: c}
+	s.timing.timeout = testkit.Timeout
+	must(t, s.resume(t.Context()))
+	_, err = s.step(t.Context(), nil)
+	must(t, err)
+	must(t, s.settleWitnesses(t.Context()))
+	return s
+}
+
+func TestLongDeleteIsNoticedIfTheSessionEndsAfterOneWrite(t *testing.T) {
+	t.Parallel()
+	db, f := server.CreateDatabase(t), newFold(t, "a")
+	apply(t, f, event("r", "A", 1))
+	s := openSession(t, f, db)
+
+	other, err := pgx.Connect(t.Context(), db.URL)
+	must(t, err)
+	defer other.Close(t.Context())
+	_, err = other.Exec(t.Context(), "BEGIN; DELETE FROM postrider.events")
+	must(t, err)
+
+	apply(t, f, event("r", "A", 2))
+	_, err = s.step(t.Context(), nil)
+	must(t, err)
+	_, err = other.Exec(t.Context(), "COMMIT")
+	must(t, err)
+
+	start(t, f, Options{URL: db.URL}).awaitHealthy()
+	wantHistory(t, db, "r", "A1 A2")
+}
+
+func TestNewRowsDoNotHideALossWhenTheHorizonPassesTheWitness(t *testing.T) {
+	t.Parallel()
+	db, f := server.CreateDatabase(t), newFold(t, "a")
+	apply(t, f, recent(events("r", "A", 1, 1))...)
+	openSession(t, f, db)
+	apply(t, f, event("late", "A", 1)) // the witness is old
+	s := openSession(t, f, db)
+
+	deleteOldRows(t, db, "90 days")
+	db.Exec(t, "TRUNCATE postrider.events")
+	apply(t, f, recent(events("r", "A", 2, 2))...)
+	if _, err := s.step(t.Context(), nil); !errors.Is(err, errChanged) {
+		t.Errorf("the write returned %v, want a new session", err)
+	}
+
+	start(t, f, Options{URL: db.URL}).awaitHealthy()
+	wantHistory(t, db, "r", "A1 A2")
 }
 
 func TestEachFoldNoticesALossDespiteTheRowsOfOthers(t *testing.T) {

@@ -3,6 +3,7 @@ package postgres
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -53,11 +54,15 @@ func (s *session) read(ctx context.Context, after fold.Cursor) (_ *batch, err er
 	return b, nil
 }
 
-// write commits a batch with its cursor. It handles the two errors that the content can cause, and returns all others.
+// write commits a batch with its cursor. It handles errVacant and the two errors that the content can cause.
 func (s *session) write(ctx context.Context, b *batch) error {
 	for {
 		err := s.commit(ctx, b)
 		switch {
+		case errors.Is(err, errVacant):
+			if err := s.settleWitnesses(ctx); err != nil {
+				return err
+			}
 		case hasCode(err, uniqueViolation) && !s.merging:
 			s.merging = true
 		case hasCode(err, stackDepthLimit) && b.encodeDeepData():
@@ -84,6 +89,9 @@ func (s *session) commit(ctx context.Context, b *batch) error {
 	err := s.transact(ctx, func(ctx context.Context, tx pgx.Tx) (err error) {
 		if s.witnesses.doomed && s.witnesses.editor {
 			return errEditing
+		}
+		if s.witnesses.vacant {
+			return errVacant
 		}
 
 		wanted, skipped = splitAt(s.horizon, b.events)
@@ -112,7 +120,7 @@ func (s *session) commit(ctx context.Context, b *batch) error {
 		} else { // a user's trigger has discarded rows, and such a witness would cause one refill after another
 			witnesses = s.witnesses.afterWrite(ranges, nil, nil)
 		}
-		witnesses.stored = witnesses.toStore()
+		witnesses.stored = witnesses.list
 		return s.lease.advance(ctx, tx, b.next, witnesses.stored)
 	})
 	if err != nil {
