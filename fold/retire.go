@@ -25,6 +25,10 @@ const recentlySeen = 20 * time.Second
 // recentlyPolled is that time for a node without a state, which answers a probe once a minute and never becomes silent.
 const recentlyPolled = 90 * time.Second
 
+// recentlyProbed is that time for a node that is silent in only some tenants. It exceeds idleProbe plus the longest wait
+// for an answer, so a tenant that is not silent by then is no longer polled: the node has left it, as after a restore.
+const recentlyProbed = 20 * time.Minute
+
 // Retirement is the result of Retire.
 type Retirement struct {
 	NodeInfo       // Status is the node's status before the call, so it is "retired" only for a repetition
@@ -170,7 +174,7 @@ func listMissing(ctx context.Context, tx *sql.Tx, node string) ([]Finding, error
 }
 
 // checkGone returns ErrNodeOnline unless the fold has evidence that the node is not running: it is announced as
-// offline, it has no state and sends nothing, or it is silent in all tenants.
+// offline, it has no state and sends nothing, or it is silent in all tenants that are still polled.
 func checkGone(ctx context.Context, tx *sqlite.Tx, n *NodeInfo, subscribed bool) error {
 	age := max(time.UnixMicro(tx.NowUS).Sub(n.LastSeen), 0)
 	if subscribed && n.Status == "unknown" && n.Announced != "offline" && age < recentlyPolled {
@@ -203,7 +207,7 @@ func checkGone(ctx context.Context, tx *sqlite.Tx, n *NodeInfo, subscribed bool)
 			"because the fold is not running or not connected to its broker", ErrNodeOnline)
 	case !silent:
 		return fmt.Errorf("%w: it is announced as online, and has not failed to answer the fold's probes", ErrNodeOnline)
-	case answering != "":
+	case answering != "" && (!subscribed || age < recentlyProbed):
 		return fmt.Errorf("%w: it is announced as online, and has not failed to answer the probes in tenant %s",
 			ErrNodeOnline, answering)
 	case age < recentlySeen:

@@ -62,6 +62,12 @@ func TestRetireRefusesANodeThatMayBeRunning(t *testing.T) {
 		s.tick(presenceInterval)
 	}
 
+	answeredLastProbe := func(s *presenceSim) {
+		s.receive(time.Now().Add(-10*time.Minute).Unix(), headsOfN1(3))
+		s.tick(presenceInterval)
+	}
+	silentElsewhere := func(s *presenceSim) { s.silence("other") }
+
 	type steps = []func(*presenceSim)
 	for name, c := range map[string]struct {
 		steps           steps
@@ -72,7 +78,8 @@ func TestRetireRefusesANodeThatMayBeRunning(t *testing.T) {
 		"back within a tick":        {steps{online, offline, unrecorded}, "", "has not failed to answer"},
 		"0.1.0":                     {steps{legacy}, "", "has not failed to answer"},
 		"online, fold disconnected": {steps{online, disconnect}, "", "the fold is not running"},
-		"silent in another tenant":  {steps{online, answers, func(s *presenceSim) { s.silence("other") }}, "", "in tenant acme"},
+		"silent in another tenant":  {steps{online, answeredLastProbe, silentElsewhere}, "", "in tenant acme"},
+		"the same, disconnected":    {steps{online, answers, silentElsewhere, disconnect}, "", "in tenant acme"},
 		"silent, but answers again": {steps{online, silent, justAnswered}, "", "sent a message"},
 		"answers without a state":   {steps{justAnswered}, "", "has no state"},
 		"answers, state lost":       {steps{online, reconnect, justAnswered}, "", "has no state"},
@@ -80,6 +87,7 @@ func TestRetireRefusesANodeThatMayBeRunning(t *testing.T) {
 		"offline":                    {steps{online, offline}, "offline", ""},
 		"offline, fold disconnected": {steps{online, offline, disconnect}, "unknown", ""},
 		"silent":                     {steps{online, answers, silent}, "silent", ""},
+		"silent, has left a tenant":  {steps{online, answers, silentElsewhere}, "silent", ""},
 		"silent, fold disconnected":  {steps{online, silent, disconnect}, "unknown", ""},
 		"broker has lost the state":  {steps{online, reconnect}, "unknown", ""},
 		"0.1.0, state deleted":       {steps{legacy, deleted}, "unknown", ""},
