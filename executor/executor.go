@@ -47,6 +47,10 @@ type Options struct {
 	KeepFinished time.Duration
 	KeepIdle     time.Duration // likewise for idle runs
 
+	// Pure names the agents whose steps have no side effects of their own, so that several steps of a run can share a
+	// commit. An agent is also pure while its optional method Pure() bool returns true.
+	Pure []string
+
 	// By topic filter, the age beyond which an input from a subscription rule is skipped.
 	MaxAge map[string]time.Duration
 	Latest []string // filters of the topics on which only a run's newest pending input is kept
