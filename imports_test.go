@@ -250,7 +250,7 @@ var onlyImporters = map[string][]string{
 	"go.yaml.in/":                      {"internal/web/adminapi", "internal/host/llm"},
 	"github.com/coreos/go-systemd":     {"internal/systemd"},
 	"github.com/oklog/run":             {"node", "relay"},
-	"github.com/klauspost/compress":    {"internal/delta"},
+	"github.com/klauspost/compress":    {"internal/delta", "internal/record"},
 	"github.com/netresearch/go-cron":   {"internal/schedule"},
 	"os/signal":                        {"internal/cli", "examples/embed", "examples/embed/follow"},
 	"os/exec":                          {"internal/host/subprocess", "internal/host/tool", "internal/test/benchtest", "internal/test/bintest", "internal/test/pgtest", "packaging"},
@@ -260,7 +260,7 @@ var onlyImporters = map[string][]string{
 
 // standardOnly lists the packages that import no other module.
 var standardOnly = []string{
-	"agent", "internal/rawjson", "internal/record", "internal/record/control", "internal/record/ingress", "internal/units",
+	"agent", "internal/rawjson", "internal/record/control", "internal/record/ingress", "internal/units",
 }
 
 // TestImportArrows enforces the allowed imports of each package. docs/internals/architecture.md describes the packages.

@@ -26,7 +26,12 @@ func Valid(b []byte) bool {
 
 // SkipValue returns the index after the JSON value that starts at b[i]. It accepts exactly the values that json.Valid
 // accepts (see FuzzSkipValue). It does not validate UTF-8.
-func SkipValue(b []byte, i int) (int, error) {
+func SkipValue(b []byte, i int) (int, error) { return skipValue(b, i, MaxDepth) }
+
+// SkipEnvelope is like SkipValue, but allows one more level, for an object whose members may each reach MaxDepth.
+func SkipEnvelope(b []byte, i int) (int, error) { return skipValue(b, i, MaxDepth+1) }
+
+func skipValue(b []byte, i, maxDepth int) (int, error) {
 	var buf [64]byte
 	open := buf[:0] // the closing byte of each array and object that is open
 	var err error
@@ -38,7 +43,7 @@ func SkipValue(b []byte, i int) (int, error) {
 
 		switch c := b[i]; c {
 		case '{', '[':
-			if len(open) == MaxDepth {
+			if len(open) == maxDepth {
 				return 0, ErrTooDeep
 			}
 			open = append(open, c+2) // in ASCII, '}' is '{'+2 and ']' is '['+2
