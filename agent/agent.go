@@ -22,6 +22,11 @@ import (
 //
 // A step may be retried after a crash, a timeout or an error. [Step.ID] is the same on every attempt, so use it as the
 // idempotency key for calls to other systems.
+//
+// An agent whose steps do nothing but compute their effects may have the method Pure() bool. While it returns true,
+// the executor computes a run's further steps before the earlier ones are durable, and commits several at once. Step
+// may then be called for a step that never commits, more than once with the same [Step.Attempt], and with a state that
+// is never stored. Pure is called often and inside transactions, so it must not block.
 type Agent interface {
 	Step(ctx context.Context, s Step) (Effects, error)
 }

@@ -26,6 +26,10 @@ type Options struct {
 	// calls it while steps are in flight; after an error, the agent must be unchanged.
 	Agents map[string]agent.Agent
 
+	// Pure names the Agents whose steps have no side effects of their own, so that several steps of a run can share a
+	// commit. An agent can also declare that itself; see [agent.Agent].
+	Pure []string
+
 	// Tools perform the agents' calls. Their names follow the rules for Name.
 	Tools agent.Tools
 	Calls Calls
@@ -191,6 +195,7 @@ func (o *Options) executorOptions() executor.Options {
 			MaxBacklog:       max(0, o.Limits.MaxBacklog),
 			MaxTenantBacklog: max(0, o.Limits.MaxTenantBacklog),
 		},
+		Pure:      slices.Clone(o.Pure),
 		MaxAge:    maps.Clone(o.Skip.MaxAge),
 		Latest:    slices.Clone(o.Skip.Latest),
 		Routes:    routes,

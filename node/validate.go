@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"postrider/agent"
@@ -22,6 +23,7 @@ func (o *Options) validate() error {
 	return cmp.Or(
 		optionalName("Name", o.Name),
 		optionError("Agents", o.validateAgents()),
+		optionError("Pure", o.validatePure()),
 		optionError("Routes", o.validateRoutes(o.newName())),
 		optionError("Schedules", o.validateSchedules()),
 		o.validateCalls(),
@@ -60,6 +62,20 @@ func (o *Options) validateAgents() error {
 		}
 		if f, ok := o.Agents[name].(agent.Func); o.Agents[name] == nil || ok && f == nil {
 			return fmt.Errorf("agent %s is nil", name)
+		}
+	}
+	return nil
+}
+
+func (o *Options) validatePure() error {
+	for _, name := range o.Pure {
+		a := o.Agents[name]
+		if a == nil {
+			hosted := strings.Join(slices.Sorted(maps.Keys(o.Agents)), ", ")
+			return fmt.Errorf("agent %.80q is not hosted here; hosted agents: %s", name, cmp.Or(hosted, "none"))
+		}
+		if k, ok := a.(interface{ Kind() string }); ok && k.Kind() == "llm" {
+			return fmt.Errorf("agent %s is an llm agent, whose requests to the model are side effects", name)
 		}
 	}
 	return nil

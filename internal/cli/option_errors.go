@@ -30,6 +30,8 @@ func inFlagTerms(err error) error {
 	case bad.Option == "Name" && errors.Is(err, sqlite.ErrNotFound):
 		return cmdkit.WithHint(&cmdkit.UsageError{Err: errors.Unwrap(err)},
 			"use --node NAME on the first start, which creates the database")
+	case bad.Option == "Pure":
+		return cmdkit.Usagef("--pure: %w", err)
 	case bad.Option == "Routes":
 		return cmdkit.Usagef("--route %w", err)
 	case bad.Option == "Schedules":

@@ -33,6 +33,9 @@ func (n *serveFlags) register(f *pflag.FlagSet, nodeUsage string) {
 	f.StringArrayVar(&n.schedules, "schedule", nil, "send an input at fixed times, as `SPEC=AGENT/RUN`; SPEC is a cron expression, "+
 		"optionally after CRON_TZ=ZONE, or an interval such as '@every 30s'; may be repeated")
 	f.DurationVar(&n.exec.StepTimeout, "step-timeout", 60*time.Second, "fail an attempt if an exec or http agent is silent for `DURATION`")
+	f.StringArrayVar(&n.Pure, "pure", nil,
+		"declare that the steps of `AGENT` have no side effects of their own, so that several steps of a run can share a "+
+			"commit; may be repeated")
 	f.IntVar(&n.Steps.Workers, "workers", n.Steps.Workers, "keep at most `N` runs in flight at once")
 	f.IntVar(&n.Steps.MaxAttempts, "max-attempts", n.Steps.MaxAttempts, "stop retrying a step after `N` failed attempts")
 	f.String("on-exhausted", "pause", "`ACTION` after the last failed attempt: pause or dead-letter")
@@ -76,7 +79,7 @@ func (n *serveFlags) register(f *pflag.FlagSet, nodeUsage string) {
 	tlsFlags(f, &n.TLS)
 
 	setFlagGroup(f, groupNode, "node", "app", "agent", "agent-procs", "schedule")
-	setFlagGroup(f, groupSteps, "step-timeout", "workers", "max-attempts", "on-exhausted", "max-continue")
+	setFlagGroup(f, groupSteps, "step-timeout", "pure", "workers", "max-attempts", "on-exhausted", "max-continue")
 	setFlagGroup(f, groupMessaging, "route")
 	setFlagGroup(f, groupHTTP, "listen", "token-file")
 	setFlagGroup(f, groupRetention, "dedup-window", "keep-shipped", "keep-steps", "keep-for", "keep-finished", "keep-idle")
