@@ -40,6 +40,10 @@ func controls() map[string]controlMessage {
 			Node: "edge-1", Instance: "5f1c", Epoch: 1767225600, ShipSeq: 812, Online: true, Tenants: []string{"acme"},
 			Public: []string{}, DB: "2de382958536", Direct: true,
 		}, control.ParseBirth),
+		"birth-batch.json": controlCase(&control.Birth{
+			Node: "edge-1", Instance: "5f1c", Epoch: 1767225600, ShipSeq: 812, Online: true, Tenants: []string{"acme"},
+			Public: []string{}, DB: "2de382958536", Direct: true, BatchSeconds: 300,
+		}, control.ParseBirth),
 		"sync-poll.json": controlCase(&control.Sync{
 			Fold: "wall", Ranges: []control.Range{}, Topics: record.ReadsBoth, Check: 7, Round: 120,
 			Consumes:  &control.Scope{Parts: []int{0, 1, 2}},

@@ -1,6 +1,8 @@
 package control
 
 import (
+	"time"
+
 	"postrider/internal/rawjson"
 	"postrider/internal/record"
 )
@@ -24,6 +26,8 @@ type Birth struct {
 	Session string `json:"session,omitempty"`
 	// Direct means that the node reads its direct sync topic, and answers a poll from the numbers in it.
 	Direct bool `json:"direct,omitempty"`
+	// BatchSeconds is the longest time for which the node holds an event for a batch, rounded up; see SetHold.
+	BatchSeconds int64 `json:"batch_seconds,omitempty"`
 	// URL is where people reach the node's console, as ParsePublicURL returns it; empty if the node has none.
 	URL string `json:"url,omitempty"`
 	// Last repeats the last heads of a stopped node for the folds that were not connected. Other nodes can read a state,
@@ -45,6 +49,22 @@ func (m *Birth) SetLast(events []LastEvent) {
 	})]
 }
 
+// maxBatchSeconds keeps the arithmetic with a received value from overflowing.
+const maxBatchSeconds = 1 << 30
+
+// SetHold announces that the node holds an event for up to d before it ships it. 0 means that it does not batch.
+func (m *Birth) SetHold(d time.Duration) {
+	m.BatchSeconds = int64(d / time.Second)
+	if d%time.Second > 0 {
+		m.BatchSeconds++
+	}
+}
+
+// Hold returns the longest time for which the node holds an event.
+func (m *Birth) Hold() time.Duration {
+	return time.Duration(min(max(m.BatchSeconds, 0), maxBatchSeconds)) * time.Second
+}
+
 // Append appends the message to dst as JSON.
 func (m *Birth) Append(dst []byte) []byte {
 	dst = rawjson.AppendField(dst, `{"node":`, m.Node)
@@ -61,6 +81,7 @@ func (m *Birth) Append(dst []byte) []byte {
 	if m.Direct {
 		dst = append(dst, `,"direct":true`...)
 	}
+	dst = rawjson.AppendNonzero(dst, `,"batch_seconds":`, m.BatchSeconds)
 	dst = rawjson.AppendOptional(dst, `,"url":`, m.URL)
 	if len(m.Last) > 0 {
 		dst = rawjson.AppendList(dst, `,"last":`, m.Last, func(dst []byte, e LastEvent) []byte {
