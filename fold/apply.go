@@ -32,7 +32,7 @@ type branchRow struct {
 	last           int64 // LSN of a stored event on the branch, usually the newest
 }
 
-// Result counts the messages of one batch by outcome. The counts add up to the length of the batch.
+// Result counts the messages of one call of Apply by outcome. A message that holds a batch of events counts once for each.
 type Result struct {
 	Stored     int // events and marks stored under a new key
 	Duplicates int // events and marks that were already stored with the same content, or have been pruned
@@ -146,10 +146,8 @@ func (f *Fold) reportBatch(ctx context.Context, b *batch) {
 }
 
 func (b *batch) apply(ctx context.Context, tx *sqlite.Tx, arrived []Arrived) error {
-	for i := range arrived {
-		if err := b.applyMessage(ctx, tx, &arrived[i]); err != nil {
-			return err
-		}
+	if err := b.applyMessages(ctx, tx, arrived); err != nil {
+		return err
 	}
 
 	if b.result.Duplicates == 0 {
@@ -159,8 +157,20 @@ func (b *batch) apply(ctx context.Context, tx *sqlite.Tx, arrived []Arrived) err
 	return err
 }
 
-// applyMessage stores one message as a control message, as an event or as malformed.
+func (b *batch) applyMessages(ctx context.Context, tx *sqlite.Tx, arrived []Arrived) error {
+	for i := range arrived {
+		if err := b.applyMessage(ctx, tx, &arrived[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// applyMessage stores one message as a control message, as events or as malformed.
 func (b *batch) applyMessage(ctx context.Context, tx *sqlite.Tx, a *Arrived) error {
+	if a.Err == nil && a.events != nil {
+		return b.applyMessages(ctx, tx, a.events)
+	}
 	if a.Err == nil && a.control != nil {
 		if err := b.applyControl(ctx, tx, a); err != nil {
 			return fmt.Errorf("apply control message on %s: %w", a.Topic, err)
@@ -324,6 +334,10 @@ func (b *batch) branch(ctx context.Context, tx *sqlite.Tx, r *record.Record, exp
 // storeMalformed keeps a message that is not a valid event. It is acknowledged like the others, because a redelivery
 // would fail in the same way.
 func (b *batch) storeMalformed(ctx context.Context, tx *sqlite.Tx, a *Arrived, reason error) error {
+	if a.position > 0 {
+		reason = fmt.Errorf("event %d of a batch: %w", a.position, reason)
+	}
+
 	b.result.Malformed++
 	if b.reason == nil {
 		b.topic, b.reason = a.Topic, reason

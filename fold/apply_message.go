@@ -1,6 +1,7 @@
 package fold
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 
@@ -9,10 +10,12 @@ import (
 	"postrider/internal/record/control"
 )
 
-// Arrived is one received message: an event, a node's control message, or a message that could not be parsed.
+// Arrived is one received message: an event, a batch of events, a node's control message, or a message that could not be
+// parsed.
 type Arrived struct {
 	Record  record.Record   // the event, as returned by record.ParseCloudEvent; Kind must be record.Event
 	control *controlMessage // set instead of Record for a control message
+	events  []Arrived       // set instead of Record for a batch of events
 	// Err is the reason why the message is malformed. If it is set, Apply stores Topic and the start of Payload.
 	Err       error
 	Topic     string
@@ -20,6 +23,10 @@ type Arrived struct {
 	resent    bool // it arrived on a resend topic
 	retained  bool // the broker sent it because of a new subscription
 	discarded int  // bytes that were cut off the end of Payload
+
+	// These fields are 0 unless it is an element of a batch of events.
+	position  int // from 1
+	frameSize int // of the MQTT payload
 
 	// Apply sets the remaining fields.
 	added      bool          // it stored the event, which was not a duplicate
@@ -35,7 +42,10 @@ func Arrive(topics record.Topics, topic string, payload []byte) Arrived {
 	return a
 }
 
-// parse sets either Record or control from the topic and the payload.
+// startsMessage reports whether a is an MQTT message of its own, or the first element of one.
+func (a *Arrived) startsMessage() bool { return a.position <= 1 }
+
+// parse sets Record, events or control from the topic and the payload.
 func (a *Arrived) parse(topics record.Topics) error {
 	where, err := topics.Parse(a.Topic)
 	a.resent = where.Kind == record.ResendTopic
@@ -50,11 +60,35 @@ func (a *Arrived) parse(topics record.Topics) error {
 		}
 	}
 
+	if where.Kind == record.EventsTopic && record.IsBatch(a.Payload) {
+		return a.parseBatch(where)
+	}
+	return a.parseEvent(where)
+}
+
+func (a *Arrived) parseEvent(where record.Topic) (err error) {
 	a.Record, err = record.ParseCloudEvent(a.Payload)
 	if err != nil {
 		return err
 	}
 	return where.Carries(&a.Record)
+}
+
+// parseBatch treats each element as a message on the same topic, so a malformed element does not affect the others.
+func (a *Arrived) parseBatch(where record.Topic) error {
+	payloads, err := record.ParseBatch(a.Payload)
+	if err != nil {
+		return err
+	}
+
+	a.events = make([]Arrived, len(payloads))
+	for i, payload := range payloads {
+		// The copy frees the decoder's buffer, which may be far larger than the events that maxBatchBytes counts.
+		e := &a.events[i]
+		*e = Arrived{Topic: a.Topic, Payload: bytes.Clone(payload), position: i + 1, frameSize: len(a.Payload)}
+		e.Err = e.parseEvent(where)
+	}
+	return nil
 }
 
 // arriveOversized describes a message that was too large to be received whole. It cannot be an event of a node

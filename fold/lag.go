@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"postrider/internal/record"
 	"postrider/internal/record/control"
 	"postrider/internal/retry"
 )
@@ -22,6 +23,9 @@ import (
 //
 // A node's outage or slow link delays its events too. So the median node counts, and only while the fold is busy or
 // heads overtake events. A busy fold alone proves nothing, because it commits larger batches as the load grows.
+//
+// A node with --batch holds each event for any time up to the limit in its state. An event's delay is then only known to
+// lie in a range. The baseline follows the upper ends, and only the lower ends are evidence of a backlog.
 const (
 	lagPeriod  = 20 * time.Second // the fold is judged once per period
 	lagPeriods = 4                // periods of falling behind that degrade it, and periods of gaining that end this
@@ -29,7 +33,7 @@ const (
 	lateDelay   = 5 * time.Second // a shorter delay is no backlog, unless the broker drops events
 	growthRate  = 0.02            // the delay is growing if it rises by this share of the elapsed time
 	gainRate    = 0.1             // the fold is gaining if it falls by this share
-	minOverflow = 250             // a queue with fewer events has not overflowed; gaps then have another cause
+	minOverflow = 250             // a queue with fewer messages has not overflowed; gaps then have another cause
 	minBatch    = 4               // mean batch size; smaller batches have not reached a broker's in-flight limit
 
 	// overtakenFor is how long an event that heads have overtaken counts as evidence of a queue.
@@ -38,6 +42,8 @@ const (
 	maxUnprovenDelay = 30 * time.Second
 	// maxAwaited is how long the fold waits for an event that heads have listed before it times another one.
 	maxAwaited = 10 * time.Minute
+	// unknownHold is assumed for a node that sends batches of events, until its state arrives.
+	unknownHold = 24 * time.Hour
 )
 
 // lagMeter finds out whether the fold keeps falling behind its broker. It does no I/O. Its methods are safe for
@@ -67,15 +73,18 @@ type lagTotals struct {
 	start                time.Time
 	busy                 time.Duration
 	batches, fullBatches int
-	messages, events     int
+	messages             int        // MQTT messages, each of which may hold several events
+	eventMessages        int        // those that start with a new event
 	afterGap, outOfOrder int        // events
 	nodes                []*nodeLag // those that have events
 }
 
 // nodeLag holds the delays of one node's events. They include the unknown offset of its clock.
 type nodeLag struct {
+	hold time.Duration // the longest time for which it holds an event
+
 	events            int           // in this period, as are the next three fields
-	shortest, longest time.Duration // delays
+	shortest, longest time.Duration // delays, with and without the time for which the events may have been held
 	waited            time.Duration // the longest time from heads to an event that they listed
 	lastAt            time.Time
 
@@ -117,7 +126,6 @@ func (l *lagMeter) stored(arrived []Arrived) {
 	p.busy += now.Sub(l.storing)
 	p.batches++
 	p.fullBatches += int(bit(len(arrived) >= maxBatch))
-	p.messages += len(arrived)
 	if len(arrived) < maxBatch {
 		l.fullSince = time.Time{}
 	} else if l.fullSince.IsZero() {
@@ -126,12 +134,13 @@ func (l *lagMeter) stored(arrived []Arrived) {
 	l.storing = time.Time{}
 
 	for i := range arrived {
+		p.messages += int(bit(arrived[i].startsMessage()))
 		switch a, t := &arrived[i], arrived[i].control; {
 		case a.Err != nil:
 		case t == nil:
 			l.observeEvent(a, now)
-		case t.birth != nil && !t.birth.Online: // it will return with a backlog of its own
-			delete(l.nodes, t.birth.Node)
+		case t.birth != nil:
+			l.observeState(t.birth)
 		case a.awaited != nil:
 			if n := l.node(t.heads.Node); n.awaitedAt.IsZero() || now.Sub(n.awaitedAt) > maxAwaited {
 				n.awaited, n.awaitedAt = *a.awaited, now
@@ -150,6 +159,15 @@ func (l *lagMeter) node(name string) *nodeLag {
 	return n
 }
 
+func (l *lagMeter) observeState(b *control.Birth) {
+	if !b.Online { // it will return with a backlog of its own
+		delete(l.nodes, b.Node)
+	}
+	if b.Hold() > 0 || l.nodes[b.Node] != nil {
+		l.node(b.Node).hold = b.Hold()
+	}
+}
+
 func (l *lagMeter) observeEvent(a *Arrived, now time.Time) {
 	r, n, p := &a.Record, l.node(a.Record.Node), &l.period
 	listedAt := n.awaitedAt
@@ -162,14 +180,15 @@ func (l *lagMeter) observeEvent(a *Arrived, now time.Time) {
 	}
 
 	delay := now.Sub(l.origin) - time.Duration(r.Recorded-l.origin.UnixMicro())*time.Microsecond
+	proven := delay - n.mayHaveHeld(a)
 	if n.events == 0 {
-		n.shortest, n.longest, n.waited = delay, delay, 0
+		n.shortest, n.longest, n.waited = delay, proven, 0
 		p.nodes = append(p.nodes, n)
 	}
 	n.events++
-	n.shortest, n.longest, n.lastAt = min(n.shortest, delay), max(n.longest, delay), now
+	n.shortest, n.longest, n.lastAt = min(n.shortest, delay), max(n.longest, proven), now
 
-	p.events++
+	p.eventMessages += int(bit(a.startsMessage()))
 	p.afterGap += int(bit(a.afterGap))
 	p.outOfOrder += int(bit(a.outOfOrder))
 
@@ -180,6 +199,17 @@ func (l *lagMeter) observeEvent(a *Arrived, now time.Time) {
 		}
 		l.overtakenAt = now
 	}
+}
+
+// mayHaveHeld returns the longest time for which the node can have held an event.
+func (n *nodeLag) mayHaveHeld(a *Arrived) time.Duration {
+	switch {
+	case a.position == record.MaxBatchEvents: // a full batch is shipped at once
+		return 0
+	case a.position > 0 && n.hold == 0:
+		return unknownHold
+	}
+	return n.hold
 }
 
 // queueDelay estimates how long a message that is published at QoS 1 takes to be stored, beyond the network's latency.
@@ -234,7 +264,8 @@ func (p *lagTotals) summarize() (s lagSummary) {
 			n.baseline = n.shortest
 		}
 		if !n.previousAt.IsZero() || n.waited > 0 {
-			delays, waits = append(delays, max(n.shortest-n.baseline, n.waited)), append(waits, n.waited)
+			delay := min(n.shortest, n.longest) - n.baseline // longest is the smaller only if events were held
+			delays, waits = append(delays, max(delay, n.waited)), append(waits, n.waited)
 		}
 		s.overtaken = s.overtaken || n.waited >= time.Second
 
@@ -282,7 +313,7 @@ func (l *lagMeter) endPeriod(now time.Time) {
 		}
 	}
 
-	queued := float64(p.events) * s.delay.Seconds() / elapsed.Seconds()
+	queued := float64(p.eventMessages) * s.delay.Seconds() / elapsed.Seconds()
 	dropping := loaded && queued >= minOverflow && p.afterGap > 2*p.outOfOrder // reordering leaves gaps too
 	saturated := loaded && p.fullBatches == p.batches
 	l.late = loaded && s.delay >= lateDelay

@@ -27,7 +27,8 @@ const (
 	// busyFactor is how much longer a wait may last while the awaited message may be queued behind others.
 	busyFactor = 15
 
-	// backlogAge is the age of an arriving event which shows that the fold is catching up.
+	// backlogAge is the age of an arriving event which shows that the fold is catching up. The time for which its node
+	// may have held it is added.
 	backlogAge = 30 * time.Second
 )
 
@@ -118,8 +119,9 @@ func (m *monitor) observe(arrived []Arrived, result Result) {
 			src := nodeTenant{a.Record.Node, a.Record.Key.Tenant}
 			m.seen.events[src] = true
 			m.poller.heard(src, a.Record.DB, a.Record.Epoch)
-			if result.Stored > 0 {
-				m.seen.catchingUp = m.seen.catchingUp || a.Record.Recorded < old
+			if result.Stored > 0 && !m.seen.catchingUp && a.Record.Recorded < old {
+				state, _ := m.s.presence.get(src.node)
+				m.seen.catchingUp = a.Record.Recorded < old-state.Hold().Microseconds()
 			}
 			if result.Stored > 0 && a.resent {
 				m.seen.resent[src.node] = true

@@ -1,6 +1,7 @@
 package fold
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"runtime/debug"
@@ -70,7 +71,10 @@ func (r *requester) observe(arrived []Arrived) {
 	o.any = true
 	for i := range arrived {
 		a := &arrived[i]
-		o.traffic += 1 + int64(len(a.Payload))/record.MaxControlBytes
+		if a.startsMessage() {
+			o.traffic += 1 + int64(cmp.Or(a.frameSize, len(a.Payload)))/record.MaxControlBytes
+		}
+
 		switch {
 		case a.Err != nil:
 		case a.control != nil:

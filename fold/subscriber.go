@@ -14,6 +14,7 @@ import (
 	"postrider/internal/retry"
 )
 
+// These limits of one commit count the decoded events of a compressed message. The last message may exceed them.
 const (
 	maxBatch      = 1024
 	maxBatchBytes = 8 << 20 // total payload size; limits memory use when records are large
@@ -292,7 +293,8 @@ func (s *Subscriber) store(ctx context.Context, arrived []Arrived, r *requester)
 	return nil
 }
 
-// receiveBatch holds received messages and their pending acknowledgements.
+// receiveBatch holds received messages and their pending acknowledgements. A message with several events has an entry
+// in arrived for each, and one in acks.
 type receiveBatch struct {
 	topics  record.Topics
 	filter  *messageFilter
@@ -321,9 +323,15 @@ func (b *receiveBatch) add(m mqtt.Message) {
 	}
 	a.retained = m.Retained
 
-	b.arrived = append(b.arrived, a)
 	b.acks = append(b.acks, m.Ack)
-	b.bytes += len(m.Payload)
+	if a.events == nil {
+		b.arrived = append(b.arrived, a)
+		b.bytes += len(m.Payload)
+	}
+	for i := range a.events {
+		b.arrived = append(b.arrived, a.events[i])
+		b.bytes += len(a.events[i].Payload)
+	}
 }
 
 // fill adds the messages that have already arrived, without waiting for more. The next batch accumulates while this one

@@ -73,6 +73,9 @@ type inboundMessage struct {
 	parsed   bool
 	event    *externalEvent // nil if the payload is not a CloudEvent
 	parseErr error          // why event is nil
+
+	elements []inboundMessage // if it is a batch of events
+	batchErr error            // why such a batch cannot be read
 }
 
 // deadLetter converts an invalid message. to is its destination, as far as that is known.
@@ -116,6 +119,9 @@ func (m *inboundMessage) ruleInput(r Rule) Inbound {
 		to.Run = record.RunName(run)
 	}
 
+	if m.batchErr != nil {
+		return m.deadLetter(to, m.batchErr)
+	}
 	if !m.isEvent() {
 		return m.rawInput(to)
 	}

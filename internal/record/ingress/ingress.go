@@ -41,6 +41,9 @@ import (
 // A byte order mark and trailing NULs are ignored around a CloudEvent. Other JSON with such padding has both "text",
 // with the padding, and "json", without it.
 //
+// A rule may match the events of a fleet with another topic root. Each element of a batch on such a topic counts as a
+// message of its own. On any other topic, a zstd frame is a raw payload.
+//
 // An invalid message is never partly accepted. It becomes an Inbound with Fault set.
 type Ingress struct {
 	Topics record.Topics
@@ -103,7 +106,8 @@ func (in *Ingress) Filters() []string {
 	return append(filters, in.RuleFilters()...)
 }
 
-// Decode converts a message to inputs, one for each inbox or rule that matches its topic. The result may be empty.
+// Decode converts a message to inputs, one for each inbox or rule that matches its topic, and for each event of a batch.
+// The result may be empty.
 // Decode never fails: an invalid message yields an Inbound with Fault set. Data may be a subslice of payload, so
 // payload must not be modified while the inputs are in use.
 func (in *Ingress) Decode(topic string, payload []byte, retained bool) []Inbound {
@@ -131,7 +135,7 @@ func (in *Ingress) DecodePrefix(topic string, prefix []byte, size int, retained 
 	var list []Inbound
 	for i, r := range in.Rules {
 		if in.Applies(r, topic) && !in.repeats(i, topic) {
-			list = append(list, m.ruleInput(r))
+			list = m.appendRuleInputs(list, r)
 		}
 	}
 
