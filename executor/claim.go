@@ -31,6 +31,7 @@ type claim struct {
 	ownHead       bool
 	head          outbox.Head
 	isolated      bool          // an isolated retry after a crash
+	grouped       bool          // later steps may be computed before this one is committed
 	input         *claimedInput // nil: a step after next: continue
 	cause         cause         // from the step's input, or else from the run's last input
 	continues     int64
@@ -76,8 +77,34 @@ type claimedInput struct {
 	row int64 // inbox.id
 	agent.Input
 	atUS, dueUS, replayUS int64
+	expiresUS             int64 // 0: never
 	correlation, traceID  string
 	attributes            string // see ingress.Attributes
+}
+
+// inputColumns are the columns of table inbox that claimedInput.dest scans.
+const inputColumns = `id,
+		due_us,
+		COALESCE(expires_us, 0),
+		input_id,
+		type,
+		data,
+		source,
+		arrived_us,
+		COALESCE(correlation, ''),
+		COALESCE(trace, ''),
+		COALESCE(attributes, ''),
+		COALESCE(replay_us, 0)`
+
+func (c *claimedInput) dest() []any {
+	return []any{
+		&c.row, &c.dueUS, &c.expiresUS, &c.ID, &c.Type, (*[]byte)(&c.Data), &c.Source, &c.atUS, &c.correlation,
+		&c.traceID, &c.attributes, &c.replayUS,
+	}
+}
+
+func (c *claimedInput) expired(steadyUS int64) bool {
+	return c.expiresUS != 0 && c.expiresUS <= steadyUS
 }
 
 // forAgent returns the input as the agent receives it.
@@ -219,7 +246,7 @@ func recordClaim(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next) 
 			wake_us = NULL,
 			updated_us = ?
 		WHERE id = ?`,
-		c.token, c.step, c.inputRow(), c.alone, c.boot, c.isolated, tx.SteadyUS, tx.NowUS, c.run)
+		c.token, c.step, c.inputRow(), c.blameable(), c.boot, c.isolated, tx.SteadyUS, tx.NowUS, c.run)
 	if err != nil {
 		return nil, fmt.Errorf("claim step %d of %s: %w", c.step, c.name, err)
 	}
@@ -233,6 +260,7 @@ func nextWork(
 	ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next,
 ) (restStatus string, wakeUS any, err error) {
 	c.startedUS = tx.NowUS
+	c.grouped = c.attempt == 1 && !c.isolated && !c.cancelled && c.mayGroup != nil && c.mayGroup(c.run, c.agent)
 	if c.cancelled || next == agent.Continue {
 		return "", nil, nil // c.input and c.cause stay the same
 	}
@@ -278,27 +306,11 @@ func lastCause(ctx context.Context, tx *sqlite.Tx, checkpoint int64) (c cause, e
 func nextInput(ctx context.Context, tx *sqlite.Tx, run int64) (*claimedInput, int64, error) {
 	for {
 		in := claimedInput{}
-		var due, expires int64
-		var data []byte
-		err := tx.Get(ctx, `SELECT
-				id,
-				due_us,
-				COALESCE(expires_us, 0),
-				input_id,
-				type,
-				data,
-				source,
-				arrived_us,
-				COALESCE(correlation, ''),
-				COALESCE(trace, ''),
-				COALESCE(attributes, ''),
-				COALESCE(replay_us, 0)
+		err := tx.Get(ctx, `SELECT `+inputColumns+`
 			FROM inbox
 			WHERE run = ? AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL
 			ORDER BY due_us, id LIMIT 1`,
-			[]any{run},
-			&in.row, &due, &expires, &in.ID, &in.Type, &data, &in.Source, &in.atUS, &in.correlation, &in.traceID,
-			&in.attributes, &in.replayUS)
+			[]any{run}, in.dest()...)
 		if errors.Is(err, sql.ErrNoRows) {
 			return nil, 0, nil
 		}
@@ -306,11 +318,10 @@ func nextInput(ctx context.Context, tx *sqlite.Tx, run int64) (*claimedInput, in
 			return nil, 0, fmt.Errorf("find next input: %w", err)
 		}
 
-		if due > tx.SteadyUS {
-			return nil, due, nil
+		if in.dueUS > tx.SteadyUS {
+			return nil, in.dueUS, nil
 		}
-		if expires == 0 || expires > tx.SteadyUS {
-			in.Data, in.dueUS = data, due
+		if !in.expired(tx.SteadyUS) {
 			return &in, 0, nil
 		}
 

@@ -251,15 +251,10 @@ func (c *claim) successor(plan *stepPlan, head outbox.Head, checkpoint int64, ru
 func claimNext(
 	ctx context.Context, tx *sqlite.Tx, c, after *claim, plan *stepPlan, yield bool, maxContinue int64,
 ) (next *claim, err error) {
-	var restStatus string
 	var wakeUS any
+	restStatus := c.restStatus(after, plan, maxContinue)
 	switch {
-	case plan.next == agent.Done:
-		restStatus = "done"
-	case plan.next == agent.Fail:
-		restStatus = "failed"
-	case c.hold != "", plan.pause != "", plan.next == agent.Continue && after.continues >= maxContinue:
-		restStatus = "paused"
+	case restStatus != "":
 	case yield:
 		restStatus, wakeUS = "ready", tx.SteadyUS
 	default:
@@ -284,6 +279,19 @@ func claimNext(
 	return nil, nil
 }
 
+// restStatus returns the run's new status if c's step ends or pauses it, and otherwise "".
+func (c *claim) restStatus(after *claim, plan *stepPlan, maxContinue int64) string {
+	switch {
+	case plan.next == agent.Done:
+		return "done"
+	case plan.next == agent.Fail:
+		return "failed"
+	case c.hold != "", plan.pause != "", plan.next == agent.Continue && after.continues >= maxContinue:
+		return "paused"
+	}
+	return ""
+}
+
 // endClaim ends the claim c and records what follows in one write: restStatus, or the claim after if that is empty. Its
 // guard rejects a fenced claim.
 func endClaim(ctx context.Context, tx *sqlite.Tx, c, after *claim, restStatus string, wakeUS any) (err error) {
@@ -302,7 +310,7 @@ func endClaim(ctx context.Context, tx *sqlite.Tx, c, after *claim, restStatus st
 				last_error = NULL,
 				error_detail = NULL,
 				updated_us = ?`+guard,
-			after.step, after.inputRow(), after.alone, after.continues, tx.NowUS, c.run, c.head.Branch, c.token)
+			after.step, after.inputRow(), after.blameable(), after.continues, tx.NowUS, c.run, c.head.Branch, c.token)
 	} else {
 		n, _, err = tx.Exec(ctx, `UPDATE run SET
 				status = ?,

@@ -14,6 +14,7 @@
 //	worker.go    invokes the agent
 //	effects.go   validates what the agent returned
 //	commit.go    commits the step; or failure.go records a failed attempt
+//	group.go     commits several steps of a pure run at once, which lookahead.go computes
 //	calls.go     validates and stores its tool calls, which package runner then performs
 //	cancel.go    the step that an operator requests to cancel a run
 //	loops.go     warns of a run that keeps commanding itself

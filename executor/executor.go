@@ -92,12 +92,14 @@ type Executor struct {
 	log       *slog.Logger
 	throttle  retry.Throttle
 	loops     loopWatch
+	suspects  suspectRuns
 	m         *metrics
 
 	wakeScheduler   retry.Wake
 	wakeMaintenance retry.Wake
 	stopping        atomic.Bool               // workers release their run after the current step
 	diskLow         atomic.Bool               // likewise
+	lookaheads      atomic.Int64              // runs that are computing steps ahead of their commits
 	lastScan        atomic.Pointer[time.Time] // last successful scan for ready runs; nil: none yet
 	loop            retry.Heartbeat           // also beats when a scan fails
 

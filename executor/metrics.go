@@ -19,6 +19,7 @@ type metrics struct {
 	refused  prometheus.Gauge
 	expired  prometheus.Counter
 
+	discarded         prometheus.Counter
 	duplicateCommands prometheus.CounterFunc
 
 	committed atomic.Int64
@@ -47,6 +48,10 @@ func newMetrics(reg prometheus.Registerer, store *sqlite.Store, agents map[strin
 			Name: "postrider_runs_expired_total",
 			Help: "Finished and idle runs that retention has deleted.",
 		}),
+		discarded: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "postrider_steps_discarded_total",
+			Help: "Steps of pure agents that were computed ahead, and then not committed.",
+		}),
 		duplicateCommands: prometheus.NewCounterFunc(prometheus.CounterOpts{
 			Name: "postrider_commands_duplicate_total",
 			Help: "Commands that were dropped because their sender had already used the ID.",
@@ -59,7 +64,7 @@ func newMetrics(reg prometheus.Registerer, store *sqlite.Store, agents map[strin
 		}
 	}
 	if reg != nil {
-		reg.MustRegister(m.steps, m.duration, m.refused, m.expired, m.duplicateCommands,
+		reg.MustRegister(m.steps, m.duration, m.refused, m.expired, m.discarded, m.duplicateCommands,
 			skipCounter(store, "max_age", inbox.SkippedOld), skipCounter(store, "latest", inbox.SkippedSuperseded))
 	}
 

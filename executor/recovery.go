@@ -24,6 +24,8 @@ import (
 //   - Isolation must not become an outage. No retry starts later than Options.Alone after startup, and normal
 //     scheduling resumes if one takes longer than that. The least recently isolated run goes first, so repeated crashes
 //     reach them all.
+//   - The claim of a pure run stands for all steps of its lookahead, so it never counts as alone. After a crash, the run
+//     takes single steps until it has passed those, and the rules above find the cause.
 //
 // A clean shutdown never counts. An external kill (kill -9, the OOM killer) counts if a step was alone in flight; the
 // step's success then resets its attempts.
@@ -33,16 +35,65 @@ type claimInfo struct {
 	alone bool   // no other step was in flight in this process
 	boot  string // boot ID of the machine
 
-	restore inbox.Restore
-	skip    *inbox.SkipRules
+	restore  inbox.Restore
+	skip     *inbox.SkipRules
+	mayGroup func(run int64, agent string) bool // nil: never
 }
+
+// blameable reports whether a crash during the claim can only be the fault of its own step.
+func (c *claim) blameable() bool { return c.alone && !c.grouped }
 
 // claimInfo returns the boot ID and whether the caller's step is the only one in flight. An active worker calls it
 // inside the claiming transaction.
 func (e *Executor) claimInfo() claimInfo {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return claimInfo{alone: len(e.active) <= 1 && !e.stopping.Load(), boot: e.boot, restore: e.restore, skip: e.skip}
+
+	return claimInfo{
+		alone:    len(e.active) <= 1 && !e.stopping.Load(),
+		boot:     e.boot,
+		restore:  e.restore,
+		skip:     e.skip,
+		mayGroup: e.mayGroup,
+	}
+}
+
+func (e *Executor) mayGroup(run int64, agent string) bool {
+	return e.isPure(agent) && !e.suspects.has(run)
+}
+
+// suspectRuns holds the runs that were in flight at the last crash, until they have taken as many steps as a lookahead
+// can have. The zero value is ready, and it is safe for concurrent use.
+type suspectRuns struct {
+	mu        sync.Mutex
+	stepsLeft map[int64]int
+}
+
+func (s *suspectRuns) set(runs []int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	s.stepsLeft = map[int64]int{}
+	for _, run := range runs {
+		s.stepsLeft[run] = maxAheadSteps
+	}
+}
+
+func (s *suspectRuns) has(run int64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.stepsLeft[run] > 0
+}
+
+func (s *suspectRuns) countStep(run int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	if s.stepsLeft[run] > 1 {
+		s.stepsLeft[run]--
+	} else {
+		delete(s.stepsLeft, run)
+	}
 }
 
 // markCleanShutdown clears the alone flag of the steps in flight, so that a kill during shutdown does not count against
@@ -79,7 +130,7 @@ func (e *Executor) recoverClaims(ctx context.Context) error {
 
 	var suspect *claim
 	var f failure
-	var retries int64
+	var retries []int64
 	err = e.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
 		if err := e.register(ctx, tx); err != nil {
 			return err
@@ -105,7 +156,8 @@ func (e *Executor) recoverClaims(ctx context.Context) error {
 		return err
 	}
 
-	e.isolation = isolation{active: retries > 0, started: time.Now()}
+	e.suspects.set(retries)
+	e.isolation = isolation{active: len(retries) > 0, started: time.Now()}
 	if suspect != nil {
 		e.m.steps.WithLabelValues(suspect.agent, f.status).Inc()
 		e.logFailure(ctx, suspect, errCrashed, f)
@@ -113,8 +165,8 @@ func (e *Executor) recoverClaims(ctx context.Context) error {
 			e.o.Notify()
 		}
 	}
-	if retries > 0 {
-		e.log.Info("unclean shutdown; retrying interrupted steps one at a time", "runs", retries)
+	if len(retries) > 0 {
+		e.log.Info("unclean shutdown; retrying interrupted steps one at a time", "runs", len(retries))
 	}
 
 	return nil
@@ -137,22 +189,18 @@ func failCrashedStep(ctx context.Context, tx *sqlite.Tx, suspect *claim, f failu
 	return nil
 }
 
-// takeOverClaims releases the claims from other boots, and queues the rest for isolated retries. It returns their
-// number.
-func takeOverClaims(ctx context.Context, tx *sqlite.Tx, boot string) (retries int64, err error) {
+// takeOverClaims releases the claims from other boots, and queues the rest for isolated retries. It returns their runs.
+func takeOverClaims(ctx context.Context, tx *sqlite.Tx, boot string) (retries []int64, err error) {
 	_, _, err = tx.Exec(ctx, `UPDATE run SET status = 'ready', wake_us = ?2, updated_us = ?3
 		WHERE status = 'running' AND claim_boot IS NOT ?1`,
 		boot, tx.SteadyUS, tx.NowUS)
 	if err != nil {
-		return 0, fmt.Errorf("release claims from a previous boot: %w", err)
+		return nil, fmt.Errorf("release claims from a previous boot: %w", err)
 	}
 
 	// A new claim token fences any worker that still has the old one.
-	retries, _, err = tx.Exec(ctx, "UPDATE run SET claim = claim + 1, claim_alone = NULL WHERE status = 'running'")
-	if err != nil {
-		return 0, fmt.Errorf("queue runs for isolated retries: %w", err)
-	}
-	return retries, nil
+	return sqlite.RowIDs(ctx, tx, "queue runs for isolated retries",
+		"UPDATE run SET claim = claim + 1, claim_alone = NULL WHERE status = 'running' RETURNING id")
 }
 
 // crashSuspect returns the claim that a previous process of this boot left in flight, if it was the only one and was

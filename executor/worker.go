@@ -101,39 +101,90 @@ func (e *Executor) releaseRun(ctx context.Context, run int64) {
 	}
 }
 
-// step invokes the agent and commits its effects or its failure. It returns the claim on the run's next step, if any.
+// attempt is one invocation of an agent, and its validated result.
+type attempt struct {
+	claim *claim
+	begin time.Time // zero if the agent was not invoked
+	plan  *stepPlan // nil unless the agent returned valid effects
+	err   error
+	last  bool // of a lookahead
+}
+
+// step invokes the agent and commits its effects or its failure. For a pure agent, it may commit further steps too. It
+// returns the claim on the run's next step, if any.
 func (e *Executor) step(ctx context.Context, c *claim, w *worker) (*claim, error) {
+	a := &attempt{claim: c}
+
 	w.claim.Store(c.token)
+	e.compute(ctx, a, w, func() {
+		_, _ = e.finishStep(ctx, w, a) // if this write fails, the worker releases the run
+	})
+	w.claim.Store(0)
+
+	if c.grouped {
+		if l := e.startLookahead(ctx, a, w); l != nil {
+			return e.commitGroups(ctx, c, w, l)
+		}
+	}
+	return e.finishStep(ctx, w, a)
+}
+
+// compute invokes the agent for a's claim as soon as it has a free slot, and stores the result in a. If the agent ends
+// the goroutine, compute does not return, but calls onGoexit.
+func (e *Executor) compute(ctx context.Context, a *attempt, w *worker, onGoexit func()) {
+	c := a.claim
 	if c.input != nil {
 		w.pool.inputSize.Store(int64(len(c.input.Data)))
 	}
 
-	var begin time.Time
-	var effects agent.Effects
-	var stepErr error
 	inAgent := false
 	defer func() {
-		if inAgent { // the goroutine is exiting; if this write fails, the worker releases the run
-			_, _ = e.finishStep(ctx, c, w, begin, effects, errors.New("the agent called runtime.Goexit"))
+		if inAgent {
+			a.err = errors.New("the agent called runtime.Goexit")
+			onGoexit()
 		}
 	}()
 
+	var effects agent.Effects
 	w.pool.withSlot(ctx, func(waited bool) {
 		if waited && e.holdsSteps(w.pool) {
 			return
 		}
-		begin, inAgent = time.Now(), true
-		effects, stepErr = e.invoke(ctx, c, begin)
+		a.begin, inAgent = time.Now(), true
+		effects, a.err = e.invoke(ctx, c, a.begin)
 		inAgent = false
 	})
-	w.claim.Store(0)
 
-	if begin.IsZero() { // the agent was not invoked, so no attempt counts
-		return nil, e.store.Write(context.WithoutCancel(ctx), func(ctx context.Context, tx *sqlite.Tx) error {
-			return releaseClaim(ctx, tx, c)
-		})
+	if !a.begin.IsZero() && a.err == nil {
+		a.plan, a.err = e.planStep(ctx, c, effects)
 	}
-	return e.finishStep(ctx, c, w, begin, effects, stepErr)
+}
+
+// planStep validates the effects of a step, and encodes its state.
+func (e *Executor) planStep(ctx context.Context, c *claim, effects agent.Effects) (*stepPlan, error) {
+	pl := planner{
+		node:      e.node,
+		routes:    e.o.Routes,
+		topics:    e.o.Topics,
+		maxRecord: e.o.MaxRecord,
+		hosted:    e.hosted,
+		runner:    e.o.Calls,
+		olderCopy: e.olderCopy,
+	}
+
+	plan, err := pl.plan(c, effects, e.store.NowUS(), e.store.SteadyUS())
+	if err != nil {
+		return nil, invalidEffects(c, err)
+	}
+
+	if plan.encoded, err = e.encode(context.WithoutCancel(ctx), c, plan.state); err != nil {
+		e.stepLog(c).Warn("cannot read the base state; storing the full state", "err", err)
+	}
+	return plan, nil
+}
+
+func invalidEffects(c *claim, cause error) error {
+	return fmt.Errorf("agent %s, step %d of %s/%s: invalid effects: %w", c.agent, c.step, c.tenant, c.name, cause)
 }
 
 // holdsSteps reports whether a shutdown, a full disk or an outage keeps the pool's workers from taking another step.
@@ -141,18 +192,28 @@ func (e *Executor) holdsSteps(p *pool) bool {
 	return e.stopping.Load() || e.diskLow.Load() || p.outage.current() != ""
 }
 
-// finishStep commits the result of an attempt that started at begin.
-func (e *Executor) finishStep(
-	ctx context.Context, c *claim, w *worker, begin time.Time, effects agent.Effects, stepErr error,
-) (*claim, error) {
+// mustYield reports whether a worker must release its run instead of claiming another step.
+func (e *Executor) mustYield(w *worker) bool {
+	return w.isolated || w.pool.saturated.Load() || e.holdsSteps(w.pool)
+}
+
+// finishStep commits the result of an attempt.
+func (e *Executor) finishStep(ctx context.Context, w *worker, a *attempt) (*claim, error) {
+	c, stepErr := a.claim, a.err
+
 	// The commit is not cancelled with the step: it is short, and its outcome counts.
 	commit := context.WithoutCancel(ctx)
+	release := func(ctx context.Context, tx *sqlite.Tx) error { return releaseClaim(ctx, tx, c) }
+	if a.begin.IsZero() { // no attempt counts
+		return nil, e.store.Write(commit, release)
+	}
+
 	outageDelay, isOutage := e.observeOutage(ctx, c, w, stepErr)
 
 	var next *claim
 	var err error
 	if stepErr == nil {
-		next, stepErr, err = e.commitEffects(ctx, c, w, effects)
+		next, stepErr, err = e.commitPlan(ctx, c, w, a.plan)
 	}
 
 	outcome := "ok"
@@ -160,7 +221,7 @@ func (e *Executor) finishStep(
 	case stepErr == nil:
 	case errors.Is(context.Cause(ctx), errStopped):
 		outcome = "stopped"
-		err = e.store.Write(commit, func(ctx context.Context, tx *sqlite.Tx) error { return releaseClaim(ctx, tx, c) })
+		err = e.store.Write(commit, release)
 	case errors.Is(context.Cause(ctx), errRewound):
 		err = history.ErrFenced
 	case isOutage:
@@ -182,48 +243,29 @@ func (e *Executor) finishStep(
 	} else if err != nil {
 		outcome = "error"
 	}
-	if outcome == "ok" {
-		e.m.committed.Add(1)
-	}
-	e.m.steps.WithLabelValues(c.agent, outcome).Inc()
-	e.m.duration.Observe(time.Since(begin).Seconds())
+	e.countAttempt(a, outcome)
 	return next, err
 }
 
-// commitEffects validates and commits the effects of a step. If they are invalid, nothing has changed and the attempt
-// fails. err is an error of the store.
-func (e *Executor) commitEffects(
-	ctx context.Context, c *claim, w *worker, effects agent.Effects,
+// countAttempt records the outcome of an attempt.
+func (e *Executor) countAttempt(a *attempt, outcome string) {
+	if outcome == "ok" {
+		e.m.committed.Add(1)
+		e.suspects.countStep(a.claim.run)
+	}
+	e.m.steps.WithLabelValues(a.claim.agent, outcome).Inc()
+	e.m.duration.Observe(time.Since(a.begin).Seconds())
+}
+
+// commitPlan commits a single step. If its effects turn out to be invalid, nothing has changed and the attempt fails. err
+// is an error of the store.
+func (e *Executor) commitPlan(
+	ctx context.Context, c *claim, w *worker, plan *stepPlan,
 ) (next *claim, invalid, err error) {
-	reject := func(cause error) (*claim, error, error) {
-		return nil, fmt.Errorf("agent %s, step %d of %s/%s: invalid effects: %w",
-			c.agent, c.step, c.tenant, c.name, cause), nil
-	}
-
-	pl := planner{
-		node:      e.node,
-		routes:    e.o.Routes,
-		topics:    e.o.Topics,
-		maxRecord: e.o.MaxRecord,
-		hosted:    e.hosted,
-		runner:    e.o.Calls,
-		olderCopy: e.olderCopy,
-	}
-
-	plan, err := pl.plan(c, effects, e.store.NowUS(), e.store.SteadyUS())
-	if err != nil {
-		return reject(err)
-	}
-
 	commit := context.WithoutCancel(ctx)
-	if plan.encoded, err = e.encode(commit, c, plan.state); err != nil {
-		e.stepLog(c).Warn("cannot read the base state; storing the full state", "err", err)
-	}
-
 	err = e.store.Write(commit, func(tctx context.Context, tx *sqlite.Tx) (err error) {
 		c.claimInfo = e.claimInfo()
-		yield := w.isolated || w.pool.saturated.Load() || e.holdsSteps(w.pool) || ctx.Err() != nil
-		next, err = commitStep(tctx, tx, c, plan, yield, e.o.MaxContinue)
+		next, err = commitStep(tctx, tx, c, plan, e.mustYield(w) || ctx.Err() != nil, e.o.MaxContinue)
 		return err
 	})
 	if open, ok := errors.AsType[*unfinishedCallsError](err); ok {
@@ -232,19 +274,20 @@ func (e *Executor) commitEffects(
 				return yieldToResults(ctx, tx, c)
 			})
 		}
-		return reject(err)
+		return nil, invalidEffects(c, err), nil
 	}
 	if err != nil {
 		return nil, nil, err
 	}
 
 	e.announceCommit(c, plan)
-	e.warnOfLoop(c, plan)
 	return next, nil, nil
 }
 
 // announceCommit wakes the relay, the scheduler and the call runner if a committed step has work for them.
 func (e *Executor) announceCommit(c *claim, plan *stepPlan) {
+	e.warnOfLoop(c, plan)
+
 	callsChanged := len(plan.calls)+len(plan.cancelCalls) > 0 || c.cancelled
 
 	// A local command may start a run, which appends a record.

@@ -120,6 +120,18 @@ func (s *Encoded) BasesWith(checkpoint, step int64) []Base {
 	return append(slices.Clip(s.bases), Base{checkpoint, step, int64(s.Size)}) // clipped: the unit may run again
 }
 
+// Uncommitted stands for the ID of a checkpoint that is not stored yet.
+const Uncommitted = 0
+
+// NeedsUncommitted reports whether EncodeState may have to read an Uncommitted base for a step, which it cannot.
+func NeedsUncommitted(step int64, previousBases []Base) bool {
+	bases := basesOf(previousBases, step)
+	return len(bases) < len(previousBases) && bases[len(bases)-1].ID == Uncommitted
+}
+
+// Rebase replaces the Uncommitted bases of s. previousBases is the argument of EncodeState, with the IDs as stored.
+func (s *Encoded) Rebase(previousBases []Base) { s.bases = previousBases[:len(s.bases)] }
+
 // EncodeState chooses how to store the state after a step. A nil state means unchanged. An error means that the base
 // could not be read; the result is then a full state and can still be stored.
 func EncodeState(

@@ -1,0 +1,143 @@
+package executor
+
+import (
+	"context"
+	"errors"
+	"reflect"
+	"slices"
+	"time"
+
+	"postrider/internal/sqlite"
+)
+
+// The steps of a pure agent have no side effects of their own, so they can be computed before their predecessors are
+// durable, and be thrown away. A lookahead computes them while the worker commits, and each commit takes those that are
+// ready by then, so no step waits for a later one. The steps of one commit are a group.
+//
+// A group is a series of calls of commitStep. Each call returns the run's real next claim, and the next step counts only
+// if it was computed for that claim. So the history is one that single steps could have produced, and every fence works as
+// before. TestPureHistoryEqualsOrdinaryHistory checks that.
+
+// Limits of the groups in one transaction. All runs share them, because all other writes wait for that transaction. A
+// group always has at least one step.
+const (
+	maxGroupSteps = 64
+	maxGroupBytes = 256 << 10             // states as stored, and effects
+	maxGroupTime  = 10 * time.Millisecond // of the writer, without the fsync
+)
+
+// isPure reports whether the options or the agent itself declare that its steps have no side effects of their own.
+func (e *Executor) isPure(name string) bool {
+	if slices.Contains(e.o.Pure, name) {
+		return true
+	}
+
+	a, ok := e.agents[name].(interface{ Pure() bool })
+	return ok && a.Pure()
+}
+
+// groupShares returns the number of runs that share the limits.
+func (e *Executor) groupShares() int64 { return max(e.lookaheads.Load(), 1) }
+
+// commitGroups commits the steps of a lookahead, starting with that of the claim c, and then stops it. It returns the
+// claim on the run's next step, if any.
+func (e *Executor) commitGroups(ctx context.Context, c *claim, w *worker, l *lookahead) (*claim, error) {
+	defer l.stop()
+
+	for limit := maxGroupSteps; c != nil; {
+		w.claim.Store(c.token)
+		first := l.await()
+		w.claim.Store(0)
+
+		if first == nil || !c.matches(first.claim) {
+			return c, nil
+		}
+		if first.plan == nil || limit == 0 {
+			return e.finishStep(ctx, w, c.adopt(l.pop()))
+		}
+
+		var g group
+		err := e.store.Write(context.WithoutCancel(ctx), func(tctx context.Context, tx *sqlite.Tx) error {
+			g = e.commitGroup(tctx, tx, c, l, limit, ctx.Err() != nil)
+			return g.err
+		})
+		switch {
+		case g.err != nil && errors.Is(err, g.err):
+			// Commit the predecessors of the step that failed. It then comes first, and fails as a single step does.
+			limit = len(g.steps)
+			continue
+		case err != nil:
+			e.countAttempt(l.pop(), "error")
+			return nil, err
+		}
+
+		for _, a := range g.steps {
+			l.pop()
+			e.announceCommit(a.claim, a.plan)
+			e.countAttempt(a, "ok")
+		}
+		c, limit = g.next, maxGroupSteps
+	}
+	return nil, nil
+}
+
+// group is the result of commitGroup.
+type group struct {
+	steps []*attempt // with their real claims
+	next  *claim     // on the step after them; nil if the run rests
+	err   error      // of the step after them, which has spoilt the transaction
+}
+
+// commitGroup commits up to limit of the steps that the lookahead has ready. c is the claim on the first of them. If the
+// worker has been cancelled, it releases the run after one step.
+func (e *Executor) commitGroup(
+	ctx context.Context, tx *sqlite.Tx, c *claim, l *lookahead, limit int, cancelled bool,
+) group {
+	g := group{next: c}
+	info := e.claimInfo()
+	shares := int(e.groupShares())
+	deadlineUS := e.store.SteadyUS() + maxGroupTime.Microseconds()/int64(shares)
+
+	for size := 0; g.next != nil && len(g.steps) < limit; {
+		a := l.peek(len(g.steps))
+		if a == nil || a.plan == nil || !g.next.matches(a.claim) {
+			break
+		}
+		if len(g.steps) > 0 && a.plan.occurred > tx.NowUS { // its timers would count from before the step
+			break
+		}
+
+		a = g.next.adopt(a)
+		a.claim.claimInfo = info
+		yield := cancelled || a.last && e.mustYield(l.w)
+		if g.next, g.err = commitStep(ctx, tx, a.claim, a.plan, yield, e.o.MaxContinue); g.err != nil {
+			break
+		}
+		g.steps = append(g.steps, a)
+
+		size += len(a.plan.encoded.Bytes) + a.plan.dataSize()
+		if len(g.steps)*shares >= maxGroupSteps || size*shares >= maxGroupBytes || e.store.SteadyUS() >= deadlineUS {
+			break
+		}
+	}
+	return g
+}
+
+// matches reports whether a step that was computed for the claim assumed is also the step of c. The caller has committed
+// all steps that led to assumed, so only the input and what follows from it can differ.
+func (c *claim) matches(assumed *claim) bool {
+	return c == assumed || c.grouped && c.cause == assumed.cause && reflect.DeepEqual(c.input, assumed.input)
+}
+
+// adopt returns a copy of a with the claim c, which must match its own.
+func (c *claim) adopt(a *attempt) *attempt {
+	if c == a.claim {
+		return a
+	}
+
+	c.startedUS, c.nowUS = a.claim.startedUS, a.claim.nowUS
+	if a.plan != nil {
+		a.plan.encoded.Rebase(c.bases)
+	}
+	return &attempt{claim: c, begin: a.begin, plan: a.plan, err: a.err, last: a.last}
+}
