@@ -42,6 +42,7 @@ func TestBadOptionIsNamedAndCreatesNothing(t *testing.T) {
 		"Agents: at least one":            func(o *Options) { o.Agents = nil },
 		"Agents: agent b is nil":          func(o *Options) { o.Agents["b"] = nil },
 		`Agents: "a/b"`:                   func(o *Options) { o.Agents["a/b"] = o.Agents["a"] },
+		`Pure: agent "b" is not hosted`:   func(o *Options) { o.Pure = []string{"a", "b"} },
 		"Routes: b=n1 names this node":    func(o *Options) { o.Routes = map[string]Route{"b": {Node: "n1"}} },
 		"Routes: agent b: node name":      func(o *Options) { o.Routes = map[string]Route{"b": {}} },
 		"PublicURL: must start with http": func(o *Options) { o.PublicURL = "edge-1:8420" },

@@ -41,11 +41,25 @@ func (n *Node) Run(ctx context.Context) error {
 
 	n.o.Logger.Info("node runs", "node", n.Name(), "db", n.db.path,
 		"agents", strings.Join(slices.Sorted(maps.Keys(n.o.Agents)), ","), "http", cmp.Or(n.HTTPAddr(), "off"))
+	n.o.logPureAgents()
 	n.http.logConsole(n.o.Logger)
 	n.o.warnOfBacklogLimit(n.o.Limits.MaxBacklog)
 	n.o.warnOfRuleMistakes()
 	n.o.warnOfIneffectiveSkips()
 	return n.supervise(ctx)
+}
+
+func (o *Options) logPureAgents() {
+	var names []string
+	for _, name := range slices.Sorted(maps.Keys(o.Agents)) {
+		if a, ok := o.Agents[name].(interface{ Pure() bool }); ok && a.Pure() || slices.Contains(o.Pure, name) {
+			names = append(names, name)
+		}
+	}
+
+	if len(names) > 0 {
+		o.Logger.Info("steps of pure agents may share a commit", "agents", strings.Join(names, ","))
+	}
 }
 
 // supervise runs each part as an actor. When one returns, the group stops the others. The relay restarts its own

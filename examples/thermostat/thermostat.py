@@ -17,7 +17,7 @@ class Report:
     local_temperature: Optional[float] = None
 
 
-@app.agent
+@app.agent(pure=True)  # its handlers act only through ctx
 class Thermostat:
     """Each valve has its own run."""
 

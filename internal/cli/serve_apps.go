@@ -41,6 +41,7 @@ func (a *app) serveApps(ctx context.Context, f serveFlags) (err error) {
 		Tools:       f.tools,
 		OtherAgents: cmdkit.SpecNames(f.agentSpecs),
 		OtherTools:  cmdkit.SpecNames(f.tools.Specs),
+		Pure:        f.Pure,
 	})
 	if err != nil {
 		return err

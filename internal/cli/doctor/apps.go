@@ -46,6 +46,9 @@ func describeApp(d Options, name string, declared *app.Declaration, allTools []s
 
 	for _, a := range declared.Agents {
 		detail := strings.TrimSpace(a.Kind + " of " + name + "; no input was sent")
+		if a.Pure {
+			detail = "pure " + detail
+		}
 		found = append(found, Finding{"agent " + a.Name, StateOK, detail, ""})
 	}
 

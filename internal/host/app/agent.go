@@ -40,6 +40,15 @@ func (h hostedAgent) check(ctx context.Context) error {
 	return nil
 }
 
+// Pure reports whether the app declares the agent pure. It is false while steps may reach code that is newer than the
+// declaration, because that code may have side effects.
+func (h hostedAgent) Pure() bool {
+	a := h.app
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.current.agent(h.name).Pure && a.current.version >= a.wanted && len(a.loading) == 0
+}
+
 // Kind returns "exec", because an app's agents speak the same protocol.
 func (h hostedAgent) Kind() string { return h.app.pool.Kind() }
 

@@ -18,6 +18,8 @@ import (
 // protocolVersion is the version of the declarations that this node understands.
 const protocolVersion = 1
 
+var errPureWorkflow = errors.New("a workflow cannot be pure, because its steps execute the functions of ctx.run")
+
 // Declaration is what one process of an app has declared. It does not change.
 type Declaration struct {
 	Layout
@@ -36,7 +38,11 @@ type Layout struct {
 type Agent struct {
 	Name string
 	Kind string // workflow or handler
+	Pure bool   // may change while the node runs
 }
+
+// IsWorkflow reports whether the agent's steps may execute functions with side effects, for ctx.run.
+func (a Agent) IsWorkflow() bool { return a.Kind == "workflow" }
 
 // Schedule is a declared schedule.
 type Schedule struct{ Spec, Agent, Run string }
@@ -57,8 +63,14 @@ func (d *Declaration) tool(name string) *Tool {
 }
 
 // HasAgent reports whether the layout has an agent of that name.
-func (l Layout) HasAgent(name string) bool {
-	return slices.ContainsFunc(l.Agents, func(a Agent) bool { return a.Name == name })
+func (l Layout) HasAgent(name string) bool { return l.agent(name).Name != "" }
+
+// agent returns the agent of that name, or the zero value.
+func (l Layout) agent(name string) Agent {
+	if i := slices.IndexFunc(l.Agents, func(a Agent) bool { return a.Name == name }); i >= 0 {
+		return l.Agents[i]
+	}
+	return Agent{}
 }
 
 // Changes describes how next differs from l. It returns "" if a node that hosts l needs no restart for next.
@@ -127,6 +139,9 @@ func (l *Layout) checkAgents() error {
 		}
 		if i > 0 && a.Name == l.Agents[i-1].Name {
 			return fmt.Errorf("agent %s is declared twice", a.Name)
+		}
+		if a.Pure && a.IsWorkflow() {
+			return fmt.Errorf("agent %s is declared pure, but %w", a.Name, errPureWorkflow)
 		}
 	}
 	return nil

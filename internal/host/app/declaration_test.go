@@ -21,6 +21,26 @@ func TestDeclarationNeedsAKnownVersion(t *testing.T) {
 	}
 }
 
+func TestAgentIsNotPureWhileItsDeclarationMayBeOutdated(t *testing.T) {
+	t.Parallel()
+	declared := &Declaration{Layout: Layout{Agents: []Agent{{Name: "light", Pure: true}}}}
+	a := &App{loading: make(chan struct{}, 1), current: generation{Declaration: declared}}
+	light := hostedAgent{a, "light"}
+
+	var whileLoading bool
+	if err := a.whileLoading(t.Context(), func() error { whileLoading = light.Pure(); return nil }); err != nil {
+		t.Fatal(err)
+	}
+	if whileLoading || !light.Pure() {
+		t.Errorf("pure during a reload: %t, and after it: %t", whileLoading, light.Pure())
+	}
+
+	a.wanted++
+	if light.Pure() {
+		t.Error("the agent is pure after newer code has taken a step")
+	}
+}
+
 func FuzzParseDeclaration(f *testing.F) {
 	f.Add(`{"version":1,"agents":[{"name":"a"}],"subscriptions":[{"filter":"x/+","agent":"a","run":"{1}"}],
 		"schedules":[{"spec":"@every 1m","agent":"a","run":"r"}]}`, `{"name":"pay","_meta":{"postrider/approve":true}}`)

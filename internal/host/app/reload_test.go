@@ -2,6 +2,7 @@ package app_test
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"syscall"
 	"testing"
@@ -27,6 +28,28 @@ func TestAgentsShareTheirProcesses(t *testing.T) {
 	h.awaitExit(h.toolPID()) // it has no tools
 	if n := h.log.Count("agent process started"); n != 1 {
 		t.Errorf("%d agent processes have started, want 1", n)
+	}
+}
+
+func TestPureFollowsEdits(t *testing.T) {
+	t.Parallel()
+	for _, dev := range []bool{false, true} {
+		h := start(t, source("v0"), settings{dev: dev})
+		agents := h.set.Plan().Agents
+		isPure := func(name string) bool { return agents[name].(interface{ Pure() bool }).Pure() }
+
+		for _, want := range []bool{true, false} {
+			h.write("app.json", fmt.Sprintf(`{"agents":[{"name":"clerk","pure":%t},{"name":"guard"}]}`, want))
+			if !dev {
+				h.mustReload()
+			}
+			testkit.Eventually(t, "the declaration applies", func() bool {
+				return h.set.Apps[0].Declaration().Agents[0].Pure == want && isPure("clerk") == want
+			})
+			if changes := h.set.Changes(); isPure("guard") || changes != "" {
+				t.Errorf("the edit has made another agent pure, or needs a restart for %q", changes)
+			}
+		}
 	}
 }
 

@@ -30,6 +30,8 @@ type Options struct {
 	// The names that the node has from other flags.
 	OtherAgents, OtherTools []string
 
+	Pure []string // the agents that a flag declares pure; none of them may be a workflow
+
 	IdleTimeout time.Duration // for a starting program that neither answers nor computes; 0: 10 s
 }
 
@@ -84,7 +86,8 @@ func (s *Set) install(a *App, next generation) error {
 	return err
 }
 
-// checkNames returns an error if d, which a has declared, uses a name that belongs to a flag or to another app.
+// checkNames returns an error if d, which a has declared, uses a name that belongs to a flag or to another app, or
+// if a flag does not fit the agent that it names.
 func (s *Set) checkNames(a *App, d *Declaration) error {
 	for _, name := range s.o.OtherAgents {
 		if d.HasAgent(name) {
@@ -94,6 +97,11 @@ func (s *Set) checkNames(a *App, d *Declaration) error {
 	for _, name := range s.o.OtherTools {
 		if d.tool(name) != nil {
 			return fmt.Errorf("its tool %s is also given with --tool; rename one of them", name)
+		}
+	}
+	for _, name := range s.o.Pure {
+		if d.agent(name).IsWorkflow() {
+			return fmt.Errorf("its agent %s is given with --pure, but %w", name, errPureWorkflow)
 		}
 	}
 
@@ -134,7 +142,7 @@ func (s *Set) Plan() *Plan {
 
 		for _, declared := range g.Agents {
 			p.Agents[declared.Name] = hostedAgent{a, declared.Name}
-			if declared.Kind == "workflow" {
+			if declared.IsWorkflow() {
 				p.Workflows = append(p.Workflows, declared.Name)
 			}
 		}

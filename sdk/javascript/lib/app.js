@@ -96,16 +96,24 @@ export class App {
    */
   workflow(name, ...rest) {
     const [given, fn] = rest.length > 1 ? rest : [undefined, rest[0]];
-    const validator = optionalValidator(`the second argument for the workflow ${checkName("workflow", name)}`, given);
+    checkName("workflow", name);
+    if (rest.some((argument) => argument?.pure === true)) {
+      throw new TypeError(`the workflow ${name} cannot be pure, because its steps execute the functions of ctx.run`);
+    }
+
+    const validator = optionalValidator(`the second argument for the workflow ${name}`, given);
     this.#program.add(new WorkflowAgent(name, validator, fn, this.#program.tools));
   }
 
   /**
    * Declares an agent, whose method on adds handlers. The state is an object with the values for a new run, or a validator
    * with defaults. migrate can convert the stored state before each step.
+   *
+   * pure declares that the handlers act only through ctx and the state. The node then commits several steps of a run at
+   * once, and may discard a step and compute it again.
    * @template {object} [S={}]
    * @param {string} name
-   * @param {{ state?: S, migrate?: (old: any) => unknown }} [options]
+   * @param {{ state?: S, migrate?: (old: any) => unknown, pure?: boolean }} [options]
    * @returns {Agent<S extends Validator<infer T> ? T : S>}
    */
   agent(name, options = {}) {

@@ -190,12 +190,16 @@ export class HandlerAgent {
 
   /**
    * @param {string} name
-   * @param {{ state?: unknown, migrate?: (old: any) => unknown }} options
+   * @param {{ state?: unknown, migrate?: (old: any) => unknown, pure?: boolean }} options
    * @param {Tools} tools
    */
   constructor(name, options, tools) {
-    const { state = {}, migrate } = checkOptions(`the agent ${name}`, options, ["state", "migrate"]);
+    const known = ["state", "migrate", "pure"];
+    const { state = {}, migrate, pure = false } = checkOptions(`the agent ${name}`, options, known);
+    if (typeof pure !== "boolean") throw new TypeError(`the option pure of the agent ${name} must be true or false`);
+
     this.name = name;
+    this.pure = pure;
     this.#state = new State(name, state, migrate);
     this.#tools = tools;
   }

@@ -84,7 +84,7 @@ class Server {
 
     const app = {
       version: 1,
-      agents: [...program.agents.values()].map(({ name, kind }) => ({ name, kind })),
+      agents: [...program.agents.values()].map(({ name, kind, pure }) => ({ name, kind, pure })),
       subscriptions: program.rules("topic").map(({ rule, agent, run }) => ({ filter: rule, agent, run })),
       schedules: program.rules("schedule").map(({ rule, agent, run }) => ({ spec: rule, agent, run })),
       files: loadedFiles(),

@@ -23,6 +23,7 @@ class Untraced extends Stuck {}
 
 export class WorkflowAgent {
   kind = "workflow";
+  pure = false;
   declaration = new Error();
 
   /**

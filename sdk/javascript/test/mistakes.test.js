@@ -182,3 +182,10 @@ test("main takes a CommonJS module", (t) => {
   assert.equal(run("importer.cjs").status, 0);
   assert.throws(() => new App().main({}), /takes import.meta, or module/);
 });
+
+test("pure is a boolean, and only for handlers", () => {
+  const app = new App();
+  assert.throws(() => app.agent("a", { pure: "no" }), /pure of the agent a must be true or false/);
+  assert.throws(() => app.workflow("w", { pure: true }, async () => {}), /the workflow w cannot be pure/);
+  assert.throws(() => app.workflow("w", async () => {}, { pure: true }), /the workflow w cannot be pure/);
+});

@@ -37,7 +37,7 @@ app.tool("noise", () => {
   execSync("echo from a child; cat", { stdio: "inherit" });
 });
 
-app.agent("light").on([{ topic: "hall/+", run: "{1}" }, { schedule: "@every 1s" }], () => {});
+app.agent("light", { pure: true }).on([{ topic: "hall/+", run: "{1}" }, { schedule: "@every 1s" }], () => {});
 app.workflow("chatty", async (ctx) => {
   console.log("first");
   process.stdout.write("second\\n");
@@ -108,8 +108,8 @@ test("declarations", async (t) => {
   assert.deepEqual(result._meta["postrider/app"], {
     version: 1,
     agents: [
-      { name: "light", kind: "handler" },
-      { name: "chatty", kind: "workflow" },
+      { name: "light", kind: "handler", pure: true },
+      { name: "chatty", kind: "workflow", pure: false },
     ],
     subscriptions: [{ filter: "hall/+", agent: "light", run: "{1}" }],
     schedules: [{ spec: "@every 1s", agent: "light", run: "light" }],

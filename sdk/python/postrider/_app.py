@@ -52,8 +52,10 @@ class App:
     def workflow(self, function: W, /) -> W: ...
     @overload
     def workflow(self, /, *, name: str | None = ...) -> Callable[[W], W]: ...
-    def workflow(self, function: W | None = None, /, *, name: str | None = None) -> Any:
+    def workflow(self, function: W | None = None, /, *, name: str | None = None, pure: bool = False) -> Any:
         """Declares an async function as a workflow. An input of the type start begins it, and its result ends the run."""
+        if pure:
+            raise TypeError("a workflow cannot be pure, because its steps execute the functions of ctx.run")
 
         def declare(function: W) -> W:
             self._add(WorkflowAgent(_decorated(function), name or function.__name__, self._tools))
@@ -64,15 +66,20 @@ class App:
     @overload
     def agent(self, cls: C, /) -> C: ...
     @overload
-    def agent(self, /, *, name: str | None = ...) -> Callable[[C], C]: ...
-    def agent(self, cls: C | None = None, /, *, name: str | None = None) -> Any:
+    def agent(self, /, *, name: str | None = ..., pure: bool = ...) -> Callable[[C], C]: ...
+    def agent(self, cls: C | None = None, /, *, name: str | None = None, pure: bool = False) -> Any:
         """Declares a class as an agent, named in lower case. Its fields are a run's state, and @on marks its handlers.
 
         If the class has a static method migrate(old), it can convert the stored state before each step.
+
+        pure declares that the handlers act only through ctx and the fields. The node then commits several steps of a
+        run at once, and may discard a step and compute it again.
         """
+        if not isinstance(pure, bool):
+            raise TypeError(f"pure must be True or False, not {pure!r}")
 
         def declare(cls: C) -> C:
-            self._add(HandlerAgent(_decorated(cls), name or cls.__name__.lower(), self._tools))
+            self._add(HandlerAgent(_decorated(cls), name or cls.__name__.lower(), self._tools, pure))
             return cls
 
         return declare if cls is None else declare(cls)
@@ -103,7 +110,7 @@ class App:
         loaded = (vars(module).get("__file__") for module in list(sys.modules.values()) if hasattr(module, "__dict__"))
         return {
             "version": 1,
-            "agents": [{"name": agent.name, "kind": agent.kind} for agent in self._agents.values()],
+            "agents": [{"name": a.name, "kind": a.kind, "pure": a.pure} for a in self._agents.values()],
             "subscriptions": rules("topic", "filter"),
             "schedules": rules("schedule", "spec"),
             "files": sorted({os.path.abspath(f) for f in loaded if isinstance(f, str) and _errors.in_application(f)}),

@@ -148,9 +148,9 @@ class _Handler:
 class HandlerAgent:
     kind = "handler"
 
-    def __init__(self, cls: type[Any], name: str, tools: Tools) -> None:
+    def __init__(self, cls: type[Any], name: str, tools: Tools, pure: bool) -> None:
         self.cls: Any = _as_dataclass(cls)
-        self.name, self.tools = name, tools
+        self.name, self.tools, self.pure = name, tools, pure
 
         members = {key: member for base in reversed(cls.__mro__) for key, member in vars(base).items()}
         self.handlers = [_Handler(t, member) for member in members.values() for t in getattr(member, _TRIGGERS, [])]

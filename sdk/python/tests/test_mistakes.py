@@ -174,3 +174,10 @@ def test_run_cannot_perform_a_tool(app):
     with pytest.raises(Paused, match="must be performed with"):
         Sim(app).send("flow", "r", "start")
     assert pay() == "paid"
+
+
+def test_pure_is_a_bool_and_only_for_handlers(app):
+    with pytest.raises(TypeError, match="pure must be True or False, not 'no'"):
+        app.agent(pure="no")
+    with pytest.raises(TypeError, match="a workflow cannot be pure"):
+        app.workflow(pure=True)

@@ -30,7 +30,7 @@ def act(how: str):
         sys.exit(1)
     return object() if how == "opaque" else [current_call().key, current_call().run, 2**70]
 
-@app.agent
+@app.agent(pure=True)
 class Meter:
     @on("meters/+", run="{1}")
     @on(schedule="0  22 * * *")
@@ -76,7 +76,7 @@ def test_declarations(process, tmp_path):
     process.request(1, "initialize", protocolVersion="2025-06-18")
     assert process.read()["result"]["_meta"]["postrider/app"] == {
         "version": 1,
-        "agents": [{"name": "meter", "kind": "handler"}],
+        "agents": [{"name": "meter", "kind": "handler", "pure": True}],
         "subscriptions": [{"filter": "meters/+", "agent": "meter", "run": "{1}"}],
         "schedules": [{"spec": "0 22 * * *", "agent": "meter", "run": "meter"}],
         "files": [str(tmp_path / "app.py")],

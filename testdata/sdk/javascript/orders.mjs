@@ -55,7 +55,7 @@ app.workflow("order", async (ctx, /** @type {Order} */ o) => {
 });
 
 app
-  .agent("credit", { state: { granted: /** @type {Record<string, number>} */ ({}) } })
+  .agent("credit", { state: { granted: /** @type {Record<string, number>} */ ({}) }, pure: true })
   .on("check", (state, ctx, /** @type {Order} */ o) => {
     if (o.refuser === "credit") throw new Failure("credit refused");
     state.granted[o.id] = (state.granted[o.id] ?? 0) + 1;

@@ -192,14 +192,14 @@ export function build(version, log) {
     return [value, copy];
   });
 
-  app.agent("credit", { state: { used: 0 } }).on("check", integer, (state, ctx, cents) => {
+  app.agent("credit", { state: { used: 0 }, pure: true }).on("check", integer, (state, ctx, cents) => {
     state.used += cents;
     if (cents < 0) throw new Failure("negative amount");
     return state.used <= 5000;
   });
 
   app
-    .agent("light", { state: { visits: 0, rooms: /** @type {string[]} */ ([]) } })
+    .agent("light", { state: { visits: 0, rooms: /** @type {string[]} */ ([]) }, pure: true })
     .on(["hall/motion/+", "hall/+/east"], Motion, (state, ctx, m) => {
       if (!m.occupancy) return;
       state.visits++;

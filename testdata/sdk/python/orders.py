@@ -64,7 +64,7 @@ async def order(ctx: Workflow, o: Order) -> list[str]:
     return [*receipts, await ctx.call(ship, o)]
 
 
-@app.agent
+@app.agent(pure=True)
 class Credit:
     granted: dict[str, int] = field(default_factory=dict)
 

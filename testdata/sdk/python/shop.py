@@ -176,7 +176,7 @@ def build(version: int, log: Log) -> App:
         await ctx.receive("go")
         return [value, copy]
 
-    @app.agent
+    @app.agent(pure=True)
     class Credit:
         used: int = 0
 
@@ -187,7 +187,7 @@ def build(version: int, log: Log) -> App:
                 raise Failure("negative amount")
             return self.used <= 5000
 
-    @app.agent
+    @app.agent(pure=True)
     class Light:
         visits: int = 0
         rooms: list[str] = field(default_factory=list)

@@ -71,14 +71,18 @@ export class App {
     /**
      * Declares an agent, whose method on adds handlers. The state is an object with the values for a new run, or a validator
      * with defaults. migrate can convert the stored state before each step.
+     *
+     * pure declares that the handlers act only through ctx and the state. The node then commits several steps of a run at
+     * once, and may discard a step and compute it again.
      * @template {object} [S={}]
      * @param {string} name
-     * @param {{ state?: S, migrate?: (old: any) => unknown }} [options]
+     * @param {{ state?: S, migrate?: (old: any) => unknown, pure?: boolean }} [options]
      * @returns {Agent<S extends Validator<infer T> ? T : S>}
      */
     agent<S extends object = {}>(name: string, options?: {
         state?: S;
         migrate?: (old: any) => unknown;
+        pure?: boolean;
     }): Agent<S extends Validator<infer T> ? T : S>;
     /**
      * Serves the node on stdin and stdout, until the node closes stdin. Given import.meta, or module in CommonJS, it does

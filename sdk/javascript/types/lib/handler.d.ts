@@ -104,15 +104,17 @@ export class Agent<S> {
 export class HandlerAgent {
     /**
      * @param {string} name
-     * @param {{ state?: unknown, migrate?: (old: any) => unknown }} options
+     * @param {{ state?: unknown, migrate?: (old: any) => unknown, pure?: boolean }} options
      * @param {Tools} tools
      */
     constructor(name: string, options: {
         state?: unknown;
         migrate?: (old: any) => unknown;
+        pure?: boolean;
     }, tools: Tools);
     kind: string;
     name: string;
+    pure: boolean;
     /**
      * @param {any} trigger
      * @param {unknown} validator
