@@ -122,7 +122,7 @@ func golden(t *testing.T, name string, got []byte) {
 
 // The golden files have no trailing newline, because they hold the exact bytes on the wire.
 func TestWireIsGolden(t *testing.T) {
-	named := map[string]bool{}
+	named := map[string]bool{"batch.zst": true, "batch-streamed.zst": true} // compressors differ, so these are only read
 	for name, r := range record.Events() {
 		named[name] = true
 		b := r.AppendCloudEvent(nil)
