@@ -17,8 +17,8 @@ const idleBeatInterval = 5 * time.Second
 
 const (
 	inboundBuffer    = 128     // messages buffered before the commit; the subscriber also limits their total size
-	maxBatchMessages = 256     // messages per commit
-	maxBatchBytes    = 8 << 20 // payload bytes per commit; the last message may exceed the limit
+	maxBatchMessages = 256     // messages per commit, and inputs; the last message may exceed the limit
+	maxBatchBytes    = 8 << 20 // decoded payload bytes per commit; likewise
 )
 
 // storeBackoff spaces the retries of a database write that may succeed later.
@@ -135,11 +135,14 @@ func (b *inboundBatch) add(v *Receiver, m mqtt.Message) {
 	b.inputs = append(b.inputs, in...)
 	b.acks = append(b.acks, m.Ack)
 	b.bytes += len(m.Payload)
+	if record.IsBatch(m.Payload) { // its inputs share the decoder's buffer
+		b.bytes += record.MaxBatchBytes
+	}
 }
 
 // full reports whether the batch has reached a limit.
 func (b *inboundBatch) full() bool {
-	return len(b.acks) >= maxBatchMessages || b.bytes >= maxBatchBytes
+	return max(len(b.acks), len(b.inputs)) >= maxBatchMessages || b.bytes >= maxBatchBytes
 }
 
 // applyControl applies and removes the batch's control messages.

@@ -2,11 +2,13 @@ package relay
 
 import (
 	"log/slog"
+	"slices"
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"postrider/internal/mqtt"
+	"postrider/internal/record"
 	"postrider/internal/record/ingress"
 )
 
@@ -38,5 +40,29 @@ func TestBatchesAreBounded(t *testing.T) {
 				t.Errorf("batched %d of %d messages, want %d", len(b.acks), c.messages, c.taken)
 			}
 		})
+	}
+}
+
+func TestBatchesCountDecodedEvents(t *testing.T) {
+	t.Parallel()
+	topic := record.Topics{Root: "site"}.Events("acme", "n2", "r1")
+	v := &Receiver{ingress: &ingress.Ingress{Node: "n1", Rules: []ingress.Rule{{Filter: "site/#", Agent: "a"}}}}
+
+	for events, want := range map[int]int{
+		1:                     maxBatchBytes / record.MaxBatchBytes,
+		record.MaxBatchEvents: maxBatchMessages / record.MaxBatchEvents,
+	} {
+		frame, err := record.AppendBatch(nil, slices.Repeat([][]byte{[]byte("{}")}, events))
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		var b inboundBatch
+		for !b.full() {
+			b.add(v, mqtt.Message{Topic: topic, Payload: frame, Size: len(frame)})
+		}
+		if len(b.acks) != want || len(b.inputs) != want*events {
+			t.Errorf("a commit has %d messages and %d inputs, want %d of %d each", len(b.acks), len(b.inputs), want, events)
+		}
 	}
 }
