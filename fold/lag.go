@@ -255,7 +255,8 @@ type lagSummary struct {
 	gaining   bool          // most events are from nodes whose delay has clearly fallen
 }
 
-// summarize compares each node with its previous period, which this one then replaces.
+// summarize compares each node with its previous period, which this one then replaces. If a node holds events, its
+// longest may be below its shortest. The true delay is then between them, so a shorter hold is not mistaken for a gain.
 func (p *lagTotals) summarize() (s lagSummary) {
 	var delays, waits []time.Duration
 	var growing, gaining int // majorities
@@ -264,15 +265,15 @@ func (p *lagTotals) summarize() (s lagSummary) {
 			n.baseline = n.shortest
 		}
 		if !n.previousAt.IsZero() || n.waited > 0 {
-			delay := min(n.shortest, n.longest) - n.baseline // longest is the smaller only if events were held
+			delay := min(n.shortest, n.longest) - n.baseline
 			delays, waits = append(delays, max(delay, n.waited)), append(waits, n.waited)
 		}
 		s.overtaken = s.overtaken || n.waited >= time.Second
 
 		if !n.previousAt.IsZero() {
-			rate := float64(n.longest-n.previous) / float64(max(n.lastAt.Sub(n.previousAt), lagPeriod))
-			growing += vote(rate >= growthRate, 1)
-			gaining += vote(rate <= -gainRate, n.events)
+			elapsed := float64(max(n.lastAt.Sub(n.previousAt), lagPeriod))
+			growing += vote(float64(n.longest-n.previous)/elapsed >= growthRate, 1)
+			gaining += vote(float64(n.previous-max(n.shortest, n.longest))/elapsed >= gainRate, n.events)
 		}
 		n.previous, n.previousAt, n.events = n.longest, n.lastAt, 0
 	}

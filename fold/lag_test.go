@@ -2,6 +2,8 @@ package fold
 
 import (
 	"fmt"
+	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -27,6 +29,9 @@ type lagModel struct {
 	heads     bool          // each node sends heads every five seconds, which overtake its queued events
 	reorder   bool          // the broker swaps the events in each pair of a node
 	lossEvery int64         // the broker loses one in this many events of a node; 0: none
+	// hold is each node's --batch. A node then ships its events together, at a random time before the oldest is due.
+	hold      time.Duration
+	stateless bool // the nodes' states do not arrive
 	// age returns how long before its publication a node's clock stamped an event, given the time since the start.
 	age func(node int, since time.Duration) time.Duration
 
@@ -35,7 +40,11 @@ type lagModel struct {
 	start, now time.Time
 	published  time.Time
 	count      int
-	queue      []Arrived
+	queue      [][]Arrived // MQTT messages
+	held       map[string][]Arrived
+	due        map[int64][]string // the nodes that ship their held events, by second
+	dueAt      map[string]int64
+	random     *rand.Rand
 	shipped    map[string]int64
 	stored     map[string]int64
 	headsAt    time.Time
@@ -47,6 +56,53 @@ func (m *lagModel) connect(gauge prometheus.Gauge) {
 	m.meter = newLagMeter(m.log.Logger(), gauge)
 	m.meter.now = func() time.Time { return m.now }
 	m.meter.connected()
+
+	m.held, m.due, m.dueAt = map[string][]Arrived{}, map[int64][]string{}, map[string]int64{}
+	m.random = rand.New(rand.NewPCG(1, 2))
+	for node := 0; node < m.nodes && m.hold > 0 && !m.stateless; node++ {
+		state := &control.Birth{Node: fmt.Sprint("n", node), Online: true}
+		state.SetHold(m.hold)
+		m.meter.observeState(state)
+	}
+}
+
+// ship queues a node's held events as one message.
+func (m *lagModel) ship(node string) {
+	message := m.held[node]
+	delete(m.held, node)
+	delete(m.dueAt, node)
+
+	for i := 0; i < len(message) && len(message) > 1; i++ {
+		message[i].position = i + 1
+	}
+	m.shipped[node] += int64(len(message))
+
+	lost := m.lossEvery > 0 && message[0].Record.LSN%m.lossEvery == 0
+	if !lost && (m.maxQueued == 0 || len(m.queue) < m.maxQueued) {
+		m.queue = append(m.queue, message)
+	}
+}
+
+// holdOrShip handles a new event.
+func (m *lagModel) holdOrShip(a Arrived) {
+	node := a.Record.Node
+	m.held[node] = append(m.held[node], a)
+
+	switch n := len(m.held[node]); {
+	case m.hold == 0 || n == record.MaxBatchEvents:
+		m.ship(node)
+	case n == 1:
+		at := m.published.Add(min(m.hold, time.Duration(m.random.Int64N(2*int64(m.hold))))).Unix()
+		m.dueAt[node], m.due[at] = at, append(m.due[at], node)
+	}
+
+	second := m.published.Unix()
+	for _, node := range m.due[second] {
+		if m.dueAt[node] == second {
+			m.ship(node)
+		}
+	}
+	delete(m.due, second)
 }
 
 // publish queues the events that are due.
@@ -57,8 +113,7 @@ func (m *lagModel) publish() {
 		a := Arrived{added: true}
 		r := &a.Record
 		r.Node = fmt.Sprint("n", node)
-		m.shipped[r.Node]++
-		if r.LSN = m.shipped[r.Node]; m.reorder {
+		if r.LSN = m.shipped[r.Node] + int64(len(m.held[r.Node])) + 1; m.reorder {
 			r.LSN = (r.LSN - 1) ^ 1 + 1
 		}
 
@@ -67,19 +122,19 @@ func (m *lagModel) publish() {
 			stamp = stamp.Add(-m.age(node, m.published.Sub(m.start)))
 		}
 		r.Recorded = stamp.UnixMicro()
-
-		lost := m.lossEvery > 0 && r.LSN%m.lossEvery == 0
-		if !lost && (m.maxQueued == 0 || len(m.queue) < m.maxQueued) {
-			m.queue = append(m.queue, a)
-		}
+		m.holdOrShip(a)
 	}
 }
 
 // deliver returns the next batch, marked as by Apply.
 func (m *lagModel) deliver() []Arrived {
-	n := min(len(m.queue), m.inFlight)
-	batch := m.queue[:n:n]
+	n := 0
+	for size := 0; n < min(len(m.queue), m.inFlight) && size < maxBatch; n++ {
+		size += len(m.queue[n])
+	}
+	batch := slices.Concat(m.queue[:n]...)
 	m.queue = m.queue[n:]
+
 	for i := range batch {
 		a, last := &batch[i], m.stored[batch[i].Record.Node]
 		a.afterGap, a.outOfOrder = a.Record.LSN > last+1, a.Record.LSN < last
@@ -187,6 +242,56 @@ func TestFoldThatKeepsUpIsNotDegraded(t *testing.T) {
 			m.connect(unusedGauge())
 			if m.run(10 * time.Minute) {
 				t.Fatalf("after %s: %s", m.now.Sub(m.start), m.meter.check())
+			}
+		})
+	}
+}
+
+func TestHeldEventsDoNotDegradeAFold(t *testing.T) {
+	t.Parallel()
+	for name, m := range map[string]*lagModel{
+		"small batches":  {nodes: 3000, rate: 150, hold: time.Minute},
+		"single events":  {nodes: 20_000, rate: 70, hold: 4 * time.Minute},
+		"full batches":   {nodes: 250, rate: 900, hold: time.Minute, commit: time.Second},
+		"without states": {nodes: 2000, rate: 300, hold: time.Minute, stateless: true},
+		"old backlog": {nodes: 1, rate: 1200, commit: time.Second, hold: time.Hour, age: func(_ int, since time.Duration) time.Duration {
+			return 240*time.Hour - 20*since
+		}, maxQueued: 100},
+		"lossy broker": {nodes: 3000, rate: 150, hold: time.Minute, lossEvery: 10},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			m.commit, m.inFlight = max(m.commit, slowCommit), 1000
+			m.connect(unusedGauge())
+			if m.run(10 * time.Minute) {
+				t.Fatalf("after %s: %s", m.now.Sub(m.start), m.meter.check())
+			}
+		})
+	}
+}
+
+func TestFoldThatFallsBehindBatchingNodesIsDegraded(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		model  *lagModel
+		within time.Duration
+	}{
+		"small batches":  {&lagModel{nodes: 2000, rate: 200, hold: time.Minute, inFlight: 4}, 5 * time.Minute},
+		"full batches":   {&lagModel{nodes: 20, rate: 2000, hold: time.Hour, inFlight: 4}, 2 * time.Minute},
+		"full commits":   {&lagModel{nodes: 20, rate: 1200, commit: time.Second, hold: time.Hour, inFlight: 1000, stateless: true}, 2 * time.Minute},
+		"full queue":     {&lagModel{nodes: 2000, rate: 200, hold: time.Minute, inFlight: 4, maxQueued: 1000}, 5 * time.Minute},
+		"heads overtake": {&lagModel{nodes: 500, rate: 50, hold: time.Minute, inFlight: 1, heads: true, stateless: true}, 3 * time.Minute},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			m := c.model
+			m.commit = max(m.commit, slowCommit)
+			m.connect(unusedGauge())
+			if !m.run(c.within) {
+				t.Fatalf("not degraded, with %d messages queued", len(m.queue))
+			}
+			if !m.run(3 * time.Minute) {
+				t.Fatalf("recovered after %s, under the same load", m.now.Sub(m.start))
 			}
 		})
 	}

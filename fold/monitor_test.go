@@ -351,6 +351,25 @@ func TestEventsThatStayMissingDegradeTheFold(t *testing.T) {
 	}
 }
 
+func TestHeldEventsDoNotDelayAlarms(t *testing.T) {
+	for age, want := range map[time.Duration]bool{time.Hour: true, 2 * time.Hour: false} {
+		t.Run(age.String(), func(t *testing.T) {
+			s := newMonitorSim(t, SubscriberOptions{})
+			s.answers = true
+			s.announce("n2", 0, func(b *control.Birth) { b.SetHold(time.Hour) })
+			s.events(ev("A", 1, 0, justRecorded), ev("A", 3, 2, justRecorded))
+
+			for lsn := int64(1); lsn <= overdueAfter/checkInterval+3; lsn++ {
+				s.events(ev("B", lsn, lsn-1, func(r *record.Record) { r.Node, r.Recorded = "n2", time.Now().Add(-age).UnixMicro() }))
+				s.tick(checkInterval)
+			}
+			if got := s.m.health(); strings.Contains(got, isIncomplete) != want {
+				t.Errorf("health is %q; want an alarm: %t", got, want)
+			}
+		})
+	}
+}
+
 func TestRepairThatMakesProgressIsNotOverdue(t *testing.T) {
 	s := newMonitorSim(t, SubscriberOptions{})
 	s.heads(0, 1, 1000, false)
