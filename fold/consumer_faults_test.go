@@ -7,6 +7,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"io"
 	"os"
 	"os/exec"
@@ -15,13 +16,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/klauspost/compress/zstd"
 	"pgregory.net/rapid"
 
 	"postrider/internal/record"
 )
 
 // These tests check that the Python example in testdata/consumer produces the same results as this package. They fail if
-// python3 is missing; they never skip.
+// python3 or its module zstandard is missing; they never skip.
 
 // drive is a Python program that feeds lists of messages to the example. Each request and each reply is one line of JSON.
 const drive = `
@@ -67,7 +69,12 @@ type example struct {
 
 func startExample(t *testing.T) *example {
 	t.Helper()
-	cmd := exec.Command("python3", "-c", drive)
+	python := "python3"
+	if exec.Command(python, "-c", "import zstandard").Run() != nil {
+		python = "/usr/bin/python3" // only this one sees Debian's packages
+	}
+
+	cmd := exec.Command(python, "-c", drive)
 	cmd.Env = append(os.Environ(), "PYTHONDONTWRITEBYTECODE=1")
 	x := &example{}
 	cmd.Stderr = &x.stderr
@@ -279,6 +286,50 @@ func TestExampleConsumerParsesWireFormats(t *testing.T) {
 	full = strings.NewReplacer(`"id":"3"`, `"id":"1"`, "0000000003", "0000000001", `{"n":3}`, `{ "n" : 3.00 }`).Replace(full)
 	if got := compare(t, x, []message{{topic, []byte(full)}}, "/edge-1/default/order-9"); !strings.Contains(got.Shown[0], `"data":{ "n" : 3.00 }`) {
 		t.Errorf("%s from %s", got.Shown, full)
+	}
+}
+
+func TestExampleConsumerReadsBatches(t *testing.T) {
+	t.Parallel()
+	x := startExample(t)
+
+	encoder, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedFastest))
+	if err != nil {
+		t.Fatal(err)
+	}
+	sized := func(content string) []byte { return encoder.EncodeAll([]byte(content), nil) }
+	unsized := func(content string) []byte {
+		var frame bytes.Buffer
+		encoder.Reset(&frame)
+		_, err := io.WriteString(encoder, content)
+		if err := errors.Join(err, encoder.Flush(), encoder.Close()); err != nil {
+			t.Fatal(err)
+		}
+		return frame.Bytes()
+	}
+
+	first := frameOf(t, ev("A", 1, 0), ev("A", 2, 1, run("r2")), ev("A", 2, 1, data(`{ "s" : "],\u00e9é", "n": 1.00 }`)))
+	third, fourth := string(onWire(ev("A", 3, 2))[0].Payload), string(onWire(ev("A", 4, 3))[0].Payload)
+	padded := func(event string, size int) string { return "[" + event + strings.Repeat(" ", size-len(event)-2) + "]" }
+
+	var in []message
+	for _, frame := range [][]byte{
+		first, unsized(padded(third, record.MaxBatchBytes)), sized(" [ " + third + " ,\n" + third + " ] "),
+		// These are malformed as a whole.
+		sized(padded(fourth, record.MaxBatchBytes+1)), unsized(padded(fourth, record.MaxBatchBytes+1)),
+		sized("[" + strings.Repeat(fourth+",", record.MaxBatchEvents) + fourth + "]"), sized(fourth), sized("[]"),
+		sized("[" + fourth), first[:len(first)-1], append(sized("["+fourth+"]"), 0), first[:4],
+	} {
+		in = append(in, message{topicOfR1, frame})
+	}
+
+	if got := compare(t, x, in, "/n1/acme/r1"); got.Records != 3 || got.Malformed != 10 {
+		t.Errorf("%+v", got)
+	}
+
+	sample := message{record.Topics{}.Events("default", "edge-1", "order-9"), []byte(readRepositoryFile(t, "testdata/wire/batch.zst"))}
+	if got := compare(t, x, []message{sample, sample}, "/edge-1/default/order-9"); got.Records != 3 {
+		t.Errorf("%+v", got)
 	}
 }
 

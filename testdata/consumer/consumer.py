@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Stores events from a broker until it is stopped. Requires paho-mqtt 1.6 or 2: apt-get install python3-paho-mqtt
+The batches of a node with --batch also require zstandard 0.20 or later: apt-get install python3-zstandard
 
     consumer.py DB CLIENT_ID HOST:PORT [FILTER ...]      subscribes to the given topic filters, by default to all events
 """

@@ -20,6 +20,8 @@ CREATE TABLE IF NOT EXISTS origin (source TEXT PRIMARY KEY, db TEXT);
 -- Malformed messages. They are acknowledged like the others, because a redelivery would fail in the same way.
 CREATE TABLE IF NOT EXISTS odd (topic TEXT, payload BLOB, PRIMARY KEY (topic, payload))"""
 SPACE, VALUE = re.compile(r"[ \t\r\n]*").match, json.JSONDecoder(parse_int=str, parse_float=str).raw_decode
+ZSTD_MAGIC, MAX_BATCH_EVENTS, MAX_BATCH_BYTES = b"\x28\xb5\x2f\xfd", 64, 65536
+INVALID = ValueError, LookupError, TypeError, AttributeError, ArithmeticError, RecursionError  # not sqlite3.Error or ImportError
 
 
 @dataclass(order=True)
@@ -52,8 +54,46 @@ def attributes(text):
     return found
 
 
+def unbatch(frame):
+    """Returns the bytes of each event in a batch. It never decompresses more than MAX_BATCH_BYTES."""
+    import zstandard  # needed only for nodes with --batch: apt-get install python3-zstandard
+    try:
+        if zstandard.frame_content_size(frame) > MAX_BATCH_BYTES:  # max_output_size applies only to a frame that states no size
+            raise ValueError("the batch is too large")
+        text = zstandard.ZstdDecompressor(max_window_size=8 << 20).decompress(frame, max_output_size=MAX_BATCH_BYTES, allow_extra_data=False).decode()
+    except zstandard.ZstdError as why:
+        raise ValueError(why) from why
+
+    parsed = json.loads(text, parse_int=str, parse_float=str)
+    if not isinstance(parsed, list) or not 1 <= len(parsed) <= MAX_BATCH_EVENTS:
+        raise ValueError(f"not an array of 1 to {MAX_BATCH_EVENTS} events")
+    events, at = [], SPACE(text, 0).end()
+    for _ in parsed:
+        start = SPACE(text, at + 1).end()  # after the bracket or comma
+        _, end = VALUE(text, start)
+        events.append(text[start:end].encode())
+        at = SPACE(text, end).end()
+    return events
+
+
 def fold(db, topic, payload):
-    """Stores one message unless it is a duplicate. It is on disk when this returns; if this raises, do not acknowledge it."""
+    """Stores the events of one message. They are on disk when this returns; if this raises, do not acknowledge the message."""
+    with db:  # one transaction
+        try:
+            events = unbatch(payload) if payload.startswith(ZSTD_MAGIC) else [payload]
+        except INVALID as why:
+            return store_malformed(db, topic, payload, why)
+        for event in events:
+            store(db, topic, event)
+
+
+def store_malformed(db, topic, payload, why):
+    db.execute("INSERT INTO odd VALUES (?, ?) ON CONFLICT DO NOTHING", (topic, payload))
+    print(f"malformed message on {topic}: {why!r}", file=sys.stderr)
+
+
+def store(db, topic, payload):
+    """Stores one event unless it is a duplicate."""
     try:
         e, (tenant, kind, _, node, run) = attributes(payload.decode()), topic.split("/")[-5:]
         lsn, prevlsn, epoch, gen = (int(e[name]) for name in ("id", "prevlsn", "nodeepoch", "branchgen"))
@@ -65,14 +105,12 @@ def fold(db, topic, payload):
         content = e["type"], e.get("subject") or "", str(time // timedelta(microseconds=1)), "", e["data"]
         hashed = hashlib.sha256(b"".join(len(b).to_bytes(8, "big") + b for b in map(str.encode, content))).hexdigest()
         row = e["source"], lsn, e["type"] == "postrider.record.dead", hashed, prevlsn, epoch, gen, e["type"], e["data"], content[1], e["time"]
-        with db:  # one transaction
-            new = db.execute("INSERT INTO record VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT DO NOTHING", row).rowcount
-            if e.get("nodedb"):
-                db.execute("INSERT INTO origin VALUES (?, ?) ON CONFLICT DO NOTHING", (e["source"], e["nodedb"]))
-    except (ValueError, LookupError, TypeError, AttributeError, ArithmeticError, RecursionError) as why:  # not sqlite3.Error
-        with db:
-            db.execute("INSERT INTO odd VALUES (?, ?) ON CONFLICT DO NOTHING", (topic, payload))
-        return print(f"malformed message on {topic}: {why!r}", file=sys.stderr)
+        origin = e["source"], (e.get("nodedb") or "").encode().decode()  # raises before any write unless it is valid text
+        new = db.execute("INSERT INTO record VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?) ON CONFLICT DO NOTHING", row).rowcount
+    except INVALID as why:
+        return store_malformed(db, topic, payload, why)
+    if origin[1]:
+        db.execute("INSERT INTO origin VALUES (?, ?) ON CONFLICT DO NOTHING", origin)
     contents, = db.execute("SELECT count(*) FROM record WHERE source = ? AND lsn = ? AND NOT mark", row[:2]).fetchone()
     if new and contents > 1 and not row[2]:
         print(f"CONFLICT: {contents} contents under {e['source']} {lsn}", file=sys.stderr)

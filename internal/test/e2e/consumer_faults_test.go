@@ -22,18 +22,18 @@ import (
 )
 
 // These tests run the Python example consumer in testdata/consumer against a real broker. They require python3 with
-// paho-mqtt, and fail instead of skipping if it is missing.
+// paho-mqtt and zstandard, and fail instead of skipping if one is missing.
 
-// python returns an interpreter that has paho-mqtt. Debian's packages are visible only to /usr/bin/python3, which may not be
+// python returns an interpreter that has both. Debian's packages are visible only to /usr/bin/python3, which may not be
 // first in PATH.
 func python(t *testing.T) string {
 	t.Helper()
 	for _, name := range []string{"python3", "/usr/bin/python3"} {
-		if exec.Command(name, "-c", "import paho.mqtt.client").Run() == nil {
+		if exec.Command(name, "-c", "import paho.mqtt.client, zstandard").Run() == nil {
 			return name
 		}
 	}
-	t.Fatal("no python3 has paho-mqtt: apt-get install python3-paho-mqtt")
+	t.Fatal("no python3 has paho-mqtt and zstandard: apt-get install python3-paho-mqtt python3-zstandard")
 	return ""
 }
 
