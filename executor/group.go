@@ -44,12 +44,12 @@ func (e *Executor) groupShares() int64 { return max(e.lookaheads.Load(), 1) }
 func (e *Executor) commitGroups(ctx context.Context, c *claim, w *worker, l *lookahead) (*claim, error) {
 	defer l.stop()
 
-	for limit := maxGroupSteps; c != nil; {
+	for limit := maxGroupSteps; ; {
 		w.claim.Store(c.token)
 		first := l.await()
 		w.claim.Store(0)
 
-		if first == nil || !c.matches(first.claim) {
+		if first == nil {
 			return c, nil
 		}
 		if first.plan == nil || limit == 0 {
@@ -76,16 +76,19 @@ func (e *Executor) commitGroups(ctx context.Context, c *claim, w *worker, l *loo
 			e.announceCommit(a.claim, a.plan)
 			e.countAttempt(a, "ok")
 		}
+		if !g.asAssumed {
+			return g.next, nil
+		}
 		c, limit = g.next, maxGroupSteps
 	}
-	return nil, nil
 }
 
 // group is the result of commitGroup.
 type group struct {
-	steps []*attempt // with their real claims
-	next  *claim     // on the step after them; nil if the run rests
-	err   error      // of the step after them, which has spoilt the transaction
+	steps     []*attempt // with their real claims
+	next      *claim     // on the step after them; nil if the run rests
+	asAssumed bool       // that step is the lookahead's next
+	err       error      // of that step; the transaction must then be rolled back
 }
 
 // commitGroup commits up to limit of the steps that the lookahead has ready. c is the claim on the first of them. If the
@@ -93,14 +96,14 @@ type group struct {
 func (e *Executor) commitGroup(
 	ctx context.Context, tx *sqlite.Tx, c *claim, l *lookahead, limit int, cancelled bool,
 ) group {
-	g := group{next: c}
+	g := group{next: c, asAssumed: true}
 	info := e.claimInfo()
 	shares := int(e.groupShares())
 	deadlineUS := e.store.SteadyUS() + maxGroupTime.Microseconds()/int64(shares)
 
-	for size := 0; g.next != nil && len(g.steps) < limit; {
+	for size := 0; g.asAssumed && len(g.steps) < limit; {
 		a := l.peek(len(g.steps))
-		if a == nil || a.plan == nil || !g.next.matches(a.claim) {
+		if a == nil || a.plan == nil {
 			break
 		}
 		if len(g.steps) > 0 && a.plan.occurred > tx.NowUS { // its timers would count from before the step
@@ -109,27 +112,27 @@ func (e *Executor) commitGroup(
 
 		a = g.next.adopt(a)
 		a.claim.claimInfo = info
-		yield := cancelled || a.last && e.mustYield(l.w)
+		yield := cancelled || a.next == nil && e.mustYield(l.w)
 		if g.next, g.err = commitStep(ctx, tx, a.claim, a.plan, yield, e.o.MaxContinue); g.err != nil {
 			break
 		}
-		g.steps = append(g.steps, a)
+		g.steps, g.asAssumed = append(g.steps, a), sameStep(g.next, a.next)
 
 		size += len(a.plan.encoded.Bytes) + a.plan.dataSize()
-		if len(g.steps)*shares >= maxGroupSteps || size*shares >= maxGroupBytes || e.store.SteadyUS() >= deadlineUS {
+		if len(g.steps) >= maxGroupSteps/shares || size*shares >= maxGroupBytes || e.store.SteadyUS() >= deadlineUS {
 			break
 		}
 	}
 	return g
 }
 
-// matches reports whether a step that was computed for the claim assumed is also the step of c. The caller has committed
-// all steps that led to assumed, so only the input and what follows from it can differ.
-func (c *claim) matches(assumed *claim) bool {
-	return c == assumed || c.grouped && c.cause == assumed.cause && reflect.DeepEqual(c.input, assumed.input)
+// sameStep reports whether a step that is computed for the claim assumed is also the step of the claim c. Both follow the
+// same step, so only the input and its cause can differ.
+func sameStep(c, assumed *claim) bool {
+	return c != nil && assumed != nil && c.grouped && c.cause == assumed.cause && reflect.DeepEqual(c.input, assumed.input)
 }
 
-// adopt returns a copy of a with the claim c, which must match its own.
+// adopt returns a copy of a with the claim c, which must be for the same step.
 func (c *claim) adopt(a *attempt) *attempt {
 	if c == a.claim {
 		return a
@@ -139,5 +142,5 @@ func (c *claim) adopt(a *attempt) *attempt {
 	if a.plan != nil {
 		a.plan.encoded.Rebase(c.bases)
 	}
-	return &attempt{claim: c, begin: a.begin, plan: a.plan, err: a.err, last: a.last}
+	return &attempt{claim: c, begin: a.begin, plan: a.plan, err: a.err, next: a.next}
 }

@@ -48,8 +48,7 @@ type lookahead struct {
 // is in the queue, and the caller must call stop.
 func (e *Executor) startLookahead(ctx context.Context, first *attempt, w *worker) *lookahead {
 	l := &lookahead{e: e, w: w, begin: first.begin, firstStep: first.claim.step, inputs: inputsAfter(first.claim)}
-	next := l.assumeNext(ctx, first)
-	if next == nil {
+	if first.next = l.assumeNext(ctx, first); first.next == nil {
 		return nil
 	}
 
@@ -58,7 +57,7 @@ func (e *Executor) startLookahead(ctx context.Context, first *attempt, w *worker
 	e.lookaheads.Add(1)
 	l.add(first)
 
-	go l.run(ctx, next)
+	go l.run(ctx, first.next)
 	return l
 }
 
@@ -77,8 +76,8 @@ func (l *lookahead) run(ctx context.Context, c *claim) {
 		a := &attempt{claim: c}
 		l.e.compute(ctx, a, l.w, func() { l.add(a) })
 
-		c = l.assumeNext(ctx, a)
-		a.last = c == nil
+		a.next = l.assumeNext(ctx, a)
+		c = a.next
 		l.add(a)
 	}
 }

@@ -107,7 +107,7 @@ type attempt struct {
 	begin time.Time // zero if the agent was not invoked
 	plan  *stepPlan // nil unless the agent returned valid effects
 	err   error
-	last  bool // of a lookahead
+	next  *claim // in a lookahead: what the commit is assumed to claim; nil if the lookahead ends here
 }
 
 // step invokes the agent and commits its effects or its failure. For a pure agent, it may commit further steps too. It

@@ -1,0 +1,261 @@
+package executor
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"math/rand/v2"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"postrider/agent"
+	"postrider/executor/admin"
+	"postrider/internal/record/ingress"
+	"postrider/internal/test/testsize"
+)
+
+// behaviours are the inputs of chainAgent. Each is the JSON of its effects, or a word.
+var behaviours = []string{
+	`{}`,
+	`{"events": [{"type": "e", "data": 1}, {"type": "f"}]}`,
+	`{"messages": [{"topic": "lamp", "text": "on", "retain": true}]}`,
+	`{"commands": [{"type": "t", "data": {"events": [{"type": "own"}]}}]}`,
+	`{"commands": [{"run": "other", "type": "t", "data": {}}, {"agent": "b@n2", "run": "far", "type": "t"}]}`,
+	`{"cancel": ["watchdog"], "commands": [{"type": "t", "id": "watchdog", "in": "1s", "data": {}}]}`,
+	`{"cancel": ["watchdog"]}`,
+	`{"commands": [{"type": "t", "in": "1s", "expires_in": "2s", "data": {}}]}`,
+	`{"calls": [{"tool": "unknown"}]}`,
+	`{"next": "continue"}`,
+	`"unchanged"`,
+	`"grow"`,
+	`"fail once"`,
+	`"terminal"`,
+}
+
+// rareBehaviours stop the run.
+var rareBehaviours = []string{`{"pause": "by itself"}`, `{"next": "done"}`, `{"calls": [{"tool": "pay"}]}`}
+
+// chainState depends on everything that the run's steps have received, in order.
+type chainState struct {
+	Sum uint32
+	Log string
+}
+
+func chainAgent(_ context.Context, s agent.Step) (e agent.Effects, err error) {
+	var state chainState
+	if err := json.Unmarshal(s.State, &state); err != nil {
+		return e, err
+	}
+
+	data := "no input"
+	if s.Input != nil {
+		data = string(s.Input.Data)
+	}
+	state.Sum = crc32.ChecksumIEEE(fmt.Append(nil, state.Sum, s.Number, s.Attempt, s.LastError, s.Cancelled, data))
+
+	switch {
+	case s.Input == nil && state.Sum%3 != 0:
+		e.Next = agent.Continue
+	case data == `"unchanged"`:
+		return e, nil
+	case data == `"grow"`: // soon large enough to be stored as a difference
+		for i := range uint32(200) {
+			state.Log += strconv.FormatUint(uint64(state.Sum*(i+1)), 36)
+		}
+	case data == `"fail once"` && s.Attempt == 1:
+		return e, errors.New("broken")
+	case data == `"terminal"`:
+		return e, &agent.Error{Code: agent.Terminal, Message: "no"}
+	case slices.Contains(behaviours, data) && data[0] == '{', slices.Contains(rareBehaviours, data):
+		if e, err = agent.DecodeEffects([]byte(data)); err != nil {
+			return e, err
+		}
+	}
+
+	e.Cancellable = true
+	e.State, err = json.Marshal(state)
+	return e, err
+}
+
+// round is a part of a history: inputs arrive, time passes, more inputs arrive, and the run consumes them all. An operator
+// may act meanwhile.
+type round struct {
+	Early, Late []string
+	Wait        time.Duration
+	Action      string // pause, cancel, rewind or none
+	At          int    // the pure run's invocation during which the operator acts
+
+	claim string // set by the pure run: run.claim just after the action, or "" if there was none
+}
+
+func pick[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
+
+func drawInputs(r *rand.Rand) []string {
+	inputs := make([]string, 1+r.IntN(40))
+	for i := range inputs {
+		if inputs[i] = pick(r, behaviours...); r.IntN(150) == 0 {
+			inputs[i] = pick(r, rareBehaviours...)
+		}
+	}
+	return inputs
+}
+
+func drawRound(r *rand.Rand) *round {
+	return &round{
+		Early:  drawInputs(r),
+		Late:   drawInputs(r),
+		Wait:   pick(r, 0, 1500*time.Millisecond, time.Minute),
+		Action: pick(r, "none", "pause", "cancel", "rewind"),
+		At:     2 + r.IntN(30),
+	}
+}
+
+// player plays rounds on a node. The pure node goes first. It notes at which claim each action took effect, and the
+// ordinary node then acts at the same claim.
+type player struct {
+	*slowNode
+	pure        bool
+	round       *round
+	invocations int
+	inputs      int
+}
+
+func newPlayer(t *testing.T, pure bool) *player {
+	p := &player{pure: pure}
+	o := Options{
+		MaxAttempts: 2,
+		BackoffMin:  1,
+		BackoffMax:  1,
+		Calls:       approvalFirst{},
+		Latest:      []string{"latest"},
+		MaxAge:      map[string]time.Duration{"fresh": time.Second},
+	}
+	if pure {
+		o.Pure = []string{"a"}
+	}
+
+	p.slowNode = newSlowNode(t, singleAgent(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
+		if s.Run == "r" {
+			p.interfere()
+		}
+		return chainAgent(ctx, s)
+	}), o)
+	return p
+}
+
+func (p *player) claimToken(offset int) string {
+	return p.value("SELECT claim + ? FROM run WHERE name = 'r'", offset)
+}
+
+// interfere runs in each invocation of the agent.
+func (p *player) interfere() {
+	p.invocations++
+
+	switch {
+	case p.pure && p.invocations == p.round.At:
+		if p.act() {
+			p.round.claim = p.claimToken(0)
+		}
+	case !p.pure && p.round.claim == p.claimToken(1):
+		p.act()
+	}
+}
+
+// act performs the round's action if the run is in flight, and reports whether it did.
+func (p *player) act() bool {
+	<-time.After(time.Microsecond) // until the worker waits for this step
+	if p.show("r").Status != "running" {
+		return false
+	}
+
+	var err error
+	switch ctx := context.Background(); p.round.Action {
+	case "pause":
+		_, err = admin.Pause(ctx, p.store, "d", "r", "")
+	case "cancel":
+		_, err = admin.Cancel(ctx, p.store, "d", "r", "")
+	case "rewind":
+		_, err = admin.Rewind(ctx, p.store, "d", "r", p.show("r").Step*3/4, "")
+	default:
+		return false
+	}
+	return err == nil
+}
+
+func (p *player) deliver(inputs []string) {
+	var batch []ingress.Inbound
+	for _, data := range inputs {
+		p.inputs++
+		in := mqttInput("a", "r", fmt.Sprint("i", p.inputs), data)
+		in.Topic = []string{"latest", "fresh", "", "", "", "", ""}[p.inputs%7]
+		batch = append(batch, in)
+	}
+	if len(batch) > 0 {
+		p.receive(batch...)
+	}
+}
+
+func (p *player) play(r *round) {
+	p.round, p.invocations = r, 0
+	p.deliver(r.Early)
+	p.elapsed.Add(int64(r.Wait))
+	p.deliver(r.Late)
+	p.settle()
+
+	if p.show("r").Status == "paused" {
+		if _, err := admin.Resume(context.Background(), p.store, "d", "r", ""); err != nil {
+			p.t.Fatalf("resume: %v", err)
+		}
+		p.settle()
+	}
+}
+
+var generatedID = regexp.MustCompile(`\b[0-9A-Z]{26}\b`)
+
+// history returns all tables, without generated IDs and the column that says whether a crash could be blamed on a claim.
+func (p *player) history() map[string]string {
+	p.exec("UPDATE run SET claim_alone = 0")
+
+	tables := dump(p.t, p.store, true)
+	for name, rows := range tables {
+		tables[name] = generatedID.ReplaceAllString(rows, "<id>")
+	}
+	return tables
+}
+
+// Every table of the database is compared, so this includes states as they are stored, records, timers and attempts.
+func TestPureHistoryEqualsOrdinaryHistory(t *testing.T) {
+	t.Parallel()
+
+	var grouped, discarded, actions, deltas int
+	for seed := range testsize.Race(testsize.Full(3, 8), 1) {
+		r := rand.New(rand.NewPCG(uint64(seed), 0))
+
+		synctest.Test(t, func(t *testing.T) {
+			pure, ordinary := newPlayer(t, true), newPlayer(t, false)
+			for range 6 {
+				next := drawRound(r)
+				pure.play(next)
+				ordinary.play(next)
+				actions += min(len(next.claim), 1)
+			}
+			mustEqual(t, fmt.Sprint("seed ", seed), pure.history(), ordinary.history())
+
+			grouped += len(ordinary.takeGroups()) - len(pure.takeGroups())
+			discarded += pure.discarded()
+			deltas += strings.Count(pure.value("SELECT group_concat(codec) FROM checkpoint WHERE step > 128"), "2")
+		})
+	}
+
+	t.Logf("%d commits saved, %d steps discarded, %d actions, %d differences", grouped, discarded, actions, deltas)
+	if grouped == 0 || discarded == 0 || actions == 0 || deltas == 0 {
+		t.Error("the cases do not cover everything")
+	}
+}
