@@ -60,7 +60,7 @@ type killLoop struct {
 }
 
 // The node is killed at every stage of a call of each kind of tool, while other runs make calls at their own pace. It is
-// also killed while calls are cancelled, expire or overlap.
+// also killed while calls are cancelled, expire or overlap. The agent is pure in half of the node's processes.
 // POSTRIDER_TEST_SEED selects another schedule.
 func TestKilledNodeNeverRepeatsOrLosesACall(t *testing.T) {
 	t.Parallel()
@@ -87,6 +87,9 @@ func TestKilledNodeNeverRepeatsOrLosesACall(t *testing.T) {
 	k.rng.Shuffle(len(plan), func(i, j int) { plan[i], plan[j] = plan[j], plan[i] })
 	for i, p := range plan {
 		k.operate()
+		for range 4 { // steps without effects, which may share a commit with the next
+			k.submit(fmt.Sprint("other-", i/3), "cancel", []string{})
+		}
 		k.request(fmt.Sprint("other-", i/3), k.anyTool(), k.anyTool())
 		k.killAt(p[0], fmt.Sprint("target-", i), p[1])
 		if i%3 == 0 {
@@ -104,6 +107,7 @@ func TestKilledNodeNeverRepeatsOrLosesACall(t *testing.T) {
 	k.node.stop(syscall.SIGTERM)
 	k.checkLog(k.checkResults())
 	k.checkStopped()
+	checkGroupsFormed(t, k.db, "a")
 	t.Logf("seed %d: %d kills, %d calls, %d resolved, %d retried, %d rejected; stages: %v", seed, k.kills, len(k.calls), k.resolved, len(k.retries), len(k.rejected), k.hits)
 	for _, stage := range callStages {
 		if k.hits[stage] == 0 {

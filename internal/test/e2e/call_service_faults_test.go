@@ -80,11 +80,14 @@ func newCallService(t *testing.T) *callService {
 	return s
 }
 
-// serveArgs returns the command line of the node's next process.
+// serveArgs returns the command line of the node's next process. In every second one, the agent is pure.
 func (s *callService) serveArgs(db string) []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	args := []string{"serve", "--no-relay", "--node", "n", "--db", db, "--agent", "a=" + s.url + "/agent", "--max-attempts", "1000", "--idempotent", "idem-*", "--approve", "gated-*"}
+	if s.process%2 == 1 {
+		args = append(args, "--pure", "a")
+	}
 	for _, tool := range callTools {
 		url := fmt.Sprintf("%s/%d/%s", s.url, s.process, tool)
 		spec := "http:" + url

@@ -42,8 +42,11 @@ func (d *devNode) start() {
 }
 
 // post sends an input over HTTP and reports whether it was accepted. If not, the caller must resend it.
-func (d *devNode) post(run, id, data string) bool {
-	req, err := http.NewRequest(http.MethodPost, "http://"+d.http+"/v1/tenants/default/agents/counter/runs/"+run+"/inputs", strings.NewReader(data))
+func (d *devNode) post(run, id, data string) bool { return d.postTo("counter", run, id, data) }
+
+func (d *devNode) postTo(agent, run, id, data string) bool {
+	url := "http://" + d.http + "/v1/tenants/default/agents/" + agent + "/runs/" + run + "/inputs"
+	req, err := http.NewRequest(http.MethodPost, url, strings.NewReader(data))
 	if err != nil {
 		d.t.Fatal(err)
 	}

@@ -12,7 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -26,8 +26,8 @@ import (
 	"postrider/internal/test/testkit"
 )
 
-// A node and a fold lose power under load, while the broker stays up. POSTRIDER_TEST_CUTS sets the number of cuts, and
-// POSTRIDER_TEST_SEED the numbers of events between them.
+// A node and a fold lose power under load, while the broker stays up. The node has an ordinary and a pure agent.
+// POSTRIDER_TEST_CUTS sets the number of cuts, and POSTRIDER_TEST_SEED the numbers of events between them.
 func TestPowerCutsLoseNothing(t *testing.T) {
 	t.Parallel()
 	cuts, seed := envNumber(t, "POSTRIDER_TEST_CUTS", 6), envNumber(t, "POSTRIDER_TEST_SEED", 1)
@@ -35,9 +35,12 @@ func TestPowerCutsLoseNothing(t *testing.T) {
 	random := rand.New(rand.NewPCG(seed, 0))
 	m := newPoweredMachine(t)
 
-	for range cuts {
+	ordinary := slices.Concat(m.newSenders("counter", "r0", 1), m.newSenders("counter", "r1", 1),
+		m.newSenders("counter", "r2", 1), m.newSenders("counter", "r3", 1))
+	for cut := range cuts {
 		m.boot()
-		stop := m.sendInputs()
+		// Several senders build a queue. The run is new, because one that was in flight at a cut takes single steps.
+		stop := m.sendInputs(slices.Concat(ordinary, m.newSenders("pure", fmt.Sprint("p", cut), 8)))
 		target := m.wire.acks.Load() + 1 + random.Int64N(800)
 		testkit.Eventually(t, "the fold acknowledges more events", func() bool { return m.wire.acks.Load() >= target })
 		m.cutPower()
@@ -53,7 +56,8 @@ func TestPowerCutsLoseNothing(t *testing.T) {
 	m.checkInputs()
 	published, _ := m.wire.events()
 	m.checkFoldHas(published)
-	t.Logf("inputs per run: %v; %d events", m.accepted, len(published))
+	checkGroupsFormed(t, m.nodeDB, "pure")
+	t.Logf("inputs per run: %v; %d events", m.accepted(), len(published))
 }
 
 // poweredMachine runs a node and a fold on one loopDisk.
@@ -64,7 +68,14 @@ type poweredMachine struct {
 	node           *devNode
 	nodeDB, foldDB string
 	processes      []*process
-	accepted       [4]int // per run, the number of acknowledged inputs, which is also the ID of the next
+	senders        []*inputSender
+}
+
+// inputSender sends one input at a time.
+type inputSender struct {
+	agent, run string
+	number     int // unique among the senders
+	accepted   int // acknowledged inputs; with number, also the ID of the next
 }
 
 func newPoweredMachine(t *testing.T) *poweredMachine {
@@ -91,29 +102,46 @@ func (m *poweredMachine) boot() {
 	m.processes = []*process{
 		start(foldAddr, "fold", "--broker", m.wire.fold.URL(), "--db", m.foldDB),
 		start(m.node.http, "serve", "--broker", m.wire.node.URL(), "--db", m.nodeDB,
-			"--node", "n", "--agent", "counter=go:counter"),
+			"--node", "n", "--agent", "counter=go:counter", "--agent", "pure=go:counter", "--pure", "pure"),
 	}
 	awaitReady(m.t, foldAddr)
 	awaitReady(m.t, m.node.http)
 }
 
-// sendInput sends a run's next input. An acknowledged input is never sent again, so its loss would be permanent.
-func (m *poweredMachine) sendInput(run int) bool {
-	ok := m.node.post(fmt.Sprint("r", run), strconv.Itoa(m.accepted[run]), "{}")
+// newSenders adds n senders for a run, and returns them.
+func (m *poweredMachine) newSenders(agent, run string, n int) []*inputSender {
+	for range n {
+		m.senders = append(m.senders, &inputSender{agent: agent, run: run, number: len(m.senders)})
+	}
+	return m.senders[len(m.senders)-n:]
+}
+
+// accepted returns the number of acknowledged inputs by run.
+func (m *poweredMachine) accepted() map[string]int {
+	inputs := map[string]int{}
+	for _, s := range m.senders {
+		inputs[s.run] += s.accepted
+	}
+	return inputs
+}
+
+// sendInput sends a sender's next input. An acknowledged input is never sent again, so its loss would be permanent.
+func (m *poweredMachine) sendInput(s *inputSender) bool {
+	ok := m.node.postTo(s.agent, s.run, fmt.Sprint(s.number, "-", s.accepted), "{}")
 	if ok {
-		m.accepted[run]++
+		s.accepted++
 	}
 	return ok
 }
 
-// sendInputs sends inputs to each run until one fails or stop is called.
-func (m *poweredMachine) sendInputs() (stop func()) {
+// sendInputs lets each sender send until an input fails or stop is called.
+func (m *poweredMachine) sendInputs(active []*inputSender) (stop func()) {
 	ctx, cancel := context.WithCancel(m.t.Context())
 	var senders sync.WaitGroup
-	for run := range m.accepted {
+	for _, s := range active {
 		senders.Go(func() {
 			for ctx.Err() == nil {
-				if !m.sendInput(run) {
+				if !m.sendInput(s) {
 					return
 				}
 			}
@@ -208,14 +236,14 @@ func (m *poweredMachine) checkFoldHas(events eventSet) {
 
 // checkInputs checks that each input caused one step, and waits until the fold has the node's history.
 func (m *poweredMachine) checkInputs() {
-	for run := range m.accepted { // the input that the last cut interrupted may have been stored
-		testkit.Eventually(m.t, "an input is accepted", func() bool { return m.sendInput(run) })
+	for _, s := range m.senders { // the input that a cut interrupted may have been stored
+		testkit.Eventually(m.t, "an input is accepted", func() bool { return m.sendInput(s) })
 	}
 	awaitShipped(m.t, m.nodeDB)
 
-	for run, want := range m.accepted {
-		if r := m.show("runs", m.nodeDB, fmt.Sprint("r", run)); r.Step != want {
-			m.t.Fatalf("run r%d: %d acknowledged inputs caused %d steps", run, want, r.Step)
+	for run, want := range m.accepted() {
+		if r := m.show("runs", m.nodeDB, run); r.Step != want {
+			m.t.Fatalf("run %s: %d acknowledged inputs caused %d steps", run, want, r.Step)
 		}
 	}
 	testkit.Eventually(m.t, "the fold has the node's history", func() bool {

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -36,8 +37,8 @@ func envNumber(t *testing.T, name string, otherwise uint64) uint64 {
 
 // Node, relay, broker and fold are killed with SIGKILL in random order, sometimes several at once, while inputs arrive and a
 // run is rewound. In the end each input must be exactly one step, and the fold must have each committed event once, in order.
-// mosquitto loses all its state with each kill. POSTRIDER_TEST_KILLS sets the number of kills, and POSTRIDER_TEST_SEED sets
-// their schedule.
+// A pure agent gets bursts of inputs meanwhile. mosquitto loses all its state with each kill. POSTRIDER_TEST_KILLS sets the
+// number of kills, and POSTRIDER_TEST_SEED sets their schedule.
 func TestStormOfKills(t *testing.T) {
 	t.Parallel()
 	kills, seed := envNumber(t, "POSTRIDER_TEST_KILLS", 200), envNumber(t, "POSTRIDER_TEST_SEED", 1)
@@ -57,7 +58,8 @@ func TestStormOfKills(t *testing.T) {
 	}
 	start := func(p *part) { p.process, p.away = spawn(t, p.command[0], p.command[1:]...), false }
 	parts := []*part{
-		{name: "node", command: []string{bin, "serve", "--no-relay", "--node", "n", "--agent", "counter=go:counter", "--db", db, "--listen", node.http}},
+		{name: "node", command: []string{bin, "serve", "--no-relay", "--node", "n", "--db", db, "--listen", node.http,
+			"--agent", "counter=go:counter", "--agent", "pure=go:counter", "--pure", "pure"}},
 		{name: "relay", command: []string{bin, "relay", "--broker", url, "--db", db, "--listen", "off"}},
 		{name: "broker", command: append([]string{broker.Path}, broker.Args[1:]...), process: broker},
 		{name: "fold", command: []string{bin, "fold", "--broker", url, "--db", foldDB, "--listen", "off"}},
@@ -67,19 +69,18 @@ func TestStormOfKills(t *testing.T) {
 	start(parts[1])
 	start(parts[3])
 
-	const runs = 6
-	var given [runs]int
+	var counts [6]int
 	over := make(chan struct{})
 	var senders sync.WaitGroup
-	for r := range runs {
+	for r := range counts {
 		senders.Go(func() {
 			next := time.NewTicker(50 * time.Millisecond)
 			defer next.Stop()
 			for range next.C {
-				if !node.post(fmt.Sprint("r", r), strconv.Itoa(given[r]), "{}") {
+				if !node.post(fmt.Sprint("r", r), strconv.Itoa(counts[r]), "{}") {
 					continue // the input may have been stored, so resend it until the node accepts it
 				}
-				given[r]++
+				counts[r]++
 				select {
 				case <-over:
 					return
@@ -88,6 +89,8 @@ func TestStormOfKills(t *testing.T) {
 			}
 		})
 	}
+	var given map[string]int // inputs by run
+	senders.Go(func() { given = sendBursts(node, "pure", over) })
 	stop := sync.OnceFunc(func() { close(over); senders.Wait() })
 	defer stop()
 
@@ -120,6 +123,9 @@ func TestStormOfKills(t *testing.T) {
 		}
 	}
 	stop()
+	for r, n := range counts {
+		given[fmt.Sprint("r", r)] = n
+	}
 
 	type shown struct {
 		LSN     int64
@@ -135,14 +141,15 @@ func TestStormOfKills(t *testing.T) {
 	for r, n := range given {
 		var run shown
 		testkit.Eventually(t, "each input is consumed", func() bool {
-			out, err := exec.Command(bin, "runs", "show", fmt.Sprint("r", r), "--db", db, "-o", "json").Output()
+			out, err := exec.Command(bin, "runs", "show", r, "--db", db, "-o", "json").Output()
 			return err == nil && json.Unmarshal(out, &run) == nil && run.Step >= n
 		})
 		if run.Step != n || string(run.State) != fmt.Sprintf(`{"n":%d}`, n) {
-			t.Errorf("run r%d: %d inputs caused %d steps and the state %s", r, n, run.Step, run.State)
+			t.Errorf("run %s: %d inputs caused %d steps and the state %s", r, n, run.Step, run.State)
 		}
 		total += n
 	}
+	checkGroupsFormed(t, db, "pure")
 
 	// A fold sends a sync request at start-up and then once a minute. Restarting it avoids the wait.
 	var out []byte
@@ -168,24 +175,62 @@ func TestStormOfKills(t *testing.T) {
 		}
 		return false
 	})
-	if v.Records != v.Against.Same || v.Marks != 0 || v.Records < int64(total+runs) {
+	if v.Records != v.Against.Same || v.Marks != 0 || v.Records < int64(total+len(given)) {
 		t.Errorf("the fold has %d records, of which %d match the node, and %d marks; %d inputs were sent", v.Records, v.Against.Same, v.Marks, total)
 	}
 	for r, n := range given {
 		var run shown
-		if err := json.Unmarshal([]byte(output(t, bin, "fold", "show", fmt.Sprint("r", r), "--db", foldDB, "-o", "json")), &run); err != nil {
+		if err := json.Unmarshal([]byte(output(t, bin, "fold", "show", r, "--db", foldDB, "-o", "json")), &run); err != nil {
 			t.Fatal(err)
 		}
 		if len(run.Records) != n+1 || run.LSN != int64(n+1) {
-			t.Errorf("run r%d: %d events up to LSN %d for %d inputs", r, len(run.Records), run.LSN, n)
+			t.Errorf("run %s: %d events up to LSN %d for %d inputs", r, len(run.Records), run.LSN, n)
 			continue
 		}
 		for i, e := range run.Records[1:] { // skip the run's start event
 			if e.LSN != int64(i+2) || string(e.Data) != fmt.Sprintf(`{"n":%d}`, i+1) {
-				t.Fatalf("run r%d: event %d has LSN %d and data %s", r, i+1, e.LSN, e.Data)
+				t.Fatalf("run %s: event %d has LSN %d and data %s", r, i+1, e.LSN, e.Data)
 			}
 		}
 	}
 	t.Logf("%d inputs; kills: node %d, relay %d, broker %d, fold %d; %d events, %d duplicates", total,
 		parts[0].deaths, parts[1].deaths, parts[2].deaths, parts[3].deaths, v.Records, v.Duplicates)
+}
+
+// sendBursts sends several inputs at once, again and again until over is closed, and returns their number by run. It
+// starts a new run after each outage, because a run that was in flight at a kill takes single steps.
+func sendBursts(node *devNode, agent string, over <-chan struct{}) (given map[string]int) {
+	const size = 12
+	send := func(run string) bool {
+		var failed atomic.Bool
+		var requests sync.WaitGroup
+		for i := range size {
+			requests.Go(func() {
+				if !node.postTo(agent, run, strconv.Itoa(given[run]+i), "{}") {
+					failed.Store(true)
+				}
+			})
+		}
+		requests.Wait()
+		return !failed.Load()
+	}
+
+	next := time.NewTicker(100 * time.Millisecond)
+	defer next.Stop()
+	given = map[string]int{}
+	for run := "p0"; ; {
+		outage := false
+		for <-next.C; !send(run); <-next.C {
+			outage = true
+		}
+		if given[run] += size; outage {
+			run = fmt.Sprint("p", len(given))
+		}
+
+		select {
+		case <-over:
+			return given
+		default:
+		}
+	}
 }
