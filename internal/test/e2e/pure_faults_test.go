@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"database/sql"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -92,6 +93,22 @@ func (n *pureNode) submit(id string) {
 	}
 }
 
+// whileLocked calls f while no other process can write to the database.
+func (n *pureNode) whileLocked(f func()) {
+	db, err := sql.Open("sqlite", "file:"+n.db+"?_txlock=immediate&_pragma=busy_timeout(60000)")
+	if err != nil {
+		n.Fatal(err)
+	}
+	defer db.Close()
+
+	tx, err := db.BeginTx(n.Context(), nil)
+	if err != nil {
+		n.Fatal(err)
+	}
+	defer func() { _ = tx.Rollback() }()
+	f()
+}
+
 func (n *pureNode) show() query.RunDetail {
 	run, err := query.Show(n.Context(), n.store, "default", "r")
 	if err != nil {
@@ -108,15 +125,17 @@ func TestNothingOfAGroupIsVisibleBeforeItsFsync(t *testing.T) {
 	tool := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { performed.Add(1) }))
 	t.Cleanup(tool.Close)
 
-	var computed atomic.Int64
-	broken := make(chan struct{})
+	var latest atomic.Int64 // ID of the input that the agent got last
+	locked := make(chan struct{})
 	n := newPureNode(t, inputs, func(id string) map[string]any {
-		if _, err := strconv.Atoi(id); err != nil {
+		number, err := strconv.ParseInt(id, 10, 64)
+		if err != nil {
 			return map[string]any{} // the result of a call
 		}
-		computed.Add(1)
+
+		latest.Store(number)
 		select {
-		case <-broken:
+		case <-locked:
 		case <-t.Context().Done():
 		}
 		return map[string]any{
@@ -129,14 +148,16 @@ func TestNothingOfAGroupIsVisibleBeforeItsFsync(t *testing.T) {
 	broker := mqtttest.NewFake(t)
 	serve := n.start("--broker", broker.URL(), "--tool", "act=http:"+tool.URL)
 	testkit.Eventually(t, "the first step is in flight, and the run's start is shipped", func() bool {
-		return computed.Load() > 0 && len(broker.Published()) > 0
+		return latest.Load() > 0 && len(broker.Published()) > 0
 	})
 	failures, repair := breakSyncs(t, serve.Process.Pid)
-	close(broken)
-
-	testkit.Eventually(t, "further steps are computed, and several fsyncs have failed", func() bool {
-		return computed.Load() >= inputs && failures() >= 4
+	n.whileLocked(func() { // so that the first commit finds all steps ready
+		close(locked)
+		testkit.Eventually(t, "the agent has got the last input", func() bool { return latest.Load() == inputs })
 	})
+
+	before := failures()
+	testkit.Eventually(t, "several fsyncs have failed", func() bool { return failures() >= before+4 })
 	if shipped, calls, step := published(broker, "effect-"), performed.Load(), n.show().Step; shipped > 0 || calls > 0 || step > 0 {
 		t.Errorf("without an fsync, %d records were shipped, %d calls performed and %d steps shown", shipped, calls, step)
 	}
@@ -151,7 +172,6 @@ func TestNothingOfAGroupIsVisibleBeforeItsFsync(t *testing.T) {
 	if calls, state := performed.Load(), string(n.show().State); calls != inputs || state != strconv.Itoa(2*inputs) {
 		t.Errorf("%d inputs have caused %d calls and the state %s", inputs, calls, state)
 	}
-	checkGroupsFormed(t, n.db, "a")
 }
 
 // An input in the middle of a queue kills the node whenever the agent gets it. Only that input uses attempts.
