@@ -30,10 +30,11 @@ func (a *app) benchCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "bench",
 		Short: "Measure disk and broker performance",
-		Long: `Take five measurements:
+		Long: `Take six measurements:
 
   fsync            the latency of an fsync on this disk
   one run          steps per second with a single run
+  one pure run     the same for an agent with --pure, whose queued steps share commits
   64 runs          steps per second with 64 concurrent runs
   drain            records per second that the relay ships from a backlog
   commit to fold   the latency of an event from its step's transaction to the fold's, at up to 200 steps per second
@@ -109,6 +110,7 @@ func (a *app) printMeasured(m bench.Result) error {
 		return a.printJSON(ops.Object(
 			"fsync", fsync,
 			"steps_per_second_alone", int64(m.OneRun),
+			"steps_per_second_pure", int64(m.PureRun),
 			"steps_per_second_together", int64(m.ManyRuns),
 			"drained_records_per_second", int64(m.Drain),
 			"commit_to_fold", latency,
@@ -117,6 +119,7 @@ func (a *app) printMeasured(m bench.Result) error {
 	lines := []string{
 		"fsync", fsync.String(),
 		"one run", fmt.Sprintf("%.0f steps/s", m.OneRun),
+		"one pure run", fmt.Sprintf("%.0f steps/s", m.PureRun),
 		"64 runs", fmt.Sprintf("%.0f steps/s", m.ManyRuns),
 		"drain", fmt.Sprintf("%.0f records/s", m.Drain),
 		"commit to fold", latency.String(),

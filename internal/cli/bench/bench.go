@@ -43,6 +43,7 @@ type Options struct {
 type Result struct {
 	Fsync            []time.Duration // sorted times to overwrite 4 KiB of a file and fsync it
 	OneRun, ManyRuns float64         // steps per second with one run and with 64 runs
+	PureRun          float64         // steps per second with one run of a pure agent
 	Drain            float64         // records acknowledged in the outbox per second
 	Latency          []time.Duration // sorted, one per event: from the recorded time of the step's transaction to the fold's
 }
@@ -83,6 +84,7 @@ func Run(ctx context.Context, o Options) (r Result, err error) {
 	}{
 		{"fsync", func() (err error) { r.Fsync, err = o.fsync(ctx); return err }},
 		{"steps of one run", func() (err error) { r.OneRun, err = o.steps(ctx, n, 1); return err }},
+		{"steps of one pure run", func() (err error) { r.PureRun, err = o.pureSteps(ctx); return err }},
 		{"steps of 64 runs", func() (err error) { r.ManyRuns, err = o.steps(ctx, n, concurrentRuns); return err }},
 		{"drain", func() (err error) { r.Drain, err = n.Drain(ctx, o.relay(n), o.Duration); return err }},
 		{"commit to fold", func() (err error) { r.Latency, err = o.latency(ctx); return err }},

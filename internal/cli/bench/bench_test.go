@@ -55,7 +55,7 @@ func TestBenchDoesNotDisturbOtherClients(t *testing.T) {
 	}
 	defer node.Close()
 	r, err := Run(t.Context(), o)
-	if err != nil || node.Err() != nil || len(r.Fsync) == 0 || r.OneRun <= 0 || r.ManyRuns <= 0 || r.Drain <= 0 || len(r.Latency) < 2 {
+	if err != nil || node.Err() != nil || len(r.Fsync) == 0 || min(r.OneRun, r.PureRun, r.ManyRuns, r.Drain) <= 0 || len(r.Latency) < 2 {
 		t.Fatalf("%+v, %v; the node: %v", r, err, node.Err())
 	}
 	o.Broker.ClientID += "-" + <-names + "-fold"
@@ -71,7 +71,7 @@ func TestBenchDoesNotDisturbOtherClients(t *testing.T) {
 
 func TestBenchCanBeStoppedAtEachMeasurement(t *testing.T) {
 	t.Parallel()
-	for at := range 5 {
+	for at := range 6 {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		o := options(t)

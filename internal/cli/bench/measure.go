@@ -60,6 +60,18 @@ func (o Options) steps(ctx context.Context, n *Node, runs int) (rate float64, er
 	return rate, nil
 }
 
+// pureSteps is steps for one run of a pure agent. It uses a database of its own and removes it, to stay within requiredDisk.
+func (o Options) pureSteps(ctx context.Context) (rate float64, err error) {
+	n, err := o.open(ctx, "pure.db")
+	if err != nil {
+		return 0, err
+	}
+	defer func() { err = errors.Join(err, n.Store.Close(), os.Remove(n.Store.Path())) }()
+
+	n.Pure = true
+	return o.steps(ctx, n, 1)
+}
+
 // latency measures the time from an event's commit to its arrival in a fold. It uses a new node without a backlog and starts at
 // most one step per stepInterval while the relay and the fold are running.
 func (o Options) latency(ctx context.Context) (took []time.Duration, err error) {

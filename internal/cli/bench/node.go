@@ -47,6 +47,7 @@ func padded(n int64, size int) []byte {
 type Node struct {
 	Store *sqlite.Store
 	Box   *outbox.Outbox
+	Pure  bool // whether the agent is declared pure
 	log   *slog.Logger
 }
 
@@ -57,7 +58,7 @@ func Open(ctx context.Context, path string, o sqlite.Options) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	n := &Node{store, outbox.New(store, NodeName), o.Logger}
+	n := &Node{Store: store, Box: outbox.New(store, NodeName), log: o.Logger}
 	e := n.executor(Step, executor.Options{}) // run once to register the agent, so that its inputs are accepted
 	err = RunWithBackground(ctx, e.Run, func(ctx context.Context) error {
 		return waitForZero(ctx, func() (int64, error) {
@@ -75,6 +76,9 @@ func Open(ctx context.Context, path string, o sqlite.Options) (*Node, error) {
 
 func (n *Node) executor(a agent.Agent, o executor.Options) *executor.Executor {
 	o.Logger = n.log
+	if n.Pure {
+		o.Pure = []string{AgentName}
+	}
 	return executor.New(n.Store, NodeName, map[string]agent.Agent{AgentName: a}, o)
 }
 
