@@ -22,7 +22,7 @@ type system struct {
 	binary
 	node, fold *process
 	runs, sent int
-	publish    func(topic string, retain bool, payload []byte) mqtt.Delivery
+	device     *mqtt.Client
 	folded     database
 	nodeBytes  atomic.Int64 // MQTT bytes to and from the node, if it is metered
 }
@@ -54,13 +54,19 @@ func startSystem(b *testing.B, bin binary, o systemOptions) *system {
 	s.node.awaitHealthy()
 	s.folded = bin.open(foldDB)
 	b.Cleanup(func() { s.folded.Close() })
-	device, err := mqtt.Dial(b.Context(), mqtt.Options{Broker: broker, ClientID: "device", PingTimeout: testkit.Timeout, WriteTimeout: testkit.Timeout})
-	must(b, err)
-	b.Cleanup(func() { device.Close() })
-	s.publish = device.Publish
+	s.device = dialDevice(b, broker)
 	s.send(o.runs)
 	s.awaitEvents()
 	return s
+}
+
+func dialDevice(b *testing.B, broker string) *mqtt.Client {
+	device, err := mqtt.Dial(b.Context(), mqtt.Options{
+		Broker: broker, ClientID: "device", PingTimeout: testkit.Timeout, WriteTimeout: testkit.Timeout,
+	})
+	must(b, err)
+	b.Cleanup(device.Close)
+	return device
 }
 
 // awaitHealthy waits until no readiness check is degraded, which includes having all subscriptions.
@@ -72,16 +78,25 @@ func (p *process) awaitHealthy() {
 // send publishes readings at QoS 1, round robin over the runs, and returns when the broker has acknowledged them.
 func (s *system) send(readings int) {
 	s.t.Helper()
+	publishMany(s.t, readings, func() mqtt.Delivery {
+		seq := s.sent
+		s.sent++
+		return s.device.Publish(fmt.Sprint("sensors/s", seq%s.runs), false, fmt.Appendf(nil, `{"seq":%d,"celsius":21.5}`, seq))
+	})
+}
+
+// publishMany calls publish n times, with up to 256 messages in flight, and waits for their PUBACKs.
+func publishMany(t testing.TB, n int, publish func() mqtt.Delivery) {
+	t.Helper()
 	var window [256]mqtt.Delivery
-	for i := range readings + len(window) {
+	for i := range n + len(window) {
 		slot := &window[i%len(window)]
 		if i >= len(window) {
-			testkit.Receive(s.t, "a PUBACK", (*slot).Done())
-			must(s.t, (*slot).Error())
+			testkit.Receive(t, "a PUBACK", (*slot).Done())
+			must(t, (*slot).Error())
 		}
-		if i < readings {
-			*slot = s.publish(fmt.Sprint("sensors/s", s.sent%s.runs), false, fmt.Appendf(nil, `{"seq":%d,"celsius":21.5}`, s.sent))
-			s.sent++
+		if i < n {
+			*slot = publish()
 		}
 	}
 }

@@ -73,7 +73,7 @@ func drainCost(b *testing.B, n *bench.Node, records int) float64 {
 }
 
 // BenchmarkReportProgram measures the binary from make build, running serve against mosquitto. It uses an empty database and a
-// database with 1,000,000 pending records of 10,000 runs.
+// database with 1,000,000 pending records of 10,000 runs. The cases under "batched" add --batch and --pure.
 func BenchmarkReportProgram(b *testing.B) {
 	const pending = 1_000_000
 	bin := binary(b)
@@ -96,36 +96,55 @@ func BenchmarkReportProgram(b *testing.B) {
 		}
 		benchtest.Compare(b, 15, "ms", boot(full), boot(empty))
 	})
-	b.Run("idle", func(b *testing.B) {
-		p := startProgram(b, bin, empty, broker[empty])
-		defer stopProgram(b, p)
-		<-time.After(10 * time.Second)
-		b.ReportMetric(peak(b, p), "MiB")
-	})
-	b.Run("draining", func(b *testing.B) {
-		store, err := sqlite.Open(b.Context(), full, sqlite.NodeSchema("", full), sqlite.Options{})
-		benchtest.Must(b, err)
-		defer store.Close()
-		n := &bench.Node{Store: store}
-		benchtest.ResetShipped(b, n)
-		p := startProgram(b, bin, full, broker[full])
-		defer stopProgram(b, p)
-		for shipped, deadline := int64(0), time.Now().Add(10*time.Minute); shipped < pending; time.Sleep(200 * time.Millisecond) {
-			if shipped, err = n.Shipped(b.Context()); err != nil || time.Now().After(deadline) {
-				b.Fatalf("%d records are shipped: %v", shipped, err)
-			}
-			if shipped < pending/2 {
-				b.ReportMetric(peak(b, p), "first-half-MiB")
-			}
-		}
-		b.ReportMetric(peak(b, p), "MiB")
+	b.Run("idle", func(b *testing.B) { reportIdleMemory(b, empty, broker[empty]) })
+	b.Run("draining", func(b *testing.B) { reportDrainingMemory(b, full, broker[full], 0) })
+
+	b.Run("batched", func(b *testing.B) {
+		flags := []string{"--pure", bench.AgentName, "--batch", "1s"}
+		b.Run("idle", func(b *testing.B) { reportIdleMemory(b, empty, broker[empty], flags...) })
+		b.Run("draining", func(b *testing.B) { reportDrainingMemory(b, full, broker[full], 20_000, flags...) })
 	})
 }
 
+func reportIdleMemory(b *testing.B, db, broker string, flags ...string) {
+	p := startProgram(b, binary(b), db, broker, flags...)
+	defer stopProgram(b, p)
+
+	<-time.After(10 * time.Second)
+	b.ReportMetric(peak(b, p), "MiB")
+}
+
+// reportDrainingMemory has a node ship all of its records again, while one run consumes the given number of stored inputs.
+func reportDrainingMemory(b *testing.B, db, broker string, inputs int, flags ...string) {
+	store, err := sqlite.Open(b.Context(), db, sqlite.NodeSchema("", db), sqlite.Options{})
+	benchtest.Must(b, err)
+	defer store.Close()
+
+	n := &bench.Node{Store: store}
+	benchtest.ResetShipped(b, n)
+	var records int64
+	benchtest.Must(b, store.Get(b.Context(), "SELECT count(*) + ? FROM outbox", []any{inputs}, &records)) // an input adds one
+	benchtest.Must(b, n.Feed(b.Context(), 1, inputs))
+
+	p := startProgram(b, binary(b), db, broker, flags...)
+	defer stopProgram(b, p)
+
+	for shipped, deadline := int64(0), time.Now().Add(10*time.Minute); shipped < records; time.Sleep(200 * time.Millisecond) {
+		if shipped, err = n.Shipped(b.Context()); err != nil || time.Now().After(deadline) {
+			b.Fatalf("%d of %d records are shipped: %v", shipped, records, err)
+		}
+		if shipped < records/2 {
+			b.ReportMetric(peak(b, p), "first-half-MiB")
+		}
+	}
+	b.ReportMetric(peak(b, p), "MiB")
+}
+
 // startProgram returns when the node is ready.
-func startProgram(b *testing.B, bin, db, broker string) *exec.Cmd {
+func startProgram(b *testing.B, bin, db, broker string, flags ...string) *exec.Cmd {
 	addr := mqtttest.Port(b)
-	p := benchtest.Start(b, bin, "serve", "--agent", bench.AgentName+"=go:counter", "--db", db, "--broker", broker, "--listen", addr)
+	args := []string{"serve", "--agent", bench.AgentName + "=go:counter", "--db", db, "--broker", broker, "--listen", addr}
+	p := benchtest.Start(b, bin, append(args, flags...)...)
 	client := http.Client{Timeout: time.Minute}
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(200 * time.Microsecond) {
 		if resp, err := client.Get("http://" + addr + "/readyz"); err == nil && resp.Body.Close() == nil && resp.StatusCode == http.StatusOK {

@@ -23,11 +23,16 @@ import (
 const stateSize = 1024
 
 // BenchmarkReportPeer compares steps per second with those of DBOS, on the same disk and SQLite driver, with synchronous=FULL. A DBOS
-// step stores 1 KiB of state. A Postrider step also consumes a stored input and writes two events.
+// step stores 1 KiB of state. A Postrider step also consumes a stored input and writes two events. In the case "pure",
+// the agent is declared free of side effects, which a DBOS step need not be.
 func BenchmarkReportPeer(b *testing.B) {
-	for _, c := range []struct{ runs, steps int }{{1, 1024}, {64, 4096}} {
-		b.Run(fmt.Sprint(c.runs), func(b *testing.B) {
+	for _, c := range []struct {
+		name        string
+		runs, steps int
+	}{{"1", 1, 1024}, {"pure", 1, 1024}, {"64", 64, 4096}} {
+		b.Run(c.name, func(b *testing.B) {
 			n, p := benchtest.Node(b, sqlite.Options{}), startPeer(b)
+			n.Pure = c.name == "pure"
 			benchtest.Compare(b, 11, "steps/s",
 				func() float64 { return benchtest.StepRate(b, n, bench.Step, c.runs, c.steps) },
 				func() float64 { return p.rate(c.runs, c.steps) })

@@ -1,0 +1,120 @@
+//go:build faults && linux
+
+package compat
+
+import (
+	"maps"
+	"slices"
+	"testing"
+	"time"
+)
+
+// BenchmarkReportUplinkDrain compares the time and the MQTT bytes in which a node with --batch and one of 0.2.0 ship a backlog
+// over 64 kbit/s with a round trip of 600 ms. Both run at the same time, each on its own link.
+func BenchmarkReportUplinkDrain(b *testing.B) {
+	const readings = 3000
+	now := startStation(b, current(b, b.TempDir()), stationOptions{metered: true, flags: "--batch 1s"})
+	released := startStation(b, v020.in(b, b.TempDir()), stationOptions{metered: true})
+	all := []*station{now, released}
+
+	for _, s := range all {
+		s.storeBacklog(readings)
+		s.uplink.Throttle(8000)
+		s.uplink.ThrottleDown(8000)
+		s.uplink.Delay(300 * time.Millisecond)
+		s.uplink.take()
+	}
+
+	begin := time.Now()
+	for _, s := range all {
+		s.node = s.background(s.serve() + " --listen off")
+	}
+
+	var seconds, bytes [2]float64
+	for i, s := range all {
+		seconds[i] = s.awaitEvents().Sub(begin).Seconds()
+		s.awaitShipped()
+		bytes[i] = s.takeTraffic(readings, s == now)
+	}
+
+	b.Run("time", func(b *testing.B) { reportRatio(b, "s", seconds[0], seconds[1]) })
+	b.Run("bytes", func(b *testing.B) { reportRatio(b, "bytes", bytes[0], bytes[1]) })
+}
+
+// storeBacklog leaves the node stopped, with the events of that many readings pending. Each reading has its own arrival and its
+// own commit, as in a real outage, because equal timestamps would compress better.
+func (s *station) storeBacklog(readings int) {
+	s.run("runs pause " + sensorRun)
+	tick := time.NewTicker(2 * time.Millisecond)
+	defer tick.Stop()
+	for range readings {
+		<-tick.C
+		s.send(1)
+	}
+	s.awaitStored()
+	s.awaitShipped()
+	s.node.stop()
+
+	offline := s.start("serve --no-relay" + s.sensorFlag())
+	s.run("runs resume " + sensorRun)
+	s.awaitStep(sensorRun, len(s.sent))
+	offline.stop()
+}
+
+// BenchmarkReportUplinkLive compares all MQTT traffic of a node with --batch 5m, which gets a reading every 10 s, with that of
+// 0.2.0. Both run at the same time, and mostly wait.
+func BenchmarkReportUplinkLive(b *testing.B) {
+	// A fold sends more requests during the first 135 s. The window after that is one batch period, with the first full batch
+	// near its middle, so it also has the control messages that follow the batch.
+	const interval, settling, measured = 10 * time.Second, 15, 30
+	released := startStation(b, v020.in(b, b.TempDir()), stationOptions{metered: true})
+	now := startStation(b, current(b, b.TempDir()), stationOptions{metered: true, flags: "--batch 5m"})
+	all := []*station{now, released}
+
+	tick := time.NewTicker(interval / 2)
+	defer tick.Stop()
+	<-tick.C
+	sense := func(readings int) { // starts and ends halfway between two readings
+		for range readings {
+			<-tick.C
+			now.send(1)
+			released.send(1)
+			<-tick.C
+		}
+	}
+
+	var before [2]int
+	sense(settling)
+	for i, s := range all {
+		s.uplink.take()
+		before[i], _ = s.foldedSteps()
+	}
+
+	var bytes [2]float64
+	sense(measured)
+	for i, s := range all {
+		bytes[i] = s.takeTraffic(measured, s == now)
+
+		// A batch period is a whole number of readings only to within one.
+		if after, _ := s.foldedSteps(); after-before[i] < measured-1 || after-before[i] > measured+1 {
+			b.Fatalf("%s shipped %d events while it got %d readings", s.path, after-before[i], measured)
+		}
+	}
+
+	for _, s := range all {
+		s.node.stop() // ships the last batch
+		s.awaitEvents()
+	}
+	reportRatio(b, "bytes", bytes[0], bytes[1])
+}
+
+// takeTraffic returns the bytes per reading since the meter was last read, and optionally logs what they consist of.
+func (s *station) takeTraffic(readings float64, log bool) float64 {
+	total, kinds := s.uplink.take()
+	if log {
+		for _, kind := range slices.Sorted(maps.Keys(kinds)) {
+			s.t.Logf("%6.1f bytes per reading: %s", float64(kinds[kind])/readings, kind)
+		}
+	}
+	return total / readings
+}
