@@ -52,6 +52,10 @@ type Options struct {
 	// folds of version 0.1.0 need those topics.
 	NoLegacyTopics bool
 
+	// Batch ships consecutive events of a run as one compressed message, for which they wait at most this long. It needs
+	// Broker or Dev, and is at most MaxBatch. 0 ships every event on its own.
+	Batch time.Duration
+
 	TopicRoot string // prefix of all topics, the same for nodes and folds; default "postrider"
 	Messaging Messaging
 	Skip      Skip
@@ -82,6 +86,9 @@ type Options struct {
 
 	apps wiring.Apps
 }
+
+// MaxBatch is the limit of Options.Batch.
+const MaxBatch = time.Hour
 
 // Route names the node that hosts an agent.
 type Route struct {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"sync/atomic"
+	"time"
 
 	"github.com/oklog/run"
 
@@ -32,6 +33,7 @@ type RelayOptions struct {
 	NotifySystemd  bool
 	DeviceBroker   Broker
 	PublicURL      string // of the node's console, not of Listen
+	Batch          time.Duration
 }
 
 // RunRelay publishes the records of the existing node database at path and receives its MQTT inputs, until ctx ends.
@@ -45,6 +47,7 @@ func RunRelay(ctx context.Context, path string, r RelayOptions) (err error) {
 		NoLegacyTopics: r.NoLegacyTopics,
 		Messaging:      r.Messaging,
 		PublicURL:      r.PublicURL,
+		Batch:          r.Batch,
 		Logger:         r.Logger,
 		apps:           wiring.AppsOf(ctx),
 	}.withDefaults()
@@ -143,6 +146,7 @@ func newRelay(
 	dial := publisherDialer(client(o.Broker, ""), birth, log)
 	forwarder := executor.NewForwarder(db.store, db.id)
 	r := relay.New(box, o.topics(), dial, relay.Options{
+		Batch:          o.Batch,
 		HoldPoison:     o.Messaging.HoldPoison,
 		ReceiptTimeout: o.Messaging.ReceiptTimeout,
 		Logger:         log,

@@ -108,11 +108,22 @@ func (o *Options) validateRelay() error {
 	_, invalidURL := o.publicURL()
 	return cmp.Or(
 		o.validateDeviceBroker(),
+		optionError("Batch", o.validateBatch()),
 		optionError("PublicURL", invalidURL),
 		optionError("TopicRoot", record.CheckRoot(o.TopicRoot)),
 		optionError("Messaging", o.ingress("node").Check()), // the real name is not known yet
 		atLeast("Messaging.ReceiptTimeout", o.Messaging.ReceiptTimeout, time.Minute),
 	)
+}
+
+func (o *Options) validateBatch() error {
+	switch {
+	case o.Batch < 0 || o.Batch > MaxBatch:
+		return fmt.Errorf("%v is not between 0 and %v", o.Batch, MaxBatch)
+	case o.Batch > 0 && o.Broker.URL == "" && o.Dev == nil:
+		return errors.New("needs a Broker")
+	}
+	return nil
 }
 
 // publicURL returns PublicURL in the form that the node publishes.

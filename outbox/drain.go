@@ -51,10 +51,13 @@ func (o *Outbox) Drain(ctx context.Context, tenant string, after *Cursor, limit 
 	limit -= len(leftovers)
 
 	var items []Item
-	if tenant != "" {
+	switch {
+	case tenant != "":
 		items, err = o.drainTenant(ctx, tenant, after, limit, after.budget())
-	} else {
-		items, err = o.drainAll(ctx, after, limit)
+	case o.batches(after):
+		items, err = o.drainBatches(ctx, after, limit)
+	default:
+		items, _, err = o.drainAll(ctx, after, limit)
 	}
 	items = slices.Insert(items, 0, leftovers...)
 	if err != nil {
@@ -64,14 +67,17 @@ func (o *Outbox) Drain(ctx context.Context, tenant string, after *Cursor, limit 
 	return items, nil
 }
 
-// drainAll is Drain for all tenants. On error, it also returns the items that the cursor has already passed.
-func (o *Outbox) drainAll(ctx context.Context, after *Cursor, limit int) ([]Item, error) {
-	tenants, err := o.backloggedTenants(ctx)
+// batches reports whether Drain collects batches. The leftovers of a device queue share the cursor, and never wait.
+func (o *Outbox) batches(c *Cursor) bool { return c.batching != nil && o.queue == branchQueue }
+
+// drainAll is Drain for all tenants. exhausted means that a last round over the backlogs has found no more records. On
+// error, it also returns the items that the cursor has already passed.
+func (o *Outbox) drainAll(ctx context.Context, after *Cursor, limit int) (items []Item, exhausted bool, err error) {
+	tenants, err := o.backloggedTenants(ctx, after)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 
-	var items []Item
 	budget := after.budget()
 	for again := true; again; {
 		again = false
@@ -83,8 +89,8 @@ func (o *Outbox) drainAll(ctx context.Context, after *Cursor, limit int) ([]Item
 			t := tenants[(first+i)%len(tenants)]
 			left := len(tenants) - i
 			share := (limit - len(items) + left - 1) / left
-			if share == 0 || budget <= 0 {
-				return items, nil
+			if share <= 0 || budget <= 0 {
+				return items, false, nil
 			}
 
 			bytes := (budget + int64(left) - 1) / int64(left)
@@ -95,7 +101,7 @@ func (o *Outbox) drainAll(ctx context.Context, after *Cursor, limit int) ([]Item
 				items = append(items, more...)
 			}
 			if err != nil {
-				return items, err
+				return items, false, err
 			}
 
 			used := sizeOf(more)
@@ -105,7 +111,7 @@ func (o *Outbox) drainAll(ctx context.Context, after *Cursor, limit int) ([]Item
 		}
 	}
 
-	return items, nil
+	return items, true, nil
 }
 
 // maxCandidates is the maximum number of branches that one query returns.
@@ -152,7 +158,7 @@ func (o *Outbox) serveNewBacklogs(ctx context.Context, b *tenantBatch, t *roundR
 		}
 	}
 
-	fresh, err := o.candidates(ctx, b.tenant, t.maxSeen, math.MaxInt64, min(half, maxCandidates))
+	fresh, err := o.candidates(ctx, after, b.tenant, t.maxSeen, math.MaxInt64, min(half, maxCandidates))
 	if err != nil {
 		return err
 	}
@@ -176,7 +182,7 @@ func (o *Outbox) serveNewBacklogs(ctx context.Context, b *tenantBatch, t *roundR
 func (o *Outbox) serveShortBacklogs(ctx context.Context, b *tenantBatch, after *Cursor, upTo int, reserved int64) error {
 	const latest, few = 64, 8
 
-	list, err := o.queryCandidates(ctx, latestQuery, b.tenant, latest)
+	list, err := o.latestCandidates(ctx, after, b.tenant, latest)
 	if err != nil {
 		return err
 	}
@@ -199,11 +205,14 @@ func (o *Outbox) serveShortBacklogs(ctx context.Context, b *tenantBatch, after *
 // serveRing serves the backlogged branches in turn, until the batch is full or a complete round yields no records.
 func (o *Outbox) serveRing(ctx context.Context, b *tenantBatch, t *roundRobin, after *Cursor) error {
 	b.budget = max(b.budget, 1)
+	if o.batches(after) { // the whole batch of a new backlog must not take the ring's turn
+		b.limit = max(b.limit, len(b.items)+1)
+	}
 
 	// Pages start small, because a few long backlogs are enough to fill the batch.
 	pageSize := min(b.limit/quantum+1, maxCandidates)
 	for ends := 0; ends < 2 && !b.full(); {
-		ring, err := o.candidates(ctx, b.tenant, t.lastServed, t.roundEnd, pageSize)
+		ring, err := o.candidates(ctx, after, b.tenant, t.lastServed, t.roundEnd, pageSize)
 		if err != nil {
 			return err
 		}
@@ -242,7 +251,7 @@ func (o *Outbox) serve(ctx context.Context, b *tenantBatch, c candidate, after *
 	more, err := o.drainBranch(ctx, c, after, min(quantum, upTo-len(b.items)), bytes)
 	b.budget -= sizeOf(more)
 
-	if len(more) == quantum { // the batch will probably fill up
+	if len(more) == quantum && len(b.items) < b.limit { // the batch will probably fill up
 		b.items = slices.Grow(b.items, min(b.limit, Window)-min(len(b.items), Window))
 	}
 	b.items = append(b.items, more...)
@@ -263,6 +272,10 @@ func (o *Outbox) drainBranch(ctx context.Context, c candidate, after *Cursor, li
 		from = p
 	}
 
+	if o.batches(after) {
+		defer after.afterTurn(c)
+	}
+
 	if from.lsn >= c.exportable || c.held {
 		return nil, nil
 	}
@@ -273,7 +286,13 @@ func (o *Outbox) drainBranch(ctx context.Context, c candidate, after *Cursor, li
 		return nil, nil
 	}
 
-	items, err := o.readTurn(ctx, c, from, limit, budget)
+	var items []Item
+	var err error
+	if o.batches(after) {
+		items, err = o.readBatch(ctx, c, from, after.batching)
+	} else {
+		items, err = o.readTurn(ctx, c, from, limit, budget)
+	}
 	if sqlite.IsDamage(err) {
 		after.damaged[c.id] = o.store.SteadyUS() + damageRetry.Microseconds()
 		return nil, nil

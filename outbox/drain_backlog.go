@@ -4,6 +4,8 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"math"
+	"slices"
 )
 
 // candidate is a branch with a backlog.
@@ -42,7 +44,11 @@ const backloggedQuery = `WITH RECURSIVE t (tenant) AS (
 	LIMIT 100000`
 
 // backloggedTenants lists the tenants with pending records, using one index lookup per tenant.
-func (o *Outbox) backloggedTenants(ctx context.Context) ([]string, error) {
+func (o *Outbox) backloggedTenants(ctx context.Context, c *Cursor) ([]string, error) {
+	if list, ok := c.shortlisted(); ok {
+		return tenantsOf(list), nil
+	}
+
 	rows, err := o.store.Query(ctx, o.queue.sql(backloggedQuery))
 	if err != nil {
 		return nil, fmt.Errorf("list backlogged tenants: %w", err)
@@ -78,19 +84,41 @@ const (
 	latestQuery     = backlogsQuery + " ORDER BY b.backlog_id DESC LIMIT ?"
 )
 
-func (o *Outbox) candidates(ctx context.Context, tenant string, after, upTo int64, limit int) ([]candidate, error) {
+func (o *Outbox) candidates(
+	ctx context.Context, c *Cursor, tenant string, after, upTo int64, limit int,
+) ([]candidate, error) {
+	if list, ok := c.shortlisted(); ok {
+		return selectCandidates(list, tenant, after, upTo, limit), nil
+	}
 	return o.queryCandidates(ctx, candidatesQuery, tenant, after, upTo, limit)
 }
 
+func (o *Outbox) latestCandidates(ctx context.Context, c *Cursor, tenant string, limit int) ([]candidate, error) {
+	if list, ok := c.shortlisted(); ok {
+		list = selectCandidates(list, tenant, math.MinInt64, math.MaxInt64, len(list))
+		slices.Reverse(list)
+		return list[:min(len(list), limit)], nil
+	}
+	return o.queryCandidates(ctx, latestQuery, tenant, limit)
+}
+
 func (o *Outbox) queryCandidates(ctx context.Context, query, tenant string, args ...any) ([]candidate, error) {
+	list, err := o.scanCandidates(ctx, o.queue.sql(query), append([]any{tenant}, args...)...)
+	if err != nil {
+		return nil, fmt.Errorf("list backlogged branches of %s: %w", tenant, err)
+	}
+	return list, nil
+}
+
+func (o *Outbox) scanCandidates(ctx context.Context, query string, args ...any) ([]candidate, error) {
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
 
 	// The query is short, so it ignores cancellation. Watching ctx would cost two goroutines.
-	rows, err := o.store.Query(context.WithoutCancel(ctx), o.queue.sql(query), append([]any{tenant}, args...)...)
+	rows, err := o.store.Query(context.WithoutCancel(ctx), query, args...)
 	if err != nil {
-		return nil, fmt.Errorf("list backlogged branches of %s: %w", tenant, err)
+		return nil, err
 	}
 	defer rows.Close()
 
@@ -98,7 +126,7 @@ func (o *Outbox) queryCandidates(ctx context.Context, query, tenant string, args
 	for rows.Next() {
 		var c candidate
 		if err := rows.Scan(c.fields()...); err != nil {
-			return nil, fmt.Errorf("list backlogged branches of %s: %w", tenant, err)
+			return nil, err
 		}
 		list = append(list, c)
 	}

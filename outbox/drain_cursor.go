@@ -16,6 +16,7 @@ type Cursor struct {
 
 	maxBytes   int64 // see Pace
 	freshFirst bool
+	batching   *batching // nil without Batch
 }
 
 // Pace adapts the following calls of Drain to a slow link. If maxBytes is positive, it replaces their limit of about
@@ -61,6 +62,9 @@ func (c *Cursor) Settle(branch, lsn int64) {
 func (c *Cursor) Return(items []Item) {
 	for _, it := range slices.Backward(items) {
 		c.branches[it.Branch] = position{it.LSN - 1, it.Bytes - size(&it.Record)}
+		if b := c.batching; b != nil && !it.FromDeviceQueue { // they have already waited
+			b.closeUpTo(it.Branch, max(b.closed[it.Branch], it.LSN))
+		}
 	}
 }
 

@@ -51,6 +51,7 @@ type Birth struct {
 	broker mqtt.Options
 	copy   Copy
 	public []string
+	batch  time.Duration // Options.Batch of the relay
 	log    *slog.Logger
 
 	readPresence func(context.Context, presence.Query) (presence.Report, error) // presence.Read, except in tests
@@ -137,6 +138,7 @@ func (b *Birth) state(stored outbox.Standing, online bool) *control.Birth {
 		Session:     sessionHash(b.inbound),
 		URL:         b.copy.URL,
 	}
+	m.SetHold(b.batch)
 	if online {
 		m.Tenants, m.Public = stored.Tenants, b.public
 		m.Direct = b.inbound != nil

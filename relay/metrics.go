@@ -2,6 +2,7 @@ package relay
 
 import (
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 )
@@ -11,6 +12,7 @@ type metrics struct {
 	lastAck                                 prometheus.Gauge
 	sessions, published, acked, redelivered prometheus.Counter
 	superseded                              prometheus.Counter
+	batches, batchesRefused                 prometheus.Counter // nil for a device broker
 	restarts                                *prometheus.CounterVec
 	shipped                                 atomic.Int64 // the value of acked
 }
@@ -22,6 +24,27 @@ func (m *metrics) countAcked(records int64) {
 
 // Shipped returns the number of records that the relay has marked as shipped, including those that it skipped.
 func (r *Relay) Shipped() int64 { return r.metrics.shipped.Load() }
+
+// addBatches adds the metrics of Options.Batch.
+func (m *metrics) addBatches(reg prometheus.Registerer, delay time.Duration) {
+	m.batches = prometheus.NewCounter(prometheus.CounterOpts{
+		Name: "postrider_relay_batches_total",
+		Help: "Compressed batches of events passed to the MQTT client.",
+	})
+	m.batchesRefused = prometheus.NewCounter(prometheus.CounterOpts{
+		Name: "postrider_relay_batches_refused_total",
+		Help: "Batches that the broker refused, and whose events were sent singly.",
+	})
+	maxDelay := prometheus.NewGauge(prometheus.GaugeOpts{
+		Name: "postrider_relay_batch_delay_seconds",
+		Help: "How long an event may wait for its batch, or 0 if the relay sends no batches.",
+	})
+	maxDelay.Set(delay.Seconds())
+
+	if reg != nil {
+		reg.MustRegister(m.batches, m.batchesRefused, maxDelay)
+	}
+}
 
 func newMetrics(reg prometheus.Registerer, prefix string) *metrics {
 	gauge := func(name, help string) prometheus.Gauge {

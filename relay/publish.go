@@ -36,13 +36,25 @@ type inFlightRecord struct {
 	alone    bool // no other record was in flight at sentAt
 	delivery mqtt.Delivery
 
-	forDevice bool // it is skipped here, because the Device publishes it
+	forDevice bool  // it is skipped here, because the Device publishes it
+	frameEnd  int64 // for the first record of a frame, the LSN of the last; otherwise 0
+}
+
+func newInFlightRecord(it *outbox.Item) inFlightRecord {
+	return inFlightRecord{
+		shipped: outbox.Shipped{Branch: it.Branch, LSN: it.LSN, Bytes: it.Bytes, Recorded: it.Recorded},
+		kind:    it.Kind,
+		key:     it.Key,
+	}
 }
 
 // String describes the record for the log, in case the broker rejects it.
 func (f *inFlightRecord) String() string {
 	if f == nil {
 		return ""
+	}
+	if f.frameEnd != 0 {
+		return fmt.Sprintf("%s/%s batch of records %d to %d, %d bytes", f.key.Tenant, f.key.Run, f.shipped.LSN, f.frameEnd, f.size)
 	}
 	return fmt.Sprintf("%s/%s record %d, %d bytes", f.key.Tenant, f.key.Run, f.shipped.LSN, f.size)
 }
@@ -59,10 +71,7 @@ var alreadyDone = func() chan struct{} { c := make(chan struct{}); close(c); ret
 // publishLoop publishes pending records. On a fast link, it reads one batch ahead while there is a backlog. On a slow
 // link, it reads small batches as late as possible, so that they include fresh records. After a rewind, or when the
 // link slows down, records that were read but not published are returned to the cursor and read again.
-func (s *session) publishLoop(ctx context.Context) error {
-	reader := &batchReader{s: s, result: make(chan outboundBatch, 1), recordBytes: smallEventBytes}
-	defer reader.wait()
-
+func (s *session) publishLoop(ctx context.Context, reader *batchReader) error {
 	poller := s.r.box.Poller(s.r.o.Poll)
 	poller.OnIdle = s.r.health.publisher.Beat
 
@@ -80,6 +89,7 @@ func (s *session) publishLoop(ctx context.Context) error {
 		if trialTurn || idle {
 			tried, delay, err := s.runDueTrial(ctx, idle)
 			if err != nil || ctx.Err() != nil {
+				reader.cursor.Return(batch.items)
 				return err
 			}
 			if tried { // read the batch again, because the trial may have consumed the notice of a rewind
@@ -93,6 +103,7 @@ func (s *session) publishLoop(ctx context.Context) error {
 
 		if idle {
 			delay := max(min(trialDelay, s.r.box.UntilRetry(&reader.cursor)), s.r.o.Poll)
+			delay = min(delay, s.r.box.UntilBatch(&reader.cursor))
 			if !poller.Wait(ctx, s.r.wake, delay) || !reader.linger(ctx, minLinger) {
 				return nil
 			}
@@ -104,12 +115,12 @@ func (s *session) publishLoop(ctx context.Context) error {
 			reader.start(ctx)
 		}
 		sent, err := s.publishBatch(ctx, batch)
-		if err != nil || ctx.Err() != nil {
+		if err != nil {
 			return err
 		}
 
-		if sent < len(batch.items) {
-			if err := reader.unread(batch.items[sent:]); err != nil {
+		if sent < len(batch.items) || ctx.Err() != nil {
+			if err := reader.unread(batch.items[sent:]); err != nil || ctx.Err() != nil {
 				return err
 			}
 			continue
@@ -118,11 +129,11 @@ func (s *session) publishLoop(ctx context.Context) error {
 			continue
 		}
 
-		nextSize := wireSize(batch.messages[sent-1:]) // assume that the next record is like the last
-		if !reader.linger(ctx, linger) || !s.acquireWindow(ctx, nextSize) {
+		nextSize := batch.lastSize() // assume that the next message is like the last
+		if !reader.linger(ctx, linger) || !s.acquireWindow(ctx, 1, nextSize) {
 			return nil
 		}
-		<-s.slots
+		s.releaseSlots(1)
 	}
 }
 
@@ -135,6 +146,14 @@ type batchReader struct {
 	startedAt   time.Time // of the last read
 	behindSince time.Time // since when every read has filled its batch; zero if the last did not
 	recordBytes int64     // of the last batch
+}
+
+func (s *session) newBatchReader() *batchReader {
+	b := &batchReader{s: s, result: make(chan outboundBatch, 1), recordBytes: smallEventBytes}
+	if s.r.o.Batch > 0 {
+		b.cursor.Batch(s.r.o.Batch)
+	}
+	return b
 }
 
 // start begins to read the next batch, unless a read is in progress.
@@ -157,6 +176,10 @@ func (b *batchReader) start(ctx context.Context) {
 			batch.items, err = b.s.r.box.Drain(ctx, "", &b.cursor, batch.limit)
 			orderRetained(batch.items)
 			batch.encode(b.s.r.topics) // encode here, because the publishing goroutine is the bottleneck
+			if err == nil && b.s.r.o.Batch > 0 {
+				batch.plainBytes = wireSize(batch.messages)
+				err = batch.compress(b.s.r.fallback.rules(), b.s.r.o.Window)
+			}
 			return err
 		})()
 		b.result <- batch
@@ -183,12 +206,8 @@ func (b *batchReader) wait() outboundBatch {
 // unread returns unpublished records to the cursor, along with the batch that was read ahead.
 func (b *batchReader) unread(items []outbox.Item) error {
 	following := b.wait()
-	if following.err != nil {
-		return following.err
-	}
-
 	b.cursor.Return(append(items, following.items...))
-	return nil
+	return following.err
 }
 
 // linger waits until d has passed since the last read started. It returns false if ctx ends first.
@@ -202,7 +221,10 @@ type outboundBatch struct {
 	limit    int   // record limit of the read
 	items    []outbox.Item
 	messages []message // one per item
+	inFrame  []bool    // whether an earlier item's message carries the item; nil without Options.Batch
 	err      error
+
+	plainBytes int64 // the size of the messages before compress; 0 without Options.Batch
 }
 
 type message struct {
@@ -221,7 +243,7 @@ func (d *outboundBatch) recordBytes() int64 {
 
 // full reports whether the batch is so large that more records are probably pending.
 func (d *outboundBatch) full() bool {
-	return len(d.items) >= d.limit || wireSize(d.messages) >= d.budget/2
+	return len(d.items) >= d.limit || max(wireSize(d.messages), d.plainBytes) >= d.budget/2
 }
 
 // linger returns the time from this read to the next.
@@ -257,7 +279,7 @@ func (d *outboundBatch) encode(topics record.Topics) {
 }
 
 // publishBatch publishes each record as the window allows and returns how many it handled. It stops early when ctx ends,
-// the link is too slow for the batch, or a rewind has been committed. At most one record, the one being
+// the link is too slow for the batch, or a rewind has been committed. At most one record or frame, the one being
 // published at that moment, is sent despite a rewind.
 func (s *session) publishBatch(ctx context.Context, batch outboundBatch) (sent int, err error) {
 	readBytes := max(batch.budget, int64(len(batch.items))*batch.recordBytes())
@@ -268,12 +290,13 @@ func (s *session) publishBatch(ctx context.Context, batch outboundBatch) (sent i
 		}
 	}
 
-	for i := range batch.items {
+	for i, n := 0, 0; i < len(batch.items); i += n {
+		n = batch.span(i)
 		it := &batch.items[i]
 		messages := s.r.recordMessages(ctx, &it.Record, batch.messages[i:i+1])
 		size := wireSize(messages)
 
-		if i%16 == 15 {
+		if i%16 == 15 || n > 1 {
 			s.r.box.GiveWay() // otherwise paho and this loop keep the processor between them, and steps are delayed
 		}
 		s.r.health.publisher.Beat()
@@ -282,14 +305,14 @@ func (s *session) publishBatch(ctx context.Context, batch outboundBatch) (sent i
 		if err != nil && ctx.Err() == nil {
 			return i, err
 		}
-		if err != nil || !s.acquireWindow(ctx, size) {
+		if err != nil || !s.acquireWindow(ctx, n, size) {
 			return i, nil
 		}
 
 		// An acknowledgement advances the shipped mark past all lower LSNs, so a record missing from the sequence would
 		// be lost.
 		if last, ok := s.lastPublished[it.Branch]; ok && it.LSN != last+1 {
-			<-s.slots
+			s.releaseSlots(n)
 			return i, fmt.Errorf("record %d of branch %s is out of sequence: the previous record was %d",
 				it.LSN, it.Key.Branch, last)
 		}
@@ -299,15 +322,21 @@ func (s *session) publishBatch(ctx context.Context, batch outboundBatch) (sent i
 			return i, err
 		}
 		if rewound || ctx.Err() != nil || i > 0 && s.window.tooSlowFor(readBytes) {
-			<-s.slots
+			s.releaseSlots(n)
 			return i, nil
 		}
 
-		s.r.countRedelivery(it)
-		if !it.FromDeviceQueue {
-			s.lastPublished[it.Branch] = it.LSN
+		for j := range n {
+			s.r.countRedelivery(&batch.items[i+j])
 		}
-		s.inFlight <- s.publishItem(it, order, messages, size) // never blocks: its capacity equals that of slots
+		if !it.FromDeviceQueue {
+			s.lastPublished[it.Branch] = batch.items[i+n-1].LSN
+		}
+		if n > 1 {
+			s.publishFrame(batch.items[i:i+n], messages[0], size)
+		} else {
+			s.inFlight <- s.publishItem(it, order, messages, size) // never blocks: its capacity equals that of slots
+		}
 	}
 	return len(batch.items), nil
 }
@@ -331,13 +360,8 @@ func (r *Relay) countRedelivery(it *outbox.Item) {
 func (s *session) publishItem(
 	it *outbox.Item, order outbox.RetainedOrder, messages []message, size int64,
 ) inFlightRecord {
-	f := inFlightRecord{
-		shipped: outbox.Shipped{Branch: it.Branch, LSN: it.LSN, Bytes: it.Bytes, Recorded: it.Recorded},
-		kind:    it.Kind,
-		key:     it.Key,
-		size:    size,
-	}
-	f.alone = s.inFlightBytes.Add(size) == size
+	f := newInFlightRecord(it)
+	f.size, f.alone = size, s.inFlightBytes.Add(size) == size
 
 	switch {
 	case it.Withheld:
@@ -365,34 +389,31 @@ func (s *session) publishItem(
 	return f
 }
 
-// acquireWindow takes a slot and waits until size more bytes fit into the window. It returns false if ctx ends first.
-func (s *session) acquireWindow(ctx context.Context, size int64) bool {
-	full := func() bool { return !s.window.fits(s.inFlightBytes.Load(), size) }
+// acquireWindow waits until a message of size bytes with n records fits into the window, and takes their slots. It
+// returns false if ctx ends first.
+func (s *session) acquireWindow(ctx context.Context, n int, size int64) bool {
+	full := func() bool { return len(s.slots)+n > cap(s.slots) || !s.window.fits(s.inFlightBytes.Load(), size) }
 
-	taken := false
-	select {
-	case s.slots <- struct{}{}:
-		taken = true
-	default:
-	}
-	if taken && !full() {
-		return true
-	}
-
-	s.r.health.waitingForAcks.Store(true)
-	defer func() {
+	if full() {
+		s.r.health.waitingForAcks.Store(true)
+		fits := s.waitWhile(ctx, full)
 		s.r.health.publisher.Beat()
 		s.r.health.waitingForAcks.Store(false)
-	}()
-
-	if !taken {
-		select {
-		case s.slots <- struct{}{}:
-		case <-ctx.Done():
+		if !fits {
 			return false
 		}
 	}
-	return s.waitWhile(ctx, full)
+
+	for range n {
+		s.slots <- struct{}{} // never blocks, because only this goroutine takes slots
+	}
+	return true
+}
+
+func (s *session) releaseSlots(n int) {
+	for range n {
+		<-s.slots
+	}
 }
 
 // waitWhile waits until a PUBACK or its commit makes blocked false. It returns false if ctx ends first.

@@ -38,6 +38,7 @@ func (s *session) ackLoop(ctx context.Context, stop <-chan struct{}) (err error)
 		}
 		if _, skipped := f.delivery.(skippedDelivery); !skipped {
 			s.r.probation.kindAcked[f.kind] = true
+			s.r.noteAcked(&f)
 			s.window.acked(&f, time.Now())
 			if f.alone && f.size > minWindowBytes { // on a slow link, such records never overlap
 				w.rate.sampleStart, w.rate.bytes = f.sentAt, 0

@@ -263,6 +263,7 @@ func (r *Relay) classifyFailure(ctx context.Context, end sessionResult) error {
 	t := p.trial
 	closed := errors.Is(end.err, mqtt.ErrPeerClosed)
 	p.trial = nil
+	r.fallback.ended(end.firstUnacked)
 	if t == nil {
 		p.connAge = 0
 		if closed {
@@ -314,6 +315,11 @@ func (r *Relay) trackSuspect(ctx context.Context, end sessionResult) error {
 	f := end.firstUnacked
 	if f == nil {
 		p.failures = 0
+		return nil
+	}
+
+	if f.frameEnd != 0 { // see publish_fallback.go; the failure only makes the next session start with one message
+		p.branch, p.lsn, p.failures = 0, 0, 1
 		return nil
 	}
 

@@ -39,6 +39,9 @@ type Options struct {
 	BackoffMax time.Duration // maximum backoff between sessions; default 30 s
 	AckTimeout time.Duration // time without any PUBACK that ends a session, extended on slow links; default 3 s
 	Grace      time.Duration // limit of each wait at shutdown: for PUBACKs, last heads and offline state; default 1 s
+	// Batch makes the relay publish consecutive events of a run as one compressed message, for which they wait at most
+	// this long. Other records never wait, and neither do the events before them. 0 publishes every event on its own.
+	Batch time.Duration
 	// HoldPoison keeps a poison record pending, and its branch blocked, until an operator drops the record. By default,
 	// the record becomes a dead letter after three failed deliveries, unless it is one of the runtime's own events.
 	HoldPoison bool
@@ -69,6 +72,7 @@ func (o Options) withDefaults() Options {
 	o.AckTimeout = cmp.Or(o.AckTimeout, 3*time.Second)
 	o.Grace = cmp.Or(o.Grace, time.Second)
 	o.ReceiptTimeout = cmp.Or(o.ReceiptTimeout, 24*time.Hour)
+	o.Batch = max(o.Batch, 0)
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	return o
 }
@@ -87,6 +91,7 @@ type Relay struct {
 	minAckTimeout time.Duration   // Options.AckTimeout, extended for the round trip of the current connection
 	unacked       map[int64]int64 // per branch, the highest LSN that earlier sessions published but did not acknowledge
 	probation     probation
+	fallback      fallback
 	throttle      retry.Throttle
 	forward       forwardState
 	health        relayHealth
@@ -128,12 +133,16 @@ func newRelay(box *outbox.Outbox, topics record.Topics, dial dialFunc, o Options
 		forward:      forwardState{wake: retry.NewWake()},
 		syncRequests: newSyncQueue(),
 	}
+	if !forDevices {
+		r.metrics.addBatches(o.Metrics, o.Batch)
+	}
 	box.LogTo(r.log)
 	r.probation.ignored = map[recordID]bool{}
 
 	dial = r.adaptDial(dial)
 	r.dial = dial
 	if o.Birth != nil {
+		o.Birth.batch = o.Batch
 		r.dial = func(ctx context.Context) (Conn, error) { return o.Birth.connect(ctx, dial) }
 	}
 

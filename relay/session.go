@@ -157,16 +157,23 @@ func (r *Relay) newSession(conn Conn, fence int64, watch *outbox.Watch) *session
 // run runs the session's loops until one of them returns, the connection is lost or ctx is done.
 func (s *session) run(ctx context.Context) sessionResult {
 	var g run.Group
-	g.Add(actor(ctx, func(ctx context.Context) error {
+	flushing, startGrace := context.WithCancel(context.WithoutCancel(ctx))
+	defer startGrace()
+	g.Add(actor(ctx, func(publishing context.Context) error {
+		defer startGrace()
 		defer close(s.inFlight)
-		return s.publishLoop(ctx)
+		return s.publish(publishing, ctx, startGrace)
 	}))
 
-	// ackLoop outlives ctx, because the records in flight get a grace period.
+	// ackLoop outlives ctx, because the records in flight get a grace period. With batches, that starts once the publisher
+	// has read those to flush, so that a slow disk does not use it up.
+	if s.r.o.Batch == 0 {
+		startGrace()
+	}
 	stop := make(chan struct{})
 	g.Add(
 		recovering(func() error { return s.ackLoop(context.WithoutCancel(ctx), stop) }),
-		func(error) { close(stop) },
+		func(error) { context.AfterFunc(flushing, func() { close(stop) }) },
 	)
 
 	g.Add(actor(ctx, s.watchConnection))

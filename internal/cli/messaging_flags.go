@@ -42,6 +42,23 @@ func receiptTimeoutFlag(f *pflag.FlagSet, d *time.Duration) {
 	setFlagGroup(f, groupMessaging, "receipt-timeout")
 }
 
+func batchFlag(f *pflag.FlagSet, d *time.Duration) {
+	f.DurationVar(d, "batch", 0,
+		"ship a run's events in compressed batches, for which they wait at most `DURATION`, up to 1h; "+
+			"upgrade the folds first (default: off)")
+	setFlagGroup(f, groupBroker, "batch")
+}
+
+func checkBatch(f *pflag.FlagSet, d time.Duration) error {
+	switch {
+	case d < 0:
+		return cmdkit.Usagef("--batch: must not be negative")
+	case d > node.MaxBatch:
+		return cmdkit.Usagef("--batch: %s is above the maximum of 1h", f.Lookup("batch").Value)
+	}
+	return nil
+}
+
 // onPoisonFlag defines --on-poison. holdPoison reads its value.
 func onPoisonFlag(f *pflag.FlagSet) {
 	f.String("on-poison", "dead-letter",

@@ -28,6 +28,7 @@ node is stopped. If several relays use the same database, one is active and the 
 	inboundFlags(c.Flags(), &r.Broker.Inbound)
 	deviceBrokerFlags(c.Flags(), &r.DeviceBroker)
 	onPoisonFlag(c.Flags())
+	batchFlag(c.Flags(), &r.Batch)
 	ingressFlags(c.Flags(), &r.Messaging)
 	var apps []string
 	c.Flags().StringArrayVar(&apps, "app", nil,
@@ -48,6 +49,9 @@ node is stopped. If several relays use the same database, one is active and the 
 		}
 		if r.Messaging.ReceiptTimeout < time.Minute {
 			return belowMinimum(c.Flag("receipt-timeout"), int64(time.Minute))
+		}
+		if err := checkBatch(c.Flags(), r.Batch); err != nil {
+			return err
 		}
 		if err := checkBrokerFlags(r.Broker); err != nil {
 			return err

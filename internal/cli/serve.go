@@ -80,6 +80,9 @@ After you edit the files of an app or an agent, run postrider reload.
 			return cmdkit.WithHint(cmdkit.Usagef("--on-poison, --receipt-timeout, "+
 				"--public and --subscribe cannot be used with --no-relay"),
 				"pass these flags to postrider relay instead")
+		case noRelay && n.Batch > 0:
+			return cmdkit.WithHint(cmdkit.Usagef("--batch cannot be used with --no-relay"),
+				"pass it to postrider relay instead")
 		case noRelay && len(n.Messaging.Ignore) > 0:
 			return cmdkit.WithHint(cmdkit.Usagef("--ignore cannot be used with --no-relay"),
 				"pass it to postrider relay instead")

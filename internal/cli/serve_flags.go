@@ -42,6 +42,7 @@ func (n *serveFlags) register(f *pflag.FlagSet, nodeUsage string) {
 	toolFlags(f, &n.tools)
 	callFlags(f, &n.Calls)
 	onPoisonFlag(f)
+	batchFlag(f, &n.Batch)
 	f.Int64Var(&n.Steps.MaxContinue, "max-continue", n.Steps.MaxContinue,
 		"pause a run after `N` consecutive steps without input; warn after N in which it commands itself without a delay")
 	f.IntVar(&n.Steps.MaxRecord, "max-record", n.Steps.MaxRecord, "maximum size of a record's data, in `BYTES`")
@@ -137,6 +138,9 @@ func (n *serveFlags) check(f *pflag.FlagSet) error {
 	n.Retention.KeepShipped = cmp.Or(n.Retention.KeepShipped, -1)
 	n.Limits.MinFree = cmp.Or(n.Limits.MinFree, -1)
 	n.Limits.MaxWAL = cmp.Or(n.Limits.MaxWAL, -1)
+	if err := checkBatch(f, n.Batch); err != nil {
+		return err
+	}
 	if err := checkCallFlags(&n.Calls); err != nil {
 		return err
 	}

@@ -1,0 +1,144 @@
+package relay
+
+import (
+	"sync"
+	"time"
+
+	"postrider/outbox"
+)
+
+// A broker may refuse a frame that it would accept as single events, because of its size or because it is not JSON. As
+// with a poison record, only an experiment tells that from an outage. After consecutive connections have ended with a
+// frame first in flight, the next one starts with single events:
+//
+//	the first gets no PUBACK   an outage or a poison record; frames continue, after that event
+//	it is acknowledged         a refusal; the frame's events stay single, and later frames are at most half as large
+//
+// A second refusal without an acknowledged frame in between leaves only single events. Either limit expires, so that a
+// wrong verdict or a corrected broker needs no restart. A frame never goes on probation, and so never becomes a dead letter.
+
+const (
+	// failuresOfAcceptedSize replaces failuresBeforeProbation if the broker has acknowledged a frame of about that size.
+	// A flaky link is then the likelier cause.
+	failuresOfAcceptedSize = 5
+
+	minFallback = 10 * time.Minute // doubles each time the broker refuses again
+	maxFallback = 24 * time.Hour
+
+	noFrames = 1 // a size limit that no frame meets
+)
+
+// frameRules say which events may be compressed.
+type frameRules struct {
+	maxBytes     int64 // 0: the broker has no known limit
+	branch, upTo int64 // the events of this branch up to this LSN are sent singly
+}
+
+func (r frameRules) single(it *outbox.Item) bool {
+	return r.maxBytes == noFrames || it.Branch == r.branch && it.LSN <= r.upTo
+}
+
+// fallback is the state of that experiment, which outlasts sessions.
+type fallback struct {
+	mu       sync.Mutex
+	current  frameRules
+	until    time.Time       // when current.maxBytes expires
+	period   time.Duration   // the duration of the last limit; 0 if the broker has since accepted what it refused
+	refused  int64           // the size of the last refused frame
+	accepted int64           // the largest frame that has been acknowledged since then
+	failures int             // consecutive connections that ended with a frame first in flight
+	failed   int64           // the size of the last of those frames
+	suspect  *inFlightRecord // the frame whose events this session sends singly; nil outside an experiment
+
+	warned bool // of a refusal; owned by ackLoop
+}
+
+func (b *fallback) rules() frameRules {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+
+	rules := b.current
+	if b.suspect != nil {
+		rules.maxBytes = noFrames
+	} else if !time.Now().Before(b.until) {
+		rules.maxBytes = 0
+	}
+	return rules
+}
+
+// similarOrLarger allows for the varying size of frames with the same number of events.
+func similarOrLarger(size, other int64) bool { return 4*size >= 3*other }
+
+// acked notes a PUBACK. If that shows that the broker has refused a frame, acked returns the frame.
+func (b *fallback) acked(f *inFlightRecord) (refused *inFlightRecord) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+
+	if f.frameEnd != 0 {
+		b.accepted = max(b.accepted, f.size)
+		if similarOrLarger(f.size, b.failed) {
+			b.failures = 0
+		}
+		if f.size >= b.refused {
+			b.period = 0
+		}
+	}
+	if b.suspect == nil {
+		return nil
+	}
+
+	refused, b.suspect = b.suspect, nil
+	b.current.maxBytes = refused.size / 2
+	if !time.Now().Before(b.until) {
+		b.period = 2 * b.period
+	} else if b.accepted == 0 {
+		b.current.maxBytes = noFrames
+	}
+
+	b.period = min(max(b.period, minFallback), maxFallback)
+	b.until = time.Now().Add(b.period)
+	b.refused, b.accepted = refused.size, 0
+	return refused
+}
+
+// ended notes the end of a connection. first is its first record without a PUBACK, or nil.
+func (b *fallback) ended(first *inFlightRecord) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+
+	if b.suspect != nil && first != nil { // the event stays single, in case it is a poison record
+		b.suspect, b.current.branch, b.current.upTo = nil, first.shipped.Branch, first.shipped.LSN
+	}
+	if first == nil || first.frameEnd == 0 {
+		return
+	}
+
+	limit := failuresBeforeProbation
+	if similarOrLarger(b.accepted, first.size) {
+		limit = failuresOfAcceptedSize
+	}
+	b.failed = first.size
+	if b.failures++; b.failures >= limit {
+		b.failures, b.suspect = 0, first
+		b.current.branch, b.current.upTo = first.shipped.Branch, first.frameEnd
+	}
+}
+
+// noteAcked passes a PUBACK to the fallback, and reports a refusal.
+func (r *Relay) noteAcked(f *inFlightRecord) {
+	if r.o.Batch == 0 {
+		return
+	}
+	refused := r.fallback.acked(f)
+	if refused == nil {
+		return
+	}
+
+	r.metrics.batchesRefused.Inc()
+	if !r.fallback.warned {
+		r.fallback.warned = true
+		r.log.Warn("the broker refuses a batch; sending its events singly, and smaller batches or none for a while",
+			"tenant", refused.key.Tenant, "run", refused.key.Run, "bytes", refused.size,
+			"hint", "let the broker accept binary payloads of up to 66 KiB on the event topics, or remove --batch")
+	}
+}

@@ -1,0 +1,155 @@
+package relay_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"postrider/internal/record"
+	"postrider/internal/test/mqtttest"
+	"postrider/relay"
+)
+
+// refuse makes the broker answer the matching messages with a response. The result returns the other messages.
+func (m *meter) refuse(response mqtttest.Response, matches func(mqtttest.FakePublish) bool) func() []mqtttest.FakePublish {
+	m.broker.OnPublish(func(p mqtttest.FakePublish) mqtttest.Response {
+		if matches(p) {
+			return response
+		}
+		return mqtttest.Ack
+	})
+	return func() []mqtttest.FakePublish { return slices.DeleteFunc(m.take(), matches) }
+}
+
+func countBatches(published []mqtttest.FakePublish) (batches, singles int) {
+	for _, p := range published {
+		if isBatch(p) {
+			batches++
+		}
+	}
+	return batches, len(published) - batches
+}
+
+func TestRefusedBatchesAreSentSingly(t *testing.T) {
+	t.Parallel()
+	for name, response := range map[string]mqtttest.Response{"disconnect": mqtttest.Close, "no PUBACK": mqtttest.Ignore} {
+		t.Run(name, func(t *testing.T) {
+			withMeter(t, func(t *testing.T, m *meter) {
+				accepted := m.refuse(response, isBatch)
+				m.backlog(100, 0, runNames(5)...)
+				m.connect(relay.Options{Poll: time.Minute})
+				m.sleep(time.Minute)
+
+				m.checkComplete(accepted())
+				if s, n := m.stats(), m.broker.connections(); s.Pending+s.Dead != 0 || n > 6 {
+					t.Errorf("after %d connections: %+v", n, s)
+				}
+
+				for range 30 { // the relay tries again, ever more rarely
+					m.sleep(4 * time.Minute)
+					m.emit(emission{Events: 64}, "sensor0")
+				}
+				if n := m.broker.connections(); n > 20 {
+					t.Errorf("30 more batches in two hours took %d connections", n)
+				}
+				if n := m.log.Count("the broker refuses a batch"); n != 1 {
+					t.Errorf("the fallback was logged %d times, want once", n)
+				}
+				if got := metricValue(t, m.reg, "postrider_relay_batches_refused_total", ""); got < 2 {
+					t.Errorf("the metric counts %v refusals", got)
+				}
+
+				m.broker.OnPublish(nil)
+				m.sleep(2 * time.Hour)
+				m.take()
+				m.emit(emission{Events: 64}, "sensor0")
+				m.expect("64")
+			})
+		})
+	}
+}
+
+func TestBatchesShrinkToTheBrokersLimit(t *testing.T) {
+	withMeter(t, func(t *testing.T, m *meter) {
+		accepted := m.refuse(mqtttest.Close, func(p mqtttest.FakePublish) bool { return len(p.Payload) > 1200 })
+		m.backlog(2000, 0, "sensor")
+		m.connect(relay.Options{})
+		m.sleep(time.Minute)
+
+		published := accepted()
+		m.checkComplete(published)
+		if batches, singles := countBatches(published); singles > 3*64 || m.broker.connections() > 6 {
+			t.Errorf("%d batches and %d single events took %d connections", batches, singles, m.broker.connections())
+		}
+	})
+}
+
+func TestOutageDoesNotEndBatching(t *testing.T) {
+	t.Parallel()
+	for _, failures := range []int{1, 2, 3, 5, 6, 8} {
+		for _, runs := range []int{1, 4} {
+			t.Run(fmt.Sprintf("%d failures, %d runs", failures, runs), func(t *testing.T) {
+				withMeter(t, func(t *testing.T, m *meter) {
+					m.connect(relay.Options{Poll: 5 * time.Second})
+					m.start(runNames(runs)...)
+
+					accepted := m.refuse(mqtttest.Close, func(p mqtttest.FakePublish) bool { return p.Conn <= failures })
+					m.emit(emission{Events: 640 / runs}, runNames(runs)...)
+					m.sleep(batchDelay)
+
+					batches, singles := countBatches(accepted())
+					if s := m.stats(); s.Pending+s.Dead != 0 || singles > 2*64 {
+						t.Errorf("%d batches and %d single events after %d failures; %+v", batches, singles, failures, s)
+					}
+
+					m.sleep(10 * time.Minute)
+					m.emit(emission{Events: 64}, "sensor0")
+					m.expect("64")
+				})
+			})
+		}
+	}
+}
+
+func TestFlakyLinkKeepsBatches(t *testing.T) {
+	withMeter(t, func(t *testing.T, m *meter) {
+		m.broker.rate, m.broker.roundTrip = meteredLink, meteredRoundTrip
+		m.backlog(3000, 0, "sensor")
+		m.connect(relay.Options{})
+		for i := 0; m.stats().Pending > 0 && i < 200; i++ {
+			m.sleep([]time.Duration{2500, 300, 700, 1500, 200}[i%5] * time.Millisecond)
+			m.broker.Cut()
+		}
+
+		published := m.take()
+		m.checkComplete(published)
+		if batches, singles := countBatches(published); singles > 3 {
+			t.Errorf("%d batches and %d single events, want only batches", batches, singles)
+		}
+	})
+}
+
+// The broker inspects batches, so the relay must find the event among the others.
+func TestPoisonEventInABatchIsTheOnlyDeadLetter(t *testing.T) {
+	withMeter(t, func(t *testing.T, m *meter) {
+		m.refuse(mqtttest.Close, func(p mqtttest.FakePublish) bool {
+			return strings.Contains(p.Topic, "/events") && slices.ContainsFunc(eventsOf(t, p), isPoison)
+		})
+		m.emit(emission{Events: 20}, "sensor")
+		m.emit(emission{Type: "poison", Events: 1}, "sensor")
+		m.emit(emission{Events: 200}, "sensor")
+
+		birth := newBirth(m.box, "", m.identity())
+		birth.AssumeNothingRetained()
+		m.connect(relay.Options{Birth: birth})
+		m.sleep(batchDelay)
+
+		if s := m.stats(); s.Pending != 0 || s.Dead != 1 {
+			t.Errorf("got %+v, want one dead letter and nothing pending", s)
+		}
+	})
+}
+
+func isPoison(r record.Record) bool { return r.Type == "poison" }
