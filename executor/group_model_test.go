@@ -259,3 +259,23 @@ func TestPureHistoryEqualsOrdinaryHistory(t *testing.T) {
 		t.Error("the cases do not cover everything")
 	}
 }
+
+// The first step of a block builds on a state from 128 steps earlier, which a lookahead may not have committed yet.
+func TestPureRunStoresALargeStateAsTheSameDifferences(t *testing.T) {
+	inParallelBubble(t, func(t *testing.T) {
+		constant := strings.Repeat("x", 200_000)
+		agents := singleAgent(func(_ context.Context, s agent.Step) (agent.Effects, error) {
+			return agent.Effects{State: fmt.Appendf(nil, `[%d,"%s"]`, s.Number, constant)}, nil
+		})
+
+		var stored []map[string]string
+		for _, o := range []Options{pureA, noBackoff} {
+			n := newSlowNode(t, agents, o)
+			n.queue(times(140, "{}")...)
+			n.settle()
+			stored = append(stored, map[string]string{"checkpoint": n.value(
+				"SELECT group_concat(concat_ws(' ', step, codec, base_id, length(state)), char(10)) FROM checkpoint")})
+		}
+		mustEqual(t, "pure", stored[0], stored[1])
+	})
+}
