@@ -18,12 +18,15 @@ FILENAME != ARGV[2] && FILENAME != ARGV[3] {
 	next
 }
 
+# rounded keeps at least three significant digits, without an exponent.
+function rounded(v) { return sprintf(v + 0 < 100 ? "%.3g" : "%.0f", v) }
+
 # result formats a cell of the second page. The argument of is "ratio", or the unit of an absolute target.
 function result(name, of,    text, u) {
 	u = unit[name]
 	if (of != "ratio") {
-		text = (name in onFirstPage) ? "See Performance" : sprintf("%.3g %s", value[name, of], of)
-		return u == of ? sprintf("%s (baseline: %.3g)", text, value[name, "against-" u]) : text
+		text = (name in onFirstPage) ? "See Performance" : rounded(value[name, of]) " " of
+		return u == of ? text " (baseline: " rounded(value[name, "against-" u]) ")" : text
 	}
 
 	if (value[name, "ratio-min"] != value[name, "ratio-max"]) {
