@@ -71,15 +71,10 @@ func BenchmarkReportButton(b *testing.B) {
 	released := startLamp(b, v020.in(b, b.TempDir()), "")
 
 	b.Run("idle", func(b *testing.B) { benchtest.Compare(b, 9, "ms", now.latency, released.latency) })
-	b.Run("busy", func(b *testing.B) {
-		benchtest.Compare(b, 5, "ms",
-			func() float64 { return now.busyLatency(12_000) }, func() float64 { return released.busyLatency(500) })
-	})
+	b.Run("busy", func(b *testing.B) { benchtest.Compare(b, 5, "ms", now.busyLatency(6000), released.busyLatency(300)) })
 
 	for _, l := range []*lamp{now, released} {
 		l.expectSlowDisk()
-		l.run("runs resume " + sensorRun)
-		l.awaitStep(sensorRun, len(l.sent))
 		l.node.stop() // ships the last batch
 		l.awaitEvents()
 		testkit.Eventually(b, "one event for each press", func() bool {
@@ -96,11 +91,9 @@ type lamp struct {
 	presses  int
 }
 
-// startLamp returns with the sensor's run paused.
 func startLamp(b *testing.B, bin binary, flags string) *lamp {
 	flags += " --subscribe home/button=lamp/hall" + agentFlag(bin, "lamp", "lamp.py pid")
 	l := &lamp{station: startStation(b, bin, stationOptions{slowDisk: true, flags: flags})}
-	l.run("runs pause " + sensorRun)
 
 	var err error
 	l.messages, err = mqtt.Subscribe(b.Context(), mqtt.Options{Broker: l.broker, ClientID: "lamp"},
@@ -140,20 +133,22 @@ func (l *lamp) latency() float64 {
 	return times[len(times)/2].Seconds() * 1e3
 }
 
-// busyLatency is latency while the sensor's run works through that many readings. They are stored beforehand, because a
-// press would otherwise wait behind them at the broker.
-func (l *lamp) busyLatency(backlog int) float64 {
-	before := l.steps()
-	l.send(backlog - (len(l.sent) - before))
-	l.awaitStored()
+// busyLatency returns a measurement of latency while the sensor's run works through a backlog. The presses start when the
+// node has stored the readings, because they would otherwise wait behind them at the broker. If the backlog ends before the
+// last press, the round is repeated with twice as many readings.
+func (l *lamp) busyLatency(backlog int) func() float64 {
+	return func() float64 {
+		for ; backlog < 200_000; backlog *= 2 {
+			l.send(backlog)
+			l.awaitStored()
 
-	l.run("runs resume " + sensorRun)
-	l.awaitStep(sensorRun, before+1)
-	median := l.latency()
-	l.run("runs pause " + sensorRun)
-
-	if l.steps() == len(l.sent) {
-		l.t.Fatalf("the backlog of %d readings ended before the last press", backlog)
+			median := l.latency()
+			if l.steps() < len(l.sent) {
+				l.awaitStep(sensorRun, len(l.sent)) // leaves the machine to the other version
+				return median
+			}
+		}
+		l.t.Fatal("no backlog outlasts the presses")
+		return 0
 	}
-	return median
 }

@@ -126,11 +126,13 @@ func (s *station) expectSlowDisk() {
 // send publishes readings at QoS 1, and returns when the broker has acknowledged them.
 func (s *station) send(readings int) {
 	s.t.Helper()
-	publishMany(s.t, readings, func() mqtt.Delivery {
-		reading := s.sensor.read()
-		s.sent = append(s.sent, reading)
-		return s.device.Publish("sensors/"+sensorRun, false, []byte(reading))
-	})
+	publishMany(s.t, readings, func() mqtt.Delivery { return s.device.Publish("sensors/"+sensorRun, false, []byte(s.read())) })
+}
+
+// read returns the sensor's next reading, and expects it in the fold.
+func (s *station) read() string {
+	s.sent = append(s.sent, s.sensor.read())
+	return s.sent[len(s.sent)-1]
 }
 
 // awaitStored waits until the node has stored every reading as an input.

@@ -4,6 +4,7 @@ package compat
 
 import (
 	"maps"
+	"net/http"
 	"slices"
 	"testing"
 	"time"
@@ -13,7 +14,7 @@ import (
 // over 64 kbit/s with a round trip of 600 ms. Both run at the same time, each on its own link.
 func BenchmarkReportUplinkDrain(b *testing.B) {
 	const readings = 3000
-	now := startStation(b, current(b, b.TempDir()), stationOptions{metered: true, flags: "--batch 1s"})
+	now := startStation(b, current(b, b.TempDir()), stationOptions{metered: true, flags: "--batch 5m"})
 	released := startStation(b, v020.in(b, b.TempDir()), stationOptions{metered: true})
 	all := []*station{now, released}
 
@@ -41,24 +42,21 @@ func BenchmarkReportUplinkDrain(b *testing.B) {
 	b.Run("bytes", func(b *testing.B) { reportRatio(b, "bytes", bytes[0], bytes[1]) })
 }
 
-// storeBacklog leaves the node stopped, with the events of that many readings pending. Each reading has its own arrival and its
-// own commit, as in a real outage, because equal timestamps would compress better.
+// storeBacklog leaves the node stopped, with the events of that many readings pending. A node without a relay has no
+// subscriptions, so the readings come over HTTP. Each has its own commit, because equal timestamps would compress better.
 func (s *station) storeBacklog(readings int) {
-	s.run("runs pause " + sensorRun)
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	for range readings {
-		<-tick.C
-		s.send(1)
-	}
-	s.awaitStored()
 	s.awaitShipped()
 	s.node.stop()
 
 	offline := s.start("serve --no-relay" + s.sensorFlag())
-	s.run("runs resume " + sensorRun)
+	defer offline.stop()
+	for range readings {
+		res, text := offline.request("POST /v1/tenants/default/agents/sensor/runs/"+sensorRun+"/inputs", `{"json":`+s.read()+`}`)
+		if res.StatusCode != http.StatusAccepted {
+			s.t.Fatalf("%s: %s", res.Status, text)
+		}
+	}
 	s.awaitStep(sensorRun, len(s.sent))
-	offline.stop()
 }
 
 // BenchmarkReportUplinkLive compares all MQTT traffic of a node with --batch 5m, which gets a reading every 10 s, with that of
