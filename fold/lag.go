@@ -42,8 +42,8 @@ const (
 	maxUnprovenDelay = 30 * time.Second
 	// maxAwaited is how long the fold waits for an event that heads have listed before it times another one.
 	maxAwaited = 10 * time.Minute
-	// unknownHold is assumed for a node that sends batches of events, until its state arrives.
-	unknownHold = 24 * time.Hour
+	// unknownHold is assumed for a node that sends batches of events, until its state arrives. It is the longest --batch.
+	unknownHold = time.Hour
 )
 
 // lagMeter finds out whether the fold keeps falling behind its broker. It does no I/O. Its methods are safe for

@@ -29,7 +29,8 @@ type lagModel struct {
 	heads     bool          // each node sends heads every five seconds, which overtake its queued events
 	reorder   bool          // the broker swaps the events in each pair of a node
 	lossEvery int64         // the broker loses one in this many events of a node; 0: none
-	// hold is each node's --batch. A node then ships its events together, at a random time before the oldest is due.
+	// hold is each node's --batch. A node then ships its first event at once, and later ones together: half of the time when
+	// the oldest is due, and otherwise earlier.
 	hold      time.Duration
 	stateless bool // the nodes' states do not arrive
 	// age returns how long before its publication a node's clock stamped an event, given the time since the start.
@@ -89,7 +90,7 @@ func (m *lagModel) holdOrShip(a Arrived) {
 	m.held[node] = append(m.held[node], a)
 
 	switch n := len(m.held[node]); {
-	case m.hold == 0 || n == record.MaxBatchEvents:
+	case m.hold == 0 || n == record.MaxBatchEvents || m.shipped[node] == 0:
 		m.ship(node)
 	case n == 1:
 		at := m.published.Add(min(m.hold, time.Duration(m.random.Int64N(2*int64(m.hold))))).Unix()
@@ -174,6 +175,8 @@ func (m *lagModel) run(d time.Duration) (degraded bool) {
 
 const slowCommit = 200 * time.Millisecond
 
+func oldBacklog(_ int, since time.Duration) time.Duration { return 24*time.Hour - 20*since }
+
 func unusedGauge() prometheus.Gauge {
 	return prometheus.NewGauge(prometheus.GaugeOpts{Name: "unused", Help: "Not registered."})
 }
@@ -221,7 +224,6 @@ func TestFoldThatConnectsToAFullQueueIsDegraded(t *testing.T) {
 
 func TestFoldThatKeepsUpIsNotDegraded(t *testing.T) {
 	t.Parallel()
-	oldBacklog := func(_ int, since time.Duration) time.Duration { return 24*time.Hour - 20*since }
 	slowLink := func(node int, since time.Duration) time.Duration { return since / 2 * time.Duration(bit(node == 0)) }
 	clockStep := func(_ int, since time.Duration) time.Duration {
 		return time.Hour * time.Duration(bit(since > time.Minute))
@@ -250,18 +252,16 @@ func TestFoldThatKeepsUpIsNotDegraded(t *testing.T) {
 func TestHeldEventsDoNotDegradeAFold(t *testing.T) {
 	t.Parallel()
 	for name, m := range map[string]*lagModel{
-		"small batches":  {nodes: 3000, rate: 150, hold: time.Minute},
-		"single events":  {nodes: 20_000, rate: 70, hold: 4 * time.Minute},
-		"full batches":   {nodes: 250, rate: 900, hold: time.Minute, commit: time.Second},
-		"without states": {nodes: 2000, rate: 300, hold: time.Minute, stateless: true},
-		"old backlog": {nodes: 1, rate: 1200, commit: time.Second, hold: time.Hour, age: func(_ int, since time.Duration) time.Duration {
-			return 240*time.Hour - 20*since
-		}, maxQueued: 100},
-		"lossy broker": {nodes: 3000, rate: 150, hold: time.Minute, lossEvery: 10},
+		"small batches":  {nodes: 1000, rate: 50, hold: time.Minute},
+		"rare events":    {nodes: 3000, rate: 20, hold: 4 * time.Minute},
+		"full batches":   {nodes: 100, rate: 300, hold: time.Minute},
+		"without states": {nodes: 3000, rate: 100, hold: 3 * time.Minute, stateless: true},
+		"lossy broker":   {nodes: 3000, rate: 50, hold: 2 * time.Minute, lossEvery: 10},
+		"old backlog":    {nodes: 1, rate: 1200, hold: time.Hour, maxQueued: 100, age: oldBacklog},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			m.commit, m.inFlight = max(m.commit, slowCommit), 1000
+			m.commit, m.inFlight = time.Second, 1000 // the fold is always busy
 			m.connect(unusedGauge())
 			if m.run(10 * time.Minute) {
 				t.Fatalf("after %s: %s", m.now.Sub(m.start), m.meter.check())
@@ -279,7 +279,7 @@ func TestFoldThatFallsBehindBatchingNodesIsDegraded(t *testing.T) {
 		"small batches":  {&lagModel{nodes: 2000, rate: 200, hold: time.Minute, inFlight: 4}, 5 * time.Minute},
 		"full batches":   {&lagModel{nodes: 20, rate: 2000, hold: time.Hour, inFlight: 4}, 2 * time.Minute},
 		"full commits":   {&lagModel{nodes: 20, rate: 1200, commit: time.Second, hold: time.Hour, inFlight: 1000, stateless: true}, 2 * time.Minute},
-		"full queue":     {&lagModel{nodes: 2000, rate: 200, hold: time.Minute, inFlight: 4, maxQueued: 1000}, 5 * time.Minute},
+		"full queue":     {&lagModel{nodes: 1000, rate: 200, hold: 20 * time.Second, inFlight: 4, maxQueued: 1000}, 5 * time.Minute},
 		"heads overtake": {&lagModel{nodes: 500, rate: 50, hold: time.Minute, inFlight: 1, heads: true, stateless: true}, 3 * time.Minute},
 	} {
 		t.Run(name, func(t *testing.T) {
