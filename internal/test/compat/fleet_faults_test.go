@@ -93,6 +93,25 @@ func TestFoldsOfEachVersionRecoverEventsFromNodesOfAllVersions(t *testing.T) {
 	}
 }
 
+// A released fold counts a batch as malformed, and requests its events. Only heads reveal that they are missing.
+func TestReleasedFoldsGetTheEventsOfBatches(t *testing.T) {
+	t.Parallel()
+	eachRelease(t, func(t *testing.T, r *release) {
+		broker, node, fold := startBroker(t), current(t, t.TempDir()), r.in(t, t.TempDir())
+		fold.start("fold --broker " + broker).awaitHealthy()
+
+		backlog := node.start("serve --node n1 --agent a=exec:agent.sh --no-relay")
+		node.emit("r", "a", "b", "c", "d")
+		backlog.stop()
+		node.start("relay --batch 1s --broker " + broker)
+
+		fold.awaitHistory("r", "a", "b", "c", "d")
+		if got := fold.run("fold verify -o json"); strings.Contains(got, `"malformed":0`) {
+			t.Errorf("the fold has received no batch: %s", got)
+		}
+	})
+}
+
 // One sender of each version is running during the restore, and one is stopped.
 func TestSendersOfEachVersionRepeatCommandsAfterARestore(t *testing.T) {
 	t.Parallel()

@@ -27,6 +27,7 @@ func TestContract(t *testing.T) {
 	shared := newContractBroker(t)
 	for name, check := range map[string]func(*testing.T, *fleet){
 		"ShipsInOrder":              shipsInOrder,
+		"BatchesArrive":             batchesArrive,
 		"LateFoldCatchesUp":         lateFoldCatchesUp,
 		"CommandsCountOnce":         commandsCountOnce,
 		"SenderMissesARestore":      senderMissesARestore,

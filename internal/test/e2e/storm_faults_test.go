@@ -41,7 +41,17 @@ func envNumber(t *testing.T, name string, otherwise uint64) uint64 {
 // number of kills, and POSTRIDER_TEST_SEED sets their schedule.
 func TestStormOfKills(t *testing.T) {
 	t.Parallel()
-	kills, seed := envNumber(t, "POSTRIDER_TEST_KILLS", 200), envNumber(t, "POSTRIDER_TEST_SEED", 1)
+	stormOfKills(t, 200)
+}
+
+// A killed relay holds some events, and has batches in flight.
+func TestStormOfKillsWithBatches(t *testing.T) {
+	t.Parallel()
+	stormOfKills(t, 60, "--batch", "150ms")
+}
+
+func stormOfKills(t *testing.T, defaultKills uint64, relayFlags ...string) {
+	kills, seed := envNumber(t, "POSTRIDER_TEST_KILLS", defaultKills), envNumber(t, "POSTRIDER_TEST_SEED", 1)
 	t.Logf("POSTRIDER_TEST_SEED=%d POSTRIDER_TEST_KILLS=%d", seed, kills)
 	random := rand.New(rand.NewPCG(seed, 0))
 	bin, dir := binary(t), t.TempDir()
@@ -60,7 +70,7 @@ func TestStormOfKills(t *testing.T) {
 	parts := []*part{
 		{name: "node", command: []string{bin, "serve", "--no-relay", "--node", "n", "--db", db, "--listen", node.http,
 			"--agent", "counter=go:counter", "--agent", "pure=go:counter", "--pure", "pure"}},
-		{name: "relay", command: []string{bin, "relay", "--broker", url, "--db", db, "--listen", "off"}},
+		{name: "relay", command: append([]string{bin, "relay", "--broker", url, "--db", db, "--listen", "off"}, relayFlags...)},
 		{name: "broker", command: append([]string{broker.Path}, broker.Args[1:]...), process: broker},
 		{name: "fold", command: []string{bin, "fold", "--broker", url, "--db", foldDB, "--listen", "off"}},
 	}
