@@ -93,7 +93,8 @@ func TestFoldsOfEachVersionRecoverEventsFromNodesOfAllVersions(t *testing.T) {
 	}
 }
 
-// A released fold counts a batch as malformed, and requests its events. Only heads reveal that they are missing.
+// A released fold counts a batch as malformed, and requests its events. A later single event reveals the gap, which
+// spares the test the wait for the next heads.
 func TestReleasedFoldsGetTheEventsOfBatches(t *testing.T) {
 	t.Parallel()
 	eachRelease(t, func(t *testing.T, r *release) {
@@ -103,9 +104,11 @@ func TestReleasedFoldsGetTheEventsOfBatches(t *testing.T) {
 		backlog := node.start("serve --node n1 --agent a=exec:agent.sh --no-relay")
 		node.emit("r", "a", "b", "c", "d")
 		backlog.stop()
-		node.start("relay --batch 1s --broker " + broker)
+		node.start("serve --agent a=exec:agent.sh --batch 100ms --broker " + broker)
+		node.awaitShipped()
+		node.emit("r", "e")
 
-		fold.awaitHistory("r", "a", "b", "c", "d")
+		fold.awaitHistory("r", "a", "b", "c", "d", "e")
 		if got := fold.run("fold verify -o json"); strings.Contains(got, `"malformed":0`) {
 			t.Errorf("the fold has received no batch: %s", got)
 		}

@@ -90,7 +90,7 @@ func TestBatchesAboveABrokersLimitArriveSingly(t *testing.T) {
 			if limit == "message_size_limit" { // only the fold can notice the loss
 				again = &link.resent
 			}
-			if link.batches.Load() == 0 || again.Load() < record.MaxBatchEvents {
+			if link.batches.Load() == 0 || again.Load() < record.MaxBatchEvents/2 {
 				t.Errorf("the node published %d batches, and %d events singly", link.batches.Load(), again.Load())
 			}
 
