@@ -18,7 +18,7 @@
 // # Files
 //
 //	outbox.go        Outbox and Append
-//	drain*           reading and acknowledging pending records; probation; the order of retained messages
+//	drain*           reading and acknowledging pending records; batches; probation; the order of retained messages
 //	device*          the second queue of a branch, which holds the messages for a device broker
 //	command_*        receipts and resends of commands; new keys and command IDs after a restore
 //	repair_*         heads and resends for a fold that has missed events

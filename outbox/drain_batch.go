@@ -63,7 +63,7 @@ type batchSize struct {
 }
 
 // Batch makes Drain return each branch's events in whole batches, for which they wait at most delay. A turn is then never
-// cut short, so Drain may exceed its limits by two batches. Call Batch before the first Drain.
+// cut short, so Drain may exceed its limits by a few batches. Call Batch before the first Drain.
 func (c *Cursor) Batch(delay time.Duration) {
 	c.batching = &batching{delay: delay, open: map[int64]*openBatch{}, closed: map[int64]int64{}}
 	c.batching.active = map[int64]bool{}

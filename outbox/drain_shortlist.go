@@ -3,12 +3,14 @@ package outbox
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
 	"time"
 
+	"postrider/internal/record"
 	"postrider/internal/sqlite"
 )
 
@@ -18,6 +20,7 @@ import (
 
 const (
 	maxShortlist   = 256
+	urgentPerDrain = 4
 	maxNewRecords  = 4096        // after more than these, visiting all backlogs is cheaper than finding their branches
 	rescanInterval = time.Minute // finds backlogs that began without a new record or a rewind
 )
@@ -26,11 +29,13 @@ type shortlist struct {
 	active   map[int64]bool // branches that have, or may have, unread records outside an open batch
 	complete bool           // no other branch has any
 	overflow bool           // active had no room for a branch during this Drain
+	urgent   []int64        // branches that have waited for a batch, and now have a record that may be unable to wait
 
 	loaded  []candidate // the active branches that have a backlog, by backlog_id; valid during a Drain if useList
 	useList bool
 
 	lastID, rewinds int64 // as of the last Drain
+	newRecords      int64 // since the Drain before it
 	rescanUS        int64 // steady time; 0 before the first Drain
 }
 
@@ -66,7 +71,7 @@ func (o *Outbox) drainBatches(ctx context.Context, after *Cursor, limit int) ([]
 	if rewinds != b.rewinds || nowUS >= b.rescanUS {
 		b.complete, b.rewinds, b.rescanUS = false, rewinds, nowUS+rescanInterval.Microseconds()
 	}
-	if err := o.activateChanged(ctx, &b.shortlist, lastID); err != nil {
+	if err := o.activateChanged(ctx, b, lastID); err != nil {
 		return nil, err
 	}
 	if len(b.open) > 0 && nowUS >= b.nextDueUS {
@@ -74,7 +79,12 @@ func (o *Outbox) drainBatches(ctx context.Context, after *Cursor, limit int) ([]
 		b.closeDue(func(open *openBatch) bool { return open.dueUS <= soonUS })
 	}
 
-	items, err := o.drainActive(ctx, after, limit)
+	items, err := o.drainUrgent(ctx, after)
+	if err != nil {
+		return items, err
+	}
+	more, err := o.drainActive(ctx, after, limit)
+	items = append(items, more...)
 	if err != nil || backlogLimit <= 0 || b.openRecords == 0 || 2*b.openRecords < backlogLimit {
 		return items, err
 	}
@@ -86,27 +96,73 @@ func (o *Outbox) drainBatches(ctx context.Context, after *Cursor, limit int) ([]
 	return o.drainActive(ctx, after, limit)
 }
 
+// changedBranchesQuery lists the branches of the records with IDs in (?1, ?2]. The other columns tell whether these include
+// one that flushes a batch, and an event.
+const changedBranchesQuery = `SELECT
+		branch,
+		max(kind = 2
+			OR kind = 1 AND type GLOB '` + record.ReservedPrefix + `*'
+			OR kind = 3 AND NOT EXISTS (SELECT 1 FROM device_message m WHERE m.branch = o.branch AND m.lsn = o.lsn)),
+		max(kind = 1)
+	FROM outbox o
+	WHERE id > ? AND id <= ?
+	GROUP BY branch`
+
 // activateChanged activates the branches that have got records since the last Drain, up to outbox.id lastID.
-func (o *Outbox) activateChanged(ctx context.Context, s *shortlist, lastID int64) error {
-	if lastID-s.lastID > maxNewRecords {
-		s.complete = false
+func (o *Outbox) activateChanged(ctx context.Context, b *batching, lastID int64) error {
+	b.newRecords = lastID - b.lastID
+	if b.newRecords == 0 {
+		return nil
+	}
+	if b.newRecords > maxNewRecords {
+		b.complete, b.lastID = false, lastID
+		return nil
 	}
 
-	if s.complete && lastID > s.lastID {
-		branches, err := sqlite.RowIDs(ctx, o.store, "list the branches of new records",
-			"SELECT DISTINCT branch FROM outbox WHERE id > ? AND id <= ?", s.lastID, lastID)
-		if sqlite.IsDamage(err) {
-			s.complete = false
-		} else if err != nil {
-			return err
-		}
-		for _, branch := range branches {
-			s.activate(branch)
-		}
+	err := sqlite.EachRow(ctx, o.store, "list the branches of new records", changedBranchesQuery, []any{b.lastID, lastID},
+		func(rows *sql.Rows) error {
+			var branch int64
+			var flushes, event bool
+			if err := rows.Scan(&branch, &flushes, &event); err != nil {
+				return scanDamage(ctx, err)
+			}
+
+			open := b.open[branch]
+			urgent := flushes && (open != nil || b.closed[branch] != 0) || event && open != nil && open.sent == 0
+			if urgent && len(b.urgent) < maxShortlist {
+				b.urgent = append(b.urgent, branch)
+			}
+			b.activate(branch)
+			return nil
+		})
+	if sqlite.IsDamage(err) {
+		b.complete = false
+	} else if err != nil {
+		return err
 	}
 
-	s.lastID = lastID
+	b.lastID = lastID
 	return nil
+}
+
+// drainUrgent gives a few urgent branches a turn. Without batches, they would have had no backlog, and so gone first.
+func (o *Outbox) drainUrgent(ctx context.Context, after *Cursor) (items []Item, err error) {
+	b := after.batching
+	n := min(len(b.urgent), urgentPerDrain)
+	list, err := o.readBacklogs(ctx, b.urgent[:n])
+	if err != nil {
+		return nil, err
+	}
+	b.urgent = slices.Delete(b.urgent, 0, n)
+
+	for _, c := range list {
+		more, err := o.drainBranch(ctx, c, after, quantum, after.budget())
+		if err != nil {
+			return items, err
+		}
+		items = append(items, more...)
+	}
+	return items, nil
 }
 
 // drainActive serves the shortlist if it is complete, and otherwise all backlogs.
@@ -138,21 +194,30 @@ const shortlistQuery = `SELECT ` + candidateColumns + `
 	LEFT JOIN branch p ON p.id = b.parent
 	WHERE b.shipped < b.exportable`
 
-// loadShortlist reads the active branches, and forgets those that have no backlog.
-func (o *Outbox) loadShortlist(ctx context.Context, b *batching) error {
-	if len(b.active) == 0 {
-		return nil
+// readBacklogs returns those of the branches that have a backlog, by backlog_id.
+func (o *Outbox) readBacklogs(ctx context.Context, branches []int64) (list []candidate, err error) {
+	if len(branches) == 0 {
+		return nil, nil
 	}
 
-	branches := slices.Collect(maps.Keys(b.active))
 	ids, err := json.Marshal(branches)
 	if err == nil {
-		b.loaded, err = o.scanCandidates(ctx, shortlistQuery, string(ids))
+		list, err = o.scanCandidates(ctx, shortlistQuery, string(ids))
 	}
 	if err != nil {
-		return fmt.Errorf("read the branches of new records: %w", err)
+		return nil, fmt.Errorf("read the branches of new records: %w", err)
 	}
-	slices.SortFunc(b.loaded, func(x, y candidate) int { return cmp.Compare(x.backlog, y.backlog) })
+
+	slices.SortFunc(list, func(x, y candidate) int { return cmp.Compare(x.backlog, y.backlog) })
+	return list, nil
+}
+
+// loadShortlist reads the active branches, and forgets those that have no backlog.
+func (o *Outbox) loadShortlist(ctx context.Context, b *batching) (err error) {
+	branches := slices.Collect(maps.Keys(b.active))
+	if b.loaded, err = o.readBacklogs(ctx, branches); err != nil {
+		return err
+	}
 
 	clear(b.active)
 	for i := range b.loaded {
@@ -165,6 +230,14 @@ func (o *Outbox) loadShortlist(ctx context.Context, b *batching) error {
 		}
 	}
 	return nil
+}
+
+// NewRecords returns how many records were committed between the last two calls of Drain, or 0 without Batch.
+func (c *Cursor) NewRecords() int {
+	if c.batching == nil {
+		return 0
+	}
+	return int(min(c.batching.newRecords, maxNewRecords))
 }
 
 // afterTurn keeps a branch active for as long as it has unread records outside an open batch.

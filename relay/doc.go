@@ -38,7 +38,7 @@
 //
 // A file's prefix names its job:
 //
-//	publish   ships records, orders retained messages, detects poison records, and sends outside the window
+//	publish   ships records singly or in batches, orders retained messages, detects poison records, and sends outside the window
 //	receiver  subscribes to inputs, commits them and acknowledges them
 //	birth     checks and announces the node's state, and keeps the receiver away from another database's inputs
 //	repair    replies to folds that request heads or missing events, and announces new heads

@@ -13,7 +13,9 @@ import (
 	"time"
 
 	"postrider/agent"
+	"postrider/internal/mqtt"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/testkit"
 	"postrider/relay"
@@ -82,6 +84,21 @@ func (m *meter) connect(o relay.Options) {
 	m.sleep(time.Second)
 }
 
+// connectGateway is connect with a device broker, a Birth and a Receiver. The receivers have no address, so they open no
+// socket.
+func (m *meter) connectGateway(devices *simBroker) *relay.Relay {
+	in := &ingress.Ingress{Topics: record.Topics{Root: root}, Node: nodeName}
+	o := relay.Options{Batch: batchDelay, Logger: m.log.Logger(), Birth: newBirth(m.box, "", m.identity())}
+	o.Birth.AssumeNothingRetained()
+	o.Receiver = relay.NewReceiver(m.box, in, mqtt.Options{}, nil, relay.ReceiverOptions{BackoffMin: time.Minute})
+
+	r := newFakeRelay(m.node, m.broker.dial, o)
+	start(m.t, relay.NewDevice(r, devices.dial, mqtt.Options{}, o).Run)
+	m.stop = m.runRelay(r)
+	m.sleep(time.Second)
+	return r
+}
+
 // sleep lets the bubble's time pass.
 func (m *meter) sleep(d time.Duration) {
 	<-time.After(d)
@@ -135,6 +152,17 @@ func (m *meter) expect(want string) {
 	if got := describe(m.t, m.take()); got != want {
 		m.t.Fatalf("published %q, want %q", got, want)
 	}
+}
+
+// expectEvents is expect for the messages on event topics.
+func (m *meter) expectEvents(want string) {
+	m.t.Helper()
+	m.broker.locked(func() {
+		m.broker.published = slices.DeleteFunc(m.broker.published, func(p mqtttest.FakePublish) bool {
+			return !strings.Contains(p.Topic, "/events/")
+		})
+	})
+	m.expect(want)
 }
 
 func describe(t *testing.T, published []mqtttest.FakePublish) string {

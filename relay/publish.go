@@ -104,7 +104,8 @@ func (s *session) publishLoop(ctx context.Context, reader *batchReader) error {
 		if idle {
 			delay := max(min(trialDelay, s.r.box.UntilRetry(&reader.cursor)), s.r.o.Poll)
 			delay = min(delay, s.r.box.UntilBatch(&reader.cursor))
-			if !poller.Wait(ctx, s.r.wake, delay) || !reader.linger(ctx, minLinger) {
+			linger := lingerAfter(reader.cursor.NewRecords()) // they all wait for their batches
+			if !poller.Wait(ctx, s.r.wake, delay) || !reader.linger(ctx, linger) {
 				return nil
 			}
 			continue
@@ -251,7 +252,11 @@ func (d *outboundBatch) linger() time.Duration {
 	if d.full() {
 		return 0
 	}
-	return min(max(time.Duration(len(d.items))*lingerPerRecord, minLinger), maxLinger)
+	return lingerAfter(len(d.items))
+}
+
+func lingerAfter(records int) time.Duration {
+	return min(max(time.Duration(records)*lingerPerRecord, minLinger), maxLinger)
 }
 
 func (d *outboundBatch) encode(topics record.Topics) {

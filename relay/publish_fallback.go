@@ -2,6 +2,7 @@ package relay
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"postrider/outbox"
@@ -50,7 +51,8 @@ type fallback struct {
 	failed   int64           // the size of the last of those frames
 	suspect  *inFlightRecord // the frame whose events this session sends singly; nil outside an experiment
 
-	warned bool // of a refusal; owned by ackLoop
+	anyAcked                   atomic.Bool // a frame has had a PUBACK
+	warnRefusal, warnOfResends sync.Once
 }
 
 func (b *fallback) rules() frameRules {
@@ -75,6 +77,7 @@ func (b *fallback) acked(f *inFlightRecord) (refused *inFlightRecord) {
 	defer b.mu.Unlock()
 
 	if f.frameEnd != 0 {
+		b.anyAcked.Store(true)
 		b.accepted = max(b.accepted, f.size)
 		if similarOrLarger(f.size, b.failed) {
 			b.failures = 0
@@ -135,10 +138,22 @@ func (r *Relay) noteAcked(f *inFlightRecord) {
 	}
 
 	r.metrics.batchesRefused.Inc()
-	if !r.fallback.warned {
-		r.fallback.warned = true
+	r.fallback.warnRefusal.Do(func() {
 		r.log.Warn("the broker refuses a batch; sending its events singly, and smaller batches or none for a while",
 			"tenant", refused.key.Tenant, "run", refused.key.Run, "bytes", refused.size,
 			"hint", "let the broker accept binary payloads of up to 66 KiB on the event topics, or remove --batch")
+	})
+}
+
+// warnOfDroppedBatches is called for each resend. Only the fold notices a frame that was acknowledged and then dropped.
+// The relay cannot tell that from other losses, so it keeps sending frames.
+func (r *Relay) warnOfDroppedBatches(fold string) {
+	if !r.fallback.anyAcked.Load() {
+		return
 	}
+
+	r.fallback.warnOfResends.Do(func() {
+		r.log.Warn("a fold is missing events; sending them again singly", "fold", fold,
+			"hint", "if this happens after every batch, upgrade the fold, raise the broker's message size limit, or remove --batch")
+	})
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/test/mqtttest"
 	"postrider/relay"
 )
@@ -127,6 +128,28 @@ func TestFlakyLinkKeepsBatches(t *testing.T) {
 		m.checkComplete(published)
 		if batches, singles := countBatches(published); singles > 3 {
 			t.Errorf("%d batches and %d single events, want only batches", batches, singles)
+		}
+	})
+}
+
+func TestDroppedBatchIsResentSingly(t *testing.T) {
+	withMeter(t, func(t *testing.T, m *meter) {
+		r := m.connectGateway(&simBroker{})
+		m.start("sensor")
+		m.emit(emission{Events: 64}, "sensor")
+		m.sleep(2 * time.Second)
+		lost := eventsOf(t, m.take()[0])
+
+		for range 2 {
+			missing := control.Range{Node: nodeName, Run: "sensor", Branch: lost[0].Key.Branch, From: lost[0].LSN, To: lost[63].LSN}
+			r.HandleSync("default", record.Partition("default", "sensor"), control.Sync{Fold: "f", Ranges: []control.Range{missing}})
+			m.sleep(time.Second)
+			if batches, singles := countBatches(m.take()); batches != 0 || singles < 64 {
+				t.Errorf("the reply has %d batches and %d other messages, want 64 single events", batches, singles)
+			}
+		}
+		if n := m.log.Count("a fold is missing events"); n != 1 {
+			t.Errorf("the resends were logged %d times, want once", n)
 		}
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"postrider/internal/record/control"
 	"postrider/internal/test/mqtttest"
 	"postrider/relay"
 )
@@ -105,6 +106,78 @@ func TestOtherRecordsFlushTheirRun(t *testing.T) {
 		m.emit(emission{Events: 3}, "sensor")
 		m.emit(emission{Done: true}, "sensor")
 		m.expect("3 run.done")
+	})
+}
+
+// The node's progress, state and heads must follow the batches too.
+func TestDeviceMessagesNeitherFlushNorSplitABatch(t *testing.T) {
+	withMeter(t, func(t *testing.T, m *meter) {
+		devices := &simBroker{}
+		r := m.connectGateway(devices)
+		m.emit(emission{Events: 1}, "thermostat")
+		m.sleep(70 * time.Second)
+		m.take()
+
+		for range 63 {
+			m.emit(emission{Events: 1, Messages: 2}, "thermostat")
+		}
+		m.sleep(2 * time.Minute)
+		if sent, switched := m.take(), len(devices.Published()); len(sent) != 0 || switched != 126 {
+			t.Fatalf("the devices got %d messages and the uplink %v, want 126 and none", switched, sent)
+		}
+		if trouble, err := r.Health(); trouble != "" || err != nil {
+			t.Errorf("waiting events are reported as %q, %v", trouble, err)
+		}
+
+		m.emit(emission{Events: 1, Messages: 2}, "thermostat")
+		m.expectEvents("64")
+
+		for range 6 { // a run that only switches devices is quiet
+			m.emit(emission{Messages: 1}, "thermostat")
+			m.sleep(time.Minute)
+		}
+		m.emit(emission{Type: "alarm", Events: 1}, "thermostat")
+		m.expectEvents("alarm")
+	})
+}
+
+func TestShutdownFlushesBeforeTheLastHeads(t *testing.T) {
+	withMeter(t, func(t *testing.T, m *meter) {
+		m.connectGateway(&simBroker{})
+		m.start("sensor")
+		m.emit(emission{Events: 5}, "sensor")
+		m.sleep(time.Minute)
+		m.take()
+
+		m.stop()
+		published := m.take()
+		if len(published) < 3 || describe(t, published[:1]) != "5" {
+			t.Fatalf("got %v, want the batch, heads and the offline state", published)
+		}
+		offline, err := control.ParseBirth([]byte(published[len(published)-1].Payload))
+		if err != nil || offline.Online || len(offline.Last) != 1 || offline.Last[0].LSN != 7 || offline.Hold() != batchDelay {
+			t.Errorf("the last message is %+v, %v; want the offline state with event 7", offline, err)
+		}
+	})
+}
+
+func TestCommandOfAWaitingRunPassesOtherBatches(t *testing.T) {
+	withMeter(t, func(t *testing.T, m *meter) {
+		m.connect(relay.Options{})
+		runs := runNames(100)
+		m.start(runs...)
+		m.broker.locked(func() { m.broker.rate, m.broker.roundTrip = meteredLink, meteredRoundTrip })
+		m.emit(emission{Events: 30, Padding: 50}, runs[:60]...)
+		m.emit(emission{Events: 30, Padding: 50}, runs[60])
+		m.emit(emission{Events: 30, Padding: 50}, runs[61:]...)
+		m.sleep(batchDelay) // all batches are due
+		m.take()
+
+		m.emit(emission{Commands: 1}, runs[60])
+		m.sleep(maxAlarmWait)
+		if got := describe(t, m.take()); !strings.Contains(got, "30 charge") || m.stats().Pending == 0 {
+			t.Errorf("published %q with %d records pending, want the command and a backlog", got, m.stats().Pending)
+		}
 	})
 }
 

@@ -146,6 +146,9 @@ func (r *Relay) readRange(ctx context.Context, q *syncRequest) (*reply, error) {
 			return nil, err
 		}
 
+		if len(a.Events) > 0 {
+			r.warnOfDroppedBatches(q.Fold)
+		}
 		if a.Hole != nil {
 			p.add(0, message{topic, a.Hole.Append(nil)})
 		}

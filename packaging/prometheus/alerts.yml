@@ -150,6 +150,8 @@ groups:
         expr: |
           time() - min without (tenant) (postrider_outbox_oldest_pending_timestamp_seconds > 0) > 600
           and postrider_inputs_refused
+          unless time() - min without (tenant) (postrider_outbox_oldest_pending_timestamp_seconds > 0)
+            <= postrider_relay_batch_delay_seconds
         for: 5m
         labels:
           severity: warning

@@ -323,6 +323,26 @@ tests:
               runbook: operating/troubleshooting.md#an-agent-falls-behind
       - {alertname: PostriderInputLag, eval_time: 20m}
 
+  - name: events that wait for their batch are no relay lag until the batch is overdue
+    interval: 1m
+    input_series:
+      - series: postrider_outbox_oldest_pending_timestamp_seconds{instance="edge:8420", tenant="a"}
+        values: 0 60x40
+      - series: postrider_relay_batch_delay_seconds{instance="edge:8420"}
+        values: 1800x41
+      - series: postrider_inputs_refused{instance="edge:8420"}
+        values: 0x41
+    alert_rule_test:
+      - {alertname: PostriderRelayLag, eval_time: 36m}
+      - alertname: PostriderRelayLag
+        eval_time: 37m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: "edge:8420"}
+            exp_annotations:
+              summary: Records are not reaching the broker
+              description: The oldest pending record on edge:8420 is 36m 0s old.
+              runbook: operating/troubleshooting.md#records-stay-pending
+
   - name: an empty or moving outbox has no relay lag
     interval: 1m
     input_series:
