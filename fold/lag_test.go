@@ -276,11 +276,15 @@ func TestFoldThatFallsBehindBatchingNodesIsDegraded(t *testing.T) {
 		model  *lagModel
 		within time.Duration
 	}{
-		"small batches":  {&lagModel{nodes: 2000, rate: 200, hold: time.Minute, inFlight: 4}, 5 * time.Minute},
-		"full batches":   {&lagModel{nodes: 20, rate: 2000, hold: time.Hour, inFlight: 4}, 2 * time.Minute},
-		"full commits":   {&lagModel{nodes: 20, rate: 1200, commit: time.Second, hold: time.Hour, inFlight: 1000, stateless: true}, 2 * time.Minute},
-		"full queue":     {&lagModel{nodes: 1000, rate: 200, hold: 20 * time.Second, inFlight: 4, maxQueued: 1000}, 5 * time.Minute},
-		"heads overtake": {&lagModel{nodes: 500, rate: 50, hold: time.Minute, inFlight: 1, heads: true, stateless: true}, 3 * time.Minute},
+		"small batches": {&lagModel{nodes: 2000, rate: 200, hold: time.Minute, inFlight: 4}, 5 * time.Minute},
+		"full batches":  {&lagModel{nodes: 20, rate: 2000, hold: time.Hour, inFlight: 4}, 2 * time.Minute},
+		"full commits": {
+			&lagModel{nodes: 20, rate: 1200, commit: time.Second, hold: time.Hour, inFlight: 1000, stateless: true}, 2 * time.Minute,
+		},
+		"full queue": {&lagModel{nodes: 1000, rate: 200, hold: 20 * time.Second, inFlight: 4, maxQueued: 1000}, 5 * time.Minute},
+		"heads overtake": {
+			&lagModel{nodes: 500, rate: 50, hold: time.Minute, inFlight: 1, heads: true, stateless: true}, 3 * time.Minute,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -260,10 +260,10 @@ func FuzzParseBatch(f *testing.F) {
 			}
 
 			var want []json.RawMessage
-			if err := json.Unmarshal(content, &want); err != nil && rawjson.Depth(content) <= rawjson.MaxDepth {
-				t.Fatalf("accepted %q: %v", content, err)
-			} else if err == nil && !slices.EqualFunc(list, want, func(a []byte, b json.RawMessage) bool { return bytes.Equal(a, b) }) {
-				t.Fatalf("got %q, encoding/json has %q", list, want)
+			err = json.Unmarshal(content, &want)
+			same := slices.EqualFunc(list, want, func(a []byte, b json.RawMessage) bool { return bytes.Equal(a, b) })
+			if (err != nil || !same) && rawjson.Depth(content) <= rawjson.MaxDepth {
+				t.Fatalf("got %q, encoding/json has %q: %v", list, want, err)
 			}
 		}
 	})
