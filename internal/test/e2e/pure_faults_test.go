@@ -117,6 +117,14 @@ func (n *pureNode) show() query.RunDetail {
 	return run
 }
 
+// awaitUnlessDone receives from c, unless the test ends first.
+func awaitUnlessDone(t *testing.T, c <-chan struct{}) {
+	select {
+	case <-c:
+	case <-t.Context().Done():
+	}
+}
+
 // While fsyncs fail, a pure agent computes further steps, but none of their effects leaves the node.
 func TestNothingOfAGroupIsVisibleBeforeItsFsync(t *testing.T) {
 	t.Parallel()
@@ -134,10 +142,7 @@ func TestNothingOfAGroupIsVisibleBeforeItsFsync(t *testing.T) {
 		}
 
 		latest.Store(number)
-		select {
-		case <-locked:
-		case <-t.Context().Done():
-		}
+		awaitUnlessDone(t, locked)
 		return map[string]any{
 			"events":   []any{map[string]any{"type": "counted", "data": "effect-event-" + id + "."}},
 			"messages": []any{map[string]any{"topic": "lamp", "text": "effect-message-" + id + "."}},
@@ -190,27 +195,39 @@ func TestInputThatCrashesAGroupIsIsolated(t *testing.T) {
 	} {
 		t.Run(fmt.Sprint(c.exhausted, "-after-", c.attempts), func(t *testing.T) {
 			t.Parallel()
-			reached, killed := make(chan struct{}, 1), make(chan struct{}, 1)
+			var started atomic.Bool
+			locked, reached, killed := make(chan struct{}), make(chan struct{}, 1), make(chan struct{}, 1)
 			n := newPureNode(t, inputs, func(id string) map[string]any {
+				started.Store(true)
+				awaitUnlessDone(t, locked)
 				if id == strconv.Itoa(poison) {
 					reached <- struct{}{}
-					select {
-					case <-killed:
-					case <-t.Context().Done():
-					}
+					awaitUnlessDone(t, killed)
 				}
 				return map[string]any{}
 			})
 
-			var crashes int64
 			flags := []string{"--no-relay", "--on-exhausted", c.exhausted, "--max-attempts", fmt.Sprint(c.attempts)}
 			serve := n.start(flags...)
+			var crashes int64
+			crash := func() {
+				serve.stop(syscall.SIGKILL)
+				killed <- struct{}{}
+				crashes++
+			}
+
+			testkit.Eventually(t, "the first step is in flight", started.Load)
+			n.whileLocked(func() { // so that the first crash loses all the steps before it
+				close(locked)
+				testkit.Receive(t, "the poison input", reached)
+				crash()
+			})
+
+			serve = n.start(flags...)
 			testkit.Eventually(t, "the run is "+c.status, func() bool {
 				select {
 				case <-reached:
-					serve.stop(syscall.SIGKILL)
-					killed <- struct{}{}
-					crashes++
+					crash()
 					serve = n.start(flags...)
 				default:
 				}
