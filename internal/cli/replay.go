@@ -172,6 +172,10 @@ func (a *app) replay(ctx context.Context, o replayFlags) (_ *replay.Report, err 
 	defer progress.bar.clear()
 	options.Progress = progress.show
 	options.BeforeSteps = func(name string) {
+		if declared, ok := options.Code[name].Agent.(interface{ Pure() bool }); ok && declared.Pure() {
+			return
+		}
+
 		progress.bar.clear()
 		a.Log.Warn("replaying steps repeats the agent's own side effects, such as HTTP requests", "agent", name)
 	}
