@@ -110,7 +110,8 @@ func BenchmarkReportUplinkLive(b *testing.B) {
 func (s *station) takeTraffic(readings float64, log bool) float64 {
 	total, kinds := s.uplink.take()
 	if log {
-		for _, kind := range slices.Sorted(maps.Keys(kinds)) {
+		// The largest come first, because go test prints only ten lines without -v.
+		for _, kind := range slices.SortedFunc(maps.Keys(kinds), func(x, y string) int { return kinds[y] - kinds[x] }) {
 			s.t.Logf("%6.1f bytes per reading: %s", float64(kinds[kind])/readings, kind)
 		}
 	}
