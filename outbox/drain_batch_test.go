@@ -100,8 +100,8 @@ func TestBatchIsDueDespiteAClockJump(t *testing.T) {
 			t.Errorf("jump of %s: got records %v after the delay, want 2 to 4", jump, got)
 		}
 
-		b.jump.Store(int64(3 * jump)) // between a batch and the event before it
 		b.fill(branch, 1)
+		b.jump.Store(int64(3 * jump)) // before the event is first read
 		if items, left := b.read(), b.UntilBatch(&b.cursor); len(items) == 0 && left > batchDelay {
 			t.Errorf("jump of %s: the next batch is due in %s", jump, left)
 		}
@@ -213,7 +213,8 @@ func TestOnlyRecentEventsWait(t *testing.T) {
 			"drain": func(rt *rapid.T) {
 				take(b.read())
 				for branch := range b.heads {
-					const waiting = " FROM outbox o JOIN branch b ON b.id = o.branch WHERE b.id = ? AND o.lsn > ? AND o.lsn <= b.exportable"
+					const waiting = ` FROM outbox o JOIN branch b ON b.id = o.branch
+						WHERE b.id = ? AND o.lsn > ? AND o.lsn <= b.exportable`
 					n := b.queryInt("SELECT count(*)"+waiting, branch, read[branch])
 					overdue := b.queryInt("SELECT count(*)"+waiting+" AND (o.kind <> 1 OR o.recorded_us < ?)",
 						branch, read[branch], b.store.NowUS()+b.UntilBatch(&b.cursor).Microseconds()-batchDelay.Microseconds())

@@ -295,8 +295,8 @@ func (s *session) publishBatch(ctx context.Context, batch outboundBatch) (sent i
 		}
 	}
 
-	for i, n := 0, 0; i < len(batch.items); i += n {
-		n = batch.span(i)
+	for i := 0; i < len(batch.items); i += batch.span(i) {
+		n := batch.span(i)
 		it := &batch.items[i]
 		messages := s.r.recordMessages(ctx, &it.Record, batch.messages[i:i+1])
 		size := wireSize(messages)

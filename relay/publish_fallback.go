@@ -154,6 +154,6 @@ func (r *Relay) warnOfDroppedBatches(fold string) {
 
 	r.fallback.warnOfResends.Do(func() {
 		r.log.Warn("a fold is missing events; sending them again singly", "fold", fold,
-			"hint", "if this happens after every batch, upgrade the fold, raise the broker's message size limit, or remove --batch")
+			"hint", "if every batch is lost, upgrade the fold, raise the broker's message size limit, or remove --batch")
 	})
 }

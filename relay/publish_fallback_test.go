@@ -104,6 +104,9 @@ func TestOutageDoesNotEndBatching(t *testing.T) {
 					if s := m.stats(); s.Pending+s.Dead != 0 || singles > 2*64 {
 						t.Errorf("%d batches and %d single events after %d failures; %+v", batches, singles, failures, s)
 					}
+					if runs == 1 && failures > 2 && m.log.Count("the broker refuses a batch") > 0 {
+						t.Error("the batch was blamed, although a single event failed too")
+					}
 
 					m.sleep(10 * time.Minute)
 					m.emit(emission{Events: 64}, "sensor0")
@@ -120,7 +123,7 @@ func TestFlakyLinkKeepsBatches(t *testing.T) {
 		m.backlog(3000, 0, "sensor")
 		m.connect(relay.Options{})
 		for i := 0; m.stats().Pending > 0 && i < 200; i++ {
-			m.sleep([]time.Duration{2500, 300, 700, 1500, 200}[i%5] * time.Millisecond)
+			m.sleep(time.Duration([]int{2500, 300, 700, 1500, 200}[i%5]) * time.Millisecond)
 			m.broker.Cut()
 		}
 
@@ -138,11 +141,14 @@ func TestDroppedBatchIsResentSingly(t *testing.T) {
 		m.start("sensor")
 		m.emit(emission{Events: 64}, "sensor")
 		m.sleep(2 * time.Second)
-		lost := eventsOf(t, m.take()[0])
+		published := m.take()
+		lost := eventsOf(t, published[slices.IndexFunc(published, isBatch)])
+		request := control.Sync{Fold: "f", Ranges: []control.Range{
+			{Node: nodeName, Run: "sensor", Branch: lost[0].Key.Branch, From: lost[0].LSN, To: lost[63].LSN},
+		}}
 
 		for range 2 {
-			missing := control.Range{Node: nodeName, Run: "sensor", Branch: lost[0].Key.Branch, From: lost[0].LSN, To: lost[63].LSN}
-			r.HandleSync("default", record.Partition("default", "sensor"), control.Sync{Fold: "f", Ranges: []control.Range{missing}})
+			r.HandleSync("default", record.Partition("default", "sensor"), request)
 			m.sleep(time.Second)
 			if batches, singles := countBatches(m.take()); batches != 0 || singles < 64 {
 				t.Errorf("the reply has %d batches and %d other messages, want 64 single events", batches, singles)

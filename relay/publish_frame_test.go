@@ -25,7 +25,7 @@ func TestReadingsWaitAtMostTheDelay(t *testing.T) {
 		var batches int
 		m.broker.OnPublish(func(p mqtttest.FakePublish) mqtttest.Response {
 			events := eventsOf(t, p)
-			if waited := time.Since(time.UnixMicro(events[0].Recorded)); waited > batchDelay || len(events) < 28 {
+			if waited := time.Since(time.UnixMicro(events[0].Recorded)); waited > batchDelay || len(events) != 21 {
 				t.Errorf("a message has %d events, of which the first has waited for %s", len(events), waited)
 			}
 			if perReading := (len(p.Topic) + len(p.Payload)) / len(events); perReading > 80 {
@@ -34,8 +34,8 @@ func TestReadingsWaitAtMostTheDelay(t *testing.T) {
 			batches++
 			return mqtttest.Ack
 		})
-		for range 90 {
-			m.sleep(9 * time.Second)
+		for range 63 { // every 14 s, so that no reading coincides with the end of a wait
+			m.sleep(13 * time.Second)
 			m.emit(emission{Events: 1}, "sensor")
 		}
 		m.sleep(batchDelay)
@@ -46,8 +46,8 @@ func TestReadingsWaitAtMostTheDelay(t *testing.T) {
 		if got := metricValue(t, m.reg, "postrider_relay_batches_total", ""); got != 3 {
 			t.Errorf("the metric counts %v batches, want 3", got)
 		}
-		if got := metricValue(t, m.reg, "postrider_relay_published_total", ""); got != 92 {
-			t.Errorf("the metric counts %v published records, want 92", got)
+		if got := metricValue(t, m.reg, "postrider_relay_published_total", ""); got != 65 {
+			t.Errorf("the metric counts %v published records, want 65", got)
 		}
 	})
 }
@@ -86,6 +86,15 @@ func TestFullBatchLeavesAtOnce(t *testing.T) {
 		m.expect("12 picture")
 		m.emit(emission{Events: 4, Padding: 20_000}, "sensor")
 		m.expect("3")
+	})
+}
+
+func TestLargeBatchIsSplit(t *testing.T) {
+	withMeter(t, func(t *testing.T, m *meter) {
+		m.connect(relay.Options{})
+		m.start("sensor")
+		m.emit(emission{Events: 64, Padding: 300}, "sensor")
+		m.expect("32 32")
 	})
 }
 
@@ -146,7 +155,7 @@ func TestShutdownFlushesBeforeTheLastHeads(t *testing.T) {
 		m.connectGateway(&simBroker{})
 		m.start("sensor")
 		m.emit(emission{Events: 5}, "sensor")
-		m.sleep(time.Minute)
+		m.sleep(90 * time.Second) // the node announces the first shipment
 		m.take()
 
 		m.stop()
@@ -325,8 +334,8 @@ func TestAlarmPassesABacklogOfBatches(t *testing.T) {
 					}
 					m.sleep(1300 * time.Millisecond)
 				}
-				if m.stats().Pending == 0 || m.broker.connections() != 1 {
-					t.Errorf("%d connections, and %d pending records; want 1 and a backlog", m.broker.connections(), m.stats().Pending)
+				if n, pending := m.broker.connections(), m.stats().Pending; n != 1 || pending == 0 {
+					t.Errorf("%d connections, and %d pending records; want 1 and a backlog", n, pending)
 				}
 			})
 		})
