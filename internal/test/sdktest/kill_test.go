@@ -175,11 +175,12 @@ func (s *shop) operate(failUncertain bool) {
 		}
 
 		path := "/calls/" + c.ID
+		veteran := c.Run == s.orders[0].id // it must not fail, because changeCode waits for it
 		switch {
 		case slices.Contains(s.log(), fmt.Sprintf("act %s %s %s", c.Tool, c.Run, c.ID)):
 			s.post(path+"/resolve", object{"result": c.ID})
 			s.counts["uncertain, had acted"]++
-		case c.Undone || failUncertain && c.Tool != "refund" && c.Tool != "release":
+		case c.Undone || failUncertain && !veteran && c.Tool != "refund" && c.Tool != "release":
 			s.post(path+"/resolve", object{"error": "operator refused " + c.ID})
 			s.failed[c.ID] = true
 			s.counts["uncertain, failed"]++
