@@ -76,11 +76,25 @@ func (e *Executor) commitGroups(ctx context.Context, c *claim, w *worker, l *loo
 			e.announceCommit(a.claim, a.plan)
 			e.countAttempt(a, "ok")
 		}
+		if len(g.steps) > 1 {
+			w.lastBackOff = 0
+		}
 		if !g.asAssumed {
+			if g.steps[len(g.steps)-1].next != nil {
+				w.backOff()
+			}
 			return g.next, nil
 		}
 		c, limit = g.next, maxGroupSteps
 	}
+}
+
+// backOff makes the worker take single steps after a wrong assumption. Their number doubles until steps share a commit
+// again, so that a run whose next input keeps changing, as with Options.Latest, is not slower than an ordinary one. A single
+// step also yields to the runs that wait for a worker.
+func (w *worker) backOff() {
+	w.lastBackOff = min(max(2*w.lastBackOff, 1), maxAheadSteps)
+	w.singleSteps = w.lastBackOff
 }
 
 // group is the result of commitGroup.

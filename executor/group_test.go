@@ -413,11 +413,11 @@ func TestCrashInAGroupIsBlamedOnlyOnItsCause(t *testing.T) {
 		o.MaxAttempts, o.DeadLetter = 1, true
 
 		var n *slowNode
-		crashed := false
+		var crashed atomic.Bool
 		poison := fmt.Sprint(maxAheadSteps) // the furthest that a lookahead gets
 		agents := singleAgent(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
 			if s.Input.ID == poison {
-				crashed = true
+				crashed.Store(true)
 			}
 			return adder(ctx, s)
 		})
@@ -427,18 +427,18 @@ func TestCrashInAGroupIsBlamedOnlyOnItsCause(t *testing.T) {
 		// After the crash, the process commits nothing.
 		n.before = func(query string) error {
 			err := n.beforeStatement(query)
-			if crashed {
+			if crashed.Load() {
 				return sqlite.ErrClosed
 			}
 			return err
 		}
 
 		crashes := 0
-		for n.work(t.Context(), 1, &worker{pool: newPool(nil, 1, 1)}); crashed; crashes++ {
-			crashed = false
+		for n.work(t.Context(), 1, &worker{pool: newPool(nil, 1, 1)}); crashed.Load(); crashes++ {
+			crashed.Store(false)
 			n.restart(t, agents, o)
 			n.takeGroups()
-			for !crashed && n.show("r").Status != "idle" {
+			for !crashed.Load() && n.show("r").Status != "idle" {
 				n.work(t.Context(), 1, &worker{pool: newPool(nil, 1, 1)})
 			}
 		}

@@ -28,6 +28,9 @@ type worker struct {
 	cancel   context.CancelCauseFunc
 	pool     *pool
 	wg       *sync.WaitGroup
+
+	singleSteps int // steps to take before the next lookahead; see backOff
+	lastBackOff int
 }
 
 // errRewound cancels a step in flight whose branch is no longer live or whose input was withdrawn.
@@ -121,7 +124,9 @@ func (e *Executor) step(ctx context.Context, c *claim, w *worker) (*claim, error
 	})
 	w.claim.Store(0)
 
-	if c.grouped {
+	if w.singleSteps > 0 {
+		w.singleSteps--
+	} else if c.grouped {
 		if l := e.startLookahead(ctx, a, w); l != nil {
 			return e.commitGroups(ctx, c, w, l)
 		}
