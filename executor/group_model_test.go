@@ -255,7 +255,7 @@ func TestPureHistoryEqualsOrdinaryHistory(t *testing.T) {
 	}
 
 	t.Logf("%d commits saved, %d steps discarded, %d actions, %d differences", grouped, discarded, actions, deltas)
-	if grouped == 0 || discarded == 0 || actions == 0 || deltas == 0 {
+	if grouped == 0 || discarded == 0 || actions == 0 || deltas < testsize.Race(1, 0) { // the first seed has none
 		t.Error("the cases do not cover everything")
 	}
 }
