@@ -2,13 +2,18 @@ package executor
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"hash/crc32"
+	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"postrider/agent"
+	"postrider/executor/admin"
 )
 
 // armTimers gives run r timers that are due. Every period-th one cancels the next, which a lookahead does not foresee.
@@ -57,6 +62,65 @@ func TestRunWhoseStepsAreDiscardedGivesUpItsWorker(t *testing.T) {
 
 		if d := n.show("r"); d.Status != "ready" || d.Step > maxGroupSteps {
 			t.Errorf("the run is %s after %d steps, although others wait for its worker", d.Status, d.Step)
+		}
+	})
+}
+
+func TestDroppedInputThatWasComputedAheadLeavesNoTrace(t *testing.T) {
+	inParallelBubble(t, func(t *testing.T) {
+		var n *slowNode
+		drop := sync.OnceFunc(func() {
+			<-time.After(time.Nanosecond) // the drop waits for the first group's transaction
+			if _, err := admin.Drop(t.Context(), n.store, admin.Selection{Tenant: "d", Rows: []int64{70}}, ""); err != nil {
+				t.Error(err)
+			}
+		})
+		n = newSlowNode(t, singleAgent(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
+			if s.Number == 75 {
+				drop()
+			}
+			return adder(ctx, s)
+		}), pureA)
+		n.queue(times(80, "{}")...)
+		n.settle()
+
+		n.mustBe("r", "idle", "79")
+		if inputs := n.stepInputs("r"); slices.Contains(inputs, "70") || n.discarded() == 0 {
+			t.Errorf("steps consumed %v, and %d were discarded", inputs, n.discarded())
+		}
+	})
+}
+
+// A write unit that fails is rolled back, and the steps before the failure are then committed again.
+func TestFailingStatementsInAGroupUseNoAttempt(t *testing.T) {
+	inParallelBubble(t, func(t *testing.T) {
+		constant := strings.Repeat("x", 10_000)
+		agents := singleAgent(func(_ context.Context, s agent.Step) (agent.Effects, error) {
+			state := fmt.Appendf(nil, `[%d,"%s"]`, crc32.ChecksumIEEE(s.State), constant)
+			return agent.Effects{State: state, Events: []agent.Event{{Type: "e"}}}, nil
+		})
+		const steps = `SELECT group_concat(concat_ws(' ', id, step, input, lsn, codec, base_id, hex(state)), char(10))
+			FROM checkpoint`
+
+		ordinary := newSlowNode(t, agents, noBackoff)
+		ordinary.queue(times(40, "{}")...)
+		ordinary.settle()
+
+		n := newSlowNode(t, agents, pureA)
+		n.queue(times(40, "{}")...)
+		statements, gap := 0, 5
+		n.before = func(query string) error {
+			if statements++; statements == gap {
+				statements, gap = 0, gap+3
+				return errors.New("injected")
+			}
+			return n.beforeStatement(query)
+		}
+		n.settle()
+
+		mustEqual(t, "pure", map[string]string{"checkpoint": n.value(steps)}, map[string]string{"checkpoint": ordinary.value(steps)})
+		if attempts := n.value("SELECT sum(attempts) FROM inbox"); attempts != "0" {
+			t.Errorf("%s failed attempts", attempts)
 		}
 	})
 }
