@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -59,6 +60,20 @@ func (p *stepPlan) dataSize() int {
 		total += len(p.calls[i].Args)
 	}
 	return total
+}
+
+// detach copies the memory that p shares with the agent, which may reuse it in its next step.
+func (p *stepPlan) detach() {
+	p.cancel, p.cancelCalls = slices.Clone(p.cancel), slices.Clone(p.cancelCalls)
+	for i := range p.records {
+		p.records[i].Data = bytes.Clone(p.records[i].Data)
+	}
+	for i := range p.local {
+		p.local[i].Data = bytes.Clone(p.local[i].Data)
+	}
+	for i := range p.calls {
+		p.calls[i].Args = bytes.Clone(p.calls[i].Args)
+	}
 }
 
 // planner holds the limits and routes that effects are validated against.

@@ -49,7 +49,6 @@ type Options struct {
 
 	// Pure names the agents whose steps have no side effects of their own, so that several steps of a run can share a
 	// commit. An agent is also pure while its optional method Pure() bool returns true.
-	// A pure agent must not change its input's data, or reuse the memory of its effects in a later step.
 	Pure []string
 
 	// By topic filter, the age beyond which an input from a subscription rule is skipped.

@@ -279,3 +279,37 @@ func TestPureRunStoresALargeStateAsTheSameDifferences(t *testing.T) {
 		mustEqual(t, "pure", stored[0], stored[1])
 	})
 }
+
+// An ordinary agent may do both, because its step is committed before the run's next one starts.
+func TestPureAgentMayReuseItsBuffersAndChangeItsInput(t *testing.T) {
+	inParallelBubble(t, func(t *testing.T) {
+		number, ids := make([]byte, 1), make([]string, 1)
+		agents := singleAgent(func(_ context.Context, s agent.Step) (agent.Effects, error) {
+			if s.Input.Type == agent.TypeCallResult {
+				return agent.Effects{}, nil
+			}
+
+			number[0], ids[0] = byte('0'+s.Number), fmt.Sprint(s.Number-1)
+			clear(s.Input.Data)
+			return agent.Effects{
+				Events:      []agent.Event{{Type: "e", Data: number}},
+				Messages:    []agent.Message{{Topic: "lamp", Payload: number}},
+				Commands:    []agent.Command{{Type: "t", ID: fmt.Sprint(s.Number), In: time.Hour, Data: number}},
+				Calls:       []agent.Call{{Tool: "pay", ID: fmt.Sprint(s.Number), Args: number}},
+				Cancel:      ids,
+				CancelCalls: ids,
+			}, nil
+		})
+
+		var histories []map[string]string
+		for _, pure := range [][]string{nil, {"a"}} {
+			p := player{slowNode: newSlowNode(t, agents, Options{Pure: pure, Calls: approvalFirst{}, MaxAttempts: 1})}
+			p.queue(times(5, "{}")...)
+			p.settle()
+			if histories = append(histories, p.history()); pure != nil && p.takeGroups()[0] != 5 {
+				t.Error("the five queued inputs did not share a commit")
+			}
+		}
+		mustEqual(t, "pure", histories[1], histories[0])
+	})
+}

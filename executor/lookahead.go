@@ -90,6 +90,7 @@ func (l *lookahead) assumeNext(ctx context.Context, a *attempt) *claim {
 
 	c := a.claim
 	after := c.successor(a.plan, c.head, history.Uncommitted, false, 0)
+	after.grouped = true
 	if c.restStatus(after, a.plan, l.e.o.MaxContinue) != "" || history.NeedsUncommitted(after.step, after.bases) {
 		return nil
 	}
@@ -134,6 +135,10 @@ func (l *lookahead) hasRoom() bool {
 }
 
 func (l *lookahead) add(a *attempt) {
+	if a.plan != nil {
+		a.plan.detach()
+	}
+
 	l.mu.Lock()
 	l.attempts = append(l.attempts, a)
 	l.bytes += a.memory()

@@ -344,6 +344,9 @@ func (e *Executor) invoke(ctx context.Context, c *claim, now time.Time) (_ agent
 		if s.Input, err = c.input.forAgent(); err != nil {
 			return agent.Effects{}, err
 		}
+		if c.grouped { // sameStep may be comparing it
+			s.Input.Data = bytes.Clone(s.Input.Data)
+		}
 	}
 
 	effects, err := e.agents[c.agent].Step(ctx, s)
