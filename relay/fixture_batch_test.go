@@ -1,6 +1,7 @@
 package relay_test
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -21,7 +22,10 @@ import (
 	"postrider/relay"
 )
 
-const batchDelay = 5 * time.Minute
+const (
+	batchDelay = 5 * time.Minute
+	rarePoll   = 5 * time.Second // makes idle minutes cheap
+)
 
 // meter is a node with Options.Batch behind a simulated link. It needs a synctest bubble.
 type meter struct {
@@ -80,6 +84,7 @@ func meterStep() agent.Func {
 
 func (m *meter) connect(o relay.Options) {
 	o.Batch, o.Metrics, o.Logger = batchDelay, m.reg, m.log.Logger()
+	o.Poll = cmp.Or(o.Poll, rarePoll)
 	m.stop = m.runRelay(newFakeRelay(m.node, m.broker.dial, o))
 	m.sleep(time.Second)
 }
@@ -88,7 +93,7 @@ func (m *meter) connect(o relay.Options) {
 // socket.
 func (m *meter) connectGateway(devices *simBroker) *relay.Relay {
 	in := &ingress.Ingress{Topics: record.Topics{Root: root}, Node: nodeName}
-	o := relay.Options{Batch: batchDelay, Logger: m.log.Logger(), Birth: newBirth(m.box, "", m.identity())}
+	o := relay.Options{Batch: batchDelay, Poll: rarePoll, Logger: m.log.Logger(), Birth: newBirth(m.box, "", m.identity())}
 	o.Birth.AssumeNothingRetained()
 	o.Receiver = relay.NewReceiver(m.box, in, mqtt.Options{}, nil, relay.ReceiverOptions{BackoffMin: time.Minute})
 
@@ -117,10 +122,7 @@ func (m *meter) emit(e emission, runs ...string) {
 		keys = append(keys, runKey{"default", run})
 	}
 
-	if e.Type == "" {
-		e.Type = "reading"
-	}
-	m.submit("worker", e.Type, string(data), keys...)
+	m.submit("worker", cmp.Or(e.Type, "reading"), string(data), keys...)
 	m.sleep(time.Second)
 }
 

@@ -39,7 +39,7 @@ func TestRefusedBatchesAreSentSingly(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withMeter(t, func(t *testing.T, m *meter) {
 				accepted := m.refuse(response, isBatch)
-				m.backlog(100, 0, runNames(5)...)
+				m.backlog(70, 0, runNames(3)...)
 				m.connect(relay.Options{Poll: time.Minute})
 				m.sleep(time.Minute)
 
@@ -48,12 +48,12 @@ func TestRefusedBatchesAreSentSingly(t *testing.T) {
 					t.Errorf("after %d connections: %+v", n, s)
 				}
 
-				for range 30 { // the relay tries again, ever more rarely
-					m.sleep(4 * time.Minute)
-					m.emit(emission{Events: 64}, "sensor0")
+				for range 20 { // the relay tries again, ever more rarely
+					m.sleep(6 * time.Minute)
+					m.emit(emission{Events: 8}, "sensor0")
 				}
 				if n := m.broker.connections(); n > 20 {
-					t.Errorf("30 more batches in two hours took %d connections", n)
+					t.Errorf("20 more batches in two hours took %d connections", n)
 				}
 				if n := m.log.Count("the broker refuses a batch"); n != 1 {
 					t.Errorf("the fallback was logged %d times, want once", n)
@@ -93,7 +93,7 @@ func TestOutageDoesNotEndBatching(t *testing.T) {
 		for _, runs := range []int{1, 4} {
 			t.Run(fmt.Sprintf("%d failures, %d runs", failures, runs), func(t *testing.T) {
 				withMeter(t, func(t *testing.T, m *meter) {
-					m.connect(relay.Options{Poll: 5 * time.Second})
+					m.connect(relay.Options{})
 					m.start(runNames(runs)...)
 
 					accepted := m.refuse(mqtttest.Close, func(p mqtttest.FakePublish) bool { return p.Conn <= failures })

@@ -56,6 +56,7 @@ func TestQuietRunShipsAtOnce(t *testing.T) {
 	withMeter(t, func(t *testing.T, m *meter) {
 		m.connect(relay.Options{})
 		m.emit(emission{}, "alarms")
+		m.sleep(2 * rarePoll) // a step without records does not notify the relay
 		m.expect("run.started")
 		m.emit(emission{Type: "alarm", Events: 1}, "alarms")
 		m.expect("alarm")
@@ -264,7 +265,7 @@ func TestRewindWithholdsWaitingEvents(t *testing.T) {
 		m.emit(emission{Events: 5}, "sensor")
 
 		m.rewind(runKey{"default", "sensor"}, 2)
-		m.sleep(time.Second)
+		m.sleep(2 * rarePoll)
 		m.expect("2 branch.opened")
 		m.sleep(2 * batchDelay)
 		m.expect("")
