@@ -28,8 +28,9 @@ func (m *member) backlog(n int, runs ...string) {
 type uplink struct{ singles, batches, resent atomic.Int64 }
 
 // startWatched is start through a proxy that counts the node's messages.
-func (m *member) startWatched(u *uplink, args ...string) {
+func (m *member) startWatched(args ...string) *uplink {
 	m.t.Helper()
+	var u uplink
 	proxy := mqtttest.NewProxy(m.t, strings.TrimPrefix(m.broker.url, "tcp://"))
 	proxy.OnPublish(func(p mqtttest.Packet) mqtttest.Action {
 		switch topic, _ := (record.Topics{Root: m.name}).Parse(p.Topic()); {
@@ -44,6 +45,7 @@ func (m *member) startWatched(u *uplink, args ...string) {
 	})
 
 	m.launch(append(append([]string{"--broker", proxy.URL()}, m.broker.args...), args...)...)
+	return &u
 }
 
 // A backlog arrives in batches. Events that the node still holds are shipped when it stops, and raise no alarm until then.
@@ -52,26 +54,15 @@ func batchesArrive(t *testing.T, f *fleet) {
 	fold, node := f.fold().start(), f.node("n")
 	node.backlog(each, "a", "b")
 
-	// The flush has a time limit, which a stall of the machine can use up. The next start then ships the rest.
-	var link uplink
-	steps := each
-	for attempt, flushed := 1, false; !flushed; attempt++ {
-		node.startWatched(&link, "--batch", "1h")
-		awaitReady(t, node.http)
-		node.post(5, "a")
-		steps += 5
-		node.awaitSteps("a", steps)
-		awaitReady(t, node.http)
-		awaitReady(t, fold.http)
+	link := node.startWatched("--batch", "1h")
+	awaitReady(t, node.http)
+	node.post(5, "a")
+	node.awaitSteps("a", each+5)
+	awaitReady(t, node.http)
+	awaitReady(t, fold.http)
 
-		node.stop()
-		flushed = node.sqlCount(`SELECT count(*) FROM branch WHERE shipped < exportable`) == 0
-		if !flushed && attempt == 3 {
-			t.Fatal("three shutdowns in a row have left events pending")
-		}
-	}
-
-	fold.awaitHistory(node, steps+each+2)
+	node.stop()
+	fold.awaitHistory(node, 2*(each+1)+5)
 	if singles, batches := link.singles.Load(), link.batches.Load(); batches < 2 || singles >= each {
 		t.Errorf("the node published %d batches and %d single events", batches, singles)
 	}
@@ -89,8 +80,7 @@ func TestBatchesAboveABrokersLimitArriveSingly(t *testing.T) {
 			fold, node := f.fold().start(), f.node("n")
 			node.backlog(each, "r")
 
-			var link uplink
-			node.startWatched(&link, "--batch", "1s")
+			link := node.startWatched("--batch", "1s")
 			fold.awaitHistory(node, each+1)
 			if n := node.sqlCount(`SELECT count(*) FROM dead`); n > 0 {
 				t.Errorf("%d records became dead letters", n)
@@ -125,8 +115,7 @@ func TestOtherReadersGetTheEventsOfBatches(t *testing.T) {
 	reader := other.node("reader", "--subscribe", f.name+"/v1/+/events/#=counter/r").start()
 
 	node.backlog(each, "r")
-	var link uplink
-	node.startWatched(&link, "--batch", "1s")
+	link := node.startWatched("--batch", "1s")
 	fold.awaitHistory(node, each+1)
 	if link.batches.Load() == 0 {
 		t.Error("the node published no batch")
