@@ -45,7 +45,7 @@ func receiptTimeoutFlag(f *pflag.FlagSet, d *time.Duration) {
 func batchFlag(f *pflag.FlagSet, d *time.Duration) {
 	f.DurationVar(d, "batch", 0,
 		"ship a run's events in compressed batches, for which they wait at most `DURATION`, up to 1h; "+
-			"upgrade the folds first (default: off)")
+			"upgrade the folds first (default: 0, no batches)")
 	setFlagGroup(f, groupBroker, "batch")
 }
 

@@ -35,7 +35,7 @@ func (n *serveFlags) register(f *pflag.FlagSet, nodeUsage string) {
 	f.DurationVar(&n.exec.StepTimeout, "step-timeout", 60*time.Second, "fail an attempt if an exec or http agent is silent for `DURATION`")
 	f.StringArrayVar(&n.Pure, "pure", nil,
 		"declare that the steps of `AGENT` have no side effects of their own, so that several steps of a run can share a "+
-			"commit; may be repeated")
+			"commit; may be repeated, or list several")
 	f.IntVar(&n.Steps.Workers, "workers", n.Steps.Workers, "keep at most `N` runs in flight at once")
 	f.IntVar(&n.Steps.MaxAttempts, "max-attempts", n.Steps.MaxAttempts, "stop retrying a step after `N` failed attempts")
 	f.String("on-exhausted", "pause", "`ACTION` after the last failed attempt: pause or dead-letter")
@@ -144,6 +144,7 @@ func (n *serveFlags) check(f *pflag.FlagSet) error {
 	if err := checkCallFlags(&n.Calls); err != nil {
 		return err
 	}
+	n.Pure = strings.Fields(strings.ReplaceAll(strings.Join(n.Pure, " "), ",", " ")) // no agent's name has a comma or a space
 	n.tools.MaxResult = n.Calls.MaxResult
 	var err error
 	if n.Limits.MaxBacklog, n.Limits.MaxTenantBacklog, err = parseBacklog(n.maxBacklog); err != nil {
