@@ -97,7 +97,9 @@ func (m *meter) connectGateway(devices *simBroker) *relay.Relay {
 	o.Birth.AssumeNothingRetained()
 	o.Receiver = relay.NewReceiver(m.box, in, mqtt.Options{}, nil, relay.ReceiverOptions{BackoffMin: time.Minute})
 
-	r := newFakeRelay(m.node, m.broker.dial, o)
+	uplink := o
+	uplink.Metrics = m.reg
+	r := newFakeRelay(m.node, m.broker.dial, uplink)
 	start(m.t, relay.NewDevice(r, devices.dial, mqtt.Options{}, o).Run)
 	m.stop = m.runRelay(r)
 	m.sleep(time.Second)

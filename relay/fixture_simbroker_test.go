@@ -18,6 +18,9 @@ const (
 	roundTrip = 50 * time.Millisecond
 )
 
+// ackAndClose makes a simBroker close the connection right after its PUBACK, and ignore the messages in between.
+const ackAndClose mqtttest.Response = -1
+
 // simBroker is the counterpart of mqtttest.Fake for synctest bubbles: a scripted broker behind a link with limited
 // bandwidth and a round trip time.
 type simBroker struct {
@@ -76,11 +79,18 @@ func (b *simBroker) connections() (n int) {
 func (b *simBroker) receive(p mqtttest.FakePublish) mqtttest.Response {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	conn := b.conns[p.Conn-1]
+	if conn.closing {
+		return mqtttest.Ignore
+	}
+
 	b.published = append(b.published, p)
 	if b.decide == nil {
 		return mqtttest.Ack
 	}
-	return b.decide(p)
+	response := b.decide(p)
+	conn.closing = response == ackAndClose
+	return response
 }
 
 // simConn transmits one message at a time. PUBACKs that are in flight when it ends are lost.
@@ -90,6 +100,7 @@ type simConn struct {
 	ctx       context.Context
 	end       context.CancelCauseFunc
 	busyUntil time.Time // guarded by broker.mu
+	closing   bool      // likewise
 }
 
 func (c *simConn) Publish(topic string, retain bool, payload []byte) mqtt.Delivery {
@@ -109,6 +120,9 @@ func (c *simConn) Publish(topic string, retain bool, payload []byte) mqtt.Delive
 			c.end(mqtt.ErrPeerClosed)
 		case mqtttest.Ignore:
 			<-c.Lost()
+		case ackAndClose:
+			retry.Sleep(c.ctx, ackDelay)
+			time.AfterFunc(time.Millisecond, func() { c.end(mqtt.ErrPeerClosed) })
 		default:
 			retry.Sleep(c.ctx, ackDelay)
 		}

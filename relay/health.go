@@ -37,7 +37,7 @@ const (
 )
 
 // countShortSession counts an ended session and reports whether the connection is flapping. A session does not count if
-// a poison record may have ended it.
+// a poison record or a dropped batch may have ended it.
 func (c *relayHealth) countShortSession(end sessionResult, onTrial bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

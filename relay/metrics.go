@@ -33,7 +33,7 @@ func (m *metrics) addBatches(reg prometheus.Registerer, delay time.Duration) {
 	})
 	m.batchesRefused = prometheus.NewCounter(prometheus.CounterOpts{
 		Name: "postrider_relay_batches_refused_total",
-		Help: "Batches that the broker refused, and whose events were sent singly.",
+		Help: "Refused or dropped batches that made the relay send smaller batches or single events.",
 	})
 	maxDelay := prometheus.NewGauge(prometheus.GaugeOpts{
 		Name: "postrider_relay_batch_delay_seconds",

@@ -38,6 +38,8 @@ type inFlightRecord struct {
 
 	forDevice bool  // it is skipped here, because the Device publishes it
 	frameEnd  int64 // for the first record of a frame, the LSN of the last; otherwise 0
+	inFrame   bool  // it is a later record of a frame
+	unproven  bool  // it starts a frame whose PUBACK did not count at once; see unprovenFrame
 }
 
 func newInFlightRecord(it *outbox.Item) inFlightRecord {

@@ -22,7 +22,7 @@ func (s *session) ackLoop(ctx context.Context, stop <-chan struct{}) (err error)
 		rate:  ackRate{lastAck: time.Now()},
 		stop:  stop,
 	}
-	defer func() { err = errors.Join(err, w.batch.flush(ctx)) }()
+	defer func() { err = errors.Join(err, w.finishUnproven(ctx), w.batch.flush(ctx)) }()
 	defer w.check.Stop()
 	defer s.r.health.supervisor.Beat()
 
@@ -36,9 +36,8 @@ func (s *session) ackLoop(ctx context.Context, stop <-chan struct{}) (err error)
 			s.markUnacked(f)
 			return err
 		}
-		if _, skipped := f.delivery.(skippedDelivery); !skipped {
+		if !isSkipped(f.delivery) {
 			s.r.probation.kindAcked[f.kind] = true
-			s.r.noteAcked(&f)
 			s.window.acked(&f, time.Now())
 			if f.alone && f.size > minWindowBytes { // on a slow link, such records never overlap
 				w.rate.sampleStart, w.rate.bytes = f.sentAt, 0
@@ -51,9 +50,10 @@ func (s *session) ackLoop(ctx context.Context, stop <-chan struct{}) (err error)
 		}
 
 		s.releaseWindow(f.size)
-		if err := w.batch.add(ctx, &f); err != nil {
+		if err := w.accept(ctx, &f); err != nil {
 			return err
 		}
+		w.extendGrace()
 	}
 }
 
@@ -65,12 +65,24 @@ type ackWaiter struct {
 	rate  ackRate
 	stop  <-chan struct{}  // closed when the session is stopping; nil during the grace period
 	grace <-chan time.Time // ends the grace period; nil before it starts
+
+	graceLimit   time.Time // see extendGrace
+	unproven     unprovenFrame
+	largestFrame int64 // of those that have had a PUBACK
 }
 
 // startGrace gives the records in flight a limited time for their PUBACKs.
 func (w *ackWaiter) startGrace() {
 	w.stop = nil
 	w.grace = time.After(w.s.r.o.Grace)
+	w.graceLimit = time.Now().Add(flushGraces * w.s.r.o.Grace)
+}
+
+// extendGrace restarts the grace period after progress, up to a limit, so that the open batches can be flushed.
+func (w *ackWaiter) extendGrace() {
+	if grace := w.s.r.o.Grace; w.grace != nil && w.s.r.o.Batch > 0 {
+		w.grace = time.After(min(grace, time.Until(w.graceLimit)))
+	}
 }
 
 // next waits for the next published record. ok is false after an error, and when the session has stopped.
@@ -95,6 +107,10 @@ func (w *ackWaiter) next(ctx context.Context) (f inFlightRecord, ok bool, err er
 			}
 		case <-w.batch.timer.C:
 			if err := w.batch.tick(ctx); err != nil {
+				return f, false, err
+			}
+		case <-w.unproven.survived:
+			if err := w.checkSurvival(ctx); err != nil {
 				return f, false, err
 			}
 		case <-w.stop:
@@ -126,6 +142,10 @@ func (w *ackWaiter) await(ctx context.Context, f *inFlightRecord) (acked bool, e
 			return err == nil, err
 		case <-w.batch.timer.C:
 			if err := w.batch.tick(ctx); err != nil {
+				return false, err
+			}
+		case <-w.unproven.survived:
+			if err := w.checkSurvival(ctx); err != nil {
 				return false, err
 			}
 		case now := <-w.check.C: // the time of the tick, so that a slow commit does not cause a PUBACK timeout

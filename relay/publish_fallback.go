@@ -17,6 +17,8 @@ import (
 //
 // A second refusal without an acknowledged frame in between leaves only single events. Either limit expires, so that a
 // wrong verdict or a corrected broker needs no restart. A frame never goes on probation, and so never becomes a dead letter.
+//
+// Frames that get a PUBACK and are dropped lead to the same limits; see publish_ack_frame.go and publish_fallback_drops.go.
 
 const (
 	// failuresOfAcceptedSize replaces failuresBeforeProbation if the broker has acknowledged a frame of about that size.
@@ -50,9 +52,10 @@ type fallback struct {
 	failures int             // consecutive connections that ended with a frame first in flight
 	failed   int64           // the size of the last of those frames
 	suspect  *inFlightRecord // the frame whose events this session sends singly; nil outside an experiment
+	drops    drops
 
-	anyAcked                   atomic.Bool // a frame has had a PUBACK
-	warnRefusal, warnOfResends sync.Once
+	anyAcked                                atomic.Bool // a frame has had a PUBACK
+	warnRefusal, warnOfResends, warnOfDrops sync.Once
 }
 
 func (b *fallback) rules() frameRules {
@@ -78,6 +81,7 @@ func (b *fallback) acked(f *inFlightRecord) (refused *inFlightRecord) {
 
 	if f.frameEnd != 0 {
 		b.anyAcked.Store(true)
+		b.watch(f)
 		b.accepted = max(b.accepted, f.size)
 		if similarOrLarger(f.size, b.failed) {
 			b.failures = 0
@@ -117,7 +121,7 @@ func (b *fallback) ended(first *inFlightRecord) {
 	}
 
 	limit := failuresBeforeProbation
-	if similarOrLarger(b.accepted, first.size) {
+	if b.accepted >= first.size || !first.unproven && similarOrLarger(b.accepted, first.size) {
 		limit = failuresOfAcceptedSize
 	}
 	b.failed = first.size
@@ -142,18 +146,5 @@ func (r *Relay) noteAcked(f *inFlightRecord) {
 		r.log.Warn("the broker refuses a batch; sending its events singly, and smaller batches or none for a while",
 			"tenant", refused.key.Tenant, "run", refused.key.Run, "bytes", refused.size,
 			"hint", "let the broker accept binary payloads of up to 66 KiB on the event topics, or remove --batch")
-	})
-}
-
-// warnOfDroppedBatches is called for each resend. Only the fold notices a frame that was acknowledged and then dropped.
-// The relay cannot tell that from other losses, so it keeps sending frames.
-func (r *Relay) warnOfDroppedBatches(fold string) {
-	if !r.fallback.anyAcked.Load() {
-		return
-	}
-
-	r.fallback.warnOfResends.Do(func() {
-		r.log.Warn("a fold is missing events; sending them again singly", "fold", fold,
-			"hint", "if every batch is lost, upgrade the fold, raise the broker's message size limit, or remove --batch")
 	})
 }

@@ -35,7 +35,9 @@ func countBatches(published []mqtttest.FakePublish) (batches, singles int) {
 
 func TestRefusedBatchesAreSentSingly(t *testing.T) {
 	t.Parallel()
-	for name, response := range map[string]mqtttest.Response{"disconnect": mqtttest.Close, "no PUBACK": mqtttest.Ignore} {
+	for name, response := range map[string]mqtttest.Response{
+		"disconnect": mqtttest.Close, "no PUBACK": mqtttest.Ignore, "PUBACK and disconnect": ackAndClose,
+	} {
 		t.Run(name, func(t *testing.T) {
 			withMeter(t, func(t *testing.T, m *meter) {
 				accepted := m.refuse(response, isBatch)
@@ -73,16 +75,38 @@ func TestRefusedBatchesAreSentSingly(t *testing.T) {
 }
 
 func TestBatchesShrinkToTheBrokersLimit(t *testing.T) {
-	withMeter(t, func(t *testing.T, m *meter) {
-		accepted := m.refuse(mqtttest.Close, func(p mqtttest.FakePublish) bool { return len(p.Payload) > 1200 })
-		m.backlog(2000, 0, "sensor")
-		m.connect(relay.Options{})
-		m.sleep(time.Minute)
+	t.Parallel()
+	for name, response := range map[string]mqtttest.Response{"disconnect": mqtttest.Close, "PUBACK and disconnect": ackAndClose} {
+		t.Run(name, func(t *testing.T) {
+			withMeter(t, func(t *testing.T, m *meter) {
+				accepted := m.refuse(response, func(p mqtttest.FakePublish) bool { return len(p.Payload) > 1200 })
+				m.backlog(2000, 0, "sensor")
+				m.connect(relay.Options{})
+				m.sleep(time.Minute)
 
-		published := accepted()
-		m.checkComplete(published)
-		if batches, singles := countBatches(published); singles > 3*64 || m.broker.connections() > 6 {
-			t.Errorf("%d batches and %d single events took %d connections", batches, singles, m.broker.connections())
+				published := accepted()
+				m.checkComplete(published)
+				if batches, singles := countBatches(published); singles > 3*64 || m.broker.connections() > 6 {
+					t.Errorf("%d batches and %d single events took %d connections", batches, singles, m.broker.connections())
+				}
+				if m.log.Count("the same client ID") > 0 {
+					t.Errorf("the log blames another client:\n%s", m.log.String())
+				}
+			})
+		})
+	}
+}
+
+func TestBatchThatIsDroppedAtShutdownStaysPending(t *testing.T) {
+	withMeter(t, func(t *testing.T, m *meter) {
+		m.connect(relay.Options{})
+		m.start("sensor")
+		m.emit(emission{Events: 5}, "sensor")
+
+		m.refuse(ackAndClose, isBatch)
+		m.stop()
+		if pending := m.stats().Pending; pending != 5 {
+			t.Errorf("%d records are pending, want 5", pending)
 		}
 	})
 }
@@ -158,6 +182,104 @@ func TestDroppedBatchIsResentSingly(t *testing.T) {
 			t.Errorf("the resends were logged %d times, want once", n)
 		}
 	})
+}
+
+// shipReadings emits 64 readings, and returns the messages that carry them.
+func (m *meter) shipReadings() []mqtttest.FakePublish {
+	m.take()
+	m.emit(emission{Events: 64}, "sensor")
+	m.sleep(2 * time.Second)
+	return slices.DeleteFunc(m.take(), func(p mqtttest.FakePublish) bool { return !strings.Contains(p.Topic, "/events/") })
+}
+
+// requestAgain asks for the events of each message, as a fold does that has not received them.
+func (m *meter) requestAgain(r *relay.Relay, lost ...mqtttest.FakePublish) {
+	for _, p := range lost {
+		events := eventsOf(m.t, p)
+		first, last := events[0], events[len(events)-1]
+		r.HandleSync("default", record.Partition("default", first.Key.Run), control.Sync{Fold: "f", Ranges: []control.Range{
+			{Node: nodeName, Run: first.Key.Run, Branch: first.Key.Branch, From: first.LSN, To: last.LSN},
+		}})
+		m.sleep(time.Second)
+	}
+}
+
+func TestRepeatedlyDroppedBatchesShrinkOrStop(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ limit, rounds, batches int }{
+		"size limit": {limit: 1200, rounds: 3, batches: 2},
+		"old fold":   {limit: 0, rounds: 4, batches: 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withMeter(t, func(t *testing.T, m *meter) {
+				r := m.connectGateway(&simBroker{})
+				m.start("sensor")
+				arrives := func(p mqtttest.FakePublish) bool { return !isBatch(p) || len(p.Payload) <= c.limit }
+				for range c.rounds {
+					m.requestAgain(r, slices.DeleteFunc(m.shipReadings(), arrives)...)
+				}
+
+				published := m.shipReadings()
+				batches, _ := countBatches(published)
+				if lost := slices.DeleteFunc(published, arrives); len(lost) > 0 || batches < c.batches {
+					t.Errorf("%d of %d batches were dropped, want none of at least %d", len(lost), batches, c.batches)
+				}
+				if n := m.log.Count("batches do not reach a fold"); n != 1 {
+					t.Errorf("the fallback was logged %d times, want once", n)
+				}
+				if got := metricValue(t, m.reg, "postrider_relay_batches_refused_total", ""); int(got) != c.rounds-2 {
+					t.Errorf("the metric counts %v refusals, want %d", got, c.rounds-2)
+				}
+
+				m.sleep(11 * time.Minute)
+				if got := describe(t, m.shipReadings()); got != "64" {
+					t.Errorf("published %q after the limit has expired, want a full batch", got)
+				}
+			})
+		})
+	}
+}
+
+func TestOtherLossesKeepBatches(t *testing.T) {
+	t.Parallel()
+	for name, lose := range map[string]func(*meter, *relay.Relay){
+		"one loss of many batches, or a new fold": func(m *meter, r *relay.Relay) {
+			var history []mqtttest.FakePublish
+			for range 6 {
+				history = append(history, m.shipReadings()...)
+			}
+			for _, p := range history {
+				m.requestAgain(r, p)
+				m.shipReadings()
+			}
+		},
+		"occasional losses": func(m *meter, r *relay.Relay) {
+			for range 3 {
+				m.requestAgain(r, m.shipReadings()...)
+				m.shipReadings()
+				m.sleep(11 * time.Minute)
+			}
+		},
+		"a full queue, which also loses resent events": func(m *meter, r *relay.Relay) {
+			for range 5 {
+				lost := m.shipReadings()
+				m.requestAgain(r, lost...)
+				m.requestAgain(r, lost...)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withMeter(t, func(t *testing.T, m *meter) {
+				r := m.connectGateway(&simBroker{})
+				m.start("sensor")
+				lose(m, r)
+
+				if got := describe(t, m.shipReadings()); got != "64" || m.log.Count("batches do not reach a fold") > 0 {
+					t.Errorf("published %q, want a full batch and no fallback:\n%s", got, m.log.String())
+				}
+			})
+		})
+	}
 }
 
 // The broker inspects batches, so the relay must find the event among the others.

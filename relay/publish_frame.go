@@ -21,6 +21,8 @@ const (
 	maxFrameBytes = minWindowBytes / 2
 	// minSplitEvents keeps that limit from splitting a frame into single events, which are not compressed.
 	minSplitEvents = 4
+	// flushGraces is how many times Options.Grace the flush at shutdown may take, if it keeps making progress.
+	flushGraces = 3
 )
 
 // compress replaces each series of events of one branch by frames of at most maxRecords records.
@@ -112,7 +114,7 @@ func (s *session) publishFrame(items []outbox.Item, frame message, size int64) {
 	for i := range items {
 		it := &items[i]
 		f := newInFlightRecord(it)
-		f.sentAt, f.delivery = sentAt, delivery
+		f.sentAt, f.delivery, f.inFrame = sentAt, delivery, i > 0
 		if it.Withheld {
 			f.forDevice, f.delivery = s.r.device != nil, skippedDelivery{}
 		} else {
@@ -125,9 +127,9 @@ func (s *session) publishFrame(items []outbox.Item, frame message, size int64) {
 	}
 }
 
-// publish runs publishLoop until ctx ends. If stopping has ended too, it then flushes the open batches. startGrace starts
-// the grace period of the records in flight.
-func (s *session) publish(ctx, stopping context.Context, startGrace func()) error {
+// publish runs publishLoop until ctx ends. If stopping has ended too, it then flushes the open batches, for at most as long
+// as acking lasts. startGrace starts the grace period of the records in flight.
+func (s *session) publish(ctx, stopping, acking context.Context, startGrace func()) error {
 	reader := s.newBatchReader()
 	defer reader.wait()
 
@@ -137,16 +139,16 @@ func (s *session) publish(ctx, stopping context.Context, startGrace func()) erro
 		return err
 	}
 
-	if err := s.flushBatches(stopping, reader, startGrace); err != nil && !errors.Is(err, context.Canceled) {
+	if err := s.flushBatches(acking, reader, startGrace); err != nil && !errors.Is(err, context.Canceled) {
 		s.r.log.Warn("batches could not be flushed; their events are shipped after the next start", "err", err)
 	}
 	return nil
 }
 
 // flushBatches publishes the events that wait for their batches, after publishLoop has stopped for a shutdown. It calls
-// startGrace after its first read, and leaves the second half of the grace period to the PUBACKs.
-func (s *session) flushBatches(stopped context.Context, reader *batchReader, startGrace func()) error {
-	ctx, cancel := context.WithCancel(context.WithoutCancel(stopped))
+// startGrace after its first read, and leaves the last half of a grace period to the PUBACKs.
+func (s *session) flushBatches(ctx context.Context, reader *batchReader, startGrace func()) error {
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	limit := time.AfterFunc(stopReadTimeout, cancel)
 	defer limit.Stop()
@@ -159,7 +161,7 @@ func (s *session) flushBatches(stopped context.Context, reader *batchReader, sta
 		batch := reader.wait()
 		if first {
 			startGrace()
-			limit.Reset(s.r.o.Grace / 2)
+			limit.Reset(flushGraces*s.r.o.Grace - s.r.o.Grace/2)
 		}
 		if batch.err != nil || len(batch.items) == 0 {
 			return batch.err
@@ -170,5 +172,18 @@ func (s *session) flushBatches(stopped context.Context, reader *batchReader, sta
 			return err
 		}
 		reader.cursor.Return(batch.items[sent:])
+	}
+}
+
+// warnOfPending reports the records that a relay with batches leaves behind when it stops.
+func (r *Relay) warnOfPending(stopped context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(stopped), r.o.Grace)
+	defer cancel()
+
+	switch left, err := r.box.Summary(ctx); {
+	case err != nil:
+		r.log.Warn("pending records could not be counted; any are shipped after the next start", "err", err)
+	case left.Pending > 0:
+		r.log.Warn("stopping with pending records; they are shipped after the next start", "pending", left.Pending)
 	}
 }

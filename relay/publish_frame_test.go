@@ -1,6 +1,7 @@
 package relay_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -240,21 +241,43 @@ func TestReconnectAndShutdownFlush(t *testing.T) {
 	})
 }
 
-func TestShutdownWithBatchesKeepsItsGracePeriod(t *testing.T) {
-	withMeter(t, func(t *testing.T, m *meter) {
-		m.broker.rate, m.broker.roundTrip = meteredLink, meteredRoundTrip
-		m.backlog(3000, 0, "sensor")
-		m.connect(relay.Options{})
+func TestShutdownFlushesWhileItMakesProgress(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		runs     int
+		response mqtttest.Response
+		limit    time.Duration
+		complete bool
+	}{
+		"slow link":      {runs: 50, response: mqtttest.Ack, limit: 3 * time.Second, complete: true},
+		"too much":       {runs: 200, response: mqtttest.Ack, limit: 3 * time.Second},
+		"hanging broker": {runs: 200, response: mqtttest.Ignore, limit: time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withMeter(t, func(t *testing.T, m *meter) {
+				m.connect(relay.Options{})
+				m.start(runNames(c.runs)...)
+				m.emit(emission{Events: 5, Padding: 100}, runNames(c.runs)...)
+				m.broker.locked(func() { m.broker.rate = 3 * meteredLink })
+				m.refuse(c.response, isBatch)
 
-		began := time.Now()
-		m.stop()
-		if took := time.Since(began); took > time.Second {
-			t.Errorf("the shutdown took %s", took)
-		}
-		if strings.Contains(m.log.String(), "WARN") {
-			t.Errorf("the log has a warning:\n%s", m.log.String())
-		}
-	})
+				began := time.Now()
+				m.stop()
+				took, pending := time.Since(began), m.stats().Pending
+				if took > c.limit+250*time.Millisecond || c.complete != (pending == 0) {
+					t.Errorf("the shutdown took %s and left %d records pending", took, pending)
+				}
+
+				log := m.log.String()
+				if c.complete && strings.Contains(log, "WARN") || !c.complete && !strings.Contains(log, fmt.Sprint("pending=", pending)) {
+					t.Errorf("with %d records pending, the log is:\n%s", pending, log)
+				}
+				if n := m.log.Count("events wait for their batches"); n != 1 {
+					t.Errorf("the start of batching was logged %d times, want once", n)
+				}
+			})
+		})
+	}
 }
 
 func TestRewindWithholdsWaitingEvents(t *testing.T) {

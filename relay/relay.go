@@ -41,6 +41,7 @@ type Options struct {
 	Grace      time.Duration // limit of each wait at shutdown: for PUBACKs, last heads and offline state; default 1 s
 	// Batch makes the relay publish consecutive events of a run as one compressed message, for which they wait at most
 	// this long. Other records never wait, and neither do the events before them. 0 publishes every event on its own.
+	// At shutdown, the relay publishes the waiting events for up to three times Grace.
 	Batch time.Duration
 	// HoldPoison keeps a poison record pending, and its branch blocked, until an operator drops the record. By default,
 	// the record becomes a dead letter after three failed deliveries, unless it is one of the runtime's own events.

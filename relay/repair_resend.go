@@ -147,7 +147,7 @@ func (r *Relay) readRange(ctx context.Context, q *syncRequest) (*reply, error) {
 		}
 
 		if len(a.Events) > 0 {
-			r.warnOfDroppedBatches(q.Fold)
+			r.noteResend(resend{q.Fold, g.Branch, a.Events[0].LSN, a.Events[len(a.Events)-1].LSN})
 		}
 		if a.Hole != nil {
 			p.add(0, message{topic, a.Hole.Append(nil)})

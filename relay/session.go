@@ -159,10 +159,13 @@ func (s *session) run(ctx context.Context) sessionResult {
 	var g run.Group
 	flushing, startGrace := context.WithCancel(context.WithoutCancel(ctx))
 	defer startGrace()
+	acking, endAcking := context.WithCancel(context.WithoutCancel(ctx))
+	defer endAcking()
+
 	g.Add(actor(ctx, func(publishing context.Context) error {
 		defer startGrace()
 		defer close(s.inFlight)
-		return s.publish(publishing, ctx, startGrace)
+		return s.publish(publishing, ctx, acking, startGrace)
 	}))
 
 	// ackLoop outlives ctx, because the records in flight get a grace period. With batches, that starts once the publisher
@@ -172,7 +175,10 @@ func (s *session) run(ctx context.Context) sessionResult {
 	}
 	stop := make(chan struct{})
 	g.Add(
-		recovering(func() error { return s.ackLoop(context.WithoutCancel(ctx), stop) }),
+		recovering(func() error {
+			defer endAcking()
+			return s.ackLoop(acking, stop)
+		}),
 		func(error) { context.AfterFunc(flushing, func() { close(stop) }) },
 	)
 

@@ -25,7 +25,13 @@ func (r *Relay) Run(ctx context.Context) error {
 	held := heldLock{r: r}
 	defer held.release()
 
+	if r.o.Batch > 0 {
+		r.log.Info("events wait for their batches, and count as pending until then", "max_wait", r.o.Batch)
+	}
 	r.supervise(ctx, func() error { return held.acquire(ctx) })
+	if r.o.Batch > 0 && held.lock != nil {
+		r.warnOfPending(ctx)
+	}
 	return nil
 }
 
@@ -156,7 +162,8 @@ func (r *Relay) reportRestart(end sessionResult, reason string, delay time.Durat
 		log.Warn("cannot start a session with the broker; records wait in the outbox")
 	}
 
-	if r.health.countShortSession(end, r.probation.trial != nil) && r.throttle.Allow("flapping") {
+	onTrial := r.probation.trial != nil || end.firstUnacked != nil && end.firstUnacked.unproven
+	if r.health.countShortSession(end, onTrial) && r.throttle.Allow("flapping") {
 		r.log.Warn(flappingMessage)
 	}
 }

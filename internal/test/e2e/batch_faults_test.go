@@ -69,14 +69,21 @@ func batchesArrive(t *testing.T, f *fleet) {
 }
 
 // Each event fits the broker's limit, and a full batch does not. Mosquitto disconnects at max_packet_size, and acknowledges and
-// drops at message_size_limit.
+// drops at message_size_limit. If its queues are unlimited, it then disconnects too.
 func TestBatchesAboveABrokersLimitArriveSingly(t *testing.T) {
 	t.Parallel()
-	for _, limit := range []string{"max_packet_size", "message_size_limit"} {
-		t.Run(limit, func(t *testing.T) {
+	for name, c := range map[string]struct {
+		limit, queue string
+		silent       bool // only the fold can notice the loss
+	}{
+		"max_packet_size":                         {limit: "max_packet_size", queue: "1000"},
+		"message_size_limit":                      {limit: "message_size_limit", queue: "1000", silent: true},
+		"message_size_limit with unlimited queue": {limit: "message_size_limit", queue: "0"},
+	} {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			const each = 2*record.MaxBatchEvents + 10
-			f := aclFleet(t, "", limit+" 1200", "max_queued_messages 1000") // with 0, it also disconnects after a drop
+			f := aclFleet(t, "", c.limit+" 1200", "max_queued_messages "+c.queue)
 			fold, node := f.fold().start(), f.node("n")
 			node.backlog(each, "r")
 
@@ -87,7 +94,7 @@ func TestBatchesAboveABrokersLimitArriveSingly(t *testing.T) {
 			}
 
 			again := &link.singles
-			if limit == "message_size_limit" { // only the fold can notice the loss
+			if c.silent {
 				again = &link.resent
 			}
 			if link.batches.Load() == 0 || again.Load() < record.MaxBatchEvents/2 {
