@@ -269,7 +269,8 @@ func TestShutdownFlushesWhileItMakesProgress(t *testing.T) {
 				}
 
 				log := m.log.String()
-				if c.complete && strings.Contains(log, "WARN") || !c.complete && !strings.Contains(log, fmt.Sprint("pending=", pending)) {
+				reported := strings.Contains(log, fmt.Sprint("pending=", pending))
+				if reported == c.complete || c.complete && strings.Contains(log, "WARN") {
 					t.Errorf("with %d records pending, the log is:\n%s", pending, log)
 				}
 				if n := m.log.Count("events wait for their batches"); n != 1 {
