@@ -144,7 +144,8 @@ func (n *serveFlags) check(f *pflag.FlagSet) error {
 	if err := checkCallFlags(&n.Calls); err != nil {
 		return err
 	}
-	n.Pure = strings.Fields(strings.ReplaceAll(strings.Join(n.Pure, " "), ",", " ")) // no agent's name has a comma or a space
+	names := strings.ReplaceAll(strings.Join(n.Pure, " "), ",", " ") // no agent's name has a comma or a space
+	n.Pure = slices.Collect(strings.FieldsSeq(names))
 	n.tools.MaxResult = n.Calls.MaxResult
 	var err error
 	if n.Limits.MaxBacklog, n.Limits.MaxTenantBacklog, err = parseBacklog(n.maxBacklog); err != nil {
