@@ -70,8 +70,11 @@ NO_RACE_PACKAGES = agent packaging $(addprefix internal/,glob rawjson record% sc
 NO_RACE_TESTS = ^Test(DocLinks|DocsName|TroubleshootingQuotes|SchemaComparison|ReplySchemaAgrees)
 RACE_PACKAGES = $(filter-out $(addprefix postrider/,$(NO_RACE_PACKAGES)),$(shell go list ./...))
 
+# In Go 1.26, all timers of a synctest bubble share one context of the race detector, which crashes if two threads fire such
+# timers at once. -cpu 1 rules that out. The detector reports missing synchronization, so it needs no
+# parallel execution.
 race: # needs a C compiler and its headers
-	CGO_ENABLED=1 go test -race $(UNINSTRUMENTED:%=-gcflags=%=-race=false) -shuffle=on -timeout 15m \
+	CGO_ENABLED=1 go test -race $(UNINSTRUMENTED:%=-gcflags=%=-race=false) -cpu 1 -shuffle=on -timeout 15m \
 		-skip '$(NO_RACE_TESTS)' $(SLOWEST_FIRST) $(RACE_PACKAGES)
 	@# A program that embeds a node checks SQLite's pointers too.
 	CGO_ENABLED=1 go test -race -vet=off -timeout 5m ./internal/sqlite -run '^TestCommitsOfAnySizeReachTheWAL$$'
