@@ -60,7 +60,8 @@ def unbatch(frame):
     try:
         if zstandard.frame_content_size(frame) > MAX_BATCH_BYTES:  # max_output_size applies only to a frame that states no size
             raise ValueError("the batch is too large")
-        text = zstandard.ZstdDecompressor(max_window_size=8 << 20).decompress(frame, max_output_size=MAX_BATCH_BYTES, allow_extra_data=False).decode()
+        decompressor = zstandard.ZstdDecompressor(max_window_size=8 << 20)
+        text = decompressor.decompress(frame, max_output_size=MAX_BATCH_BYTES, allow_extra_data=False).decode()
     except zstandard.ZstdError as why:
         raise ValueError(why) from why
 
