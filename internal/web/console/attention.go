@@ -68,7 +68,7 @@ func (c *Console) callItems(status string) func(context.Context) (g.Group, int64
 	return func(ctx context.Context) (g.Group, int64, error) {
 		calls, err := query.Calls(ctx, c.Node.Store, query.CallFilter{Statuses: []string{status}, Limit: attentionItems})
 		return g.Map(calls, func(call query.CallInfo) g.Node {
-			cause, label := code(record.Shorten(string(call.Args), inlineBytes)), "Review"
+			cause, label := code(inlineJSON(call.Args, inlineBytes)), "Review"
 			if status == query.CallUncertain {
 				summary, _ := ops.CallError(&call)
 				cause, label = text("It may or may not have been performed: "+record.Shorten(summary, 300)), "Resolve"

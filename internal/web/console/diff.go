@@ -86,9 +86,12 @@ func stateDiff(before, after []byte, maxBytes int) g.Node {
 	if len(changes) == 0 { // the order of the members, their spacing, or a duplicate key
 		changes = []change{{"", before, after}}
 	}
-	value := func(b []byte) g.Node { return text(record.Shorten(string(b[:min(len(b), maxBytes+1)]), maxBytes)) }
 	return h.Ul(h.Class("diff"), g.Map(changes[:min(len(changes), maxChanges)], func(c change) g.Node {
-		return h.Li(g.If(c.path != "", code(record.Shorten(c.path, 200))), h.Div(g.If(c.before != nil, h.Del(value(c.before))),
-			g.If(c.before != nil && c.after != nil, muted(g.Text("→"))), g.If(c.after != nil, h.Ins(value(c.after)))))
+		from, to := inlineJSON(c.before, maxBytes), inlineJSON(c.after, maxBytes)
+		if from == to { // perhaps only an escape has changed
+			from, to = shortened(c.before, maxBytes), shortened(c.after, maxBytes)
+		}
+		return h.Li(g.If(c.path != "", code(record.Shorten(c.path, 200))), h.Div(g.If(c.before != nil, h.Del(text(from))),
+			g.If(c.before != nil && c.after != nil, muted(g.Text("→"))), g.If(c.after != nil, h.Ins(text(to)))))
 	}), g.If(len(changes) > maxChanges, h.Li(muted(g.Textf("Only the first %d changes are shown.", maxChanges)))))
 }

@@ -62,17 +62,21 @@ func (c *Console) eventsPage(ctx context.Context, r *http.Request) (_ view, err 
 	return view{title: "Events", section: "/events", body: g.Group{
 		pageHeader(g.Text("Events"), g.Text("Newest first, without those that a rewind or a restore has undone.")),
 		filterForm("/events", filtered, textInput("Node", "node", f.Node), textInput("Run", "run", field(r, "run")), textInput("Type", "type", f.Type),
-			textInput("Since", "since", field(r, "since"), h.Placeholder("1h, or a time")), textInput("Until", "until", field(r, "until")),
+			textInput("Since", "since", field(r, "since"), h.Data("time", ""), h.Placeholder("1h, or a time")),
+			textInput("Until", "until", field(r, "until"), h.Data("time", "")),
 			g.If(len(tenants) > 1 || f.Tenant != "", selectInput("Tenant", "tenant", f.Tenant, choices(tenants, f.Tenant)...))),
 		h.Div(h.ID("events"), h.Class("card"), content),
 		pager(when(before != nil, withQuery(here, "before", "")), "Newest", next, "Older"),
 	}}, nil
 }
 
-// parseTime also accepts a time as the console shows it, which is in UTC.
+// parseTime takes a time without an offset as UTC, like the times on a page without scripts. Otherwise, times.js has
+// added the browser's offset.
 func parseTime(s string) (time.Time, error) {
-	if t, err := time.Parse(time.DateTime, s); err == nil {
-		return t, nil
+	for _, layout := range []string{time.DateTime, "2006-01-02 15:04", time.DateOnly} {
+		if t, err := time.Parse(layout, strings.Replace(s, "T", " ", 1)); err == nil {
+			return t, nil
+		}
 	}
 	return ops.ParsePastTime(s, time.Now())
 }
@@ -83,7 +87,7 @@ func eventRow(e *fold.Event) g.Node {
 	return eventColumns.row(id, timestamp(e.Time.UnixMicro()), link(pathOf("fleet", e.Node), e.Node),
 		link(withQuery("/events", "node", e.Node, "tenant", when(e.Tenant != record.DefaultTenant, e.Tenant), "run", e.Run), runName(e.Tenant, e.Run)),
 		text(record.Shorten(e.Type, 100)),
-		h.Details(h.Class("event"), h.Summary(code(record.Shorten(string(e.Data[:min(len(e.Data), inlineBytes+1)]), inlineBytes))),
+		h.Details(h.Class("event"), h.Summary(code(inlineJSON(e.Data, inlineBytes))),
 			h.Div(h.Class("stack"), jsonBlock(e.Data, maxData), facts(fact(e.Subject != "", "Subject", text(e.Subject)), fact(true, "Step", g.Text(decimal(e.Step))),
 				fact(true, "Branch and LSN", code(e.Branch+"/"+decimal(e.LSN))), fact(e.Correlation != "", "Correlation", text(e.Correlation))))))
 }

@@ -46,7 +46,8 @@ func (c *Console) inputPage(ctx context.Context, r *http.Request) (view, error) 
 				fact(in.State == query.InputConsumed, "Consumed by", link(runURL(in.Tenant, in.Run)+pathOf("steps", in.Branch, decimal(in.Step)), "Step "+decimal(in.Step))),
 				fact(in.Attempts > 0, "Failed attempts", g.Text(quantity(in.Attempts))),
 				textFact("Reason", in.Reason), textFact("Last error", when(in.LastError != in.Reason, in.LastError)),
-				textFact("Correlation", in.Correlation), textFact("Causation", in.Causation), textFact("Trace", in.Trace), textFact("Attributes", in.Attributes)))),
+				textFact("Correlation", in.Correlation), textFact("Causation", in.Causation), textFact("Trace", in.Trace),
+				fact(in.Attributes != "", "Attributes", jsonBlock([]byte(in.Attributes), fullBytes))))),
 			card("data", "Data", padded(jsonBlock(in.Data, fullBytes)))),
 		g.If(in.ErrorDetail != "", card("detail", "Error detail", padded(detailBlock(in.ErrorDetail)))),
 	}}, nil

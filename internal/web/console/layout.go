@@ -11,6 +11,10 @@ import (
 const htmxConfig = `{"allowEval":false,"allowScriptTags":false,"includeIndicatorStyles":false,"attributesToSettle":[],` +
 	`"historyEnabled":false,"historyCacheSize":0,"timeout":45000}`
 
+var scripts = []string{
+	"vendor/htmx.min.js", "vendor/idiomorph-ext.min.js", "vendor/uPlot.iife.min.js", "live.js", "times.js", "charts.js",
+}
+
 func document(title string, head g.Node, body ...g.Node) g.Node {
 	return h.Doctype(h.HTML(h.Lang("en"),
 		h.Head(h.Meta(h.Charset("utf-8")), h.Meta(h.Name("viewport"), h.Content("width=device-width, initial-scale=1")),
@@ -31,15 +35,15 @@ func (c *Console) layout(r *http.Request, v view, badges counts) g.Node {
 	head := g.Group{
 		h.Meta(h.Name("htmx-config"), h.Content(htmxConfig)),
 		h.Link(h.Rel("stylesheet"), h.Href(assetURL("vendor/uPlot.min.css"))),
-		g.Map([]string{"vendor/htmx.min.js", "vendor/idiomorph-ext.min.js", "vendor/uPlot.iife.min.js", "live.js", "charts.js"},
-			func(name string) g.Node { return h.Script(h.Defer(), h.Src(assetURL(name))) }),
+		g.Map(scripts, func(name string) g.Node { return h.Script(h.Defer(), h.Src(assetURL(name))) }),
 	}
 	return document(v.title+" · "+c.name()+" · Postrider", head,
 		h.A(h.Class("skip"), h.Href("#main"), g.Text("Skip to the content")),
 		c.topBar(v),
 		h.Div(h.ID("connection-lost"), h.Role("alert")),
 		h.Div(h.ID("app"), c.navigation(v.section, badges), h.Main(h.ID("main"), h.TabIndex("-1"), v.body)),
-		h.Footer(h.Span(g.Text("Times are in UTC.")), h.Span(link("/openapi.json", "/openapi.json"), g.Text(" "), monitoringLinks(), g.Text(" "),
+		h.Footer(h.Span(g.Text("Time zone: "), h.Span(h.ID("zone"), g.Text("UTC"))), h.Span(
+			link("/openapi.json", "/openapi.json"), g.Text(" "), monitoringLinks(), g.Text(" "),
 			link(assetURL("vendor/LICENSES.txt"), "Licenses"))),
 		h.Div(h.Class("toasts"),
 			h.Div(h.ID("confirmation"), h.Role("status"), g.Text(confirmations[r.URL.Query().Get("done")])),

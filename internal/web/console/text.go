@@ -1,8 +1,6 @@
 package console
 
 import (
-	"bytes"
-	"encoding/json"
 	"fmt"
 	"strconv"
 	"strings"
@@ -12,8 +10,6 @@ import (
 
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
-
-	"postrider/internal/record"
 )
 
 // text shows a user's text. It makes the characters visible that would hide or reorder other text, but keeps the spaces and
@@ -23,10 +19,13 @@ func text(s string) g.Node {
 }
 
 // exactText is text for content that an operator approves. It makes every invisible character visible.
-func exactText(s string) g.Node {
-	return reveal(s, func(r rune) bool {
-		return unicode.IsPrint(r) && !unicode.In(r, unicode.Variation_Selector, unicode.Other_Default_Ignorable_Code_Point)
-	})
+func exactText(s string) g.Node { return reveal(s, isVisible) }
+
+// isVisible reports whether r is the ASCII space or a character that a reader can see.
+func isVisible(r rune) bool {
+	const blanks = "\u2800\ufffc\U0001d159" // symbols that fonts draw as nothing
+	return unicode.IsPrint(r) && !strings.ContainsRune(blanks, r) &&
+		!unicode.In(r, unicode.Variation_Selector, unicode.Other_Default_Ignorable_Code_Point)
 }
 
 // reveal replaces invalid UTF-8, and the characters other than white space for which keep is false, with highlighted escapes.
@@ -65,41 +64,6 @@ func reveal(s string, keep func(rune) bool) g.Node {
 func code(s string) g.Node { return h.Code(text(s)) }
 
 func codeBlock(content g.Node) g.Node { return h.Pre(h.Code(content)) }
-
-// Limits for the bytes of one value that a page shows.
-const (
-	inlineBytes  = 160
-	previewBytes = 2 << 10
-	fullBytes    = 1 << 20
-)
-
-// jsonBlock shows up to limit bytes of a user's data. It indents JSON that is on one long line, which changes only white space.
-func jsonBlock(data []byte, limit int) g.Node {
-	shown := data
-	var indented bytes.Buffer
-	if len(data) > 80 && len(data) <= limit && !bytes.ContainsRune(data, '\n') && isShallow(data) && json.Indent(&indented, data, "", "  ") == nil {
-		shown, limit = indented.Bytes(), indented.Len()
-	}
-	return g.Group{codeBlock(text(record.Shorten(string(shown[:min(len(shown), limit+1)]), limit))),
-		g.If(len(shown) > limit, h.P(h.Class("muted small"), g.Textf("The first %s of %s.", byteSize(int64(limit)), byteSize(int64(len(data))))))}
-}
-
-// isShallow reports whether data can be indented without growing much, which deep nesting would cause. It also counts brackets
-// in strings, which is good enough for a choice of layout.
-func isShallow(data []byte) bool {
-	depth := 0
-	for _, c := range data {
-		switch c {
-		case '[', '{':
-			if depth++; depth > 16 {
-				return false
-			}
-		case ']', '}':
-			depth = max(depth-1, 0)
-		}
-	}
-	return true
-}
 
 func decimal(n int64) string { return strconv.FormatInt(n, 10) }
 
@@ -153,14 +117,14 @@ func duration(d time.Duration) string {
 	return fmt.Sprintf("%d days", d/(24*time.Hour))
 }
 
-func timeElement(us int64, label string) g.Node {
+func timeElement(us int64, label string, attributes ...g.Node) g.Node {
 	exact := time.UnixMicro(us).UTC().Format(time.RFC3339Nano)
-	return h.Time(h.DateTime(exact), h.Title(exact), g.Text(label))
+	return h.Time(h.DateTime(exact), h.Title(exact), g.Group(attributes), g.Text(label))
 }
 
-// timestamp shows Unix microseconds as a date and time.
+// timestamp shows Unix microseconds as a date and time in UTC, which times.js converts to the browser's zone.
 func timestamp(us int64) g.Node {
-	return timeElement(us, time.UnixMicro(us).UTC().Format(time.DateTime))
+	return timeElement(us, time.UnixMicro(us).UTC().Format(time.DateTime), h.Data("absolute", ""))
 }
 
 // relativeTime shows Unix microseconds relative to the server's clock.

@@ -60,15 +60,17 @@ func FuzzUsersData(f *testing.F) {
 	f.Add([]byte(`{"<img src=x>":["</pre><script>"]}`), []byte(`{"<img src=x>":[1,"\u202e"]}`))
 	f.Add([]byte(`{"a":1,"a":2}`), []byte(`{"a":0,"a":2}`))
 	f.Add([]byte("null"), []byte("{}"))
+	f.Add([]byte(`"\u003cb\u003e"`), []byte(`{"\u003ci\u003e":"\u003c/pre\u003e"}`))
 	f.Add([]byte("<b>\u202e<i>"), []byte("<b>\x00"))
 	f.Add([]byte("\xff<b>"), []byte(`"`+strings.Repeat("é", 80)+`"`))
-	own := []string{`<ul class="diff">`, "", `<span class="muted">`, "", `<p class="muted small">`, ""}
-	for _, tag := range strings.Fields("ul li div del ins code pre p mark span") {
+	own := []string{`<ul class="diff">`, "", `<span class="muted">`, "", `<p class="muted small">`, "",
+		`<details class="exact">`, "", `<pre class="arguments">`, ""}
+	for _, tag := range strings.Fields("ul li div del ins code pre p mark span details summary") {
 		own = append(own, "<"+tag+">", "", "</"+tag+">", "")
 	}
 	withoutOwn := strings.NewReplacer(own...)
 	f.Fuzz(func(t *testing.T, before, after []byte) {
-		page := rendered(g.Group{stateDiff(before, after, 100), jsonBlock(after, 100), exactText(string(before))})
+		page := rendered(g.Group{stateDiff(before, after, 100), jsonBlock(after, 100), argumentsBlock(before)})
 		if strings.ContainsAny(withoutOwn.Replace(page), `<>"`) || !utf8.ValidString(page) {
 			t.Errorf("unescaped: %q", page)
 		}

@@ -47,7 +47,7 @@
     const state = problem ? "Disconnected" : paused ? "Paused" : live;
     setText("connection", state);
     document.body.dataset.connection = state.toLowerCase();
-    setText("connection-lost", problem && `${problem} This page is from ${lastUpdate.toISOString().slice(11, 19)} UTC.`);
+    setText("connection-lost", problem && `${problem} This page is from ${lastUpdate.toTimeString().slice(0, 8)}.`);
   }
 
   /** @param {string} text */
@@ -112,8 +112,8 @@
     !(node instanceof Element && node.matches("[data-keep], input:not([type=hidden]), textarea, select"));
   Idiomorph.defaults.callbacks.beforeAttributeUpdated = (name, node) => !(name === "open" && clicked.has(node));
   document.addEventListener("click", ({ target }) => {
-    const details = target instanceof Element && target.closest("details");
-    if (details) clicked.add(details);
+    let details = target instanceof Element ? target.closest("details") : null;
+    for (; details; details = details.parentElement?.closest("details") ?? null) clicked.add(details);
   });
 
   /**
