@@ -273,6 +273,10 @@ func claimNext(
 	case "paused":
 		reason := cmp.Or(c.hold, record.Truncate(plan.pause, 1024),
 			fmt.Sprintf("%d steps in a row without input", after.continues))
+		if c.hold == "" {
+			tx.Warn("run paused after a step; it waits to be resumed",
+				"tenant", c.tenant, "run", c.name, "agent", c.agent, "step", c.step, "reason", reason)
+		}
 		return nil, pauseRun(ctx, tx, c, after.head, c.step, failure{public: reason})
 	}
 
