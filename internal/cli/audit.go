@@ -18,9 +18,9 @@ func (a *app) auditCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "audit",
 		Short: "List operator actions, newest first",
-		Long: `List the actions that operators have taken on this node, in all tenants and newest first. They include rewinds, resumed
-and removed runs, requeued and dropped dead letters, decisions about tool calls, and reloads. The table shortens long
-details; -o json has them in full.`,
+		Long: `List the actions that operators have taken on this node, in all tenants and newest first. They include rewinds; paused,
+cancelled, resumed and removed runs; requeued and dropped dead letters; decisions about tool calls; and reloads. The
+table shortens long details; -o json has them in full.`,
 		Example: "  postrider audit\n  postrider audit --before 120 --limit 20 -o jsonl",
 		Args:    a.rejectFlags(a.noArgs, "tenant"),
 	}

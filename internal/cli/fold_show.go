@@ -26,8 +26,9 @@ func (a *app) foldShow() *cobra.Command {
 rewind or a restore are left out. Table output also lists holes: ranges of events that the node deleted (see
 --keep-shipped) before the fold received them.
 
-A run name has several histories if it was used again on its node: after runs rm, or by another database with the same
-node name. The command shows the one with the newest event, and lists the others. Select one with --history.
+A run name has several histories if it was used again on its node: after runs rm or the run's expiry, or by another
+database with the same node name. The command shows the one with the newest event, and lists the others. Select one
+with --history.
 
 With --branches, show every branch of the run instead: where it forked, whether it is live, and how many of its events
 are shown, parked behind a gap or abandoned. JSON output also includes the events themselves.`,

@@ -33,7 +33,7 @@ func (a *app) outboxLs() *cobra.Command {
 		Short: "List records in commit order",
 		Long: `List records in commit order. By default, every state except shipped is listed.
 
-  pending       not yet acknowledged by the broker
+  pending       waits for its batch, or for the broker's acknowledgement
   withheld      will not be shipped, because a rewind abandoned its step
   dead          a dead letter; see postrider outbox dead
   dropped       dropped by an operator

@@ -44,7 +44,8 @@ already sent cannot be recalled. Inputs that the node received after the backup 
 will then be performed again, so first check which of them have had their effect.
 
 Every unfinished tool call becomes uncertain, because the lost history may have performed it. So do the calls that
-follow from inputs that were pending in the backup. Use postrider calls retry or postrider calls resolve for each.
+follow from inputs that were pending in the backup. Use postrider calls retry or postrider calls resolve for each. The
+node itself retries only the unfinished calls of idempotent tools.
 
 A restore in place keeps all steps, including those taken after a rollback. Records that are not shipped yet move to the
 new branch, because their keys may have been used before the rollback. An ordinary backup keeps its keys.

@@ -27,8 +27,8 @@ func (a *app) rewindCommand() *cobra.Command {
 		Short: "Rewind a run to an earlier step",
 		Long: `Rewind a run by opening a new live branch at a step of its live lineage. Step 0 is the state before the first step. A
 step in flight is discarded, later records that were not yet shipped are withheld, and the run's own timers and
-commands that were pending at the target step are pending again. Rewinding a paused run to its last step resumes it. The
-node may be running.
+commands that were pending at the target step are pending again. A rewind resumes a paused run, unless an operator has
+paused it. The node may be running.
 
 Call results and replies that the abandoned steps consumed are pending again if a kept step made the call or sent the
 command. External inputs, including other commands from other runs, are not redelivered unless you select them with

@@ -19,7 +19,7 @@ unconsumed inputs, dead-lettered inputs and the input IDs kept for deduplication
 the records that were already shipped. The node may be running.
 
 The exit code is 4 if the run has not ended, or if any of its records are still needed: pending records, dead letters,
-or commands that are awaiting a receipt. It is also 4 while a call of a rewound step is started or uncertain.
+or commands that are awaiting a receipt. It is also 4 while one of its calls is started or uncertain.
 
 A later run with the same name is a new run, and folds keep the events of both.`,
 		Example:           "  postrider runs rm run-1\n  postrider runs rm run-1 --reason 'customer asked for it'",

@@ -48,8 +48,8 @@ func (a *app) runsCancel() *cobra.Command {
 the run is paused, and none of the run's calls starts before it. The result of a step in flight is discarded. The
 command does not wait for the step.
 
-The agent must have replied "cancellable": true in an earlier step of the run. Otherwise the exit code is 4, as it is
-for a run that has ended.
+The agent must have replied "cancellable": true in an earlier step of the run, as workflows and llm agents do.
+Otherwise the exit code is 4, as it is for a run that has ended.
 
 With --force, the run fails at once, without the agent. The timers that it has set and its calls that have not started
 are cancelled. A started call finishes, and nothing is compensated. --force is not read from the environment.`,

@@ -33,12 +33,14 @@ func (n *serveFlags) register(f *pflag.FlagSet, nodeUsage string) {
 			"or up to 16 while they wait; requests up to --workers)")
 	f.StringArrayVar(&n.schedules, "schedule", nil, "send an input at fixed times, as `SPEC=AGENT/RUN`; SPEC is a cron expression, "+
 		"optionally after CRON_TZ=ZONE, or an interval such as '@every 30s'; may be repeated")
-	f.DurationVar(&n.exec.StepTimeout, "step-timeout", 60*time.Second, "fail an attempt if an exec or http agent is silent for `DURATION`")
+	f.DurationVar(&n.exec.StepTimeout, "step-timeout", 60*time.Second,
+		"fail an attempt if an app, an exec agent or an http agent is silent for `DURATION`")
 	f.StringArrayVar(&n.Pure, "pure", nil,
 		"declare that the steps of `AGENT` have no side effects of their own, so that several steps of a run can share a "+
 			"commit; may be repeated, or list several")
 	f.IntVar(&n.Steps.Workers, "workers", n.Steps.Workers, "keep at most `N` runs in flight at once")
-	f.IntVar(&n.Steps.MaxAttempts, "max-attempts", n.Steps.MaxAttempts, "stop retrying a step after `N` failed attempts")
+	f.IntVar(&n.Steps.MaxAttempts, "max-attempts", n.Steps.MaxAttempts,
+		"stop retrying a step, or a call of an idempotent tool, after `N` failed attempts")
 	f.String("on-exhausted", "pause", "`ACTION` after the last failed attempt: pause or dead-letter")
 	toolFlags(f, &n.tools)
 	callFlags(f, &n.Calls)
