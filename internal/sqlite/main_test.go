@@ -32,7 +32,7 @@ func TestMain(m *testing.M) {
 	run, arg := map[string]func(path string) error{
 		"write": writeRows, "group": writeGroups, "open": openOnly, "create": createNode, "die": createUntil,
 		"upgrade": upgradeUntil, "hold": holdWriteLock, "lock": holdLock, "pass": checkSharedLock, "restore": restoreUntil,
-		"embed": embed, "embed-posix": embedWithPOSIXLocks,
+		"embed": embed, "embed-posix": embedWithPOSIXLocks, "upgrade-limited": upgradeWithLimitedFiles,
 	}[program], os.Getenv("POSTRIDER_TEST_PATH")
 	if err := run(arg); err != nil {
 		fmt.Println("error", err)

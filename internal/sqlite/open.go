@@ -264,9 +264,15 @@ func initialize(ctx context.Context, abs string, schema Schema, o Options) error
 		return errors.Join(err, o.fault("filled"))
 	}()
 	if err != nil {
-		_, rerr := conn.ExecContext(context.WithoutCancel(ctx), "ROLLBACK")
-		return errors.Join(err, rerr)
+		abandon(ctx, conn)
+		return err
 	}
 	_, err = conn.ExecContext(ctx, "COMMIT")
 	return err
+}
+
+// abandon rolls back the failed transaction of a connection that is about to be closed. ROLLBACK fails if SQLite has
+// already rolled back, as it does when the disk is full. After any other failure, closing ends the transaction.
+func abandon(ctx context.Context, conn *sql.Conn) {
+	_, _ = conn.ExecContext(context.WithoutCancel(ctx), "ROLLBACK")
 }

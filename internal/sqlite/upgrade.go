@@ -93,26 +93,27 @@ func upgrade(ctx context.Context, abs string, schema Schema, o Options) error {
 				fill[column] = clocks.Replace(value)
 			}
 		}
-		err = up.applySchema(ctx, want, fill)
-		for v := from; v < schema.Version && err == nil; v++ {
+		// No statement may follow a failure, even of a read: SQLite may have rolled back, and would commit it on its own.
+		up.err = up.applySchema(ctx, want, fill)
+		for v := from; v < schema.Version; v++ {
 			if statements := schema.Backfills[v]; statements != "" {
 				up.exec(ctx, statements)
 			}
 		}
 		for _, table := range schema.Derived {
-			if from < table.Since && err == nil {
+			if from < table.Since {
 				up.exec(ctx, "INSERT INTO "+table.Name+" "+table.Select)
 			}
 		}
 		up.exec(ctx, fmt.Sprintf("PRAGMA user_version = %d", schema.Version))
-		err = cmp.Or(err, up.err)
+		err = up.err
 	}
 	// Release the locks before the commit, because a process that is waiting for the commit in order to open the file
 	// acquires its own lock right afterwards. A process of the older version that starts now must also wait for the commit,
 	// just as if it had started earlier.
 	if err = errors.Join(err, unlock()); err != nil {
-		_, rerr := conn.ExecContext(context.WithoutCancel(ctx), "ROLLBACK")
-		return errors.Join(err, rerr)
+		abandon(ctx, conn)
+		return err
 	}
 	up.exec(ctx, "COMMIT")
 	if up.err == nil && from < schema.Version {
@@ -179,8 +180,8 @@ func (u *upgrader) applySchema(ctx context.Context, want []schemaObject, fill Fi
 			u.exec(ctx, o.sql)
 		}
 	}
-	if u.err != nil {
-		return u.err
+	if err := cmp.Or(u.err, u.fault("foreign keys")); err != nil {
+		return err
 	}
 	var table string
 	err = u.conn.QueryRowContext(ctx, `SELECT "table" FROM pragma_foreign_key_check LIMIT 1`).Scan(&table)
