@@ -1,6 +1,7 @@
 package tool
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -86,9 +87,25 @@ func newMock(t *testing.T, latest bool) (*mockServer, *server) {
 	t.Cleanup(m.Close)
 
 	s, _ := loadServer(t, map[string]any{"url": m.URL})
+	s.httpClient.transport.RegisterProtocol("http", directDelete{m})
 	ready(t, s)
 	m.requests()
 	return m, s
+}
+
+// directDelete passes a DELETE to the server's handler without a connection. The SDK gives that request a fixed timeout of
+// 5 s, so after a stall of the machine it would not arrive over a connection.
+type directDelete struct{ server http.Handler }
+
+func (d directDelete) RoundTrip(req *http.Request) (*http.Response, error) {
+	if req.Method != http.MethodDelete {
+		return nil, http.ErrSkipAltProtocol
+	}
+
+	w, received := httptest.NewRecorder(), req.Clone(context.WithoutCancel(req.Context()))
+	received.Body = http.NoBody
+	d.server.ServeHTTP(w, received)
+	return w.Result(), nil
 }
 
 func (m *mockServer) initialize(r mockRequest) {
