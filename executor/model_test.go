@@ -189,7 +189,7 @@ func askedAt(steps []mStep, n int) (asked int) {
 	return asked
 }
 
-func (m *model) rewind(t *rapid.T, r *mRun, to int, given bool, injected string) {
+func (m *model) rewind(r *mRun, to int, given bool, injected string) {
 	before := r.steps()
 	old := map[*mBranch]int{} // last live step of each branch
 	upTo := math.MaxInt
@@ -433,7 +433,7 @@ func TestExecutorAgreesWithItsModel(t *testing.T) {
 				dry := how
 				dry.DryRun = true
 				would, did := n.rewindWith(dry), n.rewindWith(how)
-				m.rewind(t, r, to, how.AllInputs, did.Injected)
+				m.rewind(r, to, how.AllInputs, did.Injected)
 				did.Branch, did.DryRun, did.Injected = "", true, ""
 				if !reflect.DeepEqual(would, did) {
 					t.Fatalf("the dry run returned\n%+v\nbut the rewind returned\n%+v", would, did)

@@ -12,9 +12,9 @@ import (
 // Forever is the delay of a loop that has nothing to do until something is committed.
 const Forever time.Duration = math.MaxInt64
 
-// FallbackPolls is the number of poll intervals without a change after which Wait returns anyway. The scan that follows finds what
+// fallbackPolls is the number of poll intervals without a change after which Wait returns anyway. The scan that follows finds what
 // polling cannot see, such as a disk that is filling up or a row that was edited with the sqlite3 shell.
-const FallbackPolls = 50
+const fallbackPolls = 50
 
 // Waking up costs more than the query of a poll. So while Store.WatchWAL runs, a poller that has found nothing quietPolls times
 // polls only every idleInterval, until the WAL is written. A commit becomes visible after its writes and their fsync, so the last
@@ -64,11 +64,11 @@ func (p *Poller) startScan() {
 //   - a poll finds that any process has committed since the last scan started,
 //   - a poll finds that the wall clock was set or the machine was suspended, so that delay is out of date,
 //   - a poll fails, so that the scan can report the error, or
-//   - polls have found nothing for FallbackPolls intervals.
+//   - polls have found nothing for fallbackPolls intervals.
 func (p *Poller) Wait(ctx context.Context, wake <-chan struct{}, delay time.Duration) bool {
 	defer p.startScan()
 	start := time.Now()
-	for left := FallbackPolls * p.interval; left > 0; {
+	for left := fallbackPolls * p.interval; left > 0; {
 		now, interval := time.Now(), p.interval
 		if p.written != nil && p.quiet >= quietPolls {
 			interval = max(interval, idleInterval)

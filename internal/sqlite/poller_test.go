@@ -47,7 +47,7 @@ func mustInsert(t *testing.T, s *Store) {
 
 func TestPollerWakesForEachReasonOnce(t *testing.T) {
 	t.Parallel()
-	const eventAt, nextPoll, fallback = 1050 * time.Millisecond, 1200 * time.Millisecond, FallbackPolls * testPoll
+	const eventAt, nextPoll, fallback = 1050 * time.Millisecond, 1200 * time.Millisecond, fallbackPolls * testPoll
 	type event func(t *testing.T, s *polledStore, wake chan struct{})
 	nothing := func(*testing.T, *polledStore, chan struct{}) {}
 	stepWall := func(d time.Duration) event {
@@ -148,7 +148,7 @@ func TestIdlePollerSlowsDownOnlyWhileWritesAreReported(t *testing.T) {
 			p.Wait(t.Context(), nil, Forever)
 			s.reads.Store(0)
 			start := time.Now()
-			if p.Wait(t.Context(), nil, Forever); s.reads.Load() != c.want || time.Since(start) != FallbackPolls*testPoll {
+			if p.Wait(t.Context(), nil, Forever); s.reads.Load() != c.want || time.Since(start) != fallbackPolls*testPoll {
 				t.Errorf("%s: %d polls in %s, want %d", name, s.reads.Load(), time.Since(start), c.want)
 			}
 		})

@@ -143,8 +143,8 @@ func each(ctx context.Context, tx *sqlite.Tx, visit func(c *Call) error, query s
 	return nil
 }
 
-// Finished reports whether the call's status is final.
-func (c *Call) Finished() bool {
+// finished reports whether the call's status is final.
+func (c *Call) finished() bool {
 	return c.Status == Done || c.Status == Rejected || c.Status == Cancelled
 }
 
@@ -184,7 +184,7 @@ func (c *Call) save(ctx context.Context, tx *sqlite.Tx) error {
 		WHERE id = ?`,
 		c.Status, c.Error, string(c.Outcome), c.Undone, c.NeedsApproval, c.Approved, c.RepeatRisk, c.Attempts,
 		c.Failures, c.NextUS, c.ReplayUS, c.reportedStep, sqlite.NullIfZero(c.ExpiresUS),
-		sqlite.NullIfZero(string(c.Stopped)), c.DeclaredIdempotent, c.Finished(), tx.NowUS, c.Row)
+		sqlite.NullIfZero(string(c.Stopped)), c.DeclaredIdempotent, c.finished(), tx.NowUS, c.Row)
 	if err != nil {
 		return fmt.Errorf("store call %s: %w", c.ID, err)
 	}
@@ -193,7 +193,7 @@ func (c *Call) save(ctx context.Context, tx *sqlite.Tx) error {
 	case c.rewinding:
 	case c.Undone:
 		return Reorder(ctx, tx, c.Run)
-	case c.Finished() && !c.Parallel:
+	case c.finished() && !c.Parallel:
 		return promote(ctx, tx, c.Run, false)
 	}
 	return nil

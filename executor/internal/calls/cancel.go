@@ -61,7 +61,7 @@ func cancel(
 		if err := c.stop(ctx, tx, agent.CallCancelled); err != nil {
 			return 0, err
 		}
-		if c.Finished() && !c.Undone {
+		if c.finished() && !c.Undone {
 			results++
 		}
 	}

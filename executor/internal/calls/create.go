@@ -82,7 +82,7 @@ func Create(ctx context.Context, tx *sqlite.Tx, o Origin, requests []Request) (e
 				expires_us
 			)
 			VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
-			c.ID, c.Run, c.Branch, c.Step, c.CallID, c.Tool, c.Status, c.Finished(), string(c.Outcome), c.Error,
+			c.ID, c.Run, c.Branch, c.Step, c.CallID, c.Tool, c.Status, c.finished(), string(c.Outcome), c.Error,
 			c.RepeatRisk, tx.SteadyUS, c.ReplayUS, c.reportedStep, r.NeedsApproval, c.Correlation, c.Trace, tx.NowUS,
 			tx.NowUS, []byte(r.Args), parallel, sqlite.NullIfZero(r.ExpiresUS))
 		if err != nil {

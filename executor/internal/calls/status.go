@@ -151,7 +151,7 @@ func Rewind(ctx context.Context, tx *sqlite.Tx, run, to int64) (undone []*Call, 
 		if c.Step > to && !c.Undone {
 			c.Undone = true
 			undone = append(undone, c)
-			if c.Finished() {
+			if c.finished() {
 				c.reportedStep = noEvent // all its events are retracted with its step
 			}
 			if c.waitsToStart() {

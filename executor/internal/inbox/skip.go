@@ -56,8 +56,8 @@ func (q *queued) dest() []any {
 	return []any{&q.row, &q.dueUS, &q.receivedUS, &q.topic, &q.tenant, &q.run, &q.agent}
 }
 
-// Empty reports whether nothing is ever skipped.
-func (r *SkipRules) Empty() bool { return r == nil || len(r.MaxAge)+len(r.Latest) == 0 }
+// empty reports whether nothing is ever skipped.
+func (r *SkipRules) empty() bool { return r == nil || len(r.MaxAge)+len(r.Latest) == 0 }
 
 // forTopic returns the rules for a topic. maxAge is 0 if there is no limit.
 func (r *SkipRules) forTopic(topic string) (maxAge time.Duration, latest bool) {
@@ -86,7 +86,7 @@ type Verdict struct {
 // Apply skips the input that a run is about to claim, if it is stale. For a topic of Latest, it also skips a batch of
 // the later inputs on that topic, all but the newest of them.
 func (r *SkipRules) Apply(ctx context.Context, tx *sqlite.Tx, run, row int64) (Verdict, error) {
-	if r.Empty() {
+	if r.empty() {
 		return Verdict{}, nil
 	}
 

@@ -49,7 +49,7 @@ func NewSweeper(store *sqlite.Store, rules *SkipRules) *Sweeper {
 
 // Delay returns how long SweepBatch has nothing to do.
 func (s *Sweeper) Delay() time.Duration {
-	if s.rules.Empty() {
+	if s.rules.empty() {
 		return sqlite.Forever
 	}
 	return time.Until(s.pass.next)

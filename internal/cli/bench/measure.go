@@ -98,7 +98,7 @@ func (o Options) latency(ctx context.Context) (took []time.Duration, err error) 
 	r := o.relay(n)
 	events := int64(1) // run.started
 	pace := func(ctx context.Context, duration time.Duration) error {
-		steps, err := n.Pace(ctx, stepInterval, duration, r.Notify)
+		steps, err := n.pace(ctx, stepInterval, duration, r.Notify)
 		if err != nil {
 			return err
 		}

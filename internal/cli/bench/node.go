@@ -126,9 +126,9 @@ func (n *Node) Steps(ctx context.Context, a agent.Agent, workers, steps int) (to
 	return <-last, nil
 }
 
-// Pace sends one run an input per interval for the given duration, each after the previous step has committed. It returns
+// pace sends one run an input per interval for the given duration, each after the previous step has committed. It returns
 // the sorted latencies from send to commit. The executor calls notify after each commit.
-func (n *Node) Pace(ctx context.Context, interval, duration time.Duration, notify func()) (took []time.Duration, err error) {
+func (n *Node) pace(ctx context.Context, interval, duration time.Duration, notify func()) (took []time.Duration, err error) {
 	committed := make(chan time.Time, 1)
 	e := n.executor(Step, executor.Options{Notify: func() { committed <- time.Now(); notify() }})
 	err = RunWithBackground(ctx, e.Run, func(ctx context.Context) error {

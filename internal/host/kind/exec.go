@@ -9,7 +9,6 @@ import (
 	"runtime"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"postrider/agent"
@@ -44,7 +43,6 @@ type Exec struct {
 	name, command string
 	o             ExecOptions
 	log           *slog.Logger
-	stale         atomic.Int64
 	baseProcs     int // the size of the pool before it grows
 	watcher       *watcher
 	stopping      sync.WaitGroup // counts the pending or running call of shrink, and the stops of outdated processes
@@ -99,9 +97,6 @@ func NewExec(name, command string, o ExecOptions) *Exec {
 	}
 	return e
 }
-
-// Stale returns the number of replies that were dropped because their ID did not match the step in flight.
-func (e *Exec) Stale() int64 { return e.stale.Load() }
 
 // Step implements agent.Agent. The deadline is enforced through ctx; s.Deadline is only passed to the process. A failure
 // that the agent reports is returned as an *agent.Error. Any other error names the agent and the step, and quotes the
@@ -237,7 +232,7 @@ func (e *Exec) idleOrNew(version int) (p *process, err error) {
 
 // start starts a process. The caller holds e.mu, so that Close cannot miss a process that is still starting.
 func (e *Exec) start(version int) (*process, error) {
-	p, err := startProcess(e.name, e.command, e.o.KillGrace, e.o.Logger.With("component", "exec"), &e.stale)
+	p, err := startProcess(e.name, e.command, e.o.KillGrace, e.o.Logger.With("component", "exec"))
 	if err != nil {
 		return nil, fmt.Errorf("start process: %w", err) // the command may contain a secret
 	}

@@ -348,7 +348,7 @@ func TestExitBeforeReplyReportsStatusAndStderr(t *testing.T) {
 	h.fails("x", "signal: killed")
 }
 
-func TestAStaleReplyIsDroppedAndCounted(t *testing.T) {
+func TestAStaleReplyIsDroppedAndLogged(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, odd("stale"), ExecOptions{})
 	first := h.pid("x")
@@ -358,7 +358,7 @@ func TestAStaleReplyIsDroppedAndCounted(t *testing.T) {
 	if err := h.Close(t.Context()); err != nil { // ensures that all output has been read
 		t.Fatal(err)
 	}
-	if n := h.Stale(); n != 6 {
+	if n := h.log.Count("stale reply dropped"); n != 6 {
 		t.Errorf("%d stale replies, want 3 per step", n)
 	}
 }

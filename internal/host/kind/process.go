@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"postrider/internal/host/subprocess"
@@ -23,7 +22,6 @@ const (
 type process struct {
 	child  *subprocess.Process // set after the readers have started, so they must not use it
 	log    *slog.Logger
-	stale  *atomic.Int64
 	served bool // the process has handled a step; only the step in flight accesses this field
 	usage  usage
 
@@ -48,8 +46,8 @@ type process struct {
 	logLimit subprocess.LogLimit
 }
 
-func startProcess(name, command string, grace time.Duration, log *slog.Logger, stale *atomic.Int64) (*process, error) {
-	p := &process{log: log.With("agent", name), stepLog: log, stale: stale}
+func startProcess(name, command string, grace time.Duration, log *slog.Logger) (*process, error) {
+	p := &process{log: log.With("agent", name), stepLog: log}
 	p.stderr.feed = subprocess.NewStderrFeed(p.handleStderr)
 
 	child, err := subprocess.Start(subprocess.ShellCommand(command), subprocess.Options{

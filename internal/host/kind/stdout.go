@@ -55,7 +55,6 @@ func (p *process) handleLine(b []byte) error {
 	c := p.inFlight()
 	switch {
 	case c == nil || c.id != r.ID:
-		p.stale.Add(1)
 		if c != nil {
 			c.staleID.Store(&r.ID)
 		}

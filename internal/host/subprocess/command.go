@@ -70,7 +70,7 @@ func GatedShellCommand(command string) *exec.Cmd {
 func CheckCommand(command string) (checked bool, err error) {
 	path, err := FindProgram(command)
 	if path != "" {
-		err = CheckInterpreter(path)
+		err = checkInterpreter(path)
 	}
 	return isSimpleCommand(command) || path != "" || err != nil, err
 }

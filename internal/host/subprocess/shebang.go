@@ -14,9 +14,9 @@ import (
 // ErrNoInterpreter means that the #! line of a script names a program that does not exist.
 var ErrNoInterpreter = errors.New("its interpreter cannot be found")
 
-// CheckInterpreter returns an ErrNoInterpreter if the file is a script that cannot start. The system would report the
+// checkInterpreter returns an ErrNoInterpreter if the file is a script that cannot start. The system would report the
 // script itself as not found.
-func CheckInterpreter(path string) error {
+func checkInterpreter(path string) error {
 	words := shebang(path)
 	if len(words) == 0 || !filepath.IsAbs(words[0]) {
 		return nil
@@ -36,13 +36,13 @@ func CheckInterpreter(path string) error {
 	return nil
 }
 
-// Interpret returns the file to execute and its arguments for the program at path, or the error of CheckInterpreter. They
+// Interpret returns the file to execute and its arguments for the program at path, or the error of checkInterpreter. They
 // differ from path and args only for a script that starts with "#!/usr/bin/env NAME" on a system without env. NAME is then
 // looked up in the directories of search.
 func Interpret(path string, args []string, search string) (string, []string, error) {
 	line := shebang(path)
 	if len(line) < 2 || !isMissingEnv(line[0]) || strings.HasSuffix(line[len(line)-1], "\r") {
-		return path, args, CheckInterpreter(path)
+		return path, args, checkInterpreter(path)
 	}
 
 	if line = line[1:]; len(line) > 1 && line[0] == "-S" && !strings.ContainsAny(strings.Join(line, " "), `"'\$#`) {

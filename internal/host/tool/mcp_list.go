@@ -134,11 +134,9 @@ func (c *session) readList(ctx context.Context) error {
 	return nil
 }
 
-func (c *session) listPage(cursor string) func(context.Context) error {
-	return func(ctx context.Context) error {
-		_, err := c.client.ListTools(ctx, &mcp.ListToolsParams{Cursor: cursor})
-		return err
-	}
+func (c *session) listFirstPage(ctx context.Context) error {
+	_, err := c.client.ListTools(ctx, &mcp.ListToolsParams{})
+	return err
 }
 
 // fetchTools reads all pages. It decodes each tool separately, so that an odd one does not hide the others.

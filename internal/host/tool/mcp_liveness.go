@@ -37,12 +37,12 @@ func (c *session) probe() error {
 // sendProbe sends the smallest request that the server answers. Some servers ignore or refuse ping.
 func (c *session) sendProbe() error {
 	if c.noPing.Load() {
-		return c.try(methodList, c.listPage(""))
+		return c.try(methodList, c.listFirstPage)
 	}
 	if err := c.ping(); !refusal(err) {
 		return err
 	}
-	if err := c.try(methodList, c.listPage("")); err != nil {
+	if err := c.try(methodList, c.listFirstPage); err != nil {
 		return err
 	}
 

@@ -13,8 +13,8 @@ import (
 	"unicode/utf8"
 )
 
-// MaxURLBytes limits a public URL, so that a state fits into a control message even if JSON escapes every character.
-const MaxURLBytes = 512
+// maxURLBytes limits a public URL, so that a state fits into a control message even if JSON escapes every character.
+const maxURLBytes = 512
 
 // hostName matches an ASCII host name in lower case. Its last label starts with a letter, because a browser reads names
 // such as 0x7f.1 and 2130706433 as IP addresses.
@@ -48,8 +48,8 @@ func ParsePublicURL(s string) (string, error) {
 
 	// A browser would resolve dot segments, and take a path that starts with two slashes for a host.
 	s = scheme + "://" + strings.ToLower(u.Host) + strings.TrimSuffix(path.Clean("/"+u.EscapedPath()), "/")
-	if len(s) > MaxURLBytes {
-		return "", fmt.Errorf("has %d bytes; at most %d are allowed", len(s), MaxURLBytes)
+	if len(s) > maxURLBytes {
+		return "", fmt.Errorf("has %d bytes; at most %d are allowed", len(s), maxURLBytes)
 	}
 	return s, nil
 }

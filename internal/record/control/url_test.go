@@ -92,7 +92,7 @@ func TestStateWithInvalidURLIsValidWithoutIt(t *testing.T) {
 func TestStateWithLongestURLFits(t *testing.T) {
 	t.Parallel()
 	const start = "http://a/"
-	url, err := ParsePublicURL(start + strings.Repeat("&", MaxURLBytes-len(start)))
+	url, err := ParsePublicURL(start + strings.Repeat("&", maxURLBytes-len(start)))
 	if err != nil {
 		t.Fatal(err)
 	}

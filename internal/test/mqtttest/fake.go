@@ -31,7 +31,6 @@ type FakePublish struct {
 	Conn    int // connection number, starting at 1
 	Topic   string
 	Payload string
-	Dup     bool
 	Retain  bool
 	ID      uint16
 }
@@ -160,7 +159,7 @@ func (f *Fake) handlePacket(c *fakeConn, n int, packet Packet) bool {
 		c.send(Connack<<4, 2, 0, byte(code))
 		return code == 0
 	case Publish:
-		seen := FakePublish{n, packet.Topic(), string(packet.Payload()), packet.Dup(), packet.Retain(), id}
+		seen := FakePublish{n, packet.Topic(), string(packet.Payload()), packet.Retain(), id}
 		f.set(func() { f.published = append(f.published, seen) })
 		answer := Ack
 		if publish != nil {

@@ -42,7 +42,6 @@ type Counts struct {
 	Subacks        int // SUBACK packets for any QoS
 	Unsubscribes   int
 	Pings          int // PINGREQ packets from clients
-	Pongs          int // PINGRESP packets from the broker; each shows that it has read everything before the ping
 	Disconnects    int
 	Open           int // connections open now
 }
@@ -293,8 +292,6 @@ func (p *Proxy) classify(packet Packet, up bool) (action Action, delay time.Dura
 			c.Disconnects++
 		case !up && packet.Type == Suback:
 			c.Subacks++
-		case !up && packet.Type == Pingresp:
-			c.Pongs++
 		case !up && packet.Type == Publish && packet.QoS() > 0:
 			c.Delivered++
 			if packet.Dup() {

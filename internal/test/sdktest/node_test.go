@@ -190,10 +190,10 @@ func list[T any](n *node, path string) (items []T) {
 type object = map[string]any
 
 type run struct {
-	Run, Agent, Status, Branch string
-	Step, Dead, Attempts       int
-	LastError                  string    `json:"last_error"`
-	UpdatedAt                  time.Time `json:"updated_at"`
+	Run, Agent, Status string
+	Step, Dead         int
+	LastError          string    `json:"last_error"`
+	UpdatedAt          time.Time `json:"updated_at"`
 }
 
 func (r run) path() string { return runPath(r.Agent, r.Run) }
@@ -201,15 +201,15 @@ func (r run) path() string { return runPath(r.Agent, r.Run) }
 func runPath(agent, name string) string { return "/tenants/default/agents/" + agent + "/runs/" + name }
 
 type input struct {
-	Run, Type, State, Reason string
-	DueAt                    time.Time `json:"due_at"`
+	Type, State, Reason string
+	DueAt               time.Time `json:"due_at"`
 }
 
 type call struct {
-	ID, Run, Tool, Status, Outcome, Error string
-	Step                                  int
-	Undone                                bool
-	ExpiresAt                             time.Time `json:"expires_at"`
+	ID, Run, Tool, Status, Error string
+	Step                         int
+	Undone                       bool
+	ExpiresAt                    time.Time `json:"expires_at"`
 }
 
 type step struct {
