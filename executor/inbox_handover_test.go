@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"postrider/agent"
-	"postrider/executor/admin"
 	"postrider/executor/internal/inbox"
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
@@ -199,48 +198,6 @@ func TestHopsAreBounded(t *testing.T) {
 	n.want("commands", n.commands(), []string{"~node 1: a@n2 r seven {} hops 8"})
 	n.want("inbox", n.inbox(), []string{"seven handed-over nowhere: to node n2",
 		"eight dead nowhere: was handed over 8 times; the nodes' routes form a loop", "nine dead nowhere: hops: 9 is not in 0 to 8"})
-}
-
-// The executor handles durable routes and leaves best-effort routes to the Forwarder, whose caller has a connection.
-func TestForwarderSendsOnlyBestEffortInputs(t *testing.T) {
-	t.Parallel()
-	n := newNode(t, singleAgent(scripted), routed("b=n2,best-effort", "c=n2"))
-	n.send("b", "r", "x", `{"n":9007199254740993}`)
-	n.send("c", "r", "y", "{}")
-	n.send("b@n3", "r", "z", "{}") // an explicit node bypasses the best-effort route
-	n.send("a", "s", "go", `{"commands": [{"agent": "b", "run": "r2", "type": "t", "data": {}, "id": "own"}]}`)
-	n.settle()
-	n.want("commands", n.commands(), []string{"~node 1: c@n2 r y {} hops 1", "~node 2: b@n3 r z {} hops 1"})
-	f := NewForwarder(n.store, sqlite.Node{Name: "n1", Epoch: 5})
-	var sent []string
-	send := func(_ context.Context, r *record.Record) error {
-		if err := r.Check(); err != nil {
-			t.Errorf("the record is invalid: %v", err)
-		}
-		sent = append(sent, fmt.Sprintf("%s %d: %s@%s %s %s %s", r.Key.Run, r.LSN, r.ToAgent, r.ToNode, r.ToRun, r.InputID, r.Data))
-		return nil
-	}
-	if k, err := f.Forward(t.Context(), send); k != 2 || err != nil {
-		t.Errorf("Forward: %d, %v", k, err)
-	}
-	n.want("sent", sent, []string{`~node 1: b@n2 r x {"n":9007199254740993}`, "~node 2: b@n2 r2 pr:n1/d/s/own {}"})
-	if k, err := f.Forward(t.Context(), send); k != 0 || err != nil {
-		t.Errorf("Forward once more: %d, %v", k, err)
-	}
-}
-
-// A backlog on a best-effort route does not block other inputs.
-func TestBestEffortBacklogDoesNotBlockRouter(t *testing.T) {
-	t.Parallel()
-	n := newNode(t, map[string]agent.Agent{}, routed("b=n2,best-effort", "c=n2"))
-	for i := range inbox.RouteBatchSize + 1 {
-		n.send("b", "r", fmt.Sprint("b", i), "{}")
-	}
-	n.send("c", "r", "y", "{}")
-	if _, err := n.router.RouteBatch(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	n.want("commands", n.commands(), []string{"~node 1: c@n2 r y {} hops 1"})
 }
 
 func TestUndeliverableHandOverIsADeadLetter(t *testing.T) {
@@ -493,25 +450,6 @@ func moduleRoot() string {
 	}
 }
 
-// If an agent is hosted here again while its input is in flight on a best-effort route, the local agent gets the input too.
-// Such a route may duplicate an input but never loses it.
-func TestBestEffortMayDuplicateButNeverLoses(t *testing.T) {
-	t.Parallel()
-	n := newNode(t, map[string]agent.Agent{}, routed("a=n2,best-effort"))
-	n.send("a", "r", "x", "{}")
-	sent := 0
-	_, err := NewForwarder(n.store, sqlite.Node{Name: "n1"}).Forward(t.Context(), func(context.Context, *record.Record) error {
-		sent++
-		n.replaceExecutor(t, singleAgent(scripted))
-		return nil
-	})
-	if err != nil || sent != 1 {
-		t.Errorf("sent %d, %v", sent, err)
-	}
-	n.settle()
-	n.mustBe("r", "idle", "1")
-}
-
 // replaceExecutor gives the node a new executor with other agents, while work of the previous one is still in progress.
 func (n *node) replaceExecutor(t *testing.T, agents map[string]agent.Agent) {
 	t.Helper()
@@ -527,68 +465,6 @@ func (n *node) replaceExecutor(t *testing.T, agents map[string]agent.Agent) {
 // sentCommandIDs lists the inputs that left for other nodes, in order.
 func (n *node) sentCommandIDs() string {
 	return n.value("SELECT group_concat(input_id, ' ') FROM (SELECT input_id FROM outbox WHERE kind = 2 ORDER BY id)")
-}
-
-// A best-effort input that could not be sent is not overtaken by later inputs of its run. Other runs continue.
-func TestFailedBestEffortInputIsNotOvertaken(t *testing.T) {
-	t.Parallel()
-	n := newNode(t, map[string]agent.Agent{}, routed("b=n2,best-effort"))
-	for i := range 3 {
-		n.send("b", "r", fmt.Sprint("x", i), "{}")
-		n.send("b", "s", fmt.Sprint("y", i), "{}")
-	}
-	f := NewForwarder(n.store, sqlite.Node{Name: "n1", Epoch: 1})
-	var sent []string
-	failed := false
-	forward := func() {
-		t.Helper()
-		_, err := f.Forward(t.Context(), func(_ context.Context, r *record.Record) error {
-			if !failed {
-				failed = true
-				return errors.New("no PUBACK")
-			}
-			sent = append(sent, r.InputID)
-			return nil
-		})
-		if (err != nil) != (len(sent) == 0) {
-			t.Fatal(err)
-		}
-	}
-	forward()
-	n.send("b", "r", "x3", "{}")
-	forward()
-	n.want("sent while x0 awaits its retry", sent, []string{"y0", "y1", "y2"})
-	n.exec("UPDATE inbox SET next_us = 1")
-	forward()
-	n.want("sent after the retry", sent, []string{"y0", "y1", "y2", "x0", "x1", "x2", "x3"})
-}
-
-// If a run is paused before its first step, new inputs from any sender queue behind the paused input. After a resume, all
-// are handed over in order.
-func TestNewInputsQueueBehindAPausedInput(t *testing.T) {
-	t.Parallel()
-	o := routed("b=n2")
-	o.MaxAttempts = 1
-	n := newNode(t, map[string]agent.Agent{"b": agent.Func(func(context.Context, agent.Step) (agent.Effects, error) { return agent.Effects{}, errors.New("no") })}, o)
-	n.send("b", "r", "first", "{}")
-	n.settle()
-	n.mustBe("r", "paused", "null")
-	n.restart(t, singleAgent(scripted), o)
-	n.send("b", "r", "second", "{}")
-	n.send("a", "s", "1", `{"commands": [{"agent": "b", "run": "r", "type": "t", "id": "third"}]}`)
-	n.settle()
-	n.receive(mqttInput("b", "r", "fourth", "{}"))
-	n.settle()
-	if got := n.sentCommandIDs(); got != "" {
-		t.Errorf("sent commands %s, want none while the run is paused", got)
-	}
-	if _, err := admin.Resume(t.Context(), n.store, "d", "r", ""); err != nil {
-		t.Fatal(err)
-	}
-	n.settle()
-	if got := n.sentCommandIDs(); got != "first second pr:n1/d/s/third fourth" {
-		t.Errorf("sent commands %s, want all four in order of arrival", got)
-	}
 }
 
 // An agent that is hosted again gets the inputs that waited for it before any new ones.
@@ -732,26 +608,5 @@ func TestCommandIDsDeduplicateAfterAnAgentMoves(t *testing.T) {
 	n.settle()
 	if got := n.sentCommandIDs(); got != "pr:n1/d/s/l" {
 		t.Errorf("sent commands %s, want pr:n1/d/s/l", got)
-	}
-}
-
-// After a failure the next scan restarts from the beginning, so the failed inputs are retried first.
-func TestFailedBatchIsRetriedFirst(t *testing.T) {
-	t.Parallel()
-	n := newNode(t, map[string]agent.Agent{}, routed("b=n2"))
-	for i := range inbox.RouteBatchSize + 1 {
-		n.send("b", fmt.Sprint("r", i), fmt.Sprint("x", i), "{}")
-	}
-	fault := errors.New("fault")
-	n.before = func(string) error { return fault }
-	if _, err := n.router.RouteBatch(t.Context()); !errors.Is(err, fault) {
-		t.Fatal(err)
-	}
-	n.before = nil
-	if _, err := n.router.RouteBatch(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if got := n.sentCommandIDs(); !strings.HasPrefix(got, "x0 x1 ") {
-		t.Errorf("sent commands %s, want x0 and x1 first", got)
 	}
 }

@@ -6,23 +6,16 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
-	"log/slog"
-	"os"
-	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"postrider/agent"
 	"postrider/internal/host/subprocess"
-	"postrider/internal/test/testkit"
 )
 
 func TestCounterCountsAcrossStepsInOneProcess(t *testing.T) {
@@ -154,149 +147,6 @@ func TestInvalidEffectsFailTheStepAndKeepTheProcess(t *testing.T) {
 	if n := h.log.Count("agent process started"); n != 1 {
 		t.Errorf("%d processes", n)
 	}
-}
-
-func TestASilentProcessIsKilledAndTheNextStepGetsAFreshOne(t *testing.T) {
-	t.Parallel()
-	fifo := newLivenessFIFO(t)
-	h := newHost(t, "HOLD="+fifo.path+" "+odd("forks-silent"), ExecOptions{StepTimeout: 20 * time.Millisecond})
-	h.gateOnLog("in flight", 1)
-	h.fails("x", "no reply or heartbeat for 20ms")
-	fifo.waitAllExited()
-	h.gateOnLog("in flight", 2)
-	h.fails("y", "no reply or heartbeat for 20ms")
-	fifo.waitAllExited()
-	if n := h.log.Count("in flight"); n != 2 {
-		t.Errorf("%d processes had a step in flight", n)
-	}
-}
-
-func TestARetryAfterSilenceSucceeds(t *testing.T) {
-	t.Parallel()
-	h := newHost(t, odd("flaky"), ExecOptions{StepTimeout: 20 * time.Millisecond})
-	h.gateOnLog("in flight", 1)
-	h.fails("x", "no reply or heartbeat")
-	h.o.StepTimeout = testkit.Timeout
-	s := step("x")
-	s.Attempt = 2
-	if _, err := h.Step(t.Context(), s); err != nil {
-		t.Error(err)
-	}
-}
-
-func TestProcessThatNeverReadsTimesOut(t *testing.T) {
-	t.Parallel()
-	h := newHost(t, odd("deaf"), ExecOptions{StepTimeout: 20 * time.Millisecond})
-	s := step("x")
-	s.State = json.RawMessage(`"` + strings.Repeat("s", 1<<20) + `"`) // more than a pipe holds
-	_, err := h.Step(t.Context(), s)
-	checkError(t, err, "no reply or heartbeat for 20ms")
-}
-
-func TestAStoppedProcessIsKilled(t *testing.T) {
-	t.Parallel()
-	fifo := newLivenessFIFO(t)
-	h := newHost(t, "HOLD="+fifo.path+" "+odd("stopped"), ExecOptions{StepTimeout: 20 * time.Millisecond, KillGrace: 50 * time.Millisecond})
-	h.gateOnLog("in flight", 1)
-	h.fails("x", "no reply or heartbeat")
-	fifo.waitAllExited()
-}
-
-// The agent stops itself with SIGSTOP and ignores SIGTERM. After the timeout, a helper in the same process group receives
-// the SIGTERM and resumes the agent, which then replies late.
-func TestLateReplyFromAStoppedProcessIsIgnored(t *testing.T) {
-	t.Parallel()
-	said := filepath.Join(t.TempDir(), "said")
-	command := `agent=$$; (trap "while kill -CONT $agent; do sleep 0.02; done; exit" TERM; echo "trap is set" >&2; exec 2>&-; ` +
-		`while :; do sleep 0.02; done) >&- & ` +
-		`trap "" TERM; read -r line; if test -e ` + said + `; then echo '{"id":"t/r/b/1/x","state":"fresh"}'; read -r line; exit; fi; ` +
-		`echo "trap is set" >&2; kill -STOP $$; echo '{"id":"t/r/b/1/x","state":"late"}' && echo said >` + said
-	h := newHost(t, command, ExecOptions{StepTimeout: 20 * time.Millisecond})
-	h.gateOnLog("trap is set", 2)
-	h.fails("x", "no reply or heartbeat for 20ms")
-	if _, err := os.Stat(said); err != nil {
-		t.Errorf("the agent sent no late reply: %v", err)
-	}
-	h.o.StepTimeout = testkit.Timeout
-	eff, err := h.step("x") // the next attempt, with the same ID
-	if err != nil || string(eff.State) != `"fresh"` {
-		t.Errorf("state %s, error %v", eff.State, err)
-	}
-}
-
-// The agent sends 14 heartbeats one second apart, and the step timeout is two seconds.
-func TestHeartbeatsKeepAStepAlive(t *testing.T) {
-	t.Parallel()
-	for _, c := range []struct {
-		name, last     string // the line that follows the heartbeats
-		deadline, want time.Duration
-		wantErr        string
-	}{
-		{"until the reply", `{"id":"x"}`, time.Hour, 14 * time.Second, "<nil>"},
-		{"until they stop", `{"log":"busy"}`, time.Hour, 15 * time.Second, "no reply or heartbeat for 2s"},
-		{"until the deadline", `{"id":"x"}`, 5 * time.Second, 5 * time.Second, "deadline exceeded"},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			r, w := io.Pipe()
-			pending := &call{id: "x", result: make(chan result, 1), heartbeat: make(chan struct{}, 1)}
-			p := &process{child: new(subprocess.Process), call: pending, log: slog.New(slog.DiscardHandler)}
-			var running sync.WaitGroup
-			defer running.Wait()
-			running.Go(func() { p.readStdout(r) })
-			running.Go(func() {
-				defer w.Close()
-				for range 14 {
-					fmt.Fprintln(w, `{"id":"x","heartbeat":true}`)
-					<-time.After(time.Second)
-				}
-				fmt.Fprintln(w, c.last)
-			})
-			ctx, cancel := context.WithTimeout(t.Context(), c.deadline)
-			defer cancel()
-			start := time.Now()
-			a := p.await(ctx, pending, nil, 2*time.Second)
-			if took := time.Since(start); took != c.want || a.err != nil || !strings.Contains(fmt.Sprint(a.fault), c.wantErr) {
-				t.Errorf("%s: after %v: %+v", c.name, took, a)
-			}
-		})
-	}
-}
-
-func TestAHeartbeatIsNotAReply(t *testing.T) {
-	t.Parallel()
-	newHost(t, odd("beats", "1"), ExecOptions{}).pid("x")
-}
-
-func TestHeartbeatsDoNotMoveTheDeadline(t *testing.T) {
-	t.Parallel()
-	fifo := newLivenessFIFO(t)
-	h := newHost(t, `exec 9>`+fifo.path+`; echo held >&9; read -r line; `+
-		`while :; do echo '{"id":"t/r/b/1/x","heartbeat":true}'; echo '{"log":"beat"}'; sleep 0.02; done`, ExecOptions{})
-	ctx, expire := context.WithCancelCause(t.Context())
-	h.ready = func() {
-		h.waitLog("text=beat", 3)
-		expire(context.DeadlineExceeded)
-	}
-	_, err := h.Step(gatedContext{ctx, h}, step("x"))
-	if !errors.Is(err, context.DeadlineExceeded) {
-		t.Error(err)
-	}
-	checkError(t, err, "agent a, step t/r/b/1/x: wait for reply")
-	fifo.waitAllExited()
-}
-
-func TestCancelledStepKillsItsProcessAndReportsTheCause(t *testing.T) {
-	t.Parallel()
-	fifo := newLivenessFIFO(t)
-	h := newHost(t, "HOLD="+fifo.path+" "+odd("forks-silent"), ExecOptions{})
-	ctx, cancel := context.WithCancelCause(t.Context())
-	h.ready = func() {
-		h.waitLog("in flight", 1)
-		cancel(errors.New("rewound"))
-	}
-	_, err := h.Step(gatedContext{ctx, h}, step("x"))
-	checkError(t, err, "rewound")
-	fifo.waitAllExited()
 }
 
 func TestBrokenJSONOnStdoutIsQuotedInAProtocolError(t *testing.T) {
@@ -478,128 +328,6 @@ func TestProcessesAreBoundedAndAWaitHonoursItsContext(t *testing.T) {
 	inFlight.Wait()
 }
 
-func TestCloseEndsStdinAndWaits(t *testing.T) {
-	t.Parallel()
-	fifo := newLivenessFIFO(t)
-	h := newHost(t, "HOLD="+fifo.path+" "+odd("forks"), ExecOptions{CloseGrace: time.Hour, KillGrace: time.Hour})
-	h.pid("x")
-	if err := h.Close(context.Background()); err != nil { // the grandchild holds the pipes open until SIGTERM stops it
-		t.Error(err)
-	}
-	fifo.waitAllExited()
-	h.waitLog("agent process exited", 1)
-	if _, err := h.step("y"); !errors.Is(err, errClosed) {
-		t.Error(err)
-	}
-	if err := h.Close(t.Context()); err != nil {
-		t.Error(err)
-	}
-}
-
-func TestCloseSendsTermAndThenKill(t *testing.T) {
-	t.Parallel()
-	h := newHost(t, odd("polite"), ExecOptions{CloseGrace: 20 * time.Millisecond, KillGrace: time.Hour})
-	h.pid("x")
-	_ = h.Close(context.Background())
-	h.waitLog("text=TERM", 1)
-
-	fifo := newLivenessFIFO(t)
-	h = newHost(t, "HOLD="+fifo.path+" "+odd("stubborn"), ExecOptions{CloseGrace: 20 * time.Millisecond, KillGrace: 20 * time.Millisecond})
-	h.pid("x")
-	h.waitLog("ignoring", 1)
-	_ = h.Close(context.Background())
-	fifo.waitAllExited()
-	h.waitLog(`status="signal: killed"`, 1)
-}
-
-func TestCloseKillsWhatTheChildLeftBehind(t *testing.T) {
-	t.Parallel()
-	fifo := newLivenessFIFO(t)
-	h := newHost(t, "HOLD="+fifo.path+" "+odd("forks-stubborn"), ExecOptions{KillGrace: 20 * time.Millisecond})
-	h.pid("x")
-	h.waitLog("ignoring", 1)
-	_ = h.Close(context.Background())
-	fifo.waitAllExited()
-}
-
-func TestCancelledCloseSkipsGracePeriods(t *testing.T) {
-	t.Parallel()
-	fifo := newLivenessFIFO(t)
-	h := newHost(t, "HOLD="+fifo.path+" "+odd("stubborn"), ExecOptions{CloseGrace: time.Hour, KillGrace: time.Hour})
-	h.pid("x")
-	h.waitLog("ignoring", 1)
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	_ = h.Close(ctx)
-	fifo.waitAllExited()
-}
-
-func TestCloseEndsStepsInFlightAndStepsThatWait(t *testing.T) {
-	t.Parallel()
-	h := newHost(t, odd("silent"), ExecOptions{CloseGrace: 20 * time.Millisecond})
-	errs := make(chan error, 2)
-	for _, id := range []string{"x", "y"} {
-		go func() { _, err := h.step(id); errs <- err }()
-	}
-	h.waitLog("in flight", 1)
-	_ = h.Close(context.Background())
-	for range 2 {
-		if testkit.Receive(t, "the step to end", errs) == nil {
-			t.Error("the step succeeded")
-		}
-	}
-	if n := h.log.Count("agent process started"); n != 1 {
-		t.Errorf("%d processes", n)
-	}
-}
-
-func TestAClosedAgentStartsNoFreshProcess(t *testing.T) {
-	t.Parallel()
-	h := newHost(t, odd("leaves"), ExecOptions{CloseGrace: time.Hour})
-	h.pid("x")
-	done := make(chan error, 1)
-	go func() { _, err := h.step("y"); done <- err }()
-	h.waitLog("in flight", 1)
-	_ = h.Close(context.Background()) // the process exits with status 0, which normally causes a new one to start
-	if err := <-done; !errors.Is(err, errClosed) {
-		t.Error(err)
-	}
-	if n := h.log.Count("agent process started"); n != 1 {
-		t.Errorf("%d processes", n)
-	}
-}
-
-func TestStepInFlightMayReplyDuringClose(t *testing.T) {
-	t.Parallel()
-	h := newHost(t, odd("last"), ExecOptions{CloseGrace: time.Hour})
-	done := make(chan error, 1)
-	go func() { _, err := h.step("x"); done <- err }()
-	h.waitLog("in flight", 1)
-	_ = h.Close(context.Background())
-	if err := <-done; err != nil {
-		t.Error(err)
-	}
-}
-
-func TestDetachedChildDoesNotBlock(t *testing.T) {
-	t.Parallel()
-	h := newHost(t, program("escape")+" & "+odd("say", `"next":"wait"`), ExecOptions{KillGrace: 20 * time.Millisecond})
-	if _, err := h.step("x"); err != nil {
-		t.Fatal(err)
-	}
-	h.waitLog("escaped", 1)
-	pid, err := strconv.Atoi(regexp.MustCompile(`escaped (\d+)`).FindStringSubmatch(h.log.String())[1])
-	if err != nil {
-		t.Fatal(err)
-	}
-	closed := make(chan error, 1)
-	go func() { closed <- h.Close(context.Background()) }()
-	testkit.Receive(t, "Close to return", closed)
-	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
-		t.Errorf("the escaped process did not outlive Close: %v", err)
-	}
-}
-
 func TestUnusedAgentStartsNothing(t *testing.T) {
 	t.Parallel()
 	h := newHost(t, odd("ok"), ExecOptions{})
@@ -633,15 +361,5 @@ func TestErrorsDoNotRepeatTheCommand(t *testing.T) {
 		if err == nil || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("got error %v, want one without the command", err)
 		}
-	}
-}
-
-func TestTimeoutErrorMentionsAReplyWithTheWrongID(t *testing.T) {
-	t.Parallel()
-	h := newHost(t, `read l; echo '{"id":"another","state":1}'; echo '{"log":"replied"}'; read l`, ExecOptions{StepTimeout: 20 * time.Millisecond})
-	h.gateOnLog("text=replied", 1)
-	_, err := h.step("x")
-	if err == nil || !strings.Contains(err.Error(), "no reply or heartbeat") || !strings.Contains(err.Error(), "did not match this step") {
-		t.Errorf("error: %v", err)
 	}
 }

@@ -1,0 +1,173 @@
+package executor
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+
+	"postrider/agent"
+	"postrider/executor/admin"
+	"postrider/executor/internal/history"
+	"postrider/executor/internal/validate"
+	"postrider/executor/query"
+	"postrider/internal/record"
+	"postrider/internal/sqlite"
+)
+
+func TestResumeContinuesAPausedRun(t *testing.T) {
+	t.Parallel()
+	m := failByID{"1": agent.Retryable}
+	o := noBackoff
+	o.MaxContinue = 3
+	n := newFailingNode(t, m, o)
+	n.send("a", "r", "1", "{}")
+	n.send("a", "r", "2", "{}")
+	n.send("a", "c", "1", "{}")
+	delete(m, "1")
+	n.settle()
+	m["1"] = agent.Retryable
+	n.send("a", "p", "1", "{}")
+	n.settle()
+	n.mustBe("p", "paused", "")
+	out, err := admin.Resume(t.Context(), n.store, "d", "p", "mended")
+	if err != nil || out.Was != "paused" || out.Step != 0 || out.LSN != 3 {
+		t.Fatalf("%+v, %v", out, err)
+	}
+	if _, err := admin.Resume(t.Context(), n.store, "d", "p", ""); !errors.Is(err, ErrConflict) || !strings.Contains(err.Error(), "run p is ready, not paused") {
+		t.Errorf("second resume: got %v, want ErrConflict", err)
+	}
+	if in, err := query.FindInput(t.Context(), n.store, "d", "p", "1"); err != nil || in.Attempts != 0 || in.State != query.InputPending {
+		t.Errorf("%+v, %v", in, err)
+	}
+	n.settle() // uses up all attempts again
+	if d := n.show("p"); d.Status != "paused" || d.Attempts != 5 {
+		t.Errorf("%+v", d.RunInfo)
+	}
+	clear(m)
+	if _, err := admin.Resume(t.Context(), n.store, "d", "p", ""); err != nil {
+		t.Fatal(err)
+	}
+	n.settle()
+	n.mustBe("p", "idle", "1")
+	if got := n.value("SELECT group_concat(CAST(data AS TEXT)) FROM outbox WHERE type = ?", record.TypeRunResumed); got != `{"reason":"mended"},{"reason":"by an operator"}` {
+		t.Errorf("events: %s", got)
+	}
+	n.wantAudit(t, "resume d/p mended", "resume d/p by an operator")
+	n.rewind("p", 0)
+	n.settle()
+	n.mustBe("p", "idle", "null")
+}
+
+// Resume resets the count of steps without input.
+func TestResumeAfterTooManyContinues(t *testing.T) {
+	t.Parallel()
+	o := noBackoff
+	o.MaxContinue = 3
+	n := newNode(t, singleAgent(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
+		e, err := scripted(ctx, s)
+		if e.Next = agent.Continue; s.Number >= 5 {
+			e.Next = agent.Wait
+		}
+		return e, err
+	}), o)
+	n.send("a", "r", "1", "{}")
+	n.settle()
+	n.mustBe("r", "paused", "3")
+	if _, err := admin.Resume(t.Context(), n.store, "d", "r", ""); err != nil {
+		t.Fatal(err)
+	}
+	n.settle()
+	n.mustBe("r", "idle", "5")
+}
+
+func TestReopenedRunAcceptsInputs(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, singleAgent(scripted), noBackoff)
+	n.send("a", "f", "1", `{"next": "fail"}`)
+	n.send("a", "r", "1", "{}")
+	n.send("a", "r", "2", `{"next": "done", "commands": [{"type": "t", "id": "c", "data": {}}]}`)
+	n.send("a", "r", "3", "{}")
+	n.settle()
+	n.mustBe("r", "done", "2")
+	command := validate.CommandIDPrefix + "n1/d/r/c"
+	if got := n.inputs("r"); got != "1 consumed, 2 consumed, 3 pending, "+command+" dead" {
+		t.Fatalf("inputs: %s", got)
+	}
+	if in, err := query.FindInput(t.Context(), n.store, "d", "r", "3"); err != nil || in.Reason != "its run is done" {
+		t.Errorf("%+v, %v", in, err)
+	}
+	out, err := admin.Reopen(t.Context(), n.store, "d", "r", "not yet")
+	if err != nil || out.Was != "done" || out.Step != 2 {
+		t.Fatalf("%+v, %v", out, err)
+	}
+	if _, err := admin.Reopen(t.Context(), n.store, "d", "r", ""); !errors.Is(err, ErrConflict) || !strings.Contains(err.Error(), "run r is ready, not done") {
+		t.Errorf("second reopen: got %v, want ErrConflict", err)
+	}
+	if _, err := admin.Reopen(t.Context(), n.store, "d", "f", ""); err != nil {
+		t.Errorf("reopen of a failed run: %v", err)
+	}
+	n.requeue(n.row("r", command))
+	n.send("a", "r", "4", "{}")
+	n.settle()
+	if got := strings.Join(n.stepInputs("r"), " "); got != "1 2 3 "+command+" 4" {
+		t.Errorf("steps consumed %s, want all inputs in order of arrival", got)
+	}
+	n.mustBe("r", "idle", "5")
+	n.mustBe("f", "idle", "1")
+	if got := strings.Join(n.exported("r"), ", "); got != "1 postrider.run.started, 2 postrider.run.done, 3 postrider.run.resumed" {
+		t.Errorf("records: %s", got)
+	}
+	if got := n.value("SELECT CAST(data AS TEXT) FROM outbox WHERE type = ?", record.TypeRunResumed); got != `{"reason":"reopened: not yet"}` {
+		t.Errorf("event: %s", got)
+	}
+
+	// After a rewind to a later step, the run continues. After a rewind to the step that ended it, the run has ended again
+	// and can be reopened again.
+	n.rewind("r", 4)
+	n.settle()
+	n.mustBe("r", "idle", "4")
+	n.rewind("r", 2)
+	n.mustBe("r", "done", "2")
+	if got := n.inputs("r"); got != "1 consumed, 2 consumed, 3 consumed, "+command+" pending, 4 consumed" {
+		t.Errorf("inputs: %s", got)
+	}
+	if _, err := admin.Reopen(t.Context(), n.store, "d", "r", ""); err != nil {
+		t.Fatal(err)
+	}
+	n.settle()
+	n.mustBe("r", "idle", "3")
+	n.rewind("r", 1)
+	n.settle()
+	n.mustBe("r", "idle", "1")
+}
+
+func TestResumeAndReopenRejectInvalidRequests(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, singleAgent(scripted), noBackoff)
+	n.send("a", "r", "1", "{}")
+	n.settle()
+	n.write(func(ctx context.Context, tx *sqlite.Tx) error {
+		_, err := history.NodeHead(ctx, tx, "d")
+		return err
+	})
+	before := dump(t, n.store, false)
+	for name, do := range map[string]func(ctx context.Context, store *sqlite.Store, tenant, run, reason string) (admin.Resumed, error){"resume": admin.Resume, "reopen": admin.Reopen} {
+		for _, c := range []struct {
+			tenant, run, reason string
+			is                  error
+			want                string
+		}{
+			{"d", "nobody", "", ErrNotFound, "tenant d has no run nobody"},
+			{"e", "r", "", ErrNotFound, "tenant e has no run r"},
+			{"d", record.NodeRun, "", ErrNotFound, "has no run ~node"},
+			{"d", "r", "", ErrConflict, "run r is idle, not "},
+			{"d", "r", "a\nb", ErrInvalid, "invalid reason"},
+		} {
+			if _, err := do(t.Context(), n.store, c.tenant, c.run, c.reason); !errors.Is(err, c.is) || !strings.Contains(err.Error(), c.want) {
+				t.Errorf("%s %+v: %v", name, c, err)
+			}
+		}
+	}
+	mustEqual(t, "after rejected requests", dump(t, n.store, false), before)
+}
