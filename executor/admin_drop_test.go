@@ -29,7 +29,8 @@ func TestDroppedInputIsNeverDelivered(t *testing.T) {
 	if got := n.inputs("r"); got != "0 consumed, dead dead, stuck paused, next pending" {
 		t.Fatalf("inputs: %s", got)
 	}
-	if _, err := admin.Drop(t.Context(), n.store, admin.Selection{Rows: []int64{n.row("r", "next"), n.row("r", "0")}}, ""); !errors.Is(err, ErrConflict) {
+	_, err := admin.Drop(t.Context(), n.store, admin.Selection{Rows: []int64{n.row("r", "next"), n.row("r", "0")}}, "")
+	if !errors.Is(err, ErrConflict) {
 		t.Errorf("drop of a consumed input: %v", err)
 	}
 	n.drop(n.row("r", "dead"))
@@ -113,7 +114,8 @@ func TestDropCancelsTheAgent(t *testing.T) {
 		for waits := map[string]bool{"1": true, "3": true}; len(waits) > 0; {
 			delete(waits, testkit.Receive(t, "the agent is invoked for both runs", asked))
 		}
-		if _, err := admin.Drop(t.Context(), n.openSecondStore(t), admin.Selection{Tenant: "d", Rows: []int64{n.row("r", "1")}}, ""); err != nil {
+		which := admin.Selection{Tenant: "d", Rows: []int64{n.row("r", "1")}}
+		if _, err := admin.Drop(t.Context(), n.openSecondStore(t), which, ""); err != nil {
 			t.Fatal(err)
 		}
 		if err := testkit.Receive(t, "the step is cancelled", told); !errors.Is(err, errRewound) {

@@ -97,7 +97,8 @@ func TestRequeueResetsAttempts(t *testing.T) {
 		t.Errorf("%+v, %v", in, err)
 	}
 	n.settle()
-	if in, err = query.ReadInput(t.Context(), n.store, row); err != nil || in.Attempts != 3 || in.State != query.InputDead || !strings.Contains(in.Reason, "no 1") {
+	in, err = query.ReadInput(t.Context(), n.store, row)
+	if err != nil || in.Attempts != 3 || in.State != query.InputDead || !strings.Contains(in.Reason, "no 1") {
 		t.Errorf("%+v, %v", in, err)
 	}
 }
@@ -133,14 +134,16 @@ func TestRequeueRejectsUndeliverableInputs(t *testing.T) {
 	n.send("a", "r", "x1", `{"commands": [{"run": "r2", "type": "t", "id": "c", "data": {}}]}`)
 	n.settle()
 	n.rewind("r2", 0) // the consumed input keeps its ID
-	n.send("a", "r", "x2", `{"commands": [{"run": "r2", "type": "t", "id": "c", "data": {"next": "wait"}}, {"agent": "b", "run": "r2", "type": "t", "id": "d", "data": {}}]}`)
+	n.send("a", "r", "x2", `{"commands": [{"run": "r2", "type": "t", "id": "c", "data": {"next": "wait"}},
+		{"agent": "b", "run": "r2", "type": "t", "id": "d", "data": {}}]}`)
 	n.settle()
 	m["stuck"] = agent.Retryable
 	n.send("a", "p", "stuck", "{}")
 	n.settle()
 	n.send("a", "r", "later", "{}")
 	if _, err := Receive(t.Context(), n.store, []ingress.Inbound{
-		{Tenant: "d", Agent: "a", Run: "r", Type: ingress.TypeRaw, Source: "mqtt:x", Data: []byte(`{"fine": true}`), Fault: "is no CloudEvent"},
+		{Tenant: "d", Agent: "a", Run: "r", Type: ingress.TypeRaw, Source: "mqtt:x",
+			Data: []byte(`{"fine": true}`), Fault: "is no CloudEvent"},
 		{Tenant: "d", Agent: "a", Run: "r", ID: "pr:x", Type: "t", Source: "mqtt:x", Data: []byte(`{}`)},
 	}); err != nil {
 		t.Fatal(err)
@@ -162,11 +165,13 @@ func TestRequeueRejectsUndeliverableInputs(t *testing.T) {
 		{n.row("r", "pr:x"), ErrConflict, "is malformed and cannot be delivered to an agent: id: "},
 		{1 << 40, ErrNotFound, "there is no input 1099511627776"},
 	} {
-		if _, err := admin.Requeue(t.Context(), n.store, admin.Selection{Tenant: "d", Rows: []int64{n.row("r", "dead"), c.row}}, ""); !errors.Is(err, c.is) || !strings.Contains(err.Error(), c.want) {
+		_, err := admin.Requeue(t.Context(), n.store, admin.Selection{Tenant: "d", Rows: []int64{n.row("r", "dead"), c.row}}, "")
+		if !errors.Is(err, c.is) || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("row %d: %v, want %q", c.row, err, c.want)
 		}
 	}
-	if _, err := admin.Requeue(t.Context(), n.store, admin.Selection{Tenant: "e", Rows: []int64{n.row("r", "dead")}}, ""); !errors.Is(err, ErrNotFound) {
+	_, err := admin.Requeue(t.Context(), n.store, admin.Selection{Tenant: "e", Rows: []int64{n.row("r", "dead")}}, "")
+	if !errors.Is(err, ErrNotFound) {
 		t.Errorf("requeue for another tenant: got %v, want ErrNotFound", err)
 	}
 	for _, which := range []admin.Selection{{}, {Tenant: "d"}} {
@@ -206,7 +211,8 @@ func TestRequeueCreatesAMissingRun(t *testing.T) {
 		t.Fatalf("%v, %v", out, err)
 	}
 	row := n.row("r", "1")
-	if _, err := admin.Requeue(t.Context(), n.store, admin.Selection{Rows: []int64{row}}, ""); !errors.Is(err, ErrConflict) || !strings.Contains(err.Error(), "was never hosted here and has no route") {
+	_, err := admin.Requeue(t.Context(), n.store, admin.Selection{Rows: []int64{row}}, "")
+	if !errors.Is(err, ErrConflict) || !strings.Contains(err.Error(), "was never hosted here and has no route") {
 		t.Errorf("requeue while the agent is not hosted: got %v, want ErrConflict", err)
 	}
 	n.restart(t, map[string]agent.Agent{"c": agent.Func(scripted)}, noBackoff)
@@ -335,7 +341,8 @@ func TestRequeueReportsOnceWhenItsWriteUnitIsRerun(t *testing.T) {
 	if err := testkit.Receive(t, "the requeue returns", answer); err != nil || len(list) != 2 || list[0].ID != "1" || list[1].ID != "2" {
 		t.Errorf("%+v, %v", list, err)
 	}
-	if err := errors.Join(testkit.Receive(t, "one write unit returns", done), testkit.Receive(t, "the other write unit returns", done)); !errors.Is(err, broken) {
+	if err := errors.Join(testkit.Receive(t, "one write unit returns", done),
+		testkit.Receive(t, "the other write unit returns", done)); !errors.Is(err, broken) {
 		t.Errorf("got %v, want the error of the failing write unit", err)
 	}
 	if requeued != 4 {

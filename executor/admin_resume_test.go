@@ -34,7 +34,8 @@ func TestResumeContinuesAPausedRun(t *testing.T) {
 	if err != nil || out.Was != "paused" || out.Step != 0 || out.LSN != 3 {
 		t.Fatalf("%+v, %v", out, err)
 	}
-	if _, err := admin.Resume(t.Context(), n.store, "d", "p", ""); !errors.Is(err, ErrConflict) || !strings.Contains(err.Error(), "run p is ready, not paused") {
+	_, err = admin.Resume(t.Context(), n.store, "d", "p", "")
+	if !errors.Is(err, ErrConflict) || !strings.Contains(err.Error(), "run p is ready, not paused") {
 		t.Errorf("second resume: got %v, want ErrConflict", err)
 	}
 	if in, err := query.FindInput(t.Context(), n.store, "d", "p", "1"); err != nil || in.Attempts != 0 || in.State != query.InputPending {
@@ -50,7 +51,8 @@ func TestResumeContinuesAPausedRun(t *testing.T) {
 	}
 	n.settle()
 	n.mustBe("p", "idle", "1")
-	if got := n.value("SELECT group_concat(CAST(data AS TEXT)) FROM outbox WHERE type = ?", record.TypeRunResumed); got != `{"reason":"mended"},{"reason":"by an operator"}` {
+	got := n.value("SELECT group_concat(CAST(data AS TEXT)) FROM outbox WHERE type = ?", record.TypeRunResumed)
+	if got != `{"reason":"mended"},{"reason":"by an operator"}` {
 		t.Errorf("events: %s", got)
 	}
 	n.wantAudit(t, "resume d/p mended", "resume d/p by an operator")
@@ -101,7 +103,8 @@ func TestReopenedRunAcceptsInputs(t *testing.T) {
 	if err != nil || out.Was != "done" || out.Step != 2 {
 		t.Fatalf("%+v, %v", out, err)
 	}
-	if _, err := admin.Reopen(t.Context(), n.store, "d", "r", ""); !errors.Is(err, ErrConflict) || !strings.Contains(err.Error(), "run r is ready, not done") {
+	_, err = admin.Reopen(t.Context(), n.store, "d", "r", "")
+	if !errors.Is(err, ErrConflict) || !strings.Contains(err.Error(), "run r is ready, not done") {
 		t.Errorf("second reopen: got %v, want ErrConflict", err)
 	}
 	if _, err := admin.Reopen(t.Context(), n.store, "d", "f", ""); err != nil {
@@ -118,7 +121,8 @@ func TestReopenedRunAcceptsInputs(t *testing.T) {
 	if got := strings.Join(n.exported("r"), ", "); got != "1 postrider.run.started, 2 postrider.run.done, 3 postrider.run.resumed" {
 		t.Errorf("records: %s", got)
 	}
-	if got := n.value("SELECT CAST(data AS TEXT) FROM outbox WHERE type = ?", record.TypeRunResumed); got != `{"reason":"reopened: not yet"}` {
+	got := n.value("SELECT CAST(data AS TEXT) FROM outbox WHERE type = ?", record.TypeRunResumed)
+	if got != `{"reason":"reopened: not yet"}` {
 		t.Errorf("event: %s", got)
 	}
 
@@ -152,7 +156,8 @@ func TestResumeAndReopenRejectInvalidRequests(t *testing.T) {
 		return err
 	})
 	before := dump(t, n.store, false)
-	for name, do := range map[string]func(ctx context.Context, store *sqlite.Store, tenant, run, reason string) (admin.Resumed, error){"resume": admin.Resume, "reopen": admin.Reopen} {
+	type action = func(ctx context.Context, store *sqlite.Store, tenant, run, reason string) (admin.Resumed, error)
+	for name, do := range map[string]action{"resume": admin.Resume, "reopen": admin.Reopen} {
 		for _, c := range []struct {
 			tenant, run, reason string
 			is                  error
@@ -164,7 +169,8 @@ func TestResumeAndReopenRejectInvalidRequests(t *testing.T) {
 			{"d", "r", "", ErrConflict, "run r is idle, not "},
 			{"d", "r", "a\nb", ErrInvalid, "invalid reason"},
 		} {
-			if _, err := do(t.Context(), n.store, c.tenant, c.run, c.reason); !errors.Is(err, c.is) || !strings.Contains(err.Error(), c.want) {
+			_, err := do(t.Context(), n.store, c.tenant, c.run, c.reason)
+			if !errors.Is(err, c.is) || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("%s %+v: %v", name, c, err)
 			}
 		}

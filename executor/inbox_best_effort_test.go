@@ -115,7 +115,8 @@ func TestNewInputsQueueBehindAPausedInput(t *testing.T) {
 	t.Parallel()
 	o := routed("b=n2")
 	o.MaxAttempts = 1
-	n := newNode(t, map[string]agent.Agent{"b": agent.Func(func(context.Context, agent.Step) (agent.Effects, error) { return agent.Effects{}, errors.New("no") })}, o)
+	failing := func(context.Context, agent.Step) (agent.Effects, error) { return agent.Effects{}, errors.New("no") }
+	n := newNode(t, map[string]agent.Agent{"b": agent.Func(failing)}, o)
 	n.send("b", "r", "first", "{}")
 	n.settle()
 	n.mustBe("r", "paused", "null")

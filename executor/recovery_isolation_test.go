@@ -102,7 +102,8 @@ func TestIsolatedRetriesRunFirst(t *testing.T) {
 		testkit.Eventually(t, "the first isolated retry", func() bool { started, _ := g.seen(); return len(started) == 1 })
 		n.send("a", "later", "1", "{}")
 		n.Wake()
-		if got := n.value("SELECT group_concat(status || COALESCE(claim_alone, ''), ' ') FROM (SELECT * FROM run WHERE name LIKE 'r%' ORDER BY name)"); got != "running running1 running" {
+		if got := n.value(`SELECT group_concat(status || COALESCE(claim_alone, ''), ' ')
+			FROM (SELECT * FROM run WHERE name LIKE 'r%' ORDER BY name)`); got != "running running1 running" {
 			t.Errorf("during the first isolated retry: got runs %s, want only r1 claimed, and alone", got)
 		}
 		if err := testutil.CollectAndCompare(n.Executor, strings.NewReader(`# HELP postrider_runs Runs by status.
@@ -173,12 +174,16 @@ func TestSlowRetryEndsIsolation(t *testing.T) {
 		n := crashedNode(t, g, Options{Alone: 30 * time.Millisecond, Poll: 5 * time.Millisecond}, "r0", "r1", "r2")
 		n.send("a", "fresh", "1", "{}")
 		n.start(t)
-		testkit.Eventually(t, "the other runs are idle", func() bool { return n.value("SELECT count(*) FROM run WHERE status = 'idle'") == "3" })
+		testkit.Eventually(t, "the other runs are idle", func() bool {
+			return n.value("SELECT count(*) FROM run WHERE status = 'idle'") == "3"
+		})
 		if got := n.stepStatus("r0"); got != "running, 0" {
 			t.Errorf("slow isolated retry: got status and attempts %s, want running, 0", got)
 		}
 		release()
-		testkit.Eventually(t, "the slow run finishes its steps", func() bool { return n.show("r0").Step == 2 && n.show("r0").Status == "idle" })
+		testkit.Eventually(t, "the slow run finishes its steps", func() bool {
+			return n.show("r0").Step == 2 && n.show("r0").Status == "idle"
+		})
 	})
 }
 
@@ -237,7 +242,10 @@ func TestRunChangedDuringIsolationIsNotStuck(t *testing.T) {
 				release := g.hold(isolatedRun)
 				n := crashedNode(t, g, Options{Poll: 5 * time.Millisecond}, "r0", "r1", "r2")
 				n.start(t)
-				testkit.Eventually(t, "an isolated retry of "+isolatedRun, func() bool { started, _ := g.seen(); return slices.Contains(started, isolatedRun) })
+				testkit.Eventually(t, "an isolated retry of "+isolatedRun, func() bool {
+					started, _ := g.seen()
+					return slices.Contains(started, isolatedRun)
+				})
 				c.act(n, n.openSecondStore(t))
 				release()
 				testkit.Eventually(t, "all runs are idle or paused", func() bool {
@@ -267,7 +275,9 @@ func TestUnhostedRunDoesNotBlockIsolation(t *testing.T) {
 	stop()
 	n.restart(t, map[string]agent.Agent{"gone": agent.Func(scripted)}, noBackoff)
 	n.start(t)
-	testkit.Eventually(t, "the runs that were unhosted take their steps", func() bool { return n.show("g").Step == 1 && n.show("h").Step == 1 })
+	testkit.Eventually(t, "the runs that were unhosted take their steps", func() bool {
+		return n.show("g").Step == 1 && n.show("h").Step == 1
+	})
 }
 
 // The old process finishes a step while its run awaits an isolated retry. Neither its commit nor its failure is stored.

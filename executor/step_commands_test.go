@@ -35,7 +35,8 @@ func TestLocalCommandsBecomeInputsInTheSameCommit(t *testing.T) {
 	n.mustBe("over", "done", "1")
 	n.mustBe("others", "idle", "1")
 	rows := n.value(`SELECT group_concat(run_name || ': ' || reason, '; ' ORDER BY id) FROM inbox WHERE outcome = 'dead'`)
-	want := `new: conflict: input ID "pr:n1/d/r/k" of run new was used for other content; over: conflict: run over is done and accepts no input; ` +
+	want := `new: conflict: input ID "pr:n1/d/r/k" of run new was used for other content; ` +
+		`over: conflict: run over is done and accepts no input; ` +
 		`others: conflict: run others belongs to agent b, not a`
 	if rows != want {
 		t.Errorf("dead letters\n%s\nwant\n%s", rows, want)
@@ -46,7 +47,8 @@ func TestTimerFiresWhenDueUnlessCancelled(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, singleAgent(scripted), noBackoff)
-		n.send("a", "r", "x", `{"commands": [{"type": "t", "in": "1h", "id": "late", "data": {"state": "late"}}, {"type": "t", "at": "2100-01-01T00:00:00Z", "id": "later", "data": {"state": "later"}},
+		n.send("a", "r", "x", `{"commands": [{"type": "t", "in": "1h", "id": "late", "data": {"state": "late"}},
+			{"type": "t", "at": "2100-01-01T00:00:00Z", "id": "later", "data": {"state": "later"}},
 		{"type": "t", "at": "1991-01-01T00:00:00Z", "data": {"state": "past"}}]}`)
 		n.settle()
 		n.mustBe("r", "waiting", `"past"`)
@@ -111,7 +113,7 @@ func TestCancelledCommandFreesItsRun(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			o := Options{BackoffMin: time.Hour, BackoffMax: time.Hour, MaxAttempts: 3}
-			n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
+			receiver := func(ctx context.Context, s agent.Step) (agent.Effects, error) {
 				if s.Input.Type == "poison" {
 					return agent.Effects{}, fmt.Errorf("no")
 				}
@@ -119,7 +121,8 @@ func TestCancelledCommandFreesItsRun(t *testing.T) {
 					t.Errorf("the next input got attempt %d, last error %q; want 1 and no error", s.Attempt, s.LastError)
 				}
 				return scripted(ctx, s)
-			})}, o)
+			}
+			n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(receiver)}, o)
 			n.send("a", "from", "x", `{"commands": [{"agent": "b", "run": "to", "type": "poison", "id": "p", "data": {}}]}`)
 			id, err := runByName(n, "from")
 			if err != nil {
@@ -149,20 +152,23 @@ func TestCancelledCommandFreesItsRun(t *testing.T) {
 func TestStepOfACancelledInputIsFencedAndItsRunContinues(t *testing.T) {
 	t.Parallel()
 	entered, release := make(chan struct{}, 1), make(chan struct{})
-	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
+	receiver := func(ctx context.Context, s agent.Step) (agent.Effects, error) {
 		if s.Input.Type == "slow" {
 			entered <- struct{}{}
 			<-release
 		}
 		return scripted(ctx, s)
-	})}, noBackoff)
+	}
+	n := newNode(t, map[string]agent.Agent{"a": agent.Func(scripted), "b": agent.Func(receiver)}, noBackoff)
 	n.start(t)
 	n.send("a", "from", "x", `{"commands": [{"agent": "b", "run": "to", "type": "slow", "id": "p", "data": {"state": "late"}}]}`)
 	n.Wake()
 	testkit.Receive(t, "the step starts", entered)
 	n.send("a", "from", "y", `{"cancel": ["p"]}`)
 	n.Wake()
-	testkit.Eventually(t, "the command is cancelled", func() bool { return n.value("SELECT count(*) FROM inbox WHERE cancelled_branch IS NOT NULL") == "1" })
+	testkit.Eventually(t, "the command is cancelled", func() bool {
+		return n.value("SELECT count(*) FROM inbox WHERE cancelled_branch IS NOT NULL") == "1"
+	})
 	n.send("b", "to", "z", `{"state": "next"}`)
 	close(release)
 	testkit.Eventually(t, "the next input is consumed", func() bool { return n.show("to").Status == "idle" && n.show("to").Step == 1 })

@@ -44,7 +44,10 @@ func TestNodeContinuesFromASchema1Database(t *testing.T) {
 		d.want(t, "pending 1 0s", "hand 1 0s")
 		n.mustBe("pending", "idle", `{"kept": 12345678901234567890}`)
 		for id, dup := range map[string]bool{"3": true, "4": false} {
-			data := map[string]string{"3": `{"commands":[{"agent":"billing@hq","run":"inv-7","type":"charge","id":"c-1","data":{"sum":0.10}}]}`, "4": `{"state": 5}`}[id]
+			data := map[string]string{
+				"3": `{"commands":[{"agent":"billing@hq","run":"inv-7","type":"charge","id":"c-1","data":{"sum":0.10}}]}`,
+				"4": `{"state": 5}`,
+			}[id]
 			if out, err := n.trySend("a", "plain", id, data); err != nil || out.Duplicate != dup {
 				t.Errorf("input %s sent again: %+v, %v", id, out, err)
 			}
@@ -57,8 +60,10 @@ func TestNodeContinuesFromASchema1Database(t *testing.T) {
 		advanceTime(2 * time.Minute)
 		d.want(t, "pending 1 0s", "hand 1 0s", "plain 4 1m0s", "timers pr:n1/d/timers/soon 58m0s", "busy 1 58m0s")
 		advanceTime(time.Hour)
-		if got := n.value("SELECT group_concat(run_name || ' ' || input_id || ' ' || reason, ', ') FROM inbox WHERE outcome = 'dead' AND ended_us > ?", int64(last)); got != "timers pr:n1/d/timers/brief expired before its step" {
-			t.Errorf("dead letters: %s", got)
+		dead := n.value(`SELECT group_concat(run_name || ' ' || input_id || ' ' || reason, ', ')
+			FROM inbox WHERE outcome = 'dead' AND ended_us > ?`, int64(last))
+		if dead != "timers pr:n1/d/timers/brief expired before its step" {
+			t.Errorf("dead letters: %s", dead)
 		}
 		if got := n.show("paused"); got.Status != "paused" || got.Pending != 1 {
 			t.Errorf("the paused run is %s with %d inputs", got.Status, got.Pending)
@@ -89,7 +94,8 @@ func createSchema1Database(t *testing.T, path string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, text := range []string{"PRAGMA auto_vacuum = INCREMENTAL", "PRAGMA journal_mode = WAL", read("node-1.sql"), read("node-1-rows.sql"),
+	for _, text := range []string{"PRAGMA auto_vacuum = INCREMENTAL", "PRAGMA journal_mode = WAL",
+		read("node-1.sql"), read("node-1-rows.sql"),
 		"PRAGMA application_id = 0x50535452", "PRAGMA user_version = 1"} {
 		if _, err := db.ExecContext(t.Context(), text); err != nil {
 			t.Fatal(err)

@@ -32,7 +32,8 @@
 //	relay.go              the options, New and Notify
 //	supervisor.go         Run: the lock, restarts and backoff
 //	session.go            one connection and its goroutines
-//	publish.go            reads the outbox and publishes within the window
+//	publish_read.go       reads and encodes the pending records
+//	publish.go            publishes them within the window
 //	publish_ack.go        waits for PUBACKs
 //	publish_ack_batch.go  commits the shipped marks
 //

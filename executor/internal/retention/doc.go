@@ -8,6 +8,6 @@
 //     and bytes.
 //
 // cleaner.go runs the stages of a pass. watermarks.go measures age. records.go, steps.go, inputs.go (with calls) and
-// runs.go (with tombstones) find the expired rows, and sweep.go deletes the queued ones. heads.go keeps the heads of
-// expired runs for the folds that have not confirmed them.
+// runs.go (with tombstones) find the expired rows, and sweep.go deletes the queued ones. abandoned.go shortens the
+// branches that rewinds have left. heads.go keeps the heads of expired runs for the folds that have not confirmed them.
 package retention

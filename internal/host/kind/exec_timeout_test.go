@@ -164,7 +164,8 @@ func TestCancelledStepKillsItsProcessAndReportsTheCause(t *testing.T) {
 
 func TestTimeoutErrorMentionsAReplyWithTheWrongID(t *testing.T) {
 	t.Parallel()
-	h := newHost(t, `read l; echo '{"id":"another","state":1}'; echo '{"log":"replied"}'; read l`, ExecOptions{StepTimeout: 20 * time.Millisecond})
+	h := newHost(t, `read l; echo '{"id":"another","state":1}'; echo '{"log":"replied"}'; read l`,
+		ExecOptions{StepTimeout: 20 * time.Millisecond})
 	h.gateOnLog("text=replied", 1)
 	_, err := h.step("x")
 	if err == nil || !strings.Contains(err.Error(), "no reply or heartbeat") || !strings.Contains(err.Error(), "did not match this step") {
