@@ -2,6 +2,7 @@ package outbox
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -111,7 +112,8 @@ func TestDeadRecordIsReplaced(t *testing.T) {
 	// Drain the records again, as after Reship. The same mark appears at the same LSN.
 	b.exec("UPDATE branch SET shipped = 1")
 	mark := b.drainAll(new(Cursor), 10)[0]
-	dead, err := record.ParseDead(mark.Data)
+	var dead record.Dead
+	err = json.Unmarshal(mark.Data, &dead)
 	if err != nil || !mark.IsMark() || mark.LSN != 2 || mark.PrevLSN != 1 || dead.Type != "e" || dead.Attempts != 2 || dead.LastError != "it closes" {
 		t.Errorf("mark %+v with %+v, %v", mark, dead, err)
 	}

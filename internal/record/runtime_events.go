@@ -115,15 +115,6 @@ func (d *Dead) AppendData(dst []byte) []byte {
 	return append(rawjson.AppendField(dst, `,"last_error":`, Truncate(d.LastError, maxMarkText)), '}')
 }
 
-// ParseDead parses the data of a mark. It ignores unknown fields.
-func ParseDead(data []byte) (Dead, error) {
-	var d Dead
-	if err := json.Unmarshal(data, &d); err != nil {
-		return Dead{}, fmt.Errorf("parse record.dead: %w", err)
-	}
-	return d, nil
-}
-
 // Mark returns the mark for event r. The mark has the same key, LSN, position in the lineage and times. Of the agent's
 // content it keeps only the type, which Mark stores in d.Type.
 func (r *Record) Mark(d Dead) Record {
