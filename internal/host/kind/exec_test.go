@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"log/slog"
 	"regexp"
 	"strconv"
 	"strings"
@@ -16,6 +17,7 @@ import (
 
 	"postrider/agent"
 	"postrider/internal/host/subprocess"
+	"postrider/internal/test/testkit"
 )
 
 func TestCounterCountsAcrossStepsInOneProcess(t *testing.T) {
@@ -200,7 +202,9 @@ func TestExitBeforeReplyReportsStatusAndStderr(t *testing.T) {
 
 func TestAStaleReplyIsDroppedAndLogged(t *testing.T) {
 	t.Parallel()
-	h := newHost(t, odd("stale"), ExecOptions{})
+	var log testkit.Log
+	debug := slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	h := newHost(t, odd("stale"), ExecOptions{Logger: debug})
 	first := h.pid("x")
 	if second := h.pid("y"); second != first {
 		t.Error("the process was replaced")
@@ -208,7 +212,7 @@ func TestAStaleReplyIsDroppedAndLogged(t *testing.T) {
 	if err := h.Close(t.Context()); err != nil { // ensures that all output has been read
 		t.Fatal(err)
 	}
-	if n := h.log.Count("stale reply dropped"); n != 6 {
+	if n := log.Count("stale reply dropped"); n != 6 {
 		t.Errorf("%d stale replies, want 3 per step", n)
 	}
 }

@@ -91,7 +91,7 @@ func newHost(t *testing.T, command string, o ExecOptions) *host {
 	for _, timeout := range []*time.Duration{&o.StepTimeout, &o.CloseGrace, &o.KillGrace} {
 		*timeout = cmp.Or(*timeout, 2*testkit.Timeout) // only the timeout under test may expire
 	}
-	o.Logger = h.log.Logger()
+	o.Logger = cmp.Or(o.Logger, h.log.Logger())
 	h.Exec = NewExec("a", command, o)
 	t.Cleanup(func() { _ = h.Close(t.Context()) }) // the context is cancelled by then, which skips the grace periods
 	return h
