@@ -38,7 +38,7 @@ export class Execution {
   /** @type {string | undefined} Why new operations throw Cancelled. */
   stopped;
   compensating = false;
-  /** @type {{ name: string, perform: () => Operation }[]} */
+  /** @type {{ name: string, perform: () => Operation | undefined }[]} A command or a message has no operation. */
   compensations = [];
 
   /** @type {{ name: string, operation: Operation }[]} What the end of the workflow waits for. */

@@ -95,7 +95,8 @@ export class SimNode {
   /** @param {string} agent */
   checkAgent(agent) {
     if (!this.program.agents.has(agent.split("@")[0])) {
-      throw new Error(`the app has no agent ${agent}; give Sim its app too, or a fake`);
+      const known = [...this.program.agents.keys()].join(", ") || "none";
+      throw new Error(`the app has no agent ${agent}; it has ${known}; give Sim any other app too, or a fake`);
     }
   }
 

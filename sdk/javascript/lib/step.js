@@ -288,8 +288,9 @@ class Step {
 
     execution.compensating = true;
     for (const { name, perform } of [...execution.compensations].reverse()) {
-      while (!(await succeeds(perform())))
+      for (let call = perform(); call !== undefined && !(await succeeds(call)); call = perform()) {
         await execution.start({ kind: "resume", name, compensation: true }).operation;
+      }
     }
     this.#fail(error);
   }

@@ -121,7 +121,8 @@ export class Tool {
   bind(args) {
     if (args.length > this.parameters.length) {
       const advice = "options go into ctx.with(options).call(...)";
-      throw new TypeError(`${this.name} takes ${this.parameters.length} arguments, but got ${args.length}; ${advice}`);
+      const expected = `${this.parameters.length} argument${this.parameters.length === 1 ? "" : "s"}`;
+      throw new TypeError(`${this.name} takes ${expected}, but got ${args.length}; ${advice}`);
     }
     return Object.fromEntries(args.map((value, i) => [this.parameters[i].name, value]));
   }
@@ -225,6 +226,11 @@ export class Tools {
   refuseTool(fn) {
     const tool = this.#byFunction.get(originals.get(fn) ?? fn);
     if (tool !== undefined) throw invokedDirectly(tool.name);
+  }
+
+  /** @param {any} fn */
+  has(fn) {
+    return this.#byFunction.has(originals.get(fn) ?? fn);
   }
 
   /** @param {any} fn */

@@ -75,6 +75,8 @@ export class Workflow extends Effects {
 
   /**
    * Registers a call that is performed if the workflow fails, times out or is cancelled, latest first.
+   *
+   * In place of a tool, it also takes ctx.send or ctx.publish, followed by their arguments.
    * @template {AnyFunction | string} T
    * @param {T} tool
    * @param {CallArguments<T>} args
@@ -300,10 +302,38 @@ export class Workflow extends Effects {
    */
   #undo(options, tool, args) {
     this.#guard(() => {
-      checkOptions("ctx.undo", options, ["retry", "backoff"]);
+      const { retry, backoff } = checkOptions("ctx.undo", options, ["retry", "backoff"]);
+      if (tool === this.send || tool === this.publish) {
+        if (retry || backoff !== undefined) throw new TypeError("retry and backoff apply only to a tool");
+        return this.#undoEffect(/** @type {AnyFunction} */ (tool), args);
+      }
+      if (typeof tool !== "string" && !this.#tools.has(tool)) {
+        throw new TypeError("ctx.undo takes a tool, ctx.send or ctx.publish, followed by its arguments");
+      }
+
       const { name, attempt } = this.#prepare(tool, args, undefined, true);
       this.#execution.compensations.push({ name, perform: this.#withRetries(`undo ${name}`, attempt, options, true) });
     });
+  }
+
+  /**
+   * Checks and copies the arguments of send or publish now, and keeps the effect for later.
+   * @param {AnyFunction} method
+   * @param {unknown[]} positional
+   */
+  #undoEffect(method, positional) {
+    const execution = this.#execution;
+    const act = (/** @type {() => import("./effects.js").Effect} */ build) => {
+      const { field, item, action, args } = build();
+      const name = `${action} ${json.checksum(args)}`;
+      const perform = () => {
+        execution.record(name);
+        execution.reply.add(field, item);
+        return undefined;
+      };
+      execution.compensations.push({ name, perform });
+    };
+    method.apply(new Effects({}, { now: () => execution.journal.entry.now, act }), positional);
   }
 
   /**

@@ -189,3 +189,8 @@ test("pure is a boolean, and only for handlers", () => {
   assert.throws(() => app.workflow("w", { pure: true }, async () => {}), /the workflow w cannot be pure/);
   assert.throws(() => app.workflow("w", async () => {}, { pure: true }), /the workflow w cannot be pure/);
 });
+
+test("an unknown agent names the known ones", async () => {
+  const sim = await start(async () => {});
+  await assert.rejects(sim.send("v", "r2", "start"), /no agent v; it has w;/);
+});

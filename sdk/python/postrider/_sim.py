@@ -233,7 +233,8 @@ class Sim:
 
     def _check_agent(self, agent: str) -> None:
         if agent.partition("@")[0] not in self._app._agents:
-            raise ValueError(f"the app has no agent {agent}; give Sim its app too, or a fake")
+            known = ", ".join(self._app._agents) or "none"
+            raise ValueError(f"the app has no agent {agent}; it has {known}; give Sim any other app too, or a fake")
 
     def _at(self, time: datetime, action: Callable[[], None]) -> None:
         heapq.heappush(self._timers, (time, next(self._ids), action))

@@ -211,7 +211,7 @@ class _Step:
 
         execution.compensating = True
         for name, perform in reversed(self.context._compensations):
-            while not await _succeeds(perform()):
+            while (call := perform()) is not None and not await _succeeds(call):
                 await execution.start("resume", name, compensation=True)[1]
         self._fail(error)
 

@@ -153,8 +153,11 @@ class Tools:
             raise ValueError(f"there are two tools named {tool.name}")
         self.by_name[tool.name] = self._by_function[tool.function] = self._by_function[tool.guarded] = tool
 
+    def has(self, function: Callable[..., Any]) -> bool:
+        return function in self._by_function
+
     def find(self, function: Callable[..., Any]) -> Tool:
-        if function not in self._by_function:
+        if not self.has(function):
             name = getattr(function, "__name__", repr(function))
             raise TypeError(
                 f"{name} is not a tool: declare it with @app.tool, and pass the function without calling it"

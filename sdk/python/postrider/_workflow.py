@@ -27,7 +27,17 @@ _MAX_BACKOFF = 300
 
 class Compensation(NamedTuple):
     name: str
-    perform: Callable[[], Operation[Any]]
+    perform: Callable[[], Operation[Any] | None]  # None for a command or a message, which has no outcome
+
+
+class _Deferred(Effects):
+    """Checks and copies the arguments of send or publish now, and keeps the effect for later."""
+
+    def __init__(self) -> None:
+        pass
+
+    def _act(self, field: str, item: Object, action: str | None = None, arguments: Any = None) -> None:
+        self.field, self.item, self.operation = field, item, f"{action} {_json.checksum(arguments)}"
 
 
 def _halts_on_misuse(method: F) -> F:
@@ -94,7 +104,19 @@ class Workflow(Effects):
     def undo(
         self, tool: Callable[..., Any] | str, /, *args: Any, retry: int = 0, backoff: Duration = "1s", **kwargs: Any
     ) -> None:
-        """Registers a call that is performed if the workflow fails, times out or is cancelled, latest first."""
+        """Registers a call that is performed if the workflow fails, times out or is cancelled, latest first.
+
+        In place of a tool, it also takes ctx.send or ctx.publish, followed by their arguments.
+        """
+        if tool in (self.send, self.publish):
+            if retry or backoff != "1s":
+                raise TypeError("retry and backoff apply only to a tool")
+            effect = _Deferred()
+            getattr(effect, cast(Any, tool).__name__)(*args, **kwargs)
+            return self._undo_effect(effect)
+        if not isinstance(tool, str) and not self._tools.has(tool):
+            raise TypeError("ctx.undo takes a tool, ctx.send or ctx.publish, followed by its arguments")
+
         request = self._tools.request(tool, args, kwargs, retry=retry, backoff=backoff != "1s")
         attempt = self._attempt(request, None, compensation=True)
         perform = functools.partial(self._with_retries, f"undo {request.name}", attempt, retry, backoff, True)
@@ -241,6 +263,14 @@ class Workflow(Effects):
             self._execution.refuse_forgotten_wait()
             self._execution.record(f"{action} {_json.checksum(arguments)}")
         self._reply.add(field, item)
+
+    def _undo_effect(self, effect: _Deferred) -> None:
+        def perform() -> None:
+            self._execution.record(effect.operation)
+            self._reply.add(effect.field, effect.item)
+
+        self._execution.refuse_in_run()
+        self._compensations.append(Compensation(effect.operation, perform))
 
     def _attempt(self, request: Request, timeout: Duration | None, compensation: bool) -> Callable[[], Operation[Any]]:
         """Returns a function that starts the call. The arguments are copied now, because the workflow may change them."""

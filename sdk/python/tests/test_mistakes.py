@@ -45,6 +45,9 @@ def test_wrong_arguments_are_a_bug_and_not_a_failure(app):
         "takes 2 arguments": lambda ctx: ctx.call(charge, 1, 2, 3),
         "timeout= is ambiguous": lambda ctx: ctx.call(charge, 1, timeout=5),
         "print is not a tool": lambda ctx: ctx.call(print),
+        "undo takes a tool, ctx.send or ctx.publish": lambda ctx: ctx.undo(lambda: None),
+        "cannot publish to a/#": lambda ctx: ctx.undo(ctx.publish, "a/#", 1),
+        "retry and backoff apply only to a tool": lambda ctx: ctx.undo(ctx.publish, "a/b", 1, retry=1),
         "is an await missing": lambda ctx: ctx.call(charge, ctx.call(charge, 1)),
         "is not its result": lambda ctx: not ctx.receive("x"),
         "not its result": lambda ctx: f"{ctx.call(charge, 1)}",
@@ -62,7 +65,8 @@ def test_wrong_arguments_are_a_bug_and_not_a_failure(app):
 
     sim = Sim(app)
     for i, problem in enumerate(mistakes):
-        with pytest.raises(Paused, match=problem):
+        # The traceback's indented source lines contain the text too, as the key of the mistake.
+        with pytest.raises(Paused, match=rf"(?m)^(?! ).*{problem}"):
             sim.send("flow", f"r{i}", "start", problem)
     assert sim.calls == []
 
@@ -181,3 +185,11 @@ def test_pure_is_a_bool_and_only_for_handlers(app):
         app.agent(pure="no")
     with pytest.raises(TypeError, match="a workflow cannot be pure"):
         app.workflow(pure=True)
+
+
+def test_unknown_agent_names_the_known_ones():
+    async def flow(ctx):
+        pass
+
+    with pytest.raises(ValueError, match="no agent flwo; it has flow;"):
+        Sim(app_of(flow)).send("flwo", "r", "start")

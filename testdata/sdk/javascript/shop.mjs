@@ -129,6 +129,19 @@ export function build(version, log) {
     }
   });
 
+  app.workflow("rent", Order, async (ctx, o) => {
+    ctx.undo(ctx.send, "credit", o.customer, "return", o.cents);
+    await ctx.ask("credit", o.customer, "check", o.cents, { timeout: "1h" });
+    await ctx.call(reserve, o);
+    ctx.undo(release, o);
+    const lock = { state: "open" };
+    ctx.publish("locker/set", lock);
+    lock.state = "closed";
+    ctx.undo(ctx.publish, "locker/set", lock, { expiresIn: "1h" });
+    lock.state = "changed too late";
+    if (!(await ctx.receive("decision"))) throw new Failure("refused");
+  });
+
   app.workflow("impatient", async (ctx) => {
     try {
       await ctx.receive("decision", { timeout: "100ms" });
@@ -192,11 +205,16 @@ export function build(version, log) {
     return [value, copy];
   });
 
-  app.agent("credit", { state: { used: 0 }, pure: true }).on("check", integer, (state, ctx, cents) => {
-    state.used += cents;
-    if (cents < 0) throw new Failure("negative amount");
-    return state.used <= 5000;
-  });
+  app
+    .agent("credit", { state: { used: 0 }, pure: true })
+    .on("check", integer, (state, ctx, cents) => {
+      state.used += cents;
+      if (cents < 0) throw new Failure("negative amount");
+      return state.used <= 5000;
+    })
+    .on("return", integer, (state, ctx, cents) => {
+      state.used -= cents;
+    });
 
   app
     .agent("light", { state: { visits: 0, rooms: /** @type {string[]} */ ([]) }, pure: true })

@@ -115,6 +115,20 @@ def build(version: int, log: Log) -> App:
             ctx.publish("valve/set", "closed")
 
     @app.workflow
+    async def rent(ctx: Workflow, o: Order) -> None:
+        ctx.undo(ctx.send, "credit", o.customer, "return", o.cents)
+        await ctx.ask("credit", o.customer, "check", o.cents, timeout="1h")
+        await ctx.call(reserve, o)
+        ctx.undo(release, o)
+        lock = {"state": "open"}
+        ctx.publish("locker/set", lock)
+        lock["state"] = "closed"
+        ctx.undo(ctx.publish, "locker/set", lock, expires_in="1h")
+        lock["state"] = "changed too late"
+        if not await ctx.receive("decision"):
+            raise Failure("refused")
+
+    @app.workflow
     async def impatient(ctx: Workflow) -> str:
         try:
             await ctx.receive("decision", timeout="100ms")
@@ -186,6 +200,10 @@ def build(version: int, log: Log) -> App:
             if cents < 0:
                 raise Failure("negative amount")
             return self.used <= 5000
+
+        @on("return")
+        def give_back(self, ctx: Context, cents: int) -> None:
+            self.used -= cents
 
     @app.agent(pure=True)
     class Light:

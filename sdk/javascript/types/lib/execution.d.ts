@@ -27,10 +27,10 @@ export class Execution {
     /** @type {string | undefined} Why new operations throw Cancelled. */
     stopped: string | undefined;
     compensating: boolean;
-    /** @type {{ name: string, perform: () => Operation }[]} */
+    /** @type {{ name: string, perform: () => Operation | undefined }[]} A command or a message has no operation. */
     compensations: {
         name: string;
-        perform: () => Operation;
+        perform: () => Operation | undefined;
     }[];
     journal: import("./journal.js").Journal;
     reply: import("./effects.js").Reply;

@@ -106,6 +106,8 @@ export class Tools {
     /** @param {AnyFunction} fn */
     refuseTool(fn: AnyFunction): void;
     /** @param {any} fn */
+    has(fn: any): boolean;
+    /** @param {any} fn */
     find(fn: any): Tool;
     /**
      * Interprets the arguments of ctx.call.

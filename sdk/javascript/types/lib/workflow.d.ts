@@ -40,6 +40,8 @@ export class Workflow extends Effects {
     call<T extends AnyFunction | string>(tool: T, ...args: CallArguments<T>): Promise<CallResult<T>>;
     /**
      * Registers a call that is performed if the workflow fails, times out or is cancelled, latest first.
+     *
+     * In place of a tool, it also takes ctx.send or ctx.publish, followed by their arguments.
      * @template {AnyFunction | string} T
      * @param {T} tool
      * @param {CallArguments<T>} args
