@@ -1,10 +1,12 @@
 package cli
 
 import (
+	"errors"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"postrider/internal/cli/cmdkit"
 	"postrider/internal/record"
@@ -24,12 +26,45 @@ func (a *app) noArgs(c *cobra.Command, args []string) error {
 		return cmdkit.Usagef("%s: unexpected argument %q", commandName(c), args[0])
 	}
 	err := cmdkit.Usagef("%s has no command %q", c.CommandPath(), args[0])
+	if nested := nestedCommands(c, args[0]); len(nested) > 0 {
+		return cmdkit.WithHint(err, "did you mean %s?", strings.Join(nested, " or "))
+	}
 	c.SuggestionsMinimumDistance = 2
 	// After "--", even a valid command name is an argument. Do not suggest the word that the user has just typed.
 	if suggestions := c.SuggestionsFor(args[0]); len(suggestions) > 0 && suggestions[0] != args[0] {
 		return cmdkit.WithHint(err, "did you mean %s?", strings.Join(suggestions, " or "))
 	}
 	return cmdkit.WithHint(err, "run %s --help to list the commands", c.CommandPath())
+}
+
+// nestedCommands returns the commands with this name in the groups of c, such as "runs cancel" for "cancel".
+func nestedCommands(c *cobra.Command, name string) (paths []string) {
+	for _, group := range c.Commands() {
+		for _, sub := range group.Commands() {
+			if sub.Name() == name {
+				paths = append(paths, commandName(sub))
+			}
+		}
+	}
+	return paths
+}
+
+// similarFlags returns up to three flags of c that the unknown flag in err may be a misspelling or the start of.
+func similarFlags(c *cobra.Command, err error) []string {
+	unknown, ok := errors.AsType[*pflag.NotExistError](err)
+	if !ok || len(unknown.GetSpecifiedName()) < 3 { // a shorter name resembles too many
+		return nil
+	}
+
+	name := unknown.GetSpecifiedName()
+	candidates := &cobra.Command{SuggestionsMinimumDistance: min(2, len(name)/3)}
+	c.Flags().VisitAll(func(f *pflag.Flag) {
+		candidates.AddCommand(&cobra.Command{Use: "--" + f.Name, Run: func(*cobra.Command, []string) {}})
+	})
+	if similar := candidates.SuggestionsFor("--" + name); len(similar) <= 3 {
+		return similar
+	}
+	return nil
 }
 
 // rejectFlags rejects global flags that do not apply to a command. The same settings in the environment are ignored, because

@@ -105,9 +105,9 @@ whenever the broker is reachable. On the consuming side, a fold counts every eve
 Every flag can also be set with an environment variable: POSTRIDER_ followed by the flag name in upper case, with _ in
 place of - (POSTRIDER_LOG_LEVEL for --log-level). For a flag that may be repeated, put one value on each line, or
 separate them with \n. Quotes around a value are removed. The command line takes precedence over the environment. The
-exceptions are --all and --agent of runs resume, --all and --skip of replay, the flags that select the output of calls
-ls and the fold's listings, the flags of decisions about calls, and the flags that discard work: --ignore, --max-age,
---latest, --drop-older, --pending, and --force of runs cancel.
+exceptions are --all and --agent of runs resume, --all, --skip and --allow-changes of replay, the flags that select the
+output of runs ls, calls ls and the fold's listings, the flags of decisions about calls, and the flags that discard
+work: --ignore, --max-age, --latest, --drop-older, --pending, and --force of runs cancel.
 
 A DURATION is written as 90s, 1h30m or 7d, BYTES as 4096, 500MB or 256MiB, and a TIME as 2030-01-01T06:00:00Z or
 '2030-01-01 07:00:00+01:00'.
@@ -141,6 +141,9 @@ Exit codes:
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		if bad, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
 			err = fmt.Errorf("--%s: %w", bad.GetFlag().Name, valueError(bad))
+		}
+		if similar := similarFlags(c, err); len(similar) > 0 {
+			return cmdkit.WithHint(&cmdkit.UsageError{Err: err}, "did you mean %s?", strings.Join(similar, " or "))
 		}
 		return cmdkit.WithHint(&cmdkit.UsageError{Err: err}, "run %s --help to list the flags", c.CommandPath())
 	})
@@ -190,7 +193,7 @@ func (a *app) withNodeFor(c *cobra.Command, limit time.Duration, readOnly bool, 
 // ignoreEnvironment keeps flags from being set by their environment variables, which may be meant for other commands.
 func (a *app) ignoreEnvironment(next cobra.PositionalArgs, flags ...string) cobra.PositionalArgs {
 	return func(c *cobra.Command, given []string) error {
-		a.ignoredFlags = flags
+		a.ignoredFlags = slices.Concat(a.ignoredFlags, flags)
 		return next(c, given)
 	}
 }

@@ -53,13 +53,15 @@ must accept connections, and an MCP server must start and list its tools.
 
 With --subscribe or --schedule, also check that they do not give the same run names to different agents.
 
+The other flags of serve are accepted too, so you can replace serve with doctor in a node's command line. Only their
+values are validated, and they are not read from the environment.
+
 Each check reports ok, warn, fail, or skip if it could not check anything. The exit code is 1 if any check failed and 0
 otherwise. The command does not change or create a database. The node may be running or stopped; postrider
 health checks that it is running.`,
 		Example: "  postrider doctor\n" +
 			"  postrider doctor --broker tcp://broker:1883 --agent counter=exec:'python3 counter.py'\n" +
 			"  postrider doctor --db /var/lib/postrider/line-1.db -o json",
-		Args: a.rejectFlags(a.noArgs, "tenant"),
 	}
 
 	f := c.Flags()
@@ -77,6 +79,8 @@ health checks that it is running.`,
 	legacyTopicsFlag(f, &d.Topics.NoLegacy)
 	var served serveFlags
 	runSourceFlags(f, &served)
+	rest, names := acceptServeFlags(f)
+	c.Args = a.rejectFlags(a.ignoreEnvironment(a.noArgs, names...), "tenant") // a fold has some of these variables too
 
 	c.RunE = func(c *cobra.Command, _ []string) (err error) {
 		if d.Node != "" {
@@ -99,6 +103,9 @@ health checks that it is running.`,
 			}
 		}
 		if err := checkDeviceBrokerFlags(d.DeviceBroker); err != nil {
+			return err
+		}
+		if err := rest.check(f); err != nil {
 			return err
 		}
 

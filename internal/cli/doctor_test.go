@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spf13/pflag"
+
 	"postrider/internal/ops"
 	"postrider/internal/test/mqtttest"
 )
@@ -40,4 +42,14 @@ func TestDoctorEscapesUntrustedText(t *testing.T) {
 			t.Errorf("%s: a database was created: %v", form, err)
 		}
 	}
+}
+
+func TestDoctorAcceptsEveryFlagOfServe(t *testing.T) {
+	_, serve := helpOf(t, "serve")
+	_, doctor := helpOf(t, "doctor")
+	serve.Flags().VisitAll(func(f *pflag.Flag) {
+		if own := doctor.Flags().Lookup(f.Name); own == nil || own.Value.Type() != f.Value.Type() {
+			t.Errorf("doctor does not take --%s as serve does", f.Name)
+		}
+	})
 }

@@ -97,7 +97,11 @@ func TestHelpListsEveryFlagAndSubcommandOnce(t *testing.T) {
 		help, c := helpOf(t, command)
 		_, listedUnder := helpSections(help)
 		var names []string
-		c.Flags().VisitAll(func(f *pflag.Flag) { names = append(names, "--"+f.Name) })
+		c.Flags().VisitAll(func(f *pflag.Flag) {
+			if !f.Hidden {
+				names = append(names, "--"+f.Name)
+			}
+		})
 		for _, sub := range c.Commands() {
 			names = append(names, sub.Name())
 		}

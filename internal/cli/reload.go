@@ -25,7 +25,9 @@ agents, subscriptions and schedules change only with a restart; the command warn
 An agent keeps its old version if its file is invalid, or if its new process exits before it has been idle for a
 second. The process gets no test input, so a later failure is not noticed. The other agents are still reloaded, and the
 exit code is 1. It is 5 if no node is running. The command reaches the node through the database, so it also works
-with --listen off. It waits for at most 45 seconds.`,
+with --listen off. It waits for at most 45 seconds.
+
+A reload does not check that a changed workflow can continue its unfinished runs. Run postrider replay --all first.`,
 		Example: "  postrider reload\n  postrider reload --db /var/lib/postrider/postrider.db --reason 'new tariff'",
 		Args:    a.rejectFlags(a.noArgs, "tenant"),
 	}

@@ -26,6 +26,7 @@ import (
 type replayFlags struct {
 	tenant, run string
 	all         bool
+	allow       bool // only failures of the new code fail the command
 	verbose     bool // log the new code's output too
 	agents      []string
 	headers     endpoint.HeaderRules
@@ -53,16 +54,21 @@ to --agent or --skip.
 
 Equal differences are grouped, and shown with their first place. The output also lists what could not be compared, such
 as pruned steps. The exit code is 1 if a run differs or the new code fails, if Ctrl-C stops the command, or if there
-are runs with steps but none could be checked. To see what the new code prints, add --log-level info.`,
+are runs with steps but none could be checked. To see what the new code prints, add --log-level info.
+
+Steps that older code has recorded keep differing after you have deployed a change. With --allow-changes, added,
+removed and changed values are still shown, but do not fail the command. A rejected journal, a missing agent and a
+failed step still do.`,
 		Example: "  postrider replay run-1 --agent counter=exec:'python3 counter_v2.py'\n" +
 			"  postrider replay --all --app 'python3 shop.py'\n" +
 			"  postrider replay --all --app 'python3 shop.py' --db backup.db -o json",
-		Args:              a.ignoreEnvironment(a.args(0, "RUN"), "all", "skip"),
+		Args:              a.ignoreEnvironment(a.args(0, "RUN"), "all", "skip", "allow-changes"),
 		ValidArgsFunction: a.completeRun(0),
 	}
 
 	f := c.Flags()
 	f.BoolVar(&o.all, "all", false, "check every unfinished run")
+	f.BoolVar(&o.allow, "allow-changes", false, "exit with 0 if the new code works, but gives other states or effects")
 	f.StringArrayVar(&o.agents, "agent", nil, "new code of an agent, as `NAME=KIND:SPEC`; may be repeated")
 	headerFlag(f, "agent")
 	f.StringArrayVar(&o.apps, "app", nil, "`COMMAND` that starts the new code of an app; may be repeated")
@@ -125,9 +131,17 @@ func (a *app) runReplay(ctx context.Context, o replayFlags) error {
 	if printErr := a.printReplay(report, err == nil); err != nil || printErr != nil {
 		return errors.Join(err, printErr)
 	}
+
+	broken := slices.ContainsFunc(report.Differences, func(d *replay.Difference) bool {
+		return d.Kind == replay.Missing || d.Kind == replay.Journal || d.Kind == replay.Failed
+	})
 	switch {
-	case report.Differing > 0:
+	case broken || report.Differing > 0 && !o.allow:
 		err = fmt.Errorf("the new code differs in %d of %s", report.Differing, counted(report.Runs, "run"))
+		if !broken {
+			err = cmdkit.WithHint(err, "no step failed, and no journal was rejected; "+
+				"if you meant these changes, add --allow-changes")
+		}
 	case report.Checked == 0 && len(report.Gaps) > 0:
 		err = errors.New("no run could be checked")
 	}

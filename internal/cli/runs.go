@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -32,50 +34,65 @@ var runColumns = []string{
 const page = 1000
 
 func (a *app) runsLs() *cobra.Command {
-	return &cobra.Command{
+	f := query.RunFilter{Limit: page}
+	c := &cobra.Command{
 		Use:     "ls",
 		Short:   "List runs, sorted by tenant and name",
-		Example: "  postrider runs ls\n  postrider runs ls --tenant '' -o jsonl",
-		Args:    a.noArgs,
-		RunE: func(c *cobra.Command, _ []string) error {
-			return a.withNode(c, true, func(ctx context.Context, store *sqlite.Store) error {
-				out := list{app: a}
-				var tenant, run string
-				for {
-					runs, err := query.Runs(ctx, store, a.tenant, tenant, run, page)
-					if err != nil {
-						return err
-					}
-					var rows [][]string
-					for _, r := range runs {
-						if a.output == "table" {
-							rows = append(rows, []string{r.Tenant, r.Run, r.Agent, r.Status, number(r.Step), number(r.LSN), number(r.Pending),
-								number(r.Dead), ops.Timestamp(r.UpdatedUS), ops.Age(r.OldestDueUS),
-								record.Shorten(query.Cause(r.LastError), 120)})
-							continue
-						}
-						err := out.add(ops.Run(&r))
-						if err != nil {
-							return err
-						}
-					}
-					if a.output == "table" && (len(rows) > 0 || tenant == "") {
-						if err := a.table(runColumns, rows); err != nil {
-							return err
-						}
-					}
-					if len(runs) < page {
-						break
-					}
-					tenant, run = runs[len(runs)-1].Tenant, runs[len(runs)-1].Run
-				}
-				if a.output == "table" {
-					return nil
-				}
-				return out.end()
-			})
-		},
+		Example: "  postrider runs ls\n  postrider runs ls --agent order --status failed\n  postrider runs ls --tenant '' -o jsonl",
+		Args:    a.ignoreEnvironment(a.noArgs, "agent", "status"),
 	}
+	statuses := strings.Join(query.RunStatuses, ", ")
+	c.Flags().StringVar(&f.Agent, "agent", "", "list only the runs of the agent `NAME`")
+	c.Flags().StringVar(&f.Status, "status", "", "list only runs with this `STATUS`: "+statuses)
+	completeFlag(c, "agent", a.completeAgent)
+	completeFlag(c, "status", cobra.FixedCompletions(query.RunStatuses, cobra.ShellCompDirectiveNoFileComp))
+
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		if f.Status != "" && !slices.Contains(query.RunStatuses, f.Status) {
+			return cmdkit.Usagef("--status: %q is not one of %s", f.Status, statuses)
+		}
+		f.Tenant = a.tenant
+		return a.withNode(c, true, func(ctx context.Context, store *sqlite.Store) error { return a.listRuns(ctx, store, f) })
+	}
+	return c
+}
+
+// listRuns prints all runs that match. It starts a new table after about a page of rows, to bound its memory.
+func (a *app) listRuns(ctx context.Context, store *sqlite.Store, f query.RunFilter) error {
+	out := list{app: a}
+	var rows [][]string
+	for more := true; more; {
+		found, err := query.FindRuns(ctx, store, f)
+		if err != nil {
+			return err
+		}
+		more, f.AfterTenant, f.AfterRun = found.More, found.LastTenant, found.LastRun
+
+		if len(rows) >= page && len(found.Runs) > 0 {
+			if err := a.table(runColumns, rows); err != nil {
+				return err
+			}
+			rows = nil
+		}
+		for _, r := range found.Runs {
+			if a.output == "table" {
+				rows = append(rows, runRow(&r))
+			} else if err := out.add(ops.Run(&r)); err != nil {
+				return err
+			}
+		}
+	}
+
+	if a.output == "table" {
+		return a.table(runColumns, rows)
+	}
+	return out.end()
+}
+
+func runRow(r *query.RunInfo) []string {
+	return []string{r.Tenant, r.Run, r.Agent, r.Status, number(r.Step), number(r.LSN), number(r.Pending),
+		number(r.Dead), ops.Timestamp(r.UpdatedUS), ops.Age(r.OldestDueUS),
+		record.Shorten(query.Cause(r.LastError), 120)}
 }
 
 func (a *app) runsShow() *cobra.Command {
@@ -86,7 +103,8 @@ func (a *app) runsShow() *cobra.Command {
 consumed, and a "to" row for each output: a record to publish over MQTT, or an input for a run on this node. The table
 shows at most 20 outputs per step; -o json has them all.
 
-After a failed step, ERROR DETAIL has the agent's traceback, or the last lines of the step's stderr.
+After a failed step, ERROR DETAIL has the agent's traceback, or the last lines of the step's stderr. A workflow also
+shows what it is waiting for, the inputs that it has not read, and its result or failure.
 
 A run with unfinished tool calls also shows the oldest 50 of them; while it waits for them, its status is idle. The run
 of an LLM agent also shows its usage: model turns and tokens on the live lineage.
@@ -116,6 +134,7 @@ the input that directly caused the row's record or input. An external input has 
 				if d.LastError != "" {
 					pairs = append(pairs, "attempts", number(d.Attempts), "last error", record.Shorten(d.LastError, 1000))
 				}
+				pairs = append(pairs, workflowFields(d.State, d.Status == "done" || d.Status == "failed")...)
 				if d.Held {
 					pairs = append(pairs, "held", "yes: an operator has paused it, so no call starts until it is resumed by name")
 				}

@@ -3,6 +3,7 @@ package cli
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"strings"
 
@@ -77,6 +78,10 @@ func projectLanguage(dir, lang string) (starter.Language, error) {
 	language, err := starter.DetectLanguage(dir)
 	if errors.Is(err, starter.ErrUnknownLanguage) {
 		return language, cmdkit.WithHint(&cmdkit.UsageError{Err: err}, "add --lang python or --lang node")
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return language, cmdkit.WithHint(fmt.Errorf("read the project: %w", err),
+			"to start a new project, add --lang python or --lang node")
 	}
 	if err != nil {
 		return language, fmt.Errorf("read the project: %w", err)

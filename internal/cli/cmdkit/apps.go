@@ -3,6 +3,7 @@ package cmdkit
 import (
 	"context"
 	"errors"
+	"regexp"
 	"strings"
 
 	"postrider/internal/host/app"
@@ -12,6 +13,9 @@ import (
 
 // appCloseTimeout fits into ShutdownTimeout after the default --stop-timeout.
 const appCloseTimeout = ShutdownTimeout / 3
+
+// missingSDK matches the errors of Python and Node.js for a program that cannot import the SDK.
+var missingSDK = regexp.MustCompile(`(No module named|Cannot find (module|package)) '([^']*/)?postrider(/index\.js)?'`)
 
 // OpenApps starts the programs of --app, and reads what they declare. The caller must call CloseApps.
 func OpenApps(ctx context.Context, commands []string, o app.Options) (*app.Set, error) {
@@ -24,6 +28,8 @@ func OpenApps(ctx context.Context, commands []string, o app.Options) (*app.Set, 
 		return nil, err
 	case errors.Is(err, tool.ErrNoApp):
 		return nil, WithHint(&UsageError{err}, "an app ends with a call of app.main(); see docs/reference/apps.md")
+	case failedStart && missingSDK.MatchString(err.Error()):
+		return nil, WithHint(err, "the app needs its copy of the SDK beside it; add one with postrider sdk DIR")
 	case failedStart && len(o.Tools.HiddenEnv) > 0:
 		return nil, WithHint(err, "an app's tool process does not get the API keys of llm agents (%s); "+
 			"if the app needs one, give the agent another variable with api_key_env", strings.Join(o.Tools.HiddenEnv, ", "))
