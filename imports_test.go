@@ -103,14 +103,14 @@ var arrows = map[string][]string{
 	"executor/internal/validate": {"agent", "internal/record"},
 	"executor/query": {
 		"executor/internal/calls", "executor/internal/history", "executor/internal/inbox",
-		"executor/internal/validate", "internal/record", "internal/sqlite",
+		"executor/internal/validate", "internal/record", "internal/runsearch", "internal/sqlite",
 	},
 	"executor/runner": {
 		"agent", "executor/internal/calls", "executor/internal/validate", "internal/glob", "internal/record",
 		"internal/sqlite",
 	},
 	"fold": {
-		"internal/mqtt", "internal/record", "internal/record/control", "internal/sqlite",
+		"internal/mqtt", "internal/record", "internal/record/control", "internal/runsearch", "internal/sqlite",
 		"internal/sqlite/idempotency",
 	},
 	"internal/cli": {
@@ -182,6 +182,7 @@ var arrows = map[string][]string{
 	"internal/reload":             {"agent", "internal/sqlite"},
 	"internal/replay":             {"agent", "internal/record", "internal/record/ingress", "internal/sqlite"},
 	"internal/retry":              {},
+	"internal/runsearch":          {"internal/record"},
 	"internal/schedule":           {},
 	"internal/secret":             {},
 	"internal/sqlite":             {},

@@ -263,6 +263,7 @@ func (pl planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd
 	a := inbox.Arrival{
 		Tenant:        c.tenant,
 		Run:           run,
+		OriginalName:  record.OriginalName(run, cmd.Run),
 		Agent:         name,
 		Node:          node,
 		ID:            id,
@@ -300,7 +301,7 @@ func (pl planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd
 	}
 
 	if otherNode && !timer {
-		p.records = append(p.records, inbox.CommandRecord(a, node, stamp.Occurred))
+		p.records = append(p.records, inbox.CommandRecord(a, node, stamp.Occurred, pl.maxRecord))
 	} else {
 		p.local = append(p.local, a)
 	}

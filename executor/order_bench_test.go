@@ -85,7 +85,7 @@ func appendCommands(firstID, n int) sqlite.Unit {
 		records := make([]record.Record, n)
 		for i := range records {
 			a := inbox.Arrival{Agent: "a", Run: "v", ID: fmt.Sprint(firstID + i), Type: "t", Data: []byte("1")}
-			records[i] = inbox.CommandRecord(a, "n2", tx.NowUS)
+			records[i] = inbox.CommandRecord(a, "n2", tx.NowUS, 0)
 		}
 
 		head, err := history.NodeHead(ctx, tx, "d")

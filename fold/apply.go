@@ -222,6 +222,11 @@ func (b *batch) store(ctx context.Context, tx *sqlite.Tx, a *Arrived, opened rec
 	if err := b.updateLineage(ctx, tx, branch, r, opened); err != nil {
 		return err
 	}
+	if r.Type == record.TypeRunStarted {
+		if err := storeOriginalName(ctx, tx, branch.run, record.ReadOriginalName(r.Key.Run, r.Data)); err != nil {
+			return err
+		}
+	}
 	if r.IsMark() {
 		if err := retryLateMark(ctx, tx, branch.id, r.LSN); err != nil {
 			return err

@@ -228,6 +228,10 @@ func (b *batch) applyHole(ctx context.Context, tx *sqlite.Tx, where record.Topic
 		return err
 	}
 
+	if err := storeOriginalName(ctx, tx, run, record.OriginalName(where.Run, h.OriginalName)); err != nil {
+		return err
+	}
+
 	db := h.DB
 	if h.Epoch == 0 { // the node does not know the branch, which is no news if it may belong to another database
 		var foreign bool

@@ -118,10 +118,10 @@ func schema(name string) sqlite.Schema {
 	return sqlite.Schema{
 		Name:    "Postrider fold",
 		AppID:   0x50534644,
-		Version: 9,
+		Version: 10,
 		Text:    schemaText,
 		Upgrades: map[int]sqlite.Fill{
-			1: sqlite.FillClocks, 2: {}, 3: {"meta.doubted": "0"}, 4: {}, 5: {}, 6: {}, 7: {}, 8: {},
+			1: sqlite.FillClocks, 2: {}, 3: {"meta.doubted": "0"}, 4: {}, 5: {}, 6: {}, 7: {}, 8: {}, 9: {},
 		},
 		Backfills:      map[int]string{3: backfillIdentitySQL},
 		Derived:        derivedTables,

@@ -52,10 +52,10 @@ func (t *storedTime) Scan(value any) (err error) {
 // findRun sets s.Node and returns the run's row ID.
 func findRun(ctx context.Context, tx *sql.Tx, s *Shown, node string) (id int64, err error) {
 	rows, err := tx.QueryContext(ctx, `
-		SELECT r.id, n.name
-		FROM run r
-		JOIN node n ON n.id = r.node
-		WHERE r.tenant = ? AND r.name = ? AND (? = '' OR n.name = ?)
+		SELECT u.id, n.name, `+originalNameSQL+`
+		FROM run u
+		JOIN node n ON n.id = u.node
+		WHERE u.tenant = ? AND u.name = ? AND (? = '' OR n.name = ?)
 		ORDER BY n.name
 		LIMIT 100`,
 		s.Tenant, s.Run, node, node)
@@ -66,7 +66,7 @@ func findRun(ctx context.Context, tx *sql.Tx, s *Shown, node string) (id int64, 
 
 	var nodes []string
 	for rows.Next() {
-		if err := rows.Scan(&id, &s.Node); err != nil {
+		if err := rows.Scan(&id, &s.Node, &s.OriginalName); err != nil {
 			return 0, err
 		}
 		nodes = append(nodes, s.Node)
@@ -79,6 +79,7 @@ func findRun(ctx context.Context, tx *sql.Tx, s *Shown, node string) (id int64, 
 	case 0:
 		return 0, ErrNotFound
 	case 1:
+		s.OriginalName = record.OriginalName(s.Run, s.OriginalName)
 		return id, nil
 	}
 	return 0, &AmbiguousError{Tenant: s.Tenant, Run: s.Run, Nodes: nodes}

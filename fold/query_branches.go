@@ -11,6 +11,8 @@ import (
 type Branches struct {
 	Tenant, Node, Run string
 	Branches          []Branch // sorted by (Epoch, Gen, Branch)
+
+	OriginalName string // see Fold.OriginalName
 }
 
 // Branch is one line of a run's history.
@@ -42,6 +44,7 @@ func (b *Branches) AppendJSON(dst []byte) []byte {
 	dst = appendString(append(dst, `{"tenant":`...), b.Tenant)
 	dst = appendString(append(dst, `,"node":`...), b.Node)
 	dst = appendString(append(dst, `,"run":`...), b.Run)
+	dst = appendOriginalName(dst, b.OriginalName)
 
 	dst = append(dst, `,"branches":[`...)
 	for i := range b.Branches {
@@ -91,7 +94,7 @@ func (f *Fold) Branches(ctx context.Context, tenant, run, node string) (*Branche
 			return err
 		}
 
-		all.Node = s.Node
+		all.Node, all.OriginalName = s.Node, s.OriginalName
 		return all.read(ctx, tx, id)
 	})
 	if err != nil {

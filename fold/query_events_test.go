@@ -132,7 +132,7 @@ func TestListingsUseIndexes(t *testing.T) {
 	check(branchEventsSQL, unset(11), "record_key (branch=? AND lsn>? AND lsn<?)")
 	check(branchEventsSQL+" DESC", unset(11), "record_key (branch=? AND lsn>? AND lsn<?)")
 	for filter, want := range map[RunFilter]string{{}: "((tenant,name)>(?,?))", {Tenant: "t"}: "(tenant=? AND name>? AND name<?)", {Node: "n"}: "run_node (node=?)"} {
-		query, args := filter.query(nil, 10)
+		query, args := filter.summaryQuery(filter.pageSQL(), nil, 10)
 		check(query, args, want, "record_key (branch=? AND lsn>? AND lsn<?)")
 	}
 }

@@ -28,44 +28,18 @@ type RunInfo struct {
 	Missing   bool      // the fold knows of events that it has not received
 	Parked    int64     // events that are stored, but not visible until the missing ones arrive
 	Pruned    int64     // events that retention has deleted
+
+	OriginalName string // see Fold.OriginalName
 }
 
 // Runs returns up to limit runs, sorted by tenant and name. Runs of the same name are in the order in which the fold
 // first heard of their nodes. after is nil, or the last run of the previous page, of which only Tenant, Node and Run
 // are needed.
 func (f *Fold) Runs(ctx context.Context, q RunFilter, after *RunInfo, limit int) (list []RunInfo, err error) {
-	query, args := q.query(after, limit)
-	err = f.snapshot(ctx, func(tx *sql.Tx) error {
-		var ids []int64
-		queued := map[int64]bool{}
-		err := sqlite.EachRow(ctx, txQuerier{tx}, "read a page", query, args, func(rows *sql.Rows) error {
-			var b runBranch
-			err := rows.Scan(&b.id, &b.Tenant, &b.Node, &b.Run, &b.queued, &b.hasHead,
-				&b.spansLSNs, &b.Events, (*storedTime)(&b.LastEvent), &b.lastType, &b.Pruned)
-			if len(ids) == 0 || ids[len(ids)-1] != b.id {
-				ids = append(ids, b.id)
-				queued[b.id] = b.queued
-				list = append(list, RunInfo{Tenant: b.Tenant, Node: b.Node, Run: b.Run})
-			}
-
-			list[len(list)-1].add(&b)
-			return err
-		})
-		if err != nil {
-			return err
-		}
-
-		for i, id := range ids {
-			if !queued[id] {
-				continue
-			}
-
-			list[i].Missing, list[i].Parked, err = examineRun(ctx, tx, id)
-			if err != nil {
-				return err
-			}
-		}
-		return nil
+	query, args := q.summaryQuery(q.pageSQL(), after, limit)
+	err = f.snapshot(ctx, func(tx *sql.Tx) (err error) {
+		list, err = readRuns(ctx, tx, query, args)
+		return err
 	})
 	if err != nil {
 		return nil, fmt.Errorf("list runs: %w", err)
@@ -73,7 +47,42 @@ func (f *Fold) Runs(ctx context.Context, q RunFilter, after *RunInfo, limit int)
 	return list, nil
 }
 
-// runBranch is a row of RunFilter.query: a run, with the Events, LastEvent and Pruned of one of its branches.
+// readRuns executes a summaryQuery.
+func readRuns(ctx context.Context, tx *sql.Tx, query string, args []any) (list []RunInfo, err error) {
+	var ids []int64
+	queued := map[int64]bool{}
+	err = sqlite.EachRow(ctx, txQuerier{tx}, "read a page", query, args, func(rows *sql.Rows) error {
+		var b runBranch
+		err := rows.Scan(&b.id, &b.Tenant, &b.Node, &b.Run, &b.OriginalName, &b.queued, &b.hasHead,
+			&b.spansLSNs, &b.Events, (*storedTime)(&b.LastEvent), &b.lastType, &b.Pruned)
+		if len(ids) == 0 || ids[len(ids)-1] != b.id {
+			ids = append(ids, b.id)
+			queued[b.id] = b.queued
+			original := record.OriginalName(b.Run, b.OriginalName)
+			list = append(list, RunInfo{Tenant: b.Tenant, Node: b.Node, Run: b.Run, OriginalName: original})
+		}
+
+		list[len(list)-1].add(&b)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+
+	for i, id := range ids {
+		if !queued[id] {
+			continue
+		}
+
+		list[i].Missing, list[i].Parked, err = examineRun(ctx, tx, id)
+		if err != nil {
+			return nil, err
+		}
+	}
+	return list, nil
+}
+
+// runBranch is a row of a summaryQuery: a run, with the Events, LastEvent and Pruned of one of its branches.
 type runBranch struct {
 	RunInfo
 	id              int64
@@ -85,12 +94,8 @@ type runBranch struct {
 // visibleRecordsSQL selects the records r that a row v of table visible covers.
 const visibleRecordsSQL = "FROM record r WHERE r.branch = v.branch AND r.shown = 1 AND r.lsn > v.lo AND r.lsn <= v.hi"
 
-// query returns one statement for a whole page, because an older file derives all of table visible for each statement.
-func (q *RunFilter) query(after *RunInfo, limit int) (query string, args []any) {
-	if after == nil {
-		after = &RunInfo{}
-	}
-
+// pageSQL selects a page of the rows of table run. It takes pageArgs.
+func (q *RunFilter) pageSQL() string {
 	start := "tenant = ?1 AND name >= max(?3, ?5) AND name < ?3 || char(0x10ffff)"
 	switch {
 	case q.Node != "":
@@ -100,11 +105,32 @@ func (q *RunFilter) query(after *RunInfo, limit int) (query string, args []any) 
 	}
 
 	return `
+		SELECT id, tenant, name, node
+		FROM run
+		WHERE ` + start + `
+			AND substr(name, 1, length(?3)) = ?3
+			AND (+tenant, +name, +node) > (?4, ?5, coalesce((SELECT id FROM node WHERE name = ?6), 0))
+		ORDER BY tenant, name, node
+		LIMIT ?7`
+}
+
+func (q *RunFilter) pageArgs(after *RunInfo, limit int) []any {
+	if after == nil {
+		after = &RunInfo{}
+	}
+	return []any{q.Tenant, q.Node, q.Prefix, after.Tenant, after.Run, after.Node, max(limit, 1)}
+}
+
+// summaryQuery returns a query for the runBranch rows of the runs that a subquery selects. It is one statement for a whole
+// page, because an older file derives all of table visible for each statement.
+func (q *RunFilter) summaryQuery(runs string, after *RunInfo, limit int) (query string, args []any) {
+	return `
 		SELECT
 			u.id,
 			u.tenant,
 			n.name,
 			u.name,
+			` + originalNameSQL + `,
 			EXISTS (SELECT 1 FROM doubt d WHERE d.run = u.id),
 			EXISTS (SELECT 1 FROM head h WHERE h.run = u.id),
 			coalesce(v.hi > v.lo, 0),
@@ -116,23 +142,12 @@ func (q *RunFilter) query(after *RunInfo, limit int) (query string, args []any) 
 				LIMIT 1
 			), ''),
 			(SELECT coalesce(sum(p.events), 0) FROM pruned p WHERE p.branch = b.id)
-		FROM (
-			SELECT id, tenant, name, node
-			FROM run
-			WHERE ` + start + `
-				AND substr(name, 1, length(?3)) = ?3
-				AND (+tenant, +name, +node) > (?4, ?5, coalesce((SELECT id FROM node WHERE name = ?6), 0))
-			ORDER BY tenant, name, node
-			LIMIT ?7
-		) u
+		FROM (` + runs + `) u
 		CROSS JOIN node n ON n.id = u.node
 		LEFT JOIN branch b ON b.run = u.id
 		LEFT JOIN visible v ON v.branch = b.id
 		ORDER BY u.tenant, u.name, u.node, ` + historyOrderSQL,
-		[]any{
-			q.Tenant, q.Node, q.Prefix, after.Tenant, after.Run, after.Node, max(limit, 1),
-			record.TypeBranchOpened, record.TypeNodeRestored, record.CallEventPrefix + "*",
-		}
+		append(q.pageArgs(after, limit), record.TypeBranchOpened, record.TypeNodeRestored, record.CallEventPrefix+"*")
 }
 
 // add accounts for the next branch of the run, in the order of its history.

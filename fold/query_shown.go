@@ -28,6 +28,8 @@ type Shown struct {
 	// are set only if there are several.
 	Histories []History
 	History   int
+
+	OriginalName string // see Fold.OriginalName
 }
 
 // ShownRecord is one event of a lineage.
@@ -55,13 +57,14 @@ func (r *ShownRecord) appendContent(dst []byte) []byte {
 	return append(record.AppendTime(append(dst, `,"time":"`...), r.Time.UnixMicro()), `"}`...)
 }
 
-// AppendJSON appends {"tenant","node","run","branch","lsn","records":[…]} to dst, with "pruned_lsn" if it is not 0, and
-// "history" and "histories" if there are several. Shown does not implement MarshalJSON, because encoding/json would
-// reformat the event data.
+// AppendJSON appends {"tenant","node","run","branch","lsn","records":[…]} to dst, with "pruned_lsn" if it is not 0,
+// "original_name" if there is one, and "history" and "histories" if there are several. Shown does not implement
+// MarshalJSON, because encoding/json would reformat the event data.
 func (s *Shown) AppendJSON(dst []byte) []byte {
 	dst = appendString(append(dst, `{"tenant":`...), s.Tenant)
 	dst = appendString(append(dst, `,"node":`...), s.Node)
 	dst = appendString(append(dst, `,"run":`...), s.Run)
+	dst = appendOriginalName(dst, s.OriginalName)
 	dst = appendString(append(dst, `,"branch":`...), s.Branch)
 	dst = strconv.AppendInt(append(dst, `,"lsn":`...), s.LSN, 10)
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"postrider/internal/record"
 	"postrider/internal/sqlite"
 )
 
@@ -26,6 +27,8 @@ type Wait struct {
 	NodeStatus string // see NodeInfo.Status
 	NodeURL    string // the public URL of the node's console, without a final slash; empty if it has none
 	MaybeStale bool   // the fold lacks a later event of the run, which may have ended the wait
+
+	OriginalName string // see Fold.OriginalName
 }
 
 // WaitFilter selects waits. The zero value selects all, except those of retired nodes.
@@ -84,7 +87,7 @@ const maybeStaleSQL = `EXISTS (
 // waitingSQL takes a WaitFilter, the position to start after, and the limit.
 const waitingSQL = `
 	SELECT
-		w.kind, w.since_us, u.tenant, n.name, u.name, b.ulid, w.lsn, w.call, w.detail,
+		w.kind, w.since_us, u.tenant, n.name, u.name, b.ulid, w.lsn, w.call, w.detail, ` + originalNameSQL + `,
 		` + maybeStaleSQL + `,
 		coalesce((SELECT d.run FROM doubt d WHERE d.run = u.id), 0)
 	FROM ` + openWaitsSQL + `
@@ -110,7 +113,8 @@ func (f *Fold) Waiting(ctx context.Context, q WaitFilter, after *Wait, limit int
 			var w Wait
 			var run int64
 			err := rows.Scan(&w.Kind, (*storedTime)(&w.Since), &w.Tenant, &w.Node, &w.Run, &w.Branch, &w.LSN,
-				&w.Call, &w.Reason, &w.MaybeStale, &run)
+				&w.Call, &w.Reason, &w.OriginalName, &w.MaybeStale, &run)
+			w.OriginalName = record.OriginalName(w.Run, w.OriginalName)
 			if run != 0 {
 				queued[run] = append(queued[run], len(list))
 			}

@@ -119,6 +119,13 @@ CREATE TABLE run (
 CREATE INDEX run_name ON run (name);
 CREATE INDEX run_node ON run (node);
 
+-- The text from which a run's name was derived, such as a device's name. It comes from postrider.run.started, or from the
+-- hole that replaces that event, and stays when retention deletes the event.
+CREATE TABLE original_name (
+  run         INTEGER PRIMARY KEY REFERENCES run (id) ON DELETE CASCADE,
+  name        TEXT    NOT NULL
+) STRICT;
+
 -- The branches of each run. A row is created as soon as any message refers to the branch, even if only as a parent. A branch
 -- can become live only once it is known, because until then its position in the run is undetermined.
 CREATE TABLE branch (
@@ -509,6 +516,11 @@ LEFT JOIN epoch e ON e.node = u.node AND e.db = b.db AND e.epoch = b.epoch
 WHERE r.shown = 0 AND r.mark = 0 AND r.id NOT IN (SELECT record FROM superseded)
   AND (b.epoch = e.latest OR EXISTS (SELECT 1 FROM lineage c WHERE c.branch = r.branch AND r.lsn > c.lo AND r.lsn <= c.hi))
 GROUP BY r.branch, r.lsn;
+
+-- The runs that have an original name. Like events, this view is a stable interface for queries.
+CREATE VIEW original_names AS
+SELECT u.tenant, n.name AS node, u.name AS run, o.name AS original_name
+FROM original_name o JOIN run u ON u.id = o.run JOIN node n ON n.id = u.node;
 
 -- The visible history of all runs. Later versions may add columns, but keep these. Column time is RFC 3339 text in UTC with
 -- microseconds, so it sorts as text. The + keeps SQLite from searching by tenant or node when a condition on time or run is

@@ -123,6 +123,8 @@ var derivedTables = []sqlite.DerivedTable{
 		visible v
 		CROSS JOIN record r ON r.branch = v.branch AND r.shown = 1 AND r.lsn > v.lo AND r.lsn <= v.hi
 		WHERE true`)},
+
+	{Name: "original_name", Since: originalNameVersion, Select: storedOriginalNamesSQL},
 }
 
 // newFeedSQL selects the row of table feed for a new or upgraded database.

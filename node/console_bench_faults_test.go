@@ -46,6 +46,7 @@ func consoleReads() []consoleRead {
 		page("events", "/events"),
 		page("events-of-node", "/events?node=n1"),
 		page("events-of-run", "/events?run=long"),
+		page("fleet-search", "/events?run=nothing"),
 	}
 }
 

@@ -25,6 +25,7 @@ func (o *Options) validateSchedules() error {
 func (o *Options) parseSchedules() (list []executor.Schedule, err error) {
 	for _, given := range o.Schedules {
 		s := executor.Schedule{Agent: given.Agent, Run: record.ResolveRun(given.Run)}
+		s.OriginalName = record.OriginalName(s.Run, given.Run)
 		if s.Spec, err = schedule.Parse(given.Spec); err != nil {
 			return nil, fmt.Errorf("%.80q: %w", given.Spec, err)
 		}

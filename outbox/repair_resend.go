@@ -56,17 +56,18 @@ func (o *Outbox) answer(
 			COALESCE(p.ulid, ''),
 			b.fork_lsn,
 			min(b.shipped, b.exportable),
-			max(b.gone_lsn, b.fork_lsn)
+			max(b.gone_lsn, b.fork_lsn),
+			COALESCE(iif(b.parent IS NULL, r.original_name, NULL), '')
 		FROM branch b
 		JOIN run r ON r.id = b.run
 		LEFT JOIN branch p ON p.id = b.parent
 		WHERE b.ulid = ?1 AND b.tenant = ?2 AND r.name = ?3
 		UNION ALL
-		SELECT 0, gen, epoch, parent, fork_lsn, shipped, shipped
+		SELECT 0, gen, epoch, parent, fork_lsn, shipped, shipped, ''
 		FROM removed_branch
 		WHERE ulid = ?1 AND tenant = ?2 AND run_name = ?3`,
 		g.Branch, tenant, g.Run).
-		Scan(&id, &b.Gen, &b.Epoch, &b.Parent, &b.ForkLSN, &shipped, &gone)
+		Scan(&id, &b.Gen, &b.Epoch, &b.Parent, &b.ForkLSN, &shipped, &gone, &b.OriginalName)
 	if errors.Is(err, sql.ErrNoRows) {
 		return Answer{
 			Hole:     &control.Hole{Branch: g.Branch, Gen: 1, From: g.From, To: g.To, DB: db},

@@ -89,6 +89,7 @@ func readInput(ctx context.Context, tx *sqlite.Tx, tenant string, row int64) (st
 		SELECT
 			i.tenant,
 			i.run_name,
+			COALESCE(i.original_name, ''),
 			i.agent,
 			COALESCE(i.node, ''),
 			i.input_id,
@@ -110,6 +111,7 @@ func readInput(ctx context.Context, tx *sqlite.Tx, tenant string, row int64) (st
 		[]any{tx.SteadyUS, row, tenant},
 		&stored.Tenant,
 		&stored.Run,
+		&stored.OriginalName,
 		&stored.Agent,
 		&stored.Node,
 		&stored.ID,

@@ -59,6 +59,8 @@ type CallInfo struct {
 	Held      bool   // it cannot start, because an operator has paused its run or is cancelling it
 	ExpiresUS int64  // by the wall clock; 0: never
 	Stopped   string // cancelled or expired: it gets no further attempt, unless an operator retries it; "": neither
+
+	OriginalName string // of the run; see the function OriginalName
 }
 
 // Finished reports whether the call's status is final.
@@ -106,7 +108,8 @@ const callColumns = `SELECT
 		c.parallel IS 1,
 		(c.status = 'pending' OR c.status = 'awaiting_approval') AND ` + calls.HeldSQL + `,
 		COALESCE(c.expires_us, 0),
-		COALESCE(c.stopped, ''), `
+		COALESCE(c.stopped, ''),
+		COALESCE(r.original_name, ''), `
 
 const callJoins = " CROSS JOIN run r ON r.id = c.run LEFT JOIN branch b ON b.id = c.branch "
 
@@ -189,7 +192,7 @@ func readCalls(ctx context.Context, store *sqlite.Store, query string, args ...a
 		err := rows.Scan(&c.Row, &c.ID, &c.Tenant, &c.Run, &c.Agent, &c.Branch, &c.Step, &c.CallID, &c.Tool,
 			(*[]byte)(&c.Args), &c.Status, &c.Outcome, &c.Error, &c.Attempts, &c.Approved, &c.Undone, &c.Replayed,
 			&c.WaitsFor, &c.Correlation, &c.CreatedUS, &c.UpdatedUS, &c.Parallel, &c.Held, &c.ExpiresUS, &c.Stopped,
-			(*[]byte)(&c.Result))
+			&c.OriginalName, (*[]byte)(&c.Result))
 		if c.ExpiresUS != 0 {
 			if c.Status == CallUncertain && c.ExpiresUS <= store.SteadyUS() {
 				c.Stopped = cmp.Or(c.Stopped, "expired")

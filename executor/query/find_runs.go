@@ -1,7 +1,6 @@
 package query
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
@@ -10,7 +9,7 @@ import (
 	"strings"
 
 	"postrider/executor/internal/validate"
-	"postrider/internal/record"
+	"postrider/internal/runsearch"
 	"postrider/internal/sqlite"
 )
 
@@ -24,8 +23,8 @@ const maxExaminedRuns = 5000
 type RunFilter struct {
 	Tenant, Agent string
 	Status        string // one of RunStatuses
-	// Search is a literal part of the run's name, in any case. Text that is not a valid name is taken for the name
-	// of a device, or a part of it, and is reduced in the same way as for a run's name.
+	// Search is a literal part of the run's name or original name, in any case. For a run without an original name,
+	// text that is not a valid name is reduced in the same way as for a run's name.
 	Search                string
 	AfterTenant, AfterRun string // LastTenant and LastRun of the previous page
 	Limit                 int
@@ -63,14 +62,6 @@ func FindRuns(ctx context.Context, store *sqlite.Store, f RunFilter) (page RunPa
 	return page, nil
 }
 
-// namePart returns the text that a matching name contains.
-func (f *RunFilter) namePart() string {
-	if record.CheckName(f.Search) == nil {
-		return f.Search
-	}
-	return cmp.Or(record.ReadableName(f.Search), f.Search)
-}
-
 // indexed reports whether the index run_stopped holds all runs that can match.
 func (f *RunFilter) indexed() bool { return f.Status == "paused" || f.Status == "failed" }
 
@@ -88,10 +79,10 @@ func (f *RunFilter) pageSQL() string {
 	return runQuery + `
 		WHERE r.id IN (
 			SELECT id
-			FROM (SELECT r.id, r.tenant, r.name, r.agent, ` + runStatusSQL + ` AS status
+			FROM (SELECT r.id, r.tenant, r.name, r.original_name, r.agent, ` + runStatusSQL + ` AS status
 				` + f.candidatesSQL() + `
 				LIMIT ?4)
-			WHERE ?6 IN ('', agent) AND ?7 IN ('', status) AND (instr(lower(name), lower(?8)) OR name = ?9)
+			WHERE ?6 IN ('', agent) AND ?7 IN ('', status) AND ` + runsearch.Condition(8) + `
 			ORDER BY tenant, name
 			LIMIT ?5
 		)
@@ -112,7 +103,7 @@ func (f *RunFilter) readPage(
 
 	args := []any{f.Tenant, f.AfterTenant, f.AfterRun, examine}
 	rows, err := tx.QueryContext(ctx, f.pageSQL(),
-		append(args, min(f.Limit, math.MaxInt-1)+1, f.Agent, f.Status, f.namePart(), record.RunName(f.Search))...)
+		slices.Concat(args, []any{min(f.Limit, math.MaxInt-1) + 1, f.Agent, f.Status}, runsearch.Args(f.Search))...)
 	if err != nil {
 		return RunPage{}, err
 	}

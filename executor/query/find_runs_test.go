@@ -1,6 +1,7 @@
 package query
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -84,7 +85,11 @@ func TestFindRunsAgreesWithFilteringAllRuns(t *testing.T) {
 			t.Fatalf("Runs for %+v: %v\ngot  %v\nwant %v", f, err, got, after)
 		}
 		want := slices.DeleteFunc(after, func(r RunInfo) bool {
-			named := strings.Contains(strings.ToLower(r.Run), strings.ToLower(f.namePart())) || r.Run == record.RunName(f.Search)
+			part := f.Search
+			if record.CheckName(part) != nil {
+				part = cmp.Or(record.ReadableName(part), part)
+			}
+			named := strings.Contains(strings.ToLower(r.Run), strings.ToLower(part)) || r.Run == record.RunName(f.Search)
 			return !named || f.Agent != "" && r.Agent != f.Agent || f.Status != "" && r.Status != f.Status
 		})
 		if got := findAll(t, store, f, 1+random.IntN(30)); !slices.Equal(got, want) {

@@ -66,6 +66,8 @@ type InputInfo struct {
 	// is paused.
 	RunPending, RunOldestDueUS int64
 
+	OriginalName string // of the run; see the function OriginalName
+
 	steadyDueUS int64
 }
 
@@ -115,7 +117,8 @@ const inputQuery = `SELECT
 		iif(t.best_effort, COALESCE(l.last_error, ''), ''),
 		iif(t.best_effort, COALESCE(l.next_us, 0), 0),
 		COALESCE(iif(?2, i.attributes, NULL), ''),
-		COALESCE(iif(r.claim_input = i.id, r.error_detail, i.error_detail), '')
+		COALESCE(iif(r.claim_input = i.id, r.error_detail, i.error_detail), ''),
+		COALESCE(r.original_name, i.original_name, '')
 	FROM inbox i
 	LEFT JOIN branch b ON b.id = COALESCE(i.consumed_branch, i.cancelled_branch)
 	LEFT JOIN relay_lease l ON l.id = 1` + inbox.StateJoinsSQL
@@ -131,7 +134,7 @@ func scanInputs(store *sqlite.Store, rows *sql.Rows) (list []InputInfo, err erro
 		err := rows.Scan(&in.Row, &in.Tenant, &in.Run, &in.Agent, &in.Node, &in.ID, &in.Type, &in.Source, &in.State,
 			&in.ArrivedUS, &in.DueUS, &in.NextUS, &in.ExpiresUS, &in.Attempts, &in.Hops, &in.LastError, &in.Reason,
 			&in.Branch, &in.Step, &in.EndedUS, &in.Correlation, &in.Causation, &in.Trace, &in.Data,
-			&in.RunStatus, &inFlight, &relayError, &reconnectUS, &in.Attributes, &in.ErrorDetail)
+			&in.RunStatus, &inFlight, &relayError, &reconnectUS, &in.Attributes, &in.ErrorDetail, &in.OriginalName)
 		if err != nil {
 			return nil, err
 		}

@@ -11,6 +11,17 @@ import (
 	"postrider/internal/sqlite"
 )
 
+// OriginalName returns the text from which a run's name was derived, such as a device's name. It returns "" if there is no
+// such text or run.
+func OriginalName(ctx context.Context, store *sqlite.Store, tenant, run string) (name string, err error) {
+	err = store.Get(ctx, "SELECT COALESCE((SELECT original_name FROM run WHERE tenant = ? AND name = ?), '')",
+		[]any{tenant, run}, &name)
+	if err != nil {
+		return "", fmt.Errorf("read the original name of run %s: %w", run, err)
+	}
+	return name, nil
+}
+
 // RunNames lists, in order, the names of a tenant's runs that begin with prefix. A non-empty agent limits them to that
 // agent's runs.
 func RunNames(ctx context.Context, store *sqlite.Store, tenant, agent, prefix string, limit int) ([]string, error) {

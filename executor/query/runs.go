@@ -30,6 +30,8 @@ type RunInfo struct {
 	Held        bool // an operator has paused the run, and only resuming it by name ends that
 	Cancellable bool // a step has declared that the agent handles a cancellation
 	Cancelling  bool // an operator's cancellation waits for its step
+
+	OriginalName string // see the function OriginalName
 }
 
 // Runs lists the runs after (afterTenant, afterRun), ordered by tenant and name. An empty tenant selects all tenants.
@@ -110,6 +112,7 @@ const runQuery = `SELECT
 		r.hold IS NOT NULL,
 		r.cancellable IS 1,
 		r.cancel_input IS NOT NULL,
+		COALESCE(r.original_name, ''),
 		` + firstDueSQL + `
 	FROM run r
 	JOIN branch b ON b.id = r.live`
@@ -150,7 +153,7 @@ func (r *RunInfo) dest() []any {
 	return []any{
 		&r.Tenant, &r.Run, &r.Agent, &r.Status, &r.Branch, &r.Gen, &r.Step, &r.LSN,
 		&r.Pending, &r.Dead, &r.Attempts, &r.LastError, &r.WakeUS, &r.UpdatedUS, &r.Held, &r.Cancellable, &r.Cancelling,
-		&r.OldestDueUS,
+		&r.OriginalName, &r.OldestDueUS,
 	}
 }
 

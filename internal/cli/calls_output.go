@@ -15,7 +15,8 @@ var callLayout = layout[query.CallInfo]{
 		return []string{c.ID, c.Tenant, c.Run, number(c.Step), c.Tool, c.Status, c.Outcome, ops.Timestamp(c.UpdatedUS),
 			record.Shorten(string(c.Args), 60), callNote(c)}
 	},
-	json: func(c *query.CallInfo, b []byte) []byte { return append(b, ops.Call(c)...) },
+	originalName: func(c *query.CallInfo) string { return c.OriginalName },
+	json:         func(c *query.CallInfo, b []byte) []byte { return append(b, ops.Call(c)...) },
 }
 
 // callNote summarizes why a call has failed or does not proceed.
@@ -47,6 +48,7 @@ func (a *app) printCall(c *query.CallInfo) error {
 	pairs := []string{"id", c.ID, "tenant", c.Tenant, "run", c.Run, "agent", c.Agent, "step", number(c.Step), "call id", c.CallID,
 		"created", ops.Timestamp(c.CreatedUS), "updated", ops.Timestamp(c.UpdatedUS), "attempts", number(c.Attempts),
 		"approved", yesNo(c.Approved), "tool", c.Tool, "args", string(c.Args), "status", c.Status}
+	pairs = withOriginalName(pairs, c.OriginalName)
 	summary, detail := ops.CallError(c)
 	for _, p := range [][2]string{
 		{"outcome", c.Outcome}, {"result", string(c.Result)}, {"structured", string(c.Structured)}, {"error", summary},

@@ -53,7 +53,7 @@ hosted, 4 if the run has ended or belongs to another agent, 5 if no node is runn
 		}
 
 		if o.Agent, o.Run = given[0], ulid.Make().String(); len(given) > 1 {
-			o.Run = given[1]
+			o.Run, o.OriginalName = given[1], a.deviceName
 		}
 		if strings.Contains(o.Agent, "@") {
 			return cmdkit.WithHint(cmdkit.Usagef("chat cannot talk to an agent on another node"),

@@ -13,7 +13,7 @@ import (
 )
 
 func (a *app) foldLs() *cobra.Command {
-	var filter fold.RunFilter
+	var filter fold.RunSearch
 	c := &cobra.Command{
 		Use:   "ls",
 		Short: "List the fold's runs, sorted by tenant and name",
@@ -23,23 +23,28 @@ STATUS is open, paused, done or failed, according to the run's last visible even
 After a restore of its node, a run is undecided until the fold learns whether the backup had it, and discarded if not.
 MISSING says whether the fold knows of events that it has not received. PARKED counts the events that wait for them.
 PRUNED counts the events that --keep-for has deleted.`,
-		Example:     "  postrider fold ls\n  postrider fold ls --node edge-1 --prefix order-\n  postrider fold ls --tenant '' -o csv",
+		Example: "  postrider fold ls\n  postrider fold ls --node edge-1 --prefix order-\n" +
+			"  postrider fold ls --search kitchen\n  postrider fold ls --tenant '' -o csv",
 		Annotations: map[string]string{printsCSV: ""},
 		Args: func(c *cobra.Command, given []string) error {
-			a.ignoredFlags = []string{"node", "prefix"} // POSTRIDER_NODE is meant for a node on the same machine
+			a.ignoredFlags = []string{"node", "prefix", "search"} // POSTRIDER_NODE is meant for a node on the same machine
 			return a.noArgs(c, given)
 		},
 	}
 	c.Flags().StringVar(&filter.Node, "node", "", "list only the runs of node `NAME`")
 	c.Flags().StringVar(&filter.Prefix, "prefix", "", "list only the runs whose names start with `TEXT`")
+	c.Flags().StringVar(&filter.Text, "search", "", searchUsage)
 	completeFlag(c, "node", a.completeFoldedNode)
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		filter.Tenant = a.tenant
 		return a.withFold(c, untimed, func(ctx context.Context, f *fold.Fold) error {
 			out := newListing(a, a.output, runLayout())
-			err := printPages(ctx, out, func(ctx context.Context, after *fold.RunInfo) ([]fold.RunInfo, bool, error) {
-				runs, err := f.Runs(ctx, filter, after, page)
-				return runs, len(runs) == page, err
+			var next *fold.RunInfo // a search may continue after a run that it does not list
+			err := printPages(ctx, out, func(ctx context.Context, _ *fold.RunInfo) (runs []fold.RunInfo, more bool, err error) {
+				for more = true; more && len(runs) == 0; more = next != nil {
+					runs, next, err = f.FindRuns(ctx, filter, next, page)
+				}
+				return runs, more, err
 			})
 			if err != nil {
 				return err
@@ -69,7 +74,8 @@ func runLayout() layout[fold.RunInfo] {
 			return []string{r.Tenant, r.Node, r.Run, r.Status, number(r.Events), ops.OptionalTime(r.LastEvent),
 				yesNo(r.Missing), number(r.Parked), number(r.Pruned)}
 		},
-		csvHead: []string{"tenant", "node", "run", "status", "events", "last_event_at", "missing", "parked", "pruned"},
+		originalName: func(r *fold.RunInfo) string { return r.OriginalName },
+		csvHead:      []string{"tenant", "node", "run", "status", "events", "last_event_at", "missing", "parked", "pruned"},
 		csvRow: func(r *fold.RunInfo) []string {
 			return []string{csvText(r.Tenant), csvText(r.Node), csvText(r.Run), r.Status, number(r.Events),
 				ops.OptionalTime(r.LastEvent), strconv.FormatBool(r.Missing), number(r.Parked), number(r.Pruned)}

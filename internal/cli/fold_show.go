@@ -98,6 +98,7 @@ func (a *app) showLineage(ctx context.Context, f *fold.Fold, run, node string, h
 		return out.end()
 	}
 	fields := []string{"tenant", s.Tenant, "node", s.Node, "run", s.Run, "branch", s.Branch, "lsn", number(s.LSN)}
+	fields = withOriginalName(fields, s.OriginalName)
 	if s.Branch == "" {
 		fields = append(fields, "note", "no branch is live: a restore undid this run, or its first event has not arrived; --branches lists the stored events")
 	}
@@ -157,7 +158,8 @@ func (a *app) showBranches(ctx context.Context, f *fold.Fold, run, node string) 
 		}
 		return out.end()
 	}
-	if err := a.fields("tenant", all.Tenant, "node", all.Node, "run", all.Run); err != nil {
+	fields := withOriginalName([]string{"tenant", all.Tenant, "node", all.Node, "run", all.Run}, all.OriginalName)
+	if err := a.fields(fields...); err != nil {
 		return err
 	}
 	if err := a.blank(); err != nil {

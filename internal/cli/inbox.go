@@ -183,7 +183,7 @@ func (a *app) printInputs(ctx context.Context, store *sqlite.Store, f query.Inpu
 				if f.Data {
 					row = append(row, record.Shorten(string(in.Data), 200))
 				}
-				rows = append(rows, row)
+				rows = append(rows, append(row, in.OriginalName))
 				if detail {
 					details = append(details, [2]string{"ERROR DETAIL OF INPUT " + number(in.Row), in.ErrorDetail})
 				}
@@ -204,7 +204,7 @@ func (a *app) printInputs(ctx context.Context, store *sqlite.Store, f query.Inpu
 		if f.Data {
 			columns = append(slices.Clone(columns), "DATA")
 		}
-		err = a.table(columns, rows)
+		err = a.runTable(columns, rows)
 		for i := 0; err == nil && i < len(details); i++ {
 			err = a.printDetail(details[i][0], details[i][1])
 		}

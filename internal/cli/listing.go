@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"math"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -30,6 +31,8 @@ type layout[T any] struct {
 	tableRow           func(*T) []string
 	csvRow             func(*T) []string // must pass text through csvText
 	json               func(*T, []byte) []byte
+
+	originalName func(*T) string // optional; for the table's originalNameColumn
 }
 
 // listing prints any number of values, a page at a time. It keeps only the widths of the table's columns between pages. A
@@ -41,11 +44,12 @@ type listing[T any] struct {
 	values  list
 	widths  []int
 	started bool
+	named   bool // the table has originalNameColumn
 }
 
 func newListing[T any](a *app, format string, l layout[T]) *listing[T] {
 	w := bufio.NewWriterSize(a.Stdout, 64<<10)
-	return &listing[T]{layout: l, format: format, w: w, values: list{app: &app{Stdout: w, output: format}}, widths: make([]int, len(l.tableHead))}
+	return &listing[T]{layout: l, format: format, w: w, values: list{app: &app{Stdout: w, output: format}}, widths: make([]int, len(l.tableHead)+1)}
 }
 
 // print prints a page and flushes it. The first call prints the header, even if the page is empty.
@@ -74,11 +78,17 @@ func (l *listing[T]) print(page []T) (err error) {
 
 func (l *listing[T]) printTable(page []T) {
 	rows := make([][]string, 0, len(page)+1)
-	if !l.started {
+	if !l.named && l.originalName != nil && slices.ContainsFunc(page, func(v T) bool { return l.originalName(&v) != "" }) {
+		l.named = true // on a later page, this repeats the header
+		rows = append(rows, append(slices.Clone(l.tableHead), originalNameColumn))
+	} else if !l.started {
 		rows = append(rows, l.tableHead)
 	}
 	for i := range page {
 		row := l.tableRow(&page[i])
+		if l.named {
+			row = append(row, l.originalName(&page[i]))
+		}
 		for j, cell := range row {
 			row[j] = cmp.Or(cmdkit.Escape(cell), "-")
 		}

@@ -128,6 +128,7 @@ the input that directly caused the row's record or input. An external input has 
 				}
 				pairs := []string{"tenant", d.Tenant, "run", d.Run, "agent", d.Agent, "status", d.Status, "branch", d.Branch,
 					"step", number(d.Step), "lsn", number(d.LSN), "pending", number(d.Pending), "dead", number(d.Dead)}
+				pairs = withOriginalName(pairs, d.OriginalName)
 				if d.OldestDueUS != 0 {
 					pairs = append(pairs, "oldest due", timeAndAge(d.OldestDueUS))
 				}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -73,7 +74,7 @@ agent, use postrider chat.`,
 		}
 		in.Tenant, in.Agent = a.tenant, given[0]
 		if len(given) > 1 {
-			in.Run = given[1]
+			in.Run = cmp.Or(a.deviceName, given[1]) // a new run keeps the original name
 		}
 		if c.Flags().Changed("id") && in.ID == "" {
 			return cmdkit.WithHint(cmdkit.Usagef("--id must not be empty"), "omit --id to generate a new ID")

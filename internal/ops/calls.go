@@ -22,7 +22,8 @@ func CallError(c *query.CallInfo) (summary, detail string) {
 
 // Call returns a call as calls ls and calls show print it.
 func Call(c *query.CallInfo) []byte {
-	return Object("id", c.ID, "tenant", c.Tenant, "run", c.Run, "agent", c.Agent, "branch", c.Branch, "step", c.Step, "call_id", c.CallID,
+	return runObject(c.OriginalName, "id", c.ID, "tenant", c.Tenant, "run", c.Run, "agent", c.Agent,
+		"branch", c.Branch, "step", c.Step, "call_id", c.CallID,
 		"tool", c.Tool, "args", Raw(c.Args), "status", c.Status, "outcome", c.Outcome, "result", rawOrNull(c.Result), "error", c.Error,
 		"attempts", c.Attempts, "approved", c.Approved, "undone", c.Undone, "replayed", c.Replayed, "waits_for", c.WaitsFor,
 		"correlation", c.Correlation, "created_at", timestampOrNull(c.CreatedUS), "updated_at", timestampOrNull(c.UpdatedUS),

@@ -9,7 +9,8 @@ import (
 
 // FoldRun returns a run as fold ls lists it.
 func FoldRun(r *fold.RunInfo) []byte {
-	return Object("tenant", r.Tenant, "node", r.Node, "run", r.Run, "status", r.Status, "events", r.Events,
+	return runObject(r.OriginalName,
+		"tenant", r.Tenant, "node", r.Node, "run", r.Run, "status", r.Status, "events", r.Events,
 		"last_event_at", orNull(OptionalTime(r.LastEvent)), "missing", r.Missing, "parked", r.Parked, "pruned", r.Pruned)
 }
 

@@ -23,7 +23,7 @@ func Input(in *query.InputInfo, data bool) []byte {
 	if json.Valid([]byte(in.Attributes)) {
 		pairs = append(pairs, "attributes", Raw([]byte(in.Attributes)))
 	}
-	return Object(pairs...)
+	return runObject(in.OriginalName, pairs...)
 }
 
 // UndoneType returns the type of an input as the report of a rewind shows it. For a reply, it adds the command's ID.

@@ -28,6 +28,14 @@ func Object(pairs ...any) []byte {
 	return append(b, '}')
 }
 
+// runObject is Object for something that belongs to a run. It adds the run's original name, unless that is empty.
+func runObject(originalName string, pairs ...any) []byte {
+	if originalName != "" {
+		pairs = append(pairs, "original_name", originalName)
+	}
+	return Object(pairs...)
+}
+
 // Array builds a JSON array, copying each value byte for byte.
 func Array(values [][]byte) Raw {
 	b := []byte{'['}

@@ -12,7 +12,8 @@ import (
 
 // Run returns a run as runs ls lists it.
 func Run(r *query.RunInfo) []byte {
-	return Object("tenant", r.Tenant, "run", r.Run, "agent", r.Agent, "status", r.Status, "branch", r.Branch, "gen", r.Gen,
+	return runObject(r.OriginalName,
+		"tenant", r.Tenant, "run", r.Run, "agent", r.Agent, "status", r.Status, "branch", r.Branch, "gen", r.Gen,
 		"step", r.Step, "lsn", r.LSN, "pending", r.Pending, "dead", r.Dead, "attempts", r.Attempts, "last_error", r.LastError,
 		"wake_at", timestampOrNull(r.WakeUS), "updated_at", timestampOrNull(r.UpdatedUS),
 		"held", r.Held, "cancellable", r.Cancellable, "cancelling", r.Cancelling, "oldest_due_at", timestampOrNull(r.OldestDueUS))
@@ -61,7 +62,7 @@ func (d *RunDetail) JSON() []byte {
 	if d.Usage != nil {
 		pairs = append(pairs, "usage", d.Usage)
 	}
-	return Object(append(pairs, callPairs(d.Calls)...)...)
+	return runObject(d.OriginalName, append(pairs, callPairs(d.Calls)...)...)
 }
 
 // chainJSON returns the steps with their inputs and outputs for runs show -o json.

@@ -53,7 +53,7 @@ func WaitCommand(w *fold.Wait) string {
 
 // FoldWait returns a wait as fold waiting lists it.
 func FoldWait(w *fold.Wait) []byte {
-	return Object(
+	return runObject(w.OriginalName,
 		"kind", w.Kind,
 		"since", EventTime(w.Since),
 		"tenant", w.Tenant,

@@ -162,7 +162,7 @@ func TestRuntimeEventDataRoundTrips(t *testing.T) {
 func TestControlEncodersMatchEncodingJSON(t *testing.T) {
 	t.Parallel()
 	for name, c := range controls() {
-		if name == "hole.json" || name == "answered.json" { // these are wrapped in an outer object
+		if strings.HasPrefix(name, "hole") || name == "answered.json" { // these are wrapped in an outer object
 			continue
 		}
 		if want, err := json.Marshal(c.message); err != nil || string(want) != string(c.bytes) {

@@ -80,6 +80,8 @@ func controls() map[string]controlMessage {
 		"heads-partial.json": controlCase(&control.Heads{Node: "edge-1", Epoch: 1767225600, After: 800, Seq: 805, Runs: []control.Head{}, Partial: true}, control.ParseHeads),
 		"answered.json":      controlCase(&control.Answered{Branch: record.Branch2, From: 3, To: 9}, control.ParseAnswered),
 		"hole.json":          controlCase(&control.Hole{Branch: record.Branch2, Gen: 2, Epoch: 1767225600, Parent: record.Branch1, ForkLSN: 2, From: 3, To: 9}, control.ParseHole),
+		"hole-name.json": controlCase(
+			&control.Hole{Branch: record.Branch1, Gen: 1, Epoch: 1767225600, From: 1, To: 9, OriginalName: "Küche"}, control.ParseHole),
 		"receipt.json": controlCase(&record.Receipt{From: "hq", Epoch: 1767225700, Items: []record.ReceiptItem{
 			{Tenant: "default", Run: "order-9", Branch: record.Branch1, Ranges: [][2]int64{{4, 4}, {7, 9}}, Outcome: record.Stored},
 			{Tenant: "default", Run: record.NodeRun, Branch: record.Branch2, Ranges: [][2]int64{{1, 1}}, Outcome: record.Conflict},

@@ -10,7 +10,7 @@ import (
 
 const (
 	nodeAppID   = 0x50535452 // PSTR
-	nodeVersion = 12         // version of schema.sql
+	nodeVersion = 13         // version of schema.sql
 )
 
 // nodeUpgrades holds the node schema's upgrade steps, keyed by the version that each step starts from.
@@ -40,6 +40,7 @@ var nodeUpgrades = map[int]Fill{
 	9:  {},
 	10: {},
 	11: {},
+	12: {},
 }
 
 // Node is the identity of a node's database.

@@ -181,6 +181,7 @@ CREATE TABLE run (
   cancellable INTEGER,                                -- 1: a step has declared that the agent handles a cancellation
   cancel_input INTEGER,                               -- inbox.id of the pending cancellation, which is the next step's input
   error_detail TEXT,                                  -- the traceback or stderr that belongs to last_error; never published
+  original_name TEXT,                                 -- the text from which name was derived; NULL: none or unknown
   UNIQUE (tenant, name)
 ) STRICT;
 -- The index includes status, so that counting the runs of either status reads no rows.
@@ -707,6 +708,7 @@ CREATE TABLE inbox (
   topic            TEXT,                              -- MQTT topic, if a subscription rule matched it; '': never skip the input
   received_us      INTEGER,                           -- steady time of arrival, if that is not due_us; see above
   error_detail     TEXT,                              -- run.error_detail of the attempt that made the input a dead letter
+  original_name    TEXT,                              -- run.original_name, if the input was stored without a run
   CHECK ((ended_us IS NULL) = (outcome IS NULL))
 ) STRICT;
 CREATE INDEX inbox_pending ON inbox (run, due_us, id) WHERE consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL;

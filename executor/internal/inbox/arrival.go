@@ -11,6 +11,7 @@ import (
 // Arrival is an input that is about to be stored, from any source.
 type Arrival struct {
 	Tenant, Run, Agent string
+	OriginalName       string // see record.OriginalName, and original_name.go
 	Node               string // an explicit @node
 	ID                 string
 	ExplicitID         bool // the sender chose the ID and may repeat it

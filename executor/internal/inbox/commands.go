@@ -75,7 +75,7 @@ func appendCommand(
 		reportDuplicate(tx, a)
 		return records, nil
 	}
-	return append(records, CommandRecord(a, to.node, occurred)), nil
+	return append(records, CommandRecord(a, to.node, occurred, to.limit)), nil
 }
 
 const duplicateCommand = "command dropped as a duplicate; its ID was used before"

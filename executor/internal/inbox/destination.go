@@ -25,6 +25,7 @@ type Destination struct {
 
 	run     int64 // only from resolveOpenRun: the run that takes the input
 	running bool  // that run has a step in flight
+	named   bool  // that run has an original name
 }
 
 // Local reports whether the input stays on this node.
@@ -38,7 +39,7 @@ func resolveOpenRun(ctx context.Context, tx *sqlite.Tx, a Arrival) (to Destinati
 		return Destination{}, nil
 	}
 
-	err = tx.Get(ctx, `SELECT r.id, r.status = 'running'
+	err = tx.Get(ctx, `SELECT r.id, r.status = 'running', r.original_name IS NOT NULL
 		FROM run r
 		JOIN agent g ON g.name = r.agent
 		WHERE r.tenant = ?
@@ -52,7 +53,7 @@ func resolveOpenRun(ctx context.Context, tx *sqlite.Tx, a Arrival) (to Destinati
 				FROM inbox i INDEXED BY inbox_stray
 				WHERE i.run IS NULL AND i.tenant = r.tenant AND i.run_name = r.name AND `+PendingSQL+`
 			)`,
-		[]any{a.Tenant, a.Run, a.Agent}, &to.run, &to.running)
+		[]any{a.Tenant, a.Run, a.Agent}, &to.run, &to.running, &to.named)
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
 		return Destination{}, fmt.Errorf("look up run %s: %w", a.Run, err)
 	}

@@ -20,9 +20,12 @@ func accept(ctx context.Context, tx *sqlite.Tx, a Arrival) (row int64, duplicate
 		return 0, false, err
 	}
 	if to.run == 0 {
-		if to, err = Resolve(ctx, tx, a); err != nil {
-			return 0, false, err
-		}
+		to, err = Resolve(ctx, tx, a)
+	} else if !to.named {
+		err = learnName(ctx, tx, to.run, &a)
+	}
+	if err != nil {
+		return 0, false, err
 	}
 
 	if !to.Local() && len(to.dataToSend(a)) > to.limit {
@@ -98,18 +101,22 @@ func Insert(ctx context.Context, tx *sqlite.Tx, run int64, a Arrival, deadReason
 	if a.In > 0 {
 		received = tx.SteadyUS
 	}
+	var original string
+	if run == 0 {
+		original = a.originalName()
+	}
 
 	_, row, err = tx.Exec(ctx, `INSERT INTO inbox (
 			run, tenant, run_name, agent, node, input_id, type, source, hops, correlation, causation, trace,
 			arrived_us, due_us, at_us, expires_us, created_branch, created_step, command_id, ended_us, outcome,
-			reason, data, attributes, topic, received_us
+			reason, data, attributes, topic, received_us, original_name
 		)
-		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
+		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
 		sqlite.NullIfZero(run), a.Tenant, a.Run, a.Agent, sqlite.NullIfZero(a.Node), a.ID, a.Type, a.Source, a.Hops,
 		sqlite.NullIfZero(a.correlationID()), sqlite.NullIfZero(a.Causation), sqlite.NullIfZero(a.Trace), tx.NowUS,
 		a.due(tx), sqlite.NullIfZero(a.AtUS), sqlite.NullIfZero(a.Expires), branch, step,
 		sqlite.NullIfZero(a.CommandID), ended, outcome, reason, a.Data, sqlite.NullIfZero(a.Attributes),
-		sqlite.NullIfZero(a.Topic), received)
+		sqlite.NullIfZero(a.Topic), received, sqlite.NullIfZero(original))
 	if err != nil {
 		return 0, fmt.Errorf("store input %s of run %s: %w", a.ID, a.Run, err)
 	}

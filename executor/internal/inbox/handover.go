@@ -17,8 +17,9 @@ import (
 // MaxHops limits how often an input is handed over, so that a routing loop cannot forward it forever.
 const MaxHops = 8
 
-// CommandRecord builds the record in which an input leaves this node. Every delivery path uses it.
-func CommandRecord(a Arrival, node string, occurred int64) record.Record {
+// CommandRecord builds the record in which an input leaves this node. Every delivery path uses it. limit is the
+// maximum size of a record's data.
+func CommandRecord(a Arrival, node string, occurred int64, limit int) record.Record {
 	return record.Record{
 		Kind:        record.Command,
 		Type:        a.Type,
@@ -33,7 +34,7 @@ func CommandRecord(a Arrival, node string, occurred int64) record.Record {
 		InputID:     a.ID,
 		Hops:        a.Hops + 1,
 		Expires:     a.Expires,
-		Attributes:  a.Attributes,
+		Attributes:  a.attributesToSend(limit),
 	}
 }
 
@@ -195,10 +196,12 @@ func prepareHandOver(
 		return nil, nil, MarkDead(ctx, tx, row, tooLarge(in.Arrival, to).Error())
 	}
 
+	sent := in.Arrival
+	sent.Data = to.dataToSend(sent)
+
 	// A repeated hand-over after a restore has the same time.
-	r := CommandRecord(in.Arrival, to.node, cmp.Or(in.CreatedUS, tx.NowUS))
+	r := CommandRecord(sent, to.node, cmp.Or(in.CreatedUS, tx.NowUS), to.limit)
 	r.Key.Tenant = in.Tenant
-	r.Data = to.dataToSend(in.Arrival)
 	return in, &r, nil
 }
 

@@ -40,10 +40,11 @@ func Replace(ctx context.Context, tx *sqlite.Tx, row int64, a Arrival) error {
 			trace = ?,
 			expires_us = ?,
 			data = ?,
-			attributes = ?
+			attributes = ?,
+			original_name = ?
 		WHERE id = ?`,
 		a.Run, a.ID, a.Type, a.Source, a.correlationID(), sqlite.NullIfZero(a.Causation), sqlite.NullIfZero(a.Trace),
-		sqlite.NullIfZero(a.Expires), a.Data, sqlite.NullIfZero(a.Attributes), row)
+		sqlite.NullIfZero(a.Expires), a.Data, sqlite.NullIfZero(a.Attributes), sqlite.NullIfZero(a.OriginalName), row)
 	if err != nil {
 		return fmt.Errorf("replace input %d: %w", row, err)
 	}

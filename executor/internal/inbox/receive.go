@@ -116,6 +116,8 @@ func arrivalOf(in *ingress.Inbound) Arrival {
 		Attributes:  in.Attributes,
 		CloudEvent:  in.ID != "",
 		OriginUS:    in.Occurred,
+
+		OriginalName: in.OriginalName,
 	}
 	if a.Data == nil {
 		a.Data = []byte{}

@@ -105,8 +105,8 @@ func UnassignInputs(ctx context.Context, tx *sqlite.Tx, run int64, a Arrival) (b
 		return false, err
 	}
 
-	_, _, err = tx.Exec(ctx, `UPDATE inbox SET run = NULL
-		WHERE run = ? AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL`,
+	_, _, err = tx.Exec(ctx, `UPDATE inbox SET run = NULL, original_name = (SELECT original_name FROM run WHERE id = ?1)
+		WHERE run = ?1 AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL`,
 		run)
 	if err != nil {
 		return false, fmt.Errorf("unassign the inputs of run %s: %w", a.Run, err)

@@ -20,6 +20,8 @@ func OpenRun(ctx context.Context, tx *sqlite.Tx, a Arrival) (run int64, err erro
 	if errors.Is(err, sql.ErrNoRows) {
 		run, err = startRun(ctx, tx, a)
 		agent, status = a.Agent, "idle"
+	} else if err == nil {
+		err = learnName(ctx, tx, run, &a)
 	}
 
 	switch {
@@ -47,7 +49,7 @@ func findRun(ctx context.Context, tx *sqlite.Tx, tenant, name string) (id int64,
 // postrider.run.started. Generation numbers continue from a removed run of the same name and from all expired runs,
 // whose names are unknown. Consumers therefore treat the new run as the later one.
 func startRun(ctx context.Context, tx *sqlite.Tx, a Arrival) (id int64, err error) {
-	tenant, name, agentName := a.Tenant, a.Run, a.Agent
+	tenant, name, agentName, original := a.Tenant, a.Run, a.Agent, a.originalName()
 	var gens int64
 	err = tx.Get(ctx, `SELECT max(
 			expired_gen, COALESCE((SELECT gens FROM tombstone WHERE tenant = ? AND name = ?), 0)
@@ -59,9 +61,11 @@ func startRun(ctx context.Context, tx *sqlite.Tx, a Arrival) (id int64, err erro
 		return 0, fmt.Errorf("start run %s: %w", name, err)
 	}
 
-	_, id, err = tx.Exec(ctx, `INSERT INTO run (tenant, name, agent, live, gens, status, created_us, updated_us)
-		VALUES (?, ?, ?, 0, ?, 'idle', ?, ?)`,
-		tenant, name, agentName, gens, tx.NowUS, tx.NowUS)
+	_, id, err = tx.Exec(ctx, `INSERT INTO run (
+			tenant, name, agent, live, gens, status, created_us, updated_us, original_name
+		)
+		VALUES (?, ?, ?, 0, ?, 'idle', ?, ?, ?)`,
+		tenant, name, agentName, gens, tx.NowUS, tx.NowUS, sqlite.NullIfZero(original))
 	if err != nil {
 		return 0, fmt.Errorf("start run %s: %w", name, err)
 	}
@@ -69,7 +73,7 @@ func startRun(ctx context.Context, tx *sqlite.Tx, a Arrival) (id int64, err erro
 	started := record.Record{
 		Kind:        record.Event,
 		Type:        record.TypeRunStarted,
-		Data:        []byte(`{"agent":"` + agentName + `"}`),
+		Data:        []byte(record.WithOriginalName(`{"agent":"`+agentName+`"}`, original)),
 		Occurred:    tx.NowUS,
 		Correlation: a.correlationID(),
 		Causation:   a.ID,

@@ -124,15 +124,15 @@ func (in Input) arrival() Arrival {
 	if !explicit {
 		in.ID = ulid.Make().String()
 	}
-	in.Run = record.ResolveRun(in.Run)
-	if in.Run == "" {
-		in.Run = ulid.Make().String()
+	run := record.ResolveRun(in.Run)
+	if run == "" {
+		run = ulid.Make().String()
 	}
 
 	agent, node, _ := strings.Cut(in.Agent, "@")
 	return Arrival{
 		Tenant:      in.Tenant,
-		Run:         in.Run,
+		Run:         run,
 		Agent:       agent,
 		Node:        node,
 		ID:          in.ID,
@@ -148,6 +148,8 @@ func (in Input) arrival() Arrival {
 		Attributes:  in.Attributes,
 		CloudEvent:  in.CloudEvent,
 		Webhook:     in.Webhook,
+
+		OriginalName: record.OriginalName(run, in.Run),
 	}
 }
 

@@ -45,7 +45,8 @@ func readUnassigned(ctx context.Context, tx *sqlite.Tx, row int64) (*unassigned,
 			COALESCE(created_step, 0),
 			iif(created_branch IS NULL, 0, arrived_us),
 			data,
-			COALESCE(attributes, '')
+			COALESCE(attributes, ''),
+			COALESCE(original_name, '')
 		FROM inbox
 		WHERE id = ?1
 			AND run IS NULL
@@ -57,7 +58,7 @@ func readUnassigned(ctx context.Context, tx *sqlite.Tx, row int64) (*unassigned,
 		[]any{row, tx.SteadyUS},
 		&in.Tenant, &in.Run, &in.Agent, &in.Node, &in.ID, &in.Type, &in.Source, &in.Hops, &in.Correlation,
 		&in.Causation, &in.Trace, &in.Expires, &in.CreatedBranch, &in.CreatedStep, &in.CreatedUS, &in.Data,
-		&in.Attributes)
+		&in.Attributes, &in.OriginalName)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil, nil
 	}

@@ -145,5 +145,7 @@ func (p *position) input(wallUS int64) inbox.Arrival {
 		ID:         fmt.Sprintf("tick-%x-%d", sum[:4], p.latest/1000),
 		ExplicitID: true,
 		OriginUS:   wallUS,
+
+		OriginalName: record.OriginalName(p.Run, p.OriginalName),
 	}
 }

@@ -27,6 +27,8 @@ import (
 type Schedule struct {
 	Spec       schedule.Spec
 	Agent, Run string
+
+	OriginalName string // optional: the text from which Run was derived
 }
 
 // Ticker stores the ticks of a node's schedules. It is not safe for concurrent use.

@@ -3,6 +3,7 @@
 package chat
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,6 +24,7 @@ import (
 type Options struct {
 	DB                 string // path of the node's database
 	Tenant, Agent, Run string
+	OriginalName       string        // the text from which Run was derived, if any
 	Timeout            time.Duration // for each message; 0: none
 	ResumeCommand      string        // the command line that joins the same run
 	Log                *slog.Logger
@@ -165,7 +167,7 @@ func (c *chat) send(ctx context.Context, text string) error {
 	sent, err := executor.Submit(submitCtx, c.store, executor.Input{
 		Tenant: c.Tenant,
 		Agent:  c.Agent,
-		Run:    c.Run,
+		Run:    cmp.Or(c.OriginalName, c.Run),
 		Type:   "message",
 		Source: "cli",
 		Data:   ops.Object("text", text),

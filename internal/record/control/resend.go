@@ -19,6 +19,9 @@ type Hole struct {
 	From    int64  `json:"from"`
 	To      int64  `json:"to"`
 	DB      string `json:"db,omitempty"`
+
+	// OriginalName is that of the deleted postrider.run.started. The receiver must check it; see record.OriginalName.
+	OriginalName string `json:"original_name,omitempty"`
 }
 
 // Append appends the message to dst as JSON.
@@ -30,7 +33,8 @@ func (m *Hole) Append(dst []byte) []byte {
 	dst = rawjson.AppendNumber(dst, `,"fork_lsn":`, m.ForkLSN)
 	dst = rawjson.AppendNumber(dst, `,"from":`, m.From)
 	dst = rawjson.AppendNumber(dst, `,"to":`, m.To)
-	return append(rawjson.AppendOptional(dst, `,"db":`, m.DB), `}}`...)
+	dst = rawjson.AppendOptional(dst, `,"db":`, m.DB)
+	return append(rawjson.AppendOptional(dst, `,"original_name":`, m.OriginalName), `}}`...)
 }
 
 // ParseHole parses and validates a hole message.

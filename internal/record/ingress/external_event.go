@@ -158,7 +158,7 @@ func (e *externalEvent) name(a record.Attr) (string, error) {
 
 	s, check := string(e.text[a]), record.CheckName
 	if a == record.AttrTorun {
-		s, check = record.ResolveRun(s), record.CheckRunText
+		check = record.CheckRunText
 	}
 	if err := check(s); err != nil {
 		return "", fmt.Errorf("%s %w", record.AttrNames[a], err)

@@ -18,6 +18,7 @@ import (
 type Inbound struct {
 	Tenant, Agent string // may be empty only if Fault is set
 	Run           string // empty starts a new run
+	OriginalName  string // see record.OriginalName; that of another node's command is in Attributes
 	ID            string // input ID; empty if the sender gave none, in which case a redelivery counts as a new input
 	Type, Source  string // Source is a CloudEvents source, or mqtt:<topic>
 	Data          []byte // the original JSON bytes; if Fault is set, the MQTT payload
@@ -38,6 +39,12 @@ type Inbound struct {
 	Order *record.Order // nil unless the sending node ordered the command
 
 	Fault string // why the message is a dead letter; empty for a valid input
+}
+
+// nameRun sets the run for the text by which a sender names it.
+func (i *Inbound) nameRun(text string) {
+	i.Run = record.RunName(text)
+	i.OriginalName = record.OriginalName(i.Run, text)
 }
 
 // Waiting identifies a received command that waits for a predecessor.
@@ -96,6 +103,8 @@ func (m *inboundMessage) deadLetter(to Inbound, err error) Inbound {
 		Source: "mqtt:" + topic,
 		Data:   m.payload,
 		Fault:  err.Error(),
+
+		OriginalName: to.OriginalName,
 	}
 	if m.size > MaxInput {
 		// Copy, so that the full payload can be freed.
@@ -116,7 +125,7 @@ func (m *inboundMessage) ruleInput(r Rule) Inbound {
 		if err != nil {
 			return m.deadLetter(to, fmt.Errorf("run %w", err))
 		}
-		to.Run = record.RunName(run)
+		to.nameRun(run)
 	}
 
 	if m.batchErr != nil {
@@ -134,7 +143,9 @@ func (m *inboundMessage) addressedInput(to Inbound) Inbound {
 	if err != nil {
 		return m.deadLetter(to, err)
 	}
-	to.Run = run
+	if run != "" {
+		to.nameRun(run)
+	}
 	return m.eventInput(to)
 }
 

@@ -73,8 +73,12 @@ func (p Posted) input(e *externalEvent) (_ Inbound, err error) {
 
 	to := Inbound{Agent: p.Agent, Run: p.Run}
 	if to.Run == "" {
-		if to.Run, err = e.name(record.AttrTorun); err != nil {
+		run, err := e.name(record.AttrTorun)
+		if err != nil {
 			return Inbound{}, err
+		}
+		if run != "" {
+			to.nameRun(run)
 		}
 	}
 

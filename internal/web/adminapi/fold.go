@@ -28,11 +28,23 @@ func (a *API) verifyFold(*request) operation {
 func (a *API) listFoldRuns(q *request) operation {
 	p := q.page()
 	f := fold.RunFilter{Tenant: q.text("tenant"), Node: q.text("node"), Prefix: q.text("prefix")}
+	search := fold.RunSearch{RunFilter: f, Text: q.text("search")}
 	return func(ctx context.Context) ([]byte, error) {
-		runs, err := a.fold.Runs(ctx, f, &fold.RunInfo{Tenant: p.after.Tenant, Node: p.after.Node, Run: p.after.Name}, p.limit+1)
-		return fill(p, runs, false, func(r *fold.RunInfo) ([]byte, position) {
-			return ops.FoldRun(r), position{Tenant: r.Tenant, Node: r.Node, Name: r.Run}
-		}), err
+		after := &fold.RunInfo{Tenant: p.after.Tenant, Node: p.after.Node, Run: p.after.Name}
+		runs, next, err := a.fold.FindRuns(ctx, search, after, p.limit)
+		if err != nil {
+			return nil, err
+		}
+
+		for _, r := range runs {
+			if !p.add(ops.FoldRun(&r), position{Tenant: r.Tenant, Node: r.Node, Name: r.Run}) {
+				return p.json(), nil
+			}
+		}
+		if p.more = next != nil; p.more {
+			p.after = position{Tenant: next.Tenant, Node: next.Node, Name: next.Run}
+		}
+		return p.json(), nil
 	}
 }
 

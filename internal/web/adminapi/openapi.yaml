@@ -191,7 +191,7 @@ paths:
         - *limit
         - *onlyAgent
         - {name: status, in: query, schema: {$ref: "#/components/schemas/RunStatus"}, description: Select only this status.}
-        - {name: search, in: query, schema: *text, description: "A part of the run's name in any case, or the exact name of a device."}
+        - &searchRuns {name: search, in: query, schema: *text, description: "A part of the run's name or original name, in any case."}
       responses:
         <<: *readErrors
         "200": {description: A page of runs., content: {application/json: {schema: {$ref: "#/components/schemas/RunList"}}}}
@@ -654,6 +654,7 @@ paths:
         - *onlyTenant
         - *onlyNode
         - {name: prefix, in: query, schema: *text, description: Select only names that start with this text.}
+        - *searchRuns
       responses:
         <<: *readErrors
         "200": {description: A page of runs., content: {application/json: {schema: {$ref: "#/components/schemas/FoldRunList"}}}}

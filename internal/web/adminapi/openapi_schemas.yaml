@@ -34,10 +34,12 @@ Readiness:
 
 Run:
   description: A run, as `postrider runs ls` lists it.
+  optional: [original_name]
   properties:
     <<: &runSummary
       tenant: *text
       run: *text
+      original_name: &originalName {type: string, description: "The text from which the run's name was derived, if it is known."}
       agent: *text
       status: &runStatus {$ref: "#/components/schemas/RunStatus"}
       branch: {type: string, description: The live branch.}
@@ -57,7 +59,7 @@ Run:
 
 RunDetail:
   description: A run, as `postrider runs show` prints it.
-  optional: [usage, calls, more_calls]
+  optional: [original_name, usage, calls, more_calls]
   properties:
     <<: *runSummary
     error_detail: &errorDetail {type: string, description: "The traceback or stderr that belongs to last_error, up to 16 KiB."}
@@ -217,10 +219,11 @@ InputStatus:
 
 Input:
   description: An input, as `postrider inbox ls` lists it.
-  optional: [data, data_base64, attributes, error_detail]
+  optional: [data, data_base64, attributes, error_detail, original_name]
   properties:
     <<: [*inputStatus, *payload]
     "n": *inputNumber
+    original_name: *originalName
     attributes: {type: object, description: "The subject, time and extensions of a CloudEvent, or from and reply_to of a command."}
     error_detail: *errorDetail
 
@@ -279,10 +282,12 @@ KnownFold:
 
 Call:
   description: A tool call, as `postrider calls show` prints it.
+  optional: [original_name]
   properties:
     id: {type: string, description: "The call's ID in paths, and its idempotency key."}
     tenant: *text
     run: *text
+    original_name: *originalName
     agent: *text
     branch: *text
     step: *integer
@@ -486,8 +491,10 @@ FoldNode:
 
 FoldRun:
   description: A run, as `postrider fold ls` lists it.
+  optional: [original_name]
   properties:
     <<: &foldRunKey {tenant: *text, node: *text, run: *text}
+    original_name: *originalName
     status: {type: string, enum: [open, paused, done, failed, unknown, undecided, discarded]}
     events: *integer
     last_event_at: *optionalTime
@@ -497,8 +504,10 @@ FoldRun:
 
 Wait:
   description: A paused run or a call that needs a decision, as `postrider fold waiting` lists it.
+  optional: [original_name]
   properties:
     <<: *foldRunKey
+    original_name: *originalName
     kind: {type: string, enum: [paused, awaiting_approval, uncertain]}
     since: {type: string, format: date-time}
     node_status: {type: string, description: The status of the node in FoldNode.}
@@ -511,9 +520,10 @@ Wait:
 
 FoldHistory:
   description: The events of a run's live lineage up to the first gap. If the name was used more than once, histories lists its uses.
-  optional: [pruned_lsn, history, histories]
+  optional: [original_name, pruned_lsn, history, histories]
   properties:
     <<: *foldRunKey
+    original_name: *originalName
     branch: *text
     lsn: *lsn
     pruned_lsn: *lsn
@@ -525,8 +535,10 @@ FoldHistory:
 
 FoldBranches:
   description: All stored events of a run, by branch.
+  optional: [original_name]
   properties:
     <<: *foldRunKey
+    original_name: *originalName
     branches:
       type: array
       items:

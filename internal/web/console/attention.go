@@ -130,7 +130,8 @@ func (c *Console) unreceiptedItems(ctx context.Context) (g.Group, int64, error) 
 func (c *Console) waitingItems(ctx context.Context) (g.Group, int64, error) {
 	inputs, err := query.WaitingCommands(ctx, c.Node.Store, attentionItems)
 	return g.Map(inputs, func(in query.InputInfo) g.Node {
-		subject := g.Group{h.Strong(link(inputURL(in.Row), record.Shorten(in.Type, 60))), text(" for run " + in.Run)}
+		subject := g.Group{h.Strong(link(inputURL(in.Row), record.Shorten(in.Type, 60))), g.Text(" for run "),
+			knownRunLabel(in.Tenant, in.Run, in.OriginalName)}
 		return item("input-"+decimal(in.Row), tonedBadge("warn", in.State), subject,
 			text("This command "+in.Reason+". It continues when that node is reachable."))
 	}), int64(len(inputs)), err

@@ -80,7 +80,8 @@ func (c *Console) callCard(call *query.CallInfo, back string) g.Node {
 func decisions(call *query.CallInfo, back string) g.Node {
 	decision := func(name, label, class string, fields ...g.Node) g.Node {
 		return confirmable(name+"-"+call.ID, label, form(pathOf("calls", call.ID, name), back, h.Class("stack"),
-			h.P(h.Strong(text(call.Tool)), g.Text(" called by "), h.Strong(text(runName(call.Tenant, call.Run)))), g.Group(fields), actions(button(label, class))))
+			h.P(h.Strong(text(call.Tool)), g.Text(" called by "), h.Strong(runLabel(call.Tenant, call.Run))),
+			g.Group(fields), actions(button(label, class))))
 	}
 	fail := decision("fail", "Mark as failed", "danger", textInput("Error for the agent", "error", "", h.Required()))
 	switch call.Status {

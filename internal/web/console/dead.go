@@ -26,11 +26,11 @@ const deadPerPage = 200
 
 // deadLetter is a dead input or record.
 type deadLetter struct {
-	row         int64
-	tenant, run string
-	name        g.Node
-	attempts    int64
-	diedUS      int64
+	row      int64
+	name     g.Node
+	attempts int64
+	diedUS   int64
+	run      g.Node
 }
 
 // deadGroup holds the dead letters of one queue that have the same cause.
@@ -61,9 +61,9 @@ func (c *Console) deadInputs(ctx context.Context, after int64, limit int) (group
 		in := &inputs[i]
 		cause := causeOf(in.Reason)
 		key := strings.ReplaceAll(strings.ReplaceAll(cause, "run "+in.Run+" ", "run … "), "ID "+strconv.Quote(in.ID), "ID …")
-		groups.add("inbox", key, cause, deadLetter{in.Row, in.Tenant, in.Run,
+		groups.add("inbox", key, cause, deadLetter{in.Row,
 			link(inputURL(in.Row), record.Shorten(cmp.Or(in.Type, "input"), 60)+" "+record.Shorten(in.ID, 60)),
-			in.Attempts, in.EndedUS})
+			in.Attempts, in.EndedUS, inputRunLink(in)})
 	}
 	if more {
 		next = inputs[len(inputs)-1].Row
@@ -79,7 +79,7 @@ func (c *Console) deadRecords(ctx context.Context, after int64, limit int) (grou
 		name := g.Group{text(r.Kind + " " + record.Shorten(cmp.Or(r.Destination, r.Type), 100)),
 			muted(g.Textf(" · step %d · %s", r.Step, byteSize(r.Bytes))),
 			g.If(r.NextUS != 0, g.Group{g.Text(" "), tonedBadge("busy", "requeued")})}
-		groups.add("outbox", r.LastError, r.LastError, deadLetter{r.ID, r.Tenant, r.Run, name, r.Attempts, r.DiedUS})
+		groups.add("outbox", r.LastError, r.LastError, deadLetter{r.ID, name, r.Attempts, r.DiedUS, runLink(r.Tenant, r.Run)})
 	}
 	if more {
 		next = records[len(records)-1].ID
@@ -162,7 +162,7 @@ func deadCard(d *deadGroup, back string) g.Node {
 		h.Details(h.ID("list-"+d.id()), h.Class("list"), g.If(len(d.letters) <= 5, h.Open()), h.Summary(g.Text("Details")),
 			deadColumns.table(g.Map(d.letters, func(l deadLetter) g.Node {
 				id, row := d.queue+"-row-"+decimal(l.row), decimal(l.row)
-				return deadColumns.row(id, l.name, runLink(l.tenant, l.run), g.Text(quantity(l.attempts)), relativeTime(l.diedUS),
+				return deadColumns.row(id, l.name, l.run, g.Text(quantity(l.attempts)), relativeTime(l.diedUS),
 					actions(form("/"+d.queue+"/requeue", back, hidden("rows", row), button("Requeue", "")),
 						dropForm(id, d.queue, row, "Drop", "A dropped dead letter is never delivered.", back)))
 			}))))

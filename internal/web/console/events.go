@@ -47,19 +47,28 @@ func (c *Console) eventsPage(ctx context.Context, r *http.Request) (_ view, err 
 	if more {
 		next = withQuery(here, "before", eventCursor(&events[len(events)-1]))
 	}
+	var matches g.Node
+	var searching bool
+	if len(events) == 0 && badTime == "" && before == nil {
+		if matches, searching, err = c.matchingRuns(ctx, r, f); err != nil {
+			return view{}, err
+		}
+	}
 	content := eventColumns.table(g.Map(events, func(e fold.Event) g.Node { return eventRow(&e) }))
 	switch {
 	case len(events) > 0:
+	case matches != nil:
+		content = matches
 	case badTime != "":
 		content = emptyState(badTime+" is not a time", g.Text("Enter a duration before now, such as 90m or 7d, or a time such as 2030-01-01 06:00:00."))
 	case filtered || before != nil:
 		content = emptyState("No event matches",
-			g.Text("Names and types must match exactly. Events that the fold's retention has deleted are not listed."),
+			g.Text("Nodes and types must match exactly. Events that the fold's retention has deleted are not listed."),
 			linkButton("/events", "Show all events"))
 	default:
 		content = emptyState("No events yet", g.Text("The events that agents emit appear here when they have arrived from the broker."))
 	}
-	return view{title: "Events", section: "/events", body: g.Group{
+	return view{title: "Events", section: "/events", static: searching, body: g.Group{
 		pageHeader(g.Text("Events"), g.Text("Newest first, without those that a rewind or a restore has undone.")),
 		filterForm("/events", filtered, textInput("Node", "node", f.Node), textInput("Run", "run", field(r, "run")), textInput("Type", "type", f.Type),
 			textInput("Since", "since", field(r, "since"), h.Data("time", ""), h.Placeholder("1h, or a time")),
@@ -85,7 +94,7 @@ func eventRow(e *fold.Event) g.Node {
 	const maxData = 16 << 10
 	id := fmt.Sprintf("event:%s:%s:%d", e.Node, e.Branch, e.LSN)
 	return eventColumns.row(id, timestamp(e.Time.UnixMicro()), link(pathOf("fleet", e.Node), e.Node),
-		link(withQuery("/events", "node", e.Node, "tenant", when(e.Tenant != record.DefaultTenant, e.Tenant), "run", e.Run), runName(e.Tenant, e.Run)),
+		eventsLink(e.Tenant, e.Node, e.Run),
 		text(record.Shorten(e.Type, 100)),
 		h.Details(h.Class("event"), h.Summary(code(inlineJSON(e.Data, inlineBytes))),
 			h.Div(h.Class("stack"), jsonBlock(e.Data, maxData), facts(fact(e.Subject != "", "Subject", text(e.Subject)), fact(true, "Step", g.Text(decimal(e.Step))),

@@ -67,7 +67,7 @@ func gapList(n *fold.NodeInfo, gaps []fold.Finding) g.Node {
 
 	rows := g.Map(gaps, func(f fold.Finding) g.Node {
 		events := withQuery("/events", "node", f.Node, "tenant", f.Tenant, "run", f.Run)
-		return gapColumns.row("", link(events, runName(f.Tenant, f.Run)), code(f.Branch),
+		return gapColumns.row("", h.A(h.Href(events), runLabel(f.Tenant, f.Run)), code(f.Branch),
 			g.Text(decimal(f.After)), g.Text(decimal(f.Missing)))
 	})
 

@@ -77,7 +77,7 @@ func waitRow(w *fold.Wait) g.Node {
 		relativeTime(w.Since.UnixMicro()),
 		badge(w.Kind),
 		g.Group{link(pathOf("fleet", w.Node), w.Node), g.Text(" "), badge(w.NodeStatus)},
-		link(withQuery("/events", "node", w.Node, "tenant", w.Tenant, "run", w.Run), runName(w.Tenant, w.Run)),
+		h.A(h.Href(withQuery("/events", "node", w.Node, "tenant", w.Tenant, "run", w.Run)), runLabel(w.Tenant, w.Run)),
 		g.Group{detail, g.If(w.MaybeStale, stale)},
 		waitLink(w))
 }

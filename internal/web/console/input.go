@@ -27,6 +27,8 @@ func (c *Console) inputPage(ctx context.Context, r *http.Request) (view, error) 
 	run, section := text(in.Run), "/runs"
 	if in.RunStatus != "" {
 		run = g.Group{runLink(in.Tenant, in.Run), g.Text(" "), badge(in.RunStatus)}
+	} else if in.OriginalName != "" {
+		run = g.Group{knownRunLabel(in.Tenant, in.Run, in.OriginalName), g.Text(" "), code(in.Run)}
 	}
 	if dead {
 		section = "/dead"

@@ -27,7 +27,7 @@ const (
 	maxForm         = 1 << 20          // bytes of a form, after its percent-encoding
 )
 
-// view is the content of a page. It holds data that has been read already, so rendering it needs no database.
+// view is the content of a page. It holds data that has been read already, apart from the labels of runs.
 type view struct {
 	title   string
 	section string // path of the navigation link to mark as current
@@ -41,7 +41,10 @@ func (c *Console) page(pattern string, read func(context.Context, *http.Request)
 		var v view
 		var badges counts
 		p := c.withDatabase(r, func(ctx context.Context) (err error) {
-			if v, err = read(ctx, r); err == nil && c.Node != nil {
+			if v, err = read(ctx, r); err == nil {
+				v.body, err = c.withRunLabels(ctx, v.body)
+			}
+			if err == nil && c.Node != nil {
 				badges, _ = c.readCounts(ctx) // a page is useful without badges, and the overview reports the error
 			}
 			if err == nil && c.Fold != nil {

@@ -75,8 +75,8 @@ func (c *Console) rewindPage(ctx context.Context, r *http.Request) (view, error)
 			return []g.Node{link(pathOf("calls", call.ID), call.Tool), g.Text(decimal(call.Step)), tonedBadge("warn", when(call.Outcome == "", "possibly ")+"performed")}
 		}),
 		rewindTable("inputs", "Inputs of the abandoned steps", columns{"Input", "Type", "Run", "Outcome"}, out.Inputs, func(in admin.Undone) []g.Node {
-			return []g.Node{link(inputURL(in.Row), record.Shorten(in.ID, 80)), text(ops.UndoneType(&in)), text(in.Run),
-				g.Text(inputOutcomes[in.Becomes])}
+			return []g.Node{link(inputURL(in.Row), record.Shorten(in.ID, 80)), text(ops.UndoneType(&in)),
+				runLabel(w.Tenant, in.Run), g.Text(inputOutcomes[in.Becomes])}
 		}),
 		h.Div(h.Class("card"), form(run+"/rewind", "", h.Class("padded stack"),
 			hidden("to", decimal(w.To)), hidden("inputs", when(w.AllInputs, "all")), hidden("step", decimal(w.To+out.Abandoned)),

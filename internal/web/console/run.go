@@ -61,9 +61,11 @@ func (c *Console) runPage(ctx context.Context, r *http.Request) (view, error) {
 		state = card("usage", "Usage", padded(facts(fact(true, "Model turns", g.Text(quantity(usage.Turns))),
 			fact(true, "Input tokens", g.Text(quantity(usage.InputTokens))), fact(true, "Output tokens", g.Text(quantity(usage.OutputTokens))))))
 	}
-	return view{title: d.Run, section: "/runs", body: g.Group{
-		pageHeader(g.Group{text(runName(d.Tenant, d.Run)), g.Text(" "), badge(d.Status)},
-			g.Group{g.Text("Agent "), link(withQuery("/runs", "agent", d.Agent), d.Agent), g.Textf(" · step %d · updated ", d.Step), relativeTime(d.UpdatedUS)},
+	return view{title: runTitle(&d.RunInfo), section: "/runs", body: g.Group{
+		pageHeader(g.Group{runLabel(d.Tenant, d.Run), g.Text(" "), badge(d.Status)},
+			g.Group{g.If(d.OriginalName != "", g.Group{g.Text("Run "), code(d.Run), g.Text(" · ")}),
+				g.Text("Agent "), link(withQuery("/runs", "agent", d.Agent), d.Agent),
+				g.Textf(" · step %d · updated ", d.Step), relativeTime(d.UpdatedUS)},
 			g.If(open && !isLLM, h.A(h.Class("button narrow-only"), h.Href("#send"), g.Text("Go to the input form"))),
 			g.If(open, stopForms(&d.RunInfo, here))),
 		runNotice(d, pausedAt, here),

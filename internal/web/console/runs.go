@@ -28,14 +28,6 @@ func runName(tenant, run string) string {
 	return run + when(tenant != record.DefaultTenant, " ("+tenant+")")
 }
 
-// runLink links to a run, unless the name cannot be that of a run, as for a malformed input or a hand-over.
-func runLink(tenant, run string) g.Node {
-	if record.CheckName(tenant) != nil || record.CheckName(run) != nil {
-		return text(run)
-	}
-	return link(runURL(tenant, run), runName(tenant, run))
-}
-
 var runColumns = columns{"Run", "Status", "Agent", "#Step", "#Pending", "Oldest due", "Updated", "Last error"}
 
 func (c *Console) runsPage(ctx context.Context, r *http.Request) (view, error) {
@@ -61,12 +53,8 @@ func (c *Console) runsPage(ctx context.Context, r *http.Request) (view, error) {
 	found += int64(len(rows))
 	searching := page.More && len(rows) < f.Limit
 	switch {
-	case searching: // a request examines a limited number of runs, so the browser fetches the rest of the page
-		rows = append(rows, wideRow(g.Attr("hx-get", withQuery(next, "found", decimal(found))), g.Attr("hx-trigger", "load"),
-			g.Attr("hx-select", "#runs tbody > tr"), g.Attr("hx-swap", "outerHTML"),
-			h.Td(h.ColSpan("8"), link(next, "Searching further…"))))
 	case page.More:
-		rows = append(rows, wideRow(h.Td(h.ColSpan("8"), pager("", "", next, "Next page"))))
+		rows = append(rows, continuationRow(searching, next, found, "#runs", len(runColumns)))
 	case found == 0 && (filtered || f.AfterRun != ""):
 		rows = append(rows, wideRow(h.Td(h.ColSpan("8"), emptyState("No run matches",
 			g.Text("Try a shorter part of the name, or fewer filters."), linkButton("/runs", "Show all runs")))))
@@ -83,8 +71,20 @@ func (c *Console) runsPage(ctx context.Context, r *http.Request) (view, error) {
 
 func wideRow(content ...g.Node) g.Node { return h.Tr(h.Class("wide"), g.Group(content)) }
 
+// continuationRow ends a table of runs that goes on at the URL next. A request examines a limited number of runs, so while
+// searching, the browser fetches the rest of the page. table selects the element that holds the table, which has found rows.
+func continuationRow(searching bool, next string, found int64, table string, width int) g.Node {
+	span := h.ColSpan(decimal(int64(width)))
+	if !searching {
+		return wideRow(h.Td(span, pager("", "", next, "Next page")))
+	}
+	return wideRow(g.Attr("hx-get", withQuery(next, "found", decimal(found))), g.Attr("hx-trigger", "load"),
+		g.Attr("hx-select", table+" tbody > tr"), g.Attr("hx-swap", "outerHTML"), h.Td(span, link(next, "Searching further…")))
+}
+
 func runRow(r query.RunInfo) g.Node {
-	return runColumns.row(runID(&r), h.Strong(runLink(r.Tenant, r.Run)), badge(r.Status), text(r.Agent), g.Text(decimal(r.Step)),
+	name := h.A(h.Href(runURL(r.Tenant, r.Run)), knownRunLabel(r.Tenant, r.Run, r.OriginalName))
+	return runColumns.row(runID(&r), h.Strong(name), badge(r.Status), text(r.Agent), g.Text(decimal(r.Step)),
 		g.Text(quantity(r.Pending)), g.If(r.OldestDueUS != 0, relativeTime(r.OldestDueUS)), relativeTime(r.UpdatedUS),
 		g.If(r.LastError != "", muted(text(record.Shorten(causeOf(r.LastError), 100)))))
 }

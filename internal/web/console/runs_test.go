@@ -38,8 +38,10 @@ func TestRunListPagesAndFilters(t *testing.T) {
 	}
 	s.send("Küche/温度 links", "message", "1")
 	s.send("温度", "message", "1")
-	for text, want := range map[string]string{"KÜCHE": "Küche/温度 links", "che/温度 li": "Küche/温度 links", "温度": "温度"} {
-		if got := s.get("/runs?q=" + url.QueryEscape(text)).column("Run"); !slices.Equal(got, []string{node.RunName(want)}) {
+	for text, want := range map[string][]string{
+		"KÜCHE": {"Küche/温度 links"}, "che/温度 li": {"Küche/温度 links"}, "温度": {"Küche/温度 links", "温度"},
+	} {
+		if got := s.get("/runs?q=" + url.QueryEscape(text)).column("Run"); !slices.Equal(got, want) {
 			t.Errorf("a search for %s lists %v", text, got)
 		}
 	}

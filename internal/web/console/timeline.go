@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -172,7 +173,7 @@ func effectRows(s *step, maxBytes int) (rows g.Group) {
 	}
 	for i := range s.Commands {
 		if in := &s.Commands[i]; in.Type != agent.TypeCallResult { // a result is attributed to the step, but is not its effect
-			add("command", link(inputURL(in.Row), record.Shorten(in.Type, 100)+" → "+in.Run), badge(in.State), in.Data)
+			add("command", link(inputURL(in.Row), record.Shorten(in.Type, 100)+" → "+cmp.Or(in.OriginalName, in.Run)), badge(in.State), in.Data)
 		}
 	}
 	for i := range s.calls {
@@ -205,7 +206,7 @@ func (c *Console) stepPage(ctx context.Context, r *http.Request) (view, error) {
 	s := &steps[0]
 	title := fmt.Sprintf("Step %d", n)
 	// A large step is not sent again every two seconds.
-	return view{title: title + " of " + d.Run, section: "/runs", static: s.size() > 64<<10, body: g.Group{
+	return view{title: title + " of " + runTitle(&d.RunInfo), section: "/runs", static: s.size() > 64<<10, body: g.Group{
 		pageHeader(g.Group{g.Text(title + " "), g.If(!s.Live, badge("abandoned"))},
 			g.Group{g.Text("Run "), runLink(d.Tenant, d.Run), g.Text(" · committed "), timestamp(s.CommittedUS)},
 			g.If(n > 1, linkButton(stepURL(d, l[0].Branch, n-1), "Previous")), g.If(n < l[0].Step, linkButton(stepURL(d, l[0].Branch, n+1), "Next")), rewindButton(d, s)),

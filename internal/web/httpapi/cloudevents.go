@@ -110,7 +110,7 @@ func posted(request executor.Input) ingress.Posted {
 
 // withEvent combines an event with the tenant, agent, due time and trace context of its request.
 func withEvent(in executor.Input, e ingress.Inbound) executor.Input {
-	in.Run, in.ID, in.Type, in.Source, in.Data = e.Run, e.ID, e.Type, e.Source, e.Data
+	in.Run, in.ID, in.Type, in.Source, in.Data = cmp.Or(e.OriginalName, e.Run), e.ID, e.Type, e.Source, e.Data
 	in.Correlation, in.Causation, in.Trace = e.Correlation, e.Causation, cmp.Or(e.Trace, in.Trace)
 	in.CloudEvent, in.Attributes, in.ExpiresUS = true, e.Attributes, e.Expires
 	return in

@@ -45,7 +45,7 @@ type samplePage struct {
 }
 
 // startSample starts a node and a fold that have something on every page, with markup in every field that can hold it. Names of
-// nodes, tenants, agents, runs and tools cannot.
+// nodes, tenants, agents and tools cannot.
 func startSample(t *testing.T) (*testNode, []samplePage) {
 	t.Helper()
 	n := startNode(t, withModel(t, llmtest.Calls("lookup", string(object("model-args"))), llmtest.Text(markup("answer"))), func(o *node.Options) {
@@ -63,6 +63,7 @@ func startSample(t *testing.T) (*testNode, []samplePage) {
 	n.send("uncertain", "wire", string(object("uncertain")))
 	n.send("approved", "pay", string(object("result")))
 	n.send("rejected", "pay", "{}")
+	named := n.submit(node.Input{Agent: "writer", Run: markup("name"), Type: "pause"})
 	_, err := admin.ApproveCall(ctx, n.Store(), n.awaitCall("approved", query.CallAwaitingApproval).ID, markup("approval"))
 	must(t, err)
 	rejected := n.awaitCall("rejected", query.CallAwaitingApproval).ID
@@ -80,10 +81,12 @@ func startSample(t *testing.T) (*testNode, []samplePage) {
 	parameter := url.QueryEscape(markup("query"))
 	return n, []samplePage{
 		{"overview", "/", []string{"pause", "step-error", "dead-cause", "args", "uncertain"}},
-		{"runs", "/runs", []string{"pause", "step-error", "dead-cause"}},
+		{"runs", "/runs", []string{"name", "pause", "step-error", "dead-cause"}},
 		{"run", "/runs/default/report", append(step, "type")},
 		{"step", "/runs/default/report/steps/" + input.Branch + "/1", step},
 		{"dry run", "/runs/default/report/rewind?to=0", []string{"id", "type", "timer"}},
+		{"run with an original name", "/runs/default/" + named.Run, []string{"name"}},
+		{"runs of the fold", "/events?run=INJECTED", []string{"name"}},
 		{"paused run", "/runs/default/failing", []string{"step-error", "detail"}},
 		{"run that paused itself", "/runs/default/stopped", []string{"pause"}},
 		{"run with a call", "/runs/default/awaiting", []string{"args"}},
@@ -102,7 +105,7 @@ func startSample(t *testing.T) (*testNode, []samplePage) {
 		{"filtered fleet", "/fleet?show=problems&q=" + parameter, nil},
 		{"node of the fleet", "/fleet/line-1", nil},
 		{"events", "/events", []string{"event", "subject", "event-data", "answer"}},
-		{"waiting", "/waiting", []string{"pause", "step-error"}},
+		{"waiting", "/waiting", []string{"name", "pause", "step-error"}},
 		{"filtered waiting", "/waiting?node=" + parameter + "&tenant=" + parameter, []string{"query"}},
 		{"filtered runs", "/runs?q=" + parameter + "&agent=" + parameter + "&tenant=" + parameter + "&done=" + parameter, []string{"query"}},
 		{"filtered events", "/events?type=" + parameter + "&node=" + parameter + "&run=" + parameter + "&tenant=" + parameter, []string{"query"}},

@@ -1,0 +1,53 @@
+package inbox
+
+import (
+	"context"
+	"fmt"
+
+	"postrider/internal/record"
+	"postrider/internal/record/ingress"
+	"postrider/internal/sqlite"
+)
+
+// An input brings the original name of its run. The name is stored with the run, or with the input while that has no run,
+// and travels to another node in the command's attributes. It is no part of any key or hash, so two copies of an input may
+// differ in it.
+
+// originalName returns the original name of the input's run, or "" if the input has none.
+func (a *Arrival) originalName() string {
+	if a.OriginalName != "" {
+		return a.OriginalName
+	}
+	return record.ReadOriginalName(a.Run, a.Attributes)
+}
+
+// attributesToSend returns the attributes of the command that carries the input to another node. The name counts toward
+// limit, the maximum size of the data, and is left out if it does not fit. It therefore never makes a command too large.
+func (a *Arrival) attributesToSend(limit int) string {
+	if a.OriginalName == "" || record.ReadOriginalName(a.Run, a.Attributes) != "" {
+		return a.Attributes
+	}
+
+	named := record.WithOriginalName(a.Attributes, a.OriginalName)
+	if len(a.Data)+len(named)-len(a.Attributes) > limit {
+		return a.Attributes
+	}
+	if _, err := ingress.ParseAttributes(named); err != nil { // the receiver would reject them
+		return a.Attributes
+	}
+	return named
+}
+
+// learnName gives the input's original name to an existing run that has none.
+func learnName(ctx context.Context, tx *sqlite.Tx, run int64, a *Arrival) error {
+	name := a.originalName()
+	if name == "" {
+		return nil
+	}
+
+	_, _, err := tx.Exec(ctx, "UPDATE run SET original_name = ? WHERE id = ? AND original_name IS NULL", name, run)
+	if err != nil {
+		return fmt.Errorf("store the original name of run %s: %w", a.Run, err)
+	}
+	return nil
+}
