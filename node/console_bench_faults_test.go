@@ -37,6 +37,7 @@ func consoleReads() []consoleRead {
 		page("search-without-match", "/runs?q=nothing"),
 		page("run", "/runs/default/long"),
 		{"earlier-steps", func(n *consoleNode) error { return n.get(fmt.Sprint("/runs/default/long?before=", n.size/2)) }},
+		page("workflow", "/runs/default/workflow"),
 		page("dead", "/dead"),
 		page("approvals", "/approvals"),
 		page("audit", "/audit"),

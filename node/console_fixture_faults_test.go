@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -78,6 +79,8 @@ func historyOptions() Options {
 		switch s.Input.Type {
 		case "pause":
 			effects.Pause = "out of paper"
+		case "start":
+			startWorkflow(&effects)
 		case "look", "pay":
 			effects.Calls = []agent.Call{{Tool: s.Input.Type, Args: s.Input.Data}}
 		}
@@ -85,6 +88,15 @@ func historyOptions() Options {
 	}
 	return Options{Dev: &Dev{}, Agents: map[string]agent.Agent{"a": agent.Func(step)},
 		Tools: agent.Tools{"look": tool, "pay": tool}, Calls: Calls{Approve: []string{"pay"}}}
+}
+
+// startWorkflow writes the journal of a workflow that waits for 100 calls, and for an input with a timeout.
+func startWorkflow(effects *agent.Effects) {
+	const calls = 100
+	ops := strings.Repeat(`"call look 0123456789ab",`, calls)
+	entry := `{"step":1,"tag":"t","kind":"start","ops":[` + ops + `"receive go timeout"]}`
+	effects.State = []byte(`{"postrider_journal":1,"journal":[` + entry + `]}`)
+	effects.Commands = []agent.Command{{Type: "workflow.timer", ID: fmt.Sprint("t.", calls), In: 24 * time.Hour}}
 }
 
 // fill gives a node with historyOptions the given number of runs named run-N and of audit entries, and as many steps in the run
@@ -101,6 +113,7 @@ func (n *consoleNode) fill(size int) {
 	for _, inputType := range []string{"pause", "terminal", "pay"} {
 		n.sendAll(stuckEach, func(i int) (string, string) { return fmt.Sprint("stuck-", inputType, "-", i), inputType })
 	}
+	n.sendAll(1, func(int) (run, inputType string) { return "workflow", "start" })
 	n.awaitQuiet()
 	benchtest.Must(n.b, n.Store().Write(n.b.Context(), func(ctx context.Context, tx *sqlite.Tx) error {
 		_, _, err := tx.Exec(ctx, `INSERT INTO audit (at_us, action, subject) SELECT created_us, 'resume', 'default/' || name FROM run`)

@@ -58,6 +58,9 @@ func (s *scenario) take(number int, step map[string]json.RawMessage) {
 		s.where = fmt.Sprintf("step %d, %s", number, key)
 		s.check(key, step[key])
 	}
+
+	s.where = fmt.Sprintf("step %d, the console", number)
+	s.checkWorkflowPages()
 }
 
 func as[T any](s *scenario, text json.RawMessage) (value T) {

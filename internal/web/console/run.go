@@ -61,6 +61,15 @@ func (c *Console) runPage(ctx context.Context, r *http.Request) (view, error) {
 		state = card("usage", "Usage", padded(facts(fact(true, "Model turns", g.Text(quantity(usage.Turns))),
 			fact(true, "Input tokens", g.Text(quantity(usage.InputTokens))), fact(true, "Output tokens", g.Text(quantity(usage.OutputTokens))))))
 	}
+	var awaited, operations g.Node
+	if w, err := c.readWorkflow(ctx, r, d); err != nil {
+		return view{}, err
+	} else if w != nil {
+		state = nil
+		if branch == d.Branch && before == 0 {
+			awaited, operations = w.summary(), w.history(here)
+		}
+	}
 	return view{title: runTitle(&d.RunInfo), section: "/runs", body: g.Group{
 		pageHeader(g.Group{runLabel(d.Tenant, d.Run), g.Text(" "), badge(d.Status)},
 			g.Group{g.If(d.OriginalName != "", g.Group{g.Text("Run "), code(d.Run), g.Text(" · ")}),
@@ -70,14 +79,14 @@ func (c *Console) runPage(ctx context.Context, r *http.Request) (view, error) {
 			g.If(open, stopForms(&d.RunInfo, here))),
 		runNotice(d, pausedAt, here),
 		h.Div(h.ID("run"), h.Class("columns split"),
-			h.Div(h.ID("run-history"), h.Class("stack"),
+			h.Div(h.ID("run-history"), h.Class("stack"), awaited,
 				g.If(isLLM && branch == d.Branch && before == 0, card("conversation", "Conversation", conversation(messages, newest), g.If(open, messageForm(&d.RunInfo)))),
 				g.Map(calls[:min(len(calls), callsPerPage)], func(call query.CallInfo) g.Node { return c.callCard(&call, here) }),
 				g.If(len(calls) > callsPerPage, h.P(muted(g.Textf("Only the oldest %d unfinished calls are shown.", callsPerPage)))),
-				steps),
+				operations, steps),
 			h.Div(h.ID("run-details"), h.Class("stack"),
 				state, queued, card("branches", "Branches", padded(branchTree(d, branch))),
-				g.If(open && !isLLM, card("send", "Send an input", sendForm(g.Group{runFields(&d.RunInfo), hidden("id", newInputID())}))))),
+				g.If(open && !isLLM, card("send", "Send an input", sendForm(g.Group{runFields(&d.RunInfo), hidden("id", newInputID())}, ""))))),
 	}}, nil
 }
 

@@ -31,7 +31,7 @@ func (c *Console) sendPage(ctx context.Context, r *http.Request) (view, error) {
 		h.Div(h.Class("card narrow"), sendForm(g.Group{hidden("id", id),
 			selectInput("Agent", "agent", field(r, "agent"), agents...),
 			textInput("Run", "run", field(r, "run"), h.Placeholder("Leave empty for a generated name")),
-			textInput("Tenant", "tenant", cmp.Or(field(r, "tenant"), record.DefaultTenant))})),
+			textInput("Tenant", "tenant", cmp.Or(field(r, "tenant"), record.DefaultTenant))}, field(r, "type"))),
 	}}, err
 }
 
@@ -40,9 +40,9 @@ func runFields(r *query.RunInfo) g.Node {
 }
 
 // sendForm is a form for an input with any JSON. address has the fields that say where it goes.
-func sendForm(address g.Node) g.Node {
+func sendForm(address g.Node, inputType string) g.Node {
 	return form("/send", "", h.ID("send-form"), h.Data("keep", ""), h.Class("padded stack"), address,
-		textInput("Type", "type", "message"), jsonInput("Data (JSON)", "data", "{}"), actions(button("Send", "primary")))
+		textInput("Type", "type", cmp.Or(inputType, "message")), jsonInput("Data (JSON)", "data", "{}"), actions(button("Send", "primary")))
 }
 
 // messageForm is a form for a message to an LLM agent.

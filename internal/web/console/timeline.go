@@ -151,8 +151,11 @@ func stepDetails(s *step, maxBytes, maxEffects int) g.Node {
 	if hidden := len(effects) - maxEffects; hidden > 0 {
 		effects = append(effects[:maxEffects], h.Li(muted(g.Text(plural(int64(hidden), "more effect")))))
 	}
-	return g.Group{input,
-		h.Div(h.H3(g.Text("State change")), stateDiff(s.previous, s.State, maxBytes)),
+	change := journalChange(s.State)
+	if change == nil {
+		change = h.Div(h.H3(g.Text("State change")), stateDiff(s.previous, s.State, maxBytes))
+	}
+	return g.Group{input, change,
 		h.Div(h.H3(g.Text("Effects")), g.If(len(effects) == 0, h.P(muted(g.Text("None.")))), g.If(len(effects) > 0, h.Ul(h.Class("effects"), effects))),
 		h.P(h.Class("muted small"), g.Textf("Took %s. Next: %s.", duration(time.Duration(s.CommittedUS-s.StartedUS)*time.Microsecond), s.Next)),
 	}

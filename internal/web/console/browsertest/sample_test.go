@@ -50,12 +50,14 @@ func startSample(t *testing.T) (*testNode, []samplePage) {
 	t.Helper()
 	n := startNode(t, withModel(t, llmtest.Calls("lookup", string(object("model-args"))), llmtest.Text(markup("answer"))), func(o *node.Options) {
 		o.Agents["writer"] = agent.Func(writeMarkup)
+		o.Agents["order"] = agent.Func(orderWorkflow)
 		o.Tools["broken"] = brokenTool{}
 	})
 	ctx := t.Context()
 	input := postCloudEvent(n, "writer", "report")
 	n.submit(node.Input{Agent: "writer", Run: "stopped", Type: "pause"})
 	n.submit(node.Input{Agent: "writer", Run: "calling", Type: "call"})
+	n.submit(node.Input{Agent: "order", Run: "order-1", Type: "start"})
 	n.submit(node.Input{Agent: "assistant", Run: "chat", Data: object("question")})
 	failing := n.send("failing", "fail", quoted("step-error"))
 	dead := n.submit(node.Input{Agent: "clerk", Run: "refusing", ID: markup("dead-id"), Type: "refuse", Data: []byte(quoted("dead-cause"))})
@@ -92,6 +94,7 @@ func startSample(t *testing.T) (*testNode, []samplePage) {
 		{"run with a call", "/runs/default/awaiting", []string{"args"}},
 		{"abandoned branch", "/runs/default/rewound?branch=" + abandoned, []string{"undone"}},
 		{"conversation", "/runs/default/chat", []string{"question", "model-args", "answer"}},
+		{"workflow", "/runs/default/order-1", workflowFields},
 		{"input", fmt.Sprint("/inputs/", input.Row), []string{"id", "type", "source", "input-subject", "data"}},
 		{"failing input", fmt.Sprint("/inputs/", failing.Row), []string{"step-error", "detail"}},
 		{"dead input", fmt.Sprint("/inputs/", dead.Row), []string{"dead-id", "dead-cause", "detail"}},

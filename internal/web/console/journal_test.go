@@ -1,0 +1,116 @@
+package console
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// journalOf builds a journal from the fields of its entries. Entry n has the step n and the tag "sn".
+func journalOf(entries ...string) []byte {
+	for i, fields := range entries {
+		entries[i] = fmt.Sprintf(`{"step":%d,"tag":"s%[1]d","now":"2030-01-01T00:00:00Z",%s}`, i+1, fields)
+	}
+	return []byte(`{"postrider_journal":1,"journal":[` + strings.Join(entries, ",") + `]}`)
+}
+
+func describe(operations []*operation) string {
+	var lines []string
+	for _, op := range operations {
+		line := when(op.undo, "undo ") + op.kind + " " + op.name + ": " + op.status
+		if op.result != nil {
+			line += " " + string(op.result.Data) + op.result.Error
+		}
+		lines = append(lines, strings.Join(strings.Fields(line), " "))
+	}
+	return strings.Join(lines, "; ")
+}
+
+// The scenarios in internal/test/sdktest check the same code with the journals of both SDKs.
+func TestOperationsOfAJournal(t *testing.T) {
+	const sum = " 0123456789ab"
+	start := func(ops string) string { return `"kind":"start","ops":[` + ops + `]` }
+	for _, c := range []struct {
+		name    string
+		entries []string
+		timers  []string
+		ended   bool
+		want    string
+	}{{
+		name: "names with spaces, and without a function's name",
+		entries: []string{start(`"publish Living Room/set` + sum + `","send a@hq go on` + sum + `","run","run` + sum +
+			`","ask a is it` + sum + ` timeout","receive my timeout timeout"`)},
+		want: "start : ok; publish Living Room/set: ok; send a@hq go on: ok; run : waiting; run : waiting; " +
+			"ask a is it: waiting; receive my timeout: waiting",
+	}, {
+		name: "results and timers",
+		entries: []string{
+			start(`"call a` + sum + `","call b` + sum + `","call c` + sum + `","sleep","receive x timeout"`),
+			`"kind":"result","op":"s1.1","status":"error","error":"no"`,
+			`"kind":"result","op":"s1.0","status":"ok","data":9007199254740993`,
+			`"kind":"result","op":"s1.2","status":"expired"`,
+			`"kind":"timer","op":"s1.3"`, `"kind":"timer","op":"s1.4"`,
+		},
+		want: "start : ok; call a: ok 9007199254740993; call b: error no; call c: timed_out; sleep : ok; receive x: timed_out",
+	}, {
+		name: "a new receive takes an earlier input that an older one has not matched",
+		entries: []string{
+			start(`"receive x","sleep"`), `"kind":"input","type":"x","data":1`, `"kind":"input","type":"x","data":2`,
+			`"kind":"timer","op":"s1.1","ops":["receive x","skip 2","take 3"]`,
+		},
+		want: "start : ok; receive x: waiting; sleep : ok; receive x: ok 2",
+	}, {
+		name: "a pending timer shows which receive has matched",
+		entries: []string{
+			start(`"receive x timeout","receive x timeout"`), `"kind":"input","type":"x","data":1,"ops":["take 2"]`,
+		},
+		timers: []string{"s1.0"},
+		want:   "start : ok; receive x: waiting; receive x: ok 1",
+	}, {
+		name: "so does a timer that has fired",
+		entries: []string{
+			start(`"receive x timeout","receive x"`), `"kind":"input","type":"x","data":1,"ops":["take 2"]`,
+			`"kind":"timer","op":"s1.0"`,
+		},
+		want: "start : ok; receive x: timed_out; receive x: ok 1",
+	}, {
+		name:    "a cancellation ends waits, but no calls",
+		entries: []string{start(`"call a` + sum + `","receive x"`), `"kind":"cancel","reason":"late"`},
+		want:    "start : ok; call a: waiting; receive x: abandoned; cancel late: cancelled",
+	}, {
+		name: "a cancellation does not end the backoff of a compensation",
+		entries: []string{
+			start(`"sleep","fail","call refund` + sum + `"`),
+			`"kind":"result","op":"s1.2","status":"error","error":"no","ops":["sleep"]`, `"kind":"cancel","reason":""`,
+		},
+		want: "start : ok; sleep : abandoned; undo call refund: error no; undo sleep : waiting; cancel : cancelled",
+	}, {
+		name:    "a run that was ended by force waits for nothing",
+		entries: []string{start(`"call a` + sum + `","receive x"`)},
+		ended:   true,
+		want:    "start : ok; call a: abandoned; receive x: abandoned",
+	}} {
+		if got := describe(parseJournal(journalOf(c.entries...)).operations(c.timers, c.ended)); got != c.want {
+			t.Errorf("%s:\n got %s\nwant %s", c.name, got, c.want)
+		}
+	}
+}
+
+// Any agent can write a state that claims to be a journal.
+func FuzzJournal(f *testing.F) {
+	f.Add(journalOf(`"kind":"start","ops":["receive x","receive x","take 9","<b> <i>",""]`,
+		`"kind":"input","type":"x","ops":["take 2","take 2","take 2","fail"]`, `"kind":"timer","op":"s1.0"`,
+		`"kind":"result","op":"s1.3","status":"<b>","error":"<i>"`, `"kind":"result","op":"none"`))
+	f.Fuzz(func(t *testing.T, state []byte) {
+		j := parseJournal(state)
+		if j == nil {
+			return
+		}
+
+		for _, op := range j.operations([]string{"s1.0", "s1.1"}, true) {
+			if op.started == nil || op.status == opWaiting && op.result == nil {
+				t.Errorf("an operation of an ended run is %+v", op)
+			}
+		}
+	})
+}

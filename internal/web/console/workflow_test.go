@@ -1,0 +1,49 @@
+package console_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// journalWith returns the state of a workflow whose first step has started the operations.
+func journalWith(operations ...string) string {
+	return `{"postrider_journal":1,"journal":[{"step":1,"tag":"t","now":"2030-01-01T00:00:00Z","kind":"start","ops":["` +
+		strings.Join(operations, `","`) + `"]}]}`
+}
+
+func TestLongWorkflowIsShownInPages(t *testing.T) {
+	s := newSite(t, nil)
+	var operations []string
+	for i := range 2000 {
+		operations = append(operations, fmt.Sprintf("receive part-%d.", i))
+	}
+	s.send("bulk", "start", journalWith(operations...))
+
+	p := s.get("/runs/default/bulk").wantText("type part-9.", "1,990 more operations", "receive part-1999.")
+	if p.wantNoText("type part-10."); len(p.source) > 40<<10 {
+		t.Errorf("the page has %d bytes", len(p.source))
+	}
+
+	p = p.follow("1,971 earlier operations").wantText("receive part-1969.").wantNoText("receive part-1970.")
+	p.follow("Newest operations").wantText("receive part-1970.").wantNoText("receive part-1969.")
+	s.get("/runs/default/bulk?operation=99999").wantText("receive part-1999.")
+	s.get("/runs/default/bulk?operation=last").wantStatus(400)
+}
+
+func TestWorkflowWithoutItsTimerSaysSo(t *testing.T) {
+	s := newSite(t, nil)
+	s.send("order", "start", journalWith("receive paid timeout"))
+	s.get("/runs/default/order").wantText("Its timer was dropped").wantNoText("It has no timeout")
+}
+
+func TestUnknownJournalIsShownAsItIs(t *testing.T) {
+	s := newSite(t, nil)
+	for run, state := range map[string]string{
+		"newer":     `{"postrider_journal":2,"journal":[]}`,
+		"malformed": `{"postrider_journal":1,"journal":"none"}`,
+	} {
+		s.send(run, "start", state)
+		s.get("/runs/default/"+run).wantText("Current state"+state, "State change").wantNoText("Operations")
+	}
+}
