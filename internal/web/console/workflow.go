@@ -296,10 +296,11 @@ func (w *workflow) stepURL(e *journalEntry) string { return stepURL(w.run, w.run
 // nil for any other step.
 func journalChange(state []byte) g.Node {
 	var j struct {
-		Version int      `json:"postrider_journal"`
-		Waiting []string `json:"waiting"`
+		Version int       `json:"postrider_journal"`
+		Waiting []string  `json:"waiting"`
+		Outcome *struct{} `json:"outcome"`
 	}
-	if !isJournal(state) || json.Unmarshal(state, &j) != nil || j.Version != 1 {
+	if !isJournal(state) || json.Unmarshal(state, &j) != nil || j.Version != 1 || j.Waiting == nil && j.Outcome == nil {
 		return nil
 	}
 
