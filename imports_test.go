@@ -90,7 +90,7 @@ var arrows = map[string][]string{
 	},
 	"executor/internal/inbox": {
 		"executor/internal/history", "executor/internal/validate", "internal/record", "internal/record/ingress",
-		"internal/sqlite", "outbox",
+		"internal/sqlite", "outbox", "internal/setup",
 	},
 	"executor/internal/retention": {
 		"executor/internal/history", "executor/internal/inbox", "internal/record", "internal/record/control",
@@ -165,7 +165,7 @@ var arrows = map[string][]string{
 	"internal/host/subprocess": {},
 	"internal/host/tool": {
 		"agent", "internal/glob", "internal/host/endpoint", "internal/host/subprocess", "internal/host/variables",
-		"internal/secret",
+		"internal/secret", "internal/host/kind",
 	},
 	"internal/mqtt":           {"internal/secret"},
 	"internal/mqtt/devbroker": {"internal/freeport"},
@@ -173,6 +173,7 @@ var arrows = map[string][]string{
 	"internal/ops": {
 		"agent", "executor", "executor/admin", "executor/query", "fold", "internal/host/llm", "internal/host/subprocess",
 		"internal/record", "internal/reload", "internal/sqlite", "internal/sqlite/idempotency", "outbox",
+		"internal/glob", "internal/schedule", "internal/setup",
 	},
 	"internal/postgres":           {"fold", "internal/record"},
 	"internal/rawjson":            {},
@@ -185,6 +186,7 @@ var arrows = map[string][]string{
 	"internal/runsearch":          {"internal/record"},
 	"internal/schedule":           {},
 	"internal/secret":             {},
+	"internal/setup":              {"internal/record", "internal/sqlite"},
 	"internal/sqlite":             {},
 	"internal/sqlite/idempotency": {"internal/sqlite"},
 	"internal/systemd":            {},
@@ -213,7 +215,7 @@ var arrows = map[string][]string{
 	"internal/web/console": {
 		"agent", "executor", "executor/admin", "executor/query", "fold", "internal/host/llm", "internal/ops",
 		"internal/record", "internal/record/ingress", "internal/sqlite", "internal/web/httpapi", "outbox",
-		"internal/sqlite/idempotency",
+		"internal/sqlite/idempotency", "internal/setup",
 	},
 	"internal/web/console/browsertest": {},
 	"internal/web/httpapi": {
@@ -229,7 +231,7 @@ var arrows = map[string][]string{
 		"internal/record/control", "internal/record/ingress",
 		"internal/schedule", "internal/sqlite", "internal/systemd", "internal/web/adminapi", "internal/web/console",
 		"internal/web/httpapi", "outbox", "relay",
-		"internal/ops", "internal/reload", "internal/wiring",
+		"internal/ops", "internal/reload", "internal/wiring", "internal/setup",
 	},
 	"outbox": {
 		"internal/record", "internal/record/control", "internal/record/ingress", "internal/sqlite",
@@ -238,7 +240,7 @@ var arrows = map[string][]string{
 	"packaging": {"internal/cli"},
 	"relay": {
 		"internal/mqtt", "internal/mqtt/presence", "internal/record", "internal/record/control",
-		"internal/record/ingress", "outbox",
+		"internal/record/ingress", "outbox", "internal/setup",
 	},
 }
 

@@ -166,3 +166,11 @@ func (e *Executor) Outages() string {
 	}
 	return strings.Join(all, "; ")
 }
+
+// Outage returns the error that holds the runs of a hosted agent, or "" if there is none.
+func (e *Executor) Outage(name string) string {
+	if p := e.pools[name]; p != nil {
+		return p.outage.current()
+	}
+	return ""
+}

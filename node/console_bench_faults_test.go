@@ -40,6 +40,7 @@ func consoleReads() []consoleRead {
 		page("workflow", "/runs/default/workflow"),
 		page("dead", "/dead"),
 		page("approvals", "/approvals"),
+		page("setup", "/setup"),
 		page("audit", "/audit"),
 		page("fleet", "/fleet"),
 		page("node", "/fleet/n1"),

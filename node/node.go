@@ -14,6 +14,7 @@ import (
 	"postrider/executor"
 	"postrider/executor/runner"
 	"postrider/internal/mqtt/presence"
+	"postrider/internal/setup"
 	"postrider/internal/wiring"
 	"postrider/outbox"
 	"postrider/relay"
@@ -26,6 +27,7 @@ type Node struct {
 	http     *httpServer
 	executor *executor.Executor
 	runner   *runner.Runner
+	reporter *setup.NodeReporter
 	folds    *outbox.FoldTracker
 	relay    *relay.Relay  // nil without a broker
 	device   *relay.Device // nil without a device broker
@@ -65,6 +67,9 @@ func Open(ctx context.Context, path string, o Options) (*Node, error) {
 	if err := n.executor.Register(ctx); err != nil {
 		return nil, errors.Join(fmt.Errorf("start executor: %w", err), n.Close())
 	}
+
+	n.reporter = n.newReporter()
+	n.reporter.Update(ctx)
 	return n, nil
 }
 

@@ -140,7 +140,7 @@ func newRelay(
 	self := relay.Copy{Instance: db.id.Instance, Origin: db.id.Origin, Older: db.id.Older}
 	self.URL, _ = parsePublicURL(o.PublicURL) // validateRelay has reported any error
 	birth := relay.NewBirth(box, o.topics(), client(o.Broker, "-look"), self, o.Messaging.Public, log)
-	receiver := relay.NewReceiver(box, o.ingress(db.id.Name), client(o.Broker.ForInbound(), "-in"), receive,
+	receiver := relay.NewReceiver(box, o.countedIngress(db.id.Name), client(o.Broker.ForInbound(), "-in"), receive,
 		relay.ReceiverOptions{Session: o.Broker.ClientID, Logger: log, Metrics: http.metrics, Birth: birth})
 
 	dial := publisherDialer(client(o.Broker, ""), birth, log)
@@ -154,6 +154,7 @@ func newRelay(
 		Receiver:       receiver,
 		Birth:          birth,
 		Folds:          folds,
+		Monitor:        newMonitor(db, o),
 		Forward:        forwarder.Forward,
 		ForwardDelay:   forwarder.Delay,
 		AckTimeout:     o.Broker.Timeout,

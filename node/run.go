@@ -105,6 +105,7 @@ func (n *Node) supervise(ctx context.Context) error {
 		return reload.Serve(ctx, n.db.store, n.o.Agents, n.o.Logger, n.o.apps.Reloadable...)
 	}))
 	g.Add(actor(ctx, n.folds.Run))
+	g.Add(actor(ctx, n.reporter.Run))
 	g.Add(actor(ctx, n.http.serve))
 	g.Add(actor(ctx, n.http.sampleForConsole))
 	g.Add(actor(ctx, watchFile(n.db.store.Check)))

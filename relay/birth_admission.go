@@ -95,6 +95,7 @@ func (v *Receiver) awaitAdmission(ctx context.Context) error {
 
 		if !errors.Is(refusal, errNotChecked) {
 			v.health.waiting(refusal)
+			v.reportDown(refusal)
 		}
 		select {
 		case <-changed:

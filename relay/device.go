@@ -40,7 +40,8 @@ type Device struct {
 
 // NewDevice moves the messages and rules of uplink to a device broker. uplink must have a Receiver and a Birth, and must
 // not be running yet. dial opens the connection for publishing, and inbound configures the one for inputs. The fields of
-// o that concern events, commands, folds, the Receiver and the Birth are ignored. The caller runs both uplink and the Device.
+// o that concern events, commands, folds, the Receiver, the Birth and the Monitor are ignored. The caller runs both
+// uplink and the Device.
 func NewDevice(uplink *Relay, dial func(context.Context) (Conn, error), inbound mqtt.Options, o Options) *Device {
 	o.BackoffMax = cmp.Or(o.BackoffMax, deviceBackoffMax)
 	fleet := uplink.o.Receiver
@@ -59,6 +60,7 @@ func NewDevice(uplink *Relay, dial func(context.Context) (Conn, error), inbound 
 	fleet.sub.Filters = without(fleet.sub.Filters, v.sub.Filters)
 
 	o.Receiver, o.Birth, o.Forward, o.Folds, o.Batch = v, nil, nil, nil, 0
+	o.Monitor = uplink.o.Monitor
 	d := &Device{
 		birth:      uplink.o.Birth,
 		publisher:  newRelay(uplink.box.DeviceQueue(), uplink.topics, dial, o, true),
@@ -139,6 +141,7 @@ func (d *Device) runLocked(ctx context.Context) {
 		}
 
 		d.idle.set(refusal)
+		d.reportDown(refusal)
 		d.publisher.log.Error("the device broker is not used; steps continue", "err", refusal)
 		select {
 		case <-changed:

@@ -16,6 +16,7 @@ import (
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
 	"postrider/internal/retry"
+	"postrider/internal/setup"
 	"postrider/outbox"
 )
 
@@ -81,6 +82,7 @@ type Receiver struct {
 	queuedSyncs   queuedSyncs
 	throttle      retry.Throttle
 	health        receiverHealth
+	monitor       *setup.Monitor                  // of the Relay; may be nil
 	conn          atomic.Pointer[mqtt.Subscriber] // nil between sessions
 
 	forDevices    bool            // it only commits inputs: it neither handles control messages nor sends any
@@ -208,6 +210,7 @@ func (v *Receiver) run(ctx context.Context) {
 		}
 		delay := retry.Backoff{Min: v.o.BackoffMin, Max: v.o.BackoffMax}.Delay(failures)
 		v.health.ended(err, progress, delay)
+		v.reportDown(err)
 
 		if reason := restartReason(err); v.throttle.Allow(reason) {
 			level := slog.LevelWarn // a broker outage usually resolves itself
@@ -302,6 +305,7 @@ func (v *Receiver) runLoops(ctx context.Context, conn *mqtt.Subscriber, progress
 	g.Add(actor(ctx, func(ctx context.Context) error {
 		select {
 		case <-conn.Subscribed():
+			v.monitor.Up(connectionOf(v.forDevices, true))
 			v.warnAboutSubscriptions(conn.Refused())
 		case <-ctx.Done():
 			return context.Cause(ctx)

@@ -10,6 +10,7 @@ import (
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
 	"postrider/internal/retry"
+	"postrider/internal/setup"
 )
 
 // idleBeatInterval is how often a waiting receiver updates its heartbeat. It is well below stallTimeout.
@@ -259,9 +260,11 @@ func withGrace(parent context.Context, grace time.Duration) (context.Context, co
 func (v *Receiver) dropUnmatched(m mqtt.Message) {
 	if v.ingress.Ignores(m.Topic) {
 		v.messages.WithLabelValues("ignored").Inc()
+		v.reportIgnored(m.Topic)
 		return
 	}
 	v.unmatched.Inc()
+	v.monitor.Discard(setup.Rule{Kind: setup.Unmatched}, m.Topic)
 
 	topic := m.Topic
 	switch filter := v.ingress.DottedFilter(topic); {

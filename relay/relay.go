@@ -12,6 +12,7 @@ import (
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
 	"postrider/internal/retry"
+	"postrider/internal/setup"
 	"postrider/outbox"
 )
 
@@ -62,6 +63,8 @@ type Options struct {
 	// Birth publishes the node's state and detects copies of its database. If it is nil, the relay does neither. It
 	// then also has no probe, so it never dead-letters a poison record.
 	Birth *Birth
+	// Monitor stores the state of the connections for postrider status, while Run holds the lock. It may be nil.
+	Monitor *setup.Monitor
 }
 
 func (o Options) withDefaults() Options {
@@ -148,7 +151,7 @@ func newRelay(box *outbox.Outbox, topics record.Topics, dial dialFunc, o Options
 	}
 
 	if o.Receiver != nil {
-		o.Receiver.onSync = r.handleSync
+		o.Receiver.onSync, o.Receiver.monitor = r.handleSync, o.Monitor
 	}
 	return r
 }

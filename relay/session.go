@@ -105,6 +105,7 @@ func (r *Relay) runSession(ctx context.Context) (end sessionResult) {
 	s := r.newSession(conn, fence, watch)
 	r.pauseResendsAfterDisconnect()
 	r.health.connected(s)
+	r.o.Monitor.Up(connectionOf(r.forDevices, false))
 	return s.run(ctx)
 }
 

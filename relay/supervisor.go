@@ -64,10 +64,12 @@ func (h *heldLock) acquire(ctx context.Context) (err error) {
 		return err
 	}
 
+	stopMonitor := r.o.Monitor.Start(ctx)
 	h.stops = append(h.stops, r.device.start(ctx))
 	if r.o.Receiver != nil {
 		h.stops = append(h.stops, r.startReceiver(ctx))
 	}
+	h.stops = append(h.stops, stopMonitor)
 	return nil
 }
 
@@ -147,6 +149,7 @@ func (r *Relay) prepareRestart(end sessionResult, failures int) time.Duration {
 func (r *Relay) reportRestart(end sessionResult, reason string, delay time.Duration) {
 	localFault := reason == "other" || reason == "panic"
 	r.health.ended(end, localFault, delay)
+	r.o.Monitor.Down(connectionOf(r.forDevices, false), end.err, "")
 	r.metrics.restarts.WithLabelValues(reason).Inc()
 
 	log := r.log.With("reason", reason, "err", end.err, "next_in", delay.Round(time.Millisecond))

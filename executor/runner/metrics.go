@@ -59,7 +59,7 @@ func (r *Runner) Describe(ch chan<- *prometheus.Desc) {
 // Collect implements prometheus.Collector: it reads the values from the database at each scrape.
 func (r *Runner) Collect(ch chan<- prometheus.Metric) {
 	down := map[string]float64{}
-	for name := range r.outages() {
+	for name := range r.Outages() {
 		_, key := r.find(name)
 		down[key] = 1
 	}

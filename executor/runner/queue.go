@@ -128,8 +128,8 @@ func (r *Runner) setHalted(err error) {
 	r.halted = reason
 }
 
-// outages returns the reason for each tool that is unreachable.
-func (r *Runner) outages() map[string]string {
+// Outages returns the reason for each tool that is unreachable.
+func (r *Runner) Outages() map[string]string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
@@ -146,7 +146,7 @@ func (r *Runner) outages() map[string]string {
 // unreadable. It returns "" if nothing holds them up.
 func (r *Runner) Degraded() string {
 	var all []string
-	for name, reason := range r.outages() {
+	for name, reason := range r.Outages() {
 		all = append(all, "tool "+name+": "+reason)
 	}
 	slices.Sort(all)

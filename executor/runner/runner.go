@@ -158,7 +158,7 @@ func (r *Runner) Run(ctx context.Context) error {
 		if ctx.Err() == nil {
 			r.setHalted(err)
 		}
-		if err != nil || len(r.outages()) > 0 { // no commit announces the end of either
+		if err != nil || len(r.Outages()) > 0 { // no commit announces the end of either
 			delay = min(delay, r.o.Poll)
 		}
 	}

@@ -156,7 +156,8 @@ Exit codes:
 	cobra.EnableCommandSorting = false // help lists commands in the order they are added
 	help := a.helpCommand(root)
 	addCommandGroup(root, "Get started", a.demoCommand(), a.initCommand(), a.sdkCommand(), a.devCommand())
-	addCommandGroup(root, "Run a node", a.serveCommand(), a.reloadCommand(), a.relayCommand(), a.healthCommand())
+	addCommandGroup(root, "Run a node", a.serveCommand(), a.reloadCommand(), a.relayCommand(), a.statusCommand(),
+		a.healthCommand())
 	addCommandGroup(root, "Work with runs", a.sendCommand(), a.chatCommand(), a.runsCommand(), a.rewindCommand(),
 		a.replayCommand(), a.callsCommand(), a.inboxCommand(), a.outboxCommand(), a.auditCommand())
 	addCommandGroup(root, "Consume events", a.foldCommand())

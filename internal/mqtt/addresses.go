@@ -38,15 +38,13 @@ func ParseBrokers(list string) ([]*url.URL, error) {
 	return all, nil
 }
 
-// Redacted returns an address for logs: without the password, and without the query, which may contain a token.
-func Redacted(u *url.URL) string {
-	shown := *u
-	shown.RawQuery = ""
-	return shown.Redacted()
-}
+// Redacted returns an address for logs: only its scheme, host and port. Some brokers take a token as the user name, or in
+// the path or query of a websocket.
+func Redacted(u *url.URL) string { return u.Scheme + "://" + u.Host }
 
 var (
 	commaBeforeScheme = regexp.MustCompile(`,\s*([A-Za-z][A-Za-z0-9+]*)://`)
+	upToHost          = regexp.MustCompile(`^(?:[^/?#]*://)?[^/?#]*`)
 	commaBesideSpace  = regexp.MustCompile(`\s,|,\s`)
 	websocketPath     = regexp.MustCompile(`^(?i:wss?)://[^/?,]*[/?]|^(?i:wss?)://[^/?]*@[^/?,@]*[/?]`)
 )

@@ -79,9 +79,9 @@ func TestBadAddressInAListIsNamedWithoutSecrets(t *testing.T) {
 		"a,tcp://u:secret,x/secret@b":           `"…@b"`,
 		"a,ws://u:secret,x/secret@b":            `"…@b"`,
 		"a,ws://u:secret/x, secret@b":           `"…@b"`,
-		"ws://a,ws://b:0/?t=secret,secret":      `"ws://b:0/": port`,
+		"ws://a,ws://b:0/?t=secret,secret":      `"ws://b:0": port`,
 		"u:secret@a, u:secret@b":                "must start with its scheme",
-		"tls://u:secret@a,b":                    "tls://u:xxxxx@a:8883 and tcp://b:1883: only one uses TLS",
+		"tls://u:secret@a,b":                    "tls://a:8883 and tcp://b:1883: only one uses TLS",
 		"ws://a/?t=secret,wss://b/?t=secret":    "only one uses TLS",
 		strings.Join(append(most, "more"), ","): "the limit is 16",
 	} {

@@ -8,9 +8,9 @@
 -- publishes the records to an MQTT broker. Checkpoints and records belong to a branch, which is one line of a run's
 -- history. A rewind opens a new branch. A record is identified by its branch and its LSN, its position in that branch.
 --
---   Node        meta, writer, agent, route, audit, response, size_sample
+--   Node        meta, writer, agent, route, audit, response, size_sample, setup
 --   History     run, branch, checkpoint, tombstone, removed_branch
---   Inputs      inbox, seen, seen_lsn, subscription, schedule
+--   Inputs      inbox, seen, seen_lsn, subscription, rule_count, schedule
 --   Tools       call
 --   Delivery    outbox, dead, damage, ship_log, unreceipted, receipt, relay_lease; views overdue and record_state
 --   Order       command_order, waiting_command
@@ -30,7 +30,7 @@
 --   observed time   Steady time minus meta.skip_us, so that a long downtime counts as one day. Retention and
 --                   deduplication windows use it: age.seen_us, fold.seen_us, seen.at_us, size_sample.seen_us,
 --                   tombstone.seen_us, response.seen_us.
---   wall clock      meta.wall_us, inbox.at_us, relay_lease.next_us.
+--   wall clock      meta.wall_us, inbox.at_us, relay_lease.next_us, rule_count.since_us, rule_count.last_us.
 --
 -- meta.up_us, meta.skip_us, checkpoint.now_delta_us, the columns named keep_*_us and those named replay_us are durations.
 --
@@ -825,6 +825,26 @@ CREATE TABLE audit (
   subject     TEXT    NOT NULL,                       -- the run, input, record or call that was affected
   detail      TEXT                                    -- the operator's reason, and any further details
 ) STRICT;
+
+-- How the node and its relay were last set up and connected, for postrider status. The states in a report apply only while
+-- holder has the process's lock file. A report contains no secret; package internal/setup defines it.
+CREATE TABLE setup (
+  process     TEXT PRIMARY KEY,                       -- node or relay
+  holder      TEXT    NOT NULL,                       -- pid@host, as in the lock file
+  report      BLOB    NOT NULL                        -- JSON
+) STRICT;
+
+-- What each of the relay's rules has matched. An input is counted in the transaction that stores it. A relay that takes the
+-- lock adds the rows of its new rules, and deletes those of the rules that it lacks.
+CREATE TABLE rule_count (
+  rule        TEXT PRIMARY KEY,                       -- KIND FILTER=AGENT/RUN
+  since_us    INTEGER NOT NULL,                       -- when the count began
+  messages    INTEGER NOT NULL DEFAULT 0,
+  duplicates  INTEGER NOT NULL DEFAULT 0,             -- the part of messages that had a known input ID
+  dead        INTEGER NOT NULL DEFAULT 0,             -- the part of messages that became dead letters on arrival
+  last_us     INTEGER NOT NULL DEFAULT 0,             -- 0: never
+  last_topic  TEXT    NOT NULL DEFAULT ''
+) STRICT, WITHOUT ROWID;
 
 -- Requests to reload the agents of the running node. The requester deletes its row when it stops waiting.
 CREATE TABLE reload (

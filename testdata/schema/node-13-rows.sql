@@ -1,4 +1,4 @@
--- The version 12 rows after an upgrade, with the original name of a run.
+-- The version 12 rows after an upgrade, with the original name of a run, a relay's setup and the count of a rule.
 INSERT INTO meta VALUES(1,'n1',1798247532,1798199124,1798199124,'','',0,'postrider-n1-7A4IGHVPDJ','dfa0a072-c2e6-47b3-b1db-a8707f9e983b',1798508556018531,36106632438,1798508556018530,1798508556018530,92151313051,383,'NJSSPJRTXUPDQQQBN2KYNV5J4C',3,29,0,1798508552499390,44,86400,604800000000,262144,67108864,268435456,0,0,0,0,0,0,0,1,2,0,'');
 INSERT INTO writer VALUES('2FXFUCXHFREP6ZXEHRSEMF6AZB',50,1798199124722057);
 INSERT INTO writer VALUES('2WMLHX4IQ6ALEYGRSFSEXCGFKJ',90,1798199130288000);
@@ -739,3 +739,5 @@ INSERT INTO sqlite_sequence VALUES('ship_log',148);
 INSERT INTO sqlite_sequence VALUES('audit',9);
 INSERT INTO sqlite_sequence VALUES('call',8);
 INSERT INTO sqlite_sequence VALUES('response',1);
+INSERT INTO setup VALUES('relay','1@host',CAST('{"brokers":[{"role":"uplink","address":"tcp://broker:1883","publishing":true,"receiving":true}],"rules":[{"kind":"subscribe","filter":"valve/+","agent":"a","run":"{1}"}]}' AS BLOB));
+INSERT INTO rule_count VALUES('subscribe valve/+=a/{1}',1798508552499390,3,1,0,1798508556018530,'valve/hall');

@@ -11,6 +11,7 @@ import (
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
+	"postrider/internal/setup"
 	"postrider/internal/sqlite"
 )
 
@@ -30,12 +31,16 @@ func Receive(
 	out := make([]record.Outcome, len(in))
 	storeRange := func(from, to int) error {
 		return write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
+			counts := setup.Counts{}
 			for i := from; i < to; i++ {
 				if out[i], err = receiveInOrder(ctx, tx, &in[i]); err != nil {
 					return err
 				}
+				for _, key := range in[i].Match.Keys {
+					counts.Add(key, in[i].Match.Topic, out[i], tx.WallUS)
+				}
 			}
-			return nil
+			return counts.Store(ctx, tx)
 		})
 	}
 

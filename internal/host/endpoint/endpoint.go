@@ -36,12 +36,21 @@ func Parse(s string) (*url.URL, error) {
 	return u, nil
 }
 
+// Describe returns the scheme, host and port of a URL. Every other part may be a secret, even the path.
+func Describe(u *url.URL) string { return u.Scheme + "://" + u.Host }
+
 // minSecret is the length from which a query value or a user name is treated as a secret. Hiding shorter values, such
 // as the 1 in v=1, would garble messages.
 const minSecret = 6
 
-// SecretHider returns a replacer that hides the credentials and query values of u and the other values, in text that a
-// service has sent back.
+// isToken reports whether a segment of a path may be a secret, as in the webhooks of Slack and Telegram. Ordinary words
+// are not hidden, because that would garble messages.
+func isToken(segment string) bool {
+	return len(segment) >= 20 || len(segment) >= 8 && strings.ContainsAny(segment, "0123456789")
+}
+
+// SecretHider returns a replacer that hides the credentials, path tokens and query values of u and the other values, in
+// text that a service has sent back.
 func SecretHider(u *url.URL, others ...string) *strings.Replacer {
 	var secrets []string
 	if u.User != nil {
@@ -54,6 +63,11 @@ func SecretHider(u *url.URL, others ...string) *strings.Replacer {
 		value := pair[strings.IndexByte(pair, '=')+1:]
 		decoded, _ := url.QueryUnescape(value)
 		values = append(values, value, decoded)
+	}
+	for segment := range strings.SplitSeq(u.Path+"/"+u.EscapedPath(), "/") {
+		if isToken(segment) {
+			values = append(values, segment)
+		}
 	}
 	secrets = append(secrets, slices.DeleteFunc(values, func(s string) bool { return len(s) < minSecret })...)
 

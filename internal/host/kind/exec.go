@@ -41,6 +41,7 @@ type ExecOptions struct {
 // the group has exited, so an attempt never overlaps the previous one.
 type Exec struct {
 	name, command string
+	source        string // the command without secrets
 	o             ExecOptions
 	log           *slog.Logger
 	baseProcs     int // the size of the pool before it grows
@@ -84,6 +85,7 @@ func NewExec(name, command string, o ExecOptions) *Exec {
 		baseProcs: baseProcs,
 		name:      name,
 		command:   command,
+		source:    DescribeCommand(command),
 		o:         o,
 		log:       o.Logger.With("component", "exec", "agent", name),
 		slots:     make(chan struct{}, maxProcs),

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"postrider/agent"
+	"postrider/internal/host/endpoint"
 )
 
 // Reloadable is an Agent whose file can be read again while it takes steps. Its counters continue across reloads.
@@ -61,6 +62,12 @@ func (r *Reloadable) Step(ctx context.Context, in agent.Step) (agent.Effects, er
 
 // Kind returns "llm".
 func (r *Reloadable) Kind() string { return r.current.Load().Kind() }
+
+// DescribeSetup returns the agent's kind, and its file, model and server without secrets.
+func (r *Reloadable) DescribeSetup() (kind, source string) {
+	f := r.current.Load().file
+	return r.Kind(), fmt.Sprintf("%s: %s at %s", f.path, f.Model, endpoint.Describe(f.endpoint))
+}
 
 // Slots returns the limit of concurrent steps.
 func (r *Reloadable) Slots() int { return r.current.Load().Slots() }

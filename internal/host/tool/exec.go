@@ -23,6 +23,7 @@ type execTool struct {
 	*groupFiles
 	spooler   *spooler
 	command   string
+	source    string // the command without secrets
 	maxResult int
 	hiddenEnv []string
 }

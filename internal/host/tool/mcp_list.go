@@ -131,6 +131,7 @@ func (c *session) readList(ctx context.Context) error {
 		}
 	}
 	c.list = list
+	c.server.noteList(list)
 	return nil
 }
 

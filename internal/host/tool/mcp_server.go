@@ -15,6 +15,7 @@ import (
 
 	"postrider/agent"
 	"postrider/internal/host/endpoint"
+	"postrider/internal/host/kind"
 	"postrider/internal/retry"
 )
 
@@ -37,6 +38,7 @@ type server struct {
 	env         []string    // the whole environment of a stdio server
 	httpClient  *httpClient // nil for a stdio server
 	secrets     *strings.Replacer
+	source      string // the command or URL without secrets
 	maxResult   int
 	maxFrame    int
 	pingTimeout time.Duration
@@ -53,6 +55,8 @@ type server struct {
 	current  *session // the latest session, which may have ended
 	failures int      // consecutive sessions that ended without being useful
 	retryAt  time.Time
+	listed   []string // see DescribeServer
+	failure  error    // the same
 }
 
 func newServer(c serverConfig, o Options) *server {
@@ -64,10 +68,11 @@ func newServer(c serverConfig, o Options) *server {
 	}
 	if c.url != nil {
 		s.httpClient = newHTTPClient(c.url, c.secrets...)
-		s.secrets = s.httpClient.secrets
+		s.secrets, s.source = s.httpClient.secrets, endpoint.Describe(c.url)
 	} else {
 		s.env = append(append(minimalEnv(o.HiddenEnv), s.serverMarker), c.env...)
 		s.secrets = endpoint.SecretHider(&url.URL{}, c.secrets...)
+		s.source = kind.DescribeProgram(append([]string{expandHome(c.command)}, c.args...), expandHome(c.dir))
 	}
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	s.killCtx, s.abort = context.WithCancel(context.Background())
@@ -258,6 +263,9 @@ func (s *server) end(c *session, cause error) {
 			s.retryAt = time.Now().Add(s.backoff.Limit(s.failures))
 		}
 		s.failures++
+	}
+	if !closed(c.established) {
+		s.failure = cause
 	}
 	c.cause = cause
 	close(c.ended)

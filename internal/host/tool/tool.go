@@ -17,6 +17,7 @@ import (
 
 	"postrider/agent"
 	"postrider/internal/host/endpoint"
+	"postrider/internal/host/kind"
 	"postrider/internal/host/subprocess"
 )
 
@@ -86,6 +87,7 @@ func Load(o Options) (agent.Tools, error) {
 	for _, t := range tools {
 		if s, ok := t.(*server); ok && s.httpClient == nil {
 			if _, err := s.program(s.env); err != nil {
+				s.failure = err
 				s.log.Warn("cannot start an MCP server; its calls will wait", "err", s.position+": "+s.describe(err))
 			}
 		}
@@ -147,7 +149,8 @@ func parseSpec(s string, o Options) (name string, t agent.Tool, err error) {
 	case kindName == "exec":
 		_, err := subprocess.CheckCommand(spec)
 		return name, &execTool{
-			groupFiles: o.groups, spooler: o.spooler, command: spec, maxResult: o.MaxResult, hiddenEnv: o.HiddenEnv,
+			groupFiles: o.groups, spooler: o.spooler, command: spec, source: kind.DescribeCommand(spec),
+			maxResult: o.MaxResult, hiddenEnv: o.HiddenEnv,
 		}, err
 	case kindName == "http":
 		u, err := endpoint.Parse(spec)

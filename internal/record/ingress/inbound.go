@@ -39,6 +39,14 @@ type Inbound struct {
 	Order *record.Order // nil unless the sending node ordered the command
 
 	Fault string // why the message is a dead letter; empty for a valid input
+
+	Match Match
+}
+
+// Match names the counts to which an input adds, and the topic of its message.
+type Match struct {
+	Keys  []string
+	Topic string
 }
 
 // nameRun sets the run for the text by which a sender names it.

@@ -55,6 +55,10 @@ type Ingress struct {
 	// Merged lists those of the Rules that an app has declared. They add no input for a run that another rule gives the
 	// same message, because the app selects its handlers by the topic.
 	Merged []Rule
+
+	// RuleKeys and PublicKeys name the counts of the Rules and the Public agents, in the same order. Without them, inputs
+	// have no Match.
+	RuleKeys, PublicKeys []string
 }
 
 // Check validates the configuration. It rejects invalid names and filters, duplicate entries, and filters that match
@@ -126,20 +130,43 @@ func (in *Ingress) DecodePrefix(topic string, prefix []byte, size int, retained 
 		record.FilterMatches(record.Named(inbox, "+"), topic) {
 		return []Inbound{in.fromNodeInbox(&m)}
 	}
-	for _, agent := range in.Public {
+	for i, agent := range in.Public {
 		if record.FilterMatches(in.Topics.AgentInboxFilter("", agent), topic) {
-			return []Inbound{in.fromAgentInbox(&m)}
+			list := []Inbound{in.fromAgentInbox(&m)}
+			noteMatch(list, in.PublicKeys, i, topic)
+			return list
 		}
 	}
 
 	var list []Inbound
 	for i, r := range in.Rules {
-		if in.Applies(r, topic) && !in.repeats(i, topic) {
-			list = m.appendRuleInputs(list, r)
+		if !in.Applies(r, topic) {
+			continue
 		}
+
+		if in.repeats(i, topic) { // the rule shares the input of an earlier one
+			if j := slices.IndexFunc(list, func(earlier Inbound) bool { return earlier.Agent == r.Agent }); j >= 0 {
+				noteMatch(list[j:j+1], in.RuleKeys, i, topic)
+			}
+			continue
+		}
+
+		start := len(list)
+		list = m.appendRuleInputs(list, r)
+		noteMatch(list[start:], in.RuleKeys, i, topic)
 	}
 
 	return list
+}
+
+// noteMatch makes the inputs count for keys[i], if there are keys.
+func noteMatch(inputs []Inbound, keys []string, i int, topic string) {
+	if keys == nil {
+		return
+	}
+	for j := range inputs {
+		inputs[j].Match = Match{Keys: append(inputs[j].Match.Keys, keys[i]), Topic: topic}
+	}
 }
 
 func (in *Ingress) fromNodeInbox(m *inboundMessage) Inbound {

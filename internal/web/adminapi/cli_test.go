@@ -22,6 +22,7 @@ func (s sample) reads() map[string]string {
 		runs + "long/steps?before=3":             "runs steps long --before 3",
 		"/v1/calls/" + s.calls["paid"]:           "calls show " + s.calls["paid"],
 		"/v1/outbox/folds":                       "outbox folds",
+		"/v1/status":                             "status",
 		"/v1/audit":                              "audit",
 		"/v1/audit?before=2":                     "audit --before 2",
 		"/v1/fold/nodes":                         "fold nodes",

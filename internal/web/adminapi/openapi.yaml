@@ -20,7 +20,7 @@ tags:
   - {name: calls, description: Tool calls and decisions about them.}
   - {name: audit, description: The log of operator actions.}
   - {name: fold, description: The events that a fold has received from all nodes.}
-  - {name: process, description: "Metrics, health, reloading and this document."}
+  - {name: process, description: "Metrics, health, setup, reloading and this document."}
 
 components:
   securitySchemes:
@@ -597,6 +597,15 @@ paths:
       responses:
         <<: *actionErrors
         "200": {description: No agent has failed., content: {application/json: {schema: {$ref: "#/components/schemas/Reloaded"}}}}
+
+  /v1/status:
+    get:
+      operationId: showStatus
+      tags: [process]
+      summary: Show the node's brokers, agents, rules, schedules and tools
+      responses:
+        <<: *readErrors
+        "200": {description: The setup., content: {application/json: {schema: {$ref: "#/components/schemas/Status"}}}}
 
   /v1/audit:
     get:

@@ -620,3 +620,80 @@ FoldRunList: {properties: {next_cursor: *cursor, items: {type: array, items: {$r
 WaitList: {properties: {next_cursor: *cursor, items: {type: array, items: {$ref: "#/components/schemas/Wait"}}}}
 EventList: {properties: {next_cursor: *cursor, items: {type: array, items: {$ref: "#/components/schemas/Event"}}}}
 ChangeList: {properties: {next_cursor: *cursor, items: {type: array, items: {$ref: "#/components/schemas/Change"}}}}
+
+# Setup
+
+Status:
+  description: How a node is set up, as `postrider status` shows it. It contains no secret. A text that does not apply is empty.
+  properties:
+    node: *text
+    running: {type: boolean}
+    relay_running: {type: boolean, description: "Whether a relay works, in the node's process or in another."}
+    warnings: {type: array, items: *text, description: Likely reasons why nothing happens. Their wording may change.}
+    brokers: {type: array, items: {$ref: "#/components/schemas/StatusBroker"}}
+    agents: {type: array, items: {$ref: "#/components/schemas/StatusAgent"}}
+    rules: {type: array, items: {$ref: "#/components/schemas/StatusRule"}}
+    schedules: {type: array, items: {$ref: "#/components/schemas/StatusSchedule"}}
+    tools: {type: array, items: {$ref: "#/components/schemas/StatusTool"}}
+
+StatusBroker:
+  description: A broker, and the node's connections to it.
+  properties:
+    role: {type: string, enum: [uplink, device]}
+    address: {type: string, description: "The scheme, host and port of each server."}
+    embedded: {type: boolean, description: The broker of `postrider dev`.}
+    state: {type: string, enum: [connected, disconnected, not_receiving, not_publishing, stopped, unknown]}
+    since: &statusTime {$ref: "#/components/schemas/OptionalTime"}
+    last_error: {type: string, description: It stays after the connection has recovered.}
+    last_error_time: *statusTime
+    pending: {type: integer, format: int64, description: The records that wait for this broker.}
+    batch: {type: string, description: "How long an event may wait for its batch, such as `5m`."}
+
+StatusAgent:
+  description: An agent that the node hosts or has a route for.
+  properties:
+    name: *text
+    kind: {type: string, description: "app, exec, http, llm, go or route."}
+    source: &statusSource {type: string, description: The parts of the command or URL that cannot be secret.}
+    state: {type: string, enum: [ready, unavailable, routed, stopped, unknown]}
+    cause: &statusCause {type: string, description: A summary of the reason for the state.}
+
+StatusRule:
+  description: A rule for MQTT messages, and what it has matched.
+  properties:
+    kind: {type: string, enum: [subscribe, public, ignore, unmatched]}
+    broker: {type: string, description: "The broker's role, or empty if no relay has the rule."}
+    filter: *text
+    agent: *text
+    run: *text
+    app: {type: boolean, description: An app declares the rule.}
+    state: {type: string, enum: [matched, never_matched, refused, not_subscribed]}
+    messages: *integer
+    duplicates: {type: integer, format: int64, description: The part of the messages that had a known input ID.}
+    dead_letters: {type: integer, format: int64, description: The part of the messages that became dead letters on arrival.}
+    last_topic: *text
+    last_time: *statusTime
+    counted_since: *statusTime
+    notes: {type: array, items: *text, description: Why a matching message may cause no step.}
+
+StatusSchedule:
+  description: A schedule and its position.
+  properties:
+    spec: *text
+    agent: *text
+    run: *text
+    state: {type: string, enum: [scheduled, waiting, stopped, unknown]}
+    last_tick: *statusTime
+    next_tick: *statusTime
+    cause: *statusCause
+
+StatusTool:
+  description: A tool, or an MCP server under the name `SERVER.*`.
+  properties:
+    name: *text
+    kind: {type: string, enum: [app, exec, http, mcp, go]}
+    source: *statusSource
+    state: {type: string, enum: [ready, not_started, unavailable, stopped, unknown]}
+    cause: *statusCause
+    approval: {type: array, items: *text, description: The rules by which its calls wait for approval.}
+    idempotent: {type: boolean}

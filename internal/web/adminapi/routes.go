@@ -63,6 +63,7 @@ func (a *API) newRoutes() []route {
 		{method: get, path: "/v1/outbox/folds", parse: a.listKnownFolds},
 		{method: del, path: "/v1/outbox/folds/{fold}", act: a.forgetFold},
 		{method: post, path: "/v1/reload", act: a.reload},
+		{method: get, path: "/v1/status", parse: a.showStatus},
 		{method: get, path: "/v1/audit", parse: a.listAudit},
 
 		{method: get, path: "/v1/fold/nodes", parse: a.listFoldNodes},

@@ -11,7 +11,8 @@ import (
 
 var (
 	pagePaths = []string{"/", "/runs", "/runs/default/private-run", "/runs/default/private-run/steps/B/1", "/runs/default/private-run/rewind?to=0", "/send",
-		"/inputs/1", "/dead", "/approvals", "/calls/X", "/audit", "/fleet", "/fleet/n1", "/events", "/waiting", "/ping", "/unknown"}
+		"/inputs/1", "/dead", "/approvals", "/calls/X", "/setup", "/audit",
+		"/fleet", "/fleet/n1", "/events", "/waiting", "/ping", "/unknown"}
 	actionPaths = []string{"/runs/default/private-run/resume", "/runs/default/private-run/reopen", "/runs/default/private-run/rewind", "/send",
 		"/inbox/requeue", "/inbox/drop", "/outbox/requeue", "/outbox/drop", "/calls/X/approve", "/reload", "/fleet/n1/retire"}
 )

@@ -86,6 +86,7 @@ func New(o Options) *Console {
 		c.page("/calls/{id}", c.callPage)
 		c.action("/calls/{id}/{decision}", c.decide)
 		c.action("/reload", c.reload)
+		c.page("/setup", c.setupPage)
 		c.page("/audit", c.auditPage)
 	} else {
 		c.page("/{$}", c.fleetPage)

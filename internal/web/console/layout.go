@@ -90,7 +90,9 @@ func (c *Console) navigation(section string, n counts) g.Node {
 	heading := func(label string) g.Node { return g.If(both, h.Span(h.Class("group"), g.Text(label))) }
 	return h.Nav(h.Aria("label", "Main"),
 		g.If(c.Node != nil, g.Group{heading("Node"), item("/", "Overview", 0), item("/runs", "Runs", 0),
-			item("/approvals", "Approvals", n.AwaitingApproval+n.UncertainCalls), item("/dead", "Dead letters", n.deadLetters()), item("/audit", "Audit log", 0)}),
+			item("/approvals", "Approvals", n.AwaitingApproval+n.UncertainCalls),
+			item("/dead", "Dead letters", n.deadLetters()),
+			item("/setup", "Setup", 0), item("/audit", "Audit log", 0)}),
 		g.If(c.Fold != nil, g.Group{heading("Fold"), item("/fleet", "Fleet", 0),
 			item("/waiting", "Waiting", n.fleetWaiting), item("/events", "Events", 0)}))
 }

@@ -22,6 +22,10 @@ func (c *Console) overviewPage(ctx context.Context, _ *http.Request) (view, erro
 	if err == nil {
 		items, err = c.attention(ctx, &n)
 	}
+	var hint g.Node
+	if err == nil {
+		hint, err = c.neverMatchedHint(ctx)
+	}
 	v := view{title: "Overview", section: "/"}
 	if err != nil { // the checks may tell why
 		v.body = g.Group{pageHeader(g.Text("Overview"), nil), healthBanner("bad", "The database cannot be read: "+err.Error()+".", checks)}
@@ -40,6 +44,7 @@ func (c *Console) overviewPage(ctx context.Context, _ *http.Request) (view, erro
 	v.body = g.Group{
 		pageHeader(g.Text("Overview"), nil, reloadForm()),
 		healthBanner(tone, summary, checks),
+		hint,
 		c.pipeline(&n, checks, samples),
 		card("attention", "Needs attention", items),
 		h.Div(h.ID("charts"), h.Class("columns"),

@@ -68,6 +68,7 @@ func TestEmptyPagesAreAccessible(t *testing.T) {
 	for path, text := range map[string]string{
 		"/": "Nothing needs attention", "/runs": "No runs yet", "/approvals": "No call waits", "/dead": "No dead letters",
 		"/audit": "No operator actions", "/events": "No events yet", "/waiting": "Nothing is waiting",
+		"/setup": "Nothing is scheduled",
 	} {
 		b.open(path)
 		b.see(wholePage, text)

@@ -52,7 +52,9 @@ func startSample(t *testing.T) (*testNode, []samplePage) {
 		o.Agents["writer"] = agent.Func(writeMarkup)
 		o.Agents["order"] = agent.Func(orderWorkflow)
 		o.Tools["broken"] = brokenTool{}
+		withMarkupInSetup(o)
 	})
+	n.publishMarkupTopic()
 	ctx := t.Context()
 	input := postCloudEvent(n, "writer", "report")
 	n.submit(node.Input{Agent: "writer", Run: "stopped", Type: "pause"})
@@ -103,6 +105,7 @@ func startSample(t *testing.T) (*testNode, []samplePage) {
 		{"performed call", "/calls/" + n.awaitCall("approved", query.CallDone).ID, []string{"result"}},
 		{"failed call", "/calls/" + n.awaitCall("calling", query.CallDone).ID, []string{"tool-error", "structured"}},
 		{"rejected call", "/calls/" + rejected, []string{"rejection"}},
+		{"setup", "/setup", []string{"filter", "rule-run", "last-topic", "ignored", "pattern"}},
 		{"audit log", "/audit", []string{"approval", "rejection", "rewind"}},
 		{"fleet", "/fleet", nil},
 		{"filtered fleet", "/fleet?show=problems&q=" + parameter, nil},

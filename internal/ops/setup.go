@@ -1,0 +1,234 @@
+package ops
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"postrider/executor/query"
+	"postrider/internal/setup"
+	"postrider/internal/sqlite"
+	"postrider/internal/units"
+	"postrider/outbox"
+)
+
+// Setup is how a node is set up, and what keeps it from working. It contains no secret. Without a running process, it
+// is the setup as last started. docs/reference/status.md describes the fields.
+type Setup struct {
+	Node         string          `json:"node"`
+	Running      bool            `json:"running"`
+	RelayRunning bool            `json:"relay_running"`
+	Warnings     []string        `json:"warnings"`
+	Brokers      []SetupBroker   `json:"brokers"`
+	Agents       []SetupAgent    `json:"agents"`
+	Rules        []SetupRule     `json:"rules"`
+	Schedules    []SetupSchedule `json:"schedules"`
+	Tools        []SetupTool     `json:"tools"`
+}
+
+// Time is in microseconds since 1970. In JSON, it is a Timestamp, or null for 0.
+type Time int64
+
+// MarshalJSON implements json.Marshaler.
+func (t Time) MarshalJSON() ([]byte, error) { return AppendJSON(nil, timestampOrNull(int64(t))), nil }
+
+// SetupBroker is a broker and the node's connections to it.
+type SetupBroker struct {
+	Role          string `json:"role"`
+	Address       string `json:"address"`
+	Embedded      bool   `json:"embedded"`
+	State         string `json:"state"`
+	Since         Time   `json:"since"`
+	LastError     string `json:"last_error"`
+	LastErrorTime Time   `json:"last_error_time"`
+	Pending       int64  `json:"pending"`
+	Batch         string `json:"batch"` // the value of --batch, or ""
+}
+
+// SetupAgent is an agent that the node hosts or has a route for.
+type SetupAgent struct {
+	Name   string `json:"name"`
+	Kind   string `json:"kind"`
+	Source string `json:"source"`
+	State  string `json:"state"`
+	Cause  string `json:"cause"`
+}
+
+// Queues are the counts of waiting work that a Setup reports.
+type Queues struct {
+	query.Stuck
+	outbox.Summary
+}
+
+// ReadSetup reads a node's setup.
+func ReadSetup(ctx context.Context, store *sqlite.Store) (s *Setup, err error) {
+	var q Queues
+	if q.Stuck, err = query.CountStuck(ctx, store); err != nil {
+		return nil, err
+	}
+	if q.Summary, err = outbox.New(store, "").Summary(ctx); err != nil {
+		return nil, err
+	}
+	return ReadSetupWith(ctx, store, q)
+}
+
+// ReadSetupWith is ReadSetup for a caller that has counted the queues. Its cost depends only on the configuration.
+func ReadSetupWith(ctx context.Context, store *sqlite.Store, q Queues) (*Setup, error) {
+	id, err := sqlite.ReadNode(ctx, store)
+	if err != nil {
+		return nil, err
+	}
+
+	r := setupReader{store: store}
+	if r.node, err = setup.ReadNode(ctx, store); err != nil {
+		return nil, err
+	}
+	if r.relay, err = setup.ReadRelay(ctx, store); err != nil {
+		return nil, err
+	}
+	r.Setup = Setup{
+		Node: id.Name, Running: r.node.Running, RelayRunning: r.relay.Running, Warnings: []string{},
+		Brokers: []SetupBroker{}, Agents: []SetupAgent{}, Rules: []SetupRule{}, Schedules: []SetupSchedule{},
+		Tools: []SetupTool{},
+	}
+
+	r.checkProcesses()
+	r.addBrokers(&q)
+	for _, add := range []func(context.Context) error{r.addAgents, r.addRules, r.addSchedules} {
+		if err := add(ctx); err != nil {
+			return nil, err
+		}
+	}
+	r.addTools()
+	r.checkQueues(&q)
+	return &r.Setup, nil
+}
+
+// JSON returns the setup as one object.
+func (s *Setup) JSON() []byte { return AppendJSON(nil, s) }
+
+// setupReader builds a Setup.
+type setupReader struct {
+	Setup
+	store *sqlite.Store
+	node  setup.Stored[setup.Node]
+	relay setup.Stored[setup.Relay]
+}
+
+func (r *setupReader) warn(format string, args ...any) {
+	r.Warnings = append(r.Warnings, fmt.Sprintf(format, args...))
+}
+
+func (r *setupReader) checkProcesses() {
+	switch {
+	case !r.node.Found && !r.relay.Found:
+		r.warn("Brokers, rules and tools are unknown until the node has been started with this version of Postrider.")
+		return
+	case !r.Running:
+		r.warn("The node is stopped, so no step runs. This is its setup as last started.")
+	}
+
+	switch {
+	case r.RelayRunning, !r.Running:
+	case r.relay.Found:
+		r.warn("No relay is running, so nothing is received or published. Brokers and rules are shown as last started.")
+	default:
+		r.warn("No relay is running, so nothing is received or published. Start postrider relay.")
+	}
+
+	if changes := r.node.Report.AppChanges; changes != "" && r.node.Current {
+		r.warn("The changes of an app need a restart of the node: %s.", changes)
+	}
+}
+
+// stateOf returns the state of a part of a process. live is its state according to the process's report.
+func stateOf[T any](process *setup.Stored[T], live string) string {
+	switch {
+	case process.Current:
+		return live
+	case process.Running: // it is starting, or has an older version
+		return "unknown"
+	}
+	return "stopped"
+}
+
+func (r *setupReader) addBrokers(q *Queues) {
+	for _, b := range r.relay.Report.Brokers {
+		state, effect := "connected", ""
+		switch {
+		case !b.Publishing && !b.Receiving:
+			state, effect = "disconnected", "is not connected"
+		case !b.Receiving:
+			state, effect = "not_receiving", "delivers no inputs"
+		case !b.Publishing:
+			state, effect = "not_publishing", "gets no records"
+		}
+
+		shown := SetupBroker{
+			Role: b.Role, Address: b.Address, Embedded: b.Embedded, State: stateOf(&r.relay, state),
+			LastError: b.Error, LastErrorTime: Time(b.ErrorUS), Pending: q.Pending - q.DevicePending,
+		}
+		if b.Role == setup.Device {
+			shown.Pending = q.DevicePending
+		}
+		if b.BatchUS > 0 {
+			shown.Batch = units.FormatDuration(time.Duration(b.BatchUS) * time.Microsecond)
+		}
+		if r.relay.Current {
+			shown.Since = Time(b.SinceUS)
+		}
+		if r.relay.Current && effect != "" {
+			r.warn("The %s broker %s.", b.Role, effect)
+		}
+		r.Brokers = append(r.Brokers, shown)
+	}
+}
+
+func (r *setupReader) addAgents(ctx context.Context) error {
+	agents, err := query.HostedAgents(ctx, r.store)
+	for _, a := range agents {
+		shown := SetupAgent{Name: a.Name, Kind: a.Kind, State: stateOf(&r.node, "ready")}
+		i := slices.IndexFunc(r.node.Report.Agents, func(d setup.Agent) bool { return d.Name == a.Name })
+		switch {
+		case !a.Hosted && a.Route == "":
+			continue
+		case !a.Hosted:
+			shown.Kind, shown.Source, shown.State = "route", "node "+a.Route, "routed"
+		case i >= 0:
+			described := r.node.Report.Agents[i]
+			shown.Kind, shown.Source = described.Kind, described.Source
+			if described.Outage != "" && r.node.Current {
+				shown.State, shown.Cause = "unavailable", described.Outage
+				r.warn("Agent %s is unavailable (%s), so its runs wait.", a.Name, shown.Cause)
+			}
+		}
+		r.Agents = append(r.Agents, shown)
+	}
+	return err
+}
+
+func (r *setupReader) checkQueues(q *Queues) {
+	for _, waiting := range []struct {
+		n                  int64
+		one, many, command string
+	}{
+		{q.Paused, "run is paused", "runs are paused", "runs ls"},
+		{q.DeadInputs, "input is a dead letter", "inputs are dead letters", "inbox dead"},
+		{q.Dead, "record is a dead letter", "records are dead letters", "outbox dead"},
+		{q.AwaitingApproval, "call awaits approval", "calls await approval", "calls ls"},
+		{q.UncertainCalls, "call is uncertain", "calls are uncertain", "calls ls"},
+	} {
+		if waiting.n > 0 {
+			r.warn("%s; see postrider %s --tenant ''.", counted(waiting.n, waiting.one, waiting.many), waiting.command)
+		}
+	}
+}
+
+func counted(n int64, one, many string) string {
+	if n == 1 {
+		return "1 " + one
+	}
+	return strconv.FormatInt(n, 10) + " " + many
+}

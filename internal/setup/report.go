@@ -1,0 +1,158 @@
+// Package setup stores how a node and its relay are set up and connected, so that any process can show it.
+//
+// The node and the relay each keep one report in the database, and rewrite it only when it changes. A report names the
+// holder of its process's lock, so a reader can tell the current state from what a stopped process has left behind.
+//
+// No secret is stored. Commands and URLs are reduced to known harmless parts before they get here, and Cause does the
+// same for the errors of agents and tools.
+package setup
+
+import (
+	"context"
+	"database/sql"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"postrider/internal/sqlite"
+)
+
+// The processes that write a report. Each name is also the extension of the process's lock file.
+const (
+	processNode  = "node"
+	processRelay = "relay"
+)
+
+// Node is the report of the process that hosts the agents.
+type Node struct {
+	Agents     []Agent    `json:"agents"`
+	Tools      []Tool     `json:"tools"`
+	Approve    []string   `json:"approve"`    // patterns
+	Idempotent []string   `json:"idempotent"` // patterns
+	Schedules  []Schedule `json:"schedules"`
+	Zone       string     `json:"zone"` // of a schedule without CRON_TZ; "": unknown
+	Skips      []Skip     `json:"skips"`
+	AppRules   []Rule     `json:"app_rules"`   // the relay may lack them if it is another process
+	AppChanges string     `json:"app_changes"` // declarations that need a restart
+}
+
+// Agent is a hosted agent.
+type Agent struct {
+	Name   string `json:"name"`
+	Kind   string `json:"kind"`
+	Source string `json:"source"`
+	Outage string `json:"outage"` // from Cause; "": none
+}
+
+// Tool is a tool, or an MCP server under the name SERVER.*.
+type Tool struct {
+	Name       string `json:"name"`
+	Kind       string `json:"kind"`
+	Source     string `json:"source"`
+	Outage     string `json:"outage"`     // from Cause; "": none
+	Idle       bool   `json:"idle"`       // a server that the node has not needed yet
+	Listed     bool   `json:"listed"`     // a server whose tools have entries of their own
+	Approve    bool   `json:"approve"`    // declared by an app
+	Idempotent bool   `json:"idempotent"` // declared by an app
+}
+
+// Schedule identifies a row of the table schedule.
+type Schedule struct {
+	Spec  string `json:"spec"`
+	Agent string `json:"agent"`
+	Run   string `json:"run"`
+}
+
+// Skip is a filter of --max-age or --latest.
+type Skip struct {
+	Flag   string `json:"flag"`
+	Filter string `json:"filter"`
+}
+
+// Relay is the report of the process that holds the relay lock.
+type Relay struct {
+	Brokers []Broker `json:"brokers"` // the uplink comes first
+	Rules   []Rule   `json:"rules"`
+}
+
+// The roles of a broker.
+const (
+	Uplink = "uplink"
+	Device = "device"
+)
+
+// Broker is the state of the two connections to a broker. Times are in microseconds since 1970.
+type Broker struct {
+	Role       string `json:"role"`
+	Address    string `json:"address"`
+	Embedded   bool   `json:"embedded"`
+	BatchUS    int64  `json:"batch_us"` // how long an event may wait for its batch
+	Publishing bool   `json:"publishing"`
+	Receiving  bool   `json:"receiving"`
+	SinceUS    int64  `json:"since_us"` // when Publishing or Receiving last changed
+	Error      string `json:"error"`    // the last one, even if the connection has recovered
+	ErrorUS    int64  `json:"error_us"` // when Error began
+	Refused    string `json:"refused"`  // the filter whose refusal keeps the node from receiving
+}
+
+// The kinds of rules.
+const (
+	Subscribe = "subscribe"
+	Public    = "public"
+	Ignore    = "ignore"
+	Unmatched = "unmatched" // stands for the messages to which no other rule applies
+)
+
+// Rule says what becomes of the messages that match a filter.
+type Rule struct {
+	Kind   string `json:"kind"`
+	Filter string `json:"filter"`
+	Agent  string `json:"agent"`
+	Run    string `json:"run"`
+	App    bool   `json:"app"` // an app declares it
+}
+
+// Key identifies the rule's count. Any change of the rule gives another key.
+func (r Rule) Key() string { return r.Kind + " " + r.Filter + "=" + r.Agent + "/" + r.Run }
+
+// Stored is a report as it was read.
+type Stored[T any] struct {
+	Report  T
+	Found   bool // false if no process of this version has run yet
+	Running bool // a process holds the lock
+	Current bool // that process has written the report, so the states in it apply now
+}
+
+// ReadNode returns the node's last report.
+func ReadNode(ctx context.Context, store *sqlite.Store) (Stored[Node], error) {
+	return read[Node](ctx, store, processNode)
+}
+
+// ReadRelay returns the relay's last report.
+func ReadRelay(ctx context.Context, store *sqlite.Store) (Stored[Relay], error) {
+	return read[Relay](ctx, store, processRelay)
+}
+
+func read[T any](ctx context.Context, store *sqlite.Store, process string) (s Stored[T], err error) {
+	holder, running, err := sqlite.LockHolder(store.Path(), "."+process)
+	if err != nil {
+		return s, fmt.Errorf("check whether the %s runs: %w", process, err)
+	}
+	s.Running = running
+
+	var writer string
+	var report []byte
+	err = store.Get(ctx, "SELECT holder, report FROM setup WHERE process = ?", []any{process}, &writer, &report)
+	if errors.Is(err, sql.ErrNoRows) {
+		return s, nil
+	}
+	if err == nil {
+		err = json.Unmarshal(report, &s.Report)
+	}
+	if err != nil {
+		return s, fmt.Errorf("read the setup of the %s: %w", process, err)
+	}
+
+	s.Found, s.Current = true, running && writer == holder
+	return s, nil
+}

@@ -1,0 +1,175 @@
+package node
+
+import (
+	"cmp"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+
+	"postrider/agent"
+	"postrider/internal/glob"
+	"postrider/internal/record/ingress"
+	"postrider/internal/setup"
+)
+
+// The agents and tools of package host describe themselves with these methods. None of them blocks or returns a secret,
+// except in an error.
+type (
+	describer interface {
+		DescribeSetup() (kind, source string)
+	}
+	serverDescriber interface {
+		DescribeServer() (tools []string, failure error)
+	}
+	appsDescriber interface {
+		DescribeFunction(name string) (source string, needsApproval, idempotent bool, failure error)
+		Changes() string
+	}
+)
+
+// newReporter returns the reporter that keeps the node's setup in its database.
+func (n *Node) newReporter() *setup.NodeReporter {
+	o := &n.o
+	fixed := setup.Node{Approve: o.Calls.Approve, Idempotent: o.Calls.Idempotent, Zone: localZone()}
+
+	schedules, _ := o.parseSchedules() // validate has reported any error
+	for _, s := range schedules {
+		fixed.Schedules = append(fixed.Schedules, setup.Schedule{Spec: s.Spec.String(), Agent: s.Agent, Run: s.Run})
+	}
+	for _, filter := range slices.Sorted(maps.Keys(o.Skip.MaxAge)) {
+		fixed.Skips = append(fixed.Skips, setup.Skip{Flag: "--max-age", Filter: filter})
+	}
+	for _, filter := range o.Skip.Latest {
+		fixed.Skips = append(fixed.Skips, setup.Skip{Flag: "--latest", Filter: filter})
+	}
+	for _, r := range o.apps.Rules {
+		fixed.AppRules = append(fixed.AppRules, o.describeRule(r))
+	}
+
+	return setup.NewNodeReporter(n.db.store, func() setup.Node {
+		report := fixed
+		report.Agents, report.Tools = n.describeAgents(), n.describeTools()
+		if apps, ok := o.Tools[glob.Apps].(appsDescriber); ok && n.started.Load() {
+			report.AppChanges = apps.Changes() // the apps learn what the node hosts only after Open
+		}
+		return report
+	}, o.Logger)
+}
+
+// localZone returns the name of the process's time zone, or "" if it is unknown.
+func localZone() string {
+	name, set := os.LookupEnv("TZ")
+	if !set {
+		name, _ = os.Readlink("/etc/localtime") // empty on error
+	} else if name == "" {
+		return "UTC"
+	}
+
+	if _, after, isPath := strings.Cut(name, "zoneinfo/"); isPath {
+		return after
+	}
+	return strings.TrimPrefix(name, ":")
+}
+
+func describe(agentOrTool any) (kind, source string) {
+	if d, ok := agentOrTool.(describer); ok {
+		return d.DescribeSetup()
+	}
+	return "go", ""
+}
+
+func (n *Node) describeAgents() (list []setup.Agent) {
+	for _, name := range slices.Sorted(maps.Keys(n.o.Agents)) {
+		a := setup.Agent{Name: name, Outage: setup.Cause(n.executor.Outage(name))}
+		a.Kind, a.Source = describe(n.o.Agents[name])
+		list = append(list, a)
+	}
+	return list
+}
+
+func (n *Node) describeTools() (list []setup.Tool) {
+	outages := n.runner.Outages()
+	for _, name := range slices.Sorted(maps.Keys(outages)) {
+		if server, key := n.o.Tools.Find(name); server != nil {
+			outages[key] = outages[name]
+		}
+	}
+	apps, _ := n.o.Tools[glob.Apps].(appsDescriber)
+
+	for _, key := range glob.Keys(n.o.Tools) {
+		t := setup.Tool{Name: key}
+		var failure error
+		var listed []string
+		if tool := n.o.Tools[key]; tool != nil {
+			t.Kind, t.Source = describe(tool)
+			listed, failure = describeServer(tool, &t)
+		} else if apps != nil {
+			t.Kind = "app"
+			t.Source, t.Approve, t.Idempotent, failure = apps.DescribeFunction(key)
+		}
+
+		if t.Outage = setup.Cause(outages[key]); failure != nil {
+			t.Outage = cmp.Or(t.Outage, setup.Cause(failure.Error()))
+		}
+		list = append(list, t)
+		for _, name := range listed {
+			list = append(list, setup.Tool{Name: name, Kind: t.Kind, Source: t.Source, Outage: t.Outage})
+		}
+	}
+	return list
+}
+
+// describeServer completes t if the tool is an MCP server, and returns the server's tools.
+func describeServer(tool agent.Tool, t *setup.Tool) (listed []string, failure error) {
+	if server, ok := tool.(serverDescriber); ok {
+		listed, failure = server.DescribeServer()
+		t.Listed, t.Idle = listed != nil, listed == nil && failure == nil
+	}
+	return listed, failure
+}
+
+// newMonitor returns the monitor that keeps the relay's setup in its database.
+func newMonitor(db *database, o *Options) *setup.Monitor {
+	report := setup.Relay{Brokers: []setup.Broker{
+		{Role: setup.Uplink, Address: o.Broker.redactedURL(), Embedded: o.Dev != nil, BatchUS: o.Batch.Microseconds()},
+	}}
+	if o.DeviceBroker.URL != "" {
+		report.Brokers = append(report.Brokers, setup.Broker{Role: setup.Device, Address: o.DeviceBroker.redactedURL()})
+	}
+
+	for _, s := range o.Messaging.Subscriptions {
+		report.Rules = append(report.Rules, o.describeRule(ingress.Rule(s)))
+	}
+	for _, name := range o.Messaging.Public {
+		report.Rules = append(report.Rules, o.describePublic(name))
+	}
+	for _, filter := range o.Messaging.Ignore {
+		report.Rules = append(report.Rules, setup.Rule{Kind: setup.Ignore, Filter: filter})
+	}
+	report.Rules = append(report.Rules, setup.Rule{Kind: setup.Unmatched})
+
+	return setup.NewMonitor(db.store, report, o.Logger)
+}
+
+func (o *Options) describeRule(r ingress.Rule) setup.Rule {
+	return setup.Rule{
+		Kind: setup.Subscribe, Filter: r.Filter, Agent: r.Agent, Run: r.Run, App: slices.Contains(o.apps.Rules, r),
+	}
+}
+
+func (o *Options) describePublic(name string) setup.Rule {
+	return setup.Rule{Kind: setup.Public, Filter: o.topics().AgentInboxFilter("", name), Agent: name}
+}
+
+// countedIngress is ingress for a receiver whose inputs are counted by rule.
+func (o *Options) countedIngress(node string) *ingress.Ingress {
+	in := o.ingress(node)
+	for _, r := range in.Rules {
+		in.RuleKeys = append(in.RuleKeys, o.describeRule(r).Key())
+	}
+	for _, name := range in.Public {
+		in.PublicKeys = append(in.PublicKeys, o.describePublic(name).Key())
+	}
+	return in
+}
