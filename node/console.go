@@ -35,6 +35,7 @@ func (n *Node) consoleOptions() console.Options {
 
 	if n.relay != nil {
 		o.Node.Broker, o.Node.Shipped = n.o.Broker.redactedURL(), n.relay.Shipped
+		o.Node.Batch = n.o.Batch
 	}
 	if n.device != nil {
 		o.Node.DeviceBroker = n.o.DeviceBroker.redactedURL()

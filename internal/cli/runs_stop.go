@@ -117,7 +117,9 @@ func stoppedFields(s *admin.Stopped) []string {
 		pairs = append(pairs, "next", "unless that step ends the run, it is paused again, and its clean-up waits for "+
 			"postrider runs resume "+s.Run)
 	case s.Held:
-		pairs = append(pairs, "next", "postrider runs resume "+s.Run+", or postrider runs cancel "+s.Run)
+		pairs = append(pairs, "next", "postrider runs resume "+s.Run)
+	case s.Input != 0:
+		pairs = append(pairs, "next", "check the clean-up with postrider runs show "+s.Run)
 	}
 	return pairs
 }

@@ -9,6 +9,7 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
+	"time"
 
 	"postrider/executor"
 	"postrider/fold"
@@ -23,7 +24,8 @@ type Node struct {
 	Store  *sqlite.Store
 	Broker string // for display, without credentials; "" if the process has no relay
 
-	DeviceBroker string // like Broker
+	DeviceBroker string        // like Broker
+	Batch        time.Duration // how long the relay of this process lets an event wait for its batch
 
 	Submit func(context.Context, executor.Input) (executor.Submitted, error)
 	Wake   func() // called after an operator action

@@ -154,8 +154,18 @@ func TestNodeIsHealthyOnlyIfNothingIsWrong(t *testing.T) {
 		{counts{Load: query.Load{Unhosted: 1}, Stuck: query.Stuck{Paused: 1, DeadInputs: 1, Held: 1, UncertainCalls: 1, AwaitingApproval: 1},
 			Summary: outbox.Summary{Dead: 1, Unreceipted: 1}}, ok, false, "warn", "8 items need your attention"},
 	} {
-		if tone, summary := nodeHealth(&c.n, c.checks, !c.noRelay); tone != c.tone || !strings.Contains(summary, c.summary) {
+		node := &Node{Broker: when(!c.noRelay, "tcp://broker")}
+		if tone, summary := nodeHealth(&c.n, c.checks, node); tone != c.tone || !strings.Contains(summary, c.summary) {
 			t.Errorf("got %q, %q; want %q, %q", tone, summary, c.tone, c.summary)
+		}
+	}
+}
+
+func TestBatchExplainsABacklogButNoOutage(t *testing.T) {
+	backlog, node := counts{Summary: outbox.Summary{Pending: 2}}, &Node{Broker: "tcp://broker", Batch: 5 * time.Minute}
+	for status, want := range map[string]string{"ok": "2 records pending. Events wait up to 5m ", "degraded": "broker is unavailable"} {
+		if _, got := nodeHealth(&backlog, []httpapi.CheckResult{{Name: "relay", Status: status}}, node); !strings.Contains(got, want) {
+			t.Errorf("relay %s: got %q, want %q", status, got, want)
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
 
+	"postrider/internal/units"
 	"postrider/internal/web/httpapi"
 )
 
@@ -40,7 +41,7 @@ func (c *Console) overviewPage(ctx context.Context, _ *http.Request) (view, erro
 	if c.Node.Shipped != nil {
 		throughput = append(throughput, series{"Records shipped/s", func(s sample) *float64 { return s.shipped }})
 	}
-	tone, summary := nodeHealth(&n, checks, c.Node.Broker != "")
+	tone, summary := nodeHealth(&n, checks, c.Node)
 	v.body = g.Group{
 		pageHeader(g.Text("Overview"), nil, reloadForm()),
 		healthBanner(tone, summary, checks),
@@ -85,7 +86,8 @@ func passes(checks []httpapi.CheckResult, name string) bool {
 }
 
 // nodeHealth sums up a node in one sentence. The tone is good only if every check passes and nothing waits for an operator.
-func nodeHealth(n *counts, checks []httpapi.CheckResult, hasRelay bool) (tone, summary string) {
+func nodeHealth(n *counts, checks []httpapi.CheckResult, node *Node) (tone, summary string) {
+	hasRelay := node.Broker != ""
 	if failing := subjectsWith("failing", checks); len(failing) > 0 {
 		return "bad", "The node is not working: there is a problem with " + joinWords(failing) + "."
 	}
@@ -110,6 +112,9 @@ func nodeHealth(n *counts, checks []httpapi.CheckResult, hasRelay bool) (tone, s
 		return "warn", "The node is running, but " + joinWords(troubles) + "."
 	case !hasRelay && n.Pending > 0:
 		return "", "The node is running, with " + plural(n.Pending, "record") + " waiting for a separate relay."
+	case n.Pending > 0 && node.Batch > 0:
+		return "good", "The node is healthy, with " + plural(n.Pending, "record") + " pending. Events wait up to " +
+			units.FormatDuration(node.Batch) + " to be shipped in batches (--batch)."
 	case n.Pending > 0:
 		return "good", "The node is healthy, and is shipping " + plural(n.Pending, "record") + "."
 	}
@@ -155,6 +160,7 @@ func (c *Console) pipeline(n *counts, checks []httpapi.CheckResult, samples []sa
 			h.Li(g.Text(quantity(n.Ready)+" ready")), perSecond(last.steps, "steps"), detail(n.Paused, "/runs?status=paused", quantity(n.Paused)+" paused")),
 		stage("Outbox", when(brokerTone == "bad" && n.Pending > 0, "warn"), quantity(n.Pending), "pending",
 			h.Li(g.Text(byteSize(n.PendingBytes))), g.If(n.OldestUS != 0, h.Li(g.Text("oldest from "), relativeTime(n.OldestUS))),
+			g.If(c.Node.Batch > 0, h.Li(g.Text("events wait up to "+units.FormatDuration(c.Node.Batch)+" for a batch"))),
 			detail(n.Dead, "/dead", plural(n.Dead, "dead letter"))),
 		stage("Broker", brokerTone, brokerStatus, "",
 			g.If(c.Node.Broker != "", h.Li(text(c.Node.Broker))), g.If(c.Node.Broker == "", h.Li(g.Text("in this process"))),
