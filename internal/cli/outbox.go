@@ -104,6 +104,9 @@ func (a *app) listRecords(ctx context.Context, store *sqlite.Store, f outbox.Fil
 			head = append(head, "DELIVERIES", "ATTEMPTS", "NEXT TRY", "LAST ERROR")
 		}
 		err = a.table(head, rows)
+		if slices.ContainsFunc(records, func(r outbox.Listed) bool { return r.State == "pending" && r.Kind == "event" }) {
+			a.explainPending(ctx, store)
+		}
 	} else {
 		err = out.end()
 	}
@@ -147,8 +150,21 @@ func (a *app) outboxStats() *cobra.Command {
 				if s.DevicePending > 0 {
 					head, row = append(head, "DEVICE PENDING"), append(row, number(s.DevicePending))
 				}
+				if s.Pending > s.DevicePending {
+					defer a.explainPending(ctx, store)
+				}
 				return a.table(head, [][]string{row})
 			})
 		},
+	}
+}
+
+// explainPending follows a table that shows pending records with the reason, if the relay has one. The table is
+// valid without it, so an error does not fail the command.
+func (a *app) explainPending(ctx context.Context, store *sqlite.Store) {
+	if reason, err := ops.PendingReason(ctx, store); err != nil {
+		a.Log.Debug("cannot read the relay's report", "err", err)
+	} else if reason != "" {
+		fmt.Fprintln(a.Stderr, "hint:", reason)
 	}
 }
