@@ -12,8 +12,10 @@ import (
 	"postrider/executor/admin"
 	"postrider/executor/query"
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
+	"postrider/outbox"
 )
 
 const bedroom = "Спальня"
@@ -161,5 +163,18 @@ func TestOriginalNameNeverMakesAnInputTooLarge(t *testing.T) {
 	sender.deliverCommands(receiver)
 	if got := receiver.value("SELECT count(*) || ' ' || count(original_name) FROM run"); got != "3 0" {
 		t.Errorf("the number of runs and of their original names is %s", got)
+	}
+}
+
+func TestHoleCarriesTheOriginalName(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, singleAgent(scripted), noBackoff)
+	run := n.send("a", bedroom, "", "{}").Run
+	n.exec("UPDATE branch SET shipped = 1, gone_lsn = 1")
+
+	request := control.Range{Run: run, Branch: n.show(run).Branch, From: 1, To: 1}
+	answer, err := outbox.New(n.store, n.node).Answer(t.Context(), "d", request)
+	if err != nil || answer.Hole == nil || answer.Hole.OriginalName != bedroom {
+		t.Errorf("the hole is %+v: %v", answer.Hole, err)
 	}
 }

@@ -85,9 +85,13 @@ func (a *app) execute(ctx context.Context, root *cobra.Command) error {
 	}
 	if a.deviceName != "" && (errors.Is(err, executor.ErrNotFound) || errors.Is(err, fold.ErrNotFound)) {
 		if run := record.RunName(a.deviceName); strings.Contains(err.Error(), run) {
+			group := "runs"
+			if errors.Is(err, fold.ErrNotFound) {
+				group = "fold"
+			}
 			err = cmdkit.WithHint(err,
 				"%s is the run for %q; a device's name must match exactly, including case; "+
-					"run postrider runs ls to list the runs", run, a.deviceName)
+					"run postrider %s ls --search TEXT to find a run by a part of its name", run, a.deviceName, group)
 		}
 	}
 	return errors.Join(hintAtService(c, err), a.help.err)

@@ -108,13 +108,18 @@ func parsePeriod(since, until string, now time.Time) (from, to time.Time, err er
 const pastTimeHint = "give a time with an offset, such as 2030-01-01T06:00:00Z, or a duration before now, such as 90m or 7d"
 
 func (a *app) listEvents(ctx context.Context, f *fold.Fold, o eventsFlags) error {
-	printed := 0
-	return printPages(ctx, newListing(a, a.output, eventLayout()), func(ctx context.Context, after *fold.Event) ([]fold.Event, bool, error) {
+	printed, names, l := 0, map[[2]string]string{}, eventLayout()
+	l.originalName = func(e *fold.Event) string { return names[[2]string{e.Tenant, e.Run}] }
+
+	return printPages(ctx, newListing(a, a.output, l), func(ctx context.Context, after *fold.Event) ([]fold.Event, bool, error) {
 		limit := eventsPage
 		if o.Limit > 0 {
 			limit = min(limit, o.Limit-printed)
 		}
 		events, more, err := f.Events(ctx, o.Filter, after, limit)
+		if err == nil && a.output == "table" {
+			names, err = originalNames(ctx, f, events)
+		}
 		printed += len(events)
 		return events, more && printed != o.Limit, err
 	})

@@ -1,6 +1,11 @@
 package cli
 
-import "slices"
+import (
+	"context"
+	"slices"
+
+	"postrider/fold"
+)
 
 // originalNameColumn is the last column of a table in which some run has an original name. In that position, the spaces
 // and wide characters of a name do not shift another column.
@@ -29,4 +34,16 @@ func withOriginalName(pairs []string, name string) []string {
 		}
 	}
 	return pairs
+}
+
+// originalNames reads the original names of the events' runs. The keys are a tenant and a run.
+func originalNames(ctx context.Context, f *fold.Fold, events []fold.Event) (names map[[2]string]string, err error) {
+	names = map[[2]string]string{}
+	for i := 0; i < len(events) && err == nil; i++ {
+		key := [2]string{events[i].Tenant, events[i].Run}
+		if _, known := names[key]; !known {
+			names[key], err = f.OriginalName(ctx, key[0], key[1])
+		}
+	}
+	return names, err
 }

@@ -39,11 +39,12 @@ func (a *app) runsLs() *cobra.Command {
 		Use:     "ls",
 		Short:   "List runs, sorted by tenant and name",
 		Example: "  postrider runs ls\n  postrider runs ls --agent order --status failed\n  postrider runs ls --tenant '' -o jsonl",
-		Args:    a.ignoreEnvironment(a.noArgs, "agent", "status"),
+		Args:    a.ignoreEnvironment(a.noArgs, "agent", "status", "search"),
 	}
 	statuses := strings.Join(query.RunStatuses, ", ")
 	c.Flags().StringVar(&f.Agent, "agent", "", "list only the runs of the agent `NAME`")
 	c.Flags().StringVar(&f.Status, "status", "", "list only runs with this `STATUS`: "+statuses)
+	c.Flags().StringVar(&f.Search, "search", "", searchUsage)
 	completeFlag(c, "agent", a.completeAgent)
 	completeFlag(c, "status", cobra.FixedCompletions(query.RunStatuses, cobra.ShellCompDirectiveNoFileComp))
 
@@ -69,7 +70,7 @@ func (a *app) listRuns(ctx context.Context, store *sqlite.Store, f query.RunFilt
 		more, f.AfterTenant, f.AfterRun = found.More, found.LastTenant, found.LastRun
 
 		if len(rows) >= page && len(found.Runs) > 0 {
-			if err := a.table(runColumns, rows); err != nil {
+			if err := a.runTable(runColumns, rows); err != nil {
 				return err
 			}
 			rows = nil
@@ -84,7 +85,7 @@ func (a *app) listRuns(ctx context.Context, store *sqlite.Store, f query.RunFilt
 	}
 
 	if a.output == "table" {
-		return a.table(runColumns, rows)
+		return a.runTable(runColumns, rows)
 	}
 	return out.end()
 }
@@ -92,7 +93,7 @@ func (a *app) listRuns(ctx context.Context, store *sqlite.Store, f query.RunFilt
 func runRow(r *query.RunInfo) []string {
 	return []string{r.Tenant, r.Run, r.Agent, r.Status, number(r.Step), number(r.LSN), number(r.Pending),
 		number(r.Dead), ops.Timestamp(r.UpdatedUS), ops.Age(r.OldestDueUS),
-		record.Shorten(query.Cause(r.LastError), 120)}
+		record.Shorten(query.Cause(r.LastError), 120), r.OriginalName}
 }
 
 func (a *app) runsShow() *cobra.Command {

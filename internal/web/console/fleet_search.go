@@ -48,14 +48,14 @@ func (c *Console) matchingRuns(
 	case next != nil:
 		more := withQuery(here, "after", next.Tenant+"/"+next.Run+"/"+next.Node)
 		searching = len(runs) < limit
-		rows = append(rows, continuationRow(searching, more, found, "#matches", len(matchColumns)))
+		rows = append(rows, continuationRow(searching, more, found, "#events", len(matchColumns)))
 	case found == 0 && after == nil:
 		return nil, false, nil
 	case found == 0:
 		rows = append(rows, wideRow(h.Td(h.ColSpan("2"), emptyState("No run matches", g.Text("Try a shorter part of the name.")))))
 	}
 
-	return h.Div(h.ID("matches"), h.H2(g.Text("Runs with this text in their names")), matchColumns.table(rows)), searching, nil
+	return g.Group{h.H2(g.Text("Runs with this text in their names")), matchColumns.table(rows)}, searching, nil
 }
 
 // matchRow links to a run's events. It keeps the other filters of the page at the URL here.
