@@ -103,15 +103,15 @@ var arrows = map[string][]string{
 	"executor/internal/validate": {"agent", "internal/record"},
 	"executor/query": {
 		"executor/internal/calls", "executor/internal/history", "executor/internal/inbox",
-		"executor/internal/validate", "internal/record", "internal/runsearch", "internal/sqlite",
+		"executor/internal/validate", "internal/record", "internal/runsearch", "internal/series", "internal/sqlite",
 	},
 	"executor/runner": {
 		"agent", "executor/internal/calls", "executor/internal/validate", "internal/glob", "internal/record",
 		"internal/sqlite",
 	},
 	"fold": {
-		"internal/mqtt", "internal/record", "internal/record/control", "internal/runsearch", "internal/sqlite",
-		"internal/sqlite/idempotency",
+		"internal/mqtt", "internal/record", "internal/record/control", "internal/runsearch", "internal/series",
+		"internal/sqlite", "internal/sqlite/idempotency",
 	},
 	"internal/cli": {
 		"agent", "executor", "executor/admin", "executor/query", "executor/runner", "fold", "internal/cli/bench",
@@ -180,6 +180,7 @@ var arrows = map[string][]string{
 	"internal/record":             {},
 	"internal/record/control":     {"internal/record"},
 	"internal/record/ingress":     {"internal/record"},
+	"internal/series":             {},
 	"internal/reload":             {"agent", "internal/sqlite"},
 	"internal/replay":             {"agent", "internal/record", "internal/record/ingress", "internal/sqlite"},
 	"internal/retry":              {},
@@ -214,8 +215,8 @@ var arrows = map[string][]string{
 	},
 	"internal/web/console": {
 		"agent", "executor", "executor/admin", "executor/query", "fold", "internal/host/llm", "internal/ops",
-		"internal/record", "internal/record/ingress", "internal/sqlite", "internal/web/httpapi", "outbox",
-		"internal/sqlite/idempotency", "internal/setup",
+		"internal/record", "internal/record/ingress", "internal/series", "internal/setup", "internal/sqlite",
+		"internal/sqlite/idempotency", "internal/web/httpapi", "outbox",
 	},
 	"internal/web/console/browsertest": {},
 	"internal/web/httpapi": {

@@ -38,6 +38,7 @@ func consoleReads() []consoleRead {
 		page("run", "/runs/default/long"),
 		{"earlier-steps", func(n *consoleNode) error { return n.get(fmt.Sprint("/runs/default/long?before=", n.size/2)) }},
 		page("workflow", "/runs/default/workflow"),
+		page("chart-of-inputs", "/runs/default/long?field=input:n"),
 		page("dead", "/dead"),
 		page("approvals", "/approvals"),
 		page("setup", "/setup"),
@@ -49,6 +50,7 @@ func consoleReads() []consoleRead {
 		page("events-of-node", "/events?node=n1"),
 		page("events-of-run", "/events?run=long"),
 		page("fleet-search", "/events?run=nothing"),
+		page("chart-of-events", "/events?run=long&field=event:n"),
 	}
 }
 

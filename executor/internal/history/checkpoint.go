@@ -32,6 +32,14 @@ const (
 // Base is a checkpoint that a state is built from. Size is the number of bytes that it adds to a read.
 type Base struct{ ID, Step, Size int64 }
 
+// ReadCost returns the cost of rebuilding a state from its bases, in bytes.
+func ReadCost(bases []Base) (cost int64) {
+	for _, b := range bases {
+		cost += b.Size + baseReadCost
+	}
+	return cost
+}
+
 // WithBases defines the CTE base, which lists checkpoint ?1 and all checkpoints that its state is built from. They must
 // be kept as long as ?1 is.
 const WithBases = `WITH RECURSIVE base (id, base_id) AS (
@@ -144,14 +152,10 @@ func EncodeState(
 	var err error
 	on := previous
 	bases := basesOf(previousBases, step)
-	size := int64(0)
-	for _, b := range bases {
-		size += b.Size + baseReadCost
-	}
 
 	switch {
 	// A full state costs little more to write and much less to read.
-	case len(state) < delta.SmallSize || size > 2*int64(len(state)):
+	case len(state) < delta.SmallSize || ReadCost(bases) > 2*int64(len(state)):
 		on = nil
 	case len(bases) < len(previousBases):
 		on, _, err = ReadState(store.Query(ctx, StateQuery, bases[len(bases)-1].ID))

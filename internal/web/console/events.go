@@ -34,8 +34,12 @@ func (c *Console) eventsPage(ctx context.Context, r *http.Request) (_ view, err 
 	}
 	var events []fold.Event
 	var more bool
+	var chart g.Node
 	if badTime == "" {
 		if events, more, err = c.Fold.EventsBefore(ctx, f, before, pageRows); err != nil {
+			return view{}, err
+		}
+		if chart, err = c.eventsChart(ctx, r, f, events, more || before != nil); err != nil {
 			return view{}, err
 		}
 	}
@@ -73,7 +77,9 @@ func (c *Console) eventsPage(ctx context.Context, r *http.Request) (_ view, err 
 		filterForm("/events", filtered, textInput("Node", "node", f.Node), textInput("Run", "run", field(r, "run")), textInput("Type", "type", f.Type),
 			textInput("Since", "since", field(r, "since"), h.Data("time", ""), h.Placeholder("1h, or a time")),
 			textInput("Until", "until", field(r, "until"), h.Data("time", "")),
+			g.If(field(r, "field") != "", hidden("field", field(r, "field"))),
 			g.If(len(tenants) > 1 || f.Tenant != "", selectInput("Tenant", "tenant", f.Tenant, choices(tenants, f.Tenant)...))),
+		chart,
 		h.Div(h.ID("events"), h.Class("card"), content),
 		pager(when(before != nil, withQuery(here, "before", "")), "Newest", next, "Older"),
 	}}, nil

@@ -85,7 +85,7 @@ func (c *Console) fleetPage(ctx context.Context, r *http.Request) (view, error) 
 			showInput(show)),
 		card("nodes", "Nodes", fleetList(currentURL(r), query, selected, after)),
 		chart("throughput", "Throughput", "Up to 15 minutes, since the process started.", c.history.recent(),
-			series{"Events stored/s", func(s sample) *float64 { return s.stored }}),
+			historyLine{"Events stored/s", func(s sample) *float64 { return s.stored }}),
 	}}, nil
 }
 

@@ -99,14 +99,14 @@ func (r *rate) next() *float64 {
 	return new(math.Round(float64(r.last-previous.last)/r.at.Sub(previous.at).Seconds()*100) / 100)
 }
 
-// series is one line of a chart.
-type series struct {
+// historyLine is one line of a chart.
+type historyLine struct {
 	label string
 	value func(sample) *float64
 }
 
 // chart returns a figure that charts.js draws from its data attribute.
-func chart(id, title, caption string, samples []sample, lines ...series) g.Node {
+func chart(id, title, caption string, samples []sample, lines ...historyLine) g.Node {
 	plot := struct {
 		Labels []string     `json:"labels"`
 		Data   [][]*float64 `json:"data"` // Unix seconds, and then the values of each line

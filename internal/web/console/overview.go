@@ -37,9 +37,9 @@ func (c *Console) overviewPage(ctx context.Context, _ *http.Request) (view, erro
 			g.Text("Paused runs, dead letters and calls that wait for a decision appear here."), linkButton("/send", "Send an input"))}
 	}
 	samples := c.history.recent()
-	throughput := []series{{"Steps/s", func(s sample) *float64 { return s.steps }}}
+	throughput := []historyLine{{"Steps/s", func(s sample) *float64 { return s.steps }}}
 	if c.Node.Shipped != nil {
-		throughput = append(throughput, series{"Records shipped/s", func(s sample) *float64 { return s.shipped }})
+		throughput = append(throughput, historyLine{"Records shipped/s", func(s sample) *float64 { return s.shipped }})
 	}
 	tone, summary := nodeHealth(&n, checks, c.Node)
 	v.body = g.Group{
@@ -50,7 +50,7 @@ func (c *Console) overviewPage(ctx context.Context, _ *http.Request) (view, erro
 		card("attention", "Needs attention", items),
 		h.Div(h.ID("charts"), h.Class("columns"),
 			chart("backlog", "Backlog", "Recorded while a console is open.", samples,
-				series{"Inputs due", func(s sample) *float64 { return s.inbox }}, series{"Records pending", func(s sample) *float64 { return s.outbox }}),
+				historyLine{"Inputs due", func(s sample) *float64 { return s.inbox }}, historyLine{"Records pending", func(s sample) *float64 { return s.outbox }}),
 			chart("throughput", "Throughput", "Up to 15 minutes, since the process started.", samples, throughput...)),
 	}
 	return v, nil

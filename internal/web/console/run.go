@@ -38,7 +38,15 @@ func (c *Console) runPage(ctx context.Context, r *http.Request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	steps, newest, err := c.timeline(ctx, d, branch, before, here)
+	timeline, steps, err := c.timeline(ctx, d, branch, before, here)
+	if err != nil {
+		return view{}, err
+	}
+	var newest *step
+	if len(steps) > 0 {
+		newest = &steps[0]
+	}
+	chart, err := c.runChart(ctx, r, d, branch, steps)
 	if err != nil {
 		return view{}, err
 	}
@@ -83,7 +91,7 @@ func (c *Console) runPage(ctx context.Context, r *http.Request) (view, error) {
 				g.If(isLLM && branch == d.Branch && before == 0, card("conversation", "Conversation", conversation(messages, newest), g.If(open, messageForm(&d.RunInfo)))),
 				g.Map(calls[:min(len(calls), callsPerPage)], func(call query.CallInfo) g.Node { return c.callCard(&call, here) }),
 				g.If(len(calls) > callsPerPage, h.P(muted(g.Textf("Only the oldest %d unfinished calls are shown.", callsPerPage)))),
-				operations, steps),
+				operations, chart, timeline),
 			h.Div(h.ID("run-details"), h.Class("stack"),
 				state, queued, card("branches", "Branches", padded(branchTree(d, branch))),
 				g.If(open && !isLLM, card("send", "Send an input", sendForm(g.Group{runFields(&d.RunInfo), hidden("id", newInputID())}, ""))))),

@@ -71,8 +71,8 @@ func (c *Console) readSteps(ctx context.Context, l lineage, first int64, limit i
 }
 
 // timeline shows the steps of a branch's lineage before a step, newest first. If before is 0, it starts at the branch's head.
-// newest is the first step shown, or nil.
-func (c *Console) timeline(ctx context.Context, d *query.RunDetail, branch string, before int64, here string) (_ g.Node, newest *step, _ error) {
+// It also returns those steps.
+func (c *Console) timeline(ctx context.Context, d *query.RunDetail, branch string, before int64, here string) (g.Node, []step, error) {
 	l, err := lineageOf(d, branch)
 	if err != nil {
 		return nil, nil, err
@@ -84,9 +84,6 @@ func (c *Console) timeline(ctx context.Context, d *query.RunDetail, branch strin
 	steps, more, err := c.readSteps(ctx, l, first, timelineSteps)
 	if err != nil {
 		return nil, nil, err
-	}
-	if len(steps) > 0 {
-		newest = &steps[0]
 	}
 	var content g.Group
 	if branch != d.Branch {
@@ -107,8 +104,8 @@ func (c *Console) timeline(ctx context.Context, d *query.RunDetail, branch strin
 	case !more:
 		content = append(content, padded(h.P(link(rewindURL(d, 0), "Rewind to the start"))))
 	}
-	return card("timeline", "Timeline", content,
-		pager(when(before != 0, withQuery(here, "before", "")), "Newest steps", when(more, withQuery(here, "before", decimal(last))), "Earlier steps")), newest, nil
+	return card("timeline", "Timeline", content, pager(when(before != 0, withQuery(here, "before", "")), "Newest steps",
+		when(more, withQuery(here, "before", decimal(last))), "Earlier steps")), steps, nil
 }
 
 func stepURL(d *query.RunDetail, branch string, step int64) string {

@@ -1,0 +1,181 @@
+package query
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+
+	"postrider/executor/internal/history"
+	"postrider/internal/series"
+	"postrider/internal/sqlite"
+)
+
+// SampleLineage reads the inputs, states or events of a branch's lineage for the console's charts, within a budget.
+// source is "input", "state" or "event". The types of package series are not part of the stable API.
+func SampleLineage(
+	ctx context.Context, store *sqlite.Store, branch, source string, period series.Period, budget series.Budget,
+	visit func(series.Record),
+) (c series.Coverage, err error) {
+	err = store.Snapshot(ctx, func(tx *sqlite.Snapshot) error {
+		r := &lineageReader{tx: tx, source: source}
+		segments, pruned, err := r.segments(ctx, branch)
+		if err != nil {
+			return err
+		}
+
+		c, err = series.Sample(segments, period, budget, visit)
+		c.Pruned = pruned && (c.KeptSinceUS == 0 || c.KeptSinceUS > period.Since)
+		return err
+	})
+	if err != nil {
+		return series.Coverage{}, fmt.Errorf("sample the %ss of branch %s: %w", source, branch, err)
+	}
+	return c, nil
+}
+
+// lineageReader reads one source of a lineage.
+type lineageReader struct {
+	tx     *sqlite.Snapshot
+	source string
+
+	stateID int64 // the checkpoint that state was read from; consecutive steps often share it
+	state   []byte
+}
+
+// lineageRangesQuery lists branch ?1 and its ancestors. Each has the range (fork, last] of the lineage's LSNs if ?2 is
+// set, and otherwise of its steps, and the last position that retention has deleted.
+const lineageRangesQuery = `WITH RECURSIVE up (id, parent, fork, last, gone) AS (
+		SELECT b.id, b.parent, iif(?2, b.fork_lsn, b.fork_step), iif(?2, b.head_lsn, b.head_step),
+			iif(?2, b.gone_lsn, r.oldest - 1)
+		FROM branch b
+		JOIN run r ON r.id = b.run
+		WHERE b.ulid = ?1
+		UNION ALL
+		SELECT p.id, p.parent, iif(?2, p.fork_lsn, p.fork_step), min(u.fork, u.last), iif(?2, p.gone_lsn, u.gone)
+		FROM up u
+		JOIN branch p ON p.id = u.parent
+	)
+	SELECT id, fork, last, gone FROM up`
+
+// segments returns the stored parts of a lineage, oldest first. pruned reports that retention has deleted others.
+func (r *lineageReader) segments(ctx context.Context, branch string) (list []series.Segment, pruned bool, err error) {
+	rows, err := r.tx.QueryContext(ctx, lineageRangesQuery, branch, r.source == "event")
+	if err != nil {
+		return nil, false, err
+	}
+	defer rows.Close()
+
+	var start int64
+	for rows.Next() {
+		var id, last, gone int64
+		if err := rows.Scan(&id, &start, &last, &gone); err != nil {
+			return nil, false, err
+		}
+
+		pruned = pruned || min(gone, last) > start
+		list = append(list, series.Segment{First: max(start, gone) + 1, Last: last,
+			Read: func(low, high int64, visit func(series.Record) bool) error { return r.read(ctx, id, low, high, visit) }})
+	}
+
+	slices.Reverse(list)
+	return list, pruned || start > 0, rows.Err() // if start is not 0, an ancestor is gone
+}
+
+// walkStepsSQL defines the CTE w, which lists the checkpoints of branch ?1 from the next indexed step at or after ?3
+// down to step ?2.
+const walkStepsSQL = `WITH RECURSIVE w (id, prev_id, step) AS (
+		SELECT id, prev_id, step
+		FROM checkpoint
+		WHERE id = COALESCE(
+			(SELECT id FROM checkpoint WHERE branch = ?1 AND step = (?3 + 15) / 16 * 16 AND step % 16 = 0),
+			(SELECT head_id FROM branch WHERE id = ?1 AND head_step < (?3 + 15) / 16 * 16)
+		)
+		UNION ALL
+		SELECT c.id, c.prev_id, c.step
+		FROM w
+		JOIN checkpoint c ON c.id = w.prev_id
+		WHERE w.step > ?2
+	) `
+
+// sampleQueries return the position, time, group, detail and data of the records of branch ?1, from position ?3 down
+// to ?2. The last column is the checkpoint from which a state must be rebuilt, or 0. The queries do not sort, so a
+// reader pays only for the rows that it takes.
+var sampleQueries = map[string]string{
+	// An input has the time at which it became due, because a run may work off a backlog much later.
+	"input": walkStepsSQL + `SELECT
+			w.step,
+			min(c.committed_us, COALESCE(i.arrived_us + COALESCE(i.due_us - i.received_us, 0), c.committed_us)),
+			COALESCE(i.type, ''),
+			iif(i.source GLOB 'mqtt:*', substr(i.source, 6), ''),
+			i.data,
+			0
+		FROM w
+		CROSS JOIN checkpoint c ON c.id = w.id
+		LEFT JOIN inbox i ON i.id = c.input
+		WHERE w.step <= ?3`,
+
+	"state": walkStepsSQL + `SELECT
+			w.step, c.committed_us, '', '', iif(c.codec = 1, c.state, NULL),
+			CASE c.codec WHEN 0 THEN c.base_id WHEN 1 THEN 0 ELSE c.id END
+		FROM w
+		CROSS JOIN checkpoint c ON c.id = w.id
+		WHERE w.step <= ?3`,
+
+	"event": `WITH RECURSIVE w (id, prev_id, lsn) AS (
+			SELECT id, prev_id, lsn
+			FROM outbox
+			WHERE id = COALESCE(
+				(SELECT id FROM outbox WHERE branch = ?1 AND lsn = (?3 + 15) / 16 * 16 AND lsn % 16 = 0),
+				(SELECT tail_id FROM branch WHERE id = ?1 AND head_lsn < (?3 + 15) / 16 * 16)
+			)
+			UNION ALL
+			SELECT o.id, o.prev_id, o.lsn
+			FROM w
+			JOIN outbox o ON o.id = w.prev_id
+			WHERE w.lsn > ?2
+		)
+		SELECT
+			w.lsn, o.occurred_us, o.type, COALESCE(o.subject, ''),
+			iif(o.kind = 1 AND o.type NOT GLOB 'postrider.*', o.data, NULL), 0
+		FROM w
+		CROSS JOIN outbox o ON o.id = w.id
+		WHERE w.lsn <= ?3`,
+}
+
+func (r *lineageReader) read(ctx context.Context, branch, low, high int64, visit func(series.Record) bool) error {
+	rows, err := r.tx.QueryContext(ctx, sampleQueries[r.source], branch, low, high)
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+
+	for rows.Next() {
+		record, err := r.scan(ctx, rows)
+		if err != nil || !visit(record) {
+			return err
+		}
+	}
+	return rows.Err()
+}
+
+func (r *lineageReader) scan(ctx context.Context, rows *sql.Rows) (record series.Record, err error) {
+	var checkpoint int64
+	err = rows.Scan(&record.Position, &record.TimeUS, &record.Group, &record.Detail, &record.Data, &checkpoint)
+	if err != nil || checkpoint == 0 {
+		return record, err
+	}
+
+	if checkpoint != r.stateID {
+		var bases []history.Base
+		//nolint:rowserrcheck // ReadState checks it
+		r.state, bases, err = history.ReadState(r.tx.QueryContext(ctx, history.StateQuery, checkpoint))
+		if err != nil && !errors.Is(err, history.ErrPruned) {
+			return record, err
+		}
+		r.stateID, record.Cost = checkpoint, int(history.ReadCost(bases))
+	}
+	record.Data = r.state
+	return record, nil
+}
