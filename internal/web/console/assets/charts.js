@@ -49,9 +49,10 @@
   function timeLabels(chart, ticks, _axis, _space, increment) {
     const dated = needsDates(chart);
     return ticks.map((tick, i) => {
+      if (!Number.isInteger(tick)) return null; // would repeat the label of its second
       const [date, time] = local(tick);
       if (increment >= day) return date;
-      const startsDay = dated && (i === 0 || date !== local(ticks[i - 1])[0]);
+      const startsDay = dated && (i === ticks.findIndex(Number.isInteger) || date !== local(ticks[i - 1])[0]);
       return (increment >= 60 ? time.slice(0, 5) : time) + (startsDay ? `\n${date}` : "");
     });
   }
