@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -57,7 +58,7 @@ func structuredInput(request executor.Input, body []byte) (executor.Input, *Prob
 }
 
 func binaryInput(request executor.Input, h http.Header) (executor.Input, *Problem) {
-	attributes := map[string]string{}
+	attributes := maps.Collect(eventTypes(h)) // a proxy can turn a webhook into an event by adding ce- headers
 	for header, values := range h {
 		header = strings.ToLower(header)
 		name, ok := strings.CutPrefix(header, "ce-")

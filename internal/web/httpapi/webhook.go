@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
+	"iter"
 	"net/http"
 	"strings"
 
@@ -50,13 +51,23 @@ func validID(id string) string {
 	return "sha256:" + hex.EncodeToString(sum[:])
 }
 
+// eventTypes yields the event type headers of a request as the names and values of extensions.
+func eventTypes(h http.Header) iter.Seq2[string, string] {
+	return func(yield func(name, value string) bool) {
+		for _, name := range eventTypeHeaders {
+			value := strings.ToValidUTF8(record.Shorten(h.Get(name), maxKey), "\uFFFD")
+			if value != "" && !yield(strings.ToLower(name), value) {
+				return
+			}
+		}
+	}
+}
+
 // webhookAttributes returns the stored form of ingress.Attributes, with the event type headers as extensions.
 func webhookAttributes(h http.Header) string {
 	var members []byte
-	for _, name := range eventTypeHeaders {
-		if value := h.Get(name); value != "" {
-			members = rawjson.AppendField(members, `,"`+strings.ToLower(name)+`":`, record.Shorten(value, maxKey))
-		}
+	for name, value := range eventTypes(h) {
+		members = rawjson.AppendField(members, `,"`+name+`":`, value)
 	}
 
 	if members == nil {

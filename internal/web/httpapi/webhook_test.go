@@ -2,6 +2,8 @@ package httpapi
 
 import (
 	"encoding/json"
+	"fmt"
+	"maps"
 	"net/http"
 	"strings"
 	"testing"
@@ -135,10 +137,16 @@ func TestEventTypeHeadersBecomeExtensions(t *testing.T) {
 		`{"x-gitlab-event":"Push Hook"}`:       headers("X-Gitlab-Event", "Push Hook", "Idempotency-Key", "2"),
 		"{\"x-event-key\":\"\\\"\ufffd\\t.\"}": headers("X-Event-Key", "\"\xff\t."),
 	} {
-		sent := deliver(t, addr, request{body: "1", header: header})
-		got := queryString(t, node.Store, "SELECT COALESCE(attributes, '{\"extensions\":}') FROM inbox WHERE input_id = ?", sent.ID)
-		if got != `{"extensions":`+want+"}" {
-			t.Errorf("%q: stored %s, want %s", header, got, want)
+		event := header.Clone()
+		maps.Copy(event, headers("ce-specversion", "1.0", "ce-id", fmt.Sprintf("%x", want+"."), "ce-source", "/s", "ce-type", "t"))
+
+		for run, header := range map[string]http.Header{"plain": header, "binary-mode": event} {
+			path := "/v1/tenants/default/agents/a/runs/" + run + "/inputs"
+			deliver(t, addr, request{path: path, body: "1", header: header})
+			got := queryString(t, node.Store, `SELECT COALESCE(attributes, '{"extensions":}') FROM inbox ORDER BY id DESC LIMIT 1`)
+			if got != `{"extensions":`+want+"}" {
+				t.Errorf("%q: stored %s, want %s", header, got, want)
+			}
 		}
 	}
 }
