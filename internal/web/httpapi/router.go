@@ -28,7 +28,7 @@ type API interface {
 type router struct {
 	Admin
 	inputs     *inputAPI    // nil for a relay or a fold
-	monitoring http.Handler // also answers for the paths that no other handler serves
+	monitoring http.Handler // also answers for the paths outside /v1/ that no other handler serves
 }
 
 func (rt *router) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -59,10 +59,21 @@ func (rt *router) handler(r *http.Request) http.Handler {
 		return rt.API
 	case toInputs:
 		return rt.inputs
-	case !versioned && rt.isForConsole(r):
+	case versioned:
+		return http.HandlerFunc(serveMissingRoute)
+	case rt.isForConsole(r):
 		return rt.Console
 	}
 	return rt.monitoring
+}
+
+// serveMissingRoute answers for the API's paths in a process without input routes.
+func serveMissingRoute(w http.ResponseWriter, r *http.Request) {
+	detail := "no such path"
+	if isInputPath(r.URL.EscapedPath()) {
+		detail = "this process does not accept inputs; postrider serve and postrider dev serve this route"
+	}
+	NewProblem(http.StatusNotFound, "%s", detail).Write(w)
 }
 
 func (rt *router) isForConsole(r *http.Request) bool {

@@ -36,13 +36,14 @@ func TestDispatch(t *testing.T) {
 			{"node", "GET", "/v1/nothing", html, 404, "no such path"},
 			{"node", "GET", "/", html, 200, "console"}, {"node", "GET", "/", "*/*", 200, index + "For the console, open this URL in a browser.\n"},
 			{"node", "POST", "/login", "", 200, "console"},
-			{"fold", "GET", runs, "", 200, "api"}, {"fold", "GET", "/v1/nothing", html, 404, "page not found"},
+			{"fold", "GET", runs, "", 200, "api"}, {"fold", "GET", "/v1/nothing", html, 404, `"detail":"no such path"`},
+			{"fold", "POST", newRun, "", 404, `"detail":"this process does not accept inputs`},
 			{"disabled", "GET", runs, "", 200, "api"}, {"disabled", "GET", "/", "*/*", 200, withHint}, {"disabled", "GET", "/", html, 200, "console"},
 			{"disabled", "POST", "/", html, 405, ""}, {"disabled", "GET", "/nothing", html, 404, ""},
 			{"disabled, routes", "GET", "/runs", "", 200, "console"}, {"disabled, routes", "GET", "/", "", 200, withHint},
 			{"disabled, routes", "GET", "/nothing", html, 404, ""},
 			{"no handlers", "GET", "/", html, 200, index}, {"no handlers", "GET", runs, "", 404, "no such path"},
-			{"relay", "GET", "/", html, 200, index}, {"relay", "GET", runs, "", 404, "page not found"},
+			{"relay", "GET", "/", html, 200, index}, {"relay", "GET", runs, "", 404, `"detail":"no such path"`},
 		} {
 			code, body, _ := servers[c.server].do(request{method: c.method, path: c.path, body: "1", header: headers("Accept", c.accept)})
 			if code != c.code || !strings.Contains(body, c.body) || code == 200 && body != c.body {
