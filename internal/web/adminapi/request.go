@@ -158,13 +158,7 @@ func (q *request) parseNumber(name, value string, least, most int64) int64 {
 
 // pastTime returns a parameter that is a time or a duration before now, or the zero time if it is absent.
 func (q *request) pastTime(name string, now time.Time) time.Time {
-	value := q.text(name)
-	t, err := ops.ParsePastTime(value, now)
-	if i := strings.LastIndexByte(value, ' '); err != nil && i > 0 { // the + of an offset arrives as a space unless it is escaped
-		if t, err := ops.ParsePastTime(value[:i]+"+"+value[i+1:], now); err == nil {
-			return t
-		}
-	}
+	t, err := ops.ParsePastTime(httpapi.RestorePlus(q.text(name)), now)
 	if err != nil {
 		q.refuse(name, "%.300s", err)
 	}

@@ -125,7 +125,7 @@ func parseQuery(query string, in *executor.Input) *Problem {
 		}
 	}
 	if values.Has("at") {
-		if in.AtUS, err = executor.ParseTime(restorePlus(values.Get("at"))); err != nil {
+		if in.AtUS, err = executor.ParseTime(RestorePlus(values.Get("at"))); err != nil {
 			return BadField("at", "%s", err)
 		}
 		if values.Has("in") {
