@@ -178,7 +178,7 @@ func (a *API) handleRows(queue ops.Queue, do ops.RowAction) func(*request) actio
 			Queue:  queue,
 			Action: do,
 			Tenant: q.tenant(),
-			Rows:   decode[[]int64](body, "numbers", "an array of integers"),
+			Rows:   body.integers("numbers"),
 			Run:    ifGiven(body, "run", func(name string) string { return record.ResolveRun(body.text(name)) }),
 			All:    body.has("all"),
 		}

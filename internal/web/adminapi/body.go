@@ -6,9 +6,11 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"math/big"
 	"mime"
 	"net/http"
 	"os"
+	"regexp"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -130,11 +132,41 @@ func (o *object) text(name string) string { return decode[string](o, name, "a st
 func (o *object) flag(name string) bool { return decode[bool](o, name, "true or false") }
 
 func (o *object) step(name string) int64 {
-	step := decode[int64](o, name, "an integer")
+	step := int64(decode[integer](o, name, "an integer"))
 	if step < 0 {
 		o.q.refuse(o.prefix+name, "must not be negative")
 	}
 	return step
+}
+
+// integers returns an array of integers, or nil if the field is absent.
+func (o *object) integers(name string) []int64 {
+	given := decode[[]integer](o, name, "an array of integers")
+	if given == nil {
+		return nil
+	}
+
+	list := make([]int64, len(given))
+	for i, n := range given {
+		list[i] = int64(n)
+	}
+	return list
+}
+
+// integer is an integer as JSON Schema defines it, which includes 3.0 and 1e3. Programs that compute with floats send those.
+type integer int64
+
+// shortNumber matches a JSON number whose exact value is cheap to compute.
+var shortNumber = regexp.MustCompile(`^-?[\d.]{1,64}([eE][-+]?\d{1,2})?$`)
+
+func (n *integer) UnmarshalJSON(text []byte) error {
+	if shortNumber.Match(text) {
+		if exact, ok := new(big.Rat).SetString(string(text)); ok && exact.IsInt() && exact.Num().IsInt64() {
+			*n = integer(exact.Num().Int64())
+			return nil
+		}
+	}
+	return errors.New("not an integer of 64 bits")
 }
 
 func (o *object) duration(name string) time.Duration {

@@ -38,3 +38,21 @@ func TestBodyMustArriveInTime(t *testing.T) {
 		}
 	})
 }
+
+func TestIntegersMayBeWrittenAsFloats(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]int64{ // -1: refused
+		"3": 3, "3.0": 3, "0.0": 0, "1e3": 1000, "2.50E+1": 25, "9007199254740993.0": 1<<53 + 1, "9223372036854775807": 1<<63 - 1,
+		"1.5": -1, "1e-1": -1, "1.00000000000000000001": -1, "9223372036854775808": -1, "1e999999": -1, `"3"`: -1, "null": -1,
+	} {
+		one, many := &request{}, &request{}
+		step := one.parseObject("", []byte(`{"to":`+text+`}`)).step("to")
+		list := many.parseObject("", []byte(`{"numbers":[`+text+`]}`)).integers("numbers")
+
+		if refused := want < 0; (one.problem() != nil) != refused || (many.problem() != nil) != refused {
+			t.Errorf("%s: problems %v and %v", text, one.problem(), many.problem())
+		} else if !refused && (step != want || list[0] != want) {
+			t.Errorf("%s: %d and %d, want %d", text, step, list, want)
+		}
+	}
+}
