@@ -37,6 +37,7 @@ var document = sync.OnceValues(func() ([]byte, error) {
 		expandObjects(schema, slices.Contains(requestSchemas, name))
 	}
 	doc["components"].(map[string]any)["schemas"] = schemas
+	expandPatterns(doc)
 	return json.Marshal(doc)
 })
 

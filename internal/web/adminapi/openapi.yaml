@@ -1,4 +1,5 @@
 # The source of /openapi.json. The schemas are in openapi_schemas.yaml. The key x-anchors is left out of the document.
+# In both files, a pattern may be the name of one in openapi_patterns.go.
 openapi: 3.1.0
 info:
   title: Postrider
@@ -8,7 +9,10 @@ info:
     routes under /v1/fold. `postrider dev` serves both. A process answers 404 for the routes of the other side.
 
     Objects are those of the command line's `-o json`. Later versions may add fields to them. Users' JSON is kept byte for byte.
-    Unknown, repeated and empty parameters are refused, and so are unknown, repeated and null fields in the bodies of actions.
+    Unknown and repeated parameters are refused, and so are unknown, repeated and null fields in the bodies of actions.
+
+    Where a pattern excludes control characters, the text must also be UTF-8 without Unicode noncharacters, and maxLength
+    counts its bytes. A duration must be below 292 years.
 servers:
   - url: /
 security: [{adminToken: []}, {adminBasic: []}, {session: []}]
@@ -30,9 +34,20 @@ components:
     inputToken: {type: http, scheme: bearer, description: "The token from --token-file, which allows only inputs. Without that flag, local programs need none."}
     inputBasic: {type: http, scheme: basic, description: "The input token as the password, with any user name."}
   parameters:
-    tenant: {name: tenant, in: path, required: true, schema: {type: string, pattern: "^[A-Za-z0-9_-]{1,64}$"}, example: default}
-    agent: {name: agent, in: path, required: true, schema: &text {type: string}, description: "The run's agent. When sending an input, it may be AGENT@NODE."}
-    run: {name: run, in: path, required: true, schema: *text, description: "The run's name, or the percent-encoded name of a device from which it is derived."}
+    tenant: {name: tenant, in: path, required: true, schema: {type: string, pattern: name}, example: default}
+    agent: {name: agent, in: path, required: true, schema: &text {type: string}, description: The run's agent.}
+    receiver:
+      name: agent
+      in: path
+      required: true
+      description: The agent, or AGENT@NODE for an agent on another node.
+      schema: {type: string, pattern: receiver}
+    run:
+      name: run
+      in: path
+      required: true
+      description: The run's name, or the percent-encoded name of a device from which it is derived.
+      schema: {type: string, minLength: 1, pattern: text}
     call: {name: id, in: path, required: true, schema: *text, description: The call's ID.}
     cursor: {name: cursor, in: query, schema: *text, description: The next_cursor of the previous page. The filters must stay the same.}
     limit:
@@ -40,7 +55,11 @@ components:
       in: query
       description: The maximum number of items. A page may have fewer, or none, before the end of the list.
       schema: {type: integer, minimum: 1, maximum: 1000, default: 100}
-    before: {name: before, in: query, schema: {type: integer, format: int64, minimum: 1}, description: Start below this step or ID.}
+    before:
+      name: before
+      in: query
+      description: Start below this step or ID.
+      schema: {type: integer, format: int64, minimum: 1, maximum: &maxNumber 2305843009213693951}
     data: {name: data, in: query, schema: &flag {type: boolean, default: false}, description: "Include the data of inputs, and in a stream the state after each step."}
     idempotencyKey:
       name: Idempotency-Key
@@ -48,7 +67,7 @@ components:
       description: |
         1 to 512 bytes of text, bare or as a quoted string. For at least 7 days, a request with the same key, method, path, query
         and body changes nothing and gets the first response. Dry runs and errors are not stored.
-      schema: *text
+      schema: &key {type: string, pattern: key}
     lastEventID: {name: Last-Event-ID, in: header, schema: *text, description: Resume after the event with this ID. It takes precedence over cursor.}
     positions:
       name: positions
@@ -59,13 +78,17 @@ components:
       schema: *flag
       example: true
     feedCursor: {name: cursor, in: query, schema: *text, description: "Continue after this cursor of the feed. The default is its start, and now is its end."}
-    onlyTenant: {name: tenant, in: query, schema: *text, description: Select only this tenant.}
-    onlyAgent: {name: agent, in: query, schema: *text, description: Select only this agent.}
-    onlyRun: {name: run, in: query, schema: *text, description: Select only this run or device.}
-    onlyNode: {name: node, in: query, schema: *text, description: Select only this node.}
-    onlyType: {name: type, in: query, schema: *text, description: Select only this type.}
-    since: {name: since, in: query, schema: *text, description: "Select events at or after this time, or this duration before now, such as 1h."}
-    until: {name: until, in: query, schema: *text, description: "Select events before this time, or this duration before now."}
+    onlyTenant: {name: tenant, in: query, schema: &nonEmpty {type: string, minLength: 1}, description: Select only this tenant.}
+    onlyAgent: {name: agent, in: query, schema: *nonEmpty, description: Select only this agent.}
+    onlyRun: {name: run, in: query, schema: *nonEmpty, description: Select only this run or device.}
+    onlyNode: {name: node, in: query, schema: *nonEmpty, description: Select only this node.}
+    onlyType: {name: type, in: query, schema: *nonEmpty, description: Select only this type.}
+    since:
+      name: since
+      in: query
+      description: Select events at or after this time, or this duration before now, such as 1h. It must not be later than until.
+      schema: &pastTime {type: string, pattern: pastTime}
+    until: {name: until, in: query, schema: *pastTime, description: "Select events before this time, or this duration before now."}
   responses:
     Invalid: {description: A part of the request is invalid; field names it., content: &problem {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}}
     Unauthorized: {description: The token is missing or wrong., content: *problem}
@@ -83,6 +106,7 @@ components:
 x-anchors:
   - &tenant {$ref: "#/components/parameters/tenant"}
   - &agent {$ref: "#/components/parameters/agent"}
+  - &receiver {$ref: "#/components/parameters/receiver"}
   - &run {$ref: "#/components/parameters/run"}
   - &call {$ref: "#/components/parameters/call"}
   - &idempotencyKey {$ref: "#/components/parameters/idempotencyKey"}
@@ -122,7 +146,7 @@ x-anchors:
 
 paths:
   /v1/tenants/{tenant}/agents/{agent}/runs/{run}/inputs:
-    parameters: [*tenant, *agent, *run]
+    parameters: [*tenant, *receiver, *run]
     post: &sendInput
       operationId: sendInput
       tags: [inputs]
@@ -137,14 +161,34 @@ paths:
         type header, such as X-GitHub-Event, is passed to the agent in the input's extensions.
       security: *inputSecurity
       parameters:
-        - {name: type, in: query, schema: {type: string, default: message}, description: The input's type.}
-        - {name: in, in: query, schema: *text, description: "Make the input due after this duration, such as 90s."}
-        - {name: at, in: query, schema: *text, description: Make the input due at this time. Excludes in.}
-        - {name: wait, in: query, schema: *text, description: "Wait for the step for this duration, up to 5m. Needs admin access, and excludes a batch."}
+        - name: type
+          in: query
+          description: The input's type.
+          schema: {type: string, minLength: 1, maxLength: 255, pattern: text, default: message}
+        - name: in
+          in: query
+          description: Make the input due after this duration, such as 90s.
+          schema: &duration {type: string, pattern: duration}
+        - name: at
+          in: query
+          description: Make the input due at this time from 1970 to 9999, such as 2030-01-31T12:00:00Z. Excludes in.
+          schema: {type: string, pattern: time}
+        - name: wait
+          in: query
+          description: Wait for the step for this duration, above 0 and up to 5m. Needs admin access, and excludes a batch.
+          schema: *duration
         - {name: token, in: query, schema: *text, description: "The token from --token-file, for a sender that cannot set headers."}
-        - {name: Idempotency-Key, in: header, schema: *text, description: The input's ID. An input that is repeated with the same ID counts once in its run.}
+        - name: Idempotency-Key
+          in: header
+          description: |
+            The input's ID: 1 to 512 bytes of text, bare or as a quoted string. An input that is repeated with the same ID counts
+            once in its run. Excludes a batch.
+          schema: *key
         - {name: traceparent, in: header, schema: *text, description: W3C trace context. An invalid value is ignored.}
-        - {name: ce-specversion, in: header, schema: *text, description: Selects binary mode. Every other attribute is a header with the prefix ce-.}
+        - name: ce-specversion
+          in: header
+          description: Selects binary mode, in which it must be 1.0. Every other attribute is a header with the prefix ce-.
+          schema: *text
         - {name: ce-id, in: header, schema: *text, description: Required in binary mode.}
         - {name: ce-source, in: header, schema: *text, description: Required in binary mode.}
         - {name: ce-type, in: header, schema: *text, description: Required in binary mode.}
@@ -167,10 +211,14 @@ paths:
             application/json:
               schema: {oneOf: [{$ref: "#/components/schemas/Submitted"}, {type: array, items: {$ref: "#/components/schemas/Submitted"}}]}
   /v1/tenants/{tenant}/agents/{agent}/inputs:
-    parameters: [*tenant, *agent]
+    parameters: [*tenant, *receiver]
     post: {<<: *sendInput, operationId: startRun, summary: "Send an input to a new run, or to the run that its ID or its CloudEvent names"}
   /v1/tenants/{tenant}/agents/{agent}/runs/{run}/inputs/{id}:
-    parameters: [*tenant, *agent, *run, {name: id, in: path, required: true, schema: *text, description: The percent-encoded input ID.}]
+    parameters:
+      - *tenant
+      - *receiver
+      - *run
+      - {name: id, in: path, required: true, schema: *text, description: The percent-encoded input ID.}
     get:
       operationId: findInput
       tags: [inputs]
@@ -191,7 +239,7 @@ paths:
         - *limit
         - *onlyAgent
         - {name: status, in: query, schema: {$ref: "#/components/schemas/RunStatus"}, description: Select only this status.}
-        - &searchRuns {name: search, in: query, schema: *text, description: "A part of the run's name or original name, in any case."}
+        - &searchRuns {name: search, in: query, schema: *nonEmpty, description: "A part of the run's name or original name, in any case."}
       responses:
         <<: *readErrors
         "200": {description: A page of runs., content: {application/json: {schema: {$ref: "#/components/schemas/RunList"}}}}
@@ -226,7 +274,10 @@ paths:
       description: The status is 409 if the run has not ended, or if any of its records or calls are still needed.
       parameters:
         - *idempotencyKey
-        - {name: reason, in: query, schema: *text, description: Text for the audit log.}
+        - name: reason
+          in: query
+          description: Text for the audit log.
+          schema: {type: string, maxLength: 1024, pattern: text}
       responses:
         <<: *actionErrors
         "200": {description: The run was removed., content: {application/json: {schema: {$ref: "#/components/schemas/RemovedRun"}}}}
@@ -321,13 +372,24 @@ paths:
         <<: *readErrors
         "200": {description: A page of steps., content: {application/json: {schema: {$ref: "#/components/schemas/StepList"}}}}
   /v1/tenants/{tenant}/agents/{agent}/runs/{run}/steps/{step}:
-    parameters: [*tenant, *agent, *run, {name: step, in: path, required: true, schema: {type: integer, format: int64, minimum: 0}, description: The step's number.}]
+    parameters:
+      - *tenant
+      - *agent
+      - *run
+      - name: step
+        in: path
+        required: true
+        description: The step's number.
+        schema: {type: integer, format: int64, minimum: 0, maximum: *maxNumber}
     get:
       operationId: showStep
       tags: [runs]
       summary: Show a step with its input, state and effects
       parameters:
-        - {name: branch, in: query, schema: *text, description: The branch that committed the step. The default is the one in the live lineage.}
+        - name: branch
+          in: query
+          description: The branch that committed the step. The default is the one in the live lineage.
+          schema: *nonEmpty
       responses:
         <<: *readErrors
         "200": {description: The step., content: {application/json: {schema: {$ref: "#/components/schemas/StepDetail"}}}}
@@ -363,7 +425,10 @@ paths:
         - *onlyRun
         - *onlyAgent
         - *data
-        - {name: state, in: query, schema: *text, description: "Input states separated by commas, or all. The default is the unfinished states. Consumed inputs need run."}
+        - name: state
+          in: query
+          description: Input states separated by commas, or all. The default is the unfinished states. Consumed inputs need run.
+          schema: {type: string, pattern: inputStates}
       responses:
         <<: *readErrors
         "200": {description: A page of inputs., content: {application/json: {schema: {$ref: "#/components/schemas/InputList"}}}}
@@ -422,7 +487,10 @@ paths:
         - *onlyRun
         - *onlyType
         - {name: kind, in: query, schema: {$ref: "#/components/schemas/RecordKind"}, description: Select only this kind.}
-        - {name: state, in: query, schema: *text, description: "Record states separated by commas, or all. The default is all except shipped."}
+        - name: state
+          in: query
+          description: Record states separated by commas, or all. The default is all except shipped.
+          schema: {type: string, pattern: recordStates}
       responses:
         <<: *readErrors
         "200": {description: A page of records., content: {application/json: {schema: {$ref: "#/components/schemas/RecordList"}}}}
@@ -521,8 +589,11 @@ paths:
         - *cursor
         - *limit
         - *onlyRun
-        - {name: tool, in: query, schema: *text, description: Select only this tool.}
-        - {name: status, in: query, schema: *text, description: Call statuses separated by commas. The default is all.}
+        - {name: tool, in: query, schema: *nonEmpty, description: Select only this tool.}
+        - name: status
+          in: query
+          description: Call statuses separated by commas. The default is all.
+          schema: {type: string, pattern: callStatuses}
       responses:
         <<: *readErrors
         "200": {description: A page of calls., content: {application/json: {schema: {$ref: "#/components/schemas/CallList"}}}}
@@ -625,7 +696,7 @@ paths:
       parameters:
         - *cursor
         - *limit
-        - {name: search, in: query, schema: *text, description: "Select only names that contain each word of this text, in any case."}
+        - {name: search, in: query, schema: *nonEmpty, description: "Select only names that contain each word of this text, in any case."}
         - {name: problems, in: query, schema: {type: boolean}, description: "Select only nodes that are not online, or that lack events."}
         - {name: retired, in: query, schema: {type: boolean}, description: List the retired nodes instead of the others.}
       responses:
@@ -662,7 +733,7 @@ paths:
         - *limit
         - *onlyTenant
         - *onlyNode
-        - {name: prefix, in: query, schema: *text, description: Select only names that start with this text.}
+        - {name: prefix, in: query, schema: *nonEmpty, description: Select only names that start with this text.}
         - *searchRuns
       responses:
         <<: *readErrors
@@ -676,7 +747,10 @@ paths:
       description: The parameter node is required if several nodes have a run with this name.
       parameters:
         - *onlyNode
-        - {name: history, in: query, schema: {type: integer, minimum: 1}, description: "The history to show, from 1 for the oldest. The default has the newest event."}
+        - name: history
+          in: query
+          description: The history to show, from 1 for the oldest. The default has the newest event.
+          schema: {type: integer, minimum: 1, maximum: 2147483647}
       responses:
         <<: *readErrors
         "200": {description: The history., content: {application/json: {schema: {$ref: "#/components/schemas/FoldHistory"}}}}

@@ -228,11 +228,21 @@ Input:
     error_detail: *errorDetail
 
 CloudEvent:
-  description: A CloudEvent in the JSON format. It may have further attributes, such as torun and inputid.
+  description: |
+    A CloudEvent in the JSON format. It may have further attributes, such as torun and inputid. The source, a space and the id
+    become the input's ID, of up to 512 bytes, and the source must then have no space. The type may have 255 bytes. The ID,
+    the source and the type must have no control characters.
   type: object
   additionalProperties: true
   required: [specversion, id, source, type]
-  properties: {<<: *payload, specversion: *text, id: *text, source: *text, type: *text}
+  not: {type: object, required: [data, data_base64], properties: {data_base64: *text}}
+  properties:
+    specversion: {type: string, const: "1.0"}
+    id: &nonEmpty {type: string, minLength: 1}
+    source: *nonEmpty
+    type: *nonEmpty
+    data: *userJSON
+    data_base64: {type: [string, "null"], pattern: base64, description: Replaces data if the bytes are not JSON.}
 
 # Records and calls
 
@@ -317,7 +327,7 @@ Call:
 Reason:
   optional: [reason]
   properties:
-    reason: &reason {type: string, description: "Text for the audit log: at most 1,024 bytes without control characters."}
+    reason: &reason {type: string, maxLength: 1024, pattern: text, description: Text for the audit log.}
 
 Cancel:
   optional: [force, reason]
@@ -327,7 +337,7 @@ Cancel:
 
 Rejection:
   properties:
-    reason: {type: string, minLength: 1, description: Text for the agent and the audit log.}
+    reason: {<<: *reason, minLength: 1, description: Text for the agent and the audit log. It must not be blank.}
 
 Resolution:
   oneOf:
@@ -339,6 +349,7 @@ DropAndResume:
   properties:
     drop_older: &dropOlder
       type: string
+      pattern: duration
       description: A duration such as 5m. Pending inputs of at least this age are dropped first, except timers, commands, cancellations and call results.
     reason: *reason
 
@@ -346,7 +357,7 @@ ResumeAll:
   optional: [agents, drop_older, reason]
   properties:
     drop_older: *dropOlder
-    agents: {type: array, minItems: 1, items: *text, description: Resume only the runs of these agents.}
+    agents: {type: array, minItems: 1, items: *nonEmpty, description: Resume only the runs of these agents.}
     reason: *reason
 
 Selection:
@@ -370,10 +381,16 @@ Rewind:
     reason: *reason
     dry_run: {type: boolean, description: Report the result without changing anything.}
     expect_step: {type: integer, format: int64, minimum: 0, description: Fail with 409 unless the run is at this step. The same step of a later branch also matches.}
-    expect_branch: {type: string, minLength: 1, description: Fail with 409 unless this is the live branch. Every rewind opens a new one.}
-    inputs: {type: array, items: *text, description: The IDs of external inputs to redeliver.}
+    expect_branch:
+      type: string
+      minLength: 1
+      pattern: branch
+      description: Fail with 409 unless this is the live branch. Every rewind opens a new one.
+    inputs: {type: array, items: *nonEmpty, description: The IDs of external inputs to redeliver.}
     all_inputs: {type: boolean, description: Redeliver all external inputs of the abandoned steps. Excludes inputs.}
-    inject: {description: An input to deliver first., properties: {type: *text, data: *userJSON}}
+    inject:
+      description: An input to deliver first.
+      properties: {type: {type: string, minLength: 1, maxLength: 255, pattern: text}, data: *userJSON}
 
 Rewound:
   description: What a rewind did, or what it would do. In a dry run, branch and injected are empty.
