@@ -8,7 +8,7 @@ NATS = github.com/nats-io/nats-server/v2@v2.15.3 # later versions need Go 1.27
 # once than a small machine has cores. The test targets leave vet to its own target.
 SLOWEST_FIRST = -vet=off -p 4 -parallel 8 ./fold ./executor ./relay . ./internal/sqlite ./node ./outbox
 SUITE = $(SLOWEST_FIRST) ./...
-PYTHON_SOURCE = testdata/agents testdata/consumer internal/cli/starter/templates/agent.py testdata/tinymodel examples/feed
+PYTHON_SOURCE = testdata/agents testdata/consumer internal/cli/starter/templates/agent.py testdata/tinymodel testdata/openapi examples/feed
 JS_SOURCE = internal/cli/starter/templates/agent.mjs .ci/mcp/loopback.cjs
 BROWSER_JS_SOURCE = $(wildcard internal/web/console/assets/*.js internal/web/console/browsertest/testdata/*.js)
 MCP_PYTHON = .ci/mcp/venv
@@ -25,7 +25,7 @@ SDK_DECLARATIONS = $(SDK_TSC) --noEmit false --declaration --emitDeclarationOnly
 VENDORED = htmx.org/dist/htmx.min.js idiomorph/dist/idiomorph-ext.min.js uplot/dist/uPlot.iife.min.js uplot/dist/uPlot.min.css
 VENDOR_DIR = internal/web/console/assets/vendor
 
-.PHONY: all build dist docs test stress race vet lint lint-python lint-js lint-packaging bench bench-report ci mcp-servers \
+.PHONY: all build dist docs test stress race vet lint lint-python lint-js lint-packaging bench bench-report ci mcp-servers schemathesis \
 	test-sdk test-sdk-binary test-sdk-python test-sdk-javascript sdk-types test-apps-python test-apps-javascript \
 	test-browser test-faults test-faults-parallel test-faults-measuring test-dist \
 	test-brokers test-nats test-rabbitmq test-cloud test-fleet test-scale test-soak test-models
@@ -173,6 +173,11 @@ $(MCP_PYTHON)/installed: .ci/mcp/requirements.txt
 
 mcp-servers: $(MCP_PYTHON)/installed # installs the Python MCP SDK and the reference servers; their tests would too, but within a time limit
 	cd .ci/mcp && npm ci --include=dev --ignore-scripts --no-audit --no-fund
+
+.ci/api/venv/installed: .ci/api/requirements.txt
+	$(call INSTALL_VENV,.ci/api/venv)
+
+schemathesis: .ci/api/venv/installed # installs it for TestAPIMatchesItsDocument, which would too, but within a time limit
 
 # One package at a time, so that they do not disturb each other. A missed target is reported but does not fail the run.
 bench: # lists the ratios and their targets at the end; also measures Mosquitto if it is installed
