@@ -49,7 +49,8 @@ type listing[T any] struct {
 
 func newListing[T any](a *app, format string, l layout[T]) *listing[T] {
 	w := bufio.NewWriterSize(a.Stdout, 64<<10)
-	return &listing[T]{layout: l, format: format, w: w, values: list{app: &app{Stdout: w, output: format}}, widths: make([]int, len(l.tableHead)+1)}
+	values := list{app: &app{Stdout: w, output: format}}
+	return &listing[T]{layout: l, format: format, w: w, values: values, widths: make([]int, len(l.tableHead)+1)}
 }
 
 // print prints a page and flushes it. The first call prints the header, even if the page is empty.

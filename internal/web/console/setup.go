@@ -10,6 +10,7 @@ import (
 	h "maragu.dev/gomponents/html"
 
 	"postrider/internal/ops"
+	"postrider/internal/record"
 	"postrider/internal/setup"
 )
 
@@ -100,7 +101,8 @@ func setupScheduleRow(s ops.SetupSchedule) g.Node {
 		return g.Group{timestamp(int64(t)), secondLine(true, relativeTime(int64(t)))}
 	}
 	return setupScheduleColumns.row("",
-		code(s.Spec), text(s.Agent+"/"+s.Run), setupState(s.State, s.Cause), tick(s.LastTick), tick(s.NextTick))
+		code(s.Spec), g.Group{text(s.Agent + "/"), runLabel(record.DefaultTenant, s.Run)},
+		setupState(s.State, s.Cause), tick(s.LastTick), tick(s.NextTick))
 }
 
 func setupToolRow(t ops.SetupTool) g.Node {

@@ -173,7 +173,8 @@ func effectRows(s *step, maxBytes int) (rows g.Group) {
 	}
 	for i := range s.Commands {
 		if in := &s.Commands[i]; in.Type != agent.TypeCallResult { // a result is attributed to the step, but is not its effect
-			add("command", link(inputURL(in.Row), record.Shorten(in.Type, 100)+" → "+cmp.Or(in.OriginalName, in.Run)), badge(in.State), in.Data)
+			label := record.Shorten(in.Type, 100) + " → " + cmp.Or(in.OriginalName, in.Run)
+			add("command", link(inputURL(in.Row), label), badge(in.State), in.Data)
 		}
 	}
 	for i := range s.calls {
