@@ -13,6 +13,7 @@ import (
 	"pgregory.net/rapid"
 
 	"postrider/internal/record"
+	"postrider/internal/sqlite"
 )
 
 // waitRoles are the types and subjects that the property test gives to the events of a fleet.
@@ -80,7 +81,8 @@ func openWaits(t fataler, f *Fold, table string) []string {
 func TestWaitsFollowTheVisibleEvents(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	derived := "(" + derivedTables[len(derivedTables)-1].Select + ")"
+	wait := slices.IndexFunc(derivedTables, func(d sqlite.DerivedTable) bool { return d.Name == "wait" })
+	derived := "(" + derivedTables[wait].Select + ")"
 	rapid.Check(t, func(t *rapid.T) {
 		all, parents := drawWaitingFleet(t)
 		f := tempFold(t, dir)
