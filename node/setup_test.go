@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"os"
@@ -12,6 +13,7 @@ import (
 
 	"postrider/agent"
 	"postrider/internal/ops"
+	"postrider/internal/sqlite"
 	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/testkit"
 )
@@ -142,6 +144,26 @@ func TestSetupFollowsASeparateRelayAndItsBrokers(t *testing.T) {
 	must(t, n.Store().Get(t.Context(), "SELECT holder FROM setup WHERE process = 'relay'", nil, &holder))
 	must(t, os.WriteFile(path+".relay", []byte(holder+"\n"), 0o600))
 	awaitBrokers(t, path, "stopped stopped")
+}
+
+func TestSetupOfAnOlderDatabaseHasItsAgents(t *testing.T) {
+	t.Parallel()
+	path := newPath(t)
+	db, err := sql.Open("sqlite", path+"?_pragma=synchronous(off)")
+	must(t, err)
+	for _, name := range []string{"node-12.sql", "node-12-rows.sql"} {
+		text, err := os.ReadFile("../testdata/schema/" + name)
+		must(t, err)
+		_, err = db.Exec(string(text))
+		must(t, err)
+	}
+	_, err = db.Exec(fmt.Sprintf("PRAGMA application_id = %d; PRAGMA user_version = 12", sqlite.NodeSchema("", path).AppID))
+	must(t, errors.Join(err, db.Close()))
+
+	s := awaitBrokers(t, path, "")
+	if s.Running || len(s.Agents) == 0 || !strings.Contains(s.Warnings[0], "started with this version") {
+		t.Errorf("the setup is %+v", s)
+	}
 }
 
 func TestSetupShowsAgentsSchedulesAndToolsOfAGoProgram(t *testing.T) {

@@ -67,9 +67,11 @@ func (m *Monitor) Start(ctx context.Context) (stop func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.registered = false // another relay may have had the lock
-	for i := range m.report.Brokers {
-		b := &m.report.Brokers[i]
-		b.Publishing, b.Receiving, b.SinceUS = false, false, time.Now().UnixMicro()
+	clear(m.failures)
+	for i, b := range m.report.Brokers {
+		m.report.Brokers[i] = Broker{
+			Role: b.Role, Address: b.Address, Embedded: b.Embedded, BatchUS: b.BatchUS, SinceUS: time.Now().UnixMicro(),
+		}
 	}
 
 	running, cancel := context.WithCancel(ctx)

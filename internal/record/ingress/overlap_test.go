@@ -127,3 +127,14 @@ func TestMergedRulesGiveARunOneInput(t *testing.T) {
 		}
 	}
 }
+
+func TestMergedRuleCountsTheInputThatItShares(t *testing.T) {
+	t.Parallel()
+	in := &Ingress{Node: "n", Rules: []Rule{{"hall/+", "a", "hall"}, {"hall/#", "a", "hall"}}, RuleKeys: []string{"1", "2"}}
+	in.Merged = in.Rules[1:]
+
+	got := in.Decode("hall/door", []byte("1"), false)
+	if len(got) != 1 || !slices.Equal(got[0].Match.Keys, in.RuleKeys) {
+		t.Errorf("got %+v, want one input that counts for both rules", got)
+	}
+}

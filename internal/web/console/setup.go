@@ -16,7 +16,7 @@ import (
 
 var (
 	setupBrokerColumns   = columns{"Broker", "Address", "State", "#Pending", "Last error"}
-	setupRuleColumns     = columns{"Filter", "Broker", "Target", "State", "#Messages", "Last topic"}
+	setupRuleColumns     = columns{"Filter", "Target", "State", "#Messages", "Last topic"}
 	setupAgentColumns    = columns{"Agent", "Kind", "Source", "State"}
 	setupScheduleColumns = columns{"Schedule", "Target", "State", "Last tick", "Next tick"}
 	setupToolColumns     = columns{"Tool", "Kind", "Source", "State", "Approval", "Idempotent"}
@@ -84,8 +84,8 @@ func setupRuleRow(r ops.SetupRule) g.Node {
 		g.Map(r.Notes, func(note string) g.Node { return secondLine(true, text(note)) }),
 	}
 	return setupRuleColumns.row("",
-		g.Group{code(r.Label()), secondLine(r.App, g.Text("declared by an app"))},
-		orNone(r.Broker, text), text(r.Target()), state, g.Text(quantity(r.Messages)),
+		g.Group{code(r.Label()), secondLine(r.Broker != "", text(r.Broker+" broker")), secondLine(r.App, g.Text("declared by an app"))},
+		text(r.Target()), state, g.Text(quantity(r.Messages)),
 		g.Group{orNone(r.LastTopic, code), secondLine(r.LastTime != 0, relativeTime(int64(r.LastTime)))})
 }
 
