@@ -89,8 +89,8 @@ func TestRuleCountsSurviveARestartUnlessTheRuleChanges(t *testing.T) {
 
 	valves := "valve/+ device matched 3/1/1 valve/attic"
 	public := strings.Replace(inbox, "default", "+", 1) + " uplink matched 1/0/0 " + inbox
-	s := awaitSetup(t, path, "the last messages", func(s *ops.Setup) bool { return s.Rules[1].Messages+s.Rules[3].Messages == 2 })
-	wantWarnings(t, s, "vlave/+ for agent a has never matched", "1 input is a dead letter")
+	awaitSetup(t, path, "the last messages", func(s *ops.Setup) bool { return s.Rules[1].Messages+s.Rules[3].Messages == 2 })
+	wantWarnings(t, awaitBrokers(t, path, "connected connected"), "vlave/+ for agent a has never matched", "1 input is a dead letter")
 	stop()
 
 	ignored := "valve/bridge device matched 2/0/0 valve/bridge"
@@ -100,9 +100,9 @@ func TestRuleCountsSurviveARestartUnlessTheRuleChanges(t *testing.T) {
 	for _, run := range []string{"front", "door"} { // the old count does not come back
 		o.Messaging.Subscriptions = []Subscription{{"valve/+", "a", "{1}"}, {"door", "a", run}}
 		stop = runAndClose(t, path, o)
-		awaitBrokers(t, path, "connected connected")
-		awaitRules(t, path, valves, "door device never_matched 0/0/0", public, ignored)
+		awaitSetup(t, path, "the changed rule", func(s *ops.Setup) bool { return s.Rules[1].Run == run })
 		stop()
+		awaitRules(t, path, valves, "door device never_matched 0/0/0", public, ignored)
 	}
 }
 
