@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"postrider/internal/retry"
 	"postrider/internal/sqlite"
 	"postrider/internal/test/testkit"
 )
@@ -36,10 +37,10 @@ func TestRepeatedFailuresAndDiscardsCostFewCommits(t *testing.T) {
 			if n := commits(t, store); i == 0 {
 				first = n
 			}
-			time.Sleep(time.Second)
+			retry.Sleep(t.Context(), time.Second)
 		}
 
-		time.Sleep(time.Hour)
+		retry.Sleep(t.Context(), time.Hour)
 		if n := commits(t, store) - first; n != 3 {
 			t.Errorf("%d commits, want 3: one for each minute with discarded messages", n)
 		}
