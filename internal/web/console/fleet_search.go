@@ -12,7 +12,7 @@ import (
 	"postrider/internal/record"
 )
 
-var matchColumns = columns{"Run", "Node"}
+var matchColumns = columns{"Matching run", "Node"}
 
 // matchingRuns lists the fold's runs whose names contain the text in the event browser's field Run. It returns nil if there
 // is no such run apart from those that f selects. searching means that the browser fetches the rest of the list.
@@ -55,7 +55,7 @@ func (c *Console) matchingRuns(
 		rows = append(rows, wideRow(h.Td(h.ColSpan("2"), emptyState("No run matches", g.Text("Try a shorter part of the name.")))))
 	}
 
-	return g.Group{h.H2(g.Text("Runs with this text in their names")), matchColumns.table(rows)}, searching, nil
+	return matchColumns.table(rows), searching, nil
 }
 
 // matchRow links to a run's events. It keeps the other filters of the page at the URL here.

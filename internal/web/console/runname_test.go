@@ -32,7 +32,7 @@ func TestPagesShowAndFindOriginalNames(t *testing.T) {
 	}
 
 	found := s.get("/events?type=echoed&run=" + url.QueryEscape("СПАЛЬН"))
-	if got := found.column("Run"); !slices.Equal(got, []string{"Спальня Spalnya-zgap46fvoj"}) {
+	if got := found.column("Matching run"); !slices.Equal(got, []string{"Спальня Spalnya-zgap46fvoj"}) {
 		t.Errorf("the fold finds %q", got)
 	}
 	s.await("/events?type=echoed&run=Spalnya-zgap46fvoj", "Спальня")
