@@ -12,6 +12,7 @@ from typing import Any
 
 import requests  # type: ignore
 import schemathesis
+from schemathesis.core.failures import AcceptedNegativeData
 from schemathesis.core.parameters import ParameterLocation
 from schemathesis.openapi.checks import RejectedPositiveData
 
@@ -25,6 +26,7 @@ RULES_BEYOND_THE_SCHEMA = re.compile("|".join([
     r"^since: is later than until",
     r"^inputs: inputs and all_inputs are mutually exclusive",
     r"^state: consumed inputs can be listed only for one run",
+    r"^reason: is required, because",  # it has only white space, as Unicode defines it
     r"^wait: must be above 0 and at most 5m",
     r"^at: year \d+ is outside 1970 to 9999",
     r"which is longer than the maximum of 292 years$",
@@ -122,6 +124,8 @@ def filter_failure(context: Any, failure: Any, case: Any, response: Any) -> bool
     """Reports whether a failure counts."""
     if isinstance(failure, RejectedPositiveData) and response.status_code == 400:
         return not RULES_BEYOND_THE_SCHEMA.search(response.json()["detail"])
+    if isinstance(failure, AcceptedNegativeData) and isinstance(body := response.request.body, bytes) and body:
+        return bool(body.rstrip(b"\0").strip(b" \t\r\n"))  # padding alone counts as an empty body
     return True
 
 

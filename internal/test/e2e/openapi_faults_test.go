@@ -96,7 +96,7 @@ func schemathesis(
 	files := filepath.Join(root, "testdata/openapi")
 	cmd := exec.Command(filepath.Join(root, ".ci/api/venv/bin/schemathesis"), slices.Concat([]string{
 		"--config-file", filepath.Join(files, "schemathesis.toml"), "run", url + "/openapi.json",
-		"--continue-on-failure", "--include-operation-id-regex", "^(" + strings.Join(operations, "|") + ")$",
+		"--include-operation-id-regex", "^(" + strings.Join(operations, "|") + ")$",
 	}, flags)...)
 	var stderr testkit.Log
 	cmd.Dir, cmd.Stderr = t.TempDir(), &stderr

@@ -10,6 +10,7 @@ info:
 
     Objects are those of the command line's `-o json`. Later versions may add fields to them. Users' JSON is kept byte for byte.
     Unknown and repeated parameters are refused, and so are unknown, repeated and null fields in the bodies of actions.
+    A byte order mark and trailing NULs in a JSON body are ignored.
 
     Where a pattern excludes control characters, the text must also be UTF-8 without Unicode noncharacters, and maxLength
     counts its bytes. A duration must be below 292 years.
