@@ -45,11 +45,11 @@ func (c *Console) readConversation(ctx context.Context, d *query.RunDetail) (mes
 
 // conversation shows the newest messages of an LLM run, and the error of the newest step, which the state does not keep. A
 // model's Markdown is shown as plain text.
-func conversation(messages []llm.Message, newest *step) g.Node {
+func conversation(messages []llm.Message, steps []step) g.Node {
 	var failures g.Group
-	for i := 0; newest != nil && i < len(newest.Records); i++ {
+	for i := 0; len(steps) > 0 && i < len(steps[0].Records); i++ {
 		var data struct{ Text string }
-		if r := &newest.Records[i]; r.Type == llm.TypeError && json.Unmarshal(r.Data, &data) == nil {
+		if r := &steps[0].Records[i]; r.Type == llm.TypeError && json.Unmarshal(r.Data, &data) == nil {
 			failures = append(failures,
 				h.Li(notice("bad", h.Strong(g.Text("No answer: ")), text(record.Shorten(data.Text, previewBytes)))))
 		}
@@ -71,6 +71,14 @@ func conversation(messages []llm.Message, newest *step) g.Node {
 			return h.Li(h.Class(m.Role), h.Span(h.Class("muted small"), g.Text(speaker)),
 				h.P(text(record.Shorten(m.Text, messageBytes))))
 		}), failures)
+}
+
+func usageCard(state []byte) g.Node {
+	usage, _ := llm.UsageOf(state)
+	return card("usage", "Usage", padded(facts(
+		fact(true, "Model turns", g.Text(quantity(usage.Turns))),
+		fact(true, "Input tokens", g.Text(quantity(usage.InputTokens))),
+		fact(true, "Output tokens", g.Text(quantity(usage.OutputTokens))))))
 }
 
 func toolMessage(m *llm.Message) g.Node {

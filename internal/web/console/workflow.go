@@ -51,7 +51,7 @@ func (c *Console) readWorkflow(ctx context.Context, r *http.Request, d *query.Ru
 		return nil, err
 	}
 
-	w.operations = w.journal.operations(slices.Sorted(maps.Keys(w.timers)), w.ended())
+	w.operations = w.journal.operations(slices.Sorted(maps.Keys(w.timers)), hasEnded(w.run))
 	for _, op := range w.operations {
 		if op.status == opWaiting {
 			w.waits = append(w.waits, op)
@@ -71,8 +71,6 @@ func (c *Console) readWorkflow(ctx context.Context, r *http.Request, d *query.Ru
 	w.questions, err = c.readQuestions(ctx, w)
 	return w, err
 }
-
-func (w *workflow) ended() bool { return w.run.Status == "done" || w.run.Status == "failed" }
 
 func (w *workflow) firstWaits() []*operation { return w.waits[:min(len(w.waits), shownWaits)] }
 
@@ -149,7 +147,7 @@ func (w *workflow) summary() g.Node {
 		return card("awaited", "Failure", padded(codeBlock(text(record.Shorten(*w.Outcome.Error, previewBytes)))), w.unread())
 	case w.Outcome != nil:
 		return card("awaited", "Result", padded(jsonBlock(w.Outcome.Result, previewBytes)), w.unread())
-	case w.ended():
+	case hasEnded(w.run):
 		return nil
 	}
 

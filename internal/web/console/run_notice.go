@@ -1,0 +1,82 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"regexp"
+
+	g "maragu.dev/gomponents"
+	h "maragu.dev/gomponents/html"
+
+	"postrider/executor/query"
+	"postrider/internal/ops"
+	"postrider/internal/record"
+	"postrider/internal/sqlite/idempotency"
+)
+
+// runNotice explains why a run does not proceed, and offers the action that helps.
+func runNotice(d *query.RunDetail, pausedAt int64, back string) g.Node {
+	r := &d.RunInfo
+	cause := g.Group{codeBlock(text(record.Shorten(causeOf(r.LastError), 2*previewBytes))), detailBlock(d.ErrorDetail)}
+	var content g.Node
+	switch {
+	case r.Status == "paused":
+		advice := cmp.Or(when(r.Held, "An operator holds it and its calls until it is resumed."), "Fix the cause, and resume it.")
+		afterDrop := cmp.Or(when(r.Held, "The run stays paused."), "The run continues with its next input.")
+		content = notice("warn", h.P(h.Strong(g.Text("This run is paused. ")), g.Text(advice+" It has "),
+			queueSummary(r.Pending, r.OldestDueUS), g.Text(".")), cause,
+			actions(resumeForm(r, back), dropAndResumeForm(r, back), g.If(pausedAt != 0, g.Group{
+				linkButton(inputURL(pausedAt), "Show the input"),
+				dropForm("paused", "inbox", decimal(pausedAt), "Drop the input", afterDrop, back)})))
+	case r.Status == "unhosted":
+		content = notice("warn", h.P(unhostedAdvice(r.Agent)))
+	case hasEnded(d):
+		content = notice(when(r.Status == "failed", "bad"), h.P(g.Text("This run has ended, and accepts no inputs.")),
+			g.If(r.LastError != "", cause), actions(form(runURL(r.Tenant, r.Run)+"/reopen", back, button("Reopen", ""))))
+	case r.Cancelling && r.Attempts == 0:
+		content = notice("warn", h.P(g.Text("A cancellation waits for its step. No call of the run starts before that.")))
+	case r.LastError != "" && (r.Attempts > 0 || r.Dead == 0): // otherwise it may be the reason of a dead letter
+		content = notice("warn", h.P(g.Text("The next step has not succeeded yet, and will be retried"),
+			g.If(r.WakeUS != 0, g.Group{g.Text(" "), relativeTime(r.WakeUS)}), g.Text(". "),
+			g.If(r.Attempts > 0, g.Textf("Failed attempts: %d.", r.Attempts))), cause)
+	}
+	return g.If(content != nil, h.Div(h.ID("run-notice"), content))
+}
+
+// detailBlock shows the traceback of a failed step, if there is one. A long one starts scrolled to its end.
+func detailBlock(detail string) g.Node {
+	return g.If(detail != "", h.Pre(h.Class("detail scroll"), h.TabIndex("0"), h.Role("group"), h.Aria("label", "Error detail"),
+		h.Code(text(detail))))
+}
+
+// agentPrefix matches the start of an error that an agent has reported itself.
+var agentPrefix = regexp.MustCompile(`^agent says [a-z]+: `)
+
+// causeOf returns the part of a step's error that a page does not already tell.
+func causeOf(lastError string) string {
+	return agentPrefix.ReplaceAllString(query.Cause(lastError), "")
+}
+
+func unhostedAdvice(agent string) g.Node {
+	return g.Group{g.Text("This node does not host the run's agent. Restart the node with "), code("--agent " + agent + "=…"), g.Text(".")}
+}
+
+func resumeForm(r *query.RunInfo, back string) g.Node {
+	return form(runURL(r.Tenant, r.Run)+"/resume", back, button("Resume", "primary"))
+}
+
+func (c *Console) resume(ctx context.Context, r *http.Request, key idempotency.Key) (idempotency.Response, error) {
+	tenant, run := runOf(r)
+	request := ops.Restart{Tenant: tenant, Run: run, Reason: auditReason(r)}
+	if err := readDropOlder(r, &request); err != nil {
+		return idempotency.Response{}, err
+	}
+	return applyOnce(ctx, c.Node.Store, key, request.Do, backTo(r, runURL(tenant, run), "resume"))
+}
+
+func (c *Console) reopen(ctx context.Context, r *http.Request, key idempotency.Key) (idempotency.Response, error) {
+	tenant, run := runOf(r)
+	request := ops.Restart{Tenant: tenant, Run: run, Reason: auditReason(r), Reopen: true}
+	return applyOnce(ctx, c.Node.Store, key, request.Do, backTo(r, runURL(tenant, run), "reopen"))
+}
