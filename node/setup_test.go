@@ -79,7 +79,6 @@ func TestRuleCountsSurviveARestartUnlessTheRuleChanges(t *testing.T) {
 
 	const event = `{"specversion":"1.0","id":"1","source":"s","type":"t"}`
 	devices.publish("valve/bridge", false, "1")
-	devices.publish("valve/bridge", false, "2")
 	devices.publish("valve/hall", false, event)
 	devices.publish("valve/hall", false, event)
 	devices.publish("valve/attic", false, `{"specversion":"9","id":"1","source":"s","type":"t"}`)
@@ -89,11 +88,13 @@ func TestRuleCountsSurviveARestartUnlessTheRuleChanges(t *testing.T) {
 
 	valves := "valve/+ device matched 3/1/1 valve/attic"
 	public := strings.Replace(inbox, "default", "+", 1) + " uplink matched 1/0/0 " + inbox
-	awaitSetup(t, path, "the last messages", func(s *ops.Setup) bool { return s.Rules[1].Messages+s.Rules[3].Messages == 2 })
+	awaitSetup(t, path, "the last messages", func(s *ops.Setup) bool {
+		return s.Rules[1].Messages+s.Rules[3].Messages+s.Rules[4].Messages == 3
+	})
 	wantWarnings(t, awaitBrokers(t, path, "connected connected"), "vlave/+ for agent a has never matched", "1 input is a dead letter")
 	stop()
 
-	ignored := "valve/bridge device matched 2/0/0 valve/bridge"
+	ignored := "valve/bridge device matched 1/0/0 valve/bridge"
 	awaitRules(t, path, valves, "door device matched 1/0/0 door", "vlave/+ device never_matched 0/0/0", public, ignored)
 	wantWarnings(t, awaitBrokers(t, path, "stopped stopped"), "node is stopped", "never matched", "dead letter")
 

@@ -66,7 +66,7 @@ func (m *Monitor) Start(ctx context.Context) (stop func()) {
 
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.registered = false // another relay may have had the lock
+	m.registered, m.w.holder = false, "" // another relay may have had the lock
 	clear(m.failures)
 	for i, b := range m.report.Brokers {
 		m.report.Brokers[i] = Broker{
@@ -102,7 +102,7 @@ func (m *Monitor) run(ctx context.Context) {
 		case err != nil:
 			retry.Sleep(ctx, retry.UntilTick(interval))
 		case unstored:
-			m.changed.WaitTicks(ctx, discardInterval-time.Since(m.flushedAt)+time.Millisecond, 1)
+			m.changed.WaitTicks(ctx, max(discardInterval-time.Since(m.flushedAt), time.Millisecond), 1)
 		default:
 			m.changed.Wait(ctx)
 		}

@@ -3,6 +3,7 @@ package setup
 import (
 	"errors"
 	"log/slog"
+	"os"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -46,6 +47,56 @@ func TestRepeatedFailuresAndDiscardsCostFewCommits(t *testing.T) {
 		}
 		if counts, err := ReadCounts(t.Context(), store); err != nil || counts[rule.Key()].Messages != seconds {
 			t.Errorf("the counts are %v, %v; want %d messages", counts, err, seconds)
+		}
+	})
+}
+
+func TestStopStoresTheDiscardsOfTheLastMinute(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := testkit.NewStore(t, sqlite.Options{})
+		rule := Rule{Kind: Ignore, Filter: "noise"}
+		m := NewMonitor(store, Relay{Rules: []Rule{rule}}, slog.New(slog.DiscardHandler))
+		stop := m.Start(t.Context())
+
+		for range 3 {
+			m.Discard(rule, "noise")
+			synctest.Wait()
+		}
+		stop()
+
+		if counts, err := ReadCounts(t.Context(), store); err != nil || counts[rule.Key()].Messages != 3 {
+			t.Errorf("the counts are %v, %v; want 3 messages", counts, err)
+		}
+	})
+}
+
+// After its lock file has been removed, a relay runs until it notices that another one has started.
+func TestReplacedRelayLeavesTheReportOfItsSuccessor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := testkit.NewStore(t, sqlite.Options{})
+		lockFile := store.Path() + ".relay"
+		start := func(holder string) (*Monitor, func()) {
+			lock, err := sqlite.TakeLock(lockFile, holder)
+			if err != nil {
+				t.Fatal(err)
+			}
+			m := NewMonitor(store, Relay{Brokers: []Broker{{Role: Uplink, Address: holder}}}, slog.New(slog.DiscardHandler))
+			stop := m.Start(t.Context())
+			synctest.Wait()
+			return m, func() { stop(); _ = lock.Release() }
+		}
+
+		old, stopOld := start("old")
+		if err := os.Remove(lockFile); err != nil {
+			t.Fatal(err)
+		}
+		_, stopNew := start("new")
+		defer stopNew()
+		old.Down(Connection{Role: Uplink}, errors.New("fenced"), "")
+		stopOld()
+
+		if s, err := ReadRelay(t.Context(), store); err != nil || !s.Current || s.Report.Brokers[0].Address != "new" {
+			t.Errorf("the report is %+v, %v; want that of the new relay", s, err)
 		}
 	})
 }

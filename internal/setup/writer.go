@@ -2,6 +2,7 @@ package setup
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -21,6 +22,7 @@ type writer struct {
 	process  string
 	log      *slog.Logger
 	throttle retry.Throttle
+	holder   string // of the lock, at the first save
 	stored   []byte // the last report that was committed
 }
 
@@ -34,6 +36,9 @@ func (w *writer) save(ctx context.Context, report any, also sqlite.Unit) error {
 	holder, _, err := sqlite.LockHolder(w.store.Path(), "."+w.process)
 	if err != nil {
 		return err
+	}
+	if w.holder = cmp.Or(w.holder, holder); holder != w.holder {
+		return nil // the lock file was removed, so the report may belong to a successor
 	}
 
 	err = w.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
