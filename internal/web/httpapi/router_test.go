@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"postrider/internal/test/testkit"
 )
 
 func TestDispatch(t *testing.T) {
@@ -49,6 +51,28 @@ func TestDispatch(t *testing.T) {
 			if code != c.code || !strings.Contains(body, c.body) || code == 200 && body != c.body {
 				t.Errorf("%+v: %d %q", c, code, body)
 			}
+		}
+	})
+}
+
+func TestPanicInAHandlerIsLoggedAsAnError(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		var log testkit.Log
+		broken := http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("a bug") })
+		s := serveAdmin(t, Admin{Access: NewAccess(AccessOptions{Open: true}), Console: broken}, nil,
+			func(s *Server) { s.log = log.Logger() })
+
+		c := s.pipes.dial()
+		defer c.Close()
+		if _, err := io.WriteString(c, "GET /runs?token=s3cret HTTP/1.1\r\nHost: localhost\r\n\r\n"); err != nil {
+			t.Fatal(err)
+		}
+		if response, err := io.ReadAll(c); err != nil || len(response) > 0 {
+			t.Errorf("got %q, %v; want a closed connection", response, err)
+		}
+
+		if log.Count("level=ERROR") != 1 || log.Count("panic: a bug") != 1 || log.Count("s3cret") != 0 {
+			t.Errorf("the log is %q", &log)
 		}
 	})
 }

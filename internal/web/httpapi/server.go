@@ -18,6 +18,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"postrider/internal/retry"
 )
 
 // Server is an HTTP server with a bound listener. Clients that connect before Run is called wait until then.
@@ -141,7 +143,7 @@ func (s *Server) Run(ctx context.Context, metrics prometheus.Gatherer, in *Input
 	s.readiness.Store(&readiness)
 	conns := newConnections(s.limits.maxConnections, s.log)
 	server := &http.Server{
-		Handler:           s.newRouter(s.monitoring(ctx, metrics), in),
+		Handler:           s.logPanics(s.newRouter(s.monitoring(ctx, metrics), in)),
 		ReadHeaderTimeout: s.limits.headerTimeout,
 		ReadTimeout:       s.limits.headerTimeout, // covers an unexpected body; readBody extends it for inputs
 		WriteTimeout:      s.limits.writeTimeout,  // starts after the headers are read; WriteBody resets it
@@ -172,6 +174,22 @@ func (s *Server) Run(ctx context.Context, metrics prometheus.Gatherer, in *Input
 		return fmt.Errorf("serve HTTP on %s: %w", s.Addr(), err)
 	}
 	return nil
+}
+
+// logPanics logs a panic of next as an error, and aborts the response. net/http would report it only to ErrorLog.
+func (s *Server) logPanics(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var err error
+		func() {
+			defer retry.Recover(&err)
+			next.ServeHTTP(w, r)
+		}()
+
+		if err != nil {
+			s.log.Error("a request failed", "method", r.Method, "path", r.URL.Path, "err", err)
+			panic(http.ErrAbortHandler)
+		}
+	})
 }
 
 // await reports whether the group finished before ctx ended.
