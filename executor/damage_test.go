@@ -356,3 +356,19 @@ func TestSalvageTakesAFixedNumberOfStatementsPerLostRecord(t *testing.T) {
 		t.Errorf("%s records were replaced with %d statements", records, statements)
 	}
 }
+
+func TestDamagedRuleCountsStopNoInput(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, singleAgent(scripted), noBackoff)
+	n.damagePage(t, testkit.Page{Of: "rule_count", Type: "leaf"})
+
+	in := []ingress.Inbound{{
+		Tenant: "d", Agent: "a", Run: "r", ID: "1", Type: "t", Source: "mqtt:x", Data: []byte(`{"state": 1}`),
+		Match: ingress.Match{Keys: []string{"subscribe x=a/r"}, Topic: "x"},
+	}}
+	if out, err := Receive(t.Context(), n.store, in); err != nil || out[0] == record.Duplicate {
+		t.Fatalf("got %v, %v; want a new input", out, err)
+	}
+	n.settle()
+	n.mustBe("r", "idle", "1")
+}

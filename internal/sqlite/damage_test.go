@@ -131,3 +131,26 @@ func TestSalvageKeepsEveryResponseOrFails(t *testing.T) {
 		t.Errorf("got %v, want an error that names the damaged table", err)
 	}
 }
+
+// Each message rewrites a page of rule_count, so damage there is likely, and it must not cost the database.
+func TestSalvageLeavesOutADamagedSetup(t *testing.T) {
+	t.Parallel()
+	for table, row := range map[string]string{
+		"setup":      "(process, holder, report) SELECT i, '', zeroblob(200)",
+		"rule_count": "(rule, since_us, last_topic) SELECT i, 0, hex(zeroblob(100))",
+	} {
+		path := newPath(t)
+		oldFile(t, path, "node", 13, false)
+		withSQL(`WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 200)
+			INSERT INTO `+table+" "+row+" FROM n")(t, path)
+		zeroLeaf(t, path, table)
+
+		var rows int64
+		_, err := Salvage(t.Context(), path, newPath(t), func(ctx context.Context, tx *Tx) error {
+			return tx.Get(ctx, "SELECT count(*) FROM "+table, nil, &rows)
+		}, nil)
+		if err != nil || rows != 0 {
+			t.Errorf("%s: the copy has %d rows, want none; error %v", table, rows, err)
+		}
+	}
+}

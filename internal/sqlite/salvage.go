@@ -12,7 +12,8 @@ import (
 
 // Salvage is like Backup, for a damaged node database. It leaves out the rows of the tables outbox and checkpoint that cannot
 // be read, and rebuilds all indexes. It then upgrades the copy if necessary, and runs repair on it, which must replace the
-// missing rows. Damage in any other table is an error.
+// missing rows. The tables setup and rule_count, which only postrider status needs, become empty if they are damaged.
+// Damage in any other table is an error.
 //
 // The database is not modified. Salvage cannot read it in one snapshot, so it fails with ErrLocked while a node or relay
 // is running, and with ErrBusy if another process writes meanwhile.
@@ -87,7 +88,10 @@ func copyReadable(ctx context.Context, from, to string, schema Schema) error {
 		case o.name == "outbox" || o.name == "checkpoint":
 			err = copyByID(ctx, conn, o.name)
 		default: // the WHERE clause keeps SQLite from copying the old indexes
-			if exec("INSERT INTO main." + o.quoted() + " SELECT * FROM old." + o.quoted() + " NOT INDEXED WHERE true"); isBadRow(err) {
+			exec("INSERT INTO main." + o.quoted() + " SELECT * FROM old." + o.quoted() + " NOT INDEXED WHERE true")
+			if isBadRow(err) && (o.name == "setup" || o.name == "rule_count") {
+				err = nil // the failed statement has left the table empty
+			} else if isBadRow(err) {
 				return fmt.Errorf("%w: table %s cannot be salvaged: %w", ErrDamaged, o.name, err)
 			}
 		}

@@ -29,20 +29,7 @@ func Receive(
 	}
 
 	out := make([]record.Outcome, len(in))
-	storeRange := func(from, to int) error {
-		return write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
-			counts := setup.Counts{}
-			for i := from; i < to; i++ {
-				if out[i], err = receiveInOrder(ctx, tx, &in[i]); err != nil {
-					return err
-				}
-				for _, key := range in[i].Match.Keys {
-					counts.Add(key, in[i].Match.Topic, out[i], tx.WallUS)
-				}
-			}
-			return counts.Store(ctx, tx)
-		})
-	}
+	storeRange := func(from, to int) error { return receiveAll(ctx, write, in[from:to], out[from:to]) }
 
 	err := storeRange(0, len(in))
 	if err == nil || !sqlite.IsConstraint(err) {
@@ -62,6 +49,38 @@ func Receive(
 	}
 
 	return out, nil
+}
+
+// receiveAll stores messages with the counts of their rules, and sets their outcomes in out. If the counts are damaged,
+// it stores the messages alone. That takes a second transaction, because SQLite refuses writes in one that has met damage.
+func receiveAll(ctx context.Context, write WriteFunc, in []ingress.Inbound, out []record.Outcome) error {
+	var damage error // of the counts
+	unit := func(ctx context.Context, tx *sqlite.Tx) (err error) {
+		counts := setup.Counts{}
+		for i := range in {
+			if out[i], err = receiveInOrder(ctx, tx, &in[i]); err != nil {
+				return err
+			}
+			for _, key := range in[i].Match.Keys {
+				counts.Add(key, in[i].Match.Topic, out[i], tx.WallUS)
+			}
+		}
+
+		if damage != nil {
+			tx.Warn("the counts of the rules are damaged; inputs are stored without being counted", "err", damage)
+			return nil
+		}
+		if err = counts.Store(ctx, tx); sqlite.IsDamage(err) {
+			damage = err
+		}
+		return err
+	}
+
+	err := write(ctx, unit)
+	if damage != nil && sqlite.IsDamage(err) {
+		return write(ctx, unit)
+	}
+	return err
 }
 
 func receiveOne(ctx context.Context, tx *sqlite.Tx, in *ingress.Inbound) (record.Outcome, error) {
