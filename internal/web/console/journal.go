@@ -74,15 +74,21 @@ type operation struct {
 // operations derives the operations from the entries, in the order of their start. timers has the IDs of the operations
 // whose timers are pending. If the run has ended, no operation is waiting.
 func (j *journal) operations(timers []string, ended bool) []*operation {
-	r := journalReader{byID: map[string]*operation{}, inputs: map[int64]*journalEntry{}}
+	r := journalReader{byID: map[string]*operation{}, inputs: map[int64]*journalEntry{}, unmatched: map[string]bool{}}
+	for _, id := range timers {
+		r.unmatched[id] = true
+	}
+	for i := range j.Entries {
+		if e := &j.Entries[i]; e.Kind == "timer" {
+			r.unmatched[e.Op] = true
+		}
+	}
+
 	for i := range j.Entries {
 		r.apply(&j.Entries[i])
 		r.start(&j.Entries[i])
 	}
 
-	for _, id := range timers {
-		r.reopen(r.byID[id])
-	}
 	if ended || j.Outcome != nil {
 		r.abandon(func(*operation) bool { return true })
 	}
@@ -96,6 +102,8 @@ type journalReader struct {
 	byID    map[string]*operation
 	inputs  map[int64]*journalEntry // by step
 	stopped bool                    // after a failure or a cancellation, only compensations can start
+
+	unmatched map[string]bool // the IDs of the operations whose timers are pending or have fired
 }
 
 // apply ends the operations that an entry concerns.
@@ -112,7 +120,6 @@ func (r *journalReader) apply(e *journalEntry) {
 	case e.Kind == "timer" && op.kind == "sleep":
 		r.finish(op, opOK, e)
 	case e.Kind == "timer":
-		r.reopen(op)
 		r.finish(op, opTimedOut, e)
 	case e.Status == "expired":
 		r.finish(op, opTimedOut, e)
@@ -141,7 +148,7 @@ func (r *journalReader) start(e *journalEntry) {
 	}
 }
 
-// take gives the input of a step to a receive: the one that has just started, or else the oldest for its type.
+// take gives the input of a step to a receive: the one that has just started, or else one that waits for its type.
 func (r *journalReader) take(step string, latest *operation) {
 	n, _ := strconv.ParseInt(step, 10, 64)
 	input := r.inputs[n]
@@ -157,26 +164,19 @@ func (r *journalReader) take(step string, latest *operation) {
 	}
 }
 
-func (r *journalReader) receiverOf(inputType string) *operation {
+// receiverOf returns the receive that has taken an input. The journal does not say which of several has matched it. A
+// match cancels the timer, so this prefers the oldest that is not known to have kept its timer.
+func (r *journalReader) receiverOf(inputType string) (oldest *operation) {
 	for _, op := range r.open {
-		if op.kind == "receive" && op.name == inputType {
+		switch {
+		case op.kind != "receive" || op.name != inputType:
+		case !r.unmatched[op.id]:
 			return op
+		case oldest == nil:
+			oldest = op
 		}
 	}
-	return nil
-}
-
-// reopen corrects a guess of take. The journal does not say which of several receives for one type has matched an input,
-// but a receive that still has its timer cannot be the one.
-func (r *journalReader) reopen(op *operation) {
-	if op == nil || op.kind != "receive" || op.status != opOK {
-		return
-	}
-
-	if other := r.receiverOf(op.name); other != nil {
-		r.finish(other, opOK, op.result)
-		op.status, op.result, r.open = opWaiting, nil, append(r.open, op)
-	}
+	return oldest
 }
 
 func (r *journalReader) finish(op *operation, status string, result *journalEntry) {

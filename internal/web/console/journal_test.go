@@ -1,9 +1,18 @@
 package console
 
 import (
+	"context"
 	"fmt"
+	"net/http/httptest"
+	"path/filepath"
 	"strings"
 	"testing"
+
+	"postrider/agent"
+	"postrider/executor/query"
+	"postrider/internal/cli/bench"
+	"postrider/internal/sqlite"
+	"postrider/internal/test/benchtest"
 )
 
 // journalOf builds a journal from the fields of its entries. Entry n has the step n and the tag "sn".
@@ -67,6 +76,23 @@ func TestOperationsOfAJournal(t *testing.T) {
 		timers: []string{"s1.0"},
 		want:   "start : ok; receive x: waiting; receive x: ok 1",
 	}, {
+		name: "in any order of the timers",
+		entries: []string{
+			start(`"receive x timeout","receive x timeout","receive x timeout"`),
+			`"kind":"input","type":"x","data":1,"ops":["take 2"]`,
+		},
+		timers: []string{"s1.1", "s1.0"},
+		want:   "start : ok; receive x: waiting; receive x: waiting; receive x: ok 1",
+	}, {
+		name: "and after a later receive has started",
+		entries: []string{
+			start(`"receive x timeout","receive x timeout"`),
+			`"kind":"input","type":"x","data":1,"ops":["take 2","receive x timeout"]`,
+			`"kind":"input","type":"x","data":2,"ops":["take 3"]`,
+		},
+		timers: []string{"s1.0"},
+		want:   "start : ok; receive x: waiting; receive x: ok 1; receive x: ok 2",
+	}, {
 		name: "so does a timer that has fired",
 		entries: []string{
 			start(`"receive x timeout","receive x"`), `"kind":"input","type":"x","data":1,"ops":["take 2"]`,
@@ -92,6 +118,34 @@ func TestOperationsOfAJournal(t *testing.T) {
 	}} {
 		if got := describe(parseJournal(journalOf(c.entries...)).operations(c.timers, c.ended)); got != c.want {
 			t.Errorf("%s:\n got %s\nwant %s", c.name, got, c.want)
+		}
+	}
+}
+
+// A page reads the journal before the timers, and a step in between can consume or cancel one.
+func TestTimerThatANewerStepHasEndedIsNotReportedAsDropped(t *testing.T) {
+	t.Parallel()
+	n, err := bench.Open(t.Context(), filepath.Join(t.TempDir(), "node.db"), sqlite.Options{})
+	benchtest.Must(t, err)
+	t.Cleanup(func() { benchtest.Must(t, n.Store.Close()) })
+	benchtest.StepRate(t, n, agent.Func(func(context.Context, agent.Step) (agent.Effects, error) {
+		events := []agent.Event{{Type: "counted", Data: []byte("1")}} // StepRate counts the steps that have one
+		return agent.Effects{State: journalOf(`"kind":"start","ops":["sleep"]`), Events: events}, nil
+	}), 1, 2)
+
+	var tenant string
+	benchtest.Must(t, n.Store.Get(t.Context(), "SELECT tenant FROM run", nil, &tenant))
+	d, err := query.Show(t.Context(), n.Store, tenant, "run-0")
+	benchtest.Must(t, err)
+	o := openOptions()
+	o.Node = &Node{Name: "n1", Store: n.Store}
+
+	for step, want := range map[int64]bool{1: false, 2: true} {
+		d.Step = step
+		w, err := New(o).readWorkflow(t.Context(), httptest.NewRequest("GET", "/", nil), &d)
+		benchtest.Must(t, err)
+		if page := rendered(w.summary()); strings.Contains(page, "timer was dropped") != want {
+			t.Errorf("the journal of step %d is shown as %s", step, page)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"maps"
 	"net/http"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
 
+	"postrider/executor"
 	"postrider/executor/query"
 	"postrider/internal/record"
 )
@@ -31,6 +33,8 @@ type workflow struct {
 	operations []*operation
 	waits      []*operation
 	from, to   int // the page shows operations[from:to]
+
+	outdated bool // the run has changed since the journal was read, which explains a missing timer
 
 	// These are indexed by the IDs of operations.
 	timers    map[string]*query.InputInfo
@@ -56,6 +60,10 @@ func (c *Console) readWorkflow(ctx context.Context, r *http.Request, d *query.Ru
 		if op.status == opWaiting {
 			w.waits = append(w.waits, op)
 		}
+	}
+
+	if w.outdated, err = c.hasMovedOn(ctx, w); err != nil {
+		return nil, err
 	}
 
 	last, err := parseNumber("operation", field(r, "operation"))
@@ -90,6 +98,17 @@ func (c *Console) readTimers(ctx context.Context, d *query.RunDetail) (map[strin
 	return timers, err
 }
 
+// hasMovedOn reports whether a timer is missing, and a step or a rewind has followed the journal.
+func (c *Console) hasMovedOn(ctx context.Context, w *workflow) (bool, error) {
+	if !slices.ContainsFunc(w.firstWaits(), func(op *operation) bool { return op.timed && w.timers[op.id] == nil }) {
+		return false, nil
+	}
+
+	d := w.run
+	head, err := query.Steps(ctx, c.Node.Store, d.Tenant, d.Run, 0, 1)
+	return len(head) == 0 || head[0].Step != d.Step || head[0].Branch != w.lineage.owner(d.Step), err
+}
+
 // readCalls reads the calls of some operations, unless retention has deleted them. The journal lacks their arguments.
 func (c *Console) readCalls(ctx context.Context, w *workflow, shown []*operation) (map[string]*query.CallInfo, error) {
 	found, read := map[string]*query.CallInfo{}, map[int64]bool{}
@@ -120,24 +139,31 @@ func (c *Console) readQuestions(ctx context.Context, w *workflow) (map[string]g.
 			continue
 		}
 
-		steps, _, err := c.readSteps(ctx, w.lineage, n, 1)
-		if err != nil {
+		s, err := query.EffectsOf(ctx, c.Node.Store, w.lineage.owner(n), n)
+		if err != nil && !errors.Is(err, executor.ErrNotFound) { // retention may have deleted the step
 			return nil, err
 		}
 		read[n] = true
-		for _, s := range steps { // none if retention has deleted the step
-			for _, in := range s.Commands {
-				found[commandID(in.ID)] = g.Group{
-					g.Text("The "), link(inputURL(in.Row), "question"), g.Text(" to run "), runLink(in.Tenant, in.Run),
-					g.Text(" is "), badge(in.State), text(" " + record.Shorten(in.Reason, 300)),
-				}
-			}
-			for _, sent := range s.Records {
-				found[commandID(sent.InputID)] = g.Group{text("The question to run " + sent.Run + " is "), badge(sent.State)}
-			}
+
+		for i := range s.Commands {
+			found[commandID(s.Commands[i].ID)] = questionProgress(&s.Commands[i])
+		}
+		for _, sent := range s.Records {
+			found[commandID(sent.InputID)] = g.Group{text("The question to run " + sent.Run + " is "), badge(sent.State)}
 		}
 	}
 	return found, nil
+}
+
+func questionProgress(in *query.InputInfo) g.Node {
+	run := knownRunLabel(in.Tenant, in.Run, in.OriginalName)
+	if in.RunStatus != "" { // otherwise the run is on another node, or has not started
+		run = runLink(in.Tenant, in.Run)
+	}
+	return g.Group{
+		g.Text("The "), link(inputURL(in.Row), "question"), g.Text(" to run "), run,
+		g.Text(" is "), badge(in.State), text(" " + record.Shorten(in.Reason, 300)),
+	}
 }
 
 // summary shows what the workflow waits for, or how it has ended.
@@ -222,6 +248,7 @@ func (w *workflow) period(op *operation) g.Node {
 	switch timer := w.timers[op.id]; {
 	case timer != nil:
 		return append(since, g.Text(verb), relativeTime(timer.DueUS), g.Text(", at "), timestamp(timer.DueUS), g.Text("."))
+	case op.timed && w.outdated:
 	case op.timed:
 		return append(since, g.Textf("Its timer was dropped, or is not among the run's first %d inputs.", searchedInputs))
 	case op.kind == "receive" || op.kind == "ask":

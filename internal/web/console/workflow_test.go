@@ -1,9 +1,13 @@
 package console_test
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
+
+	"postrider/agent"
+	"postrider/node"
 )
 
 // journalWith returns the state of a workflow whose first step has started the operations.
@@ -35,6 +39,24 @@ func TestWorkflowWithoutItsTimerSaysSo(t *testing.T) {
 	s := newSite(t, nil)
 	s.send("order", "start", journalWith("receive paid timeout"))
 	s.get("/runs/default/order").wantText("Its timer was dropped").wantNoText("It has no timeout")
+}
+
+func TestQuestionToAnotherNodeDoesNotLinkToALocalRun(t *testing.T) {
+	ask := func(context.Context, agent.Step) (agent.Effects, error) {
+		return agent.Effects{State: []byte(journalWith("ask clerk check", "ask clerk@n2 check")), Commands: []agent.Command{
+			{ID: "ask:t.0", Agent: "clerk", Run: "by route", Type: "check", Data: []byte("{}")},
+			{ID: "ask:t.1", Agent: "clerk@n2", Run: "direct", Type: "check", Data: []byte("{}")},
+		}}, nil
+	}
+	s := newSite(t, func(o *node.Options) {
+		o.Agents["a"], o.Routes = agent.Func(ask), map[string]node.Route{"clerk": {Node: "n2", BestEffort: true}}
+	})
+	s.send("order", "start", "{}")
+
+	p := s.get("/runs/default/order").wantText("The question to run by route is", "The question to run direct is")
+	if strings.Contains(p.source, `href="/runs/default/by`) {
+		t.Error("the page links to a run that this node does not have")
+	}
 }
 
 func TestUnknownJournalIsShownAsItIs(t *testing.T) {
