@@ -64,3 +64,19 @@ func TestTimesAreInTheZoneOfTheBrowser(t *testing.T) {
 		b.see(wholePage, "valve")
 	}
 }
+
+func TestTypedTimeGetsTheOffsetOfItsDate(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	n.send("valve", "read", "21")
+	b := newTab(t, n.origin)
+	command(b, emulation.SetTimezoneOverride, emulation.SetTimezoneOverrideParams{TimezoneID: "Europe/Berlin"})
+
+	b.open("/events")
+	b.fill("Since", "2020-03-29")
+	b.fill("Until", "2020-03-29 03:00:00.5")
+	b.follow("Apply")
+	equal(t, "Since", b.value("Since"), "2020-03-29 00:00 +01:00")
+	equal(t, "Until", b.value("Until"), "2020-03-29 03:00:00.5 +02:00")
+	b.see(wholePage, "No event matches")
+}
