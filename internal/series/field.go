@@ -117,7 +117,7 @@ func parseNumber(value []byte) (Number, bool) {
 		value = bytes.TrimSpace(text)
 	}
 
-	if len(bytes.Trim(value, "0123456789+-.eE")) > 0 || bytes.ContainsAny(value, "xX_") { // ParseFloat accepts more
+	if len(bytes.Trim(value, "0123456789+-.eE")) > 0 { // ParseFloat accepts more
 		return Number{}, false
 	}
 	n, err := strconv.ParseFloat(string(value), 64)
