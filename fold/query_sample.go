@@ -160,6 +160,9 @@ func (s *eventSampler) readRecent(ctx context.Context) (complete bool, err error
 		if _, err := s.segments(ctx, group); err != nil { // notes lost events
 			return false, err
 		}
+		if err := s.checkGaps(ctx, group); err != nil {
+			return false, err
+		}
 	}
 	return true, nil
 }
@@ -265,11 +268,31 @@ func (s *eventSampler) sampleRun(ctx context.Context, group string, budget serie
 	if err != nil {
 		return err
 	}
+	if err := s.checkGaps(ctx, group); err != nil {
+		return err
+	}
 
 	c, err := series.Sample(segments, s.period, budget, s.into.Add)
 	s.coverage.Read += c.Read
 	s.coverage.Unread += c.Unread
 	s.coverage.ClockChanged = s.coverage.ClockChanged || c.ClockChanged
+	return err
+}
+
+// checkGaps notes whether a run lacks events. Only a run in table doubt can.
+func (s *eventSampler) checkGaps(ctx context.Context, group string) error {
+	names := strings.Split(group, "/")
+	var run int64
+	err := s.tx.QueryRowContext(ctx, `
+		SELECT coalesce(max(d.run), 0)
+		FROM node n
+		CROSS JOIN run u ON u.name = ?1 AND u.tenant = ?2 AND u.node = n.id
+		CROSS JOIN doubt d ON d.run = u.id
+		WHERE n.name = ?3`,
+		names[0], names[1], names[2]).Scan(&run)
+	if err == nil && run != 0 && !s.coverage.Missing {
+		s.coverage.Missing, err = (&gapCheck{run: run}).lacksEvents(ctx, s.tx)
+	}
 	return err
 }
 

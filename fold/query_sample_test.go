@@ -107,6 +107,24 @@ func TestChartHasALinePerRunAndNoUndoneEvents(t *testing.T) {
 	}
 }
 
+func TestChartReportsEventsThatHaveNotArrived(t *testing.T) {
+	t.Parallel()
+	f := newChartFold(t)
+	f.fill("r1", 3)
+	for _, c := range []struct {
+		lsn     int64
+		want    string
+		missing bool
+	}{{5, "r1:2:3", true}, {4, "r1:4:5", false}} {
+		f.store(ev("A", c.lsn, c.lsn-1))
+		for _, q := range []EventFilter{{}, {Run: "r1"}} {
+			if got, coverage, _ := f.chart(q, 5000); got != c.want || coverage.Missing != c.missing {
+				t.Errorf("%+v after LSN %d: %q, %+v", q, c.lsn, got, coverage)
+			}
+		}
+	}
+}
+
 func TestChartCountsTheRunsThatItLeavesOut(t *testing.T) {
 	t.Parallel()
 	f := newChartFold(t)

@@ -65,6 +65,7 @@ type Coverage struct {
 	MoreRuns     bool // there may be more runs than were examined
 	ClockChanged bool // times go backward, so that records of the period may be in a part that was not read
 	Lost         bool // a node deleted events before the fold had them
+	Missing      bool // the fold knows of events that have not arrived, and hides those that follow them
 
 	// Pruned reports that retention has deleted records of the period. KeptSinceUS is the time of the oldest remaining
 	// record, or 0.

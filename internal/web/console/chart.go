@@ -232,7 +232,7 @@ func (f *fieldChart) notes() (notes g.Group) {
 	c, isFold := &f.coverage, f.source == foldSource
 	add := func(show bool, content ...g.Node) { notes = append(notes, g.If(show, chartNote(content...))) }
 
-	add(c.Complete() && f.omitted == 0 && len(f.lines) > 0, g.Text("Every stored value of the period is shown."))
+	add(c.Complete() && !c.Missing && f.omitted == 0 && len(f.lines) > 0, g.Text("Every stored value of the period is shown."))
 	add(c.Unread > 0, tonedBadge("warn", "Sampled"), g.Textf(" %s of about %s were read, spread over the period. ",
 		quantity(c.Read), plural(roughly(c.Read+c.Unread, c.Read), f.source.unit)),
 		g.Text("Peaks between the samples can be missing, also from the table. A shorter period shows more."))
@@ -251,6 +251,7 @@ func (f *fieldChart) notes() (notes g.Group) {
 
 	add(c.Pruned, g.Textf("Retention has deleted the %ss", f.source.unit),
 		g.If(c.KeptSinceUS != 0, g.Group{g.Text(" before "), timestamp(c.KeptSinceUS)}), g.Text("."))
+	add(c.Missing, g.Text("Some events of these runs have not reached the fold yet. The later ones appear when they have."))
 	add(c.Lost, g.Text("A node has deleted some events of these runs before the fold received them."))
 	return notes
 }
