@@ -33,9 +33,13 @@ func (n *Node) newReporter() *setup.NodeReporter {
 	o := &n.o
 	fixed := setup.Node{Approve: o.Calls.Approve, Idempotent: o.Calls.Idempotent, Zone: localZone()}
 
+	fixed.OriginalNames = map[string]string{}
 	schedules, _ := o.parseSchedules() // validate has reported any error
 	for _, s := range schedules {
 		fixed.Schedules = append(fixed.Schedules, setup.Schedule{Spec: s.Spec.String(), Agent: s.Agent, Run: s.Run})
+		if s.OriginalName != "" {
+			fixed.OriginalNames[s.Run] = s.OriginalName
+		}
 	}
 	for _, filter := range slices.Sorted(maps.Keys(o.Skip.MaxAge)) {
 		fixed.Skips = append(fixed.Skips, setup.Skip{Flag: "--max-age", Filter: filter})

@@ -131,7 +131,8 @@ func ruleTable(s *ops.Setup) statusTable {
 func scheduleTable(s *ops.Setup) statusTable {
 	t := statusTable{head: []string{"SCHEDULE", "TARGET", "STATE", "LAST TICK", "NEXT TICK"}}
 	for _, c := range s.Schedules {
-		t.add(c.Spec, c.Agent+"/"+c.Run, stateText(c.State, c.Cause), toSecond(c.LastTick), toSecond(c.NextTick))
+		target := c.Agent + "/" + cmp.Or(c.OriginalName, c.Run)
+		t.add(c.Spec, target, stateText(c.State, c.Cause), toSecond(c.LastTick), toSecond(c.NextTick))
 	}
 	return t
 }

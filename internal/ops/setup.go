@@ -71,10 +71,18 @@ func ReadSetup(ctx context.Context, store *sqlite.Store) (s *Setup, err error) {
 	if q.Summary, err = outbox.New(store, "").Summary(ctx); err != nil {
 		return nil, err
 	}
-	return ReadSetupWith(ctx, store, q)
+	if s, err = ReadSetupWith(ctx, store, q); err != nil {
+		return nil, err
+	}
+
+	for _, w := range q.Warnings() {
+		s.Warnings = append(s.Warnings, w.Text+"; see postrider "+w.Command+" --tenant ''.")
+	}
+	return s, nil
 }
 
-// ReadSetupWith is ReadSetup for a caller that has counted the queues. Its cost depends only on the configuration.
+// ReadSetupWith is ReadSetup for a caller that has counted the queues, and shows their Warnings itself. Its cost depends
+// only on the configuration.
 func ReadSetupWith(ctx context.Context, store *sqlite.Store, q Queues) (*Setup, error) {
 	id, err := sqlite.ReadNode(ctx, store)
 	if err != nil {
@@ -102,7 +110,6 @@ func ReadSetupWith(ctx context.Context, store *sqlite.Store, q Queues) (*Setup, 
 		}
 	}
 	r.addTools()
-	r.checkQueues(&q)
 	return &r.Setup, nil
 }
 
@@ -209,21 +216,26 @@ func (r *setupReader) addAgents(ctx context.Context) error {
 	return err
 }
 
-func (r *setupReader) checkQueues(q *Queues) {
+// QueueWarning counts work that waits for an operator, and names the command and the console's page that list it.
+type QueueWarning struct{ Text, Command, Page string }
+
+// Warnings returns a warning for each kind of work that waits for an operator.
+func (q *Queues) Warnings() (list []QueueWarning) {
 	for _, waiting := range []struct {
-		n                  int64
-		one, many, command string
+		n                        int64
+		one, many, command, page string
 	}{
-		{q.Paused, "run is paused", "runs are paused", "runs ls"},
-		{q.DeadInputs, "input is a dead letter", "inputs are dead letters", "inbox dead"},
-		{q.Dead, "record is a dead letter", "records are dead letters", "outbox dead"},
-		{q.AwaitingApproval, "call awaits approval", "calls await approval", "calls ls"},
-		{q.UncertainCalls, "call is uncertain", "calls are uncertain", "calls ls"},
+		{q.Paused, "run is paused", "runs are paused", "runs ls --status paused", "/runs?status=paused"},
+		{q.DeadInputs, "input is a dead letter", "inputs are dead letters", "inbox dead", "/dead"},
+		{q.Dead, "record is a dead letter", "records are dead letters", "outbox dead", "/dead"},
+		{q.AwaitingApproval, "call awaits approval", "calls await approval", "calls ls", "/approvals"},
+		{q.UncertainCalls, "call is uncertain", "calls are uncertain", "calls ls", "/approvals"},
 	} {
 		if waiting.n > 0 {
-			r.warn("%s; see postrider %s --tenant ''.", counted(waiting.n, waiting.one, waiting.many), waiting.command)
+			list = append(list, QueueWarning{counted(waiting.n, waiting.one, waiting.many), waiting.command, waiting.page})
 		}
 	}
+	return list
 }
 
 func counted(n int64, one, many string) string {

@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"slices"
@@ -24,6 +25,8 @@ type SetupSchedule struct {
 	LastTick Time   `json:"last_tick"`
 	NextTick Time   `json:"next_tick"`
 	Cause    string `json:"cause"`
+
+	OriginalName string `json:"original_name,omitempty"` // of Run
 }
 
 // schedulePosition is a row of the table schedule, with its run.
@@ -61,6 +64,10 @@ func (r *setupReader) addSchedules(ctx context.Context) error {
 			r.Schedules = append(r.Schedules, shown)
 		}
 	}
+
+	for i, s := range r.Schedules {
+		r.Schedules[i].OriginalName = r.node.Report.OriginalNames[s.Run]
+	}
 	return err
 }
 
@@ -86,7 +93,8 @@ func (r *setupReader) addSchedule(p *schedulePosition) {
 
 	if shown.Cause != "" {
 		shown.State = "waiting"
-		r.warn("The schedule %s of run %s is waiting: %s.", p.Spec, p.Run, shown.Cause)
+		r.warn("The schedule %s of run %s is waiting: %s.", p.Spec,
+			cmp.Or(r.node.Report.OriginalNames[p.Run], p.Run), shown.Cause)
 	}
 	r.Schedules = append(r.Schedules, shown)
 }

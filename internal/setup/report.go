@@ -34,6 +34,8 @@ type Node struct {
 	Skips      []Skip     `json:"skips"`
 	AppRules   []Rule     `json:"app_rules"`   // the relay may lack them if it is another process
 	AppChanges string     `json:"app_changes"` // declarations that need a restart
+
+	OriginalNames map[string]string `json:"original_names"` // by run of Schedules, which exists only after a tick
 }
 
 // Agent is a hosted agent.

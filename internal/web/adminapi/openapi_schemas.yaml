@@ -695,10 +695,12 @@ StatusRule:
 
 StatusSchedule:
   description: A schedule and its position.
+  optional: [original_name]
   properties:
     spec: *text
     agent: *text
     run: *text
+    original_name: *originalName
     state: {type: string, enum: [scheduled, waiting, stopped, unknown]}
     last_tick: *statusTime
     next_tick: *statusTime

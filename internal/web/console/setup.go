@@ -34,12 +34,17 @@ func (c *Console) setupPage(ctx context.Context, _ *http.Request) (view, error) 
 	if err != nil {
 		return view{}, err
 	}
-	s, err := ops.ReadSetupWith(ctx, c.Node.Store, ops.Queues{Stuck: n.Stuck, Summary: n.Summary})
+	queues := ops.Queues{Stuck: n.Stuck, Summary: n.Summary}
+	s, err := ops.ReadSetupWith(ctx, c.Node.Store, queues)
 	if err != nil {
 		return view{}, err
 	}
 
 	warnings := g.Map(s.Warnings, func(warning string) g.Node { return h.Li(text(warning)) })
+	for _, w := range queues.Warnings() {
+		warnings = append(warnings, h.Li(link(w.Page, w.Text), g.Text(".")))
+	}
+
 	return view{title: "Setup", section: "/setup", body: g.Group{
 		pageHeader(g.Text("Setup"), g.Text("What this node connects to and reacts to. Commands and URLs are shortened to hide secrets.")),
 		g.If(len(warnings) > 0, h.Div(h.ID("warnings"), h.Class("notice health warn"), h.P(g.Text("Check these first:")), h.Ul(warnings))),
@@ -101,7 +106,7 @@ func setupScheduleRow(s ops.SetupSchedule) g.Node {
 		return g.Group{timestamp(int64(t)), secondLine(true, relativeTime(int64(t)))}
 	}
 	return setupScheduleColumns.row("",
-		code(s.Spec), g.Group{text(s.Agent + "/"), runLabel(record.DefaultTenant, s.Run)},
+		code(s.Spec), g.Group{text(s.Agent + "/"), knownRunLabel(record.DefaultTenant, s.Run, s.OriginalName)},
 		setupState(s.State, s.Cause), tick(s.LastTick), tick(s.NextTick))
 }
 
