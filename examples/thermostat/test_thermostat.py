@@ -30,7 +30,8 @@ class ThermostatTest(unittest.TestCase):
 
         sim.advance("1m")
         sim.publish(KITCHEN, {"local_temperature": 19})
-        self.assertEqual([event.type for event in sim.events[-2:]], ["valve.silent", "valve.recovered"])
+        types = [event.type for event in sim.events[-3:]]
+        self.assertEqual(types, ["valve.silent", "temperature.changed", "valve.recovered"])
 
     def test_other_devices_are_ignored(self) -> None:
         sim = Sim(app)

@@ -31,6 +31,8 @@ class Thermostat:
             return  # another kind of device
         if not self.topic:
             ctx.send("house", "house", "join", ctx.run_name)
+        if report.local_temperature != self.celsius:
+            ctx.emit("temperature.changed", {"celsius": report.local_temperature})
         if self.silent:
             ctx.emit("valve.recovered")
 
