@@ -100,21 +100,23 @@ func byteSize(n int64) string {
 	return strings.TrimSuffix(strconv.FormatFloat(size, 'f', 1, 64), ".0") + " " + unit
 }
 
-// duration rounds to one unit.
+// duration rounds to the nearest value of one unit.
 func duration(d time.Duration) string {
-	switch size := d.Abs(); {
-	case size < time.Millisecond:
+	if d.Abs() < time.Millisecond {
 		return "<1 ms"
-	case size < time.Second:
-		return fmt.Sprintf("%d ms", d/time.Millisecond)
-	case size < 2*time.Minute:
-		return fmt.Sprintf("%d s", d/time.Second)
-	case size < 2*time.Hour:
-		return fmt.Sprintf("%d min", d/time.Minute)
-	case size < 48*time.Hour:
-		return fmt.Sprintf("%d h", d/time.Hour)
 	}
-	return fmt.Sprintf("%d days", d/(24*time.Hour))
+
+	for _, unit := range []struct {
+		name        string
+		size, limit time.Duration
+	}{{"ms", time.Millisecond, 1000}, {"s", time.Second, 120}, {"min", time.Minute, 120}, {"h", time.Hour, 48}} {
+		if n := d.Round(unit.size) / unit.size; n.Abs() < unit.limit {
+			return fmt.Sprintf("%d %s", n, unit.name)
+		}
+	}
+
+	const day = 24 * time.Hour
+	return fmt.Sprintf("%d days", d.Round(day)/day)
 }
 
 func timeElement(us int64, label string, attributes ...g.Node) g.Node {

@@ -6,6 +6,7 @@ import (
 	"html"
 	"strings"
 	"testing"
+	"time"
 	"unicode/utf8"
 
 	g "maragu.dev/gomponents"
@@ -90,4 +91,16 @@ func FuzzEventCursor(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestDurationsAreRounded(t *testing.T) {
+	for d, want := range map[time.Duration]string{
+		999 * time.Microsecond: "<1 ms", 999600 * time.Microsecond: "1 s", 1400 * time.Millisecond: "1 s", 89 * time.Second: "89 s",
+		2*time.Hour - 15*time.Second: "2 h", 24*time.Hour - time.Minute: "24 h", 72*time.Hour - 15*time.Second: "3 days",
+		-3 * time.Minute: "-3 min",
+	} {
+		if got := duration(d); got != want {
+			t.Errorf("%s is shown as %q, want %q", d, got, want)
+		}
+	}
 }
