@@ -20,6 +20,8 @@ type Link struct {
 	In       *InputInfo   // nil: none
 	Records  []RecordInfo // ascending by LSN
 	Commands []InputInfo  // inputs that the step created on this node, including timers
+
+	RecordsDeleted bool // retention has deleted records from the time of the step, so Records may be incomplete
 }
 
 // RecordInfo is a record that a step created.
@@ -142,6 +144,15 @@ func (l *Link) read(ctx context.Context, store *sqlite.Store, tx *sqlite.Snapsho
 
 	var err error
 	l.Commands, err = inputs("WHERE i.created_branch = ?3 AND i.created_step = ?4 ORDER BY i.id", l.branch, l.Step)
+	if err != nil {
+		return err
+	}
+
+	err = tx.QueryRowContext(ctx, `SELECT min(c.lsn, b.gone_lsn) > COALESCE(previous.lsn, b.fork_lsn)
+		FROM checkpoint c
+		JOIN branch b ON b.id = c.branch
+		LEFT JOIN checkpoint previous ON previous.id = c.prev_id
+		WHERE c.id = ?`, l.row).Scan(&l.RecordsDeleted)
 	if err != nil {
 		return err
 	}

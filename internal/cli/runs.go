@@ -211,6 +211,9 @@ func chainRows(links []query.Link) (rows [][]string) {
 			rows = append(rows, []string{step, "in", "", "", "", "", "", "", "", ""})
 		}
 		var to [][]string
+		if l.RecordsDeleted {
+			to = append(to, []string{step, "to", "", "", "", "", "", "deleted by retention", "", ""})
+		}
 		for j := range l.Records {
 			r := &l.Records[j]
 			to = append(to, []string{step, "to", number(r.LSN), r.Kind, r.Type, record.Shorten(r.InputID, 80),

@@ -63,5 +63,14 @@ func (l *Effects) pairs() []any {
 			payload(c.Data)...)...))
 	}
 	return append([]any{"branch", l.Branch, "step", l.Step, "live", l.Live, "next", l.Next, "lsn", l.LSN, "state", Raw(l.State),
-		"events", Array(events), "commands", Array(commands), "messages", Array(messages)}, callPairs(l.Calls)...)
+		"events", Array(events), "commands", Array(commands), "messages", Array(messages)},
+		append(deletedPair(&l.Link), callPairs(l.Calls)...)...)
+}
+
+// deletedPair marks a step whose lists of records may be incomplete.
+func deletedPair(l *query.Link) []any {
+	if !l.RecordsDeleted {
+		return nil
+	}
+	return []any{"records_deleted", true}
 }

@@ -85,8 +85,9 @@ func chainJSON(links []query.Link) Raw {
 			inputs[j] = Object("n", c.Row, "agent", c.Agent, "node", c.Node, "run", c.Run, "id", c.ID, "type", c.Type, "state", c.State,
 				"correlation", c.Correlation, "causation", c.Causation, "traceparent", c.Trace)
 		}
-		all[i] = Object("branch", l.Branch, "step", l.Step, "next", l.Next, "lsn", l.LSN, "committed_at", timestampOrNull(l.CommittedUS),
-			"input", input, "records", Array(records), "inputs", Array(inputs))
+		pairs := []any{"branch", l.Branch, "step", l.Step, "next", l.Next, "lsn", l.LSN, "committed_at", timestampOrNull(l.CommittedUS),
+			"input", input, "records", Array(records), "inputs", Array(inputs)}
+		all[i] = Object(append(pairs, deletedPair(l)...)...)
 	}
 	return Array(all)
 }

@@ -82,7 +82,11 @@ RunDetail:
 
 Link:
   description: A step with its input and its outputs, without their data.
+  optional: [records_deleted]
   properties:
+    records_deleted: &recordsDeleted
+      type: boolean
+      description: Present if retention has deleted records from the time of the step, so that its lists may be incomplete.
     branch: *text
     step: *integer
     next: &next {type: string, description: "What the run does after the step: wait, continue, done or fail."}
@@ -124,7 +128,7 @@ Step:
 
 StepDetail:
   description: A step with its input, its state and its effects.
-  optional: [calls, more_calls]
+  optional: [calls, more_calls, records_deleted]
   properties:
     <<: &effects
       tenant: *text
@@ -153,6 +157,7 @@ StepDetail:
       messages: {type: array, items: {optional: [data, data_base64], properties: {<<: *payload, lsn: *lsn, topic: *text}}}
       calls: {type: array, description: "The first 50 calls that the step requested, if there are any.", items: {$ref: "#/components/schemas/Call"}}
       more_calls: *boolean
+      records_deleted: *recordsDeleted
     input: {oneOf: [{type: "null"}, {$ref: "#/components/schemas/Input"}]}
 
 Activity:
@@ -185,7 +190,7 @@ Submitted:
 Outcome:
   description: The outcome of a stored input for which the request waited. Only the outcome consumed has a step.
   oneOf:
-    - optional: [calls, more_calls]
+    - optional: [calls, more_calls, records_deleted]
       properties: {<<: [*submitted, *effects], outcome: {type: string, const: consumed}}
     - properties: {<<: *submitted, outcome: {type: string, const: handed-over}, node: *text}
     - optional: [pending, oldest_due_at] # only for the outcome paused

@@ -148,6 +148,10 @@ func stepDetails(s *step, maxBytes, maxEffects int) g.Node {
 	if hidden := len(effects) - maxEffects; hidden > 0 {
 		effects = append(effects[:maxEffects], h.Li(muted(g.Text(plural(int64(hidden), "more effect")))))
 	}
+	if s.RecordsDeleted {
+		effects = append(effects, h.Li(muted(g.Text("Retention has deleted any events, messages and commands for other nodes."))))
+	}
+
 	change := journalChange(s.State)
 	if change == nil {
 		change = h.Div(h.H3(g.Text("State change")), stateDiff(s.previous, s.State, maxBytes))
