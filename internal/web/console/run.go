@@ -144,7 +144,13 @@ func (c *Console) queuedInputs(ctx context.Context, d *query.RunDetail) (_ g.Nod
 	}
 	return card("inbox", "Inbox", h.Ul(h.Class("lines"), g.Map(inputs, func(in query.InputInfo) g.Node {
 		return h.Li(h.ID("input-"+decimal(in.Row)), link(inputURL(in.Row), record.Shorten(in.Type, 60)),
-			muted(relativeTime(in.DueUS)), badge(in.State))
+			muted(relativeTime(in.DueUS)), badge(in.State),
+			g.If(in.State == query.InputDead, h.P(h.Class("muted small"), refusal(&in))))
 	}), g.If(more && total > shown, h.Li(muted(g.Text(quantity(total-shown)+" more"))))),
 		dropPendingForm(&d.RunInfo, runURL(d.Tenant, d.Run))), pausedAt, err
+}
+
+// refusal shows why an input is a dead letter.
+func refusal(in *query.InputInfo) g.Node {
+	return text(record.Shorten(causeOf(cmp.Or(in.LastError, in.Reason)), 300))
 }

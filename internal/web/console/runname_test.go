@@ -21,8 +21,8 @@ func TestPagesShowAndFindOriginalNames(t *testing.T) {
 	s.await("/dead", "客厅").wantNoText(node.RunName("客厅"))
 	s.await("/waiting", "Küche")
 	s.await("/events", "Спальня")
-	if got, want := s.get("/runs").column("Run"), []string{"Küche", "Спальня", "a<U+202E>b"}; !slices.Equal(got[:3], want) ||
-		!slices.Contains(got, "<U+3164>") {
+	want := []string{"Küche Kuche-vhwioltgde", "Спальня Spalnya-zgap46fvoj", "a<U+202E>b " + node.RunName("a\u202eb")}
+	if got := s.get("/runs").column("Run"); !slices.Equal(got[:3], want) || !slices.Contains(got, "<U+3164> "+node.RunName("\u3164")) {
 		t.Errorf("the list has the runs %q", got)
 	}
 	for run, want := range map[string]string{"Küche": "Küche", "a\u202eb": node.RunName("a\u202eb")} {

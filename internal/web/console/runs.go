@@ -83,8 +83,11 @@ func continuationRow(searching bool, next string, found int64, table string, wid
 }
 
 func runRow(r query.RunInfo) g.Node {
-	name := h.A(h.Href(runURL(r.Tenant, r.Run)), knownRunLabel(r.Tenant, r.Run, r.OriginalName))
-	return runColumns.row(runID(&r), h.Strong(name), badge(r.Status), text(r.Agent), g.Text(decimal(r.Step)),
+	name := g.Group{
+		h.Strong(h.A(h.Href(runURL(r.Tenant, r.Run)), knownRunLabel(r.Tenant, r.Run, r.OriginalName))),
+		g.If(r.OriginalName != "", h.Div(h.Class("muted small"), g.Text(" "+r.Run))), // original names can look alike
+	}
+	return runColumns.row(runID(&r), name, badge(r.Status), text(r.Agent), g.Text(decimal(r.Step)),
 		g.Text(quantity(r.Pending)), g.If(r.OldestDueUS != 0, relativeTime(r.OldestDueUS)), relativeTime(r.UpdatedUS),
 		g.If(r.LastError != "", muted(text(record.Shorten(causeOf(r.LastError), 100)))))
 }

@@ -38,9 +38,8 @@ func TestRunListPagesAndFilters(t *testing.T) {
 	}
 	s.send("Küche/温度 links", "message", "1")
 	s.send("温度", "message", "1")
-	for text, want := range map[string][]string{
-		"KÜCHE": {"Küche/温度 links"}, "che/温度 li": {"Küche/温度 links"}, "温度": {"Küche/温度 links", "温度"},
-	} {
+	const left, plain = "Küche/温度 links Kuche-links-5qvgsdo5es", "温度 run-g4zoezg7vf"
+	for text, want := range map[string][]string{"KÜCHE": {left}, "che/温度 li": {left}, "温度": {left, plain}} {
 		if got := s.get("/runs?q=" + url.QueryEscape(text)).column("Run"); !slices.Equal(got, want) {
 			t.Errorf("a search for %s lists %v", text, got)
 		}

@@ -152,7 +152,7 @@ func stepDetails(s *step, maxBytes, maxEffects int) g.Node {
 		effects = append(effects, h.Li(muted(g.Text("Retention has deleted any events, messages and commands for other nodes."))))
 	}
 
-	change := journalChange(s.State)
+	change := journalChange(s)
 	if change == nil {
 		change = h.Div(h.H3(g.Text("State change")), stateDiff(s.previous, s.State, maxBytes))
 	}

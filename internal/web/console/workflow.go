@@ -2,169 +2,18 @@ package console
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
-	"errors"
 	"maps"
-	"net/http"
 	"slices"
 	"strings"
 
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
 
-	"postrider/executor"
+	"postrider/agent"
 	"postrider/executor/query"
 	"postrider/internal/record"
 )
-
-const (
-	operationsPerPage = 30
-	shownWaits        = 10
-	searchedInputs    = 200 // of a run's queue, for the timers of its workflow
-)
-
-// workflow is the journal of a run, with what the node knows about its operations.
-type workflow struct {
-	*journal
-	run     *query.RunDetail
-	lineage lineage
-
-	operations []*operation
-	waits      []*operation
-	from, to   int // the page shows operations[from:to]
-
-	outdated bool // the run has changed since the journal was read, which explains a missing timer
-
-	// These are indexed by the IDs of operations.
-	timers    map[string]*query.InputInfo
-	calls     map[string]*query.CallInfo
-	questions map[string]g.Node
-}
-
-// readWorkflow returns nil if the run's state is not a journal.
-func (c *Console) readWorkflow(ctx context.Context, r *http.Request, d *query.RunDetail) (_ *workflow, err error) {
-	w := &workflow{journal: parseJournal(d.State), run: d}
-	if w.journal == nil {
-		return nil, nil
-	}
-	if w.lineage, err = lineageOf(d, d.Branch); err != nil {
-		return nil, err
-	}
-	if w.timers, err = c.readTimers(ctx, d); err != nil {
-		return nil, err
-	}
-
-	w.operations = w.journal.operations(slices.Sorted(maps.Keys(w.timers)), hasEnded(w.run))
-	for _, op := range w.operations {
-		if op.status == opWaiting {
-			w.waits = append(w.waits, op)
-		}
-	}
-
-	if w.outdated, err = c.hasMovedOn(ctx, w); err != nil {
-		return nil, err
-	}
-
-	last, err := parseNumber("operation", field(r, "operation"))
-	if err != nil {
-		return nil, err
-	}
-	w.to = int(min(cmp.Or(last, int64(len(w.operations))), int64(len(w.operations))))
-	w.from = max(w.to-operationsPerPage, 0)
-
-	if w.calls, err = c.readCalls(ctx, w, slices.Concat(w.operations[w.from:w.to], w.firstWaits())); err != nil {
-		return nil, err
-	}
-	w.questions, err = c.readQuestions(ctx, w)
-	return w, err
-}
-
-func (w *workflow) firstWaits() []*operation { return w.waits[:min(len(w.waits), shownWaits)] }
-
-// commandID returns the ID that an agent has given to a command, to which the node has added a prefix.
-func commandID(inputID string) string { return inputID[strings.LastIndexByte(inputID, '/')+1:] }
-
-func (c *Console) readTimers(ctx context.Context, d *query.RunDetail) (map[string]*query.InputInfo, error) {
-	inputs, _, err := query.Inputs(ctx, c.Node.Store,
-		query.InputFilter{Tenant: d.Tenant, Run: d.Run, States: query.InputStates[:query.LiveStates], Limit: searchedInputs})
-
-	timers := map[string]*query.InputInfo{}
-	for i := range inputs {
-		if inputs[i].Type == "workflow.timer" {
-			timers[commandID(inputs[i].ID)] = &inputs[i]
-		}
-	}
-	return timers, err
-}
-
-// hasMovedOn reports whether a timer is missing, and a step or a rewind has followed the journal.
-func (c *Console) hasMovedOn(ctx context.Context, w *workflow) (bool, error) {
-	if !slices.ContainsFunc(w.firstWaits(), func(op *operation) bool { return op.timed && w.timers[op.id] == nil }) {
-		return false, nil
-	}
-
-	d := w.run
-	head, err := query.Steps(ctx, c.Node.Store, d.Tenant, d.Run, 0, 1)
-	return len(head) == 0 || head[0].Step != d.Step || head[0].Branch != w.lineage.owner(d.Step), err
-}
-
-// readCalls reads the calls of some operations, unless retention has deleted them. The journal lacks their arguments.
-func (c *Console) readCalls(ctx context.Context, w *workflow, shown []*operation) (map[string]*query.CallInfo, error) {
-	found, read := map[string]*query.CallInfo{}, map[int64]bool{}
-	for _, op := range shown {
-		step := op.started.Step
-		if op.kind != "call" || read[step] {
-			continue
-		}
-
-		calls, err := query.CallsOfStep(ctx, c.Node.Store, w.lineage.owner(step), step)
-		if err != nil {
-			return nil, err
-		}
-		read[step] = true
-		for i := range calls {
-			found[calls[i].CallID] = &calls[i]
-		}
-	}
-	return found, nil
-}
-
-// readQuestions describes where each unanswered question has gone, and how far it has got.
-func (c *Console) readQuestions(ctx context.Context, w *workflow) (map[string]g.Node, error) {
-	found, read := map[string]g.Node{}, map[int64]bool{}
-	for _, op := range w.firstWaits() {
-		n := op.started.Step
-		if op.kind != "ask" || read[n] {
-			continue
-		}
-
-		s, err := query.EffectsOf(ctx, c.Node.Store, w.lineage.owner(n), n)
-		if err != nil && !errors.Is(err, executor.ErrNotFound) { // retention may have deleted the step
-			return nil, err
-		}
-		read[n] = true
-
-		for i := range s.Commands {
-			found[commandID(s.Commands[i].ID)] = questionProgress(&s.Commands[i])
-		}
-		for _, sent := range s.Records {
-			found[commandID(sent.InputID)] = g.Group{text("The question to run " + sent.Run + " is "), badge(sent.State)}
-		}
-	}
-	return found, nil
-}
-
-func questionProgress(in *query.InputInfo) g.Node {
-	run := knownRunLabel(in.Tenant, in.Run, in.OriginalName)
-	if in.RunStatus != "" { // otherwise the run is on another node, or has not started
-		run = runLink(in.Tenant, in.Run)
-	}
-	return g.Group{
-		g.Text("The "), link(inputURL(in.Row), "question"), g.Text(" to run "), run,
-		g.Text(" is "), badge(in.State), text(" " + record.Shorten(in.Reason, 300)),
-	}
-}
 
 // summary shows what the workflow waits for, or how it has ended.
 func (w *workflow) summary() g.Node {
@@ -198,13 +47,15 @@ func (w *workflow) wait(op *operation) g.Node {
 	switch op.kind {
 	case "receive":
 		subject = g.Group{g.Text("An input of the type "), name}
-		action = linkButton(withQuery("/send",
-			"tenant", w.run.Tenant, "agent", w.run.Agent, "run", w.run.Run, "type", op.name), "Send it…")
+		detail, action = w.arrival(op.name)
 	case "sleep":
 		subject = g.Text("The end of a sleep")
+		if e := op.started; e.Status == "error" {
+			detail = text("It follows a failure, and may be the delay before a retry: " + record.Shorten(e.Error, 300))
+		}
 	case "ask":
-		agent, inputType, _ := strings.Cut(op.name, " ")
-		subject = g.Group{g.Text("The answer of "), code(agent), g.Text(" to "), code(record.Shorten(inputType, 200))}
+		asked, inputType, _ := strings.Cut(op.name, " ")
+		subject = g.Group{g.Text("The answer of "), code(asked), g.Text(" to "), code(record.Shorten(inputType, 200))}
 		detail = w.questions["ask:"+op.id]
 	case "run":
 		subject = g.Group{g.Text("The result of the function "), g.If(op.name != "", name)}
@@ -221,6 +72,20 @@ func (w *workflow) wait(op *operation) g.Node {
 	return h.Li(h.ID("awaited-"+op.id),
 		h.Div(h.Strong(h.Class("grow"), subject), status, action),
 		h.P(w.period(op)), g.If(detail != nil, h.P(detail)))
+}
+
+// arrival explains why an input of an awaited type has not reached the workflow. It offers to send one unless the inbox
+// has one already.
+func (w *workflow) arrival(inputType string) (detail, action g.Node) {
+	if in := w.queued[inputType]; in != nil {
+		return g.Group{link(inputURL(in.Row), "An input of this type"), g.Text(" is in the inbox: "), badge(in.State)}, nil
+	}
+
+	if in := w.refused[inputType]; in != nil {
+		detail = g.Group{link(inputURL(in.Row), "An input of this type"), g.Text(" was refused: "), refusal(in)}
+	}
+	to := withQuery("/send", "tenant", w.run.Tenant, "agent", w.run.Agent, "run", w.run.Run, "type", inputType)
+	return detail, linkButton(to, "Send it…")
 }
 
 func callProgress(call *query.CallInfo) string {
@@ -245,9 +110,15 @@ func (w *workflow) period(op *operation) g.Node {
 
 	since := g.Group{g.Text("Since "), timestamp(op.started.Now.UnixMicro()), g.Text(". ")}
 	verb := cmp.Or(when(op.kind == "sleep", "Ends "), "Times out ")
-	switch timer := w.timers[op.id]; {
+	until := func(us int64) g.Node {
+		return append(since, g.Text(verb), relativeTime(us), g.Text(", at "), timestamp(us), g.Text("."))
+	}
+
+	switch timer, call := w.timers[op.id], w.calls[op.id]; {
 	case timer != nil:
-		return append(since, g.Text(verb), relativeTime(timer.DueUS), g.Text(", at "), timestamp(timer.DueUS), g.Text("."))
+		return until(timer.DueUS)
+	case call != nil && call.ExpiresUS != 0 && (call.Status == query.CallAwaitingApproval || call.Status == query.CallPending):
+		return until(call.ExpiresUS)
 	case op.timed && w.outdated:
 	case op.timed:
 		return append(since, g.Textf("Its timer was dropped, or is not among the run's first %d inputs.", searchedInputs))
@@ -319,16 +190,19 @@ func (w *workflow) stepURL(e *journalEntry) string { return stepURL(w.run, w.run
 
 // journalChange replaces the state change of a workflow's step, which would only repeat its input as an entry. It returns
 // nil for any other step.
-func journalChange(state []byte) g.Node {
+func journalChange(s *step) g.Node {
 	var j struct {
 		Version int       `json:"postrider_journal"`
 		Waiting []string  `json:"waiting"`
 		Outcome *struct{} `json:"outcome"`
 	}
-	if !isJournal(state) || json.Unmarshal(state, &j) != nil || j.Version != 1 || j.Waiting == nil && j.Outcome == nil {
+	if !isJournal(s.State) || json.Unmarshal(s.State, &j) != nil || j.Version != 1 || j.Waiting == nil && j.Outcome == nil {
 		return nil
 	}
 
-	waits := cmp.Or(record.Shorten(strings.Join(j.Waiting, ", "), 500), "Nothing: the workflow has ended.")
+	waits := record.Shorten(strings.Join(j.Waiting, ", "), 500)
+	if j.Outcome != nil || s.Next == string(agent.Fail) { // a cancellation by force leaves the journal as it was
+		waits = "Nothing: the workflow has ended."
+	}
 	return h.Div(h.H3(g.Text("Then waiting for")), h.P(text(waits)))
 }

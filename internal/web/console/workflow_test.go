@@ -2,9 +2,11 @@ package console_test
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"postrider/agent"
 	"postrider/node"
@@ -53,7 +55,7 @@ func TestQuestionToAnotherNodeDoesNotLinkToALocalRun(t *testing.T) {
 	})
 	s.send("order", "start", "{}")
 
-	p := s.get("/runs/default/order").wantText("The question to run by route is", "The question to run direct is")
+	p := s.get("/runs/default/order").wantText("Question for run by route: ", "Question for run direct: ")
 	if strings.Contains(p.source, `href="/runs/default/by`) {
 		t.Error("the page links to a run that this node does not have")
 	}
@@ -68,4 +70,41 @@ func TestUnknownJournalIsShownAsItIs(t *testing.T) {
 		s.send(run, "start", state)
 		s.get("/runs/default/"+run).wantText("Current state"+state, "State change").wantNoText("Operations")
 	}
+}
+
+func TestAwaitedInputThatHasArrivedIsShown(t *testing.T) {
+	s := newSite(t, nil)
+	s.send("order", "start", journalWith("receive terminal", "receive retryable", "receive other"))
+	s.send("order", "terminal", `"yes"`)
+	s.send("order", "retryable", "1")
+
+	p := s.get("/runs/default/order").wantText(
+		`An input of this type was refused: cannot read "yes"`, "An input of this type is in the inbox: paused")
+	if strings.Count(p.source, "Send it…") != 2 || strings.Contains(p.source, "type=retryable") {
+		t.Error("the page must offer to send exactly the inputs that are not in the inbox")
+	}
+}
+
+func TestInboxOfARunShowsWhyAnInputWasRefused(t *testing.T) {
+	s := newSite(t, nil)
+	s.send("order", "terminal", "{}")
+	s.get("/runs/default/order").wantText("dead", "cannot read {}")
+}
+
+func TestWorkflowExplainsCallTimeoutsAndBackoffs(t *testing.T) {
+	const state = `{"postrider_journal":1,"waiting":["call pay","sleep"],"journal":[
+		{"step":1,"tag":"t","kind":"start","ops":["call pay 0123456789ab","call ship 0123456789ab"]},
+		{"step":1,"tag":"u","kind":"result","op":"t.1","status":"error","error":"no truck","ops":["sleep"]}]}`
+	order := func(context.Context, agent.Step) (agent.Effects, error) {
+		return agent.Effects{State: []byte(state), Calls: []agent.Call{{ID: "t.0", Tool: "pay", ExpiresIn: 10 * time.Hour}}}, nil
+	}
+	pay := agent.ToolFunc(func(context.Context, agent.ToolRequest) (json.RawMessage, error) { return nil, nil })
+	s := newSite(t, func(o *node.Options) {
+		o.Agents["a"], o.Tools, o.Calls.Approve = agent.Func(order), agent.Tools{"pay": pay}, []string{"pay"}
+	})
+	s.send("order", "start", "{}")
+
+	p := s.get("/runs/default/order").wantText("Times out in 10 h", "may be the delay before a retry: no truck")
+	p.wantText("Then waiting forcall pay, sleep")
+	p.submit("Cancel by force").wantText("Nothing: the workflow has ended").wantNoText("Waiting for")
 }

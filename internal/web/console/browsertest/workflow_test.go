@@ -49,7 +49,7 @@ func TestWorkflowShowsWhatItAwaits(t *testing.T) {
 	b.open("/runs/default/order-1")
 	b.see("Waiting for",
 		"The call pay awaiting approval", "An operator must approve or reject it",
-		"The question to run credit is consumed",
+		"Question for run credit: consumed",
 		"An input of the type "+tag("awaited"), "Times out in 3 days", "2 of the type "+tag("unread"))
 	b.see("Operations", "run "+tag("function")+" error", "call pay awaiting approval", bigNumber)
 	b.expand()
