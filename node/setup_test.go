@@ -194,3 +194,33 @@ func TestSetupShowsAgentsSchedulesAndToolsOfAGoProgram(t *testing.T) {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 }
+
+func TestSetupNamesTheAgentsWhoseStepsFail(t *testing.T) {
+	t.Parallel()
+	path, o := newPath(t), echoOptions(t)
+	o.Steps.MaxAttempts = 1
+	o.Agents["broken"] = agent.Func(func(_ context.Context, s agent.Step) (agent.Effects, error) {
+		return agent.Effects{}, &agent.Error{Code: agent.Code(s.Input.Type), Message: "no"}
+	})
+	o.Schedules = []Schedule{{"@every 1h", "broken", "paused"}}
+	n := open(t, path, o)
+	start(t, n.Run)
+	send(t, n, Input{Agent: "broken", Run: "paused", Type: "retryable"})
+	send(t, n, Input{Agent: "broken", Run: "one", Type: "terminal"})
+	send(t, n, Input{Agent: "broken", Run: "two", Type: "terminal"})
+
+	s := awaitSetup(t, path, "the failures and the tick", func(s *ops.Setup) bool {
+		return s.Agents[1].Cause == "1 paused run, 2 dead letters" && s.Schedules[0].NextTick != 0
+	})
+	if a := s.Agents[0]; a.Cause != "" {
+		t.Errorf("the working agent is %+v", a)
+	}
+
+	// The tick of a paused run does not come at its time, so a time in the past would mislead.
+	must(t, n.Store().Write(t.Context(), func(ctx context.Context, tx *sqlite.Tx) error {
+		const overdue = "UPDATE schedule SET last_us = last_us - ?, input = (SELECT min(id) FROM inbox)"
+		_, _, err := tx.Exec(ctx, overdue, 10*time.Hour.Microseconds())
+		return err
+	}))
+	awaitSetup(t, path, "no next tick", func(s *ops.Setup) bool { return s.Schedules[0].NextTick == 0 })
+}

@@ -121,6 +121,9 @@ func ruleTable(s *ops.Setup) statusTable {
 		}
 		t.add(r.Label(), r.Broker, r.Target(), state, number(r.Messages), toSecond(r.LastTime), r.LastTopic)
 
+		if r.Suspect() && r.Messages == 0 && r.CountedSince != 0 {
+			t.notes = append(t.notes, r.Label()+": counted since "+toSecond(r.CountedSince))
+		}
 		for _, note := range r.Notes {
 			t.notes = append(t.notes, r.Label()+": "+note)
 		}

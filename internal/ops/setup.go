@@ -2,9 +2,11 @@ package ops
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"postrider/executor/query"
@@ -81,8 +83,8 @@ func ReadSetup(ctx context.Context, store *sqlite.Store) (s *Setup, err error) {
 	return s, nil
 }
 
-// ReadSetupWith is ReadSetup for a caller that has counted the queues, and shows their Warnings itself. Its cost depends
-// only on the configuration.
+// ReadSetupWith is ReadSetup for a caller that has counted the queues, and shows their Warnings itself. Its cost does not
+// grow with the history.
 func ReadSetupWith(ctx context.Context, store *sqlite.Store, q Queues) (*Setup, error) {
 	id, err := sqlite.ReadNode(ctx, store)
 	if err != nil {
@@ -194,9 +196,14 @@ func (r *setupReader) addBrokers(q *Queues) {
 }
 
 func (r *setupReader) addAgents(ctx context.Context) error {
+	stuck, err := r.stuckByAgent(ctx)
+	if err != nil {
+		return err
+	}
+
 	agents, err := query.HostedAgents(ctx, r.store)
 	for _, a := range agents {
-		shown := SetupAgent{Name: a.Name, Kind: a.Kind, State: stateOf(&r.node, "ready")}
+		shown := SetupAgent{Name: a.Name, Kind: a.Kind, State: stateOf(&r.node, "ready"), Cause: strings.Join(stuck[a.Name], ", ")}
 		i := slices.IndexFunc(r.node.Report.Agents, func(d setup.Agent) bool { return d.Name == a.Name })
 		switch {
 		case !a.Hosted && a.Route == "":
@@ -216,6 +223,26 @@ func (r *setupReader) addAgents(ctx context.Context) error {
 	return err
 }
 
+// stuckByAgent describes each agent's paused runs and dead letters, which are all that shows of an agent that fails every
+// step. It reads a limited number of each.
+func (r *setupReader) stuckByAgent(ctx context.Context) (map[string][]string, error) {
+	const limit = 1000
+	const counts = `
+		SELECT agent, count(*), 'paused run' FROM (SELECT agent FROM run WHERE status = 'paused' LIMIT ?1) GROUP BY agent
+		UNION ALL
+		SELECT agent, count(*), 'dead letter' FROM (SELECT agent FROM inbox WHERE outcome = 'dead' LIMIT ?1) GROUP BY agent`
+
+	stuck := map[string][]string{}
+	err := sqlite.EachRow(ctx, r.store, "count stuck work by agent", counts, []any{limit}, func(rows *sql.Rows) error {
+		var name, noun string
+		var n int64
+		err := rows.Scan(&name, &n, &noun)
+		stuck[name] = append(stuck[name], counted(n, noun, noun+"s"))
+		return err
+	})
+	return stuck, err
+}
+
 // QueueWarning counts work that waits for an operator, and names the command and the console's page that list it.
 type QueueWarning struct{ Text, Command, Page string }
 
@@ -228,8 +255,8 @@ func (q *Queues) Warnings() (list []QueueWarning) {
 		{q.Paused, "run is paused", "runs are paused", "runs ls --status paused", "/runs?status=paused"},
 		{q.DeadInputs, "input is a dead letter", "inputs are dead letters", "inbox dead", "/dead"},
 		{q.Dead, "record is a dead letter", "records are dead letters", "outbox dead", "/dead"},
-		{q.AwaitingApproval, "call awaits approval", "calls await approval", "calls ls", "/approvals"},
-		{q.UncertainCalls, "call is uncertain", "calls are uncertain", "calls ls", "/approvals"},
+		{q.AwaitingApproval, "call awaits approval", "calls await approval", "calls ls --status awaiting_approval", "/approvals"},
+		{q.UncertainCalls, "call is uncertain", "calls are uncertain", "calls ls --status uncertain", "/approvals"},
 	} {
 		if waiting.n > 0 {
 			list = append(list, QueueWarning{counted(waiting.n, waiting.one, waiting.many), waiting.command, waiting.page})

@@ -79,8 +79,11 @@ func (r *setupReader) addSchedule(p *schedulePosition) {
 	}
 
 	if r.node.Current {
-		shown.NextTick = next
 		late := next != 0 && int64(next) < r.store.Wall(r.store.SteadyUS())-tickGrace.Microseconds()
+		if !late {
+			shown.NextTick = next
+		}
+
 		switch {
 		case p.runAgent != p.Agent:
 			shown.Cause = "the run belongs to agent " + p.runAgent

@@ -116,7 +116,11 @@ func setupToolRow(t ops.SetupTool) g.Node {
 }
 
 func setupState(state, cause string) g.Node {
-	return g.Group{tonedBadge(setupTones[state], strings.ReplaceAll(state, "_", " ")), secondLine(cause != "", text(cause))}
+	tone := setupTones[state]
+	if tone == "good" && cause != "" {
+		tone = "warn"
+	}
+	return g.Group{tonedBadge(tone, strings.ReplaceAll(state, "_", " ")), secondLine(cause != "", text(cause))}
 }
 
 // secondLine is a detail below the main text of a cell. It is left out if show is false.
