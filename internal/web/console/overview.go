@@ -50,7 +50,8 @@ func (c *Console) overviewPage(ctx context.Context, _ *http.Request) (view, erro
 		card("attention", "Needs attention", items),
 		h.Div(h.ID("charts"), h.Class("columns"),
 			chart("backlog", "Backlog", "Recorded while a console is open.", samples,
-				historyLine{"Inputs due", func(s sample) *float64 { return s.inbox }}, historyLine{"Records pending", func(s sample) *float64 { return s.outbox }}),
+				historyLine{"Inputs due", func(s sample) *float64 { return s.inbox }},
+				historyLine{"Records pending", func(s sample) *float64 { return s.outbox }}),
 			chart("throughput", "Throughput", "Up to 15 minutes, since the process started.", samples, throughput...)),
 	}
 	return v, nil
