@@ -1,6 +1,7 @@
 package fold
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
@@ -22,13 +23,18 @@ const (
 )
 
 // SampleEvents reads the events that a filter selects for the console's charts, within a budget. listed are selected
-// events that the caller has read already. A record's group is "RUN/TENANT/NODE", and its detail is the event's type.
+// events that the caller has read already. If there are runs, such as a page of FindRuns, they replace the one that q
+// names. A record's group is "RUN/TENANT/NODE", and its detail is the event's type.
 // The types of package series are not part of the stable API.
 func (f *Fold) SampleEvents(
-	ctx context.Context, q EventFilter, listed []Event, budget series.Budget, into *series.Collector,
+	ctx context.Context, q EventFilter, runs []RunInfo, listed []Event, budget series.Budget, into *series.Collector,
 ) (series.Coverage, error) {
 	s := &eventSampler{filter: q, budget: budget, into: into, runs: map[string]bool{}}
 	s.period.Since, s.period.Until = q.bounds()
+	for i := range runs {
+		s.runs[runs[i].Run+"/"+runs[i].Tenant+"/"+runs[i].Node] = false
+	}
+
 	err := f.store.Snapshot(ctx, func(tx *sqlite.Snapshot) error {
 		s.tx = tx
 		return s.sample(ctx, listed)
@@ -78,10 +84,8 @@ func (s *eventSampler) sample(ctx context.Context, listed []Event) error {
 	if err != nil {
 		return err
 	}
-	for _, group := range chosen {
-		if err := s.sampleRun(ctx, group, s.budget.Share(len(chosen))); err != nil {
-			return err
-		}
+	if err := s.sampleRuns(ctx, chosen); err != nil {
+		return err
 	}
 
 	for _, r := range known { // a sample may miss all events of a rare type
@@ -194,19 +198,22 @@ func (s *eventSampler) chooseRuns(ctx context.Context) (chosen []string, err err
 	}
 
 	for _, group := range groups {
-		if len(chosen) == series.MaxLines {
-			break
-		}
-		if !s.runs[group] {
-			if err := s.examine(ctx, group); err != nil {
+		recent := s.runs[group]
+		if !recent {
+			if recent, err = s.examine(ctx, group); err != nil {
 				return nil, err
 			}
 		}
-		if s.runs[group] {
+
+		switch {
+		case recent && len(chosen) < series.MaxLines:
 			chosen = append(chosen, group)
+		case s.runs[group]:
+			s.coverage.Skipped++
+		default:
+			s.coverage.MoreRuns = true
 		}
 	}
-	s.coverage.Skipped = len(groups) - len(chosen)
 	return chosen, nil
 }
 
@@ -243,8 +250,9 @@ func (s *eventSampler) listRuns(ctx context.Context) error {
 		})
 }
 
-// examine looks for a value in the newest events of a run.
-func (s *eventSampler) examine(ctx context.Context, group string) error {
+// examine looks for a value in the newest events of a run. One after the period counts as recent, but does not prove
+// that the period has any.
+func (s *eventSampler) examine(ctx context.Context, group string) (recent bool, err error) {
 	lost := s.coverage.Lost // counts only for the runs that are drawn
 	segments, err := s.segments(ctx, group)
 	s.coverage.Lost = lost
@@ -253,30 +261,53 @@ func (s *eventSampler) examine(ctx context.Context, group string) error {
 	for i := len(segments) - 1; i >= 0 && err == nil && left.Records > 0; i-- {
 		err = segments[i].Read(segments[i].First, segments[i].Last, func(r series.Record) bool {
 			left.Records, left.Bytes = left.Records-1, left.Bytes-len(r.Data)
-			s.runs[group] = r.TimeUS >= s.period.Since && s.into.Has(r.Data)
-			if s.runs[group] || left.Bytes <= 0 {
+			recent = r.TimeUS >= s.period.Since && s.into.Has(r.Data)
+			s.runs[group] = recent && r.TimeUS <= s.period.Until
+			if recent || left.Bytes <= 0 {
 				left.Records = 0
 			}
 			return left.Records > 0
 		})
 	}
-	return err
+	return recent, err
 }
 
-func (s *eventSampler) sampleRun(ctx context.Context, group string, budget series.Budget) error {
-	segments, err := s.segments(ctx, group)
-	if err != nil {
-		return err
+// sampleRuns reads the shortest history first, so that the longer ones get the budget that it leaves.
+func (s *eventSampler) sampleRuns(ctx context.Context, groups []string) (err error) {
+	histories := make([][]series.Segment, len(groups))
+	for i, group := range groups {
+		if histories[i], err = s.segments(ctx, group); err != nil {
+			return err
+		}
+		if err := s.checkGaps(ctx, group); err != nil {
+			return err
+		}
 	}
-	if err := s.checkGaps(ctx, group); err != nil {
-		return err
-	}
+	slices.SortStableFunc(histories, func(a, b []series.Segment) int { return cmp.Compare(historyLength(a), historyLength(b)) })
 
-	c, err := series.Sample(segments, s.period, budget, s.into.Add)
-	s.coverage.Read += c.Read
-	s.coverage.Unread += c.Unread
-	s.coverage.ClockChanged = s.coverage.ClockChanged || c.ClockChanged
-	return err
+	left := s.budget
+	for i, segments := range histories {
+		share := left.Share(len(histories) - i)
+		c, err := series.Sample(segments, s.period, share, s.into.Add)
+		if err != nil {
+			return err
+		}
+
+		// A run that exceeds its share with its last read must not starve the next.
+		left.Records -= min(c.Spent.Records, share.Records)
+		left.Bytes -= min(c.Spent.Bytes, share.Bytes)
+		s.coverage.Read += c.Read
+		s.coverage.Unread += c.Unread
+		s.coverage.ClockChanged = s.coverage.ClockChanged || c.ClockChanged
+	}
+	return nil
+}
+
+func historyLength(segments []series.Segment) (n int64) {
+	for _, segment := range segments {
+		n += segment.Last - segment.First + 1
+	}
+	return n
 }
 
 // checkGaps notes whether a run lacks events. Only a run in table doubt can.

@@ -61,7 +61,7 @@ func (f *chartFold) chart(q EventFilter, records int) (lines string, c series.Co
 	f.steps.Take()
 	field, _ := series.ParseField("n")
 	values := &series.Collector{Field: field}
-	if c, err = f.SampleEvents(f.t.Context(), q, listed, series.Budget{Records: records, Bytes: 1 << 20}, values); err != nil {
+	if c, err = f.SampleEvents(f.t.Context(), q, nil, listed, series.Budget{Records: records, Bytes: 1 << 20}, values); err != nil {
 		f.t.Fatal(err)
 	}
 	for _, n := range f.steps.Take() {
@@ -132,11 +132,26 @@ func TestChartCountsTheRunsThatItLeavesOut(t *testing.T) {
 	for i := range 8 {
 		f.fill(fmt.Sprint("v", i), 3)
 	}
-	for records, skipped := range map[int]int{5000: 2, 300: 3} {
+	for i := range 20 {
+		f.fill(fmt.Sprint("without-values-", i), 2, data(`{}`))
+	}
+	for _, records := range []int{5000, 300} {
 		got, c, _ := f.chart(EventFilter{}, records)
-		if got != "v0:2:3 v1:2:3 v2:2:3 v3:2:3 v4:2:3 v5:2:3" || c.Skipped != skipped {
+		if got != "v0:2:3 v1:2:3 v2:2:3 v3:2:3 v4:2:3 v5:2:3" || c.Skipped != 2 {
 			t.Errorf("with %d records: %q, %+v", records, got, c)
 		}
+	}
+}
+
+func TestChartGivesALargeRunTheBudgetThatSmallOnesLeave(t *testing.T) {
+	t.Parallel()
+	f := newChartFold(t)
+	f.fill("large", 1000)
+	for i := range 5 {
+		f.fill(fmt.Sprint("small-", i), 3)
+	}
+	if got, c, _ := f.chart(EventFilter{}, 600); c.Read < 550 || c.Read > 610 || strings.Count(got, ":2:3") != 5 {
+		t.Errorf("with 600 records: %q, %+v", got, c)
 	}
 }
 

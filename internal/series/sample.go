@@ -60,9 +60,11 @@ type Segment struct {
 type Coverage struct {
 	Read    int64 // records in the period
 	Unread  int64 // an estimate; 0 if and only if the period was read completely
-	Skipped int   // runs that may have values, but were not read
+	Skipped int   // runs that have values, but were not read
 
-	MoreRuns     bool // there may be more runs than were examined
+	Spent Budget // also on records outside the period
+
+	MoreRuns     bool // runs that are neither read nor counted in Skipped may have values
 	ClockChanged bool // times go backward, so that records of the period may be in a part that was not read
 	Lost         bool // a node deleted events before the fold had them
 	Missing      bool // the fold knows of events that have not arrived, and hides those that follow them
@@ -222,7 +224,7 @@ func (s *sampler) addGap(g gap) {
 }
 
 func (s *sampler) coverage() Coverage {
-	c := Coverage{Read: s.inPeriod, KeptSinceUS: s.oldestUS}
+	c := Coverage{Read: s.inPeriod, Spent: Budget{s.records, s.bytes}, KeptSinceUS: s.oldestUS}
 	var unread float64
 	for _, g := range s.gaps {
 		unread += float64(g.size()) * float64(g.overlap) / (math.Abs(float64(g.highUS-g.lowUS)) + 1)

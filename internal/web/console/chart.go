@@ -4,19 +4,19 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"math"
 	"net/http"
 	"slices"
 	"strings"
-	"time"
 	"unicode"
 
+	"golang.org/x/text/unicode/norm"
 	g "maragu.dev/gomponents"
 	h "maragu.dev/gomponents/html"
 
 	"postrider/executor/query"
 	"postrider/fold"
-	"postrider/internal/ops"
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
 	"postrider/internal/series"
@@ -36,7 +36,7 @@ func (c *Console) runChart(
 		return nil, err
 	}
 	period := series.Always
-	if since, err := ops.ParsePastTime(field(r, "period"), time.Now()); err != nil {
+	if since, err := parseTime(field(r, "period")); err != nil {
 		return nil, invalid("period", "%.40q is neither a duration, such as 90m or 7d, nor a time", field(r, "period"))
 	} else if !since.IsZero() {
 		period.Since = since.UnixMicro()
@@ -66,20 +66,20 @@ func (c *Console) runChart(
 
 		f.lines, f.omitted = values.Lines(true)
 		for _, line := range f.lines {
-			f.labels = append(f.labels, lineLabel(&line))
+			f.labels = append(f.labels, cmp.Or(lineLabel(&line), choice.source.label(choice.field.String())))
 		}
 		chart = f.render()
 	}
 	return choice.card(d.Step > int64(len(steps)), chart, periodInput(field(r, "period"))), nil
 }
 
-// lineLabel names a line of a run's chart by its type, and by its topic or subject.
+// lineLabel names a line of a run's chart by its type, and by its topic or subject. A state has neither.
 func lineLabel(l *series.Line) string {
 	kind, detail := record.Shorten(l.Group, 80), record.Shorten(l.Detail, 80)
 	if detail != "" && kind != ingress.TypeRaw {
 		return kind + " · " + detail
 	}
-	return cmp.Or(detail, kind, "State")
+	return cmp.Or(detail, kind)
 }
 
 func (c *chartChoice) offerSteps(steps []step) {
@@ -101,9 +101,9 @@ func (c *chartChoice) offerSteps(steps []step) {
 	c.offer(eventSource, events)
 }
 
-// eventsChart is like runChart, for the event browser. listed are the events on the page.
+// eventsChart is like runChart, for the event browser. The page shows either the listed events or the matches.
 func (c *Console) eventsChart(
-	ctx context.Context, r *http.Request, filter fold.EventFilter, listed []fold.Event, hasMore bool,
+	ctx context.Context, r *http.Request, filter fold.EventFilter, matches runMatches, listed []fold.Event, hasMore bool,
 ) (g.Node, error) {
 	choice, err := parseChartChoice(r, foldSource)
 	if err != nil {
@@ -122,7 +122,7 @@ func (c *Console) eventsChart(
 	if choice.search {
 		budget = budget.Share(2)
 		found := &series.Collector{Fields: choice.offered[foldSource.name]}
-		if _, err := c.Fold.SampleEvents(ctx, filter, listed, budget, found); err != nil {
+		if _, err := c.Fold.SampleEvents(ctx, filter, matches.runs, listed, budget, found); err != nil {
 			return nil, err
 		}
 	}
@@ -132,9 +132,10 @@ func (c *Console) eventsChart(
 
 	values := &series.Collector{Field: choice.field}
 	f := fieldChart{source: foldSource, field: choice.field}
-	if f.coverage, err = c.Fold.SampleEvents(ctx, filter, listed, budget, values); err != nil {
+	if f.coverage, err = c.Fold.SampleEvents(ctx, filter, matches.runs, listed, budget, values); err != nil {
 		return nil, err
 	}
+	f.coverage.MoreRuns = f.coverage.MoreRuns || matches.partial
 	f.lines, f.omitted = values.Lines(false)
 	if f.labels, err = c.runLabels(ctx, f.lines); err != nil {
 		return nil, err
@@ -142,23 +143,42 @@ func (c *Console) eventsChart(
 	return choice.card(hasMore, f.render()), nil
 }
 
-// runLabels names the lines of Fold.SampleEvents. It adds the nodes if there are several.
+// runLabels names the lines of Fold.SampleEvents. It adds the derived names if original names look alike, and the nodes
+// if there are several.
 func (c *Console) runLabels(ctx context.Context, lines []series.Line) (labels []string, err error) {
+	type namedRun struct{ run, tenant, node, shown string }
+	var runs []namedRun
 	for _, line := range lines {
 		names := strings.Split(line.Group, "/")
-		run, tenant, node := names[0], names[1], names[2]
-		original, err := c.originalName(ctx, tenant, run)
+		r := namedRun{run: names[0], tenant: names[1], node: names[2], shown: names[0]}
+		original, err := c.originalName(ctx, r.tenant, r.run)
 		if err != nil {
 			return nil, err
 		}
 		if !looksBlank(original) {
-			run = record.Shorten(original, 120)
+			r.shown = record.Shorten(original, 120)
 		}
+		runs = append(runs, r)
+	}
 
-		elsewhere := slices.ContainsFunc(lines, func(other series.Line) bool { return !strings.HasSuffix(other.Group, "/"+node) })
-		labels = append(labels, runName(tenant, run)+when(elsewhere, " on "+node))
+	for _, r := range runs {
+		ambiguous := r.shown != r.run && slices.ContainsFunc(runs, func(other namedRun) bool {
+			return other.run != r.run && strings.EqualFold(appearance(other.shown), appearance(r.shown))
+		})
+		elsewhere := slices.ContainsFunc(runs, func(other namedRun) bool { return other.node != r.node })
+		labels = append(labels, runName(r.tenant, r.shown+when(ambiguous, " · "+r.run))+when(elsewhere, " on "+r.node))
 	}
 	return labels, nil
+}
+
+// appearance normalizes a name, and removes its spaces and invisible characters.
+func appearance(name string) string {
+	return strings.Map(func(r rune) rune {
+		if r == ' ' || !isVisible(r) {
+			return -1
+		}
+		return r
+	}, norm.NFKC.String(name))
 }
 
 // fieldChart is the values of one field over time.
@@ -193,7 +213,7 @@ func (f *fieldChart) render() g.Node {
 		for _, point := range line.Points {
 			p.Times, p.Values = append(p.Times, point.TimeUS/1000), append(p.Values, point.Text)
 		}
-		plot.Labels, plot.Lines = append(plot.Labels, strings.Map(visibleRune, f.labels[i])), append(plot.Lines, p)
+		plot.Labels, plot.Lines = append(plot.Labels, legendText(f.labels[i])), append(plot.Lines, p)
 	}
 	data, _ := json.Marshal(plot) // has only strings and integers
 
@@ -204,12 +224,17 @@ func (f *fieldChart) render() g.Node {
 	}
 }
 
-// visibleRune replaces a character that would hide or reorder the text of a legend.
-func visibleRune(r rune) rune {
-	if unicode.IsGraphic(r) || unicode.Is(unicode.Join_Control, r) {
-		return r
+// legendText is like text, for a legend, which has no markup.
+func legendText(label string) string {
+	var b strings.Builder
+	for _, r := range label {
+		if unicode.IsGraphic(r) || unicode.Is(unicode.Join_Control, r) {
+			b.WriteRune(r)
+		} else {
+			fmt.Fprintf(&b, "<U+%04X>", r)
+		}
 	}
-	return unicode.ReplacementChar
+	return b.String()
 }
 
 // summary is the chart as text.
@@ -239,7 +264,9 @@ func (f *fieldChart) notes() (notes g.Group) {
 	add(c.ClockChanged, g.Text("The clock went backward during this history, so values of the period can be missing."))
 
 	if others := int64(f.omitted + c.Skipped); isFold {
-		add(others > 0 || c.MoreRuns, g.Textf("Not drawn: %s%s. ", when(c.MoreRuns, "at least "), plural(max(others, 1), "other run")),
+		add(others > 0 || c.MoreRuns,
+			g.If(others > 0, g.Textf("Not drawn: %s%s with values. ", when(c.MoreRuns, "at least "), plural(others, "other run"))),
+			g.If(others == 0, g.Text("Other runs may have values. ")),
 			g.Textf("A chart shows up to %d runs, the first by name with recent values. ", series.MaxLines),
 			g.Text("Filter by run or node to see the others."))
 	} else {

@@ -29,11 +29,15 @@ var (
 	foldSource  = chartSource{"event", "Events", "event", "Run"}
 )
 
+// label names a field together with its source.
+func (s chartSource) label(path string) string { return capitalize(s.name) + ": " + fieldLabel(path) }
+
 // chartChoice is what a request asks of a page's chart, and the fields that the page offers.
 type chartChoice struct {
 	here    string
 	sources []chartSource
 	offered map[string]series.Fields // by source
+	repeats bool                     // an offered field may have several values
 
 	source chartSource
 	field  series.Field // nil: no chart
@@ -70,13 +74,30 @@ func parseChartChoice(r *http.Request, sources ...chartSource) (_ *chartChoice, 
 // offer adds the fields of some documents, newest first. It runs for every refresh, so it limits the bytes it scans.
 func (c *chartChoice) offer(source chartSource, documents [][]byte) {
 	fields, left := c.offered[source.name], 64<<10
-	for i := 0; fields != nil && i < len(documents) && left > 0; i++ {
-		fields.Add(documents[i])
-		left -= len(documents[i])
+	if fields == nil {
+		return
+	}
+
+	for _, document := range documents {
+		if left <= 0 {
+			c.repeats = c.repeats || len(fields) > 0
+			return
+		}
+		left -= len(document)
+
+		if !c.repeats {
+			own := series.Fields{}
+			own.Add(document)
+			for path := range own {
+				c.repeats = c.repeats || fields[path]
+			}
+		}
+		fields.Add(document)
 	}
 }
 
-// card shows the form and the chart, which may be nil. hasMore reports that the page does not show all data.
+// card shows the form and the chart, which may be nil. hasMore reports that the page does not show all data. The
+// card is nil if the request does not ask for it and nothing suggests a series.
 func (c *chartChoice) card(hasMore bool, chart g.Node, controls ...g.Node) g.Node {
 	var options g.Group
 	var full bool
@@ -88,7 +109,7 @@ func (c *chartChoice) card(hasMore bool, chart g.Node, controls ...g.Node) g.Nod
 
 	more := g.If(hasMore && !c.search, link(withQuery(c.here, "fields", "all"), "Look for more fields"))
 	switch {
-	case len(options) == 0 && more == nil && !c.search:
+	case c.field == nil && !c.search && !c.repeats && !hasMore:
 		return nil
 	case len(options) == 0:
 		where := cmp.Or(when(c.search, "A search of the history found"), "The data on this page has")
@@ -107,7 +128,8 @@ func (c *chartChoice) fieldOptions(source chartSource) g.Node {
 	paths := slices.Sorted(maps.Keys(c.offered[source.name]))
 	return h.OptGroup(g.Attr("label", source.heading), g.Map(paths, func(path string) g.Node {
 		selected := c.field != nil && source == c.source && path == c.field.String()
-		return h.Option(h.Value(source.name+":"+path), g.If(selected, h.Selected()), g.Text(fieldLabel(path)))
+		label := cmp.Or(when(len(c.sources) > 1, source.label(path)), fieldLabel(path)) // a closed list hides the heading
+		return h.Option(h.Value(source.name+":"+path), g.If(selected, h.Selected()), g.Text(label))
 	}))
 }
 
@@ -126,7 +148,8 @@ func (c *chartChoice) otherParameters() (inputs g.Group) {
 // periodInput offers the usual periods, and any other that the URL has.
 func periodInput(selected string) g.Node {
 	periods := [][2]string{
-		{"", "Everything"}, {"1h", "Last hour"}, {"24h", "Last day"}, {"7d", "Last week"}, {"30d", "Last 30 days"},
+		{"", "Everything"}, {"1m", "Last minute"}, {"5m", "Last 5 minutes"}, {"1h", "Last hour"},
+		{"24h", "Last day"}, {"7d", "Last week"}, {"30d", "Last 30 days"},
 	}
 	if !slices.ContainsFunc(periods, func(p [2]string) bool { return p[0] == selected }) {
 		periods = append(periods, [2]string{selected, "Since " + selected})

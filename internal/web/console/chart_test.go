@@ -10,6 +10,7 @@ import (
 
 	"postrider/executor"
 	"postrider/executor/admin"
+	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/node"
 )
@@ -52,14 +53,18 @@ func TestChartOfARun(t *testing.T) {
 		t.Errorf("the page offers %q, want %q", got, want)
 	}
 
+	p.wantText("Input: Küche.t").wantText("State: Küche.t").wantText("Event: Küche.t").wantText("Last 5 minutes")
+
 	chart := func(field, more string) *page {
 		return s.get("/runs/default/valve?field=" + url.QueryEscape(field) + more)
 	}
 	const big = "9007199254740993"
 	chart("input:Küche.t", "&period=1h").wantText("Every stored value").wantLines("read 2 -3 20.50 -3", "target 1 "+big+" "+big+" "+big)
-	chart("state:Küche.t", "").wantLines("State 3 -3 " + big + " " + big)
+	chart("state:Küche.t", "").wantLines("State: Küche.t 3 -3 " + big + " " + big)
 	chart("event:", "").wantLines("echoed 1 7 7 7")
 	chart("event:", "&period=2999-01-01T00:00:00Z").wantText("No values").wantNoText("in the part").wantLines()
+	chart("event:", "&period=2999-01-01T22:20").wantStatus(200).wantText("No values")
+	chart("event:", "&period=2001-01-01").wantLines("echoed 1 7 7 7")
 	chart("t", "").wantStatus(400).wantText("must start with input: or state: or event:")
 	chart("state:a[", "").wantStatus(400).wantText("is not a path")
 	chart("state:a", "&period=soon").wantStatus(400).wantText("neither a duration")
@@ -96,7 +101,7 @@ func TestChartFollowsTheBranch(t *testing.T) {
 	must(t, err)
 	s.send("valve", "read", `{"t":-1}`)
 
-	for field, label := range map[string]string{"input:t": "read", "state:t": "State", "event:t": "echoed"} {
+	for field, label := range map[string]string{"input:t": "read", "state:t": "State: t", "event:t": "echoed"} {
 		s.get("/runs/default/valve?field=" + field).wantLines(label + " 18 -1 17 -1").wantNoText("Retention has deleted")
 		s.get("/runs/default/valve?branch=" + abandoned + "&field=" + field).wantLines(label + " 20 1 20 20")
 	}
@@ -127,6 +132,54 @@ func TestChartFindsOlderFieldsAndReportsRetention(t *testing.T) {
 		}
 		return err
 	}))
-	s.get("/runs/default/valve?field=state:t").wantLines("State 10 10 19 19").wantText("Retention has deleted the steps before 2")
+	s.get("/runs/default/valve?field=state:t").wantLines("State: t 10 10 19 19").wantText("Retention has deleted the steps before 2")
 	s.get("/runs/default/valve?field=event:t").wantLines("echoed 3 17 19 19").wantText("Retention has deleted the records before 2")
+}
+
+func TestChartOfTheRunsThatASearchFinds(t *testing.T) {
+	s := newSite(t, func(o *node.Options) { o.Dev = &node.Dev{} })
+	for i, run := range []string{"valve-1", "valve-2", "pump", "Спальня"} {
+		s.send(run, "read", fmt.Sprintf(`{"t":%d}`, i))
+		s.await("/events", fmt.Sprintf(`{"t":%d}`, i))
+	}
+
+	s.get("/events?field=event:t&run=valve").wantLines("valve-1 1 0 0 0", "valve-2 1 1 1 1").wantText("Every stored value")
+	s.get("/events?field=event:t&run=" + url.QueryEscape("спальн")).wantLines("Спальня 1 3 3 3")
+	s.get("/events?field=event:t&run=valve&type=other").wantLines().wantText("No values")
+	s.get("/events?field=event:t&run=valve&after=default/valve-1/n1").wantNoText("Every stored value").
+		wantText("Other runs may have values")
+	if got := s.get("/events?run=valve").follow("Look for more fields").offeredFields(); !slices.Equal(got, []string{"event:t"}) {
+		t.Errorf("the page offers %q", got)
+	}
+}
+
+func TestChartTellsSimilarNamesApart(t *testing.T) {
+	s := newSite(t, func(o *node.Options) { o.Dev = &node.Dev{} })
+	similar := []string{"Küche", "Küche ", "Ku\u0308che"}
+	for i, run := range append(similar, "Bad\u202egpj") {
+		s.send(run, "read", fmt.Sprintf(`{"t":%d}`, i))
+		s.await("/events", fmt.Sprintf(`{"t":%d}`, i))
+	}
+
+	p := s.get("/events?field=event:t")
+	legend := attribute(elements(p.root, "figure")[0], "data-plot")
+	if want := `"Bad\u003cU+202E\u003egpj"`; !strings.Contains(legend, want) {
+		t.Errorf("the legend lacks %s: %s", want, legend)
+	}
+	for _, name := range similar {
+		want := "· " + record.RunName(name)
+		if p.wantText(want); !strings.Contains(legend, want) {
+			t.Errorf("the legend lacks %s: %s", want, legend)
+		}
+	}
+}
+
+func TestChartIsOfferedOnlyForASeries(t *testing.T) {
+	s := newSite(t, nil)
+	s.send("order", "start", `7`)
+	s.get("/runs/default/order").wantNoText("Chart")
+	s.get("/runs/default/order?field=input:").wantLines("start 1 7 7 7")
+
+	s.send("order", "start", `8`)
+	s.get("/runs/default/order").wantText("Chart")
 }

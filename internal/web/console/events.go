@@ -34,15 +34,25 @@ func (c *Console) eventsPage(ctx context.Context, r *http.Request) (_ view, err 
 	}
 	var events []fold.Event
 	var more bool
-	var chart g.Node
 	if badTime == "" {
 		if events, more, err = c.Fold.EventsBefore(ctx, f, before, pageRows); err != nil {
 			return view{}, err
 		}
-		if chart, err = c.eventsChart(ctx, r, f, events, more || before != nil); err != nil {
+	}
+
+	var matches runMatches
+	if len(events) == 0 && badTime == "" && before == nil {
+		if matches, err = c.matchingRuns(ctx, r, f); err != nil {
 			return view{}, err
 		}
 	}
+	var chart g.Node
+	if badTime == "" && field(r, "found") == "" { // a search that continues takes only the table
+		if chart, err = c.eventsChart(ctx, r, f, matches, events, more || before != nil || len(matches.runs) > 0); err != nil {
+			return view{}, err
+		}
+	}
+
 	tenants, err := c.Fold.Tenants(ctx, maxTenants)
 	if err != nil {
 		return view{}, err
@@ -51,18 +61,11 @@ func (c *Console) eventsPage(ctx context.Context, r *http.Request) (_ view, err 
 	if more {
 		next = withQuery(here, "before", eventCursor(&events[len(events)-1]))
 	}
-	var matches g.Node
-	var searching bool
-	if len(events) == 0 && badTime == "" && before == nil {
-		if matches, searching, err = c.matchingRuns(ctx, r, f); err != nil {
-			return view{}, err
-		}
-	}
 	content := eventColumns.table(g.Map(events, func(e fold.Event) g.Node { return eventRow(&e) }))
 	switch {
 	case len(events) > 0:
-	case matches != nil:
-		content = matches
+	case matches.table != nil:
+		content = matches.table
 	case badTime != "":
 		content = emptyState(badTime+" is not a time", g.Text("Enter a duration before now, such as 90m or 7d, or a time such as 2030-01-01 06:00:00."))
 	case filtered || before != nil:
@@ -72,7 +75,7 @@ func (c *Console) eventsPage(ctx context.Context, r *http.Request) (_ view, err 
 	default:
 		content = emptyState("No events yet", g.Text("The events that agents emit appear here when they have arrived from the broker."))
 	}
-	return view{title: "Events", section: "/events", static: searching, body: g.Group{
+	return view{title: "Events", section: "/events", static: matches.searching, body: g.Group{
 		pageHeader(g.Text("Events"), g.Text("Newest first, without those that a rewind or a restore has undone.")),
 		filterForm("/events", filtered, textInput("Node", "node", f.Node), textInput("Run", "run", field(r, "run")), textInput("Type", "type", f.Type),
 			textInput("Since", "since", field(r, "since"), h.Data("time", ""), h.Placeholder("1h, or a time")),

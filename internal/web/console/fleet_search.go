@@ -14,14 +14,19 @@ import (
 
 var matchColumns = columns{"Matching run", "Node"}
 
-// matchingRuns lists the fold's runs whose names contain the text in the event browser's field Run. It returns nil if there
-// is no such run apart from those that f selects. searching means that the browser fetches the rest of the list.
-func (c *Console) matchingRuns(
-	ctx context.Context, r *http.Request, f fold.EventFilter,
-) (list g.Node, searching bool, err error) {
+// runMatches is a page of the fold's runs whose names contain the text in the event browser's field Run.
+type runMatches struct {
+	table     g.Node
+	runs      []fold.RunInfo
+	partial   bool // other pages may have more runs
+	searching bool // the browser fetches the rest of the table
+}
+
+// matchingRuns returns the zero value if no run matches apart from those that f selects.
+func (c *Console) matchingRuns(ctx context.Context, r *http.Request, f fold.EventFilter) (runMatches, error) {
 	found, err := parseNumber("found", field(r, "found")) // by the earlier requests for this page
 	if err != nil || f.Run == "" {
-		return nil, false, err
+		return runMatches{}, err
 	}
 
 	var after *fold.RunInfo
@@ -32,7 +37,7 @@ func (c *Console) matchingRuns(
 	limit := int(max(pageRows-found, 1))
 	runs, next, err := c.Fold.FindRuns(ctx, search, after, limit)
 	if err != nil {
-		return nil, false, err
+		return runMatches{}, err
 	}
 
 	here := withQuery(currentURL(r), "found", "", "after", "")
@@ -44,18 +49,20 @@ func (c *Console) matchingRuns(
 	}
 	found += int64(len(rows))
 
+	m := runMatches{runs: runs, partial: after != nil || next != nil}
 	switch {
 	case next != nil:
 		more := withQuery(here, "after", next.Tenant+"/"+next.Run+"/"+next.Node)
-		searching = len(runs) < limit
-		rows = append(rows, continuationRow(searching, more, found, "#events", len(matchColumns)))
+		m.searching = len(runs) < limit
+		rows = append(rows, continuationRow(m.searching, more, found, "#events", len(matchColumns)))
 	case found == 0 && after == nil:
-		return nil, false, nil
+		return runMatches{}, nil
 	case found == 0:
 		rows = append(rows, wideRow(h.Td(h.ColSpan("2"), emptyState("No run matches", g.Text("Try a shorter part of the name.")))))
 	}
 
-	return matchColumns.table(rows), searching, nil
+	m.table = matchColumns.table(rows)
+	return m, nil
 }
 
 // matchRow links to a run's events. It keeps the other filters of the page at the URL here.

@@ -20,6 +20,7 @@ func (b *tab) wantLegend(label, value string) {
 func TestChartOfAField(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
+	n.send("kitchen", "read", `{"t":20}`)
 	n.send("kitchen", "read", `{"t":20.50}`)
 	b := newTab(t, n.origin)
 	command(b, emulation.SetTimezoneOverride, emulation.SetTimezoneOverrideParams{TimezoneID: "Asia/Kolkata"})
