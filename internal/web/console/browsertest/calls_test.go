@@ -31,8 +31,11 @@ func TestApprovalShowsAndPerformsTheExactArguments(t *testing.T) {
 	b := newTab(t, n.origin)
 	b.open("/")
 	b.follow("Review")
-	if blocks := eval[[]string](b, `[...document.querySelectorAll("pre")].map((block) => block.innerText)`); !slices.Contains(blocks, args) {
-		t.Errorf("the page shows %q, want %q", blocks, args)
+	b.click("Exact bytes")
+	b.see("pay", `caf\u00e9`)
+	blocks := eval[[]string](b, `[...document.querySelectorAll("pre")].map((block) => block.innerText)`)
+	if want := []string{strings.Replace(args, `\u00e9`, "é", 1), args}; !slices.Equal(blocks, want) {
+		t.Errorf("the page shows %q, want %q", blocks, want)
 	}
 	n.wantPerformed()
 

@@ -13,7 +13,8 @@ import (
 func (b *tab) wantLegend(label, value string) {
 	b.t.Helper()
 	b.await("the legend to show "+value+" for "+label, func() bool {
-		return eval[bool](b, `(want) => [...document.querySelectorAll("#chart .u-series")].some((s) => s.textContent === want)`, label+value)
+		const inLegend = `(want) => [...document.querySelectorAll("#chart .u-series")].some((s) => s.textContent === want)`
+		return eval[bool](b, inLegend, label+value)
 	})
 }
 
