@@ -155,7 +155,8 @@ func (n *consoleNode) awaitQuiet() {
 		var unfinished, records, folded, unchecked int
 		benchtest.Must(n.b, n.Store().Get(ctx, "SELECT (SELECT count(*) FROM call WHERE finished = 0), max(id) FROM outbox", nil, &unfinished, &records))
 		benchtest.Must(n.b, n.dev.fold.Reader().QueryRowContext(ctx, "SELECT (SELECT count(*) FROM doubt), coalesce(max(id), 0) FROM record").Scan(&unchecked, &folded))
-		if load == (query.Load{}) && box.Pending == 0 && unfinished == stuckEach && folded == records && unchecked == 0 {
+		idle := query.Load{Timers: 1} // of the workflow
+		if load == idle && box.Pending == 0 && unfinished == stuckEach && folded == records && unchecked == 0 {
 			return
 		}
 	}
