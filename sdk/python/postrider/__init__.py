@@ -11,7 +11,7 @@ from ._sim import Paused, Sim
 from ._tool import Call, current_call
 from ._workflow import Workflow
 
-__version__ = "0.3.0"
+__version__ = "0.4.0"
 
 __all__ = [
     "App",
