@@ -69,7 +69,7 @@ type feedState struct {
 	sinkSeq                              sql.NullInt64
 }
 
-func readFeedState(ctx context.Context, tx sqlite.ContextQuerier) (s feedState, err error) {
+func readFeedState(ctx context.Context, tx sqlite.Querier) (s feedState, err error) {
 	var version int
 	if err := sqlite.GetRow(ctx, tx, "PRAGMA user_version", nil, &version); err != nil {
 		return s, err
@@ -93,7 +93,7 @@ func (s *feedState) at(seq, steadyUS int64) position {
 }
 
 // lookUp returns the position of an entry, or the zero position if the feed has not reached seq.
-func (s *feedState) lookUp(ctx context.Context, tx sqlite.ContextQuerier, seq int64) (position, error) {
+func (s *feedState) lookUp(ctx context.Context, tx sqlite.Querier, seq int64) (position, error) {
 	if seq > s.lastSeq {
 		return position{}, nil
 	}
@@ -105,7 +105,7 @@ func (s *feedState) lookUp(ctx context.Context, tx sqlite.ContextQuerier, seq in
 }
 
 // resolve returns the sequence number of a cursor, if the feed has all entries after it.
-func (s *feedState) resolve(ctx context.Context, tx sqlite.ContextQuerier, c Cursor) (int64, error) {
+func (s *feedState) resolve(ctx context.Context, tx sqlite.Querier, c Cursor) (int64, error) {
 	if c == "" {
 		return 0, nil
 	}

@@ -52,7 +52,7 @@ func (l *lineage) contains(branch, lsn int64) bool {
 // lineages returns the lineages of one run, oldest first. It repeats the logic of the lineage view, because SQLite
 // would evaluate that recursive view for all runs before selecting one. TestOrderNeverMatters checks that the two
 // agree.
-func lineages(ctx context.Context, tx sqlite.ContextQuerier, run int64) ([]lineage, error) {
+func lineages(ctx context.Context, tx sqlite.Querier, run int64) ([]lineage, error) {
 	list, err := listHeads(ctx, tx, run)
 	if err != nil {
 		return nil, err
@@ -72,7 +72,7 @@ func lineages(ctx context.Context, tx sqlite.ContextQuerier, run int64) ([]linea
 }
 
 // listHeads returns the lineages of a run with only their last segments.
-func listHeads(ctx context.Context, tx sqlite.ContextQuerier, run int64) (list []lineage, err error) {
+func listHeads(ctx context.Context, tx sqlite.Querier, run int64) (list []lineage, err error) {
 	rows, err := tx.QueryContext(ctx, `
 		SELECT
 			h.owner,
@@ -109,7 +109,7 @@ func listHeads(ctx context.Context, tx sqlite.ContextQuerier, run int64) (list [
 }
 
 // addAncestors completes a lineage that has only its last segment.
-func (l *lineage) addAncestors(ctx context.Context, tx sqlite.ContextQuerier) error {
+func (l *lineage) addAncestors(ctx context.Context, tx sqlite.Querier) error {
 	for child := l.segments[0]; child.parent != 0; {
 		p := segment{branch: child.parent, hi: min(child.lo, child.hi)}
 		err := sqlite.GetRow(ctx, tx,
@@ -131,7 +131,7 @@ func (l *lineage) addAncestors(ctx context.Context, tx sqlite.ContextQuerier) er
 }
 
 // isWaived reports whether an LSN of a lineage is in a hole or has been pruned.
-func isWaived(ctx context.Context, tx sqlite.ContextQuerier, segments []segment, lsn int64) (in bool, err error) {
+func isWaived(ctx context.Context, tx sqlite.Querier, segments []segment, lsn int64) (in bool, err error) {
 	for _, p := range segments {
 		if lsn <= p.lo || lsn > p.hi {
 			continue

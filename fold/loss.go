@@ -169,7 +169,7 @@ func listLost(ctx context.Context, tx sqlite.ReadTx, s scope) ([]Finding, error)
 }
 
 func queryLosses(
-	ctx context.Context, tx sqlite.ContextQuerier, s scope, clause string, args ...any,
+	ctx context.Context, tx sqlite.Querier, s scope, clause string, args ...any,
 ) (list []Finding, err error) {
 	rows, err := tx.QueryContext(ctx, `
 		SELECT r.tenant, n.name, r.name, b.ulid, l.lo - 1, l.hi

@@ -139,7 +139,7 @@ func (c nodeCounts) String() string {
 // readRetired returns the names of the retired nodes.
 func readRetired(ctx context.Context, tx *sql.Tx) (map[string]bool, error) {
 	retired := map[string]bool{}
-	err := sqlite.EachRow(ctx, txQuerier{tx}, "list retired nodes",
+	err := sqlite.EachRow(ctx, tx, "list retired nodes",
 		"SELECT n.name FROM retired x CROSS JOIN node n ON n.id = x.node", nil,
 		func(rows *sql.Rows) error {
 			var name string

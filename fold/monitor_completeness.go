@@ -264,7 +264,7 @@ func (o *completeness) readCursors(ctx context.Context, tx *sql.Tx, moved map[no
 		args = []any{string(text)}
 	}
 
-	err := sqlite.EachRow(ctx, txQuerier{tx}, "list cursors", query, args, func(rows *sql.Rows) error {
+	err := sqlite.EachRow(ctx, tx, "list cursors", query, args, func(rows *sql.Rows) error {
 		var p nodeTenantPart
 		var c control.Cursor
 		var partial bool

@@ -100,13 +100,6 @@ func (f *Fold) Held(ctx context.Context, node string, key record.BranchKey) (lsn
 	return lsn, nil
 }
 
-// txQuerier lets sqlite.EachRow read from a read transaction.
-type txQuerier struct{ tx sqlite.ReadTx }
-
-func (q txQuerier) Query(ctx context.Context, query string, args ...any) (*sql.Rows, error) {
-	return q.tx.QueryContext(ctx, query, args...)
-}
-
 // names returns the only column of a query.
 func (f *Fold) names(ctx context.Context, operation, query string, args ...any) (names []string, err error) {
 	err = sqlite.EachRow(ctx, f.store, operation, query, args, func(rows *sql.Rows) error {

@@ -166,7 +166,7 @@ const branchEventsSQL = `
 // historyBranches lists the branches of the runs that a filter names, in the order of their histories. It starts with
 // the tenant and node of from.
 func historyBranches(ctx context.Context, tx *sql.Tx, q *EventFilter, from *Event) (branches []feedBranch, err error) {
-	err = sqlite.EachRow(ctx, txQuerier{tx}, "list the branches of run "+q.Run, historyBranchesSQL,
+	err = sqlite.EachRow(ctx, tx, "list the branches of run "+q.Run, historyBranchesSQL,
 		[]any{q.Run, q.Tenant, q.Node, from.Tenant, from.Node},
 		func(rows *sql.Rows) error {
 			var b feedBranch

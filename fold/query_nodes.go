@@ -64,7 +64,7 @@ func (f *Fold) FindNodes(
 			return err
 		}
 
-		list, err = readNodes(ctx, txQuerier{tx}, subscribed, filter, after, max(limit, 1))
+		list, err = readNodes(ctx, tx, subscribed, filter, after, max(limit, 1))
 		if err != nil || len(list) == 0 {
 			return err
 		}
@@ -255,7 +255,7 @@ const queuedOfNodesSQL = `
 
 // listQueuedOf returns the runs in a scope that are queued for a gap check, of the nodes from first to last.
 func listQueuedOf(ctx context.Context, tx sqlite.ReadTx, own scope, first, last string) (list []queuedRun, err error) {
-	err = sqlite.EachRow(ctx, txQuerier{tx}, "list incomplete runs", queuedOfNodesSQL, []any{first, last},
+	err = sqlite.EachRow(ctx, tx, "list incomplete runs", queuedOfNodesSQL, []any{first, last},
 		func(rows *sql.Rows) error {
 			var d queuedRun
 			err := rows.Scan(&d.run, &d.tenant, &d.node, &d.name, &d.hidden)

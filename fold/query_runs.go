@@ -51,7 +51,7 @@ func (f *Fold) Runs(ctx context.Context, q RunFilter, after *RunInfo, limit int)
 func readRuns(ctx context.Context, tx *sql.Tx, query string, args []any) (list []RunInfo, err error) {
 	var ids []int64
 	queued := map[int64]bool{}
-	err = sqlite.EachRow(ctx, txQuerier{tx}, "read a page", query, args, func(rows *sql.Rows) error {
+	err = sqlite.EachRow(ctx, tx, "read a page", query, args, func(rows *sql.Rows) error {
 		var b runBranch
 		err := rows.Scan(&b.id, &b.Tenant, &b.Node, &b.Run, &b.OriginalName, &b.queued, &b.hasHead,
 			&b.spansLSNs, &b.Events, (*storedTime)(&b.LastEvent), &b.lastType, &b.Pruned)

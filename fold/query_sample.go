@@ -230,7 +230,7 @@ func (s *eventSampler) listRuns(ctx context.Context) error {
 	}
 
 	count := 0
-	return sqlite.EachRow(ctx, txQuerier{s.tx}, "list runs", `
+	return sqlite.EachRow(ctx, s.tx, "list runs", `
 		SELECT u.name || '/' || u.tenant || '/' || n.name, ?2 IN ('', u.tenant)
 		FROM run u
 		CROSS JOIN node n ON n.id = u.node
@@ -353,7 +353,7 @@ const sampleBranchSQL = `
 func (s *eventSampler) segments(ctx context.Context, group string) (list []series.Segment, err error) {
 	names := strings.Split(group, "/")
 	count := 0
-	err = sqlite.EachRow(ctx, txQuerier{s.tx}, "list the branches of run "+names[0], visibleRangesSQL,
+	err = sqlite.EachRow(ctx, s.tx, "list the branches of run "+names[0], visibleRangesSQL,
 		[]any{names[0], names[1], names[2], sampledBranches + 1},
 		func(rows *sql.Rows) error {
 			var branch int64

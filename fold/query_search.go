@@ -55,7 +55,7 @@ func (s *RunSearch) examine(
 
 	var last RunInfo
 	var examined int
-	err = sqlite.EachRow(ctx, txQuerier{tx}, "read a page", `
+	err = sqlite.EachRow(ctx, tx, "read a page", `
 		SELECT id, tenant, (SELECT n.name FROM node n WHERE n.id = node), name, coalesce(original_name, ''),
 			`+runsearch.Condition(8)+`
 		FROM (

@@ -109,7 +109,7 @@ func (f *Fold) Waiting(ctx context.Context, q WaitFilter, after *Wait, limit int
 
 	err = f.snapshot(ctx, func(tx *sql.Tx) error {
 		queued := map[int64][]int{} // for each run that is queued for a gap check, its indexes in list
-		err := sqlite.EachRow(ctx, txQuerier{tx}, "read a page", waitingSQL, args, func(rows *sql.Rows) error {
+		err := sqlite.EachRow(ctx, tx, "read a page", waitingSQL, args, func(rows *sql.Rows) error {
 			var w Wait
 			var run int64
 			err := rows.Scan(&w.Kind, (*storedTime)(&w.Since), &w.Tenant, &w.Node, &w.Run, &w.Branch, &w.LSN,
@@ -169,7 +169,7 @@ func (f *Fold) describeNodes(ctx context.Context, tx *sql.Tx, page []Wait) error
 	for i := range page {
 		w := &page[i]
 		if known[w.Node] == nil {
-			nodes, err := readNodes(ctx, txQuerier{tx}, subscribed, NodeFilter{Name: w.Node}, "", 1)
+			nodes, err := readNodes(ctx, tx, subscribed, NodeFilter{Name: w.Node}, "", 1)
 			if err != nil {
 				return err
 			}

@@ -204,7 +204,7 @@ func (p *segment) gaps(ctx context.Context, tx sqlite.ReadTx, before int64) (lis
 
 // firstGaps is gaps with another limit.
 func (p *segment) firstGaps(
-	ctx context.Context, tx sqlite.ContextQuerier, before int64, limit int,
+	ctx context.Context, tx sqlite.Querier, before int64, limit int,
 ) (list []gap, last int64, err error) {
 	rows, err := tx.QueryContext(ctx,
 		"SELECT lsn, prevlsn FROM record WHERE branch = ? AND shown = 1 AND lsn > ? AND lsn <= ? ORDER BY lsn",

@@ -84,7 +84,7 @@ func (f *Fold) forgetRuns(ctx context.Context, runs []int64, steadyUS int64) err
 // forgettable returns the branches of a run that can be deleted. Related branches go together, because a parent would
 // become live again without its child. A run stays while it may lack events, has a loss that is not accepted, or waits
 // for the outcome of a restore.
-func forgettable(ctx context.Context, tx sqlite.ContextQuerier, run, steadyUS int64) (list []int64, err error) {
+func forgettable(ctx context.Context, tx sqlite.Querier, run, steadyUS int64) (list []int64, err error) {
 	var node int64
 	var tenant, name string
 	err = sqlite.GetRow(ctx, tx, "SELECT node, tenant, name FROM run WHERE id = ?", []any{run}, &node, &tenant, &name)

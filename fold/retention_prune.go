@@ -365,7 +365,7 @@ func (p *pruner) storeRange(ctx context.Context, branch int64) error {
 	return err
 }
 
-func isPruned(ctx context.Context, tx sqlite.ContextQuerier, branch, lsn int64) (pruned bool, err error) {
+func isPruned(ctx context.Context, tx sqlite.Querier, branch, lsn int64) (pruned bool, err error) {
 	err = sqlite.GetRow(ctx, tx, "SELECT EXISTS (SELECT 1 FROM pruned WHERE branch = ?1 AND hi >= ?2 AND lo <= ?2)",
 		[]any{branch, lsn}, &pruned)
 	return pruned, err

@@ -120,7 +120,7 @@ func readNode(ctx context.Context, tx sqlite.Querier, subscribed bool, node stri
 // describeRetirement returns what the fold lacks of a node.
 func describeRetirement(ctx context.Context, tx *sql.Tx, node string) (r Retirement, err error) {
 	page := make([]NodeInfo, 1)
-	if page[0], err = readNode(ctx, txQuerier{tx}, false, node); err != nil {
+	if page[0], err = readNode(ctx, tx, false, node); err != nil {
 		return r, err
 	}
 	if err := countMissing(ctx, tx, page, 0); err != nil {
@@ -218,7 +218,7 @@ func checkGone(ctx context.Context, tx *sqlite.Tx, n *NodeInfo, subscribed bool)
 }
 
 // readTopics returns the topics under which the fold last subscribed.
-func readTopics(ctx context.Context, tx sqlite.ContextQuerier) (t record.Topics, err error) {
+func readTopics(ctx context.Context, tx sqlite.Querier) (t record.Topics, err error) {
 	err = sqlite.GetRow(ctx, tx, "SELECT coalesce((SELECT root FROM topic_root WHERE id = 1), '')", nil, &t.Root)
 	return t, err
 }

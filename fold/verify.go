@@ -77,7 +77,7 @@ func (v *Verification) missing(ctx context.Context, tx *sql.Tx) error {
 		return err
 	}
 
-	nodes, err := readNodes(ctx, txQuerier{tx}, false, NodeFilter{Retired: true}, "", math.MaxInt)
+	nodes, err := readNodes(ctx, tx, false, NodeFilter{Retired: true}, "", math.MaxInt)
 	if err != nil {
 		return err
 	}
@@ -138,7 +138,7 @@ func (v *Verification) unconfirmed(ctx context.Context, tx *sql.Tx, own scope) e
 		return nil
 	}
 
-	return sqlite.EachRow(ctx, txQuerier{tx}, "list the nodes with unconfirmed shipments", `
+	return sqlite.EachRow(ctx, tx, "list the nodes with unconfirmed shipments", `
 		SELECT n.name
 		FROM presence p
 		CROSS JOIN node n ON n.name = p.node

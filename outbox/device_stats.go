@@ -89,7 +89,7 @@ const beforeFirstPendingSQL = `COALESCE((
 // findOldestMessage lowers each tenant's OldestUS to the time of its oldest pending device message.
 func (o *Outbox) findOldestMessage(ctx context.Context, tx *sql.Tx, all map[string]Stats) error {
 	first := map[string]int64{} // outbox.id by tenant
-	err := sqlite.EachRow(ctx, snapshotQuerier{tx}, "list device queues", `SELECT q.tenant, min(m.record)
+	err := sqlite.EachRow(ctx, tx, "list device queues", `SELECT q.tenant, min(m.record)
 		FROM device_queue q
 		CROSS JOIN device_message m ON m.branch = q.id AND m.lsn = q.shipped + 1
 		WHERE q.shipped < q.exportable

@@ -204,7 +204,7 @@ func (c counter) apply(ctx context.Context, tx *sql.Tx, all map[string]Stats) er
 		args = []any{arg}
 	}
 
-	return sqlite.EachRow(ctx, snapshotQuerier{tx}, c.operation, c.query, args, func(rows *sql.Rows) error {
+	return sqlite.EachRow(ctx, tx, c.operation, c.query, args, func(rows *sql.Rows) error {
 		var tenant string
 		var n [4]int64
 		columns, err := rows.Columns()
@@ -222,13 +222,6 @@ func (c counter) apply(ctx context.Context, tx *sql.Tx, all map[string]Stats) er
 	})
 }
 
-// snapshotQuerier adapts a snapshot to sqlite.Querier.
-type snapshotQuerier struct{ tx *sql.Tx }
-
-func (q snapshotQuerier) Query(ctx context.Context, query string, args ...any) (*sql.Rows, error) {
-	return q.tx.QueryContext(ctx, query, args...)
-}
-
 // findOldest sets OldestUS for each tenant that has pending records.
 func (o *Outbox) findOldest(ctx context.Context, tx *sql.Tx, all map[string]Stats) error {
 	type backlog struct {
@@ -239,7 +232,7 @@ func (o *Outbox) findOldest(ctx context.Context, tx *sql.Tx, all map[string]Stat
 	const query = `SELECT tenant, id, ` + beforeFirstPendingSQL + `, exportable, shipped_us, backlog_id
 		FROM branch b
 		WHERE shipped < exportable`
-	err := sqlite.EachRow(ctx, snapshotQuerier{tx}, "list backlogged branches", query, nil, func(rows *sql.Rows) error {
+	err := sqlite.EachRow(ctx, tx, "list backlogged branches", query, nil, func(rows *sql.Rows) error {
 		list = append(list, backlog{})
 		b := &list[len(list)-1]
 		return rows.Scan(&b.tenant, &b.id, &b.shipped, &b.exportable, &b.notBeforeUS, &b.notBefore)

@@ -70,14 +70,9 @@ type sizeSample struct{ seenUS, bytes int64 }
 
 // Growth reads the samples that SampleSize has stored. Its cost does not depend on the size of the database.
 func (s *Store) Growth(ctx context.Context) (g Growth, err error) {
-	var samples []sizeSample
-	err = EachRow(ctx, s, "read size samples", "SELECT seen_us, bytes FROM size_sample UNION ALL SELECT steady_us - skip_us, "+usedBytesSQL+" FROM meta ORDER BY 1",
-		nil, func(rows *sql.Rows) error {
-			var sample sizeSample
-			err := rows.Scan(&sample.seenUS, &sample.bytes)
-			samples = append(samples, sample)
-			return err
-		})
+	samples, err := All(ctx, s, "read size samples",
+		"SELECT seen_us, bytes FROM size_sample UNION ALL SELECT steady_us - skip_us, "+usedBytesSQL+" FROM meta ORDER BY 1",
+		nil, func(s *sizeSample) []any { return []any{&s.seenUS, &s.bytes} })
 	if err != nil {
 		return Growth{}, err
 	}

@@ -93,23 +93,19 @@ func upgradedView(ctx context.Context, conn *sql.Conn, table schemaObject, fill 
 	if _, err := memory.ExecContext(ctx, table.sql); err != nil {
 		return "", err
 	}
-	rows, err := memory.QueryContext(ctx, "SELECT name, coalesce(dflt_value, 'NULL') FROM pragma_table_info(?) ORDER BY cid", table.name)
-	if err != nil {
-		return "", err
-	}
-	defer rows.Close()
+
 	var columns []string
-	for rows.Next() {
+	const query = "SELECT name, coalesce(dflt_value, 'NULL') FROM pragma_table_info(?) ORDER BY cid"
+	err = EachRow(ctx, memory, "list columns", query, []any{table.name}, func(rows *sql.Rows) error {
 		var name, value string
-		if err := rows.Scan(&name, &value); err != nil {
-			return "", err
-		}
+		err := rows.Scan(&name, &value)
 		if slices.Contains(oldColumns, name) {
 			value = name
 		}
 		columns = append(columns, cmp.Or(fill[table.name+"."+name], value)+" AS "+name)
-	}
-	return fmt.Sprintf("CREATE TEMP VIEW %s AS SELECT %s FROM main.%[1]s", table.quoted(), strings.Join(columns, ", ")), rows.Err()
+		return err
+	})
+	return fmt.Sprintf("CREATE TEMP VIEW %s AS SELECT %s FROM main.%[1]s", table.quoted(), strings.Join(columns, ", ")), err
 }
 
 // olderConnector opens read-only connections, and runs setup on each while the file still has the older version.

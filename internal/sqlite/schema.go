@@ -73,20 +73,12 @@ func expectedObjects(ctx context.Context, text string) ([]schemaObject, error) {
 }
 
 // readObjects returns a database's objects in order of creation.
-func readObjects(ctx context.Context, conn *sql.Conn) (list []schemaObject, err error) {
-	rows, err := conn.QueryContext(ctx, "SELECT type, name, sql FROM sqlite_master WHERE sql IS NOT NULL AND name NOT LIKE 'sqlite\\_%' ESCAPE '\\' ORDER BY rowid")
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	for rows.Next() {
-		var o schemaObject
-		if err := rows.Scan(&o.kind, &o.name, &o.sql); err != nil {
-			return nil, err
-		}
-		list = append(list, o)
-	}
-	return list, rows.Err()
+func readObjects(ctx context.Context, conn *sql.Conn) ([]schemaObject, error) {
+	return All(ctx, conn, "", `SELECT type, name, sql
+		FROM sqlite_master
+		WHERE sql IS NOT NULL AND name NOT LIKE 'sqlite\_%' ESCAPE '\'
+		ORDER BY rowid`,
+		nil, func(o *schemaObject) []any { return []any{&o.kind, &o.name, &o.sql} })
 }
 
 // sqlTokens splits SQL text where SQLite does, and drops comments and white space. Tokens keep their case and quotes. An

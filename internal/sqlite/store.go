@@ -139,6 +139,11 @@ func (s *Store) Query(ctx context.Context, query string, args ...any) (*sql.Rows
 	return st.QueryContext(ctx, args...)
 }
 
+// QueryContext is Query under the name that Querier requires.
+func (s *Store) QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error) {
+	return s.Query(ctx, query, args...)
+}
+
 // Get scans the first row of a query into dest. It returns sql.ErrNoRows if there is no row. Like Query, it caches the
 // statement.
 func (s *Store) Get(ctx context.Context, query string, args []any, dest ...any) error {

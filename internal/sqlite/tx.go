@@ -134,7 +134,7 @@ func (tx *Tx) Query(ctx context.Context, query string, args ...any) (*sql.Rows, 
 	return rows, nil
 }
 
-// QueryContext is Query under the name that ContextQuerier requires.
+// QueryContext is Query under the name that Querier requires.
 func (tx *Tx) QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error) {
 	return tx.Query(ctx, query, args...)
 }

@@ -285,18 +285,6 @@ func (u *upgrader) rebuildTable(ctx context.Context, table schemaObject, fill Fi
 	return u.err
 }
 
-func (u *upgrader) columns(ctx context.Context, table string) (list []string, err error) {
-	rows, err := u.conn.QueryContext(ctx, "SELECT name FROM pragma_table_info(?) ORDER BY cid", table)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	for rows.Next() {
-		var name string
-		if err := rows.Scan(&name); err != nil {
-			return nil, err
-		}
-		list = append(list, name)
-	}
-	return list, rows.Err()
+func (u *upgrader) columns(ctx context.Context, table string) ([]string, error) {
+	return Column[string](ctx, u.conn, "list columns", "SELECT name FROM pragma_table_info(?) ORDER BY cid", table)
 }

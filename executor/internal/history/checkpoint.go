@@ -178,7 +178,7 @@ func basesOf(bases []Base, step int64) []Base {
 // CheckState reads the state of a checkpoint that must exist. If the state cannot be rebuilt or is not JSON, the error
 // satisfies sqlite.IsDamage.
 func CheckState(ctx context.Context, from sqlite.Querier, checkpoint int64) error {
-	state, _, err := ReadState(from.Query(ctx, StateQuery, checkpoint))
+	state, _, err := ReadState(from.QueryContext(ctx, StateQuery, checkpoint))
 	return Intact(state, err)
 }
 
