@@ -29,7 +29,8 @@ func TestEnvironmentVariables(t *testing.T) {
 	t.Parallel()
 	b, broker := v010.loadFixtures(t).upgrade(), " --broker "+mqtttest.Port(t)
 	const noDB = " --db missing/x.db --listen off"
-	noVariable := []string{"help", "version", "status", "result", "error", "follow", "since", "until", "prefix"}
+	noVariable := strings.Fields(`help version status result error follow since until prefix search problems retired
+		skip allow-changes ignore max-age latest drop-older pending force`)
 	tested := []string{"dir", "approve", "idempotent"}
 
 	doctor := strings.Fields("doctor --db missing.db --tool t=exec:cat")
@@ -43,25 +44,32 @@ func TestEnvironmentVariables(t *testing.T) {
 		"serve --agent a=go:counter" + noDB + broker: `node no-relay agent-procs step-timeout workers max-attempts on-exhausted max-continue
 			max-record route dedup-window keep-shipped keep-steps keep-for min-free-disk max-wal max-backlog token-file
 			admin-token-file keep-finished keep-idle mcp-config schedule tls-cert tls-key
-			tool tool-concurrency tool-max-result tool-timeout`,
+			tool tool-concurrency tool-max-result tool-timeout
+			agent-header app pure stop-timeout tool-header`,
+		"relay" + noDB + broker + " --device-broker " + mqtttest.Port(t): `device-broker-user device-broker-password-file
+			device-broker-ca device-broker-cert device-broker-key device-broker-client-id device-broker-alpn
+			device-broker-keepalive device-broker-timeout
+			device-broker-in-cert device-broker-in-key device-broker-in-password-file device-broker-in-user
+			device-broker-max-inflight device-broker-max-inflight-bytes device-broker-max-rate`,
 		"relay" + noDB + broker: `broker-user broker-password-file broker-ca broker-cert broker-key broker-client-id on-poison public
 			subscribe receipt-timeout topic-root legacy-topics broker-alpn broker-keepalive broker-timeout
 			broker-in-cert broker-in-key broker-in-password-file broker-in-user
-			broker-max-inflight broker-max-inflight-bytes broker-max-rate`,
+			broker-max-inflight broker-max-inflight-bytes broker-max-rate batch device-broker public-url`,
 		"relay" + noDB:                    "broker",
 		"fold" + noDB + broker:            "name partitions retry-marks postgres",
 		"dev --agent invalid":             "mqtt listen",
 		"fold show unknown":               "db branches history",
 		"backup " + foldDB:                "salvage",
-		"init " + foldDB:                  "lang",
+		"init " + foldDB:                  "lang sdk",
 		"fold verify":                     "against",
 		"send unknown run":                "type id data in at wait timeout",
 		"runs show unknown":               "db tenant output log-level log-format",
 		"runs steps unknown":              "limit before",
 		"runs tail unknown":               "last until-done",
 		"rewind unknown":                  "to dry-run",
-		"rewind rewound --to 0 --dry-run": "reason inputs inject expect-step",
-		"inbox ls --state dead":           "run agent after",
+		"rewind rewound --to 0 --dry-run": "reason inputs inject expect-step expect-branch",
+		"inbox ls --state dead":           "run agent after detail",
+		"health --listen off":             "allow-degraded",
 		"inbox drop":                      "all",
 		"outbox ls":                       "state kind",
 		"outbox dead":                     "causes",

@@ -24,7 +24,6 @@ func TestPinDatabases(t *testing.T) {
 		writeFixtures(t)
 	}
 	eachRelease(t, func(t *testing.T, r *release) {
-		since(t, r)
 		r.loadFixtures(t).run("backup backup.db") // verifies the checksums
 	})
 }

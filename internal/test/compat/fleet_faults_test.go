@@ -3,6 +3,7 @@
 package compat
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -85,7 +86,7 @@ func recoverLostEvents(t *testing.T, foldVersions ...string) {
 // With one fold, no other fold's request can cause the heads that reveal a loss.
 func TestFoldsOfEachVersionRecoverEventsFromNodesOfAllVersions(t *testing.T) {
 	t.Parallel()
-	for _, folds := range [][]string{{"v010"}, {"v020"}, {"current"}, {"v010", "v020", "current"}} {
+	for _, folds := range [][]string{{"v010"}, {"v020"}, {"v030"}, {"current"}, {"v010", "v020", "v030", "current"}} {
 		t.Run(strings.Join(folds, "+"), func(t *testing.T) {
 			t.Parallel()
 			recoverLostEvents(t, folds...)
@@ -93,7 +94,7 @@ func TestFoldsOfEachVersionRecoverEventsFromNodesOfAllVersions(t *testing.T) {
 	}
 }
 
-// A released fold counts a batch as malformed, and requests its events. A later single event reveals the gap, which
+// Before 0.3.0, a fold counts a batch as malformed, and requests its events. A later single event reveals the gap, which
 // spares the test the wait for the next heads.
 func TestReleasedFoldsGetTheEventsOfBatches(t *testing.T) {
 	t.Parallel()
@@ -109,8 +110,37 @@ func TestReleasedFoldsGetTheEventsOfBatches(t *testing.T) {
 		node.emit("r", "e")
 
 		fold.awaitHistory("r", "a", "b", "c", "d", "e")
-		if got := fold.run("fold verify -o json"); strings.Contains(got, `"malformed":0`) {
-			t.Errorf("the fold has received no batch: %s", got)
+		if got := fold.run("fold verify -o json"); strings.Contains(got, `"malformed":0`) != r.atLeast(v030) {
+			t.Errorf("exactly the folds before 0.3.0 must count the batch as malformed: %s", got)
+		}
+	})
+}
+
+func TestFoldReadsTheBatchesOfReleases(t *testing.T) {
+	t.Parallel()
+	since(t, v030).each(t, func(t *testing.T, r *release) {
+		dir, broker := t.TempDir(), startBroker(t)
+		node, fold := r.in(t, dir), current(t, dir)
+		fold.start("fold --broker " + broker).awaitHealthy()
+
+		var batches atomic.Int64
+		link := mqtttest.NewProxy(t, broker)
+		link.OnPublish(func(p mqtttest.Packet) mqtttest.Action {
+			if strings.Contains(p.Topic(), "/events/") && !json.Valid(p.Payload()) {
+				batches.Add(1)
+			}
+			return mqtttest.Pass
+		})
+
+		backlog := node.start("serve --node n1 --agent a=exec:agent.sh --no-relay")
+		node.emit("r", "a", "b", "c", "d")
+		backlog.stop()
+		node.start("serve --agent a=exec:agent.sh --batch 100ms --broker " + link.Addr())
+
+		fold.verifyFold()
+		fold.expectHistory("r", "a", "b", "c", "d")
+		if batches.Load() == 0 {
+			t.Error("the node has sent no compressed batch")
 		}
 	})
 }
@@ -118,7 +148,7 @@ func TestReleasedFoldsGetTheEventsOfBatches(t *testing.T) {
 // One sender of each version is running during the restore, and one is stopped.
 func TestSendersOfEachVersionRepeatCommandsAfterARestore(t *testing.T) {
 	t.Parallel()
-	for _, version := range []string{"v010", "v020", "current"} {
+	for _, version := range []string{"v010", "v020", "v030", "current"} {
 		t.Run("receiver "+version, func(t *testing.T) {
 			t.Parallel()
 			broker, receiver := startBroker(t), allVersions(t)[version]
@@ -193,7 +223,7 @@ func TestSessionSurvivesADowngradeAndAnUpgrade(t *testing.T) {
 			fold.awaitHistory(run, "lost", "live")
 			lose.Store(true)
 
-			if b == upgraded {
+			if b == upgraded && !r.atLeast(v030) {
 				p.await("the removal of the wildcard", func() bool { return removals() > before })
 			}
 			p.stop()
@@ -215,6 +245,7 @@ func TestFoldNoticesWhatAStoppedNodeLost(t *testing.T) {
 		{name: "separate relay", fold: "current", lost: true, relay: true},
 		{name: "only legacy topics", fold: "current", lost: true, legacyACL: true},
 		{name: "fold of 0.2.0", fold: "v020", lost: true},
+		{name: "fold of 0.3.0", fold: "v030", lost: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

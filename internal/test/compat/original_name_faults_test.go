@@ -4,7 +4,7 @@ package compat
 
 import "testing"
 
-// A release ignores the original name in a command and in an event. Its fold has the name after an upgrade.
+// Before 0.3.0, a release ignores the original name in a command and in an event. Its fold has the name after an upgrade.
 func TestReleasesAcceptOriginalNames(t *testing.T) {
 	t.Parallel()
 	eachRelease(t, func(t *testing.T, r *release) {

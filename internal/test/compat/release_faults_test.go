@@ -13,7 +13,11 @@ import (
 
 // bothWays runs a test twice for each release, with it and the current version in each order. They share a directory.
 func bothWays(t *testing.T, test func(t *testing.T, first, second binary)) {
-	eachRelease(t, func(t *testing.T, r *release) {
+	releaseSet(releases).bothWays(t, test)
+}
+
+func (set releaseSet) bothWays(t *testing.T, test func(t *testing.T, first, second binary)) {
+	set.each(t, func(t *testing.T, r *release) {
 		t.Run("released first", func(t *testing.T) {
 			t.Parallel()
 			dir := t.TempDir()

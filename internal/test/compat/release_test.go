@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -69,14 +70,30 @@ var (
 			"ingress.Rule":      "record.Rule",
 		},
 	}
+	v030 = &release{
+		version:         "0.3.0",
+		commit:          "3ce5a73d393df5fa1c2ae11168e650055a38cc34",
+		createDatabases: func(b binary) { b.loadDumps("0.3.0") },
+		packages:        v020.packages,
+	}
 
 	// releases lists the oldest first.
-	releases = []*release{v010, v020}
+	releases = []*release{v010, v020, v030}
 )
 
+func (r *release) atLeast(other *release) bool {
+	return slices.Index(releases, r) >= slices.Index(releases, other)
+}
+
 // eachRelease runs a parallel subtest for each release.
-func eachRelease(t *testing.T, test func(*testing.T, *release)) {
-	for _, r := range releases {
+func eachRelease(t *testing.T, test func(*testing.T, *release)) { releaseSet(releases).each(t, test) }
+
+// each runs a parallel subtest for each release of the set, or with -pin only for that one.
+func (set releaseSet) each(t *testing.T, test func(*testing.T, *release)) {
+	for _, r := range set {
+		if *pin != "" && *pin != r.version {
+			continue
+		}
 		t.Run(r.version, func(t *testing.T) {
 			t.Parallel()
 			test(t, r)

@@ -16,15 +16,18 @@ import (
 )
 
 // Brokers' access rules depend on the topics that each process publishes and subscribes to. The current version uses the
-// topics of 0.1.0 only with such a peer, which the mixed-version tests cover. The proxies refuse every filter that 0.2.0
-// did not use, like an ACL that compares the text of filters. The nodes must then use the pinned ones.
+// topics of 0.1.0 only with such a peer, which the mixed-version tests cover. The proxies refuse every filter that a
+// release did not use, like an ACL that compares the text of filters. The nodes must then use the pinned ones.
 func TestPinTopics(t *testing.T) {
 	t.Parallel()
-	pins, broker := since(t, v020), startBroker(t)
-	sender, receiver := current(t, t.TempDir()), current(t, t.TempDir())
-	seen := traffic{allowed: readFile(t, pinFile(v020.version, "topics.txt"))}
-	if *pin != "" {
-		seen.allowed = ""
+	since(t, v020).each(t, testTopics)
+}
+
+func testTopics(t *testing.T, r *release) {
+	broker, sender, receiver := startBroker(t), current(t, t.TempDir()), current(t, t.TempDir())
+	var seen traffic
+	if *pin == "" {
+		seen.allowed = readFile(t, pinFile(r.version, "topics.txt"))
 	}
 
 	receiver.start("serve --node n2 --agent a=go:counter --public a --broker " + seen.watch(t, "n2", broker))
@@ -41,12 +44,16 @@ func TestPinTopics(t *testing.T) {
 		node.await(topic, func() bool { return seen.Count("publishes postrider/v1/nodes/"+topic) > 0 })
 	}
 
-	for _, wildcard := range []string{"+/sync/+", "nodes/+/state"} {
-		node.await(wildcard, func() bool { return seen.Count("n2 subscribes postrider/v1/"+wildcard) > 0 })
+	filters := []string{"+/sync/to-n2", "+/sync/15", "nodes/n2/state"}
+	if r == v020 {
+		filters = []string{"+/sync/+", "nodes/+/state"}
+	}
+	for _, filter := range filters {
+		node.await(filter, func() bool { return seen.Count("n2 subscribes postrider/v1/"+filter) > 0 })
 	}
 
 	lines := strings.Split(strings.TrimSpace(seen.String()), "\n")
-	pins.checkPins(t, "topics.txt", slices.DeleteFunc(lines, dependsOnTiming.MatchString))
+	r.checkPins(t, "topics.txt", slices.DeleteFunc(lines, dependsOnTiming.MatchString))
 }
 
 var (
