@@ -71,17 +71,21 @@ var arrows = map[string][]string{
 	"examples/embed":        {"agent", "executor/query", "node"},
 	"examples/embed/follow": {"fold"},
 	"executor": {
+		"executor/internal/callorder", "executor/internal/runstate",
 		"agent", "executor/admin", "executor/internal/calls", "executor/internal/history", "executor/internal/inbox",
 		"executor/internal/retention", "executor/internal/ticker", "executor/internal/validate", "executor/query",
 		"internal/delta", "internal/record", "internal/record/ingress", "internal/replay", "internal/sqlite", "outbox",
 	},
 	"executor/admin": {
+		"executor/internal/callorder", "executor/internal/runstate",
 		"agent", "executor/internal/calls", "executor/internal/history", "executor/internal/inbox",
 		"executor/internal/retention", "executor/internal/salvage", "executor/internal/validate", "executor/query",
 		"executor/runner", "internal/record", "internal/record/ingress", "internal/sqlite", "outbox",
 		"internal/sqlite/idempotency",
 	},
+	"executor/internal/callorder": {"internal/sqlite"},
 	"executor/internal/calls": {
+		"executor/internal/callorder",
 		"agent", "executor/internal/history", "executor/internal/inbox", "executor/internal/validate",
 		"internal/record", "internal/sqlite", "outbox",
 	},
@@ -89,6 +93,7 @@ var arrows = map[string][]string{
 		"executor/internal/validate", "internal/delta", "internal/record", "internal/sqlite", "outbox",
 	},
 	"executor/internal/inbox": {
+		"executor/internal/runstate",
 		"executor/internal/history", "executor/internal/validate", "internal/record", "internal/record/ingress",
 		"internal/sqlite", "outbox", "internal/setup",
 	},
@@ -96,12 +101,18 @@ var arrows = map[string][]string{
 		"executor/internal/history", "executor/internal/inbox", "internal/record", "internal/record/control",
 		"internal/sqlite", "outbox",
 	},
-	"executor/internal/salvage": {"executor/internal/history", "internal/record", "internal/sqlite", "outbox"},
+	"executor/internal/runstate": {
+		"agent", "executor/internal/callorder", "executor/internal/history", "internal/record", "internal/sqlite", "outbox",
+	},
+	"executor/internal/salvage": {
+		"executor/internal/history", "executor/internal/runstate", "internal/record", "internal/sqlite", "outbox",
+	},
 	"executor/internal/ticker": {
 		"executor/internal/inbox", "internal/record", "internal/schedule", "internal/sqlite",
 	},
 	"executor/internal/validate": {"agent", "internal/record"},
 	"executor/query": {
+		"executor/internal/callorder",
 		"executor/internal/calls", "executor/internal/history", "executor/internal/inbox",
 		"executor/internal/validate", "internal/record", "internal/runsearch", "internal/series", "internal/sqlite",
 	},

@@ -8,7 +8,7 @@ import (
 
 	"postrider/agent"
 	"postrider/executor/admin"
-	"postrider/executor/internal/history"
+	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
 	"postrider/executor/query"
 	"postrider/internal/record"
@@ -152,7 +152,7 @@ func TestResumeAndReopenRejectInvalidRequests(t *testing.T) {
 	n.send("a", "r", "1", "{}")
 	n.settle()
 	n.write(func(ctx context.Context, tx *sqlite.Tx) error {
-		_, err := history.NodeHead(ctx, tx, "d")
+		_, err := runstate.NodeHead(ctx, tx, "d")
 		return err
 	})
 	before := dump(t, n.store, false)

@@ -14,7 +14,7 @@ import (
 
 	"postrider/agent"
 	"postrider/executor/admin"
-	"postrider/executor/internal/history"
+	"postrider/executor/internal/runstate"
 	"postrider/executor/query"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
@@ -94,7 +94,7 @@ func TestReservedNodeRunIsHidden(t *testing.T) {
 	n.send("a", "r", "1", "{}")
 	n.settle()
 	n.write(func(ctx context.Context, tx *sqlite.Tx) error {
-		_, err := history.NodeHead(ctx, tx, "d")
+		_, err := runstate.NodeHead(ctx, tx, "d")
 		return err
 	})
 	list, err := query.Runs(t.Context(), n.store, "", "", "", 10)

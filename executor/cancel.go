@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 
-	"postrider/executor/internal/calls"
+	"postrider/executor/internal/callorder"
 	"postrider/executor/internal/inbox"
 	"postrider/internal/sqlite"
 )
@@ -52,5 +52,5 @@ func commitCancellation(ctx context.Context, tx *sqlite.Tx, c *claim, plan *step
 	if err != nil {
 		return fmt.Errorf("consume the cancellation of run %s: %w", c.name, err)
 	}
-	return calls.Reorder(ctx, tx, c.run)
+	return callorder.Reorder(ctx, tx, c.run)
 }

@@ -10,6 +10,7 @@ import (
 	"postrider/agent"
 	"postrider/executor/internal/history"
 	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/runstate"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
@@ -134,7 +135,7 @@ func commitEnd(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan, can
 	if plan.next == agent.Fail {
 		status = "failed"
 	}
-	return history.CountStatusChange(ctx, tx, "running", status)
+	return runstate.CountStatusChange(ctx, tx, "running", status)
 }
 
 // appendStep adds the step's records and checkpoint to its branch. It returns the new head and the checkpoint's ID.

@@ -8,6 +8,7 @@ import (
 
 	"postrider/executor/internal/history"
 	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/runstate"
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
@@ -88,7 +89,7 @@ func appendCommands(firstID, n int) sqlite.Unit {
 			records[i] = inbox.CommandRecord(a, "n2", tx.NowUS, 0)
 		}
 
-		head, err := history.NodeHead(ctx, tx, "d")
+		head, err := runstate.NodeHead(ctx, tx, "d")
 		if err != nil {
 			return err
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/oklog/ulid/v2"
 
 	"postrider/agent"
+	"postrider/executor/internal/callorder"
 	"postrider/executor/internal/calls"
 	"postrider/executor/internal/history"
 	"postrider/executor/internal/inbox"
@@ -79,7 +80,7 @@ func (run *liveRun) storeCancellation(ctx context.Context, tx *sqlite.Tx, reason
 	if _, _, err := tx.Exec(ctx, "UPDATE run SET cancel_input = ? WHERE id = ?", row, run.id); err != nil {
 		return fmt.Errorf("cancel run %s: %w", run.name, err)
 	}
-	return calls.Reorder(ctx, tx, run.id)
+	return callorder.Reorder(ctx, tx, run.id)
 }
 
 // dropCancellation drops the input of the run's pending cancellation, if it has one. The caller updates run.cancel_input.
@@ -104,7 +105,7 @@ func withdrawCancellation(ctx context.Context, tx *sqlite.Tx, run, input int64) 
 		return nil
 	}
 
-	if err := calls.Reorder(ctx, tx, run); err != nil {
+	if err := callorder.Reorder(ctx, tx, run); err != nil {
 		return err
 	}
 	return keepPaused(ctx, tx, run)

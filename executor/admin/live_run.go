@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"postrider/executor/internal/history"
+	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
@@ -106,5 +107,5 @@ func (run *liveRun) interrupt(ctx context.Context, tx *sqlite.Tx, status, reason
 	if err != nil {
 		return fmt.Errorf("interrupt run %s: %w", run.name, err)
 	}
-	return history.CountStatusChange(ctx, tx, "ready", status)
+	return runstate.CountStatusChange(ctx, tx, "ready", status)
 }

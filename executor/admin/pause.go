@@ -7,7 +7,7 @@ import (
 	"errors"
 	"fmt"
 
-	"postrider/executor/internal/calls"
+	"postrider/executor/internal/callorder"
 	"postrider/executor/internal/inbox"
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
@@ -140,7 +140,7 @@ func (run *liveRun) setHold(ctx context.Context, tx *sqlite.Tx, reason string) e
 	if _, _, err := tx.Exec(ctx, "UPDATE run SET hold = ? WHERE id = ?", sqlite.NullIfZero(reason), run.id); err != nil {
 		return fmt.Errorf("store the pause of run %s: %w", run.name, err)
 	}
-	return calls.Reorder(ctx, tx, run.id)
+	return callorder.Reorder(ctx, tx, run.id)
 }
 
 // pause gives the run the status paused because of run.hold. If it has that status already, it keeps its error.

@@ -11,6 +11,7 @@ import (
 	"postrider/agent"
 	"postrider/executor/internal/history"
 	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
@@ -285,7 +286,7 @@ func (run runHead) reset(ctx context.Context, tx *sqlite.Tx, status string) erro
 		return err
 	}
 
-	return history.CountStatusChange(ctx, tx, run.status, status)
+	return runstate.CountStatusChange(ctx, tx, run.status, status)
 }
 
 // forkPoint is the target step of a rewind.

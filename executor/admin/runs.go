@@ -7,7 +7,7 @@ import (
 	"errors"
 	"fmt"
 
-	"postrider/executor/internal/history"
+	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
@@ -234,7 +234,7 @@ func makeReady(ctx context.Context, tx *sqlite.Tx, run int64, oldStatus string) 
 			return err
 		}
 	}
-	return history.CountStatusChange(ctx, tx, oldStatus, "ready")
+	return runstate.CountStatusChange(ctx, tx, oldStatus, "ready")
 }
 
 // resetClaimedInput clears the failed attempts of the input that a run has claimed, if any.

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"postrider/executor/internal/callorder"
 	"postrider/executor/internal/calls"
 	"postrider/executor/internal/validate"
 	"postrider/internal/sqlite"
@@ -98,7 +99,7 @@ const callColumns = `SELECT
 			COALESCE((
 				SELECT b.ulid
 				FROM call b
-				WHERE b.run = c.run AND b.finished = 0 AND ` + calls.BlocksSQL + `
+				WHERE b.run = c.run AND b.finished = 0 AND ` + callorder.BlocksSQL + `
 				ORDER BY b.id LIMIT 1
 			), '')
 		),
@@ -106,7 +107,7 @@ const callColumns = `SELECT
 		c.created_us,
 		c.updated_us,
 		c.parallel IS 1,
-		(c.status = 'pending' OR c.status = 'awaiting_approval') AND ` + calls.HeldSQL + `,
+		(c.status = 'pending' OR c.status = 'awaiting_approval') AND ` + callorder.HeldSQL + `,
 		COALESCE(c.expires_us, 0),
 		COALESCE(c.stopped, ''),
 		COALESCE(r.original_name, ''), `

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"postrider/agent"
+	"postrider/executor/internal/callorder"
 	"postrider/executor/internal/history"
 	"postrider/executor/internal/inbox"
 	"postrider/executor/internal/validate"
@@ -59,7 +60,7 @@ type Call struct {
 	NextUS, ReplayUS        int64
 	Correlation, Trace      string
 	Parallel                bool
-	Unblocked               bool             // column first; see order.go
+	Unblocked               bool             // column first; see package callorder
 	ExpiresUS               int64            // 0: never
 	Stopped                 agent.CallStatus // cancelled or expired if it may get no further attempt; otherwise empty
 
@@ -192,9 +193,9 @@ func (c *Call) save(ctx context.Context, tx *sqlite.Tx) error {
 	switch {
 	case c.rewinding:
 	case c.Undone:
-		return Reorder(ctx, tx, c.Run)
+		return callorder.Reorder(ctx, tx, c.Run)
 	case c.finished() && !c.Parallel:
-		return promote(ctx, tx, c.Run, false)
+		return callorder.Promote(ctx, tx, c.Run, false)
 	}
 	return nil
 }

@@ -80,6 +80,11 @@ func (c *Call) ExpireIfDue(ctx context.Context, tx *sqlite.Tx) error {
 	return c.stop(ctx, tx, agent.CallExpired)
 }
 
+// MayStart reports whether the call is pending, due, not blocked and not expired.
+func (c *Call) MayStart(tx *sqlite.Tx) bool {
+	return c.Status == Pending && c.Unblocked && c.NextUS <= tx.SteadyUS && !c.expired(tx)
+}
+
 func (c *Call) expired(tx *sqlite.Tx) bool { return c.ExpiresUS != 0 && c.ExpiresUS <= tx.SteadyUS }
 
 func (c *Call) waitsToStart() bool { return c.Status == Pending || c.Status == AwaitingApproval }

@@ -7,6 +7,7 @@ import (
 	"github.com/oklog/ulid/v2"
 
 	"postrider/agent"
+	"postrider/executor/internal/callorder"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 )
@@ -90,7 +91,7 @@ func Create(ctx context.Context, tx *sqlite.Tx, o Origin, requests []Request) (e
 		}
 	}
 
-	return events, promote(ctx, tx, o.Run, anyParallel)
+	return events, callorder.Promote(ctx, tx, o.Run, anyParallel)
 }
 
 // Unfinished counts the unfinished calls of a run's live lineage.

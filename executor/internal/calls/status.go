@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"postrider/agent"
+	"postrider/executor/internal/callorder"
 	"postrider/executor/internal/inbox"
 	"postrider/internal/sqlite"
 )
@@ -171,7 +172,7 @@ func Rewind(ctx context.Context, tx *sqlite.Tx, run, to int64) (undone []*Call, 
 		return nil, err
 	}
 
-	return undone, Reorder(ctx, tx, run)
+	return undone, callorder.Reorder(ctx, tx, run)
 }
 
 // EachUnfinished visits the unfinished calls of all runs.

@@ -2,7 +2,6 @@ package history
 
 import (
 	"context"
-	"database/sql"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -122,27 +121,6 @@ func ReasonData(reason string) []byte {
 		panic(err) // a string always marshals
 	}
 	return b
-}
-
-// NodeHead returns the head of the tenant's ~node branch, which it creates on first use. That branch is never rewound.
-func NodeHead(ctx context.Context, tx *sqlite.Tx, tenant string) (outbox.Head, error) {
-	var h outbox.Head
-	err := tx.Get(ctx, `SELECT b.id, b.head_lsn, b.event_lsn, b.tail_id, b.head_bytes
-		FROM run r
-		JOIN branch b ON b.id = r.live
-		WHERE r.tenant = ? AND r.name = ?`,
-		[]any{tenant, record.NodeRun}, &h.Branch, &h.LSN, &h.EventLSN, &h.TailID, &h.Bytes)
-	if !errors.Is(err, sql.ErrNoRows) {
-		return h, err
-	}
-
-	_, run, err := tx.Exec(ctx, `INSERT INTO run (tenant, name, agent, live, gens, status, created_us, updated_us)
-		VALUES (?, ?, ?, 0, 0, 'idle', ?, ?)`,
-		tenant, record.NodeRun, record.NodeRun, tx.NowUS, tx.NowUS)
-	if err != nil {
-		return outbox.Head{}, fmt.Errorf("create run %s: %w", record.NodeRun, err)
-	}
-	return OpenBranch(ctx, tx, BranchStart{Run: run, Tenant: tenant})
 }
 
 // branchIDAfter returns a new branch ID that is greater than last, even if the clock was set back. last may be empty.

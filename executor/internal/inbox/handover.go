@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"postrider/executor/internal/history"
+	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
@@ -65,7 +66,7 @@ func (tr outboxTransport) Send(context.Context, *record.Record) error {
 func (outboxTransport) Store(
 	ctx context.Context, tx *sqlite.Tx, tenant string, r record.Record, created outbox.Creator,
 ) error {
-	head, err := history.NodeHead(ctx, tx, tenant)
+	head, err := runstate.NodeHead(ctx, tx, tenant)
 	if err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"postrider/executor/internal/history"
+	"postrider/executor/internal/runstate"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
@@ -164,5 +165,5 @@ func (r openRun) fail(ctx context.Context, tx *sqlite.Tx) error {
 		return err
 	}
 
-	return history.CountStatusChange(ctx, tx, "", "failed")
+	return runstate.CountStatusChange(ctx, tx, "", "failed")
 }

@@ -1,13 +1,5 @@
-package calls
-
-import (
-	"context"
-	"database/sql"
-	"fmt"
-
-	"postrider/internal/sqlite"
-)
-
+// Package callorder decides which calls of a run may start.
+//
 // Column first is set in the unfinished calls that nothing keeps from starting, so that the runner finds them through an
 // index. A call is blocked while its run is paused by an operator or has a pending cancellation, and by these unfinished
 // calls of its run:
@@ -17,6 +9,15 @@ import (
 //   - any that is undone, and is started or uncertain.
 //
 // A call that waits to start blocks only later ones, so calls never wait for each other in a cycle.
+package callorder
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+
+	"postrider/internal/sqlite"
+)
 
 // BlocksSQL is true if the unfinished call b blocks the call c of the same run.
 const BlocksSQL = `(
@@ -26,14 +27,9 @@ const BlocksSQL = `(
 // HeldSQL is true if an operator's pause or cancellation holds the calls of run r.
 const HeldSQL = "(r.hold IS NOT NULL OR r.cancel_input IS NOT NULL)"
 
-// MayStart reports whether the call is pending, due, not blocked and not expired.
-func (c *Call) MayStart(tx *sqlite.Tx) bool {
-	return c.Status == Pending && c.Unblocked && c.NextUS <= tx.SteadyUS && !c.expired(tx)
-}
-
-// promote is Reorder after a call that is not undone has finished, or after new calls. In the usual case it reads only the
+// Promote is Reorder after a call that is not undone has finished, or after new calls. In the usual case it reads only the
 // run's next call, so that finishing many calls takes linear time. newParallel says whether a new call is parallel.
-func promote(ctx context.Context, tx *sqlite.Tx, run int64, newParallel bool) error {
+func Promote(ctx context.Context, tx *sqlite.Tx, run int64, newParallel bool) error {
 	var held, hasUndone bool
 	err := tx.Get(ctx, `SELECT
 			`+HeldSQL+`,
@@ -82,7 +78,7 @@ func Reorder(ctx context.Context, tx *sqlite.Tx, run int64) error {
 			var c queued
 			var status string
 			err := rows.Scan(&c.row, &status, &c.parallel, &c.undone, &c.unblocked, &held)
-			if c.undone && (status == Started || status == Uncertain) {
+			if c.undone && (status == "started" || status == "uncertain") {
 				lastBlocksAll = c.row
 			}
 			list = append(list, c)

@@ -1,0 +1,2 @@
+// Package runstate changes the status of runs.
+package runstate
