@@ -71,13 +71,13 @@ var arrows = map[string][]string{
 	"examples/embed":        {"agent", "executor/query", "node"},
 	"examples/embed/follow": {"fold"},
 	"executor": {
-		"executor/internal/callorder", "executor/internal/runstate",
+		"executor/internal/runstate",
 		"agent", "executor/admin", "executor/internal/calls", "executor/internal/history", "executor/internal/inbox",
 		"executor/internal/retention", "executor/internal/ticker", "executor/internal/validate", "executor/query",
 		"internal/delta", "internal/record", "internal/record/ingress", "internal/replay", "internal/sqlite", "outbox",
 	},
 	"executor/admin": {
-		"executor/internal/callorder", "executor/internal/runstate",
+		"executor/internal/runstate",
 		"agent", "executor/internal/calls", "executor/internal/history", "executor/internal/inbox",
 		"executor/internal/retention", "executor/internal/salvage", "executor/internal/validate", "executor/query",
 		"executor/runner", "internal/record", "internal/record/ingress", "internal/sqlite", "outbox",

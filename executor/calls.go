@@ -216,9 +216,5 @@ func saveReplay(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next) (
 		return false, nil
 	}
 
-	_, _, err = tx.Exec(ctx, "UPDATE run SET replay_us = ? WHERE id = ?", sqlite.NullIfZero(mark), c.run)
-	if err != nil {
-		return false, fmt.Errorf("mark run %s as replayed: %w", c.name, err)
-	}
-	return mark != 0, nil
+	return mark != 0, inbox.MarkReplay(ctx, tx, c.run, mark)
 }

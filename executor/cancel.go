@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 
-	"postrider/executor/internal/callorder"
 	"postrider/executor/internal/inbox"
 	"postrider/internal/sqlite"
 )
@@ -33,24 +32,4 @@ func takeCancellation(ctx context.Context, tx *sqlite.Tx, c *claim, row int64) e
 	c.setInput(&in)
 	c.cancelled = true
 	return nil
-}
-
-// commitCancellation stores a step's first declaration that its run can be cancelled. If the step has consumed a
-// cancellation, it releases the calls that this held.
-func commitCancellation(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan) error {
-	if plan.cancellable && !c.cancellable {
-		if _, _, err := tx.Exec(ctx, "UPDATE run SET cancellable = 1 WHERE id = ?", c.run); err != nil {
-			return fmt.Errorf("mark run %s as cancellable: %w", c.name, err)
-		}
-	}
-	if !c.cancelled {
-		return nil
-	}
-
-	_, _, err := tx.Exec(ctx, "UPDATE run SET cancel_input = NULL, hold = iif(?, NULL, hold) WHERE id = ?",
-		plan.endsRun(), c.run)
-	if err != nil {
-		return fmt.Errorf("consume the cancellation of run %s: %w", c.name, err)
-	}
-	return callorder.Reorder(ctx, tx, c.run)
 }

@@ -11,6 +11,7 @@ import (
 	"postrider/agent"
 	"postrider/executor/internal/history"
 	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/runstate"
 	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
@@ -40,19 +41,27 @@ type claim struct {
 	hold          string // run.hold; only a cancellation is claimed while it is set
 	cancellable   bool   // run.cancellable
 	cancelled     bool   // input is the run's cancellation
-	inherits      bool   // the failed attempts were those of an input that has been skipped
+	lastInput     int64  // the input of the previous claim on this step; 0: none
 	lastError     string
 	startedUS     int64
 	nowUS         int64 // agent.Step.Now; set when the agent is invoked
 	readyUS       int64 // steady time at which the step became ready; its position in the queue
 }
 
-// inputRow is the inbox row of the step's input, or NULL.
-func (c *claim) inputRow() any {
+// inputRow is the inbox row of the step's input, or 0.
+func (c *claim) inputRow() int64 {
 	if c.input == nil {
-		return nil
+		return 0
 	}
 	return c.input.row
+}
+
+func (c *claim) fence() runstate.Token {
+	return runstate.Token{Run: c.run, Branch: c.head.Branch, Number: c.token}
+}
+
+func (c *claim) claimedStep() runstate.Step {
+	return runstate.Step{Number: c.step, Input: c.inputRow(), Alone: c.blameable()}
 }
 
 // setInput makes in the step's input and its cause.
@@ -149,7 +158,7 @@ const claimQuery = `SELECT
 		COALESCE(r.hold, ''),
 		r.cancellable IS 1,
 		COALESCE(r.cancel_input, 0),
-		r.attempts > 0 AND r.claim_input IS NULL
+		COALESCE(r.claim_input, 0)
 	FROM run r
 	JOIN branch b ON b.id = r.live
 	LEFT JOIN checkpoint c ON c.id = b.head_id
@@ -168,7 +177,7 @@ func claimStep(
 	err := tx.Get(ctx, claimQuery, []any{run, tx.SteadyUS},
 		&c.tenant, &c.name, &c.agent, &c.token, &c.attempt, &c.continues, &c.lastError, &c.isolated, &c.readyUS,
 		&c.head.Branch, &c.branch, &c.step, &c.head.LSN, &c.head.EventLSN, &c.head.TailID, &c.head.Bytes, &c.headID,
-		&checkpointBranch, &next, &c.state, &replayUS, &c.hasCalls, &c.hold, &c.cancellable, &cancelInput, &c.inherits)
+		&checkpointBranch, &next, &c.state, &replayUS, &c.hasCalls, &c.hold, &c.cancellable, &cancelInput, &c.lastInput)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil, nil
 	}
@@ -177,7 +186,7 @@ func claimStep(
 	}
 
 	if c.hold != "" && cancelInput == 0 { // whatever has made the run ready, only a resume ends an operator's pause
-		return nil, pauseRun(ctx, tx, &c, c.head, c.step-1, failure{public: c.hold})
+		return nil, runstate.PauseIfHeld(ctx, tx, run)
 	}
 	if !hosted(c.agent) {
 		return nil, setUnhosted(ctx, tx, &c)
@@ -210,73 +219,44 @@ func setUnhosted(ctx context.Context, tx *sqlite.Tx, c *claim) error {
 	if err != nil || unassigned {
 		return err
 	}
-
-	_, _, err = tx.Exec(ctx, "UPDATE run SET status = 'unhosted', wake_us = NULL, updated_us = ? WHERE id = ?",
-		tx.NowUS, c.run)
-	return err
+	return runstate.Unhost(ctx, tx, c.run)
 }
 
 // recordClaim stores the claim on the run's next step. If there is no step to take, it marks the run as waiting or idle
 // and returns nil.
 func recordClaim(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next) (*claim, error) {
-	restStatus, wakeUS, err := nextWork(ctx, tx, c, next)
+	status, wakeUS, err := nextWork(ctx, tx, c, next)
 	if err != nil {
 		return nil, err
 	}
 
-	if restStatus != "" {
-		_, _, err := tx.Exec(ctx, `UPDATE run SET
-				status = ?,
-				wake_us = ?,
-				claim_step = NULL,
-				claim_input = NULL,
-				updated_us = ?
-			WHERE id = ?`,
-			restStatus, wakeUS, tx.NowUS, c.run)
-		return nil, err
+	if status != runstate.Running {
+		return nil, runstate.Sleep(ctx, tx, c.run, status, wakeUS)
 	}
-
-	_, _, err = tx.Exec(ctx, `UPDATE run SET status = 'running',
-			claim = ?,
-			claim_step = ?,
-			claim_input = ?,
-			claim_alone = ?,
-			claim_boot = ?,
-			alone_us = iif(?, ?, alone_us),
-			wake_us = NULL,
-			updated_us = ?
-		WHERE id = ?`,
-		c.token, c.step, c.inputRow(), c.blameable(), c.boot, c.isolated, tx.SteadyUS, tx.NowUS, c.run)
-	if err != nil {
-		return nil, fmt.Errorf("claim step %d of %s: %w", c.step, c.name, err)
-	}
-
-	return c, nil
+	return c, runstate.Claim(ctx, tx, c.fence(), c.claimedStep(), c.boot)
 }
 
-// nextWork decides what a run does after its head step. If a step is due, it sets c's input and start time and returns
-// an empty status. Otherwise it returns the run's new status and wake time.
-func nextWork(
-	ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next,
-) (restStatus string, wakeUS any, err error) {
+// nextWork returns the status and wake time of a run after its head step. If a step is due, the status is running, and
+// c gets its input and start time.
+func nextWork(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next) (status string, wakeUS int64, err error) {
 	c.startedUS = tx.NowUS
 	c.grouped = c.attempt == 1 && !c.isolated && !c.cancelled && c.mayGroup != nil && c.mayGroup(c.run, c.agent)
 	if c.cancelled || next == agent.Continue {
-		return "", nil, nil // c.input and c.cause stay the same
+		return runstate.Running, 0, nil // c.input and c.cause stay the same
 	}
 
 	in, due, err := nextFreshInput(ctx, tx, c)
 	switch {
 	case err != nil:
-		return "", nil, err
+		return "", 0, err
 	case in != nil:
 		c.setInput(in)
-		return "", nil, nil
+		return runstate.Running, 0, nil
 	case due != 0:
-		return "waiting", due, nil
+		return runstate.Waiting, due, nil
 	}
 
-	return "idle", nil, nil
+	return runstate.Idle, 0, nil
 }
 
 // lastCause returns the cause of the newest step that had an input, searching back from a checkpoint within its branch.
@@ -334,14 +314,5 @@ func nextInput(ctx context.Context, tx *sqlite.Tx, run int64) (*claimedInput, in
 // releaseClaim returns a claimed step to its position in the queue without counting an attempt. It is used at shutdown
 // and when the agent has no free slot.
 func releaseClaim(ctx context.Context, tx *sqlite.Tx, c *claim) error {
-	n, _, err := tx.Exec(ctx, `UPDATE run SET status = 'ready', wake_us = ?, updated_us = ?
-		WHERE id = ? AND live = ? AND claim = ? AND status = 'running'`,
-		cmp.Or(c.readyUS, tx.SteadyUS), tx.NowUS, c.run, c.head.Branch, c.token)
-	if err != nil {
-		return err
-	}
-	if n != 1 {
-		return history.ErrFenced
-	}
-	return nil
+	return runstate.Release(ctx, tx, c.fence(), cmp.Or(c.readyUS, tx.SteadyUS))
 }

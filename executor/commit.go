@@ -38,9 +38,6 @@ func commitStep(
 	if err != nil {
 		return nil, err
 	}
-	if err := commitCancellation(ctx, tx, c, plan); err != nil {
-		return nil, err
-	}
 	runReplays, err := saveReplay(ctx, tx, c, plan.next)
 	if err != nil {
 		return nil, err
@@ -74,8 +71,8 @@ func consumeInput(ctx context.Context, tx *sqlite.Tx, c *claim) error {
 	return nil
 }
 
-// applyEffects cancels and delivers commands, ends the run if the step does, and stores the calls. It returns all
-// records of the step. cancelled is the result of cancelCalls.
+// applyEffects cancels and delivers commands, checks that the step may end the run if it does, and stores the calls. It
+// returns all records of the step. cancelled is the result of cancelCalls.
 func applyEffects(
 	ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan, cancelled int64,
 ) ([]record.Record, error) {
@@ -92,7 +89,7 @@ func applyEffects(
 	}
 
 	if plan.endsRun() {
-		if err := commitEnd(ctx, tx, c, plan, cancelled); err != nil {
+		if err := checkCallsFinished(ctx, tx, c, plan, cancelled); err != nil {
 			return nil, err
 		}
 	}
@@ -123,19 +120,6 @@ func deliverCommands(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPla
 		}
 	}
 	return records, nil
-}
-
-// commitEnd checks that a step may end its run, and counts the run as finished.
-func commitEnd(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan, cancelled int64) error {
-	if err := checkCallsFinished(ctx, tx, c, plan, cancelled); err != nil {
-		return err
-	}
-
-	status := "done"
-	if plan.next == agent.Fail {
-		status = "failed"
-	}
-	return runstate.CountStatusChange(ctx, tx, "running", status)
 }
 
 // appendStep adds the step's records and checkpoint to its branch. It returns the new head and the checkpoint's ID.
@@ -177,8 +161,8 @@ func storeCheckpoint(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPla
 			state, now_delta_us, cancelled, attempt, last_error, sent
 		)
 		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
-		c.head.Branch, c.step, prev, string(plan.next), c.inputRow(), head.LSN, head.EventLSN, head.Bytes,
-		c.startedUS, tx.NowUS, int64(plan.encoded.Codec), plan.encoded.BaseID(), state,
+		c.head.Branch, c.step, prev, string(plan.next), sqlite.NullIfZero(c.inputRow()), head.LSN, head.EventLSN,
+		head.Bytes, c.startedUS, tx.NowUS, int64(plan.encoded.Codec), plan.encoded.BaseID(), state,
 		c.nowUS-c.startedUS, cancelled, attempt, sqlite.NullIfZero(c.lastError),
 		sqlite.NullIfZero(strings.Join(plan.sent, "\n")))
 	if err != nil {
@@ -252,90 +236,52 @@ func (c *claim) successor(plan *stepPlan, head outbox.Head, checkpoint int64, ru
 func claimNext(
 	ctx context.Context, tx *sqlite.Tx, c, after *claim, plan *stepPlan, yield bool, maxContinue int64,
 ) (next *claim, err error) {
-	var wakeUS any
-	restStatus := c.restStatus(after, plan, maxContinue)
-	switch {
-	case restStatus != "":
-	case yield:
-		restStatus, wakeUS = "ready", tx.SteadyUS
-	default:
-		if restStatus, wakeUS, err = nextWork(ctx, tx, after, plan.next); err != nil {
-			return nil, err
-		}
+	o := runstate.Outcome{
+		Continues:   after.continues,
+		Cancellable: plan.cancellable && !c.cancellable,
+		Cancelled:   c.cancelled,
 	}
-
-	if err := endClaim(ctx, tx, c, after, restStatus, wakeUS); err != nil {
-		return nil, err
-	}
-
-	switch restStatus {
-	case "":
-		return after, nil
-	case "paused":
-		reason := cmp.Or(c.hold, record.Truncate(plan.pause, 1024),
-			fmt.Sprintf("%d steps in a row without input", after.continues))
-		if c.hold == "" {
-			tx.Warn("run paused after a step; it waits to be resumed",
-				"tenant", c.tenant, "run", c.name, "agent", c.agent, "step", c.step, "reason", reason)
-		}
-		return nil, pauseRun(ctx, tx, c, after.head, c.step, failure{public: reason})
-	}
-
-	return nil, nil
-}
-
-// restStatus returns the run's new status if c's step ends or pauses it, and otherwise "".
-func (c *claim) restStatus(after *claim, plan *stepPlan, maxContinue int64) string {
+	pause := c.pauseReason(after, plan, maxContinue)
 	switch {
 	case plan.next == agent.Done:
-		return "done"
+		o.Status = runstate.Done
 	case plan.next == agent.Fail:
-		return "failed"
-	case c.hold != "", plan.pause != "", plan.next == agent.Continue && after.continues >= maxContinue:
-		return "paused"
+		o.Status = runstate.Failed
+	case yield || pause != "":
+		o.Status, o.WakeUS = runstate.Ready, tx.SteadyUS
+	default:
+		if o.Status, o.WakeUS, err = nextWork(ctx, tx, after, plan.next); err != nil {
+			return nil, err
+		}
+		o.Next = after.claimedStep()
 	}
-	return ""
+
+	if err := runstate.Commit(ctx, tx, c.fence(), o); err != nil {
+		return nil, err
+	}
+	if o.Status == runstate.Running {
+		return after, nil
+	}
+	if pause == "" {
+		return nil, nil
+	}
+
+	if c.hold == "" {
+		tx.Warn("run paused after a step; it waits to be resumed",
+			"tenant", c.tenant, "run", c.name, "agent", c.agent, "step", c.step, "reason", pause)
+	}
+	return nil, pauseRun(ctx, tx, c, pause)
 }
 
-// endClaim ends the claim c and records what follows in one write: restStatus, or the claim after if that is empty. Its
-// guard rejects a fenced claim.
-func endClaim(ctx context.Context, tx *sqlite.Tx, c, after *claim, restStatus string, wakeUS any) (err error) {
-	const guard = " WHERE id = ? AND live = ? AND claim = ? AND status = 'running'"
-
-	var n int64
-	if restStatus == "" {
-		// Leave out status, wake_us and claim_boot, which do not change: naming them would make SQLite rewrite the
-		// run's index entries.
-		n, _, err = tx.Exec(ctx, `UPDATE run SET claim = claim + 1,
-				claim_step = ?,
-				claim_input = ?,
-				claim_alone = ?,
-				attempts = 0,
-				continues = ?,
-				last_error = NULL,
-				error_detail = NULL,
-				updated_us = ?`+guard,
-			after.step, after.inputRow(), after.blameable(), after.continues, tx.NowUS, c.run, c.head.Branch, c.token)
-	} else {
-		n, _, err = tx.Exec(ctx, `UPDATE run SET
-				status = ?,
-				wake_us = ?,
-				claim = claim + 1,
-				claim_step = NULL,
-				claim_input = NULL,
-				attempts = 0,
-				continues = ?,
-				last_error = NULL,
-				error_detail = NULL,
-				updated_us = ?`+guard,
-			restStatus, wakeUS, after.continues, tx.NowUS, c.run, c.head.Branch, c.token)
+// pauseReason says why the run pauses after c's step, or returns "".
+func (c *claim) pauseReason(after *claim, plan *stepPlan, maxContinue int64) string {
+	switch {
+	case plan.endsRun():
+		return ""
+	case c.hold != "" || plan.pause != "":
+		return cmp.Or(c.hold, record.Truncate(plan.pause, 1024))
+	case plan.next == agent.Continue && after.continues >= maxContinue:
+		return fmt.Sprintf("%d steps in a row without input", after.continues)
 	}
-	if err != nil {
-		return fmt.Errorf("release claim: %w", err)
-	}
-	if n != 1 {
-		return history.ErrFenced
-	}
-
-	return nil
+	return ""
 }

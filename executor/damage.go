@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"postrider/executor/internal/history"
+	"postrider/executor/internal/runstate"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
 )
@@ -45,13 +46,9 @@ func (e *Executor) stopDamagedRun(ctx context.Context, run int64, c *claim, caus
 
 			reason := fmt.Sprintf("the database is damaged, so step %d cannot be taken", s.step+1)
 			detail := reason + ": " + cause.Error()
-			if pause {
-				err = pauseRun(ctx, tx, s, s.head, s.step, failure{public: reason, reason: detail})
-			} else {
-				_, _, err = tx.Exec(ctx, `UPDATE run SET
-						status = 'waiting', wake_us = ?, last_error = ?, error_detail = NULL, updated_us = ?
-					WHERE id = ?`,
-					tx.SteadyUS+damageRetry.Microseconds(), detail, tx.NowUS, run)
+			err = runstate.Postpone(ctx, tx, run, detail, tx.SteadyUS+damageRetry.Microseconds())
+			if err == nil && pause {
+				err = pauseRun(ctx, tx, s, reason)
 			}
 			if err != nil {
 				return err
@@ -78,8 +75,7 @@ func (e *Executor) stopDamagedRun(ctx context.Context, run int64, c *claim, caus
 // checkpoint, or from the claim token unless that is nil.
 func readDamagedRun(ctx context.Context, tx *sqlite.Tx, s *claim, run int64, token any, checkpoint int64) error {
 	s.run = run
-	err := tx.Get(ctx, `SELECT
-			r.tenant, r.name, b.ulid, b.head_step, b.id, b.head_lsn, b.event_lsn, b.tail_id, b.head_bytes
+	err := tx.Get(ctx, `SELECT r.tenant, r.name, b.ulid, b.head_step, b.id
 		FROM run r
 		JOIN branch b ON b.id = r.live
 		WHERE r.id = ?1
@@ -87,8 +83,7 @@ func readDamagedRun(ctx context.Context, tx *sqlite.Tx, s *claim, run int64, tok
 			AND r.claim = COALESCE(?2, r.claim)
 			AND b.head_id = ?3`,
 		[]any{run, token, checkpoint},
-		&s.tenant, &s.name, &s.branch, &s.step, &s.head.Branch, &s.head.LSN, &s.head.EventLSN, &s.head.TailID,
-		&s.head.Bytes)
+		&s.tenant, &s.name, &s.branch, &s.step, &s.head.Branch)
 	if errors.Is(err, sql.ErrNoRows) {
 		return history.ErrFenced
 	}

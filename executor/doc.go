@@ -4,7 +4,7 @@
 // waits for one.
 //
 // Most programs use package node instead, which wires an executor to a relay. Package query reads runs and inputs, and
-// package admin has the operator actions.
+// package admin has the operator actions. Every change of a run's status goes through package internal/runstate.
 //
 // A step passes through these files in order:
 //

@@ -8,13 +8,12 @@ import (
 	"time"
 
 	"postrider/agent"
-	"postrider/executor/internal/history"
 	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/runstate"
 	"postrider/executor/query"
 	"postrider/internal/record"
 	"postrider/internal/retry"
 	"postrider/internal/sqlite"
-	"postrider/outbox"
 )
 
 // failure is the outcome of a failed attempt.
@@ -36,7 +35,7 @@ const (
 // classify turns an agent's error into what happens to its input.
 func (e *Executor) classify(c *claim, stepErr error) failure {
 	f := failure{
-		reason:   record.Truncate(stepErr.Error(), 4096),
+		reason:   record.Truncate(cmp.Or(stepErr.Error(), "an error without a message"), 4096),
 		detail:   detailOf(stepErr),
 		public:   fmt.Sprintf("%d failed attempts", c.attempt),
 		status:   "waiting",
@@ -111,81 +110,22 @@ func retryDelay(minDelay, maxDelay time.Duration, attempt int64) time.Duration {
 
 // failStep records a failed attempt. The run then waits for a retry, is paused, or continues without the input.
 func failStep(ctx context.Context, tx *sqlite.Tx, c *claim, f failure) error {
-	n, _, err := tx.Exec(ctx, `UPDATE run SET
-			status = 'waiting',
-			wake_us = ?,
-			attempts = ?,
-			last_error = ?,
-			error_detail = ?,
-			updated_us = ?
-		WHERE id = ? AND live = ? AND claim = ? AND status = 'running'`,
-		f.wakeUS, f.attempts, f.reason, sqlite.NullIfZero(f.detail), tx.NowUS, c.run, c.head.Branch, c.token)
-	if err != nil {
-		return fmt.Errorf("record failed attempt: %w", err)
-	}
-	if n != 1 {
-		return history.ErrFenced
-	}
-
-	if c.input != nil {
-		var next, detail any
-		switch f.status {
-		case "waiting":
-			next = f.wakeUS
-		case "dead": // otherwise the run keeps the detail
-			detail = sqlite.NullIfZero(f.detail)
-		}
-		_, _, err := tx.Exec(ctx, "UPDATE inbox SET attempts = ?, next_us = ?, last_error = ?, error_detail = ? WHERE id = ?",
-			f.attempts, next, f.reason, detail, c.input.row)
-		if err != nil {
-			return fmt.Errorf("record failed attempt: %w", err)
-		}
-	}
-
+	err := runstate.Retry(ctx, tx, c.fence(), runstate.Failure{Reason: f.reason, Detail: f.detail}, f.attempts, f.wakeUS)
 	switch {
-	case f.status == "waiting":
-		return nil
+	case err != nil || f.status == "waiting":
+		return err
 	case f.status == "paused" || c.input == nil:
-		if err := refreshHead(ctx, tx, c); err != nil {
-			return err
-		}
-		return pauseRun(ctx, tx, c, c.head, c.step-1, f)
+		return pauseRun(ctx, tx, c, f.public)
 	}
 
 	if err := inbox.MarkDead(ctx, tx, c.input.row, f.reason); err != nil {
 		return err
 	}
-	_, _, err = tx.Exec(ctx, `UPDATE run SET
-			status = 'ready',
-			wake_us = ?,
-			claim_step = NULL,
-			claim_input = NULL,
-			attempts = 0,
-			last_error = NULL,
-			error_detail = NULL
-		WHERE id = ?`,
-		tx.SteadyUS, c.run)
-	return err
+	return runstate.GiveUp(ctx, tx, c.run, c.input.row)
 }
 
-// pauseRun pauses a run until an operator acts, and emits postrider.run.paused with f.public. The run's last error is
-// f.reason, or f.public if that is empty.
-func pauseRun(ctx context.Context, tx *sqlite.Tx, c *claim, head outbox.Head, step int64, f failure) error {
-	paused := record.Record{
-		Kind:        record.Event,
-		Type:        record.TypeRunPaused,
-		Data:        history.ReasonData(f.public),
-		Occurred:    tx.NowUS,
-		Correlation: c.cause.correlation,
-		Causation:   c.cause.causation,
-		Trace:       c.cause.trace,
-	}
-
-	if _, err := history.Append(ctx, tx, head, step, []record.Record{paused}); err != nil {
-		return err
-	}
-	_, _, err := tx.Exec(ctx,
-		"UPDATE run SET status = 'paused', wake_us = NULL, last_error = ?, error_detail = ?, updated_us = ? WHERE id = ?",
-		cmp.Or(f.reason, f.public), sqlite.NullIfZero(f.detail), tx.NowUS, c.run)
-	return err
+// pauseRun pauses a run because of c's step. The reason is published.
+func pauseRun(ctx context.Context, tx *sqlite.Tx, c *claim, reason string) error {
+	return runstate.Pause(ctx, tx, c.run, reason,
+		runstate.Cause{Correlation: c.cause.correlation, Causation: c.cause.causation, Trace: c.cause.trace})
 }

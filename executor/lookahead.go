@@ -91,7 +91,8 @@ func (l *lookahead) assumeNext(ctx context.Context, a *attempt) *claim {
 	c := a.claim
 	after := c.successor(a.plan, c.head, history.Uncommitted, false, 0)
 	after.grouped = true
-	if c.restStatus(after, a.plan, l.e.o.MaxContinue) != "" || history.NeedsUncommitted(after.step, after.bases) {
+	if a.plan.endsRun() || c.pauseReason(after, a.plan, l.e.o.MaxContinue) != "" ||
+		history.NeedsUncommitted(after.step, after.bases) {
 		return nil
 	}
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/runstate"
 	"postrider/internal/sqlite"
 )
 
@@ -102,10 +103,7 @@ func (e *Executor) markCleanShutdown(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, e.o.Grace)
 	defer cancel()
 
-	err := e.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-		_, _, err := tx.Exec(ctx, "UPDATE run SET claim_alone = 0 WHERE status = 'running' AND claim_alone = 1")
-		return err
-	})
+	err := e.store.Write(ctx, runstate.ShutDown)
 	if err != nil && !errors.Is(err, sqlite.ErrClosed) {
 		e.log.Warn("cannot record the clean shutdown; a kill now may count as a failed attempt", "err", err)
 	}
@@ -142,14 +140,15 @@ func (e *Executor) recoverClaims(ctx context.Context) error {
 		if suspect, err = crashSuspect(ctx, tx, e.boot); err != nil {
 			return err
 		}
+		var blamed int64
 		if suspect != nil {
-			f = e.classify(suspect, errCrashed)
-			if err := failCrashedStep(ctx, tx, suspect, f); err != nil {
+			blamed, f = suspect.run, e.classify(suspect, errCrashed)
+			if err := failStep(ctx, tx, suspect, f); err != nil {
 				return err
 			}
 		}
 
-		retries, err = takeOverClaims(ctx, tx, e.boot)
+		retries, err = runstate.Isolate(ctx, tx, e.boot, blamed)
 		return err
 	})
 	if err != nil {
@@ -172,37 +171,6 @@ func (e *Executor) recoverClaims(ctx context.Context) error {
 	return nil
 }
 
-// failCrashedStep records a crash as a failed attempt. If the step is to be retried, it joins the isolated retries
-// without a retry delay.
-func failCrashedStep(ctx context.Context, tx *sqlite.Tx, suspect *claim, f failure) error {
-	if err := failStep(ctx, tx, suspect, f); err != nil {
-		return err
-	}
-	if f.status != "waiting" {
-		return nil
-	}
-
-	_, _, err := tx.Exec(ctx, "UPDATE run SET status = 'running', wake_us = NULL WHERE id = ?", suspect.run)
-	if err != nil {
-		return fmt.Errorf("queue run %s for an isolated retry: %w", suspect.name, err)
-	}
-	return nil
-}
-
-// takeOverClaims releases the claims from other boots, and queues the rest for isolated retries. It returns their runs.
-func takeOverClaims(ctx context.Context, tx *sqlite.Tx, boot string) (retries []int64, err error) {
-	_, _, err = tx.Exec(ctx, `UPDATE run SET status = 'ready', wake_us = ?2, updated_us = ?3
-		WHERE status = 'running' AND claim_boot IS NOT ?1`,
-		boot, tx.SteadyUS, tx.NowUS)
-	if err != nil {
-		return nil, fmt.Errorf("release claims from a previous boot: %w", err)
-	}
-
-	// A new claim token fences any worker that still has the old one.
-	return sqlite.RowIDs(ctx, tx, "queue runs for isolated retries",
-		"UPDATE run SET claim = claim + 1, claim_alone = NULL WHERE status = 'running' RETURNING id")
-}
-
 // crashSuspect returns the claim that a previous process of this boot left in flight, if it was the only one and was
 // made alone. Otherwise the cause of the crash is unknown, and it returns nil.
 func crashSuspect(ctx context.Context, tx *sqlite.Tx, boot string) (*claim, error) {
@@ -210,7 +178,7 @@ func crashSuspect(ctx context.Context, tx *sqlite.Tx, boot string) (*claim, erro
 	var input sql.NullInt64
 	err := tx.Get(ctx, `SELECT
 			r.id, r.tenant, r.name, r.agent, r.claim, r.attempts + 1, r.claim_input, b.id, b.head_step + 1,
-			b.head_lsn, b.event_lsn, b.tail_id, b.head_bytes, COALESCE(r.claim_input = r.cancel_input, 0)
+			COALESCE(r.claim_input = r.cancel_input, 0)
 		FROM run r
 		JOIN branch b ON b.id = r.live
 		WHERE r.status = 'running'
@@ -218,8 +186,7 @@ func crashSuspect(ctx context.Context, tx *sqlite.Tx, boot string) (*claim, erro
 			AND r.claim_boot = ?
 			AND (SELECT count(*) FROM run WHERE status = 'running' AND claim_alone IS NOT NULL) = 1`,
 		[]any{boot},
-		&c.run, &c.tenant, &c.name, &c.agent, &c.token, &c.attempt, &input, &c.head.Branch, &c.step, &c.head.LSN,
-		&c.head.EventLSN, &c.head.TailID, &c.head.Bytes, &c.cancelled)
+		&c.run, &c.tenant, &c.name, &c.agent, &c.token, &c.attempt, &input, &c.head.Branch, &c.step, &c.cancelled)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil, nil
 	}
@@ -276,13 +243,7 @@ func (e *Executor) scheduleIsolated(ctx, steps context.Context, wg *sync.WaitGro
 	}
 
 	if found {
-		err := e.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-			_, _, err := tx.Exec(ctx, `UPDATE run SET status = 'ready', wake_us = ?, updated_us = ?
-				WHERE status = 'running' AND claim_alone IS NULL`,
-				tx.SteadyUS, tx.NowUS)
-			return err
-		})
-		if err != nil {
+		if err := e.store.Write(ctx, runstate.ReleaseIsolated); err != nil {
 			return e.o.Poll, fmt.Errorf("end isolated retries: %w", err)
 		}
 	}

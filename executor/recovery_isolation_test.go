@@ -17,7 +17,7 @@ import (
 	"postrider/agent"
 	"postrider/executor/admin"
 	"postrider/executor/internal/history"
-	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/runstate"
 	"postrider/internal/sqlite"
 	"postrider/internal/test/testkit"
 )
@@ -225,7 +225,7 @@ func TestRunChangedDuringIsolationIsNotStuck(t *testing.T) {
 				if _, _, err := tx.Exec(ctx, "UPDATE inbox SET ended_us = 1, outcome = 'dropped' WHERE id = ?", input); err != nil {
 					return err
 				}
-				return inbox.ReleaseRun(ctx, tx, run, input)
+				return runstate.Withdraw(ctx, tx, run, input)
 			})
 			if err != nil {
 				n.t.Fatalf("%v", err)

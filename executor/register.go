@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"postrider/agent"
+	"postrider/executor/internal/runstate"
 	"postrider/internal/sqlite"
 )
 
@@ -94,15 +95,11 @@ func (e *Executor) registerRoutes(ctx context.Context, tx *sqlite.Tx) error {
 
 // wakeUnhosted reschedules the runs and inputs that were waiting for an agent or route.
 func wakeUnhosted(ctx context.Context, tx *sqlite.Tx) error {
-	_, _, err := tx.Exec(ctx, `UPDATE run SET status = 'ready', wake_us = ?, updated_us = ?
-		WHERE status = 'unhosted'
-			AND (agent IN (SELECT name FROM agent WHERE hosted = 1) OR agent IN (SELECT agent FROM route))`,
-		tx.SteadyUS, tx.NowUS)
-	if err != nil {
-		return fmt.Errorf("reschedule inputs that waited for an agent: %w", err)
+	if err := runstate.Rehost(ctx, tx); err != nil {
+		return err
 	}
 
-	_, _, err = tx.Exec(ctx, `UPDATE inbox SET next_us = NULL
+	_, _, err := tx.Exec(ctx, `UPDATE inbox SET next_us = NULL
 		WHERE run IS NULL
 			AND next_us IS NOT NULL
 			AND consumed_branch IS NULL

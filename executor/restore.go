@@ -7,6 +7,7 @@ import (
 	"postrider/executor/internal/calls"
 	"postrider/executor/internal/history"
 	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/runstate"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 )
@@ -27,20 +28,8 @@ func RenewRestored(ctx context.Context, tx *sqlite.Tx, r *sqlite.Restored) error
 	if err := distrustHistory(ctx, tx); err != nil {
 		return err
 	}
-
-	_, _, err := tx.Exec(ctx, `UPDATE run SET
-			status = 'ready',
-			wake_us = ?,
-			claim = claim + 1,
-			claim_step = NULL,
-			claim_input = NULL,
-			claim_alone = NULL,
-			claim_boot = NULL,
-			updated_us = ?
-		WHERE status = 'running'`,
-		tx.SteadyUS, tx.NowUS)
-	if err != nil {
-		return fmt.Errorf("renew runs: %w", err)
+	if err := runstate.ReleaseAll(ctx, tx); err != nil {
+		return err
 	}
 
 	// The broker session's subscriptions may have changed since the backup.

@@ -2,9 +2,9 @@ package executor
 
 import (
 	"context"
-	"fmt"
 
 	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/runstate"
 	"postrider/internal/sqlite"
 )
 
@@ -25,25 +25,18 @@ func nextFreshInput(ctx context.Context, tx *sqlite.Tx, c *claim) (in *claimedIn
 			break
 		}
 	}
-
-	// The reading after a skipped one inherits its failed attempts, however much later it arrives. Otherwise an agent
-	// that fails on all readings would never be paused. Any other input must not pay for those attempts.
-	if err == nil && (skipped > 0 || c.inherits) && in != nil && !verdict.Matches {
-		err = forgetAttempts(ctx, tx, c)
+	if err != nil || c.attempt == 1 && c.lastError == "" || in != nil && in.row == c.lastInput {
+		return in, due, err
 	}
-	return in, due, err
-}
 
-// forgetAttempts makes c the first attempt of its step.
-func forgetAttempts(ctx context.Context, tx *sqlite.Tx, c *claim) error {
-	if c.attempt == 1 && c.lastError == "" {
-		return nil
+	// The input that failed has been skipped, has expired or was overtaken. The reading after a skipped one inherits its
+	// failed attempts, however much later it arrives. Otherwise an agent that fails on all readings would never be
+	// paused. Any other input must not pay for those attempts.
+	wasSkipped := skipped > 0 || c.lastInput == 0
+	if c.attempt > 1 && wasSkipped && (in == nil || verdict.Matches) {
+		return in, due, nil
 	}
 
 	c.attempt, c.lastError = 1, ""
-	_, _, err := tx.Exec(ctx, "UPDATE run SET attempts = 0, last_error = NULL, error_detail = NULL WHERE id = ?", c.run)
-	if err != nil {
-		return fmt.Errorf("reset the attempts of run %s: %w", c.name, err)
-	}
-	return nil
+	return in, due, runstate.ForgetAttempts(ctx, tx, c.run)
 }

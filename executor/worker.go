@@ -14,6 +14,7 @@ import (
 
 	"postrider/agent"
 	"postrider/executor/internal/history"
+	"postrider/executor/internal/runstate"
 	"postrider/internal/retry"
 	"postrider/internal/sqlite"
 )
@@ -93,10 +94,7 @@ func (e *Executor) releaseRun(ctx context.Context, run int64) {
 	backoff := retry.Backoff{Min: 200 * time.Millisecond, Max: 5 * time.Second}
 	for failures := 0; ; failures++ {
 		err := e.store.Write(context.WithoutCancel(ctx), func(ctx context.Context, tx *sqlite.Tx) error {
-			_, _, err := tx.Exec(ctx, `UPDATE run SET status = 'ready', wake_us = ?, updated_us = ?
-				WHERE id = ? AND status = 'running'`,
-				tx.SteadyUS, tx.NowUS, run)
-			return err
+			return runstate.ReleaseRun(ctx, tx, run)
 		})
 		if err == nil || errors.Is(err, sqlite.ErrClosed) || !retry.Sleep(ctx, backoff.Limit(failures)) {
 			return // at worst, the next process recovers the claim

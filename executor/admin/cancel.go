@@ -8,12 +8,11 @@ import (
 	"github.com/oklog/ulid/v2"
 
 	"postrider/agent"
-	"postrider/executor/internal/callorder"
 	"postrider/executor/internal/calls"
 	"postrider/executor/internal/history"
 	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
-	"postrider/internal/record"
 	"postrider/internal/sqlite"
 )
 
@@ -42,15 +41,6 @@ func Cancel(ctx context.Context, store *sqlite.Store, tenant, run, reason string
 			return fmt.Errorf("%w: no reply of %s in run %s had \"cancellable\": true", ErrNotCancellable, run.agent, run.name)
 		}
 
-		if run.status == "paused" && run.hold == "" {
-			if err := run.emit(ctx, tx, record.TypeRunResumed, "to be cancelled"); err != nil {
-				return err
-			}
-		}
-		if err := makeReady(ctx, tx, run.id, run.status); err != nil {
-			return fmt.Errorf("cancel run %s: %w", run.name, err)
-		}
-
 		if err := run.storeCancellation(ctx, tx, reason); err != nil {
 			return err
 		}
@@ -60,10 +50,6 @@ func Cancel(ctx context.Context, store *sqlite.Store, tenant, run, reason string
 
 // storeCancellation stores the input of a cancellation in place of any earlier one, and holds the run's calls.
 func (run *liveRun) storeCancellation(ctx context.Context, tx *sqlite.Tx, reason string) error {
-	if err := run.dropCancellation(ctx, tx); err != nil {
-		return err
-	}
-
 	row, err := inbox.Insert(ctx, tx, run.id, inbox.Arrival{
 		Tenant: run.tenant,
 		Run:    run.name,
@@ -76,39 +62,7 @@ func (run *liveRun) storeCancellation(ctx context.Context, tx *sqlite.Tx, reason
 	if err != nil {
 		return err
 	}
-
-	if _, _, err := tx.Exec(ctx, "UPDATE run SET cancel_input = ? WHERE id = ?", row, run.id); err != nil {
-		return fmt.Errorf("cancel run %s: %w", run.name, err)
-	}
-	return callorder.Reorder(ctx, tx, run.id)
-}
-
-// dropCancellation drops the input of the run's pending cancellation, if it has one. The caller updates run.cancel_input.
-func (run *liveRun) dropCancellation(ctx context.Context, tx *sqlite.Tx) error {
-	_, _, err := tx.Exec(ctx, `
-		UPDATE inbox AS i SET ended_us = ?, outcome = 'dropped', reason = 'the run was cancelled again', next_us = NULL
-		WHERE id = ? AND `+inbox.PendingSQL,
-		tx.NowUS, run.cancelInput)
-	if err != nil {
-		return fmt.Errorf("replace the cancellation of run %s: %w", run.name, err)
-	}
-	return nil
-}
-
-// withdrawCancellation lets a run continue without its cancellation, if that is the input that was just dropped.
-func withdrawCancellation(ctx context.Context, tx *sqlite.Tx, run, input int64) error {
-	n, _, err := tx.Exec(ctx, "UPDATE run SET cancel_input = NULL WHERE id = ? AND cancel_input = ?", run, input)
-	if err != nil {
-		return fmt.Errorf("withdraw cancellation %d: %w", input, err)
-	}
-	if n == 0 {
-		return nil
-	}
-
-	if err := callorder.Reorder(ctx, tx, run); err != nil {
-		return err
-	}
-	return keepPaused(ctx, tx, run)
+	return runstate.Cancel(ctx, tx, run.id, row)
 }
 
 // ForceCancel ends a run as failed at once, without its agent, in a step that leaves the state unchanged. It cancels the
@@ -122,47 +76,18 @@ func ForceCancel(ctx context.Context, store *sqlite.Store, tenant, run, reason s
 	}
 
 	force := func(ctx context.Context, tx *sqlite.Tx, run *liveRun, out *Stopped) (err error) {
-		cause := withReason("cancelled "+byOperator, reason)
-		if err := run.interrupt(ctx, tx, "failed", cause); err != nil {
-			return err
-		}
-
 		if out.CancelledCalls, err = calls.CancelAll(ctx, tx, run.id, node.Older != ""); err != nil {
 			return err
 		}
-		if out.CancelledTimers, err = inbox.CancelTimers(ctx, tx, run.id, run.head.Branch, run.step+1); err != nil {
+		if err := runstate.ForceCancel(ctx, tx, run.id, withReason("cancelled "+byOperator, reason)); err != nil {
 			return err
 		}
 
-		if err := run.appendFailure(ctx, tx, cause); err != nil {
+		// The new step cancels the timers, so that a rewind restores them.
+		if out.CancelledTimers, err = inbox.CancelTimers(ctx, tx, run.id, run.branchID, run.step+1); err != nil {
 			return err
 		}
 		return audit(ctx, tx, "force-cancel", run.subject(), reason)
 	}
 	return stopRun(ctx, store, tenant, run, reason, force)
-}
-
-// appendFailure adds the step of a forced cancellation, and ends any pause and cancellation. As a step, it can be undone by
-// a rewind, which then restores the timers.
-func (run *liveRun) appendFailure(ctx context.Context, tx *sqlite.Tx, cause string) error {
-	run, err := selectLiveRun(ctx, tx, "r.id = ?", run.id) // the events about calls have moved the head
-	if err != nil {
-		return err
-	}
-
-	run.step++
-	if err := run.emit(ctx, tx, record.TypeRunFailed, cause); err != nil {
-		return err
-	}
-	if err := history.AppendUnchanged(ctx, tx, run.head.Branch, string(agent.Fail)); err != nil {
-		return err
-	}
-
-	if err := run.dropCancellation(ctx, tx); err != nil {
-		return err
-	}
-	if _, _, err := tx.Exec(ctx, "UPDATE run SET cancel_input = NULL WHERE id = ?", run.id); err != nil {
-		return fmt.Errorf("cancel run %s: %w", run.name, err)
-	}
-	return run.setHold(ctx, tx, "")
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
 	"postrider/internal/sqlite"
 	"postrider/internal/sqlite/idempotency"
@@ -157,7 +158,7 @@ func (d *queueDrop) batch(ctx context.Context, tx *sqlite.Tx) (last bool, err er
 	// The claimed input goes last, because that ends a retry delay, after which the run would consume old inputs.
 	last = len(rows) < batchSize
 	if last && run.claimInput != 0 && run.status != "running" {
-		if err := d.dropClaimed(ctx, tx, run.claimInput, run.status); err != nil {
+		if err := d.dropClaimed(ctx, tx, run.claimInput); err != nil {
 			return false, err
 		}
 	}
@@ -213,19 +214,11 @@ func (d *queueDrop) dropIfOld(ctx context.Context, tx *sqlite.Tx, row int64) (dr
 }
 
 // dropClaimed drops the input that the run retries or is paused at. Unlike Drop, it does not resume a paused run.
-func (d *queueDrop) dropClaimed(ctx context.Context, tx *sqlite.Tx, row int64, status string) error {
+func (d *queueDrop) dropClaimed(ctx context.Context, tx *sqlite.Tx, row int64) error {
 	if dropped, err := d.dropIfOld(ctx, tx, row); err != nil || !dropped {
 		return err
 	}
-	if status == "ready" || status == "waiting" {
-		return inbox.ReleaseRun(ctx, tx, d.runID, row)
-	}
-
-	_, _, err := tx.Exec(ctx, "UPDATE run SET claim_step = NULL, claim_input = NULL, attempts = 0 WHERE id = ?", d.runID)
-	if err != nil {
-		return fmt.Errorf("release run %s from its input: %w", d.run, err)
-	}
-	return nil
+	return runstate.WithdrawWithoutResuming(ctx, tx, d.runID, row)
 }
 
 // audit keeps one entry for the whole action. Each batch updates it, so it is correct even if the action stops halfway.

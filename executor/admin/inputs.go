@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
 	"postrider/executor/query"
 	"postrider/internal/sqlite"
@@ -255,7 +256,7 @@ func (stored *storedInput) checkRun(ctx context.Context, tx *sqlite.Tx) error {
 	case stored.runAgent != stored.Agent:
 		return stored.refuse("drop", "is for agent %s, but run %s belongs to agent %s",
 			stored.Agent, stored.Run, stored.runAgent)
-	case stored.runStatus == "done" || stored.runStatus == "failed":
+	case runstate.Ended(stored.runStatus):
 		return stored.refuse("reopen", "cannot be requeued: run %s is %s and accepts no input",
 			stored.Run, stored.runStatus)
 	}
@@ -320,7 +321,7 @@ func (stored *storedInput) makePending(ctx context.Context, tx *sqlite.Tx) error
 	if stored.runID == 0 {
 		return nil
 	}
-	return inbox.WakeForRequeued(ctx, tx, stored.runID, stored.dueUS, stored.row)
+	return runstate.WakeForRequeued(ctx, tx, stored.runID, stored.dueUS, stored.row)
 }
 
 func drop(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, reason string) (Handled, error) {
@@ -336,7 +337,7 @@ func drop(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, reason s
 	case query.InputConsumed, query.InputCancelled, query.InputHanded:
 		return h, stored.refuse("", "is %s", stored.state)
 	}
-	if stored.isCallResult() && stored.runStatus != "done" && stored.runStatus != "failed" {
+	if stored.isCallResult() && !runstate.Ended(stored.runStatus) {
 		return h, stored.refuse("",
 			"is the result of a call, which run %s waits for; to discard it, rewind the run to step %d or earlier",
 			stored.Run, stored.CreatedStep-1)
@@ -352,13 +353,8 @@ func drop(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, reason s
 		return h, fmt.Errorf("drop input %d: %w", row, err)
 	}
 
-	if stored.runID != 0 {
-		if err := inbox.ReleaseRun(ctx, tx, stored.runID, row); err != nil {
-			return h, err
-		}
-		if err := withdrawCancellation(ctx, tx, stored.runID, row); err != nil {
-			return h, err
-		}
+	if err := runstate.Withdraw(ctx, tx, stored.runID, row); err != nil {
+		return h, err
 	}
 
 	if stored.reason != "" { // keep the dead letter's reason in the audit table

@@ -2,13 +2,11 @@ package admin
 
 import (
 	"context"
-	"database/sql"
 	"encoding/json"
-	"errors"
 	"fmt"
 
-	"postrider/executor/internal/callorder"
 	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
@@ -55,18 +53,15 @@ func (s Stopped) MarshalJSON() ([]byte, error) {
 
 // Pause stops a run and emits postrider.run.paused. The result of a step in flight is discarded. The run keeps its inputs,
 // and its calls that have not started are held, but can expire. Only Resume ends this pause; ResumeAll, Drop and Rewind do
-// not. A run that is paused for another reason can be paused too. Errors: ErrInvalid, ErrNotFound, ErrConflict (the run has
-// ended, or Pause has paused it already).
+// not. A run that is failing, or is paused for another reason, can be paused too, and keeps its error. Errors: ErrInvalid,
+// ErrNotFound, ErrConflict (the run has ended, or Pause has paused it already).
 func Pause(ctx context.Context, store *sqlite.Store, tenant, run, reason string) (Stopped, error) {
 	return stopRun(ctx, store, tenant, run, reason, func(ctx context.Context, tx *sqlite.Tx, run *liveRun, _ *Stopped) error {
 		if run.hold != "" && run.status == "paused" {
 			return run.conflict("is already paused by an operator")
 		}
 
-		if err := run.setHold(ctx, tx, withReason("paused "+byOperator, reason)); err != nil {
-			return err
-		}
-		if err := run.pause(ctx, tx); err != nil {
+		if err := runstate.Hold(ctx, tx, run.id, withReason("paused "+byOperator, reason)); err != nil {
 			return err
 		}
 		return audit(ctx, tx, "pause", run.subject(), reason)
@@ -132,38 +127,4 @@ func (s *Stopped) read(ctx context.Context, tx *sqlite.Tx, run int64) error {
 		return fmt.Errorf("read run %s: %w", s.Run, err)
 	}
 	return nil
-}
-
-// setHold stores the reason of an operator's pause, or removes it, and holds or releases the run's calls accordingly.
-func (run *liveRun) setHold(ctx context.Context, tx *sqlite.Tx, reason string) error {
-	run.hold = reason
-	if _, _, err := tx.Exec(ctx, "UPDATE run SET hold = ? WHERE id = ?", sqlite.NullIfZero(reason), run.id); err != nil {
-		return fmt.Errorf("store the pause of run %s: %w", run.name, err)
-	}
-	return callorder.Reorder(ctx, tx, run.id)
-}
-
-// pause gives the run the status paused because of run.hold. If it has that status already, it keeps its error.
-func (run *liveRun) pause(ctx context.Context, tx *sqlite.Tx) error {
-	if err := run.emit(ctx, tx, record.TypeRunPaused, run.hold); err != nil || run.status == "paused" {
-		return err
-	}
-	return run.interrupt(ctx, tx, "paused", run.hold)
-}
-
-// keepPaused restores an operator's pause after another action has given the run a new status. The pause ends if the run
-// has ended, and a pending cancellation still gets its step.
-func keepPaused(ctx context.Context, tx *sqlite.Tx, id int64) error {
-	run, err := selectLiveRun(ctx, tx, "r.id = ? AND r.hold IS NOT NULL AND r.status <> 'paused'", id)
-	switch {
-	case errors.Is(err, sql.ErrNoRows):
-		return nil
-	case err != nil:
-		return err
-	case run.ended():
-		return run.setHold(ctx, tx, "")
-	case run.cancelInput != 0:
-		return nil
-	}
-	return run.pause(ctx, tx)
 }

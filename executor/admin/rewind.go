@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 
@@ -198,16 +197,10 @@ func (r *Rewinding) rewind(ctx context.Context, tx *sqlite.Tx, relaying relaySta
 		}
 	}
 
-	err = tx.Get(ctx, "SELECT status = 'paused' AND hold IS NULL AND ? NOT IN ('done', 'failed') FROM run WHERE id = ?",
-		[]any{fork.status(), run.id}, &out.Resumes)
-	if err != nil {
-		return Rewound{}, fmt.Errorf("read the status of run %s: %w", r.Run, err)
+	if out.Resumes, err = runstate.Rewind(ctx, tx, run.id, fork.status()); err != nil {
+		return Rewound{}, err
 	}
-
-	if err := run.reset(ctx, tx, fork.status()); err != nil {
-		return Rewound{}, fmt.Errorf("rewind run: %w", err)
-	}
-	if err := keepPaused(ctx, tx, run.id); err != nil {
+	if err := inbox.MarkReplay(ctx, tx, run.id, 0); err != nil {
 		return Rewound{}, err
 	}
 	if _, _, err := tx.Exec(ctx, "UPDATE meta SET rewinds = rewinds + 1 WHERE id = 1"); err != nil {
@@ -218,29 +211,12 @@ func (r *Rewinding) rewind(ctx context.Context, tx *sqlite.Tx, relaying relaySta
 	return out, audit(ctx, tx, "rewind", r.Tenant+"/"+r.Run, detail)
 }
 
-// runHead is the position of a run before a rewind.
-type runHead struct {
-	id, step       int64
-	status, branch string
-}
-
-// readRun reads the run, and checks that it is where the request expects it and still has the target step. The reserved
-// run ~node is never rewound.
-func (r *Rewinding) readRun(ctx context.Context, tx *sqlite.Tx) (run runHead, err error) {
-	var oldest int64
-	err = tx.Get(ctx, `
-		SELECT r.id, r.status, b.ulid, b.head_step, r.oldest
-		FROM run r
-		JOIN branch b ON b.id = r.live
-		WHERE r.tenant = ? AND r.name = ? AND r.name <> ?`,
-		[]any{r.Tenant, r.Run, record.NodeRun},
-		&run.id, &run.status, &run.branch, &run.step, &oldest)
-
+// readRun reads the run, and checks that it is where the request expects it and still has the target step.
+func (r *Rewinding) readRun(ctx context.Context, tx *sqlite.Tx) (*liveRun, error) {
+	run, err := readLiveRun(ctx, tx, r.Tenant, r.Run)
 	switch {
-	case errors.Is(err, sql.ErrNoRows):
-		return run, fmt.Errorf("%w: tenant %s has no run %s", validate.ErrNotFound, r.Tenant, r.Run)
 	case err != nil:
-		return run, fmt.Errorf("look up run %s: %w", r.Run, err)
+		return nil, err
 	case r.ExpectBranch != "" && r.ExpectBranch != run.branch:
 		return run, fmt.Errorf("%w: run %s is on branch %s, not %.40q",
 			validate.ErrConflict, r.Run, run.branch, r.ExpectBranch)
@@ -248,45 +224,12 @@ func (r *Rewinding) readRun(ctx context.Context, tx *sqlite.Tx) (run runHead, er
 		return run, fmt.Errorf("%w: run %s is at step %d, not %d", validate.ErrConflict, r.Run, run.step, *r.Expect)
 	case r.To < 0 || r.To > run.step:
 		return run, fmt.Errorf("%w: run %s has steps %d to %d, not %d",
-			validate.ErrNotFound, r.Run, oldest, run.step, r.To)
-	case r.To < oldest:
+			validate.ErrNotFound, r.Run, run.oldest, run.step, r.To)
+	case r.To < run.oldest:
 		return run, fmt.Errorf("%w: step %d of run %s is no longer kept; the oldest is %d",
-			validate.ErrNotFound, r.To, r.Run, oldest)
+			validate.ErrNotFound, r.To, r.Run, run.oldest)
 	}
 	return run, nil
-}
-
-// reset gives the run its new status. A new claim token fences the step in flight, and the next claim decides what the
-// run does.
-func (run runHead) reset(ctx context.Context, tx *sqlite.Tx, status string) error {
-	if err := resetClaimedInput(ctx, tx, run.id); err != nil {
-		return err
-	}
-
-	var wakeUS any
-	if status == "ready" {
-		wakeUS = tx.SteadyUS
-	}
-	_, _, err := tx.Exec(ctx, `
-		UPDATE run SET
-			status = ?,
-			wake_us = ?,
-			claim = claim + 1,
-			claim_step = NULL,
-			claim_input = NULL,
-			attempts = 0,
-			continues = 0,
-			last_error = NULL,
-			error_detail = NULL,
-			replay_us = NULL,
-			updated_us = ?
-		WHERE id = ?`,
-		status, wakeUS, tx.NowUS, run.id)
-	if err != nil {
-		return err
-	}
-
-	return runstate.CountStatusChange(ctx, tx, run.status, status)
 }
 
 // forkPoint is the target step of a rewind.

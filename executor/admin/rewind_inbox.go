@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
 	"postrider/internal/sqlite"
 )
@@ -345,7 +346,7 @@ func (u *inboxRewind) remove(ctx context.Context, tx *sqlite.Tx, in Undone) erro
 	}
 
 	if in.run != u.run { // the rewound run loses its claim anyway
-		if err := inbox.ReleaseRun(ctx, tx, in.run, in.Row); err != nil {
+		if err := runstate.Withdraw(ctx, tx, in.run, in.Row); err != nil {
 			return err
 		}
 	}
@@ -391,5 +392,5 @@ func redeliver(ctx context.Context, tx *sqlite.Tx, in Undone) error {
 		return fmt.Errorf("redeliver input %s: %w", in.ID, err)
 	}
 
-	return inbox.WakeForRequeued(ctx, tx, in.run, due, in.Row)
+	return runstate.WakeForRequeued(ctx, tx, in.run, due, in.Row)
 }

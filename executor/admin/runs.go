@@ -9,7 +9,6 @@ import (
 
 	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
-	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/internal/sqlite/idempotency"
 )
@@ -155,12 +154,6 @@ func resume(ctx context.Context, tx *sqlite.Tx, tenant, name, reason string) (Re
 	if err := run.checkPaused(); err != nil {
 		return Resumed{}, err
 	}
-	if run.hold != "" {
-		if err := run.setHold(ctx, tx, ""); err != nil {
-			return Resumed{}, err
-		}
-	}
-
 	return run.restart(ctx, tx, "resume", cmp.Or(reason, byOperator))
 }
 
@@ -187,10 +180,8 @@ func reopen(ctx context.Context, tx *sqlite.Tx, tenant, name, reason string) (Re
 
 // restart makes the run ready. The next claim decides what the run does.
 func (run *liveRun) restart(ctx context.Context, tx *sqlite.Tx, action, reason string) (Resumed, error) {
-	if err := run.emit(ctx, tx, record.TypeRunResumed, reason); err != nil {
-		return Resumed{}, err
-	}
-	if err := makeReady(ctx, tx, run.id, run.status); err != nil {
+	lsn, err := runstate.Resume(ctx, tx, run.id, reason)
+	if err != nil {
 		return Resumed{}, fmt.Errorf("%s run %s: %w", action, run.name, err)
 	}
 
@@ -199,49 +190,8 @@ func (run *liveRun) restart(ctx context.Context, tx *sqlite.Tx, action, reason s
 		Run:    run.name,
 		Branch: run.branch,
 		Step:   run.step,
-		LSN:    run.head.LSN,
+		LSN:    lsn,
 		Was:    run.status,
 	}
 	return out, audit(ctx, tx, action, run.subject(), reason)
-}
-
-// makeReady makes a run ready, with no failed attempts. Its new claim token fences a step in flight.
-func makeReady(ctx context.Context, tx *sqlite.Tx, run int64, oldStatus string) error {
-	if err := resetClaimedInput(ctx, tx, run); err != nil {
-		return err
-	}
-
-	_, _, err := tx.Exec(ctx, `
-		UPDATE run SET
-			status = 'ready',
-			wake_us = ?,
-			claim = claim + 1,
-			claim_step = NULL,
-			claim_input = NULL,
-			attempts = 0,
-			continues = 0,
-			last_error = NULL,
-			error_detail = NULL,
-			updated_us = ?
-		WHERE id = ?`,
-		tx.SteadyUS, tx.NowUS, run)
-	if err != nil {
-		return err
-	}
-
-	if oldStatus == "running" { // makes Executor.cancelFenced cancel the agent
-		if _, _, err := tx.Exec(ctx, "UPDATE meta SET rewinds = rewinds + 1 WHERE id = 1"); err != nil {
-			return err
-		}
-	}
-	return runstate.CountStatusChange(ctx, tx, oldStatus, "ready")
-}
-
-// resetClaimedInput clears the failed attempts of the input that a run has claimed, if any.
-func resetClaimedInput(ctx context.Context, tx *sqlite.Tx, run int64) error {
-	_, _, err := tx.Exec(ctx, `
-		UPDATE inbox SET attempts = 0, next_us = NULL, last_error = NULL
-		WHERE id = (SELECT claim_input FROM run WHERE id = ?)`,
-		run)
-	return err
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
@@ -155,7 +156,7 @@ func cancelInputs(ctx context.Context, tx *sqlite.Tx, what, update string, args 
 	}
 
 	for _, in := range cancelled {
-		if err := ReleaseRun(ctx, tx, in.run, in.row); err != nil {
+		if err := runstate.Withdraw(ctx, tx, in.run, in.row); err != nil {
 			return 0, err
 		}
 		if err := ForgetID(ctx, tx, in.row); err != nil {

@@ -9,7 +9,7 @@
 //	admission.go                           the limits at which inputs are refused
 //	arrival.go, enqueue.go, dedup.go       storing an input once, or as a dead letter
 //	order.go, order_release.go             received commands that wait for a predecessor
-//	runs.go, timers.go                     starting and waking runs
+//	runs.go, timers.go                     starting runs, and following the wall clock
 //	destination.go, unassigned.go          finding the inputs that belong to another node
 //	router.go, forwarder.go, handover.go   sending them there
 //	skip.go, skip_sweeper.go               deleting stale MQTT inputs

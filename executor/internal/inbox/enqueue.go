@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 
+	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
@@ -82,7 +83,7 @@ func enqueue(ctx context.Context, tx *sqlite.Tx, a Arrival, to Destination) (row
 	}
 
 	if run != 0 && !to.running {
-		err = wake(ctx, tx, run, a.due(tx))
+		err = runstate.Wake(ctx, tx, run, a.due(tx))
 	}
 	return row, false, err
 }

@@ -46,6 +46,14 @@ func NoteRestore(ctx context.Context, tx *sqlite.Tx) error {
 	return nil
 }
 
+// MarkReplay sets the mark for a run's next step without input. 0 removes it.
+func MarkReplay(ctx context.Context, tx *sqlite.Tx, run, mark int64) error {
+	if _, _, err := tx.Exec(ctx, "UPDATE run SET replay_us = ? WHERE id = ?", sqlite.NullIfZero(mark), run); err != nil {
+		return fmt.Errorf("mark run %d as replayed: %w", run, err)
+	}
+	return nil
+}
+
 // LastRestore reads what NoteRestore has recorded. It does not change while a node runs.
 func LastRestore(ctx context.Context, tx *sqlite.Tx) (r Restore, err error) {
 	err = tx.Get(ctx, "SELECT restored_us, restored_input FROM meta WHERE id = 1", nil, &r.steadyUS, &r.lastInput)

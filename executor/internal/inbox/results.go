@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"postrider/executor/internal/runstate"
 	"postrider/internal/sqlite"
 )
 
@@ -20,7 +21,7 @@ func DeliverResult(ctx context.Context, tx *sqlite.Tx, run int64, a Arrival) err
 	if _, err := Insert(ctx, tx, run, a, ""); err != nil {
 		return err
 	}
-	return wake(ctx, tx, run, tx.SteadyUS)
+	return runstate.Wake(ctx, tx, run, tx.SteadyUS)
 }
 
 // PendingResults counts the results that a run has not consumed.
@@ -33,21 +34,12 @@ func PendingResults(ctx context.Context, tx *sqlite.Tx, run int64) (n int64, err
 	return n, nil
 }
 
-// AdvanceResults moves a run's pending results ahead of one of its inputs, and keeps their order. It also ends the
-// retries of that input's step.
+// AdvanceResults moves a run's pending results ahead of one of its inputs, and keeps their order.
 func AdvanceResults(ctx context.Context, tx *sqlite.Tx, run, input int64) error {
 	_, _, err := tx.Exec(ctx, `UPDATE inbox AS i INDEXED BY inbox_pending SET
 			due_us = (SELECT due_us - 1 FROM inbox WHERE id = ?)
 		WHERE i.run = ? AND `+pendingResultSQL,
 		input, run)
-	if err != nil {
-		return fmt.Errorf("move results ahead of input %d: %w", input, err)
-	}
-
-	_, _, err = tx.Exec(ctx, `UPDATE run SET
-			claim_step = NULL, claim_input = NULL, attempts = 0, last_error = NULL, error_detail = NULL
-		WHERE id = ?`,
-		run)
 	if err != nil {
 		return fmt.Errorf("move results ahead of input %d: %w", input, err)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
 	"postrider/internal/sqlite"
 )
@@ -91,7 +92,7 @@ func assignToRun(ctx context.Context, tx *sqlite.Tx, in *unassigned) error {
 	if err != nil {
 		return fmt.Errorf("assign input %s to run %s: %w", in.ID, in.Run, err)
 	}
-	return wake(ctx, tx, run, tx.SteadyUS)
+	return runstate.Wake(ctx, tx, run, tx.SteadyUS)
 }
 
 // UnassignInputs detaches the pending inputs from a run that has no step and whose agent has moved to another node, so
@@ -112,20 +113,5 @@ func UnassignInputs(ctx context.Context, tx *sqlite.Tx, run int64, a Arrival) (b
 		return false, fmt.Errorf("unassign the inputs of run %s: %w", a.Run, err)
 	}
 
-	_, _, err = tx.Exec(ctx, `UPDATE run SET
-			status = 'idle',
-			wake_us = NULL,
-			claim_step = NULL,
-			claim_input = NULL,
-			attempts = 0,
-			last_error = NULL,
-			error_detail = NULL,
-			updated_us = ?
-		WHERE id = ?`,
-		tx.NowUS, run)
-	if err != nil {
-		return false, fmt.Errorf("unassign the inputs of run %s: %w", a.Run, err)
-	}
-
-	return true, nil
+	return true, runstate.HandOver(ctx, tx, run)
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 
+	"postrider/executor/internal/runstate"
 	"postrider/internal/sqlite"
 )
 
@@ -84,34 +85,25 @@ func rescheduleBatch(ctx context.Context, tx *sqlite.Tx, since, after int64) (mo
 	return moved, next, nil
 }
 
-// updateWakeTimes updates the runs that wait for a timer in the rows (after, last]. A run in a retry delay has a claim
-// and keeps its wake time.
+// updateWakeTimes updates the runs that wait for a timer in the rows (after, last].
 func updateWakeTimes(ctx context.Context, tx *sqlite.Tx, after, last int64) error {
-	_, _, err := tx.Exec(ctx, `UPDATE run SET
-			wake_us = w.due,
-			status = iif(w.due <= ?3, 'ready', 'waiting'),
-			updated_us = ?4
-		FROM (
-			SELECT
-				i.run AS run,
-				(
-					SELECT min(p.due_us)
-					FROM inbox p
-					WHERE p.run = i.run
-						AND p.consumed_branch IS NULL
-						AND p.cancelled_branch IS NULL
-						AND p.ended_us IS NULL
-				) AS due
-			FROM inbox i INDEXED BY inbox_at
-			WHERE i.id > ?1
-				AND i.id <= ?2
-				AND i.at_us IS NOT NULL
-				AND i.consumed_branch IS NULL
-				AND i.cancelled_branch IS NULL
-				AND i.ended_us IS NULL
-			GROUP BY i.run
-		) w
-		WHERE run.id = w.run AND run.status = 'waiting' AND run.claim_step IS NULL AND run.wake_us <> w.due`,
-		after, last, tx.SteadyUS, tx.NowUS)
-	return err
+	runs, err := sqlite.RowIDs(ctx, tx, "list runs", `SELECT DISTINCT i.run
+		FROM inbox i INDEXED BY inbox_at
+		WHERE i.id > ? AND i.id <= ? AND i.at_us IS NOT NULL AND i.run IS NOT NULL AND `+PendingSQL,
+		after, last)
+	if err != nil {
+		return err
+	}
+
+	for _, run := range runs {
+		var dueUS int64
+		err := tx.Get(ctx, "SELECT min(i.due_us) FROM inbox i WHERE i.run = ? AND "+PendingSQL, []any{run}, &dueUS)
+		if err != nil {
+			return err
+		}
+		if err := runstate.Reschedule(ctx, tx, run, dueUS); err != nil {
+			return err
+		}
+	}
+	return nil
 }

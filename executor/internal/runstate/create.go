@@ -12,6 +12,16 @@ import (
 	"postrider/outbox"
 )
 
+// Create stores an idle run, whose first branch the caller then opens. Its generation numbers start after gens.
+func Create(ctx context.Context, tx *sqlite.Tx, tenant, name, agent, originalName string, gens int64) (int64, error) {
+	_, run, err := tx.Exec(ctx, `INSERT INTO run (
+			tenant, name, agent, live, gens, status, created_us, updated_us, original_name
+		)
+		VALUES (?, ?, ?, 0, ?, 'idle', ?, ?, ?)`,
+		tenant, name, agent, gens, tx.NowUS, tx.NowUS, sqlite.NullIfZero(originalName))
+	return run, err
+}
+
 // NodeHead returns the head of the tenant's ~node branch, which it creates on first use. That branch is never rewound.
 func NodeHead(ctx context.Context, tx *sqlite.Tx, tenant string) (outbox.Head, error) {
 	var h outbox.Head
@@ -24,9 +34,7 @@ func NodeHead(ctx context.Context, tx *sqlite.Tx, tenant string) (outbox.Head, e
 		return h, err
 	}
 
-	_, run, err := tx.Exec(ctx, `INSERT INTO run (tenant, name, agent, live, gens, status, created_us, updated_us)
-		VALUES (?, ?, ?, 0, 0, 'idle', ?, ?)`,
-		tenant, record.NodeRun, record.NodeRun, tx.NowUS, tx.NowUS)
+	run, err := Create(ctx, tx, tenant, record.NodeRun, record.NodeRun, "", 0)
 	if err != nil {
 		return outbox.Head{}, fmt.Errorf("create run %s: %w", record.NodeRun, err)
 	}

@@ -9,7 +9,6 @@ import (
 	"postrider/executor/internal/runstate"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
-	"postrider/outbox"
 )
 
 // lostState is stored with codec 3 in place of a lost state. It is not zstd data, so neither it nor a state that builds
@@ -91,9 +90,8 @@ func replaceCheckpoints(ctx context.Context, tx *sqlite.Tx) ([]gap, error) {
 
 // openRun is a run that is neither done nor failed.
 type openRun struct {
-	name             string
-	id, step, oldest int64
-	head             outbox.Head
+	name                     string
+	id, step, oldest, branch int64
 }
 
 // endStatelessRuns ends each run as failed that has no readable state to continue from or rewind to. It could otherwise
@@ -101,17 +99,14 @@ type openRun struct {
 func endStatelessRuns(ctx context.Context, tx *sqlite.Tx) (ended []string, err error) {
 	var runs []openRun
 	err = sqlite.EachRow(ctx, tx, "list runs",
-		`SELECT
-			r.tenant || '/' || r.name, r.id, b.head_step, r.oldest, b.id, b.head_lsn, b.event_lsn, b.tail_id,
-			b.head_bytes
+		`SELECT r.tenant || '/' || r.name, r.id, b.head_step, r.oldest, b.id
 		FROM run r
 		JOIN branch b ON b.id = r.live
 		WHERE r.name <> ? AND r.status NOT IN ('done', 'failed')`,
 		[]any{record.NodeRun},
 		func(rows *sql.Rows) error {
 			var r openRun
-			err := rows.Scan(&r.name, &r.id, &r.step, &r.oldest, &r.head.Branch, &r.head.LSN, &r.head.EventLSN,
-				&r.head.TailID, &r.head.Bytes)
+			err := rows.Scan(&r.name, &r.id, &r.step, &r.oldest, &r.branch)
 			runs = append(runs, r)
 			return err
 		})
@@ -120,7 +115,7 @@ func endStatelessRuns(ctx context.Context, tx *sqlite.Tx) (ended []string, err e
 	}
 
 	for _, r := range runs {
-		readable, err := history.LastReadable(ctx, tx, r.head.Branch, r.step, r.oldest)
+		readable, err := history.LastReadable(ctx, tx, r.branch, r.step, r.oldest)
 		if err != nil {
 			return nil, fmt.Errorf("check states of run %s: %w", r.name, err)
 		}
@@ -128,42 +123,10 @@ func endStatelessRuns(ctx context.Context, tx *sqlite.Tx) (ended []string, err e
 			continue
 		}
 
-		if err := r.fail(ctx, tx); err != nil {
+		if err := runstate.Abandon(ctx, tx, r.id, "every state of the run was lost in a damaged database"); err != nil {
 			return nil, fmt.Errorf("check states of run %s: %w", r.name, err)
 		}
 		ended = append(ended, r.name)
 	}
 	return ended, nil
-}
-
-// fail ends the run as failed, and emits postrider.run.failed.
-func (r openRun) fail(ctx context.Context, tx *sqlite.Tx) error {
-	const reason = "every state of the run was lost in a damaged database"
-	failed := record.Record{
-		Kind:     record.Event,
-		Type:     record.TypeRunFailed,
-		Data:     history.ReasonData(reason),
-		Occurred: tx.NowUS,
-	}
-
-	if _, err := history.Append(ctx, tx, r.head, r.step, []record.Record{failed}); err != nil {
-		return err
-	}
-
-	_, _, err := tx.Exec(ctx, `UPDATE run SET
-			status = 'failed',
-			wake_us = NULL,
-			claim = claim + 1,
-			claim_step = NULL,
-			claim_input = NULL,
-			last_error = ?,
-			error_detail = NULL,
-			updated_us = ?
-		WHERE id = ?`,
-		reason, tx.NowUS, r.id)
-	if err != nil {
-		return err
-	}
-
-	return runstate.CountStatusChange(ctx, tx, "", "failed")
 }

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"slices"
 
+	"postrider/executor/internal/runstate"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
 )
@@ -69,7 +70,7 @@ func Repair(ctx context.Context, tx *sqlite.Tx) (lost []Loss, ended []string, er
 	if ended, err = endStatelessRuns(ctx, tx); err != nil {
 		return nil, nil, err
 	}
-	if err := wakeStoppedRuns(ctx, tx); err != nil {
+	if err := runstate.WakePostponed(ctx, tx); err != nil {
 		return nil, nil, err
 	}
 
@@ -88,18 +89,6 @@ func Repair(ctx context.Context, tx *sqlite.Tx) (lost []Loss, ended []string, er
 		"DROP INDEX salvage_step",
 		"DROP INDEX salvage_step_lsn",
 		"DROP INDEX salvage_input")
-}
-
-// wakeStoppedRuns lets the runs that wait because of damage retry at once, and ends their reports in the health checks.
-// Paused runs stay paused, because they need a rewind.
-func wakeStoppedRuns(ctx context.Context, tx *sqlite.Tx) error {
-	_, _, err := tx.Exec(ctx, `UPDATE run SET last_error = NULL, wake_us = min(wake_us, ?)
-		WHERE status IN ('ready', 'waiting', 'running') AND last_error IN (SELECT cause FROM damage WHERE lsn = 0)`,
-		tx.SteadyUS)
-	if err != nil {
-		return fmt.Errorf("wake the runs that damage has stopped: %w", err)
-	}
-	return nil
 }
 
 func execAll(ctx context.Context, tx *sqlite.Tx, statements ...string) error {

@@ -1,0 +1,80 @@
+package runstate
+
+import (
+	"context"
+
+	"postrider/agent"
+	"postrider/executor/internal/callorder"
+	"postrider/executor/internal/history"
+	"postrider/internal/record"
+	"postrider/internal/sqlite"
+)
+
+// Cancel makes an input the run's cancellation, in place of any earlier one. The run takes that step next, even if it is
+// paused or held.
+func Cancel(ctx context.Context, tx *sqlite.Tx, run, input int64) error {
+	r, err := read(ctx, tx, run)
+	if err != nil {
+		return err
+	}
+
+	if err := r.makeReady(ctx, tx, "to be cancelled"); err != nil {
+		return err
+	}
+	return r.setRequests(ctx, tx, r.hold, input)
+}
+
+// ForceCancel ends a run as failed, in a step that leaves the state unchanged. As a step, it can be undone by a rewind.
+func ForceCancel(ctx context.Context, tx *sqlite.Tx, run int64, reason string) error {
+	r, err := read(ctx, tx, run)
+	if err != nil {
+		return err
+	}
+
+	r.step++
+	if err := r.fail(ctx, tx, reason); err != nil {
+		return err
+	}
+	return history.AppendUnchanged(ctx, tx, r.head.Branch, string(agent.Fail))
+}
+
+func (r *row) fail(ctx context.Context, tx *sqlite.Tx, reason string) error {
+	if err := r.emit(ctx, tx, record.TypeRunFailed, reason); err != nil {
+		return err
+	}
+	return r.reset(ctx, tx, notEnded, Failed, reason)
+}
+
+// endCancellation follows when the run's cancellation has been consumed or withdrawn.
+func endCancellation(ctx context.Context, tx *sqlite.Tx, run int64) error {
+	err := update(ctx, tx, "end cancellation",
+		"UPDATE run SET cancel_input = NULL, hold = iif("+notEnded+", hold, NULL) WHERE id = ?", run)
+	if err != nil {
+		return err
+	}
+	return callorder.Reorder(ctx, tx, run)
+}
+
+// setRequests replaces an operator's hold and cancellation, and holds or releases the run's calls accordingly. It drops
+// the input of a replaced cancellation, which the agent would otherwise get as an ordinary one.
+func (r *row) setRequests(ctx context.Context, tx *sqlite.Tx, hold string, cancelInput int64) error {
+	if hold == r.hold && cancelInput == r.cancelInput {
+		return nil
+	}
+
+	err := update(ctx, tx, "drop cancellation", `UPDATE inbox SET
+			ended_us = ?1, outcome = 'dropped', next_us = NULL,
+			reason = iif(?3, 'the run was cancelled again', 'the run has ended')
+		WHERE id = ?2 AND id <> ?3 AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL`,
+		tx.NowUS, r.cancelInput, cancelInput)
+	if err != nil {
+		return err
+	}
+
+	err = update(ctx, tx, "store hold and cancellation", "UPDATE run SET hold = ?, cancel_input = ? WHERE id = ?",
+		sqlite.NullIfZero(hold), sqlite.NullIfZero(cancelInput), r.id)
+	if err != nil {
+		return err
+	}
+	return callorder.Reorder(ctx, tx, r.id)
+}

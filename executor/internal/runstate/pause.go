@@ -1,0 +1,104 @@
+package runstate
+
+import (
+	"cmp"
+	"context"
+
+	"postrider/internal/record"
+	"postrider/internal/sqlite"
+)
+
+// Pause stops a run until an operator acts. reason is published, and becomes the run's error unless it has one. Without a
+// cause, the event belongs to the claimed input.
+func Pause(ctx context.Context, tx *sqlite.Tx, run int64, reason string, cause Cause) error {
+	r, err := read(ctx, tx, run)
+	if err != nil {
+		return err
+	}
+
+	r.cause = cmp.Or(cause, r.cause)
+	return r.pause(ctx, tx, reason)
+}
+
+// Hold is an operator's Pause, which also holds the run's calls, and which only Resume ends.
+func Hold(ctx context.Context, tx *sqlite.Tx, run int64, reason string) error {
+	r, err := read(ctx, tx, run)
+	if err != nil {
+		return err
+	}
+
+	if err := r.setRequests(ctx, tx, reason, r.cancelInput); err != nil {
+		return err
+	}
+	return r.pause(ctx, tx, reason)
+}
+
+// PauseIfHeld pauses a held run again after another event has made it ready. A pending cancellation still gets its step.
+func PauseIfHeld(ctx context.Context, tx *sqlite.Tx, run int64) error {
+	r, err := read(ctx, tx, run)
+	if err != nil || r.hold == "" || r.status == Paused || r.cancelInput != 0 {
+		return err
+	}
+	return r.pause(ctx, tx, r.hold)
+}
+
+func (r *row) pause(ctx context.Context, tx *sqlite.Tx, reason string) error {
+	if err := r.emit(ctx, tx, record.TypeRunPaused, reason); err != nil || r.status == Paused {
+		return err
+	}
+
+	err := updateOne(ctx, tx, "pause run", `UPDATE run SET
+			status = 'paused', wake_us = NULL, claim = claim + 1, `+noClaimUnlessFailed+`,
+			last_error = COALESCE(last_error, ?), updated_us = ?
+		WHERE id = ? AND `+notEnded,
+		reason, tx.NowUS, r.id)
+	if err != nil {
+		return err
+	}
+
+	if err := r.cancelAgent(ctx, tx); err != nil {
+		return err
+	}
+	return update(ctx, tx, "end retry delay",
+		"UPDATE inbox SET next_us = NULL WHERE id = (SELECT claim_input FROM run WHERE id = ?)", r.id)
+}
+
+// Resume makes a paused, held or ended run ready, and returns the LSN of postrider.run.resumed. The next claim decides
+// what the run does.
+func Resume(ctx context.Context, tx *sqlite.Tx, run int64, reason string) (lsn int64, err error) {
+	r, err := read(ctx, tx, run)
+	if err != nil {
+		return 0, err
+	}
+
+	if err := r.emit(ctx, tx, record.TypeRunResumed, reason); err != nil {
+		return 0, err
+	}
+	if err := r.reset(ctx, tx, "status IN ('paused', 'done', 'failed') OR hold IS NOT NULL", Ready, ""); err != nil {
+		return 0, err
+	}
+	return r.head.LSN, r.setRequests(ctx, tx, "", r.cancelInput)
+}
+
+// makeReady discards the run's current step. If that ends a pause, reason says why.
+func (r *row) makeReady(ctx context.Context, tx *sqlite.Tx, reason string) error {
+	if r.status == Paused && r.hold == "" {
+		if err := r.emit(ctx, tx, record.TypeRunResumed, reason); err != nil {
+			return err
+		}
+	}
+	return r.reset(ctx, tx, notEnded, Ready, "")
+}
+
+// Rewind gives a run the status Ready, Done or Failed on its new branch, and reports whether a paused run continues.
+func Rewind(ctx context.Context, tx *sqlite.Tx, run int64, status string) (resumes bool, err error) {
+	r, err := read(ctx, tx, run)
+	if err != nil {
+		return false, err
+	}
+
+	if err := r.reset(ctx, tx, "TRUE", status, ""); err != nil {
+		return false, err
+	}
+	return r.status == Paused && r.hold == "" && status == Ready, PauseIfHeld(ctx, tx, run)
+}

@@ -1,0 +1,118 @@
+package runstate
+
+import (
+	"context"
+
+	"postrider/internal/sqlite"
+)
+
+// Token identifies a claim. A rewind changes the live branch, and every other fence changes the number.
+type Token struct{ Run, Branch, Number int64 }
+
+const (
+	// claimed takes the fields of a Token.
+	claimed = "id = ? AND live = ? AND claim = ? AND status = 'running'"
+
+	// claimable is true of a queued run, and of one that awaits an isolated retry.
+	claimable = "(status IN ('ready', 'waiting') OR status = 'running' AND claim_alone IS NULL)"
+)
+
+// Step is the step that a claim is for.
+type Step struct {
+	Number int64
+	Input  int64 // inbox.id; 0: none
+	Alone  bool  // a crash during the claim can only be this step's fault
+}
+
+// Claim gives a run to a worker. The token has the run's next claim number, and boot is the machine's boot ID.
+func Claim(ctx context.Context, tx *sqlite.Tx, t Token, s Step, boot string) error {
+	return updateOne(ctx, tx, "claim step", `UPDATE run SET status = 'running', wake_us = NULL,
+			claim = claim + 1, claim_step = ?, claim_input = ?, claim_alone = ?, claim_boot = ?,
+			alone_us = iif(status = 'running', ?, alone_us), updated_us = ?
+		WHERE id = ? AND live = ? AND claim + 1 = ? AND `+claimable,
+		s.Number, sqlite.NullIfZero(s.Input), s.Alone, boot, tx.SteadyUS, tx.NowUS, t.Run, t.Branch, t.Number)
+}
+
+// Outcome is what follows a successful step.
+type Outcome struct {
+	Status    string // not Paused; use Ready, and then Pause
+	Next      Step   // if Running; it is claimed under the next number
+	WakeUS    int64  // if Ready or Waiting
+	Continues int64  // consecutive steps that have requested a step without input
+
+	Cancellable bool // the step is the run's first to declare that
+	Cancelled   bool // the step has consumed the run's cancellation
+}
+
+// Commit ends a claim whose step has succeeded. An ordinary step costs one statement.
+func Commit(ctx context.Context, tx *sqlite.Tx, t Token, o Outcome) (err error) {
+	const commit = ", claim = claim + 1, " + noFailure + ", continues = ?, updated_us = ? WHERE " + claimed
+	if o.Status == Running {
+		// Leave out status, wake_us and claim_boot, which do not change: naming them would make SQLite rewrite the
+		// run's index entries.
+		err = updateOne(ctx, tx, "claim step", "UPDATE run SET claim_step = ?, claim_input = ?, claim_alone = ?"+commit,
+			o.Next.Number, sqlite.NullIfZero(o.Next.Input), o.Next.Alone, o.Continues, tx.NowUS, t.Run, t.Branch, t.Number)
+	} else {
+		err = updateOne(ctx, tx, "end claim", "UPDATE run SET status = ?, wake_us = ?, "+noClaim+commit,
+			o.Status, sqlite.NullIfZero(o.WakeUS), o.Continues, tx.NowUS, t.Run, t.Branch, t.Number)
+	}
+
+	if err == nil && o.Cancellable {
+		err = update(ctx, tx, "mark run as cancellable", "UPDATE run SET cancellable = 1 WHERE id = ?", t.Run)
+	}
+	if err == nil && o.Cancelled {
+		err = endCancellation(ctx, tx, t.Run)
+	}
+	if err != nil {
+		return err
+	}
+	return countStatusChange(ctx, tx, Running, o.Status)
+}
+
+// Failure says why a step has not succeeded.
+type Failure struct {
+	Reason string // for this node's operator
+	Detail string // the traceback, also only for the operator
+}
+
+// Retry ends a claim whose step has failed, and schedules the next attempt. attempts counts the failed ones. Pause, GiveUp
+// or Isolate may follow in the same transaction.
+func Retry(ctx context.Context, tx *sqlite.Tx, t Token, f Failure, attempts, wakeUS int64) error {
+	err := updateOne(ctx, tx, "record failed attempt", `UPDATE run SET
+			status = 'waiting', wake_us = ?, attempts = ?, last_error = ?, error_detail = ?, updated_us = ?
+		WHERE `+claimed,
+		wakeUS, attempts, f.Reason, sqlite.NullIfZero(f.Detail), tx.NowUS, t.Run, t.Branch, t.Number)
+	if err != nil {
+		return err
+	}
+
+	return update(ctx, tx, "record failed attempt", `UPDATE inbox SET attempts = ?, next_us = ?, last_error = ?
+		WHERE id = (SELECT claim_input FROM run WHERE id = ?)`,
+		attempts, wakeUS, f.Reason, t.Run)
+}
+
+// GiveUp lets a run continue after its failing input has become a dead letter, which takes over the traceback.
+func GiveUp(ctx context.Context, tx *sqlite.Tx, run, input int64) error {
+	err := update(ctx, tx, "give up input", `UPDATE inbox SET
+			next_us = NULL, error_detail = (SELECT error_detail FROM run WHERE id = ?)
+		WHERE id = ?`,
+		run, input)
+	if err != nil {
+		return err
+	}
+	return Withdraw(ctx, tx, run, input)
+}
+
+// ForgetAttempts makes the run's next claim a first attempt, because the input that failed is no longer next.
+func ForgetAttempts(ctx context.Context, tx *sqlite.Tx, run int64) error {
+	return update(ctx, tx, "reset attempts", "UPDATE run SET "+noFailure+" WHERE id = ?", run)
+}
+
+// Release returns a claimed step to the queue, at the position readyUS. No attempt counts.
+func Release(ctx context.Context, tx *sqlite.Tx, t Token, readyUS int64) error {
+	return updateOne(ctx, tx, "release claim", release+" AND "+claimed, readyUS, tx.NowUS, t.Run, t.Branch, t.Number)
+}
+
+// release takes the wake time and the current time.
+const release = "UPDATE run SET status = 'ready', wake_us = ?, updated_us = ?, " + noClaimUnlessFailed +
+	" WHERE status = 'running'"
