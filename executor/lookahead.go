@@ -2,7 +2,7 @@ package executor
 
 import (
 	"context"
-	"fmt"
+	"database/sql"
 	"math"
 	"runtime/debug"
 	"sync"
@@ -13,6 +13,7 @@ import (
 	"postrider/executor/internal/history"
 	"postrider/executor/internal/inbox"
 	"postrider/internal/retry"
+	"postrider/internal/sqlite"
 )
 
 // Limits of the steps that are computed but not yet committed. All runs share them. They leave room for the next group
@@ -259,24 +260,23 @@ func (q *queuedInputs) next(ctx context.Context, e *Executor) (*claimedInput, er
 // readPage reads the inputs for about one group. It passes over expired inputs.
 func (q *queuedInputs) readPage(ctx context.Context, e *Executor) error {
 	now := e.store.SteadyUS()
-	rows, err := e.store.Query(context.WithoutCancel(ctx), queuedInputsQuery, q.run, q.dueUS, q.row, now)
-	if err != nil {
-		return fmt.Errorf("read queued inputs: %w", err)
-	}
-	defer rows.Close()
-
 	shares := int(e.groupShares())
-	for n, size := 0, 0; n*shares < maxGroupSteps && size*shares < maxGroupBytes && rows.Next(); n++ {
-		in := &claimedInput{}
-		if err := rows.Scan(in.dest()...); err != nil {
-			return fmt.Errorf("read queued inputs: %w", err)
-		}
+	n, size := 0, 0
+	return sqlite.EachRow(context.WithoutCancel(ctx), e.store, "read queued inputs", queuedInputsQuery,
+		[]any{q.run, q.dueUS, q.row, now}, func(rows *sql.Rows) error {
+			in := &claimedInput{}
+			if err := rows.Scan(in.dest()...); err != nil {
+				return err
+			}
 
-		q.dueUS, q.row = in.dueUS, in.row
-		size += len(in.Data)
-		if !in.expired(now) {
-			q.page = append(q.page, in)
-		}
-	}
-	return rows.Err()
+			q.dueUS, q.row = in.dueUS, in.row
+			size += len(in.Data)
+			if !in.expired(now) {
+				q.page = append(q.page, in)
+			}
+			if n++; n*shares >= maxGroupSteps || size*shares >= maxGroupBytes {
+				return sqlite.SkipRest
+			}
+			return nil
+		})
 }

@@ -2,6 +2,7 @@ package executor
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 	"maps"
 	"sync"
@@ -59,22 +60,8 @@ func (e *Executor) schedule(ctx, steps context.Context, wg *sync.WaitGroup) (tim
 }
 
 // knownAgents lists the agents that were ever hosted here. Every run belongs to one of them.
-func (e *Executor) knownAgents(ctx context.Context) (names []string, err error) {
-	rows, err := e.store.Query(ctx, agentsQuery)
-	if err != nil {
-		return nil, fmt.Errorf("list agents: %w", err)
-	}
-	defer rows.Close()
-
-	for rows.Next() {
-		var name string
-		if err := rows.Scan(&name); err != nil {
-			return nil, fmt.Errorf("list agents: %w", err)
-		}
-		names = append(names, name)
-	}
-
-	return names, rows.Err()
+func (e *Executor) knownAgents(ctx context.Context) ([]string, error) {
+	return sqlite.Column[string](ctx, e.store, "list agents", agentsQuery)
 }
 
 func (e *Executor) scheduleAgent(
@@ -82,37 +69,35 @@ func (e *Executor) scheduleAgent(
 ) (time.Duration, error) {
 	p.adapt()
 
-	rows, err := e.store.Query(ctx, readyQuery, name, 2*p.capacity()+1)
-	if err != nil {
-		return 0, fmt.Errorf("list ready runs of agent %s: %w", name, err)
-	}
-	defer rows.Close()
-
 	delay := sqlite.Forever
 	now := e.store.SteadyUS()
 	saturated := false
-	for rows.Next() {
+	err := sqlite.EachRow(ctx, e.store, "", readyQuery, []any{name, 2*p.capacity() + 1}, func(rows *sql.Rows) error {
 		var id, wakeUS int64
 		if err := rows.Scan(&id, &wakeUS); err != nil {
-			return 0, fmt.Errorf("list ready runs of agent %s: %w", name, err)
+			return err
 		}
 		if wakeUS > now {
 			delay = min(delay, e.store.Until(wakeUS))
-			break
+			return sqlite.SkipRest
 		}
 
 		delay = e.o.Poll // no commit announces the end of an outage, or that a worker has released its run
 		if !e.start(steps, id, p, wg) {
 			saturated = true
-			break
+			return sqlite.SkipRest
 		}
+		return nil
+	})
+	if err != nil {
+		return 0, fmt.Errorf("list ready runs of agent %s: %w", name, err)
 	}
 
 	p.saturated.Store(saturated)
 	if saturated && p.mayGrow() && p.outage.current() == "" {
 		delay = min(delay, growthPoll)
 	}
-	return delay, rows.Err()
+	return delay, nil
 }
 
 // cancelFenced cancels the steps in flight whose branch was abandoned or whose input was withdrawn, by any process.

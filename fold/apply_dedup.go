@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"database/sql"
 
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
@@ -139,20 +140,16 @@ func storedVersions(ctx context.Context, tx *sqlite.Tx, branch, lo, hi int64) (l
 		SELECT id, shown, lsn, prevlsn, occurred_us, type, subject, data
 		FROM record
 		WHERE branch = ?1 AND lsn > ?2 AND lsn <= ?3 AND shown = `
-	rows, err := tx.Query(ctx, query+"1 UNION ALL "+query+"0", branch, lo, hi)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-
-	for rows.Next() {
-		r := record.Record{Kind: record.Event}
-		var id int64
-		var shown bool
-		if err := rows.Scan(&id, &shown, &r.LSN, &r.PrevLSN, &r.Occurred, &r.Type, &r.Subject, &r.Data); err != nil {
-			return nil, err
-		}
-		list = append(list, version{rankOf(&r), id, r.LSN, r.Occurred, shown})
-	}
-	return list, rows.Err()
+	err = sqlite.EachRow(ctx, tx, "list stored versions", query+"1 UNION ALL "+query+"0", []any{branch, lo, hi},
+		func(rows *sql.Rows) error {
+			r := record.Record{Kind: record.Event}
+			var id int64
+			var shown bool
+			if err := rows.Scan(&id, &shown, &r.LSN, &r.PrevLSN, &r.Occurred, &r.Type, &r.Subject, &r.Data); err != nil {
+				return err
+			}
+			list = append(list, version{rankOf(&r), id, r.LSN, r.Occurred, shown})
+			return nil
+		})
+	return list, err
 }

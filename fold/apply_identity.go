@@ -160,8 +160,8 @@ type Database struct {
 const sharedNamesSQL = "SELECT node FROM epoch GROUP BY node HAVING min(owner) <> max(owner)"
 
 // sharedDatabases lists the databases that share their node name with another, sorted by node and epoch.
-func sharedDatabases(ctx context.Context, tx *sql.Tx) (list []Database, err error) {
-	rows, err := tx.QueryContext(ctx, `
+func sharedDatabases(ctx context.Context, tx *sql.Tx) ([]Database, error) {
+	return sqlite.All(ctx, tx, "list databases", `
 		WITH counted AS MATERIALIZED (
 			SELECT h.node, h.owner, count(*) AS runs
 			FROM head h
@@ -175,20 +175,7 @@ func sharedDatabases(ctx context.Context, tx *sql.Tx) (list []Database, err erro
 		WHERE e.node IN (`+sharedNamesSQL+`)
 		ORDER BY n.name, e.latest, e.owner
 		LIMIT ?`,
-		maxFindings)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-
-	for rows.Next() {
-		var d Database
-		if err := rows.Scan(&d.Node, &d.ID, &d.Epoch, &d.Runs); err != nil {
-			return nil, err
-		}
-		list = append(list, d)
-	}
-	return list, rows.Err()
+		[]any{maxFindings}, func(d *Database) []any { return []any{&d.Node, &d.ID, &d.Epoch, &d.Runs} })
 }
 
 // reportRegrouped notes that a node's epochs may have been regrouped.

@@ -2,6 +2,7 @@ package fold
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 	"strconv"
 	"time"
@@ -158,7 +159,15 @@ type feedBranch struct {
 
 // eachEntry visits the entries after seq until visit returns false. The entry is valid only during the call.
 func eachEntry(ctx context.Context, tx *sqlite.Snapshot, seq int64, visit func(*entry) bool) error {
-	rows, err := tx.QueryContext(ctx, `
+	branches := map[int64]*feedBranch{}
+	var e entry
+	var branch, occurred int64
+	dest := []any{
+		&e.seq, &e.steadyUS, &e.kind, &branch, &e.LSN, &e.ToLSN, &e.shown,
+		&e.Step, &occurred, &e.Type, &e.Subject, &e.Correlation, &e.Data,
+	}
+
+	return sqlite.EachRow(ctx, tx, "list entries", `
 		SELECT
 			c.seq - coalesce(c.record + c.entries - 1 - r.id, 0),
 			c.steady_us,
@@ -177,44 +186,31 @@ func eachEntry(ctx context.Context, tx *sqlite.Snapshot, seq int64, visit func(*
 		LEFT JOIN record r ON r.id >= c.record + max(0, c.entries - (c.seq - ?1)) AND r.id < c.record + c.entries
 		WHERE c.seq > ?1
 		ORDER BY c.seq, r.id`,
-		seq)
-	if err != nil {
-		return err
-	}
-	defer rows.Close()
-
-	branches := map[int64]*feedBranch{}
-	var e entry
-	var branch, occurred int64
-	dest := []any{
-		&e.seq, &e.steadyUS, &e.kind, &branch, &e.LSN, &e.ToLSN, &e.shown,
-		&e.Step, &occurred, &e.Type, &e.Subject, &e.Correlation, &e.Data,
-	}
-
-	for rows.Next() {
-		if err := rows.Scan(dest...); err != nil {
-			return err
-		}
-
-		b := branches[branch]
-		if b == nil {
-			if b, err = readFeedBranch(ctx, tx, branch); err != nil {
+		[]any{seq}, func(rows *sql.Rows) error {
+			if err := rows.Scan(dest...); err != nil {
 				return err
 			}
-			branches[branch] = b
-		}
 
-		e.branch, e.Op, e.Time = b, Retract, time.Time{}
-		e.Tenant, e.Node, e.Database = b.names.Tenant, b.names.Node, b.names.Database
-		e.Run, e.Branch = b.names.Run, b.names.Branch
-		if e.kind == appendKind {
-			e.Op, e.Time = Append, time.UnixMicro(occurred).UTC()
-		}
-		if !visit(&e) {
+			b := branches[branch]
+			if b == nil {
+				var err error
+				if b, err = readFeedBranch(ctx, tx, branch); err != nil {
+					return err
+				}
+				branches[branch] = b
+			}
+
+			e.branch, e.Op, e.Time = b, Retract, time.Time{}
+			e.Tenant, e.Node, e.Database = b.names.Tenant, b.names.Node, b.names.Database
+			e.Run, e.Branch = b.names.Run, b.names.Branch
+			if e.kind == appendKind {
+				e.Op, e.Time = Append, time.UnixMicro(occurred).UTC()
+			}
+			if !visit(&e) {
+				return sqlite.SkipRest
+			}
 			return nil
-		}
-	}
-	return rows.Err()
+		})
 }
 
 func readFeedBranch(ctx context.Context, tx *sqlite.Snapshot, id int64) (*feedBranch, error) {

@@ -111,17 +111,10 @@ func (w *feedWriter) touchDecidable(ctx context.Context, tx *sqlite.Tx) error {
 }
 
 // listUndecided returns the partitions whose heads the fold is waiting for.
-func (f *Fold) listUndecided(ctx context.Context) (list []listingKey, err error) {
-	err = sqlite.EachRow(ctx, f.store, "list undecided partitions", `
+func (f *Fold) listUndecided(ctx context.Context) ([]listingKey, error) {
+	return sqlite.All(ctx, f.store, "list undecided partitions", `
 		SELECT n.name, u.tenant, u.part
 		FROM (SELECT DISTINCT node, tenant, part FROM undecided) u
 		CROSS JOIN node n ON n.id = u.node`,
-		nil,
-		func(rows *sql.Rows) error {
-			var key listingKey
-			err := rows.Scan(&key.node, &key.tenant, &key.part)
-			list = append(list, key)
-			return err
-		})
-	return list, err
+		nil, func(key *listingKey) []any { return []any{&key.node, &key.tenant, &key.part} })
 }

@@ -316,21 +316,14 @@ func (w *feedWriter) extend(ctx context.Context, tx *sqlite.Tx, run *runVisibili
 type parkedEvent struct{ id, lsn, prevLSN int64 }
 
 // readParked returns the first page of the events in (lo, hi] of a branch.
-func readParked(ctx context.Context, tx *sqlite.Tx, branch, lo, hi int64) (page []parkedEvent, err error) {
-	err = sqlite.EachRow(ctx, tx, "read parked events", `
+func readParked(ctx context.Context, tx *sqlite.Tx, branch, lo, hi int64) ([]parkedEvent, error) {
+	return sqlite.All(ctx, tx, "read parked events", `
 		SELECT id, lsn, prevlsn
 		FROM record
 		WHERE branch = ? AND shown = 1 AND lsn > ? AND lsn <= ?
 		ORDER BY lsn
 		LIMIT ?`,
-		[]any{branch, lo, hi, parkedPageSize},
-		func(rows *sql.Rows) error {
-			var e parkedEvent
-			err := rows.Scan(&e.id, &e.lsn, &e.prevLSN)
-			page = append(page, e)
-			return err
-		})
-	return page, err
+		[]any{branch, lo, hi, parkedPageSize}, func(e *parkedEvent) []any { return []any{&e.id, &e.lsn, &e.prevLSN} })
 }
 
 // save writes a branch's row of table visible, if it has changed.

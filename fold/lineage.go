@@ -3,6 +3,7 @@ package fold
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"math"
 	"slices"
 
@@ -73,7 +74,7 @@ func lineages(ctx context.Context, tx sqlite.Querier, run int64) ([]lineage, err
 
 // listHeads returns the lineages of a run with only their last segments.
 func listHeads(ctx context.Context, tx sqlite.Querier, run int64) (list []lineage, err error) {
-	rows, err := tx.QueryContext(ctx, `
+	err = sqlite.EachRow(ctx, tx, "list heads", `
 		SELECT
 			h.owner,
 			h.latest,
@@ -89,23 +90,18 @@ func listHeads(ctx context.Context, tx sqlite.Querier, run int64) (list []lineag
 		FROM head h
 		CROSS JOIN branch b ON b.id = h.branch
 		WHERE h.run = ?`,
-		run)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-
-	for rows.Next() {
-		l := lineage{segments: []segment{{hi: math.MaxInt64}}}
-		p := &l.segments[0]
-		err := rows.Scan(&l.owner, &l.latest, &l.known, &l.shipped,
-			&p.branch, &p.ulid, &p.epoch, &p.gen, &p.parent, &p.lo, &p.pruned)
-		if err != nil {
-			return nil, err
-		}
-		list = append(list, l)
-	}
-	return list, rows.Err()
+		[]any{run}, func(rows *sql.Rows) error {
+			l := lineage{segments: []segment{{hi: math.MaxInt64}}}
+			p := &l.segments[0]
+			err := rows.Scan(&l.owner, &l.latest, &l.known, &l.shipped,
+				&p.branch, &p.ulid, &p.epoch, &p.gen, &p.parent, &p.lo, &p.pruned)
+			if err != nil {
+				return err
+			}
+			list = append(list, l)
+			return nil
+		})
+	return list, err
 }
 
 // addAncestors completes a lineage that has only its last segment.

@@ -2,7 +2,7 @@ package fold
 
 import (
 	"context"
-	"fmt"
+	"database/sql"
 	"math"
 
 	"postrider/internal/sqlite"
@@ -171,28 +171,24 @@ func listLost(ctx context.Context, tx sqlite.ReadTx, s scope) ([]Finding, error)
 func queryLosses(
 	ctx context.Context, tx sqlite.Querier, s scope, clause string, args ...any,
 ) (list []Finding, err error) {
-	rows, err := tx.QueryContext(ctx, `
+	err = sqlite.EachRow(ctx, tx, "list lost events", `
 		SELECT r.tenant, n.name, r.name, b.ulid, l.lo - 1, l.hi
 		FROM loss l
 		CROSS JOIN branch b ON b.id = l.branch
 		CROSS JOIN run r ON r.id = b.run
 		CROSS JOIN node n ON n.id = r.node
-		`+clause, args...)
-	if err != nil {
-		return nil, fmt.Errorf("list lost events: %w", err)
-	}
-	defer rows.Close()
-
-	for rows.Next() {
-		l := Finding{What: "lost"}
-		if err := rows.Scan(&l.Tenant, &l.Node, &l.Run, &l.Branch, &l.After, &l.LSN); err != nil {
-			return nil, err
-		}
-		if s.hasRun(l.Tenant, l.Run) {
-			list = append(list, l)
-		}
-	}
-	return list, rows.Err()
+		`+clause,
+		args, func(rows *sql.Rows) error {
+			l := Finding{What: "lost"}
+			if err := rows.Scan(&l.Tenant, &l.Node, &l.Run, &l.Branch, &l.After, &l.LSN); err != nil {
+				return err
+			}
+			if s.hasRun(l.Tenant, l.Run) {
+				list = append(list, l)
+			}
+			return nil
+		})
+	return list, err
 }
 
 // acceptHoles excuses all holes of a node, deletes its losses and returns their number.

@@ -37,22 +37,18 @@ type alarmRow struct {
 type alarmTable map[alarmKey]alarmRow
 
 func readAlarms(ctx context.Context, tx *sql.Tx) (alarmTable, error) {
-	rows, err := tx.QueryContext(ctx, "SELECT node, tenant, kind, ship_seq, accepted FROM alarm")
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-
 	alarms := alarmTable{}
-	for rows.Next() {
-		var key alarmKey
-		var row alarmRow
-		if err := rows.Scan(&key.node, &key.tenant, &key.kind, &row.shipSeq, &row.accepted); err != nil {
-			return nil, err
-		}
-		alarms[key] = row
-	}
-	return alarms, rows.Err()
+	err := sqlite.EachRow(ctx, tx, "list alarms", "SELECT node, tenant, kind, ship_seq, accepted FROM alarm", nil,
+		func(rows *sql.Rows) error {
+			var key alarmKey
+			var row alarmRow
+			if err := rows.Scan(&key.node, &key.tenant, &key.kind, &row.shipSeq, &row.accepted); err != nil {
+				return err
+			}
+			alarms[key] = row
+			return nil
+		})
+	return alarms, err
 }
 
 // storeAlarms applies the differences between old and current to table alarm. It writes nothing if there are none.
@@ -138,14 +134,6 @@ func (c nodeCounts) String() string {
 
 // readRetired returns the names of the retired nodes.
 func readRetired(ctx context.Context, tx *sql.Tx) (map[string]bool, error) {
-	retired := map[string]bool{}
-	err := sqlite.EachRow(ctx, tx, "list retired nodes",
-		"SELECT n.name FROM retired x CROSS JOIN node n ON n.id = x.node", nil,
-		func(rows *sql.Rows) error {
-			var name string
-			err := rows.Scan(&name)
-			retired[name] = true
-			return err
-		})
-	return retired, err
+	return sqlite.ByName[bool](ctx, tx, "list retired nodes",
+		"SELECT n.name, 1 FROM retired x CROSS JOIN node n ON n.id = x.node")
 }

@@ -182,27 +182,23 @@ func (o *completeness) open(id int64, src nodeTenant, name string) *incompleteRu
 }
 
 func (o *completeness) listQueued(ctx context.Context, tx *sql.Tx) (list []gapCheck, err error) {
-	rows, err := tx.QueryContext(ctx, `
+	err = sqlite.EachRow(ctx, tx, "list incomplete runs", `
 		SELECT d.run, d.times, r.tenant, n.name, r.name
 		FROM doubt d
 		CROSS JOIN run r ON r.id = d.run
 		CROSS JOIN node n ON n.id = r.node
-		ORDER BY d.run`)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-
-	for rows.Next() {
-		var d gapCheck
-		if err := rows.Scan(&d.run, &d.times, &d.tenant, &d.node, &d.name); err != nil {
-			return nil, err
-		}
-		if o.scope.hasRun(d.tenant, d.name) {
-			list = append(list, d)
-		}
-	}
-	return list, rows.Err()
+		ORDER BY d.run`,
+		nil, func(rows *sql.Rows) error {
+			var d gapCheck
+			if err := rows.Scan(&d.run, &d.times, &d.tenant, &d.node, &d.name); err != nil {
+				return err
+			}
+			if o.scope.hasRun(d.tenant, d.name) {
+				list = append(list, d)
+			}
+			return nil
+		})
+	return list, err
 }
 
 // lacksEvents reports whether the run has a gap or a missing tail.

@@ -51,27 +51,22 @@ func (t *storedTime) Scan(value any) (err error) {
 
 // findRun sets s.Node and returns the run's row ID.
 func findRun(ctx context.Context, tx *sql.Tx, s *Shown, node string) (id int64, err error) {
-	rows, err := tx.QueryContext(ctx, `
+	var nodes []string
+	err = sqlite.EachRow(ctx, tx, "find the run", `
 		SELECT u.id, n.name, `+originalNameSQL+`
 		FROM run u
 		JOIN node n ON n.id = u.node
 		WHERE u.tenant = ? AND u.name = ? AND (? = '' OR n.name = ?)
 		ORDER BY n.name
 		LIMIT 100`,
-		s.Tenant, s.Run, node, node)
+		[]any{s.Tenant, s.Run, node, node}, func(rows *sql.Rows) error {
+			if err := rows.Scan(&id, &s.Node, &s.OriginalName); err != nil {
+				return err
+			}
+			nodes = append(nodes, s.Node)
+			return nil
+		})
 	if err != nil {
-		return 0, err
-	}
-	defer rows.Close()
-
-	var nodes []string
-	for rows.Next() {
-		if err := rows.Scan(&id, &s.Node, &s.OriginalName); err != nil {
-			return 0, err
-		}
-		nodes = append(nodes, s.Node)
-	}
-	if err := rows.Err(); err != nil {
 		return 0, err
 	}
 
@@ -101,12 +96,8 @@ func (f *Fold) Held(ctx context.Context, node string, key record.BranchKey) (lsn
 }
 
 // names returns the only column of a query.
-func (f *Fold) names(ctx context.Context, operation, query string, args ...any) (names []string, err error) {
-	err = sqlite.EachRow(ctx, f.store, operation, query, args, func(rows *sql.Rows) error {
-		names = append(names, "")
-		return rows.Scan(&names[len(names)-1])
-	})
-	return names, err
+func (f *Fold) names(ctx context.Context, operation, query string, args ...any) ([]string, error) {
+	return sqlite.Column[string](ctx, f.store, operation, query, args...)
 }
 
 // appendString is rawjson.AppendPrintable for a string, with a fast path for one that needs no escapes.

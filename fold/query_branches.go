@@ -5,6 +5,8 @@ import (
 	"database/sql"
 	"fmt"
 	"strconv"
+
+	"postrider/internal/sqlite"
 )
 
 // Branches holds all stored events under a run name, including abandoned and parked events and all histories.
@@ -114,7 +116,7 @@ func (all *Branches) read(ctx context.Context, tx *sql.Tx, run int64) error {
 		return err
 	}
 
-	rows, err := tx.QueryContext(ctx, `
+	return sqlite.EachRow(ctx, tx, "list branches", `
 		SELECT
 			b.id,
 			b.ulid,
@@ -128,46 +130,40 @@ func (all *Branches) read(ctx context.Context, tx *sql.Tx, run int64) error {
 		LEFT JOIN branch p ON p.id = b.parent
 		WHERE b.run = ?
 		ORDER BY b.epoch, b.gen, b.ulid`,
-		run)
-	if err != nil {
-		return err
-	}
-	defer rows.Close()
+		[]any{run}, func(rows *sql.Rows) error {
+			var branch int64
+			var b Branch
+			err := rows.Scan(&branch, &b.Branch, &b.Gen, &b.Epoch, &b.Known, &b.Parent, &b.ForkStep, &b.ForkLSN)
+			if err != nil {
+				return err
+			}
 
-	for rows.Next() {
-		var branch int64
-		var b Branch
-		err := rows.Scan(&branch, &b.Branch, &b.Gen, &b.Epoch, &b.Known, &b.Parent, &b.ForkStep, &b.ForkLSN)
-		if err != nil {
-			return err
-		}
-
-		own, upto := segment{}, int64(0) // this branch's part of a lineage, if any
-		for i, l := range list {
-			for _, p := range l.segments {
-				if p.branch == branch {
-					own, upto = p, shownUpto[i]
+			own, upto := segment{}, int64(0) // this branch's part of a lineage, if any
+			for i, l := range list {
+				for _, p := range l.segments {
+					if p.branch == branch {
+						own, upto = p, shownUpto[i]
+					}
 				}
+				b.Live = b.Live || l.known && l.head().branch == branch
 			}
-			b.Live = b.Live || l.known && l.head().branch == branch
-		}
 
-		err = b.read(ctx, tx, branch, func(lsn int64) string {
-			switch {
-			case lsn <= own.lo || lsn > own.hi:
-				return "abandoned"
-			case lsn <= upto:
-				return "shown"
+			err = b.read(ctx, tx, branch, func(lsn int64) string {
+				switch {
+				case lsn <= own.lo || lsn > own.hi:
+					return "abandoned"
+				case lsn <= upto:
+					return "shown"
+				}
+				return "parked"
+			})
+			if err != nil {
+				return err
 			}
-			return "parked"
+
+			all.Branches = append(all.Branches, b)
+			return nil
 		})
-		if err != nil {
-			return err
-		}
-
-		all.Branches = append(all.Branches, b)
-	}
-	return rows.Err()
 }
 
 // lastShownLSNs returns the LSN of the last shown event of each lineage, or 0 for an unplaced branch.
@@ -189,30 +185,25 @@ func lastShownLSNs(ctx context.Context, tx *sql.Tx, list []lineage) ([]int64, er
 
 // read loads the events of a branch into b, and uses state to classify each one.
 func (b *Branch) read(ctx context.Context, tx *sql.Tx, branch int64, state func(lsn int64) string) error {
-	rows, err := tx.QueryContext(ctx,
-		"SELECT lsn, type, data, subject, occurred_us FROM record WHERE branch = ? AND shown = 1 ORDER BY lsn", branch)
-	if err != nil {
-		return err
-	}
-	defer rows.Close()
+	return sqlite.EachRow(ctx, tx, "list events",
+		"SELECT lsn, type, data, subject, occurred_us FROM record WHERE branch = ? AND shown = 1 ORDER BY lsn",
+		[]any{branch}, func(rows *sql.Rows) error {
+			r := BranchRecord{ShownRecord: ShownRecord{Branch: b.Branch}}
+			if err := rows.Scan(&r.LSN, &r.Type, &r.Data, &r.Subject, (*storedTime)(&r.Time)); err != nil {
+				return err
+			}
 
-	for rows.Next() {
-		r := BranchRecord{ShownRecord: ShownRecord{Branch: b.Branch}}
-		if err := rows.Scan(&r.LSN, &r.Type, &r.Data, &r.Subject, (*storedTime)(&r.Time)); err != nil {
-			return err
-		}
+			r.State = state(r.LSN)
+			switch r.State {
+			case "shown":
+				b.Shown++
+			case "parked":
+				b.Parked++
+			default:
+				b.Abandoned++
+			}
 
-		r.State = state(r.LSN)
-		switch r.State {
-		case "shown":
-			b.Shown++
-		case "parked":
-			b.Parked++
-		default:
-			b.Abandoned++
-		}
-
-		b.Records = append(b.Records, r)
-	}
-	return rows.Err()
+			b.Records = append(b.Records, r)
+			return nil
+		})
 }

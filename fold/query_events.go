@@ -114,11 +114,9 @@ func (p *eventPage) full() bool { return len(p.list) >= p.limit || p.bytes >= ma
 
 // read adds the rows of a query until the page is full. The query returns the columns of the view events.
 func (p *eventPage) read(ctx context.Context, tx *sql.Tx, query string, args ...any) error {
-	rows, err := tx.QueryContext(ctx, query, args...)
-	if err != nil {
-		return err
+	if p.full() {
+		return nil
 	}
-	defer rows.Close()
 
 	var e Event
 	dest := []any{
@@ -126,15 +124,18 @@ func (p *eventPage) read(ctx context.Context, tx *sql.Tx, query string, args ...
 		&e.Step, &e.Type, &e.Subject, (*storedTime)(&e.Time), &e.Correlation, &e.Data,
 	}
 
-	for !p.full() && rows.Next() {
+	return sqlite.EachRow(ctx, tx, "read a page", query, args, func(rows *sql.Rows) error {
 		if err := rows.Scan(dest...); err != nil {
 			return err
 		}
 
 		p.list = append(p.list, e)
 		p.bytes += len(e.Data) + len(e.Type) + len(e.Subject) + len(e.Correlation)
-	}
-	return rows.Err()
+		if p.full() {
+			return sqlite.SkipRest
+		}
+		return nil
+	})
 }
 
 // historyOrderSQL sorts the branches b of one run u by their rows v of table visible: one database after another, and
@@ -165,16 +166,11 @@ const branchEventsSQL = `
 
 // historyBranches lists the branches of the runs that a filter names, in the order of their histories. It starts with
 // the tenant and node of from.
-func historyBranches(ctx context.Context, tx *sql.Tx, q *EventFilter, from *Event) (branches []feedBranch, err error) {
-	err = sqlite.EachRow(ctx, tx, "list the branches of run "+q.Run, historyBranchesSQL,
-		[]any{q.Run, q.Tenant, q.Node, from.Tenant, from.Node},
-		func(rows *sql.Rows) error {
-			var b feedBranch
-			err := rows.Scan(&b.names.Tenant, &b.names.Node, &b.names.Database, &b.names.Branch, &b.id, &b.lo, &b.hi)
-			branches = append(branches, b)
-			return err
+func historyBranches(ctx context.Context, tx *sql.Tx, q *EventFilter, from *Event) ([]feedBranch, error) {
+	return sqlite.All(ctx, tx, "list the branches of run "+q.Run, historyBranchesSQL,
+		[]any{q.Run, q.Tenant, q.Node, from.Tenant, from.Node}, func(b *feedBranch) []any {
+			return []any{&b.names.Tenant, &b.names.Node, &b.names.Database, &b.names.Branch, &b.id, &b.lo, &b.hi}
 		})
-	return branches, err
 }
 
 // has reports whether an event is on this branch, given that both belong to runs of the same name.

@@ -172,19 +172,13 @@ func (s *eventSampler) readRecent(ctx context.Context) (complete bool, err error
 }
 
 func (s *eventSampler) each(ctx context.Context, query string, args []any, visit func(series.Record) bool) error {
-	rows, err := s.tx.QueryContext(ctx, query, args...)
-	if err != nil {
-		return err
-	}
-	defer rows.Close()
-
-	for rows.Next() {
+	return sqlite.EachRow(ctx, s.tx, "read events", query, args, func(rows *sql.Rows) error {
 		var r series.Record
-		if err := rows.Scan(&r.Position, &r.TimeUS, &r.Group, &r.Detail, &r.Data); err != nil || !visit(r) {
+		if err := rows.Scan(&r.Position, &r.TimeUS, &r.Group, &r.Detail, &r.Data); err != nil || visit(r) {
 			return err
 		}
-	}
-	return rows.Err()
+		return sqlite.SkipRest
+	})
 }
 
 // chooseRuns returns the groups to draw. If there are too many, it takes the first by name that have a recent value.

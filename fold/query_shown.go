@@ -1,6 +1,7 @@
 package fold
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"postrider/internal/record"
+	"postrider/internal/sqlite"
 )
 
 // Shown is the history of a run: the events of its live lineage, in order, up to the first gap.
@@ -152,58 +154,47 @@ func (s *Shown) readLineage(ctx context.Context, tx *sql.Tx, segments []segment)
 // readSegment appends the events of segments[i] to s. more is false if it stopped at a gap.
 func (s *Shown) readSegment(ctx context.Context, tx *sql.Tx, segments []segment, i int) (more bool, err error) {
 	p := segments[i]
-	rows, err := tx.QueryContext(ctx, `
+	more = true
+	err = sqlite.EachRow(ctx, tx, "list events", `
 		SELECT lsn, prevlsn, type, data, subject, occurred_us
 		FROM record
 		WHERE branch = ? AND shown = 1 AND lsn > ? AND lsn <= ?
 		ORDER BY lsn`,
-		p.branch, p.lo, p.hi)
-	if err != nil {
-		return false, err
-	}
-	defer rows.Close()
-
-	for rows.Next() {
-		r := ShownRecord{Branch: p.ulid}
-		var prev int64
-		if err := rows.Scan(&r.LSN, &prev, &r.Type, &r.Data, &r.Subject, (*storedTime)(&r.Time)); err != nil {
-			return false, err
-		}
-
-		if prev != s.LSN {
-			in, err := isWaived(ctx, tx, segments, prev)
-			if err != nil || !in {
-				return false, err
+		[]any{p.branch, p.lo, p.hi}, func(rows *sql.Rows) error {
+			r := ShownRecord{Branch: p.ulid}
+			var prev int64
+			if err := rows.Scan(&r.LSN, &prev, &r.Type, &r.Data, &r.Subject, (*storedTime)(&r.Time)); err != nil {
+				return err
 			}
-		}
 
-		s.Records = append(s.Records, r)
-		s.LSN = r.LSN
-	}
-	return true, rows.Err()
+			if prev != s.LSN {
+				if more, err = isWaived(ctx, tx, segments, prev); err != nil || !more {
+					return cmp.Or(err, sqlite.SkipRest)
+				}
+			}
+
+			s.Records = append(s.Records, r)
+			s.LSN = r.LSN
+			return nil
+		})
+	return more, err
 }
 
 // readHoles appends the holes of segment p to s, and merges adjacent or overlapping holes. Call it in lineage order.
 func (s *Shown) readHoles(ctx context.Context, tx *sql.Tx, p segment) error {
-	rows, err := tx.QueryContext(ctx,
+	return sqlite.EachRow(ctx, tx, "list holes",
 		"SELECT max(lo, ?2 + 1) AS a, min(hi, ?3) AS z FROM hole WHERE branch = ?1 AND a <= z ORDER BY lo",
-		p.branch, p.lo, p.hi)
-	if err != nil {
-		return err
-	}
-	defer rows.Close()
+		[]any{p.branch, p.lo, p.hi}, func(rows *sql.Rows) error {
+			var lo, hi int64
+			if err := rows.Scan(&lo, &hi); err != nil {
+				return err
+			}
 
-	for rows.Next() {
-		var lo, hi int64
-		if err := rows.Scan(&lo, &hi); err != nil {
-			return err
-		}
-
-		if last := len(s.Holes) - 1; last >= 0 && lo-1 <= s.Holes[last][1] {
-			s.Holes[last][1] = max(s.Holes[last][1], hi)
-		} else {
-			s.Holes = append(s.Holes, [2]int64{lo, hi})
-		}
-	}
-	return rows.Err()
+			if last := len(s.Holes) - 1; last >= 0 && lo-1 <= s.Holes[last][1] {
+				s.Holes[last][1] = max(s.Holes[last][1], hi)
+			} else {
+				s.Holes = append(s.Holes, [2]int64{lo, hi})
+			}
+			return nil
+		})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -183,14 +184,8 @@ func (f *Fold) describeNodes(ctx context.Context, tx *sql.Tx, page []Wait) error
 // CountWaiting returns how many waits of each Wait.Kind the zero WaitFilter selects.
 func (f *Fold) CountWaiting(ctx context.Context) (map[string]int64, error) {
 	counts := map[string]int64{"paused": 0, "awaiting_approval": 0, "uncertain": 0}
-	err := sqlite.EachRow(ctx, f.store, "count what is waiting", countWaitingSQL, WaitFilter{}.args(),
-		func(rows *sql.Rows) error {
-			var kind string
-			var n int64
-			err := rows.Scan(&kind, &n)
-			counts[kind] = n
-			return err
-		})
+	found, err := sqlite.ByName[int64](ctx, f.store, "count what is waiting", countWaitingSQL, WaitFilter{}.args()...)
+	maps.Copy(counts, found)
 	return counts, err
 }
 

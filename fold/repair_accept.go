@@ -117,7 +117,7 @@ func (f *Fold) storeLosses(ctx context.Context, tx *sqlite.Tx, lost []lostRange)
 
 // listGapRanges returns, for each gap of a node, the range that closes it.
 func listGapRanges(ctx context.Context, tx *sql.Tx, s scope, node int64) (list []lostRange, err error) {
-	rows, err := tx.QueryContext(ctx, `
+	err = sqlite.EachRow(ctx, tx, "list gaps", `
 		WITH g AS MATERIALIZED (SELECT run, head, after, missing FROM gap)
 		SELECT DISTINCT
 			r.tenant,
@@ -133,23 +133,18 @@ func listGapRanges(ctx context.Context, tx *sql.Tx, s scope, node int64) (list [
 		JOIN run r ON r.id = g.run
 		JOIN lineage c ON c.head = g.head AND g.missing > c.lo AND g.missing <= c.hi
 		WHERE r.node = ?`,
-		node)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-
-	for rows.Next() {
-		var tenant, run string
-		var r lostRange
-		if err := rows.Scan(&tenant, &run, &r.run, &r.branch, &r.lo, &r.hi); err != nil {
-			return nil, err
-		}
-		if s.hasRun(tenant, run) {
-			list = append(list, r)
-		}
-	}
-	return list, rows.Err()
+		[]any{node}, func(rows *sql.Rows) error {
+			var tenant, run string
+			var r lostRange
+			if err := rows.Scan(&tenant, &run, &r.run, &r.branch, &r.lo, &r.hi); err != nil {
+				return err
+			}
+			if s.hasRun(tenant, run) {
+				list = append(list, r)
+			}
+			return nil
+		})
+	return list, err
 }
 
 // store records the range as a hole.

@@ -36,20 +36,14 @@ type gapCheck struct {
 // listGapChecks returns the runs that were queued after the given value of doubt.queued, and the highest such value.
 func (f *Fold) listGapChecks(ctx context.Context, after int64) (list []gapCheck, last int64, err error) {
 	last = after
-	err = sqlite.EachRow(ctx, f.store, "list runs to check for gaps", `
+	list, err = sqlite.All(ctx, f.store, "list runs to check for gaps", `
 		SELECT d.run, d.times, r.tenant, n.name, r.name, d.queued
 		FROM doubt d
 		CROSS JOIN run r ON r.id = d.run
 		CROSS JOIN node n ON n.id = r.node
 		WHERE d.queued > ?
 		ORDER BY d.queued`,
-		[]any{after},
-		func(rows *sql.Rows) error {
-			var d gapCheck
-			err := rows.Scan(&d.run, &d.times, &d.tenant, &d.node, &d.name, &last)
-			list = append(list, d)
-			return err
-		})
+		[]any{after}, func(d *gapCheck) []any { return []any{&d.run, &d.times, &d.tenant, &d.node, &d.name, &last} })
 	return list, last, err
 }
 
@@ -206,24 +200,21 @@ func (p *segment) gaps(ctx context.Context, tx sqlite.ReadTx, before int64) (lis
 func (p *segment) firstGaps(
 	ctx context.Context, tx sqlite.Querier, before int64, limit int,
 ) (list []gap, last int64, err error) {
-	rows, err := tx.QueryContext(ctx,
-		"SELECT lsn, prevlsn FROM record WHERE branch = ? AND shown = 1 AND lsn > ? AND lsn <= ? ORDER BY lsn",
-		p.branch, p.lo, p.hi)
-	if err != nil {
-		return nil, 0, err
-	}
-	defer rows.Close()
-
 	var lsn, prev int64
-	for last = before; rows.Next(); last = lsn {
-		if err := rows.Scan(&lsn, &prev); err != nil {
-			return nil, 0, err
-		}
-		if prev != last && len(list) < limit {
-			list = append(list, gap{after: last, missing: prev, next: lsn})
-		}
-	}
-	return list, last, rows.Err()
+	last = before
+	err = sqlite.EachRow(ctx, tx, "find gaps",
+		"SELECT lsn, prevlsn FROM record WHERE branch = ? AND shown = 1 AND lsn > ? AND lsn <= ? ORDER BY lsn",
+		[]any{p.branch, p.lo, p.hi}, func(rows *sql.Rows) error {
+			if err := rows.Scan(&lsn, &prev); err != nil {
+				return err
+			}
+			if prev != last && len(list) < limit {
+				list = append(list, gap{after: last, missing: prev, next: lsn})
+			}
+			last = lsn
+			return nil
+		})
+	return list, last, err
 }
 
 // queueGapCheck schedules a scan of the run for missing events.

@@ -2,7 +2,6 @@ package fold
 
 import (
 	"context"
-	"database/sql"
 	"slices"
 
 	"postrider/internal/record/control"
@@ -106,14 +105,7 @@ func (r *legacyRequester) sendQueued(ctx context.Context) error {
 }
 
 // listLegacyCursors returns the cursors of the 0.1.0 nodes in a partition. Those that have shipped the most come first.
-func (f *Fold) listLegacyCursors(ctx context.Context, p partition) (list []control.Cursor, err error) {
-	err = sqlite.EachRow(ctx, f.store, "list cursors", headsCursorSQL+" AND c.db = '' ORDER BY c.seq DESC",
-		[]any{p.tenant, p.part},
-		func(rows *sql.Rows) error {
-			var c control.Cursor
-			err := rows.Scan(&c.Node, &c.Epoch, &c.Seq, &c.DB)
-			list = append(list, c)
-			return err
-		})
-	return list, err
+func (f *Fold) listLegacyCursors(ctx context.Context, p partition) ([]control.Cursor, error) {
+	return sqlite.All(ctx, f.store, "list cursors", headsCursorSQL+" AND c.db = '' ORDER BY c.seq DESC",
+		[]any{p.tenant, p.part}, func(c *control.Cursor) []any { return []any{&c.Node, &c.Epoch, &c.Seq, &c.DB} })
 }

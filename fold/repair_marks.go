@@ -91,7 +91,7 @@ func retryLateMark(ctx context.Context, tx *sqlite.Tx, branch, lsn int64) error 
 // listMarkRetries classifies the scheduled retries of marks. A retry is open while the mark can still be replaced. It
 // is finished once the event has arrived, or if it never will because the node deleted it or a rewind undid it.
 func listMarkRetries(ctx context.Context, tx *sql.Tx) (open, finished []missingRange, err error) {
-	rows, err := tx.QueryContext(ctx, `
+	err = sqlite.EachRow(ctx, tx, "list retries of marks", `
 		SELECT
 			r.tenant,
 			b.id,
@@ -112,38 +112,33 @@ func listMarkRetries(ctx context.Context, tx *sql.Tx) (open, finished []missingR
 		CROSS JOIN epoch p ON p.node = n.id AND p.db = b.db AND p.epoch = b.epoch
 		WHERE e.mark = 0 OR v.times < ?
 		LIMIT ?`,
-		maxFailedResends, scanLimit)
-	if err != nil {
-		return nil, nil, err
-	}
-	defer rows.Close()
+		[]any{maxFailedResends, scanLimit}, func(rows *sql.Rows) error {
+			m := missingRange{hasMark: true}
+			var owner string
+			var wanted bool
+			err := rows.Scan(&m.tenant, &m.branch, &m.Node, &m.Run, &m.Branch,
+				&m.From, &m.To, &m.runID, &owner, &m.latest, &wanted)
+			if err != nil {
+				return err
+			}
+			m.DB = databaseID(owner)
 
-	for rows.Next() {
-		m := missingRange{hasMark: true}
-		var owner string
-		var wanted bool
-		err := rows.Scan(&m.tenant, &m.branch, &m.Node, &m.Run, &m.Branch,
-			&m.From, &m.To, &m.runID, &owner, &m.latest, &wanted)
-		if err != nil {
-			return nil, nil, err
-		}
-		m.DB = databaseID(owner)
+			all, err := lineages(ctx, tx, m.runID)
+			if err != nil {
+				return err
+			}
 
-		all, err := lineages(ctx, tx, m.runID)
-		if err != nil {
-			return nil, nil, err
-		}
-
-		// A run has no lineage while the events of a restore are still arriving, so the retry stays open.
-		all = slices.DeleteFunc(all, func(l lineage) bool { return !l.known || l.owner != owner })
-		inLineage := slices.ContainsFunc(all, func(l lineage) bool { return l.contains(m.branch, m.To) })
-		if wanted && (len(all) == 0 || inLineage) {
-			open = append(open, m)
-		} else {
-			finished = append(finished, m)
-		}
-	}
-	return open, finished, rows.Err()
+			// A run has no lineage while the events of a restore are still arriving, so the retry stays open.
+			all = slices.DeleteFunc(all, func(l lineage) bool { return !l.known || l.owner != owner })
+			inLineage := slices.ContainsFunc(all, func(l lineage) bool { return l.contains(m.branch, m.To) })
+			if wanted && (len(all) == 0 || inLineage) {
+				open = append(open, m)
+			} else {
+				finished = append(finished, m)
+			}
+			return nil
+		})
+	return open, finished, err
 }
 
 // markRetries lists the marks whose events should be requested, and deletes finished retries.
@@ -193,9 +188,11 @@ const undeliveredReasonSQL = `'"reason":"` + record.Undelivered + `"'`
 
 // listUndelivered returns the undelivered events in the current histories of a scope, sorted by tenant, run and node.
 // Events in a hole are left out, because the node has deleted them or an operator has accepted their loss.
-func listUndelivered(ctx context.Context, tx sqlite.ReadTx, s scope) ([]undeliveredEvent, error) {
+func listUndelivered(ctx context.Context, tx sqlite.ReadTx, s scope) (list []undeliveredEvent, err error) {
+	var histories []lineage
+	var run int64 // whose histories those are
 	// The last column spares most runs the query for their lineages.
-	rows, err := tx.QueryContext(ctx, `
+	err = sqlite.EachRow(ctx, tx, "list marks", `
 		SELECT
 			n.name,
 			r.tenant,
@@ -213,34 +210,28 @@ func listUndelivered(ctx context.Context, tx sqlite.ReadTx, s scope) ([]undelive
 		WHERE e.shown = 1
 			AND `+undeliveredSQL+`
 			AND NOT EXISTS (SELECT 1 FROM hole h WHERE h.branch = b.id AND e.lsn BETWEEN h.lo AND h.hi)
-		ORDER BY r.tenant, r.name, n.name, b.ulid, e.lsn`)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-
-	var list []undeliveredEvent
-	var histories []lineage
-	for run := int64(0); rows.Next(); {
-		var e undeliveredEvent
-		var current bool
-		if err := rows.Scan(&e.node, &e.tenant, &e.run, &e.branch, &e.lsn, &e.runName, &e.ulid, &current); err != nil {
-			return nil, err
-		}
-
-		if !s.hasRun(e.tenant, e.runName) {
-			continue
-		}
-
-		if !current && e.run != run {
-			if histories, err = lineages(ctx, tx, e.run); err != nil {
-				return nil, err
+		ORDER BY r.tenant, r.name, n.name, b.ulid, e.lsn`,
+		nil, func(rows *sql.Rows) error {
+			var e undeliveredEvent
+			var current bool
+			if err := rows.Scan(&e.node, &e.tenant, &e.run, &e.branch, &e.lsn, &e.runName, &e.ulid, &current); err != nil {
+				return err
 			}
-			run = e.run
-		}
-		if current || slices.ContainsFunc(histories, func(l lineage) bool { return l.contains(e.branch, e.lsn) }) {
-			list = append(list, e)
-		}
-	}
-	return list, rows.Err()
+
+			if !s.hasRun(e.tenant, e.runName) {
+				return nil
+			}
+
+			if !current && e.run != run {
+				if histories, err = lineages(ctx, tx, e.run); err != nil {
+					return err
+				}
+				run = e.run
+			}
+			if current || slices.ContainsFunc(histories, func(l lineage) bool { return l.contains(e.branch, e.lsn) }) {
+				list = append(list, e)
+			}
+			return nil
+		})
+	return list, err
 }

@@ -95,8 +95,10 @@ func forgettable(ctx context.Context, tx sqlite.Querier, run, steadyUS int64) (l
 		return nil, err
 	}
 
+	var staying []int64
+	relatives := map[int64][]int64{}
 	// A branch with epoch 0 was only named as a parent.
-	rows, err := tx.QueryContext(ctx, `
+	err = sqlite.EachRow(ctx, tx, "list branches", `
 		SELECT
 			b.id,
 			coalesce(b.parent, b.id),
@@ -113,33 +115,26 @@ func forgettable(ctx context.Context, tx sqlite.Querier, run, steadyUS int64) (l
 		WHERE b.run = ?1
 			AND NOT EXISTS (SELECT 1 FROM doubt WHERE run = ?1)
 			AND NOT EXISTS (SELECT 1 FROM undecided WHERE node = ?3 AND tenant = ?4 AND part = ?5 AND run = ?1)`,
-		run, steadyUS, node, tenant, record.Partition(tenant, name))
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
+		[]any{run, steadyUS, node, tenant, record.Partition(tenant, name)}, func(rows *sql.Rows) error {
+			var id, parent int64
+			var stays bool
+			if err := rows.Scan(&id, &parent, &stays); err != nil {
+				return err
+			}
 
-	var staying []int64
-	relatives := map[int64][]int64{}
-	for rows.Next() {
-		var id, parent int64
-		var stays bool
-		if err := rows.Scan(&id, &parent, &stays); err != nil {
-			return nil, err
-		}
-
-		list = append(list, id)
-		relatives[id], relatives[parent] = append(relatives[id], parent), append(relatives[parent], id)
-		if stays {
-			staying = append(staying, id)
-		}
-	}
+			list = append(list, id)
+			relatives[id], relatives[parent] = append(relatives[id], parent), append(relatives[parent], id)
+			if stays {
+				staying = append(staying, id)
+			}
+			return nil
+		})
 
 	for i := 0; i < len(staying); i++ {
 		staying = append(staying, relatives[staying[i]]...)
 		delete(relatives, staying[i])
 	}
-	return slices.DeleteFunc(list, func(id int64) bool { return relatives[id] == nil }), rows.Err()
+	return slices.DeleteFunc(list, func(id int64) bool { return relatives[id] == nil }), err
 }
 
 // deleteBranches deletes branches without events, and their run if it has no others. A cursor of the change feed that

@@ -161,19 +161,14 @@ func (p *pruner) run(ctx context.Context, steadyUS int64) (err error) {
 		return err
 	}
 
-	var next []changeRow
-	err = sqlite.EachRow(ctx, p.tx, "read the change feed", `
+	next, err := sqlite.All(ctx, p.tx, "read the change feed", `
 		SELECT seq, steady_us, entries, coalesce(record, 0), coalesce(branch, 0), kind
 		FROM change
 		WHERE seq > ?
 		ORDER BY seq
 		LIMIT ?`,
-		[]any{p.feed.sweptSeq, pruneBatch},
-		func(rows *sql.Rows) error {
-			var c changeRow
-			err := rows.Scan(&c.seq, &c.steadyUS, &c.entries, &c.record, &c.branch, &c.kind)
-			next = append(next, c)
-			return err
+		[]any{p.feed.sweptSeq, pruneBatch}, func(c *changeRow) []any {
+			return []any{&c.seq, &c.steadyUS, &c.entries, &c.record, &c.branch, &c.kind}
 		})
 	if err != nil {
 		return err
@@ -294,14 +289,10 @@ func (p *pruner) pruneUndone(ctx context.Context, c changeRow) (finished bool, e
 	return len(list) < pruneBatch, nil
 }
 
-func (p *pruner) list(ctx context.Context, query string, args ...any) (list []prunable, err error) {
-	err = sqlite.EachRow(ctx, p.tx, "list events to prune", query, args, func(rows *sql.Rows) error {
-		var e prunable
-		err := rows.Scan(&e.id, &e.branch, &e.lsn, &e.prevLSN, &e.occurredUS, &e.hasVersions, &e.keep)
-		list = append(list, e)
-		return err
+func (p *pruner) list(ctx context.Context, query string, args ...any) ([]prunable, error) {
+	return sqlite.All(ctx, p.tx, "list events to prune", query, args, func(e *prunable) []any {
+		return []any{&e.id, &e.branch, &e.lsn, &e.prevLSN, &e.occurredUS, &e.hasVersions, &e.keep}
 	})
-	return list, err
 }
 
 // delete deletes an event with its other versions, and records its LSN as pruned. So are the LSNs back to the event
@@ -372,21 +363,10 @@ func isPruned(ctx context.Context, tx sqlite.Querier, branch, lsn int64) (pruned
 }
 
 // readPruned returns the pruned ranges of a branch, newest first.
-func readPruned(ctx context.Context, tx *sql.Tx, branch int64) (list []prunedRange, err error) {
-	rows, err := tx.QueryContext(ctx, "SELECT lo, hi, events FROM pruned WHERE branch = ? ORDER BY hi DESC", branch)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-
-	for rows.Next() {
-		var r prunedRange
-		if err := rows.Scan(&r.lo, &r.hi, &r.events); err != nil {
-			return nil, err
-		}
-		list = append(list, r)
-	}
-	return list, rows.Err()
+func readPruned(ctx context.Context, tx *sql.Tx, branch int64) ([]prunedRange, error) {
+	return sqlite.All(ctx, tx, "list pruned ranges",
+		"SELECT lo, hi, events FROM pruned WHERE branch = ? ORDER BY hi DESC", []any{branch},
+		func(r *prunedRange) []any { return []any{&r.lo, &r.hi, &r.events} })
 }
 
 // forgetPruned makes the pruned events of a branch after an LSN count as missing.

@@ -188,7 +188,7 @@ func listUnrepairable(ctx context.Context, tx sqlite.ReadTx, own scope) (undeliv
 
 func (v *Verification) gaps(ctx context.Context, tx *sql.Tx, own scope, retired map[string]*RetiredNode) error {
 	// This repeats the parked view over the materialized gaps, so that the expensive search for gaps runs only once.
-	rows, err := tx.QueryContext(ctx, `
+	return sqlite.EachRow(ctx, tx, "list gaps", `
 		WITH g AS MATERIALIZED (SELECT run, head, branch, after, missing, next FROM gap),
 		parked AS (
 			SELECT count(*) AS n
@@ -213,33 +213,28 @@ func (v *Verification) gaps(ctx context.Context, tx *sql.Tx, own scope, retired 
 		JOIN run r ON r.id = g.run
 		JOIN node n ON n.id = r.node
 		JOIN branch b ON b.id = g.branch
-		ORDER BY r.tenant, r.name, n.name, b.ulid, g.after`)
-	if err != nil {
-		return err
-	}
-	defer rows.Close()
+		ORDER BY r.tenant, r.name, n.name, b.ulid, g.after`,
+		nil, func(rows *sql.Rows) error {
+			g := Finding{What: "gap"}
+			err := rows.Scan(&v.Parked, &g.Tenant, &g.Node, &g.Run, &g.Branch, &g.After, &g.Missing, &g.LSN)
+			if err != nil {
+				return err
+			}
 
-	for rows.Next() {
-		g := Finding{What: "gap"}
-		err := rows.Scan(&v.Parked, &g.Tenant, &g.Node, &g.Run, &g.Branch, &g.After, &g.Missing, &g.LSN)
-		if err != nil {
-			return err
-		}
-
-		switch {
-		case !own.hasRun(g.Tenant, g.Run):
-			v.OtherGaps++
-		case retired[g.Node] != nil:
-			retired[g.Node].Gaps++
-		default:
-			v.add(&v.Gaps, g)
-		}
-	}
-	return rows.Err()
+			switch {
+			case !own.hasRun(g.Tenant, g.Run):
+				v.OtherGaps++
+			case retired[g.Node] != nil:
+				retired[g.Node].Gaps++
+			default:
+				v.add(&v.Gaps, g)
+			}
+			return nil
+		})
 }
 
 func (v *Verification) conflicts(ctx context.Context, tx *sql.Tx) error {
-	rows, err := tx.QueryContext(ctx, `
+	return sqlite.EachRow(ctx, tx, "list conflicts", `
 		SELECT r.tenant, n.name, r.name, b.ulid, c.lsn, c.contents
 		FROM conflict c
 		JOIN run r ON r.id = c.run
@@ -247,20 +242,14 @@ func (v *Verification) conflicts(ctx context.Context, tx *sql.Tx) error {
 		JOIN branch b ON b.id = c.branch
 		ORDER BY r.tenant, r.name, n.name, b.ulid, c.lsn
 		LIMIT ?`,
-		maxFindings)
-	if err != nil {
-		return err
-	}
-	defer rows.Close()
-
-	for rows.Next() {
-		c := Finding{What: "conflict"}
-		if err := rows.Scan(&c.Tenant, &c.Node, &c.Run, &c.Branch, &c.LSN, &c.Contents); err != nil {
-			return err
-		}
-		v.Findings = append(v.Findings, c)
-	}
-	return rows.Err()
+		[]any{maxFindings}, func(rows *sql.Rows) error {
+			c := Finding{What: "conflict"}
+			if err := rows.Scan(&c.Tenant, &c.Node, &c.Run, &c.Branch, &c.LSN, &c.Contents); err != nil {
+				return err
+			}
+			v.Findings = append(v.Findings, c)
+			return nil
+		})
 }
 
 // Finding is one gap, undelivered event, lost range or conflict in a run. A lost range is the LSNs (After, LSN].

@@ -2,7 +2,6 @@ package fold
 
 import (
 	"context"
-	"database/sql"
 	"fmt"
 
 	"postrider/internal/record"
@@ -139,13 +138,8 @@ const waitEntriesSQL = `
 // updateWaits applies the entries after feed.last_seq to table wait. Table visible must be up to date.
 func updateWaits(ctx context.Context, tx *sqlite.Tx) error {
 	type entry struct{ branch, record, lo, hi int64 } // record is 0 for a retraction
-	var entries []entry
-	err := sqlite.EachRow(ctx, tx, "find the events that start or end waits", waitEntriesSQL, nil, func(rows *sql.Rows) error {
-		var e entry
-		err := rows.Scan(&e.branch, &e.record, &e.lo, &e.hi)
-		entries = append(entries, e)
-		return err
-	})
+	entries, err := sqlite.All(ctx, tx, "find the events that start or end waits", waitEntriesSQL, nil,
+		func(e *entry) []any { return []any{&e.branch, &e.record, &e.lo, &e.hi} })
 	if err != nil {
 		return err
 	}

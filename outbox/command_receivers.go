@@ -2,7 +2,6 @@ package outbox
 
 import (
 	"context"
-	"database/sql"
 	"fmt"
 	"slices"
 
@@ -30,22 +29,9 @@ const receiversQuery = `WITH RECURSIVE t (name) AS (
 	WHERE name IS NOT NULL`
 
 // Receivers lists the nodes whose receipts are stored.
-func (o *Outbox) Receivers(ctx context.Context) (list []Receiver, err error) {
-	rows, err := o.store.Query(ctx, receiversQuery)
-	if err != nil {
-		return nil, fmt.Errorf("list receiving nodes: %w", err)
-	}
-	defer rows.Close()
-
-	for rows.Next() {
-		var r Receiver
-		if err := rows.Scan(&r.Name, &r.Identified); err != nil {
-			return nil, fmt.Errorf("list receiving nodes: %w", err)
-		}
-		list = append(list, r)
-	}
-
-	return list, rows.Err()
+func (o *Outbox) Receivers(ctx context.Context) ([]Receiver, error) {
+	return sqlite.All(ctx, o.store, "list receiving nodes", receiversQuery, nil,
+		func(r *Receiver) []any { return []any{&r.Name, &r.Identified} })
 }
 
 // Peers lists the nodes of the routes, the nodes whose receipts are stored, and the receivers of the next 1,000 commands
@@ -56,12 +42,7 @@ func (o *Outbox) Peers(ctx context.Context) (names []string, err error) {
 		SELECT node FROM route
 		UNION ALL
 		SELECT receiver FROM (SELECT receiver FROM unreceipted WHERE next_us >= 0 ORDER BY next_us LIMIT 1000)`
-	err = sqlite.EachRow(ctx, o.store, "list peers", query, nil, func(rows *sql.Rows) error {
-		var name string
-		err := rows.Scan(&name)
-		names = append(names, name)
-		return err
-	})
+	names, err = sqlite.Column[string](ctx, o.store, "list peers", query)
 
 	slices.Sort(names)
 	return slices.Compact(names), err

@@ -38,7 +38,7 @@ func (o *Outbox) Unreceipted(ctx context.Context, limit int) (list []Unreceipted
 		return nil, fmt.Errorf("list commands without a receipt: %w", err)
 	}
 
-	v := verifier{tx: tx}
+	v := verifierIn(tx)
 	for _, u := range due {
 		var err error
 		if !u.Over {
@@ -60,7 +60,8 @@ func (o *Outbox) Unreceipted(ctx context.Context, limit int) (list []Unreceipted
 
 // dueCommands lists the keys of up to limit commands that are due to be resent. readCommand adds their content.
 func (o *Outbox) dueCommands(ctx context.Context, tx *sql.Tx, limit int) ([]Unreceipted, error) {
-	rows, err := tx.QueryContext(ctx, `SELECT
+	var due []Unreceipted
+	err := sqlite.EachRow(ctx, tx, "", `SELECT
 			u.branch,
 			u.lsn,
 			u.sends,
@@ -76,33 +77,26 @@ func (o *Outbox) dueCommands(ctx context.Context, tx *sql.Tx, limit int) ([]Unre
 		WHERE u.next_us <= ?
 		ORDER BY u.next_us
 		LIMIT ?`,
-		o.store.SteadyUS(), limit)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-
-	var due []Unreceipted
-	for rows.Next() {
-		u := Unreceipted{Record: record.Record{Node: o.node}}
-		var exportable int64
-		err := rows.Scan(&u.Branch, &u.LSN, &u.Sends,
-			&u.Key.Branch, &u.Gen, &u.Epoch, &u.Key.Tenant, &u.Key.Run, &exportable)
-		if err != nil {
-			return nil, err
-		}
-		u.Over = u.LSN > exportable
-		due = append(due, u)
-	}
-
-	return due, errors.Join(rows.Err(), rows.Close())
+		[]any{o.store.SteadyUS(), limit}, func(rows *sql.Rows) error {
+			u := Unreceipted{Record: record.Record{Node: o.node}}
+			var exportable int64
+			err := rows.Scan(&u.Branch, &u.LSN, &u.Sends,
+				&u.Key.Branch, &u.Gen, &u.Epoch, &u.Key.Tenant, &u.Key.Run, &exportable)
+			if err != nil {
+				return err
+			}
+			u.Over = u.LSN > exportable
+			due = append(due, u)
+			return nil
+		})
+	return due, err
 }
 
 func (o *Outbox) readCommand(ctx context.Context, v *verifier, u *Unreceipted) error {
 	stored, err := v.read(ctx, u.Branch, u.LSN-1, u.LSN)
 	if errors.Is(err, errMissing) { // retention may have deleted it before a receiver's restore made it due again
 		const query = "SELECT gone_lsn >= ? FROM branch WHERE id = ?"
-		if err := v.tx.QueryRowContext(ctx, query, u.LSN, u.Branch).Scan(&u.Over); err != nil || u.Over {
+		if err := sqlite.GetRow(ctx, v.from, query, []any{u.LSN, u.Branch}, &u.Over); err != nil || u.Over {
 			return err
 		}
 	}

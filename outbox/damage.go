@@ -111,7 +111,9 @@ func (o *Outbox) Damaged(ctx context.Context) (list []Damage, err error) {
 		return nil, fmt.Errorf("list damage: %w", err)
 	}
 
-	rows, err := tx.QueryContext(ctx, `SELECT
+	v := verifierIn(tx)
+	listed := int64(0)
+	err = sqlite.EachRow(ctx, tx, "list damage", `SELECT
 			b.id,
 			b.tenant,
 			r.name,
@@ -123,36 +125,27 @@ func (o *Outbox) Damaged(ctx context.Context) (list []Damage, err error) {
 		CROSS JOIN branch b ON b.id = g.branch
 		CROSS JOIN run r ON r.id = b.run`+joinDeviceQueue("g")+`
 		WHERE iif(g.lsn = 0, r.last_error IS g.cause, `+neededSQL("g.lsn")+`)
-		ORDER BY b.id, held DESC, g.lsn`)
-	if err != nil {
-		return nil, fmt.Errorf("list damage: %w", err)
-	}
-	defer rows.Close()
-
-	v := verifier{tx: tx}
-	listed := int64(0)
-	for rows.Next() {
-		var d Damage
-		var branch int64
-		if err := rows.Scan(&branch, &d.Tenant, &d.Run, &d.Branch, &d.LSN, &d.Held, &d.Cause); err != nil {
-			return nil, fmt.Errorf("list damage: %w", err)
-		}
-
-		if d.LSN != 0 {
-			if branch == listed {
-				continue
+		ORDER BY b.id, held DESC, g.lsn`,
+		nil, func(rows *sql.Rows) error {
+			var d Damage
+			var branch int64
+			if err := rows.Scan(&branch, &d.Tenant, &d.Run, &d.Branch, &d.LSN, &d.Held, &d.Cause); err != nil {
+				return err
 			}
-			if _, err := v.read(ctx, branch, d.LSN-1, d.LSN); err == nil {
-				continue
-			} else if !sqlite.IsDamage(err) {
-				return nil, fmt.Errorf("list damage: %w", err)
-			}
-			listed = branch
-		}
-		list = append(list, d)
-	}
 
-	return list, rows.Err()
+			if d.LSN != 0 {
+				if branch == listed {
+					return nil
+				}
+				if _, err := v.read(ctx, branch, d.LSN-1, d.LSN); !sqlite.IsDamage(err) {
+					return err // nil if the record is readable again
+				}
+				listed = branch
+			}
+			list = append(list, d)
+			return nil
+		})
+	return list, err
 }
 
 // unwritableTables reads the last page of each table that all runs append to. If it is damaged, no run can start, so
@@ -179,7 +172,9 @@ func (o *Outbox) Verify(ctx context.Context) (list []Damage, err error) {
 	defer tx.Rollback()
 
 	const names = "b.id, b.tenant, r.name, b.ulid FROM branch b JOIN run r ON r.id = b.run"
-	rows, err := tx.QueryContext(ctx, `SELECT b.shipped, b.exportable, 1, `+names+`
+	v := verifierIn(tx)
+	listed := map[int64]bool{}
+	err = sqlite.EachRow(ctx, tx, "verify records", `SELECT b.shipped, b.exportable, 1, `+names+`
 		WHERE b.shipped < b.exportable
 		UNION ALL
 		SELECT m.lsn - 1, m.lsn, 1, `+names+`
@@ -196,36 +191,29 @@ func (o *Outbox) Verify(ctx context.Context) (list []Damage, err error) {
 			UNION ALL
 			SELECT branch, lsn
 			FROM unreceipted
-		) p ON p.branch = b.id AND p.lsn <= min(b.gone_lsn, b.exportable)`)
-	if err != nil {
-		return nil, fmt.Errorf("verify records: %w", err)
-	}
-	defer rows.Close()
-
-	v := verifier{tx: tx}
-	listed := map[int64]bool{}
-	for rows.Next() {
-		var d Damage
-		var branch, from, to int64
-		if err := rows.Scan(&from, &to, &d.Held, &branch, &d.Tenant, &d.Run, &d.Branch); err != nil {
-			return list, fmt.Errorf("verify records: %w", err)
-		}
-
-		for ; from < to && !listed[branch]; from = (from/stride + 4) * stride {
-			_, bad, err := v.readIntact(ctx, branch, from, min(to, (from/stride+4)*stride))
-			if err != nil {
-				return list, fmt.Errorf("verify records of branch %s: %w", d.Branch, err)
+		) p ON p.branch = b.id AND p.lsn <= min(b.gone_lsn, b.exportable)`,
+		nil, func(rows *sql.Rows) error {
+			var d Damage
+			var branch, from, to int64
+			if err := rows.Scan(&from, &to, &d.Held, &branch, &d.Tenant, &d.Run, &d.Branch); err != nil {
+				return err
 			}
-			if bad != nil {
-				d.LSN = bad.lsn
-				d.Cause = bad.err.Error()
-				listed[branch] = true
-				list = append(list, d)
-			}
-		}
-	}
 
-	return list, rows.Err()
+			for ; from < to && !listed[branch]; from = (from/stride + 4) * stride {
+				_, bad, err := v.readIntact(ctx, branch, from, min(to, (from/stride+4)*stride))
+				if err != nil {
+					return fmt.Errorf("branch %s: %w", d.Branch, err)
+				}
+				if bad != nil {
+					d.LSN = bad.lsn
+					d.Cause = bad.err.Error()
+					listed[branch] = true
+					list = append(list, d)
+				}
+			}
+			return nil
+		})
+	return list, err
 }
 
 // readUntilDamage is the slow path of readRecords, after a read that looked like damage. It uses a snapshot, because a
@@ -255,7 +243,7 @@ func (o *Outbox) readUntilDamage(
 		return nil, err
 	}
 
-	v := verifier{tx: tx}
+	v := verifierIn(tx)
 	for lsn := from + 1; lsn <= min(hi, exportable) && (len(items) == 0 || budget > 0); lsn++ {
 		one, err := v.read(ctx, c.id, lsn-1, lsn)
 		switch {

@@ -102,52 +102,49 @@ const rangeQuery = `WITH RECURSIVE walk (id, prev_id, lsn) AS (
 	LEFT JOIN dead d ON d.branch = ?1 AND d.lsn = w.lsn AND d.reason = 'poison'
 	WHERE w.lsn <= ?3`
 
-// verifier reads records and verifies them. Set one of tx, snapshot and store.
+// verifier reads records and verifies them.
 type verifier struct {
-	tx        *sql.Tx // a snapshot; ending it releases stmt
-	snapshot  *sqlite.Snapshot
-	store     *sqlite.Store // without a snapshot, a record that retention has just deleted looks damaged
-	stmt      *sql.Stmt
+	from      sqlite.Querier // unless it is a snapshot, a record that retention has just deleted looks damaged
 	checksums checksummer
 }
 
-func (v *verifier) query(ctx context.Context, args ...any) (_ *sql.Rows, err error) {
-	if v.snapshot != nil {
-		return v.snapshot.QueryContext(ctx, rangeQuery, args...)
-	}
-	if v.tx == nil {
-		return v.store.Query(ctx, rangeQuery, args...)
+// verifierIn returns a verifier for many reads in one snapshot.
+func verifierIn(tx *sql.Tx) verifier { return verifier{from: &rangeReader{tx: tx}} }
+
+// rangeReader is a snapshot that compiles rangeQuery only once.
+type rangeReader struct {
+	tx   *sql.Tx // ending it releases stmt
+	stmt *sql.Stmt
+}
+
+func (r *rangeReader) QueryContext(ctx context.Context, query string, args ...any) (_ *sql.Rows, err error) {
+	if query != rangeQuery {
+		return r.tx.QueryContext(ctx, query, args...)
 	}
 
-	if v.stmt == nil {
-		if v.stmt, err = v.tx.PrepareContext(ctx, rangeQuery); err != nil {
+	if r.stmt == nil {
+		if r.stmt, err = r.tx.PrepareContext(ctx, query); err != nil {
 			return nil, err
 		}
 	}
-	return v.stmt.QueryContext(ctx, args...)
+	return r.stmt.QueryContext(ctx, args...)
 }
 
 // read returns the records (from, to] of a branch in ascending order. If one is missing, unreadable or changed, the
 // error satisfies sqlite.IsDamage.
 func (v *verifier) read(ctx context.Context, branch, from, to int64) (list []storedRecord, err error) {
-	rows, err := v.query(ctx, branch, from, to)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-
-	for to > from && rows.Next() {
+	err = sqlite.EachRow(ctx, v.from, "", rangeQuery, []any{branch, from, to}, func(rows *sql.Rows) error {
 		s := storedRecord{Item: Item{Branch: branch}}
 		dead := record.Dead{Reason: "poison"}
 		var attempts sql.NullInt64
 		if err := scanRow(ctx, rows, &s.Item, &attempts, &dead.FirstError, &dead.LastError, &s.requeued); err != nil {
-			return nil, err
+			return err
 		}
-		if s.LSN != to {
-			break
+		if s.LSN != to || to <= from {
+			return sqlite.SkipRest
 		}
 		if err := s.verify(&v.checksums); err != nil {
-			return nil, err
+			return err
 		}
 
 		if attempts.Valid {
@@ -156,8 +153,9 @@ func (v *verifier) read(ctx context.Context, branch, from, to int64) (list []sto
 		}
 		list = append(list, s)
 		to--
-	}
-	if err := rows.Err(); err != nil {
+		return nil
+	})
+	if err != nil {
 		return nil, err
 	}
 	if to > from {

@@ -100,8 +100,9 @@ type Cause struct {
 
 // Causes counts the dead letters by cause and returns up to 1,000 causes, the most frequent first. An empty tenant or
 // run matches all.
-func (o *Outbox) Causes(ctx context.Context, tenant, run string) (list []Cause, err error) {
-	rows, err := o.store.Query(ctx, `SELECT COALESCE(d.last_error, ''), count(*), min(d.first_us), max(d.last_us)
+func (o *Outbox) Causes(ctx context.Context, tenant, run string) ([]Cause, error) {
+	return sqlite.All(ctx, o.store, "count dead letters by cause",
+		`SELECT COALESCE(d.last_error, ''), count(*), min(d.first_us), max(d.last_us)
 		FROM dead d
 		JOIN branch b ON b.id = d.branch
 		JOIN run r ON r.id = b.run`+joinDeviceQueue("d")+`
@@ -113,19 +114,5 @@ func (o *Outbox) Causes(ctx context.Context, tenant, run string) (list []Cause, 
 		GROUP BY 1
 		ORDER BY 2 DESC, 1
 		LIMIT 1000`,
-		tenant, run)
-	if err != nil {
-		return nil, fmt.Errorf("count dead letters by cause: %w", err)
-	}
-	defer rows.Close()
-
-	for rows.Next() {
-		var c Cause
-		if err := rows.Scan(&c.Cause, &c.Records, &c.FirstUS, &c.LastUS); err != nil {
-			return nil, fmt.Errorf("count dead letters by cause: %w", err)
-		}
-		list = append(list, c)
-	}
-
-	return list, rows.Err()
+		[]any{tenant, run}, func(c *Cause) []any { return []any{&c.Cause, &c.Records, &c.FirstUS, &c.LastUS} })
 }

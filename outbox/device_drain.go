@@ -47,34 +47,32 @@ func (o *Outbox) scanMessages(
 	}
 	base.FromDeviceQueue = true
 
+	var checksums checksummer
+
 	// A missing record gives NULLs, which scanRow reports as damage. The query is short, so it ignores cancellation.
-	rows, err := o.store.Query(context.WithoutCancel(ctx), `SELECT `+rowColumns+`,
+	err = sqlite.EachRow(context.WithoutCancel(ctx), o.store, "", `SELECT `+rowColumns+`,
 			EXISTS (SELECT 1 FROM dead d WHERE d.branch = m.branch AND d.lsn = m.lsn AND d.reason = 'poison')
 		FROM device_message m
 		LEFT JOIN outbox o ON o.id = m.record AND o.lsn = m.lsn`+pendingMessagesSQL,
-		c.id, after, limit)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
+		[]any{c.id, after, limit}, func(rows *sql.Rows) error {
+			it := base
+			var dead bool
+			if err := scanRow(ctx, rows, &it, &dead); err != nil {
+				return err
+			}
+			if err := it.verify(&checksums); err != nil {
+				return err
+			}
 
-	var checksums checksummer
-	for (len(items) == 0 || budget > 0) && rows.Next() {
-		it := base
-		var dead bool
-		if err := scanRow(ctx, rows, &it, &dead); err != nil {
-			return items, err
-		}
-		if err := it.verify(&checksums); err != nil {
-			return items, err
-		}
-
-		o.prepare(&it, nil, false)
-		it.Withheld = dead
-		budget -= size(&it.Record)
-		items = append(items, it)
-	}
-	return items, rows.Err()
+			o.prepare(&it, nil, false)
+			it.Withheld = dead
+			items = append(items, it)
+			if budget -= size(&it.Record); budget <= 0 {
+				return sqlite.SkipRest
+			}
+			return nil
+		})
+	return items, err
 }
 
 // skipDeviceMessages flags those among consecutive records of a branch that are in its device queue.

@@ -88,19 +88,11 @@ const beforeFirstPendingSQL = `COALESCE((
 
 // findOldestMessage lowers each tenant's OldestUS to the time of its oldest pending device message.
 func (o *Outbox) findOldestMessage(ctx context.Context, tx *sql.Tx, all map[string]Stats) error {
-	first := map[string]int64{} // outbox.id by tenant
-	err := sqlite.EachRow(ctx, tx, "list device queues", `SELECT q.tenant, min(m.record)
+	first, err := sqlite.ByName[int64](ctx, tx, "list device queues", `SELECT q.tenant, min(m.record)
 		FROM device_queue q
 		CROSS JOIN device_message m ON m.branch = q.id AND m.lsn = q.shipped + 1
 		WHERE q.shipped < q.exportable
-		GROUP BY q.tenant`,
-		nil, func(rows *sql.Rows) error {
-			var tenant string
-			var id int64
-			err := rows.Scan(&tenant, &id)
-			first[tenant] = id
-			return err
-		})
+		GROUP BY q.tenant`)
 	if err != nil {
 		return err
 	}

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"math"
 	"slices"
+
+	"postrider/internal/sqlite"
 )
 
 // candidate is a branch with a backlog.
@@ -49,22 +51,7 @@ func (o *Outbox) backloggedTenants(ctx context.Context, c *Cursor) ([]string, er
 		return tenantsOf(list), nil
 	}
 
-	rows, err := o.store.Query(ctx, o.queue.sql(backloggedQuery))
-	if err != nil {
-		return nil, fmt.Errorf("list backlogged tenants: %w", err)
-	}
-	defer rows.Close()
-
-	var tenants []string
-	for rows.Next() {
-		var t string
-		if err := rows.Scan(&t); err != nil {
-			return nil, fmt.Errorf("list backlogged tenants: %w", err)
-		}
-		tenants = append(tenants, t)
-	}
-
-	return tenants, rows.Err()
+	return sqlite.Column[string](ctx, o.store, "list backlogged tenants", o.queue.sql(backloggedQuery))
 }
 
 const newestQuery = "SELECT COALESCE(max(backlog_id), 0) FROM branch WHERE tenant = ? AND shipped < exportable"
@@ -116,20 +103,5 @@ func (o *Outbox) scanCandidates(ctx context.Context, query string, args ...any) 
 	}
 
 	// The query is short, so it ignores cancellation. Watching ctx would cost two goroutines.
-	rows, err := o.store.Query(context.WithoutCancel(ctx), query, args...)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-
-	var list []candidate
-	for rows.Next() {
-		var c candidate
-		if err := rows.Scan(c.fields()...); err != nil {
-			return nil, err
-		}
-		list = append(list, c)
-	}
-
-	return list, rows.Err()
+	return sqlite.All(context.WithoutCancel(ctx), o.store, "", query, args, (*candidate).fields)
 }

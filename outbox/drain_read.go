@@ -1,7 +1,6 @@
 package outbox
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -163,13 +162,6 @@ func (o *Outbox) readAsEvents(
 		return nil, false, err
 	}
 
-	// The query is short, so it ignores cancellation. Watching ctx would cost the driver about 10% more per row.
-	rows, err := o.store.Query(context.WithoutCancel(ctx), walkQuery, start, from.lsn, hi, from.bytes+budget, c.id)
-	if err != nil {
-		return nil, false, err
-	}
-	defer rows.Close()
-
 	var more bool
 	fields := []any{
 		&it.ID, &it.LSN, &it.Step, &it.PrevLSN, &it.Bytes, &it.Occurred, &it.Recorded, &it.Type,
@@ -177,56 +169,58 @@ func (o *Outbox) readAsEvents(
 	}
 
 	items = make([]Item, 0, min(max(hi-from.lsn, 0), quantum))
-	for rows.Next() {
-		if err := rows.Scan(fields...); err != nil {
-			return nil, false, scanDamage(ctx, err)
-		}
-		items = append(items, it)
-		needDetails = needDetails || more
-		if len(items)%stride == 0 {
-			runtime.Gosched() // a batch takes milliseconds, during which steps would otherwise wait for the processor
-		}
-	}
 
-	return items, needDetails, rows.Err()
+	// The query is short, so it ignores cancellation. Watching ctx would cost the driver about 10% more per row.
+	err = sqlite.EachRow(context.WithoutCancel(ctx), o.store, "", walkQuery,
+		[]any{start, from.lsn, hi, from.bytes + budget, c.id}, func(rows *sql.Rows) error {
+			if err := rows.Scan(fields...); err != nil {
+				return scanDamage(ctx, err)
+			}
+			items = append(items, it)
+			needDetails = needDetails || more
+			if len(items)%stride == 0 {
+				runtime.Gosched() // a batch takes milliseconds, during which steps would otherwise wait for the processor
+			}
+			return nil
+		})
+	return items, needDetails, err
 }
 
 // readDetails adds the kind, destination and delivery state to the items from readAsEvents, and verifies them.
 func (o *Outbox) readDetails(ctx context.Context, items []Item, keepDead bool) error {
-	rows, err := o.store.Query(ctx, detailsQuery, items[0].ID, items[len(items)-1].LSN-1)
-	if err != nil {
-		return err
-	}
-	defer rows.Close()
-
 	var checksums checksummer
-	for i := range items {
-		it := &items[i]
-		if !rows.Next() {
-			return cmp.Or(rows.Err(), fmt.Errorf("record %d was deleted during the read: %w", it.LSN, sql.ErrNoRows))
-		}
+	rest := items
+	err := sqlite.EachRow(ctx, o.store, "", detailsQuery, []any{items[0].ID, items[len(items)-1].LSN - 1},
+		func(rows *sql.Rows) error {
+			it := &rest[0]
+			dead := record.Dead{Reason: "poison"}
+			var attempts sql.NullInt64
+			err := rows.Scan(&it.Kind, &it.Topic, &it.Retain, &it.Uplink,
+				&it.ToNode, &it.ToAgent, &it.ToRun, &it.InputID, &it.Hops,
+				&it.Expires, &it.Withheld, &it.Attributes, &attempts, &dead.FirstError, &dead.LastError)
+			if err != nil {
+				return scanDamage(ctx, err)
+			}
+			if err := it.verify(&checksums); err != nil {
+				return err
+			}
 
-		dead := record.Dead{Reason: "poison"}
-		var attempts sql.NullInt64
-		err := rows.Scan(&it.Kind, &it.Topic, &it.Retain, &it.Uplink,
-			&it.ToNode, &it.ToAgent, &it.ToRun, &it.InputID, &it.Hops,
-			&it.Expires, &it.Withheld, &it.Attributes, &attempts, &dead.FirstError, &dead.LastError)
-		if err != nil {
-			return scanDamage(ctx, err)
-		}
-		if err := it.verify(&checksums); err != nil {
-			return err
-		}
+			var poison *record.Dead
+			if attempts.Valid {
+				dead.Attempts = attempts.Int64
+				poison = &dead
+			}
+			o.prepare(it, poison, keepDead)
 
-		var poison *record.Dead
-		if attempts.Valid {
-			dead.Attempts = attempts.Int64
-			poison = &dead
-		}
-		o.prepare(it, poison, keepDead)
+			if rest = rest[1:]; len(rest) == 0 {
+				return sqlite.SkipRest
+			}
+			return nil
+		})
+	if err == nil && len(rest) > 0 {
+		return fmt.Errorf("record %d was deleted during the read: %w", rest[0].LSN, sql.ErrNoRows)
 	}
-
-	return rows.Err()
+	return err
 }
 
 // prepare turns a verified row into the item to publish. poison is set for a dead letter.

@@ -9,6 +9,7 @@ import (
 
 	"postrider/internal/record"
 	"postrider/internal/record/control"
+	"postrider/internal/sqlite"
 )
 
 const (
@@ -196,35 +197,30 @@ func (f *knownFold) advance(ctx context.Context, o *Outbox, s *shipState) (oldes
 }
 
 func (f *knownFold) advanceTo(ctx context.Context, o *Outbox, upto int64) (oldestUS int64, err error) {
-	rows, err := o.store.Query(ctx, `SELECT s.seq, s.at_us, r.tenant, r.name
+	var seq, atUS int64
+	var tenant, run string
+	err = sqlite.EachRow(ctx, o.store, "", `SELECT s.seq, s.at_us, r.tenant, r.name
 		FROM ship_log s
 		CROSS JOIN branch b ON b.id = s.branch
 		CROSS JOIN run r ON r.id = b.run
 		WHERE s.seq > ? AND s.seq <= ?
 		ORDER BY s.seq`,
-		f.confirmedSeq, upto)
+		[]any{f.confirmedSeq, upto}, func(rows *sql.Rows) error {
+			if err := rows.Scan(&seq, &atUS, &tenant, &run); err != nil {
+				return err
+			}
+			if part := record.Partition(tenant, run); f.Consumes(tenant, part) && seq > f.Seqs[tenant][part] {
+				upto, f.unconfirmedSeq, oldestUS = seq-1, seq, atUS
+				return sqlite.SkipRest
+			}
+			return nil
+		})
 	if err != nil {
-		return 0, err
-	}
-	defer rows.Close()
-
-	var seq int64
-	var tenant, run string
-	for rows.Next() {
-		if err := rows.Scan(&seq, &oldestUS, &tenant, &run); err != nil {
-			return 0, err
-		}
-		if part := record.Partition(tenant, run); f.Consumes(tenant, part) && seq > f.Seqs[tenant][part] {
-			f.confirmedSeq, f.unconfirmedSeq = seq-1, seq
-			return oldestUS, nil
-		}
-	}
-	if err := rows.Err(); err != nil {
 		return 0, err
 	}
 
 	f.confirmedSeq = upto
-	return 0, nil
+	return oldestUS, nil
 }
 
 // atRisk reports whether the oldest unconfirmed shipment is past half of its retention.

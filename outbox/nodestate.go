@@ -82,21 +82,8 @@ func (o *Outbox) Standing(ctx context.Context) (s Standing, err error) {
 		return Standing{}, err
 	}
 
-	rows, err := o.store.Query(ctx, tenantsQuery)
-	if err != nil {
-		return Standing{}, fmt.Errorf("list tenants: %w", err)
-	}
-	defer rows.Close()
-
-	for rows.Next() {
-		var t string
-		if err := rows.Scan(&t); err != nil {
-			return Standing{}, fmt.Errorf("list tenants: %w", err)
-		}
-		s.Tenants = append(s.Tenants, t)
-	}
-
-	return s, rows.Err()
+	s.Tenants, err = sqlite.Column[string](ctx, o.store, "list tenants", tenantsQuery)
+	return s, err
 }
 
 // Node returns the name of the node that owns the outbox.

@@ -78,7 +78,7 @@ func History(ctx context.Context, store *sqlite.Store, w Witness) error {
 		w.Expired(expired)
 	}
 
-	h := historyReader{witness: w, records: verifier{tx: committed}}
+	h := historyReader{witness: w, records: verifierIn(committed)}
 	if h.shipped, err = shipped.PrepareContext(ctx, "SELECT shipped FROM branch WHERE id = ?"); err != nil {
 		return fmt.Errorf("read shipped LSNs: %w", err)
 	}
@@ -115,13 +115,7 @@ const historyQuery = `SELECT tenant, name, '' AS ulid, gens, 0, '', 0, 0, 0, 0, 
 	ORDER BY 1, 2, 3`
 
 func (h *historyReader) visitBranches(ctx context.Context, committed *sql.Tx) error {
-	rows, err := committed.QueryContext(ctx, historyQuery)
-	if err != nil {
-		return fmt.Errorf("read history: %w", err)
-	}
-	defer rows.Close()
-
-	for rows.Next() {
+	return sqlite.EachRow(ctx, committed, "", historyQuery, nil, func(rows *sql.Rows) error {
 		var b record.Branch
 		var id int64
 		err := rows.Scan(&b.Key.Tenant, &b.Key.Run, &b.Key.Branch, &b.Gen, &b.Epoch, &b.Parent, &b.ForkLSN,
@@ -141,12 +135,8 @@ func (h *historyReader) visitBranches(ctx context.Context, committed *sql.Tx) er
 		if err := h.witness.Branch(&b); err != nil {
 			return err
 		}
-		if err := h.visitEvents(ctx, id, max(b.ForkLSN, b.Gone), b.HeadLSN, b.Key); err != nil {
-			return err
-		}
-	}
-
-	return rows.Err()
+		return h.visitEvents(ctx, id, max(b.ForkLSN, b.Gone), b.HeadLSN, b.Key)
+	})
 }
 
 // visitEvents passes the events among the records (from, to] of a branch to the witness, newest first.

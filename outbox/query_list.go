@@ -247,22 +247,9 @@ func (f Filter) spansQuery() string {
 		)`
 }
 
-func readSpans(ctx context.Context, tx sqlite.ReadTx, query string, args ...any) (list []span, err error) {
-	rows, err := tx.QueryContext(ctx, query, args...)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-
-	for rows.Next() {
-		var s span
-		if err := rows.Scan(&s.branch, &s.lo, &s.hi, &s.low, &s.states); err != nil {
-			return nil, err
-		}
-		list = append(list, s)
-	}
-
-	return list, rows.Err()
+func readSpans(ctx context.Context, tx sqlite.ReadTx, query string, args ...any) ([]span, error) {
+	return sqlite.All(ctx, tx, "find ranges", query, args,
+		func(s *span) []any { return []any{&s.branch, &s.lo, &s.hi, &s.low, &s.states} })
 }
 
 // read returns the first matching records of a span, until it has more than f.Limit or reaches ID upTo. It reads in
@@ -367,24 +354,13 @@ func listQuery(from string) string {
 
 func (f Filter) scan(
 	ctx context.Context, tx sqlite.ReadTx, query, states string, span ...any,
-) (list []Listed, err error) {
-	rows, err := tx.QueryContext(ctx, query,
-		append([]any{f.After, f.Tenant, f.Kind, f.Type, states, f.Limit + 1}, span...)...)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-
-	for rows.Next() {
-		var l Listed
-		err := rows.Scan(&l.ID, &l.Tenant, &l.Run, &l.Branch, &l.Gen, &l.LSN, &l.Step,
-			&l.Kind, &l.Type, &l.Destination, &l.State, &l.RecordedUS, &l.Bytes,
-			&l.Deliveries, &l.Attempts, &l.FirstError, &l.LastError, &l.NextUS, &l.DiedUS, &l.holdUS)
-		if err != nil {
-			return nil, err
-		}
-		list = append(list, l)
-	}
-
-	return list, rows.Err()
+) ([]Listed, error) {
+	return sqlite.All(ctx, tx, "", query,
+		append([]any{f.After, f.Tenant, f.Kind, f.Type, states, f.Limit + 1}, span...), func(l *Listed) []any {
+			return []any{
+				&l.ID, &l.Tenant, &l.Run, &l.Branch, &l.Gen, &l.LSN, &l.Step,
+				&l.Kind, &l.Type, &l.Destination, &l.State, &l.RecordedUS, &l.Bytes,
+				&l.Deliveries, &l.Attempts, &l.FirstError, &l.LastError, &l.NextUS, &l.DiedUS, &l.holdUS,
+			}
+		})
 }

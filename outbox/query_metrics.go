@@ -104,18 +104,12 @@ func (o *Outbox) Collect(ch chan<- prometheus.Metric) {
 		return
 	}
 
-	var sum Stats
 	for tenant, s := range all {
 		ch <- prometheus.MustNewConstMetric(descPending, prometheus.GaugeValue, float64(s.Pending), tenant)
 		ch <- prometheus.MustNewConstMetric(descOldest, prometheus.GaugeValue, float64(s.OldestUS)/1e6, tenant)
-		sum.PendingBytes += s.PendingBytes
-		sum.DevicePending += s.DevicePending
-		sum.Dead += s.Dead
-		sum.Withheld += s.Withheld
-		sum.Expired += s.Expired
-		sum.Unreceipted += s.Unreceipted
 	}
 
+	sum := total(all, "")
 	ch <- prometheus.MustNewConstMetric(descBytes, prometheus.GaugeValue, float64(sum.PendingBytes))
 	ch <- prometheus.MustNewConstMetric(descDevicePending, prometheus.GaugeValue, float64(sum.DevicePending))
 	ch <- prometheus.MustNewConstMetric(descDead, prometheus.GaugeValue, float64(sum.Dead))

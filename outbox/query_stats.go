@@ -228,14 +228,11 @@ func (o *Outbox) findOldest(ctx context.Context, tx *sql.Tx, all map[string]Stat
 		tenant                                          string
 		id, shipped, exportable, notBeforeUS, notBefore int64
 	}
-	var list []backlog
 	const query = `SELECT tenant, id, ` + beforeFirstPendingSQL + `, exportable, shipped_us, backlog_id
 		FROM branch b
 		WHERE shipped < exportable`
-	err := sqlite.EachRow(ctx, tx, "list backlogged branches", query, nil, func(rows *sql.Rows) error {
-		list = append(list, backlog{})
-		b := &list[len(list)-1]
-		return rows.Scan(&b.tenant, &b.id, &b.shipped, &b.exportable, &b.notBeforeUS, &b.notBefore)
+	list, err := sqlite.All(ctx, tx, "list backlogged branches", query, nil, func(b *backlog) []any {
+		return []any{&b.tenant, &b.id, &b.shipped, &b.exportable, &b.notBeforeUS, &b.notBefore}
 	})
 	if err != nil {
 		return err
@@ -253,7 +250,7 @@ func (o *Outbox) findOldest(ctx context.Context, tx *sql.Tx, all map[string]Stat
 	slices.SortFunc(list, func(a, b backlog) int { return cmp.Compare(a.notBeforeUS, b.notBeforeUS) })
 
 	oldest := map[string]int64{} // outbox.id by tenant
-	v := verifier{tx: tx}
+	v := verifierIn(tx)
 	for _, b := range list {
 		s := all[b.tenant]
 		if b.shipped >= b.exportable ||
@@ -285,31 +282,27 @@ func (o *Outbox) findOldest(ctx context.Context, tx *sql.Tx, all map[string]Stat
 // Backlog returns the number of pending records for each tenant that has any. It reads a few rows per backlogged
 // branch. A withheld hand-over counts as pending until the relay has skipped it.
 func Backlog(ctx context.Context, store *sqlite.Store) (map[string]int64, error) {
-	rows, err := store.Query(ctx, `SELECT tenant, sum(exportable - shipped)
+	pending := map[string]int64{}
+	err := sqlite.EachRow(ctx, store, "count pending records", `SELECT tenant, sum(exportable - shipped)
 		FROM main.branch INDEXED BY branch_backlog
 		WHERE shipped < exportable
 		GROUP BY tenant
 		UNION ALL
 		SELECT tenant, -n FROM (`+skippedMessagesCounter.query+`)
 		UNION ALL
-		SELECT tenant, n FROM (`+pendingMessagesCounter.query+`)`)
-	if err != nil {
-		return nil, fmt.Errorf("count pending records: %w", err)
-	}
-	defer rows.Close()
-
-	pending := map[string]int64{}
-	for rows.Next() {
-		var tenant string
-		var n int64
-		if err := rows.Scan(&tenant, &n); err != nil {
-			return nil, fmt.Errorf("count pending records: %w", err)
-		}
-		pending[tenant] += n
-	}
+		SELECT tenant, n FROM (`+pendingMessagesCounter.query+`)`,
+		nil, func(rows *sql.Rows) error {
+			var tenant string
+			var n int64
+			if err := rows.Scan(&tenant, &n); err != nil {
+				return err
+			}
+			pending[tenant] += n
+			return nil
+		})
 
 	maps.DeleteFunc(pending, func(_ string, n int64) bool { return n == 0 })
-	return pending, rows.Err()
+	return pending, err
 }
 
 // withheldList remembers which hand-overs are withheld. No index holds them, so finding them reads every hand-over ever

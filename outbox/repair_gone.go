@@ -2,6 +2,7 @@ package outbox
 
 import (
 	"context"
+	"database/sql"
 	"sync"
 
 	"postrider/internal/record"
@@ -50,8 +51,12 @@ func (g *goneListings) next(
 		l = goneListing{end: h.Expired}
 	}
 
+	gone := &control.Gone{After: l.at, Upto: l.end}
+	limit := min(max(len(h.Runs), minGoneExceptions), control.MaxGoneExceptions)
+	scanned := 0
+
 	// Heads can still list a removed branch. A fold that had forgotten it would then report its events as lost.
-	rows, err := tx.QueryContext(ctx, `SELECT b.ulid, r.tenant, r.name
+	err := sqlite.EachRow(ctx, tx, "list remaining branches", `SELECT b.ulid, r.tenant, r.name
 		FROM branch b
 		CROSS JOIN run r ON r.id = b.run
 		WHERE b.ulid > ?1 AND b.ulid <= ?2
@@ -60,28 +65,21 @@ func (g *goneListings) next(
 		FROM removed_branch
 		WHERE tenant = ?3 AND ulid > ?1 AND ulid <= ?2
 		ORDER BY 1`,
-		l.at, l.end, p.tenant)
+		[]any{l.at, l.end, p.tenant}, func(rows *sql.Rows) error {
+			var id, tenant, run string
+			if err := rows.Scan(&id, &tenant, &run); err != nil {
+				return err
+			}
+			if tenant == p.tenant && record.Partition(tenant, run) == p.part {
+				gone.Except = append(gone.Except, id)
+			}
+			if scanned++; len(gone.Except) == limit || scanned == goneScanRows {
+				gone.Upto = id
+				return sqlite.SkipRest
+			}
+			return nil
+		})
 	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-
-	gone := &control.Gone{After: l.at, Upto: l.end}
-	limit := min(max(len(h.Runs), minGoneExceptions), control.MaxGoneExceptions)
-	for n := 1; rows.Next(); n++ {
-		var id, tenant, run string
-		if err := rows.Scan(&id, &tenant, &run); err != nil {
-			return nil, err
-		}
-		if tenant == p.tenant && record.Partition(tenant, run) == p.part {
-			gone.Except = append(gone.Except, id)
-		}
-		if len(gone.Except) == limit || n == goneScanRows {
-			gone.Upto = id
-			break
-		}
-	}
-	if err := rows.Err(); err != nil {
 		return nil, err
 	}
 

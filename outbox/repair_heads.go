@@ -2,6 +2,7 @@ package outbox
 
 import (
 	"context"
+	"database/sql"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -177,24 +178,20 @@ func findHeadsPage(
 // was never shipped. The node may have shipped it after the backup. Heads would not list it, and a fold would conclude
 // from them that the restore has discarded it.
 func hasUnlistedBranch(ctx context.Context, tx *sqlite.Snapshot, tenant string, part int, epoch int64) (bool, error) {
-	rows, err := tx.QueryContext(ctx, `SELECT r.name
+	found := false
+	err := sqlite.EachRow(ctx, tx, "list unshipped branches", `SELECT r.name
 		FROM branch b
 		JOIN run r ON r.id = b.run
 		WHERE b.tenant = ? AND b.shipped < b.exportable AND b.ship_seq = 0 AND b.epoch < ?`,
-		tenant, epoch)
-	if err != nil {
-		return false, err
-	}
-	defer rows.Close()
-
-	for rows.Next() {
-		var run string
-		if err := rows.Scan(&run); err != nil || record.Partition(tenant, run) == part {
-			return err == nil, err
-		}
-	}
-
-	return false, rows.Err()
+		[]any{tenant, epoch}, func(rows *sql.Rows) error {
+			var run string
+			if err := rows.Scan(&run); err != nil || record.Partition(tenant, run) != part {
+				return err
+			}
+			found = true
+			return sqlite.SkipRest
+		})
+	return found, err
 }
 
 // ShippedPartitions returns the partitions of a tenant in which a branch was shipped after the given ship sequence
@@ -218,21 +215,15 @@ func (o *Outbox) ShippedPartitions(ctx context.Context, tenant string, after int
 func eachShipped(
 	ctx context.Context, tx *sqlite.Snapshot, tenant string, after int64, visit func(seq int64, part int) bool,
 ) error {
-	rows, err := tx.QueryContext(ctx, shippedQuery, tenant, after)
-	if err != nil {
-		return err
-	}
-	defer rows.Close()
-
 	var seq int64
 	var run string
-	for rows.Next() {
-		if err := rows.Scan(&seq, &run); err != nil || !visit(seq, record.Partition(tenant, run)) {
-			return err
-		}
-	}
-
-	return rows.Err()
+	return sqlite.EachRow(ctx, tx, "list shipped branches", shippedQuery, []any{tenant, after},
+		func(rows *sql.Rows) error {
+			if err := rows.Scan(&seq, &run); err != nil || visit(seq, record.Partition(tenant, run)) {
+				return err
+			}
+			return sqlite.SkipRest
+		})
 }
 
 // headPlace is a branch and its last shipped LSN.
@@ -248,39 +239,33 @@ func readHeads(
 		return nil, nil, err
 	}
 
-	rows, err := tx.QueryContext(ctx, headsQuery, tenant, string(list))
-	if err != nil {
-		return nil, nil, err
-	}
-	defer rows.Close()
-
 	behind = map[int]headPlace{}
-	for rows.Next() {
+	err = sqlite.EachRow(ctx, tx, "list heads", headsQuery, []any{tenant, string(list)}, func(rows *sql.Rows) error {
 		var b control.Head
 		var p headPlace
 		var last int64
 		err := rows.Scan(&p.branch, &b.Branch, &b.Gen, &b.Epoch, &b.Parent, &b.ForkLSN, &b.Live, &b.EventLSN,
 			&p.upto, &last, &b.ShipSeq, &b.Run, &b.RequeueSeq)
 		if err != nil {
-			return nil, nil, err
+			return err
 		}
 
 		if record.Partition(tenant, b.Run) != part { // in an upgraded database, branches can share a shipment
-			continue
+			return nil
 		}
 		if p.upto < last {
 			behind[len(heads)] = p
 		}
 		heads = append(heads, b)
-	}
-
-	return heads, behind, rows.Err()
+		return nil
+	})
+	return heads, behind, err
 }
 
 // lastEvent returns the LSN of the last event at or before upto, which is the prevlsn of the following record. If that
 // record is damaged, the record at upto gives the answer. lastEvent returns 0 if both are deleted or damaged.
 func (o *Outbox) lastEvent(ctx context.Context, branch, upto int64) (int64, error) {
-	v := verifier{store: o.store}
+	v := verifier{from: o.store}
 	stored, err := v.read(ctx, branch, upto, upto+1)
 	if err == nil {
 		return stored[0].PrevLSN, nil

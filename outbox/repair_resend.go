@@ -93,7 +93,7 @@ func (o *Outbox) answer(
 	}
 
 	var damaged *damagedRecord
-	a.Events, damaged, err = readEvents(ctx, &verifier{snapshot: tx}, id, from, a.Upto)
+	a.Events, damaged, err = readEvents(ctx, &verifier{from: tx}, id, from, a.Upto)
 	if err != nil {
 		return Answer{}, fmt.Errorf("read branch %s after %d: %w", g.Branch, from, err)
 	}

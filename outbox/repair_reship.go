@@ -58,25 +58,14 @@ type shippedBranch struct {
 }
 
 // shippedBranches lists the branches that have shipped a record.
-func (o *Outbox) shippedBranches(ctx context.Context) (list []shippedBranch, err error) {
-	rows, err := o.store.Reader().QueryContext(ctx, `SELECT b.id, b.shipped, b.fork_lsn, b.tenant, r.name, b.ulid
+func (o *Outbox) shippedBranches(ctx context.Context) ([]shippedBranch, error) {
+	return sqlite.All(ctx, o.store.Reader(), "", `SELECT b.id, b.shipped, b.fork_lsn, b.tenant, r.name, b.ulid
 		FROM branch b
 		JOIN run r ON r.id = b.run
-		WHERE b.shipped > b.fork_lsn`)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-
-	for rows.Next() {
-		var s shippedBranch
-		if err := rows.Scan(&s.id, &s.lsn, &s.fork, &s.key.Tenant, &s.key.Run, &s.key.Branch); err != nil {
-			return nil, err
-		}
-		list = append(list, s)
-	}
-
-	return list, errors.Join(rows.Err(), rows.Close())
+		WHERE b.shipped > b.fork_lsn`,
+		nil, func(s *shippedBranch) []any {
+			return []any{&s.id, &s.lsn, &s.fork, &s.key.Tenant, &s.key.Run, &s.key.Branch}
+		})
 }
 
 // reshipAfter makes the first shipped event after LSN at and all later records pending, and returns their number.

@@ -114,20 +114,8 @@ func WithholdCreated(
 	return withheld, sent, nil
 }
 
-func scanSent(ctx context.Context, tx *sqlite.Tx, query string, args ...any) (list []Sent, err error) {
-	rows, err := tx.Query(ctx, query, args...)
-	if err != nil {
-		return nil, fmt.Errorf("list sent records: %w", err)
-	}
-	defer rows.Close()
-
-	for rows.Next() {
-		var s Sent
-		if err := rows.Scan(&s.Branch, &s.LSN, &s.Kind, &s.Type, &s.Destination, &s.Possibly); err != nil {
-			return nil, fmt.Errorf("list sent records: %w", err)
-		}
-		list = append(list, s)
-	}
-
-	return list, rows.Err()
+func scanSent(ctx context.Context, tx *sqlite.Tx, query string, args ...any) ([]Sent, error) {
+	return sqlite.All(ctx, tx, "list sent records", query, args, func(s *Sent) []any {
+		return []any{&s.Branch, &s.LSN, &s.Kind, &s.Type, &s.Destination, &s.Possibly}
+	})
 }

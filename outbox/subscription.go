@@ -3,7 +3,6 @@ package outbox
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -39,27 +38,24 @@ func (o *Outbox) Subscribing(
 func subscriptions(
 	ctx context.Context, tx *sqlite.Tx, broker string, wanted []string,
 ) (dropped []string, granted bool, err error) {
-	rows, err := tx.Query(ctx, "SELECT filter, granted FROM subscription WHERE broker = ? ORDER BY filter", broker)
-	if err != nil {
-		return nil, false, fmt.Errorf("list subscriptions: %w", err)
-	}
-	defer rows.Close()
-
 	granted = true
-	for rows.Next() {
-		var f string
-		var g bool
-		if err := rows.Scan(&f, &g); err != nil {
-			return nil, false, fmt.Errorf("list subscriptions: %w", err)
-		}
-		if slices.Contains(wanted, f) {
-			granted = granted && g
-		} else {
-			dropped = append(dropped, f)
-		}
-	}
-	if err := errors.Join(rows.Err(), rows.Close()); err != nil {
-		return nil, false, fmt.Errorf("list subscriptions: %w", err)
+	err = sqlite.EachRow(ctx, tx, "list subscriptions",
+		"SELECT filter, granted FROM subscription WHERE broker = ? ORDER BY filter", []any{broker},
+		func(rows *sql.Rows) error {
+			var f string
+			var g bool
+			if err := rows.Scan(&f, &g); err != nil {
+				return err
+			}
+			if slices.Contains(wanted, f) {
+				granted = granted && g
+			} else {
+				dropped = append(dropped, f)
+			}
+			return nil
+		})
+	if err != nil {
+		return nil, false, err
 	}
 
 	return dropped, granted, nil

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 	"slices"
 	"strings"
@@ -317,25 +318,20 @@ const stepsBack = `WITH RECURSIVE walk (checkpoint, prev_id, step, input) AS (
 
 // readUndone reads rows of undoneColumns.
 func readUndone(ctx context.Context, tx *sqlite.Tx, query string, args ...any) (list []Undone, err error) {
-	rows, err := tx.Query(ctx, query, args...)
-	if err != nil {
-		return nil, fmt.Errorf("trace inputs: %w", err)
-	}
-	defer rows.Close()
-
-	for rows.Next() {
+	err = sqlite.EachRow(ctx, tx, "trace inputs", query, args, func(rows *sql.Rows) error {
 		var in Undone
 		var attributes string
 		err := rows.Scan(&in.Row, &in.Run, &in.ID, &in.Type, &in.run, &in.handedOver,
 			&in.creator.run, &in.creator.branch, &in.creator.step,
 			&in.consumer.run, &in.consumer.branch, &in.consumer.step, &in.arrivedUS, &attributes)
 		if err != nil {
-			return nil, fmt.Errorf("trace inputs: %w", err)
+			return err
 		}
 		in.ReplyTo = replyTo(attributes)
 		list = append(list, in)
-	}
-	return list, rows.Err()
+		return nil
+	})
+	return list, err
 }
 
 // remove deletes an input that an abandoned step created, and frees its ID. A consumed input keeps its row for the

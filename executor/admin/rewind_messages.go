@@ -61,16 +61,13 @@ func withholdMessages(
 	out.Withheld -= moreShipped
 	out.Possibly += moreMaybeShipped - moreShipped
 
-	err = sqlite.EachRow(ctx, tx, "list sent messages",
+	sent, err = sqlite.All(ctx, tx, "list sent messages",
 		`SELECT v.branch, v.lsn, v.kind, v.type, v.destination, v.state = 'pending'
 		FROM device_message m
 		CROSS JOIN record_state v ON v.id = m.record
 		WHERE m.branch = ? AND m.lsn > ? AND m.lsn <= ? AND v.state IN ('shipped', 'pending')`,
-		[]any{s.branch, s.keep, min(s.exportable, maybeShipped)}, func(rows *sql.Rows) error {
-			var m outbox.Sent
-			err := rows.Scan(&m.Branch, &m.LSN, &m.Kind, &m.Type, &m.Destination, &m.Possibly)
-			sent = append(sent, m)
-			return err
+		[]any{s.branch, s.keep, min(s.exportable, maybeShipped)}, func(m *outbox.Sent) []any {
+			return []any{&m.Branch, &m.LSN, &m.Kind, &m.Type, &m.Destination, &m.Possibly}
 		})
 	if err != nil {
 		return nil, err

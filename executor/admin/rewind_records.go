@@ -21,8 +21,8 @@ type abandonedRange struct {
 
 // abandonedRanges lists the parts of a run's live lineage that a rewind to a step abandons. It starts at the live
 // branch and stops at the branch that holds the step, which is the first that forked before it.
-func abandonedRanges(ctx context.Context, tx *sqlite.Tx, run, to int64) (list []abandonedRange, err error) {
-	rows, err := tx.Query(ctx, `
+func abandonedRanges(ctx context.Context, tx *sqlite.Tx, run, to int64) ([]abandonedRange, error) {
+	return sqlite.All(ctx, tx, "read lineage", `
 		WITH RECURSIVE walk (id, parent, fork_step, last) AS (
 			SELECT b.id, b.parent, b.fork_step, b.head_step
 			FROM run r JOIN branch b ON b.id = r.live
@@ -33,21 +33,9 @@ func abandonedRanges(ctx context.Context, tx *sqlite.Tx, run, to int64) (list []
 			WHERE w.fork_step >= ?2)
 		SELECT w.id, max(w.fork_step, ?2), w.last, b.fork_lsn, b.exportable, b.shipped, b.gone_lsn, b.deliveries > 0
 		FROM walk w CROSS JOIN branch b ON b.id = w.id`,
-		run, to)
-	if err != nil {
-		return nil, fmt.Errorf("read lineage: %w", err)
-	}
-	defer rows.Close()
-
-	for rows.Next() {
-		var s abandonedRange
-		err := rows.Scan(&s.branch, &s.from, &s.to, &s.keep, &s.exportable, &s.shipped, &s.prunedLSN, &s.unacked)
-		if err != nil {
-			return nil, fmt.Errorf("read lineage: %w", err)
-		}
-		list = append(list, s)
-	}
-	return list, rows.Err()
+		[]any{run, to}, func(s *abandonedRange) []any {
+			return []any{&s.branch, &s.from, &s.to, &s.keep, &s.exportable, &s.shipped, &s.prunedLSN, &s.unacked}
+		})
 }
 
 // withhold stops the unshipped records of abandoned steps from being shipped, and reports those already sent in out.

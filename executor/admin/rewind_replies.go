@@ -170,7 +170,7 @@ func (s *replySearch) eachStep(
 }
 
 func (s *replySearch) eachStepOf(ctx context.Context, tx *sqlite.Tx, r abandonedRange, visit func(*sendingStep)) error {
-	rows, err := tx.Query(ctx, stepsBack+`SELECT
+	return sqlite.EachRow(ctx, tx, "list steps", stepsBack+`SELECT
 			c.step,
 			c.committed_us,
 			COALESCE(c.request_branch, (SELECT ulid FROM branch WHERE id = ?1)),
@@ -179,24 +179,22 @@ func (s *replySearch) eachStepOf(ctx context.Context, tx *sqlite.Tx, r abandoned
 		FROM walk w
 		CROSS JOIN checkpoint c ON c.id = w.checkpoint
 		WHERE w.step > ?2 AND w.step <= ?3`,
-		r.branch, r.from, r.to)
-	if err != nil {
-		return err
-	}
-	defer rows.Close()
+		[]any{r.branch, r.from, r.to}, func(rows *sql.Rows) error {
+			if len(s.open) == 0 {
+				return sqlite.SkipRest
+			}
 
-	for len(s.open) > 0 && rows.Next() {
-		var step sendingStep
-		var branch, sent, attributes string
-		if err := rows.Scan(&step.step, &step.committedUS, &branch, &sent, &attributes); err != nil {
-			return err
-		}
+			var step sendingStep
+			var branch, sent, attributes string
+			if err := rows.Scan(&step.step, &step.committedUS, &branch, &sent, &attributes); err != nil {
+				return err
+			}
 
-		step.generated, step.replyTo = ingress.StepIDPrefix(branch, step.step), replyTo(attributes)
-		step.ids = strings.FieldsFunc(sent, func(c rune) bool { return c == '\n' })
-		visit(&step)
-	}
-	return rows.Err()
+			step.generated, step.replyTo = ingress.StepIDPrefix(branch, step.step), replyTo(attributes)
+			step.ids = strings.FieldsFunc(sent, func(c rune) bool { return c == '\n' })
+			visit(&step)
+			return nil
+		})
 }
 
 // replyAttributesSQL selects the attributes of an input if they may have reply_to, so that others are not parsed.

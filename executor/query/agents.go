@@ -2,7 +2,6 @@ package query
 
 import (
 	"context"
-	"database/sql"
 
 	"postrider/internal/sqlite"
 )
@@ -16,8 +15,8 @@ type AgentInfo struct {
 }
 
 // HostedAgents lists, by name, every agent that was ever hosted here or has a route.
-func HostedAgents(ctx context.Context, store *sqlite.Store) (list []AgentInfo, err error) {
-	err = sqlite.EachRow(ctx, store, "list agents", `SELECT
+func HostedAgents(ctx context.Context, store *sqlite.Store) ([]AgentInfo, error) {
+	return sqlite.All(ctx, store, "list agents", `SELECT
 			n.name,
 			COALESCE(a.kind, ''),
 			COALESCE(a.hosted, 0),
@@ -26,10 +25,5 @@ func HostedAgents(ctx context.Context, store *sqlite.Store) (list []AgentInfo, e
 		LEFT JOIN agent a ON a.name = n.name
 		LEFT JOIN route t ON t.agent = n.name
 		ORDER BY n.name`,
-		nil, func(rows *sql.Rows) error {
-			list = append(list, AgentInfo{})
-			a := &list[len(list)-1]
-			return rows.Scan(&a.Name, &a.Kind, &a.Hosted, &a.Route)
-		})
-	return list, err
+		nil, func(a *AgentInfo) []any { return []any{&a.Name, &a.Kind, &a.Hosted, &a.Route} })
 }

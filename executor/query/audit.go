@@ -2,7 +2,6 @@ package query
 
 import (
 	"context"
-	"database/sql"
 	"math"
 
 	"postrider/internal/sqlite"
@@ -19,21 +18,16 @@ type AuditEntry struct {
 
 // Audit lists at most limit operator actions of all tenants, newest first. It starts below the ID before, or at the
 // newest action if before is 0.
-func Audit(ctx context.Context, store *sqlite.Store, before int64, limit int) (list []AuditEntry, err error) {
+func Audit(ctx context.Context, store *sqlite.Store, before int64, limit int) ([]AuditEntry, error) {
 	if before == 0 {
 		before = math.MaxInt64
 	}
 
-	err = sqlite.EachRow(ctx, store, "read audit log", `SELECT id, at_us, action, subject, COALESCE(detail, '')
+	return sqlite.All(ctx, store, "read audit log", `SELECT id, at_us, action, subject, COALESCE(detail, '')
 		FROM audit
 		WHERE id < ?
 		ORDER BY id DESC
 		LIMIT ?`,
-		[]any{before, max(limit, 0)}, func(rows *sql.Rows) error {
-			var e AuditEntry
-			err := rows.Scan(&e.ID, &e.AtUS, &e.Action, &e.Subject, &e.Detail)
-			list = append(list, e)
-			return err
-		})
-	return list, err
+		[]any{before, max(limit, 0)},
+		func(e *AuditEntry) []any { return []any{&e.ID, &e.AtUS, &e.Action, &e.Subject, &e.Detail} })
 }

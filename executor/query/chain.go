@@ -125,11 +125,7 @@ func (l *Link) readEffects(ctx context.Context, store *sqlite.Store, tx *sqlite.
 
 func (l *Link) read(ctx context.Context, store *sqlite.Store, tx *sqlite.Snapshot, data bool) error {
 	inputs := func(where string, args ...any) ([]InputInfo, error) {
-		rows, err := tx.QueryContext(ctx, inputQuery+where, append([]any{store.SteadyUS(), data}, args...)...)
-		if err != nil {
-			return nil, err
-		}
-		return scanInputs(store, rows)
+		return readInputs(ctx, store, tx, inputQuery+where, append([]any{store.SteadyUS(), data}, args...)...)
 	}
 
 	if l.input != 0 {
@@ -157,23 +153,14 @@ func (l *Link) read(ctx context.Context, store *sqlite.Store, tx *sqlite.Snapsho
 		return err
 	}
 
-	rows, err := tx.QueryContext(ctx, stepRecordsQuery, l.branch, l.LSN, l.Step, data)
-	if err != nil {
-		return err
-	}
-	defer rows.Close()
-
-	for rows.Next() {
-		var r RecordInfo
-		err := rows.Scan(&r.LSN, &r.Kind, &r.Type, &r.Subject, &r.Destination, &r.Run, &r.InputID, &r.State,
-			&r.Correlation, &r.Causation, &r.Trace, &r.Data)
-		if err != nil {
-			return err
-		}
-		l.Records = append(l.Records, r)
-	}
-
-	return rows.Err()
+	l.Records, err = sqlite.All(ctx, tx, "list records", stepRecordsQuery, []any{l.branch, l.LSN, l.Step, data},
+		func(r *RecordInfo) []any {
+			return []any{
+				&r.LSN, &r.Kind, &r.Type, &r.Subject, &r.Destination, &r.Run, &r.InputID, &r.State,
+				&r.Correlation, &r.Causation, &r.Trace, &r.Data,
+			}
+		})
+	return err
 }
 
 // stepRecordsQuery lists the records of step ?3 of branch ?1, which end at LSN ?2. It walks back from the next indexed

@@ -2,7 +2,6 @@ package query
 
 import (
 	"context"
-	"database/sql"
 	"fmt"
 
 	"postrider/executor/internal/history"
@@ -47,8 +46,8 @@ type runHead struct {
 }
 
 // readRunHeads reads a page of the runs whose row IDs are above after.
-func readRunHeads(ctx context.Context, store *sqlite.Store, after int64) (page []runHead, err error) {
-	err = sqlite.EachRow(ctx, store, "list runs", `SELECT
+func readRunHeads(ctx context.Context, store *sqlite.Store, after int64) ([]runHead, error) {
+	return sqlite.All(ctx, store, "list runs", `SELECT
 			r.id,
 			r.tenant,
 			r.name,
@@ -62,12 +61,9 @@ func readRunHeads(ctx context.Context, store *sqlite.Store, after int64) (page [
 		WHERE r.id > ? AND r.name <> ? AND r.status NOT IN ('done', 'failed')
 		ORDER BY r.id
 		LIMIT 256`,
-		[]any{after, record.NodeRun}, func(rows *sql.Rows) error {
-			page = append(page, runHead{})
-			p := &page[len(page)-1]
-			return rows.Scan(&p.run, &p.Tenant, &p.Run, &p.Branch, &p.Step, &p.live, &p.head, &p.oldest)
+		[]any{after, record.NodeRun}, func(p *runHead) []any {
+			return []any{&p.run, &p.Tenant, &p.Run, &p.Branch, &p.Step, &p.live, &p.head, &p.oldest}
 		})
-	return page, err
 }
 
 // check reads the run's state. If the state is damaged, check sets Cause and Readable, and reports the damage even if

@@ -2,7 +2,6 @@ package query
 
 import (
 	"context"
-	"database/sql"
 	"fmt"
 	"math"
 	"slices"
@@ -102,12 +101,9 @@ func (f *RunFilter) readPage(
 	}
 
 	args := []any{f.Tenant, f.AfterTenant, f.AfterRun, examine}
-	rows, err := tx.QueryContext(ctx, f.pageSQL(),
+	page.Runs, err = readRuns(ctx, store, tx, f.pageSQL(),
 		slices.Concat(args, []any{min(f.Limit, math.MaxInt-1) + 1, f.Agent, f.Status}, runsearch.Args(f.Search))...)
 	if err != nil {
-		return RunPage{}, err
-	}
-	if page.Runs, err = scanRuns(store, rows); err != nil {
 		return RunPage{}, err
 	}
 
@@ -119,24 +115,10 @@ func (f *RunFilter) readPage(
 		return page, nil
 	}
 
-	if rows, err = tx.QueryContext(ctx, f.lastExaminedSQL(), args...); err != nil {
-		return RunPage{}, err
+	last, err := sqlite.All(ctx, tx, "find the last examined run", f.lastExaminedSQL(), args,
+		func(r *RunInfo) []any { return []any{&r.Tenant, &r.Run} })
+	if len(last) == 2 { // otherwise every run has been examined
+		page.More, page.LastTenant, page.LastRun = true, last[0].Tenant, last[0].Run
 	}
-	return page, page.continueAfter(rows)
-}
-
-// continueAfter sets More and the position from the rows of lastExaminedSQL, unless every run has been examined.
-func (p *RunPage) continueAfter(rows *sql.Rows) error {
-	defer rows.Close()
-
-	var tenant, run string
-	if rows.Next() {
-		if err := rows.Scan(&tenant, &run); err != nil {
-			return err
-		}
-		if rows.Next() {
-			p.More, p.LastTenant, p.LastRun = true, tenant, run
-		}
-	}
-	return rows.Err()
+	return page, err
 }

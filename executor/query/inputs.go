@@ -123,11 +123,12 @@ const inputQuery = `SELECT
 	LEFT JOIN branch b ON b.id = COALESCE(i.consumed_branch, i.cancelled_branch)
 	LEFT JOIN relay_lease l ON l.id = 1` + inbox.StateJoinsSQL
 
-func scanInputs(store *sqlite.Store, rows *sql.Rows) (list []InputInfo, err error) {
-	defer rows.Close()
-
+// readInputs returns the results of an inputQuery.
+func readInputs(
+	ctx context.Context, store *sqlite.Store, from sqlite.Querier, query string, args ...any,
+) (list []InputInfo, err error) {
 	now := store.Wall(store.SteadyUS())
-	for rows.Next() {
+	err = sqlite.EachRow(ctx, from, "", query, args, func(rows *sql.Rows) error {
 		var in InputInfo
 		var inFlight, reconnectUS int64
 		var relayError string // for a best-effort route, why the relay is disconnected; it retries at reconnectUS
@@ -136,7 +137,7 @@ func scanInputs(store *sqlite.Store, rows *sql.Rows) (list []InputInfo, err erro
 			&in.Branch, &in.Step, &in.EndedUS, &in.Correlation, &in.Causation, &in.Trace, &in.Data,
 			&in.RunStatus, &inFlight, &relayError, &reconnectUS, &in.Attributes, &in.ErrorDetail, &in.OriginalName)
 		if err != nil {
-			return nil, err
+			return err
 		}
 
 		in.steadyDueUS = in.DueUS
@@ -162,9 +163,9 @@ func scanInputs(store *sqlite.Store, rows *sql.Rows) (list []InputInfo, err erro
 			in.Node = strings.TrimPrefix(in.Reason, inbox.HandOverPrefix)
 		}
 		list = append(list, in)
-	}
-
-	return list, rows.Err()
+		return nil
+	})
+	return list, err
 }
 
 // waitsFor describes what blocks a live input. It returns "" if the input is only queued.
@@ -248,14 +249,11 @@ func Inputs(ctx context.Context, store *sqlite.Store, f InputFilter) (list []Inp
 
 	// Choose the page by small columns, so that data is read only for the rows returned.
 	chosen, args := f.query()
-	rows, err := tx.QueryContext(ctx, inputQuery+"WHERE i.id IN ("+chosen+") ORDER BY i.due_us, i.id",
+	list, err = readInputs(ctx, store, tx, inputQuery+"WHERE i.id IN ("+chosen+") ORDER BY i.due_us, i.id",
 		append([]any{
 			store.SteadyUS(), f.Data, f.Tenant, f.Run, f.Agent, f.From.SteadyDueUS, f.From.Row, f.Limit + 1,
 		}, args...)...)
 	if err != nil {
-		return nil, false, fmt.Errorf("list inputs: %w", err)
-	}
-	if list, err = scanInputs(store, rows); err != nil {
 		return nil, false, fmt.Errorf("list inputs: %w", err)
 	}
 
@@ -363,11 +361,7 @@ func (f InputFilter) candidateQueries() []string {
 
 // ReadInput returns the input with the given Row, including its data, or ErrNotFound.
 func ReadInput(ctx context.Context, store *sqlite.Store, row int64) (InputInfo, error) {
-	rows, err := store.Reader().QueryContext(ctx, inputQuery+"WHERE i.id = ?3", store.SteadyUS(), true, row)
-	if err != nil {
-		return InputInfo{}, fmt.Errorf("read input %d: %w", row, err)
-	}
-	list, err := scanInputs(store, rows)
+	list, err := readInputs(ctx, store, store.Reader(), inputQuery+"WHERE i.id = ?3", store.SteadyUS(), true, row)
 	if err != nil {
 		return InputInfo{}, fmt.Errorf("read input %d: %w", row, err)
 	}
@@ -384,12 +378,9 @@ func ReadInput(ctx context.Context, store *sqlite.Store, row int64) (InputInfo, 
 
 // WaitingCommands lists the oldest commands from other nodes that wait for an earlier command, up to limit.
 func WaitingCommands(ctx context.Context, store *sqlite.Store, limit int) (list []InputInfo, err error) {
-	rows, err := store.Reader().QueryContext(ctx,
+	list, err = readInputs(ctx, store, store.Reader(),
 		inputQuery+"WHERE i.run IS NULL AND i.due_us = ?3 AND "+inbox.PendingSQL+" ORDER BY i.id LIMIT ?4",
 		store.SteadyUS(), false, int64(inbox.NeverDue), limit)
-	if err == nil {
-		list, err = scanInputs(store, rows)
-	}
 	if err != nil {
 		return nil, fmt.Errorf("list waiting commands: %w", err)
 	}

@@ -58,13 +58,8 @@ const lagSQL = `SELECT o.tenant, o.name, oldest.due
 // ReadLag returns the lag of each agent that the node has ever hosted, ordered by name. Its cost does not grow with
 // the length of the queues. Of an agent's runs that are ready or waiting, it examines the 5,000 whose turn comes first.
 func ReadLag(ctx context.Context, store *sqlite.Store) (list []Lag, err error) {
-	err = sqlite.EachRow(ctx, store, "list agents", "SELECT name, hosted FROM agent ORDER BY name", nil,
-		func(rows *sql.Rows) error {
-			var l Lag
-			err := rows.Scan(&l.Agent, &l.Hosted)
-			list = append(list, l)
-			return err
-		})
+	list, err = sqlite.All(ctx, store, "list agents", "SELECT name, hosted FROM agent ORDER BY name", nil,
+		func(l *Lag) []any { return []any{&l.Agent, &l.Hosted} })
 	if err != nil {
 		return nil, err
 	}

@@ -2,7 +2,6 @@ package query
 
 import (
 	"context"
-	"database/sql"
 
 	"postrider/executor/internal/inbox"
 	"postrider/internal/sqlite"
@@ -54,12 +53,9 @@ const leftoversSQL = `WITH RECURSIVE queues (run) AS (
 // ReadLeftovers counts the leftover inputs of all tenants, and lists up to limit of their runs, but at least one. Its
 // cost grows with the number of runs that have pending inputs.
 func ReadLeftovers(ctx context.Context, store *sqlite.Store, limit int) (left Leftovers, err error) {
-	err = sqlite.EachRow(ctx, store, "find the inputs of ended runs", leftoversSQL, []any{store.SteadyUS(), max(limit, 1)},
-		func(rows *sql.Rows) error {
-			var r LeftoverRun
-			err := rows.Scan(&r.Tenant, &r.Run, &r.Agent, &r.Status, &r.Inputs, &r.EndedUS, &left.Runs, &left.Inputs)
-			left.Newest = append(left.Newest, r)
-			return err
+	left.Newest, err = sqlite.All(ctx, store, "find the inputs of ended runs", leftoversSQL,
+		[]any{store.SteadyUS(), max(limit, 1)}, func(r *LeftoverRun) []any {
+			return []any{&r.Tenant, &r.Run, &r.Agent, &r.Status, &r.Inputs, &r.EndedUS, &left.Runs, &left.Inputs}
 		})
 	return left, err
 }

@@ -2,7 +2,6 @@ package query
 
 import (
 	"context"
-	"database/sql"
 	"fmt"
 
 	"postrider/executor/internal/inbox"
@@ -93,20 +92,11 @@ const runCountsSQL = withTenantsSQL + `SELECT
 
 // CountHeld returns, by agent, the number of a tenant's runs that an operator has paused. An empty tenant matches all.
 func CountHeld(ctx context.Context, store *sqlite.Store, tenant string) (map[string]int64, error) {
-	counts := map[string]int64{}
-	err := sqlite.EachRow(ctx, store, "count the runs that an operator has paused", `SELECT agent, count(*)
+	return sqlite.ByName[int64](ctx, store, "count the runs that an operator has paused", `SELECT agent, count(*)
 		FROM run
 		WHERE status = 'paused' AND hold IS NOT NULL AND (?1 = '' OR tenant = ?1)
 		GROUP BY agent`,
-		[]any{tenant},
-		func(rows *sql.Rows) error {
-			var agent string
-			var n int64
-			err := rows.Scan(&agent, &n)
-			counts[agent] = n
-			return err
-		})
-	return counts, err
+		tenant)
 }
 
 // CountRuns returns the number of runs for every status, in one snapshot. A run that waits for an isolated retry counts

@@ -2,7 +2,6 @@ package query
 
 import (
 	"context"
-	"database/sql"
 	"fmt"
 	"strings"
 
@@ -83,22 +82,8 @@ func Tenants(ctx context.Context, store *sqlite.Store, limit int) ([]string, err
 }
 
 // names runs a query for names. Valid names contain only characters below ~, so prefix+"~" is an upper bound.
-func names(ctx context.Context, store *sqlite.Store, query string, args ...any) (list []string, err error) {
-	rows, err := store.Reader().QueryContext(ctx, query, args...)
-	if err != nil {
-		return nil, fmt.Errorf("list names: %w", err)
-	}
-	defer rows.Close()
-
-	for rows.Next() {
-		var name string
-		if err := rows.Scan(&name); err != nil {
-			return nil, fmt.Errorf("list names: %w", err)
-		}
-		list = append(list, name)
-	}
-
-	return list, rows.Err()
+func names(ctx context.Context, store *sqlite.Store, query string, args ...any) ([]string, error) {
+	return sqlite.Column[string](ctx, store.Reader(), "list names", query, args...)
 }
 
 // CallName identifies a call in a list of suggestions.
@@ -108,23 +93,18 @@ type CallName struct{ ID, Run, Tool, Status string }
 // lists only the unfinished calls that have one of them.
 func CallNames(
 	ctx context.Context, store *sqlite.Store, statuses []string, prefix string, limit int,
-) (list []CallName, err error) {
+) ([]CallName, error) {
 	where := "c.ulid >= ?1 AND c.ulid < ?1 || '~' AND ?2 = ''"
 	if len(statuses) > 0 {
 		where = "c.id IN (SELECT id FROM call WHERE finished = 0) AND instr(c.ulid, ?1) = 1 AND instr(?2, c.status) > 0"
 	}
 
-	err = sqlite.EachRow(ctx, store, "list call IDs", `SELECT c.ulid, r.name, c.tool, c.status
+	return sqlite.All(ctx, store, "list call IDs", `SELECT c.ulid, r.name, c.tool, c.status
 		FROM call c
 		CROSS JOIN run r ON r.id = c.run
 		WHERE `+where+`
 		ORDER BY c.ulid DESC
 		LIMIT ?3`,
-		[]any{calls.NormalizeID(prefix), strings.Join(statuses, ","), limit}, func(rows *sql.Rows) error {
-			var c CallName
-			err := rows.Scan(&c.ID, &c.Run, &c.Tool, &c.Status)
-			list = append(list, c)
-			return err
-		})
-	return list, err
+		[]any{calls.NormalizeID(prefix), strings.Join(statuses, ","), limit},
+		func(c *CallName) []any { return []any{&c.ID, &c.Run, &c.Tool, &c.Status} })
 }

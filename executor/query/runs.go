@@ -39,16 +39,7 @@ type RunInfo struct {
 func Runs(
 	ctx context.Context, store *sqlite.Store, tenant string, afterTenant, afterRun string, limit int,
 ) (list []RunInfo, err error) {
-	rows, err := store.Query(ctx, runsSQL(tenant), tenant, afterTenant, afterRun, limit)
-	if err != nil {
-		return nil, fmt.Errorf("list runs: %w", err)
-	}
-
-	list, err = scanRuns(store, rows)
-	if err != nil {
-		return nil, fmt.Errorf("list runs: %w", err)
-	}
-	return list, nil
+	return readRuns(ctx, store, store, runsSQL(tenant), tenant, afterTenant, afterRun, limit)
 }
 
 // runsSQL selects the first ?4 runs of runsAfterSQL.
@@ -66,20 +57,13 @@ func runsAfterSQL(tenant string) string {
 	return "r.tenant = ?1 AND ?1 >= ?2 AND r.name > iif(?1 = ?2, ?3, '')" + notReserved
 }
 
-// scanRuns reads and closes the rows of a runQuery.
-func scanRuns(store *sqlite.Store, rows *sql.Rows) (list []RunInfo, err error) {
-	defer rows.Close()
-
-	for rows.Next() {
-		var r RunInfo
-		if err := rows.Scan(r.dest()...); err != nil {
-			return nil, err
-		}
-		r.toWallClock(store)
-		list = append(list, r)
+// readRuns returns the results of a runQuery.
+func readRuns(ctx context.Context, store *sqlite.Store, from sqlite.Querier, query string, args ...any) ([]RunInfo, error) {
+	list, err := sqlite.All(ctx, from, "list runs", query, args, (*RunInfo).dest)
+	for i := range list {
+		list[i].toWallClock(store)
 	}
-
-	return list, rows.Err()
+	return list, err
 }
 
 // runStatusSQL is the status of run r as an operator sees it. A run that awaits an isolated retry is not in flight, so
@@ -215,7 +199,7 @@ func Show(ctx context.Context, store *sqlite.Store, tenant, run string) (RunDeta
 		return RunDetail{}, fmt.Errorf("read state of run %s: %w", run, err)
 	}
 
-	rows, err := tx.QueryContext(ctx, `SELECT
+	d.Branches, err = sqlite.All(ctx, tx, "list branches of run "+run, `SELECT
 			b.ulid,
 			b.gen,
 			COALESCE(p.ulid, ''),
@@ -231,22 +215,10 @@ func Show(ctx context.Context, store *sqlite.Store, tenant, run string) (RunDeta
 		WHERE r.tenant = ? AND r.name = ?
 		ORDER BY b.gen
 		LIMIT 10000`,
-		tenant, run)
-	if err != nil {
-		return RunDetail{}, fmt.Errorf("list branches of run %s: %w", run, err)
-	}
-	defer rows.Close()
-
-	for rows.Next() {
-		var b BranchInfo
-		err := rows.Scan(&b.Branch, &b.Gen, &b.Parent, &b.ForkStep, &b.ForkLSN, &b.Step, &b.LSN, &b.Shipped, &b.Live)
-		if err != nil {
-			return RunDetail{}, fmt.Errorf("list branches of run %s: %w", run, err)
-		}
-		d.Branches = append(d.Branches, b)
-	}
-
-	return d, rows.Err()
+		[]any{tenant, run}, func(b *BranchInfo) []any {
+			return []any{&b.Branch, &b.Gen, &b.Parent, &b.ForkStep, &b.ForkLSN, &b.Step, &b.LSN, &b.Shipped, &b.Live}
+		})
+	return d, err
 }
 
 // Stuck counts the work in all tenants that may need an operator. outbox.Stats counts dead and unreceipted records.

@@ -61,26 +61,22 @@ const lineageRangesQuery = `WITH RECURSIVE up (id, parent, fork, last, gone) AS 
 
 // segments returns the stored parts of a lineage, oldest first. pruned reports that retention has deleted others.
 func (r *lineageReader) segments(ctx context.Context, branch string) (list []series.Segment, pruned bool, err error) {
-	rows, err := r.tx.QueryContext(ctx, lineageRangesQuery, branch, r.source == "event")
-	if err != nil {
-		return nil, false, err
-	}
-	defer rows.Close()
-
 	var start int64
-	for rows.Next() {
-		var id, last, gone int64
-		if err := rows.Scan(&id, &start, &last, &gone); err != nil {
-			return nil, false, err
-		}
+	err = sqlite.EachRow(ctx, r.tx, "list branches", lineageRangesQuery, []any{branch, r.source == "event"},
+		func(rows *sql.Rows) error {
+			var id, last, gone int64
+			if err := rows.Scan(&id, &start, &last, &gone); err != nil {
+				return err
+			}
 
-		pruned = pruned || min(gone, last) > start
-		list = append(list, series.Segment{First: max(start, gone) + 1, Last: last,
-			Read: func(low, high int64, visit func(series.Record) bool) error { return r.read(ctx, id, low, high, visit) }})
-	}
+			pruned = pruned || min(gone, last) > start
+			list = append(list, series.Segment{First: max(start, gone) + 1, Last: last,
+				Read: func(low, high int64, visit func(series.Record) bool) error { return r.read(ctx, id, low, high, visit) }})
+			return nil
+		})
 
 	slices.Reverse(list)
-	return list, pruned || start > 0, rows.Err() // if start is not 0, an ancestor is gone
+	return list, pruned || start > 0, err // if start is not 0, an ancestor is gone
 }
 
 // walkStepsSQL defines the CTE w, which lists the checkpoints of branch ?1 from the next indexed step at or after ?3
@@ -145,19 +141,14 @@ var sampleQueries = map[string]string{
 }
 
 func (r *lineageReader) read(ctx context.Context, branch, low, high int64, visit func(series.Record) bool) error {
-	rows, err := r.tx.QueryContext(ctx, sampleQueries[r.source], branch, low, high)
-	if err != nil {
-		return err
-	}
-	defer rows.Close()
-
-	for rows.Next() {
-		record, err := r.scan(ctx, rows)
-		if err != nil || !visit(record) {
-			return err
-		}
-	}
-	return rows.Err()
+	return sqlite.EachRow(ctx, r.tx, "read samples", sampleQueries[r.source], []any{branch, low, high},
+		func(rows *sql.Rows) error {
+			record, err := r.scan(ctx, rows)
+			if err != nil || visit(record) {
+				return err
+			}
+			return sqlite.SkipRest
+		})
 }
 
 func (r *lineageReader) scan(ctx context.Context, rows *sql.Rows) (record series.Record, err error) {

@@ -91,24 +91,20 @@ func readSteps(ctx context.Context, tx sqlite.ReadTx, tenant, run string, before
 func appendSteps(
 	ctx context.Context, tx sqlite.ReadTx, list []StepInfo, base StepInfo, oldest, upTo int64, limit int,
 ) (_ []StepInfo, pruned bool, err error) {
-	rows, err := tx.QueryContext(ctx, stepsQuery, base.branch, upTo, limit-len(list))
-	if err != nil {
-		return nil, false, err
-	}
-	defer rows.Close()
-
-	for rows.Next() {
-		s := base
-		if err := rows.Scan(s.dest()...); err != nil {
-			return nil, false, err
-		}
-		if s.Step < oldest { // older checkpoints exist only as bases of later states
-			return list, true, rows.Err()
-		}
-		list = append(list, s)
-	}
-
-	return list, false, rows.Err()
+	err = sqlite.EachRow(ctx, tx, "", stepsQuery, []any{base.branch, upTo, limit - len(list)},
+		func(rows *sql.Rows) error {
+			s := base
+			if err := rows.Scan(s.dest()...); err != nil {
+				return err
+			}
+			if s.Step < oldest { // older checkpoints exist only as bases of later states
+				pruned = true
+				return sqlite.SkipRest
+			}
+			list = append(list, s)
+			return nil
+		})
+	return list, pruned, err
 }
 
 // stepsQuery lists at most ?3 steps of branch ?1, from step ?2 down. It walks back from the next indexed step, or from

@@ -291,24 +291,10 @@ const (
 
 func readBranches(
 	ctx context.Context, tx *sql.Tx, run int64, query string, gen int64, limit int,
-) (list []branchRow, err error) {
-	rows, err := tx.QueryContext(ctx, query, run, gen, limit)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-
-	for rows.Next() {
-		var b branchRow
-		err := rows.Scan(&b.id, &b.gen, &b.ulid, &b.parent,
-			&b.forkStep, &b.forkLSN, &b.headStep, &b.openedUS, &b.reason)
-		if err != nil {
-			return nil, err
-		}
-		list = append(list, b)
-	}
-
-	return list, rows.Err()
+) ([]branchRow, error) {
+	return sqlite.All(ctx, tx, "list branches", query, []any{run, gen, limit}, func(b *branchRow) []any {
+		return []any{&b.id, &b.gen, &b.ulid, &b.parent, &b.forkStep, &b.forkLSN, &b.headStep, &b.openedUS, &b.reason}
+	})
 }
 
 // tailQuery lists steps (?2, ?3] of branch ?1, newest first. It walks back like stepsQuery.
@@ -344,24 +330,20 @@ const tailQuery = `WITH RECURSIVE walk (id, prev_id, step) AS (
 func readStepEvents(
 	ctx context.Context, tx *sql.Tx, b branchRow, after, upTo int64, withData bool,
 ) (list []Event, err error) {
-	rows, err := tx.QueryContext(ctx, tailQuery, b.id, after, upTo, withData)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-
 	var checkpoints []int64
-	for rows.Next() {
-		e := Event{Kind: "step", Branch: b.ulid, Gen: b.gen}
-		var id int64
-		err := rows.Scan(&e.Step, &e.Input, &e.InputType, &e.LSN, &e.Next, &e.StartedUS, &e.AtUS, &e.Data, &id)
-		if err != nil {
-			return nil, err
-		}
-		list = append(list, e)
-		checkpoints = append(checkpoints, id)
-	}
-	if err := rows.Err(); err != nil {
+	err = sqlite.EachRow(ctx, tx, "list steps", tailQuery, []any{b.id, after, upTo, withData},
+		func(rows *sql.Rows) error {
+			e := Event{Kind: "step", Branch: b.ulid, Gen: b.gen}
+			var id int64
+			err := rows.Scan(&e.Step, &e.Input, &e.InputType, &e.LSN, &e.Next, &e.StartedUS, &e.AtUS, &e.Data, &id)
+			if err != nil {
+				return err
+			}
+			list = append(list, e)
+			checkpoints = append(checkpoints, id)
+			return nil
+		})
+	if err != nil {
 		return nil, err
 	}
 
@@ -382,28 +364,23 @@ func readStepEvents(
 func readDeadLetters(
 	ctx context.Context, tx *sql.Tx, run int64, at *TailCursor, limit int, withData bool,
 ) (list []Event, err error) {
-	rows, err := tx.QueryContext(ctx, `SELECT id, ended_us, input_id, type, COALESCE(reason, ''), iif(?4, data, NULL)
+	err = sqlite.EachRow(ctx, tx, "list dead letters",
+		`SELECT id, ended_us, input_id, type, COALESCE(reason, ''), iif(?4, data, NULL)
 		FROM inbox
 		WHERE run = ?1 AND outcome = 'dead' AND (ended_us, id) > (?2, ?3)
 		ORDER BY ended_us, id
 		LIMIT ?5`,
-		run, at.deadUS, at.dead, withData, limit)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-
-	for rows.Next() {
-		e := Event{Kind: "dead"}
-		if err := rows.Scan(&at.dead, &e.AtUS, &e.Input, &e.InputType, &e.Reason, &e.Data); err != nil {
-			return nil, err
-		}
-		at.deadUS = e.AtUS
-		e.Cursor.dead = at.dead
-		list = append(list, e)
-	}
-
-	return list, rows.Err()
+		[]any{run, at.deadUS, at.dead, withData, limit}, func(rows *sql.Rows) error {
+			e := Event{Kind: "dead"}
+			if err := rows.Scan(&at.dead, &e.AtUS, &e.Input, &e.InputType, &e.Reason, &e.Data); err != nil {
+				return err
+			}
+			at.deadUS = e.AtUS
+			e.Cursor.dead = at.dead
+			list = append(list, e)
+			return nil
+		})
+	return list, err
 }
 
 // TailCursor is the position in a run's history from which Tail continues. The zero value is the start.

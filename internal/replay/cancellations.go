@@ -86,7 +86,7 @@ func (o *openEffects) extend(spans map[string]span, id string, more span, s *ste
 
 func (s *step) readCancelled(ctx context.Context, tx *sqlite.Snapshot, r *run) error {
 	n := s.request.Number
-	return eachRow(ctx, tx, `SELECT DISTINCT command_id
+	return sqlite.EachRow(ctx, tx, "list cancelled commands", `SELECT DISTINCT command_id
 		FROM inbox
 		WHERE cancelled_branch = ? AND cancelled_step = ? AND command_id IS NOT NULL`,
 		[]any{r.branchOf(n).id, n},

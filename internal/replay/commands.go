@@ -55,7 +55,7 @@ func (c *command) identify(prefix, inputID, attributes string) error {
 // readCommands collects the step's commands from the inbox and from its records.
 func (s *step) readCommands(ctx context.Context, tx *sqlite.Snapshot, r *run, facts *nodeFacts) error {
 	n, node := s.request.Number, facts.name
-	err := eachRow(ctx, tx, `SELECT
+	err := sqlite.EachRow(ctx, tx, "list commands", `SELECT
 			agent || COALESCE('@' || NULLIF(node, ?3), ''), run_name, type, data, input_id, COALESCE(attributes, ''),
 			source = 'timer', COALESCE(at_us, 0), due_us - received_us, expires_us IS NOT NULL,
 			COALESCE(run, 0), ended_us IS NOT NULL,

@@ -125,7 +125,7 @@ type call struct {
 
 func (s *step) readCalls(ctx context.Context, tx *sqlite.Snapshot, r *run) error {
 	n := s.request.Number
-	return eachRow(ctx, tx, `SELECT
+	return sqlite.EachRow(ctx, tx, "list calls", `SELECT
 			call_id, tool, args, parallel IS 1, expires_us IS NOT NULL, finished, outcome, COALESCE(stopped, ''),
 			reported_step, updated_us
 		FROM call

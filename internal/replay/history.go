@@ -361,19 +361,3 @@ func (r *run) remember(s *step) {
 	r.previous.number, r.previous.state = s.request.Number, s.state
 	r.open.add(s)
 }
-
-// eachRow calls scan for each result of a query.
-func eachRow(ctx context.Context, tx *sqlite.Snapshot, query string, args []any, scan func(*sql.Rows) error) error {
-	rows, err := tx.QueryContext(ctx, query, args...)
-	if err != nil {
-		return err
-	}
-	defer rows.Close()
-
-	for rows.Next() {
-		if err := scan(rows); err != nil {
-			return err
-		}
-	}
-	return rows.Err()
-}

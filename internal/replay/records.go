@@ -2,7 +2,6 @@ package replay
 
 import (
 	"context"
-	"database/sql"
 	"encoding/json"
 	"regexp"
 	"strings"
@@ -36,12 +35,12 @@ type outboxRow struct {
 
 // readOutbox returns the records (after, upTo] of a branch, back to the first that is deleted. It starts at the next indexed
 // record, or at the newest.
-func readOutbox(ctx context.Context, tx *sqlite.Snapshot, branch, after, upTo int64) (list []outboxRow, err error) {
+func readOutbox(ctx context.Context, tx *sqlite.Snapshot, branch, after, upTo int64) ([]outboxRow, error) {
 	if upTo <= after {
 		return nil, nil
 	}
 
-	err = eachRow(ctx, tx, `WITH RECURSIVE walk (id, prev_id, lsn) AS (
+	return sqlite.All(ctx, tx, "list records", `WITH RECURSIVE walk (id, prev_id, lsn) AS (
 			SELECT id, prev_id, lsn
 			FROM outbox
 			WHERE id = COALESCE(
@@ -62,15 +61,12 @@ func readOutbox(ctx context.Context, tx *sqlite.Snapshot, branch, after, upTo in
 		CROSS JOIN outbox o ON o.id = w.id
 		WHERE w.lsn > ?2 AND w.lsn <= ?3
 		ORDER BY w.lsn`,
-		[]any{branch, after, upTo},
-		func(rows *sql.Rows) error {
-			var o outboxRow
-			err := rows.Scan(&o.step, &o.recordedUS, &o.kind, &o.typ, &o.subject, &o.topic, &o.node, &o.agent, &o.run,
-				&o.inputID, &o.attributes, &o.retain, &o.uplink, &o.expires, &o.data)
-			list = append(list, o)
-			return err
+		[]any{branch, after, upTo}, func(o *outboxRow) []any {
+			return []any{
+				&o.step, &o.recordedUS, &o.kind, &o.typ, &o.subject, &o.topic, &o.node, &o.agent, &o.run,
+				&o.inputID, &o.attributes, &o.retain, &o.uplink, &o.expires, &o.data,
+			}
 		})
-	return list, err
 }
 
 // readRecords reads the step's records, which are among the LSNs (after, upTo], and its pause.
@@ -136,19 +132,14 @@ func (s *step) readPause(ctx context.Context, tx *sqlite.Snapshot, r *run, lsn i
 	n := s.request.Number
 	b := r.branchOf(n)
 	type candidates struct{ branch, after, upTo int64 }
-	var places []candidates
 
 	// A restore may have moved the event behind the two records that open a later branch.
-	err := eachRow(ctx, tx, `SELECT id, ?2, min(head_lsn, ?2 + 1) FROM branch WHERE id = ?1
+	places, err := sqlite.All(ctx, tx, "list branches",
+		`SELECT id, ?2, min(head_lsn, ?2 + 1) FROM branch WHERE id = ?1
 		UNION ALL
 		SELECT id, fork_lsn, min(head_lsn, fork_lsn + 3) FROM branch WHERE ?5 AND run = ?3 AND id > ?1 AND fork_step = ?4`,
 		[]any{b.id, lsn, r.id, n, n == b.lastStep},
-		func(rows *sql.Rows) error {
-			var c candidates
-			err := rows.Scan(&c.branch, &c.after, &c.upTo)
-			places = append(places, c)
-			return err
-		})
+		func(c *candidates) []any { return []any{&c.branch, &c.after, &c.upTo} })
 	if err != nil {
 		return err
 	}

@@ -159,14 +159,9 @@ func (p *prunePlan) plan(ctx context.Context, store *sqlite.Store, old int64) er
 		return nil
 	}
 
-	err = sqlite.EachRow(ctx, store, "list abandoned branches", abandonedQuery,
+	p.truncate, err = sqlite.All(ctx, store, "list abandoned branches", abandonedQuery,
 		[]any{branch, child, p.oldest, first.step, last},
-		func(rows *sql.Rows) error {
-			var tr truncation
-			err := rows.Scan(&tr.branch, &tr.keep)
-			p.truncate = append(p.truncate, tr)
-			return err
-		})
+		func(tr *truncation) []any { return []any{&tr.branch, &tr.keep} })
 	if err != nil || len(p.truncate) > 0 {
 		return err
 	}
@@ -272,28 +267,14 @@ const ownStepsQuery = `WITH RECURSIVE walk (id, prev_id, step, lsn) AS (
 	WHERE step >= ?2 AND step <= ?3
 	ORDER BY step`
 
-func ownSteps(ctx context.Context, from sqlite.Querier, branch, first, last int64) (list []checkpoint, err error) {
-	err = sqlite.EachRow(ctx, from, "list old steps", ownStepsQuery,
-		[]any{branch, first, last},
-		func(rows *sql.Rows) error {
-			var c checkpoint
-			err := rows.Scan(&c.id, &c.step, &c.lsn)
-			list = append(list, c)
-			return err
-		})
-	return list, err
+func ownSteps(ctx context.Context, from sqlite.Querier, branch, first, last int64) ([]checkpoint, error) {
+	return sqlite.All(ctx, from, "list old steps", ownStepsQuery, []any{branch, first, last},
+		func(c *checkpoint) []any { return []any{&c.id, &c.step, &c.lsn} })
 }
 
 // stateBases lists a checkpoint and the bases of its state, newest first.
-func stateBases(ctx context.Context, from sqlite.Querier, id int64) (list []checkpoint, err error) {
-	err = sqlite.EachRow(ctx, from, "list the bases of a state",
+func stateBases(ctx context.Context, from sqlite.Querier, id int64) ([]checkpoint, error) {
+	return sqlite.All(ctx, from, "list the bases of a state",
 		history.WithBases+"SELECT id, step FROM checkpoint WHERE id IN (SELECT id FROM base) ORDER BY id DESC",
-		[]any{id},
-		func(rows *sql.Rows) error {
-			var c checkpoint
-			err := rows.Scan(&c.id, &c.step)
-			list = append(list, c)
-			return err
-		})
-	return list, err
+		[]any{id}, func(c *checkpoint) []any { return []any{&c.id, &c.step} })
 }

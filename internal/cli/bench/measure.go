@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"database/sql"
 	"errors"
 	"fmt"
 	"os"
@@ -128,17 +129,14 @@ func (o Options) latency(ctx context.Context) (took []time.Duration, err error) 
 }
 
 func foldLatencies(ctx context.Context, f *fold.Fold) (took []time.Duration, err error) {
-	rows, err := f.Reader().QueryContext(ctx, "SELECT arrived_us - recorded_us FROM record WHERE step > 1 ORDER BY 1")
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	for rows.Next() {
-		var us int64
-		if err := rows.Scan(&us); err != nil {
-			return nil, err
-		}
-		took = append(took, time.Duration(us)*time.Microsecond)
-	}
-	return took, rows.Err()
+	err = sqlite.EachRow(ctx, f.Reader(), "read latencies",
+		"SELECT arrived_us - recorded_us FROM record WHERE step > 1 ORDER BY 1", nil, func(rows *sql.Rows) error {
+			var us int64
+			if err := rows.Scan(&us); err != nil {
+				return err
+			}
+			took = append(took, time.Duration(us)*time.Microsecond)
+			return nil
+		})
+	return took, err
 }

@@ -3,6 +3,7 @@ package demo
 import (
 	"bytes"
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"strings"
@@ -130,18 +131,15 @@ func (f *Figures) readNode(ctx context.Context, db string) (_ *nodeHistory, err 
 	if l.runs, err = runHeads(ctx, store); err != nil {
 		return nil, err
 	}
-	rows, err := store.Reader().QueryContext(ctx, recordsQuery)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	for rows.Next() {
-		c := nodeRecord{recordKey: recordKey{node: id.Name}}
-		if err := rows.Scan(&c.key.Tenant, &c.key.Run, &c.key.Branch, &c.lsn, &c.kind, &c.typ, &c.data, &c.live, &c.shipped, &c.sent); err != nil {
-			return nil, err
-		}
-		l.records = append(l.records, c)
-	}
+	err = sqlite.EachRow(ctx, store.Reader(), "list the node's records", recordsQuery, nil,
+		func(rows *sql.Rows) error {
+			c := nodeRecord{recordKey: recordKey{node: id.Name}}
+			if err := rows.Scan(&c.key.Tenant, &c.key.Run, &c.key.Branch, &c.lsn, &c.kind, &c.typ, &c.data, &c.live, &c.shipped, &c.sent); err != nil {
+				return err
+			}
+			l.records = append(l.records, c)
+			return nil
+		})
 	f.Runs, f.Committed = int64(len(l.runs)), int64(len(l.records))
 	if stats.Pending > 0 {
 		f.addFinding("%d records are still pending", stats.Pending)
@@ -149,7 +147,7 @@ func (f *Figures) readNode(ctx context.Context, db string) (_ *nodeHistory, err 
 	if sum := stats.Pending + stats.Shipped + stats.Withheld + stats.Dead + stats.Expired; sum != f.Committed {
 		f.addFinding("the outbox has %d records, but its statistics count %d", f.Committed, sum)
 	}
-	return l, errors.Join(rows.Err(), f.checkNode(ctx, store))
+	return l, errors.Join(err, f.checkNode(ctx, store))
 }
 
 // readFold returns every record that the fold received, without duplicates, and the result of the fold's own verification.
@@ -157,35 +155,33 @@ func (f *Figures) readFold(ctx context.Context, events *fold.Fold) (_ map[record
 	if v, err = events.Verify(ctx); err != nil {
 		return nil, nil, err
 	}
-	// record.id gives the order of arrival. A row with shown = 0 is a conflict: different content under the same key.
-	rows, err := events.Reader().QueryContext(ctx, `WITH counted AS MATERIALIZED (SELECT branch, lo, hi FROM lineage)
-		SELECT n.name, u.tenant, u.name, b.ulid, r.lsn, r.shown, r.type, r.data,
-			EXISTS (SELECT 1 FROM counted c WHERE c.branch = r.branch AND r.lsn > c.lo AND r.lsn <= c.hi)
-		FROM record r JOIN branch b ON b.id = r.branch JOIN run u ON u.id = b.run JOIN node n ON n.id = u.node ORDER BY r.id`)
-	if err != nil {
-		return nil, nil, err
-	}
-	defer rows.Close()
 	f.Duplicates, f.Deliveries = v.Duplicates, v.Duplicates
 	all, newest := map[recordKey]foldRecord{}, map[record.BranchKey]int64{}
-	for rows.Next() {
-		var at recordKey
-		var h foldRecord
-		var shown bool
-		if err := rows.Scan(&at.node, &at.key.Tenant, &at.key.Run, &at.key.Branch, &at.lsn, &shown, &h.typ, &h.data, &h.live); err != nil {
-			return nil, nil, err
-		}
-		f.Deliveries++
-		if at.lsn < newest[at.key] {
-			f.OutOfOrder++
-			f.addFinding("%s arrived after record %d", at, newest[at.key])
-		}
-		newest[at.key] = max(newest[at.key], at.lsn)
-		if shown {
-			all[at] = h
-		}
-	}
-	return all, v, rows.Err()
+	// record.id gives the order of arrival. A row with shown = 0 is a conflict: different content under the same key.
+	err = sqlite.EachRow(ctx, events.Reader(), "list the fold's records",
+		`WITH counted AS MATERIALIZED (SELECT branch, lo, hi FROM lineage)
+		SELECT n.name, u.tenant, u.name, b.ulid, r.lsn, r.shown, r.type, r.data,
+			EXISTS (SELECT 1 FROM counted c WHERE c.branch = r.branch AND r.lsn > c.lo AND r.lsn <= c.hi)
+		FROM record r JOIN branch b ON b.id = r.branch JOIN run u ON u.id = b.run JOIN node n ON n.id = u.node ORDER BY r.id`,
+		nil, func(rows *sql.Rows) error {
+			var at recordKey
+			var h foldRecord
+			var shown bool
+			if err := rows.Scan(&at.node, &at.key.Tenant, &at.key.Run, &at.key.Branch, &at.lsn, &shown, &h.typ, &h.data, &h.live); err != nil {
+				return err
+			}
+			f.Deliveries++
+			if at.lsn < newest[at.key] {
+				f.OutOfOrder++
+				f.addFinding("%s arrived after record %d", at, newest[at.key])
+			}
+			newest[at.key] = max(newest[at.key], at.lsn)
+			if shown {
+				all[at] = h
+			}
+			return nil
+		})
+	return all, v, err
 }
 
 // compare classifies each committed record by its outcome in the fold. It removes the records that it matches from folded.

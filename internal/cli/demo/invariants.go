@@ -2,6 +2,7 @@ package demo
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 
@@ -57,19 +58,14 @@ func (f *Figures) checkNode(ctx context.Context, store *sqlite.Store) error {
 }
 
 func (f *Figures) checkInvariant(ctx context.Context, store *sqlite.Store, query string) error {
-	rows, err := store.Reader().QueryContext(ctx, query)
-	if err != nil {
-		return err
-	}
-	defer rows.Close()
-	for rows.Next() {
+	return sqlite.EachRow(ctx, store.Reader(), "check an invariant", query, nil, func(rows *sql.Rows) error {
 		var what string
 		if err := rows.Scan(&what); err != nil {
 			return err
 		}
 		f.addFinding("%s", what)
-	}
-	return rows.Err()
+		return nil
+	})
 }
 
 // runHead is a run's last step in the node's database.
@@ -78,20 +74,10 @@ type runHead struct {
 	step int64
 }
 
-func runHeads(ctx context.Context, store *sqlite.Store) (list []runHead, err error) {
-	rows, err := store.Reader().QueryContext(ctx, "SELECT r.name, b.head_step FROM run r JOIN branch b ON b.id = r.live ORDER BY r.name")
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	for rows.Next() {
-		var h runHead
-		if err := rows.Scan(&h.name, &h.step); err != nil {
-			return nil, err
-		}
-		list = append(list, h)
-	}
-	return list, rows.Err()
+func runHeads(ctx context.Context, store *sqlite.Store) ([]runHead, error) {
+	return sqlite.All(ctx, store.Reader(), "list runs",
+		"SELECT r.name, b.head_step FROM run r JOIN branch b ON b.id = r.live ORDER BY r.name", nil,
+		func(h *runHead) []any { return []any{&h.name, &h.step} })
 }
 
 // checkCount checks that each run's events in the fold count 1, 2, … up to the run's last step on the node.
