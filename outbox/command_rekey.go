@@ -9,6 +9,7 @@ import (
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
 )
 
 // This file gives unshipped records new keys and command IDs during a restore. It holds one record in memory at a time.
@@ -187,12 +188,12 @@ func ShippedStep(ctx context.Context, tx *sqlite.Tx, branch int64) (step int64, 
 	return last.Step, err
 }
 
+var recordQuery = "SELECT o.kind, o.type, o.step, o.prevlsn FROM " + chain.Records.At("?1", "?2")
+
 // RecordAt reads the Kind, Type, Step and PrevLSN of a record. The error wraps sql.ErrNoRows if the record is not
 // stored.
 func RecordAt(ctx context.Context, tx *sqlite.Tx, branch, lsn int64) (r record.Record, err error) {
-	err = tx.Get(ctx,
-		blockCTE+"SELECT o.kind, o.type, o.step, o.prevlsn FROM walk w JOIN outbox o ON o.id = w.id WHERE w.lsn = ?3",
-		[]any{branch, lsn - 1, lsn}, &r.Kind, &r.Type, &r.Step, &r.PrevLSN)
+	err = tx.Get(ctx, recordQuery, []any{branch, lsn}, &r.Kind, &r.Type, &r.Step, &r.PrevLSN)
 	if err != nil {
 		return record.Record{}, fmt.Errorf("read record %d of branch %d: %w", lsn, branch, err)
 	}
@@ -205,21 +206,7 @@ func ResetAttempts(ctx context.Context, tx *sqlite.Tx, branch int64) error {
 	return err
 }
 
-// blockCTE walks branch ?1 backwards to LSN ?2 + 1, from the first indexed record at or after ?3 or from the newest
-// record.
-const blockCTE = `WITH RECURSIVE walk (id, prev_id, lsn) AS (
-		SELECT id, prev_id, lsn
-		FROM outbox
-		WHERE id = COALESCE(
-			(SELECT id FROM outbox WHERE branch = ?1 AND lsn = (?3 + 15) / 16 * 16 AND lsn % 16 = 0),
-			(SELECT tail_id FROM branch WHERE id = ?1 AND head_lsn < (?3 + 15) / 16 * 16)
-		)
-		UNION ALL
-		SELECT o.id, o.prev_id, o.lsn
-		FROM walk w
-		JOIN outbox o ON o.id = w.prev_id AND o.lsn = w.lsn - 1
-		WHERE w.lsn > ?2 + 1
-	) `
+var recordIDsQuery = "SELECT o.id FROM " + chain.Records.Range("?1", "?2", "?3") + "ORDER BY o.lsn"
 
 // eachAfter calls visit with the row IDs of a branch's records (lo, hi], in LSN order. visit may delete its record.
 func eachAfter(ctx context.Context, tx *sqlite.Tx, branch, lo, hi int64, visit func(id int64) error) error {
@@ -228,9 +215,8 @@ func eachAfter(ctx context.Context, tx *sqlite.Tx, branch, lo, hi int64, visit f
 			return context.Cause(ctx)
 		}
 
-		end := min(hi, (lo+quantum)/stride*stride)
-		ids, err := sqlite.RowIDs(ctx, tx, "list records",
-			blockCTE+"SELECT id FROM walk WHERE lsn > ?2 AND lsn <= ?3 ORDER BY lsn", branch, lo, end)
+		end := min(hi, chain.Floor(lo+quantum))
+		ids, err := sqlite.RowIDs(ctx, tx, "list records", recordIDsQuery, branch, lo, end)
 		if err != nil {
 			return err
 		}

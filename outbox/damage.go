@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
 )
 
 // A record is damaged if it cannot be read, cannot be found or does not match its checksum. It is never published. A
@@ -199,8 +200,8 @@ func (o *Outbox) Verify(ctx context.Context) (list []Damage, err error) {
 				return err
 			}
 
-			for ; from < to && !listed[branch]; from = (from/stride + 4) * stride {
-				_, bad, err := v.readIntact(ctx, branch, from, min(to, (from/stride+4)*stride))
+			for ; from < to && !listed[branch]; from = chain.Floor(from + quantum) {
+				_, bad, err := v.readIntact(ctx, branch, from, min(to, chain.Floor(from+quantum)))
 				if err != nil {
 					return fmt.Errorf("branch %s: %w", d.Branch, err)
 				}

@@ -8,6 +8,7 @@ import (
 
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
 )
 
 var errMissing = fmt.Errorf("%w: the record cannot be found", sqlite.ErrDamaged)
@@ -71,36 +72,15 @@ func scanRow(ctx context.Context, rows *sql.Rows, it *Item, more ...any) error {
 	return nil
 }
 
-// rangeQuery reads the records (?2, ?3] of branch ?1, newest first. It walks back from the next indexed record or the
-// tail. The walk ends where the LSNs do not descend by one, so a damaged prev_id cannot make it loop.
-const rangeQuery = `WITH RECURSIVE walk (id, prev_id, lsn) AS (
-		SELECT id, prev_id, lsn
-		FROM outbox
-		WHERE id = (
-			SELECT iif(
-				head_lsn < (?3 + 15) / 16 * 16,
-				tail_id,
-				(SELECT id FROM outbox WHERE branch = ?1 AND lsn = (?3 + 15) / 16 * 16 AND lsn % 16 = 0)
-			)
-			FROM branch
-			WHERE id = ?1
-		)
-		UNION ALL
-		SELECT o.id, o.prev_id, o.lsn
-		FROM walk w
-		JOIN outbox o ON o.id = w.prev_id AND o.lsn = w.lsn - 1
-		WHERE w.lsn > ?2 + 1
-	)
-	SELECT
+// rangeQuery reads the records (?2, ?3] of branch ?1, newest first.
+var rangeQuery = `SELECT
 		` + rowColumns + `,
 		d.attempts,
 		COALESCE(d.first_error, ''),
 		COALESCE(d.last_error, ''),
 		d.requeued_us IS NOT NULL
-	FROM walk w
-	JOIN outbox o ON o.id = w.id
-	LEFT JOIN dead d ON d.branch = ?1 AND d.lsn = w.lsn AND d.reason = 'poison'
-	WHERE w.lsn <= ?3`
+	FROM ` + chain.Records.Range("?1", "?2", "?3") + `
+	LEFT JOIN dead d ON d.branch = ?1 AND d.lsn = o.lsn AND d.reason = 'poison'`
 
 // verifier reads records and verifies them.
 type verifier struct {
@@ -140,7 +120,7 @@ func (v *verifier) read(ctx context.Context, branch, from, to int64) (list []sto
 		if err := scanRow(ctx, rows, &s.Item, &attempts, &dead.FirstError, &dead.LastError, &s.requeued); err != nil {
 			return err
 		}
-		if s.LSN != to || to <= from {
+		if s.LSN != to {
 			return sqlite.SkipRest
 		}
 		if err := s.verify(&v.checksums); err != nil {

@@ -32,7 +32,7 @@ const (
 	behindEarlierBranch = `EXISTS (
 		SELECT 1 FROM device_queue e WHERE e.run = b.run AND e.id < b.id AND e.shipped < e.exportable)`
 
-	deviceColumns = `b.id, h.gen, h.epoch, b.shipped, 0, b.exportable, h.head_lsn, h.tail_id,
+	deviceColumns = `b.id, h.gen, h.epoch, b.shipped, 0, b.exportable,
 		b.backlog_id, b.hold_us IS NOT NULL OR ` + behindEarlierBranch + `, b.tenant, r.name, h.ulid, NULL, NULL, NULL`
 	deviceTables = " FROM device_queue b CROSS JOIN branch h ON h.id = b.id CROSS JOIN run r ON r.id = b.run "
 )

@@ -8,12 +8,12 @@ import (
 
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
 )
 
 const (
-	stride     = 16      // the sparse index outbox_mark holds every stride-th LSN
-	quantum    = 64      // records per turn of a branch; a multiple of stride, so that every row walked is used
-	drainBytes = 1 << 20 // byte limit of one Drain, checked per turn; a single larger record is still returned
+	quantum    = 4 * chain.BlockSize // records per turn of a branch; whole blocks, so that every row walked is used
+	drainBytes = 1 << 20             // byte limit of one Drain, checked per turn; a single larger record is still returned
 )
 
 // Item is a pending record with the data that Ack needs. For a dead event, Record is the event's mark.
@@ -314,14 +314,14 @@ func (o *Outbox) readTurn(ctx context.Context, c candidate, from position, limit
 	}
 
 	hi := from.lsn + int64(limit)
-	aligned := hi / stride * stride
+	aligned := chain.Floor(hi)
 	if hi >= c.exportable {
 		hi = c.exportable
 	} else if aligned > from.lsn {
 		hi = aligned // end at an indexed LSN, so that no walk reads extra rows
 	}
 
-	if hi-from.lsn >= stride { // small reads are not delayed
+	if hi-from.lsn >= chain.BlockSize { // small reads are not delayed
 		o.GiveWay()
 	}
 	return o.readRecords(ctx, c, from, hi, budget, false)

@@ -12,21 +12,21 @@ import (
 
 // candidate is a branch with a backlog.
 type candidate struct {
-	id, gen, epoch, shipped, shippedBytes, exportable, head, tail, backlog int64
+	id, gen, epoch, shipped, shippedBytes, exportable, backlog int64
 
 	tenant, run, ulid                       string
 	held                                    bool // its first pending record is on probation
 	parent, parentShipped, parentExportable sql.NullInt64
 }
 
-const candidateColumns = `b.id, b.gen, b.epoch, b.shipped, b.shipped_bytes, b.exportable, b.head_lsn, b.tail_id,
+const candidateColumns = `b.id, b.gen, b.epoch, b.shipped, b.shipped_bytes, b.exportable,
 	b.backlog_id, b.hold_us IS NOT NULL, b.tenant, r.name, b.ulid, b.parent, p.shipped, p.exportable`
 
 const candidateTables = " FROM branch b JOIN run r ON r.id = b.run LEFT JOIN branch p ON p.id = b.parent "
 
 func (c *candidate) fields() []any {
 	return []any{
-		&c.id, &c.gen, &c.epoch, &c.shipped, &c.shippedBytes, &c.exportable, &c.head, &c.tail,
+		&c.id, &c.gen, &c.epoch, &c.shipped, &c.shippedBytes, &c.exportable,
 		&c.backlog, &c.held, &c.tenant, &c.run, &c.ulid, &c.parent, &c.parentShipped, &c.parentExportable,
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
 )
 
 // With Cursor.Batch, a branch's turn is one batch, and Drain postpones the turn while that batch is open. The events of
@@ -168,8 +169,8 @@ func (o *Outbox) fillBatch(
 	ctx context.Context, c candidate, from position, b *batching, size *batchSize,
 ) (items []Item, full bool, err error) {
 	for from.lsn < c.exportable && !size.full() {
-		// The additional stride makes up for the alignment in readTurn.
-		more, err := o.readTurn(ctx, c, from, record.MaxBatchEvents+stride-1, record.MaxBatchBytes)
+		// The additional block makes up for the alignment in readTurn.
+		more, err := o.readTurn(ctx, c, from, record.MaxBatchEvents+chain.BlockSize-1, record.MaxBatchBytes)
 		if len(items) > 0 && sqlite.IsDamage(err) {
 			return items, true, nil // the next turn meets the error again
 		}
@@ -251,27 +252,13 @@ func (o *Outbox) batchDue(ctx context.Context, c candidate, b *batching, items [
 	return min(dueUS, eventUS), err
 }
 
-// previousEventQuery selects record ?2 of branch ?1, whose newest record is row ?3.
-const previousEventQuery = `WITH RECURSIVE walk (id, prev_id, lsn) AS (
-		SELECT id, prev_id, lsn
-		FROM outbox
-		WHERE id = COALESCE((SELECT id FROM outbox WHERE branch = ?1 AND lsn = (?2 + 15) / 16 * 16 AND lsn % 16 = 0), ?3)
-		UNION ALL
-		SELECT o.id, o.prev_id, o.lsn
-		FROM walk w
-		JOIN outbox o ON o.id = w.prev_id AND o.lsn = w.lsn - 1
-		WHERE w.lsn > ?2 AND w.lsn < ?2 + 16
-	)
-	SELECT o.type, o.recorded_us
-	FROM walk w
-	JOIN outbox o ON o.id = w.id
-	WHERE w.lsn = ?2`
+var previousEventQuery = "SELECT o.type, o.recorded_us FROM " + chain.Records.At("?1", "?2")
 
 // eventDue returns the steady time until which the first event of a batch may wait. It does not wait if the event before
 // it is the runtime's, such as the start of the run, or is no longer readable.
 func (o *Outbox) eventDue(ctx context.Context, c candidate, b *batching, event *Item) (dueUS int64, err error) {
 	var previous record.Record
-	err = o.store.Get(ctx, previousEventQuery, []any{c.id, event.PrevLSN, c.tail}, &previous.Type, &previous.Recorded)
+	err = o.store.Get(ctx, previousEventQuery, []any{c.id, event.PrevLSN}, &previous.Type, &previous.Recorded)
 	switch {
 	case errors.Is(err, sql.ErrNoRows), sqlite.IsDamage(err), err == nil && record.IsReserved(previous.Type):
 		return 0, nil

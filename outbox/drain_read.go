@@ -10,6 +10,7 @@ import (
 
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
 )
 
 func snapshot(ctx context.Context, store *sqlite.Store) (*sql.Tx, error) {
@@ -19,19 +20,8 @@ func snapshot(ctx context.Context, store *sqlite.Store) (*sql.Tx, error) {
 // Every column read takes time, and most records are events that are neither dead nor withheld. walkQuery therefore
 // reads only the columns of such events. detailsQuery reads the other columns in a second walk, if any record needs
 // them.
-const (
-	walkCTE = `WITH RECURSIVE walk (id, prev_id, lsn) AS (
-			SELECT id, prev_id, lsn
-			FROM outbox
-			WHERE id = ?1
-			UNION ALL
-			SELECT o.id, o.prev_id, o.lsn
-			FROM walk w
-			JOIN outbox o ON o.id = w.prev_id AND o.lsn = w.lsn - 1
-			WHERE w.lsn > ?2 + 1
-		) `
-
-	walkQuery = walkCTE + `SELECT
+var (
+	walkQuery = `SELECT
 			o.id,
 			o.lsn,
 			o.step,
@@ -48,12 +38,11 @@ const (
 			` + storedChecksum + `,
 			o.kind <> 1
 				OR o.withheld_us IS NOT NULL
-				OR EXISTS (SELECT 1 FROM dead WHERE branch = ?5 AND lsn > ?2 AND lsn <= ?3)
-		FROM walk w
-		JOIN outbox o ON o.id = w.id
-		WHERE w.lsn <= ?3 AND (o.bytes <= ?4 OR w.lsn = ?2 + 1)`
+				OR EXISTS (SELECT 1 FROM dead WHERE branch = ?1 AND lsn > ?2 AND lsn <= ?3)
+		FROM ` + chain.Records.Range("?1", "?2", "?3") + `
+		WHERE o.bytes <= ?4 OR o.lsn = ?2 + 1`
 
-	detailsQuery = walkCTE + `SELECT
+	detailsQuery = `SELECT
 			o.kind,
 			COALESCE(o.topic, ''),
 			COALESCE(o.retain, 0),
@@ -69,8 +58,7 @@ const (
 			d.attempts,
 			COALESCE(d.first_error, ''),
 			COALESCE(d.last_error, '')
-		FROM walk w
-		JOIN outbox o ON o.id = w.id
+		FROM ` + chain.Records.Walk("?1", "o.lsn > ?2") + `
 		LEFT JOIN dead d ON d.branch = o.branch AND d.lsn = o.lsn AND d.reason = 'poison'`
 )
 
@@ -98,21 +86,11 @@ func (o *Outbox) readRecords(
 	return items, nil
 }
 
-// walkRecords is the fast path of readRecords. It walks backwards from the next indexed record or the tail, without a
-// snapshot. It returns sql.ErrNoRows if a record is missing.
+// walkRecords is the fast path of readRecords. It uses no snapshot, and returns sql.ErrNoRows if a record is missing.
 func (o *Outbox) walkRecords(
 	ctx context.Context, c candidate, from position, hi, budget int64, keepDead bool,
 ) ([]Item, error) {
-	start := c.tail
-	if mark := (hi + stride - 1) / stride * stride; mark <= c.head {
-		err := o.store.Get(ctx, "SELECT id FROM outbox WHERE branch = ? AND lsn = ? AND lsn % 16 = 0",
-			[]any{c.id, mark}, &start)
-		if err != nil {
-			return nil, err
-		}
-	}
-
-	items, needDetails, err := o.readAsEvents(ctx, c, start, from, hi, budget)
+	items, needDetails, err := o.readAsEvents(ctx, c, from, hi, budget)
 	if err != nil {
 		return nil, err
 	}
@@ -151,7 +129,7 @@ func (o *Outbox) emptyItem(ctx context.Context, c candidate) (Item, error) {
 
 // readAsEvents reads only the columns of plain events, newest first, and reports whether any record needs readDetails.
 func (o *Outbox) readAsEvents(
-	ctx context.Context, c candidate, start int64, from position, hi, budget int64,
+	ctx context.Context, c candidate, from position, hi, budget int64,
 ) (items []Item, needDetails bool, err error) {
 	if ctx.Err() != nil {
 		return nil, false, context.Cause(ctx)
@@ -172,13 +150,13 @@ func (o *Outbox) readAsEvents(
 
 	// The query is short, so it ignores cancellation. Watching ctx would cost the driver about 10% more per row.
 	err = sqlite.EachRow(context.WithoutCancel(ctx), o.store, "", walkQuery,
-		[]any{start, from.lsn, hi, from.bytes + budget, c.id}, func(rows *sql.Rows) error {
+		[]any{c.id, from.lsn, hi, from.bytes + budget}, func(rows *sql.Rows) error {
 			if err := rows.Scan(fields...); err != nil {
 				return scanDamage(ctx, err)
 			}
 			items = append(items, it)
 			needDetails = needDetails || more
-			if len(items)%stride == 0 {
+			if len(items)%chain.BlockSize == 0 {
 				runtime.Gosched() // a batch takes milliseconds, during which steps would otherwise wait for the processor
 			}
 			return nil
@@ -190,7 +168,7 @@ func (o *Outbox) readAsEvents(
 func (o *Outbox) readDetails(ctx context.Context, items []Item, keepDead bool) error {
 	var checksums checksummer
 	rest := items
-	err := sqlite.EachRow(ctx, o.store, "", detailsQuery, []any{items[0].ID, items[len(items)-1].LSN - 1},
+	err := sqlite.EachRow(ctx, o.store, "", detailsQuery, []any{items[0].ID, items[len(items)-1].LSN},
 		func(rows *sql.Rows) error {
 			it := &rest[0]
 			dead := record.Dead{Reason: "poison"}

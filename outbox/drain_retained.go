@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
 )
 
 // Branches are shipped in turn, so a retained message can come up after a later-committed one on its topic, and would
@@ -206,14 +207,13 @@ func keepPosition(ctx context.Context, tx *sqlite.Tx, oldID, newID int64) error 
 const (
 	pruneBatch   = 128 // rows per table and transaction; steps wait for that transaction
 	lastRecordID = "COALESCE((SELECT seq FROM sqlite_sequence WHERE name = 'outbox'), 0)"
+)
 
+var (
 	// settledQuery selects an outbox.id up to which no record is pending. A backlog that never ends keeps its
 	// backlog_id, so the last indexed record that was shipped bounds it too.
 	settledQuery = `SELECT COALESCE(
-			min(max(
-				b.backlog_id - 1,
-				COALESCE((SELECT id FROM outbox WHERE branch = b.id AND lsn = b.shipped / 16 * 16 AND lsn % 16 = 0), 0)
-			)),
+			min(max(b.backlog_id - 1, ` + chain.Records.LowerBound("b.id", "b.shipped") + `)),
 			` + lastRecordID + `
 		)
 		FROM branch b
@@ -224,7 +224,9 @@ const (
 		FROM device_queue q
 		CROSS JOIN device_message m ON m.branch = q.id AND m.lsn = q.shipped + 1
 		WHERE q.shipped < q.exportable`
+)
 
+const (
 	deadLetterIDs = "SELECT record FROM dead WHERE reason = 'poison' AND dropped_us IS NULL"
 
 	// A pending message that was moved may be older than any row of table retained.

@@ -7,6 +7,7 @@ import (
 
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
 )
 
 func retainedMessage(topic string) record.Record {
@@ -137,8 +138,8 @@ func TestPruneKeepsOnlyTheTopicsThatAreNeeded(t *testing.T) {
 		}
 	}
 	expect("with a dead letter and a pending record", 2)
-	b.fill(stuck, 2*stride)
-	b.exec("UPDATE branch SET shipped = ? WHERE id = ?", stride, stuck)
+	b.fill(stuck, 2*chain.BlockSize)
+	b.exec("UPDATE branch SET shipped = ? WHERE id = ?", chain.BlockSize, stuck)
 	expect("when the backlog has moved on without ending", 1)
 	b.exec("UPDATE dead SET dropped_us = 1")
 	expect("when the dead letter is dropped", 0)

@@ -9,6 +9,7 @@ import (
 
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
 )
 
 // Witness receives a node's branches and events from History, to compare them with the events that a consumer received.
@@ -142,7 +143,7 @@ func (h *historyReader) visitBranches(ctx context.Context, committed *sql.Tx) er
 // visitEvents passes the events among the records (from, to] of a branch to the witness, newest first.
 func (h *historyReader) visitEvents(ctx context.Context, branch, from, to int64, key record.BranchKey) error {
 	for to > from {
-		lo := max(from, ((to-1)/stride-3)*stride)
+		lo := max(from, chain.Ceil(to)-quantum)
 		list, damaged, err := h.records.readIntact(ctx, branch, lo, to)
 		if damaged != nil {
 			err = fmt.Errorf("LSN %d: %w", damaged.lsn, damaged.err)

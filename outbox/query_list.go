@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
 )
 
 // States lists every state that a record can have.
@@ -128,7 +129,7 @@ func (f Filter) listRanges(ctx context.Context, tx sqlite.ReadTx) (list []Listed
 
 // These queries select the spans for each state. ?1 is the tenant and ?2 the run. Dead records are grouped into blocks
 // that end at an indexed LSN.
-const (
+var (
 	pendingSpans = `SELECT b.id, b.shipped, b.exportable, b.backlog_id - 1, 'pending withheld'
 		FROM main.branch b %s
 		WHERE b.shipped < b.exportable AND %s`
@@ -143,32 +144,32 @@ const (
 		CROSS JOIN branch b ON b.id = q.id
 		CROSS JOIN device_message m ON m.branch = q.id AND m.lsn > q.shipped AND m.lsn <= min(q.exportable, b.shipped)
 		WHERE q.shipped < q.exportable AND %s
-		GROUP BY m.branch, (m.lsn - 1) / 16`
+		GROUP BY m.branch, ` + chain.CeilSQL("m.lsn")
 
 	withheldMessageSpans = `SELECT m.branch, min(m.lsn) - 1, max(m.lsn), 0, 'withheld'
 		FROM main.branch b %s
 		CROSS JOIN device_queue q ON q.id = b.id
 		CROSS JOIN device_message m ON m.branch = q.id AND m.lsn > max(q.shipped, b.exportable) AND m.lsn <= b.shipped
 		WHERE b.exportable < b.head_lsn AND %s
-		GROUP BY m.branch, (m.lsn - 1) / 16`
+		GROUP BY m.branch, ` + chain.CeilSQL("m.lsn")
 
 	deadSpans = `SELECT d.branch, min(d.lsn) - 1, max(d.lsn), 0, 'dead dropped expired superseded'
 		FROM dead d
 		JOIN branch b ON b.id = d.branch
 		WHERE %s
-		GROUP BY d.branch, (d.lsn - 1) / 16`
+		GROUP BY d.branch, ` + chain.CeilSQL("d.lsn")
 
 	deadLetterSpans = `SELECT d.branch, min(d.lsn) - 1, max(d.lsn), 0, 'dead'
 		FROM main.dead d INDEXED BY dead_letter
 		CROSS JOIN branch b ON b.id = d.branch
 		WHERE d.reason = 'poison' AND d.dropped_us IS NULL AND %s
-		GROUP BY d.branch, (d.lsn - 1) / 16`
+		GROUP BY d.branch, ` + chain.CeilSQL("d.lsn")
 
 	skippedSpans = `SELECT o.branch, min(o.lsn) - 1, max(o.lsn), 0, 'withheld'
 		FROM main.outbox o INDEXED BY outbox_creator
 		JOIN branch b ON b.id = o.branch
 		WHERE o.creator_branch IS NOT NULL AND o.withheld_us IS NOT NULL AND o.lsn <= b.shipped AND %s
-		GROUP BY o.branch, (o.lsn - 1) / 16`
+		GROUP BY o.branch, ` + chain.CeilSQL("o.lsn")
 
 	overdueSpans = `SELECT u.branch, u.lsn - 1, u.lsn, 0, 'unreceipted'
 		FROM overdue u
@@ -231,20 +232,9 @@ func (f Filter) spansQuery() string {
 	// No record in a span has a greater ID than the record at which the backward walk starts, so ?3 can exclude whole
 	// spans.
 	return `WITH spans (branch, lo, hi, low, states) AS (` + strings.Join(parts, " UNION ALL ") + `)
-		SELECT
-			s.branch,
-			s.lo,
-			s.hi,
-			max(s.low, COALESCE(
-				(SELECT m.id FROM outbox m WHERE m.branch = s.branch AND m.lsn = s.lo / 16 * 16 AND m.lsn % 16 = 0),
-				0
-			)),
-			s.states
+		SELECT s.branch, s.lo, s.hi, max(s.low, ` + chain.Records.LowerBound("s.branch", "s.lo") + `), s.states
 		FROM spans s
-		WHERE ?3 < COALESCE(
-			(SELECT m.id FROM outbox m WHERE m.branch = s.branch AND m.lsn = (s.hi + 15) / 16 * 16 AND m.lsn % 16 = 0),
-			(SELECT tail_id FROM branch WHERE id = s.branch)
-		)`
+		WHERE ?3 < ` + chain.Records.Start("s.branch", "s.hi")
 }
 
 func readSpans(ctx context.Context, tx sqlite.ReadTx, query string, args ...any) ([]span, error) {
@@ -261,7 +251,7 @@ func (f Filter) read(ctx context.Context, tx sqlite.ReadTx, s span, upTo int64) 
 		}
 	}
 
-	chunk := (int64(f.Limit)/stride + 1) * stride
+	chunk := chain.Ceil(int64(f.Limit) + 1)
 	var wanted string
 	for _, state := range strings.Fields(s.states) {
 		if slices.Contains(f.States, state) {
@@ -270,7 +260,7 @@ func (f Filter) read(ctx context.Context, tx sqlite.ReadTx, s span, upTo int64) 
 	}
 
 	for s.lo < s.hi && len(list) <= f.Limit {
-		hi := min(s.hi, (s.lo+chunk)/stride*stride)
+		hi := min(s.hi, chain.Floor(s.lo+chunk))
 		got, err := f.scan(ctx, tx, listQuery(chunkOfSpan), wanted, s.branch, s.lo, hi)
 		if err != nil {
 			return nil, err
@@ -286,27 +276,11 @@ func (f Filter) read(ctx context.Context, tx sqlite.ReadTx, s span, upTo int64) 
 	return list, nil
 }
 
-const skipQuery = `SELECT COALESCE(max(lsn), ?2)
-	FROM outbox
-	WHERE branch = ?1 AND lsn > ?2 AND lsn <= ?3 AND lsn % 16 = 0 AND id <= ?4`
+var skipQuery = `SELECT COALESCE(max(lsn), ?2)
+	FROM ` + chain.Records.Indexed("?1") + ` AND lsn > ?2 AND lsn <= ?3 AND id <= ?4`
 
-// chunkOfSpan selects the records (?8, ?9] of branch ?7. It walks backwards from the first indexed record at or after
-// ?9, or from the newest record.
-const chunkOfSpan = `(WITH RECURSIVE walk (id, prev_id, lsn) AS (
-		SELECT id, prev_id, lsn
-		FROM outbox
-		WHERE id = COALESCE(
-			(SELECT id FROM outbox WHERE branch = ?7 AND lsn = (?9 + 15) / 16 * 16 AND lsn % 16 = 0),
-			(SELECT tail_id FROM branch WHERE id = ?7 AND head_lsn < (?9 + 15) / 16 * 16)
-		)
-		UNION ALL
-		SELECT n.id, n.prev_id, n.lsn
-		FROM walk w
-		JOIN outbox n ON n.id = w.prev_id AND n.lsn = w.lsn - 1
-		WHERE w.lsn > ?8 + 1
-	)
-	SELECT id FROM walk WHERE lsn > ?8 AND lsn <= ?9) w
-	CROSS JOIN outbox o ON o.id = w.id`
+// chunkOfSpan selects the records (?8, ?9] of branch ?7.
+var chunkOfSpan = chain.Records.Range("?7", "?8", "?9")
 
 // listQuery returns the query that lists records. from is a FROM clause that ends with table outbox as o. View
 // record_state supplies the state. CROSS JOIN fixes the join order: SQLite would otherwise scan the whole outbox by ID

@@ -6,6 +6,7 @@ import (
 
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
 )
 
 // Summary holds the fields of Stats that describe unfinished work, for all tenants.
@@ -23,19 +24,11 @@ var (
 		"AND d.lsn <= COALESCE(q.shipped, b.shipped) GROUP BY b.tenant"
 
 	// No index holds the withheld hand-overs, so this walks the backlog of the only run that can have them.
-	pendingWithheldSQL = `WITH RECURSIVE walk (id, prev_id, lsn, shipped) AS (
-			SELECT o.id, o.prev_id, o.lsn, b.shipped
-			FROM main.branch b INDEXED BY branch_backlog
-			CROSS JOIN run r ON r.id = b.run
-			CROSS JOIN outbox o ON o.id = b.tail_id
-			WHERE b.shipped < b.exportable AND r.name = '` + record.NodeRun + `'
-			UNION ALL
-			SELECT o.id, o.prev_id, o.lsn, w.shipped
-			FROM walk w
-			JOIN outbox o ON o.id = w.prev_id AND o.lsn = w.lsn - 1
-			WHERE o.lsn > w.shipped
-		) ` + withheldCountsSQL + `walk w
-		CROSS JOIN outbox o ON o.id = w.id` + withheldFilterSQL
+	pendingWithheldSQL = withheldCountsSQL + `main.branch n INDEXED BY branch_backlog
+		CROSS JOIN run r ON r.id = n.run AND n.shipped < n.exportable AND r.name = '` + record.NodeRun + `'
+		CROSS JOIN outbox o ON o.id IN (
+			SELECT o.id FROM ` + chain.Records.Range("n.id", "n.shipped", "n.head_lsn") + ` WHERE o.withheld_us IS NOT NULL
+		)` + withheldFilterSQL
 )
 
 // Summary counts the records that are pending or need an operator, in one snapshot. Unlike that of Stats, its cost does

@@ -9,6 +9,7 @@ import (
 	"postrider/internal/record"
 	"postrider/internal/record/control"
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
 )
 
 // Answer is one batch of the response to a consumer's resend request.
@@ -21,8 +22,8 @@ type Answer struct {
 	Complete bool
 }
 
-// resendBatch is the maximum number of records read for one Answer. It is a multiple of stride.
-const resendBatch = 4 * stride
+// resendBatch is the maximum number of records read for one Answer.
+const resendBatch = 4 * chain.BlockSize
 
 // Answer returns the first batch of shipped events in the range g. For the next batch, call it again with g.From set to
 // Upto + 1. A branch of a removed run is answered with a hole, and so is a range of an unknown branch. If g.Mark is
@@ -85,7 +86,7 @@ func (o *Outbox) answer(
 	}
 
 	from, to := max(g.From-1, gone), min(g.To, shipped)
-	a.Upto = min(to, (from+resendBatch)/stride*stride)
+	a.Upto = min(to, chain.Floor(from+resendBatch))
 	a.Complete = g.To <= shipped
 	if a.Upto <= from {
 		a.Upto = g.To

@@ -8,6 +8,7 @@ import (
 
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
 )
 
 // sizeOfRow is the size of an event or message o. Subtracting it from o.bytes gives the cumulative size before o without
@@ -68,28 +69,18 @@ func (o *Outbox) shippedBranches(ctx context.Context) ([]shippedBranch, error) {
 		})
 }
 
+// firstEventQuery finds the first event among the records (?2, ?3] of branch ?1.
+var firstEventQuery = `SELECT o.lsn, o.id, o.bytes - ` + sizeOfRow + `, COALESCE(p.recorded_us, 0)
+	FROM ` + chain.Records.Range("?1", "?2", "?3") + `
+	LEFT JOIN outbox p ON p.id = ` + chain.Records.Previous() + `
+	WHERE o.kind = 1
+	ORDER BY o.lsn
+	LIMIT 1`
+
 // reshipAfter makes the first shipped event after LSN at and all later records pending, and returns their number.
 func (s shippedBranch) reshipAfter(ctx context.Context, tx *sqlite.Tx, at int64) (int64, error) {
 	var first, id, bytes, recorded int64
-	err := tx.Get(ctx, `WITH RECURSIVE walk (id, prev_id, lsn) AS (
-			SELECT o.id, o.prev_id, o.lsn
-			FROM outbox o
-			JOIN branch b ON o.id = b.tail_id
-			WHERE b.id = ?1
-			UNION ALL
-			SELECT o.id, o.prev_id, o.lsn
-			FROM walk w
-			JOIN outbox o ON o.id = w.prev_id
-			WHERE w.lsn > ?2 + 1
-		)
-		SELECT o.lsn, o.id, o.bytes - `+sizeOfRow+`, COALESCE(p.recorded_us, 0)
-		FROM walk w
-		JOIN outbox o ON o.id = w.id
-		LEFT JOIN outbox p ON p.id = o.prev_id
-		WHERE w.lsn > ?2 AND w.lsn <= ?3 AND o.kind = 1
-		ORDER BY w.lsn
-		LIMIT 1`,
-		[]any{s.id, max(at, s.fork), s.lsn}, &first, &id, &bytes, &recorded)
+	err := tx.Get(ctx, firstEventQuery, []any{s.id, max(at, s.fork), s.lsn}, &first, &id, &bytes, &recorded)
 	if errors.Is(err, sql.ErrNoRows) {
 		return 0, nil // only commands and messages follow, and the consumer does not track those
 	}

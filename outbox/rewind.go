@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
 )
 
 // Window is the default limit on the number of records that a relay has in flight.
@@ -50,6 +51,12 @@ const maybeSent = `(v.state IN ('shipped', 'pending', 'unreceipted')
 	OR v.state = 'dropped'
 		AND EXISTS (SELECT 1 FROM dead d WHERE d.branch = o.branch AND d.lsn = o.lsn AND d.first_error IS NULL))`
 
+var sentQuery = sentColumns + `FROM ` + chain.Records.Range("?1", "?2", "?3") + `
+	CROSS JOIN record_state v ON v.id = o.id
+	WHERE o.kind <> 1
+		AND NOT EXISTS (SELECT 1 FROM device_message m WHERE m.branch = ?1 AND m.lsn = o.lsn)
+		AND ` + maybeSent
+
 // SentOf lists the commands and messages among the records (lo, hi] of a branch that were shipped or are pending, in
 // LSN order. Pending ones are reported as possibly sent. It leaves out the messages in the device queue.
 func SentOf(ctx context.Context, tx *sqlite.Tx, branch, lo, hi int64) ([]Sent, error) {
@@ -57,25 +64,7 @@ func SentOf(ctx context.Context, tx *sqlite.Tx, branch, lo, hi int64) ([]Sent, e
 		return nil, nil
 	}
 
-	list, err := scanSent(ctx, tx, `WITH RECURSIVE walk (id, prev_id, lsn) AS (
-			SELECT id, prev_id, lsn
-			FROM outbox
-			WHERE id = COALESCE(
-				(SELECT id FROM outbox WHERE branch = ?1 AND lsn = (?3 + 15) / 16 * 16 AND lsn % 16 = 0),
-				(SELECT tail_id FROM branch WHERE id = ?1)
-			)
-			UNION ALL
-			SELECT n.id, n.prev_id, n.lsn
-			FROM walk w
-			JOIN outbox n ON n.id = w.prev_id AND n.lsn = w.lsn - 1
-			WHERE w.lsn > ?2 + 1
-		) `+sentColumns+`FROM walk w
-		CROSS JOIN outbox o ON o.id = w.id
-		CROSS JOIN record_state v ON v.id = o.id
-		WHERE w.lsn > ?2 AND w.lsn <= ?3 AND o.kind <> 1
-			AND NOT EXISTS (SELECT 1 FROM device_message m WHERE m.branch = ?1 AND m.lsn = w.lsn)
-			AND `+maybeSent,
-		branch, lo, hi)
+	list, err := scanSent(ctx, tx, sentQuery, branch, lo, hi)
 	slices.Reverse(list)
 	return list, err
 }

@@ -11,6 +11,7 @@ import (
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
 	"postrider/internal/sqlite/idempotency"
 )
 
@@ -67,22 +68,18 @@ func RemoveRun(ctx context.Context, store *sqlite.Store, tenant, name, reason st
 	return out, nil
 }
 
-// awaitedQuery finds the first commands of a run that await a receipt. It walks back to each from the next indexed
-// record, or from the newest.
-const awaitedQuery = `
-	WITH RECURSIVE walk (id, wanted) AS (
-		SELECT * FROM (
-			SELECT
-				COALESCE(
-					(SELECT id FROM outbox m WHERE m.branch = b.id AND m.lsn = (u.lsn + 15) / 16 * 16 AND m.lsn % 16 = 0),
-					b.tail_id),
-				u.lsn
-			FROM branch b JOIN unreceipted u ON u.branch = b.id
-			WHERE b.run = ?
-			ORDER BY b.gen, u.lsn LIMIT 20)
-		UNION ALL
-		SELECT o.prev_id, w.wanted FROM walk w JOIN outbox o ON o.id = w.id WHERE o.lsn > w.wanted)
-	SELECT w.id FROM walk w CROSS JOIN outbox o ON o.id = w.id WHERE o.lsn = w.wanted ORDER BY w.id`
+// awaitedQuery finds the first commands of a run that await a receipt.
+var awaitedQuery = `SELECT record
+	FROM (
+		SELECT (SELECT o.id FROM ` + chain.Records.At("u.branch", "u.lsn") + `) AS record
+		FROM branch b
+		JOIN unreceipted u ON u.branch = b.id
+		WHERE b.run = ?
+		ORDER BY b.gen, u.lsn
+		LIMIT 20
+	)
+	WHERE record IS NOT NULL
+	ORDER BY record`
 
 func removeRun(ctx context.Context, tx *sqlite.Tx, tenant, name, reason string) (out RemovedRun, run int64, err error) {
 	out = RemovedRun{Tenant: tenant, Run: name}

@@ -11,6 +11,7 @@ import (
 	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
 )
 
 // Values of Undone.Becomes.
@@ -160,8 +161,7 @@ func (u *inboxRewind) consumedToRestore(
 ) (restored []Undone, err error) {
 	var consumed []Undone
 	for _, s := range u.ranges {
-		undone, err := readUndone(ctx, tx, stepsBack+"SELECT "+undoneColumns+` FROM walk CROSS JOIN inbox ON id = input
-			WHERE step > ?2 AND step <= ?3 AND consumed_branch = ?1 AND consumed_step = step`, s.branch, s.from, s.to)
+		undone, err := readUndone(ctx, tx, consumedQuery, s.branch, s.from, s.to)
 		if err != nil {
 			return nil, err
 		}
@@ -308,13 +308,11 @@ const undoneColumns = `
 	arrived_us,
 	` + replyAttributesSQL
 
-// stepsBack walks branch ?1 from step ?3, or the next indexed step, back to step ?2 + 1. See stepQuery.
-const stepsBack = `WITH RECURSIVE walk (checkpoint, prev_id, step, input) AS (
-	SELECT id, prev_id, step, input FROM checkpoint WHERE branch = ?1 AND id = COALESCE(
-		(SELECT id FROM checkpoint WHERE branch = ?1 AND step = (?3 + 15) / 16 * 16 AND step % 16 = 0),
-		(SELECT head_id FROM branch WHERE id = ?1))
-	UNION ALL SELECT c.id, c.prev_id, c.step, c.input
-	FROM walk w JOIN checkpoint c ON c.id = w.prev_id WHERE w.step > ?2 + 1) `
+// consumedQuery lists the inputs that steps (?2, ?3] of branch ?1 have consumed, newest first.
+var consumedQuery = `SELECT ` + undoneColumns + `
+	FROM (SELECT c.step, c.input FROM ` + chain.Steps.Range("?1", "?2", "?3") + `)
+	CROSS JOIN inbox ON id = input
+	WHERE consumed_branch = ?1 AND consumed_step = step`
 
 // readUndone reads rows of undoneColumns.
 func readUndone(ctx context.Context, tx *sqlite.Tx, query string, args ...any) (list []Undone, err error) {

@@ -9,6 +9,7 @@ import (
 
 	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
 )
 
 // A rewind redelivers a reply if it keeps the step that sent the command. A command's own row cannot tell which step that
@@ -169,17 +170,17 @@ func (s *replySearch) eachStep(
 	return nil
 }
 
+var sendingStepsQuery = `SELECT
+		c.step,
+		c.committed_us,
+		COALESCE(c.request_branch, (SELECT ulid FROM branch WHERE id = ?1)),
+		COALESCE(c.sent, ''),
+		COALESCE((SELECT ` + replyAttributesSQL + ` FROM inbox WHERE id = c.input), '')
+	FROM ` + chain.Steps.Range("?1", "?2", "?3")
+
 func (s *replySearch) eachStepOf(ctx context.Context, tx *sqlite.Tx, r abandonedRange, visit func(*sendingStep)) error {
-	return sqlite.EachRow(ctx, tx, "list steps", stepsBack+`SELECT
-			c.step,
-			c.committed_us,
-			COALESCE(c.request_branch, (SELECT ulid FROM branch WHERE id = ?1)),
-			COALESCE(c.sent, ''),
-			COALESCE((SELECT `+replyAttributesSQL+` FROM inbox WHERE id = c.input), '')
-		FROM walk w
-		CROSS JOIN checkpoint c ON c.id = w.checkpoint
-		WHERE w.step > ?2 AND w.step <= ?3`,
-		[]any{r.branch, r.from, r.to}, func(rows *sql.Rows) error {
+	return sqlite.EachRow(ctx, tx, "list steps", sendingStepsQuery, []any{r.branch, r.from, r.to},
+		func(rows *sql.Rows) error {
 			if len(s.open) == 0 {
 				return sqlite.SkipRest
 			}

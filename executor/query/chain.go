@@ -10,6 +10,7 @@ import (
 	"postrider/executor/internal/history"
 	"postrider/executor/internal/validate"
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
 )
 
 // Link is a step with its input and effects: one link in the chain from input to record to the next input.
@@ -147,7 +148,7 @@ func (l *Link) read(ctx context.Context, store *sqlite.Store, tx *sqlite.Snapsho
 	err = tx.QueryRowContext(ctx, `SELECT min(c.lsn, b.gone_lsn) > COALESCE(previous.lsn, b.fork_lsn)
 		FROM checkpoint c
 		JOIN branch b ON b.id = c.branch
-		LEFT JOIN checkpoint previous ON previous.id = c.prev_id
+		LEFT JOIN checkpoint previous ON previous.id = `+chain.Steps.Previous()+`
 		WHERE c.id = ?`, l.row).Scan(&l.RecordsDeleted)
 	if err != nil {
 		return err
@@ -163,23 +164,9 @@ func (l *Link) read(ctx context.Context, store *sqlite.Store, tx *sqlite.Snapsho
 	return err
 }
 
-// stepRecordsQuery lists the records of step ?3 of branch ?1, which end at LSN ?2. It walks back from the next indexed
-// record, or from the newest, to the previous step. Runtime records appended after the step's checkpoint are above ?2
-// and are left out.
-const stepRecordsQuery = `WITH RECURSIVE walk (id, prev_id, lsn, step) AS (
-		SELECT id, prev_id, lsn, step
-		FROM outbox
-		WHERE id = COALESCE(
-			(SELECT id FROM outbox WHERE branch = ?1 AND lsn = (?2 + 15) / 16 * 16 AND lsn % 16 = 0),
-			(SELECT tail_id FROM branch WHERE id = ?1 AND head_lsn < (?2 + 15) / 16 * 16)
-		)
-		UNION ALL
-		SELECT o.id, o.prev_id, o.lsn, o.step
-		FROM walk w
-		JOIN outbox o ON o.id = w.prev_id
-		WHERE w.lsn > ?2 OR w.step = ?3
-	)
-	SELECT
+// stepRecordsQuery lists the records of step ?3 of branch ?1, which end at LSN ?2. Runtime records appended after the
+// step's checkpoint are above ?2 and are left out.
+var stepRecordsQuery = `SELECT
 		o.lsn,
 		v.kind,
 		o.type,
@@ -192,8 +179,7 @@ const stepRecordsQuery = `WITH RECURSIVE walk (id, prev_id, lsn, step) AS (
 		COALESCE(o.causation, ''),
 		COALESCE(o.trace, ''),
 		iif(?4, o.data, NULL)
-	FROM walk w
-	JOIN outbox o ON o.id = w.id
+	FROM ` + chain.Records.Walk(chain.Records.Start("?1", "?2"), "o.lsn > ?2 OR o.step = ?3") + `
 	JOIN record_state v ON v.id = o.id
-	WHERE w.lsn <= ?2 AND w.step = ?3
+	WHERE o.lsn <= ?2 AND o.step = ?3
 	ORDER BY o.lsn`

@@ -10,6 +10,7 @@ import (
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
 )
 
 // findQueries find an input whose ID is not in table seen, because the ID was generated or has expired. Each takes the
@@ -37,27 +38,16 @@ var findQueries = []string{
 		ORDER BY i.id DESC
 		LIMIT 1`,
 
-	`SELECT input
-		FROM (
-			WITH RECURSIVE walk (prev_id, input) AS (
-				SELECT *
-				FROM (
-					SELECT c.prev_id, c.input
-					FROM branch b
-					JOIN checkpoint c ON c.id = b.head_id AND c.branch = b.id
-					WHERE b.run = (` + runID + `)
-					ORDER BY b.gen DESC
-				)
-				UNION ALL
-				SELECT c.prev_id, c.input
-				FROM walk w
-				JOIN checkpoint c ON c.id = w.prev_id
-			)
-			SELECT input
-			FROM walk
-		) w
-		CROSS JOIN inbox i ON i.id = w.input
-		WHERE i.input_id = ?3
+	`SELECT found.id
+		FROM branch b
+		CROSS JOIN inbox found ON found.id = (
+			SELECT i.id
+			FROM ` + chain.Steps.Range("b.id", "b.fork_step", "b.head_step") + `
+			CROSS JOIN inbox i ON i.id = c.input
+			WHERE i.input_id = ?3
+		)
+		WHERE b.run = (` + runID + `)
+		ORDER BY b.gen DESC
 		LIMIT 1`,
 
 	`SELECT i.id

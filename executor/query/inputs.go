@@ -11,6 +11,7 @@ import (
 	"postrider/executor/internal/inbox"
 	"postrider/executor/internal/validate"
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
 )
 
 // The states of an input. Those up to InputElsewhere are live: the input has not ended.
@@ -338,22 +339,10 @@ func (f InputFilter) candidateQueries() []string {
 	}
 
 	if wants(InputConsumed) {
-		from = append(from, `SELECT DISTINCT input AS id
-			FROM (
-				WITH RECURSIVE walk (prev_id, input) AS (
-					SELECT c.prev_id, c.input
-					FROM branch b
-					JOIN checkpoint c ON c.id = b.head_id AND c.branch = b.id
-					WHERE b.run IN `+runs+`
-					UNION ALL
-					SELECT c.prev_id, c.input
-					FROM walk w
-					JOIN checkpoint c ON c.id = w.prev_id
-				)
-				SELECT input
-				FROM walk
-				WHERE input IS NOT NULL
-			)`)
+		from = append(from, `SELECT DISTINCT i.id
+			FROM branch b
+			CROSS JOIN inbox i ON i.id IN (SELECT c.input FROM `+chain.Steps.Range("b.id", "b.fork_step", "b.head_step")+`)
+			WHERE b.run IN `+runs)
 	}
 
 	return from

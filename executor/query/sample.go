@@ -10,6 +10,7 @@ import (
 	"postrider/executor/internal/history"
 	"postrider/internal/series"
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
 )
 
 // SampleLineage reads the inputs, states or events of a branch's lineage for the console's charts, within a budget.
@@ -79,65 +80,30 @@ func (r *lineageReader) segments(ctx context.Context, branch string) (list []ser
 	return list, pruned || start > 0, err // if start is not 0, an ancestor is gone
 }
 
-// walkStepsSQL defines the CTE w, which lists the checkpoints of branch ?1 from the next indexed step at or after ?3
-// down to step ?2.
-const walkStepsSQL = `WITH RECURSIVE w (id, prev_id, step) AS (
-		SELECT id, prev_id, step
-		FROM checkpoint
-		WHERE id = COALESCE(
-			(SELECT id FROM checkpoint WHERE branch = ?1 AND step = (?3 + 15) / 16 * 16 AND step % 16 = 0),
-			(SELECT head_id FROM branch WHERE id = ?1 AND head_step < (?3 + 15) / 16 * 16)
-		)
-		UNION ALL
-		SELECT c.id, c.prev_id, c.step
-		FROM w
-		JOIN checkpoint c ON c.id = w.prev_id
-		WHERE w.step > ?2
-	) `
-
 // sampleQueries return the position, time, group, detail and data of the records of branch ?1, from position ?3 down
 // to ?2. The last column is the checkpoint from which a state must be rebuilt, or 0. The queries do not sort, so a
 // reader pays only for the rows that it takes.
 var sampleQueries = map[string]string{
 	// An input has the time at which it became due, because a run may work off a backlog much later.
-	"input": walkStepsSQL + `SELECT
-			w.step,
+	"input": `SELECT
+			c.step,
 			min(c.committed_us, COALESCE(i.arrived_us + COALESCE(i.due_us - i.received_us, 0), c.committed_us)),
 			COALESCE(i.type, ''),
 			iif(i.source GLOB 'mqtt:*', substr(i.source, 6), ''),
 			i.data,
 			0
-		FROM w
-		CROSS JOIN checkpoint c ON c.id = w.id
-		LEFT JOIN inbox i ON i.id = c.input
-		WHERE w.step <= ?3`,
+		FROM ` + chain.Steps.Range("?1", "?2 - 1", "?3") + `
+		LEFT JOIN inbox i ON i.id = c.input`,
 
-	"state": walkStepsSQL + `SELECT
-			w.step, c.committed_us, '', '', iif(c.codec = 1, c.state, NULL),
+	"state": `SELECT
+			c.step, c.committed_us, '', '', iif(c.codec = 1, c.state, NULL),
 			CASE c.codec WHEN 0 THEN c.base_id WHEN 1 THEN 0 ELSE c.id END
-		FROM w
-		CROSS JOIN checkpoint c ON c.id = w.id
-		WHERE w.step <= ?3`,
+		FROM ` + chain.Steps.Range("?1", "?2 - 1", "?3"),
 
-	"event": `WITH RECURSIVE w (id, prev_id, lsn) AS (
-			SELECT id, prev_id, lsn
-			FROM outbox
-			WHERE id = COALESCE(
-				(SELECT id FROM outbox WHERE branch = ?1 AND lsn = (?3 + 15) / 16 * 16 AND lsn % 16 = 0),
-				(SELECT tail_id FROM branch WHERE id = ?1 AND head_lsn < (?3 + 15) / 16 * 16)
-			)
-			UNION ALL
-			SELECT o.id, o.prev_id, o.lsn
-			FROM w
-			JOIN outbox o ON o.id = w.prev_id
-			WHERE w.lsn > ?2
-		)
-		SELECT
-			w.lsn, o.occurred_us, o.type, COALESCE(o.subject, ''),
+	"event": `SELECT
+			o.lsn, o.occurred_us, o.type, COALESCE(o.subject, ''),
 			iif(o.kind = 1 AND o.type NOT GLOB 'postrider.*', o.data, NULL), 0
-		FROM w
-		CROSS JOIN outbox o ON o.id = w.id
-		WHERE w.lsn <= ?3`,
+		FROM ` + chain.Records.Range("?1", "?2 - 1", "?3"),
 }
 
 func (r *lineageReader) read(ctx context.Context, branch, low, high int64, visit func(series.Record) bool) error {

@@ -9,6 +9,7 @@ import (
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
 )
 
 // StepInfo is one step of a run's live lineage.
@@ -107,36 +108,21 @@ func appendSteps(
 	return list, pruned, err
 }
 
-// stepsQuery lists at most ?3 steps of branch ?1, from step ?2 down. It walks back from the next indexed step, or from
-// the newest. The head of a branch without steps is its parent's checkpoint, which the condition on branch excludes.
-const stepsQuery = `WITH RECURSIVE walk (id, prev_id, step, input, lsn, next, started_us, committed_us) AS (
-		SELECT id, prev_id, step, input, lsn, next, started_us, committed_us
-		FROM checkpoint
-		WHERE branch = ?1
-			AND id = COALESCE(
-				(SELECT id FROM checkpoint WHERE branch = ?1 AND step = (?2 + 15) / 16 * 16 AND step % 16 = 0),
-				(SELECT head_id FROM branch WHERE id = ?1 AND head_step < (?2 + 15) / 16 * 16)
-			)
-		UNION ALL
-		SELECT c.id, c.prev_id, c.step, c.input, c.lsn, c.next, c.started_us, c.committed_us
-		FROM walk w
-		JOIN checkpoint c ON c.id = w.prev_id
-	)
-	SELECT
-		w.step,
+// stepsQuery lists at most ?3 steps of branch ?1, from step ?2 down.
+var stepsQuery = `SELECT
+		c.step,
 		COALESCE(i.input_id, ''),
 		COALESCE(i.type, ''),
-		w.lsn,
-		w.next,
-		w.started_us,
-		w.committed_us,
+		c.lsn,
+		c.next,
+		c.started_us,
+		c.committed_us,
 		COALESCE(i.source, ''),
 		COALESCE(i.correlation, ''),
 		COALESCE(i.causation, ''),
 		COALESCE(i.trace, ''),
-		w.id,
-		COALESCE(w.input, 0)
-	FROM walk w
-	LEFT JOIN inbox i ON i.id = w.input
-	WHERE w.step <= ?2
+		c.id,
+		COALESCE(c.input, 0)
+	FROM ` + chain.Steps.Range("?1", "-1", "?2") + `
+	LEFT JOIN inbox i ON i.id = c.input
 	LIMIT ?3`

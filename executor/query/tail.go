@@ -14,6 +14,7 @@ import (
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
 )
 
 // Event is an entry in a run's history. Some fields are set only for the kinds that their comments name.
@@ -297,22 +298,8 @@ func readBranches(
 	})
 }
 
-// tailQuery lists steps (?2, ?3] of branch ?1, newest first. It walks back like stepsQuery.
-const tailQuery = `WITH RECURSIVE walk (id, prev_id, step) AS (
-		SELECT id, prev_id, step
-		FROM checkpoint
-		WHERE branch = ?1
-			AND id = COALESCE(
-				(SELECT id FROM checkpoint WHERE branch = ?1 AND step = (?3 + 15) / 16 * 16 AND step % 16 = 0),
-				(SELECT head_id FROM branch WHERE id = ?1 AND head_step < (?3 + 15) / 16 * 16)
-			)
-		UNION ALL
-		SELECT c.id, c.prev_id, c.step
-		FROM walk w
-		JOIN checkpoint c ON c.id = w.prev_id
-		WHERE w.step > ?2 + 1
-	)
-	SELECT
+// tailQuery lists steps (?2, ?3] of branch ?1, newest first.
+var tailQuery = `SELECT
 		c.step,
 		COALESCE(i.input_id, ''),
 		COALESCE(i.type, ''),
@@ -322,10 +309,8 @@ const tailQuery = `WITH RECURSIVE walk (id, prev_id, step) AS (
 		c.committed_us,
 		iif(?4, i.data, NULL),
 		c.id
-	FROM walk w
-	JOIN checkpoint c ON c.id = w.id
-	LEFT JOIN inbox i ON i.id = c.input
-	WHERE w.step > ?2 AND w.step <= ?3`
+	FROM ` + chain.Steps.Range("?1", "?2", "?3") + `
+	LEFT JOIN inbox i ON i.id = c.input`
 
 func readStepEvents(
 	ctx context.Context, tx *sql.Tx, b branchRow, after, upTo int64, withData bool,

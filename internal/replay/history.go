@@ -12,6 +12,7 @@ import (
 	"postrider/agent"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
 )
 
 // runWindow is the range of run IDs that one query scans, so that many finished runs do not make it a long one.
@@ -247,29 +248,15 @@ func (p *replayer) readStep(ctx context.Context, r *run, n int64) (s *step, err 
 	return s, err
 }
 
-// readCheckpoint walks back from the next indexed step, or from the branch's newest.
+var checkpointQuery = `SELECT
+		c.id, COALESCE(c.input, 0), c.lsn, COALESCE(c.attempt, 1), c.started_us, c.committed_us, c.now_delta_us,
+		c.next, c.codec = 0, c.cancelled IS 1, COALESCE(c.last_error, ''), COALESCE(c.request_branch, ''),
+		COALESCE(c.sent, '')
+	FROM ` + chain.Steps.At("?1", "?2")
+
 func readCheckpoint(ctx context.Context, tx *sqlite.Snapshot, r *run, n int64) (c checkpoint, err error) {
-	err = tx.QueryRowContext(ctx, `WITH RECURSIVE walk (id, prev_id, step) AS (
-			SELECT id, prev_id, step
-			FROM checkpoint
-			WHERE id = COALESCE(
-				(SELECT id FROM checkpoint WHERE branch = ?1 AND step = (?2 + 15) / 16 * 16 AND step % 16 = 0),
-				(SELECT head_id FROM branch WHERE id = ?1 AND head_step < (?2 + 15) / 16 * 16)
-			)
-			UNION ALL
-			SELECT c.id, c.prev_id, c.step
-			FROM walk w
-			JOIN checkpoint c ON c.id = w.prev_id AND c.step < w.step
-			WHERE w.step > ?2
-		)
-		SELECT
-			c.id, COALESCE(c.input, 0), c.lsn, COALESCE(c.attempt, 1), c.started_us, c.committed_us, c.now_delta_us,
-			c.next, c.codec = 0, c.cancelled IS 1, COALESCE(c.last_error, ''), COALESCE(c.request_branch, ''),
-			COALESCE(c.sent, '')
-		FROM walk w
-		CROSS JOIN checkpoint c ON c.id = w.id
-		WHERE w.step = ?2`,
-		r.branchOf(n).id, n).Scan(&c.id, &c.input, &c.lsn, &c.attempt, &c.startedUS, &c.committedUS, &c.nowDeltaUS,
+	err = tx.QueryRowContext(ctx, checkpointQuery, r.branchOf(n).id, n).Scan(
+		&c.id, &c.input, &c.lsn, &c.attempt, &c.startedUS, &c.committedUS, &c.nowDeltaUS,
 		&c.next, &c.unchanged, &c.cancelled, &c.lastError, &c.requestBranch, &c.sent)
 	if errors.Is(err, sql.ErrNoRows) {
 		err = fmt.Errorf("%w: the checkpoint of step %d is missing", sqlite.ErrDamaged, n)

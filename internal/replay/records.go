@@ -9,6 +9,7 @@ import (
 	"postrider/agent"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
 )
 
 // records is the part of a reply that is stored in the outbox.
@@ -33,40 +34,25 @@ type outboxRow struct {
 	data                                  []byte
 }
 
-// readOutbox returns the records (after, upTo] of a branch, back to the first that is deleted. It starts at the next indexed
-// record, or at the newest.
+var outboxQuery = `SELECT
+		o.step, o.recorded_us, o.kind, o.type, COALESCE(o.subject, ''), COALESCE(o.topic, ''),
+		COALESCE(o.to_node, ''), COALESCE(o.to_agent, ''), COALESCE(o.to_run, ''), COALESCE(o.input_id, ''),
+		COALESCE(o.attributes, ''), o.retain IS 1, o.uplink IS 1, o.expires_us IS NOT NULL, o.data
+	FROM ` + chain.Records.Range("?1", "?2", "?3") + `
+	ORDER BY o.lsn`
+
+// readOutbox returns the records (after, upTo] of a branch, back to the first that is deleted.
 func readOutbox(ctx context.Context, tx *sqlite.Snapshot, branch, after, upTo int64) ([]outboxRow, error) {
 	if upTo <= after {
 		return nil, nil
 	}
 
-	return sqlite.All(ctx, tx, "list records", `WITH RECURSIVE walk (id, prev_id, lsn) AS (
-			SELECT id, prev_id, lsn
-			FROM outbox
-			WHERE id = COALESCE(
-				(SELECT id FROM outbox WHERE branch = ?1 AND lsn = (?3 + 15) / 16 * 16 AND lsn % 16 = 0),
-				(SELECT tail_id FROM branch WHERE id = ?1 AND head_lsn < (?3 + 15) / 16 * 16)
-			)
-			UNION ALL
-			SELECT o.id, o.prev_id, o.lsn
-			FROM walk w
-			JOIN outbox o ON o.id = w.prev_id AND o.lsn = w.lsn - 1
-			WHERE w.lsn > ?2 + 1
-		)
-		SELECT
-			o.step, o.recorded_us, o.kind, o.type, COALESCE(o.subject, ''), COALESCE(o.topic, ''),
-			COALESCE(o.to_node, ''), COALESCE(o.to_agent, ''), COALESCE(o.to_run, ''), COALESCE(o.input_id, ''),
-			COALESCE(o.attributes, ''), o.retain IS 1, o.uplink IS 1, o.expires_us IS NOT NULL, o.data
-		FROM walk w
-		CROSS JOIN outbox o ON o.id = w.id
-		WHERE w.lsn > ?2 AND w.lsn <= ?3
-		ORDER BY w.lsn`,
-		[]any{branch, after, upTo}, func(o *outboxRow) []any {
-			return []any{
-				&o.step, &o.recordedUS, &o.kind, &o.typ, &o.subject, &o.topic, &o.node, &o.agent, &o.run,
-				&o.inputID, &o.attributes, &o.retain, &o.uplink, &o.expires, &o.data,
-			}
-		})
+	return sqlite.All(ctx, tx, "list records", outboxQuery, []any{branch, after, upTo}, func(o *outboxRow) []any {
+		return []any{
+			&o.step, &o.recordedUS, &o.kind, &o.typ, &o.subject, &o.topic, &o.node, &o.agent, &o.run,
+			&o.inputID, &o.attributes, &o.retain, &o.uplink, &o.expires, &o.data,
+		}
+	})
 }
 
 // readRecords reads the step's records, which are among the LSNs (after, upTo], and its pause.

@@ -12,6 +12,7 @@ import (
 	"postrider/internal/delta"
 	"postrider/internal/rawjson"
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
 )
 
 // A state is stored as a delta against the state of an earlier step, its base. The base may be a delta too, and the
@@ -195,7 +196,7 @@ func Intact(state []byte, err error) error {
 }
 
 // lineageStepQuery finds the checkpoint of step ?2 in the lineage that ends in branch ?1.
-const lineageStepQuery = `WITH RECURSIVE up (id, parent, fork_step) AS (
+var lineageStepQuery = `WITH RECURSIVE up (id, parent, fork_step) AS (
 		SELECT id, parent, fork_step
 		FROM branch
 		WHERE id = ?1
@@ -204,28 +205,8 @@ const lineageStepQuery = `WITH RECURSIVE up (id, parent, fork_step) AS (
 		FROM up u
 		JOIN branch p ON p.id = u.parent
 		WHERE u.fork_step >= ?2
-	),
-	walk (id, prev_id, step) AS (
-		SELECT id, prev_id, step
-		FROM checkpoint
-		WHERE id = (
-			SELECT iif(
-				b.head_step < (?2 + 15) / 16 * 16,
-				b.head_id,
-				(SELECT id FROM checkpoint WHERE branch = b.id AND step = (?2 + 15) / 16 * 16 AND step % 16 = 0)
-			)
-			FROM branch b
-			WHERE b.id = (SELECT min(id) FROM up)
-		)
-		UNION ALL
-		SELECT c.id, c.prev_id, c.step
-		FROM walk w
-		JOIN checkpoint c ON c.id = w.prev_id AND c.step = w.step - 1
-		WHERE w.step > ?2
 	)
-	SELECT id
-	FROM walk
-	WHERE step = ?2`
+	SELECT c.id FROM ` + chain.Steps.At("(SELECT min(id) FROM up)", "?2")
 
 // LastReadable returns the newest step, from head down to oldest, whose state can be read in the lineage that ends in
 // the branch live. It returns -1 if there is none.

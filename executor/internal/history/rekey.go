@@ -8,6 +8,7 @@ import (
 
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
 	"postrider/outbox"
 )
 
@@ -98,6 +99,8 @@ func findCut(ctx context.Context, tx *sqlite.Tx, run int64) (b *branchRow, lsn i
 	}
 }
 
+var stepEndQuery = "SELECT COALESCE(max(c.lsn), 0) FROM " + chain.Steps.At("?1", "?2")
+
 // lastSafeLSN returns the LSN up to which a branch's keys cannot have been used for other records.
 func lastSafeLSN(ctx context.Context, tx *sqlite.Tx, b *branchRow) (int64, error) {
 	opening := b.forkLSN + 1
@@ -116,25 +119,7 @@ func lastSafeLSN(ctx context.Context, tx *sqlite.Tx, b *branchRow) (int64, error
 		return 0, err
 	}
 	var stepEnd int64
-	err = tx.Get(ctx, `WITH RECURSIVE walk (prev_id, step, lsn) AS (
-			SELECT prev_id, step, lsn
-			FROM checkpoint
-			WHERE branch = ?1
-				AND id = COALESCE(
-					(SELECT id FROM checkpoint WHERE branch = ?1 AND step = (?2 + 15) / 16 * 16 AND step % 16 = 0),
-					?3
-				)
-				AND ?2 >= 0
-			UNION ALL
-			SELECT c.prev_id, c.step, c.lsn
-			FROM walk w
-			JOIN checkpoint c ON c.id = w.prev_id
-			WHERE w.step > ?2
-		)
-		SELECT COALESCE(max(lsn), 0)
-		FROM walk
-		WHERE step = ?2`,
-		[]any{b.Branch, step, b.headID}, &stepEnd)
+	err = tx.Get(ctx, stepEndQuery, []any{b.Branch, step}, &stepEnd)
 	if err != nil {
 		return 0, fmt.Errorf("find step %d of branch %d: %w", step, b.Branch, err)
 	}
@@ -153,24 +138,17 @@ type cut struct {
 // last inserted record.
 func (c *cut) after(lsn int64) int64 { return max(lsn, c.lsn) + c.shift }
 
+var lastKeptStepQuery = `SELECT c.step - 1, ` + chain.Steps.Previous() + `
+	FROM ` + chain.Steps.Walk("?1", "c.lsn > ?3") + `
+	WHERE c.branch = ?2 AND c.lsn > ?3
+	ORDER BY c.step
+	LIMIT 1`
+
 // split ends branch b at the cut, and moves the rest to a new child branch.
 func (c *cut) split(ctx context.Context, tx *sqlite.Tx, b *branchRow, reason string, first []record.Record) error {
 	// The branch's last kept step is the newest that ends at or before the cut. The walk finds the step after it.
 	step, checkpoint := b.headStep, b.headID
-	err := tx.Get(ctx, `WITH RECURSIVE walk (prev_id, step) AS (
-			SELECT prev_id, step
-			FROM checkpoint
-			WHERE id = ?1 AND branch = ?2 AND lsn > ?3
-			UNION ALL
-			SELECT c.prev_id, c.step
-			FROM walk w
-			JOIN checkpoint c ON c.id = w.prev_id
-			WHERE c.lsn > ?3
-		)
-		SELECT step - 1, COALESCE(prev_id, 0)
-		FROM walk
-		ORDER BY step LIMIT 1`,
-		[]any{b.headID, b.Branch, c.lsn}, &step, &checkpoint)
+	err := tx.Get(ctx, lastKeptStepQuery, []any{b.headID, b.Branch, c.lsn}, &step, &checkpoint)
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
 		return fmt.Errorf("find the step at LSN %d of branch %d: %w", c.lsn, b.Branch, err)
 	}

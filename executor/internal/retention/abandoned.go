@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
 )
 
 // truncation shortens an abandoned branch so that it ends with step keep.
@@ -52,27 +53,13 @@ func (tr truncation) apply(ctx context.Context, tx *sqlite.Tx) error {
 	return nil
 }
 
+var beforeRecordQuery = "SELECT " + chain.Records.Previous() + ", o.prevlsn FROM " + chain.Records.At("?1", "?2")
+
 // cutRecords ends the branch at LSN end. tail is the row of its newest record.
 func (tr truncation) cutRecords(ctx context.Context, tx *sqlite.Tx, run, tail, end int64) error {
 	// The indexed record above the new tail is deleted too, so the kept records must be reachable from tail_id.
 	var before, event int64
-	err := tx.Get(ctx, `WITH RECURSIVE walk (id, prev_id, lsn) AS (
-			SELECT id, prev_id, lsn
-			FROM outbox
-			WHERE id = COALESCE(
-				(SELECT id FROM outbox WHERE branch = ?1 AND lsn = `+nextIndexed+` AND lsn % 16 = 0), ?2
-			)
-			UNION ALL
-			SELECT o.id, o.prev_id, o.lsn
-			FROM walk w
-			JOIN outbox o ON o.id = w.prev_id AND o.lsn < w.lsn
-			WHERE w.lsn > ?3
-		)
-		SELECT COALESCE(o.prev_id, 0), o.prevlsn
-		FROM walk w
-		JOIN outbox o ON o.id = w.id
-		WHERE w.lsn = ?3`,
-		[]any{tr.branch, tail, end + 1}, &before, &event)
+	err := tx.Get(ctx, beforeRecordQuery, []any{tr.branch, end + 1}, &before, &event)
 	if err != nil {
 		return fmt.Errorf("find record %d: %w", end+1, err)
 	}
@@ -91,25 +78,12 @@ func (tr truncation) cutRecords(ctx context.Context, tx *sqlite.Tx, run, tail, e
 	return err
 }
 
+var beforeStepQuery = "SELECT " + chain.Steps.Previous() + " FROM " + chain.Steps.At("?1", "?2")
+
 // cutSteps ends the branch at step tr.keep. head is its newest checkpoint.
 func (tr truncation) cutSteps(ctx context.Context, tx *sqlite.Tx, run, head int64) error {
 	var before int64
-	err := tx.Get(ctx, `WITH RECURSIVE walk (id, prev_id, step) AS (
-			SELECT id, prev_id, step
-			FROM checkpoint
-			WHERE id = COALESCE(
-				(SELECT id FROM checkpoint WHERE branch = ?1 AND step = `+nextIndexed+` AND step % 16 = 0), ?2
-			)
-			UNION ALL
-			SELECT c.id, c.prev_id, c.step
-			FROM walk w
-			JOIN checkpoint c ON c.id = w.prev_id AND c.step < w.step
-			WHERE w.step > ?3
-		)
-		SELECT COALESCE(prev_id, 0)
-		FROM walk
-		WHERE step = ?3`,
-		[]any{tr.branch, head, tr.keep + 1}, &before)
+	err := tx.Get(ctx, beforeStepQuery, []any{tr.branch, tr.keep + 1}, &before)
 	if err != nil {
 		return fmt.Errorf("find step %d: %w", tr.keep+1, err)
 	}

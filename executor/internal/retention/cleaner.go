@@ -11,6 +11,7 @@ import (
 
 	"postrider/internal/retry"
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
 )
 
 // Policy specifies how long rows are kept. The fields mean the same as in executor.Options.
@@ -127,7 +128,7 @@ type budget struct {
 	bytes int64
 }
 
-const batchRows = 16
+const batchRows = chain.BlockSize // at least a block, so that every batch reaches an indexed row
 
 var fullBudget = budget{batchRows, 64 << 10}
 

@@ -5,9 +5,11 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"slices"
 
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
 	"postrider/outbox"
 )
 
@@ -22,8 +24,7 @@ type shipment struct {
 }
 
 // removeShipped deletes records that were shipped more than KeepShipped ago, in shipping order. A record that is
-// still needed pins its whole block of 16 records, because it is found by walking back from the indexed
-// record at the block's end.
+// still needed pins its whole block, because it is found through the block's later records.
 func (c *Cleaner) removeShipped(ctx context.Context) (more bool, err error) {
 	if c.policy.KeepShipped == 0 {
 		return false, nil
@@ -107,28 +108,11 @@ func (c *Cleaner) planShipments(ctx context.Context, lastSeq int64) (list []*shi
 	return list, nil
 }
 
-// nextIndexed is the first LSN or step at or above ?3 that is in the sparse indexes.
-const nextIndexed = "(?3 + 15) / 16 * 16"
-
-// recordsQuery lists records (?2, ?3] of branch ?1. It walks back from the next indexed record, or from the newest.
-const recordsQuery = `WITH RECURSIVE walk (id, prev_id, lsn) AS (
-		SELECT id, prev_id, lsn
-		FROM outbox
-		WHERE id = COALESCE(
-			(SELECT id FROM outbox WHERE branch = ?1 AND lsn = ` + nextIndexed + ` AND lsn % 16 = 0),
-			(SELECT tail_id FROM branch WHERE id = ?1 AND head_lsn < ` + nextIndexed + `)
-		)
-		UNION ALL
-		SELECT o.id, o.prev_id, o.lsn
-		FROM walk w
-		JOIN outbox o ON o.id = w.prev_id AND o.lsn = w.lsn - 1
-		WHERE w.lsn > ?2 + 1
-	)
-	SELECT o.id, o.lsn, length(o.data)
-	FROM walk w
-	JOIN outbox o ON o.id = w.id
-	WHERE w.lsn > ?2 AND w.lsn <= ?3
-	ORDER BY w.lsn`
+var (
+	// recordsQuery lists records (?2, ?3] of branch ?1, and neededQuery the needed ones in their blocks.
+	recordsQuery = "SELECT o.id, o.lsn, length(o.data) FROM " + chain.Records.Range("?1", "?2", "?3") + "ORDER BY o.lsn"
+	neededQuery  = neededRecordsSQL("?1", chain.FloorSQL("?2"), chain.CeilSQL("?3"))
+)
 
 // UndeliveredSQL is true for a row d of table dead whose record may still be requeued.
 const UndeliveredSQL = "d.reason = 'poison' AND d.dropped_us IS NULL"
@@ -152,20 +136,8 @@ func neededRecordsSQL(branch, lo, hi string) string {
 
 // read chooses the next records to delete or pin, and advances s.to. It reports whether the budget is used up.
 func (s *shipment) read(ctx context.Context, store *sqlite.Store, left *budget) (full bool, err error) {
-	lo, hi := s.to, s.upto
-	if aligned := (lo + batchRows) / 16 * 16; hi > aligned { // stop at an indexed record
-		hi = aligned
-	}
-
-	blocks := map[int64]bool{}
-	err = sqlite.EachRow(ctx, store, "list dead letters", neededRecordsSQL("?1", "?2 / 16 * 16", nextIndexed),
-		[]any{s.branch, lo, hi},
-		func(rows *sql.Rows) error {
-			var lsn int64
-			err := rows.Scan(&lsn)
-			blocks[(lsn-1)/16] = true
-			return err
-		})
+	lo, hi := s.to, min(s.upto, chain.Floor(s.to+batchRows))
+	needed, err := sqlite.RowIDs(ctx, store, "list dead letters", neededQuery, s.branch, lo, hi)
 	if err != nil {
 		return false, err
 	}
@@ -178,8 +150,8 @@ func (s *shipment) read(ctx context.Context, store *sqlite.Store, left *budget) 
 				return err
 			}
 
-			pinned := blocks[(lsn-1)/16]
-			if pinned && s.to == lsn-1 && lsn%16 != 1 && len(s.pinned) > 0 { // extends the last pinned block
+			pinned := slices.ContainsFunc(needed, func(n int64) bool { return chain.Ceil(n) == chain.Ceil(lsn) })
+			if pinned && s.to == lsn-1 && s.to != chain.Floor(s.to) && len(s.pinned) > 0 { // extends the last pinned block
 				s.pinned[len(s.pinned)-1].row = id
 				s.to = lsn
 				return nil
@@ -286,7 +258,7 @@ func (c *Cleaner) unpinRecords(ctx context.Context) (more bool, err error) {
 		LEFT JOIN outbox o ON o.id = r.row
 		WHERE r.what = 4
 			AND NOT EXISTS (
-				`+neededRecordsSQL("o.branch", "(o.lsn - 1) / 16 * 16", "(o.lsn + 15) / 16 * 16")+`
+				`+neededRecordsSQL("o.branch", chain.FloorSQL("o.lsn - 1"), chain.CeilSQL("o.lsn"))+`
 			)
 		LIMIT ?`,
 		[]any{batchRows},

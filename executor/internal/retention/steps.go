@@ -10,6 +10,7 @@ import (
 
 	"postrider/executor/internal/history"
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
 )
 
 // prunePlan is one round of deleting a run's old steps. Branches that were abandoned at those steps are truncated
@@ -134,7 +135,7 @@ func (p *prunePlan) plan(ctx context.Context, store *sqlite.Store, old int64) er
 		return err
 	}
 
-	own, err := ownSteps(ctx, store, branch, p.oldest, min(last, p.limit, (p.oldest+batchRows)/16*16))
+	own, err := ownSteps(ctx, store, branch, p.oldest, min(last, p.limit, chain.Floor(p.oldest+batchRows)))
 	if err != nil || len(own) == 0 {
 		return err
 	}
@@ -247,25 +248,8 @@ func (p *prunePlan) apply(ctx context.Context, tx *sqlite.Tx) error {
 // checkpoint is the position of a row of table checkpoint.
 type checkpoint struct{ id, step, lsn int64 }
 
-// ownStepsQuery lists steps ?2 to ?3 of branch ?1. It walks back like recordsQuery.
-const ownStepsQuery = `WITH RECURSIVE walk (id, prev_id, step, lsn) AS (
-		SELECT id, prev_id, step, lsn
-		FROM checkpoint
-		WHERE branch = ?1
-			AND id = COALESCE(
-				(SELECT id FROM checkpoint WHERE branch = ?1 AND step = ` + nextIndexed + ` AND step % 16 = 0),
-				(SELECT head_id FROM branch WHERE id = ?1 AND head_step < ` + nextIndexed + `)
-			)
-		UNION ALL
-		SELECT c.id, c.prev_id, c.step, c.lsn
-		FROM walk w
-		JOIN checkpoint c ON c.id = w.prev_id AND c.step < w.step
-		WHERE w.step > ?2
-	)
-	SELECT id, step, lsn
-	FROM walk
-	WHERE step >= ?2 AND step <= ?3
-	ORDER BY step`
+// ownStepsQuery lists steps ?2 to ?3 of branch ?1.
+var ownStepsQuery = "SELECT c.id, c.step, c.lsn FROM " + chain.Steps.Range("?1", "?2 - 1", "?3") + "ORDER BY c.step"
 
 func ownSteps(ctx context.Context, from sqlite.Querier, branch, first, last int64) ([]checkpoint, error) {
 	return sqlite.All(ctx, from, "list old steps", ownStepsQuery, []any{branch, first, last},

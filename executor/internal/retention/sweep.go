@@ -9,6 +9,7 @@ import (
 
 	"postrider/executor/internal/inbox"
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
 )
 
 // Kinds of pending deletes, stored in remains.what.
@@ -73,7 +74,7 @@ func queueRun(ctx context.Context, tx *sqlite.Tx, run, live, oldest int64) error
 	return nil
 }
 
-// queueOldestState queues the oldest checkpoint of a run and its bases one by one, because no prev_id leads to them.
+// queueOldestState queues the oldest checkpoint of a run and its bases one by one, because no walk leads to them.
 func queueOldestState(ctx context.Context, tx *sqlite.Tx, run, live, oldest int64) error {
 	var branch, last, child, shipped int64
 	err := tx.Get(ctx, stepBranchQuery, []any{live, oldest}, &branch, &last, &child, &shipped)
@@ -85,11 +86,11 @@ func queueOldestState(ctx context.Context, tx *sqlite.Tx, run, live, oldest int6
 		return err
 	}
 
-	chain, err := stateBases(ctx, tx, own[0].id)
+	bases, err := stateBases(ctx, tx, own[0].id)
 	if err != nil {
 		return err
 	}
-	for _, c := range chain {
+	for _, c := range bases {
 		if err := (pendingDelete{run: run, kind: kindSteps, row: c.id, low: c.step - 1}).queue(ctx, tx); err != nil {
 			return err
 		}
@@ -166,19 +167,9 @@ func sweep(
 	return list[0], removed, err
 }
 
-const (
+var (
 	// Rows are deleted from newest to oldest, so the rows reached from an indexed row exist as long as it does.
-	sweepStepsQuery = `WITH RECURSIVE walk (id, prev_id, step) AS (
-			SELECT id, prev_id, step
-			FROM checkpoint
-			WHERE id = ?1 AND step > ?2
-			UNION ALL
-			SELECT c.id, c.prev_id, c.step
-			FROM walk w
-			JOIN checkpoint c ON c.id = w.prev_id AND c.step < w.step
-			WHERE c.step > ?2
-		)
-		SELECT
+	sweepStepsQuery = `SELECT
 			c.id,
 			COALESCE(length(c.state), 0)
 				+ COALESCE((SELECT length(data) FROM inbox WHERE id = c.input), 0)
@@ -190,23 +181,13 @@ const (
 					),
 					0
 				)
-		FROM walk w
-		CROSS JOIN checkpoint c ON c.id = w.id
+		FROM ` + chain.Steps.Walk("?1", "c.step > ?2 + 1") + `
+		WHERE c.step > ?2
 		LIMIT ?3`
 
-	sweepRecordsQuery = `WITH RECURSIVE walk (id, prev_id, lsn) AS (
-			SELECT id, prev_id, lsn
-			FROM outbox
-			WHERE id = ?1 AND lsn > ?2
-			UNION ALL
-			SELECT o.id, o.prev_id, o.lsn
-			FROM walk w
-			JOIN outbox o ON o.id = w.prev_id AND o.lsn < w.lsn
-			WHERE o.lsn > ?2
-		)
-		SELECT o.id, length(o.data)
-		FROM walk w
-		CROSS JOIN outbox o ON o.id = w.id
+	sweepRecordsQuery = `SELECT o.id, length(o.data)
+		FROM ` + chain.Records.Walk("?1", "o.lsn > ?2 + 1") + `
+		WHERE o.lsn > ?2
 		LIMIT ?3`
 
 	sweepInputsQuery = `SELECT id, length(data)
