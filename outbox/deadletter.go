@@ -16,21 +16,21 @@ func Bury(ctx context.Context, tx *sqlite.Tx, branch, lsn, id int64, dropped boo
 		return err
 	}
 
-	_, _, err = tx.Exec(ctx, q.sql(`INSERT INTO dead (
+	_, _, err = tx.Exec(ctx, `INSERT INTO dead (
 			branch, lsn, record, reason, deliveries, attempts,
 			first_error, first_us, last_error, last_us, dropped_us
 		)
 		SELECT
 			id, ?1, ?5, 'poison', deliveries, attempts,
 			first_error, COALESCE(first_us, ?2), last_error, ?2, iif(?3, ?2, NULL)
-		FROM branch
-		WHERE id = ?4`),
+		FROM `+q.table+`
+		WHERE id = ?4`,
 		lsn, tx.NowUS, dropped, branch, id)
 	if err != nil {
 		return err
 	}
 
-	_, _, err = tx.Exec(ctx, q.sql("UPDATE branch SET "+resetAttempts+" WHERE id = ?"), branch)
+	_, _, err = tx.Exec(ctx, "UPDATE "+q.table+" SET "+resetAttempts+" WHERE id = ?", branch)
 	return err
 }
 

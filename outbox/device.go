@@ -3,7 +3,6 @@ package outbox
 import (
 	"context"
 	"fmt"
-	"strings"
 
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
@@ -19,42 +18,43 @@ import (
 //
 // Either queue may be ahead of the other. A rewind lowers exportable in both.
 
-// queue selects the table that holds the delivery progress.
-type queue int
+// queue names the table that holds the delivery progress. Both tables have the same delivery columns.
+type queue struct {
+	table   string
+	leaseID int64 // relay_lease.id of the relay that serves the queue
 
-const (
-	branchQueue queue = iota
-	deviceQueue
-)
-
-// A run's messages are sent in order, so a device queue counts as held while an earlier branch has pending messages.
-const (
-	behindEarlierBranch = `EXISTS (
-		SELECT 1 FROM device_queue e WHERE e.run = b.run AND e.id < b.id AND e.shipped < e.exportable)`
-
-	deviceColumns = `b.id, h.gen, h.epoch, b.shipped, 0, b.exportable,
-		b.backlog_id, b.hold_us IS NOT NULL OR ` + behindEarlierBranch + `, b.tenant, r.name, h.ulid, NULL, NULL, NULL`
-	deviceTables = " FROM device_queue b CROSS JOIN branch h ON h.id = b.id CROSS JOIN run r ON r.id = b.run "
-)
-
-var toDeviceQueue = strings.NewReplacer(
-	candidateColumns, deviceColumns,
-	candidateTables, deviceTables,
-	parentIsShipped, "NOT "+behindEarlierBranch,
-	"FROM branch", "FROM device_queue",
-	"UPDATE branch", "UPDATE device_queue",
-)
-
-// sql adapts a statement about the delivery columns of table branch to the queue.
-func (q queue) sql(statement string) string {
-	if q == deviceQueue {
-		return toDeviceQueue.Replace(statement)
-	}
-	return statement
+	columns  string // of a candidate
+	from     string // joins their tables, with the queue's as b
+	mayStart string // the condition that no earlier branch of the run has to go first
 }
 
-// leaseID returns the relay_lease.id of the relay that serves the queue.
-func (q queue) leaseID() int64 { return int64(q) + 1 }
+// A run's messages are sent in order, so a device queue counts as held while an earlier branch has pending messages.
+const behindEarlierBranch = `EXISTS (
+	SELECT 1 FROM device_queue e WHERE e.run = b.run AND e.id < b.id AND e.shipped < e.exportable)`
+
+var (
+	branchQueue = &queue{
+		table:    "branch",
+		leaseID:  1,
+		columns:  candidateColumns,
+		from:     " FROM branch b JOIN run r ON r.id = b.run LEFT JOIN branch p ON p.id = b.parent ",
+		mayStart: "(p.id IS NULL OR p.shipped >= p.exportable)",
+	}
+
+	deviceQueue = &queue{
+		table:   "device_queue",
+		leaseID: 2,
+		columns: `b.id, h.gen, h.epoch, b.shipped, 0, b.exportable, b.backlog_id,
+			b.hold_us IS NOT NULL OR ` + behindEarlierBranch + `, b.tenant, r.name, h.ulid, NULL, NULL, NULL`,
+		from:     " FROM device_queue b CROSS JOIN branch h ON h.id = b.id CROSS JOIN run r ON r.id = b.run ",
+		mayStart: "NOT " + behindEarlierBranch,
+	}
+)
+
+// perQueue builds a frequent statement once for each queue.
+func perQueue(build func(q *queue) string) map[*queue]string {
+	return map[*queue]string{branchQueue: build(branchQueue), deviceQueue: build(deviceQueue)}
+}
 
 // joinDeviceQueue joins table device_queue as q if the row with the given alias, which has the columns branch and lsn,
 // refers to a message in that queue. COALESCE(q.shipped, b.shipped) is then the shipped LSN that applies to the row.
@@ -64,9 +64,13 @@ func joinDeviceQueue(alias string) string {
 }
 
 // queueOf returns the queue that a record is in.
-func queueOf(ctx context.Context, tx *sqlite.Tx, branch, lsn int64) (q queue, err error) {
-	err = tx.Get(ctx, "SELECT count(*) FROM device_message WHERE branch = ? AND lsn = ?", []any{branch, lsn}, &q)
-	return q, err
+func queueOf(ctx context.Context, tx *sqlite.Tx, branch, lsn int64) (*queue, error) {
+	var routed bool
+	err := tx.Get(ctx, "SELECT count(*) FROM device_message WHERE branch = ? AND lsn = ?", []any{branch, lsn}, &routed)
+	if routed {
+		return deviceQueue, err
+	}
+	return branchQueue, err
 }
 
 // DeviceQueue returns the outbox as the relay of the device broker sees it. It has a lease of its own, and its methods

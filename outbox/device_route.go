@@ -174,11 +174,11 @@ func returnMessages(ctx context.Context, tx *sqlite.Tx) error {
 }
 
 // queues returns the queues that this outbox's relay serves.
-func (o *Outbox) queues() []queue {
+func (o *Outbox) queues() []*queue {
 	if o.queue == branchQueue && o.routing.leftovers.Load() {
-		return []queue{deviceQueue, branchQueue}
+		return []*queue{deviceQueue, branchQueue}
 	}
-	return []queue{o.queue}
+	return []*queue{o.queue}
 }
 
 // drainLeftovers is Drain for the leftovers. A run's other records wait for them, so they can share the cursor.
@@ -210,10 +210,10 @@ func (o *Outbox) awaitsLeftovers(ctx context.Context, branch int64) (waits bool,
 	return waits, nil
 }
 
-// updateProgress runs an update of a branch's delivery columns on the queues of this outbox, until it changes a row.
-func (o *Outbox) updateProgress(ctx context.Context, tx *sqlite.Tx, update string, args ...any) error {
+// updateProgress runs an UPDATE with the given SET and WHERE clauses on the queues of this outbox, until it changes a row.
+func (o *Outbox) updateProgress(ctx context.Context, tx *sqlite.Tx, clauses string, args ...any) error {
 	for _, q := range o.queues() {
-		if n, _, err := tx.Exec(ctx, q.sql(update), args...); n > 0 || err != nil {
+		if n, _, err := tx.Exec(ctx, "UPDATE "+q.table+" "+clauses, args...); n > 0 || err != nil {
 			return err
 		}
 	}

@@ -100,7 +100,7 @@ func (o *Outbox) ackUnit(fence int64, shipped []Shipped) sqlite.Unit {
 }
 
 // advance raises the shipped LSN of the queue that s is about, and returns that queue. seq numbers the shipment.
-func (o *Outbox) advance(ctx context.Context, tx *sqlite.Tx, s *Shipped, seq int64) (q queue, advanced bool, err error) {
+func (o *Outbox) advance(ctx context.Context, tx *sqlite.Tx, s *Shipped, seq int64) (q *queue, advanced bool, err error) {
 	if o.queue == branchQueue {
 		n, _, err := tx.Exec(ctx, `UPDATE branch SET shipped = ?1,
 				shipped_bytes = ?2,
@@ -111,7 +111,7 @@ func (o *Outbox) advance(ctx context.Context, tx *sqlite.Tx, s *Shipped, seq int
 			WHERE id = ?4 AND shipped < ?1 AND ?1 <= head_lsn`,
 			s.LSN, s.Bytes, s.Recorded, s.Branch, seq)
 		if err != nil {
-			return 0, false, fmt.Errorf("acknowledge branch %d up to %d: %w", s.Branch, s.LSN, err)
+			return nil, false, fmt.Errorf("acknowledge branch %d up to %d: %w", s.Branch, s.LSN, err)
 		}
 		if n > 0 || o.routing.deviceBroker.Load() { // otherwise s may be about leftovers, which the branch has passed
 			return branchQueue, n > 0, nil

@@ -22,8 +22,6 @@ type candidate struct {
 const candidateColumns = `b.id, b.gen, b.epoch, b.shipped, b.shipped_bytes, b.exportable,
 	b.backlog_id, b.hold_us IS NOT NULL, b.tenant, r.name, b.ulid, b.parent, p.shipped, p.exportable`
 
-const candidateTables = " FROM branch b JOIN run r ON r.id = b.run LEFT JOIN branch p ON p.id = b.parent "
-
 func (c *candidate) fields() []any {
 	return []any{
 		&c.id, &c.gen, &c.epoch, &c.shipped, &c.shippedBytes, &c.exportable,
@@ -31,19 +29,21 @@ func (c *candidate) fields() []any {
 	}
 }
 
-const backloggedQuery = `WITH RECURSIVE t (tenant) AS (
-		SELECT min(tenant)
-		FROM branch
-		WHERE shipped < exportable
-		UNION ALL
-		SELECT (SELECT min(tenant) FROM branch WHERE shipped < exportable AND tenant > t.tenant)
+var backloggedQuery = perQueue(func(q *queue) string {
+	return `WITH RECURSIVE t (tenant) AS (
+			SELECT min(tenant)
+			FROM ` + q.table + `
+			WHERE shipped < exportable
+			UNION ALL
+			SELECT (SELECT min(tenant) FROM ` + q.table + ` WHERE shipped < exportable AND tenant > t.tenant)
+			FROM t
+			WHERE t.tenant IS NOT NULL
+		)
+		SELECT tenant
 		FROM t
-		WHERE t.tenant IS NOT NULL
-	)
-	SELECT tenant
-	FROM t
-	WHERE tenant IS NOT NULL
-	LIMIT 100000`
+		WHERE tenant IS NOT NULL
+		LIMIT 100000`
+})
 
 // backloggedTenants lists the tenants with pending records, using one index lookup per tenant.
 func (o *Outbox) backloggedTenants(ctx context.Context, c *Cursor) ([]string, error) {
@@ -51,25 +51,30 @@ func (o *Outbox) backloggedTenants(ctx context.Context, c *Cursor) ([]string, er
 		return tenantsOf(list), nil
 	}
 
-	return sqlite.Column[string](ctx, o.store, "list backlogged tenants", o.queue.sql(backloggedQuery))
+	return sqlite.Column[string](ctx, o.store, "list backlogged tenants", backloggedQuery[o.queue])
 }
 
-const newestQuery = "SELECT COALESCE(max(backlog_id), 0) FROM branch WHERE tenant = ? AND shipped < exportable"
+var newestQuery = perQueue(func(q *queue) string {
+	return "SELECT COALESCE(max(backlog_id), 0) FROM " + q.table + " WHERE tenant = ? AND shipped < exportable"
+})
 
 func (o *Outbox) newestBacklog(ctx context.Context, tenant string) (id int64, err error) {
-	if err := o.store.Get(ctx, o.queue.sql(newestQuery), []any{tenant}, &id); err != nil {
+	if err := o.store.Get(ctx, newestQuery[o.queue], []any{tenant}, &id); err != nil {
 		return 0, fmt.Errorf("find newest backlog of %s: %w", tenant, err)
 	}
 	return id, nil
 }
 
-const backlogsQuery = `SELECT ` + candidateColumns + candidateTables + `
-	WHERE b.tenant = ? AND b.shipped < b.exportable`
-
-const (
-	candidatesQuery = backlogsQuery + " AND b.backlog_id > ? AND b.backlog_id <= ? ORDER BY b.backlog_id LIMIT ?"
-	latestQuery     = backlogsQuery + " ORDER BY b.backlog_id DESC LIMIT ?"
+var (
+	candidatesQuery = backlogsQuery("AND b.backlog_id > ? AND b.backlog_id <= ? ORDER BY b.backlog_id LIMIT ?")
+	latestQuery     = backlogsQuery("ORDER BY b.backlog_id DESC LIMIT ?")
 )
+
+func backlogsQuery(rest string) map[*queue]string {
+	return perQueue(func(q *queue) string {
+		return "SELECT " + q.columns + q.from + "WHERE b.tenant = ? AND b.shipped < b.exportable " + rest
+	})
+}
 
 func (o *Outbox) candidates(
 	ctx context.Context, c *Cursor, tenant string, after, upTo int64, limit int,
@@ -77,7 +82,7 @@ func (o *Outbox) candidates(
 	if list, ok := c.shortlisted(); ok {
 		return selectCandidates(list, tenant, after, upTo, limit), nil
 	}
-	return o.queryCandidates(ctx, candidatesQuery, tenant, after, upTo, limit)
+	return o.queryCandidates(ctx, candidatesQuery[o.queue], tenant, after, upTo, limit)
 }
 
 func (o *Outbox) latestCandidates(ctx context.Context, c *Cursor, tenant string, limit int) ([]candidate, error) {
@@ -86,11 +91,11 @@ func (o *Outbox) latestCandidates(ctx context.Context, c *Cursor, tenant string,
 		slices.Reverse(list)
 		return list[:min(len(list), limit)], nil
 	}
-	return o.queryCandidates(ctx, latestQuery, tenant, limit)
+	return o.queryCandidates(ctx, latestQuery[o.queue], tenant, limit)
 }
 
 func (o *Outbox) queryCandidates(ctx context.Context, query, tenant string, args ...any) ([]candidate, error) {
-	list, err := o.scanCandidates(ctx, o.queue.sql(query), append([]any{tenant}, args...)...)
+	list, err := o.scanCandidates(ctx, query, append([]any{tenant}, args...)...)
 	if err != nil {
 		return nil, fmt.Errorf("list backlogged branches of %s: %w", tenant, err)
 	}

@@ -35,7 +35,7 @@ func (c *Cursor) budget() int64 {
 
 // ring identifies the backlogged branches of one tenant.
 type ring struct {
-	queue  queue
+	queue  *queue
 	tenant string
 }
 

@@ -15,22 +15,24 @@ import (
 // Poller returns a poller for the outbox's database.
 func (o *Outbox) Poller(interval time.Duration) *sqlite.Poller { return o.store.Poller(interval) }
 
-const nextSuspectQuery = `SELECT min(us)
-	FROM (
-		SELECT min(hold_us) AS us
-		FROM branch
-		WHERE hold_us IS NOT NULL AND shipped < exportable
-		UNION ALL
-		SELECT min(requeued_us)
-		FROM dead
-		WHERE requeued_us IS NOT NULL AND ` + requeuedHere + `
-	)`
+var nextSuspectQuery = perQueue(func(q *queue) string {
+	return `SELECT min(us)
+		FROM (
+			SELECT min(hold_us) AS us
+			FROM ` + q.table + `
+			WHERE hold_us IS NOT NULL AND shipped < exportable
+			UNION ALL
+			SELECT min(requeued_us)
+			FROM dead
+			WHERE requeued_us IS NOT NULL AND ` + requeuedHere + `
+		)`
+})
 
 // UntilSuspect returns the time before which Suspect finds no record.
 func (o *Outbox) UntilSuspect(ctx context.Context) (time.Duration, error) {
 	soonest := sqlite.Forever
 	for _, q := range o.queues() {
-		delay, err := o.until(ctx, "find the next record on probation", q.sql(nextSuspectQuery), o.requeuedHereArgs()...)
+		delay, err := o.until(ctx, "find the next record on probation", nextSuspectQuery[q], o.requeuedHereArgs()...)
 		if err != nil {
 			return 0, err
 		}

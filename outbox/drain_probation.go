@@ -16,8 +16,7 @@ import (
 // and Suspect returns the record.
 func (o *Outbox) Hold(ctx context.Context, fence, branch, lsn int64) error {
 	return o.writeFenced(ctx, fence, func(ctx context.Context, tx *sqlite.Tx) error {
-		err := o.updateProgress(ctx, tx,
-			"UPDATE branch SET hold_us = ? WHERE id = ? AND shipped = ? AND shipped < exportable",
+		err := o.updateProgress(ctx, tx, "SET hold_us = ? WHERE id = ? AND shipped = ? AND shipped < exportable",
 			tx.SteadyUS, branch, lsn-1)
 		if err != nil {
 			return fmt.Errorf("put branch %d on probation: %w", branch, err)
@@ -26,18 +25,16 @@ func (o *Outbox) Hold(ctx context.Context, fence, branch, lsn int64) error {
 	})
 }
 
-const (
-	// As in Drain, the parent's records up to the fork go first.
-	parentIsShipped = "(p.id IS NULL OR p.shipped >= p.exportable)"
-	heldQuery       = `SELECT ` + candidateColumns + `, b.shipped + 1, b.deliveries` + candidateTables + `
-		WHERE b.hold_us <= ? AND b.shipped < b.exportable AND ` + parentIsShipped + `
+var heldQuery = perQueue(func(q *queue) string {
+	return `SELECT ` + q.columns + `, b.shipped + 1, b.deliveries` + q.from + `
+		WHERE b.hold_us <= ? AND b.shipped < b.exportable AND ` + q.mayStart + `
 		ORDER BY b.hold_us
 		LIMIT 1`
+})
 
-	// requeuedHere matches the requeued dead letters that a relay sends; see requeuedHereArgs. A message follows the
-	// current routing, whichever broker has rejected it.
-	requeuedHere = "(for_device IS 1 AND ?) = ?"
-)
+// requeuedHere matches the requeued dead letters that a relay sends; see requeuedHereArgs. A message follows the current
+// routing, whichever broker has rejected it.
+const requeuedHere = "(for_device IS 1 AND ?) = ?"
 
 func (o *Outbox) requeuedHereArgs() []any {
 	return []any{o.routing.deviceBroker.Load(), o.queue == deviceQueue}
@@ -70,9 +67,9 @@ func (o *Outbox) Suspect(ctx context.Context, all bool) (*Item, error) {
 }
 
 // readSuspect returns the next due record on probation in q, or the next requeued one.
-func (o *Outbox) readSuspect(ctx context.Context, q queue, requeued bool) (*Item, error) {
-	find, args := q.sql(heldQuery), []any{}
-	postpone := q.sql("UPDATE branch SET hold_us = ? WHERE id = ? AND shipped + 1 = ? AND hold_us IS NOT NULL")
+func (o *Outbox) readSuspect(ctx context.Context, q *queue, requeued bool) (*Item, error) {
+	find, args := heldQuery[q], []any{}
+	postpone := "UPDATE " + q.table + " SET hold_us = ? WHERE id = ? AND shipped + 1 = ? AND hold_us IS NOT NULL"
 	if requeued {
 		find, args = requeuedQuery, o.requeuedHereArgs()
 		postpone = "UPDATE dead SET requeued_us = ? WHERE branch = ? AND lsn = ? AND requeued_us IS NOT NULL"
@@ -145,14 +142,14 @@ func (o *Outbox) Tried(ctx context.Context, fence int64, it *Item, t Trial) (dea
 		}
 
 		var attempts int64
-		err = tx.Get(ctx, q.sql(`UPDATE branch SET
+		err = tx.Get(ctx, `UPDATE `+q.table+` SET
 				hold_us = ?1,
 				deliveries = deliveries + 1,
 				attempts = attempts + ?2,
 				last_error = ?3,
 				attempt_us = ?4
 			WHERE id = ?5 AND shipped = ?6 AND shipped < exportable AND hold_us IS NOT NULL
-			RETURNING attempts`),
+			RETURNING attempts`,
 			[]any{next, t.Strike, t.Cause, tx.NowUS, it.Branch, it.LSN - 1}, &attempts)
 		if errors.Is(err, sql.ErrNoRows) {
 			return nil // a rewind or an operator has already dealt with the record

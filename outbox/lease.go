@@ -30,7 +30,7 @@ func (o *Outbox) Lease(ctx context.Context, holder string) (fence int64, err err
 			VALUES (?3, 1, ?1, ?2)
 			ON CONFLICT (id) DO UPDATE SET fence = fence + 1, holder = ?1, since_us = ?2
 			RETURNING fence`,
-			[]any{holder, tx.NowUS, o.queue.leaseID()}, &fence)
+			[]any{holder, tx.NowUS, o.queue.leaseID}, &fence)
 	})
 	if err != nil {
 		return 0, fmt.Errorf("acquire relay lease: %w", err)
@@ -42,9 +42,9 @@ func checkFence(ctx context.Context, tx *sqlite.Tx, fence int64) error {
 	return branchQueue.checkFence(ctx, tx, fence)
 }
 
-func (q queue) checkFence(ctx context.Context, tx *sqlite.Tx, fence int64) error {
+func (q *queue) checkFence(ctx context.Context, tx *sqlite.Tx, fence int64) error {
 	var newest int64
-	if err := tx.Get(ctx, "SELECT fence FROM relay_lease WHERE id = ?", []any{q.leaseID()}, &newest); err != nil {
+	if err := tx.Get(ctx, "SELECT fence FROM relay_lease WHERE id = ?", []any{q.leaseID}, &newest); err != nil {
 		return fmt.Errorf("read lease: %w", err)
 	}
 	if newest != fence {
@@ -69,7 +69,7 @@ func (o *Outbox) writeFenced(ctx context.Context, fence int64, unit sqlite.Unit)
 func (o *Outbox) Failed(ctx context.Context, fence int64, branches []int64, cause string, next time.Time) error {
 	return o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		n, _, err := tx.Exec(ctx, "UPDATE relay_lease SET last_error = ?, next_us = ? WHERE id = ? AND fence = ?",
-			cause, next.UnixMicro(), o.queue.leaseID(), fence)
+			cause, next.UnixMicro(), o.queue.leaseID, fence)
 		if err != nil {
 			return fmt.Errorf("record session failure: %w", err)
 		}
@@ -78,7 +78,7 @@ func (o *Outbox) Failed(ctx context.Context, fence int64, branches []int64, caus
 		}
 
 		for _, b := range branches {
-			err := o.updateProgress(ctx, tx, `UPDATE branch SET
+			err := o.updateProgress(ctx, tx, `SET
 					deliveries = deliveries + 1,
 					attempt_us = ?1,
 					last_error = ?2,
@@ -98,7 +98,7 @@ func (o *Outbox) Failed(ctx context.Context, fence int64, branches []int64, caus
 func (o *Outbox) Connected(ctx context.Context, fence int64) error {
 	return o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		const query = "UPDATE relay_lease SET last_error = NULL, next_us = NULL WHERE id = ? AND fence = ?"
-		n, _, err := tx.Exec(ctx, query, o.queue.leaseID(), fence)
+		n, _, err := tx.Exec(ctx, query, o.queue.leaseID, fence)
 		if err == nil && n == 0 {
 			err = ErrFenced
 		}
@@ -109,7 +109,7 @@ func (o *Outbox) Connected(ctx context.Context, fence int64) error {
 // LastFailure returns the cause that Failed has stored, or "" if a session has connected since.
 func (o *Outbox) LastFailure(ctx context.Context) (cause string, err error) {
 	err = o.store.Get(ctx, "SELECT COALESCE((SELECT last_error FROM relay_lease WHERE id = ?), '')",
-		[]any{o.queue.leaseID()}, &cause)
+		[]any{o.queue.leaseID}, &cause)
 	if err != nil {
 		return "", fmt.Errorf("read lease: %w", err)
 	}

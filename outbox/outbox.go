@@ -27,7 +27,7 @@ type Outbox struct {
 	early *earlyReceipts
 	gone  *goneListings
 
-	queue   queue // see DeviceQueue
+	queue   *queue // see DeviceQueue
 	routing *routingState
 
 	log      atomic.Pointer[slog.Logger] // see LogTo
@@ -38,6 +38,7 @@ type Outbox struct {
 // New returns the outbox of the database in store. node is the name of the node that owns the database.
 func New(store *sqlite.Store, node string) *Outbox {
 	return &Outbox{
+		queue:    branchQueue,
 		store:    store,
 		node:     node,
 		early:    &earlyReceipts{},

@@ -114,9 +114,15 @@ postrider_outbox_withheld_records 17
 func TestHotQueriesScanNoTable(t *testing.T) {
 	t.Parallel()
 	b := newFixture(t)
-	for name, query := range map[string]string{"backlogged": backloggedQuery, "newest": newestQuery, "candidates": candidatesQuery, "walk": walkQuery,
-		"latest":  latestQuery,
-		"details": detailsQuery, "held": heldQuery, "requeued": requeuedQuery, "retained": retainedOrderQuery} {
+	queries := map[string]string{"walk": walkQuery, "details": detailsQuery, "requeued": requeuedQuery, "retained": retainedOrderQuery}
+	for name, byQueue := range map[string]map[*queue]string{
+		"backlogged": backloggedQuery, "newest": newestQuery, "candidates": candidatesQuery, "latest": latestQuery, "held": heldQuery,
+	} {
+		for q, query := range byQueue {
+			queries[name+" of "+q.table] = query
+		}
+	}
+	for name, query := range queries {
 		rows, err := b.store.Reader().QueryContext(t.Context(), "EXPLAIN QUERY PLAN "+query, 1, 1, 1, 1, 1)
 		if err != nil {
 			t.Fatal(err)
