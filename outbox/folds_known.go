@@ -172,13 +172,13 @@ func (f *knownFold) confirm(tenant string, part int, seq int64) {
 
 // advance moves confirmedSeq up to the first shipment that the fold consumes and has not confirmed, and returns the
 // time of that shipment, or 0. Shipments that the node can no longer resend are passed over.
-func (f *knownFold) advance(ctx context.Context, o *Outbox, s *shipState) (oldestUS int64, err error) {
+func (f *knownFold) advance(ctx context.Context, store *sqlite.Store, s *shipState) (oldestUS int64, err error) {
 	const page = 10_000 // keeps each read transaction short
 
 	f.unconfirmedSeq = 0
 	for f.confirmedSeq < s.seq && f.unconfirmedSeq == 0 {
 		var first sql.NullInt64
-		err = o.store.Get(ctx, "SELECT min(seq) FROM ship_log WHERE seq > ?", []any{f.confirmedSeq}, &first)
+		err = store.Get(ctx, "SELECT min(seq) FROM ship_log WHERE seq > ?", []any{f.confirmedSeq}, &first)
 		if err != nil {
 			return 0, fmt.Errorf("read ship log: %w", err)
 		}
@@ -187,7 +187,7 @@ func (f *knownFold) advance(ctx context.Context, o *Outbox, s *shipState) (oldes
 		if first.Valid {
 			upto = min(upto, first.Int64+page)
 		}
-		oldestUS, err = f.advanceTo(ctx, o, upto)
+		oldestUS, err = f.advanceTo(ctx, store, upto)
 		if err != nil {
 			return 0, fmt.Errorf("read ship log: %w", err)
 		}
@@ -196,10 +196,10 @@ func (f *knownFold) advance(ctx context.Context, o *Outbox, s *shipState) (oldes
 	return oldestUS, nil
 }
 
-func (f *knownFold) advanceTo(ctx context.Context, o *Outbox, upto int64) (oldestUS int64, err error) {
+func (f *knownFold) advanceTo(ctx context.Context, store *sqlite.Store, upto int64) (oldestUS int64, err error) {
 	var seq, atUS int64
 	var tenant, run string
-	err = sqlite.EachRow(ctx, o.store, "", `SELECT s.seq, s.at_us, r.tenant, r.name
+	err = sqlite.EachRow(ctx, store, "", `SELECT s.seq, s.at_us, r.tenant, r.name
 		FROM ship_log s
 		CROSS JOIN branch b ON b.id = s.branch
 		CROSS JOIN run r ON r.id = b.run

@@ -65,7 +65,7 @@ const eventShipmentsQuery = `WITH RECURSIVE t (tenant) AS (
 
 // updateWaits counts the time since the last refresh, adds new shipments, and ends the confirmed waits.
 func (t *FoldTracker) updateWaits(ctx context.Context, s *shipState) error {
-	t.waits.age(t.box.store.SteadyUS())
+	t.waits.age(t.store.SteadyUS())
 	for _, f := range t.folds {
 		t.waits.adopt(f.Waits)
 		if !f.scanned {
@@ -73,7 +73,7 @@ func (t *FoldTracker) updateWaits(ctx context.Context, s *shipState) error {
 		}
 	}
 
-	if err := t.waits.scan(ctx, t.box.store, s.seq); err != nil {
+	if err := t.waits.scan(ctx, t.store, s.seq); err != nil {
 		return err
 	}
 
@@ -251,7 +251,7 @@ func (t *FoldTracker) Overdue(ctx context.Context) string {
 	t.mu.Unlock()
 
 	if !refreshed {
-		statuses, _ = t.box.Folds(ctx) // Health reports a failure
+		statuses, _ = readFolds(ctx, t.store) // Health reports a failure
 	}
 	return OverdueWarning(statuses)
 }

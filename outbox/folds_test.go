@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"postrider/internal/record"
@@ -90,15 +91,34 @@ func (b *foldsFixture) expect(folds, warning string) {
 	b.must(b.tracker.Refresh(b.test.Context()))
 	stored, err := New(b.store, "").Folds(b.test.Context())
 	b.must(err)
-	for _, list := range [][]FoldStatus{b.tracker.statuses, stored} {
-		var got []string
-		for _, f := range list {
-			got = append(got, fmt.Sprintf("%s:%d", f.Name, f.ConfirmedSeq))
-		}
-		if w := FoldWarning(list); strings.Join(got, " ") != folds || (w == "") != (warning == "") || !strings.Contains(w, warning) {
+	check := func(got []string, w string) {
+		b.test.Helper()
+		if strings.Join(got, " ") != folds || (w == "") != (warning == "") || !strings.Contains(w, warning) {
 			b.test.Fatalf("got %v and warning %q, want %s and %q", got, w, folds, warning)
 		}
 	}
+
+	var got []string
+	for _, f := range stored {
+		got = append(got, fmt.Sprintf("%s:%d", f.Name, f.ConfirmedSeq))
+	}
+	check(got, FoldWarning(stored))
+	check(b.confirmedGauges(), b.tracker.Health())
+}
+
+func (b *foldsFixture) confirmedGauges() (list []string) {
+	reg := prometheus.NewRegistry()
+	b.must(reg.Register(b.tracker))
+	families, err := reg.Gather()
+	b.must(err)
+	for _, f := range families {
+		if f.GetName() == "postrider_outbox_fold_confirmed_seq" {
+			for _, m := range f.GetMetric() {
+				list = append(list, fmt.Sprintf("%s:%v", m.GetLabel()[0].GetValue(), m.GetGauge().GetValue()))
+			}
+		}
+	}
+	return list
 }
 
 func TestNodeWarnsBeforeAndAfterRetentionDeletesUnconfirmedRecords(t *testing.T) {
@@ -208,6 +228,7 @@ func TestFoldsAreForgotten(t *testing.T) {
 	b.clock.Advance(2 * testKeep)
 	b.expect("", "")
 
+	const maxKnownFolds = 32
 	for i := range 3 * maxKnownFolds {
 		if b.confirm(fmt.Sprint("f", i), "", "t1", 0); i%40 == 0 {
 			b.must(b.tracker.Refresh(t.Context()))

@@ -34,11 +34,12 @@ const (
 //
 // The folds are stored in table fold, so that a tracker also works without a broker and in a process without a relay.
 type FoldTracker struct {
-	box      *Outbox
+	store    *sqlite.Store
+	node     string
 	log      *slog.Logger
 	throttle retry.Throttle
 	folds    map[string]*knownFold // owned by the caller of Refresh
-	waits    *eventWaits           // likewise; nil until then, so that Outbox.Folds reports only the stored waits
+	waits    *eventWaits           // likewise; nil until then, so that readFolds reports only the stored waits
 
 	mu        sync.Mutex
 	messages  []foldMessage
@@ -47,16 +48,15 @@ type FoldTracker struct {
 	err       error // of the last refresh
 }
 
-// NewFoldTracker returns a tracker for the node that owns box. It does no I/O.
-func NewFoldTracker(box *Outbox, log *slog.Logger) *FoldTracker {
-	return &FoldTracker{box: box, log: log.With("component", "outbox"), folds: map[string]*knownFold{}}
+// newFoldTracker returns a tracker for a node and its database. It does no I/O.
+func newFoldTracker(store *sqlite.Store, node string, log *slog.Logger) *FoldTracker {
+	return &FoldTracker{store: store, node: node, log: log, folds: map[string]*knownFold{}}
 }
 
 // Observe notes a sync request for a tenant and partition for the next refresh. It does no I/O.
 func (t *FoldTracker) Observe(tenant string, part int, request *control.Sync) {
-	node := t.box.node
 	isStatus := request.Consumes != nil && request.Check == 0 // for all nodes, unlike a poll
-	if !isStatus && !request.WantsHeads(node) {
+	if !isStatus && !request.WantsHeads(t.node) {
 		return
 	}
 
@@ -68,12 +68,12 @@ func (t *FoldTracker) Observe(tenant string, part int, request *control.Sync) {
 		cursorsConfirm: request.Topics == "",
 	}
 	for _, c := range request.Confirmed {
-		if c.Node == node {
+		if c.Node == t.node {
 			m.confirmed = &c
 		}
 	}
 	for _, c := range request.After {
-		if c.Node == node {
+		if c.Node == t.node {
 			m.cursors = append(m.cursors, c)
 		}
 	}
@@ -139,7 +139,7 @@ func (t *FoldTracker) Refresh(ctx context.Context) error {
 		}
 	}
 
-	return t.store(ctx)
+	return t.save(ctx)
 }
 
 // evaluate updates t.folds in memory. A fold that is to be forgotten is left there with a zero seenUS.
@@ -157,7 +157,7 @@ func (t *FoldTracker) evaluate(ctx context.Context) (statuses []FoldStatus, err 
 		return nil, nil
 	}
 
-	s, err := t.box.shipState(ctx)
+	s, err := readShipState(ctx, t.store)
 	if err != nil {
 		return nil, err
 	}
@@ -190,14 +190,14 @@ func (t *FoldTracker) evaluate(ctx context.Context) (statuses []FoldStatus, err 
 			continue
 		}
 
-		oldestUS, err := f.advance(ctx, t.box, &s)
+		oldestUS, err := f.advance(ctx, t.store, &s)
 		if err != nil {
 			return nil, err
 		}
 		if f.heard && !f.atRisk(&s) {
 			f.lostUS = 0
 		}
-		age := time.Duration(t.box.store.NowUS()-oldestUS) * time.Microsecond
+		age := time.Duration(t.store.NowUS()-oldestUS) * time.Microsecond
 		statuses = append(statuses, FoldStatus{
 			Name:         name,
 			SeenUS:       f.heardUS,
@@ -218,7 +218,7 @@ func (t *FoldTracker) evaluate(ctx context.Context) (statuses []FoldStatus, err 
 func (t *FoldTracker) applyMessage(m *foldMessage, s *shipState) {
 	f := t.fold(m.fold)
 	f.seenUS = s.nowUS
-	f.heardUS = t.box.store.NowUS()
+	f.heardUS = t.store.NowUS()
 	f.heard = true
 	f.apply(m, s)
 
@@ -233,7 +233,7 @@ func (t *FoldTracker) applyMessage(m *foldMessage, s *shipState) {
 func (t *FoldTracker) load(ctx context.Context) error {
 	found := map[string]bool{}
 	const query = "SELECT name, seen_us, heard_us, lost_us, confirmed_seq, unconfirmed_seq, positions FROM fold"
-	err := sqlite.EachRow(ctx, t.box.store, "list known folds", query, nil, func(rows *sql.Rows) error {
+	err := sqlite.EachRow(ctx, t.store, "list known folds", query, nil, func(rows *sql.Rows) error {
 		var name string
 		var r foldRow
 		err := rows.Scan(&name, &r.seenUS, &r.heardUS, &r.lostUS, &r.confirmedSeq, &r.unconfirmedSeq, &r.positions)
@@ -270,15 +270,13 @@ func (t *FoldTracker) load(ctx context.Context) error {
 	return nil
 }
 
-func (o *Outbox) shipState(ctx context.Context) (s shipState, err error) {
-	if s.db, err = o.DB(ctx); err != nil {
-		return s, err
-	}
-
+func readShipState(ctx context.Context, store *sqlite.Store) (s shipState, err error) {
 	// The age of a shipment comes from the same samples and clock as in retention, so setting the clock affects
 	// neither.
+	var clientID string
 	var keepUS int64
-	err = o.store.Get(ctx, `SELECT
+	err = store.Get(ctx, `SELECT
+			client_id,
 			epoch,
 			(`+lastShipmentQuery+`),
 			keep_shipped_us,
@@ -296,11 +294,12 @@ func (o *Outbox) shipState(ctx context.Context) (s shipState, err error) {
 			)
 		FROM meta
 		WHERE id = 1`,
-		[]any{o.store.SteadyUS()}, &s.epoch, &s.seq, &keepUS, &s.expiry, &s.nowUS, &s.agedSeq)
+		[]any{store.SteadyUS()}, &clientID, &s.epoch, &s.seq, &keepUS, &s.expiry, &s.nowUS, &s.agedSeq)
 	if err != nil {
 		return s, fmt.Errorf("read retention state: %w", err)
 	}
 
+	s.db = record.DatabaseID(clientID)
 	s.keep = time.Duration(keepUS) * time.Microsecond
 	return s, nil
 }
@@ -313,12 +312,12 @@ func (t *FoldTracker) checkLoss(ctx context.Context, name string, f *knownFold, 
 
 	var kept bool
 	const query = "SELECT EXISTS (SELECT 1 FROM ship_log WHERE seq = ?)"
-	if err := t.box.store.Get(ctx, query, []any{f.unconfirmedSeq}, &kept); err != nil {
+	if err := t.store.Get(ctx, query, []any{f.unconfirmedSeq}, &kept); err != nil {
 		return fmt.Errorf("read ship log: %w", err)
 	}
 
 	if !kept {
-		f.lostUS = cmp.Or(f.lostUS, t.box.store.NowUS())
+		f.lostUS = cmp.Or(f.lostUS, t.store.NowUS())
 		if t.throttle.Allow("loss " + name) {
 			t.log.Warn("retention has deleted records that a fold had not confirmed",
 				"fold", name, "last_seen", time.UnixMicro(f.heardUS).UTC())
@@ -358,9 +357,9 @@ func (t *FoldTracker) fold(name string) *knownFold {
 	return t.folds[name]
 }
 
-// store writes the folds that have changed. Confirmations change only after shipments, so an idle node writes once in
+// save writes the folds that have changed. Confirmations change only after shipments, so an idle node writes once in
 // seenInterval.
-func (t *FoldTracker) store(ctx context.Context) error {
+func (t *FoldTracker) save(ctx context.Context) error {
 	for name, f := range t.folds {
 		if f.changed {
 			positions, err := json.Marshal(f.foldPositions)
@@ -399,7 +398,7 @@ func (t *FoldTracker) store(ctx context.Context) error {
 			continue
 		}
 
-		err := t.box.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+		err := t.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 			_, _, err := tx.Exec(ctx, query, args...)
 			return err
 		})
