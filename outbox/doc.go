@@ -22,7 +22,7 @@
 //	device*          the second queue of a branch, which holds the messages for a device broker
 //	command_*        receipts and resends of commands; new keys and command IDs after a restore
 //	repair_*         heads and resends for a fold that has missed events
-//	folds*           how far each known fold has confirmed the node's shipments
+//	folds.go         the API of internal/folds, which tracks the confirmations of folds
 //	damage*          checksums, verified reads and reports of damaged records
 //	query_*          lists, counts, metrics and history for operators
 //	deadletter.go    dead letters, and the results of requeueing them

@@ -1,4 +1,4 @@
-package outbox
+package folds
 
 import (
 	"cmp"
@@ -40,6 +40,11 @@ type eventWait struct {
 	Waited  time.Duration `json:"waited_ns"` // while a tracker was running
 }
 
+type tenantPartition struct {
+	tenant string
+	part   int
+}
+
 func (w *eventWait) partition() tenantPartition { return tenantPartition{w.Tenant, w.Part} }
 
 // eventWaits is a tracker's state for finding overdue confirmations.
@@ -64,7 +69,7 @@ const eventShipmentsQuery = `WITH RECURSIVE t (tenant) AS (
 	WHERE b.event_seq > ?1`
 
 // updateWaits counts the time since the last refresh, adds new shipments, and ends the confirmed waits.
-func (t *FoldTracker) updateWaits(ctx context.Context, s *shipState) error {
+func (t *Tracker) updateWaits(ctx context.Context, s *shipState) error {
 	t.waits.age(t.store.SteadyUS())
 	for _, f := range t.folds {
 		t.waits.adopt(f.Waits)
@@ -175,7 +180,7 @@ func (e *eventWaits) scan(ctx context.Context, store *sqlite.Store, shipSeq int6
 
 // confirmTimeout returns how long a wait may last. It returns 0 if no known fold consumes the shipment, or one has
 // confirmed it.
-func (t *FoldTracker) confirmTimeout(w *eventWait) (timeout time.Duration) {
+func (t *Tracker) confirmTimeout(w *eventWait) (timeout time.Duration) {
 	for _, f := range t.folds {
 		switch {
 		case f.seenUS == 0 || !f.Consumes(w.Tenant, w.Part):
@@ -188,8 +193,8 @@ func (t *FoldTracker) confirmTimeout(w *eventWait) (timeout time.Duration) {
 	return timeout
 }
 
-// overdueSince returns FoldStatus.OverdueUS.
-func (t *FoldTracker) overdueSince(f *knownFold) int64 {
+// overdueSince returns Status.OverdueUS.
+func (t *Tracker) overdueSince(f *knownFold) int64 {
 	for _, w := range f.Waits {
 		if timeout := t.confirmTimeout(&w); timeout > 0 && w.Waited >= timeout {
 			return w.SinceUS
@@ -226,7 +231,7 @@ func (f *knownFold) notePoll(nowUS int64) {
 
 // OverdueWarning returns one line about shipped events that no known fold has confirmed in time, or "" if there are
 // none.
-func OverdueWarning(folds []FoldStatus) string {
+func OverdueWarning(folds []Status) string {
 	var names []string
 	var sinceUS int64
 	for _, f := range folds {
@@ -245,18 +250,18 @@ func OverdueWarning(folds []FoldStatus) string {
 }
 
 // Overdue returns the OverdueWarning of the last refresh. Before the first one, it reads the stored state.
-func (t *FoldTracker) Overdue(ctx context.Context) string {
+func (t *Tracker) Overdue(ctx context.Context) string {
 	t.mu.Lock()
 	statuses, refreshed := t.statuses, t.refreshed
 	t.mu.Unlock()
 
 	if !refreshed {
-		statuses, _ = readFolds(ctx, t.store) // Health reports a failure
+		statuses, _ = Read(ctx, t.store) // Health reports a failure
 	}
 	return OverdueWarning(statuses)
 }
 
-func (t *FoldTracker) logOverdue(previous, current []FoldStatus) {
+func (t *Tracker) logOverdue(previous, current []Status) {
 	switch warning := OverdueWarning(current); {
 	case warning != "" && t.throttle.Allow("overdue"):
 		t.log.Warn("no fold confirms the shipped events", "err", warning)

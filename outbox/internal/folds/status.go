@@ -1,4 +1,4 @@
-package outbox
+package folds
 
 import (
 	"fmt"
@@ -8,9 +8,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// FoldStatus is how far one known fold has confirmed the node's shipments in its tenants and partitions. Times are in
+// Status is how far one known fold has confirmed the node's shipments in its tenants and partitions. Times are in
 // microseconds since 1970.
-type FoldStatus struct {
+type Status struct {
 	Name         string
 	SeenUS       int64 // its last sync request; up to an hour too early if it was read from the database
 	ConfirmedSeq int64 // no shipment up to this one that the node still has is unconfirmed
@@ -25,9 +25,9 @@ type FoldStatus struct {
 	OverdueUS int64
 }
 
-// FoldWarning returns one line about the folds that are losing records to retention or soon will, or "" if there are
+// RetentionWarning returns one line about the folds that are losing records to retention or soon will, or "" if there are
 // none.
-func FoldWarning(folds []FoldStatus) string {
+func RetentionWarning(folds []Status) string {
 	format := func(us int64) string { return time.UnixMicro(us).UTC().Format(time.RFC3339) }
 
 	var lines []string
@@ -46,43 +46,43 @@ func FoldWarning(folds []FoldStatus) string {
 	return strings.Join(lines, "; ")
 }
 
-// Health returns the FoldWarning of the last refresh, or why that refresh failed.
-func (t *FoldTracker) Health() string {
+// Health returns the RetentionWarning of the last refresh, or why that refresh failed.
+func (t *Tracker) Health() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
 	if t.err != nil {
 		return "cannot track the confirmations of folds: " + t.err.Error()
 	}
-	return FoldWarning(t.statuses)
+	return RetentionWarning(t.statuses)
 }
 
 // foldMetrics are the gauges of each known fold.
 var foldMetrics = []struct {
 	desc  *prometheus.Desc
-	value func(f *FoldStatus) float64
+	value func(f *Status) float64
 }{
 	{
 		foldDesc("confirmed_seq",
 			"Ship sequence number up to which the fold has confirmed the records that the node still has."),
-		func(f *FoldStatus) float64 { return float64(f.ConfirmedSeq) },
+		func(f *Status) float64 { return float64(f.ConfirmedSeq) },
 	},
 	{
 		foldDesc("lag_shipments", "Shipments after that number."),
-		func(f *FoldStatus) float64 { return float64(f.ShipSeq - f.ConfirmedSeq) },
+		func(f *Status) float64 { return float64(f.ShipSeq - f.ConfirmedSeq) },
 	},
 	{
 		foldDesc("oldest_unconfirmed_timestamp_seconds",
 			"Unix time of the oldest shipment that the fold has not confirmed, or 0 if there is none."),
-		func(f *FoldStatus) float64 { return float64(f.OldestUS) / 1e6 },
+		func(f *Status) float64 { return float64(f.OldestUS) / 1e6 },
 	},
 	{
 		foldDesc("last_seen_timestamp_seconds", "Unix time of the fold's last sync request."),
-		func(f *FoldStatus) float64 { return float64(f.SeenUS) / 1e6 },
+		func(f *Status) float64 { return float64(f.SeenUS) / 1e6 },
 	},
 	{
 		foldDesc("overdue", "1 if neither this nor any other fold has confirmed a shipped event in time, otherwise 0."),
-		func(f *FoldStatus) float64 {
+		func(f *Status) float64 {
 			if f.OverdueUS != 0 {
 				return 1
 			}
@@ -92,7 +92,7 @@ var foldMetrics = []struct {
 	{
 		foldDesc("retention_risk",
 			"1 if unconfirmed records are past half of their retention, 2 if retention has deleted some, otherwise 0."),
-		func(f *FoldStatus) float64 {
+		func(f *Status) float64 {
 			switch {
 			case f.LostUS != 0:
 				return 2
@@ -109,14 +109,14 @@ func foldDesc(name, help string) *prometheus.Desc {
 }
 
 // Describe implements prometheus.Collector.
-func (t *FoldTracker) Describe(ch chan<- *prometheus.Desc) {
+func (t *Tracker) Describe(ch chan<- *prometheus.Desc) {
 	for _, m := range foldMetrics {
 		ch <- m.desc
 	}
 }
 
 // Collect implements prometheus.Collector. It reports the result of the last refresh.
-func (t *FoldTracker) Collect(ch chan<- prometheus.Metric) {
+func (t *Tracker) Collect(ch chan<- prometheus.Metric) {
 	t.mu.Lock()
 	statuses := t.statuses
 	t.mu.Unlock()

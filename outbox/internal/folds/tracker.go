@@ -1,4 +1,9 @@
-package outbox
+// Package folds follows how far the known folds have confirmed a node's shipments. A fold is known once it has sent a
+// sync request. The tracker warns before and after retention deletes records that one has not confirmed; it does not
+// hold up retention. It also warns while no fold confirms shipped events.
+//
+// The folds are stored in table fold, so that a tracker also works without a broker and in a process without a relay.
+package folds
 
 import (
 	"cmp"
@@ -28,33 +33,29 @@ const (
 	forgetMargin = 7 * 24 * time.Hour
 )
 
-// FoldTracker follows how far the known folds have confirmed the node's shipments. A fold is known once it has sent a
-// sync request. The tracker warns before and after retention deletes records that one has not confirmed; it does not
-// hold up retention. It also warns while no fold confirms shipped events.
-//
-// The folds are stored in table fold, so that a tracker also works without a broker and in a process without a relay.
-type FoldTracker struct {
+// Tracker keeps the status of the known folds up to date.
+type Tracker struct {
 	store    *sqlite.Store
 	node     string
 	log      *slog.Logger
 	throttle retry.Throttle
 	folds    map[string]*knownFold // owned by the caller of Refresh
-	waits    *eventWaits           // likewise; nil until then, so that readFolds reports only the stored waits
+	waits    *eventWaits           // likewise; nil until then, so that Read reports only the stored waits
 
 	mu        sync.Mutex
 	messages  []foldMessage
-	statuses  []FoldStatus
+	statuses  []Status
 	refreshed bool  // statuses is set
 	err       error // of the last refresh
 }
 
-// newFoldTracker returns a tracker for a node and its database. It does no I/O.
-func newFoldTracker(store *sqlite.Store, node string, log *slog.Logger) *FoldTracker {
-	return &FoldTracker{store: store, node: node, log: log, folds: map[string]*knownFold{}}
+// NewTracker returns a tracker for a node and its database. It does no I/O.
+func NewTracker(store *sqlite.Store, node string, log *slog.Logger) *Tracker {
+	return &Tracker{store: store, node: node, log: log, folds: map[string]*knownFold{}}
 }
 
 // Observe notes a sync request for a tenant and partition for the next refresh. It does no I/O.
-func (t *FoldTracker) Observe(tenant string, part int, request *control.Sync) {
+func (t *Tracker) Observe(tenant string, part int, request *control.Sync) {
 	isStatus := request.Consumes != nil && request.Check == 0 // for all nodes, unlike a poll
 	if !isStatus && !request.WantsHeads(t.node) {
 		return
@@ -98,7 +99,7 @@ func (t *FoldTracker) Observe(tenant string, part int, request *control.Sync) {
 }
 
 // Run refreshes the tracker until ctx ends, and then stores the last confirmations and returns nil.
-func (t *FoldTracker) Run(ctx context.Context) error {
+func (t *Tracker) Run(ctx context.Context) error {
 	for running := true; running; running = retry.Sleep(ctx, retry.UntilTick(refreshInterval)) {
 		if err := t.Refresh(ctx); err != nil && ctx.Err() == nil && t.throttle.Allow("refresh") {
 			t.log.Warn("cannot track the confirmations of folds; will retry", "err", err)
@@ -113,7 +114,7 @@ func (t *FoldTracker) Run(ctx context.Context) error {
 
 // Refresh applies the observed requests, updates the statuses, logs warnings and stores what has changed. It must not
 // be called concurrently, or while Run is running.
-func (t *FoldTracker) Refresh(ctx context.Context) error {
+func (t *Tracker) Refresh(ctx context.Context) error {
 	if t.waits == nil {
 		t.waits = &eventWaits{lists: map[tenantPartition][]eventWait{}}
 	}
@@ -143,7 +144,7 @@ func (t *FoldTracker) Refresh(ctx context.Context) error {
 }
 
 // evaluate updates t.folds in memory. A fold that is to be forgotten is left there with a zero seenUS.
-func (t *FoldTracker) evaluate(ctx context.Context) (statuses []FoldStatus, err error) {
+func (t *Tracker) evaluate(ctx context.Context) (statuses []Status, err error) {
 	if err := t.load(ctx); err != nil {
 		return nil, err
 	}
@@ -198,7 +199,7 @@ func (t *FoldTracker) evaluate(ctx context.Context) (statuses []FoldStatus, err 
 			f.lostUS = 0
 		}
 		age := time.Duration(t.store.NowUS()-oldestUS) * time.Microsecond
-		statuses = append(statuses, FoldStatus{
+		statuses = append(statuses, Status{
 			Name:         name,
 			SeenUS:       f.heardUS,
 			ConfirmedSeq: f.confirmedSeq,
@@ -215,7 +216,7 @@ func (t *FoldTracker) evaluate(ctx context.Context) (statuses []FoldStatus, err 
 }
 
 // applyMessage updates the fold that sent m.
-func (t *FoldTracker) applyMessage(m *foldMessage, s *shipState) {
+func (t *Tracker) applyMessage(m *foldMessage, s *shipState) {
 	f := t.fold(m.fold)
 	f.seenUS = s.nowUS
 	f.heardUS = t.store.NowUS()
@@ -230,7 +231,7 @@ func (t *FoldTracker) applyMessage(m *foldMessage, s *shipState) {
 }
 
 // load reads the folds that another process has added, changed or removed.
-func (t *FoldTracker) load(ctx context.Context) error {
+func (t *Tracker) load(ctx context.Context) error {
 	found := map[string]bool{}
 	const query = "SELECT name, seen_us, heard_us, lost_us, confirmed_seq, unconfirmed_seq, positions FROM fold"
 	err := sqlite.EachRow(ctx, t.store, "list known folds", query, nil, func(rows *sql.Rows) error {
@@ -278,7 +279,7 @@ func readShipState(ctx context.Context, store *sqlite.Store) (s shipState, err e
 	err = store.Get(ctx, `SELECT
 			client_id,
 			epoch,
-			(`+lastShipmentQuery+`),
+			COALESCE((SELECT seq FROM sqlite_sequence WHERE name = 'ship_log'), 0),
 			keep_shipped_us,
 			keep_finished_us > 0 OR keep_idle_us > 0,
 			`+sqlite.ObservedNowSQL+`,
@@ -305,7 +306,7 @@ func readShipState(ctx context.Context, store *sqlite.Store) (s shipState, err e
 }
 
 // checkLoss notes whether retention has deleted the fold's oldest unconfirmed shipment.
-func (t *FoldTracker) checkLoss(ctx context.Context, name string, f *knownFold, s *shipState) error {
+func (t *Tracker) checkLoss(ctx context.Context, name string, f *knownFold, s *shipState) error {
 	if !f.atRisk(s) {
 		return nil
 	}
@@ -328,7 +329,7 @@ func (t *FoldTracker) checkLoss(ctx context.Context, name string, f *knownFold, 
 }
 
 // fold returns the fold with a name. A new one displaces the fold that was seen longest ago, if there are too many.
-func (t *FoldTracker) fold(name string) *knownFold {
+func (t *Tracker) fold(name string) *knownFold {
 	if f := t.folds[name]; f != nil && f.seenUS != 0 {
 		return f
 	}
@@ -359,7 +360,7 @@ func (t *FoldTracker) fold(name string) *knownFold {
 
 // save writes the folds that have changed. Confirmations change only after shipments, so an idle node writes once in
 // seenInterval.
-func (t *FoldTracker) save(ctx context.Context) error {
+func (t *Tracker) save(ctx context.Context) error {
 	for name, f := range t.folds {
 		if f.changed {
 			positions, err := json.Marshal(f.foldPositions)

@@ -1,4 +1,4 @@
-package outbox
+package folds
 
 import (
 	"context"
@@ -13,16 +13,16 @@ import (
 	"postrider/internal/sqlite/idempotency"
 )
 
-// ErrUnknownFold means that the node knows no fold of the given name.
-var ErrUnknownFold = errors.New("the node knows no such fold")
+// ErrUnknown means that the node knows no fold of the given name.
+var ErrUnknown = errors.New("the node knows no such fold")
 
-// readFolds returns the status of each known fold as stored, sorted by name. It writes nothing.
-func readFolds(ctx context.Context, store *sqlite.Store) ([]FoldStatus, error) {
-	return newFoldTracker(store, "", slog.New(slog.DiscardHandler)).evaluate(ctx)
+// Read returns the status of each known fold as stored, sorted by name. It writes nothing.
+func Read(ctx context.Context, store *sqlite.Store) ([]Status, error) {
+	return NewTracker(store, "", slog.New(slog.DiscardHandler)).evaluate(ctx)
 }
 
-// foldCursors returns the stored confirmations of a fold for the partitions of a tenant.
-func foldCursors(
+// Cursors returns the stored confirmations of a fold for the partitions of a tenant.
+func Cursors(
 	ctx context.Context, store *sqlite.Store, node, fold, tenant string,
 ) (cursors [record.Partitions]control.Cursor, err error) {
 	var epoch int64
@@ -54,12 +54,12 @@ func foldCursors(
 	return cursors, nil
 }
 
-// forgetFold removes a known fold.
-func forgetFold(ctx context.Context, store *sqlite.Store, name string) error {
+// Forget removes a known fold.
+func Forget(ctx context.Context, store *sqlite.Store, name string) error {
 	_, err := idempotency.Write(ctx, store, func(ctx context.Context, tx *sqlite.Tx) (string, error) {
 		n, _, err := tx.Exec(ctx, "DELETE FROM fold WHERE name = ?", name)
 		if err == nil && n == 0 {
-			return "", ErrUnknownFold
+			return "", ErrUnknown
 		}
 		return name, err
 	})
