@@ -30,7 +30,8 @@
 // The path of a record, in reading order:
 //
 //	relay.go              the options, New and Notify
-//	supervisor.go         Run: the lock, restarts and backoff
+//	supervisor.go         Run: the lock, and the reports of failed sessions
+//	reconnect.go          the loop of sessions, which the receiver shares
 //	session.go            one connection and its goroutines
 //	publish_read.go       reads and encodes the pending records
 //	publish.go            publishes them within the window

@@ -194,39 +194,21 @@ func (v *Receiver) run(ctx context.Context) {
 	v.health.setRunning(true)
 	defer v.health.setRunning(false)
 
-	for failures := 0; ctx.Err() == nil; failures++ {
-		v.health.loop.Beat()
-		progress := false
-		err := recovering(func() error { return v.runSession(ctx, &progress) })()
-		if ctx.Err() != nil {
-			return
-		}
-		if err == nil {
-			err = errEnded
-		}
-
-		if progress {
-			failures = 0
-		}
+	reconnect(ctx, &v.health.loop, v.runSession, func(end sessionResult, failures int) time.Duration {
 		delay := retry.Backoff{Min: v.o.BackoffMin, Max: v.o.BackoffMax}.Delay(failures)
-		v.health.ended(err, progress, delay)
-		v.reportDown(err)
+		v.health.ended(end.err, end.stable(), delay)
+		v.reportDown(end.err)
 
-		if reason := restartReason(err); v.throttle.Allow(reason) {
-			level := slog.LevelWarn // a broker outage usually resolves itself
-			if retry.IsPanic(err) || errors.Is(err, errStore) {
-				level = slog.LevelError
-			}
-			v.log.Log(ctx, level, "cannot receive inputs; they wait at the broker",
-				"reason", reason, "err", err, "next_in", delay.Round(time.Millisecond))
+		if reason := restartReason(end.err); v.throttle.Allow(reason) {
+			v.log.Log(ctx, end.logLevel(), "cannot receive inputs; they wait at the broker",
+				"reason", reason, "err", end.err, "next_in", delay.Round(time.Millisecond))
 		}
-
-		retry.Sleep(ctx, delay)
-	}
+		return delay
+	})
 }
 
 // runSession connects, subscribes and consumes until the connection or ctx ends.
-func (v *Receiver) runSession(ctx context.Context, progress *bool) error {
+func (v *Receiver) runSession(ctx context.Context, end *sessionResult) error {
 	if err := v.awaitAdmission(ctx); err != nil {
 		return err
 	}
@@ -271,7 +253,7 @@ func (v *Receiver) runSession(ctx context.Context, progress *bool) error {
 	v.connected.Set(1)
 	defer v.connected.Set(0)
 	connectedAt := time.Now()
-	defer func() { *progress = *progress || time.Since(connectedAt) > stableSessionAge }()
+	defer func() { end.age = time.Since(connectedAt) }()
 	v.control.refusal.Store(nil)
 	v.health.connected(func() string { return v.missingFilters(conn) })
 
@@ -290,7 +272,7 @@ func (v *Receiver) runSession(ctx context.Context, progress *bool) error {
 
 	v.queuedSyncs.start()
 	v.announced.current.Clear()
-	return v.runLoops(ctx, conn, progress)
+	return v.runLoops(ctx, conn, &end.progress)
 }
 
 // runLoops runs the goroutines of one connection until one of them returns.

@@ -15,12 +15,12 @@ import (
 	"postrider/outbox"
 )
 
-// sessionResult describes how a session ended.
+// sessionResult describes how a session ended. A receiver's has only err, progress and age.
 type sessionResult struct {
 	err             error
 	fence           int64           // 0 if the session did not get a lease
 	connected       bool            // the connection was established
-	progress        bool            // at least one record was acknowledged in the outbox
+	progress        bool            // at least one record was acknowledged in the outbox, or one input committed
 	unackedBranches []int64         // branches with records that were published but not acknowledged
 	firstUnacked    *inFlightRecord // the first record that got no PUBACK, or nil
 	age             time.Duration   // how long the session was connected

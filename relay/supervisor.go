@@ -10,9 +10,6 @@ import (
 	"postrider/outbox"
 )
 
-// stableSessionAge is how long a connection must last, even an idle one, to reset the backoff.
-const stableSessionAge = 5 * time.Second
-
 // maxLockRetryDelay is the longest delay between attempts to take a lock that another relay holds.
 const maxLockRetryDelay = 2 * time.Second
 
@@ -87,42 +84,30 @@ func (h *heldLock) release() {
 
 // supervise runs one session after another until ctx is done. An error of prepare takes the place of a session.
 func (r *Relay) supervise(ctx context.Context, prepare func() error) {
-	for failures := 0; ctx.Err() == nil; failures++ {
-		r.health.supervisor.Beat()
-
-		end := sessionResult{err: recovering(prepare)()}
-		start := time.Now()
-		if end.err == nil {
-			err := recovering(func() error {
-				end = r.runSession(ctx)
-				return nil
-			})()
-			if err != nil {
-				end.err = err
-			}
+	session := func(ctx context.Context, end *sessionResult) error {
+		if err := prepare(); err != nil {
+			return err
 		}
-		if ctx.Err() != nil {
-			break
-		}
+		*end = r.runSession(ctx)
+		return end.err
+	}
 
+	reconnect(ctx, &r.health.supervisor, session, func(end sessionResult, failures int) time.Duration {
 		if end.connected { // the receiver probably shares the failed link
 			r.o.Receiver.ping()
 		}
-		if end.progress || end.connected && time.Since(start) > stableSessionAge {
-			failures = 0
-		}
 
-		delay := r.prepareRestart(end, failures)
+		delay := r.prepareRestart(ctx, end, failures)
 		err := r.storeFailure(ctx, end, delay)
 		if err != nil && ctx.Err() == nil && r.throttle.Allow("record failure") {
 			r.log.Warn("session failure could not be recorded", "err", err)
 		}
-		retry.Sleep(ctx, delay)
-	}
+		return delay
+	})
 }
 
 // prepareRestart reports the end of a session, adapts the PUBACK timeout, and returns the delay until the next session.
-func (r *Relay) prepareRestart(end sessionResult, failures int) time.Duration {
+func (r *Relay) prepareRestart(ctx context.Context, end sessionResult, failures int) time.Duration {
 	reason := restartReason(end.err)
 	limit := r.o.BackoffMax
 	switch reason {
@@ -141,12 +126,12 @@ func (r *Relay) prepareRestart(end sessionResult, failures int) time.Duration {
 		r.ackTimeout = min(2*r.ackTimeout, 2*time.Minute)
 	}
 
-	r.reportRestart(end, reason, delay)
+	r.reportRestart(ctx, end, reason, delay)
 	return delay
 }
 
 // reportRestart records the end of a session in the health state, the metrics and the log.
-func (r *Relay) reportRestart(end sessionResult, reason string, delay time.Duration) {
+func (r *Relay) reportRestart(ctx context.Context, end sessionResult, reason string, delay time.Duration) {
 	localFault := reason == "other" || reason == "panic"
 	r.health.ended(end, localFault, delay)
 	r.o.Monitor.Down(connectionOf(r.forDevices, false), end.err, "")
@@ -160,9 +145,10 @@ func (r *Relay) reportRestart(end sessionResult, reason string, delay time.Durat
 	case reason == "copy", reason == "name_in_use":
 		log.Error("shipping is blocked; steps continue")
 	case end.connected:
-		log.Warn("session ended; records wait in the outbox", "first_in_flight", end.firstUnacked.String())
+		log.Log(ctx, end.logLevel(), "session ended; records wait in the outbox",
+			"first_in_flight", end.firstUnacked.String())
 	default:
-		log.Warn("cannot start a session with the broker; records wait in the outbox")
+		log.Log(ctx, end.logLevel(), "cannot start a session with the broker; records wait in the outbox")
 	}
 
 	onTrial := r.probation.trial != nil || end.firstUnacked != nil && end.firstUnacked.unproven

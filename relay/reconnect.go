@@ -1,0 +1,49 @@
+package relay
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"time"
+
+	"postrider/internal/retry"
+)
+
+// stableSessionAge is how long a connection must last, even an idle one, to reset the backoff.
+const stableSessionAge = 5 * time.Second
+
+// reconnect is the loop of every publisher and receiver. It runs one session after another until ctx is done. A panic
+// ends only its session. failed reports the end of a session, and returns the delay until the next; failures is the number
+// of sessions since the last stable one.
+func reconnect(
+	ctx context.Context, alive *retry.Heartbeat,
+	session func(context.Context, *sessionResult) error, failed func(end sessionResult, failures int) time.Duration,
+) {
+	for failures := 0; ctx.Err() == nil; failures++ {
+		alive.Beat()
+
+		var end sessionResult
+		err := recovering(func() error { return session(ctx, &end) })()
+		if ctx.Err() != nil {
+			return
+		}
+
+		end.err = cmp.Or(err, errEnded)
+		if end.stable() {
+			failures = 0
+		}
+		retry.Sleep(ctx, failed(end, failures))
+	}
+}
+
+// stable reports whether the session worked. The time spent connecting does not count.
+func (end *sessionResult) stable() bool { return end.progress || end.age > stableSessionAge }
+
+// logLevel is Warn for an outage, which usually resolves itself.
+func (end *sessionResult) logLevel() slog.Level {
+	if retry.IsPanic(end.err) || errors.Is(end.err, errStore) {
+		return slog.LevelError
+	}
+	return slog.LevelWarn
+}
