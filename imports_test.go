@@ -75,13 +75,14 @@ var arrows = map[string][]string{
 		"agent", "executor/admin", "executor/internal/calls", "executor/internal/history", "executor/internal/inbox",
 		"executor/internal/retention", "executor/internal/ticker", "executor/internal/validate", "executor/query",
 		"internal/delta", "internal/record", "internal/record/ingress", "internal/replay", "internal/sqlite", "outbox",
+		"internal/sqlite/chain",
 	},
 	"executor/admin": {
 		"executor/internal/runstate",
 		"agent", "executor/internal/calls", "executor/internal/history", "executor/internal/inbox",
 		"executor/internal/retention", "executor/internal/salvage", "executor/internal/validate", "executor/query",
 		"executor/runner", "internal/record", "internal/record/ingress", "internal/sqlite", "outbox",
-		"internal/sqlite/idempotency",
+		"internal/sqlite/idempotency", "internal/sqlite/chain",
 	},
 	"executor/internal/callorder": {"internal/sqlite"},
 	"executor/internal/calls": {
@@ -91,6 +92,7 @@ var arrows = map[string][]string{
 	},
 	"executor/internal/history": {
 		"executor/internal/validate", "internal/delta", "internal/record", "internal/sqlite", "outbox",
+		"internal/sqlite/chain",
 	},
 	"executor/internal/inbox": {
 		"executor/internal/runstate",
@@ -99,13 +101,14 @@ var arrows = map[string][]string{
 	},
 	"executor/internal/retention": {
 		"executor/internal/history", "executor/internal/inbox", "internal/record", "internal/record/control",
-		"internal/sqlite", "outbox",
+		"internal/sqlite", "outbox", "internal/sqlite/chain",
 	},
 	"executor/internal/runstate": {
 		"agent", "executor/internal/callorder", "executor/internal/history", "internal/record", "internal/sqlite", "outbox",
 	},
 	"executor/internal/salvage": {
-		"executor/internal/history", "executor/internal/runstate", "internal/record", "internal/sqlite", "outbox",
+		"executor/internal/history", "executor/internal/runstate", "internal/record", "internal/sqlite",
+		"internal/sqlite/chain", "outbox",
 	},
 	"executor/internal/ticker": {
 		"executor/internal/inbox", "internal/record", "internal/schedule", "internal/sqlite",
@@ -115,6 +118,7 @@ var arrows = map[string][]string{
 		"executor/internal/callorder",
 		"executor/internal/calls", "executor/internal/history", "executor/internal/inbox",
 		"executor/internal/validate", "internal/record", "internal/runsearch", "internal/series", "internal/sqlite",
+		"internal/sqlite/chain",
 	},
 	"executor/runner": {
 		"agent", "executor/internal/calls", "executor/internal/validate", "internal/glob", "internal/record",
@@ -186,20 +190,23 @@ var arrows = map[string][]string{
 		"internal/record", "internal/reload", "internal/sqlite", "internal/sqlite/idempotency", "outbox",
 		"internal/glob", "internal/schedule", "internal/setup",
 	},
-	"internal/postgres":           {"fold", "internal/record"},
-	"internal/rawjson":            {},
-	"internal/record":             {},
-	"internal/record/control":     {"internal/record"},
-	"internal/record/ingress":     {"internal/record"},
-	"internal/series":             {},
-	"internal/reload":             {"agent", "internal/sqlite"},
-	"internal/replay":             {"agent", "internal/record", "internal/record/ingress", "internal/sqlite"},
+	"internal/postgres":       {"fold", "internal/record"},
+	"internal/rawjson":        {},
+	"internal/record":         {},
+	"internal/record/control": {"internal/record"},
+	"internal/record/ingress": {"internal/record"},
+	"internal/series":         {},
+	"internal/reload":         {"agent", "internal/sqlite"},
+	"internal/replay": {
+		"agent", "internal/record", "internal/record/ingress", "internal/sqlite", "internal/sqlite/chain",
+	},
 	"internal/retry":              {},
 	"internal/runsearch":          {"internal/record"},
 	"internal/schedule":           {},
 	"internal/secret":             {},
 	"internal/setup":              {"internal/record", "internal/sqlite"},
 	"internal/sqlite":             {},
+	"internal/sqlite/chain":       {},
 	"internal/sqlite/idempotency": {"internal/sqlite"},
 	"internal/systemd":            {},
 	"internal/test/benchtest": {
@@ -247,7 +254,10 @@ var arrows = map[string][]string{
 	},
 	"outbox": {
 		"internal/record", "internal/record/control", "internal/record/ingress", "internal/sqlite",
-		"internal/sqlite/idempotency",
+		"internal/sqlite/chain", "outbox/internal/folds",
+	},
+	"outbox/internal/folds": {
+		"internal/record", "internal/record/control", "internal/sqlite", "internal/sqlite/idempotency",
 	},
 	"packaging": {"internal/cli"},
 	"relay": {
