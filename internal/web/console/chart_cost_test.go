@@ -3,6 +3,8 @@ package console
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 
@@ -88,10 +90,16 @@ func TestCostOfAChartDoesNotDependOnTheRun(t *testing.T) {
 	show(long, "?field=event:n", "Sampled", " of about 5,100 records", "Peaks between the samples can be missing")
 	show(long, "?field=event:other", "No values in the part that was read")
 
-	long.work.Take()
+	// The samples of inputs, states and events are the page's only walks from position ?3 down to ?2.
+	samples := func(statement string) bool {
+		return strings.Contains(statement, "> ?2 - 1") && strings.Contains(statement, "<= ?3")
+	}
+	if !slices.ContainsFunc(slices.Collect(maps.Keys(long.work.Take())), samples) {
+		t.Error("no statement of a chart is recognized as a sample")
+	}
 	show(long, "", `value="state:n"`, `value="event:n"`)
 	for statement := range long.work.Take() {
-		if strings.Contains(statement, "WITH RECURSIVE w (") {
+		if samples(statement) {
 			t.Errorf("a page without a field runs %s", statement)
 		}
 	}
