@@ -46,7 +46,7 @@ func (n *node) commitStates(steps int, next func(step int64, old []byte) []byte)
 
 func (n *node) stateOf(checkpoint int64) ([]byte, []history.Base) {
 	n.t.Helper()
-	state, bases, err := history.ReadState(n.store.Query(context.Background(), history.StateQuery, checkpoint))
+	state, bases, err := history.ReadState(context.Background(), n.store, checkpoint)
 	if err != nil {
 		n.t.Fatalf("checkpoint %d: %v", checkpoint, err)
 	}

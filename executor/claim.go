@@ -14,6 +14,7 @@ import (
 	"postrider/executor/internal/runstate"
 	"postrider/internal/record/ingress"
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
 	"postrider/outbox"
 )
 
@@ -259,22 +260,13 @@ func nextWork(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next) (st
 	return runstate.Idle, 0, nil
 }
 
+var lastCauseQuery = `SELECT COALESCE(i.correlation, i.input_id), i.input_id, COALESCE(i.trace, '')
+	FROM ` + chain.Steps.Walk("?1", "c.input IS NULL") + `
+	CROSS JOIN inbox i ON i.id = c.input`
+
 // lastCause returns the cause of the newest step that had an input, searching back from a checkpoint within its branch.
 func lastCause(ctx context.Context, tx *sqlite.Tx, checkpoint int64) (c cause, err error) {
-	err = tx.Get(ctx, `WITH RECURSIVE walk (prev_id, input) AS (
-			SELECT prev_id, input
-			FROM checkpoint
-			WHERE id = ?
-			UNION ALL
-			SELECT c.prev_id, c.input
-			FROM walk w
-			JOIN checkpoint c ON c.id = w.prev_id AND COALESCE(c.prev_id, 0) < c.id
-			WHERE w.input IS NULL
-		)
-		SELECT COALESCE(i.correlation, i.input_id), i.input_id, COALESCE(i.trace, '')
-		FROM walk w
-		JOIN inbox i ON i.id = w.input`,
-		[]any{checkpoint}, &c.correlation, &c.causation, &c.trace)
+	err = tx.Get(ctx, lastCauseQuery, []any{checkpoint}, &c.correlation, &c.causation, &c.trace)
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
 		return cause{}, fmt.Errorf("find the cause of a step: %w", err)
 	}

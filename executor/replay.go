@@ -28,8 +28,7 @@ func Replay(ctx context.Context, store *sqlite.Store, o replay.Options) (*replay
 type replayRules struct{}
 
 func (replayRules) State(ctx context.Context, tx *sqlite.Snapshot, checkpoint int64) ([]byte, error) {
-	//nolint:rowserrcheck // ReadState checks it
-	state, _, err := history.ReadState(tx.QueryContext(ctx, history.StateQuery, checkpoint))
+	state, _, err := history.ReadState(ctx, tx, checkpoint)
 	return state, history.Intact(state, err)
 }
 

@@ -364,8 +364,7 @@ func (e *Executor) invoke(ctx context.Context, c *claim, now time.Time) (_ agent
 // do not change, but a rewind followed by retention may have deleted this one. The claim is then fenced.
 func (e *Executor) loadState(ctx context.Context, c *claim) (err error) {
 	ctx = context.WithoutCancel(ctx)
-	//nolint:rowserrcheck // ReadState checks it
-	c.state, c.bases, err = history.ReadState(e.store.Query(ctx, history.StateQuery, c.headID))
+	c.state, c.bases, err = history.ReadState(ctx, e.store, c.headID)
 	if err == nil {
 		return nil
 	}

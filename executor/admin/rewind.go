@@ -14,6 +14,7 @@ import (
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
 	"postrider/internal/sqlite/idempotency"
 	"postrider/outbox"
 )
@@ -297,16 +298,8 @@ func (r *Rewinding) openBranch(ctx context.Context, tx *sqlite.Tx, run int64, fo
 	return nil
 }
 
-// stepQuery finds the checkpoint of step ?2 on branch ?1. Only every 16th step is indexed, so it follows prev_id back
-// from the next indexed step, or from the branch's newest.
-const stepQuery = `WITH RECURSIVE walk (id, prev_id, step) AS (
-	SELECT id, prev_id, step FROM checkpoint WHERE id = COALESCE(
-		(SELECT id FROM checkpoint WHERE branch = ?1 AND step = (?2 + 15) / 16 * 16 AND step % 16 = 0),
-		(SELECT head_id FROM branch WHERE id = ?1))
-	UNION ALL SELECT c.id, c.prev_id, c.step FROM walk w JOIN checkpoint c ON c.id = w.prev_id WHERE w.step > ?2)
-	SELECT c.id, c.next, c.lsn, c.event_lsn, c.bytes
-	FROM walk w JOIN checkpoint c ON c.id = w.id
-	WHERE w.step = ?2 AND c.branch = ?1`
+// stepQuery finds the checkpoint of step ?2 on branch ?1.
+var stepQuery = "SELECT c.id, c.next, c.lsn, c.event_lsn, c.bytes FROM " + chain.Steps.At("?1", "?2")
 
 // inject stores a new input ahead of all pending inputs of its run.
 func (r *Rewinding) inject(ctx context.Context, tx *sqlite.Tx, run int64, status string) (id string, err error) {

@@ -115,8 +115,7 @@ func (l *Link) readEffects(ctx context.Context, store *sqlite.Store, tx *sqlite.
 		return err
 	}
 
-	//nolint:rowserrcheck // ReadState checks it
-	l.State, _, err = history.ReadState(tx.QueryContext(ctx, history.StateQuery, l.row))
+	l.State, _, err = history.ReadState(ctx, tx, l.row)
 	if err != nil {
 		return err
 	}

@@ -193,8 +193,7 @@ func Show(ctx context.Context, store *sqlite.Store, tenant, run string) (RunDeta
 	if err != nil {
 		return RunDetail{}, fmt.Errorf("read state of run %s: %w", run, err)
 	}
-	//nolint:rowserrcheck // ReadState checks it
-	d.State, _, err = history.ReadState(tx.QueryContext(ctx, history.StateQuery, head))
+	d.State, _, err = history.ReadState(ctx, tx, head)
 	if err != nil {
 		return RunDetail{}, fmt.Errorf("read state of run %s: %w", run, err)
 	}

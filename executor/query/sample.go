@@ -126,8 +126,7 @@ func (r *lineageReader) scan(ctx context.Context, rows *sql.Rows) (record series
 
 	if checkpoint != r.stateID {
 		var bases []history.Base
-		//nolint:rowserrcheck // ReadState checks it
-		r.state, bases, err = history.ReadState(r.tx.QueryContext(ctx, history.StateQuery, checkpoint))
+		r.state, bases, err = history.ReadState(ctx, r.tx, checkpoint)
 		if err != nil && !errors.Is(err, history.ErrPruned) {
 			return record, err
 		}

@@ -333,8 +333,7 @@ func readStepEvents(
 	}
 
 	for i := 0; withData && i < len(list); i++ {
-		//nolint:rowserrcheck // ReadState checks it
-		list[i].State, _, err = history.ReadState(tx.QueryContext(ctx, history.StateQuery, checkpoints[i]))
+		list[i].State, _, err = history.ReadState(ctx, tx, checkpoints[i])
 		if err != nil {
 			return nil, err
 		}

@@ -2,7 +2,6 @@ package runner
 
 import (
 	"context"
-	"database/sql"
 	"time"
 
 	"postrider/executor/internal/calls"
@@ -46,14 +45,9 @@ func (r *Runner) expireCalls(ctx context.Context, older string, firstUS int64) (
 
 // expireBatch applies their expiry to the calls that are due first, and returns those that are uncertain afterwards.
 func expireBatch(ctx context.Context, tx *sqlite.Tx) (uncertain []*calls.Call, err error) {
-	var due []int64
-	err = sqlite.EachRow(ctx, tx, "list expired calls",
+	due, err := sqlite.RowIDs(ctx, tx, "list expired calls",
 		"SELECT id FROM "+calls.ExpiringSQL+" AND expires_us <= ? ORDER BY expires_us LIMIT ?",
-		[]any{tx.SteadyUS, expiryBatch},
-		func(rows *sql.Rows) error {
-			due = append(due, 0)
-			return rows.Scan(&due[len(due)-1])
-		})
+		tx.SteadyUS, expiryBatch)
 	if err != nil {
 		return nil, err
 	}

@@ -2,7 +2,6 @@ package replay
 
 import (
 	"context"
-	"database/sql"
 	"math"
 	"slices"
 
@@ -84,16 +83,13 @@ func (o *openEffects) extend(spans map[string]span, id string, more span, s *ste
 	spans[id] = old
 }
 
-func (s *step) readCancelled(ctx context.Context, tx *sqlite.Snapshot, r *run) error {
+func (s *step) readCancelled(ctx context.Context, tx *sqlite.Snapshot, r *run) (err error) {
 	n := s.request.Number
-	return sqlite.EachRow(ctx, tx, "list cancelled commands", `SELECT DISTINCT command_id
+	s.cancelled, err = sqlite.Column[string](ctx, tx, "list cancelled commands", `SELECT DISTINCT command_id
 		FROM inbox
 		WHERE cancelled_branch = ? AND cancelled_step = ? AND command_id IS NOT NULL`,
-		[]any{r.branchOf(n).id, n},
-		func(rows *sql.Rows) error {
-			s.cancelled = append(s.cancelled, "")
-			return rows.Scan(&s.cancelled[len(s.cancelled)-1])
-		})
+		r.branchOf(n).id, n)
+	return err
 }
 
 func (c *comparison) compareCancel(replayed []string) {

@@ -53,8 +53,8 @@ const WithBases = `WITH RECURSIVE base (id, base_id) AS (
 		JOIN checkpoint c ON c.id = b.base_id AND c.id < b.id
 	) `
 
-// StateQuery selects the rows that ReadState needs for checkpoint ?1, oldest first.
-const StateQuery = WithBases + `SELECT id, step, codec, COALESCE(base_id, 0), state
+// stateQuery selects the rows that ReadState needs for checkpoint ?1, oldest first.
+const stateQuery = WithBases + `SELECT id, step, codec, COALESCE(base_id, 0), state
 	FROM checkpoint
 	WHERE id IN (SELECT id FROM base)
 	ORDER BY id`
@@ -62,42 +62,34 @@ const StateQuery = WithBases + `SELECT id, step, codec, COALESCE(base_id, 0), st
 // ErrPruned means that a checkpoint or one of its bases was deleted.
 var ErrPruned = errors.New("the state is no longer kept")
 
-// ReadState rebuilds a state from the result of StateQuery, and closes rows. If the stored bytes do not decode, the
-// error satisfies sqlite.IsDamage.
-//
-//	ReadState(tx.QueryContext(ctx, StateQuery, checkpoint))
-func ReadState(rows *sql.Rows, err error) (state []byte, bases []Base, _ error) {
-	if err != nil {
-		return nil, nil, err
-	}
-	defer rows.Close()
-
+// ReadState rebuilds the state of a checkpoint. If the stored bytes do not decode, the error satisfies sqlite.IsDamage.
+func ReadState(ctx context.Context, from sqlite.Querier, checkpoint int64) (state []byte, bases []Base, err error) {
 	var s delta.State
 	found := false
-	for rows.Next() {
+	err = sqlite.EachRow(ctx, from, "", stateQuery, []any{checkpoint}, func(rows *sql.Rows) error {
 		var b Base
 		var on int64
 		var codec delta.Codec
 		var stored []byte
 		if err := rows.Scan(&b.ID, &b.Step, &codec, &on, &stored); err != nil {
-			return nil, nil, cmp.Or(rows.Err(), fmt.Errorf("%w: %w", sqlite.ErrDamaged, err))
+			return cmp.Or(rows.Err(), fmt.Errorf("%w: %w", sqlite.ErrDamaged, err))
 		}
 		if !found && on != 0 {
-			return nil, nil, ErrPruned
+			return ErrPruned
 		}
 		found = true
 
 		size, err := s.Apply(codec, stored)
 		if err != nil {
-			return nil, nil, fmt.Errorf("%w: checkpoint of step %d: %w", sqlite.ErrDamaged, b.Step, err)
+			return fmt.Errorf("%w: checkpoint of step %d: %w", sqlite.ErrDamaged, b.Step, err)
 		}
 		if codec != delta.Unchanged {
 			b.Size = int64(size)
 			bases = append(bases, b)
 		}
-	}
-
-	if err := rows.Err(); err != nil {
+		return nil
+	})
+	if err != nil {
 		return nil, nil, err
 	}
 
@@ -159,7 +151,7 @@ func EncodeState(
 	case len(state) < delta.SmallSize || ReadCost(bases) > 2*int64(len(state)):
 		on = nil
 	case len(bases) < len(previousBases):
-		on, _, err = ReadState(store.Query(ctx, StateQuery, bases[len(bases)-1].ID))
+		on, _, err = ReadState(ctx, store, bases[len(bases)-1].ID)
 	}
 
 	s := Encoded{delta.Encode(on, state), bases}
@@ -179,7 +171,7 @@ func basesOf(bases []Base, step int64) []Base {
 // CheckState reads the state of a checkpoint that must exist. If the state cannot be rebuilt or is not JSON, the error
 // satisfies sqlite.IsDamage.
 func CheckState(ctx context.Context, from sqlite.Querier, checkpoint int64) error {
-	state, _, err := ReadState(from.QueryContext(ctx, StateQuery, checkpoint))
+	state, _, err := ReadState(ctx, from, checkpoint)
 	return Intact(state, err)
 }
 

@@ -2,7 +2,6 @@ package inbox
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 
@@ -144,13 +143,8 @@ func CancelTimers(ctx context.Context, tx *sqlite.Tx, run, branch, step int64) (
 // cancelInputs executes an update that cancels inputs, releases their runs and frees their IDs. It returns their number.
 func cancelInputs(ctx context.Context, tx *sqlite.Tx, what, update string, args ...any) (int64, error) {
 	type input struct{ row, run int64 }
-	var cancelled []input
-	err := sqlite.EachRow(ctx, tx, what, update+" RETURNING id, COALESCE(run, 0)", args, func(rows *sql.Rows) error {
-		var in input
-		err := rows.Scan(&in.row, &in.run)
-		cancelled = append(cancelled, in)
-		return err
-	})
+	cancelled, err := sqlite.All(ctx, tx, what, update+" RETURNING id, COALESCE(run, 0)", args,
+		func(in *input) []any { return []any{&in.row, &in.run} })
 	if err != nil {
 		return 0, err
 	}

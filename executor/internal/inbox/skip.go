@@ -2,7 +2,6 @@ package inbox
 
 import (
 	"context"
-	"database/sql"
 	"fmt"
 	"slices"
 	"strings"
@@ -122,17 +121,12 @@ func (r *SkipRules) Apply(ctx context.Context, tx *sqlite.Tx, run, row int64) (V
 func BatchFull(n int) bool { return n >= skipBatchSize }
 
 // laterOnTopic returns, in order, the next batch of a run's inputs that follow in and have its topic.
-func laterOnTopic(ctx context.Context, tx *sqlite.Tx, run int64, in queued) (list []queued, err error) {
-	err = sqlite.EachRow(ctx, tx, "find newer inputs", "SELECT "+queuedColumns+`
+func laterOnTopic(ctx context.Context, tx *sqlite.Tx, run int64, in queued) ([]queued, error) {
+	return sqlite.All(ctx, tx, "find newer inputs", "SELECT "+queuedColumns+`
 		FROM inbox i INDEXED BY inbox_pending
 		WHERE i.run = ? AND (i.due_us, i.id) > (?, ?) AND i.due_us <= ? AND `+PendingSQL+` AND `+topicSQL+` = ?
 		ORDER BY i.due_us, i.id LIMIT ?`,
-		[]any{run, in.dueUS, in.row, tx.SteadyUS, in.topic, skipBatchSize},
-		func(rows *sql.Rows) error {
-			list = append(list, queued{})
-			return rows.Scan(list[len(list)-1].dest()...)
-		})
-	return list, err
+		[]any{run, in.dueUS, in.row, tx.SteadyUS, in.topic, skipBatchSize}, (*queued).dest)
 }
 
 // supersede skips an input, and gives its position in the queue to a newer one. If the newer one stayed at the end, a

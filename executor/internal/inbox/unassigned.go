@@ -104,13 +104,16 @@ func (c *cursor) delay(store *sqlite.Store) time.Duration { return store.Until(c
 // next returns, in order, the due unassigned inputs that satisfy condition on row i. It examines at most MaxScanRows
 // rows, and the next call continues from there. An input is returned only with all earlier inputs of its run, so
 // nothing overtakes an input that has to wait.
-func (c *cursor) next(ctx context.Context, store *sqlite.Store, condition string, limit int) (rows []int64, err error) {
+func (c *cursor) next(ctx context.Context, store *sqlite.Store, condition string, limit int) (ids []int64, err error) {
 	type runKey struct{ tenant, run, agent, node string }
 	now := store.SteadyUS()
 	fromStart := c.id == 0
 	c.quietUntilUS = 0
 
-	list, err := store.Query(ctx, `SELECT
+	scanned := 0
+	unblocked := map[runKey]bool{}
+	nextDue := int64(math.MaxInt64)
+	err = sqlite.EachRow(ctx, store, "list inputs to route", `SELECT
 			i.id,
 			i.due_us,
 			i.tenant,
@@ -126,46 +129,41 @@ func (c *cursor) next(ctx context.Context, store *sqlite.Store, condition string
 			AND i.ended_us IS NULL
 			AND (i.due_us, i.id) > (?2, ?3)
 		ORDER BY i.due_us, i.id LIMIT ?4`,
-		now, c.due, c.id, MaxScanRows)
+		[]any{now, c.due, c.id, MaxScanRows}, func(rows *sql.Rows) error {
+			if len(ids) >= limit {
+				return sqlite.SkipRest
+			}
+
+			var id, due, head int64
+			var run runKey
+			var eligible bool
+			if err := rows.Scan(&id, &due, &run.tenant, &run.run, &run.agent, &run.node, &eligible, &head); err != nil {
+				return err
+			}
+			if due > now {
+				nextDue = due
+				return sqlite.SkipRest
+			}
+
+			c.id, c.due = id, due
+			scanned++
+			unblocked[run] = eligible && (head == c.id || unblocked[run])
+			if unblocked[run] {
+				ids = append(ids, c.id)
+			}
+			return nil
+		})
 	if err != nil {
-		return nil, fmt.Errorf("list inputs to route: %w", err)
-	}
-	defer list.Close()
-
-	scanned := 0
-	unblocked := map[runKey]bool{}
-	nextDue := int64(math.MaxInt64)
-	for len(rows) < limit && list.Next() {
-		var id, due, head int64
-		var run runKey
-		var eligible bool
-		if err := list.Scan(&id, &due, &run.tenant, &run.run, &run.agent, &run.node, &eligible, &head); err != nil {
-			return nil, fmt.Errorf("list inputs to route: %w", err)
-		}
-		if due > now {
-			nextDue = due
-			break
-		}
-
-		c.id, c.due = id, due
-		scanned++
-		unblocked[run] = eligible && (head == c.id || unblocked[run])
-		if unblocked[run] {
-			rows = append(rows, c.id)
-		}
+		return nil, err
 	}
 
-	if err := list.Err(); err != nil {
-		return nil, fmt.Errorf("list inputs to route: %w", err)
-	}
-
-	if len(rows) < limit && scanned < MaxScanRows {
+	if len(ids) < limit && scanned < MaxScanRows {
 		*c = cursor{} // the scan is complete
 	}
 	if fromStart && scanned == 0 {
 		c.quietUntilUS = nextDue
 	}
-	return rows, nil
+	return ids, nil
 }
 
 // HasUnassignedBefore reports whether unassigned inputs for the same run precede a. If so, a must be stored unassigned

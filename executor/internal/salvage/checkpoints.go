@@ -2,13 +2,13 @@ package salvage
 
 import (
 	"context"
-	"database/sql"
 	"fmt"
 
 	"postrider/executor/internal/history"
 	"postrider/executor/internal/runstate"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
 )
 
 // lostState is stored with codec 3 in place of a lost state. It is not zstd data, so neither it nor a state that builds
@@ -85,7 +85,7 @@ func replaceCheckpoints(ctx context.Context, tx *sqlite.Tx) ([]gap, error) {
 		}
 	}
 
-	return gaps, execAll(ctx, tx, relink("checkpoint", "step"), relinkHeads)
+	return gaps, execAll(ctx, tx, chain.Steps.Relink(), relinkHeads)
 }
 
 // openRun is a run that is neither done nor failed.
@@ -97,19 +97,11 @@ type openRun struct {
 // endStatelessRuns ends each run as failed that has no readable state to continue from or rewind to. It could otherwise
 // neither take a step nor be removed.
 func endStatelessRuns(ctx context.Context, tx *sqlite.Tx) (ended []string, err error) {
-	var runs []openRun
-	err = sqlite.EachRow(ctx, tx, "list runs",
-		`SELECT r.tenant || '/' || r.name, r.id, b.head_step, r.oldest, b.id
+	runs, err := sqlite.All(ctx, tx, "list runs", `SELECT r.tenant || '/' || r.name, r.id, b.head_step, r.oldest, b.id
 		FROM run r
 		JOIN branch b ON b.id = r.live
 		WHERE r.name <> ? AND r.status NOT IN ('done', 'failed')`,
-		[]any{record.NodeRun},
-		func(rows *sql.Rows) error {
-			var r openRun
-			err := rows.Scan(&r.name, &r.id, &r.step, &r.oldest, &r.branch)
-			runs = append(runs, r)
-			return err
-		})
+		[]any{record.NodeRun}, func(r *openRun) []any { return []any{&r.name, &r.id, &r.step, &r.oldest, &r.branch} })
 	if err != nil {
 		return nil, err
 	}

@@ -6,6 +6,7 @@ import (
 
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
 	"postrider/outbox"
 )
 
@@ -14,10 +15,10 @@ const lostCause = "the record was lost in a damaged database"
 
 // wantedRecords are the records that retention has not deleted. Those include the ones from a dead letter, an
 // unreceipted command or a pending device message up to the indexed record from which it is found.
-const wantedRecords = `SELECT id, max(fork_lsn, gone_lsn), head_lsn
+var wantedRecords = `SELECT id, max(fork_lsn, gone_lsn), head_lsn
 	FROM branch
 	UNION ALL
-	SELECT b.id, min(p.lsn) - 1, min((min(p.lsn) + 15) / 16 * 16, b.gone_lsn)
+	SELECT b.id, min(p.lsn) - 1, min(` + chain.CeilSQL("min(p.lsn)") + `, b.gone_lsn)
 	FROM (
 		SELECT branch, lsn
 		FROM dead
@@ -32,7 +33,7 @@ const wantedRecords = `SELECT id, max(fork_lsn, gone_lsn), head_lsn
 	) p
 	JOIN branch b ON b.id = p.branch
 	WHERE p.lsn <= b.gone_lsn
-	GROUP BY b.id, (p.lsn - 1) / 16`
+	GROUP BY b.id, ` + chain.CeilSQL("p.lsn")
 
 func replaceRecords(ctx context.Context, tx *sqlite.Tx) ([]gap, error) {
 	gaps, err := findGaps(ctx, tx, "outbox", "lsn", wantedRecords)
@@ -48,7 +49,7 @@ func replaceRecords(ctx context.Context, tx *sqlite.Tx) ([]gap, error) {
 		}
 	}
 
-	return gaps, execAll(ctx, tx, relink("outbox", "lsn"),
+	return gaps, execAll(ctx, tx, chain.Records.Relink(),
 		`UPDATE branch SET
 				tail_id = COALESCE(
 					(SELECT id FROM outbox o WHERE o.branch = branch.id AND o.lsn = branch.head_lsn), 0

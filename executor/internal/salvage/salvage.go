@@ -6,7 +6,6 @@ package salvage
 import (
 	"cmp"
 	"context"
-	"database/sql"
 	"fmt"
 	"slices"
 
@@ -135,11 +134,8 @@ func findGaps(ctx context.Context, tx *sqlite.Tx, table, column, wanted string) 
 		WHERE g.first <= g.last
 		ORDER BY g.id`, table, column, wanted)
 
-	err = sqlite.EachRow(ctx, tx, "find missing rows of table "+table, query, nil, func(rows *sql.Rows) error {
-		var g gap
-		err := rows.Scan(&g.branch, &g.Tenant, &g.Run, &g.Branch, &g.From, &g.To, &g.after)
-		gaps = append(gaps, g)
-		return err
+	gaps, err = sqlite.All(ctx, tx, "find missing rows of table "+table, query, nil, func(g *gap) []any {
+		return []any{&g.branch, &g.Tenant, &g.Run, &g.Branch, &g.From, &g.To, &g.after}
 	})
 	if err != nil || len(gaps) == 0 {
 		return nil, err
@@ -159,7 +155,6 @@ func findGaps(ctx context.Context, tx *sqlite.Tx, table, column, wanted string) 
 // sorted by the ID of their following row.
 func assignIDs(ctx context.Context, tx *sqlite.Tx, table string, gaps []gap) error {
 	type idRange struct{ first, last int64 }
-	var unused []idRange
 	query := `SELECT first, last
 		FROM (
 			SELECT lag(id, 1, 0) OVER (ORDER BY id) + 1 AS first, id - 1 AS last
@@ -167,12 +162,8 @@ func assignIDs(ctx context.Context, tx *sqlite.Tx, table string, gaps []gap) err
 		)
 		WHERE first <= last
 		ORDER BY first`
-	err := sqlite.EachRow(ctx, tx, "find unused IDs of table "+table, query, nil, func(rows *sql.Rows) error {
-		var r idRange
-		err := rows.Scan(&r.first, &r.last)
-		unused = append(unused, r)
-		return err
-	})
+	unused, err := sqlite.All(ctx, tx, "find unused IDs of table "+table, query, nil,
+		func(r *idRange) []any { return []any{&r.first, &r.last} })
 	if err != nil {
 		return err
 	}
@@ -193,11 +184,4 @@ func assignIDs(ctx context.Context, tx *sqlite.Tx, table string, gaps []gap) err
 	}
 
 	return nil
-}
-
-// relink returns the statement that recomputes prev_id in a table.
-func relink(table, column string) string {
-	previous := fmt.Sprintf("(SELECT p.id FROM %[1]s p WHERE p.branch = %[1]s.branch AND p.%[2]s = %[1]s.%[2]s - 1)",
-		table, column)
-	return "UPDATE " + table + " SET prev_id = " + previous + " WHERE prev_id IS NOT " + previous
 }

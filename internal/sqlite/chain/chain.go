@@ -50,7 +50,8 @@ var (
 // Range returns the start of a FROM clause with the rows (after, upTo] of a branch, newest first. It ends at the first
 // missing row. Unless the query sorts, it reads only as far as the caller does.
 func (t Table) Range(branch, after, upTo string) string {
-	return t.walk(t.Start(branch, upTo), t.position+" > "+after+" + 1", "WHERE at > "+after+" AND at <= "+upTo)
+	first := "id = " + t.Start(branch, upTo) + " AND " + t.position + " > " + after
+	return t.walk(first, t.position+" > "+after+" + 1", "WHERE at <= "+upTo)
 }
 
 // At is Range for a single position.
@@ -58,18 +59,18 @@ func (t Table) At(branch, position string) string { return t.Range(branch, posit
 
 // Walk is like Range, but starts at the row with the given ID. It ends with the first row for which the condition more is
 // false, and includes that row.
-func (t Table) Walk(id, more string) string { return t.walk(id, more, "") }
+func (t Table) Walk(id, more string) string { return t.walk("id = "+id, more, "") }
 
 // walk follows a link only to the preceding position, so a damaged link cannot make it loop or skip rows.
-func (t Table) walk(id, more, filter string) string {
+func (t Table) walk(first, more, filter string) string {
 	return fmt.Sprintf(`(
 		WITH RECURSIVE walk (row_id, link, at) AS (
-			SELECT id, iif(%[5]s, prev_id, NULL), %[3]s FROM %[1]s %[2]s WHERE id = %[4]s
+			SELECT id, iif(%[5]s, prev_id, NULL), %[3]s FROM %[1]s %[2]s WHERE %[4]s
 			UNION ALL
 			SELECT id, iif(%[5]s, prev_id, NULL), %[3]s FROM walk w CROSS JOIN %[1]s %[2]s ON id = link AND %[3]s = at - 1
 		)
 		SELECT row_id FROM walk w %[6]s
-	) w CROSS JOIN %[1]s %[2]s ON %[2]s.id = w.row_id `, t.name, t.alias, t.position, id, more, filter)
+	) w CROSS JOIN %[1]s %[2]s ON %[2]s.id = w.row_id `, t.name, t.alias, t.position, first, more, filter)
 }
 
 // Start returns the ID of the row at which a walk to position starts. No row up to position has a greater ID.
