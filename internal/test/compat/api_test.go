@@ -20,9 +20,9 @@ func TestPinGoAPI(t *testing.T) {
 	for _, r := range releases {
 		switch *pin {
 		case "":
-			r.checkPins(t, "api.txt", exportedAPI(compile(t, dir, r.packages), r.renamedTypes))
-		case r.version:
-			r.checkPins(t, "api.txt", exportedAPI(compile(t, dir, r.packages), nil))
+			r.CheckPins(t, "api.txt", exportedAPI(compile(t, dir, r.packages), r.renamedTypes))
+		case r.Version:
+			r.CheckPins(t, "api.txt", exportedAPI(compile(t, dir, r.packages), nil))
 		}
 	}
 }

@@ -28,15 +28,6 @@ const (
 
 func TestMain(m *testing.M) { bintest.Main(m) }
 
-func runTool(dir, name string, args ...string) error {
-	cmd := exec.Command(name, args...)
-	cmd.Dir = dir
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("%s: %w\n%s", cmd, err, out)
-	}
-	return nil
-}
-
 // current returns the binary under test: this tree's, or with -pin that release's.
 func current(t testing.TB, dir string) binary {
 	t.Helper()

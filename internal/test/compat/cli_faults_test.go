@@ -91,7 +91,7 @@ func TestEnvironmentVariables(t *testing.T) {
 	}
 
 	newest := releases[len(releases)-1]
-	for _, m := range regexp.MustCompile(` --(\S+)`).FindAllStringSubmatch(readFile(t, pinFile(newest.version, "commands.txt")), -1) {
+	for _, m := range regexp.MustCompile(` --(\S+)`).FindAllStringSubmatch(newest.Read(t, "commands.txt"), -1) {
 		if !slices.Contains(tested, m[1]) && !slices.Contains(noVariable, m[1]) {
 			t.Errorf("the variable of --%s is not tested", m[1])
 		}

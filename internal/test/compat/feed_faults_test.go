@@ -18,7 +18,7 @@ func TestFeedFollowsARestoredNode(t *testing.T) {
 	t.Parallel()
 	versions := map[string]func(testing.TB, string) binary{"current": current}
 	for _, r := range releases {
-		versions[r.version] = r.in
+		versions[r.Version] = r.in
 	}
 	for name, version := range versions {
 		t.Run(name, func(t *testing.T) {
@@ -43,7 +43,7 @@ func TestFeedFollowsARestoredNode(t *testing.T) {
 			defer db.Close()
 			want := []string{"kept 1", "kept 2", "kept 3", "kept 4", "removed 1", "removed 2"} // 3 and 4 are on the restore's branch
 			testkit.Eventually(t, "the view to have the restored history", func() bool {
-				return slices.Equal(db.column("SELECT run || ' ' || lsn FROM events ORDER BY 1"), want)
+				return slices.Equal(db.Column("SELECT run || ' ' || lsn FROM events ORDER BY 1"), want)
 			})
 			f, err := fold.Open(t.Context(), filepath.Join(reader.dir, foldDB), fold.Options{Store: sqlite.Options{ReadOnly: true}})
 			must(t, err)

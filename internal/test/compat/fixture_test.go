@@ -11,6 +11,7 @@ import (
 
 	"postrider/fold"
 	"postrider/internal/sqlite"
+	"postrider/internal/test/released"
 )
 
 const fixtureDir = repoRoot + "/testdata/schema/"
@@ -34,9 +35,9 @@ func (r *release) loadFixtures(t *testing.T) binary {
 	t.Helper()
 	b := current(t, t.TempDir())
 	r.createDatabases(b)
-	stopped := time.Now().Add(-2 * time.Hour).UnixMicro()
+	stopped := time.Now().Add(-2 * time.Hour)
 	for _, f := range fixtures {
-		b.execSQL(f.file, fmt.Sprintf(`UPDATE meta SET boot = 'earlier', wall_us = %d, clock_us = %[1]d`, stopped))
+		b.execSQL(f.file, released.StoppedAt(stopped))
 	}
 	return b
 }
@@ -48,11 +49,11 @@ func (b binary) createVersion3() {
 	b.write(nodeDB+".epoch", readFile(b.t, fixtureDir+"node-3.epoch"))
 }
 
-func (b binary) loadDumps(version string) {
+func (b binary) loadDumps(r *released.Release) {
 	for _, f := range fixtures {
-		b.execSQL(f.file, readFile(b.t, pinFile(version, f.dump)))
+		b.execSQL(f.file, r.Read(b.t, f.dump))
 	}
-	b.write(nodeDB+".epoch", readFile(b.t, pinFile(version, "node.epoch")))
+	b.write(nodeDB+".epoch", r.Read(b.t, "node.epoch"))
 }
 
 // upgrade opens both databases for writing, which brings them to the current format without running a step.
@@ -98,16 +99,16 @@ func TestReleasedRowsSurviveOpening(t *testing.T) {
 			before, after := original.open(f.file), opened.open(f.file)
 			defer before.Close()
 			defer after.Close()
-			for _, table := range before.tables() {
-				query := before.dumpQuery(table)
+			for _, table := range before.Tables() {
+				query := before.DumpQuery(table)
 				switch table { // every transaction updates these two
 				case "writer":
 					continue
 				case "meta":
 					query = "SELECT client_id FROM meta"
 				}
-				rows := after.column(query)
-				for _, row := range before.column(query) {
+				rows := after.Column(query)
+				for _, row := range before.Column(query) {
 					if !slices.Contains(rows, row) {
 						t.Errorf("%s lost or changed a row: %s", f.file, row)
 					}

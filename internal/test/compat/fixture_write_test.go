@@ -2,25 +2,21 @@ package compat
 
 import (
 	"bytes"
-	"flag"
 	"fmt"
 	"path/filepath"
-	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
 	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/released"
 )
-
-var regenerate = flag.Bool("fixtures", false, "with -pin, also rewrite that release's databases")
 
 // toolFlags give a node the tool pay, whose calls need an approval, and the tool lost, whose calls become uncertain.
 const toolFlags = " --tool pay=exec:cat --approve pay --tool lost=exec:lost.sh "
 
 // This test is not parallel, so it finishes before any other test reads the databases.
 func TestPinDatabases(t *testing.T) {
-	if *regenerate {
+	if *released.Fixtures {
 		writeFixtures(t)
 	}
 	eachRelease(t, func(t *testing.T, r *release) {
@@ -101,7 +97,7 @@ func (b binary) saveVersion3(t *testing.T) {
 	for _, f := range fixtures {
 		db := b.open(f.file)
 		defer db.Close()
-		writeFile(t, fixtureDir+f.name+"-rows.sql", dumpText(db.inserts()))
+		writeFile(t, fixtureDir+f.name+"-rows.sql", dumpText(db.Inserts()))
 		writeFile(t, fixtureDir+f.name+".sql", readFile(t, filepath.Join(sourceDir(t), f.schema)))
 	}
 	b.saveEpoch(t, fixtureDir+"node-3.epoch")
@@ -109,45 +105,19 @@ func (b binary) saveVersion3(t *testing.T) {
 
 // saveDumps writes the files that loadDumps reads.
 func (b binary) saveDumps(t *testing.T) {
-	const objects = `SELECT sql || ';' FROM sqlite_schema WHERE name NOT LIKE 'sqlite_%' AND (type = 'table') = ? ORDER BY rowid`
 	for _, f := range fixtures {
 		db := b.open(f.file)
 		defer db.Close()
-		pragmas := func(names ...string) (lines []string) {
-			for _, name := range names {
-				lines = append(lines, fmt.Sprintf("PRAGMA %s = %s;", name, db.column("PRAGMA " + name)[0]))
-			}
-			return lines
-		}
-		writeFile(t, pinFile(*pin, f.dump), dumpText(slices.Concat(
-			pragmas("page_size", "auto_vacuum", "journal_mode"),
-			[]string{"BEGIN;"},
-			db.column(objects, true),
-			db.inserts(),
-			db.column(objects, false), // after the rows, so that no trigger fires
-			pragmas("application_id", "user_version"),
-			[]string{"COMMIT;"},
-		)))
+		pinned(t).Write(t, f.dump, dumpText(db.Dump()))
 	}
-	b.saveEpoch(t, pinFile(*pin, "node.epoch"))
+	b.saveEpoch(t, pinned(t).Path("node.epoch"))
 }
 
 func dumpText(statements []string) string {
 	return "-- Written by Postrider " + *pin + ". See writeFixtures in internal/test/compat.\n" + strings.Join(statements, "\n") + "\n"
 }
 
-func (db database) inserts() (statements []string) {
-	for _, table := range db.tables() {
-		if table == "sqlite_sequence" {
-			statements = append(statements, "DELETE FROM sqlite_sequence;")
-		}
-		statements = append(statements, db.column(db.dumpQuery(table))...)
-	}
-	return statements
-}
-
-// saveEpoch clears the inode number, or the node would treat the loaded database as a copy and fork every run.
 func (b binary) saveEpoch(t *testing.T, path string) {
 	epoch := readFile(t, filepath.Join(b.dir, nodeDB+".epoch"))
-	writeFile(t, path, regexp.MustCompile(`"file":\d+`).ReplaceAllString(epoch, `"file":0`))
+	writeFile(t, path, released.PortableEpoch(epoch))
 }

@@ -20,7 +20,7 @@ import (
 func allVersions(t *testing.T) map[string]binary {
 	all := map[string]binary{"current": current(t, t.TempDir())}
 	for _, r := range releases {
-		all["v"+strings.ReplaceAll(r.version, ".", "")] = r.in(t, t.TempDir())
+		all["v"+strings.ReplaceAll(r.Version, ".", "")] = r.in(t, t.TempDir())
 	}
 	return all
 }

@@ -2,7 +2,6 @@ package compat
 
 import (
 	"encoding/json"
-	"flag"
 	"fmt"
 	"io/fs"
 	"os"
@@ -11,17 +10,19 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"postrider/internal/test/released"
 )
 
 const repoRoot = "../../.."
 
-var pin = flag.String("pin", "", "rewrite the files in testdata/compat for this released `version`")
+var pin = released.Pin
 
 // sourceDir returns the module under test: this one, or with -pin that release's.
 func sourceDir(t testing.TB) string {
 	t.Helper()
 	if *pin != "" {
-		return pinned(t).extract(t)
+		return pinned(t).Extract(t)
 	}
 	must(t, trackSource())
 	return repoRoot
@@ -41,7 +42,7 @@ var trackSource = sync.OnceValue(func() error {
 // pinned returns the release that -pin names.
 func pinned(t testing.TB) *release {
 	t.Helper()
-	i := slices.IndexFunc(releases, func(r *release) bool { return r.version == *pin })
+	i := slices.IndexFunc(releases, func(r *release) bool { return r.Version == *pin })
 	if i < 0 {
 		t.Fatalf("-pin %s: no such release", *pin)
 	}
@@ -56,7 +57,7 @@ func since(t *testing.T, first *release) releaseSet {
 	t.Helper()
 	set := releases[slices.Index(releases, first):]
 	if *pin != "" && !slices.Contains(set, pinned(t)) {
-		t.Skipf("new in %s", first.version)
+		t.Skipf("new in %s", first.Version)
 	}
 	return set
 }
@@ -64,7 +65,7 @@ func since(t *testing.T, first *release) releaseSet {
 func (set releaseSet) checkPins(t *testing.T, name string, facts []string) {
 	t.Helper()
 	for _, r := range set {
-		r.checkPins(t, name, facts)
+		r.CheckPins(t, name, facts)
 	}
 }
 
@@ -72,29 +73,6 @@ func (set releaseSet) checkPins(t *testing.T, name string, facts []string) {
 func checkPins(t *testing.T, name string, facts []string) {
 	t.Helper()
 	releaseSet(releases).checkPins(t, name, facts)
-}
-
-func pinFile(version, name string) string {
-	return filepath.Join(repoRoot, "testdata/compat", version, name)
-}
-
-// checkPins fails the test for each line of the release's file that is missing from facts.
-func (r *release) checkPins(t *testing.T, name string, facts []string) {
-	t.Helper()
-	file := pinFile(r.version, name)
-	facts = slices.Compact(slices.Sorted(slices.Values(facts)))
-	if *pin != "" {
-		if *pin == r.version && !t.Failed() {
-			writeFile(t, file, strings.Join(facts, "\n")+"\n")
-		}
-		return
-	}
-
-	for line := range strings.SplitSeq(strings.TrimSpace(readFile(t, file)), "\n") {
-		if _, ok := slices.BinarySearch(facts, line); !ok {
-			t.Errorf("removed or changed since %s: %s", r.version, line)
-		}
-	}
 }
 
 // facts collects the lines for checkPins.

@@ -64,10 +64,10 @@ func TestUpgradeContinuesInPostgres(t *testing.T) {
 
 		got := db.Rows(t, `SELECT data FROM postrider.events WHERE type = 'emitted' ORDER BY lsn`)
 		if want := []string{`"kept"`, `"new"`}; !slices.Equal(got, want) {
-			t.Errorf("after %s, PostgreSQL has %s, want %s", r.version, got, want)
+			t.Errorf("after %s, PostgreSQL has %s, want %s", r.Version, got, want)
 		}
 		if !slices.Equal(db.Rows(t, firstWriters), before) {
-			t.Errorf("the rows of %s were written again", r.version)
+			t.Errorf("the rows of %s were written again", r.Version)
 		}
 		upgraded.expect("fold verify -o json --postgres "+db.URL, `"faults":0`)
 	}
@@ -105,7 +105,7 @@ func TestAllVersionsTakeTheSamePostgresLocks(t *testing.T) {
 	server := pgtest.Start(t, "log_lock_waits=on", "deadlock_timeout=1")
 	versions := map[string]binary{"this version": current(t, t.TempDir())}
 	for _, r := range since(t, v020) {
-		versions[r.version] = r.in(t, t.TempDir())
+		versions[r.Version] = r.in(t, t.TempDir())
 	}
 
 	for version, b := range versions {
@@ -138,6 +138,6 @@ func (b binary) awaitExported(pg *pgtest.Database) {
 	const query = `SELECT branch || '/' || lsn FROM %s ORDER BY branch, lsn`
 	testkit.EventuallyEvery(b.t, 50*time.Millisecond, "PostgreSQL to have the fold's events", func() bool {
 		rows, err := pg.TryRows(fmt.Sprintf(query, "postrider.events"))
-		return err == nil && slices.Equal(rows, fold.column(fmt.Sprintf(query, "events")))
+		return err == nil && slices.Equal(rows, fold.Column(fmt.Sprintf(query, "events")))
 	})
 }

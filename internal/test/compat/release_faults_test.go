@@ -133,7 +133,7 @@ func TestUpgradeContinuesOnTheReleasesDatabases(t *testing.T) {
 		if formats[0] == formats[1] {
 			old.expectHealthyFile()
 		} else if got.code != 3 || !strings.Contains(got.stderr, "schema "+formats[1]) {
-			t.Errorf("%s on an upgraded database: %+v", r.version, got)
+			t.Errorf("%s on an upgraded database: %+v", r.Version, got)
 		}
 	})
 }

@@ -1,19 +1,15 @@
 package compat
 
 import (
-	"net/url"
-	"os"
-	"path/filepath"
-	"runtime"
 	"slices"
-	"strings"
-	"sync"
 	"testing"
+
+	"postrider/internal/test/released"
 )
 
-// A release is a published version, with which the current one must stay compatible.
+// release is a published version, with what these tests need to know about it.
 type release struct {
-	version, commit string
+	*released.Release
 
 	// packages are the packages that other modules can import.
 	packages []string
@@ -24,14 +20,11 @@ type release struct {
 
 	// createDatabases creates the node and the fold database that this release wrote.
 	createDatabases func(binary)
-
-	building sync.Mutex
 }
 
 var (
 	v010 = &release{
-		version:         "0.1.0",
-		commit:          "ff44241bedc14bb0da0539f9aa2ff3487fcfa130",
+		Release:         released.V010,
 		createDatabases: binary.createVersion3,
 		packages:        []string{"executor", "fold", "outbox", "relay"},
 		renamedTypes: map[string]string{
@@ -46,9 +39,8 @@ var (
 		},
 	}
 	v020 = &release{
-		version:         "0.2.0",
-		commit:          "075a12eb6aa9107900da7b1b8042da656122abdd",
-		createDatabases: func(b binary) { b.loadDumps("0.2.0") },
+		Release:         released.V020,
+		createDatabases: func(b binary) { b.loadDumps(released.V020) },
 		packages: []string{
 			"executor", "fold", "outbox", "relay",
 			"node", "agent", "executor/query", "executor/admin", "executor/runner",
@@ -71,9 +63,8 @@ var (
 		},
 	}
 	v030 = &release{
-		version:         "0.3.0",
-		commit:          "3ce5a73d393df5fa1c2ae11168e650055a38cc34",
-		createDatabases: func(b binary) { b.loadDumps("0.3.0") },
+		Release:         released.V030,
+		createDatabases: func(b binary) { b.loadDumps(released.V030) },
 		packages:        v020.packages,
 	}
 
@@ -91,62 +82,18 @@ func eachRelease(t *testing.T, test func(*testing.T, *release)) { releaseSet(rel
 // each runs a parallel subtest for each release of the set, or with -pin only for that one.
 func (set releaseSet) each(t *testing.T, test func(*testing.T, *release)) {
 	for _, r := range set {
-		if *pin != "" && *pin != r.version {
+		if *pin != "" && *pin != r.Version {
 			continue
 		}
-		t.Run(r.version, func(t *testing.T) {
+		t.Run(r.Version, func(t *testing.T) {
 			t.Parallel()
 			test(t, r)
 		})
 	}
 }
 
-// in returns the released binary, set up to run in dir. It is built from the git history, once for each Go version and
-// platform, and kept in the user's cache directory.
+// in returns the released binary, set up to run in dir.
 func (r *release) in(t testing.TB, dir string) binary {
 	t.Helper()
-	r.building.Lock()
-	defer r.building.Unlock()
-
-	key := strings.Join([]string{r.commit, runtime.Version(), runtime.GOOS, runtime.GOARCH}, "-")
-	path := filepath.Join(cacheDir(t), url.PathEscape(key), "postrider")
-	if _, err := os.Stat(path); err != nil {
-		r.build(t, path)
-	}
-	return binary{t, path, dir}
-}
-
-// build renames the finished binary to path, so that concurrent test runs never see a partial file.
-func (r *release) build(t testing.TB, path string) {
-	t.Helper()
-	must(t, os.MkdirAll(filepath.Dir(path), 0o700))
-	staging, err := os.MkdirTemp(filepath.Dir(path), "build-")
-	must(t, err)
-	defer os.RemoveAll(staging)
-
-	// GOFLAGS is replaced because it is not part of the cache key.
-	must(t, runTool(r.extract(t), "env", "CGO_ENABLED=0", "GOFLAGS=-buildvcs=false", "GOWORK=off",
-		"go", "build", "-trimpath", "-ldflags=-s -w", "-o", staging, "."))
-	must(t, os.Rename(filepath.Join(staging, "postrider"), path))
-}
-
-// cacheDir falls back to a temporary directory if the user has no cache directory.
-func cacheDir(t testing.TB) string {
-	cache, err := os.UserCacheDir()
-	dir := filepath.Join(cache, "postrider-releases")
-	if err != nil || os.MkdirAll(dir, 0o700) != nil {
-		return t.TempDir()
-	}
-	return dir
-}
-
-// extract returns a temporary directory with the release's source.
-func (r *release) extract(t testing.TB) string {
-	t.Helper()
-	archive, source := filepath.Join(t.TempDir(), "source.tar"), t.TempDir()
-	if err := runTool(repoRoot, "git", "archive", "-o", archive, r.commit); err != nil {
-		t.Fatalf("this test needs %s in the git history; in a shallow clone, run git fetch --unshallow\n%v", r.version, err)
-	}
-	must(t, runTool(source, "tar", "-xf", archive))
-	return source
+	return binary{t, r.Binary(t), dir}
 }

@@ -78,7 +78,7 @@ func BenchmarkReportButton(b *testing.B) {
 		l.node.stop() // ships the last batch
 		l.awaitEvents()
 		testkit.Eventually(b, "one event for each press", func() bool {
-			return len(l.folded.column(`SELECT id FROM record WHERE type = 'pressed'`)) == l.presses
+			return len(l.folded.Column(`SELECT id FROM record WHERE type = 'pressed'`)) == l.presses
 		})
 	}
 }

@@ -1,28 +1,17 @@
 package compat
 
 import (
-	"database/sql"
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strings"
-	"testing"
 
+	"postrider/internal/test/released"
 	"postrider/internal/test/testkit"
 )
 
-// database reads and writes a file directly, as an outside program would.
-type database struct {
-	*sql.DB
-	t testing.TB
-}
-
-func (b binary) open(file string) database {
+func (b binary) open(file string) released.Database {
 	b.t.Helper()
-	db, err := sql.Open("sqlite", fmt.Sprintf("%s?_pragma=busy_timeout(%d)", filepath.Join(b.dir, file), testkit.Timeout.Milliseconds()))
-	must(b.t, err)
-	db.SetMaxOpenConns(1) // ATTACH and PRAGMA apply to one connection
-	return database{db, b.t}
+	return released.Open(b.t, filepath.Join(b.dir, file))
 }
 
 func (b binary) execSQL(file, statements string) {
@@ -31,32 +20,6 @@ func (b binary) execSQL(file, statements string) {
 	defer db.Close()
 	_, err := db.Exec(statements)
 	must(b.t, err)
-}
-
-// column returns the rows of a query with one column.
-func (db database) column(query string, args ...any) (values []string) {
-	db.t.Helper()
-	rows, err := db.Query(query, args...)
-	must(db.t, err)
-	defer rows.Close()
-	for rows.Next() {
-		var v string
-		must(db.t, rows.Scan(&v))
-		values = append(values, v)
-	}
-	must(db.t, rows.Err())
-	return values
-}
-
-// dumpQuery returns a query that formats a table's rows as INSERT statements. It names the columns that exist now, so it
-// gives the same result after an upgrade that adds some.
-func (db database) dumpQuery(table string) string {
-	columns := db.column(`SELECT 'quote("' || name || '")' FROM pragma_table_info(?)`, table)
-	return fmt.Sprintf(`SELECT 'INSERT INTO %s VALUES(' || concat_ws(',', %s) || ');' FROM %[1]s`, table, strings.Join(columns, ", "))
-}
-
-func (db database) tables() []string {
-	return db.column(`SELECT name FROM sqlite_schema WHERE type = 'table' ORDER BY name = 'sqlite_sequence', rowid`)
 }
 
 // value returns the first row of a query of the node database.
@@ -80,7 +43,7 @@ func (b binary) awaitSQL(query string) {
 	b.t.Helper()
 	db := b.open(nodeDB)
 	defer db.Close()
-	testkit.Eventually(b.t, query, func() bool { return slices.Contains(db.column(query), "1") })
+	testkit.Eventually(b.t, query, func() bool { return slices.Contains(db.Column(query), "1") })
 }
 
 func (b binary) awaitStep(run string, step int) {
@@ -100,10 +63,10 @@ func (b binary) awaitFolded() {
 	node, fold := b.open(nodeDB), b.open(foldDB)
 	defer node.Close()
 	defer fold.Close()
-	for _, event := range node.column(`SELECT concat_ws(' ', ulid, lsn, iif(state = 'dead', 'postrider.record.dead', type))
+	for _, event := range node.Column(`SELECT concat_ws(' ', ulid, lsn, iif(state = 'dead', 'postrider.record.dead', type))
 		FROM record_state JOIN branch ON ulid = record_state.branch WHERE kind = 'event' AND lsn <= exportable`) {
 		testkit.Eventually(b.t, "the fold to store "+event, func() bool {
-			return slices.Contains(fold.column(`SELECT concat_ws(' ', ulid, lsn, type) FROM record JOIN branch ON branch.id = record.branch`), event)
+			return slices.Contains(fold.Column(`SELECT concat_ws(' ', ulid, lsn, type) FROM record JOIN branch ON branch.id = record.branch`), event)
 		})
 	}
 }

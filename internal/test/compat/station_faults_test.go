@@ -17,6 +17,7 @@ import (
 	"postrider/internal/mqtt"
 	"postrider/internal/test/benchtest"
 	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/released"
 	"postrider/internal/test/testkit"
 )
 
@@ -34,7 +35,7 @@ type station struct {
 	options    stationOptions
 	broker     string
 	node, fold *process
-	folded     database
+	folded     released.Database
 	device     *mqtt.Client
 	sensor     sensor
 	sent       []string
@@ -172,7 +173,7 @@ func (s *station) awaitEvents() (stored time.Time) {
 		})
 	}
 
-	got := s.folded.column(`SELECT CAST(data AS TEXT) FROM record WHERE type = 'reading' ORDER BY lsn`)
+	got := s.folded.Column(`SELECT CAST(data AS TEXT) FROM record WHERE type = 'reading' ORDER BY lsn`)
 	if !slices.Equal(got, s.sent) {
 		s.t.Fatalf("the fold's %d readings differ from the %d that were sent", len(got), len(s.sent))
 	}

@@ -13,6 +13,7 @@ import (
 	"postrider/internal/mqtt"
 	"postrider/internal/test/benchtest"
 	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/released"
 	"postrider/internal/test/testkit"
 )
 
@@ -23,7 +24,7 @@ type system struct {
 	node, fold *process
 	runs, sent int
 	device     *mqtt.Client
-	folded     database
+	folded     released.Database
 	nodeBytes  atomic.Int64 // MQTT bytes to and from the node, if it is metered
 }
 

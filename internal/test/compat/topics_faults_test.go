@@ -114,7 +114,7 @@ func TestDoctorDisturbsNoReleasedProcess(t *testing.T) {
 			want = "could not verify reading postrider/v1/default/nodes/n1/inbox"
 		}
 		if !strings.Contains(out, want) {
-			t.Errorf("doctor on a database of %s:\n%s", r.version, out)
+			t.Errorf("doctor on a database of %s:\n%s", r.Version, out)
 		}
 		old.emit("r", "one")
 		old.verifyFold()
@@ -122,7 +122,7 @@ func TestDoctorDisturbsNoReleasedProcess(t *testing.T) {
 		old.awaitSQL(`SELECT count(*) = 1 FROM inbox`)
 		for _, p := range []*process{fold, node} {
 			if out := p.output.String(); strings.Contains(out, "dropped a message") || strings.Contains(out, "invalid sync") || strings.Contains(out, "malformed") {
-				t.Errorf("%s reacted to a probe:\n%s", r.version, out)
+				t.Errorf("%s reacted to a probe:\n%s", r.Version, out)
 			}
 		}
 	})

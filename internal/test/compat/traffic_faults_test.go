@@ -27,7 +27,7 @@ func testTopics(t *testing.T, r *release) {
 	broker, sender, receiver := startBroker(t), current(t, t.TempDir()), current(t, t.TempDir())
 	var seen traffic
 	if *pin == "" {
-		seen.allowed = readFile(t, pinFile(r.version, "topics.txt"))
+		seen.allowed = r.Read(t, "topics.txt")
 	}
 
 	receiver.start("serve --node n2 --agent a=go:counter --public a --broker " + seen.watch(t, "n2", broker))
@@ -53,7 +53,7 @@ func testTopics(t *testing.T, r *release) {
 	}
 
 	lines := strings.Split(strings.TrimSpace(seen.String()), "\n")
-	r.checkPins(t, "topics.txt", slices.DeleteFunc(lines, dependsOnTiming.MatchString))
+	r.CheckPins(t, "topics.txt", slices.DeleteFunc(lines, dependsOnTiming.MatchString))
 }
 
 var (

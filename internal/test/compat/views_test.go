@@ -25,7 +25,7 @@ func (b binary) viewColumns() (f facts) {
 	for kind, file := range map[string]string{"node": nodeDB, "fold": foldDB} {
 		db := b.open(file)
 		defer db.Close()
-		f = append(f, db.column(`SELECT trim(format('%s %s.%s %s', ?, v.name, c.name, c.type))
+		f = append(f, db.Column(`SELECT trim(format('%s %s.%s %s', ?, v.name, c.name, c.type))
 			FROM sqlite_schema v, pragma_table_info(v.name) c WHERE v.type = 'view'`, kind)...)
 	}
 	return f
@@ -39,10 +39,10 @@ func TestPinStoredEvents(t *testing.T) {
 	db := b.open(foldDB)
 	defer db.Close()
 
-	f := facts(db.column(`SELECT format('column %02d %s', cid + 1, name) FROM pragma_table_info('events')`))
-	for _, column := range db.column(`SELECT name FROM pragma_table_info('events')`) {
+	f := facts(db.Column(`SELECT format('column %02d %s', cid + 1, name) FROM pragma_table_info('events')`))
+	for _, column := range db.Column(`SELECT name FROM pragma_table_info('events')`) {
 		query := fmt.Sprintf(`SELECT group_concat(quote(%q), ' ' ORDER BY lsn) FROM events WHERE run = 'rewound'`, column)
-		f.add("values %s %s", column, db.column(query)[0])
+		f.add("values %s %s", column, db.Column(query)[0])
 	}
 	for line := range strings.Lines(b.run("fold events --after= -o jsonl")) {
 		var change struct{ Cursor, Op, Run string }

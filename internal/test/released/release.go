@@ -1,0 +1,99 @@
+// Package released gives tests the published versions of Postrider: their source and their binary, from the git history,
+// and the files in testdata/compat that pin their behavior. Package compat describes those files.
+package released
+
+import (
+	"fmt"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"sync"
+	"testing"
+)
+
+// repoRoot is relative to a package in internal/test.
+const repoRoot = "../../.."
+
+// A Release is a published version, with which the current one must stay compatible.
+type Release struct {
+	Version string
+
+	commit   string
+	building sync.Mutex
+}
+
+// The releases.
+var (
+	V010 = &Release{Version: "0.1.0", commit: "ff44241bedc14bb0da0539f9aa2ff3487fcfa130"}
+	V020 = &Release{Version: "0.2.0", commit: "075a12eb6aa9107900da7b1b8042da656122abdd"}
+	V030 = &Release{Version: "0.3.0", commit: "3ce5a73d393df5fa1c2ae11168e650055a38cc34"}
+)
+
+// Binary returns the path of the released binary. It is built once for each Go version and platform, and kept in the
+// user's cache directory.
+func (r *Release) Binary(t testing.TB) string {
+	t.Helper()
+	r.building.Lock()
+	defer r.building.Unlock()
+
+	key := strings.Join([]string{r.commit, runtime.Version(), runtime.GOOS, runtime.GOARCH}, "-")
+	path := filepath.Join(cacheDir(t), url.PathEscape(key), "postrider")
+	if _, err := os.Stat(path); err != nil {
+		r.build(t, path)
+	}
+	return path
+}
+
+// build renames the finished binary to path, so that concurrent test runs never see a partial file.
+func (r *Release) build(t testing.TB, path string) {
+	t.Helper()
+	must(t, os.MkdirAll(filepath.Dir(path), 0o700))
+	staging, err := os.MkdirTemp(filepath.Dir(path), "build-")
+	must(t, err)
+	defer func() { _ = os.RemoveAll(staging) }()
+
+	// GOFLAGS is replaced because it is not part of the cache key.
+	must(t, runTool(r.Extract(t), "env", "CGO_ENABLED=0", "GOFLAGS=-buildvcs=false", "GOWORK=off",
+		"go", "build", "-trimpath", "-ldflags=-s -w", "-o", staging, "."))
+	must(t, os.Rename(filepath.Join(staging, "postrider"), path))
+}
+
+// cacheDir falls back to a temporary directory if the user has no cache directory.
+func cacheDir(t testing.TB) string {
+	cache, err := os.UserCacheDir()
+	dir := filepath.Join(cache, "postrider-releases")
+	if err != nil || os.MkdirAll(dir, 0o700) != nil {
+		return t.TempDir()
+	}
+	return dir
+}
+
+// Extract returns a temporary directory with the release's source, or only with some paths of it.
+func (r *Release) Extract(t testing.TB, paths ...string) string {
+	t.Helper()
+	archive, source := filepath.Join(t.TempDir(), "source.tar"), t.TempDir()
+	if err := runTool(repoRoot, "git", append([]string{"archive", "-o", archive, r.commit}, paths...)...); err != nil {
+		t.Fatalf("this test needs %s in the git history; in a shallow clone, run git fetch --unshallow\n%v", r.Version, err)
+	}
+	must(t, runTool(source, "tar", "-xf", archive))
+	return source
+}
+
+func runTool(dir, name string, args ...string) error {
+	cmd := exec.Command(name, args...)
+	cmd.Dir = dir
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w\n%s", cmd, err, out)
+	}
+	return nil
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
