@@ -7,24 +7,22 @@ import os
 import shlex
 import sys
 import threading
-from typing import TYPE_CHECKING, Any, BinaryIO
+from typing import Any, BinaryIO
 
 from . import _json
 from ._json import Object
+from ._program import Program
 from ._tool import Call, Outcome
 
-if TYPE_CHECKING:
-    from ._app import App
 
-
-def serve(app: App) -> None:
+def serve(program: Program) -> None:
     if sys.stdin.isatty():
         command = shlex.quote(f"python3 {shlex.quote(sys.argv[0])}")
         sys.exit(f"This program is a Postrider app. Run it with: postrider dev --app {command}")
 
     requests, replies = _take_pipes()
     with requests, replies:
-        server = _Server(app, replies)
+        server = _Server(program, replies)
         try:
             for line in requests:
                 if line.strip():
@@ -46,15 +44,15 @@ def _take_pipes() -> tuple[BinaryIO, BinaryIO]:
 
 
 class _Server:
-    def __init__(self, app: App, replies: BinaryIO) -> None:
-        self._app, self._replies = app, replies
+    def __init__(self, program: Program, replies: BinaryIO) -> None:
+        self._program, self._replies = program, replies
         self._lock = threading.Lock()
         self._calls: list[threading.Thread] = []
 
     def handle(self, message: Object) -> None:
         if "jsonrpc" not in message:
             heartbeat = {"id": message["id"], "heartbeat": True}
-            reply = self._app._step(message, lambda: self._write(_json.dumps(heartbeat)))
+            reply = self._program.step(message, lambda: self._write(_json.dumps(heartbeat)))
             sys.stdout.flush()  # the node attributes output to the step in flight
             sys.stderr.flush()
             self._write(reply)
@@ -77,10 +75,10 @@ class _Server:
                 "protocolVersion": params["protocolVersion"],
                 "capabilities": {"tools": {}},
                 "serverInfo": {"name": "postrider-app", "version": "1"},
-                "_meta": {"postrider/app": self._app._describe()},
+                "_meta": {"postrider/app": self._program.describe()},
             }
         if method == "tools/list":
-            return {"tools": [tool.describe() for tool in self._app._tools.by_name.values()]}
+            return {"tools": [tool.describe() for tool in self._program.tools.by_name.values()]}
         return {} if method == "ping" else None
 
     def _call(self, params: Object) -> Object:
@@ -88,7 +86,7 @@ class _Server:
         caller = meta.get("postrider/call", {})
         call = Call(meta.get("postrider/idempotency-key", ""), *(caller.get(k, "") for k in ("tenant", "agent", "run")))
 
-        tool = self._app._tools.by_name.get(params["name"])
+        tool = self._program.tools.by_name.get(params["name"])
         if tool is None:
             outcome = Outcome("error", f"the app has no tool {params['name']}")
         else:

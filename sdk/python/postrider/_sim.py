@@ -15,9 +15,10 @@ from datetime import datetime, timedelta, timezone
 from typing import Any, Callable, NamedTuple
 
 from . import _cron, _effects, _json, _time, _tool, _topics
-from ._app import FEATURES, App
+from ._app import App
 from ._errors import Failure
 from ._json import Object
+from ._program import FEATURES, Program
 from ._time import Duration
 
 _NODE = "sim"
@@ -114,9 +115,9 @@ class Sim:
         self._failures: list[str] = []
         self.deploy(*apps)
 
-        tools = self._app._tools.by_name.keys()
+        tools = self._program.tools.by_name.keys()
         for name in fakes.keys() - tools:
-            if name in self._app._agents:
+            if name in self._program.agents:
                 raise TypeError(f"{name} is an agent of the app; a fake can replace only a tool or another app's agent")
             if similar := difflib.get_close_matches(name, tools - fakes.keys(), 1, 0.8):
                 raise TypeError(f"the app has no tool {name}; did you mean {similar[0]}?")
@@ -144,16 +145,18 @@ class Sim:
 
     def deploy(self, *apps: App) -> None:
         """Replaces the code. Runs keep their states, and paused runs stay paused."""
-        self._app = App()
+        self._program = Program()
         for app in apps:
-            app._check()
-            for agent in app._agents.values():
-                self._app._add(agent)
-            for tool in app._tools.by_name.values():
-                self._app._tools.add(tool)
+            app._program.check()
+            for agent in app._program.agents.values():
+                self._program.add(agent)
+            for tool in app._program.tools.by_name.values():
+                self._program.tools.add(tool)
 
         old = self._schedules
-        self._schedules = {(spec, a.name, run) for a in app._agents.values() for spec, run in a.rules("schedule")}
+        self._schedules = {
+            (spec, a.name, run) for a in app._program.agents.values() for spec, run in a.rules("schedule")
+        }
         for schedule in sorted(self._schedules - old):
             self._plan_tick(schedule)
 
@@ -232,8 +235,8 @@ class Sim:
         raise KeyError(f"there is no run {run}; the runs are {', '.join(name for _, name in self._runs) or 'none'}")
 
     def _check_agent(self, agent: str) -> None:
-        if agent.partition("@")[0] not in self._app._agents:
-            known = ", ".join(self._app._agents) or "none"
+        if agent.partition("@")[0] not in self._program.agents:
+            known = ", ".join(self._program.agents) or "none"
             raise ValueError(f"the app has no agent {agent}; it has {known}; give Sim any other app too, or a fake")
 
     def _at(self, time: datetime, action: Callable[[], None]) -> None:
@@ -262,7 +265,7 @@ class Sim:
 
         rules = [
             (a.name, run)
-            for a in self._app._agents.values()
+            for a in self._program.agents.values()
             for f, run in a.rules("topic")
             if _topics.overlap(f, topic)
         ]
@@ -275,7 +278,7 @@ class Sim:
     def _arrive(self, input: _Input) -> None:
         agent, _, node = input.agent.partition("@")
         key = (node or _NODE, input.run)
-        if input.pending and agent in self._app._agents:
+        if input.pending and agent in self._program.agents:
             run = self._runs.setdefault(key, _Run(*key, agent))
             run.inbox.append(input)
             self._wake(run)
@@ -354,7 +357,7 @@ class Sim:
             "features": sorted(FEATURES),
         }
         for attempt in range(1, _MAX_ATTEMPTS + 1):
-            reply = _json.loads(self._app._step(_json.copy({**request, "attempt": attempt})))
+            reply = _json.loads(self._program.step(_json.copy({**request, "attempt": attempt})))
             error: Any = reply.get("error") or self._check_reply(run, reply)
             if error is None:
                 self._commit(run, reply)
@@ -437,7 +440,7 @@ class Sim:
             self._at(due, functools.partial(self._arrive, input))
 
     def _add_call(self, run: _Run, fields: Object) -> None:
-        tool = self._app._tools.by_name.get(fields["tool"])
+        tool = self._program.tools.by_name.get(fields["tool"])
         call = _Call(
             run, fields, f"key-{next(self._ids):08}", "awaiting_approval" if tool and tool.approve else "pending"
         )
@@ -473,7 +476,7 @@ class Sim:
             return False
 
         name, arguments = call.fields["tool"], call.fields["args"]
-        tool, fake = self._app._tools.by_name.get(name), self._fakes.get(name)
+        tool, fake = self._program.tools.by_name.get(name), self._fakes.get(name)
         identity = _tool.Call(call.key, "default", run.agent, run.name)
         if tool is not None:
             attempt = functools.partial(tool.perform, arguments, identity, fake)

@@ -27,7 +27,7 @@ def step(app, agent, state=None, input=None, **fields):
         "input": input,
         "features": ["cancel_calls", "cancellable", "detail", "parallel", "pause", "reply_to"],
     }
-    return json.loads(app._step(json.loads(json.dumps({**request, **fields}))))
+    return json.loads(app._program.step(json.loads(json.dumps({**request, **fields}))))
 
 
 def line_of(marker):

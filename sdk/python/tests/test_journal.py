@@ -17,7 +17,7 @@ from postrider import App, Failure, Paused, Sim, _json
 def test_stored_journals_continue(path):
     for name, case in json.loads(path.read_text()).items():
         app = shop.build(case["app"], lambda line: pytest.fail(f"{line} was executed"))
-        assert json.loads(app._step(case["request"])) == case["reply"], name
+        assert json.loads(app._program.step(case["request"])) == case["reply"], name
 
 
 def test_checksums_are_stable():

@@ -105,7 +105,7 @@ def test_a_tools_schema_describes_its_parameters(app):
     def ship(customer: Customer, item: Item, express: bool = False):
         """Ships an item."""
 
-    described = app._tools.by_name["ship"].describe()
+    described = app._program.tools.by_name["ship"].describe()
     schema = described["inputSchema"]
     assert (described["description"], described["_meta"]["postrider/approve"]) == ("Ships an item.", True)
     assert schema["required"] == ["customer", "item"]
