@@ -153,10 +153,8 @@ class Sim:
             for tool in app._program.tools.by_name.values():
                 self._program.tools.add(tool)
 
-        old = self._schedules
-        self._schedules = {
-            (spec, a.name, run) for a in app._program.agents.values() for spec, run in a.rules("schedule")
-        }
+        old, agents = self._schedules, self._program.agents.values()
+        self._schedules = {(spec, a.name, run) for a in agents for spec, run in a.rules("schedule")}
         for schedule in sorted(self._schedules - old):
             self._plan_tick(schedule)
 

@@ -151,6 +151,18 @@ def test_schedules_tick(app, spec, ticks):
     assert [e[1:] for e in sim.events[:3]] == [("kitchen", tick) for tick in ticks]
 
 
+def test_schedules_of_all_apps_tick(app):
+    @app.agent
+    class Clock:
+        @on(schedule="@every 1h")
+        def tick(self, ctx):
+            ctx.emit("tick")
+
+    sim = Sim(app, App())
+    sim.advance("90m")
+    assert sim.events == [("clock", "tick", None)]
+
+
 def test_calls_are_ordered_and_an_unhandled_failure_is_reported(app):
     @app.tool(approve=True)
     def unlock():
