@@ -19,6 +19,7 @@ import (
 	"postrider/fold"
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
+	"postrider/internal/record/journal"
 	"postrider/internal/series"
 )
 
@@ -28,7 +29,7 @@ func (c *Console) runChart(
 	ctx context.Context, r *http.Request, d *query.RunDetail, branch string, steps []step,
 ) (g.Node, error) {
 	sources := []chartSource{inputSource, stateSource, eventSource}
-	if isJournal(d.State) { // its numbers belong to the SDK
+	if journal.Is(d.State) { // its numbers belong to the SDK
 		sources = []chartSource{inputSource, eventSource}
 	}
 	choice, err := parseChartChoice(r, sources...)

@@ -13,6 +13,7 @@ import (
 	"postrider/agent"
 	"postrider/executor/query"
 	"postrider/internal/record"
+	"postrider/internal/record/journal"
 )
 
 // summary shows what the workflow waits for, or how it has ended.
@@ -31,7 +32,7 @@ func (w *workflow) summary() g.Node {
 	case more > 0:
 		waits = append(waits, h.Li(muted(g.Text(plural(int64(more), "more operation")))))
 	case slices.Equal(w.Waiting, []string{"start"}):
-		waits = g.Group{w.wait(&operation{id: "start", kind: "receive", name: "start"})}
+		waits = g.Group{w.wait(&journal.Operation{ID: "start", Kind: "receive", Name: "start"})}
 	case len(waits) == 0:
 		waits = g.Group{h.Li(g.Text("Its next step, which starts the workflow again."))}
 	}
@@ -39,37 +40,37 @@ func (w *workflow) summary() g.Node {
 }
 
 // wait explains one operation that has not finished, and links to the action that ends it.
-func (w *workflow) wait(op *operation) g.Node {
-	name := code(record.Shorten(op.name, 200))
+func (w *workflow) wait(op *journal.Operation) g.Node {
+	name := code(record.Shorten(op.Name, 200))
 	subject := name
 	var status, detail, action g.Node
 
-	switch op.kind {
+	switch op.Kind {
 	case "receive":
 		subject = g.Group{g.Text("An input of the type "), name}
-		detail, action = w.arrival(op.name)
+		detail, action = w.arrival(op.Name)
 	case "sleep":
 		subject = g.Text("The end of a sleep")
-		if e := op.started; e.Status == "error" {
+		if e := op.Started; e.Status == "error" {
 			detail = text("It follows a failure, and may be the delay before a retry: " + record.Shorten(e.Error, 300))
 		}
 	case "ask":
-		asked, inputType, _ := strings.Cut(op.name, " ")
+		asked, inputType, _ := strings.Cut(op.Name, " ")
 		subject = g.Group{g.Text("The answer of "), code(asked), g.Text(" to "), code(record.Shorten(inputType, 200))}
-		detail = w.questions["ask:"+op.id]
+		detail = w.questions["ask:"+op.ID]
 	case "run":
-		subject = g.Group{g.Text("The result of the function "), g.If(op.name != "", name)}
+		subject = g.Group{g.Text("The result of the function "), g.If(op.Name != "", name)}
 	case "resume":
 		subject = g.Group{g.Text("An operator to resume the run, which retries the compensation "), name}
 	case "call":
-		subject = g.Group{g.Text("The " + cmp.Or(when(op.undo, "compensation "), "call ")), name}
-		if call := w.calls[op.id]; call != nil {
+		subject = g.Group{g.Text("The " + cmp.Or(when(op.Undo, "compensation "), "call ")), name}
+		if call := w.calls[op.ID]; call != nil {
 			status, detail = callBadge(call), text(callProgress(call))
 			action = linkButton(withQuery(pathOf("calls", call.ID), "back", runURL(call.Tenant, call.Run)), "Show the call")
 		}
 	}
 
-	return h.Li(h.ID("awaited-"+op.id),
+	return h.Li(h.ID("awaited-"+op.ID),
 		h.Div(h.Strong(h.Class("grow"), subject), status, action),
 		h.P(w.period(op)), g.If(detail != nil, h.P(detail)))
 }
@@ -103,26 +104,26 @@ func callProgress(call *query.CallInfo) string {
 }
 
 // period says since when an operation has waited, and when the wait ends by itself.
-func (w *workflow) period(op *operation) g.Node {
-	if op.started == nil {
+func (w *workflow) period(op *journal.Operation) g.Node {
+	if op.Started == nil {
 		return g.Text("The workflow has not started.")
 	}
 
-	since := g.Group{g.Text("Since "), timestamp(op.started.Now.UnixMicro()), g.Text(". ")}
-	verb := cmp.Or(when(op.kind == "sleep", "Ends "), "Times out ")
+	since := g.Group{g.Text("Since "), timestamp(op.Started.Now.UnixMicro()), g.Text(". ")}
+	verb := cmp.Or(when(op.Kind == "sleep", "Ends "), "Times out ")
 	until := func(us int64) g.Node {
 		return append(since, g.Text(verb), relativeTime(us), g.Text(", at "), timestamp(us), g.Text("."))
 	}
 
-	switch timer, call := w.timers[op.id], w.calls[op.id]; {
+	switch timer, call := w.timers[op.ID], w.calls[op.ID]; {
 	case timer != nil:
 		return until(timer.DueUS)
 	case call != nil && call.ExpiresUS != 0 && (call.Status == query.CallAwaitingApproval || call.Status == query.CallPending):
 		return until(call.ExpiresUS)
-	case op.timed && w.outdated:
-	case op.timed:
+	case op.Timed && w.outdated:
+	case op.Timed:
 		return append(since, g.Textf("Its timer was dropped, or is not among the run's first %d inputs.", searchedInputs))
-	case op.kind == "receive" || op.kind == "ask":
+	case op.Kind == "receive" || op.Kind == "ask":
 		return append(since, g.Text("It has no timeout."))
 	}
 	return since
@@ -150,26 +151,26 @@ func (w *workflow) history(here string) g.Node {
 }
 
 // operation shows an operation with its arguments and result. Its links lead to their exact bytes.
-func (w *workflow) operation(op *operation) g.Node {
-	kind := cmp.Or(when(op.undo && op.kind == "call", "undo"), record.Shorten(op.kind, 20))
-	name, status := text(record.Shorten(op.name, 200)), record.Shorten(op.status, 20)
+func (w *workflow) operation(op *journal.Operation) g.Node {
+	kind := cmp.Or(when(op.Undo && op.Kind == "call", "undo"), record.Shorten(op.Kind, 20))
+	name, status := text(record.Shorten(op.Name, 200)), record.Shorten(op.Status, 20)
 
 	var arguments g.Node
-	if call := w.calls[op.id]; call != nil {
+	if call := w.calls[op.ID]; call != nil {
 		name, arguments = link(pathOf("calls", call.ID), call.Tool), h.P(code(inlineJSON(call.Args, inlineBytes)))
-		if status == opWaiting && !call.Finished() {
+		if status == journal.Waiting && !call.Finished() {
 			status = call.Status
 		}
 	}
 
-	return h.Li(h.ID("operation-"+op.id),
+	return h.Li(h.ID("operation-"+op.ID),
 		h.Div(h.Span(h.Class("grow"), text(kind+" "), h.Strong(name)), badge(status),
-			h.A(h.Class("muted small"), h.Href(w.stepURL(op.started)), timestamp(op.started.Now.UnixMicro()))),
+			h.A(h.Class("muted small"), h.Href(w.stepURL(op.Started)), timestamp(op.Started.Now.UnixMicro()))),
 		arguments, w.result(op))
 }
 
-func (w *workflow) result(op *operation) g.Node {
-	e := op.result
+func (w *workflow) result(op *journal.Operation) g.Node {
+	e := op.Result
 	if e == nil {
 		return nil
 	}
@@ -179,14 +180,14 @@ func (w *workflow) result(op *operation) g.Node {
 	case e.Error != "":
 		value = text(record.Shorten(e.Error, 300) + " ")
 	case len(e.Data) > 0 && string(e.Data) != "null":
-		value = g.Group{g.If(e != op.started, g.Text("→ ")), code(inlineJSON(e.Data, inlineBytes)), g.Text(" ")}
+		value = g.Group{g.If(e != op.Started, g.Text("→ ")), code(inlineJSON(e.Data, inlineBytes)), g.Text(" ")}
 	}
 
-	waited := "after " + duration(max(e.Now.Sub(op.started.Now), 0)) // an input may precede its receive
-	return h.P(value, g.If(e != op.started, link(w.stepURL(e), waited)))
+	waited := "after " + duration(max(e.Now.Sub(op.Started.Now), 0)) // an input may precede its receive
+	return h.P(value, g.If(e != op.Started, link(w.stepURL(e), waited)))
 }
 
-func (w *workflow) stepURL(e *journalEntry) string { return stepURL(w.run, w.run.Branch, e.Step) }
+func (w *workflow) stepURL(e *journal.Entry) string { return stepURL(w.run, w.run.Branch, e.Step) }
 
 // journalChange replaces the state change of a workflow's step, which would only repeat its input as an entry. It returns
 // nil for any other step.
@@ -196,7 +197,7 @@ func journalChange(s *step) g.Node {
 		Waiting []string  `json:"waiting"`
 		Outcome *struct{} `json:"outcome"`
 	}
-	if !isJournal(s.State) || json.Unmarshal(s.State, &j) != nil || j.Version != 1 || j.Waiting == nil && j.Outcome == nil {
+	if !journal.Is(s.State) || json.Unmarshal(s.State, &j) != nil || j.Version != 1 || j.Waiting == nil && j.Outcome == nil {
 		return nil
 	}
 

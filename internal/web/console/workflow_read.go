@@ -14,6 +14,7 @@ import (
 	"postrider/executor"
 	"postrider/executor/query"
 	"postrider/internal/record"
+	"postrider/internal/record/journal"
 )
 
 const (
@@ -24,12 +25,12 @@ const (
 
 // workflow is the journal of a run, with what the node knows about its operations.
 type workflow struct {
-	*journal
+	*journal.Journal
 	run     *query.RunDetail
 	lineage lineage
 
-	operations []*operation
-	waits      []*operation
+	operations []*journal.Operation
+	waits      []*journal.Operation
 	from, to   int // the page shows operations[from:to]
 
 	outdated bool // the run has changed since the journal was read, which explains a missing timer
@@ -44,8 +45,8 @@ type workflow struct {
 
 // readWorkflow returns nil if the run's state is not a journal.
 func (c *Console) readWorkflow(ctx context.Context, r *http.Request, d *query.RunDetail) (_ *workflow, err error) {
-	w := &workflow{journal: parseJournal(d.State), run: d}
-	if w.journal == nil {
+	w := &workflow{Journal: journal.Parse(d.State), run: d}
+	if w.Journal == nil {
 		return nil, nil
 	}
 	if w.lineage, err = lineageOf(d, d.Branch); err != nil {
@@ -55,9 +56,9 @@ func (c *Console) readWorkflow(ctx context.Context, r *http.Request, d *query.Ru
 		return nil, err
 	}
 
-	w.operations = w.journal.operations(slices.Sorted(maps.Keys(w.timers)), hasEnded(w.run))
+	w.operations = w.Operations(slices.Sorted(maps.Keys(w.timers)), hasEnded(w.run))
 	for _, op := range w.operations {
-		if op.status == opWaiting {
+		if op.Status == journal.Waiting {
 			w.waits = append(w.waits, op)
 		}
 	}
@@ -80,7 +81,7 @@ func (c *Console) readWorkflow(ctx context.Context, r *http.Request, d *query.Ru
 	return w, err
 }
 
-func (w *workflow) firstWaits() []*operation { return w.waits[:min(len(w.waits), shownWaits)] }
+func (w *workflow) firstWaits() []*journal.Operation { return w.waits[:min(len(w.waits), shownWaits)] }
 
 // commandID returns the ID that an agent has given to a command, to which the node has added a prefix.
 func commandID(inputID string) string { return inputID[strings.LastIndexByte(inputID, '/')+1:] }
@@ -113,7 +114,7 @@ func (c *Console) readInbox(ctx context.Context, w *workflow) error {
 
 // hasMovedOn reports whether a timer is missing, and a step or a rewind has followed the journal.
 func (c *Console) hasMovedOn(ctx context.Context, w *workflow) (bool, error) {
-	if !slices.ContainsFunc(w.firstWaits(), func(op *operation) bool { return op.timed && w.timers[op.id] == nil }) {
+	if !slices.ContainsFunc(w.firstWaits(), func(op *journal.Operation) bool { return op.Timed && w.timers[op.ID] == nil }) {
 		return false, nil
 	}
 
@@ -123,11 +124,11 @@ func (c *Console) hasMovedOn(ctx context.Context, w *workflow) (bool, error) {
 }
 
 // readCalls reads the calls of some operations, unless retention has deleted them. The journal lacks their arguments.
-func (c *Console) readCalls(ctx context.Context, w *workflow, shown []*operation) (map[string]*query.CallInfo, error) {
+func (c *Console) readCalls(ctx context.Context, w *workflow, shown []*journal.Operation) (map[string]*query.CallInfo, error) {
 	found, read := map[string]*query.CallInfo{}, map[int64]bool{}
 	for _, op := range shown {
-		step := op.started.Step
-		if op.kind != "call" || read[step] {
+		step := op.Started.Step
+		if op.Kind != "call" || read[step] {
 			continue
 		}
 
@@ -147,8 +148,8 @@ func (c *Console) readCalls(ctx context.Context, w *workflow, shown []*operation
 func (c *Console) readQuestions(ctx context.Context, w *workflow) (map[string]g.Node, error) {
 	found, read := map[string]g.Node{}, map[int64]bool{}
 	for _, op := range w.firstWaits() {
-		n := op.started.Step
-		if op.kind != "ask" || read[n] {
+		n := op.Started.Step
+		if op.Kind != "ask" || read[n] {
 			continue
 		}
 

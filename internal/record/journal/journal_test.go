@@ -1,18 +1,9 @@
-package console
+package journal
 
 import (
-	"context"
 	"fmt"
-	"net/http/httptest"
-	"path/filepath"
 	"strings"
 	"testing"
-
-	"postrider/agent"
-	"postrider/executor/query"
-	"postrider/internal/cli/bench"
-	"postrider/internal/sqlite"
-	"postrider/internal/test/benchtest"
 )
 
 // journalOf builds a journal from the fields of its entries. Entry n has the step n and the tag "sn".
@@ -23,12 +14,15 @@ func journalOf(entries ...string) []byte {
 	return []byte(`{"postrider_journal":1,"journal":[` + strings.Join(entries, ",") + `]}`)
 }
 
-func describe(operations []*operation) string {
+func describe(operations []*Operation) string {
 	var lines []string
 	for _, op := range operations {
-		line := when(op.undo, "undo ") + op.kind + " " + op.name + ": " + op.status
-		if op.result != nil {
-			line += " " + string(op.result.Data) + op.result.Error
+		line := op.Kind + " " + op.Name + ": " + op.Status
+		if op.Undo {
+			line = "undo " + line
+		}
+		if op.Result != nil {
+			line += " " + string(op.Result.Data) + op.Result.Error
 		}
 		lines = append(lines, strings.Join(strings.Fields(line), " "))
 	}
@@ -116,36 +110,8 @@ func TestOperationsOfAJournal(t *testing.T) {
 		ended:   true,
 		want:    "start : ok; call a: abandoned; receive x: abandoned",
 	}} {
-		if got := describe(parseJournal(journalOf(c.entries...)).operations(c.timers, c.ended)); got != c.want {
+		if got := describe(Parse(journalOf(c.entries...)).Operations(c.timers, c.ended)); got != c.want {
 			t.Errorf("%s:\n got %s\nwant %s", c.name, got, c.want)
-		}
-	}
-}
-
-// A page reads the journal before the timers, and a step in between can consume or cancel one.
-func TestTimerThatANewerStepHasEndedIsNotReportedAsDropped(t *testing.T) {
-	t.Parallel()
-	n, err := bench.Open(t.Context(), filepath.Join(t.TempDir(), "node.db"), sqlite.Options{})
-	benchtest.Must(t, err)
-	t.Cleanup(func() { benchtest.Must(t, n.Store.Close()) })
-	benchtest.StepRate(t, n, agent.Func(func(context.Context, agent.Step) (agent.Effects, error) {
-		events := []agent.Event{{Type: "counted", Data: []byte("1")}} // StepRate counts the steps that have one
-		return agent.Effects{State: journalOf(`"kind":"start","ops":["sleep"]`), Events: events}, nil
-	}), 1, 2)
-
-	var tenant string
-	benchtest.Must(t, n.Store.Get(t.Context(), "SELECT tenant FROM run", nil, &tenant))
-	d, err := query.Show(t.Context(), n.Store, tenant, "run-0")
-	benchtest.Must(t, err)
-	o := openOptions()
-	o.Node = &Node{Name: "n1", Store: n.Store}
-
-	for step, want := range map[int64]bool{1: false, 2: true} {
-		d.Step = step
-		w, err := New(o).readWorkflow(t.Context(), httptest.NewRequest("GET", "/", nil), &d)
-		benchtest.Must(t, err)
-		if page := rendered(w.summary()); strings.Contains(page, "timer was dropped") != want {
-			t.Errorf("the journal of step %d is shown as %s", step, page)
 		}
 	}
 }
@@ -156,13 +122,13 @@ func FuzzJournal(f *testing.F) {
 		`"kind":"input","type":"x","ops":["take 2","take 2","take 2","fail"]`, `"kind":"timer","op":"s1.0"`,
 		`"kind":"result","op":"s1.3","status":"<b>","error":"<i>"`, `"kind":"result","op":"none"`))
 	f.Fuzz(func(t *testing.T, state []byte) {
-		j := parseJournal(state)
+		j := Parse(state)
 		if j == nil {
 			return
 		}
 
-		for _, op := range j.operations([]string{"s1.0", "s1.1"}, true) {
-			if op.started == nil || op.status == opWaiting && op.result == nil {
+		for _, op := range j.Operations([]string{"s1.0", "s1.1"}, true) {
+			if op.Started == nil || op.Status == Waiting && op.Result == nil {
 				t.Errorf("an operation of an ended run is %+v", op)
 			}
 		}
