@@ -1,37 +1,29 @@
 package cli
 
 import (
-	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	"postrider/internal/record"
+	"postrider/internal/record/journal"
 )
 
 // workflowFields returns what a workflow waits for, its unread inputs and its outcome, as pairs for runs show. It returns
-// nothing if the state is not a journal.
+// nothing if the state is not a journal of a known version.
 func workflowFields(state []byte, ended bool) (pairs []string) {
-	var journal struct {
-		Version int `json:"postrider_journal"`
-		Waiting []string
-		Unread  map[string]int64
-		Outcome struct {
-			Result json.RawMessage
-			Error  string
-		}
-	}
-	if json.Unmarshal(state, &journal) != nil || journal.Version == 0 {
+	j, ok := journal.Summarize(state)
+	if !ok {
 		return nil
 	}
 	if ended { // runs cancel --force leaves the journal as it was
-		journal.Waiting = nil
+		j.Waiting = nil
 	}
 
 	var unread []string
-	for _, name := range slices.Sorted(maps.Keys(journal.Unread)) {
-		unread = append(unread, fmt.Sprintf("%s (%d)", name, journal.Unread[name]))
+	for _, name := range slices.Sorted(maps.Keys(j.Unread)) {
+		unread = append(unread, fmt.Sprintf("%s (%d)", name, j.Unread[name]))
 	}
 
 	add := func(name, value string) {
@@ -39,9 +31,9 @@ func workflowFields(state []byte, ended bool) (pairs []string) {
 			pairs = append(pairs, name, record.Shorten(value, 1000))
 		}
 	}
-	add("waiting", strings.Join(journal.Waiting, ", "))
+	add("waiting", strings.Join(j.Waiting, ", "))
 	add("unread", strings.Join(unread, ", "))
-	add("result", string(journal.Outcome.Result))
-	add("failure", journal.Outcome.Error)
+	add("result", string(j.Outcome.Result))
+	add("failure", j.Outcome.Error)
 	return pairs
 }

@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"postrider/agent"
+	"postrider/internal/record/journal"
 	"postrider/internal/retry"
 	"postrider/internal/sqlite"
 )
@@ -146,7 +147,7 @@ func (p *replayer) replayRun(ctx context.Context, id int64) error {
 		p.report.addGap(GaveUp, r.agent, r.at(0), r.head)
 	case r.state == nil: // it may be a journal, so no step is safe to repeat
 		p.report.addGap(Damaged, r.agent, r.at(0), r.head)
-	case code.Workflow || isJournal(r.state):
+	case code.Workflow || journal.Is(r.state):
 		err = p.checkJournal(ctx, r, code.Agent)
 	default:
 		err = p.replaySteps(ctx, r, code.Agent)
@@ -155,18 +156,6 @@ func (p *replayer) replayRun(ctx context.Context, id int64) error {
 	p.report.Runs++
 	p.showProgress()
 	return err
-}
-
-// isJournal reports whether a state is the journal of a workflow.
-func isJournal(state []byte) bool {
-	const key = "postrider_journal"
-	object := bytes.TrimSpace(state)
-	if !bytes.HasPrefix(object, []byte("{")) || !bytes.Contains(object, []byte(key)) {
-		return false
-	}
-
-	_, values := members(object)
-	return values[key] != nil
 }
 
 // checkJournal asks the new code whether it can continue a workflow.
@@ -229,7 +218,7 @@ func (p *replayer) replaySteps(ctx context.Context, r *run, a agent.Agent) error
 		case p.faults[r.agent] >= maxFaults:
 			p.report.addGap(GaveUp, r.agent, r.at(n), r.head-n+1)
 			return nil
-		case isJournal(s.request.State) || isJournal(s.state):
+		case journal.Is(s.request.State) || journal.Is(s.state):
 			skipped = FormerJournal
 		case !s.byOperator:
 			if err := p.replayStep(ctx, r, a, s); err != nil {

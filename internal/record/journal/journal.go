@@ -11,45 +11,55 @@ import (
 	"time"
 )
 
+const key, version = "postrider_journal", 1
+
 // Journal is the state of a workflow.
 type Journal struct {
-	Version int              `json:"postrider_journal"`
-	Entries []Entry          `json:"journal"`
-	Waiting []string         `json:"waiting"`
-	Unread  map[string]int64 `json:"unread"`
-	Outcome *struct {
-		Result json.RawMessage `json:"result"`
-		Error  *string         `json:"error"`
-	} `json:"outcome"`
+	Summary
+	Entries []Entry `json:"journal"`
 }
+
+// Summary is what the SDK says about the workflow after its latest step. A cancellation by force does not update it.
+type Summary struct {
+	Version int `json:"postrider_journal"`
+	Waiting []string
+	Unread  map[string]int64
+	Outcome struct { // at most one field is set
+		Result json.RawMessage
+		Error  string
+	}
+}
+
+// Ended reports whether the workflow has returned or failed.
+func (s *Summary) Ended() bool { return s.Outcome.Result != nil || s.Outcome.Error != "" }
 
 // Entry records one input, and the operations that it has caused.
 type Entry struct {
-	Step   int64           `json:"step"`
-	Tag    string          `json:"tag"`
-	Now    time.Time       `json:"now"`
-	Kind   string          `json:"kind"`
-	Type   string          `json:"type"`
-	Op     string          `json:"op"`
-	Status string          `json:"status"`
-	Error  string          `json:"error"`
-	Reason string          `json:"reason"`
-	Data   json.RawMessage `json:"data"`
-	Ops    []string        `json:"ops"`
+	Step int64
+	Now  time.Time
+	Data json.RawMessage
+	Ops  []string
+
+	Tag, Kind, Type, Op, Status, Error, Reason string
 }
 
-// Is is a cheap test for whether a state may be a journal. Both SDKs write the version first.
+// Is reports whether a state is a journal of any version. As in the SDKs, only a key of the outermost object counts.
 func Is(state []byte) bool {
-	return bytes.Contains(state[:min(len(state), 64)], []byte(`"postrider_journal"`))
+	var members map[string]json.RawMessage
+	return bytes.HasPrefix(state, []byte(`{"`+key+`"`)) || // as the SDKs write it, which needs no decoding
+		bytes.Contains(state, []byte(key)) && json.Unmarshal(state, &members) == nil && members[key] != nil
 }
 
-// Parse returns nil unless the state is a journal of the version that this code knows.
-func Parse(state []byte) *Journal {
-	var j Journal
-	if !Is(state) || json.Unmarshal(state, &j) != nil || j.Version != 1 {
-		return nil
-	}
-	return &j
+// Parse returns false unless the state is a journal of the version that this code knows.
+func Parse(state []byte) (j Journal, ok bool) {
+	ok = Is(state) && json.Unmarshal(state, &j) == nil && j.Version == version
+	return j, ok
+}
+
+// Summarize is like Parse, but saves the time of decoding the entries.
+func Summarize(state []byte) (s Summary, ok bool) {
+	ok = Is(state) && json.Unmarshal(state, &s) == nil && s.Version == version
+	return s, ok
 }
 
 // Statuses of an operation, besides those of a call's result.
@@ -91,7 +101,7 @@ func (j *Journal) Operations(timers []string, ended bool) []*Operation {
 		r.start(&j.Entries[i])
 	}
 
-	if ended || j.Outcome != nil {
+	if ended || j.Ended() {
 		r.abandon(func(*Operation) bool { return true })
 	}
 	return r.list
@@ -121,9 +131,7 @@ func (r *reader) apply(e *Entry) {
 	case op == nil:
 	case e.Kind == "timer" && op.Kind == "sleep":
 		r.finish(op, OK, e)
-	case e.Kind == "timer":
-		r.finish(op, TimedOut, e)
-	case e.Status == "expired":
+	case e.Kind == "timer" || e.Status == "expired":
 		r.finish(op, TimedOut, e)
 	default:
 		r.finish(op, e.Status, e)
@@ -183,9 +191,7 @@ func (r *reader) receiverOf(inputType string) (oldest *Operation) {
 
 func (r *reader) finish(op *Operation, status string, result *Entry) {
 	op.Status, op.Result = status, result
-	if i := slices.Index(r.open, op); i >= 0 {
-		r.open = slices.Delete(r.open, i, i+1)
-	}
+	r.open = slices.DeleteFunc(r.open, func(other *Operation) bool { return other == op })
 }
 
 // stop ends all waits. Calls stay open, because they may have started.

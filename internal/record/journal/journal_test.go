@@ -110,8 +110,39 @@ func TestOperationsOfAJournal(t *testing.T) {
 		ended:   true,
 		want:    "start : ok; call a: abandoned; receive x: abandoned",
 	}} {
-		if got := describe(Parse(journalOf(c.entries...)).Operations(c.timers, c.ended)); got != c.want {
+		j, _ := Parse(journalOf(c.entries...))
+		if got := describe(j.Operations(c.timers, c.ended)); got != c.want {
 			t.Errorf("%s:\n got %s\nwant %s", c.name, got, c.want)
+		}
+	}
+}
+
+// Replay must not repeat the steps of any journal, whereas only a known version can be shown.
+func TestWhichStatesAreJournals(t *testing.T) {
+	long := strings.Repeat("x", 100)
+	for state, want := range map[string]struct{ is, known bool }{
+		`{"postrider_journal":1,"journal":[]}`:                    {true, true},
+		` { "waiting": ["` + long + `"], "postrider_journal": 1}`: {true, true},
+		`{"postrider_journal":2,"waiting":["sleep"]}`:             {true, false},
+		`{"postrider_journal":1,"waiting":3}`:                     {true, false},
+		`{"copy":{"postrider_journal":1}}`:                        {},
+		`{"name":"postrider_journal"}`:                            {},
+		`{"Postrider_Journal":1}`:                                 {},
+		`["postrider_journal"]`:                                   {},
+		``:                                                        {},
+	} {
+		_, parsed := Parse([]byte(state))
+		_, summarized := Summarize([]byte(state))
+		if is := Is([]byte(state)); is != want.is || parsed != want.known || summarized != want.known {
+			t.Errorf("%s: Is %t, Parse %t, Summarize %t; want %+v", state, is, parsed, summarized, want)
+		}
+	}
+}
+
+func TestNullResultEndsAWorkflow(t *testing.T) {
+	for outcome, want := range map[string]bool{`{"result":null}`: true, `{"error":"no"}`: true, `null`: false} {
+		if s, _ := Summarize([]byte(`{"postrider_journal":1,"outcome":` + outcome + `}`)); s.Ended() != want {
+			t.Errorf("the outcome %s: ended is %t", outcome, !want)
 		}
 	}
 }
@@ -122,8 +153,8 @@ func FuzzJournal(f *testing.F) {
 		`"kind":"input","type":"x","ops":["take 2","take 2","take 2","fail"]`, `"kind":"timer","op":"s1.0"`,
 		`"kind":"result","op":"s1.3","status":"<b>","error":"<i>"`, `"kind":"result","op":"none"`))
 	f.Fuzz(func(t *testing.T, state []byte) {
-		j := Parse(state)
-		if j == nil {
+		j, ok := Parse(state)
+		if !ok {
 			return
 		}
 

@@ -2,7 +2,6 @@ package console
 
 import (
 	"cmp"
-	"encoding/json"
 	"maps"
 	"slices"
 	"strings"
@@ -19,9 +18,9 @@ import (
 // summary shows what the workflow waits for, or how it has ended.
 func (w *workflow) summary() g.Node {
 	switch {
-	case w.Outcome != nil && w.Outcome.Error != nil:
-		return card("awaited", "Failure", padded(codeBlock(text(record.Shorten(*w.Outcome.Error, previewBytes)))), w.unread())
-	case w.Outcome != nil:
+	case w.Outcome.Error != "":
+		return card("awaited", "Failure", padded(codeBlock(text(record.Shorten(w.Outcome.Error, previewBytes)))), w.unread())
+	case w.Ended():
 		return card("awaited", "Result", padded(jsonBlock(w.Outcome.Result, previewBytes)), w.unread())
 	case hasEnded(w.run):
 		return nil
@@ -192,17 +191,13 @@ func (w *workflow) stepURL(e *journal.Entry) string { return stepURL(w.run, w.ru
 // journalChange replaces the state change of a workflow's step, which would only repeat its input as an entry. It returns
 // nil for any other step.
 func journalChange(s *step) g.Node {
-	var j struct {
-		Version int       `json:"postrider_journal"`
-		Waiting []string  `json:"waiting"`
-		Outcome *struct{} `json:"outcome"`
-	}
-	if !journal.Is(s.State) || json.Unmarshal(s.State, &j) != nil || j.Version != 1 || j.Waiting == nil && j.Outcome == nil {
+	j, ok := journal.Summarize(s.State)
+	if !ok || j.Waiting == nil && !j.Ended() {
 		return nil
 	}
 
 	waits := record.Shorten(strings.Join(j.Waiting, ", "), 500)
-	if j.Outcome != nil || s.Next == string(agent.Fail) { // a cancellation by force leaves the journal as it was
+	if j.Ended() || s.Next == string(agent.Fail) { // a cancellation by force leaves the journal as it was
 		waits = "Nothing: the workflow has ended."
 	}
 	return h.Div(h.H3(g.Text("Then waiting for")), h.P(text(waits)))

@@ -25,7 +25,7 @@ const (
 
 // workflow is the journal of a run, with what the node knows about its operations.
 type workflow struct {
-	*journal.Journal
+	journal.Journal
 	run     *query.RunDetail
 	lineage lineage
 
@@ -45,10 +45,12 @@ type workflow struct {
 
 // readWorkflow returns nil if the run's state is not a journal.
 func (c *Console) readWorkflow(ctx context.Context, r *http.Request, d *query.RunDetail) (_ *workflow, err error) {
-	w := &workflow{Journal: journal.Parse(d.State), run: d}
-	if w.Journal == nil {
+	j, ok := journal.Parse(d.State)
+	if !ok {
 		return nil, nil
 	}
+
+	w := &workflow{Journal: j, run: d}
 	if w.lineage, err = lineageOf(d, d.Branch); err != nil {
 		return nil, err
 	}
