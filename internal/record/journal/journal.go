@@ -101,9 +101,16 @@ func (j *Journal) Operations(timers []string, ended bool) []*Operation {
 		r.start(&j.Entries[i])
 	}
 
-	if ended || j.Ended() {
-		r.abandon(func(*Operation) bool { return true })
+	// No entry records that a receive has lost a race, but the summary then omits it. Of equal ones, the newest wait.
+	raced, listed := j.Waiting != nil && len(r.open) > len(j.Waiting), slices.Clone(j.Waiting)
+	for _, op := range slices.Backward(r.open) {
+		if i := slices.Index(listed, op.Kind+" "+op.Name); i >= 0 {
+			listed[i] = ""
+		} else if raced && op.Kind == "receive" {
+			op.Status = Abandoned
+		}
 	}
+	r.abandon(func(*Operation) bool { return ended || j.Ended() })
 	return r.list
 }
 

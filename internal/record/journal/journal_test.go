@@ -37,6 +37,7 @@ func TestOperationsOfAJournal(t *testing.T) {
 		name    string
 		entries []string
 		timers  []string
+		waiting []string
 		ended   bool
 		want    string
 	}{{
@@ -94,6 +95,13 @@ func TestOperationsOfAJournal(t *testing.T) {
 		},
 		want: "start : ok; receive x: timed_out; receive x: ok 1",
 	}, {
+		name: "a receive that has lost a race no longer waits",
+		entries: []string{
+			start(`"receive a","receive b","receive c","sleep"`), `"kind":"input","type":"a","ops":["take 2","receive b"]`,
+		},
+		waiting: []string{"sleep", "receive b"},
+		want:    "start : ok; receive a: ok; receive b: abandoned; receive c: abandoned; sleep : waiting; receive b: waiting",
+	}, {
 		name:    "a cancellation ends waits, but no calls",
 		entries: []string{start(`"call a` + sum + `","receive x"`), `"kind":"cancel","reason":"late"`},
 		want:    "start : ok; call a: waiting; receive x: abandoned; cancel late: cancelled",
@@ -111,6 +119,7 @@ func TestOperationsOfAJournal(t *testing.T) {
 		want:    "start : ok; call a: abandoned; receive x: abandoned",
 	}} {
 		j, _ := Parse(journalOf(c.entries...))
+		j.Waiting = c.waiting
 		if got := describe(j.Operations(c.timers, c.ended)); got != c.want {
 			t.Errorf("%s:\n got %s\nwant %s", c.name, got, c.want)
 		}
