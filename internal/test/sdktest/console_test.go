@@ -31,6 +31,11 @@ func (s *scenario) checkWorkflowPages() {
 		}
 
 		waiting, _ := journal["waiting"].([]any)
+		if len(waiting) == 1 && waiting[0] == "restart" { // which is no operation
+			wantText(s.t, s.where, page, "starts the workflow again")
+			waiting = nil
+		}
+
 		items := awaitedItem.FindAllString(page, -1)
 		if len(items) != len(waiting) {
 			s.t.Fatalf("%s: run %s waits for %q, but its page shows %q", s.where, r.Run, waiting, items)

@@ -201,14 +201,14 @@ func (r run) path() string { return runPath(r.Agent, r.Run) }
 func runPath(agent, name string) string { return "/tenants/default/agents/" + agent + "/runs/" + name }
 
 type input struct {
-	Type, State, Reason string
-	DueAt               time.Time `json:"due_at"`
+	Run, Type, State, Reason string
+	DueAt                    time.Time `json:"due_at"`
 }
 
 type call struct {
 	ID, Run, Tool, Status, Error string
 	Step                         int
-	Undone                       bool
+	Undone, Held                 bool
 	ExpiresAt                    time.Time `json:"expires_at"`
 }
 
@@ -288,17 +288,20 @@ func (n *node) onlyCall(tool, status string) call {
 func (n *node) settle() {
 	n.t.Helper()
 	testkit.Eventually(n.t, "the node has nothing to do", func() bool {
-		soon := time.Now().Add(30 * time.Minute)
+		before, soon := n.runs(), time.Now().Add(30*time.Minute)
 		isBusyCall := func(c call) bool {
-			return c.Status != "awaiting_approval" || !c.ExpiresAt.IsZero() && c.ExpiresAt.Before(soon)
+			waits := c.Status == "awaiting_approval" || c.Status == "pending" && c.Held
+			return !waits || !c.ExpiresAt.IsZero() && c.ExpiresAt.Before(soon)
 		}
-		isBusyInput := func(in input) bool { return in.State != "waiting" || in.DueAt.Before(soon) }
+		isBusyInput := func(in input) bool {
+			paused := slices.ContainsFunc(before, func(r run) bool { return r.Run == in.Run && r.Status == "paused" })
+			return !paused && (in.State != "waiting" || in.DueAt.Before(soon))
+		}
 		isBusyRun := func(r run) bool {
 			return r.Status == "ready" || r.Status == "running" || r.Status != "paused" && r.LastError != "" && r.Dead == 0
 		}
 
 		// The lists are not one snapshot. Work moves from a call to an input, and from there to a step.
-		before := n.runs()
 		return !slices.ContainsFunc(before, isBusyRun) &&
 			!slices.ContainsFunc(n.calls("pending,started,awaiting_approval"), isBusyCall) &&
 			!slices.ContainsFunc(list[input](n, "/inbox?state=waiting,pending,running"), isBusyInput) &&

@@ -65,11 +65,25 @@ func findInterpreter(name string, args ...string) func() (string, error) {
 
 // inBothLanguages runs a test in parallel, with a new project for each language.
 func inBothLanguages(t *testing.T, test func(*testing.T, *project)) {
+	currentStack().inBothLanguages(t, test)
+}
+
+// stack selects the versions of a project's parts.
+type stack struct {
+	binary    func(testing.TB) string
+	sdk, apps string // each has a directory for each language
+}
+
+func currentStack() stack {
+	return stack{bintest.Release, filepath.Join(repository, "sdk"), filepath.Join(repository, "testdata", "sdk")}
+}
+
+func (s stack) inBothLanguages(t *testing.T, test func(*testing.T, *project)) {
 	t.Parallel()
 	for _, l := range languages {
 		t.Run(l.name, func(t *testing.T) {
 			t.Parallel()
-			test(t, newProject(t, l))
+			test(t, s.newProject(t, l))
 		})
 	}
 }
@@ -77,18 +91,20 @@ func inBothLanguages(t *testing.T, test func(*testing.T, *project)) {
 // project is a copy of one language's apps that a test may edit. It is the working directory of their node.
 type project struct {
 	language
+	stack
 	t   testing.TB
 	dir string
 }
 
-func newProject(t testing.TB, l language) *project {
+func newProject(t testing.TB, l language) *project { return currentStack().newProject(t, l) }
+
+func (s stack) newProject(t testing.TB, l language) *project {
 	t.Helper()
 	root := t.TempDir()
-	apps := filepath.Join("testdata", "sdk", l.name)
-	p := &project{language: l, t: t, dir: filepath.Join(root, apps)}
+	p := &project{language: l, stack: s, t: t, dir: filepath.Join(root, "testdata", "sdk", l.name)}
 
-	must(t, os.CopyFS(p.dir, os.DirFS(filepath.Join(repository, apps))))
-	must(t, os.Symlink(filepath.Join(repository, "sdk"), filepath.Join(root, "sdk"))) // for relative imports
+	must(t, os.CopyFS(p.dir, os.DirFS(filepath.Join(s.apps, l.name))))
+	must(t, os.Symlink(s.sdk, filepath.Join(root, "sdk"))) // for relative imports
 	p.write("version", "1")
 	return p
 }
@@ -103,10 +119,10 @@ func (p *project) program(name string, args ...string) string {
 
 // postrider returns a command of the binary, for the project's directory.
 func (p *project) postrider(args ...string) *exec.Cmd {
-	cmd := exec.Command(bintest.Release(p.t), args...)
+	cmd := exec.Command(p.binary(p.t), args...)
 	cmd.Dir = p.dir
 	cmd.Env = append(cmd.Environ(), "SHOP_DIR=.", "PYTHONPYCACHEPREFIX="+bytecode,
-		"PYTHONPATH="+filepath.Join(repository, "sdk", "python"))
+		"PYTHONPATH="+filepath.Join(p.sdk, "python"))
 	return cmd
 }
 

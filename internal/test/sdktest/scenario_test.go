@@ -19,16 +19,18 @@ import (
 )
 
 // The binary must do what both Sims do. testdata/sdk/README.md describes the scenarios.
-func TestScenariosOnTheBinary(t *testing.T) {
+func TestScenariosOnTheBinary(t *testing.T) { currentStack().testScenarios(t) }
+
+func (s stack) testScenarios(t *testing.T) {
 	t.Parallel()
-	text, err := os.ReadFile(filepath.Join(repository, "testdata", "sdk", "scenarios.json"))
+	text, err := os.ReadFile(filepath.Join(s.apps, "scenarios.json"))
 	must(t, err)
 	var scenarios map[string][]map[string]json.RawMessage
 	must(t, json.Unmarshal(text, &scenarios))
 
 	for _, name := range slices.Sorted(maps.Keys(scenarios)) {
 		t.Run(name, func(t *testing.T) {
-			inBothLanguages(t, func(_ *testing.T, p *project) {
+			s.inBothLanguages(t, func(_ *testing.T, p *project) {
 				s := &scenario{node: p.dev("shop", "--agent-procs", "1")}
 				for i, step := range scenarios[name] {
 					s.take(i+1, step)

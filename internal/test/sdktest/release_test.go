@@ -1,0 +1,108 @@
+//go:build sdk
+
+package sdktest
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"postrider/internal/test/released"
+)
+
+// releases are those that have SDKs.
+var releases = []*released.Release{released.V030}
+
+// eachRelease runs a subtest for each release, or with -pin only for that one. old has the release's own parts.
+func eachRelease(t *testing.T, test func(t *testing.T, r *released.Release, old stack)) {
+	t.Parallel()
+	for _, r := range releases {
+		if *released.Pin != "" && *released.Pin != r.Version {
+			continue
+		}
+
+		t.Run(r.Version, func(t *testing.T) {
+			source := r.Extract(t, "sdk", "testdata/sdk")
+			test(t, r, stack{r.Binary, filepath.Join(source, "sdk"), filepath.Join(source, "testdata", "sdk")})
+		})
+	}
+}
+
+// upgrades returns the two stages of an upgrade: first the node, and then the app's copy of the SDK.
+func (s stack) upgrades() map[string]stack {
+	now := currentStack()
+	return map[string]stack{
+		"released SDK": {now.binary, s.sdk, s.apps},
+		"current SDK":  {now.binary, now.sdk, s.apps},
+	}
+}
+
+// The apps and the scenarios come from the release's commit, so that an edit of testdata/sdk cannot hide a break.
+func TestReleasedAppsRunOnTheCurrentNode(t *testing.T) {
+	eachRelease(t, func(t *testing.T, _ *released.Release, old stack) {
+		for name, s := range old.upgrades() {
+			t.Run(name, s.testScenarios)
+		}
+	})
+}
+
+// The pins have names and parameters. A type may become wider, so the next test leaves the types to the type checkers.
+func TestPinSDKAPI(t *testing.T) {
+	eachRelease(t, func(t *testing.T, r *released.Release, s stack) {
+		if *released.Pin == "" {
+			s = currentStack()
+		}
+
+		for _, l := range languages {
+			interpreter, err := l.interpreter()
+			must(t, err)
+			lister := filepath.Join(currentStack().apps, l.name, "list_api"+l.extension)
+			out := runTool(t, filepath.Dir(s.sdk), interpreter, lister)
+			r.CheckPins(t, "sdk/api-"+l.name+".txt", strings.Split(strings.TrimSpace(out), "\n"))
+		}
+	})
+}
+
+// Users' projects also have tests on Sim, and type checks.
+func TestReleasedProjectsPassTheirChecksWithTheCurrentSDK(t *testing.T) {
+	const (
+		templates = "internal/cli/starter/templates/"
+		inference = "sdk/javascript/test/inference.ts"
+		tsc       = ".ci/js/node_modules/.bin/tsc --allowJs --checkJs --noEmit --strict --skipLibCheck --target es2022 " +
+			"--lib es2023 --module nodenext --typeRoots .ci/js/node_modules/@types --types node "
+	)
+
+	eachRelease(t, func(t *testing.T, r *released.Release, old stack) {
+		tree := r.Extract(t, "examples", templates, "testdata/sdk")
+		must(t, os.CopyFS(filepath.Join(tree, "testdata", "sdk"), os.DirFS(r.Path("sdk"))))
+		must(t, os.CopyFS(filepath.Join(tree, "sdk"), os.DirFS(currentStack().sdk)))
+		must(t, os.Rename(filepath.Join(filepath.Dir(old.sdk), inference), filepath.Join(tree, inference)))
+		must(t, os.Symlink(filepath.Join(repository, ".ci"), filepath.Join(tree, ".ci")))
+
+		for _, check := range []string{
+			".ci/python/venv/bin/pytest -q examples/*/test_*.py " + templates + "python/test_*.py",
+			".ci/python/venv/bin/mypy --cache-dir /dev/null --strict testdata/sdk/python " +
+				"examples/assistant/*.py examples/thermostat/*.py " + templates + "python/*.py",
+			"node --test examples/*/*.test.mjs " + templates + "node/*.test.mjs",
+			tsc + inference + " testdata/sdk/javascript/*.mjs examples/*/*.mjs " + templates + "node/*.mjs",
+		} {
+			runTool(t, tree, "sh", "-c", check)
+		}
+	})
+}
+
+// runTool runs a program in a source tree, with that tree's Python SDK, and returns its stdout.
+func runTool(t *testing.T, tree, name string, args ...string) string {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), name, args...)
+	cmd.Dir, cmd.Stderr = tree, t.Output()
+	cmd.Env = append(cmd.Environ(), "PYTHONPATH=sdk/python", "MYPYPATH=sdk/python", "PYTHONDONTWRITEBYTECODE=1")
+
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%s: %v; make test-sdk installs the tools\n%s", cmd, err, out)
+	}
+	return string(out)
+}
