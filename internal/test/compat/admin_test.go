@@ -173,6 +173,13 @@ func TestPinFoldRoutes(t *testing.T) {
 
 const asBrowser = "Accept: text/html"
 
+// submit posts a form of the console.
+func (c *client) submit(path, form string) {
+	res := c.do("POST "+path, form, asBrowser, "Content-Type: application/x-www-form-urlencoded")
+	target, _, _ := strings.Cut(res.Header.Get("Location"), "?")
+	c.add("POST %s: redirects to %s", path, target)
+}
+
 // The console's URLs are in bookmarks and alerts, and a page that stays open during an upgrade posts the old form fields.
 func TestPinConsoleRoutes(t *testing.T) {
 	t.Parallel()
@@ -186,26 +193,21 @@ func TestPinConsoleRoutes(t *testing.T) {
 		c.do("GET "+page, "", asBrowser)
 	}
 
-	post := func(path, form string) {
-		res := c.do("POST "+path, form, asBrowser, "Content-Type: application/x-www-form-urlencoded")
-		target, _, _ := strings.Cut(res.Header.Get("Location"), "?")
-		c.add("POST %s: redirects to %s", path, target)
-	}
 	deadRecord := "rows=" + c.b.value(`SELECT id FROM record_state WHERE state = 'dead'`)
-	post("/login", "next=/runs&token="+adminToken)
-	post("/send", "agent=b&run=new&id=1&type=t&data=1")
-	post("/inbox/requeue", "rows="+c.b.value(`SELECT id FROM inbox WHERE outcome = 'dead'`))
-	post("/inbox/drop", "rows="+c.b.value(`SELECT id FROM inbox WHERE type = 'timer'`))
-	post("/outbox/requeue", deadRecord)
-	post("/outbox/drop", deadRecord)
-	post("/runs/default/effects/rewind", "to=0&step=1&gen=1&reason=r")
-	post("/runs/default/paused/resume", "")
-	post("/runs/default/failed/reopen", "")
-	post("/calls/{call:approve}/approve", "")
-	post("/calls/{call:reject}/reject", "reason=r")
-	post("/calls/{call:retry}/retry", "")
-	post("/calls/{call:resolve}/resolve", "result=1")
-	post("/calls/{call:fail}/fail", "error=no")
-	post("/logout", "")
+	c.submit("/login", "next=/runs&token="+adminToken)
+	c.submit("/send", "agent=b&run=new&id=1&type=t&data=1")
+	c.submit("/inbox/requeue", "rows="+c.b.value(`SELECT id FROM inbox WHERE outcome = 'dead'`))
+	c.submit("/inbox/drop", "rows="+c.b.value(`SELECT id FROM inbox WHERE type = 'timer'`))
+	c.submit("/outbox/requeue", deadRecord)
+	c.submit("/outbox/drop", deadRecord)
+	c.submit("/runs/default/effects/rewind", "to=0&step=1&gen=1&reason=r")
+	c.submit("/runs/default/paused/resume", "")
+	c.submit("/runs/default/failed/reopen", "")
+	c.submit("/calls/{call:approve}/approve", "")
+	c.submit("/calls/{call:reject}/reject", "reason=r")
+	c.submit("/calls/{call:retry}/retry", "")
+	c.submit("/calls/{call:resolve}/resolve", "result=1")
+	c.submit("/calls/{call:fail}/fail", "error=no")
+	c.submit("/logout", "")
 	pins.checkPins(t, "console.txt", c.facts)
 }

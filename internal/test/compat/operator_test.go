@@ -70,7 +70,11 @@ func TestPinCSVColumns(t *testing.T) {
 	t.Parallel()
 	pins, b := since(t, v020), v020.loadFixtures(t)
 	var f facts
-	for _, command := range []string{"fold ls", "fold nodes", "fold events", "fold events --after="} {
+	commands := []string{"fold ls", "fold nodes", "fold events", "fold events --after="}
+	if *pin != v020.Version {
+		commands = append(commands, "fold waiting")
+	}
+	for _, command := range commands {
 		header, _, _ := strings.Cut(b.run(command+" -o csv"), "\n")
 		for i, column := range strings.Split(strings.TrimSpace(header), ",") {
 			f.add("%s: column %02d %s", command, i+1, column)

@@ -35,7 +35,11 @@ func (b binary) viewColumns() (f facts) {
 // stored the feed's cursors.
 func TestPinStoredEvents(t *testing.T) {
 	t.Parallel()
-	pins, b := since(t, v020), v020.loadFixtures(t).upgrade()
+	since(t, v020).each(t, testStoredEvents)
+}
+
+func testStoredEvents(t *testing.T, r *release) {
+	b := r.loadFixtures(t).upgrade()
 	db := b.open(foldDB)
 	defer db.Close()
 
@@ -49,5 +53,5 @@ func TestPinStoredEvents(t *testing.T) {
 		must(t, json.Unmarshal([]byte(line), &change))
 		f.add("feed %s %s %s", change.Cursor, change.Op, change.Run)
 	}
-	pins.checkPins(t, "stored-events.txt", f)
+	r.CheckPins(t, "stored-events.txt", f)
 }

@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"encoding/hex"
 	"path/filepath"
 	"testing"
 )
@@ -9,11 +10,15 @@ import (
 // sample must stay as it is, so a new field needs a new sample.
 func TestPinWireSamples(t *testing.T) {
 	t.Parallel()
-	files, err := filepath.Glob(filepath.Join(sourceDir(t), "testdata/wire/*.json"))
+	files, err := filepath.Glob(filepath.Join(sourceDir(t), "testdata/wire/*"))
 	must(t, err)
 	var f facts
 	for _, file := range files {
-		f.add("%s %s", filepath.Base(file), readFile(t, file))
+		sample := readFile(t, file)
+		if filepath.Ext(file) != ".json" {
+			sample = hex.EncodeToString([]byte(sample))
+		}
+		f.add("%s %s", filepath.Base(file), sample)
 	}
 	checkPins(t, "wire.txt", f)
 }
