@@ -137,6 +137,7 @@ var arrows = map[string][]string{
 		"internal/replay", "internal/systemd", "internal/web/httpapi", "node", "outbox",
 		"internal/host/app", "internal/mqtt/devbroker", "internal/wiring", "internal/host/endpoint",
 		"internal/secret",
+		"internal/record/journal",
 	},
 	"internal/cli/bench": {
 		"agent", "executor", "executor/admin", "executor/query", "fold", "internal/mqtt", "internal/mqtt/devbroker",
@@ -197,8 +198,9 @@ var arrows = map[string][]string{
 	"internal/record/ingress": {"internal/record"},
 	"internal/series":         {},
 	"internal/reload":         {"agent", "internal/sqlite"},
+	"internal/record/journal": {},
 	"internal/replay": {
-		"agent", "internal/record", "internal/record/ingress", "internal/sqlite", "internal/sqlite/chain",
+		"agent", "internal/record", "internal/record/ingress", "internal/record/journal", "internal/sqlite", "internal/sqlite/chain",
 	},
 	"internal/retry":              {},
 	"internal/runsearch":          {"internal/record"},
@@ -223,6 +225,7 @@ var arrows = map[string][]string{
 	"internal/test/mqtttest":  {"internal/freeport", "internal/mqtt/devbroker", "internal/test/testkit"},
 	"internal/test/peerbench": {},
 	"internal/test/pgtest":    {"internal/freeport", "internal/test/testkit"},
+	"internal/test/released":  {"internal/test/testkit"},
 	"internal/test/sdktest":   {},
 	"internal/test/testkit":   {"internal/sqlite"},
 	"internal/units":          {},
@@ -235,6 +238,7 @@ var arrows = map[string][]string{
 		"agent", "executor", "executor/admin", "executor/query", "fold", "internal/host/llm", "internal/ops",
 		"internal/record", "internal/record/ingress", "internal/series", "internal/setup", "internal/sqlite",
 		"internal/sqlite/idempotency", "internal/web/httpapi", "outbox",
+		"internal/record/journal",
 	},
 	"internal/web/console/browsertest": {},
 	"internal/web/httpapi": {
@@ -282,7 +286,7 @@ var onlyImporters = map[string][]string{
 	"github.com/klauspost/compress":    {"internal/delta", "internal/record"},
 	"github.com/netresearch/go-cron":   {"internal/schedule"},
 	"os/signal":                        {"internal/cli", "examples/embed", "examples/embed/follow"},
-	"os/exec":                          {"internal/host/subprocess", "internal/host/tool", "internal/test/benchtest", "internal/test/bintest", "internal/test/pgtest", "packaging"},
+	"os/exec":                          {"internal/host/subprocess", "internal/host/tool", "internal/test/benchtest", "internal/test/bintest", "internal/test/pgtest", "internal/test/released", "packaging"},
 	"net/http":                         {"internal/web/adminapi", "internal/web/console", "internal/web/httpapi", "internal/host/endpoint", "internal/host/kind", "internal/host/llm", "internal/test/llmtest", "internal/mqtt", "internal/test/testkit", "internal/host/tool"}, // mqtt: for websockets
 	"github.com/cloudevents/sdk-go":    nil,                                                                                                                                                                                                                                     // an independent reader, for tests
 }
