@@ -76,7 +76,7 @@ func (a *app) rejectFlags(next cobra.PositionalArgs, flags ...string) cobra.Posi
 				return cmdkit.Usagef("%s does not accept --%s", commandName(c), name)
 			}
 		}
-		a.ignoredFlags = flags
+		IgnoreVariables(c, flags...)
 		return next(c, given)
 	}
 }

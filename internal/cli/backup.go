@@ -42,6 +42,7 @@ records and steps that are lost. A lost event becomes a mark. The node must be s
 	}
 
 	c.Flags().BoolVar(&salvage, "salvage", false, "back up what is readable in a damaged database")
+	AllowVariables(c.Flags(), "salvage")
 	return c
 }
 

@@ -50,6 +50,7 @@ the broker.`,
 	}
 	c.Flags().StringVar(&b.Dir, "dir", ".", "`DIRECTORY` on the disk to measure")
 	c.Flags().DurationVar(&b.For, "for", 3*time.Second, "approximate maximum `DURATION` of each measurement, from 100ms to 1m")
+	AllowVariables(c.Flags(), "dir", "for")
 	brokerFlags(c.Flags(), &b.Broker, " (default: an embedded broker)")
 	c.Flags().Lookup("broker-client-id").Usage = "`PREFIX` of the MQTT client IDs (default: postrider)"
 	topicRootFlag(c.Flags(), &b.Topics.Root)

@@ -47,11 +47,11 @@ func (a *app) callsLs() *cobra.Command {
   cancelled           never performed: it was cancelled, it expired, or a rewind undid its step
 
 The table truncates the arguments, so read them with postrider calls show before you approve a call. JSON output has the
-complete arguments and results. The flags that select calls are not read from the environment, except --tenant.`,
+complete arguments and results.`,
 		Example: "  postrider calls ls\n" +
 			"  postrider calls ls --run run-1 --tool pay\n" +
 			"  postrider calls ls --tenant '' --status awaiting_approval,uncertain -o jsonl",
-		Args: a.ignoreEnvironment(a.noArgs, "run", "status", "tool", "limit", "after"),
+		Args: a.noArgs,
 	}
 	c.Flags().StringVar(&f.Run, "run", "", "list only calls of this `RUN`")
 	c.Flags().StringArrayVar(&statuses, "status", nil, "list only calls with this `STATUS`; may be repeated, or separated by commas")
@@ -152,7 +152,7 @@ tenants, so no command that takes an ID needs --tenant. With --tenant, a call of
 // findCall reads the call that an argument names. The tenant matters only if it is on the command line.
 func (a *app) findCall(ctx context.Context, c *cobra.Command, store *sqlite.Store, id string) (query.CallInfo, error) {
 	call, err := query.ReadCall(ctx, store, id)
-	if err == nil && a.onCommandLine(c, "tenant") && a.tenant != "" && a.tenant != call.Tenant {
+	if err == nil && OnCommandLine(c, "tenant") && a.tenant != "" && a.tenant != call.Tenant {
 		err = fmt.Errorf("%w: tenant %s has no call %s", executor.ErrNotFound, a.tenant, call.ID)
 		return call, cmdkit.WithHint(err, "the call belongs to tenant %s", call.Tenant)
 	}

@@ -110,7 +110,7 @@ const auditedReason = "`TEXT` to record in the audit table"
 // decision completes a command that decides about one call.
 func (a *app) decision(c *cobra.Command, reasonUsage string, decision ops.Decision) *cobra.Command {
 	reason := c.Flags().String("reason", "", reasonUsage)
-	c.Args = a.ignoreEnvironment(a.args(1, "ID"), "reason", "result", "error")
+	c.Args = a.args(1, "ID")
 	c.RunE = func(c *cobra.Command, given []string) error {
 		r := ops.DecideCall{Decision: decision, ID: given[0], Reason: *reason}
 		if err := a.parseDecision(c, &r); err != nil {

@@ -12,7 +12,6 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
@@ -61,8 +60,7 @@ type app struct {
 	output     string
 
 	logLevel, logFormat string
-	ignoredFlags        []string // flags that the running command does not take from the environment
-	fromEnv             []string // flags that were set from the environment
+	dbFromEnv           bool // POSTRIDER_DB has selected the database
 
 	deviceName string // what the user typed for the run, if the run's name was derived from it
 
@@ -76,7 +74,7 @@ type app struct {
 func (a *app) execute(ctx context.Context, root *cobra.Command) error {
 	c, err := root.ExecuteContextC(ctx)
 	err = inFlagTerms(err)
-	if errors.Is(err, sqlite.ErrForeign) && !errors.Is(err, sqlite.ErrAccess) && slices.Contains(a.fromEnv, "db") {
+	if errors.Is(err, sqlite.ErrForeign) && !errors.Is(err, sqlite.ErrAccess) && a.dbFromEnv {
 		hint := "this database was selected by POSTRIDER_DB; use --db FILE to select another"
 		if other := cmdkit.HintOf(err); other != "" {
 			hint = other + "; " + hint
@@ -106,12 +104,10 @@ func (a *app) rootCommand() *cobra.Command {
 consumed and its outgoing records in one SQLite transaction. A relay ships the committed records to an MQTT broker
 whenever the broker is reachable. On the consuming side, a fold counts every event exactly once.
 
-Every flag can also be set with an environment variable: POSTRIDER_ followed by the flag name in upper case, with _ in
-place of - (POSTRIDER_LOG_LEVEL for --log-level). For a flag that may be repeated, put one value on each line, or
-separate them with \n. Quotes around a value are removed. The command line takes precedence over the environment. The
-exceptions are --all and --agent of runs resume, --all, --skip and --allow-changes of replay, the flags that select the
-output of runs ls, calls ls and the fold's listings, the flags of decisions about calls, and the flags that discard
-work: --ignore, --max-age, --latest, --drop-older, --pending, and --force of runs cancel.
+Settings can also come from environment variables: POSTRIDER_ followed by the flag name in upper case, with _ in place
+of - (POSTRIDER_LOG_LEVEL for --log-level). For a flag that may be repeated, put one value on each line, or separate
+them with \n. Quotes around a value are removed. The command line takes precedence over the environment. A flag that
+filters a list, selects the objects of an action or discards work has no variable; each command's help lists them.
 
 A DURATION is written as 90s, 1h30m or 7d, BYTES as 4096, 500MB or 256MiB, and a TIME as 2030-01-01T06:00:00Z or
 '2030-01-01 07:00:00+01:00'.
@@ -126,7 +122,7 @@ Exit codes:
   6    temporarily rejected; retry later
   124  timeout`,
 		Example:           "  postrider dev --agent counter=exec:'python3 counter.py'\n  postrider send counter run-1 --data '{\"hello\": 1}'\n  postrider runs show run-1",
-		Args:              a.ignoreEnvironment(a.noArgs, "version"),
+		Args:              a.noArgs,
 		SilenceErrors:     true,
 		SilenceUsage:      true,
 		PersistentPreRunE: func(c *cobra.Command, _ []string) error { return a.prepare(c) },
@@ -144,7 +140,7 @@ Exit codes:
 	root.SetErr(a.Stderr)
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		if bad, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
-			err = fmt.Errorf("--%s: %w", bad.GetFlag().Name, valueError(bad))
+			err = fmt.Errorf("--%s: %w", bad.GetFlag().Name, ValueError(bad))
 		}
 		if similar := similarFlags(c, err); len(similar) > 0 {
 			return cmdkit.WithHint(&cmdkit.UsageError{Err: err}, "did you mean %s?", strings.Join(similar, " or "))
@@ -157,6 +153,8 @@ Exit codes:
 	f.StringVarP(&a.output, "output", "o", "table", "output `FORMAT`: table, json or jsonl; csv for fold events, ls, nodes, waiting")
 	f.StringVar(&a.logLevel, "log-level", "info", "minimum `LEVEL` to log to stderr: debug, info, warn or error")
 	f.StringVar(&a.logFormat, "log-format", "text", "log `FORMAT`: text or json")
+	AllowVariables(f, "db", "tenant", "output", "log-level", "log-format")
+
 	cobra.EnableCommandSorting = false // help lists commands in the order they are added
 	help := a.helpCommand(root)
 	addCommandGroup(root, "Get started", a.demoCommand(), a.initCommand(), a.sdkCommand(), a.devCommand())
@@ -170,8 +168,12 @@ Exit codes:
 	help.GroupID = "Other" // cobra adds the help command itself, when the root command is executed
 	root.SetHelpCommand(help)
 	root.SetUsageFunc(printUsage)
-	registerCompletions(root)
-	acceptUnits(root)
+
+	for queue := []*cobra.Command{root}; len(queue) > 0; queue = append(queue[1:], queue[0].Commands()...) {
+		registerCompletions(queue[0])
+		acceptUnits(queue[0])
+		describeVariables(queue[0])
+	}
 	return root
 }
 
@@ -193,12 +195,4 @@ func (a *app) withNodeFor(c *cobra.Command, limit time.Duration, readOnly bool, 
 		flush()
 	}
 	return err
-}
-
-// ignoreEnvironment keeps flags from being set by their environment variables, which may be meant for other commands.
-func (a *app) ignoreEnvironment(next cobra.PositionalArgs, flags ...string) cobra.PositionalArgs {
-	return func(c *cobra.Command, given []string) error {
-		a.ignoredFlags = slices.Concat(a.ignoredFlags, flags)
-		return next(c, given)
-	}
 }

@@ -56,7 +56,7 @@ func (a *app) completion(root *cobra.Command) *cobra.Command {
 	)
 }
 
-// registerCompletions sets the default completions for c and all commands below it: the values in choices, file names for
+// registerCompletions sets the default completions for c: the values in choices, file names for
 // --db, and nothing for other flags and arguments. It also makes help list flags in the order they were defined.
 func registerCompletions(c *cobra.Command) {
 	for _, flags := range []*pflag.FlagSet{c.Flags(), c.PersistentFlags()} {
@@ -78,9 +78,6 @@ func registerCompletions(c *cobra.Command) {
 	}
 	if c.ValidArgsFunction == nil {
 		c.ValidArgsFunction = cobra.NoFileCompletions
-	}
-	for _, sub := range c.Commands() {
-		registerCompletions(sub)
 	}
 }
 

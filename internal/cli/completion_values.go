@@ -93,7 +93,7 @@ func (a *app) completeRunIn(statuses ...string) cobra.CompletionFunc {
 func (a *app) lookUp(c *cobra.Command, list func(ctx context.Context, store *sqlite.Store) ([]string, error)) ([]string, cobra.ShellCompDirective) {
 	ctx, cancel := context.WithTimeout(context.Background(), completionTimeout)
 	defer cancel()
-	if a.applyEnvironment(c) != nil {
+	if ApplyEnvironment(c) != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
 	store, err := sqlite.Open(ctx, a.db, sqlite.NodeSchema("", a.db), sqlite.Options{ReadOnly: true})
@@ -129,7 +129,7 @@ func (a *app) completeFoldedNode(c *cobra.Command, _ []string, prefix string) ([
 func (a *app) lookUpInFold(c *cobra.Command, list func(ctx context.Context, f *fold.Fold) ([]string, error)) ([]string, cobra.ShellCompDirective) {
 	ctx, cancel := context.WithTimeout(context.Background(), completionTimeout)
 	defer cancel()
-	if a.applyEnvironment(c) != nil {
+	if ApplyEnvironment(c) != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
 	f, err := fold.Open(ctx, a.foldDB, fold.Options{Store: sqlite.Options{ReadOnly: true}})

@@ -80,7 +80,11 @@ health checks that it is running.`,
 	var served serveFlags
 	runSourceFlags(f, &served)
 	rest, names := acceptServeFlags(f)
-	c.Args = a.rejectFlags(a.ignoreEnvironment(a.noArgs, names...), "tenant") // a fold has some of these variables too
+	c.Args = a.rejectFlags(func(c *cobra.Command, given []string) error {
+		IgnoreVariables(c, names...) // a fold has some of these variables too
+		return a.noArgs(c, given)
+	}, "tenant")
+	AllowVariables(f, "node", "agent", "agent-header", "app", "step-timeout")
 
 	c.RunE = func(c *cobra.Command, _ []string) (err error) {
 		if d.Node != "" {
@@ -113,8 +117,9 @@ health checks that it is running.`,
 			return err
 		}
 
-		a.warnOfReplacedApprovals(c)
-		a.warnOfDoubtfulValues(f)
+		if err := CheckEnvironment(c, a.Log); err != nil {
+			return err
+		}
 		served.agentSpecs = d.Agents
 		if d.RunSources, err = served.runSources(f); err != nil {
 			return err

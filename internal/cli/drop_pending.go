@@ -18,8 +18,7 @@ const dropTimeout = time.Hour
 // addDropPending adds --pending to inbox drop.
 func (a *app) addDropPending(c *cobra.Command) {
 	c.Use = "drop {N… | --run RUN [--pending] | --all}"
-	pending := c.Flags().Bool("pending", false,
-		"with --run, select the run's due inputs instead of its dead letters; not read from the environment")
+	pending := c.Flags().Bool("pending", false, "with --run, select the run's due inputs instead of its dead letters")
 
 	dropRows := c.RunE
 	c.RunE = func(c *cobra.Command, given []string) error {
@@ -29,10 +28,10 @@ func (a *app) addDropPending(c *cobra.Command) {
 
 		r := ops.DropPending{Tenant: a.tenant, Run: c.Flag("run").Value.String(), Reason: c.Flag("reason").Value.String()}
 		switch {
-		case len(given) > 0 || a.onCommandLine(c, "all"):
+		case len(given) > 0 || c.Flags().Changed("all"):
 			return cmdkit.WithHint(cmdkit.Usagef("--pending cannot be used with arguments or --all"),
 				"name the run as in postrider inbox drop --pending --run RUN")
-		case !a.onCommandLine(c, "run") || r.Validate() != nil:
+		case !c.Flags().Changed("run") || r.Validate() != nil:
 			return cmdkit.WithHint(cmdkit.Usagef("--pending requires --run RUN"),
 				"run postrider runs ls to see how many inputs each run has pending")
 		}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"log/slog"
 	"os"
 	"regexp"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/systemd"
 )
 
 const envPrefix = "POSTRIDER_"
@@ -24,32 +26,74 @@ func environmentValue(f *pflag.Flag) variable {
 	return readVariable(f.Name, os.Getenv(variableFor(f)), repeatable)
 }
 
-// applyEnvironment sets each flag that is not on the command line from its environment variable.
-func (a *app) applyEnvironment(c *cobra.Command) (err error) {
+// These pflag annotations mark the flags that a variable may set, and those that a variable has set.
+const (
+	hasVariable  = "postrider_variable"
+	fromVariable = "postrider_from_variable"
+)
+
+// AllowVariables lets environment variables set the named flags; any other flag is read only from the command line. A
+// variable reaches every command, so never allow one for a flag that filters a list, selects the objects of an action
+// or discards work. TestOnlyDeclaredFlagsAreReadFromTheEnvironment.
+func AllowVariables(flags *pflag.FlagSet, names ...string) {
+	for _, name := range names {
+		annotate(flags.Lookup(name), hasVariable, "yes")
+	}
+}
+
+// IgnoreVariables undoes AllowVariables for the running command. Call it before ApplyEnvironment.
+func IgnoreVariables(c *cobra.Command, names ...string) {
+	for _, name := range names {
+		delete(c.Flag(name).Annotations, hasVariable)
+	}
+}
+
+// WithoutVariable returns those of c's own flags that are read only from the command line.
+func WithoutVariable(c *cobra.Command) (names []string) {
+	c.LocalFlags().VisitAll(func(f *pflag.Flag) {
+		if f.Annotations[hasVariable] == nil && f.Name != "help" {
+			names = append(names, f.Name)
+		}
+	})
+	return names
+}
+
+func annotate(f *pflag.Flag, key, value string) {
+	if f.Annotations == nil {
+		f.Annotations = map[string][]string{}
+	}
+	f.Annotations[key] = []string{value}
+}
+
+// ApplyEnvironment sets each flag that is not on the command line from its variable, if it has one.
+func ApplyEnvironment(c *cobra.Command) (err error) {
 	c.Flags().VisitAll(func(f *pflag.Flag) {
-		name, values := variableFor(f), environmentValue(f).values
-		if err != nil || f.Changed || len(values) == 0 || f.Name == "help" || slices.Contains(a.ignoredFlags, f.Name) ||
-			slices.Contains(discardingFlags, f.Name) {
+		if err != nil || f.Changed || f.Annotations[hasVariable] == nil {
 			return
 		}
 
-		for _, v := range values {
+		for _, v := range environmentValue(f).values {
 			if invalid := c.Flags().Set(f.Name, v); invalid != nil {
-				err = cmdkit.Usagef("environment variable %s: %w", name, valueError(invalid))
+				err = cmdkit.Usagef("environment variable %s: %w", variableFor(f), ValueError(invalid))
 				return
 			}
+			annotate(f, fromVariable, "yes")
 		}
-		a.fromEnv = append(a.fromEnv, f.Name)
 	})
 	return err
 }
 
-// checkEnvironment warns about variables that are probably mistakes, because a misspelled POSTRIDER_APPROVE would turn approvals
-// off. If strict is set, a name that resembles one of c's variables is an error.
-func (a *app) checkEnvironment(c *cobra.Command, strict bool) error {
-	a.warnOfDiscardingVariables(c.Flags())
-	a.warnOfReplacedApprovals(c)
-	a.warnOfDoubtfulValues(c.Flags())
+// CheckEnvironment warns about a service's variables that are probably mistakes, because a misspelled POSTRIDER_APPROVE
+// would turn approvals off. Under systemd, a name that resembles one of c's variables is an error.
+func CheckEnvironment(c *cobra.Command, log *slog.Logger) error {
+	for _, name := range WithoutVariable(c) {
+		if f := c.Flag(name); len(environmentValue(f).values) > 0 {
+			log.Warn("an environment variable is ignored, because its flag discards inputs", "variable", variableFor(f),
+				"hint", "give --"+name+" on the command line")
+		}
+	}
+	warnOfReplacedApprovals(c, log)
+	warnOfDoubtfulValues(c.Flags(), log)
 
 	known := map[string]bool{}
 	for queue := []*cobra.Command{c.Root()}; len(queue) > 0; queue = append(queue[1:], queue[0].Commands()...) {
@@ -57,20 +101,17 @@ func (a *app) checkEnvironment(c *cobra.Command, strict bool) error {
 	}
 	for _, entry := range os.Environ() {
 		name, value, _ := strings.Cut(entry, "=")
-		if !strings.HasPrefix(name, envPrefix) || value == "" {
-			continue
-		}
-		if known[name] {
+		if !strings.HasPrefix(name, envPrefix) || value == "" || known[name] {
 			continue
 		}
 		switch similar := strings.Join(similarVariables(c, name), " or "); {
 		case similar == "":
-			a.Log.Warn("an environment variable matches no flag", "variable", name)
-		case strict:
+			log.Warn("an environment variable matches no flag", "variable", name)
+		case systemd.Supervised():
 			return cmdkit.WithHint(cmdkit.Usagef("environment variable %s matches no flag", name), "did you mean %s?",
 				similar)
 		default:
-			a.Log.Warn("an environment variable matches no flag", "variable", name, "hint", "did you mean "+similar+"?")
+			log.Warn("an environment variable matches no flag", "variable", name, "hint", "did you mean "+similar+"?")
 		}
 	}
 	return nil
@@ -83,23 +124,26 @@ var filterFlags = []string{"subscribe", "ignore", "latest", "max-age"}
 var strayText = regexp.MustCompile(`^(["'“‘\[\s]|--)|["'\s](=[^=]*)?$`)
 
 // warnOfDoubtfulValues logs the values that may not mean what they were taken for.
-func (a *app) warnOfDoubtfulValues(flags *pflag.FlagSet) {
-	for _, name := range a.fromEnv {
-		f := flags.Lookup(name)
+func warnOfDoubtfulValues(flags *pflag.FlagSet, log *slog.Logger) {
+	flags.Visit(func(f *pflag.Flag) {
+		if f.Annotations[fromVariable] == nil {
+			return
+		}
+
 		v := environmentValue(f)
 		for _, doubt := range v.doubts {
-			a.Log.Warn("a variable can be read in several ways", "variable", variableFor(f), "reason", doubt)
+			log.Warn("a variable can be read in several ways", "variable", variableFor(f), "reason", doubt)
 		}
 		if slices.ContainsFunc(v.values, func(value string) bool { return strings.Contains(value, "# ") }) {
-			a.Log.Warn("a variable seems to include a comment; put comments on lines of their own", "variable", variableFor(f))
+			log.Warn("a variable seems to include a comment; put comments on lines of their own", "variable", variableFor(f))
 		}
-	}
+	})
 
 	for _, name := range filterFlags {
 		values, _ := flags.GetStringArray(name) // not every command has the flag
 		for _, value := range values {
 			if strayText.MatchString(value) {
-				a.Log.Warn("a topic filter includes quotes, brackets or white space, so it matches only topics that have them too",
+				log.Warn("a topic filter includes quotes, brackets or white space, so it matches only topics that have them too",
 					"flag", name, "value", value)
 			}
 		}
@@ -108,9 +152,9 @@ func (a *app) warnOfDoubtfulValues(flags *pflag.FlagSet) {
 
 // warnOfReplacedApprovals logs the patterns of POSTRIDER_APPROVE that --approve has replaced, because a user who meant to
 // add a pattern has turned the others off.
-func (a *app) warnOfReplacedApprovals(c *cobra.Command) {
+func warnOfReplacedApprovals(c *cobra.Command, log *slog.Logger) {
 	given, err := c.Flags().GetStringArray("approve")
-	if err != nil || !a.onCommandLine(c, "approve") {
+	if err != nil || !OnCommandLine(c, "approve") {
 		return
 	}
 
@@ -118,7 +162,7 @@ func (a *app) warnOfReplacedApprovals(c *cobra.Command) {
 	fromEnv := patternsIn(strings.Join(environmentValue(c.Flags().Lookup("approve")).values, " "))
 	replaced := slices.DeleteFunc(fromEnv, func(pattern string) bool { return slices.Contains(kept, pattern) })
 	if len(replaced) > 0 {
-		a.Log.Warn("--approve replaces POSTRIDER_APPROVE, whose patterns do not apply",
+		log.Warn("--approve replaces POSTRIDER_APPROVE, whose patterns do not apply",
 			"patterns", strings.Join(replaced, ","), "hint", "list all patterns in one of the two")
 	}
 }
@@ -131,14 +175,14 @@ func similarVariables(c *cobra.Command, name string) []string {
 		candidates.SuggestionsMinimumDistance = 1
 	}
 	c.Flags().VisitAll(func(f *pflag.Flag) {
-		if !slices.Contains(discardingFlags, f.Name) {
+		if f.Annotations[hasVariable] != nil {
 			candidates.AddCommand(&cobra.Command{Use: variableFor(f), Run: func(*cobra.Command, []string) {}})
 		}
 	})
 	return candidates.SuggestionsFor(name)
 }
 
-// onCommandLine reports whether a flag was set on the command line, not by the environment.
-func (a *app) onCommandLine(c *cobra.Command, flag string) bool {
-	return c.Flags().Changed(flag) && !slices.Contains(a.fromEnv, flag)
+// OnCommandLine reports whether a flag was set on the command line, not by the environment.
+func OnCommandLine(c *cobra.Command, flag string) bool {
+	return c.Flags().Changed(flag) && c.Flag(flag).Annotations[fromVariable] == nil
 }

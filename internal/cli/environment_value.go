@@ -19,7 +19,7 @@ type variable struct {
 }
 
 // verbatimFlags take a user's own data.
-var verbatimFlags = []string{"data", "error", "id", "inject", "reason", "result", "type"}
+var verbatimFlags = []string{"data", "id", "inject", "reason", "type"}
 
 // readVariable returns the values that text gives a flag. Only a repeatable flag can get several.
 func readVariable(flag, text string, repeatable bool) variable {

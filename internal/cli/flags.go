@@ -15,8 +15,8 @@ import (
 	"postrider/internal/record"
 )
 
-// valueError returns the reason why pflag rejected a value, without pflag's own wording.
-func valueError(err error) error {
+// ValueError returns the reason why pflag rejected a value, without pflag's own wording.
+func ValueError(err error) error {
 	bad, ok := errors.AsType[*pflag.InvalidValueError](err)
 	switch {
 	case !ok:
@@ -33,9 +33,10 @@ func (a *app) prepare(c *cobra.Command) error {
 		c.Root().SetErr(io.Discard)
 		return nil
 	}
-	if err := a.applyEnvironment(c); err != nil {
+	if err := ApplyEnvironment(c); err != nil {
 		return err
 	}
+	a.dbFromEnv = c.Flags().Changed("db") && !OnCommandLine(c, "db")
 	if f := c.Flags().Lookup("db"); f != nil && f.Value.String() == "" {
 		return cmdkit.Usagef("--db must not be empty")
 	}

@@ -38,19 +38,15 @@ CSV, an apostrophe precedes text that a spreadsheet could take for a formula.
 With --follow or --after, print the change feed instead. An "append" adds an event, and a "retract" removes a range of
 LSNs from a branch. Store each change's cursor together with its effect, and resume with --after CURSOR. The feed covers
 all tenants unless --tenant is on the command line. --type, --since and --until never hide a retraction. With --follow,
--o json prints the same as -o jsonl, because the stream has no end.
-
-The command's own flags are not read from the environment.`,
+-o json prints the same as -o jsonl, because the stream has no end.`,
 		Example: "  postrider fold events --run run-1\n" +
 			"  postrider fold events --type reading --since 1h -o csv > readings.csv\n" +
 			"  postrider fold events --follow --after now\n" +
 			"  postrider fold events --follow --after \"$CURSOR\" -o jsonl",
 		Annotations: map[string]string{printsCSV: ""},
 		Args: func(c *cobra.Command, given []string) error {
-			// A variable such as POSTRIDER_NODE is meant for other commands, and would hide events from a consumer.
-			a.ignoredFlags = []string{"node", "run", "type", "since", "until", "limit", "follow", "after"}
 			if isFeed(c) {
-				a.ignoredFlags = append(a.ignoredFlags, "tenant")
+				IgnoreVariables(c, "tenant") // it would hide events from a consumer
 			}
 			return a.noArgs(c, given)
 		},

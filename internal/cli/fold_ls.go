@@ -26,10 +26,7 @@ PRUNED counts the events that --keep-for has deleted.`,
 		Example: "  postrider fold ls\n  postrider fold ls --node edge-1 --prefix order-\n" +
 			"  postrider fold ls --search kitchen\n  postrider fold ls --tenant '' -o csv",
 		Annotations: map[string]string{printsCSV: ""},
-		Args: func(c *cobra.Command, given []string) error {
-			a.ignoredFlags = []string{"node", "prefix", "search"} // POSTRIDER_NODE is meant for a node on the same machine
-			return a.noArgs(c, given)
-		},
+		Args:        a.noArgs,
 	}
 	c.Flags().StringVar(&filter.Node, "node", "", "list only the runs of node `NAME`")
 	c.Flags().StringVar(&filter.Prefix, "prefix", "", "list only the runs whose names start with `TEXT`")
@@ -57,7 +54,7 @@ PRUNED counts the events that --keep-for has deleted.`,
 
 // hintAtOtherTenants tells a user who has not selected a tenant on the command line that the listing has left some out.
 func (a *app) hintAtOtherTenants(ctx context.Context, c *cobra.Command, f *fold.Fold) error {
-	if a.onCommandLine(c, "tenant") {
+	if OnCommandLine(c, "tenant") {
 		return nil
 	}
 	tenants, err := f.Tenants(ctx, 2)

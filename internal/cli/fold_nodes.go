@@ -33,11 +33,7 @@ The running fold records a change of status within about a second, and the next 
 		Example: "  postrider fold nodes\n  postrider fold nodes --problems --search plant-7\n" +
 			"  postrider fold nodes -o jsonl | jq 'select(.status != \"online\")'",
 		Annotations: map[string]string{printsCSV: ""},
-		Args: func(c *cobra.Command, given []string) error {
-			err := a.rejectFlags(a.noArgs, "tenant")(c, given)
-			a.ignoredFlags = append(a.ignoredFlags, "search", "problems", "retired") // they must not narrow a script's list
-			return err
-		},
+		Args:        a.rejectFlags(a.noArgs, "tenant"),
 	}
 	c.Flags().StringVar(&query.Search, "search", "", "list only the nodes whose names contain each word of `TEXT`, in any case")
 	c.Flags().BoolVar(&query.Problems, "problems", false, "list only the nodes that have a problem")

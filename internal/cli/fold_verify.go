@@ -71,6 +71,7 @@ Changes that the fold has not written yet, and rows that only PostgreSQL has, ar
 	c.Flags().StringVar(&against, "against", "", "node database `FILE` to compare the fold with")
 	c.Flags().StringVar(&partitions, "partitions", "0-15", "`LIST` of partitions that this fold consumes; requires --against")
 	c.Flags().StringVar(&postgresURL, "postgres", "", "`URL` of the PostgreSQL database to compare the fold with, or \"off\"")
+	AllowVariables(c.Flags(), "against", "partitions", "postgres")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if c.Flags().Changed("against") && against == "" { // an unset shell variable must not silently skip the comparison
 			return cmdkit.Usagef("--against must not be empty")
@@ -83,7 +84,7 @@ Changes that the fold has not written yet, and rows that only PostgreSQL has, ar
 			return cmdkit.Usagef("--%w", err)
 		}
 		includes := func(tenant, run string) bool {
-			return (!a.onCommandLine(c, "tenant") || a.tenant == "" || a.tenant == tenant) && slices.Contains(parts, record.Partition(tenant, run))
+			return (!OnCommandLine(c, "tenant") || a.tenant == "" || a.tenant == tenant) && slices.Contains(parts, record.Partition(tenant, run))
 		}
 		return a.withFold(c, fullScanTimeout, func(ctx context.Context, f *fold.Fold) error {
 			v, err := a.verify(ctx, f, against, includes)
@@ -193,7 +194,7 @@ func (a *app) verify(ctx context.Context, f *fold.Fold, file string, includes fu
 	}
 	store, err := sqlite.Open(ctx, file, sqlite.NodeSchema("", file), sqlite.Options{ReadOnly: true, Logger: a.Log})
 	if err != nil {
-		a.fromEnv = nil // suppress the hint about POSTRIDER_DB, which names a different file
+		a.dbFromEnv = false // suppress the hint about POSTRIDER_DB, which names a different file
 		if errors.Is(err, sqlite.ErrNotFound) || errors.Is(err, sqlite.ErrForeign) && !errors.Is(err, sqlite.ErrAccess) {
 			err = cmdkit.WithHint(err, "set --against to a node's database, such as postrider.db")
 		}

@@ -33,7 +33,7 @@ A kind is followed by "(stale?)" if later events of the run are missing, so that
 			"  postrider fold waiting -o jsonl | jq -r '.url // .command'",
 		Annotations: map[string]string{printsCSV: ""},
 		Args: func(c *cobra.Command, given []string) error {
-			a.ignoredFlags = []string{"tenant", "node", "kind", "retired"} // the environment must not hide a wait
+			IgnoreVariables(c, "tenant") // the environment must not hide a wait
 			return a.noArgs(c, given)
 		},
 	}
@@ -47,7 +47,7 @@ A kind is followed by "(stale?)" if later events of the run are missing, so that
 		if filter.Kind, err = ops.ParseWaitKind(filter.Kind); err != nil {
 			return cmdkit.Usagef("--kind: %w", err)
 		}
-		if a.onCommandLine(c, "tenant") {
+		if OnCommandLine(c, "tenant") {
 			filter.Tenant = a.tenant
 		}
 

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"strings"
@@ -78,6 +79,9 @@ func setFlagGroup(f *pflag.FlagSet, group string, names ...string) {
 	for _, name := range names {
 		if err := f.SetAnnotation(name, groupAnnotation, []string{group}); err != nil {
 			panic(err) // only possible if the flag is not defined
+		}
+		if name != "ignore" && name != "max-age" && name != "latest" {
+			AllowVariables(f, name)
 		}
 	}
 }
@@ -160,4 +164,11 @@ func flagUsages(c *cobra.Command, group string) string {
 		})
 	}
 	return listed.FlagUsagesWrapped(helpWidth)
+}
+
+// describeVariables ends the description of c with the flags that have no variable.
+func describeVariables(c *cobra.Command) {
+	if names := WithoutVariable(c); len(names) > 0 && c.HasParent() {
+		c.Long = cmp.Or(c.Long, c.Short+".") + "\n\nNot read from the environment: --" + strings.Join(names, ", --") + "."
+	}
 }

@@ -54,7 +54,7 @@ The N column is the number to pass to inbox requeue and inbox drop.`,
 	}
 	c.Flags().StringArrayVar(&states, "state", nil, "list only inputs in this `STATE`, or all; may be repeated (default: unfinished inputs)")
 	a.inputFlags(c, &f)
-	must(c.RegisterFlagCompletionFunc("state", cobra.FixedCompletions(append(slices.Clone(query.InputStates), "all"), cobra.ShellCompDirectiveNoFileComp)))
+	completeFlag(c, "state", cobra.FixedCompletions(append(slices.Clone(query.InputStates), "all"), cobra.ShellCompDirectiveNoFileComp))
 	c.RunE = func(c *cobra.Command, _ []string) (err error) {
 		switch f.States, err = ops.InputStates(states, f.Run); {
 		case errors.Is(err, ops.ErrNeedsRun):
@@ -95,15 +95,9 @@ func (a *app) inputFlags(c *cobra.Command, f *query.InputFilter) {
 	c.Flags().Bool("detail", false, "print the traceback or stderr of each failed input below the table; JSON output always has it")
 	c.Flags().IntVar(&f.Limit, "limit", 100, fmt.Sprintf("maximum `NUMBER` of inputs to list, up to %d", maxListed))
 	c.Flags().Int64Var(&f.After, "after", 0, "start the list after input number `N`")
-	must(c.RegisterFlagCompletionFunc("run", a.completeRun(0)))
-	must(c.RegisterFlagCompletionFunc("agent", a.completeAgent))
-}
-
-// must panics if err is not nil. It is for calls that can fail only through a bug in this package.
-func must(err error) {
-	if err != nil {
-		panic(err)
-	}
+	AllowVariables(c.Flags(), "detail", "limit")
+	completeFlag(c, "run", a.completeRun(0))
+	completeFlag(c, "agent", a.completeAgent)
 }
 
 var (

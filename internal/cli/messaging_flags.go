@@ -23,19 +23,6 @@ func ingressFlags(f *pflag.FlagSet, m *node.Messaging) {
 	setFlagGroup(f, groupMessaging, "public", "subscribe", "ignore")
 }
 
-// discardingFlags discard inputs. They are never read from the environment, where they could be overlooked.
-var discardingFlags = []string{"ignore", "max-age", "latest", "drop-older", "pending"}
-
-// warnOfDiscardingVariables tells a user who has set the variable of such a flag that it has no effect.
-func (a *app) warnOfDiscardingVariables(flags *pflag.FlagSet) {
-	for _, name := range discardingFlags {
-		if f := flags.Lookup(name); f != nil && len(environmentValue(f).values) > 0 {
-			a.Log.Warn("an environment variable is ignored, because its flag discards inputs", "variable", variableFor(f),
-				"hint", "give --"+name+" on the command line")
-		}
-	}
-}
-
 func receiptTimeoutFlag(f *pflag.FlagSet, d *time.Duration) {
 	f.DurationVar(d, "receipt-timeout", node.Defaults().Messaging.ReceiptTimeout,
 		"report a command as unreceipted after `DURATION` without a receipt from the receiving node")

@@ -46,7 +46,7 @@ func (v *numberValue) readable(s string) string {
 	return v.format(n)
 }
 
-// acceptUnits gives every duration and integer flag of c and its subcommands a numberValue. An integer flag is a size if its
+// acceptUnits gives every duration and integer flag of c a numberValue. An integer flag is a size if its
 // help calls the value BYTES. Commands therefore define flags with pflag's usual functions.
 func acceptUnits(c *cobra.Command) {
 	wrap := func(f *pflag.Flag) {
@@ -66,9 +66,6 @@ func acceptUnits(c *cobra.Command) {
 	}
 	c.Flags().VisitAll(wrap)
 	c.PersistentFlags().VisitAll(wrap)
-	for _, sub := range c.Commands() {
-		acceptUnits(sub)
-	}
 }
 
 // belowMinimum returns the error for a duration or integer flag whose value is too small.

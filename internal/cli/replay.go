@@ -50,7 +50,7 @@ execute ctx.run. Runs of an llm agent are not replayed, because that would send 
 --all checks every run that is neither done nor failed, in all tenants unless --tenant names one, and shows its progress
 on stderr. The runs of agents for which no code is given are listed as not compared. With --app, they differ instead if
 the node hosts their agent as a process, because the app may have lost it. Give each agent that is not part of an app
-to --agent or --skip.
+to --agent or --skip. POSTRIDER_AGENT and POSTRIDER_APP apply only if the command line names no code.
 
 Equal differences are grouped, and shown with their first place. The output also lists what could not be compared, such
 as pruned steps. The exit code is 1 if a run differs or the new code fails, if Ctrl-C stops the command, or if there
@@ -62,7 +62,12 @@ failed step still do.`,
 		Example: "  postrider replay run-1 --agent counter=exec:'python3 counter_v2.py'\n" +
 			"  postrider replay --all --app 'python3 shop.py'\n" +
 			"  postrider replay --all --app 'python3 shop.py' --db backup.db -o json",
-		Args:              a.ignoreEnvironment(a.args(0, "RUN"), "all", "skip", "allow-changes"),
+		Args: func(c *cobra.Command, given []string) error {
+			if len(o.agents)+len(o.apps) > 0 { // the node's other agents would repeat their side effects
+				IgnoreVariables(c, "agent", "app")
+			}
+			return a.args(0, "RUN")(c, given)
+		},
 		ValidArgsFunction: a.completeRun(0),
 	}
 
@@ -76,6 +81,7 @@ failed step still do.`,
 	completeFlag(c, "skip", a.completeAgent)
 	f.DurationVar(&o.stepTimeout, "step-timeout", 60*time.Second, "fail a step if the new code is silent for `DURATION`")
 	f.IntVar(&o.limit, "limit", 10, "show at most `N` groups of differences for each agent and field of the reply")
+	AllowVariables(f, "agent", "agent-header", "app", "step-timeout", "limit")
 
 	c.RunE = func(c *cobra.Command, given []string) error {
 		if err := o.check(given); err != nil {
@@ -87,7 +93,7 @@ failed step still do.`,
 				return err
 			}
 			o.tenant, o.run = a.tenant, given[0]
-		} else if a.onCommandLine(c, "tenant") {
+		} else if OnCommandLine(c, "tenant") {
 			o.tenant = a.tenant
 		}
 

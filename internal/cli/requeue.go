@@ -97,7 +97,8 @@ func (a *app) operation(
 	c.Flags().StringVar(&run, "run", "", "select all dead letters of this `RUN`")
 	c.Flags().BoolVar(&r.All, "all", false, "select all dead letters of the tenant")
 	c.Flags().StringVar(&r.Reason, "reason", "", "`TEXT` to record in the audit table")
-	must(c.RegisterFlagCompletionFunc("run", a.completeRun(0)))
+	AllowVariables(c.Flags(), "reason")
+	completeFlag(c, "run", a.completeRun(0))
 	c.RunE = func(c *cobra.Command, given []string) error {
 		r.Tenant = a.tenant
 		if c.Flags().Changed("run") {

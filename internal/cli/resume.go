@@ -23,7 +23,7 @@ running. The exit code is 4 if the run is not paused.
 
 With --all, resume every paused run of the tenant, or of all tenants with --tenant '', and list them. Each run is
 resumed once, even if it pauses again at once. Runs that postrider runs pause has paused are left out. The exit code is
-0 if no run is paused. --all, --agent and --drop-older are not read from the environment.
+0 if no run is paused.
 
 A resumed run consumes every input that was queued meanwhile. With --drop-older, the older inputs are dropped first,
 including the one at which the run paused. Timers, commands, cancellations and call results are kept. If the command
@@ -44,7 +44,6 @@ at which it paused, run postrider inbox drop N instead.`,
 
 	oneArg, resumeOne := c.Args, c.RunE
 	c.Args = func(c *cobra.Command, given []string) error {
-		a.ignoredFlags = []string{"all", "agent"} // their variables are meant for other commands, such as serve
 		if c.Flags().Changed("drop-older") {
 			one.DropOlder, r.DropOlder = older, older
 		}

@@ -39,7 +39,7 @@ func (a *app) runsLs() *cobra.Command {
 		Use:     "ls",
 		Short:   "List runs, sorted by tenant and name",
 		Example: "  postrider runs ls\n  postrider runs ls --agent order --status failed\n  postrider runs ls --tenant '' -o jsonl",
-		Args:    a.ignoreEnvironment(a.noArgs, "agent", "status", "search"),
+		Args:    a.noArgs,
 	}
 	statuses := strings.Join(query.RunStatuses, ", ")
 	c.Flags().StringVar(&f.Agent, "agent", "", "list only the runs of the agent `NAME`")
@@ -247,6 +247,7 @@ func (a *app) restartCommand(name, short, long, example string, r *ops.Restart, 
 	}
 	c.Flags().StringVar(&r.Reason, "reason", "",
 		"`TEXT` to publish in the postrider.run.resumed event and to record in the audit table")
+	AllowVariables(c.Flags(), "reason")
 	c.RunE = func(c *cobra.Command, given []string) error {
 		if err := a.requireTenant(); err != nil {
 			return err
@@ -293,6 +294,7 @@ func (a *app) runsSteps() *cobra.Command {
 	}
 	c.Flags().IntVar(&limit, "limit", 50, "maximum `NUMBER` of steps to list")
 	c.Flags().Int64Var(&before, "before", 0, "list only steps before this `STEP` (default: start at the newest)")
+	AllowVariables(c.Flags(), "limit")
 	c.RunE = func(c *cobra.Command, given []string) error {
 		if err := a.requireTenant(); err != nil {
 			return err

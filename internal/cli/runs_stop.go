@@ -31,6 +31,7 @@ the run has ended, or if an operator has already paused it.`,
 	}
 	c.Flags().StringVar(&r.Reason, "reason", "",
 		"`TEXT` to publish in the postrider.run.paused event and to record in the audit table")
+	AllowVariables(c.Flags(), "reason")
 
 	c.RunE = func(c *cobra.Command, given []string) error {
 		r.Tenant, r.Run = a.tenant, given[0]
@@ -52,14 +53,15 @@ The agent must have replied "cancellable": true in an earlier step of the run, a
 Otherwise the exit code is 4, as it is for a run that has ended.
 
 With --force, the run fails at once, without the agent. The timers that it has set and its calls that have not started
-are cancelled. A started call finishes, and nothing is compensated. --force is not read from the environment.`,
+are cancelled. A started call finishes, and nothing is compensated.`,
 		Example:           "  postrider runs cancel order-1 --reason 'the customer called'\n  postrider runs cancel order-1 --force",
-		Args:              a.ignoreEnvironment(a.args(1, "RUN"), "force"),
+		Args:              a.args(1, "RUN"),
 		ValidArgsFunction: a.completeRunIn(openStatuses...),
 	}
 	c.Flags().BoolVar(&r.Force, "force", false, "end the run as failed at once, without its agent")
 	c.Flags().StringVar(&r.Reason, "reason", "",
 		"`TEXT` for the agent and the audit table; with --force, it is published in the postrider.run.failed event")
+	AllowVariables(c.Flags(), "reason")
 
 	c.RunE = func(c *cobra.Command, given []string) error {
 		r.Tenant, r.Run = a.tenant, given[0]

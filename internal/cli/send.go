@@ -68,6 +68,7 @@ agent, use postrider chat.`,
 	f.StringVar(&at, "at", "", "deliver the input at this `TIME`, such as 2030-01-01T07:00:00+01:00")
 	f.BoolVar(&wait, "wait", false, "wait for the step that consumes the input, and print its effects")
 	f.DurationVar(&timeout, "timeout", time.Minute, "maximum `DURATION` to wait with --wait")
+	AllowVariables(f, "type", "id", "data", "in", "at", "wait", "timeout")
 	c.RunE = func(c *cobra.Command, given []string) (err error) {
 		if err := a.requireTenant(); err != nil {
 			return err
@@ -79,7 +80,7 @@ agent, use postrider chat.`,
 		if c.Flags().Changed("id") && in.ID == "" {
 			return cmdkit.WithHint(cmdkit.Usagef("--id must not be empty"), "omit --id to generate a new ID")
 		}
-		if !wait && a.onCommandLine(c, "timeout") {
+		if !wait && OnCommandLine(c, "timeout") {
 			return cmdkit.WithHint(cmdkit.Usagef("--timeout requires --wait"), "use --in DURATION to delay the input")
 		}
 		if timeout <= 0 {

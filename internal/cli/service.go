@@ -27,7 +27,7 @@ const diskRetryDelay = 2 * time.Second
 // runService runs a node, a relay or a fold until a signal. Starting needs a commit, so it fails on a full disk. Under
 // systemd the command then waits for free space, because exiting would cause a restart loop.
 func runService[T any](c *cobra.Command, a *app, command func(context.Context, T) error, options T) error {
-	if err := a.checkEnvironment(c, systemd.Supervised()); err != nil {
+	if err := CheckEnvironment(c, a.Log); err != nil {
 		return err
 	}
 	a.explainLoopbackInContainer(c.Flag("listen").Value.String())
