@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/cli/config"
 	"postrider/internal/record"
 )
 
@@ -76,7 +77,7 @@ func (a *app) rejectFlags(next cobra.PositionalArgs, flags ...string) cobra.Posi
 				return cmdkit.Usagef("%s does not accept --%s", commandName(c), name)
 			}
 		}
-		IgnoreVariables(c, flags...)
+		config.IgnoreVariables(c, flags...)
 		return next(c, given)
 	}
 }

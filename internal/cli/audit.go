@@ -7,6 +7,7 @@ import (
 
 	"postrider/executor/query"
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/cli/config"
 	"postrider/internal/ops"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
@@ -26,7 +27,7 @@ table shortens long details; -o json has them in full.`,
 	}
 	c.Flags().IntVar(&limit, "limit", 50, "maximum `NUMBER` of actions to list")
 	c.Flags().Int64Var(&before, "before", 0, "list only actions before the one with this `ID` (default: start at the newest)")
-	AllowVariables(c.Flags(), "limit")
+	config.AllowVariables(c.Flags(), "limit")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		switch {
 		case limit < 1:

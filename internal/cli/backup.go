@@ -11,6 +11,7 @@ import (
 	"postrider/executor/admin"
 	"postrider/fold"
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/cli/config"
 	"postrider/internal/cli/doctor"
 	"postrider/internal/ops"
 	"postrider/internal/sqlite"
@@ -42,7 +43,7 @@ records and steps that are lost. A lost event becomes a mark. The node must be s
 	}
 
 	c.Flags().BoolVar(&salvage, "salvage", false, "back up what is readable in a damaged database")
-	AllowVariables(c.Flags(), "salvage")
+	config.AllowVariables(c.Flags(), "salvage")
 	return c
 }
 

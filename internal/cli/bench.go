@@ -12,6 +12,7 @@ import (
 
 	"postrider/internal/cli/bench"
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/cli/config"
 	"postrider/internal/ops"
 	"postrider/internal/record"
 	"postrider/node"
@@ -50,7 +51,7 @@ the broker.`,
 	}
 	c.Flags().StringVar(&b.Dir, "dir", ".", "`DIRECTORY` on the disk to measure")
 	c.Flags().DurationVar(&b.For, "for", 3*time.Second, "approximate maximum `DURATION` of each measurement, from 100ms to 1m")
-	AllowVariables(c.Flags(), "dir", "for")
+	config.AllowVariables(c.Flags(), "dir", "for")
 	brokerFlags(c.Flags(), &b.Broker, " (default: an embedded broker)")
 	c.Flags().Lookup("broker-client-id").Usage = "`PREFIX` of the MQTT client IDs (default: postrider)"
 	topicRootFlag(c.Flags(), &b.Topics.Root)

@@ -10,6 +10,7 @@ import (
 	"postrider/executor"
 	"postrider/executor/query"
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/cli/config"
 	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 )
@@ -152,7 +153,7 @@ tenants, so no command that takes an ID needs --tenant. With --tenant, a call of
 // findCall reads the call that an argument names. The tenant matters only if it is on the command line.
 func (a *app) findCall(ctx context.Context, c *cobra.Command, store *sqlite.Store, id string) (query.CallInfo, error) {
 	call, err := query.ReadCall(ctx, store, id)
-	if err == nil && OnCommandLine(c, "tenant") && a.tenant != "" && a.tenant != call.Tenant {
+	if err == nil && config.OnCommandLine(c, "tenant") && a.tenant != "" && a.tenant != call.Tenant {
 		err = fmt.Errorf("%w: tenant %s has no call %s", executor.ErrNotFound, a.tenant, call.ID)
 		return call, cmdkit.WithHint(err, "the call belongs to tenant %s", call.Tenant)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"postrider/internal/cli/chat"
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/cli/config"
 	"postrider/internal/record"
 )
 
@@ -43,7 +44,7 @@ hosted, 4 if the run has ended or belongs to another agent, 5 if no node is runn
 	}
 	c.Flags().DurationVar(&o.Timeout, "timeout", 0,
 		"maximum `DURATION` to wait for each answer, including approvals (default: no limit)")
-	AllowVariables(c.Flags(), "timeout")
+	config.AllowVariables(c.Flags(), "timeout")
 
 	c.RunE = func(c *cobra.Command, given []string) error {
 		if err := a.requireTenant(); err != nil {

@@ -21,6 +21,7 @@ import (
 	"postrider/executor"
 	"postrider/fold"
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/cli/config"
 	"postrider/internal/host/subprocess"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
@@ -73,7 +74,7 @@ type app struct {
 // execute runs the command that the arguments name.
 func (a *app) execute(ctx context.Context, root *cobra.Command) error {
 	c, err := root.ExecuteContextC(ctx)
-	err = inFlagTerms(err)
+	err = config.InFlagTerms(err)
 	if errors.Is(err, sqlite.ErrForeign) && !errors.Is(err, sqlite.ErrAccess) && a.dbFromEnv {
 		hint := "this database was selected by POSTRIDER_DB; use --db FILE to select another"
 		if other := cmdkit.HintOf(err); other != "" {
@@ -140,7 +141,7 @@ Exit codes:
 	root.SetErr(a.Stderr)
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		if bad, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
-			err = fmt.Errorf("--%s: %w", bad.GetFlag().Name, ValueError(bad))
+			err = fmt.Errorf("--%s: %w", bad.GetFlag().Name, config.ValueError(bad))
 		}
 		if similar := similarFlags(c, err); len(similar) > 0 {
 			return cmdkit.WithHint(&cmdkit.UsageError{Err: err}, "did you mean %s?", strings.Join(similar, " or "))
@@ -153,7 +154,7 @@ Exit codes:
 	f.StringVarP(&a.output, "output", "o", "table", "output `FORMAT`: table, json or jsonl; csv for fold events, ls, nodes, waiting")
 	f.StringVar(&a.logLevel, "log-level", "info", "minimum `LEVEL` to log to stderr: debug, info, warn or error")
 	f.StringVar(&a.logFormat, "log-format", "text", "log `FORMAT`: text or json")
-	AllowVariables(f, "db", "tenant", "output", "log-level", "log-format")
+	config.AllowVariables(f, "db", "tenant", "output", "log-level", "log-format")
 
 	cobra.EnableCommandSorting = false // help lists commands in the order they are added
 	help := a.helpCommand(root)
@@ -171,7 +172,7 @@ Exit codes:
 
 	for queue := []*cobra.Command{root}; len(queue) > 0; queue = append(queue[1:], queue[0].Commands()...) {
 		registerCompletions(queue[0])
-		acceptUnits(queue[0])
+		config.AcceptUnits(queue[0])
 		describeVariables(queue[0])
 	}
 	return root

@@ -10,6 +10,7 @@ import (
 	"postrider/executor/query"
 	"postrider/fold"
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/cli/config"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
 )
@@ -93,7 +94,7 @@ func (a *app) completeRunIn(statuses ...string) cobra.CompletionFunc {
 func (a *app) lookUp(c *cobra.Command, list func(ctx context.Context, store *sqlite.Store) ([]string, error)) ([]string, cobra.ShellCompDirective) {
 	ctx, cancel := context.WithTimeout(context.Background(), completionTimeout)
 	defer cancel()
-	if ApplyEnvironment(c) != nil {
+	if config.ApplyEnvironment(c) != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
 	store, err := sqlite.Open(ctx, a.db, sqlite.NodeSchema("", a.db), sqlite.Options{ReadOnly: true})
@@ -129,7 +130,7 @@ func (a *app) completeFoldedNode(c *cobra.Command, _ []string, prefix string) ([
 func (a *app) lookUpInFold(c *cobra.Command, list func(ctx context.Context, f *fold.Fold) ([]string, error)) ([]string, cobra.ShellCompDirective) {
 	ctx, cancel := context.WithTimeout(context.Background(), completionTimeout)
 	defer cancel()
-	if ApplyEnvironment(c) != nil {
+	if config.ApplyEnvironment(c) != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
 	f, err := fold.Open(ctx, a.foldDB, fold.Options{Store: sqlite.Options{ReadOnly: true}})

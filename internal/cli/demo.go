@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"postrider/internal/cli/config"
 	"postrider/internal/cli/demo"
 )
 
@@ -31,7 +32,7 @@ the final figures. Logs are shown only if --log-level is set or the demo fails.`
 		Args:    a.rejectFlags(a.noArgs, "db", "tenant"),
 	}
 	c.Flags().BoolVar(&d.Keep, "keep", false, "keep both databases and print commands for inspecting them")
-	AllowVariables(c.Flags(), "keep")
+	config.AllowVariables(c.Flags(), "keep")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		d.JSON = a.output != "table"
 		var lines firstLines

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/cli/config"
 	"postrider/internal/cli/doctor"
 	"postrider/internal/record"
 	"postrider/node"
@@ -81,10 +82,10 @@ health checks that it is running.`,
 	runSourceFlags(f, &served)
 	rest, names := acceptServeFlags(f)
 	c.Args = a.rejectFlags(func(c *cobra.Command, given []string) error {
-		IgnoreVariables(c, names...) // a fold has some of these variables too
+		config.IgnoreVariables(c, names...) // a fold has some of these variables too
 		return a.noArgs(c, given)
 	}, "tenant")
-	AllowVariables(f, "node", "agent", "agent-header", "app", "step-timeout")
+	config.AllowVariables(f, "node", "agent", "agent-header", "app", "step-timeout")
 
 	c.RunE = func(c *cobra.Command, _ []string) (err error) {
 		if d.Node != "" {
@@ -117,7 +118,7 @@ health checks that it is running.`,
 			return err
 		}
 
-		if err := CheckEnvironment(c, a.Log); err != nil {
+		if err := config.CheckEnvironment(c, a.Log); err != nil {
 			return err
 		}
 		served.agentSpecs = d.Agents

@@ -1,31 +1,17 @@
 package cli
 
 import (
-	"errors"
-	"fmt"
 	"io"
 	"log/slog"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/cli/config"
 	"postrider/internal/record"
 )
-
-// ValueError returns the reason why pflag rejected a value, without pflag's own wording.
-func ValueError(err error) error {
-	bad, ok := errors.AsType[*pflag.InvalidValueError](err)
-	switch {
-	case !ok:
-		return err
-	case bad.GetFlag().Value.Type() == "bool":
-		return fmt.Errorf("%q is not true or false", bad.GetValue())
-	}
-	return bad.Unwrap()
-}
 
 // prepare applies the environment, validates the global flags and creates the logger.
 func (a *app) prepare(c *cobra.Command) error {
@@ -33,10 +19,10 @@ func (a *app) prepare(c *cobra.Command) error {
 		c.Root().SetErr(io.Discard)
 		return nil
 	}
-	if err := ApplyEnvironment(c); err != nil {
+	if err := config.ApplyEnvironment(c); err != nil {
 		return err
 	}
-	a.dbFromEnv = c.Flags().Changed("db") && !OnCommandLine(c, "db")
+	a.dbFromEnv = c.Flags().Changed("db") && !config.OnCommandLine(c, "db")
 	if f := c.Flags().Lookup("db"); f != nil && f.Value.String() == "" {
 		return cmdkit.Usagef("--db must not be empty")
 	}

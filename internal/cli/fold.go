@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"errors"
-	"os"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -119,7 +118,7 @@ func (a *app) openFold(c *cobra.Command, limit time.Duration, readOnly bool, use
 	defer cancel()
 	f, err := fold.Open(ctx, a.foldDB, fold.Options{Store: sqlite.Options{ReadOnly: readOnly, Logger: a.Log}})
 	if errors.Is(err, sqlite.ErrForeign) {
-		if devFold := node.DevFoldPath(a.foldDB); exists(devFold) {
+		if devFold := node.DevFoldPath(a.foldDB); cmdkit.Exists(devFold) {
 			err = cmdkit.WithHint(err, "if this is a node database, its fold database is %s", devFold)
 		}
 	}
@@ -131,9 +130,4 @@ func (a *app) openFold(c *cobra.Command, limit time.Duration, readOnly bool, use
 		return err
 	}
 	return errors.Join(use(ctx, f), f.Close())
-}
-
-func exists(path string) bool {
-	_, err := os.Stat(path)
-	return err == nil
 }

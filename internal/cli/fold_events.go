@@ -8,6 +8,7 @@ import (
 
 	"postrider/fold"
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/cli/config"
 	"postrider/internal/ops"
 	"postrider/internal/record"
 )
@@ -46,7 +47,7 @@ all tenants unless --tenant is on the command line. --type, --since and --until 
 		Annotations: map[string]string{printsCSV: ""},
 		Args: func(c *cobra.Command, given []string) error {
 			if isFeed(c) {
-				IgnoreVariables(c, "tenant") // it would hide events from a consumer
+				config.IgnoreVariables(c, "tenant") // it would hide events from a consumer
 			}
 			return a.noArgs(c, given)
 		},

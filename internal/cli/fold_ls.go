@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/fold"
+	"postrider/internal/cli/config"
 	"postrider/internal/ops"
 )
 
@@ -54,7 +55,7 @@ PRUNED counts the events that --keep-for has deleted.`,
 
 // hintAtOtherTenants tells a user who has not selected a tenant on the command line that the listing has left some out.
 func (a *app) hintAtOtherTenants(ctx context.Context, c *cobra.Command, f *fold.Fold) error {
-	if OnCommandLine(c, "tenant") {
+	if config.OnCommandLine(c, "tenant") {
 		return nil
 	}
 	tenants, err := f.Tenants(ctx, 2)

@@ -11,6 +11,7 @@ import (
 
 	"postrider/fold"
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/cli/config"
 	"postrider/internal/ops"
 	"postrider/internal/record"
 )
@@ -39,7 +40,7 @@ are shown, parked behind a gap or abandoned. JSON output also includes the event
 	c.Flags().StringVar(&node, "node", "", "`NAME` of the run's node; required if several nodes have a run with this name")
 	c.Flags().BoolVar(&branches, "branches", false, "show all branches, including abandoned events and events parked behind a gap")
 	c.Flags().IntVar(&history, "history", 0, "`NUMBER` of the history to show, from 1 for the oldest (default: the one with the newest event)")
-	AllowVariables(c.Flags(), "branches", "history")
+	config.AllowVariables(c.Flags(), "branches", "history")
 	completeFlag(c, "node", a.completeFoldedNode)
 	c.RunE = func(c *cobra.Command, given []string) error {
 		if err := a.requireTenant(); err != nil {

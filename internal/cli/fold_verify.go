@@ -13,6 +13,7 @@ import (
 
 	"postrider/fold"
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/cli/config"
 	"postrider/internal/ops"
 	"postrider/internal/postgres"
 	"postrider/internal/record"
@@ -71,7 +72,7 @@ Changes that the fold has not written yet, and rows that only PostgreSQL has, ar
 	c.Flags().StringVar(&against, "against", "", "node database `FILE` to compare the fold with")
 	c.Flags().StringVar(&partitions, "partitions", "0-15", "`LIST` of partitions that this fold consumes; requires --against")
 	c.Flags().StringVar(&postgresURL, "postgres", "", "`URL` of the PostgreSQL database to compare the fold with, or \"off\"")
-	AllowVariables(c.Flags(), "against", "partitions", "postgres")
+	config.AllowVariables(c.Flags(), "against", "partitions", "postgres")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if c.Flags().Changed("against") && against == "" { // an unset shell variable must not silently skip the comparison
 			return cmdkit.Usagef("--against must not be empty")
@@ -84,7 +85,7 @@ Changes that the fold has not written yet, and rows that only PostgreSQL has, ar
 			return cmdkit.Usagef("--%w", err)
 		}
 		includes := func(tenant, run string) bool {
-			return (!OnCommandLine(c, "tenant") || a.tenant == "" || a.tenant == tenant) && slices.Contains(parts, record.Partition(tenant, run))
+			return (!config.OnCommandLine(c, "tenant") || a.tenant == "" || a.tenant == tenant) && slices.Contains(parts, record.Partition(tenant, run))
 		}
 		return a.withFold(c, fullScanTimeout, func(ctx context.Context, f *fold.Fold) error {
 			v, err := a.verify(ctx, f, against, includes)

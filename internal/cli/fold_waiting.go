@@ -12,6 +12,7 @@ import (
 	"postrider/executor"
 	"postrider/fold"
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/cli/config"
 	"postrider/internal/ops"
 	"postrider/internal/record"
 )
@@ -33,7 +34,7 @@ A kind is followed by "(stale?)" if later events of the run are missing, so that
 			"  postrider fold waiting -o jsonl | jq -r '.url // .command'",
 		Annotations: map[string]string{printsCSV: ""},
 		Args: func(c *cobra.Command, given []string) error {
-			IgnoreVariables(c, "tenant") // the environment must not hide a wait
+			config.IgnoreVariables(c, "tenant") // the environment must not hide a wait
 			return a.noArgs(c, given)
 		},
 	}
@@ -47,7 +48,7 @@ A kind is followed by "(stale?)" if later events of the run are missing, so that
 		if filter.Kind, err = ops.ParseWaitKind(filter.Kind); err != nil {
 			return cmdkit.Usagef("--kind: %w", err)
 		}
-		if OnCommandLine(c, "tenant") {
+		if config.OnCommandLine(c, "tenant") {
 			filter.Tenant = a.tenant
 		}
 

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/cli/config"
 	"postrider/internal/record"
 	"postrider/internal/web/httpapi"
 )
@@ -46,7 +47,7 @@ requires that, and does not verify the certificate.`,
 	f.StringVar(&listen, "listen", "", "`ADDR` on which the process listens (default: 127.0.0.1 and port 8420, 8421 or 8422)")
 	f.BoolVar(&allowDegraded, "allow-degraded", false, "exit with 0 if the process is degraded")
 	f.DurationVar(&timeout, "timeout", 5*time.Second, "fail if the process has not responded after `DURATION`")
-	AllowVariables(f, "listen", "allow-degraded", "timeout")
+	config.AllowVariables(f, "listen", "allow-degraded", "timeout")
 
 	c.RunE = func(c *cobra.Command, args []string) error {
 		addr, known := defaultListeners[append(args, "node")[0]]

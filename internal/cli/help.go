@@ -8,6 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"postrider/internal/cli/config"
 )
 
 // helpOutput is the writer for help text. It records the first write error, which cobra ignores.
@@ -81,7 +83,7 @@ func setFlagGroup(f *pflag.FlagSet, group string, names ...string) {
 			panic(err) // only possible if the flag is not defined
 		}
 		if name != "ignore" && name != "max-age" && name != "latest" {
-			AllowVariables(f, name)
+			config.AllowVariables(f, name)
 		}
 	}
 }
@@ -168,7 +170,7 @@ func flagUsages(c *cobra.Command, group string) string {
 
 // describeVariables ends the description of c with the flags that have no variable.
 func describeVariables(c *cobra.Command) {
-	if names := WithoutVariable(c); len(names) > 0 && c.HasParent() {
+	if names := config.WithoutVariable(c); len(names) > 0 && c.HasParent() {
 		c.Long = cmp.Or(c.Long, c.Short+".") + "\n\nNot read from the environment: --" + strings.Join(names, ", --") + "."
 	}
 }

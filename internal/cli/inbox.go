@@ -10,6 +10,7 @@ import (
 
 	"postrider/executor/query"
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/cli/config"
 	"postrider/internal/ops"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
@@ -95,7 +96,7 @@ func (a *app) inputFlags(c *cobra.Command, f *query.InputFilter) {
 	c.Flags().Bool("detail", false, "print the traceback or stderr of each failed input below the table; JSON output always has it")
 	c.Flags().IntVar(&f.Limit, "limit", 100, fmt.Sprintf("maximum `NUMBER` of inputs to list, up to %d", maxListed))
 	c.Flags().Int64Var(&f.After, "after", 0, "start the list after input number `N`")
-	AllowVariables(c.Flags(), "detail", "limit")
+	config.AllowVariables(c.Flags(), "detail", "limit")
 	completeFlag(c, "run", a.completeRun(0))
 	completeFlag(c, "agent", a.completeAgent)
 }

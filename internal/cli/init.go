@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/cli/config"
 	"postrider/internal/cli/starter"
 	"postrider/internal/ops"
 )
@@ -46,7 +47,7 @@ of the SDK. If another of the files exists, the command writes nothing, and fail
 	}
 	c.Flags().StringVar(&lang, "lang", "python", "`LANGUAGE` of the agent: python, node, go or llm")
 	c.Flags().BoolVar(&withSDK, "sdk", false, "write an app that uses the SDK, and its test; for python and node")
-	AllowVariables(c.Flags(), "lang", "sdk")
+	config.AllowVariables(c.Flags(), "lang", "sdk")
 	return c
 }
 

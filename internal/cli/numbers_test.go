@@ -15,7 +15,7 @@ import (
 )
 
 // A flag counts as a duration, a size or an integer if its type, its placeholder or its help says so. A new flag that escapes
-// acceptUnits, such as a uint64 or a size that is not called BYTES, fails here.
+// config.AcceptUnits, such as a uint64 or a size that is not called BYTES, fails here.
 func TestEveryNumericFlagAcceptsUnits(t *testing.T) {
 	tested := map[string]int{}
 	var walk func(c *cobra.Command)
@@ -121,7 +121,7 @@ func TestEnvironmentFileSavedOnWindows(t *testing.T) {
 	for name, value := range map[string]string{
 		"DB": "edge.db\r", "NODE": "edge-1\r", "LEGACY_TOPICS": "false\r", "WORKERS": "\r", "AGENT": "a=go:counter\r\n\r\nb=go:counter\r",
 	} {
-		t.Setenv(envPrefix+name, value)
+		t.Setenv("POSTRIDER_"+name, value)
 	}
 	n, ran := devFlags(t)
 	if ran.db != "edge.db" || n.Name != "edge-1" || !n.NoLegacyTopics || n.Steps.Workers != 64 ||

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/cli/config"
 	"postrider/internal/cli/doctor"
 	"postrider/internal/ops"
 	"postrider/internal/record"
@@ -56,7 +57,7 @@ of the next retry and the last error.`,
 	c.Flags().StringVar(&f.Type, "type", "", "list only records of this `TYPE`")
 	c.Flags().IntVar(&f.Limit, "limit", f.Limit, fmt.Sprintf("maximum `NUMBER` of records to list, up to %d", maxListed))
 	c.Flags().Int64Var(&f.After, "after", 0, "start the list after the record with this `ID`")
-	AllowVariables(c.Flags(), "limit")
+	config.AllowVariables(c.Flags(), "limit")
 	c.RunE = func(c *cobra.Command, _ []string) (err error) {
 		if f.Kind != "" && !slices.Contains(ops.RecordKinds, f.Kind) {
 			return cmdkit.Usagef("--kind: %q is not event, command or message", f.Kind)

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/cli/config"
 	"postrider/internal/record"
 	"postrider/internal/wiring"
 	"postrider/node"
@@ -48,7 +49,7 @@ node is stopped. If several relays use the same database, one is active and the 
 			return err
 		}
 		if r.Messaging.ReceiptTimeout < time.Minute {
-			return belowMinimum(c.Flag("receipt-timeout"), int64(time.Minute))
+			return config.BelowMinimum(c.Flag("receipt-timeout"), int64(time.Minute))
 		}
 		if err := checkBatch(c.Flags(), r.Batch); err != nil {
 			return err

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/cli/config"
 	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 )
@@ -32,7 +33,7 @@ A reload does not check that a changed workflow can continue its unfinished runs
 		Args:    a.rejectFlags(a.noArgs, "tenant"),
 	}
 	c.Flags().StringVar(&r.Reason, "reason", "", "`TEXT` for the audit log")
-	AllowVariables(c.Flags(), "reason")
+	config.AllowVariables(c.Flags(), "reason")
 
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if r.Validate() != nil {

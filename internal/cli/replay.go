@@ -14,6 +14,7 @@ import (
 	"postrider/agent"
 	"postrider/executor"
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/cli/config"
 	apphost "postrider/internal/host/app"
 	"postrider/internal/host/endpoint"
 	"postrider/internal/host/kind"
@@ -64,7 +65,7 @@ failed step still do.`,
 			"  postrider replay --all --app 'python3 shop.py' --db backup.db -o json",
 		Args: func(c *cobra.Command, given []string) error {
 			if len(o.agents)+len(o.apps) > 0 { // the node's other agents would repeat their side effects
-				IgnoreVariables(c, "agent", "app")
+				config.IgnoreVariables(c, "agent", "app")
 			}
 			return a.args(0, "RUN")(c, given)
 		},
@@ -81,7 +82,7 @@ failed step still do.`,
 	completeFlag(c, "skip", a.completeAgent)
 	f.DurationVar(&o.stepTimeout, "step-timeout", 60*time.Second, "fail a step if the new code is silent for `DURATION`")
 	f.IntVar(&o.limit, "limit", 10, "show at most `N` groups of differences for each agent and field of the reply")
-	AllowVariables(f, "agent", "agent-header", "app", "step-timeout", "limit")
+	config.AllowVariables(f, "agent", "agent-header", "app", "step-timeout", "limit")
 
 	c.RunE = func(c *cobra.Command, given []string) error {
 		if err := o.check(given); err != nil {
@@ -93,7 +94,7 @@ failed step still do.`,
 				return err
 			}
 			o.tenant, o.run = a.tenant, given[0]
-		} else if OnCommandLine(c, "tenant") {
+		} else if config.OnCommandLine(c, "tenant") {
 			o.tenant = a.tenant
 		}
 

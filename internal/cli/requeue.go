@@ -12,6 +12,7 @@ import (
 	"postrider/executor/admin"
 	"postrider/executor/query"
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/cli/config"
 	"postrider/internal/ops"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
@@ -97,7 +98,7 @@ func (a *app) operation(
 	c.Flags().StringVar(&run, "run", "", "select all dead letters of this `RUN`")
 	c.Flags().BoolVar(&r.All, "all", false, "select all dead letters of the tenant")
 	c.Flags().StringVar(&r.Reason, "reason", "", "`TEXT` to record in the audit table")
-	AllowVariables(c.Flags(), "reason")
+	config.AllowVariables(c.Flags(), "reason")
 	completeFlag(c, "run", a.completeRun(0))
 	c.RunE = func(c *cobra.Command, given []string) error {
 		r.Tenant = a.tenant

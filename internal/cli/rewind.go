@@ -12,6 +12,7 @@ import (
 	"postrider/executor/admin"
 	"postrider/executor/query"
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/cli/config"
 	"postrider/internal/ops"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
@@ -62,7 +63,7 @@ on --expect-branch, or if an input cannot be injected or redelivered.`,
 	f.Int64Var(&expect, "expect-step", 0, "fail with exit code 4 unless the run is at `STEP`")
 	f.StringVar(&expectBranch, "expect-branch", "", "fail with exit code 4 unless `BRANCH` is the run's live branch")
 	f.BoolVar(&r.DryRun, "dry-run", false, "print what would happen without changing anything")
-	AllowVariables(f, "to", "reason", "inputs", "inject", "expect-step", "expect-branch", "dry-run")
+	config.AllowVariables(f, "to", "reason", "inputs", "inject", "expect-step", "expect-branch", "dry-run")
 	c.RunE = func(c *cobra.Command, given []string) (err error) {
 		if err := a.requireTenant(); err != nil {
 			return err

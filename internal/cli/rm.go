@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"postrider/internal/cli/config"
 	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 )
@@ -27,7 +28,7 @@ A later run with the same name is a new run, and folds keep the events of both.`
 		ValidArgsFunction: a.completeRunIn("done", "failed"),
 	}
 	c.Flags().StringVar(&reason, "reason", "", "`TEXT` to record in the audit table")
-	AllowVariables(c.Flags(), "reason")
+	config.AllowVariables(c.Flags(), "reason")
 	c.RunE = func(c *cobra.Command, given []string) error {
 		if err := a.requireTenant(); err != nil {
 			return err

@@ -12,6 +12,7 @@ import (
 	"postrider/executor"
 	"postrider/executor/query"
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/cli/config"
 	"postrider/internal/ops"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
@@ -247,7 +248,7 @@ func (a *app) restartCommand(name, short, long, example string, r *ops.Restart, 
 	}
 	c.Flags().StringVar(&r.Reason, "reason", "",
 		"`TEXT` to publish in the postrider.run.resumed event and to record in the audit table")
-	AllowVariables(c.Flags(), "reason")
+	config.AllowVariables(c.Flags(), "reason")
 	c.RunE = func(c *cobra.Command, given []string) error {
 		if err := a.requireTenant(); err != nil {
 			return err
@@ -294,7 +295,7 @@ func (a *app) runsSteps() *cobra.Command {
 	}
 	c.Flags().IntVar(&limit, "limit", 50, "maximum `NUMBER` of steps to list")
 	c.Flags().Int64Var(&before, "before", 0, "list only steps before this `STEP` (default: start at the newest)")
-	AllowVariables(c.Flags(), "limit")
+	config.AllowVariables(c.Flags(), "limit")
 	c.RunE = func(c *cobra.Command, given []string) error {
 		if err := a.requireTenant(); err != nil {
 			return err

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/executor/admin"
+	"postrider/internal/cli/config"
 	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 )
@@ -31,7 +32,7 @@ the run has ended, or if an operator has already paused it.`,
 	}
 	c.Flags().StringVar(&r.Reason, "reason", "",
 		"`TEXT` to publish in the postrider.run.paused event and to record in the audit table")
-	AllowVariables(c.Flags(), "reason")
+	config.AllowVariables(c.Flags(), "reason")
 
 	c.RunE = func(c *cobra.Command, given []string) error {
 		r.Tenant, r.Run = a.tenant, given[0]
@@ -61,7 +62,7 @@ are cancelled. A started call finishes, and nothing is compensated.`,
 	c.Flags().BoolVar(&r.Force, "force", false, "end the run as failed at once, without its agent")
 	c.Flags().StringVar(&r.Reason, "reason", "",
 		"`TEXT` for the agent and the audit table; with --force, it is published in the postrider.run.failed event")
-	AllowVariables(c.Flags(), "reason")
+	config.AllowVariables(c.Flags(), "reason")
 
 	c.RunE = func(c *cobra.Command, given []string) error {
 		r.Tenant, r.Run = a.tenant, given[0]

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/cli/config"
 	"postrider/internal/cli/starter"
 	"postrider/internal/ops"
 )
@@ -34,7 +35,7 @@ and the exit code is 4.`,
 		ValidArgsFunction: cobra.FixedCompletions(nil, cobra.ShellCompDirectiveFilterDirs),
 	}
 	c.Flags().StringVar(&lang, "lang", "", "`LANGUAGE` of the project: python or node; by default, it is detected")
-	AllowVariables(c.Flags(), "lang")
+	config.AllowVariables(c.Flags(), "lang")
 	completeFlag(c, "lang", cobra.FixedCompletions([]string{"python", "node"}, cobra.ShellCompDirectiveNoFileComp))
 	return c
 }

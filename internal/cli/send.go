@@ -17,6 +17,7 @@ import (
 	"postrider/executor"
 	"postrider/executor/query"
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/cli/config"
 	"postrider/internal/ops"
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
@@ -68,7 +69,7 @@ agent, use postrider chat.`,
 	f.StringVar(&at, "at", "", "deliver the input at this `TIME`, such as 2030-01-01T07:00:00+01:00")
 	f.BoolVar(&wait, "wait", false, "wait for the step that consumes the input, and print its effects")
 	f.DurationVar(&timeout, "timeout", time.Minute, "maximum `DURATION` to wait with --wait")
-	AllowVariables(f, "type", "id", "data", "in", "at", "wait", "timeout")
+	config.AllowVariables(f, "type", "id", "data", "in", "at", "wait", "timeout")
 	c.RunE = func(c *cobra.Command, given []string) (err error) {
 		if err := a.requireTenant(); err != nil {
 			return err
@@ -80,7 +81,7 @@ agent, use postrider chat.`,
 		if c.Flags().Changed("id") && in.ID == "" {
 			return cmdkit.WithHint(cmdkit.Usagef("--id must not be empty"), "omit --id to generate a new ID")
 		}
-		if !wait && OnCommandLine(c, "timeout") {
+		if !wait && config.OnCommandLine(c, "timeout") {
 			return cmdkit.WithHint(cmdkit.Usagef("--timeout requires --wait"), "use --in DURATION to delay the input")
 		}
 		if timeout <= 0 {

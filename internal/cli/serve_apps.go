@@ -12,6 +12,7 @@ import (
 	"postrider/agent"
 	"postrider/executor/query"
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/cli/config"
 	hostapp "postrider/internal/host/app"
 	"postrider/internal/host/kind"
 	"postrider/internal/mqtt/devbroker"
@@ -195,7 +196,7 @@ func (a *app) logExampleSend(specs []string, declared map[string]agent.Agent, wo
 }
 
 func (h *appNode) logRejection(err error) {
-	h.Log.Error("cannot apply the changes of an app; its steps wait for the next edit", "err", inFlagTerms(err))
+	h.Log.Error("cannot apply the changes of an app; its steps wait for the next edit", "err", config.InFlagTerms(err))
 }
 
 // restartCause tells the call runner to interrupt no call, unless the process is stopped.

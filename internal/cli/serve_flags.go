@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/cli/config"
 	"postrider/internal/host/kind"
 	"postrider/internal/host/tool"
 	"postrider/internal/record"
@@ -138,7 +139,7 @@ func (n *serveFlags) check(f *pflag.FlagSet) error {
 			continue // 0 means no limit
 		}
 		if flag.value < flag.minimum {
-			return belowMinimum(f.Lookup(flag.name), flag.minimum)
+			return config.BelowMinimum(f.Lookup(flag.name), flag.minimum)
 		}
 	}
 	if r := n.Retention; r.KeepShipped == 0 && (r.KeepFinished > 0 || r.KeepIdle > 0) {

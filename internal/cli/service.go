@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/cli/config"
 	"postrider/internal/retry"
 	"postrider/internal/sqlite"
 	"postrider/internal/systemd"
@@ -27,7 +28,7 @@ const diskRetryDelay = 2 * time.Second
 // runService runs a node, a relay or a fold until a signal. Starting needs a commit, so it fails on a full disk. Under
 // systemd the command then waits for free space, because exiting would cause a restart loop.
 func runService[T any](c *cobra.Command, a *app, command func(context.Context, T) error, options T) error {
-	if err := CheckEnvironment(c, a.Log); err != nil {
+	if err := config.CheckEnvironment(c, a.Log); err != nil {
 		return err
 	}
 	a.explainLoopbackInContainer(c.Flag("listen").Value.String())
@@ -70,7 +71,7 @@ var serviceDatabases = map[string]string{
 // exist. Otherwise it returns "".
 func serviceDatabaseHint(db string) string {
 	path, isDefault := serviceDatabases[db]
-	if !isDefault || exists(db) || !exists(filepath.Dir(path)) { // only its user and root can enter the directory
+	if !isDefault || cmdkit.Exists(db) || !cmdkit.Exists(filepath.Dir(path)) { // only its user and root can enter the directory
 		return ""
 	}
 	return "for the service's database, use sudo and --db " + path

@@ -11,6 +11,7 @@ import (
 
 	"postrider/executor/query"
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/cli/config"
 	"postrider/internal/ops"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
@@ -56,7 +57,7 @@ same, because the stream has no end. With --until-done, the exit code is 0 wheth
 	c.Flags().IntVar(&o.Last, "last", 10, "`NUMBER` of past steps and rewinds to print first; 0 prints only new activity")
 	c.Flags().BoolVar(&o.Data, "data", false, "also print each input's data and the state after each step")
 	c.Flags().BoolVar(&o.UntilDone, "until-done", false, "exit when the run is done or failed")
-	AllowVariables(c.Flags(), "last", "until-done")
+	config.AllowVariables(c.Flags(), "last", "until-done")
 	c.RunE = func(c *cobra.Command, given []string) error {
 		if err := a.requireTenant(); err != nil {
 			return err

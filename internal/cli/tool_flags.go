@@ -4,7 +4,6 @@ import (
 	"errors"
 	"log/slog"
 	"os"
-	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -12,6 +11,7 @@ import (
 	"postrider/agent"
 	"postrider/executor/runner"
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/cli/config"
 	"postrider/internal/glob"
 	"postrider/internal/host/subprocess"
 	"postrider/internal/host/tool"
@@ -83,7 +83,7 @@ func checkCallFlags(c *node.Calls) (err error) {
 // tool.
 func splitPatterns(flag string, values []string) (patterns []string, err error) {
 	for _, value := range values {
-		parts := patternsIn(value)
+		parts := config.PatternsIn(value)
 		if len(parts) == 0 {
 			return nil, cmdkit.Usagef("--%s must not be empty", flag)
 		}
@@ -96,5 +96,3 @@ func splitPatterns(flag string, values []string) (patterns []string, err error) 
 	}
 	return patterns, nil
 }
-
-func patternsIn(value string) []string { return strings.Fields(strings.ReplaceAll(value, ",", " ")) }

@@ -3,6 +3,7 @@
 package cmdkit
 
 import (
+	"os"
 	"time"
 )
 
@@ -14,3 +15,9 @@ const ShutdownTimeout = 10 * time.Second
 
 // WaitPoll is the interval for polling an input's state; the node cannot wake another process.
 const WaitPoll = 100 * time.Millisecond
+
+// Exists reports whether a file or directory is at path.
+func Exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}

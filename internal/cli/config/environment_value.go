@@ -1,4 +1,4 @@
-package cli
+package config
 
 import (
 	"encoding/json"
@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"postrider/internal/cli/cmdkit"
 	"postrider/internal/record/ingress"
 	"postrider/internal/secret"
 )
@@ -35,7 +36,7 @@ func readVariable(flag, text string, repeatable bool) variable {
 		v.values = strings.Split(plain, "\n")
 	case slices.Contains(verbatimFlags, flag):
 		v.values = []string{plain}
-	case clean != text && exists(text): // earlier versions created databases with such names
+	case clean != text && cmdkit.Exists(text): // earlier versions created databases with such names
 		v.values = []string{text}
 		v.doubt("its quotes or white space are kept, because a file has that name")
 	case clean != plain && identifiesPeers(flag):
@@ -94,7 +95,7 @@ var curlyQuotes = regexp.MustCompile(`^“([^“”"]*)”$`)
 // unquote removes the quotes around a whole value, unless they are those of a program's path in a command.
 func (v *variable) unquote(s string) string {
 	inner, quoted := secret.Unquote(quotedWithComment.ReplaceAllString(curlyQuotes.ReplaceAllString(s, `"$1"`), "$1"))
-	if !quoted || v.flag == "app" && exists(inner) {
+	if !quoted || v.flag == "app" && cmdkit.Exists(inner) {
 		return s
 	}
 	return strings.TrimSpace(inner)

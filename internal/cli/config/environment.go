@@ -1,6 +1,8 @@
-package cli
+package config
 
 import (
+	"errors"
+	"fmt"
 	"log/slog"
 	"os"
 	"regexp"
@@ -158,8 +160,8 @@ func warnOfReplacedApprovals(c *cobra.Command, log *slog.Logger) {
 		return
 	}
 
-	kept := patternsIn(strings.Join(given, " "))
-	fromEnv := patternsIn(strings.Join(environmentValue(c.Flags().Lookup("approve")).values, " "))
+	kept := PatternsIn(strings.Join(given, " "))
+	fromEnv := PatternsIn(strings.Join(environmentValue(c.Flags().Lookup("approve")).values, " "))
 	replaced := slices.DeleteFunc(fromEnv, func(pattern string) bool { return slices.Contains(kept, pattern) })
 	if len(replaced) > 0 {
 		log.Warn("--approve replaces POSTRIDER_APPROVE, whose patterns do not apply",
@@ -186,3 +188,17 @@ func similarVariables(c *cobra.Command, name string) []string {
 func OnCommandLine(c *cobra.Command, flag string) bool {
 	return c.Flags().Changed(flag) && c.Flag(flag).Annotations[fromVariable] == nil
 }
+
+// ValueError returns the reason why pflag rejected a value, without pflag's own wording.
+func ValueError(err error) error {
+	bad, ok := errors.AsType[*pflag.InvalidValueError](err)
+	switch {
+	case !ok:
+		return err
+	case bad.GetFlag().Value.Type() == "bool":
+		return fmt.Errorf("%q is not true or false", bad.GetValue())
+	}
+	return bad.Unwrap()
+}
+
+func PatternsIn(value string) []string { return strings.Fields(strings.ReplaceAll(value, ",", " ")) }

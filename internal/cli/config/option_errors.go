@@ -1,4 +1,4 @@
-package cli
+package config
 
 import (
 	"errors"
@@ -13,9 +13,9 @@ import (
 	"postrider/node"
 )
 
-// inFlagTerms rewrites an error about a node option so that it names the flag and has the right exit code. Most options
+// InFlagTerms rewrites an error about a node option so that it names the flag and has the right exit code. Most options
 // are checked when the flags are parsed; these are the ones that only package node can check.
-func inFlagTerms(err error) error {
+func InFlagTerms(err error) error {
 	bad, ok := errors.AsType[*node.OptionError](err)
 	if !ok {
 		return err

@@ -1,4 +1,4 @@
-package cli
+package config
 
 import (
 	"fmt"
@@ -46,9 +46,9 @@ func (v *numberValue) readable(s string) string {
 	return v.format(n)
 }
 
-// acceptUnits gives every duration and integer flag of c a numberValue. An integer flag is a size if its
+// AcceptUnits gives every duration and integer flag of c a numberValue. An integer flag is a size if its
 // help calls the value BYTES. Commands therefore define flags with pflag's usual functions.
-func acceptUnits(c *cobra.Command) {
+func AcceptUnits(c *cobra.Command) {
 	wrap := func(f *pflag.Flag) {
 		v := &numberValue{Value: f.Value}
 		switch placeholder, _ := pflag.UnquoteUsage(f); {
@@ -60,7 +60,7 @@ func acceptUnits(c *cobra.Command) {
 		case placeholder == "BYTES":
 			v.parse, v.format = units.ParseSize, units.FormatSize
 		default:
-			v.parse, v.format = units.ParseInt, number
+			v.parse, v.format = units.ParseInt, func(n int64) string { return strconv.FormatInt(n, 10) }
 		}
 		f.Value, f.DefValue = v, v.readable(f.DefValue)
 	}
@@ -68,7 +68,7 @@ func acceptUnits(c *cobra.Command) {
 	c.PersistentFlags().VisitAll(wrap)
 }
 
-// belowMinimum returns the error for a duration or integer flag whose value is too small.
-func belowMinimum(f *pflag.Flag, minimum int64) error {
+// BelowMinimum returns the error for a duration or integer flag whose value is too small.
+func BelowMinimum(f *pflag.Flag, minimum int64) error {
 	return cmdkit.Usagef("--%s: %s is below the minimum of %s", f.Name, f.Value, f.Value.(*numberValue).format(minimum))
 }
