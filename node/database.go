@@ -70,8 +70,7 @@ func openLockedDatabase(
 		return nil, err
 	}
 
-	if o.Name != "" && o.Name != db.id.Name {
-		err := fmt.Errorf("%s is %w: %s, not %s", path, sqlite.ErrOtherNode, db.id.Name, o.Name)
+	if err := o.validateIdentity(path, db.id.Name); err != nil {
 		return nil, errors.Join(err, db.close())
 	}
 

@@ -15,6 +15,7 @@ import (
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/internal/web/console"
+	"postrider/internal/web/httpapi"
 )
 
 // FoldOptions configure RunFold. Broker is required. Fields without a comment mean the same as in Options.
@@ -47,16 +48,18 @@ type FoldOptions struct {
 func RunFold(ctx context.Context, path string, o FoldOptions) (err error) {
 	o.Logger = cmp.Or(o.Logger, Defaults().Logger)
 	o.TopicRoot = cmp.Or(o.TopicRoot, Defaults().TopicRoot)
-	if err := o.validate(); err != nil {
+	secrets, err := readSecrets(o.TLS, "", o.AdminTokenFile, o.Logger)
+	if err := cmp.Or(o.validate(), err); err != nil {
 		return err
 	}
 
 	log := o.Logger
-	http, err := listenForFold(&o, log)
+	http, err := listen(o.Listen, secrets.certificate, log)
 	if err != nil {
 		return err
 	}
 	defer http.close()
+	http.setAccess(o.PublicURL, httpapi.AccessOptions{AdminToken: secrets.adminToken, Logger: log})
 
 	f, err := openFold(ctx, path, o.Name, log, http.metrics, http.metrics)
 	if err != nil {

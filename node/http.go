@@ -24,15 +24,34 @@ type TLS struct {
 	KeyFile  string // the private key; must not be world-readable
 }
 
-// load returns nil if TLS is off.
-func (t TLS) load(log *slog.Logger) (*httpapi.Certificate, error) {
-	switch {
-	case t == TLS{}:
-		return nil, nil
-	case t.CertFile == "" || t.KeyFile == "":
-		return nil, errors.New("CertFile and KeyFile must be set together")
+// httpSecrets are the certificate and the tokens of a listener. Each is nil if its option is empty.
+type httpSecrets struct {
+	certificate            *httpapi.Certificate
+	inputToken, adminToken *httpapi.Token
+}
+
+func readSecrets(t TLS, tokenFile, adminTokenFile string, log *slog.Logger) (s httpSecrets, err error) {
+	if tokenFile != "" {
+		if s.inputToken, err = httpapi.ReadToken(tokenFile); err != nil {
+			return s, optionError("TokenFile", err)
+		}
 	}
-	return httpapi.LoadCertificate(t.CertFile, t.KeyFile, log)
+
+	if adminTokenFile != "" {
+		if s.adminToken, err = httpapi.ReadToken(adminTokenFile); err != nil {
+			return s, optionError("AdminTokenFile", err)
+		}
+		if s.adminToken.Equal(s.inputToken) {
+			return s, optionError("AdminTokenFile", fmt.Errorf("%s: %w", adminTokenFile, httpapi.ErrSameToken))
+		}
+	}
+
+	if (t.CertFile == "") != (t.KeyFile == "") {
+		err = errors.New("CertFile and KeyFile must be set together")
+	} else if t.CertFile != "" {
+		s.certificate, err = httpapi.LoadCertificate(t.CertFile, t.KeyFile, log)
+	}
+	return s, optionError("TLS", err)
 }
 
 // httpServer collects the metrics and health checks of a process, and serves them if it has a listener.
@@ -46,12 +65,7 @@ type httpServer struct {
 }
 
 // listen binds addr, unless it is "" or "off".
-func listen(addr string, files TLS, log *slog.Logger) (_ *httpServer, err error) {
-	certificate, err := files.load(log)
-	if err != nil {
-		return nil, optionError("TLS", err)
-	}
-
+func listen(addr string, certificate *httpapi.Certificate, log *slog.Logger) (_ *httpServer, err error) {
 	h := &httpServer{metrics: prometheus.NewRegistry()}
 	h.metrics.MustRegister(
 		collectors.NewGoCollector(),
@@ -67,67 +81,6 @@ func listen(addr string, files TLS, log *slog.Logger) (_ *httpServer, err error)
 		}
 	}
 	return h, nil
-}
-
-// listenForInputs is listen for a node, which also accepts inputs.
-func listenForInputs(o *Options, ingress httpIngress) (_ *httpServer, err error) {
-	inputs := &httpapi.Inputs{Node: ingress}
-	if o.TokenFile != "" {
-		if inputs.Token, err = httpapi.ReadToken(o.TokenFile); err != nil {
-			return nil, optionError("TokenFile", err)
-		}
-	} else if httpapi.IsPublic(o.Listen) {
-		return nil, optionError("Listen",
-			fmt.Errorf("%s is reachable from the network, so TokenFile is required", o.Listen))
-	}
-
-	adminToken, err := readAdminToken(o.AdminTokenFile, inputs.Token)
-	if err != nil {
-		return nil, err
-	}
-
-	h, err := listen(o.Listen, o.TLS, o.Logger)
-	if err != nil {
-		return nil, err
-	}
-
-	h.inputs = inputs
-	h.setAccess(o.PublicURL, httpapi.AccessOptions{
-		AdminToken: adminToken,
-		InputToken: inputs.Token,
-		Open:       o.Dev != nil,
-		Logger:     o.Logger,
-	})
-	return h, nil
-}
-
-// listenForFold is listen for a fold, which also has admin routes.
-func listenForFold(o *FoldOptions, log *slog.Logger) (*httpServer, error) {
-	adminToken, err := readAdminToken(o.AdminTokenFile, nil)
-	if err != nil {
-		return nil, err
-	}
-
-	h, err := listen(o.Listen, o.TLS, log)
-	if err != nil {
-		return nil, err
-	}
-
-	h.setAccess(o.PublicURL, httpapi.AccessOptions{AdminToken: adminToken, Logger: log})
-	return h, nil
-}
-
-// readAdminToken returns nil if path is empty.
-func readAdminToken(path string, inputToken *httpapi.Token) (*httpapi.Token, error) {
-	if path == "" {
-		return nil, nil
-	}
-
-	token, err := httpapi.ReadToken(path)
-	if token.Equal(inputToken) {
-		err = fmt.Errorf("%s: %w", path, httpapi.ErrSameToken)
-	}
-	return token, optionError("AdminTokenFile", err)
 }
 
 // setAccess completes o from the listener. Access is open only if the bound address is a loopback address.

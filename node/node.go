@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"postrider/executor/runner"
 	"postrider/internal/mqtt/presence"
 	"postrider/internal/setup"
+	"postrider/internal/web/httpapi"
 	"postrider/internal/wiring"
 	"postrider/outbox"
 	"postrider/relay"
@@ -52,6 +54,10 @@ func Open(ctx context.Context, path string, o Options) (*Node, error) {
 	o = o.withDefaults()
 	o.apps = wiring.AppsOf(ctx)
 	o.Agents, o.Tools = maps.Clone(o.Agents), maps.Clone(o.Tools)
+
+	if dry := wiring.DryRunOf(ctx); dry != nil {
+		return nil, o.dryRun(dry)
+	}
 	if err := o.validate(); err != nil {
 		return nil, err
 	}
@@ -73,12 +79,34 @@ func Open(ctx context.Context, path string, o Options) (*Node, error) {
 	return n, nil
 }
 
+// dryRun returns the error with which Open would refuse the options.
+func (o *Options) dryRun(dry *wiring.DryRun) error {
+	dry.RunSources = o.runSources()
+	err := o.validate()
+	if err == nil && dry.Secrets {
+		_, err = readSecrets(o.TLS, o.TokenFile, o.AdminTokenFile, o.Logger)
+	}
+	return cmp.Or(err, o.validateIdentity(dry.DB, cmp.Or(dry.StoredName, o.Name)))
+}
+
 // acquire opens ports and files. Ports come first, so that a port in use leaves no new database behind.
-func (n *Node) acquire(ctx context.Context, path string) (err error) {
+func (n *Node) acquire(ctx context.Context, path string) error {
 	o := &n.o
-	if n.http, err = listenForInputs(o, httpIngress{n}); err != nil {
+	secrets, err := readSecrets(o.TLS, o.TokenFile, o.AdminTokenFile, o.Logger)
+	if err != nil {
 		return err
 	}
+
+	if n.http, err = listen(o.Listen, secrets.certificate, o.Logger); err != nil {
+		return err
+	}
+	n.http.inputs = &httpapi.Inputs{Node: httpIngress{n}, Token: secrets.inputToken}
+	n.http.setAccess(o.PublicURL, httpapi.AccessOptions{
+		AdminToken: secrets.adminToken,
+		InputToken: secrets.inputToken,
+		Open:       o.Dev != nil,
+		Logger:     o.Logger,
+	})
 
 	if o.Dev != nil {
 		if n.dev, err = startDevBroker(o); err != nil {
@@ -89,9 +117,6 @@ func (n *Node) acquire(ctx context.Context, path string) (err error) {
 
 	if n.db, err = openLockedDatabase(ctx, path, o, n.http.metrics); err != nil {
 		return err
-	}
-	if err := o.validateRoutes(n.Name()); err != nil {
-		return optionError("Routes", err)
 	}
 
 	if n.dev != nil {

@@ -51,11 +51,13 @@ func RunRelay(ctx context.Context, path string, r RelayOptions) (err error) {
 		Logger:         r.Logger,
 		apps:           wiring.AppsOf(ctx),
 	}.withDefaults()
-	if err := cmp.Or(o.Broker.validate(), o.validateRelay()); err != nil {
+
+	secrets, err := readSecrets(r.TLS, "", "", o.Logger)
+	if err := cmp.Or(o.Broker.validate(), o.validateRelay(), err); err != nil || wiring.DryRunOf(ctx) != nil {
 		return err
 	}
 
-	http, err := listen(r.Listen, r.TLS, o.Logger)
+	http, err := listen(r.Listen, secrets.certificate, o.Logger)
 	if err != nil {
 		return err
 	}

@@ -9,16 +9,22 @@ import (
 
 // warnOfRuleMistakes logs the subscriptions and schedules that are valid, but will not work as they were meant to.
 func (o *Options) warnOfRuleMistakes() {
-	in := o.ingress("node")
-	for _, filter := range in.UnusedIgnores() {
+	for _, filter := range o.ingress("node").UnusedIgnores() {
 		o.Logger.Warn("an ignored filter matches no topic of any subscription, so it has no effect", "filter", filter)
 	}
 
-	var sources []ingress.RunSource
+	for _, shared := range ingress.SharedRuns(o.runSources()) {
+		o.Logger.Warn("two agents are given the same run names; a run belongs to one agent, "+
+			"so the inputs for the other become dead letters",
+			"first", shared.First.String(), "second", shared.Second.String(), "hint", shared.Remedy())
+	}
+}
+
+func (o *Options) runSources() (sources []ingress.RunSource) {
 	for _, s := range o.Schedules {
 		sources = append(sources, ingress.RunSource{Rule: ingress.Rule{Agent: s.Agent, Run: s.Run}, Schedule: s.Spec})
 	}
-	for _, r := range in.Rules {
+	for _, r := range o.ingress("node").Rules {
 		sources = append(sources, ingress.RunSource{Rule: r})
 	}
 	for i, s := range sources {
@@ -26,12 +32,7 @@ func (o *Options) warnOfRuleMistakes() {
 			sources[i].Node = o.Routes[s.Agent].Node
 		}
 	}
-
-	for _, shared := range ingress.SharedRuns(sources) {
-		o.Logger.Warn("two agents are given the same run names; a run belongs to one agent, "+
-			"so the inputs for the other become dead letters",
-			"first", shared.First.String(), "second", shared.Second.String(), "hint", shared.Remedy())
-	}
+	return sources
 }
 
 // storedRoutes returns the routes that the node's last process registered for the agents that it does not host.

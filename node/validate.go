@@ -12,12 +12,18 @@ import (
 	"postrider/agent"
 	"postrider/internal/record"
 	"postrider/internal/record/control"
+	"postrider/internal/sqlite"
+	"postrider/internal/web/httpapi"
+	"postrider/internal/wiring"
 )
 
 // validate checks options that have their defaults, before any file is created. It returns the first error.
 func (o *Options) validate() error {
 	if o.Dev != nil && o.Broker != (Broker{}) {
 		return optionError("Dev", errors.New("runs its own broker, so Broker must be empty"))
+	}
+	if o.TokenFile == "" && httpapi.IsPublic(o.Listen) {
+		return optionError("Listen", fmt.Errorf("%s is reachable from the network, so TokenFile is required", o.Listen))
 	}
 
 	return cmp.Or(
@@ -42,6 +48,14 @@ func (o *Options) validate() error {
 		optionError("Retention.KeepShipped", o.Retention.validateExpiry()),
 		offOrAtLeast("Limits.MaxWAL", o.Limits.MaxWAL, 32<<20),
 	)
+}
+
+// validateIdentity checks the options against the name of the node in the database at path.
+func (o *Options) validateIdentity(path, stored string) error {
+	if o.Name != "" && o.Name != stored {
+		return fmt.Errorf("%s is %w: %s, not %s", path, sqlite.ErrOtherNode, stored, o.Name)
+	}
+	return optionError("Routes", o.validateRoutes(stored))
 }
 
 func (r *Retention) validateExpiry() error {
@@ -141,9 +155,13 @@ func (o *Options) validateRecipients() error {
 		recipients = append(recipients, s.Agent)
 	}
 
-	for _, name := range recipients {
-		if _, routed := o.Routes[name]; !routed && o.Agents[name] == nil {
-			return fmt.Errorf("agent %s is not hosted here and has no route", name)
+	for i, name := range recipients {
+		switch _, routed := o.Routes[name]; {
+		case routed || o.Agents[name] != nil:
+		case i < len(o.Messaging.Public):
+			return &wiring.UnhostedError{Flag: "--public", Agent: name}
+		default:
+			return &wiring.UnhostedError{Flag: "--subscribe", Agent: name}
 		}
 	}
 

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -52,13 +53,14 @@ the broker.`,
 	c.Flags().StringVar(&b.Dir, "dir", ".", "`DIRECTORY` on the disk to measure")
 	c.Flags().DurationVar(&b.For, "for", 3*time.Second, "approximate maximum `DURATION` of each measurement, from 100ms to 1m")
 	config.AllowVariables(c.Flags(), "dir", "for")
-	brokerFlags(c.Flags(), &b.Broker, " (default: an embedded broker)")
-	c.Flags().Lookup("broker-client-id").Usage = "`PREFIX` of the MQTT client IDs (default: postrider)"
-	topicRootFlag(c.Flags(), &b.Topics.Root)
+	s := config.Bind(c, config.Bench)
+
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		if err := b.check(); err != nil {
+		if err := cmp.Or(b.check(), s.Parse(a.Log)); err != nil {
 			return err
 		}
+
+		b.Broker, b.Topics = s.Broker, s.Topics()
 		if !c.Flags().Changed("log-level") {
 			a.Log = slog.New(warnings{a.Log.Handler()})
 		}
@@ -91,13 +93,7 @@ func (b *benchFlags) check() error {
 	if b.For < 100*time.Millisecond || b.For > time.Minute {
 		return cmdkit.Usagef("--for: %s is not between 100ms and 1m0s", b.For)
 	}
-	if err := record.CheckRoot(b.Topics.Root); err != nil {
-		return cmdkit.Usagef("--topic-root: %w", err)
-	}
-	if b.Broker == (node.Broker{}) {
-		return nil
-	}
-	return checkBrokerFlags(b.Broker)
+	return nil
 }
 
 // warnings is a log handler that drops records below the warning level.

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/cli/config"
 	"postrider/internal/ops"
 	"postrider/node"
 )
@@ -115,9 +116,9 @@ func TestFlagsComeFromTheEnvironment(t *testing.T) {
 	if err != nil || len(ran) != 1 {
 		t.Fatalf("%v, ran %d", err, len(ran))
 	}
-	n := ran[0].options.(serveFlags)
-	if !slices.Equal(n.agentSpecs, []string{"one=go:counter", "two=exec:cat -"}) || n.Broker.URL != "from-flag" || !n.Steps.DeadLetter ||
-		n.exec.StepTimeout != 3*time.Second || ran[0].db != "env.db" || n.Steps.Workers != 64 {
+	n := ran[0].options.(config.Settings)
+	if !slices.Equal(n.AgentSpecs, []string{"one=go:counter", "two=exec:cat -"}) || n.Broker.URL != "from-flag" || !n.Steps.DeadLetter ||
+		n.Exec.StepTimeout != 3*time.Second || ran[0].db != "env.db" || n.Steps.Workers != 64 {
 		t.Errorf("%+v", n)
 	}
 	t.Setenv("POSTRIDER_STEP_TIMEOUT", "soon")
@@ -132,7 +133,7 @@ func TestDefaultDatabases(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if n := ran[0].options.(serveFlags); ran[0].db != "some/where.db" || node.DevFoldPath(ran[0].db) != "some/where.fold.db" || n.Dev == nil || n.Name != "" {
+	if n := ran[0].options.(config.Settings); ran[0].db != "some/where.db" || node.DevFoldPath(ran[0].db) != "some/where.fold.db" || n.Dev == nil || n.Name != "" {
 		t.Errorf("dev: %+v", n)
 	}
 	if got := node.DevFoldPath("x"); got != "x.fold.db" {
@@ -142,14 +143,14 @@ func TestDefaultDatabases(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if f := ran[0].options.(node.FoldOptions); ran[0].foldDB != "postrider.fold.db" || f.Tenant != "" || !slices.Equal(f.Partitions, []int{0, 1, 3}) {
+	if f := new(ran[0].options.(config.Settings)).FoldOptions(); ran[0].foldDB != "postrider.fold.db" || f.Tenant != "" || !slices.Equal(f.Partitions, []int{0, 1, 3}) {
 		t.Errorf("fold: %+v", f)
 	}
 	ran, err = run(t, "relay", "--broker", "b")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r := ran[0].options.(node.RelayOptions); ran[0].db != "postrider.db" {
+	if r := ran[0].options.(config.Settings); ran[0].db != "postrider.db" {
 		t.Errorf("relay: %+v", r)
 	}
 }
@@ -192,7 +193,8 @@ func TestFlagDefaultsMatchNodeDefaults(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := ran[0].options.(serveFlags).Options; !reflect.DeepEqual(got, want) {
+		got := ran[0].options.(config.Settings).Options
+		if want.Logger = got.Logger; !reflect.DeepEqual(got, want) {
 			t.Errorf("%v:\n got %+v\nwant %+v", flags, got, want)
 		}
 	}

@@ -18,15 +18,13 @@ const (
 	maxCompletions    = 200
 )
 
-// choices maps the name of a flag to its fixed set of values.
+// choices maps the name of a flag to its fixed set of values. The settings of package config declare their own.
 var choices = map[string][]string{
-	"log-level":    {"debug", "info", "warn", "error"},
-	"log-format":   {"text", "json"},
-	"on-exhausted": {"pause", "dead-letter"},
-	"on-poison":    {"dead-letter", "hold"},
-	"state":        append(slices.Clone(outbox.States), "all"),
-	"kind":         ops.RecordKinds,
-	"lang":         starter.Names(),
+	"log-level":  {"debug", "info", "warn", "error"},
+	"log-format": {"text", "json"},
+	"state":      append(slices.Clone(outbox.States), "all"),
+	"kind":       ops.RecordKinds,
+	"lang":       starter.Names(),
 }
 
 // completion returns the completion command, which has one subcommand per shell.
@@ -56,17 +54,17 @@ func (a *app) completion(root *cobra.Command) *cobra.Command {
 	)
 }
 
-// registerCompletions sets the default completions for c: the values in choices, file names for
-// --db, and nothing for other flags and arguments. It also makes help list flags in the order they were defined.
+// registerCompletions sets the default completions for c: the values in choices, file names for a FILE, and nothing for
+// other flags and arguments. It also makes help list flags in the order they were defined.
 func registerCompletions(c *cobra.Command) {
 	for _, flags := range []*pflag.FlagSet{c.Flags(), c.PersistentFlags()} {
 		flags.SortFlags = false
 		flags.VisitAll(func(f *pflag.Flag) {
 			offer := cobra.FixedCompletions(choices[f.Name], cobra.ShellCompDirectiveNoFileComp)
-			switch f.Name {
-			case "db":
+			switch placeholder, _ := pflag.UnquoteUsage(f); {
+			case placeholder == "FILE":
 				offer = cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault)
-			case "output":
+			case f.Name == "output":
 				offer = func(c *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
 					return outputFormats(c), cobra.ShellCompDirectiveNoFileComp
 				}

@@ -3,6 +3,7 @@ package cli
 import (
 	"bytes"
 	"errors"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -44,6 +45,7 @@ func TestCompletionOffersCommandsAndFlagValues(t *testing.T) {
 		{"send a --log-level ", "debug info warn error", noFile}, {"dev --log-format ", "text json", noFile},
 		{"serve --on-exhausted ", "pause dead-letter", noFile}, {"dev --on-exhausted ", "pause dead-letter", noFile},
 		{"outbox ls --state ", "pending shipped withheld dead dropped expired unreceipted superseded all", noFile}, {"outbox ls --kind ", "event command message", noFile},
+		{"serve --tls-cert ", "", files},
 		{"runs ls --db ", "", files}, {"fold --db ", "", files}, {"fold show --db ", "", files}, {"serve --node ", "", noFile},
 		{"runs ls ", "", noFile}, {"send ", "", noFile}, {"send a ", "", noFile}, {"runs tail ", "", noFile}, {"rewind ", "", noFile}, {"fold show ", "", noFile},
 		{"runs ", "ls show steps tail pause resume cancel reopen rm", noFile}, {"inbox ", "ls dead requeue drop", noFile},
@@ -74,7 +76,11 @@ func TestCompletionChoicesAreAcceptedByTheirFlags(t *testing.T) {
 		}
 	}
 	walk(root)
-	for name, values := range choices {
+	all := maps.Clone(choices)
+	for _, name := range []string{"on-exhausted", "on-poison"} {
+		all[name], _ = completed(t, "dev", "--"+name, "")
+	}
+	for name, values := range all {
 		if !seen[name] {
 			t.Errorf("no command has a flag --%s", name)
 		}

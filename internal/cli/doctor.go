@@ -6,25 +6,21 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
-	"postrider/internal/cli/cmdkit"
 	"postrider/internal/cli/config"
 	"postrider/internal/cli/doctor"
 	"postrider/internal/record"
-	"postrider/node"
 )
 
 // errChecksFailed reports that at least one check failed.
 var errChecksFailed = errors.New("checks failed")
 
 func (a *app) doctorCommand() *cobra.Command {
-	d := doctor.Options{Calls: node.Defaults().Calls}
 	c := &cobra.Command{
 		Use:   "doctor",
-		Short: "Check the database, disk, clock, broker and agents, and suggest fixes",
+		Short: "Check the settings, database, disk, clock, broker and agents, and suggest fixes",
 		Long: `Check a node's database, the processes that use it, its disk and the system clock. Across all tenants, count the items
 that need an operator: paused runs, dead letters, calls that wait for a decision, held branches and unreceipted
 commands. The inputs check fails while the node is rejecting inputs because it has reached a limit. The damage check
@@ -54,85 +50,31 @@ must accept connections, and an MCP server must start and list its tools.
 
 With --subscribe or --schedule, also check that they do not give the same run names to different agents.
 
-The other flags of serve are accepted too, so you can replace serve with doctor in a node's command line. Only their
-values are validated, and they are not read from the environment.
+The command takes all flags and variables of serve, so you can replace serve with doctor in a node's command line. It
+fails for the same cause if serve would refuse them. To check one part of a node, you may leave out the agents, the
+broker or the node's name; the settings check then reports skip, and names what is missing.
 
-Each check reports ok, warn, fail, or skip if it could not check anything. The exit code is 1 if any check failed and 0
-otherwise. The command does not change or create a database. The node may be running or stopped; postrider
-health checks that it is running.`,
+Each check reports ok, warn, fail, or skip if it could not be completed. The exit code is 1 if any check failed, 2 for
+a malformed or conflicting flag, and 0 otherwise. The command does not change or create a database. The node may be
+running or stopped; postrider health checks that it is running.`,
 		Example: "  postrider doctor\n" +
 			"  postrider doctor --broker tcp://broker:1883 --agent counter=exec:'python3 counter.py'\n" +
 			"  postrider doctor --db /var/lib/postrider/line-1.db -o json",
+		Args: a.rejectFlags(a.noArgs, "tenant"),
 	}
 
-	f := c.Flags()
-	brokerFlags(f, &d.Broker, "; enables the broker check")
-	inboundFlags(f, &d.Broker.Inbound)
-	deviceBrokerFlags(f, &d.DeviceBroker)
-	f.StringVar(&d.Node, "node", "", "node `NAME` for the broker check, if there is no database yet")
-	f.StringArrayVar(&d.Agents, "agent", nil, "agent to check, as `NAME=KIND:SPEC`; may be repeated")
-	headerFlag(f, "agent")
-	f.StringArrayVar(&d.Apps, "app", nil, "`COMMAND` of an app to check; may be repeated")
-	f.DurationVar(&d.StepTimeout, "step-timeout", 60*time.Second, "maximum `DURATION` of an agent's test step")
-	toolFlags(f, &d.Tools)
-	callFlags(f, &d.Calls)
-	topicRootFlag(f, &d.Topics.Root)
-	legacyTopicsFlag(f, &d.Topics.NoLegacy)
-	var served serveFlags
-	runSourceFlags(f, &served)
-	rest, names := acceptServeFlags(f)
-	c.Args = a.rejectFlags(func(c *cobra.Command, given []string) error {
-		config.IgnoreVariables(c, names...) // a fold has some of these variables too
-		return a.noArgs(c, given)
-	}, "tenant")
-	config.AllowVariables(f, "node", "agent", "agent-header", "app", "step-timeout")
-
-	c.RunE = func(c *cobra.Command, _ []string) (err error) {
-		if d.Node != "" {
-			if err := record.CheckName(d.Node); err != nil {
-				return cmdkit.Usagef("--node: %w", err)
-			}
-		}
-		if err := record.CheckRoot(d.Topics.Root); err != nil {
-			return cmdkit.Usagef("--topic-root: %w", err)
-		}
-		if d.StepTimeout < time.Millisecond {
-			return cmdkit.Usagef("--step-timeout: %s is too short; the minimum is 1ms", d.StepTimeout)
-		}
-		if err := checkCallFlags(&d.Calls); err != nil {
+	s := config.Bind(c, config.Doctor)
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		if err := s.Parse(a.Log); err != nil {
 			return err
 		}
-		if d.Broker != (node.Broker{}) {
-			if err := checkBrokerFlags(d.Broker); err != nil {
-				return err
-			}
-		}
-		if err := checkDeviceBrokerFlags(d.DeviceBroker); err != nil {
-			return err
-		}
-		if err := rest.check(f); err != nil {
-			return err
-		}
-
-		if d.AgentHeaders, err = a.configureHeaders(f, &d.Tools, d.Agents); err != nil {
-			return err
-		}
-
-		if err := config.CheckEnvironment(c, a.Log); err != nil {
-			return err
-		}
-		served.agentSpecs = d.Agents
-		if d.RunSources, err = served.runSources(f); err != nil {
-			return err
-		}
-
+		d := doctor.Options{Settings: *s, DB: a.db, MissingHint: serviceDatabaseHint(a.db)}
 		return untilSignal(c.Context(), a, a.runDoctor, d)
 	}
 	return c
 }
 
 func (a *app) runDoctor(ctx context.Context, d doctor.Options) error {
-	d.DB, d.MissingHint, d.Log = a.db, serviceDatabaseHint(a.db), a.Log
 	report, err := doctor.Run(ctx, d)
 	if err != nil {
 		return err

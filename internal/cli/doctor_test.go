@@ -32,10 +32,10 @@ func TestDoctorEscapesUntrustedText(t *testing.T) {
 		root.SetArgs([]string{"doctor", "--db", db, "--broker", mqtttest.Port(t), "--broker-password-file", db + evil,
 			"--agent", "a=exec:sh " + script, "--agent", "b\x1b=go:b", "-o", form})
 		err := root.ExecuteContext(t.Context())
-		if !errors.Is(err, errChecksFailed) || !strings.HasSuffix(err.Error(), ": broker, agent b\x1b") {
+		if !errors.Is(err, errChecksFailed) || !strings.HasSuffix(err.Error(), ": broker, agent b\x1b, settings") {
 			t.Errorf("%s: %v", form, err)
 		}
-		if strings.Count(out.String(), "gone") != 2 || strings.ContainsAny(out.String(), "\x1b\u009b") || strings.Count(out.String(), "\n") != map[string]int{"table": 14, "json": 13, "jsonl": 13}[form] {
+		if strings.Count(out.String(), "gone") != 2 || strings.ContainsAny(out.String(), "\x1b\u009b") || strings.Count(out.String(), "\n") != map[string]int{"table": 15, "json": 14, "jsonl": 14}[form] {
 			t.Errorf("%s: %q", form, &out)
 		}
 		if _, err := os.Stat(db); !errors.Is(err, os.ErrNotExist) {

@@ -9,15 +9,12 @@ import (
 
 	"postrider/fold"
 	"postrider/internal/cli/cmdkit"
-	"postrider/internal/postgres"
-	"postrider/internal/record"
+	"postrider/internal/cli/config"
 	"postrider/internal/sqlite"
 	"postrider/node"
 )
 
 func (a *app) foldCommand() *cobra.Command {
-	var o node.FoldOptions
-	var partitions string
 	c := &cobra.Command{
 		Use:   "fold",
 		Short: "Consume events from all nodes and store each exactly once",
@@ -39,74 +36,14 @@ even after a restart without --postgres. Use "--postgres off" to end that.
 		Args:    a.noArgs,
 	}
 	c.PersistentFlags().StringVar(&a.foldDB, "db", "postrider.fold.db", "fold database `FILE`")
-	brokerFlags(c.Flags(), &o.Broker, " (required)")
-	c.Flags().StringVar(&o.Name, "name", "", "fold `NAME`, stored in the database (default: the host name with a random suffix)")
-	c.Flags().StringVar(&partitions, "partitions", "0-15", "`LIST` of partitions to consume, such as 0-3,7")
-	c.Flags().StringVar(&o.Tenant, "tenant", "", "consume only the events of tenant `NAME` (default: all tenants)")
-	c.Flags().BoolVar(&o.RetryMarks, "retry-marks", false, "request a resend of every event that was replaced by a mark")
-	c.Flags().DurationVar(&o.KeepFor, "keep-for", 0, "delete events this `DURATION` after they became visible, such as 30d (default: keep them forever)")
-	c.Flags().StringVar(&o.Postgres, "postgres", "", "also write the events to the PostgreSQL database at `URL`, such as postgres://user@host/db, or \"off\"")
-	setFlagGroup(c.PersistentFlags(), groupFold, "db")
-	setFlagGroup(c.Flags(), groupFold, "name", "partitions", "tenant", "retry-marks", "keep-for", "postgres")
-	topicRootFlag(c.Flags(), &o.TopicRoot)
-	legacyTopicsFlag(c.Flags(), &o.NoLegacyTopics)
-	listenFlag(c.Flags(), &o.Listen, defaultListeners["fold"])
-	adminTokenFlag(c.Flags(), &o.AdminTokenFile)
-	publicURLFlag(c.Flags(), &o.PublicURL)
-	tlsFlags(c.Flags(), &o.TLS)
-	c.RunE = func(c *cobra.Command, _ []string) (err error) {
-		if o.Partitions, err = record.ParsePartitions(partitions); err != nil {
-			return cmdkit.Usagef("--%w", err)
-		}
-		if o.KeepFor < 0 {
-			return cmdkit.Usagef("--keep-for must not be negative")
-		}
-		if err := checkPostgresFlag(c, o.Postgres); err != nil {
-			return err
-		}
-		if o.Name != "" {
-			if err := record.CheckName(o.Name); err != nil {
-				return cmdkit.Usagef("--name: %w", err)
-			}
-		}
-		if err := record.CheckRoot(o.TopicRoot); err != nil {
-			return cmdkit.Usagef("--topic-root: %w", err)
-		}
-		if err := checkListen(c.Flags(), &o.Listen, o.TLS); err != nil {
-			return err
-		}
-		if err := checkBrokerFlags(o.Broker); err != nil {
-			return err
-		}
-		if o.Tenant != "" {
-			if err := record.CheckName(o.Tenant); err != nil {
-				return cmdkit.Usagef("--tenant: %w", err)
-			}
-		}
-		o.Logger = a.Log
-		return runService(c, a, a.runFold, o)
-	}
+	config.AllowVariables(c.PersistentFlags(), "db")
+	c.Flag("db").Annotations[config.GroupAnnotation] = []string{"Fold"}
+
 	c.AddCommand(a.foldLs(), a.foldNodes(), a.foldWaiting(), a.foldEvents(), a.foldShow())
 	c.AddCommand(a.foldVerify(), a.foldAccept(), a.foldRetire())
-	return c
-}
-
-func checkPostgresFlag(c *cobra.Command, url string) error {
-	switch {
-	case !c.Flags().Changed("postgres") || url == "off":
-		return nil
-	case url == "": // an unset shell variable must not silently turn PostgreSQL off
-		return cmdkit.Usagef("--postgres must not be empty")
-	}
-	if err := postgres.CheckURL(url); err != nil {
-		return cmdkit.Usagef("--postgres: %w", err)
-	}
-	return nil
-}
-
-func (a *app) runFold(ctx context.Context, o node.FoldOptions) error {
-	o.NotifySystemd = true
-	return node.RunFold(ctx, a.foldDB, o)
+	return a.service(c, config.Fold, func(ctx context.Context, s config.Settings) error {
+		return node.RunFold(ctx, a.foldDB, s.FoldOptions())
+	})
 }
 
 func (a *app) withFold(c *cobra.Command, limit time.Duration, use func(ctx context.Context, f *fold.Fold) error) error {

@@ -77,8 +77,8 @@ Changes that the fold has not written yet, and rows that only PostgreSQL has, ar
 		if c.Flags().Changed("against") && against == "" { // an unset shell variable must not silently skip the comparison
 			return cmdkit.Usagef("--against must not be empty")
 		}
-		if err := checkPostgresFlag(c, postgresURL); err != nil {
-			return err
+		if err := config.CheckPostgres(postgresURL); err != nil && c.Flags().Changed("postgres") {
+			return config.FlagError("postgres", err)
 		}
 		parts, err := record.ParsePartitions(partitions)
 		if err != nil {

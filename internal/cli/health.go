@@ -18,9 +18,6 @@ import (
 	"postrider/internal/web/httpapi"
 )
 
-// defaultListeners has the default of --listen for each kind of process.
-var defaultListeners = map[string]string{"node": "127.0.0.1:8420", "relay": "127.0.0.1:8421", "fold": "127.0.0.1:8422"}
-
 func (a *app) healthCommand() *cobra.Command {
 	var listen string
 	var allowDegraded bool
@@ -50,7 +47,7 @@ requires that, and does not verify the certificate.`,
 	config.AllowVariables(f, "listen", "allow-degraded", "timeout")
 
 	c.RunE = func(c *cobra.Command, args []string) error {
-		addr, known := defaultListeners[append(args, "node")[0]]
+		addr, known := config.DefaultListeners[append(args, "node")[0]]
 		switch {
 		case !known:
 			return cmdkit.Usagef("health: %q is not node, relay or fold", args[0])
@@ -101,8 +98,8 @@ func askHealth(ctx context.Context, addr string, timeout time.Duration) (health 
 		return health, cmdkit.WithHint(fmt.Errorf("a process with --listen %s has no known address to ask", addr),
 			"let it listen on a fixed port; other machines cannot reach an address such as 127.0.0.1:8420")
 	}
-	if err := checkAddr("listen", addr); err != nil {
-		return health, errors.New(err.Error())
+	if err := config.CheckAddr(addr); err != nil {
+		return health, fmt.Errorf("--listen: %w", err)
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, timeout)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -50,42 +51,20 @@ func (a *app) helpCommand(root *cobra.Command) *cobra.Command {
 // generated from the help.
 const helpWidth = 120
 
-// groupAnnotation is the pflag annotation that holds a flag's group.
-const groupAnnotation = "postrider_group"
-
-// Flag groups. Each value is the heading under which help lists the group.
+// Help lists the flags that have no group of their own under these headings.
 const (
-	groupDefault      = "Flags"
-	groupNode         = "Node and agents"
-	groupSteps        = "Steps and retries"
-	groupTools        = "Tools and calls"
-	groupFold         = "Fold"
-	groupBroker       = "Broker"
-	groupDeviceBroker = "Device broker"
-	groupMessaging    = "MQTT inputs and routing"
-	groupHTTP         = "HTTP"
-	groupRetention    = "Retention"
-	groupLimits       = "Limits"
-	groupGlobal       = "Global flags"
+	groupDefault = "Flags"
+	groupGlobal  = "Global flags"
 )
 
-// flagGroups lists the groups in the order in which help shows them.
-var flagGroups = []string{
-	groupDefault, groupNode, groupSteps, groupTools, groupFold, groupBroker, groupDeviceBroker, groupMessaging,
-	groupHTTP, groupRetention,
-	groupLimits, groupGlobal,
-}
-
-// setFlagGroup assigns the named flags to a group.
-func setFlagGroup(f *pflag.FlagSet, group string, names ...string) {
-	for _, name := range names {
-		if err := f.SetAnnotation(name, groupAnnotation, []string{group}); err != nil {
-			panic(err) // only possible if the flag is not defined
+// flagGroups returns the headings for the flags of c, in the order of their declarations.
+func flagGroups(c *cobra.Command) (groups []string) {
+	c.LocalFlags().VisitAll(func(f *pflag.Flag) {
+		if group := flagGroup(c, f); group != groupGlobal && !slices.Contains(groups, group) {
+			groups = append(groups, group)
 		}
-		if name != "ignore" && name != "max-age" && name != "latest" {
-			config.AllowVariables(f, name)
-		}
-	}
+	})
+	return append(groups, groupGlobal)
 }
 
 // flagGroup returns the group under which the help of c lists f.
@@ -93,7 +72,7 @@ func flagGroup(c *cobra.Command, f *pflag.Flag) string {
 	if c.InheritedFlags().Lookup(f.Name) != nil || f.Name == "help" && c.HasParent() {
 		return groupGlobal
 	}
-	if group := f.Annotations[groupAnnotation]; len(group) > 0 {
+	if group := f.Annotations[config.GroupAnnotation]; len(group) > 0 {
 		return group[0]
 	}
 	return groupDefault
@@ -131,7 +110,7 @@ func printUsage(c *cobra.Command) error {
 		section(group.Title, commandUsages(c, group.ID))
 	}
 	section("Commands", commandUsages(c, ""))
-	for _, group := range flagGroups {
+	for _, group := range flagGroups(c) {
 		section(group, flagUsages(c, group))
 	}
 	if c.HasSubCommands() {

@@ -74,10 +74,11 @@ func TestEveryTopLevelCommandHasAGroup(t *testing.T) {
 func TestEveryFlagOfLongRunningCommandsHasAGroup(t *testing.T) {
 	node := []string{"Node and agents", "Steps and retries", "Tools and calls", "Broker", "Device broker", "MQTT inputs and routing", "HTTP", "Retention", "Limits", "Global flags"}
 	for command, want := range map[string][]string{
-		"serve": node,
-		"dev":   node,
-		"relay": {"Broker", "Device broker", "MQTT inputs and routing", "HTTP", "Global flags"},
-		"fold":  {"Commands", "Fold", "Broker", "HTTP", "Global flags"},
+		"serve":  node,
+		"dev":    node,
+		"doctor": node,
+		"relay":  {"Node and agents", "Broker", "Device broker", "MQTT inputs and routing", "HTTP", "Global flags"},
+		"fold":   {"Commands", "Fold", "Broker", "HTTP", "Global flags"},
 	} {
 		help, _ := helpOf(t, command)
 		headings, listedUnder := helpSections(help)

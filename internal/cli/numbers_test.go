@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/cli/config"
 )
 
 // A flag counts as a duration, a size or an integer if its type, its placeholder or its help says so. A new flag that escapes
@@ -50,13 +51,13 @@ func TestEveryNumericFlagAcceptsUnits(t *testing.T) {
 }
 
 // devFlags returns the parsed flags of postrider dev.
-func devFlags(t *testing.T, flags ...string) (serveFlags, invocation) {
+func devFlags(t *testing.T, flags ...string) (config.Settings, invocation) {
 	t.Helper()
 	ran, err := run(t, append([]string{"dev"}, flags...)...)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return ran[0].options.(serveFlags), ran[0]
+	return ran[0].options.(config.Settings), ran[0]
 }
 
 func TestUnitsReachTheOptions(t *testing.T) {
@@ -125,7 +126,7 @@ func TestEnvironmentFileSavedOnWindows(t *testing.T) {
 	}
 	n, ran := devFlags(t)
 	if ran.db != "edge.db" || n.Name != "edge-1" || !n.NoLegacyTopics || n.Steps.Workers != 64 ||
-		!slices.Equal(n.agentSpecs, []string{"a=go:counter", "b=go:counter"}) {
+		!slices.Equal(n.AgentSpecs, []string{"a=go:counter", "b=go:counter"}) {
 		t.Errorf("database %q, flags %+v", ran.db, n)
 	}
 	if err := os.WriteFile("edge.db\r", nil, 0o600); err != nil {

@@ -1,13 +1,13 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -16,7 +16,6 @@ import (
 	"postrider/internal/cli/cmdkit"
 	"postrider/internal/cli/config"
 	apphost "postrider/internal/host/app"
-	"postrider/internal/host/endpoint"
 	"postrider/internal/host/kind"
 	"postrider/internal/host/llm"
 	"postrider/internal/replay"
@@ -25,14 +24,12 @@ import (
 
 // replayFlags holds the arguments of replay.
 type replayFlags struct {
+	*config.Settings
 	tenant, run string
 	all         bool
 	allow       bool // only failures of the new code fail the command
 	verbose     bool // log the new code's output too
-	agents      []string
-	headers     endpoint.HeaderRules
-	apps, skip  []string
-	stepTimeout time.Duration
+	skip        []string
 	limit       int
 }
 
@@ -64,7 +61,7 @@ failed step still do.`,
 			"  postrider replay --all --app 'python3 shop.py'\n" +
 			"  postrider replay --all --app 'python3 shop.py' --db backup.db -o json",
 		Args: func(c *cobra.Command, given []string) error {
-			if len(o.agents)+len(o.apps) > 0 { // the node's other agents would repeat their side effects
+			if len(o.AgentSpecs)+len(o.Apps) > 0 { // the node's other agents would repeat their side effects
 				config.IgnoreVariables(c, "agent", "app")
 			}
 			return a.args(0, "RUN")(c, given)
@@ -75,17 +72,14 @@ failed step still do.`,
 	f := c.Flags()
 	f.BoolVar(&o.all, "all", false, "check every unfinished run")
 	f.BoolVar(&o.allow, "allow-changes", false, "exit with 0 if the new code works, but gives other states or effects")
-	f.StringArrayVar(&o.agents, "agent", nil, "new code of an agent, as `NAME=KIND:SPEC`; may be repeated")
-	headerFlag(f, "agent")
-	f.StringArrayVar(&o.apps, "app", nil, "`COMMAND` that starts the new code of an app; may be repeated")
 	f.StringArrayVar(&o.skip, "skip", nil, "do not check the runs of the agent `NAME`; may be repeated")
 	completeFlag(c, "skip", a.completeAgent)
-	f.DurationVar(&o.stepTimeout, "step-timeout", 60*time.Second, "fail a step if the new code is silent for `DURATION`")
 	f.IntVar(&o.limit, "limit", 10, "show at most `N` groups of differences for each agent and field of the reply")
-	config.AllowVariables(f, "agent", "agent-header", "app", "step-timeout", "limit")
+	config.AllowVariables(f, "limit")
+	o.Settings = config.Bind(c, config.Replay)
 
 	c.RunE = func(c *cobra.Command, given []string) error {
-		if err := o.check(given); err != nil {
+		if err := cmp.Or(o.check(given), o.Parse(a.Log)); err != nil {
 			return err
 		}
 
@@ -96,11 +90,6 @@ failed step still do.`,
 			o.tenant, o.run = a.tenant, given[0]
 		} else if config.OnCommandLine(c, "tenant") {
 			o.tenant = a.tenant
-		}
-
-		var err error
-		if o.headers, err = a.headerRules(f, "agent"); err != nil {
-			return err
 		}
 
 		o.verbose = c.Flags().Changed("log-level")
@@ -115,10 +104,8 @@ func (o *replayFlags) check(given []string) error {
 		return cmdkit.Usagef("replay: RUN and --all cannot be combined")
 	case !o.all && len(given) == 0:
 		return cmdkit.Usagef("replay: RUN or --all is required")
-	case len(o.agents)+len(o.apps) == 0:
+	case len(o.AgentSpecs)+len(o.Apps) == 0:
 		return cmdkit.Usagef("replay: --agent or --app is required, to name the new code")
-	case o.stepTimeout < time.Millisecond:
-		return cmdkit.Usagef("--step-timeout: %s is too short; the minimum is 1ms", o.stepTimeout)
 	}
 	return checkPage(o.limit, 0)
 }
@@ -171,17 +158,16 @@ func (a *app) replay(ctx context.Context, o replayFlags) (_ *replay.Report, err 
 	options := replay.Options{Tenant: o.tenant, Run: o.run, Limit: o.limit, Code: map[string]replay.Code{}}
 	var level slog.LevelVar
 	level.Set(slog.LevelDebug)
-	exec := kind.ExecOptions{
-		Procs: 1, StepTimeout: o.stepTimeout, Headers: o.headers, Logger: slog.New(minimumLevel{a.Log.Handler(), &level}),
-	}
-	agents, err := hostNewAgents(o.agents, exec, options.Code)
+	exec := o.Exec
+	exec.Procs, exec.Logger = 1, slog.New(minimumLevel{a.Log.Handler(), &level})
+	agents, err := hostNewAgents(o.AgentSpecs, exec, options.Code)
 	defer func() { err = errors.Join(err, closeAgents(ctx, agents)) }()
 	if err != nil {
 		return nil, err
 	}
 
-	if len(o.apps) > 0 {
-		closeApps, err := hostNewApps(ctx, o.apps, exec, options.Code)
+	if len(o.Apps) > 0 {
+		closeApps, err := hostNewApps(ctx, o.Apps, exec, options.Code)
 		if err != nil {
 			return nil, err
 		}

@@ -14,8 +14,8 @@ import (
 	"postrider/executor"
 	"postrider/executor/query"
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/cli/config"
 	"postrider/internal/ops"
-	"postrider/internal/record"
 	"postrider/internal/sqlite"
 	"postrider/node"
 )
@@ -27,8 +27,6 @@ type restoreFlags struct {
 }
 
 func (a *app) restoreCommand() *cobra.Command {
-	var broker node.Broker
-	var topics record.Topics
 	c := &cobra.Command{
 		Use:   "restore FILE",
 		Short: "Restore a node's database from a backup or a copy",
@@ -55,18 +53,15 @@ reads the node's last epoch from the broker.`,
 		Example: "  postrider restore /mnt/usb/line-1.backup --db /var/lib/postrider/line-1.db\n  postrider restore line-1.db --db line-1.db --broker tcp://broker:1883",
 		Args:    a.rejectFlags(a.args(1, "FILE"), "tenant"),
 	}
-	brokerFlags(c.Flags(), &broker, "; used to look up the node's last epoch")
-	topicRootFlag(c.Flags(), &topics.Root)
+	s := config.Bind(c, config.Restore)
 	c.RunE = func(c *cobra.Command, given []string) (err error) {
-		if err := record.CheckRoot(topics.Root); err != nil {
-			return cmdkit.Usagef("--topic-root: %w", err)
+		if err := s.Parse(a.Log); err != nil {
+			return err
 		}
+
 		r := restoreFlags{File: given[0]}
-		if broker != (node.Broker{}) {
-			if err := checkBrokerFlags(broker); err != nil {
-				return err
-			}
-			if r.Known, err = epochLookup(broker, topics); err != nil {
+		if s.Broker.URL != "" {
+			if r.Known, err = epochLookup(s.Broker, s.Topics()); err != nil {
 				return err
 			}
 		}

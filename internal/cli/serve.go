@@ -2,8 +2,6 @@ package cli
 
 import (
 	"context"
-	"errors"
-	"net"
 	"os"
 	"runtime"
 	"slices"
@@ -11,16 +9,14 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"postrider/agent"
 	"postrider/internal/cli/cmdkit"
-	"postrider/internal/glob"
-	"postrider/internal/host/llm"
-	"postrider/internal/record"
+	"postrider/internal/cli/config"
+	"postrider/internal/mqtt/devbroker"
+	"postrider/internal/ops"
 	"postrider/node"
 )
 
 func (a *app) serveCommand() *cobra.Command {
-	n := serveFlags{Options: node.Defaults()}
 	c := &cobra.Command{
 		Use:   "serve",
 		Short: "Run a node: host agents and ship their records to a broker",
@@ -49,60 +45,10 @@ After you edit the files of an app or an agent, run postrider reload.
 			"  postrider serve --no-relay --node line-1 --agent counter=go:counter",
 		Args: a.rejectFlags(a.noArgs, "tenant"),
 	}
-	brokerFlags(c.Flags(), &n.Broker, "")
-	inboundFlags(c.Flags(), &n.Broker.Inbound)
-	var noRelay bool
-	c.Flags().BoolVar(&noRelay, "no-relay", false, "do not connect to a broker; run postrider relay separately to ship records")
-	setFlagGroup(c.Flags(), groupBroker, "no-relay")
-	deviceBrokerFlags(c.Flags(), &n.DeviceBroker)
-	n.register(c.Flags(), "node `NAME`, unique in the fleet; required on the first start")
-	c.RunE = func(c *cobra.Command, _ []string) error {
-		if err := a.checkServeFlags(&n, c.Flags()); err != nil {
-			return err
-		}
-		switch {
-		case len(n.agentSpecs)+len(n.apps) == 0:
-			return cmdkit.WithHint(cmdkit.Usagef("--agent NAME=KIND:SPEC is required"),
-				"use --app COMMAND for a program that uses an SDK, "+
-					"or --agent counter=go:counter to host the built-in sample agent")
-		case noRelay && n.Broker != node.Broker{}:
-			return cmdkit.Usagef("--broker and the --broker-* flags cannot be used with --no-relay")
-		case noRelay && n.DeviceBroker != node.Broker{}:
-			return cmdkit.WithHint(cmdkit.Usagef("--device-broker and its flags cannot be used with --no-relay"),
-				"give them to postrider relay")
-		case n.Broker.URL == "" && n.DeviceBroker.URL != "":
-			return cmdkit.WithHint(cmdkit.Usagef("--device-broker needs --broker URL for the events"),
-				"both flags may name the same broker")
-		case !noRelay && n.Broker.URL == "":
-			return cmdkit.WithHint(cmdkit.Usagef("--broker URL is required"),
-				"use --no-relay to run without a broker, and postrider relay to ship the records")
-		case noRelay && slices.ContainsFunc([]string{"on-poison", "receipt-timeout", "public", "subscribe"}, c.Flags().Changed):
-			return cmdkit.WithHint(cmdkit.Usagef("--on-poison, --receipt-timeout, "+
-				"--public and --subscribe cannot be used with --no-relay"),
-				"pass these flags to postrider relay instead")
-		case noRelay && n.Batch > 0:
-			return cmdkit.WithHint(cmdkit.Usagef("--batch cannot be used with --no-relay"),
-				"pass it to postrider relay instead")
-		case noRelay && len(n.Messaging.Ignore) > 0:
-			return cmdkit.WithHint(cmdkit.Usagef("--ignore cannot be used with --no-relay"),
-				"pass it to postrider relay instead")
-		}
-		if err := checkBrokerFlags(n.Broker); err != nil && !noRelay {
-			return err
-		}
-		if err := checkDeviceBrokerFlags(n.DeviceBroker); err != nil {
-			return err
-		}
-		if err := n.checkRecipients(); err != nil {
-			return err
-		}
-		return runService(c, a, a.serve, n)
-	}
-	return c
+	return a.service(c, config.Serve, a.serve)
 }
 
 func (a *app) devCommand() *cobra.Command {
-	n := serveFlags{Options: node.Defaults()}
 	c := &cobra.Command{
 		Use:   "dev",
 		Short: "Run a node with an embedded broker and fold, for development",
@@ -119,35 +65,7 @@ Two databases are created if they do not exist: the node's at --db, and the fold
 			"  postrider dev --agent counter=go:counter --mqtt 127.0.0.1:0 --db /tmp/try.db",
 		Args: a.rejectFlags(a.noArgs, "tenant"),
 	}
-	n.Dev = &node.Dev{}
-	n.exec.Reload = true
-	c.Flags().StringVar(&n.Dev.BrokerAddr, "mqtt", "127.0.0.1:1883", "run the embedded broker on `ADDR`; port 0 picks a free port")
-	setFlagGroup(c.Flags(), groupBroker, "mqtt")
-	deviceBrokerFlags(c.Flags(), &n.DeviceBroker)
-	n.register(c.Flags(), "node `NAME` (default: the host name)")
-	c.RunE = func(c *cobra.Command, _ []string) error {
-		if err := a.checkServeFlags(&n, c.Flags()); err != nil {
-			return err
-		}
-		if err := checkAddr("mqtt", n.Dev.BrokerAddr); err != nil {
-			return err
-		}
-		if _, port, _ := net.SplitHostPort(n.Listen); n.Listen == n.Dev.BrokerAddr && port != "0" {
-			return cmdkit.Usagef("--mqtt and --listen must not use the same address: %s", n.Listen)
-		}
-		if len(n.agentSpecs)+len(n.apps) == 0 {
-			n.agentSpecs = []string{"counter=go:counter"}
-			a.Log.Info("no --agent specified; hosting the built-in sample agent", "agent", n.agentSpecs[0])
-		}
-		if err := checkDeviceBrokerFlags(n.DeviceBroker); err != nil {
-			return err
-		}
-		if err := n.checkRecipients(); err != nil {
-			return err
-		}
-		return runService(c, a, a.serve, n)
-	}
-	return c
+	return a.service(c, config.Dev, a.serve)
 }
 
 const inputsHelp = `Send inputs with postrider send, or over HTTP to the --listen address. The node responds once the input is durable:
@@ -164,49 +82,37 @@ The same address serves the admin API and the web console. They require --admin-
 format and must contain a different token. Only dev opens them without a token, and only if neither flag is used.`
 
 // serve runs a node until ctx is canceled.
-func (a *app) serve(ctx context.Context, f serveFlags) error {
+func (a *app) serve(ctx context.Context, s config.Settings) (err error) {
 	defer holdHeapBallast()()
-	f.Logger, f.exec.Logger, f.NotifySystemd = a.Log, a.Log, true
-	f.tools = toolOptions(f.tools, a.db, a.Log)
-	a.warnAboutUnreadableScripts(slices.Concat(f.agentSpecs, f.tools.Specs))
-	if len(f.apps) > 0 {
-		return a.serveApps(ctx, f)
-	}
+	a.warnAboutUnreadableScripts(slices.Concat(s.AgentSpecs, s.ToolOptions.Specs))
 
-	o, err := a.nodeOptions(f, nil)
-	if err != nil {
+	// The tools' directory is beside the database, because the temporary directory may be in memory, and may not outlast
+	// the process.
+	s.ToolOptions.Dir, s.ToolOptions.Logger = ops.ToolDir(a.db), a.Log
+	s.ToolOptions = s.ToolOptions.Share()
+
+	h := &appNode{app: a, settings: s}
+	if h.set, err = s.OpenApps(ctx); err != nil {
 		return err
 	}
-	n, err := node.Open(ctx, a.db, o)
-	if err != nil {
-		return err
-	}
-	if f.Dev != nil {
-		a.logExampleSend(f.agentSpecs, nil, nil)
-	}
-	return a.runNode(ctx, n)
-}
+	defer cmdkit.CloseApps(ctx, h.set)
 
-// nodeOptions returns the options with the agents and tools of the flags. apps stands for the apps' tools, or is nil.
-func (a *app) nodeOptions(f serveFlags, apps agent.Tool) (o node.Options, err error) {
-	o = f.Options
-	if o.Tools, err = loadTools(f.tools); err != nil {
-		return o, err
-	}
-	if apps != nil {
-		o.Tools[glob.Apps] = apps
+	if s.Dev != nil && len(s.Apps) > 0 {
+		if h.broker, err = devbroker.Start(s.Dev.BrokerAddr, a.Log); err != nil {
+			return err
+		}
+		defer h.broker.Close()
 	}
 
-	models := llm.Options{
-		Tools: o.Tools, Topics: record.Topics{Root: o.TopicRoot}, MaxRecord: o.Steps.MaxRecord, Logger: a.Log,
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if len(s.Apps) > 0 {
+		watching.Go(func() { h.set.Run(ctx) })
 	}
-	o.Agents, err = cmdkit.HostAgents(f.agentSpecs, f.exec, models)
-	return o, err
-}
 
-// runNode runs a node until ctx is canceled, and closes it.
-func (a *app) runNode(ctx context.Context, n *node.Node) error {
-	return errors.Join(a.runUntilStopped(ctx, n), n.Close())
+	return h.run(ctx)
 }
 
 func (a *app) runUntilStopped(ctx context.Context, n *node.Node) error {

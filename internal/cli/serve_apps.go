@@ -14,9 +14,7 @@ import (
 	"postrider/internal/cli/cmdkit"
 	"postrider/internal/cli/config"
 	hostapp "postrider/internal/host/app"
-	"postrider/internal/host/kind"
 	"postrider/internal/mqtt/devbroker"
-	"postrider/internal/record/ingress"
 	"postrider/internal/retry"
 	"postrider/internal/wiring"
 	"postrider/node"
@@ -25,44 +23,13 @@ import (
 // restartPoll is the time between two checks whether dev must restart its node, and whether it can.
 const restartPoll = 100 * time.Millisecond
 
-// appNode runs a node with apps. Under dev, it restarts the node when their agents, subscriptions or schedules change.
-// The apps' processes and the broker outlive such a restart.
+// appNode runs a node and its apps, if any. Under dev, it restarts the node when their agents, subscriptions or
+// schedules change. The apps' processes and the broker outlive such a restart.
 type appNode struct {
 	*app
-	flags  serveFlags
-	set    *hostapp.Set
-	broker *devbroker.Broker // nil except for dev
-}
-
-// serveApps is serve for a node with apps.
-func (a *app) serveApps(ctx context.Context, f serveFlags) (err error) {
-	h := &appNode{app: a, flags: f}
-	h.set, err = cmdkit.OpenApps(ctx, f.apps, hostapp.Options{
-		Exec:        f.exec,
-		Tools:       f.tools,
-		OtherAgents: cmdkit.SpecNames(f.agentSpecs),
-		OtherTools:  cmdkit.SpecNames(f.tools.Specs),
-		Pure:        f.Pure,
-	})
-	if err != nil {
-		return err
-	}
-	defer cmdkit.CloseApps(ctx, h.set)
-
-	if f.Dev != nil {
-		if h.broker, err = devbroker.Start(f.Dev.BrokerAddr, a.Log); err != nil {
-			return err
-		}
-		defer h.broker.Close()
-	}
-
-	var watching sync.WaitGroup
-	defer watching.Wait()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	watching.Go(func() { h.set.Run(ctx) })
-
-	return h.run(ctx)
+	settings config.Settings
+	set      *hostapp.Set
+	broker   *devbroker.Broker // nil except for dev with apps
 }
 
 // run runs one node after the other, until ctx ends.
@@ -73,11 +40,11 @@ func (h *appNode) run(ctx context.Context) error {
 		return err
 	}
 	h.logApps(plan)
-	if h.flags.Dev == nil {
-		return h.runNode(ctx, n)
+	if h.broker == nil {
+		return errors.Join(h.runUntilStopped(ctx, n), n.Close())
 	}
 	if addr := n.HTTPAddr(); addr != "" {
-		h.flags.Listen = addr // keeps a port that was picked
+		h.settings.Listen = addr // keeps a port that was picked
 	}
 
 	var rejected *hostapp.Plan
@@ -104,59 +71,20 @@ func (h *appNode) run(ctx context.Context) error {
 	}
 }
 
-// open opens a node for the flags and the plan.
+// open opens a node for the settings and the plan.
 func (h *appNode) open(ctx context.Context, plan *hostapp.Plan) (*node.Node, error) {
-	o, err := h.options(plan)
+	o, err := h.settings.NodeOptions(ctx, h.set, plan, &wiring.DryRun{})
 	if err != nil {
 		return nil, err
 	}
 
-	apps := wiring.Apps{Rules: plan.Subscriptions, Broker: h.broker}
-	for _, a := range h.set.Apps {
-		apps.Reloadable = append(apps.Reloadable, a)
-	}
+	apps := config.Wiring(h.set, plan)
+	apps.Broker = h.broker
 	n, err := node.Open(wiring.WithApps(ctx, apps), h.db, o)
 	if err == nil {
 		plan.Adopt()
 	}
 	return n, err
-}
-
-// options adds the plan to the options from the flags. It starts nothing.
-func (h *appNode) options(plan *hostapp.Plan) (node.Options, error) {
-	o, err := h.nodeOptions(h.flags, h.set)
-	if err != nil {
-		return o, err
-	}
-	maps.Copy(o.Agents, plan.Agents)
-
-	err = checkRecipients(o.Messaging, func(name string) bool { return h.flags.accepts(name) || plan.Agents[name] != nil })
-	if err != nil {
-		return o, err
-	}
-
-	if h.hasRelay() {
-		o.Messaging.Subscriptions = withRules(o.Messaging.Subscriptions, plan.Subscriptions)
-	}
-	for _, s := range plan.Schedules {
-		if !slices.Contains(o.Schedules, node.Schedule(s)) {
-			o.Schedules = append(slices.Clip(o.Schedules), node.Schedule(s))
-		}
-	}
-	return o, nil
-}
-
-func (h *appNode) hasRelay() bool { return h.flags.Dev != nil || h.flags.Broker.URL != "" }
-
-// withRules returns the subscriptions, followed by the rules that are not among them.
-func withRules(subscriptions []node.Subscription, rules []ingress.Rule) []node.Subscription {
-	subscriptions = slices.Clone(subscriptions)
-	for _, r := range rules {
-		if !slices.Contains(subscriptions, node.Subscription(r)) {
-			subscriptions = append(subscriptions, node.Subscription(r))
-		}
-	}
-	return subscriptions
 }
 
 func (h *appNode) logApps(plan *hostapp.Plan) {
@@ -169,12 +97,12 @@ func (h *appNode) logApps(plan *hostapp.Plan) {
 		}
 	}
 
-	if len(plan.Subscriptions) > 0 && !h.hasRelay() {
+	if len(plan.Subscriptions) > 0 && h.settings.NoRelay {
 		h.Log.Warn("with --no-relay, this process does not receive the apps' subscriptions",
 			"hint", "give the same --app to postrider relay")
 	}
-	if h.flags.Dev != nil {
-		h.logExampleSend(h.flags.agentSpecs, plan.Agents, plan.Workflows)
+	if h.settings.Dev != nil {
+		h.logExampleSend(h.settings.AgentSpecs, plan.Agents, plan.Workflows)
 	}
 }
 
@@ -237,7 +165,7 @@ func (h *appNode) awaitChange(ctx context.Context, n *node.Node, rejected *hosta
 		if changes == "" || ctx.Err() != nil {
 			continue
 		}
-		if _, err := h.options(plan); err != nil {
+		if _, err := h.settings.NodeOptions(ctx, h.set, plan, &wiring.DryRun{}); err != nil {
 			h.logRejection(err)
 			rejected = plan
 			continue
@@ -252,7 +180,7 @@ func (h *appNode) awaitChange(ctx context.Context, n *node.Node, rejected *hosta
 // awaitCalls waits for a moment without a call in flight, but no longer than one call may take. The stopping node would
 // wait for the calls too, but takes no inputs meanwhile.
 func (h *appNode) awaitCalls(ctx context.Context, n *node.Node) {
-	ctx, cancel := context.WithTimeout(ctx, h.flags.Calls.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, h.settings.Calls.Timeout)
 	defer cancel()
 
 	for first := true; ; first = false {
@@ -265,19 +193,4 @@ func (h *appNode) awaitCalls(ctx context.Context, n *node.Node) {
 		}
 		retry.Sleep(ctx, restartPoll)
 	}
-}
-
-// appRules returns the subscriptions that the programs of --app declare.
-func (a *app) appRules(ctx context.Context, commands []string) ([]ingress.Rule, error) {
-	set, err := cmdkit.OpenApps(ctx, commands, hostapp.Options{Exec: kind.ExecOptions{Logger: a.Log}})
-	if err != nil {
-		return nil, err
-	}
-	defer cmdkit.CloseApps(ctx, set)
-
-	rules := set.Plan().Subscriptions
-	if len(commands) > 0 {
-		a.Log.Info("read the subscriptions of the apps", "subscriptions", len(rules))
-	}
-	return rules, nil
 }

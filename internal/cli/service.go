@@ -25,19 +25,31 @@ import (
 // diskRetryDelay is the time between attempts to start a service on a full disk.
 const diskRetryDelay = 2 * time.Second
 
-// runService runs a node, a relay or a fold until a signal. Starting needs a commit, so it fails on a full disk. Under
-// systemd the command then waits for free space, because exiting would cause a restart loop.
-func runService[T any](c *cobra.Command, a *app, command func(context.Context, T) error, options T) error {
-	if err := config.CheckEnvironment(c, a.Log); err != nil {
-		return err
-	}
-	a.explainLoopbackInContainer(c.Flag("listen").Value.String())
+// serviceFunc runs a node, a relay or a fold until ctx ends.
+type serviceFunc func(ctx context.Context, s config.Settings) error
 
-	return untilSignal(c.Context(), a, func(ctx context.Context, options T) error {
+// service gives c the settings of a command, and makes it call run until a signal.
+func (a *app) service(c *cobra.Command, command config.Command, run serviceFunc) *cobra.Command {
+	s := config.Bind(c, command)
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		if err := s.Parse(a.Log); err != nil {
+			return err
+		}
+
+		a.explainLoopbackInContainer(s.Listen)
+		return untilSignal(c.Context(), a, a.retryOnFullDisk(run), *s)
+	}
+	return c
+}
+
+// retryOnFullDisk makes a service under systemd wait for free space, because exiting would cause a restart loop. Starting
+// needs a commit, so it fails on a full disk.
+func (a *app) retryOnFullDisk(run serviceFunc) serviceFunc {
+	return func(ctx context.Context, s config.Settings) error {
 		notifier := systemd.NewNotifier(a.Log)
 		var throttle retry.Throttle
 		for {
-			err := command(ctx, options)
+			err := run(ctx, s)
 			if !systemd.Supervised() || !sqlite.IsDiskFull(err) {
 				return err
 			}
@@ -49,7 +61,7 @@ func runService[T any](c *cobra.Command, a *app, command func(context.Context, T
 				return nil
 			}
 		}
-	}, options)
+	}
 }
 
 // explainLoopbackInContainer logs why a published port does not work, because its clients see only a reset connection.

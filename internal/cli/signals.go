@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/cli/config"
 	"postrider/internal/host/subprocess"
 	"postrider/node"
 )
@@ -55,7 +56,7 @@ func untilSignal[T any](ctx context.Context, a *app, command func(context.Contex
 // shutdownTimeout returns the time that a command with these options has to stop. A node also gets the time by which
 // --stop-timeout exceeds its default.
 func shutdownTimeout(options any) time.Duration {
-	f, ok := options.(serveFlags)
+	f, ok := options.(config.Settings)
 	if !ok {
 		return cmdkit.ShutdownTimeout
 	}

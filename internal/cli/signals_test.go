@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"postrider/internal/cli/config"
 	"postrider/node"
 )
 
@@ -27,7 +28,7 @@ func TestSecondSignal(t *testing.T) {
 			signals, finished, exit := make(chan os.Signal), make(chan struct{}), make(chan bool)
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
-			limit := shutdownTimeout(serveFlags{Options: node.Defaults()})
+			limit := shutdownTimeout(config.Settings{Options: node.Defaults()})
 			go func() { exit <- (&app{Stderr: io.Discard}).watchSignals(signals, cancel, finished, limit) }()
 			signals <- syscall.SIGINT
 			<-ctx.Done()
@@ -48,7 +49,7 @@ func TestShutdownTimeoutLeavesRoomForCalls(t *testing.T) {
 	for stop, want := range map[time.Duration]time.Duration{
 		time.Second: 10 * time.Second, time.Minute: 66 * time.Second, math.MaxInt64: math.MaxInt64,
 	} {
-		var f serveFlags
+		var f config.Settings
 		f.Calls.StopTimeout = stop
 		if got := shutdownTimeout(f); got != want {
 			t.Errorf("--stop-timeout %s: the process has %s, want %s", stop, got, want)

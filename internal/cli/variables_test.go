@@ -72,10 +72,10 @@ func TestOnlyDeclaredFlagsAreReadFromTheEnvironment(t *testing.T) {
 		t.Run(command, func(t *testing.T) {
 			withAllVariables(t, command).LocalNonPersistentFlags().VisitAll(func(f *pflag.Flag) {
 				want := slices.Contains(strings.Fields(operatorVariables[command]), f.Name)
-				if slices.Contains([]string{"serve", "dev", "relay", "fold", "bench", "restore"}, command) {
+				if slices.Contains([]string{"serve", "dev", "doctor", "relay", "fold", "bench", "restore"}, command) {
 					want = !slices.Contains([]string{"ignore", "max-age", "latest"}, f.Name)
 				}
-				if f.Changed != want && command != "doctor" {
+				if f.Changed != want {
 					t.Errorf("--%s is read from the environment: %t, want %t", f.Name, f.Changed, want)
 				}
 			})

@@ -32,3 +32,36 @@ func AppsOf(ctx context.Context) Apps {
 	apps, _ := ctx.Value(appsKey{}).(Apps)
 	return apps
 }
+
+// DryRun makes node.Open and node.RunRelay return once they have validated their options. They open no port and no
+// database, and Open returns a nil node.
+type DryRun struct {
+	DB         string
+	StoredName string // of the node in DB, if the caller has read it
+
+	// Secrets makes Open also read the tokens and the certificate. A caller that goes on to start the node leaves them to
+	// that start, because a token may come from a pipe.
+	Secrets bool
+
+	RunSources []ingress.RunSource // set by Open: the subscriptions and schedules
+}
+
+type dryRunKey struct{}
+
+// WithDryRun returns a context that carries dry.
+func WithDryRun(ctx context.Context, dry *DryRun) context.Context {
+	return context.WithValue(ctx, dryRunKey{}, dry)
+}
+
+// DryRunOf returns what WithDryRun has stored, or nil.
+func DryRunOf(ctx context.Context) *DryRun {
+	dry, _ := ctx.Value(dryRunKey{}).(*DryRun)
+	return dry
+}
+
+// UnhostedError reports MQTT inputs that could never reach their agent. Flag is --public or --subscribe.
+type UnhostedError struct{ Flag, Agent string }
+
+func (e *UnhostedError) Error() string {
+	return "agent " + e.Agent + " is not hosted here and has no route"
+}

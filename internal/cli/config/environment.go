@@ -85,9 +85,9 @@ func ApplyEnvironment(c *cobra.Command) (err error) {
 	return err
 }
 
-// CheckEnvironment warns about a service's variables that are probably mistakes, because a misspelled POSTRIDER_APPROVE
+// checkEnvironment warns about a service's variables that are probably mistakes, because a misspelled POSTRIDER_APPROVE
 // would turn approvals off. Under systemd, a name that resembles one of c's variables is an error.
-func CheckEnvironment(c *cobra.Command, log *slog.Logger) error {
+func checkEnvironment(c *cobra.Command, log *slog.Logger) error {
 	for _, name := range WithoutVariable(c) {
 		if f := c.Flag(name); len(environmentValue(f).values) > 0 {
 			log.Warn("an environment variable is ignored, because its flag discards inputs", "variable", variableFor(f),
@@ -160,8 +160,8 @@ func warnOfReplacedApprovals(c *cobra.Command, log *slog.Logger) {
 		return
 	}
 
-	kept := PatternsIn(strings.Join(given, " "))
-	fromEnv := PatternsIn(strings.Join(environmentValue(c.Flags().Lookup("approve")).values, " "))
+	kept := splitList(strings.Join(given, " "))
+	fromEnv := splitList(strings.Join(environmentValue(c.Flags().Lookup("approve")).values, " "))
 	replaced := slices.DeleteFunc(fromEnv, func(pattern string) bool { return slices.Contains(kept, pattern) })
 	if len(replaced) > 0 {
 		log.Warn("--approve replaces POSTRIDER_APPROVE, whose patterns do not apply",
@@ -200,5 +200,3 @@ func ValueError(err error) error {
 	}
 	return bad.Unwrap()
 }
-
-func PatternsIn(value string) []string { return strings.Fields(strings.ReplaceAll(value, ",", " ")) }

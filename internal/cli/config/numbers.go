@@ -8,7 +8,6 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"postrider/internal/cli/cmdkit"
 	"postrider/internal/units"
 )
 
@@ -66,9 +65,4 @@ func AcceptUnits(c *cobra.Command) {
 	}
 	c.Flags().VisitAll(wrap)
 	c.PersistentFlags().VisitAll(wrap)
-}
-
-// BelowMinimum returns the error for a duration or integer flag whose value is too small.
-func BelowMinimum(f *pflag.Flag, minimum int64) error {
-	return cmdkit.Usagef("--%s: %s is below the minimum of %s", f.Name, f.Value, f.Value.(*numberValue).format(minimum))
 }

@@ -10,6 +10,7 @@ import (
 	"postrider/internal/cli/cmdkit"
 	"postrider/internal/sqlite"
 	"postrider/internal/web/httpapi"
+	"postrider/internal/wiring"
 	"postrider/node"
 )
 
@@ -26,10 +27,12 @@ func InFlagTerms(err error) error {
 		err = fmt.Errorf("--device-broker: %w", err)
 	}
 
-	switch {
+	switch unhosted, _ := errors.AsType[*wiring.UnhostedError](err); {
+	case unhosted != nil:
+		return cmdkit.WithHint(cmdkit.Usagef("%s: %w", unhosted.Flag, err),
+			"host it with --agent %[1]s=KIND:SPEC, or route its inputs to another node with --route %[1]s=NODE", unhosted.Agent)
 	case bad.Option == "Name" && errors.Is(err, sqlite.ErrNotFound):
-		return cmdkit.WithHint(&cmdkit.UsageError{Err: errors.Unwrap(err)},
-			"use --node NAME on the first start, which creates the database")
+		return cmdkit.WithHint(&cmdkit.UsageError{Err: errors.Unwrap(err)}, FirstStartHint)
 	case bad.Option == "Pure":
 		return cmdkit.Usagef("--pure: %w", err)
 	case bad.Option == "Routes":
@@ -56,6 +59,9 @@ func InFlagTerms(err error) error {
 	}
 	return &cmdkit.UsageError{Err: err}
 }
+
+// FirstStartHint is the hint for a node that has neither a database nor a name.
+const FirstStartHint = "use --node NAME on the first start, which creates the database"
 
 const secretAccessHint = "give the file the group of the user who runs postrider, and mode 0640: chgrp GROUP FILE; " +
 	"chmod 640 FILE"

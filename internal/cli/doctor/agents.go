@@ -43,13 +43,13 @@ func checkAgent(ctx context.Context, d Options, agent string) Finding {
 // dryRunAgent starts the agent described by one --agent value, invokes it for a step that is not committed, and stops
 // it.
 func dryRunAgent(ctx context.Context, d Options, spec string) (*executor.Dry, error) {
-	o := kind.ExecOptions{Procs: 1, StepTimeout: d.StepTimeout, Headers: d.AgentHeaders}
+	o := kind.ExecOptions{Procs: 1, StepTimeout: d.Exec.StepTimeout, Headers: d.Exec.Headers}
 	name, hosted, err := cmdkit.HostAgent(spec, o, llm.Options{})
 	if err != nil {
 		return nil, err
 	}
 
-	dry, err := executor.DryStep(ctx, hosted, name, d.Topics, d.StepTimeout)
+	dry, err := executor.DryStep(ctx, hosted, name, d.Topics(), d.Exec.StepTimeout)
 	if _, outage := errors.AsType[*agent.OutageError](err); outage {
 		err = cmdkit.WithHint(err, "check that the service is running at this address; a node would wait for it")
 	} else if errors.Is(err, kind.ErrNoReply) {
@@ -64,13 +64,13 @@ func dryRunAgent(ctx context.Context, d Options, spec string) (*executor.Dry, er
 // checkModel checks the file, the key, the tools and the model of an agent of kind llm.
 func checkModel(ctx context.Context, d Options, name, path string) Finding {
 	check := "agent " + name
-	model, err := cmdkit.HostModel(name, path, llm.Options{Tools: d.tools, Topics: d.Topics})
+	model, err := cmdkit.HostModel(name, path, llm.Options{Tools: d.tools, Topics: d.Topics()})
 	if err != nil {
 		return failedCheck(check, err)
 	}
 	defer model.Close(ctx)
 
-	ctx, cancel := context.WithTimeout(ctx, d.StepTimeout)
+	ctx, cancel := context.WithTimeout(ctx, d.Exec.StepTimeout)
 	defer cancel()
 	start := time.Now()
 	tools, problem := model.Check(ctx)

@@ -5,26 +5,14 @@ import (
 	"fmt"
 	"strings"
 
-	"postrider/internal/cli/cmdkit"
 	"postrider/internal/glob"
 	"postrider/internal/host/app"
-	"postrider/internal/host/kind"
-	"postrider/internal/record/ingress"
 )
 
 // checkApps starts the apps and lists what they declare. It sends no input and no call. Unless the set is nil, the
 // caller must close it.
 func checkApps(ctx context.Context, d Options) (set *app.Set, found []Finding) {
-	if len(d.Apps) == 0 {
-		return nil, nil
-	}
-
-	set, err := cmdkit.OpenApps(ctx, d.Apps, app.Options{
-		Exec:        kind.ExecOptions{Logger: d.Log},
-		Tools:       d.Tools,
-		OtherAgents: cmdkit.SpecNames(d.Agents),
-		OtherTools:  cmdkit.SpecNames(d.Tools.Specs),
-	})
+	set, err := d.OpenApps(ctx)
 	if err != nil {
 		return nil, []Finding{failedCheck("app", err)}
 	}
@@ -60,11 +48,7 @@ func describeApp(d Options, name string, declared *app.Declaration, allTools []s
 	}
 
 	for _, r := range declared.Subscriptions {
-		f := Finding{"subscription", StateOK, r.Filter + "=" + strings.TrimSuffix(r.Agent+"/"+r.Run, "/"), ""}
-		if err := (&ingress.Ingress{Topics: d.Topics, Node: "node", Rules: []ingress.Rule{r}}).Check(); err != nil {
-			f.State, f.Detail, f.Hint = StateFail, err.Error(), "narrow the filter, or choose another --topic-root"
-		}
-		found = append(found, f)
+		found = append(found, Finding{"subscription", StateOK, r.Filter + "=" + strings.TrimSuffix(r.Agent+"/"+r.Run, "/"), ""})
 	}
 
 	for _, s := range declared.Schedules {
@@ -82,16 +66,4 @@ func property(declared, flagged bool, text, flag, opposite string) string {
 		return text + " because of " + flag
 	}
 	return opposite
-}
-
-// runSources returns the subscriptions and schedules of the apps.
-func runSources(set *app.Set) (sources []ingress.RunSource) {
-	plan := set.Plan()
-	for _, s := range plan.Schedules {
-		sources = append(sources, ingress.RunSource{Rule: ingress.Rule{Agent: s.Agent, Run: s.Run}, Schedule: s.Spec})
-	}
-	for _, r := range plan.Subscriptions {
-		sources = append(sources, ingress.RunSource{Rule: r})
-	}
-	return sources
 }

@@ -47,8 +47,8 @@ func (ch *checker) checkBroker(ctx context.Context, d Options, node sqlite.Node)
 		rest = append(rest, sessions)
 	}
 
-	began, topic := time.Now(), d.Topics.NodeState(name)
-	report, verdict, err := ch.lookAtState(ctx, presence.Query{Broker: o, Topics: d.Topics}, node, name)
+	began, topic := time.Now(), d.Topics().NodeState(name)
+	report, verdict, err := ch.lookAtState(ctx, presence.Query{Broker: o, Topics: d.Topics()}, node, name)
 	if err != nil {
 		return []Finding{failedCheck("broker", err)}
 	}
@@ -67,7 +67,7 @@ func (ch *checker) checkBroker(ctx context.Context, d Options, node sqlite.Node)
 	}
 
 	rest = append(rest, checkFeatures(ctx, o, topic, report)...)
-	return append(append([]Finding{broker}, rest...), ch.checkTopics(ctx, logins, d.Topics, node)...)
+	return append(append([]Finding{broker}, rest...), ch.checkTopics(ctx, logins, d.Topics(), node)...)
 }
 
 func (ch *checker) relayRuns() bool {

@@ -27,6 +27,7 @@ type storeChecks struct {
 	findings  []Finding
 	growth    growthCheck
 	node      sqlite.Node // zero unless it is a readable node database
+	openErr   error       // from opening it as a node database
 	wallUS    int64       // wall-clock time of the last transaction in Unix microseconds; 0: unknown
 	processes []string    // the kinds of process that lock such a database
 }
@@ -48,8 +49,10 @@ func (ch *checker) checkStore(ctx context.Context) storeChecks {
 	const closed = "the database could not be read"
 	schema := sqlite.NodeSchema("", ch.db)
 	store, err := sqlite.Open(ctx, ch.db, schema, sqlite.Options{ReadOnly: true, Logger: ch.log})
+	c.openErr = err
 	if errors.Is(err, sqlite.ErrForeign) {
 		if c, ok := ch.checkFoldStore(ctx); ok {
+			c.openErr = err
 			return c
 		}
 	}

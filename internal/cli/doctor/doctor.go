@@ -1,6 +1,6 @@
-// Package doctor runs the checks of postrider doctor: the database, its host, the broker, the tools and the agents. It
-// never changes or creates a database, and the node may be running. Findings can contain untrusted text, which the
-// caller must escape.
+// Package doctor runs the checks of postrider doctor: the database, its host, the broker, the tools, the agents and
+// the settings. It never changes or creates a database, and the node may be running. Findings can contain untrusted
+// text, which the caller must escape.
 package doctor
 
 import (
@@ -13,31 +13,15 @@ import (
 
 	"postrider/agent"
 	"postrider/internal/cli/cmdkit"
-	"postrider/internal/host/endpoint"
-	"postrider/internal/host/tool"
+	"postrider/internal/cli/config"
 	"postrider/internal/ops"
-	"postrider/internal/record"
-	"postrider/internal/record/ingress"
-	"postrider/node"
 )
 
 // Options selects what to check.
 type Options struct {
+	config.Settings
 	DB          string // path of a node or fold database
 	MissingHint string // replaces the default hint if DB does not exist
-	Log         *slog.Logger
-
-	Node         string      // node name to use if the database does not provide one
-	Broker       node.Broker // the zero value skips the broker check
-	DeviceBroker node.Broker
-	Topics       record.Topics
-	Agents       []string // NAME=KIND:SPEC
-	AgentHeaders endpoint.HeaderRules
-	Apps         []string // commands
-	StepTimeout  time.Duration
-	Tools        tool.Options
-	Calls        node.Calls
-	RunSources   []ingress.RunSource // the subscriptions and schedules
 
 	tools agent.Tools // set once they are checked
 }
@@ -86,33 +70,33 @@ type checker struct {
 
 // Run runs all checks. It returns an error only if ctx ends first; a check that fails is a finding.
 func Run(ctx context.Context, d Options) (Report, error) {
-	ch := &checker{db: d.DB, missingHint: d.MissingHint, log: d.Log}
+	ch := &checker{db: d.DB, missingHint: d.MissingHint, log: d.Logger}
 	store := ch.checkStore(ctx)
 	node := store.node
 	all := append(store.findings, ch.checkLocks(store.processes), ch.checkDisk(), store.growth.finding(),
 		checkEpoch(checkClock(time.Now(), store.wallUS), time.Now(), node.Epoch))
 	if node.Name == "" {
-		node.Name = d.Node
+		node.Name = d.Name
 	}
 
 	var each sync.WaitGroup // the broker and agent checks can be slow, so they run concurrently
 	var broker, device []Finding
-	rest := make([]Finding, len(d.Agents))
+	rest := make([]Finding, len(d.AgentSpecs))
 	each.Go(func() { broker = ch.checkBrokers(ctx, d, node) })
 	each.Go(func() { device = ch.checkDeviceBroker(ctx, d.DeviceBroker, node) })
 
 	apps, appFindings := checkApps(ctx, d)
-	sources := d.RunSources
-	if apps != nil {
+	withTools := d
+	toolFindings, closeTools := checkTools(ctx, &withTools, apps)
+	defer closeTools()
+
+	var settings []Finding
+	if apps != nil { // otherwise appFindings has the cause for which serve would stop
 		defer cmdkit.CloseApps(ctx, apps)
-		sources = slices.Concat(sources, runSources(apps))
+		settings = checkSettings(ctx, withTools, apps, store)
 	}
 
-	tools, toolFindings, closeTools := checkTools(ctx, d, apps)
-	defer closeTools()
-	withTools := d
-	withTools.tools = tools
-	for i, spec := range d.Agents {
+	for i, spec := range d.AgentSpecs {
 		each.Go(func() { rest[i] = checkAgent(ctx, withTools, spec) })
 	}
 	each.Wait()
@@ -120,10 +104,10 @@ func Run(ctx context.Context, d Options) (Report, error) {
 		return Report{}, errors.New("the checks were interrupted")
 	}
 
-	if len(d.Agents)+len(d.Apps) == 0 {
+	if len(d.AgentSpecs)+len(d.Apps) == 0 {
 		rest = append(rest,
 			Finding{"agents", StateSkip, "no agent specified", "use --agent NAME=KIND:SPEC to check an agent"})
 	}
-	findings := slices.Concat(all, broker, device, checkRunNames(sources), appFindings, toolFindings, rest)
+	findings := slices.Concat(all, broker, device, appFindings, toolFindings, rest, settings)
 	return Report{Findings: findings, growth: store.growth}, nil
 }

@@ -15,10 +15,15 @@ import (
 	"postrider/node"
 )
 
-// checkTools checks the tools without calling them. It returns them for the checks of the agents, which must end before
+// checkTools checks the tools without calling them. It stores them in d for the later checks, which must end before
 // closeTools is called. apps may be nil.
-func checkTools(ctx context.Context, d Options, apps *app.Set) (tools agent.Tools, found []Finding, closeTools func()) {
-	tools, problems := tool.Inspect(d.Tools)
+func checkTools(ctx context.Context, d *Options, apps *app.Set) (found []Finding, closeTools func()) {
+	tools, problems := tool.Inspect(d.ToolOptions)
+	d.tools = tools
+	if !slices.ContainsFunc(problems, func(p tool.Problem) bool { return !p.Warning }) {
+		d.Tools = tools // checkSettings must not read the files again, which may be pipes
+	}
+
 	for _, p := range problems {
 		f := failedCheck(p.Subject, p.Err)
 		if p.Warning {
@@ -40,10 +45,10 @@ func checkTools(ctx context.Context, d Options, apps *app.Set) (tools agent.Tool
 	}
 	each.Wait()
 
-	if apps != nil {
+	if apps != nil && len(d.Apps) > 0 {
 		tools[glob.Apps] = apps
 	}
-	return tools, slices.Concat(found, slices.Concat(checked...), checkPatterns(ctx, d.Calls, tools)), func() {
+	return slices.Concat(found, slices.Concat(checked...), checkPatterns(ctx, d.Calls, tools)), func() {
 		for _, t := range tools {
 			if closer, ok := t.(interface{ Close(context.Context) error }); ok {
 				each.Go(func() { _ = closer.Close(ctx) }) // the findings are complete

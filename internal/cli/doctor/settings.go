@@ -1,0 +1,62 @@
+package doctor
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"syscall"
+
+	"postrider/internal/cli/cmdkit"
+	"postrider/internal/cli/config"
+	"postrider/internal/host/app"
+	"postrider/internal/sqlite"
+	"postrider/internal/web/httpapi"
+	"postrider/internal/wiring"
+	"postrider/node"
+)
+
+// checkSettings reports whether serve would accept the settings, after the findings about their run names.
+func checkSettings(ctx context.Context, d Options, apps *app.Set, store storeChecks) []Finding {
+	dry := wiring.DryRun{DB: d.DB, StoredName: store.node.Name, Secrets: true}
+	_, err := d.NodeOptions(ctx, apps, apps.Plan(), &dry)
+	if err == nil {
+		err = checkListen(d)
+	}
+
+	f := Finding{"settings", StateOK, "serve accepts these settings", ""}
+	switch missing := cmp.Or(d.Missing(), missingDatabase(d, store.openErr)); {
+	case err != nil, missing != nil && !d.MayBePartial():
+		f = failedCheck(f.Check, config.InFlagTerms(cmp.Or(err, missing)))
+	case missing != nil:
+		f.State, f.Detail = StateSkip, "valid, but not enough for serve: "+missing.Error()
+		f.Hint = "give all of the node's flags, and --node before its first start"
+	}
+	return append(checkRunNames(dry.RunSources), f)
+}
+
+// missingDatabase returns an error if serve would neither find a node database nor create one.
+func missingDatabase(d Options, openErr error) error {
+	switch {
+	case errors.Is(openErr, sqlite.ErrNotFound) && d.Name == "":
+		return cmdkit.WithHint(openErr, config.FirstStartHint)
+	case errors.Is(openErr, sqlite.ErrForeign):
+		return openErr
+	}
+	return nil
+}
+
+// checkListen binds the address of --listen for a moment, unless the running node may have it.
+func checkListen(d Options) error {
+	if _, runs, err := sqlite.LockHolder(d.DB, ".node"); runs || err != nil || !d.Given("listen") {
+		return nil // the lock check reports err
+	}
+
+	server, err := httpapi.Listen(d.Listen, nil)
+	switch {
+	case err == nil:
+		return server.Close()
+	case errors.Is(err, syscall.EADDRINUSE) && !d.OnCommandLine("listen"):
+		return nil // the variable may be that of a running node, while --db names a backup
+	}
+	return &node.OptionError{Option: "Listen", Err: err}
+}
