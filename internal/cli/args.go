@@ -117,12 +117,16 @@ func (a *app) resolveRun(name string) string {
 func (a *app) group(c *cobra.Command, commands ...*cobra.Command) *cobra.Command {
 	c.Args = a.noArgs
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		var names []string
-		for _, sub := range commands {
-			names = append(names, sub.Name())
-		}
-		return cmdkit.Usagef("%s: a subcommand is required: %s", commandName(c), strings.Join(names, ", "))
+		return cmdkit.Usagef("%s: a subcommand is required: %s", commandName(c), subcommandNames(c))
 	}
 	c.AddCommand(commands...)
 	return c
+}
+
+func subcommandNames(c *cobra.Command) string {
+	var names []string
+	for _, sub := range c.Commands() {
+		names = append(names, sub.Name())
+	}
+	return strings.Join(names, ", ")
 }

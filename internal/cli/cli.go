@@ -169,6 +169,7 @@ Exit codes:
 	help.GroupID = "Other" // cobra adds the help command itself, when the root command is executed
 	root.SetHelpCommand(help)
 	root.SetUsageFunc(printUsage)
+	root.SetHelpFunc(withBriefHelp(root.HelpFunc()))
 
 	for queue := []*cobra.Command{root}; len(queue) > 0; queue = append(queue[1:], queue[0].Commands()...) {
 		registerCompletions(queue[0])

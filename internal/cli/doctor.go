@@ -57,7 +57,8 @@ broker or the node's name; the settings check then reports skip, and names what 
 Each check reports ok, warn, fail, or skip if it could not be completed. The exit code is 1 if any check failed, 2 for
 a malformed or conflicting flag, and 0 otherwise. The command does not change or create a database. The node may be
 running or stopped; postrider health checks that it is running.`,
-		Example: "  postrider doctor\n" +
+		Example: "  postrider doctor --broker tcp://broker:1883 --app 'python3 shop.py'\n" +
+			"  postrider doctor\n" +
 			"  postrider doctor --broker tcp://broker:1883 --agent counter=exec:'python3 counter.py'\n" +
 			"  postrider doctor --db /var/lib/postrider/line-1.db -o json",
 		Args: a.rejectFlags(a.noArgs, "tenant"),

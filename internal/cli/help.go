@@ -121,6 +121,36 @@ func printUsage(c *cobra.Command) error {
 	return err
 }
 
+// withBriefHelp makes -h print one screen for a command that declares its common flags. pflag does not tell a shorthand
+// from its flag, so this looks at the arguments.
+func withBriefHelp(full func(*cobra.Command, []string)) func(*cobra.Command, []string) {
+	return func(c *cobra.Command, given []string) {
+		var flags strings.Builder
+		list := func(f *pflag.Flag, text string) {
+			placeholder, _ := pflag.UnquoteUsage(f)
+			fmt.Fprintf(&flags, "  --%-29s %s\n", f.Name+" "+placeholder, text)
+		}
+		c.LocalFlags().VisitAll(func(f *pflag.Flag) {
+			if brief := f.Annotations[config.BriefAnnotation]; brief != nil {
+				list(f, brief[0])
+			}
+		})
+		if flags.Len() == 0 || !slices.Contains(given, "-h") || slices.Contains(given, "--help") {
+			full(c, given)
+			return
+		}
+
+		list(c.Flag("db"), "database (default: "+c.Flag("db").DefValue+")")
+		example, _, _ := strings.Cut(c.Example, "\n")
+		out := c.OutOrStdout()
+		fmt.Fprintf(out, "%s.\n\nExample:\n%s\n\nCommon flags:\n%s\n", c.Short, example, &flags)
+		if c.HasSubCommands() {
+			fmt.Fprintf(out, "Commands: %s\n\n", subcommandNames(c))
+		}
+		fmt.Fprintf(out, "Run \"%s --help\" for the description and all flags.\n", c.CommandPath())
+	}
+}
+
 // commandUsages lists the subcommands of c that are in a group, one per line.
 func commandUsages(c *cobra.Command, groupID string) string {
 	var out strings.Builder

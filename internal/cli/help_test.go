@@ -154,3 +154,32 @@ func TestHelpDoesNotDependOnTheEnvironment(t *testing.T) {
 		}
 	}
 }
+
+func TestShortHelpFitsOneScreen(t *testing.T) {
+	output := func(args ...string) string {
+		out, err := runUntilStarted(t, strings.Join(args, " "))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(out)
+	}
+
+	for _, command := range []string{"serve", "dev", "relay", "doctor", "fold"} {
+		short := output(command, "-h")
+		if strings.Count(short, "\n") > 24 || regexp.MustCompile(`.{81}`).MatchString(short) {
+			t.Errorf("%s -h exceeds 24 lines of 80 columns:\n%s", command, short)
+		}
+		for _, want := range []string{"Example:\n  postrider " + command, "--listen ADDR", command + " --help"} {
+			if !strings.Contains(short, want) {
+				t.Errorf("%s -h lacks %q:\n%s", command, want, short)
+			}
+		}
+		if full := output(command, "--help"); full == short || output("help", command) != full {
+			t.Errorf("%s --help and help %[1]s are not both complete", command)
+		}
+	}
+
+	if output("fold", "ls", "-h") != output("fold", "ls", "--help") {
+		t.Error("-h shortens the help of a command without common flags")
+	}
+}

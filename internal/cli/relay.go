@@ -19,7 +19,7 @@ func (a *app) relayCommand() *cobra.Command {
 node is stopped. If several relays use the same database, one is active and the others wait until it exits.
 
 ` + brokerHelp,
-		Example: "  postrider relay --broker tcp://broker:1883 --db /var/lib/postrider/line-1.db",
+		Example: "  postrider relay --broker tcp://broker:1883 --db line-1.db",
 		Args:    a.rejectFlags(a.noArgs, "tenant"),
 	}
 	return a.service(c, config.Relay, a.runRelay)

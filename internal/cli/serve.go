@@ -38,7 +38,7 @@ Besides those, there are four kinds of agents:
 After you edit the files of an app or an agent, run postrider reload.
 
 ` + brokerHelp + "\n\n" + inputsHelp,
-		Example: "  postrider serve --broker tcp://broker:1883 --node line-1 --app 'python3 shop.py'\n" +
+		Example: "  postrider serve --broker tcp://broker:1883 --node gw-1 --app 'python3 shop.py'\n" +
 			"  postrider serve --broker tcp://broker:1883 --node line-1 --agent counter=exec:'python3 counter.py'\n" +
 			"  postrider serve --broker tls://broker --broker-user line-1 --broker-password-file /etc/postrider/password \\\n" +
 			"    --agent counter=go:counter\n" +

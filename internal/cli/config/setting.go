@@ -41,6 +41,7 @@ type setting struct {
 
 	help   string             // with the value's placeholder in backquotes
 	helpIn map[Command]string // replaces help for single commands
+	brief  string             // if set, -h lists the flag with this text
 
 	// value points to the variable that receives the flag, and holds the default. A *[]string makes the flag repeatable.
 	value any
@@ -78,6 +79,9 @@ func (d setting) define(c *cobra.Command, command Command) {
 		flags.DurationVar(p, d.name, *p, help)
 	}
 
+	if d.brief != "" && command&services != 0 {
+		annotate(flags.Lookup(d.name), BriefAnnotation, d.brief)
+	}
 	if d.env {
 		AllowVariables(flags, d.name)
 	}

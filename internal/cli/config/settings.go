@@ -32,8 +32,11 @@ type Settings struct {
 	declared []setting
 }
 
-// GroupAnnotation is the pflag annotation with the heading under which help lists a flag.
-const GroupAnnotation = "postrider_group"
+// These pflag annotations are for help.
+const (
+	GroupAnnotation = "postrider_group" // the heading under which --help lists a flag
+	BriefAnnotation = "postrider_brief" // the flag's text in -h, which lists no other flags
+)
 
 // DefaultListeners has the default of --listen for each kind of process.
 var DefaultListeners = map[string]string{"node": "127.0.0.1:8420", "relay": "127.0.0.1:8421", "fold": "127.0.0.1:8422"}

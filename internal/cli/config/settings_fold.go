@@ -18,9 +18,11 @@ func (s *Settings) foldSettings() []setting {
 		{name: "retry-marks", in: Fold, env: true, value: &f.RetryMarks,
 			help: "request a resend of every event that was replaced by a mark"},
 		{name: "keep-for", in: Fold, env: true, value: &f.KeepFor,
-			help: "delete events this `DURATION` after they became visible, such as 30d (default: keep them forever)"},
+			brief: "how long to keep events (default: forever)",
+			help:  "delete events this `DURATION` after they became visible, such as 30d (default: keep them forever)"},
 		{name: "postgres", in: Fold, env: true, value: &f.Postgres, parse: CheckPostgres,
-			help: "also write the events to the PostgreSQL database at `URL`, such as postgres://user@host/db, or \"off\""},
+			brief: "also write the events to PostgreSQL",
+			help:  "also write the events to the PostgreSQL database at `URL`, such as postgres://user@host/db, or \"off\""},
 	}
 }
 

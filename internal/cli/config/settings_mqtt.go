@@ -17,6 +17,7 @@ func connectionSettings(b *node.Broker) []setting {
 	return []setting{
 		{name: "broker", in: clients, env: true, value: new([]string), relay: true,
 			parse: func(v string) error { b.URL = mqtt.JoinBrokers(b.URL, v); return nil },
+			brief: "MQTT broker, such as tls://broker:8883",
 			help:  url,
 			helpIn: map[Command]string{
 				Relay:   url + " (required)",
@@ -25,9 +26,11 @@ func connectionSettings(b *node.Broker) []setting {
 				Restore: url + "; used to look up the node's last epoch",
 			}},
 		{name: "broker-user", in: clients, env: true, value: &b.User, relay: true, parse: record.CheckText,
-			help: "user `NAME` for the broker"},
+			brief: "user for the broker",
+			help:  "user `NAME` for the broker"},
 		{name: "broker-password-file", in: clients, env: true, value: &b.PasswordFile, relay: true,
-			help: "`FILE` with the broker password or token on one line; mode 0600 or 0640"},
+			brief: "file with that user's password",
+			help:  "`FILE` with the broker password or token on one line; mode 0600 or 0640"},
 		{name: "broker-ca", in: clients, env: true, value: &b.CAFile, relay: true,
 			help: "CA certificate `FILE` for the broker, in PEM format (default: system roots)"},
 		{name: "broker-cert", in: clients, env: true, value: &b.CertFile, relay: true, with: "broker-key",
@@ -84,7 +87,7 @@ func deviceSettings(b *node.Broker) (settings []setting) {
 		}
 
 		d.name, d.with, d.needs = rename(d.name), rename(d.with), rename(d.needs)
-		d.in, d.helpIn = relays, nil
+		d.in, d.helpIn, d.brief = relays, nil, ""
 		settings = append(settings, d)
 	}
 	return settings
@@ -98,9 +101,11 @@ func (s *Settings) relaySettings() []setting {
 
 	return []setting{
 		{name: "mqtt", in: Dev, env: true, value: &dev.BrokerAddr, parse: CheckAddr,
-			help: "run the embedded broker on `ADDR`; port 0 picks a free port"},
+			brief: "address of the embedded broker",
+			help:  "run the embedded broker on `ADDR`; port 0 picks a free port"},
 		{name: "no-relay", in: Serve | Doctor, env: true, value: &s.NoRelay,
-			help: "do not connect to a broker; run postrider relay separately to ship records"},
+			brief: "run without a broker",
+			help:  "do not connect to a broker; run postrider relay separately to ship records"},
 		{name: "on-poison", in: relays, env: true, value: new("dead-letter"), relay: true,
 			choices: []string{"dead-letter", "hold"}, parse: setIf("hold", &s.Messaging.HoldPoison),
 			help: "`ACTION` for a record that repeatedly makes the broker disconnect: dead-letter, " +
@@ -125,6 +130,7 @@ func (s *Settings) messagingSettings() []setting {
 		{name: "public", in: relays, env: true, value: &m.Public, relay: true,
 			help: "accept inputs for `AGENT` from any MQTT client on the topic .../agents/AGENT/inbox"},
 		{name: "subscribe", in: relays, env: true, value: new([]string), relay: true, parse: s.parseSubscription,
+			brief: "turn MQTT messages into inputs",
 			help: "turn messages on other topics into inputs, as `FILTER=AGENT[/RUN]`; " +
 				"{n} in RUN is level n of the topic, counted from 0, and {n...} is the topic from that level on"},
 		{name: "receipt-timeout", in: relays, env: true, value: &m.ReceiptTimeout, relay: true, min: minute,

@@ -9,15 +9,18 @@ import (
 func (s *Settings) agentSettings() []setting {
 	return []setting{
 		{name: "node", in: nodes, env: true, value: &s.Name, parse: optionalName,
+			brief:  "name of the node, unique in the fleet",
 			help:   "node `NAME`, unique in the fleet; required on the first start",
 			helpIn: map[Command]string{Dev: "node `NAME` (default: the host name)"}},
 		{name: "app", in: relays | Replay, env: true, value: &s.Apps,
-			help: "host the agents, tools, subscriptions and schedules that the program `COMMAND` declares",
+			brief: "program that is written with an SDK",
+			help:  "host the agents, tools, subscriptions and schedules that the program `COMMAND` declares",
 			helpIn: map[Command]string{
 				Relay:  "receive the subscriptions that the program `COMMAND` declares when the relay starts",
 				Replay: "`COMMAND` that starts the new code of an app",
 			}},
 		{name: "agent", in: nodes | Replay, env: true, value: &s.AgentSpecs,
+			brief:  "agent of the kind exec, http, llm or go",
 			help:   "agent to host, as `NAME=KIND:SPEC`",
 			helpIn: map[Command]string{Replay: "new code of an agent, as `NAME=KIND:SPEC`"}},
 		{name: "agent-header", in: nodes | Replay, env: true, value: new([]string),
@@ -84,12 +87,14 @@ func (s *Settings) httpSettings() []setting {
 	const listen = "metrics and health checks on `ADDR`; port 0 picks a free port, \"off\" disables HTTP"
 	return []setting{
 		{name: "listen", in: services, env: true, value: &s.Listen, parse: s.parseListen,
+			brief:  "HTTP address, or \"off\"",
 			help:   "serve inputs, " + listen,
 			helpIn: map[Command]string{Relay: "serve " + listen, Fold: "serve " + listen}},
 		{name: "token-file", in: nodes, env: true, value: &s.TokenFile, parse: notEmpty,
 			help: "`FILE` with the token for HTTP inputs; required unless --listen is a loopback address"},
 		{name: "admin-token-file", in: nodes | Fold, env: true, value: &s.AdminTokenFile, parse: notEmpty,
-			help: "enable the admin API and the web console on --listen, with the token in `FILE`"},
+			brief: "token for the web console and the admin API",
+			help:  "enable the admin API and the web console on --listen, with the token in `FILE`"},
 		{name: "public-url", in: services, env: true, value: &s.PublicURL,
 			help: "http or https `URL` at which people reach the console, as through a reverse proxy; " +
 				"folds link to a node's URL"},
@@ -111,6 +116,7 @@ func (s *Settings) retentionSettings() []setting {
 		{name: "keep-steps", in: nodes, env: true, value: &r.KeepSteps,
 			help: "keep at least the newest `N` steps of each run for rewinding (default: all, unless --keep-for is set)"},
 		{name: "keep-for", in: nodes, env: true, value: &r.KeepFor, min: minute, zeroIsOff: true,
+			brief: "how long to keep steps (default: forever)",
 			help: "keep steps for rewinding for at least `DURATION`, minimum 1m (default: forever, " +
 				"unless --keep-steps is set)"},
 		{name: "keep-finished", in: nodes, env: true, value: &r.KeepFinished, min: minute, zeroIsOff: true,
