@@ -33,7 +33,7 @@ func TestInputsScansNoTable(t *testing.T) {
 		t.Helper()
 		for _, detail := range queryPlan(t, store, query, args...) {
 			words := strings.Fields(detail)
-			if words[0] == "SCAN" && slices.Contains([]string{"i", "c", "o", "w", "b", "r", "inbox", "seen", "run", "branch", "checkpoint"}, words[1]) &&
+			if words[0] == "SCAN" && slices.Contains([]string{"i", "c", "o", "w", "b", "r", "found", "inbox", "seen", "run", "branch", "checkpoint"}, words[1]) &&
 				!(words[1] == "w" && len(words) == 2) && !slices.Contains(may, words[len(words)-1]) { // a plain w is the walk down the checkpoints
 				t.Errorf("%s: %s", what, detail)
 			}

@@ -71,8 +71,8 @@ func (r *lineageReader) segments(ctx context.Context, branch string) (list []ser
 			}
 
 			pruned = pruned || min(gone, last) > start
-			list = append(list, series.Segment{First: max(start, gone) + 1, Last: last,
-				Read: func(low, high int64, visit func(series.Record) bool) error { return r.read(ctx, id, low, high, visit) }})
+			read := func(low, high int64, visit func(series.Record) bool) error { return r.read(ctx, id, low, high, visit) }
+			list = append(list, series.Segment{First: max(start, gone) + 1, Last: last, Read: read})
 			return nil
 		})
 

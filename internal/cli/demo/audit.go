@@ -134,7 +134,9 @@ func (f *Figures) readNode(ctx context.Context, db string) (_ *nodeHistory, err 
 	err = sqlite.EachRow(ctx, store.Reader(), "list the node's records", recordsQuery, nil,
 		func(rows *sql.Rows) error {
 			c := nodeRecord{recordKey: recordKey{node: id.Name}}
-			if err := rows.Scan(&c.key.Tenant, &c.key.Run, &c.key.Branch, &c.lsn, &c.kind, &c.typ, &c.data, &c.live, &c.shipped, &c.sent); err != nil {
+			err := rows.Scan(&c.key.Tenant, &c.key.Run, &c.key.Branch, &c.lsn,
+				&c.kind, &c.typ, &c.data, &c.live, &c.shipped, &c.sent)
+			if err != nil {
 				return err
 			}
 			l.records = append(l.records, c)
@@ -162,12 +164,15 @@ func (f *Figures) readFold(ctx context.Context, events *fold.Fold) (_ map[record
 		`WITH counted AS MATERIALIZED (SELECT branch, lo, hi FROM lineage)
 		SELECT n.name, u.tenant, u.name, b.ulid, r.lsn, r.shown, r.type, r.data,
 			EXISTS (SELECT 1 FROM counted c WHERE c.branch = r.branch AND r.lsn > c.lo AND r.lsn <= c.hi)
-		FROM record r JOIN branch b ON b.id = r.branch JOIN run u ON u.id = b.run JOIN node n ON n.id = u.node ORDER BY r.id`,
+		FROM record r JOIN branch b ON b.id = r.branch JOIN run u ON u.id = b.run JOIN node n ON n.id = u.node
+		ORDER BY r.id`,
 		nil, func(rows *sql.Rows) error {
 			var at recordKey
 			var h foldRecord
 			var shown bool
-			if err := rows.Scan(&at.node, &at.key.Tenant, &at.key.Run, &at.key.Branch, &at.lsn, &shown, &h.typ, &h.data, &h.live); err != nil {
+			err := rows.Scan(&at.node, &at.key.Tenant, &at.key.Run, &at.key.Branch, &at.lsn,
+				&shown, &h.typ, &h.data, &h.live)
+			if err != nil {
 				return err
 			}
 			f.Deliveries++
