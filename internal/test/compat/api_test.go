@@ -16,14 +16,18 @@ import (
 
 func TestPinGoAPI(t *testing.T) {
 	t.Parallel()
-	dir := sourceDir(t)
+	if *pin != "" {
+		r := pinned(t)
+		r.CheckPins(t, "api.txt", exportedAPI(compile(t, sourceDir(t), r.packages), nil))
+		return
+	}
+
+	all := compile(t, sourceDir(t), releases[len(releases)-1].packages)
 	for _, r := range releases {
-		switch *pin {
-		case "":
-			r.CheckPins(t, "api.txt", exportedAPI(compile(t, dir, r.packages), r.renamedTypes))
-		case r.Version:
-			r.CheckPins(t, "api.txt", exportedAPI(compile(t, dir, r.packages), nil))
-		}
+		own := slices.DeleteFunc(slices.Clone(all), func(p *types.Package) bool {
+			return !slices.Contains(r.packages, strings.TrimPrefix(p.Path(), "postrider/"))
+		})
+		r.CheckPins(t, "api.txt", exportedAPI(own, r.renamedTypes))
 	}
 }
 

@@ -142,7 +142,8 @@ type process struct {
 
 func (b binary) background(line string) *process {
 	b.t.Helper()
-	p := &process{t: b.t, cmd: b.command(b.t.Context(), strings.Fields(line)), exited: make(chan struct{})}
+	tuning := []string{"GOMAXPROCS=" + os.Getenv("GOMAXPROCS"), "GOGC=" + os.Getenv("GOGC")} // as make test sets them
+	p := &process{t: b.t, cmd: b.command(b.t.Context(), strings.Fields(line), tuning...), exited: make(chan struct{})}
 	p.cmd.Stdout, p.cmd.Stderr = &p.output, &p.output
 	must(b.t, p.cmd.Start())
 	go func() { p.cmd.Wait(); close(p.exited) }()

@@ -27,7 +27,7 @@ func TestPinDemoJSONOutput(t *testing.T) {
 // The commands below change nothing. A command reads a variable if an invalid value changes its result.
 func TestEnvironmentVariables(t *testing.T) {
 	t.Parallel()
-	b, broker := v010.loadFixtures(t).upgrade(), " --broker "+mqtttest.Port(t)
+	b, broker := v010.loadUpgraded(t), " --broker "+mqtttest.Port(t)
 	const noDB = " --db missing/x.db --listen off"
 	noVariable := strings.Fields(`help version status result error follow since until prefix search problems retired
 		skip allow-changes ignore max-age latest drop-older pending force`)

@@ -125,7 +125,7 @@ func TestPinJSONOutput(t *testing.T) { testOutput(t, "json") }
 
 func testOutput(t *testing.T, format string) {
 	t.Parallel()
-	b := v010.loadFixtures(t).upgrade()
+	b := v010.loadUpgraded(t)
 	var f facts
 	add := func(label string, operands ...string) { f.addOutput(t, b, format, label, operands...) }
 	add("version")
@@ -172,7 +172,7 @@ func testOutput(t *testing.T, format string) {
 
 func TestPinExitCodes(t *testing.T) {
 	t.Parallel()
-	b, closedPort := v010.loadFixtures(t).upgrade(), mqtttest.Port(t)
+	b, closedPort := v010.loadUpgraded(t), mqtttest.Port(t)
 	var f facts
 	add := func(situation string, commands ...string) {
 		for _, c := range commands {

@@ -58,7 +58,7 @@ func testControlOutput(t *testing.T, format string) {
 
 func TestPinControlExitCodes(t *testing.T) {
 	t.Parallel()
-	pins, b := since(t, v030), v030.loadFixtures(t).upgrade()
+	pins, b := since(t, v030), v030.loadUpgraded(t)
 	address := mqtttest.Port(t)
 	var f facts
 	add := func(situation string, commands ...string) {

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -33,12 +34,44 @@ const allEffects = `{"state":{"n":1},"events":[{"type":"e","subject":"s","data":
 // they look as if the machine had been off for two hours: one timer is due, and nothing is old enough for retention.
 func (r *release) loadFixtures(t *testing.T) binary {
 	t.Helper()
-	b := current(t, t.TempDir())
-	r.createDatabases(b)
-	stopped := time.Now().Add(-2 * time.Hour)
-	for _, f := range fixtures {
-		b.execSQL(f.file, released.StoppedAt(stopped))
+	return r.original.copy(t, func() binary {
+		b := current(t, t.TempDir())
+		r.createDatabases(b)
+		for _, f := range fixtures {
+			b.execSQL(f.file, released.StoppedAt(time.Now().Add(-2*time.Hour)))
+		}
+		return b
+	})
+}
+
+// loadUpgraded is loadFixtures, with the databases in the current format.
+func (r *release) loadUpgraded(t *testing.T) binary {
+	t.Helper()
+	return r.upgraded.copy(t, func() binary { return r.loadFixtures(t).upgrade() })
+}
+
+// template keeps a node and a fold database, because copying them is much cheaper than creating them.
+type template struct {
+	mu                sync.Mutex
+	node, fold, epoch string
+}
+
+// copy writes the databases to a new directory. On first use, it gets them from create, which must close them.
+func (tp *template) copy(t *testing.T, create func() binary) binary {
+	t.Helper()
+	tp.mu.Lock()
+	defer tp.mu.Unlock()
+
+	if tp.node == "" {
+		dir := create().dir
+		read := func(name string) string { return readFile(t, filepath.Join(dir, name)) }
+		tp.node, tp.fold, tp.epoch = read(nodeDB), read(foldDB), released.PortableEpoch(read(nodeDB+".epoch"))
 	}
+
+	b := current(t, t.TempDir())
+	b.write(nodeDB, tp.node)
+	b.write(foldDB, tp.fold)
+	b.write(nodeDB+".epoch", tp.epoch)
 	return b
 }
 
@@ -94,7 +127,7 @@ func (b binary) expectDoctorPasses(checks ...string) {
 func TestReleasedRowsSurviveOpening(t *testing.T) {
 	t.Parallel()
 	eachRelease(t, func(t *testing.T, r *release) {
-		original, opened := r.loadFixtures(t), r.loadFixtures(t).upgrade()
+		original, opened := r.loadFixtures(t), r.loadUpgraded(t)
 		for _, f := range fixtures {
 			before, after := original.open(f.file), opened.open(f.file)
 			defer before.Close()
@@ -125,8 +158,8 @@ var scheduledTime = regexp.MustCompile(`"(wake|due|oldest_due)_at":"[^"]*"`)
 // Commands that only read must work on a release's files without changing them, and give the same result as after an upgrade.
 func TestReleasedDatabasesAreReadWithoutAnUpgrade(t *testing.T) {
 	t.Parallel()
-	eachRelease(t, func(t *testing.T, r *release) {
-		original, upgraded := r.loadFixtures(t), r.loadFixtures(t).upgrade()
+	since(t, v010).sized().each(t, func(t *testing.T, r *release) {
+		original, upgraded := r.loadFixtures(t), r.loadUpgraded(t)
 		before := readFile(t, filepath.Join(original.dir, nodeDB)) + readFile(t, filepath.Join(original.dir, foldDB))
 		for _, command := range []string{
 			"runs ls", "runs show rewound", "runs steps rewound", "calls ls", "inbox dead", "inbox ls --run rewound --state all --data", "outbox ls",
@@ -158,7 +191,7 @@ func (b binary) loadVersion(fixture, version int) {
 
 func TestReleasedNodeAndFoldContinue(t *testing.T) {
 	t.Parallel()
-	eachRelease(t, func(t *testing.T, r *release) {
+	since(t, v010).sized().each(t, func(t *testing.T, r *release) {
 		b, broker := r.loadFixtures(t), startBroker(t)
 		b.start("fold --broker " + broker)
 		b.start("serve --agent a=exec:agent.sh --agent b=go:counter --broker " + broker + toolFlags) // b no longer fails
@@ -189,7 +222,7 @@ func TestReleasedNodeAndFoldContinue(t *testing.T) {
 
 func TestReleasedCallsContinue(t *testing.T) {
 	t.Parallel()
-	for _, r := range since(t, v020) {
+	for _, r := range since(t, v020).sized() {
 		b := r.loadFixtures(t)
 		b.start("serve --no-relay --agent a=exec:agent.sh --tool pay=exec:cat --approve pay --tool lost=exec:cat")
 		for _, decision := range []string{"approve", "retry"} {

@@ -15,7 +15,7 @@ func TestPinOperatorJSON(t *testing.T) { testOperatorOutput(t, "json") }
 // testOperatorOutput covers the commands that are new in 0.2.0, and the keys that older commands print for its features.
 func testOperatorOutput(t *testing.T, format string) {
 	t.Parallel()
-	pins, b := since(t, v020), v020.loadFixtures(t).upgrade()
+	pins, b := since(t, v020), v020.loadUpgraded(t)
 	var f facts
 	add := func(label string, operands ...string) { f.addOutput(t, b, format, label, operands...) }
 
@@ -55,10 +55,10 @@ func TestPinRecoveryJSON(t *testing.T) {
 	pins := since(t, v020)
 	var f facts
 
-	f.addOutput(t, v020.loadFixtures(t).upgrade(), "json", "restore", nodeDB)
+	f.addOutput(t, v020.loadUpgraded(t), "json", "restore", nodeDB)
 
 	for _, table := range []string{"outbox", "checkpoint"} {
-		b := v020.loadFixtures(t).upgrade()
+		b := v020.loadUpgraded(t)
 		must(t, testkit.DamagePage(filepath.Join(b.dir, nodeDB), testkit.Page{Of: table, Type: "leaf", Percent: 50}))
 		f.addOutput(t, b, "json", "backup --salvage", "backup.db")
 	}
@@ -85,7 +85,7 @@ func TestPinCSVColumns(t *testing.T) {
 
 func TestPinOperatorExitCodes(t *testing.T) {
 	t.Parallel()
-	pins, b := since(t, v020), v020.loadFixtures(t).upgrade()
+	pins, b := since(t, v020), v020.loadUpgraded(t)
 	operands := strings.NewReplacer("WAITING", b.callID("approve"), "UNCERTAIN", b.callID("retry"), "ADDR", mqtttest.Port(t))
 	var f facts
 	add := func(situation string, commands ...string) {

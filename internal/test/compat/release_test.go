@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"postrider/internal/test/released"
+	"postrider/internal/test/testsize"
 )
 
 // release is a published version, with what these tests need to know about it.
@@ -20,6 +21,8 @@ type release struct {
 
 	// createDatabases creates the node and the fold database that this release wrote.
 	createDatabases func(binary)
+
+	original, upgraded template
 }
 
 var (
@@ -78,6 +81,9 @@ func (r *release) atLeast(other *release) bool {
 
 // eachRelease runs a parallel subtest for each release.
 func eachRelease(t *testing.T, test func(*testing.T, *release)) { releaseSet(releases).each(t, test) }
+
+// sized returns the whole set for TEST_SIZE=full, and otherwise its oldest release, which needs the most upgrades.
+func (set releaseSet) sized() releaseSet { return set[:testsize.Full(1, len(set))] }
 
 // each runs a parallel subtest for each release of the set, or with -pin only for that one.
 func (set releaseSet) each(t *testing.T, test func(*testing.T, *release)) {

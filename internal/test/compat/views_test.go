@@ -16,7 +16,7 @@ func TestPinViews(t *testing.T) {
 
 	if *pin == "" {
 		for _, r := range releases {
-			checkPins(t, "views.txt", r.loadFixtures(t).upgrade().viewColumns())
+			checkPins(t, "views.txt", r.loadUpgraded(t).viewColumns())
 		}
 	}
 }
@@ -39,7 +39,7 @@ func TestPinStoredEvents(t *testing.T) {
 }
 
 func testStoredEvents(t *testing.T, r *release) {
-	b := r.loadFixtures(t).upgrade()
+	b := r.loadUpgraded(t)
 	db := b.open(foldDB)
 	defer db.Close()
 
