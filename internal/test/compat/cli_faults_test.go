@@ -31,6 +31,7 @@ func TestEnvironmentVariables(t *testing.T) {
 	const noDB = " --db missing/x.db --listen off"
 	noVariable := strings.Fields(`help version status result error follow since until prefix search problems retired
 		skip allow-changes ignore max-age latest drop-older pending force`)
+	noVariable = append(noVariable, "all") // the releases read it, which could drop every dead letter
 	tested := []string{"dir", "approve", "idempotent"}
 
 	doctor := strings.Fields("doctor --db missing.db --tool t=exec:cat")
@@ -55,6 +56,7 @@ func TestEnvironmentVariables(t *testing.T) {
 			subscribe receipt-timeout topic-root legacy-topics broker-alpn broker-keepalive broker-timeout
 			broker-in-cert broker-in-key broker-in-password-file broker-in-user
 			broker-max-inflight broker-max-inflight-bytes broker-max-rate batch device-broker public-url`,
+		"serve --no-relay" + noDB:         "agent",
 		"relay" + noDB:                    "broker",
 		"fold" + noDB + broker:            "name partitions retry-marks postgres",
 		"dev --agent invalid":             "mqtt listen",
@@ -68,9 +70,8 @@ func TestEnvironmentVariables(t *testing.T) {
 		"runs tail unknown":               "last until-done",
 		"rewind unknown":                  "to dry-run",
 		"rewind rewound --to 0 --dry-run": "reason inputs inject expect-step expect-branch",
-		"inbox ls --state dead":           "run agent after detail",
+		"inbox ls --state dead":           "run after detail",
 		"health --listen off":             "allow-degraded",
-		"inbox drop":                      "all",
 		"outbox ls":                       "state kind",
 		"outbox dead":                     "causes",
 		"bench --dir missing":             "for",
