@@ -95,6 +95,7 @@ func (a *app) args(least int, names ...string) cobra.PositionalArgs {
 		case slices.Contains(given, ""): // usually an unset shell variable
 			err = cmdkit.Usagef("%s: %s must not be empty", commandName(c), names[slices.Index(given, "")])
 		default:
+			a.oneRun = len(given) > 0 && slices.Contains(names, "RUN")
 			if i := slices.Index(names[:len(given)], "RUN"); i >= 0 {
 				given[i] = a.resolveRun(given[i])
 			}

@@ -47,9 +47,6 @@ hosted, 4 if the run has ended or belongs to another agent, 5 if no node is runn
 	config.AllowVariables(c.Flags(), "timeout")
 
 	c.RunE = func(c *cobra.Command, given []string) error {
-		if err := a.requireTenant(); err != nil {
-			return err
-		}
 		if o.Timeout < 0 {
 			return cmdkit.Usagef("--timeout: %s is negative", o.Timeout)
 		}

@@ -63,6 +63,7 @@ type app struct {
 	logLevel, logFormat string
 	dbFromEnv           bool // POSTRIDER_DB has selected the database
 
+	oneRun     bool   // the arguments name a run, so the command needs a single tenant
 	deviceName string // what the user typed for the run, if the run's name was derived from it
 
 	help helpOutput

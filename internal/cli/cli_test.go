@@ -202,3 +202,13 @@ func TestFlagDefaultsMatchNodeDefaults(t *testing.T) {
 	want.Retention.KeepShipped, want.Limits.MinFree, want.Limits.MaxWAL = -1, -1, -1
 	check("--keep-shipped=0", "--min-free-disk=0", "--max-wal=0")
 }
+
+func TestCommandsForOneRunNeedOneTenant(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for command := range strings.SplitSeq("send a, chat a, rewind r, replay r, fold show r, inbox drop --pending --run r, "+
+		"runs show r, runs steps r, runs tail r, runs pause r, runs resume r, runs cancel r, runs reopen r, runs rm r", ",") {
+		if _, err := run(t, strings.Fields(command+" --tenant=")...); !errors.Is(err, errAllTenants) {
+			t.Errorf("%s: %v", command, err)
+		}
+	}
+}

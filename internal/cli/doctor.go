@@ -97,23 +97,11 @@ func (a *app) runDoctor(ctx context.Context, d doctor.Options) error {
 }
 
 func (a *app) printFindings(report doctor.Report) error {
-	if a.output == "table" {
-		var rows [][]string
-		for _, f := range report.Findings {
-			text := record.Shorten(f.Detail, 600)
-			if f.Hint != "" {
-				text += "; " + f.Hint
-			}
-			rows = append(rows, []string{f.Check, f.State, text})
+	return printList(a, report.Findings, report.JSON, []string{"CHECK", "STATE", "DETAIL"}, func(f *doctor.Finding) []string {
+		text := record.Shorten(f.Detail, 600)
+		if f.Hint != "" {
+			text += "; " + f.Hint
 		}
-		return a.table([]string{"CHECK", "STATE", "DETAIL"}, rows)
-	}
-
-	out := list{app: a}
-	for _, f := range report.Findings {
-		if err := out.add(report.JSON(f)); err != nil {
-			return err
-		}
-	}
-	return out.end()
+		return []string{f.Check, f.State, text}
+	})
 }

@@ -34,16 +34,14 @@ func (a *app) addDropPending(c *cobra.Command) {
 		case !c.Flags().Changed("run") || r.Validate() != nil:
 			return cmdkit.WithHint(cmdkit.Usagef("--pending requires --run RUN"),
 				"run postrider runs ls to see how many inputs each run has pending")
+		case a.tenant == "":
+			return errAllTenants
 		}
 		return a.dropPending(c, r)
 	}
 }
 
 func (a *app) dropPending(c *cobra.Command, r ops.DropPending) error {
-	if err := a.requireTenant(); err != nil {
-		return err
-	}
-
 	return a.withNodeFor(c, dropTimeout, false, func(ctx context.Context, store *sqlite.Store) error {
 		out, err := r.Do(ctx, store)
 		if err != nil {

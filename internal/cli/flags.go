@@ -13,6 +13,8 @@ import (
 	"postrider/internal/record"
 )
 
+var errAllTenants = cmdkit.Usagef("--tenant: this command requires a single tenant, but '' selects all tenants")
+
 // prepare applies the environment, validates the global flags and creates the logger.
 func (a *app) prepare(c *cobra.Command) error {
 	if completing(c) { // the request is for another command, whose flags are not parsed yet
@@ -36,6 +38,9 @@ func (a *app) prepare(c *cobra.Command) error {
 		return cmdkit.Usagef("--output: %q is not %s or %s", a.output, strings.Join(formats[:last], ", "),
 			formats[last])
 	}
+	if a.tenant == "" && a.oneRun {
+		return errAllTenants
+	}
 	if a.tenant != "" {
 		if err := record.CheckName(a.tenant); err != nil {
 			return cmdkit.Usagef("--tenant or POSTRIDER_TENANT: %w", err)
@@ -54,14 +59,6 @@ func (a *app) prepare(c *cobra.Command) error {
 		a.Log = slog.New(slog.NewJSONHandler(a.Stderr, &o))
 	default:
 		return cmdkit.Usagef("--log-format: %q is not text or json", a.logFormat)
-	}
-	return nil
-}
-
-// requireTenant rejects an empty --tenant. Commands that act on a single run call it.
-func (a *app) requireTenant() error {
-	if a.tenant == "" {
-		return cmdkit.Usagef("--tenant: this command requires a single tenant, but '' selects all tenants")
 	}
 	return nil
 }

@@ -43,9 +43,6 @@ are shown, parked behind a gap or abandoned. JSON output also includes the event
 	config.AllowVariables(c.Flags(), "branches", "history")
 	completeFlag(c, "node", a.completeFoldedNode)
 	c.RunE = func(c *cobra.Command, given []string) error {
-		if err := a.requireTenant(); err != nil {
-			return err
-		}
 		if c.Flags().Changed("history") && (history < 1 || branches) {
 			return cmdkit.Usagef("--history must be at least 1, and cannot be used with --branches")
 		}
@@ -91,13 +88,7 @@ func (a *app) showLineage(ctx context.Context, f *fold.Fold, run, node string, h
 	case "json":
 		return a.printJSON(s.AppendJSON(nil))
 	case "jsonl":
-		out := list{app: a}
-		for i := range s.Records {
-			if err := out.add(s.Records[i].AppendJSON(nil)); err != nil {
-				return err
-			}
-		}
-		return out.end()
+		return printValues(a, s.Records, func(r *fold.ShownRecord) []byte { return r.AppendJSON(nil) })
 	}
 	fields := []string{"tenant", s.Tenant, "node", s.Node, "run", s.Run, "branch", s.Branch, "lsn", number(s.LSN)}
 	fields = withOriginalName(fields, s.OriginalName)
@@ -152,13 +143,7 @@ func (a *app) showBranches(ctx context.Context, f *fold.Fold, run, node string) 
 	case "json":
 		return a.printJSON(all.AppendJSON(nil))
 	case "jsonl":
-		out := list{app: a}
-		for i := range all.Branches {
-			if err := out.add(all.Branches[i].AppendJSON(nil)); err != nil {
-				return err
-			}
-		}
-		return out.end()
+		return printValues(a, all.Branches, func(b *fold.Branch) []byte { return b.AppendJSON(nil) })
 	}
 	fields := withOriginalName([]string{"tenant", all.Tenant, "node", all.Node, "run", all.Run}, all.OriginalName)
 	if err := a.fields(fields...); err != nil {

@@ -82,35 +82,20 @@ func (a *app) listRecords(ctx context.Context, store *sqlite.Store, f outbox.Fil
 	if err != nil {
 		return noRun(err)
 	}
-	out := list{app: a}
-	var rows [][]string
-	showErrors := slices.ContainsFunc(records, func(r outbox.Listed) bool { return r.LastError != "" || r.Deliveries > 0 })
-	for _, r := range records {
-		if a.output == "table" {
-			row := []string{number(r.ID), r.Tenant, r.Run, r.Branch, number(r.LSN), r.Kind, r.Type,
-				record.Shorten(r.Destination, 120), r.State, ops.Timestamp(r.RecordedUS), number(r.Bytes)}
-			if showErrors {
-				row = append(row, number(r.Deliveries), number(r.Attempts), ops.Timestamp(r.NextUS), record.Shorten(r.LastError, 200))
-			}
-			rows = append(rows, row)
-			continue
-		}
-		err := out.add(ops.Record(&r))
-		if err != nil {
-			return err
-		}
+
+	head := []string{"ID", "TENANT", "RUN", "BRANCH", "LSN", "KIND", "TYPE", "DESTINATION", "STATE", "RECORDED", "DATA BYTES"}
+	if slices.ContainsFunc(records, func(r outbox.Listed) bool { return r.LastError != "" || r.Deliveries > 0 }) {
+		head = append(head, "DELIVERIES", "ATTEMPTS", "NEXT TRY", "LAST ERROR")
 	}
-	if a.output == "table" {
-		head := []string{"ID", "TENANT", "RUN", "BRANCH", "LSN", "KIND", "TYPE", "DESTINATION", "STATE", "RECORDED", "DATA BYTES"}
-		if showErrors {
-			head = append(head, "DELIVERIES", "ATTEMPTS", "NEXT TRY", "LAST ERROR")
-		}
-		err = a.table(head, rows)
-		if slices.ContainsFunc(records, func(r outbox.Listed) bool { return r.State == "pending" && r.Kind == "event" }) {
-			a.explainPending(ctx, store)
-		}
-	} else {
-		err = out.end()
+	err = printList(a, records, ops.Record, head, func(r *outbox.Listed) []string {
+		return []string{number(r.ID), r.Tenant, r.Run, r.Branch, number(r.LSN), r.Kind, r.Type,
+			record.Shorten(r.Destination, 120), r.State, ops.Timestamp(r.RecordedUS), number(r.Bytes),
+			number(r.Deliveries), number(r.Attempts), ops.Timestamp(r.NextUS), record.Shorten(r.LastError, 200)}[:len(head)]
+	})
+
+	pendingEvent := func(r outbox.Listed) bool { return r.State == "pending" && r.Kind == "event" }
+	if a.output == "table" && slices.ContainsFunc(records, pendingEvent) {
+		a.explainPending(ctx, store)
 	}
 	if err == nil && more {
 		fmt.Fprintf(a.Stderr, "more records follow; list them with --after %d\n", records[len(records)-1].ID)

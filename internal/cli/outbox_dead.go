@@ -55,18 +55,9 @@ func (a *app) listCauses(ctx context.Context, store *sqlite.Store, f outbox.Filt
 	if err != nil {
 		return err
 	}
-	out := list{app: a}
-	var rows [][]string
-	for _, s := range causes {
-		if a.output == "table" {
-			rows = append(rows, []string{number(s.Records), ops.Timestamp(s.FirstUS), ops.Timestamp(s.LastUS),
-				record.Shorten(s.Cause, 200)})
-		} else if err := out.add(ops.DeadCause(&s)); err != nil {
-			return err
-		}
-	}
-	if a.output == "table" {
-		return a.table([]string{"RECORDS", "FIRST", "LAST", "CAUSE"}, rows)
-	}
-	return out.end()
+
+	head := []string{"RECORDS", "FIRST", "LAST", "CAUSE"}
+	return printList(a, causes, ops.DeadCause, head, func(s *outbox.Cause) []string {
+		return []string{number(s.Records), ops.Timestamp(s.FirstUS), ops.Timestamp(s.LastUS), record.Shorten(s.Cause, 200)}
+	})
 }

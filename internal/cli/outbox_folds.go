@@ -41,24 +41,15 @@ LAST SEEN can be up to an hour too early, because an idle node rarely writes it.
 }
 
 func (a *app) printFolds(folds []outbox.FoldStatus) error {
-	out := list{app: a}
-	var rows [][]string
-	for _, f := range folds {
-		if a.output == "table" {
-			state := ops.FoldState(&f)
-			if f.OverdueUS != 0 {
-				state += " (overdue)"
-			}
-			rows = append(rows, []string{f.Name, state, number(f.ConfirmedSeq),
-				number(f.ShipSeq - f.ConfirmedSeq), ops.Timestamp(f.OldestUS), ops.Timestamp(f.SeenUS)})
-		} else if err := out.add(ops.KnownFold(&f)); err != nil {
-			return err
+	head := []string{"FOLD", "STATE", "CONFIRMED", "LAG", "OLDEST UNCONFIRMED", "LAST SEEN"}
+	return printList(a, folds, ops.KnownFold, head, func(f *outbox.FoldStatus) []string {
+		state := ops.FoldState(f)
+		if f.OverdueUS != 0 {
+			state += " (overdue)"
 		}
-	}
-	if a.output == "table" {
-		return a.table([]string{"FOLD", "STATE", "CONFIRMED", "LAG", "OLDEST UNCONFIRMED", "LAST SEEN"}, rows)
-	}
-	return out.end()
+		return []string{f.Name, state, number(f.ConfirmedSeq),
+			number(f.ShipSeq - f.ConfirmedSeq), ops.Timestamp(f.OldestUS), ops.Timestamp(f.SeenUS)}
+	})
 }
 
 func (a *app) outboxForget() *cobra.Command {

@@ -106,6 +106,30 @@ func (l *list) end() error {
 	return err
 }
 
+// printValues prints values as a JSON list.
+func printValues[T any](a *app, values []T, json func(*T) []byte) error {
+	out := list{app: a}
+	for i := range values {
+		if err := out.add(json(&values[i])); err != nil {
+			return err
+		}
+	}
+	return out.end()
+}
+
+// printList prints values as a table or as a JSON list, as --output says.
+func printList[T any](a *app, values []T, json func(*T) []byte, head []string, row func(*T) []string) error {
+	if a.output != "table" {
+		return printValues(a, values, json)
+	}
+
+	rows := make([][]string, len(values))
+	for i := range values {
+		rows[i] = row(&values[i])
+	}
+	return a.table(head, rows)
+}
+
 func number(n int64) string { return strconv.FormatInt(n, 10) }
 
 func yesNo(b bool) string {

@@ -84,9 +84,6 @@ failed step still do.`,
 		}
 
 		if !o.all {
-			if err := a.requireTenant(); err != nil {
-				return err
-			}
 			o.tenant, o.run = a.tenant, given[0]
 		} else if config.OnCommandLine(c, "tenant") {
 			o.tenant = a.tenant

@@ -148,18 +148,9 @@ func parseSelection(c *cobra.Command, given []string, r *ops.HandleRows) error {
 }
 
 func (a *app) printHandled(action ops.RowAction, all []admin.Handled) error {
-	out := list{app: a}
-	var rows [][]string
-	for _, h := range all {
-		if a.output == "table" {
-			result, note := ops.HandledResult(action, &h)
-			rows = append(rows, []string{number(h.Row), h.Tenant, h.Run, record.Shorten(h.ID, 80), result, record.Shorten(note, 300)})
-		} else if err := out.add(ops.Handled(action, &h)); err != nil {
-			return err
-		}
-	}
-	if a.output == "table" {
-		return a.table([]string{"N", "TENANT", "RUN", "ID", "RESULT", "NOTE"}, rows)
-	}
-	return out.end()
+	json := func(h *admin.Handled) []byte { return ops.Handled(action, h) }
+	return printList(a, all, json, []string{"N", "TENANT", "RUN", "ID", "RESULT", "NOTE"}, func(h *admin.Handled) []string {
+		result, note := ops.HandledResult(action, h)
+		return []string{number(h.Row), h.Tenant, h.Run, record.Shorten(h.ID, 80), result, record.Shorten(note, 300)}
+	})
 }

@@ -108,22 +108,13 @@ func resumeTimeout(dropOlder *time.Duration) time.Duration {
 }
 
 func (a *app) printResumed(resumed []admin.Resumed, withDropped bool) error {
-	if a.output == "table" {
-		columns := []string{"TENANT", "RUN", "WAS", "BRANCH", "STEP", "LSN"}
-		if withDropped {
-			columns = append(columns, "DROPPED")
-		}
-		rows := make([][]string, len(resumed))
-		for i, r := range resumed {
-			rows[i] = []string{r.Tenant, r.Run, r.Was, r.Branch, number(r.Step), number(r.LSN), number(r.Dropped)}[:len(columns)]
-		}
-		return a.table(columns, rows)
+	head := []string{"TENANT", "RUN", "WAS", "BRANCH", "STEP", "LSN"}
+	if withDropped {
+		head = append(head, "DROPPED")
 	}
-	out := list{app: a}
-	for _, r := range resumed {
-		if err := out.add(ops.AppendJSON(nil, r)); err != nil {
-			return err
-		}
-	}
-	return out.end()
+
+	json := func(r *admin.Resumed) []byte { return ops.AppendJSON(nil, *r) }
+	return printList(a, resumed, json, head, func(r *admin.Resumed) []string {
+		return []string{r.Tenant, r.Run, r.Was, r.Branch, number(r.Step), number(r.LSN), number(r.Dropped)}[:len(head)]
+	})
 }

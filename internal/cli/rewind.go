@@ -65,9 +65,6 @@ on --expect-branch, or if an input cannot be injected or redelivered.`,
 	f.BoolVar(&r.DryRun, "dry-run", false, "print what would happen without changing anything")
 	config.AllowVariables(f, "to", "reason", "inputs", "inject", "expect-step", "expect-branch", "dry-run")
 	c.RunE = func(c *cobra.Command, given []string) (err error) {
-		if err := a.requireTenant(); err != nil {
-			return err
-		}
 		hint := func(err error) error {
 			return cmdkit.WithHint(err,
 				"run postrider runs steps %s to list its steps, or postrider runs ls --tenant '' to list all runs",

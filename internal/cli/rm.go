@@ -30,9 +30,6 @@ A later run with the same name is a new run, and folds keep the events of both.`
 	c.Flags().StringVar(&reason, "reason", "", "`TEXT` to record in the audit table")
 	config.AllowVariables(c.Flags(), "reason")
 	c.RunE = func(c *cobra.Command, given []string) error {
-		if err := a.requireTenant(); err != nil {
-			return err
-		}
 		return a.withNode(c, false, func(ctx context.Context, store *sqlite.Store) error {
 			out, err := ops.RemoveRun{Tenant: a.tenant, Run: given[0], Reason: reason}.Do(ctx, store)
 			if err != nil {

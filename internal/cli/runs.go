@@ -117,9 +117,6 @@ the input that directly caused the row's record or input. An external input has 
 		Args:              a.args(1, "RUN"),
 		ValidArgsFunction: a.completeRun(0),
 		RunE: func(c *cobra.Command, given []string) error {
-			if err := a.requireTenant(); err != nil {
-				return err
-			}
 			return a.withNode(c, true, func(ctx context.Context, store *sqlite.Store) error {
 				d, err := ops.ReadRun(ctx, store, a.tenant, given[0])
 				if err != nil {
@@ -250,9 +247,6 @@ func (a *app) restartCommand(name, short, long, example string, r *ops.Restart, 
 		"`TEXT` to publish in the postrider.run.resumed event and to record in the audit table")
 	config.AllowVariables(c.Flags(), "reason")
 	c.RunE = func(c *cobra.Command, given []string) error {
-		if err := a.requireTenant(); err != nil {
-			return err
-		}
 		return a.withNodeFor(c, resumeTimeout(r.DropOlder), false, func(ctx context.Context, store *sqlite.Store) error {
 			r.Tenant, r.Run = a.tenant, given[0]
 			out, err := r.Do(ctx, store)
@@ -297,9 +291,6 @@ func (a *app) runsSteps() *cobra.Command {
 	c.Flags().Int64Var(&before, "before", 0, "list only steps before this `STEP` (default: start at the newest)")
 	config.AllowVariables(c.Flags(), "limit")
 	c.RunE = func(c *cobra.Command, given []string) error {
-		if err := a.requireTenant(); err != nil {
-			return err
-		}
 		if limit < 1 || before < 0 {
 			return cmdkit.Usagef("--limit must be at least 1, and --before must not be negative")
 		}
@@ -308,23 +299,11 @@ func (a *app) runsSteps() *cobra.Command {
 			if err != nil {
 				return noRun(err)
 			}
-			out := list{app: a}
-			var rows [][]string
-			for _, s := range steps {
-				if a.output == "table" {
-					rows = append(rows, []string{number(s.Step), s.Branch, s.Input, s.InputType, number(s.LSN), s.Next,
-						ops.Timestamp(s.CommittedUS)})
-					continue
-				}
-				err := out.add(ops.Step(&s))
-				if err != nil {
-					return err
-				}
-			}
-			if a.output == "table" {
-				return a.table([]string{"STEP", "BRANCH", "INPUT", "TYPE", "LSN", "NEXT", "COMMITTED"}, rows)
-			}
-			return out.end()
+
+			head := []string{"STEP", "BRANCH", "INPUT", "TYPE", "LSN", "NEXT", "COMMITTED"}
+			return printList(a, steps, ops.Step, head, func(s *query.StepInfo) []string {
+				return []string{number(s.Step), s.Branch, s.Input, s.InputType, number(s.LSN), s.Next, ops.Timestamp(s.CommittedUS)}
+			})
 		})
 	}
 	return c

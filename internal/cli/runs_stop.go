@@ -73,10 +73,6 @@ are cancelled. A started call finishes, and nothing is compensated.`,
 
 // stopRun applies a pause or a cancellation, and prints the result.
 func (a *app) stopRun(c *cobra.Command, do func(context.Context, *sqlite.Store) (admin.Stopped, error)) error {
-	if err := a.requireTenant(); err != nil {
-		return err
-	}
-
 	return a.withNode(c, false, func(ctx context.Context, store *sqlite.Store) error {
 		out, err := do(ctx, store)
 		if err != nil {

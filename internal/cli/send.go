@@ -71,9 +71,6 @@ agent, use postrider chat.`,
 	f.DurationVar(&timeout, "timeout", time.Minute, "maximum `DURATION` to wait with --wait")
 	config.AllowVariables(f, "type", "id", "data", "in", "at", "wait", "timeout")
 	c.RunE = func(c *cobra.Command, given []string) (err error) {
-		if err := a.requireTenant(); err != nil {
-			return err
-		}
 		in.Tenant, in.Agent = a.tenant, given[0]
 		if len(given) > 1 {
 			in.Run = cmp.Or(a.deviceName, given[1]) // a new run keeps the original name

@@ -59,9 +59,6 @@ same, because the stream has no end. With --until-done, the exit code is 0 wheth
 	c.Flags().BoolVar(&o.UntilDone, "until-done", false, "exit when the run is done or failed")
 	config.AllowVariables(c.Flags(), "last", "until-done")
 	c.RunE = func(c *cobra.Command, given []string) error {
-		if err := a.requireTenant(); err != nil {
-			return err
-		}
 		if o.Last < 0 {
 			return cmdkit.Usagef("--last: %d is negative", o.Last)
 		}

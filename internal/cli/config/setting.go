@@ -124,8 +124,11 @@ func valuesOf(f *pflag.Flag) []string {
 
 // FlagError turns the error of a flag's parser into a usage error that names the flag.
 func FlagError(name string, err error) error {
-	if errors.Is(err, errEmpty) {
+	switch {
+	case errors.Is(err, errEmpty):
 		return cmdkit.Usagef("--%s %w", name, err)
+	case strings.HasPrefix(err.Error(), name+" "):
+		return cmdkit.Usagef("--%w", err)
 	}
 	return cmdkit.Usagef("--%s: %w", name, err)
 }

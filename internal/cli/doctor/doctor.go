@@ -53,7 +53,7 @@ type Report struct {
 }
 
 // JSON returns one of the report's findings as a JSON object.
-func (r Report) JSON(f Finding) []byte {
+func (r Report) JSON(f *Finding) []byte {
 	fields := []any{"check", f.Check, "state", f.State, "what", f.Detail, "do", f.Hint}
 	if f.Check == "growth" {
 		fields = append(fields, r.growth.fields()...)
