@@ -1,6 +1,7 @@
-# build, dist, test, stress, bench and docs need only Go. CONTRIBUTING.md lists what the other targets need.
+# build, dist, test, stress, fuzz, bench and docs need only Go. CONTRIBUTING.md lists what the other targets need.
 
 GOLANGCI = go run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
+ACTIONLINT = go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 BINARY = postrider
 NATS = github.com/nats-io/nats-server/v2@v2.15.3 # later versions need Go 1.27
 
@@ -28,7 +29,7 @@ VENDOR_DIR = internal/web/console/assets/vendor
 .PHONY: all build dist docs test stress race vet lint lint-python lint-js lint-packaging bench bench-report ci mcp-servers schemathesis \
 	test-sdk test-sdk-binary test-sdk-python test-sdk-javascript sdk-types test-apps-python test-apps-javascript \
 	test-browser test-faults test-faults-parallel test-faults-measuring test-dist \
-	test-brokers test-nats test-rabbitmq test-cloud test-fleet test-scale test-soak test-models
+	test-brokers test-nats test-rabbitmq test-cloud test-fleet test-scale test-soak test-models fuzz release-check
 
 all: build test
 
@@ -101,7 +102,8 @@ lint-python: $(MCP_PYTHON)/installed
 	mypy --cache-dir /dev/null examples/feed # separately, because testdata/consumer also has a module named consumer
 	$(MCP_PYTHON)/bin/mypy --cache-dir /dev/null --strict testdata/mcp # with the types of the MCP SDK
 
-lint-packaging: # the package's scripts and the alert rules
+lint-packaging: # the shell scripts, the GitHub workflow and the alert rules
+	$(ACTIONLINT) .github/workflows/*.yml
 	shellcheck .ci/run $(filter-out %.yaml,$(wildcard packaging/deb/*))
 	promtool check rules packaging/prometheus/alerts.yml
 	promtool test rules packaging/prometheus/alerts_test.yml
@@ -252,5 +254,20 @@ test-models: # LLM agents with a scripted and a trained model in real servers; d
 	go test -tags faults,models -count 1 -timeout 15m ./internal/test/e2e -run '^TestRealModelServer'
 	POSTRIDER_TEST_MODEL='$(MODEL)' POSTRIDER_TEST_MODEL_SERVER='$(MODEL_SERVER)' \
 		go test -tags faults,models -count 1 -timeout 3h -v ./internal/test/e2e -run '^TestTrainedModel'
+
+FUZZTIME = 10s
+FUZZ_PACKAGES = ./...
+
+# Go fuzzes one function at a time. By default, it may spend a minute on minimizing each new input.
+fuzz: # every Fuzz function in FUZZ_PACKAGES, each for FUZZTIME; not part of ci
+	@set -e; dirs=$$(go list -f '{{.Dir}}' $(FUZZ_PACKAGES)); echo "$$dirs" | while read -r dir; do \
+		for name in $$(grep -hos '^func Fuzz[A-Za-z0-9_]*' "$$dir"/*_test.go | cut -c6-); do \
+			echo "== $$name"; \
+			go test -vet=off -run '^$$' -fuzz "^$$name\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 1s "$$dir"; \
+		done; \
+	done
+
+release-check: # what ci leaves out, except test-models; one at a time, because each needs the whole machine
+	$(MAKE) -j1 test-brokers test-fleet test-scale test-soak fuzz
 
 ci: lint lint-python lint-js lint-packaging vet build test race test-sdk test-browser test-faults test-dist

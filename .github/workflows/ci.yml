@@ -1,0 +1,36 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+jobs:
+  ci:
+    # This image includes Chromium. Ubuntu's own package is a snap, which cannot read the tests' temporary files.
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # the compatibility tests build earlier releases from their commits
+          persist-credentials: false
+
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: go.mod
+          cache: false # the action would save the runner's cache, but the checks use root's
+
+      # The fault and package tests mount file systems, so they need root. Git refuses a repository that another user
+      # owns, so root gets its own copy.
+      - name: Run all stages
+        run: |
+          sudo cp -R "$GITHUB_WORKSPACE" /srv/postrider
+          sudo -H env "PATH=$PATH" /srv/postrider/.ci/run
