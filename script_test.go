@@ -75,6 +75,8 @@ func TestScript(t *testing.T) {
 			env.Setenv("AGENTS", agents)
 			env.Setenv("GOCACHE", strings.TrimSpace(string(goCache)))
 			env.Setenv("GOFLAGS", os.Getenv("GOFLAGS")) // with other build flags, the cache would not apply
+			env.Setenv("GOGC", os.Getenv("GOGC"))
+			env.Setenv("GOMAXPROCS", os.Getenv("GOMAXPROCS"))
 			env.Values["t"] = env.T()
 			env.Setenv("POSTRIDER_LISTEN", "127.0.0.1:0") // scripts run in parallel
 			env.Setenv("GORACE", "atexit_sleep_ms=0")     // otherwise the race detector delays every exit by a second

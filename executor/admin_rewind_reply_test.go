@@ -10,6 +10,7 @@ import (
 	"postrider/executor/admin"
 	"postrider/internal/record/ingress"
 	"postrider/internal/test/testkit"
+	"postrider/internal/test/testsize"
 )
 
 // remoteReply stores a reply to the command id, from a run of another node. effects are for the scripted agent.
@@ -74,7 +75,7 @@ func TestRewindLeavesTheReplyOfARewoundRun(t *testing.T) {
 func TestRewindMatchesRepliesWithReusedIDs(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	const length = 4
+	length := testsize.Full(3, 4)
 	histories := make([][]mStep, 1<<(2*length))
 	var batch []ingress.Inbound
 	for h := range histories {

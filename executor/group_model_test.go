@@ -235,7 +235,7 @@ func TestPureHistoryEqualsOrdinaryHistory(t *testing.T) {
 	t.Parallel()
 
 	var grouped, discarded, actions, deltas int
-	for seed := range testsize.Race(testsize.Full(3, 8), 1) {
+	for seed := testsize.Full(1, 0); seed < testsize.Full(2, 8); seed++ { // seed 0 alone would store no differences
 		r := rand.New(rand.NewPCG(uint64(seed), 0))
 
 		synctest.Test(t, func(t *testing.T) {
@@ -255,7 +255,7 @@ func TestPureHistoryEqualsOrdinaryHistory(t *testing.T) {
 	}
 
 	t.Logf("%d commits saved, %d steps discarded, %d actions, %d differences", grouped, discarded, actions, deltas)
-	if grouped == 0 || discarded == 0 || actions == 0 || deltas < testsize.Race(1, 0) { // the first seed has none
+	if grouped == 0 || discarded == 0 || actions == 0 || deltas == 0 {
 		t.Error("the cases do not cover everything")
 	}
 }

@@ -44,7 +44,7 @@ func TestMain(m *testing.M) {
 	runChild()
 	// The command line overrides these defaults; -rapid.seed=0 picks a random seed.
 	err := errors.Join(flag.Set("rapid.seed", "1"), flag.Set("rapid.checks", strconv.Itoa(propertyCases)),
-		flag.Set("rapid.steps", strconv.Itoa(testsize.Race(30, 10))), createEmptyDatabase())
+		flag.Set("rapid.steps", strconv.Itoa(testsize.Full(10, 30))), createEmptyDatabase())
 	if err != nil {
 		panic(err)
 	}
@@ -134,7 +134,6 @@ func (n *node) open(t *testing.T, agents map[string]agent.Agent, o Options) {
 		}
 		return n.before(q)
 	}})
-	store.Reader().SetConnMaxLifetime(0) // in a bubble, readers would reconnect and parse the schema every simulated minute
 	n.Executor = New(store, "n1", agents, o)
 	if err := n.recoverClaims(t.Context()); err != nil {
 		t.Fatal(err)

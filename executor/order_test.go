@@ -384,7 +384,7 @@ func TestCommandOrderQueryPlans(t *testing.T) {
 // prefix of each run's commands, and in the end all of them.
 func TestCommandOrderModel(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(testsize.Full(3, 12)) {
+	for seed := range uint64(testsize.Full(1, 12)) {
 		onLink(t, fmt.Sprint("seed ", seed), func(l *commandLink) {
 			random := rand.New(rand.NewPCG(seed, 1))
 			l.lose = func() bool { return random.IntN(3) == 0 }
@@ -392,7 +392,7 @@ func TestCommandOrderModel(t *testing.T) {
 			sent := map[string][]string{}
 			var network transmissions
 
-			for i := range testsize.Race(120, 40) {
+			for i := range 120 {
 				run := []string{"p", "q"}[random.IntN(2)]
 				typ := fmt.Sprint(run, i)
 				switch n := random.IntN(40); {

@@ -356,7 +356,7 @@ func TestReplayReadsOlderFormatsWithoutUpgrading(t *testing.T) {
 	t.Parallel()
 	for _, version := range []int{4, 8, 11} {
 		path := filepath.Join(t.TempDir(), "node.db")
-		db, err := sql.Open("sqlite", path)
+		db, err := sql.Open("sqlite", path+"?_synchronous=OFF")
 		if err != nil {
 			t.Fatal(err)
 		}

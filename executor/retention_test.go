@@ -11,6 +11,7 @@ import (
 	"postrider/executor/query"
 	"postrider/internal/record"
 	"postrider/internal/test/testkit"
+	"postrider/internal/test/testsize"
 	"postrider/outbox"
 )
 
@@ -18,7 +19,8 @@ import (
 func TestRetentionKeepsDeltaBases(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	const runs, last = 12, 40
+	const last = 40
+	runs := testsize.Full(3, 12)
 	random := rand.New(rand.NewPCG(1, 2))
 	n.sendMany(runs*last, runs)
 	n.consumeAll(t) // interleaves the checkpoints of the runs

@@ -111,7 +111,7 @@ func TestClockChangeNeitherFiresNorDelaysTimers(t *testing.T) {
 			if mode == "set while off" && strings.HasPrefix(c.name, "years ahead") {
 				continue // indistinguishable from a machine that was off for years
 			}
-			if n++; n%testsize.Race(1, 7) != 0 {
+			if n++; n%testsize.Full(4, 1) != 0 { // still includes every change and every mode
 				continue
 			}
 			t.Run(c.name+", "+mode, func(t *testing.T) {

@@ -3,7 +3,7 @@ package fold
 import (
 	"fmt"
 	"math/rand/v2"
-	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -41,14 +41,22 @@ type lagModel struct {
 	start, now time.Time
 	published  time.Time
 	count      int
-	queue      [][]Arrived // MQTT messages
-	held       map[string][]Arrived
+	queue      [][]lagEvent // MQTT messages
+	held       map[string][]lagEvent
 	due        map[int64][]string // the nodes that ship their held events, by second
 	dueAt      map[string]int64
 	random     *rand.Rand
 	shipped    map[string]int64
 	stored     map[string]int64
 	headsAt    time.Time
+	batch      []Arrived // reused by deliver
+}
+
+// lagEvent is much smaller than an Arrived, because a model queues hundreds of thousands of events.
+type lagEvent struct {
+	node          string
+	lsn, recorded int64
+	position      int
 }
 
 func (m *lagModel) connect(gauge prometheus.Gauge) {
@@ -58,7 +66,7 @@ func (m *lagModel) connect(gauge prometheus.Gauge) {
 	m.meter.now = func() time.Time { return m.now }
 	m.meter.connected()
 
-	m.held, m.due, m.dueAt = map[string][]Arrived{}, map[int64][]string{}, map[string]int64{}
+	m.held, m.due, m.dueAt = map[string][]lagEvent{}, map[int64][]string{}, map[string]int64{}
 	m.random = rand.New(rand.NewPCG(1, 2))
 	for node := 0; node < m.nodes && m.hold > 0 && !m.stateless; node++ {
 		state := &control.Birth{Node: fmt.Sprint("n", node), Online: true}
@@ -78,16 +86,16 @@ func (m *lagModel) ship(node string) {
 	}
 	m.shipped[node] += int64(len(message))
 
-	lost := m.lossEvery > 0 && message[0].Record.LSN%m.lossEvery == 0
+	lost := m.lossEvery > 0 && message[0].lsn%m.lossEvery == 0
 	if !lost && (m.maxQueued == 0 || len(m.queue) < m.maxQueued) {
 		m.queue = append(m.queue, message)
 	}
 }
 
 // holdOrShip handles a new event.
-func (m *lagModel) holdOrShip(a Arrived) {
-	node := a.Record.Node
-	m.held[node] = append(m.held[node], a)
+func (m *lagModel) holdOrShip(e lagEvent) {
+	node := e.node
+	m.held[node] = append(m.held[node], e)
 
 	switch n := len(m.held[node]); {
 	case m.hold == 0 || n == record.MaxBatchEvents || m.shipped[node] == 0:
@@ -111,29 +119,29 @@ func (m *lagModel) publish() {
 	for ; m.published.Before(m.now); m.published = m.published.Add(time.Duration(float64(time.Second) / m.rate)) {
 		m.count++
 		node := m.count % m.nodes
-		a := Arrived{added: true}
-		r := &a.Record
-		r.Node = fmt.Sprint("n", node)
-		if r.LSN = m.shipped[r.Node] + int64(len(m.held[r.Node])) + 1; m.reorder {
-			r.LSN = (r.LSN - 1) ^ 1 + 1
+		e := lagEvent{node: "n" + strconv.Itoa(node)}
+		if e.lsn = m.shipped[e.node] + int64(len(m.held[e.node])) + 1; m.reorder {
+			e.lsn = (e.lsn - 1) ^ 1 + 1
 		}
 
 		stamp := m.published.Add(time.Duration(node-3) * time.Hour) // no two clocks agree
 		if m.age != nil {
 			stamp = stamp.Add(-m.age(node, m.published.Sub(m.start)))
 		}
-		r.Recorded = stamp.UnixMicro()
-		m.holdOrShip(a)
+		e.recorded = stamp.UnixMicro()
+		m.holdOrShip(e)
 	}
 }
 
 // deliver returns the next batch, marked as by Apply.
 func (m *lagModel) deliver() []Arrived {
-	n := 0
-	for size := 0; n < min(len(m.queue), m.inFlight) && size < maxBatch; n++ {
-		size += len(m.queue[n])
+	n, batch := 0, m.batch[:0]
+	for ; n < min(len(m.queue), m.inFlight) && len(batch) < maxBatch; n++ {
+		for _, e := range m.queue[n] {
+			r := record.Record{Node: e.node, LSN: e.lsn, Recorded: e.recorded}
+			batch = append(batch, Arrived{Record: r, added: true, position: e.position})
+		}
 	}
-	batch := slices.Concat(m.queue[:n]...)
 	m.queue = m.queue[n:]
 
 	for i := range batch {
@@ -151,6 +159,8 @@ func (m *lagModel) deliver() []Arrived {
 			}
 		}
 	}
+
+	m.batch = batch
 	return batch
 }
 

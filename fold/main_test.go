@@ -19,7 +19,7 @@ import (
 )
 
 // rapidChecks is the number of cases per property test.
-var rapidChecks = testsize.Full(testsize.Race(10, 4), 100)
+var rapidChecks = testsize.Full(4, 100)
 
 func TestMain(m *testing.M) {
 	// Set before the flags are parsed, so that the command line overrides them; -rapid.seed=0 picks a random seed.
@@ -32,7 +32,7 @@ func TestMain(m *testing.M) {
 	leaktest.Main(m)
 }
 
-// emptyDatabase is copied by the property tests, which is cheaper than creating the schema for every case.
+// emptyDatabase is copied by tests with many cases, which is cheaper than creating the schema for every case.
 var emptyDatabase []byte
 
 func createEmptyDatabase() error {
@@ -68,13 +68,28 @@ func openAt(t testing.TB, path string, o Options) *Fold {
 
 func openNew(t testing.TB, o Options) *Fold {
 	t.Helper()
-	f := openAt(t, t.TempDir()+"/fold.db", o)
+	return openUntilCleanup(t, t.TempDir()+"/fold.db", o)
+}
+
+func openUntilCleanup(t testing.TB, path string, o Options) *Fold {
+	t.Helper()
+	f := openAt(t, path, o)
 	t.Cleanup(func() {
 		if err := f.Close(); err != nil {
 			t.Error(err)
 		}
 	})
 	return f
+}
+
+// openEmptyCopy is a cheaper openNew for tests that depend on neither the fold's name nor its age.
+func openEmptyCopy(t testing.TB) *Fold {
+	t.Helper()
+	path := t.TempDir() + "/fold.db"
+	if err := os.WriteFile(path, emptyDatabase, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return openUntilCleanup(t, path, Options{})
 }
 
 func apply(t testing.TB, f *Fold, records ...record.Record) Result {

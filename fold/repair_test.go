@@ -10,6 +10,7 @@ import (
 	"postrider/internal/record"
 	"postrider/internal/record/control"
 	"postrider/internal/test/testkit"
+	"postrider/internal/test/testsize"
 )
 
 // scanGaps checks all queued runs once, and dequeues the complete ones.
@@ -217,16 +218,17 @@ func TestLongGapIsRequestedInPieces(t *testing.T) {
 func TestGapsOfAnOfflineNodeCostNothing(t *testing.T) {
 	t.Parallel()
 	m := newRepairSim(t)
-	m.ship(200, 2)
+	runs := testsize.Full(20, 200)
+	m.ship(runs, 2)
 	m.tick(2)
 	m.announce(false)
 	m.tick(300)
-	if m.rangeRequests != 0 || m.r.ranges.checks != 200 {
-		t.Errorf("%d requests and %d checks for 200 runs", m.rangeRequests, m.r.ranges.checks)
+	if m.rangeRequests != 0 || m.r.ranges.checks != runs {
+		t.Errorf("%d requests and %d checks for %d runs", m.rangeRequests, m.r.ranges.checks, runs)
 	}
 	m.announce(true)
 	m.tick(3)
-	m.expect(400, 0)
+	m.expect(int64(2*runs), 0)
 }
 
 // Whichever heads message is lost, the fold does not wait for its periodic request.

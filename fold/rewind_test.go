@@ -66,7 +66,7 @@ func TestRewindInEveryOrder(t *testing.T) {
 				list := slices.Concat(c.live, undone)
 				order := -1 // so that the first order is never skipped
 				permutations(list, func() {
-					if order++; order%testsize.Race(1, 7) != 0 {
+					if order++; order%testsize.Full(7, 1) != 0 {
 						return
 					}
 					nodes++

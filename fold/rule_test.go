@@ -211,7 +211,7 @@ func TestRule(t *testing.T) {
 					slices.Reverse(in)
 					size = 1
 				}
-				f := openNew(t, Options{})
+				f := openEmptyCopy(t)
 				for part := range slices.Chunk(in, size) {
 					apply(t, f, part...)
 				}

@@ -48,7 +48,7 @@ func TestUpgradeShowsHiddenHistories(t *testing.T) {
 func oldDatabase(t *testing.T, version int, texts ...string) (path string) {
 	t.Helper()
 	path = filepath.Join(t.TempDir(), "fold.db")
-	db, err := sql.Open("sqlite", path)
+	db, err := sql.Open("sqlite", path+"?_synchronous=OFF")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,6 +14,7 @@ import (
 	"postrider/internal/record"
 	"postrider/internal/record/control"
 	"postrider/internal/sqlite"
+	"postrider/internal/test/testsize"
 )
 
 // runEvent and callEvent turn an event into postrider.run.STATUS and postrider.call.STATUS.
@@ -279,7 +280,8 @@ func TestWaitHasTheURLOfTheLastState(t *testing.T) {
 
 func TestOlderFilesHaveTheirWaits(t *testing.T) {
 	t.Parallel()
-	for version := 3; version < waitVersion; version++ {
+	// The normal size has only the first and the last of these versions.
+	for version := 3; version < waitVersion; version += testsize.Full(waitVersion-4, 1) {
 		rows := `
 			INSERT INTO meta (id, name, client_id, boot, clock_us, up_us, wall_us, steady_us, commit_seq, doubted)
 			VALUES (1, 'f', 'c', '', 0, 0, 0, 0, 0, 1);

@@ -38,7 +38,7 @@ func TestMain(m *testing.M) {
 		os.Exit(0)
 	}
 	// The command line overrides these defaults; -rapid.seed=0 picks a random seed.
-	if err := errors.Join(flag.Set("rapid.checks", strconv.Itoa(testsize.Race(20, 4))), flag.Set("rapid.seed", "1")); err != nil {
+	if err := errors.Join(flag.Set("rapid.checks", strconv.Itoa(testsize.Full(4, 20))), flag.Set("rapid.seed", "1")); err != nil {
 		panic(err)
 	}
 	leaktest.Main(m)

@@ -48,7 +48,7 @@ func TestOutboxRelay(t *testing.T) {
 // TestOutboxRelayPairedTiming under the faults tag.
 func runsCompleteAlikeWithoutBroker(t *testing.T) {
 	for _, condition := range []string{"up", "down", "silent"} {
-		t.Run(condition, func(t *testing.T) { completeRuns(t, condition, someRuns(3, 3)) })
+		t.Run(condition, func(t *testing.T) { completeRuns(t, condition, someRuns(3, testsize.Full(1, 3))) })
 	}
 }
 
@@ -102,7 +102,7 @@ type savedBacklog struct {
 
 func saveBacklog(t *testing.T) *savedBacklog {
 	t.Helper()
-	s := &savedBacklog{source: newNode(t), keys: someRuns(3, testsize.Race(4, 2))}
+	s := &savedBacklog{source: newNode(t), keys: someRuns(3, testsize.Full(2, 4))}
 	stop := s.source.startRelay(mqtttest.Port(t), nil, relay.Options{}) // the broker is down
 	s.source.runWorkload(s.keys)
 	stop()
@@ -240,7 +240,7 @@ func survivesCutWithAcksOutstanding(t *testing.T, b *backlog) {
 // its goroutine. TestImportArrows in package main checks that the executor and the client do not import each other, and
 // TestNotifyOnlySignals checks that Notify does no I/O.
 func executorNeverCallsBroker(t *testing.T) {
-	n, broker, keys := newNode(t), mqtttest.StartBroker(t), someRuns(3, testsize.Race(4, 2))
+	n, broker, keys := newNode(t), mqtttest.StartBroker(t), someRuns(3, testsize.Full(2, 4))
 	var calls atomic.Int64
 	checkStack := func() {
 		calls.Add(1)

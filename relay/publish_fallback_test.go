@@ -10,6 +10,7 @@ import (
 	"postrider/internal/record"
 	"postrider/internal/record/control"
 	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/testsize"
 	"postrider/relay"
 )
 
@@ -113,7 +114,7 @@ func TestBatchThatIsDroppedAtShutdownStaysPending(t *testing.T) {
 
 func TestOutageDoesNotEndBatching(t *testing.T) {
 	t.Parallel()
-	for _, failures := range []int{1, 2, 3, 5, 6, 8} {
+	for _, failures := range []int{2, 3, 8, 1, 5, 6}[:testsize.Full(3, 6)] {
 		for _, runs := range []int{1, 4} {
 			t.Run(fmt.Sprintf("%d failures, %d runs", failures, runs), func(t *testing.T) {
 				withMeter(t, func(t *testing.T, m *meter) {

@@ -230,7 +230,9 @@ func TestUndeliveredMessageSupersedesNothing(t *testing.T) {
 				n.stopExecutor()
 				c.prevent(n)
 				n.restart(c.options)
-				testkit.Eventually(t, "the other records are shipped", func() bool { return n.stats().Pending == c.pending })
+				testkit.EventuallyEvery(t, time.Second, "the other records are shipped", func() bool {
+					return n.stats().Pending == c.pending
+				})
 				n.expect(n.seen("new"), "old next", 0)
 			})
 		})
@@ -329,7 +331,7 @@ func TestRekeyKeepsTheCommitOrderOfRetainedMessages(t *testing.T) {
 // Waiting for PUBACKs must not cost a round trip for each turn of a branch. The times are those of the simulated link.
 func TestSharedRetainedTopicBarelySlowsTheRelay(t *testing.T) {
 	t.Parallel()
-	steps := testsize.Race(128, 32)
+	steps := testsize.Full(32, 128)
 	roundTrips := func(retain bool) (trips int) {
 		synctest.Test(t, func(t *testing.T) {
 			n := newDeviceNode(t)

@@ -38,7 +38,7 @@ func TestHundredRewindsWhileTheRunIsBusy(t *testing.T) {
 	k := runKey{"tenant", "run"}
 	keys := []runKey{k}
 	busy, undone := 0, int64(0)
-	for i := range testsize.Race(100, 40) {
+	for i := range testsize.Full(40, 100) {
 		midStep := i%4 == 0 // these rewinds always happen during a step; the others race with the executor
 		hold.Store(midStep)
 		n.feed(keys, 1+random.IntN(6), "go")

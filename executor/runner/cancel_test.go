@@ -12,6 +12,7 @@ import (
 	"postrider/executor"
 	"postrider/executor/admin"
 	"postrider/executor/runner"
+	"postrider/internal/test/testsize"
 )
 
 func cancelOf(ids ...string) string {
@@ -150,7 +151,7 @@ func TestStoppedCallThatMayHaveRunIsUncertain(t *testing.T) {
 					attempts := len(w.performed())
 					w.behave(nil)
 					w.restart()
-					w.pass(time.Hour)
+					w.pass(time.Duration(testsize.Full(3, 60)) * time.Minute) // longer than RetryAfter
 					w.equal("call", []string{w.call("c1").Status, fmt.Sprint(len(w.performed()) - attempts)}, "uncertain 0")
 
 					w.decide(admin.RetryCall, "c1") // the operator has the last word

@@ -23,7 +23,7 @@ import (
 // whatever is left.
 func TestCallsUnderRandomEvents(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(testsize.Race(16, 3)) {
+	for seed := range uint64(testsize.Full(3, 16)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			test(t, runner.Options{Approve: []string{"refund"}, Timeout: 2 * time.Second}, func(w *world) {
 				m := model{world: w, random: rand.New(rand.NewPCG(seed, 1)), outcomes: rand.New(rand.NewPCG(seed, 2)),

@@ -12,6 +12,7 @@ import (
 	"postrider/executor/admin"
 	"postrider/executor/runner"
 	"postrider/internal/sqlite"
+	"postrider/internal/test/testsize"
 )
 
 const cancellable = `{"cancellable":true}`
@@ -287,7 +288,9 @@ func TestForcedCancellation(t *testing.T) {
 	test(t, runner.Options{Approve: []string{"refund"}}, func(w *world) {
 		w.hangAt(2)
 		outcome := w.block()
-		timers := `"commands":[{"in":"1h","type":"do","data":{}},{"in":"1h","run":"s","type":"do","data":{}}]`
+		delay := time.Duration(testsize.Full(1, 60)) * time.Minute
+		timers := fmt.Sprintf(
+			`"commands":[{"in":%[1]q,"type":"do","data":{}},{"in":%[1]q,"run":"s","type":"do","data":{}}]`, delay)
 		w.send("r", with(callsOf("c1 pay", "c2 pay", "c3 refund"), timers))
 		w.send("r", "{}")
 		state := w.run("r").State
@@ -299,7 +302,7 @@ func TestForcedCancellation(t *testing.T) {
 		w.equal("state", []string{string(w.run("r").State)}, string(state))
 
 		close(outcome)
-		w.pass(2 * time.Hour)
+		w.pass(2 * delay)
 		w.want("c1:done c2:cancelled c3:cancelled", "c1", "")
 		w.wantRun("failed", 2, 4)
 		w.equal("steps of s", []string{fmt.Sprint(w.run("s").Step)}, "0")
@@ -333,6 +336,7 @@ func TestRunThatWasCancelledByForceCanBeRemoved(t *testing.T) {
 		w.stopRun(admin.ForceCancel, "")
 		w.exec("UPDATE branch SET shipped = exportable")
 		w.steps.KeepFinished, w.steps.KeepShipped, w.steps.DedupWindow = time.Hour, time.Hour, time.Hour
+		w.options.Poll, w.steps.Poll = time.Minute, time.Minute // makes idle hours cheap
 		w.restart()
 		w.pass(3 * time.Hour)
 		w.equal("runs", w.column("SELECT name FROM run WHERE name = 'r'"), "")

@@ -110,7 +110,8 @@ func version(t *testing.T, path string) int {
 func TestUpgradedSchemaMatchesANewFile(t *testing.T) {
 	t.Parallel()
 	for kind, schema := range schemas("") {
-		for old := 0; old < schema.Version-1; old += testsize.Race(1, 4) {
+		// The normal size has only the first and the previous version.
+		for old := 0; old < schema.Version-1; old += testsize.Full(schema.Version-2, 1) {
 			for _, filled := range []bool{false, true} {
 				t.Run(fmt.Sprintf("%s %d, rows %v", kind, old+1, filled), func(t *testing.T) {
 					path := newPath(t)
@@ -165,7 +166,7 @@ func TestUpgradedSchemaMatchesANewFile(t *testing.T) {
 // The fixtures have done and failed runs. A read-only store computes the counters without an upgrade.
 func TestUpgradeCountsRuns(t *testing.T) {
 	t.Parallel()
-	for old := 3; old < 8; old++ { // version 8 added the counters
+	for old := 3; old < 8; old += testsize.Full(4, 1) { // version 8 added the counters
 		path := newPath(t)
 		oldFile(t, path, "node", old, true)
 		withSQL("UPDATE sqlite_sequence SET seq = seq + 5 WHERE name = 'run'")(t, path) // as if runs had been removed

@@ -69,7 +69,7 @@ func TestRandomFailuresLoseNothing(t *testing.T) {
 		for _, percent := range []uint64{20, 50, 80} {
 			t.Run(fmt.Sprint(name, " ", percent), func(t *testing.T) {
 				random := rand.New(rand.NewPCG(1, percent))
-				checkNothingIsLost(t, testsize.Race(40, 15), failure, func() bool { return random.Uint64N(100) < percent })
+				checkNothingIsLost(t, testsize.Full(15, 40), failure, func() bool { return random.Uint64N(100) < percent })
 			})
 		}
 	}

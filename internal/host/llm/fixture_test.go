@@ -22,7 +22,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	if err := flag.Set("rapid.checks", strconv.Itoa(testsize.Race(100, 20))); err != nil { // the command line overrides it
+	if err := flag.Set("rapid.checks", strconv.Itoa(testsize.Full(20, 100))); err != nil { // the command line overrides it
 		panic(err)
 	}
 	leaktest.Main(m)

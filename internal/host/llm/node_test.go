@@ -78,11 +78,14 @@ func TestDiskUseIsLinearOverAThousandTurns(t *testing.T) {
 		return llmtest.Calls("files_read_file", `{"path":"`+text+`"}`)
 	})
 	var sizes []int64
-	each := int64(testsize.Race(500, 100)) // turns in each half
+	each := int64(testsize.Full(100, 500)) // turns in each half
 	for half := range int64(3) {
 		if half > 0 {
 			for range each / 10 {
 				h.say("r", "go")
+			}
+			for want := each * (half - 1); want < each*half; want += 10 { // on a busy machine, a half outlasts one timeout
+				testkit.Eventually(t, "the model takes more turns", func() bool { return turns.Load() > want })
 			}
 			testkit.Eventually(t, "the model has taken the turns of this half", func() bool { return turns.Load() == each*half })
 			if d := h.await("r", "idle", each*half); len(d.State) > 14<<10 {

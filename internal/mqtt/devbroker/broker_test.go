@@ -151,7 +151,7 @@ func TestReaderThatLagsLosesNothing(t *testing.T) {
 	t.Parallel()
 	b := start(t)
 	s := subscribe(t, b.URL(), "s")
-	total := testsize.Race(40_000, 10_000)
+	total := testsize.Full(10_000, 40_000)
 	publish(t, dial(t, mqtt.Options{Broker: b.URL(), ClientID: "c"}), 0, total)
 	expect(t, s, 0, total)
 }

@@ -4,15 +4,6 @@ package testsize
 
 import "os"
 
-// Race returns normal, or underRace if the race detector is on. The detector makes a test about three times slower, and
-// needs to see a code path only once.
-func Race(normal, underRace int) int {
-	if raceDetector {
-		return underRace
-	}
-	return normal
-}
-
 // Full returns normal, or full if TEST_SIZE is "full", as it is for make test in CI.
 func Full(normal, full int) int {
 	switch size := os.Getenv("TEST_SIZE"); size {

@@ -115,6 +115,7 @@ func command(t *testing.T, dir, line string) string {
 	cmd := exec.CommandContext(ctx, cmp.Or(os.Getenv("TEST_BINARY"), self), args...)
 	var stderr bytes.Buffer
 	cmd.Dir, cmd.Env, cmd.Stderr = dir, []string{asCLI + "=1", "GORACE=atexit_sleep_ms=0"}, &stderr
+	cmd.Env = append(cmd.Env, "GOMAXPROCS=1", "GOGC=400") // cheaper for short commands
 	out, err := cmd.Output()
 	if err != nil {
 		t.Fatalf("postrider %s: %v: %s", line, err, &stderr)
