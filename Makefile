@@ -36,6 +36,22 @@ all: build test
 # Less garbage collection in the linker and the tests saves about a tenth of the time.
 build dist vet test stress race test-browser test-soak: export GOGC = 400
 
+# With -trimpath, the build cache applies in any directory, so a new clone compiles only what has changed. As variables,
+# these settings also reach the tests that build a program.
+test stress race fuzz: export GOFLAGS := $(filter-out -trimpath,$(shell go env GOFLAGS)) -trimpath
+test stress fuzz: export CGO_ENABLED = 0
+
+# A file system in memory saves the cost of fsync. It must allow programs to run, and have 4 GiB to spare.
+MEMORY_DIR := $(shell test -w /dev/shm && findmnt -bnro AVAIL,OPTIONS /dev/shm 2>/dev/null | \
+	awk '{ ok = $$1 > 4 * 2^30 && !/noexec/ } END { if (ok) print "/dev/shm" }')
+
+# Packages run in parallel anyway, and a process with one processor spends less time on scheduling and locks.
+# TEST_SIZE=full uses the disk and all processors.
+ifeq ($(TEST_SIZE),)
+test: export GOMAXPROCS ?= 1
+test race: export TMPDIR := $(or $(MEMORY_DIR),$(TMPDIR),/tmp)
+endif
+
 # By default, the race detector delays the exit of every process by a second.
 race: export GORACE = atexit_sleep_ms=0
 
@@ -54,7 +70,7 @@ dist: # archives, deb packages and checksums in dist/; MAINTAINER='NAME <ADDRESS
 docs: # regenerates docs/reference/cli.md
 	go test . -run TestCLIReferenceIsCurrent -update
 
-# TEST_SIZE=full runs the model tests with more cases. Go's test cache does not see a variable that TestMain reads, so a
+# TEST_SIZE=full runs the longest tests with more cases. Go's test cache does not see a variable that TestMain reads, so a
 # pattern that matches no test puts the size into the cache key.
 test:
 	go test -timeout 20m$(if $(TEST_SIZE), -skip size=$(TEST_SIZE)) $(SUITE)
@@ -72,11 +88,8 @@ NO_RACE_PACKAGES = agent packaging $(addprefix internal/,glob rawjson record% sc
 NO_RACE_TESTS = ^Test(DocLinks|DocsName|TroubleshootingQuotes|SchemaComparison|ReplySchemaAgrees)
 RACE_PACKAGES = $(filter-out $(addprefix postrider/,$(NO_RACE_PACKAGES)),$(shell go list ./...))
 
-# In Go 1.26, all timers of a synctest bubble share one context of the race detector, which crashes if two threads fire such
-# timers at once. -cpu 1 rules that out. The detector reports missing synchronization, so it needs no
-# parallel execution.
 race: # needs a C compiler and its headers
-	CGO_ENABLED=1 go test -race $(UNINSTRUMENTED:%=-gcflags=%=-race=false) -cpu 1 -shuffle=on -timeout 15m \
+	CGO_ENABLED=1 go test -race $(UNINSTRUMENTED:%=-gcflags=%=-race=false) -exec '"$(CURDIR)/.ci/race-exec"' -shuffle=on -timeout 15m \
 		-skip '$(NO_RACE_TESTS)' $(SLOWEST_FIRST) $(RACE_PACKAGES)
 	@# A program that embeds a node checks SQLite's pointers too.
 	CGO_ENABLED=1 go test -race -vet=off -timeout 5m ./internal/sqlite -run '^TestCommitsOfAnySizeReachTheWAL$$'
@@ -104,7 +117,7 @@ lint-python: $(MCP_PYTHON)/installed
 
 lint-packaging: # the shell scripts, the GitHub workflow and the alert rules
 	$(ACTIONLINT) .github/workflows/*.yml
-	shellcheck .ci/run $(filter-out %.yaml,$(wildcard packaging/deb/*))
+	shellcheck .ci/run .ci/race-exec $(filter-out %.yaml,$(wildcard packaging/deb/*))
 	promtool check rules packaging/prometheus/alerts.yml
 	promtool test rules packaging/prometheus/alerts_test.yml
 
