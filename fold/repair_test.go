@@ -218,7 +218,7 @@ func TestLongGapIsRequestedInPieces(t *testing.T) {
 func TestGapsOfAnOfflineNodeCostNothing(t *testing.T) {
 	t.Parallel()
 	m := newRepairSim(t)
-	runs := testsize.Full(20, 200)
+	runs := testsize.Full(checksPerQuery+1, 200)
 	m.ship(runs, 2)
 	m.tick(2)
 	m.announce(false)

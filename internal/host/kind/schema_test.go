@@ -14,7 +14,6 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
 	"postrider/agent"
-	"postrider/internal/test/testsize"
 )
 
 // loadSchema compiles a published schema, which also checks it against the 2020-12 metaschema.
@@ -170,7 +169,7 @@ func TestReplySchemaAgreesWithTheDecoder(t *testing.T) {
 	schema := loadSchema(t, "reply")
 	g := replyGenerator{rand.New(rand.NewPCG(1, 2))}
 	seen := map[string]int{}
-	for range testsize.Full(5000, 20_000) {
+	for range 20_000 {
 		b, err := json.Marshal(g.object(schema))
 		if err != nil {
 			t.Fatal(err)
