@@ -162,7 +162,7 @@ sdk-types: $(JS_MODULES)/.package-lock.json # regenerates the declarations of th
 	rm -rf $(SDK_JS)/types
 	$(SDK_DECLARATIONS) $(SDK_JS)/types
 
-test-sdk-binary: # the apps of testdata/sdk on the binary, in both languages; needs Mosquitto
+test-sdk-binary: $(JS_MODULES)/.package-lock.json $(PYTHON_TOOLS)/installed # the apps of testdata/sdk on the binary, in both languages; needs Mosquitto
 	go test -tags sdk -vet=off -count 1 -parallel 4 -timeout 15m ./internal/test/sdktest
 
 # The examples reach the SDK through a link named postrider.

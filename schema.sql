@@ -140,11 +140,7 @@ CREATE TABLE route (
 --   failed     The agent ended the run as failed, or an operator cancelled it by force.
 --   unhosted   The node does not currently host the run's agent.
 --
---                     input due           claim
---   idle, waiting ────────────────▶ ready ──────▶ running ──▶ done, failed
---         ▲                           ▲            │   │
---         │                           └── paused ◀─┘   │     A run stays running while further steps are due.
---         └────────────────────────────────────────────┘
+-- Package executor/internal/runstate makes every change of status, and draws the state machine.
 --
 -- A worker records a claim before it calls the agent. The step commits only if the claim number is still the same, so
 -- incrementing the number fences a step in flight. After a crash without a reboot, each step that was in flight gets an
@@ -194,7 +190,7 @@ CREATE INDEX run_stopped ON run (status, tenant, name) WHERE status = 'paused' O
 
 -- Idle and finished runs accumulate, so the metrics must not read them. The number of all runs is the last ID assigned minus
 -- meta.removed_runs. A transaction that finishes or reopens a run updates meta.done_runs or meta.failed_runs itself (see
--- history.CountStatusChange), because a trigger on status would slow down every step.
+-- package runstate), because a trigger on status would slow down every step.
 CREATE TRIGGER run_removed AFTER DELETE ON run BEGIN
   UPDATE meta SET removed_runs = removed_runs + 1, done_runs = done_runs - (old.status = 'done'),
     failed_runs = failed_runs - (old.status = 'failed') WHERE id = 1;
