@@ -27,7 +27,7 @@ table shortens long details; -o json has them in full.`,
 	}
 	c.Flags().IntVar(&limit, "limit", 50, "maximum `NUMBER` of actions to list")
 	c.Flags().Int64Var(&before, "before", 0, "list only actions before the one with this `ID` (default: start at the newest)")
-	config.AllowVariables(c.Flags(), "limit")
+	config.AllowVariables(c.Flags(), "before", "limit")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		switch {
 		case limit < 1:

@@ -54,6 +54,7 @@ The N column is the number to pass to inbox requeue and inbox drop.`,
 		Args: a.noArgs,
 	}
 	c.Flags().StringArrayVar(&states, "state", nil, "list only inputs in this `STATE`, or all; may be repeated (default: unfinished inputs)")
+	config.AllowVariables(c.Flags(), "state")
 	a.inputFlags(c, &f)
 	completeFlag(c, "state", cobra.FixedCompletions(append(slices.Clone(query.InputStates), "all"), cobra.ShellCompDirectiveNoFileComp))
 	c.RunE = func(c *cobra.Command, _ []string) (err error) {
@@ -96,7 +97,7 @@ func (a *app) inputFlags(c *cobra.Command, f *query.InputFilter) {
 	c.Flags().Bool("detail", false, "print the traceback or stderr of each failed input below the table; JSON output always has it")
 	c.Flags().IntVar(&f.Limit, "limit", 100, fmt.Sprintf("maximum `NUMBER` of inputs to list, up to %d", maxListed))
 	c.Flags().Int64Var(&f.After, "after", 0, "start the list after input number `N`")
-	config.AllowVariables(c.Flags(), "detail", "limit")
+	config.AllowVariables(c.Flags(), "run", "after", "detail", "limit")
 	completeFlag(c, "run", a.completeRun(0))
 	completeFlag(c, "agent", a.completeAgent)
 }

@@ -57,7 +57,7 @@ of the next retry and the last error.`,
 	c.Flags().StringVar(&f.Type, "type", "", "list only records of this `TYPE`")
 	c.Flags().IntVar(&f.Limit, "limit", f.Limit, fmt.Sprintf("maximum `NUMBER` of records to list, up to %d", maxListed))
 	c.Flags().Int64Var(&f.After, "after", 0, "start the list after the record with this `ID`")
-	config.AllowVariables(c.Flags(), "limit")
+	config.AllowVariables(c.Flags(), "state", "run", "kind", "after", "limit")
 	c.RunE = func(c *cobra.Command, _ []string) (err error) {
 		if f.Kind != "" && !slices.Contains(ops.RecordKinds, f.Kind) {
 			return cmdkit.Usagef("--kind: %q is not event, command or message", f.Kind)

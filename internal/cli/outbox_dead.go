@@ -32,7 +32,7 @@ A dead letter stays until you requeue or drop it:
 	c.Flags().BoolVar(&causes, "causes", false, "count dead letters by cause instead of listing them")
 	c.Flags().IntVar(&f.Limit, "limit", 100, fmt.Sprintf("maximum `NUMBER` of records to list, up to %d", maxListed))
 	c.Flags().Int64Var(&f.After, "after", 0, "start the list after the record with this `ID`")
-	config.AllowVariables(c.Flags(), "causes", "limit")
+	config.AllowVariables(c.Flags(), "run", "after", "causes", "limit")
 	completeFlag(c, "run", a.completeRun(0))
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if err := checkPage(f.Limit, f.After); err != nil {

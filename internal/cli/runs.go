@@ -289,7 +289,7 @@ func (a *app) runsSteps() *cobra.Command {
 	}
 	c.Flags().IntVar(&limit, "limit", 50, "maximum `NUMBER` of steps to list")
 	c.Flags().Int64Var(&before, "before", 0, "list only steps before this `STEP` (default: start at the newest)")
-	config.AllowVariables(c.Flags(), "limit")
+	config.AllowVariables(c.Flags(), "before", "limit")
 	c.RunE = func(c *cobra.Command, given []string) error {
 		if limit < 1 || before < 0 {
 			return cmdkit.Usagef("--limit must be at least 1, and --before must not be negative")

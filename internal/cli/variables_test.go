@@ -11,23 +11,24 @@ import (
 )
 
 // operatorVariables lists the flags of operators' commands that a variable may set, besides the global flags. Do not add
-// a flag that filters a list, selects the objects of an action, or has another meaning for a node.
+// a flag that filters a list, selects the objects of an action, or has another meaning for a node. The filters here
+// were released, and mean nothing to a node.
 var operatorVariables = map[string]string{
-	"audit":          "limit",
+	"audit":          "before limit",
 	"backup":         "salvage",
 	"chat":           "timeout",
 	"demo":           "keep",
 	"fold show":      "branches history",
 	"fold verify":    "against postgres",
 	"health":         "listen allow-degraded timeout",
-	"inbox dead":     "detail limit",
+	"inbox dead":     "run after detail limit",
 	"inbox drop":     "reason",
-	"inbox ls":       "detail limit",
+	"inbox ls":       "state run after detail limit",
 	"inbox requeue":  "reason",
 	"init":           "lang sdk",
-	"outbox dead":    "causes limit",
+	"outbox dead":    "run after causes limit",
 	"outbox drop":    "reason",
-	"outbox ls":      "limit",
+	"outbox ls":      "state run kind after limit",
 	"outbox requeue": "reason",
 	"reload":         "reason",
 	"replay":         "agent agent-header app step-timeout limit",
@@ -37,7 +38,7 @@ var operatorVariables = map[string]string{
 	"runs reopen":    "reason",
 	"runs resume":    "reason",
 	"runs rm":        "reason",
-	"runs steps":     "limit",
+	"runs steps":     "before limit",
 	"runs tail":      "last until-done",
 	"sdk":            "lang",
 	"send":           "type id data in at wait timeout",

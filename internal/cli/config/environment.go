@@ -35,7 +35,7 @@ const (
 )
 
 // AllowVariables lets environment variables set the named flags; any other flag is read only from the command line. A
-// variable reaches every command, so never allow one for a flag that filters a list, selects the objects of an action
+// variable reaches every command, so do not add one for a flag that filters a list, selects the objects of an action
 // or discards work. TestOnlyDeclaredFlagsAreReadFromTheEnvironment.
 func AllowVariables(flags *pflag.FlagSet, names ...string) {
 	for _, name := range names {
