@@ -104,7 +104,8 @@ var arrows = map[string][]string{
 		"internal/sqlite", "outbox", "internal/sqlite/chain",
 	},
 	"executor/internal/runstate": {
-		"agent", "executor/internal/callorder", "executor/internal/history", "internal/record", "internal/sqlite", "outbox",
+		"agent", "executor/internal/callorder", "executor/internal/history", "internal/record", "internal/sqlite",
+		"internal/sqlite/chain", "outbox",
 	},
 	"executor/internal/salvage": {
 		"executor/internal/history", "executor/internal/runstate", "internal/record", "internal/sqlite",

@@ -85,6 +85,20 @@ func TestOperatorsPauseKeepsTheError(t *testing.T) {
 	}
 }
 
+// A fold shows the reason of a run's last pause.
+func TestOperatorsPauseRepeatsThePublishedCause(t *testing.T) {
+	t.Parallel()
+	n := newFailingNode(t, failByID{"bad": agent.Pause}, noBackoff)
+	n.send("a", "r", "bad", "{}")
+	n.settle()
+
+	n.stop(admin.Pause, "r")
+	const want = `{"reason":"paused by an operator; before that: no bad"}`
+	if got := n.value("SELECT data FROM outbox ORDER BY id DESC"); got != want {
+		t.Errorf("the event has %s, want %s", got, want)
+	}
+}
+
 func TestOperatorsPauseKeepsTheReportOfDamage(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)

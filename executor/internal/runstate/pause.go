@@ -3,9 +3,13 @@ package runstate
 import (
 	"cmp"
 	"context"
+	"database/sql"
+	"errors"
+	"fmt"
 
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
 )
 
 // Pause stops a run until an operator acts. reason is published, and becomes the run's error unless it has one. Without a
@@ -30,8 +34,25 @@ func Hold(ctx context.Context, tx *sqlite.Tx, run int64, reason string) error {
 	if err := r.setRequests(ctx, tx, reason, r.cancelInput); err != nil {
 		return err
 	}
+
+	if r.status == Paused { // a fold shows only the last reason
+		var earlier string
+		err := tx.Get(ctx, lastPauseQuery, []any{r.head.TailID, r.step}, &earlier)
+		if err == nil {
+			reason += "; before that: " + earlier
+		} else if !errors.Is(err, sql.ErrNoRows) {
+			return fmt.Errorf("find why run %d is paused: %w", run, err)
+		}
+	}
 	return r.pause(ctx, tx, reason)
 }
+
+// lastPauseQuery selects the reason of the last pause at step ?2, searching back from record ?1. The run's own error must
+// not be published.
+var lastPauseQuery = `SELECT iif(json_valid(CAST(o.data AS TEXT)), CAST(o.data AS TEXT), '{}') ->> 'reason' AS why
+	FROM ` + chain.Records.Walk("?1", "o.step >= ?2") + `
+	WHERE o.step = ?2 AND o.type = '` + record.TypeRunPaused + `' AND why IS NOT NULL
+	LIMIT 1`
 
 // PauseIfHeld pauses a held run again after another event has made it ready. A pending cancellation still gets its step.
 func PauseIfHeld(ctx context.Context, tx *sqlite.Tx, run int64) error {

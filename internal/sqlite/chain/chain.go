@@ -75,7 +75,7 @@ func (t Table) walk(first, more, filter string) string {
 
 // Start returns the ID of the row at which a walk to position starts. No row up to position has a greater ID.
 //
-// It is NULL if the end of the block is deleted, because a walk from the head would read the whole branch in vain. It
+// It is NULL if the end of the block is deleted, because a walk from the head would needlessly read the whole branch. It
 // ignores indexed rows beyond the head, which retention has cut off but not yet deleted.
 func (t Table) Start(branch, position string) string {
 	end := CeilSQL(position)
