@@ -35,7 +35,7 @@ func (ch *checker) checkDeviceBroker(ctx context.Context, b node.Broker, id sqli
 }
 
 func (ch *checker) checkDeviceAddress(ctx context.Context, b node.Broker, name string) Finding {
-	logins, err := newTestLogins(ctx, b, name)
+	logins, err := newTestLogins(ctx, b, name+"-device") // the uplink's check may be using the same broker
 	if err != nil {
 		return failedCheck("", err)
 	}

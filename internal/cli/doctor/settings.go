@@ -22,6 +22,10 @@ func checkSettings(ctx context.Context, d Options, apps *app.Set, store storeChe
 	if err == nil {
 		err = checkListen(d)
 	}
+	var portInUse error
+	if errors.Is(err, syscall.EADDRINUSE) && !d.OnCommandLine("listen") {
+		portInUse, err = err, nil // the variable may be that of a running node, while --db names a backup
+	}
 
 	f := Finding{"settings", StateOK, "serve accepts these settings", ""}
 	switch missing := cmp.Or(d.Missing(), missingDatabase(d, store.openErr)); {
@@ -30,6 +34,9 @@ func checkSettings(ctx context.Context, d Options, apps *app.Set, store storeChe
 	case missing != nil:
 		f.State, f.Detail = StateSkip, "valid, but not enough for serve: "+missing.Error()
 		f.Hint = "give all of the node's flags, and --node before its first start"
+	case portInUse != nil:
+		f = failedCheck(f.Check, config.InFlagTerms(portInUse))
+		f.State = StateWarn
 	}
 	return append(checkRunNames(dry.RunSources), f)
 }
@@ -52,11 +59,8 @@ func checkListen(d Options) error {
 	}
 
 	server, err := httpapi.Listen(d.Listen, nil)
-	switch {
-	case err == nil:
-		return server.Close()
-	case errors.Is(err, syscall.EADDRINUSE) && !d.OnCommandLine("listen"):
-		return nil // the variable may be that of a running node, while --db names a backup
+	if err != nil {
+		return &node.OptionError{Option: "Listen", Err: err}
 	}
-	return &node.OptionError{Option: "Listen", Err: err}
+	return server.Close()
 }
