@@ -85,7 +85,8 @@ Changes that the fold has not written yet, and rows that only PostgreSQL has, ar
 			return cmdkit.Usagef("--%w", err)
 		}
 		includes := func(tenant, run string) bool {
-			return (!config.OnCommandLine(c, "tenant") || a.tenant == "" || a.tenant == tenant) && slices.Contains(parts, record.Partition(tenant, run))
+			return (!config.OnCommandLine(c, "tenant") || a.tenant == "" || a.tenant == tenant) &&
+				slices.Contains(parts, record.Partition(tenant, run))
 		}
 		return a.withFold(c, fullScanTimeout, func(ctx context.Context, f *fold.Fold) error {
 			v, err := a.verify(ctx, f, against, includes)
