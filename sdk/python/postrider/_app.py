@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Coroutine
 from typing import Any, Callable, TypeVar, cast, overload
 
@@ -14,6 +15,7 @@ from ._tool import Tool
 F = TypeVar("F", bound=Callable[..., Any])
 W = TypeVar("W", bound=Callable[..., Coroutine[Any, Any, Any]])
 C = TypeVar("C", bound=type)
+P = TypeVar("P", bound="str | os.PathLike[str]")
 
 
 class App:
@@ -25,18 +27,35 @@ class App:
     @overload
     def tool(self, function: F, /) -> F: ...
     @overload
-    def tool(self, /, *, name: str | None = ..., idempotent: bool = ..., approve: bool = ...) -> Callable[[F], F]: ...
     def tool(
-        self, function: F | None = None, /, *, name: str | None = None, idempotent: bool = False, approve: bool = False
+        self, /, *, name: str | None = ..., idempotent: bool = ..., approve: bool = ..., concurrency: int | None = ...
+    ) -> Callable[[F], F]: ...
+    def tool(
+        self,
+        function: F | None = None,
+        /,
+        *,
+        name: str | None = None,
+        idempotent: bool = False,
+        approve: bool = False,
+        concurrency: int | None = None,
     ) -> Any:
         """Declares a function as a tool.
 
         Raise Failure if the action has not happened. After any other exception its outcome is unknown: the node then
-        retries an idempotent tool, and otherwise waits for an operator. With approve, each call needs an approval.
+        retries an idempotent tool, and otherwise waits for an operator, unless the agent is unattended. With approve,
+        each call needs an approval.
+
+        concurrency limits the tool's calls in flight. All tools with concurrency=1 take turns on the main thread, so
+        they can share a serial port or a sqlite3 connection.
         """
+        if concurrency is not None and type(concurrency) is not int:
+            raise TypeError(f"concurrency must be an integer, not {concurrency!r}")
+        if concurrency is not None and concurrency < 1:
+            raise ValueError(f"concurrency must be at least 1, not {concurrency}; omit it for no limit")
 
         def declare(function: F) -> F:
-            tool = Tool(_decorated(function), name or function.__name__, idempotent, approve)
+            tool = Tool(_decorated(function), name or function.__name__, idempotent, approve, concurrency)
             self._program.tools.add(tool)
             return cast(F, tool.guarded)
 
@@ -46,10 +65,14 @@ class App:
     def workflow(self, function: W, /) -> W: ...
     @overload
     def workflow(self, /, *, name: str | None = ...) -> Callable[[W], W]: ...
-    def workflow(self, function: W | None = None, /, *, name: str | None = None, pure: bool = False) -> Any:
+    def workflow(
+        self, function: W | None = None, /, *, name: str | None = None, pure: bool = False, unattended: bool = False
+    ) -> Any:
         """Declares an async function as a workflow. An input of the type start begins it, and its result ends the run."""
         if pure:
             raise TypeError("a workflow cannot be pure, because its steps execute the functions of ctx.run")
+        if unattended:
+            raise TypeError("a workflow cannot be unattended; use a class with @app.agent(unattended=True)")
 
         def declare(function: W) -> W:
             self._program.add(WorkflowAgent(_decorated(function), name or function.__name__, self._program.tools))
@@ -60,23 +83,41 @@ class App:
     @overload
     def agent(self, cls: C, /) -> C: ...
     @overload
-    def agent(self, /, *, name: str | None = ..., pure: bool = ...) -> Callable[[C], C]: ...
-    def agent(self, cls: C | None = None, /, *, name: str | None = None, pure: bool = False) -> Any:
+    def agent(
+        self, /, *, name: str | None = ..., pure: bool = ..., unattended: bool | None = ...
+    ) -> Callable[[C], C]: ...
+    def agent(
+        self, cls: C | None = None, /, *, name: str | None = None, pure: bool = False, unattended: bool | None = None
+    ) -> Any:
         """Declares a class as an agent, named in lower case. Its fields are a run's state, and @on marks its handlers.
 
         If the class has a static method migrate(old), it can convert the stored state before each step.
 
         pure declares that the handlers act only through ctx and the fields. The node then commits several steps of a
         run at once, and may discard a step and compute it again.
+
+        unattended declares that no failure may wait for a person. The input of a failed step becomes a dead letter,
+        a call whose outcome is unknown gets the result uncertain, and the run continues.
         """
         if not isinstance(pure, bool):
             raise TypeError(f"pure must be True or False, not {pure!r}")
+        if unattended is not None and not isinstance(unattended, bool):
+            raise TypeError(f"unattended must be True or False, not {unattended!r}")
 
         def declare(cls: C) -> C:
-            self._program.add(HandlerAgent(_decorated(cls), name or cls.__name__.lower(), self._program.tools, pure))
+            agent = HandlerAgent(_decorated(cls), name or cls.__name__.lower(), self._program.tools, pure, unattended)
+            self._program.add(agent)
             return cls
 
         return declare if cls is None else declare(cls)
+
+    def watch(self, path: P) -> P:
+        """Declares a settings file that the program reads at import, and returns path. The node treats it as code."""
+        file = os.path.abspath(os.fsdecode(path))  # keeps a symbolic link, which a deployment may point elsewhere
+        if os.path.isdir(file):
+            raise ValueError(f"cannot watch {file}, because it is a directory; watch each file in it")
+        self._program.watched.add(file)
+        return path
 
     def main(self) -> None:
         """Serves the node on stdin and stdout, until the node closes stdin."""

@@ -9,6 +9,22 @@ from types import FrameType
 
 _SDK_DIRECTORY = os.path.dirname(__file__) + os.sep
 
+# Exceptions as PACKAGE.CLASS, so that the SDK need not import them. Those of requests, urllib and pyserial are OSErrors.
+_TRANSIENT = {
+    "aiohttp.ClientConnectionError",
+    "aiohttp.ClientPayloadError",
+    "asyncio.TimeoutError",
+    "builtins.MemoryError",
+    "builtins.OSError",
+    "concurrent.TimeoutError",
+    "http.IncompleteRead",
+    "httpx.TransportError",
+    "subprocess.TimeoutExpired",
+    "urllib3.HTTPError",
+}
+# Some parsers derive their errors from OSError.
+_BAD_DATA = {"builtins.ValueError", "gzip.BadGzipFile", "PIL.UnidentifiedImageError"}
+
 
 class Failure(Exception):
     """An expected failure. In a tool, it promises that the action has not happened. In a workflow, it runs the undo list."""
@@ -22,12 +38,45 @@ class Cancelled(BaseException):
     """An operator has cancelled the run. It is not an Exception, so that a retry loop does not catch it."""
 
 
-class Refused(BaseException):
+class StepError(BaseException):
+    """The SDK's own reason for not taking a step.
+
+    The node groups and publishes the failures of an unattended agent by cause. So a message that varies with the input
+    needs a cause that does not.
+    """
+
+    def __init__(self, message: str, cause: str | None = None) -> None:
+        super().__init__(message)
+        self.cause = cause or message
+
+
+class Refused(StepError):
     """The step's input becomes a dead letter."""
 
 
-class Stuck(BaseException):
+class Stuck(StepError):
     """The run cannot continue until a person has changed something. The message must hold no user data."""
+
+
+class Broken(Stuck):
+    """This code cannot take any step of the run, whatever the input."""
+
+
+def is_transient(error: BaseException) -> bool:
+    """Reports whether a retry might cure an exception, or one that has led to it."""
+    chain = [error]
+    for link in chain:
+        names = {f"{kind.__module__.partition('.')[0]}.{kind.__name__}" for kind in type(link).__mro__}
+        if names & _TRANSIENT and not names & _BAD_DATA:
+            return True
+        if "sqlite3.OperationalError" in names and any(word in str(link) for word in ("is locked", "disk")):
+            return True
+
+        causes = [link.__cause__ if link.__suppress_context__ else link.__context__]
+        if "builtins.BaseExceptionGroup" in names:
+            causes += getattr(link, "exceptions", ())
+        chain += [cause for cause in causes if cause is not None and not any(cause is seen for seen in chain)]
+    return False
 
 
 def in_sdk(filename: str) -> bool:

@@ -13,9 +13,9 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Callable, NamedTuple, TypeVar
 
-from . import _effects, _json, _time, _topics, _types
+from . import _effects, _errors, _json, _time, _topics, _types
 from ._effects import Effects, Reply
-from ._errors import Failure, Refused, Stuck
+from ._errors import Broken, Failure, Refused, Stuck
 from ._journal import VERSION_KEY
 from ._json import Object
 from ._time import Duration
@@ -25,9 +25,12 @@ F = TypeVar("F", bound=Callable[..., Any])
 
 _TRIGGERS = "__postrider_triggers__"
 
+CONNECTED = "mqtt.connected"
+EVERY_RUN = "*"
+
 
 class Trigger(NamedTuple):
-    kind: str  # type, topic, schedule or result
+    kind: str  # type, topic, schedule, result or connect
     key: Any
     run: str | None
 
@@ -39,19 +42,24 @@ def on(
     schedule: str | None = None,
     result: Callable[..., Any] | str | None = None,
     run: str | None = None,
+    connect: bool = False,
 ) -> Callable[[F], F]:
     """Makes a method the handler of some inputs. A method may have several of these decorators.
 
     name is an input's type or a timer's name, or an MQTT filter if it contains a slash. topic is always a filter.
     schedule is a cron expression or an interval such as "@every 30s". result is a tool whose results the method handles.
+    With connect, the method gets an input at start-up and after each new connection to the devices' broker.
 
-    A filter's messages and a schedule's ticks go to the run that is named like the agent, unless run names another.
-    For a filter, {1} in run stands for level 1 of the topic, counted from 0.
+    Messages, ticks and connect inputs go to the run that is named like the agent, unless run names another.
+    For a filter, {1} in run stands for level 1 of the topic, counted from 0. For connect, "*" means every existing run.
     """
-    given = {"type": name, "topic": topic, "schedule": schedule, "result": result}
+    if not isinstance(connect, bool):
+        raise TypeError(f"connect must be True or False, not {connect!r}")
+
+    given = {"type": name, "topic": topic, "schedule": schedule, "result": result, "connect": connect or None}
     kinds = [kind for kind, key in given.items() if key is not None]
     if len(kinds) != 1 or callable(name):
-        raise TypeError('@on needs one input type, topic, schedule or result, as in @on("message")')
+        raise TypeError('@on needs one input type, topic, schedule or result, as in @on("message"), or connect=True')
 
     kind, key = kinds[0], given[kinds[0]]
     if name is not None and "/" in name:
@@ -60,8 +68,8 @@ def on(
         _topics.check_filter(str(key))
     if schedule is not None:
         key = " ".join(schedule.split())
-    if run is not None and kind not in ("topic", "schedule"):
-        raise TypeError("run= applies only to an MQTT filter or a schedule")
+    if run is not None and kind not in ("topic", "schedule", "connect"):
+        raise TypeError("run= applies only to an MQTT filter or a schedule, or with connect=True")
 
     def decorate(method: F) -> F:
         if inspect.iscoroutinefunction(method):
@@ -81,7 +89,7 @@ class Result:
     id: str
     tool: str
     status: str
-    """ok, error, rejected, cancelled or expired"""
+    """ok, error, rejected, cancelled or expired. An unattended agent also gets uncertain: the tool may have acted."""
     result: Any = None
     """The tool's JSON. Of an MCP tool, it is the structured content if there is any."""
     error: str = ""
@@ -94,9 +102,9 @@ class Result:
 class Context(Effects):
     """What a handler can do in its step."""
 
-    def __init__(self, request: Object, reply: Reply, tools: Tools) -> None:
+    def __init__(self, request: Object, reply: Reply, tools: Tools, declared_unattended: bool = False) -> None:
         super().__init__(request, reply)
-        self._tools = tools
+        self._tools, self._declared_unattended = tools, declared_unattended
         self.input: Object = request["input"]
         """The input as the agent protocol describes it."""
         self.topic: str = self.input["data"]["topic"] if _is_message(self.input) else ""
@@ -115,14 +123,35 @@ class Context(Effects):
     def call(
         self, tool: Callable[..., Any] | str, /, *args: Any, timeout: Duration | None = None, **kwargs: Any
     ) -> None:
-        """Requests a call, which expires if it has not started within timeout. @on(result=tool) handles its outcome."""
+        """Requests a call, which expires if it has not started within timeout. @on(result=tool) handles its outcome.
+
+        A run's calls are performed in order. With parallel=True, this call neither waits for others nor delays them.
+        If the tool itself takes an argument named parallel, pass that by position.
+        """
+        parallel = False if self._tool_takes_parallel(tool, args) else kwargs.pop("parallel", False)
+        if not isinstance(parallel, bool):
+            raise TypeError(f"parallel must be True or False, not {parallel!r}")
+
         request = self._tools.request(tool, args, kwargs, timeout=timeout)
         call = {"tool": request.name, "args": request.encode()}
-        self._reply.add("calls", call if timeout is None else {**call, "expires_in": _time.expiry(timeout)})
+        if timeout is not None:
+            call["expires_in"] = _time.expiry(timeout)
+        if parallel:
+            call["parallel"] = True
+        self._reply.add("calls", call)
 
     def done(self) -> None:
         """Ends the run after this step."""
         self._reply.fields["next"] = "done"
+
+    def _tool_takes_parallel(self, tool: Callable[..., Any] | str, args: tuple[Any, ...]) -> bool:
+        """Reports whether parallel= could be a valid argument in an app for SDK 0.3, which passes it to the tool."""
+        if not isinstance(tool, str):
+            return "parallel" in list(self._tools.find(tool).parameters)[len(args) :]
+        if args:
+            return False
+        known = self._tools.by_name.get(tool)
+        return "parallel" in known.parameters if known else not self._declared_unattended
 
 
 class _Handler:
@@ -153,9 +182,9 @@ class _Handler:
 class HandlerAgent:
     kind = "handler"
 
-    def __init__(self, cls: type[Any], name: str, tools: Tools, pure: bool) -> None:
+    def __init__(self, cls: type[Any], name: str, tools: Tools, pure: bool, unattended: bool | None) -> None:
         self.cls: Any = _as_dataclass(cls)
-        self.name, self.tools, self.pure = name, tools, pure
+        self.name, self.tools, self.pure, self.unattended = name, tools, pure, unattended
 
         members = {key: member for base in reversed(cls.__mro__) for key, member in vars(base).items()}
         self.handlers = [_Handler(t, member) for member in members.values() for t in getattr(member, _TRIGGERS, [])]
@@ -177,31 +206,36 @@ class HandlerAgent:
                 _types.schema(handler.data.hint, {})
 
     def rules(self, kind: str) -> list[tuple[str, str]]:
-        """Returns the agent's filters or schedules, each with its run."""
+        """Returns the agent's filters, schedules or connect triggers, each with its run."""
         return [(t.key, t.run or self.name) for t in (h.trigger for h in self.handlers) if t.kind == kind]
 
     def step(self, request: Object, heartbeat: Callable[[], None]) -> Object:
         input, stored = request["input"], request["state"]
         if isinstance(stored, dict) and VERSION_KEY in stored:
-            raise Stuck(f"the run's state is the journal of a workflow, but {self.name} is now a class")
+            raise Broken(f"the run's state is the journal of a workflow, but {self.name} is now a class")
         if input is None:
             return {}
 
+        # Code that cannot load the state must not judge the input of an unattended run, which a refusal would use up.
+        unattended = request.get("unattended", False)
+        agent = self._load_unattended(stored) if unattended else None
+
         reply, asker = Reply(), _effects.asker(input)
-        handler = self._find(input)
+        handler = self._find(input, request["run"])
         if handler is None:
-            return self._unhandled(input, reply)
+            return self._unhandled(input, reply, unattended)
         try:
             arguments = handler.arguments(input)
         except _types.Invalid as error:
-            raise Refused(f"invalid input: {error}") from None
+            raise Refused(f"invalid input: {error}", f"invalid input for {handler.method.__qualname__}") from None
 
-        agent = self._load(stored)
+        if agent is None:
+            agent = self._load(stored)
         try:
-            answer = handler.method(agent, Context(request, reply, self.tools), *arguments)
+            answer = handler.method(agent, Context(request, reply, self.tools, bool(self.unattended)), *arguments)
         except Failure as failure:
             if asker is None:
-                raise Refused(str(failure) or type(failure).__name__) from None
+                raise Refused(str(failure) or type(failure).__name__, _errors.summary(failure)) from failure
             reply = Reply()
             reply.answer(asker, _effects.FAILED_ANSWER, {"error": str(failure)})
             return reply.fields
@@ -210,15 +244,20 @@ class HandlerAgent:
             raise Stuck(f"{handler.method.__qualname__} requests a call, so ctx.done belongs in @on(result=...)")
         if asker is not None:
             reply.answer(asker, _effects.ANSWER, _json.encode(answer))
-        return {"state": self._save(agent), **reply.fields}
+
+        state = self._save_unattended(agent, handler) if unattended else self._save(agent)
+        return {"state": state, **reply.fields}
 
     def _check_distinct(self, first: Trigger, second: Trigger) -> None:
         """The node does not say which rule an input has matched, so the input alone must determine its handler."""
         if first.kind != second.kind:
             return
-        if first.key == second.key:
-            raise ValueError(f"the agent {self.name} has two handlers for {first.key}")
+
         same_run = (first.run or self.name) == (second.run or self.name)
+        if first.kind == "connect" and same_run:
+            raise ValueError(f"the agent {self.name} has two connect handlers for the run {first.run or self.name}")
+        if first.kind != "connect" and first.key == second.key:
+            raise ValueError(f"the agent {self.name} has two handlers for {first.key}")
         if first.kind == "topic" and not same_run and _topics.overlap(first.key, second.key):
             raise ValueError(
                 f"the filters {first.key} and {second.key} of {self.name} overlap, so they need the same run"
@@ -227,8 +266,11 @@ class HandlerAgent:
     def _tool_name(self, tool: Callable[..., Any] | str) -> str:
         return tool if isinstance(tool, str) else self.tools.find(tool).name
 
-    def _find(self, input: Object) -> _Handler | None:
-        """Returns the first handler for the input's topic, schedule or tool, or else the one for its type."""
+    def _find(self, input: Object, run: str) -> _Handler | None:
+        """Returns the first handler for the input's topic, schedule, tool or run, or else the one for its type."""
+        if input["type"] == CONNECTED:
+            by_run = {h.trigger.run or self.name: h for h in self.handlers if h.trigger.kind == "connect"}
+            return by_run.get(run) or by_run.get(EVERY_RUN) or self.by_type.get(CONNECTED)
         if input["type"] not in ("mqtt.message", "schedule.tick", "postrider.call.result"):
             return self.by_type.get(input["type"])
 
@@ -243,10 +285,12 @@ class HandlerAgent:
                 return handler
         return self.by_type.get(input["type"])
 
-    def _unhandled(self, input: Object, reply: Reply) -> Object:
+    def _unhandled(self, input: Object, reply: Reply, unattended: bool) -> Object:
+        if input["type"] == CONNECTED and input.get("source") == "connect":  # an edit has removed the handler
+            return {}
         if input["type"] == "postrider.call.result":
             call = input["data"]
-            if call["status"] != "ok":
+            if call["status"] != "ok" and not unattended:  # the node reports those at a bounded rate
                 print(
                     f"the call of {call['tool']} has no result handler, and ended as {call['status']}", file=sys.stderr
                 )
@@ -254,8 +298,8 @@ class HandlerAgent:
             return reply.fields
 
         what = f"the topic {input['data']['topic']}" if _is_message(input) else f"the type {input['type']}"
-        known = ", ".join(h.trigger.key for h in self.handlers if h.trigger.kind != "result")
-        raise Refused(f"{self.name} has no handler for {what}; it handles {known}")
+        known = ", ".join(h.trigger.key for h in self.handlers if h.trigger.kind not in ("result", "connect"))
+        raise Refused(f"{self.name} has no handler for {what}; it handles {known}", "an input has no handler")
 
     def _load(self, stored: Any) -> Any:
         if stored is None:
@@ -268,8 +312,28 @@ class HandlerAgent:
             return _types.decode(self.cls, stored, "state", state=True)
         except _types.Invalid as error:
             raise Stuck(
-                f"the stored state does not fit {self.cls.__name__}: {error}; convert it in migrate(old)"
+                f"the stored state does not fit {self.cls.__name__}: {error}; convert it in migrate(old)",
+                f"the stored state does not fit {self.cls.__name__}",
             ) from None
+
+    def _load_unattended(self, stored: Any) -> Any:
+        try:
+            return self._load(stored)
+        except Stuck as misfit:
+            raise Broken(str(misfit), misfit.cause) from None
+        except (Exception, SystemExit) as error:
+            raise Broken(f"cannot load the state of {self.cls.__name__}: {_errors.summary(error)}") from error
+
+    def _save_unattended(self, agent: Any, handler: _Handler) -> Any:
+        """Encodes the state, and loads it as the next step will. A state that failed then would block the run for good."""
+        try:
+            state = self._save(agent)
+            self._load(_json.copy(state))
+        except (Stuck, Exception, SystemExit) as error:
+            if _errors.is_transient(error):
+                raise
+            raise Refused(f"{handler.method.__qualname__} left an invalid state") from error
+        return state
 
     def _save(self, agent: Any) -> Any:
         """Encodes the state. A mistake is reported in the step that makes it, while the stored state is still valid."""

@@ -7,7 +7,7 @@ import sys
 from typing import Callable
 
 from . import _errors, _json
-from ._errors import Refused, Stuck
+from ._errors import Broken, Refused, StepError, Stuck
 from ._handler import HandlerAgent
 from ._json import Object
 from ._step import RunFailed, WorkflowAgent
@@ -20,6 +20,7 @@ class Program:
     def __init__(self) -> None:
         self.tools = Tools()
         self.agents: dict[str, HandlerAgent | WorkflowAgent] = {}
+        self.watched: set[str] = set()
 
     def add(self, agent: HandlerAgent | WorkflowAgent) -> None:
         check_name("agent", agent.name)
@@ -40,43 +41,81 @@ class Program:
             ]
 
         loaded = (vars(module).get("__file__") for module in list(sys.modules.values()) if hasattr(module, "__dict__"))
+        sources = {os.path.abspath(f) for f in loaded if isinstance(f, str) and _errors.in_application(f)}
+        connects = [{"agent": agent, "run": run} for agent, run in self.connects()]
         return {
             "version": 1,
-            "agents": [{"name": a.name, "kind": a.kind, "pure": a.pure} for a in self.agents.values()],
+            "agents": [_describe_agent(agent) for agent in self.agents.values()],
             "subscriptions": rules("topic", "filter"),
             "schedules": rules("schedule", "spec"),
-            "files": sorted({os.path.abspath(f) for f in loaded if isinstance(f, str) and _errors.in_application(f)}),
+            **({"connects": connects} if connects else {}),
+            "files": sorted(sources | self.watched),
         }
+
+    def connects(self) -> list[tuple[str, str]]:
+        """Returns the agent and the run of each connect trigger."""
+        return [(agent.name, run) for agent in self.agents.values() for _, run in agent.rules("connect")]
 
     def step(self, request: Object, heartbeat: Callable[[], None] = lambda: None) -> str:
         """Answers one request of the agent protocol."""
-        agent = self.agents.get(request["agent"])
-        if not FEATURES.issubset(request.get("features", ())):
-            return _json.dumps(
-                {
-                    "id": request["id"],
-                    "error": {"code": "retryable", "message": "this SDK needs Postrider 0.3.0 or later"},
-                }
-            )
+        if problem := self._unsupported(request.get("features", [])):
+            return _json.dumps({"id": request["id"], "error": {"code": "retryable", "message": problem}})
 
+        agent = self.agents.get(request["agent"])
         token = in_step.set(True)
         try:
             if agent is None:
-                raise Stuck(f"the app has no agent {request['agent']}; it has {', '.join(self.agents) or 'none'}")
+                raise Broken(f"the app has no agent {request['agent']}; it has {', '.join(self.agents) or 'none'}")
             return _json.dumps({"id": request["id"], **agent.step(request, heartbeat)})
-        except Refused as refusal:
-            error = {"code": "terminal", "message": str(refusal)}
-        except Stuck as stuck:
-            error = {"code": "pause", "message": str(stuck)}
-        except RunFailed as failed:
-            error = _report("retryable", failed.__cause__ or failed)
         except KeyboardInterrupt:
             raise
-        except BaseException as bug:  # a workflow is deterministic, so a retry could not help it
-            error = _report("pause" if isinstance(agent, WorkflowAgent) else "retryable", bug)
+        except BaseException as failure:
+            error = _unattended_error(failure) if request.get("unattended") else _attended_error(failure, agent)
+            return _json.dumps({"id": request["id"], "error": error})
         finally:
             in_step.reset(token)
-        return _json.dumps({"id": request["id"], "error": error})
+
+    def _unsupported(self, features: list[str]) -> str | None:
+        """Says why a node is too old for the app. Such a node ignores the declarations that it does not know."""
+        if not FEATURES.issubset(features):
+            return "this SDK needs Postrider 0.3.0 or later"
+        if "unattended" in features:
+            return None
+
+        uses = {
+            "unattended": any(agent.unattended for agent in self.agents.values()),
+            "connect": bool(self.connects()),
+            "concurrency": any(tool.concurrency for tool in self.tools.by_name.values()),
+        }
+        used = ", ".join(name for name in uses if uses[name])
+        return f"the app needs Postrider 0.4.0 or later, because it uses {used}" if used else None
+
+
+def _describe_agent(agent: HandlerAgent | WorkflowAgent) -> Object:
+    choice = {} if agent.unattended is None else {"unattended": agent.unattended}
+    return {"name": agent.name, "kind": agent.kind, "pure": agent.pure, **choice}
+
+
+def _attended_error(error: BaseException, agent: HandlerAgent | WorkflowAgent | None) -> dict[str, str]:
+    if isinstance(error, Refused):
+        return {"code": "terminal", "message": str(error)}
+    if isinstance(error, Stuck):
+        return {"code": "pause", "message": str(error)}
+    if isinstance(error, RunFailed):
+        return _report("retryable", error.__cause__ or error)
+    # A workflow is deterministic, so a retry could not help it.
+    return _report("pause" if isinstance(agent, WorkflowAgent) else "retryable", error)
+
+
+def _unattended_error(error: BaseException) -> dict[str, str]:
+    """Describes a failed step of an unattended agent. It prints nothing, because the node logs at a bounded rate."""
+    if not isinstance(error, StepError):
+        code = "retryable" if _errors.is_transient(error) else "terminal"
+        return {"code": code, "message": _errors.summary(error), "detail": _errors.detail(error)}
+
+    origin = error.__cause__ or error
+    detail = str(origin) if isinstance(origin, StepError) else _errors.detail(origin)
+    return {"code": "broken" if isinstance(error, Broken) else "terminal", "message": error.cause, "detail": detail}
 
 
 def _report(code: str, error: BaseException) -> dict[str, str]:

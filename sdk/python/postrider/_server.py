@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import io
 import os
+import queue
 import shlex
 import sys
 import threading
+from collections.abc import Iterator
 from typing import Any, BinaryIO
 
 from . import _json
@@ -21,14 +23,15 @@ def serve(program: Program) -> None:
         sys.exit(f"This program is a Postrider app. Run it with: postrider dev --app {command}")
 
     requests, replies = _take_pipes()
-    with requests, replies:
-        server = _Server(program, replies)
-        try:
-            for line in requests:
-                if line.strip():
-                    server.handle(_json.loads(line.decode()))
-        finally:
-            server.wait()
+    with replies:
+        _Server(program, replies).run(_messages(requests))
+
+
+def _messages(requests: BinaryIO) -> Iterator[Object]:
+    with requests:
+        for line in requests:
+            if line.strip():
+                yield _json.loads(line.decode())
 
 
 def _take_pipes() -> tuple[BinaryIO, BinaryIO]:
@@ -49,7 +52,47 @@ class _Server:
         self._lock = threading.Lock()
         self._calls: list[threading.Thread] = []
 
-    def handle(self, message: Object) -> None:
+    def run(self, messages: Iterator[Object]) -> None:
+        """Handles all messages, and waits for the calls in flight."""
+        try:
+            for message in messages:
+                if self._is_exclusive(message):
+                    self._run_exclusive(message, messages)
+                else:
+                    self._handle(message)
+        finally:
+            for thread in self._calls:
+                thread.join()
+
+    def _run_exclusive(self, first: Object, rest: Iterator[Object]) -> None:
+        """Gives this thread to the tools with concurrency=1. Another thread handles the rest, so pings are answered."""
+        turns: queue.SimpleQueue[Object | BaseException | None] = queue.SimpleQueue()
+        turns.put(first)
+
+        def read() -> None:
+            try:
+                for message in rest:
+                    if self._is_exclusive(message):
+                        turns.put(message)
+                    else:
+                        self._handle(message)
+                turns.put(None)
+            except BaseException as error:
+                turns.put(error)
+
+        threading.Thread(target=read, daemon=True).start()  # after a signal, the exit must not wait for stdin
+        while (turn := turns.get()) is not None:
+            if isinstance(turn, BaseException):
+                raise turn
+            self._perform(turn)
+
+    def _is_exclusive(self, message: Object) -> bool:
+        if message.get("method") != "tools/call" or "id" not in message:
+            return False
+        tool = self._program.tools.by_name.get(message["params"]["name"])
+        return tool is not None and tool.exclusive
+
+    def _handle(self, message: Object) -> None:
         if "jsonrpc" not in message:
             heartbeat = {"id": message["id"], "heartbeat": True}
             reply = self._program.step(message, lambda: self._write(_json.dumps(heartbeat)))
@@ -59,15 +102,14 @@ class _Server:
         elif "id" not in message or "method" not in message:
             pass  # also a cancellation: a function cannot be interrupted, and its response tells the node that it has ended
         elif message["method"] == "tools/call":
-            thread = threading.Thread(target=lambda: self._respond(message, self._call(message["params"])))
-            self._calls = [*(t for t in self._calls if t.is_alive()), thread]
+            thread = threading.Thread(target=self._perform, args=[message], daemon=False)
             thread.start()
+            self._calls = [*(t for t in self._calls if t.is_alive()), thread]
         else:
             self._respond(message, self._describe(message["method"], message.get("params") or {}))
 
-    def wait(self) -> None:
-        for thread in self._calls:
-            thread.join()
+    def _perform(self, request: Object) -> None:
+        self._respond(request, self._call(request["params"]))
 
     def _describe(self, method: str, params: Object) -> Object | None:
         if method == "initialize":

@@ -17,6 +17,7 @@ from typing import Any, Callable, NamedTuple
 from . import _cron, _effects, _json, _time, _tool, _topics
 from ._app import App
 from ._errors import Failure
+from ._handler import CONNECTED, EVERY_RUN
 from ._json import Object
 from ._program import FEATURES, Program
 from ._time import Duration
@@ -27,7 +28,7 @@ _MAX_STEPS_AT_ONCE = 100_000
 
 
 class Paused(Exception):
-    """A step has failed, so that a node would pause its run. The message has the traceback."""
+    """A step has failed, so that a node would pause its run, or wait for other code. The message has the traceback."""
 
 
 class Event(NamedTuple):
@@ -63,6 +64,7 @@ class _Run:
     step: int = 0
     status: str = "idle"
     error: str = ""
+    broken: bool = False  # the deployed code cannot load the state
     continues: bool = False
     cancellable: bool = False
     cancellation: Object | None = None
@@ -113,7 +115,7 @@ class Sim:
         self._schedules: set[tuple[str, str, str]] = set()
         self._ids = itertools.count(1)
         self._failures: list[str] = []
-        self.deploy(*apps)
+        self._install(apps)
 
         tools = self._program.tools.by_name.keys()
         for name in fakes.keys() - tools:
@@ -121,6 +123,8 @@ class Sim:
                 raise TypeError(f"{name} is an agent of the app; a fake can replace only a tool or another app's agent")
             if similar := difflib.get_close_matches(name, tools - fakes.keys(), 1, 0.8):
                 raise TypeError(f"the app has no tool {name}; did you mean {similar[0]}?")
+
+        self.reconnect()
 
     def send(self, agent: str, run: str, type: str = "message", data: Any = None) -> None:
         """Sends an input, as postrider send does."""
@@ -145,18 +149,22 @@ class Sim:
 
     def deploy(self, *apps: App) -> None:
         """Replaces the code. Runs keep their states, and paused runs stay paused."""
-        self._program = Program()
-        for app in apps:
-            app._program.check()
-            for agent in app._program.agents.values():
-                self._program.add(agent)
-            for tool in app._program.tools.by_name.values():
-                self._program.tools.add(tool)
+        connects = self._program.connects()
+        self._install(apps)
 
-        old, agents = self._schedules, self._program.agents.values()
-        self._schedules = {(spec, a.name, run) for a in agents for spec, run in a.rules("schedule")}
-        for schedule in sorted(self._schedules - old):
-            self._plan_tick(schedule)
+        for run in self._runs.values():
+            if run.broken:
+                run.broken, run.error = False, ""
+                self._wake(run)
+        if self._program.connects() != connects:  # a node restarts to apply them
+            self.reconnect()
+        self._settle()
+
+    def reconnect(self) -> None:
+        """Simulates a new connection to the devices' broker, which invokes the handlers with connect=True."""
+        for agent, run in self._program.connects():
+            self._connect(agent, run)
+        self._settle()
 
     def resume(self, run: str) -> None:
         found = self._find(run)
@@ -201,7 +209,7 @@ class Sim:
 
     @property
     def uncertain(self) -> list[str]:
-        """The tools of the calls whose outcome is unknown."""
+        """The tools of the calls whose outcome is unknown, and which wait for a decision."""
         return [call.fields["tool"] for call in self._calls("uncertain")]
 
     def status(self, run: str) -> str:
@@ -223,6 +231,36 @@ class Sim:
     def error(self, run: str) -> str:
         """Returns why a run has failed or is paused."""
         return self._find(run).error
+
+    def _install(self, apps: tuple[App, ...]) -> None:
+        self._program = Program()
+        for app in apps:
+            app._program.check()
+            for agent in app._program.agents.values():
+                self._program.add(agent)
+            for tool in app._program.tools.by_name.values():
+                self._program.tools.add(tool)
+
+        old, agents = self._schedules, self._program.agents.values()
+        self._schedules = {(spec, a.name, run) for a in agents for spec, run in a.rules("schedule")}
+        for schedule in sorted(self._schedules - old):
+            self._plan_tick(schedule)
+
+    def _is_unattended(self, run: _Run) -> bool:
+        agent = self._program.agents.get(run.agent)
+        return agent is not None and bool(agent.unattended)
+
+    def _connect(self, agent: str, name: str) -> None:
+        """Gives a connect input to the runs that name selects, unless they have ended or have one pending."""
+        if name == EVERY_RUN:
+            runs = [run for run in self._runs.values() if run.agent == agent]
+        else:
+            runs = [self._runs.setdefault((_NODE, name), _Run(_NODE, name, agent))]
+
+        fields = {"type": CONNECTED, "data": {}, "source": "connect"}
+        for run in runs:
+            if run.status not in ("done", "failed") and all(input.fields != fields for input in run.inbox):
+                self._arrive(_Input(f"{agent}@{run.node}", run.name, fields))
 
     def _find(self, run: str) -> _Run:
         name, _, node = run.rpartition("@")
@@ -310,7 +348,7 @@ class Sim:
             raise Paused("\n".join(failures))
 
     def _take_step(self, run: _Run) -> bool:
-        if run.status == "paused":
+        if run.status == "paused" or run.broken:
             return False
         if run.cancellation is not None:
             if self._step(run, run.cancellation, cancelled=True):
@@ -352,7 +390,8 @@ class Sim:
             "state": run.state,
             "input": input and {"id": str(id), "at": now, **input},
             "cancelled": cancelled,
-            "features": sorted(FEATURES),
+            "features": sorted({*FEATURES, "unattended"}),
+            "unattended": self._is_unattended(run),
         }
         for attempt in range(1, _MAX_ATTEMPTS + 1):
             reply = _json.loads(self._program.step(_json.copy({**request, "attempt": attempt})))
@@ -360,14 +399,23 @@ class Sim:
             if error is None:
                 self._commit(run, reply)
                 return True
-            if error["code"] == "terminal" and input is not None and not cancelled:
-                self.dead_letters.append(DeadLetter(run.name, input["type"], error["message"]))
-                return True
             if error["code"] != "retryable":
                 break
+        return self._fail(run, None if cancelled else input, error)
+
+    def _fail(self, run: _Run, input: Object | None, error: Object) -> bool:
+        """Handles a step's last error, and reports whether the input has become a dead letter."""
+        text = f"{error['message']}\n{error['detail']}".rstrip() if "detail" in error else error["message"]
+        if error["code"] == "broken":
+            run.broken, run.error = True, error["message"]
+            self._failures.append(f"the run {run.name} waits for other code: {text}")
+            return False
+        if input is not None and (error["code"] == "terminal" or self._is_unattended(run)):
+            self.dead_letters.append(DeadLetter(run.name, input["type"], text))
+            return True
 
         run.status, run.error = "paused", error["message"]
-        self._failures.append(f"the run {run.name} is paused: {run.error}\n{error.get('detail', '')}".rstrip())
+        self._failures.append(f"the run {run.name} is paused: {text}")
         return False
 
     def _check_reply(self, run: _Run, reply: Object) -> Object | None:
@@ -497,7 +545,10 @@ class Sim:
                 raise outcome.error or AssertionError  # a failed check in a fake, or Ctrl-C
 
         print(f"the call of {name} is uncertain: {outcome.text}", file=sys.stderr)
-        call.status = "uncertain"
+        if self._is_unattended(run):
+            self._finish(call, "uncertain", error=outcome.text.partition("\n")[0])
+        else:
+            call.status = "uncertain"
         return True
 
     def _finish(self, call: _Call, status: str, result: Any = None, error: str = "") -> None:

@@ -34,6 +34,7 @@ class RunFailed(Exception):
 
 class WorkflowAgent:
     kind = "workflow"
+    unattended = None
     pure = False
 
     def __init__(self, function: Callable[..., Coroutine[Any, Any, Any]], name: str, tools: Tools) -> None:

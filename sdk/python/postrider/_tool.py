@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import atexit
 import contextvars
 import functools
 import inspect
@@ -51,9 +52,13 @@ class Outcome(NamedTuple):
 
 
 class Tool:
-    def __init__(self, function: Callable[..., Any], name: str, idempotent: bool, approve: bool) -> None:
+    def __init__(
+        self, function: Callable[..., Any], name: str, idempotent: bool, approve: bool, concurrency: int | None
+    ) -> None:
         function = getattr(function, "__postrider_tool__", function)  # another app may have declared it too
         self.function, self.name, self.idempotent, self.approve = function, name, idempotent, approve
+        self.concurrency = concurrency
+        self.exclusive = concurrency == 1  # such tools take turns on the main thread
 
         for parameter in inspect.signature(function).parameters.values():
             if parameter.kind not in (parameter.POSITIONAL_OR_KEYWORD, parameter.KEYWORD_ONLY):
@@ -84,11 +89,12 @@ class Tool:
         if definitions:
             schema["$defs"] = definitions
 
+        limit = {} if self.concurrency is None else {"postrider/concurrency": self.concurrency}
         return {
             "name": self.name,
             "description": inspect.getdoc(self.function) or "",
             "inputSchema": schema,
-            "_meta": {"postrider/approve": self.approve, "postrider/idempotent": self.idempotent},
+            "_meta": {"postrider/approve": self.approve, "postrider/idempotent": self.idempotent, **limit},
         }
 
     def bind(self, args: tuple[Any, ...], kwargs: Object) -> Object:
@@ -116,10 +122,10 @@ class Tool:
             return Outcome("error", f"invalid arguments: {_errors.last_line(error)}")
 
         if fake is None:
-            return attempt(call, functools.partial(self.function, **values))
+            return attempt(call, functools.partial(self.function, **values), self.exclusive)
         bound = inspect.signature(self.function).bind(**values)  # a fake may name its parameters differently
         bound.apply_defaults()
-        return attempt(call, functools.partial(fake, *bound.args, **bound.kwargs))
+        return attempt(call, functools.partial(fake, *bound.args, **bound.kwargs), self.exclusive)
 
 
 class Request(NamedTuple):
@@ -188,17 +194,44 @@ def check_name(what: str, name: str) -> None:
         raise ValueError(f"the {what} name {name!r} must have 1 to 64 characters from A-Z a-z 0-9 _ -; set name=")
 
 
-def attempt(call: Call, function: Callable[[], Any]) -> Outcome:
+_WRONG_THREAD = re.compile("(same|main|different) thread")
+_THREAD_ADVICE = " (declare the tool with concurrency=1 to run it on the main thread)"
+
+
+def attempt(call: Call, function: Callable[[], Any], exclusive: bool = False) -> Outcome:
     """Performs one attempt of a call. Only a Failure says that the action has not happened."""
     token = _current.set(call)
     try:
-        return Outcome("ok", _json.dumps(_json.encode(finish(function()))))
+        result = _finish_here(function()) if exclusive else finish(function())
+        return Outcome("ok", _json.dumps(_json.encode(result)))
     except _errors.Failure as error:
         return Outcome("error", str(error) or type(error).__name__)
     except BaseException as error:
-        return Outcome("uncertain", f"{_errors.last_line(error)}\n{_errors.detail(error)}", error)
+        advice = _THREAD_ADVICE if not exclusive and _WRONG_THREAD.search(str(error)) else ""
+        return Outcome("uncertain", f"{_errors.last_line(error)}{advice}\n{_errors.detail(error)}", error)
     finally:
         _current.reset(token)
+
+
+def _finish_here(value: Any) -> Any:
+    """Is like finish, but runs a coroutine on the calling thread, where it can use that thread's objects."""
+    if not isinstance(value, Coroutine):
+        return value
+
+    import asyncio
+
+    if asyncio._get_running_loop() is not None:  # a Sim in an async test; loops cannot be nested
+        return finish(value)
+    return _exclusive_loop().run_until_complete(value)
+
+
+@functools.cache
+def _exclusive_loop() -> asyncio.AbstractEventLoop:
+    import asyncio
+
+    loop = asyncio.new_event_loop()
+    atexit.register(loop.close)
+    return loop
 
 
 _loop: asyncio.AbstractEventLoop | None = None
