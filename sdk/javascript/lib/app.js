@@ -1,13 +1,15 @@
 // The declarations of a program.
 
+import { statSync } from "node:fs";
 import { createRequire } from "node:module";
+import { resolve as absolute } from "node:path";
 import { fileURLToPath } from "node:url";
 import { Agent, HandlerAgent } from "./handler.js";
 import { Program, programs } from "./program.js";
 import { serve } from "./server.js";
 import { WorkflowAgent } from "./step.js";
 import { Tool, checkName } from "./tool.js";
-import { optionalValidator } from "./validate.js";
+import { checkText, optionalValidator } from "./validate.js";
 
 /** @import { AnyFunction, Arguments, Param, ToolOptions } from "./tool.js" */
 /** @import { Validator } from "./validate.js" */
@@ -32,7 +34,7 @@ export class App {
    * A handler or a workflow must perform the returned function with ctx.call, and cannot invoke it.
    *
    * Throw Failure if the action has not happened. After any other error its outcome is unknown: the node then retries an
-   * idempotent tool, and otherwise waits for an operator.
+   * idempotent tool, and otherwise waits for an operator, unless the agent is unattended.
    * @template {AnyFunction} F
    * @overload
    * @param {string} name
@@ -100,6 +102,9 @@ export class App {
     if (rest.some((argument) => argument?.pure === true)) {
       throw new TypeError(`the workflow ${name} cannot be pure, because its steps execute the functions of ctx.run`);
     }
+    if (rest.some((argument) => argument?.unattended === true)) {
+      throw new TypeError(`the workflow ${name} cannot be unattended; use app.agent with { unattended: true }`);
+    }
 
     const validator = optionalValidator(`the second argument for the workflow ${name}`, given);
     this.#program.add(new WorkflowAgent(name, validator, fn, this.#program.tools));
@@ -111,15 +116,34 @@ export class App {
    *
    * pure declares that the handlers act only through ctx and the state. The node then commits several steps of a run at
    * once, and may discard a step and compute it again.
+   *
+   * unattended declares that no failure may wait for a person. The input of a failed step becomes a dead letter, a call
+   * whose outcome is unknown gets the result uncertain, and the run continues.
    * @template {object} [S={}]
    * @param {string} name
-   * @param {{ state?: S, migrate?: (old: any) => unknown, pure?: boolean }} [options]
+   * @param {{ state?: S, migrate?: (old: any) => unknown, pure?: boolean, unattended?: boolean }} [options]
    * @returns {Agent<S extends Validator<infer T> ? T : S>}
    */
   agent(name, options = {}) {
     const agent = new HandlerAgent(checkName("agent", name), options, this.#program.tools);
     this.#program.add(agent);
     return new Agent(agent);
+  }
+
+  /**
+   * Declares a settings file that the program reads at import, and returns path. The node treats it as code.
+   * @template {string | { href: string }} P
+   * @param {P} path A path, or a file URL.
+   * @returns {P}
+   */
+  watch(path) {
+    // This keeps a symbolic link, which a deployment may point elsewhere.
+    const file = path instanceof URL ? fileURLToPath(path) : absolute(checkText("path", path));
+    if (statSync(file, { throwIfNoEntry: false })?.isDirectory()) {
+      throw new TypeError(`cannot watch ${file}, because it is a directory; watch each file in it`);
+    }
+    this.#program.watched.add(file);
+    return path;
   }
 
   /**

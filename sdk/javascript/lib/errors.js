@@ -1,11 +1,17 @@
 // The errors of the SDK, and how an error is reported to the node.
 
+import { constants } from "node:os";
 import { basename, dirname, sep } from "node:path";
 import { fileURLToPath } from "node:url";
 import { inspect } from "node:util";
 
 const SDK_DIRECTORY = dirname(dirname(fileURLToPath(import.meta.url))) + sep;
 const FRAME = /^\s+at (?:async |.*? \()?((?:file:\/)?\/.*):(\d+):\d+\)?$/gm;
+
+// The codes, besides those of the operating system, that DNS, fetch, axios and the SQLite drivers give transient errors.
+const TRANSIENT_CODE =
+  /^(ENOTFOUND|EAI_AGAIN|ERR_NETWORK|ERR_MEMORY_|UND_ERR_(SOCKET|\w+_TIMEOUT)|SQLITE_(BUSY|LOCKED|IOERR|FULL))/;
+const TRANSIENT_SQLITE = [5, 6, 10, 13]; // the same four in node:sqlite
 
 /** An expected failure. In a tool, it promises that the action has not happened. In a workflow, it runs the undo list. */
 export class Failure extends Error {
@@ -37,11 +43,28 @@ export class Restart extends Error {
   }
 }
 
+/** The SDK's own reason for not taking a step. */
+export class StepError extends Error {
+  /**
+   * The node groups and publishes the failures of an unattended agent by their summary. So a message that varies with
+   * the input needs a summary that does not.
+   * @param {string} message
+   * @param {{ summary?: string, cause?: unknown }} [options]
+   */
+  constructor(message, options = {}) {
+    super(message, options);
+    this.summary = options.summary ?? message;
+  }
+}
+
 /** The step's input becomes a dead letter. */
-export class Refused extends Error {}
+export class Refused extends StepError {}
 
 /** The run cannot continue until a person has changed something. The message must hold no user data. */
-export class Stuck extends Error {}
+export class Stuck extends StepError {}
+
+/** This code cannot take any step of the run, whatever the input. */
+export class Broken extends Stuck {}
 
 /** A function in ctx.run has thrown the cause. Unlike the workflow's own code, it may succeed in a retry. */
 export class RunFailed extends Error {}
@@ -52,6 +75,23 @@ export class RunFailed extends Error {}
  */
 export function isExpected(error) {
   return error instanceof Failure || error instanceof Restart || error instanceof Cancelled;
+}
+
+/**
+ * Reports whether a retry might cure an error, or one that has led to it.
+ * @param {unknown} error
+ */
+export function isTransient(error) {
+  const chain = new Set([error]);
+  for (const link of chain) {
+    const { name, code, errcode, cause, errors } = Object(link);
+    if (name === "TimeoutError") return true;
+    if (typeof code === "string" && (Object.hasOwn(constants.errno, code) || TRANSIENT_CODE.test(code))) return true;
+    if (code === "ERR_SQLITE_ERROR" && TRANSIENT_SQLITE.includes(errcode & 0xff)) return true;
+
+    for (const inner of [cause, errors].flat()) chain.add(inner);
+  }
+  return false;
 }
 
 /**

@@ -1,7 +1,7 @@
 // Agents with handlers: each input takes one step in one function, which may change the run's state.
 
 import { ANSWER, Effects, FAILED_ANSWER, Reply, askerOf } from "./effects.js";
-import { Failure, Refused, Stuck, failureText, location, log } from "./errors.js";
+import { Broken, Failure, Refused, Stuck, failureText, location, log, summary } from "./errors.js";
 import { isJournal } from "./journal.js";
 import * as json from "./json.js";
 import { State } from "./state.js";
@@ -15,22 +15,26 @@ import { Invalid, checkOptions, checkText, decode, optionalValidator, validate }
 /** @import { CallArguments } from "./workflow.js" */
 
 const CALL_RESULT = "postrider.call.result";
+export const CONNECTED = "mqtt.connected";
+export const EVERY_RUN = "*";
 
 /**
  * The inputs of a handler. A string is an input's type or a timer's name, or an MQTT filter if it contains a slash. topic is
- * always a filter. schedule is a cron expression or an interval.
+ * always a filter. schedule is a cron expression or an interval. connect gives an input at start-up and after each new
+ * connection to the devices' broker.
  *
- * A filter's messages and a schedule's ticks go to the run that is named like the agent, unless run names another. For a
- * filter, {1} in run stands for level 1 of the topic, counted from 0.
- * @typedef {string | { topic: string, run?: string } | { schedule: string, run?: string }} Trigger
+ * Messages, ticks and connect inputs go to the run that is named like the agent, unless run names another. For a
+ * filter, {1} in run stands for level 1 of the topic, counted from 0. For connect, "*" means every existing run.
+ * @typedef {string | { topic: string, run?: string } | { schedule: string, run?: string } |
+ *   { connect: true, run?: string }} Trigger
  */
 
 /**
- * The outcome of a call that a handler has requested.
+ * The outcome of a call that a handler has requested. Only an unattended agent gets uncertain: the tool may have acted.
  * @template [T=any]
  * @typedef {{ id: string, tool: string, error: string } & (
  *   { ok: true, status: "ok", result: T } |
- *   { ok: false, status: "error" | "rejected" | "cancelled" | "expired", result: null })} Result
+ *   { ok: false, status: "error" | "rejected" | "cancelled" | "expired" | "uncertain", result: null })} Result
  */
 
 /**
@@ -98,12 +102,15 @@ export class Context extends Effects {
   }
 
   /**
-   * Returns call with a timeout, after which a call that has not started expires.
-   * @param {{ timeout?: time.Duration }} options
+   * Returns call with options. A call that has not started within timeout expires. A run's calls are performed in
+   * order, but a parallel call neither waits for others nor delays them.
+   * @param {{ timeout?: time.Duration, parallel?: boolean }} options
    * @returns {Pick<Context, "call">}
    */
   with(options) {
-    const { timeout } = checkOptions("ctx.call", options, ["timeout"]);
+    const { timeout, parallel = false } = checkOptions("ctx.call", options, ["timeout", "parallel"]);
+    if (typeof parallel !== "boolean") throw new TypeError("the option parallel must be true or false");
+
     return {
       call: (target, ...positional) => {
         const { name, args, tool } = this.#tools.request(target, positional);
@@ -111,6 +118,7 @@ export class Context extends Effects {
           tool: name,
           args: json.encode(args),
           expires_in: timeout == null ? undefined : time.expiry(timeout),
+          parallel: parallel || undefined,
         };
         checkArguments(tool, call.args);
         this.#open().add("calls", call);
@@ -190,16 +198,21 @@ export class HandlerAgent {
 
   /**
    * @param {string} name
-   * @param {{ state?: unknown, migrate?: (old: any) => unknown, pure?: boolean }} options
+   * @param {{ state?: unknown, migrate?: (old: any) => unknown, pure?: boolean, unattended?: boolean }} options
    * @param {Tools} tools
    */
   constructor(name, options, tools) {
-    const known = ["state", "migrate", "pure"];
-    const { state = {}, migrate, pure = false } = checkOptions(`the agent ${name}`, options, known);
-    if (typeof pure !== "boolean") throw new TypeError(`the option pure of the agent ${name} must be true or false`);
+    const known = ["state", "migrate", "pure", "unattended"];
+    const { state = {}, migrate, pure = false, unattended } = checkOptions(`the agent ${name}`, options, known);
+    for (const [option, value] of Object.entries({ pure, unattended })) {
+      if (value !== undefined && typeof value !== "boolean") {
+        throw new TypeError(`the option ${option} of the agent ${name} must be true or false`);
+      }
+    }
 
     this.name = name;
     this.pure = pure;
+    this.unattended = unattended;
     this.#state = new State(name, state, migrate);
     this.#tools = tools;
   }
@@ -228,7 +241,7 @@ export class HandlerAgent {
   }
 
   /**
-   * Returns the agent's filters or schedules, each with its run.
+   * Returns the agent's filters, schedules or connect triggers, each with its run.
    * @param {string} kind
    * @returns {{ rule: string, run: string }[]}
    */
@@ -241,18 +254,22 @@ export class HandlerAgent {
    * @returns {json.Fields}
    */
   step(request) {
-    const { input } = request;
+    const { input, unattended } = request;
     if (isJournal(request.state)) {
-      throw new Stuck(`the run's state is the journal of a workflow, but ${this.name} now has handlers`);
+      throw new Broken(`the run's state is the journal of a workflow, but ${this.name} now has handlers`);
     }
     if (input === null) return {};
 
-    const handler = this.#find(input);
-    if (handler === undefined) return this.#unhandled(input);
-    const { fn } = handler;
-    const data = dataFor(handler, input);
+    // Code that cannot load the state must not judge the input of an unattended run, which a refusal would use up.
+    const loaded = unattended ? this.#state.loadUnattended(request.state) : undefined;
 
-    const [reply, asker, state] = [new Reply(), askerOf(input), this.#state.load(request.state)];
+    const handler = this.#find(input, request.run);
+    if (handler === undefined) return this.#unhandled(input, unattended);
+    const label = `the handler for ${this.#toolName(handler.key)}`;
+    const { fn } = handler;
+    const data = dataFor(handler, input, label);
+
+    const [reply, asker, state] = [new Reply(), askerOf(input), loaded ?? this.#state.load(request.state)];
     try {
       const answer = fn(
         state,
@@ -263,7 +280,7 @@ export class HandlerAgent {
       if (asker) reply.answer(asker, ANSWER, json.encode(answer));
     } catch (error) {
       if (!(error instanceof Failure)) throw error;
-      if (!asker) throw new Refused(failureText(error));
+      if (!asker) throw new Refused(failureText(error), { summary: summary(error), cause: error });
       reply.fields = {};
       reply.answer(asker, FAILED_ANSWER, { error: error.message });
       return reply.fields;
@@ -275,7 +292,7 @@ export class HandlerAgent {
       const where = `the handler of ${this.name} for ${input.type}`;
       throw new Stuck(`${where} requests a call, so ctx.done belongs in the handler for { result: tool }`);
     }
-    return { state: this.#state.save(state), ...reply.fields };
+    return { state: unattended ? this.#state.saveUnattended(state, label) : this.#state.save(state), ...reply.fields };
   }
 
   #asyncHandler() {
@@ -289,6 +306,7 @@ export class HandlerAgent {
    */
   #checkDistinct(first, second) {
     if (first.kind !== second.kind) return;
+    if (first.kind === "connect" && first.run !== second.run) return;
     if (first.fn === second.fn && first.validator === second.validator && first.run !== second.run) return;
     if (first.key === second.key) {
       throw new TypeError(`the agent ${this.name} has two handlers for ${this.#toolName(first.key)}`);
@@ -306,32 +324,44 @@ export class HandlerAgent {
   }
 
   /**
-   * Returns the first handler for the input's topic, schedule or tool, or else the one for its type.
+   * Returns the first handler for the input's topic, schedule, tool or run, or else the one for its type.
    * @param {json.Fields} input
+   * @param {string} runName
    */
-  #find(input) {
+  #find(input, runName) {
     const { type, data } = input;
     const specific = this.#handlers.find(
-      ({ kind, key }) =>
+      ({ kind, key, run }) =>
+        (kind === "connect" && type === CONNECTED && run === runName) ||
         (kind === "topic" && isMessage(input) && overlap(key, data.topic)) ||
         (kind === "schedule" && type === "schedule.tick" && key === data?.schedule) ||
         (kind === "result" && type === CALL_RESULT && this.#toolName(key) === data.tool),
     );
-    return specific ?? this.#handlers.find(({ kind, key }) => kind !== "result" && key === type);
+    return (
+      specific ??
+      this.#handlers.find(({ kind, run }) => kind === "connect" && type === CONNECTED && run === EVERY_RUN) ??
+      this.#handlers.find(({ kind, key }) => kind !== "result" && kind !== "connect" && key === type)
+    );
   }
 
-  /** @param {json.Fields} input */
-  #unhandled(input) {
+  /**
+   * @param {json.Fields} input
+   * @param {boolean} [unattended]
+   */
+  #unhandled(input, unattended) {
+    if (input.type === CONNECTED && input.source === "connect") return {}; // an edit has removed the handler
     if (input.type === CALL_RESULT) {
       const { tool, status } = input.data;
-      if (status === "ok") return {};
+      if (status === "ok" || unattended) return {}; // the node reports those failures, at a bounded rate
       log(`the call of ${tool} has no result handler, and ended as ${status}`);
       return { events: [{ type: "call.failed", data: { tool, status } }] };
     }
 
     const what = isMessage(input) ? `the topic ${input.data.topic}` : `the type ${input.type}`;
-    const known = this.#handlers.filter(({ kind }) => kind !== "result").map(({ key }) => key);
-    throw new Refused(`${this.name} has no handler for ${what}; it handles ${known.join(", ")}`);
+    const known = this.#handlers.filter(({ kind }) => kind !== "result" && kind !== "connect").map(({ key }) => key);
+    throw new Refused(`${this.name} has no handler for ${what}; it handles ${known.join(", ")}`, {
+      summary: "an input has no handler",
+    });
   }
 }
 
@@ -345,13 +375,17 @@ function readTrigger(trigger) {
     trigger = { topic: trigger };
   }
 
-  const kinds = ["topic", "schedule", "result"].filter((kind) => trigger?.[kind] !== undefined);
+  const kinds = ["topic", "schedule", "result", "connect"].filter((kind) => trigger?.[kind] !== undefined);
   if (kinds.length !== 1)
-    throw new TypeError('on needs one input type, topic, schedule or result, as in on("message", ...)');
+    throw new TypeError(
+      'on needs one input type, topic, schedule or result, as in on("message", ...), or { connect: true }',
+    );
   const [kind] = kinds;
   const { [kind]: key, run } = checkOptions("the trigger", trigger, kind === "result" ? [kind] : [kind, "run"]);
 
   if (run !== undefined) checkText("run", run);
+  if (kind === "connect" && key !== true) throw new TypeError("the trigger connect must be true");
+  if (kind === "connect") return { kind, key: CONNECTED, run };
   if (kind === "topic") checkFilter(checkText("topic", key));
   return { kind, key: kind === "schedule" ? checkText("schedule", key).trim().replace(/\s+/g, " ") : key, run };
 }
@@ -373,13 +407,15 @@ function resultOf({ structured, ...data }) {
 /**
  * @param {Handler} handler
  * @param {json.Fields} input
+ * @param {string} label Names the handler.
  */
-function dataFor({ kind, validator }, input) {
+function dataFor({ kind, validator }, input, label) {
   try {
     if (kind === "topic" && isMessage(input)) return payload(validator, input.data);
     return decode(validator, kind === "result" ? resultOf(input.data) : input.data, "data");
   } catch (error) {
-    throw error instanceof Invalid ? new Refused(`invalid input: ${error.message}`) : error;
+    if (!(error instanceof Invalid)) throw error;
+    throw new Refused(`invalid input: ${error.message}`, { summary: `invalid input in ${label}` });
   }
 }
 

@@ -1,6 +1,6 @@
 // What an App has declared, as the server and Sim use it.
 
-import { Refused, RunFailed, Stuck, detail, lastLine, log, summary } from "./errors.js";
+import { Broken, Refused, RunFailed, StepError, Stuck, detail, isTransient, lastLine, log, summary } from "./errors.js";
 import * as json from "./json.js";
 import { within } from "./scope.js";
 import { Tools, checkName } from "./tool.js";
@@ -16,6 +16,8 @@ export class Program {
   tools = new Tools();
   /** @type {Map<string, AnyAgent>} */
   agents = new Map();
+  /** @type {Set<string>} */
+  watched = new Set();
 
   /** @param {AnyAgent} agent */
   add(agent) {
@@ -27,7 +29,7 @@ export class Program {
     for (const agent of this.agents.values()) agent.check();
   }
 
-  /** @param {"topic" | "schedule"} kind */
+  /** @param {"topic" | "schedule" | "connect"} kind */
   rules(kind) {
     return [...this.agents.values()].flatMap((agent) =>
       agent.rules(kind).map((rule) => ({ ...rule, agent: agent.name })),
@@ -43,14 +45,15 @@ export class Program {
   step(request, heartbeat = () => {}) {
     const agent = this.agents.get(request.agent);
     const answer = (/** @type {json.Fields} */ fields) => json.stringify({ id: request.id, ...fields });
-    const fail = (/** @type {unknown} */ error) => answer({ error: report(error, agent) });
-    if (!FEATURES.every((feature) => request.features?.includes(feature))) {
-      return answer({ error: { code: "retryable", message: "this SDK needs Postrider 0.3.0 or later" } });
-    }
+    const fail = (/** @type {unknown} */ error) =>
+      answer({ error: request.unattended ? unattendedError(error) : attendedError(error, agent) });
+
+    const problem = this.#unsupported(request.features ?? []);
+    if (problem) return answer({ error: { code: "retryable", message: problem } });
 
     try {
       if (agent === undefined) {
-        throw new Stuck(
+        throw new Broken(
           `the app has no agent ${request.agent}; it has ${[...this.agents.keys()].join(", ") || "none"}`,
         );
       }
@@ -60,13 +63,46 @@ export class Program {
       return fail(error);
     }
   }
+
+  /**
+   * Says why a node is too old for the app. Such a node ignores the declarations that it does not know.
+   * @param {string[]} features
+   */
+  #unsupported(features) {
+    if (!FEATURES.every((feature) => features.includes(feature))) return "this SDK needs Postrider 0.3.0 or later";
+    if (features.includes("unattended")) return undefined;
+
+    const used = [
+      [...this.agents.values()].some((agent) => agent.unattended) && "unattended",
+      this.rules("connect").length > 0 && "connect",
+      [...this.tools.byName.values()].some((tool) => tool.options.concurrency) && "concurrency",
+    ].filter(Boolean);
+    return used.length > 0 ? `the app needs Postrider 0.4.0 or later, because it uses ${used.join(", ")}` : undefined;
+  }
+}
+
+/**
+ * Describes a failed step of an unattended agent. It prints nothing, because the node logs at a bounded rate.
+ * @param {unknown} error
+ */
+function unattendedError(error) {
+  if (!(error instanceof StepError)) {
+    return { code: isTransient(error) ? "retryable" : "terminal", message: summary(error), detail: detail(error) };
+  }
+
+  const origin = error.cause ?? error;
+  return {
+    code: error instanceof Broken ? "broken" : "terminal",
+    message: error.summary,
+    detail: origin instanceof StepError ? origin.message : detail(origin),
+  };
 }
 
 /**
  * @param {unknown} error
  * @param {AnyAgent} [agent]
  */
-function report(error, agent) {
+function attendedError(error, agent) {
   if (error instanceof Refused) return { code: "terminal", message: error.message };
   if (error instanceof Stuck) return { code: "pause", message: error.message };
 

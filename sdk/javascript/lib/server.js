@@ -35,6 +35,8 @@ class Server {
   #output = takeOutput();
   /** @type {Set<Promise<unknown>>} */
   #running = new Set();
+  /** @type {Promise<unknown>} The latest call of a tool whose concurrency is 1. */
+  #turn = Promise.resolve();
 
   /** @param {Program} program */
   constructor(program) {
@@ -49,7 +51,7 @@ class Server {
     } else if (id === undefined || method === undefined) {
       // Also a cancellation: a function cannot be interrupted, and its response tells the node that it has ended.
     } else if (method === "tools/call") {
-      this.#send(this.#call(params ?? {}).then((result) => response(id, result)));
+      this.#send(this.#callInTurn(params ?? {}).then((result) => response(id, result)));
     } else {
       this.#send(response(id, this.#describe(method, params ?? {})));
     }
@@ -82,12 +84,14 @@ class Server {
     if (method === "tools/list") return { tools: [...program.tools.byName.values()].map((tool) => tool.describe()) };
     if (method !== "initialize") return undefined;
 
+    const connects = program.rules("connect").map(({ agent, run }) => ({ agent, run }));
     const app = {
       version: 1,
-      agents: [...program.agents.values()].map(({ name, kind, pure }) => ({ name, kind, pure })),
+      agents: [...program.agents.values()].map(({ name, kind, pure, unattended }) => ({ name, kind, pure, unattended })),
       subscriptions: program.rules("topic").map(({ rule, agent, run }) => ({ filter: rule, agent, run })),
       schedules: program.rules("schedule").map(({ rule, agent, run }) => ({ spec: rule, agent, run })),
-      files: loadedFiles(),
+      connects: connects.length > 0 ? connects : undefined,
+      files: [...new Set([...loadedFiles(), ...program.watched])].sort(),
     };
     return {
       protocolVersion: params.protocolVersion,
@@ -95,6 +99,17 @@ class Server {
       serverInfo: { name: "postrider-app", version: "1" },
       _meta: { "postrider/app": app },
     };
+  }
+
+  /**
+   * The node enforces the concurrency, but a node before 0.4.0 and other MCP clients do not know it.
+   * @param {json.Fields} params
+   */
+  #callInTurn(params) {
+    if (this.#program.tools.byName.get(params.name)?.options.concurrency !== 1) return this.#call(params);
+
+    this.#turn = this.#turn.then(() => this.#call(params));
+    return this.#turn;
   }
 
   /** @param {json.Fields} params */
@@ -139,5 +154,5 @@ function loadedFiles() {
   } catch {
     return [];
   }
-  return [...files].filter(inApplication).sort();
+  return [...files].filter(inApplication);
 }

@@ -6,7 +6,7 @@ import { Program, programs } from "./program.js";
 import { NODE, SimNode } from "./simnode.js";
 import { milliseconds } from "./time.js";
 
-/** A step has failed, so that a node would pause its run. The message has the stack. */
+/** A step has failed, so that a node would pause its run, or wait for other code. The message has the stack. */
 export class Paused extends Error {
   name = "Paused";
 }
@@ -104,6 +104,16 @@ export class Sim {
     this.#node.deploy(merge(apps));
   }
 
+  /** Simulates a new connection to the devices' broker, which invokes the handlers for { connect: true }. */
+  reconnect() {
+    return this.#act(() => this.#node.connect());
+  }
+
+  /** Takes the steps that the constructor or deploy has made due. Every other action does that first. */
+  settle() {
+    return this.#act(() => {});
+  }
+
   /** @param {string} run */
   resume(run) {
     return this.#act(() => {
@@ -169,7 +179,7 @@ export class Sim {
     return this.#calls("awaiting_approval").map((call) => call.fields.tool);
   }
 
-  /** @returns {string[]} The tools of the calls whose outcome is unknown. */
+  /** @returns {string[]} The tools of the calls whose outcome is unknown, and which wait for a decision. */
   get uncertain() {
     return this.#calls("uncertain").map((call) => call.fields.tool);
   }
@@ -210,7 +220,7 @@ export class Sim {
   /** @param {() => unknown} action */
   async #act(action) {
     this.#checkIdle();
-    const started = action();
+    const started = this.#node.hasWork ? this.#settle().then(action) : action();
     this.#busy = true;
     try {
       await started;

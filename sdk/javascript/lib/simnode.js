@@ -3,6 +3,7 @@
 import { nextTick } from "./cron.js";
 import { ANSWER, FAILED_ANSWER, Reply, askerOf } from "./effects.js";
 import { Failure, log } from "./errors.js";
+import { CONNECTED, EVERY_RUN } from "./handler.js";
 import * as json from "./json.js";
 import { FEATURES } from "./program.js";
 import * as time from "./time.js";
@@ -26,6 +27,8 @@ export class Run {
   /** @type {"idle" | "paused" | "done" | "failed"} */
   status = "idle";
   error = "";
+  /** The deployed code cannot load the state. */
+  broken = false;
   continues = false;
   cancellable = false;
   /** @type {json.Fields | undefined} */
@@ -66,6 +69,7 @@ export class SimNode {
   #timers = [];
   /** @type {Set<string>} */
   #schedules = new Set();
+  #connects = "";
 
   /**
    * @param {import("./sim.js").Sim} sim Gets the calls, events, messages and dead letters.
@@ -90,6 +94,37 @@ export class SimNode {
     const rules = program.rules("schedule");
     this.#schedules = new Set(rules.map((rule) => JSON.stringify(rule)));
     for (const rule of rules) if (!old.has(JSON.stringify(rule))) this.#planTick(rule);
+
+    for (const run of this.runs.values()) {
+      if (!run.broken) continue;
+      [run.broken, run.error] = [false, ""];
+      this.wake(run);
+    }
+
+    const connects = JSON.stringify(program.rules("connect"));
+    if (connects !== this.#connects) this.connect(); // a node restarts to apply them
+    this.#connects = connects;
+  }
+
+  get hasWork() {
+    return this.#active.size > 0;
+  }
+
+  /** Gives a connect input to the runs of each trigger, unless they have ended or have one pending. */
+  connect() {
+    for (const { agent, run: name } of this.program.rules("connect")) {
+      const runs =
+        name === EVERY_RUN
+          ? [...this.runs.values()].filter((run) => run.agent === agent)
+          : [this.runs.get(`${name}@${NODE}`) ?? new Run(NODE, name, agent)];
+
+      for (const run of runs) {
+        if (run.status === "done" || run.status === "failed") continue;
+        if (run.inbox.some(({ fields }) => fields.source === "connect")) continue;
+        const fields = { type: CONNECTED, data: {}, source: "connect" };
+        this.arrive({ agent: `${agent}@${run.node}`, run: run.name, fields });
+      }
+    }
   }
 
   /** @param {string} agent */
@@ -217,7 +252,7 @@ export class SimNode {
       await this.#answer(run, run.fake, run.inbox[0].fields);
       return false;
     }
-    if (run.status === "paused") return false;
+    if (run.status === "paused" || run.broken) return false;
     if (run.cancellation) {
       if (await this.#step(run, run.cancellation, true)) run.cancellation = undefined;
       return true;
@@ -282,7 +317,8 @@ export class SimNode {
       state: run.state,
       input: input && { id: String(id), at: now, ...input },
       cancelled,
-      features: FEATURES,
+      features: [...FEATURES, "unattended"],
+      unattended: this.#isUnattended(run),
     };
 
     for (let attempt = 1; ; attempt++) {
@@ -292,16 +328,38 @@ export class SimNode {
         this.#commit(run, reply);
         return true;
       }
-      if (error.code === "terminal" && input !== null && !cancelled) {
-        this.#sim.deadLetters.push({ run: run.name, type: input.type, error: error.message });
-        return true;
-      }
       if (error.code !== "retryable" || attempt === MAX_ATTEMPTS) {
-        [run.status, run.error] = ["paused", error.message];
-        this.failures.push(`the run ${run.name} is paused: ${run.error}\n${error.detail ?? ""}`.trimEnd());
-        return false;
+        return this.#fail(run, cancelled ? null : input, error);
       }
     }
+  }
+
+  /**
+   * Handles a step's last error, and reports whether the input has become a dead letter.
+   * @param {Run} run
+   * @param {json.Fields | null} input
+   * @param {json.Fields} error
+   */
+  #fail(run, input, { code, message, detail }) {
+    const text = detail ? `${message}\n${detail}`.trimEnd() : message;
+    if (code === "broken") {
+      [run.broken, run.error] = [true, message];
+      this.failures.push(`the run ${run.name} waits for other code: ${text}`);
+      return false;
+    }
+    if (input !== null && (code === "terminal" || this.#isUnattended(run))) {
+      this.#sim.deadLetters.push({ run: run.name, type: input.type, error: text });
+      return true;
+    }
+
+    [run.status, run.error] = ["paused", message];
+    this.failures.push(`the run ${run.name} is paused: ${text}`);
+    return false;
+  }
+
+  /** @param {Run} run */
+  #isUnattended(run) {
+    return Boolean(this.program.agents.get(run.agent)?.unattended);
   }
 
   /**
@@ -407,7 +465,8 @@ export class SimNode {
         throw error; // a failed check in a fake
       else if (attempts === 1) {
         log(`the call of ${name} is uncertain: ${text}`);
-        call.status = "uncertain";
+        if (this.#isUnattended(run)) this.finish(call, "uncertain", null, text.split("\n", 1)[0]);
+        else call.status = "uncertain";
       }
     }
     return true;

@@ -1,6 +1,7 @@
 // The state of an agent with handlers.
 
-import { Stuck } from "./errors.js";
+import { Broken, Refused, Stuck, isTransient, summary } from "./errors.js";
+import { isJournal } from "./journal.js";
 import * as json from "./json.js";
 import { Invalid, decode, decodeState, isValidator } from "./validate.js";
 
@@ -45,7 +46,18 @@ export class State {
       return decodeState(this.#validator, stored ?? {});
     } catch (error) {
       if (!(error instanceof Invalid)) throw error;
-      throw new Stuck(`the stored state does not fit ${this.#agent}: ${error.message}; convert it in migrate(old)`);
+      const misfit = `the stored state does not fit ${this.#agent}`;
+      throw new Broken(`${misfit}: ${error.message}; convert it in migrate(old)`, { summary: misfit });
+    }
+  }
+
+  /** @param {unknown} stored */
+  loadUnattended(stored) {
+    try {
+      return this.load(stored);
+    } catch (error) {
+      if (error instanceof Broken) throw error;
+      throw new Broken(`cannot load the state of ${this.#agent}: ${summary(error)}`, { cause: error });
     }
   }
 
@@ -66,6 +78,22 @@ export class State {
     const lost = Object.keys(state).find((key) => state[key] !== undefined && !Object.hasOwn(loaded, key));
     if (lost !== undefined) throw new Stuck(`state.${lost} would be lost; declare it in the state of ${this.#agent}`);
     return encoded;
+  }
+
+  /**
+   * Encodes a state, and loads it as the next step will. A state that failed then would block the run for good.
+   * @param {json.Fields} state
+   * @param {string} handler Names the handler that has left the state.
+   */
+  saveUnattended(state, handler) {
+    try {
+      const encoded = this.save(state);
+      if (isJournal(encoded)) throw new Stuck("the state has a field that is reserved for the journals of workflows");
+      this.load(json.parse(json.stringify(encoded)));
+      return encoded;
+    } catch (error) {
+      throw isTransient(error) ? error : new Refused(`${handler} left an invalid state`, { cause: error });
+    }
   }
 }
 

@@ -24,6 +24,7 @@ class Untraced extends Stuck {}
 export class WorkflowAgent {
   kind = "workflow";
   pure = false;
+  unattended = undefined;
   declaration = new Error();
 
   /**

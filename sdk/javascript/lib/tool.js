@@ -43,6 +43,7 @@ import {
  * @property {string} [description] Tells a model what the tool does.
  * @property {boolean} [idempotent] The node may retry a call whose outcome is unknown.
  * @property {boolean} [approve] Each call needs an approval.
+ * @property {number} [concurrency] Limits the calls in flight. All tools with the limit 1 take turns with each other.
  * @property {Validator} [result] Validates the result when a workflow reads it.
  * @property {json.Fields} [inputSchema] The JSON Schema of the arguments, in place of the one from the validators.
  */
@@ -92,17 +93,22 @@ export class Tool {
    * @param {AnyFunction} fn
    */
   constructor(name, options, fn) {
-    const known = ["params", "result", "description", "idempotent", "approve", "inputSchema"];
+    const known = ["params", "result", "description", "idempotent", "approve", "concurrency", "inputSchema"];
     this.name = checkName("tool", name);
     this.options = checkOptions(`the tool ${name}`, options, known);
     this.fn = originals.get(fn) ?? fn;
     this.guarded = guard(name, this.fn);
     this.parameters = parametersOf(name, this.fn, options.params);
     this.result = optionalValidator(`the result of ${name}`, options.result);
+
+    const { concurrency } = options;
+    if (concurrency !== undefined && !(Number.isSafeInteger(concurrency) && concurrency >= 1)) {
+      throw new TypeError(`the concurrency of ${name} must be an integer of at least 1; omit it for no limit`);
+    }
   }
 
   describe() {
-    const { description = "", approve, idempotent, inputSchema } = this.options;
+    const { description = "", approve, idempotent, concurrency, inputSchema } = this.options;
     const properties = this.parameters.map((p) => [p.name, jsonSchema(p.validator, `#/properties/${p.name}`)]);
     const required = this.parameters.filter((p) => !p.optional && !acceptsNothing(p)).map((p) => p.name);
 
@@ -110,7 +116,11 @@ export class Tool {
       name: this.name,
       description,
       inputSchema: inputSchema ?? { type: "object", properties: Object.fromEntries(properties), required },
-      _meta: { "postrider/approve": Boolean(approve), "postrider/idempotent": Boolean(idempotent) },
+      _meta: {
+        "postrider/approve": Boolean(approve),
+        "postrider/idempotent": Boolean(idempotent),
+        ...(concurrency && { "postrider/concurrency": concurrency }),
+      },
     };
   }
 

@@ -13,7 +13,7 @@ export class App {
      * A handler or a workflow must perform the returned function with ctx.call, and cannot invoke it.
      *
      * Throw Failure if the action has not happened. After any other error its outcome is unknown: the node then retries an
-     * idempotent tool, and otherwise waits for an operator.
+     * idempotent tool, and otherwise waits for an operator, unless the agent is unattended.
      * @template {AnyFunction} F
      * @overload
      * @param {string} name
@@ -74,16 +74,29 @@ export class App {
      *
      * pure declares that the handlers act only through ctx and the state. The node then commits several steps of a run at
      * once, and may discard a step and compute it again.
+     *
+     * unattended declares that no failure may wait for a person. The input of a failed step becomes a dead letter, a call
+     * whose outcome is unknown gets the result uncertain, and the run continues.
      * @template {object} [S={}]
      * @param {string} name
-     * @param {{ state?: S, migrate?: (old: any) => unknown, pure?: boolean }} [options]
+     * @param {{ state?: S, migrate?: (old: any) => unknown, pure?: boolean, unattended?: boolean }} [options]
      * @returns {Agent<S extends Validator<infer T> ? T : S>}
      */
     agent<S extends object = {}>(name: string, options?: {
         state?: S;
         migrate?: (old: any) => unknown;
         pure?: boolean;
+        unattended?: boolean;
     }): Agent<S extends Validator<infer T> ? T : S>;
+    /**
+     * Declares a settings file that the program reads at import, and returns path. The node treats it as code.
+     * @template {string | { href: string }} P
+     * @param {P} path A path, or a file URL.
+     * @returns {P}
+     */
+    watch<P extends string | {
+        href: string;
+    }>(path: P): P;
     /**
      * Serves the node on stdin and stdout, until the node closes stdin. Given import.meta, or module in CommonJS, it does
      * nothing unless that module is the program, so that a test can import it.

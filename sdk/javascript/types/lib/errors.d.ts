@@ -4,6 +4,11 @@
  */
 export function isExpected(error: unknown): error is Failure | Cancelled | Restart;
 /**
+ * Reports whether a retry might cure an error, or one that has led to it.
+ * @param {unknown} error
+ */
+export function isTransient(error: unknown): boolean;
+/**
  * Reports whether a source file is the user's own, and not part of the SDK or of an installed package.
  * @param {string} path
  */
@@ -63,11 +68,28 @@ export class Restart extends Error {
     constructor(data: unknown);
     data: unknown;
 }
+/** The SDK's own reason for not taking a step. */
+export class StepError extends Error {
+    /**
+     * The node groups and publishes the failures of an unattended agent by their summary. So a message that varies with
+     * the input needs a summary that does not.
+     * @param {string} message
+     * @param {{ summary?: string, cause?: unknown }} [options]
+     */
+    constructor(message: string, options?: {
+        summary?: string;
+        cause?: unknown;
+    });
+    summary: string;
+}
 /** The step's input becomes a dead letter. */
-export class Refused extends Error {
+export class Refused extends StepError {
 }
 /** The run cannot continue until a person has changed something. The message must hold no user data. */
-export class Stuck extends Error {
+export class Stuck extends StepError {
+}
+/** This code cannot take any step of the run, whatever the input. */
+export class Broken extends Stuck {
 }
 /** A function in ctx.run has thrown the cause. Unlike the workflow's own code, it may succeed in a retry. */
 export class RunFailed extends Error {

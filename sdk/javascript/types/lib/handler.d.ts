@@ -1,17 +1,21 @@
+export const CONNECTED: "mqtt.connected";
+export const EVERY_RUN: "*";
 /**
  * The inputs of a handler. A string is an input's type or a timer's name, or an MQTT filter if it contains a slash. topic is
- * always a filter. schedule is a cron expression or an interval.
+ * always a filter. schedule is a cron expression or an interval. connect gives an input at start-up and after each new
+ * connection to the devices' broker.
  *
- * A filter's messages and a schedule's ticks go to the run that is named like the agent, unless run names another. For a
- * filter, {1} in run stands for level 1 of the topic, counted from 0.
- * @typedef {string | { topic: string, run?: string } | { schedule: string, run?: string }} Trigger
+ * Messages, ticks and connect inputs go to the run that is named like the agent, unless run names another. For a
+ * filter, {1} in run stands for level 1 of the topic, counted from 0. For connect, "*" means every existing run.
+ * @typedef {string | { topic: string, run?: string } | { schedule: string, run?: string } |
+ *   { connect: true, run?: string }} Trigger
  */
 /**
- * The outcome of a call that a handler has requested.
+ * The outcome of a call that a handler has requested. Only an unattended agent gets uncertain: the tool may have acted.
  * @template [T=any]
  * @typedef {{ id: string, tool: string, error: string } & (
  *   { ok: true, status: "ok", result: T } |
- *   { ok: false, status: "error" | "rejected" | "cancelled" | "expired", result: null })} Result
+ *   { ok: false, status: "error" | "rejected" | "cancelled" | "expired" | "uncertain", result: null })} Result
  */
 /**
  * What a handler may return, which is anything but a promise.
@@ -50,12 +54,14 @@ export class Context extends Effects {
      */
     call<T extends AnyFunction | string>(tool: T, ...args: CallArguments<T>): void;
     /**
-     * Returns call with a timeout, after which a call that has not started expires.
-     * @param {{ timeout?: time.Duration }} options
+     * Returns call with options. A call that has not started within timeout expires. A run's calls are performed in
+     * order, but a parallel call neither waits for others nor delays them.
+     * @param {{ timeout?: time.Duration, parallel?: boolean }} options
      * @returns {Pick<Context, "call">}
      */
     with(options: {
         timeout?: time.Duration;
+        parallel?: boolean;
     }): Pick<Context, "call">;
     /** Ends the run after this step. The run must have no unfinished call. */
     done(): void;
@@ -104,17 +110,19 @@ export class Agent<S> {
 export class HandlerAgent {
     /**
      * @param {string} name
-     * @param {{ state?: unknown, migrate?: (old: any) => unknown, pure?: boolean }} options
+     * @param {{ state?: unknown, migrate?: (old: any) => unknown, pure?: boolean, unattended?: boolean }} options
      * @param {Tools} tools
      */
     constructor(name: string, options: {
         state?: unknown;
         migrate?: (old: any) => unknown;
         pure?: boolean;
+        unattended?: boolean;
     }, tools: Tools);
     kind: string;
     name: string;
     pure: boolean;
+    unattended: boolean | undefined;
     /**
      * @param {any} trigger
      * @param {unknown} validator
@@ -124,7 +132,7 @@ export class HandlerAgent {
     /** Throws for a declaration that would make a step fail. */
     check(): void;
     /**
-     * Returns the agent's filters or schedules, each with its run.
+     * Returns the agent's filters, schedules or connect triggers, each with its run.
      * @param {string} kind
      * @returns {{ rule: string, run: string }[]}
      */
@@ -141,10 +149,11 @@ export class HandlerAgent {
 }
 /**
  * The inputs of a handler. A string is an input's type or a timer's name, or an MQTT filter if it contains a slash. topic is
- * always a filter. schedule is a cron expression or an interval.
+ * always a filter. schedule is a cron expression or an interval. connect gives an input at start-up and after each new
+ * connection to the devices' broker.
  *
- * A filter's messages and a schedule's ticks go to the run that is named like the agent, unless run names another. For a
- * filter, {1} in run stands for level 1 of the topic, counted from 0.
+ * Messages, ticks and connect inputs go to the run that is named like the agent, unless run names another. For a
+ * filter, {1} in run stands for level 1 of the topic, counted from 0. For connect, "*" means every existing run.
  */
 export type Trigger = string | {
     topic: string;
@@ -152,9 +161,12 @@ export type Trigger = string | {
 } | {
     schedule: string;
     run?: string;
+} | {
+    connect: true;
+    run?: string;
 };
 /**
- * The outcome of a call that a handler has requested.
+ * The outcome of a call that a handler has requested. Only an unattended agent gets uncertain: the tool may have acted.
  */
 export type Result<T = any> = {
     id: string;
@@ -166,7 +178,7 @@ export type Result<T = any> = {
     result: T;
 } | {
     ok: false;
-    status: "error" | "rejected" | "cancelled" | "expired";
+    status: "error" | "rejected" | "cancelled" | "expired" | "uncertain";
     result: null;
 });
 /**

@@ -6,11 +6,13 @@ export class Program {
     tools: Tools;
     /** @type {Map<string, AnyAgent>} */
     agents: Map<string, AnyAgent>;
+    /** @type {Set<string>} */
+    watched: Set<string>;
     /** @param {AnyAgent} agent */
     add(agent: AnyAgent): void;
     check(): void;
-    /** @param {"topic" | "schedule"} kind */
-    rules(kind: "topic" | "schedule"): {
+    /** @param {"topic" | "schedule" | "connect"} kind */
+    rules(kind: "topic" | "schedule" | "connect"): {
         agent: string;
         rule: string;
         run: string;
@@ -22,6 +24,7 @@ export class Program {
      * @returns {string | Promise<string>}
      */
     step(request: json.Fields, heartbeat?: () => void): string | Promise<string>;
+    #private;
 }
 export type AnyAgent = import("./handler.js").HandlerAgent | import("./step.js").WorkflowAgent;
 import { Tools } from "./tool.js";

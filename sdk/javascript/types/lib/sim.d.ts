@@ -1,4 +1,4 @@
-/** A step has failed, so that a node would pause its run. The message has the stack. */
+/** A step has failed, so that a node would pause its run, or wait for other code. The message has the stack. */
 export class Paused extends Error {
 }
 /**
@@ -67,6 +67,10 @@ export class Sim {
      * @param {App[]} apps
      */
     deploy(...apps: App[]): void;
+    /** Simulates a new connection to the devices' broker, which invokes the handlers for { connect: true }. */
+    reconnect(): Promise<void>;
+    /** Takes the steps that the constructor or deploy has made due. Every other action does that first. */
+    settle(): Promise<void>;
     /** @param {string} run */
     resume(run: string): Promise<void>;
     /**
@@ -97,7 +101,7 @@ export class Sim {
     retry(tool: string): Promise<void>;
     /** @returns {string[]} The tools of the calls that await approval. */
     get awaitingApproval(): string[];
-    /** @returns {string[]} The tools of the calls whose outcome is unknown. */
+    /** @returns {string[]} The tools of the calls whose outcome is unknown, and which wait for a decision. */
     get uncertain(): string[];
     /** @param {string} run */
     status(run: string): "done" | "idle" | "paused" | "failed";

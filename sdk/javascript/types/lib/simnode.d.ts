@@ -15,6 +15,8 @@ export class Run {
     /** @type {"idle" | "paused" | "done" | "failed"} */
     status: "idle" | "paused" | "done" | "failed";
     error: string;
+    /** The deployed code cannot load the state. */
+    broken: boolean;
     continues: boolean;
     cancellable: boolean;
     /** @type {json.Fields | undefined} */
@@ -47,6 +49,9 @@ export class SimNode {
     program: Program;
     /** @param {Program} program */
     deploy(program: Program): void;
+    get hasWork(): boolean;
+    /** Gives a connect input to the runs of each trigger, unless they have ended or have one pending. */
+    connect(): void;
     /** @param {string} agent */
     checkAgent(agent: string): void;
     /**

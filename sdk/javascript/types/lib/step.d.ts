@@ -8,6 +8,7 @@ export class WorkflowAgent {
     constructor(name: string, validator: import("./validate.js").Validator | undefined, fn: (ctx: Workflow, data: any) => unknown, tools: import("./tool.js").Tools);
     kind: string;
     pure: boolean;
+    unattended: undefined;
     declaration: Error;
     name: string;
     validator: import("./validate.js").Validator<any> | undefined;

@@ -22,6 +22,7 @@
  * @property {string} [description] Tells a model what the tool does.
  * @property {boolean} [idempotent] The node may retry a call whose outcome is unknown.
  * @property {boolean} [approve] Each call needs an approval.
+ * @property {number} [concurrency] Limits the calls in flight. All tools with the limit 1 take turns with each other.
  * @property {Validator} [result] Validates the result when a workflow reads it.
  * @property {json.Fields} [inputSchema] The JSON Schema of the arguments, in place of the one from the validators.
  */
@@ -73,6 +74,7 @@ export class Tool {
         description: string;
         inputSchema: json.Fields;
         _meta: {
+            "postrider/concurrency"?: number | undefined;
             "postrider/approve": boolean;
             "postrider/idempotent": boolean;
         };
@@ -155,6 +157,10 @@ export type ToolOptions = {
      * Each call needs an approval.
      */
     approve?: boolean | undefined;
+    /**
+     * Limits the calls in flight. All tools with the limit 1 take turns with each other.
+     */
+    concurrency?: number | undefined;
     /**
      * Validates the result when a workflow reads it.
      */
