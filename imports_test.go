@@ -122,6 +122,7 @@ var arrows = map[string][]string{
 		"internal/sqlite/chain",
 	},
 	"executor/runner": {
+		"executor/internal/runstate",
 		"agent", "executor/internal/calls", "executor/internal/validate", "internal/glob", "internal/record",
 		"internal/sqlite",
 	},

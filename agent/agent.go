@@ -27,6 +27,10 @@ import (
 // the executor computes a run's further steps before the earlier ones are durable, and commits several at once. Step
 // may then be called for a step that never commits, more than once with the same [Step.Attempt], and with a state that
 // is never stored. Pure is called often and inside transactions, so it must not block.
+//
+// An agent that must keep working without an operator may have the method Unattended() bool, which must not block either.
+// While it returns true, a failed step makes its input a dead letter instead of pausing the run, and a call whose outcome
+// is unknown ends with [CallUncertain]. docs/reference/unattended.md has the rules.
 type Agent interface {
 	Step(ctx context.Context, s Step) (Effects, error)
 }
@@ -51,6 +55,9 @@ type Step struct {
 	// returned [Effects.Cancellable]. The agent should clean up and end the run. Input.Data is {"reason": TEXT}. A sender can
 	// imitate that input, but cannot set this field.
 	Cancelled bool
+
+	// Unattended says that no failure of this step will wait for an operator; see [Agent].
+	Unattended bool
 
 	// Replay is set only in the requests of postrider replay, which discards the effects.
 	Replay Replay
@@ -176,6 +183,10 @@ const (
 	Terminal  Code = "terminal"  // make the input a dead letter without retrying; a step without input pauses its run
 	Busy      Code = "busy"      // retry after RetryAfter, without counting a failed attempt
 	Pause     Code = "pause"     // pause the run at once and keep its input; runs resume repeats the step
+
+	// Broken says that the code can take no step of this run, for example because it cannot load the state. It is Pause,
+	// except for an unattended agent: there Pause is Terminal, and only Broken keeps the input and retries indefinitely.
+	Broken Code = "broken"
 )
 
 // Error is a failure that the agent reports, with a Code that selects how it is handled. Errors of any other type are

@@ -200,7 +200,7 @@ func TestInvalidReplyKeepsItsID(t *testing.T) {
 		{`{"id":"a","heartbeat":false}`, "a", "heartbeat: must be true"},
 		{`{"id":"a","heartbeat":true,"state":1}`, "a", "heartbeat: must be true, with no other field"},
 		{`{"id":"a","error":{"code":"busy"},"state":1}`, "a", "error: must be the only field"},
-		{`{"id":"a","error":{"code":"fatal"}}`, "a", `error.code: want retryable, terminal, busy or pause, not "fatal"`},
+		{`{"id":"a","error":{"code":"fatal"}}`, "a", `error.code: want retryable, terminal, busy, pause or broken, not "fatal"`},
 		{`{"id":"a","error":{}}`, "a", `error.code: want`},
 		{`{"id":"a","error":"no"}`, "a", `error: want an object, not a string`},
 		{`{"id":"a","error":{"code":"retryable","retry_after":"3s"}}`, "a", "error.retry_after: allowed only with code busy"},

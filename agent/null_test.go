@@ -43,7 +43,7 @@ func TestNullDoesNotHideAMistake(t *testing.T) {
 		`{"id":"a","error":{"code":"busy"},"pause":"x"}`:      "error: must be the only field besides id",
 		`{"id":"a","cancel":[null]}`:                          "cancel[0]: want a string, not null",
 		`{"id":"a","messages":[{"text":null}]}`:               "messages[0]: needs exactly one of data, text, base64",
-		`{"id":"a","error":{"code":null}}`:                    `error.code: want retryable, terminal, busy or pause, not ""`,
+		`{"id":"a","error":{"code":null}}`:                    `error.code: want retryable, terminal, busy, pause or broken, not ""`,
 		`{"id":"a","error":{"code":"busy"},"cancel":["x"]}`:   "error: must be the only field besides id",
 		`{"id":"a","error":{"code":"busy"},"next":"done"}`:    "error: must be the only field besides id",
 		`{"id":"a","error":{"code":"busy"},"heartbeat":true}`: "heartbeat: must be true, with no other field except id",

@@ -82,9 +82,9 @@ func decodeError(path string, raw json.RawMessage) (*Error, error) {
 		return nil, err
 	}
 	switch e.Code = Code(code); e.Code {
-	case Retryable, Terminal, Busy, Pause:
+	case Retryable, Terminal, Busy, Pause, Broken:
 	default:
-		return nil, fmt.Errorf("%s.code: want retryable, terminal, busy or pause, not %s", path, quote(code))
+		return nil, fmt.Errorf("%s.code: want retryable, terminal, busy, pause or broken, not %s", path, quote(code))
 	}
 	if seen["retry_after"] && e.Code != Busy {
 		return nil, fmt.Errorf("%s.retry_after: allowed only with code busy", path)

@@ -51,6 +51,10 @@ type Options struct {
 	// commit. An agent is also pure while its optional method Pure() bool returns true.
 	Pure []string
 
+	// Unattended names the agents that no failure makes wait for an operator. An agent is also unattended while its
+	// optional method Unattended() bool returns true.
+	Unattended []string
+
 	// By topic filter, the age beyond which an input from a subscription rule is skipped.
 	MaxAge map[string]time.Duration
 	Latest []string // filters of the topics on which only a run's newest pending input is kept
@@ -92,6 +96,7 @@ type Executor struct {
 	log       *slog.Logger
 	throttle  retry.Throttle
 	loops     loopWatch
+	failures  retry.Tally // of unattended agents
 	suspects  suspectRuns
 	m         *metrics
 
@@ -115,6 +120,7 @@ type Executor struct {
 	sweeper    *inbox.Sweeper
 	cleaner    *retention.Cleaner
 	idsExpired time.Time
+	resumed    []string // see resumeUnattended
 
 	pools    map[string]*pool // by hosted agent
 	unhosted *pool            // for all other agents

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"postrider/agent"
@@ -24,6 +25,9 @@ type failure struct {
 	status   string // waiting, paused, or dead (the input becomes a dead letter)
 	wakeUS   int64  // time of the retry, if waiting
 	attempts int64  // failed attempts so far; a busy reply or an outage does not count
+
+	unattended bool
+	cause      retry.Cause // set if the failure of an unattended agent counts, which a mere retry does not
 }
 
 // Bounds of the retry delay for a busy agent.
@@ -42,13 +46,14 @@ func (e *Executor) classify(c *claim, stepErr error) failure {
 		attempts: c.attempt,
 	}
 	now := e.store.SteadyUS()
-	var agentErr *agent.Error
-	if errors.As(stepErr, &agentErr) {
-		f.public = record.Truncate(agentErr.Error(), 1024)
+	code := agent.Retryable
+	agentErr, reported := errors.AsType[*agent.Error](stepErr)
+	if reported {
+		code, f.public = agentErr.Code, record.Truncate(agentErr.Error(), 1024)
 	}
 
 	switch {
-	case agentErr != nil && agentErr.Code == agent.Busy:
+	case code == agent.Busy:
 		delay := agentErr.RetryAfter
 		if delay <= 0 {
 			delay = e.o.BackoffMin
@@ -57,9 +62,9 @@ func (e *Executor) classify(c *claim, stepErr error) failure {
 		delay = min(max(delay, min(busyMin, e.o.BackoffMin)), busyMax)
 		f.wakeUS = now + delay.Microseconds()
 		f.attempts = c.attempt - 1
-	case agentErr != nil && agentErr.Code == agent.Terminal:
+	case code == agent.Terminal:
 		f.status = "dead"
-	case agentErr != nil && agentErr.Code == agent.Pause:
+	case code == agent.Pause, code == agent.Broken:
 		f.status = "paused"
 		f.public = cmp.Or(record.Truncate(agentErr.Message, 1024), "paused by the agent")
 	case c.attempt < int64(e.o.MaxAttempts):
@@ -70,6 +75,10 @@ func (e *Executor) classify(c *claim, stepErr error) failure {
 		f.status = "paused"
 	}
 
+	if e.isUnattended(c.agent) && !c.cancelled {
+		return e.continueUnattended(c, stepErr, code, f)
+	}
+
 	// A step without input has nothing to make a dead letter of. Without its cancellation, a run would simply continue.
 	if f.status == "dead" && (c.input == nil || c.cancelled) {
 		f.status = "paused"
@@ -77,17 +86,41 @@ func (e *Executor) classify(c *claim, stepErr error) failure {
 	return f
 }
 
-// logFailure logs a failed attempt. If that pauses the run, it adds the size and age of the run's queue.
-func (e *Executor) logFailure(ctx context.Context, c *claim, stepErr error, f failure) {
-	attrs := []any{"err", stepErr, "then", f.status}
+// storeFailure is failStep, and emits the event that the failure of an unattended agent may be due.
+func (e *Executor) storeFailure(ctx context.Context, tx *sqlite.Tx, c *claim, f failure) error {
+	if err := failStep(ctx, tx, c, f); err != nil || f.cause == (retry.Cause{}) {
+		return err
+	}
+	if count, report := e.failures.Peek(f.cause, fmt.Sprint(c.fence())); report {
+		return runstate.ReportFailure(ctx, tx, c.run, f.cause.Text, count, c.eventCause())
+	}
+	return nil
+}
+
+// announceFailure follows storeFailure. It logs the attempt, and wakes the relay for its event. If the run is paused, the
+// line has the size and age of its queue.
+func (e *Executor) announceFailure(ctx context.Context, c *claim, stepErr error, f failure) {
+	attrs, level := []any{"err", stepErr, "then", f.status}, slog.LevelWarn
+	if f.unattended {
+		level = slog.LevelDebug
+	}
+	if f.cause != (retry.Cause{}) {
+		if count, report := e.failures.Add(f.cause, fmt.Sprint(c.fence())); report {
+			attrs, level = append(attrs, "count", count), slog.LevelWarn
+			e.o.Notify()
+		}
+	}
+
 	if f.status == "paused" {
+		e.o.Notify()
+
 		// The line matters more than the queue, so it is logged even if that cannot be read.
 		if pending, dueUS, err := query.ReadQueue(ctx, e.store, c.tenant, c.name); err == nil && dueUS != 0 {
 			age := time.Duration(e.store.Wall(e.store.SteadyUS())-dueUS) * time.Microsecond
 			attrs = append(attrs, "pending", pending, "oldest_due", age.Truncate(time.Second).String())
 		}
 	}
-	e.stepLog(c).Warn("step failed", attrs...)
+	e.stepLog(c).Log(ctx, level, "step failed", attrs...)
 }
 
 // outageFailure makes a run wait for the next probe of its agent's outage, without counting the attempt.
@@ -114,8 +147,10 @@ func failStep(ctx context.Context, tx *sqlite.Tx, c *claim, f failure) error {
 	switch {
 	case err != nil || f.status == "waiting":
 		return err
-	case f.status == "paused" || c.input == nil:
+	case f.status == "paused":
 		return pauseRun(ctx, tx, c, f.public)
+	case c.input == nil:
+		return runstate.SkipStep(ctx, tx, c.run)
 	}
 
 	if err := inbox.MarkDead(ctx, tx, c.input.row, f.reason); err != nil {
@@ -126,6 +161,9 @@ func failStep(ctx context.Context, tx *sqlite.Tx, c *claim, f failure) error {
 
 // pauseRun pauses a run because of c's step. The reason is published.
 func pauseRun(ctx context.Context, tx *sqlite.Tx, c *claim, reason string) error {
-	return runstate.Pause(ctx, tx, c.run, reason,
-		runstate.Cause{Correlation: c.cause.correlation, Causation: c.cause.causation, Trace: c.cause.trace})
+	return runstate.Pause(ctx, tx, c.run, reason, c.eventCause())
+}
+
+func (c *claim) eventCause() runstate.Cause {
+	return runstate.Cause{Correlation: c.cause.correlation, Causation: c.cause.causation, Trace: c.cause.trace}
 }

@@ -26,6 +26,7 @@ func (e *Executor) runMaintenance(ctx context.Context) {
 func (e *Executor) maintain(ctx context.Context) time.Duration {
 	e.runTask(ctx, "a schedule's tick could not be stored; will retry", e.tick)
 	e.runTask(ctx, "stale inputs could not be skipped; will retry", e.sweeper.SweepBatch)
+	e.runTask(ctx, "the runs of unattended agents could not be resumed; will retry", e.resumeUnattended)
 	if e.runTask(ctx, "routing inputs failed; will retry", e.router.RouteBatch) ||
 		e.runTask(ctx, "expired input IDs could not be removed; will retry", e.expireIDs) {
 		return 0

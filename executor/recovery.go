@@ -143,7 +143,7 @@ func (e *Executor) recoverClaims(ctx context.Context) error {
 		var blamed int64
 		if suspect != nil {
 			blamed, f = suspect.run, e.classify(suspect, errCrashed)
-			if err := failStep(ctx, tx, suspect, f); err != nil {
+			if err := e.storeFailure(ctx, tx, suspect, f); err != nil {
 				return err
 			}
 		}
@@ -159,10 +159,7 @@ func (e *Executor) recoverClaims(ctx context.Context) error {
 	e.isolation = isolation{active: len(retries) > 0, started: time.Now()}
 	if suspect != nil {
 		e.m.steps.WithLabelValues(suspect.agent, f.status).Inc()
-		e.logFailure(ctx, suspect, errCrashed, f)
-		if f.status == "paused" {
-			e.o.Notify()
-		}
+		e.announceFailure(ctx, suspect, errCrashed, f)
 	}
 	if len(retries) > 0 {
 		e.log.Info("unclean shutdown; retrying interrupted steps one at a time", "runs", len(retries))

@@ -179,6 +179,11 @@ func (e *Executor) planStep(ctx context.Context, c *claim, effects agent.Effects
 	if err != nil {
 		return nil, invalidEffects(c, err)
 	}
+	if e.isUnattended(c.agent) {
+		if err := e.planUnattended(c, plan); err != nil {
+			return nil, err
+		}
+	}
 
 	if plan.encoded, err = e.encode(context.WithoutCancel(ctx), c, plan.state); err != nil {
 		e.stepLog(c).Warn("cannot read the base state; storing the full state", "err", err)
@@ -186,8 +191,10 @@ func (e *Executor) planStep(ctx context.Context, c *claim, effects agent.Effects
 	return plan, nil
 }
 
+var errInvalidEffects = errors.New("invalid effects")
+
 func invalidEffects(c *claim, cause error) error {
-	return fmt.Errorf("agent %s, step %d of %s/%s: invalid effects: %w", c.agent, c.step, c.tenant, c.name, cause)
+	return fmt.Errorf("agent %s, step %d of %s/%s: %w: %w", c.agent, c.step, c.tenant, c.name, errInvalidEffects, cause)
 }
 
 // holdsSteps reports whether a shutdown, a full disk or an outage keeps the pool's workers from taking another step.
@@ -234,11 +241,8 @@ func (e *Executor) finishStep(ctx context.Context, w *worker, a *attempt) (*clai
 	default:
 		f := e.classify(c, stepErr)
 		outcome = f.status
-		e.logFailure(commit, c, stepErr, f)
-		err = e.store.Write(commit, func(ctx context.Context, tx *sqlite.Tx) error { return failStep(ctx, tx, c, f) })
-		if err == nil && f.status == "paused" {
-			e.o.Notify()
-		}
+		err = e.store.Write(commit, func(ctx context.Context, tx *sqlite.Tx) error { return e.storeFailure(ctx, tx, c, f) })
+		e.announceFailure(commit, c, stepErr, f)
 	}
 
 	if errors.Is(err, history.ErrFenced) {
@@ -321,22 +325,25 @@ func (e *Executor) invoke(ctx context.Context, c *claim, now time.Time) (_ agent
 		if p := recover(); p != nil {
 			stack := string(debug.Stack())
 			err = &panicError{fmt.Sprintf("agent %s, step %d of %s/%s: panic: %v", c.agent, c.step, c.tenant, c.name, p), stack}
-			e.log.Error("agent panicked", "agent", c.agent, "tenant", c.tenant, "run", c.name, "stack", stack)
+			if !e.isUnattended(c.agent) { // otherwise the dead letter has the stack
+				e.log.Error("agent panicked", "agent", c.agent, "tenant", c.tenant, "run", c.name, "stack", stack)
+			}
 		}
 	}()
 
 	s := agent.Step{
-		Tenant:    c.tenant,
-		Run:       c.name,
-		Branch:    c.branch,
-		Agent:     c.agent,
-		Number:    c.step,
-		Attempt:   c.attempt,
-		Now:       time.UnixMicro(c.nowUS).UTC(),
-		Deadline:  deadline.UTC().Truncate(time.Microsecond),
-		State:     bytes.Clone(c.state),
-		LastError: c.lastError,
-		Cancelled: c.cancelled,
+		Tenant:     c.tenant,
+		Run:        c.name,
+		Branch:     c.branch,
+		Agent:      c.agent,
+		Number:     c.step,
+		Attempt:    c.attempt,
+		Now:        time.UnixMicro(c.nowUS).UTC(),
+		Deadline:   deadline.UTC().Truncate(time.Microsecond),
+		State:      bytes.Clone(c.state),
+		LastError:  c.lastError,
+		Cancelled:  c.cancelled,
+		Unattended: e.isUnattended(c.agent),
 	}
 	if c.input != nil {
 		if s.Input, err = c.input.forAgent(); err != nil {

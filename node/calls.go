@@ -107,6 +107,7 @@ func (n *Node) newRunner() *runner.Runner {
 		Metrics:     n.http.metrics,
 		BeforeCalls: n.awaitStateCheck,
 		Notify:      n.wake,
+		Unattended:  func() []string { return n.executor.Unattended() },
 		WriteOutcome: func(ctx context.Context, unit sqlite.Unit) error {
 			return n.executor.WriteAndClaim(ctx, unit) // the executor is created later
 		},

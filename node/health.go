@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"strings"
 
+	"postrider/executor/query"
 	"postrider/outbox"
 )
 
@@ -32,6 +33,20 @@ func damageCheck(db *database) func(context.Context) (degraded string, err error
 		}
 		return strings.Join(lines, "; ") + "; run postrider doctor for the steps to recover", nil
 	}
+}
+
+// checkBlocked is the readiness check that names the runs in which a failure holds up a due timer or a later call.
+func (n *Node) checkBlocked(ctx context.Context) (degraded string, err error) {
+	blocked, err := query.DescribeBlocked(ctx, n.db.store)
+	if err != nil { // as in checkLag
+		return err.Error(), nil //nolint:nilerr // reported as degraded
+	}
+	return strings.Join(blocked, "; "), nil
+}
+
+// checkFailures is the readiness check that names the recent failures of unattended agents.
+func (n *Node) checkFailures(context.Context) (degraded string, err error) {
+	return strings.Join(append(n.executor.Failures(), n.runner.Failures()...), "; "), nil
 }
 
 // newFoldTracker returns the tracker of a database's known folds, and adds its metrics and health checks to http.

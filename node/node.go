@@ -157,6 +157,8 @@ func (n *Node) wire() {
 	n.http.watch("agents", func(context.Context) (string, error) { return n.executor.Outages(), nil })
 	n.http.watch("lag", n.checkLag)
 	n.http.watch("calls", func(context.Context) (string, error) { return n.runner.Degraded(), nil })
+	n.http.watch("blocked", n.checkBlocked)
+	n.http.watch("failures", n.checkFailures)
 	n.http.watch("damage", damageCheck(n.db))
 	if n.dev != nil {
 		n.http.check("fold", n.dev.health)

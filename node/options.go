@@ -30,6 +30,9 @@ type Options struct {
 	// commit. An agent can also declare that itself; see [agent.Agent].
 	Pure []string
 
+	// Unattended names the Agents that no failure makes wait for an operator. An agent can also declare that itself.
+	Unattended []string
+
 	// Tools perform the agents' calls. Their names follow the rules for Name.
 	Tools agent.Tools
 	Calls Calls
@@ -203,13 +206,14 @@ func (o *Options) executorOptions() executor.Options {
 			MaxBacklog:       max(0, o.Limits.MaxBacklog),
 			MaxTenantBacklog: max(0, o.Limits.MaxTenantBacklog),
 		},
-		Pure:      slices.Clone(o.Pure),
-		MaxAge:    maps.Clone(o.Skip.MaxAge),
-		Latest:    slices.Clone(o.Skip.Latest),
-		Routes:    routes,
-		Schedules: schedules,
-		Topics:    o.topics(),
-		Logger:    o.Logger,
+		Pure:       slices.Clone(o.Pure),
+		Unattended: slices.Clone(o.Unattended),
+		MaxAge:     maps.Clone(o.Skip.MaxAge),
+		Latest:     slices.Clone(o.Skip.Latest),
+		Routes:     routes,
+		Schedules:  schedules,
+		Topics:     o.topics(),
+		Logger:     o.Logger,
 	}
 }
 

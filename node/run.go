@@ -42,6 +42,9 @@ func (n *Node) Run(ctx context.Context) error {
 	n.o.Logger.Info("node runs", "node", n.Name(), "db", n.db.path,
 		"agents", strings.Join(slices.Sorted(maps.Keys(n.o.Agents)), ","), "http", cmp.Or(n.HTTPAddr(), "off"))
 	n.o.logPureAgents()
+	if names := n.executor.Unattended(); len(names) > 0 {
+		n.o.Logger.Info("failures of unattended agents wait for no operator", "agents", strings.Join(names, ","))
+	}
 	n.http.logConsole(n.o.Logger)
 	n.o.warnOfBacklogLimit(n.o.Limits.MaxBacklog)
 	n.o.warnOfRuleMistakes()

@@ -30,6 +30,7 @@ func (o *Options) validate() error {
 		optionalName("Name", o.Name),
 		optionError("Agents", o.validateAgents()),
 		optionError("Pure", o.validatePure()),
+		optionError("Unattended", o.checkHosted(o.Unattended)),
 		optionError("Routes", o.validateRoutes(o.newName())),
 		optionError("Schedules", o.validateSchedules()),
 		o.validateCalls(),
@@ -83,13 +84,18 @@ func (o *Options) validateAgents() error {
 
 func (o *Options) validatePure() error {
 	for _, name := range o.Pure {
-		a := o.Agents[name]
-		if a == nil {
+		if k, ok := o.Agents[name].(interface{ Kind() string }); ok && k.Kind() == "llm" {
+			return fmt.Errorf("agent %s is an llm agent, whose requests to the model are side effects", name)
+		}
+	}
+	return o.checkHosted(o.Pure)
+}
+
+func (o *Options) checkHosted(agents []string) error {
+	for _, name := range agents {
+		if o.Agents[name] == nil {
 			hosted := strings.Join(slices.Sorted(maps.Keys(o.Agents)), ", ")
 			return fmt.Errorf("agent %.80q is not hosted here; hosted agents: %s", name, cmp.Or(hosted, "none"))
-		}
-		if k, ok := a.(interface{ Kind() string }); ok && k.Kind() == "llm" {
-			return fmt.Errorf("agent %s is an llm agent, whose requests to the model are side effects", name)
 		}
 	}
 	return nil

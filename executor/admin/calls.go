@@ -150,7 +150,11 @@ func rewindCalls(ctx context.Context, tx *sqlite.Tx, run int64, out *Rewound) er
 	out.Calls = []PerformedCall{}
 	for _, c := range undone {
 		if c.MaybePerformed() {
-			out.Calls = append(out.Calls, PerformedCall{c.ID, c.Step, c.Tool, c.Status, string(c.Outcome)})
+			known := string(c.Outcome)
+			if c.Outcome == agent.CallUncertain {
+				known = ""
+			}
+			out.Calls = append(out.Calls, PerformedCall{c.ID, c.Step, c.Tool, c.Status, known})
 		} else if c.Status == calls.Cancelled && c.Outcome == "" {
 			out.CancelledCalls++
 		}

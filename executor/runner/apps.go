@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -16,14 +17,17 @@ import (
 // runs, so neither their names nor their declarations are fixed.
 type apps interface {
 	agent.Tool
+	sharedProcessTool
 
-	// ToolNames and Lookup use the last declarations. Outdated reports whether there may be newer ones.
+	// ToolNames, Lookup and Concurrency use the last declarations. Outdated reports whether there may be newer ones.
 	ToolNames() []string
 	Lookup(name string) (declared, needsApproval bool)
+	Concurrency(name string) int // 0: no limit
 	Outdated() bool
 
 	// Bind returns a boundTool for one attempt, or nil if the newest declarations have no such tool. An error is an outage.
-	Bind(ctx context.Context, name string) (agent.Tool, error)
+	// If a function that has timed out is in the way, its process is stopped provided that unattended returns true.
+	Bind(ctx context.Context, name string, unattended func() bool) (agent.Tool, error)
 
 	// RunningFunction returns the ID of a process of this node that still works on a call, or 0. With keepResult, the
 	// next attempt returns that process's result if it succeeds.
@@ -92,38 +96,39 @@ func (r *Runner) lookupFunction(name string) (exists, needsApproval bool) {
 	return true, false
 }
 
-// bind returns the function for a call of an app. It returns nil and no error if the call has ended instead, because its
-// tool was wrongly assumed to exist.
+// concurrency returns the number of a tool's calls that may be in flight.
+func (r *Runner) concurrency(name string) int {
+	if r.apps == nil {
+		return r.o.Concurrency
+	}
+	return min(cmp.Or(r.apps.Concurrency(name), r.o.Concurrency), r.o.Concurrency)
+}
+
+// bind returns the function for a call of an app.
 func (r *Runner) bind(ctx context.Context, name string, row int64) (agent.Tool, error) {
 	bindCtx, cancel := context.WithTimeout(ctx, max(r.o.Timeout, minReadyTimeout))
 	defer cancel()
 
-	tool, err := r.apps.Bind(bindCtx, name)
-	if err != nil {
-		return nil, err
+	tool, err := r.apps.Bind(bindCtx, name, func() bool { return r.isUnattendedCall(ctx, row) })
+	if tool == nil {
+		return nil, cmp.Or(err, errNotConfigured)
 	}
-	if tool != nil {
-		r.assumed.Delete(name)
-		return tool, nil
-	}
-
-	if _, assumed := r.assumed.Load(name); !assumed {
-		return nil, errNotConfigured
-	}
-	return nil, r.failUnknown(ctx, row)
+	r.assumed.Delete(name)
+	return tool, nil
 }
 
-// failUnknown gives a pending call the result that its step would have given it for an unknown tool.
-func (r *Runner) failUnknown(ctx context.Context, row int64) error {
-	defer r.o.Notify()
-
-	return r.o.WriteOutcome(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-		c, err := calls.Load(ctx, tx, row)
+// endWithoutTool ends a pending call whose tool does not exist, if that was wrongly assumed or if the agent is unattended.
+// For any other call it returns errNotConfigured, so that the call waits for its tool.
+func (r *Runner) endWithoutTool(ctx context.Context, row int64) error {
+	return r.change(ctx, row, func(ctx context.Context, tx *sqlite.Tx, c *calls.Call) error {
+		_, assumed := r.assumed.Load(c.Tool)
 		switch {
-		case err != nil || c.Status != calls.Pending:
-			return err
-		case c.MaybePerformed():
+		case c.Status != calls.Pending:
+			return nil
+		case !r.isUnattended(c.Agent) && (!assumed || c.MaybePerformed()):
 			return errNotConfigured
+		case c.MaybePerformed():
+			return c.MarkUncertain(ctx, tx, "an earlier attempt may have had its effect, and "+errNotConfigured.Error())
 		}
 
 		tx.Warn("agent called an unknown tool", "tenant", c.Tenant, "run", c.RunName, "agent", c.Agent, "tool", c.Tool)
@@ -145,7 +150,9 @@ func (r *Runner) awaitFunction(ctx context.Context, row int64, key string, idemp
 		return false, nil
 	}
 
-	if r.throttle.Allow("running function") {
+	if r.isUnattendedCall(ctx, row) {
+		r.apps.EndAttempt(key)
+	} else if r.throttle.Allow("running function") {
 		r.log.Warn("a retry waits for a function that is still running", "call", key, "pid", pid)
 	}
 	reason := fmt.Sprintf("not retried while the function of an earlier attempt is still running in process %d", pid)

@@ -24,27 +24,27 @@ func (r *Runner) expireCalls(ctx context.Context, older string, firstUS int64) (
 		return 0, err
 	}
 
-	var uncertain []*calls.Call
+	var expired []*calls.Call
 	err = r.o.WriteOutcome(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
 		if err := checkCurrent(ctx, tx, older); err != nil {
 			return err
 		}
-		uncertain, err = expireBatch(ctx, tx)
+		expired, err = r.expireBatch(ctx, tx)
 		return err
 	})
 	if err != nil {
 		return 0, err
 	}
 
-	for _, c := range uncertain {
-		r.warnUncertain(c)
+	for _, c := range expired {
+		r.logChange(c)
 	}
 	r.o.Notify()
 	return 0, nil
 }
 
-// expireBatch applies their expiry to the calls that are due first, and returns those that are uncertain afterwards.
-func expireBatch(ctx context.Context, tx *sqlite.Tx) (uncertain []*calls.Call, err error) {
+// expireBatch applies their expiry to the calls that are due first, and returns them.
+func (r *Runner) expireBatch(ctx context.Context, tx *sqlite.Tx) (expired []*calls.Call, err error) {
 	due, err := sqlite.RowIDs(ctx, tx, "list expired calls",
 		"SELECT id FROM "+calls.ExpiringSQL+" AND expires_us <= ? ORDER BY expires_us LIMIT ?",
 		tx.SteadyUS, expiryBatch)
@@ -61,9 +61,10 @@ func expireBatch(ctx context.Context, tx *sqlite.Tx) (uncertain []*calls.Call, e
 		if err := c.ExpireIfDue(ctx, tx); err != nil {
 			return nil, err
 		}
-		if c.Status == calls.Uncertain {
-			uncertain = append(uncertain, c)
+		if err := r.reportFailure(ctx, tx, c); err != nil {
+			return nil, err
 		}
+		expired = append(expired, c)
 	}
-	return uncertain, nil
+	return expired, nil
 }

@@ -48,6 +48,7 @@ type attempt struct {
 	size int
 
 	ofFunction bool // the tool is a function of an app
+	mayAbandon bool // the agent is unattended, and no process works on the call any more
 }
 
 // perform makes one attempt of a call. Nothing is started once running ends, and inFlight limits the attempt itself.
@@ -66,7 +67,10 @@ func (r *Runner) perform(running, inFlight context.Context, q *queue, row int64)
 	if bound {
 		defer function.Release()
 	}
-	if blocked || tool == nil && err == nil || running.Err() != nil {
+	if blocked || running.Err() != nil {
+		return
+	}
+	if errors.Is(err, errNotConfigured) && r.endWithoutTool(running, row) == nil {
 		return
 	}
 	if err != nil {
@@ -94,12 +98,17 @@ func (r *Runner) perform(running, inFlight context.Context, q *queue, row int64)
 	defer func() {
 		if p := recover(); p != nil {
 			a.text = fmt.Sprintf("the tool panicked: %v", p)
-			r.log.Error("tool panicked", "tool", q.tool, "run", request.Run, "stack", string(debug.Stack()))
+			if !r.isUnattended(request.Agent) || r.throttle.Allow("panic of "+key) {
+				r.log.Error("tool panicked", "tool", q.tool, "run", request.Run, "stack", string(debug.Stack()))
+			}
 		}
 		r.m.duration.Observe(time.Since(begin).Seconds())
 
 		loaded, release := r.loadResult(inFlight, a)
 		defer release()
+		if loaded.outcome == outcomeUncertain && r.isUnattended(request.Agent) {
+			loaded.mayAbandon = r.endAttempt(inFlight, q.tool, request.Key)
+		}
 		r.commitOutcome(inFlight, q, key, row, loaded)
 	}()
 	a = r.invoke(inFlight, tool, *request)
@@ -108,7 +117,7 @@ func (r *Runner) perform(running, inFlight context.Context, q *queue, row int64)
 
 var errNotConfigured = errors.New("the tool is no longer configured")
 
-// prepare returns the tool that gets the attempt, or an error if it cannot be reached. See bind for a nil tool.
+// prepare returns the tool that gets the attempt, or an error if it cannot be reached.
 func (r *Runner) prepare(ctx context.Context, tool agent.Tool, name string, row int64) (agent.Tool, error) {
 	if _, ok := tool.(apps); ok {
 		return r.bind(ctx, name, row)
@@ -186,7 +195,7 @@ func (r *Runner) start(
 		return nil, nil // the next scan reports a stale database
 	}
 	if unsafe != nil && err == nil {
-		r.warnUncertain(unsafe)
+		r.logChange(unsafe)
 	}
 	if held || unsafe != nil {
 		r.o.Notify()
@@ -246,12 +255,8 @@ func (r *Runner) commitOutcome(ctx context.Context, q *queue, key string, row in
 	}
 
 	stopping := ctx.Err() != nil
-	var c *calls.Call
 	for failures := 0; ; failures++ {
-		err := r.o.WriteOutcome(context.WithoutCancel(ctx), func(ctx context.Context, tx *sqlite.Tx) (err error) {
-			if c, err = calls.Load(ctx, tx, row); err != nil {
-				return err
-			}
+		err := r.change(context.WithoutCancel(ctx), row, func(ctx context.Context, tx *sqlite.Tx, c *calls.Call) error {
 			return r.apply(ctx, tx, c, a, stopping)
 		})
 		if err == nil {
@@ -272,10 +277,32 @@ func (r *Runner) commitOutcome(ctx context.Context, q *queue, key string, row in
 	if r.hasKey(key) {
 		r.m.attempts.WithLabelValues(key, a.outcome).Inc()
 	}
-	if c.Status == calls.Uncertain {
-		r.warnUncertain(c)
+}
+
+// change commits what f does to a call, and reports a new status.
+func (r *Runner) change(ctx context.Context, row int64, f func(context.Context, *sqlite.Tx, *calls.Call) error) error {
+	var c *calls.Call
+	var before string
+	err := r.o.WriteOutcome(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
+		if c, err = calls.Load(ctx, tx, row); err != nil {
+			return err
+		}
+
+		before = c.Status
+		if err := f(ctx, tx, c); err != nil || c.Status == before {
+			return err
+		}
+		return r.reportFailure(ctx, tx, c)
+	})
+	if err != nil {
+		return err
+	}
+
+	if c.Status != before {
+		r.logChange(c)
 	}
 	r.o.Notify()
+	return nil
 }
 
 // apply changes a call according to the outcome of its attempt. Applying an outcome again changes nothing.
@@ -299,6 +326,9 @@ func (r *Runner) apply(ctx context.Context, tx *sqlite.Tx, c *calls.Call, a atte
 	}
 	if r.mayRepeat(c) {
 		return c.Repeat(ctx, tx, a.text, repeatBackoff.Limit(int(c.Failures)-1))
+	}
+	if a.mayAbandon {
+		return c.Abandon(ctx, tx, a.text)
 	}
 	return c.MarkUncertain(ctx, tx, a.text)
 }

@@ -7,8 +7,8 @@
 //
 // runner.go scans for due calls, queue.go admits them per tool, approval.go decides which need approval, survivors.go
 // ends the processes of earlier attempts, perform.go makes one attempt, result.go limits the memory for results,
-// expiry.go ends the calls that are too late, stop.go waits for the attempts at shutdown, and apps.go binds a call to a
-// process of an app.
+// expiry.go ends the calls that are too late, stop.go waits for the attempts at shutdown, apps.go binds a call to a
+// process of an app, and unattended.go ends the uncertain calls that no operator will decide.
 package runner
 
 import (
@@ -54,6 +54,9 @@ type Options struct {
 	Logger      *slog.Logger
 	Metrics     prometheus.Registerer // nil: none
 
+	// Unattended names the agents whose calls never wait for an operator after a failure; see Executor.Unattended.
+	Unattended func() []string
+
 	// WriteOutcome commits the outcome of an attempt; nil: the store's Write. Executor.WriteAndClaim saves a commit.
 	WriteOutcome func(context.Context, sqlite.Unit) error
 }
@@ -66,6 +69,7 @@ type Runner struct {
 	o        Options
 	log      *slog.Logger
 	throttle retry.Throttle
+	failures retry.Tally // of unattended agents
 	loop     retry.Heartbeat
 	m        *metrics
 	wake     retry.Wake
@@ -91,6 +95,9 @@ func New(store *sqlite.Store, tools agent.Tools, o Options) *Runner {
 	}
 	if o.Notify == nil {
 		o.Notify = func() {}
+	}
+	if o.Unattended == nil {
+		o.Unattended = func() []string { return nil }
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
@@ -148,6 +155,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	defer cancel(errStopped)
 	var wg sync.WaitGroup
 	defer r.awaitCalls(ctx, &wg, cancel)
+	wg.Go(func() { r.watchUncertain(ctx, node.Older) })
 
 	poller := r.store.Poller(r.o.Poll)
 	for delay := time.Duration(0); poller.Wait(ctx, r.wake, delay); {
@@ -203,7 +211,7 @@ func (r *Runner) recoverCalls(ctx context.Context) error {
 	}
 
 	for _, c := range uncertain {
-		r.warnUncertain(c)
+		r.logChange(c)
 	}
 	r.o.Notify()
 	return nil
@@ -217,11 +225,6 @@ func (r *Runner) mayRepeat(c *calls.Call) bool {
 // wasIdempotent reports whether a call's last attempt was idempotent, by a flag or by an app's declaration.
 func (r *Runner) wasIdempotent(tool string, declared bool) bool {
 	return declared || glob.Match(r.o.Idempotent, tool)
-}
-
-func (r *Runner) warnUncertain(c *calls.Call) {
-	r.log.Warn("outcome of a call is unknown; it waits to be retried or resolved",
-		"tenant", c.Tenant, "run", c.RunName, "tool", c.Tool, "call", c.ID)
 }
 
 // workQuery lists the tools that have a call which could start, with one index lookup per tool. A last row without a
@@ -291,7 +294,8 @@ func (r *Runner) scan(
 func (r *Runner) scanQueue(
 	ctx context.Context, q *queue, start func(q *queue, row int64),
 ) (delay time.Duration, err error) {
-	if q.full(r.o.Concurrency) {
+	limit := r.concurrency(q.tool)
+	if q.full(limit) {
 		return r.o.Poll, nil
 	}
 
@@ -302,7 +306,7 @@ func (r *Runner) scanQueue(
 		FROM call
 		WHERE status = 'pending' AND first = 1 AND tool = ?
 		ORDER BY next_us LIMIT ?`,
-		[]any{q.tool, r.o.Concurrency},
+		[]any{q.tool, limit},
 		func(rows *sql.Rows) error {
 			var row, nextUS int64
 			if err := rows.Scan(&row, &nextUS); err != nil {
@@ -314,7 +318,7 @@ func (r *Runner) scanQueue(
 				return nil
 			}
 			delay = min(delay, r.o.Poll)
-			if q.admit(row, r.o.Concurrency) {
+			if q.admit(row, limit) {
 				start(q, row)
 			}
 			return nil

@@ -39,6 +39,7 @@ var refusedSettings = []string{
 	"LOCAL --schedule=@daily=a/r --schedule=@daily=a/r",
 	"LOCAL --step-timeout=0",
 	"LOCAL --pure=b",
+	"LOCAL --unattended=b",
 	"LOCAL --workers=0",
 	"LOCAL --max-attempts=0",
 	"LOCAL --on-exhausted=panic",

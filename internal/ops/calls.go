@@ -13,7 +13,7 @@ import (
 
 // CallError splits the error of a call. For an unknown outcome, the lines after the first are a traceback.
 func CallError(c *query.CallInfo) (summary, detail string) {
-	if c.Finished() {
+	if c.Finished() && c.Outcome != query.CallUncertain {
 		return c.Error, ""
 	}
 	summary, detail, _ = strings.Cut(c.Error, "\n")

@@ -18,6 +18,7 @@ const (
 	TypeRunFailed    = "postrider.run.failed"
 	TypeRunPaused    = "postrider.run.paused"
 	TypeRunResumed   = "postrider.run.resumed"
+	TypeAgentFailure = "postrider.agent.failure"
 	TypeBranchOpened = "postrider.branch.opened"
 	TypeRecordDead   = "postrider.record.dead" // a mark
 	TypeNodeRestored = "postrider.node.restored"

@@ -245,9 +245,14 @@ func (c *Call) deliver(ctx context.Context, tx *sqlite.Tx, result, structured []
 		result = []byte("null")
 	}
 
+	text := c.Error
+	if c.Outcome == agent.CallUncertain { // the other lines are a traceback, which is only for the operator
+		text, _, _ = strings.Cut(text, "\n")
+	}
+
 	// The result is not marshalled, because that would change its bytes.
 	data := fmt.Appendf(nil, `{"id":%s,"tool":%s,"status":"%s","result":%s,"error":%s`,
-		quote(c.CallID), quote(c.Tool), c.Outcome, result, quote(c.Error))
+		quote(c.CallID), quote(c.Tool), c.Outcome, result, quote(text))
 	if structured != nil {
 		data = append(append(data, `,"structured":`...), structured...)
 	}

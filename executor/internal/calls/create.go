@@ -18,6 +18,7 @@ type Request struct {
 	Unknown       bool // the node has no such tool
 	NeedsApproval bool
 	ExpiresUS     int64 // steady time; 0: never
+	MayBeRepeat   bool  // see repeatsAbandoned
 }
 
 // Origin is the step that requests calls.
@@ -50,6 +51,11 @@ func Create(ctx context.Context, tx *sqlite.Tx, o Origin, requests []Request) (e
 			reportedStep: noEvent,
 		}
 
+		repeats, err := repeatsAbandoned(ctx, tx, o, r)
+		if err != nil {
+			return nil, err
+		}
+
 		switch {
 		case r.Unknown:
 			c.Status, c.Outcome, c.Error = Done, agent.CallError, fmt.Sprintf("this node has no tool %q", r.Tool)
@@ -58,7 +64,7 @@ func Create(ctx context.Context, tx *sqlite.Tx, o Origin, requests []Request) (e
 			if err := c.deliver(ctx, tx, nil, nil); err != nil {
 				return nil, err
 			}
-		case o.ReplayUS != 0:
+		case o.ReplayUS != 0 && !repeats:
 			c.Status, c.RepeatRisk = Uncertain, riskOtherKey
 			c.Error = "its cause is older than the restore or copy of the database, " +
 				"so the action may have been performed already"
@@ -77,7 +83,7 @@ func Create(ctx context.Context, tx *sqlite.Tx, o Origin, requests []Request) (e
 		if r.Parallel {
 			parallel, anyParallel = 1, true
 		}
-		_, _, err := tx.Exec(ctx, `INSERT INTO call (
+		_, _, err = tx.Exec(ctx, `INSERT INTO call (
 				ulid, run, branch, step, call_id, tool, status, finished, outcome, error, repeat_risk, next_us,
 				replay_us, reported_step, needs_approval, correlation, trace, created_us, updated_us, args, parallel,
 				expires_us
@@ -92,6 +98,32 @@ func Create(ctx context.Context, tx *sqlite.Tx, o Origin, requests []Request) (e
 	}
 
 	return events, callorder.Promote(ctx, tx, o.Run, anyParallel)
+}
+
+// Limits of repeatsAbandoned.
+const (
+	maxAbandoned = 16     // calls of one tool in one chain, if their arguments keep changing
+	maxSearched  = 10_000 // the newest calls of a run
+)
+
+// repeatsAbandoned reports whether a replayed step repeats a call that an unattended agent's run has abandoned since the
+// restore, in the same chain of results and timers. That is a retry or the next round of a poll, and takes the place of
+// an operator's retry. Otherwise the chain would stay uncertain for as long as the backup was old.
+func repeatsAbandoned(ctx context.Context, tx *sqlite.Tx, o Origin, r Request) (repeats bool, err error) {
+	if o.ReplayUS == 0 || !r.MayBeRepeat {
+		return false, nil
+	}
+
+	err = tx.Get(ctx, `SELECT count(*) >= ? OR total(args = ?) > 0
+		FROM call
+		WHERE id IN (SELECT id FROM call INDEXED BY call_step WHERE run = ? ORDER BY step DESC LIMIT ?)
+			AND outcome = 'uncertain' AND replay_us > 0 AND undone = 0 AND tool = ? AND correlation = ?
+			AND next_us >= (SELECT restored_us FROM meta WHERE id = 1)`,
+		[]any{maxAbandoned, []byte(r.Args), o.Run, maxSearched, r.Tool, o.Correlation}, &repeats)
+	if err != nil {
+		return false, fmt.Errorf("look for an earlier call like %s: %w", r.ID, err)
+	}
+	return repeats, nil
 }
 
 // Unfinished counts the unfinished calls of a run's live lineage.

@@ -19,7 +19,7 @@ func (c *Call) Start(ctx context.Context, tx *sqlite.Tx) (args []byte, err error
 		return nil, fmt.Errorf("read the arguments of call %s: %w", c.ID, err)
 	}
 
-	// An operator has retried a replayed call, so the lost history did not get this far in the run. Whatever follows
+	// A replayed call has been retried, so the lost history is taken to end before it. Whatever follows
 	// from the call, and the timers that the run has set since the restore, are new.
 	if c.ReplayUS != 0 && c.RepeatRisk == noRisk {
 		c.ReplayUS = 0
@@ -108,6 +108,12 @@ func (c *Call) Postpone(ctx context.Context, tx *sqlite.Tx, reason string, delay
 func (c *Call) MarkUncertain(ctx context.Context, tx *sqlite.Tx, reason string) error {
 	c.Error = reason
 	return c.change(ctx, tx, Uncertain)
+}
+
+// Abandon ends a call whose outcome is unknown, without an operator. No process may still work on it.
+func (c *Call) Abandon(ctx context.Context, tx *sqlite.Tx, reason string) error {
+	c.NextUS = tx.SteadyUS // for repeatsAbandoned
+	return c.Finish(ctx, tx, agent.CallUncertain, nil, reason)
 }
 
 // MayRepeat reports whether an idempotent tool can safely get the call again without an operator.

@@ -64,7 +64,7 @@ func (c *Cleaner) removeEndedInputs(ctx context.Context) (more bool, err error) 
 }
 
 // removeOldCalls deletes the finished calls of pruned steps. A call stays while a rewind could retract its last event,
-// which must then be emitted again.
+// which must then be emitted again. One that was abandoned after a restore stays while its repeat could be replayed too.
 func (c *Cleaner) removeOldCalls(ctx context.Context) (more bool, err error) {
 	left, full := fullBudget, false
 	var ids []int64
@@ -73,8 +73,9 @@ func (c *Cleaner) removeOldCalls(ctx context.Context) (more bool, err error) {
 		FROM run r
 		CROSS JOIN call c INDEXED BY call_step ON c.run = r.id AND c.step < r.oldest
 		WHERE r.id >= ? AND r.oldest > 0 AND c.finished = 1 AND c.reported_step < r.oldest
+			AND (c.outcome <> 'uncertain' OR c.next_us + c.replay_us <= ?)
 		ORDER BY r.id LIMIT ?`,
-		[]any{c.pass.callRun, batchRows},
+		[]any{c.pass.callRun, c.store.SteadyUS(), batchRows},
 		func(rows *sql.Rows) error {
 			var run, id, size int64
 			if err := rows.Scan(&run, &id, &size); err != nil {

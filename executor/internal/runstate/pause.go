@@ -101,6 +101,24 @@ func Resume(ctx context.Context, tx *sqlite.Tx, run int64, reason string) (lsn i
 	return r.head.LSN, r.setRequests(ctx, tx, "", r.cancelInput)
 }
 
+// ResumeFailing resumes the runs of an agent that only a failed step has paused, and returns their number.
+func ResumeFailing(ctx context.Context, tx *sqlite.Tx, agent, reason string) (int, error) {
+	runs, err := sqlite.RowIDs(ctx, tx, "list failing runs", `SELECT id
+		FROM run INDEXED BY run_stopped
+		WHERE status = 'paused' AND agent = ? AND attempts > 0 AND hold IS NULL AND cancel_input IS NULL`,
+		agent)
+	if err != nil {
+		return 0, err
+	}
+
+	for _, run := range runs {
+		if _, err := Resume(ctx, tx, run, reason); err != nil {
+			return 0, err
+		}
+	}
+	return len(runs), nil
+}
+
 // makeReady discards the run's current step. If that ends a pause, reason says why.
 func (r *row) makeReady(ctx context.Context, tx *sqlite.Tx, reason string) error {
 	if r.status == Paused && r.hold == "" {

@@ -91,11 +91,15 @@ func read(ctx context.Context, tx *sqlite.Tx, run int64) (*row, error) {
 }
 
 // emit appends an event with a reason to step r.step, and updates r.head.
-func (r *row) emit(ctx context.Context, tx *sqlite.Tx, eventType, reason string) (err error) {
+func (r *row) emit(ctx context.Context, tx *sqlite.Tx, eventType, reason string) error {
+	return r.emitData(ctx, tx, eventType, history.ReasonData(reason))
+}
+
+func (r *row) emitData(ctx context.Context, tx *sqlite.Tx, eventType string, data []byte) (err error) {
 	r.head, err = history.Append(ctx, tx, r.head, r.step, []record.Record{{
 		Kind:        record.Event,
 		Type:        eventType,
-		Data:        history.ReasonData(reason),
+		Data:        data,
 		Occurred:    tx.NowUS,
 		Correlation: r.cause.Correlation,
 		Causation:   r.cause.Causation,

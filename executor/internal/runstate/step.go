@@ -2,7 +2,11 @@ package runstate
 
 import (
 	"context"
+	"encoding/json"
 
+	"postrider/agent"
+	"postrider/executor/internal/history"
+	"postrider/internal/record"
 	"postrider/internal/sqlite"
 )
 
@@ -101,6 +105,32 @@ func GiveUp(ctx context.Context, tx *sqlite.Tx, run, input int64) error {
 		return err
 	}
 	return Withdraw(ctx, tx, run, input)
+}
+
+// SkipStep is GiveUp for a step without input. A step without effects takes its place, after which the run waits for an
+// input.
+func SkipStep(ctx context.Context, tx *sqlite.Tx, run int64) error {
+	r, err := read(ctx, tx, run)
+	if err != nil {
+		return err
+	}
+
+	if err := history.AppendUnchanged(ctx, tx, r.head.Branch, string(agent.Wait)); err != nil {
+		return err
+	}
+	return r.reset(ctx, tx, active, Ready, "")
+}
+
+// ReportFailure emits postrider.agent.failure for a run that continues. text names the failure's cause, and is published.
+func ReportFailure(ctx context.Context, tx *sqlite.Tx, run int64, text string, count int64, cause Cause) error {
+	r, err := read(ctx, tx, run)
+	if err != nil {
+		return err
+	}
+
+	r.cause = cause
+	data, _ := json.Marshal(map[string]any{"cause": text, "count": count}) // both always marshal
+	return r.emitData(ctx, tx, record.TypeAgentFailure, data)
 }
 
 // ForgetAttempts makes the run's next claim a first attempt, because the input that failed is no longer next.

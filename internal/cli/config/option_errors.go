@@ -35,6 +35,8 @@ func InFlagTerms(err error) error {
 		return cmdkit.WithHint(&cmdkit.UsageError{Err: errors.Unwrap(err)}, FirstStartHint)
 	case bad.Option == "Pure":
 		return cmdkit.Usagef("--pure: %w", err)
+	case bad.Option == "Unattended":
+		return cmdkit.Usagef("--unattended: %w", err)
 	case bad.Option == "Routes":
 		return cmdkit.Usagef("--route %w", err)
 	case bad.Option == "Schedules":

@@ -33,6 +33,7 @@ func (s *Settings) OpenApps(ctx context.Context) (*app.Set, error) {
 		OtherAgents: cmdkit.SpecNames(s.AgentSpecs),
 		OtherTools:  cmdkit.SpecNames(s.ToolOptions.Specs),
 		Pure:        s.Pure,
+		Unattended:  s.Unattended,
 	})
 }
 
@@ -113,7 +114,7 @@ func (s *Settings) addPlaceholders(o *node.Options) {
 		return
 	}
 
-	names := slices.Concat([]string{"placeholder"}, o.Pure, o.Messaging.Public)
+	names := slices.Concat([]string{"placeholder"}, o.Pure, o.Unattended, o.Messaging.Public)
 	for _, r := range o.Messaging.Subscriptions {
 		names = append(names, r.Agent)
 	}

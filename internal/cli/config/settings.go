@@ -184,5 +184,5 @@ func (s *Settings) Missing() error {
 // of a node, unless its command line has a flag that makes sense only for a whole node.
 func (s *Settings) MayBePartial() bool {
 	has := s.OnCommandLine
-	return s.command == Doctor && !has("no-relay") && (s.hostsAgents() || !has("pure") && !has("public"))
+	return s.command == Doctor && !has("no-relay") && (s.hostsAgents() || !has("pure") && !has("unattended") && !has("public"))
 }

@@ -45,6 +45,10 @@ func (s *Settings) stepSettings() []setting {
 			parse: func(v string) error { s.Pure = append(s.Pure, splitList(v)...); return nil },
 			help: "declare that the steps of `AGENT` have no side effects of their own, " +
 				"so that several steps of a run can share a commit; may list several"},
+		{name: "unattended", in: nodes, env: true, value: new([]string),
+			parse: func(v string) error { s.Unattended = append(s.Unattended, splitList(v)...); return nil },
+			help: "let no failure of `AGENT` wait for an operator: a failing input becomes a dead letter, " +
+				"and a call with an unknown outcome gets the result uncertain; may list several"},
 		{name: "workers", in: nodes, env: true, value: &s.Steps.Workers, min: 1,
 			help: "keep at most `N` runs in flight at once"},
 		{name: "max-attempts", in: nodes, env: true, value: &s.Steps.MaxAttempts, min: 1,

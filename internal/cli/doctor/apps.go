@@ -3,6 +3,7 @@ package doctor
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"postrider/internal/glob"
@@ -36,6 +37,9 @@ func describeApp(d Options, name string, declared *app.Declaration, allTools []s
 		if a.Pure {
 			detail = "pure " + detail
 		}
+		if a.IsUnattended() || slices.Contains(d.Unattended, a.Name) {
+			detail = "unattended " + detail
+		}
 		found = append(found, Finding{"agent " + a.Name, StateOK, detail, ""})
 	}
 
@@ -44,6 +48,9 @@ func describeApp(d Options, name string, declared *app.Declaration, allTools []s
 		detail := "function of " + name + "; " +
 			property(t.Approve, flagged, "needs approval", "--approve", "needs no approval") + "; " +
 			property(t.Idempotent, glob.Match(d.Calls.Idempotent, t.Name), "idempotent", "--idempotent", "not idempotent")
+		if t.Concurrency > 0 {
+			detail += fmt.Sprintf("; concurrency %d", t.Concurrency)
+		}
 		found = append(found, Finding{"tool " + t.Name, StateOK, detail, ""})
 	}
 

@@ -93,7 +93,7 @@ func Run(ctx context.Context, d Options) (Report, error) {
 	var settings []Finding
 	if apps != nil { // otherwise appFindings has the cause for which serve would stop
 		defer cmdkit.CloseApps(ctx, apps)
-		settings = checkSettings(ctx, withTools, apps, store)
+		settings = append(suggestUnattended(d, apps), checkSettings(ctx, withTools, apps, store)...)
 	}
 
 	for i, spec := range d.AgentSpecs {

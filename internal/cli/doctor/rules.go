@@ -2,7 +2,10 @@ package doctor
 
 import (
 	"fmt"
+	"slices"
 
+	"postrider/internal/cli/cmdkit"
+	"postrider/internal/host/app"
 	"postrider/internal/record/ingress"
 )
 
@@ -17,6 +20,39 @@ func checkRunNames(sources []ingress.RunSource) (findings []Finding) {
 
 	if len(findings) == 0 && len(sources) > 0 {
 		return []Finding{{check, StateOK, "the subscriptions and schedules give each agent its own runs", ""}}
+	}
+	return findings
+}
+
+// suggestUnattended reports the agents that have subscriptions, and for which nobody has chosen what a failure does.
+func suggestUnattended(d Options, apps *app.Set) (findings []Finding) {
+	subscribes := map[string]bool{}
+	for _, r := range d.Messaging.Subscriptions {
+		subscribes[r.Agent] = true
+	}
+	for _, r := range apps.Plan().Subscriptions {
+		subscribes[r.Agent] = true
+	}
+
+	suggest := func(name, hint string) {
+		if subscribes[name] && !slices.Contains(d.Unattended, name) {
+			findings = append(findings, Finding{"unattended", StateWarn,
+				"agent " + name + " has subscriptions, and a failure can hold up its timers and calls until an operator acts", hint})
+		}
+	}
+
+	for _, a := range apps.Apps {
+		for _, declared := range a.Declaration().Agents {
+			if declared.Unattended == nil && !declared.IsWorkflow() {
+				suggest(declared.Name, "if it drives a device, declare it with unattended=True or { unattended: true }; "+
+					"otherwise declare false")
+			}
+		}
+	}
+	if !d.Given("on-exhausted") || d.Steps.DeadLetter { // which does not cover calls
+		for _, name := range cmdkit.SpecNames(d.AgentSpecs) {
+			suggest(name, "if it drives a device, add --unattended "+name+"; otherwise add --on-exhausted pause")
+		}
 	}
 	return findings
 }

@@ -2,7 +2,9 @@ package app
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"regexp"
 
 	"postrider/agent"
 )
@@ -18,7 +20,24 @@ func (h hostedAgent) Step(ctx context.Context, s agent.Step) (agent.Effects, err
 	if err := h.check(ctx); err != nil {
 		return agent.Effects{}, &agent.OutageError{Err: err}
 	}
-	return h.app.pool.Step(ctx, s)
+
+	effects, err := h.app.pool.Step(ctx, s)
+	if reported, ok := errors.AsType[*agent.Error](err); ok && s.Unattended && brokenInOlderSDK(reported) {
+		reported.Code = agent.Broken
+	}
+	return effects, err
+}
+
+// The SDKs of 0.3.0 lack the code broken, but --unattended applies to their agents too. These patterns recognize how they
+// report a state that they cannot load.
+var (
+	unloadableState = regexp.MustCompile(`^the (stored state|run's state|app has no agent) `)
+	inMigration     = regexp.MustCompile(`(?m), in migrate$|^\s+at (\S+\.)?migrate `)
+)
+
+func brokenInOlderSDK(e *agent.Error) bool {
+	return e.Code == agent.Pause && unloadableState.MatchString(e.Message) ||
+		e.Code == agent.Retryable && inMigration.MatchString(e.Detail)
 }
 
 func (h hostedAgent) check(ctx context.Context) error {
@@ -48,6 +67,9 @@ func (h hostedAgent) Pure() bool {
 	defer a.mu.Unlock()
 	return a.current.agent(h.name).Pure && a.current.version >= a.wanted && len(a.loading) == 0
 }
+
+// Unattended reports whether the app declares the agent unattended.
+func (h hostedAgent) Unattended() bool { return h.app.Declaration().agent(h.name).IsUnattended() }
 
 // Kind returns "exec", because an app's agents speak the same protocol.
 func (h hostedAgent) Kind() string { return h.app.pool.Kind() }

@@ -46,6 +46,8 @@ type App struct {
 	loading  chan struct{} // a lock, held while a tool process starts
 	changing int           // consecutive starts during which the files changed; guarded by loading
 
+	turns sync.Map // lane → chan struct{}, with a token for each call that has its turn
+
 	mu      sync.Mutex
 	current generation
 	hosted  Layout // what the running node was started with

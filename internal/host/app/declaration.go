@@ -18,7 +18,10 @@ import (
 // protocolVersion is the version of the declarations that this node understands.
 const protocolVersion = 1
 
-var errPureWorkflow = errors.New("a workflow cannot be pure, because its steps execute the functions of ctx.run")
+var (
+	errPureWorkflow       = errors.New("a workflow cannot be pure, because its steps execute the functions of ctx.run")
+	errUnattendedWorkflow = errors.New("a workflow cannot be unattended, because it cannot continue without a failed step")
+)
 
 // Declaration is what one process of an app has declared. It does not change.
 type Declaration struct {
@@ -39,7 +42,12 @@ type Agent struct {
 	Name string
 	Kind string // workflow or handler
 	Pure bool   // may change while the node runs
+
+	Unattended *bool // may change too; nil: the app has made no choice
 }
+
+// IsUnattended reports whether the app declares the agent unattended.
+func (a Agent) IsUnattended() bool { return a.Unattended != nil && *a.Unattended }
 
 // IsWorkflow reports whether the agent's steps may execute functions with side effects, for ctx.run.
 func (a Agent) IsWorkflow() bool { return a.Kind == "workflow" }
@@ -51,6 +59,7 @@ type Schedule struct{ Spec, Agent, Run string }
 type Tool struct {
 	agent.ToolInfo
 	Approve, Idempotent bool
+	Concurrency         int // see turns.go; 0: no limit
 }
 
 // tool returns the declaration of a tool, or nil.
@@ -143,6 +152,9 @@ func (l *Layout) checkAgents() error {
 		if a.Pure && a.IsWorkflow() {
 			return fmt.Errorf("agent %s is declared pure, but %w", a.Name, errPureWorkflow)
 		}
+		if a.IsUnattended() && a.IsWorkflow() {
+			return fmt.Errorf("agent %s is declared unattended, but %w", a.Name, errUnattendedWorkflow)
+		}
 	}
 	return nil
 }
@@ -189,8 +201,9 @@ func (d *Declaration) parseTools(entries []json.RawMessage) error {
 			Name, Description string
 			InputSchema       json.RawMessage
 			Meta              struct {
-				Approve    bool `json:"postrider/approve"`
-				Idempotent bool `json:"postrider/idempotent"`
+				Approve     bool `json:"postrider/approve"`
+				Idempotent  bool `json:"postrider/idempotent"`
+				Concurrency int  `json:"postrider/concurrency"`
 			} `json:"_meta"`
 		}
 		if err := json.Unmarshal(entry, &t); err != nil {
@@ -199,12 +212,15 @@ func (d *Declaration) parseTools(entries []json.RawMessage) error {
 		if err := record.CheckName(t.Name); err != nil {
 			return fmt.Errorf("tool name %w", err)
 		}
+		if t.Meta.Concurrency < 0 {
+			return fmt.Errorf("tool %s: its concurrency must not be negative", t.Name)
+		}
 
 		if !bytes.HasPrefix(t.InputSchema, []byte("{")) {
 			t.InputSchema = nil
 		}
 		info := agent.ToolInfo{Name: t.Name, Description: t.Description, Schema: t.InputSchema}
-		d.Tools = append(d.Tools, Tool{info, t.Meta.Approve, t.Meta.Idempotent})
+		d.Tools = append(d.Tools, Tool{info, t.Meta.Approve, t.Meta.Idempotent, t.Meta.Concurrency})
 	}
 
 	slices.SortFunc(d.Tools, func(a, b Tool) int { return cmp.Compare(a.Name, b.Name) })

@@ -30,7 +30,7 @@ type Options struct {
 	// The names that the node has from other flags.
 	OtherAgents, OtherTools []string
 
-	Pure []string // the agents that a flag declares pure; none of them may be a workflow
+	Pure, Unattended []string // the agents that these flags name; none of them may be a workflow
 
 	IdleTimeout time.Duration // for a starting program that neither answers nor computes; 0: 10 s
 }
@@ -102,6 +102,11 @@ func (s *Set) checkNames(a *App, d *Declaration) error {
 	for _, name := range s.o.Pure {
 		if d.agent(name).IsWorkflow() {
 			return fmt.Errorf("its agent %s is given with --pure, but %w", name, errPureWorkflow)
+		}
+	}
+	for _, name := range s.o.Unattended {
+		if d.agent(name).IsWorkflow() {
+			return fmt.Errorf("its agent %s is given with --unattended, but %w", name, errUnattendedWorkflow)
 		}
 	}
 

@@ -68,9 +68,38 @@ func (s *Set) Outdated() bool {
 	return false
 }
 
-// Bind returns a tool for one call, in a process that answers. It returns nil if the current files declare no such tool.
-func (s *Set) Bind(ctx context.Context, name string) (agent.Tool, error) {
-	var err error
+// Concurrency returns the limit that the last declarations give a tool, or 0.
+func (s *Set) Concurrency(name string) int {
+	if _, t := s.owner(name); t != nil {
+		return t.Concurrency
+	}
+	return 0
+}
+
+// Bind waits for the turn of one call, and returns its tool in a process that answers. It returns nil if the current files
+// declare no such tool.
+func (s *Set) Bind(ctx context.Context, name string, unattended func() bool) (agent.Tool, error) {
+	a, err := s.locate(ctx, name)
+	if a == nil || err != nil {
+		return nil, err
+	}
+
+	// The turn comes first, because a call that holds a process keeps it from being stopped.
+	endTurn, err := a.takeTurn(ctx, name, unattended)
+	if err != nil {
+		return nil, err
+	}
+
+	bound, err := s.bindProcess(ctx, name, unattended)
+	if bound == nil {
+		endTurn()
+		return nil, err
+	}
+	bound.endTurn = endTurn
+	return bound, nil
+}
+
+func (s *Set) bindProcess(ctx context.Context, name string, unattended func() bool) (_ *boundTool, err error) {
 	for range 3 { // a process may have died unnoticed, or may just have been replaced
 		a, findErr := s.locate(ctx, name)
 		if a == nil || findErr != nil {
@@ -88,6 +117,9 @@ func (s *Set) Bind(ctx context.Context, name string) (agent.Tool, error) {
 		}
 
 		g.process.Release()
+		if len(g.process.TimedOut()) > 0 && unattended() {
+			g.process.Abandon()
+		}
 		if err = fmt.Errorf("app %s: check its tool process: %w", a.Name, err); g.process.Usable() {
 			break
 		}
@@ -134,6 +166,19 @@ func (s *Set) RunningFunction(key string, keepResult bool) (pid int) {
 	return 0
 }
 
+// EndAttempt reports whether the function of a call has ended. If not, it has its process stopped.
+func (s *Set) EndAttempt(key string) bool {
+	for _, a := range s.Apps {
+		for _, p := range a.processes() {
+			if p.Running(key, nil) != 0 {
+				p.Abandon()
+				return false
+			}
+		}
+	}
+	return true
+}
+
 // SurvivingGroup finds the processes of an earlier node that may still work on a call.
 func (s *Set) SurvivingGroup(key string) (int, error) { return s.o.Tools.SurvivingGroup(key) }
 
@@ -158,6 +203,7 @@ type boundTool struct {
 	set     *Set
 	process *tool.AppProcess
 	tool    *Tool
+	endTurn func()
 }
 
 // Declared returns what the process has declared about the function.
@@ -166,7 +212,10 @@ func (b *boundTool) Declared() (needsApproval, idempotent bool) {
 }
 
 // Release must be called once, after the attempt.
-func (b *boundTool) Release() { b.process.Release() }
+func (b *boundTool) Release() {
+	b.process.Release()
+	b.endTurn()
+}
 
 // Call implements agent.Tool.
 func (b *boundTool) Call(ctx context.Context, r agent.ToolRequest) (json.RawMessage, error) {

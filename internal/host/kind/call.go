@@ -75,6 +75,7 @@ type result struct {
 	effects agent.Effects
 	err     error
 	fault   error
+	unread  bool // the process failed before it read any request, so no input is to blame
 }
 
 // errRetired marks a process failure that no step caused: the process exited or misbehaved between steps, or exited
@@ -104,16 +105,18 @@ func (p *process) invoke(ctx context.Context, step *agent.Step, frame []byte, ti
 		if p.served {
 			return result{fault: errRetired}
 		}
-		return result{fault: fault}
+		return result{fault: fault, unread: true}
 	}
 
 	// Write in a goroutine, because the child may fill its output pipe before it reads, or may never read.
 	wrote := make(chan struct{})
-	go func() { _, _ = p.child.Stdin.Write(frame); close(wrote) }()
+	var written int
+	go func() { written, _ = p.child.Stdin.Write(frame); close(wrote) }()
 	a = p.await(ctx, c, wrote, timeout)
 	if a.fault != nil {
 		p.child.Kill(context.WithoutCancel(ctx))
 		<-wrote // kill closed the pipe
+		a.unread = !p.served && p.child.Unread == int64(written)
 	}
 	p.served = true
 	return a

@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"postrider/agent"
@@ -59,6 +60,7 @@ type Exec struct {
 	reserved map[string]chan struct{} // by agent, like slots; nil unless the pool is shared and has no explicit limit
 
 	changingStarts changingStarts
+	failingSince   atomic.Pointer[time.Time] // the first failed start since the last reply
 }
 
 var errClosed = errors.New("the agent is shut down")
@@ -136,7 +138,7 @@ func (e *Exec) step(ctx context.Context, s agent.Step) (agent.Effects, error) {
 	for ctx.Err() == nil {
 		p, err := e.acquire(ctx)
 		if err != nil {
-			return agent.Effects{}, err
+			return agent.Effects{}, e.failedStart(s, err)
 		}
 		a := p.invoke(ctx, &s, frame, e.o.StepTimeout)
 		if a.fault == nil && a.err == nil && !p.completed && !e.o.Reload {
@@ -147,12 +149,31 @@ func (e *Exec) step(ctx context.Context, s agent.Step) (agent.Effects, error) {
 		e.release(p, a.fault == nil)
 		switch {
 		case a.fault == nil:
+			e.failingSince.Store(nil)
 			return a.effects, a.err
+		case a.unread:
+			return agent.Effects{}, e.failedStart(s, a.fault)
 		case !errors.Is(a.fault, errRetired):
 			return agent.Effects{}, a.fault
 		}
 	}
 	return agent.Effects{}, context.Cause(ctx)
+}
+
+// failedStart returns the error of a step that no process has read. For an unattended agent that is an outage, so that it
+// uses up no inputs. Each start logs its output, so the starts become rarer while they fail.
+func (e *Exec) failedStart(s agent.Step, cause error) error {
+	if !s.Unattended {
+		return cause
+	}
+
+	outage := &agent.OutageError{Err: errors.New("its program cannot start")} // health checks must not show the output
+	if since := e.failingSince.Load(); since != nil {
+		outage.RetryAfter = min(time.Since(*since)/10, time.Minute)
+	} else {
+		e.failingSince.Store(new(time.Now()))
+	}
+	return fmt.Errorf("%w: %w", outage, cause)
 }
 
 // newFrame returns the request for a step, unless it is too large.

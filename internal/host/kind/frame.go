@@ -11,7 +11,7 @@ import (
 
 // features lists the additions to the reply that this node accepts. An older node rejects them as unknown, so an agent
 // that must work on both needs the list.
-const features = `["cancel_calls","cancellable","detail","parallel","pause","reply_to"]`
+const features = `["cancel_calls","cancellable","detail","parallel","pause","reply_to","unattended"]`
 
 // appendFrame appends the request for one step as a single line. It builds the JSON by hand around the state and the
 // data, because json.Marshal would change their bytes: it rewrites escapes, and would rewrite numbers if they were ever
@@ -26,6 +26,9 @@ func appendFrame(b []byte, s agent.Step) []byte {
 	b = appendTime(append(b, `,"now":`...), s.Now)
 	b = appendTime(append(b, `,"deadline":`...), s.Deadline)
 	b = append(b, `,"features":`+features...) // not last, because shell agents match the end of the line
+	if s.Unattended {
+		b = append(b, `,"unattended":true`...)
+	}
 	b = appendRaw(append(b, `,"state":`...), s.State)
 	b = appendInput(append(b, `,"input":`...), s.Input)
 

@@ -51,11 +51,12 @@ func startProcess(name, command string, grace time.Duration, log *slog.Logger) (
 	p.stderr.feed = subprocess.NewStderrFeed(p.handleStderr)
 
 	child, err := subprocess.Start(subprocess.ShellCommand(command), subprocess.Options{
-		ReadStdout: p.readStdout,
-		ReadStderr: p.readStderr,
-		KillGrace:  grace,
-		KillOnExit: true,
-		OnStart:    func(child *subprocess.Process) { p.log.Info("agent process started", "pid", child.PID) },
+		ReadStdout:  p.readStdout,
+		ReadStderr:  p.readStderr,
+		KillGrace:   grace,
+		KillOnExit:  true,
+		CountUnread: true,
+		OnStart:     func(child *subprocess.Process) { p.log.Info("agent process started", "pid", child.PID) },
 		OnDone: func(child *subprocess.Process) {
 			p.logLimit.Flush()
 			p.log.Info("agent process exited", "pid", child.PID, "status", child.Status())

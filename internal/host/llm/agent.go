@@ -101,9 +101,12 @@ func (a *Agent) Step(ctx context.Context, in agent.Step) (agent.Effects, error) 
 	if errors.Is(err, errForeignState) {
 		a.log.Warn("the run's state is not a conversation; starting a new one", "run", in.Run, "step", in.Number)
 	} else if err != nil {
+		if in.Unattended {
+			err = &agent.Error{Code: agent.Broken, Message: err.Error()}
+		}
 		return agent.Effects{}, err
 	}
-	s := &step{Agent: a, state: st, run: in.Run, effects: agent.Effects{Cancellable: true}}
+	s := &step{Agent: a, state: st, run: in.Run, unattended: in.Unattended, effects: agent.Effects{Cancellable: true}}
 	switch {
 	case in.Cancelled:
 		s.cancelCalls()

@@ -153,6 +153,8 @@ func resultText(r agent.CallResult) string {
 	case agent.CallOK:
 	case agent.CallRejected:
 		return "Error: an operator rejected the call, so it was not performed. Reason: " + cmp.Or(r.Error, "none given")
+	case agent.CallUncertain:
+		return "The outcome is unknown: the call may have had its effect. Do not repeat it unless that is harmless. " + r.Error
 	default: // the tool may have acted, so a word such as "failed" would invite a repeat
 		return "Error: " + cmp.Or(r.Error, "the tool gave no details")
 	}

@@ -25,8 +25,9 @@ const commitMargin = 10 * time.Second
 type step struct {
 	*Agent
 	*state
-	run     string
-	effects agent.Effects
+	run        string
+	unattended bool
+	effects    agent.Effects
 }
 
 // hasWork reports whether the model can take a turn.
@@ -65,6 +66,10 @@ func (s *step) advance(ctx context.Context, id string) error {
 		next := s.Held[0]
 		s.Held, s.Current, s.History = s.Held[1:], &progress{Input: next.ID}, append(s.History, exchange{User: next.Text})
 	}
+	if s.unattended && s.Current.Turns >= s.file.maxTurns {
+		s.fail(fmt.Sprintf("no answer after %d turns (max_turns)", s.Current.Turns), nil)
+		return nil
+	}
 	if s.effects.Pause = s.renewBudgets(); s.effects.Pause != "" {
 		return nil
 	}
@@ -78,8 +83,7 @@ func (s *step) advance(ctx context.Context, id string) error {
 	if _, isOutage := errors.AsType[*agent.OutageError](err); isOutage || ctx.Err() != nil {
 		return cmp.Or(context.Cause(ctx), err)
 	} else if err != nil {
-		s.effects.Pause = oneLine(err.Error(), 800)
-		return nil
+		return s.awaitFix(err.Error())
 	}
 	return s.takeTurn(ctx, requestCtx, id, tools)
 }
@@ -111,10 +115,19 @@ func (s *step) takeTurn(ctx, requestCtx context.Context, id string, tools toolse
 	case f.cause == unavailable:
 		return &agent.OutageError{Err: fmt.Errorf("model server %s: %w", s.file.endpoint.Host, f), RetryAfter: f.retryAfter}
 	case f.cause == misconfigured:
-		s.effects.Pause = oneLine("model server "+s.file.endpoint.Host+": "+f.withHint(), 800)
+		return s.awaitFix("model server " + s.file.endpoint.Host + ": " + f.withHint())
 	default:
 		s.abandon(f)
 	}
+	return nil
+}
+
+// awaitFix pauses the run because a setting, a key or the server must change. An unattended agent keeps trying instead.
+func (s *step) awaitFix(reason string) error {
+	if s.unattended {
+		return &agent.Error{Code: agent.Broken, Message: oneLine(reason, 800)}
+	}
+	s.effects.Pause = oneLine(reason, 800)
 	return nil
 }
 

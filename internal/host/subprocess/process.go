@@ -28,6 +28,9 @@ type Options struct {
 	// output is read for drainGrace.
 	KillOnExit bool
 
+	// CountUnread sets Process.Unread. A write to Stdin then does not fail until the child has exited.
+	CountUnread bool
+
 	// OnStart runs before the readers start, and OnDone after they have returned but before Done is closed. Both are
 	// optional.
 	OnStart, OnDone func(*Process)
@@ -40,9 +43,11 @@ type Process struct {
 	Exited chan struct{} // closed when the child has exited; its descendants may still run
 	Done   chan struct{} // closed when the output has been read too
 	Err    error         // as from exec.Cmd.Wait; valid once Exited is closed
+	Unread int64         // bytes of Stdin that nobody has read; valid once Done is closed
 
 	o              Options
 	stdout, stderr *os.File
+	stdin          *os.File // the child's end; closed unless o.CountUnread
 }
 
 // Start starts cmd, which must have ProcAttr. The caller must wait for Done or call Kill.
@@ -71,31 +76,32 @@ func Start(cmd *exec.Cmd, o Options) (*Process, error) {
 	return p, nil
 }
 
-// start creates the output pipes itself, because it needs files that support deadlines.
+// start creates the pipes itself, because it needs files that support deadlines.
 func (p *Process) start(cmd *exec.Cmd) (err error) {
+	stdin, inW, errIn := os.Pipe()
 	stdout, outW, errOut := os.Pipe()
 	defer outW.Close()
 	stderr, errW, errErr := os.Pipe()
 	defer errW.Close()
 	defer func() {
 		if err != nil {
-			_, _ = stdout.Close(), stderr.Close()
+			_, _, _ = inW.Close(), stdout.Close(), stderr.Close()
+		}
+		if err != nil || !p.o.CountUnread {
+			_ = stdin.Close()
 		}
 	}()
-	if err := errors.Join(errOut, errErr); err != nil {
+	if err := errors.Join(errIn, errOut, errErr); err != nil {
 		return err
 	}
 
-	cmd.Stdout, cmd.Stderr = outW, errW
-	if p.Stdin, err = cmd.StdinPipe(); err != nil {
-		return err
-	}
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = stdin, outW, errW
 	if err := startChild(cmd); err != nil {
 		return err
 	}
 
 	p.PID = cmd.Process.Pid
-	p.stdout, p.stderr = stdout, stderr
+	p.Stdin, p.stdin, p.stdout, p.stderr = inW, stdin, stdout, stderr
 	return nil
 }
 
@@ -114,7 +120,7 @@ func (p *Process) supervise(child *os.Process) {
 	eof := make(chan struct{})
 	go func() { readers.Wait(); close(eof) }()
 
-	state, err := waitForChild(child) // exec.Cmd.Wait would also close stdin
+	state, err := waitForChild(child)
 	if err == nil && !state.Success() {
 		err = &exec.ExitError{ProcessState: state}
 	}
@@ -134,6 +140,11 @@ func (p *Process) supervise(child *os.Process) {
 	// A process that left the group may still hold a pipe open. It must not block the readers.
 	_, _, _ = p.Stdin.Close(), p.stdout.Close(), p.stderr.Close()
 	<-eof
+
+	if p.o.CountUnread {
+		p.Unread, _ = io.CopyN(io.Discard, p.stdin, maxPipe) // the writing end is closed, so this does not block
+		_ = p.stdin.Close()
+	}
 }
 
 // Kill sends SIGTERM to the group, and then SIGKILL: when the output has ended, after KillGrace, or when ctx is done.

@@ -44,10 +44,12 @@ type AppProcess struct {
 	idle      chan struct{}        // signalled when holders or running shrinks
 	startup   []string             // the last output before the declarations were read
 	connected bool
+	abandoned bool
 }
 
 // function is a call that was sent and has no response yet.
 type function struct {
+	tool     string
 	attempt  context.Context       // ends with its timeout
 	onResult func(json.RawMessage) // see Running
 }
@@ -198,7 +200,7 @@ func (p *AppProcess) CallDeferred(ctx context.Context, r agent.ToolRequest) (int
 	}
 
 	p.mu.Lock()
-	p.running[r.Key] = &function{attempt: ctx}
+	p.running[r.Key] = &function{tool: r.Tool, attempt: ctx}
 	p.mu.Unlock()
 
 	x := &exchange{method: methodCall, onReply: func(reply *jsonrpc.Response) { p.finish(r.Key, reply) }}
@@ -237,7 +239,7 @@ func (p *AppProcess) finish(key string, reply *jsonrpc.Response) {
 	if f == nil {
 		return
 	}
-	if reply != nil && f.attempt.Err() != nil {
+	if reply != nil && f.attempt.Err() != nil && !p.abandoned {
 		result, err := p.result(reply.Result)
 		p.server.log.Warn("a function has returned after its timeout", "call", key, "succeeded", err == nil)
 		if err == nil && f.onResult != nil {
@@ -271,13 +273,32 @@ func (p *AppProcess) Functions() int {
 	return len(p.running)
 }
 
+// TimedOut returns the tool of each function that is still running after its attempt has ended.
+func (p *AppProcess) TimedOut() (tools []string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	for _, f := range p.running {
+		if f.attempt.Err() != nil && !p.Done() {
+			tools = append(tools, f.tool)
+		}
+	}
+	return tools
+}
+
 // drain waits until nothing needs the process, whose session has ended. Only Close or an exit cuts that short.
 func (p *AppProcess) drain(c *session) {
 	for {
 		p.mu.Lock()
-		needed := p.holders > 0 || len(p.running) > 0
+		held, running, abandoned := p.holders > 0, len(p.running) > 0, p.abandoned
 		p.mu.Unlock()
-		if !needed {
+
+		switch {
+		case held:
+		case !running:
+			return
+		case abandoned:
+			c.child.Kill(p.server.killCtx)
 			return
 		}
 
@@ -295,6 +316,16 @@ var errRetired = errors.New("the process was replaced")
 
 // Retire stops the process once it is no longer held and its functions have returned. It does not wait.
 func (p *AppProcess) Retire() { p.server.end(p.session, errRetired) }
+
+// Abandon is Retire, but does not let the functions return that have timed out.
+func (p *AppProcess) Abandon() {
+	p.Retire()
+
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.abandoned = true
+	p.signalIdle()
+}
 
 // Done reports whether the process and its group have ended.
 func (p *AppProcess) Done() bool { return closed(p.session.released) }

@@ -187,6 +187,23 @@ func (s *server) CallDeferred(ctx context.Context, r agent.ToolRequest) (int, lo
 	})
 }
 
+// EndAttempt reports whether no stdio server of this node may still work on a call. Otherwise it ends that server's
+// session, which stops the process after the calls in flight.
+func (s *server) EndAttempt(key string) bool {
+	group, _ := s.surviving(key) // SurvivingGroup reports the error
+	if group == nil || group.Marker != s.serverMarker {
+		return true
+	}
+
+	s.mu.Lock()
+	c := s.current
+	s.mu.Unlock()
+	if c != nil && closed(c.established) && c.child != nil && c.child.PID == group.ID {
+		s.end(c, errRetired)
+	}
+	return false
+}
+
 // Close ends the session and waits for the server's process to exit. If ctx ends first, the process is killed.
 func (s *server) Close(ctx context.Context) error {
 	s.mu.Lock()

@@ -310,7 +310,7 @@ Call:
     tool: *text
     args: *userJSON
     status: &callStatus {$ref: "#/components/schemas/CallStatus"}
-    outcome: &callOutcome {type: string, enum: ["", ok, error, rejected, cancelled, expired]}
+    outcome: &callOutcome {type: string, enum: ["", ok, error, rejected, cancelled, expired, uncertain]}
     result: *userJSON
     error: *text
     attempts: *integer

@@ -48,7 +48,8 @@ func (c *Console) callPage(ctx context.Context, r *http.Request) (view, error) {
 }
 
 func callBadge(call *query.CallInfo) g.Node {
-	return badge(cmp.Or(when(call.Outcome == "error" || call.Outcome == "expired", call.Outcome), call.Status))
+	failed := call.Outcome == "error" || call.Outcome == "expired" || call.Outcome == query.CallUncertain
+	return badge(cmp.Or(when(failed, call.Outcome), call.Status))
 }
 
 // callCard shows a call and the decisions that its status allows. The arguments are never shortened or reformatted, because a
@@ -97,6 +98,9 @@ func decisions(call *query.CallInfo, back string) g.Node {
 					g.If(call.Replayed, h.P(g.Text("A retry also lets the calls that follow from this one run normally. "+
 						"If the call had failed or was rejected before the restore, mark it as failed instead."))), reasonInput()),
 				fail)}
+	case query.CallDone:
+		return g.If(call.Outcome == query.CallUncertain,
+			h.P(g.Text("This call may or may not have been performed. Its agent is unattended, so it needs no decision.")))
 	case query.CallPending:
 		return g.If(call.Error != "", actions(fail))
 	}

@@ -1,0 +1,152 @@
+package executor
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"postrider/agent"
+	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/runstate"
+	"postrider/internal/record"
+	"postrider/internal/retry"
+	"postrider/internal/sqlite"
+)
+
+// A failed step of an unattended agent never pauses its run. Retries hold up the run's timers too, so it gets only those
+// that may help. Package runner has the rules for its calls.
+
+const (
+	slowAttempt    = 10 * time.Second // an attempt that takes this long to fail is retried only once
+	maxBrokenDelay = time.Minute      // between the attempts of code that can take no step
+)
+
+func (e *Executor) isUnattended(name string) bool {
+	a, ok := e.agents[name].(interface{ Unattended() bool })
+	return ok && a.Unattended() || slices.Contains(e.o.Unattended, name)
+}
+
+// Unattended returns the sorted names of the agents that are unattended now.
+func (e *Executor) Unattended() (names []string) {
+	for name := range e.agents {
+		if e.isUnattended(name) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// Failures describes the recent causes for which steps of unattended agents have failed.
+func (e *Executor) Failures() []string { return e.failures.Recent() }
+
+// continueUnattended changes the outcome f of a failed attempt to that for an unattended agent.
+func (e *Executor) continueUnattended(c *claim, stepErr error, code agent.Code, f failure) failure {
+	f.unattended = true
+	cause := causeOf(c, stepErr)
+	switch {
+	case code == agent.Busy:
+		return f
+	case code == agent.Broken:
+		// No attempt counts, so the delay grows with the time that the input has waited.
+		now, delay := e.store.SteadyUS(), maxBrokenDelay
+		if c.input != nil {
+			delay = min(max(time.Duration(now-c.input.dueUS)*time.Microsecond/10, e.o.BackoffMin), delay)
+		}
+		f.status, f.attempts, f.wakeUS = "waiting", c.attempt-1, now+delay.Microseconds()
+	case f.status == "waiting" && e.retryMayHelp(c, stepErr, cause):
+		return f
+	default:
+		f.status = "dead"
+	}
+
+	f.cause = cause
+	return f
+}
+
+// retryMayHelp reports whether a step that has attempts left is worth another one.
+func (e *Executor) retryMayHelp(c *claim, stepErr error, cause retry.Cause) bool {
+	_, awaitsCalls := errors.AsType[*unfinishedCallsError](stepErr)
+	switch {
+	case errors.Is(stepErr, errInvalidEffects) && !awaitsCalls:
+		return false
+	case errors.Is(stepErr, errCrashed), c.input == nil, c.input.Source == "timer", c.input.Source == inbox.SourceCall:
+		return true // a run's own work has no successor that could make up for it
+	case c.attempt > 1 && time.Since(time.UnixMicro(c.nowUS)) >= slowAttempt:
+		return false
+	}
+
+	// Retries have just failed to cure this cause. More of them would let a device's reports queue up without bound.
+	return !e.failures.Repeats(cause)
+}
+
+var (
+	stepPrefix = regexp.MustCompile(`^agent \S+, step .*?: `)
+	numbers    = regexp.MustCompile(`\d+`)
+
+	// values matches quoted text and numbers, except for the line in FILE:LINE.
+	values = regexp.MustCompile(`(^|[^\w:])(?:"(?:[^"\\]|\\.)*"|'[^']*'|-?\d[\w.:+-]*)`)
+)
+
+// causeOf returns what the repetitions of an error have in common. Unless the agent has worded the error for publication,
+// only the node's own first words are published.
+func causeOf(c *claim, stepErr error) retry.Cause {
+	cause := retry.Cause{Subject: "agent " + c.agent, Text: "an error of the agent"}
+	if reported, ok := errors.AsType[*agent.Error](stepErr); ok {
+		message := values.ReplaceAllString(record.Truncate(reported.Message, 4096), "$1…")
+		cause.Text = cmp.Or(record.Shorten(message, 200), cause.Text)
+		return cause
+	}
+
+	text := record.Truncate(stepErr.Error(), 1024)
+	if prefix := stepPrefix.FindString(text); prefix != "" || errors.Is(stepErr, errCrashed) {
+		text = text[len(prefix):]
+		cause.Text = strings.TrimSpace(text[:strings.IndexAny(text+":", `:;("`)])
+	}
+	cause.Private = numbers.ReplaceAllString(text, "")
+	return cause
+}
+
+// planUnattended adjusts the valid plan of an unattended agent's step.
+func (e *Executor) planUnattended(c *claim, plan *stepPlan) error {
+	if plan.next == agent.Continue && c.continues+1 >= e.o.MaxContinue { // which pauses any other run
+		return &agent.Error{Code: agent.Terminal, Message: "too many steps in a row without input (--max-continue)"}
+	}
+
+	restored := c.input != nil && c.restore.ReplayUS(c.input.row, c.input.dueUS, 0) != 0
+	for i := range plan.calls {
+		plan.calls[i].MayBeRepeat = !restored
+	}
+	return nil
+}
+
+// resumeUnattended resumes the runs that a failure had paused before their agent became unattended.
+func (e *Executor) resumeUnattended(ctx context.Context) (more bool, err error) {
+	names := e.Unattended()
+	for _, name := range names {
+		if slices.Contains(e.resumed, name) {
+			continue
+		}
+
+		var runs int
+		err := e.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
+			runs, err = runstate.ResumeFailing(ctx, tx, name, "its agent is unattended")
+			return err
+		})
+		if err != nil {
+			return false, fmt.Errorf("resume the runs of agent %s: %w", name, err)
+		}
+		if runs > 0 {
+			e.log.Info("resumed the failing runs of an unattended agent", "agent", name, "runs", runs)
+			e.o.Notify()
+		}
+	}
+
+	e.resumed = names
+	return false, nil
+}
