@@ -93,8 +93,7 @@ func (w *watcher) watch(loaded []string, started time.Time) {
 	}
 }
 
-// check returns the current version of the code. The caller holds w.mu. A missing file is not an edit, because some editors
-// remove a file for a moment while they save it.
+// check returns the current version of the code. The caller holds w.mu.
 func (w *watcher) check() int {
 	first := w.files == nil
 	if first {
@@ -121,12 +120,20 @@ func (w *watcher) check() int {
 	return w.version
 }
 
-// update stores the state of a file, and reports whether the file is new or has changed.
+// update stores the state of a file, and reports whether the file is new, has changed, or is a removed settings file.
+// Missing code is not an edit, because some editors remove a file for a moment while they save it. But an app may well start
+// without its settings, and then differs from its older processes.
 func (w *watcher) update(path string) bool {
 	var st unix.Stat_t
 	if unix.Stat(path, &st) != nil || st.Mode&unix.S_IFMT != unix.S_IFREG {
-		return false
+		_, known := w.files[path]
+		removed := known && !isSource(path) && slices.Contains(w.loaded, path)
+		if removed {
+			delete(w.files, path)
+		}
+		return removed
 	}
+
 	old := w.files[path]
 	now := fileState{
 		stamp:  fileStamp{st.Ino, st.Size, st.Mtim, st.Ctim},

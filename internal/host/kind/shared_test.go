@@ -1,6 +1,8 @@
 package kind
 
 import (
+	"errors"
+	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -105,4 +107,33 @@ func TestExplicitLimitCoversTheWholeSharedPool(t *testing.T) {
 			t.Errorf("with the limit %d, an agent has a slot of its own: %t, want %t", procs, got, want)
 		}
 	}
+}
+
+func TestSharedWatchesASettingsFile(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	file, other := filepath.Join(dir, ".env"), filepath.Join(dir, "other")
+	write := func(path, text string) error { return os.WriteFile(path, []byte(text), 0o600) }
+
+	s := NewShared("shop", "true", "true", ExecOptions{Reload: true}, nil)
+	s.Watch([]string{file}, time.Now())
+	wantEdit := func(what string, errs ...error) {
+		t.Helper()
+		if err := errors.Join(errs...); err != nil {
+			t.Fatal(err)
+		}
+		if want := s.watcher.version + 1; s.Version() != want {
+			t.Errorf("%s was not noticed", what)
+		} else if s.Version() != want {
+			t.Errorf("%s was noticed twice", what)
+		}
+	}
+
+	wantEdit("its creation", write(file, "17"))
+	wantEdit("an edit", write(file, "21"))
+	wantEdit("a rename onto it", write(other, "17"), os.Rename(other, file))
+	wantEdit("its removal", os.Remove(file))
+	wantEdit("a link in its place", write(other, "21"), os.Symlink(other, file))
+	wantEdit("an edit of the link's target", write(other, "17"))
+	wantEdit("another target", write(other+"2", "21"), os.Remove(file), os.Symlink(other+"2", file))
 }
