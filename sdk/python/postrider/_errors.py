@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import sysconfig
 import traceback
 from types import FrameType
@@ -19,6 +20,7 @@ _TRANSIENT = {
     "concurrent.TimeoutError",
     "http.IncompleteRead",
     "httpx.TransportError",
+    "httpx2.TransportError",
     "subprocess.TimeoutExpired",
     "urllib3.HTTPError",
 }
@@ -69,7 +71,7 @@ def is_transient(error: BaseException) -> bool:
         names = {f"{kind.__module__.partition('.')[0]}.{kind.__name__}" for kind in type(link).__mro__}
         if names & _TRANSIENT and not names & _BAD_DATA:
             return True
-        if "sqlite3.OperationalError" in names and any(word in str(link) for word in ("is locked", "disk")):
+        if "sqlite3.OperationalError" in names and re.search("is locked|disk is full|disk I/O", str(link)):
             return True
 
         causes = [link.__cause__ if link.__suppress_context__ else link.__context__]

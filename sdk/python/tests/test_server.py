@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 PROGRAM = """
-import subprocess, sys, threading
+import sqlite3, subprocess, sys, threading
 from postrider import App, Failure, current_call, on
 print("loading")
 app, released = App(), threading.Event()
@@ -36,6 +36,21 @@ class Meter:
     @on(schedule="0  22 * * *")
     def read(self, ctx):
         print("{ not the protocol")
+
+db = sqlite3.connect(":memory:")
+
+@app.tool(concurrency=1)
+def query():
+    released.wait()
+    return db.execute("SELECT 1").fetchone()
+
+@app.tool(concurrency=1)
+async def query_async():
+    return db.execute("SELECT 2").fetchone()
+
+@app.tool
+def query_elsewhere():
+    db.execute("SELECT 3")
 
 app.main()
 """
@@ -120,7 +135,23 @@ def test_a_cancelled_function_still_responds_and_blocks_nothing(process):
 
 def test_output_of_a_step_does_not_reach_the_protocol(process):
     input = {"type": "mqtt.message", "data": {"topic": "meters/a", "json": 1}}
-    features = ["cancel_calls", "cancellable", "detail", "parallel", "pause", "reply_to"]
+    features = ["cancel_calls", "cancellable", "detail", "parallel", "pause", "reply_to", "unattended"]
     fields = {"tenant": "t", "run": "a", "agent": "meter", "now": "", "state": None, "features": features}
     process.write({"id": "s1", "input": input, **fields})
     assert process.read() == {"id": "s1", "state": {}}
+
+
+def test_exclusive_tools_take_turns_on_the_importing_thread(process):
+    process.request(1, "tools/call", name="query")
+    process.request(2, "tools/call", name="query_async")
+    process.request(3, "ping")
+    assert process.read()["id"] == 3
+
+    process.request(4, "tools/call", name="query_elsewhere")
+    assert "concurrency=1" in process.read()["result"]["content"][0]["text"].split("\n")[0]
+
+    process.call(5, how="release")
+    process.popen.stdin.close()
+    responses = [process.read() for _ in range(3)]
+    assert [r["result"]["content"][0]["text"] for r in responses if r["id"] != 5] == ["[1]", "[2]"]
+    assert process.popen.wait(60) == 0
