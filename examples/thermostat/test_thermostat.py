@@ -20,6 +20,7 @@ class ThermostatTest(unittest.TestCase):
 
         self.assertEqual(setpoints(sim, KITCHEN), [21, 21, 17, 21])
         self.assertEqual(setpoints(sim, HALL), [17, 21])
+        self.assertEqual(sim.dead_letters, [])
 
     def test_each_report_restarts_the_watchdog(self) -> None:
         sim = Sim(app)
@@ -32,6 +33,7 @@ class ThermostatTest(unittest.TestCase):
         sim.publish(KITCHEN, {"local_temperature": 19})
         types = [event.type for event in sim.events[-3:]]
         self.assertEqual(types, ["valve.silent", "temperature.changed", "valve.recovered"])
+        self.assertEqual(sim.dead_letters, [])
 
     def test_other_devices_are_ignored(self) -> None:
         sim = Sim(app)

@@ -17,7 +17,7 @@ class Report:
     local_temperature: Optional[float] = None
 
 
-@app.agent(pure=True)  # its handlers act only through ctx
+@app.agent(pure=True, unattended=True)  # its handlers act only through ctx, and no failure stops it
 class Thermostat:
     """Each valve has its own run."""
 
@@ -50,7 +50,7 @@ class Thermostat:
         ctx.emit("setpoint.changed", {"celsius": celsius})
 
 
-@app.agent
+@app.agent(unattended=True)
 class House:
     """One run knows all valves, and switches them between day and night."""
 

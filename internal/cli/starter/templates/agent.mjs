@@ -22,6 +22,7 @@ async function step(request) {
 
   // Postrider commits the state and the events together, and then publishes the events.
   // A reply may also have "commands" for timers and other agents, and "messages" for devices.
+  // If the agent drives a device, host it with --unattended, so that no failure stops it.
   return {
     id: request.id,
     state,

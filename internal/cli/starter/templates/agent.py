@@ -19,6 +19,7 @@ def step(request: dict[str, Any]) -> dict[str, Any]:
 
     # Postrider commits the state and the events together, and then publishes the events.
     # A reply may also have "commands" for timers and other agents, and "messages" for devices.
+    # If the agent drives a device, host it with --unattended, so that no failure stops it.
     return {
         "id": request["id"],
         "state": state,
