@@ -1,9 +1,11 @@
 package executor
 
 import (
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"postrider/agent"
 )
@@ -11,15 +13,26 @@ import (
 const (
 	maxWatchedRuns = 4096 // bounds the memory of a loopWatch
 	evictionSample = 8    // runs from which a full loopWatch forgets one
+
+	// maxDueTimers is far below MaxContinue, because a timer is meant to wait. It lets one catch up on missed periods.
+	maxDueTimers = 100
+
+	warnLoop = "a run keeps sending commands to itself without a delay"
 )
 
 // loopWatch finds the runs that keep sending commands to themselves without a delay. It knows a run only while such
 // commands are pending, and keeps nothing on disk. The zero value is ready, and it is safe for concurrent use.
 type loopWatch struct {
-	size atomic.Int64 // len(runs), so that other steps need no lock
+	size atomic.Int64 // entries in both maps, so that other steps need no lock
 
-	mu   sync.Mutex
-	runs map[int64]selfCommands
+	mu     sync.Mutex
+	runs   map[int64]selfCommands
+	timers map[timerKey]int64 // for a timer that was due when it was set, the length of its chain of such timers
+}
+
+type timerKey struct {
+	run     int64
+	inputID string
 }
 
 // selfCommands describes the chains of a run's commands to itself. Any other input, including a timer, can start a
@@ -44,6 +57,8 @@ type loopStep struct {
 // warnOfLoop logs once that a run has commanded itself in MaxContinue steps in a row. The loop may be intended, so it
 // goes on.
 func (e *Executor) warnOfLoop(c *claim, plan *stepPlan) {
+	e.warnOfTimerLoop(c, plan)
+
 	s := loopStep{hasInput: c.input != nil, continues: plan.next == agent.Continue, endsRun: plan.endsRun()}
 	for i := range plan.local {
 		if a := &plan.local[i]; a.Run == c.name && a.Agent == c.agent && !a.Routed && a.Source != "timer" {
@@ -56,8 +71,28 @@ func (e *Executor) warnOfLoop(c *claim, plan *stepPlan) {
 
 	s.ownInput = s.hasInput && strings.HasPrefix(c.input.Source, "/"+e.node+"/"+c.tenant+"/"+c.name+"/")
 	if steps, looping := e.loops.observe(c.run, s, e.o.MaxContinue); looping {
-		e.stepLog(c).Warn("a run keeps sending commands to itself without a delay", "steps", steps,
+		e.stepLog(c).Warn(warnLoop, "steps", steps,
 			"hint", "unless this loop is intended, give the command a delay with the field in, or stop sending it")
+	}
+}
+
+// warnOfTimerLoop logs once that a run's timers keep setting timers that are already due. A delay of a millisecond
+// counts as none. It is the shortest that an SDK can give a timer, because zero makes an ordinary command.
+func (e *Executor) warnOfTimerLoop(c *claim, plan *stepPlan) {
+	var due []string
+	for i := range plan.local {
+		a := &plan.local[i]
+		if a.Source == "timer" && a.In <= time.Millisecond && a.AtUS <= plan.occurred && a.Run == c.name && !a.Routed {
+			due = append(due, a.ID)
+		}
+	}
+	if c.input == nil || len(due) == 0 && e.loops.size.Load() == 0 {
+		return
+	}
+
+	if e.loops.observeTimers(c.run, c.input.ID, plan.freed, due) {
+		e.stepLog(c).Warn(warnLoop, "steps", maxDueTimers, "timer", c.input.Type,
+			"hint", "the timer is already due whenever it is set; unless this loop is intended, set it for a later time")
 	}
 }
 
@@ -78,11 +113,11 @@ func (w *loopWatch) observe(run int64, s loopStep, limit int64) (steps int64, lo
 	case known:
 		w.runs[run] = r
 	default:
-		w.makeRoom()
+		w.runs = withRoom(w.runs, func(r selfCommands) int64 { return r.steps })
 		w.runs[run] = r
 	}
 
-	w.size.Store(int64(len(w.runs)))
+	w.size.Store(int64(len(w.runs) + len(w.timers)))
 	return r.steps, looping
 }
 
@@ -104,24 +139,50 @@ func (r *selfCommands) count(s loopStep) {
 	}
 }
 
-// makeRoom forgets a run if the watch is full. Of a random sample, it picks the one that is furthest from a warning.
-func (w *loopWatch) makeRoom() {
-	if w.runs == nil {
-		w.runs = map[int64]selfCommands{}
-	}
-	if len(w.runs) < maxWatchedRuns {
-		return
+// observeTimers counts a step that has consumed the input with an ID, cancelled others, and set timers that are already
+// due. It reports the step that makes a chain of such timers maxDueTimers long.
+func (w *loopWatch) observeTimers(run int64, consumed string, cancelled, due []string) (looping bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	length := w.timers[timerKey{run, consumed}] + 1
+	delete(w.timers, timerKey{run, consumed})
+	for _, id := range cancelled {
+		if !slices.Contains(due, id) { // another input that replaces the timer does not end its chain
+			delete(w.timers, timerKey{run, id})
+		}
 	}
 
-	var victim, fewest int64
+	for _, id := range due {
+		key := timerKey{run, id}
+		w.timers = withRoom(w.timers, func(length int64) int64 { return length })
+		w.timers[key] = max(w.timers[key], length)
+	}
+
+	w.size.Store(int64(len(w.runs) + len(w.timers)))
+	return len(due) > 0 && length == maxDueTimers
+}
+
+// withRoom returns m with room for another entry. From a random sample of a full map, it deletes the entry with the
+// fewest steps, which is furthest from a warning.
+func withRoom[K comparable, V any](m map[K]V, steps func(V) int64) map[K]V {
+	if m == nil {
+		return map[K]V{}
+	}
+	if len(m) < maxWatchedRuns {
+		return m
+	}
+
+	var victim K
 	sampled := 0
-	for run, r := range w.runs {
-		if sampled == 0 || r.steps < fewest {
-			victim, fewest = run, r.steps
+	for key, v := range m {
+		if sampled == 0 || steps(v) < steps(m[victim]) {
+			victim = key
 		}
 		if sampled++; sampled == evictionSample {
 			break
 		}
 	}
-	delete(w.runs, victim)
+	delete(m, victim)
+	return m
 }

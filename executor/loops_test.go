@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -143,5 +144,44 @@ func TestLoopWatchIsBoundedAndKeepsLoopingRuns(t *testing.T) {
 
 	if reports != 1 || len(w.runs) != maxWatchedRuns {
 		t.Errorf("%d reports and %d watched runs, want 1 and %d", reports, len(w.runs), maxWatchedRuns)
+	}
+}
+
+func TestTimerThatIsAlwaysDueIsReportedOnce(t *testing.T) {
+	t.Parallel()
+	past := agent.Command{ID: "poll", At: time.Unix(1, 0)}
+	for name, c := range map[string]struct {
+		timer    agent.Command
+		inputs   []string
+		warnings int
+	}{
+		"a past time":             {past, []string{"120"}, 1},
+		"the shortest delay":      {agent.Command{ID: "poll", In: time.Millisecond}, []string{"100"}, 1},
+		"without an ID":           {agent.Command{At: past.At}, []string{"100"}, 1},
+		"catching up":             {past, []string{"99"}, 0},
+		"a backlog":               {agent.Command{At: past.At}, slices.Repeat([]string{"1"}, 101), 0},
+		"a backlog that replaces": {past, slices.Repeat([]string{"1"}, 101), 0},
+		"a loop after a backlog":  {past, slices.Repeat([]string{"100"}, 20), 1},
+	} {
+		runInBubble(t, name, func(t *testing.T) {
+			var log testkit.Log
+			n := newNode(t, singleAgent(func(ctx context.Context, s agent.Step) (agent.Effects, error) {
+				e, err := countdown(c.timer)(ctx, s)
+				e.Cancel = []string{"poll"}
+				return e, err
+			}), Options{Logger: log.Logger()})
+			for i, data := range c.inputs {
+				n.send("a", "r", fmt.Sprint(i), data)
+			}
+			n.start(t)
+			advance(time.Second)
+
+			if log.Count(loopWarning) != c.warnings || log.Count("timer=again") != c.warnings {
+				t.Errorf("want %d warnings that name the timer:\n%s", c.warnings, &log)
+			}
+			if watched := len(n.loops.timers); watched != 0 {
+				t.Errorf("%d timers are still watched", watched)
+			}
+		})
 	}
 }
