@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"time"
 
 	"postrider/internal/mqtt/presence"
@@ -40,6 +41,40 @@ func (b *Birth) loadDisplaced(ctx context.Context) error {
 		b.deviceReceiver.inputsTaken.Store(stored == outbox.NameRegained)
 	}
 	return nil
+}
+
+// unlessDisplaced runs work whenever the database is not displaced, and otherwise calls refuse, until ctx is done. It
+// first waits briefly for the check of the node's state.
+func (b *Birth) unlessDisplaced(ctx context.Context, refuse func(error), work func(context.Context)) {
+	select {
+	case <-b.checked:
+	case <-time.After(presence.StartupWait):
+	case <-ctx.Done():
+	}
+
+	for ctx.Err() == nil {
+		_, changed, refusal := b.displaced.get()
+		if refusal != nil {
+			refuse(refusal)
+		}
+
+		decided, cancel := context.WithCancel(ctx)
+		var watching sync.WaitGroup
+		watching.Go(func() {
+			select {
+			case <-changed:
+				cancel()
+			case <-decided.Done():
+			}
+		})
+
+		if refusal == nil {
+			work(decided)
+			cancel()
+		}
+		watching.Wait()
+		cancel()
+	}
 }
 
 // isNameInUse is like errors.Is for presence.ErrNameInUse, but also recognizes a decision that was stored as text.

@@ -12,7 +12,6 @@ import (
 	"github.com/oklog/run"
 
 	"postrider/internal/mqtt"
-	"postrider/internal/mqtt/presence"
 	"postrider/outbox"
 )
 
@@ -127,31 +126,17 @@ func (d *Device) runLocked(ctx context.Context) {
 	defer d.idle.set(errNoRelayLock)
 
 	d.idle.set(cmp.Or(d.birth.displaced.err(), errNotChecked))
-	select {
-	case <-d.birth.checked:
-	case <-time.After(presence.StartupWait):
-	case <-ctx.Done():
-	}
-
-	for ctx.Err() == nil {
-		_, changed, refusal := d.birth.displaced.get()
-		if refusal == nil {
-			d.connect(ctx, changed)
-			continue
-		}
-
-		d.idle.set(refusal)
-		d.reportDown(refusal)
-		d.publisher.log.Error("the device broker is not used; steps continue", "err", refusal)
-		select {
-		case <-changed:
-		case <-ctx.Done():
-		}
-	}
+	d.birth.unlessDisplaced(ctx, d.refuse, d.connect)
 }
 
-// connect runs the publisher and the receiver until ctx is done or stop is closed.
-func (d *Device) connect(ctx context.Context, stop <-chan struct{}) {
+func (d *Device) refuse(refusal error) {
+	d.idle.set(refusal)
+	d.reportDown(refusal)
+	d.publisher.log.Error("the device broker is not used; steps continue", "err", refusal)
+}
+
+// connect runs the publisher and the receiver until ctx is done.
+func (d *Device) connect(ctx context.Context) {
 	d.publisher.health.supervisor.Beat()
 	d.receiver.health.loop.Beat()
 	d.receiver.health.setRunning(true)
@@ -164,13 +149,6 @@ func (d *Device) connect(ctx context.Context, stop <-chan struct{}) {
 	}))
 	g.Add(actor(ctx, func(ctx context.Context) error {
 		d.receiver.run(ctx)
-		return nil
-	}))
-	g.Add(actor(ctx, func(ctx context.Context) error {
-		select {
-		case <-stop:
-		case <-ctx.Done():
-		}
 		return nil
 	}))
 

@@ -45,6 +45,6 @@
 //	birth     checks and announces the node's state, and keeps the receiver away from another database's inputs
 //	repair    replies to folds that request heads or missing events, and announces new heads
 //	command   sends and applies receipts, retries commands, and forwards the inputs of best-effort routes
-//	device    runs a second publisher and receiver for a device broker, and moves the rules' subscriptions
+//	device    runs a second publisher and receiver for a device broker, moves the rules' subscriptions, and keeps the status
 //	topic     probes the broker's ACL, and chooses the named or the legacy topic
 package relay

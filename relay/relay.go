@@ -99,8 +99,9 @@ type Relay struct {
 	throttle      retry.Throttle
 	forward       forwardState
 	health        relayHealth
-	device        *Device // nil without a device broker
-	forDevices    bool    // this is the publisher of a Device
+	device        *Device       // nil without a device broker
+	status        *DeviceStatus // may be nil
+	forDevices    bool          // this is the publisher of a Device
 
 	syncRequests     *syncQueue  // requests from folds that await a reply
 	lostDuringResend atomic.Bool // the last connection ended during a reply to a fold or a command retry

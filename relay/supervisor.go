@@ -64,7 +64,10 @@ func (h *heldLock) acquire(ctx context.Context) (err error) {
 	stopMonitor := r.o.Monitor.Start(ctx)
 	h.stops = append(h.stops, r.device.start(ctx))
 	if r.o.Receiver != nil {
-		h.stops = append(h.stops, r.startReceiver(ctx))
+		h.stops = append(h.stops, startLoop(ctx, r.o.Receiver.run))
+	}
+	if r.status != nil {
+		h.stops = append(h.stops, startLoop(ctx, r.status.run))
 	}
 	h.stops = append(h.stops, stopMonitor)
 	return nil
@@ -170,13 +173,13 @@ func (r *Relay) storeFailure(ctx context.Context, end sessionResult, delay time.
 	return r.classifyFailure(ctx, end)
 }
 
-// startReceiver runs the receiver until ctx is done or stop is called. stop waits for the receiver to exit.
-func (r *Relay) startReceiver(ctx context.Context) (stop func()) {
+// startLoop runs loop until ctx is done or stop is called. stop waits for it to return.
+func startLoop(ctx context.Context, loop func(context.Context)) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		r.o.Receiver.run(ctx)
+		loop(ctx)
 	}()
 
 	return func() {

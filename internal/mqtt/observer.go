@@ -9,7 +9,7 @@ import (
 	paho "github.com/eclipse/paho.mqtt.golang"
 )
 
-// Observer is a Client that also receives the messages of a few topics, at QoS 0. It is meant for short connections.
+// Observer is a Client that also receives the messages of a few topics, at QoS 0.
 type Observer struct {
 	*Client
 	timeout time.Duration
@@ -18,12 +18,15 @@ type Observer struct {
 }
 
 // Observe connects like Dial, but ignores Options.Will.
-func Observe(ctx context.Context, o Options) (*Observer, error) {
+func Observe(ctx context.Context, o Options) (*Observer, error) { return ObserveWithWill(ctx, o, nil) }
+
+// ObserveWithWill is Observe for a connection that has a will.
+func ObserveWithWill(ctx context.Context, o Options, will *Will) (*Observer, error) {
+	o.Will = will
 	return FirstWorking(ctx, o, func(o Options) (*Observer, error) { return observe(ctx, o) })
 }
 
 func observe(ctx context.Context, o Options) (*Observer, error) {
-	o.Will = nil
 	v := &Observer{timeout: o.withDefaults().ConnectTimeout, c: make(chan Message, 64)}
 	s, err := dial(ctx, o, true, nil, v.deliver)
 	if err != nil {
