@@ -75,7 +75,7 @@ var arrows = map[string][]string{
 		"agent", "executor/admin", "executor/internal/calls", "executor/internal/history", "executor/internal/inbox",
 		"executor/internal/retention", "executor/internal/ticker", "executor/internal/validate", "executor/query",
 		"internal/delta", "internal/record", "internal/record/ingress", "internal/replay", "internal/sqlite", "outbox",
-		"internal/sqlite/chain",
+		"internal/sqlite/chain", "internal/setup",
 	},
 	"executor/admin": {
 		"executor/internal/runstate",
@@ -112,7 +112,7 @@ var arrows = map[string][]string{
 		"internal/sqlite/chain", "outbox",
 	},
 	"executor/internal/ticker": {
-		"executor/internal/inbox", "internal/record", "internal/schedule", "internal/sqlite",
+		"executor/internal/inbox", "internal/record", "internal/schedule", "internal/setup", "internal/sqlite",
 	},
 	"executor/internal/validate": {"agent", "internal/record"},
 	"executor/query": {

@@ -149,7 +149,8 @@ CREATE TABLE route (
 -- While hold is set, the run takes no step except for cancel_input, and returns to paused after that step. None of its calls
 -- starts while either column is set.
 --
--- A tenant may also have a reserved run named ~node. It takes no steps. Its records carry handed-over inputs.
+-- A tenant may also have a reserved run named ~node. It takes no steps. Its records carry handed-over inputs, and the
+-- reports of expired records.
 CREATE TABLE run (
   id          INTEGER PRIMARY KEY AUTOINCREMENT,
   tenant      TEXT    NOT NULL,
@@ -824,6 +825,7 @@ CREATE TABLE audit (
 
 -- How the node and its relay were last set up and connected, for postrider status. The states in a report apply only while
 -- holder has the process's lock file. A report contains no secret; package internal/setup defines it.
+-- One more row, named expiry, has no holder and says how far the node has reported expired records.
 CREATE TABLE setup (
   process     TEXT PRIMARY KEY,                       -- node or relay
   holder      TEXT    NOT NULL,                       -- pid@host, as in the lock file

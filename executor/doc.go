@@ -30,6 +30,7 @@
 //	register.go     stores the agents, routes and limits at startup
 //	recovery.go     retries steps after a crash; restore.go forks runs after a restore
 //	maintenance.go  schedules, routing and retention
+//	unsent.go       reports the messages and commands that expire unsent
 //	leftover.go     logs the inputs that ended runs have left pending
 //	dryrun.go       takes a step without committing it
 package executor

@@ -59,6 +59,11 @@ type Options struct {
 	MaxAge map[string]time.Duration
 	Latest []string // filters of the topics on which only a run's newest pending input is kept
 
+	// Connects get an input at start-up, and after each new connection to the devices' broker. Their agents must be
+	// hosted. The first input waits at most ConnectWait for a connection.
+	Connects    []Connect
+	ConnectWait time.Duration
+
 	Routes    map[string]Route // by agent name: where to send inputs for agents that are not hosted here
 	Schedules []Schedule       // their agents must be hosted or have a route
 	Limits    Limits           // thresholds at which outside inputs are refused
@@ -71,6 +76,9 @@ type Options struct {
 
 // Schedule sends an input to the Run of an Agent, in the default tenant, at each tick of its Spec.
 type Schedule = ticker.Schedule
+
+// Connect names the Run of an Agent in the default tenant. The run "*" stands for all its runs that have not ended.
+type Connect = ticker.Connect
 
 func (o *Options) retentionPolicy() retention.Policy {
 	return retention.Policy{
@@ -116,6 +124,8 @@ type Executor struct {
 
 	// Used only by the maintenance loop.
 	ticker     *ticker.Ticker
+	connector  *ticker.Connector
+	unsent     *unsentReporter
 	router     *inbox.Router
 	sweeper    *inbox.Sweeper
 	cleaner    *retention.Cleaner
@@ -171,6 +181,8 @@ func New(store *sqlite.Store, node string, agents map[string]agent.Agent, o Opti
 	e.sweeper = inbox.NewSweeper(store, e.skip)
 	e.cleaner = retention.NewCleaner(store, o.retentionPolicy(), log, e.m.expired)
 	e.ticker = ticker.New(store, e.WriteAndClaim, o.Schedules, log, o.Metrics)
+	e.connector = ticker.NewConnector(store, e.WriteAndClaim, o.Connects, o.ConnectWait, log)
+	e.unsent = &unsentReporter{store: store, log: log, notify: o.Notify}
 	for name, a := range agents {
 		e.pools[name] = newPool(a, o.Workers, len(agents))
 	}

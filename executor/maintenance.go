@@ -8,9 +8,9 @@ import (
 	"postrider/internal/retry"
 )
 
-// runMaintenance stores the ticks of schedules, skips stale inputs, routes unassigned inputs, expires input IDs and
-// applies retention until ctx ends. Each task works in short transactions, so none delays a step for long. Retention
-// runs only when routing and expiry have no backlog.
+// runMaintenance stores ticks and connect inputs, skips stale inputs, reports expired records, routes unassigned inputs,
+// expires input IDs and applies retention until ctx ends. Each task works in short transactions, so none delays a step
+// for long. Retention waits for the backlogs of the others, so it deletes no expired record before that is counted.
 func (e *Executor) runMaintenance(ctx context.Context) {
 	e.cleaner.WarnOfDelayedExpiry()
 	e.idsExpired = time.Now()
@@ -27,8 +27,10 @@ func (e *Executor) maintain(ctx context.Context) time.Duration {
 	e.runTask(ctx, "a schedule's tick could not be stored; will retry", e.tick)
 	e.runTask(ctx, "stale inputs could not be skipped; will retry", e.sweeper.SweepBatch)
 	e.runTask(ctx, "the runs of unattended agents could not be resumed; will retry", e.resumeUnattended)
+	connecting := e.runTask(ctx, "a connect input could not be stored; will retry", e.connector.StoreBatch)
+	scanning := e.runTask(ctx, "expired records could not be reported; will retry", e.unsent.runBatch)
 	if e.runTask(ctx, "routing inputs failed; will retry", e.router.RouteBatch) ||
-		e.runTask(ctx, "expired input IDs could not be removed; will retry", e.expireIDs) {
+		e.runTask(ctx, "expired input IDs could not be removed; will retry", e.expireIDs) || connecting || scanning {
 		return 0
 	}
 
@@ -37,10 +39,11 @@ func (e *Executor) maintain(ctx context.Context) time.Duration {
 		return min(e.o.Poll, time.Since(start)) // retention gets at most half of the time
 	}
 
-	if e.ticker.Waiting() {
+	if e.ticker.Waiting() || e.connector.Waiting() {
 		return e.o.Poll
 	}
-	return max(e.o.Poll, min(e.router.Delay(), e.cleaner.Delay(), expiryInterval-time.Since(e.idsExpired)))
+	untilIDs := expiryInterval - time.Since(e.idsExpired)
+	return max(e.o.Poll, min(e.router.Delay(), e.cleaner.Delay(), e.unsent.delay(), untilIDs))
 }
 
 // tick stores the ticks that are due.

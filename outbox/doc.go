@@ -26,6 +26,7 @@
 //	damage*          checksums, verified reads and reports of damaged records
 //	query_*          lists, counts, metrics and history for operators
 //	deadletter.go    dead letters, and the results of requeueing them
+//	expiry.go        finds the records that expire unsent
 //	lease.go         the relay lock, the lease and its fence
 //	nodestate.go     the database's identity and epoch
 //	rewind.go        the records that a rewind withholds or cannot undo

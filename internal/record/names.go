@@ -7,8 +7,8 @@ import (
 	"unicode/utf8"
 )
 
-// NodeRun is the reserved run that carries a tenant's handed-over inputs. CheckName rejects it, so no other run has
-// this name.
+// NodeRun is the reserved run that carries a tenant's handed-over inputs, and its reports of expired records. CheckName
+// rejects it, so no other run has this name.
 const NodeRun = "~node"
 
 // maxTopic is the maximum length of an MQTT string, whose length prefix has two bytes.

@@ -22,6 +22,9 @@ const (
 	TypeBranchOpened = "postrider.branch.opened"
 	TypeRecordDead   = "postrider.record.dead" // a mark
 	TypeNodeRestored = "postrider.node.restored"
+
+	TypeMessageExpired = "postrider.message.expired"
+	TypeCommandExpired = "postrider.command.expired"
 )
 
 // CallEventPrefix starts the types of the events about tool calls. The call's status follows it.
@@ -85,6 +88,14 @@ func ParseNodeRestored(data []byte) (NodeRestored, error) {
 			n.Epoch, n.BackupEpoch)
 	}
 	return n, nil
+}
+
+// Expired is the data of postrider.message.expired and postrider.command.expired.
+type Expired struct {
+	Run   string `json:"run,omitempty"`   // "": the sum for the runs and destinations that the report does not name
+	Topic string `json:"topic,omitempty"` // of messages
+	To    string `json:"to,omitempty"`    // agent@node of commands
+	Count int64  `json:"count"`
 }
 
 // Dead is the data of a mark. It explains why the original event was not delivered.

@@ -178,7 +178,7 @@ func (m *Monitor) Up(c Connection) {
 	m.update(c, true, func(b *Broker) {
 		delete(m.failures, c)
 		if c.Inbound {
-			b.Refused = ""
+			b.Refused, b.SubscribedUS = "", time.Now().UnixMicro()
 		}
 	})
 }

@@ -95,6 +95,8 @@ type Broker struct {
 	Error      string `json:"error"`    // the last one, even if the connection has recovered
 	ErrorUS    int64  `json:"error_us"` // when Error began
 	Refused    string `json:"refused"`  // the filter whose refusal keeps the node from receiving
+
+	SubscribedUS int64 `json:"subscribed_us"` // when the last connection for inputs had its subscriptions; 0: none yet
 }
 
 // The kinds of rules.
@@ -135,6 +137,16 @@ func ReadRelay(ctx context.Context, store *sqlite.Store) (Stored[Relay], error) 
 	return read[Relay](ctx, store, processRelay)
 }
 
+// ReadDevicesBroker returns the last reported state of the device broker, or else of the uplink, or else the zero value.
+// The relay may have stopped since.
+func ReadDevicesBroker(ctx context.Context, store *sqlite.Store) (Broker, error) {
+	var r Relay
+	if _, _, err := readRow(ctx, store, processRelay, &r); err != nil || len(r.Brokers) == 0 {
+		return Broker{}, err
+	}
+	return r.Brokers[len(r.Brokers)-1], nil
+}
+
 func read[T any](ctx context.Context, store *sqlite.Store, process string) (s Stored[T], err error) {
 	holder, running, err := sqlite.LockHolder(store.Path(), "."+process)
 	if err != nil {
@@ -142,19 +154,22 @@ func read[T any](ctx context.Context, store *sqlite.Store, process string) (s St
 	}
 	s.Running = running
 
-	var writer string
-	var report []byte
-	err = store.Get(ctx, "SELECT holder, report FROM setup WHERE process = ?", []any{process}, &writer, &report)
+	writer, found, err := readRow(ctx, store, process, &s.Report)
+	s.Found, s.Current = found, found && running && writer == holder
+	return s, err
+}
+
+func readRow(ctx context.Context, store *sqlite.Store, key string, report any) (holder string, found bool, err error) {
+	var encoded []byte
+	err = store.Get(ctx, "SELECT holder, report FROM setup WHERE process = ?", []any{key}, &holder, &encoded)
 	if errors.Is(err, sql.ErrNoRows) {
-		return s, nil
+		return "", false, nil
 	}
 	if err == nil {
-		err = json.Unmarshal(report, &s.Report)
+		err = json.Unmarshal(encoded, report)
 	}
 	if err != nil {
-		return s, fmt.Errorf("read the setup of the %s: %w", process, err)
+		return "", false, fmt.Errorf("read the setup of the %s: %w", key, err)
 	}
-
-	s.Found, s.Current = true, running && writer == holder
-	return s, nil
+	return holder, true, nil
 }

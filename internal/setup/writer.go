@@ -57,7 +57,7 @@ func (w *writer) save(ctx context.Context, report any, also sqlite.Unit) error {
 	return nil
 }
 
-// warn logs an error of save. The process continues, because only postrider status depends on the report.
+// warn logs an error of save. The process continues, and saves the report later.
 func (w *writer) warn(ctx context.Context, err error) {
 	if err != nil && ctx.Err() == nil && w.throttle.Allow("save") {
 		w.log.Warn("postrider status is out of date; will retry", "err", err)

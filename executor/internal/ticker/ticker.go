@@ -1,4 +1,4 @@
-// Package ticker turns the ticks of schedules into inputs.
+// Package ticker turns the ticks of schedules into inputs, and likewise the connections to the devices' broker.
 //
 // A tick is stored in the same transaction as its schedule's position, so it counts once whenever the process is
 // killed. Only the latest due tick of a schedule is stored; it reports the earlier ones as missed. A schedule has at

@@ -1,0 +1,215 @@
+package ticker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+
+	"postrider/executor/internal/inbox"
+	"postrider/internal/record"
+	"postrider/internal/retry"
+	"postrider/internal/setup"
+	"postrider/internal/sqlite"
+)
+
+const (
+	connectType   = "mqtt.connected"
+	connectSource = "connect"
+	connectBatch  = 64 // runs per transaction
+)
+
+// Connect asks for an input at start-up and after each new connection to the devices' broker. Run is in the default
+// tenant. "*" stands for the agent's runs that have not ended, in all tenants.
+type Connect struct{ Agent, Run string }
+
+// Connector stores the inputs that Connects ask for. It learns of connections from the relay's report in the database,
+// so the relay may be another process. It stores no position, because every start gives all runs an input.
+//
+// Only the connection for inputs counts, once it has its subscriptions. A broker may end the other connection because of
+// a message, and a handler that then published the message again would never stop.
+//
+// It is not safe for concurrent use.
+type Connector struct {
+	store    *sqlite.Store
+	write    inbox.WriteFunc
+	log      *slog.Logger
+	throttle retry.Throttle
+	connects []Connect
+
+	created      time.Time
+	wait         time.Duration
+	started      bool  // the input for the start is owed or stored
+	subscribedUS int64 // identifies the last connection that was seen
+
+	owed, deferred []recipient // of this round, and of the next
+}
+
+type recipient struct {
+	tenant, run, agent string
+	declared           string // the run's name in its Connect; "" for "*", which creates no run
+}
+
+// NewConnector returns a Connector that stores inputs through write. The input for the start waits at most wait for the
+// outcome of the first connection, so that one input serves for both.
+func NewConnector(
+	store *sqlite.Store, write inbox.WriteFunc, connects []Connect, wait time.Duration, log *slog.Logger,
+) *Connector {
+	return &Connector{store: store, write: write, log: log, connects: connects, created: time.Now(), wait: wait}
+}
+
+// Waiting reports whether an input is still to be stored.
+func (c *Connector) Waiting() bool {
+	return len(c.connects) > 0 && !c.started || len(c.owed)+len(c.deferred) > 0
+}
+
+// StoreBatch stores some of the inputs that are owed, and reports whether more are ready.
+func (c *Connector) StoreBatch(ctx context.Context) (more bool, err error) {
+	if len(c.connects) == 0 {
+		return false, nil
+	}
+	if len(c.owed) == 0 {
+		if err := c.startRound(ctx); err != nil || len(c.owed) == 0 {
+			return false, err
+		}
+	}
+	if refused, err := c.refuses(ctx, ""); refused {
+		return false, err
+	}
+
+	batch := c.owed[:min(len(c.owed), connectBatch)]
+	ready, later, err := c.classify(ctx, batch)
+	if err == nil && len(ready) > 0 {
+		err = c.write(ctx, func(ctx context.Context, tx *sqlite.Tx) error { return storeConnected(ctx, tx, ready) })
+	}
+	if err != nil {
+		later = batch
+	}
+
+	c.owed, c.deferred = c.owed[len(batch):], append(c.deferred, later...)
+	return len(c.owed) > 0, err
+}
+
+// startRound selects all recipients at the start and after a new connection, and otherwise the deferred ones.
+func (c *Connector) startRound(ctx context.Context) error {
+	b, err := setup.ReadDevicesBroker(ctx, c.store)
+	if err != nil {
+		return err
+	}
+
+	due := b.Receiving && b.SubscribedUS != c.subscribedUS
+	if !c.started { // the report may be that of an earlier process
+		due = max(b.SubscribedUS, b.ErrorUS) >= c.created.UnixMicro() || time.Since(c.created) >= c.wait
+	}
+	if due {
+		all, err := c.recipients(ctx)
+		if err != nil {
+			return err
+		}
+		c.deferred, c.started, c.subscribedUS = all, true, b.SubscribedUS
+	}
+
+	c.owed, c.deferred = c.deferred, nil
+	return nil
+}
+
+// recipients lists the runs of all Connects, each once.
+func (c *Connector) recipients(ctx context.Context) (all []recipient, err error) {
+	listed := map[[2]string]bool{}
+	for _, to := range c.connects {
+		runs := []recipient{{record.DefaultTenant, record.ResolveRun(to.Run), to.Agent, to.Run}}
+		if to.Run == "*" {
+			runs, err = sqlite.All(ctx, c.store, "list the runs of agent "+to.Agent,
+				"SELECT tenant, name, agent FROM run WHERE agent = ? AND status NOT IN ('done', 'failed') ORDER BY id",
+				[]any{to.Agent}, func(r *recipient) []any { return []any{&r.tenant, &r.run, &r.agent} })
+			if err != nil {
+				return nil, err
+			}
+		}
+
+		for _, r := range runs {
+			if key := [2]string{r.tenant, r.run}; !listed[key] {
+				listed[key], all = true, append(all, r)
+			}
+		}
+	}
+	return all, nil
+}
+
+// classify returns the recipients that can get their input now, and those that must wait. The others need none.
+func (c *Connector) classify(ctx context.Context, batch []recipient) (ready, later []recipient, err error) {
+	refused := map[string]bool{}
+	for _, r := range batch {
+		if _, known := refused[r.tenant]; !known {
+			if refused[r.tenant], err = c.refuses(ctx, r.tenant); err != nil {
+				return nil, nil, err
+			}
+		}
+
+		var agent, status string
+		var pending, claimed int64
+		err := c.store.Get(ctx, `SELECT
+				COALESCE(r.agent, ?3),
+				COALESCE(r.status, ''),
+				COALESCE((
+					SELECT i.id FROM inbox i
+					WHERE i.run IS r.id AND i.tenant = ?1 AND i.run_name = ?2 AND i.type = ?4 AND i.source = ?5
+						AND `+inbox.PendingSQL+`
+				), 0),
+				COALESCE(r.claim_input, 0)
+			FROM (SELECT 1)
+			LEFT JOIN run r ON r.tenant = ?1 AND r.name = ?2`,
+			[]any{r.tenant, r.run, r.agent, connectType, connectSource}, &agent, &status, &pending, &claimed)
+		switch {
+		case err != nil:
+			return nil, nil, fmt.Errorf("look for the connect input of run %s: %w", r.run, err)
+		case agent != r.agent || status == "done" || status == "failed":
+			if r.declared != "" && c.throttle.Allow("run "+r.run) {
+				c.log.Warn("a run gets no connect input, because it has ended or belongs to another agent",
+					"run", r.run, "agent", r.agent)
+			}
+		case status == "" && r.declared == "": // removed since it was listed
+		case pending != 0 && (pending != claimed || status != "running"): // its step will follow the connection
+		case pending != 0 || refused[r.tenant]:
+			later = append(later, r)
+		default:
+			ready = append(ready, r)
+		}
+	}
+	return ready, later, nil
+}
+
+// refuses reports whether no input can be stored now for a tenant, or for any if that is empty.
+func (c *Connector) refuses(ctx context.Context, tenant string) (bool, error) {
+	_, err := inbox.Intake(ctx, c.store, tenant)
+	if !errors.Is(err, inbox.ErrRefused) {
+		return err != nil, err
+	}
+
+	if c.throttle.Allow("refused") {
+		c.log.Warn("connect inputs are waiting", "err", err)
+	}
+	return true, nil
+}
+
+func storeConnected(ctx context.Context, tx *sqlite.Tx, list []recipient) error {
+	for _, r := range list {
+		_, err := inbox.AcceptOnce(ctx, tx, inbox.Arrival{
+			Tenant:       r.tenant,
+			Agent:        r.agent,
+			Run:          r.run,
+			OriginalName: record.OriginalName(r.run, r.declared),
+			ID:           ulid.Make().String(),
+			Type:         connectType,
+			Source:       connectSource,
+			Data:         []byte("{}"),
+		})
+		if err != nil {
+			return fmt.Errorf("store the connect input of run %s: %w", r.run, err)
+		}
+	}
+	return nil
+}
