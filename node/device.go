@@ -2,11 +2,14 @@ package node
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/url"
 	"slices"
 
+	"postrider/executor"
 	"postrider/internal/mqtt"
 	"postrider/relay"
 )
@@ -62,7 +65,38 @@ func newDevice(db *database, o *Options, uplink *relay.Relay, http *httpServer) 
 	})
 
 	http.check("device", d.Health)
+	addDeviceStatus(o, uplink, publisher, log, http)
 	return d
+}
+
+func (o *Options) validateDeviceStatus() error {
+	topic := o.Messaging.DeviceStatus
+	switch {
+	case topic == "":
+		return nil
+	case o.Broker.URL == "" && o.Dev == nil:
+		return errors.New("needs a Broker")
+	}
+	return o.topics().CheckTopic(topic)
+}
+
+// addDeviceStatus makes the relay keep Messaging.DeviceStatus, if that is set, at the broker of a publisher.
+func addDeviceStatus(o *Options, r *relay.Relay, publisher mqtt.Options, log *slog.Logger, http *httpServer) {
+	if o.Messaging.DeviceStatus == "" {
+		return
+	}
+
+	publisher.ClientID += "-status"
+	status := relay.NewDeviceStatus(r, publisher, o.Messaging.DeviceStatus, log)
+	http.check("device_status", func(context.Context) (string, error) { return status.Health(), nil })
+}
+
+// connects returns the recipients of connect inputs, which only apps can declare.
+func (o *Options) connects() (list []executor.Connect) {
+	for _, c := range o.apps.Connects {
+		list = append(list, executor.Connect(c))
+	}
+	return list
 }
 
 // warnOfBacklogLimit logs that the limit lets an outage of the uplink stop the devices.

@@ -137,6 +137,7 @@ func (n *Node) wire() {
 		n.relay = newRelay(n.db, &n.o, n.receive, n.folds, n.http)
 		n.device = newDevice(n.db, &n.o, n.relay, n.http)
 		o.Notify = n.relay.Notify
+		o.ConnectWait = presence.StartupWait + 2*time.Second // a device broker may have to wait for the state check
 	}
 
 	n.runner = n.newRunner()

@@ -142,6 +142,10 @@ type Messaging struct {
 	// Ignore has MQTT topic filters that are excluded from all Subscriptions. Their messages are acknowledged, counted
 	// and discarded.
 	Ignore []string
+
+	// DeviceStatus is a topic on which the node keeps a retained "online", with "offline" as the will and at shutdown.
+	// It is at the DeviceBroker if there is one, and takes another connection, ID-status.
+	DeviceStatus string
 }
 
 // Subscription turns MQTT messages into inputs for the tenant "default".
@@ -212,6 +216,7 @@ func (o *Options) executorOptions() executor.Options {
 		Latest:     slices.Clone(o.Skip.Latest),
 		Routes:     routes,
 		Schedules:  schedules,
+		Connects:   o.connects(),
 		Topics:     o.topics(),
 		Logger:     o.Logger,
 	}

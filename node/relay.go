@@ -164,6 +164,9 @@ func newRelay(
 
 	http.check("relay", func(context.Context) (string, error) { return r.Health() })
 	http.check("inbound", func(context.Context) (string, error) { return receiver.Health() })
+	if o.DeviceBroker.URL == "" {
+		addDeviceStatus(o, r, client(o.Broker, ""), log, http)
+	}
 	return r
 }
 

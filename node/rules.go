@@ -24,6 +24,11 @@ func (o *Options) runSources() (sources []ingress.RunSource) {
 	for _, s := range o.Schedules {
 		sources = append(sources, ingress.RunSource{Rule: ingress.Rule{Agent: s.Agent, Run: s.Run}, Schedule: s.Spec})
 	}
+	for _, c := range o.apps.Connects {
+		if c.Run != "*" {
+			sources = append(sources, ingress.RunSource{Rule: ingress.Rule{Agent: c.Agent, Run: c.Run}, Schedule: "connect"})
+		}
+	}
 	for _, r := range o.ingress("node").Rules {
 		sources = append(sources, ingress.RunSource{Rule: r})
 	}

@@ -131,6 +131,7 @@ func (o *Options) validateRelay() error {
 		optionError("Batch", o.validateBatch()),
 		optionError("PublicURL", invalidURL),
 		optionError("TopicRoot", record.CheckRoot(o.TopicRoot)),
+		optionError("Messaging.DeviceStatus", o.validateDeviceStatus()),
 		optionError("Messaging", o.ingress("node").Check()), // the real name is not known yet
 		atLeast("Messaging.ReceiptTimeout", o.Messaging.ReceiptTimeout, time.Minute),
 	)

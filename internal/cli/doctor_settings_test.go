@@ -76,6 +76,9 @@ var refusedSettings = []string{
 	"LINKED --subscribe=s=b",
 	"LINKED --subscribe=postrider/#=a",
 	"LINKED --ignore=#/s",
+	"LOCAL --device-status=s",
+	"LINKED --device-status=s/#",
+	"LINKED --device-status=postrider/s",
 	"LINKED --max-age=s=0s",
 	"LINKED --latest=#/s",
 

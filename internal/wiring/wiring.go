@@ -14,11 +14,15 @@ import (
 type Apps struct {
 	Reloadable []reload.App
 	Rules      []ingress.Rule // those of the subscriptions that an app has declared
+	Connects   []Connect
 
 	// Broker replaces the broker that node.Dev starts. It keeps its clients while the node restarts, and the node does
 	// not close it.
 	Broker *devbroker.Broker
 }
+
+// Connect is a recipient of connect inputs; see executor.Connect.
+type Connect struct{ Agent, Run string }
 
 type appsKey struct{}
 

@@ -133,6 +133,8 @@ func (s *Settings) messagingSettings() []setting {
 			brief: "turn MQTT messages into inputs",
 			help: "turn messages on other topics into inputs, as `FILTER=AGENT[/RUN]`; " +
 				"{n} in RUN is level n of the topic, counted from 0, and {n...} is the topic from that level on"},
+		{name: "device-status", in: relays, env: true, value: &m.DeviceStatus, relay: true,
+			help: "keep a retained \"online\" on `TOPIC` at the devices' broker, with \"offline\" as the will and at shutdown"},
 		{name: "receipt-timeout", in: relays, env: true, value: &m.ReceiptTimeout, relay: true, min: minute,
 			help: "report a command as unreceipted after `DURATION` without a receipt from the receiving node"},
 

@@ -61,6 +61,10 @@ func describeApp(d Options, name string, declared *app.Declaration, allTools []s
 	for _, s := range declared.Schedules {
 		found = append(found, Finding{"schedule", StateOK, s.Spec + "=" + s.Agent + "/" + s.Run, ""})
 	}
+
+	for _, c := range declared.Connects {
+		found = append(found, Finding{"connect", StateOK, c.Agent + "/" + c.Run, ""})
+	}
 	return found
 }
 

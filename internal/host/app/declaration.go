@@ -35,6 +35,7 @@ type Layout struct {
 	Agents        []Agent // sorted by name
 	Subscriptions []ingress.Rule
 	Schedules     []Schedule
+	Connects      []Connect
 }
 
 // Agent is a declared agent.
@@ -54,6 +55,10 @@ func (a Agent) IsWorkflow() bool { return a.Kind == "workflow" }
 
 // Schedule is a declared schedule.
 type Schedule struct{ Spec, Agent, Run string }
+
+// Connect asks for an input at start-up and after each new connection to the devices' broker. The run "*" stands for
+// all runs of the agent.
+type Connect struct{ Agent, Run string }
 
 // Tool is a declared function.
 type Tool struct {
@@ -109,11 +114,14 @@ func (l Layout) items() (items []string) {
 	for _, s := range l.Schedules {
 		items = append(items, "schedule "+s.Spec+"="+s.Agent+"/"+s.Run)
 	}
+	for _, c := range l.Connects {
+		items = append(items, "connect "+c.Agent+"/"+c.Run)
+	}
 	return items
 }
 
 // parseDeclaration validates postrider/app from the result of initialize, and the entries of tools/list. It ignores
-// unknown fields, and repetitions of a subscription or a schedule.
+// unknown fields, and repetitions of a subscription, a schedule or a connect.
 func parseDeclaration(meta json.RawMessage, tools []json.RawMessage) (*Declaration, error) {
 	var header struct{ Version int }
 	if json.Unmarshal(meta, &header) != nil || header.Version < 1 {
@@ -134,7 +142,13 @@ func parseDeclaration(meta json.RawMessage, tools []json.RawMessage) (*Declarati
 
 	d := &Declaration{Layout: declared.Layout, Files: declared.Files}
 	d.Subscriptions, d.Schedules = distinct(d.Subscriptions), distinct(d.Schedules)
-	if err := cmp.Or(d.checkAgents(), d.checkSubscriptions(), d.checkSchedules(), d.parseTools(tools)); err != nil {
+	for i, c := range d.Connects {
+		d.Connects[i].Run = cmp.Or(c.Run, c.Agent)
+	}
+	d.Connects = distinct(d.Connects)
+
+	err := cmp.Or(d.checkAgents(), d.checkSubscriptions(), d.checkSchedules(), d.checkConnects(), d.parseTools(tools))
+	if err != nil {
 		return nil, err
 	}
 	return d, nil
@@ -189,6 +203,26 @@ func (l *Layout) checkSchedules() error {
 		}
 		if err != nil {
 			return fmt.Errorf("schedule %.80q: %w", s.Spec, err)
+		}
+	}
+	return nil
+}
+
+func (l *Layout) checkConnects() (err error) {
+	for i, c := range l.Connects {
+		switch runErr := record.CheckRunText(c.Run); {
+		case !l.HasAgent(c.Agent):
+			err = errors.New("the app has no such agent")
+		case c.Run == "*":
+		case runErr != nil:
+			err = fmt.Errorf("run %w", runErr)
+		case strings.ContainsAny(c.Run, "{}"):
+			err = fmt.Errorf("the run %.80q contains braces; name one run, or use * for all", c.Run)
+		case slices.ContainsFunc(l.Connects[:i], func(e Connect) bool { return e.Run == c.Run }):
+			err = fmt.Errorf("another agent also names run %.80q, and a run belongs to one agent", c.Run)
+		}
+		if err != nil {
+			return fmt.Errorf("connect of agent %.80q: %w", c.Agent, err)
 		}
 	}
 	return nil

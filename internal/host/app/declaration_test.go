@@ -58,3 +58,25 @@ func FuzzParseDeclaration(f *testing.F) {
 		}
 	})
 }
+
+func TestConnectDeclarations(t *testing.T) {
+	for connects, want := range map[string]string{
+		`{"agent":"a"},{"agent":"a","run":"a"}`:           "agent b, added connect a/a.",
+		`{"agent":"a","run":"*"},{"agent":"b","run":"*"}`: "added connect a/*, added connect b/*.",
+		`{"agent":"c"}`:                         "no such agent",
+		`{"agent":"a","run":"{1}"}`:             "contains braces",
+		`{"agent":"a","run":"~node"}`:           "reserved",
+		`{"agent":"a"},{"agent":"b","run":"a"}`: "belongs to one agent",
+	} {
+		var got string
+		meta := `{"version":1,"agents":[{"name":"a"},{"name":"b"}],"connects":[` + connects + `]}`
+		if d, err := parseDeclaration([]byte(meta), nil); err != nil {
+			got = err.Error()
+		} else {
+			got = Layout{}.Changes(d.Layout) + "."
+		}
+		if !strings.Contains(got, want) {
+			t.Errorf("%s: got %q, want %q", connects, got, want)
+		}
+	}
+}

@@ -132,6 +132,7 @@ type Plan struct {
 	Workflows     []string // those of the agents that start with an input of the type start
 	Subscriptions []ingress.Rule
 	Schedules     []Schedule
+	Connects      []Connect
 
 	generations map[*App]generation
 }
@@ -144,6 +145,7 @@ func (s *Set) Plan() *Plan {
 		p.generations[a] = g
 		p.Subscriptions = append(p.Subscriptions, g.Subscriptions...)
 		p.Schedules = append(p.Schedules, g.Schedules...)
+		p.Connects = append(p.Connects, g.Connects...)
 
 		for _, declared := range g.Agents {
 			p.Agents[declared.Name] = hostedAgent{a, declared.Name}

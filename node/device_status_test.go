@@ -1,0 +1,109 @@
+package node
+
+import (
+	"context"
+	"crypto/rand"
+	"testing"
+
+	"postrider/agent"
+	"postrider/internal/mqtt"
+	"postrider/internal/test/testkit"
+	"postrider/internal/wiring"
+)
+
+// awaitStatus waits until the topic "status" has a payload.
+func (s *site) awaitStatus(want string) {
+	s.t.Helper()
+	o := Broker{URL: s.direct, ClientID: rand.Text(), Timeout: testkit.Timeout}.clientOptions()
+	c, err := mqtt.Observe(s.t.Context(), o)
+	must(s.t, err)
+	defer c.Close()
+
+	must(s.t, c.Subscribe(s.t.Context(), "status"))
+	for got := ""; got != want; {
+		got = string(testkit.Receive(s.t, "the status "+want, c.C()).Payload)
+	}
+}
+
+// eachLayout runs a test with each way to reach the devices' broker. run starts a node, and stop ends its relay.
+func eachLayout(t *testing.T, test func(t *testing.T, local *site, run func(Options, wiring.Apps) (stop func()))) {
+	t.Parallel()
+	for _, layout := range []string{"one broker", "dead uplink", "separate relay"} {
+		t.Run(layout, func(t *testing.T) {
+			t.Parallel()
+			local, path := newSite(t), newPath(t)
+			test(t, local, func(o Options, apps wiring.Apps) func() {
+				r := RelayOptions{Broker: local.broker(), Messaging: o.Messaging}
+				switch layout {
+				case "one broker":
+					o.Broker = local.broker()
+				case "dead uplink":
+					fleet := newSite(t)
+					fleet.down()
+					o.Broker, o.DeviceBroker = fleet.broker(), local.broker()
+				default:
+					o.Messaging = Messaging{}
+				}
+
+				n, err := Open(wiring.WithApps(t.Context(), apps), path, o)
+				must(t, err)
+				t.Cleanup(func() { must(t, n.Close()) })
+				if stop := start(t, n.Run); n.relay != nil {
+					return stop
+				}
+				return start(t, func(ctx context.Context) error { return RunRelay(ctx, path, r) })
+			})
+		})
+	}
+}
+
+func TestDeviceStatusFollowsTheNode(t *testing.T) {
+	eachLayout(t, func(t *testing.T, local *site, run func(Options, wiring.Apps) func()) {
+		o := lampOptions(Broker{}, Broker{})
+		o.Messaging.DeviceStatus = "status"
+		stop := run(o, wiring.Apps{})
+		local.awaitStatus("online")
+
+		local.down()
+		local.awaitStatus("offline")
+		local.Refuse(false)
+		local.awaitStatus("online")
+
+		local.publish("status", true, "offline") // a late will
+		local.awaitStatus("online")
+
+		stop()
+		local.awaitStatus("offline")
+	})
+}
+
+func TestConnectInputFollowsEachConnection(t *testing.T) {
+	eachLayout(t, func(t *testing.T, local *site, run func(Options, wiring.Apps) func()) {
+		inputs := make(chan string, 16)
+		expect := func(want string) {
+			t.Helper()
+			if got := testkit.Receive(t, "an input", inputs); got != want {
+				t.Fatalf("got the input %s, want %s", got, want)
+			}
+		}
+
+		o := lampOptions(Broker{}, Broker{})
+		o.Agents["a"] = agent.Func(func(_ context.Context, s agent.Step) (agent.Effects, error) {
+			inputs <- s.Input.Type
+			return agent.Effects{}, nil
+		})
+		local.down()
+		run(o, wiring.Apps{Connects: []wiring.Connect{{Agent: "a", Run: "r"}}})
+		expect("mqtt.connected")
+
+		local.Refuse(false)
+		expect("mqtt.connected")
+		local.press("a") // the subscription is in place
+		expect("mqtt.message")
+
+		local.Cut()
+		for got := ""; got != "mqtt.connected"; { // the press may be redelivered
+			got = testkit.Receive(t, "an input", inputs)
+		}
+	})
+}
