@@ -117,6 +117,7 @@ func (w *world) restart() {
 	var e *executor.Executor
 	o, steps := w.options, w.steps
 	o.Logger, o.Notify = log, func() { e.Wake() }
+	o.Unattended = func() []string { return e.Unattended() }
 	r := runner.New(w.store, w.tools, o)
 	steps.Logger, steps.Calls = log, r
 	e = executor.New(w.store, "n1", map[string]agent.Agent{"a": w.agent}, steps)

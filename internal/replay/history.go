@@ -189,7 +189,7 @@ func readLineage(ctx context.Context, tx *sqlite.Snapshot, live, head int64) (li
 type step struct {
 	request     agent.Step
 	latest      *agent.Step // if the request cannot be rebuilt exactly: the same with the latest possible now
-	byOperator  bool        // a forced cancellation, which no agent has seen
+	byNode      bool        // a forced cancellation or a skipped step, which no agent has seen
 	committedUS int64
 
 	state     []byte
@@ -307,7 +307,7 @@ func (p *replayer) readRequest(
 // step on a newer branch, and the ID of its own branch is lost.
 func (s *step) inferRequest(c checkpoint, moved bool) {
 	in := s.request.Input
-	s.byOperator = in == nil && c.next == agent.Fail && c.unchanged && c.startedUS == c.committedUS
+	s.byNode = in == nil && (c.next == agent.Fail || c.next == agent.Wait) && c.unchanged && c.startedUS == c.committedUS
 	s.request.Cancelled = in != nil && in.Type == agent.TypeCancel && in.Source == "cancel" &&
 		strings.HasPrefix(in.ID, "pr:cancel/")
 

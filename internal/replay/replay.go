@@ -220,7 +220,7 @@ func (p *replayer) replaySteps(ctx context.Context, r *run, a agent.Agent) error
 			return nil
 		case journal.Is(s.request.State) || journal.Is(s.state):
 			skipped = FormerJournal
-		case !s.byOperator:
+		case !s.byNode:
 			if err := p.replayStep(ctx, r, a, s); err != nil {
 				return err
 			}
@@ -289,6 +289,10 @@ func (p *replayer) replayStep(ctx context.Context, r *run, a agent.Agent, s *ste
 
 // try sends a request, and compares the reply with the recorded step.
 func (p *replayer) try(ctx context.Context, r *run, a agent.Agent, s *step, request agent.Step) (*comparison, error) {
+	if declared, ok := a.(interface{ Unattended() bool }); ok {
+		request.Unattended = declared.Unattended()
+	}
+
 	e, failed, err := p.ask(ctx, a, request)
 	if err != nil {
 		return nil, err

@@ -115,7 +115,7 @@ func TestBoundCallNeverReachesAnotherProcess(t *testing.T) {
 	t.Parallel()
 	h := start(t, source("v1", pay), settings{})
 	bind := func() agent.Tool {
-		bound, err := h.set.Bind(t.Context(), "pay")
+		bound, err := h.set.Bind(t.Context(), "pay", func() bool { return false })
 		h.must(err)
 		t.Cleanup(bound.(interface{ Release() }).Release)
 		return bound

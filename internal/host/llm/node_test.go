@@ -27,12 +27,13 @@ type host struct {
 	t *testing.T
 }
 
-func startNode(t *testing.T, settings string, model llmtest.Model) host {
+func startNode(t *testing.T, settings string, model llmtest.Model, unattended ...string) host {
 	t.Helper()
 	tools := llm.FixtureTools()
 	a := llm.FixtureAgent(t, llmtest.Start(t, model).URL, settings, llm.Options{Tools: tools})
 	n, err := node.Open(t.Context(), filepath.Join(t.TempDir(), "node.db"),
-		node.Options{Name: "n1", Agents: map[string]agent.Agent{"pumps": a}, Tools: tools, Logger: slog.New(slog.DiscardHandler)})
+		node.Options{Name: "n1", Agents: map[string]agent.Agent{"pumps": a}, Tools: tools,
+			Unattended: unattended, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -142,4 +143,14 @@ func TestConversationThatBreaksTheServerDoesNotHoldOthers(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestUnattendedAgentPausesOnlyAtItsTokenBudget(t *testing.T) {
+	t.Parallel()
+	loop := llmtest.Calls("pay", "{}")
+	model := llmtest.Script(llmtest.Error(402, "no credit"), loop)
+	h := startNode(t, llm.PayTool+"max_turns: 2\nmax_run_tokens: 300", model, "pumps")
+	h.say("r", "go")
+	h.say("r", "again")
+	llm.Contains(t, "the reason", h.await("r", "paused", 3).LastError, "token budget exhausted")
 }

@@ -373,3 +373,29 @@ func TestServerPingsAreAnswered(t *testing.T) {
 		testkit.Eventually(t, "an answer", func() bool { return session.Ping(bounded(t), nil) == nil })
 	}
 }
+
+func TestEndAttemptStopsAStdioServerAfterItsOtherCalls(t *testing.T) {
+	s, dir, _ := stdioServer(t, "sdk", "")
+	s.groupFiles.dir = t.TempDir()
+	late := request("s.slow", `{"ignore cancellation":true}`)
+	late.Key = "LATE"
+
+	other, _ := start(t, s, "s.slow", "")
+	ctx, timeOut := context.WithCancel(t.Context())
+	defer timeOut()
+	timedOut := make(chan string, 1)
+	go func() { timedOut <- outcome(s.Call(ctx, late)) }()
+	testkit.Eventually(t, "both calls", func() bool { return len(recorded(dir, "slow")) == 2 })
+	timeOut()
+	expect(t, testkit.Receive(t, "the timeout", timedOut), "uncertain: ~")
+
+	if s.EndAttempt(late.Key) {
+		t.Fatal("the attempt counts as ended while its server runs")
+	}
+	record(dir, "release", "now")
+	expect(t, testkit.Receive(t, "the other call", other), `ok: "finally"`)
+
+	testkit.Eventually(t, "the server has ended", func() bool { return s.EndAttempt(late.Key) })
+	expect(t, call(t, s, "s.echo", ""), "ok: ~")
+	count(t, dir, "starts", 2)
+}

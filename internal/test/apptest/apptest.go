@@ -26,6 +26,7 @@ type Source struct {
 type Tool struct {
 	Name                string
 	Approve, Idempotent any
+	Concurrency         int
 }
 
 // Args are the arguments of every function. It appends "start TOOL VERSION" and "end TOOL VERSION" to calls.log.
@@ -39,7 +40,7 @@ type Args struct {
 	Result json.RawMessage // default: the version
 }
 
-// State is that of every agent. An input's data may be {"calls": […]}.
+// State is that of every agent. An input's data may be {"calls": […]} or {"error": …}.
 type State struct {
 	Version string            `json:"version"`
 	Agent   string            `json:"agent"`
@@ -129,12 +130,16 @@ func (p *program) step(r request) {
 	state := r.State
 	state.Version, state.Agent, state.Seed = p.Version, r.Agent, os.Getenv("PYTHONHASHSEED")
 
-	var data struct{ Calls, Commands json.RawMessage }
+	var data struct{ Calls, Commands, Error json.RawMessage }
 	if r.Input.Type == "postrider.call.result" {
 		state.Results = append(state.Results, r.Input.Data)
 	} else {
 		state.Inputs++
 		_ = json.Unmarshal(r.Input.Data, &data) // other data makes no calls
+	}
+	if data.Error != nil {
+		p.write(object{"id": r.ID, "error": data.Error})
+		return
 	}
 	p.write(object{"id": r.ID, "state": state, "calls": data.Calls, "commands": data.Commands})
 }
@@ -155,7 +160,8 @@ func (p *program) answer(r request) {
 		for _, t := range p.Tools {
 			tools = append(tools, object{"name": t.Name, "description": "Performs " + t.Name + ".",
 				"inputSchema": object{"type": "object", "properties": object{"wait": object{"type": "string"}}},
-				"_meta":       object{"postrider/approve": t.Approve, "postrider/idempotent": t.Idempotent}})
+				"_meta": object{"postrider/approve": t.Approve, "postrider/idempotent": t.Idempotent,
+					"postrider/concurrency": t.Concurrency}})
 		}
 		result["tools"] = tools
 	case "tools/call":

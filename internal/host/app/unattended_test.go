@@ -1,0 +1,142 @@
+package app_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"postrider/agent"
+	"postrider/executor/query"
+	"postrider/internal/test/testkit"
+	"postrider/node"
+)
+
+const (
+	readPort  = `{"name":"read","concurrency":1}`
+	writePort = `{"name":"write","concurrency":1}`
+)
+
+// unattendedSource is source with an unattended clerk.
+func unattendedSource(tools ...string) string {
+	return strings.Replace(source("v1", tools...), `"clerk"`, `"clerk","unattended":true`, 1)
+}
+
+// begin starts a function that waits for the file named key. end waits for its attempt, or makes that time out.
+func (h *host) begin(name, key string, blocks bool) (end func(timeOut bool) error) {
+	h.Helper()
+	tool, err := h.set.Bind(h.Context(), name, func() bool { return false })
+	h.must(err)
+
+	before := h.performed()
+	ctx, cancel := context.WithCancel(h.Context())
+	outcome := make(chan error, 1)
+	go func() {
+		_, err := tool.Call(ctx, agent.ToolRequest{Tool: name, Key: key, Args: fmt.Appendf(nil, `{"wait":%q,"block":%t}`, key, blocks)})
+		tool.(interface{ Release() }).Release()
+		outcome <- err
+	}()
+	testkit.Eventually(h, "the function starts", func() bool { return h.performed() != before })
+
+	return func(timeOut bool) error {
+		defer cancel()
+		if timeOut {
+			cancel()
+		}
+		return testkit.Receive(h, "the attempt ends", outcome)
+	}
+}
+
+func TestLateFunctionEndsBeforeTheRunsNextCall(t *testing.T) {
+	t.Parallel()
+	h := start(t, unattendedSource(pay, refund, readPort), settings{calls: node.Calls{Timeout: time.Second}})
+	pid := h.toolPID()
+	endOther := h.begin("read", "OTHER", false)
+
+	h.wait(h.send("clerk", "r", `{"calls":[{"tool":"pay","args":{"wait":"never"}},{"tool":"refund"}]}`))
+	h.await("r", query.CallUncertain, "timeout")
+	h.awaitPerformed("start read v1, start pay v1")
+	if ready := h.readiness(); !strings.Contains(ready, "of pay holds up a later call") {
+		t.Errorf("readiness: %s", ready)
+	}
+
+	h.write("OTHER", "")
+	h.must(endOther(false))
+	if call := h.await("r", query.CallDone, "timeout"); call.Outcome != "uncertain" || syscall.Kill(pid, 0) == nil {
+		t.Errorf("the outcome is %q, or its process still runs", call.Outcome)
+	}
+	h.awaitPerformed("start read v1, start pay v1, end read v1, start refund v1, end refund v1")
+	testkit.Eventually(t, "health names the cause", func() bool {
+		return strings.Contains(h.readiness(), "a call of pay is uncertain: timeout")
+	})
+}
+
+func TestCallThatWaitsForItsTurnHasNotStarted(t *testing.T) {
+	t.Parallel()
+	h := start(t, source("v1", pay, readPort, writePort), settings{})
+	end := h.begin("read", "FIRST", false)
+	h.mustReload() // the limit spans processes
+
+	h.wait(h.send("clerk", "expiring", `{"calls":[{"tool":"read","expires_in":"300ms"}]}`))
+	h.call("waiting", "write", "{}")
+	h.call("free", "pay", "{}")
+	h.awaitResult("free", `"v1"`)
+	h.await("expiring", query.CallCancelled, "expired before it was performed")
+	h.await("waiting", query.CallPending, "")
+
+	_ = end(true)
+	h.await("waiting", query.CallPending, "still running after its timeout")
+	h.write("FIRST", "")
+	h.awaitResult("waiting", `"v1"`)
+	h.wantPerformed("start read v1, start pay v1, end pay v1, end read v1, start write v1, end write v1")
+}
+
+func TestHungFunctionOfAnotherAgentHoldsUpNoUnattendedCall(t *testing.T) {
+	t.Parallel()
+	for hung, blocksProcess := range map[string]bool{"read": false, "pay": true} {
+		t.Run(hung, func(t *testing.T) {
+			t.Parallel()
+			h := start(t, unattendedSource(pay, readPort, writePort), settings{})
+			pid := h.toolPID()
+			_ = h.begin(hung, "NEVER", blocksProcess)(true)
+
+			h.call("r", "write", "{}")
+			h.awaitResult("r", `"v1"`)
+			h.awaitExit(pid)
+		})
+	}
+}
+
+func TestAppThatCannotStartUsesUpNoInput(t *testing.T) {
+	t.Parallel()
+	h := start(t, unattendedSource(), settings{more: func(o *node.Options) { o.Steps.MaxAttempts = 1 }})
+	h.write("app.json", syntaxError)
+	sent := h.send("clerk", "r", `"`+strings.Repeat("more than a pipe holds", 5000)+`"`)
+	testkit.Eventually(t, "two failed starts", func() bool { return h.log.Count("agent process exited") >= 2 })
+	if ready := h.readiness(); !strings.Contains(ready, "its program cannot start") {
+		t.Errorf("readiness: %s", ready)
+	}
+
+	h.write("app.json", unattendedSource())
+	h.wait(sent)
+}
+
+func TestOlderSDKKeepsItsInputOnlyIfTheStateCannotBeLoaded(t *testing.T) {
+	t.Parallel()
+	h := start(t, unattendedSource(), settings{})
+	for reply, want := range map[string]agent.Code{
+		`"code":"pause","message":"the stored state does not fit Valve: x"`:          agent.Broken,
+		`"code":"retryable","detail":"File \"a.py\", line 3, in migrate\n KeyError"`: agent.Broken,
+		`"code":"retryable","detail":"TypeError\n    at migrate (a.mjs:3:1)"`:        agent.Broken,
+		`"code":"pause","message":"a handler of Valve left an invalid state: x"`:     agent.Pause,
+	} {
+		_, err := h.set.Plan().Agents["clerk"].Step(t.Context(),
+			agent.Step{Unattended: true, Input: &agent.Input{Data: []byte(`{"error":{` + reply + `}}`)}})
+		if reported, ok := errors.AsType[*agent.Error](err); !ok || reported.Code != want {
+			t.Errorf("%s: got %v, want the code %s", reply, err, want)
+		}
+	}
+}
