@@ -96,7 +96,7 @@ export class Sim {
   }
 
   /**
-   * Replaces the code. Runs keep their states, and paused runs stay paused.
+   * Replaces the code. Runs keep their states, and paused runs stay paused unless they are now unattended.
    * @param {App[]} apps
    */
   deploy(...apps) {

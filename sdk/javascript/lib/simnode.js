@@ -95,15 +95,26 @@ export class SimNode {
     this.#schedules = new Set(rules.map((rule) => JSON.stringify(rule)));
     for (const rule of rules) if (!old.has(JSON.stringify(rule))) this.#planTick(rule);
 
-    for (const run of this.runs.values()) {
-      if (!run.broken) continue;
-      [run.broken, run.error] = [false, ""];
-      this.wake(run);
-    }
+    for (const run of this.runs.values()) this.#unblock(run);
 
     const connects = JSON.stringify(program.rules("connect"));
     if (connects !== this.#connects) this.connect(); // a node restarts to apply them
     this.#connects = connects;
+  }
+
+  /**
+   * Lets new code retry a broken run, and applies the declaration unattended to earlier failures.
+   * @param {Run} run
+   */
+  #unblock(run) {
+    const unattended = this.#isUnattended(run);
+    if (run.broken || (unattended && run.status === "paused")) {
+      [run.broken, run.status, run.error] = [false, "idle", ""];
+      this.wake(run);
+    }
+    for (const call of [...run.calls]) {
+      if (unattended && call.status === "uncertain") this.finish(call, "uncertain", null, "the outcome is unknown");
+    }
   }
 
   get hasWork() {

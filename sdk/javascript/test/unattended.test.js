@@ -90,6 +90,17 @@ test("a broken run continues with the next deployment", async () => {
   assert.deepEqual([sim.state("r"), sim.deadLetters], [{ flow: 3 }, []]);
 });
 
+test("the declaration applies to earlier failures", async () => {
+  const handler = (state, ctx, data) => ctx.call("act", data.n);
+  const sim = new Sim(valve(handler, { unattended: false }), { act: (n) => 1 / n });
+  await sim.send("valve", "r", "go", { n: 0 });
+  await assert.rejects(sim.send("valve", "r", "go"), /is paused/);
+
+  sim.deploy(valve(handler));
+  await sim.settle();
+  assert.deepEqual([sim.events.map(({ type }) => type), sim.deadLetters.length], [["uncertain"], 1]);
+});
+
 test("exhausted retries leave a dead letter", async () => {
   const sim = new Sim(valve(throwing(errorWith({ code: "EIO" }))));
   await sim.send("valve", "r", "go");

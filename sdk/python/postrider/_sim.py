@@ -148,14 +148,18 @@ class Sim:
         self.now = end
 
     def deploy(self, *apps: App) -> None:
-        """Replaces the code. Runs keep their states, and paused runs stay paused."""
+        """Replaces the code. Runs keep their states, and paused runs stay paused unless they are now unattended."""
         connects = self._program.connects()
         self._install(apps)
 
         for run in self._runs.values():
-            if run.broken:
-                run.broken, run.error = False, ""
+            if run.broken or (run.status == "paused" and self._is_unattended(run)):
+                run.broken, run.status, run.error = False, "idle", ""
                 self._wake(run)
+        for call in self._calls("uncertain"):
+            if self._is_unattended(call.run):
+                self._finish(call, "uncertain", error="the outcome is unknown")
+
         if self._program.connects() != connects:  # a node restarts to apply them
             self.reconnect()
         self._settle()

@@ -125,6 +125,19 @@ def test_a_broken_run_continues_with_the_next_deployment(app):
     assert (sim.state("r"), sim.dead_letters) == ({"flow": 3}, [])
 
 
+def test_the_declaration_applies_to_earlier_failures():
+    def handler(self, ctx, data):
+        ctx.call("act", data["n"])
+
+    sim = Sim(valve(handler, unattended=False), act=lambda n: 1 / n)
+    sim.send("valve", "r", "go", {"n": 0})
+    with pytest.raises(Paused):
+        sim.send("valve", "r", "go")
+
+    sim.deploy(valve(handler))
+    assert ([event.type for event in sim.events], len(sim.dead_letters)) == (["uncertain"], 1)
+
+
 def test_exhausted_retries_leave_a_dead_letter():
     sim = Sim(valve(raising(OSError())))
     sim.send("valve", "r", "go")

@@ -63,7 +63,7 @@ export class Sim {
      */
     advance(duration: import("./time.js").Duration): Promise<void>;
     /**
-     * Replaces the code. Runs keep their states, and paused runs stay paused.
+     * Replaces the code. Runs keep their states, and paused runs stay paused unless they are now unattended.
      * @param {App[]} apps
      */
     deploy(...apps: App[]): void;
