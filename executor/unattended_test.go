@@ -33,7 +33,7 @@ func failsOnOdd(attempts *int, fail func() (agent.Effects, error)) map[string]ag
 
 func failingWith(code agent.Code) func() (agent.Effects, error) {
 	return func() (agent.Effects, error) {
-		return agent.Effects{}, &agent.Error{Code: code, Message: `KeyError at app.py:7 for "secret" and 12.5`, Detail: "Traceback"}
+		return agent.Effects{}, &agent.Error{Code: code, Message: `OSError at app.py:7 for "secret" and 12.5`, Detail: "Traceback"}
 	}
 }
 
@@ -48,17 +48,19 @@ const blockedTimer = "run d/r: a failed step holds up a due timer"
 
 func TestUnattendedRunContinuesAfterEveryFailure(t *testing.T) {
 	t.Parallel()
-	const inputs, keyError = 20, "KeyError at app.py:7 for … and …"
+	const inputs, osError = 20, "OSError at app.py:7 for … and …"
 	for name, c := range map[string]struct {
 		fail    func() (agent.Effects, error)
 		retries int // of all inputs together
 		cause   string
 	}{
-		"terminal":      {failingWith(agent.Terminal), 0, keyError},
-		"pause":         {failingWith(agent.Pause), 0, keyError},
-		"retryable":     {failingWith(agent.Retryable), 4, keyError},
+		"terminal":      {failingWith(agent.Terminal), 0, osError},
+		"pause":         {failingWith(agent.Pause), 0, osError},
+		"retryable":     {failingWith(agent.Retryable), 4, osError},
 		"invalid state": {func() (agent.Effects, error) { return agent.Effects{State: []byte("{")}, nil }, 0, "invalid effects"},
 		"panic":         {func() (agent.Effects, error) { panic("secret") }, 4, "panic"},
+		"plain bug": {func() (agent.Effects, error) { return agent.Effects{}, errors.New("KeyError: 'flow'") },
+			0, "an error of the agent"},
 		"slow": {func() (agent.Effects, error) {
 			<-time.After(slowAttempt / 4 * 5)
 			return agent.Effects{}, errors.New("secret")
@@ -80,7 +82,7 @@ func TestUnattendedRunContinuesAfterEveryFailure(t *testing.T) {
 			if dead := n.value("SELECT count(*) FROM inbox WHERE outcome = 'dead'"); dead != "20" || attempts != inputs+c.retries {
 				t.Errorf("%s dead letters after %d attempts", dead, attempts)
 			}
-			if got := n.value("SELECT error_detail FROM inbox WHERE input_id = 'odd9'"); c.cause == keyError && got != "Traceback" {
+			if got := n.value("SELECT error_detail FROM inbox WHERE input_id = 'odd9'"); c.cause == osError && got != "Traceback" {
 				t.Errorf("a dead letter has the traceback %q", got)
 			}
 
