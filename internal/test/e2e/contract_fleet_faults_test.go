@@ -41,6 +41,7 @@ type member struct {
 	*fleet
 	db, http string
 	args     []string
+	env      []string // additional variables
 	proc     *process
 	log      testkit.Log // the stderr of all its processes
 }
@@ -65,7 +66,7 @@ func (f *fleet) member(args []string) *member {
 
 func (m *member) command(args ...string) *exec.Cmd {
 	cmd := exec.Command(binary(m.t), args...)
-	cmd.Env = append(os.Environ(), "POSTRIDER_DB="+m.db, "POSTRIDER_TOPIC_ROOT="+m.name)
+	cmd.Env = slices.Concat(os.Environ(), m.env, []string{"POSTRIDER_DB=" + m.db, "POSTRIDER_TOPIC_ROOT=" + m.name})
 	return cmd
 }
 
