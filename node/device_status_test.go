@@ -77,6 +77,24 @@ func TestDeviceStatusFollowsTheNode(t *testing.T) {
 	})
 }
 
+func TestDatabaseThatLosesItsNameGoesOffline(t *testing.T) {
+	owner, fleet, local := newGateway(t), newSite(t), newSite(t)
+	owner.restart(Broker{URL: fleet.direct}, Broker{})
+	owner.press("owner")
+	owner.awaitPending(0)
+
+	fleet.down()
+	o := lampOptions(fleet.broker(), local.broker())
+	o.Messaging.DeviceStatus = "status"
+	g := &gateway{t: t, Node: open(t, newPath(t), o)}
+	start(t, g.Run)
+	g.awaitCheck("device_status", "")
+
+	fleet.Refuse(false)
+	g.awaitCheck("device_status", "another database is online")
+	local.awaitStatus("offline")
+}
+
 func TestConnectInputFollowsEachConnection(t *testing.T) {
 	eachLayout(t, func(t *testing.T, local *site, run func(Options, wiring.Apps) func()) {
 		inputs := make(chan string, 16)
