@@ -107,6 +107,9 @@ func checkPlans(t *testing.T, db *sql.DB, queries []string) {
 		if strings.HasPrefix(q, "WITH RECURSIVE queues ") { // one lookup per run with pending inputs, in at most 1% of the time
 			continue
 		}
+		if strings.Contains(q, "d.reason = 'expired' AND d.last_us >=") { // once per start; each scrape reads as much
+			continue
+		}
 		rows, err := db.Query("EXPLAIN QUERY PLAN "+q, slices.Repeat([]any{2}, 30)...)
 		benchtest.Must(t, err)
 		for rows.Next() {
