@@ -104,12 +104,10 @@ func (r *Runner) concurrency(name string) int {
 	return min(cmp.Or(r.apps.Concurrency(name), r.o.Concurrency), r.o.Concurrency)
 }
 
-// bind returns the function for a call of an app.
+// bind returns the function for a call of an app. It has no timeout, which would cost the call its place in line: the
+// calls before it and the start of a process have their own.
 func (r *Runner) bind(ctx context.Context, name string, row int64) (agent.Tool, error) {
-	bindCtx, cancel := context.WithTimeout(ctx, max(r.o.Timeout, minReadyTimeout))
-	defer cancel()
-
-	tool, err := r.apps.Bind(bindCtx, name, func() bool { return r.isUnattendedCall(ctx, row) })
+	tool, err := r.apps.Bind(ctx, name, func() bool { return r.isUnattendedCall(ctx, row) })
 	if tool == nil {
 		return nil, cmp.Or(err, errNotConfigured)
 	}

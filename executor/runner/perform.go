@@ -48,7 +48,7 @@ type attempt struct {
 	size int
 
 	ofFunction bool // the tool is a function of an app
-	mayAbandon bool // the agent is unattended, and no process works on the call any more
+	mayGiveUp  bool // the agent is unattended, and no process works on the call any more
 }
 
 // perform makes one attempt of a call. Nothing is started once running ends, and inFlight limits the attempt itself.
@@ -107,7 +107,7 @@ func (r *Runner) perform(running, inFlight context.Context, q *queue, row int64)
 		loaded, release := r.loadResult(inFlight, a)
 		defer release()
 		if loaded.outcome == outcomeUncertain && r.isUnattended(request.Agent) {
-			loaded.mayAbandon = r.endAttempt(inFlight, q.tool, request.Key)
+			loaded.mayGiveUp = r.endAttempt(inFlight, q.tool, request.Key)
 		}
 		r.commitOutcome(inFlight, q, key, row, loaded)
 	}()
@@ -327,8 +327,8 @@ func (r *Runner) apply(ctx context.Context, tx *sqlite.Tx, c *calls.Call, a atte
 	if r.mayRepeat(c) {
 		return c.Repeat(ctx, tx, a.text, repeatBackoff.Limit(int(c.Failures)-1))
 	}
-	if a.mayAbandon {
-		return c.Abandon(ctx, tx, a.text)
+	if a.mayGiveUp {
+		return c.GiveUp(ctx, tx, a.text)
 	}
 	return c.MarkUncertain(ctx, tx, a.text)
 }

@@ -16,7 +16,7 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// For an unattended agent, the runner takes the operator's place: once no process works on an uncertain call, it abandons
+// For an unattended agent, the runner takes the operator's place: once no process works on an uncertain call, it gives up
 // the call. It finds such calls in the database, so crashes, restores, rewinds and cancellations need no rules of their own.
 
 // searchPauseFactor gives the search for uncertain calls a small share of the time, however many calls are unfinished.
@@ -34,7 +34,7 @@ func (r *Runner) isUnattendedCall(ctx context.Context, row int64) bool {
 // Failures describes the recent causes for which calls of unattended agents have failed.
 func (r *Runner) Failures() []string { return r.failures.Recent() }
 
-// watchUncertain abandons uncertain calls until ctx ends. older is as for scan.
+// watchUncertain gives up uncertain calls until ctx ends. older is as for scan.
 func (r *Runner) watchUncertain(ctx context.Context, older string) {
 	poller := r.store.Poller(r.o.Poll)
 	for delay := time.Duration(0); poller.Wait(ctx, nil, delay); {
@@ -43,9 +43,9 @@ func (r *Runner) watchUncertain(ctx context.Context, older string) {
 		pause := searchPauseFactor * time.Since(begin)
 
 		for _, u := range found {
-			err = errors.Join(err, r.abandon(ctx, u))
+			err = errors.Join(err, r.giveUp(ctx, u))
 		}
-		if err != nil && ctx.Err() == nil && r.throttle.Allow("abandon") {
+		if err != nil && ctx.Err() == nil && r.throttle.Allow("giveUp") {
 			r.log.Error("cannot end the uncertain calls of unattended agents; will retry", "err", err)
 		}
 
@@ -79,8 +79,8 @@ func (r *Runner) findUncertain(ctx context.Context, older string) ([]uncertainCa
 		func(u *uncertainCall) []any { return []any{&u.row, &u.attempts, &u.key, &u.tool} })
 }
 
-// abandon ends an uncertain call, unless a process may still work on it.
-func (r *Runner) abandon(ctx context.Context, u uncertainCall) error {
+// giveUp ends an uncertain call, unless a process may still work on it.
+func (r *Runner) giveUp(ctx context.Context, u uncertainCall) error {
 	if ctx.Err() != nil || !r.endAttempt(ctx, u.tool, u.key) {
 		return nil
 	}
@@ -90,7 +90,7 @@ func (r *Runner) abandon(ctx context.Context, u uncertainCall) error {
 		if c.Status != calls.Uncertain || c.Attempts != u.attempts { // an operator was faster
 			return nil
 		}
-		return c.Abandon(ctx, tx, c.Error)
+		return c.GiveUp(ctx, tx, c.Error)
 	})
 }
 

@@ -149,7 +149,7 @@ func TestAfterARestoreOnlyARepeatIsPerformed(t *testing.T) {
 	}
 }
 
-func TestRetentionRemovesAnAbandonedCallUnlessItsRepeatNeedsIt(t *testing.T) {
+func TestRetentionRemovesAnUncertainCallUnlessItsRepeatNeedsIt(t *testing.T) {
 	test(t, runner.Options{Poll: time.Second}, func(w *world) {
 		w.steps.KeepSteps, w.steps.Poll = 1, time.Second
 		w.leaveUnattended()

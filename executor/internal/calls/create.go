@@ -18,7 +18,7 @@ type Request struct {
 	Unknown       bool // the node has no such tool
 	NeedsApproval bool
 	ExpiresUS     int64 // steady time; 0: never
-	MayBeRepeat   bool  // see repeatsAbandoned
+	MayBeRepeat   bool  // see repeatsUncertain
 }
 
 // Origin is the step that requests calls.
@@ -51,7 +51,7 @@ func Create(ctx context.Context, tx *sqlite.Tx, o Origin, requests []Request) (e
 			reportedStep: noEvent,
 		}
 
-		repeats, err := repeatsAbandoned(ctx, tx, o, r)
+		repeats, err := repeatsUncertain(ctx, tx, o, r)
 		if err != nil {
 			return nil, err
 		}
@@ -100,16 +100,16 @@ func Create(ctx context.Context, tx *sqlite.Tx, o Origin, requests []Request) (e
 	return events, callorder.Promote(ctx, tx, o.Run, anyParallel)
 }
 
-// Limits of repeatsAbandoned.
+// Limits of repeatsUncertain.
 const (
-	maxAbandoned = 16     // calls of one tool in one chain, if their arguments keep changing
+	maxUncertain = 16     // calls of one tool in one chain, if their arguments keep changing
 	maxSearched  = 10_000 // the newest calls of a run
 )
 
-// repeatsAbandoned reports whether a replayed step repeats a call that an unattended agent's run has abandoned since the
+// repeatsUncertain reports whether a replayed step repeats a call that an unattended agent's run has given up since the
 // restore, in the same chain of results and timers. That is a retry or the next round of a poll, and takes the place of
 // an operator's retry. Otherwise the chain would stay uncertain for as long as the backup was old.
-func repeatsAbandoned(ctx context.Context, tx *sqlite.Tx, o Origin, r Request) (repeats bool, err error) {
+func repeatsUncertain(ctx context.Context, tx *sqlite.Tx, o Origin, r Request) (repeats bool, err error) {
 	if o.ReplayUS == 0 || !r.MayBeRepeat {
 		return false, nil
 	}
@@ -119,7 +119,7 @@ func repeatsAbandoned(ctx context.Context, tx *sqlite.Tx, o Origin, r Request) (
 		WHERE id IN (SELECT id FROM call INDEXED BY call_step WHERE run = ? ORDER BY step DESC LIMIT ?)
 			AND outcome = 'uncertain' AND replay_us > 0 AND undone = 0 AND tool = ? AND correlation = ?
 			AND next_us >= (SELECT restored_us FROM meta WHERE id = 1)`,
-		[]any{maxAbandoned, []byte(r.Args), o.Run, maxSearched, r.Tool, o.Correlation}, &repeats)
+		[]any{maxUncertain, []byte(r.Args), o.Run, maxSearched, r.Tool, o.Correlation}, &repeats)
 	if err != nil {
 		return false, fmt.Errorf("look for an earlier call like %s: %w", r.ID, err)
 	}

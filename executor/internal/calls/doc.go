@@ -10,7 +10,7 @@
 //
 // A call that waits to start becomes cancelled if it is cancelled, expires, or is undone by a rewind. If it may have been
 // performed, it becomes uncertain instead. A restore makes every unfinished call uncertain. For an unattended agent,
-// the runner abandons an uncertain call, which is then done with the outcome uncertain.
+// the runner gives up an uncertain call, which is then done with the outcome uncertain.
 //
 // A call that finishes delivers one result, unless its step was undone. That input counts as created by the call's step,
 // so a rewind removes or redelivers it like a command that the run sent to itself.

@@ -110,9 +110,9 @@ func (c *Call) MarkUncertain(ctx context.Context, tx *sqlite.Tx, reason string) 
 	return c.change(ctx, tx, Uncertain)
 }
 
-// Abandon ends a call whose outcome is unknown, without an operator. No process may still work on it.
-func (c *Call) Abandon(ctx context.Context, tx *sqlite.Tx, reason string) error {
-	c.NextUS = tx.SteadyUS // for repeatsAbandoned
+// GiveUp ends a call whose outcome is unknown, without an operator. No process may still work on it.
+func (c *Call) GiveUp(ctx context.Context, tx *sqlite.Tx, reason string) error {
+	c.NextUS = tx.SteadyUS // for repeatsUncertain
 	return c.Finish(ctx, tx, agent.CallUncertain, nil, reason)
 }
 

@@ -64,7 +64,7 @@ func (c *Cleaner) removeEndedInputs(ctx context.Context) (more bool, err error) 
 }
 
 // removeOldCalls deletes the finished calls of pruned steps. A call stays while a rewind could retract its last event,
-// which must then be emitted again. One that was abandoned after a restore stays while its repeat could be replayed too.
+// which must then be emitted again. One that ended as uncertain after a restore stays while its repeat could be replayed too.
 func (c *Cleaner) removeOldCalls(ctx context.Context) (more bool, err error) {
 	left, full := fullBudget, false
 	var ids []int64

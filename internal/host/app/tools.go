@@ -118,7 +118,7 @@ func (s *Set) bindProcess(ctx context.Context, name string, unattended func() bo
 
 		g.process.Release()
 		if len(g.process.TimedOut()) > 0 && unattended() {
-			g.process.Abandon()
+			g.process.Terminate()
 		}
 		if err = fmt.Errorf("app %s: check its tool process: %w", a.Name, err); g.process.Usable() {
 			break
@@ -171,7 +171,7 @@ func (s *Set) EndAttempt(key string) bool {
 	for _, a := range s.Apps {
 		for _, p := range a.processes() {
 			if p.Running(key, nil) != 0 {
-				p.Abandon()
+				p.Terminate()
 				return false
 			}
 		}

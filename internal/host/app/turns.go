@@ -3,7 +3,13 @@ package app
 import (
 	"context"
 	"fmt"
+	"time"
+
+	"postrider/internal/host/tool"
+	"postrider/internal/retry"
 )
+
+const hungPoll = 20 * time.Millisecond // while the process of a hung function is being stopped
 
 // lane identifies the calls that share a declared concurrency, across the processes of an app. All tools with a
 // concurrency of 1 share one lane, because they run on one thread, and usually use the same port or connection.
@@ -24,9 +30,6 @@ func (d *Declaration) lane(name string) lane {
 }
 
 // takeTurn waits until the lane of a tool has room for a call. Waiting calls get their turns in order.
-//
-// A function that has timed out has ended its turn, but still takes up room. It may never return, so a call does not wait
-// for it here, but fails as in an outage. If that call is unattended, the function's process is stopped.
 func (a *App) takeTurn(ctx context.Context, name string, unattended func() bool) (end func(), err error) {
 	d := a.Declaration()
 	l := d.lane(name)
@@ -42,20 +45,35 @@ func (a *App) takeTurn(ctx context.Context, name string, unattended func() bool)
 		return nil, fmt.Errorf("app %s: wait for the call's turn: %w", a.Name, context.Cause(ctx))
 	}
 
-	room := l.limit - len(turns)
+	for {
+		p, other := a.findHung(d, l, l.limit-len(turns))
+		if p == nil {
+			return func() { <-turns }, nil
+		}
+		if !p.Terminating() && unattended() {
+			p.Terminate()
+		}
+
+		// The call keeps its turn if the function is about to end. Otherwise it fails as in an outage, which health shows.
+		if !p.Terminating() || !retry.Sleep(ctx, hungPoll) {
+			<-turns
+			return nil, fmt.Errorf("app %s: the call waits for a call of %s that is still running after its timeout", a.Name, other)
+		}
+	}
+}
+
+// findHung returns a function that has timed out, if a lane has more of them than room. They have ended their turns, but
+// still count toward the limit.
+func (a *App) findHung(d *Declaration, l lane, room int) (_ *tool.AppProcess, name string) {
 	for _, p := range a.processes() {
-		for _, other := range p.TimedOut() {
-			if d.lane(other) == l {
+		for _, name := range p.TimedOut() {
+			if d.lane(name) == l {
 				room--
 			}
 			if room < 0 {
-				<-turns
-				if unattended() {
-					p.Abandon()
-				}
-				return nil, fmt.Errorf("app %s: the call waits for a call of %s that is still running after its timeout", a.Name, other)
+				return p, name
 			}
 		}
 	}
-	return func() { <-turns }, nil
+	return nil, ""
 }

@@ -140,3 +140,18 @@ func TestOlderSDKKeepsItsInputOnlyIfTheStateCannotBeLoaded(t *testing.T) {
 		}
 	}
 }
+
+// Otherwise a tool that always hangs could take every turn.
+func TestCallKeepsItsTurnWhileAHungFunctionIsStopped(t *testing.T) {
+	t.Parallel()
+	h := start(t, unattendedSource(readPort, writePort), settings{})
+	pid := h.toolPID()
+	_ = h.begin("read", "NEVER", false)(true)
+
+	tool, err := h.set.Bind(t.Context(), "write", func() bool { return true })
+	h.must(err)
+	defer tool.(interface{ Release() }).Release()
+	if syscall.Kill(pid, 0) == nil {
+		t.Error("the call has its turn while the function still runs")
+	}
+}

@@ -38,13 +38,13 @@ type AppProcess struct {
 	session *session
 	onStart func(pid int)
 
-	mu        sync.Mutex
-	holders   int
-	running   map[string]*function // by idempotency key
-	idle      chan struct{}        // signalled when holders or running shrinks
-	startup   []string             // the last output before the declarations were read
-	connected bool
-	abandoned bool
+	mu          sync.Mutex
+	holders     int
+	running     map[string]*function // by idempotency key
+	idle        chan struct{}        // signalled when holders or running shrinks
+	startup     []string             // the last output before the declarations were read
+	connected   bool
+	terminating bool
 }
 
 // function is a call that was sent and has no response yet.
@@ -239,7 +239,7 @@ func (p *AppProcess) finish(key string, reply *jsonrpc.Response) {
 	if f == nil {
 		return
 	}
-	if reply != nil && f.attempt.Err() != nil && !p.abandoned {
+	if reply != nil && f.attempt.Err() != nil && !p.terminating {
 		result, err := p.result(reply.Result)
 		p.server.log.Warn("a function has returned after its timeout", "call", key, "succeeded", err == nil)
 		if err == nil && f.onResult != nil {
@@ -290,14 +290,14 @@ func (p *AppProcess) TimedOut() (tools []string) {
 func (p *AppProcess) drain(c *session) {
 	for {
 		p.mu.Lock()
-		held, running, abandoned := p.holders > 0, len(p.running) > 0, p.abandoned
+		held, running, terminating := p.holders > 0, len(p.running) > 0, p.terminating
 		p.mu.Unlock()
 
 		switch {
 		case held:
 		case !running:
 			return
-		case abandoned:
+		case terminating:
 			c.child.Kill(p.server.killCtx)
 			return
 		}
@@ -317,14 +317,21 @@ var errRetired = errors.New("the process was replaced")
 // Retire stops the process once it is no longer held and its functions have returned. It does not wait.
 func (p *AppProcess) Retire() { p.server.end(p.session, errRetired) }
 
-// Abandon is Retire, but does not let the functions return that have timed out.
-func (p *AppProcess) Abandon() {
+// Terminate is Retire, but does not let the functions return that have timed out.
+func (p *AppProcess) Terminate() {
 	p.Retire()
 
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.abandoned = true
+	p.terminating = true
 	p.signalIdle()
+}
+
+// Terminating reports whether Terminate was called.
+func (p *AppProcess) Terminating() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.terminating
 }
 
 // Done reports whether the process and its group have ended.
