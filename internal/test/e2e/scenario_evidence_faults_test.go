@@ -40,6 +40,7 @@ func (s *scenario) evidence() *evidence {
 		if events == nil {
 			s.fold.decode(&events, "fold", "events")
 			slices.SortStableFunc(events, func(a, b foldedEvent) int { return cmp.Compare(a.LSN, b.LSN) })
+			e.all = s.log.all() // polling continues, and the log must not be older than the events
 		}
 		return events
 	}
