@@ -42,12 +42,7 @@ func (g Group) inspect() (live []member) {
 	// A scan misses a process that starts during it, so finding none counts only the second time.
 	visible := false
 	for range 2 {
-		entries, _ := os.ReadDir("/proc") // without it, no member is visible
-		for _, entry := range entries {
-			pid, err := strconv.Atoi(entry.Name())
-			if err != nil {
-				continue
-			}
+		for _, pid := range allProcesses() {
 			if group, err := unix.Getpgid(pid); err != nil || group != g.ID {
 				continue
 			}
@@ -69,15 +64,45 @@ func (g Group) inspect() (live []member) {
 	return nil
 }
 
+// descendantGroups returns the groups that a process's descendants lead, as timeout(1) does. A descendant that has started
+// a session means to outlive the process, and is left out.
+func descendantGroups(root int) (groups []int) {
+	session, _ := unix.Getsid(0) // cannot fail for the caller itself
+	children, leads := map[int][]int{}, map[int]bool{}
+	for _, pid := range allProcesses() {
+		if s, ok := readStat(pid); ok && s.session == session && pid != root {
+			children[s.parent], leads[pid] = append(children[s.parent], pid), s.group == pid
+		}
+	}
+
+	for queue := children[root]; len(queue) > 0; queue = append(queue[1:], children[queue[0]]...) {
+		if leads[queue[0]] {
+			groups = append(groups, queue[0])
+		}
+	}
+	return groups
+}
+
+func allProcesses() (pids []int) {
+	entries, _ := os.ReadDir("/proc") // without it, none is visible
+	for _, entry := range entries {
+		if pid, err := strconv.Atoi(entry.Name()); err == nil {
+			pids = append(pids, pid)
+		}
+	}
+	return pids
+}
+
 // stat holds fields of /proc/PID/stat.
 type stat struct {
-	zombie  bool
-	session int
-	started int64
+	zombie                 bool
+	parent, group, session int
+	started                int64
 }
 
 func readStat(pid int) (s stat, ok bool) {
-	const state, session, threads, started = 0, 3, 17, 19 // counted from the end of the name, which may be any text
+	// Fields are counted from the end of the name, which may be any text.
+	const state, parent, session, threads, started = 0, 1, 3, 17, 19
 	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	fields := strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:]))
 	if len(fields) <= started {
@@ -85,7 +110,7 @@ func readStat(pid int) (s stat, ok bool) {
 	}
 
 	s.zombie = fields[state] == "Z" && fields[threads] == "1" // the state is that of the first thread
-	_, err := fmt.Sscan(fields[session]+" "+fields[started], &s.session, &s.started)
+	_, err := fmt.Sscan(strings.Join(fields[parent:session+1], " ")+" "+fields[started], &s.parent, &s.group, &s.session, &s.started)
 	return s, err == nil
 }
 

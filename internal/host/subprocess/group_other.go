@@ -18,6 +18,8 @@ var bootID = sync.OnceValue(func() string {
 
 func (Group) inspect() []member { return []member{{}} }
 
+func descendantGroups(int) []int { return nil }
+
 func processClock() int64 { return 0 }
 
 func hasVariable(int, string) bool { return false }

@@ -161,13 +161,23 @@ func (p *Process) Kill(ctx context.Context) {
 // killGroup may signal a group that has just become empty. Its ID could name another group only if PIDs wrapped around
 // in the meantime.
 func (p *Process) killGroup(ctx context.Context, ended <-chan struct{}) {
-	_ = syscall.Kill(-p.PID, syscall.SIGTERM)
+	groups := []int{p.PID}
+	if !p.HasExited() { // afterwards, nothing shows whose descendants they are
+		groups = append(groups, descendantGroups(p.PID)...)
+	}
+	signal := func(s syscall.Signal) {
+		for _, group := range groups {
+			_ = syscall.Kill(-group, s)
+		}
+	}
+
+	signal(syscall.SIGTERM)
 	select {
 	case <-ended:
 	case <-time.After(p.o.KillGrace):
 	case <-ctx.Done():
 	}
-	_ = syscall.Kill(-p.PID, syscall.SIGKILL)
+	signal(syscall.SIGKILL)
 }
 
 // HasExited reports whether Exited is closed.
