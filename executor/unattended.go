@@ -72,7 +72,7 @@ func (e *Executor) continueUnattended(c *claim, stepErr error, code agent.Code, 
 // plainBug matches the errors that odd data typically causes in Python, JavaScript and Go. It is for agents that crash on
 // them, or report every exception as retryable.
 var plainBug = regexp.MustCompile(`\b(Key|Index|Attribute|ZeroDivision)Error\b|'NoneType'|` +
-	`TypeError: Cannot read properties|panic: (runtime error|interface conversion)`)
+	`TypeError: Cannot read properties|panic: (runtime error|interface conversion)|: invalid reply: `)
 
 // retryMayHelp reports whether a step that has attempts left is worth another one.
 func (e *Executor) retryMayHelp(c *claim, stepErr error, cause retry.Cause) bool {

@@ -114,13 +114,18 @@ func (t *Tally) Recent() (lines []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
+	counts, last := map[string]int64{}, map[string]string{}
 	for _, causes := range t.subjects {
 		for c, e := range causes {
-			if e.count > 0 && e.recent() {
-				lines = append(lines, fmt.Sprintf("%s: %s (failures: %d, the last at %s)",
-					c.Subject, c.Text, e.count, e.last.UTC().Format(time.RFC3339)))
+			if name := c.Subject + ": " + c.Text; e.count > 0 && e.recent() {
+				counts[name] += e.count
+				last[name] = max(last[name], e.last.UTC().Format(time.RFC3339))
 			}
 		}
+	}
+
+	for name, count := range counts {
+		lines = append(lines, fmt.Sprintf("%s (failures: %d, the last at %s)", name, count, last[name]))
 	}
 	slices.Sort(lines)
 	return lines

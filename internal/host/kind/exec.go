@@ -60,6 +60,7 @@ type Exec struct {
 	reserved map[string]chan struct{} // by agent, like slots; nil unless the pool is shared and has no explicit limit
 
 	changingStarts changingStarts
+	crashes        crashLog
 	failingSince   atomic.Pointer[time.Time] // the first failed start since the last reply
 }
 
@@ -147,6 +148,10 @@ func (e *Exec) step(ctx context.Context, s agent.Step) (agent.Effects, error) {
 		}
 
 		e.release(p, a.fault == nil)
+		if s.Unattended && a.fault != nil && !errors.Is(a.fault, errRetired) && e.crashes.add() {
+			e.log.Warn("agent keeps crashing; its stderr is logged at the debug level for up to a minute")
+		}
+
 		switch {
 		case a.fault == nil:
 			e.failingSince.Store(nil)
@@ -255,7 +260,7 @@ func (e *Exec) idleOrNew(version int) (p *process, err error) {
 
 // start starts a process. The caller holds e.mu, so that Close cannot miss a process that is still starting.
 func (e *Exec) start(version int) (*process, error) {
-	p, err := startProcess(e.name, e.command, e.o.KillGrace, e.o.Logger.With("component", "exec"))
+	p, err := startProcess(e.name, e.command, e.o.KillGrace, e.o.Logger.With("component", "exec"), &e.crashes)
 	if err != nil {
 		return nil, fmt.Errorf("start process: %w", err) // the command may contain a secret
 	}

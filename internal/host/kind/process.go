@@ -44,10 +44,11 @@ type process struct {
 	startupText *textLine // the last plain text before that; guarded by mu
 
 	logLimit subprocess.LogLimit
+	crashes  *crashLog // of the pool
 }
 
-func startProcess(name, command string, grace time.Duration, log *slog.Logger) (*process, error) {
-	p := &process{log: log.With("agent", name), stepLog: log}
+func startProcess(name, command string, grace time.Duration, log *slog.Logger, crashes *crashLog) (*process, error) {
+	p := &process{log: log.With("agent", name), stepLog: log, crashes: crashes}
 	p.stderr.feed = subprocess.NewStderrFeed(p.handleStderr)
 
 	child, err := subprocess.Start(subprocess.ShellCommand(command), subprocess.Options{
@@ -56,10 +57,12 @@ func startProcess(name, command string, grace time.Duration, log *slog.Logger) (
 		KillGrace:   grace,
 		KillOnExit:  true,
 		CountUnread: true,
-		OnStart:     func(child *subprocess.Process) { p.log.Info("agent process started", "pid", child.PID) },
+		OnStart: func(child *subprocess.Process) {
+			p.log.Log(context.Background(), crashes.level(), "agent process started", "pid", child.PID)
+		},
 		OnDone: func(child *subprocess.Process) {
 			p.logLimit.Flush()
-			p.log.Info("agent process exited", "pid", child.PID, "status", child.Status())
+			p.log.Log(context.Background(), crashes.level(), "agent process exited", "pid", child.PID, "status", child.Status())
 		},
 	})
 	if err != nil {

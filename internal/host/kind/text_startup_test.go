@@ -12,7 +12,7 @@ import (
 // Whether a new process prints before or after its first step is sent depends on timing. The step's error must not.
 func TestErrorQuotesTextFromBeforeTheFirstStep(t *testing.T) {
 	t.Parallel()
-	p, err := startProcess("a", "echo hello", time.Second, slog.New(slog.DiscardHandler))
+	p, err := startProcess("a", "echo hello", time.Second, slog.New(slog.DiscardHandler), &crashLog{})
 	if err != nil {
 		t.Fatal(err)
 	}

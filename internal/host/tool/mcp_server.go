@@ -44,6 +44,7 @@ type server struct {
 	pingTimeout time.Duration
 	backoff     retry.Backoff
 	log         *slog.Logger
+	throttle    *retry.Throttle // outlives the processes of an app
 
 	ctx     context.Context // ends with Close; callers' contexts never control a session
 	cancel  context.CancelCauseFunc
@@ -62,7 +63,7 @@ type server struct {
 func newServer(c serverConfig, o Options) *server {
 	s := &server{
 		serverConfig: c, maxResult: o.MaxResult, pingTimeout: pingTimeout, log: o.Logger.With("server", c.name),
-		groupFiles: o.groups, spooler: o.spooler,
+		groupFiles: o.groups, spooler: o.spooler, throttle: o.throttle,
 		maxFrame: max(minFrame, 4*o.MaxResult), // servers send a result twice, and escape one of the copies
 		backoff:  retry.Backoff{Min: 250 * time.Millisecond, Max: 30 * time.Second},
 	}
@@ -288,6 +289,7 @@ func (s *server) end(c *session, cause error) {
 	close(c.ended)
 	switch {
 	case s.ctx.Err() != nil, !closed(c.established), errors.Is(cause, errRetired): // the caller reports a failure to connect
+	case !s.throttle.Allow("lost " + s.name):
 	case s.app != nil:
 		s.log.Warn("lost an app's tool process", "err", s.describe(cause))
 	default:

@@ -19,6 +19,7 @@ import (
 	"postrider/internal/host/endpoint"
 	"postrider/internal/host/kind"
 	"postrider/internal/host/subprocess"
+	"postrider/internal/retry"
 )
 
 const defaultMaxResult = 1 << 20
@@ -36,8 +37,9 @@ type Options struct {
 	// Without it, results go to the system's temporary directory, and a retry may overlap an earlier attempt.
 	Dir string
 
-	spooler *spooler // shared by all tools, as is groups
-	groups  *groupFiles
+	spooler  *spooler // shared by all tools, as are the others
+	throttle *retry.Throttle
+	groups   *groupFiles
 }
 
 // Share returns the options with their defaults. All tools that are created from the result share the memory for their
@@ -47,6 +49,7 @@ func (o Options) Share() Options {
 		o.MaxResult = cmp.Or(max(o.MaxResult, 0), defaultMaxResult)
 		o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler)).With("component", "tool")
 		o.spooler, o.groups = &spooler{dir: o.Dir, log: o.Logger}, newGroupFiles(o.Dir)
+		o.throttle = &retry.Throttle{}
 	}
 	return o
 }

@@ -1,0 +1,30 @@
+package kind
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"postrider/agent"
+	"postrider/internal/test/testkit"
+)
+
+func TestCrashesOfAnUnattendedAgentAreLoggedAtABoundedRate(t *testing.T) {
+	t.Parallel()
+	for unattended, want := range map[bool]int{true: maxLoggedCrashes, false: 8} {
+		var log testkit.Log
+		e := NewExec("a", "read -r line; echo KeyError >&2; exit 1", ExecOptions{Logger: log.Logger()})
+		for range 8 {
+			_, err := e.Step(t.Context(), agent.Step{Unattended: unattended})
+			if _, outage := errors.AsType[*agent.OutageError](err); outage || !strings.Contains(fmt.Sprint(err), "KeyError") {
+				t.Errorf("got %v, want a failed attempt with its stderr", err)
+			}
+		}
+
+		_ = e.Close(t.Context())
+		if log.Count("KeyError") != want || log.Count("agent process") != 2*want {
+			t.Errorf("want %d crashes in the log:\n%s", want, &log)
+		}
+	}
+}
