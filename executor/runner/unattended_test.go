@@ -133,6 +133,7 @@ func TestAfterARestoreOnlyARepeatIsPerformed(t *testing.T) {
 		"a poll resumes":             {after(`{"next":"wait"}`, "1s", after(poll, "1s", after(poll, "1s", poll))), `"poll" "poll"`},
 		"so does one that varies":    {after(`{"next":"wait"}`, "1s", varying), `"last"`},
 		"a sequence is not repeated": {after(`{"next":"wait"}`, "1s", after(dose, "1s", callsOf("rinse pay"))), ""},
+		"nor what follows a repeat":  {after(`{"next":"wait"}`, "1s", after(poll, "1s", after(poll, "1s", dose))), `"poll"`},
 		"nor a timer of the backup":  {`{"commands":[` + timer("1s") + "," + timer("1h5s") + `]}`, ""},
 	} {
 		t.Run(name, func(t *testing.T) {

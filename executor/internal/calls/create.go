@@ -55,6 +55,9 @@ func Create(ctx context.Context, tx *sqlite.Tx, o Origin, requests []Request) (e
 		if err != nil {
 			return nil, err
 		}
+		if repeats { // its result is new, but the timers of its chain may still lead to calls of the lost history
+			c.ReplayUS = 0
+		}
 
 		switch {
 		case r.Unknown:
@@ -64,7 +67,7 @@ func Create(ctx context.Context, tx *sqlite.Tx, o Origin, requests []Request) (e
 			if err := c.deliver(ctx, tx, nil, nil); err != nil {
 				return nil, err
 			}
-		case o.ReplayUS != 0 && !repeats:
+		case c.ReplayUS != 0:
 			c.Status, c.RepeatRisk = Uncertain, riskOtherKey
 			c.Error = "its cause is older than the restore or copy of the database, " +
 				"so the action may have been performed already"
@@ -102,13 +105,13 @@ func Create(ctx context.Context, tx *sqlite.Tx, o Origin, requests []Request) (e
 
 // Limits of repeatsUncertain.
 const (
-	maxUncertain = 16     // calls of one tool in one chain, if their arguments keep changing
-	maxSearched  = 10_000 // the newest calls of a run
+	maxUncertain = 16   // calls of one tool in one chain, if their arguments keep changing
+	maxSearched  = 1000 // the newest calls of a run
 )
 
 // repeatsUncertain reports whether a replayed step repeats a call that an unattended agent's run has given up since the
-// restore, in the same chain of results and timers. That is a retry or the next round of a poll, and takes the place of
-// an operator's retry. Otherwise the chain would stay uncertain for as long as the backup was old.
+// restore, in the same chain of results and timers. That is a retry or the next round of a poll, and is performed.
+// Otherwise the chain would stay uncertain for as long as the backup was old.
 func repeatsUncertain(ctx context.Context, tx *sqlite.Tx, o Origin, r Request) (repeats bool, err error) {
 	if o.ReplayUS == 0 || !r.MayBeRepeat {
 		return false, nil

@@ -19,7 +19,7 @@ func (c *Call) Start(ctx context.Context, tx *sqlite.Tx) (args []byte, err error
 		return nil, fmt.Errorf("read the arguments of call %s: %w", c.ID, err)
 	}
 
-	// A replayed call has been retried, so the lost history is taken to end before it. Whatever follows
+	// An operator has retried a replayed call, so the lost history did not get this far in the run. Whatever follows
 	// from the call, and the timers that the run has set since the restore, are new.
 	if c.ReplayUS != 0 && c.RepeatRisk == noRisk {
 		c.ReplayUS = 0
