@@ -137,7 +137,7 @@ func (q *RunFilter) summaryQuery(runs string, after *RunInfo, limit int) (query 
 			(SELECT count(*) ` + visibleRecordsSQL + `),
 			(SELECT r.occurred_us ` + visibleRecordsSQL + ` ORDER BY r.lsn DESC LIMIT 1),
 			coalesce((
-				SELECT r.type ` + visibleRecordsSQL + ` AND r.type NOT IN (?8, ?9) AND r.type NOT GLOB ?10
+				SELECT r.type ` + visibleRecordsSQL + ` AND r.type NOT IN (?8, ?9, ?10) AND r.type NOT GLOB ?11
 				ORDER BY r.lsn DESC
 				LIMIT 1
 			), ''),
@@ -147,7 +147,8 @@ func (q *RunFilter) summaryQuery(runs string, after *RunInfo, limit int) (query 
 		LEFT JOIN branch b ON b.run = u.id
 		LEFT JOIN visible v ON v.branch = b.id
 		ORDER BY u.tenant, u.name, u.node, ` + historyOrderSQL,
-		append(q.pageArgs(after, limit), record.TypeBranchOpened, record.TypeNodeRestored, record.CallEventPrefix+"*")
+		append(q.pageArgs(after, limit), record.TypeBranchOpened, record.TypeNodeRestored, record.TypeAgentFailure,
+			record.CallEventPrefix+"*")
 }
 
 // add accounts for the next branch of the run, in the order of its history.

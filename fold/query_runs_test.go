@@ -64,9 +64,10 @@ func TestRunsSummarizeTheVisibleHistory(t *testing.T) {
 		ev("D", 5, 4, run("headless")),
 		ev("E", 1, 0, run("paused")), ev("E", 2, 1, run("paused"), ofType(record.TypeRunPaused)),
 		ev("E", 3, 2, run("paused"), ofType(record.CallEventPrefix+"done")),
+		ev("E", 4, 3, run("paused"), ofType(record.TypeAgentFailure)),
 		ev("F", 1, 0, run("rewound")), ev("F", 2, 1, run("rewound")), ev("F", 3, 2, run("rewound"), ofType(record.TypeRunFailed)),
 		opened("G", "F", 1, 1, run("rewound"), gen(2, 1)))
-	want := "done done 3@3 false 0, gap open 1@1 true 2, headless unknown 0@0 true 1, paused paused 3@3 false 0, rewound open 2@2 false 0"
+	want := "done done 3@3 false 0, gap open 1@1 true 2, headless unknown 0@0 true 1, paused paused 4@4 false 0, rewound open 2@2 false 0"
 	if got := listRuns(t, f, RunFilter{}, 100, runSummary); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
