@@ -161,9 +161,11 @@ func TestUnattendedGuideRunsOnTheBinary(t *testing.T) {
 	p.write("settings.json", `{"watering": "10ms"}`)
 	devices := &scenario{node: p.dev("pumphouse", "--device-status", "pumphouse/status")}
 
+	testkit.Eventually(t, "the valve is closed at start-up, in the second attempt", func() bool { return len(p.log()) >= 2 })
 	devices.publish("pumphouse/water", []byte("ON"))
-	testkit.Eventually(t, "the valve is closed", func() bool { return len(p.log()) >= 3 })
-	p.wantLog(0, "valve 1", "valve 0", "valve 0")
+	testkit.Eventually(t, "the valve is closed", func() bool {
+		return strings.Contains(strings.Join(p.log(), ", "), "valve 1, valve 0")
+	})
 
 	devices.publish("pumphouse/leak", []byte("ON"))
 	devices.awaitLogged("Leak in the pump house")

@@ -79,6 +79,7 @@ export class Context extends Effects {
    */
   timer(name, when, data) {
     const timer = { type: checkText("name", name), id: name, data: json.encode(data), ...time.due(when) };
+    if (timer.in === "0ms") timer.in = "1ms"; // zero makes an ordinary command, whose ID no later timer could use
     this.cancel(name);
     this.#reply.add("commands", timer);
   }

@@ -171,3 +171,9 @@ test("wrong declarations", () => {
     assert.throws(() => app.tool("t", { concurrency }, () => {}), /at least 1/);
   }
 });
+
+test("a timer without a delay is still a timer", async () => {
+  const app = valve((state, ctx) => ctx.timer("go", "0"));
+  const { commands } = await step(app, "valve", { input: GO, ...UNATTENDED });
+  assert.equal(commands[0].in, "1ms");
+});

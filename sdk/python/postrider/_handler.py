@@ -113,6 +113,8 @@ class Context(Effects):
     def timer(self, name: str, when: Duration | datetime, data: Any = None) -> None:
         """Sends this run an input of the type name, after a duration or at a time. It replaces the timer of that name."""
         timer = {"type": _effects.name("name", name), "id": name, "data": _json.encode(data), **_time.due(when)}
+        if timer.get("in") == "0ms":  # that is an ordinary command, whose ID no later timer could use
+            timer["in"] = "1ms"
         self._reply.cancel(name)
         self._reply.add("commands", timer)
 

@@ -241,3 +241,9 @@ def test_watch_reports_the_link_and_not_its_target(app, tmp_path, monkeypatch):
 def test_wrong_declarations(app, declare, text):
     with pytest.raises((TypeError, ValueError), match=text):
         declare(app)
+
+
+@pytest.mark.parametrize("delay", [0, -5, "100us"])
+def test_a_timer_without_a_delay_is_still_a_timer(delay):
+    app = valve(lambda self, ctx, data: ctx.timer("go", delay))
+    assert step(app, "valve", input=GO, **UNATTENDED)["commands"][0]["in"] == "1ms"

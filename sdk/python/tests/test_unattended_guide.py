@@ -31,11 +31,11 @@ def app(plant, tmp_path, monkeypatch):
 
 
 def test_the_valve_is_closed_until_that_succeeds(app, plant):
-    plant.write.side_effect = [TimeoutError, TimeoutError, Failure, None]
+    plant.write.side_effect = [None, TimeoutError, TimeoutError, Failure, None]
     sim = Sim(app)
     sim.publish("pumphouse/water", "")
     sim.advance("1h")
-    assert plant.write.mock_calls == [OPEN, CLOSE, CLOSE, CLOSE]
+    assert plant.write.mock_calls == [CLOSE, OPEN, CLOSE, CLOSE, CLOSE]
 
 
 def test_the_alarm_passes_an_approval_and_is_retried(app, plant):
