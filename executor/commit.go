@@ -281,7 +281,7 @@ func (c *claim) pauseReason(after *claim, plan *stepPlan, maxContinue int64) str
 	case c.hold != "" || plan.pause != "":
 		return cmp.Or(c.hold, record.Truncate(plan.pause, 1024))
 	case plan.next == agent.Continue && after.continues >= maxContinue:
-		return fmt.Sprintf("%d steps in a row without input", after.continues)
+		return fmt.Sprint(after.continues) + runstate.LoopReason
 	}
 	return ""
 }

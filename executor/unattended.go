@@ -69,16 +69,16 @@ func (e *Executor) continueUnattended(c *claim, stepErr error, code agent.Code, 
 	return f
 }
 
-// plainBug matches the errors that odd data typically causes in Python, JavaScript and Go. It is for agents that crash on
-// them, or report every exception as retryable.
+// plainBug matches an invalid reply, and the errors that odd data typically causes in Python, JavaScript and Go. Those are
+// for agents that crash on them, or report every exception as retryable.
 var plainBug = regexp.MustCompile(`\b(Key|Index|Attribute|ZeroDivision)Error\b|'NoneType'|` +
-	`TypeError: Cannot read properties|panic: (runtime error|interface conversion)|: invalid reply: `)
+	`TypeError: Cannot read properties|panic: (runtime error|interface conversion)|: invalid (reply|effects): `)
 
 // retryMayHelp reports whether a step that has attempts left is worth another one.
 func (e *Executor) retryMayHelp(c *claim, stepErr error, cause retry.Cause) bool {
 	_, awaitsCalls := errors.AsType[*unfinishedCallsError](stepErr)
 	switch {
-	case errors.Is(stepErr, errInvalidEffects) && !awaitsCalls, plainBug.MatchString(stepErr.Error()):
+	case !awaitsCalls && plainBug.MatchString(stepErr.Error()):
 		return false
 	case errors.Is(stepErr, errCrashed), c.input == nil, c.input.Source == "timer", c.input.Source == inbox.SourceCall:
 		return true // a run's own work has no successor that could make up for it

@@ -176,7 +176,8 @@ func TestDeclarationResumesOnlyTheRunsThatAFailurePaused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var attempts int
 		agents := failsOnOdd(&attempts, failingWith(agent.Pause))
-		n := newNode(t, agents, noBackoff)
+		n := newNode(t, agents, Options{MaxContinue: 1})
+		n.send("a", "loop", "1", `{"next":"continue"}`)
 		const timer = `"commands":[{"type":"close","in":"1s","data":{}}]`
 		n.send("a", "r", "1", "{"+timer+"}")
 		n.send("a", "r", "2", `"odd"`)
@@ -194,6 +195,7 @@ func TestDeclarationResumesOnlyTheRunsThatAFailurePaused(t *testing.T) {
 		n.maintain(t.Context())
 		n.settle()
 		n.mustBe("r", "idle", "2")
+		n.mustBe("loop", "idle", "2")
 		n.mustBe("asked", "paused", "1")
 		n.mustBe("held", "paused", "")
 		n.mustHaveBlocked("")

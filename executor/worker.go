@@ -191,10 +191,8 @@ func (e *Executor) planStep(ctx context.Context, c *claim, effects agent.Effects
 	return plan, nil
 }
 
-var errInvalidEffects = errors.New("invalid effects")
-
 func invalidEffects(c *claim, cause error) error {
-	return fmt.Errorf("agent %s, step %d of %s/%s: %w: %w", c.agent, c.step, c.tenant, c.name, errInvalidEffects, cause)
+	return fmt.Errorf("agent %s, step %d of %s/%s: invalid effects: %w", c.agent, c.step, c.tenant, c.name, cause)
 }
 
 // holdsSteps reports whether a shutdown, a full disk or an outage keeps the pool's workers from taking another step.

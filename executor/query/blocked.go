@@ -5,6 +5,7 @@ import (
 
 	"postrider/executor/internal/callorder"
 	"postrider/executor/internal/inbox"
+	"postrider/executor/internal/runstate"
 	"postrider/internal/sqlite"
 )
 
@@ -15,7 +16,7 @@ const maxBlocked = 5
 // ?1 is steady time, ?2 limits the waiting runs that are examined for each agent, and ?3 the result.
 const blockedTimersSQL = `SELECT format('run %s/%s: a failed step holds up a due timer', r.tenant, r.name)
 	FROM (
-		SELECT id FROM main.run INDEXED BY run_stopped WHERE status = 'paused' AND attempts > 0
+		SELECT id FROM main.run INDEXED BY run_stopped WHERE ` + runstate.PausedByFailureSQL + `
 		UNION ALL
 		SELECT w.id
 		FROM agent a

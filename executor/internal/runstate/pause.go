@@ -101,11 +101,17 @@ func Resume(ctx context.Context, tx *sqlite.Tx, run int64, reason string) (lsn i
 	return r.head.LSN, r.setRequests(ctx, tx, "", r.cancelInput)
 }
 
-// ResumeFailing resumes the runs of an agent that only a failed step has paused, and returns their number.
+// LoopReason follows the number of steps in the reason for pausing a run that keeps continuing.
+const LoopReason = " steps in a row without input"
+
+// PausedByFailureSQL is true of a run that a failed step or a loop has paused.
+const PausedByFailureSQL = "status = 'paused' AND (attempts > 0 OR last_error = continues || '" + LoopReason + "')"
+
+// ResumeFailing resumes the runs of an agent that only a failure has paused, and returns their number.
 func ResumeFailing(ctx context.Context, tx *sqlite.Tx, agent, reason string) (int, error) {
 	runs, err := sqlite.RowIDs(ctx, tx, "list failing runs", `SELECT id
 		FROM run INDEXED BY run_stopped
-		WHERE status = 'paused' AND agent = ? AND attempts > 0 AND hold IS NULL AND cancel_input IS NULL`,
+		WHERE `+PausedByFailureSQL+` AND agent = ? AND hold IS NULL AND cancel_input IS NULL`,
 		agent)
 	if err != nil {
 		return 0, err
