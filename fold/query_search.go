@@ -34,7 +34,7 @@ func (f *Fold) FindRuns(
 
 		array, _ := json.Marshal(append([]int64{}, ids...)) // numbers always marshal
 		query, args := s.summaryQuery(
-			"SELECT r.id, r.tenant, r.name, r.node FROM json_each(?11) j CROSS JOIN run r ON r.id = j.value", nil, 0)
+			"SELECT r.id, r.tenant, r.name, r.node FROM json_each(?12) j CROSS JOIN run r ON r.id = j.value", nil, 0)
 		list, err = readRuns(ctx, tx, query, append(args, string(array)))
 		return err
 	})

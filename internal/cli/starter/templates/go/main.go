@@ -23,6 +23,7 @@ type Request struct {
 }
 
 // A Reply may also have "commands" for timers and other agents, and "messages" for devices.
+// If the agent drives a device, host it with --unattended, so that no failure stops it.
 type Reply struct {
 	ID     string  `json:"id"`
 	State  State   `json:"state"`
