@@ -2,9 +2,11 @@ package app_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -52,8 +54,16 @@ func (h *host) begin(name, key string, blocks bool) (end func(timeOut bool) erro
 
 func TestLateFunctionEndsBeforeTheRunsNextCall(t *testing.T) {
 	t.Parallel()
-	h := start(t, unattendedSource(pay, refund, readPort), settings{calls: node.Calls{Timeout: time.Second}})
+	var process atomic.Int64
+	refund := agent.ToolFunc(func(context.Context, agent.ToolRequest) (json.RawMessage, error) { // no timeout interrupts it
+		return json.Marshal(syscall.Kill(int(process.Load()), 0) == nil)
+	})
+	h := start(t, unattendedSource(pay, readPort), settings{
+		calls: node.Calls{Timeout: time.Second},
+		more:  func(o *node.Options) { o.Tools["refund"] = refund },
+	})
 	pid := h.toolPID()
+	process.Store(int64(pid))
 	endOther := h.begin("read", "OTHER", false)
 
 	h.wait(h.send("clerk", "r", `{"calls":[{"tool":"pay","args":{"wait":"never"}},{"tool":"refund"}]}`))
@@ -68,7 +78,11 @@ func TestLateFunctionEndsBeforeTheRunsNextCall(t *testing.T) {
 	if call := h.await("r", query.CallDone, "timeout"); call.Outcome != "uncertain" || syscall.Kill(pid, 0) == nil {
 		t.Errorf("the outcome is %q, or its process still runs", call.Outcome)
 	}
-	h.awaitPerformed("start read v1, start pay v1, end read v1, start refund v1, end refund v1")
+	testkit.Eventually(t, "both results", func() bool { return len(h.state("r").Results) == 2 })
+	if result := string(h.state("r").Results[1]); !strings.Contains(result, `"result":false`) {
+		t.Errorf("the next call started while the process was running: %s", result)
+	}
+	h.wantPerformed("start read v1, start pay v1, end read v1")
 	testkit.Eventually(t, "health names the cause", func() bool {
 		return strings.Contains(h.readiness(), "a call of pay is uncertain: timeout")
 	})

@@ -39,7 +39,7 @@ func TestGatewayScenario(t *testing.T) {
 	}
 }
 
-// Without the declaration, each of these faults stops a run for good, and the invariants notice.
+// Without the declaration, each of these faults stops a run permanently, and the invariants notice.
 func TestGatewayScenarioFailsWithoutUnattended(t *testing.T) {
 	t.Parallel()
 	cases := []struct{ fault, run, invariant string }{
