@@ -97,6 +97,7 @@ type Broker struct {
 	Refused    string `json:"refused"`  // the filter whose refusal keeps the node from receiving
 
 	SubscribedUS int64 `json:"subscribed_us"` // when the last connection for inputs had its subscriptions; 0: none yet
+	CaughtUp     bool  `json:"caught_up"`     // the relay has stored what the broker had queued when the relay started
 }
 
 // The kinds of rules.

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"postrider/internal/rawjson"
@@ -39,6 +40,10 @@ type Inbound struct {
 	Order *record.Order // nil unless the sending node ordered the command
 
 	Fault string // why the message is a dead letter; empty for a valid input
+
+	CatchingUp bool          // the receiver has not yet reached the end of the broker's queue since it started
+	Gap        time.Duration // the gap in reception during which the broker may have queued the message; 0: it is live
+	State      bool          // its rule asks for the retained value, so Gap does not make it stale
 
 	Match Match
 }
