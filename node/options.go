@@ -146,6 +146,11 @@ type Messaging struct {
 	// DeviceStatus is a topic on which the node keeps a retained "online", with "offline" as the will and at shutdown.
 	// It is at the DeviceBroker if there is one, and takes another connection, ID-status.
 	DeviceStatus string
+
+	// Retained marks topics of the Subscriptions as states (true) or events (false), by MQTT topic filter. A state's
+	// retained message becomes an input after every connection, and an event's never. If both match, the topic is an
+	// event. On other topics, a subscription gets retained messages only when it or the broker's session is new.
+	Retained map[string]bool
 }
 
 // Subscription turns MQTT messages into inputs for the tenant "default".
@@ -225,7 +230,7 @@ func (o *Options) executorOptions() executor.Options {
 // ingress describes the topics on which the named node receives inputs.
 func (o *Options) ingress(node string) *ingress.Ingress {
 	in := &ingress.Ingress{Topics: o.topics(), Node: node, Public: o.Messaging.Public, Ignore: o.Messaging.Ignore}
-	in.Merged = o.apps.Rules
+	in.Merged, in.RetainedRules, in.RetainedTopics = o.apps.Rules, o.apps.Retained, o.Messaging.Retained
 	for _, s := range o.Messaging.Subscriptions {
 		in.Rules = append(in.Rules, ingress.Rule(s))
 	}

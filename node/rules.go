@@ -2,8 +2,11 @@ package node
 
 import (
 	"context"
+	"maps"
+	"slices"
 
 	"postrider/executor/query"
+	"postrider/internal/record"
 	"postrider/internal/record/ingress"
 )
 
@@ -11,6 +14,13 @@ import (
 func (o *Options) warnOfRuleMistakes() {
 	for _, filter := range o.ingress("node").UnusedIgnores() {
 		o.Logger.Warn("an ignored filter matches no topic of any subscription, so it has no effect", "filter", filter)
+	}
+
+	for _, filter := range slices.Sorted(maps.Keys(o.Messaging.Retained)) {
+		overlaps := func(s Subscription) bool { return record.FiltersOverlap(s.Filter, filter) }
+		if !slices.ContainsFunc(o.Messaging.Subscriptions, overlaps) {
+			o.Logger.Warn("a --retained filter matches no topic of any subscription, so it has no effect", "filter", filter)
+		}
 	}
 
 	for _, shared := range ingress.SharedRuns(o.runSources()) {

@@ -4,6 +4,7 @@ package wiring
 
 import (
 	"context"
+	"time"
 
 	"postrider/internal/mqtt/devbroker"
 	"postrider/internal/record/ingress"
@@ -14,11 +15,20 @@ import (
 type Apps struct {
 	Reloadable []reload.App
 	Rules      []ingress.Rule // those of the subscriptions that an app has declared
+	Retained   map[ingress.Rule]ingress.Retained
+	Skips      []Skip
 	Connects   []Connect
 
 	// Broker replaces the broker that node.Dev starts. It keeps its clients while the node restarts, and the node does
 	// not close it.
 	Broker *devbroker.Broker
+}
+
+// Skip is a declared --max-age or --latest, for the inputs of one agent.
+type Skip struct {
+	Filter, Agent string
+	MaxAge        time.Duration // 0: no limit
+	Latest        bool
 }
 
 // Connect is a recipient of connect inputs; see executor.Connect.

@@ -130,7 +130,10 @@ func (s *Settings) addPlaceholders(o *node.Options) {
 
 // Wiring returns what package node must know about the apps, besides the options.
 func Wiring(apps *app.Set, plan *app.Plan) wiring.Apps {
-	w := wiring.Apps{Rules: plan.Subscriptions}
+	w := wiring.Apps{Rules: plan.Subscriptions, Retained: plan.Retained}
+	for _, s := range plan.Skips {
+		w.Skips = append(w.Skips, wiring.Skip(s))
+	}
 	for _, a := range apps.Apps {
 		w.Reloadable = append(w.Reloadable, a)
 	}

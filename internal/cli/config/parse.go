@@ -139,6 +139,27 @@ func (s *Settings) parseSubscription(value string) error {
 	return err
 }
 
+// parseRetained splits at the last =, so a filter that contains one needs an explicit =true.
+func (s *Settings) parseRetained(value string) error {
+	filter, choice := value, "true"
+	if i := strings.LastIndexByte(value, '='); i >= 0 {
+		filter, choice = value[:i], value[i+1:]
+	}
+	if choice != "true" && choice != "false" {
+		return fmt.Errorf("%.80q is not FILTER, FILTER=true or FILTER=false", value)
+	}
+
+	state := choice == "true"
+	if earlier, ok := s.Messaging.Retained[filter]; ok && earlier != state {
+		return fmt.Errorf("%.80q is given as both true and false", filter)
+	}
+	if s.Messaging.Retained == nil {
+		s.Messaging.Retained = map[string]bool{}
+	}
+	s.Messaging.Retained[filter] = state
+	return checkFilter(filter)
+}
+
 func (s *Settings) parseRoute(value string) error {
 	agent, to, ok := strings.Cut(value, "=")
 	to, quality, more := strings.Cut(to, ",")

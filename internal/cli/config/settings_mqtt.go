@@ -141,6 +141,9 @@ func (s *Settings) messagingSettings() []setting {
 		// These discard inputs, so they have no variable, which could be overlooked.
 		{name: "ignore", in: relays, value: &m.Ignore, relay: true, parse: checkFilter,
 			help: "exclude the topics that match `FILTER` from --subscribe, and discard their messages"},
+		{name: "retained", in: relays, value: new([]string), relay: true, parse: s.parseRetained,
+			help: "mark --subscribe topics as states, whose retained message is an input after every connection, " +
+				"as `FILTER[=false]`; with =false, as events, whose retained message never is"},
 		{name: "max-age", in: nodes, value: new([]string), parse: s.parseMaxAge,
 			help: "skip an input from --subscribe that has waited too long, as `FILTER=DURATION`"},
 		{name: "latest", in: nodes, value: &s.Skip.Latest, parse: checkFilter,

@@ -36,6 +36,10 @@ type Layout struct {
 	Subscriptions []ingress.Rule
 	Schedules     []Schedule
 	Connects      []Connect
+
+	// The options of the Subscriptions.
+	Retained map[ingress.Rule]ingress.Retained `json:"-"`
+	Skips    []Skip                            `json:"-"`
 }
 
 // Agent is a declared agent.
@@ -108,9 +112,7 @@ func (l Layout) items() (items []string) {
 	for _, a := range l.Agents {
 		items = append(items, "agent "+a.Name)
 	}
-	for _, r := range l.Subscriptions {
-		items = append(items, "subscription "+r.Filter+"="+strings.TrimSuffix(r.Agent+"/"+r.Run, "/"))
-	}
+	items = append(items, l.subscriptionItems()...)
 	for _, s := range l.Schedules {
 		items = append(items, "schedule "+s.Spec+"="+s.Agent+"/"+s.Run)
 	}
@@ -134,20 +136,22 @@ func parseDeclaration(meta json.RawMessage, tools []json.RawMessage) (*Declarati
 
 	var declared struct {
 		Layout
-		Files []string
+		Subscriptions []subscription
+		Files         []string
 	}
 	if err := json.Unmarshal(meta, &declared); err != nil {
 		return nil, typeError("postrider/app", err)
 	}
 
 	d := &Declaration{Layout: declared.Layout, Files: declared.Files}
-	d.Subscriptions, d.Schedules = distinct(d.Subscriptions), distinct(d.Schedules)
+	d.Schedules = distinct(d.Schedules)
 	for i, c := range d.Connects {
 		d.Connects[i].Run = cmp.Or(c.Run, c.Agent)
 	}
 	d.Connects = distinct(d.Connects)
 
-	err := cmp.Or(d.checkAgents(), d.checkSubscriptions(), d.checkSchedules(), d.checkConnects(), d.parseTools(tools))
+	err := cmp.Or(d.checkAgents(), d.setSubscriptions(declared.Subscriptions), d.checkSchedules(), d.checkConnects(),
+		d.parseTools(tools))
 	if err != nil {
 		return nil, err
 	}
@@ -168,18 +172,6 @@ func (l *Layout) checkAgents() error {
 		}
 		if a.IsUnattended() && a.IsWorkflow() {
 			return fmt.Errorf("agent %s is declared unattended, but %w", a.Name, errUnattendedWorkflow)
-		}
-	}
-	return nil
-}
-
-func (l *Layout) checkSubscriptions() error {
-	for _, r := range l.Subscriptions {
-		if err := r.Check(); err != nil {
-			return fmt.Errorf("subscription to %.80q: %w", r.Filter, err)
-		}
-		if !l.HasAgent(r.Agent) {
-			return fmt.Errorf("subscription to %.80q: the app has no agent %s", r.Filter, r.Agent)
 		}
 	}
 	return nil

@@ -80,3 +80,27 @@ func TestConnectDeclarations(t *testing.T) {
 		}
 	}
 }
+
+func TestSubscriptionOptions(t *testing.T) {
+	const rule = `{"filter":"x","agent":"a"`
+	for options, want := range map[string]string{
+		`"latest":false,"retained":null`:  "added subscription x=a.",
+		`"retained":false`:                "added retained (never) for x=a.",
+		`"retained":true},` + rule:        "agent a, added subscription x=a, added retained (once and always) for x=a.",
+		`"max_age_ms":1500,"latest":true`: "added maximum age 1.5s for x=a, added latest for x=a.",
+		`"max_age_ms":0`:                  "max_age_ms must be between 1 and",
+		`"max_age_ms":9223372036855`:      "max_age_ms must be between 1 and",
+		`"retained":"yes"`:                "retained must not be a JSON string",
+	} {
+		var got string
+		meta := `{"version":1,"agents":[{"name":"a"}],"subscriptions":[` + rule + "," + options + `}]}`
+		if d, err := parseDeclaration([]byte(meta), nil); err != nil {
+			got = err.Error()
+		} else {
+			got = Layout{}.Changes(d.Layout) + "."
+		}
+		if !strings.Contains(got, want) {
+			t.Errorf("%s: got %q, want %q", options, got, want)
+		}
+	}
+}

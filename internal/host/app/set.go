@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -131,6 +132,8 @@ type Plan struct {
 	Agents        map[string]agent.Agent
 	Workflows     []string // those of the agents that start with an input of the type start
 	Subscriptions []ingress.Rule
+	Retained      map[ingress.Rule]ingress.Retained
+	Skips         []Skip
 	Schedules     []Schedule
 	Connects      []Connect
 
@@ -139,11 +142,17 @@ type Plan struct {
 
 // Plan returns the plan for the current declarations.
 func (s *Set) Plan() *Plan {
-	p := &Plan{Agents: map[string]agent.Agent{}, generations: map[*App]generation{}}
+	p := &Plan{
+		Agents:      map[string]agent.Agent{},
+		Retained:    map[ingress.Rule]ingress.Retained{},
+		generations: map[*App]generation{},
+	}
 	for _, a := range s.Apps {
 		g := a.generation()
 		p.generations[a] = g
 		p.Subscriptions = append(p.Subscriptions, g.Subscriptions...)
+		maps.Copy(p.Retained, g.Retained)
+		p.Skips = append(p.Skips, g.Skips...)
 		p.Schedules = append(p.Schedules, g.Schedules...)
 		p.Connects = append(p.Connects, g.Connects...)
 

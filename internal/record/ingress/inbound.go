@@ -94,6 +94,9 @@ type inboundMessage struct {
 	event    *externalEvent // nil if the payload is not a CloudEvent
 	parseErr error          // why event is nil
 
+	served  []Rule   // see DecodeStored
+	filters []string // for the input that is being built; see handlerFilters
+
 	elements []inboundMessage // if it is a batch of events
 	batchErr error            // why such a batch cannot be read
 }
@@ -298,6 +301,7 @@ func (m *inboundMessage) rawInput(to Inbound) Inbound {
 		data = append(base64.StdEncoding.AppendEncode(append(data, `,"base64":"`...), m.payload), '"')
 	}
 
+	data = appendFilters(data, m.filters)
 	if i.Data = fmt.Appendf(data, `,"retained":%t}`, m.retained); len(i.Data) > MaxInput {
 		return m.deadLetter(to, fmt.Errorf("payload has %d bytes when wrapped as JSON; at most %d are allowed",
 			len(i.Data), MaxInput))

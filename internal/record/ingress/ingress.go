@@ -56,6 +56,11 @@ type Ingress struct {
 	// same message, because the app selects its handlers by the topic.
 	Merged []Rule
 
+	// RetainedRules has the choices that apps have declared. Where there is none, RetainedTopics marks topics as states
+	// (true) or events (false), by filter. An event takes precedence.
+	RetainedRules  map[Rule]Retained
+	RetainedTopics map[string]bool
+
 	// RuleKeys and PublicKeys name the counts of the Rules and the Public agents, in the same order. Without them, inputs
 	// have no Match.
 	RuleKeys, PublicKeys []string
@@ -82,6 +87,11 @@ func (in *Ingress) Check() error {
 			return fmt.Errorf("ignored filter %w", err)
 		}
 	}
+	for filter := range in.RetainedTopics {
+		if err := record.CheckFilter(filter); err != nil {
+			return fmt.Errorf("retained filter %w", err)
+		}
+	}
 
 	root := strings.TrimSuffix(in.Topics.Base(), "/v1/")
 	for i, r := range in.Rules {
@@ -102,12 +112,14 @@ func (in *Ingress) Check() error {
 
 // Filters returns the topic filters to subscribe to, without duplicates: the node inbox and the inboxes of the public
 // agents for every tenant, and filters that cover the rules without overlapping.
-func (in *Ingress) Filters() []string {
+func (in *Ingress) Filters() []string { return append(in.inboxFilters(), in.RuleFilters()...) }
+
+func (in *Ingress) inboxFilters() []string {
 	filters := in.Topics.Accepted(in.Topics.NodeInboxFilter("", in.Node))
 	for _, agent := range in.Public {
 		filters = append(filters, in.Topics.AgentInboxFilter("", agent))
 	}
-	return append(filters, in.RuleFilters()...)
+	return filters
 }
 
 // Decode converts a message to inputs, one for each inbox or rule that matches its topic, and for each event of a batch.
@@ -121,7 +133,11 @@ func (in *Ingress) Decode(topic string, payload []byte, retained bool) []Inbound
 // DecodePrefix is Decode for a payload of size bytes, of which only a prefix may have been kept. An incomplete payload
 // yields dead letters.
 func (in *Ingress) DecodePrefix(topic string, prefix []byte, size int, retained bool) []Inbound {
-	m := inboundMessage{topic: topic, payload: prefix, size: size, retained: retained}
+	return in.decode(inboundMessage{topic: topic, payload: prefix, size: size, retained: retained})
+}
+
+func (in *Ingress) decode(m inboundMessage) []Inbound {
+	topic := m.topic
 	if strings.ContainsAny(topic, "+#") { // not a valid topic; FilterMatches would treat these as wildcards
 		return nil
 	}
@@ -138,22 +154,41 @@ func (in *Ingress) DecodePrefix(topic string, prefix []byte, size int, retained 
 		}
 	}
 
-	var list []Inbound
+	return in.fromRules(&m)
+}
+
+func (in *Ingress) fromRules(m *inboundMessage) (list []Inbound) {
+	type span struct { // the inputs of a rule in list
+		rule     Rule
+		from, to int
+	}
+	var spans []span
+
 	for i, r := range in.Rules {
-		if !in.Applies(r, topic) {
+		if !in.Applies(r, m.topic) {
+			continue
+		}
+		if takes, _ := in.takes(r, m); !takes {
 			continue
 		}
 
-		if in.repeats(i, topic) { // the rule shares the input of an earlier one
-			if j := slices.IndexFunc(list, func(earlier Inbound) bool { return earlier.Agent == r.Agent }); j >= 0 {
-				noteMatch(list[j:j+1], in.RuleKeys, i, topic)
+		own := span{rule: r, from: len(list)}
+		if j := slices.IndexFunc(spans, func(s span) bool { return in.shareInput(s.rule, r, m.topic) }); j >= 0 {
+			own.from, own.to = spans[j].from, spans[j].to
+		} else {
+			m.filters = in.handlerFilters(r.Agent, m)
+			list = m.appendRuleInputs(list, r)
+			own.to = len(list)
+		}
+		spans = append(spans, own)
+
+		inputs := list[own.from:own.to]
+		noteMatch(inputs, in.RuleKeys, i, m.topic)
+		if in.isState(r, m.topic) {
+			for j := range inputs {
+				inputs[j].State = true
 			}
-			continue
 		}
-
-		start := len(list)
-		list = m.appendRuleInputs(list, r)
-		noteMatch(list[start:], in.RuleKeys, i, topic)
 	}
 
 	return list

@@ -126,21 +126,12 @@ func Covers(filters []string, topic string) bool {
 	return slices.ContainsFunc(filters, func(f string) bool { return record.FilterMatches(f, topic) })
 }
 
-// repeats reports whether rule i, which matches topic, has the same agent and run for it as an earlier rule, and one of
-// the two is merged.
-func (in *Ingress) repeats(i int, topic string) bool {
-	if len(in.Merged) == 0 {
-		return false
-	}
-
+// shareInput reports whether two rules that match topic have the same agent and run for it, and one of them is merged.
+func (in *Ingress) shareInput(a, b Rule, topic string) bool {
 	runOf := func(r Rule) string {
 		run, _ := expandTemplate(r.Run, strings.Split(topic, "/"), true) // Check has validated the template
 		return run
 	}
-	r := in.Rules[i]
-	return slices.ContainsFunc(in.Rules[:i], func(earlier Rule) bool {
-		return earlier.Agent == r.Agent && record.FilterMatches(earlier.Filter, topic) &&
-			(earlier.Run == "") == (r.Run == "") && runOf(earlier) == runOf(r) &&
-			(slices.Contains(in.Merged, r) || slices.Contains(in.Merged, earlier))
-	})
+	return a.Agent == b.Agent && (slices.Contains(in.Merged, a) || slices.Contains(in.Merged, b)) &&
+		(a.Run == "") == (b.Run == "") && runOf(a) == runOf(b)
 }

@@ -1,0 +1,152 @@
+package ingress
+
+import (
+	"slices"
+	"strings"
+
+	"postrider/internal/rawjson"
+	"postrider/internal/record"
+)
+
+// Retained says which stored messages a rule gets. A broker sends those after every SUBSCRIBE, with the RETAIN flag.
+// It is a set, because the handlers of an app can share a rule and choose differently.
+type Retained uint8
+
+// The choices.
+const (
+	RetainedOnce   Retained = 1 << iota // the default: only when the rule or the broker's session is new
+	RetainedAlways                      // the topics are states
+	RetainedNever                       // the topics are events
+)
+
+// RetainedIf returns the choice for an explicit retained=true or retained=false.
+func RetainedIf(state bool) Retained {
+	if state {
+		return RetainedAlways
+	}
+	return RetainedNever
+}
+
+// String lists the choices.
+func (r Retained) String() string {
+	var names []string
+	for i, name := range []string{"once", "always", "never"} {
+		if r&(1<<i) != 0 {
+			names = append(names, name)
+		}
+	}
+	return strings.Join(names, " and ")
+}
+
+// choice returns what a rule's handlers have declared, and what applies on the topic to those that have declared
+// nothing. Either is 0 if there are no such handlers.
+func (in *Ingress) choice(r Rule, topic string) (declared, others Retained) {
+	declared = in.RetainedRules[r]
+	if declared != 0 && declared&RetainedOnce == 0 {
+		return declared, 0
+	}
+
+	others = RetainedOnce
+	for filter, state := range in.RetainedTopics {
+		if record.FilterMatches(filter, topic) {
+			others = max(others, RetainedIf(state))
+		}
+	}
+	return declared &^ RetainedOnce, others
+}
+
+func (in *Ingress) isState(r Rule, topic string) bool {
+	declared, others := in.choice(r, topic)
+	return (declared|others)&RetainedAlways != 0
+}
+
+// HasStates reports whether some rule may want stored messages after every connection.
+func (in *Ingress) HasStates() (has bool) {
+	for _, choice := range in.RetainedRules {
+		has = has || choice&RetainedAlways != 0
+	}
+	for _, state := range in.RetainedTopics {
+		has = has || state
+	}
+	return has
+}
+
+// takes reports whether a rule that matches a message gets it. withheld is set if the rule has a handler that must not
+// get the message, and that cannot tell so from its own declaration.
+func (in *Ingress) takes(r Rule, m *inboundMessage) (takes, withheld bool) {
+	if !m.retained {
+		return true, false
+	}
+
+	declared, others := in.choice(r, m.topic)
+	toOthers := others == RetainedAlways || others == RetainedOnce && !slices.Contains(m.served, r)
+	return toOthers || declared&RetainedAlways != 0, others != 0 && !toOthers
+}
+
+// handlerFilters returns the filters whose handlers get a stored message, or nil if the agent needs no such list. One
+// input serves all handlers of an app's run.
+func (in *Ingress) handlerFilters(agent string, m *inboundMessage) (filters []string) {
+	if !m.retained {
+		return nil
+	}
+
+	needed := false
+	for _, r := range in.Rules {
+		if r.Agent != agent || !in.Applies(r, m.topic) {
+			continue
+		}
+
+		takes, withheld := in.takes(r, m)
+		needed = needed || withheld && slices.Contains(in.Merged, r)
+		if takes && !slices.Contains(filters, r.Filter) {
+			filters = append(filters, r.Filter)
+		}
+	}
+
+	if !needed {
+		return nil
+	}
+	return filters
+}
+
+// appendFilters adds the field filters to the unfinished data of a plain message, unless there are none.
+func appendFilters(data []byte, filters []string) []byte {
+	if len(filters) == 0 {
+		return data
+	}
+
+	data = rawjson.AppendField(data, `,"filters":[`, filters[0])
+	for _, f := range filters[1:] {
+		data = rawjson.AppendField(data, ",", f)
+	}
+	return append(data, ']')
+}
+
+// Recipients returns the rules whose topics are all covered by a session's filters. An inbox counts as a rule without
+// an agent.
+func (in *Ingress) Recipients(filters []string) (list []Rule) {
+	for _, f := range in.inboxFilters() {
+		if slices.Contains(filters, f) {
+			list = append(list, Rule{Filter: f})
+		}
+	}
+
+	missing := slices.DeleteFunc(in.RuleFilters(), func(f string) bool { return slices.Contains(filters, f) })
+	for _, r := range in.Rules {
+		overlaps := func(f string) bool { return record.FiltersOverlap(f, r.Filter) }
+		covers := func(f string) bool { return overlaps(f) && slices.Equal(separate(f, r.Filter), []string{f}) }
+		if !slices.ContainsFunc(missing, overlaps) || slices.ContainsFunc(filters, covers) {
+			list = append(list, r)
+		}
+	}
+	return list
+}
+
+// DecodeStored is DecodePrefix for a stored message. served lists the Recipients that have already had the stored
+// messages of the broker's session.
+func (in *Ingress) DecodeStored(topic string, prefix []byte, size int, served []Rule) []Inbound {
+	if slices.ContainsFunc(served, func(r Rule) bool { return r.Agent == "" && record.FilterMatches(r.Filter, topic) }) {
+		return nil
+	}
+	return in.decode(inboundMessage{topic: topic, payload: prefix, size: size, retained: true, served: served})
+}
