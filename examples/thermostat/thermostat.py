@@ -25,7 +25,7 @@ class Thermostat:
     celsius: Optional[float] = None
     silent: bool = False
 
-    @on("zigbee2mqtt/+", run="valve-{1}")
+    @on("zigbee2mqtt/+", run="valve-{1}", retained=False)  # a retained report is no sign of life
     def report(self, ctx: Context, report: Report) -> None:
         if report.local_temperature is None:
             return  # another kind of device

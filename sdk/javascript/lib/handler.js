@@ -5,11 +5,13 @@ import { Broken, Failure, Refused, Stuck, failureText, location, log, summary } 
 import { isJournal } from "./journal.js";
 import * as json from "./json.js";
 import { State } from "./state.js";
+import { OPTIONS, readOptions } from "./subscription.js";
 import * as time from "./time.js";
 import { checkArguments } from "./tool.js";
 import { checkFilter, overlap } from "./topics.js";
-import { Invalid, checkOptions, checkText, decode, optionalValidator, validate } from "./validate.js";
+import { Invalid, checkOptions, checkText, decode, isValidator, optionalValidator, validate } from "./validate.js";
 
+/** @import { Options, Subscription } from "./subscription.js" */
 /** @import { AnyFunction, Tools } from "./tool.js" */
 /** @import { Validator } from "./validate.js" */
 /** @import { CallArguments } from "./workflow.js" */
@@ -25,8 +27,12 @@ export const EVERY_RUN = "*";
  *
  * Messages, ticks and connect inputs go to the run that is named like the agent, unless run names another. For a
  * filter, {1} in run stands for level 1 of the topic, counted from 0. For connect, "*" means every existing run.
- * @typedef {string | { topic: string, run?: string } | { schedule: string, run?: string } |
- *   { connect: true, run?: string }} Trigger
+ *
+ * maxAge skips a message that has waited for longer, and latest skips one if a newer message on its topic is waiting.
+ * retained: true marks a state: the handler gets the broker's retained value after every connection. retained: false
+ * marks an event: the handler never gets a value that the broker had retained.
+ * @typedef {string | { topic: string, run?: string, maxAge?: time.Duration, latest?: boolean, retained?: boolean } |
+ *   { schedule: string, run?: string } | { connect: true, run?: string }} Trigger
  */
 
 /**
@@ -42,7 +48,7 @@ export const EVERY_RUN = "*";
  * @typedef {void | null | string | number | bigint | boolean | (object & { then?: undefined })} Answer
  */
 
-/** @typedef {{ kind: string, key: any, run: string, validator?: Validator, fn: AnyFunction }} Handler */
+/** @typedef {{ kind: string, key: any, run: string, options?: Options, validator?: Validator, fn: AnyFunction }} Handler */
 
 /** What a handler can do in its step. */
 export class Context extends Effects {
@@ -69,6 +75,8 @@ export class Context extends Effects {
     this.input = request.input;
     /** @readonly @type {string} The topic of a plain MQTT message, and otherwise empty. */
     this.topic = isMessage(request.input) ? request.input.data.topic : "";
+    /** @readonly @type {number} Milliseconds since a timer or a tick was due, or any other input arrived at the node. */
+    this.late = request.late_ms ?? 0;
   }
 
   /**
@@ -228,9 +236,12 @@ export class HandlerAgent {
       throw new TypeError(`a handler of ${this.name} must be a function that takes (state, ctx, data)`);
     }
     if (fn.constructor.name === "AsyncFunction") throw this.#asyncHandler();
+    if (!isValidator(validator) && OPTIONS.some((option) => option in Object(validator))) {
+      throw new TypeError('maxAge, latest and retained belong in the trigger, as in { topic: "a/b", latest: true }');
+    }
 
-    const { kind, key, run = this.name } = readTrigger(trigger);
-    const handler = { kind, key, run, validator: optionalValidator("the second argument of on", validator), fn };
+    const { run = this.name, ...rest } = readTrigger(trigger);
+    const handler = { ...rest, run, validator: optionalValidator("the second argument of on", validator), fn };
     for (const earlier of this.#handlers) this.#checkDistinct(earlier, handler);
     this.#handlers.push(handler);
   }
@@ -242,12 +253,18 @@ export class HandlerAgent {
   }
 
   /**
-   * Returns the agent's filters, schedules or connect triggers, each with its run.
+   * Returns the agent's schedules or connect triggers, each with its run.
    * @param {string} kind
    * @returns {{ rule: string, run: string }[]}
    */
   rules(kind) {
     return this.#handlers.filter((handler) => handler.kind === kind).map(({ key, run }) => ({ rule: key, run }));
+  }
+
+  /** @returns {Subscription[]} */
+  subscriptions() {
+    const handlers = this.#handlers.filter(({ kind }) => kind === "topic");
+    return handlers.map(({ key, run, options }) => ({ filter: key, agent: this.name, run, ...options }));
   }
 
   /**
@@ -332,9 +349,9 @@ export class HandlerAgent {
   #find(input, runName) {
     const { type, data } = input;
     const specific = this.#handlers.find(
-      ({ kind, key, run }) =>
+      ({ kind, key, run, options }) =>
         (kind === "connect" && type === CONNECTED && run === runName) ||
-        (kind === "topic" && isMessage(input) && overlap(key, data.topic)) ||
+        (kind === "topic" && isMessage(input) && overlap(key, data.topic) && accepts(key, options, data)) ||
         (kind === "schedule" && type === "schedule.tick" && key === data?.schedule) ||
         (kind === "result" && type === CALL_RESULT && this.#toolName(key) === data.tool),
     );
@@ -350,6 +367,9 @@ export class HandlerAgent {
    * @param {boolean} [unattended]
    */
   #unhandled(input, unattended) {
+    if (isMessage(input) && this.subscriptions().some(({ filter }) => overlap(filter, input.data.topic))) {
+      return {}; // the handlers have declined a retained message
+    }
     if (input.type === CONNECTED && input.source === "connect") return {}; // an edit has removed the handler
     if (input.type === CALL_RESULT) {
       const { tool, status } = input.data;
@@ -368,12 +388,16 @@ export class HandlerAgent {
 
 /**
  * @param {any} trigger
- * @returns {{ kind: string, key: any, run?: string }}
+ * @returns {{ kind: string, key: any, run?: string, options?: Options }}
  */
 function readTrigger(trigger) {
   if (typeof trigger === "string") {
     if (!trigger.includes("/")) return { kind: "type", key: checkText("type", trigger) };
     trigger = { topic: trigger };
+  }
+
+  if (trigger?.topic === undefined && OPTIONS.some((option) => trigger?.[option] !== undefined)) {
+    throw new TypeError('maxAge, latest and retained apply only to an MQTT filter, as in { topic: "a/b", latest: true }');
   }
 
   const kinds = ["topic", "schedule", "result", "connect"].filter((kind) => trigger?.[kind] !== undefined);
@@ -382,13 +406,28 @@ function readTrigger(trigger) {
       'on needs one input type, topic, schedule or result, as in on("message", ...), or { connect: true }',
     );
   const [kind] = kinds;
-  const { [kind]: key, run } = checkOptions("the trigger", trigger, kind === "result" ? [kind] : [kind, "run"]);
+  const known = kind === "result" ? [kind] : [kind, "run"];
+  if (kind === "topic") known.push(...OPTIONS);
+  const { [kind]: key, run } = checkOptions("the trigger", trigger, known);
 
   if (run !== undefined) checkText("run", run);
   if (kind === "connect" && key !== true) throw new TypeError("the trigger connect must be true");
   if (kind === "connect") return { kind, key: CONNECTED, run };
-  if (kind === "topic") checkFilter(checkText("topic", key));
+  if (kind === "topic") {
+    checkFilter(checkText("topic", key));
+    return { kind, key, run, options: readOptions(trigger) };
+  }
   return { kind, key: kind === "schedule" ? checkText("schedule", key).trim().replace(/\s+/g, " ") : key, run };
+}
+
+/**
+ * Reports whether a matching message is for this filter. A retained one may be meant for another rule.
+ * @param {string} filter
+ * @param {Options | undefined} options
+ * @param {json.Fields} message
+ */
+function accepts(filter, options, { retained, filters }) {
+  return !retained || (options?.retained !== false && (filters?.includes(filter) ?? true));
 }
 
 /** @param {json.Fields} input */

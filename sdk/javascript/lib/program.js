@@ -29,7 +29,11 @@ export class Program {
     for (const agent of this.agents.values()) agent.check();
   }
 
-  /** @param {"topic" | "schedule" | "connect"} kind */
+  subscriptions() {
+    return [...this.agents.values()].flatMap((agent) => agent.subscriptions());
+  }
+
+  /** @param {"schedule" | "connect"} kind */
   rules(kind) {
     return [...this.agents.values()].flatMap((agent) =>
       agent.rules(kind).map((rule) => ({ ...rule, agent: agent.name })),
@@ -72,10 +76,14 @@ export class Program {
     if (!FEATURES.every((feature) => features.includes(feature))) return "this SDK needs Postrider 0.3.0 or later";
     if (features.includes("unattended")) return undefined;
 
+    const rules = this.subscriptions();
     const used = [
       [...this.agents.values()].some((agent) => agent.unattended) && "unattended",
       this.rules("connect").length > 0 && "connect",
       [...this.tools.byName.values()].some((tool) => tool.options.concurrency) && "concurrency",
+      rules.some((rule) => rule.max_age_ms) && "maxAge",
+      rules.some((rule) => rule.latest) && "latest",
+      rules.some((rule) => rule.retained !== undefined) && "retained",
     ].filter(Boolean);
     return used.length > 0 ? `the app needs Postrider 0.4.0 or later, because it uses ${used.join(", ")}` : undefined;
   }

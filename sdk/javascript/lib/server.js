@@ -88,7 +88,7 @@ class Server {
     const app = {
       version: 1,
       agents: [...program.agents.values()].map(({ name, kind, pure, unattended }) => ({ name, kind, pure, unattended })),
-      subscriptions: program.rules("topic").map(({ rule, agent, run }) => ({ filter: rule, agent, run })),
+      subscriptions: program.subscriptions(),
       schedules: program.rules("schedule").map(({ rule, agent, run }) => ({ spec: rule, agent, run })),
       connects: connects.length > 0 ? connects : undefined,
       files: [...new Set([...loadedFiles(), ...program.watched])].sort(),

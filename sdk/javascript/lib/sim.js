@@ -5,6 +5,8 @@ import * as json from "./json.js";
 import { Program, programs } from "./program.js";
 import { NODE, SimNode } from "./simnode.js";
 import { milliseconds } from "./time.js";
+import { overlap } from "./topics.js";
+import { checkOptions } from "./validate.js";
 
 /** A step has failed, so that a node would pause its run, or wait for other code. The message has the stack. */
 export class Paused extends Error {
@@ -74,12 +76,23 @@ export class Sim {
 
   /**
    * Publishes an MQTT message, as a device does. A string or a Uint8Array is sent as it is, and any other payload as JSON.
+   *
+   * With retain, the broker keeps it as the topic's value, which an empty payload clears. At qos 0, the broker does not
+   * queue it for a stopped node.
    * @param {string} topic
    * @param {unknown} payload
+   * @param {{ retain?: boolean, qos?: 0 | 1 | 2 }} [options]
    */
-  publish(topic, payload) {
+  publish(topic, payload, options = {}) {
     return this.#act(() => {
-      if (!this.#node.route(topic, payload)) throw new Error(`no handler of the app subscribes to ${topic}`);
+      const { retain = false, qos = 1 } = checkOptions("sim.publish", options, ["retain", "qos"]);
+      if (typeof retain !== "boolean") throw new TypeError("the option retain must be true or false");
+      if (![0, 1, 2].includes(qos)) throw new TypeError("the option qos must be 0, 1 or 2");
+      if (!retain && !this.#node.program.subscriptions().some(({ filter }) => overlap(filter, topic))) {
+        throw new Error(`no handler of the app subscribes to ${topic}`);
+      }
+
+      this.#node.publish(topic, payload, retain, qos);
     });
   }
 
@@ -104,9 +117,30 @@ export class Sim {
     this.#node.deploy(merge(apps));
   }
 
-  /** Simulates a new connection to the devices' broker, which invokes the handlers for { connect: true }. */
+  /** Stops the node. Until start, it takes no steps, timers become overdue, and messages wait at the broker. */
+  stop() {
+    return this.#act(() => {
+      this.#checkRunning();
+      this.#node.stopped = this.#node.now;
+    });
+  }
+
+  /** Starts the stopped node. A run gets the broker's messages just before its first overdue timer. */
+  start() {
+    return this.#act(() => {
+      const { now, stopped } = this.#node;
+      if (stopped === undefined) throw new Error("the node is already running; call stop first");
+      this.#node.stopped = undefined;
+      this.#node.catchUp(now - stopped);
+    });
+  }
+
+  /** Simulates a new connection to the devices' broker, for the handlers with retained: true or connect: true. */
   reconnect() {
-    return this.#act(() => this.#node.connect());
+    return this.#act(() => {
+      this.#checkRunning();
+      this.#node.catchUp();
+    });
   }
 
   /** Takes the steps that the constructor or deploy has made due. Every other action does that first. */
@@ -234,6 +268,10 @@ export class Sim {
     await this.#node.settle();
     const failures = this.#node.failures.splice(0);
     if (failures.length > 0) throw new Paused(failures.join("\n"));
+  }
+
+  #checkRunning() {
+    if (this.#node.stopped !== undefined) throw new Error("the node is stopped; call start first");
   }
 
   #checkIdle() {

@@ -6,9 +6,9 @@ import { Failure, log } from "./errors.js";
 import { CONNECTED, EVERY_RUN } from "./handler.js";
 import * as json from "./json.js";
 import { FEATURES } from "./program.js";
+import { Broker } from "./simbroker.js";
 import * as time from "./time.js";
 import { attempt } from "./tool.js";
-import { overlap } from "./topics.js";
 
 /** @import { Program } from "./program.js" */
 
@@ -17,7 +17,11 @@ export const NODE = "sim";
 const MAX_ATTEMPTS = 5;
 const MAX_STEPS_AT_ONCE = 100_000;
 
-/** @typedef {{ agent: string, run: string, fields: json.Fields, expires?: number, gone?: boolean }} Input */
+/**
+ * Only a message has a topic. A timer or a tick arrives when it is due, even at a stopped node.
+ * @typedef {{ agent: string, run: string, fields: json.Fields, topic?: string, arrived?: number, expires?: number,
+ *   gone?: boolean }} Input
+ */
 /** @typedef {{ run: Run, fields: json.Fields, key: string, status: string }} SimCall */
 
 export class Run {
@@ -52,6 +56,13 @@ export class Run {
     this.name = name;
     this.agent = agent;
   }
+
+  /** Returns the place of the first overdue timer that no message follows, so that messages keep their order. */
+  catchUpPosition() {
+    const lastMessage = this.inbox.findLastIndex(({ topic }) => topic);
+    const timer = this.inbox.findIndex(({ fields, gone }, i) => i > lastMessage && !gone && fields.source === "timer");
+    return timer < 0 ? this.inbox.length : timer;
+  }
 }
 
 export class SimNode {
@@ -59,6 +70,8 @@ export class SimNode {
   runs = new Map();
   /** @type {string[]} Why runs have paused. */
   failures = [];
+  /** @type {number | undefined} When the node stopped. */
+  stopped;
 
   #sim;
   #fakes;
@@ -69,7 +82,8 @@ export class SimNode {
   #timers = [];
   /** @type {Set<string>} */
   #schedules = new Set();
-  #connects = "";
+  #layout = "";
+  #broker = new Broker();
 
   /**
    * @param {import("./sim.js").Sim} sim Gets the calls, events, messages and dead letters.
@@ -97,9 +111,11 @@ export class SimNode {
 
     for (const run of this.runs.values()) this.#unblock(run);
 
-    const connects = JSON.stringify(program.rules("connect"));
-    if (connects !== this.#connects) this.connect(); // a node restarts to apply them
-    this.#connects = connects;
+    // A node restarts to apply these declarations.
+    const declarations = [...program.agents.keys(), ...program.subscriptions(), ...rules, ...program.rules("connect")];
+    const layout = String(declarations.map((declaration) => JSON.stringify(declaration)).sort());
+    if (layout !== this.#layout && this.stopped === undefined) this.catchUp(0);
+    this.#layout = layout;
   }
 
   /**
@@ -121,8 +137,17 @@ export class SimNode {
     return this.#active.size > 0;
   }
 
+  /**
+   * Connects to the broker.
+   * @param {number} [downtime] Given if the node has just started.
+   */
+  catchUp(downtime) {
+    for (const delivery of this.#broker.connect(this.program.subscriptions())) this.#receive(delivery, downtime);
+    this.#connect();
+  }
+
   /** Gives a connect input to the runs of each trigger, unless they have ended or have one pending. */
-  connect() {
+  #connect() {
     for (const { agent, run: name } of this.program.rules("connect")) {
       const runs =
         name === EVERY_RUN
@@ -161,28 +186,38 @@ export class SimNode {
   }
 
   /**
-   * Gives an MQTT message to the runs that subscribe to it, and reports whether there are any.
    * @param {string} topic
    * @param {unknown} payload
    */
-  route(topic, payload) {
-    const levels = topic.split("/");
-    const receivers = new Set();
-    for (const { rule, agent, run: template } of this.program.rules("topic")) {
-      const run = template.replace(/\{(\d+)(\.\.\.)?\}/g, (_, n, rest) =>
-        rest ? levels.slice(n).join("/") : levels[n],
-      );
-      if (!overlap(rule, topic) || receivers.has(`${agent} ${run}`)) continue;
-
-      receivers.add(`${agent} ${run}`);
-      const data = { topic, retained: false, ...payloadField(payload) };
-      this.arrive({ agent, run, fields: { type: "mqtt.message", data, source: `mqtt:${topic}` } });
+  publish(topic, payload, retain = false, qos = 1) {
+    const message = this.#broker.publish(topic, payload, retain);
+    if (this.stopped === undefined) {
+      for (const delivery of this.#broker.route(message)) this.#receive(delivery);
+    } else if (qos > 0) {
+      this.#broker.enqueue(message);
     }
-    return receivers.size > 0;
+  }
+
+  /**
+   * @param {import("./simbroker.js").Delivery} delivery
+   * @param {number} [downtime]
+   */
+  #receive({ agent, run, data, state }, downtime) {
+    if (downtime && !data.retained && !state) {
+      const { maxAge, latest } = this.#broker.skipRules(agent, data.topic);
+      if (downtime > maxAge && !latest) {
+        const error = "the message may have waited at the broker for longer than its maximum age";
+        this.#sim.deadLetters.push({ run, type: "mqtt.message", error });
+        return;
+      }
+    }
+
+    const fields = { type: "mqtt.message", data, source: `mqtt:${data.topic}` };
+    this.arrive({ agent, run, fields, topic: data.topic }, downtime !== undefined);
   }
 
   /** @param {Input} input */
-  arrive(input) {
+  arrive(input, beforeTimers = false) {
     if (input.gone) return;
 
     const [agent, node = NODE] = input.agent.split("@");
@@ -192,7 +227,8 @@ export class SimNode {
     const run = (known && this.runs.get(`${input.run}@${node}`)) || new Run(node, input.run, agent);
     if (known) this.runs.set(`${input.run}@${node}`, run);
     else run.fake = this.#fakes.get(agent);
-    run.inbox.push(input);
+    input.arrived = this.now;
+    run.inbox.splice(beforeTimers ? run.catchUpPosition() : run.inbox.length, 0, input);
     this.wake(run);
   }
 
@@ -203,6 +239,8 @@ export class SimNode {
 
   /** Takes steps and performs calls until nothing more is due. */
   async settle() {
+    if (this.stopped !== undefined) return;
+
     let steps = 0;
     for (const run of this.#active) {
       if (++steps > MAX_STEPS_AT_ONCE) {
@@ -242,18 +280,27 @@ export class SimNode {
     return this.now + time.milliseconds(duration);
   }
 
-  /** @param {{ rule: string, agent: string, run: string }} schedule */
-  #planTick(schedule) {
-    this.#at(nextTick(schedule.rule, this.now), () => {
+  /**
+   * A node holds a tick back while it is stopped or an earlier one is pending. The next tick replaces that one.
+   * @param {{ rule: string, agent: string, run: string }} schedule
+   * @param {Input} [previous]
+   */
+  #planTick(schedule, previous, held = false) {
+    const { rule, agent, run } = schedule;
+    this.#at(nextTick(rule, this.now), () => {
       if (!this.#schedules.has(JSON.stringify(schedule))) return;
 
-      const data = { schedule: schedule.rule, time: time.timestamp(new Date(this.now)), missed: 0 };
-      this.arrive({
-        agent: schedule.agent,
-        run: schedule.run,
-        fields: { type: "schedule.tick", data, source: "schedule" },
-      });
-      this.#planTick(schedule);
+      const data = { schedule: rule, time: time.timestamp(new Date(this.now)), missed: 0 };
+      const inbox = this.runs.get(`${run}@${NODE}`)?.inbox ?? [];
+      const waiting = previous !== undefined && inbox.includes(previous);
+      if (waiting && held) {
+        data.missed = previous.fields.data.missed + 1;
+        inbox.splice(inbox.indexOf(previous), 1);
+      }
+
+      const input = { agent, run, fields: { type: "schedule.tick", data, source: "schedule" } };
+      this.arrive(input);
+      this.#planTick(schedule, input, waiting || this.stopped !== undefined);
     });
   }
 
@@ -275,8 +322,20 @@ export class SimNode {
 
     const [input] = run.inbox;
     if (input === undefined) return false;
-    if (input.gone || !this.#admit(run, input) || (await this.#step(run, input.fields, false))) run.inbox.shift();
+    const skipped = input.gone || this.#isStale(run, input) || !this.#admit(run, input);
+    if (skipped || (await this.#step(run, input.fields, false, input.arrived))) run.inbox.shift();
     return true;
+  }
+
+  /**
+   * @param {Run} run
+   * @param {Input} input The first of its inbox.
+   */
+  #isStale(run, { agent, topic, arrived = this.now }) {
+    if (topic === undefined) return false;
+    const { maxAge, latest } = this.#broker.skipRules(agent, topic);
+    if (this.now - arrived > maxAge) return true;
+    return latest && run.inbox.some((other, i) => i > 0 && other.agent === agent && other.topic === topic);
   }
 
   /**
@@ -316,7 +375,7 @@ export class SimNode {
    * @param {json.Fields | null} input
    * @param {boolean} cancelled
    */
-  async #step(run, input, cancelled) {
+  async #step(run, input, cancelled, arrived = this.now) {
     const [id, now] = [++this.#ids, time.timestamp(new Date(this.now))];
     const request = {
       id: `default/${run.name}/${run.node}/${run.step + 1}/${id}`,
@@ -326,7 +385,8 @@ export class SimNode {
       step: run.step + 1,
       now,
       state: run.state,
-      input: input && { id: String(id), at: now, ...input },
+      input: input && { id: String(id), at: time.timestamp(new Date(arrived)), ...input },
+      late_ms: Math.floor(this.now - arrived),
       cancelled,
       features: [...FEATURES, "unattended"],
       unattended: this.#isUnattended(run),
@@ -391,10 +451,10 @@ export class SimNode {
     }
     for (const command of commands) this.#sendCommand(run, command);
 
-    for (const { topic, base64, text, data } of messages) {
+    for (const { topic, base64, text, data, retain } of messages) {
       const payload = base64 === undefined ? (text ?? data) : Buffer.from(base64, "base64");
       this.#sim.messages.push({ topic, payload });
-      this.route(topic, payload);
+      this.publish(topic, payload, retain);
     }
 
     for (const call of [...run.calls])
@@ -497,20 +557,4 @@ function refusal(run, { next, messages = [] }) {
     if (/^postrider(\/|$)/.test(topic)) return { code: "pause", message: `the topic ${topic} is reserved` };
   }
   return undefined;
-}
-
-/** @param {unknown} payload */
-function payloadField(payload) {
-  if (payload instanceof Uint8Array) {
-    const text = Buffer.from(payload).toString();
-    if (!Buffer.from(text).equals(payload)) return { base64: json.encode(payload) };
-    payload = text;
-  }
-  if (typeof payload !== "string") return { json: json.encode(payload) };
-
-  try {
-    return { json: json.parse(payload) };
-  } catch {
-    return { text: payload };
-  }
 }

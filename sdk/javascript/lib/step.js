@@ -50,6 +50,11 @@ export class WorkflowAgent {
     return [];
   }
 
+  /** @returns {import("./subscription.js").Subscription[]} */
+  subscriptions() {
+    return [];
+  }
+
   /**
    * @param {json.Fields} request
    * @param {() => void} heartbeat

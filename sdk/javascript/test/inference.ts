@@ -66,6 +66,12 @@ app.agent("meter", { state: z.object({ last: z.number().default(0) }) }).on("rea
   is<{ last: number }>()(state);
 });
 
+app.agent("door").on({ topic: "door/button", maxAge: "10s", latest: false, retained: false }, (state, ctx) => {
+  is<number>()(ctx.late);
+});
+// @ts-expect-error A duration needs a unit.
+app.agent("gate").on({ topic: "gate/button", maxAge: 10 }, () => {});
+
 // @ts-expect-error A handler must not be async.
 app.agent("eager").on("go", async () => {});
 app.agent("answers").on("object", () => ({ ok: true })).on("list", () => [1]);

@@ -8,9 +8,9 @@ import dataclasses
 import functools
 import inspect
 import sys
-from collections.abc import Hashable
+from collections.abc import Hashable, Iterator
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any, Callable, NamedTuple, TypeVar
 
 from . import _effects, _errors, _json, _time, _topics, _types
@@ -18,6 +18,7 @@ from ._effects import Effects, Reply
 from ._errors import Broken, Failure, Refused, Stuck
 from ._journal import VERSION_KEY
 from ._json import Object
+from ._subscription import Options, Subscription, read_options
 from ._time import Duration
 from ._tool import Tools
 
@@ -33,6 +34,13 @@ class Trigger(NamedTuple):
     kind: str  # type, topic, schedule, result or connect
     key: Any
     run: str | None
+    options: Options
+
+    def accepts(self, message: Object) -> bool:
+        """Reports whether a matching message is for this filter. A retained one may be meant for another rule."""
+        if not message.get("retained"):
+            return True
+        return self.options.retained is not False and self.key in message.get("filters", [self.key])
 
 
 def on(
@@ -43,6 +51,9 @@ def on(
     result: Callable[..., Any] | str | None = None,
     run: str | None = None,
     connect: bool = False,
+    max_age: Duration | None = None,
+    latest: bool = False,
+    retained: bool | None = None,
 ) -> Callable[[F], F]:
     """Makes a method the handler of some inputs. A method may have several of these decorators.
 
@@ -52,6 +63,10 @@ def on(
 
     Messages, ticks and connect inputs go to the run that is named like the agent, unless run names another.
     For a filter, {1} in run stands for level 1 of the topic, counted from 0. For connect, "*" means every existing run.
+
+    A filter has three more options. max_age skips a message that has waited for longer, and latest skips one if a newer
+    message on its topic is waiting. retained=True marks a state: the method gets the broker's retained value after
+    every connection. retained=False marks an event: the method never gets a value that the broker had retained.
     """
     if not isinstance(connect, bool):
         raise TypeError(f"connect must be True or False, not {connect!r}")
@@ -71,12 +86,17 @@ def on(
     if run is not None and kind not in ("topic", "schedule", "connect"):
         raise TypeError("run= applies only to an MQTT filter or a schedule, or with connect=True")
 
+    options = read_options(max_age, latest, retained)
+    if kind != "topic" and options != Options():
+        advice = f"; for a filter without a slash, write topic={name!r}" if kind == "type" else ""
+        raise TypeError(f"max_age=, latest= and retained= apply only to an MQTT filter{advice}")
+
     def decorate(method: F) -> F:
         if inspect.iscoroutinefunction(method):
             raise TypeError(
                 f"the handler {method.__qualname__} must not be async; to wait for something, use a workflow"
             )
-        setattr(method, _TRIGGERS, [Trigger(kind, key, run), *getattr(method, _TRIGGERS, [])])
+        setattr(method, _TRIGGERS, [Trigger(kind, key, run, options), *getattr(method, _TRIGGERS, [])])
         return method
 
     return decorate
@@ -109,6 +129,8 @@ class Context(Effects):
         """The input as the agent protocol describes it."""
         self.topic: str = self.input["data"]["topic"] if _is_message(self.input) else ""
         """The topic of a plain MQTT message, and otherwise empty."""
+        self.late: timedelta = timedelta(milliseconds=request.get("late_ms", 0))
+        """The time since a timer or a tick was due, or since any other input arrived at the node."""
 
     def timer(self, name: str, when: Duration | datetime, data: Any = None) -> None:
         """Sends this run an input of the type name, after a duration or at a time. It replaces the timer of that name."""
@@ -195,8 +217,9 @@ class HandlerAgent:
             raise TypeError(f"the agent {name} has no handler; mark a method with @on")
         for i, handler in enumerate(self.handlers):
             for earlier in self.handlers[:i]:
-                if earlier.method is not handler.method or earlier.trigger == handler.trigger:
-                    self._check_distinct(earlier.trigger, handler.trigger)
+                first, second = earlier.trigger, handler.trigger
+                if earlier.method is not handler.method or (first.key, first.run) == (second.key, second.run):
+                    self._check_distinct(first, second)
 
     def check(self) -> None:
         """Raises TypeError for an annotation or a trigger that would make a step fail."""
@@ -208,8 +231,12 @@ class HandlerAgent:
                 _types.schema(handler.data.hint, {})
 
     def rules(self, kind: str) -> list[tuple[str, str]]:
-        """Returns the agent's filters, schedules or connect triggers, each with its run."""
+        """Returns the agent's schedules or connect triggers, each with its run."""
         return [(t.key, t.run or self.name) for t in (h.trigger for h in self.handlers) if t.kind == kind]
+
+    def subscriptions(self) -> list[Subscription]:
+        triggers = (h.trigger for h in self.handlers if h.trigger.kind == "topic")
+        return [Subscription(t.key, self.name, t.run or self.name, t.options) for t in triggers]
 
     def step(self, request: Object, heartbeat: Callable[[], None]) -> Object:
         input, stored = request["input"], request["state"]
@@ -277,17 +304,27 @@ class HandlerAgent:
             return self.by_type.get(input["type"])
 
         data = input["data"] if isinstance(input["data"], dict) else {}
-        for handler in self.handlers:
-            kind, key, _ = handler.trigger
-            if kind == "topic" and _is_message(input) and _topics.overlap(key, data["topic"]):
+        for handler in self._subscribers(input):
+            if handler.trigger.accepts(data):
                 return handler
+        for handler in self.handlers:
+            kind, key = handler.trigger.kind, handler.trigger.key
             if kind == "schedule" and input["type"] == "schedule.tick" and key == data.get("schedule"):
                 return handler
             if kind == "result" and input["type"] == "postrider.call.result" and self._tool_name(key) == data["tool"]:
                 return handler
         return self.by_type.get(input["type"])
 
+    def _subscribers(self, input: Object) -> Iterator[_Handler]:
+        """Yields the handlers whose filters match a plain message."""
+        if _is_message(input):
+            for handler in self.handlers:
+                if handler.trigger.kind == "topic" and _topics.overlap(handler.trigger.key, input["data"]["topic"]):
+                    yield handler
+
     def _unhandled(self, input: Object, reply: Reply, unattended: bool) -> Object:
+        if any(self._subscribers(input)):  # they have declined a retained message
+            return {}
         if input["type"] == CONNECTED and input.get("source") == "connect":  # an edit has removed the handler
             return {}
         if input["type"] == "postrider.call.result":

@@ -11,6 +11,7 @@ from ._errors import Broken, Refused, StepError, Stuck
 from ._handler import HandlerAgent
 from ._json import Object
 from ._step import RunFailed, WorkflowAgent
+from ._subscription import Subscription
 from ._tool import Tools, check_name, in_step
 
 FEATURES = {"cancel_calls", "cancellable", "detail", "parallel", "pause", "reply_to"}
@@ -35,22 +36,24 @@ class Program:
             tool.describe()
 
     def describe(self) -> Object:
-        def rules(kind: str, key: str) -> list[Object]:
-            return [
-                {key: rule, "agent": a.name, "run": run} for a in self.agents.values() for rule, run in a.rules(kind)
-            ]
-
         loaded = (vars(module).get("__file__") for module in list(sys.modules.values()) if hasattr(module, "__dict__"))
         sources = {os.path.abspath(f) for f in loaded if isinstance(f, str) and _errors.in_application(f)}
         connects = [{"agent": agent, "run": run} for agent, run in self.connects()]
         return {
             "version": 1,
             "agents": [_describe_agent(agent) for agent in self.agents.values()],
-            "subscriptions": rules("topic", "filter"),
-            "schedules": rules("schedule", "spec"),
+            "subscriptions": [rule.describe() for rule in self.subscriptions()],
+            "schedules": [{"spec": spec, "agent": agent, "run": run} for spec, agent, run in self.schedules()],
             **({"connects": connects} if connects else {}),
             "files": sorted(sources | self.watched),
         }
+
+    def subscriptions(self) -> list[Subscription]:
+        return [rule for agent in self.agents.values() for rule in agent.subscriptions()]
+
+    def schedules(self) -> list[tuple[str, str, str]]:
+        """Returns the spec, the agent and the run of each schedule."""
+        return [(spec, agent.name, run) for agent in self.agents.values() for spec, run in agent.rules("schedule")]
 
     def connects(self) -> list[tuple[str, str]]:
         """Returns the agent and the run of each connect trigger."""
@@ -82,10 +85,14 @@ class Program:
         if "unattended" in features:
             return None
 
+        options = [rule.options for rule in self.subscriptions()]
         uses = {
             "unattended": any(agent.unattended for agent in self.agents.values()),
             "connect": bool(self.connects()),
             "concurrency": any(tool.concurrency for tool in self.tools.by_name.values()),
+            "max_age": any(o.max_age_ms for o in options),
+            "latest": any(o.latest for o in options),
+            "retained": any(o.retained is not None for o in options),
         }
         used = ", ".join(name for name in uses if uses[name])
         return f"the app needs Postrider 0.4.0 or later, because it uses {used}" if used else None

@@ -7,7 +7,6 @@ import difflib
 import functools
 import heapq
 import itertools
-import re
 import sys
 from collections import deque
 from dataclasses import dataclass, field
@@ -20,6 +19,7 @@ from ._errors import Failure
 from ._handler import CONNECTED, EVERY_RUN
 from ._json import Object
 from ._program import FEATURES, Program
+from ._simbroker import Broker, Delivery
 from ._time import Duration
 
 _NODE = "sim"
@@ -72,14 +72,26 @@ class _Run:
     commands: dict[str, list[_Input]] = field(default_factory=dict)  # by their IDs
     calls: list[_Call] = field(default_factory=list)  # unfinished
 
+    def catch_up_position(self) -> int:
+        """Returns the place of the first overdue timer that no message follows, so that messages keep their order."""
+        position = len(self.inbox)
+        for i in reversed(range(position)):
+            if self.inbox[i].topic:
+                break
+            if self.inbox[i].pending and self.inbox[i].fields["source"] == "timer":
+                position = i
+        return position
 
-@dataclass
+
+@dataclass(eq=False)
 class _Input:
     agent: str  # NAME or NAME@NODE
     run: str
     fields: Object
     expires: datetime | None = None
     pending: bool = True
+    topic: str = ""  # of a message
+    arrived: datetime = field(init=False)  # a timer or a tick arrives when it is due, even at a stopped node
 
 
 @dataclass(eq=False)
@@ -109,6 +121,8 @@ class Sim:
         self.dead_letters: list[DeadLetter] = []
 
         self._fakes = fakes
+        self._broker = Broker()
+        self._stopped: datetime | None = None
         self._runs: dict[tuple[str, str], _Run] = {}
         self._active: dict[tuple[str, str], _Run] = {}  # the runs that may have something to do
         self._timers: list[tuple[datetime, int, Callable[[], None]]] = []
@@ -132,10 +146,20 @@ class Sim:
         self._arrive(_Input(agent, run, {"type": type, "data": _json.encode(data), "source": "cli"}))
         self._settle()
 
-    def publish(self, topic: str, payload: Any) -> None:
-        """Publishes an MQTT message, as a device does. A str or bytes is sent as it is, and any other payload as JSON."""
-        if not self._route(topic, payload):
+    def publish(self, topic: str, payload: Any, *, retain: bool = False, qos: int = 1) -> None:
+        """Publishes an MQTT message, as a device does. A str or bytes is sent as it is, and any other payload as JSON.
+
+        With retain, the broker keeps it as the topic's value, which an empty payload clears. At qos 0, the broker does
+        not queue it for a stopped node.
+        """
+        if not isinstance(retain, bool):
+            raise TypeError(f"retain must be True or False, not {retain!r}")
+        if qos not in (0, 1, 2):
+            raise ValueError(f"qos must be 0, 1 or 2, not {qos!r}")
+        if not retain and not any(_topics.overlap(rule.filter, topic) for rule in self._program.subscriptions()):
             raise ValueError(f"no handler of the app subscribes to {topic}")
+
+        self._publish(topic, payload, retain, qos)
         self._settle()
 
     def advance(self, duration: Duration) -> None:
@@ -149,7 +173,7 @@ class Sim:
 
     def deploy(self, *apps: App) -> None:
         """Replaces the code. Runs keep their states, and paused runs stay paused unless they are now unattended."""
-        connects = self._program.connects()
+        layout = self._layout()
         self._install(apps)
 
         for run in self._runs.values():
@@ -160,14 +184,27 @@ class Sim:
             if self._is_unattended(call.run):
                 self._finish(call, "uncertain", error="the outcome is unknown")
 
-        if self._program.connects() != connects:  # a node restarts to apply them
-            self.reconnect()
+        if self._stopped is None and self._layout() != layout:
+            self._catch_up(timedelta())
+        self._settle()
+
+    def stop(self) -> None:
+        """Stops the node. Until start, it takes no steps, timers become overdue, and messages wait at the broker."""
+        self._check_running()
+        self._stopped = self.now
+
+    def start(self) -> None:
+        """Starts the stopped node. A run gets the broker's messages just before its first overdue timer."""
+        if self._stopped is None:
+            raise ValueError("the node is already running; call stop first")
+        downtime, self._stopped = self.now - self._stopped, None
+        self._catch_up(downtime)
         self._settle()
 
     def reconnect(self) -> None:
-        """Simulates a new connection to the devices' broker, which invokes the handlers with connect=True."""
-        for agent, run in self._program.connects():
-            self._connect(agent, run)
+        """Simulates a new connection to the devices' broker, for the handlers with retained=True or connect=True."""
+        self._check_running()
+        self._catch_up(None)
         self._settle()
 
     def resume(self, run: str) -> None:
@@ -245,10 +282,18 @@ class Sim:
             for tool in app._program.tools.by_name.values():
                 self._program.tools.add(tool)
 
-        old, agents = self._schedules, self._program.agents.values()
-        self._schedules = {(spec, a.name, run) for a in agents for spec, run in a.rules("schedule")}
+        old, self._schedules = self._schedules, set(self._program.schedules())
         for schedule in sorted(self._schedules - old):
             self._plan_tick(schedule)
+
+    def _layout(self) -> object:
+        """Returns the declarations that a node restarts to apply."""
+        program = self._program
+        return set(program.agents), set(program.subscriptions()), set(program.schedules()), set(program.connects())
+
+    def _check_running(self) -> None:
+        if self._stopped is not None:
+            raise ValueError("the node is stopped; call start first")
 
     def _is_unattended(self, run: _Run) -> bool:
         agent = self._program.agents.get(run.agent)
@@ -285,42 +330,60 @@ class Sim:
     def _after(self, duration: str) -> datetime:
         return self.now + timedelta(seconds=_time.seconds(duration))
 
-    def _plan_tick(self, schedule: tuple[str, str, str]) -> None:
+    def _plan_tick(self, schedule: tuple[str, str, str], previous: _Input | None = None, held: bool = False) -> None:
+        """A node holds a tick back while it is stopped or an earlier one is pending. The next tick replaces that one."""
         spec, agent, run = schedule
 
         def tick() -> None:
-            if schedule in self._schedules:
-                data = {"schedule": spec, "time": _time.timestamp(self.now), "missed": 0}
-                self._arrive(_Input(agent, run, {"type": "schedule.tick", "data": data, "source": "schedule"}))
-                self._plan_tick(schedule)
+            if schedule not in self._schedules:
+                return
+
+            data = {"schedule": spec, "time": _time.timestamp(self.now), "missed": 0}
+            waiting = previous if previous and previous.pending else None
+            if waiting and held:
+                waiting.pending, data["missed"] = False, waiting.fields["data"]["missed"] + 1
+                self._runs[_NODE, run].inbox.remove(waiting)
+
+            input = _Input(agent, run, {"type": "schedule.tick", "data": data, "source": "schedule"})
+            self._arrive(input)
+            self._plan_tick(schedule, input, bool(waiting or self._stopped))
 
         self._at(_cron.next_tick(spec, self.now), tick)
 
-    def _route(self, topic: str, payload: Any) -> bool:
-        """Gives an MQTT message to the runs that subscribe to it, and reports whether there are any."""
-        levels = topic.split("/")
+    def _publish(self, topic: str, payload: Any, retain: bool, qos: int = 1) -> None:
+        message = self._broker.publish(topic, payload, retain)
+        if self._stopped is None:
+            for delivery in self._broker.route(message):
+                self._receive(delivery, None)
+        elif qos > 0:
+            self._broker.enqueue(message)
 
-        def fill(placeholder: re.Match[str]) -> str:
-            return "/".join(levels[int(placeholder[1]) :]) if placeholder[2] else levels[int(placeholder[1])]
+    def _catch_up(self, downtime: timedelta | None) -> None:
+        """Connects to the broker. downtime is None unless the node has just started."""
+        for delivery in self._broker.connect(self._program.subscriptions()):
+            self._receive(delivery, downtime)
+        for agent, run in self._program.connects():
+            self._connect(agent, run)
 
-        rules = [
-            (a.name, run)
-            for a in self._program.agents.values()
-            for f, run in a.rules("topic")
-            if _topics.overlap(f, topic)
-        ]
-        receivers = dict.fromkeys((agent, re.sub(r"\{(\d+)(\.\.\.)?\}", fill, run)) for agent, run in rules)
-        for agent, run in receivers:
-            data = {"topic": topic, "retained": False, **_payload_field(payload)}
-            self._arrive(_Input(agent, run, {"type": "mqtt.message", "data": data, "source": f"mqtt:{topic}"}))
-        return bool(receivers)
+    def _receive(self, delivery: Delivery, downtime: timedelta | None) -> None:
+        agent, run, data, state = delivery
+        if downtime and not data["retained"] and not state:
+            max_age, latest = self._broker.skip_rules(agent, data["topic"])
+            if downtime > max_age and not latest:
+                problem = "the message may have waited at the broker for longer than its maximum age"
+                self.dead_letters.append(DeadLetter(run, "mqtt.message", problem))
+                return
 
-    def _arrive(self, input: _Input) -> None:
+        fields = {"type": "mqtt.message", "data": data, "source": f"mqtt:{data['topic']}"}
+        self._arrive(_Input(agent, run, fields, topic=data["topic"]), before_timers=downtime is not None)
+
+    def _arrive(self, input: _Input, before_timers: bool = False) -> None:
         agent, _, node = input.agent.partition("@")
         key = (node or _NODE, input.run)
+        input.arrived = self.now
         if input.pending and agent in self._program.agents:
             run = self._runs.setdefault(key, _Run(*key, agent))
-            run.inbox.append(input)
+            run.inbox.insert(run.catch_up_position() if before_timers else len(run.inbox), input)
             self._wake(run)
         elif input.pending and agent in self._fakes:  # without a fake, the other node never answers
             self._answer(_Run(*key, agent), input.fields)
@@ -339,7 +402,7 @@ class Sim:
 
     def _settle(self) -> None:
         for _ in range(_MAX_STEPS_AT_ONCE):
-            if not self._active:
+            if not self._active or self._stopped is not None:
                 break
             run = self._active.pop(next(iter(self._active)))
             if self._take_step(run) or self._perform_call(run):
@@ -364,10 +427,19 @@ class Sim:
         else:
             input = run.inbox.popleft()
             pending, input.pending = input.pending, False
-            if pending and self._admit(run, input) and not self._step(run, input.fields):
+            if not pending or self._is_stale(run, input) or not self._admit(run, input):
+                return True
+            if not self._step(run, input.fields, arrived=input.arrived):
                 input.pending = True
                 run.inbox.appendleft(input)
         return True
+
+    def _is_stale(self, run: _Run, input: _Input) -> bool:
+        if not input.topic:
+            return False
+        max_age, latest = self._broker.skip_rules(input.agent, input.topic)
+        newer = (other for other in run.inbox if (other.agent, other.topic) == (input.agent, input.topic))
+        return self.now - input.arrived > max_age or (latest and any(newer))
 
     def _admit(self, run: _Run, input: _Input) -> bool:
         if input.agent.partition("@")[0] != run.agent:
@@ -381,9 +453,10 @@ class Sim:
         self.dead_letters.append(DeadLetter(run.name, input.fields["type"], problem))
         return False
 
-    def _step(self, run: _Run, input: Object | None, cancelled: bool = False) -> bool:
+    def _step(self, run: _Run, input: Object | None, cancelled: bool = False, arrived: datetime | None = None) -> bool:
         """Takes one step through JSON, as a node does. It reports whether the input was consumed."""
         id, now = next(self._ids), _time.timestamp(self.now)
+        arrived = arrived or self.now
         request = {
             "id": f"default/{run.name}/{run.node}/{run.step + 1}/{id}",
             "tenant": "default",
@@ -392,7 +465,8 @@ class Sim:
             "step": run.step + 1,
             "now": now,
             "state": run.state,
-            "input": input and {"id": str(id), "at": now, **input},
+            "input": input and {"id": str(id), "at": _time.timestamp(arrived), **input},
+            "late_ms": (self.now - arrived) // timedelta(milliseconds=1),
             "cancelled": cancelled,
             "features": sorted({*FEATURES, "unattended"}),
             "unattended": self._is_unattended(run),
@@ -448,7 +522,7 @@ class Sim:
                 base64.b64decode(message["base64"]) if "base64" in message else message.get("text", message.get("data"))
             )
             self.messages.append(Message(message["topic"], payload))
-            self._route(message["topic"], payload)
+            self._publish(message["topic"], payload, message.get("retain", False))
 
         for call in list(run.calls):
             if call.fields["id"] in reply.get("cancel_calls", []):
@@ -567,16 +641,3 @@ class Sim:
         }
         fields = {"type": "postrider.call.result", "data": data, "source": "call"}
         self._arrive(_Input(f"{run.agent}@{run.node}", run.name, fields))
-
-
-def _payload_field(payload: Any) -> Object:
-    if not isinstance(payload, (str, bytes)):
-        return {"json": _json.encode(payload)}
-    try:
-        text = payload if isinstance(payload, str) else payload.decode()
-    except UnicodeDecodeError:
-        return {"base64": _json.encode(payload)}
-    try:
-        return {"json": _json.encode(_json.loads(text))}
-    except ValueError:
-        return {"text": text}

@@ -18,6 +18,7 @@ from ._execution import TIMER, Execution
 from ._journal import Journal
 from ._json import Object
 from ._scheduler import Restart
+from ._subscription import Subscription
 from ._tool import Tools
 from ._workflow import Workflow
 
@@ -52,6 +53,9 @@ class WorkflowAgent:
             _types.schema(self.data.hint, {})
 
     def rules(self, kind: str) -> list[tuple[str, str]]:
+        return []
+
+    def subscriptions(self) -> list[Subscription]:
         return []
 
     def arguments(self, data: Any) -> list[Any]:

@@ -66,7 +66,8 @@ def test_discovery_follows_each_connection(app):
     assert [message.payload["availability_topic"] for message in sim.messages] == ["pumphouse/status"] * 2
 
 
-def test_the_example_of_the_testing_guide(app):
+@pytest.mark.parametrize("heading", ["Test an unattended agent", "Test downtime"])
+def test_the_example_of_the_testing_guide(app, heading):
     page = GUIDE.with_name("testing.md").read_text()
-    example = re.search(r"## Test an unattended agent.*?```python\n(.*?)```", page, re.S)[1]
+    example = re.search(rf"## {heading}.*?```python\n(.*?)```", page, re.S)[1]
     exec(example, {"app": app, "Sim": Sim, "Mock": Mock})

@@ -7,8 +7,12 @@ export const EVERY_RUN: "*";
  *
  * Messages, ticks and connect inputs go to the run that is named like the agent, unless run names another. For a
  * filter, {1} in run stands for level 1 of the topic, counted from 0. For connect, "*" means every existing run.
- * @typedef {string | { topic: string, run?: string } | { schedule: string, run?: string } |
- *   { connect: true, run?: string }} Trigger
+ *
+ * maxAge skips a message that has waited for longer, and latest skips one if a newer message on its topic is waiting.
+ * retained: true marks a state: the handler gets the broker's retained value after every connection. retained: false
+ * marks an event: the handler never gets a value that the broker had retained.
+ * @typedef {string | { topic: string, run?: string, maxAge?: time.Duration, latest?: boolean, retained?: boolean } |
+ *   { schedule: string, run?: string } | { connect: true, run?: string }} Trigger
  */
 /**
  * The outcome of a call that a handler has requested. Only an unattended agent gets uncertain: the tool may have acted.
@@ -21,7 +25,7 @@ export const EVERY_RUN: "*";
  * What a handler may return, which is anything but a promise.
  * @typedef {void | null | string | number | bigint | boolean | (object & { then?: undefined })} Answer
  */
-/** @typedef {{ kind: string, key: any, run: string, validator?: Validator, fn: AnyFunction }} Handler */
+/** @typedef {{ kind: string, key: any, run: string, options?: Options, validator?: Validator, fn: AnyFunction }} Handler */
 /** What a handler can do in its step. */
 export class Context extends Effects {
     /**
@@ -34,6 +38,8 @@ export class Context extends Effects {
     readonly input: json.Fields;
     /** @readonly @type {string} The topic of a plain MQTT message, and otherwise empty. */
     readonly topic: string;
+    /** @readonly @type {number} Milliseconds since a timer or a tick was due, or any other input arrived at the node. */
+    readonly late: number;
     /**
      * Sends this run an input of the type name, after a duration or at a time. It replaces the timer of that name.
      * @param {string} name
@@ -132,7 +138,7 @@ export class HandlerAgent {
     /** Throws for a declaration that would make a step fail. */
     check(): void;
     /**
-     * Returns the agent's filters, schedules or connect triggers, each with its run.
+     * Returns the agent's schedules or connect triggers, each with its run.
      * @param {string} kind
      * @returns {{ rule: string, run: string }[]}
      */
@@ -140,6 +146,8 @@ export class HandlerAgent {
         rule: string;
         run: string;
     }[];
+    /** @returns {Subscription[]} */
+    subscriptions(): Subscription[];
     /**
      * @param {json.Fields} request
      * @returns {json.Fields}
@@ -154,10 +162,17 @@ export class HandlerAgent {
  *
  * Messages, ticks and connect inputs go to the run that is named like the agent, unless run names another. For a
  * filter, {1} in run stands for level 1 of the topic, counted from 0. For connect, "*" means every existing run.
+ *
+ * maxAge skips a message that has waited for longer, and latest skips one if a newer message on its topic is waiting.
+ * retained: true marks a state: the handler gets the broker's retained value after every connection. retained: false
+ * marks an event: the handler never gets a value that the broker had retained.
  */
 export type Trigger = string | {
     topic: string;
     run?: string;
+    maxAge?: time.Duration;
+    latest?: boolean;
+    retained?: boolean;
 } | {
     schedule: string;
     run?: string;
@@ -191,6 +206,7 @@ export type Handler = {
     kind: string;
     key: any;
     run: string;
+    options?: Options;
     validator?: Validator;
     fn: AnyFunction;
 };
@@ -202,3 +218,5 @@ import type { CallArguments } from "./workflow.js";
 import { Reply } from "./effects.js";
 import type { Tools } from "./tool.js";
 import type { Validator } from "./validate.js";
+import type { Subscription } from "./subscription.js";
+import type { Options } from "./subscription.js";

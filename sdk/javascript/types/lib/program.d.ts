@@ -11,8 +11,9 @@ export class Program {
     /** @param {AnyAgent} agent */
     add(agent: AnyAgent): void;
     check(): void;
-    /** @param {"topic" | "schedule" | "connect"} kind */
-    rules(kind: "topic" | "schedule" | "connect"): {
+    subscriptions(): import("./subscription.js").Subscription[];
+    /** @param {"schedule" | "connect"} kind */
+    rules(kind: "schedule" | "connect"): {
         agent: string;
         rule: string;
         run: string;

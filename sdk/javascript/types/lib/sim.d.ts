@@ -53,10 +53,17 @@ export class Sim {
     send(agent: string, run: string, type?: string, data?: unknown): Promise<void>;
     /**
      * Publishes an MQTT message, as a device does. A string or a Uint8Array is sent as it is, and any other payload as JSON.
+     *
+     * With retain, the broker keeps it as the topic's value, which an empty payload clears. At qos 0, the broker does not
+     * queue it for a stopped node.
      * @param {string} topic
      * @param {unknown} payload
+     * @param {{ retain?: boolean, qos?: 0 | 1 | 2 }} [options]
      */
-    publish(topic: string, payload: unknown): Promise<void>;
+    publish(topic: string, payload: unknown, options?: {
+        retain?: boolean;
+        qos?: 0 | 1 | 2;
+    }): Promise<void>;
     /**
      * Lets time pass. Timers fire and schedules tick in the order of their times.
      * @param {import("./time.js").Duration} duration
@@ -67,7 +74,11 @@ export class Sim {
      * @param {App[]} apps
      */
     deploy(...apps: App[]): void;
-    /** Simulates a new connection to the devices' broker, which invokes the handlers for { connect: true }. */
+    /** Stops the node. Until start, it takes no steps, timers become overdue, and messages wait at the broker. */
+    stop(): Promise<void>;
+    /** Starts the stopped node. A run gets the broker's messages just before its first overdue timer. */
+    start(): Promise<void>;
+    /** Simulates a new connection to the devices' broker, for the handlers with retained: true or connect: true. */
     reconnect(): Promise<void>;
     /** Takes the steps that the constructor or deploy has made due. Every other action does that first. */
     settle(): Promise<void>;

@@ -1,6 +1,10 @@
 /** @import { Program } from "./program.js" */
 export const NODE: "sim";
-/** @typedef {{ agent: string, run: string, fields: json.Fields, expires?: number, gone?: boolean }} Input */
+/**
+ * Only a message has a topic. A timer or a tick arrives when it is due, even at a stopped node.
+ * @typedef {{ agent: string, run: string, fields: json.Fields, topic?: string, arrived?: number, expires?: number,
+ *   gone?: boolean }} Input
+ */
 /** @typedef {{ run: Run, fields: json.Fields, key: string, status: string }} SimCall */
 export class Run {
     /**
@@ -32,6 +36,8 @@ export class Run {
     node: string;
     name: string;
     agent: string;
+    /** Returns the place of the first overdue timer that no message follows, so that messages keep their order. */
+    catchUpPosition(): number;
 }
 export class SimNode {
     /**
@@ -45,13 +51,18 @@ export class SimNode {
     runs: Map<string, Run>;
     /** @type {string[]} Why runs have paused. */
     failures: string[];
+    /** @type {number | undefined} When the node stopped. */
+    stopped: number | undefined;
     now: number;
     program: Program;
     /** @param {Program} program */
     deploy(program: Program): void;
     get hasWork(): boolean;
-    /** Gives a connect input to the runs of each trigger, unless they have ended or have one pending. */
-    connect(): void;
+    /**
+     * Connects to the broker.
+     * @param {number} [downtime] Given if the node has just started.
+     */
+    catchUp(downtime?: number): void;
     /** @param {string} agent */
     checkAgent(agent: string): void;
     /**
@@ -60,13 +71,12 @@ export class SimNode {
      */
     fireTimer(end: number): boolean;
     /**
-     * Gives an MQTT message to the runs that subscribe to it, and reports whether there are any.
      * @param {string} topic
      * @param {unknown} payload
      */
-    route(topic: string, payload: unknown): boolean;
+    publish(topic: string, payload: unknown, retain?: boolean, qos?: number): void;
     /** @param {Input} input */
-    arrive(input: Input): void;
+    arrive(input: Input, beforeTimers?: boolean): void;
     /** @param {Run} run */
     wake(run: Run): void;
     /** Takes steps and performs calls until nothing more is due. */
@@ -80,10 +90,15 @@ export class SimNode {
     finish(call: SimCall, status: string, result: unknown, error: string): void;
     #private;
 }
+/**
+ * Only a message has a topic. A timer or a tick arrives when it is due, even at a stopped node.
+ */
 export type Input = {
     agent: string;
     run: string;
     fields: json.Fields;
+    topic?: string;
+    arrived?: number;
     expires?: number;
     gone?: boolean;
 };

@@ -20,6 +20,8 @@ export class WorkflowAgent {
         rule: string;
         run: string;
     }[];
+    /** @returns {import("./subscription.js").Subscription[]} */
+    subscriptions(): import("./subscription.js").Subscription[];
     /**
      * @param {json.Fields} request
      * @param {() => void} heartbeat

@@ -1,0 +1,45 @@
+/** @import { Subscription } from "./subscription.js" */
+/**
+ * state says that a rule with retained: true has matched.
+ * @typedef {{ agent: string, run: string, data: json.Fields, state: boolean }} Delivery
+ */
+export class Broker {
+    /**
+     * Returns the data of the message's inputs. An empty retained message clears its topic.
+     * @param {string} topic
+     * @param {unknown} payload
+     * @param {boolean} retain
+     * @returns {json.Fields}
+     */
+    publish(topic: string, payload: unknown, retain: boolean): json.Fields;
+    /** @param {json.Fields} message */
+    route(message: json.Fields): Delivery[];
+    /** @param {json.Fields} message */
+    enqueue(message: json.Fields): void;
+    /**
+     * Resumes the session with these rules. It returns the queued messages, followed by the retained ones.
+     * @param {Subscription[]} rules
+     */
+    connect(rules: Subscription[]): Delivery[];
+    /**
+     * Returns the maximum age of an agent's inputs from a topic, and whether only the latest counts.
+     * @param {string} agent
+     * @param {string} topic
+     */
+    skipRules(agent: string, topic: string): {
+        maxAge: number;
+        latest: boolean;
+    };
+    #private;
+}
+/**
+ * state says that a rule with retained: true has matched.
+ */
+export type Delivery = {
+    agent: string;
+    run: string;
+    data: json.Fields;
+    state: boolean;
+};
+import * as json from "./json.js";
+import type { Subscription } from "./subscription.js";
