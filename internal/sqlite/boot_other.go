@@ -19,3 +19,5 @@ func bootID() string {
 
 // uptime returns the time since boot. On macOS it includes time spent suspended.
 func uptime() time.Duration { return gettime(unix.CLOCK_MONOTONIC) }
+
+func clockStatus() ClockStatus { return ClockUnknown }

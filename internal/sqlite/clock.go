@@ -3,7 +3,8 @@ package sqlite
 import (
 	"context"
 	"crypto/rand"
-	"database/sql"
+	"encoding/json"
+	"fmt"
 	"sync"
 	"time"
 
@@ -15,9 +16,28 @@ type Clocks struct {
 	Wall   func() time.Time     // wall clock, which may jump in either direction at any time
 	Uptime func() time.Duration // time since boot, including time spent suspended; never decreases
 	Boot   string               // ID of the boot that Uptime is measured from
+
+	// Status tells whether Wall is synchronized. The default is the kernel's answer if Wall and Boot are the system's, and
+	// otherwise ClockUnknown.
+	Status func() ClockStatus
 }
 
+// ClockStatus tells whether a time service has synchronized the wall clock.
+type ClockStatus int
+
+const (
+	ClockUnknown ClockStatus = iota // the system does not say, or the process may not ask
+	ClockUnsynchronized
+	ClockSynchronized
+)
+
 func (c Clocks) withDefaults() Clocks {
+	if c.Status == nil {
+		c.Status = func() ClockStatus { return ClockUnknown }
+		if c.Wall == nil && c.Boot == "" && bootID() != "" {
+			c.Status = clockStatus
+		}
+	}
 	if c.Wall == nil {
 		c.Wall = time.Now
 	}
@@ -60,25 +80,9 @@ func gettime(clock int32) time.Duration {
 // corrected, and recorded time then follows the correction.
 const maxLeadUS = 7_200_000_000
 
-// These expressions compute a transaction's times from those of the previous transaction, which are stored in meta.
-// ?1 is the boot ID, ?2 the wall clock and ?3 the uptime.
-//
-// Within one boot, steady time and recorded time advance with the uptime, which all processes share. Across a reboot, only
-// the wall clock can measure the elapsed time. It is used if its previous reading was plausible and it has moved forward.
-// Recorded time absorbs a backward step of the wall clock, up to maxLeadUS.
-const (
-	elapsedSQL = `CASE WHEN boot = ?1 THEN max(0, ?3 - up_us)
-		WHEN wall_us >= 1735689600000000 THEN max(0, ?2 - wall_us) ELSE 0 END` // 2025-01-01, which predates this program
-	recordedNowSQL = `CASE WHEN boot = ?1 AND clock_us + max(0, ?3 - up_us) - ?2 BETWEEN 0 AND 7200000000
-		THEN clock_us + max(0, ?3 - up_us) ELSE ?2 END` // maxLeadUS
-	steadyNowSQL = "steady_us + " + elapsedSQL
-
-	readTimes = "SELECT " + recordedNowSQL + ", " + steadyNowSQL + ", steady_us, wall_us - steady_us FROM meta WHERE id = 1"
-)
-
 // PlausibleClock reports whether t could be the reading of a correctly set wall clock, that is, whether t is in 2025 or
 // later. A machine without a real-time clock starts in 1970 or at the build time of its operating system.
-func PlausibleClock(t time.Time) bool { return t.UnixMicro() >= 1735689600000000 } // same limit as in elapsedSQL
+func PlausibleClock(t time.Time) bool { return t.UnixMicro() >= 1735689600000000 }
 
 // timestamps are the times of a transaction, in microseconds.
 type timestamps struct {
@@ -96,7 +100,10 @@ func stableOffset(previous, measured int64) int64 {
 	return previous
 }
 
-// at computes recordedNowSQL and steadyNowSQL within one boot.
+func (t timestamps) wall() int64 { return t.steady + t.offset }
+
+// at returns the times of a later transaction in the same boot. Steady time and recorded time advance with the uptime, which
+// all processes share. Recorded time absorbs a backward step of the wall clock, up to maxLeadUS.
 func (t timestamps) at(wall, up int64) timestamps {
 	since := max(0, up-t.up)
 	recorded := t.recorded + since
@@ -106,27 +113,101 @@ func (t timestamps) at(wall, up int64) timestamps {
 	return timestamps{recorded, t.steady + since, up, stableOffset(t.offset, wall-t.steady-since)}
 }
 
+// clockState is all that a transaction knows about time.
+type clockState struct {
+	timestamps
+	boot      string
+	estimate  estimate
+	revisions []revision  // shared between copies, so never modified
+	status    ClockStatus // read only while the estimate is open
+}
+
 // clock extrapolates the current times from the last transaction known to this process.
 type clock struct {
 	Clocks
+	revises      bool  // Schema.RevisesDowntime
 	steadyAtOpen int64 // steady time of the last transaction before this process
 
-	mu      sync.Mutex
-	last    timestamps
-	sinceUp int64 // uptime at which the store was opened, or recorded time last went back
+	mu        sync.Mutex
+	last      timestamps
+	committed clockState // of the last transaction that this process has committed, or found when it opened the store
+	sinceUp   int64      // uptime at which the store was opened, or recorded time last went back
+}
+
+// stored reads the state and the sequence number of the last transaction. known are the revisions that were read before.
+func (c *clock) stored(ctx context.Context, from Querier, known []revision) (s clockState, seq int64, err error) {
+	query := "SELECT commit_seq, boot, clock_us, steady_us, up_us, wall_us - steady_us, NULL FROM meta WHERE id = 1"
+	if c.revises {
+		query = "SELECT commit_seq, boot, clock_us, steady_us, up_us, wall_us - steady_us, downtime FROM meta WHERE id = 1"
+	}
+
+	var text []byte
+	err = GetRow(ctx, from, query, nil, &seq, &s.boot, &s.recorded, &s.steady, &s.up, &s.offset, &text)
+	if err != nil || text == nil {
+		return s, seq, err
+	}
+	if err := json.Unmarshal(text, &s.estimate); err != nil {
+		return s, seq, fmt.Errorf("read meta.downtime: %w", err)
+	}
+
+	if s.revisions = known; int64(len(known)) != s.estimate.Revision {
+		s.revisions, err = readRevisions(ctx, from)
+	}
+	return s, seq, err
+}
+
+// next returns the state of a transaction that follows last and begins now. If shiftUS is not 0, the downtime of
+// last.estimate was that much longer than counted.
+func (c *clock) next(last clockState) (now clockState, shiftUS int64) {
+	now = last
+	now.boot, now.status = c.Boot, ClockUnknown
+	if c.revises && (last.estimate.Open || last.boot != c.Boot) {
+		now.status = c.Status() // before the wall clock, which a time service steps before it reports success
+	}
+	wall, up := c.read()
+
+	if last.boot == c.Boot {
+		now.timestamps = last.at(wall, up)
+		now.estimate = last.estimate.observe(now.offset-last.offset, now.steady, now.status)
+		return now, now.estimate.DowntimeUS - last.estimate.DowntimeUS
+	}
+
+	e, shiftUS := last.estimate.afterReboot(last.timestamps, wall)
+	now.timestamps = timestamps{wall, e.StartUS, up, stableOffset(last.offset, wall-e.StartUS)}
+	if c.revises && (last.boot != "" || last.up != 0) { // a new database has no earlier boot
+		now.estimate = e.observe(0, now.steady, now.status)
+	}
+	return now, shiftUS
 }
 
 // load initializes the clock from the last transaction's times in meta.
-func (c *clock) load(ctx context.Context, from interface {
-	QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row
-}) error {
-	wall, up := c.read()
-	var recorded, steady, offset int64
-	if err := from.QueryRowContext(ctx, readTimes, c.Boot, wall, up).Scan(&recorded, &steady, &c.steadyAtOpen, &offset); err != nil {
+func (c *clock) load(ctx context.Context, from Querier) error {
+	last, _, err := c.stored(ctx, from, nil)
+	if err != nil {
 		return err
 	}
-	c.last, c.sinceUp = timestamps{recorded, steady, up, stableOffset(offset, wall-steady)}, up
+
+	now, _ := c.next(last)
+	c.committed, c.steadyAtOpen, c.last, c.sinceUp = last, last.steady, now.timestamps, now.up
 	return nil
+}
+
+// publish replaces the committed state, and returns the previous one.
+func (c *clock) publish(s clockState) (before clockState) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	before, c.committed = c.committed, s
+	return before
+}
+
+// project returns the committed state, and the result of next for it.
+func (c *clock) project() (last, now clockState, shiftUS int64) {
+	c.mu.Lock()
+	last = c.committed
+	c.mu.Unlock()
+
+	now, shiftUS = c.next(last)
+	return last, now, shiftUS
 }
 
 func (c *clock) update(t timestamps) {

@@ -67,6 +67,7 @@ func (w *writer) commitGroup(group []*request, savepoints bool) {
 			unitErrs[r] = err
 		}
 	}
+	clock := w.tx.clock // resolveCommit replaces the connection
 	if len(unitErrs) == len(group) {
 		w.rollback()
 	} else if err := w.commit(); err != nil {
@@ -89,6 +90,7 @@ func (w *writer) commitGroup(group []*request, savepoints bool) {
 	}
 	if len(unitErrs) < len(group) {
 		w.lastFailure.Store(nil)
+		w.publishClock(clock)
 		w.changes.committed(seq)
 	}
 	w.duration.Observe(time.Since(start).Seconds())
@@ -151,8 +153,12 @@ func (w *writer) begin() (seq int64, err error) {
 		delay = min(delay*5/4, 2*time.Millisecond)
 	}
 	w.tx.abortErr, w.tx.stmtFailed = nil, false
+	unrevisable := w.unrevisable
 	if seq, err = w.updateMeta(1); err != nil {
 		w.rollback()
+		if w.unrevisable != unrevisable {
+			return w.begin()
+		}
 		return 0, fmt.Errorf("begin: %w", err)
 	}
 	return seq, nil
@@ -165,20 +171,25 @@ func (w *writer) updateMeta(more int64) (seq int64, err error) {
 	ctx := context.Background()
 	w.tx.beforeStatement = nil
 	defer func() { w.tx.beforeStatement = w.o.BeforeStatement }()
-	wall, up := w.clock.read()
-	// Usually this writer made the previous transaction, so meta can be updated without reading it first.
-	now := w.lastTimes.at(wall, up)
+
+	var now clockState
+	var shiftUS int64
+	last := w.tx.clock
 	set := func(read bool) (bool, error) {
+		now, shiftUS = w.clock.next(last)
 		n, _, err := w.tx.Exec(ctx, `UPDATE meta SET writer = ?, commit_seq = ?, boot = ?, up_us = ?, wall_us = ?, clock_us = ?, steady_us = ?,
 			skip_us = skip_us + max(0, ? - steady_us - 86400000000) WHERE id = 1 AND (? OR writer = ? AND commit_seq = ? AND clock_us = ?)`,
-			w.id, w.seq+more, w.clock.Boot, up, now.steady+now.offset, now.recorded, now.steady, now.steady, read, w.id, w.seq, w.lastTimes.recorded)
+			w.id, w.seq+more, now.boot, now.up, now.wall(), now.recorded, now.steady, now.steady, read, w.id, w.seq, last.recorded)
 		return n == 1, err
 	}
-	own, err := set(false)
+
+	// Usually this writer made the previous transaction, so meta can be updated without reading it first.
+	own := false
+	if w.tx.clockCurrent {
+		own, err = set(false)
+	}
 	if err == nil && !own {
-		err = w.tx.Get(ctx, "SELECT commit_seq, "+recordedNowSQL+", "+steadyNowSQL+", wall_us - steady_us FROM meta WHERE id = 1", []any{w.clock.Boot, wall, up},
-			&w.seq, &now.recorded, &now.steady, &now.offset)
-		now.offset = stableOffset(now.offset, wall-now.steady)
+		last, w.seq, err = w.clock.stored(ctx, w.tx, w.clock.committed.revisions) // only this goroutine changes them
 		if err == nil {
 			_, _, err = w.tx.Exec(ctx, `INSERT OR REPLACE INTO writer (id, commit_seq, at_us)
 				SELECT writer, commit_seq, clock_us FROM meta WHERE id = 1 AND writer <> '' AND writer <> ?`, w.id)
@@ -187,12 +198,17 @@ func (w *writer) updateMeta(more int64) (seq int64, err error) {
 			_, err = set(true)
 		}
 	}
-	if err != nil {
+
+	w.tx.clock, w.tx.NowUS, w.tx.SteadyUS, w.tx.WallUS = now, now.recorded, now.steady, now.wall()
+	if err == nil && now.estimate != last.estimate {
+		err = w.storeEstimate(ctx, last, shiftUS)
+	}
+	if w.tx.clockCurrent = err == nil; err != nil {
 		return 0, err
 	}
-	w.seq, w.lastTimes = w.seq+more, now
-	w.clock.update(now)
-	w.tx.NowUS, w.tx.SteadyUS, w.tx.WallUS = now.recorded, now.steady, now.steady+now.offset
+
+	w.seq += more
+	w.clock.update(now.timestamps)
 	return w.seq, nil
 }
 

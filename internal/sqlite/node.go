@@ -10,7 +10,7 @@ import (
 
 const (
 	nodeAppID   = 0x50535452 // PSTR
-	nodeVersion = 13         // version of schema.sql
+	nodeVersion = 14         // version of schema.sql
 )
 
 // nodeUpgrades holds the node schema's upgrade steps, keyed by the version that each step starts from.
@@ -41,6 +41,7 @@ var nodeUpgrades = map[int]Fill{
 	10: {},
 	11: {},
 	12: {},
+	13: {},
 }
 
 // Node is the identity of a node's database.
@@ -72,7 +73,7 @@ func NodeSchema(node, path string) Schema {
 		}
 	}
 	return Schema{Name: "Postrider node", AppID: nodeAppID, Version: nodeVersion, Text: nodeSQL, Upgrades: nodeUpgrades, OldestReadable: 3,
-		Locks: []string{".node", ".relay"}, Begin: at(detectCopy),
+		Locks: []string{".node", ".relay"}, Begin: at(detectCopy), RevisesDowntime: true,
 		Init: at(func(ctx context.Context, tx *Tx, path string) error {
 			epoch, err := nextEpoch(path)
 			if err != nil {

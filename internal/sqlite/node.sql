@@ -8,7 +8,7 @@
 -- publishes the records to an MQTT broker. Checkpoints and records belong to a branch, which is one line of a run's
 -- history. A rewind opens a new branch. A record is identified by its branch and its LSN, its position in that branch.
 --
---   Node        meta, writer, agent, route, audit, response, size_sample, setup
+--   Node        meta, revision, writer, agent, route, audit, response, size_sample, setup
 --   History     run, branch, checkpoint, tombstone, removed_branch
 --   Inputs      inbox, seen, seen_lsn, subscription, rule_count, schedule
 --   Tools       call
@@ -32,7 +32,8 @@
 --                   tombstone.seen_us, response.seen_us.
 --   wall clock      meta.wall_us, inbox.at_us, relay_lease.next_us, rule_count.since_us, rule_count.last_us.
 --
--- meta.up_us, meta.skip_us, checkpoint.now_delta_us, the columns named keep_*_us and those named replay_us are durations.
+-- meta.up_us, meta.skip_us, checkpoint.now_delta_us, inbox.waited_us, revision.shift_us, the columns named keep_*_us and those
+-- named replay_us are durations.
 --
 -- Conventions
 --
@@ -50,7 +51,7 @@
 -- The identity, clocks and shared settings of this database. The table has exactly one row.
 --
 -- Every write transaction updates the clocks, commit_seq and writer. After a reboot, the difference between the wall clock
--- and wall_us shows how long the machine was off.
+-- and wall_us is an estimate of how long the machine was off; see table revision.
 --
 -- rewinds is incremented by every rewind, and when a step in flight loses its input or is interrupted by an operator. The
 -- relay checks it before publishing each pending record, and the executor uses it to cancel steps that can no longer commit.
@@ -95,7 +96,20 @@ CREATE TABLE meta (
   failed_runs INTEGER NOT NULL DEFAULT 0,             -- runs with status failed
   -- All that remains of the runs and tombstones that have expired.
   expired_gen INTEGER NOT NULL DEFAULT 0,             -- their highest generation; the generations of new runs start above it
-  expired_branch TEXT NOT NULL DEFAULT ''             -- their greatest branch.ulid; '': none has expired
+  expired_branch TEXT NOT NULL DEFAULT '',            -- their greatest branch.ulid; '': none has expired
+  downtime    TEXT                                    -- JSON: the estimate of the downtime before this boot; NULL: none
+) STRICT;
+
+-- The corrections of estimated downtimes. Steady time never jumps within a boot. Instead, the transaction that notices a
+-- corrected clock subtracts shift_us from the steady times of the unfinished work from earlier boots. It leaves the history
+-- alone: an input catches up if it becomes pending again, and readers of outbox.expires_us subtract the shifts themselves.
+CREATE TABLE revision (
+  id          INTEGER PRIMARY KEY,                    -- counts from 1 without gaps
+  shift_us    INTEGER NOT NULL,                       -- how much longer the downtime was than estimated; negative: shorter
+  start_us    INTEGER NOT NULL,                       -- steady time of the first transaction after the downtime
+  input       INTEGER NOT NULL,                       -- highest inbox.id before the downtime
+  record      INTEGER NOT NULL,                       -- highest outbox.id before the downtime
+  woken       INTEGER NOT NULL DEFAULT 0              -- 1: the executor has recomputed run.wake_us
 ) STRICT;
 
 -- The last transaction of each process that wrote before the one in meta.writer. When a COMMIT fails, its process must find
@@ -326,7 +340,8 @@ CREATE TABLE checkpoint (
   attempt       INTEGER,                              -- the request's attempt; NULL: 1
   last_error    TEXT,                                 -- the request's last_error; NULL: none
   request_branch TEXT,                                -- the request's branch if a restore has moved the step; NULL: branch.ulid
-  sent          TEXT                                  -- the IDs that the step gave its commands for other runs, one per line
+  sent          TEXT,                                 -- the IDs that the step gave its commands for other runs, one per line
+  late_ms       INTEGER                               -- the request's late_ms; NULL: 0
 ) STRICT;
 CREATE UNIQUE INDEX checkpoint_mark ON checkpoint (branch, step) WHERE step % 16 = 0;
 
@@ -365,7 +380,7 @@ CREATE TABLE outbox (
   to_run       TEXT,
   input_id     TEXT,                                  -- commands only: the ID that the input has at the receiver
   hops         INTEGER,                               -- commands only: number of hand-overs, including this one
-  expires_us   INTEGER,                               -- commands and messages only; NULL: never expires
+  expires_us   INTEGER,                               -- commands and messages only; NULL: never expires; see table revision
   creator_branch INTEGER,                             -- handed-over inputs only; see above
   creator_step   INTEGER,
   withheld_us  INTEGER,                               -- when a rewind withheld this handed-over input
@@ -706,6 +721,8 @@ CREATE TABLE inbox (
   received_us      INTEGER,                           -- steady time of arrival, if that is not due_us; see above
   error_detail     TEXT,                              -- run.error_detail of the attempt that made the input a dead letter
   original_name    TEXT,                              -- run.original_name, if the input was stored without a run
+  revision         INTEGER,                           -- the last revision.id that was applied to its times; NULL: none
+  waited_us        INTEGER,                           -- how long the inputs that it replaced had waited before due_us
   CHECK ((ended_us IS NULL) = (outcome IS NULL))
 ) STRICT;
 CREATE INDEX inbox_pending ON inbox (run, due_us, id) WHERE consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL;

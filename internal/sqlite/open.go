@@ -77,7 +77,8 @@ func Open(ctx context.Context, path string, schema Schema, o Options) (*Store, e
 	if read == nil {
 		read = openPool(dsn(abs, "ro", "&_busy_timeout=5000&_query_only=on&_dqs=0"), readConnections)
 	}
-	s := &Store{path: abs, disk: o.Disk, clock: &clock{Clocks: o.Clocks}, read: read, beforeRead: o.BeforeRead}
+	s := &Store{path: abs, disk: o.Disk, clock: &clock{Clocks: o.Clocks, revises: schema.RevisesDowntime},
+		read: read, beforeRead: o.BeforeRead}
 	s.read.SetConnMaxLifetime(time.Minute)
 	if s.file, err = os.Stat(abs); err != nil {
 		return nil, errors.Join(fmt.Errorf("open %s: %w", path, err), s.read.Close())

@@ -29,6 +29,8 @@ type Schema struct {
 	// Locks lists the suffixes of the lock files that long-running processes hold next to the database. An upgrade fails
 	// with ErrLocked if any of them is held, because that process would keep using the old schema.
 	Locks []string
+	// RevisesDowntime is set for a node's schema, whose work is revised when the clock is corrected after a boot.
+	RevisesDowntime bool
 	// Init inserts the initial rows in the transaction that creates the schema. It may be nil.
 	Init func(ctx context.Context, tx *Tx) error
 	// Begin runs in the first transaction of every store that is opened for writing. It may be nil.

@@ -19,9 +19,12 @@ type Tx struct {
 	NowUS int64
 	// SteadyUS is the steady time in microseconds, which all scheduling uses. It advances with the machine's uptime, even
 	// while no process is running, and ignores wall clock adjustments. Only the time across a reboot is measured by the wall
-	// clock. WallUS is the wall clock in microseconds since 1970, for comparison with times that users specify. It is accurate
-	// to 10 ms, and WallUS - SteadyUS is exactly Store.WallOffsetUS.
+	// clock; see Downtime. WallUS is the wall clock in microseconds since 1970, for comparison with times that users specify.
+	// It is accurate to 10 ms, and WallUS - SteadyUS is exactly Store.WallOffsetUS.
 	SteadyUS, WallUS int64
+
+	clock        clockState // of this transaction, or else of the last one on this connection, committed or not
+	clockCurrent bool       // false: the next transaction must read meta
 
 	conn            *sql.Conn
 	stmts           map[string]*sql.Stmt // statements cached by Query and Get

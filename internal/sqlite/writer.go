@@ -77,15 +77,16 @@ type writer struct {
 	deferredMu sync.Mutex
 	deferred   []*request // see Store.Defer
 
-	notices   noticeLog
-	clock     *clock
-	changes   *changes
-	seq       int64      // sequence number of this writer's last transaction, committed or not
-	lastTimes timestamps // times of that transaction
+	notices noticeLog
+	clock   *clock
+	changes *changes
+	seq     int64 // sequence number of this writer's last transaction, committed or not
 	connection
 	capacity         int // number of units that may still join the current group
 	nextWALCheck     time.Time
 	truncateFailures int // consecutive failed attempts to truncate the WAL
+
+	unrevisable [len(revisionStatements)]bool // see revise
 
 	groupStarted atomic.Pointer[time.Time]     // nil while no group is in flight
 	lastFailure  atomic.Pointer[commitFailure] // caused by the store, not by a unit; nil after a successful commit
