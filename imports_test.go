@@ -71,7 +71,7 @@ var arrows = map[string][]string{
 	"examples/embed":        {"agent", "executor/query", "node"},
 	"examples/embed/follow": {"fold"},
 	"executor": {
-		"executor/internal/runstate",
+		"executor/internal/runstate", "internal/setup",
 		"agent", "executor/admin", "executor/internal/calls", "executor/internal/history", "executor/internal/inbox",
 		"executor/internal/retention", "executor/internal/ticker", "executor/internal/validate", "executor/query",
 		"internal/delta", "internal/record", "internal/record/ingress", "internal/replay", "internal/sqlite", "outbox",
@@ -95,7 +95,7 @@ var arrows = map[string][]string{
 		"internal/sqlite/chain",
 	},
 	"executor/internal/inbox": {
-		"executor/internal/runstate",
+		"executor/internal/runstate", "internal/record/journal",
 		"executor/internal/history", "executor/internal/validate", "internal/record", "internal/record/ingress",
 		"internal/sqlite", "outbox", "internal/setup",
 	},

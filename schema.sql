@@ -32,8 +32,8 @@
 --                   tombstone.seen_us, response.seen_us.
 --   wall clock      meta.wall_us, inbox.at_us, relay_lease.next_us, rule_count.since_us, rule_count.last_us.
 --
--- meta.up_us, meta.skip_us, checkpoint.now_delta_us, inbox.waited_us, revision.shift_us, the columns named keep_*_us and those
--- named replay_us are durations.
+-- meta.up_us, meta.skip_us, checkpoint.now_delta_us, checkpoint.late_us, inbox.waited_us, revision.shift_us, the columns
+-- named keep_*_us and those named replay_us are durations.
 --
 -- Conventions
 --
@@ -341,7 +341,7 @@ CREATE TABLE checkpoint (
   last_error    TEXT,                                 -- the request's last_error; NULL: none
   request_branch TEXT,                                -- the request's branch if a restore has moved the step; NULL: branch.ulid
   sent          TEXT,                                 -- the IDs that the step gave its commands for other runs, one per line
-  late_ms       INTEGER                               -- the request's late_ms; NULL: 0
+  late_us       INTEGER                               -- the request's lateness; NULL: 0
 ) STRICT;
 CREATE UNIQUE INDEX checkpoint_mark ON checkpoint (branch, step) WHERE step % 16 = 0;
 
@@ -681,8 +681,9 @@ CREATE TABLE subscription (
 --
 -- An input is replayed if the history that a restore has lost may have consumed it too. The calls that it causes are uncertain.
 --
--- --max-age and --latest skip a pending input by its topic, which deletes its row. With --latest, the newer input takes the
--- due_us of the skipped one, so its received_us is later than its due_us. For a delayed input, received_us is earlier.
+-- --max-age and --latest skip a pending input by its topic, which deletes its row. A late tick has its own time as due_us. A
+-- message that a broker has queued goes just before the run's first overdue timer, so its received_us is later than its due_us.
+-- For a delayed input, received_us is earlier.
 CREATE TABLE inbox (
   id               INTEGER PRIMARY KEY AUTOINCREMENT,
   run              INTEGER,                           -- NULL: unassigned, e.g. malformed or for another node

@@ -56,6 +56,10 @@ type Step struct {
 	// imitate that input, but cannot set this field.
 	Cancelled bool
 
+	// Late is how long before Now the input was due if it is a timer or a tick, and otherwise how long before Now it arrived
+	// at the node. It is a whole number of milliseconds.
+	Late time.Duration
+
 	// Unattended says that no failure of this step will wait for an operator; see [Agent].
 	Unattended bool
 

@@ -45,8 +45,9 @@ type claim struct {
 	lastInput     int64  // the input of the previous claim on this step; 0: none
 	lastError     string
 	startedUS     int64
-	nowUS         int64 // agent.Step.Now; set when the agent is invoked
-	readyUS       int64 // steady time at which the step became ready; its position in the queue
+	nowUS         int64         // agent.Step.Now; set when the agent is invoked
+	late          time.Duration // agent.Step.Late; likewise
+	readyUS       int64         // steady time at which the step became ready; its position in the queue
 }
 
 // inputRow is the inbox row of the step's input, or 0.
@@ -87,6 +88,7 @@ type claimedInput struct {
 	row int64 // inbox.id
 	agent.Input
 	atUS, dueUS, replayUS int64
+	receivedUS            int64 // 0: the same as dueUS
 	expiresUS             int64 // 0: never
 	correlation, traceID  string
 	attributes            string // see ingress.Attributes
@@ -104,12 +106,13 @@ const inputColumns = `id,
 		COALESCE(correlation, ''),
 		COALESCE(trace, ''),
 		COALESCE(attributes, ''),
-		COALESCE(replay_us, 0)`
+		COALESCE(replay_us, 0),
+		COALESCE(received_us, 0)`
 
 func (c *claimedInput) dest() []any {
 	return []any{
 		&c.row, &c.dueUS, &c.expiresUS, &c.ID, &c.Type, (*[]byte)(&c.Data), &c.Source, &c.atUS, &c.correlation,
-		&c.traceID, &c.attributes, &c.replayUS,
+		&c.traceID, &c.attributes, &c.replayUS, &c.receivedUS,
 	}
 }
 
@@ -247,9 +250,16 @@ func nextWork(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next) (st
 	}
 
 	in, due, err := nextFreshInput(ctx, tx, c)
+	var delay time.Duration
+	if err == nil && in != nil && c.delay != nil {
+		delay, err = c.delay(ctx, tx, c, in)
+	}
+
 	switch {
 	case err != nil:
 		return "", 0, err
+	case delay > 0:
+		return runstate.Waiting, tx.SteadyUS + delay.Microseconds(), nil
 	case in != nil:
 		c.setInput(in)
 		return runstate.Running, 0, nil
@@ -273,7 +283,7 @@ func lastCause(ctx context.Context, tx *sqlite.Tx, checkpoint int64) (c cause, e
 	return c, nil
 }
 
-// nextInput returns the first due input of a run, ordered by max(arrival, due) and then by arrival. If none is due, it
+// nextInput returns the first due input of a run, ordered by due time and then by arrival. If none is due, it
 // returns the next due time, or 0. Expired inputs that it passes become dead letters.
 func nextInput(ctx context.Context, tx *sqlite.Tx, run int64) (*claimedInput, int64, error) {
 	for {

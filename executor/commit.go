@@ -106,6 +106,8 @@ func applyEffects(
 func deliverCommands(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan) ([]record.Record, error) {
 	records := slices.Clip(plan.records) // the unit may run again
 	for _, a := range plan.local {
+		a.Queued = c.forwardsQueued()
+
 		var err error
 		switch {
 		case a.Routed:
@@ -158,13 +160,13 @@ func storeCheckpoint(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPla
 
 	_, checkpoint, err := tx.Exec(ctx, `INSERT INTO checkpoint (
 			branch, step, prev_id, next, input, lsn, event_lsn, bytes, started_us, committed_us, codec, base_id,
-			state, now_delta_us, cancelled, attempt, last_error, sent
+			state, now_delta_us, cancelled, attempt, last_error, sent, late_us
 		)
-		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
+		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
 		c.head.Branch, c.step, prev, string(plan.next), sqlite.NullIfZero(c.inputRow()), head.LSN, head.EventLSN,
 		head.Bytes, c.startedUS, tx.NowUS, int64(plan.encoded.Codec), plan.encoded.BaseID(), state,
 		c.nowUS-c.startedUS, cancelled, attempt, sqlite.NullIfZero(c.lastError),
-		sqlite.NullIfZero(strings.Join(plan.sent, "\n")))
+		sqlite.NullIfZero(strings.Join(plan.sent, "\n")), sqlite.NullIfZero(c.late.Microseconds()))
 	if err != nil {
 		return 0, fmt.Errorf("store checkpoint: %w", err)
 	}

@@ -18,6 +18,7 @@ import (
 	"postrider/executor/internal/ticker"
 	"postrider/internal/record"
 	"postrider/internal/retry"
+	"postrider/internal/setup"
 	"postrider/internal/sqlite"
 	"postrider/outbox"
 )
@@ -56,8 +57,13 @@ type Options struct {
 	Unattended []string
 
 	// By topic filter, the age beyond which an input from a subscription rule is skipped.
-	MaxAge map[string]time.Duration
-	Latest []string // filters of the topics on which only a run's newest pending input is kept
+	MaxAge   map[string]time.Duration
+	Latest   []string     // filters of the topics on which only a run's newest pending input is kept
+	AppSkips []setup.Skip // the same two options, for single agents
+
+	// Relay returns the relay's current report. Overdue timers then wait briefly for the messages that its brokers have
+	// queued. nil: they do not wait.
+	Relay func(context.Context) (setup.Relay, error)
 
 	// Connects get an input at start-up, and after each new connection to the devices' broker. Their agents must be
 	// hosted. The first input waits at most ConnectWait for a connection.
@@ -122,7 +128,7 @@ type Executor struct {
 	isolation     isolation
 	limitsChecked time.Time
 
-	// Used only by the maintenance loop.
+	// Used only by the maintenance loop, except for ticker.Precedes.
 	ticker     *ticker.Ticker
 	connector  *ticker.Connector
 	unsent     *unsentReporter
@@ -137,7 +143,8 @@ type Executor struct {
 	mu       sync.Mutex
 	active   map[int64]*worker // by run
 
-	earlyGroup *workerGroup // guarded by mu; nil until the isolated retries are over, and at shutdown
+	earlyGroup *workerGroup   // guarded by mu; nil until the isolated retries are over, and at shutdown
+	catchUp    *inbox.CatchUp // guarded by mu; may be nil
 }
 
 // New returns an executor for node's store that hosts agents by name.
@@ -177,7 +184,7 @@ func New(store *sqlite.Store, node string, agents map[string]agent.Agent, o Opti
 		active:          map[int64]*worker{},
 	}
 
-	e.skip = &inbox.SkipRules{MaxAge: o.MaxAge, Latest: o.Latest, Topics: o.Topics}
+	e.skip = &inbox.SkipRules{Skips: append(setup.Skips(o.MaxAge, o.Latest), o.AppSkips...), Topics: o.Topics}
 	e.sweeper = inbox.NewSweeper(store, e.skip)
 	e.cleaner = retention.NewCleaner(store, o.retentionPolicy(), log, e.m.expired)
 	e.ticker = ticker.New(store, e.WriteAndClaim, o.Schedules, log, o.Metrics)
@@ -223,6 +230,7 @@ func (e *Executor) Run(ctx context.Context) error {
 
 	poller := e.store.Poller(e.o.Poll)
 	poller.OnIdle = e.markScanned // never after a failed scan, whose delay leaves no time for a poll
+	e.startCatchUp(ctx, &wg)
 	wg.Go(func() { e.runMaintenance(ctx) })
 	wg.Go(func() { e.watchLeftovers(ctx) })
 

@@ -152,7 +152,7 @@ func (c *claim) adopt(a *attempt) *attempt {
 		return a
 	}
 
-	c.startedUS, c.nowUS = a.claim.startedUS, a.claim.nowUS
+	c.startedUS, c.nowUS, c.late = a.claim.startedUS, a.claim.nowUS, a.claim.late
 	if a.plan != nil {
 		a.plan.encoded.Rebase(c.bases)
 	}

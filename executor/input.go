@@ -68,7 +68,11 @@ func SubmitBatch(ctx context.Context, store *sqlite.Store, batch []Input) ([]Sub
 // Receive stores messages from a broker and returns the outcome of each. They may be acknowledged only if the error is
 // nil. A malformed message becomes a dead letter, not an error, so that the broker does not redeliver it forever.
 func Receive(ctx context.Context, store *sqlite.Store, in []ingress.Inbound) ([]record.Outcome, error) {
-	return inbox.Receive(ctx, store, store.Write, in)
+	rules, err := inbox.ReportedSkipRules(ctx, store, in)
+	if err != nil {
+		return nil, err
+	}
+	return inbox.Receive(ctx, store, store.Write, rules, in)
 }
 
 // Submit is the function [Submit] for the executor's store, followed by Wake. It saves a commit if the run can start at
@@ -84,7 +88,7 @@ func (e *Executor) SubmitBatch(ctx context.Context, batch []Input) ([]Submitted,
 
 // Receive is to the function [Receive] as [Executor.Submit] is to [Submit].
 func (e *Executor) Receive(ctx context.Context, in []ingress.Inbound) ([]record.Outcome, error) {
-	return inbox.Receive(ctx, e.store, e.WriteAndClaim, in)
+	return inbox.Receive(ctx, e.store, e.WriteAndClaim, e.skip, in)
 }
 
 // Registered returns an error until an executor has registered its agents or routes in the database. Before that, every

@@ -24,7 +24,7 @@ func (e *Executor) runMaintenance(ctx context.Context) {
 
 // maintain runs one round of maintenance and returns how long the next can wait if nothing is committed.
 func (e *Executor) maintain(ctx context.Context) time.Duration {
-	e.runTask(ctx, "a schedule's tick could not be stored; will retry", e.tick)
+	e.runTask(ctx, tickFailure, e.tick)
 	e.runTask(ctx, "stale inputs could not be skipped; will retry", e.sweeper.SweepBatch)
 	e.runTask(ctx, "the runs of unattended agents could not be resumed; will retry", e.resumeUnattended)
 	connecting := e.runTask(ctx, "a connect input could not be stored; will retry", e.connector.StoreBatch)
@@ -45,6 +45,8 @@ func (e *Executor) maintain(ctx context.Context) time.Duration {
 	untilIDs := expiryInterval - time.Since(e.idsExpired)
 	return max(e.o.Poll, min(e.router.Delay(), e.cleaner.Delay(), e.unsent.delay(), untilIDs))
 }
+
+const tickFailure = "a schedule's tick could not be stored; will retry"
 
 // tick stores the ticks that are due.
 func (e *Executor) tick(ctx context.Context) (more bool, err error) {

@@ -39,6 +39,8 @@ type claimInfo struct {
 	restore  inbox.Restore
 	skip     *inbox.SkipRules
 	mayGroup func(run int64, agent string) bool // nil: never
+	catchUp  *inbox.CatchUp
+	delay    func(context.Context, *sqlite.Tx, *claim, *claimedInput) (time.Duration, error) // nil: none
 }
 
 // blameable reports whether a crash during the claim can only be the fault of its own step.
@@ -56,6 +58,8 @@ func (e *Executor) claimInfo() claimInfo {
 		restore:  e.restore,
 		skip:     e.skip,
 		mayGroup: e.mayGroup,
+		catchUp:  e.catchUp,
+		delay:    e.inputDelay,
 	}
 }
 

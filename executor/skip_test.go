@@ -4,7 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
+	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -141,37 +144,73 @@ func TestLatestKeepsTheNewestPerTopicAndRun(t *testing.T) {
 			n.settle()
 
 			v.seen = slices.DeleteFunc(v.seen, func(s string) bool { return s == "other" })
-			v.mustHave(t, "last open shut y")
+			v.mustHave(t, "open shut y last")
 			n.mustHaveSkipped(0, 451, 5)
 			n.mustBe("r2", "idle", "")
 		})
 	}
 }
 
-// Three topics are updated in a fixed order during every step.
+// Topics are updated in a fixed or a random order during every step. Each value is the number of its message.
 func TestLatestStarvesNoTopic(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(8) {
+		runInBubble(t, fmt.Sprint("seed ", seed), func(t *testing.T) {
+			var v valueLog
+			var sent []string // the topic of each message
+			n := newNode(t, v.agents(), latest)
+			random, topics := rand.New(rand.NewPCG(seed, 0)), []string{"s/a", "s/b", "s/c"}
+			v.during = func() error {
+				if seed > 1 {
+					random.Shuffle(3, reflect.Swapper(topics))
+				}
+				for i := 0; i < 3 && len(v.seen) < 20; i++ {
+					advance(time.Second)
+					n.receive(reading(topics[i], fmt.Sprint(len(sent))))
+					sent = append(sent, topics[i])
+				}
+				if seed%2 == 0 {
+					n.sweep()
+				}
+				return nil
+			}
+			_ = v.during()
+			n.settle()
+
+			previous, lastStep := -1, map[string]int{}
+			for step, value := range v.seen {
+				number, _ := strconv.Atoi(value)
+				if number <= previous || step-lastStep[sent[number]] > 6 {
+					t.Fatalf("message %d on %s is out of order or has waited too long: %s", number, sent[number], v.seen)
+				}
+				previous, lastStep[sent[number]] = number, step
+			}
+			v.seen = v.seen[len(v.seen)-3:]
+			v.mustHave(t, "57 58 59")
+		})
+	}
+}
+
+func TestLatestDoesNotHideHowLongATopicHasWaited(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var v valueLog
 		n := newNode(t, v.agents(), latest)
-		publish := func() error {
-			for _, topic := range []string{"a", "b", "c"} {
-				advance(time.Second)
-				if len(v.seen) < 6 {
-					n.receive(reading("s/"+topic, fmt.Sprint(topic, len(v.seen))))
-				}
-			}
+		for _, value := range []string{"off", "on", "off", "on", "off"} {
+			n.receive(reading("s/"+value, value))
 			n.sweep()
-			return nil
+			advance(time.Minute)
 		}
-		v.during = publish
-		_ = publish()
+		if lags, err := query.ReadLag(t.Context(), n.store); err != nil || lags[0].Age != 4*time.Minute {
+			t.Errorf("lag %+v, %v; want the 4 minutes since the first on", lags, err)
+		}
+
 		n.settle()
-		v.mustHave(t, "a0 b1 c2 a3 b4 c5 a5 b5")
+		v.mustHave(t, "on off")
 	})
 }
 
-// The newest input has the position of the oldest, but its own age.
+// The newest input has its own age.
 func TestLatestAndMaxAgeTogether(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

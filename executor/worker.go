@@ -315,6 +315,10 @@ func (e *Executor) stepLog(c *claim) *slog.Logger {
 func (e *Executor) invoke(ctx context.Context, c *claim, now time.Time) (_ agent.Effects, err error) {
 	// The checkpoint stores microseconds, and a replay must give a Go agent the same time again.
 	c.nowUS = now.UnixMicro()
+	if in := c.input; in != nil {
+		c.late = time.Duration(max(0, e.store.SteadyUS()-max(in.dueUS, in.receivedUS))/1000) * time.Millisecond
+	}
+
 	deadline := now.Add(e.o.StepDeadline)
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
@@ -338,6 +342,7 @@ func (e *Executor) invoke(ctx context.Context, c *claim, now time.Time) (_ agent
 		Attempt:    c.attempt,
 		Now:        time.UnixMicro(c.nowUS).UTC(),
 		Deadline:   deadline.UTC().Truncate(time.Microsecond),
+		Late:       c.late,
 		State:      bytes.Clone(c.state),
 		LastError:  c.lastError,
 		Cancelled:  c.cancelled,

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"postrider/internal/retry"
+	"postrider/internal/setup"
 	"postrider/internal/sqlite"
 )
 
@@ -22,6 +23,8 @@ type database struct {
 	id    sqlite.Node
 	lock  *sqlite.Lock // nil for a separate relay
 	log   *slog.Logger
+
+	monitor *setup.Monitor // of the relay in this process; nil: there is none
 }
 
 var errNoPath = errors.New("the database path is empty")

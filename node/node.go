@@ -131,7 +131,7 @@ func (n *Node) wire() {
 	n.http.require("store", store.Health)
 
 	o := n.o.executorOptions()
-	o.Metrics = n.http.metrics
+	o.Metrics, o.AppSkips, o.Relay = n.http.metrics, n.o.appSkips(), n.relayReport
 	n.folds = newFoldTracker(n.db, n.o.Logger, n.http)
 	if n.o.Broker.URL != "" {
 		n.relay = newRelay(n.db, &n.o, n.receive, n.folds, n.http)

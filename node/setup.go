@@ -2,6 +2,7 @@ package node
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"os"
 	"slices"
@@ -41,12 +42,7 @@ func (n *Node) newReporter() *setup.NodeReporter {
 			fixed.OriginalNames[s.Run] = s.OriginalName
 		}
 	}
-	for _, filter := range slices.Sorted(maps.Keys(o.Skip.MaxAge)) {
-		fixed.Skips = append(fixed.Skips, setup.Skip{Flag: "--max-age", Filter: filter})
-	}
-	for _, filter := range o.Skip.Latest {
-		fixed.Skips = append(fixed.Skips, setup.Skip{Flag: "--latest", Filter: filter})
-	}
+	fixed.Skips = o.skips()
 	for _, r := range o.apps.Rules {
 		fixed.AppRules = append(fixed.AppRules, o.describeRule(r))
 	}
@@ -138,6 +134,7 @@ func newMonitor(db *database, o *Options) *setup.Monitor {
 	report := setup.Relay{Brokers: []setup.Broker{
 		{Role: setup.Uplink, Address: o.Broker.redactedURL(), Embedded: o.Dev != nil, BatchUS: o.Batch.Microseconds()},
 	}}
+	report.Separate = len(o.Agents) == 0
 	if o.DeviceBroker.URL != "" {
 		report.Brokers = append(report.Brokers, setup.Broker{Role: setup.Device, Address: o.DeviceBroker.redactedURL()})
 	}
@@ -153,7 +150,20 @@ func newMonitor(db *database, o *Options) *setup.Monitor {
 	}
 	report.Rules = append(report.Rules, setup.Rule{Kind: setup.Unmatched})
 
-	return setup.NewMonitor(db.store, report, o.Logger)
+	db.monitor = setup.NewMonitor(db.store, report, o.Logger)
+	return db.monitor
+}
+
+// relayReport returns the report of the node's own relay, unless a separate one works instead. The stored report could be
+// that of an earlier process with the same ID.
+func (n *Node) relayReport(ctx context.Context) (setup.Relay, error) {
+	if n.db.monitor == nil {
+		return setup.ReadSeparateRelay(ctx, n.db.store)
+	}
+	if stored, err := setup.ReadRelay(ctx, n.db.store); err == nil && stored.Current && stored.Report.Separate {
+		return stored.Report, nil
+	}
+	return n.db.monitor.Report(), nil
 }
 
 func (o *Options) describeRule(r ingress.Rule) setup.Rule {

@@ -9,14 +9,16 @@ import (
 
 	"postrider/internal/ops"
 	"postrider/internal/record"
+	"postrider/internal/setup"
 )
 
 // Skip says which inputs from Messaging.Subscriptions are deleted instead of consumed, by MQTT topic filter. It applies
 // to all inputs that are pending on this node, including those from before it was set. The zero value skips nothing.
 type Skip struct {
 	// MaxAge skips an input that arrived at the node longer ago. If several filters match, the shortest age applies.
+	// A message that may have waited that long at the broker becomes a dead letter.
 	MaxAge map[string]time.Duration
-	// Latest keeps only the newest pending input of each topic and run. It takes the position of the oldest.
+	// Latest keeps only the newest pending input of each topic and run. The inputs keep their order.
 	Latest []string
 }
 
@@ -38,26 +40,40 @@ func (s *Skip) validate() error {
 	return nil
 }
 
+// skips returns the options of Skip, and those that the apps declare.
+func (o *Options) skips() []setup.Skip {
+	return append(setup.Skips(o.Skip.MaxAge, o.Skip.Latest), o.appSkips()...)
+}
+
+func (o *Options) appSkips() (list []setup.Skip) {
+	for _, s := range o.apps.Skips {
+		if s.MaxAge != 0 {
+			list = append(list, setup.Skip{Flag: setup.MaxAge, Filter: s.Filter, Agent: s.Agent, MaxAge: s.MaxAge})
+		}
+		if s.Latest {
+			list = append(list, setup.Skip{Flag: setup.Latest, Filter: s.Filter, Agent: s.Agent})
+		}
+	}
+	return list
+}
+
 // warnOfIneffectiveSkips logs the filters of Skip that will not do what their user expects.
 func (o *Options) warnOfIneffectiveSkips() {
 	if o.Broker.URL == "" {
 		return // a separate relay has the subscriptions
 	}
 
-	for _, filter := range slices.Sorted(maps.Keys(o.Skip.MaxAge)) {
-		o.warnOfIneffectiveSkip("--max-age", filter)
-	}
-	for _, filter := range o.Skip.Latest {
-		o.warnOfIneffectiveSkip("--latest", filter)
+	for _, skip := range o.skips() {
+		o.warnOfIneffectiveSkip(skip)
 	}
 }
 
-func (o *Options) warnOfIneffectiveSkip(flag, filter string) {
-	log := o.Logger.With("flag", flag, "filter", filter)
+func (o *Options) warnOfIneffectiveSkip(skip setup.Skip) {
+	log := o.Logger.With("flag", skip.Flag, "filter", skip.Filter)
 
 	matched := false
 	for _, s := range o.Messaging.Subscriptions {
-		if !record.FiltersOverlap(filter, s.Filter) {
+		if !skip.AppliesTo(s.Agent) || !record.FiltersOverlap(skip.Filter, s.Filter) {
 			continue
 		}
 		matched = true
@@ -66,7 +82,7 @@ func (o *Options) warnOfIneffectiveSkip(flag, filter string) {
 		case o.Agents[s.Agent] == nil:
 			log.Warn("a filter matches inputs for another node, which are not skipped once they are handed over",
 				"agent", s.Agent)
-		case s.Run == "" && flag == "--latest":
+		case s.Run == "" && skip.Flag == setup.Latest:
 			log.Warn("a filter matches a --subscribe rule without a run, so no input replaces another", "agent", s.Agent)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
@@ -24,9 +25,9 @@ type DroppedInputs struct {
 	Pending int64  `json:"pending"` // inputs that the run still has, including timers
 }
 
-// DropPending drops the inputs that are due for a run, except timers, commands, a cancellation, the results of calls
-// and the input of a step in flight. A paused run stays paused. It works in batches, so an error may leave some inputs
-// dropped; it then says how many. Errors: ErrInvalid, ErrNotFound.
+// DropPending drops the inputs that are due for a run, except timers, commands, a cancellation, the results of calls,
+// the input of a step in flight and those that a workflow waits for. A paused run stays paused. It works in batches, so
+// an error may leave some inputs dropped; it then says how many. Errors: ErrInvalid, ErrNotFound.
 func DropPending(ctx context.Context, store *sqlite.Store, tenant, run, reason string) (DroppedInputs, error) {
 	if err := validate.Reason(reason); err != nil {
 		return DroppedInputs{}, err
@@ -106,7 +107,8 @@ type queueDrop struct {
 	cutoffUS   int64 // steady time; inputs that arrived later are kept
 	dueUS, row int64 // the last input examined
 	dropped    int64
-	auditRow   int64 // 0 until an input is dropped
+	auditRow   int64  // 0 until an input is dropped
+	awaited    string // JSON: the types of the inputs that the run's workflow waits for
 }
 
 // dropThen runs the batches of d, and finish in the transaction of the last one.
@@ -180,6 +182,13 @@ func (d *queueDrop) readRun(ctx context.Context, tx *sqlite.Tx) (*liveRun, error
 	}
 	d.runID = run.id
 
+	types, err := inbox.AwaitedTypes(ctx, tx, run.id)
+	if err != nil {
+		return nil, err
+	}
+	awaited, _ := json.Marshal(types) // strings always marshal
+	d.awaited = string(awaited)
+
 	if d.check == nil {
 		return run, nil
 	}
@@ -203,8 +212,9 @@ func (d *queueDrop) nextRows(ctx context.Context, tx *sqlite.Tx) (list []int64, 
 
 func (d *queueDrop) dropIfOld(ctx context.Context, tx *sqlite.Tx, row int64) (dropped bool, err error) {
 	n, _, err := tx.Exec(ctx, `UPDATE inbox AS i SET ended_us = ?2, outcome = 'dropped', reason = ?3, next_us = NULL
-		WHERE i.id = ?4 AND `+inbox.ReceivedSQL+` <= ?5 AND `+inbox.PendingSQL+` AND `+inbox.DroppableSQL,
-		tx.SteadyUS, tx.NowUS, cmp.Or(d.reason, "by an operator"), row, d.cutoffUS)
+		WHERE i.id = ?4 AND `+inbox.ReceivedSQL+` <= ?5 AND `+inbox.PendingSQL+` AND `+inbox.DroppableSQL+`
+			AND NOT EXISTS (SELECT 1 FROM json_each(?6) WHERE value = i.type)`,
+		tx.SteadyUS, tx.NowUS, cmp.Or(d.reason, "by an operator"), row, d.cutoffUS, d.awaited)
 	if err != nil {
 		return false, fmt.Errorf("drop input %d: %w", row, err)
 	}

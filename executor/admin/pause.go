@@ -113,7 +113,7 @@ func (s *Stopped) read(ctx context.Context, tx *sqlite.Tx, run int64) error {
 			COALESCE(r.cancel_input, 0),
 			r.hold IS NOT NULL,
 			(SELECT count(*) `+queued+`),
-			COALESCE((SELECT min(i.due_us) `+queued+` AND i.due_us <= ?2), 0),
+			COALESCE((SELECT min(`+inbox.WaitingSinceSQL+`) `+queued+` AND i.due_us <= ?2), 0),
 			`+unfinished+`('pending', 'awaiting_approval')),
 			`+unfinished+`('started')),
 			`+unfinished+`('uncertain'))

@@ -27,7 +27,7 @@ type Lag struct {
 const lagSQL = `SELECT o.tenant, o.name, oldest.due
 	FROM (
 		SELECT r.id, min((
-			SELECT i.due_us
+			SELECT ` + inbox.WaitingSinceSQL + `
 			FROM main.inbox i INDEXED BY inbox_pending
 			WHERE i.run = r.id AND i.due_us <= ?1 AND i.id IS NOT r.in_flight AND ` + inbox.PendingSQL + `
 			ORDER BY i.due_us LIMIT 1

@@ -107,7 +107,7 @@ const firstDueSQL = `COALESCE((SELECT min(i.due_us) FROM inbox i WHERE i.run = r
 // ReadQueue returns Pending and OldestDueUS of a run's RunInfo, or zeros if there is no such run. Its cost grows with
 // the length of the queue.
 func ReadQueue(ctx context.Context, store *sqlite.Store, tenant, run string) (pending, oldestDueUS int64, err error) {
-	err = store.Get(ctx, `SELECT count(*), COALESCE(min(i.due_us), 0)
+	err = store.Get(ctx, `SELECT count(*), COALESCE(min(`+inbox.WaitingSinceSQL+`), 0)
 		FROM inbox i
 		WHERE i.run = (`+runID+`) AND `+inbox.PendingSQL,
 		[]any{tenant, run}, &pending, &oldestDueUS)

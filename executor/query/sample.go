@@ -87,7 +87,7 @@ var sampleQueries = map[string]string{
 	// An input has the time at which it became due, because a run may work off a backlog much later.
 	"input": `SELECT
 			c.step,
-			min(c.committed_us, COALESCE(i.arrived_us + COALESCE(i.due_us - i.received_us, 0), c.committed_us)),
+			min(c.committed_us, COALESCE(i.arrived_us + max(0, COALESCE(i.due_us - i.received_us, 0)), c.committed_us)),
 			COALESCE(i.type, ''),
 			iif(i.source GLOB 'mqtt:*', substr(i.source, 6), ''),
 			i.data,

@@ -43,7 +43,8 @@ letters. The node may be running.
 If a step is processing the input, its result is ignored. A run that is paused at the input continues with the next one.
 
 --pending --run RUN drops all inputs that are due for the run instead, and prints their number. It keeps timers,
-commands, cancellations, call results and the input of a step in flight. A paused run stays paused.
+commands, cancellations, call results, the inputs that a workflow waits for, and the input of a step in flight.
+A paused run stays paused.
 
 A dropped input is kept for at least the node's --dedup-window, counted from its arrival and not from the drop. Until
 then, postrider inbox ls --state dropped lists it, and its ID still counts for deduplication.`,

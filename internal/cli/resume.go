@@ -26,7 +26,8 @@ resumed once, even if it pauses again at once. Runs that postrider runs pause ha
 0 if no run is paused.
 
 A resumed run consumes every input that was queued meanwhile. With --drop-older, the older inputs are dropped first,
-including the one at which the run paused. Timers, commands, cancellations and call results are kept. If the command
+including the one at which the run paused. Timers, commands, cancellations and call results are kept, and so are the
+inputs that a workflow waits for. If the command
 is interrupted, the run stays paused.
 
 To see why a run paused, and the size and age of its queue, run postrider runs show RUN. To continue without the input

@@ -107,7 +107,7 @@ func (r *setupReader) notesOn(rule setup.Rule, c setup.Count) []string {
 		}
 	}
 	for _, skip := range r.node.Report.Skips {
-		if record.FiltersOverlap(skip.Filter, rule.Filter) {
+		if skip.AppliesTo(rule.Agent) && record.FiltersOverlap(skip.Filter, rule.Filter) {
 			notes = append(notes, fmt.Sprintf("%s %s may skip its inputs", skip.Flag, skip.Filter))
 		}
 	}

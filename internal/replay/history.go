@@ -204,7 +204,7 @@ type step struct {
 // checkpoint is a row of table checkpoint.
 type checkpoint struct {
 	id, input, lsn, attempt        int64
-	startedUS, committedUS         int64
+	startedUS, committedUS, lateUS int64
 	nowDeltaUS                     sql.NullInt64
 	next                           agent.Next
 	unchanged, cancelled           bool
@@ -251,13 +251,13 @@ func (p *replayer) readStep(ctx context.Context, r *run, n int64) (s *step, err 
 var checkpointQuery = `SELECT
 		c.id, COALESCE(c.input, 0), c.lsn, COALESCE(c.attempt, 1), c.started_us, c.committed_us, c.now_delta_us,
 		c.next, c.codec = 0, c.cancelled IS 1, COALESCE(c.last_error, ''), COALESCE(c.request_branch, ''),
-		COALESCE(c.sent, '')
+		COALESCE(c.sent, ''), COALESCE(c.late_us, 0)
 	FROM ` + chain.Steps.At("?1", "?2")
 
 func readCheckpoint(ctx context.Context, tx *sqlite.Snapshot, r *run, n int64) (c checkpoint, err error) {
 	err = tx.QueryRowContext(ctx, checkpointQuery, r.branchOf(n).id, n).Scan(
 		&c.id, &c.input, &c.lsn, &c.attempt, &c.startedUS, &c.committedUS, &c.nowDeltaUS,
-		&c.next, &c.unchanged, &c.cancelled, &c.lastError, &c.requestBranch, &c.sent)
+		&c.next, &c.unchanged, &c.cancelled, &c.lastError, &c.requestBranch, &c.sent, &c.lateUS)
 	if errors.Is(err, sql.ErrNoRows) {
 		err = fmt.Errorf("%w: the checkpoint of step %d is missing", sqlite.ErrDamaged, n)
 	}
@@ -277,6 +277,7 @@ func (p *replayer) readRequest(
 		Number:    n,
 		Attempt:   after.attempt,
 		Now:       time.UnixMicro(after.startedUS + after.nowDeltaUS.Int64).UTC(),
+		Late:      time.Duration(after.lateUS) * time.Microsecond,
 		State:     r.previous.state,
 		LastError: after.lastError,
 		Cancelled: after.cancelled,

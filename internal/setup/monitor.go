@@ -109,10 +109,20 @@ func (m *Monitor) run(ctx context.Context) {
 	}
 }
 
+// Report returns the current report, which may not be stored yet. m must not be nil.
+func (m *Monitor) Report() Relay {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+
+	report := m.report
+	report.Brokers = slices.Clone(report.Brokers)
+	return report
+}
+
 // save stores what has changed. Discarded messages wait for flush, unless they are the first of their rule.
 func (m *Monitor) save(ctx context.Context, flush bool) error {
+	report := m.Report()
 	m.mu.Lock()
-	report := Relay{Brokers: slices.Clone(m.report.Brokers), Rules: m.report.Rules}
 	var counts Counts
 	if flush || m.urgent {
 		counts, m.urgent = maps.Clone(m.discarded), false

@@ -13,6 +13,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
+	"time"
 
 	"postrider/internal/sqlite"
 )
@@ -65,16 +68,39 @@ type Schedule struct {
 	Run   string `json:"run"`
 }
 
-// Skip is a filter of --max-age or --latest.
+// The values of Skip.Flag.
+const (
+	MaxAge = "--max-age"
+	Latest = "--latest"
+)
+
+// Skip is a filter of --max-age or --latest, or an app's declaration of the same option.
 type Skip struct {
-	Flag   string `json:"flag"`
-	Filter string `json:"filter"`
+	Flag   string        `json:"flag"`
+	Filter string        `json:"filter"`
+	MaxAge time.Duration `json:"max_age_ns,omitempty"`
+	Agent  string        `json:"agent,omitempty"` // the agent that has declared it; "": a flag
+}
+
+// AppliesTo reports whether s concerns the inputs of an agent.
+func (s Skip) AppliesTo(agent string) bool { return s.Agent == "" || s.Agent == agent }
+
+// Skips returns the options of the two flags, in a fixed order.
+func Skips(maxAge map[string]time.Duration, latest []string) (list []Skip) {
+	for _, filter := range slices.Sorted(maps.Keys(maxAge)) {
+		list = append(list, Skip{Flag: MaxAge, Filter: filter, MaxAge: maxAge[filter]})
+	}
+	for _, filter := range latest {
+		list = append(list, Skip{Flag: Latest, Filter: filter})
+	}
+	return list
 }
 
 // Relay is the report of the process that holds the relay lock.
 type Relay struct {
-	Brokers []Broker `json:"brokers"` // the uplink comes first
-	Rules   []Rule   `json:"rules"`
+	Brokers  []Broker `json:"brokers"` // the uplink comes first
+	Rules    []Rule   `json:"rules"`
+	Separate bool     `json:"separate"` // the process hosts no agents
 }
 
 // The roles of a broker.
@@ -136,6 +162,20 @@ func ReadNode(ctx context.Context, store *sqlite.Store) (Stored[Node], error) {
 // ReadRelay returns the relay's last report.
 func ReadRelay(ctx context.Context, store *sqlite.Store) (Stored[Relay], error) {
 	return read[Relay](ctx, store, processRelay)
+}
+
+// ReadSeparateRelay returns the report of a relay that is a process of its own, or else the zero value. If that relay is
+// not running, it is expected to start, and has not caught up.
+func ReadSeparateRelay(ctx context.Context, store *sqlite.Store) (Relay, error) {
+	s, err := ReadRelay(ctx, store)
+	if err != nil || !s.Report.Separate && !s.Running {
+		return Relay{}, err
+	}
+
+	for i, b := range s.Report.Brokers {
+		s.Report.Brokers[i].CaughtUp = b.CaughtUp && s.Current
+	}
+	return s.Report, nil
 }
 
 // ReadDevicesBroker returns the last reported state of the device broker, or else of the uplink, or else the zero value.

@@ -35,8 +35,10 @@ type Arrival struct {
 	ReplayUS           int64 // the mark of the replayed step or call that causes the input; see replay.go
 	// By the wall clock, the creation time of a command or tick that may be redelivered after a restore.
 	OriginUS int64
-	Routed   bool // a step's command that may have to go to another node
-	waiting  bool // a received command that waits for a predecessor
+	TickUS   int64 // the steady time of a tick; see position.go
+	Queued   bool  // it goes before the run's overdue timers; likewise
+	Routed   bool  // a step's command that may have to go to another node
+	waiting  bool  // a received command that waits for a predecessor
 }
 
 // due returns max(arrival, due) in steady time.

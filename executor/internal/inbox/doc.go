@@ -12,7 +12,9 @@
 //	runs.go, timers.go                     starting runs, and following the wall clock
 //	destination.go, unassigned.go          finding the inputs that belong to another node
 //	router.go, forwarder.go, handover.go   sending them there
-//	skip.go, skip_sweeper.go               deleting stale MQTT inputs
+//	skip*.go                               stale MQTT inputs
+//	position.go, catchup.go                the order of inputs after downtime
+//	workflow.go                            the inputs that a workflow waits for
 //	replay.go, qualify.go                  inputs after a restore
 //	state.go                               an input's state as SQL
 //	*_legacy.go                            dead letters that version 0.1.0 stored

@@ -98,13 +98,14 @@ func Insert(ctx context.Context, tx *sqlite.Tx, run int64, a Arrival, deadReason
 	if a.CreatedBranch != 0 {
 		branch, step = a.CreatedBranch, a.CreatedStep
 	}
-	var received any
-	if a.In > 0 {
-		received = tx.SteadyUS
-	}
 	var original string
 	if run == 0 {
 		original = a.originalName()
+	}
+
+	dueUS, received, err := a.position(ctx, tx, run)
+	if err != nil {
+		return 0, err
 	}
 
 	_, row, err = tx.Exec(ctx, `INSERT INTO inbox (
@@ -115,7 +116,7 @@ func Insert(ctx context.Context, tx *sqlite.Tx, run int64, a Arrival, deadReason
 		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
 		sqlite.NullIfZero(run), a.Tenant, a.Run, a.Agent, sqlite.NullIfZero(a.Node), a.ID, a.Type, a.Source, a.Hops,
 		sqlite.NullIfZero(a.correlationID()), sqlite.NullIfZero(a.Causation), sqlite.NullIfZero(a.Trace), tx.NowUS,
-		a.due(tx), sqlite.NullIfZero(a.AtUS), sqlite.NullIfZero(a.Expires), branch, step,
+		dueUS, sqlite.NullIfZero(a.AtUS), sqlite.NullIfZero(a.Expires), branch, step,
 		sqlite.NullIfZero(a.CommandID), ended, outcome, reason, a.Data, sqlite.NullIfZero(a.Attributes),
 		sqlite.NullIfZero(a.Topic), received, sqlite.NullIfZero(original))
 	if err != nil {

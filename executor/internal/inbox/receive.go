@@ -22,10 +22,15 @@ import (
 //
 // It returns ErrRefused while a node limit is reached. Tenant limits do not apply, because all tenants share one queue.
 func Receive(
-	ctx context.Context, store *sqlite.Store, write WriteFunc, in []ingress.Inbound,
+	ctx context.Context, store *sqlite.Store, write WriteFunc, rules *SkipRules, in []ingress.Inbound,
 ) ([]record.Outcome, error) {
 	if _, err := Intake(ctx, store, ""); err != nil {
 		return nil, err
+	}
+
+	wallUS := store.Wall(store.SteadyUS())
+	for i := range in {
+		in[i].Stale = rules.staleReason(&in[i], wallUS)
 	}
 
 	out := make([]record.Outcome, len(in))
@@ -104,6 +109,12 @@ func receiveOne(ctx context.Context, tx *sqlite.Tx, in *ingress.Inbound) (record
 	}
 
 	a.complete(tx, in)
+	if in.Stale != "" {
+		if fresh, _ := isNew(ctx, tx, a); fresh { // accept reports a repeat or an error
+			return record.DeadInput, InsertDeadLetter(ctx, tx, a, in.Stale)
+		}
+	}
+
 	_, duplicate, err := accept(ctx, tx, a)
 	switch {
 	case errors.Is(err, validate.ErrConflict):
@@ -140,6 +151,7 @@ func arrivalOf(in *ingress.Inbound) Arrival {
 		Attributes:  in.Attributes,
 		CloudEvent:  in.ID != "",
 		OriginUS:    in.Occurred,
+		Queued:      in.CatchingUp,
 
 		OriginalName: in.OriginalName,
 	}

@@ -3,21 +3,21 @@ package inbox
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"postrider/internal/record"
+	"postrider/internal/setup"
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
 )
 
 // SkipRules says which inputs from subscription rules are deleted instead of consumed. They are applied when a step is
-// claimed, so no step starts with a stale input, and by the Sweeper, so stale inputs do not wait on disk. Nothing about
-// them is stored: they apply to whatever is pending, whichever process received it and whenever it did.
+// claimed, so no step starts with a stale input, and by the Sweeper, so stale inputs do not wait on disk. They
+// apply to whatever is pending, whichever process received it and whenever it did.
 type SkipRules struct {
-	MaxAge map[string]time.Duration // by topic filter; of several that match, the shortest applies
-	Latest []string                 // topic filters
-	Topics record.Topics            // the node's own topics, to which no rule applies
+	Skips  []setup.Skip  // of several maximum ages that match, the shortest applies
+	Topics record.Topics // the node's own topics, to which no rule applies
 }
 
 // skipBatchSize is the number of inputs that one transaction skips, so that steps do not wait long for the writer.
@@ -56,20 +56,24 @@ func (q *queued) dest() []any {
 }
 
 // empty reports whether nothing is ever skipped.
-func (r *SkipRules) empty() bool { return r == nil || len(r.MaxAge)+len(r.Latest) == 0 }
+func (r *SkipRules) empty() bool { return r == nil || len(r.Skips) == 0 }
 
-// forTopic returns the rules for a topic. maxAge is 0 if there is no limit.
-func (r *SkipRules) forTopic(topic string) (maxAge time.Duration, latest bool) {
+// forTopic returns the rules for an agent's inputs on a topic. maxAge is 0 if there is no limit.
+func (r *SkipRules) forTopic(agent, topic string) (maxAge time.Duration, latest bool) {
 	if strings.HasPrefix(topic, r.Topics.Base()) {
 		return 0, false
 	}
 
-	for filter, age := range r.MaxAge {
-		if record.FilterMatches(filter, topic) && (maxAge == 0 || age < maxAge) {
-			maxAge = age
+	for _, s := range r.Skips {
+		if !s.AppliesTo(agent) || !record.FilterMatches(s.Filter, topic) {
+			continue
+		}
+		latest = latest || s.Flag == setup.Latest
+		if s.MaxAge != 0 && (maxAge == 0 || s.MaxAge < maxAge) {
+			maxAge = s.MaxAge
 		}
 	}
-	return maxAge, slices.ContainsFunc(r.Latest, func(filter string) bool { return record.FilterMatches(filter, topic) })
+	return maxAge, latest
 }
 
 func (q *queued) olderThan(maxAge time.Duration, steadyUS int64) bool {
@@ -93,7 +97,7 @@ func (r *SkipRules) Apply(ctx context.Context, tx *sqlite.Tx, run, row int64) (V
 	if err := tx.Get(ctx, "SELECT "+queuedColumns+" FROM inbox i WHERE i.id = ?", []any{row}, in.dest()...); err != nil {
 		return Verdict{}, fmt.Errorf("read input %d: %w", row, err)
 	}
-	maxAge, latest := r.forTopic(in.topic)
+	maxAge, latest := r.forTopic(in.agent, in.topic)
 	v := Verdict{Matches: maxAge != 0 || latest}
 
 	if latest {
@@ -102,8 +106,12 @@ func (r *SkipRules) Apply(ctx context.Context, tx *sqlite.Tx, run, row int64) (V
 			return v, err
 		}
 		for _, next := range newer {
-			if err := supersede(ctx, tx, in, next.row); err != nil {
+			skipped, err := supersede(ctx, tx, in, next)
+			if err != nil {
 				return v, err
+			}
+			if !skipped {
+				break
 			}
 			in = next
 			v.Skipped++
@@ -129,18 +137,45 @@ func laterOnTopic(ctx context.Context, tx *sqlite.Tx, run int64, in queued) ([]q
 		[]any{run, in.dueUS, in.row, tx.SteadyUS, in.topic, skipBatchSize}, (*queued).dest)
 }
 
-// supersede skips an input, and gives its position in the queue to a newer one. If the newer one stayed at the end, a
-// topic that is updated faster than the queue moves would never get a step. TestLatestStarvesNoTopic.
-func supersede(ctx context.Context, tx *sqlite.Tx, old queued, newer int64) error {
-	_, _, err := tx.Exec(ctx, `UPDATE inbox AS i SET
-			received_us = `+ReceivedSQL+`,
-			due_us = min(due_us, (SELECT due_us FROM inbox WHERE id = ?))
-		WHERE id = ?`,
-		old.row, newer)
-	if err != nil {
-		return fmt.Errorf("move input %d ahead: %w", newer, err)
+// keepsTurnSQL reports whether input ?1 must stay although the newer one at (?2, ?3) is pending. It must if its run is
+// taking steps, has already passed over its topic for a later input, and would do so again. Otherwise a topic that is
+// updated faster than the queue moves would never get a step. TestLatestStarvesNoTopic.
+var keepsTurnSQL = `SELECT EXISTS (
+	SELECT 1
+	FROM inbox old
+	JOIN run r ON r.id = old.run
+	JOIN branch b ON b.id = r.live
+	WHERE old.id = ?1 AND old.waited_us IS NOT NULL AND r.status IN ('ready', 'running')
+		AND old.due_us - old.waited_us < (
+			SELECT due_us FROM inbox WHERE id = COALESCE(
+				nullif(r.claim_input, ?1),
+				(SELECT max(c.input) FROM ` + chain.Steps.Walk("b.head_id", "c.input IS NULL") + `)
+			)
+		)
+		AND EXISTS (
+			SELECT 1
+			FROM inbox i INDEXED BY inbox_pending
+			WHERE i.run = r.id AND (i.due_us, i.id) > (old.due_us, ?1) AND (i.due_us, i.id) < (?2, ?3) AND ` + PendingSQL + `
+		)
+)`
+
+// supersede skips an input in favor of a newer one, unless it keeps its turn. The newer one stays where it is in the
+// queue, and notes how long its topic has been waiting.
+func supersede(ctx context.Context, tx *sqlite.Tx, old, newer queued) (skipped bool, err error) {
+	var keeps bool
+	if err = tx.Get(ctx, keepsTurnSQL, []any{old.row, newer.dueUS, newer.row}, &keeps); err == nil && !keeps {
+		_, _, err = tx.Exec(ctx, `UPDATE inbox
+			SET waited_us = due_us - (SELECT `+WaitingSinceSQL+` FROM inbox i WHERE i.id = ?)
+			WHERE id = ?`,
+			old.row, newer.row)
 	}
-	return skip(ctx, tx, old, SkippedSuperseded)
+	if err != nil {
+		return false, fmt.Errorf("supersede input %d: %w", old.row, err)
+	}
+	if keeps {
+		return false, nil
+	}
+	return true, skip(ctx, tx, old, SkippedSuperseded)
 }
 
 // skip deletes an input and counts it. An ID that its sender chose stays in table seen, so that a redelivery cannot

@@ -33,7 +33,7 @@ type topicQueue struct{ tenant, run, agent, topic string }
 // staleInput is an input to skip.
 type staleInput struct {
 	queued
-	newer int64 // the input that supersedes it; 0: it is too old
+	newer queued // the input that supersedes it; zero: it is too old
 }
 
 // The pause after a pass limits the sweeper to a twentieth of the time, however long the queues are.
@@ -117,11 +117,11 @@ func (s *Sweeper) findStale(ctx context.Context) (stale []staleInput, more bool,
 
 // appendStale appends the input if it is too old, and the previous one on its topic if it supersedes that.
 func (s *Sweeper) appendStale(stale []staleInput, in queued, steadyUS int64) []staleInput {
-	maxAge, latest := s.rules.forTopic(in.topic)
+	maxAge, latest := s.rules.forTopic(in.agent, in.topic)
 	key := topicQueue{in.tenant, in.run, in.agent, in.topic}
 
 	if previous, ok := s.pass.newest[key]; ok {
-		stale = append(stale, staleInput{previous, in.row})
+		stale = append(stale, staleInput{previous, in})
 		delete(s.pass.newest, key)
 	}
 
@@ -144,14 +144,14 @@ func skipUnclaimed(ctx context.Context, tx *sqlite.Tx, stale []staleInput) error
 				LEFT JOIN run r ON r.id = i.run
 				WHERE i.id = ?1 AND r.claim_input IS NOT i.id AND `+PendingSQL+` AND `+topicSQL+` <> ''
 			) AND (?2 = 0 OR EXISTS (SELECT 1 FROM inbox i WHERE i.id = ?2 AND `+PendingSQL+`))`,
-			[]any{in.row, in.newer}, &ok)
+			[]any{in.row, in.newer.row}, &ok)
 
 		switch {
 		case err != nil:
 			err = fmt.Errorf("read input %d: %w", in.row, err)
 		case !ok:
-		case in.newer != 0:
-			err = supersede(ctx, tx, in.queued, in.newer)
+		case in.newer.row != 0:
+			_, err = supersede(ctx, tx, in.queued, in.newer)
 		default:
 			err = skip(ctx, tx, in.queued, SkippedOld)
 		}

@@ -58,15 +58,12 @@ const (
 	// ReceivedSQL is the steady time at which inbox row i arrived.
 	ReceivedSQL = "COALESCE(i.received_us, i.due_us)"
 
+	// WaitingSinceSQL is the steady time since which inbox row i, or an input that it has superseded, has been due.
+	WaitingSinceSQL = "i.due_us - COALESCE(i.waited_us, 0)"
+
 	// TimerSQL is true if pending inbox row i is a timer, a delayed input or a tick of a schedule, even if it is due at
 	// steady time ?1. A sender can choose the source, but not the creator.
-	TimerSQL = `(
-		i.due_us > ?1
-		OR i.at_us IS NOT NULL
-		OR ` + ReceivedSQL + ` < i.due_us
-		OR i.source = 'timer' AND i.created_branch IS NOT NULL
-		OR EXISTS (SELECT 1 FROM schedule WHERE schedule.input = i.id)
-	)`
+	TimerSQL = "(i.due_us > ?1 OR " + delayedSQL + " OR EXISTS (SELECT 1 FROM schedule WHERE schedule.input = i.id))"
 
 	// DroppableSQL is true if pending inbox row i may be dropped for its age at steady time ?1. Local commands and the
 	// results of calls have a creator. The commands of other nodes and cancellations have an ID that no other sender

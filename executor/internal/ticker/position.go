@@ -125,9 +125,9 @@ func (p *position) advance(now int64) {
 	p.counting = p.next <= now
 }
 
-// input returns the input for the latest due tick, whose wall-clock time is wallUS.
-func (p *position) input(wallUS int64) inbox.Arrival {
-	spec := p.Spec.String()
+// input returns the input for the latest due tick.
+func (p *position) input(now clocks) inbox.Arrival {
+	spec, wallUS := p.Spec.String(), now.wallTime(p)
 	data, _ := json.Marshal(struct { // strings and numbers always marshal
 		Schedule string `json:"schedule"`
 		Time     string `json:"time"`
@@ -145,6 +145,7 @@ func (p *position) input(wallUS int64) inbox.Arrival {
 		ID:         fmt.Sprintf("tick-%x-%d", sum[:4], p.latest/1000),
 		ExplicitID: true,
 		OriginUS:   wallUS,
+		TickUS:     wallUS - now.wall + now.steady,
 
 		OriginalName: record.OriginalName(p.Run, p.OriginalName),
 	}

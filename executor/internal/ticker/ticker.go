@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -39,6 +40,7 @@ type Ticker struct {
 	throttle  retry.Throttle
 	ticks     *prometheus.CounterVec
 	positions []*position
+	unstored  atomic.Pointer[map[string][]unstored] // by run; nil before the first Tick
 }
 
 // New returns a Ticker for the schedules, which stores ticks through write. reg may be nil.
@@ -65,6 +67,9 @@ func New(
 // Tick stores the ticks that are due, and reports whether it stored any. A failing schedule does not stop those of
 // other runs.
 func (t *Ticker) Tick(ctx context.Context) (stored bool, err error) {
+	refused := map[string]bool{} // runs that cannot get a tick now, whatever they consume
+	defer t.publishUnstored(refused)
+
 	var due []*position
 	now := t.now()
 	for _, p := range t.positions {
@@ -90,6 +95,11 @@ func (t *Ticker) Tick(ctx context.Context) (stored bool, err error) {
 			continue
 		}
 		ok, ferr := t.fire(ctx, p, now)
+		refused[p.Run] = ferr != nil
+		if reason, is := errors.AsType[refusalError](ferr); is {
+			t.warn(p, string(reason))
+			ferr = nil
+		}
 		waiting[p.Run] = !ok
 		stored = stored || ok
 		err = errors.Join(err, ferr)
@@ -130,7 +140,7 @@ func (t *Ticker) fire(ctx context.Context, p *position, now clocks) (stored bool
 
 	var row int64
 	err = t.write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
-		if row, err = inbox.AcceptOnce(ctx, tx, p.input(now.wallTime(p))); err != nil {
+		if row, err = inbox.AcceptOnce(ctx, tx, p.input(now)); err != nil {
 			return err
 		}
 		return p.save(ctx, tx, p.latest, row)
@@ -147,6 +157,11 @@ func (t *Ticker) fire(ctx context.Context, p *position, now clocks) (stored bool
 	p.due = 0
 	return true, nil
 }
+
+// refusalError says why a run or the node accepts no tick.
+type refusalError string
+
+func (r refusalError) Error() string { return string(r) }
 
 // mayFire reports whether the schedule's run and the node accept a tick, and the previous tick is no longer pending.
 func (t *Ticker) mayFire(ctx context.Context, p *position) (bool, error) {
@@ -165,19 +180,16 @@ func (t *Ticker) mayFire(ctx context.Context, p *position) (bool, error) {
 	case err != nil:
 		return false, fmt.Errorf("read schedule %q: %w", p.Spec, err)
 	case agent != p.Agent:
-		t.warn(p, "the run belongs to agent "+agent)
-		return false, nil
+		return false, refusalError("the run belongs to agent " + agent)
 	case status == "done" || status == "failed":
-		t.warn(p, "the run is "+status)
-		return false, nil
+		return false, refusalError("the run is " + status)
 	case busy:
 		return false, nil
 	}
 
 	_, err = inbox.Intake(ctx, t.store, record.DefaultTenant)
 	if errors.Is(err, inbox.ErrRefused) {
-		t.warn(p, err.Error())
-		return false, nil
+		return false, refusalError(err.Error())
 	}
 	return err == nil, err
 }

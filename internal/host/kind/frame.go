@@ -25,6 +25,9 @@ func appendFrame(b []byte, s agent.Step) []byte {
 	b = fmt.Appendf(b, `,"step":%d,"attempt":%d`, s.Number, s.Attempt)
 	b = appendTime(append(b, `,"now":`...), s.Now)
 	b = appendTime(append(b, `,"deadline":`...), s.Deadline)
+	if ms := s.Late.Milliseconds(); ms > 0 {
+		b = fmt.Appendf(b, `,"late_ms":%d`, ms)
+	}
 	b = append(b, `,"features":`+features...) // not last, because shell agents match the end of the line
 	if s.Unattended {
 		b = append(b, `,"unattended":true`...)

@@ -40,6 +40,7 @@ type Inbound struct {
 	Order *record.Order // nil unless the sending node ordered the command
 
 	Fault string // why the message is a dead letter; empty for a valid input
+	Stale string // why a valid input is a dead letter; the inbox sets it
 
 	CatchingUp bool          // the receiver has not yet reached the end of the broker's queue since it started
 	Gap        time.Duration // the gap in reception during which the broker may have queued the message; 0: it is live

@@ -13,6 +13,9 @@ import (
 
 const key, version = "postrider_journal", 1
 
+// Start is the type of the input that starts a workflow, and the kind of its entry.
+const Start = "start"
+
 // Journal is the state of a workflow.
 type Journal struct {
 	Summary
@@ -128,7 +131,7 @@ type reader struct {
 // apply ends the operations that an entry concerns.
 func (r *reader) apply(e *Entry) {
 	switch op := r.byID[e.Op]; {
-	case e.Kind == "start":
+	case e.Kind == Start:
 		r.list = append(r.list, &Operation{ID: e.Tag, Kind: e.Kind, Started: e, Status: OK, Result: e})
 	case e.Kind == "cancel":
 		r.list = append(r.list, &Operation{ID: e.Tag, Kind: e.Kind, Name: e.Reason, Started: e, Status: "cancelled"})

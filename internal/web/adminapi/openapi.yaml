@@ -310,7 +310,9 @@ paths:
       operationId: dropPendingInputs
       tags: [runs]
       summary: Drop the inputs that are due for a run
-      description: Timers, commands, cancellations, call results and the input of a step in flight are kept. A paused run stays paused.
+      description: >-
+        Timers, commands, cancellations, call results, the inputs that a workflow waits for and the input of a step in flight
+        are kept. A paused run stays paused.
       parameters: [*idempotencyKey]
       requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Reason"}}}}
       responses:

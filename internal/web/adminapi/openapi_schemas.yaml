@@ -355,7 +355,9 @@ DropAndResume:
     drop_older: &dropOlder
       type: string
       pattern: duration
-      description: A duration such as 5m. Pending inputs of at least this age are dropped first, except timers, commands, cancellations and call results.
+      description: >-
+        A duration such as 5m. Pending inputs of at least this age are dropped first, except timers, commands, cancellations,
+        call results and the inputs that a workflow waits for.
     reason: *reason
 
 ResumeAll:

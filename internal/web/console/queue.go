@@ -21,7 +21,8 @@ func queueSummary(pending, oldestDueUS int64) g.Node {
 		g.If(oldestDueUS != 0, g.Group{g.Text(", the oldest due "), relativeTime(oldestDueUS)})}
 }
 
-const keptByDrop = "Timers, commands, cancellations and call results are kept. This cannot be undone."
+const keptByDrop = "Timers, commands, cancellations and call results are kept, as is what a workflow waits for. " +
+	"This cannot be undone."
 
 // dropAndResumeForm is left out if no input is due.
 func dropAndResumeForm(r *query.RunInfo, back string) g.Node {

@@ -242,7 +242,8 @@ var confirmations = map[string]string{
 	"pause": "The run was paused.", "cancel": "The agent gets the cancellation in its next step.",
 	"force-cancel": "The run was ended as failed.",
 	"requeue":      "Requeued.", "drop": "Dropped.", "reload": "The reload is complete.",
-	"kept":    "Nothing was dropped, because timers, commands and call results are kept. Drop such an input on its own page.",
+	"kept": "Nothing was dropped, because timers, commands and call results are kept, " +
+		"as is what a workflow waits for. Drop such an input on its own page.",
 	"approve": "The call was approved.", "reject": "The call was rejected.", "retry": "The call will be retried.",
 	"resolve": "The call was resolved.", "fail": "The call was ended with an error.",
 	"retire": "The node was retired.",

@@ -1,0 +1,41 @@
+package inbox
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"postrider/executor/internal/history"
+	"postrider/internal/record/journal"
+	"postrider/internal/sqlite"
+)
+
+// AwaitedTypes returns the types of the inputs that a run's workflow is waiting for. A run without steps may turn out to
+// be a workflow that waits for its start. Any other run, and one with a damaged state, has none.
+func AwaitedTypes(ctx context.Context, tx *sqlite.Tx, run int64) (types []string, err error) {
+	var head, step int64
+	err = tx.Get(ctx, "SELECT b.head_id, b.head_step FROM run r JOIN branch b ON b.id = r.live WHERE r.id = ?",
+		[]any{run}, &head, &step)
+	if err != nil {
+		return nil, fmt.Errorf("read the head of run %d: %w", run, err)
+	}
+	state, _, err := history.ReadState(ctx, tx, head)
+	if err != nil && !sqlite.IsDamage(err) {
+		return nil, err
+	}
+
+	j, ok := journal.Parse(state)
+	if !ok && step > 0 {
+		return nil, nil
+	}
+	if !slices.ContainsFunc(j.Entries, func(e journal.Entry) bool { return e.Kind == journal.Start }) {
+		return []string{journal.Start}, nil
+	}
+
+	for _, op := range j.Operations(nil, false) {
+		if op.Kind == "receive" && op.Status == journal.Waiting {
+			types = append(types, op.Name)
+		}
+	}
+	return types, nil
+}

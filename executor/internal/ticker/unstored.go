@@ -1,0 +1,55 @@
+package ticker
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"postrider/executor/internal/inbox"
+	"postrider/internal/record"
+	"postrider/internal/sqlite"
+)
+
+// unstored is the earliest time, on its schedule's clock, that the schedule's next input can have.
+type unstored struct {
+	of *position // only for its Spec
+	us int64
+}
+
+// publishUnstored updates what Precedes knows. It leaves out the runs in refused, so that their other inputs do not wait
+// for a tick that cannot be stored.
+func (t *Ticker) publishUnstored(refused map[string]bool) {
+	byRun := map[string][]unstored{}
+	for _, p := range t.positions {
+		switch {
+		case !p.loaded || refused[p.Run]:
+		case p.due > 0:
+			byRun[p.Run] = append(byRun[p.Run], unstored{p, p.latest})
+		default:
+			byRun[p.Run] = append(byRun[p.Run], unstored{p, p.next})
+		}
+	}
+	t.unstored.Store(&byRun)
+}
+
+// Precedes reports whether the next call of Tick may store an input for a run that belongs before one with the given due
+// time. Unlike the other methods, it is safe for concurrent use.
+func (t *Ticker) Precedes(ctx context.Context, tx *sqlite.Tx, tenant, run string, dueUS int64) (bool, error) {
+	byRun := t.unstored.Load()
+	due := clocks{dueUS, dueUS + tx.WallUS - tx.SteadyUS}
+	if byRun == nil || tenant != record.DefaultTenant ||
+		!slices.ContainsFunc((*byRun)[run], func(u unstored) bool { return u.us < due.of(u.of) }) {
+		return false, nil
+	}
+
+	// That tick may in turn be waiting for the run to consume another.
+	var pending bool
+	err := tx.Get(ctx, `SELECT EXISTS (
+			SELECT 1 FROM schedule s JOIN inbox i ON i.id = s.input WHERE s.run_name = ? AND `+inbox.PendingSQL+`
+		)`,
+		[]any{run}, &pending)
+	if err != nil {
+		return false, fmt.Errorf("look for the ticks of run %s: %w", run, err)
+	}
+	return !pending, nil
+}
