@@ -265,7 +265,7 @@ var arrows = map[string][]string{
 	},
 	"outbox": {
 		"internal/record", "internal/record/control", "internal/record/ingress", "internal/sqlite",
-		"internal/sqlite/chain", "outbox/internal/folds",
+		"internal/sqlite/chain", "outbox/internal/folds", "internal/setup",
 	},
 	"outbox/internal/folds": {
 		"internal/record", "internal/record/control", "internal/sqlite", "internal/sqlite/idempotency",

@@ -2,7 +2,6 @@ package executor
 
 import (
 	"context"
-	"fmt"
 
 	"postrider/executor/internal/calls"
 	"postrider/executor/internal/history"
@@ -28,15 +27,7 @@ func RenewRestored(ctx context.Context, tx *sqlite.Tx, r *sqlite.Restored) error
 	if err := distrustHistory(ctx, tx); err != nil {
 		return err
 	}
-	if err := runstate.ReleaseAll(ctx, tx); err != nil {
-		return err
-	}
-
-	// The broker session's subscriptions may have changed since the backup.
-	if _, _, err := tx.Exec(ctx, "UPDATE subscription SET granted = 0"); err != nil {
-		return fmt.Errorf("renew runs: %w", err)
-	}
-	return nil
+	return runstate.ReleaseAll(ctx, tx)
 }
 
 // forkRestored moves every run to a new branch. After a possible rollback, it sets r.NewIDs and r.NewKeys.

@@ -185,14 +185,9 @@ func (s *Subscriber) session(ctx context.Context, progress *bool) error {
 	conn, err := mqtt.Subscribe(ctx, s.o.Broker, s.sub)
 	s.health.loop.Beat()
 	if err != nil {
-		// The broker may have lost the session and created an empty one for this failed attempt, so subscribe again
-		// next time. That causes no redelivery, because events are not retained.
-		s.sub.Resume = false
 		return err
 	}
 	defer conn.Close()
-	// Without a SUBACK the session's filters are unknown, so the next connection must subscribe again.
-	defer func() { s.sub.Resume = conn.Confirmed() }()
 
 	s.fold.metrics.connected.Set(1)
 	defer s.fold.metrics.connected.Set(0)

@@ -14,6 +14,7 @@ import (
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
+	"postrider/internal/setup"
 	"postrider/internal/sqlite"
 	"postrider/internal/wiring"
 	"postrider/outbox"
@@ -143,7 +144,10 @@ func newRelay(
 	self.URL, _ = parsePublicURL(o.PublicURL) // validateRelay has reported any error
 	birth := relay.NewBirth(box, o.topics(), client(o.Broker, "-look"), self, o.Messaging.Public, log)
 	receiver := relay.NewReceiver(box, o.countedIngress(db.id.Name), client(o.Broker.ForInbound(), "-in"), receive,
-		relay.ReceiverOptions{Session: o.Broker.ClientID, Logger: log, Metrics: http.metrics, Birth: birth})
+		relay.ReceiverOptions{
+			Session: o.Broker.ClientID, Logger: log, Metrics: http.metrics, Birth: birth,
+			MaxAge: setup.ShortestMaxAge(o.skips()), ReadMaxAge: o.Agents == nil, // a separate relay has no agents
+		})
 
 	dial := publisherDialer(client(o.Broker, ""), birth, log)
 	forwarder := executor.NewForwarder(db.store, db.id)

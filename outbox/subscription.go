@@ -6,15 +6,18 @@ import (
 	"fmt"
 	"slices"
 
+	"postrider/internal/setup"
 	"postrider/internal/sqlite"
 )
+
+// Sessions returns the relay's other records about its sessions for inputs.
+func (o *Outbox) Sessions() setup.Sessions { return setup.NewSessions(o.store) }
 
 // Subscribing records the filters of this node's persistent session for inputs. Call it before sending SUBSCRIBE. The
 // stored filters then always include those of the broker's session, even if the process exits at any point.
 //
 // dropped lists the stored filters that are not in filters. The caller must unsubscribe them, or their messages would
-// keep arriving. granted reports whether the session already has all of filters, provided that the broker still has the
-// session.
+// keep arriving. granted reports whether the broker has granted all of filters before.
 func (o *Outbox) Subscribing(
 	ctx context.Context, broker string, filters []string,
 ) (dropped []string, granted bool, err error) {
@@ -61,9 +64,8 @@ func subscriptions(
 	return dropped, granted, nil
 }
 
-// Connecting marks all filters of the broker as not granted. Call it before sending CONNECT. If the broker has lost the
-// session, CONNECT creates an empty one, and the process or the connection may end before a SUBACK restores its
-// filters.
+// Connecting marks all filters of the broker as not granted. The relay has no use for it, because it subscribes on every
+// connection.
 func (o *Outbox) Connecting(ctx context.Context, broker string) error {
 	return o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		_, _, err := tx.Exec(ctx, "UPDATE subscription SET granted = 0 WHERE broker = ? AND granted = 1", broker)
@@ -74,8 +76,7 @@ func (o *Outbox) Connecting(ctx context.Context, broker string) error {
 	})
 }
 
-// Subscribed records that the broker's session has filters, either because their SUBACK arrived or because a session
-// that had them was resumed.
+// Subscribed records that the broker has granted filters.
 func (o *Outbox) Subscribed(ctx context.Context, broker string, filters []string) error {
 	return o.execPerFilter(ctx, "UPDATE subscription SET granted = 1 WHERE broker = ? AND filter = ?", broker, filters)
 }

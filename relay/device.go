@@ -51,6 +51,8 @@ func NewDevice(uplink *Relay, dial func(context.Context) (Conn, error), inbound 
 		Grace:      o.Grace,
 		Logger:     o.Logger,
 		Metrics:    o.Metrics,
+		MaxAge:     fleet.o.MaxAge,
+		ReadMaxAge: fleet.o.ReadMaxAge,
 	})
 	v.sub.Filters = fleet.ingress.RuleFilters()
 	v.other, fleet.other = fleet, v

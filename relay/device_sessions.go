@@ -82,16 +82,12 @@ func (v *Receiver) drainFormerSessions(ctx context.Context, conn *mqtt.Subscribe
 		}
 	}
 
-	// If the broker has mapped both client IDs to one, conn has ended, and the next connection must subscribe again.
+	// If the broker has mapped both client IDs to one, conn has ended.
 	return conn.Err()
 }
 
 // drainSession unsubscribes the filters of a former session, and commits its queued inputs.
 func (v *Receiver) drainSession(ctx context.Context, s formerSession) error {
-	if v.other != nil { // the session may be the other receiver's after all, under another name of the broker
-		v.other.resubscribe.Store(true)
-	}
-
 	broker := v.broker
 	broker.ClientID = s.clientID
 	conn, err := mqtt.Subscribe(ctx, broker, mqtt.Subscription{Optional: true, Buffer: inboundBuffer})
@@ -103,6 +99,8 @@ func (v *Receiver) drainSession(ctx context.Context, s formerSession) error {
 	var committing, committed atomic.Bool
 	former := v.inputsOnly(broker, ReceiverOptions{Logger: v.o.Logger})
 	former.messages, former.unmatched = v.messages, v.unmatched
+	former.caughtUp.Store(v.caughtUp.Load())
+	former.reception.connected(true) // the gap is unknown
 	former.receive = func(ctx context.Context, in []ingress.Inbound) ([]record.Outcome, error) {
 		committing.Store(true)
 		outcomes, err := v.receive(ctx, in)

@@ -3,7 +3,6 @@ package relay
 import (
 	"cmp"
 	"context"
-	"errors"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -39,6 +38,11 @@ type ReceiverOptions struct {
 	// Birth is the Relay's Birth. The receiver does not connect until Birth has found that no other database has the
 	// node's name. If Birth is nil, the receiver accepts inputs regardless of other databases.
 	Birth *Birth
+
+	// MaxAge is the shortest maximum age of the node's inputs. If there is one, the receiver also measures the gaps in
+	// its reception across restarts and pauses. ReadMaxAge takes it from the report of a node in another process.
+	MaxAge     time.Duration
+	ReadMaxAge bool
 }
 
 func (o ReceiverOptions) withDefaults() ReceiverOptions {
@@ -59,9 +63,8 @@ func (o ReceiverOptions) withDefaults() ReceiverOptions {
 // lock. A failure of one connection does not end the other. With a Birth, however, the receiver connects only after the
 // check of the node's state has passed.
 //
-// Subscribing makes the broker redeliver retained messages, so the receiver subscribes only if the broker has no
-// session or the session may lack some of the filters. An unreachable broker does not cause a new subscription. A
-// connection that ends before the CONNECT is answered does, because the broker may have created an empty session.
+// The receiver subscribes on every connection, because a broker that has lost power may present an older session. That
+// makes the broker resend its retained messages; see catchUp for the order, and retainedGate for who gets them.
 type Receiver struct {
 	box           *outbox.Outbox
 	ingress       *ingress.Ingress
@@ -70,7 +73,13 @@ type Receiver struct {
 	o             ReceiverOptions
 	log           *slog.Logger
 	sub           mqtt.Subscription
-	stored        storedSession
+	stored        *storedSession
+	recipients    []ingress.Rule // the rules and inboxes under sub.Filters
+	retained      retainedGate
+	reception     *reception
+	caughtUp      atomic.Bool                              // since the relay has taken the lock
+	subscribed    atomic.Bool                              // this connection has its SUBACKs, and they are recorded
+	granted       bool                                     // the database lists all filters as granted
 	staleFilters  []string                                 // no longer configured, but possibly still subscribed
 	filtersLoaded bool                                     // staleFilters has been read from the database
 	onSync        func(topic record.Topic, payload []byte) // passes a fold's request to the Relay
@@ -90,7 +99,6 @@ type Receiver struct {
 	onSubscribed  func()          // may be nil
 	filtersMoved  <-chan struct{} // if not nil, stale filters are removed only after it is closed
 	drainFailures int             // see maxDrainAttempts
-	resubscribe   atomic.Bool     // the next connection must not rely on the session's filters
 	inputsTaken   atomic.Bool     // see discardTakenInputs
 	echoed        []atomic.Bool   // for each rule, shared with other; see warnOfEcho
 
@@ -123,7 +131,8 @@ func NewReceiver(
 		followed: followedPeers{changed: retry.NewWake(), byName: map[string]*followedPeer{}},
 	}
 
-	v.sub.BeforeConnect = v.beforeConnect
+	v.sub.OnNewSession = v.sessionCreated
+	v.reception = newReception(v.stored, setup.Uplink, broker.ClientID, o.MaxAge)
 	if o.Birth != nil {
 		o.Birth.inbound = &broker
 	}
@@ -147,14 +156,10 @@ func (v *Receiver) inputsOnly(broker mqtt.Options, o ReceiverOptions) *Receiver 
 		echoed:     v.echoed,
 	}
 
-	d.sub = mqtt.Subscription{Optional: true, Buffer: inboundBuffer, BeforeConnect: d.beforeConnect}
+	d.sub = mqtt.Subscription{Optional: true, Buffer: inboundBuffer, OnNewSession: d.sessionCreated}
+	d.reception = newReception(d.stored, setup.Device, broker.ClientID, o.MaxAge)
 	d.initMetrics(o.Metrics, "postrider_device_inbound_")
 	return d
-}
-
-func (v *Receiver) beforeConnect(ctx context.Context) error {
-	v.sub.Resume = false
-	return v.stored.connecting(ctx)
 }
 
 func (v *Receiver) initMetrics(reg prometheus.Registerer, prefix string) {
@@ -194,10 +199,18 @@ func (v *Receiver) run(ctx context.Context) {
 	v.health.setRunning(true)
 	defer v.health.setRunning(false)
 
+	// Another relay may have had the lock.
+	v.filtersLoaded = false
+	v.caughtUp.Store(false)
+	v.reception.load()
+
 	reconnect(ctx, &v.health.loop, v.runSession, func(end sessionResult, failures int) time.Duration {
 		delay := retry.Backoff{Min: v.o.BackoffMin, Max: v.o.BackoffMax}.Delay(failures)
 		v.health.ended(end.err, end.stable(), delay)
 		v.reportDown(end.err)
+		if isRefusal(end.err) { // the queue has been read, and nothing more will come
+			v.reportCaughtUp()
+		}
 
 		if reason := restartReason(end.err); v.throttle.Allow(reason) {
 			v.log.Log(ctx, end.logLevel(), "cannot receive inputs; they wait at the broker",
@@ -223,23 +236,20 @@ func (v *Receiver) runSession(ctx context.Context, end *sessionResult) error {
 		return err
 	}
 
-	if v.resubscribe.Swap(false) {
-		v.sub.Resume = false
-	}
-	resume := v.sub.Resume
+	v.sub.Resume = len(former) == 0 // a former session may lose its filters only once this one has them
 	v.sub.Surplus = v.surplusControlFilters()
 	v.health.loop.Suspend()
 	conn, err := mqtt.Subscribe(ctx, v.broker, v.sub)
 	v.health.loop.Beat()
-	// A refused CONNECT leaves the broker's session unchanged, so the session can still be resumed.
-	if resume && !v.sub.Resume && mqtt.LeftSessionUnchanged(err) {
-		v.sub.Resume = true
-		return errors.Join(err, v.recordSubscribed(ctx))
-	}
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
+
+	v.reception.connected(conn.SessionPresent())
+	if v.retained.close(); !conn.SessionPresent() {
+		v.retained.open(nil)
+	}
 
 	if err := v.drainFormerSessions(ctx, conn, former); err != nil {
 		return err
@@ -247,28 +257,13 @@ func (v *Receiver) runSession(ctx context.Context, end *sessionResult) error {
 
 	v.conn.Store(conn)
 	defer v.conn.Store(nil)
-	// Without a SUBACK, the session's filters are unknown, so the next connection must subscribe again.
-	defer v.noteGranted(conn)
-
-	v.connected.Set(1)
+	defer v.finishConnection(ctx, conn)
 	defer v.connected.Set(0)
+	v.subscribed.Store(false)
 	connectedAt := time.Now()
 	defer func() { end.age = time.Since(connectedAt) }()
 	v.control.refusal.Store(nil)
 	v.health.connected(func() string { return v.missingFilters(conn) })
-
-	v.noteGranted(conn)
-	if v.sub.Resume {
-		if err := v.recordSubscribed(ctx); err != nil {
-			return err
-		}
-	}
-
-	if resume && !conn.SessionPresent() && v.throttle.Allow("session lost") {
-		v.log.Warn("the broker lost the node's persistent session; inputs sent while it was disconnected are lost")
-	}
-	v.log.Info("subscribed to inputs",
-		"client_id", v.broker.ClientID, "filters", len(v.sub.Filters), "session_kept", conn.SessionPresent())
 
 	v.queuedSyncs.start()
 	v.announced.current.Clear()
@@ -279,29 +274,11 @@ func (v *Receiver) runSession(ctx context.Context, end *sessionResult) error {
 func (v *Receiver) runLoops(ctx context.Context, conn *mqtt.Subscriber, progress *bool) error {
 	var g run.Group
 	g.Add(actor(ctx, func(ctx context.Context) error { return v.consume(ctx, conn, progress) }))
+	g.Add(actor(ctx, func(ctx context.Context) error { return v.queueLoop(ctx, conn) }))
+	g.Add(actor(ctx, func(ctx context.Context) error { return v.filterLoop(ctx, conn) }))
 	if !v.forDevices {
 		v.addControlLoops(ctx, &g, conn)
 	}
-
-	// Check the SUBACKs and remove stale filters. The replies queue behind messages, so consume must run meanwhile.
-	g.Add(actor(ctx, func(ctx context.Context) error {
-		select {
-		case <-conn.Subscribed():
-			v.monitor.Up(connectionOf(v.forDevices, true))
-			v.warnAboutSubscriptions(conn.Refused())
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-
-		if v.onSubscribed != nil {
-			v.onSubscribed()
-		}
-		if err := v.unsubscribe(ctx, conn); err != nil {
-			return err
-		}
-		<-ctx.Done()
-		return nil
-	}))
 
 	return g.Run()
 }

@@ -42,7 +42,10 @@ func (v *Receiver) consume(ctx context.Context, conn *mqtt.Subscriber, progress 
 			select {
 			case <-tick.C:
 				v.health.loop.Beat()
-				tick.Reset(retry.UntilTick(idleBeatInterval))
+				v.reception.turn(conn.BytesRead())
+				v.saveReception(ctx, conn, false)
+				interval, _ := v.reception.interval()
+				tick.Reset(retry.UntilTick(interval))
 				continue
 			case m := <-conn.C():
 				b.add(v, m)
@@ -65,11 +68,13 @@ func (v *Receiver) consume(ctx context.Context, conn *mqtt.Subscriber, progress 
 		}
 
 		if len(b.inputs) > 0 {
-			if err := v.commit(ctx, conn, b.inputs, &next); err != nil {
+			if err := v.commit(ctx, conn, &b, &next); err != nil {
 				return err
 			}
 		}
 
+		v.retained.committed(b.retained)
+		v.reception.turn(conn.BytesRead())
 		for _, ack := range b.acks {
 			ack()
 		}
@@ -83,7 +88,13 @@ type inboundBatch struct {
 	control []controlMessage
 	acks    []func()
 	bytes   int
+
+	arrivals []arrival // one for each input
+	retained []string  // the topics of the retained messages that gave inputs
 }
+
+// arrival has the fields of an mqtt.Message that tell whether it may have waited.
+type arrival struct{ retained, unqueued bool }
 
 // controlMessage is a receipt or a state message from another node.
 type controlMessage struct {
@@ -129,15 +140,36 @@ func (b *inboundBatch) add(v *Receiver, m mqtt.Message) {
 		return
 	}
 
-	in := v.ingress.DecodePrefix(m.Topic, m.Payload, m.Size, m.Retained)
-	if len(in) == 0 {
-		v.dropUnmatched(m)
+	var in []ingress.Inbound
+	if !m.Retained {
+		if in = v.ingress.DecodePrefix(m.Topic, m.Payload, m.Size, false); len(in) == 0 {
+			v.dropUnmatched(m)
+		}
+	} else if in = v.decodeRetained(m); len(in) > 0 {
+		b.retained = append(b.retained, m.Topic)
+	}
+
+	for range in {
+		b.arrivals = append(b.arrivals, arrival{m.Retained, m.Unqueued})
 	}
 	b.inputs = append(b.inputs, in...)
 	b.acks = append(b.acks, m.Ack)
 	b.bytes += len(m.Payload)
 	if record.IsBatch(m.Payload) { // its inputs share the decoder's buffer
 		b.bytes += record.MaxBatchBytes
+	}
+}
+
+// describeWait tells the inbox how the inputs have waited until now.
+func (b *inboundBatch) describeWait(v *Receiver) {
+	gap, pauses := v.reception.current()
+	catchingUp := !v.caughtUp.Load()
+
+	for i, a := range b.arrivals {
+		b.inputs[i].CatchingUp = catchingUp
+		if !a.retained && (!a.unqueued || pauses > 0) {
+			b.inputs[i].Gap = gap
+		}
 	}
 }
 
@@ -171,15 +203,16 @@ func (b *inboundBatch) fill(v *Receiver, c <-chan mqtt.Message) {
 //
 // When ctx ends, the call in flight gets Grace to finish. An input that is committed but not acknowledged is
 // redelivered, and an input without an ID would then be stored twice.
-func (v *Receiver) commit(ctx context.Context, conn *mqtt.Subscriber, in []ingress.Inbound, next *inboundBatch) error {
+func (v *Receiver) commit(ctx context.Context, conn *mqtt.Subscriber, b, next *inboundBatch) error {
 	commitCtx, cancel := withGrace(ctx, v.o.Grace)
 	defer cancel()
 
 	start := time.Now()
-	from := commandSources(in)
+	from := commandSources(b.inputs)
 	for failures := 0; ; failures++ {
 		v.health.loop.Beat()
-		outcomes, err := v.receive(commitCtx, in)
+		b.describeWait(v)
+		outcomes, err := v.receive(commitCtx, b.inputs)
 		if err == nil {
 			v.health.committed(nil)
 			for _, o := range outcomes {
@@ -203,7 +236,7 @@ func (v *Receiver) commit(ctx context.Context, conn *mqtt.Subscriber, in []ingre
 		}
 
 		if v.throttle.Allow("store") {
-			v.log.Warn("inputs cannot be stored; will retry", "inputs", len(in), "err", err)
+			v.log.Warn("inputs cannot be stored; will retry", "inputs", len(b.inputs), "err", err)
 		}
 		if err := v.awaitRetry(ctx, conn, next, storeBackoff.Limit(failures)); err != nil {
 			return err

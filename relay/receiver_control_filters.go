@@ -213,7 +213,7 @@ func (v *Receiver) chooseFilters(exact []string, wildcard string, room int) []st
 
 func (v *Receiver) subscribeControl(ctx context.Context, conn *mqtt.Subscriber, filters []string) error {
 	c := &v.control
-	if _, _, err := v.stored.subscribing(ctx, nil, filters); err != nil {
+	if _, _, err := v.stored.subscribing(ctx, filters); err != nil {
 		return err
 	}
 	c.held = union(c.held, filters)
@@ -274,4 +274,4 @@ func (v *Receiver) unsubscribeControl(ctx context.Context, conn *mqtt.Subscriber
 	return v.stored.unsubscribed(ctx, filters)
 }
 
-func union(a, b []string) []string { return slices.Concat(a, without(b, a)) }
+func union[T comparable](a, b []T) []T { return slices.Concat(a, without(b, a)) }

@@ -235,7 +235,7 @@ func TestWildcardsReplaceRefusedFilters(t *testing.T) {
 			awaitHealthy(t, v)
 			newPublisher(t, f.broker)(nodeTopic, orderEvent(1))
 			f.inbox.await(t, "1")
-			if f.log.Count("grows with the fleet") != 2 || f.proxy.Counts().Subscribes != 1 {
+			if f.log.Count("grows with the fleet") != 2 || f.proxy.Counts().Subscribes != f.proxy.Counts().Connects {
 				t.Errorf("%d SUBSCRIBEs for inputs; log:\n%s", f.proxy.Counts().Subscribes, &f.log)
 			}
 		})

@@ -8,7 +8,12 @@ import (
 	"postrider/internal/mqtt"
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
+	"postrider/internal/retry"
+	"postrider/internal/setup"
 )
+
+// brokerSaveTime is how long a broker may take to save a changed session. Mosquitto's default is half an hour.
+const brokerSaveTime = 2 * time.Hour
 
 // inboundSubscription returns the filters of a node's receiver, except those that controlLoop maintains.
 func inboundSubscription(in *ingress.Ingress, node string) mqtt.Subscription {
@@ -26,59 +31,77 @@ func inboundSubscription(in *ingress.Ingress, node string) mqtt.Subscription {
 	return sub
 }
 
-// loadFilters compares the configured filters with those that the database lists for the broker's session. If only
-// inbox filters are missing, as after an upgrade, the others are not subscribed again, which would repeat their
-// retained messages.
+// loadFilters compares the configured filters and rules with those that the database lists for the broker's session.
 func (v *Receiver) loadFilters(ctx context.Context) error {
-	known, err := v.stored.knownKeys(ctx)
-	if err != nil {
+	v.recipients = v.ingress.Recipients(v.sub.Filters)
+	if err := v.stored.load(ctx, v.ingress, v.recipients); err != nil {
 		return err
 	}
-	stale, granted, err := v.stored.subscribing(ctx, known, v.sub.Filters)
+	stale, granted, err := v.stored.subscribing(ctx, v.sub.Filters)
 	if err != nil {
 		return err
-	}
-
-	inboxes := v.ingress.Topics.Accepted(v.ingress.Topics.NodeInboxFilter("", v.ingress.Node))
-	if others := without(v.sub.Filters, inboxes); !granted && len(others) > 0 {
-		_, granted, err = v.stored.subscribing(ctx, known, others)
-		if granted {
-			v.sub.Added = inboxes
-		}
-		if err != nil {
-			return err
-		}
 	}
 
 	v.staleFilters = v.adoptControlFilters(stale)
-	v.filtersLoaded = true
-	v.sub.Resume = granted
+	v.filtersLoaded, v.granted = true, granted
 	return nil
 }
 
-// noteGranted updates the subscription for the next connection. An inbox filter that the broker refused is tried again.
-func (v *Receiver) noteGranted(conn *mqtt.Subscriber) {
-	v.sub.Resume = conn.Confirmed()
-	if v.sub.Resume {
-		v.sub.Added = conn.Waived()
+func without[T comparable](list, remove []T) []T {
+	return slices.DeleteFunc(slices.Clone(list), func(v T) bool { return slices.Contains(remove, v) })
+}
+
+// filterLoop reports the SUBACKs, and then removes the filters that are no longer configured. The replies queue behind
+// messages, so consume must run meanwhile.
+func (v *Receiver) filterLoop(ctx context.Context, conn *mqtt.Subscriber) error {
+	select {
+	case <-conn.Subscribed():
+	case <-ctx.Done():
+		return context.Cause(ctx)
 	}
+
+	if err := v.reportSubscribed(ctx, conn); err != nil {
+		return err
+	}
+	if err := v.unsubscribe(ctx, conn); err != nil {
+		return err
+	}
+
+	if len(v.stored.current().Removed) > 0 && retry.Sleep(ctx, brokerSaveTime) {
+		if err := v.stored.change(ctx, func(s *setup.Session) { s.Removed = nil }); err != nil {
+			return err
+		}
+	}
+	<-ctx.Done()
+	return nil
 }
 
-func without(list, remove []string) []string {
-	return slices.DeleteFunc(slices.Clone(list), func(s string) bool { return slices.Contains(remove, s) })
+func (v *Receiver) reportSubscribed(ctx context.Context, conn *mqtt.Subscriber) error {
+	if !v.granted {
+		if err := v.stored.subscribed(ctx, v.sub.Filters); err != nil {
+			return err
+		}
+		v.granted = true
+	}
+
+	v.connected.Set(1)
+	v.monitor.Up(connectionOf(v.forDevices, true))
+	v.log.Info("subscribed to inputs",
+		"client_id", v.broker.ClientID, "filters", len(v.sub.Filters), "session_kept", conn.SessionPresent())
+	v.warnAboutSubscriptions(conn.Refused())
+
+	v.subscribed.Store(true)
+	if v.onSubscribed != nil {
+		v.onSubscribed()
+	}
+	return nil
 }
 
-// recordSubscribed records that the broker's session has all filters except Added. It ignores cancellation, because
-// otherwise the next process would subscribe again.
-func (v *Receiver) recordSubscribed(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
-	defer cancel()
-	return v.stored.subscribed(ctx, without(v.sub.Filters, v.sub.Added))
-}
-
+// unsubscribe removes the stale filters. It also repeats the removals that the broker may not have saved.
 func (v *Receiver) unsubscribe(ctx context.Context, conn *mqtt.Subscriber) error {
-	if len(v.staleFilters) == 0 {
-		return nil
+	removed := without(union(v.stored.current().Removed, v.staleFilters), v.sub.Filters)
+	if err := v.stored.change(ctx, func(s *setup.Session) { s.Removed = removed }); err != nil || len(removed) == 0 {
+		return err
 	}
 
 	if v.filtersMoved != nil {
@@ -90,9 +113,12 @@ func (v *Receiver) unsubscribe(ctx context.Context, conn *mqtt.Subscriber) error
 	}
 
 	if conn.SessionPresent() {
-		if err := conn.Unsubscribe(ctx, v.staleFilters...); err != nil {
+		if err := conn.Unsubscribe(ctx, removed...); err != nil {
 			return err
 		}
+	}
+	if len(v.staleFilters) == 0 {
+		return nil
 	}
 	if err := v.stored.unsubscribed(ctx, v.staleFilters); err != nil {
 		return err

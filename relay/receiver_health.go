@@ -82,7 +82,7 @@ func (c *receiverHealth) ended(err error, progress bool, delay time.Duration) {
 // missingFilters explains which subscriptions a connection lacks. It returns "" once the broker has granted all.
 func (v *Receiver) missingFilters(conn *mqtt.Subscriber) string {
 	answered, refusal := v.control.result()
-	if !conn.Answered() || !answered && !v.forDevices {
+	if !v.subscribed.Load() || !answered && !v.forDevices {
 		return "not subscribed to all topics yet"
 	}
 	if err := cmp.Or(conn.Refused(), refusal); err != nil {

@@ -7,11 +7,15 @@ import (
 	"log/slog"
 	"time"
 
+	"postrider/internal/mqtt"
 	"postrider/internal/retry"
 )
 
 // stableSessionAge is how long a connection must last, even an idle one, to reset the backoff.
 const stableSessionAge = 5 * time.Second
+
+// startupFailures limits the backoff to its second step while overdue timers wait for a broker that may be starting too.
+const startupFailures = 1
 
 // reconnect is the loop of every publisher and receiver. It runs one session after another until ctx is done. A panic
 // ends only its session. failed reports the end of a session, and returns the delay until the next; failures is the number
@@ -20,6 +24,7 @@ func reconnect(
 	ctx context.Context, alive *retry.Heartbeat,
 	session func(context.Context, *sessionResult) error, failed func(end sessionResult, failures int) time.Duration,
 ) {
+	started := time.Now()
 	for failures := 0; ctx.Err() == nil; failures++ {
 		alive.Beat()
 
@@ -32,6 +37,9 @@ func reconnect(
 		end.err = cmp.Or(err, errEnded)
 		if end.stable() {
 			failures = 0
+		}
+		if time.Since(started) < catchUpTimeout && errors.Is(err, mqtt.ErrUnreachable) {
+			failures = min(failures, startupFailures)
 		}
 		retry.Sleep(ctx, failed(end, failures))
 	}

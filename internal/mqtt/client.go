@@ -16,7 +16,7 @@ type Client struct{ *session }
 // *RefusedError or the cause of ctx. With several addresses, Dial tries each once; see FirstWorking.
 func Dial(ctx context.Context, o Options) (*Client, error) {
 	return FirstWorking(ctx, o, func(o Options) (*Client, error) {
-		s, err := dial(ctx, o, true, nil, func(*session, Message) {})
+		s, err := dial(ctx, o, true, func(*session, Message) {})
 		if err != nil {
 			return nil, err
 		}

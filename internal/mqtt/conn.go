@@ -42,6 +42,7 @@ type conn struct {
 	done          chan struct{}  // closed when the connection ends
 	wakePinger    retry.Wake     // ends the pinger's sleep on an idle connection
 	tasks         sync.WaitGroup // the flusher, the pinger and the subscribing goroutine
+	inbound       inboundFlow
 
 	mu          sync.Mutex
 	hasData     *sync.Cond // the flusher waits here for data to write
@@ -75,6 +76,7 @@ type conn struct {
 func newConn(l *transport, o Options, failed func(error)) *conn {
 	c := &conn{transport: l, o: o, onFailure: failed, done: make(chan struct{}), requests: map[uint16]expectedReply{},
 		wakePinger: retry.NewWake(),
+		inbound:    inboundFlow{changed: retry.NewWake()},
 		inFlight:   inFlightPackets{packets: map[uint16]sentPacket{}},
 		window:     window{next: o.Throttle.resumeAt(), turn: make(chan struct{}, 1), freed: retry.NewWake()}}
 	c.hasData, c.hasCapacity = sync.NewCond(&c.mu), sync.NewCond(&c.mu)
@@ -122,6 +124,9 @@ func (c *conn) Write(p []byte) (int, error) {
 		c.requests[id] = want
 	case packetPingreq:
 		c.inFlight.pingSent()
+		c.inbound.pingSent()
+	case packetPuback:
+		c.inbound.pubackSent()
 	case packetPublish:
 		if p[0]&6 != 0 { // at QoS 0 there is no PUBACK
 			c.inFlight.sent(publishID(p), len(p))

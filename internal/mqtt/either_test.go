@@ -2,7 +2,6 @@ package mqtt
 
 import (
 	"errors"
-	"slices"
 	"testing"
 
 	"postrider/internal/mqtt/devbroker"
@@ -26,8 +25,8 @@ func TestOneOfEitherSetOfFiltersIsEnough(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.Close()
-	if err := s.Refused(); err != nil || !slices.Equal(s.Waived(), []string{refused}) {
-		t.Errorf("refused: %v, waived: %q", err, s.Waived())
+	if err := s.Refused(); err != nil {
+		t.Errorf("refused: %v", err)
 	}
 	_, err = subscribe([]string{refused, "a"}, []string{"b", alsoRefused})
 	if _, ok := errors.AsType[*SubscribeError](err); !ok {

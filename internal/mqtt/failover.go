@@ -136,16 +136,6 @@ func (e clusterError) Unwrap() error {
 
 const codeUnavailable = 3 // CONNACK
 
-// LeftSessionUnchanged reports whether Subscribe failed in a way that cannot have created a session: every server was
-// unreachable or refused the CONNECT.
-func LeftSessionUnchanged(err error) bool {
-	if all, ok := errors.AsType[clusterError](err); ok {
-		return !slices.ContainsFunc(all, func(err error) bool { return !LeftSessionUnchanged(err) })
-	}
-	_, refused := errors.AsType[*RefusedError](err)
-	return refused || errors.Is(err, ErrUnreachable)
-}
-
 // AvoidServer reports a failure that only the caller can see, such as a missing PUBACK. In a cluster, the next connection then
 // starts with another address, and the result is err with this server's address. Otherwise it is err.
 func (s *session) AvoidServer(err error) error {

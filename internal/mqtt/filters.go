@@ -23,7 +23,8 @@ type requestQuota struct {
 }
 
 // subscribe subscribes to all filters. It returns an error unless every QoS 1 filter is granted at QoS 1.
-func (s *Subscriber) subscribe(qos1, qos0 []string, either [2][]string) error {
+func (s *Subscriber) subscribe(ctx context.Context) error {
+	qos1, qos0, either := s.sub.Filters, s.sub.QoS0Filters, s.sub.Either
 	codes := map[string]byte{}
 	refused := func(filter string) bool {
 		code, sent := codes[filter]
@@ -33,7 +34,7 @@ func (s *Subscriber) subscribe(qos1, qos0 []string, either [2][]string) error {
 		return slices.Contains(either[0], filter) && !slices.ContainsFunc(either[1], refused) ||
 			slices.Contains(either[1], filter) && !slices.ContainsFunc(either[0], refused)
 	}
-	err := s.request(context.Background(), append(s.subscribeRequests(1, qos1), s.subscribeRequests(0, qos0)...), func(t paho.Token) error {
+	err := s.request(ctx, append(s.subscribeRequests(1, qos1), s.subscribeRequests(0, qos0)...), func(t paho.Token) error {
 		maps.Copy(codes, t.(*paho.SubscribeToken).Result())
 		for _, filter := range qos1 {
 			if refused(filter) && !waived(filter) {
@@ -45,16 +46,15 @@ func (s *Subscriber) subscribe(qos1, qos0 []string, either [2][]string) error {
 	if err != nil {
 		return err
 	}
-	for _, filter := range qos1 {
-		if refused(filter) {
-			s.waived = append(s.waived, filter)
+
+	s.answered.Do(func() {
+		for _, filter := range qos0 {
+			if refused(filter) && !waived(filter) {
+				s.refused = append(s.refused, &SubscribeError{Filter: filter, Code: codes[filter]})
+			}
 		}
-	}
-	for _, filter := range qos0 {
-		if refused(filter) && !waived(filter) {
-			s.refused = append(s.refused, &SubscribeError{Filter: filter, Code: codes[filter]})
-		}
-	}
+		close(s.subscribed)
+	})
 	return nil
 }
 

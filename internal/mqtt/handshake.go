@@ -15,12 +15,11 @@ type handshake struct {
 	ctx            context.Context // ends with ErrTimeout as its cause
 	cancel         context.CancelCauseFunc
 	timeout        time.Duration
-	deadline       time.Time // when total expires
 	silence, total *time.Timer
 }
 
 func startHandshake(parent context.Context, timeout time.Duration) *handshake {
-	h := &handshake{timeout: timeout, deadline: time.Now().Add(handshakeTimeouts * timeout)}
+	h := &handshake{timeout: timeout}
 	h.ctx, h.cancel = context.WithCancelCause(parent)
 	after := func(d time.Duration) *time.Timer {
 		return time.AfterFunc(d, func() { h.cancel(fmt.Errorf("%w (%s)", ErrTimeout, d)) })
@@ -33,17 +32,6 @@ func startHandshake(parent context.Context, timeout time.Duration) *handshake {
 func (h *handshake) progress() {
 	if h != nil && h.ctx.Err() == nil {
 		h.silence.Reset(h.timeout)
-	}
-}
-
-// pause stops both timers until resume is called, so that local work does not count as the broker's silence.
-func (h *handshake) pause() (resume func()) {
-	h.silence.Stop()
-	h.total.Stop()
-	remaining := time.Until(h.deadline)
-	return func() {
-		h.total.Reset(remaining)
-		h.progress()
 	}
 }
 

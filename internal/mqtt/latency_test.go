@@ -1,7 +1,6 @@
 package mqtt_test
 
 import (
-	"context"
 	"crypto/tls"
 	"net"
 	"testing"
@@ -66,31 +65,5 @@ func TestHandshakeThatTricklesTimesOut(t *testing.T) {
 		_, err := tryDial(t, network.Options(mqtt.Options{ClientID: "c", ConnectTimeout: time.Second}))
 		wantErr(t, err, mqtt.ErrTimeout)
 		wantElapsed(t, start, 3*time.Second, 3*time.Second)
-	})
-}
-
-// BeforeConnect writes to the database. A slow disk must not be reported as a broker that does not answer.
-func TestBeforeConnectDoesNotCountTowardConnectTimeout(t *testing.T) {
-	t.Parallel()
-	inBubble(t, func(t *testing.T, network *mqtt.FakeNetwork) {
-		network.Rate = 200
-		o := network.Options(mqtt.Options{ClientID: "s", ConnectTimeout: time.Second})
-		sub := mqtt.Subscription{Filters: []string{"t"}, BeforeConnect: func(context.Context) error {
-			<-time.After(5 * time.Second)
-			return nil
-		}}
-		subscribe(t, o, sub).Close()
-
-		wantTimeoutAfter := func(d time.Duration) {
-			t.Helper()
-			start := time.Now()
-			_, err := trySubscribe(t, o, sub)
-			wantErr(t, err, mqtt.ErrTimeout)
-			wantElapsed(t, start, 5*time.Second+d, 5*time.Second+d)
-		}
-		trickleConnack(network)
-		wantTimeoutAfter(3 * time.Second)
-		network.Stalled.Store(true)
-		wantTimeoutAfter(time.Second)
 	})
 }

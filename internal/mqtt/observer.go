@@ -28,7 +28,7 @@ func ObserveWithWill(ctx context.Context, o Options, will *Will) (*Observer, err
 
 func observe(ctx context.Context, o Options) (*Observer, error) {
 	v := &Observer{timeout: o.withDefaults().ConnectTimeout, c: make(chan Message, 64)}
-	s, err := dial(ctx, o, true, nil, v.deliver)
+	s, err := dial(ctx, o, true, v.deliver)
 	if err != nil {
 		return nil, err
 	}

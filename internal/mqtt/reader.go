@@ -73,6 +73,7 @@ func (c *conn) checkReply(kind byte, body []byte) (forward bool, err error) {
 		return true, nil
 	case kind == packetPingresp && len(body) == 0:
 		c.inFlight.pingAnswered()
+		c.inbound.pingAnswered()
 		return false, nil
 	case kind == packetPuback && len(body) == 2:
 		size, found := c.inFlight.acked(binary.BigEndian.Uint16(body), c.lastReadTime())
@@ -135,6 +136,7 @@ func (c *conn) readMessage(first byte, length int) error {
 	if qos == 1 {
 		m.Ack = c.acknowledge(body[topicSize], body[topicSize+1])
 	}
+	m.Unqueued = c.inbound.messageRead(qos)
 	c.deliver(m)
 	return nil
 }

@@ -39,21 +39,19 @@ type session struct {
 }
 
 // dial connects and waits for the CONNACK. deliver receives the messages, which may start to arrive before dial returns.
-// connecting, if not nil, is called before the CONNECT is sent.
-func dial(ctx context.Context, o Options, clean bool, connecting func(context.Context) error, deliver func(*session, Message)) (*session, error) {
+func dial(ctx context.Context, o Options, clean bool, deliver func(*session, Message)) (*session, error) {
 	u, err := o.prepare()
 	if err != nil {
 		return nil, err
 	}
-	s, err := connect(ctx, u, o.withDefaults(), clean && !o.KeepSession, connecting, deliver)
+	s, err := connect(ctx, u, o.withDefaults(), clean && !o.KeepSession, deliver)
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", u.Host, err)
 	}
 	return s, nil
 }
 
-func connect(parent context.Context, u *url.URL, o Options, clean bool, connecting func(context.Context) error,
-	deliver func(*session, Message)) (*session, error) {
+func connect(parent context.Context, u *url.URL, o Options, clean bool, deliver func(*session, Message)) (*session, error) {
 	o.handshake = startHandshake(parent, o.ConnectTimeout)
 	defer o.handshake.stop()
 	ctx := o.handshake.ctx
@@ -75,14 +73,6 @@ func connect(parent context.Context, u *url.URL, o Options, clean bool, connecti
 			err = fmt.Errorf("%w: %w", ErrTimeout, err)
 		}
 		return nil, explain(err)
-	}
-	if connecting != nil {
-		resume := o.handshake.pause()
-		if err := connecting(parent); err != nil {
-			l.Close()
-			return nil, localError{err}
-		}
-		resume()
 	}
 	s := &session{host: u.Host, server: o.server, stopped: make(chan struct{}), lost: make(chan struct{})}
 	s.conn = newConn(l, o, s.fail)

@@ -21,30 +21,19 @@ type Subscription struct {
 	// Optional allows a connection that only empties or unsubscribes an existing session.
 	Optional bool
 	// QoS0Filters are additional filters for messages that are useless if delivered late. They use QoS 0, so the broker does
-	// not queue their messages while the client is offline, which leaves the session's capacity to the other messages. They
-	// are subscribed on every connection, regardless of Resume, so their retained messages arrive each time. A refusal does
-	// not end the connection; Subscriber.Refused reports it.
+	// not queue their messages while the client is offline, which leaves the session's capacity to the other messages.
+	// A refusal does not end the connection; Subscriber.Refused reports it.
 	QoS0Filters []string
-	// Resume asserts that the broker's session, if it still exists, was created with exactly these filters. Subscribe then
-	// does not subscribe again, which would make the broker resend all retained messages. Without Resume, Subscribe always
-	// subscribes. That is the safe choice for a process's first connection, because the filters may have changed since the
-	// session was created. Filters that are no longer listed stay in the broker's session until Unsubscribe removes them.
+	// Resume leaves a present session as it is, so that the caller can empty its queue before calling Resubscribe. A
+	// present session is no proof of its filters: the broker may have returned to an older copy of it.
 	Resume bool
-	// Added lists the Filters that Resume does not cover. Only these are subscribed if the session is resumed.
-	Added []string
 	// Surplus lists filters that are removed from an existing session first, to make room for the others.
 	Surplus []string
 	// Either holds two sets of the Filters and QoS0Filters, one of which is enough. If the broker grants all of one set,
 	// refusals in the other are ignored.
 	Either [2][]string
-	// BeforeConnect, if not nil, is called after the network connection opens and before the CONNECT is sent. If it returns
-	// an error, Subscribe fails. It is not called if the network connection cannot be opened. Its duration does not count
-	// toward Options.ConnectTimeout.
-	//
-	// A broker that has no session creates an empty one on CONNECT, and reports it as present on the next connection. The
-	// caller must therefore clear its Resume flag here, including any copy on disk, until Subscriber.Confirmed reports true.
-	// The previous value remains valid only if LeftSessionUnchanged reports true for the error of Subscribe.
-	BeforeConnect func(ctx context.Context) error
+	// OnNewSession, if not nil, is called before the SUBSCRIBE if the broker had no session. Its error fails Subscribe.
+	OnNewSession func(ctx context.Context) error
 	// Buffer is the number of messages that can wait for the consumer before reading from the network pauses; default 1024.
 	Buffer int
 }
@@ -56,6 +45,7 @@ type Message struct {
 	Size      int    // size of the payload as sent; see Truncated
 	Retained  bool   // a retained message, sent because of a new subscription
 	Duplicate bool   // the broker has already sent this message to this session
+	Unqueued  bool   // it has QoS 0, and came after a ping had found nothing in flight
 	// Ack acknowledges the message. Until then the broker keeps the message and resends it on the next connection. Ack does
 	// not block and may be called from any goroutine, more than once. It does nothing after the connection is lost.
 	// Acknowledge messages in arrival order, after committing them. Also call Ack for a message at QoS 0: reading pauses
@@ -81,10 +71,10 @@ type Subscriber struct {
 	once    sync.Once
 
 	quota      requestQuota
-	confirmed  atomic.Bool
+	sub        Subscription
+	answered   sync.Once
 	subscribed chan struct{}
 	refused    []*SubscribeError // set before subscribed is closed
-	waived     []string          // set before confirmed; see Waived
 }
 
 // Subscribe connects, subscribes and waits for the SUBACKs. It returns the errors of Dial or a *SubscribeError.
@@ -98,20 +88,7 @@ func Subscribe(ctx context.Context, o Options, sub Subscription) (*Subscriber, e
 	if o.ClientID == "" || len(sub.Filters) == 0 && !sub.Optional {
 		return nil, errors.New("a subscriber requires a client ID and at least one filter")
 	}
-	return FirstWorking(ctx, o, func(o Options) (*Subscriber, error) {
-		connectSent, attempt := false, sub
-		attempt.BeforeConnect = func(ctx context.Context) error {
-			if connectSent = true; sub.BeforeConnect == nil {
-				return nil
-			}
-			return sub.BeforeConnect(ctx)
-		}
-		s, err := subscribeAt(ctx, o, attempt)
-		if connectSent && !LeftSessionUnchanged(err) {
-			sub.Resume = false // the next address may report the empty session that this attempt has created
-		}
-		return s, err
-	})
+	return FirstWorking(ctx, o, func(o Options) (*Subscriber, error) { return subscribeAt(ctx, o, sub) })
 }
 
 // subscribeAt is Subscribe for one address.
@@ -121,38 +98,25 @@ func subscribeAt(ctx context.Context, o Options, sub Subscription) (*Subscriber,
 		size = 1024
 	}
 	s := &Subscriber{c: make(chan Message, size), freed: retry.NewWake(), full: make(chan struct{}),
-		quota: requestQuota{turn: make(chan struct{}, 1)}, subscribed: make(chan struct{})}
+		quota: requestQuota{turn: make(chan struct{}, 1)}, subscribed: make(chan struct{}), sub: sub}
 	o.subscriber = s
-	session, err := dial(ctx, o, false, sub.BeforeConnect, s.deliver)
+	session, err := dial(ctx, o, false, s.deliver)
 	if err != nil {
 		return nil, err
 	}
 	s.session = session
-	filters := sub.Filters
-	if sub.Resume && session.present {
-		filters = sub.Added
-		s.confirmed.Store(len(filters) == 0)
+	if session.present && sub.Resume {
+		return s, nil
 	}
+	if !session.present && sub.OnNewSession != nil {
+		if err := sub.OnNewSession(ctx); err != nil {
+			s.Close()
+			return nil, localError{err}
+		}
+	}
+
 	granted := make(chan error, 1)
-	session.conn.tasks.Go(func() {
-		var err error
-		if session.present {
-			err = s.Unsubscribe(context.Background(), sub.Surplus...)
-		}
-		if err == nil {
-			err = s.subscribe(filters, sub.QoS0Filters, sub.Either)
-		}
-		if err == nil {
-			s.confirmed.Store(true)
-			close(s.subscribed)
-		} else {
-			s.conn.end(err, true)
-		}
-		granted <- err
-	})
-	if len(filters) == 0 {
-		return s, nil // a failure from here on must not cost the caller its Resume flag
-	}
+	session.conn.tasks.Go(func() { granted <- s.Resubscribe(context.Background()) })
 	select {
 	case err = <-granted:
 	case <-s.full: // the messages ahead of the SUBACKs must be consumed first
@@ -164,6 +128,21 @@ func subscribeAt(ctx context.Context, o Options, sub Subscription) (*Subscriber,
 		return nil, fmt.Errorf("subscribe at %s: %w", session.host, err)
 	}
 	return s, nil
+}
+
+// Resubscribe subscribes to all filters and waits for the SUBACKs. The broker then sends their retained messages. The
+// caller must keep reading from C meanwhile. A failure ends the connection, unless ctx has caused it.
+func (s *Subscriber) Resubscribe(ctx context.Context) (err error) {
+	if s.present && !s.Answered() {
+		err = s.Unsubscribe(ctx, s.sub.Surplus...)
+	}
+	if err == nil {
+		err = s.subscribe(ctx)
+	}
+	if err != nil && ctx.Err() == nil {
+		s.conn.end(err, true)
+	}
+	return err
 }
 
 // Subscribed returns a channel that is closed when the last SUBACK has arrived. That may be after Subscribe has returned,
@@ -179,10 +158,6 @@ func (s *Subscriber) Answered() bool {
 		return false
 	}
 }
-
-// Waived returns the QoS 1 filters that the broker refused and that Subscription.Either made unnecessary. Call it only
-// after Confirmed has reported true.
-func (s *Subscriber) Waived() []string { return s.waived }
 
 // Refused returns an error that names the QoS 0 filters that the broker refused. It returns nil if there are none, and
 // until Subscribed is closed.
@@ -226,11 +201,6 @@ func (s *Subscriber) C() <-chan Message { return s.c }
 // were published while it was offline.
 func (s *Subscriber) SessionPresent() bool { return s.present }
 
-// Confirmed reports whether the broker's session is known to have all the filters, because the SUBACK arrived or the
-// session was resumed. Only then may the next Subscription set Resume, and not if another Subscribe has failed since; see
-// Subscription.BeforeConnect.
-func (s *Subscriber) Confirmed() bool { return s.confirmed.Load() }
-
 // awaitConsumer blocks the reader until size more bytes fit into maxUnackedBytes, or the connection has ended.
 func (s *Subscriber) awaitConsumer(session *session, size int) {
 	defer s.blocked.Store(false)
@@ -256,6 +226,7 @@ func (s *Subscriber) deliver(session *session, m Message) {
 			ack()
 			s.unacked.Add(-size)
 			s.freed.Signal()
+			session.conn.inbound.messageConsumed()
 		}
 	}
 	defer s.blocked.Store(false)

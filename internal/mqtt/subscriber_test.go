@@ -87,7 +87,7 @@ func TestAcknowledgementsAreSentBeforeClose(t *testing.T) {
 	p.Await("200 PUBACKs, then a DISCONNECT", func(n mqtttest.Counts) bool { return n.ClientPubacks == 200 && n.Disconnects == 1 })
 }
 
-func TestSubscribesAgainOnlyWhenTheSessionIsGoneOrMayHaveChanged(t *testing.T) {
+func TestResumeLeavesAPresentSessionUnchanged(t *testing.T) {
 	t.Parallel()
 	b := mqtttest.StartBroker(t)
 	p := mqtttest.NewProxy(t, b.Addr())
@@ -110,39 +110,17 @@ func TestSubscribesAgainOnlyWhenTheSessionIsGoneOrMayHaveChanged(t *testing.T) {
 	receive(t, s)
 }
 
-// BeforeConnect lets the caller clear its Resume flag before the broker can create an empty session. It is not called while
-// the broker is unreachable.
-func TestBeforeConnectRunsFirst(t *testing.T) {
+func TestOnNewSessionRunsBeforeTheSubscription(t *testing.T) {
 	t.Parallel()
-	b := mqtttest.StartBroker(t)
-	p := mqtttest.NewProxy(t, b.Addr())
-	calls, connects := 0, -1
-	var fails error
-	sub := mqtt.Subscription{Filters: []string{"t/#"}, BeforeConnect: func(context.Context) error {
-		calls++
-		connects = p.Counts().Connects
-		return fails
-	}}
-	attempt := func() error {
-		s, err := trySubscribe(t, mqtt.Options{Broker: p.URL(), ClientID: "s"}, sub)
-		if err == nil {
-			s.Close()
-		}
-		return err
-	}
-	if err := attempt(); err != nil || calls != 1 || connects != 0 {
-		t.Errorf("%d calls, %d earlier CONNECTs, error %v; want 1, 0 and nil", calls, connects, err)
-	}
-	sub.Resume, fails = true, errors.New("not now")
-	wantErr(t, attempt(), fails)
-	if n := p.Counts().Connects; calls != 2 || n != 1 {
-		t.Errorf("%d calls and %d CONNECTs, want 2 and 1 because the second call failed", calls, n)
-	}
-	p.Await("the connection is closed", func(c mqtttest.Counts) bool { return c.Open == 0 })
-	p.Refuse(true)
-	wantErr(t, attempt(), mqtt.ErrUnreachable)
-	if calls != 2 {
-		t.Error("BeforeConnect was called although the broker was unreachable")
+	p := mqtttest.NewProxy(t, mqtttest.StartBroker(t).Addr())
+	o, failure := mqtt.Options{Broker: p.URL(), ClientID: "s"}, errors.New("not now")
+	sub := mqtt.Subscription{Filters: []string{"t/#"}, OnNewSession: func(context.Context) error { return failure }}
+
+	_, err := trySubscribe(t, o, sub)
+	wantErr(t, err, failure)
+	subscribe(t, o, sub) // the session is present now
+	if n := p.Counts().Subscribes; n != 1 {
+		t.Errorf("got %d SUBSCRIBEs, want only that of the second connection", n)
 	}
 }
 
@@ -166,7 +144,7 @@ func TestQoS0MessagesAreNotKept(t *testing.T) {
 	c := dial(t, o)
 	<-c.Publish("now/state", true, []byte("up")).Done()
 	sub := mqtt.Subscription{Filters: []string{"t/#"}, QoS0Filters: []string{"now/#"}}
-	for _, sub.Resume = range []bool{false, true} {
+	for range 2 {
 		s := subscribe(t, o, sub)
 		if m := receive(t, s); m.Topic != "now/state" || !m.Retained {
 			t.Fatalf("got a message on %s, want the retained message on now/state", m.Topic)
@@ -323,20 +301,19 @@ func TestUnsubscribe(t *testing.T) {
 	}
 }
 
-// Only a confirmed subscription may be resumed. Here Subscribe returns early because the buffer is full, and the connection
-// ends before the SUBACK arrives.
+// Subscribe returns early because the buffer is full, and the connection ends before the SUBACK arrives.
 func TestSubscriptionIsConfirmed(t *testing.T) {
 	t.Parallel()
 	b := mqtttest.StartBroker(t)
 	p := mqtttest.NewProxy(t, b.Addr())
 	s := subscribe(t, mqtt.Options{Broker: p.URL()}, mqtt.Subscription{})
-	if !s.Confirmed() {
+	if !s.Answered() {
 		t.Error("a subscription with its SUBACK is not confirmed")
 	}
 	s.Close()
 	publishAll(t, dial(t, mqtt.Options{Broker: b.URL()}), "t/1", 0, 100)
 	s = subscribe(t, mqtt.Options{Broker: p.URL()}, mqtt.Subscription{Buffer: 4})
-	if s.Confirmed() {
+	if s.Answered() {
 		t.Error("confirmed before the SUBACK, which is queued behind unread messages")
 	}
 	p.Cut()
@@ -345,11 +322,11 @@ func TestSubscriptionIsConfirmed(t *testing.T) {
 	for len(s.C()) > 0 {
 		<-s.C()
 	}
-	if s.Confirmed() {
+	if s.Answered() {
 		t.Error("confirmed without its SUBACK")
 	}
 	s = subscribe(t, mqtt.Options{Broker: p.URL()}, mqtt.Subscription{Resume: true})
-	if !s.Confirmed() {
-		t.Error("a session that was resumed is not confirmed")
+	if s.Answered() {
+		t.Error("a present session counts as proof of its filters")
 	}
 }

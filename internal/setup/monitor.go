@@ -193,6 +193,22 @@ func (m *Monitor) Up(c Connection) {
 	})
 }
 
+// CaughtUp notes that the relay has stored the queued and retained messages of a broker.
+func (m *Monitor) CaughtUp(role string) {
+	if m == nil {
+		return
+	}
+
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.broker(role).CaughtUp = true
+	m.changed.Signal()
+}
+
+func (m *Monitor) broker(role string) *Broker {
+	return &m.report.Brokers[slices.IndexFunc(m.report.Brokers, func(b Broker) bool { return b.Role == role })]
+}
+
 // Down notes why a connection has ended or cannot be opened. refused is the filter that the broker has refused, if any.
 // The text of err is stored, so it must name no more of the broker's URL than the host.
 func (m *Monitor) Down(c Connection, err error, refused string) {
@@ -216,7 +232,7 @@ func (m *Monitor) update(c Connection, up bool, change func(*Broker)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
-	b := &m.report.Brokers[slices.IndexFunc(m.report.Brokers, func(b Broker) bool { return b.Role == c.Role })]
+	b := m.broker(c.Role)
 	state := &b.Publishing
 	if c.Inbound {
 		state = &b.Receiving

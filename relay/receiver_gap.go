@@ -1,0 +1,166 @@
+package relay
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"postrider/internal/mqtt"
+	"postrider/internal/retry"
+	"postrider/internal/setup"
+)
+
+const (
+	marksPerMaxAge  = 10 // how often the time of reception is saved within the shortest maximum age
+	minMarkInterval = 250 * time.Millisecond
+	minPause        = time.Second // a consumer that stops for less causes no gap
+)
+
+// reception measures the gaps in a receiver's reception. MQTT 3.1.1 gives a message no time, so the gap is the only limit
+// on the age of a queued message.
+//
+// A gap starts when the broker was last heard, because a connection can be dead long before it ends. It applies to all
+// messages up to the end of the queue, however many connections and processes that takes. A consumer that pauses on an
+// open connection, because it is suspended or cannot store, causes a gap too.
+type reception struct {
+	sessions      setup.Sessions
+	role, session string
+	paused        retry.Wake // the end of the queue must be found again
+
+	mu        sync.Mutex
+	maxAge    time.Duration // the node's shortest; 0: pauses are ignored, and nothing is saved
+	heard     setup.Instant // every message from before this time has been taken
+	turned    setup.Instant // when the consumer was last ready for messages
+	saved     setup.Instant // when heard was last saved
+	bytesRead int64         // by the connection, at turned
+
+	gap      time.Duration // 0 while messages are live
+	gapStart setup.Instant
+	pauses   int // on this connection
+}
+
+func newReception(stored *storedSession, role, clientID string, maxAge time.Duration) *reception {
+	id := sha256.Sum256(fmt.Append(nil, clientID, slices.Sorted(slices.Values(stored.hosts))))
+	return &reception{
+		sessions: stored.sessions, role: role, session: fmt.Sprintf("%x", id[:8]), paused: retry.NewWake(), maxAge: maxAge,
+	}
+}
+
+func (r *reception) update(change func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	change()
+}
+
+// load continues from the last holder of the relay lock.
+func (r *reception) load() { r.update(func() { r.heard = r.sessions.Heard(r.role, r.session) }) }
+
+// connected starts a connection. A new session has no queue.
+func (r *reception) connected(sessionPresent bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	r.turned, r.saved, r.bytesRead, r.pauses = r.sessions.Now(), setup.Instant{}, 0, 0
+	if sessionPresent {
+		r.gapStart, r.gap = r.heard, max(r.sessions.Since(r.heard), 1)
+	} else {
+		r.heard, r.gap = r.turned, 0
+	}
+}
+
+// checkPause starts or extends a gap if the consumer has not been ready for too long. r.mu must be held.
+func (r *reception) checkPause() {
+	if r.maxAge == 0 || r.sessions.Since(r.turned) <= max(r.maxAge, minPause) {
+		return
+	}
+
+	if r.gap == 0 {
+		r.gapStart = r.turned
+	}
+	r.gap = r.sessions.Since(r.gapStart)
+	r.pauses++
+	r.paused.Signal()
+}
+
+// turn notes that the consumer has stored what it has taken.
+func (r *reception) turn(bytesRead int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	r.checkPause()
+	if r.gap == 0 && bytesRead > r.bytesRead {
+		r.heard = r.turned // the bytes came after that
+	}
+	r.turned, r.bytesRead = r.sessions.Now(), bytesRead
+}
+
+// current returns the gap for the messages that are stored now, and the number of pauses.
+func (r *reception) current() (gap time.Duration, pauses int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	r.checkPause()
+	return r.gap, r.pauses
+}
+
+// awaitLive calls awaitQueue until no pause has disturbed it, and then ends the gap.
+func (r *reception) awaitLive(ctx context.Context, awaitQueue func(context.Context) error) error {
+	for gap, pauses := r.current(); gap > 0; gap, pauses = r.current() {
+		if err := awaitQueue(ctx); err != nil {
+			return err
+		}
+
+		r.update(func() {
+			if r.checkPause(); r.pauses == pauses {
+				now := r.sessions.Now()
+				r.gap, r.heard, r.turned = 0, now, now
+			}
+		})
+	}
+	return nil
+}
+
+// interval returns how often an idle consumer must call turn, and whether the node has a maximum age.
+func (r *reception) interval() (d time.Duration, tracked bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	if r.maxAge == 0 {
+		return idleBeatInterval, false
+	}
+	return min(max(r.maxAge/marksPerMaxAge, minMarkInterval), idleBeatInterval), true
+}
+
+// save stores the start of the next process's gap, if that is due or the connection has ended. An open connection on the
+// loopback interface has no link that could fail silently, so it counts as heard.
+func (r *reception) save(local, ended bool) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	if r.maxAge == 0 || !ended && (r.gap > 0 || r.sessions.Since(r.saved) < r.maxAge/marksPerMaxAge) {
+		return nil
+	}
+
+	at := r.heard
+	if local && !ended {
+		at = r.turned
+	}
+	r.saved = r.sessions.Now()
+	return r.sessions.SaveHeard(r.role, r.session, at)
+}
+
+// saveReception saves the time of reception, for the maximum ages that the node has now.
+func (v *Receiver) saveReception(ctx context.Context, conn *mqtt.Subscriber, ended bool) {
+	if v.o.ReadMaxAge {
+		if age, err := v.stored.sessions.ShortestMaxAge(ctx); err == nil { // otherwise the last value stays
+			v.reception.update(func() { v.reception.maxAge = age })
+		}
+	}
+
+	if err := v.reception.save(conn.Local(), ended); err != nil && v.throttle.Allow("reception") {
+		v.log.Warn("the time of reception cannot be saved; after a restart, queued messages may count as too old", "err", err)
+	}
+}

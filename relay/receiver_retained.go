@@ -1,0 +1,97 @@
+package relay
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+
+	"postrider/internal/mqtt"
+	"postrider/internal/record/ingress"
+	"postrider/internal/setup"
+)
+
+// retainedGate decides who gets the retained messages that follow a SUBSCRIBE. It is closed until the end of the queue: a
+// retained message before that belongs to an earlier SUBSCRIBE, and the next one brings its current value.
+//
+// A rule is recorded as served only after its retained messages are committed, so a crash repeats them and loses none.
+type retainedGate struct {
+	requested atomic.Bool // the SUBACK that announces them has arrived on this connection
+
+	mu     sync.Mutex
+	opened bool
+	served []ingress.Rule // when it opened, so that a new rule also gets a message that comes late
+
+	// taken has the topics whose retained message is committed, until the new rules are recorded as served. A lost
+	// connection then repeats nothing.
+	taken map[string]bool
+}
+
+func (g *retainedGate) update(change func()) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	change()
+}
+
+func (g *retainedGate) close() {
+	g.requested.Store(false)
+	g.update(func() { g.opened = false })
+}
+
+func (g *retainedGate) open(served []ingress.Rule) {
+	g.update(func() {
+		if g.opened, g.served = true, served; g.taken == nil {
+			g.taken = map[string]bool{}
+		}
+	})
+}
+
+func (g *retainedGate) isOpen() (opened bool) {
+	g.update(func() { opened = g.opened })
+	return opened
+}
+
+func (g *retainedGate) committed(topics []string) {
+	g.update(func() {
+		for i := 0; i < len(topics) && g.taken != nil; i++ {
+			g.taken[topics[i]] = true
+		}
+	})
+}
+
+func (g *retainedGate) forgetTaken() { g.update(func() { g.taken = nil }) }
+
+// decodeRetained returns the inputs for a retained message.
+func (v *Receiver) decodeRetained(m mqtt.Message) []ingress.Inbound {
+	g := &v.retained
+	g.mu.Lock()
+	defer g.mu.Unlock()
+
+	switch {
+	case !g.opened:
+		return nil
+	case g.taken[m.Topic]:
+		return v.ingress.DecodeStored(m.Topic, m.Payload, m.Size, v.recipients)
+	}
+	return v.ingress.DecodeStored(m.Topic, m.Payload, m.Size, g.served)
+}
+
+func (v *Receiver) hasNewRecipients() bool { return len(without(v.recipients, v.stored.served())) > 0 }
+
+// recordServed records that all rules have had their retained messages.
+func (v *Receiver) recordServed(ctx context.Context) error {
+	err := v.stored.change(ctx, func(s *setup.Session) { s.Served = sessionRules(v.recipients) })
+	if err == nil {
+		v.retained.forgetTaken()
+	}
+	return err
+}
+
+// sessionCreated makes all rules new. It runs before the SUBSCRIBE, because the next connection finds the session present.
+func (v *Receiver) sessionCreated(ctx context.Context) error {
+	if (v.granted || len(v.stored.served()) > 0) && v.throttle.Allow("session lost") {
+		v.log.Warn("the broker lost the node's persistent session; inputs sent while it was disconnected are lost")
+	}
+
+	v.retained.forgetTaken()
+	return v.stored.change(ctx, func(s *setup.Session) { s.Served = nil })
+}
