@@ -127,3 +127,24 @@ func TestToolsMayOpenTheSocketsOfDevices(t *testing.T) {
 		}
 	}
 }
+
+func TestUnitFollowsMosquittoAndOnlyReadsTheClock(t *testing.T) {
+	unit, err := os.ReadFile("systemd/postrider.service")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for line, want := range map[string]bool{
+		`After=.*mosquitto\.service`:                 true,
+		`(Wants|Requires|Requisite|BindsTo|PartOf)=`: false,
+		`SystemCallFilter=adjtimex`:                  true,
+		`SystemCallFilter=.*(@clock|settime)`:        false,
+		`ProtectClock=`:                              false,
+		`CapabilityBoundingSet=$`:                    true,
+		`\w+=.*CAP_SYS_TIME`:                         false,
+	} {
+		if got := regexp.MustCompile("(?m)^" + line).Match(unit); got != want {
+			t.Errorf("a line matches %s: %t, want %t", line, got, want)
+		}
+	}
+}
