@@ -284,7 +284,8 @@ func lastCause(ctx context.Context, tx *sqlite.Tx, checkpoint int64) (c cause, e
 }
 
 // nextInput returns the first due input of a run, ordered by due time and then by arrival. If none is due, it
-// returns the next due time, or 0. Expired inputs that it passes become dead letters.
+// returns the next due time, or 0. Expired inputs that it passes become dead letters. An input that waits for the
+// clock is due at the end of that wait.
 func nextInput(ctx context.Context, tx *sqlite.Tx, run int64) (*claimedInput, int64, error) {
 	for {
 		in := claimedInput{}
@@ -302,6 +303,9 @@ func nextInput(ctx context.Context, tx *sqlite.Tx, run int64) (*claimedInput, in
 
 		if in.dueUS > tx.SteadyUS {
 			return nil, in.dueUS, nil
+		}
+		if waitUS := tx.Downtime().InputWaitUS(in.row, in.expiresUS); waitUS != 0 {
+			return nil, waitUS, nil
 		}
 		if !in.expired(tx.SteadyUS) {
 			return &in, 0, nil

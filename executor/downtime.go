@@ -45,6 +45,10 @@ func (e *Executor) inputDelay(ctx context.Context, tx *sqlite.Tx, c *claim, in *
 		return 0, nil
 	}
 
+	if in.Source == "schedule" && e.clockJumped(tx) { // an earlier wall-clock timer may not be due yet
+		e.wakeScheduler.Signal()
+		return tickWait, nil
+	}
 	if precedes, err := e.ticker.Precedes(ctx, tx, c.tenant, c.name, in.dueUS); err != nil || precedes {
 		e.wakeMaintenance.Signal()
 		return tickWait, err

@@ -25,6 +25,9 @@ func nextFreshInput(ctx context.Context, tx *sqlite.Tx, c *claim) (in *claimedIn
 			break
 		}
 	}
+	if verdict.WaitUS != 0 {
+		return nil, verdict.WaitUS, nil
+	}
 	if err != nil || c.attempt == 1 && c.lastError == "" || in != nil && in.row == c.lastInput {
 		return in, due, err
 	}

@@ -417,8 +417,8 @@ func TestOrderOfRescheduledTimers(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.settle()
-	// Timers that the clock jumped past are due at the time of the jump, in order of arrival.
-	if got, want := n.stepInputs("r"), []string{"past", "plain", "at 20m", "at 10m"}; !slices.Equal(got, want) {
+	// Timers that the clock jumped past follow the inputs that were due, in the order of their times.
+	if got, want := n.stepInputs("r"), []string{"past", "plain", "at 10m", "at 20m"}; !slices.Equal(got, want) {
 		t.Errorf("steps consumed %q, want %q", got, want)
 	}
 }

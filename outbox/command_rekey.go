@@ -54,14 +54,19 @@ func Move(ctx context.Context, tx *sqlite.Tx, from Head, lsn int64, to Head) (re
 func moveRecord(ctx context.Context, tx *sqlite.Tx, branch, id int64, old *rekeyedRow, to Head) (_ Head, err error) {
 	r := old.Record
 	r.LSN, r.PrevLSN = to.LSN+1, to.EventLSN
+	r.Expires = tx.Downtime().RecordExpiryUS(id, r.Expires) // past revisions do not cover the new row
 	to.Bytes += size(&r)
 	_, to.TailID, err = tx.Exec(ctx, `INSERT INTO outbox
-			(prev_id, branch, lsn, prevlsn, bytes, checksum, `+unmovedColumns+`)
-		SELECT ?, ?, ?, ?, ?, ?, `+unmovedColumns+`
+			(prev_id, branch, lsn, prevlsn, bytes, checksum, expires_us, `+unmovedColumns+`)
+		SELECT ?, ?, ?, ?, ?, ?, ?, `+unmovedColumns+`
 		FROM outbox
 		WHERE id = ?`,
-		sqlite.NullIfZero(to.TailID), to.Branch, r.LSN, r.PrevLSN, to.Bytes, old.checksumAs(to.Branch, &r), id)
+		sqlite.NullIfZero(to.TailID), to.Branch, r.LSN, r.PrevLSN, to.Bytes, old.checksumAs(to.Branch, &r),
+		sqlite.NullIfZero(r.Expires), id)
 	if err != nil {
+		return Head{}, err
+	}
+	if err := tx.RecordMoved(ctx, id, to.TailID); err != nil {
 		return Head{}, err
 	}
 	if _, _, err := tx.Exec(ctx, "DELETE FROM outbox WHERE id = ?", id); err != nil {
@@ -123,7 +128,7 @@ func moveDeliveryState(ctx context.Context, tx *sqlite.Tx, from, lsn, to, shift 
 
 // unmovedColumns are the columns of table outbox that Move copies unchanged.
 const unmovedColumns = `step, kind, occurred_us, recorded_us, type, subject, correlation, causation, trace,
-	topic, retain, uplink, to_node, to_agent, to_run, input_id, hops, expires_us,
+	topic, retain, uplink, to_node, to_agent, to_run, input_id, hops,
 	creator_branch, creator_step, withheld_us, data, attributes`
 
 // QualifyCommands qualifies the automatic IDs of a branch's pending commands (see ingress.QualifyID), and returns their

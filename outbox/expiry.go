@@ -31,6 +31,8 @@ type ExpiryPosition struct {
 	LastID     int64 `json:"last_id"`     // outbox.id
 	UntilUS    int64 `json:"until_us"`    // steady time
 	RecordedUS int64 `json:"recorded_us"` // a recorded time before which the relay has skipped no other record
+
+	Revisions int `json:"revisions,omitempty"` // of downtimes, as applied to the expiry times
 }
 
 // ExpiryWatch finds each record that expires unsent, whether it is still pending or the relay has skipped it. It only
@@ -111,6 +113,16 @@ func (w *ExpiryWatch) startPass(ctx context.Context) error {
 	}
 	goal.UntilUS = w.store.SteadyUS() - expiryGrace.Microseconds()
 
+	downtime := w.store.Downtime()
+	if downtime.Suspect() {
+		goal.UntilUS = w.passed.UntilUS
+	}
+	if goal.Revisions = downtime.Revisions(); goal.Revisions != w.goal.Revisions {
+		for page := range w.pages {
+			w.pages[page] = 0
+		}
+	}
+
 	for id := w.goal.LastID + 1; id <= goal.LastID; id += expiryPage - id%expiryPage {
 		w.pages[id/expiryPage] = 0
 	}
@@ -127,22 +139,26 @@ func (w *ExpiryWatch) startPass(ctx context.Context) error {
 // read returns the records of a page that lie between the two positions, and notes when to read the page again.
 func (w *ExpiryWatch) read(ctx context.Context, page int64) (list []Unsent, err error) {
 	nextUS := int64(math.MaxInt64)
+	downtime := w.store.Downtime()
+	before, now := downtime.AsOf(w.passed.Revisions), downtime.AsOf(w.goal.Revisions)
 	err = sqlite.EachRow(ctx, w.store, "list expiring records",
-		`SELECT v.tenant, v.run, v.kind, v.destination, o.expires_us
+		`SELECT v.tenant, v.run, v.kind, v.destination, o.id, o.expires_us
 		FROM outbox o
 		CROSS JOIN record_state v ON v.id = o.id
-		WHERE o.id >= ? AND o.id < ? AND o.expires_us > iif(o.id > ?, 0, ?) AND v.state IN ('pending', 'expired')`,
-		[]any{page * expiryPage, min((page+1)*expiryPage, w.goal.LastID+1), w.passed.LastID, w.passed.UntilUS},
+		WHERE o.id >= ? AND o.id < ? AND o.expires_us IS NOT NULL AND v.state IN ('pending', 'expired')`,
+		[]any{page * expiryPage, min((page+1)*expiryPage, w.goal.LastID+1)},
 		func(rows *sql.Rows) error {
 			var u Unsent
-			var expiresUS int64
-			if err := rows.Scan(&u.Tenant, &u.Run, &u.Kind, &u.Destination, &expiresUS); err != nil {
+			var id, storedUS int64
+			if err := rows.Scan(&u.Tenant, &u.Run, &u.Kind, &u.Destination, &id, &storedUS); err != nil {
 				return scanDamage(ctx, err)
 			}
 
-			if expiresUS <= w.goal.UntilUS {
+			switch expiresUS := now.RecordExpiryUS(id, storedUS); {
+			case id <= w.passed.LastID && before.RecordExpiryUS(id, storedUS) <= w.passed.UntilUS: // returned before
+			case expiresUS <= w.goal.UntilUS:
 				list = append(list, u)
-			} else {
+			default:
 				nextUS = min(nextUS, expiresUS)
 			}
 			return nil

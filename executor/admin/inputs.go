@@ -85,6 +85,10 @@ func (stored *storedInput) isCallResult() bool {
 }
 
 func readInput(ctx context.Context, tx *sqlite.Tx, tenant string, row int64) (stored storedInput, err error) {
+	if err := tx.ReviseInput(ctx, row); err != nil {
+		return stored, err
+	}
+
 	stored.row, stored.ExplicitID = row, true
 	err = tx.Get(ctx, `
 		SELECT

@@ -61,6 +61,7 @@ type storedRecord struct {
 
 func readRecord(ctx context.Context, tx *sqlite.Tx, tenant string, row int64) (rec storedRecord, err error) {
 	rec.Row = row
+	var expiresUS int64
 	err = tx.Get(ctx, `
 		SELECT
 			v.tenant,
@@ -71,7 +72,7 @@ func readRecord(ctx context.Context, tx *sqlite.Tx, tenant string, row int64) (r
 			o.kind,
 			o.type,
 			v.state,
-			COALESCE(o.expires_us <= ?1, 0),
+			COALESCE(o.expires_us, 0),
 			o.lsn <= b.exportable AND o.withheld_us IS NULL,
 			iif(q.id IS NULL, b.hold_us, q.hold_us) IS NOT NULL
 				AND o.lsn = COALESCE(q.shipped, b.shipped) + 1 AND o.lsn <= b.exportable,
@@ -85,8 +86,8 @@ func readRecord(ctx context.Context, tx *sqlite.Tx, tenant string, row int64) (r
 		LEFT JOIN device_message m ON m.branch = o.branch AND m.lsn = o.lsn
 		LEFT JOIN device_queue q ON q.id = m.branch
 		LEFT JOIN dead d ON d.branch = o.branch AND d.lsn = o.lsn
-		WHERE o.id = ?2 AND (?3 = '' OR v.tenant = ?3)`,
-		[]any{tx.SteadyUS, row, tenant},
+		WHERE o.id = ?1 AND (?2 = '' OR v.tenant = ?2)`,
+		[]any{row, tenant},
 		&rec.Tenant,
 		&rec.Run,
 		&rec.ID,
@@ -95,7 +96,7 @@ func readRecord(ctx context.Context, tx *sqlite.Tx, tenant string, row int64) (r
 		&rec.kind,
 		&rec.typ,
 		&rec.state,
-		&rec.expired,
+		&expiresUS,
 		&rec.exported,
 		&rec.held,
 		&rec.dead,
@@ -109,6 +110,8 @@ func readRecord(ctx context.Context, tx *sqlite.Tx, tenant string, row int64) (r
 	if err != nil {
 		return rec, fmt.Errorf("read record %d: %w", row, err)
 	}
+
+	rec.expired = expiresUS != 0 && tx.Downtime().RecordExpiryUS(row, expiresUS) <= tx.SteadyUS
 	return rec, nil
 }
 

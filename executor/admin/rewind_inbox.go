@@ -354,6 +354,10 @@ func (u *inboxRewind) remove(ctx context.Context, tx *sqlite.Tx, in Undone) erro
 // redeliver makes an input pending again. It recomputes the due time of a wall-clock timer, because the clock may have
 // been set meanwhile. An expired input that the operator requested loses its expiry, and no input is skipped as stale.
 func redeliver(ctx context.Context, tx *sqlite.Tx, in Undone) error {
+	if err := tx.ReviseInput(ctx, in.Row); err != nil {
+		return err
+	}
+
 	_, _, err := tx.Exec(ctx, `
 		UPDATE inbox SET
 			consumed_branch = NULL,

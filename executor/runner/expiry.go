@@ -20,6 +20,9 @@ func (r *Runner) expireCalls(ctx context.Context, older string, firstUS int64) (
 	if firstUS > r.store.SteadyUS() {
 		return r.store.Until(firstUS), nil
 	}
+	if r.store.Downtime().Suspect() {
+		return r.o.Poll, nil
+	}
 	if err := checkCurrent(ctx, r.store, older); err != nil {
 		return 0, err
 	}

@@ -300,17 +300,26 @@ func (r *Runner) scanQueue(
 	}
 
 	delay = sqlite.Forever
-	now := r.store.SteadyUS()
+	now, downtime, left := r.store.SteadyUS(), r.store.Downtime(), limit
 	err = sqlite.EachRow(ctx, r.store, "list pending calls",
-		`SELECT id, next_us
+		`SELECT id, next_us, COALESCE(expires_us, 0)
 		FROM call
 		WHERE status = 'pending' AND first = 1 AND tool = ?
-		ORDER BY next_us LIMIT ?`,
-		[]any{q.tool, limit},
+		ORDER BY next_us`,
+		[]any{q.tool},
 		func(rows *sql.Rows) error {
-			var row, nextUS int64
-			if err := rows.Scan(&row, &nextUS); err != nil {
+			var row, nextUS, expiresUS int64
+			if err := rows.Scan(&row, &nextUS, &expiresUS); err != nil {
 				return err
+			}
+
+			// A call that cannot start must not hide the calls of other runs.
+			if downtime.CallWaitUS(row, expiresUS) != 0 || downtime.Suspect() && expiresUS != 0 && expiresUS <= now {
+				delay = min(delay, r.o.Poll)
+				return nil
+			}
+			if left--; left < 0 {
+				return sqlite.SkipRest
 			}
 
 			if nextUS > now {

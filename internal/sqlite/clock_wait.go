@@ -48,13 +48,22 @@ func (d Downtime) Since(steadyUS int64) (elapsed time.Duration, known bool) {
 	return time.Duration(us) * time.Microsecond, !d.Provisional() || steadyUS > d.state.estimate.StartUS
 }
 
+// Behind reports whether this boot's clock is behind the last commit before it, and is expected to be corrected.
+func (d Downtime) Behind() bool {
+	e := &d.state.estimate
+	return e.unconfirmed() && e.BehindUS > 0 && !e.BaseDoubted
+}
+
+// WaitEndUS returns the steady time after which nothing waits for the clock in this boot.
+func (d Downtime) WaitEndUS() int64 { return d.state.estimate.StartUS + MaxClockWait.Microseconds() }
+
 // WaitUS returns the steady time at which the wait for the clock ends at the latest, or 0 if nothing waits.
 func (d Downtime) WaitUS() int64 {
-	switch endUS := d.state.estimate.StartUS + MaxClockWait.Microseconds(); {
+	switch {
 	case d.stale:
 		return d.state.steady + (100 * time.Millisecond).Microseconds()
-	case d.Provisional() && d.state.steady < endUS:
-		return endUS
+	case d.Provisional() && d.state.steady < d.WaitEndUS():
+		return d.WaitEndUS()
 	}
 	return 0
 }

@@ -48,6 +48,10 @@ type lastRows struct {
 // afterReboot returns the estimate for a new boot, without its lastRows. last is the previous transaction. If the new
 // clock shows that the previous boot was far ahead, shiftUS is the revision of e that takes the excess back.
 func (e estimate) afterReboot(last timestamps, wall int64) (next estimate, shiftUS int64) {
+	if e.Synchronized {
+		e.BehindUS = 0 // the boot before it was ahead
+	}
+
 	next = estimate{StartUS: last.steady, Revision: e.Revision}
 	if !PlausibleClock(time.UnixMicro(last.wall() + e.BehindUS)) {
 		return next, 0 // there is nothing to measure from

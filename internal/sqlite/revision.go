@@ -83,16 +83,18 @@ var revisionStatements = [...]string{
 	WHERE id > ?4 AND due_us < ?3 AND at_us IS NULL AND ` + pendingInput,
 
 	// Any other stays ahead of the timers that become overdue: it may have waited at the broker since before they were due.
-	`UPDATE inbox SET received_us = COALESCE(received_us, due_us), due_us = q.next_old - 1
+	`UPDATE inbox SET received_us = COALESCE(received_us, due_us), due_us = q.next_moved - 1
 	FROM (
-		SELECT id, min(iif(id <= ?4, ` + revisedDue + `, NULL)) OVER (PARTITION BY run ORDER BY due_us DESC, id DESC) AS next_old
+		SELECT id, min(iif(id <= ?4 OR at_us IS NOT NULL AND due_us > ?6, ` + revisedDue + `, NULL))
+			OVER (PARTITION BY run ORDER BY due_us DESC, id DESC) AS next_moved
 		FROM inbox INDEXED BY inbox_pending
-		WHERE run IS NOT NULL AND due_us >= ?3 AND ` + pendingInput + `
+		WHERE run IN (SELECT run FROM inbox INDEXED BY inbox_pending WHERE id > ?4 AND due_us <= ?6 AND ` + pendingInput + `)
+			AND due_us >= ?3 AND ` + pendingInput + `
 	) q
 	WHERE inbox.id = q.id
 		AND q.id > ?4
-		AND q.next_old <= due_us
-		AND at_us IS NULL
+		AND q.next_moved <= due_us
+		AND due_us <= ?6
 		AND COALESCE(received_us, due_us) >= due_us`,
 
 	"UPDATE inbox INDEXED BY inbox_pending " + reviseInput + " AND " + pendingInput,

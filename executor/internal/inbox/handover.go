@@ -166,7 +166,7 @@ func sendThenMark(ctx context.Context, store *sqlite.Store, tr transport, row in
 
 // prepareHandOver returns an unassigned input and the command that carries it. It returns nil if the input does not
 // leave by this kind of transport. Where that applies, it has then assigned the input to its run, made it a dead
-// letter, or postponed it because its agent is unknown.
+// letter, or postponed it because its agent is unknown or it waits for the clock.
 func prepareHandOver(
 	ctx context.Context, tx *sqlite.Tx, row int64, bestEffort bool,
 ) (*unassigned, *record.Record, error) {
@@ -183,6 +183,9 @@ func prepareHandOver(
 			row)
 		return nil, nil, err
 	case err != nil:
+		return nil, nil, err
+	case tx.Downtime().InputWaitUS(row, in.Expires) != 0:
+		_, _, err = tx.Exec(ctx, "UPDATE inbox SET next_us = ? WHERE id = ?", tx.SteadyUS+time.Second.Microseconds(), row)
 		return nil, nil, err
 	case in.Expires != 0 && in.Expires <= tx.SteadyUS:
 		return nil, nil, MarkDead(ctx, tx, row, "expired before it was handed over")

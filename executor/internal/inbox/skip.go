@@ -82,8 +82,9 @@ func (q *queued) olderThan(maxAge time.Duration, steadyUS int64) bool {
 
 // Verdict is the result of SkipRules.Apply.
 type Verdict struct {
-	Matches bool // a rule applies to the input's topic
-	Skipped int  // inputs that were deleted; if there are any, the input is among them
+	Matches bool  // a rule applies to the input's topic
+	Skipped int   // inputs that were deleted; if there are any, the input is among them
+	WaitUS  int64 // if not 0, the input's age is unknown, and it waits for the clock until this steady time
 }
 
 // Apply skips the input that a run is about to claim, if it is stale. For a topic of Latest, it also skips a batch of
@@ -121,6 +122,9 @@ func (r *SkipRules) Apply(ctx context.Context, tx *sqlite.Tx, run, row int64) (V
 	if v.Skipped == 0 && in.olderThan(maxAge, tx.SteadyUS) {
 		v.Skipped++
 		return v, skip(ctx, tx, in, SkippedOld)
+	}
+	if v.Skipped == 0 && maxAge != 0 {
+		v.WaitUS = tx.Downtime().InputWaitUS(in.row, in.receivedUS+maxAge.Microseconds()+1)
 	}
 	return v, nil
 }

@@ -126,7 +126,7 @@ func (s *Sweeper) appendStale(stale []staleInput, in queued, steadyUS int64) []s
 	}
 
 	switch {
-	case in.olderThan(maxAge, steadyUS):
+	case in.olderThan(maxAge, steadyUS) && s.store.Downtime().InputWaitUS(in.row, 0) == 0:
 		stale = append(stale, staleInput{queued: in})
 	case latest:
 		s.pass.newest[key] = in

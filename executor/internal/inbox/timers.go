@@ -32,9 +32,21 @@ func RescheduleTimers(ctx context.Context, store *sqlite.Store, since int64) (mo
 	return moved, nil
 }
 
-// WallTimerDueSQL is the due time of a wall-clock timer in steady time, given the current steady time ?3 and wall clock
-// ?4. A timer that the wall clock has jumped past is due now. A timer that was already due keeps its position.
-const WallTimerDueSQL = "iif(at_us <= ?4, min(due_us, ?3), ?3 + at_us - ?4)"
+const (
+	// wallDueSQL is the time of a wall-clock timer in steady time, given the current steady time ?3 and wall clock ?4. It
+	// is in the past if the clock has jumped over the timer.
+	wallDueSQL = "(?3 + at_us - ?4)"
+
+	// WallTimerDueSQL is wallDueSQL, except that a timer which was already due keeps its position.
+	WallTimerDueSQL = "iif(at_us <= ?4 AND due_us <= ?3, due_us, " + wallDueSQL + ")"
+
+	// movingSQL selects the timers in the rows (?1, ?2] that are to be rescheduled. A claimed input, even during a retry
+	// delay, was due by ?5 and so does not move. Neither does an input whose time had passed when it arrived.
+	movingSQL = `i.id > ?1 AND i.id <= ?2 AND at_us IS NOT NULL AND ` + PendingSQL + `
+		AND due_us > ?5
+		AND due_us <> ` + wallDueSQL + `
+		AND (due_us > ?3 OR at_us > min(arrived_us, ?4))`
+)
 
 // rescheduleBatch reschedules the first batch of timers after a row. It returns the row to continue after, or
 // math.MaxInt64 at the end.
@@ -60,17 +72,12 @@ func rescheduleBatch(ctx context.Context, tx *sqlite.Tx, since, after int64) (mo
 		next = math.MaxInt64
 	}
 
-	// A claimed input, even during a retry delay, was due before since and so does not move.
-	moved, _, err = tx.Exec(ctx, `UPDATE inbox INDEXED BY inbox_at SET due_us = `+WallTimerDueSQL+`
-		WHERE id > ?1
-			AND id <= ?2
-			AND at_us IS NOT NULL
-			AND consumed_branch IS NULL
-			AND cancelled_branch IS NULL
-			AND ended_us IS NULL
-			AND due_us > ?5
-			AND due_us <> `+WallTimerDueSQL,
-		after, last, tx.SteadyUS, tx.WallUS, since)
+	args := []any{after, last, tx.SteadyUS, tx.WallUS, since}
+	if err := keepDueInputsAhead(ctx, tx, since, args); err != nil {
+		return 0, 0, fmt.Errorf("keep the order of due inputs: %w", err)
+	}
+
+	moved, _, err = tx.Exec(ctx, "UPDATE inbox AS i INDEXED BY inbox_at SET due_us = "+wallDueSQL+" WHERE "+movingSQL, args...)
 	if err != nil {
 		return 0, 0, fmt.Errorf("update timers: %w", err)
 	}
@@ -83,6 +90,34 @@ func rescheduleBatch(ctx context.Context, tx *sqlite.Tx, since, after int64) (mo
 	}
 
 	return moved, next, nil
+}
+
+// keepDueInputsAhead moves the inputs that were due before a jump of the clock back, just far enough to precede the timers
+// that it has jumped over. args are those of movingSQL.
+func keepDueInputsAhead(ctx context.Context, tx *sqlite.Tx, since int64, args []any) error {
+	type timer struct{ run, atUS int64 }
+	first, err := sqlite.All(ctx, tx, "", `SELECT run, min(at_us)
+		FROM inbox i INDEXED BY inbox_at
+		WHERE `+movingSQL+` AND at_us <= ?4 AND run IS NOT NULL
+		GROUP BY run`,
+		args, func(t *timer) []any { return []any{&t.run, &t.atUS} })
+	if err != nil {
+		return err
+	}
+
+	const wasDue = "run = ?1 AND due_us <= ?5 AND arrived_us < ?2 AND due_us IS NOT " + wallDueSQL + " AND " + PendingSQL
+	for _, t := range first {
+		_, _, err := tx.Exec(ctx, `UPDATE inbox AS i SET
+				received_us = iif(received_us < due_us, received_us - back.us, `+ReceivedSQL+`),
+				due_us = due_us - back.us
+			FROM (SELECT max(due_us) - (?3 + ?2 - ?4) + 1 AS us FROM inbox i WHERE `+wasDue+`) back
+			WHERE back.us > 0 AND `+wasDue,
+			t.run, t.atUS, tx.SteadyUS, tx.WallUS, since)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // updateWakeTimes updates the runs that wait for a timer in the rows (after, last].
@@ -106,4 +141,23 @@ func updateWakeTimes(ctx context.Context, tx *sqlite.Tx, after, last int64) erro
 		}
 	}
 	return nil
+}
+
+// WakeAfterRevision recomputes the wake times of the waiting runs, unless that was done since the last revision of a
+// downtime. Until then a run may wake at the wrong time, but it takes no step that is not due.
+func WakeAfterRevision(ctx context.Context, store *sqlite.Store) error {
+	return store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+		n, _, err := tx.Exec(ctx, "UPDATE revision SET woken = 1 WHERE woken = 0")
+		if err != nil || n == 0 {
+			return err
+		}
+		return runstate.RescheduleAll(ctx, tx, math.MaxInt64)
+	})
+}
+
+// WakeAfterClockWait wakes the runs whose first input has waited for the clock.
+func WakeAfterClockWait(ctx context.Context, store *sqlite.Store) error {
+	return store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+		return runstate.RescheduleAll(ctx, tx, tx.Downtime().WaitEndUS())
+	})
 }

@@ -25,6 +25,16 @@ func Reschedule(ctx context.Context, tx *sqlite.Tx, run, dueUS int64) error {
 		run, dueUS, tx.SteadyUS, tx.NowUS)
 }
 
+// RescheduleAll gives each run that waits for a timer, until untilUS at the latest, the due time of its first input.
+func RescheduleAll(ctx context.Context, tx *sqlite.Tx, untilUS int64) error {
+	const firstDue = `(SELECT min(due_us)
+		FROM inbox i
+		WHERE i.run = run.id AND consumed_branch IS NULL AND cancelled_branch IS NULL AND ended_us IS NULL)`
+	return update(ctx, tx, "reschedule runs", "UPDATE run INDEXED BY run_wake SET wake_us = "+firstDue+`
+		WHERE status IN ('ready', 'waiting') AND `+awaitsTimer+" AND wake_us <= ? AND wake_us <> "+firstDue,
+		untilUS)
+}
+
 const (
 	wake = "UPDATE run SET status = iif(?2 <= ?3, 'ready', 'waiting'), wake_us = ?2, updated_us = ?4 WHERE id = ?1"
 

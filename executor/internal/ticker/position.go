@@ -33,6 +33,7 @@ type position struct {
 	latest    int64 // the last of those; if there are none, the stored position
 	next      int64 // the tick after latest
 	counting  bool  // more ticks are due than advance has counted
+	ahead     int64 // the stored position, while the schedule ticks by a clock that is far behind it; otherwise 0
 }
 
 // Register deletes the positions of schedules that are no longer configured.
@@ -64,16 +65,24 @@ func (t *Ticker) Register(ctx context.Context, tx *sqlite.Tx) error {
 }
 
 // locate loads the position of a schedule if necessary. A new schedule starts now, and so does one that is far ahead of
-// the clock.
+// the clock. While the node waits for a clock that is evidently wrong, the position stays unloaded.
 func (t *Ticker) locate(ctx context.Context, p *position, now int64) error {
-	if p.loaded && p.latest <= now {
+	if p.loaded && p.latest <= now && (p.ahead == 0 || p.ahead-now > maxSetback.Microseconds()) {
 		return nil
 	}
 
 	var last int64
 	err := t.store.Get(ctx, "SELECT last_us FROM schedule WHERE run_name = ? AND agent = ? AND spec = ?",
 		[]any{p.Run, p.Agent, p.Spec.String()}, &last)
-	if errors.Is(err, sql.ErrNoRows) || err == nil && last-now > maxSetback.Microseconds() {
+	downtime, setBack := t.store.Downtime(), err == nil && last-now > maxSetback.Microseconds()
+	p.ahead = 0
+	switch {
+	case downtime.Suspect(), setBack && t.basis.waiting:
+		p.loaded = false
+		return nil
+	case setBack && downtime.Behind(): // the stored position is right once the clock is corrected
+		p.ahead, last = last, now
+	case setBack, errors.Is(err, sql.ErrNoRows):
 		last = now
 		err = t.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error { return p.save(ctx, tx, now, 0) })
 	}
@@ -126,7 +135,7 @@ func (p *position) advance(now int64) {
 }
 
 // input returns the input for the latest due tick.
-func (p *position) input(now clocks) inbox.Arrival {
+func (p *position) input(now clocks, revisions int) inbox.Arrival {
 	spec, wallUS := p.Spec.String(), now.wallTime(p)
 	data, _ := json.Marshal(struct { // strings and numbers always marshal
 		Schedule string `json:"schedule"`
@@ -135,6 +144,11 @@ func (p *position) input(now clocks) inbox.Arrival {
 	}{spec, time.UnixMicro(wallUS).In(p.Spec.Zone()).Format("2006-01-02T15:04:05.999Z07:00"), p.due - 1})
 
 	sum := sha256.Sum256([]byte(spec))
+	id := fmt.Sprintf("tick-%x-%d", sum[:4], p.latest/1000)
+	if p.Spec.IsInterval() && revisions > 0 { // a revision may move a tick onto the steady time of an earlier one
+		id += fmt.Sprint("-", revisions)
+	}
+
 	return inbox.Arrival{
 		Tenant:     record.DefaultTenant,
 		Agent:      p.Agent,
@@ -142,7 +156,7 @@ func (p *position) input(now clocks) inbox.Arrival {
 		Type:       "schedule.tick",
 		Source:     "schedule",
 		Data:       data,
-		ID:         fmt.Sprintf("tick-%x-%d", sum[:4], p.latest/1000),
+		ID:         id,
 		ExplicitID: true,
 		OriginUS:   wallUS,
 		TickUS:     wallUS - now.wall + now.steady,

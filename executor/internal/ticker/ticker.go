@@ -40,7 +40,8 @@ type Ticker struct {
 	throttle  retry.Throttle
 	ticks     *prometheus.CounterVec
 	positions []*position
-	unstored  atomic.Pointer[map[string][]unstored] // by run; nil before the first Tick
+	basis     basis                         // of the positions
+	unstored  atomic.Pointer[unstoredTicks] // nil before the first Tick
 }
 
 // New returns a Ticker for the schedules, which stores ticks through write. reg may be nil.
@@ -70,6 +71,13 @@ func (t *Ticker) Tick(ctx context.Context) (stored bool, err error) {
 	refused := map[string]bool{} // runs that cannot get a tick now, whatever they consume
 	defer t.publishUnstored(refused)
 
+	if current := basisOf(t.store.Downtime()); current != t.basis {
+		t.basis = current
+		for _, p := range t.positions {
+			p.loaded = false
+		}
+	}
+
 	var due []*position
 	now := t.now()
 	for _, p := range t.positions {
@@ -78,7 +86,7 @@ func (t *Ticker) Tick(ctx context.Context) (stored bool, err error) {
 			continue
 		}
 
-		if lerr := t.locate(ctx, p, now.of(p)); lerr != nil {
+		if lerr := t.locate(ctx, p, now.of(p)); lerr != nil || !p.loaded {
 			err = errors.Join(err, lerr)
 			continue
 		}
@@ -140,11 +148,17 @@ func (t *Ticker) fire(ctx context.Context, p *position, now clocks) (stored bool
 
 	var row int64
 	err = t.write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
-		if row, err = inbox.AcceptOnce(ctx, tx, p.input(now)); err != nil {
+		if tx.Downtime().Revisions() != t.basis.revisions {
+			return errRevised
+		}
+		if row, err = inbox.AcceptOnce(ctx, tx, p.input(now, t.basis.revisions)); err != nil {
 			return err
 		}
 		return p.save(ctx, tx, p.latest, row)
 	})
+	if errors.Is(err, errRevised) {
+		return false, nil
+	}
 	if err != nil {
 		p.loaded = false // the outcome of the commit may be unknown
 		return false, fmt.Errorf("store a tick of schedule %q for run %s: %w", p.Spec, p.Run, err)
@@ -157,6 +171,9 @@ func (t *Ticker) fire(ctx context.Context, p *position, now clocks) (stored bool
 	p.due = 0
 	return true, nil
 }
+
+// errRevised means that the clock was corrected after a tick was computed. The next call of Tick starts over.
+var errRevised = errors.New("the downtime was revised")
 
 // refusalError says why a run or the node accepts no tick.
 type refusalError string
@@ -200,6 +217,14 @@ func (t *Ticker) warn(p *position, reason string) {
 		t.log.Warn("schedule is waiting", "schedule", p.Spec.String(), "agent", p.Agent, "run", p.Run, "reason", reason)
 	}
 }
+
+// basis is what the positions assume about the downtime before the boot. They are loaded again when it changes.
+type basis struct {
+	revisions int
+	waiting   bool // for the clock
+}
+
+func basisOf(d sqlite.Downtime) basis { return basis{d.Revisions(), d.WaitUS() != 0} }
 
 // clocks holds the steady time and the wall clock at one moment, in microseconds.
 type clocks struct{ steady, wall int64 }
