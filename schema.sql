@@ -400,7 +400,8 @@ CREATE INDEX outbox_creator ON outbox (creator_branch, creator_step) WHERE creat
 --
 -- A dead letter stays pending until branch.shipped passes it. For an event, the relay first publishes a mark in its place:
 -- a small event that tells consumers that the record is dead. If a requeued dead letter is shipped, its row is deleted.
--- A command that an operator dropped while it awaited a receipt is stored here as a dropped dead letter.
+-- A command that an operator dropped while it awaited a receipt is stored here as a dropped dead letter. So is a
+-- message that was dropped while pending, which also increments meta.rewinds.
 CREATE TABLE dead (
   branch       INTEGER NOT NULL,
   lsn          INTEGER NOT NULL,
@@ -420,9 +421,9 @@ CREATE TABLE dead (
 CREATE INDEX dead_letter ON dead (record) WHERE reason = 'poison' AND dropped_us IS NULL;
 CREATE INDEX dead_requeued ON dead (requeued_us) WHERE requeued_us IS NOT NULL;
 
--- For each topic, the last-committed retained message that the broker has acknowledged. A retained message with a lower
+-- For each topic, the last-committed message that the broker has acknowledged, retained or not. A message with a lower
 -- position is superseded: the relay skips it, because it would replace the newer value. A message's position is its
--- outbox.id, unless it has a row in moved_message. Retention deletes a row once no older message can be sent.
+-- outbox.id, unless it has a row in moved_message. A row is needed only while an older message can be sent.
 CREATE TABLE retained (
   topic        TEXT    NOT NULL,
   position     INTEGER NOT NULL,
@@ -431,12 +432,13 @@ CREATE TABLE retained (
 ) STRICT, WITHOUT ROWID;
 CREATE INDEX retained_position ON retained (position);
 
--- The retained messages that a restore has moved to new rows. It moves one run after another, so their new IDs are not in
+-- The messages that a restore has moved to new rows. It moves one run after another, so their new IDs are not in
 -- commit order. Retention deletes a row once its message can no longer be sent.
 CREATE TABLE moved_message (
   record       INTEGER PRIMARY KEY,                   -- outbox.id
   position     INTEGER NOT NULL                       -- the outbox.id with which the message was committed
 ) STRICT;
+CREATE INDEX moved_position ON moved_message (position);
 
 -- The messages that are in the device queue of their branch. While meta.device_broker is set, a step adds a row for each
 -- message without the uplink flag. Such a message keeps its LSN, but branch.shipped passes it without sending it, and
@@ -892,7 +894,7 @@ SELECT branch, lsn FROM unreceipted WHERE since_us < (SELECT (unixepoch() - rece
 --   unreceipted   a shipped command whose receipt is overdue
 --   withheld      not sent, because a rewind abandoned the step that created it
 --   expired       not sent, because its expiry time had passed
---   superseded    a retained message that was skipped, because the broker had acknowledged a later one on its topic
+--   superseded    a message that was skipped, because the broker had acknowledged a later one on its topic
 --   dead          a dead letter
 --   dropped       discarded by an operator
 CREATE VIEW record_state AS
@@ -900,6 +902,7 @@ SELECT o.id, r.tenant, r.name AS run, b.ulid AS branch, b.gen, o.lsn, o.step,
        CASE o.kind WHEN 1 THEN 'event' WHEN 2 THEN 'command' ELSE 'message' END AS kind,
        o.type, COALESCE(o.topic, o.to_agent || '@' || o.to_node, '') AS destination, o.recorded_us,
        CASE WHEN o.withheld_us IS NOT NULL AND d.lsn IS NULL THEN 'withheld'
+            WHEN o.kind = 3 AND d.dropped_us IS NOT NULL AND o.lsn <= b.exportable THEN 'dropped'
             WHEN o.lsn > COALESCE(q.shipped, b.shipped) THEN iif(o.lsn > b.exportable, 'withheld', 'pending')
             WHEN d.reason = 'expired' OR d.reason = 'superseded' THEN d.reason
             WHEN d.dropped_us IS NOT NULL THEN 'dropped'

@@ -84,8 +84,6 @@ func moveRecord(ctx context.Context, tx *sqlite.Tx, branch, id int64, old *rekey
 		if err != nil {
 			return Head{}, err
 		}
-	}
-	if r.Kind == record.Message && r.Retain {
 		if err := keepPosition(ctx, tx, id, to.TailID); err != nil {
 			return Head{}, err
 		}

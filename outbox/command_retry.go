@@ -15,6 +15,8 @@ import (
 // receiptBackoff is how long a command waits for its receipt before it is resent.
 var receiptBackoff = retry.Backoff{Min: 30 * time.Second, Max: time.Hour}
 
+var errAwaitsClock = errors.New("the command waits for the clock")
+
 // Unreceipted is a command that has no receipt and is due to be resent.
 type Unreceipted struct {
 	record.Record
@@ -24,8 +26,8 @@ type Unreceipted struct {
 	Over bool
 }
 
-// Unreceipted returns up to limit commands that await a receipt and are due to be resent, earliest first. A damaged
-// command is postponed instead, and keeps waiting for its receipt.
+// Unreceipted returns up to limit commands that await a receipt and are due to be resent, earliest first. A command that
+// is damaged, or waits for the clock, is postponed instead, and keeps waiting for its receipt.
 func (o *Outbox) Unreceipted(ctx context.Context, limit int) (list []Unreceipted, err error) {
 	tx, err := snapshot(ctx, o.store)
 	if err != nil {
@@ -44,10 +46,15 @@ func (o *Outbox) Unreceipted(ctx context.Context, limit int) (list []Unreceipted
 		if !u.Over {
 			err = o.readCommand(ctx, &v, &u)
 		}
-		if sqlite.IsDamage(err) {
+
+		const postpone = "UPDATE unreceipted SET next_us = ? WHERE branch = ? AND lsn = ?"
+		switch {
+		case sqlite.IsDamage(err):
 			o.report(ctx, u.Key.Tenant, u.Key.Run, u.Key.Branch, &damagedRecord{u.Branch, u.LSN, err})
-			err = o.postpone(ctx, "UPDATE unreceipted SET next_us = ? WHERE branch = ? AND lsn = ?", u.Branch, u.LSN)
-		} else {
+			err = o.postpone(ctx, postpone, u.Branch, u.LSN, damageRetry)
+		case errors.Is(err, errAwaitsClock):
+			err = o.postpone(ctx, postpone, u.Branch, u.LSN, clockRetry)
+		default:
 			list = append(list, u)
 		}
 		if err != nil {
@@ -104,14 +111,16 @@ func (o *Outbox) readCommand(ctx context.Context, v *verifier, u *Unreceipted) e
 		return err
 	}
 
-	r := stored[0].Record
-	r.Node, r.Key, r.Gen, r.Epoch = u.Node, u.Key, u.Gen, u.Epoch
-	u.Record = r
-	u.Over = stored[0].Withheld || r.Kind != record.Command
-	if u.Expires != 0 {
-		u.Expires = o.store.Wall(u.Expires)
-		u.Over = u.Over || o.Expired(&u.Record)
+	it := &stored[0].Item
+	o.convertExpiry(it)
+	expired, known := o.CheckExpiry(it)
+	if !known {
+		return errAwaitsClock
 	}
+
+	it.Node, it.Key, it.Gen, it.Epoch = u.Node, u.Key, u.Gen, u.Epoch
+	u.Record = it.Record
+	u.Over = it.Withheld || it.Kind != record.Command || expired
 
 	return o.setOrder(ctx, u.Branch, &u.Record)
 }

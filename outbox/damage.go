@@ -267,12 +267,12 @@ func (o *Outbox) readUntilDamage(
 	return items, nil
 }
 
-// postpone runs an update that delays the next read of a damaged record. The update's parameters are the time, the
+// postpone runs an update that delays the next read of a record. The update's parameters are the time, the
 // branch and the LSN.
-func (o *Outbox) postpone(ctx context.Context, update string, branch, lsn int64) error {
+func (o *Outbox) postpone(ctx context.Context, update string, branch, lsn int64, delay time.Duration) error {
 	return o.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
-		if _, _, err := tx.Exec(ctx, update, tx.SteadyUS+damageRetry.Microseconds(), branch, lsn); err != nil {
-			return fmt.Errorf("postpone damaged record %d of branch %d: %w", lsn, branch, err)
+		if _, _, err := tx.Exec(ctx, update, tx.SteadyUS+delay.Microseconds(), branch, lsn); err != nil {
+			return fmt.Errorf("postpone record %d of branch %d: %w", lsn, branch, err)
 		}
 		return nil
 	})

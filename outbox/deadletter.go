@@ -34,6 +34,23 @@ func Bury(ctx context.Context, tx *sqlite.Tx, branch, lsn, id int64, dropped boo
 	return err
 }
 
+// DropPending drops a pending message anywhere in its queue, which skips the message when it gets there. lsn and id are
+// as for Bury.
+func DropPending(ctx context.Context, tx *sqlite.Tx, branch, lsn, id int64) error {
+	_, _, err := tx.Exec(ctx, `INSERT INTO dead
+			(branch, lsn, record, reason, attempts, first_error, first_us, last_error, last_us, dropped_us)
+		VALUES (?1, ?2, ?3, 'poison', 0, ?4, ?5, ?4, ?5, ?5)
+		ON CONFLICT DO UPDATE SET record = ?3, reason = 'poison', dropped_us = ?5`,
+		branch, lsn, id, "dropped while pending", tx.NowUS)
+	if err != nil {
+		return err
+	}
+
+	// A relay that has already read the message reads it again; see Watch.
+	_, _, err = tx.Exec(ctx, "UPDATE meta SET rewinds = rewinds + 1 WHERE id = 1")
+	return err
+}
+
 // Requeued records that a requeued dead letter was acknowledged by the broker or was withheld, so it is no longer a
 // dead letter. If expired is set, the record was not sent and is listed as expired instead.
 func (o *Outbox) Requeued(ctx context.Context, fence int64, it *Item, expired bool) error {
@@ -50,7 +67,7 @@ func (o *Outbox) Requeued(ctx context.Context, fence int64, it *Item, expired bo
 		if it.Kind == record.Command && !expired && !it.Withheld {
 			return awaitReceipts(ctx, tx, it.Branch, []Awaited{{LSN: it.LSN, Receiver: it.ToNode}})
 		}
-		if it.Retain && !expired {
+		if it.Kind == record.Message && !expired {
 			return o.trackRequeued(ctx, tx, it)
 		}
 		if it.Kind == record.Event {

@@ -75,9 +75,16 @@ func queueOf(ctx context.Context, tx *sqlite.Tx, branch, lsn int64) (*queue, err
 
 // DeviceQueue returns the outbox as the relay of the device broker sees it. It has a lease of its own, and its methods
 // for publishing apply to the device queues. Call Route on o first.
-func (o *Outbox) DeviceQueue() *Outbox {
+func (o *Outbox) DeviceQueue() *Outbox { return o.forQueue(deviceQueue) }
+
+// forQueue returns an outbox that reads q.
+func (o *Outbox) forQueue(q *queue) *Outbox {
+	if q == o.queue {
+		return o
+	}
+
 	d := New(o.store, o.node)
-	d.queue, d.routing, d.reported = deviceQueue, o.routing, o.reported
+	d.queue, d.routing, d.reported = q, o.routing, o.reported
 	d.log.Store(o.log.Load())
 	return d
 }

@@ -11,10 +11,10 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// pendingMessagesSQL ends a query for up to ?3 pending messages m of branch ?1 after LSN ?2.
+// pendingMessagesSQL ends a query for up to ?3 pending messages m of branch ?1 with LSNs in (?2, ?4].
 const pendingMessagesSQL = ` WHERE m.branch = ?1
 		AND m.lsn > ?2
-		AND m.lsn <= (SELECT exportable FROM device_queue WHERE id = ?1)
+		AND m.lsn <= (SELECT min(exportable, ?4) FROM device_queue WHERE id = ?1)
 	ORDER BY m.lsn
 	LIMIT ?3`
 
@@ -29,7 +29,7 @@ func (o *Outbox) readMessages(ctx context.Context, c candidate, after int64, lim
 	if sqlite.IsDamage(err) {
 		var lsn int64
 		query := "SELECT m.lsn FROM device_message m" + pendingMessagesSQL
-		if o.store.Get(ctx, query, []any{c.id, after, 1}, &lsn) != nil {
+		if o.store.Get(ctx, query, []any{c.id, after, 1, c.exportable}, &lsn) != nil {
 			lsn = after + 1
 		}
 		o.report(ctx, c.tenant, c.run, c.ulid, &damagedRecord{c.id, lsn, err})
@@ -54,7 +54,7 @@ func (o *Outbox) scanMessages(
 			EXISTS (SELECT 1 FROM dead d WHERE d.branch = m.branch AND d.lsn = m.lsn AND d.reason = 'poison')
 		FROM device_message m
 		LEFT JOIN outbox o ON o.id = m.record AND o.lsn = m.lsn`+pendingMessagesSQL,
-		[]any{c.id, after, limit}, func(rows *sql.Rows) error {
+		[]any{c.id, after, limit, c.exportable}, func(rows *sql.Rows) error {
 			it := base
 			var dead bool
 			if err := scanRow(ctx, rows, &it, &dead); err != nil {

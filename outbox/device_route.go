@@ -12,7 +12,7 @@ import (
 // Routing says where messages are published.
 type Routing struct {
 	DeviceBroker bool // messages without the uplink flag go to the device queues
-	SameBroker   bool // both relays use one broker, so the retained messages of each can supersede the other's
+	SameBroker   bool // both relays use one broker, so the messages of each can supersede the other's
 }
 
 // routingState is the result of Route. An Outbox shares it with its DeviceQueue.
@@ -181,6 +181,9 @@ func (o *Outbox) queues() []*queue {
 	return []*queue{o.queue}
 }
 
+// serves reports whether the relay that reads this outbox, or its leftovers, sends the records of q.
+func (o *Outbox) serves(q *queue) bool { return q == o.queue || o.routing.leftovers.Load() }
+
 // drainLeftovers is Drain for the leftovers. A run's other records wait for them, so they can share the cursor.
 func (o *Outbox) drainLeftovers(ctx context.Context, tenant string, after *Cursor, limit int) ([]Item, error) {
 	if o.queue != branchQueue || !o.routing.leftovers.Load() {
@@ -197,7 +200,7 @@ func (o *Outbox) drainLeftovers(ctx context.Context, tenant string, after *Curso
 
 // awaitsLeftovers reports whether the run of a branch has leftovers.
 func (o *Outbox) awaitsLeftovers(ctx context.Context, branch int64) (waits bool, err error) {
-	if !o.routing.leftovers.Load() {
+	if o.queue != branchQueue || !o.routing.leftovers.Load() {
 		return false, nil
 	}
 

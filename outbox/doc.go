@@ -10,7 +10,7 @@
 //
 // Every read for publishing verifies the record's checksum. A damaged record holds only its own branch; see damage.go.
 //
-// Retained messages on one topic take effect in commit order, across branches; see drain_retained.go.
+// The messages on one topic leave in commit order, across branches; see topic_order.go.
 //
 // A relay session starts by calling Lease, and passes the returned fence to every method that records the result of a
 // send. Once a newer lease exists, those methods change nothing and return ErrFenced.
@@ -18,7 +18,8 @@
 // # Files
 //
 //	outbox.go        Outbox and Append
-//	drain*           reading and acknowledging pending records; batches; probation; the order of retained messages
+//	drain*           reading and acknowledging pending records; batches; probation
+//	topic_*          the order of the messages on one topic
 //	device*          the second queue of a branch, which holds the messages for a device broker
 //	command_*        receipts and resends of commands; new keys and command IDs after a restore
 //	repair_*         heads and resends for a fold that has missed events

@@ -31,7 +31,8 @@ type Item struct {
 	Requeued   bool  // the record is a requeued dead letter
 	Deliveries int64 // sends without a PUBACK so far
 
-	checksum sql.NullInt64 // see storedChecksum
+	checksum     sql.NullInt64 // see storedChecksum
+	storedExpiry int64         // outbox.expires_us
 }
 
 // Drain returns up to limit pending records after the cursor, and advances the cursor. An empty tenant means all
@@ -39,11 +40,13 @@ type Item struct {
 //
 // Records ascend by LSN within a branch. Branches are served in turn, but a newly backlogged branch goes first for one
 // turn of up to 64 records. A child branch is served only after Drain has returned the records that its parent keeps in
-// the lineage. A branch is not served beyond a damaged record.
+// the lineage. A branch is not served beyond a damaged record. The messages on one topic are in commit order, across
+// branches and tenants, unless a branch stays on probation or damaged for too long.
 //
 // Drain returns fewer than limit records if no more are available, or if they reach about 1 MiB. After an error it
 // returns no records, and the cursor has not moved past any.
 func (o *Outbox) Drain(ctx context.Context, tenant string, after *Cursor, limit int) ([]Item, error) {
+	after.order.startDrain(tenant)
 	leftovers, err := o.drainLeftovers(ctx, tenant, after, (limit+1)/2)
 	if err != nil {
 		return nil, err
@@ -248,7 +251,7 @@ func (o *Outbox) serveRing(ctx context.Context, b *tenantBatch, t *roundRobin, a
 
 // serve gives a branch one turn. It stops when the batch has upTo records or the turn has used the given bytes.
 func (o *Outbox) serve(ctx context.Context, b *tenantBatch, c candidate, after *Cursor, upTo int, bytes int64) error {
-	more, err := o.drainBranch(ctx, c, after, min(quantum, upTo-len(b.items)), bytes)
+	more, err := o.drainTurn(ctx, c, after, min(quantum, upTo-len(b.items)), bytes)
 	b.budget -= sizeOf(more)
 
 	if len(more) == quantum && len(b.items) < b.limit { // the batch will probably fill up
@@ -286,15 +289,20 @@ func (o *Outbox) drainBranch(ctx context.Context, c candidate, after *Cursor, li
 		return nil, nil
 	}
 
+	if waits, err := o.awaitsLeftovers(ctx, c.id); waits || err != nil {
+		return nil, err
+	}
+
 	var items []Item
 	var err error
 	if o.batches(after) {
-		items, err = o.readBatch(ctx, c, from, after.batching)
+		items, err = o.readBatch(ctx, c, from, after)
 	} else {
-		items, err = o.readTurn(ctx, c, from, limit, budget)
+		items, err = o.readInOrder(ctx, after, c, from, limit, budget)
 	}
 	if sqlite.IsDamage(err) {
 		after.damaged[c.id] = o.store.SteadyUS() + damageRetry.Microseconds()
+		after.order.stop = nil // the branch waits for this record, and not for a later one
 		return nil, nil
 	}
 
@@ -308,9 +316,6 @@ func (o *Outbox) drainBranch(ctx context.Context, c candidate, after *Cursor, li
 func (o *Outbox) readTurn(ctx context.Context, c candidate, from position, limit int, budget int64) ([]Item, error) {
 	if o.queue == deviceQueue {
 		return o.readMessages(ctx, c, from.lsn, limit, budget)
-	}
-	if waits, err := o.awaitsLeftovers(ctx, c.id); waits || err != nil {
-		return nil, err
 	}
 
 	hi := from.lsn + int64(limit)

@@ -16,8 +16,8 @@ type Shipped struct {
 	Expired  []int64   // LSNs of the records that expired and were not sent
 	Commands []Awaited // the commands that were sent
 
-	Retained   []Retained // the retained messages that were sent
-	Superseded []int64    // LSNs of the retained messages that were skipped as superseded
+	Retained   []Retained // the messages that were sent, retained or not
+	Superseded []int64    // LSNs of the messages that were skipped as superseded
 }
 
 // Ack advances the shipped LSN of each branch and logs the shipments, in one transaction with one update per branch. It
@@ -56,16 +56,14 @@ func (o *Outbox) ackUnit(fence int64, shipped []Shipped) sqlite.Unit {
 			return err
 		}
 
+		var messages []Retained
 		for _, s := range shipped {
 			q, advanced, err := o.advance(ctx, tx, &s, seq+1)
 			if err != nil {
 				return err
 			}
 
-			// The PUBACKs of retained messages count even if the branch has been removed meanwhile.
-			if err := trackRetained(ctx, tx, o.retainedBroker(), s.Retained...); err != nil {
-				return err
-			}
+			messages = append(messages, s.Retained...) // their PUBACKs count even if the branch has been removed meanwhile
 			if !advanced {
 				continue // already acknowledged
 			}
@@ -95,7 +93,7 @@ func (o *Outbox) ackUnit(fence int64, shipped []Shipped) sqlite.Unit {
 			}
 		}
 
-		return nil
+		return o.trackAcked(ctx, tx, messages)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 type candidate struct {
 	id, gen, epoch, shipped, shippedBytes, exportable, backlog int64
 
+	queue                                   *queue
 	tenant, run, ulid                       string
 	held                                    bool // its first pending record is on probation
 	parent, parentShipped, parentExportable sql.NullInt64
@@ -108,5 +109,8 @@ func (o *Outbox) scanCandidates(ctx context.Context, query string, args ...any) 
 	}
 
 	// The query is short, so it ignores cancellation. Watching ctx would cost two goroutines.
-	return sqlite.All(context.WithoutCancel(ctx), o.store, "", query, args, (*candidate).fields)
+	return sqlite.All(context.WithoutCancel(ctx), o.store, "", query, args, func(c *candidate) []any {
+		c.queue = o.queue
+		return c.fields()
+	})
 }

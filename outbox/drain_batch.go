@@ -130,16 +130,17 @@ func (s batchSize) full() bool {
 	return !record.BatchFits(s.sent+1, s.bytes) || s.records >= maxTurnRecords
 }
 
-// readBatch is readTurn for a cursor that collects batches. It returns no records while the branch's batch is open.
-func (o *Outbox) readBatch(ctx context.Context, c candidate, from position, b *batching) ([]Item, error) {
+// readBatch is readInOrder for a cursor that collects batches. It returns no records while the branch's batch is open.
+func (o *Outbox) readBatch(ctx context.Context, c candidate, from position, after *Cursor) ([]Item, error) {
+	b := after.batching
 	if open := b.open[c.id]; open != nil {
-		if waits, err := o.extendBatch(ctx, c, from, b, open); waits || err != nil {
+		if waits, err := o.extendBatch(ctx, c, from, after, open); waits || err != nil {
 			return nil, err
 		}
 	}
 
 	var size batchSize
-	items, full, err := o.fillBatch(ctx, c, from, b, &size)
+	items, full, err := o.fillBatch(ctx, c, from, after, &size)
 	if len(items) == 0 || err != nil {
 		return nil, err
 	}
@@ -166,11 +167,11 @@ func (o *Outbox) readBatch(ctx context.Context, c candidate, from position, b *b
 // fillBatch reads the records after from for as long as they fit into size. full means that the batch cannot grow,
 // because of its size or because the next record cannot be read now.
 func (o *Outbox) fillBatch(
-	ctx context.Context, c candidate, from position, b *batching, size *batchSize,
+	ctx context.Context, c candidate, from position, after *Cursor, size *batchSize,
 ) (items []Item, full bool, err error) {
 	for from.lsn < c.exportable && !size.full() {
 		// The additional block makes up for the alignment in readTurn.
-		more, err := o.readTurn(ctx, c, from, record.MaxBatchEvents+chain.BlockSize-1, record.MaxBatchBytes)
+		more, err := o.readInOrder(ctx, after, c, from, record.MaxBatchEvents+chain.BlockSize-1, record.MaxBatchBytes)
 		if len(items) > 0 && sqlite.IsDamage(err) {
 			return items, true, nil // the next turn meets the error again
 		}
@@ -179,7 +180,7 @@ func (o *Outbox) fillBatch(
 		}
 
 		for i := range more {
-			if !b.add(size, &more[i]) {
+			if !after.batching.add(size, &more[i]) {
 				return append(items, more[:i]...), true, nil
 			}
 		}
@@ -191,15 +192,16 @@ func (o *Outbox) fillBatch(
 
 // extendBatch adds a branch's new records to its open batch, and reports whether that is still open.
 func (o *Outbox) extendBatch(
-	ctx context.Context, c candidate, from position, b *batching, open *openBatch,
+	ctx context.Context, c candidate, from position, after *Cursor, open *openBatch,
 ) (waits bool, err error) {
+	b := after.batching
 	b.remove(c.id)
 	if open.from != from.lsn || open.upTo.lsn > c.exportable { // records were returned to the cursor, or rewound
 		return false, nil
 	}
 
 	hadEvent := open.sent > 0
-	items, full, err := o.fillBatch(ctx, c, open.upTo, b, &open.batchSize)
+	items, full, err := o.fillBatch(ctx, c, open.upTo, after, &open.batchSize)
 	if full || err != nil {
 		return false, err
 	}

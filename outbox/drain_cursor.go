@@ -17,6 +17,14 @@ type Cursor struct {
 	maxBytes   int64 // see Pace
 	freshFirst bool
 	batching   *batching // nil without Batch
+	order      topicOrder
+}
+
+// Restart resets the cursor for the next session of the same relay. It keeps only what the cursor knows about the order
+// of the pending messages, so it must not be used across a call of Route or a restore.
+func (c *Cursor) Restart() {
+	*c = Cursor{order: c.order}
+	c.order.returns++
 }
 
 // Pace adapts the following calls of Drain to a slow link. If maxBytes is positive, it replaces their limit of about
@@ -52,6 +60,11 @@ type roundRobin struct {
 // Settle reports that a branch is acknowledged up to lsn. If that covers every record that Drain returned, the cursor
 // forgets the branch, because the shipped LSN now gives the same position.
 func (c *Cursor) Settle(branch, lsn int64) {
+	c.order.settle(branch, lsn)
+	if s := c.order.stuck[branch]; s != nil && s.lsn <= lsn {
+		delete(c.order.stuck, branch)
+	}
+
 	if c.branches[branch].lsn <= lsn {
 		delete(c.branches, branch)
 	}
@@ -60,6 +73,7 @@ func (c *Cursor) Settle(branch, lsn int64) {
 // Return moves the cursor back before items that will not be sent, so that Drain can return them again. The items must
 // be in the order in which Drain returned them.
 func (c *Cursor) Return(items []Item) {
+	c.order.returns++
 	for _, it := range slices.Backward(items) {
 		c.branches[it.Branch] = position{it.LSN - 1, it.Bytes - size(&it.Record)}
 		if b := c.batching; b != nil && !it.FromDeviceQueue { // they have already waited

@@ -46,9 +46,16 @@ func (o *Outbox) UntilUnreceipted(ctx context.Context) (time.Duration, error) {
 	return o.until(ctx, "find the next command without a receipt", "SELECT min(next_us) FROM unreceipted")
 }
 
-// UntilRetry returns the time until Drain reads a damaged record again.
+// UntilRetry returns the time until Drain may return a record that it has held back.
 func (o *Outbox) UntilRetry(c *Cursor) time.Duration {
 	delay := sqlite.Forever
+	switch {
+	case c.order.pages >= pagesPerDrain:
+		return 0
+	case c.order.recheck:
+		delay = recheckWait
+	}
+
 	for _, retryUS := range c.damaged {
 		if d := o.store.Until(retryUS); d > -damageRetry { // an older entry is for a record that is no longer pending
 			delay = min(delay, d)

@@ -53,7 +53,8 @@ var requeuedQuery = `SELECT ` + candidateColumns + `, d.lsn, d.deliveries
 	LIMIT 1`
 
 // Suspect returns the next record that is due to be sent alone, or nil if there is none. Records on probation come
-// first. If all is set, Suspect also returns requeued dead letters. A damaged record is postponed instead.
+// first. If all is set, Suspect also returns requeued dead letters. A record that is damaged, or waits for the
+// clock, is postponed instead.
 func (o *Outbox) Suspect(ctx context.Context, all bool) (*Item, error) {
 	for _, q := range o.queues() {
 		if it, err := o.readSuspect(ctx, q, false); it != nil || err != nil {
@@ -92,13 +93,16 @@ func (o *Outbox) readSuspect(ctx context.Context, q *queue, requeued bool) (*Ite
 		items, err = o.readRecords(ctx, c, position{lsn: lsn - 1}, lsn, math.MaxInt64, requeued)
 	}
 	if sqlite.IsDamage(err) {
-		return nil, o.postpone(ctx, postpone, c.id, lsn)
+		return nil, o.postpone(ctx, postpone, c.id, lsn, damageRetry)
 	}
 	if err != nil || len(items) == 0 {
 		return nil, err
 	}
 
 	it := &items[0]
+	if _, known := o.CheckExpiry(it); !known {
+		return nil, o.postpone(ctx, postpone, c.id, lsn, clockRetry)
+	}
 	it.Requeued, it.Deliveries = requeued, deliveries
 	return it, nil
 }

@@ -213,7 +213,5 @@ func (o *Outbox) prepare(it *Item, poison *record.Dead, keepDead bool) {
 	default:
 		it.Withheld = true
 	}
-	if it.Expires != 0 {
-		it.Expires = o.store.Wall(it.Expires)
-	}
+	o.convertExpiry(it)
 }

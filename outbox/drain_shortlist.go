@@ -156,11 +156,11 @@ func (o *Outbox) drainUrgent(ctx context.Context, after *Cursor) (items []Item, 
 	b.urgent = slices.Delete(b.urgent, 0, n)
 
 	for _, c := range list {
-		more, err := o.drainBranch(ctx, c, after, quantum, after.budget())
+		more, err := o.drainTurn(ctx, c, after, quantum, after.budget())
+		items = append(items, more...)
 		if err != nil {
 			return items, err
 		}
-		items = append(items, more...)
 	}
 	return items, nil
 }

@@ -155,8 +155,3 @@ func SetCreator(ctx context.Context, tx *sqlite.Tx, id int64, c Creator) error {
 func size(r *record.Record) int64 {
 	return int64(len(r.Data) + len(r.Type) + len(r.Subject) + len(r.Topic) + len(r.Attributes))
 }
-
-// Expired reports whether a record from Drain has expired. Call it just before publishing the record.
-func (o *Outbox) Expired(r *record.Record) bool {
-	return r.Expires != 0 && r.Expires <= o.store.Wall(o.store.SteadyUS())
-}

@@ -94,8 +94,8 @@ func (s *session) publishLoop(ctx context.Context, reader *batchReader) error {
 		trialTurn = true
 
 		if idle {
-			delay := max(min(trialDelay, s.r.box.UntilRetry(&reader.cursor)), s.r.o.Poll)
-			delay = min(delay, s.r.box.UntilBatch(&reader.cursor))
+			delay := max(min(trialDelay, s.r.box.UntilRetry(reader.cursor)), s.r.o.Poll)
+			delay = min(delay, s.r.box.UntilBatch(reader.cursor))
 			linger := lingerAfter(reader.cursor.NewRecords()) // they all wait for their batches
 			if !poller.Wait(ctx, s.r.wake, delay) || !reader.linger(ctx, linger) {
 				return nil
@@ -131,8 +131,8 @@ func (s *session) publishLoop(ctx context.Context, reader *batchReader) error {
 }
 
 // publishBatch publishes each record as the window allows and returns how many it handled. It stops early when ctx ends,
-// the link is too slow for the batch, or a rewind has been committed. At most one record or frame, the one being
-// published at that moment, is sent despite a rewind.
+// the link is too slow for the batch, the clock was set, or a rewind has been committed. At most one record or frame,
+// the one being published at that moment, is sent despite a rewind.
 func (s *session) publishBatch(ctx context.Context, batch outboundBatch) (sent int, err error) {
 	readBytes := max(batch.budget, int64(len(batch.items))*batch.recordBytes())
 
@@ -153,7 +153,7 @@ func (s *session) publishBatch(ctx context.Context, batch outboundBatch) (sent i
 		}
 		s.r.health.publisher.Beat()
 
-		order, err := s.awaitRetainedOrder(ctx, it)
+		order, err := s.awaitMessageOrder(ctx, it)
 		if err != nil && ctx.Err() == nil {
 			return i, err
 		}
@@ -173,7 +173,8 @@ func (s *session) publishBatch(ctx context.Context, batch outboundBatch) (sent i
 		if err != nil && ctx.Err() == nil {
 			return i, err
 		}
-		if rewound || ctx.Err() != nil || i > 0 && s.window.tooSlowFor(readBytes) {
+		expired, known := s.r.box.CheckExpiry(it)
+		if rewound || !known || ctx.Err() != nil || i > 0 && s.window.tooSlowFor(readBytes) {
 			s.releaseSlots(n)
 			return i, nil
 		}
@@ -187,7 +188,7 @@ func (s *session) publishBatch(ctx context.Context, batch outboundBatch) (sent i
 		if n > 1 {
 			s.publishFrame(batch.items[i:i+n], messages[0], size)
 		} else {
-			s.inFlight <- s.publishItem(it, order, messages, size) // never blocks: its capacity equals that of slots
+			s.inFlight <- s.publishItem(it, order, expired, messages, size) // never blocks: its capacity equals that of slots
 		}
 	}
 	return len(batch.items), nil
@@ -210,7 +211,7 @@ func (r *Relay) countRedelivery(it *outbox.Item) {
 
 // publishItem publishes a record, unless it is withheld, expired or superseded. It returns the entry for ackLoop.
 func (s *session) publishItem(
-	it *outbox.Item, order outbox.RetainedOrder, messages []message, size int64,
+	it *outbox.Item, order outbox.RetainedOrder, expired bool, messages []message, size int64,
 ) inFlightRecord {
 	f := newInFlightRecord(it)
 	f.size, f.alone = size, s.inFlightBytes.Add(size) == size
@@ -219,7 +220,7 @@ func (s *session) publishItem(
 	case it.Withheld:
 		f.forDevice = it.Kind == record.Message && !it.FromDeviceQueue && s.r.device != nil
 		f.delivery = skippedDelivery{}
-	case s.r.box.Expired(&it.Record):
+	case expired:
 		f.delivery = skippedDelivery{}
 		f.shipped.Expired = []int64{it.LSN}
 	case order.Superseded():
@@ -227,8 +228,8 @@ func (s *session) publishItem(
 		f.shipped.Superseded = []int64{it.LSN}
 	default:
 		f.delivery = s.publishRecord(&it.Record, messages)
-		if it.Retain {
-			f.shipped.Retained = s.retainedSent(it, order)
+		if it.Kind == record.Message {
+			f.shipped.Retained = s.messageSent(it, order)
 		}
 		if it.Kind == record.Command {
 			f.shipped.Commands = []outbox.Awaited{{LSN: it.LSN, Receiver: it.ToNode}}

@@ -188,6 +188,6 @@ func (s *session) acksCommitted(list []outbox.Shipped, n int) {
 	for _, m := range list {
 		s.committed[m.Branch] = m.LSN
 		s.r.metrics.superseded.Add(float64(len(m.Superseded)))
-		s.retainedCommitted(m.Retained)
+		s.messagesCommitted(m.Retained)
 	}
 }

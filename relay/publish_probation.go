@@ -126,7 +126,7 @@ func (s *session) tryRecord(ctx context.Context, it *outbox.Item) error {
 	if !s.waitWhile(ctx, func() bool { return s.inFlightBytes.Load() > 0 }) {
 		return nil
 	}
-	order, err := s.awaitRetainedOrder(ctx, it)
+	order, err := s.awaitMessageOrder(ctx, it)
 	if err != nil && ctx.Err() == nil {
 		return err
 	}
@@ -149,7 +149,10 @@ func (s *session) tryRecord(ctx context.Context, it *outbox.Item) error {
 		return err
 	}
 
-	expired := s.r.box.Expired(&it.Record)
+	expired, known := s.r.box.CheckExpiry(it)
+	if !known {
+		return nil
+	}
 	superseded := !expired && order.Superseded()
 	if !expired && !superseded && !it.Withheld {
 		p.trial = &trial{Item: it, probed: probe != nil, connAge: time.Since(s.connectedAt)}
@@ -175,7 +178,7 @@ func (s *session) tryRecord(ctx context.Context, it *outbox.Item) error {
 }
 
 // ackTrial marks the record of a trial as shipped. It does so even if the session is stopping, so that the record is
-// not sent twice. position applies to a retained message; see outbox.RetainedOrder.
+// not sent twice. position applies to a message; see outbox.RetainedOrder.
 func (s *session) ackTrial(ctx context.Context, it *outbox.Item, position int64, expired, superseded bool) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 	defer cancel()
@@ -193,7 +196,7 @@ func (s *session) ackTrial(ctx context.Context, it *outbox.Item, position int64,
 		shipped.Expired = []int64{it.LSN}
 	case superseded:
 		shipped.Superseded = []int64{it.LSN}
-	case it.Retain && !it.Withheld:
+	case it.Kind == record.Message && !it.Withheld:
 		shipped.Retained = []outbox.Retained{{Topic: it.Topic, Position: position}}
 	case it.Kind == record.Command && !it.Withheld:
 		shipped.Commands = []outbox.Awaited{{LSN: it.LSN, Receiver: it.ToNode}}
@@ -284,6 +287,9 @@ func (r *Relay) classifyFailure(ctx context.Context, end sessionResult) error {
 		o.Cause, o.Strike = causeCloses, true
 	}
 
+	if o.Strike && !t.Requeued {
+		r.cursor.Rejected(t.Item)
+	}
 	if o.Strike && !p.kindAcked[t.Kind] && !r.forDevices {
 		o.Strike = false
 		o.Cause += fmt.Sprintf(causeRefused, kindNames[t.Kind])

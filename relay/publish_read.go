@@ -21,7 +21,7 @@ const (
 // batchReader reads and encodes pending records in the background, one batch at a time. publishLoop owns it.
 type batchReader struct {
 	s           *session
-	cursor      outbox.Cursor
+	cursor      *outbox.Cursor
 	result      chan outboundBatch
 	reading     bool      // a goroutine is reading the next batch and owns the cursor
 	startedAt   time.Time // of the last read
@@ -30,7 +30,8 @@ type batchReader struct {
 }
 
 func (s *session) newBatchReader() *batchReader {
-	b := &batchReader{s: s, result: make(chan outboundBatch, 1), recordBytes: smallEventBytes}
+	s.r.cursor.Restart()
+	b := &batchReader{s: s, cursor: &s.r.cursor, result: make(chan outboundBatch, 1), recordBytes: smallEventBytes}
 	if s.r.o.Batch > 0 {
 		b.cursor.Batch(s.r.o.Batch)
 	}
@@ -43,7 +44,7 @@ func (b *batchReader) start(ctx context.Context) {
 		return
 	}
 
-	b.s.pruneCursor(&b.cursor)
+	b.s.pruneCursor(b.cursor)
 	b.reading = true
 	b.startedAt = time.Now()
 
@@ -54,8 +55,7 @@ func (b *batchReader) start(ctx context.Context) {
 
 	go func() {
 		batch.err = recovering(func() (err error) {
-			batch.items, err = b.s.r.box.Drain(ctx, "", &b.cursor, batch.limit)
-			orderRetained(batch.items)
+			batch.items, err = b.s.r.box.Drain(ctx, "", b.cursor, batch.limit)
 			batch.encode(b.s.r.topics) // encode here, because the publishing goroutine is the bottleneck
 			if err == nil && b.s.r.o.Batch > 0 {
 				batch.plainBytes = wireSize(batch.messages)

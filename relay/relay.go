@@ -94,6 +94,7 @@ type Relay struct {
 	server        clusterConn     // the last connection; nil if it cannot fail over
 	minAckTimeout time.Duration   // Options.AckTimeout, extended for the round trip of the current connection
 	unacked       map[int64]int64 // per branch, the highest LSN that earlier sessions published but did not acknowledge
+	cursor        outbox.Cursor   // owned by the batchReader of the current session, and by Run between sessions
 	probation     probation
 	fallback      fallback
 	throttle      retry.Throttle

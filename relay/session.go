@@ -53,9 +53,9 @@ type session struct {
 
 	burstAt atomic.Pointer[time.Time] // when the burst in flight was sent; nil if there is none
 
-	mu        sync.Mutex
-	committed map[int64]int64  // per branch, the LSN acknowledged in the outbox since the last pruneCursor
-	retained  map[string]int64 // per topic, the position of the last retained message whose PUBACK is not yet committed
+	mu          sync.Mutex
+	committed   map[int64]int64  // per branch, the LSN acknowledged in the outbox since the last pruneCursor
+	uncommitted map[string]int64 // per topic, the position of the last message whose PUBACK is not yet committed
 }
 
 // runSession takes the lease, checks the node's retained state and connects. It then ships records until an error
@@ -144,7 +144,7 @@ func (r *Relay) newSession(conn Conn, fence int64, watch *outbox.Watch) *session
 		lastPublished: map[int64]int64{},
 		unacked:       map[int64]int64{},
 		committed:     map[int64]int64{},
-		retained:      map[string]int64{},
+		uncommitted:   map[string]int64{},
 	}
 
 	s.window.ceiling = maxWindowBytes

@@ -54,6 +54,7 @@ func (h *heldLock) acquire(ctx context.Context) (err error) {
 		return nil
 	}
 
+	r.cursor = outbox.Cursor{} // another process may have moved messages while the lock was free
 	if err := r.routeMessages(ctx); err != nil {
 		return err
 	}
@@ -87,6 +88,7 @@ func (h *heldLock) release() {
 
 // supervise runs one session after another until ctx is done. An error of prepare takes the place of a session.
 func (r *Relay) supervise(ctx context.Context, prepare func() error) {
+	r.cursor = outbox.Cursor{}
 	session := func(ctx context.Context, end *sessionResult) error {
 		if err := prepare(); err != nil {
 			return err

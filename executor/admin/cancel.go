@@ -14,6 +14,7 @@ import (
 	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
 	"postrider/internal/sqlite"
+	"postrider/outbox"
 )
 
 // ErrNotCancellable is an ErrConflict: no step of the run has returned agent.Effects.Cancellable.
@@ -67,15 +68,26 @@ func (run *liveRun) storeCancellation(ctx context.Context, tx *sqlite.Tx, reason
 
 // ForceCancel ends a run as failed at once, without its agent, in a step that leaves the state unchanged. It cancels the
 // timers that the run has set, and its calls as agent.Effects.CancelCalls does. The result of a step in flight is discarded.
-// Queued inputs and the results of the calls stay pending, for Reopen or a rewind. Errors: ErrInvalid, ErrNotFound,
-// ErrConflict (the run has ended).
+// Queued inputs and the results of the calls stay pending, for Reopen or a rewind. Its pending messages are still sent,
+// and are listed in Stopped.Unsent; see DropMessages. Errors: ErrInvalid, ErrNotFound, ErrConflict (the run has ended).
 func ForceCancel(ctx context.Context, store *sqlite.Store, tenant, run, reason string) (Stopped, error) {
 	node, err := sqlite.ReadNode(ctx, store)
 	if err != nil {
 		return Stopped{}, err
 	}
 
+	search, err := outbox.MessageSearch{Tenant: tenant, Run: run, Limit: maxUnsent + 1}.Continue(ctx, store)
+	if err != nil {
+		return Stopped{}, err
+	}
+
 	force := func(ctx context.Context, tx *sqlite.Tx, run *liveRun, out *Stopped) (err error) {
+		complete, err := search.Continue(ctx, tx)
+		if err != nil {
+			return err
+		}
+		out.Unsent = newUnsent(complete)
+
 		if out.CancelledCalls, err = calls.CancelAll(ctx, tx, run.id, node.Older != ""); err != nil {
 			return err
 		}

@@ -35,6 +35,9 @@ type Stopped struct {
 
 	CancelledCalls  int64 `json:"cancelled_calls"`  // only by ForceCancel
 	CancelledTimers int64 `json:"cancelled_timers"` // likewise
+
+	// Unsent is set only by ForceCancel, and only if the run has pending messages.
+	Unsent *Unsent `json:"unsent,omitempty"`
 }
 
 // MarshalJSON adds OldestDueUS as oldest_due_at, which is a timestamp or null.

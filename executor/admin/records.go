@@ -22,8 +22,8 @@ func RequeueRecords(ctx context.Context, store *sqlite.Store, which Selection, r
 }
 
 // DropRecords discards dead letters of the outbox, or the record that holds up a branch, which then continues.
-// Consumers keep the placeholder of a dropped event. Selection.Rows may also name commands that await a receipt.
-// Otherwise it works like Drop.
+// Consumers keep the placeholder of a dropped event. Selection.Rows may also name pending messages, and commands that
+// await a receipt. Otherwise it works like Drop.
 func DropRecords(ctx context.Context, store *sqlite.Store, which Selection, reason string) ([]Handled, error) {
 	return applyToSelection(ctx, store, which, reason, dropRecord, deadRecords)
 }
@@ -169,6 +169,9 @@ func dropRecord(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, re
 		return rec.refuse("", "cannot be dropped: consumers require %s events", rec.typ)
 	case rec.held:
 		err = outbox.Bury(ctx, tx, rec.branch, rec.lsn, row, true)
+	case rec.state == "pending" && rec.kind == record.Message:
+		rec.lastError = "the message was pending"
+		err = outbox.DropPending(ctx, tx, rec.branch, rec.lsn, row)
 	default:
 		return rec.refuse("", "is %s, not dead", rec.state)
 	}

@@ -51,7 +51,7 @@ then, postrider inbox ls --state dropped lists it, and its ID still counts for d
 		"  postrider inbox drop 17 --reason 'ordered twice'\n  postrider inbox drop --run run-1\n"+
 			"  postrider inbox drop --pending --run run-1\n  postrider inbox drop --all",
 		ops.Inbox, a.completeInput(append([]string{query.InputDead}, query.InputStates[:query.LiveStates]...), true))
-	a.addDropPending(c)
+	a.addDropPending(c, ops.Inbox)
 	return c
 }
 
@@ -59,7 +59,7 @@ func (a *app) outboxRequeue() *cobra.Command {
 	return a.operation(ops.Requeue, "Resend dead-lettered records",
 		`Resend dead-lettered records. Each is sent on its own, after all pending records. It keeps its original key, so
 consumers put it in the right position and count it only once. A record stays a dead letter until the broker
-acknowledges it. A retained message is skipped as superseded if the broker has acknowledged a later one on its topic.
+acknowledges it. A message is skipped as superseded if the broker has acknowledged a later one on its topic.
 The node may be running.
 
 If you pass record IDs, either all of them are requeued or none. With --run or --all, the records that cannot be
@@ -70,7 +70,7 @@ that has expired, or whose step a rewind abandoned, cannot be requeued.`,
 }
 
 func (a *app) outboxDrop() *cobra.Command {
-	return a.operation(ops.Drop, "Discard records permanently",
+	c := a.operation(ops.Drop, "Discard records permanently",
 		`Discard dead-lettered records permanently. Consumers keep the mark (the placeholder) of a dropped event. Dropped records
 are not deleted early: postrider outbox ls --state dropped lists them until retention removes them. The node may be
 running.
@@ -78,9 +78,15 @@ running.
 --run and --all select only dead letters. By ID, you can also drop:
 
   - The record that blocks a held branch. The records behind it are then shipped.
-  - A command that is awaiting a receipt. It is not resent, and it may or may not have arrived.`,
-		"  postrider outbox drop 17 --reason 'no longer needed'\n  postrider outbox drop --run run-1\n  postrider outbox drop --all",
+  - A command that is awaiting a receipt. It is not resent, and it may or may not have arrived.
+  - A pending message. It is not sent, but may still arrive if it is in flight.
+
+--pending --run RUN drops all pending messages of the run instead. It keeps the run's events and commands.`,
+		"  postrider outbox drop 17 --reason 'no longer needed'\n  postrider outbox drop --run run-1\n"+
+			"  postrider outbox drop --pending --run run-1\n  postrider outbox drop --all",
 		ops.Outbox, a.completeRecord)
+	a.addDropPending(c, ops.Outbox)
+	return c
 }
 
 // operation builds a requeue or drop command for inputs or records. offer completes the numbers in a shell.
@@ -115,8 +121,9 @@ func (a *app) operation(
 			if err != nil {
 				return withRemedy(err)
 			}
-			if len(all) == 0 && r.Run != nil && action == ops.Drop && queue == ops.Inbox {
-				defer fmt.Fprintln(a.Stderr, "the run has no dead letters; to drop its pending inputs, add --pending")
+			if len(all) == 0 && r.Run != nil && action == ops.Drop {
+				rows := map[ops.Queue]string{ops.Inbox: "inputs", ops.Outbox: "messages"}[queue]
+				defer fmt.Fprintf(a.Stderr, "the run has no dead letters; to drop its pending %s, add --pending\n", rows)
 			}
 			return a.printHandled(action, all)
 		})

@@ -54,7 +54,8 @@ The agent must have replied "cancellable": true in an earlier step of the run, a
 Otherwise the exit code is 4, as it is for a run that has ended.
 
 With --force, the run fails at once, without the agent. The timers that it has set and its calls that have not started
-are cancelled. A started call finishes, and nothing is compensated.`,
+are cancelled. A started call finishes, and nothing is compensated. Its unsent messages will still be sent, so the
+command lists them, and shows how to drop them.`,
 		Example:           "  postrider runs cancel order-1 --reason 'the customer called'\n  postrider runs cancel order-1 --force",
 		Args:              a.args(1, "RUN"),
 		ValidArgsFunction: a.completeRunIn(openStatuses...),
@@ -78,6 +79,10 @@ func (a *app) stopRun(c *cobra.Command, do func(context.Context, *sqlite.Store) 
 		if err != nil {
 			return withRemedy(err)
 		}
+		if out.Unsent != nil && c.Flags().Changed("db") {
+			out.Unsent.DropCommand += " --db " + shellQuote(a.db)
+		}
+
 		if a.output != "table" {
 			return a.printJSON(ops.AppendJSON(nil, out))
 		}
@@ -120,5 +125,20 @@ func stoppedFields(s *admin.Stopped) []string {
 	case s.Input != 0:
 		pairs = append(pairs, "next", "check the clean-up with postrider runs show "+s.Run)
 	}
-	return pairs
+	return append(pairs, unsentFields(s.Unsent)...)
+}
+
+// unsentFields lists the unsent messages of a run. u may be nil.
+func unsentFields(u *admin.Unsent) (pairs []string) {
+	if u == nil {
+		return nil
+	}
+
+	for _, m := range u.Messages {
+		pairs = append(pairs, "unsent message", fmt.Sprintf("record %d of step %d, to %s", m.ID, m.Step, m.Topic))
+	}
+	if u.More {
+		pairs = append(pairs, "unsent message", "and more")
+	}
+	return append(pairs, "next", "these messages will still be sent; to drop them, run "+u.DropCommand)
 }

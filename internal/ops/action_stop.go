@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"postrider/executor"
 	"postrider/executor/admin"
 	"postrider/internal/sqlite"
 )
@@ -35,4 +36,15 @@ func (r CancelRun) Do(ctx context.Context, store *sqlite.Store) (admin.Stopped, 
 		return out, &remedyError{err, Remedy{Advice: ForceCancel, Run: r.Run}}
 	}
 	return out, suggestForRun(err, Remedy{Advice: ShowRun, Run: r.Run})
+}
+
+// DropMessages drops the pending messages of a run.
+type DropMessages struct{ Tenant, Run, Reason string }
+
+// Do applies the request.
+func (r DropMessages) Do(ctx context.Context, store *sqlite.Store) ([]admin.Handled, error) {
+	if err := CheckRun(ctx, store, r.Tenant, r.Run); err != nil {
+		return nil, suggestIf(err, executor.ErrNotFound, Remedy{Advice: ListRuns})
+	}
+	return admin.DropMessages(ctx, store, r.Tenant, r.Run, r.Reason)
 }

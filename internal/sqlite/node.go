@@ -41,7 +41,10 @@ var nodeUpgrades = map[int]Fill{
 	10: {},
 	11: {},
 	12: {},
-	13: {},
+	// Until version 14, table retained had only the messages with the retain flag.
+	13: {
+		"meta.untracked_id": "coalesce((SELECT seq FROM sqlite_sequence WHERE name = 'outbox'), 0)",
+	},
 }
 
 // Node is the identity of a node's database.

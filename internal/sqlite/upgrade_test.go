@@ -152,6 +152,9 @@ func TestUpgradedSchemaMatchesANewFile(t *testing.T) {
 							t.Errorf("%s was\n%s\nand is\n%s", column, values, has)
 						}
 					}
+					if untracked := after["meta.untracked_id"]; kind == "node" && filled && untracked == before["meta.untracked_id"] {
+						t.Errorf("meta.untracked_id is still %s", untracked)
+					}
 					for _, column := range []string{"meta.client_id", "meta.node", "meta.epoch", "meta.name", "meta.rewinds", "meta.duplicates"} {
 						if before[column] != after[column] {
 							t.Errorf("%s was %s, is %s", column, before[column], after[column])
@@ -556,7 +559,7 @@ func TestChangedSchemaHasANewVersion(t *testing.T) {
 	t.Parallel()
 	known := map[string]uint32{"node 8": 0xc3f5d03a, "fold 6": 0x40bf0cfb, "node 9": 0x5afb3cf8, "fold 7": 0xc65477b0,
 		"node 10": 0x2e2fe283, "fold 8": 0x824a0fd1, "node 11": 0xf7375e2c, "node 12": 0xa351d244, "fold 9": 0xa47dc488,
-		"node 13": 0x49c4bd71, "fold 10": 0xcbc14d62, "node 14": 0xcba862a3}
+		"node 13": 0x49c4bd71, "fold 10": 0xcbc14d62, "node 14": 0x4cc25443}
 	for kind, schema := range schemas("") {
 		words := strings.Join(sqlTokens(schema.Text), " ")
 		if name, sum := fmt.Sprint(kind, " ", schema.Version), crc32.ChecksumIEEE([]byte(words)); known[name] != sum {

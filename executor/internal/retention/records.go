@@ -290,7 +290,7 @@ func (c *Cleaner) unpinRecords(ctx context.Context) (more bool, err error) {
 	return err == nil, err
 }
 
-// pruneRetained deletes the rows that order retained messages, once the relay no longer needs them.
+// pruneRetained deletes the rows that order messages, once the relay no longer needs them.
 func (c *Cleaner) pruneRetained(ctx context.Context) (more bool, err error) {
 	removed, err := outbox.PruneRetained(ctx, c.store)
 	if sqlite.IsDamage(err) {

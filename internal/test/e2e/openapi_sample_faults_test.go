@@ -146,6 +146,7 @@ func (s *apiSample) addRuns() {
 		"removeRun":                 {input: "finish"},
 		"reopenRun":                 {input: "finish"},
 		"dropPendingInputs":         {input: "retryable"},
+		"dropUnsentMessages":        {input: "retryable"},
 		"requeueInputs":             {"terminal", example{"run": "requeueInputs"}},
 		"requeueInputsOfAllTenants": {"terminal", example{"run": "requeueInputsOfAllTenants"}},
 		"dropInputs":                {"terminal", example{"run": "dropInputs"}},

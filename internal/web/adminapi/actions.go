@@ -77,12 +77,19 @@ func newAction[D database, T any](db D, do func(context.Context, D) (T, error), 
 
 // newRunAction is newAction for the run in a path. A repeat skips the check of the path, because the run may be gone.
 func newRunAction[T any](store *sqlite.Store, at runPath, do func(context.Context, *sqlite.Store) (T, error)) action {
-	return newAction(store, func(ctx context.Context, store *sqlite.Store) (none T, _ error) {
+	return newAction(store, checkingPath(at, do), marshal)
+}
+
+// checkingPath returns do, preceded by the check of the path.
+func checkingPath[T any](
+	at runPath, do func(context.Context, *sqlite.Store) (T, error),
+) func(context.Context, *sqlite.Store) (T, error) {
+	return func(ctx context.Context, store *sqlite.Store) (none T, _ error) {
 		if err := at.check(ctx, store); err != nil {
 			return none, err
 		}
 		return do(ctx, store)
-	}, marshal)
+	}
 }
 
 // marshal returns the JSON of a result whose type defines that JSON.
@@ -143,6 +150,12 @@ func (a *API) cancelRun(q *request) action {
 func (a *API) dropPending(q *request) action {
 	at := q.runPath()
 	return newRunAction(a.store, at, ops.DropPending{Tenant: at.tenant, Run: at.run, Reason: q.body.text("reason")}.Do)
+}
+
+func (a *API) dropMessages(q *request) action {
+	at := q.runPath()
+	r := ops.DropMessages{Tenant: at.tenant, Run: at.run, Reason: q.body.text("reason")}
+	return newAction(a.store, checkingPath(at, r.Do), listOf(func(h admin.Handled) []byte { return ops.Handled(ops.Drop, &h) }))
 }
 
 func (a *API) resumeRun(q *request) action { return a.restart(q, ops.Restart{}) }

@@ -73,6 +73,8 @@ func (s sample) actions() []action {
 		{"POST", "/v1/tenants/default/runs/resume", `{"agents":["a","b"],"reason":"fixed"}`, "runs resume --all --agent a --agent b --reason fixed"},
 		{"POST", "/v1/tenants/other/agents/b/runs/paused-x/drop-pending", `{"reason":"stale"}`,
 			"inbox drop --pending --run paused-x --tenant other --reason stale"},
+		{"POST", "/v1/tenants/other/agents/b/runs/paused-x/drop-messages", `{"reason":"stale"}`,
+			"outbox drop --pending --run paused-x --tenant other --reason stale"},
 		{"POST", "/v1/runs/resume", `{"drop_older":"0s"}`, "runs resume --all --tenant= --drop-older 0s"},
 		{"POST", "/v1/tenants/default/inbox/drop", `{"run":"dead-x","reason":"spam"}`, "inbox drop --run dead-x --reason spam"},
 		{"POST", "/v1/inbox/drop", `{"run":"dead-x"}`, "inbox drop --run dead-x --tenant="},

@@ -318,6 +318,18 @@ paths:
       responses:
         <<: *actionErrors
         "200": {description: The inputs were dropped., content: {application/json: {schema: {$ref: "#/components/schemas/DroppedInputs"}}}}
+  /v1/tenants/{tenant}/agents/{agent}/runs/{run}/drop-messages:
+    parameters: [*tenant, *agent, *run]
+    post:
+      operationId: dropUnsentMessages
+      tags: [runs]
+      summary: Drop the unsent messages of a run
+      description: Its events and commands are kept. A message that is in flight may still arrive.
+      parameters: [*idempotencyKey]
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Reason"}}}}
+      responses:
+        <<: *actionErrors
+        "200": {description: The messages that were unsent., content: {application/json: {schema: {$ref: "#/components/schemas/HandledList"}}}}
   /v1/tenants/{tenant}/agents/{agent}/runs/{run}/pause:
     parameters: [*tenant, *agent, *run]
     post:

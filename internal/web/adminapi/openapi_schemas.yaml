@@ -442,6 +442,7 @@ DroppedInputs:
 
 Stopped:
   description: A run that was paused or cancelled, and what it has left. The field was has its previous status.
+  optional: [unsent]
   properties:
     tenant: *text
     run: *text
@@ -457,6 +458,20 @@ Stopped:
     uncertain_calls: *integer
     cancelled_calls: *integer
     cancelled_timers: *integer
+    unsent: {$ref: "#/components/schemas/Unsent"}
+
+Unsent:
+  description: >-
+    The pending messages of a run that was cancelled by force, if it has any. They will still be sent, unless
+    dropUnsentMessages drops all of them, or dropRecords some.
+  properties:
+    messages: {type: array, maxItems: 20, description: Oldest first., items: {$ref: "#/components/schemas/UnsentMessage"}}
+    more: {type: boolean, description: There are more than these.}
+    drop_command: {type: string, description: The command line that drops all of them.}
+
+UnsentMessage:
+  description: A pending message. Its id is the number of its record.
+  properties: {id: *integer, step: *integer, topic: *text}
 
 RemovedRun:
   description: A removed run, with the number of steps, pending inputs and dead letters that were deleted.

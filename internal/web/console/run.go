@@ -60,12 +60,17 @@ func (c *Console) runPage(ctx context.Context, r *http.Request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
+	unsent, err := c.unsentCard(ctx, d)
+	if err != nil {
+		return view{}, err
+	}
 
 	return view{title: runTitle(&d.RunInfo), section: "/runs", body: g.Group{
 		runHeader(d, state.send != nil, here),
 		runNotice(d, pausedAt, here),
 		h.Div(h.ID("run"), h.Class("columns split"),
-			h.Div(h.ID("run-history"), h.Class("stack"), state.lead, c.callCards(calls, here), state.operations, chart, timeline),
+			h.Div(h.ID("run-history"), h.Class("stack"),
+				unsent, state.lead, c.callCards(calls, here), state.operations, chart, timeline),
 			h.Div(h.ID("run-details"), h.Class("stack"),
 				state.side, queued, card("branches", "Branches", padded(branchTree(d, branch))), state.send)),
 	}}, nil

@@ -9,6 +9,19 @@ import (
 	"postrider/node"
 )
 
+func TestForcedCancellationOffersToDropUnsentMessages(t *testing.T) {
+	s := newSite(t, func(o *node.Options) {
+		o.Agents["a"] = agent.Func(func(context.Context, agent.Step) (agent.Effects, error) {
+			return agent.Effects{Messages: slices.Repeat([]agent.Message{{Topic: "<b>valve", Payload: []byte("on")}}, 21)}, nil
+		})
+	})
+	s.send("r", "t", "1")
+
+	p := s.get("/runs/default/r").wantNoText("Unsent messages").submit("Cancel by force").
+		wantText("Unsent messages", "<b>valverecord 2, step 1", "and more")
+	p.submit("Drop unsent messages").wantText("Dropped.").wantNoText("Unsent messages")
+}
+
 func TestPauseAndCancel(t *testing.T) {
 	s := newSite(t, func(o *node.Options) {
 		o.Agents["a"] = agent.Func(func(_ context.Context, step agent.Step) (agent.Effects, error) {

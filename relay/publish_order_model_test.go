@@ -4,6 +4,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"testing"
 	"testing/synctest"
@@ -42,32 +43,32 @@ var modelActions = rapid.SliceOfN(rapid.Custom(func(t *rapid.T) modelAction {
 		a.Padding = rapid.SampledFrom([]int{0, behindOneBatch, 70}).Draw(t, "padding")
 		a.Messages = rapid.SliceOfN(rapid.Custom(func(t *rapid.T) modelMessage {
 			fate := rapid.IntRange(0, 7).Draw(t, "fate")
-			return modelMessage{Topic: rapid.SampledFrom([]string{pump, "valve/set"}).Draw(t, "topic"), Retain: fate != 4, Poison: fate == 5, Expires: fate == 6}
+			return modelMessage{Topic: rapid.SampledFrom([]string{pump, "valve/set"}).Draw(t, "topic"), Retain: fate < 2, Poison: fate == 5, Expires: fate == 6}
 		}), 1, 3).Draw(t, "messages")
 	}
 	return a
 }), 12, 30)
 
-// retainedModel is a node and what its broker has stored. The broker's lock guards the fields that receive uses.
-type retainedModel struct {
+// messageModel is a node and what its broker has stored. The broker's lock guards the fields that receive uses.
+type messageModel struct {
 	*deviceNode
 	messages []*modelMessage
-	value    map[string]int // by topic: the retained message
-	newest   map[string]int // by run: the newest message that has arrived
+	value    map[string]int // by topic: the last message
+	newest   map[string]int // by run and by topic: the newest message that has arrived
 	cutIn    int            // the broker disconnects after storing that many more messages; 0: never
 	mended   bool           // the broker accepts poison messages
 	problem  error
 }
 
-// Whatever happens to a backlog, each topic ends with its last-committed retained message that could be delivered.
-func TestRetainedMessagesAgreeWithTheirModel(t *testing.T) {
+// Whatever happens to a backlog, each topic gets its messages in commit order, and ends with the last that could be delivered.
+func TestMessagesAgreeWithTheirModel(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(rt *rapid.T) {
 		actions := modelActions.Draw(rt, "actions")
 		gateway := rapid.Bool().Draw(rt, "device broker")
 		var problem error
 		synctest.Test(t, func(t *testing.T) {
-			m := &retainedModel{deviceNode: newDeviceNode(t), value: map[string]int{}, newest: map[string]int{}}
+			m := &messageModel{deviceNode: newDeviceNode(t), value: map[string]int{}, newest: map[string]int{}}
 			m.sim.OnPublish(m.receive)
 			if gateway {
 				m.uplink = &simBroker{}
@@ -91,7 +92,7 @@ func TestRetainedMessagesAgreeWithTheirModel(t *testing.T) {
 	})
 }
 
-func (m *retainedModel) receive(p mqtttest.FakePublish) mqtttest.Response {
+func (m *messageModel) receive(p mqtttest.FakePublish) mqtttest.Response {
 	i, err := strconv.Atoi(p.Payload)
 	if err != nil {
 		return mqtttest.Ack // not a message of the model
@@ -100,20 +101,18 @@ func (m *retainedModel) receive(p mqtttest.FakePublish) mqtttest.Response {
 	if msg.Poison && !m.mended {
 		return mqtttest.Close
 	}
-	if !msg.arrived && !msg.requeued && i < m.newest[msg.run] {
-		m.problem = fmt.Errorf("message %d of run %s first arrived after message %d", i, msg.run, m.newest[msg.run])
+	if !msg.arrived && !msg.requeued && i < max(m.newest[msg.run], m.newest[p.Topic]) {
+		m.problem = fmt.Errorf("message %d of run %s first arrived after a later one; the newest are %v", i, msg.run, m.newest)
 	}
 	msg.arrived, m.newest[msg.run] = true, max(i, m.newest[msg.run])
-	if p.Retain {
-		m.value[p.Topic] = i
-	}
+	m.value[p.Topic], m.newest[p.Topic] = i, max(i, m.newest[p.Topic])
 	if m.cutIn--; m.cutIn == 0 {
 		return mqtttest.Close
 	}
 	return mqtttest.Ack
 }
 
-func (m *retainedModel) apply(a modelAction) {
+func (m *messageModel) apply(a modelAction) {
 	switch a.Kind {
 	case "step":
 		var list []agent.Message
@@ -127,7 +126,7 @@ func (m *retainedModel) apply(a modelAction) {
 		}
 		m.step(a.Run, a.Padding, list...)
 	case "start":
-		m.restart(relay.Options{})
+		m.restart(relay.Options{Batch: time.Duration(a.N%2) * time.Second})
 		<-time.After(time.Duration(a.N) * roundTrip / 2)
 	case "wait":
 		<-time.After(time.Duration(a.N*a.N) * roundTrip)
@@ -170,7 +169,7 @@ func (m *retainedModel) apply(a modelAction) {
 }
 
 // eachMessage runs a query for payloads and states, and visits the model's messages among them.
-func (m *retainedModel) eachMessage(query string, visit func(i int, state string)) {
+func (m *messageModel) eachMessage(query string, visit func(i int, state string)) {
 	err := sqlite.EachRow(m.ctx, m.store, "list messages", query, nil, func(rows *sql.Rows) error {
 		var payload, state string
 		err := rows.Scan(&payload, &state)
@@ -185,7 +184,7 @@ func (m *retainedModel) eachMessage(query string, visit func(i int, state string
 }
 
 // check compares the broker with the records, when nothing is pending and no relay is running.
-func (m *retainedModel) check() error {
+func (m *messageModel) check() error {
 	states := make([]string, len(m.messages))
 	m.eachMessage("SELECT o.data, v.state FROM outbox o JOIN record_state v ON v.id = o.id WHERE o.kind = 3", func(i int, state string) { states[i] = state })
 	m.sim.mu.Lock()
@@ -193,7 +192,7 @@ func (m *retainedModel) check() error {
 	problems := []error{m.problem}
 	lastShipped := map[string]int{}
 	for i, msg := range m.messages {
-		if msg.Retain && states[i] == "shipped" {
+		if states[i] == "shipped" {
 			lastShipped[msg.Topic] = i
 		}
 	}
@@ -202,10 +201,12 @@ func (m *retainedModel) check() error {
 		switch state := states[i]; {
 		case state == "shipped" && !msg.arrived:
 			problems = append(problems, fmt.Errorf("message %d is shipped but has not arrived", i))
-		case state == "shipped" && msg.Retain && (!stored || value < i):
+		case state == "shipped" && (!stored || value < i):
 			problems = append(problems, fmt.Errorf("%s ends with message %d instead of %d", msg.Topic, value, i))
-		case state == "superseded" && (!msg.Retain || lastShipped[msg.Topic] <= i):
+		case state == "superseded" && lastShipped[msg.Topic] <= i:
 			problems = append(problems, fmt.Errorf("message %d is superseded without a later one that is shipped", i))
+		case state == "superseded" && !msg.arrived && !slices.ContainsFunc(m.messages[:i+1], func(m *modelMessage) bool { return m.Poison }):
+			problems = append(problems, fmt.Errorf("message %d is superseded although none was rejected", i))
 		case state == "expired" && !msg.Expires, state == "pending", state == "":
 			problems = append(problems, fmt.Errorf("message %d has the state %q", i, state))
 		}

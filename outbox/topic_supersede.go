@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
@@ -10,10 +11,10 @@ import (
 	"postrider/internal/sqlite/chain"
 )
 
-// Branches are shipped in turn, so a retained message can come up after a later-committed one on its topic, and would
-// replace that value at the broker. Table retained therefore holds each topic's last-committed message that has a
-// PUBACK. It is written in the transaction that marks the message as shipped, so it never names a message that the
-// broker may lack.
+// A message that was overtaken (see topic_order.go) or requeued can come up after a later-committed one on its topic, and
+// would undo that one at the device. Table retained therefore holds each topic's last-committed message that has a
+// PUBACK, with or without the retain flag. It is written in the transaction that marks the message as shipped, so it
+// never names a message that the broker may lack.
 
 // Values of retained.broker.
 const (
@@ -45,17 +46,17 @@ func (o *Outbox) otherBroker(it *Item) int64 {
 	return -1
 }
 
-// Retained is a retained message that the broker has acknowledged.
+// Retained is a message, with or without the retain flag, that the broker has acknowledged.
 type Retained struct {
 	Topic    string
 	Position int64 // see RetainedOrder
 }
 
-// RetainedOrder places a retained message among the others on its topic. Positions ascend in commit order.
+// RetainedOrder places a message among the others on its topic. Positions ascend in commit order.
 type RetainedOrder struct {
 	Position int64
 	Acked    int64 // the highest position on the topic whose PUBACK is committed; 0: none
-	// Incomplete means that Acked may be too low, because version 0.1.0 has shipped later records. Call TrackShipped
+	// Incomplete means that Acked may be too low, because an earlier version has shipped later records. Call TrackShipped
 	// and ask again.
 	Incomplete bool
 }
@@ -64,7 +65,7 @@ type RetainedOrder struct {
 func (r RetainedOrder) Superseded() bool { return r.Acked > r.Position }
 
 const (
-	// positionOf is the position of the retained message with outbox.id ?1.
+	// positionOf is the position of the message with outbox.id ?1.
 	positionOf         = "COALESCE((SELECT position FROM moved_message WHERE record = ?1), ?1)"
 	retainedOrderQuery = `SELECT
 			` + positionOf + `,
@@ -74,23 +75,25 @@ const (
 		WHERE id = 1`
 )
 
-// RetainedOrder returns the order of a retained message from Drain or Suspect. It takes three lookups by primary key,
+// RetainedOrder returns the order of a message from Drain or Suspect. It takes three lookups by primary key,
 // and ignores cancellation of ctx, because the driver would otherwise start a goroutine for every message.
 func (o *Outbox) RetainedOrder(ctx context.Context, it *Item) (r RetainedOrder, err error) {
 	var untracked int64
 	err = o.store.Get(context.WithoutCancel(ctx), retainedOrderQuery, []any{it.ID, it.Topic, o.otherBroker(it)},
 		&r.Position, &r.Acked, &untracked)
 	if err != nil {
-		return RetainedOrder{}, fmt.Errorf("read the order of retained message %d: %w", it.ID, err)
+		return RetainedOrder{}, fmt.Errorf("read the order of message %d: %w", it.ID, err)
 	}
 	r.Incomplete = r.Position < untracked
 	return r, nil
 }
 
-// trackRetained stores the PUBACKs of retained messages.
+// trackRetained stores the PUBACKs of messages.
 func trackRetained(ctx context.Context, tx *sqlite.Tx, broker int64, acked ...Retained) error {
+	slices.SortFunc(acked, func(a, b Retained) int { return cmp.Compare(b.Position, a.Position) })
+
 	stored := map[string]int64{}
-	for _, m := range slices.Backward(acked) { // newest first, so that most topics are written once
+	for _, m := range acked { // newest first, so that each topic is written once
 		if m.Position <= stored[m.Topic] {
 			continue
 		}
@@ -102,18 +105,40 @@ func trackRetained(ctx context.Context, tx *sqlite.Tx, broker int64, acked ...Re
 			WHERE position < excluded.position`,
 			m.Topic, m.Position, broker)
 		if err != nil {
-			return fmt.Errorf("acknowledge retained message %d: %w", m.Position, err)
+			return fmt.Errorf("acknowledge message %d: %w", m.Position, err)
 		}
 	}
 
 	return nil
 }
 
+// trackAcked is trackRetained after the queues have advanced. It writes nothing if no record is left that the messages
+// could supersede, which is the usual case while the broker is up.
+func (o *Outbox) trackAcked(ctx context.Context, tx *sqlite.Tx, acked []Retained) error {
+	if len(acked) == 0 {
+		return nil
+	}
+
+	var needed bool
+	err := tx.Get(ctx, `SELECT EXISTS (SELECT 1 FROM device_queue WHERE run > 0 AND shipped < exportable)
+			OR ? AND EXISTS (SELECT 1 FROM branch WHERE tenant >= '' AND shipped < exportable)
+			OR EXISTS (`+deadLetterIDs+` AND record > 0)
+			OR EXISTS (SELECT 1 FROM damage WHERE branch > 0)`,
+		[]any{o.retainedBroker() != deviceBroker}, &needed)
+	if err != nil {
+		return fmt.Errorf("look for unsent records: %w", err)
+	}
+	if !needed {
+		return nil
+	}
+	return trackRetained(ctx, tx, o.retainedBroker(), acked...)
+}
+
 // trackRequeued is trackRetained for a requeued dead letter.
 func (o *Outbox) trackRequeued(ctx context.Context, tx *sqlite.Tx, it *Item) error {
 	m := Retained{Topic: it.Topic}
 	if err := tx.Get(ctx, "SELECT "+positionOf, []any{it.ID}, &m.Position); err != nil {
-		return fmt.Errorf("read the position of retained message %d: %w", it.ID, err)
+		return fmt.Errorf("read the position of message %d: %w", it.ID, err)
 	}
 	return trackRetained(ctx, tx, o.retainedBroker(), m)
 }
@@ -121,8 +146,8 @@ func (o *Outbox) trackRequeued(ctx context.Context, tx *sqlite.Tx, it *Item) err
 // trackBatch is the number of row IDs that one call of TrackShipped covers.
 const trackBatch = 4096
 
-// TrackShipped adds the next batch of retained messages that version 0.1.0 has shipped to table retained, newest first.
-// The upgrade leaves this to the relay, which needs only the records after the oldest retained message that it still
+// TrackShipped adds the next batch of messages that an earlier version has shipped to table retained, newest first.
+// The upgrade leaves this to the relay, which needs only the records after the oldest message that it still
 // has to send. Each record is read once. Unreadable ones are left out, so that they hold up no other branch.
 func (o *Outbox) TrackShipped(ctx context.Context, fence int64) error {
 	var hi int64
@@ -132,7 +157,7 @@ func (o *Outbox) TrackShipped(ctx context.Context, fence int64) error {
 
 	lo := max(hi-trackBatch, 0)
 	acked := map[int64][]Retained{} // by broker
-	err := sqlite.EachRow(ctx, o.store, "list shipped retained messages", `SELECT
+	err := sqlite.EachRow(ctx, o.store, "list shipped messages", `SELECT
 			o.topic,
 			COALESCE(m.position, o.id),
 			CASE WHEN o.uplink AND ?3 THEN 1
@@ -142,7 +167,7 @@ func (o *Outbox) TrackShipped(ctx context.Context, fence int64) error {
 		LEFT JOIN moved_message m ON m.record = o.id
 		WHERE o.id > ?1
 			AND o.id <= ?2
-			AND o.retain = 1
+			AND o.kind = 3
 			AND (SELECT state FROM record_state WHERE id = o.id) = 'shipped'`,
 		[]any{lo, hi, o.routing.twoBrokers.Load()}, func(rows *sql.Rows) error {
 			var m Retained
@@ -159,7 +184,7 @@ func (o *Outbox) TrackShipped(ctx context.Context, fence int64) error {
 
 	return o.writeFenced(ctx, fence, func(ctx context.Context, tx *sqlite.Tx) error {
 		if _, _, err := tx.Exec(ctx, "UPDATE meta SET untracked_id = ? WHERE id = 1", lo); err != nil {
-			return fmt.Errorf("track shipped retained messages: %w", err)
+			return fmt.Errorf("track shipped messages: %w", err)
 		}
 		for broker, list := range acked {
 			if err := trackRetained(ctx, tx, broker, list...); err != nil {
@@ -178,7 +203,7 @@ func untrackRetained(ctx context.Context, tx *sqlite.Tx, branch, lsn int64) erro
 			AND NOT EXISTS (SELECT 1 FROM device_message m WHERE m.branch = ?1 AND m.lsn = dead.lsn)`,
 		branch, lsn)
 	if err != nil {
-		return fmt.Errorf("reset the order of retained messages: %w", err)
+		return fmt.Errorf("reset the order of messages: %w", err)
 	}
 
 	for _, query := range []string{
@@ -186,14 +211,14 @@ func untrackRetained(ctx context.Context, tx *sqlite.Tx, branch, lsn int64) erro
 		"UPDATE meta SET untracked_id = " + lastRecordID + " WHERE id = 1",
 	} {
 		if _, _, err := tx.Exec(ctx, query); err != nil {
-			return fmt.Errorf("reset the order of retained messages: %w", err)
+			return fmt.Errorf("reset the order of messages: %w", err)
 		}
 	}
 
 	return nil
 }
 
-// keepPosition passes the position of a retained message on to the row that replaces it.
+// keepPosition passes the position of a message on to the row that replaces it.
 func keepPosition(ctx context.Context, tx *sqlite.Tx, oldID, newID int64) error {
 	_, _, err := tx.Exec(ctx, "INSERT INTO moved_message (record, position) VALUES (?2, "+positionOf+")", oldID, newID)
 	if err != nil {
@@ -220,7 +245,9 @@ var (
 		WHERE b.shipped < b.exportable`
 
 	// allSettledQuery is settledQuery for both queues.
-	allSettledQuery = `SELECT min((` + settledQuery + `), COALESCE(min(m.record) - 1, 1 << 62))
+	allSettledQuery = "SELECT min((" + settledQuery + "), (" + deviceSettledQuery + "))"
+
+	deviceSettledQuery = `SELECT COALESCE(min(m.record) - 1, ` + lastRecordID + `)
 		FROM device_queue q
 		CROSS JOIN device_message m ON m.branch = q.id AND m.lsn = q.shipped + 1
 		WHERE q.shipped < q.exportable`
@@ -237,7 +264,7 @@ const (
 			AND topic NOT IN (
 				SELECT topic
 				FROM outbox
-				WHERE id IN (` + deadLetterIDs + ` AND record <= ?1) AND retain = 1
+				WHERE id IN (` + deadLetterIDs + ` AND record <= ?1) AND kind = 3
 			)
 		LIMIT ?2`
 
@@ -247,7 +274,7 @@ const (
 		LIMIT ?2`
 )
 
-// PruneRetained deletes a batch of the rows that order retained messages, and returns their number. A topic's row stays
+// PruneRetained deletes a batch of the rows that order messages, and returns their number. A topic's row stays
 // while an older record is pending, or while an older dead letter on the topic can be requeued.
 func PruneRetained(ctx context.Context, store *sqlite.Store) (removed int, err error) {
 	// Reading outside the transaction is safe: a record that is neither pending nor a dead letter is never sent again.
@@ -260,7 +287,7 @@ func PruneRetained(ctx context.Context, store *sqlite.Store) (removed int, err e
 		{unneededRetainedQuery, "DELETE FROM retained WHERE position = ?"},
 		{unneededMovedQuery, "DELETE FROM moved_message WHERE record = ?"},
 	} {
-		keys, err := sqlite.RowIDs(ctx, store, "list settled retained messages", table.list, settled, pruneBatch)
+		keys, err := sqlite.RowIDs(ctx, store, "list settled messages", table.list, settled, pruneBatch)
 		if err != nil {
 			return removed, err
 		}
@@ -271,7 +298,7 @@ func PruneRetained(ctx context.Context, store *sqlite.Store) (removed int, err e
 		err = store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 			for _, key := range keys {
 				if _, _, err := tx.Exec(ctx, table.remove, key); err != nil {
-					return fmt.Errorf("prune retained message %d: %w", key, err)
+					return fmt.Errorf("prune message %d: %w", key, err)
 				}
 			}
 			return nil

@@ -78,7 +78,7 @@ func TestShipmentsOfAnEarlierVersionSupersede(t *testing.T) {
 	b.exec("UPDATE meta SET untracked_id = (SELECT max(id) FROM outbox)")
 	for i, it := range items {
 		wantBatches := map[int]int{0: 2}[i]
-		if yes, batches := b.superseded(fence, it); yes != (it.Topic == "shipped") || batches != wantBatches {
+		if yes, batches := b.superseded(fence, it); yes != (it.Topic == "shipped" || it.Topic == "plain") || batches != wantBatches {
 			t.Errorf("topic %s: superseded is %v after %d batches, want %d batches", it.Topic, yes, batches, wantBatches)
 		}
 	}

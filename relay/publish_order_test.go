@@ -50,7 +50,7 @@ type deviceStep struct {
 var deviceAgents = map[string]agent.Agent{"worker": agent.Func(func(_ context.Context, s agent.Step) (agent.Effects, error) {
 	var step deviceStep
 	err := json.Unmarshal(s.Input.Data, &step)
-	padding := slices.Repeat([]agent.Message{{Topic: "pad", Payload: []byte("--")}}, step.Padding)
+	padding := slices.Repeat([]agent.Message{{Topic: "p" + s.Run, Payload: []byte("--")}}, step.Padding)
 	return agent.Effects{Messages: append(padding, step.Messages...)}, err
 })}
 
@@ -176,24 +176,90 @@ func deviceTest(t *testing.T, test func(*testing.T, *deviceNode)) {
 	synctest.Test(t, func(t *testing.T) { test(t, newDeviceNode(t)) })
 }
 
-func TestLastRetainedMessageWins(t *testing.T) {
-	deviceTest(t, func(t *testing.T, n *deviceNode) {
-		n.step("a", 0, retained("ON"))
-		n.step("b", 0, retained("ON"))
-		n.step("a", 0, retained("OFF"))
-		n.drain()
-		n.expect(n.seen(""), "ON ON OFF", 0)
+func plain(value string) agent.Message { return agent.Message{Topic: pump, Payload: []byte(value)} }
+
+// brokersTest runs a deviceTest with one broker, and with two.
+func brokersTest(t *testing.T, test func(*testing.T, *deviceNode)) {
+	t.Parallel()
+	t.Run("one broker", func(t *testing.T) { deviceTest(t, test) })
+	t.Run("two brokers", func(t *testing.T) {
+		deviceTest(t, func(t *testing.T, n *deviceNode) {
+			n.uplink = &simBroker{}
+			test(t, n)
+		})
 	})
 }
 
-func TestOlderRetainedMessageIsSkippedAndCounted(t *testing.T) {
+// overtake holds the first branch until the later messages on its topics have been shipped.
+func (n *deviceNode) overtake() {
+	n.write("UPDATE branch SET hold_us = 1 << 62 WHERE id = 1")
+	n.restart(relay.Options{Poll: 5 * time.Second})
+	<-time.After(5 * time.Minute)
+	n.awaitCount(1, "SELECT count(*) FROM branch WHERE shipped < exportable")
+	n.stopRelay()
+	n.write("UPDATE branch SET hold_us = NULL")
+}
+
+func TestMessagesOnATopicLeaveInCommitOrder(t *testing.T) {
+	brokersTest(t, func(t *testing.T, n *deviceNode) {
+		n.step("a", 0, plain("m1"))
+		n.step("b", behindOneBatch, plain("m2"), retained("m3"))
+		n.step("a", 0, retained("m4"))
+		n.step("c", 0, plain("m5"))
+		n.drain()
+		n.expect(n.seen(""), "m1 m2 m3 m4 m5", 0)
+	})
+}
+
+func TestRejectedMessageNeitherBlocksNorFollowsLaterOnes(t *testing.T) {
+	brokersTest(t, func(t *testing.T, n *deviceNode) {
+		n.reject("bad", mqtttest.Close)
+		n.step("a", 0, agent.Message{Topic: "other", Payload: []byte("bad")}, plain("on"))
+		n.step("b", 0, plain("off"))
+		n.restart(relay.Options{HoldPoison: true})
+		n.awaitCount(1, "SELECT count(*) FROM retained")
+
+		n.sim.OnPublish(nil)
+		n.awaitShipped()
+		n.expect(slices.Compact(n.seen("")), "off", 1)
+	})
+}
+
+// The relay has read the messages, and waits for room in its window.
+func TestDroppedMessagesAreNotSent(t *testing.T) {
+	brokersTest(t, func(t *testing.T, n *deviceNode) {
+		n.step("a", 30, plain("on"))
+		n.step("b", 0, plain("other"))
+		n.restart(relay.Options{Window: 1})
+		<-time.After(8 * roundTrip)
+
+		out, err := admin.ForceCancel(n.ctx, n.store, "ta", "a", "")
+		if err != nil || out.Unsent == nil || len(out.Unsent.Messages) != 20 || !out.Unsent.More {
+			t.Fatalf("unsent: %+v, %v", out.Unsent, err)
+		}
+		dropped, err := admin.DropMessages(n.ctx, n.store, "ta", "a", "")
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		n.awaitShipped()
+		n.expect(n.seen(""), "other", 0)
+		if s := n.stats(); s.Dropped != int64(len(dropped)) || s.Dead != 0 {
+			t.Errorf("%+v, want %d dropped", s, len(dropped))
+		}
+	})
+}
+
+func TestOvertakenMessageIsSkippedAndCounted(t *testing.T) {
 	deviceTest(t, func(t *testing.T, n *deviceNode) {
-		n.step("b", behindOneBatch, retained("old"), agent.Message{Topic: pump, Payload: []byte("plain")})
-		n.step("a", 0, retained("ON"), retained("OFF"), retained("ON"))
+		n.step("b", 0, plain("old"))
+		n.step("a", 0, plain("ON"), plain("OFF"), plain("ON"))
+		n.overtake()
+		n.step("b", 0, plain("next"))
 		n.restart(relay.Options{Metrics: n.reg})
 		n.awaitShipped()
 		n.stopRelay()
-		n.expect(n.seen(""), "ON OFF ON plain", 1)
+		n.expect(n.seen(""), "ON OFF ON next", 1)
 		if got := metricValue(t, n.reg, "postrider_relay_superseded_total", ""); got != 1 {
 			t.Errorf("the metric is %v, want 1", got)
 		}
@@ -233,7 +299,8 @@ func TestUndeliveredMessageSupersedesNothing(t *testing.T) {
 				testkit.EventuallyEvery(t, time.Second, "the other records are shipped", func() bool {
 					return n.stats().Pending == c.pending
 				})
-				n.expect(n.seen("new"), "old next", 0)
+				seen := slices.Compact(n.seen("new")) // a disconnect repeats the messages that were in flight
+				n.expect(seen, strings.TrimSpace(strings.Repeat("old next ", max(len(seen)/2, 1))), 0)
 			})
 		})
 	}
@@ -241,10 +308,10 @@ func TestUndeliveredMessageSupersedesNothing(t *testing.T) {
 
 func TestRequeuedMessageDoesNotReplaceALaterOne(t *testing.T) {
 	deviceTest(t, func(t *testing.T, n *deviceNode) {
-		n.step("a", 0, retained("first"), retained("bad"))
+		n.step("a", 0, retained("first"), plain("bad"))
 		n.reject("bad", mqtttest.Close)
 		n.drain()
-		n.step("b", 0, retained("last"))
+		n.step("b", 0, plain("last"))
 		n.drain()
 		n.prune()
 		before := len(n.seen(""))
@@ -299,11 +366,7 @@ func TestRetainedOrderSurvives(t *testing.T) {
 			deviceTest(t, func(t *testing.T, n *deviceNode) {
 				n.step("a", 0, retained("old"))
 				n.step("b", 0, retained("new"))
-				n.write("UPDATE branch SET hold_us = 1 << 62 WHERE id = 1")
-				n.restart(relay.Options{})
-				n.awaitCount(1, "SELECT count(*) FROM retained")
-				n.stopRelay()
-				n.write("UPDATE branch SET hold_us = NULL")
+				n.overtake()
 				event(n)
 				n.drain()
 				n.expect(n.seen(""), "new", 1)
@@ -317,26 +380,31 @@ func TestRetainedOrderSurvives(t *testing.T) {
 }
 
 // A rekey gives the records of run a lower IDs than those of run b.
-func TestRekeyKeepsTheCommitOrderOfRetainedMessages(t *testing.T) {
+func TestRekeyKeepsTheCommitOrderOfMessages(t *testing.T) {
 	deviceTest(t, func(t *testing.T, n *deviceNode) {
 		n.step("a", 0, retained("ON"))
-		n.step("b", 0, retained("ON"))
+		n.step("b", 0, plain("ON"))
 		n.step("a", 0, retained("OFF"))
 		n.rekey()
 		n.drain()
-		n.expect(n.seen(""), "ON OFF", 1)
+		n.expect(n.seen(""), "ON ON OFF", 0)
 	})
 }
 
 // Waiting for PUBACKs must not cost a round trip for each turn of a branch. The times are those of the simulated link.
-func TestSharedRetainedTopicBarelySlowsTheRelay(t *testing.T) {
+func TestSharedTopicCostsNoRoundTrips(t *testing.T) {
 	t.Parallel()
 	steps := testsize.Full(32, 128)
-	roundTrips := func(retain bool) (trips int) {
+	roundTrips := func(shared bool) (trips int) {
 		synctest.Test(t, func(t *testing.T) {
 			n := newDeviceNode(t)
 			for i := range steps {
-				n.step([]string{"a", "c"}[i%2], 31, agent.Message{Topic: pump, Payload: fmt.Appendf(nil, "%03d", i), Retain: retain})
+				run := []string{"a", "c"}[i%2]
+				m := agent.Message{Topic: run, Payload: fmt.Appendf(nil, "%03d", i)}
+				if shared {
+					m.Topic = "s"
+				}
+				n.step(run, 0, slices.Repeat([]agent.Message{m}, 32)...)
 			}
 			begin := time.Now()
 			n.restart(relay.Options{})
@@ -345,9 +413,7 @@ func TestSharedRetainedTopicBarelySlowsTheRelay(t *testing.T) {
 		})
 		return trips
 	}
-	plain, shared := roundTrips(false), roundTrips(true)
-	t.Logf("%d round trips with retained messages, %d without", shared, plain)
-	if batches := steps * 32 / 512; shared > plain+batches {
-		t.Errorf("want at most one more round trip for each of the %d batches", batches)
+	if own, shared := roundTrips(false), roundTrips(true); shared > own {
+		t.Errorf("%d round trips with a shared topic, %d without", shared, own)
 	}
 }

@@ -1,0 +1,76 @@
+package relay
+
+import (
+	"context"
+
+	"postrider/internal/record"
+	"postrider/outbox"
+)
+
+// Drain returns a topic's messages in commit order, except for those that were overtaken or requeued. Such a message must
+// not follow a later-committed one. What the relay does with a message depends on the later ones on its topic:
+//
+//	one has a committed PUBACK   skip the message as superseded
+//	one is in flight             wait until its PUBACK is committed, and then skip the message
+//	none was sent                publish the message; a later one that is pending will follow it
+//
+// If the awaited PUBACK does not arrive, the session ends and both messages are still pending. Skipping without the
+// wait would not be safe: the branch's next records would overtake a message that may have to be sent after all.
+
+// awaitMessageOrder waits until the order of a record shows whether it is superseded. The order of anything but a
+// message is zero, which is not superseded. Only publishLoop may call it.
+func (s *session) awaitMessageOrder(ctx context.Context, it *outbox.Item) (outbox.RetainedOrder, error) {
+	if it.Kind != record.Message || it.Withheld {
+		return outbox.RetainedOrder{}, nil
+	}
+
+	for ctx.Err() == nil {
+		// Read this first: ackLoop forgets a message only after its commit, so one of the two reads finds it.
+		sent := s.uncommittedPosition(it.Topic)
+		order, err := s.r.box.RetainedOrder(ctx, it)
+		switch {
+		case err != nil || order.Superseded():
+			return order, err
+		case order.Incomplete:
+			if err := s.r.box.TrackShipped(ctx, s.fence); err != nil {
+				return order, err
+			}
+		case sent > order.Position:
+			waiting := s.r.health.waitingForAcks.Swap(true)
+			s.waitWhile(ctx, func() bool { return s.uncommittedPosition(it.Topic) != 0 })
+			s.r.health.publisher.Beat() // before the health check expects heartbeats again
+			s.r.health.waitingForAcks.Store(waiting)
+		default:
+			return order, nil
+		}
+
+		s.r.health.publisher.Beat()
+	}
+	return outbox.RetainedOrder{}, context.Cause(ctx)
+}
+
+// uncommittedPosition returns the position of the last message that was sent on a topic, or 0 if its PUBACK is
+// committed.
+func (s *session) uncommittedPosition(topic string) int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.uncommitted[topic]
+}
+
+// messageSent notes that a message is in flight, and returns the value for Shipped.Retained.
+func (s *session) messageSent(it *outbox.Item, order outbox.RetainedOrder) []outbox.Retained {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.uncommitted[it.Topic] = order.Position
+	return []outbox.Retained{{Topic: it.Topic, Position: order.Position}}
+}
+
+// messagesCommitted forgets messages whose PUBACKs are committed. The caller holds s.mu.
+func (s *session) messagesCommitted(acked []outbox.Retained) {
+	for _, m := range acked {
+		if s.uncommitted[m.Topic] == m.Position {
+			delete(s.uncommitted, m.Topic)
+			s.wakePublisher()
+		}
+	}
+}
