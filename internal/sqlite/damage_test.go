@@ -154,3 +154,21 @@ func TestSalvageLeavesOutADamagedSetup(t *testing.T) {
 		}
 	}
 }
+
+func TestRevisionOfADamagedInboxBlocksNoWrite(t *testing.T) {
+	t.Parallel()
+	g := newGateway(t)
+	g.setTimer()
+	withSQL(tenPagesOfRecords, `INSERT INTO inbox (tenant, run_name, agent, input_id, type, source, arrived_us, due_us, data)
+		SELECT 't', 'r', 'a', lsn, 't', 's', 0, 0, zeroblob(500) FROM outbox, (SELECT 1 FROM outbox)`)(t, g.path)
+	zeroLeaf(t, g.path, "inbox")
+	g.reboot("second", g.wall.Load())
+	g.open(Options{}).Close()
+
+	g.wall.Add(day)
+	s := g.open(Options{})
+	defer s.Close()
+	if got := s.Downtime().RecordExpiryUS(1, 3*day); got != 2*day {
+		t.Errorf("a record expires at %d, want %d", got, 2*day)
+	}
+}
