@@ -35,19 +35,6 @@ func (d Downtime) Provisional() bool {
 	return d.stale || d.state.estimate.unconfirmed() && d.state.status == ClockUnsynchronized
 }
 
-// Since returns the time since a past steady time, with the revisions of the downtimes in between. known is false if one
-// of those downtimes is Provisional.
-func (d Downtime) Since(steadyUS int64) (elapsed time.Duration, known bool) {
-	us := d.state.steady - steadyUS
-	for _, r := range slices.Backward(d.state.revisions) {
-		if steadyUS > r.startUS {
-			break
-		}
-		us += r.shiftUS
-	}
-	return time.Duration(us) * time.Microsecond, !d.Provisional() || steadyUS > d.state.estimate.StartUS
-}
-
 // Behind reports whether this boot's clock is behind the last commit before it, and is expected to be corrected.
 func (d Downtime) Behind() bool {
 	e := &d.state.estimate

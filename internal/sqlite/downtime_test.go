@@ -137,8 +137,8 @@ func TestRevisionHappensOnceAcrossProcessesAndFailures(t *testing.T) {
 		}
 		s.Poller(time.Millisecond).Wait(t.Context(), nil, Forever)
 		g.mustHaveCounted(s, day+minute)
-		if since, known := s.Downtime().Since(expiresUS - hour); waits(s) || !known || since != 24*time.Hour+time.Minute {
-			t.Errorf("after a poll: waits %t, %v have passed, known %t", waits(s), since, known)
+		if waits(s) {
+			t.Error("old work still waits after a poll")
 		}
 	}
 }
