@@ -223,6 +223,19 @@ func TestEmptySessionIsResubscribed(t *testing.T) {
 	}
 }
 
+// A broker that has lost power may present an older copy of the session, with other filters.
+func TestPresentSessionIsSubscribedAgain(t *testing.T) {
+	t.Parallel()
+	proxy := mqtttest.NewProxy(t, mqtttest.StartBroker(t).Addr())
+	f := openNew(t, Options{})
+	subscribe(t, f, subscriberOptions(proxy.URL()))
+	testkit.Eventually(t, "all topics are subscribed", func() bool { return connected(f) })
+
+	subscribes := proxy.Counts().Subscribes
+	proxy.Cut()
+	proxy.Await("another SUBSCRIBE", func(c mqtttest.Counts) bool { return c.Subscribes > subscribes })
+}
+
 func TestNothingIsAcknowledgedBeforeItIsCommitted(t *testing.T) {
 	t.Parallel()
 	b := mqtttest.StartBroker(t)

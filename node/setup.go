@@ -169,6 +169,7 @@ func (n *Node) relayReport(ctx context.Context) (setup.Relay, error) {
 func (o *Options) describeRule(r ingress.Rule) setup.Rule {
 	return setup.Rule{
 		Kind: setup.Subscribe, Filter: r.Filter, Agent: r.Agent, Run: r.Run, App: slices.Contains(o.apps.Rules, r),
+		Retained: o.ingress("node").DescribeRetained(r),
 	}
 }
 

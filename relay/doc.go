@@ -41,7 +41,7 @@
 // A file's prefix names its job:
 //
 //	publish   ships records singly or in batches, orders retained messages, detects poison records, and sends outside the window
-//	receiver  subscribes to inputs, commits them and acknowledges them
+//	receiver  subscribes to inputs, commits and acknowledges them, selects retained messages, and measures gaps
 //	birth     checks and announces the node's state, and keeps the receiver away from another database's inputs
 //	repair    replies to folds that request heads or missing events, and announces new heads
 //	command   sends and applies receipts, retries commands, and forwards the inputs of best-effort routes

@@ -203,6 +203,25 @@ func TestRolledBackSessionIsRepaired(t *testing.T) {
 	testkit.Eventually(t, "the old filter is removed again", removed.Load)
 }
 
+func TestFilterThatIsRefusedLaterDegradesTheReceiver(t *testing.T) {
+	h := newHousehold(t)
+	v := h.receiver(h.proxy.URL(), newIngress(t, "smoke=alarm"), h.receive, relay.ReceiverOptions{})
+	h.startReceiver(h.broker, v)
+	awaitHealthy(t, v)
+
+	h.proxy.OnPacket(func(p mqtttest.Packet, _ bool) mqtttest.Action {
+		if p.Type != mqtttest.Subscribe || !slices.Contains(p.Filters(), "smoke") {
+			return mqtttest.Pass
+		}
+		if trouble, _ := v.Health(); trouble == "" {
+			t.Error("healthy before the SUBACK")
+		}
+		return mqtttest.DenyFilters
+	})
+	h.proxy.Cut()
+	awaitTrouble(t, v, "refused the subscription")
+}
+
 func TestInputsSayHowTheyHaveWaited(t *testing.T) {
 	h := newHousehold(t)
 	h.maxAge, h.retained = time.Minute, map[string]bool{"window": true}

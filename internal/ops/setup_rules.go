@@ -101,6 +101,9 @@ func (r *setupReader) notesOn(rule setup.Rule, c setup.Count) []string {
 		return notes
 	}
 
+	if rule.Retained != "" {
+		notes = append(notes, "retained messages: "+rule.Retained)
+	}
 	for _, other := range r.relay.Report.Rules {
 		if other.Kind == setup.Ignore && record.FiltersOverlap(other.Filter, rule.Filter) {
 			notes = append(notes, fmt.Sprintf("--ignore %s takes precedence", other.Filter))

@@ -141,6 +141,8 @@ type Rule struct {
 	Agent  string `json:"agent"`
 	Run    string `json:"run"`
 	App    bool   `json:"app"` // an app declares it
+
+	Retained string `json:"retained,omitempty"` // its choices about retained messages, for people
 }
 
 // Key identifies the rule's count. Any change of the rule gives another key.

@@ -15,25 +15,29 @@ func (s *Store) OpenReception() (*os.File, error) {
 
 // Instant is a reading of the clocks that can be kept outside the database. The zero value is an unknown time.
 type Instant struct {
-	Boot   string `json:"boot"`
-	UpUS   int64  `json:"up_us"`
-	WallUS int64  `json:"wall_us"`
+	Boot     string `json:"boot"`
+	UpUS     int64  `json:"up_us"`
+	SteadyUS int64  `json:"steady_us"`
+	WallUS   int64  `json:"wall_us"`
 }
 
 // Instant reads the clocks.
 func (s *Store) Instant() Instant {
-	wall, up := s.clock.read()
-	return Instant{Boot: s.clock.Boot, UpUS: up, WallUS: wall}
+	now := s.clock.now()
+	return Instant{Boot: s.clock.Boot, UpUS: now.up, SteadyUS: now.steady, WallUS: now.wall()}
 }
 
 // Since returns the time since i, including any suspension. Across a reboot, that is known only with a reliable clock.
-func (s *Store) Since(i Instant) (d time.Duration, known bool) {
-	now := s.Instant()
-	if i.Boot == now.Boot {
-		return time.Duration(now.UpUS-i.UpUS) * time.Microsecond, now.UpUS >= i.UpUS
+func (s *Store) Since(i Instant) (elapsed time.Duration, known bool) {
+	d := s.Downtime()
+	elapsed, known = d.Since(i.SteadyUS)
+	if i.Boot == s.clock.Boot {
+		byUptime := time.Duration(d.state.up-i.UpUS) * time.Microsecond // a restore may have set steady time back
+		return max(elapsed, byUptime), known
 	}
 
+	// i may be later than the last commit of its boot, and then looks like a steady time of this one.
 	then := time.UnixMicro(i.WallUS)
-	d = time.UnixMicro(now.WallUS).Sub(then)
-	return d, d > 0 && PlausibleClock(then) && !s.Downtime().Provisional()
+	byWall := s.clock.Wall().Sub(then)
+	return max(elapsed, byWall), byWall > 0 && PlausibleClock(then) && !d.Provisional()
 }

@@ -661,8 +661,8 @@ CREATE TABLE relay_lease (
 ) STRICT;
 
 -- The topic filters that this node's persistent session for inputs may have at a broker. A filter that is no longer
--- configured must be unsubscribed. A granted filter is not subscribed again, because the broker would then resend all its
--- retained messages. At a device broker, column broker starts with device/, and the session name is the client ID.
+-- configured must be unsubscribed. The others are subscribed on every connection.
+-- At a device broker, column broker starts with device/, and the session name is the client ID.
 CREATE TABLE subscription (
   broker      TEXT    NOT NULL,                       -- host:port, then a space and the session name if there is one
   filter      TEXT    NOT NULL,
@@ -846,6 +846,7 @@ CREATE TABLE audit (
 -- How the node and its relay were last set up and connected, for postrider status. The states in a report apply only while
 -- holder has the process's lock file. A report contains no secret; package internal/setup defines it.
 -- One more row, named expiry, has no holder and says how far the node has reported expired records.
+-- Likewise, a row named "session BROKER" lists the rules that have had the retained messages of a session in subscription.
 CREATE TABLE setup (
   process     TEXT PRIMARY KEY,                       -- node or relay
   holder      TEXT    NOT NULL,                       -- pid@host, as in the lock file

@@ -1,6 +1,7 @@
 package ingress
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -58,6 +59,22 @@ func (in *Ingress) choice(r Rule, topic string) (declared, others Retained) {
 func (in *Ingress) isState(r Rule, topic string) bool {
 	declared, others := in.choice(r, topic)
 	return (declared|others)&RetainedAlways != 0
+}
+
+// DescribeRetained lists the choices that apply to a rule, or returns "" if it has only the default.
+func (in *Ingress) DescribeRetained(r Rule) string {
+	var choices []string
+	declared, others := in.choice(r, "")
+	if declared != 0 {
+		choices = append(choices, in.RetainedRules[r].String())
+	}
+
+	for _, filter := range slices.Sorted(maps.Keys(in.RetainedTopics)) {
+		if others != 0 && record.FiltersOverlap(filter, r.Filter) {
+			choices = append(choices, RetainedIf(in.RetainedTopics[filter]).String()+" on "+filter)
+		}
+	}
+	return strings.Join(choices, ", ")
 }
 
 // HasStates reports whether some rule may want stored messages after every connection.

@@ -49,3 +49,15 @@ func TestRecipientsAreTheRulesUnderTheFilters(t *testing.T) {
 		}
 	}
 }
+
+func TestDescribeRetained(t *testing.T) {
+	in := Ingress{
+		RetainedRules:  map[Rule]Retained{{Filter: "hall/+"}: RetainedAlways},
+		RetainedTopics: map[string]bool{"hall/door": false},
+	}
+	for filter, want := range map[string]string{"hall/+": "always", "hall/#": "never on hall/door", "smoke": ""} {
+		if got := in.DescribeRetained(Rule{Filter: filter}); got != want {
+			t.Errorf("%s: got %q, want %q", filter, got, want)
+		}
+	}
+}
