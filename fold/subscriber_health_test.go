@@ -56,11 +56,13 @@ func TestHealthOfASubscriber(t *testing.T) {
 // The fold monitors no node before it has subscribed to their heads and states.
 func TestSubscriberIsDegradedUntilAllSubscriptionsAreAnswered(t *testing.T) {
 	t.Parallel()
-	proxy := mqtttest.NewProxy(t, mqtttest.StartBroker(t).Addr())
+	b := mqtttest.StartBroker(t)
+	proxy := mqtttest.NewProxy(t, b.Addr())
 	s, err := NewSubscriber(openNew(t, Options{}), subscriberOptions(proxy.URL()))
 	if err != nil {
 		t.Fatal(err)
 	}
+	s.sub.Buffer = 1 // once it is full, the session starts without the SUBACK
 	runSubscriber(t, s)
 	testkit.Eventually(t, "the fold is healthy", func() bool { trouble, err := s.Health(); return trouble == "" && err == nil })
 
@@ -73,6 +75,8 @@ func TestSubscriberIsDegradedUntilAllSubscriptionsAreAnswered(t *testing.T) {
 		return mqtttest.Pass
 	})
 	proxy.Cut()
+	testkit.Eventually(t, "the fold subscribes again", withheld.Load)
+	publishRecords(t, b, events(5)...)
 	testkit.Eventually(t, "the fold resumes its session", func() bool {
 		subscribing := withheld.Load()
 		s.health.mu.Lock()

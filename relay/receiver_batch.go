@@ -147,6 +147,7 @@ func (b *inboundBatch) add(v *Receiver, m mqtt.Message) {
 		}
 	} else if in = v.decodeRetained(m); len(in) > 0 {
 		b.retained = append(b.retained, m.Topic)
+		v.retained.uncommitted.Add(1)
 	}
 
 	for range in {

@@ -10,13 +10,8 @@ import (
 	"postrider/internal/retry"
 )
 
-const (
-	// catchUpTimeout is how long a queue may delay the subscriptions, and the report that the receiver has caught up.
-	catchUpTimeout = 10 * time.Second
-
-	// lastPingTimeout limits the ping at shutdown.
-	lastPingTimeout = 300 * time.Millisecond
-)
+// catchUpTimeout is how long a queue may delay the subscriptions, and the report that the receiver has caught up.
+const catchUpTimeout = 10 * time.Second
 
 // catchUp takes a connection through the broker's queue, the subscription and the retained messages, in that order,
 // because a retained message would overtake the older ones in the queue. consume must run meanwhile.
@@ -95,7 +90,7 @@ func (v *Receiver) queueLoop(ctx context.Context, conn *mqtt.Subscriber) error {
 // that reception has worked until now, and that no retained message is still to come.
 func (v *Receiver) finishConnection(ctx context.Context, conn *mqtt.Subscriber) {
 	stopping := ctx.Err() != nil
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastPingTimeout+v.o.Grace)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), v.o.Grace)
 	defer cancel()
 	defer v.saveReception(ctx, conn, true)
 
@@ -105,14 +100,13 @@ func (v *Receiver) finishConnection(ctx context.Context, conn *mqtt.Subscriber) 
 		return
 	}
 
-	pinging, cancelPing := context.WithTimeout(ctx, lastPingTimeout)
-	defer cancelPing()
-	if !conn.Drained(pinging) {
+	inFlight, err := conn.InFlight(ctx)
+	if err != nil {
 		return
 	}
 
 	v.reception.turn(conn.BytesRead())
-	if unrecorded {
+	if unrecorded && inFlight == 0 && !v.retainedLeft(conn) {
 		if err := v.recordServed(ctx); err != nil {
 			v.log.Warn("new rules will get their retained messages again", "err", err)
 		}

@@ -15,7 +15,8 @@ import (
 //
 // A rule is recorded as served only after its retained messages are committed, so a crash repeats them and loses none.
 type retainedGate struct {
-	requested atomic.Bool // the SUBACK that announces them has arrived on this connection
+	requested   atomic.Bool  // the SUBACK that announces them has arrived on this connection
+	uncommitted atomic.Int64 // messages of this connection whose inputs are not stored yet
 
 	mu     sync.Mutex
 	opened bool
@@ -34,6 +35,7 @@ func (g *retainedGate) update(change func()) {
 
 func (g *retainedGate) close() {
 	g.requested.Store(false)
+	g.uncommitted.Store(0)
 	g.update(func() { g.opened = false })
 }
 
@@ -51,6 +53,7 @@ func (g *retainedGate) isOpen() (opened bool) {
 }
 
 func (g *retainedGate) committed(topics []string) {
+	g.uncommitted.Add(-int64(len(topics)))
 	g.update(func() {
 		for i := 0; i < len(topics) && g.taken != nil; i++ {
 			g.taken[topics[i]] = true
@@ -73,6 +76,16 @@ func (v *Receiver) decodeRetained(m mqtt.Message) []ingress.Inbound {
 		return v.ingress.DecodeStored(m.Topic, m.Payload, m.Size, v.recipients)
 	}
 	return v.ingress.DecodeStored(m.Topic, m.Payload, m.Size, g.served)
+}
+
+// retainedLeft reports whether consume, which must have returned, has left the input of a retained message unstored.
+func (v *Receiver) retainedLeft(conn *mqtt.Subscriber) bool {
+	for range len(conn.C()) {
+		if m := <-conn.C(); m.Retained && len(v.decodeRetained(m)) > 0 {
+			return true
+		}
+	}
+	return v.retained.uncommitted.Load() > 0
 }
 
 func (v *Receiver) hasNewRecipients() bool { return len(without(v.recipients, v.stored.served())) > 0 }

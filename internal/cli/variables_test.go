@@ -74,7 +74,7 @@ func TestOnlyDeclaredFlagsAreReadFromTheEnvironment(t *testing.T) {
 			withAllVariables(t, command).LocalNonPersistentFlags().VisitAll(func(f *pflag.Flag) {
 				want := slices.Contains(strings.Fields(operatorVariables[command]), f.Name)
 				if slices.Contains([]string{"serve", "dev", "doctor", "relay", "fold", "bench", "restore"}, command) {
-					want = !slices.Contains([]string{"ignore", "max-age", "latest"}, f.Name)
+					want = !slices.Contains([]string{"ignore", "retained", "max-age", "latest"}, f.Name)
 				}
 				if f.Changed != want {
 					t.Errorf("--%s is read from the environment: %t, want %t", f.Name, f.Changed, want)

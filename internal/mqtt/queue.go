@@ -83,7 +83,7 @@ func (f *inboundFlow) pingAnswered() {
 
 // AwaitQueue returns once the consumer has acknowledged what the broker had queued, as far as that can be observed: after
 // a short silence, or after twice that time with room in the broker's window. The caller must keep reading from C
-// meanwhile. Only one goroutine at a time may call AwaitQueue or Drained.
+// meanwhile. Only one goroutine at a time may call AwaitQueue or InFlight.
 func (s *Subscriber) AwaitQueue(ctx context.Context) error {
 	silence := max(remoteSilence, 2*s.conn.roundTrip)
 	if s.Local() {
@@ -125,10 +125,10 @@ func (s *Subscriber) AwaitQueue(ctx context.Context) error {
 	return s.awaitConsumed(ctx)
 }
 
-// Drained pings the broker, and reports whether it has answered with every message acknowledged.
-func (s *Subscriber) Drained(ctx context.Context) bool {
+// InFlight pings the broker, and returns how many of its messages lacked a PUBACK when it answered.
+func (s *Subscriber) InFlight(ctx context.Context) (int, error) {
 	c, err := s.probe(ctx)
-	return err == nil && c.consumed == c.delivered
+	return c.inFlight, err
 }
 
 // probe pings the broker and waits for the answer, or for the keep-alive to end the connection.
