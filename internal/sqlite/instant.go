@@ -29,15 +29,12 @@ func (s *Store) Instant() Instant {
 
 // Since returns the time since i, including any suspension. Across a reboot, that is known only with a reliable clock.
 func (s *Store) Since(i Instant) (elapsed time.Duration, known bool) {
-	d := s.Downtime()
-	elapsed, known = d.Since(i.SteadyUS)
-	if i.Boot == s.clock.Boot {
-		byUptime := time.Duration(d.state.up-i.UpUS) * time.Microsecond // a restore may have set steady time back
-		return max(elapsed, byUptime), known
+	now := s.Instant()
+	if i.Boot == now.Boot { // a restore may have set steady time back
+		return time.Duration(max(now.SteadyUS-i.SteadyUS, now.UpUS-i.UpUS)) * time.Microsecond, true
 	}
 
-	// i may be later than the last commit of its boot, and then looks like a steady time of this one.
 	then := time.UnixMicro(i.WallUS)
-	byWall := s.clock.Wall().Sub(then)
-	return max(elapsed, byWall), byWall > 0 && PlausibleClock(then) && !d.Provisional()
+	elapsed = time.UnixMicro(now.WallUS).Sub(then)
+	return elapsed, elapsed > 0 && PlausibleClock(then) && !s.Downtime().Provisional()
 }
