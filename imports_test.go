@@ -95,7 +95,7 @@ var arrows = map[string][]string{
 		"internal/sqlite/chain",
 	},
 	"executor/internal/inbox": {
-		"executor/internal/runstate", "internal/record/journal",
+		"executor/internal/runstate", "internal/record/journal", "internal/sqlite/chain",
 		"executor/internal/history", "executor/internal/validate", "internal/record", "internal/record/ingress",
 		"internal/sqlite", "outbox", "internal/setup",
 	},
