@@ -168,7 +168,9 @@ func (o *Outbox) readAsEvents(
 func (o *Outbox) readDetails(ctx context.Context, items []Item, keepDead bool) error {
 	var checksums checksummer
 	rest := items
-	err := sqlite.EachRow(ctx, o.store, "", detailsQuery, []any{items[0].ID, items[len(items)-1].LSN},
+
+	// The query is short, so it ignores cancellation.
+	err := sqlite.EachRow(context.WithoutCancel(ctx), o.store, "", detailsQuery, []any{items[0].ID, items[len(items)-1].LSN},
 		func(rows *sql.Rows) error {
 			it := &rest[0]
 			dead := record.Dead{Reason: "poison"}

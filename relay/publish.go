@@ -142,6 +142,7 @@ func (s *session) publishBatch(ctx context.Context, batch outboundBatch) (sent i
 		}
 	}
 
+	inOrder := map[string]int64{}
 	for i := 0; i < len(batch.items); i += batch.span(i) {
 		n := batch.span(i)
 		it := &batch.items[i]
@@ -153,7 +154,7 @@ func (s *session) publishBatch(ctx context.Context, batch outboundBatch) (sent i
 		}
 		s.r.health.publisher.Beat()
 
-		order, err := s.awaitMessageOrder(ctx, it)
+		order, err := s.orderInBatch(ctx, it, inOrder)
 		if err != nil && ctx.Err() == nil {
 			return i, err
 		}

@@ -252,22 +252,22 @@ func TestDroppedMessagesAreNotSent(t *testing.T) {
 
 func TestOvertakenMessageIsSkippedAndCounted(t *testing.T) {
 	deviceTest(t, func(t *testing.T, n *deviceNode) {
-		n.step("b", 0, plain("old"))
+		n.step("b", 0, plain("old"), plain("old"))
 		n.step("a", 0, plain("ON"), plain("OFF"), plain("ON"))
 		n.overtake()
 		n.step("b", 0, plain("next"))
 		n.restart(relay.Options{Metrics: n.reg})
 		n.awaitShipped()
 		n.stopRelay()
-		n.expect(n.seen(""), "ON OFF ON next", 1)
-		if got := metricValue(t, n.reg, "postrider_relay_superseded_total", ""); got != 1 {
-			t.Errorf("the metric is %v, want 1", got)
+		n.expect(n.seen(""), "ON OFF ON next", 2)
+		if got := metricValue(t, n.reg, "postrider_relay_superseded_total", ""); got != 2 {
+			t.Errorf("the metric is %v, want 2", got)
 		}
 		list, _, err := n.box.List(n.ctx, outbox.Filter{States: []string{"superseded"}, Limit: 10})
-		if err != nil || len(list) != 1 || list[0].Run != "b" || list[0].Destination != pump {
+		if err != nil || len(list) != 2 || list[0].Run != "b" || list[0].Destination != pump {
 			t.Errorf("superseded records: %+v, %v", list, err)
 		}
-		if s := n.stats(); s.Shipped != n.count("SELECT count(*) FROM outbox")-1 || s.Dead != 0 {
+		if s := n.stats(); s.Shipped != n.count("SELECT count(*) FROM outbox")-2 || s.Dead != 0 {
 			t.Errorf("%+v, want all other records shipped", s)
 		}
 	})

@@ -49,6 +49,24 @@ func (s *session) awaitMessageOrder(ctx context.Context, it *outbox.Item) (outbo
 	return outbox.RetainedOrder{}, context.Cause(ctx)
 }
 
+// orderInBatch is awaitMessageOrder without the lookup for a message that continues a series of its branch. inOrder has,
+// by topic, the branch of the batch's last message, if that was neither superseded nor moved by a restore.
+func (s *session) orderInBatch(ctx context.Context, it *outbox.Item, inOrder map[string]int64) (outbox.RetainedOrder, error) {
+	if it.Kind != record.Message || it.Withheld {
+		return outbox.RetainedOrder{}, nil
+	}
+	if inOrder[it.Topic] == it.Branch {
+		return outbox.RetainedOrder{Position: it.ID}, nil
+	}
+
+	order, err := s.awaitMessageOrder(ctx, it)
+	delete(inOrder, it.Topic)
+	if order.Position == it.ID && !order.Superseded() {
+		inOrder[it.Topic] = it.Branch
+	}
+	return order, err
+}
+
 // uncommittedPosition returns the position of the last message that was sent on a topic, or 0 if its PUBACK is
 // committed.
 func (s *session) uncommittedPosition(topic string) int64 {
