@@ -422,7 +422,7 @@ CREATE INDEX dead_letter ON dead (record) WHERE reason = 'poison' AND dropped_us
 CREATE INDEX dead_requeued ON dead (requeued_us) WHERE requeued_us IS NOT NULL;
 
 -- For each topic, the last-committed message that the broker has acknowledged, retained or not. A message with a lower
--- position is superseded: the relay skips it, because it would replace the newer value. A message's position is its
+-- position is skipped: as superseded if it is retained, and otherwise as a dead letter. A message's position is its
 -- outbox.id, unless it has a row in moved_message. A row is needed only while an older message can be sent.
 CREATE TABLE retained (
   topic        TEXT    NOT NULL,
@@ -895,7 +895,7 @@ SELECT branch, lsn FROM unreceipted WHERE since_us < (SELECT (unixepoch() - rece
 --   unreceipted   a shipped command whose receipt is overdue
 --   withheld      not sent, because a rewind abandoned the step that created it
 --   expired       not sent, because its expiry time had passed
---   superseded    a message that was skipped, because the broker had acknowledged a later one on its topic
+--   superseded    a retained message that was skipped, because the broker had acknowledged a later one on its topic
 --   dead          a dead letter
 --   dropped       discarded by an operator
 CREATE VIEW record_state AS

@@ -34,6 +34,23 @@ func Bury(ctx context.Context, tx *sqlite.Tx, branch, lsn, id int64, dropped boo
 	return err
 }
 
+const causeOvertaken = "a later message on its topic was sent first"
+
+// buryOvertaken turns skipped messages into dead letters.
+func buryOvertaken(ctx context.Context, tx *sqlite.Tx, branch int64, list []Overtaken) error {
+	for _, m := range list {
+		_, _, err := tx.Exec(ctx, `INSERT INTO dead
+				(branch, lsn, record, reason, attempts, first_error, first_us, last_error, last_us)
+			VALUES (?1, ?2, ?3, 'poison', 0, ?4, ?5, ?4, ?5)
+			ON CONFLICT DO NOTHING`,
+			branch, m.LSN, m.ID, causeOvertaken, tx.NowUS)
+		if err != nil {
+			return fmt.Errorf("store overtaken message %d as a dead letter: %w", m.ID, err)
+		}
+	}
+	return nil
+}
+
 // DropPending drops a pending message anywhere in its queue, which skips the message when it gets there. lsn and id are
 // as for Bury.
 func DropPending(ctx context.Context, tx *sqlite.Tx, branch, lsn, id int64) error {

@@ -16,9 +16,13 @@ type Shipped struct {
 	Expired  []int64   // LSNs of the records that expired and were not sent
 	Commands []Awaited // the commands that were sent
 
-	Retained   []Retained // the messages that were sent, retained or not
-	Superseded []int64    // LSNs of the messages that were skipped as superseded
+	Retained   []Retained  // the messages that were sent, retained or not
+	Superseded []int64     // LSNs of the retained messages that were skipped as superseded
+	Overtaken  []Overtaken // the other messages that were skipped for a later one; they become dead letters
 }
+
+// Overtaken identifies a message by its LSN and its outbox.id.
+type Overtaken struct{ LSN, ID int64 }
 
 // Ack advances the shipped LSN of each branch and logs the shipments, in one transaction with one update per branch. It
 // never lowers a shipped LSN. It accepts LSNs beyond exportable, because a rewind may commit while a record is in
@@ -72,6 +76,9 @@ func (o *Outbox) ackUnit(fence int64, shipped []Shipped) sqlite.Unit {
 				return err
 			}
 			if err := markSkipped(ctx, tx, s.Branch, s.Superseded, "superseded"); err != nil {
+				return err
+			}
+			if err := buryOvertaken(ctx, tx, s.Branch, s.Overtaken); err != nil {
 				return err
 			}
 			if q == deviceQueue { // folds and retention follow the shipments of the branch queue

@@ -24,7 +24,7 @@ type Stats struct {
 	Expired      int64
 	Unreceipted  int64 // commands that have awaited a receipt for longer than the receipt timeout
 	OldestUS     int64 // recorded time of the oldest pending record, in microseconds; 0: none
-	Superseded   int64 // messages that were skipped after a later one on their topic was acknowledged
+	Superseded   int64 // retained messages that were skipped after a later one on their topic was acknowledged
 
 	DevicePending int64 // the part of Pending that is queued for the device broker
 }

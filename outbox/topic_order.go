@@ -207,7 +207,7 @@ func (o *Outbox) drainTurn(
 	return items, nil
 }
 
-// stall notes that a turn was passed on in vain, so that this Drain does not try the same again.
+// stall notes that passing on a turn has yielded no record, so that this Drain does not retry it.
 func (t *topicOrder) stall(holders []turnHolder) {
 	for _, h := range holders[1:] {
 		t.stalled[h.id], t.recheck = true, true
@@ -296,7 +296,7 @@ func (o *Outbox) overtakes(after *Cursor, c candidate) bool {
 	}
 	if log := o.log.Load(); log != nil && !s.logged {
 		s.logged = true
-		log.Warn("a held branch no longer holds its topics; later messages of other runs supersede its own",
+		log.Warn("a held branch no longer holds its topics; later messages of other runs overtake its own",
 			"tenant", c.tenant, "run", c.run, "branch", c.ulid, "lsn", s.lsn)
 	}
 	return true

@@ -65,7 +65,7 @@ func newMetrics(reg prometheus.Registerer, prefix string) *metrics {
 		redelivered: counter("redelivered_total",
 			"Records published again because an earlier session did not acknowledge them."),
 		superseded: counter("superseded_total",
-			"Messages skipped because the broker had acknowledged a later one on their topic."),
+			"Retained messages skipped because the broker had acknowledged a later one on their topic."),
 		restarts: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: prefix + "restarts_total",
 			Help: "Relay sessions that failed or could not start, by reason.",

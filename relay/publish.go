@@ -226,7 +226,7 @@ func (s *session) publishItem(
 		f.shipped.Expired = []int64{it.LSN}
 	case order.Superseded():
 		f.delivery = skippedDelivery{}
-		f.shipped.Superseded = []int64{it.LSN}
+		s.r.skipOvertaken(&f.shipped, it)
 	default:
 		f.delivery = s.publishRecord(&it.Record, messages)
 		if it.Kind == record.Message {

@@ -62,6 +62,7 @@ func (b *ackBatch) add(ctx context.Context, f *inFlightRecord) error {
 	shipped.Commands = append(earlier.Commands, shipped.Commands...)
 	shipped.Retained = append(earlier.Retained, shipped.Retained...)
 	shipped.Superseded = append(earlier.Superseded, shipped.Superseded...)
+	shipped.Overtaken = append(earlier.Overtaken, shipped.Overtaken...)
 	b.marks[shipped.Branch] = shipped
 
 	if !f.forDevice {

@@ -105,7 +105,10 @@ func (m *messageModel) receive(p mqtttest.FakePublish) mqtttest.Response {
 		m.problem = fmt.Errorf("message %d of run %s first arrived after a later one; the newest are %v", i, msg.run, m.newest)
 	}
 	msg.arrived, m.newest[msg.run] = true, max(i, m.newest[msg.run])
-	m.value[p.Topic], m.newest[p.Topic] = i, max(i, m.newest[p.Topic])
+	m.newest[p.Topic] = max(i, m.newest[p.Topic])
+	if msg.Retain || !msg.requeued || i >= m.value[p.Topic] { // an operator may send a plain message late
+		m.value[p.Topic] = i
+	}
 	if m.cutIn--; m.cutIn == 0 {
 		return mqtttest.Close
 	}
@@ -203,10 +206,11 @@ func (m *messageModel) check() error {
 			problems = append(problems, fmt.Errorf("message %d is shipped but has not arrived", i))
 		case state == "shipped" && (!stored || value < i):
 			problems = append(problems, fmt.Errorf("%s ends with message %d instead of %d", msg.Topic, value, i))
-		case state == "superseded" && lastShipped[msg.Topic] <= i:
+		case state == "superseded" && (!msg.Retain || lastShipped[msg.Topic] <= i):
 			problems = append(problems, fmt.Errorf("message %d is superseded without a later one that is shipped", i))
-		case state == "superseded" && !msg.arrived && !slices.ContainsFunc(m.messages[:i+1], func(m *modelMessage) bool { return m.Poison }):
-			problems = append(problems, fmt.Errorf("message %d is superseded although none was rejected", i))
+		case (state == "superseded" || state == "dead") && !msg.arrived &&
+			!slices.ContainsFunc(m.messages[:i+1], func(m *modelMessage) bool { return m.Poison }):
+			problems = append(problems, fmt.Errorf("message %d is skipped although none was rejected", i))
 		case state == "expired" && !msg.Expires, state == "pending", state == "":
 			problems = append(problems, fmt.Errorf("message %d has the state %q", i, state))
 		}

@@ -211,7 +211,7 @@ func TestMessagesOnATopicLeaveInCommitOrder(t *testing.T) {
 	})
 }
 
-func TestRejectedMessageNeitherBlocksNorFollowsLaterOnes(t *testing.T) {
+func TestRejectedMessageIsOvertakenAndStaysDeliverable(t *testing.T) {
 	brokersTest(t, func(t *testing.T, n *deviceNode) {
 		n.reject("bad", mqtttest.Close)
 		n.step("a", 0, agent.Message{Topic: "other", Payload: []byte("bad")}, plain("on"))
@@ -221,7 +221,12 @@ func TestRejectedMessageNeitherBlocksNorFollowsLaterOnes(t *testing.T) {
 
 		n.sim.OnPublish(nil)
 		n.awaitShipped()
-		n.expect(slices.Compact(n.seen("")), "off", 1)
+		n.expect(slices.Compact(n.seen("")), "off", 0)
+		n.awaitCount(1, "SELECT count(*) FROM record_state WHERE state = 'dead'")
+
+		n.requeueAll()
+		n.drain()
+		n.expect(slices.Compact(n.seen("")), "off on", 0)
 	})
 }
 
@@ -252,7 +257,7 @@ func TestDroppedMessagesAreNotSent(t *testing.T) {
 
 func TestOvertakenMessageIsSkippedAndCounted(t *testing.T) {
 	deviceTest(t, func(t *testing.T, n *deviceNode) {
-		n.step("b", 0, plain("old"), plain("old"))
+		n.step("b", 0, retained("old"), retained("old"))
 		n.step("a", 0, plain("ON"), plain("OFF"), plain("ON"))
 		n.overtake()
 		n.step("b", 0, plain("next"))
@@ -308,10 +313,10 @@ func TestUndeliveredMessageSupersedesNothing(t *testing.T) {
 
 func TestRequeuedMessageDoesNotReplaceALaterOne(t *testing.T) {
 	deviceTest(t, func(t *testing.T, n *deviceNode) {
-		n.step("a", 0, retained("first"), plain("bad"))
+		n.step("a", 0, retained("first"), retained("bad"))
 		n.reject("bad", mqtttest.Close)
 		n.drain()
-		n.step("b", 0, plain("last"))
+		n.step("b", 0, retained("last"))
 		n.drain()
 		n.prune()
 		before := len(n.seen(""))

@@ -154,6 +154,13 @@ func (s *session) tryRecord(ctx context.Context, it *outbox.Item) error {
 		return nil
 	}
 	superseded := !expired && order.Superseded()
+	if superseded && it.Requeued && !it.Retain {
+		superseded = false
+		if s.r.throttle.Allow("late requeue") {
+			s.r.log.Warn("requeued message is sent after a later one on its topic",
+				"tenant", it.Key.Tenant, "run", it.Key.Run, "topic", it.Topic)
+		}
+	}
 	if !expired && !superseded && !it.Withheld {
 		p.trial = &trial{Item: it, probed: probe != nil, connAge: time.Since(s.connectedAt)}
 		if err := s.sendIsolated(ctx, p.trial); err != nil {
@@ -171,7 +178,7 @@ func (s *session) tryRecord(ctx context.Context, it *outbox.Item) error {
 
 	s.handledOwn.Store(true)
 	s.noteShipped(1)
-	if superseded {
+	if superseded && it.Retain {
 		s.r.metrics.superseded.Inc()
 	}
 	return nil
@@ -195,7 +202,7 @@ func (s *session) ackTrial(ctx context.Context, it *outbox.Item, position int64,
 	case expired:
 		shipped.Expired = []int64{it.LSN}
 	case superseded:
-		shipped.Superseded = []int64{it.LSN}
+		s.r.skipOvertaken(&shipped, it)
 	case it.Kind == record.Message && !it.Withheld:
 		shipped.Retained = []outbox.Retained{{Topic: it.Topic, Position: position}}
 	case it.Kind == record.Command && !it.Withheld:

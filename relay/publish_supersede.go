@@ -10,7 +10,7 @@ import (
 // Drain returns a topic's messages in commit order, except for those that were overtaken or requeued. Such a message must
 // not follow a later-committed one. What the relay does with a message depends on the later ones on its topic:
 //
-//	one has a committed PUBACK   skip the message as superseded
+//	one has a committed PUBACK   skip the message; see skipOvertaken
 //	one is in flight             wait until its PUBACK is committed, and then skip the message
 //	none was sent                publish the message; a later one that is pending will follow it
 //
@@ -65,6 +65,21 @@ func (s *session) orderInBatch(ctx context.Context, it *outbox.Item, inOrder map
 		inOrder[it.Topic] = it.Branch
 	}
 	return order, err
+}
+
+// skipOvertaken notes in shipped that a message is skipped for a later one. A retained message is a state, which the later
+// one replaces. Any other may be an entry in a log, so it becomes a dead letter, which is sent if an operator requeues it.
+func (r *Relay) skipOvertaken(shipped *outbox.Shipped, it *outbox.Item) {
+	if it.Retain {
+		shipped.Superseded = []int64{it.LSN}
+		return
+	}
+
+	shipped.Overtaken = []outbox.Overtaken{{LSN: it.LSN, ID: it.ID}}
+	if r.throttle.Allow("overtaken") {
+		r.log.Error("message becomes a dead letter, because a later one on its topic was sent first",
+			"tenant", it.Key.Tenant, "run", it.Key.Run, "topic", it.Topic)
+	}
 }
 
 // uncommittedPosition returns the position of the last message that was sent on a topic, or 0 if its PUBACK is

@@ -39,7 +39,7 @@ func (a *app) outboxLs() *cobra.Command {
   dead          a dead letter; see postrider outbox dead
   dropped       dropped by an operator
   expired       expired before it could be sent
-  superseded    a message that was skipped, because the broker had acknowledged a later one on its topic
+  superseded    a retained message that was skipped, because the broker had acknowledged a later one on its topic
   unreceipted   a command with no receipt within the node's --receipt-timeout (default 24h); resent periodically
   shipped       acknowledged by the broker
 

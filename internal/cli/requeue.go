@@ -59,8 +59,8 @@ func (a *app) outboxRequeue() *cobra.Command {
 	return a.operation(ops.Requeue, "Resend dead-lettered records",
 		`Resend dead-lettered records. Each is sent on its own, after all pending records. It keeps its original key, so
 consumers put it in the right position and count it only once. A record stays a dead letter until the broker
-acknowledges it. A message is skipped as superseded if the broker has acknowledged a later one on its topic.
-The node may be running.
+acknowledges it. A retained message is skipped as superseded if the broker has acknowledged a later one on its topic.
+Any other message is sent even then, and can undo the later one at a device. The node may be running.
 
 If you pass record IDs, either all of them are requeued or none. With --run or --all, the records that cannot be
 requeued are skipped and listed. The exit code is 4 if nothing was requeued because a record was not eligible. A record
