@@ -255,9 +255,9 @@ test-cloud: # Mosquitto behind a proxy that enforces the limits of AWS IoT Core 
 
 SEEDS = 40
 
-test-gateway: # the gateway scenario with SEEDS seeds, of which ci runs only the first
+test-gateway: # the gateway scenario with SEEDS seeds, of which ci runs only the first, and its scripted downtimes
 	POSTRIDER_TEST_SEEDS=$(SEEDS) go test -tags faults -vet=off -count 1 -parallel 4 -timeout 3h ./internal/test/e2e \
-		-run '^TestGatewayScenario$$'
+		-run '^TestGateway(Scenario|Downtime)$$'
 
 test-fleet: # 20 nodes, a NATS cluster, two folds and PostgreSQL, killed under load; not part of ci
 	$(WITH_NATS) go test -tags faults,fleet -count 1 -timeout 15m ./internal/test/e2e -run '^TestFleetSurvivesKills$$'

@@ -26,11 +26,14 @@ type observation struct {
 }
 
 func (o observation) String() string {
-	text := fmt.Sprintf("%8.3fs %s: %s", o.at.Seconds(), o.source, o.action)
-	if o.number != 0 {
-		text += fmt.Sprint(" ", o.number)
+	return fmt.Sprintf("%8.3fs %s: %s", o.at.Seconds(), o.source, o.text())
+}
+
+func (o observation) text() string {
+	if o.number == 0 {
+		return o.action
 	}
-	return text
+	return fmt.Sprint(o.action, " ", o.number)
 }
 
 // observationLog puts all observations of a scenario in one order. It is safe for concurrent use.
