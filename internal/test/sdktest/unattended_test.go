@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 
+	"postrider/internal/mqtt"
+	"postrider/internal/test/benchtest"
 	"postrider/internal/test/testkit"
 )
 
@@ -171,4 +173,25 @@ func TestUnattendedGuideRunsOnTheBinary(t *testing.T) {
 	devices.awaitLogged("Leak in the pump house")
 	devices.onlyCall("shut_off_mains", "awaiting_approval")
 	testkit.Eventually(t, "the meter is announced", func() bool { return devices.run("discovery").Step > 0 })
+}
+
+func TestRetainedValueGoesOnlyToTheHandlerOfAState(t *testing.T) {
+	inBothLanguages(t, func(t *testing.T, p *project) {
+		broker := benchtest.Mosquitto(t)
+		device, err := mqtt.Dial(t.Context(), mqtt.Options{Broker: broker, ClientID: "device", ConnectTimeout: testkit.Timeout})
+		must(t, err)
+		defer device.Close()
+		testkit.Receive(t, "the PUBACK", device.Publish("room/button", true, []byte("old")).Done())
+
+		n := p.newNode("serve", "--broker", broker, "--app", p.program("gateway"))
+		n.start()
+		testkit.Eventually(t, "the run exists", func() bool { return len(n.runs()) > 0 })
+		n.awaitField("seen", "old")
+		device.Publish("room/button", true, []byte("new"))
+		n.awaitField("seen", "old press")
+
+		n.stop(syscall.SIGTERM)
+		n.start()
+		n.awaitField("seen", "old press new")
+	})
 }

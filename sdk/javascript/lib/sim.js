@@ -131,6 +131,7 @@ export class Sim {
       const { now, stopped } = this.#node;
       if (stopped === undefined) throw new Error("the node is already running; call stop first");
       this.#node.stopped = undefined;
+      this.#node.starting = true;
       this.#node.catchUp(now - stopped);
     });
   }

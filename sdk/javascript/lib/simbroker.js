@@ -64,6 +64,11 @@ export class Broker {
     return all;
   }
 
+  /** @param {string | undefined} agent */
+  feeds(agent) {
+    return this.#rules.some((rule) => rule.agent === agent);
+  }
+
   /**
    * Returns the maximum age of an agent's inputs from a topic, and whether only the latest counts.
    * @param {string} agent

@@ -18,9 +18,10 @@ const MAX_ATTEMPTS = 5;
 const MAX_STEPS_AT_ONCE = 100_000;
 
 /**
- * Only a message has a topic. A timer or a tick arrives when it is due, even at a stopped node.
+ * Only a message has a topic. A timer or a tick arrives when it is due, even at a stopped node. followsForwarded says
+ * that a timer's cause was a command from an agent with a subscription.
  * @typedef {{ agent: string, run: string, fields: json.Fields, topic?: string, arrived?: number, expires?: number,
- *   gone?: boolean }} Input
+ *   gone?: boolean, followsForwarded?: boolean }} Input
  */
 /** @typedef {{ run: Run, fields: json.Fields, key: string, status: string }} SimCall */
 
@@ -57,11 +58,31 @@ export class Run {
     this.agent = agent;
   }
 
-  /** Returns the place of the first overdue timer that no message follows, so that messages keep their order. */
-  catchUpPosition() {
-    const lastMessage = this.inbox.findLastIndex(({ topic }) => topic);
-    const timer = this.inbox.findIndex(({ fields, gone }, i) => i > lastMessage && !gone && fields.source === "timer");
-    return timer < 0 ? this.inbox.length : timer;
+  /**
+   * Returns the place of the first overdue timer that a message or a command passes. Neither passes its own kind.
+   * @param {Input} input
+   */
+  catchUpPosition({ topic }) {
+    let position = this.inbox.length;
+    for (let i = position - 1; i >= 0; i--) {
+      const old = this.inbox[i];
+      if (old.fields.source === "timer") {
+        if (!old.gone && (topic || this.awaitsForwarded(old))) position = i;
+      } else if (topic ? old.topic : old.fields.from) {
+        break;
+      }
+    }
+    return position;
+  }
+
+  /**
+   * Reports whether an input is a timer that waits, after a start, for handlers to pass queued messages on.
+   * @param {Input} input
+   */
+  awaitsForwarded({ fields, gone, followsForwarded }) {
+    /** @type {string[]} */
+    const waits = (this.cancellable && this.state.waiting) || [];
+    return !gone && fields.source === "timer" && (followsForwarded || waits.some((wait) => wait.startsWith("receive ")));
   }
 }
 
@@ -72,6 +93,8 @@ export class SimNode {
   failures = [];
   /** @type {number | undefined} When the node stopped. */
   stopped;
+  /** Some overdue timers still wait. */
+  starting = false;
 
   #sim;
   #fakes;
@@ -228,7 +251,7 @@ export class SimNode {
     if (known) this.runs.set(`${input.run}@${node}`, run);
     else run.fake = this.#fakes.get(agent);
     input.arrived = this.now;
-    run.inbox.splice(beforeTimers ? run.catchUpPosition() : run.inbox.length, 0, input);
+    run.inbox.splice(beforeTimers ? run.catchUpPosition(input) : run.inbox.length, 0, input);
     this.wake(run);
   }
 
@@ -248,6 +271,12 @@ export class SimNode {
       }
       this.#active.delete(run);
       if ((await this.#takeStep(run)) || (await this.#performCall(run))) this.wake(run);
+    }
+
+    if (this.starting) {
+      this.starting = false;
+      for (const run of this.runs.values()) this.wake(run);
+      await this.settle();
     }
   }
 
@@ -321,7 +350,7 @@ export class SimNode {
     }
 
     const [input] = run.inbox;
-    if (input === undefined) return false;
+    if (input === undefined || (this.starting && run.awaitsForwarded(input))) return false;
     const skipped = input.gone || this.#isStale(run, input) || !this.#admit(run, input);
     if (skipped || (await this.#step(run, input.fields, false, input.arrived))) run.inbox.shift();
     return true;
@@ -351,7 +380,7 @@ export class SimNode {
       if (!(error instanceof Failure)) throw error;
       reply.answer(askerOf(input), FAILED_ANSWER, { error: error.message });
     }
-    for (const command of reply.fields.commands ?? []) this.#sendCommand(run, command);
+    for (const command of reply.fields.commands ?? []) this.#sendCommand(run, command, input);
   }
 
   /**
@@ -396,7 +425,7 @@ export class SimNode {
       const reply = json.parse(await this.program.step(json.parse(json.stringify({ ...request, attempt }))));
       const error = reply.error ?? refusal(run, reply);
       if (error === undefined) {
-        this.#commit(run, reply);
+        this.#commit(run, reply, input ?? {});
         return true;
       }
       if (error.code !== "retryable" || attempt === MAX_ATTEMPTS) {
@@ -436,8 +465,9 @@ export class SimNode {
   /**
    * @param {Run} run
    * @param {json.Fields} reply
+   * @param {json.Fields} cause The step's input.
    */
-  #commit(run, reply) {
+  #commit(run, reply, cause) {
     const { state = run.state, events = [], cancel = [], commands = [], messages = [], calls = [] } = reply;
     run.state = state;
     run.step++;
@@ -449,7 +479,7 @@ export class SimNode {
       for (const input of run.commands.get(id) ?? []) input.gone = true;
       run.commands.delete(id);
     }
-    for (const command of commands) this.#sendCommand(run, command);
+    for (const command of commands) this.#sendCommand(run, command, cause);
 
     for (const { topic, base64, text, data, retain } of messages) {
       const payload = base64 === undefined ? (text ?? data) : Buffer.from(base64, "base64");
@@ -469,8 +499,9 @@ export class SimNode {
   /**
    * @param {Run} sender
    * @param {json.Fields} command
+   * @param {json.Fields} cause
    */
-  #sendCommand(sender, command) {
+  #sendCommand(sender, command, cause) {
     const { agent = sender.agent, run = sender.name, id = String(++this.#ids), type, data, reply_to } = command;
     if (command.agent && !reply_to) this.#sim.commands.push({ agent, run, type, data });
     if (!agent.includes("@") && !this.#fakes.has(agent)) this.checkAgent(agent);
@@ -486,7 +517,10 @@ export class SimNode {
     if (command.id) sender.commands.set(id, [...(sender.commands.get(id) ?? []), input]);
 
     const due = command.at ? Date.parse(command.at) : this.#after(command.in ?? "0");
-    if (due <= this.now) return this.arrive(input);
+    const forwards = this.starting && cause.source !== "timer" && cause.source !== "schedule";
+    if (due <= this.now) return this.arrive(input, forwards && this.#broker.feeds(sender.agent));
+
+    input.followsForwarded = this.#broker.feeds(cause.from?.agent);
     input.fields.source = "timer";
     this.#at(due, () => this.arrive(input));
   }

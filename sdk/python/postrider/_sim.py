@@ -72,15 +72,22 @@ class _Run:
     commands: dict[str, list[_Input]] = field(default_factory=dict)  # by their IDs
     calls: list[_Call] = field(default_factory=list)  # unfinished
 
-    def catch_up_position(self) -> int:
-        """Returns the place of the first overdue timer that no message follows, so that messages keep their order."""
+    def catch_up_position(self, new: _Input) -> int:
+        """Returns the place of the first overdue timer that a message or a command passes. Neither passes its own kind."""
         position = len(self.inbox)
         for i in reversed(range(position)):
-            if self.inbox[i].topic:
+            old = self.inbox[i]
+            if old.fields["source"] == "timer":
+                if old.pending and (new.topic or self.awaits_forwarded(old)):
+                    position = i
+            elif old.topic if new.topic else "from" in old.fields:
                 break
-            if self.inbox[i].pending and self.inbox[i].fields["source"] == "timer":
-                position = i
         return position
+
+    def awaits_forwarded(self, input: _Input) -> bool:
+        """Reports whether an input is a timer that waits, after a start, for handlers to pass queued messages on."""
+        receives = self.cancellable and any(wait.startswith("receive ") for wait in self.state.get("waiting", []))
+        return input.pending and input.fields["source"] == "timer" and (input.follows_forwarded or receives)
 
 
 @dataclass(eq=False)
@@ -91,6 +98,7 @@ class _Input:
     expires: datetime | None = None
     pending: bool = True
     topic: str = ""  # of a message
+    follows_forwarded: bool = False  # its cause was a command from an agent with a subscription
     arrived: datetime = field(init=False)  # a timer or a tick arrives when it is due, even at a stopped node
 
 
@@ -123,6 +131,7 @@ class Sim:
         self._fakes = fakes
         self._broker = Broker()
         self._stopped: datetime | None = None
+        self._starting = False  # some overdue timers still wait
         self._runs: dict[tuple[str, str], _Run] = {}
         self._active: dict[tuple[str, str], _Run] = {}  # the runs that may have something to do
         self._timers: list[tuple[datetime, int, Callable[[], None]]] = []
@@ -198,6 +207,7 @@ class Sim:
         if self._stopped is None:
             raise ValueError("the node is already running; call stop first")
         downtime, self._stopped = self.now - self._stopped, None
+        self._starting = True
         self._catch_up(downtime)
         self._settle()
 
@@ -383,7 +393,7 @@ class Sim:
         input.arrived = self.now
         if input.pending and agent in self._program.agents:
             run = self._runs.setdefault(key, _Run(*key, agent))
-            run.inbox.insert(run.catch_up_position() if before_timers else len(run.inbox), input)
+            run.inbox.insert(run.catch_up_position(input) if before_timers else len(run.inbox), input)
             self._wake(run)
         elif input.pending and agent in self._fakes:  # without a fake, the other node never answers
             self._answer(_Run(*key, agent), input.fields)
@@ -395,13 +405,15 @@ class Sim:
         except Failure as failure:
             reply.answer(asker, _effects.FAILED_ANSWER, {"error": str(failure)})
         for command in reply.fields.get("commands", []):
-            self._send_command(fake, command)
+            self._send_command(fake, command, input)
 
     def _wake(self, run: _Run) -> None:
         self._active[run.node, run.name] = run
 
     def _settle(self) -> None:
         for _ in range(_MAX_STEPS_AT_ONCE):
+            if self._starting and not self._active:
+                self._starting, self._active = False, dict(self._runs)
             if not self._active or self._stopped is not None:
                 break
             run = self._active.pop(next(iter(self._active)))
@@ -422,7 +434,7 @@ class Sim:
                 run.cancellation = None
         elif run.continues:
             self._step(run, None)
-        elif not run.inbox:
+        elif not run.inbox or (self._starting and run.awaits_forwarded(run.inbox[0])):
             return False
         else:
             input = run.inbox.popleft()
@@ -475,7 +487,7 @@ class Sim:
             reply = _json.loads(self._program.step(_json.copy({**request, "attempt": attempt})))
             error: Any = reply.get("error") or self._check_reply(run, reply)
             if error is None:
-                self._commit(run, reply)
+                self._commit(run, reply, input or {})
                 return True
             if error["code"] != "retryable":
                 break
@@ -505,7 +517,7 @@ class Sim:
                 return {"code": "pause", "message": f"the topic {message['topic']} is reserved for Postrider"}
         return None
 
-    def _commit(self, run: _Run, reply: Object) -> None:
+    def _commit(self, run: _Run, reply: Object, cause: Object) -> None:
         run.state, run.step = reply.get("state", run.state), run.step + 1
         run.continues = reply.get("next") == "continue"
         run.cancellable = run.cancellable or reply.get("cancellable", False)
@@ -515,7 +527,7 @@ class Sim:
             for input in run.commands.pop(id, []):
                 input.pending = False
         for command in reply.get("commands", []):
-            self._send_command(run, command)
+            self._send_command(run, command, cause)
 
         for message in reply.get("messages", []):
             payload = (
@@ -537,7 +549,7 @@ class Sim:
         elif reply.get("next") == "done":
             run.status = "done"
 
-    def _send_command(self, sender: _Run, command: Object) -> None:
+    def _send_command(self, sender: _Run, command: Object, cause: Object) -> None:
         agent = command.get("agent", sender.agent)
         id = command.get("id", str(next(self._ids)))
         origin = {"node": sender.node, "agent": sender.agent, "run": sender.name, "id": id}
@@ -558,9 +570,11 @@ class Sim:
 
         due = _time.parse(command["at"]) if "at" in command else self._after(command.get("in", "0"))
         if due <= self.now:
-            self._arrive(input)
+            forwards = self._starting and cause.get("source") not in ("timer", "schedule")
+            self._arrive(input, before_timers=forwards and self._broker.feeds(sender.agent))
         else:
             fields["source"] = "timer"
+            input.follows_forwarded = "from" in cause and self._broker.feeds(cause["from"]["agent"])
             self._at(due, functools.partial(self._arrive, input))
 
     def _add_call(self, run: _Run, fields: Object) -> None:

@@ -60,6 +60,9 @@ class Broker:
                 deliveries.append(delivery)
         return deliveries
 
+    def feeds(self, agent: str) -> bool:
+        return any(rule.agent == agent for rule in self._rules)
+
     def skip_rules(self, agent: str, topic: str) -> tuple[timedelta, bool]:
         """Returns the maximum age of an agent's inputs from a topic, and whether only the latest counts."""
         options = [rule.options for rule in self._matching(topic) if rule.agent == agent]

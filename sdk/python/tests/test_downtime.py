@@ -158,3 +158,40 @@ def test_a_workflow_takes_a_message_that_precedes_its_overdue_timeout(app):
     taken = step(app, "order", started["state"], {"type": "delivered", "data": "taken"}, **later)
     assert (taken["events"][0]["type"], taken["cancel"]) == ("taken", [timer["id"]])
     assert step(app, "order", taken["state"], timer, **later)["state"] == taken["state"]
+
+
+@pytest.mark.parametrize("agent", ["order", "parcel"])
+def test_a_forwarded_message_precedes_an_overdue_timer(app, agent):
+    @app.workflow
+    async def order(ctx):
+        ctx.undo(ctx.publish, "refund", ctx.run_name)
+        await ctx.receive("delivered", timeout="1h")
+
+    @app.agent
+    class Parcel:
+        @on("start")
+        def start(self, ctx):
+            ctx.timer("lost", "1h")
+
+        @on("delivered")
+        def delivered(self, ctx):
+            ctx.cancel("lost")
+
+        @on("lost")
+        def lost(self, ctx):
+            ctx.publish("refund", ctx.run_name)
+
+    @app.agent
+    class Courier:
+        @on("courier/+")
+        def forward(self, ctx, type):
+            ctx.send(agent, ctx.topic.split("/")[1], type)
+
+    sim = Sim(app)
+    sim.publish("courier/a", "start")
+    sim.publish("courier/b", "start")
+    sim.stop()
+    sim.advance("2h")
+    sim.publish("courier/a", "delivered")
+    sim.start()
+    assert sim.messages == [("refund", "b")]

@@ -36,4 +36,9 @@ app
   })
   .on({ connect: true, run: "*" }, (state) => state.connects++);
 
+app
+  .agent("room", { state: { seen: "" } })
+  .on({ topic: "room/button", run: "r", retained: false, maxAge: "1h" }, (state) => (state.seen += "press "))
+  .on({ topic: "room/+", run: "r", retained: true, latest: true }, (state, ctx, value) => (state.seen += `${value} `));
+
 app.main(import.meta);

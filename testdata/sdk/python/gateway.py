@@ -77,5 +77,18 @@ class Valve:
         self.connects += 1
 
 
+@app.agent
+class Room:
+    seen: str = ""
+
+    @on("room/button", run="r", retained=False, max_age="1h")
+    def press(self, ctx: Context) -> None:
+        self.seen += "press "
+
+    @on("room/+", run="r", retained=True, latest=True)
+    def show(self, ctx: Context, value: str) -> None:
+        self.seen += f"{value} "
+
+
 if __name__ == "__main__":
     app.main()

@@ -21,6 +21,8 @@ export class Broker {
      * @param {Subscription[]} rules
      */
     connect(rules: Subscription[]): Delivery[];
+    /** @param {string | undefined} agent */
+    feeds(agent: string | undefined): boolean;
     /**
      * Returns the maximum age of an agent's inputs from a topic, and whether only the latest counts.
      * @param {string} agent

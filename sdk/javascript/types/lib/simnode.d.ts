@@ -1,9 +1,10 @@
 /** @import { Program } from "./program.js" */
 export const NODE: "sim";
 /**
- * Only a message has a topic. A timer or a tick arrives when it is due, even at a stopped node.
+ * Only a message has a topic. A timer or a tick arrives when it is due, even at a stopped node. followsForwarded says
+ * that a timer's cause was a command from an agent with a subscription.
  * @typedef {{ agent: string, run: string, fields: json.Fields, topic?: string, arrived?: number, expires?: number,
- *   gone?: boolean }} Input
+ *   gone?: boolean, followsForwarded?: boolean }} Input
  */
 /** @typedef {{ run: Run, fields: json.Fields, key: string, status: string }} SimCall */
 export class Run {
@@ -36,8 +37,16 @@ export class Run {
     node: string;
     name: string;
     agent: string;
-    /** Returns the place of the first overdue timer that no message follows, so that messages keep their order. */
-    catchUpPosition(): number;
+    /**
+     * Returns the place of the first overdue timer that a message or a command passes. Neither passes its own kind.
+     * @param {Input} input
+     */
+    catchUpPosition({ topic }: Input): number;
+    /**
+     * Reports whether an input is a timer that waits, after a start, for handlers to pass queued messages on.
+     * @param {Input} input
+     */
+    awaitsForwarded({ fields, gone, followsForwarded }: Input): boolean;
 }
 export class SimNode {
     /**
@@ -53,6 +62,8 @@ export class SimNode {
     failures: string[];
     /** @type {number | undefined} When the node stopped. */
     stopped: number | undefined;
+    /** Some overdue timers still wait. */
+    starting: boolean;
     now: number;
     program: Program;
     /** @param {Program} program */
@@ -91,7 +102,8 @@ export class SimNode {
     #private;
 }
 /**
- * Only a message has a topic. A timer or a tick arrives when it is due, even at a stopped node.
+ * Only a message has a topic. A timer or a tick arrives when it is due, even at a stopped node. followsForwarded says
+ * that a timer's cause was a command from an agent with a subscription.
  */
 export type Input = {
     agent: string;
@@ -101,6 +113,7 @@ export type Input = {
     arrived?: number;
     expires?: number;
     gone?: boolean;
+    followsForwarded?: boolean;
 };
 export type SimCall = {
     run: Run;
