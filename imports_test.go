@@ -293,9 +293,12 @@ var onlyImporters = map[string][]string{
 	"github.com/klauspost/compress":    {"internal/delta", "internal/record"},
 	"github.com/netresearch/go-cron":   {"internal/schedule"},
 	"os/signal":                        {"internal/cli", "examples/embed", "examples/embed/follow"},
-	"os/exec":                          {"internal/host/subprocess", "internal/host/tool", "internal/test/benchtest", "internal/test/bintest", "internal/test/pgtest", "internal/test/released", "packaging"},
-	"net/http":                         {"internal/web/adminapi", "internal/web/console", "internal/web/httpapi", "internal/host/endpoint", "internal/host/kind", "internal/host/llm", "internal/test/llmtest", "internal/mqtt", "internal/test/testkit", "internal/host/tool"}, // mqtt: for websockets
-	"github.com/cloudevents/sdk-go":    nil,                                                                                                                                                                                                                                     // an independent reader, for tests
+	"os/exec": {
+		"internal/host/subprocess", "internal/host/tool", "internal/sqlite", "internal/test/benchtest",
+		"internal/test/bintest", "internal/test/pgtest", "internal/test/released", "packaging",
+	},
+	"net/http":                      {"internal/web/adminapi", "internal/web/console", "internal/web/httpapi", "internal/host/endpoint", "internal/host/kind", "internal/host/llm", "internal/test/llmtest", "internal/mqtt", "internal/test/testkit", "internal/host/tool"}, // mqtt: for websockets
+	"github.com/cloudevents/sdk-go": nil,                                                                                                                                                                                                                                     // an independent reader, for tests
 }
 
 // standardOnly lists the packages that import no other module.

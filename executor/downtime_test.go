@@ -227,9 +227,29 @@ func TestTimersWaitForMessagesThatComeAsCommands(t *testing.T) {
 	}
 }
 
+func TestAgentWithARuleAlsoWaitsForForwardedMessages(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		a := newAlarms(t, Options{})
+		a.options.Relay = func(context.Context) (setup.Relay, error) {
+			return setup.Relay{
+				Brokers: []setup.Broker{{Role: setup.Uplink, CaughtUp: a.uplink.Load()}},
+				Rules:   []setup.Rule{{Kind: setup.Subscribe, Agent: "fed"}, {Kind: setup.Subscribe, Agent: "local"}},
+			}, nil
+		}
+		a.deliver(false, "local", "arm.1m")
+		a.settle()
+
+		a.downFor(t, time.Hour)
+		a.deliver(true, "fed", "forward.one")
+		a.uplink.Store(true)
+		a.after(2*time.Second, "local", "one siren")
+	})
+}
+
 func TestOverdueTicksAndTimersComeInTheOrderOfTheirTimes(t *testing.T) {
 	t.Parallel()
-	for minutes, want := range map[time.Duration][2]string{
+	for minutes, want := range map[int][2]string{
 		50: {"", "queued siren schedule"},
 		70: {"schedule", "schedule queued siren"},
 	} {
@@ -245,7 +265,7 @@ func TestOverdueTicksAndTimersComeInTheOrderOfTheirTimes(t *testing.T) {
 			a.after(time.Second, "fed", want[1])
 
 			tick, timer := a.late["schedule"].Truncate(time.Minute), a.late["siren"].Truncate(time.Minute)
-			if tick != 30*time.Minute || timer != (90-minutes)*time.Minute {
+			if tick != 30*time.Minute || timer != time.Duration(90-minutes)*time.Minute {
 				t.Errorf("the tick is %s late, and the timer %s", tick, timer)
 			}
 		})

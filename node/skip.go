@@ -45,13 +45,25 @@ func (o *Options) skips() []setup.Skip {
 	return append(setup.Skips(o.Skip.MaxAge, o.Skip.Latest), o.appSkips()...)
 }
 
+// appSkips returns the declared options. An agent's first matching handler gets a message, so only its options apply.
 func (o *Options) appSkips() (list []setup.Skip) {
 	for _, s := range o.apps.Skips {
-		if s.MaxAge != 0 {
-			list = append(list, setup.Skip{Flag: setup.MaxAge, Filter: s.Filter, Agent: s.Agent, MaxAge: s.MaxAge})
+		skip := setup.Skip{Flag: setup.Latest, Filter: s.Filter, Agent: s.Agent}
+		for _, r := range o.apps.Rules {
+			if r.Agent == s.Agent && r.Filter == s.Filter {
+				break
+			}
+			if r.Agent == s.Agent && record.FiltersOverlap(r.Filter, s.Filter) {
+				skip.Except = append(skip.Except, r.Filter)
+			}
 		}
+
 		if s.Latest {
-			list = append(list, setup.Skip{Flag: setup.Latest, Filter: s.Filter, Agent: s.Agent})
+			list = append(list, skip)
+		}
+		if s.MaxAge != 0 {
+			skip.Flag, skip.MaxAge = setup.MaxAge, s.MaxAge
+			list = append(list, skip)
 		}
 	}
 	return list

@@ -8,7 +8,9 @@ import (
 
 	"postrider/agent"
 	"postrider/executor/query"
+	"postrider/internal/record/ingress"
 	"postrider/internal/test/testkit"
+	"postrider/internal/wiring"
 )
 
 func TestLatestAppliesAtEitherBroker(t *testing.T) {
@@ -63,6 +65,24 @@ func TestInvalidSkip(t *testing.T) {
 		_, err := Open(t.Context(), newPath(t), o)
 		if _, ok := errors.AsType[*OptionError](err); !ok {
 			t.Errorf("%v: %v", skip, err)
+		}
+	}
+}
+
+func TestOnlyTheOptionsOfTheFirstMatchingHandlerApply(t *testing.T) {
+	t.Parallel()
+	bell, rest := ingress.Rule{Filter: "home/bell", Agent: "a", Run: "r"}, ingress.Rule{Filter: "home/#", Agent: "a", Run: "r"}
+	o := Options{apps: wiring.Apps{
+		Rules:    []ingress.Rule{bell, rest},
+		Retained: map[ingress.Rule]ingress.Retained{bell: ingress.RetainedIf(false), rest: ingress.RetainedIf(true)},
+		Skips:    []wiring.Skip{{Filter: "home/#", Agent: "a", Latest: true}},
+	}}.withDefaults()
+	o.Messaging.Subscriptions = []Subscription{Subscription(bell), Subscription(rest)}
+
+	for topic, want := range map[string]bool{"home/bell": false, "home/window": true} {
+		latest, state := o.skips()[0].Matches("a", topic), o.ingress("n").Decode(topic, []byte("1"), false)[0].State
+		if latest != want || state != want {
+			t.Errorf("%s: latest %t and state %t, want %t", topic, latest, state, want)
 		}
 	}
 }

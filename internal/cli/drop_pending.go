@@ -52,8 +52,8 @@ func (a *app) dropPending(c *cobra.Command, r ops.DropPending) error {
 			return withRemedy(err)
 		}
 		if out.Pending > 0 {
-			defer fmt.Fprintf(a.Stderr, "timers, commands, cancellations and call results are kept, "+
-				"as is what a workflow waits for; "+
+			defer fmt.Fprintf(a.Stderr, "timers, commands, cancellations and call results are kept; "+
+				"so is what a workflow waits for; "+
 				"list them with postrider inbox ls --run %s, and drop one with postrider inbox drop N\n", out.Run)
 		}
 

@@ -17,6 +17,7 @@ import (
 	"slices"
 	"time"
 
+	"postrider/internal/record"
 	"postrider/internal/sqlite"
 )
 
@@ -80,10 +81,18 @@ type Skip struct {
 	Filter string        `json:"filter"`
 	MaxAge time.Duration `json:"max_age_ns,omitempty"`
 	Agent  string        `json:"agent,omitempty"` // the agent that has declared it; "": a flag
+
+	Except []string `json:"except,omitempty"` // the filters of the agent's handlers that take precedence
 }
 
 // AppliesTo reports whether s concerns the inputs of an agent.
 func (s Skip) AppliesTo(agent string) bool { return s.Agent == "" || s.Agent == agent }
+
+// Matches reports whether s concerns an agent's inputs on a topic.
+func (s Skip) Matches(agent, topic string) bool {
+	matches := func(filter string) bool { return record.FilterMatches(filter, topic) }
+	return s.AppliesTo(agent) && matches(s.Filter) && !slices.ContainsFunc(s.Except, matches)
+}
 
 // Skips returns the options of the two flags, in a fixed order.
 func Skips(maxAge map[string]time.Duration, latest []string) (list []Skip) {

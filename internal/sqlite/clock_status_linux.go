@@ -54,6 +54,6 @@ func init() {
 	if len(os.Args) == 1 && os.Args[0] == clockProbeName {
 		_ = unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0) // no core dump
 		_, _ = unix.Adjtimex(&unix.Timex{})
-		os.Exit(0)
+		os.Exit(0) //nolint:forbidigo // the program itself must not start
 	}
 }

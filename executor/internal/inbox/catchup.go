@@ -80,8 +80,11 @@ func NewCatchUp(
 	}
 
 	c.awaited.Store(brokersBehind(report))
-	if c.ruleFeeds != 0 {
+	for agent, feeds := range c.fed {
 		c.awaited.Or(feedForwarded)
+		if feeds == c.ruleFeeds { // otherwise its timers would depend on another broker
+			c.fed[agent] |= feedForwarded
+		}
 	}
 	return c, nil
 }

@@ -65,7 +65,7 @@ func (r *SkipRules) forTopic(agent, topic string) (maxAge time.Duration, latest 
 	}
 
 	for _, s := range r.Skips {
-		if !s.AppliesTo(agent) || !record.FilterMatches(s.Filter, topic) {
+		if !s.Matches(agent, topic) {
 			continue
 		}
 		latest = latest || s.Flag == setup.Latest

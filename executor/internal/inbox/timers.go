@@ -1,9 +1,11 @@
 package inbox
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
+	"slices"
 
 	"postrider/executor/internal/runstate"
 	"postrider/internal/sqlite"
@@ -96,14 +98,16 @@ func rescheduleBatch(ctx context.Context, tx *sqlite.Tx, since, after int64) (mo
 // that it has jumped over. args are those of movingSQL.
 func keepDueInputsAhead(ctx context.Context, tx *sqlite.Tx, since int64, args []any) error {
 	type timer struct{ run, atUS int64 }
-	first, err := sqlite.All(ctx, tx, "", `SELECT run, min(at_us)
+	jumped, err := sqlite.All(ctx, tx, "", `SELECT run, at_us
 		FROM inbox i INDEXED BY inbox_at
-		WHERE `+movingSQL+` AND at_us <= ?4 AND run IS NOT NULL
-		GROUP BY run`,
+		WHERE `+movingSQL+` AND at_us <= ?4 AND run IS NOT NULL`,
 		args, func(t *timer) []any { return []any{&t.run, &t.atUS} })
 	if err != nil {
 		return err
 	}
+
+	slices.SortFunc(jumped, func(a, b timer) int { return cmp.Or(cmp.Compare(a.run, b.run), cmp.Compare(a.atUS, b.atUS)) })
+	first := slices.CompactFunc(jumped, func(a, b timer) bool { return a.run == b.run })
 
 	const wasDue = "run = ?1 AND due_us <= ?5 AND arrived_us < ?2 AND due_us IS NOT " + wallDueSQL + " AND " + PendingSQL
 	for _, t := range first {

@@ -180,11 +180,14 @@ func (in *Ingress) fromRules(m *inboundMessage) (list []Inbound) {
 			list = m.appendRuleInputs(list, r)
 			own.to = len(list)
 		}
+		handled := slices.ContainsFunc(spans, func(s span) bool { // by an earlier handler, whose options then apply
+			return s.from == own.from && slices.Contains(in.Merged, s.rule)
+		})
 		spans = append(spans, own)
 
 		inputs := list[own.from:own.to]
 		noteMatch(inputs, in.RuleKeys, i, m.topic)
-		if in.isState(r, m.topic) {
+		if !handled && in.isState(r, m.topic) {
 			for j := range inputs {
 				inputs[j].State = true
 			}

@@ -75,7 +75,8 @@ export class Broker {
    * @param {string} topic
    */
   skipRules(agent, topic) {
-    const rules = this.#matching(topic).filter((rule) => rule.agent === agent);
+    const matching = this.#matching(topic).filter((rule) => rule.agent === agent);
+    const rules = matching.filter((rule) => rule.filter === matching[0].filter);
     return {
       maxAge: Math.min(...rules.map((rule) => rule.max_age_ms ?? Infinity)),
       latest: rules.some((rule) => rule.latest),
@@ -105,7 +106,7 @@ function deliveries(rules, message) {
   for (const { agent, run: template, retained = false } of rules) {
     const run = template.replace(/\{(\d+)(\.\.\.)?\}/g, (_, n, rest) => (rest ? levels.slice(n).join("/") : levels[n]));
     const key = `${agent} ${run}`;
-    byRun.set(key, { agent, run, data: { ...message }, state: byRun.get(key)?.state || retained });
+    byRun.set(key, { agent, run, data: { ...message }, state: byRun.get(key)?.state ?? retained });
   }
   return [...byRun.values()];
 }

@@ -19,7 +19,7 @@ const MAX_STEPS_AT_ONCE = 100_000;
 
 /**
  * Only a message has a topic. A timer or a tick arrives when it is due, even at a stopped node. followsForwarded says
- * that a timer's cause was a command from an agent with a subscription.
+ * that its agent, or the one whose command caused it, has a subscription.
  * @typedef {{ agent: string, run: string, fields: json.Fields, topic?: string, arrived?: number, expires?: number,
  *   gone?: boolean, followsForwarded?: boolean }} Input
  */
@@ -520,7 +520,7 @@ export class SimNode {
     const forwards = this.starting && cause.source !== "timer" && cause.source !== "schedule";
     if (due <= this.now) return this.arrive(input, forwards && this.#broker.feeds(sender.agent));
 
-    input.followsForwarded = this.#broker.feeds(cause.from?.agent);
+    input.followsForwarded = this.#broker.feeds(cause.from?.agent) || this.#broker.feeds(input.agent);
     input.fields.source = "timer";
     this.#at(due, () => this.arrive(input));
   }

@@ -98,7 +98,7 @@ class _Input:
     expires: datetime | None = None
     pending: bool = True
     topic: str = ""  # of a message
-    follows_forwarded: bool = False  # its cause was a command from an agent with a subscription
+    follows_forwarded: bool = False  # its agent, or the one whose command caused it, has a subscription
     arrived: datetime = field(init=False)  # a timer or a tick arrives when it is due, even at a stopped node
 
 
@@ -574,7 +574,8 @@ class Sim:
             self._arrive(input, before_timers=forwards and self._broker.feeds(sender.agent))
         else:
             fields["source"] = "timer"
-            input.follows_forwarded = "from" in cause and self._broker.feeds(cause["from"]["agent"])
+            forwarded = "from" in cause and self._broker.feeds(cause["from"]["agent"])
+            input.follows_forwarded = forwarded or self._broker.feeds(input.agent)
             self._at(due, functools.partial(self._arrive, input))
 
     def _add_call(self, run: _Run, fields: Object) -> None:

@@ -65,7 +65,8 @@ class Broker:
 
     def skip_rules(self, agent: str, topic: str) -> tuple[timedelta, bool]:
         """Returns the maximum age of an agent's inputs from a topic, and whether only the latest counts."""
-        options = [rule.options for rule in self._matching(topic) if rule.agent == agent]
+        rules = [rule for rule in self._matching(topic) if rule.agent == agent]
+        options = [rule.options for rule in rules if rule.filter == rules[0].filter]
         ages = [timedelta(milliseconds=o.max_age_ms) for o in options if o.max_age_ms]
         return min(ages, default=timedelta.max), any(o.latest for o in options)
 
@@ -84,7 +85,7 @@ def _deliveries(rules: list[Subscription], message: Object) -> list[Delivery]:
     states: dict[tuple[str, str], bool] = {}
     for rule in rules:
         receiver = rule.agent, re.sub(r"\{(\d+)(\.\.\.)?\}", fill, rule.run)
-        states[receiver] = states.get(receiver) or bool(rule.options.retained)
+        states.setdefault(receiver, bool(rule.options.retained))
     return [Delivery(agent, run, dict(message), state) for (agent, run), state in states.items()]
 
 
