@@ -2,7 +2,7 @@
 export const NODE: "sim";
 /**
  * Only a message has a topic. A timer or a tick arrives when it is due, even at a stopped node. followsForwarded says
- * that a timer's cause was a command from an agent with a subscription.
+ * that its agent, or the one whose command caused it, has a subscription.
  * @typedef {{ agent: string, run: string, fields: json.Fields, topic?: string, arrived?: number, expires?: number,
  *   gone?: boolean, followsForwarded?: boolean }} Input
  */
@@ -103,7 +103,7 @@ export class SimNode {
 }
 /**
  * Only a message has a topic. A timer or a tick arrives when it is due, even at a stopped node. followsForwarded says
- * that a timer's cause was a command from an agent with a subscription.
+ * that its agent, or the one whose command caused it, has a subscription.
  */
 export type Input = {
     agent: string;
