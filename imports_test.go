@@ -297,8 +297,12 @@ var onlyImporters = map[string][]string{
 		"internal/host/subprocess", "internal/host/tool", "internal/sqlite", "internal/test/benchtest",
 		"internal/test/bintest", "internal/test/pgtest", "internal/test/released", "packaging",
 	},
-	"net/http":                      {"internal/web/adminapi", "internal/web/console", "internal/web/httpapi", "internal/host/endpoint", "internal/host/kind", "internal/host/llm", "internal/test/llmtest", "internal/mqtt", "internal/test/testkit", "internal/host/tool"}, // mqtt: for websockets
-	"github.com/cloudevents/sdk-go": nil,                                                                                                                                                                                                                                     // an independent reader, for tests
+	"net/http": { // mqtt: for websockets
+		"internal/web/adminapi", "internal/web/console", "internal/web/httpapi", "internal/host/endpoint",
+		"internal/host/kind", "internal/host/llm", "internal/test/llmtest", "internal/mqtt",
+		"internal/test/testkit", "internal/host/tool",
+	},
+	"github.com/cloudevents/sdk-go": nil, // an independent reader, for tests
 }
 
 // standardOnly lists the packages that import no other module.

@@ -24,7 +24,7 @@ func (e *Executor) startCatchUp(ctx context.Context, wg *sync.WaitGroup) {
 
 	warn := func(err error) {
 		if err != nil && ctx.Err() == nil {
-			e.log.Warn("overdue timers fire ahead of any messages that the broker still has", "err", err)
+			e.log.Warn("overdue timers fire without waiting longer for queued messages", "err", err)
 		}
 	}
 	catchUp, err := inbox.NewCatchUp(ctx, e.store, e.node, e.o.Relay)

@@ -324,7 +324,13 @@ func TestDroppingOldInputsKeepsWhatAWorkflowWaitsFor(t *testing.T) {
 		pauseAndDrop("noise", "start")
 		a.deliver(false, "local", "arm.1m")
 		a.settle()
-		pauseAndDrop("noise", "disarm", "start")
-		a.after(0, "local", "start arm disarm")
+		pauseAndDrop("noise", "start", "disarm", "next")
+		a.after(0, "local", "start arm disarm next")
+
+		a.deliver(false, "local", "arm.1m")
+		a.settle()
+		advance(time.Hour)
+		pauseAndDrop("answer")
+		a.after(0, "local", "start arm disarm next arm siren answer")
 	})
 }

@@ -43,7 +43,10 @@ var modelActions = rapid.SliceOfN(rapid.Custom(func(t *rapid.T) modelAction {
 		a.Padding = rapid.SampledFrom([]int{0, behindOneBatch, 70}).Draw(t, "padding")
 		a.Messages = rapid.SliceOfN(rapid.Custom(func(t *rapid.T) modelMessage {
 			fate := rapid.IntRange(0, 7).Draw(t, "fate")
-			return modelMessage{Topic: rapid.SampledFrom([]string{pump, "valve/set"}).Draw(t, "topic"), Retain: fate < 2, Poison: fate == 5, Expires: fate == 6}
+			return modelMessage{
+				Topic:  rapid.SampledFrom([]string{pump, "valve/set"}).Draw(t, "topic"),
+				Retain: fate < 2, Poison: fate == 5, Expires: fate == 6,
+			}
 		}), 1, 3).Draw(t, "messages")
 	}
 	return a

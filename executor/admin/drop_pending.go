@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"postrider/executor/internal/inbox"
@@ -101,14 +102,16 @@ func validateAge(older time.Duration) error {
 type queueDrop struct {
 	tenant, run, reason string
 	older               time.Duration
-	check               func(*liveRun) error // called before each batch; may be nil
+	check               func(*liveRun) error // called before each batch; nil unless the run is resumed
 
 	runID      int64 // 0 before the first batch
 	cutoffUS   int64 // steady time; inputs that arrived later are kept
 	dueUS, row int64 // the last input examined
 	dropped    int64
-	auditRow   int64  // 0 until an input is dropped
-	awaited    string // JSON: the types of the inputs that the run's workflow waits for
+	auditRow   int64 // 0 until an input is dropped
+
+	keepDueUS, keepRow int64  // the inputs from this position on are kept
+	awaited            string // JSON: the types of the inputs that the run's workflow waits for
 }
 
 // dropThen runs the batches of d, and finish in the transaction of the last one.
@@ -179,20 +182,40 @@ func (d *queueDrop) readRun(ctx context.Context, tx *sqlite.Tx) (*liveRun, error
 	}
 	if d.runID == 0 {
 		d.cutoffUS = tx.SteadyUS - d.older.Microseconds()
+		if err := d.readWorkflow(ctx, tx, run.id); err != nil {
+			return nil, err
+		}
 	}
 	d.runID = run.id
-
-	types, err := inbox.AwaitedTypes(ctx, tx, run.id)
-	if err != nil {
-		return nil, err
-	}
-	awaited, _ := json.Marshal(types) // strings always marshal
-	d.awaited = string(awaited)
 
 	if d.check == nil {
 		return run, nil
 	}
 	return run, d.check(run)
+}
+
+// awaitedSQL is true if inbox row i has one of the types in the JSON array ?2.
+const awaitedSQL = "EXISTS (SELECT 1 FROM json_each(?2) WHERE value = i.type)"
+
+// readWorkflow finds the inputs that the run's workflow needs. Only its code knows what it waits for once an input has
+// moved it on, so a resume keeps all that follow the first such input.
+func (d *queueDrop) readWorkflow(ctx context.Context, tx *sqlite.Tx, run int64) error {
+	types, started, err := inbox.AwaitedTypes(ctx, tx, run)
+	awaited, _ := json.Marshal(types) // strings always marshal
+	d.awaited, d.keepDueUS = string(awaited), math.MaxInt64
+	if err != nil || d.check == nil || !started && len(types) == 0 {
+		return err
+	}
+
+	err = tx.Get(ctx, `SELECT i.due_us, i.id
+		FROM inbox i INDEXED BY inbox_pending
+		WHERE i.run = ?3 AND `+inbox.PendingSQL+` AND (`+awaitedSQL+` OR ?4 AND NOT `+inbox.DroppableSQL+`)
+		ORDER BY i.due_us, i.id LIMIT 1`,
+		[]any{tx.SteadyUS, d.awaited, run, started}, &d.keepDueUS, &d.keepRow)
+	if err != nil && !errors.Is(err, sql.ErrNoRows) {
+		return fmt.Errorf("find the input that the workflow waits for: %w", err)
+	}
+	return nil
 }
 
 // nextRows returns the next batch of inputs that were due at the cutoff, and moves past them.
@@ -211,10 +234,10 @@ func (d *queueDrop) nextRows(ctx context.Context, tx *sqlite.Tx) (list []int64, 
 }
 
 func (d *queueDrop) dropIfOld(ctx context.Context, tx *sqlite.Tx, row int64) (dropped bool, err error) {
-	n, _, err := tx.Exec(ctx, `UPDATE inbox AS i SET ended_us = ?2, outcome = 'dropped', reason = ?3, next_us = NULL
+	n, _, err := tx.Exec(ctx, `UPDATE inbox AS i SET ended_us = ?6, outcome = 'dropped', reason = ?3, next_us = NULL
 		WHERE i.id = ?4 AND `+inbox.ReceivedSQL+` <= ?5 AND `+inbox.PendingSQL+` AND `+inbox.DroppableSQL+`
-			AND NOT EXISTS (SELECT 1 FROM json_each(?6) WHERE value = i.type)`,
-		tx.SteadyUS, tx.NowUS, cmp.Or(d.reason, "by an operator"), row, d.cutoffUS, d.awaited)
+			AND NOT `+awaitedSQL+` AND (i.due_us, i.id) < (?7, ?8)`,
+		tx.SteadyUS, d.awaited, cmp.Or(d.reason, byOperator), row, d.cutoffUS, tx.NowUS, d.keepDueUS, d.keepRow)
 	if err != nil {
 		return false, fmt.Errorf("drop input %d: %w", row, err)
 	}

@@ -24,7 +24,7 @@ const (
 )
 
 // ErrNotCaughtUp means that timers have stopped waiting for queued messages.
-var ErrNotCaughtUp = errors.New("the queued messages have not all arrived in time")
+var ErrNotCaughtUp = errors.New("a broker has not sent its queue in time, or agents are still consuming it")
 
 // A feed is a way in which queued messages reach a run. A set of feeds is their sum.
 const (
@@ -259,7 +259,7 @@ func (c *CatchUp) feedsOfTimer(ctx context.Context, tx *sqlite.Tx, run, row int6
 	if sentAway {
 		feeds |= feedUplink
 	}
-	types, err := AwaitedTypes(ctx, tx, run)
+	types, _, err := AwaitedTypes(ctx, tx, run)
 	if len(types) > 0 {
 		feeds |= feedForwarded
 	}

@@ -10,26 +10,26 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// AwaitedTypes returns the types of the inputs that a run's workflow is waiting for. A run without steps may turn out to
-// be a workflow that waits for its start. Any other run, and one with a damaged state, has none.
-func AwaitedTypes(ctx context.Context, tx *sqlite.Tx, run int64) (types []string, err error) {
+// AwaitedTypes returns the types of the inputs that a run's workflow is waiting for, and whether it has started. A run
+// without steps may turn out to be a workflow that waits for its start. Any other run, or a damaged one, has none.
+func AwaitedTypes(ctx context.Context, tx *sqlite.Tx, run int64) (types []string, started bool, err error) {
 	var head, step int64
 	err = tx.Get(ctx, "SELECT b.head_id, b.head_step FROM run r JOIN branch b ON b.id = r.live WHERE r.id = ?",
 		[]any{run}, &head, &step)
 	if err != nil {
-		return nil, fmt.Errorf("read the head of run %d: %w", run, err)
+		return nil, false, fmt.Errorf("read the head of run %d: %w", run, err)
 	}
 	state, _, err := history.ReadState(ctx, tx, head)
 	if err != nil && !sqlite.IsDamage(err) {
-		return nil, err
+		return nil, false, err
 	}
 
 	j, ok := journal.Parse(state)
 	if !ok && step > 0 {
-		return nil, nil
+		return nil, false, nil
 	}
 	if !slices.ContainsFunc(j.Entries, func(e journal.Entry) bool { return e.Kind == journal.Start }) {
-		return []string{journal.Start}, nil
+		return []string{journal.Start}, false, nil
 	}
 
 	for _, op := range j.Operations(nil, false) {
@@ -37,5 +37,5 @@ func AwaitedTypes(ctx context.Context, tx *sqlite.Tx, run int64) (types []string
 			types = append(types, op.Name)
 		}
 	}
-	return types, nil
+	return types, true, nil
 }
