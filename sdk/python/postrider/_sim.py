@@ -8,10 +8,8 @@ import functools
 import heapq
 import itertools
 import sys
-from collections import deque
-from dataclasses import dataclass, field
 from datetime import datetime, timedelta, timezone
-from typing import Any, Callable, NamedTuple
+from typing import Any, Callable
 
 from . import _cron, _effects, _json, _time, _tool, _topics
 from ._app import App
@@ -20,6 +18,7 @@ from ._handler import CONNECTED, EVERY_RUN
 from ._json import Object
 from ._program import FEATURES, Program
 from ._simbroker import Broker, Delivery
+from ._simrun import Call, Command, DeadLetter, Event, Input, Message, Run
 from ._time import Duration
 
 _NODE = "sim"
@@ -29,85 +28,6 @@ _MAX_STEPS_AT_ONCE = 100_000
 
 class Paused(Exception):
     """A step has failed, so that a node would pause its run, or wait for other code. The message has the traceback."""
-
-
-class Event(NamedTuple):
-    run: str
-    type: str
-    data: Any
-
-
-class Message(NamedTuple):
-    topic: str
-    payload: Any
-
-
-class Command(NamedTuple):
-    agent: str
-    run: str
-    type: str
-    data: Any
-
-
-class DeadLetter(NamedTuple):
-    run: str
-    type: str
-    error: str
-
-
-@dataclass
-class _Run:
-    node: str
-    name: str
-    agent: str
-    state: Any = None
-    step: int = 0
-    status: str = "idle"
-    error: str = ""
-    broken: bool = False  # the deployed code cannot load the state
-    continues: bool = False
-    cancellable: bool = False
-    cancellation: Object | None = None
-    inbox: deque[_Input] = field(default_factory=deque)
-    commands: dict[str, list[_Input]] = field(default_factory=dict)  # by their IDs
-    calls: list[_Call] = field(default_factory=list)  # unfinished
-
-    def catch_up_position(self, new: _Input) -> int:
-        """Returns the place of the first overdue timer that a message or a command passes. Neither passes its own kind."""
-        position = len(self.inbox)
-        for i in reversed(range(position)):
-            old = self.inbox[i]
-            if old.fields["source"] == "timer":
-                if old.pending and (new.topic or self.awaits_forwarded(old)):
-                    position = i
-            elif old.topic if new.topic else "from" in old.fields:
-                break
-        return position
-
-    def awaits_forwarded(self, input: _Input) -> bool:
-        """Reports whether an input is a timer that waits, after a start, for handlers to pass queued messages on."""
-        receives = self.cancellable and any(wait.startswith("receive ") for wait in self.state.get("waiting", []))
-        return input.pending and input.fields["source"] == "timer" and (input.follows_forwarded or receives)
-
-
-@dataclass(eq=False)
-class _Input:
-    agent: str  # NAME or NAME@NODE
-    run: str
-    fields: Object
-    expires: datetime | None = None
-    pending: bool = True
-    topic: str = ""  # of a message
-    follows_forwarded: bool = False  # its agent, or the one whose command caused it, has a subscription
-    arrived: datetime = field(init=False)  # a timer or a tick arrives when it is due, even at a stopped node
-
-
-@dataclass(eq=False)
-class _Call:
-    run: _Run
-    fields: Object
-    key: str
-    status: str  # awaiting_approval, pending, uncertain or done
 
 
 class Sim:
@@ -132,8 +52,8 @@ class Sim:
         self._broker = Broker()
         self._stopped: datetime | None = None
         self._starting = False  # some overdue timers still wait
-        self._runs: dict[tuple[str, str], _Run] = {}
-        self._active: dict[tuple[str, str], _Run] = {}  # the runs that may have something to do
+        self._runs: dict[tuple[str, str], Run] = {}
+        self._active: dict[tuple[str, str], Run] = {}  # the runs that may have something to do
         self._timers: list[tuple[datetime, int, Callable[[], None]]] = []
         self._schedules: set[tuple[str, str, str]] = set()
         self._ids = itertools.count(1)
@@ -152,7 +72,7 @@ class Sim:
     def send(self, agent: str, run: str, type: str = "message", data: Any = None) -> None:
         """Sends an input, as postrider send does."""
         self._check_agent(agent)
-        self._arrive(_Input(agent, run, {"type": type, "data": _json.encode(data), "source": "cli"}))
+        self._arrive(Input(agent, run, {"type": type, "data": _json.encode(data), "source": "cli"}))
         self._settle()
 
     def publish(self, topic: str, payload: Any, *, retain: bool = False, qos: int = 1) -> None:
@@ -305,7 +225,7 @@ class Sim:
         if self._stopped is not None:
             raise ValueError("the node is stopped; call start first")
 
-    def _is_unattended(self, run: _Run) -> bool:
+    def _is_unattended(self, run: Run) -> bool:
         agent = self._program.agents.get(run.agent)
         return agent is not None and bool(agent.unattended)
 
@@ -314,14 +234,14 @@ class Sim:
         if name == EVERY_RUN:
             runs = [run for run in self._runs.values() if run.agent == agent]
         else:
-            runs = [self._runs.setdefault((_NODE, name), _Run(_NODE, name, agent))]
+            runs = [self._runs.setdefault((_NODE, name), Run(_NODE, name, agent))]
 
         fields = {"type": CONNECTED, "data": {}, "source": "connect"}
         for run in runs:
             if run.status not in ("done", "failed") and all(input.fields != fields for input in run.inbox):
-                self._arrive(_Input(f"{agent}@{run.node}", run.name, fields))
+                self._arrive(Input(f"{agent}@{run.node}", run.name, fields))
 
-    def _find(self, run: str) -> _Run:
+    def _find(self, run: str) -> Run:
         name, _, node = run.rpartition("@")
         candidates = [(_NODE, run), (node, name), *(key for key in self._runs if key[1] == run)]
         for key in candidates:
@@ -340,7 +260,7 @@ class Sim:
     def _after(self, duration: str) -> datetime:
         return self.now + timedelta(seconds=_time.seconds(duration))
 
-    def _plan_tick(self, schedule: tuple[str, str, str], previous: _Input | None = None, held: bool = False) -> None:
+    def _plan_tick(self, schedule: tuple[str, str, str], previous: Input | None = None, held: bool = False) -> None:
         """A node holds a tick back while it is stopped or an earlier one is pending. The next tick replaces that one."""
         spec, agent, run = schedule
 
@@ -354,7 +274,7 @@ class Sim:
                 waiting.pending, data["missed"] = False, waiting.fields["data"]["missed"] + 1
                 self._runs[_NODE, run].inbox.remove(waiting)
 
-            input = _Input(agent, run, {"type": "schedule.tick", "data": data, "source": "schedule"})
+            input = Input(agent, run, {"type": "schedule.tick", "data": data, "source": "schedule"})
             self._arrive(input)
             self._plan_tick(schedule, input, bool(waiting or self._stopped))
 
@@ -385,20 +305,20 @@ class Sim:
                 return
 
         fields = {"type": "mqtt.message", "data": data, "source": f"mqtt:{data['topic']}"}
-        self._arrive(_Input(agent, run, fields, topic=data["topic"]), before_timers=downtime is not None)
+        self._arrive(Input(agent, run, fields, topic=data["topic"]), before_timers=downtime is not None)
 
-    def _arrive(self, input: _Input, before_timers: bool = False) -> None:
+    def _arrive(self, input: Input, before_timers: bool = False) -> None:
         agent, _, node = input.agent.partition("@")
         key = (node or _NODE, input.run)
         input.arrived = self.now
         if input.pending and agent in self._program.agents:
-            run = self._runs.setdefault(key, _Run(*key, agent))
+            run = self._runs.setdefault(key, Run(*key, agent))
             run.inbox.insert(run.catch_up_position(input) if before_timers else len(run.inbox), input)
             self._wake(run)
         elif input.pending and agent in self._fakes:  # without a fake, the other node never answers
-            self._answer(_Run(*key, agent), input.fields)
+            self._answer(Run(*key, agent), input.fields)
 
-    def _answer(self, fake: _Run, input: Object) -> None:
+    def _answer(self, fake: Run, input: Object) -> None:
         reply, asker = _effects.Reply(), _effects.asker(input)
         try:
             reply.answer(asker, _effects.ANSWER, _json.encode(self._fakes[fake.agent](input["type"], input["data"])))
@@ -407,7 +327,7 @@ class Sim:
         for command in reply.fields.get("commands", []):
             self._send_command(fake, command, input)
 
-    def _wake(self, run: _Run) -> None:
+    def _wake(self, run: Run) -> None:
         self._active[run.node, run.name] = run
 
     def _settle(self) -> None:
@@ -426,7 +346,7 @@ class Sim:
         if failures:
             raise Paused("\n".join(failures))
 
-    def _take_step(self, run: _Run) -> bool:
+    def _take_step(self, run: Run) -> bool:
         if run.status == "paused" or run.broken:
             return False
         if run.cancellation is not None:
@@ -446,14 +366,14 @@ class Sim:
                 run.inbox.appendleft(input)
         return True
 
-    def _is_stale(self, run: _Run, input: _Input) -> bool:
+    def _is_stale(self, run: Run, input: Input) -> bool:
         if not input.topic:
             return False
         max_age, latest = self._broker.skip_rules(input.agent, input.topic)
         newer = (other for other in run.inbox if (other.agent, other.topic) == (input.agent, input.topic))
         return self.now - input.arrived > max_age or (latest and any(newer))
 
-    def _admit(self, run: _Run, input: _Input) -> bool:
+    def _admit(self, run: Run, input: Input) -> bool:
         if input.agent.partition("@")[0] != run.agent:
             problem = f"the run belongs to the agent {run.agent}"
         elif run.status in ("done", "failed"):
@@ -465,7 +385,7 @@ class Sim:
         self.dead_letters.append(DeadLetter(run.name, input.fields["type"], problem))
         return False
 
-    def _step(self, run: _Run, input: Object | None, cancelled: bool = False, arrived: datetime | None = None) -> bool:
+    def _step(self, run: Run, input: Object | None, cancelled: bool = False, arrived: datetime | None = None) -> bool:
         """Takes one step through JSON, as a node does. It reports whether the input was consumed."""
         id, now = next(self._ids), _time.timestamp(self.now)
         arrived = arrived or self.now
@@ -493,7 +413,7 @@ class Sim:
                 break
         return self._fail(run, None if cancelled else input, error)
 
-    def _fail(self, run: _Run, input: Object | None, error: Object) -> bool:
+    def _fail(self, run: Run, input: Object | None, error: Object) -> bool:
         """Handles a step's last error, and reports whether the input has become a dead letter."""
         text = f"{error['message']}\n{error['detail']}".rstrip() if "detail" in error else error["message"]
         if error["code"] == "broken":
@@ -508,7 +428,7 @@ class Sim:
         self._failures.append(f"the run {run.name} is paused: {text}")
         return False
 
-    def _check_reply(self, run: _Run, reply: Object) -> Object | None:
+    def _check_reply(self, run: Run, reply: Object) -> Object | None:
         """Returns the error for a reply that a node would refuse."""
         if reply.get("next") == "done" and run.calls:
             return {"code": "pause", "message": "ctx.done is not allowed while the run has unfinished calls"}
@@ -517,7 +437,7 @@ class Sim:
                 return {"code": "pause", "message": f"the topic {message['topic']} is reserved for Postrider"}
         return None
 
-    def _commit(self, run: _Run, reply: Object, cause: Object) -> None:
+    def _commit(self, run: Run, reply: Object, cause: Object) -> None:
         run.state, run.step = reply.get("state", run.state), run.step + 1
         run.continues = reply.get("next") == "continue"
         run.cancellable = run.cancellable or reply.get("cancellable", False)
@@ -549,7 +469,7 @@ class Sim:
         elif reply.get("next") == "done":
             run.status = "done"
 
-    def _send_command(self, sender: _Run, command: Object, cause: Object) -> None:
+    def _send_command(self, sender: Run, command: Object, cause: Object) -> None:
         agent = command.get("agent", sender.agent)
         id = command.get("id", str(next(self._ids)))
         origin = {"node": sender.node, "agent": sender.agent, "run": sender.name, "id": id}
@@ -557,7 +477,7 @@ class Sim:
         if "reply_to" in command:
             fields["reply_to"] = command["reply_to"]
 
-        input = _Input(agent if "@" in agent else f"{agent}@{sender.node}", command.get("run", sender.name), fields)
+        input = Input(agent if "@" in agent else f"{agent}@{sender.node}", command.get("run", sender.name), fields)
         if "expires_in" in command:
             input.expires = self._after(command["expires_in"])
         if "id" in command:
@@ -578,9 +498,9 @@ class Sim:
             input.follows_forwarded = forwarded or self._broker.feeds(input.agent)
             self._at(due, functools.partial(self._arrive, input))
 
-    def _add_call(self, run: _Run, fields: Object) -> None:
+    def _add_call(self, run: Run, fields: Object) -> None:
         tool = self._program.tools.by_name.get(fields["tool"])
-        call = _Call(
+        call = Call(
             run, fields, f"key-{next(self._ids):08}", "awaiting_approval" if tool and tool.approve else "pending"
         )
         run.calls.append(call)
@@ -589,26 +509,26 @@ class Sim:
         elif "expires_in" in fields:
             self._at(self._after(fields["expires_in"]), functools.partial(self._withdraw, call, "expired"))
 
-    def _withdraw(self, call: _Call, status: str) -> None:
+    def _withdraw(self, call: Call, status: str) -> None:
         if call.status in ("pending", "awaiting_approval"):
             self._finish(call, status, error=f"the call was {status}")
 
-    def _calls(self, status: str) -> list[_Call]:
+    def _calls(self, status: str) -> list[Call]:
         calls = (call for run in self._runs.values() for call in run.calls if call.status == status)
         return sorted(calls, key=lambda call: call.key)
 
-    def _waiting_call(self, tool: str, status: str) -> _Call:
+    def _waiting_call(self, tool: str, status: str) -> Call:
         for call in self._calls(status):
             if call.fields["tool"] == tool:
                 return call
         raise ValueError(f"no call of {tool} has the status {status}")
 
-    def _release(self, call: _Call) -> None:
+    def _release(self, call: Call) -> None:
         call.status = "pending"
         self._wake(call.run)
         self._settle()
 
-    def _perform_call(self, run: _Run) -> bool:
+    def _perform_call(self, run: Run) -> bool:
         first = next((call for call in run.calls if not call.fields.get("parallel")), None)
         call = next((c for c in run.calls if c.status == "pending" and (c is first or c.fields.get("parallel"))), None)
         if call is None:
@@ -644,7 +564,7 @@ class Sim:
             call.status = "uncertain"
         return True
 
-    def _finish(self, call: _Call, status: str, result: Any = None, error: str = "") -> None:
+    def _finish(self, call: Call, status: str, result: Any = None, error: str = "") -> None:
         run, call.status = call.run, "done"
         run.calls.remove(call)
         data = {
@@ -655,4 +575,4 @@ class Sim:
             "error": error,
         }
         fields = {"type": "postrider.call.result", "data": data, "source": "call"}
-        self._arrive(_Input(f"{run.agent}@{run.node}", run.name, fields))
+        self._arrive(Input(f"{run.agent}@{run.node}", run.name, fields))
