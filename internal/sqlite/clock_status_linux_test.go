@@ -38,7 +38,7 @@ func TestClockStatusUnderASystemCallFilter(t *testing.T) {
 	t.Parallel()
 	if action, err := strconv.ParseUint(os.Getenv("TEST_FILTER_ACTION"), 10, 32); err == nil {
 		if err := filterAdjtimex(uint32(action)); err != nil {
-			t.Skip("no filter:", err)
+			t.Skip("no filter:", err) // a kernel without seccomp, or an emulator; nothing can forbid the query there
 		}
 		t.Log("known:", clockStatus() != ClockUnknown)
 		return
