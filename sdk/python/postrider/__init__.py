@@ -4,7 +4,7 @@ Declare them on an App, call app.main(), and run the program with: postrider dev
 """
 
 from ._app import App
-from ._errors import Cancelled, Failure, Timeout
+from ._errors import Cancelled, Failure, Timeout, Uncertain
 from ._handler import Context, Result, on
 from ._scheduler import Operation
 from ._sim import Paused, Sim
@@ -24,6 +24,7 @@ __all__ = [
     "Result",
     "Sim",
     "Timeout",
+    "Uncertain",
     "Workflow",
     "current_call",
     "on",

@@ -7,6 +7,7 @@ import re
 import sysconfig
 import traceback
 from types import FrameType
+from typing import TYPE_CHECKING, Any
 
 _SDK_DIRECTORY = os.path.dirname(__file__) + os.sep
 
@@ -29,15 +30,37 @@ _BAD_DATA = {"builtins.ValueError", "gzip.BadGzipFile", "PIL.UnidentifiedImageEr
 
 
 class Failure(Exception):
-    """An expected failure. In a tool, it promises that the action has not happened. In a workflow, it runs the undo list."""
+    """An expected failure. In a tool, it promises that this attempt has not acted. In a workflow, it runs the undo list.
+
+    Its class, code and data reach the workflow that has made the call or the ask. retry=False marks it as final: no
+    attempt under this idempotency key has acted, and a retry would not help.
+    """
+
+    code: Any
+    data: Any
+    retry: Any
+
+    def __init__(self, *args: Any, code: Any = None, data: Any = None, retry: bool | None = None) -> None:
+        super().__init__(*args)
+        vars(self).update({k: v for k, v in (("code", code), ("data", data), ("retry", retry)) if v is not None})
+
+    if not TYPE_CHECKING:  # as class attributes, these would become the defaults of a dataclass's fields
+
+        def __getattr__(self, name):
+            defaults = {"code": None, "data": None, "retry": True}
+            return defaults[name] if name in defaults else object.__getattribute__(self, name)
 
 
 class Timeout(Failure, TimeoutError):
     """An operation's timeout has passed. A call that raises it has certainly not run."""
 
 
+class Uncertain(Exception):
+    """A call of an unattended workflow may have acted. It is not a Failure, so that a retry loop does not catch it."""
+
+
 class Cancelled(BaseException):
-    """An operator has cancelled the run. It is not an Exception, so that a retry loop does not catch it."""
+    """The workflow is stopping. It is not an Exception, so that a retry loop does not catch it."""
 
 
 class StepError(BaseException):

@@ -11,7 +11,7 @@ import threading
 from collections.abc import Iterator
 from typing import Any, BinaryIO
 
-from . import _json
+from . import _failure, _json
 from ._json import Object
 from ._program import Program
 from ._tool import Call, Outcome
@@ -139,6 +139,9 @@ class _Server:
             return {**result, "_meta": {"postrider/json": True}}
         if outcome.status == "uncertain":
             result["_meta"] = {"postrider/uncertain": True}
+        elif failure := _failure.describe(outcome.error):
+            result["structuredContent"] = {_failure.KEY: failure}
+            result["_meta"] = {"postrider/final": "retry" in failure}
         return {**result, "isError": True}
 
     def _respond(self, request: Object, result: Any) -> None:

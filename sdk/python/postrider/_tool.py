@@ -205,7 +205,7 @@ def attempt(call: Call, function: Callable[[], Any], exclusive: bool = False) ->
         result = _finish_here(function()) if exclusive else finish(function())
         return Outcome("ok", _json.dumps(_json.encode(result)))
     except _errors.Failure as error:
-        return Outcome("error", str(error) or type(error).__name__)
+        return Outcome("error", str(error) or type(error).__name__, error)
     except BaseException as error:
         advice = _THREAD_ADVICE if not exclusive and _WRONG_THREAD.search(str(error)) else ""
         return Outcome("uncertain", f"{_errors.last_line(error)}{advice}\n{_errors.detail(error)}", error)
