@@ -3,7 +3,6 @@ package inbox
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"postrider/executor/internal/history"
 	"postrider/internal/record/journal"
@@ -28,13 +27,13 @@ func AwaitedTypes(ctx context.Context, tx *sqlite.Tx, run int64) (types []string
 	if !ok && step > 0 {
 		return nil, false, nil
 	}
-	if !slices.ContainsFunc(j.Entries, func(e journal.Entry) bool { return e.Kind == journal.Start }) {
+	if !j.Started() {
 		return []string{journal.Start}, false, nil
 	}
 
 	for _, op := range j.Operations(nil, false) {
-		if op.Kind == "receive" && op.Status == journal.Waiting {
-			types = append(types, op.Name)
+		if op.Status == journal.Waiting {
+			types = append(types, op.Types...)
 		}
 	}
 	return types, true, nil

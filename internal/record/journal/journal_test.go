@@ -113,6 +113,27 @@ func TestOperationsOfAJournal(t *testing.T) {
 		},
 		want: "start : ok; sleep : abandoned; undo call refund: error no; undo sleep : waiting; cancel : cancelled",
 	}, {
+		name: "a select takes any of its types",
+		entries: []string{
+			start(`"receive c","select [\"a\",\"b\"] timeout"`), `"kind":"input","type":"b","data":1,"ops":["take 2"]`,
+		},
+		want: `start : ok; receive c: waiting; select ["a","b"]: ok 1`,
+	}, {
+		name: "an ask waits for its cancelled child, also after another cancellation",
+		entries: []string{
+			start(`"ask a start` + sum + `","ask b start` + sum + `","ask c start` + sum + `"`),
+			`"kind":"cancel","ops":["cancel s1.0","cancel s1.1","cancel none","unsent publish valve"]`, `"kind":"cancel"`,
+			`"kind":"result","op":"s1.1","status":"unconfirmed"`,
+		},
+		want: "start : ok; ask a start: waiting; ask b start: unconfirmed; ask c start: abandoned; cancel : cancelled; " +
+			"publish valve: not_sent; cancel : cancelled",
+	}, {
+		name: "an abort starts the compensation",
+		entries: []string{
+			start(`"receive x"`), `"kind":"abort","cause":"bug","error":"no","ops":["call refund` + sum + `"]`,
+		},
+		want: "start : ok; receive x: abandoned; abort bug: failed no; undo call refund: waiting",
+	}, {
 		name:    "a run that was ended by force waits for nothing",
 		entries: []string{start(`"call a` + sum + `","receive x"`)},
 		ended:   true,
@@ -132,7 +153,8 @@ func TestWhichStatesAreJournals(t *testing.T) {
 	for state, want := range map[string]struct{ is, known bool }{
 		`{"postrider_journal":1,"journal":[]}`:                    {true, true},
 		` { "waiting": ["` + long + `"], "postrider_journal": 1}`: {true, true},
-		`{"postrider_journal":2,"waiting":["sleep"]}`:             {true, false},
+		`{"postrider_journal":2,"journal":[]}`:                    {true, true},
+		`{"postrider_journal":3,"waiting":["sleep"]}`:             {true, false},
 		`{"postrider_journal":1,"waiting":3}`:                     {true, false},
 		`{"copy":{"postrider_journal":1}}`:                        {},
 		`{"name":"postrider_journal"}`:                            {},

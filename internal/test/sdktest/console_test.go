@@ -11,6 +11,8 @@ import (
 
 var awaitedItem = regexp.MustCompile(`(?s)<li id="awaited-.*?</li>`)
 
+var selectSyntax = strings.NewReplacer(`["`, "", `","`, " ", `"]`, "")
+
 // checkWorkflowPages compares what the console derives from each journal with what the SDK says that the workflow waits for.
 func (s *scenario) checkWorkflowPages() {
 	for _, r := range s.runs() {
@@ -41,7 +43,7 @@ func (s *scenario) checkWorkflowPages() {
 			s.t.Fatalf("%s: run %s waits for %q, but its page shows %q", s.where, r.Run, waiting, items)
 		}
 		for i, operation := range waiting {
-			for _, name := range strings.Fields(operation.(string))[1:] {
+			for _, name := range strings.Fields(selectSyntax.Replace(operation.(string)))[1:] {
 				wantText(s.t, s.where, items[i], "<code>"+name+"</code>")
 			}
 		}

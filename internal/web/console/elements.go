@@ -39,8 +39,8 @@ var tones = map[string]string{
 	"ok": "good", "done": "good", "shipped": "good", "online": "good", "live": "good", "consumed": "good",
 	"running": "busy", "ready": "busy", "pending": "busy", "started": "busy",
 	"paused": "warn", "awaiting_approval": "warn", "unhosted": "warn", "unreceipted": "warn", "offline": "warn", "degraded": "warn", "expired": "warn",
-	"timed_out": "warn",
-	"failed":    "bad", "dead": "bad", "uncertain": "bad", "silent": "bad", "error": "bad", "rejected": "bad", "failing": "bad",
+	"timed_out": "warn", "not_sent": "warn", "unconfirmed": "warn",
+	"failed": "bad", "dead": "bad", "uncertain": "bad", "silent": "bad", "error": "bad", "rejected": "bad", "failing": "bad",
 }
 
 func badge(status string) g.Node {

@@ -42,12 +42,16 @@ func (w *workflow) summary() g.Node {
 func (w *workflow) wait(op *journal.Operation) g.Node {
 	name := code(record.Shorten(op.Name, 200))
 	subject := name
-	var status, detail, action g.Node
+	var status, detail, action, choices g.Node
 
 	switch op.Kind {
 	case "receive":
 		subject = g.Group{g.Text("An input of the type "), name}
 		detail, action = w.arrival(op.Name)
+	case "select":
+		subject, choices = g.Text("An input of one of these types"), w.choices(op.Types)
+	case "turn":
+		subject = g.Group{g.Text("Its next step: "), name}
 	case "sleep":
 		subject = g.Text("The end of a sleep")
 		if e := op.Started; e.Status == "error" {
@@ -57,6 +61,9 @@ func (w *workflow) wait(op *journal.Operation) g.Node {
 		asked, inputType, _ := strings.Cut(op.Name, " ")
 		subject = g.Group{g.Text("The answer of "), code(asked), g.Text(" to "), code(record.Shorten(inputType, 200))}
 		detail = w.questions["ask:"+op.ID]
+		if op.Cancelling {
+			status = tonedBadge("warn", "being cancelled")
+		}
 	case "run":
 		subject = g.Group{g.Text("The result of the function "), g.If(op.Name != "", name)}
 	case "resume":
@@ -71,7 +78,19 @@ func (w *workflow) wait(op *journal.Operation) g.Node {
 
 	return h.Li(h.ID("awaited-"+op.ID),
 		h.Div(h.Strong(h.Class("grow"), subject), status, action),
-		h.P(w.period(op)), g.If(detail != nil, h.P(detail)))
+		h.P(w.period(op)), g.If(detail != nil, h.P(detail)), choices)
+}
+
+// choices lists the types of a select, each as for a receive.
+func (w *workflow) choices(types []string) g.Node {
+	list := g.Map(types[:min(len(types), shownWaits)], func(inputType string) g.Node {
+		detail, action := w.arrival(inputType)
+		return h.Div(h.Span(h.Class("grow"), code(record.Shorten(inputType, 200)), g.Text(" "), detail), action)
+	})
+	if more := len(types) - shownWaits; more > 0 {
+		list = append(list, h.P(muted(g.Text(plural(int64(more), "more type")))))
+	}
+	return list
 }
 
 // arrival explains why an input of an awaited type has not reached the workflow. It offers to send one unless the inbox
@@ -122,7 +141,7 @@ func (w *workflow) period(op *journal.Operation) g.Node {
 	case op.Timed && w.outdated:
 	case op.Timed:
 		return append(since, g.Textf("Its timer was dropped, or is not among the run's first %d inputs.", searchedInputs))
-	case op.Kind == "receive" || op.Kind == "ask":
+	case op.Types != nil || op.Kind == "ask":
 		return append(since, g.Text("It has no timeout."))
 	}
 	return since
@@ -153,6 +172,9 @@ func (w *workflow) history(here string) g.Node {
 func (w *workflow) operation(op *journal.Operation) g.Node {
 	kind := cmp.Or(when(op.Undo && op.Kind == "call", "undo"), record.Shorten(op.Kind, 20))
 	name, status := text(record.Shorten(op.Name, 200)), record.Shorten(op.Status, 20)
+	if op.Types != nil {
+		name = text(record.Shorten(strings.Join(op.Types, ", "), 200))
+	}
 
 	var arguments g.Node
 	if call := w.calls[op.ID]; call != nil {
@@ -180,6 +202,10 @@ func (w *workflow) result(op *journal.Operation) g.Node {
 		value = text(record.Shorten(e.Error, 300) + " ")
 	case len(e.Data) > 0 && string(e.Data) != "null":
 		value = g.Group{g.If(e != op.Started, g.Text("→ ")), code(inlineJSON(e.Data, inlineBytes)), g.Text(" ")}
+	}
+
+	if op.Kind == "select" && e.Type != "" {
+		value = g.Group{code(record.Shorten(e.Type, 200)), g.Text(" "), value}
 	}
 
 	waited := "after " + duration(max(e.Now.Sub(op.Started.Now), 0)) // an input may precede its receive

@@ -1,0 +1,214 @@
+package journal
+
+import (
+	"encoding/json"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Statuses of an operation, besides those of a call's result.
+const (
+	Waiting   = "waiting"
+	OK        = "ok"
+	TimedOut  = "timed_out"
+	Abandoned = "abandoned" // the workflow has stopped waiting for it
+	NotSent   = "not_sent"  // a send or publish after the workflow was stopped
+)
+
+// Operation is something that a workflow has done or waits for. Its start, cancellation and abort count as operations too.
+type Operation struct {
+	ID      string
+	Kind    string   // start, cancel, abort, call, run, sleep, receive, select, ask, send, publish, resume or turn
+	Name    string   // a tool, a function, an input's type, a topic, or an agent and a type
+	Types   []string // the input types of a receive or a select
+	Timed   bool     // it has a timer
+	Undo    bool     // it belongs to the compensation
+	Started *Entry
+
+	Cancelling bool // it is an ask whose child is being cancelled
+
+	Status string
+	Result *Entry // the entry that has ended it, with any data or error; nil: none
+}
+
+// Operations derives the operations from the entries, in the order of their start. timers has the IDs of the operations
+// whose timers are pending. If the run has ended, no operation is waiting.
+func (j *Journal) Operations(timers []string, ended bool) []*Operation {
+	r := reader{byID: map[string]*Operation{}, inputs: map[int64]*Entry{}, unmatched: map[string]bool{}}
+	for _, id := range timers {
+		r.unmatched[id] = true
+	}
+	for i := range j.Entries {
+		if e := &j.Entries[i]; e.Kind == "timer" {
+			r.unmatched[e.Op] = true
+		}
+	}
+
+	for i := range j.Entries {
+		r.apply(&j.Entries[i])
+		r.start(&j.Entries[i])
+	}
+
+	// No entry records that a receive has lost a race, but the summary then omits it. Of equal ones, the newest wait.
+	raced, listed := j.Waiting != nil && len(r.open) > len(j.Waiting), slices.Clone(j.Waiting)
+	for _, op := range slices.Backward(r.open) {
+		if i := slices.Index(listed, op.Kind+" "+op.Name); i >= 0 {
+			listed[i] = ""
+		} else if raced && op.Types != nil {
+			op.Status = Abandoned
+		}
+	}
+	r.abandon(func(*Operation) bool { return ended || j.Ended() })
+	return r.list
+}
+
+// reader follows a journal as the SDKs do, but without the workflow's code.
+type reader struct {
+	list    []*Operation
+	open    []*Operation
+	byID    map[string]*Operation
+	inputs  map[int64]*Entry // by step
+	stopped bool             // after a failure or a cancellation, only compensations can start
+
+	unmatched map[string]bool // the IDs of the operations whose timers are pending or have fired
+}
+
+// apply ends the operations that an entry concerns.
+func (r *reader) apply(e *Entry) {
+	switch op := r.byID[e.Op]; {
+	case e.Kind == Start:
+		r.list = append(r.list, &Operation{ID: e.Tag, Kind: e.Kind, Started: e, Status: OK, Result: e})
+	case e.Kind == "cancel":
+		r.list = append(r.list, &Operation{ID: e.Tag, Kind: e.Kind, Name: e.Reason, Started: e, Status: "cancelled"})
+		r.stop()
+	case e.Kind == Abort:
+		r.list = append(r.list, &Operation{ID: e.Tag, Kind: e.Kind, Name: e.Cause, Started: e, Status: "failed", Result: e})
+		r.stop()
+	case e.Kind == "input":
+		r.inputs[e.Step] = e
+	case op == nil:
+	case e.Kind == "timer" && op.Kind == "sleep":
+		r.finish(op, OK, e)
+	case e.Kind == "timer" || e.Status == "expired":
+		r.finish(op, TimedOut, e)
+	default:
+		r.finish(op, e.Status, e)
+	}
+}
+
+// start adds the operations that an entry has caused.
+func (r *reader) start(e *Entry) {
+	var latest *Operation
+	for i, recorded := range e.Ops {
+		switch op := parseOperation(recorded); op.Kind {
+		case "take":
+			r.take(op.Name, latest)
+		case "fail":
+			r.stop()
+		case "cancel":
+			r.cancelChild(r.byID[op.Name])
+		case "skip", "return", "restart":
+		default:
+			op.ID, op.Started, op.Undo = e.Tag+"."+strconv.Itoa(i), e, r.stopped && op.Status != NotSent
+			r.list, r.byID[op.ID], latest = append(r.list, op), op, op
+			if op.Status == Waiting {
+				r.open = append(r.open, op)
+			}
+		}
+	}
+}
+
+// cancelChild makes an ask wait again, for the end of its child.
+func (r *reader) cancelChild(ask *Operation) {
+	if ask == nil {
+		return
+	}
+
+	if !slices.Contains(r.open, ask) {
+		r.open = append(r.open, ask)
+	}
+	ask.Status, ask.Result, ask.Cancelling, ask.Timed = Waiting, nil, true, false
+}
+
+// take gives the input of a step to a receive: the one that has just started, or else one that waits for its type.
+func (r *reader) take(step string, latest *Operation) {
+	n, _ := strconv.ParseInt(step, 10, 64)
+	input := r.inputs[n]
+	if input == nil {
+		return
+	}
+
+	if latest == nil {
+		latest = r.receiverOf(input.Type)
+	}
+	if latest != nil {
+		r.finish(latest, OK, input)
+	}
+}
+
+// receiverOf returns the receive that has taken an input. The journal does not say which of several has matched it. A
+// match cancels the timer, so this prefers the oldest that is not known to have kept its timer.
+func (r *reader) receiverOf(inputType string) (oldest *Operation) {
+	for _, op := range r.open {
+		switch {
+		case !slices.Contains(op.Types, inputType):
+		case !r.unmatched[op.ID]:
+			return op
+		case oldest == nil:
+			oldest = op
+		}
+	}
+	return oldest
+}
+
+func (r *reader) finish(op *Operation, status string, result *Entry) {
+	op.Status, op.Result = status, result
+	r.open = slices.DeleteFunc(r.open, func(other *Operation) bool { return other == op })
+}
+
+// stop ends all waits. Calls stay open, because they may have started.
+func (r *reader) stop() {
+	r.stopped = true
+	r.abandon(func(op *Operation) bool { return op.Kind != "call" && !op.Undo && !op.Cancelling })
+}
+
+func (r *reader) abandon(selected func(*Operation) bool) {
+	r.open = slices.DeleteFunc(r.open, func(op *Operation) bool {
+		if selected(op) {
+			op.Status = Abandoned
+		}
+		return op.Status == Abandoned
+	})
+}
+
+var argumentChecksum = regexp.MustCompile(`(^| )[0-9a-f]{12}$`)
+
+// parseOperation splits a recorded operation, such as "ask credit check b005c535822f timeout". Its name may have spaces.
+func parseOperation(recorded string) *Operation {
+	op := &Operation{Status: Waiting}
+	op.Kind, op.Name, _ = strings.Cut(recorded, " ")
+
+	switch op.Kind {
+	case "sleep":
+		op.Timed = true
+	case "receive":
+		op.Name, op.Timed = strings.CutSuffix(op.Name, " timeout")
+		op.Types = []string{op.Name}
+	case "select":
+		op.Name, op.Timed = strings.CutSuffix(op.Name, " timeout")
+		_ = json.Unmarshal([]byte(op.Name), &op.Types) // a malformed list matches no input
+	case "unsent":
+		op.Kind, op.Name, _ = strings.Cut(op.Name, " ")
+		op.Status = NotSent
+	case "ask":
+		op.Name, op.Timed = strings.CutSuffix(op.Name, " timeout")
+		op.Name = argumentChecksum.ReplaceAllString(op.Name, "")
+	case "call", "run":
+		op.Name = argumentChecksum.ReplaceAllString(op.Name, "")
+	case "send", "publish":
+		op.Name, op.Status = argumentChecksum.ReplaceAllString(op.Name, ""), OK
+	}
+	return op
+}
