@@ -9,6 +9,9 @@ from typing import Any, NamedTuple
 
 from ._json import Object
 
+NODE = "sim"
+MAX_ATTEMPTS = 5
+
 
 class Event(NamedTuple):
     run: str
@@ -34,6 +37,20 @@ class DeadLetter(NamedTuple):
     error: str
 
 
+class Record:
+    """The time, and what the apps have done until then."""
+
+    def __init__(self, now: datetime) -> None:
+        self.now = now
+        self.calls: list[str] = []
+        """The names of the tools that were performed, once for each attempt."""
+        self.events: list[Event] = []
+        self.messages: list[Message] = []
+        self.commands: list[Command] = []
+        """What ctx.send and ctx.ask have sent."""
+        self.dead_letters: list[DeadLetter] = []
+
+
 @dataclass
 class Run:
     node: str
@@ -43,13 +60,23 @@ class Run:
     step: int = 0
     status: str = "idle"
     error: str = ""
-    broken: bool = False  # the deployed code cannot load the state
+    broken: bool = False  # the deployed code cannot take the next step
     continues: bool = False
     cancellable: bool = False
     cancellation: Object | None = None
     inbox: deque[Input] = field(default_factory=deque)
     commands: dict[str, list[Input]] = field(default_factory=dict)  # by their IDs
     calls: list[Call] = field(default_factory=list)  # unfinished
+
+    @property
+    def ended(self) -> bool:
+        return self.status in ("done", "failed")
+
+    @property
+    def asker(self) -> Object | None:
+        """The sender of the question that has started a workflow."""
+        entries = [*self.state.get("journal", []), self.state.get("next", {})] if self.cancellable else []
+        return next((entry["asker"] for entry in entries if entry.get("asker")), None)
 
     def catch_up_position(self, new: Input) -> int:
         """Returns the place of the first overdue timer that a message or a command passes. Neither passes its own kind."""
@@ -65,7 +92,8 @@ class Run:
 
     def awaits_forwarded(self, input: Input) -> bool:
         """Reports whether an input is a timer that waits, after a start, for handlers to pass queued messages on."""
-        receives = self.cancellable and any(wait.startswith("receive ") for wait in self.state.get("waiting", []))
+        waits = self.state.get("waiting", []) if self.cancellable else []
+        receives = any(wait.startswith(("receive ", "select ")) for wait in waits)
         return input.pending and input.fields["source"] == "timer" and (input.follows_forwarded or receives)
 
 
@@ -76,9 +104,15 @@ class Input:
     fields: Object
     expires: datetime | None = None
     pending: bool = True
+    sender: Run | None = None  # of a command, or of the call that has this result
     topic: str = ""  # of a message
     follows_forwarded: bool = False  # its agent, or the one whose command caused it, has a subscription
     arrived: datetime = field(init=False)  # a timer or a tick arrives when it is due, even at a stopped node
+
+    @property
+    def key(self) -> tuple[str, str]:
+        """The node and the name of the run."""
+        return self.agent.partition("@")[2] or NODE, self.run
 
 
 @dataclass(eq=False)
@@ -86,4 +120,6 @@ class Call:
     run: Run
     fields: Object
     key: str
-    status: str  # awaiting_approval, pending, uncertain or done
+    status: str  # awaiting_approval, pending, backoff, uncertain or done
+    attempts: int = 0  # since it was created or released
+    unknown: str = ""  # the error of the last attempt whose outcome is unknown

@@ -1,0 +1,369 @@
+"""The node behind a Sim: it queues inputs, takes steps and commits their effects."""
+
+from __future__ import annotations
+
+import base64
+import functools
+import heapq
+import itertools
+from datetime import datetime, timedelta
+from typing import Any, Callable
+
+from . import _cron, _json, _time
+from ._handler import CONNECTED, EVERY_RUN
+from ._json import Object
+from ._program import FEATURES, Program
+from ._simbroker import Broker, Delivery
+from ._simcalls import Calls
+from ._simquestions import CANCEL_ASK, Questions
+from ._simrun import MAX_ATTEMPTS, NODE, Command, DeadLetter, Event, Input, Message, Record, Run
+
+_MAX_STEPS_AT_ONCE = 100_000
+
+# A node retries an unattended workflow's step without limit. The SDK gives the code up in fewer attempts than these.
+_MAX_UNATTENDED_ATTEMPTS = 10
+
+
+class Paused(Exception):
+    """A step has failed, so that a node would pause its run, or wait for other code. The message has the traceback."""
+
+
+class Node:
+    def __init__(self, record: Record, fakes: dict[str, Callable[..., Any]]) -> None:
+        self.record, self.fakes = record, fakes
+        self.program = Program()
+        self.runs: dict[tuple[str, str], Run] = {}
+        self.calls = Calls(self)
+        self.stopped: datetime | None = None
+        self.ids = itertools.count(1)
+
+        self._questions = Questions(self)
+        self._broker = Broker()
+        self._starting = False  # some overdue timers still wait
+        self._active: dict[tuple[str, str], Run] = {}  # the runs that may have something to do
+        self._timers: list[tuple[datetime, int, Callable[[], None]]] = []
+        self._delayed: dict[Input, None] = {}  # the commands that are not due yet, as an ordered set
+        self._schedules: set[tuple[str, str, str]] = set()
+        self._failures: list[str] = []
+
+    @property
+    def now(self) -> datetime:
+        return self.record.now
+
+    def install(self, program: Program) -> None:
+        self.program = program
+        old, self._schedules = self._schedules, set(self.program.schedules())
+        for schedule in sorted(self._schedules - old):
+            self._plan_tick(schedule)
+
+    def start(self, downtime: timedelta) -> None:
+        self.stopped, self._starting = None, True
+        self.catch_up(downtime)
+
+    def advance(self, end: datetime) -> None:
+        while self._timers and self._timers[0][0] <= end:
+            self.record.now, _, action = heapq.heappop(self._timers)
+            action()
+            self.settle()
+        self.record.now = end
+
+    def resume(self, run: Run) -> None:
+        run.broken, run.status, run.error = False, "idle", ""
+        self.wake(run)
+
+    def cancel(self, run: Run, reason: str) -> None:
+        run.cancellation = {"type": "postrider.run.cancel", "data": {"reason": reason}, "source": "cancel"}
+        self.resume(run)
+
+    def force_cancel(self, run: Run, reason: str) -> None:
+        run.status, run.error = "failed", "cancelled by an operator" + (f": {reason}" if reason else "")
+        run.broken, run.continues, run.cancellation = False, False, None
+        for input in self.pending():
+            if input.sender is run and input.fields["source"] in ("timer", "call"):
+                input.pending = False
+
+        self.calls.cancel(run, [call.fields["id"] for call in run.calls])
+        self._questions.fail(run.asker, f"the run {run.name} was {run.error}")
+        self.wake(run)
+
+    def pending(self) -> list[Input]:
+        """Returns the inputs that wait, whether or not they are due."""
+        queued = (input for run in self.runs.values() for input in run.inbox)
+        return [input for input in (*queued, *self._delayed) if input.pending]
+
+    def is_workflow(self, run: Run) -> bool:
+        agent = self.program.agents.get(run.agent)
+        return agent is not None and agent.kind == "workflow"
+
+    def is_unattended(self, run: Run) -> bool:
+        agent = self.program.agents.get(run.agent)
+        return agent is not None and bool(agent.unattended)
+
+    def _connect(self, agent: str, name: str) -> None:
+        """Gives a connect input to the runs that name selects, unless they have ended or have one pending."""
+        if name == EVERY_RUN:
+            runs = [run for run in self.runs.values() if run.agent == agent]
+        else:
+            runs = [self.runs.setdefault((NODE, name), Run(NODE, name, agent))]
+
+        fields = {"type": CONNECTED, "data": {}, "source": "connect"}
+        for run in runs:
+            if not run.ended and all(input.fields != fields for input in run.inbox):
+                self.arrive(Input(f"{agent}@{run.node}", run.name, fields))
+
+    def check_agent(self, agent: str) -> None:
+        if agent.partition("@")[0] not in self.program.agents:
+            known = ", ".join(self.program.agents) or "none"
+            raise ValueError(f"the app has no agent {agent}; it has {known}; give Sim any other app too, or a fake")
+
+    def at(self, time: datetime, action: Callable[[], None]) -> None:
+        heapq.heappush(self._timers, (time, next(self.ids), action))
+
+    def after(self, duration: str) -> datetime:
+        return self.now + timedelta(seconds=_time.seconds(duration))
+
+    def _plan_tick(self, schedule: tuple[str, str, str], previous: Input | None = None, held: bool = False) -> None:
+        """A node holds a tick back while it is stopped or an earlier one is pending. The next tick replaces that one."""
+        spec, agent, run = schedule
+
+        def tick() -> None:
+            if schedule not in self._schedules:
+                return
+
+            data = {"schedule": spec, "time": _time.timestamp(self.now), "missed": 0}
+            waiting = previous if previous and previous.pending else None
+            if waiting and held:
+                waiting.pending, data["missed"] = False, waiting.fields["data"]["missed"] + 1
+                self.runs[NODE, run].inbox.remove(waiting)
+
+            input = Input(agent, run, {"type": "schedule.tick", "data": data, "source": "schedule"})
+            self.arrive(input)
+            self._plan_tick(schedule, input, bool(waiting or self.stopped))
+
+        self.at(_cron.next_tick(spec, self.now), tick)
+
+    def publish(self, topic: str, payload: Any, retain: bool, qos: int = 1) -> None:
+        message = self._broker.publish(topic, payload, retain)
+        if self.stopped is None:
+            for delivery in self._broker.route(message):
+                self._receive(delivery, None)
+        elif qos > 0:
+            self._broker.enqueue(message)
+
+    def catch_up(self, downtime: timedelta | None) -> None:
+        """Connects to the broker. downtime is None unless the node has just started."""
+        for delivery in self._broker.connect(self.program.subscriptions()):
+            self._receive(delivery, downtime)
+        for agent, run in self.program.connects():
+            self._connect(agent, run)
+
+    def _receive(self, delivery: Delivery, downtime: timedelta | None) -> None:
+        agent, run, data, state = delivery
+        if downtime and not data["retained"] and not state:
+            max_age, latest = self._broker.skip_rules(agent, data["topic"])
+            if downtime > max_age and not latest:
+                problem = "the message may have waited at the broker for longer than its maximum age"
+                self.record.dead_letters.append(DeadLetter(run, "mqtt.message", problem))
+                return
+
+        fields = {"type": "mqtt.message", "data": data, "source": f"mqtt:{data['topic']}"}
+        self.arrive(Input(agent, run, fields, topic=data["topic"]), before_timers=downtime is not None)
+
+    def arrive(self, input: Input, before_timers: bool = False) -> None:
+        agent, key = input.agent.partition("@")[0], input.key
+        self._delayed.pop(input, None)
+        input.arrived = self.now
+        if input.pending and agent in self.program.agents:
+            run = self.runs.setdefault(key, Run(*key, agent))
+            run.inbox.insert(run.catch_up_position(input) if before_timers else len(run.inbox), input)
+            self.wake(run)
+        elif input.pending and agent in self.fakes:  # without a fake, the other node never answers
+            self._questions.ask_fake(Run(*key, agent), input.fields)
+
+    def wake(self, run: Run) -> None:
+        self._active[run.node, run.name] = run
+
+    def settle(self) -> None:
+        for _ in range(_MAX_STEPS_AT_ONCE):
+            if self._starting and not self._active:
+                self._starting, self._active = False, dict(self.runs)
+            if not self._active or self.stopped is not None:
+                break
+            run = self._active.pop(next(iter(self._active)))
+            if self._take_step(run) or self.calls.perform_next(run):
+                self.wake(run)
+        else:
+            raise RuntimeError(f"the app has taken {_MAX_STEPS_AT_ONCE} steps without waiting; is there a loop?")
+
+        failures, self._failures = self._failures, []
+        if failures:
+            raise Paused("\n".join(failures))
+
+    def _take_step(self, run: Run) -> bool:
+        if run.status == "paused" or run.broken:
+            return False
+        if run.cancellation is not None:
+            if self._step(run, run.cancellation, cancelled=True):
+                run.cancellation = None
+        elif run.continues:
+            self._step(run, None)
+        elif not run.inbox or (self._starting and run.awaits_forwarded(run.inbox[0])):
+            return False
+        else:
+            input = run.inbox.popleft()
+            pending, input.pending = input.pending, False
+            if not pending or self._is_stale(run, input) or not self._admit(run, input):
+                return True
+            if not self._step(run, input.fields, arrived=input.arrived):
+                input.pending = True
+                run.inbox.appendleft(input)
+        return True
+
+    def _is_stale(self, run: Run, input: Input) -> bool:
+        if not input.topic:
+            return False
+        max_age, latest = self._broker.skip_rules(input.agent, input.topic)
+        newer = (other for other in run.inbox if (other.agent, other.topic) == (input.agent, input.topic))
+        return self.now - input.arrived > max_age or (latest and any(newer))
+
+    def _admit(self, run: Run, input: Input) -> bool:
+        expired = input.expires is not None and input.expires <= self.now
+        if input.agent.partition("@")[0] != run.agent:
+            problem = f"the run belongs to the agent {run.agent}"
+        elif run.ended:
+            problem = "the run has ended"
+        elif expired:
+            problem = "the input has expired"
+        else:
+            return True
+        self.record.dead_letters.append(DeadLetter(run.name, input.fields["type"], problem))
+        if not expired:
+            self._questions.refuse(run, input.fields, problem)
+        return False
+
+    def request(self, run: Run, input: Object | None, arrived: datetime | None = None) -> Object:
+        id, now = next(self.ids), _time.timestamp(self.now)
+        arrived = arrived or self.now
+        return {
+            "id": f"default/{run.name}/{run.node}/{run.step + 1}/{id}",
+            "tenant": "default",
+            "run": run.name,
+            "agent": run.agent,
+            "step": run.step + 1,
+            "now": now,
+            "state": run.state,
+            "input": input and {"id": str(id), "at": _time.timestamp(arrived), **input},
+            "late_ms": (self.now - arrived) // timedelta(milliseconds=1),
+            "features": sorted({*FEATURES, "unattended", "withdraw"}),
+            "unattended": self.is_unattended(run),
+        }
+
+    def _step(self, run: Run, input: Object | None, cancelled: bool = False, arrived: datetime | None = None) -> bool:
+        """Takes one step through JSON, as a node does. It reports whether the input was consumed."""
+        request = {**self.request(run, input, arrived), "cancelled": cancelled}
+        persists = self.is_workflow(run) and self.is_unattended(run)
+        for attempt in range(1, (_MAX_UNATTENDED_ATTEMPTS if persists else MAX_ATTEMPTS) + 1):
+            reply = _json.loads(self.program.step(_json.copy({**request, "attempt": attempt})))
+            error: Any = reply.get("error") or self._check_reply(run, reply)
+            if error is None:
+                self._commit(run, reply, input or {})
+                return True
+
+            if "error" not in reply and self.is_workflow(run):
+                request["last_error"] = f"invalid effects: {error['message']}"
+            elif error["code"] == "retryable":
+                request["last_error"] = error["message"]
+            else:
+                break
+
+        if persists and (error["code"] != "terminal" or input is None or cancelled):
+            error["code"] = "broken"
+        return self._fail(run, None if cancelled else input, error)
+
+    def _fail(self, run: Run, input: Object | None, error: Object) -> bool:
+        """Handles a step's last error, and reports whether the input has become a dead letter."""
+        text = f"{error['message']}\n{error['detail']}".rstrip() if "detail" in error else error["message"]
+        if error["code"] == "broken":
+            run.broken, run.error = True, error["message"]
+            self._failures.append(f"the run {run.name} waits for other code: {text}")
+            return False
+        if input is not None and (error["code"] == "terminal" or self.is_unattended(run)):
+            self.record.dead_letters.append(DeadLetter(run.name, input["type"], text))
+            self._questions.refuse(run, input, error["message"])
+            return True
+
+        run.status, run.error = "paused", error["message"]
+        self._failures.append(f"the run {run.name} is paused: {text}")
+        return False
+
+    def _check_reply(self, run: Run, reply: Object) -> Object | None:
+        """Returns the error for a reply that a node would refuse."""
+        if reply.get("next") == "done" and run.calls:
+            return {"code": "pause", "message": "ctx.done is not allowed while the run has unfinished calls"}
+        for message in reply.get("messages", []):
+            if message["topic"].split("/")[0] == "postrider":
+                return {"code": "pause", "message": f"the topic {message['topic']} is reserved for Postrider"}
+        return None
+
+    def _commit(self, run: Run, reply: Object, cause: Object) -> None:
+        run.state, run.step = reply.get("state", run.state), run.step + 1
+        run.continues = reply.get("next") == "continue"
+        run.cancellable = run.cancellable or reply.get("cancellable", False)
+        self.record.events += [Event(run.name, event["type"], event["data"]) for event in reply.get("events", [])]
+
+        for id in reply.get("cancel", []):
+            for input in run.commands.pop(id, []):
+                input.pending = False
+        for command in reply.get("commands", []):
+            self.send_command(run, command, cause)
+
+        for message in reply.get("messages", []):
+            payload = (
+                base64.b64decode(message["base64"]) if "base64" in message else message.get("text", message.get("data"))
+            )
+            self.record.messages.append(Message(message["topic"], payload))
+            self.publish(message["topic"], payload, message.get("retain", False))
+
+        self.calls.apply(run, reply)
+
+        if reply.get("pause"):
+            run.status, run.error = "paused", reply["pause"]
+        elif reply.get("next") == "fail":
+            run.status, run.error = "failed", run.state["outcome"]["error"]
+        elif reply.get("next") == "done":
+            run.status = "done"
+
+    def send_command(self, sender: Run, command: Object, cause: Object) -> None:
+        agent = command.get("agent", sender.agent)
+        id = command.get("id", str(next(self.ids)))
+        origin = {"node": sender.node, "agent": sender.agent, "run": sender.name, "id": id}
+        fields = {"type": command["type"], "data": command["data"], "source": f"/{sender.node}", "from": origin}
+        if "reply_to" in command:
+            fields["reply_to"] = command["reply_to"]
+
+        input = Input(agent if "@" in agent else f"{agent}@{sender.node}", command.get("run", sender.name), fields)
+        input.sender = sender
+        if command["type"] == CANCEL_ASK:
+            self._questions.cancel(input)
+            return
+
+        if "expires_in" in command:
+            input.expires = self.after(command["expires_in"])
+        if "id" in command:
+            sender.commands.setdefault(id, []).append(input)
+
+        if "agent" in command and "reply_to" not in command:
+            self.record.commands.append(Command(agent, input.run, command["type"], command["data"]))
+        if "@" not in agent and agent not in self.fakes:
+            self.check_agent(agent)
+
+        due = _time.parse(command["at"]) if "at" in command else self.after(command.get("in", "0"))
+        if due <= self.now:
+            forwards = self._starting and cause.get("source") not in ("timer", "schedule")
+            self.arrive(input, before_timers=forwards and self._broker.feeds(sender.agent))
+        else:
+            fields["source"] = "timer"
+            forwarded = "from" in cause and self._broker.feeds(cause["from"]["agent"])
+            input.follows_forwarded = forwarded or self._broker.feeds(input.agent)
+            self._delayed[input] = None
+            self.at(due, functools.partial(self.arrive, input))
