@@ -204,6 +204,7 @@ export class HandlerAgent {
   #handlers = [];
   #state;
   #tools;
+  #definedAt = location(new Error());
 
   /**
    * @param {string} name
@@ -267,6 +268,12 @@ export class HandlerAgent {
     return handlers.map(({ key, run, options }) => ({ filter: key, agent: this.name, run, ...options }));
   }
 
+  /** Returns the tools whose results have a handler. "*" stands for all. */
+  results() {
+    if (this.#handlers.some(({ key }) => key === CALL_RESULT)) return ["*"];
+    return this.#handlers.filter(({ kind }) => kind === "result").map(({ key }) => this.#toolName(key));
+  }
+
   /**
    * @param {json.Fields} request
    * @returns {json.Fields}
@@ -276,6 +283,7 @@ export class HandlerAgent {
     if (isJournal(request.state)) {
       throw new Broken(`the run's state is the journal of a workflow, but ${this.name} now has handlers`);
     }
+    if (request.replay === "check") this.#checkRun(request);
     if (input === null) return {};
 
     // Code that cannot load the state must not judge the input of an unattended run, which a refusal would use up.
@@ -311,6 +319,24 @@ export class HandlerAgent {
       throw new Stuck(`${where} requests a call, so ctx.done belongs in the handler for { result: tool }`);
     }
     return { state: unattended ? this.#state.saveUnattended(state, label) : this.#state.save(state), ...reply.fields };
+  }
+
+  /**
+   * Throws unless the run's state loads and its pending inputs would be accepted. It calls no handler.
+   * @param {json.Fields} request
+   */
+  #checkRun({ state, run, pending = [] }) {
+    try {
+      this.#state.load(state);
+      for (const input of pending) {
+        const handler = this.#find(input, run);
+        if (handler === undefined) this.#unhandled(input, true);
+        else dataFor(handler, input, "a check");
+      }
+    } catch (error) {
+      if (!(error instanceof Stuck || error instanceof Refused) || !this.#definedAt) throw error;
+      throw new Stuck(`${error.message} (${this.#definedAt})`);
+    }
   }
 
   #asyncHandler() {

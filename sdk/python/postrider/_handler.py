@@ -7,6 +7,7 @@ import copy
 import dataclasses
 import functools
 import inspect
+import os
 import sys
 from collections.abc import Hashable, Iterator
 from dataclasses import dataclass
@@ -238,10 +239,17 @@ class HandlerAgent:
         triggers = (h.trigger for h in self.handlers if h.trigger.kind == "topic")
         return [Subscription(t.key, self.name, t.run or self.name, t.options) for t in triggers]
 
+    def results(self) -> list[str]:
+        """Returns the tools whose results have a handler. "*" stands for all."""
+        named = [self._tool_name(h.trigger.key) for h in self.handlers if h.trigger.kind == "result"]
+        return ["*"] if "postrider.call.result" in self.by_type else named
+
     def step(self, request: Object, heartbeat: Callable[[], None]) -> Object:
         input, stored = request["input"], request["state"]
         if isinstance(stored, dict) and VERSION_KEY in stored:
             raise Broken(f"the run's state is the journal of a workflow, but {self.name} is now a class")
+        if request.get("replay") == "check":
+            self._check_run(request)
         if input is None:
             return {}
 
@@ -276,6 +284,19 @@ class HandlerAgent:
 
         state = self._save_unattended(agent, handler) if unattended else self._save(agent)
         return {"state": state, **reply.fields}
+
+    def _check_run(self, request: Object) -> None:
+        """Raises unless the run's state loads and its pending inputs would be accepted. It calls no handler."""
+        handler = None
+        try:
+            self._load(request["state"])
+            for input in request.get("pending", []):
+                if (handler := self._find(input, request["run"])) is None:
+                    self._unhandled(input, Reply(), unattended=True)
+                else:
+                    handler.arguments(input)
+        except (Stuck, Refused, _types.Invalid) as error:
+            raise Stuck(f"{error}{_defined_at(handler.method if handler else self.cls)}") from None
 
     def _check_distinct(self, first: Trigger, second: Trigger) -> None:
         """The node does not say which rule an input has matched, so the input alone must determine its handler."""
@@ -403,6 +424,15 @@ def _as_dataclass(cls: type[Any]) -> type[Any]:
                 raise TypeError(f"the field {cls.__name__}.{name} needs a default, which is its value in a new run")
         cls = dataclass(cls)
     return cls
+
+
+@functools.cache
+def _defined_at(target: Any) -> str:
+    """Returns " (FILE:LINE)" for a class or a function, or nothing if its source is unavailable."""
+    try:
+        return f" ({os.path.basename(inspect.getfile(inspect.unwrap(target)))}:{inspect.getsourcelines(target)[1]})"
+    except (OSError, TypeError, SyntaxError):
+        return ""
 
 
 def _is_message(input: Object) -> bool:

@@ -148,6 +148,8 @@ export class HandlerAgent {
     }[];
     /** @returns {Subscription[]} */
     subscriptions(): Subscription[];
+    /** Returns the tools whose results have a handler. "*" stands for all. */
+    results(): string[];
     /**
      * @param {json.Fields} request
      * @returns {json.Fields}
