@@ -65,6 +65,9 @@ type Step struct {
 
 	// Replay is set only in the requests of postrider replay, which discards the effects.
 	Replay Replay
+
+	// Pending holds inputs that the run has yet to consume, such as its timers. It is set only with [ReplayCheck].
+	Pending []Input
 }
 
 // Replay says why postrider replay sends a request.
@@ -141,9 +144,22 @@ type Effects struct {
 	// normally, and any other waits for an operator as uncertain.
 	CancelCalls []string
 
+	// Withdraw ends calls of the run that have certainly never reached their tools, with [CallCancelled]. Unlike
+	// CancelCalls, it leaves all others as they are, so an idempotent call keeps its retries.
+	Withdraw Withdraw
+
 	// Cancellable declares that the agent handles [Step.Cancelled]. It applies to this run from now on.
 	Cancellable bool
 }
+
+// Withdraw selects the calls that a step withdraws. The zero value selects none.
+type Withdraw string
+
+// Values of Withdraw.
+const (
+	WithdrawUnstarted  Withdraw = "unstarted"  // the calls of earlier steps
+	WithdrawUnapproved Withdraw = "unapproved" // the calls that await approval, including those of this step
+)
 
 // Event is a fact that is published as a CloudEvent on the run's events topic.
 type Event struct {

@@ -33,6 +33,17 @@ func (e *Effects) fields() fields {
 		"cancel":       list(&e.Cancel, decodeString),
 		"cancel_calls": list(&e.CancelCalls, decodeString),
 		"cancellable":  boolean(&e.Cancellable),
+		"withdraw": func(path string, raw json.RawMessage) error {
+			s, err := decodeString(path, raw)
+			if err != nil {
+				return err
+			}
+			switch e.Withdraw = Withdraw(s); e.Withdraw {
+			case "", WithdrawUnstarted, WithdrawUnapproved:
+				return nil
+			}
+			return fmt.Errorf("%s: want unstarted or unapproved, not %s", path, quote(s))
+		},
 		"next": func(path string, raw json.RawMessage) error {
 			s, err := decodeString(path, raw)
 			if err != nil {

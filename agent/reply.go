@@ -53,7 +53,7 @@ func (r *Reply) check(seen map[string]bool) error {
 		delete(seen, "state")
 	}
 	items := len(e.Events) + len(e.Commands) + len(e.Messages) + len(e.Calls) + len(e.Cancel) + len(e.CancelCalls)
-	hasEffects := seen["state"] || seen["next"] || e.Pause != "" || items > 0
+	hasEffects := seen["state"] || seen["next"] || e.Pause != "" || e.Withdraw != "" || items > 0
 	switch {
 	case seen["log"] && len(seen) > 1:
 		return errors.New("log: must be the only field")

@@ -12,7 +12,8 @@ import (
 //	nil              The call succeeded. The result must be JSON; nil means null.
 //	*OutageError     The tool was not reached, so the call has certainly not started. It is retried with backoff.
 //	*UncertainError  The call may have had its effect. The same holds for a panic, and for any other error after ctx is done.
-//	other errors     The call failed. The agent receives the error's text.
+//	*FinalError      No attempt of the call has had its effect. The agent receives the error's text.
+//	other errors     This attempt failed. That is final too, unless an earlier attempt may have had its effect.
 //
 // A tool may have more methods:
 //
@@ -72,3 +73,18 @@ func (e *UncertainError) Error() string {
 
 // Unwrap returns Err.
 func (e *UncertainError) Unwrap() error { return e.Err }
+
+// FinalError reports that a call has failed, and that no attempt with its key has had or will have an effect. It is the
+// only error that ends a call after an attempt whose outcome is unknown.
+type FinalError struct{ Err error }
+
+// Error returns the cause.
+func (e *FinalError) Error() string {
+	if e.Err == nil {
+		return "the call failed"
+	}
+	return e.Err.Error()
+}
+
+// Unwrap returns Err.
+func (e *FinalError) Unwrap() error { return e.Err }

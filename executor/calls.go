@@ -44,6 +44,9 @@ func (e *unfinishedCallsError) Error() string {
 
 // planCalls validates a step's calls and adds them to p.
 func (pl planner) planCalls(c *claim, p *stepPlan, list []agent.Call, steady int64) error {
+	if p.withdraw != "" && p.withdraw != agent.WithdrawUnstarted && p.withdraw != agent.WithdrawUnapproved {
+		return fmt.Errorf("withdraw: %q is not unstarted or unapproved", p.withdraw)
+	}
 	if len(list) == 0 {
 		return nil
 	}
@@ -86,22 +89,23 @@ func (pl planner) planCalls(c *claim, p *stepPlan, list []agent.Call, steady int
 			Call:          call,
 			Unknown:       !exists,
 			NeedsApproval: needsApproval,
+			Withdrawn:     needsApproval && p.withdraw == agent.WithdrawUnapproved && !p.olderCopy,
 			ExpiresUS:     expiryTime(steady, call.ExpiresIn),
 		})
 	}
 	return nil
 }
 
-// cancelCalls applies a step's cancel_calls, and returns the number of results that this delivers. The events about the
-// calls precede the step, because a rewind of the step does not revive them.
+// cancelCalls applies a step's cancel_calls and withdraw, and returns the number of results that this delivers. The
+// events about the calls precede the step, because a rewind of the step does not revive them.
 func cancelCalls(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan) (results int64, err error) {
 	if !c.hasCalls {
 		return 0, nil
 	}
-	if err := warnOfMisplacedCancel(ctx, tx, c, plan); err != nil || len(plan.cancelCalls) == 0 {
+	if err := warnOfMisplacedCancel(ctx, tx, c, plan); err != nil {
 		return 0, err
 	}
-	return calls.Cancel(ctx, tx, c.run, plan.cancelCalls, plan.olderCopy)
+	return calls.Cancel(ctx, tx, c.run, plan.cancelCalls, plan.withdraw, plan.olderCopy)
 }
 
 // warnOfMisplacedCancel logs an ID in a step's cancel that names an unfinished call and no pending command. The agent

@@ -41,7 +41,8 @@ type stepPlan struct {
 	pause    string // the agent's reason to pause the run
 
 	cancelCalls []string // call IDs
-	olderCopy   bool     // see calls.Cancel
+	withdraw    agent.Withdraw
+	olderCopy   bool // see calls.Cancel
 	cancellable bool
 }
 
@@ -97,6 +98,7 @@ func (pl planner) plan(c *claim, e agent.Effects, occurred, steady int64) (*step
 		pause:       e.Pause,
 		occurred:    occurred,
 		cancelCalls: e.CancelCalls,
+		withdraw:    e.Withdraw,
 		olderCopy:   pl.olderCopy,
 		cancellable: e.Cancellable,
 	}

@@ -75,6 +75,9 @@ func (e *Executor) classify(c *claim, stepErr error) failure {
 		f.status = "paused"
 	}
 
+	if e.isUnattended(c.agent) && e.IsWorkflow(c.agent) {
+		return e.continueWorkflow(c, stepErr, code, f)
+	}
 	if e.isUnattended(c.agent) && !c.cancelled {
 		return e.continueUnattended(c, stepErr, code, f)
 	}

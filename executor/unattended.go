@@ -117,10 +117,18 @@ func causeOf(c *claim, stepErr error) retry.Cause {
 	return cause
 }
 
+var errLoop = errors.New("too many steps in a row without input (--max-continue)")
+
 // planUnattended adjusts the valid plan of an unattended agent's step.
 func (e *Executor) planUnattended(c *claim, plan *stepPlan) error {
 	if plan.next == agent.Continue && c.continues+1 >= e.o.MaxContinue { // which pauses any other run
-		return &agent.Error{Code: agent.Terminal, Message: "too many steps in a row without input (--max-continue)"}
+		switch {
+		case !e.IsWorkflow(c.agent):
+			return &agent.Error{Code: agent.Terminal, Message: errLoop.Error()}
+		case !strings.Contains(c.lastError, errLoop.Error()):
+			return invalidEffects(c, errLoop)
+		}
+		c.continues = -1 // the SDK has seen the refusal, and its compensation may need such steps too
 	}
 
 	restored := c.input != nil && c.restore.ReplayUS(c.input.row, c.input.dueUS, 0) != 0

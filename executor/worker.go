@@ -293,7 +293,7 @@ func (e *Executor) commitPlan(
 func (e *Executor) announceCommit(c *claim, plan *stepPlan) {
 	e.warnOfLoop(c, plan)
 
-	callsChanged := len(plan.calls)+len(plan.cancelCalls) > 0 || c.cancelled
+	callsChanged := len(plan.calls)+len(plan.cancelCalls) > 0 || plan.withdraw != "" || c.cancelled
 
 	// A local command may start a run, which appends a record.
 	if len(plan.records)+len(plan.local) > 0 || callsChanged || plan.pause != "" {

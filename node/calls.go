@@ -108,6 +108,7 @@ func (n *Node) newRunner() *runner.Runner {
 		BeforeCalls: n.awaitStateCheck,
 		Notify:      n.wake,
 		Unattended:  func() []string { return n.executor.Unattended() },
+		IsWorkflow:  func(name string) bool { return n.executor.IsWorkflow(name) },
 		WriteOutcome: func(ctx context.Context, unit sqlite.Unit) error {
 			return n.executor.WriteAndClaim(ctx, unit) // the executor is created later
 		},

@@ -53,10 +53,11 @@ func ApproveCall(ctx context.Context, store *sqlite.Store, id, reason string) (D
 	return decision{"approve", reason, []string{calls.AwaitingApproval}, (*calls.Call).Approve}.apply(ctx, store, id)
 }
 
-// RejectCall refuses a call that awaits approval. The agent receives the reason as the error of the result.
+// RejectCall refuses a call that awaits approval. The agent receives the reason as the error of the result. A call
+// that may have been performed already becomes uncertain instead.
 func RejectCall(ctx context.Context, store *sqlite.Store, id, reason string) (Decided, error) {
 	finish := func(c *calls.Call, ctx context.Context, tx *sqlite.Tx) error {
-		return c.Finish(ctx, tx, agent.CallRejected, nil, cmp.Or(reason, "rejected by an operator"))
+		return c.Reject(ctx, tx, cmp.Or(reason, "rejected by an operator"))
 	}
 	return decision{"reject", reason, []string{calls.AwaitingApproval}, finish}.apply(ctx, store, id)
 }

@@ -126,7 +126,7 @@ func (r *Runner) endWithoutTool(ctx context.Context, row int64) error {
 		case !r.isUnattended(c.Agent) && (!assumed || c.MaybePerformed()):
 			return errNotConfigured
 		case c.MaybePerformed():
-			return c.MarkUncertain(ctx, tx, "an earlier attempt may have had its effect, and "+errNotConfigured.Error())
+			return c.MarkUncertain(ctx, tx, calls.EarlierAttempt+", and "+errNotConfigured.Error())
 		}
 
 		tx.Warn("agent called an unknown tool", "tenant", c.Tenant, "run", c.RunName, "agent", c.Agent, "tool", c.Tool)

@@ -71,6 +71,7 @@ type world struct {
 	options  runner.Options
 	steps    executor.Options
 	agent    agent.Func
+	workflow bool // the agent is declared as one
 	tools    agent.Tools
 	behavior agent.ToolFunc // of pay and refund; nil: they return their arguments
 	runner   *runner.Runner
@@ -80,6 +81,13 @@ type world struct {
 	mu       sync.Mutex
 	requests []agent.ToolRequest
 }
+
+type declared struct {
+	agent.Func
+	workflow bool
+}
+
+func (d declared) Workflow() bool { return d.workflow }
 
 func test(t *testing.T, o runner.Options, body func(w *world)) {
 	t.Helper()
@@ -118,9 +126,10 @@ func (w *world) restart() {
 	o, steps := w.options, w.steps
 	o.Logger, o.Notify = log, func() { e.Wake() }
 	o.Unattended = func() []string { return e.Unattended() }
+	o.IsWorkflow = func(name string) bool { return e.IsWorkflow(name) }
 	r := runner.New(w.store, w.tools, o)
 	steps.Logger, steps.Calls = log, r
-	e = executor.New(w.store, "n1", map[string]agent.Agent{"a": w.agent}, steps)
+	e = executor.New(w.store, "n1", map[string]agent.Agent{"a": declared{w.agent, w.workflow}}, steps)
 	w.must(e.Register(w.Context()))
 	ctx, cancel := context.WithCancelCause(w.Context())
 	var wg sync.WaitGroup

@@ -42,6 +42,7 @@ type attempt struct {
 	text       string // the error
 	retryAfter time.Duration
 	received   bool // the tool was unavailable, but may have acted before it said so
+	final      bool // the error also holds for the earlier attempts
 
 	// If the tool has answered, only these are set until loadResult.
 	load loader
@@ -165,11 +166,10 @@ func (r *Runner) start(
 		}
 
 		idempotent := declared || glob.Match(r.o.Idempotent, c.Tool)
-		if c.DeclaredIdempotent && c.MaybePerformed() && !idempotent {
+		if reason := c.NeedsIdempotence(); reason != "" && !idempotent {
 			unsafe = c
 			c.DeclaredIdempotent = false
-			return c.MarkUncertain(ctx, tx,
-				"an earlier attempt may have had its effect, and the tool is no longer idempotent")
+			return c.MarkUncertain(ctx, tx, reason)
 		}
 
 		// A pattern may be newer than the call's step, and a retry after a restore makes a call pending whether
@@ -213,6 +213,7 @@ func (r *Runner) invoke(ctx context.Context, tool agent.Tool, request agent.Tool
 	size, load, err := callDeferred(ctx, tool, request)
 	_, uncertain := errors.AsType[*agent.UncertainError](err)
 	_, outage := errors.AsType[*agent.OutageError](err)
+	_, final := errors.AsType[*agent.FinalError](err)
 	switch {
 	case err == nil:
 		return attempt{load: load, size: size}
@@ -223,7 +224,7 @@ func (r *Runner) invoke(ctx context.Context, tool agent.Tool, request agent.Tool
 	case uncertain, errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
 		return attempt{outcome: outcomeUncertain, text: err.Error()}
 	default:
-		return attempt{outcome: outcomeError, text: err.Error()}
+		return attempt{outcome: outcomeError, text: err.Error(), final: final}
 	}
 }
 
@@ -308,6 +309,10 @@ func (r *Runner) change(ctx context.Context, row int64, f func(context.Context, 
 // apply changes a call according to the outcome of its attempt. Applying an outcome again changes nothing.
 func (r *Runner) apply(ctx context.Context, tx *sqlite.Tx, c *calls.Call, a attempt, stopping bool) error {
 	delay := min(max(a.retryAfter, outageBackoff.Min), maxRetryAfter)
+	if a.outcome == outcomeUnreachable {
+		r.limitRetries(tx, c)
+	}
+
 	switch {
 	case a.received && c.Status == calls.Started:
 		return c.Postpone(ctx, tx, a.text, delay)
@@ -317,15 +322,17 @@ func (r *Runner) apply(ctx context.Context, tx *sqlite.Tx, c *calls.Call, a atte
 		return nil
 	case a.outcome == outcomeOK:
 		return c.FinishStructured(ctx, tx, agent.CallOK, a.result, a.structured, "")
-	case a.outcome == outcomeError:
+	case a.outcome == outcomeError && (a.final || !c.MaybePerformedEarlier()):
 		return c.FinishStructured(ctx, tx, agent.CallError, nil, a.structured, a.text)
+	case a.outcome == outcomeError:
+		a.text = calls.EarlierAttempt + ", and the retry failed: " + a.text
 	}
 
 	if !stopping {
 		c.Failures++
 	}
 	if r.mayRepeat(c) {
-		return c.Repeat(ctx, tx, a.text, repeatBackoff.Limit(int(c.Failures)-1))
+		return r.repeat(ctx, tx, c, a.text, repeatBackoff.Limit(int(c.Failures)-1))
 	}
 	if a.mayGiveUp {
 		return c.GiveUp(ctx, tx, a.text)

@@ -66,7 +66,8 @@ func (r *Runner) loadResult(ctx context.Context, a attempt) (_ attempt, release 
 		}
 	}
 	if err != nil {
-		return attempt{outcome: outcomeError, text: err.Error(), structured: structured}, release
+		_, final := errors.AsType[*agent.FinalError](err)
+		return attempt{outcome: outcomeError, text: err.Error(), structured: structured, final: final}, release
 	}
 
 	if len(result) == 0 {

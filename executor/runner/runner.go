@@ -3,7 +3,7 @@
 //
 // A call is committed as started before its tool is invoked, and the outcome is committed together with the input that
 // carries it. A started call whose outcome is lost becomes uncertain. Only an idempotent tool gets it again without an
-// operator.
+// operator, and then only a result or a final error ends it.
 //
 // runner.go scans for due calls, queue.go admits them per tool, approval.go decides which need approval, survivors.go
 // ends the processes of earlier attempts, perform.go makes one attempt, result.go limits the memory for results,
@@ -57,6 +57,9 @@ type Options struct {
 	// Unattended names the agents whose calls never wait for an operator after a failure; see Executor.Unattended.
 	Unattended func() []string
 
+	// IsWorkflow reports whether an agent is a workflow; nil: none is.
+	IsWorkflow func(agent string) bool
+
 	// WriteOutcome commits the outcome of an attempt; nil: the store's Write. Executor.WriteAndClaim saves a commit.
 	WriteOutcome func(context.Context, sqlite.Unit) error
 }
@@ -98,6 +101,9 @@ func New(store *sqlite.Store, tools agent.Tools, o Options) *Runner {
 	}
 	if o.Unattended == nil {
 		o.Unattended = func() []string { return nil }
+	}
+	if o.IsWorkflow == nil {
+		o.IsWorkflow = func(string) bool { return false }
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
@@ -195,11 +201,11 @@ func (r *Runner) recoverCalls(ctx context.Context) error {
 		return calls.EachUnfinished(ctx, tx, func(c *calls.Call) error {
 			switch {
 			case c.Status == calls.Uncertain && r.mayRepeat(c):
-				return c.Repeat(ctx, tx, c.Error, 0)
+				return r.repeat(ctx, tx, c, c.Error, 0)
 			case c.Status != calls.Started:
 				return nil
 			case r.mayRepeat(c):
-				return c.Repeat(ctx, tx, reason, 0)
+				return r.repeat(ctx, tx, c, reason, 0)
 			}
 
 			uncertain = append(uncertain, c)
@@ -219,7 +225,18 @@ func (r *Runner) recoverCalls(ctx context.Context) error {
 
 // mayRepeat reports whether a call with an unknown outcome is retried automatically.
 func (r *Runner) mayRepeat(c *calls.Call) bool {
-	return r.wasIdempotent(c.Tool, c.DeclaredIdempotent) && c.MayRepeat() && c.Failures < int64(r.o.MaxAttempts)
+	idempotent := r.wasIdempotent(c.Tool, c.DeclaredIdempotent)
+	if r.isUnattendedWorkflow(c.Agent) {
+		// A restored call without an attempt has no declaration yet, so start decides.
+		return (idempotent || c.Attempts == 0) && c.MayRepeat()
+	}
+	return idempotent && c.MayRepeat() && c.Failures < int64(r.o.MaxAttempts)
+}
+
+// repeat schedules the retry that mayRepeat allows.
+func (r *Runner) repeat(ctx context.Context, tx *sqlite.Tx, c *calls.Call, reason string, delay time.Duration) error {
+	r.limitRetries(tx, c)
+	return c.Repeat(ctx, tx, reason, delay)
 }
 
 // wasIdempotent reports whether a call's last attempt was idempotent, by a flag or by an app's declaration.

@@ -24,6 +24,20 @@ const searchPauseFactor = 20
 
 func (r *Runner) isUnattended(name string) bool { return slices.Contains(r.o.Unattended(), name) }
 
+func (r *Runner) isUnattendedWorkflow(name string) bool {
+	return r.o.IsWorkflow(name) && r.isUnattended(name)
+}
+
+// retryPeriod is how long an unattended workflow's call is retried if it has no expiry of its own.
+const retryPeriod = time.Hour
+
+// limitRetries gives that expiry to a call that is about to wait for a retry. The caller stores the call.
+func (r *Runner) limitRetries(tx *sqlite.Tx, c *calls.Call) {
+	if c.ExpiresUS == 0 && r.isUnattendedWorkflow(c.Agent) {
+		c.ExpiresUS = tx.SteadyUS + retryPeriod.Microseconds()
+	}
+}
+
 // isUnattendedCall is false if the call cannot be read. Its next attempt asks again.
 func (r *Runner) isUnattendedCall(ctx context.Context, row int64) bool {
 	var name string
@@ -126,7 +140,7 @@ func (r *Runner) endAttempt(ctx context.Context, name, key string) bool {
 // exception, or the node's own words.
 var publicReason = regexp.MustCompile(`^([\w.]+ at [\w.-]+:\d+|\w*(Error|Exception)\b|timeout|no answer|` +
 	`the node (crashed|stopped)|the tool panicked|the call (expired|was cancelled)|the database was restored|` +
-	`its cause is older than the restore|its step was undone)`)
+	`its cause is older than the restore|its step was undone|` + calls.EarlierAttempt + `)`)
 
 // causeOf returns the cause of a call that has just changed, if it has failed and its agent is unattended.
 func (r *Runner) causeOf(c *calls.Call) (cause retry.Cause, failed bool) {

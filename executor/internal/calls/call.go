@@ -152,6 +152,23 @@ func (c *Call) finished() bool {
 // MaybePerformed reports whether a tool has or may have received the call.
 func (c *Call) MaybePerformed() bool { return c.Attempts > 0 || c.RepeatRisk != noRisk }
 
+// MaybePerformedEarlier is MaybePerformed for a started call, apart from the attempt in flight.
+func (c *Call) MaybePerformedEarlier() bool { return c.Attempts > 1 || c.RepeatRisk != noRisk }
+
+// EarlierAttempt is part of the error of a call that an attempt with an unknown outcome keeps from ending.
+const EarlierAttempt = "an earlier attempt may have had its effect"
+
+// NeedsIdempotence says why a pending call is uncertain unless its tool is idempotent, or returns "".
+func (c *Call) NeedsIdempotence() string {
+	switch {
+	case c.DeclaredIdempotent && c.MaybePerformed():
+		return EarlierAttempt + ", and the tool is no longer idempotent"
+	case c.RepeatRisk != noRisk:
+		return replayedReason
+	}
+	return ""
+}
+
 // change stores the call with a new status, and emits the event for it.
 func (c *Call) change(ctx context.Context, tx *sqlite.Tx, status string) error {
 	c.Status = status

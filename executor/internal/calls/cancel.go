@@ -15,23 +15,40 @@ var stopReasons = map[agent.CallStatus]string{
 	agent.CallExpired:   "the call expired",
 }
 
-// Cancel cancels a run's unfinished calls to which the agent gave one of the IDs, and returns the number of results that
-// it has delivered. olderCopy is the evidence from the epoch file that the database is an older copy.
-func Cancel(ctx context.Context, tx *sqlite.Tx, run int64, ids []string, olderCopy bool) (results int64, err error) {
-	return cancel(ctx, tx, run, olderCopy, func(id string) bool { return slices.Contains(ids, id) })
+const notPerformed = " before it was performed"
+
+// Cancel cancels a run's unfinished calls to which the agent gave one of the IDs, and those that withdraw selects. It
+// returns the number of results that it has delivered. olderCopy is the evidence from the epoch file that the database
+// is an older copy.
+func Cancel(
+	ctx context.Context, tx *sqlite.Tx, run int64, ids []string, withdraw agent.Withdraw, olderCopy bool,
+) (results int64, err error) {
+	if len(ids) == 0 && withdraw == "" {
+		return 0, nil
+	}
+
+	return cancel(ctx, tx, run, olderCopy, func(id string, unstarted, unapproved bool) bool {
+		return slices.Contains(ids, id) ||
+			unstarted && (withdraw == agent.WithdrawUnstarted || withdraw == agent.WithdrawUnapproved && unapproved)
+	})
 }
 
 // CancelAll is Cancel for every unfinished call of a run.
 func CancelAll(ctx context.Context, tx *sqlite.Tx, run int64, olderCopy bool) (results int64, err error) {
-	return cancel(ctx, tx, run, olderCopy, func(string) bool { return true })
+	return cancel(ctx, tx, run, olderCopy, func(string, bool, bool) bool { return true })
 }
 
 func cancel(
-	ctx context.Context, tx *sqlite.Tx, run int64, olderCopy bool, selects func(id string) bool,
+	ctx context.Context, tx *sqlite.Tx, run int64, olderCopy bool, selects func(id string, unstarted, unapproved bool) bool,
 ) (results int64, err error) {
 	var selected []int64
 	err = sqlite.EachRow(ctx, tx, "list the calls to cancel",
-		`SELECT id, call_id, ?2 OR (SELECT outdated <> '' FROM meta WHERE id = 1)
+		`SELECT
+			id,
+			call_id,
+			status IN ('pending', 'awaiting_approval') AND attempts = 0 AND repeat_risk = 0,
+			needs_approval AND NOT approved,
+			?2 OR (SELECT outdated <> '' FROM meta WHERE id = 1)
 		FROM call INDEXED BY call_unfinished
 		WHERE run = ?1 AND finished = 0
 		ORDER BY id`,
@@ -39,8 +56,9 @@ func cancel(
 		func(rows *sql.Rows) error {
 			var row int64
 			var id string
-			err := rows.Scan(&row, &id, &olderCopy)
-			if selects(id) {
+			var unstarted, unapproved bool
+			err := rows.Scan(&row, &id, &unstarted, &unapproved, &olderCopy)
+			if selects(id, unstarted && !olderCopy, unapproved) {
 				selected = append(selected, row)
 			}
 			return err
@@ -104,5 +122,5 @@ func (c *Call) stop(ctx context.Context, tx *sqlite.Tx, outcome agent.CallStatus
 		}
 		return c.MarkUncertain(ctx, tx, reason)
 	}
-	return c.Finish(ctx, tx, outcome, nil, stopReasons[outcome]+" before it was performed")
+	return c.Finish(ctx, tx, outcome, nil, stopReasons[outcome]+notPerformed)
 }

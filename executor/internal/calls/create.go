@@ -17,6 +17,7 @@ type Request struct {
 	agent.Call
 	Unknown       bool // the node has no such tool
 	NeedsApproval bool
+	Withdrawn     bool  // by its own step
 	ExpiresUS     int64 // steady time; 0: never
 	MayBeRepeat   bool  // see repeatsUncertain
 }
@@ -29,6 +30,9 @@ type Origin struct {
 	Correlation, Causation, Trace string
 	ReplayUS                      int64 // see inbox.Arrival
 }
+
+const replayedReason = "its cause is older than the restore or copy of the database, " +
+	"so the action may have been performed already"
 
 // Create stores the calls of a step, and returns the events that the step must append for them.
 func Create(ctx context.Context, tx *sqlite.Tx, o Origin, requests []Request) (events []record.Record, err error) {
@@ -60,21 +64,23 @@ func Create(ctx context.Context, tx *sqlite.Tx, o Origin, requests []Request) (e
 		}
 
 		switch {
+		case c.ReplayUS != 0:
+			c.Status, c.RepeatRisk, c.Error = Uncertain, riskOtherKey, replayedReason
 		case r.Unknown:
 			c.Status, c.Outcome, c.Error = Done, agent.CallError, fmt.Sprintf("this node has no tool %q", r.Tool)
 			tx.Warn("agent called an unknown tool",
 				"tenant", o.Tenant, "run", o.RunName, "agent", o.Agent, "tool", r.Tool)
-			if err := c.deliver(ctx, tx, nil, nil); err != nil {
-				return nil, err
-			}
-		case c.ReplayUS != 0:
-			c.Status, c.RepeatRisk = Uncertain, riskOtherKey
-			c.Error = "its cause is older than the restore or copy of the database, " +
-				"so the action may have been performed already"
+		case r.Withdrawn:
+			c.Status, c.Outcome, c.Error = Cancelled, agent.CallCancelled, stopReasons[agent.CallCancelled]+notPerformed
 		case r.NeedsApproval:
 			c.Status = AwaitingApproval
 		}
 
+		if c.finished() {
+			if err := c.deliver(ctx, tx, nil, nil); err != nil {
+				return nil, err
+			}
+		}
 		if c.Status != Pending {
 			event := c.event(tx.NowUS)
 			event.Causation = o.Causation

@@ -46,6 +46,16 @@ func (c *Call) Approve(ctx context.Context, tx *sqlite.Tx) error {
 	return c.change(ctx, tx, Pending)
 }
 
+// Reject refuses a call that awaits approval. That says nothing about an earlier attempt or a lost history, so a call
+// that may have been performed becomes uncertain.
+func (c *Call) Reject(ctx context.Context, tx *sqlite.Tx, reason string) error {
+	if c.MaybePerformed() {
+		c.Stopped = agent.CallCancelled
+		return c.MarkUncertain(ctx, tx, EarlierAttempt+", and the retry was rejected: "+reason)
+	}
+	return c.Finish(ctx, tx, agent.CallRejected, nil, reason)
+}
+
 // Finish ends a call and delivers its result. result is JSON or nil, and text explains any other outcome than ok.
 func (c *Call) Finish(ctx context.Context, tx *sqlite.Tx, outcome agent.CallStatus, result []byte, text string) error {
 	return c.FinishStructured(ctx, tx, outcome, result, nil, text)
@@ -85,6 +95,9 @@ func (c *Call) FinishStructured(
 func (c *Call) NotReached(ctx context.Context, tx *sqlite.Tx, reason string, delay time.Duration) error {
 	if c.Status == Started {
 		c.Attempts--
+	}
+	if c.MaybePerformed() { // an operator who fails the call must know that
+		reason += "; " + EarlierAttempt
 	}
 	return c.Postpone(ctx, tx, reason, delay)
 }
@@ -143,7 +156,7 @@ func (c *Call) Retry(ctx context.Context, tx *sqlite.Tx) error {
 // withdraw handles a call of an undone step that is waiting to start.
 func (c *Call) withdraw(ctx context.Context, tx *sqlite.Tx) error {
 	if c.MaybePerformed() {
-		return c.MarkUncertain(ctx, tx, "its step was undone, and an earlier attempt may have had its effect")
+		return c.MarkUncertain(ctx, tx, "its step was undone, and "+EarlierAttempt)
 	}
 	c.Error = ""
 	return c.change(ctx, tx, Cancelled)

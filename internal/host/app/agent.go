@@ -22,7 +22,7 @@ func (h hostedAgent) Step(ctx context.Context, s agent.Step) (agent.Effects, err
 	}
 
 	effects, err := h.app.pool.Step(ctx, s)
-	if reported, ok := errors.AsType[*agent.Error](err); ok && s.Unattended && brokenInOlderSDK(reported) {
+	if reported, ok := errors.AsType[*agent.Error](err); ok && s.Unattended && !h.Workflow() && brokenInOlderSDK(reported) {
 		reported.Code = agent.Broken
 	}
 	return effects, err
@@ -70,6 +70,9 @@ func (h hostedAgent) Pure() bool {
 
 // Unattended reports whether the app declares the agent unattended.
 func (h hostedAgent) Unattended() bool { return h.app.Declaration().agent(h.name).IsUnattended() }
+
+// Workflow reports whether the app declares the agent as a workflow.
+func (h hostedAgent) Workflow() bool { return h.app.Declaration().agent(h.name).IsWorkflow() }
 
 // Kind returns "exec", because an app's agents speak the same protocol.
 func (h hostedAgent) Kind() string { return h.app.pool.Kind() }

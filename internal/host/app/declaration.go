@@ -20,7 +20,7 @@ const protocolVersion = 1
 
 var (
 	errPureWorkflow       = errors.New("a workflow cannot be pure, because its steps execute the functions of ctx.run")
-	errUnattendedWorkflow = errors.New("a workflow cannot be unattended, because it cannot continue without a failed step")
+	errUnattendedWorkflow = errors.New("a workflow cannot be unattended with this version of the SDK; upgrade it")
 )
 
 // Declaration is what one process of an app has declared. It does not change.
@@ -49,6 +49,7 @@ type Agent struct {
 	Pure bool   // may change while the node runs
 
 	Unattended *bool // may change too; nil: the app has made no choice
+	Journal    int   // the version of the journal that a workflow writes; 0: not declared
 }
 
 // IsUnattended reports whether the app declares the agent unattended.
@@ -56,6 +57,9 @@ func (a Agent) IsUnattended() bool { return a.Unattended != nil && *a.Unattended
 
 // IsWorkflow reports whether the agent's steps may execute functions with side effects, for ctx.run.
 func (a Agent) IsWorkflow() bool { return a.Kind == "workflow" }
+
+// needsOperator reports whether the agent is a workflow whose SDK would take an uncertain call for a failed one.
+func (a Agent) needsOperator() bool { return a.IsWorkflow() && a.Journal < 2 }
 
 // Schedule is a declared schedule.
 type Schedule struct{ Spec, Agent, Run string }
@@ -170,7 +174,7 @@ func (l *Layout) checkAgents() error {
 		if a.Pure && a.IsWorkflow() {
 			return fmt.Errorf("agent %s is declared pure, but %w", a.Name, errPureWorkflow)
 		}
-		if a.IsUnattended() && a.IsWorkflow() {
+		if a.IsUnattended() && a.needsOperator() {
 			return fmt.Errorf("agent %s is declared unattended, but %w", a.Name, errUnattendedWorkflow)
 		}
 	}

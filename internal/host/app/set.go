@@ -31,7 +31,7 @@ type Options struct {
 	// The names that the node has from other flags.
 	OtherAgents, OtherTools []string
 
-	Pure, Unattended []string // the agents that these flags name; none of them may be a workflow
+	Pure, Unattended []string // the agents that these flags name
 
 	IdleTimeout time.Duration // for a starting program that neither answers nor computes; 0: 10 s
 }
@@ -106,7 +106,7 @@ func (s *Set) checkNames(a *App, d *Declaration) error {
 		}
 	}
 	for _, name := range s.o.Unattended {
-		if d.agent(name).IsWorkflow() {
+		if d.agent(name).needsOperator() {
 			return fmt.Errorf("its agent %s is given with --unattended, but %w", name, errUnattendedWorkflow)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 
 // features lists the additions to the reply that this node accepts. An older node rejects them as unknown, so an agent
 // that must work on both needs the list.
-const features = `["cancel_calls","cancellable","detail","parallel","pause","reply_to","unattended"]`
+const features = `["cancel_calls","cancellable","detail","parallel","pause","reply_to","unattended","withdraw"]`
 
 // appendFrame appends the request for one step as a single line. It builds the JSON by hand around the state and the
 // data, because json.Marshal would change their bytes: it rewrites escapes, and would rewrite numbers if they were ever
@@ -43,6 +43,13 @@ func appendFrame(b []byte, s agent.Step) []byte {
 	}
 	if s.Replay != "" {
 		b = appendString(append(b, `,"replay":`...), string(s.Replay))
+	}
+	if len(s.Pending) > 0 {
+		b = append(b, `,"pending":[`...)
+		for i := range s.Pending {
+			b = append(appendInput(b, &s.Pending[i]), ',')
+		}
+		b[len(b)-1] = ']'
 	}
 	return append(b, '}', '\n')
 }

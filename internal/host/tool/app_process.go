@@ -215,19 +215,20 @@ func (p *AppProcess) CallDeferred(ctx context.Context, r agent.ToolRequest) (int
 	case err != nil: // an app reports every certain failure with isError
 		return 0, nil, &agent.UncertainError{Err: err}
 	}
-	return result.deferred(p.result)
+	return result.deferredStructured(p.result)
 }
 
-// result is callResult, except that a function whose result is unusable has not failed.
-func (p *AppProcess) result(raw []byte) (json.RawMessage, error) {
-	result, err := callResult(raw, p.server.maxResult)
+// result is callResult, except that a function whose result is unusable has not failed. Only a failure has structured
+// content, which describes it to the SDK.
+func (p *AppProcess) result(raw []byte) (result, structured json.RawMessage, err error) {
+	result, err = callResult(raw, p.server.maxResult)
 	if failure, ok := errors.AsType[*reportedError](err); ok {
-		return nil, errors.New(failure.exact)
+		return nil, structuredContent(raw), finalIf(failure.final, errors.New(failure.exact))
 	}
 	if err != nil {
-		return nil, &agent.UncertainError{Err: err}
+		return nil, nil, &agent.UncertainError{Err: err}
 	}
-	return result, nil
+	return result, nil, nil
 }
 
 // finish notes that a function has returned, or was never called.
@@ -240,7 +241,7 @@ func (p *AppProcess) finish(key string, reply *jsonrpc.Response) {
 		return
 	}
 	if reply != nil && f.attempt.Err() != nil && !p.terminating {
-		result, err := p.result(reply.Result)
+		result, _, err := p.result(reply.Result)
 		p.server.log.Warn("a function has returned after its timeout", "call", key, "succeeded", err == nil)
 		if err == nil && f.onResult != nil {
 			f.onResult(result)

@@ -18,6 +18,10 @@ import (
 
 const killGrace = time.Second // between SIGTERM and SIGKILL
 
+// exitFinal is the exit status for a final error. Shells, curl and sysexits.h do not use it, so a script is unlikely to
+// pass it on by accident.
+const exitFinal = 122
+
 // execTool runs a shell command for each call.
 type execTool struct {
 	*groupFiles
@@ -70,18 +74,18 @@ func (t *execTool) CallDeferred(ctx context.Context, r agent.ToolRequest) (int, 
 	}
 
 	return stdout.deferred(func(output []byte) (json.RawMessage, error) {
-		if failure == "" {
+		if failure == nil {
 			return textResult(output, t.maxResult)
 		}
 		if text := excerpt(string(output), maxExcerpt); text != "" {
-			return nil, fmt.Errorf("%s: %s", failure, text)
+			return nil, fmt.Errorf("%w: %s", failure, text)
 		}
-		return nil, errors.New(failure)
+		return nil, failure
 	})
 }
 
 // run runs the program. If it fails without a message on stderr, failure is its exit status.
-func (t *execTool) run(ctx context.Context, r agent.ToolRequest, stdout io.Writer) (failure string, err error) {
+func (t *execTool) run(ctx context.Context, r agent.ToolRequest, stdout io.Writer) (failure, err error) {
 	cmd := subprocess.GatedShellCommand(t.command)
 	// No name may be that of a flag's variable, because the program may itself run postrider.
 	marker := "POSTRIDER_IDEMPOTENCY_KEY=" + r.Key
@@ -98,13 +102,13 @@ func (t *execTool) run(ctx context.Context, r agent.ToolRequest, stdout io.Write
 		KillGrace:  killGrace,
 	})
 	if err != nil {
-		return "", outage(fmt.Errorf("start the program: %w", err))
+		return nil, outage(fmt.Errorf("start the program: %w", err))
 	}
 
 	group := c.Group(marker)
 	if err := t.record(ctx, r.Key, group); err != nil {
 		c.Kill(ctx)
-		return "", err
+		return nil, err
 	}
 	defer func() {
 		// Background processes count even after a normal exit, because the node may die before it commits the outcome.
@@ -127,24 +131,26 @@ func (t *execTool) run(ctx context.Context, r agent.ToolRequest, stdout io.Write
 	}
 	if !c.HasExited() {
 		c.Kill(context.WithoutCancel(ctx))
-		return "", uncertainf("the program was killed before it finished: %w", context.Cause(ctx))
+		return nil, uncertainf("the program was killed before it finished: %w", context.Cause(ctx))
 	}
 	if signalled(c.Err) {
 		c.Kill(ctx)
-		return "", uncertainf("the program was ended by a signal (%s)", c.Status())
+		return nil, uncertainf("the program was ended by a signal (%s)", c.Status())
 	}
 
 	<-c.Done
+	exit, exited := errors.AsType[*exec.ExitError](c.Err)
+	final := exited && exit.ExitCode() == exitFinal
 	switch {
 	case c.Err == nil:
-		return "", nil
-	case lostByProgram(t.command, c.Err, stderr):
-		return "", uncertainf("a timeout or a lost connection ended the program (%s)%s", c.Status(),
+		return nil, nil
+	case !final && lostByProgram(t.command, c.Err, stderr):
+		return nil, uncertainf("a timeout or a lost connection ended the program (%s)%s", c.Status(),
 			strings.TrimSuffix("\n"+stderr, "\n"))
 	case stderr != "":
-		return "", fmt.Errorf("%s: %s", c.Status(), stderr)
+		return nil, finalIf(final, fmt.Errorf("%s: %s", c.Status(), stderr))
 	}
-	return c.Status(), nil
+	return finalIf(final, errors.New(c.Status())), nil
 }
 
 // signalled reports whether a program ended without choosing its exit status. A shell exits with 128+n if signal n has

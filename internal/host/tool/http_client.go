@@ -67,6 +67,7 @@ func (e *httpClient) send(req *http.Request, sent *atomic.Bool) (*http.Response,
 		code:       resp.StatusCode,
 		retryAfter: endpoint.RetryAfter(resp),
 		location:   resp.Header.Get("Location"),
+		final:      strings.EqualFold(resp.Header.Get("Postrider-Final"), "true"),
 	}
 	if resp.StatusCode/100 == 3 {
 		target, _, _ := strings.Cut(status.location, "?")
@@ -118,6 +119,7 @@ type statusError struct {
 	location   string
 	retryAfter time.Duration
 	lost       bool // an intermediary may have forwarded the request
+	final      bool // the service says that no attempt of the call has had an effect
 }
 
 func (s *statusError) Error() string { return endpoint.StatusText(s.code) }
@@ -134,12 +136,15 @@ func (s *statusError) outcome(idempotent bool) error {
 		s.code == http.StatusServiceUnavailable
 
 	switch {
+	case s.final:
 	case retryable && idempotent: // a handler can send these after it has done its work, so other calls must not be repeated
 		return &agent.OutageError{Err: retryStatus{s}, RetryAfter: s.retryAfter}
 	case s.lost:
 		return uncertainf("%w: the gateway may have forwarded the call", s)
-	case s.detail == "":
-		return s
 	}
-	return fmt.Errorf("%w: %s", s, s.detail)
+
+	if s.detail == "" {
+		return finalIf(s.final, s)
+	}
+	return finalIf(s.final, fmt.Errorf("%w: %s", s, s.detail))
 }

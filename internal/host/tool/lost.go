@@ -71,12 +71,13 @@ func lostByProxy(err error) bool {
 		e.Code == codeRequestTimeout && !refusedRequest.MatchString(e.Message)
 }
 
-// uncertainIfLost returns the error of an MCP result, or an uncertain outcome if it is a proxy's report of a lost answer.
-func uncertainIfLost(err error) error {
-	if reported, ok := errors.AsType[*reportedError](err); ok && lostResult.MatchString(reported.text) {
+// reportedOutcome returns the error of an MCP result, or an uncertain outcome if it is a proxy's report of a lost answer.
+func reportedOutcome(err error) error {
+	reported, ok := errors.AsType[*reportedError](err)
+	if ok && !reported.final && lostResult.MatchString(reported.text) {
 		return answerLost(reported.text)
 	}
-	return err
+	return finalIf(ok && reported.final, err)
 }
 
 // answerLost returns an uncertain outcome. Listings show only the first line of its text.

@@ -15,6 +15,7 @@ import (
 const (
 	metaJSON      = "postrider/json"      // the text is the result's JSON
 	metaUncertain = "postrider/uncertain" // the error leaves the outcome unknown
+	metaFinal     = "postrider/final"     // the error holds for all attempts of the call
 )
 
 // inputRequired is the type of a result that asks for the call again, with more parameters.
@@ -39,7 +40,10 @@ func continuation(raw json.RawMessage) (state string, unfinished bool) {
 }
 
 // reportedError is a result with isError.
-type reportedError struct{ text, exact string }
+type reportedError struct {
+	text, exact string
+	final       bool
+}
 
 func (e *reportedError) Error() string { return e.text }
 
@@ -94,7 +98,7 @@ func callResult(raw json.RawMessage, maxResult int) (json.RawMessage, error) {
 		return nil, uncertainf("%s", keepEnds(cmp.Or(strings.TrimSpace(text), "the tool reported an unknown outcome")))
 	case r.IsError:
 		message := cmp.Or(strings.TrimSpace(text), string(r.Structured), "the tool failed without a message")
-		return nil, &reportedError{text: excerpt(message, 4*maxExcerpt), exact: cmp.Or(text, message)}
+		return nil, &reportedError{text: excerpt(message, 4*maxExcerpt), exact: cmp.Or(text, message), final: meta[metaFinal] == true}
 	case r.ResultType == inputRequired:
 		return nil, errNeedsInput
 	case r.ResultType != "" && r.ResultType != "complete": // such as a task

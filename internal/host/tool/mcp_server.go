@@ -184,7 +184,7 @@ func (s *server) CallDeferred(ctx context.Context, r agent.ToolRequest) (int, lo
 		if _, reported := errors.AsType[*reportedError](err); err != nil && !reported {
 			return nil, nil, err
 		}
-		return result, structuredContent(raw), uncertainIfLost(err)
+		return result, structuredContent(raw), reportedOutcome(err)
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"postrider/agent"
 	"postrider/internal/units"
 )
 
@@ -21,6 +22,14 @@ var errNotUTF8 = errors.New("the tool ran, but its result is not valid UTF-8; en
 
 func tooLarge(limit int) error {
 	return fmt.Errorf("the tool ran, but its result exceeds the limit of %s", units.FormatSize(int64(limit)))
+}
+
+// finalIf returns err, as a final error if the tool has marked it so.
+func finalIf(marked bool, err error) error {
+	if marked {
+		return &agent.FinalError{Err: err}
+	}
+	return err
 }
 
 // outputLimit returns how much output is read for a result of up to maxResult bytes. It leaves room for a BOM and a final
