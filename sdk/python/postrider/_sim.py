@@ -9,10 +9,11 @@ from typing import Any, Callable
 from . import _json, _time, _topics
 from ._app import App
 from ._program import Program
-from ._simnode import Node
-from ._simnode import Paused as Paused
-from ._simrun import NODE, Input, Record, Run
+from ._simnode import Node, Paused
+from ._simrun import NODE, Command, DeadLetter, Event, Input, Message, Record, Run
 from ._time import Duration
+
+__all__ = ["Command", "DeadLetter", "Event", "Message", "Paused", "Sim"]
 
 
 class Sim(Record):
@@ -63,10 +64,15 @@ class Sim(Record):
         """Lets time pass. Timers fire and schedules tick in the order of their times."""
         self._node.advance(self.now + timedelta(seconds=max(0, _time.seconds(duration))))
 
-    def deploy(self, *apps: App) -> None:
-        """Replaces the code. Runs keep their states, and paused runs stay paused unless they are now unattended."""
-        layout = self._layout()
-        self._node.install(_combine(apps))
+    def deploy(self, *apps: App, force: bool = True) -> None:
+        """Replaces the code. Runs keep their states, and paused runs stay paused unless they are now unattended.
+
+        With force=False, it refuses code that would strand an unfinished run, as postrider reload does.
+        """
+        program, layout = _combine(apps), self._layout()
+        if not force and (problems := self._node.stranded(program)):
+            raise ValueError("\n".join(["the code cannot continue these runs:", *problems]))
+        self._node.install(program)
 
         for run in self._node.runs.values():
             if run.broken or (run.status == "paused" and self._node.is_unattended(run)):

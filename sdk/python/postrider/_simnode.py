@@ -56,6 +56,20 @@ class Node:
         for schedule in sorted(self._schedules - old):
             self._plan_tick(schedule)
 
+    def stranded(self, program: Program) -> list[str]:
+        """Describes the unfinished runs that the deployed code can continue, but another program cannot."""
+        problems, inputs = [], self._pending()
+        for key, run in self.runs.items():
+            if run.ended or run.step == 0:
+                continue
+
+            pending = [input.fields for input in inputs if input.key == key]
+            request = {**self._request(run, None), "attempt": 1, "replay": "check", "pending": pending}
+            error = _exchange(program, request).get("error")
+            if error and "error" not in _exchange(self.program, request):
+                problems.append(f"{run.name}: {error['message']}")
+        return problems
+
     def start(self, downtime: timedelta) -> None:
         self.stopped, self._starting = None, True
         self.catch_up(downtime)
@@ -78,7 +92,7 @@ class Node:
     def force_cancel(self, run: Run, reason: str) -> None:
         run.status, run.error = "failed", "cancelled by an operator" + (f": {reason}" if reason else "")
         run.broken, run.continues, run.cancellation = False, False, None
-        for input in self.pending():
+        for input in self._pending():
             if input.sender is run and input.fields["source"] in ("timer", "call"):
                 input.pending = False
 
@@ -86,7 +100,7 @@ class Node:
         self._questions.fail(run.asker, f"the run {run.name} was {run.error}")
         self.wake(run)
 
-    def pending(self) -> list[Input]:
+    def _pending(self) -> list[Input]:
         """Returns the inputs that wait, whether or not they are due."""
         queued = (input for run in self.runs.values() for input in run.inbox)
         return [input for input in (*queued, *self._delayed) if input.pending]
@@ -241,7 +255,7 @@ class Node:
             self._questions.refuse(run, input.fields, problem)
         return False
 
-    def request(self, run: Run, input: Object | None, arrived: datetime | None = None) -> Object:
+    def _request(self, run: Run, input: Object | None, arrived: datetime | None = None) -> Object:
         id, now = next(self.ids), _time.timestamp(self.now)
         arrived = arrived or self.now
         return {
@@ -255,15 +269,14 @@ class Node:
             "input": input and {"id": str(id), "at": _time.timestamp(arrived), **input},
             "late_ms": (self.now - arrived) // timedelta(milliseconds=1),
             "features": sorted({*FEATURES, "unattended", "withdraw"}),
-            "unattended": self.is_unattended(run),
         }
 
     def _step(self, run: Run, input: Object | None, cancelled: bool = False, arrived: datetime | None = None) -> bool:
         """Takes one step through JSON, as a node does. It reports whether the input was consumed."""
-        request = {**self.request(run, input, arrived), "cancelled": cancelled}
+        request = {**self._request(run, input, arrived), "cancelled": cancelled, "unattended": self.is_unattended(run)}
         persists = self.is_workflow(run) and self.is_unattended(run)
         for attempt in range(1, (_MAX_UNATTENDED_ATTEMPTS if persists else MAX_ATTEMPTS) + 1):
-            reply = _json.loads(self.program.step(_json.copy({**request, "attempt": attempt})))
+            reply = _exchange(self.program, {**request, "attempt": attempt})
             error: Any = reply.get("error") or self._check_reply(run, reply)
             if error is None:
                 self._commit(run, reply, input or {})
@@ -367,3 +380,7 @@ class Node:
             input.follows_forwarded = forwarded or self._broker.feeds(input.agent)
             self._delayed[input] = None
             self.at(due, functools.partial(self.arrive, input))
+
+
+def _exchange(program: Program, request: Object) -> Any:
+    return _json.loads(program.step(_json.copy(request)))
