@@ -3,7 +3,7 @@
 // Declare them on an App, call app.main(import.meta), and run the program with: postrider dev --app 'node app.mjs'
 
 export { App } from "./lib/app.js";
-export { Cancelled, Failure, Timeout } from "./lib/errors.js";
+export { Cancelled, Failure, Timeout, Uncertain } from "./lib/errors.js";
 export { Agent, Context } from "./lib/handler.js";
 export { Paused, Sim } from "./lib/sim.js";
 export { currentCall } from "./lib/tool.js";

@@ -9,7 +9,7 @@ import { Program, programs } from "./program.js";
 import { serve } from "./server.js";
 import { WorkflowAgent } from "./step.js";
 import { Tool, checkName } from "./tool.js";
-import { checkText, optionalValidator } from "./validate.js";
+import { checkOptions, checkText, isValidator } from "./validate.js";
 
 /** @import { AnyFunction, Arguments, Param, ToolOptions } from "./tool.js" */
 /** @import { Validator } from "./validate.js" */
@@ -19,6 +19,12 @@ import { checkText, optionalValidator } from "./validate.js";
  * A tool's function. If its options have a result validator, ctx.call returns that validator's type.
  * @template F, O
  * @typedef {O extends Validator<infer T> ? F & { readonly "~result": T } : F} Declared
+ */
+
+/**
+ * @typedef {object} WorkflowOptions
+ * @property {boolean} [unattended] No failure waits for a person. A call whose outcome is unknown throws Uncertain.
+ *   After a bug or a mismatch, the run performs its undo list and fails.
  */
 
 /** The agents, workflows and tools of a program. */
@@ -93,21 +99,54 @@ export class App {
    * @returns {void}
    */
   /**
+   * Declares a workflow with options.
+   * @overload
+   * @param {string} name
+   * @param {WorkflowOptions} options
+   * @param {(ctx: Workflow, data: any) => Promise<unknown>} fn
+   * @returns {void}
+   */
+  /**
+   * Declares a workflow with options, whose start data is validated.
+   * @template U
+   * @overload
+   * @param {string} name
+   * @param {WorkflowOptions} options
+   * @param {Validator<U>} validator
+   * @param {(ctx: Workflow, data: U) => Promise<unknown>} fn
+   * @returns {void}
+   */
+  /**
+   * Declares a workflow with options, whose start data is validated.
+   * @template V
+   * @overload
+   * @param {string} name
+   * @param {Validator<V>} validator
+   * @param {WorkflowOptions} options
+   * @param {(ctx: Workflow, data: V) => Promise<unknown>} fn
+   * @returns {void}
+   */
+  /**
    * @param {string} name
    * @param {any[]} rest
    */
   workflow(name, ...rest) {
-    const [given, fn] = rest.length > 1 ? rest : [undefined, rest[0]];
     checkName("workflow", name);
     if (rest.some((argument) => argument?.pure === true)) {
       throw new TypeError(`the workflow ${name} cannot be pure, because its steps execute the functions of ctx.run`);
     }
-    if (rest.some((argument) => argument?.unattended === true)) {
-      throw new TypeError(`the workflow ${name} cannot be unattended; use app.agent with { unattended: true }`);
-    }
 
-    const validator = optionalValidator(`the second argument for the workflow ${name}`, given);
-    this.#program.add(new WorkflowAgent(name, validator, fn, this.#program.tools));
+    const fn = rest.pop();
+    const [validator, ...validators] = rest.filter(isValidator);
+    const [options = {}, ...others] = rest.filter((argument) => argument !== undefined && !isValidator(argument));
+    if (validators.length + others.length > 0 || typeof options !== "object") {
+      throw new TypeError(`the workflow ${name} takes options and a Standard Schema validator, and then its function`);
+    }
+    const { unattended } = checkOptions(`the workflow ${name}`, options, ["unattended"]);
+    if (unattended !== undefined && typeof unattended !== "boolean") {
+      throw new TypeError("the option unattended must be true or false");
+    }
+    this.#program.add(new WorkflowAgent(name, validator, fn, this.#program.tools, unattended));
   }
 
   /**

@@ -115,7 +115,7 @@ class Pass {
    */
   #pin(data, output, keys) {
     const pointer = pointerTo(keys);
-    const stored = storable(output);
+    const stored = json.storable(output);
     if (stored === undefined) return output;
 
     if (Object.hasOwn(this.recorded, pointer)) {
@@ -135,7 +135,7 @@ class Pass {
    */
   #varies(keys, stored) {
     this.#second ??= decode(this.validator, this.input, this.path);
-    return !isDeepStrictEqual(storable(at(this.#second, keys)), stored);
+    return !isDeepStrictEqual(json.storable(at(this.#second, keys)), stored);
   }
 
   /**
@@ -148,7 +148,7 @@ class Pass {
     if (!this.#verdicts.has(field)) {
       try {
         const { issues, value } = validate(this.validator, withValue(json.copy(this.input), keys, { probe: true }), "");
-        this.#verdicts.set(field, Boolean(issues) || !isDeepStrictEqual(storable(at(value, keys)), stored));
+        this.#verdicts.set(field, Boolean(issues) || !isDeepStrictEqual(json.storable(at(value, keys)), stored));
       } catch {
         this.#verdicts.set(field, true);
       }
@@ -182,18 +182,6 @@ function restore(recorded, made, path) {
   }
   const fields = Object.entries(recorded).map(([key, item]) => [key, restore(item, made[key], `${path}.${key}`)]);
   return { ...made, ...Object.fromEntries(fields) };
-}
-
-/**
- * Returns a value as JSON, or undefined if it has no such form. It is then refused if it becomes an argument.
- * @param {unknown} value
- */
-function storable(value) {
-  try {
-    return json.encode(value);
-  } catch {
-    return undefined;
-  }
 }
 
 /**

@@ -13,9 +13,44 @@ const TRANSIENT_CODE =
   /^(ENOTFOUND|EAI_AGAIN|ERR_NETWORK|ERR_MEMORY_|UND_ERR_(SOCKET|\w+_TIMEOUT)|SQLITE_(BUSY|LOCKED|IOERR|FULL))/;
 const TRANSIENT_SQLITE = [5, 6, 10, 13]; // the same four in node:sqlite
 
+/**
+ * The failures that were read from JSON. JavaScript cannot find a class by its name, so instanceof compares the names.
+ * @type {WeakMap<object, { names: string[], is: (name: string) => boolean }>}
+ */
+export const restored = new WeakMap();
+
 /** An expected failure. In a tool, it promises that the action has not happened. In a workflow, it runs the undo list. */
 export class Failure extends Error {
   name = "Failure";
+
+  /**
+   * The class, the code, the data and other JSON fields reach the caller. retry: false says that the failure is final.
+   * @param {string} [message]
+   * @param {{ code?: string | number, data?: unknown, retry?: boolean, cause?: unknown }} [options]
+   */
+  constructor(message, options) {
+    super(message, options);
+
+    // A subclass may have getters with these names.
+    if (options?.code !== undefined) /** @type {any} */ this.code = options.code;
+    if (options?.data !== undefined) /** @type {any} */ this.data = options.data;
+    if (!Reflect.has(this, "retry")) this.retry = options?.retry !== false;
+  }
+
+  /**
+   * @param {any} value
+   * @returns {boolean}
+   */
+  static [Symbol.hasInstance](value) {
+    const { isPrototypeOf } = Object.prototype;
+    const origin = this === Failure || this === Timeout ? undefined : restored.get(value);
+    if (origin === undefined) return isPrototypeOf.call(this.prototype, value);
+    if (!origin.is(this.name)) return false;
+
+    // The code that follows may use the class's methods.
+    if (!isPrototypeOf.call(this.prototype, value)) Reflect.setPrototypeOf(value, this.prototype);
+    return true;
+  }
 }
 
 /** An operation's timeout has passed. A call that throws it has certainly not run. */
@@ -23,8 +58,11 @@ export class Timeout extends Failure {
   name = "Timeout";
 }
 
-/** A call's failure that is not retried: an operator has rejected it, or it was performed but has no usable result. */
-export class FinalFailure extends Failure {}
+/** A call of an unattended workflow may or may not have acted. It is not a Failure, and is never retried. */
+export class Uncertain extends Error {
+  /** @readonly */
+  name = "Uncertain";
+}
 
 /** An operator has cancelled the run. It is not a Failure, and a catch block should throw it again. */
 export class Cancelled extends Error {
@@ -74,7 +112,7 @@ export class RunFailed extends Error {}
  * @param {unknown} error
  */
 export function isExpected(error) {
-  return error instanceof Failure || error instanceof Restart || error instanceof Cancelled;
+  return [Failure, Uncertain, Restart, Cancelled].some((type) => error instanceof type);
 }
 
 /**

@@ -2,7 +2,8 @@
 
 import { decodeEntry } from "./defaults.js";
 import { ASK_PREFIX } from "./effects.js";
-import { Cancelled, Failure, FinalFailure, Refused, Stuck, Timeout, log } from "./errors.js";
+import { Cancelled, Failure, Refused, Stuck, Timeout, Uncertain, log } from "./errors.js";
+import { restore } from "./failure.js";
 import { Operation } from "./scheduler.js";
 import { Invalid } from "./validate.js";
 
@@ -352,7 +353,7 @@ export class Execution {
    * @param {Open} waiting
    */
   #finish(entry, waiting) {
-    if (entry.status !== "ok") return this.#fail(entry.op, this.#failure(waiting, entry.status, entry.error));
+    if (entry.status !== "ok") return this.#fail(entry.op, this.#failure(waiting, entry));
 
     try {
       const { value, keep } = decodeEntry(waiting.validator, entry, entry.op, "result");
@@ -368,14 +369,14 @@ export class Execution {
 
   /**
    * @param {Open} waiting
-   * @param {string} status
-   * @param {string} text
+   * @param {Fields} entry
    */
-  #failure({ label }, status, text) {
-    if (status === "error") return PERFORMED.test(text) ? new FinalFailure(text) : new Failure(text);
+  #failure({ label }, { status, error: text, failure }) {
+    if (status === "error") return restore(text, PERFORMED.test(text) ? { retry: false } : failure);
+    if (status === "uncertain") return new Uncertain(`the outcome of ${label} is unknown`);
     if (status === "expired") return new Timeout(`${label} timed out`);
     if (status === "cancelled") return new Cancelled(this.stopped ?? `${label} was cancelled`);
-    return new FinalFailure(`${label} was ${status}${text ? `: ${text}` : ""}`);
+    return new Failure(`${label} was ${status}${text ? `: ${text}` : ""}`, { retry: false });
   }
 
   /**

@@ -160,6 +160,19 @@ export function encode(value, mode) {
 }
 
 /**
+ * Is like encode, but returns undefined for a value that has no JSON form.
+ * @param {unknown} value
+ * @param {"exact"} [mode]
+ */
+export function storable(value, mode) {
+  try {
+    return encode(value, mode);
+  } catch {
+    return undefined;
+  }
+}
+
+/**
  * @param {any} value
  * @param {string} [mode]
  */

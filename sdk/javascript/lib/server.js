@@ -5,6 +5,7 @@ import { relative } from "node:path";
 import { isatty } from "node:tty";
 import { fileURLToPath } from "node:url";
 import { detail, inApplication, log } from "./errors.js";
+import * as failure from "./failure.js";
 import * as json from "./json.js";
 import { readLines, takeOutput } from "./stdio.js";
 
@@ -87,7 +88,12 @@ class Server {
     const connects = program.rules("connect").map(({ agent, run }) => ({ agent, run }));
     const app = {
       version: 1,
-      agents: [...program.agents.values()].map(({ name, kind, pure, unattended }) => ({ name, kind, pure, unattended })),
+      agents: [...program.agents.values()].map(({ name, kind, pure, unattended }) => ({
+        name,
+        kind,
+        pure,
+        unattended,
+      })),
       subscriptions: program.subscriptions(),
       schedules: program.rules("schedule").map(({ rule, agent, run }) => ({ spec: rule, agent, run })),
       connects: connects.length > 0 ? connects : undefined,
@@ -118,14 +124,22 @@ class Server {
     const call = { key: meta?.["postrider/idempotency-key"] ?? "", tenant, agent, run };
 
     const tool = this.#program.tools.byName.get(name);
-    const { status, text } = (await tool?.perform(args ?? {}, call)) ?? {
+    const { status, text, error } = (await tool?.perform(args ?? {}, call)) ?? {
       status: "error",
       text: `the app has no tool ${name}`,
     };
 
     const content = [{ type: "text", text }];
     if (status === "ok") return { content, _meta: { "postrider/json": true } };
-    return { content, isError: true, _meta: status === "uncertain" ? { "postrider/uncertain": true } : undefined };
+    if (status === "uncertain") return { content, isError: true, _meta: { "postrider/uncertain": true } };
+
+    const described = error instanceof Error ? failure.describe(error) : {};
+    return {
+      content,
+      isError: true,
+      structuredContent: Object.keys(described).length > 0 ? { [failure.KEY]: described } : undefined,
+      _meta: described.retry === false ? { "postrider/final": true } : undefined,
+    };
   }
 }
 

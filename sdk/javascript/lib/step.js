@@ -5,6 +5,7 @@ import { ANSWER, ASK_PREFIX, FAILED_ANSWER, Reply, askerOf } from "./effects.js"
 import { Cancelled, Failure, Refused, Restart, RunFailed, Stuck, Timeout } from "./errors.js";
 import { failureText, isExpected, location, log, synchronousLocation } from "./errors.js";
 import { Execution, TIMER } from "./execution.js";
+import * as failure from "./failure.js";
 import { Journal } from "./journal.js";
 import * as json from "./json.js";
 import { FOREIGN_AWAIT, Scheduler } from "./scheduler.js";
@@ -24,7 +25,6 @@ class Untraced extends Stuck {}
 export class WorkflowAgent {
   kind = "workflow";
   pure = false;
-  unattended = undefined;
   declaration = new Error();
 
   /**
@@ -32,8 +32,9 @@ export class WorkflowAgent {
    * @param {import("./validate.js").Validator | undefined} validator
    * @param {(ctx: Workflow, data: any) => unknown} fn
    * @param {import("./tool.js").Tools} tools
+   * @param {boolean} [unattended]
    */
-  constructor(name, validator, fn, tools) {
+  constructor(name, validator, fn, tools, unattended) {
     if (typeof fn !== "function" || fn.length > 2) {
       throw new TypeError(`the workflow ${name} must be an async function that takes (ctx) or (ctx, data)`);
     }
@@ -41,6 +42,7 @@ export class WorkflowAgent {
     this.validator = validator;
     this.fn = fn;
     this.tools = tools;
+    this.unattended = unattended;
   }
 
   check() {}
@@ -187,12 +189,18 @@ class Step {
 
     let entry;
     if (type === "postrider.call.result") {
-      entry = resultEntry(data.id, data.status, data.structured ?? data.result, data.error);
+      entry = resultEntry(
+        data.id,
+        data.status,
+        data.structured ?? data.result,
+        data.error,
+        data.structured?.[failure.KEY],
+      );
     } else if (input.reply_to) {
       const id = input.reply_to.startsWith(ASK_PREFIX) ? input.reply_to.slice(ASK_PREFIX.length) : input.reply_to;
       const error = json.isObject(data) ? (data.error ?? "") : data;
       const text = typeof error === "string" ? error : json.stringify(error);
-      entry = resultEntry(id, type === FAILED_ANSWER ? "error" : "ok", data, text);
+      entry = resultEntry(id, type === FAILED_ANSWER ? "error" : "ok", data, text, data?.failure);
     } else if (type !== "start") {
       return { kind: "input", type, data };
     } else if (this.started) {
@@ -304,6 +312,7 @@ class Step {
   /** @param {Error} error */
   #fail(error) {
     const cause = error instanceof Timeout ? "timeout" : error instanceof Failure ? "failure" : "cancelled";
+    this.answer = failure.answer(error);
     this.ending = { cause, error: failureText(error) };
   }
 
@@ -320,7 +329,7 @@ class Step {
       reply.answer(this.asker, ANSWER, ending.result);
       reply.emit("workflow.done", ending.result);
     } else {
-      reply.answer(this.asker, FAILED_ANSWER, { error: ending.error });
+      reply.answer(this.asker, FAILED_ANSWER, this.answer);
       reply.emit("workflow.failed", ending);
     }
   }
@@ -367,7 +376,7 @@ class Step {
     } catch (error) {
       if (error instanceof Stuck) throw error;
       if (!(error instanceof Failure)) throw new RunFailed("", { cause: error });
-      this.journal.next = resultEntry(id, "error", null, failureText(error));
+      this.journal.next = resultEntry(id, "error", null, failureText(error), failure.describe(error));
       return;
     } finally {
       clearInterval(timer);
@@ -415,9 +424,13 @@ class Step {
  * @param {string} status
  * @param {unknown} data
  * @param {string} error
+ * @param {unknown} [described] The description of a Failure.
  */
-function resultEntry(op, status, data, error) {
-  return { kind: "result", op, status, ...(status === "ok" ? { data } : { error }) };
+function resultEntry(op, status, data, error, described) {
+  if (status === "ok") return { kind: "result", op, status, data };
+
+  const present = json.isObject(described) && Object.keys(described).length > 0;
+  return { kind: "result", op, status, error, ...(present && { failure: described }) };
 }
 
 /** @param {PromiseLike<unknown>} operation */

@@ -304,7 +304,7 @@ export async function attempt(call, fn) {
     returned = true;
     return { status: "ok", text: json.stringify(json.encode(result)) };
   } catch (error) {
-    if (error instanceof Failure && !returned) return { status: "error", text: failureText(error) };
+    if (error instanceof Failure && !returned) return { status: "error", text: failureText(error), error };
     return { status: "uncertain", text: `${lastLine(error)}\n${detail(error)}`, error };
   }
 }

@@ -1,7 +1,7 @@
 // The context of a workflow.
 
 import { ASK_PREFIX, Effects, command } from "./effects.js";
-import { Failure, FinalFailure, Restart, Timeout, location, log } from "./errors.js";
+import { Failure, Restart, Timeout, location, log } from "./errors.js";
 import * as json from "./json.js";
 import { Operation } from "./scheduler.js";
 import { currentScope } from "./scope.js";
@@ -401,7 +401,7 @@ export class Workflow extends Effects {
         try {
           return await attempt();
         } catch (error) {
-          if (!(error instanceof Failure) || error instanceof Timeout || error instanceof FinalFailure) throw error;
+          if (!(error instanceof Failure) || error instanceof Timeout || error.retry === false) throw error;
         }
         await this.#sleep(`${Math.round(delay)}ms`, compensation);
       }

@@ -162,7 +162,7 @@ test("watch takes a path or a URL", () => {
 
 test("wrong declarations", () => {
   const app = new App();
-  assert.throws(() => app.workflow("w", { unattended: true }, async () => {}), /cannot be unattended/);
+  assert.throws(() => app.workflow("w", { unattended: "yes" }, async () => {}), /true or false/);
   assert.throws(() => app.agent("a", { unattended: "no" }), /true or false/);
   assert.throws(() => app.agent("b").on({ connect: false }, () => {}), /must be true/);
   assert.throws(() => app.agent("c").on([{ connect: true }, { connect: true, run: "c" }], () => {}), /two handlers/);

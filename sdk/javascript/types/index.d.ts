@@ -5,6 +5,6 @@ export const version: "0.4.0";
 export type Call = import("./lib/tool.js").Call;
 export type Result<T = any> = import("./lib/handler.js").Result<T>;
 export type Validator<T = any> = import("./lib/validate.js").Validator<T>;
-export { Cancelled, Failure, Timeout } from "./lib/errors.js";
+export { Cancelled, Failure, Timeout, Uncertain } from "./lib/errors.js";
 export { Agent, Context } from "./lib/handler.js";
 export { Paused, Sim } from "./lib/sim.js";

@@ -6,6 +6,11 @@
  * @template F, O
  * @typedef {O extends Validator<infer T> ? F & { readonly "~result": T } : F} Declared
  */
+/**
+ * @typedef {object} WorkflowOptions
+ * @property {boolean} [unattended] No failure waits for a person. A call whose outcome is unknown throws Uncertain.
+ *   After a bug or a mismatch, the run performs its undo list and fails.
+ */
 /** The agents, workflows and tools of a program. */
 export class App {
     /**
@@ -69,6 +74,37 @@ export class App {
      */
     workflow<T>(name: string, validator: Validator<T>, fn: (ctx: Workflow, data: T) => Promise<unknown>): void;
     /**
+     * Declares a workflow with options.
+     * @overload
+     * @param {string} name
+     * @param {WorkflowOptions} options
+     * @param {(ctx: Workflow, data: any) => Promise<unknown>} fn
+     * @returns {void}
+     */
+    workflow(name: string, options: WorkflowOptions, fn: (ctx: Workflow, data: any) => Promise<unknown>): void;
+    /**
+     * Declares a workflow with options, whose start data is validated.
+     * @template U
+     * @overload
+     * @param {string} name
+     * @param {WorkflowOptions} options
+     * @param {Validator<U>} validator
+     * @param {(ctx: Workflow, data: U) => Promise<unknown>} fn
+     * @returns {void}
+     */
+    workflow<U>(name: string, options: WorkflowOptions, validator: Validator<U>, fn: (ctx: Workflow, data: U) => Promise<unknown>): void;
+    /**
+     * Declares a workflow with options, whose start data is validated.
+     * @template V
+     * @overload
+     * @param {string} name
+     * @param {Validator<V>} validator
+     * @param {WorkflowOptions} options
+     * @param {(ctx: Workflow, data: V) => Promise<unknown>} fn
+     * @returns {void}
+     */
+    workflow<V>(name: string, validator: Validator<V>, options: WorkflowOptions, fn: (ctx: Workflow, data: V) => Promise<unknown>): void;
+    /**
      * Declares an agent, whose method on adds handlers. The state is an object with the values for a new run, or a validator
      * with defaults. migrate can convert the stored state before each step.
      *
@@ -115,6 +151,13 @@ export class App {
 export type Declared<F, O> = O extends Validator<infer T> ? F & {
     readonly "~result": T;
 } : F;
+export type WorkflowOptions = {
+    /**
+     * No failure waits for a person. A call whose outcome is unknown throws Uncertain.
+     * After a bug or a mismatch, the run performs its undo list and fails.
+     */
+    unattended?: boolean | undefined;
+};
 import type { AnyFunction } from "./tool.js";
 import type { Param } from "./tool.js";
 import type { Arguments } from "./tool.js";

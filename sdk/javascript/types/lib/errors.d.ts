@@ -2,7 +2,7 @@
  * Reports whether a workflow may throw an error without having a bug.
  * @param {unknown} error
  */
-export function isExpected(error: unknown): error is Failure | Cancelled | Restart;
+export function isExpected(error: unknown): boolean;
 /**
  * Reports whether a retry might cure an error, or one that has led to it.
  * @param {unknown} error
@@ -48,14 +48,38 @@ export function detail(error: unknown, depth?: number): string;
 export function failureText(error: Error): string;
 /** @param {string} line */
 export function log(line: string): void;
+/**
+ * The failures that were read from JSON. JavaScript cannot find a class by its name, so instanceof compares the names.
+ * @type {WeakMap<object, { names: string[], is: (name: string) => boolean }>}
+ */
+export const restored: WeakMap<object, {
+    names: string[];
+    is: (name: string) => boolean;
+}>;
 /** An expected failure. In a tool, it promises that the action has not happened. In a workflow, it runs the undo list. */
 export class Failure extends Error {
+    /**
+     * The class, the code, the data and other JSON fields reach the caller. retry: false says that the failure is final.
+     * @param {string} [message]
+     * @param {{ code?: string | number, data?: unknown, retry?: boolean, cause?: unknown }} [options]
+     */
+    constructor(message?: string, options?: {
+        code?: string | number;
+        data?: unknown;
+        retry?: boolean;
+        cause?: unknown;
+    });
+    code: string | number | undefined;
+    data: unknown;
+    retry: boolean | undefined;
 }
 /** An operation's timeout has passed. A call that throws it has certainly not run. */
 export class Timeout extends Failure {
 }
-/** A call's failure that is not retried: an operator has rejected it, or it was performed but has no usable result. */
-export class FinalFailure extends Failure {
+/** A call of an unattended workflow may or may not have acted. It is not a Failure, and is never retried. */
+export class Uncertain extends Error {
+    /** @readonly */
+    readonly name: "Uncertain";
 }
 /** An operator has cancelled the run. It is not a Failure, and a catch block should throw it again. */
 export class Cancelled extends Error {

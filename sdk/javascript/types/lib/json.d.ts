@@ -38,6 +38,12 @@ export function copy(value: any): any;
  */
 export function encode(value: any, mode?: "state" | "exact" | "canonical"): any;
 /**
+ * Is like encode, but returns undefined for a value that has no JSON form.
+ * @param {unknown} value
+ * @param {"exact"} [mode]
+ */
+export function storable(value: unknown, mode?: "exact"): any;
+/**
  * Notes that a field has its default, which checksums leave out.
  * @param {any} object
  * @param {string} key

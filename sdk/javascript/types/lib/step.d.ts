@@ -4,16 +4,17 @@ export class WorkflowAgent {
      * @param {import("./validate.js").Validator | undefined} validator
      * @param {(ctx: Workflow, data: any) => unknown} fn
      * @param {import("./tool.js").Tools} tools
+     * @param {boolean} [unattended]
      */
-    constructor(name: string, validator: import("./validate.js").Validator | undefined, fn: (ctx: Workflow, data: any) => unknown, tools: import("./tool.js").Tools);
+    constructor(name: string, validator: import("./validate.js").Validator | undefined, fn: (ctx: Workflow, data: any) => unknown, tools: import("./tool.js").Tools, unattended?: boolean);
     kind: string;
     pure: boolean;
-    unattended: undefined;
     declaration: Error;
     name: string;
     validator: import("./validate.js").Validator<any> | undefined;
     fn: (ctx: Workflow, data: any) => unknown;
     tools: import("./tool.js").Tools;
+    unattended: boolean | undefined;
     check(): void;
     /** @returns {{ rule: string, run: string }[]} */
     rules(): {
