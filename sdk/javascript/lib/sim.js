@@ -3,7 +3,8 @@
 import { App } from "./app.js";
 import * as json from "./json.js";
 import { Program, programs } from "./program.js";
-import { NODE, SimNode } from "./simnode.js";
+import { SimNode } from "./simnode.js";
+import { NODE } from "./simrun.js";
 import { milliseconds } from "./time.js";
 import { overlap } from "./topics.js";
 import { checkOptions } from "./validate.js";
@@ -110,11 +111,32 @@ export class Sim {
 
   /**
    * Replaces the code. Runs keep their states, and paused runs stay paused unless they are now unattended.
-   * @param {App[]} apps
+   * @overload
+   * @param {...App} apps
+   * @returns {void}
    */
-  deploy(...apps) {
+  /**
+   * With force: false, it refuses code that would strand an unfinished run, as postrider reload does.
+   * @overload
+   * @param {App | App[]} apps
+   * @param {{ force?: boolean }} options
+   * @returns {Promise<void>}
+   */
+  /**
+   * @param {any[]} args
+   * @returns {void | Promise<void>}
+   */
+  deploy(...args) {
     this.#checkIdle();
-    this.#node.deploy(merge(apps));
+    if (args.length < 2 || args.at(-1)?.constructor !== Object) return this.#node.deploy(merge(args));
+
+    return this.#act(async () => {
+      const { force = true } = checkOptions("sim.deploy", args.pop(), ["force"]);
+      const program = merge(args.flat());
+      const problems = force ? [] : await this.#node.stranded(program);
+      if (problems.length > 0) throw new Error(`the code cannot continue these runs:\n${problems.join("\n")}`);
+      this.#node.deploy(program);
+    });
   }
 
   /** Stops the node. Until start, it takes no steps, timers become overdue, and messages wait at the broker. */
@@ -154,24 +176,27 @@ export class Sim {
     return this.#act(() => {
       const found = this.#find(run);
       if (found.status !== "paused") throw new Error(`the run ${run} is ${found.status}, not paused`);
-      [found.status, found.error] = ["idle", ""];
-      this.#node.wake(found);
+      this.#node.resume(found);
     });
   }
 
   /**
-   * Cancels a workflow, as postrider runs cancel does.
+   * Cancels a workflow, as postrider runs cancel does. With force, it ends any run at once, without its undo.
    * @param {string} run
+   * @param {string} [reason]
+   * @param {{ force?: boolean }} [options]
    */
-  cancel(run, reason = "") {
+  cancel(run, reason = "", options = {}) {
     return this.#act(() => {
+      const { force } = checkOptions("sim.cancel", options, ["force"]);
+      if (typeof reason !== "string") throw new TypeError("the reason must be a string; options come third");
       const found = this.#find(run);
-      if (["done", "failed"].includes(found.status) || !found.cancellable) {
-        throw new Error(`the run ${run} is not an unfinished workflow`);
+      if (found.ended || !(found.cancellable || force)) {
+        throw new Error(`the run ${run} ${force ? "has ended" : "is not an unfinished workflow"}`);
       }
-      [found.status, found.error] = ["idle", ""];
-      found.cancellation = { type: "postrider.run.cancel", data: { reason }, source: "cancel" };
-      this.#node.wake(found);
+
+      if (force) this.#node.forceCancel(found, reason);
+      else this.#node.cancel(found, reason);
     });
   }
 
@@ -185,7 +210,8 @@ export class Sim {
 
   /** @param {string} tool */
   reject(tool, reason = "") {
-    return this.#act(() => this.#node.finish(this.#waitingCall(tool, "awaiting_approval"), "rejected", null, reason));
+    const { calls } = this.#node;
+    return this.#act(() => calls.finish(calls.oldest(tool, "awaiting_approval"), "rejected", { error: reason }));
   }
 
   /**
@@ -196,8 +222,8 @@ export class Sim {
    */
   resolve(tool, result, { error } = {}) {
     return this.#act(() => {
-      const call = this.#waitingCall(tool, "uncertain");
-      this.#node.finish(call, error === undefined ? "ok" : "error", json.encode(result), error ?? "");
+      const call = this.#node.calls.oldest(tool, "uncertain");
+      this.#node.calls.finish(call, error === undefined ? "ok" : "error", { result: json.encode(result), error });
     });
   }
 
@@ -211,12 +237,12 @@ export class Sim {
 
   /** @returns {string[]} The tools of the calls that await approval. */
   get awaitingApproval() {
-    return this.#calls("awaiting_approval").map((call) => call.fields.tool);
+    return this.#node.calls.withStatus("awaiting_approval").map((call) => call.fields.tool);
   }
 
   /** @returns {string[]} The tools of the calls whose outcome is unknown, and which wait for a decision. */
   get uncertain() {
-    return this.#calls("uncertain").map((call) => call.fields.tool);
+    return this.#node.calls.withStatus("uncertain").map((call) => call.fields.tool);
   }
 
   /** @param {string} run */
@@ -289,32 +315,13 @@ export class Sim {
     );
   }
 
-  /** @param {string} status */
-  #calls(status) {
-    const calls = [...this.#node.runs.values()].flatMap((run) => run.calls.filter((call) => call.status === status));
-    return calls.sort((a, b) => a.key.localeCompare(b.key));
-  }
-
-  /**
-   * @param {string} tool
-   * @param {string} status
-   */
-  #waitingCall(tool, status) {
-    const call = this.#calls(status).find(({ fields }) => fields.tool === tool);
-    if (call === undefined) throw new Error(`no call of ${tool} has the status ${status}`);
-    return call;
-  }
-
   /**
    * @param {string} tool
    * @param {string} status
    */
   #release(tool, status) {
-    return this.#act(() => {
-      const call = this.#waitingCall(tool, status);
-      call.status = "pending";
-      this.#node.wake(call.run);
-    });
+    const { calls } = this.#node;
+    return this.#act(() => calls.release(calls.oldest(tool, status)));
   }
 }
 

@@ -1,90 +1,22 @@
-// The node behind a Sim: runs, inboxes, timers and calls in memory.
+// The node behind a Sim: it queues inputs, takes steps and commits their effects.
 
 import { nextTick } from "./cron.js";
-import { ANSWER, FAILED_ANSWER, Reply, askerOf } from "./effects.js";
-import { Failure, log } from "./errors.js";
 import { CONNECTED, EVERY_RUN } from "./handler.js";
 import * as json from "./json.js";
 import { FEATURES } from "./program.js";
 import { Broker } from "./simbroker.js";
+import { Calls } from "./simcalls.js";
+import { CANCEL_ASK, Questions } from "./simquestions.js";
+import { MAX_ATTEMPTS, NODE, Run, keyOf } from "./simrun.js";
 import * as time from "./time.js";
-import { attempt } from "./tool.js";
 
 /** @import { Program } from "./program.js" */
+/** @import { Input } from "./simrun.js" */
 
-export const NODE = "sim";
-
-const MAX_ATTEMPTS = 5;
 const MAX_STEPS_AT_ONCE = 100_000;
 
-/**
- * Only a message has a topic. A timer or a tick arrives when it is due, even at a stopped node. followsForwarded says
- * that its agent, or the one whose command caused it, has a subscription.
- * @typedef {{ agent: string, run: string, fields: json.Fields, topic?: string, arrived?: number, expires?: number,
- *   gone?: boolean, followsForwarded?: boolean }} Input
- */
-/** @typedef {{ run: Run, fields: json.Fields, key: string, status: string }} SimCall */
-
-export class Run {
-  /** @type {any} */
-  state = null;
-  step = 0;
-  /** @type {"idle" | "paused" | "done" | "failed"} */
-  status = "idle";
-  error = "";
-  /** The deployed code cannot load the state. */
-  broken = false;
-  continues = false;
-  cancellable = false;
-  /** @type {json.Fields | undefined} */
-  cancellation;
-  /** @type {Input[]} */
-  inbox = [];
-  /** @type {Map<string, Input[]>} By their IDs. */
-  commands = new Map();
-  /** @type {SimCall[]} Unfinished. */
-  calls = [];
-  /** @type {import("./tool.js").AnyFunction | undefined} Stands in for an agent that no app declares. */
-  fake;
-
-  /**
-   * @param {string} node
-   * @param {string} name
-   * @param {string} agent
-   */
-  constructor(node, name, agent) {
-    this.node = node;
-    this.name = name;
-    this.agent = agent;
-  }
-
-  /**
-   * Returns the place of the first overdue timer that a message or a command passes. Neither passes its own kind.
-   * @param {Input} input
-   */
-  catchUpPosition({ topic }) {
-    let position = this.inbox.length;
-    for (let i = position - 1; i >= 0; i--) {
-      const old = this.inbox[i];
-      if (old.fields.source === "timer") {
-        if (!old.gone && (topic || this.awaitsForwarded(old))) position = i;
-      } else if (topic ? old.topic : old.fields.from) {
-        break;
-      }
-    }
-    return position;
-  }
-
-  /**
-   * Reports whether an input is a timer that waits, after a start, for handlers to pass queued messages on.
-   * @param {Input} input
-   */
-  awaitsForwarded({ fields, gone, followsForwarded }) {
-    /** @type {string[]} */
-    const waits = (this.cancellable && this.state.waiting) || [];
-    return !gone && fields.source === "timer" && (followsForwarded || waits.some((wait) => wait.startsWith("receive ")));
-  }
-}
+// A node retries an unattended workflow's step without limit. The SDK gives the code up in fewer attempts than these.
+const MAX_UNATTENDED_ATTEMPTS = 10;
 
 export class SimNode {
   /** @type {Map<string, Run>} By RUN@NODE. */
@@ -95,10 +27,13 @@ export class SimNode {
   stopped;
   /** Some overdue timers still wait. */
   starting = false;
+  ids = 0;
+  /** @type {Calls} */
+  calls = new Calls(this);
 
-  #sim;
-  #fakes;
-  #ids = 0;
+  #questions = new Questions(this);
+  /** @type {Set<Input>} The commands that are not due yet. */
+  #delayed = new Set();
   /** @type {Set<Run>} The runs that may have something to do. */
   #active = new Set();
   /** @type {{ at: number, action: () => void }[]} The latest first. */
@@ -115,8 +50,8 @@ export class SimNode {
    * @param {number} now
    */
   constructor(sim, program, fakes, now) {
-    this.#sim = sim;
-    this.#fakes = fakes;
+    this.sim = sim;
+    this.fakes = fakes;
     this.now = now;
     this.program = program;
     this.deploy(program);
@@ -132,7 +67,10 @@ export class SimNode {
     this.#schedules = new Set(rules.map((rule) => JSON.stringify(rule)));
     for (const rule of rules) if (!old.has(JSON.stringify(rule))) this.#planTick(rule);
 
-    for (const run of this.runs.values()) this.#unblock(run);
+    for (const run of this.runs.values()) {
+      if (run.broken || (run.status === "paused" && this.isUnattended(run))) this.resume(run);
+    }
+    this.calls.reportUncertain();
 
     // A node restarts to apply these declarations.
     const declarations = [...program.agents.keys(), ...program.subscriptions(), ...rules, ...program.rules("connect")];
@@ -142,18 +80,58 @@ export class SimNode {
   }
 
   /**
-   * Lets new code retry a broken run, and applies the declaration unattended to earlier failures.
-   * @param {Run} run
+   * Describes the unfinished runs that the deployed code can continue, but another program cannot.
+   * @param {Program} program
    */
-  #unblock(run) {
-    const unattended = this.#isUnattended(run);
-    if (run.broken || (unattended && run.status === "paused")) {
-      [run.broken, run.status, run.error] = [false, "idle", ""];
-      this.wake(run);
+  async stranded(program) {
+    const problems = [];
+    const inputs = this.#pending();
+    for (const [key, run] of this.runs) {
+      if (run.ended || run.step === 0) continue;
+
+      const pending = inputs.filter((input) => keyOf(input) === key).map((input) => input.fields);
+      const request = { ...this.#request(run, null), attempt: 1, replay: "check", pending };
+      const { error } = await exchange(program, request);
+      if (error && !(await exchange(this.program, request)).error) problems.push(`${run.name}: ${error.message}`);
     }
-    for (const call of [...run.calls]) {
-      if (unattended && call.status === "uncertain") this.finish(call, "uncertain", null, "the outcome is unknown");
+    return problems;
+  }
+
+  /** @param {Run} run */
+  resume(run) {
+    [run.broken, run.status, run.error] = [false, "idle", ""];
+    this.wake(run);
+  }
+
+  /**
+   * @param {Run} run
+   * @param {string} reason
+   */
+  cancel(run, reason) {
+    run.cancellation = { type: "postrider.run.cancel", data: { reason }, source: "cancel" };
+    this.resume(run);
+  }
+
+  /**
+   * @param {Run} run
+   * @param {string} reason
+   */
+  forceCancel(run, reason) {
+    [run.status, run.error] = ["failed", `cancelled by an operator${reason && `: ${reason}`}`];
+    [run.broken, run.continues, run.cancellation] = [false, false, undefined];
+    for (const input of this.#pending()) {
+      if (input.sender === run && ["timer", "call"].includes(input.fields.source)) input.gone = true;
     }
+
+    this.calls.cancel(run.calls);
+    this.#questions.fail(run.asker, `the run ${run.name} was ${run.error}`);
+    this.wake(run);
+  }
+
+  /** Returns the inputs that wait, whether or not they are due. */
+  #pending() {
+    const queued = [...this.runs.values()].flatMap((run) => run.inbox);
+    return [...queued, ...this.#delayed].filter((input) => !input.gone);
   }
 
   get hasWork() {
@@ -178,7 +156,7 @@ export class SimNode {
           : [this.runs.get(`${name}@${NODE}`) ?? new Run(NODE, name, agent)];
 
       for (const run of runs) {
-        if (run.status === "done" || run.status === "failed") continue;
+        if (run.ended) continue;
         if (run.inbox.some(({ fields }) => fields.source === "connect")) continue;
         const fields = { type: CONNECTED, data: {}, source: "connect" };
         this.arrive({ agent: `${agent}@${run.node}`, run: run.name, fields });
@@ -230,7 +208,7 @@ export class SimNode {
       const { maxAge, latest } = this.#broker.skipRules(agent, data.topic);
       if (downtime > maxAge && !latest) {
         const error = "the message may have waited at the broker for longer than its maximum age";
-        this.#sim.deadLetters.push({ run, type: "mqtt.message", error });
+        this.sim.deadLetters.push({ run, type: "mqtt.message", error });
         return;
       }
     }
@@ -241,15 +219,16 @@ export class SimNode {
 
   /** @param {Input} input */
   arrive(input, beforeTimers = false) {
+    this.#delayed.delete(input);
     if (input.gone) return;
 
     const [agent, node = NODE] = input.agent.split("@");
     const known = this.program.agents.has(agent);
-    if (!known && !this.#fakes.has(agent)) return; // the other node never answers
+    if (!known && !this.fakes.has(agent)) return; // the other node never answers
 
-    const run = (known && this.runs.get(`${input.run}@${node}`)) || new Run(node, input.run, agent);
-    if (known) this.runs.set(`${input.run}@${node}`, run);
-    else run.fake = this.#fakes.get(agent);
+    const run = (known && this.runs.get(keyOf(input))) || new Run(node, input.run, agent);
+    if (known) this.runs.set(keyOf(input), run);
+    else run.fake = this.fakes.get(agent);
     input.arrived = this.now;
     run.inbox.splice(beforeTimers ? run.catchUpPosition(input) : run.inbox.length, 0, input);
     this.wake(run);
@@ -270,7 +249,7 @@ export class SimNode {
         throw new Error(`the app has taken ${MAX_STEPS_AT_ONCE} steps without waiting; is there a loop?`);
       }
       this.#active.delete(run);
-      if ((await this.#takeStep(run)) || (await this.#performCall(run))) this.wake(run);
+      if ((await this.#takeStep(run)) || (await this.calls.performNext(run))) this.wake(run);
     }
 
     if (this.starting) {
@@ -281,31 +260,15 @@ export class SimNode {
   }
 
   /**
-   * @param {SimCall} call
-   * @param {string} status
-   * @param {unknown} result
-   * @param {string} error
-   */
-  finish(call, status, result, error) {
-    const { run } = call;
-    call.status = "done";
-    run.calls.splice(run.calls.indexOf(call), 1);
-
-    const data = { id: call.fields.id, tool: call.fields.tool, status, result, error };
-    const fields = { type: "postrider.call.result", data, source: "call" };
-    this.arrive({ agent: `${run.agent}@${run.node}`, run: run.name, fields });
-  }
-
-  /**
    * @param {number} at
    * @param {() => void} action
    */
-  #at(at, action) {
+  at(at, action) {
     this.#timers.splice(this.#timers.findLastIndex((timer) => timer.at > at) + 1, 0, { at, action });
   }
 
   /** @param {string} duration */
-  #after(duration) {
+  after(duration) {
     return this.now + time.milliseconds(duration);
   }
 
@@ -316,7 +279,7 @@ export class SimNode {
    */
   #planTick(schedule, previous, held = false) {
     const { rule, agent, run } = schedule;
-    this.#at(nextTick(rule, this.now), () => {
+    this.at(nextTick(rule, this.now), () => {
       if (!this.#schedules.has(JSON.stringify(schedule))) return;
 
       const data = { schedule: rule, time: time.timestamp(new Date(this.now)), missed: 0 };
@@ -336,7 +299,7 @@ export class SimNode {
   /** @param {Run} run */
   async #takeStep(run) {
     if (run.fake) {
-      await this.#answer(run, run.fake, run.inbox[0].fields);
+      await this.#questions.askFake(run, run.fake, run.inbox[0].fields);
       return false;
     }
     if (run.status === "paused" || run.broken) return false;
@@ -369,44 +332,28 @@ export class SimNode {
 
   /**
    * @param {Run} run
-   * @param {import("./tool.js").AnyFunction} fake
-   * @param {json.Fields} input
-   */
-  async #answer(run, fake, input) {
-    const reply = new Reply();
-    try {
-      reply.answer(askerOf(input), ANSWER, json.encode(await fake(input.type, input.data)));
-    } catch (error) {
-      if (!(error instanceof Failure)) throw error;
-      reply.answer(askerOf(input), FAILED_ANSWER, { error: error.message });
-    }
-    for (const command of reply.fields.commands ?? []) this.#sendCommand(run, command, input);
-  }
-
-  /**
-   * @param {Run} run
    * @param {Input} input
    */
   #admit(run, input) {
+    const expired = input.expires !== undefined && input.expires <= this.now;
     let error;
     if (input.agent.split("@")[0] !== run.agent) error = `the run belongs to the agent ${run.agent}`;
-    else if (run.status === "done" || run.status === "failed") error = "the run has ended";
-    else if (input.expires !== undefined && input.expires <= this.now) error = "the input has expired";
+    else if (run.ended) error = "the run has ended";
+    else if (expired) error = "the input has expired";
     else return true;
 
-    this.#sim.deadLetters.push({ run: run.name, type: input.fields.type, error });
+    this.sim.deadLetters.push({ run: run.name, type: input.fields.type, error });
+    if (!expired) this.#questions.refuse(run, input.fields, error);
     return false;
   }
 
   /**
-   * Takes one step through JSON, as a node does. It reports whether the input was consumed.
    * @param {Run} run
    * @param {json.Fields | null} input
-   * @param {boolean} cancelled
    */
-  async #step(run, input, cancelled, arrived = this.now) {
-    const [id, now] = [++this.#ids, time.timestamp(new Date(this.now))];
-    const request = {
+  #request(run, input, arrived = this.now) {
+    const [id, now] = [++this.ids, time.timestamp(new Date(this.now))];
+    return {
       id: `default/${run.name}/${run.node}/${run.step + 1}/${id}`,
       tenant: "default",
       run: run.name,
@@ -416,22 +363,39 @@ export class SimNode {
       state: run.state,
       input: input && { id: String(id), at: time.timestamp(new Date(arrived)), ...input },
       late_ms: Math.floor(this.now - arrived),
-      cancelled,
-      features: [...FEATURES, "unattended"],
-      unattended: this.#isUnattended(run),
+      features: [...FEATURES, "unattended", "withdraw"],
     };
+  }
 
-    for (let attempt = 1; ; attempt++) {
-      const reply = json.parse(await this.program.step(json.parse(json.stringify({ ...request, attempt }))));
-      const error = reply.error ?? refusal(run, reply);
+  /**
+   * Takes one step through JSON, as a node does. It reports whether the input was consumed.
+   * @param {Run} run
+   * @param {json.Fields | null} input
+   * @param {boolean} cancelled
+   */
+  async #step(run, input, cancelled, arrived = this.now) {
+    /** @type {json.Fields} */
+    const request = { ...this.#request(run, input, arrived), cancelled, unattended: this.isUnattended(run) };
+    const persists = this.isWorkflow(run) && this.isUnattended(run);
+    const attempts = persists ? MAX_UNATTENDED_ATTEMPTS : MAX_ATTEMPTS;
+
+    let error;
+    for (let attempt = 1; attempt <= attempts; attempt++) {
+      const reply = await exchange(this.program, { ...request, attempt });
+      error = reply.error ?? refusal(run, reply);
       if (error === undefined) {
         this.#commit(run, reply, input ?? {});
         return true;
       }
-      if (error.code !== "retryable" || attempt === MAX_ATTEMPTS) {
-        return this.#fail(run, cancelled ? null : input, error);
-      }
+
+      if (!reply.error && this.isWorkflow(run)) request.last_error = `invalid effects: ${error.message}`;
+      else if (error.code === "retryable") request.last_error = error.message;
+      else break;
     }
+
+    const disposable = cancelled ? null : input;
+    if (persists && (error.code !== "terminal" || disposable === null)) error.code = "broken";
+    return this.#fail(run, disposable, error);
   }
 
   /**
@@ -447,8 +411,9 @@ export class SimNode {
       this.failures.push(`the run ${run.name} waits for other code: ${text}`);
       return false;
     }
-    if (input !== null && (code === "terminal" || this.#isUnattended(run))) {
-      this.#sim.deadLetters.push({ run: run.name, type: input.type, error: text });
+    if (input !== null && (code === "terminal" || this.isUnattended(run))) {
+      this.sim.deadLetters.push({ run: run.name, type: input.type, error: text });
+      this.#questions.refuse(run, input, message);
       return true;
     }
 
@@ -458,7 +423,12 @@ export class SimNode {
   }
 
   /** @param {Run} run */
-  #isUnattended(run) {
+  isWorkflow(run) {
+    return this.program.agents.get(run.agent)?.kind === "workflow";
+  }
+
+  /** @param {Run} run */
+  isUnattended(run) {
     return Boolean(this.program.agents.get(run.agent)?.unattended);
   }
 
@@ -468,28 +438,26 @@ export class SimNode {
    * @param {json.Fields} cause The step's input.
    */
   #commit(run, reply, cause) {
-    const { state = run.state, events = [], cancel = [], commands = [], messages = [], calls = [] } = reply;
+    const { state = run.state, events = [], cancel = [], commands = [], messages = [] } = reply;
     run.state = state;
     run.step++;
     run.continues = reply.next === "continue";
     run.cancellable ||= Boolean(reply.cancellable);
-    for (const { type, data } of events) this.#sim.events.push({ run: run.name, type, data });
+    for (const { type, data } of events) this.sim.events.push({ run: run.name, type, data });
 
     for (const id of cancel) {
       for (const input of run.commands.get(id) ?? []) input.gone = true;
       run.commands.delete(id);
     }
-    for (const command of commands) this.#sendCommand(run, command, cause);
+    for (const command of commands) this.sendCommand(run, command, cause);
 
     for (const { topic, base64, text, data, retain } of messages) {
       const payload = base64 === undefined ? (text ?? data) : Buffer.from(base64, "base64");
-      this.#sim.messages.push({ topic, payload });
+      this.sim.messages.push({ topic, payload });
       this.publish(topic, payload, retain);
     }
 
-    for (const call of [...run.calls])
-      if (reply.cancel_calls?.includes(call.fields.id)) this.#withdraw(call, "cancelled");
-    for (const [i, fields] of calls.entries()) this.#addCall(run, { id: `${run.step}.${i}`, ...fields });
+    this.calls.apply(run, reply);
 
     if (reply.pause) [run.status, run.error] = ["paused", reply.pause];
     else if (reply.next === "fail") [run.status, run.error] = ["failed", state.outcome.error];
@@ -501,10 +469,8 @@ export class SimNode {
    * @param {json.Fields} command
    * @param {json.Fields} cause
    */
-  #sendCommand(sender, command, cause) {
-    const { agent = sender.agent, run = sender.name, id = String(++this.#ids), type, data, reply_to } = command;
-    if (command.agent && !reply_to) this.#sim.commands.push({ agent, run, type, data });
-    if (!agent.includes("@") && !this.#fakes.has(agent)) this.checkAgent(agent);
+  sendCommand(sender, command, cause) {
+    const { agent = sender.agent, run = sender.name, id = String(++this.ids), type, data, reply_to } = command;
     const from = { node: sender.node, agent: sender.agent, run: sender.name, id };
 
     /** @type {Input} */
@@ -512,70 +478,32 @@ export class SimNode {
       agent: agent.includes("@") ? agent : `${agent}@${sender.node}`,
       run,
       fields: { type, data, source: `/${sender.node}`, from, reply_to },
-      expires: command.expires_in && this.#after(command.expires_in),
+      expires: command.expires_in && this.after(command.expires_in),
+      sender,
     };
+    if (type === CANCEL_ASK) return this.#questions.cancel(input);
+
+    if (command.agent && !reply_to) this.sim.commands.push({ agent, run, type, data });
+    if (!agent.includes("@") && !this.fakes.has(agent)) this.checkAgent(agent);
     if (command.id) sender.commands.set(id, [...(sender.commands.get(id) ?? []), input]);
 
-    const due = command.at ? Date.parse(command.at) : this.#after(command.in ?? "0");
+    const due = command.at ? Date.parse(command.at) : this.after(command.in ?? "0");
     const forwards = this.starting && cause.source !== "timer" && cause.source !== "schedule";
     if (due <= this.now) return this.arrive(input, forwards && this.#broker.feeds(sender.agent));
 
     input.followsForwarded = this.#broker.feeds(cause.from?.agent) || this.#broker.feeds(input.agent);
     input.fields.source = "timer";
-    this.#at(due, () => this.arrive(input));
+    this.#delayed.add(input);
+    this.at(due, () => this.arrive(input));
   }
+}
 
-  /**
-   * @param {Run} run
-   * @param {json.Fields} fields
-   */
-  #addCall(run, fields) {
-    const status = this.program.tools.byName.get(fields.tool)?.options.approve ? "awaiting_approval" : "pending";
-    const call = { run, fields, key: `key-${String(++this.#ids).padStart(8, "0")}`, status };
-    run.calls.push(call);
-    if (fields.expires_in === time.expiry("0s")) this.#withdraw(call, "expired");
-    else if (fields.expires_in) this.#at(this.#after(fields.expires_in), () => this.#withdraw(call, "expired"));
-  }
-
-  /**
-   * @param {SimCall} call
-   * @param {string} status
-   */
-  #withdraw(call, status) {
-    if (["pending", "awaiting_approval"].includes(call.status))
-      this.finish(call, status, null, `the call was ${status}`);
-  }
-
-  /** @param {Run} run */
-  async #performCall(run) {
-    const first = run.calls.find((call) => !call.fields.parallel);
-    const call = run.calls.find((call) => call.status === "pending" && (call === first || call.fields.parallel));
-    if (call === undefined) return false;
-
-    const { tool: name, args } = call.fields;
-    const [tool, fake] = [this.program.tools.byName.get(name), this.#fakes.get(name)];
-    if (tool === undefined && fake === undefined) {
-      this.finish(call, "error", null, `this node has no tool ${name}`);
-      return true;
-    }
-
-    const identity = { key: call.key, tenant: "default", agent: run.agent, run: run.name };
-    for (let attempts = tool?.options.idempotent ? MAX_ATTEMPTS : 1; call.status === "pending"; attempts--) {
-      this.#sim.calls.push(name);
-      const { status, text, error } = await (tool?.perform(args, identity, fake) ??
-        attempt(identity, () => fake?.(args)));
-      if (status === "ok") this.finish(call, "ok", json.parse(text), "");
-      else if (status === "error") this.finish(call, "error", null, text);
-      else if (Object(error).name === "AssertionError")
-        throw error; // a failed check in a fake
-      else if (attempts === 1) {
-        log(`the call of ${name} is uncertain: ${text}`);
-        if (this.#isUnattended(run)) this.finish(call, "uncertain", null, text.split("\n", 1)[0]);
-        else call.status = "uncertain";
-      }
-    }
-    return true;
-  }
+/**
+ * @param {Program} program
+ * @param {json.Fields} request
+ */
+async function exchange(program, request) {
+  return json.parse(await program.step(json.parse(json.stringify(request))));
 }
 
 /**

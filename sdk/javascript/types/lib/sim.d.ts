@@ -71,9 +71,21 @@ export class Sim {
     advance(duration: import("./time.js").Duration): Promise<void>;
     /**
      * Replaces the code. Runs keep their states, and paused runs stay paused unless they are now unattended.
-     * @param {App[]} apps
+     * @overload
+     * @param {...App} apps
+     * @returns {void}
      */
     deploy(...apps: App[]): void;
+    /**
+     * With force: false, it refuses code that would strand an unfinished run, as postrider reload does.
+     * @overload
+     * @param {App | App[]} apps
+     * @param {{ force?: boolean }} options
+     * @returns {Promise<void>}
+     */
+    deploy(apps: App | App[], options: {
+        force?: boolean;
+    }): Promise<void>;
     /** Stops the node. Until start, it takes no steps, timers become overdue, and messages wait at the broker. */
     stop(): Promise<void>;
     /** Starts the stopped node. A run gets the broker's messages just before its first overdue timer. */
@@ -85,10 +97,14 @@ export class Sim {
     /** @param {string} run */
     resume(run: string): Promise<void>;
     /**
-     * Cancels a workflow, as postrider runs cancel does.
+     * Cancels a workflow, as postrider runs cancel does. With force, it ends any run at once, without its undo.
      * @param {string} run
+     * @param {string} [reason]
+     * @param {{ force?: boolean }} [options]
      */
-    cancel(run: string, reason?: string): Promise<void>;
+    cancel(run: string, reason?: string, options?: {
+        force?: boolean;
+    }): Promise<void>;
     /**
      * Approves the oldest call of a tool that awaits approval.
      * @param {string} tool

@@ -1,53 +1,3 @@
-/** @import { Program } from "./program.js" */
-export const NODE: "sim";
-/**
- * Only a message has a topic. A timer or a tick arrives when it is due, even at a stopped node. followsForwarded says
- * that its agent, or the one whose command caused it, has a subscription.
- * @typedef {{ agent: string, run: string, fields: json.Fields, topic?: string, arrived?: number, expires?: number,
- *   gone?: boolean, followsForwarded?: boolean }} Input
- */
-/** @typedef {{ run: Run, fields: json.Fields, key: string, status: string }} SimCall */
-export class Run {
-    /**
-     * @param {string} node
-     * @param {string} name
-     * @param {string} agent
-     */
-    constructor(node: string, name: string, agent: string);
-    /** @type {any} */
-    state: any;
-    step: number;
-    /** @type {"idle" | "paused" | "done" | "failed"} */
-    status: "idle" | "paused" | "done" | "failed";
-    error: string;
-    /** The deployed code cannot load the state. */
-    broken: boolean;
-    continues: boolean;
-    cancellable: boolean;
-    /** @type {json.Fields | undefined} */
-    cancellation: json.Fields | undefined;
-    /** @type {Input[]} */
-    inbox: Input[];
-    /** @type {Map<string, Input[]>} By their IDs. */
-    commands: Map<string, Input[]>;
-    /** @type {SimCall[]} Unfinished. */
-    calls: SimCall[];
-    /** @type {import("./tool.js").AnyFunction | undefined} Stands in for an agent that no app declares. */
-    fake: import("./tool.js").AnyFunction | undefined;
-    node: string;
-    name: string;
-    agent: string;
-    /**
-     * Returns the place of the first overdue timer that a message or a command passes. Neither passes its own kind.
-     * @param {Input} input
-     */
-    catchUpPosition({ topic }: Input): number;
-    /**
-     * Reports whether an input is a timer that waits, after a start, for handlers to pass queued messages on.
-     * @param {Input} input
-     */
-    awaitsForwarded({ fields, gone, followsForwarded }: Input): boolean;
-}
 export class SimNode {
     /**
      * @param {import("./sim.js").Sim} sim Gets the calls, events, messages and dead letters.
@@ -64,10 +14,32 @@ export class SimNode {
     stopped: number | undefined;
     /** Some overdue timers still wait. */
     starting: boolean;
+    ids: number;
+    /** @type {Calls} */
+    calls: Calls;
+    sim: import("./sim.js").Sim;
+    fakes: Map<string, import("./tool.js").AnyFunction>;
     now: number;
     program: Program;
     /** @param {Program} program */
     deploy(program: Program): void;
+    /**
+     * Describes the unfinished runs that the deployed code can continue, but another program cannot.
+     * @param {Program} program
+     */
+    stranded(program: Program): Promise<string[]>;
+    /** @param {Run} run */
+    resume(run: Run): void;
+    /**
+     * @param {Run} run
+     * @param {string} reason
+     */
+    cancel(run: Run, reason: string): void;
+    /**
+     * @param {Run} run
+     * @param {string} reason
+     */
+    forceCancel(run: Run, reason: string): void;
     get hasWork(): boolean;
     /**
      * Connects to the broker.
@@ -93,33 +65,26 @@ export class SimNode {
     /** Takes steps and performs calls until nothing more is due. */
     settle(): Promise<void>;
     /**
-     * @param {SimCall} call
-     * @param {string} status
-     * @param {unknown} result
-     * @param {string} error
+     * @param {number} at
+     * @param {() => void} action
      */
-    finish(call: SimCall, status: string, result: unknown, error: string): void;
+    at(at: number, action: () => void): void;
+    /** @param {string} duration */
+    after(duration: string): number;
+    /** @param {Run} run */
+    isWorkflow(run: Run): boolean;
+    /** @param {Run} run */
+    isUnattended(run: Run): boolean;
+    /**
+     * @param {Run} sender
+     * @param {json.Fields} command
+     * @param {json.Fields} cause
+     */
+    sendCommand(sender: Run, command: json.Fields, cause: json.Fields): void;
     #private;
 }
-/**
- * Only a message has a topic. A timer or a tick arrives when it is due, even at a stopped node. followsForwarded says
- * that its agent, or the one whose command caused it, has a subscription.
- */
-export type Input = {
-    agent: string;
-    run: string;
-    fields: json.Fields;
-    topic?: string;
-    arrived?: number;
-    expires?: number;
-    gone?: boolean;
-    followsForwarded?: boolean;
-};
-export type SimCall = {
-    run: Run;
-    fields: json.Fields;
-    key: string;
-    status: string;
-};
-import * as json from "./json.js";
+import { Run } from "./simrun.js";
+import { Calls } from "./simcalls.js";
 import type { Program } from "./program.js";
+import type { Input } from "./simrun.js";
+import * as json from "./json.js";

@@ -1,0 +1,91 @@
+// What a Sim's node does for ctx.ask: it cancels children, and answers the questions that no agent will.
+
+import { ANSWER, FAILED_ANSWER, Reply, askerOf } from "./effects.js";
+import { Failure } from "./errors.js";
+import { answer } from "./failure.js";
+import * as json from "./json.js";
+import { keyOf } from "./simrun.js";
+
+/** @import { Input, Run } from "./simrun.js" */
+
+export const CANCEL_ASK = "postrider.ask.cancel";
+
+export class Questions {
+  #node;
+
+  /** @param {import("./simnode.js").SimNode} node */
+  constructor(node) {
+    this.#node = node;
+  }
+
+  /**
+   * @param {Run} run
+   * @param {import("./tool.js").AnyFunction} fake
+   * @param {json.Fields} input
+   */
+  async askFake(run, fake, input) {
+    const reply = new Reply();
+    try {
+      reply.answer(askerOf(input), ANSWER, json.encode(await fake(input.type, input.data)));
+    } catch (error) {
+      if (!(error instanceof Failure)) throw error;
+      reply.answer(askerOf(input), FAILED_ANSWER, answer(error));
+    }
+    for (const command of reply.fields.commands ?? []) this.#node.sendCommand(run, command, input);
+  }
+
+  /**
+   * Cancels the workflow that a question has started. The same reply has withdrawn a pending question.
+   * @param {Input} command
+   */
+  cancel(command) {
+    const { data, from } = command.fields;
+    const asker = { ...from, id: data.id };
+    const child = this.#node.runs.get(keyOf(command));
+    const local = command.agent.endsWith(`@${asker.node}`);
+
+    if (child && !child.ended && Object.keys(asker).every((key) => child.asker?.[key] === asker[key])) {
+      this.#node.cancel(child, data.reason);
+      if (local) return; // the child's own answer confirms it
+    }
+    this.#answer(asker, "reply.cancel", { confirmed: local });
+  }
+
+  /**
+   * Answers a question that has become a dead letter, unless a node would wait for an operator to requeue it.
+   * @param {Run} run
+   * @param {json.Fields} input
+   * @param {string} problem
+   */
+  refuse(run, input, problem) {
+    const asker = askerOf(input);
+    const local = asker?.node === run.node && this.#runOf(asker);
+    if (input.type === "start" || this.#node.isUnattended(run) || (local && this.#node.isUnattended(local))) {
+      this.fail(asker, `the question has become a dead letter of the run ${run.name}: ${problem}`);
+    }
+  }
+
+  /**
+   * @param {json.Fields | undefined} asker
+   * @param {string} error
+   */
+  fail(asker, error) {
+    if (asker) this.#answer(asker, FAILED_ANSWER, { error });
+  }
+
+  /** @param {json.Fields} asker */
+  #runOf({ run, node }) {
+    return this.#node.runs.get(`${run}@${node}`);
+  }
+
+  /**
+   * @param {json.Fields} asker
+   * @param {string} type
+   * @param {json.Fields} data
+   */
+  #answer(asker, type, data) {
+    if (this.#runOf(asker)?.ended) return;
+    const fields = { type, data, source: `/${asker.node}`, reply_to: asker.id };
+    this.#node.arrive({ agent: `${asker.agent}@${asker.node}`, run: asker.run, fields });
+  }
+}

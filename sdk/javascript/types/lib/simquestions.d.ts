@@ -1,0 +1,33 @@
+/** @import { Input, Run } from "./simrun.js" */
+export const CANCEL_ASK: "postrider.ask.cancel";
+export class Questions {
+    /** @param {import("./simnode.js").SimNode} node */
+    constructor(node: import("./simnode.js").SimNode);
+    /**
+     * @param {Run} run
+     * @param {import("./tool.js").AnyFunction} fake
+     * @param {json.Fields} input
+     */
+    askFake(run: Run, fake: import("./tool.js").AnyFunction, input: json.Fields): Promise<void>;
+    /**
+     * Cancels the workflow that a question has started. The same reply has withdrawn a pending question.
+     * @param {Input} command
+     */
+    cancel(command: Input): void;
+    /**
+     * Answers a question that has become a dead letter, unless a node would wait for an operator to requeue it.
+     * @param {Run} run
+     * @param {json.Fields} input
+     * @param {string} problem
+     */
+    refuse(run: Run, input: json.Fields, problem: string): void;
+    /**
+     * @param {json.Fields | undefined} asker
+     * @param {string} error
+     */
+    fail(asker: json.Fields | undefined, error: string): void;
+    #private;
+}
+import type { Run } from "./simrun.js";
+import * as json from "./json.js";
+import type { Input } from "./simrun.js";
