@@ -5,6 +5,7 @@ Declare them on an App, call app.main(), and run the program with: postrider dev
 
 from ._app import App
 from ._errors import Cancelled, Failure, Timeout, Uncertain
+from ._execution import Selected
 from ._handler import Context, Result, on
 from ._scheduler import Operation
 from ._sim import Paused, Sim
@@ -22,6 +23,7 @@ __all__ = [
     "Operation",
     "Paused",
     "Result",
+    "Selected",
     "Sim",
     "Timeout",
     "Uncertain",

@@ -7,9 +7,9 @@ from collections.abc import Coroutine
 from typing import Any, Callable, TypeVar, cast, overload
 
 from . import _server
+from ._flow import WorkflowAgent
 from ._handler import HandlerAgent
 from ._program import Program
-from ._step import WorkflowAgent
 from ._tool import Tool
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -64,18 +64,28 @@ class App:
     @overload
     def workflow(self, function: W, /) -> W: ...
     @overload
-    def workflow(self, /, *, name: str | None = ...) -> Callable[[W], W]: ...
+    def workflow(self, /, *, name: str | None = ..., unattended: bool | None = ...) -> Callable[[W], W]: ...
     def workflow(
-        self, function: W | None = None, /, *, name: str | None = None, pure: bool = False, unattended: bool = False
+        self,
+        function: W | None = None,
+        /,
+        *,
+        name: str | None = None,
+        pure: bool = False,
+        unattended: bool | None = None,
     ) -> Any:
-        """Declares an async function as a workflow. An input of the type start begins it, and its result ends the run."""
+        """Declares an async function as a workflow. An input of the type start begins it, and its result ends the run.
+
+        unattended declares that no failure may wait for a person. A call whose outcome is unknown raises Uncertain.
+        After a bug or a mismatch with the journal, the run performs its undo list and fails.
+        """
         if pure:
             raise TypeError("a workflow cannot be pure, because its steps execute the functions of ctx.run")
-        if unattended:
-            raise TypeError("a workflow cannot be unattended; use a class with @app.agent(unattended=True)")
+        _check_unattended(unattended)
 
         def declare(function: W) -> W:
-            self._program.add(WorkflowAgent(_decorated(function), name or function.__name__, self._program.tools))
+            agent = WorkflowAgent(_decorated(function), name or function.__name__, self._program.tools, unattended)
+            self._program.add(agent)
             return function
 
         return declare if function is None else declare(function)
@@ -101,8 +111,7 @@ class App:
         """
         if not isinstance(pure, bool):
             raise TypeError(f"pure must be True or False, not {pure!r}")
-        if unattended is not None and not isinstance(unattended, bool):
-            raise TypeError(f"unattended must be True or False, not {unattended!r}")
+        _check_unattended(unattended)
 
         def declare(cls: C) -> C:
             agent = HandlerAgent(_decorated(cls), name or cls.__name__.lower(), self._program.tools, pure, unattended)
@@ -123,6 +132,11 @@ class App:
         """Serves the node on stdin and stdout, until the node closes stdin."""
         self._program.check()
         _server.serve(self._program)
+
+
+def _check_unattended(unattended: object) -> None:
+    if unattended is not None and not isinstance(unattended, bool):
+        raise TypeError(f"unattended must be True or False, not {unattended!r}")
 
 
 def _decorated(target: Any) -> Any:

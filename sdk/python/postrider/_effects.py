@@ -15,6 +15,10 @@ ASK_PREFIX = "ask:"
 ANSWER = "reply"
 FAILED_ANSWER = "reply.failure"
 
+# The command that cancels the workflow which a question has started, and the node's answer if none will follow.
+CANCEL_ASK = "postrider.ask.cancel"
+CANCEL_ANSWER = "reply.cancel"
+
 
 class Reply:
     """Collects the fields of one step's reply. While it is disabled, it discards them."""
@@ -36,6 +40,12 @@ class Reply:
             self.fields["commands"] = [c for c in self.fields["commands"] if c.get("id") != id]
         if id not in self.fields.get("cancel", ()):
             self.add("cancel", id)
+
+    def sent(self) -> Object:
+        """Returns the fields of emit, publish and send. Unlike the others, they leave nothing to wait for."""
+        commands = [c for c in self.fields.get("commands", ()) if "id" not in c and "reply_to" not in c]
+        fields = {"events": self.fields.get("events"), "messages": self.fields.get("messages"), "commands": commands}
+        return {name: items for name, items in fields.items() if items}
 
     def answer(self, asker: Object | None, type: str, data: Any) -> None:
         if asker is not None:

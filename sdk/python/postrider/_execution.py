@@ -9,11 +9,12 @@ from collections import Counter
 from collections.abc import Coroutine
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, Callable
+from typing import Any, Callable, NamedTuple
 
-from . import _errors, _json, _time, _types
-from ._effects import ASK_PREFIX, Reply
-from ._errors import Cancelled, Failure, Refused, Stuck, Timeout
+from . import _defaults, _errors, _failure, _guard, _time, _types
+from ._effects import ASK_PREFIX, CANCEL_ASK, Reply
+from ._errors import Cancelled, Failure, Refused, Stuck, Timeout, Uncertain
+from ._fingerprints import Fingerprints
 from ._journal import Journal
 from ._json import Object
 from ._scheduler import Operation, Scheduler, Wait
@@ -22,44 +23,70 @@ from ._time import Duration
 TIMER = "workflow.timer"
 
 _MAX_REFUSALS = 10_000
+_MAX_BACKOFF = 300
+_CHILD_DEADLINE = "5m"  # how long an unattended workflow waits for a child that it has cancelled
 
 # How the node's error starts if a tool outside the app has acted, but its result is too large or unreadable.
 _PERFORMED = ("the tool ran, but ", "the call was performed, but ")
+
+
+class Selected(NamedTuple):
+    """The input that ctx.select has taken."""
+
+    type: str
+    data: Any
 
 
 @dataclass
 class Open:
     """An operation that waits for an entry."""
 
-    kind: str  # call, run, ask, sleep, receive or resume
+    kind: str  # call, run, ask, sleep, receive, select, resume or turn
     name: str
     operation: Callable[[], Operation[Any] | None]  # a weak reference if the operation is a Wait
     hint: Any = Any  # the type of the result
-    has_timer: bool = False
+    timer: bool = False
+    compensation: bool = False
+    types: tuple[str, ...] = ()  # of the inputs that it takes
     match: Callable[[Any], bool] | None = None  # of a receive
     function: Callable[[], Any] | None = None  # of a run
+    child: Object | None = None  # of an ask: the agent and the run to cancel with this one
+    detach: bool = False
+    cancelling: bool = False
 
     def __str__(self) -> str:
         return f"{self.kind} {self.name}".rstrip()
 
 
-class FinalFailure(Failure):
-    """A call's failure that is not retried: an operator has rejected it, or it was performed but has no usable result."""
+_STORED = ("timer", "compensation", "child", "detach", "cancelling")  # what an abort needs of an Open
 
 
 class Execution:
-    def __init__(self, journal: Journal, reply: Reply) -> None:
+    def __init__(self, request: Object, journal: Journal, reply: Reply) -> None:
         self.journal, self.reply = journal, reply
+        self.unattended = bool(request.get("unattended"))
+        self.can_withdraw = "withdraw" in request["features"]
+        self.defaults, self.fingerprints = _defaults.Defaults(journal), Fingerprints(journal)
+
         self.scheduler = Scheduler()
         self.open: dict[str, Open] = {}
         self.unread: list[Object] = []
         self.work: list[tuple[str, Operation[Any]]] = []  # what the end of the workflow waits for
+        self.gathers: list[tuple[Operation[Any], list[Operation[Any]]]] = []  # each with its branches
+        self.undo: list[Object] = []
+        self.registered: list[Object] = []  # the items that this step has added to undo
         self.stopped: str | None = None  # why new operations raise Cancelled
         self.compensating = False
         self.in_run = False
         self._refusals = 0
         self._actions = 0
         self._forgotten: Stuck | None = None
+        self._timed_out: tuple[str, Open] | None = None  # the child whose timeout is the current entry
+
+    def begin(self, entry: Object, live: bool) -> None:
+        self.journal.begin(entry, live)
+        self.defaults.begin(entry)
+        self._timed_out = None
 
     def record(self, operation: str, where: str | None = None) -> str | None:
         """Records an operation, or compares it with the journal. It returns None if the workflow has halted."""
@@ -96,10 +123,11 @@ class Execution:
                 self.scheduler.halt(Stuck(f"the loop at {self.caller()} catches Cancelled; catch only Failure"))
             return None, self.scheduler.failed(Cancelled(self.stopped))
 
+        _guard.install()
         self.refuse_forgotten_wait()
         operation: Operation[Any] = Operation(self.scheduler)
-        waiting = Open(kind, name, lambda: operation, **fields)
-        if kind in ("sleep", "receive"):
+        waiting = Open(kind, name, lambda: operation, compensation=compensation, **fields)
+        if kind in ("sleep", "receive", "select"):
             operation = Wait(self.scheduler, functools.partial(self._note_forgotten, kind, self._actions))
             waiting.operation = weakref.ref(operation)
 
@@ -107,6 +135,34 @@ class Execution:
         if id is not None:
             self.open[id] = waiting
         return id, operation
+
+    def call(self, call: Object, checksum: str, **fields: Any) -> Operation[Any]:
+        id, operation = self.start("call", call["tool"], checksum, **fields)
+        if id is not None:
+            self.reply.add("calls", {"id": id, **call})
+        return operation
+
+    def sleep(self, until: Duration | datetime, compensation: bool = False) -> Operation[None]:
+        id, operation = self.start("sleep", "", compensation=compensation)
+        if id is not None:
+            self.set_timer(id, until)
+        return operation
+
+    async def repeat(
+        self, attempt: Callable[[], Operation[Any]], retry: int, backoff: float, compensation: bool = False
+    ) -> Any:
+        delay = backoff
+        for _ in range(retry):
+            try:
+                return await attempt()
+            except Failure as failure:
+                if (
+                    type(failure) is Timeout or vars(failure).get("retry") is False
+                ):  # as recorded, not as its class says
+                    raise
+            await self.sleep(delay, compensation)
+            delay = max(backoff, min(2 * delay, _MAX_BACKOFF))
+        return await attempt()
 
     def refuse_forgotten_wait(self) -> None:
         """Halts the workflow if it acts right after discarding a wait, and so earlier than its author meant."""
@@ -119,7 +175,7 @@ class Execution:
             self._forgotten = Stuck(f"{self.caller()}: ctx.{kind} has no effect without await")
 
     def set_timer(self, id: str, when: Duration | datetime) -> None:
-        self.open[id].has_timer = True
+        self.open[id].timer = True
         if self.reply.enabled:
             self.reply.add("commands", {"type": TIMER, "id": id, "data": id, **_time.due(when)})
 
@@ -137,7 +193,7 @@ class Execution:
             for _, operation in work:
                 await settled(operation)
             for name, operation in work:
-                if not operation._observed and isinstance(operation._error, Failure):
+                if not operation._observed and isinstance(operation._error, (Failure, Uncertain)):
                     self.warn("workflow.unawaited_failure", {"operation": name, "error": str(operation._error)})
 
     def warn(self, type: str, data: Object) -> None:
@@ -145,16 +201,77 @@ class Execution:
             print(f"{type}: {', '.join(f'{k} {v}' for k, v in data.items() if k != 'error')}", file=sys.stderr)
             self.reply.emit(type, data)
 
-    def stop(self, reason: str) -> None:
-        """Makes every wait and every new operation raise Cancelled. Calls stay open, because they may have started."""
+    def stop(self, reason: str, children: bool = True) -> None:
+        """Makes every wait and every new operation raise Cancelled. Calls and children stay open: they may be acting."""
         self.stopped = self.stopped or reason
+        if children and self._timed_out is not None and self._cancels(self._timed_out[0]):
+            (id, ask), self._timed_out = self._timed_out, None
+            self.reopen({"id": id, "kind": ask.kind, "name": ask.name, "child": ask.child})
+            self._cancel_child(id)
+
         for id, waiting in list(self.open.items()):
-            if waiting.kind != "call":
+            if waiting.kind == "call" or waiting.cancelling:
+                continue
+            if children and waiting.child and self._cancels(id):
+                self._cancel_child(id)
+            else:
                 self._close(id, error=Cancelled(self.stopped))
+
+    def withdraw_calls(self) -> None:
+        """Withdraws the calls of earlier steps that have not started."""
+        calls = [id for id, w in self.open.items() if w.kind == "call" and not w.compensation and not self._is_new(id)]
+        if calls and self.reply.enabled:
+            self.reply.fields.update({"withdraw": "unstarted"} if self.can_withdraw else {"cancel_calls": calls})
+
+    def leftover(self) -> Object:
+        """Returns what must be finished if the code is given up."""
+        operations = [
+            {"id": id, "kind": w.kind, "name": w.name, **{key: getattr(w, key) for key in _STORED if getattr(w, key)}}
+            for id, w in self.open.items()
+            if w.timer or w.kind in ("call", "ask")
+        ]
+        return {"undo": list(self.undo), "open": operations}
+
+    def reopen(self, stored: Object) -> Operation[Any]:
+        """Opens an operation that leftover has described."""
+        operation: Operation[Any] = Operation(self.scheduler)
+        operation._observed = True
+        fields = {key: stored[key] for key in _STORED if key in stored}
+        self.open[stored["id"]] = Open(stored["kind"], stored["name"], lambda: operation, **fields)
+        return operation
+
+    def _is_new(self, id: str) -> bool:
+        return id.startswith(self.journal.entry["tag"])
+
+    def _cancels(self, ask: str) -> bool:
+        return self.journal.decide(f"cancel {ask}", self.can_withdraw and not self._is_new(ask))
+
+    def _cancel_child(self, id: str) -> None:
+        ask = self.open[id]
+        self.record(f"cancel {id}")
+        self.reply.cancel(id)
+        self.reply.cancel(ASK_PREFIX + id)
+        data = {"id": ASK_PREFIX + id, "reason": f"its parent has stopped ({self.stopped})"}
+        self.reply.add("commands", {**(ask.child or {}), "type": CANCEL_ASK, "id": f"cancel:{id}", "data": data})
+
+        ask.cancelling = ask.timer = True  # a replay cannot know whether the workflow was unattended
+        if self.unattended:
+            self.set_timer(id, _CHILD_DEADLINE)
+        if (operation := ask.operation()) is not None:
+            self.track(str(ask), operation)
 
     def find(self, kind: str) -> str | None:
         """Returns the ID of the oldest open operation of a kind."""
         return next((id for id, waiting in self.open.items() if waiting.kind == kind), None)
+
+    def failing_gathers(self) -> list[tuple[Operation[Any], BaseException]]:
+        """Returns each gather that still waits although a branch has failed, with the first such error."""
+        return [
+            (gather, errors[0])
+            for gather, branches in self.gathers
+            if not gather._done
+            and (errors := [b._error for b in branches if isinstance(b._error, (Failure, Uncertain))])
+        ]
 
     def count_unread(self) -> dict[str, int]:
         return dict(Counter(entry["type"] for entry in self.unread))
@@ -168,9 +285,13 @@ class Execution:
             self._cancel(entry["reason"])
         elif entry["op"] not in self.open:
             raise self.journal.mismatch(self.caller(), "does not wait for this result")
+        elif (waiting := self.open[entry["op"]]).cancelling and entry.get("status") != "ok":
+            if kind == "timer" or entry["status"] == "unconfirmed":
+                self.warn("workflow.cancel_unconfirmed", waiting.child or {})
+            self._close(entry["op"], error=Cancelled(self.stopped))
         elif kind == "timer":
-            waiting = self.open[entry["op"]]
-            waiting.has_timer = False
+            waiting.timer = False
+            self._timed_out = (entry["op"], waiting) if waiting.child else None
             self._close(entry["op"], error=None if waiting.kind == "sleep" else Timeout(f"{waiting} timed out"))
         else:
             self._finish(entry)
@@ -189,7 +310,7 @@ class Execution:
     def _deliver(self, entry: Object) -> None:
         self.unread.append(entry)
         errors = []
-        receivers = [id for id, w in self.open.items() if w.kind == "receive" and w.name == entry["type"]]
+        receivers = [id for id, w in self.open.items() if entry["type"] in w.types]
         for id in receivers:
             try:
                 if self._offer(id, entry):
@@ -202,16 +323,16 @@ class Execution:
 
     def _offer(self, id: str, entry: Object) -> bool:
         waiting = self.open[id]
-        if entry["type"] != waiting.name:
+        if entry["type"] not in waiting.types:
             return False
-        value = _types.decode(waiting.hint, entry["data"], "data")
+        value = self.defaults.decode(waiting.hint, entry["data"], "data")
         if waiting.match is not None and not waiting.match(value):
             return False
 
         self.unread.remove(entry)
-        _json.pin_defaults(entry["data"], value)
+        _defaults.pin_factories(entry["data"], value)
         self.record(f"take {entry['step']}")  # or changed code could silently take another input
-        self._close(id, value)
+        self._close(id, Selected(entry["type"], value) if waiting.kind == "select" else value)
         return True
 
     def _reject(self, error: _types.Invalid) -> None:
@@ -222,20 +343,21 @@ class Execution:
     def _cancel(self, reason: str) -> None:
         if self.compensating:
             return
-        self.stop(f"cancelled: {reason}" if reason else "cancelled")
-        for id in self.open:
-            self.reply.add("cancel_calls", id)
+        self.stop(cancellation_text(reason))
+        for id, waiting in self.open.items():
+            if waiting.kind == "call":
+                self.reply.add("cancel_calls", id)
 
     def _finish(self, entry: Object) -> None:
         id, waiting, status = entry["op"], self.open[entry["op"]], entry["status"]
         if status != "ok":
-            self._close(id, error=self._failure(waiting, status, entry["error"]))
+            self._close(id, error=self._failure(waiting, entry))
             return
 
         try:
-            value = _types.decode(waiting.hint, entry["data"], "result")
+            value = self.defaults.decode(waiting.hint, entry["data"], "result")
         except _types.Invalid as error:
-            if waiting.kind == "ask":
+            if waiting.kind == "ask" and not (self.unattended or waiting.cancelling):
                 self._reject(error)
             raise Stuck(
                 f"{self.caller()}: the result of {waiting.name} does not have its declared type: {error}; "
@@ -243,26 +365,33 @@ class Execution:
             ) from None
 
         if waiting.hint is not Any:
-            _json.pin_defaults(entry["data"], value)
+            _defaults.pin_factories(entry["data"], value)
         self._close(id, value)
 
-    def _failure(self, waiting: Open, status: str, text: str) -> BaseException:
+    def _failure(self, waiting: Open, entry: Object) -> BaseException:
+        status, text = entry["status"], entry["error"]
         if status == "error":
-            return FinalFailure(text) if text.startswith(_PERFORMED) else Failure(text)
+            return _failure.rebuild(text, {"retry": False} if text.startswith(_PERFORMED) else entry.get("failure"))
+        if status == "uncertain":
+            return Uncertain(f"the outcome of {waiting} is unknown")
         if status == "expired":
             return Timeout(f"{waiting} timed out")
         if status == "cancelled":
             return Cancelled(self.stopped or f"{waiting} was cancelled")
-        return FinalFailure(f"{waiting} was {status}" + (f": {text}" if text else ""))
+        return Failure(f"{waiting} was {status}" + (f": {text}" if text else ""), retry=False)
 
     def _close(self, id: str, value: Any = None, error: BaseException | None = None) -> None:
         waiting = self.open.pop(id)
-        if waiting.has_timer:
+        if waiting.timer:
             self.reply.cancel(id)
-        if waiting.kind == "ask" and error is not None:
+        if waiting.kind == "ask" and error is not None and not (waiting.detach and isinstance(error, Cancelled)):
             self.reply.cancel(ASK_PREFIX + id)
         if (operation := waiting.operation()) is not None:
             self.scheduler.finish(operation, value, error)
+
+
+def cancellation_text(reason: str) -> str:
+    return f"cancelled: {reason}" if reason else "cancelled"
 
 
 class settled:

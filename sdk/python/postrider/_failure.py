@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import functools
 import sys
 from typing import Any
 
@@ -96,7 +95,6 @@ def _find_class(names: list[Any], module: Any) -> type[Failure]:
     return Failure
 
 
-@functools.lru_cache(maxsize=64)
 def _stand_in(kinds: tuple[type[Failure], ...]) -> type[Failure]:
     """Returns a class that matches each of the classes in an except clause, and prints as its first argument."""
     members = {"_stands_in": True, "__module__": kinds[0].__module__, "__str__": BaseException.__str__}

@@ -8,7 +8,7 @@ from ._errors import Stuck
 from ._json import Object
 
 VERSION_KEY = "postrider_journal"
-VERSION = 1
+VERSION = 2
 
 
 class Journal:
@@ -19,12 +19,24 @@ class Journal:
             state = {VERSION_KEY: VERSION, "journal": []}
         if not isinstance(state, dict) or VERSION_KEY not in state:
             raise Stuck("the run's state is not the journal of a workflow; it was written by another kind of agent")
-        if state[VERSION_KEY] != VERSION:
+        if state[VERSION_KEY] not in (1, VERSION):
             raise Stuck(f"the run's journal has version {state[VERSION_KEY]}; update this SDK with postrider sdk")
 
-        self.entries: list[Object] = state["journal"]
+        self.entries: list[Object] = list(state["journal"])
         self.changes: list[str] = state.get("changed", [])
         self.next: Object | None = state.get("next")  # an entry that is committed, but not yet applied
+
+        # A replay begins at the latest abort, because the code before it has been given up.
+        starts = [(i, e) for i, e in enumerate([*self.entries, self.next]) if e and e["kind"] in ("start", "abort")]
+        index, start = starts[-1] if starts else (0, {})
+        self.started, self.aborted = bool(start), start.get("kind") == "abort"
+        self.first = index if self.aborted else 0
+        self.asker: Object | None = start.get("asker")
+
+        self.ended = "outcome" in state
+        self.leftover: Object | None = None  # what an abort must finish, if that is known
+        if state[VERSION_KEY] == VERSION and not self.ended and not self.aborted:
+            self.leftover = {"undo": state.get("undo", []), "open": state.get("open", [])}
 
         self.entry: Object = {}
         self.live = False
@@ -51,6 +63,10 @@ class Journal:
         self._position += 1
         return f"{self.entry['tag']}.{self._position - 1}"
 
+    def decide(self, operation: str, wanted: bool) -> bool:
+        """Reports whether the SDK adds an operation of its own. A replay follows the entry, whose rules may be older."""
+        return wanted if self.live else operation == self.expected
+
     def mismatch(self, where: str, action: str) -> Stuck:
         """Describes a difference between the code at a source line and the entry that is being replayed."""
         recorded = "nothing more" if self.expected is None else f'"{self.expected}"'
@@ -60,10 +76,10 @@ class Journal:
         )
 
     def state(self, **status: Any) -> Object:
-        """Returns the state to store. The status is only for people, and comes first so that they see it."""
+        """Returns the state to store. The status comes first, so that people see it."""
         optional = {**status, "changed": self.changes, "next": self.next}
         return {
             VERSION_KEY: VERSION,
             **{key: value for key, value in optional.items() if value},
-            "journal": self.entries,
+            "journal": list(self.entries),
         }

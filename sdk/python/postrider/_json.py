@@ -60,7 +60,11 @@ def copy(value: Any) -> Any:
 
 def checksum(value: Any) -> str:
     """Identifies an operation's arguments. Checksums are stored in journals, so the result must never change."""
-    return hashlib.sha256(utf8(_sorted_dumps(encode(value, canonical=True)))).hexdigest()[:12]
+    return digest(encode(value, canonical=True))
+
+
+def digest(canonical: Any) -> str:
+    return hashlib.sha256(utf8(_sorted_dumps(canonical))).hexdigest()[:12]
 
 
 def encode(value: Any, *, canonical: bool = False, state: bool = False, lossy: bool = False) -> Any:
@@ -80,7 +84,7 @@ def encode(value: Any, *, canonical: bool = False, state: bool = False, lossy: b
         return encode(item, canonical=canonical, state=state, lossy=lossy)
 
     if kind is dict:
-        return {key if type(key) is str else _encode_key(key): part(item) for key, item in value.items()}
+        return {key if type(key) is str else encode_key(key): part(item) for key, item in value.items()}
     if hasattr(kind, "__dataclass_fields__"):
         fields = dict(getattr(value, UNKNOWN_FIELDS, ())) if state else {}
         for field in dataclass_fields(kind):
@@ -136,37 +140,6 @@ def _refuse_hidden(value: Any, path: str) -> None:
             _refuse_hidden(item, path)
 
 
-def pin_defaults(data: Any, value: Any) -> None:
-    """Adds to data the defaults that factories have made for value, its decoded form, so that a replay gets the same."""
-    if isinstance(data, list) and isinstance(value, (list, tuple)):
-        for stored, item in zip(data, value):
-            pin_defaults(stored, item)
-    elif isinstance(data, dict) and isinstance(value, dict):
-        for key, item in value.items():
-            pin_defaults(data.get(_encode_key(key)), item)
-    elif isinstance(data, dict):
-        for name, key, has_factory in _factories(value):
-            if key in data or name in data:
-                pin_defaults(data.get(key, data.get(name)), getattr(value, name))
-            elif has_factory and (made := _encode_field(value, name)) not in ([], {}):
-                data[key] = made
-
-
-def _encode_field(record: Any, name: str) -> Any:
-    if is_model(type(record)):  # Pydantic knows more types
-        return next(iter(record.model_dump(mode="json", by_alias=True, include={name}).values()), {})
-    return encode(getattr(record, name))
-
-
-def _factories(value: Any) -> list[tuple[str, str, bool]]:
-    """Returns the name and the JSON key of each of a record's fields, and whether a factory makes its default."""
-    kind: Any = type(value)
-    if is_model(kind):
-        return [(name, f.alias or name, f.default_factory is not None) for name, f in kind.model_fields.items()]
-    fields = dataclass_fields(kind) if hasattr(kind, "__dataclass_fields__") else ()
-    return [(f.name, f.name, f.default_factory is not dataclasses.MISSING) for f in fields]
-
-
 def _encode_float(value: float, canonical: bool) -> Any:
     if not math.isfinite(value):
         raise ValueError(f"{value} cannot be stored as JSON")
@@ -176,7 +149,7 @@ def _encode_float(value: float, canonical: bool) -> Any:
     return int(value) if value.is_integer() else "float:" + struct.pack(">d", value).hex()
 
 
-def _encode_key(key: Any) -> str:
+def encode_key(key: Any) -> str:
     plain = encode(key)
     if type(plain) not in (str, int):
         raise TypeError(f"a key of type {type(key).__name__} cannot be stored as JSON")

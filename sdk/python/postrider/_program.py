@@ -6,11 +6,12 @@ import os
 import sys
 from typing import Callable
 
-from . import _errors, _json
+from . import _errors, _journal, _json
 from ._errors import Broken, Refused, StepError, Stuck
+from ._flow import WorkflowAgent
 from ._handler import HandlerAgent
 from ._json import Object
-from ._step import RunFailed, WorkflowAgent
+from ._step import RunFailed
 from ._subscription import Subscription
 from ._tool import Tools, check_name, in_step
 
@@ -73,7 +74,9 @@ class Program:
         except KeyboardInterrupt:
             raise
         except BaseException as failure:
-            error = _unattended_error(failure) if request.get("unattended") else _attended_error(failure, agent)
+            # A workflow never gives up an input because of a bug. If it is unattended, it has tried to abort.
+            unattended = request.get("unattended") and not isinstance(agent, WorkflowAgent)
+            error = _unattended_error(failure) if unattended else _attended_error(failure, agent)
             return _json.dumps({"id": request["id"], "error": error})
         finally:
             in_step.reset(token)
@@ -100,7 +103,8 @@ class Program:
 
 def _describe_agent(agent: HandlerAgent | WorkflowAgent) -> Object:
     choice = {} if agent.unattended is None else {"unattended": agent.unattended}
-    return {"name": agent.name, "kind": agent.kind, "pure": agent.pure, **choice}
+    own: Object = {"journal": _journal.VERSION} if isinstance(agent, WorkflowAgent) else {"results": agent.results()}
+    return {"name": agent.name, "kind": agent.kind, "pure": agent.pure, **choice, **own}
 
 
 def _attended_error(error: BaseException, agent: HandlerAgent | WorkflowAgent | None) -> dict[str, str]:

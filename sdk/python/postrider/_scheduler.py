@@ -6,17 +6,18 @@ import contextlib
 import sys
 from collections import deque
 from collections.abc import Coroutine, Generator
-from typing import Any, Callable, Generic, NoReturn, TypeVar
+from typing import TYPE_CHECKING, Any, Callable, Generic, NoReturn, TypeVar
 
-from . import _errors
-from ._errors import Cancelled, Failure
+from . import _errors, _guard
+from ._errors import Cancelled, Failure, Uncertain
+from ._guard import FOREIGN_AWAIT
 
 T = TypeVar("T")
 
 # Each attempt to close a coroutine leaves one finally block that awaits something.
 _CLOSE_ATTEMPTS = 20
 
-FOREIGN_AWAIT = "a workflow may await only ctx operations; use ctx.sleep, ctx.gather, and ctx.run for other async code"
+_NOT_A_RESULT = "an operation is not its result; is an await missing?"
 
 
 class Restart(BaseException):
@@ -41,17 +42,26 @@ class Operation(Generic[T]):
         while not self._done or self._scheduler.halted:
             yield self
         if isinstance(self._error, Cancelled):
-            self._scheduler.cancelled = self._error
+            raise self._scheduler.show(self._error)
         if self._error is not None:
             raise self._error
         value: T = self._value
         return value
 
     def _refuse(self, *_: object) -> NoReturn:
-        raise TypeError("an operation is not its result; is an await missing?")
+        raise _guard.misuse(TypeError(_NOT_A_RESULT))
 
     __bool__ = __str__ = __format__ = __eq__ = __ne__ = _refuse
     __hash__ = object.__hash__
+
+    if not TYPE_CHECKING:  # a type checker should still refuse these
+        __getitem__ = __len__ = __contains__ = __int__ = __float__ = __lt__ = __le__ = __gt__ = __ge__ = _refuse
+        __add__ = __radd__ = __sub__ = __rsub__ = __mul__ = __rmul__ = __truediv__ = __rtruediv__ = _refuse
+
+        def __getattr__(self, name):
+            error = AttributeError(_NOT_A_RESULT)
+            is_probe = name.startswith("_") or not _errors.in_application(sys._getframe(1).f_code.co_filename)
+            raise error if is_probe else _guard.misuse(error)
 
 
 class Wait(Operation[T]):
@@ -81,6 +91,18 @@ class Scheduler:
         self._ready: deque[Callable[[], None]] = deque()
         self._coroutines: list[Coroutine[Any, Any, Any]] = []
         self._last: Coroutine[Any, Any, Any] | None = None
+        self._running = -1  # the index of a coroutine
+        self._informed: set[int] = set()  # the coroutines that have seen Cancelled
+
+    @property
+    def branch_saw_cancelled(self) -> bool:
+        return self._running in self._informed
+
+    def show(self, cancelled: Cancelled) -> Cancelled:
+        """Notes that the running branch is about to get a Cancelled, and returns it."""
+        self.cancelled = cancelled
+        self._informed.add(self._running)
+        return cancelled
 
     def finish(self, operation: Operation[Any], value: Any = None, error: BaseException | None = None) -> None:
         operation._done, operation._value, operation._error = True, value, error
@@ -96,7 +118,12 @@ class Scheduler:
         task: Operation[T] = Operation(self)
         index = len(self._coroutines)
         self._coroutines.append(coroutine)
+        if self.branch_saw_cancelled:
+            self._informed.add(index)
+
+        parent = self._running
         self._advance(index, task)
+        self._running = parent
         return task
 
     def run(self) -> None:
@@ -134,15 +161,15 @@ class Scheduler:
         if self.halted:
             return
 
-        coroutine = self._coroutines[index]
+        coroutine, self._running = self._coroutines[index], index
         try:
             awaited = coroutine.send(None)
         except StopIteration as end:
             self.finish(task, end.value)
-        except (Failure, Cancelled, Restart) as error:
+        except (Failure, Uncertain, Cancelled, Restart) as error:
             self.finish(task, error=error)
         except BaseException as bug:  # other branches must not act while this one is broken
-            if isinstance(bug, RuntimeError) and "event loop" in str(bug):
+            if isinstance(bug, RuntimeError) and "event loop" in str(bug) and FOREIGN_AWAIT not in str(bug):
                 bug.args = (f"{bug}: {FOREIGN_AWAIT}",)
             self.halt(bug)
         else:

@@ -3,22 +3,17 @@
 from __future__ import annotations
 
 import contextlib
-import functools
 import hashlib
-import inspect
 import sys
-import threading
-from collections.abc import Coroutine, Iterator
-from typing import Any, Callable
+from typing import Any, Callable, Protocol
 
-from . import _effects, _errors, _json, _tool, _types
+from . import _defaults, _effects, _errors, _failure, _guard, _json, _output, _tool, _types, _undo
 from ._effects import Reply
-from ._errors import Cancelled, Failure, Refused, Stuck, Timeout
-from ._execution import TIMER, Execution
+from ._errors import Cancelled, Failure, Refused, StepError, Stuck, Timeout, Uncertain
+from ._execution import TIMER, Execution, cancellation_text
 from ._journal import Journal
 from ._json import Object
 from ._scheduler import Restart
-from ._subscription import Subscription
 from ._tool import Tools
 from ._workflow import Workflow
 
@@ -26,137 +21,169 @@ WARN_ENTRIES = 500
 MAX_ENTRIES = 5000
 MAX_UNREAD = 1000
 
-_HEARTBEAT_SECONDS = 0.25
+_MAX_TRIAL_ROUNDS = 20
+_SIDE_EFFECT_REMEDY = "every step repeats it, so move it into a tool, or into ctx.run if it only reads"
+_CAUSES = {Cancelled: "cancelled", Timeout: "timeout", Uncertain: "uncertain", Failure: "failure"}
+_INPUT_FIELDS = ("step", "tag", "now", "kind", "type", "data")
 
 
 class RunFailed(Exception):
     """A function in ctx.run has raised its cause. Unlike the workflow's own code, it may succeed in a retry."""
 
 
-class WorkflowAgent:
-    kind = "workflow"
-    unattended = None
-    pure = False
+class Definition(Protocol):
+    function: Callable[..., Any]
+    name: str
+    tools: Tools
+    warned: set[str]
 
-    def __init__(self, function: Callable[..., Coroutine[Any, Any, Any]], name: str, tools: Tools) -> None:
-        self.function, self.name, self.tools = function, name, tools
-        if not inspect.iscoroutinefunction(function) or len(inspect.signature(function).parameters) not in (1, 2):
-            raise TypeError(f"the workflow {name} must be an async function that takes (ctx) or (ctx, data)")
-
-    @functools.cached_property
-    def data(self) -> _types.Field | None:
-        fields = list(_types.parameters(self.function).values())
-        return fields[1] if len(fields) == 2 else None
-
-    def check(self) -> None:
-        if self.data is not None:
-            _types.schema(self.data.hint, {})
-
-    def rules(self, kind: str) -> list[tuple[str, str]]:
-        return []
-
-    def subscriptions(self) -> list[Subscription]:
-        return []
-
-    def arguments(self, data: Any) -> list[Any]:
-        if self.data is None or (data is None and not self.data.required):
-            return []
-        return [_types.decode(self.data.hint, data, "data")]
-
-    def step(self, request: Object, heartbeat: Callable[[], None]) -> Object:
-        if request.get("replay") == "step":
-            raise Stuck(f"{self.name} is now a workflow, but the run was recorded by another kind of agent")
-
-        step = _Step(self, request, heartbeat)
-        try:
-            with _muted():
-                step.replay()
-            return {} if request.get("replay") else step.take()
-        finally:
-            with _muted():
-                step.close()
+    @property
+    def data(self) -> _types.Field | None: ...
 
 
-class _Step:
-    def __init__(self, agent: WorkflowAgent, request: Object, heartbeat: Callable[[], None]) -> None:
+class Step:
+    def __init__(self, agent: Definition, request: Object, heartbeat: Callable[[], None]) -> None:
         self.agent, self.request, self.heartbeat = agent, request, heartbeat
         self.journal = Journal(request["state"])
         self.reply = Reply()
-        self.execution = Execution(self.journal, self.reply)
+        self.execution = Execution(request, self.journal, self.reply)
         self.context = Workflow(request, self.execution, agent.tools)
 
         self.started = False
-        self.asker: Object | None = None
+        self.asker = self.journal.asker
+        self.error: BaseException | None = None  # what the function has raised
         self.outcome: Object | None = None  # how the run has ended
         self.restart: Restart | None = None
+        self._stderr = sys.stderr  # which a replay does not mute
+        self._side_effects: set[str] = set()
+
+    def __enter__(self) -> Step:
+        _guard.install()
+        self._token = _guard.active.set(self)
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.reply.enabled = self.execution.in_run = False
+        try:
+            with _output.muted():
+                self.execution.scheduler.close()
+        finally:
+            _guard.active.reset(self._token)
+
+    def misused(self, error: BaseException) -> BaseException:
+        scheduler = self.execution.scheduler
+        if scheduler.halted:
+            return Stuck(str(error))  # which ends a loop with except Exception
+        if self.journal.live:
+            scheduler.halt(error)
+        return error
+
+    def side_effect(self, line: str, action: str) -> None:
+        if line in self._side_effects:
+            return
+        self._side_effects.add(line)
+        self.reply.emit("workflow.side_effect", {"line": line, "action": action, "remedy": _SIDE_EFFECT_REMEDY})
+
+        # An ordinary replay is silent, or each process of the pool would log the line.
+        if line not in self.agent.warned and (self.journal.live or self.request.get("replay")):
+            self.agent.warned.add(line)
+            print(f"workflow.side_effect: {line} {action} in a workflow; {_SIDE_EFFECT_REMEDY}", file=self._stderr)
+
+    def starts(self) -> bool:
+        """Reports whether the step's input begins the workflow."""
+        return not self.journal.started and (self.request["input"] or {}).get("type") == "start"
+
+    def cancellation(self) -> str | None:
+        """Returns the error of a run that has been cancelled."""
+        reasons = [entry["reason"] for entry in self.journal.entries if entry["kind"] == "cancel"]
+        if self.request.get("cancelled"):
+            reasons.append(self.request["input"]["data"]["reason"])
+        aborts = (entry["error"] for entry in self.journal.entries if entry.get("cause") == "cancelled")
+        return cancellation_text(reasons[0]) if reasons else next(aborts, None)
 
     def replay(self) -> None:
         self.reply.enabled = False
-        for entry in self.journal.entries:
-            self._apply(entry, live=False)
-            if self.journal.expected is not None:
-                raise self.journal.mismatch(self.execution.scheduler.waiting_at() or self.agent.name, "waits")
+        with _output.muted():
+            for entry in self.journal.entries[self.journal.first :]:
+                self._apply(entry, live=False)
+                if self.journal.expected is not None:
+                    raise self.journal.mismatch(self.execution.scheduler.waiting_at() or self.agent.name, "waits")
+        self.execution.fingerprints.check()
 
-    def take(self) -> Object:
-        if self.outcome is not None:
+    def take(self, refused: bool = False) -> Object:
+        """Applies the input after a replay. refused says that the node has refused the undo whose turn it is."""
+        if self.outcome is not None or self.journal.ended:
             raise Refused("the workflow has ended; rewind the run, or start another")
 
         self.reply.enabled = True
-        entry = self._read_input()
-        if entry is not None:
-            # A new branch gives the step another ID, so an operation's ID is not reused after a rewind.
-            tag = hashlib.sha256(_json.utf8(self.request["id"])).hexdigest()[:10]
-            entry = {"step": self.request["step"], "tag": tag, "now": self.request["now"], **entry}
-            self._apply(entry, live=True)
-            self._check_limits(entry)
+        if (entry := self._read_input(refused)) is not None:
+            self._check_limits(self._append(self._without_data(entry) if self.journal.aborted else entry))
 
         # A step with an input could become a dead letter if the function fails, and effects should not wait for it.
         if self.request["input"] is None and not self.reply.fields:
             self._execute_run()
-        return {**self.reply.fields, **self._conclude(), "cancellable": True}
 
-    def close(self) -> None:
-        self.reply.enabled = self.execution.in_run = False
-        self.execution.scheduler.close()
+        reply = self._conclude()
+        return {**reply, "withdraw": "unapproved"} if self._is_bound_to_fail() else reply
 
-    def _read_input(self) -> Object | None:
+    def abort(self, entry: Object, result_handled: bool) -> Object:
+        """Takes the step without the code. result_handled says that the code has registered an undo for the input."""
+        input = self.request["input"]
+        cancelling = [stored["id"] for stored in entry.get("open", ()) if stored.get("cancelling")]
+        ignored = input is None or (input["type"] == TIMER and input["data"] not in cancelling)
+
+        self.journal.aborted, self.journal.next = True, None
+        self._append(entry, salt="/abort")
+        if not ignored and (following := self._read_input()) is not None:
+            self._append(self._without_data(following, result_handled))
+        return self._conclude()
+
+    def _without_data(self, entry: Object, handled: bool = False) -> Object:
+        """Prepares an entry that no code will see, and so cannot answer with an undo."""
+        waiting = self.execution.open.get(entry.get("op", ""))
+        if waiting and entry.get("status") in ("ok", "uncertain") and not (waiting.compensation or handled):
+            self.execution.warn("workflow.not_undone", {"operation": str(waiting)})
+        return {**entry, "data": None} if "data" in entry else entry
+
+    def _read_input(self, refused: bool = False) -> Object | None:
         """Returns the entry for the step's input, or None if the workflow does not need the input."""
         input, open = self.request["input"], self.execution.open
         if input is None:
             entry, self.journal.next = self.journal.next, None
-            resumed = self.execution.find("resume")
-            return entry if resumed is None else {"kind": "result", "op": resumed, "status": "ok", "data": None}
+            resumed = self.execution.find("resume") or self.execution.find("turn")
+            return entry if resumed is None else _result(resumed, "error" if refused else "ok", None)
 
         type, data = input["type"], input["data"]
         if self.request.get("cancelled"):
-            self.asker = self.asker or (self.journal.next or {}).get("asker")
             self.journal.next = None
             return {"kind": "cancel", "reason": data["reason"]}
         if type == TIMER:  # one that the workflow no longer waits for has lost a race with its cancellation
             return {"kind": "timer", "op": data} if isinstance(data, str) and data in open else None
 
-        if type == "postrider.call.result":
-            entry = _result(data["id"], data["status"], data.get("structured", data["result"]), data["error"])
-        elif input.get("reply_to"):
-            text = data.get("error", "") if isinstance(data, dict) else data
-            status = "error" if type == _effects.FAILED_ANSWER else "ok"
-            entry = _result(input["reply_to"].removeprefix(_effects.ASK_PREFIX), status, data, str(text))
-        elif type != "start":
+        if (entry := _read_result(input)) is not None:
+            if entry["op"] not in open and type != _effects.CANCEL_ANSWER:
+                self.execution.warn("workflow.late_result", {"type": type, "id": entry["op"]})
+            return entry if entry["op"] in open else None
+        if type != "start":
             return {"kind": "input", "type": type, "data": data}
-        elif self.started:
+        if self.started:
             raise Refused("the workflow has already started in this run; use another run name")
-        else:
-            return _start(data, _effects.asker(input))
+        return _start(data, _effects.asker(input))
 
-        if entry["op"] in open:
-            return entry
-        self.execution.warn("workflow.late_result", {"type": type, "id": entry["op"]})
-        return None
+    def _append(self, entry: Object, salt: str = "") -> Object:
+        # A new branch gives the step another ID, so an operation's ID is not reused after a rewind.
+        tag = hashlib.sha256(_json.utf8(self.request["id"] + salt)).hexdigest()[:10]
+        entry = {"step": self.request["step"], "tag": tag, "now": self.request["now"], **entry}
+        self._apply(entry, live=True)
+        return entry
 
     def _apply(self, entry: Object, live: bool) -> None:
-        self.journal.begin(entry, live)
+        self.execution.begin(entry, live)
         if entry["kind"] == "start":
             self._start(entry)
+        elif entry["kind"] == "abort":
+            self.started, self.asker = True, entry.get("asker")
+            self.execution.scheduler.spawn(self._finish_leftover(entry))
         elif entry["kind"] == "cancel" and not self.started:
             self.execution.apply(entry)
             self._fail(Cancelled(self.execution.stopped))
@@ -165,8 +192,10 @@ class _Step:
         self.execution.scheduler.run()
 
     def _start(self, entry: Object) -> None:
+        parameter, arguments = self.agent.data, []
         try:
-            arguments = self.agent.arguments(entry["data"])
+            if parameter is not None and (entry["data"] is not None or parameter.required):
+                arguments.append(self.execution.defaults.decode(parameter.hint, entry["data"], "data"))
         except _types.Invalid as error:
             if self.journal.live and self.request["input"] is not None:
                 raise Refused(f"invalid input: {error}") from None
@@ -175,7 +204,7 @@ class _Step:
             raise self.journal.mismatch(where, f"refuses its start data ({error})") from None
 
         for argument in arguments:
-            _json.pin_defaults(entry["data"], argument)
+            _defaults.pin_factories(entry["data"], argument)
         self.started, self.asker = True, entry.get("asker")
         self.execution.scheduler.spawn(self._main(arguments))
 
@@ -197,7 +226,8 @@ class _Step:
             else:
                 await self._finish_branches()
                 self.restart = restart
-        except (Failure, Cancelled) as error:
+        except (Failure, Uncertain, Cancelled) as error:
+            self.error = error
             execution.record("fail", _errors.location(frame))
             await self._compensate(error)
         else:
@@ -206,25 +236,40 @@ class _Step:
 
     async def _finish_branches(self) -> None:
         await self.execution.drain()
-        self.execution.stop("the workflow has ended")
+        self.execution.stop("the workflow has ended", children=False)
         await self.execution.drain()
 
-    async def _compensate(self, error: BaseException) -> None:
+    async def _finish_leftover(self, abort: Object) -> None:
+        execution, started = self.execution, None
+        execution.undo = list(abort.get("undo", ()))
+        for stored in abort.get("open", ()):
+            operation = execution.reopen(stored)
+            if stored["kind"] == "call" and stored.get("compensation"):
+                started = operation
+            else:
+                execution.track(stored["name"], operation)
+
+        await self._compensate(Failure(abort["error"]), abort["cause"], started=started, singly="singly" in abort)
+
+    async def _compensate(self, error: BaseException, cause: str | None = None, **options: Any) -> None:
         execution = self.execution
-        execution.stop("the workflow has failed")
+        if execution.stopped is None:  # a cancellation has withdrawn them already
+            execution.withdraw_calls()
+        execution.stop(str(error) if cause == "cancelled" else "the workflow has failed")
         await execution.drain()
 
-        execution.compensating = True
-        for name, perform in reversed(self.context._compensations):
-            while (call := perform()) is not None and not await _succeeds(call):
-                await execution.start("resume", name, compensation=True)[1]
-        self._fail(error)
+        await _undo.perform(execution, **options)
+        self._fail(error, cause)
 
-    def _fail(self, error: BaseException) -> None:
-        cause = "cancelled" if isinstance(error, Cancelled) else "timeout" if isinstance(error, Timeout) else "failure"
-        text = str(error) or type(error).__name__
-        self.reply.answer(self.asker, _effects.FAILED_ANSWER, {"error": text})
-        self._end("workflow.failed", {"cause": cause, "error": text}, {"error": text})
+    def _fail(self, error: BaseException, cause: str | None = None) -> None:
+        cause = cause or next(name for kind, name in _CAUSES.items() if isinstance(error, kind))
+        answer = _failure.answer(error)
+        self.reply.answer(self.asker, _effects.FAILED_ANSWER, answer)
+
+        event = {"cause": cause, "error": answer["error"]}
+        if getattr(error, "code", None) is not None:
+            event["code"] = answer.get("failure", {}).get("code")
+        self._end("workflow.failed", event, {"error": answer["error"]})
 
     def _end(self, event: str, data: Any, outcome: Object) -> None:
         if self.execution.unread:
@@ -261,20 +306,57 @@ class _Step:
             return
 
         self.execution.in_run, self.reply.enabled = True, False
+        token = _guard.active.set(None)
         try:
-            with _heartbeats(self.heartbeat):
+            with _output.heartbeats(self.heartbeat):
                 value = _tool.finish(function())
         except Failure as failure:
-            self.journal.next = _result(id, "error", None, str(failure) or type(failure).__name__)
+            self.journal.next = _result(id, "error", None, **_failure.answer(failure))
         except Exception as error:
             raise RunFailed from error
         else:
-            self.journal.next = _result(id, "ok", _json.encode(value), "")
+            self.journal.next = _result(id, "ok", _json.encode(value))
+        finally:
+            self.execution.in_run = False
+            _guard.active.reset(token)
+
+    def _is_bound_to_fail(self) -> bool:
+        """Reports whether a gather waits only to raise an error that the workflow will not handle.
+
+        It finds out by raising the error now, without effects, so the reply must be complete. A call in an except
+        block returns None here; after that, only the same error counts.
+        """
+        execution, scheduler = self.execution, self.execution.scheduler
+        if execution.stopped is not None or not execution.can_withdraw or execution.find("call") is None:
+            return False
+
+        self.reply.enabled = False
+        execution.begin({"step": self.request["step"], "tag": "trial", "now": self.request["now"]}, live=True)
+        raised: list[BaseException] = []
+        assumed = False
+        for _ in range(_MAX_TRIAL_ROUNDS):
+            calls = [id for id, w in execution.open.items() if w.kind == "call" and id.startswith("trial")]
+            failing = execution.failing_gathers()
+            if self.error is not None or not (calls or failing):
+                break
+
+            with _output.muted(), contextlib.suppress(StepError, Exception, SystemExit):
+                for gather, error in failing:
+                    raised.append(error)
+                    scheduler.finish(gather, error=error)
+                for id in calls:
+                    execution.open[id].hint, assumed = Any, True
+                    execution.apply(_result(id, "ok", None))
+                scheduler.run()
+        return self.error is not None and (not assumed or any(self.error is error for error in raised))
 
     def _waiting(self) -> list[str]:
         return [str(waiting) for waiting in self.execution.open.values()] if self.started else ["start"]
 
     def _conclude(self) -> Object:
+        return {**self.reply.fields, **self._next(), "cancellable": True}
+
+    def _next(self) -> Object:
         """Returns the reply's state and next."""
         journal, execution = self.journal, self.execution
         if self.outcome is not None:
@@ -282,14 +364,16 @@ class _Step:
             return {"state": state, "next": "done" if "result" in self.outcome else "fail"}
 
         if self.restart is not None:
-            journal.entries = [{key: value for key, value in e.items() if key != "ops"} for e in execution.unread]
+            journal.entries = [{key: e[key] for key in _INPUT_FIELDS} for e in execution.unread]
             journal.changes, journal.next = [], _start(self.restart.data, self.asker)
             return {"state": journal.state(waiting=["restart"], unread=execution.count_unread()), "next": "continue"}
 
-        fields = {"state": journal.state(waiting=self._waiting(), unread=execution.count_unread()), "next": "wait"}
+        leftover = {} if journal.aborted else execution.leftover()  # an abort entry needs no code to replay
+        state = journal.state(waiting=self._waiting(), unread=execution.count_unread(), **leftover)
+        fields = {"state": state, "next": "wait"}
         if (failed := execution.find("resume")) is not None:
             fields["pause"] = f"the compensation {execution.open[failed].name} has failed; resume the run to retry it"
-        if failed is not None or execution.find("run") is not None:
+        if failed or execution.find("run") or execution.find("turn"):
             fields["next"] = "continue"
         return fields
 
@@ -305,63 +389,24 @@ def _start(data: Any, asker: Object | None) -> Object:
     return {"kind": "start", "data": data, **({"asker": asker} if asker else {})}
 
 
-def _result(id: str, status: str, data: Any, error: str) -> Object:
-    return {"kind": "result", "op": id, "status": status, **({"data": data} if status == "ok" else {"error": error})}
+def _result(id: str, status: str, data: Any, error: str = "", failure: Any = None) -> Object:
+    outcome = {"data": data} if status == "ok" else {"error": error, **({"failure": failure} if failure else {})}
+    return {"kind": "result", "op": id, "status": status, **outcome}
 
 
-async def _succeeds(operation: Any) -> bool:
-    try:
-        await operation
-    except (Failure, Cancelled):
-        return False
-    return True
+def _read_result(input: Object) -> Object | None:
+    """Returns the entry for an input that is the result of a call or the answer to a question."""
+    type, data = input["type"], input["data"]
+    if type == "postrider.call.result":
+        value = data.get("structured", data["result"])
+        failure = value.get(_failure.KEY) if isinstance(value, dict) else None
+        return _result(data["id"], data["status"], value, data["error"], failure)
+    if not input.get("reply_to"):
+        return None
 
-
-class _MutedStream:
-    """Discards output until it is unmuted. A logger that is set up meanwhile keeps this stream."""
-
-    def __init__(self, stream: Any) -> None:
-        self._stream, self.muted = stream, True
-
-    def write(self, text: str) -> int:
-        return len(text) if self.muted else int(self._stream.write(text))
-
-    def __getattr__(self, name: str) -> Any:
-        return getattr(self._stream, name)
-
-
-@contextlib.contextmanager
-def _muted() -> Iterator[None]:
-    """Keeps code that is replayed from printing and logging again."""
-    streams = sys.stdout, sys.stderr
-    sys.stdout, sys.stderr = muted = _MutedStream(sys.stdout), _MutedStream(sys.stderr)
-    logging = sys.modules.get("logging")
-    if logging is not None:
-        level = logging.root.manager.disable
-        logging.disable(logging.CRITICAL)
-
-    try:
-        yield
-    finally:
-        sys.stdout, sys.stderr = streams
-        for stream in muted:
-            stream.muted = False
-        if logging is not None:
-            logging.disable(level)
-
-
-@contextlib.contextmanager
-def _heartbeats(heartbeat: Callable[[], None]) -> Iterator[None]:
-    finished = threading.Event()
-
-    def beat() -> None:
-        while not finished.wait(_HEARTBEAT_SECONDS):
-            heartbeat()
-
-    thread = threading.Thread(target=beat)
-    thread.start()
-    try:
-        yield
-    finally:
-        finished.set()
-        thread.join()
+    id = input["reply_to"].removeprefix(_effects.ASK_PREFIX)
+    fields = data if isinstance(data, dict) else {"error": data}
+    if type == _effects.CANCEL_ANSWER:
+        return _result(id, "cancelled" if fields.get("confirmed") else "unconfirmed", None)
+    status = "error" if type == _effects.FAILED_ANSWER else "ok"
+    return _result(id, status, data, str(fields.get("error", "")), fields.get("failure"))

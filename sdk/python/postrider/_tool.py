@@ -12,7 +12,7 @@ from collections.abc import Coroutine
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Callable, NamedTuple
 
-from . import _errors, _json, _types
+from . import _errors, _guard, _json, _types
 from ._json import Object
 
 if TYPE_CHECKING:
@@ -42,7 +42,8 @@ def current_call() -> Call:
     try:
         return _current.get()
     except LookupError:
-        raise RuntimeError("current_call() works only inside a tool that is performed with ctx.call") from None
+        error = RuntimeError("current_call() works only inside a tool that is performed with ctx.call")
+        raise _guard.misuse(error) from None
 
 
 class Outcome(NamedTuple):
@@ -67,7 +68,9 @@ class Tool:
         @functools.wraps(function)
         def guarded(*args: Any, **kwargs: Any) -> Any:
             if in_step.get():
-                raise RuntimeError(f"{name} is a tool, so it must be performed with ctx.call({name}, ...)")
+                raise _guard.misuse(
+                    RuntimeError(f"{name} is a tool, so it must be performed with ctx.call({name}, ...)")
+                )
             return function(*args, **kwargs)
 
         vars(guarded)["__postrider_tool__"] = function

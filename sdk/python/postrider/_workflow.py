@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 import copy
+import enum
 import functools
 from collections.abc import Awaitable, Coroutine
 from datetime import datetime
-from typing import Any, Callable, NamedTuple, NoReturn, TypeVar, cast, overload
+from typing import TYPE_CHECKING, Any, Callable, NoReturn, TypeVar, cast, overload
 
-from . import _effects, _json, _time, _types
+from . import _effects, _fingerprints, _guard, _json, _time, _types, _undo
 from ._effects import Effects
-from ._errors import Cancelled, Failure, Timeout
-from ._execution import Execution, FinalFailure, settled
+from ._errors import Cancelled, Uncertain
+from ._execution import Execution, Selected, settled
+from ._guard import FOREIGN_AWAIT
 from ._json import Object
-from ._scheduler import FOREIGN_AWAIT, Operation, Restart
+from ._scheduler import Operation, Restart
 from ._time import Duration
 from ._tool import Request, Tools
 
@@ -21,13 +23,6 @@ F = TypeVar("F", bound=Callable[..., Any])
 T = TypeVar("T")
 U = TypeVar("U")
 V = TypeVar("V")
-
-_MAX_BACKOFF = 300
-
-
-class Compensation(NamedTuple):
-    name: str
-    perform: Callable[[], Operation[Any] | None]  # None for a command or a message, which has no outcome
 
 
 class _Deferred(Effects):
@@ -37,7 +32,7 @@ class _Deferred(Effects):
         pass
 
     def _act(self, field: str, item: Object, action: str | None = None, arguments: Any = None) -> None:
-        self.field, self.item, self.operation = field, item, f"{action} {_json.checksum(arguments)}"
+        self.field, self.item, self.action, self.arguments = field, item, action or "", arguments
 
 
 def _halts_on_misuse(method: F) -> F:
@@ -57,6 +52,32 @@ def _halts_on_misuse(method: F) -> F:
     return cast(F, checked)
 
 
+class _NoResult(enum.Enum):
+    """Stands for None, also in JSON. Awaiting None would raise a TypeError that the workflow could catch."""
+
+    NONE = None
+
+    def __bool__(self) -> bool:
+        return False
+
+    def __await__(self) -> NoReturn:
+        raise _guard.misuse(TypeError("emit, publish, send and undo have no result; remove the await"))
+
+
+def _guarded(method: F) -> F:
+    """Is like _halts_on_misuse, for a method without a result. An entry of journal version 1 may have caught its error."""
+
+    @functools.wraps(method)
+    def checked(*args: Any, **kwargs: Any) -> Any:
+        try:
+            method(*args, **kwargs)
+        except Exception as error:
+            raise _guard.misuse(error) from None
+        return _NoResult.NONE
+
+    return cast(F, checked)
+
+
 class Workflow(Effects):
     """What a workflow can do. Each step runs the function again from its start, and replays the recorded results.
 
@@ -66,8 +87,10 @@ class Workflow(Effects):
     def __init__(self, request: Object, execution: Execution, tools: Tools) -> None:
         super().__init__(request, execution.reply)
         self._execution, self._tools = execution, tools
-        self._compensations: list[Compensation] = []
         self._changes: dict[str, bool] = {}
+
+    if not TYPE_CHECKING:
+        emit, publish, send = _guarded(Effects.emit), _guarded(Effects.publish), _guarded(Effects.send)
 
     @property
     def now(self) -> datetime:
@@ -97,10 +120,12 @@ class Workflow(Effects):
         tool's Failure, it is repeated up to retry times; the delay starts at backoff, and doubles up to 5 minutes.
         """
         request = self._tools.request(tool, args, kwargs, timeout=timeout, retry=retry, backoff=backoff != "1s")
-        attempt = self._attempt(request, timeout, compensation=False)
-        return self._with_retries(f"call {request.name}", attempt, retry, backoff, compensation=False)
+        hint = Any if request.tool is None else request.tool.result
+        attempt = functools.partial(self._execution.call, *self._prepare(request, timeout), hint=hint)
+        return self._with_retries(f"call {request.name}", attempt, retry, backoff)
 
     @_halts_on_misuse
+    @_guarded
     def undo(
         self, tool: Callable[..., Any] | str, /, *args: Any, retry: int = 0, backoff: Duration = "1s", **kwargs: Any
     ) -> None:
@@ -113,14 +138,14 @@ class Workflow(Effects):
                 raise TypeError("retry and backoff apply only to a tool")
             effect = _Deferred()
             getattr(effect, cast(Any, tool).__name__)(*args, **kwargs)
-            return self._undo_effect(effect)
+            checksum = self._execution.defaults.checksum(effect.arguments)
+            return self._register(_undo.item(effect.field, effect.item, effect.action, checksum))
         if not isinstance(tool, str) and not self._tools.has(tool):
             raise TypeError("ctx.undo takes a tool, ctx.send or ctx.publish, followed by its arguments")
 
         request = self._tools.request(tool, args, kwargs, retry=retry, backoff=backoff != "1s")
-        attempt = self._attempt(request, None, compensation=True)
-        perform = functools.partial(self._with_retries, f"undo {request.name}", attempt, retry, backoff, True)
-        self._compensations.append(Compensation(request.name, perform))
+        call, checksum = self._prepare(request, None)
+        self._register(_undo.item("calls", call, request.name, checksum, **_retries(retry, backoff)))
 
     @overload
     def run(self, function: Callable[..., Coroutine[Any, Any, T]], /, *args: Any, **kwargs: Any) -> Operation[T]: ...
@@ -138,22 +163,25 @@ class Workflow(Effects):
             raise TypeError("ctx.run needs a function, not its result: write ctx.run(f, x) or ctx.run(lambda: f(x))")
         name = getattr(function, "__name__", "")
         name = name if name.isidentifier() else ""
-        detail = _json.checksum([args, kwargs]) if args or kwargs else ""
-        execution = self._execution
+        execution, mark = self._execution, _fingerprints.fingerprint(function)
+        detail = execution.defaults.checksum([args, kwargs]) if args or kwargs else ""
 
         # The function gets copies, because a replay would not repeat what it does to them.
         bound = functools.partial(function, *copy.deepcopy(args), **copy.deepcopy(kwargs))
         hint = _result_hint(function)
 
         def attempt() -> Operation[Any]:
-            return execution.start("run", name, detail, hint=hint, function=bound)[1]
+            id, operation = execution.start("run", name, detail, hint=hint, function=bound)
+            if id is not None and mark is not None and (moved := execution.fingerprints.record(id, mark)):
+                execution.scheduler.halt(moved)
+            return operation
 
-        return self._with_retries(f"run {name}".rstrip(), attempt, retry, backoff, compensation=False)
+        return self._with_retries(f"run {name}".rstrip(), attempt, retry, backoff)
 
     @_halts_on_misuse
     def sleep(self, until: Duration | datetime) -> Operation[None]:
         """Waits for a duration or until a time, across restarts."""
-        return self._sleep(until, compensation=False)
+        return self._execution.sleep(until)
 
     @overload
     def receive(
@@ -183,33 +211,65 @@ class Workflow(Effects):
         match: Callable[[Any], bool] | None = None,
     ) -> Operation[Any]:
         """Returns the data of the oldest unread input of a type for which match is true, or waits for one."""
-        execution = self._execution
-        id, operation = execution.start("receive", _effects.name("type", type), _timed(timeout), hint=cls, match=match)
-        if id is not None:
-            execution.take_unread(id)
-            if id in execution.open and timeout is not None:
-                execution.set_timer(id, timeout)
-        return operation
+        return self._take("receive", _effects.name("type", type), timeout, types=(type,), hint=cls, match=match)
+
+    @_halts_on_misuse
+    def select(self, *types: str, timeout: Duration | datetime | None = None) -> Operation[Selected]:
+        """Returns the type and the data of the oldest unread input that has one of the types, or waits for one."""
+        if not types:
+            raise TypeError("ctx.select needs at least one type")
+        name = _json.dumps(sorted({_effects.name("type", type) for type in types}))
+        return self._take("select", name, timeout, types=types)
 
     @overload
     def ask(
-        self, agent: str, run: str, type: str, data: Any = ..., *, timeout: Duration | None = ..., answer: type[T]
+        self,
+        agent: str,
+        run: str,
+        type: str,
+        data: Any = ...,
+        *,
+        timeout: Duration | None = ...,
+        answer: type[T],
+        detach: bool = ...,
     ) -> Operation[T]: ...
     @overload
     def ask(
-        self, agent: str, run: str, type: str, data: Any = ..., *, timeout: Duration | None = ..., answer: Any = ...
+        self,
+        agent: str,
+        run: str,
+        type: str,
+        data: Any = ...,
+        *,
+        timeout: Duration | None = ...,
+        answer: Any = ...,
+        detach: bool = ...,
     ) -> Operation[Any]: ...
     @_halts_on_misuse
     def ask(
-        self, agent: str, run: str, type: str, data: Any = None, *, timeout: Duration | None = None, answer: Any = Any
+        self,
+        agent: str,
+        run: str,
+        type: str,
+        data: Any = None,
+        *,
+        timeout: Duration | None = None,
+        answer: Any = Any,
+        detach: bool = False,
     ) -> Operation[Any]:
-        """Sends an input as send does, and returns what its handler returns. With the type start, it runs a workflow."""
+        """Sends an input as send does, and returns what its handler returns.
+
+        With the type start, it runs a child workflow. That is cancelled if this one stops meanwhile, unless detach is set.
+        """
         question = _effects.command(agent, run, type, _json.encode(data))
         if timeout is not None:
             question["expires_in"] = _time.expiry(timeout)  # nobody would wait for the answer
 
-        detail = f"{_json.checksum([run, data])} {_timed(timeout)}"
-        id, operation = self._execution.start("ask", f"{agent} {type}", detail, hint=answer)
+        detail = f"{self._execution.defaults.checksum([run, data])} {_timed(timeout)}"
+        child = {"agent": agent, "run": run} if type == "start" and not detach else None
+        id, operation = self._execution.start(
+            "ask", f"{agent} {type}", detail, hint=answer, child=child, detach=bool(detach)
+        )
         if id is not None:
             self._reply.add("commands", {**question, "id": _effects.ASK_PREFIX + id})
             if timeout is not None:
@@ -238,9 +298,16 @@ class Workflow(Effects):
         async def wait() -> tuple[Any, ...]:
             for operation in operations:
                 await settled(operation)
+
+            # A Failure must not hide an unknown outcome, nor be hidden by a call that it has withdrawn.
+            failed = [o for o in operations if o._error is not None and not isinstance(o._error, Cancelled)]
+            if failed and self._execution.stopped is None:
+                await next((o for o in failed if isinstance(o._error, Uncertain)), failed[0])
             return tuple([await operation for operation in operations])
 
-        return self._execution.spawn("gather", wait())
+        gather = self._execution.spawn("gather", wait())
+        self._execution.gathers.append((gather, operations))
+        return gather
 
     def changed(self, name: str) -> bool:
         """Guards a change of the code. It is false in a run that had already passed this line, and otherwise true."""
@@ -251,75 +318,72 @@ class Workflow(Effects):
             self._changes[name] = name in journal.changes
         return self._changes[name]
 
+    @_guarded
     def restart(self, data: Any = None) -> NoReturn:
         """Starts the function again with this data and an empty journal. It keeps unread inputs, but no undo."""
         if self._execution.stopped is not None:
-            raise Cancelled(self._execution.stopped)
+            raise self._execution.scheduler.show(Cancelled(self._execution.stopped))
         raise Restart(_json.encode(data))
 
     def _act(self, field: str, item: Object, action: str | None = None, arguments: Any = None) -> None:
-        self._execution.refuse_in_run()
+        execution = self._execution
+        execution.refuse_in_run()
         if action is not None:
-            self._execution.refuse_forgotten_wait()
-            self._execution.record(f"{action} {_json.checksum(arguments)}")
-        self._reply.add(field, item)
+            execution.refuse_forgotten_wait()
+            self._refuse_after_stop(action)
+            execution.record(f"{action} {execution.defaults.checksum(arguments)}")
+        if not execution.scheduler.halted:
+            self._reply.add(field, item)
 
-    def _undo_effect(self, effect: _Deferred) -> None:
-        def perform() -> None:
-            self._execution.record(effect.operation)
-            self._reply.add(effect.field, effect.item)
+    def _refuse_after_stop(self, action: str) -> None:
+        """Stops a branch that continues after a started call. A branch that has seen Cancelled is cleaning up."""
+        execution, scheduler = self._execution, self._execution.scheduler
+        if execution.stopped is None or scheduler.halted:
+            return
+        if execution.journal.decide(f"unsent {action}", bool(execution.undo) and not scheduler.branch_saw_cancelled):
+            execution.record(f"unsent {action}")
+            execution.warn("workflow.not_sent", {"operation": action})
+            raise scheduler.show(Cancelled(execution.stopped))
 
+    def _register(self, undo: Object) -> None:
+        execution = self._execution
+        execution.refuse_in_run()
+        if not execution.scheduler.halted:
+            execution.undo.append(undo)
+            if self._reply.enabled:
+                execution.registered.append(undo)
+
+    def _prepare(self, request: Request, timeout: Duration | None) -> tuple[Object, str]:
+        """Returns a call and its checksum. The arguments are copied now, because the workflow may change them."""
         self._execution.refuse_in_run()
-        self._compensations.append(Compensation(effect.operation, perform))
-
-    def _attempt(self, request: Request, timeout: Duration | None, compensation: bool) -> Callable[[], Operation[Any]]:
-        """Returns a function that starts the call. The arguments are copied now, because the workflow may change them."""
-        self._execution.refuse_in_run()
-        checksum = _json.checksum(request.arguments)
         call = {"tool": request.name, "args": _json.encode(request.arguments), "parallel": True}
         if timeout is not None:
             call["expires_in"] = _time.expiry(timeout)
         if self._reply.enabled:
             request.encode()
-        hint = Any if request.tool is None or compensation else request.tool.result
-
-        def attempt() -> Operation[Any]:
-            id, operation = self._execution.start("call", request.name, checksum, hint=hint, compensation=compensation)
-            if id is not None:
-                self._reply.add("calls", {"id": id, **call})
-            return operation
-
-        return attempt
+        return call, self._execution.defaults.checksum(request.arguments)
 
     def _with_retries(
-        self, name: str, attempt: Callable[[], Operation[Any]], retry: int, backoff: Duration, compensation: bool
+        self, name: str, attempt: Callable[[], Operation[Any]], retry: int, backoff: Duration
     ) -> Operation[Any]:
-        if not isinstance(retry, int) or retry < 0:
-            raise ValueError(f"retry must be a number of retries, not {retry!r}")
-        if retry == 0:
-            return self._execution.track(name, attempt())
-        first_delay = _time.seconds(backoff)
+        if retries := _retries(retry, backoff):
+            return self._execution.spawn(name, self._execution.repeat(attempt, **retries))
+        return self._execution.track(name, attempt())
 
-        async def repeat() -> Any:
-            delay = first_delay
-            for _ in range(retry):
-                try:
-                    return await attempt()
-                except (Timeout, FinalFailure):
-                    raise
-                except Failure:
-                    pass
-                await self._sleep(delay, compensation)
-                delay = max(first_delay, min(2 * delay, _MAX_BACKOFF))
-            return await attempt()
-
-        return self._execution.spawn(name, repeat())
-
-    def _sleep(self, until: Duration | datetime, compensation: bool) -> Operation[None]:
-        id, operation = self._execution.start("sleep", "", compensation=compensation)
+    def _take(self, kind: str, name: str, timeout: Duration | datetime | None, **fields: Any) -> Operation[Any]:
+        execution = self._execution
+        id, operation = execution.start(kind, name, _timed(timeout), **fields)
         if id is not None:
-            self._execution.set_timer(id, until)
+            execution.take_unread(id)
+            if id in execution.open and timeout is not None:
+                execution.set_timer(id, timeout)
         return operation
+
+
+def _retries(retry: int, backoff: Duration) -> Object:
+    if not isinstance(retry, int) or retry < 0:
+        raise ValueError(f"retry must be a number of retries, not {retry!r}")
+    return {"retry": retry, "backoff": _time.seconds(backoff)} if retry else {}
 
 
 def _timed(timeout: object) -> str:

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from postrider import App
+from postrider import App, Failure, Sim
 
 TESTDATA = Path(__file__).parents[3] / "testdata" / "sdk"
 
@@ -43,3 +43,44 @@ def app_of(function):
     app = App()
     app.workflow(name="flow")(function)
     return app
+
+
+class Shop:
+    """Runs workflows with the tools act and held, which needs an approval. log has what they have done.
+
+    An action that starts with "refuse" fails, and one that starts with "lose" is performed but loses its answer.
+    """
+
+    def __init__(self, *workflows, **options):
+        self.log, self.options = [], options
+        self.sim = Sim(self.build(*workflows))
+
+    def build(self, flow, *children):
+        def act(what: str):
+            self.log.append(what)
+            if what.startswith("refuse"):
+                raise Failure(what)
+            if what.startswith("lose"):
+                raise ConnectionResetError
+
+        app = App()
+        app.tool(act)
+        app.tool(name="held", approve=True)(lambda what: act(what))
+        app.workflow(name="flow", **self.options)(flow)
+        for child in children:
+            app.workflow(child)
+        return app
+
+    def start(self, data=None):
+        self.sim.send("flow", "r", "start", data)
+        return self
+
+    def deploy(self, *workflows):
+        self.sim.deploy(self.build(*workflows))
+
+    def events(self, type):
+        return [event.data for event in self.sim.events if event[:2] == ("r", f"workflow.{type}")]
+
+    @property
+    def published(self):
+        return [message.payload for message in self.sim.messages]

@@ -13,11 +13,24 @@ from conftest import TESTDATA, app_of, line_of, step
 from postrider import App, Failure, Paused, Sim, _json
 
 
+def as_version(version, reply):
+    """Leaves out what only Python records, and what is newer than a version of the journal."""
+    state = reply.get("state", {})
+    for entry in state.get("journal", []):
+        entry.pop("field_defaults", None)
+        entry.pop("functions", None)
+    if state and version == 1:
+        assert state["postrider_journal"] == 2
+        reply["state"] = {key: state[key] for key in state.keys() - {"undo", "open"}} | {"postrider_journal": 1}
+    return reply
+
+
 @pytest.mark.parametrize("path", sorted((TESTDATA / "journals").glob("*.json")), ids=lambda path: path.name)
 def test_stored_journals_continue(path):
     for name, case in json.loads(path.read_text()).items():
         app = shop.build(case["app"], lambda line: pytest.fail(f"{line} was executed"))
-        assert json.loads(app._program.step(case["request"])) == case["reply"], name
+        reply = json.loads(app._program.step(case["request"]))
+        assert as_version(int(path.stem), reply) == case["reply"], name
 
 
 def test_checksums_are_stable():
@@ -102,7 +115,7 @@ def test_a_replay_check_applies_nothing():
 
 
 @pytest.mark.parametrize(
-    "state, problem", [({"n": 1}, "another kind of agent"), ({"postrider_journal": 2}, "version 2; update this SDK")]
+    "state, problem", [({"n": 1}, "another kind of agent"), ({"postrider_journal": 3}, "version 3; update this SDK")]
 )
 def test_a_foreign_state_pauses_the_run(state, problem):
     async def flow(ctx):

@@ -230,7 +230,7 @@ def test_watch_reports_the_link_and_not_its_target(app, tmp_path, monkeypatch):
 @pytest.mark.parametrize(
     "declare, text",
     [
-        (lambda app: app.workflow(unattended=True), "a workflow cannot be unattended"),
+        (lambda app: app.workflow(unattended="yes"), "unattended must be True or False"),
         (lambda app: app.agent(unattended="no"), "True or False"),
         (lambda app: app.tool(concurrency=True), "an integer"),
         (lambda app: app.tool(concurrency=0), "at least 1"),

@@ -9,7 +9,7 @@ import pytest
 import shop
 from conftest import app_of, step
 
-from postrider import App, Failure, Paused, Sim, Timeout, _step, on
+from postrider import App, Failure, Paused, Sim, Timeout, _output, on
 
 
 def test_nobody_decides():
@@ -170,7 +170,7 @@ def test_a_failure_in_run_is_recorded_and_retried():
 
 
 def test_run_sends_heartbeats(monkeypatch):
-    monkeypatch.setattr(_step, "_HEARTBEAT_SECONDS", 0.001)
+    monkeypatch.setattr(_output, "_HEARTBEAT_SECONDS", 0.001)
     beat = threading.Event()
 
     async def flow(ctx):

@@ -1,0 +1,139 @@
+"""Makes a replay use the defaults that the fields of dataclasses and models had when each entry was written."""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+from collections.abc import Iterator
+from typing import Any, Callable, NamedTuple
+
+from . import _json, _types
+from ._journal import Journal
+from ._json import Object
+
+KEY = "field_defaults"  # of an entry: by CLASS.FIELD, the defaults that are new or have changed
+
+
+class _Field(NamedTuple):
+    name: str
+    key: str  # in JSON
+    default: Any
+    factory: Callable[[], Any] | None
+
+
+class Defaults:
+    def __init__(self, journal: Journal) -> None:
+        self._journal = journal
+        self._recorded: Object = {}
+        self._current: dict[type, dict[str, _Field]] = {}
+
+    def begin(self, entry: Object) -> None:
+        self._recorded.update(entry.get(KEY, ()))
+
+    def decode(self, hint: Any, data: Any, path: str) -> Any:
+        """Decodes the data of an entry. If it lacks a field whose default has changed since, it gets the old one."""
+        value = _types.decode(hint, data, path)
+        if hint is Any:
+            return value
+
+        restored = False
+        for fields, record in _records(data, value):
+            for field, old in self._changed(record):
+                if field.key not in fields and field.name not in fields:
+                    fields[field.key], restored = _json.copy(old), True
+        return _types.decode(hint, data, path) if restored else value
+
+    def checksum(self, value: Any) -> str:
+        """Identifies an operation's arguments, without the fields that have the default of the entry's time."""
+        canonical = _json.encode(value, canonical=True)
+        for fields, record in _records(canonical, value):
+            for field, old in self._changed(record):
+                if _equals(getattr(record, field.name), old):
+                    fields.pop(field.key, None)
+                elif field.key not in fields:
+                    fields[field.key] = _json.encode(getattr(record, field.name), canonical=True)
+        return _json.digest(canonical)
+
+    def _changed(self, record: Any) -> Iterator[tuple[_Field, Any]]:
+        """Yields each field whose default differs from that of the replayed entry, with the latter."""
+        kind = type(record)
+        if kind not in self._current:
+            name = kind.__name__ + "'" * sum(other.__name__ == kind.__name__ for other in self._current)
+            self._current[kind] = {f"{name}.{field.key}": field for field in _constant_defaults(record)}
+
+        for key, field in self._current[kind].items():
+            known = key in self._recorded
+            if known and _equals(field.default, self._recorded[key]):
+                continue
+            if known and not self._journal.live:
+                yield field, self._recorded[key]
+            else:
+                self._recorded[key] = self._journal.entry.setdefault(KEY, {})[key] = _json.encode(field.default)
+
+
+def pin_factories(data: Any, value: Any) -> None:
+    """Adds to data the defaults that factories have made for value, its decoded form, so that a replay gets the same."""
+    for fields, record in list(_records(data, value)):
+        for name, key, _, factory in _fields(record):
+            if factory and key not in fields and name not in fields and (made := _encode(record, name)) not in ([], {}):
+                fields[key] = made
+
+
+def _records(data: Any, value: Any) -> Iterator[tuple[Object, Any]]:
+    """Yields each dataclass and model within value, after its object within data, the JSON form."""
+    if isinstance(data, list) and isinstance(value, (list, tuple)):
+        parts: Any = zip(data, value)
+    elif isinstance(data, dict) and isinstance(value, dict):
+        parts = [(data.get(_json.encode_key(k)), item) for k, item in value.items() if type(item) not in _json.SCALARS]
+    elif isinstance(data, dict) and (fields := _fields(value)):
+        yield data, value
+        parts = [(data.get(f.key, data.get(f.name)), getattr(value, f.name, None)) for f in fields]
+    else:
+        return
+
+    for stored, item in parts:
+        if type(stored) not in _json.SCALARS:
+            yield from _records(stored, item)
+
+
+def _fields(record: Any) -> list[_Field]:
+    kind: Any = type(record)
+    if _json.is_model(kind):
+        return [_Field(name, f.alias or name, f.default, f.default_factory) for name, f in kind.model_fields.items()]
+    fields = _json.dataclass_fields(kind) if hasattr(kind, "__dataclass_fields__") else ()
+    return [
+        _Field(f.name, f.name, f.default, None if f.default_factory is dataclasses.MISSING else f.default_factory)
+        for f in fields
+    ]
+
+
+def _constant_defaults(record: Any) -> list[_Field]:
+    """Returns the fields whose default is constant JSON. A factory of a scalar makes IDs or times."""
+    found = []
+    for field in _fields(record):
+        item = getattr(record, field.name, None)
+        with contextlib.suppress(TypeError, ValueError):  # which includes a missing default
+            if field.factory and (isinstance(item, (list, tuple, set, dict)) or _fields(item)):
+                made = field.factory()
+                field = field._replace(default=made) if made == field.factory() else field
+            _json.encode(field.default)
+            found.append(field)
+    return found
+
+
+def _equals(value: Any, recorded: Any) -> bool:
+    """Compares a value with recorded JSON. A field that has been added since does not count."""
+    if isinstance(recorded, dict) and (fields := _fields(value)):
+        return all(_equals(getattr(value, f.name), recorded[f.key]) for f in fields if f.key in recorded)
+    if isinstance(recorded, list) and isinstance(value, (list, tuple)):
+        return len(value) == len(recorded) and all(map(_equals, value, recorded))
+    try:
+        return bool(_json.encode(value) == recorded)
+    except TypeError:  # only Pydantic can encode it
+        return True
+
+
+def _encode(record: Any, name: str) -> Any:
+    if _json.is_model(type(record)):  # Pydantic knows more types
+        return next(iter(record.model_dump(mode="json", by_alias=True, include={name}).values()), {})
+    return _json.encode(getattr(record, name))

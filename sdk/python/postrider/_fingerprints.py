@@ -1,0 +1,98 @@
+"""Notices that an edit has moved a function of ctx.run whose name does not identify it. Its body may still change."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import hashlib
+import sys
+from types import CodeType
+from typing import Any
+
+from . import _errors, _json
+from ._errors import Stuck
+from ._journal import Journal
+
+KEY = "functions"  # of an entry: by the index of an operation, the fingerprints of its function's latest versions
+
+_VERSIONS = 3
+
+
+def fingerprint(function: Any) -> str | None:
+    """Returns CODE:VALUES, the hashes of a function's code and of the scalars that it has captured."""
+    captured: list[Any] = []
+    if isinstance(function, functools.partial):
+        function, captured = function.func, [*function.args, *function.keywords.values()]
+    elif getattr(function, "__name__", "").isidentifier() and not getattr(function, "__closure__", None):
+        return None
+
+    captured += getattr(function, "__defaults__", None) or ()
+    for cell in getattr(function, "__closure__", None) or ():
+        with contextlib.suppress(ValueError):  # the variable has no value yet
+            captured.append(cell.cell_contents)
+
+    code = getattr(function, "__code__", None)
+    identity = _hash_code(code) if code else _hash(getattr(function, "__name__", type(function).__name__))
+    return f"{identity}:{_hash([value for value in captured if type(value) in _json.SCALARS])}"
+
+
+class Fingerprints:
+    def __init__(self, journal: Journal) -> None:
+        self._journal = journal
+        self._recorded = {mark for entry in journal.entries for marks in entry.get(KEY, {}).values() for mark in marks}
+        self._current: set[str] = set()  # of the functions that the code has passed
+        self._replaced: set[str] = set()  # of their earlier versions
+        self._moved: dict[str, str] = {}  # replaced code that is still in the source, and the line that it has left
+
+    def record(self, id: str, mark: str) -> Stuck | None:
+        """Records the function of an operation. It returns an error if the function belongs to another one."""
+        marks: list[str] = self._journal.entry.setdefault(KEY, {}).setdefault(id.rpartition(".")[2], [])
+        if mark not in marks:
+            where = _errors.location(sys._getframe()) or "the workflow"
+            if mark in self._recorded if marks else mark in self._replaced and mark not in self._current:
+                return _moved(where)
+            if marks and _code_of(marks[-1]) in _defined_by_callers():
+                self._moved.setdefault(_code_of(marks[-1]), where)
+            marks[:] = [*marks, mark][-_VERSIONS:]
+
+        self._current.add(mark)
+        self._replaced.update(old for old in marks if old != mark)
+        return None
+
+    def check(self) -> None:
+        """Follows a replay. It raises an error if a function has moved to a line that the run has not reached."""
+        for code, where in self._moved.items():
+            if code not in map(_code_of, self._current):
+                raise _moved(where)
+
+
+def _moved(where: str) -> Stuck:
+    return Stuck(
+        f"the code does not match the run's journal: {where} has a function of ctx.run that has changed places with "
+        "another; restore the old code or guard the change with ctx.changed, then resume the run"
+    )
+
+
+def _defined_by_callers() -> set[str]:
+    codes: list[CodeType] = []
+    frame: Any = sys._getframe()
+    while frame is not None and frame.f_code.co_name != "_advance":
+        codes.append(frame.f_code)
+        frame = frame.f_back
+    for code in codes:
+        codes += [constant for constant in code.co_consts if isinstance(constant, CodeType)]
+    return set(map(_hash_code, codes))
+
+
+def _code_of(mark: str) -> str:
+    return mark.partition(":")[0]
+
+
+@functools.lru_cache(maxsize=1024)
+def _hash_code(code: CodeType) -> str:
+    constants = [_hash_code(c) if isinstance(c, CodeType) else c for c in code.co_consts]
+    return _hash([code.co_code, constants, code.co_names, code.co_freevars])
+
+
+def _hash(value: Any) -> str:
+    return hashlib.sha256(ascii(value).encode()).hexdigest()[:10]

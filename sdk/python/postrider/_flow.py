@@ -1,0 +1,153 @@
+"""A workflow as an agent. It answers each request with a step, or gives up the code and performs the stored undo list."""
+
+from __future__ import annotations
+
+import functools
+import inspect
+import re
+import sys
+from collections.abc import Coroutine
+from typing import Any, Callable
+
+from . import _effects, _errors, _json, _types
+from ._errors import Refused, StepError, Stuck
+from ._json import Object
+from ._step import RunFailed, Step
+from ._subscription import Subscription
+from ._tool import Tools
+
+MAX_STATE = 16 << 20
+
+# After this many failed attempts of a step, such as crashes or timeouts, the code is not executed again.
+_ATTEMPTS_WITH_INPUT = 3
+_ATTEMPTS_OF_RUN = 5
+
+_REFUSED_REPLY = re.compile("invalid (effects|reply)")
+
+
+class WorkflowAgent:
+    kind = "workflow"
+    pure = False
+
+    def __init__(
+        self, function: Callable[..., Coroutine[Any, Any, Any]], name: str, tools: Tools, unattended: bool | None
+    ) -> None:
+        self.function, self.name, self.tools, self.unattended = function, name, tools, unattended
+        self.warned: set[str] = set()  # the lines with side effects that this process has logged
+        if not inspect.iscoroutinefunction(function) or len(inspect.signature(function).parameters) not in (1, 2):
+            raise TypeError(f"the workflow {name} must be an async function that takes (ctx) or (ctx, data)")
+
+    @functools.cached_property
+    def data(self) -> _types.Field | None:
+        fields = list(_types.parameters(self.function).values())
+        return fields[1] if len(fields) == 2 else None
+
+    def check(self) -> None:
+        if self.data is not None:
+            _types.schema(self.data.hint, {})
+
+    def rules(self, kind: str) -> list[tuple[str, str]]:
+        return []
+
+    def subscriptions(self) -> list[Subscription]:
+        return []
+
+    def step(self, request: Object, heartbeat: Callable[[], None]) -> Object:
+        if request.get("replay") == "step":
+            raise Stuck(f"{self.name} is now a workflow, but the run was recorded by another kind of agent")
+
+        with Step(self, request, heartbeat) as step:
+            if request.get("replay"):
+                step.replay()
+                return {}
+            if request.get("unattended") or step.journal.aborted or step.cancellation() is not None:
+                return self._step_or_abort(step)
+            step.replay()
+            return step.take()
+
+    def _step_or_abort(self, step: Step) -> Object:
+        """Takes a step of a run that must not wait for other code."""
+        request, journal, execution = step.request, step.journal, step.execution
+        failures = request.get("attempt", 1) - 1
+        refused = failures > 0 and bool(_REFUSED_REPLY.search(request.get("last_error", "")))
+        limit = _ATTEMPTS_OF_RUN if request["input"] is None else _ATTEMPTS_WITH_INPUT
+
+        try:
+            if failures >= limit and journal.leftover is not None and not journal.aborted:
+                raise Stuck(f"a step has failed {failures} times")
+            step.replay()
+        except (StepError, Exception, SystemExit) as error:
+            if journal.leftover is None:
+                raise
+            return self._abort(step, error, journal.leftover, singly=refused)
+
+        if request["input"] is None and execution.find("turn") is not None:
+            return step.take(refused)
+
+        before = execution.leftover()
+
+        def may_abort() -> bool:  # otherwise any cleanup is in the code, which a person can still fix
+            return bool(execution.unattended or before["undo"] or execution.registered)
+
+        try:
+            reply = step.take()
+            if refused and may_abort():
+                raise Stuck("the node has refused the effects of a step")
+        except (StepError, Exception, SystemExit) as error:
+            if isinstance(error, Refused) or (isinstance(error, RunFailed) and failures < limit) or not may_abort():
+                raise
+            before["undo"] += execution.registered
+            sent = {} if refused or execution.compensating else step.reply.sent()
+            return self._abort(step, error, before, sent, singly=refused)
+
+        if execution.stopped is None or _size(reply["state"]) <= MAX_STATE:
+            return reply
+        if step.outcome is not None:
+            return {**reply, "state": {**reply["state"], "journal": []}}
+        full = Stuck("the state has reached its size limit")
+        return self._abort(step, full, execution.leftover(), step.reply.fields, input_applied=True)
+
+    def _abort(
+        self,
+        failed: Step,
+        error: BaseException,
+        leftover: Object,
+        effects: Object | None = None,
+        *,
+        singly: bool = False,
+        input_applied: bool = False,
+    ) -> Object:
+        """Replaces a failed step with one that keeps the given effects, and begins to finish the leftover."""
+        request, cancellation = failed.request, failed.cancellation()
+        if not isinstance(error, StepError):
+            print(_errors.detail(error), end="", file=sys.stderr)
+
+        entry = {
+            "kind": "abort",
+            "cause": "bug" if cancellation is None else "cancelled",
+            "error": cancellation or _reason(error),
+            "asker": _effects.asker(request["input"]) if failed.starts() else failed.journal.asker,
+            "singly": singly,
+            **leftover,
+        }
+        if input_applied or failed.starts():
+            request = {**request, "input": None}
+
+        with Step(self, request, failed.heartbeat) as step:
+            if _size(request["state"]) + _size(entry) > MAX_STATE // 2:
+                step.journal.entries.clear()  # the earlier steps still have them
+            step.reply.fields = effects or {}
+            step.execution.warn("workflow.aborted", {"reason": _reason(error)})
+            handled = bool(failed.execution.registered)
+            return step.abort({key: value for key, value in entry.items() if value}, result_handled=handled)
+
+
+def _reason(error: BaseException) -> str:
+    """Describes an error without user data, and without the advice for a paused run."""
+    if isinstance(error, StepError):
+        return re.sub("; [^;]*resume the run$", "", str(error))
+    return _errors.summary((error.__cause__ or error) if isinstance(error, RunFailed) else error)
+
+
+def _size(value: Any) -> int:
+    return len(_json.utf8(_json.dumps(value)))

@@ -1,0 +1,87 @@
+"""Notices what a workflow's own code must not do: misuse the SDK, wait with asyncio, or use the network."""
+
+from __future__ import annotations
+
+import contextvars
+import functools
+import sys
+from typing import Any, Callable, Protocol
+
+from . import _errors
+
+FOREIGN_AWAIT = (
+    "a workflow may await only ctx operations; use ctx.sleep, ctx.gather, timeout=, and ctx.run for other async code"
+)
+
+_SIDE_EFFECTS = {
+    **dict.fromkeys(("socket.connect", "socket.sendto", "socket.sendmsg", "socket.getaddrinfo"), "uses the network"),
+    **dict.fromkeys(("http.client.send", "smtplib.send", "ftplib.sendcmd"), "uses the network"),
+    **dict.fromkeys(("subprocess.Popen", "os.system", "os.posix_spawn", "os.spawn", "os.fork"), "starts a process"),
+}
+
+
+class Guarded(Protocol):
+    def misused(self, error: BaseException) -> BaseException: ...
+    def side_effect(self, line: str, action: str) -> None: ...
+
+
+# The workflow whose own code is running. A function in ctx.run is not part of that.
+active: contextvars.ContextVar[Guarded | None] = contextvars.ContextVar("postrider.workflow", default=None)
+
+
+def misuse(error: BaseException) -> BaseException:
+    """Returns the error to raise. In a workflow, the step fails even if the code catches it."""
+    workflow = active.get()
+    return error if workflow is None else workflow.misused(error)
+
+
+def install() -> None:
+    """Installs the hooks, which affect only an active workflow. The app may import asyncio at any time."""
+    _watch_side_effects()
+    if "asyncio" in sys.modules:
+        _watch_asyncio()
+
+
+@functools.cache
+def _watch_side_effects() -> None:
+    def audit(event: str, _: object) -> None:
+        if event in _SIDE_EFFECTS and (workflow := active.get()) is not None and (line := _application_line()):
+            workflow.side_effect(line, _SIDE_EFFECTS[event])
+
+    sys.addaudithook(audit)
+
+
+def _application_line() -> str | None:
+    """Returns the app's innermost line, unless it belongs to logging or an import, which a replay does not repeat."""
+    line = outermost = None
+    frame: Any = sys._getframe(2)
+    while frame is not None and not _errors.in_sdk(frame.f_code.co_filename):
+        if frame.f_globals.get("__name__", "").partition(".")[0] in ("logging", "importlib", "_frozen_importlib"):
+            return None
+        outermost = _errors.location(frame)
+        if line is None and _errors.in_application(frame.f_code.co_filename):
+            line = outermost
+        frame = frame.f_back
+    return line or outermost
+
+
+@functools.cache
+def _watch_asyncio() -> None:
+    """Without a loop, asyncio's functions raise a RuntimeError, which a retry loop would take for a failed attempt."""
+    events = sys.modules["asyncio"].events
+
+    def checked(get_loop: Callable[..., Any]) -> Callable[..., Any]:
+        @functools.wraps(get_loop)
+        def get(*args: Any, **kwargs: Any) -> Any:
+            try:
+                return get_loop(*args, **kwargs)
+            except RuntimeError as error:
+                if active.get() is None:
+                    raise
+                raise misuse(RuntimeError(f"{error}: {FOREIGN_AWAIT}")) from None
+
+        return get
+
+    for name in ("get_running_loop", "get_event_loop", "_get_event_loop"):
+        if hasattr(events, name):
+            setattr(events, name, checked(getattr(events, name)))

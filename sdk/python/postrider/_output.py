@@ -1,0 +1,61 @@
+"""What a process writes during a workflow's step, apart from the reply."""
+
+from __future__ import annotations
+
+import contextlib
+import sys
+import threading
+from collections.abc import Iterator
+from typing import Any, Callable
+
+_HEARTBEAT_SECONDS = 0.25
+
+
+class _MutedStream:
+    """Discards output until it is unmuted. A logger that is set up meanwhile keeps this stream."""
+
+    def __init__(self, stream: Any) -> None:
+        self._stream, self.muted = stream, True
+
+    def write(self, text: str) -> int:
+        return len(text) if self.muted else int(self._stream.write(text))
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._stream, name)
+
+
+@contextlib.contextmanager
+def muted() -> Iterator[None]:
+    """Keeps code that is replayed from printing and logging again."""
+    streams = sys.stdout, sys.stderr
+    sys.stdout, sys.stderr = replacements = _MutedStream(sys.stdout), _MutedStream(sys.stderr)
+    logging = sys.modules.get("logging")
+    if logging is not None:
+        level = logging.root.manager.disable
+        logging.disable(logging.CRITICAL)
+
+    try:
+        yield
+    finally:
+        sys.stdout, sys.stderr = streams
+        for stream in replacements:
+            stream.muted = False
+        if logging is not None:
+            logging.disable(level)
+
+
+@contextlib.contextmanager
+def heartbeats(heartbeat: Callable[[], None]) -> Iterator[None]:
+    finished = threading.Event()
+
+    def beat() -> None:
+        while not finished.wait(_HEARTBEAT_SECONDS):
+            heartbeat()
+
+    thread = threading.Thread(target=beat)
+    thread.start()
+    try:
+        yield
+    finally:
+        finished.set()
+        thread.join()
