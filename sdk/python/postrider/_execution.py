@@ -21,6 +21,7 @@ from ._scheduler import Operation, Scheduler, Wait
 from ._time import Duration
 
 TIMER = "workflow.timer"
+CHILDREN = "children"  # the ID of the one timer for all cancelled children, because a step's commands are limited
 
 _MAX_REFUSALS = 10_000
 _MAX_BACKOFF = 300
@@ -65,7 +66,7 @@ class Execution:
     def __init__(self, request: Object, journal: Journal, reply: Reply) -> None:
         self.journal, self.reply = journal, reply
         self.unattended = bool(request.get("unattended"))
-        self.can_withdraw = "withdraw" in request["features"]
+        self.can_withdraw = "withdraw" in request.get("features", ())
         self.defaults, self.fingerprints = _defaults.Defaults(journal), Fingerprints(journal)
 
         self.scheduler = Scheduler()
@@ -81,12 +82,11 @@ class Execution:
         self._refusals = 0
         self._actions = 0
         self._forgotten: Stuck | None = None
-        self._timed_out: tuple[str, Open] | None = None  # the child whose timeout is the current entry
+        self._timed_out: dict[str, Open] = {}  # the asks whose children may still be running
 
     def begin(self, entry: Object, live: bool) -> None:
         self.journal.begin(entry, live)
         self.defaults.begin(entry)
-        self._timed_out = None
 
     def record(self, operation: str, where: str | None = None) -> str | None:
         """Records an operation, or compares it with the journal. It returns None if the workflow has halted."""
@@ -204,11 +204,6 @@ class Execution:
     def stop(self, reason: str, children: bool = True) -> None:
         """Makes every wait and every new operation raise Cancelled. Calls and children stay open: they may be acting."""
         self.stopped = self.stopped or reason
-        if children and self._timed_out is not None and self._cancels(self._timed_out[0]):
-            (id, ask), self._timed_out = self._timed_out, None
-            self.reopen({"id": id, "kind": ask.kind, "name": ask.name, "child": ask.child})
-            self._cancel_child(id)
-
         for id, waiting in list(self.open.items()):
             if waiting.kind == "call" or waiting.cancelling:
                 continue
@@ -217,8 +212,17 @@ class Execution:
             else:
                 self._close(id, error=Cancelled(self.stopped))
 
-    def withdraw_calls(self) -> None:
-        """Withdraws the calls of earlier steps that have not started."""
+    def fail(self, reason: str) -> None:
+        """Is like stop, and also withdraws the unstarted calls of earlier steps and cancels children that have timed out."""
+        if self.stopped is not None:
+            return
+        self.stop(reason)
+
+        for id, ask in self._timed_out.items():
+            if self._cancels(id):
+                self.track(str(ask), self.reopen({"id": id, "kind": ask.kind, "name": ask.name, "child": ask.child}))
+                self._cancel_child(id)
+
         calls = [id for id, w in self.open.items() if w.kind == "call" and not w.compensation and not self._is_new(id)]
         if calls and self.reply.enabled:
             self.reply.fields.update({"withdraw": "unstarted"} if self.can_withdraw else {"cancel_calls": calls})
@@ -249,16 +253,25 @@ class Execution:
     def _cancel_child(self, id: str) -> None:
         ask = self.open[id]
         self.record(f"cancel {id}")
-        self.reply.cancel(id)
+        if ask.timer:
+            self.reply.cancel(id)
         self.reply.cancel(ASK_PREFIX + id)
-        data = {"id": ASK_PREFIX + id, "reason": f"its parent has stopped ({self.stopped})"}
+        data = {"id": ASK_PREFIX + id, "reason": f"its parent has stopped ({self.stopped})"[:200]}
         self.reply.add("commands", {**(ask.child or {}), "type": CANCEL_ASK, "id": f"cancel:{id}", "data": data})
 
-        ask.cancelling = ask.timer = True  # a replay cannot know whether the workflow was unattended
-        if self.unattended:
-            self.set_timer(id, _CHILD_DEADLINE)
+        if self.unattended and not self.cancelling():
+            self.reply.add("commands", {"type": TIMER, "id": CHILDREN, "data": CHILDREN, **_time.due(_CHILD_DEADLINE)})
+        ask.cancelling, ask.timer = True, False
         if (operation := ask.operation()) is not None:
             self.track(str(ask), operation)
+
+    def _end_child(self, id: str, confirmed: bool) -> None:
+        if not confirmed:
+            self.warn("workflow.cancel_unconfirmed", self.open[id].child or {})
+        self._close(id, error=Cancelled(self.stopped))
+
+    def cancelling(self) -> bool:
+        return any(waiting.cancelling for waiting in self.open.values())
 
     def find(self, kind: str) -> str | None:
         """Returns the ID of the oldest open operation of a kind."""
@@ -283,15 +296,17 @@ class Execution:
             self._deliver(entry)
         elif kind == "cancel":
             self._cancel(entry["reason"])
+        elif entry["op"] == CHILDREN:
+            for id in [id for id, waiting in self.open.items() if waiting.cancelling]:
+                self._end_child(id, confirmed=False)
         elif entry["op"] not in self.open:
             raise self.journal.mismatch(self.caller(), "does not wait for this result")
         elif (waiting := self.open[entry["op"]]).cancelling and entry.get("status") != "ok":
-            if kind == "timer" or entry["status"] == "unconfirmed":
-                self.warn("workflow.cancel_unconfirmed", waiting.child or {})
-            self._close(entry["op"], error=Cancelled(self.stopped))
+            self._end_child(entry["op"], confirmed=entry.get("status") != "unconfirmed")
         elif kind == "timer":
             waiting.timer = False
-            self._timed_out = (entry["op"], waiting) if waiting.child else None
+            if waiting.child:
+                self._timed_out[entry["op"]] = waiting
             self._close(entry["op"], error=None if waiting.kind == "sleep" else Timeout(f"{waiting} timed out"))
         else:
             self._finish(entry)
@@ -384,7 +399,10 @@ class Execution:
         waiting = self.open.pop(id)
         if waiting.timer:
             self.reply.cancel(id)
-        if waiting.kind == "ask" and error is not None and not (waiting.detach and isinstance(error, Cancelled)):
+        if waiting.cancelling:
+            if self.unattended and not self.cancelling():
+                self.reply.cancel(CHILDREN)
+        elif waiting.kind == "ask" and error is not None and not (waiting.detach and isinstance(error, Cancelled)):
             self.reply.cancel(ASK_PREFIX + id)
         if (operation := waiting.operation()) is not None:
             self.scheduler.finish(operation, value, error)

@@ -10,7 +10,7 @@ from typing import Any, Callable, Protocol
 from . import _defaults, _effects, _errors, _failure, _guard, _json, _output, _tool, _types, _undo
 from ._effects import Reply
 from ._errors import Cancelled, Failure, Refused, StepError, Stuck, Timeout, Uncertain
-from ._execution import TIMER, Execution, cancellation_text
+from ._execution import CHILDREN, TIMER, Execution, cancellation_text
 from ._journal import Journal
 from ._json import Object
 from ._scheduler import Restart
@@ -128,13 +128,9 @@ class Step:
 
     def abort(self, entry: Object, result_handled: bool) -> Object:
         """Takes the step without the code. result_handled says that the code has registered an undo for the input."""
-        input = self.request["input"]
-        cancelling = [stored["id"] for stored in entry.get("open", ()) if stored.get("cancelling")]
-        ignored = input is None or (input["type"] == TIMER and input["data"] not in cancelling)
-
         self.journal.aborted, self.journal.next = True, None
         self._append(entry, salt="/abort")
-        if not ignored and (following := self._read_input()) is not None:
+        if self.request["input"] is not None and (following := self._read_input()) is not None:
             self._append(self._without_data(following, result_handled))
         return self._conclude()
 
@@ -158,7 +154,8 @@ class Step:
             self.journal.next = None
             return {"kind": "cancel", "reason": data["reason"]}
         if type == TIMER:  # one that the workflow no longer waits for has lost a race with its cancellation
-            return {"kind": "timer", "op": data} if isinstance(data, str) and data in open else None
+            awaited = isinstance(data, str) and data in open and open[data].timer
+            return {"kind": "timer", "op": data} if awaited or data == CHILDREN else None
 
         if (entry := _read_result(input)) is not None:
             if entry["op"] not in open and type != _effects.CANCEL_ANSWER:
@@ -253,9 +250,7 @@ class Step:
 
     async def _compensate(self, error: BaseException, cause: str | None = None, **options: Any) -> None:
         execution = self.execution
-        if execution.stopped is None:  # a cancellation has withdrawn them already
-            execution.withdraw_calls()
-        execution.stop(str(error) if cause == "cancelled" else "the workflow has failed")
+        execution.fail(str(error) if cause == "cancelled" else "the workflow has failed")
         await execution.drain()
 
         await _undo.perform(execution, **options)

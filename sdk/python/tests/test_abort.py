@@ -95,6 +95,18 @@ def test_code_that_keeps_crashing_is_not_executed_again():
     assert ([m["text"] for m in reply["messages"]], len(reply["calls"])) == (["SLOW"], 1)
 
 
+def test_an_abort_does_not_take_the_timeout_of_an_ask_for_the_end_of_its_child():
+    async def child(ctx):
+        ctx.undo("held", what="unpack")
+        await ctx.receive("never")
+
+    shop = Shop(valve(then=lambda ctx: ctx.ask("child", "c", "start", timeout="1m")), child, unattended=True).start()
+    shop.deploy(valve("OPEN 80"), child)
+    shop.sim.advance("1m")
+    shop.sim.approve("held")
+    assert_closed(shop, "bug", ["unpack"])
+
+
 def test_an_unattended_run_aborts_after_a_mismatch():
     shop = Shop(valve(then=lambda ctx: ctx.sleep("1h")), unattended=True).start()
     shop.deploy(valve("OPEN 80"))

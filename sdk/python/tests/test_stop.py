@@ -137,6 +137,17 @@ def test_a_child_that_finishes_despite_the_cancellation_is_not_refunded():
     assert (shop.log, shop.sim.status("r")) == (["lose ship"], "done")
 
 
+def test_a_later_failure_cancels_a_child_that_has_timed_out():
+    async def flow(ctx):
+        await ctx.gather(parent(timeout="1m")(ctx), ctx.sleep("1h"))
+
+    shop = Shop(flow, child, unattended=True).start()
+    shop.sim.advance("1h")
+    shop.sim.approve("held")
+    shop.sim.advance("1h")
+    assert (shop.log, shop.sim.dead_letters, shop.events("aborted")) == (["unpack", "refund"], [], [])
+
+
 def test_a_detached_child_continues():
     shop = Shop(parent(detach=True), child).start()
     shop.sim.cancel("r")
