@@ -12,7 +12,8 @@ import { attempt } from "./tool.js";
 
 // For the idempotent calls of an unattended workflow.
 const DEFAULT_DEADLINE = "1h";
-const MAX_BACKOFF_SECONDS = 300;
+const MIN_BACKOFF_MS = 500;
+const MAX_BACKOFF_MS = 60_000;
 
 export class Calls {
   #node;
@@ -195,7 +196,7 @@ export class Calls {
     if (call.attempts === 1 && !call.fields.expires_in) this.#expireIn(call, DEFAULT_DEADLINE);
 
     call.status = "backoff";
-    this.#node.at(this.#node.now + 1000 * Math.min(2 ** (call.attempts - 1), MAX_BACKOFF_SECONDS), () => {
+    this.#node.at(this.#node.now + Math.min(MIN_BACKOFF_MS * 2 ** (call.attempts - 1), MAX_BACKOFF_MS), () => {
       if (call.status !== "backoff") return;
       call.status = "pending";
       this.#node.wake(call.run);

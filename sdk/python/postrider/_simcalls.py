@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 # For the idempotent calls of an unattended workflow.
 _DEFAULT_DEADLINE = "1h"
-_MAX_BACKOFF_SECONDS = 300
+_MIN_BACKOFF_MS, _MAX_BACKOFF_MS = 500, 60_000
 
 
 class Calls:
@@ -169,7 +169,8 @@ class Calls:
         if call.attempts == 1 and "expires_in" not in call.fields:
             self._expire_in(call, _DEFAULT_DEADLINE)
         call.status = "backoff"
-        self._node.at(self._node.now + timedelta(seconds=min(2 ** (call.attempts - 1), _MAX_BACKOFF_SECONDS)), retry)
+        delay = min(_MIN_BACKOFF_MS * 2 ** (call.attempts - 1), _MAX_BACKOFF_MS)
+        self._node.at(self._node.now + timedelta(milliseconds=delay), retry)
 
     def _give_up(self, call: Call) -> None:
         print(f"the call of {call.fields['tool']} is uncertain: {call.unknown}", file=sys.stderr)
