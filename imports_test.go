@@ -95,11 +95,12 @@ var arrows = map[string][]string{
 		"internal/sqlite/chain",
 	},
 	"executor/internal/inbox": {
-		"executor/internal/runstate", "internal/record/journal", "internal/sqlite/chain",
+		"agent", "executor/internal/runstate", "internal/record/journal", "internal/sqlite/chain",
 		"executor/internal/history", "executor/internal/validate", "internal/record", "internal/record/ingress",
 		"internal/sqlite", "outbox", "internal/setup",
 	},
 	"executor/internal/retention": {
+		"internal/record/journal",
 		"executor/internal/history", "executor/internal/inbox", "internal/record", "internal/record/control",
 		"internal/sqlite", "outbox", "internal/sqlite/chain",
 	},

@@ -110,6 +110,8 @@ func deliverCommands(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPla
 
 		var err error
 		switch {
+		case a.Type == inbox.TypeCancelChild:
+			records, err = inbox.CancelChild(ctx, tx, a, records, plan.occurred)
 		case a.Routed:
 			records, err = inbox.DeliverRouted(ctx, tx, a, records, plan.occurred)
 		case a.Tenant == c.tenant && a.Run == c.name && plan.endsRun():
@@ -263,6 +265,9 @@ func claimNext(
 	}
 	if o.Status == runstate.Running {
 		return after, nil
+	}
+	if plan.endsRun() {
+		return nil, inbox.RunEnded(ctx, tx, c.run, c.isUnattended(c.agent))
 	}
 	if pause == "" {
 		return nil, nil

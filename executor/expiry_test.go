@@ -288,3 +288,53 @@ func TestBranchIDsAscend(t *testing.T) {
 		}
 	}
 }
+
+func TestUnfinishedWorkflowNeverExpires(t *testing.T) {
+	t.Parallel()
+	n := newExpiringNode(t)
+	for run, state := range map[string]string{
+		"v1":       `{"postrider_journal":1,"waiting":["receive paid"]}`,
+		"v2":       `{"postrider_journal":2,"waiting":["ask b start"]}`,
+		"v9":       `{"postrider_journal":9}`,
+		"reopened": `{"postrider_journal":2,"outcome":{"result":null}}`,
+		"forced":   `{"postrider_journal":2,"waiting":["receive paid"]}`,
+		"other":    `{"waiting":["receive paid"]}`,
+	} {
+		n.do(run, "in1", `{"cancellable":true,"state":`+state+`}`)
+	}
+	n.must(admin.ForceCancel(t.Context(), n.store, "d", "forced", ""))
+	n.ship()
+	n.age(2)
+	n.mustHaveRuns("v1 v2 v9")
+
+	n.do("v1", "in2", finish)
+	n.ship()
+	n.age(2)
+	n.mustHaveRuns("v2 v9")
+}
+
+func TestExpiryReadsAWorkflowsStateOnce(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t, singleAgent(scripted), Options{KeepIdle: time.Hour, KeepShipped: time.Hour})
+		n.send("a", "r", "", startedChild)
+		n.settle()
+		(&commandLink{t: t, from: n}).ship()
+		search := func() {
+			for range 3 {
+				advanceTime(2 * time.Hour)
+				for n.runTask(t.Context(), "retention failed", n.cleaner.RunBatch) {
+				}
+			}
+		}
+
+		search()
+		n.exec("UPDATE checkpoint SET codec = 1, base_id = NULL, state = CAST('1' AS BLOB)") // which a read would notice
+		search()
+		n.wantCount(1, "run")
+
+		n.resetCleaner()
+		search()
+		n.wantCount(0, "run")
+	})
+}

@@ -156,7 +156,7 @@ func failStep(ctx context.Context, tx *sqlite.Tx, c *claim, f failure) error {
 		return runstate.SkipStep(ctx, tx, c.run)
 	}
 
-	if err := inbox.MarkDead(ctx, tx, c.input.row, f.reason); err != nil {
+	if err := inbox.Refuse(ctx, tx, c.input.row, f.reason, f.public, f.unattended); err != nil {
 		return err
 	}
 	return runstate.GiveUp(ctx, tx, c.run, c.input.row)

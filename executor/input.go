@@ -91,6 +91,11 @@ func (e *Executor) Receive(ctx context.Context, in []ingress.Inbound) ([]record.
 	return inbox.Receive(ctx, e.store, e.WriteAndClaim, e.skip, in)
 }
 
+// AnswerDeadCommand is the outbox.Outbox.OnDeadCommand of a node. It tells a workflow that its question was not delivered.
+func AnswerDeadCommand(ctx context.Context, tx *sqlite.Tx, id int64) error {
+	return inbox.RecordLost(ctx, tx, id)
+}
+
 // Registered returns an error until an executor has registered its agents or routes in the database. Before that, every
 // received input would become a dead letter.
 func Registered(ctx context.Context, store *sqlite.Store) error { return inbox.Registered(ctx, store) }

@@ -41,6 +41,12 @@ type claimInfo struct {
 	mayGroup func(run int64, agent string) bool // nil: never
 	catchUp  *inbox.CatchUp
 	delay    func(context.Context, *sqlite.Tx, *claim, *claimedInput) (time.Duration, error) // nil: none
+
+	unattended func(agent string) bool // nil: none is
+}
+
+func (c *claimInfo) isUnattended(agent string) bool {
+	return c.unattended != nil && c.unattended(agent)
 }
 
 // blameable reports whether a crash during the claim can only be the fault of its own step.
@@ -60,6 +66,8 @@ func (e *Executor) claimInfo() claimInfo {
 		mayGroup: e.mayGroup,
 		catchUp:  e.catchUp,
 		delay:    e.inputDelay,
+
+		unattended: e.isUnattended,
 	}
 }
 

@@ -2,10 +2,13 @@ package outbox
 
 import (
 	"context"
+	"database/sql"
+	"errors"
 	"fmt"
 
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
 )
 
 // Bury turns the first pending record of a branch into a dead letter, so that the branch can continue. lsn and id are
@@ -67,6 +70,33 @@ func DropPending(ctx context.Context, tx *sqlite.Tx, branch, lsn, id int64) erro
 	_, _, err = tx.Exec(ctx, "UPDATE meta SET rewinds = rewinds + 1 WHERE id = 1")
 	return err
 }
+
+// DropCommand is DropPending for the command with an input ID in the stream of p to a node. It reports false if that command
+// is not pending, or has expired. One that is in flight may still arrive.
+func DropCommand(ctx context.Context, tx *sqlite.Tx, p record.Position, node, inputID string) (bool, error) {
+	var branch, lsn, id int64
+	var held bool
+	err := tx.Get(ctx, pendingCommandQuery, []any{p.Tenant, p.Run, node, p.ToRun, inputID, tx.SteadyUS},
+		&branch, &lsn, &id, &held)
+	if errors.Is(err, sql.ErrNoRows) {
+		return false, nil
+	}
+	if err != nil {
+		return false, fmt.Errorf("find command %s: %w", inputID, err)
+	}
+
+	if held {
+		return true, Bury(ctx, tx, branch, lsn, id, true)
+	}
+	return true, DropPending(ctx, tx, branch, lsn, id)
+}
+
+var pendingCommandQuery = `SELECT p.branch, p.lsn, command.id, b.hold_us IS NOT NULL AND p.lsn = b.shipped + 1
+	FROM command_order p
+	CROSS JOIN branch b ON b.id = p.branch
+	CROSS JOIN outbox command ON command.id = (SELECT o.id FROM ` + chain.Records.At("p.branch", "p.lsn") + `)
+	WHERE p.tenant = ? AND p.from_run = ? AND p.to_node = ? AND p.to_run = ? AND p.receipted = 0
+		AND p.lsn > b.shipped AND command.input_id = ? AND (p.expires_us IS NULL OR p.expires_us > ?)`
 
 // Requeued records that a requeued dead letter was acknowledged by the broker or was withheld, so it is no longer a
 // dead letter. If expired is set, the record was not sent and is listed as expired instead.

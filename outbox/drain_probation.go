@@ -163,7 +163,11 @@ func (o *Outbox) Tried(ctx context.Context, fence int64, it *Item, t Trial) (dea
 		}
 
 		dead = true
-		return Bury(ctx, tx, it.Branch, it.LSN, it.ID, false)
+		err = Bury(ctx, tx, it.Branch, it.LSN, it.ID, false)
+		if err != nil || it.Kind != record.Command || o.OnDeadCommand == nil {
+			return err
+		}
+		return o.OnDeadCommand(ctx, tx, it.ID)
 	})
 	if err != nil {
 		return false, fmt.Errorf("store probation result for record %d of branch %d: %w", it.LSN, it.Branch, err)

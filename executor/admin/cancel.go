@@ -3,13 +3,8 @@ package admin
 import (
 	"context"
 	"fmt"
-	"strings"
 
-	"github.com/oklog/ulid/v2"
-
-	"postrider/agent"
 	"postrider/executor/internal/calls"
-	"postrider/executor/internal/history"
 	"postrider/executor/internal/inbox"
 	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
@@ -19,13 +14,6 @@ import (
 
 // ErrNotCancellable is an ErrConflict: no step of the run has returned agent.Effects.Cancellable.
 var ErrNotCancellable = fmt.Errorf("%w: the agent has not declared that it handles a cancellation", validate.ErrConflict)
-
-const cancellationIDPrefix = validate.CommandIDPrefix + "cancel/"
-
-// isCancellation reports whether an input looks like one that Cancel has stored.
-func isCancellation(id, inputType string) bool {
-	return inputType == agent.TypeCancel && strings.HasPrefix(id, cancellationIDPrefix)
-}
 
 // Cancel asks a run's agent to clean up and end the run. The run's next step has agent.Step.Cancelled set, ahead of queued
 // inputs and even if the run is paused. The result of a step in flight is discarded, and no call of the run starts until the
@@ -42,33 +30,19 @@ func Cancel(ctx context.Context, store *sqlite.Store, tenant, run, reason string
 			return fmt.Errorf("%w: no reply of %s in run %s had \"cancellable\": true", ErrNotCancellable, run.agent, run.name)
 		}
 
-		if err := run.storeCancellation(ctx, tx, reason); err != nil {
+		to := inbox.Arrival{Tenant: run.tenant, Run: run.name, Agent: run.agent}
+		if err := inbox.CancelRun(ctx, tx, run.id, to, reason); err != nil {
 			return err
 		}
 		return audit(ctx, tx, "cancel", run.subject(), reason)
 	})
 }
 
-// storeCancellation stores the input of a cancellation in place of any earlier one, and holds the run's calls.
-func (run *liveRun) storeCancellation(ctx context.Context, tx *sqlite.Tx, reason string) error {
-	row, err := inbox.Insert(ctx, tx, run.id, inbox.Arrival{
-		Tenant: run.tenant,
-		Run:    run.name,
-		Agent:  run.agent,
-		ID:     cancellationIDPrefix + ulid.Make().String(),
-		Type:   agent.TypeCancel,
-		Source: "cancel",
-		Data:   history.ReasonData(reason),
-	}, "")
-	if err != nil {
-		return err
-	}
-	return runstate.Cancel(ctx, tx, run.id, row)
-}
-
 // ForceCancel ends a run as failed at once, without its agent, in a step that leaves the state unchanged. It cancels the
 // timers that the run has set, and its calls as agent.Effects.CancelCalls does. The result of a step in flight is discarded.
-// Queued inputs and the results of the calls stay pending, for Reopen or a rewind. Its pending messages are still sent,
+// The workflows that wait for its answer get a failure.
+//
+// Other inputs and the results of the calls stay pending, for Reopen or a rewind. Its pending messages are still sent,
 // and are listed in Stopped.Unsent; see DropMessages. Errors: ErrInvalid, ErrNotFound, ErrConflict (the run has ended).
 func ForceCancel(ctx context.Context, store *sqlite.Store, tenant, run, reason string) (Stopped, error) {
 	node, err := sqlite.ReadNode(ctx, store)
@@ -97,6 +71,9 @@ func ForceCancel(ctx context.Context, store *sqlite.Store, tenant, run, reason s
 
 		// The new step cancels the timers, so that a rewind restores them.
 		if out.CancelledTimers, err = inbox.CancelTimers(ctx, tx, run.id, run.branchID, run.step+1); err != nil {
+			return err
+		}
+		if err := inbox.RunAborted(ctx, tx, run.id); err != nil {
 			return err
 		}
 		return audit(ctx, tx, "force-cancel", run.subject(), reason)

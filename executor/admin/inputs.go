@@ -23,7 +23,7 @@ import (
 //
 // Selection.Rows are requeued atomically, unless SkipRefused is set. Run and All work in batches and skip inputs that
 // cannot be requeued. Errors: ErrInvalid, ErrNotFound, ErrConflict (the input is not dead or is malformed, its run has
-// ended or belongs to another agent, or its ID now belongs to another input).
+// ended or belongs to another agent, its ID now belongs to another input, or the node has answered it).
 func Requeue(ctx context.Context, store *sqlite.Store, which Selection, reason string) ([]Handled, error) {
 	return applyToSelection(ctx, store, which, reason, requeue, deadInputs)
 }
@@ -177,6 +177,8 @@ func (stored *storedInput) validate() error {
 	return nil
 }
 
+const answeredQuestion = "cannot be requeued: the run that asked this question was told that it has failed"
+
 func requeue(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, reason string) (Handled, error) {
 	stored, err := readInput(ctx, tx, tenant, row)
 	if err != nil {
@@ -194,6 +196,8 @@ func requeue(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, reaso
 		return h, stored.refuse("resume", "is not dead: run %s is paused at it", stored.Run)
 	case stored.state != query.InputDead:
 		return h, stored.refuse("", "is %s, not dead", stored.state)
+	case inbox.Answered(stored.reason):
+		return h, stored.refuse("drop", answeredQuestion)
 	}
 
 	const malformed = "is malformed and cannot be delivered to an agent: %s"
@@ -255,6 +259,8 @@ func (stored *storedInput) checkID(ctx context.Context, tx *sqlite.Tx) error {
 // checkRun refuses an input that its run does not accept. It assigns an unassigned input to its run, if possible.
 func (stored *storedInput) checkRun(ctx context.Context, tx *sqlite.Tx) error {
 	switch {
+	case stored.Type == inbox.TypeCancelChild: // the router applies it
+		stored.runID = 0
 	case stored.runID == 0:
 		return stored.assign(ctx, tx)
 	case stored.runAgent != stored.Agent:
@@ -350,14 +356,7 @@ func drop(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, reason s
 	if reason == "" {
 		reason = "by an operator"
 	}
-	_, _, err = tx.Exec(ctx,
-		"UPDATE inbox SET ended_us = ?, outcome = 'dropped', reason = ?, next_us = NULL WHERE id = ?",
-		tx.NowUS, reason, row)
-	if err != nil {
-		return h, fmt.Errorf("drop input %d: %w", row, err)
-	}
-
-	if err := runstate.Withdraw(ctx, tx, stored.runID, row); err != nil {
+	if err := inbox.Drop(ctx, tx, stored.runID, row, reason); err != nil {
 		return h, err
 	}
 

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"strconv"
 
+	"postrider/executor/internal/inbox"
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
@@ -136,6 +137,8 @@ func requeueRecord(ctx context.Context, tx *sqlite.Tx, tenant string, row int64,
 		return rec.refuse("drop", "cannot be requeued: a rewind abandoned it")
 	case rec.expired:
 		return rec.refuse("drop", "cannot be requeued: it has expired")
+	case inbox.Answered(rec.lastError):
+		return rec.refuse("drop", answeredQuestion)
 	case rec.requeued:
 		return rec.Handled, nil
 	}
@@ -174,6 +177,9 @@ func dropRecord(ctx context.Context, tx *sqlite.Tx, tenant string, row int64, re
 		err = outbox.DropPending(ctx, tx, rec.branch, rec.lsn, row)
 	default:
 		return rec.refuse("", "is %s, not dead", rec.state)
+	}
+	if err == nil {
+		err = inbox.RecordLost(ctx, tx, row)
 	}
 	if err != nil {
 		return rec.Handled, fmt.Errorf("drop record %d: %w", row, err)

@@ -144,6 +144,9 @@ func removeRun(ctx context.Context, tx *sqlite.Tx, tenant, name, reason string) 
 		return out, 0, &Kept{name, fmt.Sprintf("%d of its commands are awaiting a receipt", unreceipted), "", ids}
 	}
 
+	if err := inbox.RunAborted(ctx, tx, run); err != nil {
+		return out, 0, fmt.Errorf("remove run %s: %w", name, err)
+	}
 	if err := insertTombstone(ctx, tx, run); err != nil {
 		return out, 0, fmt.Errorf("remove run %s: %w", name, err)
 	}

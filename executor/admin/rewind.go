@@ -183,6 +183,14 @@ func (r *Rewinding) rewind(ctx context.Context, tx *sqlite.Tx, relaying relaySta
 		return Rewound{}, err
 	}
 
+	if fork.status() == runstate.Ready {
+		answers, err := inbox.RestoreAnswers(ctx, tx, run.id)
+		if err != nil {
+			return Rewound{}, err
+		}
+		out.Restored += answers
+	}
+
 	if err := r.openBranch(ctx, tx, run.id, fork, &out); err != nil {
 		return Rewound{}, err
 	}

@@ -181,7 +181,7 @@ func (u *inboxRewind) consumedToRestore(
 		if err != nil {
 			return nil, err
 		}
-		if isCancellation(in.ID, in.Type) { // the agent would get it as an ordinary input
+		if inbox.IsCancellation(in.ID, in.Type) { // the agent would get it as an ordinary input
 			if u.requested[in.ID] {
 				return nil, fmt.Errorf("%w: input %q cannot be redelivered: it is a cancellation; cancel the run again",
 					validate.ErrConflict, in.ID)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 
+	"postrider/executor/internal/inbox"
 	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
 	"postrider/internal/sqlite"
@@ -175,6 +176,9 @@ func reopen(ctx context.Context, tx *sqlite.Tx, tenant, name, reason string) (Re
 		return Resumed{}, run.conflict("is %s, not done", run.status)
 	}
 
+	if _, err := inbox.RestoreAnswers(ctx, tx, run.id); err != nil {
+		return Resumed{}, err
+	}
 	return run.restart(ctx, tx, "reopen", withReason("reopened", reason))
 }
 

@@ -26,13 +26,17 @@ func DeliverLocal(ctx context.Context, tx *sqlite.Tx, a Arrival) error {
 
 // DeliverRouted delivers a step's command for an agent that is not hosted here. If the command is due and has a durable
 // route, it is appended to the step's records. Otherwise it waits in the inbox: for its due time, for earlier
-// unassigned inputs, for the Forwarder, or for its agent if its run has steps here.
+// unassigned inputs, for the Forwarder, or for its agent if its run has steps here. The start of a child does not
+// wait for its agent.
 func DeliverRouted(
 	ctx context.Context, tx *sqlite.Tx, a Arrival, records []record.Record, occurred int64,
 ) ([]record.Record, error) {
 	to, err := Resolve(ctx, tx, a)
 	if err != nil {
 		return records, deadLetterIfRejected(ctx, tx, a, err)
+	}
+	if to.Local() && NodeAnswers(a.CommandID, a.Type) {
+		return records, InsertDeadLetter(ctx, tx, a, "agent "+a.Agent+" is not hosted here")
 	}
 
 	if !to.Local() && !to.bestEffort && a.due(tx) <= tx.SteadyUS {

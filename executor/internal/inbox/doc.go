@@ -15,6 +15,8 @@
 //	skip*.go                               stale MQTT inputs
 //	position.go, catchup.go                the order of inputs after downtime
 //	workflow.go                            the inputs that a workflow waits for
+//	question.go, answer.go                 the answers that the node gives in place of a run, and late answers
+//	cancel.go                              the cancellation of a run, by an operator or by its parent
 //	replay.go, qualify.go                  inputs after a restore
 //	state.go                               an input's state as SQL
 //	*_legacy.go                            dead letters that version 0.1.0 stored

@@ -10,6 +10,7 @@ import (
 	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
+	"postrider/internal/record/journal"
 	"postrider/internal/sqlite"
 )
 
@@ -24,6 +25,10 @@ func accept(ctx context.Context, tx *sqlite.Tx, a Arrival) (row int64, duplicate
 		to, err = Resolve(ctx, tx, a)
 	} else if !to.named {
 		err = learnName(ctx, tx, to.run, &a)
+	}
+	if c := parseChildCancel(a); c != nil && to.Local() && (err == nil || errors.Is(err, validate.ErrNotFound)) {
+		row, _, err = c.receive(ctx, tx)
+		return row, false, err
 	}
 	if err != nil {
 		return 0, false, err
@@ -61,6 +66,11 @@ func enqueue(ctx context.Context, tx *sqlite.Tx, a Arrival, to Destination) (row
 	if fresh, err := isNew(ctx, tx, a); err != nil || !fresh {
 		return 0, err == nil, err
 	}
+	if to.Local() {
+		if row, err := dropIfUnwanted(ctx, tx, a); err != nil || row != 0 {
+			return row, false, err
+		}
+	}
 
 	run := to.run // 0: unassigned
 	if to.Local() && run == 0 {
@@ -86,6 +96,17 @@ func enqueue(ctx context.Context, tx *sqlite.Tx, a Arrival, to Destination) (row
 		err = runstate.Wake(ctx, tx, run, a.due(tx))
 	}
 	return row, false, err
+}
+
+// dropIfUnwanted stores a new local input as dropped if it must not reach its run, and then returns its row.
+func dropIfUnwanted(ctx context.Context, tx *sqlite.Tx, a Arrival) (row int64, err error) {
+	switch {
+	case a.isAnswer():
+		return dropIfLate(ctx, tx, a)
+	case a.Type == journal.Start:
+		return dropIfCancelled(ctx, tx, a)
+	}
+	return 0, nil
 }
 
 // Insert adds an inbox row. With run 0 the input is unassigned. With a deadReason it is stored as a dead letter.
@@ -123,10 +144,12 @@ func Insert(ctx context.Context, tx *sqlite.Tx, run int64, a Arrival, deadReason
 		return 0, fmt.Errorf("store input %s of run %s: %w", a.ID, a.Run, err)
 	}
 
-	if deadReason != "" {
-		reportDeadLetter(tx, row, a, deadReason)
+	if err := markReplayed(ctx, tx, row, &a); err != nil || deadReason == "" {
+		return row, err
 	}
-	return row, markReplayed(ctx, tx, row, &a)
+
+	reportDeadLetter(tx, row, a, deadReason)
+	return row, answerDead(ctx, tx, row, deadReason, false)
 }
 
 // InsertDeadLetter stores an undeliverable input, attached to its run if that exists. The sender need not retry; a
@@ -156,6 +179,12 @@ func InsertDeadLetter(ctx context.Context, tx *sqlite.Tx, a Arrival, reason stri
 
 // MarkDead makes a dead letter of a pending input.
 func MarkDead(ctx context.Context, tx *sqlite.Tx, row int64, reason string) error {
+	return Refuse(ctx, tx, row, reason, reason, false)
+}
+
+// Refuse is MarkDead for an input that its agent has failed to handle. If it is a question, its asker sees public in place
+// of the reason. unattended describes the agent.
+func Refuse(ctx context.Context, tx *sqlite.Tx, row int64, reason, public string, unattended bool) error {
 	var a Arrival
 	err := tx.Get(ctx, `UPDATE inbox SET ended_us = ?, outcome = 'dead', reason = ?
 		WHERE id = ?
@@ -169,7 +198,7 @@ func MarkDead(ctx context.Context, tx *sqlite.Tx, row int64, reason string) erro
 	}
 
 	reportDeadLetter(tx, row, a, reason)
-	return nil
+	return answerDead(ctx, tx, row, public, unattended)
 }
 
 func reportDeadLetter(tx *sqlite.Tx, row int64, a Arrival, reason string) {

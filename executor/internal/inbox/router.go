@@ -78,8 +78,15 @@ func (r *Router) Delay() time.Duration {
 	return min(r.cursor.delay(r.store), r.store.Until(r.nextExpiryUS))
 }
 
-// assignToRun attaches an unassigned input to its local run.
+// assignToRun attaches an unassigned input to its local run. It applies the cancellation of a child instead.
 func assignToRun(ctx context.Context, tx *sqlite.Tx, in *unassigned) error {
+	if c := parseChildCancel(in.Arrival); c != nil {
+		if _, err := c.apply(ctx, tx); err != nil {
+			return err
+		}
+		return discard(ctx, tx, 0, in.row, appliedByNode)
+	}
+
 	run, err := OpenRun(ctx, tx, in.Arrival)
 	if errors.Is(err, validate.ErrConflict) {
 		return MarkDead(ctx, tx, in.row, err.Error())

@@ -2,6 +2,7 @@ package inbox
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"postrider/executor/internal/history"
@@ -12,20 +13,9 @@ import (
 // AwaitedTypes returns the types of the inputs that a run's workflow is waiting for, and whether it has started. A run
 // without steps may turn out to be a workflow that waits for its start. Any other run, or a damaged one, has none.
 func AwaitedTypes(ctx context.Context, tx *sqlite.Tx, run int64) (types []string, started bool, err error) {
-	var head, step int64
-	err = tx.Get(ctx, "SELECT b.head_id, b.head_step FROM run r JOIN branch b ON b.id = r.live WHERE r.id = ?",
-		[]any{run}, &head, &step)
-	if err != nil {
-		return nil, false, fmt.Errorf("read the head of run %d: %w", run, err)
-	}
-	state, _, err := history.ReadState(ctx, tx, head)
-	if err != nil && !sqlite.IsDamage(err) {
+	j, err := readJournal(ctx, tx, run)
+	if err != nil || j == nil {
 		return nil, false, err
-	}
-
-	j, ok := journal.Parse(state)
-	if !ok && step > 0 {
-		return nil, false, nil
 	}
 	if !j.Started() {
 		return []string{journal.Start}, false, nil
@@ -37,4 +27,25 @@ func AwaitedTypes(ctx context.Context, tx *sqlite.Tx, run int64) (types []string
 		}
 	}
 	return types, true, nil
+}
+
+// readJournal returns a run's journal, which is empty before its first step. It returns nil if the run is no workflow, or
+// its state is damaged.
+func readJournal(ctx context.Context, tx *sqlite.Tx, run int64) (*journal.Journal, error) {
+	var head, step int64
+	err := tx.Get(ctx, "SELECT b.head_id, b.head_step FROM run r JOIN branch b ON b.id = r.live WHERE r.id = ?",
+		[]any{run}, &head, &step)
+	if err != nil {
+		return nil, fmt.Errorf("read the head of run %d: %w", run, err)
+	}
+	state, _, err := history.ReadState(ctx, tx, head)
+	if err != nil && !sqlite.IsDamage(err) && !errors.Is(err, history.ErrPruned) {
+		return nil, err
+	}
+
+	j, ok := journal.Parse(state)
+	if !ok && step > 0 {
+		return nil, nil
+	}
+	return &j, nil
 }

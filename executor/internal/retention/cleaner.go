@@ -30,6 +30,7 @@ type Cleaner struct {
 
 	expired      prometheus.Counter
 	nextExpiryUS int64 // steady time of the next search for expired runs
+	workflows    waitingWorkflows
 	throttle     retry.Throttle
 }
 

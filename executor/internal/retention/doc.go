@@ -10,4 +10,5 @@
 // cleaner.go runs the stages of a pass. watermarks.go measures age. records.go, steps.go, inputs.go (with calls) and
 // runs.go (with tombstones) find the expired rows, and sweep.go deletes the queued ones. abandoned.go shortens the
 // branches that rewinds have left. heads.go keeps the heads of expired runs for the folds that have not confirmed them.
+// workflows.go keeps unfinished workflows from expiring.
 package retention

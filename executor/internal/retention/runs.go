@@ -112,6 +112,7 @@ func (c *Cleaner) expireRuns(ctx context.Context) (more bool, err error) {
 			return false, nil
 		}
 		c.nextExpiryUS = now + min(time.Hour, period/8).Microseconds()
+		c.workflows.startSearch()
 	}
 
 	limits, err := c.expiryLimits(ctx)
@@ -137,6 +138,9 @@ func (c *Cleaner) expireRuns(ctx context.Context) (more bool, err error) {
 		append(limits, c.pass.expiryRun, last.Int64, batchRows)...)
 	if len(runs) == batchRows {
 		last.Int64 = runs[batchRows-1]
+	}
+	if err == nil {
+		runs, err = c.workflows.exclude(ctx, c.store, runs)
 	}
 	if err == nil {
 		err = c.expire(ctx, runs, limits)

@@ -34,6 +34,8 @@ type Attributes struct {
 
 	// ReplayUS is not for the agent. It marks the command of a step that a restored node may have taken before.
 	ReplayUS int64 `json:"replay_us,omitempty"`
+	// Unattended is not for the agent either. It marks a question that no operator will requeue.
+	Unattended bool `json:"unattended,omitempty"`
 }
 
 // Sender identifies a command and the run that sent it. It converts to agent.Sender.
@@ -57,6 +59,11 @@ func CommandAttributes(from Sender, replyTo string, replayUS int64) string {
 		b = rawjson.AppendNumber(b, `,"replay_us":`, replayUS)
 	}
 	return string(append(b, '}'))
+}
+
+// WithUnattended sets Attributes.Unattended in a result of CommandAttributes.
+func WithUnattended(attributes string) string {
+	return attributes[:len(attributes)-1] + `,"unattended":true}`
 }
 
 // ParseAttributes parses and validates the stored form of Attributes. The error text is meant to follow a noun.

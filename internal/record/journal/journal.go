@@ -21,6 +21,20 @@ const Abort = "abort"
 type Journal struct {
 	Summary
 	Entries []Entry `json:"journal"`
+	Next    Entry   // committed, but not yet applied; after ctx.restart, it is the new start
+}
+
+// Asker identifies the question that has started a workflow.
+type Asker struct{ Node, Agent, Run, ID string }
+
+// Asker returns who waits for the workflow's answer, or nil.
+func (j *Journal) Asker() *Asker {
+	for i := range j.Entries {
+		if asker := j.Entries[i].Asker; asker != nil {
+			return asker
+		}
+	}
+	return j.Next.Asker
 }
 
 // Started reports whether the workflow no longer waits for its start.
@@ -46,10 +60,11 @@ func (s *Summary) known() bool { return s.Version >= 1 && s.Version <= newestVer
 
 // Entry records one input, and the operations that it has caused.
 type Entry struct {
-	Step int64
-	Now  time.Time
-	Data json.RawMessage
-	Ops  []string
+	Step  int64
+	Now   time.Time
+	Data  json.RawMessage
+	Ops   []string
+	Asker *Asker // of a start or an abort
 
 	Tag, Kind, Type, Op, Status, Error, Reason, Cause string
 }

@@ -1,0 +1,193 @@
+package executor
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"postrider/agent"
+	"postrider/executor/admin"
+	"postrider/executor/internal/inbox"
+)
+
+func wantRefusedAsAnswered(t *testing.T, err error) {
+	t.Helper()
+	if !errors.Is(err, ErrConflict) || !strings.Contains(err.Error(), "was told that it has failed") {
+		t.Errorf("the requeue ends with %v", err)
+	}
+}
+
+func TestChildThatCannotStartIsAnswered(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ to, data, owner, earlier, want string }{
+		"invalid data":  {to: "b", data: invalidData, want: "run c of b cannot answer: "},
+		"ended run":     {to: "b", data: "{}", owner: "b", earlier: finish, want: "is done and accepts no input"},
+		"another agent": {to: "b", data: "{}", owner: "a", earlier: "{}", want: "belongs to agent a"},
+		"unknown agent": {to: "x", data: "{}", want: "never hosted here"},
+	} {
+		for _, at := range []string{"", "@n2"} {
+			t.Run(name+at, func(t *testing.T) {
+				n, remote := newNode(t, familyAgents(), noBackoff), newSecondNode(t)
+				receiver := map[string]*node{"": n, "@n2": remote}[at]
+				if c.owner != "" {
+					receiver.send(c.owner, "c", "", c.earlier)
+					receiver.settle()
+				}
+
+				n.ask(c.to+at, "start", c.data)
+				remote.take(n.outgoing())
+				_, err := admin.Requeue(t.Context(), receiver.store, receiver.question("inbox"), "")
+				wantRefusedAsAnswered(t, err)
+				n.must(admin.Drop(t.Context(), receiver.store, receiver.question("inbox"), ""))
+
+				n.take(remote.outgoing())
+				n.wantAnswers(c.want)
+				n.rewind("p", 1)
+				n.wantAnswers(c.want)
+			})
+		}
+	}
+}
+
+func TestStartDoesNotWaitForAnUnhostedAgent(t *testing.T) {
+	t.Parallel()
+	n, agents := newNode(t, familyAgents(), noBackoff), familyAgents()
+	delete(agents, "b")
+	n.restart(t, agents, noBackoff)
+	n.ask("b", "start", "{}")
+	n.wantAnswers("agent b is not hosted here")
+}
+
+func TestAnswerLeavesOutAPrivateError(t *testing.T) {
+	t.Parallel()
+	agents := familyAgents()
+	agents["b"] = agent.Func(func(context.Context, agent.Step) (agent.Effects, error) {
+		return agent.Effects{}, errors.New("secret")
+	})
+	n := newNode(t, agents, Options{MaxAttempts: 1, DeadLetter: true})
+	n.ask("b", "start", "{}")
+	n.wantAnswers(`cannot answer: 1 failed attempts"`)
+}
+
+func TestOtherQuestionsWaitForAnOperatorUnlessUnattended(t *testing.T) {
+	t.Parallel()
+	for _, unattended := range []string{"a", "b"} {
+		n := newNode(t, familyAgents(), Options{Unattended: []string{unattended}})
+		n.ask("b", "check", invalidData)
+		n.wantAnswers("reply.failure")
+	}
+
+	n, remote := newNode(t, familyAgents(), Options{Unattended: []string{"a"}}), newSecondNode(t)
+	n.ask("b@n2", "check", invalidData)
+	remote.take(n.outgoing())
+	n.take(remote.outgoing())
+	n.wantAnswers("reply.failure")
+
+	n = newNode(t, familyAgents(), noBackoff)
+	n.ask("b", "check", invalidData)
+	n.wantAnswers()
+	n.must(admin.Requeue(t.Context(), n.store, n.question("inbox"), ""))
+	n.must(admin.Drop(t.Context(), n.store, n.question("inbox"), ""))
+	n.wantAnswers("the question was dropped")
+}
+
+func TestExpiredOrConflictingQuestionIsNotAnswered(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t, familyAgents(), noBackoff)
+		n.ask("b", "start", `{},"expires_in":"1s"`)
+		advanceTime(time.Minute)
+		n.wantAnswers()
+
+		n = parentWithChild(t)
+		n.ask("b", "start", "{}")
+		n.wantAnswers()
+		n.wantCount(1, deadLetters)
+	})
+}
+
+func TestChildEndedByForceIsAnsweredOnce(t *testing.T) {
+	t.Parallel()
+	n := parentWithChild(t)
+	n.must(admin.ForceCancel(t.Context(), n.store, "d", "c", "stuck"))
+	n.rewind("c", 1) // before the parent has seen the answer
+	n.wantAnswers()
+
+	n.must(admin.ForceCancel(t.Context(), n.store, "d", "c", "stuck"))
+	n.wantAnswers("cancelled by an operator: stuck")
+
+	n.exec("UPDATE branch SET shipped = exportable")
+	n.must(admin.RemoveRun(t.Context(), n.store, "d", "c", ""))
+	n.wantAnswers("cancelled by an operator: stuck")
+}
+
+func TestQuestionsInTheQueueOfAnEndedRun(t *testing.T) {
+	t.Parallel()
+	behindTheEnd := func(inputType string) *node {
+		n := newNode(t, familyAgents(), noBackoff)
+		n.send("b", "c", "", finish)
+		n.ask("b", inputType, "{}")
+		return n
+	}
+
+	n := behindTheEnd("start")
+	n.wantAnswers("the run has ended")
+	n.must(admin.Reopen(t.Context(), n.store, "d", "c", ""))
+	n.settle()
+	n.wantCount(0, startedQuestions)
+
+	n = behindTheEnd("check")
+	n.must(admin.ForceCancel(t.Context(), n.store, "d", "c", ""))
+	n.wantAnswers("cancelled by an operator")
+
+	n = behindTheEnd("check")
+	n.wantAnswers()
+	n.exec("UPDATE branch SET shipped = exportable")
+	n.must(admin.RemoveRun(t.Context(), n.store, "d", "c", ""))
+	n.wantAnswers("the run was removed")
+}
+
+// The question has no receipt, but has started the child.
+func TestQuestionLostInTheOutboxIsAnsweredAndCancelled(t *testing.T) {
+	t.Parallel()
+	for _, dead := range []bool{true, false} {
+		n, remote := newNode(t, familyAgents(), noBackoff), newSecondNode(t)
+		n.ask("b@n2", "start", startedChild)
+		remote.take(n.outgoing())
+
+		if dead {
+			n.holdQuestion()()
+			_, err := admin.RequeueRecords(t.Context(), n.store, n.question("outbox"), "")
+			wantRefusedAsAnswered(t, err)
+		} else {
+			(&commandLink{t: t, from: n}).ship()
+		}
+		n.must(admin.DropRecords(t.Context(), n.store, n.question("outbox"), ""))
+
+		n.wantAnswers("could not be delivered to node n2")
+		remote.take(n.outgoing())
+		remote.mustBe("c", "failed", "")
+	}
+}
+
+func TestLateAnswerNeedsNoOperator(t *testing.T) {
+	t.Parallel()
+	const answer = `{"commands":[{"agent":"a","run":"p","reply_to":"ask:1","type":"reply"}]}`
+	n := newNode(t, familyAgents(), noBackoff)
+	n.send("b", "c", "", answer)
+	n.settle()
+	n.wantCount(0, "run WHERE name = 'p'")
+
+	n.send("b", "c", "", answer) // is pending when the parent ends
+	n.send("a", "p", "", finish)
+	n.settle()
+	n.send("b", "c", "", answer)
+	n.wantAnswers()
+	n.wantCount(0, "inbox i WHERE outcome = 'dead' OR "+inbox.PendingSQL)
+
+	n.must(admin.Reopen(t.Context(), n.store, "d", "p", ""))
+	n.wantAnswers("reply null", "reply null")
+}

@@ -1,0 +1,215 @@
+package executor
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+
+	"postrider/executor/admin"
+	"postrider/executor/internal/history"
+	"postrider/executor/internal/inbox"
+	"postrider/internal/sqlite"
+)
+
+const (
+	childsOwnAnswer = `reply.failure {"reason":"late"}`
+	confirmed       = `reply.cancel {"confirmed":true}`
+	unconfirmed     = `reply.cancel {"confirmed":false}`
+	withdrawn       = "its sender has cancelled the question"
+
+	startedQuestions = "inbox WHERE type = 'start' AND consumed_step IS NOT NULL"
+	deadLetters      = "inbox WHERE outcome = 'dead'"
+)
+
+func TestParentCancelsOnlyItsOwnChild(t *testing.T) {
+	t.Parallel()
+	startedBy := func(own, other string) string { return strings.Replace(startedChild, own, other, 1) }
+	for name, c := range map[string]struct{ child, answer, status string }{
+		"waiting":          {startedChild, childsOwnAnswer, "failed"},
+		"journal of 0.3.0": {startedBy(":2,", ":1,"), childsOwnAnswer, "failed"},
+		"paused":           {startedBy("{", `{"pause":"stuck",`), childsOwnAnswer, "failed"},
+		"restarting":       {childWith(`"next":` + startEntry), childsOwnAnswer, "failed"},
+		"aborted":          {startedBy(`"start"`, `"abort"`), childsOwnAnswer, "failed"},
+		"ended":            {startedBy("{", `{"next":"done",`), confirmed, "done"},
+		"another question": {startedBy("ask:1", "ask:2"), confirmed, "idle"},
+		"another run":      {startedBy(`"p"`, `"q"`), confirmed, "idle"},
+		"another node":     {startedBy("n1", "n2"), confirmed, "idle"},
+		"no asker":         {childWith(`"journal":[{"kind":"start"}]`), confirmed, "idle"},
+		"no workflow":      {`{"cancellable":true}`, unconfirmed, "idle"},
+		"not cancellable":  {startedBy("true", "false"), unconfirmed, "idle"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := newNode(t, familyAgents(), noBackoff)
+			n.ask("b", "start", c.child)
+			n.settle()
+			n.cancelChild("b")
+			n.wantAnswers(c.answer)
+			n.mustBe("c", c.status, "")
+			n.wantCount(0, deadLetters)
+		})
+	}
+}
+
+func parentWithChild(t *testing.T) *node {
+	n := newNode(t, familyAgents(), noBackoff)
+	n.ask("b", "start", startedChild)
+	n.settle()
+	return n
+}
+
+func TestCancellationPassesAChildsHoldAndQueue(t *testing.T) {
+	t.Parallel()
+	n := parentWithChild(t)
+	n.must(admin.Pause(t.Context(), n.store, "d", "c", ""))
+	n.send("b", "c", "", finish)
+	n.cancelChild("b")
+	n.restart(t, familyAgents(), noBackoff)
+	n.wantAnswers(childsOwnAnswer)
+}
+
+func TestUnhostedChildIsCancelledLater(t *testing.T) {
+	t.Parallel()
+	n, agents := parentWithChild(t), familyAgents()
+	delete(agents, "b")
+	n.restart(t, agents, noBackoff)
+	n.cancelChild("b")
+	n.wantAnswers(unconfirmed)
+
+	n.restart(t, familyAgents(), noBackoff)
+	n.wantAnswers(unconfirmed, childsOwnAnswer)
+}
+
+func TestCancellationFencesAChildsFirstStep(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, familyAgents(), noBackoff)
+	n.ask("b", "start", startedChild)
+	c := n.claimRun(t, "c")
+	plan := n.plan(c)
+
+	n.parentDoes(`{"commands":[` + cancellationFor("b") + `]}`)
+	err := n.store.Write(t.Context(), func(ctx context.Context, tx *sqlite.Tx) error {
+		_, err := commitStep(ctx, tx, c, plan, false, 10)
+		return err
+	})
+	if !errors.Is(err, history.ErrFenced) {
+		t.Errorf("the child's step ends with %v", err)
+	}
+	n.wantAnswers(confirmed)
+
+	n.rewind("p", 1)
+	n.wantAnswers(withdrawn)
+	n.wantCount(0, startedQuestions)
+}
+
+func TestChildCancelledInTheAskingStepNeverStarts(t *testing.T) {
+	t.Parallel()
+	for to, answer := range map[string]string{"b": confirmed, "b@n2": unconfirmed} {
+		n, remote := newNode(t, familyAgents(), noBackoff), newSecondNode(t)
+		n.parentDoes(`{"commands":[` + questionFor(to, "start", startedChild) + "," + cancellationFor(to) + `]}`)
+		remote.take(n.outgoing())
+		n.wantAnswers(answer)
+		n.wantCount(0, startedQuestions)
+		remote.wantCount(0, "run")
+	}
+}
+
+func TestCancellationWithdrawsADeadQuestion(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, familyAgents(), noBackoff)
+	n.ask("b", "check", invalidData)
+	n.settle()
+	n.exec("DELETE FROM seen")
+	n.cancelChild("b")
+	n.wantAnswers(confirmed)
+	n.wantCount(0, deadLetters)
+}
+
+func TestRewindOfAParentTakesBackAPendingCancellation(t *testing.T) {
+	t.Parallel()
+	n := parentWithChild(t)
+	n.cancelChild("b")
+	n.rewind("p", 1)
+	n.wantAnswers()
+	n.mustBe("c", "idle", "")
+
+	n.cancelChild("b")
+	n.wantAnswers(childsOwnAnswer)
+	n.rewind("p", 1)
+	n.wantAnswers(childsOwnAnswer)
+}
+
+func TestChildsCancellationInheritsTheMarkOfARestore(t *testing.T) {
+	t.Parallel()
+	for _, to := range []string{"b", "b@n2"} {
+		n, remote := newNode(t, familyAgents(), noBackoff), newSecondNode(t)
+		n.ask(to, "start", startedChild)
+		remote.take(n.outgoing())
+
+		n.send("a", "p", "", `{"commands":[`+cancellationFor(to)+`]}`)
+		n.write(inbox.NoteRestore)
+		n.restart(t, familyAgents(), noBackoff)
+		remote.take(n.outgoing())
+		n.take(remote.outgoing())
+		n.wantCount(1, "inbox WHERE type = 'reply.failure' AND consumed_step > 0 AND replay_us > 0")
+	}
+}
+
+func TestRemoteChildIsCancelledAfterItsParentHasEnded(t *testing.T) {
+	t.Parallel()
+	for _, to := range []string{"b", "b@n2"} {
+		agents := familyAgents()
+		delete(agents, "b")
+		n, remote := newNode(t, agents, routed("b=n2")), newSecondNode(t)
+		n.ask(to, "start", startedChild)
+		remote.take((&commandLink{t: t, from: n}).ship())
+
+		n.cancelChild(to)
+		n.wantAnswers(unconfirmed)
+		n.parentDoes(`{"next":"fail"}`)
+		n.restart(t, agents, routed("b=n2"))
+		remote.take(n.outgoing())
+		remote.mustBe("c", "failed", "")
+
+		n.take(remote.outgoing())
+		n.wantCount(0, deadLetters)
+		n.rewind("p", 1)
+		n.wantAnswers(childsOwnAnswer)
+	}
+}
+
+func TestUnsentQuestionIsRecalled(t *testing.T) {
+	t.Parallel()
+	for _, onProbation := range []bool{false, true} {
+		n, remote := newNode(t, familyAgents(), noBackoff), newSecondNode(t)
+		n.ask("b@n2", "start", startedChild)
+		inFlight, reject := n.outgoing(), func() {}
+		if onProbation {
+			reject = n.holdQuestion()
+		}
+
+		n.cancelChild("b@n2")
+		reject()
+		remote.take(n.outgoing())
+		remote.take(inFlight)
+		remote.wantCount(0, "run WHERE name = 'c'")
+		n.wantAnswers(unconfirmed)
+
+		n.rewind("p", 1)
+		n.wantAnswers(withdrawn)
+	}
+}
+
+func TestCancellationForAnUnknownAgentLeavesNothing(t *testing.T) {
+	t.Parallel()
+	for to, answer := range map[string]string{"x": confirmed, "x@n2": unconfirmed} {
+		n, remote := newNode(t, familyAgents(), noBackoff), newSecondNode(t)
+		n.cancelChild(to)
+		remote.take(n.outgoing())
+		n.wantAnswers(answer)
+		for _, n := range []*node{n, remote} {
+			n.wantCount(0, deadLetters)
+			n.wantCount(0, "run WHERE name = 'c'")
+		}
+	}
+}

@@ -1,0 +1,257 @@
+package inbox
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"postrider/executor/internal/runstate"
+	"postrider/executor/internal/validate"
+	"postrider/internal/record"
+	"postrider/internal/record/ingress"
+	"postrider/internal/record/journal"
+	"postrider/internal/sqlite"
+)
+
+// A question is a command whose sender, the asker, waits for an answer. This file decides when the node answers with a
+// failure in the receiver's place:
+//
+//	the question                                      is answered
+//	------------------------------------------------  -----------------------------------------------------------
+//	is dropped, or its run is removed or forced to    always
+//	end
+//	is a dead letter, or pending when its run ends    if it starts a workflow or is unattended; any other waits
+//	                                                  for an operator to requeue it or to reopen the run
+//	has expired                                       never, because the asker has timed out
+//
+// The asker may compensate after that answer, so an answered question is never delivered.
+
+const questionPrefix = "ask:" // of the ID that the asker gives the command
+
+// answeredNote ends the reason of a dead letter that the node has answered.
+const answeredNote = "; its sender was told that it has failed"
+
+// Answered reports whether the reason of a dead letter, in the inbox or the outbox, says that the node has answered it.
+func Answered(reason string) bool { return strings.HasSuffix(reason, answeredNote) }
+
+// IsQuestion reports whether the ID that an agent has given to a command makes it a question.
+func IsQuestion(commandID string) bool { return strings.HasPrefix(commandID, questionPrefix) }
+
+// NodeAnswers reports whether the sender of a step's command gets an answer even if the receiving agent is unknown.
+func NodeAnswers(commandID, inputType string) bool {
+	return IsQuestion(commandID) && inputType == journal.Start || inputType == TypeCancelChild
+}
+
+// questionSQL is true if inbox row i may be a question. It saves parsing the attributes of other inputs.
+const questionSQL = `instr(i.attributes, '"` + questionPrefix + `')`
+
+// question is a command that is owed an answer. The answer inherits its cause, its creator and its ReplayUS.
+type question struct {
+	Arrival
+	asker      ingress.Sender
+	unattended bool
+}
+
+// openQuestion returns nil unless a is a question that has not expired. reason is that of its dead letter, if any.
+func openQuestion(tx *sqlite.Tx, a Arrival, reason string) *question {
+	attributes, _ := ingress.ParseAttributes(a.Attributes) // invalid attributes name no sender
+	expired := a.Expires != 0 && a.Expires <= tx.SteadyUS
+	if attributes.From == nil || !IsQuestion(attributes.From.ID) || expired || Answered(reason) {
+		return nil
+	}
+
+	a.ReplayUS = max(a.ReplayUS, attributes.ReplayUS)
+	return &question{Arrival: a, asker: *attributes.From, unattended: attributes.Unattended}
+}
+
+func (q *question) waitsForOperator() bool { return q.Type != journal.Start && !q.unattended }
+
+// readQuestion returns the open question in a pending or dead inbox row, or nil.
+func readQuestion(ctx context.Context, tx *sqlite.Tx, row int64) (*question, error) {
+	type stored struct {
+		Arrival
+		dueUS  int64
+		reason string
+	}
+	rows, err := sqlite.All(ctx, tx, "read a question", `SELECT
+			tenant, run_name, agent, COALESCE(node, ''), input_id, type, data, attributes, COALESCE(correlation, ''),
+			COALESCE(trace, ''), COALESCE(expires_us, 0), COALESCE(replay_us, 0), due_us, COALESCE(reason, '')
+		FROM inbox i
+		WHERE id = ? AND `+questionSQL,
+		[]any{row}, func(s *stored) []any {
+			return []any{
+				&s.Tenant, &s.Run, &s.Agent, &s.Node, &s.ID, &s.Type, &s.Data, &s.Attributes, &s.Correlation,
+				&s.Trace, &s.Expires, &s.ReplayUS, &s.dueUS, &s.reason,
+			}
+		})
+	if err != nil || len(rows) == 0 {
+		return nil, err
+	}
+
+	s := rows[0]
+	s.ExplicitID = true
+	if _, err := isNew(ctx, tx, s.Arrival); errors.Is(err, validate.ErrConflict) {
+		return nil, nil // the answer is owed for the input that has the ID
+	} else if err != nil {
+		return nil, err
+	}
+
+	restore, err := LastRestore(ctx, tx)
+	s.ReplayUS = restore.ReplayUS(row, s.dueUS, s.ReplayUS)
+	return openQuestion(tx, s.Arrival, s.reason), err
+}
+
+// answerDead follows when an input has become a dead letter. why may be published.
+func answerDead(ctx context.Context, tx *sqlite.Tx, row int64, why string, unattended bool) error {
+	q, err := readQuestion(ctx, tx, row)
+	if err != nil || q == nil || q.waitsForOperator() && !unattended {
+		return err
+	}
+
+	if _, _, err := tx.Exec(ctx, "UPDATE inbox SET reason = reason || ? WHERE id = ?", answeredNote, row); err != nil {
+		return fmt.Errorf("mark input %d as answered: %w", row, err)
+	}
+	return q.fail(ctx, tx, why)
+}
+
+// Drop discards a pending or dead input of a run, and answers it if it is a question. run is 0 for an unassigned input.
+func Drop(ctx context.Context, tx *sqlite.Tx, run, row int64, reason string) error {
+	q, err := readQuestion(ctx, tx, row)
+	if err != nil {
+		return err
+	}
+	if err := discard(ctx, tx, run, row, reason); err != nil || q == nil {
+		return err
+	}
+	return q.fail(ctx, tx, "the question was dropped")
+}
+
+func discard(ctx context.Context, tx *sqlite.Tx, run, row int64, reason string) error {
+	_, _, err := tx.Exec(ctx, "UPDATE inbox SET ended_us = ?, outcome = 'dropped', reason = ?, next_us = NULL WHERE id = ?",
+		tx.NowUS, reason, row)
+	if err != nil {
+		return fmt.Errorf("drop input %d: %w", row, err)
+	}
+	return runstate.Withdraw(ctx, tx, run, row)
+}
+
+// RunEnded settles the pending questions and answers of a run whose own step has ended it.
+func RunEnded(ctx context.Context, tx *sqlite.Tx, run int64, unattended bool) error {
+	return settleQueue(ctx, tx, run, "the run has ended", unattended)
+}
+
+// RunAborted answers all who wait for a run that an operator has ended by force, or is about to remove. That includes the
+// asker of its workflow.
+func RunAborted(ctx context.Context, tx *sqlite.Tx, run int64) error {
+	var q question
+	var why string
+	err := tx.Get(ctx, `SELECT r.tenant, r.name, r.agent, COALESCE(r.last_error, 'the run was removed'), b.id, b.head_step
+		FROM run r
+		JOIN branch b ON b.id = r.live
+		WHERE r.id = ?`,
+		[]any{run}, &q.Tenant, &q.Run, &q.Agent, &why, &q.CreatedBranch, &q.CreatedStep)
+	if err != nil {
+		return fmt.Errorf("read run %d: %w", run, err)
+	}
+	if err := settleQueue(ctx, tx, run, why, true); err != nil {
+		return err
+	}
+
+	dead, err := sqlite.RowIDs(ctx, tx, "list dead questions",
+		"SELECT id FROM inbox i INDEXED BY inbox_ended WHERE run = ? AND outcome = 'dead' AND "+questionSQL, run)
+	if err != nil {
+		return err
+	}
+	for _, row := range dead {
+		if err := answerDead(ctx, tx, row, why, true); err != nil {
+			return err
+		}
+	}
+
+	j, err := readJournal(ctx, tx, run)
+	if err != nil || j == nil || j.Ended() || j.Asker() == nil {
+		return err
+	}
+	q.asker = ingress.Sender(*j.Asker())
+	return q.fail(ctx, tx, why)
+}
+
+// settleQueue answers the pending questions of an ended run, and drops its pending answers. Unless all is set, it leaves
+// the questions that wait for an operator.
+func settleQueue(ctx context.Context, tx *sqlite.Tx, run int64, why string, all bool) error {
+	type input struct {
+		Arrival
+		row int64
+	}
+	queue, err := sqlite.All(ctx, tx, "list pending questions and answers", `SELECT id, type, attributes
+		FROM inbox i INDEXED BY inbox_pending
+		WHERE run = ? AND `+PendingSQL+` AND `+questionSQL,
+		[]any{run}, func(in *input) []any { return []any{&in.row, &in.Type, &in.Attributes} })
+	if err != nil {
+		return err
+	}
+
+	for _, in := range queue {
+		q, err := readQuestion(ctx, tx, in.row)
+		switch {
+		case err != nil:
+		case in.isAnswer():
+			err = discard(ctx, tx, run, in.row, unneededAnswer)
+		case q != nil && (all || !q.waitsForOperator()):
+			if err = discard(ctx, tx, run, in.row, why+answeredNote); err == nil {
+				err = q.fail(ctx, tx, why)
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// RecordLost answers a question for another node after it has become a dead letter of the outbox, or has been dropped there.
+// id is its outbox.id. The receiver may have got it nevertheless, so the child that it would have started is cancelled.
+func RecordLost(ctx context.Context, tx *sqlite.Tx, id int64) error {
+	type stored struct {
+		Arrival
+		branch, lsn int64
+		lastError   string
+		dropped     bool
+	}
+	rows, err := sqlite.All(ctx, tx, "read a dead command", `SELECT
+			b.tenant, o.to_run, o.to_agent, o.to_node, o.input_id, o.type, o.attributes, COALESCE(o.correlation, ''),
+			COALESCE(o.trace, ''), COALESCE(o.expires_us, 0), o.branch, o.lsn, COALESCE(d.last_error, ''),
+			d.dropped_us IS NOT NULL
+		FROM outbox o
+		JOIN branch b ON b.id = o.branch
+		JOIN dead d ON d.branch = o.branch AND d.lsn = o.lsn
+		WHERE o.id = ? AND o.kind = ? AND o.attributes IS NOT NULL AND o.lsn <= b.exportable AND o.withheld_us IS NULL`,
+		[]any{id, int64(record.Command)}, func(s *stored) []any {
+			return []any{
+				&s.Tenant, &s.Run, &s.Agent, &s.Node, &s.ID, &s.Type, &s.Attributes, &s.Correlation,
+				&s.Trace, &s.Expires, &s.branch, &s.lsn, &s.lastError, &s.dropped,
+			}
+		})
+	if err != nil || len(rows) == 0 {
+		return err
+	}
+
+	s := rows[0]
+	q := openQuestion(tx, s.Arrival, s.lastError)
+	if q == nil || q.waitsForOperator() && !s.dropped {
+		return nil
+	}
+
+	_, _, err = tx.Exec(ctx, "UPDATE dead SET last_error = ? WHERE branch = ? AND lsn = ?",
+		s.lastError+answeredNote, s.branch, s.lsn)
+	if err != nil {
+		return fmt.Errorf("mark record %d as answered: %w", id, err)
+	}
+
+	why := "the question could not be delivered to node " + q.Node
+	if err := q.fail(ctx, tx, why); err != nil || q.Type != journal.Start {
+		return err
+	}
+	return sendOwn(ctx, tx, q.cancellation(why))
+}
