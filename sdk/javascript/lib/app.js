@@ -7,9 +7,9 @@ import { fileURLToPath } from "node:url";
 import { Agent, HandlerAgent } from "./handler.js";
 import { Program, programs } from "./program.js";
 import { serve } from "./server.js";
-import { WorkflowAgent } from "./step.js";
 import { Tool, checkName } from "./tool.js";
 import { checkOptions, checkText, isValidator } from "./validate.js";
+import { WorkflowAgent } from "./workflowagent.js";
 
 /** @import { AnyFunction, Arguments, Param, ToolOptions } from "./tool.js" */
 /** @import { Validator } from "./validate.js" */

@@ -9,6 +9,10 @@ export const ASK_PREFIX = "ask:";
 export const ANSWER = "reply";
 export const FAILED_ANSWER = "reply.failure";
 
+// The command that cancels the workflow which a question has started, and the node's answer if none will follow.
+export const CANCEL_ASK = "postrider.ask.cancel";
+export const CANCEL_ANSWER = "reply.cancel";
+
 /** Collects the fields of one step's reply. While it is disabled, it discards them. */
 export class Reply {
   /** @type {json.Fields} */
@@ -39,6 +43,13 @@ export class Reply {
     if (!this.enabled) return;
     this.fields.commands &&= this.fields.commands.filter((/** @type {json.Fields} */ command) => command.id !== id);
     if (!this.fields.cancel?.includes(id)) this.add("cancel", id);
+  }
+
+  /** Returns the fields of emit, publish and send. Unlike the others, they leave nothing to wait for. */
+  sent() {
+    const { events, messages } = this.fields;
+    const commands = this.fields.commands?.filter((/** @type {json.Fields} */ c) => !c.id && !c.reply_to);
+    return json.withoutEmpty({ events, messages, commands });
   }
 
   /**

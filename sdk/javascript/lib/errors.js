@@ -5,7 +5,7 @@ import { basename, dirname, sep } from "node:path";
 import { fileURLToPath } from "node:url";
 import { inspect } from "node:util";
 
-const SDK_DIRECTORY = dirname(dirname(fileURLToPath(import.meta.url))) + sep;
+const SDK_DIRECTORY = dirname(dirname(fileURLToPath(import.meta.url ?? "file:///bundle/lib/"))) + sep; // CommonJS has no URL
 const FRAME = /^\s+at (?:async |.*? \()?((?:file:\/)?\/.*):(\d+):\d+\)?$/gm;
 
 // The codes, besides those of the operating system, that DNS, fetch, axios and the SQLite drivers give transient errors.
@@ -19,7 +19,7 @@ const TRANSIENT_SQLITE = [5, 6, 10, 13]; // the same four in node:sqlite
  */
 export const restored = new WeakMap();
 
-/** An expected failure. In a tool, it promises that the action has not happened. In a workflow, it runs the undo list. */
+/** An expected failure. In a tool, it promises that this attempt has not acted. In a workflow, it runs the undo list. */
 export class Failure extends Error {
   name = "Failure";
 
@@ -64,7 +64,7 @@ export class Uncertain extends Error {
   name = "Uncertain";
 }
 
-/** An operator has cancelled the run. It is not a Failure, and a catch block should throw it again. */
+/** The workflow is stopping. It is not a Failure, and a catch block should throw it again. */
 export class Cancelled extends Error {
   /** @readonly */
   name = "Cancelled";
@@ -101,6 +101,12 @@ export class Refused extends StepError {}
 /** The run cannot continue until a person has changed something. The message must hold no user data. */
 export class Stuck extends StepError {}
 
+/** The code has gone on with a wrong idea of what happened, so even an abort sends nothing that it has published. */
+export class Misled extends Stuck {}
+
+/** An error that can name its line only if the step has traced its promises. */
+export class Untraced extends Stuck {}
+
 /** This code cannot take any step of the run, whatever the input. */
 export class Broken extends Stuck {}
 
@@ -108,11 +114,19 @@ export class Broken extends Stuck {}
 export class RunFailed extends Error {}
 
 /**
+ * @param {unknown} error
+ * @returns {error is Failure | Uncertain}
+ */
+export function isFailed(error) {
+  return error instanceof Failure || error instanceof Uncertain;
+}
+
+/**
  * Reports whether a workflow may throw an error without having a bug.
  * @param {unknown} error
  */
 export function isExpected(error) {
-  return [Failure, Uncertain, Restart, Cancelled].some((type) => error instanceof type);
+  return isFailed(error) || error instanceof Restart || error instanceof Cancelled;
 }
 
 /**

@@ -1,66 +1,85 @@
 // The operations of a workflow, rebuilt in each step by applying the journal's entries to its code.
 
+import { Branches } from "./branches.js";
+import { CHILDREN, Children } from "./children.js";
+import { Combinators } from "./combinators.js";
 import { decodeEntry } from "./defaults.js";
 import { ASK_PREFIX } from "./effects.js";
-import { Cancelled, Failure, Refused, Stuck, Timeout, Uncertain, log } from "./errors.js";
+import { TIMER, cancellationText } from "./entries.js";
+import { Cancelled, Failure, Misled, Stuck, Timeout, Uncertain, log } from "./errors.js";
 import { restore } from "./failure.js";
+import { Fingerprints } from "./fingerprints.js";
+import { Inputs } from "./inputs.js";
+import { withoutEmpty } from "./json.js";
+import { Races } from "./races.js";
 import { Operation } from "./scheduler.js";
+import { Signatures } from "./signatures.js";
 import { Invalid } from "./validate.js";
 
 /** @import { Fields } from "./json.js" */
 
-export const TIMER = "workflow.timer";
-
 const MAX_REFUSALS = 10_000;
+const MAX_BACKOFF = 300; // in seconds
 
 /** How the node's error starts if a tool outside the app has acted, but its result is too large or unreadable. */
 const PERFORMED = /^(the tool ran|the call was performed), but /;
 
 /**
  * @typedef {object} Wait
- * @property {"call" | "run" | "ask" | "sleep" | "receive" | "resume"} kind
+ * @property {"call" | "run" | "ask" | "sleep" | "receive" | "select" | "resume" | "turn"} kind
  * @property {string} name
  * @property {import("./validate.js").Validator} [validator] Of the result.
  * @property {boolean} [compensation]
  * @property {(value: any) => unknown} [match] Of a receive.
  * @property {() => unknown} [fn] Of a run.
+ * @property {Stuck} [stranded] Of a call: why the tool could not perform it any more.
+ * @property {Fields} [child] Of an ask: the agent and the run to cancel with this one.
+ * @property {boolean} [detach]
  */
 
 /**
  * An operation that waits for an entry.
- * @typedef {Wait & { label: string, operation: Operation, hasTimer: boolean, abandoned: boolean }} Open
+ * @typedef {Wait & { label: string, operation: Operation, timer?: boolean, abandoned?: boolean, cancelling?: boolean,
+ *   receive?: import("./races.js").Candidate }} Open
  */
 
 export class Execution {
   /** @type {Map<string, Open>} */
   open = new Map();
-  /** @type {Fields[]} */
-  unread = [];
+  inputs = new Inputs(this);
+  children = new Children(this);
+  branches = new Branches(this);
   /** @type {string | undefined} Why new operations throw Cancelled. */
   stopped;
   compensating = false;
-  /** @type {{ name: string, perform: () => Operation | undefined }[]} A command or a message has no operation. */
-  compensations = [];
+  /** @type {import("./undo.js").Undo[]} */
+  undo = [];
+  /** @type {import("./undo.js").Undo[]} The items that this step has added to undo. */
+  registered = [];
 
-  /** @type {{ name: string, operation: Operation }[]} What the end of the workflow waits for. */
-  #work = [];
-  /** @type {{ label: string, operation: Operation }[]} Each sleep and receive, which is useless without await. */
-  #waits = [];
-  /** @type {{ label: string, operation: Operation }[]} What branches were waiting for when the workflow ended. */
-  #cutOff = [];
   #refusals = 0;
   /** @type {string | undefined} The line that has published or sent something after a Cancelled. */
   #actedAt;
 
   /**
+   * @param {Fields} request
+   * @param {import("./tool.js").Tools} tools
    * @param {import("./journal.js").Journal} journal
    * @param {import("./effects.js").Reply} reply
    * @param {import("./scheduler.js").Scheduler} scheduler
    */
-  constructor(journal, reply, scheduler) {
+  constructor(request, tools, journal, reply, scheduler) {
     this.journal = journal;
     this.reply = reply;
     this.scheduler = scheduler;
+    this.unattended = Boolean(request.unattended);
+    this.canWithdraw = Boolean(request.features?.includes("withdraw"));
+
+    this.fingerprints = new Fingerprints(journal, scheduler);
+    this.signatures = new Signatures(journal, scheduler, tools, Boolean(request.replay));
+    this.races = new Races(scheduler, journal);
+    const combinators = new Combinators(this);
+    scheduler.combine = (kind, members, builtIn) => combinators.combine(kind, members, builtIn);
   }
 
   /**
@@ -78,18 +97,27 @@ export class Execution {
   }
 
   /**
-   * Records a message or a command.
+   * Records a message or a command. It returns Cancelled to stop a branch that continues after a started call. A branch
+   * that has seen Cancelled is cleaning up.
    * @param {string} action
+   * @param {string} checksum
    */
-  act(action) {
-    this.record(action);
+  act(action, checksum) {
+    const unsafe = this.undo.length > 0 && !this.scheduler.flow.cause.cancelled;
+    if (this.stopped !== undefined && this.journal.adopt(`unsent ${action}`, unsafe)) {
+      this.warn("workflow.not_sent", { operation: action });
+      return this.scheduler.show(new Cancelled(this.stopped));
+    }
+
+    this.record(`${action} ${checksum}`);
     if (this.journal.live && this.scheduler.cancellation()) this.#actedAt ??= this.scheduler.caller();
+    return undefined;
   }
 
   /** The code goes on. If it has acted since a Cancelled, it did so in a catch block, and not in a finally block. */
   checkSwallowed() {
     if (this.#actedAt === undefined || !this.scheduler.cancellation()) return;
-    this.scheduler.halt(new Stuck(`the code before ${this.#actedAt} catches Cancelled; throw it again`));
+    this.scheduler.halt(new Misled(`the code before ${this.#actedAt} catches Cancelled; throw it again`));
   }
 
   /** Returns the error for an operation after the workflow has stopped. */
@@ -116,9 +144,45 @@ export class Execution {
 
     const label = `${wait.kind} ${wait.name}`.trimEnd();
     const id = this.record(`${label} ${detail}`.trimEnd());
-    if (id !== undefined) this.open.set(id, { label, operation, hasTimer: false, abandoned: false, ...wait });
-    if (wait.kind === "sleep" || wait.kind === "receive") this.#waits.push({ label, operation });
+    if (id !== undefined) this.open.set(id, { label, operation, ...wait });
+    if (["sleep", "receive", "select"].includes(wait.kind)) this.branches.waits.push({ label, operation });
+    else if (wait.kind !== "run" && this.stopped === undefined) this.races.act(this.inputs.unread);
     return { id, operation };
+  }
+
+  /**
+   * @param {Fields} call
+   * @param {string} current The checksum of its arguments.
+   * @param {Partial<Wait>} fields
+   */
+  call(call, current, fields) {
+    const { checksum, stranded } = this.signatures.recorded(call.tool, current);
+    const { id, operation } = this.start({ kind: "call", name: call.tool, stranded, ...fields }, checksum);
+    if (id !== undefined) this.reply.add("calls", { id, ...call });
+    return operation;
+  }
+
+  /** @param {Fields} due */
+  sleep(due, compensation = false) {
+    const { id, operation } = this.start({ kind: "sleep", name: "", compensation });
+    if (id !== undefined) this.setTimer(id, due);
+    return operation;
+  }
+
+  /**
+   * @param {() => Operation} attempt
+   * @param {{ retry?: number, backoff?: number }} retries
+   */
+  async repeat(attempt, { retry = 0, backoff = 0 }, compensation = false) {
+    for (let i = 0, delay = backoff; i < retry; i++, delay = Math.max(backoff, Math.min(2 * delay, MAX_BACKOFF))) {
+      try {
+        return await attempt();
+      } catch (error) {
+        if (!(error instanceof Failure) || error.retry === false || error instanceof Timeout) throw error;
+      }
+      await this.sleep({ in: `${Math.round(delay * 1000)}ms` }, compensation);
+    }
+    return await attempt();
   }
 
   /**
@@ -129,55 +193,8 @@ export class Execution {
     const waiting = this.open.get(id);
     if (waiting === undefined) return;
 
-    waiting.hasTimer = true;
+    waiting.timer = true;
     this.reply.add("commands", { type: TIMER, id, data: id, ...due });
-  }
-
-  /**
-   * @param {string} name
-   * @param {Operation} operation
-   */
-  track(name, operation) {
-    this.#work.push({ name, operation });
-    return operation;
-  }
-
-  /** Waits for all calls and branches, and reports the failures that the workflow has never awaited. */
-  async drain() {
-    await this.scheduler.idle();
-    while (this.#work.length > 0) {
-      const work = this.#work.splice(0);
-      for (const { operation } of work) if (!operation.done) await operation.promise.catch(() => {});
-      await this.scheduler.idle();
-
-      for (const { name, operation } of work) {
-        if (!operation.observed && operation.error instanceof Failure) this.warnUnawaited(name, operation.error);
-      }
-    }
-  }
-
-  /** Ends the branches that still wait after the function has returned or restarted. */
-  cutOffBranches() {
-    this.#cutOff = [...this.open.values()].filter(({ operation }) => operation.waiters > 0);
-    this.stop("the workflow has ended");
-  }
-
-  /** Reports forgotten awaits. Before the end, they cannot be told from an operation that is awaited later. */
-  warnForgotten() {
-    const unawaited = this.#waits.filter(({ operation }) => !operation.observed);
-    const kinds = { "workflow.unawaited": unawaited, "workflow.unfinished_branch": this.#cutOff };
-    for (const [type, waits] of Object.entries(kinds)) {
-      const all = waits.map(({ label, operation }) => ({ operation: label, line: operation.line }));
-      for (const data of new Map(all.map((data) => [data.line, data])).values()) this.warn(type, data);
-    }
-  }
-
-  /**
-   * @param {string} operation
-   * @param {Failure} failure
-   */
-  warnUnawaited(operation, failure) {
-    this.warn("workflow.unawaited_failure", { operation, error: failure.message });
   }
 
   /**
@@ -193,12 +210,57 @@ export class Execution {
   }
 
   /**
-   * Makes every wait and every new operation throw Cancelled. Calls stay open, because they may have started.
+   * Makes every wait and every new operation throw Cancelled. Calls and children stay open: they may be acting.
    * @param {string} reason
    */
-  stop(reason) {
+  stop(reason, { children = true } = {}) {
     this.stopped ??= reason;
-    for (const [id, { kind }] of this.open) if (kind !== "call") this.#fail(id, new Cancelled(this.stopped));
+    for (const [id, waiting] of this.open) {
+      if (waiting.kind === "call" || waiting.cancelling || (children && this.children.cancel(id, waiting))) continue;
+      this.#reject(id, new Cancelled(this.stopped));
+    }
+  }
+
+  /**
+   * Is like stop, and also withdraws the unstarted calls of earlier steps and cancels children that have timed out.
+   * @param {string} reason
+   */
+  fail(reason) {
+    if (this.stopped !== undefined) return;
+    this.stop(reason);
+    for (const [id, ask] of this.children.timedOut) this.children.cancel(id, ask);
+
+    const calls = [...this.open].filter(([id, w]) => w.kind === "call" && !w.compensation && !this.isNew(id));
+    if (calls.length === 0 || !this.reply.enabled) return;
+
+    if (this.canWithdraw) this.reply.fields.withdraw = "unstarted";
+    else this.reply.fields.cancel_calls = calls.map(([id]) => id);
+  }
+
+  /** Returns what must be finished if the code is given up. */
+  leftover() {
+    const open = [...this.open]
+      .filter(([, { kind, timer }]) => timer || kind === "call" || kind === "ask")
+      .map(([id, { kind, name, timer, compensation, child, detach, cancelling }]) => {
+        return { id, kind, name, ...withoutEmpty({ timer, compensation, child, detach, cancelling }) };
+      });
+    return { undo: [...this.undo], open };
+  }
+
+  /**
+   * Opens an operation that leftover has described.
+   * @param {Fields} stored
+   */
+  reopen({ id, kind, name, ...fields }) {
+    const operation = new Operation(this.scheduler);
+    operation.observed = true;
+    this.open.set(id, { ...fields, kind, name, label: `${kind} ${name}`.trimEnd(), operation });
+    return this.get(id);
+  }
+
+  /** @param {string} id */
+  isNew(id) {
+    return id.startsWith(this.journal.entry.tag);
   }
 
   /**
@@ -210,142 +272,33 @@ export class Execution {
     return undefined;
   }
 
-  countUnread() {
-    const counts = new Map();
-    for (const { type } of this.unread) counts.set(type, (counts.get(type) ?? 0) + 1);
-    return /** @type {Fields} */ (Object.fromEntries(counts));
-  }
-
   /**
    * Finishes the operations that an entry concerns. The code that waits for them becomes ready.
    * @param {Fields} entry
    */
   apply(entry) {
-    if (entry.kind === "input") return this.#deliver(entry);
+    if (entry.kind === "input") return this.inputs.deliver(entry);
     if (entry.kind === "cancel") return this.#cancel(entry.reason);
+    if (entry.op === CHILDREN) return this.children.cancelling.forEach((id) => this.children.end(id, false));
 
     const waiting = this.open.get(entry.op);
     if (waiting === undefined) throw this.journal.mismatch(this.scheduler.waitingAt(), "does not wait for this result");
+    if (waiting.cancelling && entry.status !== "ok") {
+      return this.children.end(entry.op, entry.status !== "unconfirmed");
+    }
     if (entry.kind !== "timer") return this.#finish(entry, waiting);
 
-    waiting.hasTimer = false;
-    if (waiting.kind === "sleep") this.#close(entry.op).resolve(undefined);
-    else this.#fail(entry.op, new Timeout(`${waiting.label} timed out`));
-  }
-
-  /**
-   * Gives a new receive the oldest input that suits it. It is too late to make an invalid one a dead letter.
-   * @param {string} id
-   */
-  takeUnread(id) {
-    const waiting = this.#get(id);
-    waiting.operation.onAbandon = () => this.#abandon(id, waiting);
-
-    for (const entry of this.unread.filter(({ type }) => type === waiting.name)) {
-      try {
-        if (this.#offer(id, entry)) return;
-      } catch (error) {
-        if (!(error instanceof Invalid)) throw error;
-        this.#markRead(entry);
-        this.record(`skip ${entry.step}`);
-        this.warn("workflow.input_rejected", { type: entry.type, error: `invalid input: ${error.message}` });
-      }
-    }
-  }
-
-  /**
-   * A receive that has lost a race takes no input, which nobody would see, until the workflow waits for it again.
-   * @param {string} id
-   * @param {Open} waiting
-   */
-  #abandon(id, waiting) {
-    const { operation } = waiting;
-    waiting.abandoned = true;
-    if (!waiting.hasTimer) this.open.delete(id);
-
-    operation.onWait = () => {
-      if (operation.done) return;
-      if (this.stopped !== undefined) return operation.reject(this.refusal());
-      waiting.abandoned = false;
-      this.open.set(id, waiting);
-      this.takeUnread(id);
-    };
-  }
-
-  /**
-   * Makes an input unread again, because the receive that took it has lost a race.
-   * @param {Fields} entry
-   * @param {Operation} operation
-   */
-  #giveBack(entry, operation) {
-    this.unread.splice(this.unread.findLastIndex(({ step }) => step < entry.step) + 1, 0, entry);
-    operation.onWait = () => {
-      if (!this.unread.includes(entry)) operation.onAbandon = undefined; // another receive has taken it meanwhile
-      this.#markRead(entry);
-    };
-    for (const id of this.#receivers(entry)) this.takeUnread(id);
-  }
-
-  /** @param {Fields} entry */
-  #receivers({ type }) {
-    const ids = [];
-    for (const [id, w] of this.open) if (w.kind === "receive" && w.name === type && !w.abandoned) ids.push(id);
-    return ids;
-  }
-
-  /** @param {Fields} entry */
-  #deliver(entry) {
-    this.unread.push(entry);
-    const receivers = this.#receivers(entry);
-    const errors = [];
-    for (const id of receivers) {
-      try {
-        if (this.#offer(id, entry)) return;
-      } catch (error) {
-        if (!(error instanceof Invalid)) throw error;
-        errors.push(error);
-      }
-    }
-
-    if (errors.length > 0 && errors.length === receivers.length) throw this.#rejection(errors[0]);
-  }
-
-  /**
-   * @param {string} id
-   * @param {Fields} entry
-   */
-  #offer(id, entry) {
-    const { validator, match, operation } = this.#get(id);
-    const { value, keep } = decodeEntry(validator, entry, id, "data");
-    const matches = match === undefined || match(value);
-    if (typeof Object(matches).then === "function") throw new TypeError("the match of ctx.receive must not be async");
-    if (!matches) return false;
-
-    keep();
-    this.#markRead(entry);
-    this.record(`take ${entry.step}`); // or changed code could silently take another input
-    operation.onAbandon = () => this.#giveBack(entry, operation);
-    this.#close(id).resolve(value);
-    return true;
-  }
-
-  /** @param {Fields} entry */
-  #markRead(entry) {
-    const index = this.unread.indexOf(entry);
-    if (index >= 0) this.unread.splice(index, 1);
-  }
-
-  /** @param {Invalid} error */
-  #rejection({ message }) {
-    if (this.journal.live) return new Refused(`invalid input: ${message}`);
-    return this.journal.mismatch(this.scheduler.waitingAt(), `refuses the input (${message})`);
+    waiting.timer = false;
+    if (waiting.child) this.children.timedOut.set(entry.op, waiting);
+    if (waiting.kind === "sleep") this.close(entry.op).resolve(undefined);
+    else this.#reject(entry.op, new Timeout(`${waiting.label} timed out`));
   }
 
   /** @param {string} reason */
   #cancel(reason) {
     if (this.compensating) return;
-    this.stop(reason ? `cancelled: ${reason}` : "cancelled");
-    for (const id of this.open.keys()) this.reply.add("cancel_calls", id);
+    this.stop(cancellationText(reason));
+    for (const [id, { kind }] of this.open) if (kind === "call") this.reply.add("cancel_calls", id);
   }
 
   /**
@@ -353,15 +306,15 @@ export class Execution {
    * @param {Open} waiting
    */
   #finish(entry, waiting) {
-    if (entry.status !== "ok") return this.#fail(entry.op, this.#failure(waiting, entry));
+    if (entry.status !== "ok") return this.#reject(entry.op, this.#failure(waiting, entry));
 
     try {
       const { value, keep } = decodeEntry(waiting.validator, entry, entry.op, "result");
       keep();
-      this.#close(entry.op).resolve(value);
+      this.close(entry.op).resolve(value);
     } catch (error) {
       if (!(error instanceof Invalid)) throw error;
-      if (waiting.kind === "ask") throw this.#rejection(error);
+      if (waiting.kind === "ask" && !this.unattended && !waiting.cancelling) throw this.inputs.rejection(error);
       const problem = `the result of ${waiting.name} does not have its declared type: ${error.message}`;
       throw new Stuck(`${this.scheduler.waitingAt()}: ${problem}`);
     }
@@ -372,7 +325,8 @@ export class Execution {
    * @param {Fields} entry
    */
   #failure({ label }, { status, error: text, failure }) {
-    if (status === "error") return restore(text, PERFORMED.test(text) ? { retry: false } : failure);
+    if (status === "error" && PERFORMED.test(text)) return new Failure(text, { retry: false });
+    if (status === "error") return restore(text, failure, this.fingerprints.classTest());
     if (status === "uncertain") return new Uncertain(`the outcome of ${label} is unknown`);
     if (status === "expired") return new Timeout(`${label} timed out`);
     if (status === "cancelled") return new Cancelled(this.stopped ?? `${label} was cancelled`);
@@ -383,22 +337,23 @@ export class Execution {
    * @param {string} id
    * @param {Error} error
    */
-  #fail(id, error) {
-    const { kind } = this.#get(id);
-    this.#close(id).reject(error);
-    if (kind === "ask") this.reply.cancel(ASK_PREFIX + id);
+  #reject(id, error) {
+    const { kind, detach } = this.get(id);
+    this.close(id).reject(error);
+    if (kind === "ask" && !(detach && error instanceof Cancelled)) this.reply.cancel(ASK_PREFIX + id);
   }
 
   /** @param {string} id */
-  #close(id) {
-    const { hasTimer, operation } = this.#get(id);
+  close(id) {
+    const { timer, operation, cancelling } = this.get(id);
     this.open.delete(id);
-    if (hasTimer) this.reply.cancel(id);
+    if (timer) this.reply.cancel(id);
+    if (cancelling && this.unattended && this.children.cancelling.length === 0) this.reply.cancel(CHILDREN);
     return operation;
   }
 
   /** @param {string} id */
-  #get(id) {
+  get(id) {
     return /** @type {Open} */ (this.open.get(id));
   }
 }

@@ -1,11 +1,14 @@
 // A workflow's stored state. docs/reference/sdk.md describes its format, which both SDKs share.
 
 import { Stuck } from "./errors.js";
-import { isObject } from "./json.js";
+import { isObject, withoutEmpty } from "./json.js";
 
 /** @import { Fields } from "./json.js" */
 
-const VERSION = 1;
+export const VERSION = 2;
+
+/** @typedef {{ undo: import("./undo.js").Undo[], open: Fields[] }} Leftover What an abort must finish. */
+/** @typedef {"classes" | "defaults" | "functions" | "parameters"} Topic */
 
 /**
  * @param {unknown} state
@@ -20,7 +23,7 @@ export class Journal {
   /** @type {Fields} */
   entry = {};
   live = false;
-  #position = 0;
+  position = 0;
 
   /** @param {unknown} state */
   constructor(state) {
@@ -28,7 +31,7 @@ export class Journal {
     if (!isJournal(state)) {
       throw new Stuck("the run's state is not the journal of a workflow; it was written by another kind of agent");
     }
-    if (state.postrider_journal !== VERSION) {
+    if (![1, VERSION].includes(state.postrider_journal)) {
       throw new Stuck(`the run's journal has version ${state.postrider_journal}; update this SDK with postrider sdk`);
     }
 
@@ -38,6 +41,19 @@ export class Journal {
     this.changes = [...(state.changed ?? [])];
     /** @type {Fields | undefined} An entry that is committed, but not yet applied. */
     this.next = state.next;
+
+    const start = [...this.entries, this.next].findLast((entry) => entry?.kind === "start" || entry?.kind === "abort");
+    this.started = start !== undefined;
+    this.ended = "outcome" in state;
+    this.aborted = start?.kind === "abort";
+    /** A replay begins at the latest abort, because the code before it has been given up. */
+    this.first = start && this.aborted ? this.entries.indexOf(start) : 0;
+    /** @type {Fields | undefined} */
+    this.asker = start?.asker;
+
+    const known = state.postrider_journal === VERSION && !this.ended && !this.aborted;
+    /** @type {Leftover | undefined} */
+    this.leftover = known ? { undo: state.undo ?? [], open: state.open ?? [] } : undefined;
   }
 
   /**
@@ -47,13 +63,13 @@ export class Journal {
   begin(entry, live) {
     this.entry = entry;
     this.live = live;
-    this.#position = 0;
+    this.position = 0;
     if (live) this.entries.push(entry);
   }
 
   /** @returns {string | undefined} The entry's next recorded operation. */
   get expected() {
-    return this.entry.ops?.[this.#position];
+    return this.entry.ops?.[this.position];
   }
 
   /**
@@ -63,7 +79,42 @@ export class Journal {
   record(operation) {
     if (this.live) (this.entry.ops ??= []).push(operation);
     else if (operation !== this.expected) return undefined;
-    return `${this.entry.tag}.${this.#position++}`;
+    return `${this.entry.tag}.${this.position++}`;
+  }
+
+  /**
+   * Reports whether the SDK adds an operation of its own. A replay follows the entry, whose rules may be older.
+   * @param {string} operation
+   * @param {boolean} wanted
+   */
+  decide(operation, wanted) {
+    return this.live ? wanted : operation === this.expected;
+  }
+
+  /**
+   * Is like decide, and also records the operation.
+   * @param {string} operation
+   */
+  adopt(operation, wanted = true) {
+    return this.decide(operation, wanted) && this.record(operation) !== undefined;
+  }
+
+  /**
+   * Returns what the current entry notes about the JavaScript code, for reading and writing.
+   * @param {Topic} topic
+   * @returns {Fields}
+   */
+  notes(topic) {
+    const notes = (this.entry.js ??= {});
+    return Object.setPrototypeOf((notes[topic] ??= {}), null);
+  }
+
+  /**
+   * @param {Topic} topic
+   * @returns {[string, any][]}
+   */
+  allNotes(topic) {
+    return this.entries.flatMap((entry) => Object.entries(entry.js?.[topic] ?? {}));
   }
 
   /**
@@ -80,12 +131,11 @@ export class Journal {
   }
 
   /**
-   * Returns the state to store. The status is only for people, and comes first so that they see it.
+   * Returns the state to store. The status comes first, so that people see it.
    * @param {Fields} status
    */
   state(status) {
-    const optional = Object.entries({ ...status, changed: this.changes, next: this.next });
-    const present = optional.filter(([, value]) => value && Object.keys(value).length > 0);
-    return { postrider_journal: VERSION, ...Object.fromEntries(present), journal: this.entries };
+    const optional = withoutEmpty({ ...status, changed: this.changes, next: this.next });
+    return { postrider_journal: VERSION, ...optional, journal: this.entries };
   }
 }

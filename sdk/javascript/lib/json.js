@@ -104,6 +104,17 @@ export function set(object, key, value) {
 }
 
 /**
+ * Leaves out the fields that are missing, false or empty.
+ * @param {Fields} fields
+ * @returns {Fields}
+ */
+export function withoutEmpty(fields) {
+  const present = (/** @type {unknown} */ value) =>
+    value && (typeof value !== "object" || Object.keys(value).length > 0);
+  return Object.fromEntries(Object.entries(fields).filter(([, value]) => present(value)));
+}
+
+/**
  * Copies arrays, plain objects, dates and bytes. Instances of other classes are shared.
  * @param {any} value
  * @returns {any}
@@ -232,7 +243,7 @@ function canonical(value) {
  * @param {string} a
  * @param {string} b
  */
-function byCodePoint(a, b) {
+export function byCodePoint(a, b) {
   for (let i = 0; ; i++) {
     const difference = (a.codePointAt(i) ?? -1) - (b.codePointAt(i) ?? -1);
     if (difference !== 0 || i >= a.length) return difference;

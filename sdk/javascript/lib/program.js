@@ -5,7 +5,7 @@ import * as json from "./json.js";
 import { within } from "./scope.js";
 import { Tools, checkName } from "./tool.js";
 
-/** @typedef {import("./handler.js").HandlerAgent | import("./step.js").WorkflowAgent} AnyAgent */
+/** @typedef {import("./handler.js").HandlerAgent | import("./workflowagent.js").WorkflowAgent} AnyAgent */
 
 export const FEATURES = ["cancel_calls", "cancellable", "detail", "parallel", "pause", "reply_to"];
 
@@ -49,8 +49,11 @@ export class Program {
   step(request, heartbeat = () => {}) {
     const agent = this.agents.get(request.agent);
     const answer = (/** @type {json.Fields} */ fields) => json.stringify({ id: request.id, ...fields });
+
+    // A workflow never gives up an input because of a bug. If it is unattended, it has tried to abort.
+    const unattended = request.unattended && agent?.kind !== "workflow";
     const fail = (/** @type {unknown} */ error) =>
-      answer({ error: request.unattended ? unattendedError(error) : attendedError(error, agent) });
+      answer({ error: unattended ? unattendedError(error) : attendedError(error, agent) });
 
     const problem = this.#unsupported(request.features ?? []);
     if (problem) return answer({ error: { code: "retryable", message: problem } });
@@ -61,7 +64,10 @@ export class Program {
           `the app has no agent ${request.agent}; it has ${[...this.agents.keys()].join(", ") || "none"}`,
         );
       }
-      const fields = within({ step: true }, () => agent.step(request, heartbeat));
+      /** @type {import("./scope.js").Scope} */
+      const scope = { step: true };
+      const fields = within(scope, () => agent.step(request, heartbeat));
+      if (scope.misuse) throw scope.misuse;
       return fields instanceof Promise ? fields.then(answer).catch(fail) : answer(fields);
     } catch (error) {
       return fail(error);

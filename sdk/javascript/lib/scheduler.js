@@ -1,10 +1,9 @@
 // Runs a workflow's code until all of it waits, and halts it after a bug.
 
-import { Cancelled, Failure, Restart, Stuck } from "./errors.js";
-import { detail, isExpected, location, log, runningLine, synchronousLocation } from "./errors.js";
+import { Cancelled, Misled, Restart, Stuck } from "./errors.js";
+import { detail, isExpected, isFailed, location, log, runningLine, synchronousLocation } from "./errors.js";
+import { Flow } from "./flow.js";
 import { microtasks } from "./scope.js";
-
-/** @import { Combinator } from "./scope.js" */
 
 export const FOREIGN_AWAIT =
   "a workflow may await only ctx operations; use ctx.sleep, ctx.gather, and ctx.run for other async code";
@@ -16,6 +15,8 @@ const ignore = () => {};
 /** The promise of an operation. Unlike a plain one, it knows whether the workflow waits for it. */
 export class Operation {
   done = false;
+  /** @type {unknown} */
+  value;
   /** @type {unknown} */
   error;
   observed = false;
@@ -41,6 +42,7 @@ export class Operation {
   constructor(scheduler) {
     this.#scheduler = scheduler;
     this.#origin = scheduler.latest;
+    this.trace = scheduler.flow.trace(this.promise);
   }
 
   /** The line that has created it. */
@@ -51,6 +53,7 @@ export class Operation {
   /** @param {unknown} value */
   resolve(value) {
     this.done = true;
+    this.value = value;
     this.#resolve(value);
   }
 
@@ -59,8 +62,10 @@ export class Operation {
     this.done = true;
     this.error = error;
     if (error instanceof Cancelled) this.#scheduler.cancelled.push(this);
-    this.promise.catch(ignore); // the workflow may await it in a later step
+    if (isFailed(error)) this.#scheduler.failures.add(error);
+    this.settled(); // the workflow may await it in a later step
     this.#reject(error);
+    this.trace.cancelled = error instanceof Cancelled;
   }
 
   /** Returns the promise for code that waits. After a halt it never settles: a rejection would let a retry loop spin. */
@@ -72,6 +77,13 @@ export class Operation {
     if (this.error instanceof Cancelled) this.#scheduler.cancelled.push(this);
     if (onWait && !this.#scheduler.halted) this.#scheduler.guard(onWait);
     return this.#scheduler.halted ? new Promise(ignore) : this.promise;
+  }
+
+  /** Waits for its end, without counting as a reader of the result. */
+  settled() {
+    const end = this.promise.catch(ignore);
+    this.trace.readers.pop();
+    return end;
   }
 
   /** @type {Promise<any>["then"]} */
@@ -115,6 +127,11 @@ export class Operation {
 
 /** It is also the Observer of the workflow's scope. */
 export class Scheduler {
+  flow = new Flow();
+  /** @type {import("./scope.js").Observer["combine"]} */
+  combine = (_, members, builtIn) => builtIn(members);
+  /** @type {import("./scope.js").Observer["sideEffect"]} */
+  sideEffect = ignore;
   muted = true;
   /** Whether it gets the stack of each promise, which is slow. */
   tracing = false;
@@ -122,9 +139,11 @@ export class Scheduler {
   halted = false;
   /** The step is over, so any code that still runs was left behind. */
   ended = false;
-  /** @type {Failure[]} The failures of branches that nothing has awaited so far. */
+  /** @type {Set<unknown>} The failures of operations and of gathered branches. */
+  failures = new Set();
+  /** @type {Error[]} The failures of branches that nothing has awaited so far. */
   unawaited = [];
-  /** @type {Operation[]} The operations that have thrown Cancelled in the current entry. */
+  /** @type {Pick<Operation, "waiters" | "error">[]} The operations that have thrown Cancelled in the current entry. */
   cancelled = [];
   /** @type {unknown} The first Cancelled that the code was thrown in an earlier entry. */
   earlierCancellation;
@@ -136,7 +155,7 @@ export class Scheduler {
   /** @type {{ error: unknown } | undefined} */
   #bug;
   #reported = false;
-  /** @type {((value?: unknown) => void)[]} */
+  /** @type {{ rank: number, resolve: (value?: unknown) => void }[]} */
   #idle = [];
   /** @type {Error[]} The stacks of the latest promises of the step's own entry. */
   #promises = [];
@@ -150,7 +169,7 @@ export class Scheduler {
   async run() {
     await microtasks();
     while (this.#idle.length > 0 && !this.halted) {
-      this.#idle.shift()?.();
+      this.#idle.shift()?.resolve();
       await microtasks();
     }
 
@@ -160,9 +179,20 @@ export class Scheduler {
     if (this.#bug) throw this.#bug.error;
   }
 
-  /** Resolves when all other code waits, within the same entry. */
-  idle() {
-    return new Promise((resolve) => this.#idle.push(resolve));
+  /** Resolves when all other code waits, within the same entry. Of several callers, the lowest rank continues first. */
+  idle(rank = Infinity) {
+    const index = this.#idle.findLastIndex((other) => other.rank <= rank) + 1;
+    return new Promise((resolve) => this.#idle.splice(index, 0, { rank, resolve }));
+  }
+
+  /**
+   * Notes that the running code is about to be thrown a Cancelled without an await, and returns it.
+   * @param {Cancelled} error
+   */
+  show(error) {
+    this.cancelled.push({ waiters: 1, error });
+    this.flow.markCancelled();
+    return error;
   }
 
   /** Throws an error that has come up since the last run. Later ones are only logged. */
@@ -179,7 +209,7 @@ export class Scheduler {
 
   haltCaughtRestart() {
     const where = location(this.restarting) ?? this.waitingAt();
-    this.halt(new Stuck(`ctx.restart at ${where} did not end the function; call it outside of try, in awaited code`));
+    this.halt(new Misled(`ctx.restart at ${where} did not end the function; call it outside of try, in awaited code`));
   }
 
   /**
@@ -232,7 +262,7 @@ export class Scheduler {
   /** @param {unknown} error */
   uncaught(error) {
     if (this.#reported) log(`code that a workflow has left behind threw ${detail(error)}`.trimEnd());
-    else if (error instanceof Failure) this.unawaited.push(error);
+    else if (isFailed(error)) this.unawaited.push(error);
     else if (!isExpected(error)) this.halt(error);
   }
 
@@ -249,31 +279,5 @@ export class Scheduler {
   /** @param {Error} stack */
   foreign(stack) {
     if (!this.halted) this.halt(new Stuck(`${location(stack) ?? this.waitingAt()}: ${FOREIGN_AWAIT}`));
-  }
-
-  /**
-   * Performs Promise.all, any or race. Once one member has decided the result, nothing waits for the others.
-   * @param {Combinator} kind
-   * @param {unknown[]} members
-   * @param {(members: unknown[]) => Promise<unknown>} combine
-   */
-  combine(kind, members, combine) {
-    const promises = members.map((member) => (member instanceof Operation ? member.wait() : Promise.resolve(member)));
-    let decided = false;
-
-    const decide = (/** @type {number} */ winner) => {
-      decided = true;
-      for (const member of members) {
-        if (!(member instanceof Operation) || member === members[winner] || (kind === "all" && member.done)) continue;
-        if (--member.waiters === 0 && member.onAbandon && !this.halted) this.guard(member.onAbandon);
-      }
-    };
-    promises.forEach((promise, i) =>
-      promise.then(
-        () => !decided && kind !== "all" && decide(i),
-        (error) => (decided ? isExpected(error) || this.halt(error) : kind !== "any" && decide(i)),
-      ),
-    );
-    return combine(promises);
   }
 }

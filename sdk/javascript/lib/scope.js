@@ -5,6 +5,7 @@
 
 import { AsyncLocalStorage, createHook } from "node:async_hooks";
 import { withStack } from "./errors.js";
+import { tracePromises } from "./flow.js";
 
 const { nextTick } = process;
 const { setImmediate } = globalThis; // a test may replace both with fakes
@@ -12,6 +13,8 @@ const { setImmediate } = globalThis; // a test may replace both with fakes
 /**
  * What the process reports to a workflow's step.
  * @typedef {object} Observer
+ * @property {import("./flow.js").Flow} flow
+ * @property {(action: string, line?: string) => void} sideEffect
  * @property {boolean} muted Output is discarded.
  * @property {(error: unknown) => void} uncaught
  * @property {boolean} tracing It wants promised to be called.
@@ -21,7 +24,8 @@ const { setImmediate } = globalThis; // a test may replace both with fakes
  * @property {(kind: Combinator, members: unknown[], combine: (members: unknown[]) => Promise<unknown>) => Promise<unknown>} combine
  */
 /** @typedef {"all" | "any" | "race"} Combinator */
-/** @typedef {{ workflow?: Observer, runOf?: object, step?: boolean, call?: import("./tool.js").Call }} Scope */
+/** @typedef {{ workflow?: Observer, runOf?: object, step?: boolean, misuse?: Error,
+ *   call?: import("./tool.js").Call }} Scope */
 
 /** @type {AsyncLocalStorage<Scope>} */
 const scopes = new AsyncLocalStorage();
@@ -39,6 +43,17 @@ export function within(scope, body) {
   return scopes.run(scope, body);
 }
 
+/**
+ * Returns the error for a misuse of the SDK. The step fails even if the code catches it.
+ * @param {Error} error
+ */
+export function misuse(error) {
+  const scope = scopes.getStore();
+  if (scope) scope.misuse ??= error;
+  scope?.workflow?.halt(error);
+  return error;
+}
+
 let isolated = 0;
 let interceptsErrors = false;
 /** @type {(() => void)[]} */
@@ -53,6 +68,7 @@ export async function isolate(workflow, body) {
   if (!interceptsErrors) interceptErrors();
   if (isolated++ === 0) {
     restores = [mute(process.stdout), mute(process.stderr), refuseFetch(), ...COMBINATORS.map(observe)];
+    restores.push(tracePromises(() => scopes.getStore()?.workflow?.flow));
   }
   try {
     await undefined; // see microtasks
@@ -126,7 +142,7 @@ function observe(kind) {
  * @param {string} name
  * @param {(original: Function, self: unknown, args: any[]) => unknown} wrapper
  */
-function replace(object, name, wrapper) {
+export function replace(object, name, wrapper) {
   const original = object[name];
   Reflect.set(
     object,

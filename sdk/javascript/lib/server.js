@@ -6,6 +6,7 @@ import { isatty } from "node:tty";
 import { fileURLToPath } from "node:url";
 import { detail, inApplication, log } from "./errors.js";
 import * as failure from "./failure.js";
+import { VERSION } from "./journal.js";
 import * as json from "./json.js";
 import { readLines, takeOutput } from "./stdio.js";
 
@@ -88,12 +89,7 @@ class Server {
     const connects = program.rules("connect").map(({ agent, run }) => ({ agent, run }));
     const app = {
       version: 1,
-      agents: [...program.agents.values()].map(({ name, kind, pure, unattended }) => ({
-        name,
-        kind,
-        pure,
-        unattended,
-      })),
+      agents: [...program.agents.values()].map(describeAgent),
       subscriptions: program.subscriptions(),
       schedules: program.rules("schedule").map(({ rule, agent, run }) => ({ spec: rule, agent, run })),
       connects: connects.length > 0 ? connects : undefined,
@@ -124,7 +120,12 @@ class Server {
     const call = { key: meta?.["postrider/idempotency-key"] ?? "", tenant, agent, run };
 
     const tool = this.#program.tools.byName.get(name);
-    const { status, text, error } = (await tool?.perform(args ?? {}, call)) ?? {
+    const { status, text, error } = (await tool?.perform(
+      args ?? {},
+      call,
+      tool.fn,
+      this.#program.agents.has(agent),
+    )) ?? {
       status: "error",
       text: `the app has no tool ${name}`,
     };
@@ -141,6 +142,18 @@ class Server {
       _meta: described.retry === false ? { "postrider/final": true } : undefined,
     };
   }
+}
+
+/** @param {import("./program.js").AnyAgent} agent */
+function describeAgent(agent) {
+  const { name, kind, pure, unattended } = agent;
+  return {
+    name,
+    kind,
+    pure,
+    unattended,
+    ...("results" in agent ? { results: agent.results() } : { journal: VERSION }),
+  };
 }
 
 /**

@@ -1,12 +1,13 @@
 // The node behind a Sim: it queues inputs, takes steps and commits their effects.
 
 import { nextTick } from "./cron.js";
+import { CANCEL_ASK } from "./effects.js";
 import { CONNECTED, EVERY_RUN } from "./handler.js";
 import * as json from "./json.js";
 import { FEATURES } from "./program.js";
 import { Broker } from "./simbroker.js";
 import { Calls } from "./simcalls.js";
-import { CANCEL_ASK, Questions } from "./simquestions.js";
+import { Questions } from "./simquestions.js";
 import { MAX_ATTEMPTS, NODE, Run, keyOf } from "./simrun.js";
 import * as time from "./time.js";
 

@@ -1,14 +1,12 @@
 // What a Sim's node does for ctx.ask: it cancels children, and answers the questions that no agent will.
 
-import { ANSWER, FAILED_ANSWER, Reply, askerOf } from "./effects.js";
+import { ANSWER, CANCEL_ANSWER, FAILED_ANSWER, Reply, askerOf } from "./effects.js";
 import { Failure } from "./errors.js";
 import { answer } from "./failure.js";
 import * as json from "./json.js";
 import { keyOf } from "./simrun.js";
 
 /** @import { Input, Run } from "./simrun.js" */
-
-export const CANCEL_ASK = "postrider.ask.cancel";
 
 export class Questions {
   #node;
@@ -48,7 +46,7 @@ export class Questions {
       this.#node.cancel(child, data.reason);
       if (local) return; // the child's own answer confirms it
     }
-    this.#answer(asker, "reply.cancel", { confirmed: local });
+    this.#answer(asker, CANCEL_ANSWER, { confirmed: local });
   }
 
   /**

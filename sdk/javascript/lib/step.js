@@ -1,97 +1,35 @@
 // One step of a workflow: replay the journal, apply the input, and return only the new effects.
 
-import { decodeEntry } from "./defaults.js";
-import { ANSWER, ASK_PREFIX, FAILED_ANSWER, Reply, askerOf } from "./effects.js";
-import { Cancelled, Failure, Refused, Restart, RunFailed, Stuck, Timeout } from "./errors.js";
-import { failureText, isExpected, location, log, synchronousLocation } from "./errors.js";
-import { Execution, TIMER } from "./execution.js";
+import { CHILDREN } from "./children.js";
+import { CANCEL_ANSWER, Reply, askerOf } from "./effects.js";
+import { TIMER, cancellationText, readResult, resultEntry } from "./entries.js";
+import { Failure, Refused, RunFailed, Stuck, Untraced, failureText, log } from "./errors.js";
+import { Execution } from "./execution.js";
 import * as failure from "./failure.js";
 import { Journal } from "./journal.js";
 import * as json from "./json.js";
-import { FOREIGN_AWAIT, Scheduler } from "./scheduler.js";
+import { Lifecycle } from "./lifecycle.js";
+import { Scheduler } from "./scheduler.js";
 import { isolate, watchForeign, within } from "./scope.js";
-import { Invalid } from "./validate.js";
-import { Workflow } from "./workflow.js";
+import { REMEDY } from "./sideeffects.js";
 
 const WARN_ENTRIES = 500;
 const MAX_ENTRIES = 5000;
 const MAX_UNREAD = 1000;
+const MAX_TRIAL_ROUNDS = 20;
 
 const HEARTBEAT_MS = 250;
 
-/** An error that can name its line only if the step has traced its promises. */
-class Untraced extends Stuck {}
-
-export class WorkflowAgent {
-  kind = "workflow";
-  pure = false;
-  declaration = new Error();
-
-  /**
-   * @param {string} name
-   * @param {import("./validate.js").Validator | undefined} validator
-   * @param {(ctx: Workflow, data: any) => unknown} fn
-   * @param {import("./tool.js").Tools} tools
-   * @param {boolean} [unattended]
-   */
-  constructor(name, validator, fn, tools, unattended) {
-    if (typeof fn !== "function" || fn.length > 2) {
-      throw new TypeError(`the workflow ${name} must be an async function that takes (ctx) or (ctx, data)`);
-    }
-    this.name = name;
-    this.validator = validator;
-    this.fn = fn;
-    this.tools = tools;
-    this.unattended = unattended;
-  }
-
-  check() {}
-
-  /** @returns {{ rule: string, run: string }[]} */
-  rules() {
-    return [];
-  }
-
-  /** @returns {import("./subscription.js").Subscription[]} */
-  subscriptions() {
-    return [];
-  }
+export class Step {
+  /** @type {import("./journal.js").Leftover | undefined} The run before the step's input, if the replay has succeeded. */
+  before;
+  /** The step starts one item of an undo list that is performed singly. */
+  isTurn = false;
+  /** @type {Set<string>} */
+  #sideEffects = new Set();
 
   /**
-   * @param {json.Fields} request
-   * @param {() => void} heartbeat
-   */
-  async step(request, heartbeat) {
-    if (request.replay === "step") {
-      throw new Stuck(`${this.name} is now a workflow, but the run was recorded by another kind of agent`);
-    }
-
-    try {
-      return await new Step(this, request).take(heartbeat);
-    } catch (error) {
-      if (!(error instanceof Untraced)) throw error;
-
-      // The code has started no I/O, so repeating it is as harmless as a replay.
-      const traced = new Step(this, request);
-      traced.scheduler.tracing = true;
-      await traced.execute();
-      throw error;
-    }
-  }
-}
-
-class Step {
-  started = false;
-  returned = false;
-  /** @type {json.Fields | undefined} */
-  asker;
-  /** @type {{ result: unknown } | { cause: string, error: string } | undefined} How the run has ended. */
-  ending;
-  /** @type {Restart | undefined} */
-  restart;
-
-  /**
-   * @param {WorkflowAgent} agent
+   * @param {import("./workflowagent.js").WorkflowAgent} agent
    * @param {json.Fields} request
    */
   constructor(agent, request) {
@@ -100,32 +38,95 @@ class Step {
     this.journal = new Journal(request.state);
     this.reply = new Reply();
     this.scheduler = new Scheduler(agent.declaration);
-    this.execution = new Execution(this.journal, this.reply, this.scheduler);
-    this.context = new Workflow(request, this.execution, agent.tools);
+    this.execution = new Execution(request, agent.tools, this.journal, this.reply, this.scheduler);
+    this.lifecycle = new Lifecycle(agent, request, this.execution);
+    this.scheduler.sideEffect = (action, line) => this.#warnSideEffect(action, line);
+
+    const isInput = request.input && request.input.type !== TIMER && !readResult(request.input);
+    this.scheduler.flow.keepsSites = isInput || this.journal.entries.some(({ kind }) => kind === "input");
+  }
+
+  /** Whether the step's input begins the workflow. */
+  get starts() {
+    return !this.journal.started && this.request.input?.type === "start";
+  }
+
+  /** The error of a run that has been cancelled. */
+  get cancellation() {
+    const { cancelled, input } = this.request;
+    const cancel = this.journal.entries.find(({ kind }) => kind === "cancel") ?? (cancelled ? input.data : undefined);
+    return cancel ? cancellationText(cancel.reason) : undefined;
+  }
+
+  /** Throws if the code cannot continue the run. */
+  async check() {
+    await this.#traced((step) => step.#replay());
+    for (const { stranded } of this.execution.open.values()) if (stranded) throw stranded;
   }
 
   /**
    * @param {() => void} heartbeat
+   * @param {boolean} [refused] The node has refused the undo whose turn it is.
    * @returns {Promise<json.Fields>}
    */
-  async take(heartbeat) {
-    const { request, reply } = this;
-    await this.execute();
-    if (request.replay) return {};
+  async take(heartbeat, refused = false) {
+    await this.#traced(async (step) => {
+      await step.#replay();
+      await step.#applyInput(refused);
+    });
 
     // A step with an input could become a dead letter if the function fails, and effects should not wait for it.
-    if (request.input === null && Object.keys(reply.fields).length === 0) await this.#executeRun(heartbeat);
-    return { ...reply.fields, ...this.#conclude(), cancellable: true };
+    if (this.request.input === null && Object.keys(this.reply.fields).length === 0) await this.#executeRun(heartbeat);
+
+    const reply = this.#conclude();
+    return (await this.#isBoundToFail(reply.state)) ? { ...reply, withdraw: "unapproved" } : reply;
   }
 
-  /** Runs the workflow's code, and collects its effects. */
-  async execute() {
-    const { request, reply, scheduler } = this;
+  /**
+   * Takes the step without the code.
+   * @param {json.Fields} entry
+   * @param {boolean} resultHandled The code has registered an undo for the input.
+   */
+  async abort(entry, resultHandled) {
+    this.journal.aborted = true;
+    this.journal.next = undefined;
+    this.scheduler.muted = false;
+    await this.#execute(async () => {
+      await this.#append(entry, "/abort");
+      const following = this.request.input === null ? undefined : this.#readInput(false);
+      if (following) await this.#append(this.#withoutData(following, resultHandled));
+    });
+    return this.#conclude();
+  }
+
+  /**
+   * Executes the body, and again in another step if its error lacks a line.
+   * @param {(step: Step) => Promise<void>} body
+   */
+  async #traced(body) {
+    try {
+      await this.#execute(() => body(this));
+    } catch (error) {
+      if (!(error instanceof Untraced)) throw error;
+
+      // The code has started no I/O, so repeating it is as harmless as a replay.
+      const traced = new Step(this.agent, this.request);
+      traced.scheduler.tracing = true;
+      await traced.#execute(() => body(traced));
+      throw error;
+    }
+  }
+
+  /**
+   * Runs the workflow's code, and collects its effects.
+   * @param {() => Promise<void>} body
+   */
+  async #execute(body) {
+    const { lifecycle, reply, scheduler } = this;
     await isolate(scheduler, async () => {
       try {
-        await this.#replay();
-        if (!request.replay) await this.#applyInput();
-        this.#checkProgress();
+        await body();
+        lifecycle.checkProgress();
       } catch (error) {
         scheduler.halt(error);
       }
@@ -134,7 +135,7 @@ class Step {
 
     try {
       scheduler.report();
-      if (!request.replay) this.#announceEnd();
+      lifecycle.announceEnd();
     } finally {
       reply.enabled = false;
     }
@@ -143,202 +144,139 @@ class Step {
   async #replay() {
     const { journal, scheduler } = this;
     this.reply.enabled = false;
-    for (const entry of journal.entries) {
-      await this.#apply(entry, false);
+    for (const entry of journal.entries.slice(journal.first)) {
+      await this.lifecycle.apply(entry, false);
       if (journal.expected !== undefined) throw journal.mismatch(scheduler.waitingAt(), "waits");
     }
+    this.execution.fingerprints.check(this.agent.fn);
   }
 
-  async #applyInput() {
-    if (this.ending) throw new Refused("the workflow has ended; rewind the run, or start another");
+  /** @param {boolean} refused */
+  async #applyInput(refused) {
+    this.before = this.execution.leftover();
+    this.isTurn = this.request.input === null && this.execution.find("turn") !== undefined;
+    if (this.lifecycle.ending || this.journal.ended) {
+      throw new Refused("the workflow has ended; rewind the run, or start another");
+    }
 
     this.reply.enabled = true;
     this.scheduler.muted = this.scheduler.tracing;
-    const fields = this.#readInput();
-    if (fields === undefined) return;
+    const fields = this.#readInput(refused && this.isTurn);
+    if (fields) this.#checkLimits(await this.#append(this.journal.aborted ? this.#withoutData(fields) : fields));
+  }
 
+  /** @param {json.Fields} fields */
+  async #append(fields, salt = "") {
     // A new branch gives the step another ID, so an operation's ID is not reused after a rewind.
     const { id, step, now } = this.request;
-    const entry = { step, tag: json.sha256(id).slice(0, 10), now, ...fields };
-    await watchForeign(() => this.#apply(entry, true));
-    this.#checkLimits(entry);
+    const entry = { step, tag: json.sha256(id + salt).slice(0, 10), now, ...fields };
+    await watchForeign(() => this.lifecycle.apply(entry, true));
+    return entry;
+  }
+
+  /**
+   * Prepares an entry that no code will see, and so cannot answer with an undo.
+   * @param {json.Fields} entry
+   */
+  #withoutData(entry, handled = false) {
+    const waiting = this.execution.open.get(entry.op);
+    if (waiting && ["ok", "uncertain"].includes(entry.status) && !waiting.compensation && !handled) {
+      this.execution.warn("workflow.not_undone", { operation: waiting.label });
+    }
+    return "data" in entry ? { ...entry, data: null } : entry;
   }
 
   /**
    * Returns the entry for the step's input, or undefined if the workflow does not need the input.
+   * @param {boolean} refused
    * @returns {json.Fields | undefined}
    */
-  #readInput() {
+  #readInput(refused) {
     const { journal, execution } = this;
     const { input, cancelled } = this.request;
     const { next } = journal;
     if (input === null) {
       journal.next = undefined;
-      const resumed = execution.find("resume");
-      return resumed === undefined ? next : resultEntry(resumed, "ok", null, "");
+      const resumed = execution.find("resume") ?? execution.find("turn");
+      return resumed === undefined ? next : resultEntry(resumed, refused ? "error" : "ok", null, "");
     }
 
     const { type, data } = input;
     if (cancelled) {
-      this.asker ??= next?.asker;
       journal.next = undefined;
       return { kind: "cancel", reason: data.reason };
     }
     // A timer that the workflow no longer waits for has lost a race with its cancellation.
-    if (type === TIMER) return execution.open.has(data) ? { kind: "timer", op: data } : undefined;
+    if (type === TIMER)
+      return execution.open.get(data)?.timer || data === CHILDREN ? { kind: "timer", op: data } : undefined;
 
-    let entry;
-    if (type === "postrider.call.result") {
-      entry = resultEntry(
-        data.id,
-        data.status,
-        data.structured ?? data.result,
-        data.error,
-        data.structured?.[failure.KEY],
-      );
-    } else if (input.reply_to) {
-      const id = input.reply_to.startsWith(ASK_PREFIX) ? input.reply_to.slice(ASK_PREFIX.length) : input.reply_to;
-      const error = json.isObject(data) ? (data.error ?? "") : data;
-      const text = typeof error === "string" ? error : json.stringify(error);
-      entry = resultEntry(id, type === FAILED_ANSWER ? "error" : "ok", data, text, data?.failure);
-    } else if (type !== "start") {
-      return { kind: "input", type, data };
-    } else if (this.started) {
-      throw new Refused("the workflow has already started in this run; use another run name");
-    } else {
-      return { kind: "start", data, asker: askerOf(input) };
+    const result = readResult(input);
+    if (result) {
+      if (execution.open.has(result.op)) return result;
+      if (type !== CANCEL_ANSWER) execution.warn("workflow.late_result", { type, id: result.op });
+      return undefined;
     }
 
-    if (execution.open.has(entry.op)) return entry;
-    execution.warn("workflow.late_result", { type, id: entry.op });
-    return undefined;
+    if (type !== "start") return { kind: "input", type, data };
+    if (this.lifecycle.started) throw new Refused("the workflow has already started in this run; use another run name");
+    return { kind: "start", data, asker: askerOf(input) };
   }
 
   /**
-   * @param {json.Fields} entry
-   * @param {boolean} live
+   * @param {string} action
+   * @param {string} [known] A library that acts after an await has no line of the app on its stack.
    */
-  #apply(entry, live) {
-    this.journal.begin(entry, live);
-    if (entry.kind === "start") this.#start(entry);
-    else this.execution.apply(entry);
-    if (entry.kind === "cancel" && !this.started) this.#fail(new Cancelled(this.execution.stopped));
-    return this.scheduler.run();
+  #warnSideEffect(action, known) {
+    const line = known ?? this.scheduler.waitingAt();
+    if (this.scheduler.ended || this.#sideEffects.has(line) || (!known && this.#sideEffects.size > 0)) return;
+    this.#sideEffects.add(line);
+    this.reply.emit("workflow.side_effect", { line, action, remedy: REMEDY });
+
+    // An ordinary replay is silent, or each process of the pool would log the line.
+    if (this.agent.warned.has(line) || !(this.journal.live || this.request.replay)) return;
+    this.agent.warned.add(line);
+    within({}, () => log(`workflow.side_effect: ${line} ${action} in a workflow; ${REMEDY}`));
   }
 
-  /** @param {json.Fields} entry */
-  #start(entry) {
-    const { validator, fn } = this.agent;
-    let data;
-    try {
-      const { value, keep } = decodeEntry(validator, entry, "start", "data");
-      keep();
-      data = value;
-    } catch (error) {
-      if (!(error instanceof Invalid)) throw error;
-      if (this.journal.live && this.request.input !== null) throw new Refused(`invalid input: ${error.message}`);
-      throw this.journal.mismatch(this.scheduler.waitingAt(), `refuses its start data (${error.message})`);
-    }
-
-    this.started = true;
-    this.asker = entry.asker;
-    this.#main(data === null && fn.length < 2 ? undefined : data).catch((bug) => this.scheduler.halt(bug));
-  }
-
-  /** @param {unknown} data */
-  async #main(data) {
-    const { execution, scheduler } = this;
-    const { fn } = this.agent;
-    let result, error;
-    try {
-      result = this.#encodeResult(await fn(this.context, data));
-      error = scheduler.earlierCancellation ?? scheduler.cancellation(); // catching it does not revoke it
-    } catch (thrown) {
-      if (!isExpected(thrown)) throw thrown;
-      error = thrown;
-    }
-
-    this.returned = true;
-    if (!(error instanceof Cancelled) || result !== undefined) execution.checkSwallowed();
-    const where = () => location(error) ?? `the end after ${scheduler.waitingAt()}`;
-    if (error instanceof Restart) {
-      scheduler.restarting = undefined;
-      execution.record("restart", where);
-      await execution.drain();
-      if (execution.stopped !== undefined) return this.#compensate(new Cancelled(execution.stopped));
-      await this.#finishBranches();
-      this.restart = error;
-    } else if (error instanceof Error) {
-      execution.record("fail", where);
-      await this.#compensate(error);
-    } else {
-      execution.record("return", where);
-      await this.#finishBranches();
-      this.ending = { result };
-    }
-  }
-
-  /** @param {unknown} result */
-  #encodeResult(result) {
-    try {
-      return json.encode(result);
-    } catch (error) {
-      if (!(error instanceof TypeError) || synchronousLocation(error) !== undefined) throw error;
-      throw new Untraced(`the workflow's result after ${this.scheduler.promisedAt()} is invalid: ${error.message}`);
-    }
-  }
-
-  async #finishBranches() {
-    await this.execution.drain();
-    this.execution.cutOffBranches();
-    await this.execution.drain();
-  }
-
-  /** @param {Error} error */
-  async #compensate(error) {
+  /**
+   * Reports whether a gather waits only to throw an error that the workflow will not handle.
+   * @param {json.Fields} state
+   */
+  async #isBoundToFail(state) {
     const { execution } = this;
-    execution.stop("the workflow has failed");
-    await execution.drain();
+    if (execution.stopped !== undefined || !execution.canWithdraw || execution.find("call") === undefined) return false;
+    if (execution.branches.failingGathers().length === 0) return false;
 
-    execution.compensating = true;
-    for (const { name, perform } of [...execution.compensations].reverse()) {
-      for (let call = perform(); call !== undefined && !(await succeeds(call)); call = perform()) {
-        await execution.start({ kind: "resume", name, compensation: true }).operation;
+    let fails = false;
+    const trial = new Step(this.agent, { ...this.request, state: json.copy(state) });
+    await trial.#execute(async () => void (fails = await trial.#throwEarly())).catch(() => {});
+    return fails;
+  }
+
+  /**
+   * Throws the errors of the gathers now, without effects, and reports whether the workflow fails. A call in a catch
+   * block returns null here; after that, only the same error counts.
+   */
+  async #throwEarly() {
+    const { execution, lifecycle } = this;
+    await this.#replay();
+    this.journal.begin({ step: this.request.step, tag: "trial", now: this.request.now }, true);
+
+    const thrown = new Set();
+    let assumed = false;
+    for (let round = 0; round < MAX_TRIAL_ROUNDS && !lifecycle.error; round++) {
+      for (const { gather, error } of execution.branches.failingGathers()) {
+        thrown.add(error);
+        gather.reject(error);
       }
+      for (const [id, { kind }] of execution.open) {
+        if (kind !== "call" || !execution.isNew(id)) continue;
+        assumed = true;
+        execution.close(id).resolve(null);
+      }
+      await this.scheduler.run();
     }
-    this.#fail(error);
-  }
-
-  /** @param {Error} error */
-  #fail(error) {
-    const cause = error instanceof Timeout ? "timeout" : error instanceof Failure ? "failure" : "cancelled";
-    this.answer = failure.answer(error);
-    this.ending = { cause, error: failureText(error) };
-  }
-
-  #announceEnd() {
-    const { ending, execution, reply } = this;
-    if (ending || this.restart) {
-      for (const failure of new Set(this.scheduler.unawaited)) execution.warnUnawaited("branch", failure);
-      if (Object(ending).cause !== "cancelled") execution.warnForgotten();
-    }
-    if (!ending) return;
-
-    if (execution.unread.length > 0) execution.warn("workflow.unread", execution.countUnread());
-    if ("result" in ending) {
-      reply.answer(this.asker, ANSWER, ending.result);
-      reply.emit("workflow.done", ending.result);
-    } else {
-      reply.answer(this.asker, FAILED_ANSWER, this.answer);
-      reply.emit("workflow.failed", ending);
-    }
-  }
-
-  /** If the code waits for no open operation, then no input could ever wake it. */
-  #checkProgress() {
-    if (!this.started || this.ending || this.restart) return;
-    for (const { operation } of this.execution.open.values()) if (this.returned || operation.waiters > 0) return;
-    throw new Untraced(`after ${this.scheduler.promisedAt()}: ${FOREIGN_AWAIT}`);
+    return lifecycle.error !== undefined && (!assumed || thrown.has(lifecycle.error));
   }
 
   /** @param {json.Fields} entry */
@@ -347,11 +285,11 @@ class Step {
     const { length } = this.journal.entries;
     if (execution.stopped !== undefined) return;
 
-    if (execution.unread.at(-1) === entry) {
-      if (execution.unread.length > MAX_UNREAD) {
+    if (execution.inputs.unread.at(-1) === entry) {
+      if (execution.inputs.unread.length > MAX_UNREAD) {
         throw new Refused(`the workflow has ${MAX_UNREAD} unread inputs, and waits for ${this.#waiting().join(", ")}`);
       }
-      if (!this.started) log(`the input "${entry.type}" is kept until the input "start" begins the workflow`);
+      if (!this.lifecycle.started) log(`the input "${entry.type}" is kept until the input "start" begins the workflow`);
     }
 
     if (length > MAX_ENTRIES) {
@@ -369,11 +307,15 @@ class Step {
     const id = this.execution.find("run");
     if (id === undefined) return;
 
+    /** @type {import("./scope.js").Scope} */
+    const scope = { runOf: this.lifecycle.context };
     let value;
     const timer = setInterval(heartbeat, HEARTBEAT_MS);
     try {
-      value = await within({ runOf: this.context }, async () => this.execution.open.get(id)?.fn?.());
-    } catch (error) {
+      value = await within(scope, async () => this.execution.open.get(id)?.fn?.());
+      if (scope.misuse) throw scope.misuse;
+    } catch (thrown) {
+      const error = scope.misuse ?? thrown;
       if (error instanceof Stuck) throw error;
       if (!(error instanceof Failure)) throw new RunFailed("", { cause: error });
       this.journal.next = resultEntry(id, "error", null, failureText(error), failure.describe(error));
@@ -385,13 +327,20 @@ class Step {
   }
 
   #waiting() {
-    return this.started ? [...this.execution.open.values()].filter((w) => !w.abandoned).map((w) => w.label) : ["start"];
+    return this.lifecycle.started
+      ? [...this.execution.open.values()].filter((w) => !w.abandoned).map((w) => w.label)
+      : ["start"];
+  }
+
+  #conclude() {
+    return { ...this.reply.fields, ...this.#next(), cancellable: true };
   }
 
   /** Returns the reply's state and next. */
-  #conclude() {
-    const { journal, execution, ending } = this;
-    const unread = execution.countUnread();
+  #next() {
+    const { journal, execution } = this;
+    const { ending } = this.lifecycle;
+    const unread = execution.inputs.countUnread();
     if (ending) {
       const done = "result" in ending;
       return {
@@ -400,14 +349,17 @@ class Step {
       };
     }
 
-    if (this.restart) {
-      journal.entries = execution.unread.map((entry) => ({ ...entry, ops: undefined, defaults: undefined }));
+    if (this.lifecycle.restart) {
+      journal.entries = execution.inputs.unread.map(({ step, tag, now, kind, type, data }) => {
+        return { step, tag, now, kind, type, data };
+      });
       journal.changes = [];
-      journal.next = { kind: "start", data: this.restart.data, asker: this.asker };
+      journal.next = { kind: "start", data: this.lifecycle.restart.data, asker: this.lifecycle.asker };
       return { state: journal.state({ waiting: ["restart"], unread }), next: "continue" };
     }
 
-    const state = journal.state({ waiting: this.#waiting(), unread });
+    const leftover = journal.aborted ? {} : execution.leftover(); // an abort entry needs no code to replay
+    const state = journal.state({ waiting: this.#waiting(), unread, ...leftover });
     const failed = execution.open.get(execution.find("resume") ?? "");
     if (failed)
       return {
@@ -415,28 +367,6 @@ class Step {
         next: "continue",
         pause: `the compensation ${failed.name} has failed; resume the run to retry it`,
       };
-    return { state, next: execution.find("run") === undefined ? "wait" : "continue" };
+    return { state, next: execution.find("run") || execution.find("turn") ? "continue" : "wait" };
   }
-}
-
-/**
- * @param {string} op
- * @param {string} status
- * @param {unknown} data
- * @param {string} error
- * @param {unknown} [described] The description of a Failure.
- */
-function resultEntry(op, status, data, error, described) {
-  if (status === "ok") return { kind: "result", op, status, data };
-
-  const present = json.isObject(described) && Object.keys(described).length > 0;
-  return { kind: "result", op, status, error, ...(present && { failure: described }) };
-}
-
-/** @param {PromiseLike<unknown>} operation */
-function succeeds(operation) {
-  return operation.then(
-    () => true,
-    () => false,
-  );
 }

@@ -2,8 +2,9 @@
 
 import { Failure, Stuck, detail, failureText, lastLine, runningLine } from "./errors.js";
 import * as json from "./json.js";
-import { readParameters } from "./parameters.js";
-import { currentScope, within } from "./scope.js";
+import { matchByStem, readParameters, signatureOf } from "./parameters.js";
+import { currentScope, misuse, within } from "./scope.js";
+import { isShort } from "./source.js";
 import {
   Invalid,
   checkOptions,
@@ -71,10 +72,7 @@ function guard(name, fn) {
     apply(target, self, args) {
       const scope = currentScope();
       if (scope === undefined || scope.call) return Reflect.apply(target, self, args);
-
-      const error = invokedDirectly(name);
-      scope.workflow?.halt(error);
-      throw error;
+      throw misuse(invokedDirectly(name));
     },
   });
   originals.set(guarded, fn);
@@ -99,6 +97,11 @@ export class Tool {
     this.fn = originals.get(fn) ?? fn;
     this.guarded = guard(name, this.fn);
     this.parameters = parametersOf(name, this.fn, options.params);
+    /** Its parameters have their names from the source, where a bundler may change them. */
+    this.renamable = options.params?.some(isValidator) ?? true;
+    const names = this.parameters.map((p) => p.name);
+    /** @type {import("./signatures.js").Signature} */
+    this.signature = this.renamable ? signatureOf(this.fn, names) : { names };
     this.result = optionalValidator(`the result of ${name}`, options.result);
 
     const { concurrency } = options;
@@ -110,7 +113,7 @@ export class Tool {
   describe() {
     const { description = "", approve, idempotent, concurrency, inputSchema } = this.options;
     const properties = this.parameters.map((p) => [p.name, jsonSchema(p.validator, `#/properties/${p.name}`)]);
-    const required = this.parameters.filter((p) => !p.optional && !acceptsNothing(p)).map((p) => p.name);
+    const required = this.parameters.filter(isRequired).map((p) => p.name);
 
     return {
       name: this.name,
@@ -138,6 +141,54 @@ export class Tool {
   }
 
   /**
+   * Sorts arguments like the parameters, which rebind relies on.
+   * @param {json.Fields} named
+   */
+  inOrder(named) {
+    const { names } = this.signature;
+    return Object.fromEntries(Object.entries(named).sort(([a], [b]) => names.indexOf(a) - names.indexOf(b)));
+  }
+
+  /**
+   * Gives the current names to the arguments of a call that another build of this app has made.
+   * @param {any} named
+   */
+  rebind(named) {
+    if (!this.renamable || !json.isObject(named)) return named;
+
+    const [keys, { names, uses }] = [Object.keys(named), this.signature];
+    const [byStem, byPosition] = [matchByStem(keys, names), this.#fitsByPosition(keys) ? names : undefined];
+    const current = uses ? (byPosition ?? byStem) : (byStem ?? byPosition);
+    return current ? Object.fromEntries(keys.map((key, i) => [current[i], named[key]])) : named;
+  }
+
+  /**
+   * Prepares the arguments of a call that names the tool. Their order means nothing, so rebind must not need it.
+   * @param {unknown} named
+   */
+  bindNamed(named) {
+    if (!this.renamable || !json.isObject(named) || "toJSON" in named) return named;
+
+    const [keys, { names, uses }] = [Object.keys(named), this.signature];
+    if (keys.every((key) => names.includes(key))) return { ...this.inOrder(named), ...named };
+    if (!this.#fitsByPosition(keys) || (!uses && matchByStem(keys, names))) return named;
+    throw new TypeError(
+      `the parameters of ${this.name} are ${names.join(", ")}; in minified code, name them in params`,
+    );
+  }
+
+  /**
+   * Reports whether a minifier may have renamed the parameters, and no optional one can have been skipped.
+   * @param {string[]} keys
+   */
+  #fitsByPosition(keys) {
+    const { names, uses } = this.signature;
+    if (keys.length > names.length || !(names.every(isShort) || keys.every(isShort))) return false;
+    if (!uses && keys.some((key, i) => key !== names[i] && names.includes(key))) return false;
+    return keys.length === names.length || this.parameters.every((p, i) => isRequired(p) === i < keys.length);
+  }
+
+  /**
    * Returns the function's arguments for a call's JSON, or throws Invalid.
    * @param {unknown} named
    */
@@ -158,11 +209,12 @@ export class Tool {
    * @param {unknown} named
    * @param {Call} call
    * @param {AnyFunction} [fn] A fake.
+   * @param {boolean} [own] The caller is an agent of this app.
    * @returns {Promise<Outcome>}
    */
-  async perform(named, call, fn = this.fn) {
+  async perform(named, call, fn = this.fn, own = true) {
     try {
-      const args = this.decode(named);
+      const args = this.decode(own ? this.rebind(named) : named);
       return await attempt(call, () => fn(...args));
     } catch (error) {
       // The function has not run, even if the validator is at fault.
@@ -174,6 +226,11 @@ export class Tool {
   }
 }
 
+/** @param {{ name: string, optional: boolean, validator?: Validator }} parameter */
+function isRequired(parameter) {
+  return !parameter.optional && !acceptsNothing(parameter);
+}
+
 /** @param {{ name: string, validator?: Validator }} parameter */
 function acceptsNothing({ name, validator }) {
   return validator !== undefined && !validate(validator, undefined, name).issues;
@@ -183,7 +240,7 @@ function acceptsNothing({ name, validator }) {
  * @param {string} tool
  * @param {AnyFunction} fn
  * @param {readonly Param[]} [params]
- * @returns {{ name: string, optional: boolean, validator?: Validator }[]}
+ * @returns {{ name: string, optional: boolean, literal?: unknown, validator?: Validator }[]}
  */
 function parametersOf(tool, fn, params) {
   const example = 'as in params: [["order", Order], "cents"]';
@@ -207,6 +264,7 @@ function parametersOf(tool, fn, params) {
       name: checkText("parameter name", pair[0]),
       validator: pair[1],
       optional: written?.[i]?.optional ?? false,
+      literal: written?.[i]?.literal,
     };
   });
   if (new Set(parameters.map((p) => p.name)).size < parameters.length) {
@@ -264,7 +322,8 @@ export class Tools {
       return { name: tool.name, args: tool.bind(args), tool };
     }
     if (args.length > 1) throw new TypeError(`give the arguments for ${target} as one value`);
-    return { name: checkText("tool", target), args: args[0] === undefined ? {} : args[0] };
+    const named = args[0] === undefined ? {} : args[0];
+    return { name: checkText("tool", target), args: this.byName.get(target)?.bindNamed(named) ?? named };
   }
 }
 

@@ -1,10 +1,10 @@
 // The context of a workflow.
 
 import { ASK_PREFIX, Effects, command } from "./effects.js";
-import { Failure, Restart, Timeout, location, log } from "./errors.js";
+import { Restart, location, log } from "./errors.js";
 import * as json from "./json.js";
 import { Operation } from "./scheduler.js";
-import { currentScope } from "./scope.js";
+import { currentScope, misuse } from "./scope.js";
 import * as time from "./time.js";
 import { checkArguments } from "./tool.js";
 import { checkOptions, checkText, isValidator, optionalValidator } from "./validate.js";
@@ -12,7 +12,6 @@ import { checkOptions, checkText, isValidator, optionalValidator } from "./valid
 /** @import { AnyFunction } from "./tool.js" */
 /** @import { Validator } from "./validate.js" */
 
-const MAX_BACKOFF_MS = 300_000;
 const MAX_CAUGHT_RESTARTS = 100;
 
 /**
@@ -118,7 +117,7 @@ export class Workflow extends Effects {
    * @returns {Promise<void>}
    */
   sleep(until) {
-    return this.#operation(() => this.#sleep(until, false));
+    return this.#operation(() => this.#execution.sleep(time.due(until)));
   }
 
   /**
@@ -145,38 +144,51 @@ export class Workflow extends Effects {
     return this.#operation(() => {
       const [validator, options = {}] = isValidator(rest[0]) || rest.length > 1 ? rest : [undefined, rest[0]];
       const { timeout, match } = checkOptions("ctx.receive", options, ["timeout", "match"]);
-      const due = timeout == null ? undefined : time.due(timeout);
       optionalValidator("the second argument of ctx.receive", validator);
-
-      const name = checkText("type", type);
-      const { id, operation } = this.#execution.start({ kind: "receive", name, validator, match }, timed(due));
-      if (id !== undefined) {
-        this.#execution.takeUnread(id);
-        if (due) this.#execution.setTimer(id, due);
-      }
-      return operation;
+      return this.#take({ kind: "receive", name: checkText("type", type), validator, match }, [type], timeout);
     });
   }
 
   /**
-   * Sends an input as send does, and returns what its handler returns. With the type start, it runs a workflow.
+   * Returns the type and the data of the oldest unread input that has one of the types, or waits for one.
+   * @template {string} T
+   * @param {T[] | [...T[], { timeout?: time.Duration | Date }]} args
+   * @returns {Promise<{ type: T, data: any }>}
+   */
+  select(...args) {
+    return this.#operation(() => {
+      const options = Object(json.isObject(args.at(-1)) ? args.pop() : {});
+      const { timeout } = checkOptions("ctx.select", options, ["timeout"]);
+      if (args.length === 0) throw new TypeError("ctx.select needs at least one type");
+
+      const types = [...new Set(args.map((type) => checkText("type", type)))].sort(json.byCodePoint);
+      return this.#take({ kind: "select", name: json.stringify(types) }, types, timeout);
+    });
+  }
+
+  /**
+   * Sends an input as send does, and returns what its handler returns.
+   *
+   * With the type start, it runs a child workflow. That is cancelled if this one stops meanwhile, unless detach is set.
    * @template [T=any]
    * @param {string} agent
    * @param {string} run
    * @param {string} type
    * @param {unknown} [data]
-   * @param {{ timeout?: time.Duration, answer?: Validator<T> }} [options]
+   * @param {{ timeout?: time.Duration, answer?: Validator<T>, detach?: boolean }} [options]
    * @returns {Promise<T>}
    */
   ask(agent, run, type, data, options = {}) {
     return this.#operation(() => {
-      const { timeout, answer } = checkOptions("ctx.ask", options, ["timeout", "answer"]);
+      const { timeout, answer, detach } = checkOptions("ctx.ask", options, ["timeout", "answer", "detach"]);
       const validator = optionalValidator("the answer of ctx.ask", answer);
       const question = command(agent, run, type, data);
       if (timeout != null) question.expires_in = time.expiry(timeout); // nobody would wait for the answer
 
       const detail = `${json.checksum([run, data])} ${timed(timeout)}`;
-      const { id, operation } = this.#execution.start({ kind: "ask", name: `${agent} ${type}`, validator }, detail);
+      const child = type === "start" && !detach ? { agent, run } : undefined;
+      const fields = { validator, child, detach: Boolean(detach) };
+      const { id, operation } = this.#execution.start({ kind: "ask", name: `${agent} ${type}`, ...fields }, detail);
       if (id !== undefined) {
         this.#execution.reply.add("commands", { ...question, id: ASK_PREFIX + id });
         if (timeout != null) this.#execution.setTimer(id, time.due(timeout));
@@ -193,22 +205,14 @@ export class Workflow extends Effects {
    */
   gather(...branches) {
     return this.#operation(() => {
-      const { scheduler } = this.#execution;
-      const promises = branches.map((branch) => {
-        if (typeof branch?.then === "function") return scheduler.spawn(branch, true).wait();
+      for (const branch of branches) {
+        if (typeof branch?.then === "function") continue;
         const advice = Array.isArray(branch) ? "write ctx.gather(...branches)" : "pass promises, without await";
         throw new TypeError(
           `ctx.gather cannot wait for a value of type ${Object(branch).constructor?.name}: ${advice}`,
         );
-      });
-
-      const results = Promise.allSettled(promises).then((outcomes) =>
-        outcomes.map((outcome) => {
-          if (outcome.status === "rejected") throw outcome.reason;
-          return outcome.value;
-        }),
-      );
-      return this.#execution.track("gather", scheduler.spawn(results));
+      }
+      return this.#execution.branches.gather(branches);
     });
   }
 
@@ -242,6 +246,7 @@ export class Workflow extends Effects {
 
     // A loop that catches the error gets to its next operation this way, and stays there.
     if (execution.scheduler.halted) return /** @type {never} */ (new Operation(execution.scheduler));
+    if (execution.stopped !== undefined) execution.scheduler.flow.markCancelled();
     throw error;
   }
 
@@ -253,7 +258,7 @@ export class Workflow extends Effects {
   #guard(body) {
     const { scheduler } = this.#execution;
     if (currentScope()?.runOf === this) {
-      throw new Error("a function in ctx.run must not use ctx, because a replay does not execute it");
+      throw misuse(new Error("a function in ctx.run must not use ctx, because a replay does not execute it"));
     }
     if (!scheduler.halted) return scheduler.guard(body);
 
@@ -275,11 +280,15 @@ export class Workflow extends Effects {
 
   /** @param {() => import("./effects.js").Effect} build */
   #act(build) {
-    this.#guard(() => {
+    const execution = this.#execution;
+    const cancelled = this.#guard(() => {
       const { field, item, action, args } = build();
-      if (action !== undefined) this.#execution.act(`${action} ${json.checksum(args)}`);
-      this.#execution.reply.add(field, item);
+      const refusal = action === undefined ? undefined : execution.act(action, json.checksum(args));
+      if (execution.stopped === undefined) execution.races.act(execution.inputs.unread);
+      if (!refusal) execution.reply.add(field, item);
+      return refusal;
     });
+    if (cancelled) throw cancelled;
   }
 
   /**
@@ -290,8 +299,11 @@ export class Workflow extends Effects {
   #call(options, tool, args) {
     return this.#operation(() => {
       checkOptions("ctx.call", options, ["timeout", "retry", "backoff"]);
-      const { name, attempt } = this.#prepare(tool, args, options.timeout, false);
-      return this.#withRetries(`call ${name}`, attempt, options, false)();
+      const { call, checksum, declared } = this.#prepare(tool, args, options.timeout);
+      const attempt = () => this.#execution.call(call, checksum, { validator: declared?.result });
+      const operation = this.#withRetries(`call ${call.tool}`, attempt, options);
+      this.#execution.races.addCall(operation, `${call.tool} ${checksum}`, declared?.options.idempotent);
+      return operation;
     });
   }
 
@@ -311,8 +323,8 @@ export class Workflow extends Effects {
         throw new TypeError("ctx.undo takes a tool, ctx.send or ctx.publish, followed by its arguments");
       }
 
-      const { name, attempt } = this.#prepare(tool, args, undefined, true);
-      this.#execution.compensations.push({ name, perform: this.#withRetries(`undo ${name}`, attempt, options, true) });
+      const { call, checksum } = this.#prepare(tool, args, undefined);
+      this.#register({ field: "calls", effect: call, name: call.tool, checksum, ...retries(options) });
     });
   }
 
@@ -325,15 +337,15 @@ export class Workflow extends Effects {
     const execution = this.#execution;
     const act = (/** @type {() => import("./effects.js").Effect} */ build) => {
       const { field, item, action, args } = build();
-      const name = `${action} ${json.checksum(args)}`;
-      const perform = () => {
-        execution.record(name);
-        execution.reply.add(field, item);
-        return undefined;
-      };
-      execution.compensations.push({ name, perform });
+      this.#register({ field, effect: item, name: String(action), checksum: json.checksum(args) });
     };
     method.apply(new Effects({}, { now: () => execution.journal.entry.now, act }), positional);
+  }
+
+  /** @param {import("./undo.js").Undo} undo */
+  #register(undo) {
+    this.#execution.undo.push(undo);
+    if (this.#execution.reply.enabled) this.#execution.registered.push(undo);
   }
 
   /**
@@ -354,72 +366,61 @@ export class Workflow extends Effects {
 
       // The function gets copies, because a replay would not repeat what it does to them.
       const copies = json.copy(args);
-      const attempt = () => this.#execution.start({ kind: "run", name, fn: () => fn(...copies) }, detail).operation;
-      return this.#withRetries(`run ${name}`.trimEnd(), attempt, options, false)();
+      const attempt = () => {
+        const recorded = this.#execution.stopped === undefined ? this.#execution.fingerprints.identify(fn, name) : name;
+        return this.#execution.start({ kind: "run", name: recorded, fn: () => fn(...copies) }, detail).operation;
+      };
+      return this.#withRetries(`run ${name}`.trimEnd(), attempt, options);
     });
   }
 
   /**
-   * Returns a function that starts a call. The arguments are copied now, because the workflow may change them.
+   * Returns a call and its checksum. The arguments are copied now, because the workflow may change them.
    * @param {AnyFunction | string} target
    * @param {unknown[]} positional
    * @param {time.Duration | undefined} timeout
-   * @param {boolean} compensation
    */
-  #prepare(target, positional, timeout, compensation) {
-    const execution = this.#execution;
+  #prepare(target, positional, timeout) {
     const { name, args, tool } = this.#tools.request(target, positional);
-    const checksum = json.checksum(args);
     /** @type {json.Fields} */
     const call = { tool: name, args: json.encode(args), parallel: true };
     if (timeout != null) call.expires_in = time.expiry(timeout);
-    if (execution.reply.enabled) checkArguments(tool, call.args);
-    const validator = compensation ? undefined : tool?.result;
-
-    const attempt = () => {
-      const { id, operation } = execution.start({ kind: "call", name, validator, compensation }, checksum);
-      if (id !== undefined && execution.reply.enabled) execution.reply.add("calls", { id, ...call });
-      return operation;
-    };
-    return { name, attempt };
+    if (this.#execution.reply.enabled) checkArguments(tool, call.args);
+    return { call, checksum: this.#execution.signatures.note(tool, args), declared: tool };
   }
 
   /**
-   * Returns a function that starts the first attempt.
    * @param {string} name
    * @param {() => Operation} attempt
    * @param {CallOptions} options
-   * @param {boolean} compensation
    */
-  #withRetries(name, attempt, { retry = 0, backoff }, compensation) {
-    const execution = this.#execution;
-    if (!Number.isInteger(retry) || retry < 0) throw new TypeError(`retry must be a number of retries, not ${retry}`);
-    const first = backoff === undefined ? 1000 : time.milliseconds(backoff);
-
-    const repeat = async () => {
-      for (let i = 0, delay = first; i < retry; i++, delay = Math.max(first, Math.min(2 * delay, MAX_BACKOFF_MS))) {
-        try {
-          return await attempt();
-        } catch (error) {
-          if (!(error instanceof Failure) || error instanceof Timeout || error.retry === false) throw error;
-        }
-        await this.#sleep(`${Math.round(delay)}ms`, compensation);
-      }
-      return await attempt();
-    };
-    return () => execution.track(name, retry === 0 ? attempt() : execution.scheduler.spawn(repeat()));
+  #withRetries(name, attempt, options) {
+    const [execution, policy] = [this.#execution, retries(options)];
+    const operation = policy.retry ? execution.scheduler.spawn(execution.repeat(attempt, policy)) : attempt();
+    return execution.branches.track(name, operation);
   }
 
   /**
-   * @param {time.Duration | Date} until
-   * @param {boolean} compensation
+   * @param {import("./execution.js").Wait} wait
+   * @param {string[]} types
+   * @param {time.Duration | Date} [timeout]
    */
-  #sleep(until, compensation) {
-    const due = time.due(until);
-    const { id, operation } = this.#execution.start({ kind: "sleep", name: "", compensation });
-    if (id !== undefined) this.#execution.setTimer(id, due);
+  #take(wait, types, timeout) {
+    const due = timeout == null ? undefined : time.due(timeout);
+    const { id, operation } = this.#execution.start(wait, timed(due));
+    if (id !== undefined) {
+      this.#execution.inputs.listen(id, types);
+      if (due) this.#execution.setTimer(id, due);
+    }
     return operation;
   }
+}
+
+/** @param {CallOptions} options */
+function retries({ retry = 0, backoff = "1s" }) {
+  if (!Number.isInteger(retry) || retry < 0) throw new TypeError(`retry must be a number of retries, not ${retry}`);
+  const seconds = time.milliseconds(backoff) / 1000;
+  return retry > 0 ? { retry, backoff: seconds } : {};
 }
 
 /**

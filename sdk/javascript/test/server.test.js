@@ -108,8 +108,8 @@ test("declarations", async (t) => {
   assert.deepEqual(result._meta["postrider/app"], {
     version: 1,
     agents: [
-      { name: "light", kind: "handler", pure: true },
-      { name: "chatty", kind: "workflow", pure: false },
+      { name: "light", kind: "handler", pure: true, results: [] },
+      { name: "chatty", kind: "workflow", pure: false, journal: 2 },
     ],
     subscriptions: [{ filter: "hall/+", agent: "light", run: "{1}" }],
     schedules: [{ spec: "@every 1s", agent: "light", run: "light" }],

@@ -78,10 +78,24 @@ for (const [name, steps] of Object.entries(read("scenarios.json"))) {
   });
 }
 
+/** Leaves out what only JavaScript records, and what is newer than a version of the journal. */
+function asVersion(version, reply) {
+  const { state } = reply;
+  for (const entry of state?.journal ?? []) delete entry.js;
+  if (state && version === 1) {
+    assert.equal(state.postrider_journal, 2);
+    state.postrider_journal = 1;
+    delete state.undo;
+    delete state.open;
+  }
+  return reply;
+}
+
 for (const file of readdirSync(new URL("journals", TESTDATA))) {
   for (const [name, { app, request, reply }] of Object.entries(read(`journals/${file}`))) {
     test(`journal ${file}: ${name}`, async () => {
-      assert.deepEqual(json.parse(await programs.get(build(app, () => 1)).step(request)), reply);
+      const got = json.parse(await programs.get(build(app, () => 1)).step(request));
+      assert.deepEqual(asVersion(parseInt(file), got), reply);
     });
   }
 }

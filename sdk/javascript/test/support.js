@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { basename } from "node:path";
-import { App, Paused, Sim } from "../index.js";
+import { App, Failure, Paused, Sim } from "../index.js";
 import * as json from "../lib/json.js";
 import { FEATURES, programs } from "../lib/program.js";
 
@@ -36,6 +36,49 @@ export async function start(workflow, { data, fakes, validator } = {}) {
   await sim.send("w", "r", "start", data).catch((error) => assert.ok(error instanceof Paused, error));
   return sim;
 }
+
+/** Runs the workflow flow. The tools act and held log their argument, which may tell them to refuse or lose the call. */
+export class Shop {
+  log = [];
+
+  static async start(flow, { unattended, ...others } = {}) {
+    const shop = Object.assign(new Shop(), { unattended, others });
+    shop.sim = new Sim(shop.build(flow));
+    await shop.sim.send("flow", "r", "start");
+    return shop;
+  }
+
+  build(flow) {
+    const app = new App();
+    for (const name of ["act", "held"]) {
+      app.tool(name, { approve: name === "held" }, (what) => {
+        this.log.push(what);
+        if (what.startsWith("refuse")) throw new Failure(what);
+        if (what.startsWith("lose")) throw new Error("read timed out");
+      });
+    }
+    app.workflow("flow", { unattended: this.unattended }, flow);
+    for (const [name, fn] of Object.entries(this.others)) app.workflow(name, fn);
+    return app;
+  }
+
+  deploy(flow) {
+    this.sim.deploy(this.build(flow));
+  }
+
+  get published() {
+    return this.sim.messages.map(({ payload }) => payload);
+  }
+
+  events(name) {
+    return this.sim.events
+      .filter(({ run, type }) => run === "r" && type === `workflow.${name}`)
+      .map(({ data }) => data);
+  }
+}
+
+export const act = (ctx, what) => ctx.call("act", { what });
+export const held = (ctx, what) => ctx.call("held", { what });
 
 export function assertPaused(sim, text) {
   assert.equal(sim.status("r"), "paused");

@@ -93,8 +93,9 @@ test("inspecting Cancelled does not change the outcome", async () => {
     assert.deepEqual([quiet.error("r"), quiet.calls], ["cancelled", ["revert"]]);
 
     const acting = await start(workflow, { data: true });
-    await assert.rejects(acting.cancel("r"), /catches Cancelled/);
-    assert.deepEqual(acting.messages, []);
+    await acting.cancel("r");
+    assert.deepEqual([acting.messages, acting.calls, acting.events[0].type], [[], ["revert"], "workflow.not_sent"]);
+    assert.match(acting.events[1].data.reason, /catches Cancelled/);
   }
 });
 

@@ -96,13 +96,15 @@ test("the parameters of random functions are read correctly or not at all", () =
 
     const readable = list.every(({ value }) => !value || simple.includes(value));
     assert.deepEqual(
-      got,
+      got?.map(({ name, optional }) => ({ name, optional })),
       readable ? list.map(({ name, value }) => ({ name, optional: Boolean(value) })) : undefined,
       text,
     );
   }
 
-  assert.deepEqual(readParameters(new Function("return async x => (x)")()), [{ name: "x", optional: false }]);
+  assert.deepEqual(readParameters(new Function("return async x => (x)")()), [
+    { name: "x", optional: false, literal: undefined },
+  ]);
   for (const fn of [(...rest) => rest, ([a]) => a, ((a) => a).bind(null), Math.max])
     assert.equal(readParameters(fn), undefined);
 });

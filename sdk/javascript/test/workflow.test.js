@@ -52,7 +52,7 @@ test("a foreign state, an unknown agent and an old node are refused", async () =
   const app = appWith(async () => {});
   const message = async (agent, fields) => (await step(app, agent, { input: START, ...fields })).error.message;
   assert.match(await message("w", { state: { count: 1 } }), /not the journal of a workflow/);
-  assert.match(await message("w", { state: { postrider_journal: 2 } }), /version 2; update this SDK/);
+  assert.match(await message("w", { state: { postrider_journal: 3 } }), /version 3; update this SDK/);
   assert.match(await message("x"), /no agent x; it has w/);
   assert.match(await message("w", { features: undefined }), /needs Postrider 0.3.0/);
 });
@@ -255,7 +255,7 @@ test("a race between unread inputs loses none", async () => {
   });
   for (const input of ["b1", "a1", "b2", "a2"]) await sim.send("w", "r", input[0], input);
   await sim.advance("1m");
-  assert.deepEqual(sim.result("r"), ["a1", "a2", "b1", "b2"]);
+  assert.deepEqual(sim.result("r"), ["b1", "a1", "b2", "a2"]);
 });
 
 test("a call that has lost a race is still performed and waited for", async () => {

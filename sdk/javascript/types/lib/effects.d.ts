@@ -15,6 +15,8 @@ export function command(agent: string, run: string, type: string, data: unknown)
 export const ASK_PREFIX: "ask:";
 export const ANSWER: "reply";
 export const FAILED_ANSWER: "reply.failure";
+export const CANCEL_ASK: "postrider.ask.cancel";
+export const CANCEL_ANSWER: "reply.cancel";
 /** Collects the fields of one step's reply. While it is disabled, it discards them. */
 export class Reply {
     /** @type {json.Fields} */
@@ -35,6 +37,8 @@ export class Reply {
      * @param {string} id
      */
     cancel(id: string): void;
+    /** Returns the fields of emit, publish and send. Unlike the others, they leave nothing to wait for. */
+    sent(): json.Fields;
     /**
      * @param {json.Fields | undefined} asker
      * @param {string} type

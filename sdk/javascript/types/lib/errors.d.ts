@@ -1,8 +1,13 @@
 /**
+ * @param {unknown} error
+ * @returns {error is Failure | Uncertain}
+ */
+export function isFailed(error: unknown): error is Failure | Uncertain;
+/**
  * Reports whether a workflow may throw an error without having a bug.
  * @param {unknown} error
  */
-export function isExpected(error: unknown): boolean;
+export function isExpected(error: unknown): error is Failure | Uncertain | Cancelled | Restart;
 /**
  * Reports whether a retry might cure an error, or one that has led to it.
  * @param {unknown} error
@@ -56,7 +61,7 @@ export const restored: WeakMap<object, {
     names: string[];
     is: (name: string) => boolean;
 }>;
-/** An expected failure. In a tool, it promises that the action has not happened. In a workflow, it runs the undo list. */
+/** An expected failure. In a tool, it promises that this attempt has not acted. In a workflow, it runs the undo list. */
 export class Failure extends Error {
     /**
      * The class, the code, the data and other JSON fields reach the caller. retry: false says that the failure is final.
@@ -81,7 +86,7 @@ export class Uncertain extends Error {
     /** @readonly */
     readonly name: "Uncertain";
 }
-/** An operator has cancelled the run. It is not a Failure, and a catch block should throw it again. */
+/** The workflow is stopping. It is not a Failure, and a catch block should throw it again. */
 export class Cancelled extends Error {
     /** @readonly */
     readonly name: "Cancelled";
@@ -111,6 +116,12 @@ export class Refused extends StepError {
 }
 /** The run cannot continue until a person has changed something. The message must hold no user data. */
 export class Stuck extends StepError {
+}
+/** The code has gone on with a wrong idea of what happened, so even an abort sends nothing that it has published. */
+export class Misled extends Stuck {
+}
+/** An error that can name its line only if the step has traced its promises. */
+export class Untraced extends Stuck {
 }
 /** This code cannot take any step of the run, whatever the input. */
 export class Broken extends Stuck {

@@ -1,40 +1,49 @@
-/** @import { Fields } from "./json.js" */
-export const TIMER: "workflow.timer";
 /**
  * @typedef {object} Wait
- * @property {"call" | "run" | "ask" | "sleep" | "receive" | "resume"} kind
+ * @property {"call" | "run" | "ask" | "sleep" | "receive" | "select" | "resume" | "turn"} kind
  * @property {string} name
  * @property {import("./validate.js").Validator} [validator] Of the result.
  * @property {boolean} [compensation]
  * @property {(value: any) => unknown} [match] Of a receive.
  * @property {() => unknown} [fn] Of a run.
+ * @property {Stuck} [stranded] Of a call: why the tool could not perform it any more.
+ * @property {Fields} [child] Of an ask: the agent and the run to cancel with this one.
+ * @property {boolean} [detach]
  */
 /**
  * An operation that waits for an entry.
- * @typedef {Wait & { label: string, operation: Operation, hasTimer: boolean, abandoned: boolean }} Open
+ * @typedef {Wait & { label: string, operation: Operation, timer?: boolean, abandoned?: boolean, cancelling?: boolean,
+ *   receive?: import("./races.js").Candidate }} Open
  */
 export class Execution {
     /**
+     * @param {Fields} request
+     * @param {import("./tool.js").Tools} tools
      * @param {import("./journal.js").Journal} journal
      * @param {import("./effects.js").Reply} reply
      * @param {import("./scheduler.js").Scheduler} scheduler
      */
-    constructor(journal: import("./journal.js").Journal, reply: import("./effects.js").Reply, scheduler: import("./scheduler.js").Scheduler);
+    constructor(request: Fields, tools: import("./tool.js").Tools, journal: import("./journal.js").Journal, reply: import("./effects.js").Reply, scheduler: import("./scheduler.js").Scheduler);
     /** @type {Map<string, Open>} */
     open: Map<string, Open>;
-    /** @type {Fields[]} */
-    unread: Fields[];
+    inputs: Inputs;
+    children: Children;
+    branches: Branches;
     /** @type {string | undefined} Why new operations throw Cancelled. */
     stopped: string | undefined;
     compensating: boolean;
-    /** @type {{ name: string, perform: () => Operation | undefined }[]} A command or a message has no operation. */
-    compensations: {
-        name: string;
-        perform: () => Operation | undefined;
-    }[];
+    /** @type {import("./undo.js").Undo[]} */
+    undo: import("./undo.js").Undo[];
+    /** @type {import("./undo.js").Undo[]} The items that this step has added to undo. */
+    registered: import("./undo.js").Undo[];
     journal: import("./journal.js").Journal;
     reply: import("./effects.js").Reply;
     scheduler: import("./scheduler.js").Scheduler;
+    unattended: boolean;
+    canWithdraw: boolean;
+    fingerprints: Fingerprints;
+    signatures: Signatures;
+    races: Races;
     /**
      * Records an operation, or compares it with the journal. It returns undefined if the workflow has halted.
      * @param {string} operation
@@ -42,10 +51,12 @@ export class Execution {
      */
     record(operation: string, where?: () => string | undefined): string | undefined;
     /**
-     * Records a message or a command.
+     * Records a message or a command. It returns Cancelled to stop a branch that continues after a started call. A branch
+     * that has seen Cancelled is cleaning up.
      * @param {string} action
+     * @param {string} checksum
      */
-    act(action: string): void;
+    act(action: string, checksum: string): Cancelled | undefined;
     /** The code goes on. If it has acted since a Cancelled, it did so in a catch block, and not in a finally block. */
     checkSwallowed(): void;
     /** Returns the error for an operation after the workflow has stopped. */
@@ -61,56 +72,77 @@ export class Execution {
         operation: Operation;
     };
     /**
+     * @param {Fields} call
+     * @param {string} current The checksum of its arguments.
+     * @param {Partial<Wait>} fields
+     */
+    call(call: Fields, current: string, fields: Partial<Wait>): Operation;
+    /** @param {Fields} due */
+    sleep(due: Fields, compensation?: boolean): Operation;
+    /**
+     * @param {() => Operation} attempt
+     * @param {{ retry?: number, backoff?: number }} retries
+     */
+    repeat(attempt: () => Operation, { retry, backoff }: {
+        retry?: number;
+        backoff?: number;
+    }, compensation?: boolean): Promise<any>;
+    /**
      * @param {string} id
      * @param {Fields} due
      */
     setTimer(id: string, due: Fields): void;
-    /**
-     * @param {string} name
-     * @param {Operation} operation
-     */
-    track(name: string, operation: Operation): Operation;
-    /** Waits for all calls and branches, and reports the failures that the workflow has never awaited. */
-    drain(): Promise<void>;
-    /** Ends the branches that still wait after the function has returned or restarted. */
-    cutOffBranches(): void;
-    /** Reports forgotten awaits. Before the end, they cannot be told from an operation that is awaited later. */
-    warnForgotten(): void;
-    /**
-     * @param {string} operation
-     * @param {Failure} failure
-     */
-    warnUnawaited(operation: string, failure: Failure): void;
     /**
      * @param {string} type
      * @param {Fields} data
      */
     warn(type: string, data: Fields): void;
     /**
-     * Makes every wait and every new operation throw Cancelled. Calls stay open, because they may have started.
+     * Makes every wait and every new operation throw Cancelled. Calls and children stay open: they may be acting.
      * @param {string} reason
      */
-    stop(reason: string): void;
+    stop(reason: string, { children }?: {
+        children?: boolean | undefined;
+    }): void;
+    /**
+     * Is like stop, and also withdraws the unstarted calls of earlier steps and cancels children that have timed out.
+     * @param {string} reason
+     */
+    fail(reason: string): void;
+    /** Returns what must be finished if the code is given up. */
+    leftover(): {
+        undo: import("./undo.js").Undo[];
+        open: {
+            id: string;
+            kind: "run" | "call" | "ask" | "sleep" | "receive" | "select" | "resume" | "turn";
+            name: string;
+        }[];
+    };
+    /**
+     * Opens an operation that leftover has described.
+     * @param {Fields} stored
+     */
+    reopen({ id, kind, name, ...fields }: Fields): Open;
+    /** @param {string} id */
+    isNew(id: string): boolean;
     /**
      * Returns the ID of the oldest open operation of a kind.
      * @param {Wait["kind"]} kind
      */
     find(kind: Wait["kind"]): string | undefined;
-    countUnread(): Fields;
     /**
      * Finishes the operations that an entry concerns. The code that waits for them becomes ready.
      * @param {Fields} entry
      */
     apply(entry: Fields): void;
-    /**
-     * Gives a new receive the oldest input that suits it. It is too late to make an invalid one a dead letter.
-     * @param {string} id
-     */
-    takeUnread(id: string): void;
+    /** @param {string} id */
+    close(id: string): Operation;
+    /** @param {string} id */
+    get(id: string): Open;
     #private;
 }
 export type Wait = {
-    kind: "call" | "run" | "ask" | "sleep" | "receive" | "resume";
+    kind: "call" | "run" | "ask" | "sleep" | "receive" | "select" | "resume" | "turn";
     name: string;
     /**
      * Of the result.
@@ -125,6 +157,15 @@ export type Wait = {
      * Of a run.
      */
     fn?: (() => unknown) | undefined;
+    /**
+     * Of a call: why the tool could not perform it any more.
+     */
+    stranded?: Stuck | undefined;
+    /**
+     * Of an ask: the agent and the run to cancel with this one.
+     */
+    child?: Fields | undefined;
+    detach?: boolean | undefined;
 };
 /**
  * An operation that waits for an entry.
@@ -132,10 +173,18 @@ export type Wait = {
 export type Open = Wait & {
     label: string;
     operation: Operation;
-    hasTimer: boolean;
-    abandoned: boolean;
+    timer?: boolean;
+    abandoned?: boolean;
+    cancelling?: boolean;
+    receive?: import("./races.js").Candidate;
 };
-import type { Fields } from "./json.js";
-import { Operation } from "./scheduler.js";
+import { Inputs } from "./inputs.js";
+import { Children } from "./children.js";
+import { Branches } from "./branches.js";
+import { Fingerprints } from "./fingerprints.js";
+import { Signatures } from "./signatures.js";
+import { Races } from "./races.js";
 import { Cancelled } from "./errors.js";
-import { Failure } from "./errors.js";
+import { Operation } from "./scheduler.js";
+import type { Fields } from "./json.js";
+import { Stuck } from "./errors.js";

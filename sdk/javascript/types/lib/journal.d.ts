@@ -1,8 +1,12 @@
+/** @typedef {{ undo: import("./undo.js").Undo[], open: Fields[] }} Leftover What an abort must finish. */
+/** @typedef {"classes" | "defaults" | "functions" | "parameters"} Topic */
 /**
  * @param {unknown} state
  * @returns {state is Fields}
  */
 export function isJournal(state: unknown): state is Fields;
+/** @import { Fields } from "./json.js" */
+export const VERSION: 2;
 /** The entries of a run, and the position within the entry that is being replayed or written. */
 export class Journal {
     /** @param {unknown} state */
@@ -10,12 +14,22 @@ export class Journal {
     /** @type {Fields} */
     entry: Fields;
     live: boolean;
+    position: number;
     /** @type {Fields[]} */
     entries: Fields[];
     /** @type {string[]} */
     changes: string[];
     /** @type {Fields | undefined} An entry that is committed, but not yet applied. */
     next: Fields | undefined;
+    started: boolean;
+    ended: boolean;
+    aborted: boolean;
+    /** A replay begins at the latest abort, because the code before it has been given up. */
+    first: number;
+    /** @type {Fields | undefined} */
+    asker: Fields | undefined;
+    /** @type {Leftover | undefined} */
+    leftover: Leftover | undefined;
     /**
      * @param {Fields} entry
      * @param {boolean} live
@@ -29,20 +43,49 @@ export class Journal {
      */
     record(operation: string): string | undefined;
     /**
+     * Reports whether the SDK adds an operation of its own. A replay follows the entry, whose rules may be older.
+     * @param {string} operation
+     * @param {boolean} wanted
+     */
+    decide(operation: string, wanted: boolean): boolean;
+    /**
+     * Is like decide, and also records the operation.
+     * @param {string} operation
+     */
+    adopt(operation: string, wanted?: boolean): boolean;
+    /**
+     * Returns what the current entry notes about the JavaScript code, for reading and writing.
+     * @param {Topic} topic
+     * @returns {Fields}
+     */
+    notes(topic: Topic): Fields;
+    /**
+     * @param {Topic} topic
+     * @returns {[string, any][]}
+     */
+    allNotes(topic: Topic): [string, any][];
+    /**
      * Describes a difference between the code at a source line and the entry that is being replayed.
      * @param {string} where
      * @param {string} action
      */
     mismatch(where: string, action: string): Stuck;
     /**
-     * Returns the state to store. The status is only for people, and comes first so that they see it.
+     * Returns the state to store. The status comes first, so that people see it.
      * @param {Fields} status
      */
     state(status: Fields): {
         journal: Fields[];
         postrider_journal: number;
     };
-    #private;
 }
+/**
+ * What an abort must finish.
+ */
+export type Leftover = {
+    undo: import("./undo.js").Undo[];
+    open: Fields[];
+};
+export type Topic = "classes" | "defaults" | "functions" | "parameters";
 import type { Fields } from "./json.js";
 import { Stuck } from "./errors.js";

@@ -22,6 +22,12 @@ export function isObject(value: unknown): value is Fields;
  */
 export function set(object: Fields, key: string, value: unknown): void;
 /**
+ * Leaves out the fields that are missing, false or empty.
+ * @param {Fields} fields
+ * @returns {Fields}
+ */
+export function withoutEmpty(fields: Fields): Fields;
+/**
  * Copies arrays, plain objects, dates and bytes. Instances of other classes are shared.
  * @param {any} value
  * @returns {any}
@@ -56,6 +62,11 @@ export function markDefault(object: any, key: string): void;
 export function checksum(value: unknown): string;
 /** @param {string} text */
 export function sha256(text: string): string;
+/**
+ * @param {string} a
+ * @param {string} b
+ */
+export function byCodePoint(a: string, b: string): number;
 /**
  * The stored fields of the objects in a state that its validator does not know.
  * @type {WeakMap<object, Fields>}

@@ -1,10 +1,11 @@
-/** @import { Combinator } from "./scope.js" */
 export const FOREIGN_AWAIT: "a workflow may await only ctx operations; use ctx.sleep, ctx.gather, and ctx.run for other async code";
 /** The promise of an operation. Unlike a plain one, it knows whether the workflow waits for it. */
 export class Operation {
     /** @param {Scheduler} scheduler */
     constructor(scheduler: Scheduler);
     done: boolean;
+    /** @type {unknown} */
+    value: unknown;
     /** @type {unknown} */
     error: unknown;
     observed: boolean;
@@ -15,6 +16,7 @@ export class Operation {
     onWait: (() => void) | undefined;
     /** @type {Promise<any>} */
     promise: Promise<any>;
+    trace: import("./flow.js").Trace;
     /** The line that has created it. */
     get line(): string;
     /** @param {unknown} value */
@@ -23,6 +25,8 @@ export class Operation {
     reject(error: unknown): void;
     /** Returns the promise for code that waits. After a halt it never settles: a rejection would let a retry loop spin. */
     wait(): Promise<any>;
+    /** Waits for its end, without counting as a reader of the result. */
+    settled(): Promise<any>;
     then<TResult1 = any, TResult2 = never>(onfulfilled?: ((value: any) => TResult1 | PromiseLike<TResult1>) | null | undefined, onrejected?: ((reason: any) => TResult2 | PromiseLike<TResult2>) | null | undefined): Promise<TResult1 | TResult2>;
     catch<TResult = never>(onrejected?: ((reason: any) => TResult | PromiseLike<TResult>) | null | undefined): Promise<any>;
     finally(onfinally?: (() => void) | null | undefined): Promise<any>;
@@ -36,6 +40,11 @@ export class Operation {
 export class Scheduler {
     /** @param {Error} declaration */
     constructor(declaration: Error);
+    flow: Flow;
+    /** @type {import("./scope.js").Observer["combine"]} */
+    combine: import("./scope.js").Observer["combine"];
+    /** @type {import("./scope.js").Observer["sideEffect"]} */
+    sideEffect: import("./scope.js").Observer["sideEffect"];
     muted: boolean;
     /** Whether it gets the stack of each promise, which is slow. */
     tracing: boolean;
@@ -43,10 +52,12 @@ export class Scheduler {
     halted: boolean;
     /** The step is over, so any code that still runs was left behind. */
     ended: boolean;
-    /** @type {Failure[]} The failures of branches that nothing has awaited so far. */
-    unawaited: Failure[];
-    /** @type {Operation[]} The operations that have thrown Cancelled in the current entry. */
-    cancelled: Operation[];
+    /** @type {Set<unknown>} The failures of operations and of gathered branches. */
+    failures: Set<unknown>;
+    /** @type {Error[]} The failures of branches that nothing has awaited so far. */
+    unawaited: Error[];
+    /** @type {Pick<Operation, "waiters" | "error">[]} The operations that have thrown Cancelled in the current entry. */
+    cancelled: Pick<Operation, "waiters" | "error">[];
     /** @type {unknown} The first Cancelled that the code was thrown in an earlier entry. */
     earlierCancellation: unknown;
     /** @type {Restart | undefined} A restart on its way to the top of the workflow. */
@@ -55,8 +66,13 @@ export class Scheduler {
     latest: Error;
     /** Runs until all code waits. It throws the error that has halted the workflow, if any. */
     run(): Promise<void>;
-    /** Resolves when all other code waits, within the same entry. */
-    idle(): Promise<any>;
+    /** Resolves when all other code waits, within the same entry. Of several callers, the lowest rank continues first. */
+    idle(rank?: number): Promise<any>;
+    /**
+     * Notes that the running code is about to be thrown a Cancelled without an await, and returns it.
+     * @param {Cancelled} error
+     */
+    show(error: Cancelled): Cancelled;
     /** Throws an error that has come up since the last run. Later ones are only logged. */
     report(): void;
     /** @param {unknown} error */
@@ -87,15 +103,8 @@ export class Scheduler {
     promisedAt(): string;
     /** @param {Error} stack */
     foreign(stack: Error): void;
-    /**
-     * Performs Promise.all, any or race. Once one member has decided the result, nothing waits for the others.
-     * @param {Combinator} kind
-     * @param {unknown[]} members
-     * @param {(members: unknown[]) => Promise<unknown>} combine
-     */
-    combine(kind: Combinator, members: unknown[], combine: (members: unknown[]) => Promise<unknown>): Promise<unknown>;
     #private;
 }
-import { Failure } from "./errors.js";
+import { Flow } from "./flow.js";
 import { Restart } from "./errors.js";
-import type { Combinator } from "./scope.js";
+import { Cancelled } from "./errors.js";

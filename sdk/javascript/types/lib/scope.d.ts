@@ -6,6 +6,11 @@ export function currentScope(): Scope | undefined;
  */
 export function within<T>(scope: Scope, body: () => T): T;
 /**
+ * Returns the error for a misuse of the SDK. The step fails even if the code catches it.
+ * @param {Error} error
+ */
+export function misuse(error: Error): Error;
+/**
  * Runs a workflow's code. When the promise settles, the observer has seen all unhandled rejections.
  * @param {Observer} workflow
  * @param {() => Promise<void>} body
@@ -13,6 +18,13 @@ export function within<T>(scope: Scope, body: () => T): T;
 export function isolate(workflow: Observer, body: () => Promise<void>): Promise<void>;
 /** Resolves when no microtask is left. The caller must itself be a microtask, because only then does a tick run last. */
 export function microtasks(): Promise<any>;
+/**
+ * Wraps a method, and returns a function that restores it.
+ * @param {any} object
+ * @param {string} name
+ * @param {(original: Function, self: unknown, args: any[]) => unknown} wrapper
+ */
+export function replace(object: any, name: string, wrapper: (original: Function, self: unknown, args: any[]) => unknown): () => undefined;
 /**
  * Reports foreign promises to the observer while the body runs.
  * @param {() => Promise<void>} body
@@ -22,6 +34,8 @@ export function watchForeign(body: () => Promise<void>): Promise<void>;
  * What the process reports to a workflow's step.
  */
 export type Observer = {
+    flow: import("./flow.js").Flow;
+    sideEffect: (action: string, line?: string) => void;
     /**
      * Output is discarded.
      */
@@ -47,5 +61,6 @@ export type Scope = {
     workflow?: Observer;
     runOf?: object;
     step?: boolean;
+    misuse?: Error;
     call?: import("./tool.js").Call;
 };

@@ -1,5 +1,4 @@
 /** @import { Input, Run } from "./simrun.js" */
-export const CANCEL_ASK: "postrider.ask.cancel";
 export class Questions {
     /** @param {import("./simnode.js").SimNode} node */
     constructor(node: import("./simnode.js").SimNode);

@@ -1,33 +1,59 @@
-export class WorkflowAgent {
+export class Step {
     /**
-     * @param {string} name
-     * @param {import("./validate.js").Validator | undefined} validator
-     * @param {(ctx: Workflow, data: any) => unknown} fn
-     * @param {import("./tool.js").Tools} tools
-     * @param {boolean} [unattended]
-     */
-    constructor(name: string, validator: import("./validate.js").Validator | undefined, fn: (ctx: Workflow, data: any) => unknown, tools: import("./tool.js").Tools, unattended?: boolean);
-    kind: string;
-    pure: boolean;
-    declaration: Error;
-    name: string;
-    validator: import("./validate.js").Validator<any> | undefined;
-    fn: (ctx: Workflow, data: any) => unknown;
-    tools: import("./tool.js").Tools;
-    unattended: boolean | undefined;
-    check(): void;
-    /** @returns {{ rule: string, run: string }[]} */
-    rules(): {
-        rule: string;
-        run: string;
-    }[];
-    /** @returns {import("./subscription.js").Subscription[]} */
-    subscriptions(): import("./subscription.js").Subscription[];
-    /**
+     * @param {import("./workflowagent.js").WorkflowAgent} agent
      * @param {json.Fields} request
-     * @param {() => void} heartbeat
      */
-    step(request: json.Fields, heartbeat: () => void): Promise<json.Fields>;
+    constructor(agent: import("./workflowagent.js").WorkflowAgent, request: json.Fields);
+    /** @type {import("./journal.js").Leftover | undefined} The run before the step's input, if the replay has succeeded. */
+    before: import("./journal.js").Leftover | undefined;
+    /** The step starts one item of an undo list that is performed singly. */
+    isTurn: boolean;
+    agent: import("./workflowagent.js").WorkflowAgent;
+    request: json.Fields;
+    journal: Journal;
+    reply: Reply;
+    scheduler: Scheduler;
+    execution: Execution;
+    lifecycle: Lifecycle;
+    /** Whether the step's input begins the workflow. */
+    get starts(): boolean;
+    /** The error of a run that has been cancelled. */
+    get cancellation(): string | undefined;
+    /** Throws if the code cannot continue the run. */
+    check(): Promise<void>;
+    /**
+     * @param {() => void} heartbeat
+     * @param {boolean} [refused] The node has refused the undo whose turn it is.
+     * @returns {Promise<json.Fields>}
+     */
+    take(heartbeat: () => void, refused?: boolean): Promise<json.Fields>;
+    /**
+     * Takes the step without the code.
+     * @param {json.Fields} entry
+     * @param {boolean} resultHandled The code has registered an undo for the input.
+     */
+    abort(entry: json.Fields, resultHandled: boolean): Promise<{
+        cancellable: boolean;
+        state: {
+            journal: json.Fields[];
+            postrider_journal: number;
+        };
+        next: string;
+        pause?: undefined;
+    } | {
+        cancellable: boolean;
+        state: {
+            journal: json.Fields[];
+            postrider_journal: number;
+        };
+        next: string;
+        pause: string;
+    }>;
+    #private;
 }
-import { Workflow } from "./workflow.js";
 import * as json from "./json.js";
+import { Journal } from "./journal.js";
+import { Reply } from "./effects.js";
+import { Scheduler } from "./scheduler.js";
+import { Execution } from "./execution.js";
+import { Lifecycle } from "./lifecycle.js";

@@ -66,8 +66,13 @@ export class Tool {
     parameters: {
         name: string;
         optional: boolean;
+        literal?: unknown;
         validator?: Validator;
     }[];
+    /** Its parameters have their names from the source, where a bundler may change them. */
+    renamable: boolean;
+    /** @type {import("./signatures.js").Signature} */
+    signature: import("./signatures.js").Signature;
     result: Validator<any> | undefined;
     describe(): {
         name: string;
@@ -87,6 +92,23 @@ export class Tool {
         [k: string]: unknown;
     };
     /**
+     * Sorts arguments like the parameters, which rebind relies on.
+     * @param {json.Fields} named
+     */
+    inOrder(named: json.Fields): {
+        [k: string]: any;
+    };
+    /**
+     * Gives the current names to the arguments of a call that another build of this app has made.
+     * @param {any} named
+     */
+    rebind(named: any): any;
+    /**
+     * Prepares the arguments of a call that names the tool. Their order means nothing, so rebind must not need it.
+     * @param {unknown} named
+     */
+    bindNamed(named: unknown): unknown;
+    /**
      * Returns the function's arguments for a call's JSON, or throws Invalid.
      * @param {unknown} named
      */
@@ -95,9 +117,11 @@ export class Tool {
      * @param {unknown} named
      * @param {Call} call
      * @param {AnyFunction} [fn] A fake.
+     * @param {boolean} [own] The caller is an agent of this app.
      * @returns {Promise<Outcome>}
      */
-    perform(named: unknown, call: Call, fn?: AnyFunction): Promise<Outcome>;
+    perform(named: unknown, call: Call, fn?: AnyFunction, own?: boolean): Promise<Outcome>;
+    #private;
 }
 /** The tools of an app. */
 export class Tools {

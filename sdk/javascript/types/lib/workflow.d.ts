@@ -89,18 +89,33 @@ export class Workflow extends Effects {
      */
     receive(type: string, options?: ReceiveOptions<any> | undefined): Promise<any>;
     /**
-     * Sends an input as send does, and returns what its handler returns. With the type start, it runs a workflow.
+     * Returns the type and the data of the oldest unread input that has one of the types, or waits for one.
+     * @template {string} T
+     * @param {T[] | [...T[], { timeout?: time.Duration | Date }]} args
+     * @returns {Promise<{ type: T, data: any }>}
+     */
+    select<T extends string>(...args: T[] | [...T[], {
+        timeout?: time.Duration | Date;
+    }]): Promise<{
+        type: T;
+        data: any;
+    }>;
+    /**
+     * Sends an input as send does, and returns what its handler returns.
+     *
+     * With the type start, it runs a child workflow. That is cancelled if this one stops meanwhile, unless detach is set.
      * @template [T=any]
      * @param {string} agent
      * @param {string} run
      * @param {string} type
      * @param {unknown} [data]
-     * @param {{ timeout?: time.Duration, answer?: Validator<T> }} [options]
+     * @param {{ timeout?: time.Duration, answer?: Validator<T>, detach?: boolean }} [options]
      * @returns {Promise<T>}
      */
     ask<T = any>(agent: string, run: string, type: string, data?: unknown, options?: {
         timeout?: time.Duration;
         answer?: Validator<T>;
+        detach?: boolean;
     }): Promise<T>;
     /**
      * Waits for all operations and async functions. It then returns their results, or throws the first one's error.

@@ -1,0 +1,45 @@
+// The journal entries for what the node tells a workflow.
+
+import { ASK_PREFIX, CANCEL_ANSWER, FAILED_ANSWER } from "./effects.js";
+import * as failure from "./failure.js";
+import * as json from "./json.js";
+
+export const TIMER = "workflow.timer";
+
+/**
+ * Returns the entry for an input that is the result of a call or the answer to a question.
+ * @param {json.Fields} input
+ */
+export function readResult({ type, data, reply_to: question }) {
+  if (type === "postrider.call.result") {
+    const value = data.structured ?? data.result;
+    return resultEntry(data.id, data.status, value, data.error, value?.[failure.KEY]);
+  }
+  if (!question) return undefined;
+
+  const id = question.startsWith(ASK_PREFIX) ? question.slice(ASK_PREFIX.length) : question;
+  if (type === CANCEL_ANSWER) return resultEntry(id, data?.confirmed ? "cancelled" : "unconfirmed", null, "");
+
+  const error = json.isObject(data) ? (data.error ?? "") : data;
+  const text = typeof error === "string" ? error : json.stringify(error);
+  return resultEntry(id, type === FAILED_ANSWER ? "error" : "ok", data, text, data?.failure);
+}
+
+/**
+ * @param {string} op
+ * @param {string} status
+ * @param {unknown} data
+ * @param {string} error
+ * @param {unknown} [described] The description of a Failure.
+ */
+export function resultEntry(op, status, data, error, described) {
+  if (status === "ok") return { kind: "result", op, status, data };
+
+  const present = json.isObject(described) && Object.keys(described).length > 0;
+  return { kind: "result", op, status, error, ...(present && { failure: described }) };
+}
+
+/** @param {string} reason */
+export function cancellationText(reason) {
+  return reason ? `cancelled: ${reason}` : "cancelled";
+}

@@ -1,0 +1,160 @@
+// Follows causes through a workflow's promises. JavaScript has no object for a branch, so this is the only way to tell
+// which input a promise passes on, and whether the running code has been thrown Cancelled.
+
+import { promiseHooks } from "node:v8";
+
+/** @import { Candidate, Take } from "./races.js" */
+
+/**
+ * What has led to the running code.
+ * @typedef {object} Cause
+ * @property {Take} [take] The latest input.
+ * @property {boolean} [cancelled]
+ */
+
+/** What is known about one promise. */
+export class Trace {
+  /** @type {Take | undefined} The input that has settled it, unless its creator already had that input. */
+  take;
+  /** It passes Cancelled on. */
+  cancelled = false;
+  /** @type {Trace[]} One for each then and await. */
+  readers = [];
+  /** Its callback has run. */
+  ran = false;
+  /** V8 has made it to await an operation. */
+  wraps = false;
+  /** @type {Trace | undefined} Another promise, which its callback has settled. */
+  settles;
+  /** @type {Error | undefined} Has the stack of its then. */
+  site;
+
+  /**
+   * @param {Flow} flow
+   * @param {Trace} [parent]
+   */
+  constructor(flow, parent) {
+    this.flow = flow;
+    this.parent = parent;
+    this.origin = flow.cause;
+    this.batch = flow.batch;
+    this.created = ++flow.clock;
+    /** @type {number} When the first promise that it is made of was created. */
+    this.since = parent?.since ?? this.created;
+    parent?.readers.push(this);
+  }
+
+  /** Whether it comes from a then in the executor of a new Promise. Reading the stack is slow. */
+  get inExecutor() {
+    return /^\s+at Promise\.then [^]*^\s+at new Promise /m.test(this.site?.stack ?? "");
+  }
+
+  /** @param {number} time */
+  isReadAfter(time) {
+    return (this.readers.at(-1)?.created ?? 0) > time;
+  }
+
+  /** @param {Take | undefined} take */
+  carry(take) {
+    this.take = take;
+    take?.carriers.push(this);
+  }
+}
+
+/** The promises of one step. */
+export class Flow {
+  /** @type {Cause} */
+  cause = {};
+  /** Counts the promises. */
+  clock = 0;
+  /** @type {Candidate[]} The receives and calls that the current microtask has started. */
+  batch = [];
+  /** Whether traces get their sites. Without an input, nothing needs them. */
+  keepsSites = false;
+  /** @type {Trace[]} The callbacks that have started nothing, and whose results nothing reads. */
+  deadEnds = [];
+
+  /** @param {Promise<unknown>} promise */
+  trace(promise) {
+    const trace = traces.get(promise);
+    return trace?.flow === this ? trace : new Trace(this);
+  }
+
+  /** Notes that the running code is thrown Cancelled without an await. */
+  markCancelled() {
+    this.cause = { ...this.cause, cancelled: true };
+  }
+}
+
+/** @type {WeakMap<object, Trace>} */
+const traces = new WeakMap();
+
+/**
+ * Traces promises until the returned function is called.
+ * @param {() => Flow | undefined} currentFlow
+ */
+export function tracePromises(currentFlow) {
+  /** @type {Trace | undefined} */
+  let running;
+  let clock = 0;
+
+  const stop = promiseHooks.createHook({
+    init(promise, parent) {
+      const flow = running?.flow ?? currentFlow();
+      if (flow === undefined) return;
+
+      const trace = new Trace(flow, parent && flow.trace(parent));
+      if (flow.keepsSites && trace.parent && !trace.parent.wraps && !running?.wraps) trace.site = new Error();
+      traces.set(promise, trace);
+    },
+
+    before(promise) {
+      const trace = traces.get(promise);
+      if (trace === undefined) return;
+
+      const { flow, parent, origin } = trace;
+      [running, clock] = [trace, flow.clock];
+      trace.ran = true;
+      flow.batch = [];
+      flow.cause = {
+        take: trace.take ?? parent?.take ?? origin.take,
+        cancelled: parent?.cancelled || origin.cancelled,
+      };
+    },
+
+    after() {
+      if (running === undefined) return;
+
+      const { flow, site, readers } = running;
+      if (site && readers.length === 0 && flow.clock === clock) flow.deadEnds.push(running);
+      flow.cause = {};
+      running = undefined;
+    },
+
+    settled(promise) {
+      const trace = traces.get(promise);
+      if (running && trace && !trace.parent) running.settles = trace;
+      if (trace) settle(trace);
+    },
+  });
+  return () => void stop();
+}
+
+/** @param {Trace} trace */
+function settle(trace) {
+  const { flow, origin, parent } = trace;
+  const { take, cancelled } = flow.cause;
+
+  // To await an operation, V8 wraps it in a promise, and names the async function's own promise as the parent.
+  if (parent && !trace.ran) {
+    if (parent.readers.at(-1) === trace) parent.readers.pop();
+    [trace.parent, trace.wraps] = [undefined, true];
+    return;
+  }
+
+  if (take && take !== origin.take) trace.carry(take);
+  trace.cancelled ||= Boolean(cancelled);
+
+  // An async function has ended before its first await. Its caller has not seen what it was thrown.
+  if (trace.batch === flow.batch) flow.cause = origin;
+}

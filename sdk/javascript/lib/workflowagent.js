@@ -1,0 +1,161 @@
+// A workflow as an agent. It answers each request with a step, or gives up the code and performs the stored undo list.
+
+import { askerOf } from "./effects.js";
+import { Misled, Refused, RunFailed, StepError, Stuck, detail, log, summary } from "./errors.js";
+import * as json from "./json.js";
+import { watchSideEffects } from "./sideeffects.js";
+import { Step } from "./step.js";
+
+/** @import { Workflow } from "./workflow.js" */
+
+const MAX_STATE = 16 << 20;
+
+// After this many failed attempts of a step, such as crashes or timeouts, the code is not executed again.
+const ATTEMPTS_WITH_INPUT = 3;
+const ATTEMPTS_OF_RUN = 5;
+
+const REFUSED_REPLY = /invalid (effects|reply)/;
+
+export class WorkflowAgent {
+  kind = "workflow";
+  pure = false;
+  declaration = new Error();
+  /** @type {Set<string>} The lines with side effects that this process has logged. */
+  warned = new Set();
+
+  /**
+   * @param {string} name
+   * @param {import("./validate.js").Validator | undefined} validator
+   * @param {(ctx: Workflow, data: any) => unknown} fn
+   * @param {import("./tool.js").Tools} tools
+   * @param {boolean} [unattended]
+   */
+  constructor(name, validator, fn, tools, unattended) {
+    if (typeof fn !== "function" || fn.length > 2) {
+      throw new TypeError(`the workflow ${name} must be an async function that takes (ctx) or (ctx, data)`);
+    }
+    this.name = name;
+    this.validator = validator;
+    this.fn = fn;
+    this.tools = tools;
+    this.unattended = unattended;
+  }
+
+  check() {}
+
+  /** @returns {{ rule: string, run: string }[]} */
+  rules() {
+    return [];
+  }
+
+  /** @returns {import("./subscription.js").Subscription[]} */
+  subscriptions() {
+    return [];
+  }
+
+  /**
+   * @param {json.Fields} request
+   * @param {() => void} heartbeat
+   */
+  async step(request, heartbeat) {
+    if (request.replay === "step") {
+      throw new Stuck(`${this.name} is now a workflow, but the run was recorded by another kind of agent`);
+    }
+
+    watchSideEffects();
+    const step = new Step(this, request);
+    if (request.replay) return await step.check().then(() => ({}));
+    if (request.unattended || step.journal.aborted || step.cancellation) return await stepOrAbort(step, heartbeat);
+    return await step.take(heartbeat);
+  }
+}
+
+/**
+ * Takes a step of a run that must not wait for other code.
+ * @param {Step} step
+ * @param {() => void} heartbeat
+ */
+async function stepOrAbort(step, heartbeat) {
+  const { request, journal, execution } = step;
+  const failures = (request.attempt ?? 1) - 1;
+  const refused = failures > 0 && REFUSED_REPLY.test(request.last_error ?? "");
+  const limit = request.input === null ? ATTEMPTS_OF_RUN : ATTEMPTS_WITH_INPUT;
+  if (failures >= limit && journal.leftover) {
+    return abort(step, new Stuck(`a step has failed ${failures} times`), journal.leftover, { singly: refused });
+  }
+
+  // Otherwise any cleanup is in the code, which a person can still fix.
+  const mayAbort = () => execution.unattended || step.before?.undo.length || execution.registered.length;
+
+  let reply;
+  try {
+    reply = await step.take(heartbeat, refused);
+    if (refused && !step.isTurn && mayAbort()) throw new Stuck("the node has refused the effects of a step");
+  } catch (error) {
+    const { before } = step;
+    if (!before && journal.leftover) return abort(step, error, journal.leftover, { singly: refused });
+    if (!before || step.isTurn || !mayAbort()) throw error;
+    if (error instanceof Refused || (error instanceof RunFailed && failures < limit)) throw error;
+
+    before.undo.push(...execution.registered);
+    const effects = refused || execution.compensating ? {} : step.reply.sent();
+    return abort(step, error, before, { effects, singly: refused });
+  }
+
+  if (step.isTurn || execution.stopped === undefined || size(reply.state) <= MAX_STATE) return reply;
+  if (step.lifecycle.ending) return { ...reply, state: { ...reply.state, journal: [] } };
+  const full = new Stuck("the state has reached its size limit");
+  return abort(step, full, execution.leftover(), { effects: step.reply.fields, inputApplied: true });
+}
+
+/**
+ * Replaces a failed step with one that keeps the given effects, and begins to finish the leftover.
+ * @param {Step} failed
+ * @param {unknown} error
+ * @param {import("./journal.js").Leftover} leftover
+ */
+function abort(failed, error, leftover, { effects = {}, singly = false, inputApplied = false }) {
+  const { request, cancellation } = failed;
+  if (!(error instanceof StepError)) log(detail(error).trimEnd());
+
+  const entry = json.withoutEmpty({
+    kind: "abort",
+    cause: cancellation ? "cancelled" : "bug",
+    error: cancellation ?? reason(error),
+    asker: failed.starts ? askerOf(request.input) : failed.journal.asker,
+    singly,
+    ...leftover,
+  });
+
+  const step = new Step(failed.agent, inputApplied || failed.starts ? { ...request, input: null } : request);
+  if (size(request.state) + size(entry) > MAX_STATE / 2) step.journal.entries = []; // the earlier steps still have them
+  if (error instanceof Misled) reportUnsent(step, effects);
+  else step.reply.fields = effects;
+
+  step.execution.warn("workflow.aborted", { reason: reason(error) });
+  return step.abort(entry, failed.execution.registered.length > 0);
+}
+
+/**
+ * @param {Step} step
+ * @param {json.Fields} effects
+ */
+function reportUnsent({ execution }, { messages = [], commands = [] }) {
+  for (const { topic, agent, type } of [...messages, ...commands]) {
+    execution.warn("workflow.not_sent", { operation: topic ? `publish ${topic}` : `send ${agent} ${type}` });
+  }
+}
+
+/**
+ * Describes an error without user data, and without the advice for a paused run.
+ * @param {unknown} error
+ */
+function reason(error) {
+  if (error instanceof StepError) return error.message.replace(/; [^;]*resume the run$/, "");
+  return summary(error instanceof RunFailed ? error.cause : error);
+}
+
+/** @param {unknown} value */
+function size(value) {
+  return Buffer.byteLength(json.stringify(value));
+}

@@ -1,0 +1,35 @@
+/** @import { Operation } from "./scheduler.js" */
+export class Branches {
+    /** @param {import("./execution.js").Execution} execution */
+    constructor(execution: import("./execution.js").Execution);
+    /** @type {{ label: string, operation: Operation }[]} Each sleep and receive, which is useless without await. */
+    waits: {
+        label: string;
+        operation: Operation;
+    }[];
+    /** @param {PromiseLike<unknown>[]} promises */
+    gather(promises: PromiseLike<unknown>[]): Operation;
+    /** Returns each gather that still waits although a branch has failed, with the first such error. */
+    failingGathers(): {
+        gather: Operation;
+        error: unknown;
+    }[];
+    /**
+     * @param {string} name
+     * @param {Operation} operation
+     */
+    track(name: string, operation: Operation): Operation;
+    /** Waits for all calls and branches, and reports the failures that the workflow has never awaited. */
+    drain(): Promise<void>;
+    /** Ends the branches that still wait after the function has returned or restarted. */
+    cutOff(): void;
+    /** Reports forgotten awaits. Before the end, they cannot be told from an operation that is awaited later. */
+    warnForgotten(): void;
+    /**
+     * @param {string} operation
+     * @param {Error} failure
+     */
+    warnUnawaited(operation: string, failure: Error): void;
+    #private;
+}
+import type { Operation } from "./scheduler.js";

@@ -1,0 +1,76 @@
+/**
+ * Traces promises until the returned function is called.
+ * @param {() => Flow | undefined} currentFlow
+ */
+export function tracePromises(currentFlow: () => Flow | undefined): () => undefined;
+/** @import { Candidate, Take } from "./races.js" */
+/**
+ * What has led to the running code.
+ * @typedef {object} Cause
+ * @property {Take} [take] The latest input.
+ * @property {boolean} [cancelled]
+ */
+/** What is known about one promise. */
+export class Trace {
+    /**
+     * @param {Flow} flow
+     * @param {Trace} [parent]
+     */
+    constructor(flow: Flow, parent?: Trace);
+    /** @type {Take | undefined} The input that has settled it, unless its creator already had that input. */
+    take: Take | undefined;
+    /** It passes Cancelled on. */
+    cancelled: boolean;
+    /** @type {Trace[]} One for each then and await. */
+    readers: Trace[];
+    /** Its callback has run. */
+    ran: boolean;
+    /** V8 has made it to await an operation. */
+    wraps: boolean;
+    /** @type {Trace | undefined} Another promise, which its callback has settled. */
+    settles: Trace | undefined;
+    /** @type {Error | undefined} Has the stack of its then. */
+    site: Error | undefined;
+    flow: Flow;
+    parent: Trace | undefined;
+    origin: Cause;
+    batch: Candidate[];
+    created: number;
+    /** @type {number} When the first promise that it is made of was created. */
+    since: number;
+    /** Whether it comes from a then in the executor of a new Promise. Reading the stack is slow. */
+    get inExecutor(): boolean;
+    /** @param {number} time */
+    isReadAfter(time: number): boolean;
+    /** @param {Take | undefined} take */
+    carry(take: Take | undefined): void;
+}
+/** The promises of one step. */
+export class Flow {
+    /** @type {Cause} */
+    cause: Cause;
+    /** Counts the promises. */
+    clock: number;
+    /** @type {Candidate[]} The receives and calls that the current microtask has started. */
+    batch: Candidate[];
+    /** Whether traces get their sites. Without an input, nothing needs them. */
+    keepsSites: boolean;
+    /** @type {Trace[]} The callbacks that have started nothing, and whose results nothing reads. */
+    deadEnds: Trace[];
+    /** @param {Promise<unknown>} promise */
+    trace(promise: Promise<unknown>): Trace;
+    /** Notes that the running code is thrown Cancelled without an await. */
+    markCancelled(): void;
+}
+/**
+ * What has led to the running code.
+ */
+export type Cause = {
+    /**
+     * The latest input.
+     */
+    take?: Take | undefined;
+    cancelled?: boolean | undefined;
+};
+import type { Take } from "./races.js";
+import type { Candidate } from "./races.js";

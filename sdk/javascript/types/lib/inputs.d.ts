@@ -1,0 +1,25 @@
+/** @import { Execution, Open } from "./execution.js" */
+/** @import { Fields } from "./json.js" */
+/** @import { Operation } from "./scheduler.js" */
+export class Inputs {
+    /** @param {Execution} execution */
+    constructor(execution: Execution);
+    /** @type {Fields[]} */
+    unread: Fields[];
+    /**
+     * Lets a new operation take an input of these types.
+     * @param {string} id
+     * @param {string[]} types
+     */
+    listen(id: string, types: string[]): void;
+    countUnread(): Fields;
+    /** @param {Fields} entry */
+    deliver(entry: Fields): void;
+    /** @param {Invalid} error */
+    rejection({ message }: Invalid): Refused | import("./errors.js").Stuck;
+    #private;
+}
+import type { Fields } from "./json.js";
+import { Invalid } from "./validate.js";
+import { Refused } from "./errors.js";
+import type { Execution } from "./execution.js";

@@ -1,0 +1,46 @@
+export class Signatures {
+    /**
+     * @param {import("./journal.js").Journal} journal
+     * @param {import("./scheduler.js").Scheduler} scheduler
+     * @param {import("./tool.js").Tools} tools
+     * @param {boolean} checking The request only asks whether the code can continue the run.
+     */
+    constructor(journal: import("./journal.js").Journal, scheduler: import("./scheduler.js").Scheduler, tools: import("./tool.js").Tools, checking: boolean);
+    /**
+     * Notes a call or an undo that the code has requested, and returns its checksum.
+     * @param {Tool | undefined} tool
+     * @param {unknown} args
+     */
+    note(tool: Tool | undefined, args: unknown): string;
+    /**
+     * Returns the checksum of a call under the names that its entry has used. stranded is the error for a call that the
+     * tool would misread if the node still had to perform it.
+     * @param {string} name
+     * @param {string} checksum
+     * @returns {{ checksum: string, stranded?: Stuck }}
+     */
+    recorded(name: string, checksum: string): {
+        checksum: string;
+        stranded?: Stuck;
+    };
+    /**
+     * Returns the call of an undo with the current names, and with the defaults from the time of its registration.
+     * @param {json.Fields} call
+     */
+    adapt(call: json.Fields): json.Fields;
+    #private;
+}
+export type Signature = {
+    names: string[];
+    /**
+     * Of a minified function: the order in which it uses its parameters.
+     */
+    uses?: string | undefined;
+};
+/**
+ * The first key is the parameter's position.
+ */
+export type Default = [keys: (string | number)[], value: unknown];
+import type { Tool } from "./tool.js";
+import { Stuck } from "./errors.js";
+import * as json from "./json.js";

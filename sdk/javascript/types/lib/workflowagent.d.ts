@@ -1,0 +1,35 @@
+export class WorkflowAgent {
+    /**
+     * @param {string} name
+     * @param {import("./validate.js").Validator | undefined} validator
+     * @param {(ctx: Workflow, data: any) => unknown} fn
+     * @param {import("./tool.js").Tools} tools
+     * @param {boolean} [unattended]
+     */
+    constructor(name: string, validator: import("./validate.js").Validator | undefined, fn: (ctx: Workflow, data: any) => unknown, tools: import("./tool.js").Tools, unattended?: boolean);
+    kind: string;
+    pure: boolean;
+    declaration: Error;
+    /** @type {Set<string>} The lines with side effects that this process has logged. */
+    warned: Set<string>;
+    name: string;
+    validator: import("./validate.js").Validator<any> | undefined;
+    fn: (ctx: Workflow, data: any) => unknown;
+    tools: import("./tool.js").Tools;
+    unattended: boolean | undefined;
+    check(): void;
+    /** @returns {{ rule: string, run: string }[]} */
+    rules(): {
+        rule: string;
+        run: string;
+    }[];
+    /** @returns {import("./subscription.js").Subscription[]} */
+    subscriptions(): import("./subscription.js").Subscription[];
+    /**
+     * @param {json.Fields} request
+     * @param {() => void} heartbeat
+     */
+    step(request: json.Fields, heartbeat: () => void): Promise<{}>;
+}
+import type { Workflow } from "./workflow.js";
+import * as json from "./json.js";
