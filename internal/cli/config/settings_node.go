@@ -127,8 +127,8 @@ func (s *Settings) retentionSettings() []setting {
 			help: "remove a done or failed run after `DURATION` without activity, at least 1m, " +
 				"and not before --keep-shipped (default: 0, which keeps it forever)"},
 		{name: "keep-idle", in: nodes, env: true, value: &r.KeepIdle, min: minute, zeroIsOff: true,
-			help: "remove an idle run and its state after `DURATION` without activity, at least 1m, " +
-				"and not before --keep-shipped (default: 0, which keeps it forever)"},
+			help: "remove an idle run and its state, except an unfinished workflow, after `DURATION` without activity, " +
+				"at least 1m, and not before --keep-shipped (default: 0, which keeps it forever)"},
 	}
 }
 

@@ -64,9 +64,16 @@ type Entry struct {
 	Now   time.Time
 	Data  json.RawMessage
 	Ops   []string
-	Asker *Asker // of a start or an abort
+	Asker *Asker     // of a start or an abort
+	Open  []Leftover // of an abort
 
 	Tag, Kind, Type, Op, Status, Error, Reason, Cause string
+}
+
+// Leftover is an operation that was open when the workflow was aborted.
+type Leftover struct {
+	ID, Kind, Name           string
+	Compensation, Cancelling bool
 }
 
 // Is reports whether a state is a journal of any version. As in the SDKs, only a key of the outermost object counts.

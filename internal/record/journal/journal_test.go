@@ -134,6 +134,14 @@ func TestOperationsOfAJournal(t *testing.T) {
 		},
 		want: "start : ok; receive x: abandoned; abort bug: failed no; undo call refund: waiting",
 	}, {
+		name: "an abort lists the open operations of dropped entries, and a deadline ends the wait for children",
+		entries: []string{
+			`"kind":"abort","ops":["cancel x.1"],"open":[{"id":"x.0","kind":"call","name":"pay"},` +
+				`{"id":"x.1","kind":"ask","name":"a start"},{"id":"x.2","kind":"sleep","compensation":true}]`,
+			`"kind":"timer","op":"children"`,
+		},
+		want: "abort : failed; call pay: waiting; ask a start: unconfirmed; undo sleep : abandoned",
+	}, {
 		name:    "a run that was ended by force waits for nothing",
 		entries: []string{start(`"call a` + sum + `","receive x"`)},
 		ended:   true,

@@ -17,6 +17,9 @@ const (
 	NotSent   = "not_sent"  // a send or publish after the workflow was stopped
 )
 
+// ChildrenTimer is the ID of the timer after which an unattended workflow stops waiting for its cancelled children.
+const ChildrenTimer = "children"
+
 // Operation is something that a workflow has done or waits for. Its start, cancellation and abort count as operations too.
 type Operation struct {
 	ID      string
@@ -85,7 +88,13 @@ func (r *reader) apply(e *Entry) {
 		r.stop()
 	case e.Kind == Abort:
 		r.list = append(r.list, &Operation{ID: e.Tag, Kind: e.Kind, Name: e.Cause, Started: e, Status: "failed", Result: e})
-		r.stop()
+		r.abort(e)
+	case e.Kind == "timer" && e.Op == ChildrenTimer:
+		for _, ask := range slices.Clone(r.open) {
+			if ask.Cancelling {
+				r.finish(ask, "unconfirmed", e)
+			}
+		}
 	case e.Kind == "input":
 		r.inputs[e.Step] = e
 	case op == nil:
@@ -118,6 +127,22 @@ func (r *reader) start(e *Entry) {
 			}
 		}
 	}
+}
+
+// abort ends all waits, except for calls and cancelled children. It adds those whose entries the abort has dropped.
+func (r *reader) abort(e *Entry) {
+	for _, left := range e.Open {
+		if r.byID[left.ID] == nil {
+			op := &Operation{
+				ID: left.ID, Kind: left.Kind, Name: left.Name, Started: e, Status: Waiting,
+				Undo: left.Compensation, Cancelling: left.Cancelling,
+			}
+			r.list, r.open, r.byID[op.ID] = append(r.list, op), append(r.open, op), op
+		}
+	}
+
+	r.stopped = true
+	r.abandon(func(op *Operation) bool { return op.Kind != "call" && !op.Cancelling })
 }
 
 // cancelChild makes an ask wait again, for the end of its child.

@@ -136,6 +136,8 @@ func (w *workflow) period(op *journal.Operation) g.Node {
 	switch timer, call := w.timers[op.ID], w.calls[op.ID]; {
 	case timer != nil:
 		return until(timer.DueUS)
+	case op.Cancelling && w.timers[journal.ChildrenTimer] != nil:
+		return until(w.timers[journal.ChildrenTimer].DueUS)
 	case call != nil && call.ExpiresUS != 0 && (call.Status == query.CallAwaitingApproval || call.Status == query.CallPending):
 		return until(call.ExpiresUS)
 	case op.Timed && w.outdated:

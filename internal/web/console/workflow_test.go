@@ -108,3 +108,19 @@ func TestWorkflowExplainsCallTimeoutsAndBackoffs(t *testing.T) {
 	p.wantText("Then waiting forcall pay, sleep")
 	p.submit("Cancel by force").wantText("Nothing: the workflow has ended").wantNoText("Waiting for")
 }
+
+func TestSelectOffersEachOfItsTypes(t *testing.T) {
+	s := newSite(t, nil)
+	s.send("valve", "start", journalWith(`select [\"close\",\"open\"]`))
+
+	p := s.get("/runs/default/valve").wantText("An input of one of these types", "select close, open", "It has no timeout")
+	if !strings.Contains(p.source, "type=close") || !strings.Contains(p.source, "type=open") {
+		t.Error("the page must offer to send both types")
+	}
+}
+
+func TestCancelledChildIsStillAwaited(t *testing.T) {
+	s := newSite(t, nil)
+	s.send("order", "start", journalWith("ask delivery start 0123456789ab timeout", "fail", "cancel t.0"))
+	s.get("/runs/default/order").wantText("The answer of delivery", "being cancelled").wantNoText("timer was dropped")
+}
