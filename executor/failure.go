@@ -64,6 +64,9 @@ func (e *Executor) classify(c *claim, stepErr error) failure {
 		f.attempts = c.attempt - 1
 	case code == agent.Terminal:
 		f.status = "dead"
+		if c.input != nil && !c.cancelled { // the text of the answer, if the input is a question
+			f.public = record.Truncate(agentErr.Message, 1024)
+		}
 	case code == agent.Pause, code == agent.Broken:
 		f.status = "paused"
 		f.public = cmp.Or(record.Truncate(agentErr.Message, 1024), "paused by the agent")
