@@ -28,7 +28,8 @@
 //	start.go        starts and removes workers; pool.go limits them per agent
 //	outage.go       holds the runs of an unavailable agent
 //	register.go     stores the agents, routes and limits at startup
-//	recovery.go     retries steps after a crash; restore.go forks runs after a restore
+//	recovery.go     retries steps after a crash
+//	restore.go      forks runs after a restore; restore_decisions.go marks the steps that may repeat the lost history
 //	maintenance.go  schedules, routing and retention
 //	unsent.go       reports the messages and commands that expire unsent
 //	leftover.go     logs the inputs that ended runs have left pending

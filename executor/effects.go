@@ -14,6 +14,7 @@ import (
 	"postrider/executor/internal/validate"
 	"postrider/internal/delta"
 	"postrider/internal/record"
+	"postrider/internal/retry"
 )
 
 const (
@@ -40,6 +41,8 @@ type stepPlan struct {
 	withdraw    agent.Withdraw
 	olderCopy   bool // see calls.Cancel
 	cancellable bool
+
+	setbacks []retry.Cause // see planSetbacks
 }
 
 func (p *stepPlan) endsRun() bool { return p.next == agent.Done || p.next == agent.Fail }

@@ -14,6 +14,7 @@ import (
 	"postrider/executor/internal/inbox"
 	"postrider/executor/internal/runstate"
 	"postrider/internal/record"
+	"postrider/internal/record/journal"
 	"postrider/internal/retry"
 	"postrider/internal/sqlite"
 )
@@ -98,13 +99,16 @@ var (
 	values = regexp.MustCompile(`(^|[^\w:])(?:"(?:[^"\\]|\\.)*"|'[^']*'|-?\d[\w.:+-]*)`)
 )
 
+func withoutValues(message string) string {
+	return record.Shorten(values.ReplaceAllString(record.Truncate(message, 4096), "$1…"), 200)
+}
+
 // causeOf returns what the repetitions of an error have in common. Unless the agent has worded the error for publication,
 // only the node's own first words are published.
 func causeOf(c *claim, stepErr error) retry.Cause {
 	cause := retry.Cause{Subject: "agent " + c.agent, Text: "an error of the agent"}
 	if reported, ok := errors.AsType[*agent.Error](stepErr); ok {
-		message := values.ReplaceAllString(record.Truncate(reported.Message, 4096), "$1…")
-		cause.Text = cmp.Or(record.Shorten(message, 200), cause.Text)
+		cause.Text = cmp.Or(withoutValues(reported.Message), cause.Text)
 		return cause
 	}
 
@@ -122,13 +126,17 @@ var errLoop = errors.New("too many steps in a row without input (--max-continue)
 // planUnattended adjusts the valid plan of an unattended agent's step.
 func (e *Executor) planUnattended(c *claim, plan *stepPlan) error {
 	if plan.next == agent.Continue && c.continues+1 >= e.o.MaxContinue { // which pauses any other run
-		switch {
+		switch j, _ := journal.Parse(plan.state); {
 		case !e.IsWorkflow(c.agent):
 			return &agent.Error{Code: agent.Terminal, Message: errLoop.Error()}
-		case !strings.Contains(c.lastError, errLoop.Error()):
+		case !isStopped(&j):
 			return invalidEffects(c, errLoop)
 		}
-		c.continues = -1 // the SDK has seen the refusal, and its compensation may need such steps too
+		c.continues = -1 // its compensation may need such steps too, and is finite
+	}
+
+	if e.IsWorkflow(c.agent) {
+		e.planSetbacks(c, plan)
 	}
 
 	restored := c.input != nil && c.restore.ReplayUS(c.input.row, c.input.dueUS, 0) != 0

@@ -165,6 +165,10 @@ func (e *Executor) compute(ctx context.Context, a *attempt, w *worker, onGoexit 
 
 // planStep validates the effects of a step, and encodes its state.
 func (e *Executor) planStep(ctx context.Context, c *claim, effects agent.Effects) (*stepPlan, error) {
+	if err := e.markDecision(ctx, c, &effects); err != nil {
+		return nil, err
+	}
+
 	pl := planner{
 		node:      e.node,
 		routes:    e.o.Routes,
@@ -292,6 +296,7 @@ func (e *Executor) commitPlan(
 // announceCommit wakes the relay, the scheduler and the call runner if a committed step has work for them.
 func (e *Executor) announceCommit(c *claim, plan *stepPlan) {
 	e.warnOfLoop(c, plan)
+	e.announceSetbacks(c, plan)
 
 	callsChanged := len(plan.calls)+len(plan.cancelCalls) > 0 || plan.withdraw != "" || c.cancelled
 

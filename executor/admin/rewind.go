@@ -199,17 +199,18 @@ func (r *Rewinding) rewind(ctx context.Context, tx *sqlite.Tx, relaying relaySta
 		return Rewound{}, err
 	}
 
+	replayUS, err := inbox.MarkRewind(ctx, tx, run.id)
+	if err != nil {
+		return Rewound{}, err
+	}
 	if r.Inject != nil {
-		out.Injected, err = r.inject(ctx, tx, run.id, fork.status())
+		out.Injected, err = r.inject(ctx, tx, run.id, replayUS, fork.status())
 		if err != nil {
 			return Rewound{}, err
 		}
 	}
 
 	if out.Resumes, err = runstate.Rewind(ctx, tx, run.id, fork.status()); err != nil {
-		return Rewound{}, err
-	}
-	if err := inbox.MarkReplay(ctx, tx, run.id, 0); err != nil {
 		return Rewound{}, err
 	}
 	if _, _, err := tx.Exec(ctx, "UPDATE meta SET rewinds = rewinds + 1 WHERE id = 1"); err != nil {
@@ -310,23 +311,24 @@ func (r *Rewinding) openBranch(ctx context.Context, tx *sqlite.Tx, run int64, fo
 var stepQuery = "SELECT c.id, c.next, c.lsn, c.event_lsn, c.bytes FROM " + chain.Steps.At("?1", "?2")
 
 // inject stores a new input ahead of all pending inputs of its run.
-func (r *Rewinding) inject(ctx context.Context, tx *sqlite.Tx, run int64, status string) (id string, err error) {
+func (r *Rewinding) inject(ctx context.Context, tx *sqlite.Tx, run, replayUS int64, status string) (string, error) {
 	if status != "ready" {
 		return "", fmt.Errorf("%w: run %s is %s at step %d and accepts no input there",
 			validate.ErrConflict, r.Run, status, r.To)
 	}
 
 	a := inbox.Arrival{
-		Tenant: r.Tenant,
-		Run:    r.Run,
-		ID:     ulid.Make().String(),
-		Type:   r.Inject.Type,
-		Source: r.Inject.Source,
-		Data:   r.Inject.Data,
+		Tenant:   r.Tenant,
+		Run:      r.Run,
+		ID:       ulid.Make().String(),
+		Type:     r.Inject.Type,
+		Source:   r.Inject.Source,
+		Data:     r.Inject.Data,
+		ReplayUS: replayUS,
 	}
 
 	var first int64
-	err = tx.Get(ctx, `
+	err := tx.Get(ctx, `
 		SELECT r.agent, min(
 			?2,
 			COALESCE((SELECT min(due_us) FROM inbox i WHERE i.run = r.id AND `+inbox.PendingSQL+`), ?2),

@@ -225,3 +225,38 @@ func TestStaleCopyStartsNoCalls(t *testing.T) {
 		w.contains("health", w.runner.Degraded(), "older copy")
 	})
 }
+
+func TestDecisionAboutARunOfTheBackupCausesAnUncertainCall(t *testing.T) {
+	t.Parallel()
+	call := callsOf("c1 pay")
+	cancel := func(w *world, run string) error {
+		_, err := admin.Cancel(w.Context(), w.store, "default", run, call)
+		return err
+	}
+	rewind := func(w *world, run string) error {
+		_, err := admin.Rewind(w.Context(), w.store, "default", run, 1, "")
+		return err
+	}
+
+	for name, decide := range map[string]func(*world, string) error{"cancel": cancel, "rewind": rewind} {
+		for _, rolledBack := range []bool{false, true} {
+			t.Run(name, func(t *testing.T) {
+				test(t, runner.Options{}, func(w *world) {
+					first := `{"cancellable":true,"next":"continue","state":{"then":` + call + `}}`
+					w.send("r", first)
+					w.restore(time.Second, rolledBack)
+					w.send("new", first)
+
+					for run, want := range map[string]string{"r": "uncertain", "new": "done"} {
+						w.must(decide(w, run))
+						w.settle()
+						w.equal("call of "+run, []string{w.call("c1").Status}, want)
+					}
+
+					w.send("r", callsOf("c2 pay parallel"))
+					w.equal("later call", []string{w.call("c2").Status}, "done")
+				})
+			})
+		}
+	}
+}

@@ -155,7 +155,7 @@ func TestRetentionRemovesAnUncertainCallUnlessItsRepeatNeedsIt(t *testing.T) {
 		w.steps.KeepSteps, w.steps.Poll = 1, time.Second
 		w.leaveUnattended()
 		w.stop()
-		w.submit("r", after(callsOf("poll refund"), "3m", callsOf("poll refund")))
+		w.submit("r", after(callsOf("poll refund"), "3m5s", callsOf("poll refund"))) // not at the time of a retention pass
 		w.restore(time.Hour, false)
 
 		w.losePayments()

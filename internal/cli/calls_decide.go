@@ -31,7 +31,8 @@ func (a *app) callsReject() *cobra.Command {
 		Use:   "reject ID --reason TEXT",
 		Short: "Refuse a call that awaits approval",
 		Long: `Refuse a call that awaits approval. The call is not performed, and the agent receives a result with the status
-"rejected" and the reason. The decision is recorded in the audit table. The node does not have to be running.
+"rejected" and the reason. A call that may have been performed already, for example before a restore, becomes uncertain
+instead. The decision is recorded in the audit table. The node does not have to be running.
 
 The exit code is 4 if the call does not await approval, for example because someone else has already decided.`,
 		Example:           "  postrider calls reject " + exampleCall + " --reason 'amount too high'",
@@ -49,8 +50,8 @@ otherwise it happens twice. Check the tool's own records first, and use postride
 that needs approval and has none yet then awaits it. The node does not have to be running.
 
 After a restore, a retry also tells the node that the lost history did not get this far. The calls that follow from this
-one then run normally. After calls resolve they are uncertain too, because the lost history may have performed them. So
-use calls resolve --error if the call had failed or was rejected before the restore.
+one then run normally, except for a workflow's undo list. After calls resolve they are uncertain too, because the lost
+history may have performed them. So use calls resolve --error if the call had failed or was rejected before the restore.
 
 The exit code is 4 if the call is not uncertain.`,
 		Example:           "  postrider calls retry " + exampleCall + " --reason 'not on the bank statement'",

@@ -2,7 +2,10 @@ package inbox
 
 import (
 	"context"
+	"database/sql"
+	"errors"
 	"fmt"
+	"time"
 
 	"postrider/internal/sqlite"
 )
@@ -13,7 +16,8 @@ import (
 //   - it was stored before the restore (see Restore.ReplayUS);
 //   - it is a command of another node or a tick of a schedule, and its time is before the restore;
 //   - a step with a replayed input caused it: a command, a timer or a call's result. A command for another node carries
-//     the mark in its attributes.
+//     the mark in its attributes;
+//   - it follows from a decision about a run of the backup, which the lost history may have had too. See RestoredRun.
 //
 // The calls of such a step are uncertain from the start. The mark is a duration: the longest time for which the lost
 // history can have continued after the input. A timer's delay is subtracted from it, so a periodic timer does not carry
@@ -69,6 +73,62 @@ func (r Restore) ReplayUS(row, dueUS, stored int64) int64 {
 		return stored
 	}
 	return max(stored, r.steadyUS-dueUS, 1)
+}
+
+// redoPeriod is how long after a restore operators are assumed to repeat their lost work, where nothing else ends that
+// assumption.
+const redoPeriod = 24 * time.Hour
+
+// IsRecent reports whether a steady time is within that period.
+func (r Restore) IsRecent(steadyUS int64) bool {
+	return steadyUS < r.steadyUS+redoPeriod.Microseconds()
+}
+
+// RestoredRun describes the last restore or copy that a run was part of. The zero value means that the run is newer.
+type RestoredRun struct {
+	AtUS   int64 // recorded time
+	Step   int64 // the backup had at least the steps up to this one
+	MarkUS int64 // for a decision about the run: the time between its last change and the restore
+}
+
+// getter is a Store or a Tx.
+type getter interface {
+	Get(ctx context.Context, query string, args []any, dest ...any) error
+}
+
+// ReadRestoredRun finds the branch that the restore has opened. The reason alone could be that of a rewind.
+func ReadRestoredRun(ctx context.Context, from getter, run int64) (r RestoredRun, err error) {
+	err = from.Get(ctx, `SELECT b.opened_us, b.fork_step, max(1, b.opened_us - COALESCE(c.committed_us, p.opened_us))
+		FROM branch b
+		JOIN branch p ON p.id = b.parent
+		LEFT JOIN checkpoint c ON c.id = p.head_id
+		WHERE b.run = ? AND b.reason IN ('restore', 'copy') AND (SELECT restored_us <> 0 FROM meta WHERE id = 1)
+		ORDER BY b.gen DESC LIMIT 1`,
+		[]any{run}, &r.AtUS, &r.Step, &r.MarkUS)
+	if err != nil && !errors.Is(err, sql.ErrNoRows) {
+		return RestoredRun{}, fmt.Errorf("read whether run %d was restored: %w", run, err)
+	}
+	return r, nil
+}
+
+// MarkRewind replaces the mark of a run that has just been rewound, and returns it for an injected input. There is none
+// if the run or the target step is too new for the lost history to have had the same rewind.
+func MarkRewind(ctx context.Context, tx *sqlite.Tx, run int64) (mark int64, err error) {
+	r, err := ReadRestoredRun(ctx, tx, run)
+	if err != nil {
+		return 0, err
+	}
+
+	err = tx.Get(ctx, `SELECT iif(c.committed_us > ?, 0, ?)
+		FROM run r
+		JOIN branch b ON b.id = r.live
+		LEFT JOIN checkpoint c ON c.id = b.head_id
+		WHERE r.id = ?`,
+		[]any{r.AtUS + redoPeriod.Microseconds(), r.MarkUS, run}, &mark)
+	if err != nil {
+		return 0, fmt.Errorf("read the head of run %d: %w", run, err)
+	}
+	return mark, MarkReplay(ctx, tx, run, mark)
 }
 
 // markReplayed stores the mark of a new input, if it has one.

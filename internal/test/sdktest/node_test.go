@@ -298,7 +298,8 @@ func (n *node) settle() {
 			return !paused && (in.State != "waiting" || in.DueAt.Before(soon))
 		}
 		isBusyRun := func(r run) bool {
-			return r.Status == "ready" || r.Status == "running" || r.Status != "paused" && r.LastError != "" && r.Dead == 0
+			retries := r.Status != "paused" && r.Status != "failed" && r.LastError != "" && r.Dead == 0
+			return r.Status == "ready" || r.Status == "running" || retries
 		}
 
 		// The lists are not one snapshot. Work moves from a call to an input, and from there to a step.

@@ -1,0 +1,129 @@
+package executor
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"postrider/agent"
+	"postrider/executor/internal/inbox"
+	"postrider/internal/record/journal"
+	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
+)
+
+// Package inbox marks the inputs that a lost history may have consumed too. But a new input can repeat that history as
+// well, if it causes something that happens only once in a run: its cancellation, or any operation of a workflow. This
+// file marks those steps. It derives that from the run's branches, journal and calls, so it does not matter which
+// command, parent or timeout has caused the step.
+
+// markDecision marks c's step as replayed if the lost history may have had its effects.
+func (e *Executor) markDecision(ctx context.Context, c *claim, effects *agent.Effects) error {
+	passesMark := len(effects.Calls)+len(effects.Commands) > 0 || effects.Next == agent.Continue
+	if c.restore == (inbox.Restore{}) || c.cause.replayUS != 0 || c.grouped || !passesMark {
+		return nil
+	}
+
+	j, _ := journal.Parse(effects.State)
+	if len(j.Entries) == 0 && !c.cancelled {
+		return nil
+	}
+
+	restored, err := inbox.ReadRestoredRun(ctx, e.store, c.run)
+	if err != nil || len(j.Entries) == 0 {
+		c.cause.replayUS = restored.MarkUS
+		return err
+	}
+
+	mark, err := e.workflowMark(ctx, c, &j, restored)
+	if err != nil || mark == 0 {
+		return err
+	}
+	isNew, err := e.isNewStep(ctx, c, &j)
+	if !isNew {
+		c.cause.replayUS = mark
+	}
+	return err
+}
+
+var stepInputQuery = `SELECT id, due_us, COALESCE(replay_us, 0)
+	FROM inbox
+	WHERE id = (SELECT c.input FROM ` + chain.Steps.At("?1", "?2") + `)`
+
+// workflowMark returns 0 unless the lost history may have executed the same journal: it began before the restore, or with
+// a replayed input. So a restart of the workflow ends the matter.
+func (e *Executor) workflowMark(
+	ctx context.Context, c *claim, j *journal.Journal, restored inbox.RestoredRun,
+) (int64, error) {
+	i := slices.IndexFunc(j.Entries, func(e journal.Entry) bool { return e.Kind == journal.Start })
+	if i < 0 { // an abort has dropped it
+		return restored.MarkUS, nil
+	}
+
+	start := j.Entries[i]
+	if start.Step <= restored.Step || start.Now.UnixMicro() < restored.AtUS {
+		return restored.MarkUS, nil
+	}
+
+	var row, dueUS, stored int64
+	err := e.store.Get(ctx, stepInputQuery, []any{c.head.Branch, start.Step}, &row, &dueUS, &stored)
+	if errors.Is(err, sql.ErrNoRows) {
+		return 0, nil
+	}
+	if err != nil {
+		return 0, fmt.Errorf("read the input that has started run %s: %w", c.name, err)
+	}
+	return c.restore.ReplayUS(row, dueUS, stored), nil
+}
+
+// operatorSources are the sources through which a person may send a decision again.
+var operatorSources = []string{"cli", "console", "http", "go"}
+
+// isNewStep reports whether such a workflow has left the lost history behind in c's step. The evidence is a call that it
+// has performed since the restore without a mark, which takes an operator's retry unless it is unattended.
+func (e *Executor) isNewStep(ctx context.Context, c *claim, j *journal.Journal) (bool, error) {
+	performed, err := sqlite.Column[string](ctx, e.store, "list the calls since the restore", `SELECT call_id
+		FROM call INDEXED BY call_step
+		WHERE run = ? AND step >= ? AND undone = 0 AND attempts > 0 AND replay_us = 0
+			AND next_us >= (SELECT restored_us FROM meta WHERE id = 1)`,
+		c.run, j.Entries[0].Step)
+	if err != nil {
+		return false, err
+	}
+
+	// The lost history may have been cancelled at any point, so no retry says that it has not compensated.
+	if !e.isUnattended(c.agent) {
+		return !isStopped(j) && followsFrom(j, performed, c.step), nil
+	}
+
+	// Nobody will retry a call here. What devices send counts as new, and a workflow that has acted must be able to undo.
+	resent := c.input != nil && slices.Contains(operatorSources, c.input.Source) && c.restore.IsRecent(c.input.dueUS)
+	return len(performed) > 0 || !isStopped(j) && !resent, nil
+}
+
+// isStopped reports whether a workflow has failed, or was cancelled or aborted.
+func isStopped(j *journal.Journal) bool {
+	return slices.ContainsFunc(j.Entries, func(e journal.Entry) bool {
+		return e.Kind == "cancel" || e.Kind == journal.Abort ||
+			slices.ContainsFunc(e.Ops, func(op string) bool { return strings.HasPrefix(op, "fail") })
+	})
+}
+
+// followsFrom reports whether a chain of operations leads from the success of one of the calls to a step. A parallel branch
+// has no such chain.
+func followsFrom(j *journal.Journal, calls []string, step int64) bool {
+	slices.Sort(calls)
+	follows := map[int64]bool{}
+	for _, op := range j.Operations(nil, false) {
+		if op.Result == nil || op.Result.Step <= op.Started.Step {
+			continue
+		}
+		if _, found := slices.BinarySearch(calls, op.ID); found && op.Status == journal.OK || follows[op.Started.Step] {
+			follows[op.Result.Step] = true
+		}
+	}
+	return follows[step]
+}
