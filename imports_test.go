@@ -75,7 +75,7 @@ var arrows = map[string][]string{
 		"agent", "executor/admin", "executor/internal/calls", "executor/internal/history", "executor/internal/inbox",
 		"executor/internal/retention", "executor/internal/ticker", "executor/internal/validate", "executor/query",
 		"internal/delta", "internal/record", "internal/record/ingress", "internal/replay", "internal/sqlite", "outbox",
-		"internal/sqlite/chain", "internal/setup",
+		"internal/sqlite/chain", "internal/record/journal",
 	},
 	"executor/admin": {
 		"executor/internal/runstate",
