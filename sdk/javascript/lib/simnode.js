@@ -125,7 +125,7 @@ export class SimNode {
     }
 
     this.calls.cancel(run.calls);
-    this.#questions.fail(run.asker, `the run ${run.name} was ${run.error}`);
+    this.#questions.abort(run);
     this.wake(run);
   }
 
@@ -336,6 +336,8 @@ export class SimNode {
    * @param {Input} input
    */
   #admit(run, input) {
+    if (run.ended && input.fields.reply_to) return false; // nobody waits for this answer
+
     const expired = input.expires !== undefined && input.expires <= this.now;
     let error;
     if (input.agent.split("@")[0] !== run.agent) error = `the run belongs to the agent ${run.agent}`;

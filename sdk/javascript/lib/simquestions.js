@@ -57,23 +57,33 @@ export class Questions {
    */
   refuse(run, input, problem) {
     const asker = askerOf(input);
-    const local = asker?.node === run.node && this.#runOf(asker);
-    if (input.type === "start" || this.#node.isUnattended(run) || (local && this.#node.isUnattended(local))) {
-      this.fail(asker, `the question has become a dead letter of the run ${run.name}: ${problem}`);
-    }
+    if (!asker) return;
+
+    const parties = [run, this.#node.runs.get(`${asker.run}@${asker.node}`)];
+    const unattended = parties.some((party) => party && this.#node.isUnattended(party));
+    if (input.type === "start" || unattended) this.#fail(run, asker, problem);
+    else run.unanswered.push(asker);
   }
 
   /**
-   * @param {json.Fields | undefined} asker
-   * @param {string} error
+   * Answers all who wait for a run that has been ended by force.
+   * @param {Run} run
    */
-  fail(asker, error) {
-    if (asker) this.#answer(asker, FAILED_ANSWER, { error });
+  abort(run) {
+    const queued = run.inbox.filter((input) => !input.gone && askerOf(input.fields));
+    for (const input of queued) input.gone = true;
+
+    const askers = [...run.unanswered, ...queued.map((input) => askerOf(input.fields)), run.asker];
+    for (const asker of askers) if (asker) this.#fail(run, asker, run.error);
   }
 
-  /** @param {json.Fields} asker */
-  #runOf({ run, node }) {
-    return this.#node.runs.get(`${run}@${node}`);
+  /**
+   * @param {Run} run
+   * @param {json.Fields} asker
+   * @param {string} why
+   */
+  #fail(run, asker, why) {
+    this.#answer(asker, FAILED_ANSWER, { error: `run ${run.name} of ${run.agent} cannot answer: ${why}` });
   }
 
   /**
@@ -82,7 +92,6 @@ export class Questions {
    * @param {json.Fields} data
    */
   #answer(asker, type, data) {
-    if (this.#runOf(asker)?.ended) return;
     const fields = { type, data, source: `/${asker.node}`, reply_to: asker.id };
     this.#node.arrive({ agent: `${asker.agent}@${asker.node}`, run: asker.run, fields });
   }

@@ -136,9 +136,10 @@ class Calls:
         self._node.record.calls.append(name)
         call.attempts += 1
         outcome = attempt()
-        error = outcome.error
-        if error is not None and (isinstance(error, AssertionError) or not isinstance(error, (Exception, SystemExit))):
-            raise error  # a failed check in a fake, or Ctrl-C
+        if (error := outcome.error) is not None:
+            if isinstance(error, AssertionError) or not isinstance(error, (Exception, SystemExit)):
+                raise error  # a failed check in a fake, or Ctrl-C
+            BaseException.with_traceback(error, None)  # a Mock raises one instance, whose traceback would keep growing
         return outcome
 
     def _conclude(self, call: Call, outcome: _tool.Outcome) -> None:

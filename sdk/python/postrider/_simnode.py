@@ -97,7 +97,7 @@ class Node:
                 input.pending = False
 
         self.calls.cancel(run, [call.fields["id"] for call in run.calls])
-        self._questions.fail(run.asker, f"the run {run.name} was {run.error}")
+        self._questions.abort(run)
         self.wake(run)
 
     def _pending(self) -> list[Input]:
@@ -241,6 +241,9 @@ class Node:
         return self.now - input.arrived > max_age or (latest and any(newer))
 
     def _admit(self, run: Run, input: Input) -> bool:
+        if run.ended and "reply_to" in input.fields:
+            return False  # nobody waits for this answer
+
         expired = input.expires is not None and input.expires <= self.now
         if input.agent.partition("@")[0] != run.agent:
             problem = f"the run belongs to the agent {run.agent}"

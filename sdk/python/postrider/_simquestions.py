@@ -47,15 +47,25 @@ class Questions:
         if asker is None:
             return
 
-        unattended_asker = asker["node"] == run.node and node.is_unattended(node.runs[run.node, asker["run"]])
-        if input["type"] == "start" or node.is_unattended(run) or unattended_asker:
-            self.fail(asker, f"the question has become a dead letter of the run {run.name}: {problem}")
+        sender = node.runs[asker["node"], asker["run"]]
+        if input["type"] == "start" or node.is_unattended(run) or node.is_unattended(sender):
+            self._fail(run, asker, problem)
+        else:
+            run.unanswered.append(asker)
 
-    def fail(self, asker: Object | None, error: str) -> None:
-        if asker is not None:
-            self._answer(asker, _effects.FAILED_ANSWER, {"error": error})
+    def abort(self, run: Run) -> None:
+        """Answers all who wait for a run that has been ended by force."""
+        for input in run.inbox:
+            if input.pending and (asker := _effects.asker(input.fields)):
+                input.pending = False
+                run.unanswered.append(asker)
+
+        for asker in filter(None, [*run.unanswered, run.asker]):
+            self._fail(run, asker, run.error)
+
+    def _fail(self, run: Run, asker: Object, why: str) -> None:
+        self._answer(asker, _effects.FAILED_ANSWER, {"error": f"run {run.name} of {run.agent} cannot answer: {why}"})
 
     def _answer(self, asker: Object, type: str, data: Object) -> None:
-        if not self._node.runs[asker["node"], asker["run"]].ended:
-            fields = {"type": type, "data": data, "source": f"/{asker['node']}", "reply_to": asker["id"]}
-            self._node.arrive(Input(f"{asker['agent']}@{asker['node']}", asker["run"], fields))
+        fields = {"type": type, "data": data, "source": f"/{asker['node']}", "reply_to": asker["id"]}
+        self._node.arrive(Input(f"{asker['agent']}@{asker['node']}", asker["run"], fields))

@@ -67,6 +67,7 @@ class Run:
     inbox: deque[Input] = field(default_factory=deque)
     commands: dict[str, list[Input]] = field(default_factory=dict)  # by their IDs
     calls: list[Call] = field(default_factory=list)  # unfinished
+    unanswered: list[Object] = field(default_factory=list)  # the askers whose questions are dead letters
 
     @property
     def ended(self) -> bool:

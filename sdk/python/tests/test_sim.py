@@ -128,7 +128,7 @@ def test_a_parent_waits_only_for_a_local_child(agent, status):
     assert (sim.status("r"), sim.uncertain) == (status, ["release"])
 
     sim.resolve("release")
-    assert (sim.status("r"), sim.status("c"), len(sim.commands)) == ("failed", "failed", 1)
+    assert (sim.status("r"), sim.status("c"), len(sim.commands), sim.dead_letters) == ("failed", "failed", 1, [])
     assert any(event.type == "workflow.cancel_unconfirmed" for event in sim.events) == ("@" in agent)
 
 
@@ -155,6 +155,9 @@ def test_force_skips_the_undo_and_answers_the_parent():
 def test_a_dead_question_is_answered_unless_an_operator_may_requeue_it(agent, type, unattended, status):
     sim = start(parent, [agent, "c", type, "many"], unattended)
     assert (sim.status("r"), len(sim.dead_letters)) == (status, 1)
+
+    sim.cancel("c", force=True)
+    assert sim.error("r").startswith(f"run c of {agent} cannot answer: ")
 
 
 def test_a_fake_agent_keeps_the_code_of_its_failure():

@@ -21,10 +21,10 @@ export class Questions {
      */
     refuse(run: Run, input: json.Fields, problem: string): void;
     /**
-     * @param {json.Fields | undefined} asker
-     * @param {string} error
+     * Answers all who wait for a run that has been ended by force.
+     * @param {Run} run
      */
-    fail(asker: json.Fields | undefined, error: string): void;
+    abort(run: Run): void;
     #private;
 }
 import type { Run } from "./simrun.js";

@@ -46,6 +46,8 @@ export class Run {
     commands: Map<string, Input[]>;
     /** @type {SimCall[]} Unfinished. */
     calls: SimCall[];
+    /** @type {Fields[]} The askers whose questions are dead letters. */
+    unanswered: Fields[];
     /** @type {import("./tool.js").AnyFunction | undefined} Stands in for an agent that no app declares. */
     fake: import("./tool.js").AnyFunction | undefined;
     node: string;
