@@ -180,7 +180,7 @@ var arrows = map[string][]string{
 	"internal/host/kind":                {"agent", "internal/host/endpoint", "internal/host/subprocess"},
 	"internal/host/app": {
 		"agent", "internal/host/kind", "internal/host/subprocess", "internal/host/tool", "internal/record",
-		"internal/record/ingress", "internal/schedule",
+		"internal/record/ingress", "internal/replay", "internal/schedule",
 	},
 	"internal/host/llm": {
 		"agent", "internal/glob", "internal/host/endpoint", "internal/record", "internal/record/ingress",
@@ -208,6 +208,7 @@ var arrows = map[string][]string{
 	"internal/reload":         {"agent", "internal/sqlite"},
 	"internal/record/journal": {},
 	"internal/replay": {
+		"internal/setup",
 		"agent", "internal/record", "internal/record/ingress", "internal/record/journal", "internal/sqlite", "internal/sqlite/chain",
 	},
 	"internal/retry":              {},
@@ -255,7 +256,7 @@ var arrows = map[string][]string{
 		"internal/sqlite/idempotency",
 	},
 	"internal/web/postbody": {"internal/record/ingress"},
-	"internal/wiring":       {"internal/mqtt/devbroker", "internal/record/ingress", "internal/reload"},
+	"internal/wiring":       {"internal/mqtt/devbroker", "internal/record/ingress", "internal/reload", "internal/replay"},
 	"node": {
 		"agent", "executor", "executor/query", "executor/runner", "fold", "internal/glob", "internal/mqtt",
 		"internal/mqtt/devbroker", "internal/mqtt/presence", "internal/postgres", "internal/record",

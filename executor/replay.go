@@ -24,6 +24,9 @@ func Replay(ctx context.Context, store *sqlite.Store, o replay.Options) (*replay
 	return report, err
 }
 
+// UnfinishedRuns returns the reader with which a node checks the code of its apps.
+func UnfinishedRuns(store *sqlite.Store) *replay.Runs { return replay.NewRuns(store, replayRules{}) }
+
 // replayRules implements replay.Executor with the code of real steps.
 type replayRules struct{}
 

@@ -6,6 +6,9 @@ import (
 	"log/slog"
 	"strings"
 
+	"github.com/prometheus/client_golang/prometheus"
+
+	"postrider/executor"
 	"postrider/executor/query"
 	"postrider/outbox"
 )
@@ -47,6 +50,27 @@ func (n *Node) checkBlocked(ctx context.Context) (degraded string, err error) {
 // checkFailures is the readiness check that names the recent failures of unattended agents.
 func (n *Node) checkFailures(context.Context) (degraded string, err error) {
 	return strings.Join(append(n.executor.Failures(), n.runner.Failures()...), "; "), nil
+}
+
+// attachApps lets the apps check the unfinished runs, and adds the readiness check and the metric for the result.
+func (n *Node) attachApps(ctx context.Context) {
+	stranded := func() (runs int, description string) { return 0, "" }
+	if apps := n.o.apps.Checker; apps != nil {
+		apps.Attach(ctx, executor.UnfinishedRuns(n.db.store))
+		stranded = apps.Stranded
+	}
+
+	n.http.watch("stranded", func(context.Context) (string, error) {
+		_, description := stranded()
+		return description, nil
+	})
+	n.http.metrics.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "postrider_stranded_runs",
+		Help: "Unfinished runs that the code of their app cannot continue.",
+	}, func() float64 {
+		runs, _ := stranded()
+		return float64(runs)
+	}))
 }
 
 // newFoldTracker returns the tracker of a database's known folds, and adds its metrics and health checks to http.

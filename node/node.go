@@ -74,6 +74,7 @@ func Open(ctx context.Context, path string, o Options) (*Node, error) {
 		return nil, errors.Join(fmt.Errorf("start executor: %w", err), n.Close())
 	}
 
+	n.attachApps(ctx)
 	n.reporter = n.newReporter()
 	n.reporter.Update(ctx)
 	return n, nil

@@ -107,6 +107,9 @@ func (n *Node) supervise(ctx context.Context) error {
 	g.Add(actor(ctx, func(ctx context.Context) error {
 		return reload.Serve(ctx, n.db.store, n.o.Agents, n.o.Logger, n.o.apps.Reloadable...)
 	}))
+	if apps := n.o.apps.Checker; apps != nil {
+		g.Add(actor(ctx, apps.WatchRuns))
+	}
 	g.Add(actor(ctx, n.folds.Run))
 	g.Add(actor(ctx, n.reporter.Run))
 	g.Add(actor(ctx, n.http.serve))

@@ -83,6 +83,9 @@ func (n *Node) describeAgents() (list []setup.Agent) {
 	for _, name := range slices.Sorted(maps.Keys(n.o.Agents)) {
 		a := setup.Agent{Name: name, Outage: setup.Cause(n.executor.Outage(name))}
 		a.Kind, a.Source = describe(n.o.Agents[name])
+		if handlers, ok := n.o.Agents[name].(interface{ DescribeResults() []string }); ok {
+			a.Results = handlers.DescribeResults()
+		}
 		list = append(list, a)
 	}
 	return list

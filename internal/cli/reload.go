@@ -28,11 +28,14 @@ second. The process gets no test input, so a later failure is not noticed. The o
 exit code is 1. It is 5 if no node is running. The command reaches the node through the database, so it also works
 with --listen off. It waits for at most 45 seconds.
 
-A reload does not check that a changed workflow can continue its unfinished runs. Run postrider replay --all first.`,
+An app also keeps its old version if the new code cannot continue an unfinished run that the running code can. The
+error names the run and the line. The edit stays on disk, so fix or revert it before the node restarts. With --force, and
+under dev, the code is loaded anyway, and the log and postrider health name the runs.`,
 		Example: "  postrider reload\n  postrider reload --db /var/lib/postrider/postrider.db --reason 'new tariff'",
 		Args:    a.rejectFlags(a.noArgs, "tenant"),
 	}
 	c.Flags().StringVar(&r.Reason, "reason", "", "`TEXT` for the audit log")
+	c.Flags().BoolVar(&r.Force, "force", false, "reload an app even if its new code cannot continue an unfinished run")
 	config.AllowVariables(c.Flags(), "reason")
 
 	c.RunE = func(c *cobra.Command, _ []string) error {
@@ -46,6 +49,9 @@ A reload does not check that a changed workflow can continue its unfinished runs
 			case errors.Is(err, ops.ErrNoNode):
 				return cmdkit.WithHint(err, "a node reads its agents' files when it starts; "+
 					"to reload another node, select its database with --db FILE")
+			case errors.Is(err, ops.ErrReloadRefused):
+				return cmdkit.WithHint(err, "fix or revert the files, because a restart would load them; "+
+					"or let these runs end first, or add --force")
 			case errors.Is(err, ops.ErrReloadFailed):
 				return cmdkit.WithHint(err, "fix or revert the files at once, because any further process of an exec "+
 					"agent starts from them; the node's log has a process's full output")

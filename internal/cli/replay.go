@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -43,7 +44,8 @@ with what the step committed. Nothing is committed, no call is performed and not
 running, and --db may name a backup. The agent's own side effects, such as its HTTP requests, are repeated.
 
 For a workflow, only check that the new code matches the run's current journal. That applies no input and does not
-execute ctx.run. Runs of an llm agent are not replayed, because that would send billed requests.
+execute ctx.run. For an app, also check each run's state, pending inputs, unfinished calls and undo list, as reload
+does. Runs of an llm agent are not replayed, because that would send billed requests.
 
 --all checks every run that is neither done nor failed, in all tenants unless --tenant names one, and shows its progress
 on stderr. The runs of agents for which no code is given are listed as not compared. With --app, they differ instead if
@@ -55,8 +57,8 @@ as pruned steps. The exit code is 1 if a run differs or the new code fails, if C
 are runs with steps but none could be checked. To see what the new code prints, add --log-level info.
 
 Steps that older code has recorded keep differing after you have deployed a change. With --allow-changes, added,
-removed and changed values are still shown, but do not fail the command. A rejected journal, a missing agent and a
-failed step still do.`,
+removed and changed values are still shown, but do not fail the command. A rejected journal, a stranded run, a
+missing agent and a failed step still do.`,
 		Example: "  postrider replay run-1 --agent counter=exec:'python3 counter_v2.py'\n" +
 			"  postrider replay --all --app 'python3 shop.py'\n" +
 			"  postrider replay --all --app 'python3 shop.py' --db backup.db -o json",
@@ -124,7 +126,7 @@ func (a *app) runReplay(ctx context.Context, o replayFlags) error {
 	}
 
 	broken := slices.ContainsFunc(report.Differences, func(d *replay.Difference) bool {
-		return d.Kind == replay.Missing || d.Kind == replay.Journal || d.Kind == replay.Failed
+		return slices.Contains([]string{replay.Missing, replay.Journal, replay.Stranded, replay.Failed}, d.Kind)
 	})
 	switch {
 	case broken || report.Differing > 0 && !o.allow:
@@ -156,7 +158,7 @@ func (a *app) replay(ctx context.Context, o replayFlags) (_ *replay.Report, err 
 	var level slog.LevelVar
 	level.Set(slog.LevelDebug)
 	exec := o.Exec
-	exec.Procs, exec.Logger = 1, slog.New(minimumLevel{a.Log.Handler(), &level})
+	exec.Procs, exec.Logger = 1, slog.New(codeLog{a.Log.Handler(), &level, new(sync.Map)})
 	agents, err := hostNewAgents(o.AgentSpecs, exec, options.Code)
 	defer func() { err = errors.Join(err, closeAgents(ctx, agents)) }()
 	if err != nil {
@@ -243,7 +245,7 @@ func hostNewApps(
 	plan := set.Plan()
 	plan.Adopt()
 	for name, hosted := range plan.Agents {
-		code[name] = replay.Code{Agent: hosted, Workflow: slices.Contains(plan.Workflows, name)}
+		code[name] = replay.Code{Agent: hosted, App: new(set.CheckTarget(name))}
 	}
 	return func() { cmdkit.CloseApps(ctx, set) }, nil
 }

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"postrider/internal/cli/cmdkit"
@@ -47,18 +48,39 @@ func (p *replayProgress) show(runs, total, steps int64) {
 	}
 }
 
-// minimumLevel drops the log lines below a level that may change.
-type minimumLevel struct {
+// sideEffectPrefix starts the line with which an SDK warns of a side effect in a workflow's own code.
+const sideEffectPrefix = "workflow.side_effect:"
+
+// codeLog is the log of the new code. It drops the lines below a level that may change, but shows each warning of a
+// side effect once.
+type codeLog struct {
 	slog.Handler
-	level slog.Leveler
+	level  slog.Leveler
+	warned *sync.Map
 }
 
-func (h minimumLevel) Enabled(ctx context.Context, level slog.Level) bool {
-	return level >= h.level.Level() && h.Handler.Enabled(ctx, level)
+func (h codeLog) Enabled(ctx context.Context, level slog.Level) bool {
+	return level >= slog.LevelInfo || h.Handler.Enabled(ctx, level)
 }
 
-func (h minimumLevel) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return minimumLevel{h.Handler.WithAttrs(attrs), h.level}
+func (h codeLog) Handle(ctx context.Context, r slog.Record) error {
+	for attr := range r.Attrs {
+		if text := attr.Value.String(); attr.Key == "text" && strings.HasPrefix(text, sideEffectPrefix) {
+			if _, repeated := h.warned.LoadOrStore(text, true); repeated {
+				return nil
+			}
+			r.Level, r.Message = slog.LevelWarn, "a workflow has a side effect"
+		}
+	}
+
+	if r.Level < h.level.Level() || !h.Handler.Enabled(ctx, r.Level) {
+		return nil
+	}
+	return h.Handler.Handle(ctx, r)
+}
+
+func (h codeLog) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return codeLog{h.Handler.WithAttrs(attrs), h.level, h.warned}
 }
 
 func counted(n int64, noun string) string {
@@ -104,6 +126,8 @@ func differenceLines(d *replay.Difference) []string {
 		title = "agent missing"
 	case replay.Journal:
 		title = "journal rejected"
+	case replay.Stranded:
+		title = "stranded"
 	case replay.Failed:
 		title = "failed"
 	}

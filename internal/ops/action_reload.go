@@ -13,7 +13,10 @@ import (
 )
 
 // Reload makes the running node replace its agents' processes and read their files again.
-type Reload struct{ Reason string }
+type Reload struct {
+	Reason string
+	Force  bool // also load code that cannot continue an unfinished run
+}
 
 // Reloaded is the result of Reload.
 type Reloaded = reload.Outcome
@@ -21,7 +24,8 @@ type Reloaded = reload.Outcome
 // The ways in which a reload fails.
 var (
 	ErrNoNode        = errors.New("no node is running")
-	ErrReloadFailed  = errors.New("reload failed") // for at least one agent; the others were reloaded
+	ErrReloadFailed  = errors.New("reload failed")       // for at least one agent; the others were reloaded
+	ErrReloadRefused = fmt.Errorf("%w", ErrReloadFailed) // a failure that Force would override
 	ErrReloadTimeout = errors.New("the node did not answer in time; if it has reloaded, the audit log has the outcome")
 )
 
@@ -49,12 +53,14 @@ func (r Reload) Do(ctx context.Context, store *sqlite.Store) (Reloaded, error) {
 		return Reloaded{}, err
 	}
 
-	outcome, err := reload.Request(ctx, store, r.Reason, reloadTimeout, check)
+	outcome, err := reload.Request(ctx, store, r.Reason, r.Force, reloadTimeout, check)
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
 		return Reloaded{}, fmt.Errorf("%w: %w", ErrReloadTimeout, context.DeadlineExceeded)
 	case err != nil:
 		return Reloaded{}, err
+	case outcome.HasRefusal():
+		return Reloaded{}, fmt.Errorf("%w: %s", ErrReloadRefused, outcome)
 	case outcome.HasFailure():
 		return Reloaded{}, fmt.Errorf("%w: %s", ErrReloadFailed, outcome)
 	case !idempotency.HasKey(ctx):

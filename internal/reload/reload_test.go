@@ -62,7 +62,7 @@ func (f *fixture) serve() {
 }
 
 func (f *fixture) request() (Outcome, error) {
-	return Request(f.t.Context(), f.store, "why", time.Minute, func() error { return nil })
+	return Request(f.t.Context(), f.store, "why", false, time.Minute, func() error { return nil })
 }
 
 func (f *fixture) want(query, want string) {
@@ -132,7 +132,7 @@ func TestAbandonedRequestIsNotAnsweredLater(t *testing.T) {
 		if _, err := f.request(); !errors.Is(err, context.DeadlineExceeded) {
 			f.t.Errorf("without an answer: %v", err)
 		}
-		if _, err := Request(f.t.Context(), f.store, "", time.Hour, func() error { return stopped }); !errors.Is(err, stopped) {
+		if _, err := Request(f.t.Context(), f.store, "", false, time.Hour, func() error { return stopped }); !errors.Is(err, stopped) {
 			f.t.Errorf("without a node: %v", err)
 		}
 		if _, err := insert(f.t.Context(), f.store, "killed", time.Second); err != nil {

@@ -17,6 +17,9 @@ import (
 
 const pollInterval = 200 * time.Millisecond
 
+// forceMark precedes the stored reason of a forced reload. A reason itself has no control character.
+const forceMark = "forced\n"
+
 // Outcome is the result of a reload.
 type Outcome struct {
 	Agents []AgentOutcome `json:"agents"` // sorted by name
@@ -28,6 +31,7 @@ type AppOutcome struct {
 	App          string `json:"app"`
 	Status       Status `json:"status"`
 	Error        string `json:"error,omitempty"`         // only with Failed
+	Refused      bool   `json:"refused,omitempty"`       // only with Failed: force would override the error
 	NeedsRestart string `json:"needs_restart,omitempty"` // the changes that were not applied
 }
 
@@ -51,10 +55,14 @@ const (
 // Request asks the node to reload, and waits for the outcome for at most timeout. It calls check while it waits, and
 // gives up if that fails. A request that the node has not begun by then is withdrawn.
 func Request(
-	ctx context.Context, store *sqlite.Store, reason string, timeout time.Duration, check func() error,
+	ctx context.Context, store *sqlite.Store, reason string, force bool, timeout time.Duration, check func() error,
 ) (Outcome, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+
+	if force {
+		reason = forceMark + reason
+	}
 
 	poller := store.Poller(pollInterval)
 	id, err := insert(ctx, store, reason, timeout)

@@ -30,12 +30,21 @@ type App interface {
 	String() string
 	Agents() []string
 
-	// Reload is that of reloader. It also describes the changes that only a restart applies.
-	Reload(ctx context.Context) (needsRestart string, err error)
+	// Reload is that of reloader. It also describes the changes that only a restart applies. Without force, it
+	// returns a refusal for code that cannot continue an unfinished run.
+	Reload(ctx context.Context, force bool) (needsRestart string, err error)
 }
 
-// agentTimeout bounds one call of Reload.
-const agentTimeout = 30 * time.Second
+type refusal interface {
+	error
+	Refused()
+}
+
+const (
+	appTimeout   = 35 * time.Second // for one call of App.Reload
+	agentTimeout = 30 * time.Second // for one call of an agent's Reload
+	totalTimeout = 40 * time.Second
+)
 
 // server answers requests, one at a time.
 type server struct {
@@ -80,8 +89,13 @@ func (s *server) answerNext(ctx context.Context) error {
 		return fmt.Errorf("find a request: %w", err)
 	}
 
+	reason, force := strings.CutPrefix(reason, forceMark)
+	if force {
+		reason = strings.TrimPrefix(reason+"; forced", "; ")
+	}
+
 	// Retry only the write, so that a full disk does not replace the processes again and again.
-	outcome := s.reloadAll(ctx)
+	outcome := s.reloadAll(ctx, force)
 	for ctx.Err() == nil {
 		err := s.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 			return answer(ctx, tx, id, reason, outcome)
@@ -98,14 +112,14 @@ func (s *server) answerNext(ctx context.Context) error {
 
 // reloadAll reloads the agents concurrently and independently. The apps come first, because the edited file of an llm
 // agent may name a new tool.
-func (s *server) reloadAll(ctx context.Context) Outcome {
-	ctx, cancel := context.WithTimeout(ctx, agentTimeout)
+func (s *server) reloadAll(ctx context.Context, force bool) Outcome {
+	ctx, cancel := context.WithTimeout(ctx, totalTimeout)
 	defer cancel()
 
 	var all sync.WaitGroup
 	apps := make([]AppOutcome, len(s.apps))
 	for i, app := range s.apps {
-		all.Go(func() { apps[i] = s.reloadApp(ctx, app) })
+		all.Go(func() { apps[i] = s.reloadApp(ctx, app, force) })
 	}
 	all.Wait()
 
@@ -139,11 +153,15 @@ func (s *server) reloadAll(ctx context.Context) Outcome {
 	return Outcome{Agents: outcomes, Apps: apps}
 }
 
-func (s *server) reloadApp(ctx context.Context, app App) AppOutcome {
-	changes, err := app.Reload(ctx)
+func (s *server) reloadApp(ctx context.Context, app App, force bool) AppOutcome {
+	ctx, cancel := context.WithTimeout(ctx, appTimeout)
+	defer cancel()
+
+	changes, err := app.Reload(ctx, force)
 	if err != nil {
 		s.log.Error("app was not reloaded", "app", app.String(), "err", err)
-		return AppOutcome{App: app.String(), Status: Failed, Error: err.Error()}
+		_, refused := errors.AsType[refusal](err)
+		return AppOutcome{App: app.String(), Status: Failed, Error: err.Error(), Refused: refused}
 	}
 
 	s.log.Info("app reloaded", "app", app.String())
@@ -158,6 +176,9 @@ func (s *server) invoke(ctx context.Context, name string, r reloader) (err error
 			s.log.Error("agent panicked", "agent", name, "stack", string(debug.Stack()))
 		}
 	}()
+
+	ctx, cancel := context.WithTimeout(ctx, agentTimeout)
+	defer cancel()
 	return r.Reload(ctx)
 }
 
@@ -197,6 +218,11 @@ func (o Outcome) Restarts() (notes []string) {
 func (o Outcome) HasFailure() bool {
 	return slices.ContainsFunc(o.Agents, func(a AgentOutcome) bool { return a.Status == Failed }) ||
 		slices.ContainsFunc(o.Apps, func(a AppOutcome) bool { return a.Status == Failed })
+}
+
+// HasRefusal reports whether a forced reload would override a failure.
+func (o Outcome) HasRefusal() bool {
+	return slices.ContainsFunc(o.Apps, func(a AppOutcome) bool { return a.Refused })
 }
 
 // String describes each failure, and then names the agents that were reloaded.

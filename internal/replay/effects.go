@@ -50,7 +50,11 @@ func (c *comparison) compare(ctx context.Context, e agent.Effects) error {
 	c.compareRecords(e)
 	c.compareCalls(e.Calls)
 	c.compareCancel(e.Cancel)
-	c.compareCancelCalls(e.CancelCalls)
+	if e.Withdraw != "" { // the node does not store which field has cancelled a call
+		c.gap(NoCancel)
+	} else {
+		c.compareCancelCalls(e.CancelCalls)
+	}
 
 	if e.Cancellable && !c.run.cancellable {
 		c.diff(root("cancellable"), []byte("false"), []byte("true"))

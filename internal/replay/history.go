@@ -11,18 +11,17 @@ import (
 
 	"postrider/agent"
 	"postrider/internal/record"
+	"postrider/internal/setup"
 	"postrider/internal/sqlite"
 	"postrider/internal/sqlite/chain"
 )
 
-// runWindow is the range of run IDs that one query scans, so that many finished runs do not make it a long one.
-const runWindow = 4096
-
 // nodeFacts has the facts about a node that explain why a row is missing or has changed.
 type nodeFacts struct {
 	name          string
-	lastRun       int64 // later runs are left out, because new ones could keep arriving
-	deletesInputs bool  // it prunes steps or has removed runs, and with them the inputs that they consumed
+	setup         setup.Node // as last reported
+	lastRun       int64      // later runs are left out, because new ones could keep arriving
+	deletesInputs bool       // it prunes steps or has removed runs, and with them the inputs that they consumed
 
 	// The times of the last operator actions that change rows of earlier steps; 0: never.
 	droppedUS  int64 // the input is deleted later
@@ -49,7 +48,10 @@ func readNodeFacts(ctx context.Context, store *sqlite.Store) (n nodeFacts, err e
 	if err != nil {
 		return n, fmt.Errorf("read the node's settings: %w", err)
 	}
-	return n, nil
+
+	stored, err := setup.ReadNode(ctx, store)
+	n.setup = stored.Report
+	return n, err
 }
 
 func findRun(ctx context.Context, store *sqlite.Store, tenant, name string) (id int64, err error) {
@@ -62,27 +64,6 @@ func findRun(ctx context.Context, store *sqlite.Store, tenant, name string) (id 
 		return 0, fmt.Errorf("look up run %s: %w", name, err)
 	}
 	return id, nil
-}
-
-// eachUnfinished visits the selected tenant's runs that are neither done nor failed, outside any transaction.
-func (p *replayer) eachUnfinished(ctx context.Context, visit func(ctx context.Context, run int64) error) error {
-	for after := int64(0); after < p.node.lastRun; after += runWindow {
-		ids, err := sqlite.RowIDs(ctx, p.store, "list unfinished runs", `SELECT id
-			FROM run
-			WHERE id > ?1 AND id <= ?2 AND status NOT IN ('done', 'failed') AND name <> ?3 AND (?4 = '' OR tenant = ?4)
-			ORDER BY id`,
-			after, min(after+runWindow, p.node.lastRun), record.NodeRun, p.o.Tenant)
-		if err != nil {
-			return err
-		}
-
-		for _, id := range ids {
-			if err := visit(ctx, id); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
 }
 
 // run is a run as it was when its replay began, and what the replay has learned about it since.

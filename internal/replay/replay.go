@@ -7,22 +7,23 @@
 //   - Its memory use depends on the size of a step, and not on the number of steps or runs.
 //
 // history.go and records.go read a step. effects.go, commands.go and cancellations.go compare it with a reply, using
-// diff.go. report.go groups the results.
+// diff.go. report.go groups the results. unfinished.go and check.go decide whether code can continue a run, also for the
+// node's start and reloads.
 package replay
 
 import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"postrider/agent"
 	"postrider/internal/record/journal"
-	"postrider/internal/retry"
+	"postrider/internal/setup"
 	"postrider/internal/sqlite"
 )
 
@@ -54,9 +55,9 @@ type Options struct {
 
 // Code is the new code of an agent.
 type Code struct {
-	Agent    agent.Agent
-	Workflow bool // it gets only checks, whatever a run's state is
-	Model    bool // it is an llm agent, and gets no request
+	Agent agent.Agent
+	Model bool    // it is an llm agent, and gets no request
+	App   *Target // nil unless the agent belongs to an app
 }
 
 // Executor has the rules that a replay shares with real steps. Package executor implements it.
@@ -73,6 +74,7 @@ type Executor interface {
 type replayer struct {
 	store    *sqlite.Store
 	executor Executor
+	runs     *Runs
 	o        Options
 	node     nodeFacts
 	report   *Report
@@ -86,6 +88,7 @@ func Run(ctx context.Context, store *sqlite.Store, executor Executor, o Options)
 	p := &replayer{
 		store:    store,
 		executor: executor,
+		runs:     NewRuns(store, executor),
 		o:        o,
 		report:   newReport(cmp.Or(o.Limit, 10)),
 		faults:   map[string]int{},
@@ -114,11 +117,12 @@ func (p *replayer) replayRuns(ctx context.Context) (err error) {
 		return p.replayRun(ctx, id)
 	}
 
-	if err := p.eachUnfinished(ctx, func(context.Context, int64) error { p.total++; return nil }); err != nil {
+	count := func(context.Context, int64) error { p.total++; return nil }
+	if err := p.runs.eachID(ctx, p.o.Tenant, p.node.lastRun, count); err != nil {
 		return err
 	}
 	p.showProgress()
-	return p.eachUnfinished(ctx, p.replayRun)
+	return p.runs.eachID(ctx, p.o.Tenant, p.node.lastRun, p.replayRun)
 }
 
 func (p *replayer) showProgress() {
@@ -143,14 +147,20 @@ func (p *replayer) replayRun(ctx context.Context, id int64) error {
 		p.report.addGap(Model, r.agent, r.at(0), r.head)
 	case r.head == 0:
 		p.report.Unstarted++
+		err = p.checkHandlers(ctx, r, code)
 	case p.faults[r.agent] >= maxFaults:
 		p.report.addGap(GaveUp, r.agent, r.at(0), r.head)
 	case r.state == nil: // it may be a journal, so no step is safe to repeat
 		p.report.addGap(Damaged, r.agent, r.at(0), r.head)
-	case code.Workflow || journal.Is(r.state):
-		err = p.checkJournal(ctx, r, code.Agent)
+	case code.App != nil && code.App.Workflow || journal.Is(r.state):
+		if err = p.check(ctx, r, code, Journal); err == nil {
+			p.report.Checked++
+			p.report.Journals++
+		}
 	default:
-		err = p.replaySteps(ctx, r, code.Agent)
+		if err = p.replaySteps(ctx, r, code.Agent); err == nil {
+			err = p.checkHandlers(ctx, r, code)
+		}
 	}
 
 	p.report.Runs++
@@ -158,34 +168,54 @@ func (p *replayer) replayRun(ctx context.Context, id int64) error {
 	return err
 }
 
-// checkJournal asks the new code whether it can continue a workflow.
-func (p *replayer) checkJournal(ctx context.Context, r *run, a agent.Agent) error {
-	e, failed, err := p.ask(ctx, a, agent.Step{
-		Tenant:  r.tenant,
-		Run:     r.name,
-		Branch:  r.lineage[len(r.lineage)-1].ulid,
-		Agent:   r.agent,
-		Number:  r.head + 1,
-		Attempt: 1,
-		Now:     time.Now().UTC(),
-		State:   r.state,
-		Replay:  agent.ReplayCheck,
-	})
-	if err != nil {
+// checkHandlers checks a run if its agent has an app's handlers. A raw agent could mistake that for a step.
+func (p *replayer) checkHandlers(ctx context.Context, r *run, code Code) error {
+	if code.App == nil || code.App.Workflow || p.faults[r.agent] >= maxFaults {
+		return nil
+	}
+	return p.check(ctx, r, code, Stranded)
+}
+
+// check reports why the new code cannot continue a run. kind is that of the problems that the code itself reports.
+func (p *replayer) check(ctx context.Context, r *run, code Code, kind string) error {
+	u, err := p.runs.Read(ctx, r.id)
+	if u == nil || err != nil {
 		return err
 	}
 
-	effects := len(e.Events) + len(e.Commands) + len(e.Messages) + len(e.Calls) + len(e.Cancel) + len(e.CancelCalls)
-	if failed == nil && (e.State != nil || effects > 0 || e.Next != agent.Wait || e.Pause != "") {
-		failed = &failure{message: "the new code answered the check with a state or effects, so it is not a workflow"}
+	problems, err := u.Check(ctx, p.target(r.agent, code))
+	for _, problem := range problems {
+		if !problem.Reported { // those come last
+			kind = Stranded
+		}
+		p.report.addError(kind, r.agent, r.at(0), "", problem.Message, problem.Detail)
 	}
-	if failed != nil {
-		p.report.addError(Journal, r.agent, r.at(0), "", failed.message, failed.detail)
+	if fault := len(problems) > 0 && problems[0].Fault; fault || kind == Journal {
+		p.countFault(r.agent, fault)
+	}
+	return err
+}
+
+// target completes the new code with what the node has reported: its result handlers, and the tools outside the app.
+func (p *replayer) target(name string, code Code) Target {
+	if code.App == nil {
+		return Target{Ask: code.Agent.Step}
 	}
 
-	p.report.Checked++
-	p.report.Journals++
-	return nil
+	var hosted setup.Agent
+	if i := slices.IndexFunc(p.node.setup.Agents, func(a setup.Agent) bool { return a.Name == name }); i >= 0 {
+		hosted = p.node.setup.Agents[i]
+	}
+
+	t := *code.App
+	t.FormerResults = hosted.Results
+	t.Tool = func(tool string) (json.RawMessage, bool) {
+		schema, found := code.App.Tool(tool)
+		return schema, found || hosted.Name == "" || slices.ContainsFunc(p.node.setup.Tools, func(t setup.Tool) bool {
+			return t.Name == tool && (t.Kind != hosted.Kind || t.Source != hosted.Source)
+		})
+	}
+	return t
 }
 
 // replaySteps replays the kept steps of a run's live lineage.
@@ -328,53 +358,22 @@ func (c *comparison) keepConfirmed(other *comparison) {
 	c.changes = slices.DeleteFunc(c.changes, func(x change) bool { return x.replayed == nil && unstable[x.at.parent] })
 }
 
-// failure is an error of the new code.
-type failure struct{ message, detail string }
-
-// detailedError is the error of a crashed process, with the end of its stderr.
-type detailedError interface {
-	error
-	ErrorDetail() string
-}
-
-// ask sends a request, and returns the resolved effects or the failure. err is set if the replay cannot go on.
-func (p *replayer) ask(ctx context.Context, a agent.Agent, s agent.Step) (_ agent.Effects, _ *failure, err error) {
-	e, stepErr := invoke(ctx, a, s)
-	if ctx.Err() != nil {
-		return e, nil, context.Cause(ctx)
-	}
-	if _, outage := errors.AsType[*agent.OutageError](stepErr); outage {
-		return e, nil, stepErr
+// ask is send for a recorded step, whose effects it resolves.
+func (p *replayer) ask(ctx context.Context, a agent.Agent, s agent.Step) (agent.Effects, *failure, error) {
+	e, failed, err := send(ctx, s, a)
+	p.countFault(s.Agent, failed != nil && failed.fault)
+	if failed != nil || err != nil {
+		return e, failed, err
 	}
 
-	said, answered := errors.AsType[*agent.Error](stepErr)
-	if stepErr != nil && !answered {
-		p.faults[s.Agent]++
-		message := strings.TrimPrefix(stepErr.Error(), "agent "+s.Agent+", step "+s.ID()+": ")
-		message, detail, _ := strings.Cut(message, "\n")
-		if detailed, ok := errors.AsType[detailedError](stepErr); ok {
-			detail = detailed.ErrorDetail()
-		}
-		return e, &failure{message, detail}, nil
-	}
-
-	p.faults[s.Agent] = 0
-	if answered {
-		return e, &failure{cmp.Or(said.Message, string(said.Code)), said.Detail}, nil
-	}
 	if e, err = p.executor.Resolve(p.node.name, s, e); err != nil {
 		return e, &failure{message: "invalid effects: " + err.Error()}, nil
 	}
 	return e, nil, nil
 }
 
-// invoke calls the agent. The deadline is a real one, because the recorded deadline has passed.
-func invoke(ctx context.Context, a agent.Agent, s agent.Step) (_ agent.Effects, err error) {
-	defer retry.Recover(&err)
-
-	s.State = bytes.Clone(s.State) // a Go agent may modify it
-	s.Deadline = time.Now().Add(stepDeadline).UTC()
-	ctx, cancel := context.WithDeadline(ctx, s.Deadline)
-	defer cancel()
-	return a.Step(ctx, s)
+func (p *replayer) countFault(agent string, fault bool) {
+	if p.faults[agent]++; !fault {
+		p.faults[agent] = 0
+	}
 }

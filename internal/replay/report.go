@@ -84,12 +84,13 @@ func (o *Occurrences) add(p Place, steps int64) {
 
 // Values of Difference.Kind.
 const (
-	Missing = "missing" // the new code no longer has the run's agent
-	Journal = "journal" // the new code rejects a workflow's journal
-	Failed  = "error"   // the new code failed, or its reply is invalid
-	Added   = "added"
-	Removed = "removed"
-	Changed = "changed"
+	Missing  = "missing"  // the new code no longer has the run's agent
+	Journal  = "journal"  // the new code rejects a workflow's journal
+	Stranded = "stranded" // it cannot continue from the run's state, inputs, calls or undo list
+	Failed   = "error"    // the new code failed, or its reply is invalid
+	Added    = "added"
+	Removed  = "removed"
+	Changed  = "changed"
 )
 
 // Difference is a group of equal changes in the runs of one agent. Its details are those of the first place.
@@ -112,8 +113,8 @@ type Difference struct {
 
 // fieldOrder lists the fields by how much a difference in them matters.
 var fieldOrder = []string{
-	Missing, Journal, Failed, "calls", "commands", "messages", "cancel_calls", "cancel", "next", "pause", "cancellable",
-	"events", "state",
+	Missing, Journal, Stranded, Failed,
+	"calls", "commands", "messages", "cancel_calls", "cancel", "next", "pause", "cancellable", "events", "state",
 }
 
 // Gap is something that was not compared in the runs of one agent.
@@ -201,7 +202,7 @@ func excerpt(value []byte) []byte {
 // incidental matches the checksums and step numbers in a message, which differ between runs that fail for the same reason.
 var incidental = regexp.MustCompile(`\b[0-9a-f]{8,}\b|\bstep \d+`)
 
-// addError adds a difference of the kind Missing, Journal or Failed.
+// addError adds a difference of the kind Missing, Journal, Stranded or Failed.
 func (r *Report) addError(kind, agent string, p Place, input, message, detail string) {
 	message = record.Shorten(message, maxValue)
 	if len(detail) > maxDetail { // most languages name the error at the end

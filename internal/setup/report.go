@@ -48,6 +48,8 @@ type Agent struct {
 	Kind   string `json:"kind"`
 	Source string `json:"source"`
 	Outage string `json:"outage"` // from Cause; "": none
+
+	Results []string `json:"results,omitempty"` // the tools whose results an app's agent handles; for postrider replay
 }
 
 // Tool is a tool, or an MCP server under the name SERVER.*.

@@ -9,11 +9,13 @@ import (
 	"postrider/internal/mqtt/devbroker"
 	"postrider/internal/record/ingress"
 	"postrider/internal/reload"
+	"postrider/internal/replay"
 )
 
 // Apps is what a node needs to know about the apps that it hosts, besides their agents and tools.
 type Apps struct {
 	Reloadable []reload.App
+	Checker    Checker        // may be nil
 	Rules      []ingress.Rule // those of the subscriptions that an app has declared
 	Retained   map[ingress.Rule]ingress.Retained
 	Skips      []Skip
@@ -22,6 +24,13 @@ type Apps struct {
 	// Broker replaces the broker that node.Dev starts. It keeps its clients while the node restarts, and the node does
 	// not close it.
 	Broker *devbroker.Broker
+}
+
+// Checker checks whether the apps' code can continue the unfinished runs. Package app has the details.
+type Checker interface {
+	Attach(ctx context.Context, runs *replay.Runs)
+	WatchRuns(ctx context.Context) error
+	Stranded() (runs int, description string)
 }
 
 // Skip is a declared --max-age or --latest, for the inputs of one agent.

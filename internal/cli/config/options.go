@@ -136,6 +136,7 @@ func Wiring(apps *app.Set, plan *app.Plan) wiring.Apps {
 	}
 	for _, a := range apps.Apps {
 		w.Reloadable = append(w.Reloadable, a)
+		w.Checker = apps
 	}
 	for _, c := range plan.Connects {
 		w.Connects = append(w.Connects, wiring.Connect(c))

@@ -4,6 +4,9 @@
 // An app's command runs in two roles. One pool of processes takes the steps of all its agents, and one tool process
 // declares the app and performs its calls. A call is bound to a tool process before it is marked as started, and is
 // judged by that process's own declarations. A tool process that was replaced ends after its last function has returned.
+//
+// New code must be able to continue the unfinished runs. reload.go and trial.go refuse it otherwise, pool.go keeps refused
+// code from taking steps, and stranded.go reports the runs if such code runs anyway.
 package app
 
 import (
@@ -40,7 +43,7 @@ type App struct {
 
 	set    *Set
 	launch string // the command, with the variables that an app needs
-	pool   kind.Shared
+	pool   *pool
 	log    *slog.Logger
 
 	loading  chan struct{} // a lock, held while a tool process starts
@@ -52,6 +55,7 @@ type App struct {
 	current generation
 	hosted  Layout // what the running node was started with
 	wanted  int    // the newest version of the code that has taken a step
+	held    bool   // the files are being checked or were refused, so no process may start from them
 	failure *failure
 	all     []*tool.AppProcess // current and retired ones
 }
@@ -61,6 +65,10 @@ type generation struct {
 	*Declaration
 	process *tool.AppProcess // already retired if there are no tools
 	version int              // of the files before the process started
+
+	took    time.Duration // its start
+	rewrote bool          // the files changed during its start, perhaps through the command itself
+	former  Layout        // of the code that it has replaced
 }
 
 // failure describes the last start, if it has failed.
@@ -82,11 +90,7 @@ func newApp(set *Set, name, command string) *App {
 		current: generation{Declaration: &Declaration{}, version: -1},
 	}
 
-	a.pool = kind.NewShared(name, command, a.launch, set.o.Exec, func(version int) {
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		a.wanted = max(a.wanted, version)
-	})
+	a.pool = &pool{Shared: kind.NewShared(name, command, a.launch, set.o.Exec, gate{a}), app: a}
 	return a
 }
 
@@ -130,15 +134,23 @@ func (a *App) refresh(ctx context.Context, version int) error {
 			return f.err
 		}
 
-		before := a.generation()
-		if err := a.load(ctx, nil); err != nil || before.process == nil || a.set.o.Exec.Reload {
-			return err
-		}
-		if before.Changes(a.Declaration().Layout) != "" {
-			a.warnOfChanges()
-		}
-		return nil
+		return a.loadFiles(ctx)
 	})
+}
+
+// loadFiles loads the current files without an operator's request. The caller holds a.loading.
+func (a *App) loadFiles(ctx context.Context) (err error) {
+	before := a.generation()
+	if a.needsCheck() {
+		err = a.reloadEdit(ctx)
+	} else {
+		err = a.load(ctx, func(next generation) error { return a.set.install(a, next) })
+	}
+
+	if err == nil && before.process != nil && !a.set.o.Exec.Reload && before.Changes(a.Declaration().Layout) != "" {
+		a.warnOfChanges()
+	}
+	return err
 }
 
 // warnOfChanges logs and returns the declared changes that the node cannot apply while it runs.
@@ -166,16 +178,13 @@ func (a *App) lastFailure() *failure {
 	return a.failure
 }
 
-// load starts a tool process from the current files, and makes it the current one if its declarations are valid and
-// confirm, which may be nil, succeeds. The caller holds a.loading.
-func (a *App) load(ctx context.Context, confirm func(*Declaration) error) error {
+// load starts a tool process from the current files, and calls install if its declarations are valid. The caller holds
+// a.loading.
+func (a *App) load(ctx context.Context, install func(generation) error) error {
 	next := generation{version: a.pool.Version()}
 	err := a.start(ctx, &next)
-	if err == nil && confirm != nil {
-		err = confirm(next.Declaration)
-	}
 	if err == nil {
-		err = a.set.install(a, next)
+		err = install(next)
 	}
 
 	if next.process != nil && (err != nil || len(next.Tools) == 0) {
@@ -186,7 +195,7 @@ func (a *App) load(ctx context.Context, confirm func(*Declaration) error) error 
 	}
 
 	err = fmt.Errorf("app %s: %w", a.Name, err)
-	if ctx.Err() == nil {
+	if ctx.Err() == nil || isRefusal(err) {
 		a.noteFailure(err, next.version)
 	}
 	return err
@@ -207,7 +216,9 @@ func (a *App) start(ctx context.Context, g *generation) (err error) {
 	}
 	a.pool.Watch(files, begin)
 
-	if after := a.pool.Version(); after == g.version {
+	after := a.pool.Version()
+	g.took, g.rewrote = time.Since(begin), after != g.version
+	if !g.rewrote {
 		a.changing = 0
 	} else if a.changing++; a.changing >= maxChangingStarts {
 		g.version = after
@@ -267,8 +278,16 @@ func (a *App) processes() []*tool.AppProcess {
 func (a *App) replace(next generation) {
 	a.mu.Lock()
 	previous, failed := a.current, a.failure != nil
-	a.current, a.failure = next, nil
+	edited := a.held || next.version != previous.version
+	if next.former = previous.former; edited {
+		next.former = previous.Layout
+	}
+	a.current, a.failure, a.held = next, nil, false
 	a.mu.Unlock()
+
+	if edited {
+		a.set.stranded.request()
+	}
 
 	if failed {
 		a.log.Info("app can be loaded again")
@@ -331,25 +350,6 @@ func (a *App) hostedLayout() Layout {
 
 // String returns the app's name.
 func (a *App) String() string { return a.Name }
-
-// Reload implements reload.App. It replaces the agents' processes and the tool process, or else neither.
-func (a *App) Reload(ctx context.Context) (needsRestart string, err error) {
-	err = a.whileLoading(ctx, func() error {
-		return a.load(ctx, func(d *Declaration) error {
-			if len(d.Agents) == 0 {
-				return nil
-			}
-			return a.pool.Reload(ctx)
-		})
-	})
-	switch {
-	case err != nil:
-		return "", errors.Unwrap(err) // without the name
-	case a.set.o.Exec.Reload: // the node restarts by itself
-		return "", nil
-	}
-	return a.warnOfChanges(), nil
-}
 
 // close stops all processes.
 func (a *App) close(ctx context.Context) {

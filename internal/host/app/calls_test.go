@@ -1,6 +1,7 @@
 package app_test
 
 import (
+	"errors"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -171,7 +172,10 @@ func TestCallOfARemovedToolWaits(t *testing.T) {
 	h.call("r", "pay", "{}")
 
 	h.write("app.json", source("v2"))
-	h.mustReload()
+	if _, err := h.reload(); !errors.Is(err, ops.ErrReloadRefused) {
+		t.Fatalf("the reload returned %v, want a refusal", err)
+	}
+	h.decide(ops.Reload{Force: true}.Do(h.Context(), h.Store()))
 	h.decide(admin.ApproveCall(t.Context(), h.Store(), h.await("r", query.CallAwaitingApproval, "").ID, ""))
 	h.await("r", query.CallPending, "no longer configured")
 

@@ -50,6 +50,8 @@ type Agent struct {
 
 	Unattended *bool // may change too; nil: the app has made no choice
 	Journal    int   // the version of the journal that a workflow writes; 0: not declared
+
+	Results []string // the tools whose results have a handler, or "*"; nil: its handlers cannot be checked
 }
 
 // IsUnattended reports whether the app declares the agent unattended.

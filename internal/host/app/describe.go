@@ -3,6 +3,9 @@ package app
 // DescribeSetup returns the kind "app", and the app's command without secrets.
 func (h hostedAgent) DescribeSetup() (kind, source string) { return "app", h.app.source() }
 
+// DescribeResults returns the tools whose results the agent handles.
+func (h hostedAgent) DescribeResults() []string { return h.app.Declaration().agent(h.name).Results }
+
 // DescribeFunction returns what the last declarations say about a tool, and the command of its app without secrets.
 // failure is why that app cannot be loaded.
 func (s *Set) DescribeFunction(name string) (source string, needsApproval, idempotent bool, failure error) {

@@ -164,7 +164,8 @@ func start(t *testing.T, source string, s settings) *host {
 	if s.more != nil {
 		s.more(&o)
 	}
-	h.Node, err = node.Open(wiring.WithApps(t.Context(), wiring.Apps{Reloadable: []reload.App{h.set.Apps[0]}}), db, o)
+	apps := wiring.Apps{Reloadable: []reload.App{h.set.Apps[0]}, Checker: h.set}
+	h.Node, err = node.Open(wiring.WithApps(t.Context(), apps), db, o)
 	h.must(err)
 
 	var running sync.WaitGroup

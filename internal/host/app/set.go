@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"postrider/agent"
@@ -17,7 +18,7 @@ import (
 	"postrider/internal/host/subprocess"
 	"postrider/internal/host/tool"
 	"postrider/internal/record/ingress"
-	"postrider/internal/retry"
+	"postrider/internal/replay"
 )
 
 // pollInterval is the time between two checks for edits.
@@ -45,12 +46,18 @@ type Set struct {
 
 	installing sync.Mutex // makes the check of an app's names atomic with their use
 	results    sync.Map   // idempotency key → json.RawMessage; see RunningFunction
+
+	runs     atomic.Pointer[replay.Runs] // nil before Attach
+	waiting  chan *App                   // a step of the app needs a process, but its files were edited
+	stranded strandedRuns
 }
 
 // Open starts each command and reads its declarations. The caller must call Close.
 func Open(ctx context.Context, commands []string, o Options) (*Set, error) {
 	o.Tools, o.IdleTimeout = o.Tools.Share(), cmp.Or(o.IdleTimeout, idleTimeout)
 	s := &Set{o: o, log: cmp.Or(o.Exec.Logger, slog.New(slog.DiscardHandler)).With("component", "app")}
+	s.waiting, s.stranded.requested = make(chan *App, len(commands)), make(chan struct{}, 1)
+	s.stranded.byID = map[int64]strandedRun{}
 
 	for i, command := range commands {
 		name := kind.ProgramName(command)
@@ -197,14 +204,25 @@ func (s *Set) Changes() string {
 }
 
 // Run retries the apps that cannot be loaded until ctx ends. If edits are reloaded, it also loads them without waiting
-// for a step or a call.
+// for a step or a call. Otherwise it loads an edit when a pool needs to grow.
 func (s *Set) Run(ctx context.Context) {
 	interval := startBackoff.Max
 	if s.o.Exec.Reload {
 		interval = pollInterval
 	}
 
-	for retry.Sleep(ctx, interval) {
+	tick := time.NewTicker(interval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case a := <-s.waiting:
+			a.pickUpEdit(ctx)
+			continue
+		case <-tick.C:
+		}
+
 		for _, a := range s.Apps {
 			if version := a.target(); a.generation().version < version || a.problem() != nil {
 				_ = a.refresh(ctx, version) // it logs the error

@@ -59,6 +59,9 @@ type Exec struct {
 
 	reserved map[string]chan struct{} // by agent, like slots; nil unless the pool is shared and has no explicit limit
 
+	gate     Gate          // nil unless the pool is shared, and edits need a reload
+	released chan struct{} // closed by the next release; nil: nobody waits; guarded by mu
+
 	changingStarts changingStarts
 	crashes        crashLog
 	failingSince   atomic.Pointer[time.Time] // the first failed start since the last reply
@@ -137,11 +140,14 @@ func (e *Exec) step(ctx context.Context, s agent.Step) (agent.Effects, error) {
 		return agent.Effects{}, fmt.Errorf("wait for a free process: %w", context.Cause(ctx))
 	}
 	for ctx.Err() == nil {
-		p, err := e.acquire(ctx)
+		p, err := e.acquire(ctx, true)
 		if err != nil {
 			return agent.Effects{}, e.failedStart(s, err)
 		}
-		a := p.invoke(ctx, &s, frame, e.o.StepTimeout)
+		a := e.confirm(ctx, p, true)
+		if a.fault == nil {
+			a = p.invoke(ctx, &s, frame, e.o.StepTimeout)
+		}
 		if a.fault == nil && a.err == nil && !p.completed && !e.o.Reload {
 			p.completed = true
 			e.replaceOlder(p)
@@ -190,10 +196,13 @@ func newFrame(s agent.Step) ([]byte, error) {
 	return frame, nil
 }
 
-// acquire returns a process for one step.
-func (e *Exec) acquire(ctx context.Context) (*process, error) {
-	if e.o.Reload {
+// acquire returns a process for one request. mayForce is that of acquireAdmitted.
+func (e *Exec) acquire(ctx context.Context, mayForce bool) (*process, error) {
+	switch {
+	case e.o.Reload:
 		return e.acquireCurrent(ctx)
+	case e.gate != nil:
+		return e.acquireAdmitted(ctx, mayForce)
 	}
 
 	e.mu.Lock()
@@ -282,6 +291,10 @@ func (e *Exec) isClosing() bool {
 func (e *Exec) release(p *process, keep bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	if e.released != nil {
+		close(e.released)
+		e.released = nil
+	}
 	if !keep {
 		delete(e.live, p)
 		return

@@ -101,7 +101,8 @@ func (e *Exec) sample(now time.Time) {
 
 // scheduleShrink arranges a call of shrink, if the pool has grown and none is pending. The caller holds e.mu.
 func (e *Exec) scheduleShrink() {
-	if e.shrinkTimer == nil && len(e.live) > e.baseProcs && len(e.idle) > 0 && !e.isClosing() {
+	if e.shrinkTimer == nil && len(e.live) > e.baseProcs && e.serving(nil) > e.baseProcs &&
+		len(e.idle) > 0 && !e.isClosing() {
 		e.stopping.Add(1)
 		e.shrinkTimer = time.AfterFunc(e.o.IdleTimeout-time.Since(e.idle[0].usage.since), e.shrink)
 	}
@@ -112,7 +113,7 @@ func (e *Exec) shrink() {
 	defer e.stopping.Done()
 	var unused []*process
 	e.mu.Lock()
-	for len(e.idle) > 0 && len(e.live)-len(unused) > e.baseProcs && time.Since(e.idle[0].usage.since) >= e.o.IdleTimeout {
+	for len(e.idle) > 0 && e.serving(nil)-len(unused) > e.baseProcs && time.Since(e.idle[0].usage.since) >= e.o.IdleTimeout {
 		unused, e.idle = append(unused, e.idle[0]), e.idle[1:]
 	}
 	e.mu.Unlock()

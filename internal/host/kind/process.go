@@ -27,6 +27,8 @@ type process struct {
 
 	version   int  // of the agent's code when the process started; see watcher
 	completed bool // a step has succeeded; accessed like served
+	candidate bool // it takes no step before Candidate.Promote; guarded by Exec.mu
+	forced    bool // it started from files that the Gate has not admitted
 	outdated  bool // it must take no new step; guarded by Exec.mu
 
 	stepLog *slog.Logger // log without the pool's name, because a step names its own agent

@@ -24,7 +24,7 @@ type watcher struct {
 	command  string // if set, its program is watched too, even if that is in the PATH
 	log      *slog.Logger
 
-	onNewCode func(version int) // see NewShared; may be nil
+	ofApp bool // the program reports further files
 
 	// With ExecOptions.Reload, mu is held from a check until the step has a process of that version, and so is locked
 	// before Exec.mu. Without it, no other lock is taken while mu is held.
@@ -107,7 +107,7 @@ func (w *watcher) check() int {
 		}
 	}
 	switch {
-	case first && len(w.files) == 0 && w.onNewCode != nil:
+	case first && len(w.files) == 0 && w.ofApp:
 		w.log.Info("found no source file in the app's command, so only the files that the app reports are watched")
 	case first && len(w.files) == 0:
 		w.log.Info("found no source file in the agent's command, so edits are not reloaded")

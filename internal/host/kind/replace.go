@@ -15,17 +15,14 @@ import (
 // replaceOlder outdates the processes with older code than p, which has completed its first step.
 func (e *Exec) replaceOlder(p *process) {
 	version := e.watcher.current()
-	if e.watcher.onNewCode != nil {
-		e.watcher.onNewCode(version) // p may have loaded an edit that was made during its start
-	}
 
 	e.mu.Lock()
 	defer e.mu.Unlock()
-
-	if e.changingStarts.add(p.version, version) {
-		e.log.Warn("the agent's files change whenever a process starts, so edits are not noticed",
-			"hint", "build the agent before the node runs it, or run postrider reload after each edit")
+	if e.gate != nil {
+		e.gate.Running(version, p.forced) // p may have loaded an edit that was made during its start
 	}
+
+	e.countStart(p.version, version)
 	if e.changingStarts.n >= maxChangingStarts {
 		return
 	}
@@ -37,6 +34,14 @@ func (e *Exec) replaceOlder(p *process) {
 	}
 	if n := e.outdate(func(other *process) bool { return other != p && other.version < limit }); n > 0 {
 		e.log.Info("agent code changed; older processes take no new step", "processes", n)
+	}
+}
+
+// countStart notes the versions before and after a start. The caller holds e.mu.
+func (e *Exec) countStart(before, after int) {
+	if e.changingStarts.add(before, after) {
+		e.log.Warn("the agent's files change whenever a process starts, so edits are not noticed",
+			"hint", "build the agent before the node runs it, or run postrider reload after each edit")
 	}
 }
 
@@ -65,7 +70,7 @@ func (c *changingStarts) add(before, after int) bool {
 // outdate keeps the selected processes from taking a new step, and returns their number. The caller holds e.mu.
 func (e *Exec) outdate(selects func(*process) bool) (n int) {
 	for p := range e.live {
-		if !p.outdated && selects(p) {
+		if !p.outdated && !p.candidate && selects(p) {
 			p.outdated = true
 			n++
 		}
@@ -98,23 +103,61 @@ const (
 // Reload starts a process from the agent's current files, in addition to those that Procs allows. If that process
 // starts successfully, it replaces all others, whose steps in flight finish. Otherwise they stay.
 func (e *Exec) Reload(ctx context.Context) error {
-	p, err := e.startCandidate()
-	if err != nil {
+	c := e.NewCandidate()
+	err := c.Start(ctx)
+	if err == nil {
+		c.Promote()
+	}
+	return err
+}
+
+// Candidate is a process from the current files that takes no step yet. Its user must call Promote or Discard.
+type Candidate struct {
+	e *Exec
+	p *process // nil before Start, and after a fault
+}
+
+// NewCandidate returns a candidate that has not started.
+func (e *Exec) NewCandidate() *Candidate { return &Candidate{e: e} }
+
+// Start starts the process unless it is running, and waits until it counts as started.
+func (c *Candidate) Start(ctx context.Context) (err error) {
+	if c.p != nil {
+		return nil
+	}
+	if c.p, err = c.e.startCandidate(); err != nil {
 		return err
 	}
 
-	if err := p.awaitStart(ctx); err != nil {
-		p.child.Kill(ctx)
-		e.release(p, false)
-		return e.explainFailedStart(err)
+	if err := c.p.awaitStart(ctx); err != nil {
+		c.Discard(ctx)
+		return c.e.explainFailedStart(err)
 	}
-
-	p.served, p.completed = true, true // if it exits while it is idle, no step is to blame
-	e.mu.Lock()
-	e.outdate(func(other *process) bool { return other != p })
-	e.mu.Unlock()
-	e.release(p, true)
 	return nil
+}
+
+// Discard kills the process, unless it was promoted.
+func (c *Candidate) Discard(ctx context.Context) {
+	if c.p != nil {
+		c.p.child.Kill(ctx)
+		c.e.release(c.p, false)
+		c.p = nil
+	}
+}
+
+// Promote outdates all other processes, and lets this one take steps if it is running.
+func (c *Candidate) Promote() {
+	e, p := c.e, c.p
+	e.mu.Lock()
+	e.outdate(func(*process) bool { return true })
+	if p != nil {
+		p.candidate, p.served, p.completed = false, true, true // if it exits while it is idle, no step is to blame
+	}
+	e.mu.Unlock()
+
+	if c.p = nil; p != nil {
+		e.release(p, true)
+	}
 }
 
 func (e *Exec) startCandidate() (*process, error) {
@@ -125,7 +168,12 @@ func (e *Exec) startCandidate() (*process, error) {
 	if e.isClosing() {
 		return nil, errClosed
 	}
-	return e.start(version)
+
+	p, err := e.start(version)
+	if err == nil {
+		p.candidate = true
+	}
+	return p, err
 }
 
 func (e *Exec) explainFailedStart(err error) error {

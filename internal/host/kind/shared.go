@@ -9,11 +9,14 @@ import (
 // Shared is a pool of processes that serves several agents. Its program selects the agent by a field of the request.
 type Shared struct{ *Exec }
 
-// NewShared returns a pool that runs launch, which is command with a prefix that sets variables. onNewCode is called
-// with the current version of the code whenever a process has completed its first step, unless o.Reload is set.
-func NewShared(name, command, launch string, o ExecOptions, onNewCode func(version int)) Shared {
+// NewShared returns a pool that runs launch, which is command with a prefix that sets variables. With o.Reload, it
+// ignores the gate.
+func NewShared(name, command, launch string, o ExecOptions, gate Gate) Shared {
 	e := NewExec(name, command, o)
-	e.command, e.watcher.onNewCode = launch, onNewCode
+	e.command, e.watcher.ofApp = launch, true
+	if !o.Reload {
+		e.gate = gate
+	}
 	if o.Procs == 0 {
 		e.reserved = map[string]chan struct{}{}
 	}
@@ -34,6 +37,13 @@ func (e *Exec) reservedSlot(agent string) chan struct{} {
 
 // Version checks the program's files, and returns a number that grows with each edit.
 func (s Shared) Version() int { return s.watcher.current() }
+
+// Serving reports whether a process is running that can take a further step.
+func (s Shared) Serving() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.serving(nil) > 0
+}
 
 // Watch adds the files that a process has loaded to the program's files, and those that its JavaScript imports. started
 // is when that process started.

@@ -238,11 +238,11 @@ func (n *node) send(agent, name, typ string, data any) {
 	fetch[any](n, runPath(agent, name)+"/inputs?type="+typ, data)
 }
 
-// deploy selects a version of the app's code, and reloads it.
+// deploy selects a version of the app's code, and reloads it even if that strands a run.
 func (n *node) deploy(version any) {
 	n.t.Helper()
 	n.write("version", fmt.Sprint(version))
-	n.post("/reload", nil)
+	n.post("/reload", object{"force": true})
 }
 
 func (n *node) runs() []run { return list[run](n, "/runs?") }

@@ -677,9 +677,10 @@ paths:
       summary: Replace the processes of exec agents, and read the files of llm agents again
       description: >-
         Steps in flight finish with the old code. The status is 409 if an agent keeps its old version because its file is
-        invalid or its new process exits. The other agents are then still reloaded, and the detail names them all.
+        invalid, its new process exits, or its app cannot continue an unfinished run. The other agents are then still
+        reloaded, and the detail names them all.
       parameters: [*idempotencyKey]
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Reason"}}}}
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Reload"}}}}
       responses:
         <<: *actionErrors
         "200": {description: No agent has failed., content: {application/json: {schema: {$ref: "#/components/schemas/Reloaded"}}}}

@@ -23,6 +23,9 @@ func (c *Console) reload(ctx context.Context, r *http.Request, key idempotency.K
 	request := ops.Reload{Reason: auditReason(r)}
 	response, err := applyOnce(ctx, c.Node.Store, key, request.Do, backTo(r, "/audit", "reload"))
 	switch {
+	case errors.Is(err, ops.ErrReloadRefused):
+		text := err.Error() + "; to reload anyway, run postrider reload --force"
+		return idempotency.Response{Status: http.StatusConflict, Body: []byte(text)}, nil
 	case errors.Is(err, ops.ErrReloadFailed):
 		return idempotency.Response{Status: http.StatusConflict, Body: []byte(err.Error())}, nil
 	case errors.Is(err, ops.ErrReloadTimeout):

@@ -2,6 +2,7 @@
 
 import { ANSWER, Effects, FAILED_ANSWER, Reply, askerOf } from "./effects.js";
 import { Broken, Failure, Refused, Stuck, failureText, location, log, summary } from "./errors.js";
+import * as failure from "./failure.js";
 import { isJournal } from "./journal.js";
 import * as json from "./json.js";
 import { State } from "./state.js";
@@ -37,8 +38,9 @@ export const EVERY_RUN = "*";
 
 /**
  * The outcome of a call that a handler has requested. Only an unattended agent gets uncertain: the tool may have acted.
+ * code and data are those of the tool's Failure.
  * @template [T=any]
- * @typedef {{ id: string, tool: string, error: string } & (
+ * @typedef {{ id: string, tool: string, error: string, code?: any, data?: any } & (
  *   { ok: true, status: "ok", result: T } |
  *   { ok: false, status: "error" | "rejected" | "cancelled" | "expired" | "uncertain", result: null })} Result
  */
@@ -308,7 +310,7 @@ export class HandlerAgent {
       if (!(error instanceof Failure)) throw error;
       if (!asker) throw new Refused(failureText(error), { summary: summary(error), cause: error });
       reply.fields = {};
-      reply.answer(asker, FAILED_ANSWER, { error: error.message });
+      reply.answer(asker, FAILED_ANSWER, failure.answer(error));
       return reply.fields;
     } finally {
       reply.enabled = false;
@@ -467,7 +469,10 @@ function isMessage({ type, data }) {
  */
 function resultOf({ structured, ...data }) {
   const ok = data.status === "ok";
-  return { ...data, result: ok ? (structured ?? data.result) : data.result, ok };
+  if (ok) return { ...data, result: structured ?? data.result, ok };
+
+  const described = structured?.[failure.KEY];
+  return { ...data, ok, ...(described && { code: described.code, data: described.data }) };
 }
 
 /**

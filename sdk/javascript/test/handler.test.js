@@ -157,3 +157,20 @@ test("wrong declarations are refused at once", () => {
   ];
   for (const [mistake, problem] of mistakes) assert.throws(() => mistake(new App()), problem);
 });
+
+test("failures keep their code and data", async () => {
+  const failure = { code: "stolen", data: 7 };
+  const app = new App();
+  app
+    .agent("a")
+    .on({ result: "charge" }, (state, ctx, { code, data }) => ctx.emit("got", { code, data }))
+    .on("ask", () => {
+      throw new Failure("no", failure);
+    });
+
+  const data = { id: "c", tool: "charge", status: "error", structured: { "postrider/failure": failure } };
+  assert.deepEqual((await step(app, "a", { input: { type: "postrider.call.result", data } })).events[0].data, failure);
+
+  const input = { type: "ask", data: null, from: { node: "n", agent: "b", run: "r", id: "ask:1" } };
+  assert.deepEqual((await step(app, "a", { input })).commands[0].data, { error: "no", failure });
+});

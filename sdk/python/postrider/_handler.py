@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Callable, NamedTuple, TypeVar
 
-from . import _effects, _errors, _json, _time, _topics, _types
+from . import _effects, _errors, _failure, _json, _time, _topics, _types
 from ._effects import Effects, Reply
 from ._errors import Broken, Failure, Refused, Stuck
 from ._journal import VERSION_KEY
@@ -114,6 +114,10 @@ class Result:
     result: Any = None
     """The tool's JSON. Of an MCP tool, it is the structured content if there is any."""
     error: str = ""
+    code: Any = None
+    """The code of the tool's Failure."""
+    data: Any = None
+    """The data of the tool's Failure."""
 
     @property
     def ok(self) -> bool:
@@ -198,6 +202,8 @@ class _Handler:
             structured = data.pop("structured", None)
             if structured is not None and data["status"] == "ok":
                 data["result"] = structured
+            elif isinstance(structured, dict) and isinstance(failure := structured.get(_failure.KEY), dict):
+                data.update(code=failure.get("code"), data=failure.get("data"))
             return [_types.decode(Result, data, "data")]
         if self.trigger.kind == "topic" and _is_message(input):
             return [_payload(self.data.hint, input["data"])]
@@ -274,7 +280,7 @@ class HandlerAgent:
             if asker is None:
                 raise Refused(str(failure) or type(failure).__name__, _errors.summary(failure)) from failure
             reply = Reply()
-            reply.answer(asker, _effects.FAILED_ANSWER, {"error": str(failure)})
+            reply.answer(asker, _effects.FAILED_ANSWER, _failure.answer(failure))
             return reply.fields
 
         if "next" in reply.fields and "calls" in reply.fields:

@@ -280,3 +280,27 @@ def test_one_method_may_serve_several_runs_with_one_schedule(app):
     sim = Sim(app)
     sim.advance("1d")
     assert [e.run for e in sim.events] == ["hall", "kitchen"]
+
+
+def test_failures_keep_their_code_and_data():
+    app = App()
+
+    @app.agent
+    class Till:
+        @on(result="charge")
+        def charged(self, ctx, result):
+            ctx.emit("got", [result.code, result.data])
+
+        @on("ask")
+        def ask(self, ctx):
+            raise Failure("no", code="stolen", data=7)
+
+    failure = {"code": "stolen", "data": 7}
+    data = {"id": "c", "tool": "charge", "status": "error", "structured": {"postrider/failure": failure}}
+    assert step(app, "till", None, {"type": "postrider.call.result", "data": data})["events"][0]["data"] == [
+        "stolen",
+        7,
+    ]
+
+    question = {"type": "ask", "data": None, "from": {"node": "n", "agent": "b", "run": "r", "id": "ask:1"}}
+    assert step(app, "till", None, question)["commands"][0]["data"] == {"error": "no", "failure": failure}

@@ -16,8 +16,9 @@ export const EVERY_RUN: "*";
  */
 /**
  * The outcome of a call that a handler has requested. Only an unattended agent gets uncertain: the tool may have acted.
+ * code and data are those of the tool's Failure.
  * @template [T=any]
- * @typedef {{ id: string, tool: string, error: string } & (
+ * @typedef {{ id: string, tool: string, error: string, code?: any, data?: any } & (
  *   { ok: true, status: "ok", result: T } |
  *   { ok: false, status: "error" | "rejected" | "cancelled" | "expired" | "uncertain", result: null })} Result
  */
@@ -184,11 +185,14 @@ export type Trigger = string | {
 };
 /**
  * The outcome of a call that a handler has requested. Only an unattended agent gets uncertain: the tool may have acted.
+ * code and data are those of the tool's Failure.
  */
 export type Result<T = any> = {
     id: string;
     tool: string;
     error: string;
+    code?: any;
+    data?: any;
 } & ({
     ok: true;
     status: "ok";

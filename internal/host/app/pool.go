@@ -1,0 +1,126 @@
+package app
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+
+	"postrider/agent"
+	"postrider/internal/host/kind"
+	"postrider/internal/replay"
+)
+
+// gate implements kind.Gate.
+type gate struct{ *App }
+
+func (g gate) Admits(version int) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return !g.held && version <= max(g.wanted, g.current.version)
+}
+
+func (g gate) Waiting() {
+	select {
+	case g.set.waiting <- g.App:
+	default: // the step asks again
+	}
+}
+
+func (g gate) Running(version int, forced bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+
+	if forced && g.held {
+		g.log.Warn("no agent process of the old code is left, so steps use the app's current files")
+		g.held, g.failure = false, nil
+		g.current.version = min(g.current.version, version-1) // the edit may be in a file that is not watched
+	}
+	if !g.held {
+		g.wanted = max(g.wanted, version)
+	}
+	if forced {
+		g.set.stranded.request()
+	}
+}
+
+func (g gate) Probe() string {
+	for _, declared := range g.Declaration().Agents {
+		if declared.IsWorkflow() || declared.Results != nil {
+			return declared.Name
+		}
+	}
+	return ""
+}
+
+// pool has the agents' processes. Runs keep advancing while new code is checked, so it also sees to it that each reply
+// of the old code is checked: by the trial if it comes before the switch, and otherwise by Step.
+type pool struct {
+	kind.Shared
+	app *App
+
+	switches atomic.Int64 // to code that has passed a trial; written under mu
+
+	mu      sync.Mutex
+	replies map[runKey]reply // each run's latest that the trial has not seen; nil: there is no trial
+}
+
+type runKey struct{ tenant, run string }
+
+type reply struct {
+	step    agent.Step
+	effects agent.Effects
+}
+
+func (r reply) ends() bool { return r.effects.Next == agent.Done || r.effects.Next == agent.Fail }
+
+// Step takes a step. If the code was replaced meanwhile and cannot continue from the reply, the new code takes the step
+// again, from the state that it has accepted.
+func (p *pool) Step(ctx context.Context, s agent.Step) (agent.Effects, error) {
+	for {
+		before := p.switches.Load()
+		effects, err := p.Shared.Step(ctx, s)
+		if r := (reply{s, effects}); err != nil || p.note(r) == before || r.ends() {
+			return effects, err
+		}
+
+		problems, _ := replay.After(s, effects).Check(ctx, p.app.running(s.Agent, false)) // in doubt, the reply stands
+		if len(problems) == 0 {
+			return effects, nil
+		}
+		p.app.log.Warn("the new code cannot continue from a step that was in flight, so it repeats the step",
+			"tenant", s.Tenant, "run", s.Run, "step", s.Number, "err", problems[0].Message)
+	}
+}
+
+// note keeps a reply for the trial, if there is one, and returns the number of switches.
+func (p *pool) note(r reply) int64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	if key := (runKey{r.step.Tenant, r.step.Run}); r.ends() {
+		delete(p.replies, key)
+	} else if p.replies != nil {
+		p.replies[key] = r
+	}
+	return p.switches.Load()
+}
+
+// collect returns the replies so far, and keeps the further ones in next unless that is nil.
+func (p *pool) collect(next map[runKey]reply) (replies map[runKey]reply) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	replies, p.replies = p.replies, next
+	return replies
+}
+
+// switchCode holds back further replies while f checks the last ones and replaces the code.
+func (p *pool) switchCode(f func(last map[runKey]reply) error) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	err := f(p.replies)
+	if err == nil {
+		p.switches.Add(1)
+	}
+	return err
+}

@@ -1,0 +1,97 @@
+package app
+
+import (
+	"context"
+	"errors"
+	"time"
+)
+
+const (
+	editTimeout = startTimeout + 30*time.Second // for a reload that no operator waits for
+	reportWait  = 2 * time.Second               // after a reload, for the report of the stranded runs
+)
+
+// Reload implements reload.App. It replaces the agents' processes and the tool process, or else neither.
+func (a *App) Reload(ctx context.Context, force bool) (needsRestart string, err error) {
+	dev := a.set.o.Exec.Reload
+	if err = a.whileLoading(ctx, func() error { return a.reload(ctx, force || dev) }); err != nil {
+		return "", errors.Unwrap(err) // without the name
+	}
+
+	a.set.stranded.await(ctx, reportWait)
+	if dev { // the node restarts by itself
+		return "", nil
+	}
+	return a.warnOfChanges(), nil
+}
+
+// reload is Reload for a caller that holds a.loading.
+func (a *App) reload(ctx context.Context, force bool) error {
+	t := &trial{app: a, runs: a.set.runs.Load(), candidate: a.pool.NewCandidate()}
+	defer t.candidate.Discard(ctx)
+
+	// This begins long before the trial reads a run, so that the earlier replies are committed by then.
+	a.pool.collect(map[runKey]reply{})
+	defer a.pool.collect(nil)
+
+	wasHeld := a.hold(true)
+	err := a.load(ctx, func(next generation) error {
+		if t.next = next; len(next.Agents) > 0 {
+			if err := t.candidate.Start(ctx); err != nil {
+				return err
+			}
+		}
+
+		if t.version = a.pool.Version(); force || t.runs == nil {
+			return t.accept()
+		}
+		return t.run(ctx)
+	})
+	if !wasHeld && !isRefusal(err) {
+		a.hold(false)
+	}
+	return err
+}
+
+func (a *App) hold(held bool) (before bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	before, a.held = a.held, held
+	return before
+}
+
+// needsCheck reports whether the files differ from the running code, of which a process is left.
+func (a *App) needsCheck() bool {
+	g, version := a.generation(), a.pool.Version()
+	switch {
+	case a.set.o.Exec.Reload, g.process == nil, gate{a}.Admits(version):
+		return false
+	case g.version < version && version <= a.target(): // the agents run these files already
+		return false
+	}
+	return a.pool.Serving() || g.process.Usable()
+}
+
+// reloadEdit reloads the app because it needs a new process. The caller holds a.loading.
+func (a *App) reloadEdit(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, editTimeout)
+	defer cancel()
+
+	err := a.reload(ctx, false)
+	if err == nil {
+		a.log.Info("agent code changed; older processes take no new step")
+	}
+	return err
+}
+
+// pickUpEdit tries the edited files, so that the pool can grow. A refusal stands until the next edit or reload.
+func (a *App) pickUpEdit(ctx context.Context) {
+	_ = a.whileLoading(ctx, func() error { // load logs the error
+		f := a.lastFailure()
+		tried := f != nil && f.version == a.pool.Version() && (isRefusal(f.err) || time.Now().Before(f.retryAt))
+		if tried || !a.needsCheck() {
+			return nil
+		}
+		return a.loadFiles(ctx)
+	})
+}

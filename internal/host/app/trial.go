@@ -1,0 +1,216 @@
+package app
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"postrider/agent"
+	"postrider/internal/host/kind"
+	"postrider/internal/replay"
+)
+
+const (
+	// A trial catches up with the runs that have advanced until few are left, whose check holds back all replies.
+	maxCatchUps = 5
+	fewReplies  = 20
+)
+
+// trial decides whether new code may replace the running code.
+type trial struct {
+	app       *App
+	runs      *replay.Runs
+	next      generation
+	candidate *kind.Candidate
+	version   int // of the files after the candidate started
+
+	checked   int
+	found     []strandedRun
+	oldIsMute bool // the running code could not be asked
+}
+
+// refusal is the error for code that has not passed its trial.
+type refusal string
+
+func (r refusal) Error() string { return string(r) }
+
+// Refused tells package reload that force would override the error.
+func (refusal) Refused() {}
+
+func isRefusal(err error) bool {
+	_, ok := errors.AsType[refusal](err)
+	return ok
+}
+
+var errEnough = errors.New("no further run needs a check")
+
+// run accepts the new code, unless that would strand a run.
+func (t *trial) run(ctx context.Context) error {
+	err := t.runs.Each(ctx, func(u *replay.Unfinished) error { return t.check(ctx, u) })
+	for i := 0; i < maxCatchUps && err == nil && t.found == nil; i++ {
+		replies := t.app.pool.collect(map[runKey]reply{})
+		if err = t.checkReplies(ctx, replies); len(replies) <= fewReplies {
+			break
+		}
+	}
+	if err := t.verdict(err); err != nil {
+		return err
+	}
+
+	return t.app.pool.switchCode(func(last map[runKey]reply) error {
+		if err := t.verdict(t.checkReplies(ctx, last)); err != nil {
+			return err
+		}
+		return t.accept()
+	})
+}
+
+// accept replaces the running code.
+func (t *trial) accept() error {
+	if err := t.app.set.install(t.app, t.next); err != nil {
+		return err
+	}
+
+	t.candidate.Promote()
+	gate{t.app}.Running(t.version, false)
+	t.app.set.stranded.request() // an old process may have answered the check that install has requested
+	return nil
+}
+
+// verdict returns a refusal if a run was found, or if the check has ended with an error.
+func (t *trial) verdict(err error) error {
+	var text string
+	switch {
+	case t.found != nil && err != nil:
+		text = "the new code cannot continue " + describe(t.found) + "; the check stopped there"
+	case t.found != nil:
+		text = "the new code cannot continue " + describe(t.found)
+	case errors.Is(err, context.DeadlineExceeded):
+		text = fmt.Sprintf("the check timed out after %d runs; check them with postrider replay --all", t.checked)
+	case err != nil:
+		text = "check the unfinished runs: " + err.Error()
+	default:
+		return nil
+	}
+
+	if len(t.app.Agents()) > 0 && !t.app.pool.Serving() {
+		text += "; no agent process of the old code is left, so revert the files before the next step"
+	}
+	return refusal(text)
+}
+
+func (t *trial) checkReplies(ctx context.Context, replies map[runKey]reply) error {
+	for _, r := range replies {
+		u, err := t.runs.ReadAfter(ctx, r.step, r.effects)
+		if u != nil {
+			err = t.check(ctx, u)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// check adds a run to t.found if the new code has a problem with it that the running code does not have.
+func (t *trial) check(ctx context.Context, u *replay.Unfinished) error {
+	next := t.next
+	next.former = t.app.Declaration().Layout
+
+	problems, err := u.Check(ctx, t.app.checkTarget(next, u.Step.Agent, t.candidate.Check))
+	if t.checked++; err != nil || len(problems) == 0 {
+		return err
+	}
+	if revision, err := t.runs.Revision(ctx, u.ID); revision == "" { // it has just ended
+		return err
+	}
+
+	old := t.oldProblems(ctx, u, problems[0])
+	for _, p := range problems {
+		if slices.Contains(old, p.Subject) || p.Reported && slices.Contains(old, replay.State) {
+			continue
+		}
+
+		t.found = append(t.found, newStrandedRun(u, []replay.Problem{p}))
+		if p.Fault || len(t.found) == maxNamed {
+			return errEnough
+		}
+		break
+	}
+	return nil
+}
+
+// oldProblems returns the subjects of the problems that the running code has with a run. Where that code cannot be asked,
+// it is taken to continue the run, unless it is known to have failed.
+func (t *trial) oldProblems(ctx context.Context, u *replay.Unfinished, first replay.Problem) []string {
+	target := t.app.running(u.Step.Agent, false)
+	if t.oldIsMute || first.Fault { // the same fault would cost the running code a process
+		target.Ask = nil
+	}
+
+	problems, err := u.Check(ctx, target)
+	t.oldIsMute = t.oldIsMute || err != nil
+	old := subjects(problems)
+	if target.Ask != nil && err == nil {
+		return old
+	}
+
+	if cause := messageStart.FindString(first.Message); cause != "" && strings.Contains(u.LastError, cause) {
+		old = append(old, first.Subject)
+	}
+	return append(old, t.app.set.stranded.subjects(u.ID)...)
+}
+
+// messageStart matches the part of an error that names its kind.
+var messageStart = regexp.MustCompile(`^[^:\d]*`)
+
+// running returns the running code as the target for the runs of an agent. mayForce is that of kind.Shared.Check.
+func (a *App) running(name string, mayForce bool) replay.Target {
+	ask := func(ctx context.Context, s agent.Step) (agent.Effects, error) {
+		return a.pool.Check(ctx, s, mayForce)
+	}
+	return a.checkTarget(a.generation(), name, ask)
+}
+
+// checkTarget returns a generation as the target for the runs of an agent. That may be an agent outside the app, whose
+// runs may need the app's tools.
+func (a *App) checkTarget(g generation, name string, ask agent.Func) replay.Target {
+	declared := g.agent(name)
+	if declared.Name == "" {
+		ask = nil
+	}
+
+	return replay.Target{
+		Missing:       declared.Name == "" && a.hostedLayout().HasAgent(name),
+		Workflow:      declared.IsWorkflow(),
+		Results:       declared.Results,
+		FormerResults: g.former.agent(name).Results,
+		Ask:           ask,
+		Tool: func(name string) (json.RawMessage, bool) {
+			if t := g.tool(name); t != nil {
+				return t.Schema, true
+			}
+
+			owner, _ := a.set.owner(name)
+			ofServer := strings.Contains(name, ".")
+			return nil, owner != nil && owner != a || ofServer || slices.Contains(a.set.o.OtherTools, name)
+		},
+	}
+}
+
+// CheckTarget returns the code of a hosted agent for package replay.
+func (s *Set) CheckTarget(name string) replay.Target { return s.hostOf(name).running(name, true) }
+
+// hostOf returns the app for which the node hosts an agent, or nil.
+func (s *Set) hostOf(name string) *App {
+	for _, a := range s.Apps {
+		if a.hostedLayout().HasAgent(name) {
+			return a
+		}
+	}
+	return nil
+}

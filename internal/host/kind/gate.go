@@ -1,0 +1,149 @@
+package kind
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"postrider/agent"
+)
+
+// Gate decides which version of an app's files may take steps. The pool asks it before it adds a process. While the
+// answer is no, steps share the running processes. If none is left, a step uses the files anyway, because otherwise no
+// run could even be cancelled. The methods are called with the pool's lock held, and must not block.
+type Gate interface {
+	// Admits reports whether a process with that version may join the running ones.
+	Admits(version int) bool
+	// Waiting reports that a step waits because the files are not admitted.
+	Waiting()
+	// Running reports that a process with at most that version takes steps. With forced, it was not admitted.
+	Running(version int, forced bool)
+	// Probe returns an agent that answers checks, or "".
+	Probe() string
+}
+
+// ErrNoProcess means that a check cannot reach the running code: it has no process, and the files have changed.
+var ErrNoProcess = errors.New("no process has the running code")
+
+// admitPoll bounds the time until a waiting step notices that the gate has changed its answer.
+const admitPoll = 250 * time.Millisecond
+
+// acquireAdmitted is acquire for a pool with a gate. Without mayForce, it returns ErrNoProcess instead of using files
+// that are not admitted.
+func (e *Exec) acquireAdmitted(ctx context.Context, mayForce bool) (*process, error) {
+	for {
+		p, released, err := e.takeAdmitted(mayForce)
+		if released == nil {
+			return p, err
+		}
+
+		select {
+		case <-released:
+		case <-time.After(admitPoll):
+		case <-ctx.Done():
+			return nil, fmt.Errorf("wait for a free process: %w", context.Cause(ctx))
+		}
+	}
+}
+
+// takeAdmitted returns a process, or a channel to wait for.
+func (e *Exec) takeAdmitted(mayForce bool) (p *process, released <-chan struct{}, err error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.isClosing() {
+		return nil, nil, errClosed
+	}
+	if len(e.idle) > 0 {
+		p, err = e.idleOrNew(0)
+		return p, nil, err
+	}
+
+	version := e.watcher.current()
+	admitted := e.admits(version)
+	switch {
+	case !admitted && e.serving(nil) > 0:
+		if mayForce {
+			e.gate.Waiting()
+		}
+		if e.released == nil {
+			e.released = make(chan struct{})
+		}
+		return nil, e.released, nil
+	case !admitted && !mayForce:
+		return nil, nil, ErrNoProcess
+	}
+
+	if p, err = e.idleOrNew(version); err == nil {
+		p.forced = !admitted
+	}
+	return p, nil, err
+}
+
+// admits asks the gate. If the command itself changes the files, their version says nothing. The caller holds e.mu.
+func (e *Exec) admits(version int) bool {
+	if e.changingStarts.n >= maxChangingStarts {
+		version = 0
+	}
+	return e.gate.Admits(version)
+}
+
+// serving counts the processes that can take a further step, apart from one. The caller holds e.mu.
+func (e *Exec) serving(except *process) (n int) {
+	for p := range e.live {
+		if p != except && !p.outdated && !p.candidate && !p.child.HasExited() {
+			n++
+		}
+	}
+	return n
+}
+
+// Probe returns a check of an agent's empty state, for a run that does not exist.
+func Probe(name string) agent.Step {
+	now := time.Now()
+	return agent.Step{
+		Tenant: "default", Run: "-", Branch: strings.Repeat("0", 26), Agent: name, Number: 1, Attempt: 1,
+		Now: now, Deadline: now.Add(checkTimeout), Replay: agent.ReplayCheck,
+	}
+}
+
+// confirm waits until a new process has loaded its code, and asks the gate again, because the files may have been edited
+// meanwhile. If the result has a fault, the process has been killed.
+func (e *Exec) confirm(ctx context.Context, p *process, mayForce bool) result {
+	if e.gate == nil || p.completed {
+		return result{}
+	}
+
+	name := e.gate.Probe()
+	if name == "" {
+		return result{}
+	}
+
+	probe := Probe(name)
+	if a := p.invoke(ctx, &probe, appendFrame(nil, probe), e.o.StepTimeout); a.fault != nil {
+		return a
+	}
+	p.served, p.completed = false, true // if it exits in its first step, that step is to blame
+
+	if !e.admitStarted(p, mayForce) {
+		p.child.Kill(context.WithoutCancel(ctx))
+		return result{fault: errRetired}
+	}
+	return result{}
+}
+
+func (e *Exec) admitStarted(p *process, mayForce bool) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+
+	version := e.watcher.current()
+	e.countStart(p.version, version)
+	admitted := e.admits(version)
+	if !admitted && (!mayForce || e.serving(p) > 0) {
+		return false
+	}
+
+	e.gate.Running(version, !admitted)
+	return true
+}
