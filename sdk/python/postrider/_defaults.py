@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
+import functools
 from collections.abc import Iterator
 from typing import Any, Callable, NamedTuple
 
@@ -26,14 +27,17 @@ class Defaults:
         self._journal = journal
         self._recorded: Object = {}
         self._current: dict[type, dict[str, _Field]] = {}
+        self._unchanged: set[type] = set()  # the classes whose defaults are the recorded ones
 
     def begin(self, entry: Object) -> None:
-        self._recorded.update(entry.get(KEY, ()))
+        if KEY in entry:
+            self._recorded.update(entry[KEY])
+            self._unchanged.clear()
 
     def decode(self, hint: Any, data: Any, path: str) -> Any:
         """Decodes the data of an entry. If it lacks a field whose default has changed since, it gets the old one."""
         value = _types.decode(hint, data, path)
-        if hint is Any:
+        if hint is Any or type(value) in _json.SCALARS:
             return value
 
         restored = False
@@ -45,8 +49,9 @@ class Defaults:
 
     def checksum(self, value: Any) -> str:
         """Identifies an operation's arguments, without the fields that have the default of the entry's time."""
-        canonical = _json.encode(value, canonical=True)
-        for fields, record in _records(canonical, value):
+        kinds: set[type] = set()
+        canonical = _json.encode(value, canonical=True, kinds=kinds)
+        for fields, record in () if kinds <= self._unchanged else _records(canonical, value):
             for field, old in self._changed(record):
                 if _equals(getattr(record, field.name), old):
                     fields.pop(field.key, None)
@@ -57,15 +62,19 @@ class Defaults:
     def _changed(self, record: Any) -> Iterator[tuple[_Field, Any]]:
         """Yields each field whose default differs from that of the replayed entry, with the latter."""
         kind = type(record)
+        if kind in self._unchanged:
+            return
         if kind not in self._current:
             name = kind.__name__ + "'" * sum(other.__name__ == kind.__name__ for other in self._current)
             self._current[kind] = {f"{name}.{field.key}": field for field in _constant_defaults(record)}
 
+        self._unchanged.add(kind)
         for key, field in self._current[kind].items():
             known = key in self._recorded
             if known and _equals(field.default, self._recorded[key]):
                 continue
             if known and not self._journal.live:
+                self._unchanged.discard(kind)
                 yield field, self._recorded[key]
             else:
                 self._recorded[key] = self._journal.entry.setdefault(KEY, {})[key] = _json.encode(field.default)
@@ -98,6 +107,11 @@ def _records(data: Any, value: Any) -> Iterator[tuple[Object, Any]]:
 
 def _fields(record: Any) -> list[_Field]:
     kind: Any = type(record)
+    return _fields_of(kind)
+
+
+@functools.lru_cache(maxsize=1024)
+def _fields_of(kind: Any) -> list[_Field]:
     if _json.is_model(kind):
         return [_Field(name, f.alias or name, f.default, f.default_factory) for name, f in kind.model_fields.items()]
     fields = _json.dataclass_fields(kind) if hasattr(kind, "__dataclass_fields__") else ()

@@ -379,7 +379,7 @@ class Execution:
                 "change the return annotation so that it accepts this result, then resume the run"
             ) from None
 
-        if waiting.hint is not Any:
+        if waiting.hint is not Any and isinstance(entry["data"], (dict, list)):
             _defaults.pin_factories(entry["data"], value)
         self._close(id, value)
 

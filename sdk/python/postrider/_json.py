@@ -67,12 +67,14 @@ def digest(canonical: Any) -> str:
     return hashlib.sha256(utf8(_sorted_dumps(canonical))).hexdigest()[:12]
 
 
-def encode(value: Any, *, canonical: bool = False, state: bool = False, lossy: bool = False) -> Any:
+def encode(
+    value: Any, *, canonical: bool = False, state: bool = False, lossy: bool = False, kinds: set[type] | None = None
+) -> Any:
     """Returns a copy of value that has only JSON types.
 
     The canonical form is the same in all languages. It leaves out the fields that have their default, so that a new
     optional field does not change a checksum. A state keeps its unknown fields. Only a lossy result may lack the fields
-    that Pydantic hides.
+    that Pydantic hides. kinds collects the dataclasses, and object for a model, whose parts are unknown.
     """
     kind: Any = type(value)
     if value is None or kind is str or kind is int or kind is bool:
@@ -81,11 +83,13 @@ def encode(value: Any, *, canonical: bool = False, state: bool = False, lossy: b
         return _encode_float(value, canonical)
 
     def part(item: Any) -> Any:
-        return encode(item, canonical=canonical, state=state, lossy=lossy)
+        return encode(item, canonical=canonical, state=state, lossy=lossy, kinds=kinds)
 
     if kind is dict:
         return {key if type(key) is str else encode_key(key): part(item) for key, item in value.items()}
     if hasattr(kind, "__dataclass_fields__"):
+        if kinds is not None:
+            kinds.add(kind)
         fields = dict(getattr(value, UNKNOWN_FIELDS, ())) if state else {}
         for field in dataclass_fields(kind):
             if not (canonical and _has_default(value, field)):
@@ -101,6 +105,8 @@ def encode(value: Any, *, canonical: bool = False, state: bool = False, lossy: b
     if isinstance(value, (Mapping, float)):
         return part(float(value) if isinstance(value, float) else dict(value))
     if is_model(kind):
+        if kinds is not None:
+            kinds.add(object)
         if not lossy:
             _refuse_hidden(value, kind.__name__)
         return part(value.model_dump(mode="json", by_alias=True, exclude_defaults=canonical))

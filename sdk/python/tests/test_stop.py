@@ -148,6 +148,19 @@ def test_a_later_failure_cancels_a_child_that_has_timed_out():
     assert (shop.log, shop.sim.dead_letters, shop.events("aborted")) == (["unpack", "refund"], [], [])
 
 
+def test_a_failure_waits_for_a_child_that_no_branch_awaits_yet():
+    async def flow(ctx):
+        ctx.undo("act", what="refund")
+        delivery = ctx.ask("child", "c", "start")
+        await ctx.receive("paid", timeout="1m")
+        await delivery
+
+    shop = Shop(flow, child).start()
+    shop.sim.advance("1m")
+    shop.sim.approve("held")
+    assert shop.log == ["unpack", "refund"]
+
+
 def test_a_detached_child_continues():
     shop = Shop(parent(detach=True), child).start()
     shop.sim.cancel("r")
