@@ -90,10 +90,15 @@ export class SimNode {
     for (const [key, run] of this.runs) {
       if (run.ended || run.step === 0) continue;
 
-      const pending = inputs.filter((input) => keyOf(input) === key).map((input) => input.fields);
-      const request = { ...this.#request(run, null), attempt: 1, replay: "check", pending };
-      const { error } = await exchange(program, request);
-      if (error && !(await exchange(this.program, request)).error) problems.push(`${run.name}: ${error.message}`);
+      // One at a time, or an input that both programs refuse would hide the others.
+      for (const pending of [[], ...inputs.filter((input) => keyOf(input) === key).map((input) => [input.fields])]) {
+        const request = { ...this.#request(run, null), attempt: 1, replay: "check", pending };
+        const { error } = await exchange(program, request);
+        if (error && !(await exchange(this.program, request)).error) {
+          problems.push(`${run.name}: ${error.message}`);
+          break;
+        }
+      }
     }
     return problems;
   }

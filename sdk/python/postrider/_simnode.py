@@ -63,11 +63,13 @@ class Node:
             if run.ended or run.step == 0:
                 continue
 
-            pending = [input.fields for input in inputs if input.key == key]
-            request = {**self._request(run, None), "attempt": 1, "replay": "check", "pending": pending}
-            error = _exchange(program, request).get("error")
-            if error and "error" not in _exchange(self.program, request):
-                problems.append(f"{run.name}: {error['message']}")
+            # One at a time, or an input that both programs refuse would hide the others.
+            for pending in ([], *([input.fields] for input in inputs if input.key == key)):
+                request = {**self._request(run, None), "attempt": 1, "replay": "check", "pending": pending}
+                error = _exchange(program, request).get("error")
+                if error and "error" not in _exchange(self.program, request):
+                    problems.append(f"{run.name}: {error['message']}")
+                    break
         return problems
 
     def start(self, downtime: timedelta) -> None:

@@ -225,8 +225,11 @@ def test_deploy_can_refuse_code_without_the_handler_of_a_timer():
 
     sim = Sim(lamp("off"))
     sim.send("lamp", "hall", "motion")
+    sim.stop()
+    sim.send("lamp", "hall", "unknown")
     with pytest.raises(ValueError, match=r"hall: .*off"):
         sim.deploy(lamp("dark"), force=False)
 
+    sim.start()
     sim.advance("1m")
     sim.deploy(lamp("dark"), force=False)
