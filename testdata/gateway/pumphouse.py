@@ -1,18 +1,20 @@
-"""The app of TestGatewayScenario: irrigation, an entry alarm, a polled meter and leak notifications.
+"""The app of TestGatewayScenario: irrigation, a pond, an entry alarm, a polled meter and leak notifications.
 
 It relies on the node. Do not add checks for duplicates, locks, socket timeouts or exception handlers: they would hide
 the faults that the test looks for. Devices number their reports, and each action carries the number of its cause.
 """
 
+import contextlib
 import os
 import socket
 from typing import Any
 
-from postrider import App, Context, Failure, Result, on
+from postrider import App, Context, Failure, Result, Timeout, Workflow, on
 
 UNATTENDED = os.environ["UNATTENDED"] == "true"
 POLL = float(os.environ["POLL"])  # seconds
 WATERING, ENTRY_DELAY = "600ms", "800ms"
+OPENING = "wide"  # the test edits this line
 
 app = App()
 
@@ -38,6 +40,22 @@ def open_valve(watering: int) -> None:
 @app.tool(idempotent=True)
 def close_valve(watering: int) -> None:
     request("VALVE", "close", watering)
+
+
+@app.tool
+def open_sluice(filling: int, opening: str) -> None:
+    request("SLUICE", opening, filling)
+    request("SLUICE", "open", filling)
+
+
+@app.tool
+def rinse_sluice(filling: int) -> None:
+    request("SLUICE", "rinse", filling)
+
+
+@app.tool(idempotent=True)
+def close_sluice(filling: int) -> None:
+    request("SLUICE", "close", filling)
 
 
 @app.tool(idempotent=True, concurrency=1)
@@ -118,6 +136,45 @@ class Orchard:
             ctx.emit("orchard.closed", self.watering)
         else:
             ctx.timer("close", "1s")
+
+
+@app.workflow(unattended=UNATTENDED)
+async def fill(ctx: Workflow, order: tuple[int, str]) -> None:
+    """Opens the sluice until the pond is full, or the time is up."""
+    filling, limit = order
+    ctx.emit("fill.started", filling)
+    ctx.undo(ctx.send, "pond", "pond", "ended", filling)
+    ctx.undo(close_sluice, filling)
+
+    await ctx.call(open_sluice, filling, OPENING)
+    ctx.publish("devices/panel", f"filling {filling}")
+    with contextlib.suppress(Timeout):
+        await ctx.select("full", "rain", timeout=limit)
+
+    await ctx.call(rinse_sluice, filling)
+    await ctx.call(close_sluice, filling)
+    ctx.send("pond", "pond", "ended", filling)
+
+
+@app.agent(unattended=UNATTENDED)
+class Pond:
+    """Starts one workflow at a time. An operator may start others."""
+
+    filling: int = 0
+
+    @on("pond/low")
+    @on("pond.low")
+    def low(self, ctx: Context, report: int) -> None:
+        ctx.emit("pond.low", report)
+        if not self.filling:
+            self.filling = report
+            ctx.send("fill", f"fill-{report}", "start", (report, WATERING))
+
+    @on("ended")
+    def ended(self, ctx: Context, filling: int) -> None:
+        ctx.emit("fill.ended", filling)
+        if filling == self.filling:
+            self.filling = 0
 
 
 @app.agent(unattended=UNATTENDED)

@@ -28,6 +28,7 @@ var gatewaySensors = []gatewaySensor{
 	{name: "lawn.dry", period: 8},
 	{name: "lawn.flow", period: 4, plain: `{"number":%d,"flow":1.5}`},
 	{name: "orchard.dry", period: 5},
+	{name: "pond.low", period: 5},
 	{name: "door.opened", period: 10},
 	{name: "door.code", period: 15},
 	{name: "cellar.leak", period: 8},

@@ -18,8 +18,8 @@ import (
 )
 
 // The gateway scenario runs testdata/gateway/pumphouse.py through every entry of gatewayFaults, and checks
-// gatewayInvariants. No operator acts, and nothing reads the node's database. POSTRIDER_TEST_SEED is the first seed, and
-// POSTRIDER_TEST_SEEDS the number of seeds.
+// gatewayInvariants. No operator repairs anything, and no invariant reads the node's database. POSTRIDER_TEST_SEED is the
+// first seed, and POSTRIDER_TEST_SEEDS the number of seeds.
 func TestGatewayScenario(t *testing.T) {
 	t.Parallel()
 	first := envNumber(t, "POSTRIDER_TEST_SEED", 1)
@@ -29,6 +29,7 @@ func TestGatewayScenario(t *testing.T) {
 			t.Parallel()
 			s := startScenario(t, scenarioOptions{seed: first + i, unattended: true, toolTimeout: scenarioToolTimeout})
 
+			s.startLongFillings()
 			s.injectFaults()
 			s.startCalm()
 			s.await("the gateway resumes its work", func() error { return s.check(afterFaults) })
@@ -98,9 +99,9 @@ type scenarioOptions struct {
 //
 //	devices ── device broker ── node ── uplink ── fleet broker ── fold
 //	                             │
-//	                            app ── valve, meter, notifier
+//	                            app ── valve, sluice, meter, notifier
 //
-// Only the three services have goroutines. The test's goroutine does everything else, one tick at a time.
+// Only the four services have goroutines. The test's goroutine does everything else, one tick at a time.
 type scenario struct {
 	scenarioOptions
 	t        *testing.T
@@ -108,11 +109,15 @@ type scenario struct {
 	schedule []*scheduledFault
 	calm     int // the position in the log from which there are no faults
 
+	app          string // the path of a copy that the test may edit
+	longFillings []int  // those that no fault has used yet
+
 	node, fold                *member
 	deviceBroker, fleetBroker *persistentBroker
 	uplink                    *mqtttest.Proxy
 	devices                   *mqttDevices
-	valve, meter, notifier    *lineService
+	valve, sluice             *lineService
+	meter, notifier           *lineService
 }
 
 // startScenario returns once every part of the app has worked.
@@ -128,9 +133,12 @@ func startScenario(t *testing.T, o scenarioOptions) *scenario {
 	t.Cleanup(s.devices.disconnect)
 
 	s.valve = startLineService(t, s.log, "valve", 0)
+	s.sluice = startLineService(t, s.log, "sluice", 0)
 	s.meter = startLineService(t, s.log, "meter", 10*time.Millisecond)
 	s.notifier = startLineService(t, s.log, "notifier", 0)
 
+	s.app = filepath.Join(t.TempDir(), "pumphouse.py")
+	s.writeApp("wide")
 	s.fold = newFleet(t, &contractBroker{url: s.fleetBroker.addr}).fold().start()
 	s.node = s.newNode().start()
 
@@ -141,7 +149,7 @@ func startScenario(t *testing.T, o scenarioOptions) *scenario {
 
 func (s *scenario) newNode() *member {
 	node := newFleet(s.t, &contractBroker{url: s.uplink.URL()}).member([]string{
-		"serve", "--node", "pumphouse", "--app", "python3 ../../../testdata/gateway/pumphouse.py",
+		"serve", "--node", "pumphouse", "--app", "python3 " + s.app,
 		"--device-broker", s.deviceBroker.addr, "--device-status", "devices/status",
 		"--tool-timeout", s.toolTimeout.String(), "--batch", "300ms", "--latest", "tank/level",
 		"--keep-steps", "5", "--keep-shipped", "10m", // retention makes a pass at each start
@@ -150,7 +158,7 @@ func (s *scenario) newNode() *member {
 	node.env = []string{
 		"PYTHONPATH=" + filepath.Join(repositoryRoot(s.t), "sdk/python"),
 		"UNATTENDED=" + strconv.FormatBool(s.unattended), "POLL=" + fmt.Sprint(scenarioPoll.Seconds()),
-		"VALVE=" + s.valve.addr, "METER=" + s.meter.addr, "NOTIFIER=" + s.notifier.addr,
+		"VALVE=" + s.valve.addr, "SLUICE=" + s.sluice.addr, "METER=" + s.meter.addr, "NOTIFIER=" + s.notifier.addr,
 	}
 	return node
 }

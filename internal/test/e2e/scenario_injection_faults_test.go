@@ -109,6 +109,18 @@ var gatewayFaults = []gatewayFault{
 		end:     func(s *scenario) { s.valve.repair() },
 	},
 	{
+		name: "the sluice opens without an answer", parts: []string{"sluice"},
+		begin:   func(s *scenario) { s.sluice.misbehave(dropAnswer, "open") },
+		noticed: requestHit("sluice", dropAnswer),
+		end:     func(s *scenario) { s.sluice.repair() },
+	},
+	{
+		name: "the sluice does not close", parts: []string{"sluice"}, lasts: time.Second,
+		begin:   func(s *scenario) { s.sluice.misbehave(dropRequest, "close") },
+		noticed: requestHit("sluice", dropRequest),
+		end:     func(s *scenario) { s.sluice.repair() },
+	},
+	{
 		name: "the meter is away", parts: []string{"meter"}, lasts: 6 * time.Second,
 		begin:   func(s *scenario) { s.meter.misbehave(dropRequest, meterRegisters...) },
 		noticed: requestHit("meter", dropRequest),
@@ -137,6 +149,18 @@ var gatewayFaults = []gatewayFault{
 		begin:   func(s *scenario) { s.notifier.misbehave(answerBusy, "leak", "intruder") },
 		noticed: requestHit("notifier", answerBusy),
 		end:     func(s *scenario) { s.notifier.repair() },
+	},
+
+	{name: "a waiting workflow is cancelled", begin: (*scenario).cancelLongFilling},
+	{
+		name: "a workflow is cancelled while the sluice hangs", parts: []string{"sluice"},
+		begin:   func(s *scenario) { s.sluice.misbehave(hangRequest, sluiceOpenings...) },
+		noticed: requestHit("sluice", hangRequest),
+		end:     func(s *scenario) { s.sluice.repair(); s.cancelHungFilling() },
+	},
+	{
+		name: "the workflow is edited", parts: []string{"node"},
+		begin: (*scenario).editWorkflow, recovered: displayUpdates,
 	},
 }
 

@@ -27,14 +27,17 @@ type gatewayInvariant struct {
 }
 
 var gatewayInvariants = []gatewayInvariant{
-	{always, "no at-most-once action is attempted twice", nothingHappensTwice, []string{"valve", "notifier"}},
+	{always, "no at-most-once action is attempted twice", nothingHappensTwice, []string{"valve", "sluice", "notifier"}},
 	{always, "no open follows its close", noLateOpen, []string{"valve"}},
+	{always, "no workflow acts after its stop", noFillingActsLate, []string{"sluice", operatorSource}},
+	{always, "no fault ends a waiting workflow", longFillingsWait, []string{"sluice", operatorSource}},
 	{always, "no call passes its approval", noGuardIsSent, []string{"notifier"}},
 	{always, "the meter gets one call at a time", meterCallsTakeTurns, []string{"meter"}},
 	{always, "the meter gets no burst", noBurstOfPolls, []string{"meter"}},
 
 	{afterFaults, "the lawn is watered", lawnIsWatered, []string{"lawn.dry", "sprinkler"}},
 	{afterFaults, "the orchard is watered", orchardIsWatered, []string{"orchard.dry", "valve"}},
+	{afterFaults, "the pond is filled", pondIsFilled, []string{"pond.low", "sluice"}},
 	{afterFaults, "the meter is polled", meterIsPolled, []string{"meter"}},
 	{afterFaults, "a new leak is reported", leakIsReported, []string{"cellar.leak", "notifier"}},
 	{afterFaults, "an entry sounds the siren", sirenSounds, []string{"door.opened", "door.code", "siren"}},
@@ -42,6 +45,8 @@ var gatewayInvariants = []gatewayInvariant{
 	{afterFaults, "the display follows the tank", displayUpdates, []string{"tank.level", "display"}},
 
 	{atRest, "every valve closes", valvesAreClosed, []string{"sprinkler", "valve"}},
+	{atRest, "every workflow closes the sluice", sluiceIsClosed, []string{"sluice", operatorSource}},
+	{atRest, "each workflow ends once", fillingsEndOnce, []string{"sluice", operatorSource}},
 	{atRest, "the last level wins", lastLevelWins, []string{"tank.level", "display"}},
 	{atRest, "a new device finds its configuration", configurationIsRetained, []string{"status", "discovery"}},
 	{atRest, "the fold has no gap or conflict", func(e *evidence) error { return e.verifyFold() }, nil},
@@ -79,6 +84,9 @@ func nothingHappensTwice(e *evidence) error {
 	for _, attempts := range []observations{
 		e.all.of("valve", "prime"),
 		e.all.of("valve", "open"),
+		e.all.of("sluice", sluiceOpenings...),
+		e.all.of("sluice", "open"),
+		e.all.of("sluice", "rinse"),
 		e.all.of("notifier", "leak", "dropped leak", "busy leak"),
 		e.all.of("notifier", "intruder", "dropped intruder", "busy intruder"),
 	} {
@@ -140,6 +148,7 @@ func noBurstOfPolls(e *evidence) error {
 var (
 	lawnIsWatered      = reacts("lawn.dry", "sprinkler", "open")
 	orchardIsWatered   = reacts("orchard.dry", "valve", "open")
+	pondIsFilled       = reacts("pond.low", "sluice", "rinse")
 	leakIsReported     = reacts("cellar.leak", "notifier", "leak")
 	sirenSounds        = reacts("door.opened", "siren", "sound")
 	intruderIsReported = reacts("door.opened", "notifier", "intruder")

@@ -12,9 +12,10 @@ import (
 
 // The sources of observations that are not a device or a service.
 const (
-	faultSource  = "fault"
-	brokerSource = "broker" // the devices have found their broker without its state
-	nodeSource   = "node"   // the test has ended the node or its app
+	faultSource    = "fault"
+	brokerSource   = "broker"   // the devices have found their broker without its state
+	nodeSource     = "node"     // the test has ended the node or its app
+	operatorSource = "operator" // the test is about to stop a workflow
 )
 
 // observation is something that a simulated device or service did or saw.
