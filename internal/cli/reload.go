@@ -14,7 +14,7 @@ import (
 )
 
 func (a *app) reloadCommand() *cobra.Command {
-	var r ops.Reload
+	r := ops.Reload{Patient: true}
 	c := &cobra.Command{
 		Use:   "reload",
 		Short: "Make a running node use its agents' edited files",
@@ -26,7 +26,7 @@ agents, subscriptions and schedules change only with a restart; the command warn
 An agent keeps its old version if its file is invalid, or if its new process exits before it has been idle for a
 second. The process gets no test input, so a later failure is not noticed. The other agents are still reloaded, and the
 exit code is 1. It is 5 if no node is running. The command reaches the node through the database, so it also works
-with --listen off. It waits for at most 45 seconds.
+with --listen off. It waits for 45 seconds, and beyond that while the node checks the runs of an app.
 
 An app also keeps its old version if the new code cannot continue an unfinished run that the running code can. The
 error names the run and the line. The edit stays on disk, so fix or revert it before the node restarts. With --force, and

@@ -16,6 +16,8 @@ import (
 type Reload struct {
 	Reason string
 	Force  bool // also load code that cannot continue an unfinished run
+
+	Patient bool // wait beyond reloadTimeout while the node checks runs
 }
 
 // Reloaded is the result of Reload.
@@ -53,7 +55,13 @@ func (r Reload) Do(ctx context.Context, store *sqlite.Store) (Reloaded, error) {
 		return Reloaded{}, err
 	}
 
-	outcome, err := reload.Request(ctx, store, r.Reason, r.Force, reloadTimeout, check)
+	waiting, cancel := context.WithTimeout(ctx, reloadTimeout)
+	defer cancel()
+	if r.Patient {
+		waiting = ctx
+	}
+
+	outcome, err := reload.Request(waiting, store, r.Reason, r.Force, reloadTimeout, check)
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
 		return Reloaded{}, fmt.Errorf("%w: %w", ErrReloadTimeout, context.DeadlineExceeded)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"postrider/agent"
+	"postrider/internal/retry"
 	"postrider/internal/sqlite"
 	"postrider/internal/test/leaktest"
 	"postrider/internal/test/testkit"
@@ -55,9 +56,9 @@ func (f *fixture) add(name string, reload func(context.Context) error) {
 	f.agents[name] = reloadable{reload: reload}
 }
 
-func (f *fixture) serve() {
+func (f *fixture) serve(apps ...App) {
 	var serving sync.WaitGroup
-	serving.Go(func() { _ = Serve(f.t.Context(), f.store, f.agents, slog.New(slog.DiscardHandler)) })
+	serving.Go(func() { _ = Serve(f.t.Context(), f.store, f.agents, slog.New(slog.DiscardHandler), apps...) })
 	f.t.Cleanup(serving.Wait)
 }
 
@@ -161,5 +162,46 @@ func TestFailingDiskDoesNotRepeatTheReload(t *testing.T) {
 			f.t.Error(err)
 		}
 		f.wantReloads(1)
+	})
+}
+
+// slowApp needs five minutes to check its runs.
+type slowApp struct{}
+
+func (slowApp) String() string   { return "slow" }
+func (slowApp) Agents() []string { return nil }
+
+func (slowApp) Reload(ctx context.Context, force bool) (string, error) {
+	if !force {
+		retry.Sleep(ctx, 5*time.Minute)
+	}
+	return "", context.Cause(ctx)
+}
+
+func TestRequestWaitsForALongCheck(t *testing.T) {
+	inBubble(t, func(f *fixture) {
+		f.serve(slowApp{})
+		if outcome, err := f.request(); err != nil || outcome.HasFailure() {
+			f.t.Errorf("got %v, %v", outcome, err)
+		}
+	})
+}
+
+func TestForcedReloadEndsALongCheck(t *testing.T) {
+	inBubble(t, func(f *fixture) {
+		f.serve(slowApp{})
+		var first sync.WaitGroup
+		defer first.Wait()
+		first.Go(func() {
+			if outcome, _ := f.request(); !strings.Contains(outcome.String(), "has taken over") {
+				f.t.Errorf("the first outcome is %v", outcome)
+			}
+		})
+
+		retry.Sleep(f.t.Context(), time.Second)
+		outcome, err := Request(f.t.Context(), f.store, "", true, time.Minute, func() error { return nil })
+		if err != nil || outcome.HasFailure() {
+			f.t.Errorf("got %v, %v", outcome, err)
+		}
 	})
 }

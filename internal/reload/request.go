@@ -5,6 +5,7 @@
 package reload
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"encoding/json"
@@ -52,13 +53,15 @@ const (
 	Failed   Status = "failed"  // the agent is unchanged
 )
 
-// Request asks the node to reload, and waits for the outcome for at most timeout. It calls check while it waits, and
-// gives up if that fails. A request that the node has not begun by then is withdrawn.
+// Request asks the node to reload, and waits for the outcome for at most timeout, or for as long as the node extends
+// that. It calls check while it waits, and gives up if that fails. A request that the node has not begun by then is withdrawn.
 func Request(
 	ctx context.Context, store *sqlite.Store, reason string, force bool, timeout time.Duration, check func() error,
 ) (Outcome, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	expiry := time.AfterFunc(timeout, func() { cancel(context.DeadlineExceeded) })
+	defer expiry.Stop()
 
 	if force {
 		reason = forceMark + reason
@@ -67,22 +70,24 @@ func Request(
 	poller := store.Poller(pollInterval)
 	id, err := insert(ctx, store, reason, timeout)
 	if err != nil {
-		return Outcome{}, err
+		return Outcome{}, cmp.Or(context.Cause(ctx), err)
 	}
 	defer remove(ctx, store, id)
 
 	for poller.Wait(ctx, nil, time.Second) {
 		stopped := check() // before the read, because the node may answer and then stop
-		outcome, answered, err := read(ctx, store, id)
+		outcome, left, err := read(ctx, store, id)
 		switch {
-		case answered:
-			return outcome, nil
+		case outcome != nil:
+			return *outcome, nil
 		case ctx.Err() != nil:
 		case err != nil, stopped != nil:
 			return Outcome{}, errors.Join(err, stopped)
+		default:
+			expiry.Reset(left)
 		}
 	}
-	return Outcome{}, fmt.Errorf("wait for the node to reload: %w", ctx.Err())
+	return Outcome{}, fmt.Errorf("wait for the node to reload: %w", context.Cause(ctx))
 }
 
 // insert stores a request, and deletes those that killed commands have left behind.
@@ -102,19 +107,21 @@ func insert(ctx context.Context, store *sqlite.Store, reason string, timeout tim
 	return id, nil
 }
 
-func read(ctx context.Context, store *sqlite.Store, id int64) (outcome Outcome, answered bool, err error) {
+// read returns a request's outcome, or else the time until it expires.
+func read(ctx context.Context, store *sqlite.Store, id int64) (outcome *Outcome, left time.Duration, err error) {
 	var text []byte
-	err = store.Get(ctx, "SELECT outcome FROM reload WHERE id = ? AND outcome IS NOT NULL", []any{id}, &text)
+	var expiresUS int64
+	err = store.Get(ctx, "SELECT COALESCE(outcome, 'null'), expires_us FROM reload WHERE id = ?", []any{id}, &text, &expiresUS)
 	if errors.Is(err, sql.ErrNoRows) {
-		return Outcome{}, false, nil
+		return nil, 0, nil
 	}
 	if err == nil {
 		err = json.Unmarshal(text, &outcome)
 	}
 	if err != nil {
-		return Outcome{}, false, fmt.Errorf("read the outcome of the reload: %w", err)
+		return nil, 0, fmt.Errorf("read the outcome of the reload: %w", err)
 	}
-	return outcome, true, nil
+	return outcome, time.Duration(expiresUS-store.SteadyUS()) * time.Microsecond, nil
 }
 
 // remove deletes a request. If that fails, the request expires.

@@ -30,8 +30,8 @@ type App interface {
 	String() string
 	Agents() []string
 
-	// Reload is that of reloader. It also describes the changes that only a restart applies. Without force, it
-	// returns a refusal for code that cannot continue an unfinished run.
+	// Reload is that of reloader, but has its own timeout. It also describes the changes that only a restart applies.
+	// Without force, it returns a refusal for code that cannot continue an unfinished run.
 	Reload(ctx context.Context, force bool) (needsRestart string, err error)
 }
 
@@ -41,9 +41,11 @@ type refusal interface {
 }
 
 const (
-	appTimeout   = 35 * time.Second // for one call of App.Reload
 	agentTimeout = 30 * time.Second // for one call of an agent's Reload
-	totalTimeout = 40 * time.Second
+
+	// While apps are checked, the node extends the open requests, so that their senders keep waiting.
+	extendInterval = 5 * time.Second
+	extension      = agentTimeout + 15*time.Second
 )
 
 // server answers requests, one at a time.
@@ -113,16 +115,12 @@ func (s *server) answerNext(ctx context.Context) error {
 // reloadAll reloads the agents concurrently and independently. The apps come first, because the edited file of an llm
 // agent may name a new tool.
 func (s *server) reloadAll(ctx context.Context, force bool) Outcome {
-	ctx, cancel := context.WithTimeout(ctx, totalTimeout)
+	apps := s.reloadApps(ctx, force)
+
+	ctx, cancel := context.WithTimeout(ctx, agentTimeout)
 	defer cancel()
 
 	var all sync.WaitGroup
-	apps := make([]AppOutcome, len(s.apps))
-	for i, app := range s.apps {
-		all.Go(func() { apps[i] = s.reloadApp(ctx, app, force) })
-	}
-	all.Wait()
-
 	outcomes := make([]AgentOutcome, len(s.agents))
 	for i, name := range slices.Sorted(maps.Keys(s.agents)) {
 		outcomes[i] = AgentOutcome{Agent: name, Status: Skipped}
@@ -153,10 +151,47 @@ func (s *server) reloadAll(ctx context.Context, force bool) Outcome {
 	return Outcome{Agents: outcomes, Apps: apps}
 }
 
-func (s *server) reloadApp(ctx context.Context, app App, force bool) AppOutcome {
-	ctx, cancel := context.WithTimeout(ctx, appTimeout)
-	defer cancel()
+// reloadApps may take minutes, because its time grows with the number of unfinished runs.
+func (s *server) reloadApps(ctx context.Context, force bool) []AppOutcome {
+	var extending, all sync.WaitGroup
+	defer extending.Wait()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
 
+	extending.Go(func() {
+		for retry.Sleep(ctx, extendInterval) {
+			if forced := s.extendRequests(ctx); forced && !force {
+				cancel(errors.New("a forced reload has taken over"))
+			}
+		}
+	})
+
+	apps := make([]AppOutcome, len(s.apps))
+	for i, app := range s.apps {
+		all.Go(func() { apps[i] = s.reloadApp(ctx, app, force) })
+	}
+	all.Wait()
+	return apps
+}
+
+// extendRequests postpones the expiry of the open requests, and reports whether one of them is forced.
+func (s *server) extendRequests(ctx context.Context) (forced bool) {
+	const open = " WHERE outcome IS NULL AND expires_us >= ?1"
+	err := s.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+		_, _, err := tx.Exec(ctx, "UPDATE reload SET expires_us = ?1 + ?2"+open, tx.SteadyUS, extension.Microseconds())
+		if err != nil {
+			return err
+		}
+		return tx.Get(ctx, "SELECT count(*) > 0 FROM reload"+open+" AND instr(reason, ?2) = 1",
+			[]any{tx.SteadyUS, forceMark}, &forced)
+	})
+	if err != nil && ctx.Err() == nil {
+		s.warn(err)
+	}
+	return err == nil && forced
+}
+
+func (s *server) reloadApp(ctx context.Context, app App, force bool) AppOutcome {
 	changes, err := app.Reload(ctx, force)
 	if err != nil {
 		s.log.Error("app was not reloaded", "app", app.String(), "err", err)
@@ -176,9 +211,6 @@ func (s *server) invoke(ctx context.Context, name string, r reloader) (err error
 			s.log.Error("agent panicked", "agent", name, "stack", string(debug.Stack()))
 		}
 	}()
-
-	ctx, cancel := context.WithTimeout(ctx, agentTimeout)
-	defer cancel()
 	return r.Reload(ctx)
 }
 

@@ -27,7 +27,7 @@ const (
 
 	// revisionSQL changes whenever the check of run r, with the live branch b, may have another result.
 	revisionSQL = `b.head_id
-		|| ' ' || (SELECT count(*) FROM inbox INDEXED BY inbox_pending WHERE run = r.id AND ` + pendingSQL + `)
+		|| ' ' || (SELECT count(*) FROM inbox WHERE run = r.id AND ` + pendingSQL + `)
 		|| ' ' || (SELECT count(*) FROM call WHERE run = r.id AND finished = 0)`
 )
 
@@ -48,6 +48,7 @@ type Unfinished struct {
 	LastError string
 	Orphaned  bool // it has work left, but the node no longer hosts its agent, which was a process
 
+	paused  bool
 	pending []agent.Input
 	calls   []agent.Call
 }
@@ -58,6 +59,14 @@ func (u *Unfinished) String() string {
 		return u.Step.Run
 	}
 	return u.Step.Tenant + "/" + u.Step.Run
+}
+
+// OmitArrivals leaves the inputs of other senders out of the check, unless the run is paused. Without older code to
+// compare with, a device's invalid payload would look like a fault of the code.
+func (u *Unfinished) OmitArrivals() {
+	if !u.paused {
+		u.pending = slices.DeleteFunc(u.pending, func(in agent.Input) bool { return in.Source != "timer" && in.Source != "call" })
+	}
 }
 
 // Each visits the runs that are neither done nor failed, outside any transaction. It leaves out those that are created
@@ -133,14 +142,15 @@ func (r *Runs) Read(ctx context.Context, id int64) (*Unfinished, error) {
 		var checkpoint int64
 		s := &u.Step
 		err := tx.QueryRowContext(ctx, `SELECT
-				r.tenant, r.name, r.agent, b.ulid, b.head_step + 1, b.head_id, COALESCE(r.last_error, ''),
+				r.tenant, r.name, r.agent, b.ulid, b.head_step + 1, b.head_id, COALESCE(r.last_error, ''), r.status = 'paused',
 				EXISTS (SELECT 1 FROM agent WHERE name = r.agent AND kind = 'exec' AND hosted = 0)
 					AND NOT EXISTS (SELECT 1 FROM route WHERE agent = r.agent),
 				`+revisionSQL+`
 			FROM run r
 			JOIN branch b ON b.id = r.live
 			WHERE r.id = ?`,
-			id).Scan(&s.Tenant, &s.Run, &s.Agent, &s.Branch, &s.Number, &checkpoint, &u.LastError, &u.Orphaned, &u.Revision)
+			id).Scan(&s.Tenant, &s.Run, &s.Agent, &s.Branch, &s.Number, &checkpoint, &u.LastError, &u.paused,
+			&u.Orphaned, &u.Revision)
 		if err != nil {
 			return err
 		}
@@ -177,7 +187,7 @@ func (r *Runs) readWork(ctx context.Context, tx *sqlite.Snapshot, u *Unfinished)
 		return err
 	}
 
-	const from = " FROM inbox INDEXED BY inbox_pending WHERE run = ? AND " + pendingSQL
+	const from = " FROM inbox WHERE run = ? AND " + pendingSQL
 	ids, err := sqlite.RowIDs(ctx, tx, "list inputs", "SELECT id"+from+" ORDER BY due_us, id LIMIT ?", u.ID, maxPending)
 	if len(ids) == maxPending {
 		var more []int64

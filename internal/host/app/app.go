@@ -16,6 +16,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"postrider/internal/host/kind"
@@ -48,6 +49,7 @@ type App struct {
 
 	loading  chan struct{} // a lock, held while a tool process starts
 	changing int           // consecutive starts during which the files changed; guarded by loading
+	forcing  atomic.Int64  // forced reloads that wait for loading; a trial gives way to them
 
 	turns sync.Map // lane → chan struct{}, with a token for each call that has its turn
 

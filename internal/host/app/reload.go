@@ -7,12 +7,17 @@ import (
 )
 
 const (
-	editTimeout = startTimeout + 30*time.Second // for a reload that no operator waits for
-	reportWait  = 2 * time.Second               // after a reload, for the report of the stranded runs
+	trialTimeout = 10 * time.Minute
+	reportWait   = 2 * time.Second // after a reload, for the report of the stranded runs
 )
 
 // Reload implements reload.App. It replaces the agents' processes and the tool process, or else neither.
 func (a *App) Reload(ctx context.Context, force bool) (needsRestart string, err error) {
+	if force {
+		a.forcing.Add(1)
+		defer a.forcing.Add(-1)
+	}
+
 	dev := a.set.o.Exec.Reload
 	if err = a.whileLoading(ctx, func() error { return a.reload(ctx, force || dev) }); err != nil {
 		return "", errors.Unwrap(err) // without the name
@@ -27,6 +32,9 @@ func (a *App) Reload(ctx context.Context, force bool) (needsRestart string, err 
 
 // reload is Reload for a caller that holds a.loading.
 func (a *App) reload(ctx context.Context, force bool) error {
+	ctx, cancel := context.WithTimeout(ctx, trialTimeout)
+	defer cancel()
+
 	t := &trial{app: a, runs: a.set.runs.Load(), candidate: a.pool.NewCandidate()}
 	defer t.candidate.Discard(ctx)
 
@@ -74,9 +82,6 @@ func (a *App) needsCheck() bool {
 
 // reloadEdit reloads the app because it needs a new process. The caller holds a.loading.
 func (a *App) reloadEdit(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, editTimeout)
-	defer cancel()
-
 	err := a.reload(ctx, false)
 	if err == nil {
 		a.log.Info("agent code changed; older processes take no new step")

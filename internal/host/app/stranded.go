@@ -78,11 +78,14 @@ func (r *strandedRuns) request() {
 	}
 }
 
+// current reports whether all runs were checked since the last request.
+func (r *strandedRuns) current() bool { return r.covered.Load() == r.wanted.Load() }
+
 // await waits for the requested survey, but no longer than limit.
 func (r *strandedRuns) await(ctx context.Context, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	for r.covered.Load() < r.wanted.Load() && retry.Sleep(ctx, 10*time.Millisecond) {
+	for !r.current() && retry.Sleep(ctx, 10*time.Millisecond) {
 	}
 }
 
@@ -267,6 +270,7 @@ func (v *survey) check(ctx context.Context, u *replay.Unfinished) {
 		target = a.running(name, a.generation().rewrote)
 	}
 
+	u.OmitArrivals()
 	problems, err := u.Check(ctx, target)
 	switch {
 	case err != nil:

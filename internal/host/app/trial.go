@@ -118,6 +118,10 @@ func (t *trial) checkReplies(ctx context.Context, replies map[runKey]reply) erro
 
 // check adds a run to t.found if the new code has a problem with it that the running code does not have.
 func (t *trial) check(ctx context.Context, u *replay.Unfinished) error {
+	if t.app.forcing.Load() > 0 {
+		return errors.New("a forced reload has taken over")
+	}
+
 	next := t.next
 	next.former = t.app.Declaration().Layout
 
@@ -127,6 +131,10 @@ func (t *trial) check(ctx context.Context, u *replay.Unfinished) error {
 	}
 	if revision, err := t.runs.Revision(ctx, u.ID); revision == "" { // it has just ended
 		return err
+	}
+
+	if slices.Equal(subjects(problems), t.app.set.stranded.subjects(u.ID)) && t.app.set.stranded.current() { // saves a request
+		return nil
 	}
 
 	old := t.oldProblems(ctx, u, problems[0])

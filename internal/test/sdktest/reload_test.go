@@ -140,6 +140,20 @@ func TestInputThatNoCodeAcceptsNeitherBlocksAReloadNorHidesAProblem(t *testing.T
 	})
 }
 
+func TestStartReportsATimerWithoutAHandlerButNotAnInvalidArrival(t *testing.T) {
+	inBothLanguages(t, func(_ *testing.T, p *project) {
+		n := p.serveValves()
+		p.cli(0, "send", "tank", "t0", "--type", "junk", "--in", "2h", "--db", n.db())
+		n.send("tank", "t1", "fill", nil)
+		n.settle()
+
+		n.stop(syscall.SIGTERM)
+		p.editValves(`on("full"`, `on("filled"`)
+		n.start()
+		n.awaitStranded(1, "run t1")
+	})
+}
+
 func TestRefusedCodeTakesNoStep(t *testing.T) {
 	for name, reloads := range map[string]bool{"after a reload": true, "without a reload": false} {
 		t.Run(name, func(t *testing.T) {
