@@ -5,7 +5,9 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 
 	"postrider/agent"
 	"postrider/internal/record/journal"
@@ -148,12 +150,22 @@ func missingArgument(schema, args json.RawMessage) string {
 		return ""
 	}
 
+	spare := slices.DeleteFunc(slices.Sorted(maps.Keys(given)), func(key string) bool {
+		return slices.Contains(declared.Required, key)
+	})
 	for _, name := range declared.Required {
-		if given[name] == nil {
+		if given[name] == nil && !slices.ContainsFunc(spare, func(key string) bool { return bundlerMayRename(key, name) }) {
 			return name
 		}
 	}
 	return ""
+}
+
+// bundlerMayRename reports whether one name may be a minified or numbered form of the other. The JavaScript SDK accepts
+// such arguments.
+func bundlerMayRename(a, b string) bool {
+	const affixes = "0123456789$_"
+	return min(len(a), len(b)) <= 2 || strings.Trim(a, affixes) == strings.Trim(b, affixes)
 }
 
 // undoCalls returns the calls in a journal's undo list. Once the code is given up, that list is in an entry.
