@@ -31,6 +31,11 @@ export class Member {
     return this.lost > 0 && !this.won && !this.trace.isReadAfter(this.lost) && (this.whole?.ignored ?? true);
   }
 
+  /** It consists of other operations. */
+  get isBranch() {
+    return !this.operation || this.trace.since < this.trace.created;
+  }
+
   /** The step of the input that it passes on. */
   get step() {
     return this.trace.take?.entry.step ?? Infinity;
@@ -119,7 +124,7 @@ export class Combinators {
   #mayPassOlder({ step }, members) {
     if (step === Infinity || this.#scheduler.halted) return false;
 
-    const isRival = (/** @type {Member} */ other) => other.step < step || (!other.operation && !other.outcome);
+    const isRival = (/** @type {Member} */ other) => other.step < step || (other.isBranch && !other.outcome);
     return members.some(isRival) && this.#journal.adopt("race");
   }
 

@@ -19,8 +19,14 @@ const TRANSIENT_SQLITE = [5, 6, 10, 13]; // the same four in node:sqlite
  */
 export const restored = new WeakMap();
 
+/**
+ * Declares optional members, which JSDoc cannot do in a class. A subclass may give them any type.
+ * @type {new (message?: string, options?: { cause?: unknown }) => Error & { code?: any, data?: any, retry?: any }}
+ */
+const FailureBase = Error;
+
 /** An expected failure. In a tool, it promises that this attempt has not acted. In a workflow, it runs the undo list. */
-export class Failure extends Error {
+export class Failure extends FailureBase {
   name = "Failure";
 
   /**
@@ -32,9 +38,10 @@ export class Failure extends Error {
     super(message, options);
 
     // A subclass may have getters with these names.
-    if (options?.code !== undefined) /** @type {any} */ this.code = options.code;
-    if (options?.data !== undefined) /** @type {any} */ this.data = options.data;
-    if (!Reflect.has(this, "retry")) this.retry = options?.retry !== false;
+    const { code, data, retry } = options ?? {};
+    for (const [key, value] of Object.entries({ code, data, retry: retry !== false })) {
+      if (value !== undefined) Reflect.set(this, key, value);
+    }
   }
 
   /**

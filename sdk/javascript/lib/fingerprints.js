@@ -54,7 +54,7 @@ export class Fingerprints {
     /** @type {Mark[]} */
     const marks = (journal.notes("functions")[journal.position] ??= []);
     const old = marks.at(-1) ?? original;
-    if (name !== original && !isSameFunction(old, mark)) return name;
+    if (name !== original && !isSameFunction(old, mark, fn)) return name;
 
     if (journal.live) {
       if (this.#replaced.has(mark) && !this.#current.has(mark)) this.#scheduler.halt(moved(this.#scheduler.caller()));
@@ -128,14 +128,15 @@ export class Fingerprints {
 /**
  * @param {Mark} old Only a name if the entry has no fingerprint.
  * @param {Mark} mark
+ * @param {Function} fn
  */
-function isSameFunction(old, mark) {
+function isSameFunction(old, mark, fn) {
   const [before, now] = [nameOf(old), nameOf(mark)];
   if (before === now) return true;
 
-  // A minifier shortens or drops names. Names that were short or missing already say nothing.
-  if (before === "" || now === "" || (isShort(before) && isShort(now))) return shapeOf(old) === shapeOf(mark);
-  return mayBeRenamed(before, now);
+  // A minifier drops the name of a function expression. Two short names say nothing.
+  if (before === "" || now === "") return /^(async\s+)?function\b/.test(sourceOf(fn)) || shapeOf(old) === shapeOf(mark);
+  return isShort(before) && isShort(now) ? shapeOf(old) === shapeOf(mark) : mayBeRenamed(before, now);
 }
 
 /** @param {string} where */

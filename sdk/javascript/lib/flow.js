@@ -22,8 +22,7 @@ export class Trace {
   readers = [];
   /** Its callback has run. */
   ran = false;
-  /** V8 has made it to await an operation. */
-  wraps = false;
+  settled = false;
   /** @type {Trace | undefined} Another promise, which its callback has settled. */
   settles;
   /** @type {Error | undefined} Has the stack of its then. */
@@ -69,15 +68,17 @@ export class Flow {
   clock = 0;
   /** @type {Candidate[]} The receives and calls that the current microtask has started. */
   batch = [];
+  /** Only the SDK runs until the next traced callback, so new promises need no trace. */
+  untraced = false;
   /** Whether traces get their sites. Without an input, nothing needs them. */
   keepsSites = false;
   /** @type {Trace[]} The callbacks that have started nothing, and whose results nothing reads. */
   deadEnds = [];
 
-  /** @param {Promise<unknown>} promise */
+  /** @param {Promise<unknown>} promise One from outside the step counts as settled. */
   trace(promise) {
-    const trace = traces.get(promise);
-    return trace?.flow === this ? trace : new Trace(this);
+    const trace = Traced.get(promise);
+    return trace?.flow === this ? trace : Object.assign(new Trace(this), { settled: true });
   }
 
   /** Notes that the running code is thrown Cancelled without an await. */
@@ -86,8 +87,31 @@ export class Flow {
   }
 }
 
-/** @type {WeakMap<object, Trace>} */
-const traces = new WeakMap();
+class Borrowed {
+  /** @param {object} object Gets the private fields of the subclass. */
+  constructor(object) {
+    return object;
+  }
+}
+
+/** Keeps a trace in a private field of its promise. A WeakMap with that many keys slows the garbage collector down. */
+class Traced extends Borrowed {
+  #trace;
+
+  /**
+   * @param {object} promise
+   * @param {Trace} trace
+   */
+  constructor(promise, trace) {
+    super(promise);
+    this.#trace = trace;
+  }
+
+  /** @param {object} promise */
+  static get(promise) {
+    return #trace in promise ? promise.#trace : undefined;
+  }
+}
 
 /**
  * Traces promises until the returned function is called.
@@ -101,21 +125,24 @@ export function tracePromises(currentFlow) {
   const stop = promiseHooks.createHook({
     init(promise, parent) {
       const flow = running?.flow ?? currentFlow();
-      if (flow === undefined) return;
+      if (flow === undefined || flow.untraced) return;
 
       const trace = new Trace(flow, parent && flow.trace(parent));
-      if (flow.keepsSites && trace.parent && !trace.parent.wraps && !running?.wraps) trace.site = new Error();
-      traces.set(promise, trace);
+      if (trace.parent) subscribe(trace, trace.parent, running);
+      new Traced(promise, trace);
     },
 
     before(promise) {
-      const trace = traces.get(promise);
+      const trace = Traced.get(promise);
       if (trace === undefined) return;
+
+      if (trace.parent?.settled === false) unwrap(trace, trace.parent);
 
       const { flow, parent, origin } = trace;
       [running, clock] = [trace, flow.clock];
       trace.ran = true;
       flow.batch = [];
+      flow.untraced = false;
       flow.cause = {
         take: trace.take ?? parent?.take ?? origin.take,
         cancelled: parent?.cancelled || origin.cancelled,
@@ -132,7 +159,7 @@ export function tracePromises(currentFlow) {
     },
 
     settled(promise) {
-      const trace = traces.get(promise);
+      const trace = Traced.get(promise);
       if (running && trace && !trace.parent) running.settles = trace;
       if (trace) settle(trace);
     },
@@ -140,17 +167,38 @@ export function tracePromises(currentFlow) {
   return () => void stop();
 }
 
+/**
+ * @param {Trace} trace
+ * @param {Trace} parent
+ * @param {Trace} [running] Without a parent, it has been resolved with another promise, to which V8 now subscribes.
+ */
+function subscribe(trace, parent, running) {
+  if (running && !running.parent) {
+    // An async function may return a promise that it has made after taking an input.
+    if (parent.created > running.created) trace.origin = parent.origin;
+  } else if (trace.flow.keepsSites) {
+    trace.site = (parent.created === trace.created - 1 && parent.site) || new Error();
+  }
+}
+
+/**
+ * To await an operation or a plain value, V8 wraps it in a promise, and names the async function's own promise as the
+ * parent. Unlike a real reader, the wrapper runs or settles before that parent.
+ * @param {Trace} trace
+ * @param {Trace} parent
+ */
+function unwrap(trace, parent) {
+  parent.readers = parent.readers.filter((reader) => reader !== trace);
+  trace.parent = undefined;
+}
+
 /** @param {Trace} trace */
 function settle(trace) {
   const { flow, origin, parent } = trace;
   const { take, cancelled } = flow.cause;
 
-  // To await an operation, V8 wraps it in a promise, and names the async function's own promise as the parent.
-  if (parent && !trace.ran) {
-    if (parent.readers.at(-1) === trace) parent.readers.pop();
-    [trace.parent, trace.wraps] = [undefined, true];
-    return;
-  }
+  trace.settled = true;
+  if (parent && !trace.ran) return unwrap(trace, parent);
 
   if (take && take !== origin.take) trace.carry(take);
   trace.cancelled ||= Boolean(cancelled);

@@ -49,6 +49,7 @@ export class Lifecycle {
    */
   async apply(entry, live) {
     const { execution, scheduler } = this;
+    scheduler.flow.untraced = false;
     this.journal.begin(entry, live);
     if (entry.kind === "start") this.#start(entry);
     else if (entry.kind === "abort") this.#finishLeftover(entry).catch((bug) => scheduler.halt(bug));

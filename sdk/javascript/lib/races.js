@@ -181,7 +181,7 @@ export class Races {
       const isFunction = since === created && !member.operation;
       const end = isFunction ? (added[i + 1]?.trace.since ?? Infinity) : created + 1;
       const own = batch.filter(({ operation: { trace } }) => trace.created >= since && trace.created < end);
-      if (isFunction || since < created) for (const candidate of own) candidate.branches.push(member);
+      if (member.isBranch) for (const candidate of own) candidate.branches.push(member);
       return own.filter(({ accepts }) => accepts);
     });
 
@@ -242,8 +242,8 @@ export class Races {
    */
   #isWanted(entry, time) {
     const start = this.#receives.findLastIndex(({ operation }) => operation.trace.created <= time) + 1;
-    return this.#receives.slice(start).some(({ operation: { done, onWait, trace }, accepts }) => {
-      return (done ? trace.take?.entry.step > entry.step : !onWait) && accepts?.(entry);
+    return this.#receives.slice(start).some(({ operation: { trace }, accepts }) => {
+      return (trace.take?.entry.step ?? Infinity) > entry.step && accepts?.(entry);
     });
   }
 

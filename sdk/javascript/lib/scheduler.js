@@ -167,6 +167,7 @@ export class Scheduler {
 
   /** Runs until all code waits. It throws the error that has halted the workflow, if any. */
   async run() {
+    this.flow.untraced = true;
     await microtasks();
     while (this.#idle.length > 0 && !this.halted) {
       this.#idle.shift()?.resolve();

@@ -54,11 +54,10 @@ export class Signatures {
    * @param {unknown} args
    */
   note(tool, args) {
-    const canonical = json.encode(args, "canonical");
-    const checksum = json.checksum(canonical);
+    const checksum = json.checksum(args);
     if (tool === undefined || tool.parameters.length === 0) return checksum;
 
-    this.#arguments.set(checksum, canonical);
+    this.#arguments.set(checksum, json.encode(args, "canonical"));
     if (!this.#known.some(([name, old]) => name === tool.name && isDeepStrictEqual(old, tool.signature))) {
       this.#known.push([tool.name, tool.signature]);
       (this.#journal.notes("parameters")[tool.name] ??= []).push(tool.signature);

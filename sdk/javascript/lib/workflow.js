@@ -151,9 +151,9 @@ export class Workflow extends Effects {
 
   /**
    * Returns the type and the data of the oldest unread input that has one of the types, or waits for one.
-   * @template {string} T
-   * @param {T[] | [...T[], { timeout?: time.Duration | Date }]} args
-   * @returns {Promise<{ type: T, data: any }>}
+   * @template {(string | { timeout?: time.Duration | Date })[]} A
+   * @param {A} args The options come last.
+   * @returns {Promise<{ type: Extract<A[number], string>, data: any }>}
    */
   select(...args) {
     return this.#operation(() => {

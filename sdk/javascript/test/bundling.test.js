@@ -129,6 +129,7 @@ test("functions may be renamed, reformatted and edited", async () => {
   for (const { sim } of [named, unnamed]) await sim.send("w", "r", "go");
 
   assert.equal(await named.check(lookups("getPayer2", "t")), "");
+  assert.equal(await named.check(lookups('function(){return"folded"}', "t")), "");
   assert.equal(await unnamed.check(lookups('()=>n("payer")', "() => find(payee).trim()")), "");
   assert.match(await named.check(lookups("t", "e")), /changed places/);
   assert.match(await unnamed.check(lookups('()=>n("payee")', '()=>n("payer")')), /changed places/);

@@ -1,7 +1,7 @@
 // Checks the generated declarations. It is compiled, and never run.
 
 import { z } from "../../../.ci/js/node_modules/zod/index.js";
-import { App, Sim, type Result, type Workflow } from "../index.js";
+import { App, Failure, Sim, type Result, type Workflow } from "../index.js";
 
 type Equal<A, B> = (<T>() => T extends A ? 1 : 2) extends <T>() => T extends B ? 1 : 2 ? true : false;
 declare function is<Want>(): <Got>(got: Got, ...mismatch: Equal<Got, Want> extends true ? [] : [never]) => void;
@@ -78,3 +78,15 @@ app.agent("answers").on("object", () => ({ ok: true })).on("list", () => [1]);
 
 is<Promise<void>>()(new Sim(app, { charge: () => "receipt" }).send("order", "o1", "start", { id: "o1" }));
 app.main(import.meta);
+
+class Declined extends Failure {
+  code?: string = "declined";
+  bank = "";
+}
+
+app.workflow("valve", { unattended: true }, z.number(), async (ctx, percent) => {
+  const { type } = await ctx.select("open", "close", { timeout: "1m" });
+  const known: "open" | "close" = type;
+  const bank = await ctx.call("pay").catch((error: unknown) => error instanceof Declined && error.bank);
+  return [known, percent.toFixed(), bank];
+});

@@ -16,6 +16,7 @@ const WRAPPERS = {
   returned: async (ctx, type) => ctx.receive(type),
   awaited: async (ctx, type) => await WRAPPERS.mapped(ctx, type),
   late: async (ctx, type) => (await null, await ctx.receive(type)),
+  passed: async (ctx, type) => Promise.resolve(await ctx.receive(type)),
   finalized: (ctx, type) => ctx.receive(type).finally(() => {}),
   all: (ctx, type) => Promise.all([ctx.receive(type)]),
   gathered: (ctx, type) => ctx.gather(ctx.receive(type)),
@@ -32,11 +33,15 @@ const COMBINATIONS = {
 
 function generate(next) {
   const pick = (list) => list[next(list.length)];
-  const wrappers = Object.keys(WRAPPERS).slice(0, pick([2, 99, 99]));
+  const loop = pick(["fresh", "fresh", "reused", "restart"]);
+
+  // A restart waits for every gather, also one that has lost a race.
+  const usable = Object.keys(WRAPPERS).filter((name) => name !== "gathered" || loop !== "restart");
+  const wrappers = usable.slice(0, pick([2, 99, 99]));
   return {
     wrappers: TYPES.map(() => pick(wrappers)),
     combination: pick(Object.keys(COMBINATIONS)),
-    loop: pick(["fresh", "fresh", "reused", "restart"]),
+    loop,
     busy: next(2) === 0,
     ticking: next(3) === 0,
     script: Array.from({ length: 10 }, (_, i) => (next(3) === 0 ? "tick" : pick(TYPES) + i)),

@@ -61,8 +61,15 @@ export const restored: WeakMap<object, {
     names: string[];
     is: (name: string) => boolean;
 }>;
+declare const Failure_base: new (message?: string, options?: {
+    cause?: unknown;
+}) => Error & {
+    code?: any;
+    data?: any;
+    retry?: any;
+};
 /** An expected failure. In a tool, it promises that this attempt has not acted. In a workflow, it runs the undo list. */
-export class Failure extends Error {
+export class Failure extends Failure_base {
     /**
      * The class, the code, the data and other JSON fields reach the caller. retry: false says that the failure is final.
      * @param {string} [message]
@@ -74,9 +81,6 @@ export class Failure extends Error {
         retry?: boolean;
         cause?: unknown;
     });
-    code: string | number | undefined;
-    data: unknown;
-    retry: boolean | undefined;
 }
 /** An operation's timeout has passed. A call that throws it has certainly not run. */
 export class Timeout extends Failure {
@@ -129,3 +133,4 @@ export class Broken extends Stuck {
 /** A function in ctx.run has thrown the cause. Unlike the workflow's own code, it may succeed in a retry. */
 export class RunFailed extends Error {
 }
+export {};

@@ -25,8 +25,7 @@ export class Trace {
     readers: Trace[];
     /** Its callback has run. */
     ran: boolean;
-    /** V8 has made it to await an operation. */
-    wraps: boolean;
+    settled: boolean;
     /** @type {Trace | undefined} Another promise, which its callback has settled. */
     settles: Trace | undefined;
     /** @type {Error | undefined} Has the stack of its then. */
@@ -53,11 +52,13 @@ export class Flow {
     clock: number;
     /** @type {Candidate[]} The receives and calls that the current microtask has started. */
     batch: Candidate[];
+    /** Only the SDK runs until the next traced callback, so new promises need no trace. */
+    untraced: boolean;
     /** Whether traces get their sites. Without an input, nothing needs them. */
     keepsSites: boolean;
     /** @type {Trace[]} The callbacks that have started nothing, and whose results nothing reads. */
     deadEnds: Trace[];
-    /** @param {Promise<unknown>} promise */
+    /** @param {Promise<unknown>} promise One from outside the step counts as settled. */
     trace(promise: Promise<unknown>): Trace;
     /** Notes that the running code is thrown Cancelled without an await. */
     markCancelled(): void;
