@@ -115,6 +115,7 @@ test("a refused reply makes an unattended workflow clean up", async () => {
 
   const sim = await start(flow, { unattended: true });
   assert.deepEqual([sim.status("r"), sim.calls, sim.deadLetters], ["failed", ["charge", "refund"], []]);
+  assert.match(sim.error("r"), /refused/);
 });
 
 test("a parent waits only for a local child", async () => {

@@ -119,6 +119,7 @@ def test_a_refused_reply_makes_an_unattended_workflow_clean_up():
 
     sim = start(flow, unattended=True)
     assert (sim.status("r"), sim.calls, sim.dead_letters) == ("failed", ["charge", "refund"], [])
+    assert "refused" in sim.error("r")
 
 
 @pytest.mark.parametrize("agent, status", [("child", "idle"), ("child@hq", "failed")])
