@@ -230,6 +230,11 @@ func (r *Runner) mayRepeat(c *calls.Call) bool {
 		// A restored call without an attempt has no declaration yet, so start decides.
 		return (idempotent || c.Attempts == 0) && c.MayRepeat()
 	}
+
+	// In the lost history the call may have failed, and its workflow may have used another key or compensated.
+	if c.RepeatRisk != 0 && r.o.IsWorkflow(c.Agent) {
+		return false
+	}
 	return idempotent && c.MayRepeat() && c.Failures < int64(r.o.MaxAttempts)
 }
 

@@ -93,3 +93,18 @@ func TestUnattendedWorkflowUndoesWhatADeviceHasCausedSinceTheRestore(t *testing.
 		w.want("open:done close:done", "open close", "close:ok")
 	})
 }
+
+func TestWorkflowDoesNotRepeatAnIdempotentCallOfTheBackup(t *testing.T) {
+	test(t, runner.Options{Idempotent: []string{"pay"}}, func(w *world) {
+		w.workflow = true
+		w.block()
+		w.restart()
+		w.send("r", callsOf("c1 pay"))
+		w.stop()
+
+		w.behave(nil)
+		w.restore(time.Second, false)
+		w.pass(time.Second)
+		w.want("c1:uncertain", "c1", "")
+	})
+}

@@ -108,7 +108,7 @@ class Execution:
         """Returns the line of the workflow that is running or waiting. Frames outside the scheduler do not count."""
         frame: Any = sys._getframe()
         while frame is not None and _errors.in_sdk(frame.f_code.co_filename):
-            if frame.f_code.co_name in ("_advance", "apply"):
+            if frame.f_code.co_name == "_apply":
                 return self.scheduler.waiting_at() or "the workflow"
             frame = frame.f_back
         return _errors.location(frame) or "the workflow"

@@ -76,7 +76,7 @@ def _moved(where: str) -> Stuck:
 def _defined_by_callers() -> set[str]:
     codes: list[CodeType] = []
     frame: Any = sys._getframe()
-    while frame is not None and frame.f_code.co_name != "_advance":
+    while frame is not None and frame.f_code.co_name != "_apply":
         codes.append(frame.f_code)
         frame = frame.f_back
     for code in codes:

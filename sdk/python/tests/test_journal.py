@@ -47,6 +47,9 @@ def test_a_mismatch_names_the_line():
     async def inserts(ctx, n: int):
         await ctx.sleep("1s")  # inserts
 
+    async def retries(ctx, n: int):
+        await ctx.call("pay", retry=1)  # retries
+
     async def returns(ctx, n: int):
         await ctx.receive("a", int)
         return 1  # returns
@@ -67,7 +70,7 @@ def test_a_mismatch_names_the_line():
     async def start(ctx, n: str):  # start
         pass
 
-    for new in (inserts, returns, waits, takes_another, refuses, start):
+    for new in (inserts, retries, returns, waits, takes_another, refuses, start):
         sim = Sim(app_of(old))
         sim.send("flow", "r", "start", 1)
         sim.send("flow", "r", "a", 1)
