@@ -29,7 +29,7 @@ VENDOR_DIR = internal/web/console/assets/vendor
 .PHONY: all build dist docs test stress race vet lint lint-python lint-js lint-packaging bench bench-report ci mcp-servers schemathesis \
 	test-sdk test-sdk-binary test-sdk-python test-sdk-javascript sdk-types test-apps-python test-apps-javascript \
 	test-browser test-faults test-faults-parallel test-faults-measuring test-dist \
-	test-brokers test-nats test-rabbitmq test-cloud test-gateway test-fleet test-scale test-soak test-models fuzz release-check
+	test-brokers test-nats test-rabbitmq test-cloud test-gateway test-workflows test-fleet test-scale test-soak test-models fuzz release-check
 
 all: build test
 
@@ -259,6 +259,10 @@ test-gateway: # the gateway scenario with SEEDS seeds, of which ci runs only the
 	POSTRIDER_TEST_SEEDS=$(SEEDS) go test -tags faults -vet=off -count 1 -parallel 4 -timeout 3h ./internal/test/e2e \
 		-run '^TestGateway(Scenario|Downtime)$$'
 
+test-workflows: # generated workflows with SEEDS seeds, of which ci runs only the first
+	POSTRIDER_TEST_SEEDS=$(SEEDS) go test -tags sdk -vet=off -count 1 -parallel 4 -timeout 3h ./internal/test/sdktest \
+		-run '^TestGeneratedWorkflows$$'
+
 test-fleet: # 20 nodes, a NATS cluster, two folds and PostgreSQL, killed under load; not part of ci
 	$(WITH_NATS) go test -tags faults,fleet -count 1 -timeout 15m ./internal/test/e2e -run '^TestFleetSurvivesKills$$'
 
@@ -287,6 +291,6 @@ fuzz: # every Fuzz function in FUZZ_PACKAGES, each for FUZZTIME; not part of ci
 	done
 
 release-check: # what ci leaves out, except test-models; one at a time, because each needs the whole machine
-	$(MAKE) -j1 test-brokers test-gateway test-fleet test-scale test-soak fuzz
+	$(MAKE) -j1 test-brokers test-gateway test-workflows test-fleet test-scale test-soak fuzz
 
 ci: lint lint-python lint-js lint-packaging vet build test race test-sdk test-browser test-faults test-dist

@@ -1,0 +1,136 @@
+"""Interprets the programs of TestGeneratedWorkflows. internal/test/sdktest/generated_program_test.go defines them.
+
+The tools keep their whole state in their logs, which a restore does not change.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import time
+from pathlib import Path
+from typing import Any
+
+from postrider import App, Context, Failure, Timeout, Uncertain, Workflow, current_call, on
+
+Statement = dict[str, Any]
+
+app = App()
+version = int(Path(app.watch("version")).read_text())
+
+
+def log_path(id: str) -> Path:
+    return Path(id.partition("-")[0] + ".log")
+
+
+def log(event: str, id: str, key: str) -> None:
+    with log_path(id).open("a") as file:
+        file.write(f"{event} {id} {key}\n")
+
+
+def count(event: str, id: str, key: str = "") -> int:
+    return log_path(id).read_text().count(f"{event} {id} {key}")
+
+
+def declare(name: str, idempotent: bool = False, approve: bool = False) -> None:
+    @app.tool(name=name, idempotent=idempotent, approve=approve)
+    def tool(action: Statement) -> None:
+        id, key = action["id"], current_call().key
+        outcome = [*action.get("outcomes", [])[count("begin", id) :], "ok"][0]
+        repeated = idempotent and count("act", id, key) > 0
+        if repeated and outcome == "final":
+            outcome = "error"
+
+        log("begin", id, key)
+        time.sleep(0.005)
+        if outcome in ("ok", "lost") and not repeated:
+            log("act", id, key)
+        time.sleep(0.005)
+        while "cancels" in action and not count("release", id):
+            time.sleep(0.01)
+        log(outcome, id, key)
+
+        if outcome in ("error", "final"):
+            raise Failure(outcome, retry=outcome == "error")
+        if outcome != "ok":
+            raise ConnectionError(outcome)
+
+
+declare("plain")
+declare("idempotent", idempotent=True)
+declare("approved", approve=True)
+
+
+@app.agent
+class Device:
+    @on("command")
+    def command(self, ctx: Context, id: str) -> None:
+        if not count("act", id, f"{ctx.input['id']}\n"):  # a kill can repeat the step
+            log("act", id, ctx.input["id"])
+
+
+def arguments(s: Statement) -> dict[str, Any]:
+    return {"action": {**s, "version": version if s.get("edited") else 0}}
+
+
+def register(ctx: Workflow, s: Statement) -> None:
+    if s["kind"] == "call":
+        ctx.undo(s["tool"], arguments(s), retry=s.get("retry", 0), backoff="10ms")
+    elif s["kind"] == "send":
+        ctx.undo(ctx.send, "device", "device", "command", s["id"])
+    else:
+        ctx.undo(ctx.publish, "device", s["id"])
+
+
+async def perform(ctx: Workflow, s: Statement) -> None:
+    kind, body = s["kind"], s.get("body", [])
+    if kind == "call":
+        await ctx.call(s["tool"], arguments(s), retry=s.get("retry", 0), backoff="10ms", timeout=s.get("time"))
+    elif kind == "send":
+        ctx.send("device", "device", "command", s["id"])
+    elif kind == "publish":
+        ctx.publish("device", s["id"])
+    elif kind == "workflow":
+        await ctx.ask(s["agent"], s["id"], "start", body, timeout=s.get("time"), detach=s.get("detach", False))
+    elif kind == "sequence":
+        await sequence(ctx, body)
+    elif kind in ("gather", "all"):
+        await ctx.gather(*(execute(ctx, branch) for branch in body))
+    elif kind == "race":  # Python has none, so the first branch wins
+        branches = [ctx.gather(execute(ctx, branch)) for branch in body]
+        await branches[0]
+    elif kind in ("select", "receives"):
+        for _ in body:
+            await execute(ctx, body[(await ctx.select("open", "close")).data])
+    elif kind == "sleep":
+        await ctx.sleep(s["time"])
+    elif kind == "wait":
+        with contextlib.suppress(Timeout):
+            await ctx.select("never", "nothing", timeout=s.get("time"))
+    elif kind == "fail":
+        raise Failure("planned failure")
+    elif kind == "bug":
+        raise LookupError("planned bug")
+
+
+async def execute(ctx: Workflow, s: Statement) -> None:
+    try:
+        if s.get("undo_first"):
+            register(ctx, s["undo"])
+        await perform(ctx, s)
+        if "undo" in s and not s.get("undo_first"):
+            register(ctx, s["undo"])
+    except (Failure, Uncertain):
+        if not s.get("caught"):
+            raise
+
+
+async def sequence(ctx: Workflow, body: list[Statement]) -> None:
+    for s in body:
+        await execute(ctx, s)
+
+
+app.workflow(name="attended")(sequence)
+app.workflow(name="unattended", unattended=True)(sequence)
+
+if __name__ == "__main__":
+    app.main()
