@@ -59,6 +59,12 @@ class Defaults:
                     fields[field.key] = _json.encode(getattr(record, field.name), canonical=True)
         return _json.digest(canonical)
 
+    def keep_amounts(self, tool: str, defaults: Object, arguments: Object) -> None:
+        """Adds to the arguments of an undo those defaults of its tool that have changed since it was registered."""
+        for name, default in defaults.items():
+            if name not in arguments and self._has_changed(f"{tool}({name})", default):
+                arguments[name] = self._recorded[f"{tool}({name})"]
+
     def _changed(self, record: Any) -> Iterator[tuple[_Field, Any]]:
         """Yields each field whose default differs from that of the replayed entry, with the latter."""
         kind = type(record)
@@ -70,14 +76,18 @@ class Defaults:
 
         self._unchanged.add(kind)
         for key, field in self._current[kind].items():
-            known = key in self._recorded
-            if known and _equals(field.default, self._recorded[key]):
-                continue
-            if known and not self._journal.live:
+            if self._has_changed(key, field.default):
                 self._unchanged.discard(kind)
                 yield field, self._recorded[key]
-            else:
-                self._recorded[key] = self._journal.entry.setdefault(KEY, {})[key] = _json.encode(field.default)
+
+    def _has_changed(self, key: str, default: Any) -> bool:
+        """Compares a default with that of the replayed entry. It records a new one, and a live entry's."""
+        if key in self._recorded and _equals(default, self._recorded[key]):
+            return False
+        if key in self._recorded and not self._journal.live:
+            return True
+        self._recorded[key] = self._journal.entry.setdefault(KEY, {})[key] = _json.encode(default)
+        return False
 
 
 def pin_factories(data: Any, value: Any) -> None:

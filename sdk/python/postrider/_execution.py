@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 import sys
 import weakref
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Coroutine
 from dataclasses import dataclass
 from datetime import datetime
@@ -25,6 +25,7 @@ CHILDREN = "children"  # the ID of the one timer for all cancelled children, bec
 
 _MAX_REFUSALS = 10_000
 _MAX_BACKOFF = 300
+_MAX_TIMED_OUT = 100
 _CHILD_DEADLINE = "5m"  # how long an unattended workflow waits for a child that it has cancelled
 
 # How the node's error starts if a tool outside the app has acted, but its result is too large or unreadable.
@@ -58,6 +59,10 @@ class Open:
     def __str__(self) -> str:
         return f"{self.kind} {self.name}".rstrip()
 
+    def stored(self, id: str) -> Object:
+        fields = {key: value for key in _STORED if (value := getattr(self, key))}
+        return {"id": id, "kind": self.kind, "name": self.name, **fields}
+
 
 _STORED = ("timer", "compensation", "child", "detach", "cancelling")  # what an abort needs of an Open
 
@@ -82,7 +87,7 @@ class Execution:
         self._refusals = 0
         self._actions = 0
         self._forgotten: Stuck | None = None
-        self._timed_out: dict[str, Open] = {}  # the asks whose children may still be running
+        self._timed_out: deque[Object] = deque(maxlen=_MAX_TIMED_OUT)  # the asks whose children may still be running
 
     def begin(self, entry: Object, live: bool) -> None:
         self.journal.begin(entry, live)
@@ -204,6 +209,9 @@ class Execution:
     def stop(self, reason: str, children: bool = True) -> None:
         """Makes every wait and every new operation raise Cancelled. Calls and children stay open: they may be acting."""
         self.stopped = self.stopped or reason
+        while children and self._timed_out:
+            self.track("ask", self.reopen(self._timed_out.popleft()))
+
         for id, waiting in list(self.open.items()):
             if waiting.kind == "call" or waiting.cancelling:
                 continue
@@ -213,15 +221,10 @@ class Execution:
                 self._close(id, error=Cancelled(self.stopped))
 
     def fail(self, reason: str) -> None:
-        """Is like stop, and also withdraws the unstarted calls of earlier steps and cancels children that have timed out."""
+        """Is like stop, and also withdraws the unstarted calls of earlier steps."""
         if self.stopped is not None:
             return
         self.stop(reason)
-
-        for id, ask in self._timed_out.items():
-            if self._cancels(id):
-                self.track(str(ask), self.reopen({"id": id, "kind": ask.kind, "name": ask.name, "child": ask.child}))
-                self._cancel_child(id)
 
         calls = [id for id, w in self.open.items() if w.kind == "call" and not w.compensation and not self._is_new(id)]
         if calls and self.reply.enabled:
@@ -229,12 +232,8 @@ class Execution:
 
     def leftover(self) -> Object:
         """Returns what must be finished if the code is given up."""
-        operations = [
-            {"id": id, "kind": w.kind, "name": w.name, **{key: getattr(w, key) for key in _STORED if getattr(w, key)}}
-            for id, w in self.open.items()
-            if w.timer or w.kind in ("call", "ask")
-        ]
-        return {"undo": list(self.undo), "open": operations}
+        operations = [w.stored(id) for id, w in self.open.items() if w.timer or w.kind in ("call", "ask")]
+        return {"undo": list(self.undo), "open": [*operations, *self._timed_out]}
 
     def reopen(self, stored: Object) -> Operation[Any]:
         """Opens an operation that leftover has described."""
@@ -306,7 +305,7 @@ class Execution:
         elif kind == "timer":
             waiting.timer = False
             if waiting.child:
-                self._timed_out[entry["op"]] = waiting
+                self._timed_out.append(waiting.stored(entry["op"]))
             self._close(entry["op"], error=None if waiting.kind == "sleep" else Timeout(f"{waiting} timed out"))
         else:
             self._finish(entry)

@@ -59,11 +59,20 @@ class WorkflowAgent:
         with Step(self, request, heartbeat) as step:
             if request.get("replay"):
                 step.replay()
+                self._check_undo(step.execution.undo if step.outcome is None else [])
                 return {}
             if request.get("unattended") or step.journal.aborted or step.cancellation() is not None:
                 return self._step_or_abort(step)
             step.replay()
             return step.take()
+
+    def _check_undo(self, undo: list[Object]) -> None:
+        for call in (item["effect"] for item in undo if item["field"] == "calls"):
+            try:
+                if call["tool"] in self.tools.by_name:
+                    self.tools.by_name[call["tool"]].decode(call["args"])
+            except _types.Invalid as error:
+                raise Stuck(f"the undo list has invalid arguments for the tool {call['tool']}: {error}") from None
 
     def _step_or_abort(self, step: Step) -> Object:
         """Takes a step of a run that must not wait for other code."""

@@ -35,6 +35,27 @@ def misuse(error: BaseException) -> BaseException:
     return error if workflow is None else workflow.misused(error)
 
 
+def watch_caller() -> None:
+    """Notices if the calling function passes an operation to a library, which refuses it with an error of its own.
+
+    Only a tracer sees an error that is caught. It is slow, so it ends at the next await, and never replaces a debugger's.
+    """
+    frame: Any = sys._getframe()
+    while _errors.in_sdk(frame.f_code.co_filename):
+        frame = frame.f_back
+
+    def trace(_: object, event: str, arg: Any) -> Any:
+        if event == "exception" and issubclass(arg[0], (TypeError, ValueError)) and "Operation" in str(arg[1]):
+            misuse(arg[1])
+        if event == "return":  # which includes an await
+            sys.settrace(None)
+            frame.f_trace = None
+
+    if sys.gettrace() is None:
+        frame.f_trace = trace
+        sys.settrace(lambda *_: None)
+
+
 def install() -> None:
     """Installs the hooks, which affect only an active workflow. The app may import asyncio at any time."""
     _watch_side_effects()

@@ -318,7 +318,7 @@ class Step:
     def _is_bound_to_fail(self) -> bool:
         """Reports whether a gather waits only to raise an error that the workflow will not handle.
 
-        It finds out by raising the error now, without effects, so the reply must be complete. A call in an except
+        It finds out by raising the error now, without effects, so the reply must be complete. A call or a run in an except
         block returns None here; after that, only the same error counts.
         """
         execution, scheduler = self.execution, self.execution.scheduler
@@ -330,7 +330,7 @@ class Step:
         raised: list[BaseException] = []
         assumed = False
         for _ in range(_MAX_TRIAL_ROUNDS):
-            calls = [id for id, w in execution.open.items() if w.kind == "call" and id.startswith("trial")]
+            calls = [id for id, w in execution.open.items() if w.kind in ("call", "run") and id.startswith("trial")]
             failing = execution.failing_gathers()
             if self.error is not None or not (calls or failing):
                 break

@@ -10,6 +10,8 @@ import re
 import threading
 from collections.abc import Coroutine
 from dataclasses import dataclass
+from decimal import Decimal
+from math import isfinite
 from typing import TYPE_CHECKING, Any, Callable, NamedTuple
 
 from . import _errors, _guard, _json, _types
@@ -84,6 +86,14 @@ class Tool:
     @functools.cached_property
     def result(self) -> Any:
         return _types.result_hint(self.function)
+
+    @functools.cached_property
+    def amounts(self) -> Object:
+        """The defaults of the parameters that are numbers. Text is left out, because it may be a secret."""
+        defaults = {name: p.default for name, p in inspect.signature(self.function).parameters.items()}
+        return {
+            name: value for name, value in defaults.items() if type(value) in (int, float, Decimal) and isfinite(value)
+        }
 
     def describe(self) -> Object:
         _types.schema(self.result, {})

@@ -88,6 +88,7 @@ class Workflow(Effects):
         super().__init__(request, execution.reply)
         self._execution, self._tools = execution, tools
         self._changes: dict[str, bool] = {}
+        self._latest_calls: dict[str, Operation[Any]] = {}  # by tool
 
     if not TYPE_CHECKING:
         emit, publish, send = _guarded(Effects.emit), _guarded(Effects.publish), _guarded(Effects.send)
@@ -122,7 +123,14 @@ class Workflow(Effects):
         request = self._tools.request(tool, args, kwargs, timeout=timeout, retry=retry, backoff=backoff != "1s")
         hint = Any if request.tool is None else request.tool.result
         attempt = functools.partial(self._execution.call, *self._prepare(request, timeout), hint=hint)
-        return self._with_retries(f"call {request.name}", attempt, retry, backoff)
+        operation = self._with_retries(f"call {request.name}", attempt, retry, backoff)
+
+        previous, self._latest_calls[request.name] = self._latest_calls.get(request.name), operation
+        if (
+            previous is not None and not previous._observed and self._reply.enabled
+        ):  # perhaps a retry loop without await
+            _guard.watch_caller()
+        return operation
 
     @_halts_on_misuse
     @_guarded
@@ -145,6 +153,8 @@ class Workflow(Effects):
 
         request = self._tools.request(tool, args, kwargs, retry=retry, backoff=backoff != "1s")
         call, checksum = self._prepare(request, None)
+        if (declared := self._tools.by_name.get(request.name)) is not None and isinstance(call["args"], dict):
+            self._execution.defaults.keep_amounts(declared.name, declared.amounts, call["args"])
         self._register(_undo.item("calls", call, request.name, checksum, **_retries(retry, backoff)))
 
     @overload

@@ -60,6 +60,28 @@ def test_a_changed_default_in_an_argument_is_a_mismatch(declare):
     assert amounts(sim) == [500, 500]
 
 
+def test_an_undo_keeps_its_amount_and_is_checked_against_its_tool():
+    def bank(default, hint=str):
+        async def flow(ctx):
+            ctx.undo(refund, "o1")
+            await ctx.receive("never")
+
+        app = app_of(flow)
+
+        @app.tool
+        def refund(order: hint, cents=default, token="secret"):
+            refunds.append(cents)
+
+        return app
+
+    refunds, sim = [], Sim(bank(500))
+    sim.send("flow", "r", "start")
+    assert "order: expected" in step(bank(500, int), "flow", sim.state("r"), replay="check")["error"]["message"]
+    sim.deploy(bank(900))
+    sim.cancel("r")
+    assert refunds == [500] and "secret" not in str(sim.state("r"))
+
+
 def transfer(first, second):
     source = f"""
 async def flow(ctx):

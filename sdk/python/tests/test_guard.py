@@ -1,8 +1,11 @@
 """Mistakes in a workflow's own code that would make it act twice."""
 
 import asyncio
+import functools
+import json
 import socket
 import subprocess
+import sys
 
 import pytest
 from conftest import Shop, app_of, line_of, step
@@ -23,6 +26,8 @@ async def then(operation, action):
         lambda ctx, charge: charge().receipt,
         lambda ctx, charge: f"{charge()}",
         lambda ctx, charge: charge() > 0,
+        lambda ctx, charge: json.loads(charge()),
+        lambda ctx, charge: round(charge()),
         lambda ctx, charge: then(charge(), lambda: asyncio.sleep(1)),
         lambda ctx, charge: then(charge(), lambda: asyncio.to_thread(print)),
         lambda ctx, charge: then(charge(), lambda: ctx.undo("act", what="refund")),
@@ -36,7 +41,7 @@ def test_a_retry_loop_cannot_swallow_a_misuse(misuse):
     async def flow(ctx):
         for _ in range(3):
             try:
-                return await misuse(ctx, lambda: ctx.call("act", what="charge"))
+                return await misuse(ctx, functools.partial(ctx.call, "act", what="charge"))
             except Exception:
                 continue
 
@@ -44,6 +49,16 @@ def test_a_retry_loop_cannot_swallow_a_misuse(misuse):
     with pytest.raises(Paused, match=r"Error at test_guard\.py"):
         shop.start()
     assert shop.log in ([], ["charge"])
+
+
+def test_equal_calls_may_overlap():
+    async def flow(ctx):
+        for _ in range(3):
+            ctx.call("act", what="beep")
+        await ctx.receive("never")
+
+    tracer = sys.gettrace()
+    assert (Shop(flow).start().log, sys.gettrace()) == (["beep"] * 3, tracer)
 
 
 def test_asyncio_works_where_it_has_a_loop():

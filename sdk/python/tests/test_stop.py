@@ -88,6 +88,7 @@ def test_gather_waits_for_an_approval_only_if_the_workflow_handles_its_failure(h
             await ctx.gather(ctx.call("held", what="ship"), later(), ctx.gather(ctx.call("act", what="refuse")))
         except Failure as failure:
             if handling == "notifies":
+                await ctx.run(lambda: None)
                 await ctx.call("act", what="notify")
             if handling == "wraps" or (handling == "falls back" and not await ctx.call("other")):
                 raise Failure("refuse") from failure
@@ -137,15 +138,19 @@ def test_a_child_that_finishes_despite_the_cancellation_is_not_refunded():
     assert (shop.log, shop.sim.status("r")) == (["lose ship"], "done")
 
 
-def test_a_later_failure_cancels_a_child_that_has_timed_out():
+@pytest.mark.parametrize("stop", ["failure", "cancellation", "abort"])
+def test_a_later_stop_cancels_a_child_that_has_timed_out(stop):
     async def flow(ctx):
         await ctx.gather(parent(timeout="1m")(ctx), ctx.sleep("1h"))
 
     shop = Shop(flow, child, unattended=True).start()
-    shop.sim.advance("1h")
+    shop.sim.advance("1m")
+    if stop == "abort":
+        shop.deploy(parent(), child)
+    shop.sim.cancel("r") if stop == "cancellation" else shop.sim.advance("59m")
     shop.sim.approve("held")
     shop.sim.advance("1h")
-    assert (shop.log, shop.sim.dead_letters, shop.events("aborted")) == (["unpack", "refund"], [], [])
+    assert (shop.log, shop.sim.dead_letters, len(shop.events("aborted"))) == (["unpack", "refund"], [], stop == "abort")
 
 
 def test_a_failure_waits_for_a_child_that_no_branch_awaits_yet():
