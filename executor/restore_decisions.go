@@ -28,6 +28,9 @@ func (e *Executor) markDecision(ctx context.Context, c *claim, effects *agent.Ef
 	}
 
 	j, _ := journal.Parse(effects.State)
+	if j.Next.Kind == journal.Start { // the step has discarded the journal that it belongs to
+		j, _ = journal.Parse(c.state)
+	}
 	if len(j.Entries) == 0 && !c.cancelled {
 		return nil
 	}
@@ -54,7 +57,7 @@ var stepInputQuery = `SELECT id, due_us, COALESCE(replay_us, 0)
 	WHERE id = (SELECT c.input FROM ` + chain.Steps.At("?1", "?2") + `)`
 
 // workflowMark returns 0 unless the lost history may have executed the same journal: it began before the restore, or with
-// a replayed input. So a restart of the workflow ends the matter.
+// a replayed input. So the inputs after a restart of the workflow count as new.
 func (e *Executor) workflowMark(
 	ctx context.Context, c *claim, j *journal.Journal, restored inbox.RestoredRun,
 ) (int64, error) {
@@ -96,7 +99,7 @@ func (e *Executor) isNewStep(ctx context.Context, c *claim, j *journal.Journal) 
 
 	// The lost history may have been cancelled at any point, so no retry says that it has not compensated.
 	if !e.isUnattended(c.agent) {
-		return !isStopped(j) && followsFrom(j, performed, c.step), nil
+		return !isStopped(j) && followsFrom(j, performed, j.Entries[len(j.Entries)-1].Step), nil
 	}
 
 	// Nobody will retry a call here. What devices send counts as new, and a workflow that has acted must be able to undo.

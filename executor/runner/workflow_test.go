@@ -108,3 +108,31 @@ func TestWorkflowDoesNotRepeatAnIdempotentCallOfTheBackup(t *testing.T) {
 		w.want("c1:uncertain", "c1", "")
 	})
 }
+
+func TestOnlyTheFirstRestartOfARestoredWorkflowMayRepeatTheLostHistory(t *testing.T) {
+	test(t, runner.Options{}, func(w *world) {
+		w.workflow = true
+		w.agent = func(_ context.Context, s agent.Step) (e agent.Effects, _ error) {
+			if s.Input != nil && s.Number > 1 {
+				e.State = []byte(`{"postrider_journal":2,"next":{"kind":"start"},"journal":[]}`)
+				e.Next = agent.Continue
+				return e, nil
+			}
+
+			e.State = fmt.Appendf(nil, `{"postrider_journal":2,"journal":[{"step":%d,"kind":"start","now":%q}]}`,
+				s.Number, time.Now().Format(time.RFC3339Nano))
+			if s.Input == nil {
+				e.Calls = []agent.Call{{ID: fmt.Sprint("c", s.Number), Tool: "pay", Parallel: true}}
+			}
+			return e, nil
+		}
+		w.block()
+		w.restart()
+		w.send("r", "{}")
+		w.restore(time.Second, false)
+
+		w.send("r", "{}")
+		w.send("r", "{}")
+		w.equal("statuses", []string{w.call("c3").Status, w.call("c5").Status}, "uncertain started")
+	})
+}

@@ -138,7 +138,7 @@ func (a *app) restore(ctx context.Context, r restoreFlags) error {
 		fields = append(fields, "uncertain calls", number(uncertain)+"; list them with postrider calls ls --tenant '' --status uncertain")
 	}
 	return a.fields(append(fields, "next", "run postrider doctor, start the node, then resend any inputs that it received "+
-		"after the backup; their calls will be performed again")...)
+		"after the backup; their calls will be performed again, or be uncertain in a restored workflow")...)
 }
 
 // countUncertain counts the uncertain calls in the restored database.
