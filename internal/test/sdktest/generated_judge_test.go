@@ -93,10 +93,14 @@ func (v *verdict) acts(s *statement) history {
 	return acts
 }
 
-// revived reports whether a restore has retried an idempotent call from the backup that the lost history had given up.
+// revived reports whether a restore has retried an unattended idempotent call that the lost history had given up.
 func (v *verdict) revived(s *statement) bool {
+	if s.Tool != "idempotent" || s.owner.Agent != "unattended" {
+		return false
+	}
+
 	lines, restore := v.log.of(s.ID), v.log.with("restore")
-	return s.Tool == "idempotent" && slices.ContainsFunc(v.acts(s).after(restore), func(act logLine) bool {
+	return slices.ContainsFunc(v.acts(s).after(restore), func(act logLine) bool {
 		return lines.before(restore).where(func(l logLine) bool { return l.key == act.key }).has("error", "final", "dropped")
 	})
 }

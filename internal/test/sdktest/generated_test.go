@@ -176,7 +176,7 @@ func (tr *trial) attemptEdit() (cancel func()) {
 	tr.proceed()
 	tr.write("version", "2")
 	tr.noteInAll("edit")
-	wantText(tr.t, "the refusal", tr.reload(1), "cannot continue run "+tr.name)
+	wantText(tr.t, "the refusal", tr.reload(1), "cannot continue run "+tr.name, "generated"+tr.extension+":")
 	return func() { tr.cancel(witness.statement, false) }
 }
 
