@@ -1,6 +1,6 @@
 // What a workflow has started in parallel, and what becomes of it at the end.
 
-import { Cancelled, Uncertain, isFailed } from "./errors.js";
+import { Cancelled, Misled, Uncertain, isFailed } from "./errors.js";
 
 /** @import { Operation } from "./scheduler.js" */
 
@@ -13,6 +13,8 @@ export class Branches {
   #cutOff = [];
   /** @type {{ gather: Operation, branches: Operation[] }[]} */
   #gathers = [];
+  /** @type {Map<string, Operation>} By tool. */
+  #latestCalls = new Map();
   #execution;
 
   /** @param {import("./execution.js").Execution} execution */
@@ -40,6 +42,21 @@ export class Branches {
     }
     this.#gathers.push({ gather, branches });
     return this.track("gather", gather);
+  }
+
+  /**
+   * Halts a retry loop that has taken its own mistake, such as a missing await, for a failed call.
+   * @param {string} tool
+   * @param {Operation} call
+   */
+  refuseBlindRetry(tool, call) {
+    const { journal, scheduler } = this.#execution;
+    const earlier = this.#latestCalls.get(tool);
+    this.#latestCalls.set(tool, call);
+    if (!journal.live || !earlier || earlier.observed || scheduler.slipped < earlier.trace.created) return;
+
+    const problem = `${tool} is called again after a misuse of ctx or of the operation from ${earlier.line}`;
+    scheduler.halt(new Misled(`${call.line}: ${problem}; is an await missing?`));
   }
 
   /** Returns each gather that still waits although a branch has failed, with the first such error. */

@@ -13,9 +13,11 @@ export const CHILDREN = "children";
 /** How long an unattended workflow waits for them. */
 const DEADLINE = "5m";
 
+const MAX_TIMED_OUT = 100;
+
 export class Children {
-  /** @type {Map<string, Open>} The asks whose children may still be running. */
-  timedOut = new Map();
+  /** @type {import("./json.js").Fields[]} The asks whose children may still be running. */
+  timedOut = [];
   #execution;
 
   /** @param {Execution} execution */
@@ -29,11 +31,20 @@ export class Children {
   }
 
   /**
-   * Reports whether it has cancelled the child of an ask. The ask then stays open, or opens again after its timeout.
    * @param {string} id
    * @param {Open} ask
    */
-  cancel(id, { kind, name, child, timer }) {
+  noteTimeout(id, { kind, name, child }) {
+    if (child && this.timedOut.push({ id, kind, name, child }) > MAX_TIMED_OUT) this.timedOut.shift();
+  }
+
+  /**
+   * Reports whether it has cancelled the child of an ask. The ask then stays open.
+   * @param {string} id
+   * @param {Open} ask
+   */
+  cancel(id, ask) {
+    const { child, timer } = ask;
     const execution = this.#execution;
     const { journal, reply } = execution;
     if (!child || !journal.adopt(`cancel ${id}`, execution.canWithdraw && !execution.isNew(id))) return false;
@@ -46,7 +57,6 @@ export class Children {
       reply.add("commands", { type: TIMER, id: CHILDREN, data: CHILDREN, ...time.due(DEADLINE) });
     }
 
-    const ask = execution.open.get(id) ?? execution.reopen({ id, kind, name, child });
     [ask.cancelling, ask.timer] = [true, false];
     execution.branches.track(ask.label, ask.operation);
     return true;

@@ -215,6 +215,8 @@ export class Execution {
    */
   stop(reason, { children = true } = {}) {
     this.stopped ??= reason;
+    if (children) for (const ask of this.children.timedOut.splice(0)) this.reopen(ask);
+
     for (const [id, waiting] of this.open) {
       if (waiting.kind === "call" || waiting.cancelling || (children && this.children.cancel(id, waiting))) continue;
       this.#reject(id, new Cancelled(this.stopped));
@@ -222,13 +224,12 @@ export class Execution {
   }
 
   /**
-   * Is like stop, and also withdraws the unstarted calls of earlier steps and cancels children that have timed out.
+   * Is like stop, and also withdraws the unstarted calls of earlier steps.
    * @param {string} reason
    */
   fail(reason) {
     if (this.stopped !== undefined) return;
     this.stop(reason);
-    for (const [id, ask] of this.children.timedOut) this.children.cancel(id, ask);
 
     const calls = [...this.open].filter(([id, w]) => w.kind === "call" && !w.compensation && !this.isNew(id));
     if (calls.length === 0 || !this.reply.enabled) return;
@@ -244,7 +245,7 @@ export class Execution {
       .map(([id, { kind, name, timer, compensation, child, detach, cancelling }]) => {
         return { id, kind, name, ...withoutEmpty({ timer, compensation, child, detach, cancelling }) };
       });
-    return { undo: [...this.undo], open };
+    return { undo: [...this.undo], open: [...open, ...this.children.timedOut] };
   }
 
   /**
@@ -289,7 +290,7 @@ export class Execution {
     if (entry.kind !== "timer") return this.#finish(entry, waiting);
 
     waiting.timer = false;
-    if (waiting.child) this.children.timedOut.set(entry.op, waiting);
+    this.children.noteTimeout(entry.op, waiting);
     if (waiting.kind === "sleep") this.close(entry.op).resolve(undefined);
     else this.#reject(entry.op, new Timeout(`${waiting.label} timed out`));
   }

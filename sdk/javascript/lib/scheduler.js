@@ -3,7 +3,7 @@
 import { Cancelled, Misled, Restart, Stuck } from "./errors.js";
 import { detail, isExpected, isFailed, location, log, runningLine, synchronousLocation } from "./errors.js";
 import { Flow } from "./flow.js";
-import { microtasks } from "./scope.js";
+import { microtasks, watchMissingMembers } from "./scope.js";
 
 export const FOREIGN_AWAIT =
   "a workflow may await only ctx operations; use ctx.sleep, ctx.gather, and ctx.run for other async code";
@@ -19,6 +19,7 @@ export class Operation {
   value;
   /** @type {unknown} */
   error;
+  trace;
   observed = false;
   waiters = 0;
   /** @type {(() => void) | undefined} Called when it has lost a race, and nothing else waits for it. */
@@ -125,6 +126,8 @@ export class Operation {
   }
 }
 
+watchMissingMembers(Operation);
+
 /** It is also the Observer of the workflow's scope. */
 export class Scheduler {
   flow = new Flow();
@@ -132,6 +135,7 @@ export class Scheduler {
   combine = (_, members, builtIn) => builtIn(members);
   /** @type {import("./scope.js").Observer["sideEffect"]} */
   sideEffect = ignore;
+  slipped = 0;
   muted = true;
   /** Whether it gets the stack of each promise, which is slow. */
   tracing = false;

@@ -15,6 +15,7 @@ const { setImmediate } = globalThis; // a test may replace both with fakes
  * @typedef {object} Observer
  * @property {import("./flow.js").Flow} flow
  * @property {(action: string, line?: string) => void} sideEffect
+ * @property {number} slipped The flow's clock when the code last read a member that ctx or an operation lacks.
  * @property {boolean} muted Output is discarded.
  * @property {(error: unknown) => void} uncaught
  * @property {boolean} tracing It wants promised to be called.
@@ -52,6 +53,23 @@ export function misuse(error) {
   if (scope) scope.misuse ??= error;
   scope?.workflow?.halt(error);
   return error;
+}
+
+/**
+ * Notes each read of a member that a class lacks. The TypeError that usually follows is invisible if the code catches
+ * it. The read itself is no error, because libraries probe objects that way.
+ * @param {{ prototype: object }} type
+ */
+export function watchMissingMembers({ prototype }) {
+  const watcher = new Proxy(Object.create(Object.getPrototypeOf(prototype)), {
+    get(target, key, receiver) {
+      const missing = !(key in target) && (typeof key === "string" ? key !== "then" : key === Symbol.iterator);
+      const workflow = missing ? scopes.getStore()?.workflow : undefined;
+      if (workflow) workflow.slipped = workflow.flow.clock;
+      return Reflect.get(target, key, receiver);
+    },
+  });
+  Object.setPrototypeOf(prototype, watcher);
 }
 
 let isolated = 0;

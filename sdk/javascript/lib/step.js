@@ -12,6 +12,7 @@ import { Lifecycle } from "./lifecycle.js";
 import { Scheduler } from "./scheduler.js";
 import { isolate, watchForeign, within } from "./scope.js";
 import { REMEDY } from "./sideeffects.js";
+import { checkUndo } from "./undo.js";
 
 const WARN_ENTRIES = 500;
 const MAX_ENTRIES = 5000;
@@ -62,6 +63,7 @@ export class Step {
   async check() {
     await this.#traced((step) => step.#replay());
     for (const { stranded } of this.execution.open.values()) if (stranded) throw stranded;
+    if (!this.lifecycle.ending) checkUndo(this.execution, this.agent.tools);
   }
 
   /**
@@ -254,8 +256,8 @@ export class Step {
   }
 
   /**
-   * Throws the errors of the gathers now, without effects, and reports whether the workflow fails. A call in a catch
-   * block returns null here; after that, only the same error counts.
+   * Throws the errors of the gathers now, without effects, and reports whether the workflow fails. A call or a run in
+   * a catch block returns null here; after that, only the same error counts.
    */
   async #throwEarly() {
     const { execution, lifecycle } = this;
@@ -270,7 +272,7 @@ export class Step {
         gather.reject(error);
       }
       for (const [id, { kind }] of execution.open) {
-        if (kind !== "call" || !execution.isNew(id)) continue;
+        if (!["call", "run"].includes(kind) || !execution.isNew(id)) continue;
         assumed = true;
         execution.close(id).resolve(null);
       }

@@ -4,7 +4,7 @@ import { ASK_PREFIX, Effects, command } from "./effects.js";
 import { Restart, location, log } from "./errors.js";
 import * as json from "./json.js";
 import { Operation } from "./scheduler.js";
-import { currentScope, misuse } from "./scope.js";
+import { currentScope, misuse, watchMissingMembers } from "./scope.js";
 import * as time from "./time.js";
 import { checkArguments } from "./tool.js";
 import { checkOptions, checkText, isValidator, optionalValidator } from "./validate.js";
@@ -302,6 +302,7 @@ export class Workflow extends Effects {
       const { call, checksum, declared } = this.#prepare(tool, args, options.timeout);
       const attempt = () => this.#execution.call(call, checksum, { validator: declared?.result });
       const operation = this.#withRetries(`call ${call.tool}`, attempt, options);
+      this.#execution.branches.refuseBlindRetry(call.tool, operation);
       this.#execution.races.addCall(operation, `${call.tool} ${checksum}`, declared?.options.idempotent);
       return operation;
     });
@@ -415,6 +416,8 @@ export class Workflow extends Effects {
     return operation;
   }
 }
+
+watchMissingMembers(Workflow);
 
 /** @param {CallOptions} options */
 function retries({ retry = 0, backoff = "1s" }) {

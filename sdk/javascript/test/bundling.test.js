@@ -60,6 +60,11 @@ test("a journal of version 1 survives a bundler's suffix", async () => {
   assert.equal(await check(transfer(BUILDS[1]), { postrider_journal: 1, journal }), "");
 });
 
+test("a check validates the arguments of the undo list", async () => {
+  const { check } = await launch(transfer(PLAIN));
+  assert.match(await check(transfer("(payer, payee, note) => log(note)")), /undo list has invalid arguments.*note/);
+});
+
 test("swapped parameters are refused", async () => {
   const swaps = {
     [PLAIN]: "(payee, payer) => log(payer, payee)",

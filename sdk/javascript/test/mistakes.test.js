@@ -65,6 +65,25 @@ test("an operation that is used as its result pauses the run, and names its line
   }
 });
 
+test("a retry loop does not take its own mistake for a failed call", async () => {
+  const mistakes = [
+    (ctx) => ctx.call("act").receipt.id,
+    (ctx) => [...ctx.with({ retry: 1 }).call("act")],
+    (ctx) => Promise.all(ctx.call("act"), ctx.sleep("1s")),
+    (ctx) => ctx.race(ctx.call("act")),
+  ];
+  for (const mistake of mistakes) {
+    const sim = await start(async (ctx) => {
+      for (let i = 0; i < 3; i++) await (async () => mistake(ctx))().catch(() => {});
+    });
+    assertPaused(sim, "act is called again after a misuse");
+    assert.deepEqual(sim.calls, []);
+  }
+
+  const parallel = await start((ctx) => Promise.all([1, 2, 3].map(() => (ctx.emit("x", ctx.now), ctx.call("act")))));
+  assert.equal(parallel.calls.length, 3);
+});
+
 test("a value that cannot be stored names the line", async () => {
   const deep = [[[[[[new Map()]]]]]];
   assertPaused(await start((ctx) => ctx.call("act", deep)), line("deep")); // deep

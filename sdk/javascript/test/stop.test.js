@@ -93,7 +93,7 @@ test("gather waits for an approval only if the workflow handles its failure", as
           ctx.gather(act(ctx, "refuse")),
         );
       } catch (error) {
-        if (handling === "notifies") await act(ctx, "notify");
+        if (handling === "notifies") await ctx.run(() => {}).then(() => act(ctx, "notify"));
         if (handling !== "recovers") throw error;
       }
     });
@@ -131,6 +131,18 @@ test("a child that finishes despite the cancellation is not refunded", async () 
   await sim.cancel("r");
   await sim.resolve("act");
   assert.deepEqual([log, sim.status("r")], [["lose ship"], "done"]);
+});
+
+test("a later stop cancels a child that has timed out", async () => {
+  for (const stop of ["failure", "cancellation", "abort"]) {
+    const flow = (ctx) => ctx.gather(parent("child", { timeout: "1m" })(ctx), ctx.sleep("1h"));
+    const shop = await Shop.start(flow, { child, unattended: true });
+    await shop.sim.advance("1m");
+    if (stop === "abort") shop.deploy(parent("child"));
+    await (stop === "cancellation" ? shop.sim.cancel("r") : shop.sim.advance("59m"));
+    await shop.sim.approve("held");
+    assert.deepEqual([shop.log, shop.events("aborted").length], [["unpack", "refund"], Number(stop === "abort")]);
+  }
 });
 
 test("a detached child continues", async () => {

@@ -4,16 +4,21 @@ export const CHILDREN: "children";
 export class Children {
     /** @param {Execution} execution */
     constructor(execution: Execution);
-    /** @type {Map<string, Open>} The asks whose children may still be running. */
-    timedOut: Map<string, Open>;
+    /** @type {import("./json.js").Fields[]} The asks whose children may still be running. */
+    timedOut: import("./json.js").Fields[];
     /** The asks whose children have not yet confirmed their cancellation. */
     get cancelling(): string[];
     /**
-     * Reports whether it has cancelled the child of an ask. The ask then stays open, or opens again after its timeout.
      * @param {string} id
      * @param {Open} ask
      */
-    cancel(id: string, { kind, name, child, timer }: Open): boolean;
+    noteTimeout(id: string, { kind, name, child }: Open): void;
+    /**
+     * Reports whether it has cancelled the child of an ask. The ask then stays open.
+     * @param {string} id
+     * @param {Open} ask
+     */
+    cancel(id: string, ask: Open): boolean;
     /**
      * Stops waiting for a cancelled child.
      * @param {string} id

@@ -105,18 +105,18 @@ export class Execution {
         children?: boolean | undefined;
     }): void;
     /**
-     * Is like stop, and also withdraws the unstarted calls of earlier steps and cancels children that have timed out.
+     * Is like stop, and also withdraws the unstarted calls of earlier steps.
      * @param {string} reason
      */
     fail(reason: string): void;
     /** Returns what must be finished if the code is given up. */
     leftover(): {
         undo: import("./undo.js").Undo[];
-        open: {
+        open: (Fields | {
             id: string;
             kind: "run" | "call" | "ask" | "sleep" | "receive" | "select" | "resume" | "turn";
             name: string;
-        }[];
+        })[];
     };
     /**
      * Opens an operation that leftover has described.

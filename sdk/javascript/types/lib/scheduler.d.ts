@@ -8,6 +8,7 @@ export class Operation {
     value: unknown;
     /** @type {unknown} */
     error: unknown;
+    trace: import("./flow.js").Trace;
     observed: boolean;
     waiters: number;
     /** @type {(() => void) | undefined} Called when it has lost a race, and nothing else waits for it. */
@@ -16,7 +17,6 @@ export class Operation {
     onWait: (() => void) | undefined;
     /** @type {Promise<any>} */
     promise: Promise<any>;
-    trace: import("./flow.js").Trace;
     /** The line that has created it. */
     get line(): string;
     /** @param {unknown} value */
@@ -45,6 +45,7 @@ export class Scheduler {
     combine: import("./scope.js").Observer["combine"];
     /** @type {import("./scope.js").Observer["sideEffect"]} */
     sideEffect: import("./scope.js").Observer["sideEffect"];
+    slipped: number;
     muted: boolean;
     /** Whether it gets the stack of each promise, which is slow. */
     tracing: boolean;

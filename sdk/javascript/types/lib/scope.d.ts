@@ -11,6 +11,14 @@ export function within<T>(scope: Scope, body: () => T): T;
  */
 export function misuse(error: Error): Error;
 /**
+ * Notes each read of a member that a class lacks. The TypeError that usually follows is invisible if the code catches
+ * it. The read itself is no error, because libraries probe objects that way.
+ * @param {{ prototype: object }} type
+ */
+export function watchMissingMembers({ prototype }: {
+    prototype: object;
+}): void;
+/**
  * Runs a workflow's code. When the promise settles, the observer has seen all unhandled rejections.
  * @param {Observer} workflow
  * @param {() => Promise<void>} body
@@ -36,6 +44,10 @@ export function watchForeign(body: () => Promise<void>): Promise<void>;
 export type Observer = {
     flow: import("./flow.js").Flow;
     sideEffect: (action: string, line?: string) => void;
+    /**
+     * The flow's clock when the code last read a member that ctx or an operation lacks.
+     */
+    slipped: number;
     /**
      * Output is discarded.
      */

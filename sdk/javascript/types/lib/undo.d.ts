@@ -16,6 +16,12 @@
  * @property {boolean} [singly] Each item starts in its own step, so that one which the node refuses blocks no other.
  */
 /**
+ * Throws if a tool would refuse the arguments of an item.
+ * @param {Execution} execution
+ * @param {import("./tool.js").Tools} tools
+ */
+export function checkUndo({ undo, signatures }: Execution, tools: import("./tool.js").Tools): void;
+/**
  * Performs the list, latest first. An item stays on it until it has ended.
  * @param {Execution} execution
  * @param {UndoOptions} options
