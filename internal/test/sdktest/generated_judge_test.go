@@ -183,16 +183,11 @@ func (v *verdict) checkBeforeCompensation(s *statement) {
 			v.errorf("%s has acted after the undo %s began", s.ID, undos[0].id)
 		}
 
-		// Only a failure stops a child whose ask has timed out.
-		if w.Time != "" && !v.failedByItself(w.owner) {
+		// A run that succeeds does not stop a child whose ask has timed out.
+		if w.Time != "" && v.runs[w.owner.ID].Status == "done" {
 			return
 		}
 	}
-}
-
-func (v *verdict) failedByItself(w *statement) bool {
-	mayBeCancelled := v.log.of(w.ID).has("cancel") || w.owner != nil
-	return v.runs[w.ID].Status == "failed" && !mayBeCancelled && !v.emitted(w, "workflow.aborted")
 }
 
 // checkCancellation checks an action that was approved after a cancellation, or follows a call that ended after it.
