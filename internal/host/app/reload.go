@@ -82,11 +82,42 @@ func (a *App) needsCheck() bool {
 
 // reloadEdit reloads the app because it needs a new process. The caller holds a.loading.
 func (a *App) reloadEdit(ctx context.Context) error {
+	lacksTools := func() bool { return !a.generation().serves(a.target()) }
+	if f := a.lastFailure(); f != nil && isRefusal(f.err) && f.version == a.pool.Version() && lacksTools() {
+		return a.loadTools(ctx)
+	}
+
 	err := a.reload(ctx, false)
-	if err == nil {
+	switch {
+	case err == nil:
 		a.log.Info("agent code changed; older processes take no new step")
+	case isRefusal(err) && lacksTools():
+		return a.loadTools(ctx)
 	}
 	return err
+}
+
+// loadTools replaces only the tool process, with one from refused files. Otherwise every call, even one that closes a
+// valve, would wait for a person. The agents keep their code and their declarations. The caller holds a.loading.
+func (a *App) loadTools(ctx context.Context) error {
+	return a.load(ctx, func(next generation) error {
+		a.set.installing.Lock()
+		defer a.set.installing.Unlock()
+		if err := a.set.checkNames(a, next.Declaration); err != nil {
+			return err
+		}
+
+		a.mu.Lock()
+		previous := a.current
+		a.current.Declaration = &Declaration{Layout: previous.Layout, Tools: next.Tools, Files: next.Files}
+		a.current.process, a.current.version = next.process, max(previous.version, a.wanted)
+		a.mu.Unlock()
+
+		previous.process.Retire()
+		a.log.Warn("no tool process of the old code is left, so calls use the app's refused files")
+		a.set.stranded.request()
+		return nil
+	})
 }
 
 // pickUpEdit tries the edited files, so that the pool can grow. A refusal stands until the next edit or reload.

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -198,22 +197,34 @@ func TestHarmlessEditIsPickedUpWhenThePoolGrows(t *testing.T) {
 	})
 }
 
-func TestRefusedCodePerformsNoCall(t *testing.T) {
-	inBothLanguages(t, func(t *testing.T, p *project) {
-		n := p.serveValves()
-		_, tools := n.pids()
-		revert := p.strandWater()
-		n.killProcess(tools)
+func TestRefusedCodeReplacesOnlyADeadToolProcess(t *testing.T) {
+	for name, reloads := range map[string]bool{"after a reload": true, "without a reload": false} {
+		t.Run(name, func(t *testing.T) {
+			inBothLanguages(t, func(t *testing.T, p *project) {
+				n := p.serveValves()
+				_, tools := n.pids()
+				revert := p.strandWater()
+				if reloads {
+					n.reload(1)
+				}
+				n.killProcess(tools)
 
-		n.send("where", "x", "start", nil)
-		testkit.Eventually(t, "the call waits", func() bool {
-			return slices.ContainsFunc(n.calls("pending"), func(c call) bool { return strings.Contains(c.Error, "run w1") })
+				for _, run := range []string{"x", "y"} {
+					n.send("where", run, "start", nil)
+					n.wantStatus(run, "done")
+				}
+				p.wantLog(0, "where old", "pid new", "where old", "pid new")
+				n.awaitNodeLog("calls use the app's refused files")
+				wantText(t, "reload", n.reload(1), "run w1")
+
+				revert()
+				n.reload(0)
+				n.send("where", "z", "start", nil)
+				n.wantStatus("z", "done")
+				p.wantLog(4, "where old", "pid old")
+			})
 		})
-
-		revert()
-		n.wantStatus("x", "done")
-		p.wantLog(0, "where old", "pid old")
-	})
+	}
 }
 
 func TestWithoutAnOldProcessReloadRefusesAndCancellationWorks(t *testing.T) {
