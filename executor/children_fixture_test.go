@@ -136,7 +136,7 @@ func (n *node) take(list []record.Record) {
 // holdQuestion puts the question on probation, and returns a function that makes it a dead letter of the outbox.
 func (n *node) holdQuestion() (reject func()) {
 	ctx, box, items := context.Background(), n.newOutbox(), n.pending()
-	box.OnDeadCommand = AnswerDeadCommand
+	box.OnDeadCommand(AnswerDeadCommand)
 	fence, err := box.Lease(ctx, "test")
 	n.must(fence, err)
 

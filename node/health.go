@@ -64,13 +64,17 @@ func (n *Node) attachApps(ctx context.Context) {
 		_, description := stranded()
 		return description, nil
 	})
-	n.http.metrics.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+	n.http.metrics.MustRegister(strandedGauge(stranded))
+}
+
+func strandedGauge(stranded func() (runs int, description string)) prometheus.Collector {
+	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "postrider_stranded_runs",
 		Help: "Unfinished runs that the code of their app cannot continue.",
 	}, func() float64 {
 		runs, _ := stranded()
 		return float64(runs)
-	}))
+	})
 }
 
 // newFoldTracker returns the tracker of a database's known folds, and adds its metrics and health checks to http.

@@ -86,7 +86,7 @@ func realMetrics(t *testing.T) map[string]*metric {
 	must(t, err)
 	model, err := llm.New("pumps", file, llm.Options{Tools: agent.Tools{"read_manual": &countingTool{}, "stop_pump": &countingTool{}}})
 	must(t, err)
-	node.MustRegister(model)
+	node.MustRegister(model, strandedGauge(func() (int, string) { return 0, "" }))
 	node.MustRegister(outbox.NewFoldTracker(box, slog.New(slog.DiscardHandler)))
 	dial := func(context.Context) (relay.Conn, error) { panic("nobody runs this relay") }
 	receiver := relay.NewReceiver(box, &ingress.Ingress{}, mqtt.Options{}, nil, relay.ReceiverOptions{Metrics: node})

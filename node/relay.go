@@ -140,7 +140,7 @@ func newRelay(
 
 	log := o.Logger.With("broker", o.Broker.redactedURL())
 	box := outbox.New(db.store, db.id.Name)
-	box.OnDeadCommand = executor.AnswerDeadCommand
+	box.OnDeadCommand(executor.AnswerDeadCommand)
 	self := relay.Copy{Instance: db.id.Instance, Origin: db.id.Origin, Older: db.id.Older}
 	self.URL, _ = parsePublicURL(o.PublicURL) // validateRelay has reported any error
 	birth := relay.NewBirth(box, o.topics(), client(o.Broker, "-look"), self, o.Messaging.Public, log)

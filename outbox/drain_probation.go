@@ -164,10 +164,10 @@ func (o *Outbox) Tried(ctx context.Context, fence int64, it *Item, t Trial) (dea
 
 		dead = true
 		err = Bury(ctx, tx, it.Branch, it.LSN, it.ID, false)
-		if err != nil || it.Kind != record.Command || o.OnDeadCommand == nil {
+		if err != nil || it.Kind != record.Command || o.deadCommand == nil {
 			return err
 		}
-		return o.OnDeadCommand(ctx, tx, it.ID)
+		return (*o.deadCommand)(ctx, tx, it.ID)
 	})
 	if err != nil {
 		return false, fmt.Errorf("store probation result for record %d of branch %d: %w", it.LSN, it.Branch, err)
@@ -179,3 +179,9 @@ func (o *Outbox) Tried(ctx context.Context, fence int64, it *Item, t Trial) (dea
 // resetAttempts clears the delivery attempts that a branch records for its first pending record.
 const resetAttempts = "deliveries = 0, attempts = 0, attempt_us = NULL, hold_us = NULL, " +
 	"first_us = NULL, first_error = NULL, last_error = NULL"
+
+// OnDeadCommand makes Tried call f in the transaction that makes a dead letter of a command. id is its outbox.id. Call it
+// before the Outbox is used.
+func (o *Outbox) OnDeadCommand(f func(ctx context.Context, tx *sqlite.Tx, id int64) error) {
+	o.deadCommand = &f
+}

@@ -21,15 +21,13 @@ var ErrNotNow = errors.New("the database is temporarily not writable")
 
 // Outbox reads and writes the outbox tables of one database. It is safe for concurrent use.
 type Outbox struct {
-	// OnDeadCommand, if set before the first use, is called in the transaction in which Tried makes a dead letter of a
-	// command. id is its outbox.id.
-	OnDeadCommand func(ctx context.Context, tx *sqlite.Tx, id int64) error
-
 	store *sqlite.Store
 	node  string
 	db    atomic.Pointer[string] // see DB
 	early *earlyReceipts
 	gone  *goneListings
+
+	deadCommand *func(context.Context, *sqlite.Tx, int64) error // a pointer keeps Outbox comparable
 
 	queue   *queue // see DeviceQueue
 	routing *routingState

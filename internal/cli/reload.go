@@ -29,8 +29,8 @@ exit code is 1. It is 5 if no node is running. The command reaches the node thro
 with --listen off. It waits for 45 seconds, and beyond that while the node checks the runs of an app.
 
 An app also keeps its old version if the new code cannot continue an unfinished run that the running code can. The
-error names the run and the line. The edit stays on disk, so fix or revert it before the node restarts. With --force, and
-under dev, the code is loaded anyway, and the log and postrider health name the runs.`,
+error names the run and the line. The edit stays on disk, so fix or revert it before the node restarts. With --force,
+and under dev, the code is loaded anyway, and the log and postrider health name the runs.`,
 		Example: "  postrider reload\n  postrider reload --db /var/lib/postrider/postrider.db --reason 'new tariff'",
 		Args:    a.rejectFlags(a.noArgs, "tenant"),
 	}

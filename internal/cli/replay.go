@@ -245,7 +245,8 @@ func hostNewApps(
 	plan := set.Plan()
 	plan.Adopt()
 	for name, hosted := range plan.Agents {
-		code[name] = replay.Code{Agent: hosted, App: new(set.CheckTarget(name))}
+		target := set.CheckTarget(name)
+		code[name] = replay.Code{Agent: hosted, Workflow: target.Workflow, App: &target}
 	}
 	return func() { cmdkit.CloseApps(ctx, set) }, nil
 }

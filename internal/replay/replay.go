@@ -55,9 +55,10 @@ type Options struct {
 
 // Code is the new code of an agent.
 type Code struct {
-	Agent agent.Agent
-	Model bool    // it is an llm agent, and gets no request
-	App   *Target // nil unless the agent belongs to an app
+	Agent    agent.Agent
+	Workflow bool    // it gets only checks, whatever a run's state is
+	Model    bool    // it is an llm agent, and gets no request
+	App      *Target // nil unless the agent belongs to an app
 }
 
 // Executor has the rules that a replay shares with real steps. Package executor implements it.
@@ -152,7 +153,7 @@ func (p *replayer) replayRun(ctx context.Context, id int64) error {
 		p.report.addGap(GaveUp, r.agent, r.at(0), r.head)
 	case r.state == nil: // it may be a journal, so no step is safe to repeat
 		p.report.addGap(Damaged, r.agent, r.at(0), r.head)
-	case code.App != nil && code.App.Workflow || journal.Is(r.state):
+	case code.Workflow || journal.Is(r.state):
 		if err = p.check(ctx, r, code, Journal); err == nil {
 			p.report.Checked++
 			p.report.Journals++
@@ -170,7 +171,7 @@ func (p *replayer) replayRun(ctx context.Context, id int64) error {
 
 // checkHandlers checks a run if its agent has an app's handlers. A raw agent could mistake that for a step.
 func (p *replayer) checkHandlers(ctx context.Context, r *run, code Code) error {
-	if code.App == nil || code.App.Workflow || p.faults[r.agent] >= maxFaults {
+	if code.App == nil || code.Workflow || p.faults[r.agent] >= maxFaults {
 		return nil
 	}
 	return p.check(ctx, r, code, Stranded)
@@ -199,7 +200,7 @@ func (p *replayer) check(ctx context.Context, r *run, code Code, kind string) er
 // target completes the new code with what the node has reported: its result handlers, and the tools outside the app.
 func (p *replayer) target(name string, code Code) Target {
 	if code.App == nil {
-		return Target{Ask: code.Agent.Step}
+		return Target{Workflow: code.Workflow, Ask: code.Agent.Step}
 	}
 
 	var hosted setup.Agent

@@ -242,7 +242,7 @@ func (n *node) send(agent, name, typ string, data any) {
 func (n *node) deploy(version any) {
 	n.t.Helper()
 	n.write("version", fmt.Sprint(version))
-	n.post("/reload", object{"force": true})
+	n.post("/reload?force=true", nil)
 }
 
 func (n *node) runs() []run { return list[run](n, "/runs?") }

@@ -679,8 +679,10 @@ paths:
         Steps in flight finish with the old code. The status is 409 if an agent keeps its old version because its file is
         invalid, its new process exits, or its app cannot continue an unfinished run. The other agents are then still
         reloaded, and the detail names them all.
-      parameters: [*idempotencyKey]
-      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Reload"}}}}
+      parameters:
+        - *idempotencyKey
+        - {name: force, in: query, schema: *flag, description: Reload an app even if it cannot continue an unfinished run.}
+      requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/Reason"}}}}
       responses:
         <<: *actionErrors
         "200": {description: No agent has failed., content: {application/json: {schema: {$ref: "#/components/schemas/Reloaded"}}}}

@@ -340,12 +340,6 @@ Cancel:
     force: {type: boolean, description: "End the run as failed at once, without its agent."}
     reason: *reason
 
-Reload:
-  optional: [force, reason]
-  properties:
-    force: {type: boolean, description: Reload an app even if its new code cannot continue an unfinished run.}
-    reason: *reason
-
 Rejection:
   properties:
     reason: {<<: *reason, minLength: 1, description: Text for the agent and the audit log. It must not be blank.}

@@ -139,7 +139,7 @@ func TestEveryOperationMatchesTheDocument(t *testing.T) {
 
 	contains(t, d.post(runs+"long/rewind", `{"to":0,"dry_run":true,"all_inputs":true}`), `"given again"`, `"destination":"lamp/set"`)
 	contains(t, d.post(runs+"paid/rewind", `{"to":0,"dry_run":true}`), `"tool":"pay"`)
-	d.post("/v1/reload", `{"reason":"deploy"}`)
+	d.post("/v1/reload?force=true", `{"reason":"deploy"}`)
 	for _, a := range s.actions() {
 		d.do(200, a.method, a.path, a.body)
 	}
