@@ -13,6 +13,9 @@ const key, newestVersion = "postrider_journal", 2
 // Start is the type of the input that starts a workflow, and the kind of its entry.
 const Start = "start"
 
+// Cancel is the kind of the entry for a cancellation.
+const Cancel = "cancel"
+
 // Abort is the kind of the entry with which the SDK gives up the workflow's code, and performs the stored undo list. The
 // entries before it may have been dropped.
 const Abort = "abort"
@@ -22,6 +25,7 @@ type Journal struct {
 	Summary
 	Entries []Entry `json:"journal"`
 	Next    Entry   // committed, but not yet applied; after ctx.restart, it is the new start
+	Undo    []Undo  // version 1 has none
 }
 
 // Asker identifies the question that has started a workflow.
@@ -38,8 +42,30 @@ func (j *Journal) Asker() *Asker {
 }
 
 // Started reports whether the workflow no longer waits for its start.
-func (j *Journal) Started() bool {
-	return slices.ContainsFunc(j.Entries, func(e Entry) bool { return e.Kind == Start || e.Kind == Abort })
+func (j *Journal) Started() bool { return j.Has(Start) || j.Has(Abort) }
+
+// Has reports whether there is an entry of a kind.
+func (j *Journal) Has(kind string) bool {
+	return slices.ContainsFunc(j.Entries, func(e Entry) bool { return e.Kind == kind })
+}
+
+// Undo is an item of the undo list.
+type Undo struct {
+	Field  string // of the reply
+	Effect struct {
+		Tool string
+		Args json.RawMessage
+	}
+	After string // of an unattended workflow: the call or the ask whose result has led to the item
+}
+
+// UndoCalls returns the calls in the undo list. Once the code is given up, that list is in an entry.
+func (j *Journal) UndoCalls() []Undo {
+	items := slices.Clone(j.Undo)
+	for i := range j.Entries {
+		items = append(items, j.Entries[i].Undo...)
+	}
+	return slices.DeleteFunc(items, func(u Undo) bool { return u.Field != "calls" })
 }
 
 // Summary is what the SDK says about the workflow after its latest step. A cancellation by force does not update it.
@@ -66,6 +92,7 @@ type Entry struct {
 	Ops   []string
 	Asker *Asker     // of a start or an abort
 	Open  []Leftover // of an abort
+	Undo  []Undo     // of an abort
 
 	Tag, Kind, Type, Op, Status, Error, Reason, Cause string
 }

@@ -128,6 +128,17 @@ func TestOperationsOfAJournal(t *testing.T) {
 		want: "start : ok; ask a start: waiting; ask b start: unconfirmed; ask c start: abandoned; cancel : cancelled; " +
 			"publish valve: not_sent; cancel : cancelled",
 	}, {
+		name: "an interruption ends waits, but does not start the compensation",
+		entries: []string{
+			start(`"receive x","call a` + sum + `"`), `"kind":"doomed","ops":["interrupt"]`,
+			`"kind":"result","op":"s1.1","status":"cancelled","ops":["call notify` + sum + `"]`,
+		},
+		want: "start : ok; receive x: abandoned; call a: cancelled; call notify: waiting",
+	}, {
+		name:    "the decisions of a race are no operations",
+		entries: []string{start(`"receive x"`), `"kind":"input","type":"x","data":1,"ops":["pass","take 2","race"]`},
+		want:    "start : ok; receive x: ok 1",
+	}, {
 		name: "an abort starts the compensation",
 		entries: []string{
 			start(`"receive x"`), `"kind":"abort","cause":"bug","error":"no","ops":["call refund` + sum + `"]`,

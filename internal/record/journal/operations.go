@@ -83,7 +83,7 @@ func (r *reader) apply(e *Entry) {
 	switch op := r.byID[e.Op]; {
 	case e.Kind == Start:
 		r.list = append(r.list, &Operation{ID: e.Tag, Kind: e.Kind, Started: e, Status: OK, Result: e})
-	case e.Kind == "cancel":
+	case e.Kind == Cancel:
 		r.list = append(r.list, &Operation{ID: e.Tag, Kind: e.Kind, Name: e.Reason, Started: e, Status: "cancelled"})
 		r.stop()
 	case e.Kind == Abort:
@@ -118,7 +118,9 @@ func (r *reader) start(e *Entry) {
 			r.stop()
 		case "cancel":
 			r.cancelChild(r.byID[op.Name])
-		case "skip", "return", "restart":
+		case "interrupt":
+			r.endWaits()
+		case "skip", "return", "restart", "race", "pass":
 		default:
 			op.ID, op.Started, op.Undo = e.Tag+"."+strconv.Itoa(i), e, r.stopped && op.Status != NotSent
 			r.list, r.byID[op.ID], latest = append(r.list, op), op, op
@@ -193,9 +195,13 @@ func (r *reader) finish(op *Operation, status string, result *Entry) {
 	r.open = slices.DeleteFunc(r.open, func(other *Operation) bool { return other == op })
 }
 
-// stop ends all waits. Calls stay open, because they may have started.
 func (r *reader) stop() {
 	r.stopped = true
+	r.endWaits()
+}
+
+// endWaits leaves the calls open, because they may have started.
+func (r *reader) endWaits() {
 	r.abandon(func(op *Operation) bool { return op.Kind != "call" && !op.Undo && !op.Cancelling })
 }
 
