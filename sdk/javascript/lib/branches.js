@@ -1,6 +1,6 @@
 // What a workflow has started in parallel, and what becomes of it at the end.
 
-import { Cancelled, Misled, Uncertain, isFailed } from "./errors.js";
+import { Misled, isFailed } from "./errors.js";
 
 /** @import { Operation } from "./scheduler.js" */
 
@@ -11,8 +11,6 @@ export class Branches {
   waits = [];
   /** @type {{ label: string, operation: Operation }[]} What branches were waiting for when the workflow ended. */
   #cutOff = [];
-  /** @type {{ gather: Operation, branches: Operation[] }[]} */
-  #gathers = [];
   /** @type {Map<string, Operation>} By tool. */
   #latestCalls = new Map();
   #execution;
@@ -20,28 +18,6 @@ export class Branches {
   /** @param {import("./execution.js").Execution} execution */
   constructor(execution) {
     this.#execution = execution;
-  }
-
-  /** @param {PromiseLike<unknown>[]} promises */
-  gather(promises) {
-    const { scheduler } = this.#execution;
-    const branches = promises.map((promise) => scheduler.spawn(promise, true));
-    const results = Promise.allSettled(branches.map((branch) => branch.wait())).then(() => {
-      const errors = branches.map(({ error }) => error).filter(Boolean);
-      if (errors.length === 0) return branches.map(({ value }) => value);
-
-      // A Failure must not hide an unknown outcome, nor be hidden by a call that it has withdrawn.
-      const failures = this.#execution.stopped === undefined ? errors.filter((e) => !(e instanceof Cancelled)) : [];
-      throw failures.find((error) => error instanceof Uncertain) ?? failures[0] ?? errors[0];
-    });
-
-    const gather = scheduler.spawn(results);
-    for (const promise of promises) {
-      const trace = promise instanceof Promise ? scheduler.flow.trace(promise) : Object(promise).trace;
-      gather.trace.since = Math.min(gather.trace.since, trace?.since ?? Infinity);
-    }
-    this.#gathers.push({ gather, branches });
-    return this.track("gather", gather);
   }
 
   /**
@@ -57,13 +33,6 @@ export class Branches {
 
     const problem = `${tool} is called again after a misuse of ctx or of the operation from ${earlier.line}`;
     scheduler.halt(new Misled(`${call.line}: ${problem}; is an await missing?`));
-  }
-
-  /** Returns each gather that still waits although a branch has failed, with the first such error. */
-  failingGathers() {
-    return this.#gathers
-      .map(({ gather, branches }) => ({ gather, error: branches.find(({ error }) => isFailed(error))?.error }))
-      .filter(({ gather, error }) => error && !gather.done);
   }
 
   /**

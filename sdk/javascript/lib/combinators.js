@@ -47,9 +47,11 @@ export class Combinators {
   #journal;
   #flow;
   #races;
+  #open;
 
   /** @param {import("./execution.js").Execution} execution */
-  constructor({ scheduler, journal, races }) {
+  constructor({ scheduler, journal, races, open }) {
+    this.#open = open;
     this.#scheduler = scheduler;
     this.#journal = journal;
     this.#flow = scheduler.flow;
@@ -81,6 +83,7 @@ export class Combinators {
       if (member.lost > 0) this.#races.losers.add(member);
       if (first && failed && !isExpected(outcome.error)) this.#scheduler.halt(outcome.error);
       if (first || kind === (failed ? "any" : "all")) return;
+      if (kind === "race" && outcome.error instanceof Cancelled && this.#mayAwaitCall(members)) return;
 
       first = member;
       if (failed || !this.#mayPassOlder(member, members)) return void this.#decide(kind, members, member);
@@ -99,12 +102,15 @@ export class Combinators {
         resolve(winner.outcome?.value);
         trace.carry(winner.trace.take);
       };
-      const fail = (/** @type {unknown} */ error) => {
-        if (kind === "race" && !oldest) reject(error);
+      const fail = (/** @type {Member} */ member) => {
+        if (member === first) reject(member.outcome?.error);
         else if (++failures === members.length) reject(allRejected(members));
       };
       for (const [i, promise] of promises.entries()) {
-        promise.then(() => members[i] === first && void (oldest ? oldest.then(win) : win(first)), fail);
+        promise.then(
+          () => members[i] === first && void (oldest ? oldest.then(win) : win(first)),
+          () => fail(members[i]),
+        );
       }
     };
 
@@ -114,6 +120,16 @@ export class Combinators {
     if (kind === "all") this.#races.parts.set(trace, members);
     this.#flow.keepsSites = keepsSites;
     return result;
+  }
+
+  /**
+   * Reports whether a race ignores a Cancelled, because another member may still bring the result of a started call or a
+   * child. The undo after the race must then be reached.
+   * @param {Member[]} members
+   */
+  #mayAwaitCall(members) {
+    const isActing = [...this.#open.values()].some(({ kind, cancelling }) => kind === "call" || cancelling);
+    return isActing && members.some(({ outcome }) => !outcome) && this.#journal.adopt("race");
   }
 
   /**

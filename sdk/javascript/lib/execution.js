@@ -9,6 +9,7 @@ import { TIMER, cancellationText } from "./entries.js";
 import { Cancelled, Failure, Misled, Stuck, Timeout, Uncertain, log } from "./errors.js";
 import { restore } from "./failure.js";
 import { Fingerprints } from "./fingerprints.js";
+import { DOOMED, Gathers, INTERRUPTED } from "./gathers.js";
 import { Inputs } from "./inputs.js";
 import { withoutEmpty } from "./json.js";
 import { Races } from "./races.js";
@@ -32,6 +33,7 @@ const PERFORMED = /^(the tool ran|the call was performed), but /;
  * @property {boolean} [compensation]
  * @property {(value: any) => unknown} [match] Of a receive.
  * @property {() => unknown} [fn] Of a run.
+ * @property {Fields} [call] Of a call: its tool and arguments.
  * @property {Stuck} [stranded] Of a call: why the tool could not perform it any more.
  * @property {Fields} [child] Of an ask: the agent and the run to cancel with this one.
  * @property {boolean} [detach]
@@ -49,6 +51,7 @@ export class Execution {
   inputs = new Inputs(this);
   children = new Children(this);
   branches = new Branches(this);
+  gathers = new Gathers(this);
   /** @type {string | undefined} Why new operations throw Cancelled. */
   stopped;
   compensating = false;
@@ -56,6 +59,8 @@ export class Execution {
   undo = [];
   /** @type {import("./undo.js").Undo[]} The items that this step has added to undo. */
   registered = [];
+  /** @type {string | undefined} The call or the ask that has succeeded in this entry, until an undo follows. */
+  acted;
 
   #refusals = 0;
   /** @type {string | undefined} The line that has published or sent something after a Cancelled. */
@@ -157,7 +162,7 @@ export class Execution {
    */
   call(call, current, fields) {
     const { checksum, stranded } = this.signatures.recorded(call.tool, current);
-    const { id, operation } = this.start({ kind: "call", name: call.tool, stranded, ...fields }, checksum);
+    const { id, operation } = this.start({ kind: "call", name: call.tool, call, stranded, ...fields }, checksum);
     if (id !== undefined) this.reply.add("calls", { id, ...call });
     return operation;
   }
@@ -214,7 +219,7 @@ export class Execution {
    * @param {string} reason
    */
   stop(reason, { children = true } = {}) {
-    this.stopped ??= reason;
+    if (!this.#isEnding) this.stopped = reason;
     if (children) for (const ask of this.children.timedOut.splice(0)) this.reopen(ask);
 
     for (const [id, waiting] of this.open) {
@@ -223,12 +228,21 @@ export class Execution {
     }
   }
 
+  get #isEnding() {
+    return this.stopped !== undefined && this.stopped !== INTERRUPTED;
+  }
+
+  /** Ends an interruption. */
+  resume() {
+    this.stopped = this.#actedAt = this.scheduler.earlierCancellation = undefined;
+  }
+
   /**
    * Is like stop, and also withdraws the unstarted calls of earlier steps.
    * @param {string} reason
    */
   fail(reason) {
-    if (this.stopped !== undefined) return;
+    if (this.#isEnding) return;
     this.stop(reason);
 
     const calls = [...this.open].filter(([id, w]) => w.kind === "call" && !w.compensation && !this.isNew(id));
@@ -278,8 +292,10 @@ export class Execution {
    * @param {Fields} entry
    */
   apply(entry) {
+    this.acted = undefined;
     if (entry.kind === "input") return this.inputs.deliver(entry);
     if (entry.kind === "cancel") return this.#cancel(entry.reason);
+    if (entry.kind === DOOMED) return this.gathers.markDoomed();
     if (entry.op === CHILDREN) return this.children.cancelling.forEach((id) => this.children.end(id, false));
 
     const waiting = this.open.get(entry.op);
@@ -312,6 +328,7 @@ export class Execution {
     try {
       const { value, keep } = decodeEntry(waiting.validator, entry, entry.op, "result");
       keep();
+      if (["call", "ask"].includes(waiting.kind)) this.acted = entry.op;
       this.close(entry.op).resolve(value);
     } catch (error) {
       if (!(error instanceof Invalid)) throw error;

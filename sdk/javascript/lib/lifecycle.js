@@ -5,6 +5,7 @@ import { ANSWER, FAILED_ANSWER } from "./effects.js";
 import { Cancelled, Failure, Refused, Restart, Timeout, Uncertain, Untraced } from "./errors.js";
 import { isExpected, location, synchronousLocation } from "./errors.js";
 import * as failure from "./failure.js";
+import { INTERRUPTED } from "./gathers.js";
 import * as json from "./json.js";
 import { FOREIGN_AWAIT } from "./scheduler.js";
 import { performUndo } from "./undo.js";
@@ -57,6 +58,7 @@ export class Lifecycle {
     if (entry.kind === "cancel" && !this.started) this.#fail(new Cancelled(execution.stopped));
 
     await scheduler.run();
+    if (execution.gathers.doom) await execution.gathers.advance();
     if (execution.stopped === undefined || this.#succeeding) execution.races.check(this.restart !== undefined);
   }
 
@@ -104,9 +106,11 @@ export class Lifecycle {
       await this.#finishBranches();
       this.restart = error;
     } else if (error instanceof Error) {
-      this.error = error;
+      // A race passes on the Cancelled of an interrupted member before the gather throws.
+      const cause = (error instanceof Cancelled && execution.stopped === INTERRUPTED && execution.gathers.doom) || error;
+      this.error = cause;
       execution.record("fail", where);
-      await this.#compensate(error);
+      await this.#compensate(cause);
     } else {
       execution.record("return", where);
       await this.#finishBranches();
@@ -192,7 +196,8 @@ export class Lifecycle {
   /** If the code waits for no open operation, then no input could ever wake it. */
   checkProgress() {
     if (!this.started || this.ending || this.restart) return;
-    for (const { operation } of this.execution.open.values()) if (this.returned || operation.waiters > 0) return;
+    const awaitsAll = this.returned || (this.execution.gathers.doom && this.execution.stopped !== undefined);
+    for (const { operation } of this.execution.open.values()) if (awaitsAll || operation.waiters > 0) return;
     throw new Untraced(`after ${this.scheduler.promisedAt()}: ${FOREIGN_AWAIT}`);
   }
 }

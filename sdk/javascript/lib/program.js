@@ -1,11 +1,13 @@
 // What an App has declared, as the server and Sim use it.
 
 import { Broken, Refused, RunFailed, StepError, Stuck, detail, isTransient, lastLine, log, summary } from "./errors.js";
+import { isJournal } from "./journal.js";
 import * as json from "./json.js";
 import { within } from "./scope.js";
 import { Tools, checkName } from "./tool.js";
+import { WorkflowAgent } from "./workflowagent.js";
 
-/** @typedef {import("./handler.js").HandlerAgent | import("./workflowagent.js").WorkflowAgent} AnyAgent */
+/** @typedef {import("./handler.js").HandlerAgent | WorkflowAgent} AnyAgent */
 
 export const FEATURES = ["cancel_calls", "cancellable", "detail", "parallel", "pause", "reply_to"];
 
@@ -47,7 +49,7 @@ export class Program {
    * @returns {string | Promise<string>}
    */
   step(request, heartbeat = () => {}) {
-    const agent = this.agents.get(request.agent);
+    const agent = this.agents.get(request.agent) ?? this.#formerWorkflow(request);
     const answer = (/** @type {json.Fields} */ fields) => json.stringify({ id: request.id, ...fields });
 
     // A workflow never gives up an input because of a bug. If it is unattended, it has tried to abort.
@@ -59,11 +61,7 @@ export class Program {
     if (problem) return answer({ error: { code: "retryable", message: problem } });
 
     try {
-      if (agent === undefined) {
-        throw new Broken(
-          `the app has no agent ${request.agent}; it has ${[...this.agents.keys()].join(", ") || "none"}`,
-        );
-      }
+      if (agent === undefined) throw this.#missing(request.agent);
       /** @type {import("./scope.js").Scope} */
       const scope = { step: true };
       const fields = within(scope, () => agent.step(request, heartbeat));
@@ -72,6 +70,20 @@ export class Program {
     } catch (error) {
       return fail(error);
     }
+  }
+
+  /** @param {string} agent */
+  #missing(agent) {
+    return new Broken(`the app has no agent ${agent}; it has ${[...this.agents.keys()].join(", ") || "none"}`);
+  }
+
+  /**
+   * Stands in for a workflow that was renamed or removed. Its runs cannot replay, but they can abort.
+   * @param {json.Fields} request
+   */
+  #formerWorkflow({ agent, state }) {
+    const missing = () => Promise.reject(this.#missing(agent));
+    return isJournal(state) ? new WorkflowAgent(agent, undefined, missing, this.tools) : undefined;
   }
 
   /**

@@ -6,6 +6,7 @@ import { isDeepStrictEqual } from "node:util";
 import { Stuck } from "./errors.js";
 import * as json from "./json.js";
 import { stem } from "./source.js";
+import { Invalid } from "./validate.js";
 
 /** @import { Tool } from "./tool.js" */
 
@@ -111,6 +112,20 @@ export class Signatures {
       json.set(holder, String(keys.at(-1)), value);
     }
     return { ...call, args: tool.inOrder(args) };
+  }
+
+  /**
+   * Throws if a tool would refuse the arguments of a call.
+   * @param {string} owner
+   * @param {json.Fields} call
+   */
+  check(owner, call) {
+    try {
+      this.#tools.byName.get(call.tool)?.decode(this.adapt(call).args);
+    } catch (error) {
+      if (!(error instanceof Invalid)) throw error;
+      throw new Stuck(`${owner} has invalid arguments for the tool ${call.tool}: ${error.message}`);
+    }
   }
 
   /**

@@ -229,7 +229,7 @@ export class SimNode {
     if (input.gone) return;
 
     const [agent, node = NODE] = input.agent.split("@");
-    const known = this.program.agents.has(agent);
+    const known = this.program.agents.has(agent) || this.runs.get(keyOf(input))?.agent === agent;
     if (!known && !this.fakes.has(agent)) return; // the other node never answers
 
     const run = (known && this.runs.get(keyOf(input))) || new Run(node, input.run, agent);

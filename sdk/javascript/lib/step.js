@@ -6,18 +6,18 @@ import { TIMER, cancellationText, readResult, resultEntry } from "./entries.js";
 import { Failure, Refused, RunFailed, Stuck, Untraced, failureText, log } from "./errors.js";
 import { Execution } from "./execution.js";
 import * as failure from "./failure.js";
+import { DOOMED } from "./gathers.js";
 import { Journal } from "./journal.js";
 import * as json from "./json.js";
 import { Lifecycle } from "./lifecycle.js";
 import { Scheduler } from "./scheduler.js";
 import { isolate, watchForeign, within } from "./scope.js";
 import { REMEDY } from "./sideeffects.js";
-import { checkUndo } from "./undo.js";
+import * as trial from "./trial.js";
 
 const WARN_ENTRIES = 500;
 const MAX_ENTRIES = 5000;
 const MAX_UNREAD = 1000;
-const MAX_TRIAL_ROUNDS = 20;
 
 const HEARTBEAT_MS = 250;
 
@@ -62,8 +62,14 @@ export class Step {
   /** Throws if the code cannot continue the run. */
   async check() {
     await this.#traced((step) => step.#replay());
-    for (const { stranded } of this.execution.open.values()) if (stranded) throw stranded;
-    if (!this.lifecycle.ending) checkUndo(this.execution, this.agent.tools);
+    if (this.lifecycle.ending) return;
+
+    const { open, signatures, undo } = this.execution;
+    for (const { field, effect } of undo) if (field === "calls") signatures.check("the undo list", effect);
+    for (const { stranded, call } of open.values()) {
+      if (stranded) throw stranded;
+      if (call) signatures.check("an unfinished call", call);
+    }
   }
 
   /**
@@ -77,11 +83,18 @@ export class Step {
       await step.#applyInput(refused);
     });
 
-    // A step with an input could become a dead letter if the function fails, and effects should not wait for it.
-    if (this.request.input === null && Object.keys(this.reply.fields).length === 0) await this.#executeRun(heartbeat);
+    const { execution, journal, reply } = this;
+    if (journal.live && (await this.#isDoomed())) {
+      journal.next = { kind: DOOMED };
+      reply.fields.withdraw = execution.gathers.withdrawal();
+    }
 
-    const reply = this.#conclude();
-    return (await this.#isBoundToFail(reply.state)) ? { ...reply, withdraw: "unapproved" } : reply;
+    // A step with an input could become a dead letter if the function fails, and effects should not wait for it.
+    if (this.request.input === null && Object.keys(reply.fields).length === 0) await this.#executeRun(heartbeat);
+
+    // The branches continue, but nobody may approve them.
+    if (execution.gathers.doom && execution.stopped === undefined) reply.fields.withdraw = "unapproved";
+    return this.#conclude();
   }
 
   /**
@@ -240,45 +253,22 @@ export class Step {
     within({}, () => log(`workflow.side_effect: ${line} ${action} in a workflow; ${REMEDY}`));
   }
 
-  /**
-   * Reports whether a gather waits only to throw an error that the workflow will not handle.
-   * @param {json.Fields} state
-   */
-  async #isBoundToFail(state) {
-    const { execution } = this;
-    if (execution.stopped !== undefined || !execution.canWithdraw || execution.find("call") === undefined) return false;
-    if (execution.branches.failingGathers().length === 0) return false;
+  /** Reports whether a gather has begun to wait only to throw an error that the workflow will not handle. */
+  async #isDoomed() {
+    const { stopped, gathers, canWithdraw } = this.execution;
+    if (stopped !== undefined || gathers.doom || !canWithdraw || gathers.failing().length === 0) return false;
 
-    let fails = false;
-    const trial = new Step(this.agent, { ...this.request, state: json.copy(state) });
-    await trial.#execute(async () => void (fails = await trial.#throwEarly())).catch(() => {});
-    return fails;
-  }
-
-  /**
-   * Throws the errors of the gathers now, without effects, and reports whether the workflow fails. A call or a run in
-   * a catch block returns null here; after that, only the same error counts.
-   */
-  async #throwEarly() {
-    const { execution, lifecycle } = this;
-    await this.#replay();
-    this.journal.begin({ step: this.request.step, tag: "trial", now: this.request.now }, true);
-
-    const thrown = new Set();
-    let assumed = false;
-    for (let round = 0; round < MAX_TRIAL_ROUNDS && !lifecycle.error; round++) {
-      for (const { gather, error } of execution.branches.failingGathers()) {
-        thrown.add(error);
-        gather.reject(error);
-      }
-      for (const [id, { kind }] of execution.open) {
-        if (!["call", "run"].includes(kind) || !execution.isNew(id)) continue;
-        assumed = true;
-        execution.close(id).resolve(null);
-      }
-      await this.scheduler.run();
+    for (const result of trial.results(this.agent.fn)) {
+      let fails = false;
+      const step = new Step(this.agent, { ...this.request, state: json.copy(this.journal.state({})) });
+      const body = async () => {
+        await step.#replay();
+        fails = await trial.fails(step.lifecycle, result);
+      };
+      await step.#execute(body).catch(() => {});
+      if (!fails) return false;
     }
-    return lifecycle.error !== undefined && (!assumed || thrown.has(lifecycle.error));
+    return true;
   }
 
   /** @param {json.Fields} entry */
@@ -369,6 +359,6 @@ export class Step {
         next: "continue",
         pause: `the compensation ${failed.name} has failed; resume the run to retry it`,
       };
-    return { state, next: execution.find("run") || execution.find("turn") ? "continue" : "wait" };
+    return { state, next: journal.next || execution.find("run") || execution.find("turn") ? "continue" : "wait" };
   }
 }

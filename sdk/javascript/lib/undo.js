@@ -1,7 +1,6 @@
 // Performs a workflow's undo list. Its items are JSON, so this needs none of the workflow's code.
 
-import { Stuck, Uncertain, isExpected } from "./errors.js";
-import { Invalid } from "./validate.js";
+import { Uncertain, isExpected } from "./errors.js";
 
 /** @import { Execution } from "./execution.js" */
 /** @import { Operation } from "./scheduler.js" */
@@ -13,6 +12,7 @@ import { Invalid } from "./validate.js";
  * @property {import("./json.js").Fields} effect
  * @property {string} name
  * @property {string} checksum
+ * @property {string} [after] The action that it follows, which the node needs after a restore.
  * @property {number} [retry]
  * @property {number} [backoff] In seconds.
  */
@@ -22,22 +22,6 @@ import { Invalid } from "./validate.js";
  * @property {Operation} [started] The latest item's call, if that is already in flight.
  * @property {boolean} [singly] Each item starts in its own step, so that one which the node refuses blocks no other.
  */
-
-/**
- * Throws if a tool would refuse the arguments of an item.
- * @param {Execution} execution
- * @param {import("./tool.js").Tools} tools
- */
-export function checkUndo({ undo, signatures }, tools) {
-  for (const { effect } of undo.filter(({ field }) => field === "calls")) {
-    try {
-      tools.byName.get(effect.tool)?.decode(signatures.adapt(effect).args);
-    } catch (error) {
-      if (!(error instanceof Invalid)) throw error;
-      throw new Stuck(`the undo list has invalid arguments for the tool ${effect.tool}: ${error.message}`);
-    }
-  }
-}
 
 /**
  * Performs the list, latest first. An item stays on it until it has ended.

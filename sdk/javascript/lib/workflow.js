@@ -199,6 +199,8 @@ export class Workflow extends Effects {
 
   /**
    * Waits for all operations and async functions. It then returns their results, or throws the first one's error.
+   *
+   * If the workflow will not handle that error, and cleans up with undo, the other branches get Cancelled meanwhile.
    * @template {PromiseLike<unknown>[]} T
    * @param {T} branches
    * @returns {Promise<{ [I in keyof T]: Awaited<T[I]> }>}
@@ -212,7 +214,7 @@ export class Workflow extends Effects {
           `ctx.gather cannot wait for a value of type ${Object(branch).constructor?.name}: ${advice}`,
         );
       }
-      return this.#execution.branches.gather(branches);
+      return this.#execution.gathers.add(branches);
     });
   }
 
@@ -345,8 +347,12 @@ export class Workflow extends Effects {
 
   /** @param {import("./undo.js").Undo} undo */
   #register(undo) {
-    this.#execution.undo.push(undo);
-    if (this.#execution.reply.enabled) this.#execution.registered.push(undo);
+    const execution = this.#execution;
+    if (execution.unattended && execution.acted) undo.after = execution.acted;
+    execution.acted = undefined;
+    execution.undo.push(undo);
+    if (execution.reply.enabled) execution.registered.push(undo);
+    execution.gathers.interrupt();
   }
 
   /**

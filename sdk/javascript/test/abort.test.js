@@ -2,8 +2,9 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Failure, Paused } from "../index.js";
-import { Shop, act, appWith, held, step } from "./support.js";
+import { App, Failure, Paused, Sim } from "../index.js";
+import { programs } from "../lib/program.js";
+import { Shop, act, appWith, held, step, z } from "./support.js";
 
 const START = { type: "start", data: null };
 const CANCEL = { input: { type: "postrider.run.cancel", data: { reason: "" } }, cancelled: true };
@@ -125,4 +126,38 @@ test("an unattended list continues after a failed undo", async () => {
     assertClosed(shop, refused ? "bug" : "failure", ["lose", "refuse", "refuse"]);
     assert.equal(shop.events("undo_failed").length, refused ? 3 : 2);
   }
+});
+
+test("a cancellation needs no workflow of that name", async () => {
+  const shop = await Shop.start(valve());
+  const app = shop.build(valve());
+  programs.get(app).agents.delete("flow");
+  shop.sim.deploy(app);
+  await shop.sim.cancel("r");
+  assertClosed(shop, "cancelled");
+});
+
+test("an unattended undo names the action that it follows", async () => {
+  const rest = async (ctx) => {
+    await act(ctx, "charge");
+    for (const what of ["refund", "close"]) ctx.undo("act", { what });
+    await ctx.receive("never");
+  };
+  const { undo, journal } = (await Shop.start(valve({ rest }), { unattended: true })).sim.state("r");
+  assert.deepEqual(
+    undo.filter(({ after }) => after).map(({ effect, after }) => [effect.args.what, after]),
+    [["refund", journal[1].op]],
+  );
+});
+
+test("the check refuses a tool that would not accept an unfinished call", async () => {
+  const shop = (validator) => {
+    const app = new App();
+    const ship = app.tool("ship", { approve: true, params: [validator] }, (order) => order);
+    app.workflow("w", (ctx) => ctx.call(ship, "o1"));
+    return app;
+  };
+  const sim = new Sim(shop(z.string()));
+  await sim.send("w", "r", "start");
+  await assert.rejects(sim.deploy(shop(z.int()), { force: false }), /an unfinished call has invalid arguments/);
 });

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { Timeout } from "../index.js";
 import { Shop, act, held } from "./support.js";
 
 const STOPS = [(sim) => sim.cancel("r"), (sim) => sim.advance("1m")];
@@ -84,26 +85,6 @@ test("a failure withdraws all but its own step's calls", async () => {
   assert.deepEqual([shop.log, shop.sim.status("r")], [["refuse", "notify", "refund"], "failed"]);
 });
 
-test("gather waits for an approval only if the workflow handles its failure", async () => {
-  for (const handling of ["none", "notifies", "recovers"]) {
-    const shop = await Shop.start(async (ctx) => {
-      try {
-        await ctx.gather(
-          held(ctx, "ship").finally(() => ctx.publish("dock", "closed")),
-          ctx.gather(act(ctx, "refuse")),
-        );
-      } catch (error) {
-        if (handling === "notifies") await ctx.run(() => {}).then(() => act(ctx, "notify"));
-        if (handling !== "recovers") throw error;
-      }
-    });
-    const want =
-      handling === "recovers" ? [["held"], [], []] : [[], [{ cause: "failure", error: "refuse" }], ["closed"]];
-    assert.deepEqual([shop.sim.awaitingApproval, shop.events("failed"), shop.published], want);
-    assert.equal(shop.log.includes("notify"), handling === "notifies");
-  }
-});
-
 async function child(ctx) {
   ctx.undo("held", { what: "unpack" });
   await ctx.receive("go");
@@ -135,7 +116,10 @@ test("a child that finishes despite the cancellation is not refunded", async () 
 
 test("a later stop cancels a child that has timed out", async () => {
   for (const stop of ["failure", "cancellation", "abort"]) {
-    const flow = (ctx) => ctx.gather(parent("child", { timeout: "1m" })(ctx), ctx.sleep("1h"));
+    const flow = async (ctx) => {
+      await parent("child", { timeout: "1m" })(ctx).catch((error) => assert.ok(error instanceof Timeout));
+      await ctx.receive("never", { timeout: "59m" });
+    };
     const shop = await Shop.start(flow, { child, unattended: true });
     await shop.sim.advance("1m");
     if (stop === "abort") shop.deploy(parent("child"));
@@ -159,5 +143,20 @@ test("an unconfirmed cancellation is reported", async () => {
     assert.deepEqual(shop.log, agent === "child" ? [] : ["refund"]);
     await shop.sim.advance("5m");
     assert.deepEqual([shop.log, shop.events("cancel_unconfirmed")], [["refund"], [{ agent, run: "c" }]]);
+  }
+});
+
+test("a cancelled race waits for its started call, so that the undo after it is reached", async () => {
+  const limits = [(ctx) => ctx.sleep("1h"), async (ctx) => await ctx.receive("veto")];
+  for (const [limit, error] of limits.flatMap((limit) => [[limit], [limit, "declined"]])) {
+    const shop = await Shop.start(async (ctx) => {
+      await Promise.race([act(ctx, "lose charge"), limit(ctx), held(ctx, "ship")]);
+      refund(ctx);
+      await ctx.receive("never");
+    });
+    await shop.sim.cancel("r");
+    await shop.sim.resolve("act", null, { error });
+    assert.deepEqual(shop.log, error ? ["lose charge"] : ["lose charge", "refund"]);
+    assert.deepEqual([shop.sim.status("r"), shop.events("aborted")], ["failed", []]);
   }
 });

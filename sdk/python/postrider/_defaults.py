@@ -25,6 +25,7 @@ class _Field(NamedTuple):
 class Defaults:
     def __init__(self, journal: Journal) -> None:
         self._journal = journal
+        self.lost: list[str] = []  # the parameters whose earlier default an undo needs
         self._recorded: Object = {}
         self._current: dict[type, dict[str, _Field]] = {}
         self._unchanged: set[type] = set()  # the classes whose defaults are the recorded ones
@@ -59,11 +60,20 @@ class Defaults:
                     fields[field.key] = _json.encode(getattr(record, field.name), canonical=True)
         return _json.digest(canonical)
 
-    def keep_amounts(self, tool: str, defaults: Object, arguments: Object) -> None:
-        """Adds to the arguments of an undo those defaults of its tool that have changed since it was registered."""
+    def pin_arguments(self, tool: str, defaults: Object, arguments: Object) -> None:
+        """Adds to the arguments of an undo those defaults of its tool that have changed since it was registered.
+
+        Text may be a secret, so the journal has only a short checksum of it, and a change can only be reported.
+        """
         for name, default in defaults.items():
-            if name not in arguments and self._has_changed(f"{tool}({name})", default):
-                arguments[name] = self._recorded[f"{tool}({name})"]
+            key = f"{tool}({name})"
+            mark = [_json.checksum(default)[:4]] if type(default) is str else default
+            if name in arguments or not self._has_changed(key, mark):
+                continue
+            if isinstance(self._recorded[key], list):
+                self.lost.append(f"the parameter {name} of {tool}")
+            else:
+                arguments[name] = self._recorded[key]
 
     def _changed(self, record: Any) -> Iterator[tuple[_Field, Any]]:
         """Yields each field whose default differs from that of the replayed entry, with the latter."""
@@ -88,6 +98,15 @@ class Defaults:
             return True
         self._recorded[key] = self._journal.entry.setdefault(KEY, {})[key] = _json.encode(default)
         return False
+
+
+def recorded_arguments(journal: Journal, tool: str, defaults: Object) -> Object:
+    """Returns the earlier values of the defaults that have changed since the journal's last step, except for text."""
+    recorded = {key: value for entry in journal.entries for key, value in entry.get(KEY, {}).items()}
+    earlier = {name: recorded[key] for name in defaults if (key := f"{tool}({name})") in recorded}
+    return {
+        name: old for name, old in earlier.items() if not isinstance(old, list) and not _equals(defaults[name], old)
+    }
 
 
 def pin_factories(data: Any, value: Any) -> None:

@@ -15,9 +15,10 @@ from . import _defaults, _errors, _failure, _guard, _time, _types
 from ._effects import ASK_PREFIX, CANCEL_ASK, Reply
 from ._errors import Cancelled, Failure, Refused, Stuck, Timeout, Uncertain
 from ._fingerprints import Fingerprints
+from ._gathers import DOOMED, INTERRUPTED, Gathers
 from ._journal import Journal
 from ._json import Object
-from ._scheduler import Operation, Scheduler, Wait
+from ._scheduler import Operation, Scheduler, Wait, settled
 from ._time import Duration
 
 TIMER = "workflow.timer"
@@ -50,6 +51,7 @@ class Open:
     timer: bool = False
     compensation: bool = False
     types: tuple[str, ...] = ()  # of the inputs that it takes
+    arguments: Any = None  # of a call
     match: Callable[[Any], bool] | None = None  # of a receive
     function: Callable[[], Any] | None = None  # of a run
     child: Object | None = None  # of an ask: the agent and the run to cancel with this one
@@ -78,9 +80,10 @@ class Execution:
         self.open: dict[str, Open] = {}
         self.unread: list[Object] = []
         self.work: list[tuple[str, Operation[Any]]] = []  # what the end of the workflow waits for
-        self.gathers: list[tuple[Operation[Any], list[Operation[Any]]]] = []  # each with its branches
+        self.gathers = Gathers(self)
         self.undo: list[Object] = []
         self.registered: list[Object] = []  # the items that this step has added to undo
+        self.acted: str | None = None  # the call or the ask that has succeeded in this entry, until an undo follows
         self.stopped: str | None = None  # why new operations raise Cancelled
         self.compensating = False
         self.in_run = False
@@ -92,6 +95,7 @@ class Execution:
     def begin(self, entry: Object, live: bool) -> None:
         self.journal.begin(entry, live)
         self.defaults.begin(entry)
+        self.acted = None
 
     def record(self, operation: str, where: str | None = None) -> str | None:
         """Records an operation, or compares it with the journal. It returns None if the workflow has halted."""
@@ -142,7 +146,7 @@ class Execution:
         return id, operation
 
     def call(self, call: Object, checksum: str, **fields: Any) -> Operation[Any]:
-        id, operation = self.start("call", call["tool"], checksum, **fields)
+        id, operation = self.start("call", call["tool"], checksum, arguments=call["args"], **fields)
         if id is not None:
             self.reply.add("calls", {"id": id, **call})
         return operation
@@ -208,7 +212,8 @@ class Execution:
 
     def stop(self, reason: str, children: bool = True) -> None:
         """Makes every wait and every new operation raise Cancelled. Calls and children stay open: they may be acting."""
-        self.stopped = self.stopped or reason
+        if self.stopped in (None, INTERRUPTED):
+            self.stopped = reason
         while children and self._timed_out:
             self.track("ask", self.reopen(self._timed_out.popleft()))
 
@@ -218,15 +223,15 @@ class Execution:
             if children and waiting.child and self._cancels(id):
                 self._cancel_child(id)
             else:
-                self._close(id, error=Cancelled(self.stopped))
+                self.close(id, error=Cancelled(self.stopped))
 
     def fail(self, reason: str) -> None:
         """Is like stop, and also withdraws the unstarted calls of earlier steps."""
-        if self.stopped is not None:
+        if self.stopped not in (None, INTERRUPTED):
             return
         self.stop(reason)
 
-        calls = [id for id, w in self.open.items() if w.kind == "call" and not w.compensation and not self._is_new(id)]
+        calls = [id for id, w in self.open.items() if w.kind == "call" and not w.compensation and not self.is_new(id)]
         if calls and self.reply.enabled:
             self.reply.fields.update({"withdraw": "unstarted"} if self.can_withdraw else {"cancel_calls": calls})
 
@@ -243,11 +248,11 @@ class Execution:
         self.open[stored["id"]] = Open(stored["kind"], stored["name"], lambda: operation, **fields)
         return operation
 
-    def _is_new(self, id: str) -> bool:
+    def is_new(self, id: str) -> bool:
         return id.startswith(self.journal.entry["tag"])
 
     def _cancels(self, ask: str) -> bool:
-        return self.journal.decide(f"cancel {ask}", self.can_withdraw and not self._is_new(ask))
+        return self.journal.decide(f"cancel {ask}", self.can_withdraw and not self.is_new(ask))
 
     def _cancel_child(self, id: str) -> None:
         ask = self.open[id]
@@ -267,7 +272,7 @@ class Execution:
     def _end_child(self, id: str, confirmed: bool) -> None:
         if not confirmed:
             self.warn("workflow.cancel_unconfirmed", self.open[id].child or {})
-        self._close(id, error=Cancelled(self.stopped))
+        self.close(id, error=Cancelled(self.stopped))
 
     def cancelling(self) -> bool:
         return any(waiting.cancelling for waiting in self.open.values())
@@ -275,15 +280,6 @@ class Execution:
     def find(self, kind: str) -> str | None:
         """Returns the ID of the oldest open operation of a kind."""
         return next((id for id, waiting in self.open.items() if waiting.kind == kind), None)
-
-    def failing_gathers(self) -> list[tuple[Operation[Any], BaseException]]:
-        """Returns each gather that still waits although a branch has failed, with the first such error."""
-        return [
-            (gather, errors[0])
-            for gather, branches in self.gathers
-            if not gather._done
-            and (errors := [b._error for b in branches if isinstance(b._error, (Failure, Uncertain))])
-        ]
 
     def count_unread(self) -> dict[str, int]:
         return dict(Counter(entry["type"] for entry in self.unread))
@@ -295,6 +291,8 @@ class Execution:
             self._deliver(entry)
         elif kind == "cancel":
             self._cancel(entry["reason"])
+        elif kind == DOOMED:
+            self.gathers.mark_doomed()
         elif entry["op"] == CHILDREN:
             for id in [id for id, waiting in self.open.items() if waiting.cancelling]:
                 self._end_child(id, confirmed=False)
@@ -306,7 +304,7 @@ class Execution:
             waiting.timer = False
             if waiting.child:
                 self._timed_out.append(waiting.stored(entry["op"]))
-            self._close(entry["op"], error=None if waiting.kind == "sleep" else Timeout(f"{waiting} timed out"))
+            self.close(entry["op"], error=None if waiting.kind == "sleep" else Timeout(f"{waiting} timed out"))
         else:
             self._finish(entry)
 
@@ -346,7 +344,7 @@ class Execution:
         self.unread.remove(entry)
         _defaults.pin_factories(entry["data"], value)
         self.record(f"take {entry['step']}")  # or changed code could silently take another input
-        self._close(id, Selected(entry["type"], value) if waiting.kind == "select" else value)
+        self.close(id, Selected(entry["type"], value) if waiting.kind == "select" else value)
         return True
 
     def _reject(self, error: _types.Invalid) -> None:
@@ -365,7 +363,7 @@ class Execution:
     def _finish(self, entry: Object) -> None:
         id, waiting, status = entry["op"], self.open[entry["op"]], entry["status"]
         if status != "ok":
-            self._close(id, error=self._failure(waiting, entry))
+            self.close(id, error=self._failure(waiting, entry))
             return
 
         try:
@@ -380,7 +378,9 @@ class Execution:
 
         if waiting.hint is not Any and isinstance(entry["data"], (dict, list)):
             _defaults.pin_factories(entry["data"], value)
-        self._close(id, value)
+        if waiting.kind in ("call", "ask"):
+            self.acted = id
+        self.close(id, value)
 
     def _failure(self, waiting: Open, entry: Object) -> BaseException:
         status, text = entry["status"], entry["error"]
@@ -394,7 +394,7 @@ class Execution:
             return Cancelled(self.stopped or f"{waiting} was cancelled")
         return Failure(f"{waiting} was {status}" + (f": {text}" if text else ""), retry=False)
 
-    def _close(self, id: str, value: Any = None, error: BaseException | None = None) -> None:
+    def close(self, id: str, value: Any = None, error: BaseException | None = None) -> None:
         waiting = self.open.pop(id)
         if waiting.timer:
             self.reply.cancel(id)
@@ -409,14 +409,3 @@ class Execution:
 
 def cancellation_text(reason: str) -> str:
     return f"cancelled: {reason}" if reason else "cancelled"
-
-
-class settled:
-    """Awaits an operation without taking its result or its error."""
-
-    def __init__(self, operation: Operation[Any]) -> None:
-        self._operation = operation
-
-    def __await__(self) -> Any:
-        while not self._operation._done or self._operation._scheduler.halted:
-            yield self._operation

@@ -9,8 +9,9 @@ import sys
 from collections.abc import Coroutine
 from typing import Any, Callable
 
-from . import _effects, _errors, _json, _types
+from . import _defaults, _effects, _errors, _json, _types, _undo
 from ._errors import Refused, StepError, Stuck
+from ._execution import Execution
 from ._json import Object
 from ._step import RunFailed, Step
 from ._subscription import Subscription
@@ -59,20 +60,27 @@ class WorkflowAgent:
         with Step(self, request, heartbeat) as step:
             if request.get("replay"):
                 step.replay()
-                self._check_undo(step.execution.undo if step.outcome is None else [])
+                if step.outcome is None:
+                    self._check_calls(step.execution)
                 return {}
             if request.get("unattended") or step.journal.aborted or step.cancellation() is not None:
                 return self._step_or_abort(step)
             step.replay()
             return step.take()
 
-    def _check_undo(self, undo: list[Object]) -> None:
-        for call in (item["effect"] for item in undo if item["field"] == "calls"):
+    def _check_calls(self, execution: Execution) -> None:
+        """Raises an error if a tool would refuse or misread a call that the run may still need."""
+        calls = [("the undo list", call["tool"], call["args"]) for call in _undo.calls(execution.undo)]
+        calls += [("an unfinished call", w.name, w.arguments) for w in execution.open.values() if w.kind == "call"]
+        for owner, name, arguments in calls:
             try:
-                if call["tool"] in self.tools.by_name:
-                    self.tools.by_name[call["tool"]].decode(call["args"])
+                if name in self.tools.by_name and arguments is not None:
+                    self.tools.by_name[name].decode(arguments)
             except _types.Invalid as error:
-                raise Stuck(f"the undo list has invalid arguments for the tool {call['tool']}: {error}") from None
+                raise Stuck(f"{owner} has invalid arguments for the tool {name}: {error}") from None
+
+        for parameter in execution.defaults.lost:
+            raise Stuck(f"the undo list relies on the default of {parameter}, which has changed; keep the old one")
 
     def _step_or_abort(self, step: Step) -> Object:
         """Takes a step of a run that must not wait for other code."""
@@ -130,6 +138,13 @@ class WorkflowAgent:
         request, cancellation = failed.request, failed.cancellation()
         if not isinstance(error, StepError):
             print(_errors.detail(error), end="", file=sys.stderr)
+
+        for call in _undo.calls(leftover["undo"]):
+            if (tool := self.tools.by_name.get(call["tool"])) is not None and isinstance(call["args"], dict):
+                call["args"] = {
+                    **_defaults.recorded_arguments(failed.journal, tool.name, tool.defaults),
+                    **call["args"],
+                }
 
         entry = {
             "kind": "abort",

@@ -65,11 +65,11 @@ class Program:
         if problem := self._unsupported(request.get("features", [])):
             return _json.dumps({"id": request["id"], "error": {"code": "retryable", "message": problem}})
 
-        agent = self.agents.get(request["agent"])
+        agent = self.agents.get(request["agent"]) or self._former_workflow(request)
         token = in_step.set(True)
         try:
             if agent is None:
-                raise Broken(f"the app has no agent {request['agent']}; it has {', '.join(self.agents) or 'none'}")
+                raise self._missing(request["agent"])
             return _json.dumps({"id": request["id"], **agent.step(request, heartbeat)})
         except KeyboardInterrupt:
             raise
@@ -80,6 +80,19 @@ class Program:
             return _json.dumps({"id": request["id"], "error": error})
         finally:
             in_step.reset(token)
+
+    def _missing(self, agent: str) -> Broken:
+        return Broken(f"the app has no agent {agent}; it has {', '.join(self.agents) or 'none'}")
+
+    def _former_workflow(self, request: Object) -> WorkflowAgent | None:
+        """Stands in for a workflow that was renamed or removed. Its runs cannot replay, but they can abort."""
+        if not isinstance(request.get("state"), dict) or _journal.VERSION_KEY not in request["state"]:
+            return None
+
+        async def missing(_: object) -> None:
+            raise self._missing(request["agent"])
+
+        return WorkflowAgent(missing, request["agent"], self.tools, None)
 
     def _unsupported(self, features: list[str]) -> str | None:
         """Says why a node is too old for the app. Such a node ignores the declarations that it does not know."""

@@ -78,6 +78,17 @@ class Wait(Operation[T]):
             self._on_forgotten()
 
 
+class settled:
+    """Awaits an operation without taking its result or its error."""
+
+    def __init__(self, operation: Operation[Any]) -> None:
+        self._operation = operation
+
+    def __await__(self) -> Any:
+        while not self._operation._done or self._operation._scheduler.halted:
+            yield self._operation
+
+
 class Scheduler:
     """Wakes only the coroutines that wait for a finished operation.
 
@@ -103,6 +114,10 @@ class Scheduler:
         self.cancelled = cancelled
         self._informed.add(self._running)
         return cancelled
+
+    def forget_cancellation(self) -> None:
+        self.cancelled = None
+        self._informed.clear()
 
     def finish(self, operation: Operation[Any], value: Any = None, error: BaseException | None = None) -> None:
         operation._done, operation._value, operation._error = True, value, error

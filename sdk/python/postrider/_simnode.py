@@ -189,7 +189,8 @@ class Node:
         agent, key = input.agent.partition("@")[0], input.key
         self._delayed.pop(input, None)
         input.arrived = self.now
-        if input.pending and agent in self.program.agents:
+        is_former = key in self.runs and self.runs[key].agent == agent
+        if input.pending and (agent in self.program.agents or is_former):
             run = self.runs.setdefault(key, Run(*key, agent))
             run.inbox.insert(run.catch_up_position(input) if before_timers else len(run.inbox), input)
             self.wake(run)

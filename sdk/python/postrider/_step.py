@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-import contextlib
 import hashlib
 import sys
 from typing import Any, Callable, Protocol
 
-from . import _defaults, _effects, _errors, _failure, _guard, _json, _output, _tool, _types, _undo
+from . import _defaults, _effects, _errors, _failure, _guard, _json, _output, _tool, _trial, _types, _undo
 from ._effects import Reply
-from ._errors import Cancelled, Failure, Refused, StepError, Stuck, Timeout, Uncertain
+from ._errors import Cancelled, Failure, Refused, Stuck, Timeout, Uncertain
 from ._execution import CHILDREN, TIMER, Execution, cancellation_text
+from ._gathers import DOOMED
 from ._journal import Journal
 from ._json import Object
 from ._scheduler import Restart
@@ -21,7 +21,6 @@ WARN_ENTRIES = 500
 MAX_ENTRIES = 5000
 MAX_UNREAD = 1000
 
-_MAX_TRIAL_ROUNDS = 20
 _SIDE_EFFECT_REMEDY = "every step repeats it, so move it into a tool, or into ctx.run if it only reads"
 _CAUSES = {Cancelled: "cancelled", Timeout: "timeout", Uncertain: "uncertain", Failure: "failure"}
 _INPUT_FIELDS = ("step", "tag", "now", "kind", "type", "data")
@@ -119,12 +118,17 @@ class Step:
         if (entry := self._read_input(refused)) is not None:
             self._check_limits(self._append(self._without_data(entry) if self.journal.aborted else entry))
 
+        gathers = self.execution.gathers
+        if entry is not None and self._is_doomed():
+            self.journal.next, self.reply.fields["withdraw"] = {"kind": DOOMED}, gathers.withdrawal()
+
         # A step with an input could become a dead letter if the function fails, and effects should not wait for it.
         if self.request["input"] is None and not self.reply.fields:
             self._execute_run()
 
-        reply = self._conclude()
-        return {**reply, "withdraw": "unapproved"} if self._is_bound_to_fail() else reply
+        if gathers.doomed and self.execution.stopped is None:  # the branches continue, but nobody may approve them
+            self.reply.fields["withdraw"] = "unapproved"
+        return self._conclude()
 
     def abort(self, entry: Object, result_handled: bool) -> Object:
         """Takes the step without the code. result_handled says that the code has registered an undo for the input."""
@@ -187,6 +191,7 @@ class Step:
         else:
             self.execution.apply(entry)
         self.execution.scheduler.run()
+        self.execution.gathers.advance()
 
     def _start(self, entry: Object) -> None:
         parameter, arguments = self.agent.data, []
@@ -315,35 +320,19 @@ class Step:
             self.execution.in_run = False
             _guard.active.reset(token)
 
-    def _is_bound_to_fail(self) -> bool:
-        """Reports whether a gather waits only to raise an error that the workflow will not handle.
-
-        It finds out by raising the error now, without effects, so the reply must be complete. A call or a run in an except
-        block returns None here; after that, only the same error counts.
-        """
-        execution, scheduler = self.execution, self.execution.scheduler
-        if execution.stopped is not None or not execution.can_withdraw or execution.find("call") is None:
+    def _is_doomed(self) -> bool:
+        """Reports whether a gather has begun to wait only to raise an error that the workflow will not handle."""
+        execution = self.execution
+        if execution.stopped is not None or execution.gathers.doomed or not execution.can_withdraw:
+            return False
+        if not execution.gathers.failing():
             return False
 
-        self.reply.enabled = False
-        execution.begin({"step": self.request["step"], "tag": "trial", "now": self.request["now"]}, live=True)
-        raised: list[BaseException] = []
-        assumed = False
-        for _ in range(_MAX_TRIAL_ROUNDS):
-            calls = [id for id, w in execution.open.items() if w.kind in ("call", "run") and id.startswith("trial")]
-            failing = execution.failing_gathers()
-            if self.error is not None or not (calls or failing):
-                break
-
-            with _output.muted(), contextlib.suppress(StepError, Exception, SystemExit):
-                for gather, error in failing:
-                    raised.append(error)
-                    scheduler.finish(gather, error=error)
-                for id in calls:
-                    execution.open[id].hint, assumed = Any, True
-                    execution.apply(_result(id, "ok", None))
-                scheduler.run()
-        return self.error is not None and (not assumed or any(self.error is error for error in raised))
+        for result in _trial.RESULTS:
+            with Step(self.agent, {**self.request, "state": _json.copy(self.journal.state())}, self.heartbeat) as step:
+                if not _trial.fails(step, result):
+                    return False
+        return True
 
     def _waiting(self) -> list[str]:
         return [str(waiting) for waiting in self.execution.open.values()] if self.started else ["start"]
@@ -368,7 +357,7 @@ class Step:
         fields = {"state": state, "next": "wait"}
         if (failed := execution.find("resume")) is not None:
             fields["pause"] = f"the compensation {execution.open[failed].name} has failed; resume the run to retry it"
-        if failed or execution.find("run") or execution.find("turn"):
+        if failed or journal.next or execution.find("run") or execution.find("turn"):
             fields["next"] = "continue"
         return fields
 

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import atexit
+import contextlib
 import contextvars
+import enum
 import functools
 import inspect
 import re
@@ -11,7 +13,6 @@ import threading
 from collections.abc import Coroutine
 from dataclasses import dataclass
 from decimal import Decimal
-from math import isfinite
 from typing import TYPE_CHECKING, Any, Callable, NamedTuple
 
 from . import _errors, _guard, _json, _types
@@ -88,12 +89,15 @@ class Tool:
         return _types.result_hint(self.function)
 
     @functools.cached_property
-    def amounts(self) -> Object:
-        """The defaults of the parameters that are numbers. Text is left out, because it may be a secret."""
-        defaults = {name: p.default for name, p in inspect.signature(self.function).parameters.items()}
-        return {
-            name: value for name, value in defaults.items() if type(value) in (int, float, Decimal) and isfinite(value)
-        }
+    def defaults(self) -> Object:
+        """The defaults of the parameters that are JSON scalars."""
+        found = {}
+        for name, parameter in inspect.signature(self.function).parameters.items():
+            if parameter.default is None or isinstance(parameter.default, (int, float, Decimal, str, enum.Enum)):
+                with contextlib.suppress(TypeError, ValueError):
+                    _json.encode(parameter.default)
+                    found[name] = parameter.default
+        return found
 
     def describe(self) -> Object:
         _types.schema(self.result, {})

@@ -15,6 +15,10 @@ def item(field: str, effect: Object, name: str, checksum: str, **retries: float)
     return {"field": field, "effect": effect, "name": name, "checksum": checksum, **retries}
 
 
+def calls(items: list[Object]) -> list[Object]:
+    return [undo["effect"] for undo in items if undo["field"] == "calls"]
+
+
 async def perform(execution: Execution, started: Operation[Any] | None = None, singly: bool = False) -> None:
     """Performs the list, latest first. An item stays on it until it has ended.
 

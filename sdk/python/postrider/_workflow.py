@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Any, Callable, NoReturn, TypeVar, cast, overlo
 
 from . import _effects, _fingerprints, _guard, _json, _time, _types, _undo
 from ._effects import Effects
-from ._errors import Cancelled, Uncertain
-from ._execution import Execution, Selected, settled
+from ._errors import Cancelled
+from ._execution import Execution, Selected
 from ._guard import FOREIGN_AWAIT
 from ._json import Object
 from ._scheduler import Operation, Restart
@@ -154,7 +154,7 @@ class Workflow(Effects):
         request = self._tools.request(tool, args, kwargs, retry=retry, backoff=backoff != "1s")
         call, checksum = self._prepare(request, None)
         if (declared := self._tools.by_name.get(request.name)) is not None and isinstance(call["args"], dict):
-            self._execution.defaults.keep_amounts(declared.name, declared.amounts, call["args"])
+            self._execution.defaults.pin_arguments(declared.name, declared.defaults, call["args"])
         self._register(_undo.item("calls", call, request.name, checksum, **_retries(retry, backoff)))
 
     @overload
@@ -294,7 +294,10 @@ class Workflow(Effects):
     def gather(self, *branches: Awaitable[T]) -> Operation[tuple[T, ...]]: ...
     @_halts_on_misuse
     def gather(self, *branches: Awaitable[Any]) -> Operation[Any]:
-        """Waits for all operations and coroutines. It then returns their results, or raises the first one's error."""
+        """Waits for all operations and coroutines. It then returns their results, or raises the first one's error.
+
+        If the workflow will not handle that error, and cleans up with undo, the other branches get Cancelled meanwhile.
+        """
         operations = []
         for branch in branches:
             if isinstance(branch, Coroutine):
@@ -304,20 +307,7 @@ class Workflow(Effects):
                 raise TypeError(f"ctx.gather cannot wait for a {branch.__class__.__name__}: {advice}")
             branch._observed = True
             operations.append(branch)
-
-        async def wait() -> tuple[Any, ...]:
-            for operation in operations:
-                await settled(operation)
-
-            # A Failure must not hide an unknown outcome, nor be hidden by a call that it has withdrawn.
-            failed = [o for o in operations if o._error is not None and not isinstance(o._error, Cancelled)]
-            if failed and self._execution.stopped is None:
-                await next((o for o in failed if isinstance(o._error, Uncertain)), failed[0])
-            return tuple([await operation for operation in operations])
-
-        gather = self._execution.spawn("gather", wait())
-        self._execution.gathers.append((gather, operations))
-        return gather
+        return self._execution.gathers.add(operations)
 
     def changed(self, name: str) -> bool:
         """Guards a change of the code. It is false in a run that had already passed this line, and otherwise true."""
@@ -359,9 +349,12 @@ class Workflow(Effects):
         execution = self._execution
         execution.refuse_in_run()
         if not execution.scheduler.halted:
+            if execution.unattended and execution.acted is not None:  # for the node, after a restore
+                undo["after"], execution.acted = execution.acted, None
             execution.undo.append(undo)
             if self._reply.enabled:
                 execution.registered.append(undo)
+            execution.gathers.interrupt()
 
     def _prepare(self, request: Request, timeout: Duration | None) -> tuple[Object, str]:
         """Returns a call and its checksum. The arguments are copied now, because the workflow may change them."""

@@ -36,6 +36,15 @@ def test_a_cancellation_needs_no_replay(text):
     assert len(shop.events("aborted")) == 1
 
 
+def test_a_cancellation_needs_no_workflow_of_that_name():
+    shop = Shop(valve()).start()
+    app = shop.build(valve())
+    del app._program.agents["flow"]
+    shop.sim.deploy(app)
+    shop.sim.cancel("r")
+    assert_closed(shop, "cancelled")
+
+
 def test_an_edit_during_the_compensation_repeats_no_undo():
     shop = Shop(valve(stop="held")).start()
     shop.sim.cancel("r")

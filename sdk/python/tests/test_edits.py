@@ -60,26 +60,47 @@ def test_a_changed_default_in_an_argument_is_a_mismatch(declare):
     assert amounts(sim) == [500, 500]
 
 
-def test_an_undo_keeps_its_amount_and_is_checked_against_its_tool():
-    def bank(default, hint=str):
-        async def flow(ctx):
-            ctx.undo(refund, "o1")
-            await ctx.receive("never")
+def bank(refunds, default, hint=str, topic="opened", undo=True):
+    async def flow(ctx):
+        ctx.undo(refund, "o1") if undo else ctx.call(refund, "o1")
+        ctx.publish(topic, 1)
+        await ctx.receive("never")
 
-        app = app_of(flow)
+    app = app_of(flow)
 
-        @app.tool
-        def refund(order: hint, cents=default, token="secret"):
-            refunds.append(cents)
+    @app.tool(approve=not undo)
+    def refund(order: hint, how=default, token="secret"):
+        refunds.append(how)
 
-        return app
+    return app
 
-    refunds, sim = [], Sim(bank(500))
+
+@pytest.mark.parametrize("topic", ["opened", "a mismatch"])
+@pytest.mark.parametrize("old, new", [(500, 900), (False, True), (None, 900), (500, "all")])
+def test_an_undo_keeps_the_default_of_its_tool(old, new, topic):
+    refunds = []
+    sim = Sim(bank(refunds, old))
     sim.send("flow", "r", "start")
-    assert "order: expected" in step(bank(500, int), "flow", sim.state("r"), replay="check")["error"]["message"]
-    sim.deploy(bank(900))
+    sim.deploy(bank(refunds, new, topic=topic))
     sim.cancel("r")
-    assert refunds == [500] and "secret" not in str(sim.state("r"))
+    assert refunds == [old] and "secret" not in str(sim.state("r"))
+
+
+@pytest.mark.parametrize(
+    "edit, problem",
+    [
+        ({"default": "USD"}, "relies on the default of the parameter how of refund"),
+        ({"hint": int}, "the undo list has invalid arguments for the tool refund: order: expected"),
+        ({"hint": int, "undo": False}, "an unfinished call has invalid arguments for the tool refund: order"),
+    ],
+)
+def test_the_check_refuses_a_tool_that_would_misread_a_call(edit, problem):
+    options = {"default": "EUR", "undo": edit.get("undo", True)}
+    sim = Sim(bank([], **options))
+    sim.send("flow", "r", "start")
+    sim.deploy(bank([], **options), force=False)
+    with pytest.raises(ValueError, match=problem):
+        sim.deploy(bank([], **{**options, **edit}), force=False)
 
 
 def transfer(first, second):

@@ -5,7 +5,7 @@ import contextlib
 import pytest
 from conftest import Shop
 
-from postrider import Cancelled, Failure, Timeout
+from postrider import Cancelled, Timeout
 
 
 @pytest.mark.parametrize("operation", ["publish goods", "send depot@hq pack"])
@@ -76,34 +76,6 @@ def test_a_failure_withdraws_all_but_its_own_steps_calls():
     assert (shop.log, shop.sim.status("r")) == (["refuse", "notify", "refund"], "failed")
 
 
-@pytest.mark.parametrize("handling", ["none", "notifies", "wraps", "recovers", "falls back"])
-def test_gather_waits_for_an_approval_only_if_the_workflow_handles_its_failure(handling):
-    async def flow(ctx):
-        async def later():
-            await ctx.sleep("1s")
-            await ctx.call("act", what="pack")
-            await ctx.call("held", what="ship")
-
-        try:
-            await ctx.gather(ctx.call("held", what="ship"), later(), ctx.gather(ctx.call("act", what="refuse")))
-        except Failure as failure:
-            if handling == "notifies":
-                await ctx.run(lambda: None)
-                await ctx.call("act", what="notify")
-            if handling == "wraps" or (handling == "falls back" and not await ctx.call("other")):
-                raise Failure("refuse") from failure
-            if handling != "recovers":
-                raise
-
-    shop = Shop(flow).start()
-    shop.sim.advance("1s")
-    assert shop.log == ["refuse", "pack"] + ["notify"] * (handling == "notifies")
-    if handling in ("recovers", "falls back"):
-        assert shop.sim.awaiting_approval == ["held", "held"]
-    else:
-        assert (shop.sim.awaiting_approval, shop.events("failed")) == ([], [{"cause": "failure", "error": "refuse"}])
-
-
 async def child(ctx, cents: int = 0):
     ctx.undo("held", what="unpack")
     await ctx.receive("go")
@@ -141,7 +113,9 @@ def test_a_child_that_finishes_despite_the_cancellation_is_not_refunded():
 @pytest.mark.parametrize("stop", ["failure", "cancellation", "abort"])
 def test_a_later_stop_cancels_a_child_that_has_timed_out(stop):
     async def flow(ctx):
-        await ctx.gather(parent(timeout="1m")(ctx), ctx.sleep("1h"))
+        with contextlib.suppress(Timeout):
+            await parent(timeout="1m")(ctx)
+        await ctx.receive("never", timeout="59m")
 
     shop = Shop(flow, child, unattended=True).start()
     shop.sim.advance("1m")

@@ -7,19 +7,12 @@ export class Branches {
         label: string;
         operation: Operation;
     }[];
-    /** @param {PromiseLike<unknown>[]} promises */
-    gather(promises: PromiseLike<unknown>[]): Operation;
     /**
      * Halts a retry loop that has taken its own mistake, such as a missing await, for a failed call.
      * @param {string} tool
      * @param {Operation} call
      */
     refuseBlindRetry(tool: string, call: Operation): void;
-    /** Returns each gather that still waits although a branch has failed, with the first such error. */
-    failingGathers(): {
-        gather: Operation;
-        error: unknown;
-    }[];
     /**
      * @param {string} name
      * @param {Operation} operation

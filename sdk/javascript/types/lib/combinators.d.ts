@@ -29,7 +29,7 @@ export class Member {
 }
 export class Combinators {
     /** @param {import("./execution.js").Execution} execution */
-    constructor({ scheduler, journal, races }: import("./execution.js").Execution);
+    constructor({ scheduler, journal, races, open }: import("./execution.js").Execution);
     /**
      * Performs Promise.all, any or race. Of several inputs that are ready, the oldest wins.
      *

@@ -6,6 +6,7 @@
  * @property {boolean} [compensation]
  * @property {(value: any) => unknown} [match] Of a receive.
  * @property {() => unknown} [fn] Of a run.
+ * @property {Fields} [call] Of a call: its tool and arguments.
  * @property {Stuck} [stranded] Of a call: why the tool could not perform it any more.
  * @property {Fields} [child] Of an ask: the agent and the run to cancel with this one.
  * @property {boolean} [detach]
@@ -29,6 +30,7 @@ export class Execution {
     inputs: Inputs;
     children: Children;
     branches: Branches;
+    gathers: Gathers;
     /** @type {string | undefined} Why new operations throw Cancelled. */
     stopped: string | undefined;
     compensating: boolean;
@@ -36,6 +38,8 @@ export class Execution {
     undo: import("./undo.js").Undo[];
     /** @type {import("./undo.js").Undo[]} The items that this step has added to undo. */
     registered: import("./undo.js").Undo[];
+    /** @type {string | undefined} The call or the ask that has succeeded in this entry, until an undo follows. */
+    acted: string | undefined;
     journal: import("./journal.js").Journal;
     reply: import("./effects.js").Reply;
     scheduler: import("./scheduler.js").Scheduler;
@@ -104,6 +108,8 @@ export class Execution {
     stop(reason: string, { children }?: {
         children?: boolean | undefined;
     }): void;
+    /** Ends an interruption. */
+    resume(): void;
     /**
      * Is like stop, and also withdraws the unstarted calls of earlier steps.
      * @param {string} reason
@@ -158,6 +164,10 @@ export type Wait = {
      */
     fn?: (() => unknown) | undefined;
     /**
+     * Of a call: its tool and arguments.
+     */
+    call?: Fields | undefined;
+    /**
      * Of a call: why the tool could not perform it any more.
      */
     stranded?: Stuck | undefined;
@@ -181,6 +191,7 @@ export type Open = Wait & {
 import { Inputs } from "./inputs.js";
 import { Children } from "./children.js";
 import { Branches } from "./branches.js";
+import { Gathers } from "./gathers.js";
 import { Fingerprints } from "./fingerprints.js";
 import { Signatures } from "./signatures.js";
 import { Races } from "./races.js";

@@ -1,4 +1,4 @@
-/** @typedef {import("./handler.js").HandlerAgent | import("./workflowagent.js").WorkflowAgent} AnyAgent */
+/** @typedef {import("./handler.js").HandlerAgent | WorkflowAgent} AnyAgent */
 export const FEATURES: string[];
 /** @type {WeakMap<object, Program>} */
 export const programs: WeakMap<object, Program>;
@@ -27,6 +27,7 @@ export class Program {
     step(request: json.Fields, heartbeat?: () => void): string | Promise<string>;
     #private;
 }
-export type AnyAgent = import("./handler.js").HandlerAgent | import("./workflowagent.js").WorkflowAgent;
+export type AnyAgent = import("./handler.js").HandlerAgent | WorkflowAgent;
 import { Tools } from "./tool.js";
 import * as json from "./json.js";
+import { WorkflowAgent } from "./workflowagent.js";

@@ -28,6 +28,12 @@ export class Signatures {
      * @param {json.Fields} call
      */
     adapt(call: json.Fields): json.Fields;
+    /**
+     * Throws if a tool would refuse the arguments of a call.
+     * @param {string} owner
+     * @param {json.Fields} call
+     */
+    check(owner: string, call: json.Fields): void;
     #private;
 }
 export type Signature = {

@@ -7,6 +7,7 @@
  * @property {import("./json.js").Fields} effect
  * @property {string} name
  * @property {string} checksum
+ * @property {string} [after] The action that it follows, which the node needs after a restore.
  * @property {number} [retry]
  * @property {number} [backoff] In seconds.
  */
@@ -15,12 +16,6 @@
  * @property {Operation} [started] The latest item's call, if that is already in flight.
  * @property {boolean} [singly] Each item starts in its own step, so that one which the node refuses blocks no other.
  */
-/**
- * Throws if a tool would refuse the arguments of an item.
- * @param {Execution} execution
- * @param {import("./tool.js").Tools} tools
- */
-export function checkUndo({ undo, signatures }: Execution, tools: import("./tool.js").Tools): void;
 /**
  * Performs the list, latest first. An item stays on it until it has ended.
  * @param {Execution} execution
@@ -35,6 +30,10 @@ export type Undo = {
     effect: import("./json.js").Fields;
     name: string;
     checksum: string;
+    /**
+     * The action that it follows, which the node needs after a restore.
+     */
+    after?: string | undefined;
     retry?: number | undefined;
     /**
      * In seconds.

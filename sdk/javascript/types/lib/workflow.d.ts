@@ -119,6 +119,8 @@ export class Workflow extends Effects {
     }): Promise<T>;
     /**
      * Waits for all operations and async functions. It then returns their results, or throws the first one's error.
+     *
+     * If the workflow will not handle that error, and cleans up with undo, the other branches get Cancelled meanwhile.
      * @template {PromiseLike<unknown>[]} T
      * @param {T} branches
      * @returns {Promise<{ [I in keyof T]: Awaited<T[I]> }>}
