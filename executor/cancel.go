@@ -5,8 +5,13 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 
+	"postrider/agent"
+	"postrider/executor/internal/history"
 	"postrider/executor/internal/inbox"
+	"postrider/internal/record/journal"
 	"postrider/internal/sqlite"
 )
 
@@ -28,4 +33,39 @@ func takeCancellation(ctx context.Context, tx *sqlite.Tx, c *claim, row int64) e
 	c.setInput(&in)
 	c.cancelled = true
 	return nil
+}
+
+// abortsWithoutAgent reports whether a run takes steps although its agent is not hosted. The SDKs perform a cancelled
+// workflow's stored undo list without its code, so any other workflow can stand in for one that was renamed or removed.
+// With an empty list, the run waits for its code, which may have the cleanup.
+func abortsWithoutAgent(ctx context.Context, tx *sqlite.Tx, c *claim, cancelling bool) (bool, error) {
+	if !c.cancellable || c.standIn == nil || c.standIn() == nil {
+		return false, nil
+	}
+
+	state, _, err := history.ReadState(ctx, tx, c.headID)
+	if err != nil {
+		return false, fmt.Errorf("read state of run %s: %w", c.name, err)
+	}
+
+	j, _ := journal.Parse(state)
+	return j.Has(journal.Abort) || len(j.Undo) > 0 && (cancelling || j.Has(journal.Cancel)), nil
+}
+
+// standIn returns the first hosted workflow, or nil.
+func (e *Executor) standIn() agent.Agent {
+	for _, name := range slices.Sorted(maps.Keys(e.agents)) {
+		if e.IsWorkflow(name) {
+			return e.agents[name]
+		}
+	}
+	return nil
+}
+
+// agentFor returns the agent that takes the steps of a claimed run.
+func (e *Executor) agentFor(name string) agent.Agent {
+	if a := e.agents[name]; a != nil {
+		return a
+	}
+	return e.standIn()
 }

@@ -37,12 +37,13 @@ type claim struct {
 	input         *claimedInput // nil: a step after next: continue
 	cause         cause         // from the step's input, or else from the run's last input
 	continues     int64
-	hasCalls      bool   // the run may have unfinished calls
-	runReplays    bool   // run.replay_us is set
-	hold          string // run.hold; only a cancellation is claimed while it is set
-	cancellable   bool   // run.cancellable
-	cancelled     bool   // input is the run's cancellation
-	lastInput     int64  // the input of the previous claim on this step; 0: none
+	hasCalls      bool     // the run may have unfinished calls
+	runReplays    bool     // run.replay_us is set
+	hold          string   // run.hold; only a cancellation is claimed while it is set
+	cancellable   bool     // run.cancellable
+	cancelled     bool     // input is the run's cancellation
+	lastInput     int64    // the input of the previous claim on this step; 0: none
+	restoredUndos []string // IDs of the step's calls; see markDecision
 	lastError     string
 	startedUS     int64
 	nowUS         int64         // agent.Step.Now; set when the agent is invoked
@@ -193,7 +194,11 @@ func claimStep(
 		return nil, runstate.PauseIfHeld(ctx, tx, run)
 	}
 	if !hosted(c.agent) {
-		return nil, setUnhosted(ctx, tx, &c)
+		if aborts, err := abortsWithoutAgent(ctx, tx, &c, cancelInput != 0); err != nil {
+			return nil, err
+		} else if !aborts {
+			return nil, setUnhosted(ctx, tx, &c)
+		}
 	}
 
 	c.ownHead = checkpointBranch == c.head.Branch

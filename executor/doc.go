@@ -16,7 +16,7 @@
 //	commit.go    commits the step; or failure.go records a failed attempt
 //	group.go     commits several steps of a pure run at once, which lookahead.go computes
 //	calls.go     validates and stores its tool calls, which package runner then performs
-//	cancel.go    the step that an operator requests to cancel a run
+//	cancel.go    the step that an operator requests to cancel a run, even if its workflow is gone
 //	loops.go     warns of a run that keeps commanding itself
 //	damage.go    stops the run if the database is damaged
 //

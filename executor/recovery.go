@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"postrider/agent"
 	"postrider/executor/internal/inbox"
 	"postrider/executor/internal/runstate"
 	"postrider/internal/sqlite"
@@ -43,6 +44,7 @@ type claimInfo struct {
 	delay    func(context.Context, *sqlite.Tx, *claim, *claimedInput) (time.Duration, error) // nil: none
 
 	unattended func(agent string) bool // nil: none is
+	standIn    func() agent.Agent      // nil: none; see abortsWithoutAgent
 }
 
 func (c *claimInfo) isUnattended(agent string) bool {
@@ -68,6 +70,7 @@ func (e *Executor) claimInfo() claimInfo {
 		delay:    e.inputDelay,
 
 		unattended: e.isUnattended,
+		standIn:    e.standIn,
 	}
 }
 

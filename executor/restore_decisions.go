@@ -1,6 +1,7 @@
 package executor
 
 import (
+	"bytes"
 	"context"
 	"database/sql"
 	"errors"
@@ -48,8 +49,30 @@ func (e *Executor) markDecision(ctx context.Context, c *claim, effects *agent.Ef
 	isNew, err := e.isNewStep(ctx, c, &j)
 	if !isNew {
 		c.cause.replayUS = mark
+	} else if isStopped(&j) {
+		c.restoredUndos = restoredUndos(&j, effects.Calls, restored.Step)
 	}
 	return err
+}
+
+// restoredUndos returns the IDs of the calls that reverse an action of the backup, which had the steps up to last. The
+// lost history may have reversed it too, whatever the workflow has done since. An undo that was registered before its
+// action is not among them: that action may be new, and such an undo must be harmless anyway.
+func restoredUndos(j *journal.Journal, calls []agent.Call, last int64) (ids []string) {
+	isNew := func(undo journal.Undo) bool {
+		tag, _, _ := strings.Cut(undo.After, ".")
+		return tag == "" || slices.ContainsFunc(j.Entries, func(e journal.Entry) bool { return e.Tag == tag && e.Step > last })
+	}
+
+	for _, call := range calls {
+		equal := slices.DeleteFunc(j.UndoCalls(), func(undo journal.Undo) bool {
+			return undo.Effect.Tool != call.Tool || !bytes.Equal(undo.Effect.Args, call.Args)
+		})
+		if len(equal) > 0 && !slices.ContainsFunc(equal, isNew) {
+			ids = append(ids, call.ID)
+		}
+	}
+	return ids
 }
 
 var stepInputQuery = `SELECT id, due_us, COALESCE(replay_us, 0)
@@ -109,9 +132,8 @@ func (e *Executor) isNewStep(ctx context.Context, c *claim, j *journal.Journal) 
 
 // isStopped reports whether a workflow has failed, or was cancelled or aborted.
 func isStopped(j *journal.Journal) bool {
-	return slices.ContainsFunc(j.Entries, func(e journal.Entry) bool {
-		return e.Kind == "cancel" || e.Kind == journal.Abort ||
-			slices.ContainsFunc(e.Ops, func(op string) bool { return strings.HasPrefix(op, "fail") })
+	return j.Has(journal.Cancel) || j.Has(journal.Abort) || slices.ContainsFunc(j.Entries, func(e journal.Entry) bool {
+		return slices.ContainsFunc(e.Ops, func(op string) bool { return strings.HasPrefix(op, "fail") })
 	})
 }
 

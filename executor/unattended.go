@@ -142,6 +142,7 @@ func (e *Executor) planUnattended(c *claim, plan *stepPlan) error {
 	restored := c.input != nil && c.restore.ReplayUS(c.input.row, c.input.dueUS, 0) != 0
 	for i := range plan.calls {
 		plan.calls[i].MayBeRepeat = !restored
+		plan.calls[i].MayHaveRun = slices.Contains(c.restoredUndos, plan.calls[i].ID)
 	}
 	return nil
 }

@@ -174,7 +174,7 @@ func (e *Executor) planStep(ctx context.Context, c *claim, effects agent.Effects
 		routes:    e.o.Routes,
 		topics:    e.o.Topics,
 		maxRecord: e.o.MaxRecord,
-		hosted:    e.hosted,
+		hosted:    func(name string) bool { return name == c.agent || e.hosted(name) }, // see abortsWithoutAgent
 		runner:    e.o.Calls,
 		olderCopy: e.olderCopy,
 	}
@@ -362,7 +362,7 @@ func (e *Executor) invoke(ctx context.Context, c *claim, now time.Time) (_ agent
 		}
 	}
 
-	effects, err := e.agents[c.agent].Step(ctx, s)
+	effects, err := e.agentFor(c.agent).Step(ctx, s)
 	if err == nil && ctx.Err() != nil {
 		err = context.Cause(ctx) // the agent returned too late
 	}

@@ -136,8 +136,11 @@ func (u *Unfinished) checkTools(t Target) (problems []Problem) {
 	for _, c := range u.calls {
 		check("an unfinished call", c)
 	}
-	for _, c := range undoCalls(u.Step.State) {
-		check("the undo list", c)
+	if bytes.Contains(u.Step.State, []byte(`"undo"`)) {
+		j, _ := journal.Parse(u.Step.State)
+		for _, undo := range j.UndoCalls() {
+			check("the undo list", agent.Call{Tool: undo.Effect.Tool, Args: undo.Effect.Args})
+		}
 	}
 	return problems
 }
@@ -166,34 +169,6 @@ func missingArgument(schema, args json.RawMessage) string {
 func bundlerMayRename(a, b string) bool {
 	const affixes = "0123456789$_"
 	return min(len(a), len(b)) <= 2 || strings.Trim(a, affixes) == strings.Trim(b, affixes)
-}
-
-// undoCalls returns the calls in a journal's undo list. Once the code is given up, that list is in an entry.
-func undoCalls(state []byte) (calls []agent.Call) {
-	type list []struct {
-		Field  string
-		Effect struct {
-			Tool string
-			Args json.RawMessage
-		}
-	}
-	var stored struct {
-		Undo    list
-		Journal []struct{ Undo list }
-	}
-	if !bytes.Contains(state, []byte(`"undo"`)) || !journal.Is(state) || json.Unmarshal(state, &stored) != nil {
-		return nil
-	}
-
-	for _, entry := range stored.Journal {
-		stored.Undo = append(stored.Undo, entry.Undo...)
-	}
-	for _, item := range stored.Undo {
-		if item.Field == "calls" {
-			calls = append(calls, agent.Call{Tool: item.Effect.Tool, Args: item.Effect.Args})
-		}
-	}
-	return calls
 }
 
 // checkResults finds the outstanding results that have lost their handler. A result need not have one.

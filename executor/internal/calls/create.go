@@ -20,6 +20,7 @@ type Request struct {
 	Withdrawn     bool  // by its own step
 	ExpiresUS     int64 // steady time; 0: never
 	MayBeRepeat   bool  // see repeatsUncertain
+	MayHaveRun    bool  // in the lost history, although its step is not replayed
 }
 
 // Origin is the step that requests calls.
@@ -64,7 +65,7 @@ func Create(ctx context.Context, tx *sqlite.Tx, o Origin, requests []Request) (e
 		}
 
 		switch {
-		case c.ReplayUS != 0:
+		case c.ReplayUS != 0 || r.MayHaveRun:
 			c.Status, c.RepeatRisk, c.Error = Uncertain, riskOtherKey, replayedReason
 		case r.Unknown:
 			c.Status, c.Outcome, c.Error = Done, agent.CallError, fmt.Sprintf("this node has no tool %q", r.Tool)

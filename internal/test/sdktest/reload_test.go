@@ -273,6 +273,30 @@ func TestStrandedRunsAreReportedUntilTheyEndOrTheCodeIsFixed(t *testing.T) {
 	})
 }
 
+func TestRunOfARenamedWorkflowWaitsForItUnlessItIsCancelled(t *testing.T) {
+	inBothLanguages(t, func(_ *testing.T, p *project) {
+		n := p.serveValves()
+		n.send("water", "w2", "start", nil)
+		n.settle()
+
+		n.stop(syscall.SIGTERM)
+		p.cli(0, "send", "water", "w2", "--type", "stop", "--db", n.db())
+		p.write("busy", "")
+		revert := p.editValves(`"water"`, `"irrigate"`)
+		n.start()
+		n.wantStatus("w2", "unhosted")
+
+		p.cli(0, "runs", "cancel", "w1", "--db", n.db())
+		n.wantStatus("w1", "failed")
+		p.wantLog(0, "close new")
+
+		n.stop(syscall.SIGTERM)
+		revert()
+		n.start()
+		n.wantStatus("w2", "done")
+	})
+}
+
 func TestDevAppliesAnEditAndReportsStrandedRuns(t *testing.T) {
 	inBothLanguages(t, func(_ *testing.T, p *project) {
 		n := p.dev("valves")

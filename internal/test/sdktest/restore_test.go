@@ -54,6 +54,8 @@ func (n *node) direct(actions string) {
 			n.write("no-unpay", "")
 		case "repair":
 			must(n.t, os.Remove(filepath.Join(n.dir, "no-unpay")))
+		case "sensed": // unlike an operator's input, another run's command counts as new
+			n.send("sensor", "sensor", "start", nil)
 		case "start", "left", "right":
 			n.send(n.run("r").Agent, name, action, nil)
 		default:
@@ -83,6 +85,8 @@ func TestRestoredWorkflowRepeatsNoAction(t *testing.T) {
 		{"pair", "backup right restore left retry right", "right left", 1},
 		{"valve", "pay backup cancel restore cancel", "pay unpay", 0},
 		{"valve", "backup pay restore pay", "pay", 0},
+		{"valve", "guard pay backup cancel restore sensed cancel", "pay unpay close open unopen close", 0},
+		{"valve", "pay backup cancel restore sensed bug", "pay unpay open unopen", 0},
 
 		// These are new.
 		{"order", "backup restore pay retry ship bill", "pay ship bill", 0},

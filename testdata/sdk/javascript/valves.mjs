@@ -1,7 +1,7 @@
 // The app that the tests of reload edit. It logs to the file "log", with its edition.
 
-import { appendFileSync, existsSync } from "node:fs";
-import { App } from "../../../sdk/javascript/index.js";
+import { appendFileSync, existsSync, rmSync } from "node:fs";
+import { App, Failure } from "../../../sdk/javascript/index.js";
 
 const EDITION = "old";
 
@@ -26,7 +26,13 @@ function only(type) {
 }
 
 const getpid = () => process.pid;
-const close = app.tool("close", () => log("close"));
+const close = app.tool("close", () => {
+  if (existsSync("busy")) {
+    rmSync("busy");
+    throw new Failure("busy");
+  }
+  log("close");
+});
 const drain = app.tool("drain", { approve: true }, () => log("drain"));
 const pid = app.tool("pid", () => {
   log("pid");
@@ -34,7 +40,7 @@ const pid = app.tool("pid", () => {
 });
 
 app.workflow("water", async (ctx) => {
-  ctx.undo(close);
+  ctx.with({ retry: 1, backoff: "10ms" }).undo(close);
   ctx.publish("valve", "OPEN 100");
   await ctx.receive("stop");
 });

@@ -26,12 +26,16 @@ async def obey(ctx: Workflow) -> None:
         name = await ctx.receive("do")
         if name == "fail":
             raise Failure("told to fail")
+        if name == "bug":
+            raise LookupError
         if name == "crash":
             os._exit(1)
         while name == "spin":
             await ctx.run(os.getpid)
         if name == "restart":
             await ctx.restart(None)
+        elif name == "guard":
+            ctx.undo(act, "close")
         elif name == "child":
             await ctx.ask("order", "child", "start", None)
         else:
@@ -47,6 +51,11 @@ async def order(ctx: Workflow) -> None:
 @app.workflow(unattended=True)
 async def valve(ctx: Workflow) -> None:
     await obey(ctx)
+
+
+@app.workflow
+async def sensor(ctx: Workflow) -> None:
+    ctx.send("valve", "r", "do", "open")
 
 
 @app.workflow

@@ -4,7 +4,7 @@ import os
 import time
 from pathlib import Path
 
-from postrider import App, Context, Workflow, on
+from postrider import App, Context, Failure, Workflow, on
 
 EDITION = "old"
 
@@ -24,6 +24,9 @@ def hold(gate: str) -> None:
 
 @app.tool(name="close")
 def close() -> None:
+    if Path("busy").exists():
+        os.remove("busy")
+        raise Failure("busy")
     log("close")
 
 
@@ -40,7 +43,7 @@ def pid() -> int:
 
 @app.workflow(name="water")
 async def water(ctx: Workflow) -> None:
-    ctx.undo(close)
+    ctx.undo(close, retry=1, backoff="10ms")
     ctx.publish("valve", "OPEN 100")
     await ctx.receive("stop")
 
