@@ -131,10 +131,16 @@ func (e *Executor) isNewStep(ctx context.Context, c *claim, j *journal.Journal) 
 }
 
 // isStopped reports whether a workflow has failed, or was cancelled or aborted.
-func isStopped(j *journal.Journal) bool {
-	return j.Has(journal.Cancel) || j.Has(journal.Abort) || slices.ContainsFunc(j.Entries, func(e journal.Entry) bool {
-		return slices.ContainsFunc(e.Ops, func(op string) bool { return strings.HasPrefix(op, "fail") })
-	})
+func isStopped(j *journal.Journal) bool { return stoppedAt(j) > 0 }
+
+// stoppedAt returns the step in which that has happened, or 0.
+func stoppedAt(j *journal.Journal) int64 {
+	for i := range j.Entries {
+		if e := &j.Entries[i]; e.Kind == journal.Cancel || e.Kind == journal.Abort || slices.Contains(e.Ops, "fail") {
+			return e.Step
+		}
+	}
+	return 0
 }
 
 // followsFrom reports whether a chain of operations leads from the success of one of the calls to a step. A parallel branch

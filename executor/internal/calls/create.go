@@ -19,7 +19,7 @@ type Request struct {
 	NeedsApproval bool
 	Withdrawn     bool  // by its own step
 	ExpiresUS     int64 // steady time; 0: never
-	MayBeRepeat   bool  // see repeatsUncertain
+	RepeatsUpTo   int64 // the last step whose call it may repeat; see repeatsUncertain
 	MayHaveRun    bool  // in the lost history, although its step is not replayed
 }
 
@@ -120,7 +120,7 @@ const (
 // restore, in the same chain of results and timers. That is a retry or the next round of a poll, and is performed.
 // Otherwise the chain would stay uncertain for as long as the backup was old.
 func repeatsUncertain(ctx context.Context, tx *sqlite.Tx, o Origin, r Request) (repeats bool, err error) {
-	if o.ReplayUS == 0 || !r.MayBeRepeat {
+	if o.ReplayUS == 0 || r.RepeatsUpTo == 0 {
 		return false, nil
 	}
 
@@ -128,8 +128,8 @@ func repeatsUncertain(ctx context.Context, tx *sqlite.Tx, o Origin, r Request) (
 		FROM call
 		WHERE id IN (SELECT id FROM call INDEXED BY call_step WHERE run = ? ORDER BY step DESC LIMIT ?)
 			AND outcome = 'uncertain' AND replay_us > 0 AND undone = 0 AND tool = ? AND correlation = ?
-			AND next_us >= (SELECT restored_us FROM meta WHERE id = 1)`,
-		[]any{maxUncertain, []byte(r.Args), o.Run, maxSearched, r.Tool, o.Correlation}, &repeats)
+			AND step <= ? AND next_us >= (SELECT restored_us FROM meta WHERE id = 1)`,
+		[]any{maxUncertain, []byte(r.Args), o.Run, maxSearched, r.Tool, o.Correlation, r.RepeatsUpTo}, &repeats)
 	if err != nil {
 		return false, fmt.Errorf("look for an earlier call like %s: %w", r.ID, err)
 	}

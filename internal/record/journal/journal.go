@@ -56,7 +56,7 @@ type Undo struct {
 		Tool string
 		Args json.RawMessage
 	}
-	After string // of an unattended workflow: the call or the ask whose result has led to the item
+	After string // of an unattended workflow: the call or the ask that the item probably reverses
 }
 
 // UndoCalls returns the calls in the undo list. Once the code is given up, that list is in an entry.

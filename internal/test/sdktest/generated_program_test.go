@@ -240,11 +240,9 @@ func (g *generator) compound(depth int) *statement {
 // ending returns a statement that keeps the workflow from succeeding.
 func (g *generator) ending() *statement {
 	switch kind := g.oneOf("fail", "bug", "gather", "wait"); kind {
-	case "gather": // ends only if the failure withdraws the call
-		ignored := g.add("call")
-		ignored.Tool, ignored.Decision = "approved", "ignore"
-		both := g.add(g.oneOf("gather", "all"), ignored, g.add("sequence", g.call(), g.add("fail")))
-		return g.add("sequence", g.call(), both) // a call from the failing step itself would stay
+	case "gather": // ends only if the failure stops the other branch
+		both := g.add(g.oneOf("gather", "all"), g.endless(), g.add("sequence", g.call(), g.add("fail")))
+		return g.add("sequence", g.withUndo(g.add("publish")), g.call(), both) // a call from the failing step would stay
 	case "wait": // ends only if the cancellation reaches this run
 		signal := g.add("send")
 		for _, w := range signal.awaitedBy() {
@@ -256,6 +254,19 @@ func (g *generator) ending() *statement {
 	default:
 		return g.add(kind)
 	}
+}
+
+// endless returns an approval that nobody gives, a wait for an input that nobody sends, or a child with such a wait.
+func (g *generator) endless() *statement {
+	s := g.add(g.oneOf("call", "wait", "workflow"))
+	switch s.Kind {
+	case "call":
+		s.Tool, s.Decision = "approved", "ignore"
+	case "workflow":
+		s.Agent, s.Body = "attended", []*statement{g.add("wait")}
+		s.Body[0].owner = s
+	}
+	return s
 }
 
 func (g *generator) call() *statement {

@@ -84,6 +84,7 @@ func TestRestoredWorkflowRepeatsNoAction(t *testing.T) {
 		{"order", "backup child child:pay restore child child:pay", "pay", 1},
 		{"pair", "backup right restore left retry right", "right left", 1},
 		{"valve", "pay backup cancel restore cancel", "pay unpay", 0},
+		{"valve", "pay pay backup cancel restore cancel", "pay pay unpay unpay", 0},
 		{"valve", "backup pay restore pay", "pay", 0},
 		{"valve", "guard pay backup cancel restore sensed cancel", "pay unpay close open unopen close", 0},
 		{"valve", "pay backup cancel restore sensed bug", "pay unpay open unopen", 0},

@@ -59,8 +59,10 @@ export class Execution {
   undo = [];
   /** @type {import("./undo.js").Undo[]} The items that this step has added to undo. */
   registered = [];
-  /** @type {string | undefined} The call or the ask that has succeeded in this entry, until an undo follows. */
-  acted;
+  /** @type {string[]} The calls and asks that have succeeded, and that no undo has followed. */
+  acted = [];
+  /** The compensation has left an action in place. */
+  incomplete = false;
 
   #refusals = 0;
   /** @type {string | undefined} The line that has published or sent something after a Cancelled. */
@@ -292,7 +294,7 @@ export class Execution {
    * @param {Fields} entry
    */
   apply(entry) {
-    this.acted = undefined;
+    if (entry.not_undone) this.incomplete = true;
     if (entry.kind === "input") return this.inputs.deliver(entry);
     if (entry.kind === "cancel") return this.#cancel(entry.reason);
     if (entry.kind === DOOMED) return this.gathers.markDoomed();
@@ -328,11 +330,12 @@ export class Execution {
     try {
       const { value, keep } = decodeEntry(waiting.validator, entry, entry.op, "result");
       keep();
-      if (["call", "ask"].includes(waiting.kind)) this.acted = entry.op;
+      if (["call", "ask"].includes(waiting.kind)) this.acted.push(entry.op);
       this.close(entry.op).resolve(value);
     } catch (error) {
       if (!(error instanceof Invalid)) throw error;
-      if (waiting.kind === "ask" && !this.unattended && !waiting.cancelling) throw this.inputs.rejection(error);
+      const mayBeRequeued = waiting.kind === "ask" && !this.unattended && !waiting.name.endsWith(" start");
+      if (mayBeRequeued) throw this.inputs.rejection(error);
       const problem = `the result of ${waiting.name} does not have its declared type: ${error.message}`;
       throw new Stuck(`${this.scheduler.waitingAt()}: ${problem}`);
     }

@@ -100,6 +100,18 @@ export class Journal {
   }
 
   /**
+   * Returns the checksum of the next recorded operation if that is a failed call of a tool. Such a call has not acted, so
+   * the code may correct the arguments of an undo before the run is resumed.
+   * @param {string} tool
+   */
+  failedChecksum(tool) {
+    if (!this.expected?.startsWith(`call ${tool} `)) return undefined;
+
+    const result = this.entries.findLast(({ op }) => op === `${this.entry.tag}.${this.position}`);
+    return ["error", "rejected"].includes(result?.status) ? this.expected.split(" ").at(-1) : undefined;
+  }
+
+  /**
    * Returns what the current entry notes about the JavaScript code, for reading and writing.
    * @param {Topic} topic
    * @returns {Fields}

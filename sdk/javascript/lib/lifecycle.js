@@ -170,7 +170,10 @@ export class Lifecycle {
    * @param {string} [cause]
    */
   #fail(error, cause = causeOf(error)) {
-    const answer = (this.#failedAnswer = failure.answer(error));
+    const answer = failure.answer(error);
+
+    // A Failure would tell the parent that nothing is left of the child's work, so that it may start another.
+    this.#failedAnswer = this.execution.incomplete ? failure.answer(new Uncertain(answer.error)) : answer;
     this.ending = { cause, error: answer.error, code: Object(error).code == null ? undefined : answer.failure?.code };
   }
 

@@ -197,6 +197,7 @@ export class Step {
     const waiting = this.execution.open.get(entry.op);
     if (waiting && ["ok", "uncertain"].includes(entry.status) && !waiting.compensation && !handled) {
       this.execution.warn("workflow.not_undone", { operation: waiting.label });
+      entry = { ...entry, not_undone: true };
     }
     return "data" in entry ? { ...entry, data: null } : entry;
   }

@@ -12,7 +12,7 @@ import { Uncertain, isExpected } from "./errors.js";
  * @property {import("./json.js").Fields} effect
  * @property {string} name
  * @property {string} checksum
- * @property {string} [after] The action that it follows, which the node needs after a restore.
+ * @property {string} [after] The action that it probably reverses, which the node needs after a restore.
  * @property {number} [retry]
  * @property {number} [backoff] In seconds.
  */
@@ -43,6 +43,7 @@ export async function performUndo(execution, { started, singly }) {
       }
       const status = error instanceof Uncertain ? "uncertain" : "error";
       execution.warn("workflow.undo_failed", { operation: name, status });
+      execution.incomplete = true;
     }
     execution.undo.splice(execution.undo.lastIndexOf(undo), 1);
   }
@@ -61,6 +62,8 @@ function perform(execution, { field, effect, name, checksum, retry, backoff }, s
 
   const inFlight = started ? [started] : [];
   const call = execution.signatures.adapt(effect);
-  const attempt = () => inFlight.pop() ?? execution.call(call, checksum, { compensation: true });
+  const attempt = () => {
+    return inFlight.pop() ?? execution.call(call, execution.journal.failedChecksum(name) ?? checksum, { compensation: true });
+  };
   return execution.repeat(attempt, { retry, backoff }, true);
 }

@@ -348,8 +348,7 @@ export class Workflow extends Effects {
   /** @param {import("./undo.js").Undo} undo */
   #register(undo) {
     const execution = this.#execution;
-    if (execution.unattended && execution.acted) undo.after = execution.acted;
-    execution.acted = undefined;
+    if (execution.unattended && execution.acted.length > 0) undo.after = execution.acted.pop();
     execution.undo.push(undo);
     if (execution.reply.enabled) execution.registered.push(undo);
     execution.gathers.interrupt();

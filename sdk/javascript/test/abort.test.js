@@ -161,3 +161,37 @@ test("the check refuses a tool that would not accept an unfinished call", async 
   await sim.send("w", "r", "start");
   await assert.rejects(sim.deploy(shop(z.int()), { force: false }), /an unfinished call has invalid arguments/);
 });
+
+test("a child that could not clean up is uncertain", async () => {
+  const parent = async (ctx) => {
+    for (const run of ["c1", "c2"]) {
+      await ctx.ask("flow", run, "start", run).catch((error) => (error instanceof Failure ? null : Promise.reject(error)));
+    }
+  };
+  for (const [refund, charges] of [["refund", 2], ["refuse", 1], [null, 1]]) {
+    const flow = async (ctx, isChild) => {
+      if (!isChild) return;
+      await act(ctx, "charge");
+      ctx.undo("act", { what: refund.trim() });
+      throw new Failure("sold out");
+    };
+    const { sim, log } = await Shop.start(flow, { parent, unattended: true });
+    await sim.send("parent", "p", "start");
+    assert.equal(log.filter((what) => what === "charge").length, charges);
+    assert.equal(sim.status("p"), charges === 2 ? "done" : "failed");
+  }
+});
+
+test("only a failed undo may get other arguments", async () => {
+  const order = (corrected) => async (ctx) => {
+    for (const what of ["close", "refuse", "release"]) ctx.undo("act", { what: what === corrected ? "refund" : what });
+    await ctx.receive("never");
+  };
+  const shop = await Shop.start(order());
+  await shop.sim.cancel("r");
+  assert.equal(shop.sim.status("r"), "paused");
+  await assert.rejects(shop.sim.deploy(shop.build(order("release")), { force: false }), /does not match/);
+  await shop.sim.deploy(shop.build(order("refuse")), { force: false });
+  await shop.sim.resume("r");
+  assert.deepEqual(shop.log, ["release", "refuse", "refund", "close"]);
+});

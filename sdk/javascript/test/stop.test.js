@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Timeout } from "../index.js";
-import { Shop, act, held } from "./support.js";
+import { Shop, act, held, z } from "./support.js";
 
 const STOPS = [(sim) => sim.cancel("r"), (sim) => sim.advance("1m")];
 const refund = (ctx) => ctx.undo("act", { what: "refund" });
@@ -159,4 +159,13 @@ test("a cancelled race waits for its started call, so that the undo after it is 
     assert.deepEqual(shop.log, error ? ["lose charge"] : ["lose charge", "refund"]);
     assert.deepEqual([shop.sim.status("r"), shop.events("aborted")], ["failed", []]);
   }
+});
+
+test("an invalid answer of a child pauses its parent", async () => {
+  const child = (ctx) => ctx.sleep("1s").then(() => "shipped");
+  const shop = await Shop.start(parent("child", { answer: z.int(), timeout: "1m" }), { child });
+  await assert.rejects(shop.sim.advance("1s"), /does not have its declared type/);
+  shop.deploy(parent("child", { timeout: "1m" }));
+  await shop.sim.resume("r");
+  assert.deepEqual([shop.log, shop.sim.status("r")], [[], "done"]);
 });

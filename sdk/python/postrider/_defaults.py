@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import functools
+import sys
 from collections.abc import Iterator
 from typing import Any, Callable, NamedTuple
 
@@ -81,14 +82,27 @@ class Defaults:
         if kind in self._unchanged:
             return
         if kind not in self._current:
-            name = kind.__name__ + "'" * sum(other.__name__ == kind.__name__ for other in self._current)
-            self._current[kind] = {f"{name}.{field.key}": field for field in _constant_defaults(record)}
+            fields = _constant_defaults(record)
+            name = self._name(kind, {field.key for field in fields})
+            self._current[kind] = {f"{name}.{field.key}": field for field in fields}
 
         self._unchanged.add(kind)
         for key, field in self._current[kind].items():
             if self._has_changed(key, field.default):
                 self._unchanged.discard(kind)
                 yield field, self._recorded[key]
+
+    def _name(self, kind: type, keys: set[str]) -> str:
+        """Returns a class's name in the journal. That is its former name if the replayed entry has only the latter."""
+        name = kind.__name__ + "'" * sum(other.__name__ == kind.__name__ for other in self._current)
+        if self._journal.live or any(key.startswith(f"{name}.") for key in self._recorded):
+            return name
+
+        taken = {key for fields in self._current.values() for key in fields}
+        for former, _, field in (key.partition(".") for key in self._journal.entry.get(KEY, ()) if key not in taken):
+            if field in keys and not hasattr(sys.modules.get(kind.__module__), former):
+                return str(former)
+        return name
 
     def _has_changed(self, key: str, default: Any) -> bool:
         """Compares a default with that of the replayed entry. It records a new one, and a live entry's."""

@@ -83,7 +83,8 @@ class Execution:
         self.gathers = Gathers(self)
         self.undo: list[Object] = []
         self.registered: list[Object] = []  # the items that this step has added to undo
-        self.acted: str | None = None  # the call or the ask that has succeeded in this entry, until an undo follows
+        self.acted: list[str] = []  # the calls and asks that have succeeded, and that no undo has followed
+        self.incomplete = False  # the compensation has left an action in place
         self.stopped: str | None = None  # why new operations raise Cancelled
         self.compensating = False
         self.in_run = False
@@ -95,7 +96,6 @@ class Execution:
     def begin(self, entry: Object, live: bool) -> None:
         self.journal.begin(entry, live)
         self.defaults.begin(entry)
-        self.acted = None
 
     def record(self, operation: str, where: str | None = None) -> str | None:
         """Records an operation, or compares it with the journal. It returns None if the workflow has halted."""
@@ -287,6 +287,7 @@ class Execution:
     def apply(self, entry: Object) -> None:
         """Finishes the operations that an entry concerns. The coroutines that wait for them become ready."""
         kind = entry["kind"]
+        self.incomplete |= "not_undone" in entry
         if kind == "input":
             self._deliver(entry)
         elif kind == "cancel":
@@ -369,17 +370,17 @@ class Execution:
         try:
             value = self.defaults.decode(waiting.hint, entry["data"], "result")
         except _types.Invalid as error:
-            if waiting.kind == "ask" and not (self.unattended or waiting.cancelling):
+            if waiting.kind == "ask" and not (self.unattended or waiting.name.endswith(" start")):
                 self._reject(error)
             raise Stuck(
                 f"{self.caller()}: the result of {waiting.name} does not have its declared type: {error}; "
-                "change the return annotation so that it accepts this result, then resume the run"
+                f"change {'answer=' if waiting.kind == 'ask' else 'the return annotation'} so that it accepts this result, then resume the run"
             ) from None
 
         if waiting.hint is not Any and isinstance(entry["data"], (dict, list)):
             _defaults.pin_factories(entry["data"], value)
         if waiting.kind in ("call", "ask"):
-            self.acted = id
+            self.acted.append(id)
         self.close(id, value)
 
     def _failure(self, waiting: Open, entry: Object) -> BaseException:

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import contextlib
+import dis
 import functools
 import hashlib
+import itertools
 import sys
-from types import CodeType
+from types import CodeType, ModuleType
 from typing import Any
 
 from . import _errors, _json
@@ -19,12 +21,18 @@ _VERSIONS = 3
 
 
 def fingerprint(function: Any) -> str | None:
-    """Returns CODE:VALUES, the hashes of a function's code and of the scalars that it has captured."""
+    """Returns CODE:VALUES, the hashes of a function's code and of the scalars that it has captured.
+
+    Methods and decorated functions share their names and their code, so the caller's names for them count as values.
+    """
     captured: list[Any] = []
     if isinstance(function, functools.partial):
         function, captured = function.func, [*function.args, *function.keywords.values()]
-    elif getattr(function, "__name__", "").isidentifier() and not getattr(function, "__closure__", None):
-        return None
+    elif getattr(function, "__name__", "").isidentifier():
+        is_method = not isinstance(getattr(function, "__self__", None), (ModuleType, type(None)))
+        if not is_method and not getattr(function, "__closure__", None):
+            return None
+        captured += _spelling()
 
     captured += getattr(function, "__defaults__", None) or ()
     for cell in getattr(function, "__closure__", None) or ():
@@ -34,6 +42,21 @@ def fingerprint(function: Any) -> str | None:
     code = getattr(function, "__code__", None)
     identity = _hash_code(code) if code else _hash(getattr(function, "__name__", type(function).__name__))
     return f"{identity}:{_hash([value for value in captured if type(value) in _json.SCALARS])}"
+
+
+def _spelling() -> tuple[str, ...]:
+    """Returns the names in the arguments of the ctx.run that is being executed."""
+    frame: Any = sys._getframe()
+    while _errors.in_sdk(frame.f_code.co_filename):
+        frame = frame.f_back
+    return _names_since_run(frame.f_code, frame.f_lasti)
+
+
+@functools.lru_cache(maxsize=1024)
+def _names_since_run(code: CodeType, offset: int) -> tuple[str, ...]:
+    loads = [i for i in dis.get_instructions(code) if i.offset <= offset and i.opname.startswith("LOAD_")]
+    names = (str(i.argval) for i in reversed(loads) if "CONST" not in i.opname)
+    return tuple(itertools.takewhile(lambda name: name != "run", names))
 
 
 class Fingerprints:

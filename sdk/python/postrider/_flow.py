@@ -93,7 +93,9 @@ class WorkflowAgent:
             if failures >= limit and journal.leftover is not None and not journal.aborted:
                 raise Stuck(f"a step has failed {failures} times")
             step.replay()
-        except (StepError, Exception, SystemExit) as error:
+        except KeyboardInterrupt:
+            raise
+        except BaseException as error:
             if journal.leftover is None:
                 raise
             return self._abort(step, error, journal.leftover, singly=refused)
@@ -110,7 +112,9 @@ class WorkflowAgent:
             reply = step.take()
             if refused and may_abort():
                 raise Stuck("the node has refused the effects of a step")
-        except (StepError, Exception, SystemExit) as error:
+        except KeyboardInterrupt:
+            raise
+        except BaseException as error:
             if isinstance(error, Refused) or (isinstance(error, RunFailed) and failures < limit) or not may_abort():
                 raise
             before["undo"] += execution.registered

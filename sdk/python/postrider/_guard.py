@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import contextvars
 import functools
+import opcode
 import sys
+from types import FrameType
 from typing import Any, Callable, Protocol
 
 from . import _errors
@@ -33,6 +35,12 @@ def misuse(error: BaseException) -> BaseException:
     """Returns the error to raise. In a workflow, the step fails even if the code catches it."""
     workflow = active.get()
     return error if workflow is None else workflow.misused(error)
+
+
+def reads_attribute(frame: FrameType) -> bool:
+    """Reports whether the app's code reads an attribute directly, and does not probe for it with hasattr or getattr."""
+    instruction = opcode.opname[frame.f_code.co_code[frame.f_lasti]]
+    return instruction in ("LOAD_ATTR", "LOAD_METHOD") and _errors.in_application(frame.f_code.co_filename)
 
 
 def watch_caller() -> None:
@@ -88,21 +96,25 @@ def _application_line() -> str | None:
 
 @functools.cache
 def _watch_asyncio() -> None:
-    """Without a loop, asyncio's functions raise a RuntimeError, which a retry loop would take for a failed attempt."""
-    events = sys.modules["asyncio"].events
+    """Without a loop, asyncio's functions raise an error, which a retry loop would take for a failed attempt."""
+    asyncio = sys.modules["asyncio"]
 
     def checked(get_loop: Callable[..., Any]) -> Callable[..., Any]:
         @functools.wraps(get_loop)
         def get(*args: Any, **kwargs: Any) -> Any:
             try:
-                return get_loop(*args, **kwargs)
-            except RuntimeError as error:
+                loop = get_loop(*args, **kwargs)
+            except RuntimeError:
                 if active.get() is None:
                     raise
-                raise misuse(RuntimeError(f"{error}: {FOREIGN_AWAIT}")) from None
+                loop = None
+            if loop is None and active.get() is not None:
+                raise misuse(RuntimeError(f"no running event loop: {FOREIGN_AWAIT}"))
+            return loop
 
         return get
 
-    for name in ("get_running_loop", "get_event_loop", "_get_event_loop"):
-        if hasattr(events, name):
-            setattr(events, name, checked(getattr(events, name)))
+    getters = [(asyncio.events, name) for name in ("get_running_loop", "get_event_loop", "_get_event_loop")]
+    for owner, name in [*getters, (asyncio.mixins._LoopBoundMixin, "_get_loop")]:  # the last serves locks and queues
+        if hasattr(owner, name):
+            setattr(owner, name, checked(getattr(owner, name)))

@@ -67,6 +67,16 @@ class Journal:
         """Reports whether the SDK adds an operation of its own. A replay follows the entry, whose rules may be older."""
         return wanted if self.live else operation == self.expected
 
+    def failed_checksum(self, tool: str) -> str | None:
+        """Returns the checksum of the next recorded operation if that is a failed call of a tool.
+
+        Such a call has not acted, so the code may correct the arguments of an undo before the run is resumed.
+        """
+        call, _, checksum = (self.expected or "").rpartition(" ")
+        id = f"{self.entry['tag']}.{self._position}"
+        results = (entry for entry in reversed(self.entries) if entry.get("op") == id)
+        return checksum if call == f"call {tool}" and next(results, {}).get("status") in ("error", "rejected") else None
+
     def mismatch(self, where: str, action: str) -> Stuck:
         """Describes a difference between the code at a source line and the entry that is being replayed."""
         recorded = "nothing more" if self.expected is None else f'"{self.expected}"'

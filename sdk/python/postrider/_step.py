@@ -143,6 +143,7 @@ class Step:
         waiting = self.execution.open.get(entry.get("op", ""))
         if waiting and entry.get("status") in ("ok", "uncertain") and not (waiting.compensation or handled):
             self.execution.warn("workflow.not_undone", {"operation": str(waiting)})
+            entry = {**entry, "not_undone": True}
         return {**entry, "data": None} if "data" in entry else entry
 
     def _read_input(self, refused: bool = False) -> Object | None:
@@ -264,7 +265,10 @@ class Step:
     def _fail(self, error: BaseException, cause: str | None = None) -> None:
         cause = cause or next(name for kind, name in _CAUSES.items() if isinstance(error, kind))
         answer = _failure.answer(error)
-        self.reply.answer(self.asker, _effects.FAILED_ANSWER, answer)
+
+        # A Failure would tell the parent that nothing is left of the child's work, so that it may start another.
+        unknown = _failure.answer(Uncertain(answer["error"])) if self.execution.incomplete else None
+        self.reply.answer(self.asker, _effects.FAILED_ANSWER, unknown or answer)
 
         event = {"cause": cause, "error": answer["error"]}
         if getattr(error, "code", None) is not None:

@@ -6,7 +6,6 @@ import contextlib
 from typing import TYPE_CHECKING, Any
 
 from . import _output
-from ._errors import StepError
 
 if TYPE_CHECKING:
     from ._step import Step
@@ -37,7 +36,7 @@ def fails(step: Step, result: Any) -> bool:
     raised: list[BaseException] = []
     assumed = False
 
-    with _output.muted(), contextlib.suppress(StepError, Exception, SystemExit):
+    with _output.muted(), contextlib.suppress(BaseException):
         step.replay()
         execution.begin({"step": step.request["step"], "tag": "trial", "now": step.request["now"]}, live=True)
         for _ in range(_MAX_ROUNDS):

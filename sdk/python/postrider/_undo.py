@@ -38,6 +38,7 @@ async def perform(execution: Execution, started: Operation[Any] | None = None, s
                 continue
             status = "uncertain" if isinstance(error, Uncertain) else "error"
             execution.warn("workflow.undo_failed", {"operation": undo["name"], "status": status})
+            execution.incomplete = True
         finally:
             started = None
         execution.undo.pop()
@@ -52,6 +53,9 @@ async def _perform(execution: Execution, undo: Object, started: Operation[Any] |
     in_flight = [] if started is None else [started]
 
     def attempt() -> Operation[Any]:
-        return in_flight.pop() if in_flight else execution.call(undo["effect"], undo["checksum"], compensation=True)
+        if in_flight:
+            return in_flight.pop()
+        checksum = execution.journal.failed_checksum(undo["name"]) or undo["checksum"]
+        return execution.call(undo["effect"], checksum, compensation=True)
 
     await execution.repeat(attempt, undo.get("retry", 0), undo.get("backoff", 0), compensation=True)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import copy
 import enum
 import functools
+import sys
 from collections.abc import Awaitable, Coroutine
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Callable, NoReturn, TypeVar, cast, overload
@@ -92,6 +93,10 @@ class Workflow(Effects):
 
     if not TYPE_CHECKING:
         emit, publish, send = _guarded(Effects.emit), _guarded(Effects.publish), _guarded(Effects.send)
+
+        def __getattr__(self, name):
+            error = AttributeError(f"the ctx of a workflow has no {name}")
+            raise _guard.misuse(error) if _guard.reads_attribute(sys._getframe(1)) else error
 
     @property
     def now(self) -> datetime:
@@ -349,8 +354,8 @@ class Workflow(Effects):
         execution = self._execution
         execution.refuse_in_run()
         if not execution.scheduler.halted:
-            if execution.unattended and execution.acted is not None:  # for the node, after a restore
-                undo["after"], execution.acted = execution.acted, None
+            if execution.unattended and execution.acted:  # for the node, after a restore
+                undo["after"] = execution.acted.pop()
             execution.undo.append(undo)
             if self._reply.enabled:
                 execution.registered.append(undo)

@@ -1,5 +1,6 @@
 """A cancelled or unattended workflow cleans up even if its code cannot continue."""
 
+import asyncio
 import contextlib
 import itertools
 
@@ -18,6 +19,10 @@ def valve(text="OPEN 100", stop="act", then=lambda ctx: ctx.receive("never")):
         await then(ctx)
 
     return flow
+
+
+def cancel_a_task():
+    raise asyncio.CancelledError
 
 
 def assert_closed(shop, cause, log=()):
@@ -99,9 +104,10 @@ def test_a_journal_without_a_stored_list_waits_for_its_code():
 
 def test_code_that_keeps_crashing_is_not_executed_again():
     state = step(app_of(valve()), "flow", None, {"type": "start", "data": None})["state"]
-    crashing = app_of(valve(lambda: pytest.fail("the code was executed")))
+    executed = []
+    crashing = app_of(valve(lambda: executed.append(1)))
     reply = step(crashing, "flow", state, {"type": "note", "data": None}, unattended=True, attempt=4)
-    assert ([m["text"] for m in reply["messages"]], len(reply["calls"])) == (["SLOW"], 1)
+    assert ([m["text"] for m in reply["messages"]], len(reply["calls"]), executed) == (["SLOW"], 1, [])
 
 
 def test_an_abort_does_not_take_the_timeout_of_an_ask_for_the_end_of_its_child():
@@ -130,6 +136,8 @@ def test_an_unattended_run_aborts_after_a_mismatch():
         lambda ctx: 1 / 0,
         lambda ctx: ctx.call("act", what="ship") and None,
         lambda ctx: ctx.run(lambda: 1 / 0),
+        lambda ctx: ctx.run(cancel_a_task),
+        lambda ctx: cancel_a_task(),
         lambda ctx: ctx.publish("postrider/reserved", 1) or ctx.sleep("1h"),
     ],
 )
@@ -183,3 +191,38 @@ def test_an_unattended_list_continues_after_a_failed_undo(refused):
     shop = Shop(valve(then=fail), unattended=True).start()
     assert_closed(shop, "bug" if refused else "failure", ["lose", "refuse", "refuse"])
     assert [e["status"] for e in shop.events("undo_failed")] == ["uncertain"] + ["error"] * (1 + refused)
+
+
+@pytest.mark.parametrize("refund, charges", [("refund", 2), ("refuse", 1), (None, 1)])
+def test_a_child_that_could_not_clean_up_is_uncertain(refund, charges):
+    async def flow(ctx):
+        await ctx.call("act", what="charge")
+        ctx.undo("act", what=refund.lower())
+        raise Failure("sold out")
+
+    async def parent(ctx):
+        for run in ("r", "r2"):
+            with contextlib.suppress(Failure):
+                await ctx.ask("flow", run, "start")
+
+    shop = Shop(flow, parent, unattended=True)
+    shop.sim.send("parent", "p", "start")
+    assert (shop.log.count("charge"), shop.sim.status("p")) == (charges, "done" if charges == 2 else "failed")
+
+
+@pytest.mark.parametrize("edit, allowed", [("refuse", True), ("release", False)])
+def test_only_a_failed_undo_may_get_other_arguments(edit, allowed):
+    def order(corrected=None):
+        async def flow(ctx):
+            for what in ("close", "refuse", "release"):
+                ctx.undo("act", what="refund" if what == corrected else what)
+            raise Failure
+
+        return flow
+
+    shop = Shop(order()).start()
+    assert shop.sim.status("r") == "paused"
+    with contextlib.nullcontext() if allowed else pytest.raises(ValueError, match="does not match"):
+        shop.sim.deploy(shop.build(order(edit)), force=False)
+        shop.sim.resume("r")
+    assert shop.log == ["release", "refuse"] + ["refund", "close"] * allowed

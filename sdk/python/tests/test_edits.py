@@ -9,15 +9,15 @@ from conftest import app_of, step
 from postrider import Paused, Sim
 
 
-def dataclass_with(**defaults):
+def dataclass_with(class_name="Order", **defaults):
     def declared(value):
         return field(default_factory=value.copy) if isinstance(value, list) else value
 
-    return make_dataclass("Order", [(name, type(value), declared(value)) for name, value in defaults.items()])
+    return make_dataclass(class_name, [(name, type(value), declared(value)) for name, value in defaults.items()])
 
 
-def model_with(**defaults):
-    return pydantic.create_model("Order", **{name: (type(value), value) for name, value in defaults.items()})
+def model_with(class_name="Order", **defaults):
+    return pydantic.create_model(class_name, **{name: (type(value), value) for name, value in defaults.items()})
 
 
 def shop(Order, in_code=False):
@@ -37,12 +37,13 @@ def amounts(sim):
 
 @pytest.mark.parametrize("declare", [dataclass_with, model_with])
 @pytest.mark.parametrize("old, new", [(500, 900), ([], [900]), ([500], [])])
-def test_an_input_keeps_the_default_of_its_time(declare, old, new):
+@pytest.mark.parametrize("name", ["Order", "Purchase"])
+def test_an_input_keeps_the_default_of_its_time(declare, old, new, name):
     sim = Sim(shop(declare(cents=old)))
     sim.send("flow", "r", "start")
     sim.send("flow", "r", "orders", [{}])
     sim.send("flow", "r", "orders", [{"cents": new}])
-    sim.deploy(shop(declare(cents=new, note="added")))
+    sim.deploy(shop(declare(name, cents=new, note="added")))
     sim.send("flow", "r", "orders", [{}])
     sim.cancel("r")
     assert (amounts(sim), [e.type for e in sim.events]) == ([old, new, new, new, new, old], ["workflow.failed"])
@@ -103,6 +104,13 @@ def test_the_check_refuses_a_tool_that_would_misread_a_call(edit, problem):
         sim.deploy(bank([], **{**options, **edit}), force=False)
 
 
+def logged(function):
+    def wrapper():
+        return function()
+
+    return wrapper
+
+
 def transfer(first, second):
     source = f"""
 async def flow(ctx):
@@ -113,7 +121,7 @@ async def flow(ctx):
     await ctx.run({second})
     await ctx.receive("end")
 """
-    names = {}
+    names = {"payer": {"iban": 1}, "payee": {"iban": 2}, "a": logged(int), "b": logged(str)}
     exec(compile(source, "transfer.py", "exec"), names)
     return app_of(names["flow"])
 
@@ -129,6 +137,9 @@ PAYER, PAYEE = 'lambda: "payer"', 'lambda: "payee"'
         (("lookup(1)", "lookup(2)"), ("lookup(2)", "lookup(1)"), 2, True),
         ((PAYER, PAYEE), ("\n lambda : (\n'payer')", PAYEE), 2, False),
         ((PAYER, PAYEE), ("lambda: 1", "lambda: 2"), 2, False),
+        (("payer.copy", "payee.copy"), ("payee.copy", "payer.copy"), 2, True),
+        (("payer.copy", "payee.copy"), ("dict(payer).copy", "payee.copy"), 2, False),
+        (("a", "b"), ("b", "a"), 2, True),
         ((PAYER, PAYER), ("lambda: 1", PAYER), 2, False),
     ],
 )

@@ -22,6 +22,9 @@ async def then(operation, action):
     "misuse",
     [
         lambda ctx, charge: asyncio.wait_for(charge(), 30),
+        lambda ctx, charge: then(charge(), asyncio.Queue().get),  # which as_completed also waits for
+        lambda ctx, charge: then(charge(), asyncio.Event().wait),
+        lambda ctx, charge: then(charge(), lambda: ctx.timer("remind", "1h")),
         lambda ctx, charge: charge()["receipt"],
         lambda ctx, charge: charge().receipt,
         lambda ctx, charge: f"{charge()}",
@@ -49,6 +52,13 @@ def test_a_retry_loop_cannot_swallow_a_misuse(misuse):
     with pytest.raises(Paused, match=r"Error at test_guard\.py"):
         shop.start()
     assert shop.log in ([], ["charge"])
+
+
+def test_code_may_probe_ctx_for_a_member():
+    async def flow(ctx):
+        return [hasattr(ctx, "timer"), getattr(ctx, "input", 1)]
+
+    assert Shop(flow).start().sim.result("r") == [False, 1]
 
 
 def test_equal_calls_may_overlap():

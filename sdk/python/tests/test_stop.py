@@ -5,7 +5,7 @@ import contextlib
 import pytest
 from conftest import Shop
 
-from postrider import Cancelled, Timeout
+from postrider import Cancelled, Paused, Timeout
 
 
 @pytest.mark.parametrize("operation", ["publish goods", "send depot@hq pack"])
@@ -179,3 +179,15 @@ def test_select_takes_each_input_once_in_order():
     shop.sim.advance("1m")
     assert shop.published == ["close 0", "close 1", "open 3", "open 5", "close 6"]
     assert (shop.sim.status("r"), shop.events("unread")) == ("done", [{"other": 1}])
+
+
+def test_an_invalid_answer_of_a_child_pauses_its_parent():
+    async def child(ctx):
+        return "shipped"
+
+    shop = Shop(parent(answer=int, timeout="1m"), child)
+    with pytest.raises(Paused, match="change answer="):
+        shop.start()
+    shop.deploy(parent(timeout="1m"), child)
+    shop.sim.resume("r")
+    assert (shop.log, shop.sim.status("r")) == ([], "done")

@@ -38,8 +38,10 @@ export class Execution {
     undo: import("./undo.js").Undo[];
     /** @type {import("./undo.js").Undo[]} The items that this step has added to undo. */
     registered: import("./undo.js").Undo[];
-    /** @type {string | undefined} The call or the ask that has succeeded in this entry, until an undo follows. */
-    acted: string | undefined;
+    /** @type {string[]} The calls and asks that have succeeded, and that no undo has followed. */
+    acted: string[];
+    /** The compensation has left an action in place. */
+    incomplete: boolean;
     journal: import("./journal.js").Journal;
     reply: import("./effects.js").Reply;
     scheduler: import("./scheduler.js").Scheduler;

@@ -54,6 +54,12 @@ export class Journal {
      */
     adopt(operation: string, wanted?: boolean): boolean;
     /**
+     * Returns the checksum of the next recorded operation if that is a failed call of a tool. Such a call has not acted, so
+     * the code may correct the arguments of an undo before the run is resumed.
+     * @param {string} tool
+     */
+    failedChecksum(tool: string): string | undefined;
+    /**
      * Returns what the current entry notes about the JavaScript code, for reading and writing.
      * @param {Topic} topic
      * @returns {Fields}

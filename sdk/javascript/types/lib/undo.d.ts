@@ -7,7 +7,7 @@
  * @property {import("./json.js").Fields} effect
  * @property {string} name
  * @property {string} checksum
- * @property {string} [after] The action that it follows, which the node needs after a restore.
+ * @property {string} [after] The action that it probably reverses, which the node needs after a restore.
  * @property {number} [retry]
  * @property {number} [backoff] In seconds.
  */
@@ -31,7 +31,7 @@ export type Undo = {
     name: string;
     checksum: string;
     /**
-     * The action that it follows, which the node needs after a restore.
+     * The action that it probably reverses, which the node needs after a restore.
      */
     after?: string | undefined;
     retry?: number | undefined;
