@@ -11,7 +11,7 @@ export class Branches {
   waits = [];
   /** @type {{ label: string, operation: Operation }[]} What branches were waiting for when the workflow ended. */
   #cutOff = [];
-  /** @type {Map<string, Operation>} By tool. */
+  /** @type {Map<string, [Operation, checksum: string]>} By tool. */
   #latestCalls = new Map();
   #execution;
 
@@ -23,13 +23,15 @@ export class Branches {
   /**
    * Halts a retry loop that has taken its own mistake, such as a missing await, for a failed call.
    * @param {string} tool
+   * @param {string} checksum
    * @param {Operation} call
    */
-  refuseBlindRetry(tool, call) {
+  refuseBlindRetry(tool, checksum, call) {
     const { journal, scheduler } = this.#execution;
-    const earlier = this.#latestCalls.get(tool);
-    this.#latestCalls.set(tool, call);
-    if (!journal.live || !earlier || earlier.observed || scheduler.slipped < earlier.trace.created) return;
+    const [earlier, earlierChecksum] = this.#latestCalls.get(tool) ?? [];
+    this.#latestCalls.set(tool, [call, checksum]);
+    if (!journal.live || !earlier || earlier.error || scheduler.slipped < earlier.trace.created) return;
+    if (earlier.observed && checksum !== earlierChecksum) return;
 
     const problem = `${tool} is called again after a misuse of ctx or of the operation from ${earlier.line}`;
     scheduler.halt(new Misled(`${call.line}: ${problem}; is an await missing?`));

@@ -31,6 +31,10 @@ export class Member {
     return this.lost > 0 && !this.won && !this.trace.isReadAfter(this.lost) && (this.whole?.ignored ?? true);
   }
 
+  get failed() {
+    return this.outcome !== undefined && "error" in this.outcome;
+  }
+
   /** It consists of other operations. */
   get isBranch() {
     return !this.operation || this.trace.since < this.trace.created;
@@ -86,8 +90,8 @@ export class Combinators {
       if (kind === "race" && outcome.error instanceof Cancelled && this.#mayAwaitCall(members)) return;
 
       first = member;
-      if (failed || !this.#mayPassOlder(member, members)) return void this.#decide(kind, members, member);
-      oldest = this.#scheduler.idle(trace.created).then(() => this.#decide(kind, members, oldestOf(members)));
+      if (kind === "all" || !this.#mayPassOlder(member, members)) return void this.#decide(kind, members, member);
+      oldest = this.#scheduler.idle(trace.created).then(() => this.#decide(kind, members, oldestOf(kind, members)));
     };
     for (const [i, promise] of promises.entries()) {
       promise.then(
@@ -98,18 +102,19 @@ export class Combinators {
 
     const race = (/** @type {(value: unknown) => void} */ resolve, /** @type {(error: unknown) => void} */ reject) => {
       let failures = 0;
-      const win = (/** @type {Member} */ winner) => {
-        resolve(winner.outcome?.value);
-        trace.carry(winner.trace.take);
+      const win = (/** @type {Member} */ { outcome = {}, trace: { take } }) => {
+        if ("error" in outcome) return reject(outcome.error);
+        resolve(outcome.value);
+        trace.carry(take);
       };
-      const fail = (/** @type {Member} */ member) => {
-        if (member === first) reject(member.outcome?.error);
-        else if (++failures === members.length) reject(allRejected(members));
+      const settle = (/** @type {Member} */ member) => {
+        if (member === first) void (oldest ? oldest.then(win) : win(first));
+        else if (member.failed && ++failures === members.length) reject(allRejected(members));
       };
       for (const [i, promise] of promises.entries()) {
         promise.then(
-          () => members[i] === first && void (oldest ? oldest.then(win) : win(first)),
-          () => fail(members[i]),
+          () => settle(members[i]),
+          () => settle(members[i]),
         );
       }
     };
@@ -168,9 +173,14 @@ export class Combinators {
   }
 }
 
-/** @param {Member[]} members */
-function oldestOf(members) {
-  return members.filter(({ outcome }) => outcome && "value" in outcome).reduce((a, b) => (b.step < a.step ? b : a));
+/**
+ * In a race, a branch may also answer its input with an error.
+ * @param {import("./scope.js").Combinator} kind
+ * @param {Member[]} members
+ */
+function oldestOf(kind, members) {
+  const ready = members.filter(({ outcome, failed }) => outcome && (kind === "race" || !failed));
+  return ready.reduce((a, b) => (b.step < a.step ? b : a));
 }
 
 /** @param {Member[]} members */

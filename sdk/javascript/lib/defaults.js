@@ -73,7 +73,17 @@ class Pass {
    * @param {unknown} data
    */
   settle(data) {
-    return this.#visit(data, decode(this.validator, this.input, this.path), []);
+    const output = this.#visit(data, decode(this.validator, this.input, this.path), []);
+
+    // The validator may have dropped a default, for example by making the field optional.
+    for (const [pointer, value] of Object.entries(this.recorded)) {
+      const keys = keysOf(pointer);
+      const [holder, key] = [at(output, keys.slice(0, -1)), keys.at(-1)];
+      if (key === undefined || !json.isObject(holder) || holder[key] !== undefined || Object.isFrozen(holder)) continue;
+      json.set(holder, key, json.copy(value));
+      json.markDefault(holder, key);
+    }
+    return output;
   }
 
   /**
@@ -200,6 +210,12 @@ function shallowCopy(value) {
 /** @param {Keys} keys */
 function pointerTo(keys) {
   return keys.map((key) => `/${String(key).replaceAll("~", "~0").replaceAll("/", "~1")}`).join("");
+}
+
+/** @param {string} pointer */
+function keysOf(pointer) {
+  const [, ...keys] = pointer.split("/");
+  return keys.map((key) => key.replaceAll("~1", "/").replaceAll("~0", "~"));
 }
 
 /**

@@ -65,8 +65,8 @@ export class Execution {
   incomplete = false;
 
   #refusals = 0;
-  /** @type {string | undefined} The line that has published or sent something after a Cancelled. */
-  #actedAt;
+  /** @type {{ line: string, trace?: import("./flow.js").Trace }[]} What was published or sent after a Cancelled. */
+  #lateActs = [];
 
   /**
    * @param {Fields} request
@@ -117,14 +117,18 @@ export class Execution {
     }
 
     this.record(`${action} ${checksum}`);
-    if (this.journal.live && this.scheduler.cancellation()) this.#actedAt ??= this.scheduler.caller();
+    if (this.journal.live && this.scheduler.cancellation()) {
+      this.#lateActs.push({ line: this.scheduler.caller(), trace: this.scheduler.flow.running });
+    }
     return undefined;
   }
 
-  /** The code goes on. If it has acted since a Cancelled, it did so in a catch block, and not in a finally block. */
+  /** The code goes on. If it has acted since a Cancelled without passing that on, it did so in a catch block. */
   checkSwallowed() {
-    if (this.#actedAt === undefined || !this.scheduler.cancellation()) return;
-    this.scheduler.halt(new Misled(`the code before ${this.#actedAt} catches Cancelled; throw it again`));
+    if (!this.scheduler.cancellation()) return;
+
+    const act = this.#lateActs.find(({ trace }) => !trace?.rethrew);
+    if (act) this.scheduler.halt(new Misled(`the code before ${act.line} catches Cancelled; throw it again`));
   }
 
   /** Returns the error for an operation after the workflow has stopped. */
@@ -236,7 +240,8 @@ export class Execution {
 
   /** Ends an interruption. */
   resume() {
-    this.stopped = this.#actedAt = this.scheduler.earlierCancellation = undefined;
+    this.stopped = this.scheduler.earlierCancellation = undefined;
+    this.#lateActs = [];
   }
 
   /**
@@ -308,6 +313,7 @@ export class Execution {
     if (entry.kind !== "timer") return this.#finish(entry, waiting);
 
     waiting.timer = false;
+    this.races.tick();
     this.children.noteTimeout(entry.op, waiting);
     if (waiting.kind === "sleep") this.close(entry.op).resolve(undefined);
     else this.#reject(entry.op, new Timeout(`${waiting.label} timed out`));

@@ -1,6 +1,7 @@
 // Follows causes through a workflow's promises. JavaScript has no object for a branch, so this is the only way to tell
 // which input a promise passes on, and whether the running code has been thrown Cancelled.
 
+import { inspect } from "node:util";
 import { promiseHooks } from "node:v8";
 
 /** @import { Candidate, Take } from "./races.js" */
@@ -18,6 +19,8 @@ export class Trace {
   take;
   /** It passes Cancelled on. */
   cancelled = false;
+  /** @type {Promise<unknown> | undefined} Kept only if it has settled after a Cancelled. */
+  promise;
   /** @type {Trace[]} One for each then and await. */
   readers = [];
   /** Its callback has run. */
@@ -48,6 +51,15 @@ export class Trace {
     return /^\s+at Promise\.then [^]*^\s+at new Promise /m.test(this.site?.stack ?? "");
   }
 
+  /**
+   * Whether its callback has ended by throwing Cancelled, as a finally block does. Only inspect can tell that at once.
+   * @returns {boolean}
+   */
+  get rethrew() {
+    const texts = [this, this.settles].map((trace) => inspect(trace?.promise, { depth: 0 }));
+    return texts.some((text) => /^Promise \{\s*<rejected> \[?Cancelled\b/.test(text));
+  }
+
   /** @param {number} time */
   isReadAfter(time) {
     return (this.readers.at(-1)?.created ?? 0) > time;
@@ -74,6 +86,9 @@ export class Flow {
   keepsSites = false;
   /** @type {Trace[]} The callbacks that have started nothing, and whose results nothing reads. */
   deadEnds = [];
+
+  /** @type {Trace | undefined} The promise whose callback is running. */
+  running;
 
   /** @param {Promise<unknown>} promise One from outside the step counts as settled. */
   trace(promise) {
@@ -141,6 +156,7 @@ export function tracePromises(currentFlow) {
       const { flow, parent, origin } = trace;
       [running, clock] = [trace, flow.clock];
       trace.ran = true;
+      flow.running = trace;
       flow.batch = [];
       flow.untraced = false;
       flow.cause = {
@@ -155,13 +171,13 @@ export function tracePromises(currentFlow) {
       const { flow, site, readers } = running;
       if (site && readers.length === 0 && flow.clock === clock) flow.deadEnds.push(running);
       flow.cause = {};
-      running = undefined;
+      running = flow.running = undefined;
     },
 
     settled(promise) {
       const trace = Traced.get(promise);
       if (running && trace && !trace.parent) running.settles = trace;
-      if (trace) settle(trace);
+      if (trace) settle(trace, promise);
     },
   });
   return () => void stop();
@@ -192,8 +208,11 @@ function unwrap(trace, parent) {
   trace.parent = undefined;
 }
 
-/** @param {Trace} trace */
-function settle(trace) {
+/**
+ * @param {Trace} trace
+ * @param {Promise<unknown>} promise
+ */
+function settle(trace, promise) {
   const { flow, origin, parent } = trace;
   const { take, cancelled } = flow.cause;
 
@@ -202,6 +221,7 @@ function settle(trace) {
 
   if (take && take !== origin.take) trace.carry(take);
   trace.cancelled ||= Boolean(cancelled);
+  if (trace.cancelled) trace.promise = promise;
 
   // An async function has ended before its first await. Its caller has not seen what it was thrown.
   if (trace.batch === flow.batch) flow.cause = origin;

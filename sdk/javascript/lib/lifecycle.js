@@ -107,7 +107,8 @@ export class Lifecycle {
       this.restart = error;
     } else if (error instanceof Error) {
       // A race passes on the Cancelled of an interrupted member before the gather throws.
-      const cause = (error instanceof Cancelled && execution.stopped === INTERRUPTED && execution.gathers.doom) || error;
+      const cause =
+        (error instanceof Cancelled && execution.stopped === INTERRUPTED && execution.gathers.doom) || error;
       this.error = cause;
       execution.record("fail", where);
       await this.#compensate(cause);

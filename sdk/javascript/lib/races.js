@@ -31,6 +31,7 @@ const USE_SELECT = "to wait for one of several inputs, or with a timeout, use ct
  * @property {Member[]} branches The members that it is a part of.
  * @property {string[]} types Of a receive.
  * @property {(entry: Fields) => boolean} [accepts]
+ * @property {boolean} [outlasted] Of a call: a timer has fired before its result.
  * @property {Candidate[]} [rivals] The parts of the other members of its races.
  */
 
@@ -50,6 +51,8 @@ export class Races {
   #resolvers = new Map();
   /** @type {Map<string, Candidate>} The latest call with each tool and arguments. */
   #calls = new Map();
+  /** @type {Candidate[]} The calls since the last timer. */
+  #started = [];
   /** @type {Map<Fields, string>} The unread inputs that a branch has passed, with the type of its own input. */
   #overtaken = new Map();
 
@@ -85,16 +88,28 @@ export class Races {
     if (take) take.call = operation;
 
     const earlier = this.#calls.get(key);
-    this.#calls.set(key, this.#add({ operation, types: [] }));
+    const call = this.#add({ operation, types: [] });
+    this.#calls.set(key, call);
+    this.#started.push(call);
     if (!earlier || earlier.operation.error || operation.error || (earlier.operation.done && idempotent)) return;
 
     // A branch that continues has seen the result of its own call.
     const { done, trace } = earlier.operation;
     const branches = earlier.branches.filter(({ outcome }) => !done || outcome);
-    if ([this.#members.get(trace), ...branches].some((member) => member?.ignored && member.timedOut)) {
+    const lost = [this.#members.get(trace), ...branches].some((member) => member?.ignored && member.timedOut);
+    if (lost || this.#hasLostInExecutor(earlier)) {
       const problem = `this repeats the call from ${earlier.operation.line}, which has lost a race but is still performed`;
       this.#pause(operation, `${problem}; await that call, or limit it with ctx.with({ timeout })`);
     }
+  }
+
+  /**
+   * A timeout can also be made with new Promise. A timer then fires during the call, whose callback settles nothing.
+   * @param {Candidate} call
+   */
+  #hasLostInExecutor({ operation: { callback }, outlasted }) {
+    if (!outlasted || !callback || settlesAnother(callback.trace)) return false;
+    return /^\s+at new Promise /m.test(String(callback.site.stack));
   }
 
   /**
@@ -124,6 +139,11 @@ export class Races {
       if (other?.during !== take.during || other.entry.step > take.entry.step) continue;
       if (older.length > 0 || !(other.acted || other.won)) this.#outOfOrder(take.receive, take.entry.type, other.entry);
     }
+  }
+
+  /** Notes that a timer fires. */
+  tick() {
+    for (const call of this.#started.splice(0)) call.outlasted = !call.operation.done;
   }
 
   /**
@@ -264,6 +284,14 @@ export class Races {
   #pause(operation, problem) {
     if (this.#journal.live) this.#scheduler.halt(new Misled(`${operation.line}: ${problem}`));
   }
+}
+
+/**
+ * @param {Trace} callback The first of a chain.
+ * @returns {boolean}
+ */
+function settlesAnother({ settles, readers }) {
+  return settles !== undefined || readers.some(settlesAnother);
 }
 
 /**

@@ -26,6 +26,8 @@ export class Operation {
   onAbandon;
   /** @type {(() => void) | undefined} Called once, when the workflow next waits for it. */
   onWait;
+  /** @type {{ site: Error, trace: import("./flow.js").Trace } | undefined} A then that was added as soon as it existed. */
+  callback;
 
   #scheduler;
   #origin;
@@ -89,7 +91,10 @@ export class Operation {
 
   /** @type {Promise<any>["then"]} */
   then(onResult, onError) {
-    return this.wait().then(onResult, onError);
+    const result = this.wait().then(onResult, onError);
+    const { flow } = this.#scheduler;
+    if (this.trace.batch === flow.batch) this.callback ??= { site: new Error(), trace: flow.trace(result) };
+    return result;
   }
 
   /** @type {Promise<any>["catch"]} */

@@ -219,7 +219,11 @@ function keyOf({ name }, args) {
 function defaultsOf(tool, args) {
   try {
     const values = tool.decode(args);
-    return tool.parameters.flatMap(({ name, literal }, i) => added(args[name], values[i] ?? literal, [i]));
+    return tool.parameters.flatMap(({ name }, i) => {
+      const { literal, fields } = tool.defaults[i] ?? {};
+      const value = values[i] ?? literal;
+      return added(args[name], fields && json.isObject(value) ? { ...fields, ...value } : value, [i]);
+    });
   } catch {
     return []; // the call itself reports invalid arguments
   }

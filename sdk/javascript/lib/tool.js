@@ -2,7 +2,7 @@
 
 import { Failure, Stuck, detail, failureText, lastLine, runningLine } from "./errors.js";
 import * as json from "./json.js";
-import { matchByStem, readParameters, signatureOf } from "./parameters.js";
+import { matchByStem, readDefaults, readParameters, signatureOf } from "./parameters.js";
 import { currentScope, misuse, within } from "./scope.js";
 import { isShort } from "./source.js";
 import {
@@ -97,6 +97,7 @@ export class Tool {
     this.fn = originals.get(fn) ?? fn;
     this.guarded = guard(name, this.fn);
     this.parameters = parametersOf(name, this.fn, options.params);
+    this.defaults = readDefaults(this.fn);
     /** Its parameters have their names from the source, where a bundler may change them. */
     this.renamable = options.params?.some(isValidator) ?? true;
     const names = this.parameters.map((p) => p.name);
@@ -240,7 +241,7 @@ function acceptsNothing({ name, validator }) {
  * @param {string} tool
  * @param {AnyFunction} fn
  * @param {readonly Param[]} [params]
- * @returns {{ name: string, optional: boolean, literal?: unknown, validator?: Validator }[]}
+ * @returns {{ name: string, optional: boolean, validator?: Validator }[]}
  */
 function parametersOf(tool, fn, params) {
   const example = 'as in params: [["order", Order], "cents"]';
@@ -264,7 +265,6 @@ function parametersOf(tool, fn, params) {
       name: checkText("parameter name", pair[0]),
       validator: pair[1],
       optional: written?.[i]?.optional ?? false,
-      literal: written?.[i]?.literal,
     };
   });
   if (new Set(parameters.map((p) => p.name)).size < parameters.length) {

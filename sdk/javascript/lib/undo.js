@@ -63,7 +63,9 @@ function perform(execution, { field, effect, name, checksum, retry, backoff }, s
   const inFlight = started ? [started] : [];
   const call = execution.signatures.adapt(effect);
   const attempt = () => {
-    return inFlight.pop() ?? execution.call(call, execution.journal.failedChecksum(name) ?? checksum, { compensation: true });
+    return (
+      inFlight.pop() ?? execution.call(call, execution.journal.failedChecksum(name) ?? checksum, { compensation: true })
+    );
   };
   return execution.repeat(attempt, { retry, backoff }, true);
 }

@@ -104,11 +104,13 @@ export class Workflow extends Effects {
    * @returns {Pick<Workflow, "call" | "undo" | "run">}
    */
   with(options) {
-    return {
+    /** @type {Pick<Workflow, "call" | "undo" | "run">} */
+    const methods = {
       call: (tool, ...args) => this.#call(options, tool, args),
       undo: (tool, ...args) => this.#undo(options, tool, args),
       run: (fn, ...args) => this.#run(options, fn, args),
     };
+    return Object.assign(new WithOptions(), methods);
   }
 
   /**
@@ -304,7 +306,7 @@ export class Workflow extends Effects {
       const { call, checksum, declared } = this.#prepare(tool, args, options.timeout);
       const attempt = () => this.#execution.call(call, checksum, { validator: declared?.result });
       const operation = this.#withRetries(`call ${call.tool}`, attempt, options);
-      this.#execution.branches.refuseBlindRetry(call.tool, operation);
+      this.#execution.branches.refuseBlindRetry(call.tool, checksum, operation);
       this.#execution.races.addCall(operation, `${call.tool} ${checksum}`, declared?.options.idempotent);
       return operation;
     });
@@ -422,7 +424,10 @@ export class Workflow extends Effects {
   }
 }
 
+class WithOptions {}
+
 watchMissingMembers(Workflow);
+watchMissingMembers(WithOptions);
 
 /** @param {CallOptions} options */
 function retries({ retry = 0, backoff = "1s" }) {

@@ -165,10 +165,16 @@ test("the check refuses a tool that would not accept an unfinished call", async 
 test("a child that could not clean up is uncertain", async () => {
   const parent = async (ctx) => {
     for (const run of ["c1", "c2"]) {
-      await ctx.ask("flow", run, "start", run).catch((error) => (error instanceof Failure ? null : Promise.reject(error)));
+      await ctx
+        .ask("flow", run, "start", run)
+        .catch((error) => (error instanceof Failure ? null : Promise.reject(error)));
     }
   };
-  for (const [refund, charges] of [["refund", 2], ["refuse", 1], [null, 1]]) {
+  for (const [refund, charges] of [
+    ["refund", 2],
+    ["refuse", 1],
+    [null, 1],
+  ]) {
     const flow = async (ctx, isChild) => {
       if (!isChild) return;
       await act(ctx, "charge");

@@ -92,6 +92,9 @@ test("another name is refused only while a call is unfinished", async () => {
 test("a changed default of a tool is refused, and an undo keeps the old one", async () => {
   const tools = [
     "(o, cents = 500) => log(cents)",
+    "(o, cents = 500 * 1) => log(cents)",
+    "(o, options = { note: 'a', cents: 500 }) => log(options.cents)",
+    "{ params: ['o'] }, ({ id, cents: amount = 500 }) => log(amount)",
     "{ params: [z.object({ cents: z.int().default(500), at: z.int().default(Date.now) })] }, (o) => log(o.cents)",
   ];
   for (const tool of tools) {
@@ -106,6 +109,21 @@ test("a changed default of a tool is refused, and an undo keeps the old one", as
     await sim.cancel("r");
     assert.deepEqual(log, ["500", "500"]);
   }
+});
+
+test("an input keeps a default that the validator has dropped", async () => {
+  const source = `
+    const pay = app.tool("pay", (cents) => log(cents));
+    app.workflow("w", async (ctx) => {
+      const { cents } = await ctx.receive("order", z.object({ cents: z.int().default(500) }));
+      ctx.undo(pay, cents);
+      await ctx.receive("go");
+    });`;
+  const { sim, log, deploy } = await launch(source);
+  await sim.send("w", "r", "order", {});
+  deploy(source.replace("default(500)", "optional()"));
+  await sim.cancel("r");
+  assert.deepEqual(log, ["500"]);
 });
 
 const lookups = (first, second) => `

@@ -55,7 +55,10 @@ for (const [name, shipper] of Object.entries(SHIPPERS)) {
 }
 
 test("a started call finishes and is undone", async () => {
-  for (const [first, cancel] of [true, false].flatMap((first) => [[first, true], [first, false]])) {
+  for (const [first, cancel] of [true, false].flatMap((first) => [
+    [first, true],
+    [first, false],
+  ])) {
     const shop = await Shop.start(async (ctx) => {
       const sell = async () => {
         await act(ctx, "lose charge");
@@ -77,7 +80,10 @@ test("a started call finishes and is undone", async () => {
     if (cancel) await shop.sim.cancel("r");
     await shop.sim.resolve("act");
 
-    assert.deepEqual(shop.log, ["lose charge", "refuse", !cancel && "notify", "refund", !first && "release"].filter(Boolean));
+    assert.deepEqual(
+      shop.log,
+      ["lose charge", "refuse", !cancel && "notify", "refund", !first && "release"].filter(Boolean),
+    );
     assert.deepEqual([shop.published, shop.events("not_sent")], [["closed"], [{ operation: "publish goods" }]]);
     assert.deepEqual([shop.sim.status("r"), shop.events("aborted")], ["failed", []]);
   }
@@ -135,7 +141,9 @@ test("the branches continue only if the workflow may recover", async () => {
     await shop.sim.send("flow", "r", "override", true);
     await letEverythingHappen(shop);
 
-    const want = failing.includes(handler) ? ["check", "notify", "refund", "failed"] : ["check", "ship", "ship", "done"];
+    const want = failing.includes(handler)
+      ? ["check", "notify", "refund", "failed"]
+      : ["check", "ship", "ship", "done"];
     assert.deepEqual([...shop.log, shop.sim.status("r")], want, `handler ${i}`);
   }
 });

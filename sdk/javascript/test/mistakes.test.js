@@ -71,6 +71,7 @@ test("a retry loop does not take its own mistake for a failed call", async () =>
     (ctx) => [...ctx.with({ retry: 1 }).call("act")],
     (ctx) => Promise.all(ctx.call("act"), ctx.sleep("1s")),
     (ctx) => ctx.race(ctx.call("act")),
+    (ctx) => [...ctx.gather(ctx.call("act"))],
   ];
   for (const mistake of mistakes) {
     const sim = await start(async (ctx) => {
@@ -78,6 +79,18 @@ test("a retry loop does not take its own mistake for a failed call", async () =>
     });
     assertPaused(sim, "act is called again after a misuse");
     assert.deepEqual(sim.calls, []);
+  }
+
+  for (const mistake of [(ctx) => ctx.log("paid"), (ctx) => ctx.with({ timeout: "1s" }).receive("go")]) {
+    const sim = await start(async (ctx) => {
+      for (let i = 0; i < 3; i++)
+        await ctx
+          .call("act")
+          .then(() => mistake(ctx))
+          .catch(() => {});
+    });
+    assertPaused(sim, "act is called again after a misuse");
+    assert.deepEqual(sim.calls, ["act"]);
   }
 
   const parallel = await start((ctx) => Promise.all([1, 2, 3].map(() => (ctx.emit("x", ctx.now), ctx.call("act")))));

@@ -193,3 +193,46 @@ test("a loop around a race with a sleep does not repeat a call", async () => {
     }
   }
 });
+
+test("neither does a loop around a timeout made with new Promise", async () => {
+  const limited = (ctx, call) => {
+    return new Promise((resolve, reject) => {
+      call.then((result) => result).then(resolve, reject);
+      ctx.sleep("30s").then(() => reject(new Failure("slow")));
+    });
+  };
+  for (const finished of [false, true]) {
+    const { sim, log } = await Shop.start(async (ctx) => {
+      for (;;) await limited(ctx, held(ctx, "charge")).catch(() => ctx.sleep("1m"));
+    });
+    await sim.advance("1m");
+    if (finished) await sim.approve("held");
+    await assert.rejects(sim.advance("1m"), /repeats the call from/);
+    assert.equal(log.length + sim.awaitingApproval.length, 1);
+  }
+
+  // The timers of earlier rounds fire during later calls, which are still in time.
+  const { sim, log } = await Shop.start(async (ctx) => {
+    for (;;) await limited(ctx, held(ctx, "poll"));
+  });
+  for (let i = 0; i < 4; i++) await sim.advance("20s").then(() => sim.approve("held"));
+  assert.deepEqual([log.length, sim.awaitingApproval], [4, ["held"]]);
+});
+
+test("the oldest input wins a race even if its branch throws", async () => {
+  for (const [script, log] of [
+    ["no0 yes1", []],
+    ["yes0 no1", ["ship"]],
+  ]) {
+    for (const order of ["slice", "reverse"]) {
+      const shop = await Shop.start(async (ctx) => {
+        await ctx.sleep("1m");
+        const no = () => ctx.receive("n").then(() => Promise.reject(new Failure("no")));
+        const yes = () => WRAPPERS.awaited(ctx, "y");
+        await Promise.race([yes, no][order]().map((branch) => branch()));
+        await act(ctx, "ship");
+      });
+      assert.deepEqual([await play(shop, script.split(" ")), shop.log], [false, log], `${script} ${order}`);
+    }
+  }
+});

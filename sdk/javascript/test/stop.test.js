@@ -169,3 +169,21 @@ test("an invalid answer of a child pauses its parent", async () => {
   await shop.sim.resume("r");
   assert.deepEqual([shop.log, shop.sim.status("r")], [[], "done"]);
 });
+
+test("finally publishes even if the caller of its branch ignores Cancelled", async () => {
+  const branches = [
+    async (ctx, zone) => {
+      try {
+        await ctx.sleep("1h");
+      } finally {
+        ctx.publish("valve", `CLOSE ${zone}`);
+      }
+    },
+    (ctx, zone) => ctx.sleep("1h").finally(() => ctx.publish("valve", `CLOSE ${zone}`)),
+  ];
+  for (const water of branches) {
+    const shop = await Shop.start(async (ctx) => (await Promise.allSettled([water(ctx, 1), water(ctx, 2)])).length);
+    await shop.sim.cancel("r");
+    assert.deepEqual([shop.published, shop.sim.status("r")], [["CLOSE 1", "CLOSE 2"], "failed"]);
+  }
+});

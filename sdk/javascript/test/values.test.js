@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { nextTick } from "../lib/cron.js";
 import * as json from "../lib/json.js";
-import { readParameters } from "../lib/parameters.js";
+import { readDefaults, readParameters } from "../lib/parameters.js";
 import { milliseconds } from "../lib/time.js";
 import { Tool } from "../lib/tool.js";
 import { overlap } from "../lib/topics.js";
@@ -102,11 +102,35 @@ test("the parameters of random functions are read correctly or not at all", () =
     );
   }
 
-  assert.deepEqual(readParameters(new Function("return async x => (x)")()), [
-    { name: "x", optional: false, literal: undefined },
-  ]);
+  assert.deepEqual(readParameters(new Function("return async x => (x)")()), [{ name: "x", optional: false }]);
   for (const fn of [(...rest) => rest, ([a]) => a, ((a) => a).bind(null), Math.max])
     assert.equal(readParameters(fn), undefined);
+});
+
+test("the defaults of random functions are those that the functions get", () => {
+  const next = random(3);
+  const literals = [
+    "5",
+    "-1.5",
+    "1e3",
+    "5 * 60",
+    "1_000",
+    "!0",
+    "false",
+    '"a, b = c"',
+    "'}'",
+    "{ n: 2, 'a b': { t: true } }",
+  ];
+  const unknown = ["Math.PI", "[1, 2]", "1 + 2", "2 ** 3", "(x) => x", "1 == 1", "1 <= 2", "5 * Math.PI"];
+  const values = [...literals, ...unknown];
+
+  for (let i = 0; i < 1000; i++) {
+    const [a, b, c] = [0, 1, 2].map(() => values[next(values.length)]);
+    const fn = new Function(`return (a = ${a}, { b = ${b}, id, key: c = ${c} } = {}) => [a, b, c]`)();
+    const [{ literal }, { fields }] = readDefaults(fn);
+    const want = fn().map((value, i) => (literals.includes([a, b, c][i]) ? value : undefined));
+    assert.deepEqual([literal, fields.b, fields.key], want, String(fn));
+  }
 });
 
 test("a tool's schema describes its parameters", () => {

@@ -10,9 +10,10 @@ export class Branches {
     /**
      * Halts a retry loop that has taken its own mistake, such as a missing await, for a failed call.
      * @param {string} tool
+     * @param {string} checksum
      * @param {Operation} call
      */
-    refuseBlindRetry(tool: string, call: Operation): void;
+    refuseBlindRetry(tool: string, checksum: string, call: Operation): void;
     /**
      * @param {string} name
      * @param {Operation} operation

@@ -22,6 +22,7 @@ export class Member {
     operation: Operation | undefined;
     /** @returns {boolean} It has lost, and nothing has waited for it since. */
     get ignored(): boolean;
+    get failed(): boolean;
     /** It consists of other operations. */
     get isBranch(): boolean;
     /** The step of the input that it passes on. */

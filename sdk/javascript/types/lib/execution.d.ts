@@ -63,7 +63,7 @@ export class Execution {
      * @param {string} checksum
      */
     act(action: string, checksum: string): Cancelled | undefined;
-    /** The code goes on. If it has acted since a Cancelled, it did so in a catch block, and not in a finally block. */
+    /** The code goes on. If it has acted since a Cancelled without passing that on, it did so in a catch block. */
     checkSwallowed(): void;
     /** Returns the error for an operation after the workflow has stopped. */
     refusal(): Cancelled;

@@ -21,6 +21,8 @@ export class Trace {
     take: Take | undefined;
     /** It passes Cancelled on. */
     cancelled: boolean;
+    /** @type {Promise<unknown> | undefined} Kept only if it has settled after a Cancelled. */
+    promise: Promise<unknown> | undefined;
     /** @type {Trace[]} One for each then and await. */
     readers: Trace[];
     /** Its callback has run. */
@@ -39,6 +41,11 @@ export class Trace {
     since: number;
     /** Whether it comes from a then in the executor of a new Promise. Reading the stack is slow. */
     get inExecutor(): boolean;
+    /**
+     * Whether its callback has ended by throwing Cancelled, as a finally block does. Only inspect can tell that at once.
+     * @returns {boolean}
+     */
+    get rethrew(): boolean;
     /** @param {number} time */
     isReadAfter(time: number): boolean;
     /** @param {Take | undefined} take */
@@ -58,6 +65,8 @@ export class Flow {
     keepsSites: boolean;
     /** @type {Trace[]} The callbacks that have started nothing, and whose results nothing reads. */
     deadEnds: Trace[];
+    /** @type {Trace | undefined} The promise whose callback is running. */
+    running: Trace | undefined;
     /** @param {Promise<unknown>} promise One from outside the step counts as settled. */
     trace(promise: Promise<unknown>): Trace;
     /** Notes that the running code is thrown Cancelled without an await. */

@@ -6,7 +6,7 @@
  */
 export function isJournal(state: unknown): state is Fields;
 /** @import { Fields } from "./json.js" */
-export const VERSION: 2;
+export const VERSION: 3;
 /** The entries of a run, and the position within the entry that is being replayed or written. */
 export class Journal {
     /** @param {unknown} state */

@@ -1,14 +1,20 @@
 /**
- * Returns undefined unless every parameter is a plain name, with or without a default. A default that has a template, a
- * regular expression or a division also gives undefined, because only a full parser can find its end.
+ * Returns undefined unless every parameter is a plain name, with or without a default.
  * @param {Function} fn
- * @returns {{ name: string, optional: boolean, literal?: unknown }[] | undefined}
  */
 export function readParameters(fn: Function): {
     name: string;
     optional: boolean;
-    literal?: unknown;
 }[] | undefined;
+/**
+ * Returns for each parameter its literal default, and those of its fields if it is destructured.
+ * @param {Function} fn
+ * @returns {{ literal?: unknown, fields?: Record<string, unknown> }[]}
+ */
+export function readDefaults(fn: Function): {
+    literal?: unknown;
+    fields?: Record<string, unknown>;
+}[];
 /**
  * @param {Function} fn
  * @param {string[]} names

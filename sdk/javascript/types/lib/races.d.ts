@@ -16,6 +16,7 @@
  * @property {Member[]} branches The members that it is a part of.
  * @property {string[]} types Of a receive.
  * @property {(entry: Fields) => boolean} [accepts]
+ * @property {boolean} [outlasted] Of a call: a timer has fired before its result.
  * @property {Candidate[]} [rivals] The parts of the other members of its races.
  */
 export class Races {
@@ -51,6 +52,8 @@ export class Races {
      * @param {Fields[]} unread
      */
     act(unread: Fields[]): void;
+    /** Notes that a timer fires. */
+    tick(): void;
     /**
      * Pauses if a loser holds an input that the workflow has asked for again. It is called when all code waits.
      * @param {boolean} restarting The function will ask for every input again.
@@ -107,6 +110,10 @@ export type Candidate = {
      */
     types: string[];
     accepts?: ((entry: Fields) => boolean) | undefined;
+    /**
+     * Of a call: a timer has fired before its result.
+     */
+    outlasted?: boolean | undefined;
     /**
      * The parts of the other members of its races.
      */

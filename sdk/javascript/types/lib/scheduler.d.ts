@@ -15,6 +15,11 @@ export class Operation {
     onAbandon: (() => void) | undefined;
     /** @type {(() => void) | undefined} Called once, when the workflow next waits for it. */
     onWait: (() => void) | undefined;
+    /** @type {{ site: Error, trace: import("./flow.js").Trace } | undefined} A then that was added as soon as it existed. */
+    callback: {
+        site: Error;
+        trace: import("./flow.js").Trace;
+    } | undefined;
     /** @type {Promise<any>} */
     promise: Promise<any>;
     /** The line that has created it. */

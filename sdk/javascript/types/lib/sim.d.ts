@@ -131,7 +131,7 @@ export class Sim {
     /** @returns {string[]} The tools of the calls whose outcome is unknown, and which wait for a decision. */
     get uncertain(): string[];
     /** @param {string} run */
-    status(run: string): "done" | "idle" | "paused" | "failed";
+    status(run: string): "done" | "failed" | "idle" | "paused";
     /**
      * Returns a run's state as JSON.
      * @param {string} run

@@ -66,8 +66,11 @@ export class Tool {
     parameters: {
         name: string;
         optional: boolean;
-        literal?: unknown;
         validator?: Validator;
+    }[];
+    defaults: {
+        literal?: unknown;
+        fields?: Record<string, unknown>;
     }[];
     /** Its parameters have their names from the source, where a bundler may change them. */
     renamable: boolean;
