@@ -172,8 +172,8 @@ func TestWhichStatesAreJournals(t *testing.T) {
 	for state, want := range map[string]struct{ is, known bool }{
 		`{"postrider_journal":1,"journal":[]}`:                    {true, true},
 		` { "waiting": ["` + long + `"], "postrider_journal": 1}`: {true, true},
-		`{"postrider_journal":2,"journal":[]}`:                    {true, true},
-		`{"postrider_journal":3,"waiting":["sleep"]}`:             {true, false},
+		`{"postrider_journal":3,"journal":[]}`:                    {true, true},
+		`{"postrider_journal":4,"waiting":["sleep"]}`:             {true, false},
 		`{"postrider_journal":1,"waiting":3}`:                     {true, false},
 		`{"copy":{"postrider_journal":1}}`:                        {},
 		`{"name":"postrider_journal"}`:                            {},

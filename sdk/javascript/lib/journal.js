@@ -5,7 +5,7 @@ import { isObject, withoutEmpty } from "./json.js";
 
 /** @import { Fields } from "./json.js" */
 
-export const VERSION = 2;
+export const VERSION = 3;
 
 /** @typedef {{ undo: import("./undo.js").Undo[], open: Fields[] }} Leftover What an abort must finish. */
 /** @typedef {"classes" | "defaults" | "functions" | "parameters"} Topic */
@@ -31,7 +31,7 @@ export class Journal {
     if (!isJournal(state)) {
       throw new Stuck("the run's state is not the journal of a workflow; it was written by another kind of agent");
     }
-    if (![1, VERSION].includes(state.postrider_journal)) {
+    if (![1, 2, VERSION].includes(state.postrider_journal)) {
       throw new Stuck(`the run's journal has version ${state.postrider_journal}; update this SDK with postrider sdk`);
     }
 
@@ -51,7 +51,7 @@ export class Journal {
     /** @type {Fields | undefined} */
     this.asker = start?.asker;
 
-    const known = state.postrider_journal === VERSION && !this.ended && !this.aborted;
+    const known = state.postrider_journal > 1 && !this.ended && !this.aborted;
     /** @type {Leftover | undefined} */
     this.leftover = known ? { undo: state.undo ?? [], open: state.open ?? [] } : undefined;
   }

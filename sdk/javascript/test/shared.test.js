@@ -82,9 +82,11 @@ for (const [name, steps] of Object.entries(read("scenarios.json"))) {
 function asVersion(version, reply) {
   const { state } = reply;
   for (const entry of state?.journal ?? []) delete entry.js;
+  if (state) {
+    assert.equal(state.postrider_journal, 3);
+    state.postrider_journal = version;
+  }
   if (state && version === 1) {
-    assert.equal(state.postrider_journal, 2);
-    state.postrider_journal = 1;
     delete state.undo;
     delete state.open;
   }

@@ -372,9 +372,10 @@ class Execution:
         except _types.Invalid as error:
             if waiting.kind == "ask" and not (self.unattended or waiting.name.endswith(" start")):
                 self._reject(error)
+            declaration = "answer=" if waiting.kind == "ask" else "the return annotation"
             raise Stuck(
                 f"{self.caller()}: the result of {waiting.name} does not have its declared type: {error}; "
-                f"change {'answer=' if waiting.kind == 'ask' else 'the return annotation'} so that it accepts this result, then resume the run"
+                f"change {declaration} so that it accepts this result, then resume the run"
             ) from None
 
         if waiting.hint is not Any and isinstance(entry["data"], (dict, list)):

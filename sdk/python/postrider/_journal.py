@@ -8,7 +8,7 @@ from ._errors import Stuck
 from ._json import Object
 
 VERSION_KEY = "postrider_journal"
-VERSION = 2
+VERSION = 3
 
 
 class Journal:
@@ -19,7 +19,7 @@ class Journal:
             state = {VERSION_KEY: VERSION, "journal": []}
         if not isinstance(state, dict) or VERSION_KEY not in state:
             raise Stuck("the run's state is not the journal of a workflow; it was written by another kind of agent")
-        if state[VERSION_KEY] not in (1, VERSION):
+        if state[VERSION_KEY] not in range(1, VERSION + 1):
             raise Stuck(f"the run's journal has version {state[VERSION_KEY]}; update this SDK with postrider sdk")
 
         self.entries: list[Object] = list(state["journal"])
@@ -35,7 +35,7 @@ class Journal:
 
         self.ended = "outcome" in state
         self.leftover: Object | None = None  # what an abort must finish, if that is known
-        if state[VERSION_KEY] == VERSION and not self.ended and not self.aborted:
+        if state[VERSION_KEY] > 1 and not self.ended and not self.aborted:
             self.leftover = {"undo": state.get("undo", []), "open": state.get("open", [])}
 
         self.entry: Object = {}

@@ -19,9 +19,10 @@ def as_version(version, reply):
     for entry in state.get("journal", []):
         entry.pop("field_defaults", None)
         entry.pop("functions", None)
-    if state and version == 1:
-        assert state["postrider_journal"] == 2
-        reply["state"] = {key: state[key] for key in state.keys() - {"undo", "open"}} | {"postrider_journal": 1}
+    if state:
+        assert state["postrider_journal"] == 3
+        newer = {"undo", "open"} if version == 1 else set()
+        reply["state"] = {key: state[key] for key in state.keys() - newer} | {"postrider_journal": version}
     return reply
 
 
@@ -118,7 +119,7 @@ def test_a_replay_check_applies_nothing():
 
 
 @pytest.mark.parametrize(
-    "state, problem", [({"n": 1}, "another kind of agent"), ({"postrider_journal": 3}, "version 3; update this SDK")]
+    "state, problem", [({"n": 1}, "another kind of agent"), ({"postrider_journal": 4}, "version 4; update this SDK")]
 )
 def test_a_foreign_state_pauses_the_run(state, problem):
     async def flow(ctx):
