@@ -46,7 +46,8 @@ func (pl planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd
 	route, routed := pl.routes[name]
 	hasRoute := routed && route.Node != pl.node
 	otherNode := node != "" && node != pl.node
-	if !otherNode && !pl.hosted(name) && !hasRoute && !inbox.NodeAnswers(cmd.ID, cmd.Type) {
+	isAnswer := cmd.ReplyTo != "" && node != "" // it waits for its asker, whose workflow may have been renamed
+	if !otherNode && !pl.hosted(name) && !hasRoute && !isAnswer && !inbox.NodeAnswers(cmd.ID, cmd.Type) {
 		return fmt.Errorf("agent: %s is not hosted here and has no route or @node", name)
 	}
 

@@ -277,18 +277,23 @@ func TestRunOfARenamedWorkflowWaitsForItUnlessItIsCancelled(t *testing.T) {
 	inBothLanguages(t, func(_ *testing.T, p *project) {
 		n := p.serveValves()
 		n.send("water", "w2", "start", nil)
+		n.send("garden", "g", "start", nil)
 		n.settle()
 
 		n.stop(syscall.SIGTERM)
 		p.cli(0, "send", "water", "w2", "--type", "stop", "--db", n.db())
 		p.write("busy", "")
-		revert := p.editValves(`"water"`, `"irrigate"`)
+		revert := p.editValves(`"water"`, `"irrigate"`, `"garden"`, `"park"`)
 		n.start()
 		n.wantStatus("w2", "unhosted")
 
 		p.cli(0, "runs", "cancel", "w1", "--db", n.db())
 		n.wantStatus("w1", "failed")
 		p.wantLog(0, "close new")
+
+		p.cli(0, "runs", "cancel", "g", "--db", n.db()) // its child answers to the old name
+		n.wantStatus("g", "failed")
+		p.wantLog(1, "close new")
 
 		n.stop(syscall.SIGTERM)
 		revert()
@@ -313,7 +318,7 @@ func TestDevAppliesAnEditAndReportsStrandedRuns(t *testing.T) {
 func TestReloadChecksARunThatAdvancesMeanwhile(t *testing.T) {
 	inBothLanguages(t, func(t *testing.T, p *project) {
 		n := p.serveValves()
-		p.editValves("ctx.undo(close)", `hold("check"); ctx.undo(close)`, `on("full"`, `on("filled"`)
+		p.editValves("ctx.publish(", `hold("check"); ctx.publish(`, `on("full"`, `on("filled"`)
 
 		var out strings.Builder
 		reload := p.postrider("reload", "--db", n.db())
@@ -346,7 +351,7 @@ func TestStepInFlightDuringAReloadStrandsNoRun(t *testing.T) {
 func TestCheckThatHangsRefusesTheCode(t *testing.T) {
 	inBothLanguages(t, func(t *testing.T, p *project) {
 		n := p.serveValves("--step-timeout", "7s")
-		p.editValves("ctx.undo(close)", `hold("check"); ctx.undo(close)`)
+		p.editValves("ctx.publish(", `hold("check"); ctx.publish(`)
 		wantText(t, "reload", n.reload(1), "run w1: no reply")
 
 		n.send("water", "w1", "stop", nil)
@@ -361,7 +366,7 @@ func TestReplayWarnsOfASideEffectOnce(t *testing.T) {
 	n.send("water", "w2", "start", nil)
 	n.settle()
 
-	p.editValves("ctx.undo(close)", `os.system("true"); ctx.undo(close)`)
+	p.editValves("ctx.publish(", `os.system("true"); ctx.publish(`)
 	out := p.cli(0, "replay", "--all", "--db", n.db(), "--app", p.program("valves"))
 	if strings.Count(out, "workflow.side_effect:") != 1 || !strings.Contains(out, p.valvesLine("os.system")) {
 		t.Errorf("want one warning with the line:\n%s", out)

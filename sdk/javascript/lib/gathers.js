@@ -20,6 +20,8 @@ const MESSAGE = /^(publish|send) /;
 const ACTION = /^(call|ask|publish|send) /;
 
 export class Gathers {
+  /** @type {Error | undefined} It has cut a branch short, so the workflow cannot succeed. */
+  interruptedBy;
   /** @type {Gather[]} */
   #all = [];
   /** @type {Gather[]} */
@@ -104,7 +106,10 @@ export class Gathers {
     await scheduler.run();
     if (execution.open.size > 0) return;
 
-    if (execution.stopped === INTERRUPTED) execution.resume();
+    if (execution.stopped === INTERRUPTED) {
+      if (scheduler.earlierCancellation) this.interruptedBy = this.doom;
+      execution.resume();
+    }
     this.#interruption.resolve(undefined);
     this.#interruption = undefined;
     await scheduler.run();

@@ -89,6 +89,7 @@ export class Lifecycle {
     try {
       result = this.#encodeResult(await fn(this.context, data));
       error = scheduler.earlierCancellation ?? scheduler.cancellation(); // catching it does not revoke it
+      error ??= execution.gathers.interruptedBy; // the branches have not done their work
     } catch (thrown) {
       if (!isExpected(thrown)) throw thrown;
       error = thrown;
@@ -103,6 +104,7 @@ export class Lifecycle {
       execution.record("restart", where);
       await execution.branches.drain();
       if (execution.stopped !== undefined) return this.#compensate(new Cancelled(execution.stopped));
+      if (execution.gathers.interruptedBy) return this.#compensate(execution.gathers.interruptedBy);
       await this.#finishBranches();
       this.restart = error;
     } else if (error instanceof Error) {

@@ -13,7 +13,7 @@ import { Lifecycle } from "./lifecycle.js";
 import { Scheduler } from "./scheduler.js";
 import { isolate, watchForeign, within } from "./scope.js";
 import { REMEDY } from "./sideeffects.js";
-import * as trial from "./trial.js";
+import { isDoomed } from "./trial.js";
 
 const WARN_ENTRIES = 500;
 const MAX_ENTRIES = 5000;
@@ -259,17 +259,10 @@ export class Step {
     const { stopped, gathers, canWithdraw } = this.execution;
     if (stopped !== undefined || gathers.doom || !canWithdraw || gathers.failing().length === 0) return false;
 
-    for (const result of trial.results(this.agent.fn)) {
-      let fails = false;
+    return await isDoomed(this.agent.fn, async (body) => {
       const step = new Step(this.agent, { ...this.request, state: json.copy(this.journal.state({})) });
-      const body = async () => {
-        await step.#replay();
-        fails = await trial.fails(step.lifecycle, result);
-      };
-      await step.#execute(body).catch(() => {});
-      if (!fails) return false;
-    }
-    return true;
+      await step.#execute(() => step.#replay().then(() => body(step.lifecycle))).catch(() => {});
+    });
   }
 
   /** @param {json.Fields} entry */

@@ -127,6 +127,9 @@ test("the branches continue only if the workflow may recover", async () => {
     () => {},
     throwUnless((ctx) => ctx.run(() => true)),
     throwUnless((ctx) => ctx.run(() => ({ ok: true })).then((result) => result.ok)),
+    throwUnless(async (ctx) => (await ctx.run(() => 90)) >= 50),
+    throwUnless(async (ctx) => !(await ctx.run(() => false)) && (await ctx.run(() => true))),
+    throwUnless((ctx) => ctx.call("unknown").then(() => false, Boolean)),
     throwUnless((ctx) => ctx.receive("override")),
   ];
 
@@ -160,6 +163,31 @@ test("a fallback whose result is compared with a literal lets the branches conti
   await shop.sim.advance("1m");
   await letEverythingHappen(shop);
   assert.deepEqual([shop.log, shop.sim.status("r")], [["check", "ship"], "done"]);
+});
+
+test("a workflow that recovers after an interruption fails all the same", async () => {
+  for (const restarts of [false, true]) {
+    const shop = await Shop.start(async (ctx) => {
+      undo(ctx, "refund");
+      await ctx.gather(delivery(ctx), check(ctx)).catch(async (error) => {
+        if (!Array.isArray(await ctx.run(() => []))) throw error;
+      });
+      if (restarts) ctx.restart();
+    });
+    await shop.sim.advance("1m");
+    assert.deepEqual([shop.log, shop.events("failed")], [["check", "refund"], REFUSED]);
+  }
+});
+
+test("it succeeds if no branch was cut short", async () => {
+  const shop = await Shop.start(async (ctx) => {
+    const sent = [];
+    const alert = async (what) => sent.push(await act(ctx, what));
+    undo(ctx, "refund");
+    await ctx.gather(alert("lose"), alert("refuse")).catch((error) => sent.length > 0 || Promise.reject(error));
+  });
+  await shop.sim.resolve("act");
+  assert.deepEqual([shop.log, shop.events("interrupted").length, shop.sim.status("r")], [["lose", "refuse"], 1, "done"]);
 });
 
 test("the failing step makes its last call", async () => {

@@ -39,6 +39,7 @@ class _Gather(NamedTuple):
 class Gathers:
     def __init__(self, execution: Execution) -> None:
         self._execution = execution
+        self.interrupted_by: BaseException | None = None  # has cut a branch short, so the workflow cannot succeed
         self._all: list[_Gather] = []
         self._doomed: list[_Gather] = []
         self._interruption: Operation[None] | None = None
@@ -101,6 +102,9 @@ class Gathers:
             return
 
         if execution.stopped == INTERRUPTED:
+            errors = (branch._error for gather in self._doomed for branch in gather.branches)
+            if scheduler.cancelled or any(isinstance(error, Cancelled) for error in errors):
+                self.interrupted_by = self._doomed[0].failures[0]
             execution.stopped = None
             scheduler.forget_cancellation()
         interruption, self._interruption = self._interruption, None

@@ -219,6 +219,8 @@ class Step:
             result = _encode_result(await coroutine, _errors.location(frame))
             if execution.scheduler.cancelled is not None:
                 raise execution.scheduler.cancelled
+            if execution.gathers.interrupted_by is not None:  # the branches have not done their work
+                raise execution.gathers.interrupted_by
             execution.record("return", _errors.location(frame))
             await self._finish_branches()
         except Restart as restart:
@@ -226,6 +228,8 @@ class Step:
             await execution.drain()
             if execution.stopped is not None:
                 await self._compensate(Cancelled(execution.stopped))
+            elif execution.gathers.interrupted_by is not None:
+                await self._compensate(execution.gathers.interrupted_by)
             else:
                 await self._finish_branches()
                 self.restart = restart
@@ -329,14 +333,11 @@ class Step:
         execution = self.execution
         if execution.stopped is not None or execution.gathers.doomed or not execution.can_withdraw:
             return False
-        if not execution.gathers.failing():
-            return False
 
-        for result in _trial.RESULTS:
-            with Step(self.agent, {**self.request, "state": _json.copy(self.journal.state())}, self.heartbeat) as step:
-                if not _trial.fails(step, result):
-                    return False
-        return True
+        def new_step() -> Step:
+            return Step(self.agent, {**self.request, "state": _json.copy(self.journal.state())}, self.heartbeat)
+
+        return bool(execution.gathers.failing()) and _trial.is_doomed(new_step)
 
     def _waiting(self) -> list[str]:
         return [str(waiting) for waiting in self.execution.open.values()] if self.started else ["start"]

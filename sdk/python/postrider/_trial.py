@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import contextlib
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Callable
 
 from . import _output
+from ._errors import Failure
 
 if TYPE_CHECKING:
     from ._step import Step
 
+_MAX_TRIALS = 100
 _MAX_ROUNDS = 20
+_TRUE, _FALSE, _FAILS = range(3)  # the outcomes of an operation
 _ASSUMED = ("call", "run", "ask", "sleep")  # any other wait may be for a decision to continue
 
 
@@ -26,15 +29,35 @@ class _Anything(str):
         return False
 
 
-# What the operations in an except block return. A workflow that fails after both does not depend on their results.
-RESULTS = (_Anything("result"), None)
+def is_doomed(new_step: Callable[[], Step]) -> bool:
+    """Reports whether the workflow fails after each combination of outcomes of the operations that its errors lead to."""
+    plans: list[list[int]] = [[]]
+    for plan in plans:
+        with new_step() as step:
+            chosen = _try(step, plan)
+        if chosen is None:
+            return False
+
+        plans += [[*chosen[:i], other] for i in range(len(plan), len(chosen)) for other in (_FALSE, _FAILS)]
+        if len(plans) > _MAX_TRIALS:
+            return False
+    return True
 
 
-def fails(step: Step, result: Any) -> bool:
-    """Replays a new step, and reports whether the errors end the workflow. Each later operation returns result."""
+def _try(step: Step, plan: list[int]) -> list[int] | None:
+    """Raises the errors after a replay. It returns the outcomes that it has chosen, or None if the workflow survives."""
     execution, scheduler = step.execution, step.execution.scheduler
     raised: list[BaseException] = []
-    assumed = False
+    chosen: list[int] = []
+
+    def assume(id: str) -> None:
+        if execution.open[id].kind == "sleep":
+            return execution.close(id)
+        chosen.append(plan[len(chosen)] if len(chosen) < len(plan) else _TRUE)
+        if chosen[-1] != _FAILS:
+            return execution.close(id, _Anything("result") if chosen[-1] == _TRUE else None)
+        raised.append(Failure(retry=False))
+        execution.close(id, error=raised[-1])
 
     with _output.muted(), contextlib.suppress(BaseException):
         step.replay()
@@ -44,15 +67,15 @@ def fails(step: Step, result: Any) -> bool:
                 raised.append(gather.failures[0])
                 scheduler.finish(gather.operation, error=raised[-1])
             for id in [id for id, w in execution.open.items() if w.kind in _ASSUMED and execution.is_new(id)]:
-                assumed = True
-                execution.close(id, result)
+                assume(id)
 
             scheduler.run()
             if step.error is not None:
                 break
 
     # After an assumed result, an unrelated error may only be due to that result.
-    return step.error is not None and (not assumed or any(_follows(step.error, error) for error in raised))
+    fails = step.error is not None and (not chosen or any(_follows(step.error, error) for error in raised))
+    return chosen if fails else None
 
 
 def _follows(error: BaseException | None, cause: BaseException) -> bool:

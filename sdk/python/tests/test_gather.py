@@ -135,12 +135,25 @@ async def compare(ctx, failure):
         raise failure
 
 
+async def check_twice(ctx, failure):
+    if await ctx.run(lambda: False) or not await ctx.run(lambda: True):
+        raise failure
+
+
+async def probe(ctx, failure):
+    try:
+        await ctx.call("unknown")
+    except Failure:
+        return
+    raise failure
+
+
 async def escalate(ctx, failure):
     if not await ctx.receive("override"):
         raise failure
 
 
-@pytest.mark.parametrize("handler", [notify, wrap, ignore, fall_back, compare, escalate])
+@pytest.mark.parametrize("handler", [notify, wrap, ignore, fall_back, compare, check_twice, probe, escalate])
 def test_the_branches_continue_only_if_the_workflow_may_recover(handler):
     async def flow(ctx):
         ctx.undo("act", what="refund")
@@ -158,6 +171,41 @@ def test_the_branches_continue_only_if_the_workflow_may_recover(handler):
         assert (shop.log, shop.sim.status("r")) == (["check", "notify", "refund"], "failed")
     else:
         assert (shop.log, shop.sim.status("r")) == (["check", "ship", "ship"], "done")
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_workflow_that_recovers_after_an_interruption_fails_all_the_same(restarts):
+    async def flow(ctx):
+        ctx.undo("act", what="refund")
+        try:
+            await ctx.gather(delivery(ctx), check(ctx))
+        except Failure:
+            if not isinstance(await ctx.run(list), list):
+                raise
+        if restarts:
+            ctx.restart()
+
+    shop = Shop(flow).start()
+    shop.sim.advance("1m")
+    assert (shop.log, shop.events("failed")) == (["check", "refund"], REFUSED)
+
+
+def test_it_succeeds_if_no_branch_was_cut_short():
+    async def flow(ctx):
+        async def alert(what):
+            sent.append(await ctx.call("act", what=what))
+
+        sent = []
+        ctx.undo("act", what="refund")
+        try:
+            await ctx.gather(alert("lose"), alert("refuse"))
+        except Failure:
+            if not sent:
+                raise
+
+    shop = Shop(flow).start()
+    shop.sim.resolve("act")
+    assert (shop.log, len(shop.events("interrupted")), shop.sim.status("r")) == (["lose", "refuse"], 1, "done")
 
 
 def test_the_failing_step_makes_its_last_call():

@@ -45,6 +45,13 @@ app.workflow("water", async (ctx) => {
   await ctx.receive("stop");
 });
 
+app.workflow("garden", async (ctx) => {
+  ctx.undo(close);
+  await ctx.ask("bed", "bed", "start");
+});
+
+app.workflow("bed", (ctx) => ctx.receive("never"));
+
 app.workflow("slow", async (ctx) => {
   await ctx.run(log, "first");
   await ctx.run(hold, "gate");

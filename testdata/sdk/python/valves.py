@@ -48,6 +48,17 @@ async def water(ctx: Workflow) -> None:
     await ctx.receive("stop")
 
 
+@app.workflow(name="garden")
+async def garden(ctx: Workflow) -> None:
+    ctx.undo(close)
+    await ctx.ask("bed", "bed", "start")
+
+
+@app.workflow
+async def bed(ctx: Workflow) -> None:
+    await ctx.receive("never")
+
+
 @app.workflow
 async def slow(ctx: Workflow) -> None:
     await ctx.run(log, "first")

@@ -10,6 +10,8 @@ export const INTERRUPTED: "a parallel branch has failed";
 export class Gathers {
     /** @param {import("./execution.js").Execution} execution */
     constructor(execution: import("./execution.js").Execution);
+    /** @type {Error | undefined} It has cut a branch short, so the workflow cannot succeed. */
+    interruptedBy: Error | undefined;
     /** The failure that the workflow is waiting to throw. */
     get doom(): import("./errors.js").Failure | Uncertain | undefined;
     /** @param {PromiseLike<unknown>[]} promises */

@@ -1,11 +1,7 @@
 /**
- * Returns the results to try for the operations in a catch block. A workflow that fails after each does not depend on them.
+ * Reports whether the workflow fails after each combination of outcomes of the operations that its errors lead to.
  * @param {Function} workflow
+ * @param {(body: (lifecycle: Lifecycle) => Promise<void>) => Promise<void>} afterReplay Runs the body in a new step.
  */
-export function results(workflow: Function): Set<string | boolean | null>;
-/**
- * Follows a replay, and reports whether the errors end the workflow.
- * @param {import("./lifecycle.js").Lifecycle} lifecycle
- * @param {unknown} result Of each later operation.
- */
-export function fails(lifecycle: import("./lifecycle.js").Lifecycle, result: unknown): Promise<boolean>;
+export function isDoomed(workflow: Function, afterReplay: (body: (lifecycle: Lifecycle) => Promise<void>) => Promise<void>): Promise<boolean>;
+import type { Lifecycle } from "./lifecycle.js";
