@@ -187,7 +187,10 @@ test("it succeeds if no branch was cut short", async () => {
     await ctx.gather(alert("lose"), alert("refuse")).catch((error) => sent.length > 0 || Promise.reject(error));
   });
   await shop.sim.resolve("act");
-  assert.deepEqual([shop.log, shop.events("interrupted").length, shop.sim.status("r")], [["lose", "refuse"], 1, "done"]);
+  assert.deepEqual(
+    [shop.log, shop.events("interrupted").length, shop.sim.status("r")],
+    [["lose", "refuse"], 1, "done"],
+  );
 });
 
 test("the failing step makes its last call", async () => {
