@@ -193,6 +193,21 @@ test("it succeeds if no branch was cut short", async () => {
   );
 });
 
+test("a stopped branch publishes in finally", async () => {
+  for (const [name, shipper] of Object.entries(SHIPPERS)) {
+    for (const undoes of [false, true]) {
+      const flow = async (ctx) => {
+        if (undoes) undo(ctx, "refund");
+        const load = shipper(ctx).finally(() => ctx.publish("dock", "closed"));
+        await ctx.gather(load, check(ctx));
+      };
+      const shop = await Shop.start(flow, { delivery });
+      await shop.sim.advance("1m");
+      assert.deepEqual([shop.published, shop.events("failed")], [["closed"], REFUSED], `${name} ${undoes}`);
+    }
+  }
+});
+
 test("the failing step makes its last call", async () => {
   const shop = await Shop.start(async (ctx) => {
     const refuse = async () => {

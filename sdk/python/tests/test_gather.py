@@ -208,6 +208,25 @@ def test_it_succeeds_if_no_branch_was_cut_short():
     assert (shop.log, len(shop.events("interrupted")), shop.sim.status("r")) == (["lose", "refuse"], 1, "done")
 
 
+@pytest.mark.parametrize("undo", [False, True])
+@pytest.mark.parametrize("shipper", SHIPPERS)
+def test_a_stopped_branch_publishes_in_finally(shipper, undo):
+    async def flow(ctx):
+        async def load():
+            try:
+                await SHIPPERS[shipper](ctx)
+            finally:
+                ctx.publish("dock", "closed")
+
+        if undo:
+            ctx.undo("act", what="refund")
+        await ctx.gather(load(), check(ctx))
+
+    shop = Shop(flow, delivery).start()
+    shop.sim.advance("1m")
+    assert (shop.published, shop.events("failed")) == (["closed"], REFUSED)
+
+
 def test_the_failing_step_makes_its_last_call():
     async def flow(ctx):
         async def refuse():
