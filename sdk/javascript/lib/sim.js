@@ -62,16 +62,19 @@ export class Sim {
   }
 
   /**
-   * Sends an input, as postrider send does.
+   * Sends an input, as postrider send does. With form, data has the fields of an HTTP form.
    * @param {string} agent
    * @param {string} run
    * @param {string} [type]
    * @param {unknown} [data]
+   * @param {{ form?: boolean }} [options]
    */
-  send(agent, run, type = "message", data = null) {
+  send(agent, run, type = "message", data = null, options = {}) {
     return this.#act(() => {
+      const { form } = checkOptions("sim.send", options, ["form"]);
       this.#node.checkAgent(agent);
-      this.#node.arrive({ agent, run, fields: { type, data: json.encode(data), source: "cli" } });
+      const origin = form ? { source: "http", form: true } : { source: "cli" };
+      this.#node.arrive({ agent, run, fields: { type, data: json.encode(data), ...origin } });
     });
   }
 
@@ -255,7 +258,9 @@ export class Sim {
    * @param {string} run
    */
   state(run) {
-    return json.copy(this.#find(run).state);
+    const state = json.copy(this.#find(run).state);
+    delete state?.["postrider/types"];
+    return state;
   }
 
   /**

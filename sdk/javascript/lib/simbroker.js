@@ -118,11 +118,11 @@ function payloadField(payload) {
     if (!Buffer.from(text).equals(payload)) return { base64: json.encode(payload) };
     payload = text;
   }
-  if (typeof payload !== "string") return { json: json.encode(payload) };
+  const text = typeof payload === "string" ? payload : json.stringify(json.encode(payload));
 
   try {
-    return { json: json.parse(payload) };
+    return { json: json.parse(text), payload: text };
   } catch {
-    return { text: payload };
+    return { text };
   }
 }

@@ -209,7 +209,7 @@ export class SimNode {
    * @param {import("./simbroker.js").Delivery} delivery
    * @param {number} [downtime]
    */
-  #receive({ agent, run, data, state }, downtime) {
+  #receive({ agent, run, data: { payload, ...data }, state }, downtime) {
     if (downtime && !data.retained && !state) {
       const { maxAge, latest } = this.#broker.skipRules(agent, data.topic);
       if (downtime > maxAge && !latest) {
@@ -219,7 +219,7 @@ export class SimNode {
       }
     }
 
-    const fields = { type: "mqtt.message", data, source: `mqtt:${data.topic}` };
+    const fields = { type: "mqtt.message", data, payload, source: `mqtt:${data.topic}` };
     this.arrive({ agent, run, fields, topic: data.topic }, downtime !== undefined);
   }
 
@@ -371,7 +371,7 @@ export class SimNode {
       state: run.state,
       input: input && { id: String(id), at: time.timestamp(new Date(arrived)), ...input },
       late_ms: Math.floor(this.now - arrived),
-      features: [...FEATURES, "unattended", "withdraw"],
+      features: [...FEATURES, "types", "unattended", "withdraw"],
     };
   }
 
@@ -485,7 +485,7 @@ export class SimNode {
     const input = {
       agent: agent.includes("@") ? agent : `${agent}@${sender.node}`,
       run,
-      fields: { type, data, source: `/${sender.node}`, from, reply_to },
+      fields: { type, data, source: `/${sender.node}`, from, reply_to, types: command.types },
       expires: command.expires_in && this.after(command.expires_in),
       sender,
     };

@@ -38,10 +38,11 @@ class Sim(Record):
 
         self.reconnect()
 
-    def send(self, agent: str, run: str, type: str = "message", data: Any = None) -> None:
-        """Sends an input, as postrider send does."""
+    def send(self, agent: str, run: str, type: str = "message", data: Any = None, *, form: bool = False) -> None:
+        """Sends an input, as postrider send does. With form, data has the fields of an HTTP form."""
         self._node.check_agent(agent)
-        self._node.arrive(Input(agent, run, {"type": type, "data": _json.encode(data), "source": "cli"}))
+        fields = {"type": type, "data": _json.encode(data), "source": "cli"}
+        self._node.arrive(Input(agent, run, {**fields, "source": "http", "form": True} if form else fields))
         self._node.settle()
 
     def publish(self, topic: str, payload: Any, *, retain: bool = False, qos: int = 1) -> None:
@@ -156,7 +157,10 @@ class Sim(Record):
 
     def state(self, run: str) -> Any:
         """Returns a run's state as JSON."""
-        return _json.copy(self._find(run).state)
+        state = _json.copy(self._find(run).state)
+        if isinstance(state, dict):
+            state.pop("postrider/types", None)
+        return state
 
     def result(self, run: str) -> Any:
         """Returns the result of a finished workflow as JSON."""

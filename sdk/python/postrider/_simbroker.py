@@ -91,12 +91,12 @@ def _deliveries(rules: list[Subscription], message: Object) -> list[Delivery]:
 
 def _payload_field(payload: Any) -> Object:
     if not isinstance(payload, (str, bytes)):
-        return {"json": _json.encode(payload)}
+        payload = _json.dumps(_json.encode(payload))
     try:
         text = payload if isinstance(payload, str) else payload.decode()
     except UnicodeDecodeError:
         return {"base64": _json.encode(payload)}
     try:
-        return {"json": _json.encode(_json.loads(text))}
+        return {"json": _json.encode(_json.loads(text)), "payload": text}
     except ValueError:
         return {"text": text}

@@ -183,6 +183,8 @@ class Node:
                 return
 
         fields = {"type": "mqtt.message", "data": data, "source": f"mqtt:{data['topic']}"}
+        if "payload" in data:
+            fields["payload"] = data.pop("payload")
         self.arrive(Input(agent, run, fields, topic=data["topic"]), before_timers=downtime is not None)
 
     def arrive(self, input: Input, before_timers: bool = False) -> None:
@@ -274,7 +276,7 @@ class Node:
             "state": run.state,
             "input": input and {"id": str(id), "at": _time.timestamp(arrived), **input},
             "late_ms": (self.now - arrived) // timedelta(milliseconds=1),
-            "features": sorted({*FEATURES, "unattended", "withdraw"}),
+            "features": sorted({*FEATURES, "types", "unattended", "withdraw"}),
         }
 
     def _step(self, run: Run, input: Object | None, cancelled: bool = False, arrived: datetime | None = None) -> bool:
@@ -357,8 +359,7 @@ class Node:
         id = command.get("id", str(next(self.ids)))
         origin = {"node": sender.node, "agent": sender.agent, "run": sender.name, "id": id}
         fields = {"type": command["type"], "data": command["data"], "source": f"/{sender.node}", "from": origin}
-        if "reply_to" in command:
-            fields["reply_to"] = command["reply_to"]
+        fields.update({name: command[name] for name in ("reply_to", "types") if name in command})
 
         input = Input(agent if "@" in agent else f"{agent}@{sender.node}", command.get("run", sender.name), fields)
         input.sender = sender

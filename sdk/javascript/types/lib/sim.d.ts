@@ -44,13 +44,16 @@ export class Sim {
     }[];
     get now(): Date;
     /**
-     * Sends an input, as postrider send does.
+     * Sends an input, as postrider send does. With form, data has the fields of an HTTP form.
      * @param {string} agent
      * @param {string} run
      * @param {string} [type]
      * @param {unknown} [data]
+     * @param {{ form?: boolean }} [options]
      */
-    send(agent: string, run: string, type?: string, data?: unknown): Promise<void>;
+    send(agent: string, run: string, type?: string, data?: unknown, options?: {
+        form?: boolean;
+    }): Promise<void>;
     /**
      * Publishes an MQTT message, as a device does. A string or a Uint8Array is sent as it is, and any other payload as JSON.
      *
