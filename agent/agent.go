@@ -51,6 +51,10 @@ type Step struct {
 	Input                      *Input          // nil if the previous step returned Continue
 	LastError                  string          // error of the previous attempt; empty on the first
 
+	// OriginalName is the text from which Run was derived, such as "Living Room", or empty if there is none. Use
+	// cmp.Or(s.OriginalName, s.Run) in a topic or a text for a device.
+	OriginalName string
+
 	// Cancelled is set in the one step that an operator requests with runs cancel, and only if an earlier step of the run
 	// returned [Effects.Cancellable]. The agent should clean up and end the run. Input.Data is {"reason": TEXT}. A sender can
 	// imitate that input, but cannot set this field.
@@ -104,9 +108,13 @@ type Input struct {
 	Time       string          // as the sender wrote it; normally RFC 3339
 	Extensions json.RawMessage // a JSON object with the sender's values, byte for byte; nil if there are none
 
+	// Form says that Data is the object of an HTTP form's fields, in which numbers and booleans are strings.
+	Form bool
+
 	// These fields are set only if the input is a run's command. No other sender can set them.
 	From    *Sender
-	ReplyTo string // the command's ReplyTo
+	ReplyTo string          // the command's ReplyTo
+	Types   json.RawMessage // the command's Types
 }
 
 // Sender identifies a command and the run that sent it. A reply is a [Command] with Agent set to Agent + "@" + Node, Run set
@@ -183,6 +191,10 @@ type Command struct {
 	// ReplyTo is the [Sender.ID] of the command that this one answers. If a rewind of the receiving run keeps the step that
 	// sent that command, and undoes the step that consumed the reply, the reply is delivered again.
 	ReplyTo string
+
+	// Types is an optional JSON object that tells the receiver how to read Data. The node does not interpret it. If it is too
+	// large, the command is delivered without it; docs/reference/agent-protocol.md has the limits.
+	Types json.RawMessage
 }
 
 // Message is a raw MQTT message, published at QoS 1. It may be delivered more than once.

@@ -78,6 +78,7 @@ func decodeCommand(path string, raw json.RawMessage) (c Command, err error) {
 		"at":         timestamp(&c.At),
 		"expires_in": duration(&c.ExpiresIn, 1),
 		"reply_to":   text(&c.ReplyTo),
+		"types":      rawObject(&c.Types),
 	})
 	if err == nil && seen["in"] && seen["at"] {
 		err = fmt.Errorf("%s: in and at are mutually exclusive", path)

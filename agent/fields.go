@@ -28,6 +28,16 @@ func rawJSON(to *json.RawMessage) field {
 	return func(_ string, raw json.RawMessage) error { *to = raw; return nil }
 }
 
+func rawObject(to *json.RawMessage) field {
+	return func(path string, raw json.RawMessage) error {
+		if raw[0] != '{' {
+			return wrongType(path, "an object", raw)
+		}
+		*to = raw
+		return nil
+	}
+}
+
 func text(to *string) field {
 	return func(path string, raw json.RawMessage) (err error) {
 		*to, err = decodeString(path, raw)

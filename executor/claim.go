@@ -22,6 +22,7 @@ import (
 type claim struct {
 	run           int64
 	tenant, name  string
+	originalName  string
 	agent         string
 	token         int64 // run.claim
 	claimInfo           // as of this claim; during the commit, as of the next claim
@@ -132,6 +133,7 @@ func (c *claimedInput) forAgent() (*agent.Input, error) {
 	in.At = time.UnixMicro(c.atUS).UTC()
 	in.Subject, in.Time, in.Extensions = attributes.Subject, attributes.Time, attributes.Extensions
 	in.From, in.ReplyTo = (*agent.Sender)(attributes.From), attributes.ReplyTo
+	in.Types, in.Form = attributes.Types, attributes.Form
 	return &in, nil
 }
 
@@ -140,6 +142,7 @@ func (c *claimedInput) forAgent() (*agent.Input, error) {
 const claimQuery = `SELECT
 		r.tenant,
 		r.name,
+		COALESCE(r.original_name, ''),
 		r.agent,
 		r.claim + 1,
 		r.attempts + 1,
@@ -180,7 +183,8 @@ func claimStep(
 	var next string
 	var checkpointBranch, replayUS, cancelInput int64
 	err := tx.Get(ctx, claimQuery, []any{run, tx.SteadyUS},
-		&c.tenant, &c.name, &c.agent, &c.token, &c.attempt, &c.continues, &c.lastError, &c.isolated, &c.readyUS,
+		&c.tenant, &c.name, &c.originalName, &c.agent,
+		&c.token, &c.attempt, &c.continues, &c.lastError, &c.isolated, &c.readyUS,
 		&c.head.Branch, &c.branch, &c.step, &c.head.LSN, &c.head.EventLSN, &c.head.TailID, &c.head.Bytes, &c.headID,
 		&checkpointBranch, &next, &c.state, &replayUS, &c.hasCalls, &c.hold, &c.cancellable, &cancelInput, &c.lastInput)
 	if errors.Is(err, sql.ErrNoRows) {

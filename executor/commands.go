@@ -2,6 +2,7 @@ package executor
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"postrider/agent"
 	"postrider/executor/internal/inbox"
 	"postrider/executor/internal/validate"
+	"postrider/internal/rawjson"
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
 )
@@ -90,6 +92,13 @@ func (pl planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd
 	if inbox.IsQuestion(cmd.ID) && (c.isUnattended(c.agent) || !a.Routed && c.isUnattended(name)) {
 		a.Attributes = ingress.WithUnattended(a.Attributes)
 	}
+	if a.Routed && run == c.name {
+		a.OriginalName = cmp.Or(a.OriginalName, c.originalName)
+	}
+	if err := pl.addTypes(p, &a, cmd.Types); err != nil {
+		return fmt.Errorf("types: %w", err)
+	}
+
 	if cmd.ID != "" && (a.Routed || run != c.name) {
 		p.sent = append(p.sent, cmd.ID)
 	}
@@ -98,6 +107,29 @@ func (pl planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd
 		p.records = append(p.records, inbox.CommandRecord(a, node, stamp.Occurred, pl.maxRecord))
 	} else {
 		p.local = append(p.local, a)
+	}
+	return nil
+}
+
+// addTypes adds a command's types to its input. Their size never fails the step, because an SDK adds them by itself.
+func (pl planner) addTypes(p *stepPlan, a *inbox.Arrival, types []byte) error {
+	if types == nil {
+		return nil
+	}
+	if err := validate.JSON(types, len(types)); err != nil {
+		return err
+	}
+	if rawjson.TrimSpace(types)[0] != '{' {
+		return errors.New("is not an object")
+	}
+
+	typed := ingress.WithTypes(a.Attributes, types)
+	fits := len(typed) <= ingress.MaxTypes
+	if fits {
+		a.Attributes = typed
+	}
+	if !fits || a.Routed && a.LosesTypes(pl.maxRecord) {
+		p.untyped = a.Type
 	}
 	return nil
 }

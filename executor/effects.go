@@ -43,6 +43,7 @@ type stepPlan struct {
 	cancellable bool
 
 	setbacks []retry.Cause // see planSetbacks
+	untyped  string        // the type of a command that is sent without its types
 }
 
 func (p *stepPlan) endsRun() bool { return p.next == agent.Done || p.next == agent.Fail }
@@ -73,6 +74,29 @@ func (p *stepPlan) detach() {
 	}
 	for i := range p.calls {
 		p.calls[i].Args = bytes.Clone(p.calls[i].Args)
+	}
+}
+
+// warnOfEffects logs the effects of a committed step that are valid, but probably do not arrive as they were meant to.
+func (e *Executor) warnOfEffects(c *claim, p *stepPlan) {
+	if p.untyped != "" && e.throttle.Allow("untyped "+c.agent) {
+		e.stepLog(c).Warn("a command is too large with its types, so its receiver gets only the plain JSON",
+			"type", p.untyped, "hint", "send the data in smaller parts")
+	}
+	if c.originalName == "" {
+		return
+	}
+
+	for i := range p.records {
+		topic := p.records[i].Topic
+		if !record.HasHashOf(topic, c.name) {
+			continue
+		}
+		if _, warned := e.misnaming.LoadOrStore(c.agent, true); !warned {
+			e.stepLog(c).Warn("a published topic contains a derived run name, which the device does not know",
+				"topic", topic, "original_name", c.originalName,
+				"hint", "build the topic from ctx.original_name, ctx.originalName or the request's original_name")
+		}
 	}
 }
 

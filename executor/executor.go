@@ -109,6 +109,7 @@ type Executor struct {
 	o         Options
 	log       *slog.Logger
 	throttle  retry.Throttle
+	misnaming sync.Map // the names of the agents that have published a derived run name
 	loops     loopWatch
 	failures  retry.Tally // of unattended agents
 	suspects  suspectRuns

@@ -296,6 +296,7 @@ func (e *Executor) commitPlan(
 // announceCommit wakes the relay, the scheduler and the call runner if a committed step has work for them.
 func (e *Executor) announceCommit(c *claim, plan *stepPlan) {
 	e.warnOfLoop(c, plan)
+	e.warnOfEffects(c, plan)
 	e.announceSetbacks(c, plan)
 
 	callsChanged := len(plan.calls)+len(plan.cancelCalls) > 0 || plan.withdraw != "" || c.cancelled
@@ -352,6 +353,8 @@ func (e *Executor) invoke(ctx context.Context, c *claim, now time.Time) (_ agent
 		LastError:  c.lastError,
 		Cancelled:  c.cancelled,
 		Unattended: e.isUnattended(c.agent),
+
+		OriginalName: c.originalName,
 	}
 	if c.input != nil {
 		if s.Input, err = c.input.forAgent(); err != nil {

@@ -31,6 +31,12 @@ func LooksDerived(run string) bool {
 	return hyphen > 0 && run[hyphen] == '-' && strings.Trim(run[hyphen+1:], "abcdefghijklmnopqrstuvwxyz234567") == ""
 }
 
+// HasHashOf reports whether text contains the hash of a derived run name. The hash remains when code cuts a prefix from
+// the name, or converts it to lower case.
+func HasHashOf(text, run string) bool {
+	return LooksDerived(run) && strings.Contains(text, run[len(run)-runHashLength:])
+}
+
 // WithOriginalName adds an original name to a JSON object. An empty text counts as an empty object. It changes nothing if
 // name is empty.
 func WithOriginalName(object, name string) string {

@@ -70,6 +70,7 @@ func findRun(ctx context.Context, store *sqlite.Store, tenant, name string) (id 
 type run struct {
 	id                        int64
 	tenant, name, agent, kind string
+	originalName              string
 	oldest, head              int64
 	cancellable               bool
 	state                     []byte   // after head; nil: damaged
@@ -117,11 +118,12 @@ func (p *replayer) readRun(ctx context.Context, id int64) (*run, error) {
 		var live, checkpoint int64
 		err := tx.QueryRowContext(ctx, `SELECT
 				r.tenant, r.name, r.agent, COALESCE((SELECT kind FROM agent WHERE name = r.agent AND hosted = 1), ''),
-				r.oldest, r.cancellable IS 1, b.id, b.head_step, b.head_id
+				r.oldest, r.cancellable IS 1, b.id, b.head_step, b.head_id, COALESCE(r.original_name, '')
 			FROM run r
 			JOIN branch b ON b.id = r.live
 			WHERE r.id = ?`,
-			id).Scan(&r.tenant, &r.name, &r.agent, &r.kind, &r.oldest, &r.cancellable, &live, &r.head, &checkpoint)
+			id).Scan(&r.tenant, &r.name, &r.agent, &r.kind, &r.oldest, &r.cancellable, &live, &r.head, &checkpoint,
+			&r.originalName)
 		if err != nil {
 			return err
 		}
@@ -263,6 +265,8 @@ func (p *replayer) readRequest(
 		LastError: after.lastError,
 		Cancelled: after.cancelled,
 		Replay:    agent.ReplayStep,
+
+		OriginalName: r.originalName,
 	}}
 	if after.requestBranch != "" {
 		s.request.Branch = after.requestBranch

@@ -145,12 +145,12 @@ func (r *Runs) Read(ctx context.Context, id int64) (*Unfinished, error) {
 				r.tenant, r.name, r.agent, b.ulid, b.head_step + 1, b.head_id, COALESCE(r.last_error, ''), r.status = 'paused',
 				EXISTS (SELECT 1 FROM agent WHERE name = r.agent AND kind = 'exec' AND hosted = 0)
 					AND NOT EXISTS (SELECT 1 FROM route WHERE agent = r.agent),
-				`+revisionSQL+`
+				COALESCE(r.original_name, ''), `+revisionSQL+`
 			FROM run r
 			JOIN branch b ON b.id = r.live
 			WHERE r.id = ?`,
 			id).Scan(&s.Tenant, &s.Run, &s.Agent, &s.Branch, &s.Number, &checkpoint, &u.LastError, &u.paused,
-			&u.Orphaned, &u.Revision)
+			&u.Orphaned, &s.OriginalName, &u.Revision)
 		if err != nil {
 			return err
 		}
@@ -245,7 +245,8 @@ func (u *Unfinished) apply(s agent.Step, e agent.Effects) {
 	u.pending = slices.DeleteFunc(u.pending, func(in agent.Input) bool { return s.Input != nil && in.ID == s.Input.ID })
 	for _, c := range e.Commands {
 		if c.Agent == "" && c.Run == "" {
-			u.pending = append(u.pending, agent.Input{ID: c.ID, Type: c.Type, Data: c.Data, At: s.Now, Source: "timer"})
+			u.pending = append(u.pending,
+				agent.Input{ID: c.ID, Type: c.Type, Data: c.Data, Types: c.Types, At: s.Now, Source: "timer"})
 		}
 	}
 }

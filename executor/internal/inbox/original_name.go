@@ -21,9 +21,20 @@ func (a *Arrival) originalName() string {
 	return record.ReadOriginalName(a.Run, a.Attributes)
 }
 
-// attributesToSend returns the attributes of the command that carries the input to another node. The name counts toward
-// limit, the maximum size of the data, and is left out if it does not fit. It therefore never makes a command too large.
+// attributesToSend returns the attributes of the command that carries the input to another node. The name and then the
+// types count toward limit, the maximum size of the data, and are left out if they do not fit. They therefore never make a
+// command too large.
 func (a *Arrival) attributesToSend(limit int) string {
+	named := a.attributesWithName(limit)
+	return ingress.FitTypes(named, limit-len(a.Data)-(len(named)-len(a.Attributes)))
+}
+
+// LosesTypes reports whether the input has types that are too large for another node.
+func (a *Arrival) LosesTypes(limit int) bool {
+	return a.attributesToSend(limit) != a.attributesWithName(limit)
+}
+
+func (a *Arrival) attributesWithName(limit int) string {
 	if a.OriginalName == "" || record.ReadOriginalName(a.Run, a.Attributes) != "" {
 		return a.Attributes
 	}

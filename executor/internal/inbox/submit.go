@@ -80,8 +80,9 @@ func SubmitBatch(ctx context.Context, store *sqlite.Store, write WriteFunc, batc
 		if err := in.Validate(); err != nil {
 			return nil, &BatchError{i, err}
 		}
-		if a, _ := ingress.ParseAttributes(in.Attributes); a.From != nil || a.ReplyTo != "" { // Validate has parsed them
-			err := errors.New("only a run's command may have from or reply_to")
+		a, _ := ingress.ParseAttributes(in.Attributes) // Validate has parsed them
+		if a.From != nil || a.ReplyTo != "" || a.Types != nil {
+			err := errors.New("only a run's command may have types, from or reply_to")
 			return nil, &BatchError{i, &validate.FieldError{Field: "attributes", Err: err}}
 		}
 		arrivals[i] = in.arrival()

@@ -32,6 +32,10 @@ func describeApp(d Options, name string, declared *app.Declaration, allTools []s
 		found[0].State, found[0].Hint = StateWarn, "declare agents and tools before app.main() is called"
 	}
 
+	for _, text := range declared.Warnings {
+		found = append(found, Finding{"declaration", StateWarn, text, ""})
+	}
+
 	for _, a := range declared.Agents {
 		detail := strings.TrimSpace(a.Kind + " of " + name + "; no input was sent")
 		if a.Pure {

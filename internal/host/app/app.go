@@ -297,11 +297,20 @@ func (a *App) replace(next generation) {
 	if previous.process == nil {
 		return
 	}
+	if edited {
+		a.logWarnings()
+	}
 
 	if n := previous.process.Functions(); n > 0 && previous.process.Usable() {
 		a.log.Info("the old tool process ends when its functions have returned", "functions", n)
 	}
 	previous.process.Retire()
+}
+
+func (a *App) logWarnings() {
+	for _, text := range a.Declaration().Warnings {
+		a.log.Warn("a declaration has no effect", "text", text)
+	}
 }
 
 func (a *App) noteFailure(err error, version int) {

@@ -28,6 +28,8 @@ type Declaration struct {
 	Layout
 	Tools []Tool   // sorted by name
 	Files []string // the source files that the process has loaded; may be incomplete
+
+	Warnings []string // about the declarations that cannot take effect
 }
 
 // Layout is the part of a declaration that a running node cannot change.
@@ -142,14 +144,14 @@ func parseDeclaration(meta json.RawMessage, tools []json.RawMessage) (*Declarati
 
 	var declared struct {
 		Layout
-		Subscriptions []subscription
-		Files         []string
+		Subscriptions   []subscription
+		Files, Warnings []string
 	}
 	if err := json.Unmarshal(meta, &declared); err != nil {
 		return nil, typeError("postrider/app", err)
 	}
 
-	d := &Declaration{Layout: declared.Layout, Files: declared.Files}
+	d := &Declaration{Layout: declared.Layout, Files: declared.Files, Warnings: distinct(declared.Warnings)}
 	d.Schedules = distinct(d.Schedules)
 	for i, c := range d.Connects {
 		d.Connects[i].Run = cmp.Or(c.Run, c.Agent)

@@ -138,7 +138,11 @@ func (s *Set) Stranded() (runs int, description string) {
 // Attach gives the apps the runs of a node that is about to start. An app with unfinished runs gets its first agent
 // process now, so that an edit right after the start does not leave the node without the running code.
 func (s *Set) Attach(ctx context.Context, runs *replay.Runs) {
-	s.runs.Store(runs)
+	if s.runs.Swap(runs) == nil { // dev attaches a further node after an edit, whose warnings are logged already
+		for _, a := range s.Apps {
+			a.logWarnings()
+		}
+	}
 
 	var starting sync.WaitGroup
 	defer starting.Wait()

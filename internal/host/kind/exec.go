@@ -43,6 +43,7 @@ type ExecOptions struct {
 type Exec struct {
 	name, command string
 	source        string // the command without secrets
+	ofApp         bool
 	o             ExecOptions
 	log           *slog.Logger
 	baseProcs     int // the size of the pool before it grows
@@ -124,7 +125,7 @@ func isFromAgent(err error) bool {
 }
 
 func (e *Exec) step(ctx context.Context, s agent.Step) (agent.Effects, error) {
-	frame, err := newFrame(s)
+	frame, err := newFrame(s, e.ofApp)
 	if err != nil {
 		return agent.Effects{}, err
 	}
@@ -188,8 +189,11 @@ func (e *Exec) failedStart(s agent.Step, cause error) error {
 }
 
 // newFrame returns the request for a step, unless it is too large.
-func newFrame(s agent.Step) ([]byte, error) {
-	frame := appendFrame(make([]byte, 0, len(s.State)+1024), s)
+func newFrame(s agent.Step, payloads bool) ([]byte, error) {
+	frame := appendFrame(make([]byte, 0, len(s.State)+1024), s, payloads)
+	if len(frame)-1 > maxFrame && payloads { // the data still has the payload's value
+		frame = appendFrame(frame[:0], s, false)
+	}
 	if len(frame)-1 > maxFrame {
 		return nil, fmt.Errorf("request has %d bytes; at most %d are allowed", len(frame)-1, maxFrame)
 	}

@@ -53,7 +53,7 @@ func testCounter(t *testing.T, a agent.Agent) {
 	}
 }
 
-const wantFeatures = `"features":["cancel_calls","cancellable","detail","parallel","pause","reply_to","unattended","withdraw"],`
+const wantFeatures = `"features":["cancel_calls","cancellable","detail","parallel","pause","reply_to","types","unattended","withdraw"],`
 
 func TestRequestHasTheSenderOfACommand(t *testing.T) {
 	t.Parallel()
@@ -61,7 +61,7 @@ func TestRequestHasTheSenderOfACommand(t *testing.T) {
 	s.Input.From, s.Input.ReplyTo = &agent.Sender{Node: "n", Agent: "a", Run: "r", ID: `"é/1`}, `\`
 	s.Replay = agent.ReplayStep
 	const want = `"from":{"node":"n","agent":"a","run":"r","id":"\"é/1"},"reply_to":"\\"},"replay":"step"}` + "\n"
-	if got := appendFrame(nil, s); !bytes.HasSuffix(got, []byte(want)) {
+	if got := appendFrame(nil, s, false); !bytes.HasSuffix(got, []byte(want)) {
 		t.Errorf("got %s, want it to end with %s", got, want)
 	}
 }
@@ -71,7 +71,7 @@ func TestRequestHasTheAttributesOfAnEvent(t *testing.T) {
 	s := step("i")
 	s.Input.Subject, s.Input.Time, s.Input.Extensions = `a"b`, "2026-01-31T13:00:00+01:00", json.RawMessage("{\"x\":[0.10,\n1]}")
 	const want = `"source":"cli","subject":"a\"b","time":"2026-01-31T13:00:00+01:00","extensions":{"x":[0.10, 1]}}}` + "\n"
-	if got := appendFrame(nil, s); !bytes.HasSuffix(got, []byte(want)) {
+	if got := appendFrame(nil, s, false); !bytes.HasSuffix(got, []byte(want)) {
 		t.Errorf("got %s, want it to end with %s", got, want)
 	}
 }
@@ -86,7 +86,7 @@ func TestRequestEmbedsStateAndDataWithoutReencoding(t *testing.T) {
 		`"now":"2026-02-03T04:05:06.000007Z","deadline":"2026-02-03T04:05:06.000000Z",` + wantFeatures +
 		`"state":{"n": 9007199254740993,   "x":"\ud800\n<", "input":0.10},` +
 		`"input":{"id":"i\"1","type":"in","data":[-0.0, {"a":1,"a":2}],"at":"2026-02-03T04:05:06.000007Z","source":"cli"}}` + "\n"
-	if got := string(appendFrame(nil, s)); got != want {
+	if got := string(appendFrame(nil, s, false)); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 	if !bytes.Contains(s.State, []byte("\r\n")) {
@@ -96,7 +96,7 @@ func TestRequestEmbedsStateAndDataWithoutReencoding(t *testing.T) {
 	const bare = `{"id":"t/r/b/2/-","tenant":"t","run":"r","branch":"b","agent":"a","step":2,"attempt":3,` +
 		`"now":"2026-02-03T04:05:06.000007Z","deadline":"2026-02-03T04:05:06.000007Z",` + wantFeatures +
 		`"state":null,"input":null,"last_error":"no\nway"}` + "\n"
-	if got := string(appendFrame(nil, s)); got != bare {
+	if got := string(appendFrame(nil, s, false)); got != bare {
 		t.Errorf("got  %s\nwant %s", got, bare)
 	}
 }

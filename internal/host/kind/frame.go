@@ -7,16 +7,17 @@ import (
 
 	"postrider/agent"
 	"postrider/internal/rawjson"
+	"postrider/internal/record/ingress"
 )
 
 // features lists the additions to the reply that this node accepts. An older node rejects them as unknown, so an agent
 // that must work on both needs the list.
-const features = `["cancel_calls","cancellable","detail","parallel","pause","reply_to","unattended","withdraw"]`
+const features = `["cancel_calls","cancellable","detail","parallel","pause","reply_to","types","unattended","withdraw"]`
 
 // appendFrame appends the request for one step as a single line. It builds the JSON by hand around the state and the
 // data, because json.Marshal would change their bytes: it rewrites escapes, and would rewrite numbers if they were ever
-// decoded.
-func appendFrame(b []byte, s agent.Step) []byte {
+// decoded. With payloads, a plain MQTT message that is JSON also has its exact text.
+func appendFrame(b []byte, s agent.Step, payloads bool) []byte {
 	b = appendString(append(b, `{"id":`...), s.ID())
 	b = appendString(append(b, `,"tenant":`...), s.Tenant)
 	b = appendString(append(b, `,"run":`...), s.Run)
@@ -29,11 +30,14 @@ func appendFrame(b []byte, s agent.Step) []byte {
 		b = fmt.Appendf(b, `,"late_ms":%d`, ms)
 	}
 	b = append(b, `,"features":`+features...) // not last, because shell agents match the end of the line
+	if s.OriginalName != "" {
+		b = appendString(append(b, `,"original_name":`...), s.OriginalName)
+	}
 	if s.Unattended {
 		b = append(b, `,"unattended":true`...)
 	}
 	b = appendRaw(append(b, `,"state":`...), s.State)
-	b = appendInput(append(b, `,"input":`...), s.Input)
+	b = appendInput(append(b, `,"input":`...), s.Input, payloads)
 
 	if s.Cancelled {
 		b = append(b, `,"cancelled":true`...)
@@ -47,14 +51,14 @@ func appendFrame(b []byte, s agent.Step) []byte {
 	if len(s.Pending) > 0 {
 		b = append(b, `,"pending":[`...)
 		for i := range s.Pending {
-			b = append(appendInput(b, &s.Pending[i]), ',')
+			b = append(appendInput(b, &s.Pending[i], payloads), ',')
 		}
 		b[len(b)-1] = ']'
 	}
 	return append(b, '}', '\n')
 }
 
-func appendInput(b []byte, in *agent.Input) []byte {
+func appendInput(b []byte, in *agent.Input, payloads bool) []byte {
 	if in == nil {
 		return append(b, "null"...)
 	}
@@ -64,6 +68,16 @@ func appendInput(b []byte, in *agent.Input) []byte {
 	b = appendRaw(append(b, `,"data":`...), in.Data)
 	b = appendTime(append(b, `,"at":`...), in.At)
 	b = appendString(append(b, `,"source":`...), in.Source)
+
+	if payloads && in.Type == ingress.TypeRaw {
+		b = rawjson.AppendOptional(b, `,"payload":`, string(ingress.JSONPayload(in.Data)))
+	}
+	if in.Form {
+		b = append(b, `,"form":true`...)
+	}
+	if len(in.Types) > 0 {
+		b = appendRaw(append(b, `,"types":`...), in.Types)
+	}
 
 	if in.Subject != "" {
 		b = appendString(append(b, `,"subject":`...), in.Subject)

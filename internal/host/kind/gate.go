@@ -121,7 +121,7 @@ func (e *Exec) confirm(ctx context.Context, p *process, mayForce bool) result {
 	}
 
 	probe := Probe(name)
-	if a := p.invoke(ctx, &probe, appendFrame(nil, probe), e.o.StepTimeout); a.fault != nil {
+	if a := p.invoke(ctx, &probe, appendFrame(nil, probe, false), e.o.StepTimeout); a.fault != nil {
 		return a
 	}
 	p.served, p.completed = false, true // if it exits in its first step, that step is to blame

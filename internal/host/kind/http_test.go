@@ -76,7 +76,7 @@ func TestHTTPAgentPostsTheStepAndReadsTheReply(t *testing.T) {
 	h := newHTTPAgent(t, serve(t, func(w http.ResponseWriter, r *http.Request, body string) {
 		user, password, _ := r.BasicAuth()
 		got := fmt.Sprint(r.Method, " ", r.URL, " ", r.Header.Get("Content-Type"), " ", user, ":", password)
-		if got != "POST /step?v=1&token=hunter%2F3 application/json me:hunter@2" || body != string(appendFrame(nil, s)) {
+		if got != "POST /step?v=1&token=hunter%2F3 application/json me:hunter@2" || body != string(appendFrame(nil, s, false)) {
 			t.Errorf("request: %s\n%s", got, body)
 		}
 		io.WriteString(w, "\ufeff{\r\n  \"id\": \"t/r/b/1/x\",\n  \"state\": "+state+",\n  \"next\": null\n}\n")

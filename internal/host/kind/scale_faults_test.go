@@ -14,8 +14,8 @@ func TestFrameSizeLimit(t *testing.T) {
 	h := newHost(t, program("echo"), ExecOptions{})
 	s := step("x")
 	s.State = nil
-	s.State = json.RawMessage(`"` + strings.Repeat("s", maxFrame-len(appendFrame(nil, s))+1+len("null")-2) + `"`)
-	if n := len(appendFrame(nil, s)); n != maxFrame+1 {
+	s.State = json.RawMessage(`"` + strings.Repeat("s", maxFrame-len(appendFrame(nil, s, false))+1+len("null")-2) + `"`)
+	if n := len(appendFrame(nil, s, false)); n != maxFrame+1 {
 		t.Fatalf("the frame has %d bytes", n)
 	}
 	eff, err := h.Step(t.Context(), s)

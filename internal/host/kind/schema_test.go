@@ -48,12 +48,14 @@ func TestRequestSchemaDescribesTheRequest(t *testing.T) {
 		}
 	}
 	retry.Input.From = &agent.Sender{Node: "n", Agent: "a", Run: "r", ID: "ask"}
+	retry.OriginalName, retry.Input.Form, retry.Input.Types = "a b", true, []byte("{}")
+	retry.Input.Type, retry.Input.Data = "mqtt.message", []byte(`{"topic":"t","json":1}`)
 	continued := step("x")
 	continued.Input, continued.Replay = nil, agent.ReplayCheck
 	cancelled := step("x")
 	cancelled.Cancelled = true
 	for _, s := range []agent.Step{step("x"), retry, continued, cancelled} {
-		frame := appendFrame(nil, s)
+		frame := appendFrame(nil, s, true)
 		var request map[string]any
 		if err := json.Unmarshal(frame, &request); err != nil {
 			t.Fatal(err)
@@ -109,14 +111,14 @@ var (
 		"in": append([]any{"0"}, durations...), "expires_in": durations, "retry_after": durations, "base64": {"AP8="},
 		"at":     {"2030-01-01T07:00:00Z", "2030-01-01T07:00:00.5+01:00", "2030-01-01 07:00:00+01", "2030-01-01 07:00:00 +0100", "2030-01-01 06:00 UTC"},
 		"cancel": {[]any{}, []any{"x", ""}}, "cancel_calls": {[]any{}, []any{"x", ""}},
-		"cancellable": {true, false}, "parallel": {true, false},
+		"cancellable": {true, false}, "parallel": {true, false}, "types": {map[string]any{"py": 1}},
 		"state": {1, "x", map[string]any{"a": nil}}, "data": {1, "x", []any{nil}},
 	}
 	oddValues = []any{nil, false, 5, "", "90 seconds", "1.2.3s", "2030-01-01", "2030-01-01 07:00:00", []any{}, []any{nil}, map[string]any{}}
 	// knownFields come from the decoder, so that the test notices a field that only one side has.
 	knownFields = []string{"id", "state", "events", "commands", "messages", "cancel", "next", "error", "heartbeat", "log", "type", "data", "subject",
 		"agent", "run", "in", "at", "expires_in", "topic", "text", "base64", "retain", "code", "message", "retry_after",
-		"calls", "tool", "args", "pause", "cancel_calls", "cancellable", "parallel", "unknown"}
+		"calls", "tool", "args", "pause", "cancel_calls", "cancellable", "parallel", "types", "unknown"}
 )
 
 func (g replyGenerator) object(schema *jsonschema.Schema) map[string]any {

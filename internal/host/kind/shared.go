@@ -13,7 +13,7 @@ type Shared struct{ *Exec }
 // ignores the gate.
 func NewShared(name, command, launch string, o ExecOptions, gate Gate) Shared {
 	e := NewExec(name, command, o)
-	e.command, e.watcher.ofApp = launch, true
+	e.command, e.ofApp, e.watcher.ofApp = launch, true, true
 	if !o.Reload {
 		e.gate = gate
 	}

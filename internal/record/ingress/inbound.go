@@ -1,6 +1,7 @@
 package ingress
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
@@ -308,6 +309,22 @@ func (m *inboundMessage) rawInput(to Inbound) Inbound {
 			len(i.Data), MaxInput))
 	}
 	return i
+}
+
+// JSONPayload returns the payload of a plain message, with the white space around it, if rawInput has stored it only as
+// JSON. It returns nil for any other data.
+func JSONPayload(data []byte) []byte {
+	data, hasTopic := bytes.CutPrefix(data, []byte(`{"topic":`))
+	end, err := rawjson.SkipValue(data, 0)
+	if !hasTopic || err != nil {
+		return nil
+	}
+
+	data, isJSON := bytes.CutPrefix(data[end:], []byte(`,"json":`))
+	if end, err = rawjson.SkipValue(data, 0); !isJSON || err != nil {
+		return nil
+	}
+	return data[:rawjson.SkipSpace(data, end)]
 }
 
 // isEvent reports whether the payload has the structure of a CloudEvent. Any other defect is recorded in m.event.err.

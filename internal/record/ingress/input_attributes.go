@@ -4,9 +4,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
+	"unicode/utf16"
 	"unicode/utf8"
 
 	"postrider/internal/rawjson"
+	"postrider/internal/record"
 )
 
 // Limits of the subject, time and extensions of one input.
@@ -15,6 +18,9 @@ const (
 	// CloudEvents allows no nesting at all, and many JSON parsers fail long before rawjson.MaxDepth.
 	maxExtensionDepth = 32
 )
+
+// MaxTypes is the limit of a command's types in bytes. They fit into a request beside the largest state and data.
+const MaxTypes = 4 << 20
 
 // omittedExtension is the extension that tells an agent how many attributes were left out because they exceed the
 // limits.
@@ -29,8 +35,11 @@ type Attributes struct {
 	// Extensions is a JSON object with the sender's values, byte for byte; nil if there are none.
 	Extensions json.RawMessage `json:"extensions"`
 
-	From    *Sender `json:"from,omitempty"`
-	ReplyTo string  `json:"reply_to,omitempty"`
+	Form bool `json:"form,omitempty"` // see agent.Input
+
+	From    *Sender         `json:"from,omitempty"`
+	ReplyTo string          `json:"reply_to,omitempty"`
+	Types   json.RawMessage `json:"types,omitempty"` // counts toward MaxAttributes only between nodes
 
 	// ReplayUS is not for the agent. It marks the command of a step that a restored node may have taken before.
 	ReplayUS int64 `json:"replay_us,omitempty"`
@@ -66,23 +75,60 @@ func WithUnattended(attributes string) string {
 	return attributes[:len(attributes)-1] + `,"unattended":true}`
 }
 
+const typesMember = `,"types":`
+
+// WithTypes sets Attributes.Types, which must be valid JSON, in a result of CommandAttributes. It replaces the characters
+// that no attribute of a CloudEvent may contain.
+func WithTypes(attributes string, types []byte) string {
+	b := append([]byte(attributes[:len(attributes)-1]), typesMember...)
+	for _, c := range string(rawjson.TrimSpace(types)) {
+		switch {
+		case c < ' ': // white space between tokens
+		case record.IsControl(c), record.IsNonCharacter(c):
+			for _, unit := range utf16.AppendRune(nil, c) {
+				b = fmt.Appendf(b, `\u%04x`, unit)
+			}
+		default:
+			b = utf8.AppendRune(b, c)
+		}
+	}
+	return string(append(b, '}'))
+}
+
+// FitTypes returns the attributes for another node. It leaves out Attributes.Types if they add more than room bytes to the
+// message, or if an older node would reject them as too large.
+func FitTypes(attributes string, room int) string {
+	if !strings.Contains(attributes, typesMember) {
+		return attributes
+	}
+
+	a, _ := ParseAttributes(attributes)
+	member := typesMember + string(a.Types)
+	if a.Types == nil || len(attributes) <= MaxAttributes && len(rawjson.AppendText(nil, member)) <= room {
+		return attributes
+	}
+	return strings.Replace(attributes, member, "", 1)
+}
+
 // ParseAttributes parses and validates the stored form of Attributes. The error text is meant to follow a noun.
 func ParseAttributes(s string) (a Attributes, err error) {
 	const framing = 128 // for the enclosing objects and omittedExtension
 	switch {
 	case s == "":
 		return a, nil
-	case len(s) > MaxAttributes+framing:
-		return a, fmt.Errorf("have %d bytes; at most %d are allowed", len(s), MaxAttributes)
 	case !utf8.ValidString(s):
 		return a, errors.New("are not UTF-8")
 	}
 
-	if err := json.Unmarshal([]byte(s), &a); err != nil {
+	switch err := json.Unmarshal([]byte(s), &a); {
+	case len(s)-min(len(a.Types), MaxTypes) > MaxAttributes+framing:
+		return Attributes{}, fmt.Errorf("have %d bytes; at most %d are allowed", len(s), MaxAttributes)
+	case err != nil:
 		return Attributes{}, fmt.Errorf("are malformed: %w", err)
-	}
-	if a.Extensions != nil && a.Extensions[0] != '{' {
+	case a.Extensions != nil && a.Extensions[0] != '{':
 		return Attributes{}, errors.New("are malformed: extensions is not an object")
+	case a.Types != nil && a.Types[0] != '{':
+		return Attributes{}, errors.New("are malformed: types is not an object")
 	}
 	return a, nil
 }

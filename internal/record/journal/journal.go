@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-const key, newestVersion = "postrider_journal", 3
+const key, newestVersion = "postrider_journal", 4
 
 // Start is the type of the input that starts a workflow, and the kind of its entry.
 const Start = "start"

@@ -170,16 +170,17 @@ func TestOperationsOfAJournal(t *testing.T) {
 func TestWhichStatesAreJournals(t *testing.T) {
 	long := strings.Repeat("x", 100)
 	for state, want := range map[string]struct{ is, known bool }{
-		`{"postrider_journal":1,"journal":[]}`:                    {true, true},
-		` { "waiting": ["` + long + `"], "postrider_journal": 1}`: {true, true},
-		`{"postrider_journal":3,"journal":[]}`:                    {true, true},
-		`{"postrider_journal":4,"waiting":["sleep"]}`:             {true, false},
-		`{"postrider_journal":1,"waiting":3}`:                     {true, false},
-		`{"copy":{"postrider_journal":1}}`:                        {},
-		`{"name":"postrider_journal"}`:                            {},
-		`{"Postrider_Journal":1}`:                                 {},
-		`["postrider_journal"]`:                                   {},
-		``:                                                        {},
+		`{"postrider_journal":1,"journal":[]}`:                      {true, true},
+		` { "waiting": ["` + long + `"], "postrider_journal": 1}`:   {true, true},
+		`{"postrider_journal":3,"journal":[]}`:                      {true, true},
+		`{"postrider_journal":4,"inherited":1,"waiting":["sleep"]}`: {true, true},
+		`{"postrider_journal":5,"waiting":["sleep"]}`:               {true, false},
+		`{"postrider_journal":1,"waiting":3}`:                       {true, false},
+		`{"copy":{"postrider_journal":1}}`:                          {},
+		`{"name":"postrider_journal"}`:                              {},
+		`{"Postrider_Journal":1}`:                                   {},
+		`["postrider_journal"]`:                                     {},
+		``:                                                          {},
 	} {
 		_, parsed := Parse([]byte(state))
 		_, summarized := Summarize([]byte(state))

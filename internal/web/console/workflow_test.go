@@ -64,7 +64,7 @@ func TestQuestionToAnotherNodeDoesNotLinkToALocalRun(t *testing.T) {
 func TestUnknownJournalIsShownAsItIs(t *testing.T) {
 	s := newSite(t, nil)
 	for run, state := range map[string]string{
-		"newer":     `{"postrider_journal":4,"journal":[]}`,
+		"newer":     `{"postrider_journal":5,"journal":[]}`,
 		"malformed": `{"postrider_journal":1,"journal":"none"}`,
 	} {
 		s.send(run, "start", state)

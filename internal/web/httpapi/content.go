@@ -72,7 +72,7 @@ func (m contentMode) input(request executor.Input, h http.Header) (executor.Inpu
 }
 
 func plainInput(in executor.Input, h http.Header) (executor.Input, *Problem) {
-	data, err := postbody.ToJSON(h.Get("Content-Type"), in.Data)
+	data, form, err := postbody.ToJSON(h.Get("Content-Type"), in.Data)
 	switch {
 	case errors.Is(err, postbody.ErrTooLarge):
 		p := tooLarge()
@@ -83,7 +83,7 @@ func plainInput(in executor.Input, h http.Header) (executor.Input, *Problem) {
 	case err != nil:
 		return in, BadField("data", "%s", err).because(err.Error())
 	}
-	in.Type, in.Data, in.Attributes = cmp.Or(in.Type, "message"), data, webhookAttributes(h)
+	in.Type, in.Data, in.Attributes = cmp.Or(in.Type, "message"), data, plainAttributes(h, form)
 
 	if in.ID == "" {
 		in.ID = deliveryID(h)

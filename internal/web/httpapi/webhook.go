@@ -63,17 +63,24 @@ func eventTypes(h http.Header) iter.Seq2[string, string] {
 	}
 }
 
-// webhookAttributes returns the stored form of ingress.Attributes, with the event type headers as extensions.
-func webhookAttributes(h http.Header) string {
+// plainAttributes returns the stored form of ingress.Attributes, with the event type headers as extensions.
+func plainAttributes(h http.Header, form bool) string {
 	var members []byte
 	for name, value := range eventTypes(h) {
 		members = rawjson.AppendField(members, `,"`+name+`":`, value)
 	}
 
+	if members != nil {
+		members = []byte(`,"extensions":{` + string(members[1:]) + "}")
+	}
+	if form {
+		members = append(members, `,"form":true`...)
+	}
+
 	if members == nil {
 		return ""
 	}
-	return `{"extensions":{` + string(members[1:]) + "}}"
+	return "{" + string(members[1:]) + "}"
 }
 
 // submitOnce stores an input. One webhook delivery may be sent to several URLs with the same run name, which differ in

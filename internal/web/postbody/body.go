@@ -29,23 +29,25 @@ var (
 const formType = "application/x-www-form-urlencoded"
 
 // ToJSON converts a body. Many clients send a default content type, so JSON is recognized under any type. A body that
-// is meant as JSON is returned even if it is invalid, so that storing it reports the syntax error.
-func ToJSON(contentType string, body []byte) ([]byte, error) {
-	data, err := convert(contentType, body)
+// is meant as JSON is returned even if it is invalid, so that storing it reports the syntax error. fields reports
+// whether the data is the object of a form's fields.
+func ToJSON(contentType string, body []byte) (data []byte, fields bool, err error) {
+	var f form
+	data, err = convert(contentType, body, &f)
 	if err == nil && len(data) > ingress.MaxInput {
-		return nil, ErrTooLarge
+		return nil, false, ErrTooLarge
 	}
-	return data, err
+	return data, f.fields > 0 && !f.wrapsJSON(), err
 }
 
-func convert(contentType string, body []byte) ([]byte, error) {
+func convert(contentType string, body []byte, f *form) ([]byte, error) {
 	media, params := parseContentType(contentType)
 	declaresJSON := ingress.IsJSONType(media)
 	switch {
 	case len(body) == 0 && !declaresJSON:
 		return []byte("null"), nil
 	case media == "multipart/form-data":
-		return multipartData(body, params["boundary"])
+		return f.multipartData(body, params["boundary"])
 	}
 
 	text, err := toUTF8(body, params["charset"])
@@ -69,7 +71,7 @@ func convert(contentType string, body []byte) ([]byte, error) {
 	case media == formType && startsLikeJSON(value):
 		return value, nil // curl -d with a syntax error
 	case media == formType && isForm(value):
-		return formData(ingress.TrimPadding(body), params["charset"]) // escapes stand for bytes of the charset
+		return f.encodedData(ingress.TrimPadding(body), params["charset"]) // escapes stand for bytes of the charset
 	case ingress.IsTextType(media), isDefault && utf8.Valid(text) && bytes.IndexByte(text, 0) < 0:
 		return appendString(nil, text)
 	}

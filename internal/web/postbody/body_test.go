@@ -79,7 +79,7 @@ var bodies = []struct{ contentType, body, want string }{
 func TestBodyBecomesJSON(t *testing.T) {
 	t.Parallel()
 	for _, c := range bodies {
-		if got, err := ToJSON(c.contentType, []byte(c.body)); string(got) != c.want || err != nil {
+		if got, _, err := ToJSON(c.contentType, []byte(c.body)); string(got) != c.want || err != nil {
 			t.Errorf("%s %.80q: got %.200s, %v; want %.200s", c.contentType, c.body, got, err, c.want)
 		}
 	}
@@ -100,7 +100,7 @@ func TestUnusableBodyIsRefused(t *testing.T) {
 		{"text/plain", strings.Repeat("\x01", ingress.MaxInput/6+1), ErrTooLarge},
 		{"image/png", strings.Repeat("x", ingress.MaxInput/4*3), ErrTooLarge},
 	} {
-		if _, err := ToJSON(c.contentType, []byte(c.body)); !errors.Is(err, c.want) {
+		if _, _, err := ToJSON(c.contentType, []byte(c.body)); !errors.Is(err, c.want) {
 			t.Errorf("%s %.80q: got %v, want %v", c.contentType, c.body, err, c.want)
 		}
 	}
@@ -112,7 +112,7 @@ func FuzzToJSON(f *testing.F) {
 		f.Add(c.contentType, []byte(c.body[:min(len(c.body), 1000)]))
 	}
 	f.Fuzz(func(t *testing.T, contentType string, body []byte) {
-		data, err := ToJSON(contentType, body)
+		data, _, err := ToJSON(contentType, body)
 		if err != nil {
 			return
 		}
@@ -126,4 +126,22 @@ func FuzzToJSON(f *testing.F) {
 			t.Errorf("JSON became %q", data)
 		}
 	})
+}
+
+func TestOnlyTheFieldsOfAFormAreMarked(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		contentType, body string
+		want              bool
+	}{
+		{formType, "tempf=68.90", true},
+		{multipartType, parts("name=a\r\n\r\n1"), true},
+		{formType, `{"tempf":"68.90"}`, false},
+		{formType, `payload={"tempf":"68.90"}`, false},
+		{"text/plain", "tempf=68.90", false},
+	} {
+		if _, got, err := ToJSON(c.contentType, []byte(c.body)); got != c.want || err != nil {
+			t.Errorf("%s %q: got %t, %v", c.contentType, c.body, got, err)
+		}
+	}
 }

@@ -60,10 +60,12 @@ func (f *form) addText(name string, text []byte, charset string) error {
 	return f.add(name, value)
 }
 
-// data returns the form as a JSON object, in which a repeated field is an array. GitHub and others send their JSON as
-// the single field payload, and that is returned as it is.
+// wrapsJSON reports whether the form has JSON as its single field payload, as GitHub and others send it.
+func (f *form) wrapsJSON() bool { return f.fields == 1 && isJSONContainer(f.payload) }
+
+// data returns the form as a JSON object, in which a repeated field is an array. Wrapped JSON is returned as it is.
 func (f *form) data() (object []byte, err error) {
-	if f.fields == 1 && isJSONContainer(f.payload) {
+	if f.wrapsJSON() {
 		return f.payload, nil
 	}
 
@@ -91,8 +93,7 @@ func isForm(body []byte) bool {
 	return found && !bytes.ContainsAny(name, " \n<") && bytes.IndexByte(body, 0) < 0
 }
 
-func formData(body []byte, charset string) (_ []byte, err error) {
-	var f form
+func (f *form) encodedData(body []byte, charset string) (_ []byte, err error) {
 	for field := range bytes.SplitSeq(bytes.TrimRight(body, "\r\n"), []byte("&")) {
 		if len(field) == 0 {
 			continue
@@ -127,8 +128,7 @@ func unescapeForm(b []byte) []byte {
 	return text
 }
 
-func multipartData(body []byte, boundary string) ([]byte, error) {
-	var f form
+func (f *form) multipartData(body []byte, boundary string) ([]byte, error) {
 	for parts := multipart.NewReader(bytes.NewReader(body), boundary); ; {
 		part, err := parts.NextPart()
 		if err == io.EOF { //nolint:errorlint // a wrapped io.EOF means that the body is truncated
