@@ -115,6 +115,8 @@ def _watch_asyncio() -> None:
         return get
 
     getters = [(asyncio.events, name) for name in ("get_running_loop", "get_event_loop", "_get_event_loop")]
-    for owner, name in [*getters, (asyncio.mixins._LoopBoundMixin, "_get_loop")]:  # the last serves locks and queues
+    if hasattr(asyncio, "mixins"):  # of locks and queues, since Python 3.10
+        getters.append((asyncio.mixins._LoopBoundMixin, "_get_loop"))
+    for owner, name in getters:
         if hasattr(owner, name):
             setattr(owner, name, checked(getattr(owner, name)))
