@@ -109,6 +109,8 @@ export class Effects {
     this.agent = request.agent;
     /** @readonly @type {string} */
     this.runName = request.run;
+    /** @readonly @type {string} The text from which the run's name was derived, such as "Living Room", or else that name. */
+    this.originalName = request.original_name ?? request.run;
   }
 
   /** The time of the step that runs this line first. Unlike the clock, it is the same in a replay, and virtual in a Sim. */

@@ -5,7 +5,7 @@ import { isObject, withoutEmpty } from "./json.js";
 
 /** @import { Fields } from "./json.js" */
 
-export const VERSION = 3;
+export const VERSION = 4;
 
 /** @typedef {{ undo: import("./undo.js").Undo[], open: Fields[] }} Leftover What an abort must finish. */
 /** @typedef {"classes" | "defaults" | "functions" | "parameters"} Topic */
@@ -25,13 +25,16 @@ export class Journal {
   live = false;
   position = 0;
 
-  /** @param {unknown} state */
-  constructor(state) {
-    state ??= { postrider_journal: VERSION, journal: [] };
+  /**
+   * @param {unknown} state
+   * @param {string} [originalName] The request's. A run may learn it later, so the journal keeps the first answer.
+   */
+  constructor(state, originalName) {
+    state ??= { postrider_journal: VERSION, original_name: originalName, journal: [] };
     if (!isJournal(state)) {
       throw new Stuck("the run's state is not the journal of a workflow; it was written by another kind of agent");
     }
-    if (![1, 2, VERSION].includes(state.postrider_journal)) {
+    if (![1, 2, 3, VERSION].includes(state.postrider_journal)) {
       throw new Stuck(`the run's journal has version ${state.postrider_journal}; update this SDK with postrider sdk`);
     }
 
@@ -41,6 +44,12 @@ export class Journal {
     this.changes = [...(state.changed ?? [])];
     /** @type {Fields | undefined} An entry that is committed, but not yet applied. */
     this.next = state.next;
+
+    const upgraded = state.postrider_journal < 4;
+    /** @type {number} How many entries an SDK has written whose rules for values were different. */
+    this.inherited = upgraded ? this.entries.length : (state.inherited ?? 0);
+    /** @type {string | undefined} */
+    this.originalName = upgraded ? originalName : state.original_name;
 
     const start = [...this.entries, this.next].findLast((entry) => entry?.kind === "start" || entry?.kind === "abort");
     this.started = start !== undefined;
@@ -65,6 +74,17 @@ export class Journal {
     this.live = live;
     this.position = 0;
     if (live) this.entries.push(entry);
+  }
+
+  /**
+   * Drops the history.
+   * @param {Fields[]} [unread] The inputs to keep.
+   */
+  clear(unread = []) {
+    this.entries = unread.map(({ step, tag, now, kind, type, data, types, form }) => {
+      return { step, tag, now, kind, type, data, types, form };
+    });
+    this.inherited = 0;
   }
 
   /** @returns {string | undefined} The entry's next recorded operation. */
@@ -147,7 +167,8 @@ export class Journal {
    * @param {Fields} status
    */
   state(status) {
-    const optional = withoutEmpty({ ...status, changed: this.changes, next: this.next });
+    const { changes: changed, next, inherited, originalName: original_name } = this;
+    const optional = withoutEmpty({ ...status, changed, next, inherited, original_name });
     return { postrider_journal: VERSION, ...optional, journal: this.entries };
   }
 }

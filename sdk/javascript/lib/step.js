@@ -36,7 +36,7 @@ export class Step {
   constructor(agent, request) {
     this.agent = agent;
     this.request = request;
-    this.journal = new Journal(request.state);
+    this.journal = new Journal(request.state, request.original_name);
     this.reply = new Reply();
     this.scheduler = new Scheduler(agent.declaration);
     this.execution = new Execution(request, agent.tools, this.journal, this.reply, this.scheduler);
@@ -336,9 +336,7 @@ export class Step {
     }
 
     if (this.lifecycle.restart) {
-      journal.entries = execution.inputs.unread.map(({ step, tag, now, kind, type, data }) => {
-        return { step, tag, now, kind, type, data };
-      });
+      journal.clear(execution.inputs.unread);
       journal.changes = [];
       journal.next = { kind: "start", data: this.lifecycle.restart.data, asker: this.lifecycle.asker };
       return { state: journal.state({ waiting: ["restart"], unread }), next: "continue" };

@@ -56,7 +56,9 @@ export class Workflow extends Effects {
    * @param {import("./tool.js").Tools} tools
    */
   constructor(request, execution, tools) {
-    super(request, { now: () => execution.journal.entry.now, act: (build) => this.#act(build) });
+    const { journal } = execution;
+    const identity = { ...request, original_name: journal.originalName };
+    super(identity, { now: () => journal.entry.now, act: (build) => this.#act(build) });
     this.#execution = execution;
     this.#tools = tools;
   }

@@ -103,7 +103,7 @@ async function stepOrAbort(step, heartbeat) {
   }
 
   if (step.isTurn || execution.stopped === undefined || size(reply.state) <= MAX_STATE) return reply;
-  if (step.lifecycle.ending) return { ...reply, state: { ...reply.state, journal: [] } };
+  if (step.lifecycle.ending) return { ...reply, state: { ...reply.state, inherited: undefined, journal: [] } };
   const full = new Stuck("the state has reached its size limit");
   return abort(step, full, execution.leftover(), { effects: step.reply.fields, inputApplied: true });
 }
@@ -128,7 +128,7 @@ function abort(failed, error, leftover, { effects = {}, singly = false, inputApp
   });
 
   const step = new Step(failed.agent, inputApplied || failed.starts ? { ...request, input: null } : request);
-  if (size(request.state) + size(entry) > MAX_STATE / 2) step.journal.entries = []; // the earlier steps still have them
+  if (size(request.state) + size(entry) > MAX_STATE / 2) step.journal.clear(); // the earlier steps still have them
   if (error instanceof Misled) reportUnsent(step, effects);
   else step.reply.fields = effects;
 

@@ -109,7 +109,7 @@ test("declarations", async (t) => {
     version: 1,
     agents: [
       { name: "light", kind: "handler", pure: true, results: [] },
-      { name: "chatty", kind: "workflow", pure: false, journal: 3 },
+      { name: "chatty", kind: "workflow", pure: false, journal: 4 },
     ],
     subscriptions: [{ filter: "hall/+", agent: "light", run: "{1}" }],
     schedules: [{ spec: "@every 1s", agent: "light", run: "light" }],

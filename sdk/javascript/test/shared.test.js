@@ -83,7 +83,8 @@ function asVersion(version, reply) {
   const { state } = reply;
   for (const entry of state?.journal ?? []) delete entry.js;
   if (state) {
-    assert.equal(state.postrider_journal, 3);
+    assert.equal(state.postrider_journal, 4);
+    if (version < 4) delete state.inherited;
     state.postrider_journal = version;
   }
   if (state && version === 1) {

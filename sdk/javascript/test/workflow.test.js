@@ -52,7 +52,7 @@ test("a foreign state, an unknown agent and an old node are refused", async () =
   const app = appWith(async () => {});
   const message = async (agent, fields) => (await step(app, agent, { input: START, ...fields })).error.message;
   assert.match(await message("w", { state: { count: 1 } }), /not the journal of a workflow/);
-  assert.match(await message("w", { state: { postrider_journal: 4 } }), /version 4; update this SDK/);
+  assert.match(await message("w", { state: { postrider_journal: 5 } }), /version 5; update this SDK/);
   assert.match(await message("x"), /no agent x; it has w/);
   assert.match(await message("w", { features: undefined }), /needs Postrider 0.3.0/);
 });

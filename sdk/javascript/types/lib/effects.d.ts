@@ -66,6 +66,8 @@ export class Effects {
     readonly agent: string;
     /** @readonly @type {string} */
     readonly runName: string;
+    /** @readonly @type {string} The text from which the run's name was derived, such as "Living Room", or else that name. */
+    readonly originalName: string;
     /** The time of the step that runs this line first. Unlike the clock, it is the same in a replay, and virtual in a Sim. */
     get now(): Date;
     /**

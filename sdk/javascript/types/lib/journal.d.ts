@@ -6,11 +6,14 @@
  */
 export function isJournal(state: unknown): state is Fields;
 /** @import { Fields } from "./json.js" */
-export const VERSION: 3;
+export const VERSION: 4;
 /** The entries of a run, and the position within the entry that is being replayed or written. */
 export class Journal {
-    /** @param {unknown} state */
-    constructor(state: unknown);
+    /**
+     * @param {unknown} state
+     * @param {string} [originalName] The request's. A run may learn it later, so the journal keeps the first answer.
+     */
+    constructor(state: unknown, originalName?: string);
     /** @type {Fields} */
     entry: Fields;
     live: boolean;
@@ -21,6 +24,10 @@ export class Journal {
     changes: string[];
     /** @type {Fields | undefined} An entry that is committed, but not yet applied. */
     next: Fields | undefined;
+    /** @type {number} How many entries an SDK has written whose rules for values were different. */
+    inherited: number;
+    /** @type {string | undefined} */
+    originalName: string | undefined;
     started: boolean;
     ended: boolean;
     aborted: boolean;
@@ -35,6 +42,11 @@ export class Journal {
      * @param {boolean} live
      */
     begin(entry: Fields, live: boolean): void;
+    /**
+     * Drops the history.
+     * @param {Fields[]} [unread] The inputs to keep.
+     */
+    clear(unread?: Fields[]): void;
     /** @returns {string | undefined} The entry's next recorded operation. */
     get expected(): string | undefined;
     /**
