@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import os
+import sys
 from collections.abc import Coroutine
 from typing import Any, Callable, TypeVar, cast, overload
 
-from . import _server
+from . import _modules, _server, _warnings
 from ._flow import WorkflowAgent
 from ._handler import HandlerAgent
 from ._program import Program
@@ -17,12 +18,17 @@ W = TypeVar("W", bound=Callable[..., Coroutine[Any, Any, Any]])
 C = TypeVar("C", bound=type)
 P = TypeVar("P", bound="str | os.PathLike[str]")
 
+_programs: list[Program] = []  # so that main notices the declarations of another App
+
 
 class App:
     """The agents, workflows and tools of a program. Each is named like its function or class, unless it has name=."""
 
     def __init__(self) -> None:
         self._program = Program()
+        _programs.append(self._program)
+        if sys._getframe(1).f_globals.get("__name__") == "__main__":
+            _modules.share_main()
 
     @overload
     def tool(self, function: F, /) -> F: ...
@@ -56,6 +62,7 @@ class App:
 
         def declare(function: F) -> F:
             tool = Tool(_decorated(function), name or function.__name__, idempotent, approve, concurrency)
+            tool.agents = self._program.agents
             self._program.tools.add(tool)
             return cast(F, tool.guarded)
 
@@ -130,8 +137,16 @@ class App:
 
     def main(self) -> None:
         """Serves the node on stdin and stdout, until the node closes stdin."""
-        self._program.check()
-        _server.serve(self._program)
+        program, twin = self._program, _modules.twin(self)
+        if twin is not None and twin._program.names() - program.names():  # other modules have declared things there
+            program = twin._program
+            program.adopt(self._program)
+            self._program.adopt(program)
+            program.unserved.append(f"another module executes {program.where} again; import it after app = App()")
+
+        program.check()
+        program.unserved += _warnings.of_process(program, _programs, sys._getframe(1))
+        _server.serve(program)
 
 
 def _check_unattended(unattended: object) -> None:

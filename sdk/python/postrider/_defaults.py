@@ -9,7 +9,7 @@ import sys
 from collections.abc import Iterator
 from typing import Any, Callable, NamedTuple
 
-from . import _json, _types
+from . import _errors, _json, _notes, _pydantic, _transfer, _types, _values
 from ._journal import Journal
 from ._json import Object
 
@@ -21,6 +21,16 @@ class _Field(NamedTuple):
     key: str  # in JSON
     default: Any
     factory: Callable[[], Any] | None
+    inputs: tuple[Any, ...] = ()  # the keys that validation reads
+
+    @property
+    def input(self) -> str:
+        return self.key if self.key in self.inputs or not self.inputs else self.inputs[0]
+
+    def is_absent(self, fields: Object, record: Any) -> bool:
+        """Reports whether the record has got the default, perhaps in place of a null or of a form's empty field."""
+        given = [fields[key] for key in (self.key, self.name, *self.inputs) if key in fields]
+        return not given or (given[0] in (None, "") and getattr(record, self.name, None) not in (None, ""))
 
 
 class Defaults:
@@ -36,18 +46,39 @@ class Defaults:
             self._recorded.update(entry[KEY])
             self._unchanged.clear()
 
-    def decode(self, hint: Any, data: Any, path: str) -> Any:
+    def decode(self, hint: Any, entry: Object, path: str) -> Any:
         """Decodes the data of an entry. If it lacks a field whose default has changed since, it gets the old one."""
-        value = _types.decode(hint, data, path)
+        reader = _transfer.RESULT if entry["kind"] == "result" else _types.for_input(entry)
+        reader = _types.Reader(legacy=True) if self._journal.legacy else reader
+        data, note = entry["data"], _notes.of(entry)
+        value = reader.read(hint, data, path, note)
         if hint is Any or type(value) in _json.SCALARS:
             return value
 
         restored = False
         for fields, record in _records(data, value):
             for field, old in self._changed(record):
-                if field.key not in fields and field.name not in fields:
-                    fields[field.key], restored = _json.copy(old), True
-        return _types.decode(hint, data, path) if restored else value
+                if field.is_absent(fields, record):
+                    fields[field.input], restored = _json.copy(old), True
+        return reader.read(hint, data, path, note) if restored else value
+
+    def pin(self, hint: Any, entry: Object, value: Any) -> Any:
+        """Makes every replay get the value that the workflow takes from an entry, and returns that value."""
+        if hint is Any or not isinstance(entry["data"], (dict, list)):
+            return value
+        if self._journal.live:
+            with contextlib.suppress(Exception), _errors.quiet():  # JSON cannot hold a secret
+                trial = {**entry, "data": _json.copy(entry["data"])}
+                _pin_factories(trial["data"], value)
+                if _values.difference(value, self.decode(hint, trial, "")):  # a validator has made an ID, for example
+                    data, note = _transfer.result(hint, value, "")
+                    if not _values.difference(value, _transfer.RESULT.read(hint, data, "", note)):
+                        entry["value"] = {"kind": "result", "data": data, **_notes.field(note)}
+        elif "value" in entry:
+            return self.pin(hint, entry["value"], self.decode(hint, entry["value"], "data"))
+
+        _pin_factories(entry["data"], value)
+        return value
 
     def checksum(self, value: Any) -> str:
         """Identifies an operation's arguments, without the fields that have the default of the entry's time."""
@@ -123,12 +154,16 @@ def recorded_arguments(journal: Journal, tool: str, defaults: Object) -> Object:
     }
 
 
-def pin_factories(data: Any, value: Any) -> None:
+def _pin_factories(data: Any, value: Any) -> None:
     """Adds to data the defaults that factories have made for value, its decoded form, so that a replay gets the same."""
     for fields, record in list(_records(data, value)):
-        for name, key, _, factory in _fields(record):
-            if factory and key not in fields and name not in fields and (made := _encode(record, name)) not in ([], {}):
-                fields[key] = made
+        for field in _fields(record):
+            if (
+                field.factory
+                and field.is_absent(fields, record)
+                and (made := _encode(record, field.name)) not in ([], {})
+            ):
+                fields[field.input] = made
 
 
 def _records(data: Any, value: Any) -> Iterator[tuple[Object, Any]]:
@@ -139,7 +174,7 @@ def _records(data: Any, value: Any) -> Iterator[tuple[Object, Any]]:
         parts = [(data.get(_json.encode_key(k)), item) for k, item in value.items() if type(item) not in _json.SCALARS]
     elif isinstance(data, dict) and (fields := _fields(value)):
         yield data, value
-        parts = [(data.get(f.key, data.get(f.name)), getattr(value, f.name, None)) for f in fields]
+        parts = [(data.get(f.key, data.get(f.name, data.get(f.input))), getattr(value, f.name, None)) for f in fields]
     else:
         return
 
@@ -156,7 +191,10 @@ def _fields(record: Any) -> list[_Field]:
 @functools.lru_cache(maxsize=1024)
 def _fields_of(kind: Any) -> list[_Field]:
     if _json.is_model(kind):
-        return [_Field(name, f.alias or name, f.default, f.default_factory) for name, f in kind.model_fields.items()]
+        return [
+            _Field(name, f.alias or name, f.default, f.default_factory, tuple(_pydantic.input_keys(name, f)))
+            for name, f in kind.model_fields.items()
+        ]
     fields = _json.dataclass_fields(kind) if hasattr(kind, "__dataclass_fields__") else ()
     return [
         _Field(f.name, f.name, f.default, None if f.default_factory is dataclasses.MISSING else f.default_factory)

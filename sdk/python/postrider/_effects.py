@@ -6,9 +6,10 @@ import base64
 from datetime import datetime
 from typing import Any
 
-from . import _json, _time
+from . import _json, _notes, _time, _transfer
 from ._json import Object
 from ._time import Duration
+from ._tool import Tools
 
 # A command whose ID has this prefix expects an answer, which is a command of one of these types.
 ASK_PREFIX = "ask:"
@@ -47,10 +48,10 @@ class Reply:
         fields = {"events": self.fields.get("events"), "messages": self.fields.get("messages"), "commands": commands}
         return {name: items for name, items in fields.items() if items}
 
-    def answer(self, asker: Object | None, type: str, data: Any) -> None:
+    def answer(self, asker: Object | None, type: str, data: Any, **types: Any) -> None:
         if asker is not None:
             target = {"agent": f"{asker['agent']}@{asker['node']}", "run": asker["run"], "reply_to": asker["id"]}
-            self.add("commands", {**target, "type": type, "data": data})
+            self.add("commands", {**target, "type": type, "data": data, **types})
 
 
 def asker(input: Object) -> Object | None:
@@ -59,8 +60,8 @@ def asker(input: Object) -> Object | None:
     return sender if sender.get("id", "").startswith(ASK_PREFIX) else None
 
 
-def command(agent: str, run: str, type: str, data: Any) -> Object:
-    return {"agent": name("agent", agent), "run": name("run", run), "type": name("type", type), "data": data}
+def command(agent: str, run: str, type: str) -> Object:
+    return {"agent": name("agent", agent), "run": name("run", run), "type": name("type", type)}
 
 
 def name(what: str, value: Any) -> str:
@@ -72,12 +73,15 @@ def name(what: str, value: Any) -> str:
 class Effects:
     """What a step can do. The node commits the effects together with the state, and then carries them out."""
 
-    def __init__(self, request: Object, reply: Reply) -> None:
-        self._reply = reply
+    def __init__(self, request: Object, reply: Reply, tools: Tools) -> None:
+        self._reply, self._tools = reply, tools
+        self._carries_notes = "types" in request.get("features", ())
         self._now: str = request["now"]
         self.tenant: str = request["tenant"]
         self.agent: str = request["agent"]
         self.run_name: str = request["run"]
+        self.original_name: str = request.get("original_name") or self.run_name
+        """The run's name as the device or the sender wrote it, such as "Living Room". Use it in topics."""
 
     @property
     def now(self) -> datetime:
@@ -88,7 +92,7 @@ class Effects:
         """Publishes an event for consumers."""
         if name("type", type).startswith("postrider."):
             raise ValueError(f"the event type {type} is reserved for the runtime")
-        event = {"type": type, "data": _json.encode(data, lossy=True)}
+        event = {"type": type, "data": _json.encode(data, lossy=True, path="data")}
         self._act("events", event if subject is None else {**event, "subject": subject})
 
     def publish(
@@ -108,7 +112,7 @@ class Effects:
         if isinstance(payload, (bytes, bytearray)):
             message["base64"] = base64.b64encode(payload).decode()
         else:
-            message["text" if isinstance(payload, str) else "data"] = _json.encode(payload)
+            message["text" if isinstance(payload, str) else "data"] = _json.encode(payload, path="payload")
         message.update({flag: True for flag, value in (("retain", retain), ("uplink", uplink)) if value})
         if expires_in is not None:
             message["expires_in"] = _time.expiry(expires_in)
@@ -125,12 +129,26 @@ class Effects:
         expires_in: Duration | None = None,
     ) -> None:
         """Sends an input to a run of an agent, which is NAME or NAME@NODE. It does not wait for an answer."""
-        sent = command(agent, run, type, _json.encode(data))
+        sent = {**command(agent, run, type), **self._pack(agent, type, data)}
         if delay is not None:
             sent.update(_time.due(delay))
         if expires_in is not None:
             sent["expires_in"] = _time.expiry(expires_in)
         self._act("commands", sent, f"send {agent} {type}", [run, data])
+
+    def _pack(self, receiver: str, type: str, value: Any) -> Object:
+        """Returns the data and the types of a command."""
+        data, place = _json.encode(value, path="data"), f"{type} for {receiver}: data"
+        note = self._describe(receiver, value, data, place) if self._reply.enabled else {}
+        if self._carries_notes:
+            return {"data": data, **_notes.field(note)}
+
+        _transfer.warn_unsent(note, place)
+        return {"data": data}
+
+    def _describe(self, receiver: str, value: Any, data: Any, place: str) -> _notes.Note:
+        note = _transfer.describe(value, data, place)
+        return {**note, "validated": True} if self._tools.validators and receiver in self._tools.agents else note
 
     def _act(self, field: str, item: Object, action: str | None = None, arguments: Any = None) -> None:
         """Adds an effect to the reply. A workflow also records the action and its arguments in its journal."""

@@ -2,10 +2,16 @@
 
 from __future__ import annotations
 
+import contextlib
+import contextvars
+import functools
+import inspect
 import os
 import re
+import sys
 import sysconfig
 import traceback
+from collections.abc import Iterator
 from types import FrameType
 from typing import TYPE_CHECKING, Any
 
@@ -27,6 +33,11 @@ _TRANSIENT = {
 }
 # Some parsers derive their errors from OSError.
 _BAD_DATA = {"builtins.ValueError", "gzip.BadGzipFile", "PIL.UnidentifiedImageError"}
+
+_MAX_WARNINGS = 1000
+
+_warned: set[str] = set()
+_quiet = contextvars.ContextVar("postrider.quiet", default=False)
 
 
 class Failure(Exception):
@@ -87,6 +98,47 @@ class Broken(Stuck):
     """This code cannot take any step of the run, whatever the input."""
 
 
+class Invalid(ValueError):
+    """A value does not have its declared type. The message names the field, and never quotes the value."""
+
+    def __init__(self, path: str, problem: str) -> None:
+        super().__init__(f"{path}: {problem}")
+        self.path = path
+
+
+@contextlib.contextmanager
+def validation(path: str) -> Iterator[None]:
+    """Turns the errors of Pydantic and of __post_init__ into Invalid."""
+    try:
+        yield
+    except Invalid:
+        raise
+    except (ValueError, TypeError, AssertionError) as error:
+        if not hasattr(error, "errors"):
+            raise Invalid(path, str(error) or "is invalid") from None
+        first = error.errors()[0]
+        inner = "".join(f"[{part}]" if isinstance(part, int) else f".{part}" for part in first["loc"])
+        raise Invalid(path + inner, first["msg"]) from None
+
+
+def warn(place: str, problem: str) -> None:
+    """Logs a warning once in each process."""
+    line = f"warning: {re.sub(r'[0-9]+]', ']', place)} {problem}"
+    if line not in _warned and len(_warned) < _MAX_WARNINGS and not _quiet.get():
+        _warned.add(line)
+        print(line, file=sys.stderr)
+
+
+@contextlib.contextmanager
+def quiet() -> Iterator[None]:
+    """Drops the warnings of a trial or a replay."""
+    token = _quiet.set(True)
+    try:
+        yield
+    finally:
+        _quiet.reset(token)
+
+
 def is_transient(error: BaseException) -> bool:
     """Reports whether a retry might cure an exception, or one that has led to it."""
     chain = [error]
@@ -114,6 +166,20 @@ def in_application(filename: str) -> bool:
         return False
     installed = {"site-packages", "dist-packages"} & set(filename.split(os.sep))
     return not installed and not filename.startswith(sysconfig.get_path("stdlib") + os.sep)
+
+
+@functools.lru_cache(maxsize=1024)
+def defined_in_application(kind: Any) -> bool:
+    return in_application(getattr(sys.modules.get(kind.__module__), "__file__", None) or "<builtin>")
+
+
+@functools.cache
+def defined_at(target: Any) -> str:
+    """Returns " (FILE:LINE)" for a class or a function, or nothing if its source is unavailable."""
+    try:
+        return f" ({os.path.basename(inspect.getfile(inspect.unwrap(target)))}:{inspect.getsourcelines(target)[1]})"
+    except (OSError, TypeError, SyntaxError):
+        return ""
 
 
 def location(frame: FrameType | None) -> str | None:

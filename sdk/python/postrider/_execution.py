@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Callable, NamedTuple
 
-from . import _defaults, _errors, _failure, _guard, _time, _types
+from . import _defaults, _errors, _failure, _guard, _time
 from ._effects import ASK_PREFIX, CANCEL_ASK, Reply
 from ._errors import Cancelled, Failure, Refused, Stuck, Timeout, Uncertain
 from ._fingerprints import Fingerprints
@@ -315,7 +315,7 @@ class Execution:
             try:
                 if self._offer(id, entry):
                     return
-            except _types.Invalid as error:
+            except _errors.Invalid as error:
                 self.unread.remove(entry)
                 self.record(f"skip {entry['step']}")
                 self.warn("workflow.input_rejected", {"type": entry["type"], "error": f"invalid input: {error}"})
@@ -328,7 +328,7 @@ class Execution:
             try:
                 if self._offer(id, entry):
                     return
-            except _types.Invalid as error:
+            except _errors.Invalid as error:
                 errors.append(error)
 
         if errors and len(errors) == len(receivers):
@@ -338,17 +338,17 @@ class Execution:
         waiting = self.open[id]
         if entry["type"] not in waiting.types:
             return False
-        value = self.defaults.decode(waiting.hint, entry["data"], "data")
+        value = self.defaults.decode(waiting.hint, entry, "data")
         if waiting.match is not None and not waiting.match(value):
             return False
 
         self.unread.remove(entry)
-        _defaults.pin_factories(entry["data"], value)
+        value = self.defaults.pin(waiting.hint, entry, value)
         self.record(f"take {entry['step']}")  # or changed code could silently take another input
         self.close(id, Selected(entry["type"], value) if waiting.kind == "select" else value)
         return True
 
-    def _reject(self, error: _types.Invalid) -> None:
+    def _reject(self, error: _errors.Invalid) -> None:
         if self.journal.live:
             raise Refused(f"invalid input: {error}")
         raise self.journal.mismatch(self.caller(), f"refuses the input ({error})")
@@ -368,8 +368,8 @@ class Execution:
             return
 
         try:
-            value = self.defaults.decode(waiting.hint, entry["data"], "result")
-        except _types.Invalid as error:
+            value = self.defaults.decode(waiting.hint, entry, "result")
+        except _errors.Invalid as error:
             if waiting.kind == "ask" and not (self.unattended or waiting.name.endswith(" start")):
                 self._reject(error)
             declaration = "answer=" if waiting.kind == "ask" else "the return annotation"
@@ -378,8 +378,7 @@ class Execution:
                 f"change {declaration} so that it accepts this result, then resume the run"
             ) from None
 
-        if waiting.hint is not Any and isinstance(entry["data"], (dict, list)):
-            _defaults.pin_factories(entry["data"], value)
+        value = self.defaults.pin(waiting.hint, entry, value)
         if waiting.kind in ("call", "ask"):
             self.acted.append(id)
         self.close(id, value)

@@ -6,7 +6,7 @@ import contextlib
 import sys
 from typing import Any
 
-from . import _json
+from . import _json, _transfer
 from ._errors import Failure, Timeout, Uncertain
 from ._json import Object
 
@@ -45,6 +45,12 @@ def describe(error: BaseException | None) -> Object:
             print(f"{type(error).__name__} loses its {name}, which must be JSON of up to 32 KiB", file=sys.stderr)
         elif value is not None:
             description[name] = _json.encode(value)
+
+    for name, value in vars(error).items():
+        if not name.startswith("_") and _is_portable(value):
+            _transfer.report(
+                value, _json.encode(value), f"{type(error).__name__}.{name}", "use plain JSON in a Failure"
+            )
     return description
 
 

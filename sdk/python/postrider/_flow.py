@@ -9,7 +9,7 @@ import sys
 from collections.abc import Coroutine
 from typing import Any, Callable
 
-from . import _defaults, _effects, _errors, _json, _types, _undo
+from . import _defaults, _effects, _errors, _hints, _json, _undo
 from ._errors import Refused, StepError, Stuck
 from ._execution import Execution
 from ._json import Object
@@ -35,17 +35,16 @@ class WorkflowAgent:
     ) -> None:
         self.function, self.name, self.tools, self.unattended = function, name, tools, unattended
         self.warned: set[str] = set()  # the lines with side effects that this process has logged
-        if not inspect.iscoroutinefunction(function) or len(inspect.signature(function).parameters) not in (1, 2):
+        if not inspect.iscoroutinefunction(function) or len(_hints.signature(function).parameters) not in (1, 2):
             raise TypeError(f"the workflow {name} must be an async function that takes (ctx) or (ctx, data)")
 
     @functools.cached_property
-    def data(self) -> _types.Field | None:
-        fields = list(_types.parameters(self.function).values())
-        return fields[1] if len(fields) == 2 else None
+    def data(self) -> _hints.Field | None:
+        fields = list(_hints.parameters(self.function, skip=1).values())
+        return fields[0] if fields else None
 
-    def check(self) -> None:
-        if self.data is not None:
-            _types.schema(self.data.hint, {})
+    def hints(self) -> list[Any]:
+        return [] if self.data is None else [self.data.hint]
 
     def rules(self, kind: str) -> list[tuple[str, str]]:
         return []
@@ -57,7 +56,7 @@ class WorkflowAgent:
         if request.get("replay") == "step":
             raise Stuck(f"{self.name} is now a workflow, but the run was recorded by another kind of agent")
 
-        with Step(self, request, heartbeat) as step:
+        with Step(self, self.tools.with_plain_result(request), heartbeat) as step:
             if request.get("replay"):
                 step.replay()
                 if step.outcome is None:
@@ -76,7 +75,7 @@ class WorkflowAgent:
             try:
                 if name in self.tools.by_name and arguments is not None:
                     self.tools.by_name[name].decode(arguments)
-            except _types.Invalid as error:
+            except _errors.Invalid as error:
                 raise Stuck(f"{owner} has invalid arguments for the tool {name}: {error}") from None
 
         for parameter in execution.defaults.lost:

@@ -2,23 +2,20 @@
 
 from __future__ import annotations
 
-import base64
-import copy
-import dataclasses
 import functools
 import inspect
-import os
 import sys
-from collections.abc import Hashable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Callable, NamedTuple, TypeVar
 
-from . import _effects, _errors, _failure, _json, _time, _topics, _types
+from . import _effects, _errors, _failure, _hints, _json, _notes, _payload, _time, _topics, _types
 from ._effects import Effects, Reply
 from ._errors import Broken, Failure, Refused, Stuck
 from ._journal import VERSION_KEY
 from ._json import Object
+from ._state import State, StateClass
 from ._subscription import Options, Subscription, read_options
 from ._time import Duration
 from ._tool import Tools
@@ -29,6 +26,8 @@ _TRIGGERS = "__postrider_triggers__"
 
 CONNECTED = "mqtt.connected"
 EVERY_RUN = "*"
+
+marked: dict[Any, None] = {}  # every function with @on, so that one without an agent is noticed
 
 
 class Trigger(NamedTuple):
@@ -98,6 +97,8 @@ def on(
                 f"the handler {method.__qualname__} must not be async; to wait for something, use a workflow"
             )
         setattr(method, _TRIGGERS, [Trigger(kind, key, run, options), *getattr(method, _TRIGGERS, [])])
+        if inspect.isfunction(method):
+            marked[method] = None
         return method
 
     return decorate
@@ -128,8 +129,8 @@ class Context(Effects):
     """What a handler can do in its step."""
 
     def __init__(self, request: Object, reply: Reply, tools: Tools, declared_unattended: bool = False) -> None:
-        super().__init__(request, reply)
-        self._tools, self._declared_unattended = tools, declared_unattended
+        super().__init__(request, reply, tools)
+        self._declared_unattended = declared_unattended
         self.input: Object = request["input"]
         """The input as the agent protocol describes it."""
         self.topic: str = self.input["data"]["topic"] if _is_message(self.input) else ""
@@ -139,7 +140,12 @@ class Context(Effects):
 
     def timer(self, name: str, when: Duration | datetime, data: Any = None) -> None:
         """Sends this run an input of the type name, after a duration or at a time. It replaces the timer of that name."""
-        timer = {"type": _effects.name("name", name), "id": name, "data": _json.encode(data), **_time.due(when)}
+        timer = {
+            "type": _effects.name("name", name),
+            "id": name,
+            **self._pack(self.agent, name, data),
+            **_time.due(when),
+        }
         if timer.get("in") == "0ms":  # that is an ordinary command, whose ID no later timer could use
             timer["in"] = "1ms"
         self._reply.cancel(name)
@@ -162,7 +168,7 @@ class Context(Effects):
             raise TypeError(f"parallel must be True or False, not {parallel!r}")
 
         request = self._tools.request(tool, args, kwargs, timeout=timeout)
-        call = {"tool": request.name, "args": request.encode()}
+        call = {"tool": request.name, "args": self._tools.encode(request)}
         if timeout is not None:
             call["expires_in"] = _time.expiry(timeout)
         if parallel:
@@ -186,17 +192,19 @@ class Context(Effects):
 class _Handler:
     def __init__(self, trigger: Trigger, method: Callable[..., Any]) -> None:
         self.trigger, self.method = trigger, method
-        if len(inspect.signature(method).parameters) not in (2, 3):
+        if len(_hints.signature(method).parameters) not in (2, 3):
             raise TypeError(f"the handler {method.__qualname__} must take (self, ctx) or (self, ctx, data)")
 
     @functools.cached_property
-    def data(self) -> _types.Field | None:
-        fields = list(_types.parameters(self.method).values())
-        return fields[2] if len(fields) == 3 else None
+    def data(self) -> _hints.Field | None:
+        fields = list(_hints.parameters(self.method, skip=2).values())
+        return fields[0] if fields else None
 
     def arguments(self, input: Object) -> list[Any]:
-        if self.data is None or (input["data"] is None and not self.data.required):
+        if self.data is None:
             return []
+        if input["data"] is None and not self.data.required:
+            return self.data.default()
         if self.trigger.kind == "result":
             data = dict(input["data"])
             structured = data.pop("structured", None)
@@ -204,17 +212,18 @@ class _Handler:
                 data["result"] = structured
             elif isinstance(structured, dict) and isinstance(failure := structured.get(_failure.KEY), dict):
                 data.update(code=failure.get("code"), data=failure.get("data"))
-            return [_types.decode(Result, data, "data")]
+            return [_types.Reader().read(Result, data, "data", {})]
         if self.trigger.kind == "topic" and _is_message(input):
-            return [_payload(self.data.hint, input["data"])]
-        return [_types.decode(self.data.hint, input["data"], "data")]
+            return _payload.arguments(self.data, input)
+        return [_types.for_input(input).read(self.data.hint, input["data"], "data", _notes.of(input))]
 
 
 class HandlerAgent:
     kind = "handler"
 
     def __init__(self, cls: type[Any], name: str, tools: Tools, pure: bool, unattended: bool | None) -> None:
-        self.cls: Any = _as_dataclass(cls)
+        self._state = StateClass(cls)
+        self.cls = self._state.cls
         self.name, self.tools, self.pure, self.unattended = name, tools, pure, unattended
 
         members = {key: member for base in reversed(cls.__mro__) for key, member in vars(base).items()}
@@ -228,14 +237,10 @@ class HandlerAgent:
                 if earlier.method is not handler.method or (first.key, first.run) == (second.key, second.run):
                     self._check_distinct(first, second)
 
-    def check(self) -> None:
-        """Raises TypeError for an annotation or a trigger that would make a step fail."""
-        _types.schema(self.cls, {})
-        for handler in self.handlers:
-            if handler.trigger.kind == "result":
-                self._tool_name(handler.trigger.key)
-            elif handler.data is not None:
-                _types.schema(handler.data.hint, {})
+    def hints(self) -> list[Any]:
+        """Returns the types of the state and the inputs. It raises TypeError for a trigger that would make a step fail."""
+        self.results()
+        return [self.cls, *(h.data.hint for h in self.handlers if h.trigger.kind != "result" and h.data is not None)]
 
     def rules(self, kind: str) -> list[tuple[str, str]]:
         """Returns the agent's schedules or connect triggers, each with its run."""
@@ -251,6 +256,7 @@ class HandlerAgent:
         return ["*"] if "postrider.call.result" in self.by_type else named
 
     def step(self, request: Object, heartbeat: Callable[[], None]) -> Object:
+        request = self.tools.with_plain_result(request)
         input, stored = request["input"], request["state"]
         if isinstance(stored, dict) and VERSION_KEY in stored:
             raise Broken(f"the run's state is the journal of a workflow, but {self.name} is now a class")
@@ -261,7 +267,7 @@ class HandlerAgent:
 
         # Code that cannot load the state must not judge the input of an unattended run, which a refusal would use up.
         unattended = request.get("unattended", False)
-        agent = self._load_unattended(stored) if unattended else None
+        state = self._load_unattended(stored) if unattended else None
 
         reply, asker = Reply(), _effects.asker(input)
         handler = self._find(input, request["run"])
@@ -269,13 +275,14 @@ class HandlerAgent:
             return self._unhandled(input, reply, unattended)
         try:
             arguments = handler.arguments(input)
-        except _types.Invalid as error:
+        except _errors.Invalid as error:
             raise Refused(f"invalid input: {error}", f"invalid input for {handler.method.__qualname__}") from None
 
-        if agent is None:
-            agent = self._load(stored)
+        state = state or State(self._state, stored)
+        context = Context(request, reply, self.tools, bool(self.unattended))
+        members = set(vars(context))
         try:
-            answer = handler.method(agent, Context(request, reply, self.tools, bool(self.unattended)), *arguments)
+            answer = handler.method(state.agent, context, *arguments)
         except Failure as failure:
             if asker is None:
                 raise Refused(str(failure) or type(failure).__name__, _errors.summary(failure)) from failure
@@ -286,23 +293,28 @@ class HandlerAgent:
         if "next" in reply.fields and "calls" in reply.fields:
             raise Stuck(f"{handler.method.__qualname__} requests a call, so ctx.done belongs in @on(result=...)")
         if asker is not None:
-            reply.answer(asker, _effects.ANSWER, _json.encode(answer))
+            reply.answer(asker, _effects.ANSWER, **context._pack(asker["agent"], "answer", answer))
+        elif inspect.isawaitable(answer) or (isinstance(answer, self.cls) and answer != state.agent):
+            _errors.warn(
+                handler.method.__qualname__, f"returns a {type(answer).__name__}, which is ignored; change self"
+            )
+        for name in vars(context).keys() - members:
+            _errors.warn(f"{handler.method.__qualname__}: ctx.{name}", "is lost after the step; use a field of self")
 
-        state = self._save_unattended(agent, handler) if unattended else self._save(agent)
-        return {"state": state, **reply.fields}
+        return {"state": self._save_unattended(state, handler) if unattended else state.save(), **reply.fields}
 
     def _check_run(self, request: Object) -> None:
         """Raises unless the run's state loads and its pending inputs would be accepted. It calls no handler."""
         handler = None
         try:
-            self._load(request["state"])
+            State(self._state, request["state"])
             for input in request.get("pending", []):
                 if (handler := self._find(input, request["run"])) is None:
                     self._unhandled(input, Reply(), unattended=True)
                 else:
                     handler.arguments(input)
-        except (Stuck, Refused, _types.Invalid) as error:
-            raise Stuck(f"{error}{_defined_at(handler.method if handler else self.cls)}") from None
+        except (Stuck, Refused, _errors.Invalid) as error:
+            raise Stuck(f"{error}{_errors.defined_at(handler.method if handler else self.cls)}") from None
 
     def _check_distinct(self, first: Trigger, second: Trigger) -> None:
         """The node does not say which rule an input has matched, so the input alone must determine its handler."""
@@ -367,95 +379,31 @@ class HandlerAgent:
         known = ", ".join(h.trigger.key for h in self.handlers if h.trigger.kind not in ("result", "connect"))
         raise Refused(f"{self.name} has no handler for {what}; it handles {known}", "an input has no handler")
 
-    def _load(self, stored: Any) -> Any:
-        if stored is None:
-            return self.cls()
-        if hasattr(self.cls, "migrate"):
-            migrated = self.cls.migrate(stored)
-            stored = _json.encode(stored if migrated is None else migrated)
-
+    def _load_unattended(self, stored: Any) -> State:
         try:
-            return _types.decode(self.cls, stored, "state", state=True)
-        except _types.Invalid as error:
-            raise Stuck(
-                f"the stored state does not fit {self.cls.__name__}: {error}; convert it in migrate(old)",
-                f"the stored state does not fit {self.cls.__name__}",
-            ) from None
-
-    def _load_unattended(self, stored: Any) -> Any:
-        try:
-            return self._load(stored)
+            return State(self._state, stored)
         except Stuck as misfit:
             raise Broken(str(misfit), misfit.cause) from None
         except (Exception, SystemExit) as error:
             raise Broken(f"cannot load the state of {self.cls.__name__}: {_errors.summary(error)}") from error
 
-    def _save_unattended(self, agent: Any, handler: _Handler) -> Any:
+    def _save_unattended(self, loaded: State, handler: _Handler) -> Any:
         """Encodes the state, and loads it as the next step will. A state that failed then would block the run for good."""
         try:
-            state = self._save(agent)
-            self._load(_json.copy(state))
+            state = loaded.save()
+            State(self._state, _json.copy(state))
         except (Stuck, Exception, SystemExit) as error:
             if _errors.is_transient(error):
                 raise
             raise Refused(f"{handler.method.__qualname__} left an invalid state") from error
         return state
 
-    def _save(self, agent: Any) -> Any:
-        """Encodes the state. A mistake is reported in the step that makes it, while the stored state is still valid."""
-        fields = _types.record_fields(self.cls)
-        for name in vars(agent):
-            if name not in fields and not name.startswith("_"):
-                raise Stuck(f"self.{name} would be lost; declare it as a field of {self.cls.__name__}, with a type")
 
-        state = _json.encode(agent, state=True)
-        try:
-            _types.decode_fields(fields, state, "self.")
-        except _types.Invalid as error:
-            raise Stuck(f"a handler of {self.cls.__name__} left an invalid state: {error}") from None
-        return state
-
-
-def _as_dataclass(cls: type[Any]) -> type[Any]:
-    if _json.is_model(cls):
-        raise TypeError(f"the agent {cls.__name__} must be a plain class; its fields may be Pydantic models")
-    if "__dataclass_fields__" not in vars(cls):
-        for name, annotation in getattr(cls, "__annotations__", {}).items():
-            default = vars(cls).get(name)
-            if "ClassVar" not in str(annotation) and not isinstance(
-                default, Hashable
-            ):  # each run gets its own list or dict
-                setattr(cls, name, dataclasses.field(default_factory=functools.partial(copy.deepcopy, default)))
-            elif not hasattr(cls, name) and name not in getattr(cls, "__dataclass_fields__", {}):
-                raise TypeError(f"the field {cls.__name__}.{name} needs a default, which is its value in a new run")
-        cls = dataclass(cls)
-    return cls
-
-
-@functools.cache
-def _defined_at(target: Any) -> str:
-    """Returns " (FILE:LINE)" for a class or a function, or nothing if its source is unavailable."""
-    try:
-        return f" ({os.path.basename(inspect.getfile(inspect.unwrap(target)))}:{inspect.getsourcelines(target)[1]})"
-    except (OSError, TypeError, SyntaxError):
-        return ""
+def marked_methods(cls: type) -> Object:
+    """Returns the handlers that a class defines itself."""
+    return {name: member for name, member in vars(cls).items() if hasattr(member, _TRIGGERS)}
 
 
 def _is_message(input: Object) -> bool:
     data = input["data"]
     return input["type"] == "mqtt.message" and isinstance(data, dict) and isinstance(data.get("topic"), str)
-
-
-def _payload(hint: Any, message: Object) -> Any:
-    """Decodes the payload of a plain MQTT message. A handler that asks for str or bytes gets it even if it is JSON."""
-    if isinstance(message.get("base64"), str):
-        if hint not in (bytes, Any):
-            raise _types.Invalid("payload", "is binary")
-        return base64.b64decode(message["base64"])
-
-    value = message.get("json", message.get("text"))
-    if hint is bytes:
-        return _json.utf8(message["text"] if "text" in message else _json.dumps(value))
-    if hint is str and not isinstance(value, str):
-        return _json.dumps(value)
-    return _types.decode(hint, value, "payload")

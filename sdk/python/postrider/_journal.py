@@ -8,15 +8,15 @@ from ._errors import Stuck
 from ._json import Object
 
 VERSION_KEY = "postrider_journal"
-VERSION = 3
+VERSION = 4
 
 
 class Journal:
     """The entries of a run, and the position within the entry that is being replayed or written."""
 
-    def __init__(self, state: Any) -> None:
+    def __init__(self, state: Any, original_name: str | None = None) -> None:
         if state is None:
-            state = {VERSION_KEY: VERSION, "journal": []}
+            state = {VERSION_KEY: VERSION, "journal": [], "original_name": original_name}
         if not isinstance(state, dict) or VERSION_KEY not in state:
             raise Stuck("the run's state is not the journal of a workflow; it was written by another kind of agent")
         if state[VERSION_KEY] not in range(1, VERSION + 1):
@@ -25,6 +25,11 @@ class Journal:
         self.entries: list[Object] = list(state["journal"])
         self.changes: list[str] = state.get("changed", [])
         self.next: Object | None = state.get("next")  # an entry that is committed, but not yet applied
+
+        upgraded = state[VERSION_KEY] < 4
+        self.original_name: str | None = original_name if upgraded else state.get("original_name")
+        inherited = self.entries[: None if upgraded else state.get("inherited", 0)]
+        self._inherited = {id(entry): entry for entry in inherited}
 
         # A replay begins at the latest abort, because the code before it has been given up.
         starts = [(i, e) for i, e in enumerate([*self.entries, self.next]) if e and e["kind"] in ("start", "abort")]
@@ -46,6 +51,11 @@ class Journal:
         self.entry, self.live, self._position = entry, live, 0
         if live:
             self.entries.append(entry)
+
+    @property
+    def legacy(self) -> bool:
+        """Whether the entry is older than version 4. The code must get the values that it got then, even wrong ones."""
+        return id(self.entry) in self._inherited
 
     @property
     def expected(self) -> str | None:
@@ -87,7 +97,8 @@ class Journal:
 
     def state(self, **status: Any) -> Object:
         """Returns the state to store. The status comes first, so that people see it."""
-        optional = {**status, "changed": self.changes, "next": self.next}
+        optional = {**status, "changed": self.changes, "next": self.next, "original_name": self.original_name}
+        optional["inherited"] = self._inherited and sum(id(entry) in self._inherited for entry in self.entries)
         return {
             VERSION_KEY: VERSION,
             **{key: value for key, value in optional.items() if value},

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import collections
 import dataclasses
 import datetime
 import decimal
@@ -38,7 +39,7 @@ def _parse_int(text: str) -> int | str:
 
 _decoder = json.JSONDecoder(parse_float=_parse_float)
 dumps = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False, allow_nan=False).encode
-_sorted_dumps = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False, sort_keys=True).encode
+sorted_dumps = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False, sort_keys=True).encode
 
 
 def loads(text: str) -> Any:
@@ -64,18 +65,32 @@ def checksum(value: Any) -> str:
 
 
 def digest(canonical: Any) -> str:
-    return hashlib.sha256(utf8(_sorted_dumps(canonical))).hexdigest()[:12]
+    return hashlib.sha256(utf8(sorted_dumps(canonical))).hexdigest()[:12]
 
 
 def encode(
-    value: Any, *, canonical: bool = False, state: bool = False, lossy: bool = False, kinds: set[type] | None = None
+    value: Any,
+    *,
+    canonical: bool = False,
+    state: bool = False,
+    lossy: bool = False,
+    kinds: set[type] | None = None,
+    path: str | None = None,
 ) -> Any:
     """Returns a copy of value that has only JSON types.
 
     The canonical form is the same in all languages. It leaves out the fields that have their default, so that a new
     optional field does not change a checksum. A state keeps its unknown fields. Only a lossy result may lack the fields
-    that Pydantic hides. kinds collects the dataclasses, and object for a model, whose parts are unknown.
+    that Pydantic hides. kinds collects the dataclasses, and object for a model, whose parts are unknown. With a path,
+    an error names the field.
     """
+    if path is not None:
+        try:
+            return encode(value, state=state, lossy=lossy)
+        except (TypeError, ValueError) as error:
+            failure = TypeError if isinstance(error, TypeError) else ValueError
+            raise failure(f"{error} (in {path}{_culprit(value, lossy)})") from None
+
     kind: Any = type(value)
     if value is None or kind is str or kind is int or kind is bool:
         return value
@@ -96,10 +111,10 @@ def encode(
                 fields[field.name] = part(getattr(value, field.name))
         return fields
 
-    if isinstance(value, (list, tuple)):
+    if isinstance(value, (list, tuple, collections.deque)):
         return [part(item) for item in value]
     if isinstance(value, (set, frozenset)):
-        return sorted(map(part, value), key=_sorted_dumps)
+        return sorted(map(part, value), key=sorted_dumps)
     if isinstance(value, enum.Enum):
         return part(value.value)
     if isinstance(value, (Mapping, float)):
@@ -111,6 +126,24 @@ def encode(
             _refuse_hidden(value, kind.__name__)
         return part(value.model_dump(mode="json", by_alias=True, exclude_defaults=canonical))
     return _encode_scalar(value)
+
+
+def _culprit(value: Any, lossy: bool) -> str:
+    """Returns the path of the part that cannot be encoded."""
+    kind: Any = type(value)
+    parts = [(f"[{i}]", item) for i, item in enumerate(value)] if isinstance(value, (list, tuple)) else []
+    if isinstance(value, dict):
+        parts = [(f".{key}", item) for key, item in value.items()]
+    elif hasattr(kind, "__dataclass_fields__") or is_model(kind):
+        names = kind.model_fields if is_model(kind) else [field.name for field in dataclass_fields(kind)]
+        parts = [(f".{name}", getattr(value, name, None)) for name in names]
+
+    for path, item in parts:
+        try:
+            encode(item, lossy=lossy)
+        except (TypeError, ValueError):
+            return path + _culprit(item, lossy)
+    return ""
 
 
 def is_model(hint: Any) -> bool:
@@ -171,6 +204,8 @@ def _encode_scalar(value: Any) -> Any:
         return int(value)
     if isinstance(value, (bytes, bytearray)):
         return base64.b64encode(value).decode()
+    if type(value).__module__ == "pydantic.networks":
+        return str(value)
 
     advice = "; is an await missing?" if hasattr(value, "__await__") else ""
     raise TypeError(f"a value of type {type(value).__name__} cannot be stored as JSON{advice}")

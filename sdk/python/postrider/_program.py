@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import os
 import sys
-from typing import Callable
+from typing import Any, Callable
 
-from . import _errors, _journal, _json
+from . import _errors, _hints, _journal, _json, _pydantic, _schema, _warnings
 from ._errors import Broken, Refused, StepError, Stuck
 from ._flow import WorkflowAgent
 from ._handler import HandlerAgent
@@ -23,6 +23,9 @@ class Program:
         self.tools = Tools()
         self.agents: dict[str, HandlerAgent | WorkflowAgent] = {}
         self.watched: set[str] = set()
+        self.tools.agents = self.agents
+        self.where = _errors.location(sys._getframe())
+        self.unserved: list[str] = []  # warnings about the rest of the process
 
     def add(self, agent: HandlerAgent | WorkflowAgent) -> None:
         check_name("agent", agent.name)
@@ -30,11 +33,37 @@ class Program:
             raise ValueError(f"there are two agents or workflows named {agent.name}")
         self.agents[agent.name] = agent
 
+    def names(self) -> set[str]:
+        return {*(f"the agent {name}" for name in self.agents), *(f"the tool {name}" for name in self.tools.by_name)}
+
+    def hints(self) -> dict[str, list[Any]]:
+        """Returns the types of each declaration."""
+        hints = {f"the agent {name}": agent.hints() for name, agent in self.agents.items()}
+        for name, tool in self.tools.by_name.items():
+            hints[f"the tool {name}"] = [tool.result, *(field.hint for field in tool.parameters.values())]
+        return hints
+
     def check(self) -> None:
-        for agent in self.agents.values():
-            agent.check()
-        for tool in self.tools.by_name.values():
-            tool.describe()
+        """Raises TypeError for an annotation or a trigger that would make a step fail."""
+        for hints in self.hints().values():
+            for hint in hints:
+                _schema.describe(hint, {})
+
+        sources = [hint for agent in self.agents.values() for hint in agent.hints()]
+        sources += [tool.result for tool in self.tools.by_name.values()]
+        self.tools.validators = [item for item in _hints.reachable(sources) if _pydantic.is_validator(item)]
+
+    def warnings(self) -> list[str]:
+        """Describes the declarations that can never take effect."""
+        return list(dict.fromkeys([*_warnings.of_program(self), *self.unserved]))
+
+    def adopt(self, other: Program) -> None:
+        """Adds the declarations that only the other program has."""
+        for name in other.agents.keys() - self.agents.keys():
+            self.add(other.agents[name])
+        for name in other.tools.by_name.keys() - self.tools.by_name.keys():
+            self.tools.add(other.tools.by_name[name])
+        self.watched |= other.watched
 
     def describe(self) -> Object:
         loaded = (vars(module).get("__file__") for module in list(sys.modules.values()) if hasattr(module, "__dict__"))
@@ -46,6 +75,7 @@ class Program:
             "subscriptions": [rule.describe() for rule in self.subscriptions()],
             "schedules": [{"spec": spec, "agent": agent, "run": run} for spec, agent, run in self.schedules()],
             **({"connects": connects} if connects else {}),
+            **({"warnings": warnings} if (warnings := self.warnings()) else {}),
             "files": sorted(sources | self.watched),
         }
 

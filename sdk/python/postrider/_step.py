@@ -6,7 +6,21 @@ import hashlib
 import sys
 from typing import Any, Callable, Protocol
 
-from . import _defaults, _effects, _errors, _failure, _guard, _json, _output, _tool, _trial, _types, _undo
+from . import (
+    _effects,
+    _errors,
+    _failure,
+    _guard,
+    _hints,
+    _json,
+    _notes,
+    _output,
+    _tool,
+    _transfer,
+    _trial,
+    _undo,
+    _values,
+)
 from ._effects import Reply
 from ._errors import Cancelled, Failure, Refused, Stuck, Timeout, Uncertain
 from ._execution import CHILDREN, TIMER, Execution, cancellation_text
@@ -23,7 +37,7 @@ MAX_UNREAD = 1000
 
 _SIDE_EFFECT_REMEDY = "every step repeats it, so move it into a tool, or into ctx.run if it only reads"
 _CAUSES = {Cancelled: "cancelled", Timeout: "timeout", Uncertain: "uncertain", Failure: "failure"}
-_INPUT_FIELDS = ("step", "tag", "now", "kind", "type", "data")
+_INPUT_FIELDS = ("step", "tag", "now", "kind", "type", "data", "types", "form")
 
 
 class RunFailed(Exception):
@@ -37,13 +51,13 @@ class Definition(Protocol):
     warned: set[str]
 
     @property
-    def data(self) -> _types.Field | None: ...
+    def data(self) -> _hints.Field | None: ...
 
 
 class Step:
     def __init__(self, agent: Definition, request: Object, heartbeat: Callable[[], None]) -> None:
         self.agent, self.request, self.heartbeat = agent, request, heartbeat
-        self.journal = Journal(request["state"])
+        self.journal = Journal(request["state"], request.get("original_name"))
         self.reply = Reply()
         self.execution = Execution(request, self.journal, self.reply)
         self.context = Workflow(request, self.execution, agent.tools)
@@ -102,7 +116,7 @@ class Step:
 
     def replay(self) -> None:
         self.reply.enabled = False
-        with _output.muted():
+        with _output.muted(), _errors.quiet():
             for entry in self.journal.entries[self.journal.first :]:
                 self._apply(entry, live=False)
                 if self.journal.expected is not None:
@@ -167,10 +181,10 @@ class Step:
                 self.execution.warn("workflow.late_result", {"type": type, "id": entry["op"]})
             return entry if entry["op"] in open else None
         if type != "start":
-            return {"kind": "input", "type": type, "data": data}
+            return {"kind": "input", "type": type, **_content(input)}
         if self.started:
             raise Refused("the workflow has already started in this run; use another run name")
-        return _start(data, _effects.asker(input))
+        return _start(_content(input), _effects.asker(input))
 
     def _append(self, entry: Object, salt: str = "") -> Object:
         # A new branch gives the step another ID, so an operation's ID is not reused after a rewind.
@@ -198,16 +212,17 @@ class Step:
         parameter, arguments = self.agent.data, []
         try:
             if parameter is not None and (entry["data"] is not None or parameter.required):
-                arguments.append(self.execution.defaults.decode(parameter.hint, entry["data"], "data"))
-        except _types.Invalid as error:
+                arguments.append(self.execution.defaults.decode(parameter.hint, entry, "data"))
+        except _errors.Invalid as error:
             if self.journal.live and self.request["input"] is not None:
                 raise Refused(f"invalid input: {error}") from None
             code = self.agent.function.__code__
             where = f"{code.co_filename.rpartition('/')[2]}:{code.co_firstlineno}"
             raise self.journal.mismatch(where, f"refuses its start data ({error})") from None
 
-        for argument in arguments:
-            _defaults.pin_factories(entry["data"], argument)
+        if parameter is not None:
+            pin = self.execution.defaults.pin
+            arguments = [pin(parameter.hint, entry, argument) for argument in arguments] or parameter.default()
         self.started, self.asker = True, entry.get("asker")
         self.execution.scheduler.spawn(self._main(arguments))
 
@@ -216,7 +231,9 @@ class Step:
         coroutine: Any = self.agent.function(self.context, *arguments)
         frame = coroutine.cr_frame
         try:
-            result = _encode_result(await coroutine, _errors.location(frame))
+            value = await coroutine
+            result = _encode_result(value, _errors.location(frame))
+            snapshot = _values.clone(value) if self.asker else None  # other branches may still change it
             if execution.scheduler.cancelled is not None:
                 raise execution.scheduler.cancelled
             if execution.gathers.interrupted_by is not None:  # the branches have not done their work
@@ -238,7 +255,10 @@ class Step:
             execution.record("fail", _errors.location(frame))
             await self._compensate(error)
         else:
-            self.reply.answer(self.asker, _effects.ANSWER, result)
+            if self.asker is not None:
+                self.reply.answer(
+                    self.asker, _effects.ANSWER, **self.context._pack(self.asker["agent"], "answer", snapshot)
+                )
             self._end("workflow.done", result, {"result": result})
 
     async def _finish_branches(self) -> None:
@@ -323,7 +343,9 @@ class Step:
         except Exception as error:
             raise RunFailed from error
         else:
-            self.journal.next = _result(id, "ok", _json.encode(value))
+            waiting = self.execution.open[id]
+            data, note = _transfer.result(waiting.hint, value, f"{self.agent.name}: ctx.{waiting}")
+            self.journal.next = {**_result(id, "ok", data), **_notes.field(note)}
         finally:
             self.execution.in_run = False
             _guard.active.reset(token)
@@ -353,7 +375,7 @@ class Step:
             return {"state": state, "next": "done" if "result" in self.outcome else "fail"}
 
         if self.restart is not None:
-            journal.entries = [{key: e[key] for key in _INPUT_FIELDS} for e in execution.unread]
+            journal.entries = [{key: e[key] for key in _INPUT_FIELDS if key in e} for e in execution.unread]
             journal.changes, journal.next = [], _start(self.restart.data, self.asker)
             return {"state": journal.state(waiting=["restart"], unread=execution.count_unread()), "next": "continue"}
 
@@ -374,8 +396,13 @@ def _encode_result(value: Any, where: str | None) -> Any:
         raise Stuck(f"{where}: the workflow's result is invalid: {error}") from None
 
 
-def _start(data: Any, asker: Object | None) -> Object:
-    return {"kind": "start", "data": data, **({"asker": asker} if asker else {})}
+def _content(input: Object) -> Object:
+    """Returns an input's data, with what is needed to read it."""
+    return {key: input[key] for key in ("data", "types", "form") if key in input}
+
+
+def _start(content: Object, asker: Object | None) -> Object:
+    return {"kind": "start", **content, **({"asker": asker} if asker else {})}
 
 
 def _result(id: str, status: str, data: Any, error: str = "", failure: Any = None) -> Object:
@@ -389,7 +416,8 @@ def _read_result(input: Object) -> Object | None:
     if type == "postrider.call.result":
         value = data.get("structured", data["result"])
         failure = value.get(_failure.KEY) if isinstance(value, dict) else None
-        return _result(data["id"], data["status"], value, data["error"], failure)
+        note = _notes.part(_notes.of(input), "result")
+        return {**_result(data["id"], data["status"], value, data["error"], failure), **_notes.field(note)}
     if not input.get("reply_to"):
         return None
 
@@ -398,4 +426,5 @@ def _read_result(input: Object) -> Object | None:
     if type == _effects.CANCEL_ANSWER:
         return _result(id, "cancelled" if fields.get("confirmed") else "unconfirmed", None)
     status = "error" if type == _effects.FAILED_ANSWER else "ok"
-    return _result(id, status, data, str(fields.get("error", "")), fields.get("failure"))
+    entry = _result(id, status, data, str(fields.get("error", "")), fields.get("failure"))
+    return {**entry, **_content(input)} if status == "ok" else entry

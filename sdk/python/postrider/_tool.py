@@ -10,12 +10,12 @@ import functools
 import inspect
 import re
 import threading
-from collections.abc import Coroutine
+from collections.abc import Container, Coroutine
 from dataclasses import dataclass
 from decimal import Decimal
 from typing import TYPE_CHECKING, Any, Callable, NamedTuple
 
-from . import _errors, _guard, _json, _types
+from . import _errors, _guard, _hints, _json, _notes, _pydantic, _schema, _transfer, _types
 from ._json import Object
 
 if TYPE_CHECKING:
@@ -63,8 +63,9 @@ class Tool:
         self.function, self.name, self.idempotent, self.approve = function, name, idempotent, approve
         self.concurrency = concurrency
         self.exclusive = concurrency == 1  # such tools take turns on the main thread
+        self.agents: Container[str] = ()  # of its app. Only they exchange type notes, with which a model could cheat.
 
-        for parameter in inspect.signature(function).parameters.values():
+        for parameter in _hints.signature(function).parameters.values():
             if parameter.kind not in (parameter.POSITIONAL_OR_KEYWORD, parameter.KEYWORD_ONLY):
                 raise TypeError(f"tool {name}: the parameter {parameter} cannot be passed by name")
 
@@ -74,6 +75,9 @@ class Tool:
                 raise _guard.misuse(
                     RuntimeError(f"{name} is a tool, so it must be performed with ctx.call({name}, ...)")
                 )
+            for parameter in list(_hints.signature(function).parameters.values())[len(args) :]:
+                if _pydantic.is_field(parameter.default) and not parameter.default.is_required():
+                    kwargs.setdefault(parameter.name, parameter.default.get_default(call_default_factory=True))
             return function(*args, **kwargs)
 
         vars(guarded)["__postrider_tool__"] = function
@@ -81,28 +85,28 @@ class Tool:
 
     # Annotations are resolved on first use, because they may name a class that is defined later.
     @functools.cached_property
-    def parameters(self) -> dict[str, _types.Field]:
-        return _types.parameters(self.function)
+    def parameters(self) -> dict[str, _hints.Field]:
+        return _hints.parameters(self.function)
 
     @functools.cached_property
     def result(self) -> Any:
-        return _types.result_hint(self.function)
+        return _hints.result_hint(self.function)
 
     @functools.cached_property
     def defaults(self) -> Object:
         """The defaults of the parameters that are JSON scalars."""
         found = {}
-        for name, parameter in inspect.signature(self.function).parameters.items():
-            if parameter.default is None or isinstance(parameter.default, (int, float, Decimal, str, enum.Enum)):
+        for name, parameter in _hints.signature(self.function).parameters.items():
+            default = parameter.default.default if _pydantic.is_field(parameter.default) else parameter.default
+            if default is None or isinstance(default, (int, float, Decimal, str, enum.Enum)):
                 with contextlib.suppress(TypeError, ValueError):
-                    _json.encode(parameter.default)
-                    found[name] = parameter.default
+                    _json.encode(default)
+                    found[name] = default
         return found
 
     def describe(self) -> Object:
-        _types.schema(self.result, {})
         definitions: Object = {}
-        schema = _types.object_schema(self.parameters, lambda hint: _types.schema(hint, definitions))
+        schema = _schema.describe_fields(self.parameters, lambda hint: _schema.describe(hint, definitions))
         if definitions:
             schema["$defs"] = definitions
 
@@ -123,26 +127,39 @@ class Tool:
             raise TypeError(f"{self.name} got the argument {min(repeated)} twice")
         return {**named, **kwargs}
 
-    def decode(self, arguments: Any) -> Object:
+    def decode(self, arguments: Any, own: bool = True) -> Object:
+        """Reads the arguments of a call. own says that an agent of the app has made it."""
+        arguments, note = _notes.detach(arguments) if own else (arguments, {})
+        self.check_names(arguments)
+        return _types.Reader().fields(self.parameters, arguments, "", note)
+
+    def check_names(self, arguments: Any) -> None:
         if not isinstance(arguments, dict):
-            raise _types.Invalid("arguments", "expected object")
-        if unknown := arguments.keys() - self.parameters.keys():
-            raise _types.Invalid(min(unknown), f"is not a parameter of {self.name}")
-        return _types.decode_fields(self.parameters, arguments, "")
+            raise _errors.Invalid("arguments", "expected object")
+
+        unknown = set(arguments)
+        for name, field in self.parameters.items():
+            unknown.discard(next((k for k in (name, *_pydantic.input_keys(name, field.info)) if k in arguments), name))
+        if unknown:
+            raise _errors.Invalid(min(unknown), f"is not a parameter of {self.name}")
 
     def perform(self, arguments: Any, call: Call, fake: Callable[..., Any] | None = None) -> Outcome:
+        own = call.agent in self.agents
         try:
-            values = self.decode(arguments)
-        except _types.Invalid as error:
+            values = self.decode(arguments, own)
+        except _errors.Invalid as error:
             return Outcome("error", f"invalid arguments: {error}")
         except BaseException as error:  # of a validator, so the function has not run
             return Outcome("error", f"invalid arguments: {_errors.last_line(error)}")
 
+        def pack(result: Any) -> Any:
+            return _notes.attach(*_transfer.result(self.result, result, self.name)) if own else _plain_result(result)
+
         if fake is None:
-            return attempt(call, functools.partial(self.function, **values), self.exclusive)
-        bound = inspect.signature(self.function).bind(**values)  # a fake may name its parameters differently
+            return attempt(call, functools.partial(self.function, **values), self.exclusive, pack)
+        bound = _hints.signature(self.function).bind(**values)  # a fake may name its parameters differently
         bound.apply_defaults()
-        return attempt(call, functools.partial(fake, *bound.args, **bound.kwargs), self.exclusive)
+        return attempt(call, functools.partial(fake, *bound.args, **bound.kwargs), self.exclusive, pack)
 
 
 class Request(NamedTuple):
@@ -152,22 +169,14 @@ class Request(NamedTuple):
     arguments: Any
     tool: Tool | None  # None if the tool was given by its name
 
-    def encode(self) -> Any:
-        """Returns the arguments as JSON. Wrong arguments for a function are the caller's bug, and not a failed call."""
-        arguments = _json.encode(self.arguments)
-        try:
-            if self.tool is not None:
-                self.tool.decode(arguments)
-        except _types.Invalid as error:
-            raise TypeError(f"invalid arguments for {self.name}: {error}") from None
-        return arguments
-
 
 class Tools:
     """The tools of an app."""
 
     def __init__(self) -> None:
         self.by_name: dict[str, Tool] = {}
+        self.agents: Container[str] = ()
+        self.validators: list[Any] = []  # those of Annotated through which the agents get their values
         self._by_function: dict[Callable[..., Any], Tool] = {}
 
     def add(self, tool: Tool) -> None:
@@ -205,6 +214,45 @@ class Tools:
                 )
         return Request(tool.name, arguments, tool)
 
+    def encode(self, request: Request, check: bool = True) -> Any:
+        """Returns the arguments as JSON. Wrong arguments for a function are the caller's bug, and not a failed call."""
+        data, tool = _json.encode(request.arguments, path=request.name), self.by_name.get(request.name)
+        if tool is None:
+            _transfer.warn_unsent(_transfer.describe(request.arguments, data), f"an argument of {request.name}")
+            return data
+
+        try:
+            return _notes.attach(data, self._note(tool, request.arguments, data))
+        except Exception as error:
+            if not check or request.tool is None:
+                return _notes.attach(data, {})
+            if isinstance(error, _errors.Invalid):
+                raise TypeError(f"invalid arguments for {request.name}: {error}") from None
+            raise
+
+    def with_plain_result(self, request: Object) -> Object:
+        """Moves the type note of a call's result to the place where any other input has it."""
+        input = request["input"]
+        if not input or input["type"] != "postrider.call.result" or input["data"].get("tool") not in self.by_name:
+            return request
+
+        result, note = _notes.detach(input["data"].get("result"))
+        data = {**input["data"], "result": result}
+        return {**request, "input": {**input, "data": data, **_notes.field(_notes.join([("result", note)]))}}
+
+    def _note(self, tool: Tool, arguments: Any, data: Any) -> _notes.Note:
+        tool.check_names(data)
+        notes = {}
+        for name, field in tool.parameters.items():
+            if name not in data:
+                _types.Reader().fields({name: field}, data, "", {})
+                continue
+
+            value = arguments[name] if isinstance(arguments, dict) else getattr(arguments, name, data[name])
+            validated = self.validators and any(item in self.validators for item in _hints.reachable([field.hint]))
+            notes[name] = _transfer.argument(field.hint, value, data[name], name, tool.name, bool(validated))
+        return _notes.join(notes.items())
+
 
 def check_name(what: str, name: str) -> None:
     if not re.fullmatch(r"[A-Za-z0-9_-]{1,64}", name):
@@ -215,12 +263,18 @@ _WRONG_THREAD = re.compile("(same|main|different) thread")
 _THREAD_ADVICE = " (declare the tool with concurrency=1 to run it on the main thread)"
 
 
-def attempt(call: Call, function: Callable[[], Any], exclusive: bool = False) -> Outcome:
+def _plain_result(result: Any) -> Any:
+    return _json.encode(result, path="result")
+
+
+def attempt(
+    call: Call, function: Callable[[], Any], exclusive: bool = False, pack: Callable[[Any], Any] = _plain_result
+) -> Outcome:
     """Performs one attempt of a call. Only a Failure says that the action has not happened."""
     token = _current.set(call)
     try:
         result = _finish_here(function()) if exclusive else finish(function())
-        return Outcome("ok", _json.dumps(_json.encode(result)))
+        return Outcome("ok", _json.dumps(pack(result)))
     except _errors.Failure as error:
         return Outcome("error", str(error) or type(error).__name__, error)
     except BaseException as error:

@@ -21,3 +21,9 @@ def overlap(first: str, second: str) -> bool:
         if x != y and "+" not in (x, y):
             return False
     return len(a) == len(b) or ["#"] in (a[len(b) :], b[len(a) :])
+
+
+def covers(wide: str, narrow: str) -> bool:
+    """Reports whether the first filter matches every topic of the second."""
+    samples = [narrow.replace("#", rest).replace("+", "\0") for rest in ("\0", "\0" + "/\0" * len(wide))]
+    return all(overlap(wide, topic) for topic in [*samples, narrow.removesuffix("/#").replace("+", "\0")])

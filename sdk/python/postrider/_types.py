@@ -1,337 +1,277 @@
-"""Validates JSON against type annotations, and describes annotations as JSON Schema."""
+"""Converts JSON to the types of annotations."""
 
 from __future__ import annotations
 
-import base64
+import collections
 import collections.abc as abc
 import contextlib
-import dataclasses
 import datetime
-import decimal
 import enum
 import functools
-import inspect
 import re
 import types
 import typing
-import uuid
-from typing import Any, Callable, Literal, NamedTuple, Union
+from typing import Annotated, Any, NamedTuple, Union
 
-from . import _json
+from . import _errors, _hints, _json, _notes, _pydantic, _records, _scalars, _validators, _values
+from ._errors import Invalid, validation
 from ._json import Object
+from ._notes import Note
+from ._scalars import expect
 
-
-class Invalid(ValueError):
-    """A value does not have its declared type. The message names the field, and never quotes the value."""
-
-    def __init__(self, path: str, problem: str) -> None:
-        super().__init__(f"{path}: {problem}")
-        self.path = path
-
-
-class Field(NamedTuple):
-    hint: Any
-    required: bool
-
-
-def _parse_time(kind: Any, text: str) -> Any:
-    """Parses RFC 3339. Before Python 3.11, fromisoformat refuses a Z and most fractions of a second."""
-    text = re.sub(r"\.(\d+)", lambda digits: "." + digits[1][:6].ljust(6, "0"), text)
-    return kind.fromisoformat(re.sub("[Zz]$", "+00:00", text))
-
-
-def _parse_decimal(text: str) -> decimal.Decimal:
-    number = decimal.Decimal(text)
-    if not number.is_finite():
-        raise ValueError(text)
-    return number
-
-
-# The types that JSON holds as strings: the format's name, and its parser.
-_FORMATS: dict[Any, tuple[str, Callable[[str], Any]]] = {
-    datetime.datetime: ("date-time", functools.partial(_parse_time, datetime.datetime)),
-    datetime.time: ("time", functools.partial(_parse_time, datetime.time)),
-    datetime.date: ("date", datetime.date.fromisoformat),
-    decimal.Decimal: ("decimal", _parse_decimal),
-    uuid.UUID: ("uuid", uuid.UUID),
-    bytes: ("base64", functools.partial(base64.b64decode, validate=True)),
-}
-_JSON_TYPES: dict[Any, str] = {
-    type(None): "null",
-    bool: "boolean",
-    int: "integer",
-    float: "number",
-    str: "string",
-    list: "array",
-    dict: "object",
-}
-_COLLECTIONS: dict[Any, Any] = {
-    list: list,
+COLLECTIONS: dict[Any, Any] = {
+    **{kind: kind for kind in _values.ARRAYS},
     abc.Sequence: list,
     abc.Iterable: list,
-    tuple: tuple,
-    set: set,
     abc.Set: set,
-    frozenset: frozenset,
 }
-_MAPPINGS = (dict, abc.Mapping, abc.MutableMapping)
-_UNIONS = (Union, getattr(types, "UnionType", Union))
+MAPPINGS: dict[Any, Any] = {
+    **{kind: kind for kind in (dict, collections.Counter, collections.OrderedDict, collections.defaultdict)},
+    abc.Mapping: dict,
+    abc.MutableMapping: dict,
+}
 
 
-def decode(hint: Any, value: Any, path: str, *, state: bool = False) -> Any:
-    """Converts JSON to the type hint, or raises Invalid. The result shares nothing with value.
+class Reader(NamedTuple):
+    """The rules for reading a value, which depend on where it comes from."""
 
-    Fields that a dataclass does not declare are ignored, because devices add their own. Within a state they are kept.
-    """
-    if hint is Any or hint is object:
-        return _json.copy(value)
-    if type(hint) is type and _is_plain_dataclass(hint):  # most states and inputs, so they come first
-        return _decode_record(hint, _expect(dict, value, path), path, state)
-    if hint in (str, int, bool, float, type(None)):
-        return value if type(value) is hint else _decode_scalar(hint, value, path)
+    state: bool = False  # its records have been validated before, and keep their unknown fields
+    input: bool = False  # a null that a field refuses counts as absent
+    text: bool = False  # a string may spell a number, a boolean or an absent value
+    legacy: bool = False  # it is replayed from a journal before version 4
+    annotated: str = "convert"  # what the metadata of Annotated does: convert, check, tolerate or nothing
+    untyped: bool = False  # the note supplies the types that the hint lacks
+    exact: bool = False  # each part must have its noted type
+    in_model: bool = False  # Pydantic has written it
 
-    origin, arguments = typing.get_origin(hint) or hint, typing.get_args(hint)
-    if origin in _UNIONS:
-        return _decode_union(arguments, value, path, state)
-    if origin in _COLLECTIONS:
-        return _decode_array(origin, arguments, _expect(list, value, path), path, state)
-    if origin in _MAPPINGS:
-        key_hint, item_hint = arguments or (str, Any)
-        return {
-            _decode_key(key_hint, key, path): decode(item_hint, item, f"{path}.{key}", state=state)
-            for key, item in _expect(dict, value, path).items()
-        }
+    @property
+    def blanks(self) -> tuple[Any, ...]:
+        return (None, "") if self.text else (None,) if self.input else ()
 
-    if (choices := _choices(hint)) is not None:
-        for choice in choices:
-            if _json.encode(choice) == value and isinstance(_json.encode(choice), bool) == isinstance(value, bool):
-                return choice
-        raise Invalid(path, "must be one of " + ", ".join(_json.dumps(_json.encode(c)) for c in choices))
-    if origin in _FORMATS:
-        return _decode_format(origin, value, path)
-    if _json.is_model(origin):
-        with _validator(path):
-            return origin.model_validate_json(_json.utf8(_json.dumps(value)))
-    if _is_record(origin):
-        return _decode_record(origin, _expect(dict, value, path), path, state)
-    return decode(_underlying(hint), value, path, state=state)
+    def read(self, hint: Any, value: Any, path: str, note: Note) -> Any:
+        """Converts JSON to the type hint, or raises Invalid. The result shares nothing with value."""
+        if not note:
+            return value if type(value) is hint and hint in _json.SCALARS else self._convert(hint, value, path, note)
 
+        checks = "validated" in note and self.annotated == "convert"
+        result = (self._replace(annotated="check") if checks else self)._convert(hint, value, path, note)
+        kind = type(result)
+        if self.exact and "type" in note and _notes.subclass(kind, note["type"]) is not kind:
+            raise Invalid(path, f"was sent as {note['type']}")
+        if "zone" in note and kind in (datetime.datetime, datetime.time) and _values.zone(result) is None:
+            return _scalars.in_zone(result, note["zone"], path)
+        return result
 
-def schema(hint: Any, definitions: Object, enclosing: tuple[Any, ...] = ()) -> Object:
-    """Describes what decode accepts, and adds what it refers to to definitions. An unsupported type is a TypeError."""
-    if hint is Any or hint is object or hint in enclosing:
-        return {}
-    if hint in (str, int, bool, float, type(None)):
-        return {"type": _JSON_TYPES[hint]}
+    def fields(self, fields: dict[str, _hints.Field], value: Object, prefix: str, note: Note) -> Object:
+        """Reads the declared members of an object. It ignores the others, because devices add their own."""
+        decoded = {}
+        for name, field in fields.items():
+            key = name
+            if field.info is not None and name not in value and not self.legacy:
+                key = next((alias for alias in _pydantic.input_keys(name, field.info) if alias in value), name)
 
-    def part(inner: Any) -> Object:
-        return schema(inner, definitions, (*enclosing, hint))
+            if key in value:
+                try:
+                    decoded[name] = self.read(field.hint, value[key], prefix + key, _notes.part(note, key))
+                    continue
+                except Invalid:
+                    if field.required or value[key] not in self.blanks or "type" in note:
+                        raise
+            if field.required:
+                raise Invalid(prefix + name, "is missing")
+            decoded.update((name, default) for default in field.default())
+        return decoded
 
-    origin, arguments = typing.get_origin(hint) or hint, typing.get_args(hint)
-    if origin in _UNIONS:
-        return {"anyOf": [part(a) for a in arguments]}
-    if origin in _COLLECTIONS:
-        items = [part(a) for a in arguments if a is not ...] or [{}]
-        return {"type": "array", "items": items[0] if len(items) == 1 else {"anyOf": items}}
-    if origin in _MAPPINGS:
-        return {"type": "object", "additionalProperties": part(arguments[1]) if arguments else {}}
+    def _convert(self, hint: Any, value: Any, path: str, note: Note) -> Any:
+        if hint is Any or hint is object:
+            return self._any(value, path, note) if note else _json.copy(value)
+        if type(hint) is type and hasattr(hint, "__dataclass_fields__"):  # most states and inputs, so they come first
+            return _records.read(self, hint, hint, value, path, note)
+        if hint in (str, int, bool, float, type(None)):
+            return _scalars.read(hint, value, path, self.text)
 
-    if (choices := _choices(hint)) is not None:
-        return {"enum": [_json.encode(c) for c in choices]}
-    if origin in _FORMATS:
-        return {"type": "string", "format": _FORMATS[origin][0]}
-    if _json.is_model(origin):
-        described: Object = origin.model_json_schema()
-        definitions.update(described.pop("$defs", {}))
-        return described
-    if _is_record(origin):
-        return object_schema(record_fields(origin), part)
-    return part(_underlying(hint))
+        origin, arguments = typing.get_origin(hint) or hint, typing.get_args(hint)
+        if origin is Annotated:
+            return self._annotated(arguments[0], arguments[1:], value, path, note)
+        if origin in _hints.UNIONS:
+            return self._union(arguments, value, path, note)
+        if origin in COLLECTIONS or _hints.is_named_tuple(origin):
+            return self._array(origin, arguments, value, path, note)
+        if origin in MAPPINGS:
+            return self._mapping(origin, arguments, expect(dict, value, path), path, note)
 
+        if (choices := _scalars.choices(hint)) is not None:
+            return _scalars.read_choice(choices, value, path, self.text)
+        if origin in _scalars.FORMATS and not self.in_model:
+            return _scalars.read_format(origin, value, path)
+        if _json.is_model(origin) or _hints.is_record(origin):
+            return _records.read(self, origin, hint, value, path, note)
+        if (inner := _hints.underlying(hint)) is not None:
+            return self.read(inner, value, path, note)
 
-def object_schema(fields: dict[str, Field], describe: Callable[[Any], Object]) -> Object:
-    return {
-        "type": "object",
-        "properties": {name: describe(field.hint) for name, field in fields.items()},
-        "required": [name for name, field in fields.items() if field.required],
-    }
+        adapter = _pydantic.adapter(hint) if self.in_model else _pydantic.own_type(hint)
+        with validation(path):
+            return adapter.validate_json(_json.utf8(_json.dumps(value)))
 
+    def _any(self, value: Any, path: str, note: Note) -> Any:
+        """Reads a value without a type. It stays plain JSON, on which apps rely, except for the keys in a state."""
+        if self.untyped and (kind := _notes.lookup(note.get("type", ""))) is not None:
+            with contextlib.suppress(TypeError):
+                return self._convert(kind, value, path, note)
 
-def resolve(target: Any) -> Object:
-    """Resolves the annotations of a function or a class."""
-    try:
-        return typing.get_type_hints(target)
-    except (NameError, TypeError) as error:
-        advice = "; before Python 3.10, write Optional[X] or Union[X, Y]" if "for |" in str(error) else ""
-        raise TypeError(f"cannot resolve the annotations of {target.__qualname__}: {error}{advice}") from None
+        if self.input and "type" in note and not self.exact:
+            _errors.warn(path, f"was sent as {note['type']}, but arrives as plain JSON; declare its type")
+        parts = {key: item for key, item in note.items() if key != "type"}
+        return self._convert(type(value), value, path, parts)
 
+    def _annotated(self, hint: Any, metadata: tuple[Any, ...], value: Any, path: str, note: Note) -> Any:
+        rules = () if self.legacy or self.annotated == "nothing" else _pydantic.rules(metadata)
+        if not rules:
+            return self.read(hint, value, path, note)
 
-def parameters(function: Callable[..., Any]) -> dict[str, Field]:
-    hints = resolve(function)
-    return {
-        name: _field(hints.get(name, Any), parameter.default, parameter.default is parameter.empty)
-        for name, parameter in inspect.signature(function).parameters.items()
-    }
+        adapter = _pydantic.adapter(outermost(hint), *rules)
+        parsers = [r for r in rules if _pydantic.is_validator(r) and type(r).__name__ != "AfterValidator"]
+        if self.annotated == "convert" and parsers and "type" not in note:
+            with validation(path):
+                parsed = adapter.validate_python(_json.copy(value))
+            return self.read(hint, _json.encode(parsed), path, {}) if type(parsed) in (dict, list) else parsed
 
+        read = self.read(hint, value, path, note)
+        with validation(path):
+            if self.annotated == "convert":
+                valid = adapter.validate_python(_values.clone(read))
+                return valid if _values.difference(read, valid) else read
 
-def result_hint(function: Callable[..., Any]) -> Any:
-    """Returns the type of a function's result. None counts as any type, because an operator may resolve a call with any."""
-    if not (inspect.isfunction(function) or inspect.ismethod(function)) or "return" not in function.__annotations__:
-        return Any
-    hint = resolve(function)["return"]
-    return Any if hint is type(None) else hint
+            adapter = _pydantic.adapter(outermost(hint), *(rule for rule in rules if rule not in parsers))
 
+            def build(fields: Object) -> Any:
+                return types.SimpleNamespace(**{name: adapter.validate_python(fields[name]) for name in fields})
 
-@functools.lru_cache(maxsize=1024)
-def record_fields(kind: Any) -> dict[str, Field]:
-    """Returns the fields of a dataclass or a TypedDict."""
-    hints = resolve(kind)
-    if not dataclasses.is_dataclass(kind):
-        return {name: Field(hint, name in kind.__required_keys__) for name, hint in hints.items()}
+            parent, _, name = path.rpartition(".")
+            with contextlib.suppress(*[Exception] if self.annotated == "tolerate" else []):
+                valid = getattr(_validators.rebuild(build, {name: read}, parent), name)
+                return valid if _values.difference(read, valid) else read
+        return read
 
-    missing = dataclasses.MISSING
-    return {
-        f.name: _field(hints[f.name], f.default, f.init and f.default is missing and f.default_factory is missing)
-        for f in dataclasses.fields(kind)
-    }
+    def _union(self, alternatives: tuple[Any, ...], value: Any, path: str, note: Note) -> Any:
+        if len(alternatives) == 2 and alternatives[1] is type(None) and value != "":
+            return None if value is None else self.read(alternatives[0], value, path, note)
+        if type(value) in alternatives and not note:
+            return _json.copy(value)
 
+        for hint in alternatives if note.keys() - {"validated"} else ():
+            kind = typing.get_origin(hint) or hint
+            if "type" in note and _values.members_of(kind) is not None:
+                if _notes.subclass(kind, note["type"]) is not None:  # if it is invalid, it must not become another
+                    return self.read(hint, value, path, note)
+                continue
+            with contextlib.suppress(Invalid):
+                return self._replace(exact=True).read(hint, value, path, note)
 
-def decode_fields(fields: dict[str, Field], value: Object, prefix: str, *, state: bool = False) -> Object:
-    decoded = {}
-    for name, (hint, required) in fields.items():
-        if name in value:
-            item = value[name]
-            is_valid = type(item) is hint and hint in _json.SCALARS
-            decoded[name] = item if is_valid else decode(hint, item, prefix + name, state=state)
-        elif required:
-            raise Invalid(prefix + name, "is missing")
-    return decoded
+        if type(value) in alternatives:
+            return self.read(type(value), value, path, note)
+        if self.blanks and type(value) is not dict:
+            with contextlib.suppress(Invalid):
+                return self._replace(input=False, text=False)._best_fit(alternatives, value, path, note)
+        return self._best_fit(alternatives, value, path, note)
 
+    def _best_fit(self, alternatives: tuple[Any, ...], value: Any, path: str, note: Note) -> Any:
+        """Returns the first alternative that accepts the value, unless a later one also uses members that it ignores."""
+        errors: list[Invalid] = []
+        best, ignored = None, None
+        for hint in alternatives:
+            try:
+                result = self.read(hint, value, path, note)
+            except Exception as error:
+                if ignored is None and not isinstance(error, Invalid):
+                    raise
+                errors += [error] if isinstance(error, Invalid) and hint is not type(None) else []
+                continue
 
-def _field(hint: Any, default: Any, required: bool) -> Field:
-    return Field(typing.Optional[hint] if default is None and hint is not Any else hint, required)
+            unused = set(_records.unused(value, result))
+            if ignored is None or (unused < ignored and _records.has_record(hint)):
+                best, ignored = result, unused
+            elif unused == ignored and "type" in note and _values.members(result) and _values.members(best):
+                raise Invalid(path, f"was sent as {note['type']}, which is not one of its types")
+            if self.legacy or not (ignored or note):
+                break
 
+        if ignored is None:
+            raise max(errors, key=lambda error: len(error.path))  # the alternative that got furthest
+        return best
 
-def _is_record(kind: Any) -> bool:
-    return isinstance(kind, type) and (dataclasses.is_dataclass(kind) or hasattr(kind, "__required_keys__"))
+    def _array(self, origin: Any, arguments: tuple[Any, ...], value: Any, path: str, note: Note) -> Any:
+        is_single = self.text and type(value) is str and value and "." in path  # a form's field that occurs once
+        items = [value] if is_single else expect(list, value, path)
+        kind = _container(origin, COLLECTIONS, note)
+        if kind not in COLLECTIONS and (origin is not tuple or not arguments):
+            origin, arguments = tuple, tuple(field.hint for field in _hints.record_fields(kind).values())
 
+        hints = [arguments[0] if arguments else Any] * len(items)
+        if origin is tuple and arguments and ... not in arguments:
+            if len(arguments) != len(items):
+                raise Invalid(path, f"expected {len(arguments)} items, got {len(items)}")
+            hints = list(arguments)
 
-@functools.lru_cache(maxsize=1024)
-def _is_plain_dataclass(kind: Any) -> bool:
-    return dataclasses.is_dataclass(kind) and not _json.is_model(kind)
+        decoded = [self.read(hints[i], item, f"{path}[{i}]", _notes.part(note, i)) for i, item in enumerate(items)]
+        if kind is list:
+            return decoded
+        with validation(path):  # an item of a set may be unhashable
+            return (
+                kind(decoded, note.get("maxlen"))
+                if kind is collections.deque
+                else getattr(kind, "_make", kind)(decoded)
+            )
 
+    def _mapping(self, origin: Any, arguments: tuple[Any, ...], value: Object, path: str, note: Note) -> Any:
+        key_hint, item_hint = (*arguments, Any, Any)[:2]
+        decoded = _container(origin, MAPPINGS, note)()
+        if isinstance(decoded, collections.defaultdict):
+            decoded.default_factory = _records.factory(note.get("factory", ""))
 
-@functools.lru_cache(maxsize=1024)
-def _computed_fields(kind: Any) -> list[str]:
-    """Returns the fields of a dataclass that its constructor does not take."""
-    return [field.name for field in dataclasses.fields(kind) if not field.init]
+        for key, item in value.items():
+            inner = f"{path}.{key}"
+            if note or key_hint not in (str, Any):
+                read = self._key(key_hint, key, inner, _notes.part(note.get("keys", {}), key))
+                if read in decoded and not self.legacy:
+                    raise Invalid(inner, "repeats another key")
+            else:
+                read = key
+            decoded[read] = self.read(item_hint, item, inner, _notes.part(note, key))
+        return decoded
 
+    def _key(self, hint: Any, key: str, path: str, note: Note) -> Any:
+        reader = self._replace(untyped=True) if self.state and note else self
+        is_integer = re.fullmatch(r"-?[0-9]{1,100}", key)
+        if is_integer and note and (hint is not Any or reader.untyped):
+            with contextlib.suppress(Invalid):
+                if issubclass(_notes.lookup(note["type"]) or enum.Enum, (int, enum.Enum)):
+                    return reader._replace(exact=True).read(hint, int(key), path, note)
 
-def _choices(hint: Any) -> list[Any] | None:
-    if typing.get_origin(hint) is Literal:
-        return list(typing.get_args(hint))
-    return list(hint) if isinstance(hint, enum.EnumMeta) else None
-
-
-def _underlying(hint: Any) -> Any:
-    """Unwraps a NewType, a type alias or a type variable."""
-    if isinstance(hint, typing.TypeVar):
-        return Any
-    for attribute in ("__supertype__", "__value__"):
-        if hasattr(hint, attribute):
-            return getattr(hint, attribute)
-    raise TypeError(f"the type {hint!r} cannot be read from JSON; use a dataclass, a TypedDict or a Pydantic 2 model")
-
-
-def _expect(kind: Any, value: Any, path: str) -> Any:
-    if type(value) is not kind:
-        raise Invalid(path, f"expected {_JSON_TYPES[kind]}, got {_JSON_TYPES[type(value)]}")
-    return value
-
-
-def _decode_scalar(kind: Any, value: Any, path: str) -> Any:
-    if kind is float and type(value) is int:
-        return value  # as a float, 17 would be written back as 17.0
-    if kind is int and type(value) is float and value.is_integer():
-        return int(value)
-    return _expect(kind, value, path)
-
-
-def _decode_format(kind: Any, value: Any, path: str) -> Any:
-    name, parse = _FORMATS[kind]
-    if kind is decimal.Decimal and type(value) in (int, float):
-        value = repr(value)
-    text = _expect(str, value, path)
-    try:
-        return parse(text)
-    except (ValueError, ArithmeticError):
-        raise Invalid(path, f"is not a valid {name}") from None
-
-
-def _decode_key(hint: Any, key: str, path: str) -> Any:
-    try:
-        return decode(hint, key, f"{path}.{key}")
-    except Invalid:
-        if not re.fullmatch(r"-?[0-9]{1,100}", key):
-            raise
-        return decode(hint, int(key), f"{path}.{key}")
-
-
-def _decode_union(alternatives: tuple[Any, ...], value: Any, path: str, state: bool) -> Any:
-    if type(value) in alternatives:
-        return _json.copy(value)
-
-    errors = []
-    for hint in alternatives:
         try:
-            return decode(hint, value, path, state=state)
-        except Invalid as error:
-            if hint is not type(None):
-                errors.append(error)
-    raise max(errors, key=lambda error: len(error.path))  # the alternative that got furthest
+            return reader.read(hint, key, path, note)
+        except Invalid:
+            if not is_integer and hint is not Any:
+                raise
+            return reader.read(hint, int(key), path, note) if is_integer else key
 
 
-def _decode_array(origin: Any, arguments: tuple[Any, ...], items: list[Any], path: str, state: bool) -> Any:
-    hints = [arguments[0] if arguments else Any] * len(items)
-    if origin is tuple and arguments and ... not in arguments:
-        if len(arguments) != len(items):
-            raise Invalid(path, f"expected {len(arguments)} items, got {len(items)}")
-        hints = list(arguments)
-
-    decoded = [decode(hints[i], item, f"{path}[{i}]", state=state) for i, item in enumerate(items)]
-    with _validator(path):  # an item of a set may be unhashable
-        return _COLLECTIONS[origin](decoded)
+def for_input(input: Object) -> Reader:
+    """Returns the reader for the data of an input, or of its journal entry."""
+    return Reader(input=True, text=bool(input.get("form")))
 
 
-def _decode_record(kind: Any, value: Object, path: str, state: bool) -> Any:
-    fields = record_fields(kind)
-    decoded = decode_fields(fields, value, path + ".", state=state)
-    unknown = {name: value[name] for name in value if name not in fields} if state and len(value) > len(decoded) else {}
-    if not _is_plain_dataclass(kind):
-        return {**unknown, **decoded}
-
-    names = _computed_fields(kind)
-    computed = {name: decoded.pop(name) for name in names if name in decoded} if names else {}
-    try:
-        record = kind(**decoded)
-    except Exception:
-        with _validator(path):  # entering it takes longer than the constructor
-            raise
-    for name, item in computed.items():
-        object.__setattr__(record, name, item)
-    if unknown and hasattr(record, "__dict__"):
-        vars(record)[_json.UNKNOWN_FIELDS] = unknown
-    return record
+def outermost(hint: Any) -> Any:
+    """Returns the type with which Pydantic applies metadata to a value whose parts are already validated."""
+    kinds = [typing.get_origin(kind) or kind for kind in _hints.alternatives(hint)]
+    kinds = [COLLECTIONS.get(kind, dict if kind in MAPPINGS else kind) for kind in kinds]
+    known = (*_scalars.JSON_TYPES, *_scalars.FORMATS, *COLLECTIONS)
+    union: Any = Union
+    return functools.reduce(lambda a, b: union[a, b], [kind if kind in known else Any for kind in kinds])
 
 
-@contextlib.contextmanager
-def _validator(path: str) -> abc.Iterator[None]:
-    """Turns the errors of Pydantic and of __post_init__ into Invalid."""
-    try:
-        yield
-    except (ValueError, TypeError, AssertionError) as error:
-        if not hasattr(error, "errors"):
-            raise Invalid(path, str(error) or "is invalid") from None
-        first = error.errors()[0]
-        inner = "".join(f"[{part}]" if isinstance(part, int) else f".{part}" for part in first["loc"])
-        raise Invalid(path + inner, first["msg"]) from None
+def _container(origin: Any, known: dict[Any, Any], note: Note) -> Any:
+    """Returns the noted class of a container if the declared one allows it."""
+    noted: Any = _notes.lookup(note["type"]) if "type" in note else None
+    allowed = (noted in known or _hints.is_named_tuple(noted)) and issubclass(noted, origin)
+    return noted if allowed else known.get(origin, origin)

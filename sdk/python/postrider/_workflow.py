@@ -10,8 +10,8 @@ from collections.abc import Awaitable, Coroutine
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Callable, NoReturn, TypeVar, cast, overload
 
-from . import _effects, _fingerprints, _guard, _json, _time, _types, _undo
-from ._effects import Effects
+from . import _effects, _fingerprints, _guard, _hints, _json, _notes, _schema, _time, _undo
+from ._effects import Effects, Reply
 from ._errors import Cancelled
 from ._execution import Execution, Selected
 from ._guard import FOREIGN_AWAIT
@@ -29,8 +29,9 @@ V = TypeVar("V")
 class _Deferred(Effects):
     """Checks and copies the arguments of send or publish now, and keeps the effect for later."""
 
-    def __init__(self) -> None:
-        pass
+    def __init__(self, context: Effects, legacy: bool) -> None:
+        vars(self).update(vars(context), _reply=Reply())
+        self._reply.enabled = not legacy
 
     def _act(self, field: str, item: Object, action: str | None = None, arguments: Any = None) -> None:
         self.field, self.item, self.action, self.arguments = field, item, action or "", arguments
@@ -86,8 +87,9 @@ class Workflow(Effects):
     """
 
     def __init__(self, request: Object, execution: Execution, tools: Tools) -> None:
-        super().__init__(request, execution.reply)
-        self._execution, self._tools = execution, tools
+        super().__init__(request, execution.reply, tools)
+        self.original_name = execution.journal.original_name or self.run_name
+        self._execution, self._checks = execution, bool(request.get("replay"))
         self._changes: dict[str, bool] = {}
         self._latest_calls: dict[str, Operation[Any]] = {}  # by tool
 
@@ -127,7 +129,7 @@ class Workflow(Effects):
         """
         request = self._tools.request(tool, args, kwargs, timeout=timeout, retry=retry, backoff=backoff != "1s")
         hint = Any if request.tool is None else request.tool.result
-        attempt = functools.partial(self._execution.call, *self._prepare(request, timeout), hint=hint)
+        attempt = functools.partial(self._execution.call, *self._prepare(request, timeout, bool(retry)), hint=hint)
         operation = self._with_retries(f"call {request.name}", attempt, retry, backoff)
 
         previous, self._latest_calls[request.name] = self._latest_calls.get(request.name), operation
@@ -149,7 +151,7 @@ class Workflow(Effects):
         if tool in (self.send, self.publish):
             if retry or backoff != "1s":
                 raise TypeError("retry and backoff apply only to a tool")
-            effect = _Deferred()
+            effect = _Deferred(self, self._execution.journal.legacy)
             getattr(effect, cast(Any, tool).__name__)(*args, **kwargs)
             checksum = self._execution.defaults.checksum(effect.arguments)
             return self._register(_undo.item(effect.field, effect.item, effect.action, checksum))
@@ -157,7 +159,7 @@ class Workflow(Effects):
             raise TypeError("ctx.undo takes a tool, ctx.send or ctx.publish, followed by its arguments")
 
         request = self._tools.request(tool, args, kwargs, retry=retry, backoff=backoff != "1s")
-        call, checksum = self._prepare(request, None)
+        call, checksum = self._prepare(request, None, True)
         if (declared := self._tools.by_name.get(request.name)) is not None and isinstance(call["args"], dict):
             self._execution.defaults.pin_arguments(declared.name, declared.defaults, call["args"])
         self._register(_undo.item("calls", call, request.name, checksum, **_retries(retry, backoff)))
@@ -276,7 +278,7 @@ class Workflow(Effects):
 
         With the type start, it runs a child workflow. That is cancelled if this one stops meanwhile, unless detach is set.
         """
-        question = _effects.command(agent, run, type, _json.encode(data))
+        question = {**_effects.command(agent, run, type), **self._pack(agent, type, data)}
         if timeout is not None:
             question["expires_in"] = _time.expiry(timeout)  # nobody would wait for the answer
 
@@ -328,7 +330,8 @@ class Workflow(Effects):
         """Starts the function again with this data and an empty journal. It keeps unread inputs, but no undo."""
         if self._execution.stopped is not None:
             raise self._execution.scheduler.show(Cancelled(self._execution.stopped))
-        raise Restart(_json.encode(data))
+        plain = _json.encode(data, path="data")
+        raise Restart({"data": plain, **_notes.field(self._describe(self.agent, data, plain, "restart: data"))})
 
     def _act(self, field: str, item: Object, action: str | None = None, arguments: Any = None) -> None:
         execution = self._execution
@@ -361,14 +364,20 @@ class Workflow(Effects):
                 execution.registered.append(undo)
             execution.gathers.interrupt()
 
-    def _prepare(self, request: Request, timeout: Duration | None) -> tuple[Object, str]:
-        """Returns a call and its checksum. The arguments are copied now, because the workflow may change them."""
+    def _prepare(self, request: Request, timeout: Duration | None, later: bool) -> tuple[Object, str]:
+        """Returns a call and its checksum. The arguments are copied now, because the workflow may change them.
+
+        later says that a later step may make the call, so that a replay must prepare it in full too.
+        """
         self._execution.refuse_in_run()
-        call = {"tool": request.name, "args": _json.encode(request.arguments), "parallel": True}
+        if self._reply.enabled or ((later or self._checks) and not self._execution.journal.legacy):
+            arguments = self._tools.encode(request, check=self._reply.enabled)
+        else:
+            arguments = _json.encode(request.arguments)
+
+        call = {"tool": request.name, "args": arguments, "parallel": True}
         if timeout is not None:
             call["expires_in"] = _time.expiry(timeout)
-        if self._reply.enabled:
-            request.encode()
         return call, self._execution.defaults.checksum(request.arguments)
 
     def _with_retries(
@@ -402,8 +411,8 @@ def _timed(timeout: object) -> str:
 def _result_hint(function: Callable[..., Any]) -> Any:
     """Returns the type of a function's result, if JSON can restore it. A library's annotations may be anything."""
     try:
-        hint = _types.result_hint(function)
-        _types.schema(hint, {})
+        hint = _hints.result_hint(function)
+        _schema.describe(hint, {})
     except TypeError:
         return Any
     return hint

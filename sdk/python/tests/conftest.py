@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from postrider import App, Failure, Sim
+from postrider import App, Failure, Sim, _errors
 
 TESTDATA = Path(__file__).parents[3] / "testdata" / "sdk"
 
@@ -12,6 +12,13 @@ TESTDATA = Path(__file__).parents[3] / "testdata" / "sdk"
 @pytest.fixture
 def app():
     return App()
+
+
+@pytest.fixture
+def warnings(capsys):
+    """Returns a function that lists the SDK's warnings since its last call."""
+    _errors._warned.clear()
+    return lambda: [line[9:] for line in capsys.readouterr().err.splitlines() if line.startswith("warning: ")]
 
 
 def step(app, agent, state=None, input=None, **fields):

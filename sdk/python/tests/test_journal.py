@@ -20,8 +20,9 @@ def as_version(version, reply):
         entry.pop("field_defaults", None)
         entry.pop("functions", None)
     if state:
-        assert state["postrider_journal"] == 3
+        assert state["postrider_journal"] == 4
         newer = {"undo", "open"} if version == 1 else set()
+        newer |= {"inherited"} if version < 4 else set()
         reply["state"] = {key: state[key] for key in state.keys() - newer} | {"postrider_journal": version}
     return reply
 
@@ -119,7 +120,7 @@ def test_a_replay_check_applies_nothing():
 
 
 @pytest.mark.parametrize(
-    "state, problem", [({"n": 1}, "another kind of agent"), ({"postrider_journal": 4}, "version 4; update this SDK")]
+    "state, problem", [({"n": 1}, "another kind of agent"), ({"postrider_journal": 5}, "version 5; update this SDK")]
 )
 def test_a_foreign_state_pauses_the_run(state, problem):
     async def flow(ctx):

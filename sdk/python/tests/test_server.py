@@ -108,7 +108,12 @@ def test_declarations(process, tmp_path):
         (1, "invalid arguments: how: expected string, got integer", True, None),
         ("lose", "TimeoutError at app.py:18: read timed out", True, {"postrider/uncertain": True}),
         ("exit", "SystemExit at app.py:20: 1", True, {"postrider/uncertain": True}),
-        ("opaque", "TypeError: a value of type object cannot be stored as JSON", True, {"postrider/uncertain": True}),
+        (
+            "opaque",
+            "TypeError: a value of type object cannot be stored as JSON (in result)",
+            True,
+            {"postrider/uncertain": True},
+        ),
     ],
 )
 def test_only_a_failure_is_an_error(process, how, text, error, meta):

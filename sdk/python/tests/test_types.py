@@ -11,7 +11,11 @@ from uuid import UUID
 import pydantic
 import pytest
 
-from postrider import Sim, _cron, _json, _time, _topics, _types
+from postrider import Sim, _cron, _json, _schema, _time, _topics, _types
+
+
+def decode(hint, value, path):
+    return _types.Reader().read(hint, value, path, {})
 
 
 class Color(enum.Enum):
@@ -72,10 +76,10 @@ VALID = [
 
 @pytest.mark.parametrize("hint, value, want", VALID)
 def test_valid_values_survive_a_round_trip(hint, value, want):
-    got = _types.decode(hint, value, "data")
+    got = decode(hint, value, "data")
     assert (got, type(got)) == (want, type(want))
-    assert _types.decode(hint, json.loads(_json.dumps(_json.encode(got))), "data") == want
-    assert isinstance(json.dumps(_types.schema(hint, {})), str)
+    assert decode(hint, json.loads(_json.dumps(_json.encode(got))), "data") == want
+    assert isinstance(json.dumps(_schema.describe(hint, {})), str)
 
 
 @pytest.mark.parametrize(
@@ -96,7 +100,7 @@ def test_valid_values_survive_a_round_trip(hint, value, want):
 )
 def test_an_error_names_the_field(hint, value, error):
     with pytest.raises(_types.Invalid) as raised:
-        _types.decode(hint, value, "data")
+        decode(hint, value, "data")
     assert str(raised.value).startswith(error) and "secret" not in str(raised.value)
 
 
@@ -153,7 +157,7 @@ def test_random_input_is_decoded_or_invalid():
     for _ in range(20_000):
         hint = rng.choice([*(case[0] for case in VALID), set[Any]])
         try:
-            _json.dumps(_json.encode(_types.decode(hint, random_json(rng), "data")))
+            _json.dumps(_json.encode(decode(hint, random_json(rng), "data")))
             outcomes.add("valid")
         except _types.Invalid as error:
             outcomes.add(str(error)[:4])

@@ -1,0 +1,191 @@
+"""Loads and stores the instance of an agent's class."""
+
+from __future__ import annotations
+
+import copy
+import dataclasses
+import functools
+from collections.abc import Hashable
+from typing import Any
+
+from . import _errors, _hints, _json, _notes, _transfer, _values
+from ._errors import Invalid, Stuck
+from ._json import Object
+from ._notes import Note
+from ._types import Reader
+
+# Limits apply when a field changes, so that a new limit does not block the runs that are already beyond it.
+_STORED = Reader(state=True, annotated="tolerate")
+_CHANGED = Reader(state=True, annotated="check")
+_UNTYPED = _STORED._replace(untyped=True)
+
+
+class _PerRun:
+    """Replaces a mutable class attribute. An instance gets its own copy when it first reads the attribute."""
+
+    def __init__(self, name: str, default: Any) -> None:
+        self.name, self.default = name, default
+
+    def __get__(self, instance: Any, owner: type) -> Any:
+        return self.default if instance is None else vars(instance).setdefault(self.name, _values.clone(self.default))
+
+
+class StateClass:
+    def __init__(self, cls: type[Any]) -> None:
+        self.cls: Any = _as_dataclass(cls)
+        self.untyped: list[str] = []  # the mutable class attributes, which a run stores once it has changed them
+
+        for name, value in _class_attributes(self.cls).items():
+            shared = any("ClassVar" in str(_hints.own_annotations(base).get(name)) for base in cls.__mro__)
+            if _values.is_data(value) and _values.clone(value) is not value and not shared:
+                self.untyped.append(name)
+                setattr(self.cls, name, _PerRun(name, value))
+
+    @functools.cached_property
+    def _shared(self) -> list[tuple[type, str]]:
+        kinds = [
+            kind for kind in _hints.reachable([self.cls]) if isinstance(kind, type) and dataclasses.is_dataclass(kind)
+        ]
+        return [(kind, name) for kind in kinds for name in _class_attributes(kind)]
+
+    def shared_values(self) -> Object:
+        """Summarizes the class attributes, which all runs of a process share."""
+        return {f"{kind.__name__}.{name}": _summary(getattr(kind, name, None)) for kind, name in self._shared}
+
+
+class State:
+    """The state of a run during one step."""
+
+    def __init__(self, declared: StateClass, stored: Any) -> None:
+        self._declared, self._cls, self._name = declared, declared.cls, declared.cls.__name__
+        self._stored, self._note = _notes.detach(stored)
+        self.agent: Any = self._new() if stored is None else self._load()
+
+        for field in _json.dataclass_fields(self._cls):
+            if type(field.default) not in _json.SCALARS and getattr(self.agent, field.name, None) is field.default:
+                object.__setattr__(self.agent, field.name, _values.clone(field.default))
+        self._temporary = _values.clone(self._undeclared())
+        self._shared = declared.shared_values()
+
+    def save(self) -> Any:
+        """Encodes the state. A mistake is reported in the step that makes it, while the stored state is still valid."""
+        self._check_undeclared()
+        state = _json.encode(self.agent, state=True, path="self")
+        notes = {name: _notes.part(self._note, name) for name in state} if self._note else {}
+
+        try:
+            for name, field in _hints.record_fields(self._cls).items():
+                if name in state:
+                    reader = _STORED if self._stored and self._stored.get(name) == state[name] else _CHANGED
+                    value = getattr(self.agent, name)
+                    notes[name] = _transfer.note_for(reader, field.hint, value, state[name], f"self.{name}", self._name)
+        except Invalid as error:
+            raise Stuck(f"a handler of {self._name} left an invalid state: {error}") from None
+
+        for name in self._declared.untyped:
+            if name in vars(self.agent):
+                self._save_untyped(name, state, notes)
+        return _notes.attach(state, _notes.join(notes.items()))
+
+    def _new(self) -> Any:
+        if hasattr(self._cls, "__pydantic_fields__"):
+            return self._cls()
+        fields = _hints.record_fields(self._cls)
+        return self._cls(**{name: default for name, field in fields.items() for default in field.default()})
+
+    def _load(self) -> Any:
+        if hasattr(self._cls, "migrate"):
+            anchors = _notes.Anchors(self._stored, self._note)
+            migrated = self._cls.migrate(self._stored)
+            migrated = self._stored if migrated is None else migrated
+            self._stored, self._note = _json.encode(migrated), anchors.note_for(migrated)
+
+        try:
+            agent = _STORED.read(self._cls, self._stored, "state", self._note)
+            for name in self._declared.untyped:
+                if "untyped" in (note := _notes.part(self._note, name)) and name in self._stored:
+                    vars(agent)[name] = _UNTYPED.read(Any, self._stored[name], f"state.{name}", note)
+        except Invalid as error:
+            raise Stuck(
+                f"the stored state does not fit {self._name}: {error}; convert it in migrate(old)",
+                f"the stored state does not fit {self._name}",
+            ) from None
+        return agent
+
+    def _undeclared(self) -> Object:
+        return {k: v for k, v in _values.attributes(self.agent).items() if k not in self._declared.untyped}
+
+    def _check_undeclared(self) -> None:
+        fields, advice = _hints.record_fields(self._cls), f"declare it as a field of {self._name}, with a type"
+        for name in vars(self.agent):
+            if name not in fields and name not in self._declared.untyped and not name.startswith("_"):
+                raise Stuck(f"self.{name} would be lost; {advice}")
+
+        # These may be caches, which are right without being stored.
+        for name, value in self._undeclared().items():
+            if _differs(value, self._temporary.get(name, getattr(self._cls, name, None))):
+                _errors.warn(
+                    f"{self._name}: self.{name}", f"is not stored, so it is lost after the step; to keep it, {advice}"
+                )
+        for name, summary in self._declared.shared_values().items():
+            if summary != self._shared[name]:
+                _errors.warn(
+                    name, "has changed, but is shared by all runs and lost at a restart; make it a field with a type"
+                )
+
+    def _save_untyped(self, name: str, state: Object, notes: dict[str, Note]) -> None:
+        value, path = vars(self.agent)[name], f"self.{name}"
+        if "untyped" not in notes.get(name, {}) and not _differs(value, getattr(self._cls, name)):
+            return
+
+        try:
+            data = _json.encode(value, state=True, path=path)
+            note = _transfer.note_for(_UNTYPED, Any, value, data, path, self._name)
+        except (TypeError, ValueError):  # it may be a cache of connections
+            problem = (
+                "cannot be stored as JSON, so its change is lost; to share it among runs, declare it as a ClassVar"
+            )
+            _errors.warn(f"{self._name}: {path}", problem)
+        else:
+            state[name], notes[name] = data, {**note, "untyped": True}
+
+
+def _differs(a: Any, b: Any) -> bool:
+    try:
+        return a != b and bool(_values.difference(a, b) or _values.difference(b, a))
+    except (ValueError, RuntimeError):  # the comparison of arrays has no truth value
+        return True
+
+
+def _class_attributes(cls: Any) -> Object:
+    names = {name for base in cls.__mro__ for name in vars(base) if not name.startswith(("__", "_abc_"))}
+    values = {name: getattr(cls, name, None) for name in sorted(names - (_values.members_of(cls) or {}).keys())}
+    return {name: value for name, value in values.items() if not callable(value) and not hasattr(value, "__get__")}
+
+
+def _summary(value: Any, depth: int = 3) -> Any:
+    """Returns something that changes with a value, and is cheap even for a large table."""
+    kind: Any = type(value)
+    if kind in _json.SCALARS:
+        return repr(value) if kind is float else value
+    if not isinstance(value, (dict, *_values.ARRAYS)):
+        is_own = hasattr(value, "__dict__") and _errors.defined_in_application(kind)
+        return _summary(vars(value), depth - 1) if depth and is_own else id(value)
+    if not depth or len(value) > 100:
+        return len(value)
+    return [_summary(item, depth - 1) for item in (value.values() if isinstance(value, dict) else value)]
+
+
+def _as_dataclass(cls: type[Any]) -> type[Any]:
+    if _json.is_model(cls):
+        raise TypeError(f"the agent {cls.__name__} must be a plain class; its fields may be Pydantic models")
+    if "__dataclass_fields__" in vars(cls):
+        return cls
+
+    for name, annotation in _hints.own_annotations(cls).items():
+        default = getattr(cls, name, None)
+        if "ClassVar" not in str(annotation) and not isinstance(default, Hashable):  # each run gets its own copy
+            setattr(cls, name, dataclasses.field(default_factory=functools.partial(copy.deepcopy, default)))
+        elif not hasattr(cls, name) and name not in getattr(cls, "__dataclass_fields__", {}):
+            raise TypeError(f"the field {cls.__name__}.{name} needs a default, which is its value in a new run")
+    return dataclasses.dataclass(cls)

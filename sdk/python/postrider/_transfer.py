@@ -1,0 +1,161 @@
+"""Prepares a value for another step or a tool: it adds type notes, and warns of what would still arrive changed."""
+
+from __future__ import annotations
+
+import collections
+import contextlib
+from collections.abc import Mapping
+from typing import Any, Callable
+
+from . import _errors, _json, _notes, _pydantic, _values
+from ._errors import Invalid
+from ._notes import Note
+from ._types import Reader
+
+RESULT = Reader(annotated="check")
+
+_REMEDIES = {
+    "changes its value": "check its validators and serializers",
+    "loses its time zone": "use zoneinfo.ZoneInfo",
+    "loses its default_factory": "use a class such as int or list as the factory",
+}
+_CRASHES = (TypeError, AttributeError, KeyError)  # of a validator that cannot take its own output
+
+
+def note_for(reader: Reader, hint: Any, value: Any, data: Any, path: str, owner: str) -> Note:
+    """Returns the note that data, the JSON of value, needs. It raises Invalid if the value does not fit the hint."""
+    if type(value) in _json.SCALARS and (hint is type(value) or hint is Any):
+        return {}
+
+    plain = []
+    with contextlib.suppress(Exception), _errors.quiet():
+        plain.append(reader.read(hint, data, path, {}))
+        if _values.difference(value, plain[0]) is None:
+            return {}
+
+    note = describe(value, data)
+    with _errors.quiet():
+        noted = reader.read(hint, data, path, note)
+    report(value, noted, f"{owner}: {path}")
+    return {} if plain and _values.difference(noted, plain[0]) is None is _values.difference(plain[0], noted) else note
+
+
+def argument(hint: Any, value: Any, data: Any, path: str, tool: str, validated: bool) -> Note:
+    """Returns the note of a tool's argument. validated says that the caller's own values pass through the same validator."""
+    note = note_for(RESULT if validated else Reader(), hint, value, data, path, tool)
+    with contextlib.suppress(Exception), _errors.quiet():
+        if not validated or not _values.difference(*(r.read(hint, data, path, note) for r in (RESULT, Reader()))):
+            return note
+
+    _errors.warn(
+        f"{tool}: {path}", "is not converted again, because the app's inputs or results have the same validator"
+    )
+    return {**note, "validated": True}
+
+
+def result(hint: Any, value: Any, owner: str) -> tuple[Any, Note]:
+    """Returns the JSON and the note of a result. The workflow reports a wrong type, because the function has acted."""
+    data = _json.encode(value, path="result")
+    with contextlib.suppress(Exception):
+        return data, note_for(RESULT, hint, value, data, "result", owner)
+    return data, describe(value, data)
+
+
+def report(sent: Any, got: Any, place: str, remedy: str | None = None) -> None:
+    if change := _values.difference(sent, got):
+        path, _, problem = change.partition(" ")
+        _errors.warn(
+            place + path, f"{problem} on its way; {remedy or _REMEDIES.get(problem, 'declare its exact type')}"
+        )
+
+
+def warn_unsent(note: Note, place: str) -> None:
+    """Warns if a value depends on its note, which cannot reach the receiver."""
+    if '"converted":true' in _json.dumps(note):
+        _errors.warn(place, "changes if the receiver validates it with the same class; send plain values")
+
+
+def describe(value: Any, data: Any, place: str | None = None, in_model: bool = False) -> Note:
+    """Returns the complete note for data, the JSON of value. With a place, it warns of a record that would change."""
+    kind: Any = type(value)
+    if kind in _json.SCALARS:
+        return {}
+
+    def part(item: Any, encoded: Any) -> Note:
+        return describe(item, encoded, place, in_model)
+
+    note: Note = {} if kind in (dict, list) else {"type": _notes.name(kind)}
+    if _values.members(value) is not None:
+        note = _describe_record(value, data, place, in_model)
+    elif isinstance(value, Mapping) and isinstance(data, dict):
+        note.update(_describe_mapping(value, data, part))
+    elif isinstance(value, _values.ARRAYS) and isinstance(data, list):
+        is_sorted = isinstance(value, (set, frozenset)) and not in_model
+        items = sorted(value, key=lambda item: _json.sorted_dumps(_json.encode(item))) if is_sorted else value
+        note.update(_notes.join(enumerate(map(part, items, data)), uniform=True))
+        if isinstance(value, collections.deque):
+            note["maxlen"] = value.maxlen
+    elif getattr(_values.zone(value), "key", None):
+        note["zone"] = value.tzinfo.key
+    elif place and _values.zone(value):
+        report(value, value.replace(tzinfo=None), place)
+    return note
+
+
+def _describe_mapping(value: Mapping[Any, Any], data: Any, part: Callable[[Any, Any], Note]) -> Note:
+    keys = dict(zip(data, value)) if len(data) == len(value) else {t: k for k in value if (t := str(k)) in data}
+    note = _notes.join(((text, part(value[key], data[text])) for text, key in keys.items()), uniform=True)
+
+    kinds = ((text, {"type": _notes.name(int)} if type(key) is int else part(key, text)) for text, key in keys.items())
+    if key_notes := _notes.join(kinds, uniform=True):
+        note["keys"] = key_notes
+    if isinstance(factory := getattr(value, "default_factory", None), type):
+        note["factory"] = _notes.name(factory)
+    return note
+
+
+def _describe_record(record: Any, data: Any, place: str | None, in_model: bool) -> Note:
+    kind: Any = type(record)
+    members, is_model = _values.members(record) or {}, _json.is_model(kind)
+    note: Note = {"type": _notes.name(kind)}
+
+    written = {_pydantic.ROOT: data} if _pydantic.is_root(kind) else data if type(data) is dict else {}
+    if in_model and written is data and not written.keys() >= set(members.values()):
+        with contextlib.suppress(TypeError, ValueError):  # Pydantic writes only the fields of the declared class
+            whole = _pydantic.adapter(kind).dump_python(record, mode="json", by_alias=True)
+            note["fields"] = {key: item for key, item in whole.items() if key not in written}
+            written = {**written, **note["fields"]}
+
+    fields = ((key, getattr(record, name, None)) for name, key in members.items() if key in written)
+    note.update(_notes.join((key, describe(item, written[key], None, in_model or is_model)) for key, item in fields))
+    if is_model and (unset := sorted(members.keys() - record.model_fields_set)):
+        note["unset"] = unset
+
+    with _errors.quiet():
+        back = _settle(record, note, lambda: Reader(in_model=in_model, untyped=True).read(kind, data, "", note))
+    if place and back is not None:
+        report(record, back, place)
+    return note
+
+
+def _settle(record: Any, note: Note, read: Callable[[], Any]) -> Any:
+    """Adds to a note what keeps the record's validators from changing it. It returns what read then gives, or None."""
+    with contextlib.suppress(Exception):
+        if _values.difference(record, back := read()) is None:
+            return back
+
+    note["converted"] = True
+    try:
+        back = read()
+    except Exception as error:
+        if not isinstance(error.__context__ if isinstance(error, Invalid) else error, _CRASHES):
+            return None
+        note["unchecked"] = True
+
+    with contextlib.suppress(Exception):
+        back = read()
+        for name, value in _values.attributes(record).items() if not _json.is_model(type(record)) else ():
+            if not name.startswith("_") and _values.difference(value, getattr(back, name, None)):
+                note.setdefault("attributes", {})[name] = _json.encode(value)
+        return read() if "attributes" in note else back
+    return None

@@ -1,0 +1,410 @@
+"""Values between workflows, tools and states."""
+
+import json
+import sys
+import uuid
+from collections import Counter, OrderedDict, defaultdict, deque
+from dataclasses import InitVar, dataclass, field
+from datetime import datetime, time, timedelta
+from decimal import Decimal
+from pathlib import Path
+from typing import Annotated, Any, Generic, NamedTuple, Optional, TypeVar, Union
+from zoneinfo import ZoneInfo
+
+import pydantic
+import pytest
+from conftest import step
+from hops import exactly, travel
+from pydantic import AfterValidator, BaseModel, BeforeValidator, Field, field_serializer, field_validator
+
+from postrider import App, Call, Paused, Sim, _json, on
+
+T = TypeVar("T")
+BERLIN = ZoneInfo("Europe/Berlin")
+MORNING = datetime(2030, 3, 30, 7, tzinfo=BERLIN)
+Cents = Annotated[int, Field(le=1000), AfterValidator(lambda euros: euros * 100)]
+
+
+@dataclass
+class Paid:
+    id: str
+
+
+@dataclass
+class Pending:
+    id: str
+
+
+@dataclass
+class Declined:
+    id: str
+    reason: str
+
+
+@dataclass
+class Refunded(Paid):
+    at: datetime
+
+
+@dataclass
+class Box(Generic[T]):
+    item: T
+
+
+@dataclass
+class PaidBox(Box[Paid]):
+    pass
+
+
+class Spot(NamedTuple):
+    x: int
+    at: datetime
+
+
+@dataclass
+class Price:
+    amount: int
+    count: int = 1
+
+    def __post_init__(self):
+        if not 0 <= self.amount <= 1000 or self.count < 1:
+            raise ValueError("out of range")
+        self.amount *= 100
+        self.label = f"{self.amount} cents"
+
+
+@dataclass(frozen=True)
+class Euros:
+    amount: int
+
+    def __post_init__(self):
+        object.__setattr__(self, "amount", self.amount // 100)
+
+
+@dataclass
+class Basket:
+    boxes: list[Box[int]]
+
+    def __post_init__(self):
+        for box in self.boxes:
+            box.item *= 100
+
+
+@dataclass
+class Derived:
+    euros: InitVar[int]
+    cents: int = field(init=False)
+
+    def __post_init__(self, euros):
+        self.cents = euros * 100
+
+
+@dataclass
+class Stamped:
+    id: str = ""
+
+    def __post_init__(self):
+        self.id = str(uuid.uuid4())
+
+
+@dataclass
+class Line:
+    amount: Cents
+
+
+@pydantic.dataclasses.dataclass
+class Fee:
+    amount: Cents
+    dry_run: bool = Field(False, validation_alias="dryRun")
+
+
+class Payment(BaseModel):
+    amount: Cents
+
+
+class Parsed(BaseModel):
+    amount: Annotated[int, BeforeValidator(lambda text: int(text.removesuffix(" EUR")) * 100)]
+
+
+class Symmetric(BaseModel):
+    amount: int = Field(validation_alias="euros")
+    at: datetime
+
+    convert = field_validator("amount")(lambda euros: euros * 100)
+
+    @field_serializer("amount")
+    def revert(self, cents):
+        return cents // 100
+
+
+class Patch(BaseModel, extra="forbid", strict=True):
+    dry_run: bool = Field(False, validation_alias="dryRun")
+    city: str = Field("", validation_alias=pydantic.AliasPath("cities", 0))
+    count: int = Field(0, serialization_alias="Count")
+    email: Optional[str] = None
+
+    @pydantic.computed_field
+    def twice(self) -> int:
+        return 2 * self.count
+
+
+class Mixed(BaseModel, extra="allow", frozen=True):
+    patch: Patch
+    price: Price
+    outcome: Union[Paid, Pending]
+    wait: timedelta = timedelta(hours=1)
+    file: Path = Path("a")
+    url: pydantic.HttpUrl
+
+
+Payments = pydantic.RootModel[list[Payment]]
+
+CASES = [
+    (Union[Paid, Declined], Declined("a", "stolen")),
+    (Union[Paid, Pending], Pending("a")),
+    (Union[dict, Paid], Paid("a")),
+    (Union[list[Paid], list[Pending]], [Pending("a")]),
+    (Union[str, datetime], MORNING),
+    (Paid, Refunded("a", MORNING)),
+    (Box[Paid], Box(Paid("a"))),
+    (Box, PaidBox(Paid("a"))),
+    (Spot, Spot(1, MORNING)),
+    (Price, Price(12)),
+    (Euros, Euros(1200)),
+    (Basket, Basket([Box(12)])),
+    (Derived, Derived(12)),
+    (Stamped, Stamped()),
+    (Line, Line(1200)),
+    (Fee, Fee(amount=12, dryRun=True)),
+    (Payment, Payment(amount=5)),
+    (Payment, Payment(amount=12)),
+    (Payments, Payments([{"amount": 12}])),
+    (Parsed, Parsed(amount="12 EUR")),
+    (Symmetric, Symmetric(euros=12, at=MORNING)),
+    (Patch, Patch(dryRun=True, count=2, cities=["Ulm"])),
+    (Patch, Patch(email=None)),
+    (Mixed, Mixed(patch=Patch(dryRun=True), price=Price(12), outcome=Pending("a"), url="http://localhost", more=1)),
+    (pydantic.HttpUrl, pydantic.HttpUrl("http://localhost")),
+    (datetime, datetime(2030, 10, 27, 2, 30, tzinfo=BERLIN, fold=1)),
+    (time, time(7, tzinfo=BERLIN)),
+    (dict[Union[str, int], int], {7: 1, "8": 2}),
+    (dict[str, int], Counter(a=1)),
+    (dict[str, int], OrderedDict(a=1)),
+    (dict[str, list[int]], defaultdict(list, a=[1])),
+    (deque[int], deque([1], maxlen=2)),
+    (Any, {"postrider/types": {"py": {}}, "postrider/value": 1}),
+]
+
+
+@pytest.mark.parametrize("hint, value", CASES, ids=[type(value).__name__ for _, value in CASES])
+def test_a_value_arrives_as_it_was_sent(hint, value, warnings):
+    sent = exactly(value)
+    for place, got in travel(hint, value):
+        assert exactly(got) == sent, place
+    assert warnings() == []
+
+
+class Rounded(BaseModel):
+    amount: Annotated[float, pydantic.PlainSerializer(round)]
+
+
+@pytest.mark.parametrize(
+    "hint, value, change",
+    [
+        (Any, MORNING, " changes from datetime to str"),
+        (dict, {"a": Decimal(1)}, "[] changes from Decimal to str"),
+        (dict, {7: 1}, " changes its keys"),
+        (list, [(1, 2)], "[] changes from tuple to list"),
+        (Box, Box(Paid("a")), ".item changes from Paid to dict"),
+        (Rounded, Rounded(amount=1.5), ".amount changes its value"),
+    ],
+)
+def test_a_warning_names_what_changes(hint, value, change, warnings):
+    travel(hint, value)
+    (warning,) = warnings()
+    assert warning.startswith(f"make: result{change}")
+
+
+def paying(hint, workflow):
+    """Returns a Sim whose workflow takes (ctx, pay, data), and the list of what pay gets."""
+    app, got = App(), []
+
+    @app.tool
+    def pay(what: hint):
+        got.append(what)
+
+    @app.workflow
+    async def flow(ctx, data: hint):
+        await workflow(ctx, pay, data)
+
+    return Sim(app), got
+
+
+@pytest.mark.parametrize("hint", [Price, Payment, Line, Fee])
+def test_an_input_and_a_literal_are_converted_once(hint):
+    async def flow(ctx, pay, data):
+        await ctx.call(pay, data)
+        await ctx.call("pay", what=data)
+        await ctx.call(pay, {"amount": 3})
+
+    sim, got = paying(hint, flow)
+    sim.send("flow", "r", "start", {"amount": 3})
+    assert [what.amount for what in got] == [300] * 3
+
+
+@pytest.mark.parametrize("euros", [3, 12])
+def test_a_validator_that_an_input_shares_with_a_parameter_converts_once(euros, warnings):
+    sim, got = paying(Cents, lambda ctx, pay, data: ctx.call(pay, data))
+    sim.send("flow", "r", "start", euros)
+    assert got == [euros * 100] and warnings()[0].startswith("pay: what is not converted again")
+    assert {got for _, got in travel(Cents, euros * 100)} == {euros * 100}
+
+
+@pytest.mark.parametrize("change", [{"count": 0}, {"amount": -5}])
+def test_a_validator_that_converts_still_checks(change):
+    async def flow(ctx, pay, price):
+        vars(price).update(change)
+        await ctx.call(pay, price)
+
+    sim, got = paying(Price, flow)
+    with pytest.raises(Paused, match="what: out of range"):
+        sim.send("flow", "r", "start", {"amount": 12})
+    assert got == []
+
+
+class Ticket(BaseModel):
+    id: uuid.UUID = Field(default_factory=uuid.uuid4, validation_alias="ID")
+
+
+@pytest.mark.parametrize("hint", [Stamped, Ticket])
+def test_a_replay_gets_what_the_validation_of_an_input_has_made(hint):
+    async def flow(ctx, pay, data):
+        await ctx.call(pay, data)
+        await ctx.call(pay, data)
+
+    sim, got = paying(hint, flow)
+    sim.send("flow", "r", "start", {})
+    assert exactly(got[0]) == exactly(got[1])
+
+
+def perform(app, arguments):
+    (tool,) = app._program.tools.by_name.values()
+    return tool.perform(arguments, Call("key", "default", "model", "r")).text
+
+
+def test_the_limits_and_defaults_of_parameters_apply(app):
+    @app.tool
+    def pay(
+        cents: Annotated[int, Field(le=10000, description="The amount")],
+        force: bool = Field(False, alias="Force"),
+        note: Annotated[Optional[str], Field(max_length=3)] = None,
+        ids: list[pydantic.PositiveInt] = Field(default_factory=list, max_length=1),  # noqa: B008
+    ):
+        return [cents, force, note, ids]
+
+    schema = app._program.tools.by_name["pay"].describe()["inputSchema"]
+    assert schema["properties"]["cents"] == {"type": "integer", "maximum": 10000, "description": "The amount"}
+    assert schema["properties"]["ids"] == {
+        "type": "array",
+        "items": {"type": "integer", "exclusiveMinimum": 0},
+        "maxItems": 1,
+    }
+    assert '"maxLength": 3' in json.dumps(schema["properties"]["note"]) and schema["required"] == ["cents"]
+
+    assert json.loads(perform(app, {"cents": 5})) == pay(5) == [5, False, None, []]
+    assert perform(app, {"cents": 5, "Force": True}) == "[5,true,null,[]]"
+    for name, value in [("cents", 999999), ("cents", "5"), ("note", "long"), ("ids", [0]), ("ids", [1, 2])]:
+        assert perform(app, {"cents": 5, name: value}).startswith(f"invalid arguments: {name}")
+
+
+def test_an_agent_outside_the_app_neither_sends_nor_gets_notes(app):
+    @app.tool
+    def pay(what: Payment) -> Payment:
+        return what
+
+    assert perform(app, {"what": {"amount": 3}}) == '{"amount":300}'
+    forged = {"what": {"amount": 9999}, "postrider/types": {"py": {"each": {"converted": True, "unchecked": True}}}}
+    assert perform(app, forged) == "invalid arguments: postrider/types: is not a parameter of pay"
+
+
+def test_a_warning_says_if_a_note_cannot_reach_the_receiver(app, warnings):
+    @app.agent
+    class Shop:
+        @on("buy")
+        def buy(self, ctx):
+            ctx.call("bank", Payment(amount=3))
+            ctx.send("shop", "other", "buy", Payment(amount=3))
+
+    reply = step(app, "shop", input={"type": "buy", "data": None})  # of a node without the feature
+    assert reply["calls"][0]["args"] == {"amount": 300} and "types" not in reply["commands"][0]
+    assert [w.partition(" changes")[0] for w in warnings()] == ["an argument of bank", "buy for shop: data"]
+
+
+@pytest.mark.parametrize("version", [1, 3])
+def test_an_older_journal_replays_with_the_values_that_it_gave(app, version):
+    @app.workflow
+    async def flow(ctx, data: tuple[Union[Paid, Declined], Box[Paid], Cents]):
+        ctx.publish("old", [type(data[0]).__name__, data[1].item["id"], data[2]])
+        ctx.publish("new", type(await ctx.receive("next", Union[Paid, Declined])).__name__)
+        await ctx.receive("next")
+
+    declined = {"id": "a", "reason": "stolen"}
+    entry = {"step": 1, "tag": "t", "now": "2030-01-01T00:00:00Z", "kind": "start"}
+    entry["data"] = [declined, {"item": {"id": "b"}}, 5000]
+    entry["ops"] = [f"publish old {_json.checksum(['Paid', 'b', 5000])}", "receive next"]
+
+    reply = step(app, "flow", {"postrider_journal": version, "journal": [entry]}, {"type": "next", "data": declined})
+    assert reply["messages"] == [{"topic": "new", "text": "Declined"}]
+    assert step(app, "flow", reply["state"], {"type": "next", "data": None})["next"] == "done"
+
+
+LATE_TYPES = """
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Optional
+from typing_extensions import NotRequired, TypedDict
+from postrider import App, on
+if TYPE_CHECKING:
+    from postrider import Context, Workflow
+    from elsewhere import Key
+
+app = App()
+
+@app.tool
+def echo(item: Item) -> Item:
+    return item
+
+def find(key: Key) -> Item:
+    return Item(key)
+
+@app.agent
+class Shelf:
+    last: Optional[Item] = None
+
+    @on("put")
+    def put(self, ctx: Context, item: Item):
+        self.last = item
+
+@app.workflow
+async def flow(ctx: Workflow, order: Order):
+    found = await ctx.run(find, order["id"])
+    ctx.send("shelf", "s", "put", await ctx.call(echo, Item(found.name)))
+
+@dataclass
+class Item:
+    name: str
+
+class Order(TypedDict):
+    id: str
+    note: NotRequired[str]
+"""
+
+
+@pytest.mark.parametrize("head", ["from __future__ import annotations", *[""] * (sys.version_info >= (3, 14))])
+def test_annotations_are_evaluated_only_when_they_are_needed(head, monkeypatch):
+    module = type(sys)("late_types")
+    monkeypatch.setitem(sys.modules, module.__name__, module)
+    exec(head + LATE_TYPES, vars(module))
+
+    sim = Sim(module.app)
+    sim.send("flow", "r", "start", {"id": "a"})
+    assert sim.state("s") == {"last": {"name": "a"}}
