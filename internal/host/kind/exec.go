@@ -273,7 +273,7 @@ func (e *Exec) idleOrNew(version int) (p *process, err error) {
 
 // start starts a process. The caller holds e.mu, so that Close cannot miss a process that is still starting.
 func (e *Exec) start(version int) (*process, error) {
-	p, err := startProcess(e.name, e.command, e.o.KillGrace, e.o.Logger.With("component", "exec"), &e.crashes)
+	p, err := e.startProcess()
 	if err != nil {
 		return nil, fmt.Errorf("start process: %w", err) // the command may contain a secret
 	}

@@ -367,3 +367,18 @@ func TestErrorsDoNotRepeatTheCommand(t *testing.T) {
 		}
 	}
 }
+
+func TestPayloadIsOnlyForAppsAndNeverMakesARequestTooLarge(t *testing.T) {
+	t.Parallel()
+	s := step("x")
+	s.Input.Type, s.Input.Data = "mqtt.message", []byte(`{"topic":"t","json":1.10,"retained":false}`)
+	plain := appendFrame(nil, s, false)
+	if bytes.Contains(plain, []byte("payload")) {
+		t.Errorf("a raw agent gets %s", plain)
+	}
+
+	s.State = bytes.Repeat([]byte("1"), maxFrame-len(plain))
+	if frame, err := newFrame(s, true); err != nil || bytes.Contains(frame, []byte("payload")) {
+		t.Errorf("got %d bytes and the error %v, want a request without the payload", len(frame), err)
+	}
+}

@@ -37,6 +37,7 @@ type process struct {
 	lastStderr     string // the step's last line on stderr, apart from a stack trace; valid once the child is done
 	partialLine    []byte // start of a final reply that had no line feed; valid once the child is done
 	warnedOfPrefix bool   // only readStdout accesses this field
+	importing      bool   // it is an app, and has not replied yet; accessed likewise
 
 	mu    sync.Mutex
 	call  *call // the step in flight, until its reply arrives
@@ -49,14 +50,15 @@ type process struct {
 	crashes  *crashLog // of the pool
 }
 
-func startProcess(name, command string, grace time.Duration, log *slog.Logger, crashes *crashLog) (*process, error) {
-	p := &process{log: log.With("agent", name), stepLog: log, crashes: crashes}
+func (e *Exec) startProcess() (*process, error) {
+	log, crashes := e.o.Logger.With("component", "exec"), &e.crashes
+	p := &process{log: log.With("agent", e.name), stepLog: log, crashes: crashes, importing: e.ofApp}
 	p.stderr.feed = subprocess.NewStderrFeed(p.handleStderr)
 
-	child, err := subprocess.Start(subprocess.ShellCommand(command), subprocess.Options{
+	child, err := subprocess.Start(subprocess.ShellCommand(e.command), subprocess.Options{
 		ReadStdout:  p.readStdout,
 		ReadStderr:  p.readStderr,
-		KillGrace:   grace,
+		KillGrace:   e.o.KillGrace,
 		KillOnExit:  true,
 		CountUnread: true,
 		OnStart: func(child *subprocess.Process) {

@@ -39,6 +39,9 @@ func (p *process) readStdout(stdout io.Reader) {
 
 // handleLine dispatches one line of stdout. Any error is a protocol error.
 func (p *process) handleLine(b []byte) error {
+	if p.importing {
+		b = p.skipImportOutput(b)
+	}
 	if b = trimBOM(b); !meantAsJSON(b) {
 		p.handleText(b)
 		return nil
@@ -72,6 +75,23 @@ func (p *process) handleLine(b []byte) error {
 		p.deliver(result{effects: r.Effects})
 	}
 	return nil
+}
+
+// skipImportOutput logs what precedes an app's first reply, and returns the rest of the line. Until the SDK takes stdout
+// over, any module may write anything there, but none knows the ID of the step.
+func (p *process) skipImportOutput(line []byte) (rest []byte) {
+	start := len(line)
+	if c := p.inFlight(); c != nil {
+		if r, _ := agent.DecodeReply(trimBOM(line)); r.ID == c.id {
+			start = 0
+		} else if i := bytes.Index(line, []byte(`{"id":"`+c.step.Tenant+"/"+c.step.Run+"/"+c.step.Branch)); i >= 0 {
+			start = i // the output had no newline
+		}
+	}
+
+	p.handleText(line[:start])
+	p.importing = start == len(line)
+	return line[start:]
 }
 
 func trimBOM(b []byte) []byte { return bytes.TrimPrefix(b, []byte("\ufeff")) }

@@ -1,10 +1,8 @@
 package kind
 
 import (
-	"log/slog"
 	"strings"
 	"testing"
-	"time"
 
 	"postrider/internal/test/testkit"
 )
@@ -12,7 +10,7 @@ import (
 // Whether a new process prints before or after its first step is sent depends on timing. The step's error must not.
 func TestErrorQuotesTextFromBeforeTheFirstStep(t *testing.T) {
 	t.Parallel()
-	p, err := startProcess("a", "echo hello", time.Second, slog.New(slog.DiscardHandler), &crashLog{})
+	p, err := NewExec("a", "echo hello", ExecOptions{}).startProcess()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -150,10 +150,13 @@ func (p *AppProcess) startError(err error) error {
 
 var errAgentReply = fmt.Errorf("%w: it answers like a raw agent, which belongs in --agent NAME=exec:COMMAND", ErrNoApp)
 
-// isAgentReply reports whether a line that is no JSON-RPC message is a reply in the agent protocol.
-func isAgentReply(line []byte) bool {
+// agentReplyID returns the ID of a line that may be a reply in the agent protocol, or "".
+func agentReplyID(line []byte) string {
 	var fields map[string]json.RawMessage
-	return json.Unmarshal(line, &fields) == nil && fields["id"] != nil && fields["jsonrpc"] == nil
+	if json.Unmarshal(line, &fields) != nil || fields["jsonrpc"] != nil {
+		return ""
+	}
+	return strings.Trim(string(fields["id"]), `"`)
 }
 
 // Usable reports whether the process takes calls.

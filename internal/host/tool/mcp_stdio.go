@@ -34,6 +34,7 @@ type process struct {
 	writer   sync.WaitGroup
 	logLimit subprocess.LogLimit
 	lastLine string // of stderr; valid once the child is done
+	pinged   bool   // see decodeImportOutput
 }
 
 // exitError reports that a stdio server has stopped.
@@ -184,9 +185,8 @@ func (p *process) decode(line, tail []byte) jsonrpc.Message {
 		if msg, err := jsonrpc.DecodeMessage(line); err == nil {
 			return msg
 		}
-		if c := p.session; c.server.app != nil && !closed(c.established) && isAgentReply(line) {
-			c.server.end(c, errAgentReply)
-			return nil
+		if c := p.session; c.server.app != nil && !closed(c.established) {
+			return p.decodeImportOutput(line)
 		}
 	} else if replyHead.Match(line) {
 		m := idAtStart.FindSubmatch(line)
@@ -205,6 +205,35 @@ func (p *process) decode(line, tail []byte) jsonrpc.Message {
 		p.logLine("stdout", string(line[:min(len(line), 4*maxExcerpt)]))
 	}
 	return nil
+}
+
+// pingID is the ID of a ping that no log line has by chance.
+const pingID = "7046029254386353"
+
+// decodeImportOutput logs what an app writes before its SDK takes stdout over, and returns the message that follows if
+// that output has no newline. JSON with an ID may also be the reply of a raw agent. A ping tells them apart, because a raw
+// agent repeats its ID too.
+func (p *process) decodeImportOutput(line []byte) (msg jsonrpc.Message) {
+	if i := bytes.LastIndex(line, []byte(`{"jsonrpc"`)); i > 0 {
+		if decoded, err := jsonrpc.DecodeMessage(line[i:]); err == nil {
+			msg, line = decoded, line[:i]
+		}
+	}
+
+	switch id := agentReplyID(line); {
+	case id == pingID:
+		p.session.server.end(p.session, errAgentReply)
+		return nil
+	case id != "" && !p.pinged:
+		p.pinged = true
+		select {
+		case p.outgoing <- []byte(`{"jsonrpc":"2.0","id":` + pingID + `,"method":"ping"}` + "\n"):
+		case <-p.closing:
+		}
+	}
+
+	p.logLine("stdout", string(line[:min(len(line), 4*maxExcerpt)]))
+	return msg
 }
 
 // crashDetail matches the lines of a stack trace, and those that Node.js writes after one.

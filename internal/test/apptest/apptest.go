@@ -17,9 +17,10 @@ type Source struct {
 	Version string // appears in states and in calls.log
 	Mode    string // "exit", "hang", "raw" or "mcp" imitate programs that are no apps
 	Import  string // another file, relative to this one, whose fields replace these
+	Stdout  string // written before the first request is read
 
-	Agents, Subscriptions, Schedules json.RawMessage // as declared
-	Tools                            []Tool
+	Agents, Subscriptions, Schedules, Warnings json.RawMessage // as declared
+	Tools                                      []Tool
 }
 
 // Tool declares a function. What the function does depends only on its Args.
@@ -57,7 +58,7 @@ type program struct {
 }
 
 // Main runs the app whose source is at path, and returns its exit code. All other files are beside that one. A tool
-// process writes its ID to tool.pid.
+// process writes its ID to tool.pid, and every process appends its requests to requests.log.
 func Main(path string) int {
 	path, _ = filepath.Abs(path)
 	p := &program{dir: filepath.Dir(path)}
@@ -70,6 +71,8 @@ func Main(path string) int {
 			return 1
 		}
 	}
+
+	_, _ = io.WriteString(os.Stdout, p.Stdout)
 
 	switch p.Mode {
 	case "exit":
@@ -84,6 +87,8 @@ func Main(path string) int {
 	defer functions.Wait()
 	lines := bufio.NewScanner(os.Stdin)
 	for lines.Buffer(nil, 32<<20); lines.Scan(); {
+		p.record("requests.log", lines.Text())
+
 		var r request
 		switch err := json.Unmarshal(lines.Bytes(), &r); {
 		case err != nil:
@@ -110,9 +115,9 @@ type request struct {
 		Meta                  json.RawMessage `json:"_meta"`
 	}
 
-	Agent string
-	State State
-	Input struct {
+	Agent, Replay string
+	State         State
+	Input         struct {
 		Type string
 		Data json.RawMessage
 	}
@@ -120,13 +125,29 @@ type request struct {
 
 type object = map[string]any
 
+// write starts a line with the same member as the SDKs do.
 func (p *program) write(message object) {
+	first := "id"
+	if message["jsonrpc"] != nil {
+		first = "jsonrpc"
+	}
+	line, _ := json.Marshal(object{first: message[first]})
+	if delete(message, first); len(message) > 0 {
+		rest, _ := json.Marshal(message)
+		line = fmt.Appendf(line[:len(line)-1], ",%s", rest[1:])
+	}
+
 	p.writing.Lock()
 	defer p.writing.Unlock()
-	_ = json.NewEncoder(os.Stdout).Encode(message)
+	_, _ = os.Stdout.Write(append(line, '\n'))
 }
 
 func (p *program) step(r request) {
+	if r.Replay == "check" {
+		p.write(object{"id": r.ID})
+		return
+	}
+
 	state := r.State
 	state.Version, state.Agent, state.Seed = p.Version, r.Agent, os.Getenv("PYTHONHASHSEED")
 
@@ -153,7 +174,7 @@ func (p *program) answer(r request) {
 			"serverInfo": object{"name": "apptest", "version": "1"}}
 		if p.Mode != "mcp" {
 			result["_meta"] = object{"postrider/app": object{"version": 1, "files": p.files,
-				"agents": p.Agents, "subscriptions": p.Subscriptions, "schedules": p.Schedules}}
+				"agents": p.Agents, "subscriptions": p.Subscriptions, "schedules": p.Schedules, "warnings": p.Warnings}}
 		}
 	case "tools/list":
 		tools := []object{}
