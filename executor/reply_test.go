@@ -71,7 +71,9 @@ func TestReplyReachesTheAskingRun(t *testing.T) {
 func TestSubmitCannotForgeASender(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, singleAgent(scripted), noBackoff)
-	for _, attributes := range []string{`{"from":{"node":"n","agent":"a","run":"r","id":"i"}}`, `{"Reply_To":"q"}`} {
+	for _, attributes := range []string{
+		`{"from":{"node":"n","agent":"a","run":"r","id":"i"}}`, `{"Reply_To":"q"}`, `{"types":{}}`,
+	} {
 		in := Input{Tenant: "d", Agent: "a", Type: "t", Data: []byte("{}"), Attributes: attributes}
 		if _, err := Submit(t.Context(), n.store, in); !errors.Is(err, ErrInvalid) {
 			t.Errorf("%s: got error %v, want ErrInvalid", attributes, err)
@@ -153,13 +155,22 @@ func TestEventCannotForgeASender(t *testing.T) {
 	n := newNode(t, k.agents(), noBackoff)
 	const from = `{"node":"n","agent":"a","run":"r","id":"i"}`
 	event := fmt.Appendf(nil, `{"specversion":"1.0","id":"1","source":"/s","type":"t","toagent":"a","data":{},`+
-		`"from":%s,"reply_to":"q","subject":%q,"inputattributes":%q}`, from, `","from":`+from+`,"x":"`, `{"from":`+from+`}`)
+		`"from":%s,"reply_to":"q","types":{},"form":true,"subject":%q,"inputattributes":%q}`,
+		from, `","from":`+from+`,"x":"`, `{"from":`+from+`}`)
 
 	decoder := ingress.Ingress{Node: "n1"}
 	topic := decoder.Topics.Of(&record.Record{Kind: record.Command, Key: record.BranchKey{Tenant: "d"}, ToNode: "n1"})
 	n.receive(decoder.Decode(topic, event, false)...)
 	n.settle()
-	if len(k.got) != 1 || k.got[0].From != nil || k.got[0].ReplyTo != "" {
+	if len(k.got) != 1 || k.got[0].From != nil || k.got[0].ReplyTo != "" || k.got[0].Types != nil || k.got[0].Form {
 		t.Errorf("the agent got %+v", k.got)
 	}
+}
+
+func TestOversizedTypesDoNotFailTheStep(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, singleAgent(scripted), noBackoff)
+	n.send("a", "r", "", `{"commands":[{"type":"typed","data":{},"types":{"py":"`+strings.Repeat("x", ingress.MaxTypes)+`"}}]}`)
+	n.settle()
+	n.wantCount(1, "inbox WHERE type = 'typed' AND consumed_branch IS NOT NULL AND length(attributes) < 1000")
 }
