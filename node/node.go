@@ -84,6 +84,11 @@ func Open(ctx context.Context, path string, o Options) (*Node, error) {
 func (o *Options) dryRun(dry *wiring.DryRun) error {
 	dry.RunSources = o.runSources()
 	err := o.validate()
+	if err == nil && dry.Warn != nil {
+		o.warnOfIdleFilters(dry.Warn)
+		o.warnOfIneffectiveSkips(dry.Warn)
+		o.warnOfIdleCode(dry.Warn, dry.Tools)
+	}
 	if err == nil && dry.Secrets {
 		_, err = readSecrets(o.TLS, o.TokenFile, o.AdminTokenFile, o.Logger)
 	}

@@ -6,27 +6,78 @@ import (
 	"slices"
 
 	"postrider/executor/query"
+	"postrider/internal/glob"
 	"postrider/internal/record"
 	"postrider/internal/record/ingress"
+	"postrider/internal/setup"
+	"postrider/internal/wiring"
 )
 
 // warnOfRuleMistakes logs the subscriptions and schedules that are valid, but will not work as they were meant to.
 func (o *Options) warnOfRuleMistakes() {
-	for _, filter := range o.ingress("node").UnusedIgnores() {
-		o.Logger.Warn("an ignored filter matches no topic of any subscription, so it has no effect", "filter", filter)
-	}
-
-	for _, filter := range slices.Sorted(maps.Keys(o.Messaging.Retained)) {
-		overlaps := func(s Subscription) bool { return record.FiltersOverlap(s.Filter, filter) }
-		if !slices.ContainsFunc(o.Messaging.Subscriptions, overlaps) {
-			o.Logger.Warn("a --retained filter matches no topic of any subscription, so it has no effect", "filter", filter)
-		}
-	}
+	o.warnOfIdleFilters(o.Logger.Warn)
 
 	for _, shared := range ingress.SharedRuns(o.runSources()) {
 		o.Logger.Warn("two agents are given the same run names; a run belongs to one agent, "+
 			"so the inputs for the other become dead letters",
 			"first", shared.First.String(), "second", shared.Second.String(), "hint", shared.Remedy())
+	}
+}
+
+// warnOfIdleFilters reports the subscriptions, and the filters of --ignore and --retained, that can have no effect.
+func (o *Options) warnOfIdleFilters(warn wiring.Warn) {
+	in := o.ingress("node")
+	for _, filter := range in.UnusedIgnores() {
+		warn("an ignored filter matches no topic of any subscription, so it has no effect", "filter", filter)
+	}
+
+	for _, r := range in.Rules {
+		if ingress.CoversFilter(in.Ignore, r.Filter) {
+			warn("--ignore excludes every topic of a subscription", "filter", r.Filter, "agent", r.Agent)
+		}
+	}
+
+	for _, filter := range slices.Sorted(maps.Keys(o.Messaging.Retained)) {
+		overlaps := func(r ingress.Rule) bool { return record.FiltersOverlap(r.Filter, filter) }
+		switch {
+		case !slices.ContainsFunc(in.Rules, overlaps):
+			warn("a --retained filter matches no topic of any subscription, so it has no effect", "filter", filter)
+		case !slices.ContainsFunc(in.Rules, func(r ingress.Rule) bool { return overlaps(r) && !in.DeclaresRetained(r) }):
+			warn("a --retained filter matches only handlers that declare retained themselves, so it has no effect",
+				"filter", filter)
+		}
+	}
+}
+
+// warnOfIdleCode reports the routes and the result handlers that no input can reach.
+func (o *Options) warnOfIdleCode(warn wiring.Warn, tools []string) {
+	for _, name := range slices.Sorted(maps.Keys(o.Agents)) {
+		if _, routed := o.Routes[name]; routed {
+			warn("an agent is hosted here, so its route has no effect", "agent", name)
+		}
+
+		a, ok := o.Agents[name].(interface{ DescribeResults() []string })
+		if !ok {
+			continue
+		}
+		for _, tool := range glob.Unused(a.DescribeResults(), tools) {
+			if tool != "*" {
+				warn("an agent handles the results of a tool that the node does not have", "agent", name, "tool", tool)
+			}
+		}
+	}
+}
+
+// warnOfFormerAgents logs the agents that were renamed or removed while they had runs.
+func (n *Node) warnOfFormerAgents(ctx context.Context) {
+	former, err := setup.FormerAgents(ctx, n.db.store, func(_ string, hosted bool) bool { return !hosted })
+	if err != nil && ctx.Err() == nil {
+		n.o.Logger.Warn("cannot look for the runs of agents that are no longer hosted", "err", err)
+	}
+
+	for _, a := range former {
+		n.o.Logger.Warn("an agent with unfinished runs is no longer hosted; "+
+			"another agent's inputs for these runs become dead letters", "agent", a.Name, "runs", a.Runs, "hint", a.Remedy())
 	}
 }
 

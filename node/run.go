@@ -13,6 +13,7 @@ import (
 
 	"github.com/oklog/run"
 
+	"postrider/internal/glob"
 	"postrider/internal/reload"
 	"postrider/internal/retry"
 	"postrider/internal/systemd"
@@ -48,7 +49,12 @@ func (n *Node) Run(ctx context.Context) error {
 	n.http.logConsole(n.o.Logger)
 	n.o.warnOfBacklogLimit(n.o.Limits.MaxBacklog)
 	n.o.warnOfRuleMistakes()
-	n.o.warnOfIneffectiveSkips()
+	n.o.warnOfIneffectiveSkips(n.o.Logger.Warn)
+	n.o.warnOfIdleCode(n.o.Logger.Warn, glob.Keys(n.o.Tools))
+
+	var scanning sync.WaitGroup // many runs must not delay the start
+	defer scanning.Wait()
+	scanning.Go(func() { n.warnOfFormerAgents(ctx) })
 	return n.supervise(ctx)
 }
 

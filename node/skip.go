@@ -9,7 +9,9 @@ import (
 
 	"postrider/internal/ops"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/setup"
+	"postrider/internal/wiring"
 )
 
 // Skip says which inputs from Messaging.Subscriptions are deleted instead of consumed, by MQTT topic filter. It applies
@@ -69,19 +71,31 @@ func (o *Options) appSkips() (list []setup.Skip) {
 	return list
 }
 
-// warnOfIneffectiveSkips logs the filters of Skip that will not do what their user expects.
-func (o *Options) warnOfIneffectiveSkips() {
+// warnOfIneffectiveSkips reports the filters of Skip that will not do what their user expects.
+func (o *Options) warnOfIneffectiveSkips(warn wiring.Warn) {
 	if o.Broker.URL == "" {
 		return // a separate relay has the subscriptions
 	}
 
 	for _, skip := range o.skips() {
-		o.warnOfIneffectiveSkip(skip)
+		o.warnOfIneffectiveSkip(skip, func(message string, args ...any) {
+			warn(message, append([]any{"flag", skip.Flag, "filter", skip.Filter}, args...)...)
+		})
 	}
 }
 
-func (o *Options) warnOfIneffectiveSkip(skip setup.Skip) {
-	log := o.Logger.With("flag", skip.Flag, "filter", skip.Filter)
+func (o *Options) warnOfIneffectiveSkip(skip setup.Skip, warn wiring.Warn) {
+	stronger := slices.Concat(skip.Except, o.Messaging.Ignore)
+	for filter, age := range o.Skip.MaxAge {
+		if age < skip.MaxAge {
+			stronger = append(stronger, filter)
+		}
+	}
+	if ingress.CoversFilter(stronger, skip.Filter) {
+		warn("an earlier handler, --ignore or a shorter --max-age takes precedence on every topic of a filter, " +
+			"so it skips no new input")
+		return
+	}
 
 	matched := false
 	for _, s := range o.Messaging.Subscriptions {
@@ -92,15 +106,15 @@ func (o *Options) warnOfIneffectiveSkip(skip setup.Skip) {
 
 		switch {
 		case o.Agents[s.Agent] == nil:
-			log.Warn("a filter matches inputs for another node, which are not skipped once they are handed over",
+			warn("a filter matches inputs for another node, which are not skipped once they are handed over",
 				"agent", s.Agent)
 		case s.Run == "" && skip.Flag == setup.Latest:
-			log.Warn("a filter matches a --subscribe rule without a run, so no input replaces another", "agent", s.Agent)
+			warn("a filter matches a --subscribe rule without a run, so no input replaces another", "agent", s.Agent)
 		}
 	}
 
 	if !matched {
-		log.Warn("a filter matches no --subscribe rule, so it skips no new input")
+		warn("a filter matches no --subscribe rule, so it skips no new input")
 	}
 }
 

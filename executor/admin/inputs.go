@@ -263,12 +263,36 @@ func (stored *storedInput) checkRun(ctx context.Context, tx *sqlite.Tx) error {
 		stored.runID = 0
 	case stored.runID == 0:
 		return stored.assign(ctx, tx)
+	case stored.runAgent != stored.Agent && strings.HasSuffix(stored.reason, inbox.FormerOwner) &&
+		!runstate.Ended(stored.runStatus):
+		return stored.readdress(ctx, tx)
 	case stored.runAgent != stored.Agent:
 		return stored.refuse("drop", "is for agent %s, but run %s belongs to agent %s",
 			stored.Agent, stored.Run, stored.runAgent)
 	case runstate.Ended(stored.runStatus):
 		return stored.refuse("reopen", "cannot be requeued: run %s is %s and accepts no input",
 			stored.Run, stored.runStatus)
+	}
+	return nil
+}
+
+// readdress gives an input that arrived while its agent had another name to the run's agent, once that name is gone.
+func (stored *storedInput) readdress(ctx context.Context, tx *sqlite.Tx) error {
+	if former, err := inbox.IsFormer(ctx, tx, stored.Agent); err != nil {
+		return err
+	} else if !former {
+		return stored.refuse("drop", "is for agent %s, but run %s belongs to agent %s; see postrider doctor",
+			stored.Agent, stored.Run, stored.runAgent)
+	}
+
+	stored.Agent = stored.runAgent
+	_, _, err := tx.Exec(ctx, "UPDATE inbox SET agent = ? WHERE id = ?", stored.Agent, stored.row)
+	if err == nil { // the hash includes the agent, and a repeat now has the new one
+		_, _, err = tx.Exec(ctx, "UPDATE seen SET hash = ? WHERE tenant = ? AND run_name = ? AND input_id = ?",
+			stored.Hash(), stored.Tenant, stored.Run, stored.ID)
+	}
+	if err != nil {
+		return fmt.Errorf("give input %d to agent %s: %w", stored.row, stored.Agent, err)
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"postrider/executor/internal/retention"
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
+	"postrider/internal/setup"
 	"postrider/internal/sqlite"
 	"postrider/internal/sqlite/chain"
 	"postrider/internal/sqlite/idempotency"
@@ -44,6 +45,8 @@ func (k *Kept) Unwrap() error { return validate.ErrConflict }
 // accepts the same inputs again. The first transaction removes the run, and later ones delete its rows in batches. If
 // they are interrupted, the node finishes the work. Errors: ErrInvalid, ErrNotFound, ErrConflict (the run has not
 // ended, or has an unfinished call), *Kept.
+//
+// If the node no longer hosts the run's agent, the dead letters for other agents are kept.
 func RemoveRun(ctx context.Context, store *sqlite.Store, tenant, name, reason string) (out RemovedRun, err error) {
 	if err := validate.Reason(reason); err != nil {
 		return RemovedRun{}, err
@@ -85,7 +88,7 @@ func removeRun(ctx context.Context, tx *sqlite.Tx, tenant, name, reason string) 
 	out = RemovedRun{Tenant: tenant, Run: name}
 
 	var live, oldest, pending, dead, unreceipted int64
-	var unfinishedCall string
+	var unfinishedCall, formerAgent string
 	err = tx.Get(ctx, `
 		SELECT
 			r.id,
@@ -104,7 +107,8 @@ func removeRun(ctx context.Context, tx *sqlite.Tx, tenant, name, reason string) 
 			(SELECT count(*) FROM branch b JOIN unreceipted u ON u.branch = b.id WHERE b.run = r.id),
 			(SELECT count(*) FROM inbox i WHERE i.run = r.id AND `+inbox.PendingSQL+`),
 			(SELECT count(*) FROM inbox i WHERE i.run = r.id AND i.outcome = 'dead'),
-			COALESCE((SELECT ulid FROM call c WHERE c.run = r.id AND c.finished = 0 ORDER BY c.id LIMIT 1), '')
+			COALESCE((SELECT ulid FROM call c WHERE c.run = r.id AND c.finished = 0 ORDER BY c.id LIMIT 1), ''),
+			iif(r.agent IN `+setup.FormerAgentsSQL+`, r.agent, '')
 		FROM run r
 		JOIN branch l ON l.id = r.live
 		WHERE r.tenant = ? AND r.name = ? AND r.name <> ?`,
@@ -120,6 +124,7 @@ func removeRun(ctx context.Context, tx *sqlite.Tx, tenant, name, reason string) 
 		&out.Inputs,
 		&out.DeadInputs,
 		&unfinishedCall,
+		&formerAgent,
 	)
 
 	switch {
@@ -128,7 +133,12 @@ func removeRun(ctx context.Context, tx *sqlite.Tx, tenant, name, reason string) 
 	case err != nil:
 		return out, 0, fmt.Errorf("remove run %s: %w", name, err)
 	case out.Status != "done" && out.Status != "failed":
-		return out, 0, fmt.Errorf("%w: run %s is %s, not done or failed", validate.ErrConflict, name, out.Status)
+		err = fmt.Errorf("%w: run %s is %s, not done or failed", validate.ErrConflict, name, out.Status)
+		if formerAgent != "" {
+			err = fmt.Errorf("%w, and its agent %s is no longer hosted; %s", err, formerAgent,
+				setup.FormerAgent{Name: formerAgent, Tenant: tenant, Run: name}.Remedy())
+		}
+		return out, 0, err
 	case unfinishedCall != "":
 		return out, 0, fmt.Errorf("%w: run %s cannot be removed: its call %s is unfinished and must be resolved first",
 			validate.ErrConflict, name, unfinishedCall)
@@ -142,6 +152,17 @@ func removeRun(ctx context.Context, tx *sqlite.Tx, tenant, name, reason string) 
 			return out, 0, fmt.Errorf("remove run %s: %w", name, err)
 		}
 		return out, 0, &Kept{name, fmt.Sprintf("%d of its commands are awaiting a receipt", unreceipted), "", ids}
+	}
+
+	if formerAgent != "" { // the dead letters for its successor can start the next run
+		kept, _, err := tx.Exec(ctx, `UPDATE inbox
+			SET run = NULL, original_name = (SELECT original_name FROM run WHERE id = ?1)
+			WHERE run = ?1 AND outcome = 'dead' AND agent <> ?2`,
+			run, formerAgent)
+		if err != nil {
+			return out, 0, fmt.Errorf("remove run %s: %w", name, err)
+		}
+		out.DeadInputs -= kept
 	}
 
 	if err := inbox.RunAborted(ctx, tx, run); err != nil {

@@ -43,7 +43,8 @@ run named doctor-…, with an input whose data is null. The reply is discarded, 
 calling a model, do happen. For an llm agent, check its file, key and tools instead, and send the model a short request.
 
 With --app, also start each app, and list and check what it declares, including the tools that need approval. The app
-gets no input and no call.
+gets no input and no call. The declaration check warns of each declaration or flag that cannot take effect, and the
+former agent check of the runs that a renamed or removed agent leaves behind.
 
 With --tool or --mcp-config, also check each tool without calling it: a program must exist, the address of an HTTP tool
 must accept connections, and an MCP server must start and list its tools.

@@ -2,11 +2,14 @@ package cli
 
 import (
 	"context"
+	"time"
 
 	"github.com/spf13/cobra"
 
+	"postrider/executor/admin"
 	"postrider/internal/cli/config"
 	"postrider/internal/ops"
+	"postrider/internal/retry"
 	"postrider/internal/sqlite"
 )
 
@@ -20,9 +23,11 @@ unconsumed inputs, dead-lettered inputs and the input IDs kept for deduplication
 the records that were already shipped. The node may be running.
 
 The exit code is 4 if the run has not ended, or if any of its records are still needed: pending records, dead letters,
-or commands that are awaiting a receipt. It is also 4 while one of its calls is started or uncertain.
+or commands that are awaiting a receipt. It is also 4 while one of its calls is started or uncertain. If a relay
+is running, the command waits up to 5 seconds for the pending records.
 
-A later run with the same name is a new run, and folds keep the events of both.`,
+A later run with the same name is a new run, and folds keep the events of both. If the run's agent is no longer hosted,
+as after a rename, the dead letters for other agents are kept, so that inbox requeue can give them to the new run.`,
 		Example:           "  postrider runs rm run-1\n  postrider runs rm run-1 --reason 'customer asked for it'",
 		Args:              a.args(1, "RUN"),
 		ValidArgsFunction: a.completeRunIn("done", "failed"),
@@ -31,7 +36,7 @@ A later run with the same name is a new run, and folds keep the events of both.`
 	config.AllowVariables(c.Flags(), "reason")
 	c.RunE = func(c *cobra.Command, given []string) error {
 		return a.withNode(c, false, func(ctx context.Context, store *sqlite.Store) error {
-			out, err := ops.RemoveRun{Tenant: a.tenant, Run: given[0], Reason: reason}.Do(ctx, store)
+			out, err := a.removeRun(ctx, store, ops.RemoveRun{Tenant: a.tenant, Run: given[0], Reason: reason})
 			if err != nil {
 				return withRemedy(err)
 			}
@@ -43,4 +48,19 @@ A later run with the same name is a new run, and folds keep the events of both.`
 		})
 	}
 	return c
+}
+
+// shipWait is how long runs rm waits for a relay. A run that was cancelled a moment ago still has a pending record.
+const shipWait = 5 * time.Second
+
+func (a *app) removeRun(ctx context.Context, store *sqlite.Store, r ops.RemoveRun) (admin.RemovedRun, error) {
+	for begin := time.Now(); ; {
+		out, err := r.Do(ctx, store)
+		if ops.RemedyOf(err).State != "pending" || time.Since(begin) > shipWait {
+			return out, err
+		}
+		if _, relays, _ := sqlite.LockHolder(a.db, ".relay"); !relays || !retry.Sleep(ctx, 100*time.Millisecond) {
+			return out, err
+		}
+	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"postrider/agent"
 	"postrider/internal/record/journal"
+	"postrider/internal/setup"
 )
 
 // maxBatch is the size in bytes of the pending inputs beyond which each gets a request of its own.
@@ -48,7 +49,8 @@ const State = "state"
 func (u *Unfinished) Check(ctx context.Context, t Target) ([]Problem, error) {
 	switch {
 	case t.Missing:
-		return []Problem{{Subject: State, Message: "the code no longer has the agent " + u.Step.Agent}}, nil
+		message := "the code no longer has the agent " + u.Step.Agent + "; " + setup.KeepName(u.Step.Agent)
+		return []Problem{{Subject: State, Message: message}}, nil
 	case u.Step.State == nil:
 		return nil, nil
 	}
@@ -154,7 +156,7 @@ func missingArgument(schema, args json.RawMessage) string {
 	}
 
 	spare := slices.DeleteFunc(slices.Sorted(maps.Keys(given)), func(key string) bool {
-		return slices.Contains(declared.Required, key)
+		return slices.Contains(declared.Required, key) || key == "postrider/types" // an SDK adds that member
 	})
 	for _, name := range declared.Required {
 		if given[name] == nil && !slices.ContainsFunc(spare, func(key string) bool { return bundlerMayRename(key, name) }) {

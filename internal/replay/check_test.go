@@ -15,3 +15,10 @@ func TestMissingArgument(t *testing.T) {
 		}
 	}
 }
+
+func TestTypesAreNoRenamedArgument(t *testing.T) {
+	t.Parallel()
+	if got := missingArgument([]byte(`{"required":["id"]}`), []byte(`{"postrider/types":{}}`)); got != "id" {
+		t.Errorf("the missing argument is %q, want id", got)
+	}
+}

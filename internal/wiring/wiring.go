@@ -66,8 +66,14 @@ type DryRun struct {
 	// that start, because a token may come from a pipe.
 	Secrets bool
 
+	Warn  Warn     // if set, receives the warnings that a node would log about settings without effect
+	Tools []string // for Warn: the names of all tools, including those of the MCP servers
+
 	RunSources []ingress.RunSource // set by Open: the subscriptions and schedules
 }
+
+// Warn reports a mistake in the settings, like slog.Logger.Warn.
+type Warn func(message string, args ...any)
 
 type dryRunKey struct{}
 

@@ -10,6 +10,7 @@ import (
 	"postrider/executor/internal/runstate"
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
+	"postrider/internal/setup"
 	"postrider/internal/sqlite"
 )
 
@@ -28,12 +29,33 @@ func OpenRun(ctx context.Context, tx *sqlite.Tx, a Arrival) (run int64, err erro
 	case err != nil:
 		return 0, err
 	case agent != a.Agent:
-		return 0, fmt.Errorf("%w: run %s belongs to agent %s, not %s", validate.ErrConflict, a.Run, agent, a.Agent)
+		return 0, otherAgentError(ctx, tx, a, agent)
 	case runstate.Ended(status):
 		return 0, fmt.Errorf("%w: run %s is %s and accepts no input", validate.ErrConflict, a.Run, status)
 	}
 
 	return run, nil
+}
+
+// FormerOwner ends the reason of a dead letter whose run belonged to a former agent; see setup.FormerAgentsSQL.
+const FormerOwner = "; the run's agent is no longer hosted, and postrider doctor shows how to keep or replace its runs"
+
+// IsFormer reports whether the node once hosted an agent, and now neither hosts nor routes it.
+func IsFormer(ctx context.Context, tx *sqlite.Tx, agent string) (former bool, err error) {
+	if err := tx.Get(ctx, "SELECT ? IN "+setup.FormerAgentsSQL, []any{agent}, &former); err != nil {
+		return false, fmt.Errorf("look up agent %s: %w", agent, err)
+	}
+	return former, nil
+}
+
+func otherAgentError(ctx context.Context, tx *sqlite.Tx, a Arrival, owner string) error {
+	var note string
+	if former, err := IsFormer(ctx, tx, owner); err != nil {
+		return err
+	} else if former {
+		note = FormerOwner
+	}
+	return fmt.Errorf("%w: run %s belongs to agent %s, not %s%s", validate.ErrConflict, a.Run, owner, a.Agent, note)
 }
 
 func findRun(ctx context.Context, tx *sqlite.Tx, tenant, name string) (id int64, agent, status string, err error) {

@@ -33,7 +33,7 @@ func describeApp(d Options, name string, declared *app.Declaration, allTools []s
 	}
 
 	for _, text := range declared.Warnings {
-		found = append(found, Finding{"declaration", StateWarn, text, ""})
+		found = append(found, ineffective(text, ""))
 	}
 
 	for _, a := range declared.Agents {

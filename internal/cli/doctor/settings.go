@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"syscall"
 
 	"postrider/internal/cli/cmdkit"
@@ -15,9 +16,16 @@ import (
 	"postrider/node"
 )
 
-// checkSettings reports whether serve would accept the settings, after the findings about their run names.
+// checkSettings reports whether serve would accept the settings, after the findings about the declarations.
 func checkSettings(ctx context.Context, d Options, apps *app.Set, store storeChecks) []Finding {
 	dry := wiring.DryRun{DB: d.DB, StoredName: store.node.Name, Secrets: true}
+	dry.Tools = append(apps.ToolNames(), d.toolNames...)
+
+	var declarations []Finding
+	if len(d.AgentSpecs)+len(d.Apps) > 0 { // otherwise an app that is left out may have the subscriptions
+		dry.Warn = func(message string, args ...any) { declarations = append(declarations, warning(message, args)) }
+	}
+
 	_, err := d.NodeOptions(ctx, apps, apps.Plan(), &dry)
 	if err == nil {
 		err = checkListen(d)
@@ -38,7 +46,8 @@ func checkSettings(ctx context.Context, d Options, apps *app.Set, store storeChe
 		f = failedCheck(f.Check, config.InFlagTerms(portInUse))
 		f.State = StateWarn
 	}
-	return append(checkRunNames(dry.RunSources), f)
+	return slices.Concat(declarations, checkReception(d, apps), checkStoredRuns(ctx, d, apps, dry.RunSources),
+		checkRunNames(dry.RunSources), []Finding{f})
 }
 
 // missingDatabase returns an error if serve would neither find a node database nor create one.

@@ -33,17 +33,19 @@ func checkTools(ctx context.Context, d *Options, apps *app.Set) (found []Finding
 	}
 
 	keys := slices.Sorted(maps.Keys(tools))
-	checked := make([][]Finding, len(keys))
+	checked, names := make([][]Finding, len(keys)), make([][]string, len(keys))
 	var each sync.WaitGroup
 	for i, key := range keys {
 		each.Go(func() {
 			checked[i] = []Finding{checkTool(ctx, key, tools[key].(tool.Checker))}
-			if checked[i][0].State != StateFail {
+			if names[i] = []string{key}; checked[i][0].State != StateFail {
+				names[i] = toolNames(ctx, key, tools[key])
 				checked[i] = append(checked[i], checkUnusable(ctx, checked[i][0].Check, tools[key])...)
 			}
 		})
 	}
 	each.Wait()
+	d.toolNames = slices.Concat(names...)
 
 	if apps != nil && len(d.Apps) > 0 {
 		tools[glob.Apps] = apps

@@ -126,6 +126,22 @@ func Covers(filters []string, topic string) bool {
 	return slices.ContainsFunc(filters, func(f string) bool { return record.FilterMatches(f, topic) })
 }
 
+// CoversFilter reports whether the filters together match every topic that filter matches.
+func CoversFilter(filters []string, filter string) bool {
+	const other = "\x00" // a level that only a wildcard matches
+	levels, open := filterLevels(strings.ReplaceAll(filter, "+", other))
+	for ; ; levels = append(levels, other) {
+		if topic := strings.Join(levels, "/"); topic != "" && !Covers(filters, topic) {
+			return false
+		}
+
+		asDeep := func(f string) bool { return strings.Count(f, "/")+1 >= len(levels) }
+		if !open || !slices.ContainsFunc(filters, asDeep) {
+			return len(filters) > 0
+		}
+	}
+}
+
 // shareInput reports whether two rules that match topic have the same agent and run for it, and one of them is merged.
 func (in *Ingress) shareInput(a, b Rule, topic string) bool {
 	runOf := func(r Rule) string {

@@ -138,3 +138,16 @@ func TestMergedRuleCountsTheInputThatItShares(t *testing.T) {
 		t.Errorf("got %+v, want one input that counts for both rules", got)
 	}
 }
+
+func TestFiltersCoverAFilterOnlyIfNoTopicIsLeft(t *testing.T) {
+	t.Parallel()
+	for c, want := range map[[2]string]bool{
+		{"a/#", "a/+"}: true, {"a/#", "a/#"}: true, {"a a/+ a/+/+/#", "a/#"}: true, {"+/#", "#"}: true,
+		{"a/+/#", "a/#"}: false, {"a a/+ a/+/+", "a/#"}: false, {"a/b", "a/+"}: false, {"#", "$SYS/a"}: false,
+		{"", "#"}: false,
+	} {
+		if got := CoversFilter(strings.Fields(c[0]), c[1]); got != want {
+			t.Errorf("%q cover %s: %t", c[0], c[1], got)
+		}
+	}
+}

@@ -39,11 +39,16 @@ func (r Retained) String() string {
 	return strings.Join(names, " and ")
 }
 
+// DeclaresRetained reports whether all handlers of a rule have made a choice, so that RetainedTopics does not apply.
+func (in *Ingress) DeclaresRetained(r Rule) bool {
+	return in.RetainedRules[r] != 0 && in.RetainedRules[r]&RetainedOnce == 0
+}
+
 // choice returns what a rule's handlers have declared, and what applies on the topic to those that have declared
 // nothing. Either is 0 if there are no such handlers.
 func (in *Ingress) choice(r Rule, topic string) (declared, others Retained) {
 	declared = in.RetainedRules[r]
-	if declared != 0 && declared&RetainedOnce == 0 {
+	if in.DeclaresRetained(r) {
 		return declared, 0
 	}
 
