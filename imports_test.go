@@ -78,7 +78,7 @@ var arrows = map[string][]string{
 		"internal/sqlite/chain", "internal/record/journal",
 	},
 	"executor/admin": {
-		"executor/internal/runstate",
+		"executor/internal/runstate", "internal/setup",
 		"agent", "executor/internal/calls", "executor/internal/history", "executor/internal/inbox",
 		"executor/internal/retention", "executor/internal/salvage", "executor/internal/validate", "executor/query",
 		"executor/runner", "internal/record", "internal/record/ingress", "internal/sqlite", "outbox",
@@ -167,7 +167,7 @@ var arrows = map[string][]string{
 	"internal/cli/doctor": {
 		"agent", "executor", "executor/query", "fold", "internal/cli/cmdkit", "internal/cli/config", "internal/glob",
 		"internal/host/app", "internal/host/kind", "internal/host/llm", "internal/host/tool", "internal/mqtt",
-		"internal/mqtt/presence", "internal/ops", "internal/record", "internal/record/control",
+		"internal/mqtt/presence", "internal/ops", "internal/record", "internal/record/control", "internal/setup",
 		"internal/record/ingress", "internal/sqlite", "internal/web/httpapi", "internal/wiring", "node", "outbox",
 	},
 	"internal/cli/starter":              {},
@@ -177,7 +177,9 @@ var arrows = map[string][]string{
 	"internal/glob":                     {},
 	"internal/host/endpoint":            {"internal/glob", "internal/host/variables"},
 	"internal/host/variables":           {"internal/secret"},
-	"internal/host/kind":                {"agent", "internal/host/endpoint", "internal/host/subprocess"},
+	"internal/host/kind": {
+		"agent", "internal/host/endpoint", "internal/host/subprocess", "internal/record/ingress",
+	},
 	"internal/host/app": {
 		"agent", "internal/host/kind", "internal/host/subprocess", "internal/host/tool", "internal/record",
 		"internal/record/ingress", "internal/replay", "internal/schedule",
