@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 import os
 import sys
+import weakref
 from collections.abc import Iterable
 from typing import Any
 
@@ -15,6 +16,9 @@ Note = Object
 KEY = "postrider/types"
 _VALUE = "postrider/value"
 _LANGUAGE = "py"
+
+# The classes that this process has noted. It can find even those that no module has as an attribute.
+written: weakref.WeakValueDictionary[str, type] = weakref.WeakValueDictionary()
 
 
 def field(note: Note) -> Object:

@@ -84,6 +84,7 @@ def describe(value: Any, data: Any, place: str | None = None, in_model: bool = F
     def part(item: Any, encoded: Any) -> Note:
         return describe(item, encoded, place, in_model)
 
+    _notes.written[_notes.name(kind)] = kind
     note: Note = {} if kind in (dict, list) else {"type": _notes.name(kind)}
     if _values.members(value) is not None:
         note = _describe_record(value, data, place, in_model)

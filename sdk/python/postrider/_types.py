@@ -115,7 +115,8 @@ class Reader(NamedTuple):
 
     def _any(self, value: Any, path: str, note: Note) -> Any:
         """Reads a value without a type. It stays plain JSON, on which apps rely, except for the keys in a state."""
-        if self.untyped and (kind := _notes.lookup(note.get("type", ""))) is not None:
+        name = note.get("type", "")
+        if self.untyped and (kind := _notes.lookup(name) or (None if self.state else _notes.written.get(name))):
             with contextlib.suppress(TypeError):
                 return self._convert(kind, value, path, note)
 

@@ -106,7 +106,7 @@ def difference(sent: Any, got: Any) -> str | None:
         return " changes its value" if (type(got) in SCALARS or _is_number(sent, got)) and sent != got else None
     if not isinstance(got, kind):
         converted = kind in (dict, list) and type(got) not in SCALARS
-        if converted or (isinstance(sent, _ATOMS) and sent == got):
+        if converted or (isinstance(sent, _ATOMS) and not isinstance(sent, enum.Enum) and sent == got):
             return None
         return f" changes from {kind.__name__} to {type(got).__name__}"
 
@@ -136,8 +136,8 @@ def _record_difference(sent: Any, got: Any) -> str | None:
             return f".{name} is not a field, and loses its value"
 
     if hasattr(type(sent), "model_fields_set"):
-        for name in sorted(got.model_fields_set - sent.model_fields_set):
-            return f".{name} changes from unset to set"
+        for name in sorted(got.model_fields_set ^ sent.model_fields_set):
+            return f".{name} changes between set and unset"
     return None
 
 
