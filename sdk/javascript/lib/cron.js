@@ -22,16 +22,36 @@ const FIELDS = [
   { low: 0, high: 7, names: "sun mon tue wed thu fri sat".split(" ") },
 ];
 
+/** @param {string} spec */
+export function isLocal(spec) {
+  return split(spec).zone === "Local";
+}
+
 /**
- * Returns the first tick after a time, both in milliseconds. Without CRON_TZ, the zone is UTC.
+ * Formats the time in a tick's data.
+ * @param {string} spec
+ * @param {number} tick
+ */
+export function tickTime(spec, tick) {
+  const offset = offsetIn(split(spec).zone)(tick);
+  const suffix = (offset < 0 ? "-" : "+") + new Date(Math.abs(offset)).toISOString().slice(11, 16);
+  return new Date(tick + offset).toISOString().replace(/\.?0{0,3}Z$/, offset === 0 ? "Z" : suffix);
+}
+
+/**
+ * Returns the first tick after a time, both in milliseconds.
  * @param {string} spec
  * @param {number} after
  */
 export function nextTick(spec, after) {
-  const [, zone, rest = spec] = /^(?:CRON_)?TZ=(\S+) (.*)$/.exec(spec) ?? [];
-  if (rest.startsWith("@every ")) return after + Math.max(milliseconds(rest.slice("@every ".length)), 100);
+  const { zone, rest } = split(spec);
+  if (rest.startsWith("@every ")) {
+    const interval = milliseconds(rest.slice("@every ".length));
+    if (interval >= 100 && interval <= 3650 * DAY) return after + interval;
+    throw new TypeError(`the schedule "${spec}" needs an interval between 100ms and 3650d`);
+  }
 
-  const texts = (ALIASES[rest] ?? rest).toLowerCase().split(" ");
+  const texts = (ALIASES[rest] ?? rest).replaceAll("?", "*").split(" ");
   if (texts.length !== FIELDS.length) {
     throw new TypeError(`the schedule "${spec}" needs five fields, or an interval such as @every 30s`);
   }
@@ -43,28 +63,58 @@ export function nextTick(spec, after) {
   for (let day = first; day < first + 9 * 366 * DAY; day += DAY) {
     // 29 February can be eight years away
     const date = new Date(day);
-    const matches = [days.includes(date.getUTCDate()), weekdays.some((weekday) => weekday % 7 === date.getUTCDay())];
+    const matches = [days.includes(date.getUTCDate()), weekdays.includes(date.getUTCDay())];
     if (!months.includes(date.getUTCMonth() + 1) || !(eitherDay ? matches.includes(true) : !matches.includes(false)))
       continue;
 
-    // A time that a change of the clocks repeats or skips has the offset from before the change.
-    const [before, later] = [offset(day - DAY), offset(day + 2 * DAY)];
-    for (const local of hours.flatMap((hour) => minutes.map((minute) => day + (hour * 60 + minute) * 60_000))) {
-      const changed = before !== later && offset(local - before) !== before && offset(local - later) === later;
-      const tick = local - (changed ? later : before);
-      if (tick > after) return tick;
-    }
+    const tick = firstTickOf(day, after, hours, minutes, offset);
+    if (tick < Infinity) return tick;
   }
   throw new TypeError(`the schedule "${spec}" never ticks`);
 }
 
+/** @param {string} spec */
+function split(spec) {
+  const [, zone = "Local", expression = spec] = /^(?:CRON_)?TZ=["']?(\S+?)["']? (.*)$/.exec(spec) ?? [];
+  const rest = expression.toLowerCase();
+  return { zone: rest.startsWith("@every ") ? "UTC" : zone, rest };
+}
+
+/**
+ * Returns the first tick of a day after a time, or Infinity.
+ * @param {number} day That date's midnight in UTC.
+ * @param {number} after
+ * @param {number[]} hours
+ * @param {number[]} minutes
+ * @param {(time: number) => number} offset
+ */
+function firstTickOf(day, after, hours, minutes, offset) {
+  const [before, later] = [offset(day - DAY), offset(day + 2 * DAY)];
+  const offsetsAt = (/** @type {number} */ local) => [before, later].filter((shift) => offset(local - shift) === shift);
+  const times = hours.flatMap((hour) => minutes.map((minute) => day + (hour * 60 + minute) * 60_000));
+
+  let first = Infinity;
+  for (const [i, local] of times.entries()) {
+    if (local - Math.min(before, later) <= after) continue;
+    if (local - Math.max(before, later) >= first) break;
+
+    // Of the times that a clock change skips, only the first ticks. A repeated one ticks twice if all hours match.
+    const shifts = offsetsAt(local);
+    if (shifts.length === 0 && (i === 0 || offsetsAt(times[i - 1]).length > 0)) shifts.push(before);
+    const ticks = shifts.slice(0, hours.length === 24 ? 2 : 1).map((shift) => local - shift);
+    first = Math.min(first, ...ticks.filter((tick) => tick > after));
+  }
+  return first;
+}
+
 /**
  * Returns a function that gives a zone's offset from UTC at a time.
- * @param {string | undefined} timeZone
+ * @param {string} timeZone
  * @returns {(time: number) => number}
  */
 function offsetIn(timeZone) {
-  if (timeZone === undefined) return () => 0;
+  if (timeZone === "UTC") return () => 0;
+  if (timeZone === "Local") return (time) => -new Date(time).getTimezoneOffset() * 60_000;
 
   const format = new Intl.DateTimeFormat("en", { timeZone, timeZoneName: "longOffset" });
   return (time) => {
@@ -89,8 +139,13 @@ function values(spec, text, { low, high, names }) {
 
     const start = Number(from ?? low);
     const end = Number(to ?? (from && !step ? from : high));
-    const size = high - low + 1;
-    const span = Array.from({ length: ((end - start + size) % size) + 1 }, (_, i) => low + ((start - low + i) % size));
+    const size = names.length || high - low + 1; // a week has 7 days, although Sunday is both 0 and 7
+    if (Number(step) > size) {
+      throw new TypeError(`the schedule "${spec}" has too long a step in "${part}"; use @every`);
+    }
+
+    const length = end - start + 1 + (start > end ? size : 0);
+    const span = Array.from({ length }, (_, i) => low + ((start - low + i) % size));
     return span.filter((_, i) => i % Number(step ?? 1) === 0);
   });
   return found.sort((a, b) => a - b);

@@ -1,8 +1,11 @@
 // An in-memory node for tests.
 
 import { App } from "./app.js";
+import { isLocal } from "./cron.js";
 import * as json from "./json.js";
 import { Program, programs } from "./program.js";
+import { MAX_INPUT, MAX_RECORD, MAX_RESULT, checkInput, checkTopic, payloadOf } from "./simlimits.js";
+import { runName } from "./simnames.js";
 import { SimNode } from "./simnode.js";
 import { NODE } from "./simrun.js";
 import { milliseconds } from "./time.js";
@@ -38,9 +41,9 @@ export class Sim {
    * tool's fake takes the call's JSON, and an agent's fake takes (type, data) and returns the answer.
    * @param {App | App[]} apps
    * @param {Record<string, import("./tool.js").AnyFunction>} [fakes]
-   * @param {{ now?: Date }} [options]
+   * @param {{ now?: Date, maxRecord?: number, toolMaxResult?: number }} [options] The sizes are the node's flags.
    */
-  constructor(apps, fakes = {}, { now = new Date("2030-01-01T00:00:00Z") } = {}) {
+  constructor(apps, fakes = {}, { now, maxRecord = MAX_RECORD, toolMaxResult = MAX_RESULT } = {}) {
     if (fakes instanceof App) throw new TypeError("give several apps as a list, as in new Sim([shop, bank])");
     const program = merge([apps].flat());
     const unfaked = [...program.tools.byName.keys()].filter((name) => !Object.hasOwn(fakes, name));
@@ -54,7 +57,12 @@ export class Sim {
       const similar = unfaked.find((tool) => isSimilar(name, tool));
       if (similar) throw new TypeError(`the app has no tool ${name}; did you mean ${similar}?`);
     }
-    this.#node = new SimNode(this, program, new Map(Object.entries(fakes)), now.getTime());
+
+    // From local midnight, a schedule in the local zone ticks after the same durations on every machine.
+    const local = program.rules("schedule").some(({ rule }) => isLocal(rule));
+    const start = now ?? new Date(local ? "2030-01-01T00:00:00" : "2030-01-01T00:00:00Z");
+    const options = { now: start.getTime(), maxRecord, maxResult: toolMaxResult };
+    this.#node = new SimNode(this, program, new Map(Object.entries(fakes)), options);
   }
 
   get now() {
@@ -74,7 +82,9 @@ export class Sim {
       const { form } = checkOptions("sim.send", options, ["form"]);
       this.#node.checkAgent(agent);
       const origin = form ? { source: "http", form: true } : { source: "cli" };
-      this.#node.arrive({ agent, run, fields: { type, data: json.encode(data), ...origin } });
+      const fields = { type, data: json.encode(data), ...origin };
+      checkInput({ agent, run, ...fields }, MAX_INPUT);
+      this.#node.arrive({ agent, run, fields });
     });
   }
 
@@ -90,13 +100,15 @@ export class Sim {
   publish(topic, payload, options = {}) {
     return this.#act(() => {
       const { retain = false, qos = 1 } = checkOptions("sim.publish", options, ["retain", "qos"]);
+      checkTopic(topic);
       if (typeof retain !== "boolean") throw new TypeError("the option retain must be true or false");
       if (![0, 1, 2].includes(qos)) throw new TypeError("the option qos must be 0, 1 or 2");
       if (!retain && !this.#node.program.subscriptions().some(({ filter }) => overlap(filter, topic))) {
         throw new Error(`no handler of the app subscribes to ${topic}`);
       }
 
-      this.#node.publish(topic, payload, retain, qos);
+      const kind = typeof payload === "string" ? "text" : payload instanceof Uint8Array ? "base64" : "data";
+      this.#node.publish(topic, payloadOf({ [kind]: json.encode(payload) }), retain, qos);
     });
   }
 
@@ -313,10 +325,12 @@ export class Sim {
   /** @param {string} run */
   #find(run) {
     const { runs } = this.#node;
-    const found = runs.get(`${run}@${NODE}`) ?? runs.get(run) ?? [...runs.values()].find(({ name }) => name === run);
+    const [whole, remote] = [runName(run), run.replace(/^.*(?=@)/s, runName)];
+    const found =
+      runs.get(`${whole}@${NODE}`) ?? runs.get(remote) ?? [...runs.values()].find(({ name }) => name === whole);
     if (found) return found;
     throw new Error(
-      `there is no run ${run}; the runs are ${[...runs.values()].map(({ name }) => name).join(", ") || "none"}`,
+      `there is no run ${run}; the runs are ${[...runs.values()].map(({ label }) => label).join(", ") || "none"}`,
     );
   }
 

@@ -1,13 +1,14 @@
 // The broker behind a Sim: retained messages, the queue of a stopped node, and the runs that get each message.
 
-import * as json from "./json.js";
+import { PLACEHOLDER } from "./simlimits.js";
 import { overlap } from "./topics.js";
 
+/** @import * as json from "./json.js" */
 /** @import { Subscription } from "./subscription.js" */
 
 /**
  * state says that a rule with retained: true has matched.
- * @typedef {{ agent: string, run: string, data: json.Fields, state: boolean }} Delivery
+ * @typedef {{ agent: string, run: string, message: json.Fields, state: boolean }} Delivery
  */
 
 export class Broker {
@@ -19,15 +20,15 @@ export class Broker {
   #queue = [];
 
   /**
-   * Returns the data of the message's inputs. An empty retained message clears its topic.
+   * Returns the message. An empty retained message clears its topic.
    * @param {string} topic
-   * @param {unknown} payload
+   * @param {Uint8Array} payload
    * @param {boolean} retain
    * @returns {json.Fields}
    */
   publish(topic, payload, retain) {
-    const message = { topic, retained: false, ...payloadField(payload) };
-    if (retain && message.text === "") this.#retained.delete(topic);
+    const message = { topic, retained: false, payload };
+    if (retain && payload.length === 0) this.#retained.delete(topic);
     else if (retain) this.#retained.set(topic, { ...message, retained: true });
     return message;
   }
@@ -56,7 +57,7 @@ export class Broker {
       const selected = matching.filter((rule) => rule.retained ?? !known.has(identity(rule)));
       for (const delivery of deliveries(selected, message)) {
         if (matching.some((rule) => rule.agent === delivery.agent && !selected.includes(rule))) {
-          delivery.data.filters = selected.filter((rule) => rule.agent === delivery.agent).map((rule) => rule.filter);
+          delivery.message.filters = selected.filter(({ agent }) => agent === delivery.agent).map((rule) => rule.filter);
         }
         all.push(delivery);
       }
@@ -104,25 +105,9 @@ function deliveries(rules, message) {
   /** @type {Map<string, Delivery>} */
   const byRun = new Map();
   for (const { agent, run: template, retained = false } of rules) {
-    const run = template.replace(/\{(\d+)(\.\.\.)?\}/g, (_, n, rest) => (rest ? levels.slice(n).join("/") : levels[n]));
+    const run = template.replace(PLACEHOLDER, (_, n, rest) => (rest ? levels.slice(n).join("/") : levels[n]));
     const key = `${agent} ${run}`;
-    byRun.set(key, { agent, run, data: { ...message }, state: byRun.get(key)?.state ?? retained });
+    byRun.set(key, { agent, run, message: { ...message }, state: byRun.get(key)?.state ?? retained });
   }
   return [...byRun.values()];
-}
-
-/** @param {unknown} payload */
-function payloadField(payload) {
-  if (payload instanceof Uint8Array) {
-    const text = Buffer.from(payload).toString();
-    if (!Buffer.from(text).equals(payload)) return { base64: json.encode(payload) };
-    payload = text;
-  }
-  const text = typeof payload === "string" ? payload : json.stringify(json.encode(payload));
-
-  try {
-    return { json: json.parse(text), payload: text };
-  } catch {
-    return { text };
-  }
 }

@@ -169,6 +169,10 @@ export class Calls {
     const identity = { key: call.key, tenant: "default", agent: call.run.agent, run: call.run.name };
     const outcome = await (tool?.perform(args, identity, fake) ?? attempt(identity, () => fake?.(args)));
     if (Object(outcome.error).name === "AssertionError") throw outcome.error; // a failed check in a fake
+    if (outcome.status === "ok" && Buffer.byteLength(outcome.text) > this.#node.maxResult) {
+      const text = `the tool ran, but its result exceeds the limit of ${this.#node.maxResult} bytes`;
+      return { status: tool ? "uncertain" : "error", text };
+    }
     return outcome;
   }
 

@@ -1,12 +1,16 @@
 // The node behind a Sim: it queues inputs, takes steps and commits their effects.
 
-import { nextTick } from "./cron.js";
+import { nextTick, tickTime } from "./cron.js";
 import { CANCEL_ASK } from "./effects.js";
+import { log } from "./errors.js";
 import { CONNECTED, EVERY_RUN } from "./handler.js";
 import * as json from "./json.js";
 import { FEATURES } from "./program.js";
 import { Broker } from "./simbroker.js";
 import { Calls } from "./simcalls.js";
+import { MAX_CONTINUE, checkReply, checkRule, payloadOf, refuse, typesFit } from "./simlimits.js";
+import { HASH_LENGTH, MAX_ORIGINAL_NAME, runName } from "./simnames.js";
+import { readPayload } from "./simpayload.js";
 import { Questions } from "./simquestions.js";
 import { MAX_ATTEMPTS, NODE, Run, keyOf } from "./simrun.js";
 import * as time from "./time.js";
@@ -15,6 +19,7 @@ import * as time from "./time.js";
 /** @import { Input } from "./simrun.js" */
 
 const MAX_STEPS_AT_ONCE = 100_000;
+const DEDUP_WINDOW = "7d";
 
 // A node retries an unattended workflow's step without limit. The SDK gives the code up in fewer attempts than these.
 const MAX_UNATTENDED_ATTEMPTS = 10;
@@ -43,17 +48,23 @@ export class SimNode {
   #schedules = new Set();
   #layout = "";
   #broker = new Broker();
+  /** @type {Set<string>} */
+  #warned = new Set();
+  /** @type {Map<string, { expires: number, content: string }>} By run and ID. */
+  #eventIds = new Map();
 
   /**
    * @param {import("./sim.js").Sim} sim Gets the calls, events, messages and dead letters.
    * @param {Program} program
    * @param {Map<string, import("./tool.js").AnyFunction>} fakes
-   * @param {number} now
+   * @param {{ now: number, maxRecord: number, maxResult: number }} options
    */
-  constructor(sim, program, fakes, now) {
+  constructor(sim, program, fakes, { now, maxRecord, maxResult }) {
     this.sim = sim;
     this.fakes = fakes;
     this.now = now;
+    this.maxRecord = maxRecord;
+    this.maxResult = maxResult;
     this.program = program;
     this.deploy(program);
   }
@@ -61,6 +72,7 @@ export class SimNode {
   /** @param {Program} program */
   deploy(program) {
     program.check();
+    program.subscriptions().forEach(checkRule);
     this.program = program;
 
     const old = this.#schedules;
@@ -95,7 +107,7 @@ export class SimNode {
         const request = { ...this.#request(run, null), attempt: 1, replay: "check", pending };
         const { error } = await exchange(program, request);
         if (error && !(await exchange(this.program, request)).error) {
-          problems.push(`${run.name}: ${error.message}`);
+          problems.push(`${run.label}: ${error.message}`);
           break;
         }
       }
@@ -124,7 +136,7 @@ export class SimNode {
    */
   forceCancel(run, reason) {
     [run.status, run.error] = ["failed", `cancelled by an operator${reason && `: ${reason}`}`];
-    [run.broken, run.continues, run.cancellation] = [false, false, undefined];
+    [run.broken, run.continues, run.cancellation] = [false, 0, undefined];
     for (const input of this.#pending()) {
       if (input.sender === run && ["timer", "call"].includes(input.fields.source)) input.gone = true;
     }
@@ -159,7 +171,7 @@ export class SimNode {
       const runs =
         name === EVERY_RUN
           ? [...this.runs.values()].filter((run) => run.agent === agent)
-          : [this.runs.get(`${name}@${NODE}`) ?? new Run(NODE, name, agent)];
+          : [this.#open({ agent, run: name, fields: {} })];
 
       for (const run of runs) {
         if (run.ended) continue;
@@ -194,7 +206,7 @@ export class SimNode {
 
   /**
    * @param {string} topic
-   * @param {unknown} payload
+   * @param {Uint8Array} payload
    */
   publish(topic, payload, retain = false, qos = 1) {
     const message = this.#broker.publish(topic, payload, retain);
@@ -209,18 +221,48 @@ export class SimNode {
    * @param {import("./simbroker.js").Delivery} delivery
    * @param {number} [downtime]
    */
-  #receive({ agent, run, data: { payload, ...data }, state }, downtime) {
-    if (downtime && !data.retained && !state) {
-      const { maxAge, latest } = this.#broker.skipRules(agent, data.topic);
-      if (downtime > maxAge && !latest) {
-        const error = "the message may have waited at the broker for longer than its maximum age";
-        this.sim.deadLetters.push({ run, type: "mqtt.message", error });
-        return;
+  #receive({ agent, run, message: { payload, ...envelope }, state }, downtime) {
+    const { maxAge, latest } = this.#broker.skipRules(agent, envelope.topic);
+    let fields;
+    try {
+      fields = readPayload(payload, envelope);
+      if (downtime && downtime > maxAge && !(envelope.retained || state || latest)) {
+        refuse("the message may have waited at the broker for longer than its maximum age");
       }
+      if (fields.id && this.#isDuplicate(run, fields)) return;
+    } catch (error) {
+      if (!(error instanceof RangeError)) throw error;
+      this.sim.deadLetters.push({ run, type: fields?.type ?? "mqtt.message", error: error.message });
+      return;
+    }
+    this.arrive({ agent, run, fields, topic: envelope.topic }, downtime !== undefined);
+  }
+
+  /**
+   * @param {string} run
+   * @param {json.Fields} event
+   */
+  #isDuplicate(run, { id, type, data }) {
+    const [key, content] = [`${runName(run)} ${id}`, json.stringify([type, data])];
+    const earlier = this.#eventIds.get(key);
+    if (earlier && earlier.expires > this.now) {
+      return earlier.content === content || refuse(`the input ID ${id} was used for other content`);
     }
 
-    const fields = { type: "mqtt.message", data, payload, source: `mqtt:${data.topic}` };
-    this.arrive({ agent, run, fields, topic: data.topic }, downtime !== undefined);
+    this.#eventIds.set(key, { expires: this.after(DEDUP_WINDOW), content });
+    return false;
+  }
+
+  /**
+   * Returns the receiver of an input, which may be a new run.
+   * @param {Input} input
+   */
+  #open(input) {
+    const [agent, node = NODE] = input.agent.split("@");
+    const run = this.runs.get(keyOf(input)) ?? new Run(node, runName(input.run), agent);
+    this.runs.set(keyOf(input), run);
+    if (input.run !== run.name) run.original = input.run;
+    return run;
   }
 
   /** @param {Input} input */
@@ -232,9 +274,8 @@ export class SimNode {
     const known = this.program.agents.has(agent) || this.runs.get(keyOf(input))?.agent === agent;
     if (!known && !this.fakes.has(agent)) return; // the other node never answers
 
-    const run = (known && this.runs.get(keyOf(input))) || new Run(node, input.run, agent);
-    if (known) this.runs.set(keyOf(input), run);
-    else run.fake = this.fakes.get(agent);
+    const run = known ? this.#open(input) : new Run(node, runName(input.run), agent);
+    if (!known) run.fake = this.fakes.get(agent);
     input.arrived = this.now;
     run.inbox.splice(beforeTimers ? run.catchUpPosition(input) : run.inbox.length, 0, input);
     this.wake(run);
@@ -286,10 +327,11 @@ export class SimNode {
   #planTick(schedule, previous, held = false) {
     const { rule, agent, run } = schedule;
     this.at(nextTick(rule, this.now), () => {
-      if (!this.#schedules.has(JSON.stringify(schedule))) return;
+      const receiver = this.runs.get(`${runName(run)}@${NODE}`);
+      if (!this.#schedules.has(JSON.stringify(schedule)) || receiver?.ended) return;
 
-      const data = { schedule: rule, time: time.timestamp(new Date(this.now)), missed: 0 };
-      const inbox = this.runs.get(`${run}@${NODE}`)?.inbox ?? [];
+      const data = { schedule: rule, time: tickTime(rule, this.now), missed: 0 };
+      const inbox = receiver?.inbox ?? [];
       const waiting = previous !== undefined && inbox.includes(previous);
       if (waiting && held) {
         data.missed = previous.fields.data.missed + 1;
@@ -350,7 +392,7 @@ export class SimNode {
     else if (expired) error = "the input has expired";
     else return true;
 
-    this.sim.deadLetters.push({ run: run.name, type: input.fields.type, error });
+    this.sim.deadLetters.push({ run: run.label, type: input.fields.type, error });
     if (!expired) this.#questions.refuse(run, input.fields, error);
     return false;
   }
@@ -365,6 +407,7 @@ export class SimNode {
       id: `default/${run.name}/${run.node}/${run.step + 1}/${id}`,
       tenant: "default",
       run: run.name,
+      original_name: run.original && Buffer.byteLength(run.original) <= MAX_ORIGINAL_NAME ? run.original : undefined,
       agent: run.agent,
       step: run.step + 1,
       now,
@@ -390,15 +433,20 @@ export class SimNode {
     let error;
     for (let attempt = 1; attempt <= attempts; attempt++) {
       const reply = await exchange(this.program, { ...request, attempt });
-      error = reply.error ?? refusal(run, reply);
+      const early = awaitsResults(run, reply, input);
+      if (early && run.calls.length === 0 && input && input.source !== "call" && !cancelled) {
+        run.inbox.sort((a, b) => Number(b.fields.source === "call") - Number(a.fields.source === "call"));
+        return false; // the queued results go first
+      }
+
+      error = reply.error ?? refusal(reply, early, this.maxRecord);
       if (error === undefined) {
         this.#commit(run, reply, input ?? {});
         return true;
       }
 
-      if (!reply.error && this.isWorkflow(run)) request.last_error = `invalid effects: ${error.message}`;
-      else if (error.code === "retryable") request.last_error = error.message;
-      else break;
+      if (error.code !== "retryable" && (reply.error || !this.isWorkflow(run))) break;
+      request.last_error = error.message;
     }
 
     const disposable = cancelled ? null : input;
@@ -416,17 +464,17 @@ export class SimNode {
     const text = detail ? `${message}\n${detail}`.trimEnd() : message;
     if (code === "broken") {
       [run.broken, run.error] = [true, message];
-      this.failures.push(`the run ${run.name} waits for other code: ${text}`);
+      this.failures.push(`the run ${run.label} waits for other code: ${text}`);
       return false;
     }
     if (input !== null && (code === "terminal" || this.isUnattended(run))) {
-      this.sim.deadLetters.push({ run: run.name, type: input.type, error: text });
+      this.sim.deadLetters.push({ run: run.label, type: input.type, error: text });
       this.#questions.refuse(run, input, message);
       return true;
     }
 
     [run.status, run.error] = ["paused", message];
-    this.failures.push(`the run ${run.name} is paused: ${text}`);
+    this.failures.push(`the run ${run.label} is paused: ${text}`);
     return false;
   }
 
@@ -449,27 +497,46 @@ export class SimNode {
     const { state = run.state, events = [], cancel = [], commands = [], messages = [] } = reply;
     run.state = state;
     run.step++;
-    run.continues = reply.next === "continue";
+    run.continues = reply.next === "continue" ? run.continues + 1 : 0;
     run.cancellable ||= Boolean(reply.cancellable);
-    for (const { type, data } of events) this.sim.events.push({ run: run.name, type, data });
+    for (const { type, data } of events) this.sim.events.push({ run: run.label, type, data });
 
     for (const id of cancel) {
       for (const input of run.commands.get(id) ?? []) input.gone = true;
       run.commands.delete(id);
     }
     for (const command of commands) this.sendCommand(run, command, cause);
-
-    for (const { topic, base64, text, data, retain } of messages) {
-      const payload = base64 === undefined ? (text ?? data) : Buffer.from(base64, "base64");
-      this.sim.messages.push({ topic, payload });
-      this.publish(topic, payload, retain);
-    }
+    for (const message of messages) this.#sendMessage(run, message);
 
     this.calls.apply(run, reply);
 
     if (reply.pause) [run.status, run.error] = ["paused", reply.pause];
     else if (reply.next === "fail") [run.status, run.error] = ["failed", state.outcome.error];
     else if (reply.next === "done") run.status = "done";
+    else if (run.continues >= MAX_CONTINUE) {
+      this.#fail(run, null, { code: "pause", message: `${run.continues} steps in a row without input` });
+      run.continues = 1;
+    }
+  }
+
+  /**
+   * @param {Run} run
+   * @param {json.Fields} message
+   */
+  #sendMessage(run, { topic, retain, ...content }) {
+    if (run.original && topic.includes(run.name.slice(-HASH_LENGTH))) {
+      this.#warn(`${run.agent} publishes to a topic that contains a derived run name; use ctx.originalName`);
+    }
+
+    const bytes = payloadOf(content);
+    this.sim.messages.push({ topic, payload: "base64" in content ? bytes : (content.text ?? content.data) });
+    this.publish(topic, bytes, retain);
+  }
+
+  /** @param {string} text */
+  #warn(text) {
+    if (!this.#warned.has(text)) log(`warning: ${text}`);
+    this.#warned.add(text);
   }
 
   /**
@@ -478,7 +545,8 @@ export class SimNode {
    * @param {json.Fields} cause
    */
   sendCommand(sender, command, cause) {
-    const { agent = sender.agent, run = sender.name, id = String(++this.ids), type, data, reply_to } = command;
+    const { agent = sender.agent, id = String(++this.ids), type, data, reply_to } = command;
+    const run = (command.run ?? sender.name) === sender.name ? sender.label : command.run;
     const from = { node: sender.node, agent: sender.agent, run: sender.name, id };
 
     /** @type {Input} */
@@ -490,17 +558,21 @@ export class SimNode {
       sender,
     };
     if (type === CANCEL_ASK) return this.#questions.cancel(input);
+    if (command.types && !typesFit(command, !input.agent.endsWith(`@${sender.node}`), this.maxRecord)) {
+      this.#warn(`the command ${type} is too large with its types; send the data in smaller parts`);
+      delete input.fields.types;
+    }
 
     if (command.agent && !reply_to) this.sim.commands.push({ agent, run, type, data });
     if (!agent.includes("@") && !this.fakes.has(agent)) this.checkAgent(agent);
     if (command.id) sender.commands.set(id, [...(sender.commands.get(id) ?? []), input]);
 
     const due = command.at ? Date.parse(command.at) : this.after(command.in ?? "0");
+    if (command.at || due > this.now) input.fields.source = "timer";
     const forwards = this.starting && cause.source !== "timer" && cause.source !== "schedule";
     if (due <= this.now) return this.arrive(input, forwards && this.#broker.feeds(sender.agent));
 
     input.followsForwarded = this.#broker.feeds(cause.from?.agent) || this.#broker.feeds(input.agent);
-    input.fields.source = "timer";
     this.#delayed.add(input);
     this.at(due, () => this.arrive(input));
   }
@@ -515,16 +587,28 @@ async function exchange(program, request) {
 }
 
 /**
- * Returns the error for a reply that a node would refuse.
+ * Reports whether a reply ends a run that has not consumed the results of all its calls.
  * @param {Run} run
  * @param {json.Fields} reply
+ * @param {json.Fields | null} input Of the step.
  */
-function refusal(run, { next, messages = [] }) {
-  if (next === "done" && run.calls.length > 0) {
-    return { code: "pause", message: "ctx.done is not allowed while the run has unfinished calls" };
+function awaitsResults({ calls, inbox }, { next }, input) {
+  if (next !== "done") return false;
+  return calls.length > 0 || inbox.some(({ fields, gone }) => fields.source === "call" && fields !== input && !gone);
+}
+
+/**
+ * Returns the error for a reply that a node would refuse.
+ * @param {json.Fields} reply
+ * @param {boolean} early See awaitsResults.
+ * @param {number} maxRecord
+ */
+function refusal(reply, early, maxRecord) {
+  try {
+    checkReply(reply, maxRecord);
+    return early ? refuse("ctx.done is not allowed while the run has unfinished calls") : undefined;
+  } catch (error) {
+    if (!(error instanceof RangeError)) throw error;
+    return { code: "pause", message: `invalid effects: ${error.message}` };
   }
-  for (const { topic } of messages) {
-    if (/^postrider(\/|$)/.test(topic)) return { code: "pause", message: `the topic ${topic} is reserved` };
-  }
-  return undefined;
 }

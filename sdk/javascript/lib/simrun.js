@@ -1,5 +1,7 @@
 // The runs of a Sim, with their queues.
 
+import { runName } from "./simnames.js";
+
 /** @import { Fields } from "./json.js" */
 
 export const NODE = "sim";
@@ -27,10 +29,12 @@ export const MAX_ATTEMPTS = 5;
  * @param {Input} input
  */
 export function keyOf({ agent, run }) {
-  return `${run}@${agent.split("@")[1] ?? NODE}`;
+  return `${runName(run)}@${agent.split("@")[1] ?? NODE}`;
 }
 
 export class Run {
+  /** @type {string | undefined} The text from which the name was derived. */
+  original;
   /** @type {any} */
   state = null;
   step = 0;
@@ -39,7 +43,8 @@ export class Run {
   error = "";
   /** The deployed code cannot take the next step. */
   broken = false;
-  continues = false;
+  /** The consecutive steps that have asked for another. */
+  continues = 0;
   cancellable = false;
   /** @type {Fields | undefined} */
   cancellation;
@@ -63,6 +68,11 @@ export class Run {
     this.node = node;
     this.name = name;
     this.agent = agent;
+  }
+
+  /** The name in a Sim's lists and errors. */
+  get label() {
+    return this.original ?? this.name;
   }
 
   get ended() {

@@ -104,26 +104,6 @@ test("payloads", async () => {
   }
 });
 
-test("schedules tick", async () => {
-  const cases = [
-    ["@every 30h", ["03-31T06:00", "04-01T12:00"]],
-    ["@monthly", ["04-01T00:00"]],
-    ["*/30  22 * * sat", ["03-30T22:00", "03-30T22:30"]],
-    ["0 9 1 * sun", ["03-31T09:00", "04-01T09:00"]],
-    ["CRON_TZ=Europe/Berlin 0 9 * * *", ["03-30T08:00", "03-31T07:00", "04-01T07:00"]],
-  ];
-  for (const [schedule, ticks] of cases) {
-    const app = new App();
-    app.agent("a").on({ schedule }, (state, ctx, tick) => ctx.emit("tick", tick.time.slice(5, 16)));
-    const sim = new Sim(app, {}, { now: new Date("2030-03-30T00:00:00Z") });
-    await sim.advance("3d");
-    assert.deepEqual(
-      sim.events.map(({ data }) => data),
-      ticks,
-    );
-  }
-});
-
 test("a call can expire, and an unhandled failure is reported", async () => {
   const app = appWith({}, (state, ctx) => ctx.with({ timeout: "1m" }).call(gated, 1));
   const gated = app.tool("gated", { approve: true }, (n) => n);

@@ -6,9 +6,10 @@ import difflib
 from datetime import datetime, timedelta, timezone
 from typing import Any, Callable
 
-from . import _json, _time, _topics
+from . import _cron, _json, _simlimits, _time, _topics
 from ._app import App
 from ._program import Program
+from ._simnames import run_name
 from ._simnode import Node, Paused
 from ._simrun import NODE, Command, DeadLetter, Event, Input, Message, Record, Run
 from ._time import Duration
@@ -21,13 +22,24 @@ class Sim(Record):
 
     Keywords replace tools with fakes, which take the same arguments. Other tools run for real. For a name that no app
     declares, a tool's fake takes the call's JSON, and an agent's fake takes (type, data) and returns the answer.
-    Name a run on another node as RUN@NODE.
+    Name a run on another node as RUN@NODE. max_record and tool_max_result are the node's flags, in bytes.
     """
 
-    def __init__(self, *apps: App, now: datetime | None = None, **fakes: Callable[..., Any]) -> None:
-        super().__init__(now.astimezone(timezone.utc) if now else datetime(2030, 1, 1, tzinfo=timezone.utc))
-        self._node = Node(self, fakes)
-        self._node.install(_combine(apps))
+    def __init__(
+        self,
+        *apps: App,
+        now: datetime | None = None,
+        max_record: int = _simlimits.MAX_RECORD,
+        tool_max_result: int = _simlimits.MAX_RESULT,
+        **fakes: Callable[..., Any],
+    ) -> None:
+        program = _combine(apps)
+        # From local midnight, a schedule in the local zone ticks after the same durations on every machine.
+        local = any(_cron.is_local(spec) for spec, _, _ in program.schedules())
+        start = now or datetime(2030, 1, 1, tzinfo=None if local else timezone.utc)
+        super().__init__(start.astimezone(timezone.utc))
+        self._node = Node(self, fakes, max_record, tool_max_result)
+        self._node.install(program)
 
         tools = self._node.program.tools.by_name.keys()
         for name in fakes.keys() - tools:
@@ -42,6 +54,7 @@ class Sim(Record):
         """Sends an input, as postrider send does. With form, data has the fields of an HTTP form."""
         self._node.check_agent(agent)
         fields = {"type": type, "data": _json.encode(data), "source": "cli"}
+        _simlimits.check_input({"agent": agent, "run": run, **fields}, _simlimits.MAX_INPUT)
         self._node.arrive(Input(agent, run, {**fields, "source": "http", "form": True} if form else fields))
         self._node.settle()
 
@@ -51,6 +64,7 @@ class Sim(Record):
         With retain, the broker keeps it as the topic's value, which an empty payload clears. At qos 0, the broker does
         not queue it for a stopped node.
         """
+        _simlimits.check_topic(topic)
         if not isinstance(retain, bool):
             raise TypeError(f"retain must be True or False, not {retain!r}")
         if qos not in (0, 1, 2):
@@ -58,7 +72,8 @@ class Sim(Record):
         if not retain and not any(_topics.overlap(rule.filter, topic) for rule in self._node.program.subscriptions()):
             raise ValueError(f"no handler of the app subscribes to {topic}")
 
-        self._node.publish(topic, payload, retain, qos)
+        kind = "text" if isinstance(payload, str) else "base64" if isinstance(payload, (bytes, bytearray)) else "data"
+        self._node.publish(topic, _simlimits.payload_of({kind: _json.encode(payload)}), retain, qos)
         self._node.settle()
 
     def advance(self, duration: Duration) -> None:
@@ -185,11 +200,12 @@ class Sim(Record):
 
     def _find(self, run: str) -> Run:
         name, _, node = run.rpartition("@")
-        candidates = [(NODE, run), (node, name), *(key for key in self._node.runs if key[1] == run)]
+        whole = run_name(run)
+        candidates = [(NODE, whole), (node, run_name(name)), *(key for key in self._node.runs if key[1] == whole)]
         for key in candidates:
             if key in self._node.runs:
                 return self._node.runs[key]
-        known = ", ".join(name for _, name in self._node.runs) or "none"
+        known = ", ".join(found.label for found in self._node.runs.values()) or "none"
         raise KeyError(f"there is no run {run}; the runs are {known}")
 
 

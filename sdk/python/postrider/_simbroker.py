@@ -4,17 +4,18 @@ from __future__ import annotations
 
 import re
 from datetime import timedelta
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
-from . import _json, _topics
+from . import _topics
 from ._json import Object
+from ._simlimits import PLACEHOLDER
 from ._subscription import Subscription
 
 
 class Delivery(NamedTuple):
     agent: str
     run: str
-    data: Object
+    message: Object
     state: bool  # a rule with retained=True has matched
 
 
@@ -24,10 +25,10 @@ class Broker:
         self._retained: dict[str, Object] = {}
         self._queue: list[Object] = []
 
-    def publish(self, topic: str, payload: Any, retain: bool) -> Object:
-        """Returns the data of the message's inputs. An empty retained message clears its topic."""
-        message = {"topic": topic, "retained": False, **_payload_field(payload)}
-        if retain and message.get("text") == "":
+    def publish(self, topic: str, payload: bytes, retain: bool) -> Object:
+        """Returns the message. An empty retained message clears its topic."""
+        message = {"topic": topic, "retained": False, "payload": payload}
+        if retain and not payload:
             self._retained.pop(topic, None)
         elif retain:
             self._retained[topic] = {**message, "retained": True}
@@ -56,7 +57,7 @@ class Broker:
             selected = [rule for rule in matching if gets_retained(rule)]
             for delivery in _deliveries(selected, message):
                 if any(rule.agent == delivery.agent and rule not in selected for rule in matching):
-                    delivery.data["filters"] = [rule.filter for rule in selected if rule.agent == delivery.agent]
+                    delivery.message["filters"] = [rule.filter for rule in selected if rule.agent == delivery.agent]
                 deliveries.append(delivery)
         return deliveries
 
@@ -84,19 +85,6 @@ def _deliveries(rules: list[Subscription], message: Object) -> list[Delivery]:
 
     states: dict[tuple[str, str], bool] = {}
     for rule in rules:
-        receiver = rule.agent, re.sub(r"\{(\d+)(\.\.\.)?\}", fill, rule.run)
+        receiver = rule.agent, PLACEHOLDER.sub(fill, rule.run)
         states.setdefault(receiver, bool(rule.options.retained))
     return [Delivery(agent, run, dict(message), state) for (agent, run), state in states.items()]
-
-
-def _payload_field(payload: Any) -> Object:
-    if not isinstance(payload, (str, bytes)):
-        payload = _json.dumps(_json.encode(payload))
-    try:
-        text = payload if isinstance(payload, str) else payload.decode()
-    except UnicodeDecodeError:
-        return {"base64": _json.encode(payload)}
-    try:
-        return {"json": _json.encode(_json.loads(text)), "payload": text}
-    except ValueError:
-        return {"text": text}

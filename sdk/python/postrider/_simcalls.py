@@ -140,6 +140,9 @@ class Calls:
             if isinstance(error, AssertionError) or not isinstance(error, (Exception, SystemExit)):
                 raise error  # a failed check in a fake, or Ctrl-C
             BaseException.with_traceback(error, None)  # a Mock raises one instance, whose traceback would keep growing
+        if outcome.status == "ok" and len(_json.utf8(outcome.text)) > self._node.max_result:
+            problem = f"the tool ran, but its result exceeds the limit of {self._node.max_result} bytes"
+            return _tool.Outcome("uncertain" if tool else "error", problem)
         return outcome
 
     def _conclude(self, call: Call, outcome: _tool.Outcome) -> None:

@@ -2,23 +2,26 @@
 
 from __future__ import annotations
 
-import base64
 import functools
 import heapq
 import itertools
+import sys
+from collections import deque
 from datetime import datetime, timedelta
 from typing import Any, Callable
 
-from . import _cron, _json, _time
+from . import _cron, _json, _simlimits, _simpayload, _time
 from ._handler import CONNECTED, EVERY_RUN
 from ._json import Object
 from ._program import FEATURES, Program
 from ._simbroker import Broker, Delivery
 from ._simcalls import Calls
+from ._simnames import HASH_LENGTH, MAX_ORIGINAL_NAME, run_name
 from ._simquestions import CANCEL_ASK, Questions
 from ._simrun import MAX_ATTEMPTS, NODE, Command, DeadLetter, Event, Input, Message, Record, Run
 
 _MAX_STEPS_AT_ONCE = 100_000
+_DEDUP_WINDOW = "7d"
 
 # A node retries an unattended workflow's step without limit. The SDK gives the code up in fewer attempts than these.
 _MAX_UNATTENDED_ATTEMPTS = 10
@@ -29,8 +32,9 @@ class Paused(Exception):
 
 
 class Node:
-    def __init__(self, record: Record, fakes: dict[str, Callable[..., Any]]) -> None:
+    def __init__(self, record: Record, fakes: dict[str, Callable[..., Any]], max_record: int, max_result: int) -> None:
         self.record, self.fakes = record, fakes
+        self.max_record, self.max_result = max_record, max_result
         self.program = Program()
         self.runs: dict[tuple[str, str], Run] = {}
         self.calls = Calls(self)
@@ -45,12 +49,17 @@ class Node:
         self._delayed: dict[Input, None] = {}  # the commands that are not due yet, as an ordered set
         self._schedules: set[tuple[str, str, str]] = set()
         self._failures: list[str] = []
+        self._warned: set[str] = set()
+        self._event_ids: dict[tuple[str, str], tuple[datetime, object]] = {}  # by run and ID: the expiry and content
 
     @property
     def now(self) -> datetime:
         return self.record.now
 
     def install(self, program: Program) -> None:
+        for rule in program.subscriptions():
+            _simlimits.check_rule(rule)
+
         self.program = program
         old, self._schedules = self._schedules, set(self.program.schedules())
         for schedule in sorted(self._schedules - old):
@@ -68,7 +77,7 @@ class Node:
                 request = {**self._request(run, None), "attempt": 1, "replay": "check", "pending": pending}
                 error = _exchange(program, request).get("error")
                 if error and "error" not in _exchange(self.program, request):
-                    problems.append(f"{run.name}: {error['message']}")
+                    problems.append(f"{run.label}: {error['message']}")
                     break
         return problems
 
@@ -93,7 +102,7 @@ class Node:
 
     def force_cancel(self, run: Run, reason: str) -> None:
         run.status, run.error = "failed", "cancelled by an operator" + (f": {reason}" if reason else "")
-        run.broken, run.continues, run.cancellation = False, False, None
+        run.broken, run.continues, run.cancellation = False, 0, None
         for input in self._pending():
             if input.sender is run and input.fields["source"] in ("timer", "call"):
                 input.pending = False
@@ -120,7 +129,7 @@ class Node:
         if name == EVERY_RUN:
             runs = [run for run in self.runs.values() if run.agent == agent]
         else:
-            runs = [self.runs.setdefault((NODE, name), Run(NODE, name, agent))]
+            runs = [self._open(Input(agent, name, {}))]
 
         fields = {"type": CONNECTED, "data": {}, "source": "connect"}
         for run in runs:
@@ -143,14 +152,15 @@ class Node:
         spec, agent, run = schedule
 
         def tick() -> None:
-            if schedule not in self._schedules:
+            receiver = self.runs.get((NODE, run_name(run)))
+            if schedule not in self._schedules or (receiver and receiver.ended):
                 return
 
-            data = {"schedule": spec, "time": _time.timestamp(self.now), "missed": 0}
+            data = {"schedule": spec, "time": _cron.tick_time(spec, self.now), "missed": 0}
             waiting = previous if previous and previous.pending else None
             if waiting and held:
                 waiting.pending, data["missed"] = False, waiting.fields["data"]["missed"] + 1
-                self.runs[NODE, run].inbox.remove(waiting)
+                self.runs[waiting.key].inbox.remove(waiting)
 
             input = Input(agent, run, {"type": "schedule.tick", "data": data, "source": "schedule"})
             self.arrive(input)
@@ -158,7 +168,7 @@ class Node:
 
         self.at(_cron.next_tick(spec, self.now), tick)
 
-    def publish(self, topic: str, payload: Any, retain: bool, qos: int = 1) -> None:
+    def publish(self, topic: str, payload: bytes, retain: bool, qos: int = 1) -> None:
         message = self._broker.publish(topic, payload, retain)
         if self.stopped is None:
             for delivery in self._broker.route(message):
@@ -174,18 +184,28 @@ class Node:
             self._connect(agent, run)
 
     def _receive(self, delivery: Delivery, downtime: timedelta | None) -> None:
-        agent, run, data, state = delivery
-        if downtime and not data["retained"] and not state:
-            max_age, latest = self._broker.skip_rules(agent, data["topic"])
-            if downtime > max_age and not latest:
-                problem = "the message may have waited at the broker for longer than its maximum age"
-                self.record.dead_letters.append(DeadLetter(run, "mqtt.message", problem))
+        agent, run, message, state = delivery
+        max_age, latest = self._broker.skip_rules(agent, message["topic"])
+        fields = {"type": "mqtt.message"}
+        try:
+            fields = _simpayload.read(message.pop("payload"), message)
+            if downtime and downtime > max_age and not (message["retained"] or state or latest):
+                raise ValueError("the message may have waited at the broker for longer than its maximum age")
+            if "id" in fields and self._is_duplicate(run, fields):
                 return
+        except ValueError as problem:
+            self.record.dead_letters.append(DeadLetter(run, fields["type"], str(problem)))
+        else:
+            self.arrive(Input(agent, run, fields, topic=message["topic"]), before_timers=downtime is not None)
 
-        fields = {"type": "mqtt.message", "data": data, "source": f"mqtt:{data['topic']}"}
-        if "payload" in data:
-            fields["payload"] = data.pop("payload")
-        self.arrive(Input(agent, run, fields, topic=data["topic"]), before_timers=downtime is not None)
+    def _is_duplicate(self, run: str, event: Object) -> bool:
+        key, content = (run_name(run), event["id"]), (event["type"], _json.dumps(event["data"]))
+        expires, earlier = self._event_ids.get(key, (self.now, None))
+        if expires <= self.now:
+            self._event_ids[key] = self.after(_DEDUP_WINDOW), content
+        elif content != earlier:
+            raise ValueError(f"the input ID {event['id']} was used for other content")
+        return expires > self.now
 
     def arrive(self, input: Input, before_timers: bool = False) -> None:
         agent, key = input.agent.partition("@")[0], input.key
@@ -193,11 +213,18 @@ class Node:
         input.arrived = self.now
         is_former = key in self.runs and self.runs[key].agent == agent
         if input.pending and (agent in self.program.agents or is_former):
-            run = self.runs.setdefault(key, Run(*key, agent))
+            run = self._open(input)
             run.inbox.insert(run.catch_up_position(input) if before_timers else len(run.inbox), input)
             self.wake(run)
         elif input.pending and agent in self.fakes:  # without a fake, the other node never answers
             self._questions.ask_fake(Run(*key, agent), input.fields)
+
+    def _open(self, input: Input) -> Run:
+        """Returns the receiver of an input, which may be a new run."""
+        run = self.runs.setdefault(input.key, Run(*input.key, input.agent.partition("@")[0]))
+        if input.run != run.name:
+            run.original = input.run
+        return run
 
     def wake(self, run: Run) -> None:
         self._active[run.node, run.name] = run
@@ -236,6 +263,8 @@ class Node:
             if not self._step(run, input.fields, arrived=input.arrived):
                 input.pending = True
                 run.inbox.appendleft(input)
+                if run.status == "idle" and not run.broken:  # the step must wait for the queued results
+                    run.inbox = deque(sorted(run.inbox, key=lambda other: other.fields["source"] != "call"))
         return True
 
     def _is_stale(self, run: Run, input: Input) -> bool:
@@ -258,7 +287,7 @@ class Node:
             problem = "the input has expired"
         else:
             return True
-        self.record.dead_letters.append(DeadLetter(run.name, input.fields["type"], problem))
+        self.record.dead_letters.append(DeadLetter(run.label, input.fields["type"], problem))
         if not expired:
             self._questions.refuse(run, input.fields, problem)
         return False
@@ -266,10 +295,12 @@ class Node:
     def _request(self, run: Run, input: Object | None, arrived: datetime | None = None) -> Object:
         id, now = next(self.ids), _time.timestamp(self.now)
         arrived = arrived or self.now
+        has_original = run.original and len(_json.utf8(run.original)) <= MAX_ORIGINAL_NAME
         return {
             "id": f"default/{run.name}/{run.node}/{run.step + 1}/{id}",
             "tenant": "default",
             "run": run.name,
+            **({"original_name": run.original} if has_original else {}),
             "agent": run.agent,
             "step": run.step + 1,
             "now": now,
@@ -285,17 +316,17 @@ class Node:
         persists = self.is_workflow(run) and self.is_unattended(run)
         for attempt in range(1, (_MAX_UNATTENDED_ATTEMPTS if persists else MAX_ATTEMPTS) + 1):
             reply = _exchange(self.program, {**request, "attempt": attempt})
+            if _awaits_results(run, reply) and not run.calls and input and input["source"] not in ("call", "cancel"):
+                return False
+
             error: Any = reply.get("error") or self._check_reply(run, reply)
             if error is None:
                 self._commit(run, reply, input or {})
                 return True
 
-            if "error" not in reply and self.is_workflow(run):
-                request["last_error"] = f"invalid effects: {error['message']}"
-            elif error["code"] == "retryable":
-                request["last_error"] = error["message"]
-            else:
+            if error["code"] != "retryable" and ("error" in reply or not self.is_workflow(run)):
                 break
+            request["last_error"] = error["message"]
 
         if persists and (error["code"] != "terminal" or input is None or cancelled):
             error["code"] = "broken"
@@ -306,31 +337,32 @@ class Node:
         text = f"{error['message']}\n{error['detail']}".rstrip() if "detail" in error else error["message"]
         if error["code"] == "broken":
             run.broken, run.error = True, error["message"]
-            self._failures.append(f"the run {run.name} waits for other code: {text}")
+            self._failures.append(f"the run {run.label} waits for other code: {text}")
             return False
         if input is not None and (error["code"] == "terminal" or self.is_unattended(run)):
-            self.record.dead_letters.append(DeadLetter(run.name, input["type"], text))
+            self.record.dead_letters.append(DeadLetter(run.label, input["type"], text))
             self._questions.refuse(run, input, error["message"])
             return True
 
         run.status, run.error = "paused", error["message"]
-        self._failures.append(f"the run {run.name} is paused: {text}")
+        self._failures.append(f"the run {run.label} is paused: {text}")
         return False
 
     def _check_reply(self, run: Run, reply: Object) -> Object | None:
         """Returns the error for a reply that a node would refuse."""
-        if reply.get("next") == "done" and run.calls:
-            return {"code": "pause", "message": "ctx.done is not allowed while the run has unfinished calls"}
-        for message in reply.get("messages", []):
-            if message["topic"].split("/")[0] == "postrider":
-                return {"code": "pause", "message": f"the topic {message['topic']} is reserved for Postrider"}
+        try:
+            _simlimits.check_reply(reply, self.max_record)
+            if _awaits_results(run, reply):
+                raise ValueError("ctx.done is not allowed while the run has unfinished calls")
+        except ValueError as problem:
+            return {"code": "pause", "message": f"invalid effects: {problem}"}
         return None
 
     def _commit(self, run: Run, reply: Object, cause: Object) -> None:
         run.state, run.step = reply.get("state", run.state), run.step + 1
-        run.continues = reply.get("next") == "continue"
+        run.continues = run.continues + 1 if reply.get("next") == "continue" else 0
         run.cancellable = run.cancellable or reply.get("cancellable", False)
-        self.record.events += [Event(run.name, event["type"], event["data"]) for event in reply.get("events", [])]
+        self.record.events += [Event(run.label, event["type"], event["data"]) for event in reply.get("events", [])]
 
         for id in reply.get("cancel", []):
             for input in run.commands.pop(id, []):
@@ -339,11 +371,7 @@ class Node:
             self.send_command(run, command, cause)
 
         for message in reply.get("messages", []):
-            payload = (
-                base64.b64decode(message["base64"]) if "base64" in message else message.get("text", message.get("data"))
-            )
-            self.record.messages.append(Message(message["topic"], payload))
-            self.publish(message["topic"], payload, message.get("retain", False))
+            self._send_message(run, message)
 
         self.calls.apply(run, reply)
 
@@ -353,6 +381,22 @@ class Node:
             run.status, run.error = "failed", run.state["outcome"]["error"]
         elif reply.get("next") == "done":
             run.status = "done"
+        elif run.continues >= _simlimits.MAX_CONTINUE:
+            self._fail(run, None, {"code": "pause", "message": f"{run.continues} steps in a row without input"})
+            run.continues = 1
+
+    def _send_message(self, run: Run, message: Object) -> None:
+        topic, payload = message["topic"], _simlimits.payload_of(message)
+        if run.original and run.name[-HASH_LENGTH:] in topic:
+            self._warn(f"{run.agent} publishes to a topic that contains a derived run name; use ctx.original_name")
+
+        self.record.messages.append(Message(topic, message.get("text", message.get("data", payload))))
+        self.publish(topic, payload, message.get("retain", False))
+
+    def _warn(self, text: str) -> None:
+        if text not in self._warned:
+            self._warned.add(text)
+            print(f"warning: {text}", file=sys.stderr)
 
     def send_command(self, sender: Run, command: Object, cause: Object) -> None:
         agent = command.get("agent", sender.agent)
@@ -363,6 +407,12 @@ class Node:
 
         input = Input(agent if "@" in agent else f"{agent}@{sender.node}", command.get("run", sender.name), fields)
         input.sender = sender
+        if input.run == sender.name:
+            input.run = sender.label
+        if "types" in command and not _simlimits.types_fit(command, input.key[0] != sender.node, self.max_record):
+            self._warn(f"the command {command['type']} is too large with its types; send the data in smaller parts")
+            del fields["types"]
+
         if command["type"] == CANCEL_ASK:
             self._questions.cancel(input)
             return
@@ -378,15 +428,22 @@ class Node:
             self.check_agent(agent)
 
         due = _time.parse(command["at"]) if "at" in command else self.after(command.get("in", "0"))
+        if "at" in command or due > self.now:
+            fields["source"] = "timer"
         if due <= self.now:
             forwards = self._starting and cause.get("source") not in ("timer", "schedule")
             self.arrive(input, before_timers=forwards and self._broker.feeds(sender.agent))
         else:
-            fields["source"] = "timer"
             forwarded = "from" in cause and self._broker.feeds(cause["from"]["agent"])
             input.follows_forwarded = forwarded or self._broker.feeds(input.agent)
             self._delayed[input] = None
             self.at(due, functools.partial(self.arrive, input))
+
+
+def _awaits_results(run: Run, reply: Object) -> bool:
+    """Reports whether a reply ends a run that has not consumed the results of all its calls."""
+    queued = (input.pending and input.fields["source"] == "call" for input in run.inbox)
+    return reply.get("next") == "done" and (bool(run.calls) or any(queued))
 
 
 def _exchange(program: Program, request: Object) -> Any:

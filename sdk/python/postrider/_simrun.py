@@ -8,6 +8,7 @@ from datetime import datetime
 from typing import Any, NamedTuple
 
 from ._json import Object
+from ._simnames import run_name
 
 NODE = "sim"
 MAX_ATTEMPTS = 5
@@ -56,18 +57,24 @@ class Run:
     node: str
     name: str
     agent: str
+    original: str | None = None  # the text from which the name was derived
     state: Any = None
     step: int = 0
     status: str = "idle"
     error: str = ""
     broken: bool = False  # the deployed code cannot take the next step
-    continues: bool = False
+    continues: int = 0  # the consecutive steps that have asked for another
     cancellable: bool = False
     cancellation: Object | None = None
     inbox: deque[Input] = field(default_factory=deque)
     commands: dict[str, list[Input]] = field(default_factory=dict)  # by their IDs
     calls: list[Call] = field(default_factory=list)  # unfinished
     unanswered: list[Object] = field(default_factory=list)  # the askers whose questions are dead letters
+
+    @property
+    def label(self) -> str:
+        """The name in a Sim's lists and errors."""
+        return self.name if self.original is None else self.original
 
     @property
     def ended(self) -> bool:
@@ -101,7 +108,7 @@ class Run:
 @dataclass(eq=False)
 class Input:
     agent: str  # NAME or NAME@NODE
-    run: str
+    run: str  # as the sender has named it
     fields: Object
     expires: datetime | None = None
     pending: bool = True
@@ -113,7 +120,7 @@ class Input:
     @property
     def key(self) -> tuple[str, str]:
         """The node and the name of the run."""
-        return self.agent.partition("@")[2] or NODE, self.run
+        return self.agent.partition("@")[2] or NODE, run_name(self.run)
 
 
 @dataclass(eq=False)

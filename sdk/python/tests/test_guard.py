@@ -48,6 +48,9 @@ def test_a_retry_loop_cannot_swallow_a_misuse(misuse):
             except Exception:
                 continue
 
+    if sys.version_info < (3, 10):  # a queue would create a loop, which nothing closes
+        asyncio.set_event_loop(None)
+
     shop = Shop(flow)
     with pytest.raises(Paused, match=r"Error at test_guard\.py"):
         shop.start()

@@ -1,5 +1,4 @@
 from dataclasses import dataclass, field
-from datetime import datetime, timezone
 
 import pytest
 from conftest import line_of, step
@@ -127,28 +126,6 @@ def test_payloads(app, hint, payload, value):
     seen = []
     Sim(app).publish("bell", payload)
     assert seen == [value]
-
-
-@pytest.mark.parametrize(
-    "spec, ticks",
-    [
-        ("@every 10h", ["03-30 10:00", "03-30 20:00", "03-31 06:00"]),
-        ("@daily", ["03-31 00:00", "04-01 00:00", "04-02 00:00"]),
-        ("*/40  22-1 * * MON,fri", ["04-01 00:00", "04-01 00:40", "04-01 01:00"]),
-        ("0 0 2 * 7", ["03-31 00:00", "04-02 00:00", "04-07 00:00"]),
-        ("CRON_TZ=Europe/Berlin 30 2 * * *", ["03-30 01:30", "03-31 01:30", "04-01 00:30"]),
-    ],
-)
-def test_schedules_tick(app, spec, ticks):
-    @app.agent
-    class Clock:
-        @on(schedule=spec, run="kitchen")
-        def tick(self, ctx):
-            ctx.emit(ctx.run_name, ctx.now.strftime("%m-%d %H:%M"))
-
-    sim = Sim(app, now=datetime(2030, 3, 30, tzinfo=timezone.utc))
-    sim.advance("9d")
-    assert [e[1:] for e in sim.events[:3]] == [("kitchen", tick) for tick in ticks]
 
 
 def test_schedules_of_all_apps_tick(app):

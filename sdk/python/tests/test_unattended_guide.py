@@ -1,7 +1,7 @@
 """Runs the app of docs/unattended.md, and judges it by what its devices see."""
 
+import importlib
 import re
-import runpy
 import sys
 from pathlib import Path
 from unittest.mock import Mock, call
@@ -27,7 +27,9 @@ def app(plant, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     Path("settings.json").write_text('{"watering": "20m"}')
     Path("pumphouse.py").write_text("\n".join(re.findall(r"```python\n(.*?)```", GUIDE.read_text(), re.S)))
-    return runpy.run_path("pumphouse.py")["app"]
+    monkeypatch.syspath_prepend(tmp_path)
+    yield importlib.import_module("pumphouse").app
+    del sys.modules["pumphouse"]
 
 
 def test_the_valve_is_closed_until_that_succeeds(app, plant):

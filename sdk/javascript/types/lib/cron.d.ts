@@ -1,5 +1,13 @@
+/** @param {string} spec */
+export function isLocal(spec: string): boolean;
 /**
- * Returns the first tick after a time, both in milliseconds. Without CRON_TZ, the zone is UTC.
+ * Formats the time in a tick's data.
+ * @param {string} spec
+ * @param {number} tick
+ */
+export function tickTime(spec: string, tick: number): string;
+/**
+ * Returns the first tick after a time, both in milliseconds.
  * @param {string} spec
  * @param {number} after
  */

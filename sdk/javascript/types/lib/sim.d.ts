@@ -11,10 +11,12 @@ export class Sim {
      * tool's fake takes the call's JSON, and an agent's fake takes (type, data) and returns the answer.
      * @param {App | App[]} apps
      * @param {Record<string, import("./tool.js").AnyFunction>} [fakes]
-     * @param {{ now?: Date }} [options]
+     * @param {{ now?: Date, maxRecord?: number, toolMaxResult?: number }} [options] The sizes are the node's flags.
      */
-    constructor(apps: App | App[], fakes?: Record<string, import("./tool.js").AnyFunction>, { now }?: {
+    constructor(apps: App | App[], fakes?: Record<string, import("./tool.js").AnyFunction>, { now, maxRecord, toolMaxResult }?: {
         now?: Date;
+        maxRecord?: number;
+        toolMaxResult?: number;
     });
     /** @type {string[]} The names of the tools that were performed, once for each attempt. */
     calls: string[];

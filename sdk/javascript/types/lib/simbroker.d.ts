@@ -1,17 +1,18 @@
+/** @import * as json from "./json.js" */
 /** @import { Subscription } from "./subscription.js" */
 /**
  * state says that a rule with retained: true has matched.
- * @typedef {{ agent: string, run: string, data: json.Fields, state: boolean }} Delivery
+ * @typedef {{ agent: string, run: string, message: json.Fields, state: boolean }} Delivery
  */
 export class Broker {
     /**
-     * Returns the data of the message's inputs. An empty retained message clears its topic.
+     * Returns the message. An empty retained message clears its topic.
      * @param {string} topic
-     * @param {unknown} payload
+     * @param {Uint8Array} payload
      * @param {boolean} retain
      * @returns {json.Fields}
      */
-    publish(topic: string, payload: unknown, retain: boolean): json.Fields;
+    publish(topic: string, payload: Uint8Array, retain: boolean): json.Fields;
     /** @param {json.Fields} message */
     route(message: json.Fields): Delivery[];
     /** @param {json.Fields} message */
@@ -40,8 +41,8 @@ export class Broker {
 export type Delivery = {
     agent: string;
     run: string;
-    data: json.Fields;
+    message: json.Fields;
     state: boolean;
 };
-import * as json from "./json.js";
+import type * as json from "./json.js";
 import type { Subscription } from "./subscription.js";

@@ -3,9 +3,13 @@ export class SimNode {
      * @param {import("./sim.js").Sim} sim Gets the calls, events, messages and dead letters.
      * @param {Program} program
      * @param {Map<string, import("./tool.js").AnyFunction>} fakes
-     * @param {number} now
+     * @param {{ now: number, maxRecord: number, maxResult: number }} options
      */
-    constructor(sim: import("./sim.js").Sim, program: Program, fakes: Map<string, import("./tool.js").AnyFunction>, now: number);
+    constructor(sim: import("./sim.js").Sim, program: Program, fakes: Map<string, import("./tool.js").AnyFunction>, { now, maxRecord, maxResult }: {
+        now: number;
+        maxRecord: number;
+        maxResult: number;
+    });
     /** @type {Map<string, Run>} By RUN@NODE. */
     runs: Map<string, Run>;
     /** @type {string[]} Why runs have paused. */
@@ -20,6 +24,8 @@ export class SimNode {
     sim: import("./sim.js").Sim;
     fakes: Map<string, import("./tool.js").AnyFunction>;
     now: number;
+    maxRecord: number;
+    maxResult: number;
     program: Program;
     /** @param {Program} program */
     deploy(program: Program): void;
@@ -55,9 +61,9 @@ export class SimNode {
     fireTimer(end: number): boolean;
     /**
      * @param {string} topic
-     * @param {unknown} payload
+     * @param {Uint8Array} payload
      */
-    publish(topic: string, payload: unknown, retain?: boolean, qos?: number): void;
+    publish(topic: string, payload: Uint8Array, retain?: boolean, qos?: number): void;
     /** @param {Input} input */
     arrive(input: Input, beforeTimers?: boolean): void;
     /** @param {Run} run */

@@ -28,6 +28,8 @@ export class Run {
      * @param {string} agent
      */
     constructor(node: string, name: string, agent: string);
+    /** @type {string | undefined} The text from which the name was derived. */
+    original: string | undefined;
     /** @type {any} */
     state: any;
     step: number;
@@ -36,7 +38,8 @@ export class Run {
     error: string;
     /** The deployed code cannot take the next step. */
     broken: boolean;
-    continues: boolean;
+    /** The consecutive steps that have asked for another. */
+    continues: number;
     cancellable: boolean;
     /** @type {Fields | undefined} */
     cancellation: Fields | undefined;
@@ -53,6 +56,8 @@ export class Run {
     node: string;
     name: string;
     agent: string;
+    /** The name in a Sim's lists and errors. */
+    get label(): string;
     get ended(): boolean;
     /** @returns {Fields | undefined} The sender of the question that has started a workflow. */
     get asker(): Fields | undefined;
