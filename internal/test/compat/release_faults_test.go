@@ -95,6 +95,12 @@ func TestReleaseAcceptsACommandWithAttributes(t *testing.T) {
 		receiver.start(serveReceiver)
 		receiver.awaitStep("r", 1)
 		receiver.expect("runs steps r -o jsonl", `"input_type":"hot"`)
+
+		for _, size := range []int{1, 70_000} { // a release rejects attributes over 64 KiB
+			sender.run(`send a s --wait --data {"commands":[{"agent":"counter@n2","run":"r","type":"t","types":{"py":"` +
+				strings.Repeat("x", size) + `"}}]}`)
+		}
+		receiver.awaitStep("r", 3)
 	})
 }
 
