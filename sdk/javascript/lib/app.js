@@ -5,7 +5,7 @@ import { createRequire } from "node:module";
 import { resolve as absolute } from "node:path";
 import { fileURLToPath } from "node:url";
 import { Agent, HandlerAgent } from "./handler.js";
-import { Program, programs } from "./program.js";
+import { Program, inProcess, programs } from "./program.js";
 import { serve } from "./server.js";
 import { Tool, checkName } from "./tool.js";
 import { checkOptions, checkText, isValidator } from "./validate.js";
@@ -33,6 +33,7 @@ export class App {
 
   constructor() {
     programs.set(this, this.#program);
+    inProcess.push(this.#program);
   }
 
   /**
@@ -79,6 +80,7 @@ export class App {
 
     const tool = new Tool(name, options, fn);
     this.#program.tools.add(tool);
+    this.#program.ignored.declaration(`the tool ${name}`, fn, rest.length - 2);
     return tool.guarded;
   }
 
@@ -147,6 +149,7 @@ export class App {
       throw new TypeError("the option unattended must be true or false");
     }
     this.#program.add(new WorkflowAgent(name, validator, fn, this.#program.tools, unattended));
+    this.#program.ignored.declaration(`the workflow ${name}`, fn, 0);
   }
 
   /**
@@ -161,11 +164,14 @@ export class App {
    * @template {object} [S={}]
    * @param {string} name
    * @param {{ state?: S, migrate?: (old: any) => unknown, pure?: boolean, unattended?: boolean }} [options]
+   * @param {never[]} surplus
    * @returns {Agent<S extends Validator<infer T> ? T : S>}
    */
-  agent(name, options = {}) {
-    const agent = new HandlerAgent(checkName("agent", name), options, this.#program.tools);
+  agent(name, options = {}, ...surplus) {
+    const { tools, ignored } = this.#program;
+    const agent = new HandlerAgent(checkName("agent", name), options, tools, ignored);
     this.#program.add(agent);
+    ignored.declaration(`the agent ${name}`, undefined, surplus.length);
     return new Agent(agent);
   }
 
@@ -173,15 +179,17 @@ export class App {
    * Declares a settings file that the program reads at import, and returns path. The node treats it as code.
    * @template {string | { href: string }} P
    * @param {P} path A path, or a file URL.
+   * @param {never[]} surplus
    * @returns {P}
    */
-  watch(path) {
+  watch(path, ...surplus) {
     // This keeps a symbolic link, which a deployment may point elsewhere.
     const file = path instanceof URL ? fileURLToPath(path) : absolute(checkText("path", path));
     if (statSync(file, { throwIfNoEntry: false })?.isDirectory()) {
       throw new TypeError(`cannot watch ${file}, because it is a directory; watch each file in it`);
     }
     this.#program.watched.add(file);
+    this.#program.ignored.declaration(`the settings file ${file}`, undefined, surplus.length);
     return path;
   }
 
@@ -192,7 +200,10 @@ export class App {
    */
   main(meta) {
     if (meta !== undefined && !isProgram(meta)) return;
+    if (inProcess.some((program) => program.served)) return; // the warnings of that program name this one
+
     this.#program.check();
+    this.#program.served = true;
     serve(this.#program);
   }
 }

@@ -6,10 +6,11 @@
 import { isDeepStrictEqual } from "node:util";
 import { Stuck } from "./errors.js";
 import * as json from "./json.js";
+import { pointerTo } from "./places.js";
 import { Invalid, decode, validate } from "./validate.js";
 
 /** @import { Validator } from "./validate.js" */
-/** @typedef {(string | number)[]} Keys */
+/** @import { Keys } from "./places.js" */
 
 /**
  * Decodes an entry's data with the defaults that it has recorded for a reader. keep records the new ones.
@@ -17,21 +18,22 @@ import { Invalid, decode, validate } from "./validate.js";
  * @param {json.Fields} entry
  * @param {string} reader An operation's ID, or "start". Several receives may read one input with different validators.
  * @param {string} path
+ * @param {unknown} data The entry's, as the validator should get it.
  * @returns {{ value: any, keep: () => void }}
  */
-export function decodeEntry(validator, entry, reader, path) {
-  if (validator === undefined) return { value: json.copy(entry.data), keep() {} };
+export function decodeEntry(validator, entry, reader, path, data) {
+  if (validator === undefined) return { value: json.copy(data), keep() {} };
 
   const recorded = entry.defaults?.[reader] ?? {};
-  let pass = new Pass(validator, entry.data, path, recorded);
-  let value = pass.settle(entry.data);
+  let pass = new Pass(validator, data, path, recorded);
+  let value = pass.settle(data);
 
   // A transform may have computed other fields from the values that the record has replaced.
   if (pass.restored.length > 0) {
     try {
-      const input = pass.restored.reduce((data, [keys, item]) => withValue(data, keys, item), json.copy(entry.data));
+      const input = pass.restored.reduce((all, [keys, item]) => withValue(all, keys, item), json.copy(data));
       const repeated = new Pass(validator, input, path, recorded);
-      [value, pass] = [repeated.settle(entry.data), repeated];
+      [value, pass] = [repeated.settle(data), repeated];
     } catch (error) {
       if (!(error instanceof Invalid)) throw error;
     }
@@ -205,11 +207,6 @@ function haveOneShape(a, b) {
 /** @param {object} value */
 function shallowCopy(value) {
   return Array.isArray(value) ? [...value] : Object.setPrototypeOf({ ...value }, Object.getPrototypeOf(value));
-}
-
-/** @param {Keys} keys */
-function pointerTo(keys) {
-  return keys.map((key) => `/${String(key).replaceAll("~", "~0").replaceAll("/", "~1")}`).join("");
 }
 
 /** @param {string} pointer */

@@ -1,8 +1,11 @@
 // The effects that handlers and workflows have in common.
 
+import { Conversions } from "./conversions.js";
 import * as json from "./json.js";
+import { isDiscreet } from "./notes.js";
 import * as time from "./time.js";
 import { checkOptions, checkText } from "./validate.js";
+import { Reading } from "./values.js";
 
 // A command whose ID has this prefix expects an answer, which is a command of one of these types.
 export const ASK_PREFIX = "ask:";
@@ -18,6 +21,29 @@ export class Reply {
   /** @type {json.Fields} */
   fields = {};
   enabled = true;
+  conversions = new Conversions();
+  #typed;
+
+  /** @param {json.Fields} request */
+  constructor(request = {}) {
+    this.#typed = Boolean(request.features?.includes("types"));
+  }
+
+  /**
+   * Returns the data and the types of a command.
+   * @param {unknown} value
+   * @param {string} agent The receiver. One on another node does not get the texts that transforms have replaced.
+   * @param {boolean} typed The types will arrive.
+   * @returns {{ data: unknown, types?: json.Fields }}
+   */
+  pack(value, agent, typed = this.#typed) {
+    const data = json.encode(value, typed ? "typed" : undefined);
+    const notes = this.conversions.notes(value).filter((note) => !agent.includes("@") || isDiscreet(note));
+    if (!typed && notes.length > 0) new Reading(undefined, { data, notes }, "data").audit(agent);
+
+    // Even without notes, types tell a later receive that the sender has had converted values.
+    return typed && (notes.length > 0 || this.conversions.any()) ? { data, types: { js: notes } } : { data };
+  }
 
   /**
    * @param {string} field
@@ -56,10 +82,18 @@ export class Reply {
    * @param {json.Fields | undefined} asker
    * @param {string} type
    * @param {unknown} data
+   * @param {json.Fields} [types]
    */
-  answer(asker, type, data) {
-    if (asker)
-      this.add("commands", { agent: `${asker.agent}@${asker.node}`, run: asker.run, reply_to: asker.id, type, data });
+  answer(asker, type, data, types) {
+    if (!asker) return;
+    this.add("commands", {
+      agent: `${asker.agent}@${asker.node}`,
+      run: asker.run,
+      reply_to: asker.id,
+      type,
+      data,
+      types,
+    });
   }
 }
 
@@ -77,14 +111,15 @@ export function askerOf(input) {
  * @param {string} run
  * @param {string} type
  * @param {unknown} data
+ * @param {Reply} reply
  * @returns {json.Fields}
  */
-export function command(agent, run, type, data) {
+export function command(agent, run, type, data, reply) {
   return {
     agent: checkText("agent", agent),
     run: checkText("run", run),
     type: checkText("type", type),
-    data: json.encode(data),
+    ...reply.pack(data, agent),
   };
 }
 
@@ -99,7 +134,7 @@ export class Effects {
 
   /**
    * @param {json.Fields} request
-   * @param {{ now(): string, act(build: () => Effect): void }} step
+   * @param {{ reply: Reply, now(): string, act(build: () => Effect): void }} step
    */
   constructor(request, step) {
     this.#step = step;
@@ -168,7 +203,7 @@ export class Effects {
   send(agent, run, type, data, options = {}) {
     this.#step.act(() => {
       const { delay, expiresIn } = checkOptions("ctx.send", options, ["delay", "expiresIn"]);
-      const item = command(agent, run, type, data);
+      const item = command(agent, run, type, data, this.#step.reply);
       if (delay != null) Object.assign(item, time.due(delay));
       if (expiresIn != null) item.expires_in = time.expiry(expiresIn);
       return { field: "commands", item, action: `send ${agent} ${type}`, args: [run, data] };

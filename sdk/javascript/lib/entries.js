@@ -3,17 +3,22 @@
 import { ASK_PREFIX, CANCEL_ANSWER, FAILED_ANSWER } from "./effects.js";
 import * as failure from "./failure.js";
 import * as json from "./json.js";
+import { detach } from "./notes.js";
 
 export const TIMER = "workflow.timer";
 
 /**
  * Returns the entry for an input that is the result of a call or the answer to a question.
  * @param {json.Fields} input
+ * @param {import("./tool.js").Tools} tools
+ * @returns {json.Fields | undefined}
  */
-export function readResult({ type, data, reply_to: question }) {
+export function readResult({ type, data, types, reply_to: question }, tools) {
   if (type === "postrider.call.result") {
-    const value = data.structured ?? data.result;
-    return resultEntry(data.id, data.status, value, data.error, value?.[failure.KEY]);
+    const result = data.structured ?? data.result;
+    const { data: value, notes } = tools.byName.has(data.tool) ? detach(result) : { data: result, notes: [] };
+    const entry = resultEntry(data.id, data.status, value, data.error, value?.[failure.KEY]);
+    return notes.length > 0 ? { ...entry, types: { js: notes } } : entry;
   }
   if (!question) return undefined;
 
@@ -22,7 +27,7 @@ export function readResult({ type, data, reply_to: question }) {
 
   const error = json.isObject(data) ? (data.error ?? "") : data;
   const text = typeof error === "string" ? error : json.stringify(error);
-  return resultEntry(id, type === FAILED_ANSWER ? "error" : "ok", data, text, data?.failure);
+  return { ...resultEntry(id, type === FAILED_ANSWER ? "error" : "ok", data, text, data?.failure), types };
 }
 
 /**

@@ -19,6 +19,9 @@ const TRANSIENT_SQLITE = [5, 6, 10, 13]; // the same four in node:sqlite
  */
 export const restored = new WeakMap();
 
+/** @type {WeakMap<object, string>} An option that Failure does not know. A subclass may have its own. */
+export const unknownOption = new WeakMap();
+
 /**
  * Declares optional members, which JSDoc cannot do in a class. A subclass may give them any type.
  * @type {new (message?: string, options?: { cause?: unknown }) => Error & { code?: any, data?: any, retry?: any }}
@@ -36,6 +39,9 @@ export class Failure extends FailureBase {
    */
   constructor(message, options) {
     super(message, options);
+
+    const unknown = Object.keys(options ?? {}).find((key) => !["code", "data", "retry", "cause"].includes(key));
+    if (unknown && new.target === Failure) unknownOption.set(this, unknown);
 
     // A subclass may have getters with these names.
     const { code, data, retry } = options ?? {};
@@ -81,10 +87,11 @@ export class Cancelled extends Error {
 export class Restart extends Error {
   name = "Restart";
 
-  /** @param {unknown} data */
-  constructor(data) {
+  /** @param {{ data: unknown, types?: object }} start */
+  constructor({ data, types }) {
     super("ctx.restart ends the function with this error; do not catch it");
     this.data = data;
+    this.types = types;
   }
 }
 

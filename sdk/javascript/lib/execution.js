@@ -12,10 +12,12 @@ import { Fingerprints } from "./fingerprints.js";
 import { DOOMED, Gathers, INTERRUPTED } from "./gathers.js";
 import { Inputs } from "./inputs.js";
 import { withoutEmpty } from "./json.js";
+import { notesIn } from "./notes.js";
 import { Races } from "./races.js";
 import { Operation } from "./scheduler.js";
 import { Signatures } from "./signatures.js";
 import { Invalid } from "./validate.js";
+import { Reading } from "./values.js";
 
 /** @import { Fields } from "./json.js" */
 
@@ -64,6 +66,8 @@ export class Execution {
   /** The compensation has left an action in place. */
   incomplete = false;
 
+  #request;
+  #tools;
   #refusals = 0;
   /** @type {{ line: string, trace?: import("./flow.js").Trace }[]} What was published or sent after a Cancelled. */
   #lateActs = [];
@@ -76,6 +80,8 @@ export class Execution {
    * @param {import("./scheduler.js").Scheduler} scheduler
    */
   constructor(request, tools, journal, reply, scheduler) {
+    this.#request = request;
+    this.#tools = tools;
     this.journal = journal;
     this.reply = reply;
     this.scheduler = scheduler;
@@ -319,6 +325,39 @@ export class Execution {
     else this.#reject(entry.op, new Timeout(`${waiting.label} timed out`));
   }
 
+  /**
+   * Validates an entry's data. take returns the value for the code, and records what a replay needs.
+   * @param {import("./validate.js").Validator | undefined} validator
+   * @param {Fields} entry
+   * @param {string} reader An operation's ID, or "start".
+   */
+  read(validator, entry, reader) {
+    const { journal } = this;
+    const path = entry.kind === "result" ? "result" : "data";
+    const { data, form } = entry;
+    const sent = { data, form, notes: notesIn(entry.types), lenient: true, legacy: journal.isInherited };
+
+    let keep = () => {};
+    const reading = new Reading(validator, sent, path, (input) => {
+      const decoded = decodeEntry(validator, entry, reader, path, input);
+      keep = decoded.keep;
+      return decoded.value;
+    });
+
+    const take = () => {
+      // A tool's process has warned of its own result.
+      const { agent, input } = this.#request;
+      const { kind, label = reader } = this.open.get(reader) ?? {};
+      const fromCode = kind !== "call" && (entry.types || (entry === journal.entry && (input === null || input.from)));
+      if (journal.live && fromCode) reading.audit(`${label} in ${agent}`);
+
+      keep();
+      if (entry.kind !== "result" && !entry.types) this.reply.conversions.fromOutside(reading.input, reading.value);
+      return reading.handTo(this.reply.conversions);
+    };
+    return { value: reading.value, take };
+  }
+
   /** @param {string} reason */
   #cancel(reason) {
     if (this.compensating) return;
@@ -334,8 +373,10 @@ export class Execution {
     if (entry.status !== "ok") return this.#reject(entry.op, this.#failure(waiting, entry));
 
     try {
-      const { value, keep } = decodeEntry(waiting.validator, entry, entry.op, "result");
-      keep();
+      const value = this.read(waiting.validator, entry, entry.op).take();
+      if (waiting.kind === "call" && !waiting.validator && !waiting.compensation && this.journal.live) {
+        this.#tools.byName.get(waiting.name)?.warnUnvalidated({ data: entry.data, notes: notesIn(entry.types) });
+      }
       if (["call", "ask"].includes(waiting.kind)) this.acted.push(entry.op);
       this.close(entry.op).resolve(value);
     } catch (error) {

@@ -1,7 +1,10 @@
 // How a Failure crosses a call, an ask or the journal. docs/reference/sdk.md has the format, which both SDKs share.
 
-import { Failure, Timeout, Uncertain, failureText, log, restored } from "./errors.js";
+import { Failure, Timeout, Uncertain, failureText, log, restored, unknownOption } from "./errors.js";
 import * as json from "./json.js";
+import { typeNotes } from "./notes.js";
+import { Reading } from "./values.js";
+import { warn } from "./warnings.js";
 
 /** The member of a tool's structured content that describes its Failure. */
 export const KEY = "postrider/failure";
@@ -18,18 +21,25 @@ export function describe(error) {
   if (error instanceof Uncertain) return { class: ["Uncertain"] };
   if (!(error instanceof Failure)) return {};
 
+  const option = unknownOption.get(error);
+  if (option) warn(`Failure ignores the option ${option}; it has code, data, retry and cause`);
+
   const names = restored.get(error)?.names ?? classNames(error);
   const fields = Object.entries(error)
     .filter(([key, value]) => value !== undefined && !RESERVED.includes(key) && !key.startsWith("_"))
     .filter(([key, value]) => key !== "name" || (value !== "Failure" && value !== "Timeout"))
-    .filter(([, value]) => isPortable(value, "exact"));
+    .filter(([key, value]) => {
+      const arrives = names.length > 0 && isPortable(value, "exact");
+      if (!arrives) warn(`${names[0] ?? "Failure"} loses its field ${key}; put it into data, as JSON`);
+      return arrives;
+    });
 
   const members = {
     class: names.length > 0 ? names : null,
     code: error.code ?? (error instanceof Timeout && names.length === 0 ? "timeout" : null),
     data: error.data,
     retry: error.retry === false ? false : null,
-    fields: names.length > 0 && fields.length > 0 ? Object.fromEntries(fields) : null,
+    fields: fields.length > 0 ? Object.fromEntries(fields) : null,
   };
 
   /** @type {json.Fields} */
@@ -38,6 +48,9 @@ export function describe(error) {
     if (!isPortable(value)) log(`${names[0] ?? error.name} loses its ${name}, which must be JSON of up to 32 KiB`);
     else if (value != null) description[name] = json.encode(value);
   }
+
+  const notes = description.data === undefined ? [] : typeNotes(error.data);
+  new Reading(undefined, { data: description.data, notes }, "data").audit(names[0] ?? "Failure");
   return description;
 }
 

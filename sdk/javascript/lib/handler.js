@@ -1,17 +1,21 @@
 // Agents with handlers: each input takes one step in one function, which may change the run's state.
 
+import { readPayload } from "./devices.js";
 import { ANSWER, Effects, FAILED_ANSWER, Reply, askerOf } from "./effects.js";
 import { Broken, Failure, Refused, Stuck, failureText, location, log, summary } from "./errors.js";
 import * as failure from "./failure.js";
+import { checkReturned } from "./ignored.js";
 import { isJournal } from "./journal.js";
-import * as json from "./json.js";
+import { detach, notesIn } from "./notes.js";
 import { State } from "./state.js";
 import { OPTIONS, readOptions } from "./subscription.js";
 import * as time from "./time.js";
-import { checkArguments } from "./tool.js";
 import { checkFilter, overlap } from "./topics.js";
-import { Invalid, checkOptions, checkText, decode, isValidator, optionalValidator, validate } from "./validate.js";
+import { Invalid, checkOptions, checkText, isValidator, optionalValidator } from "./validate.js";
+import { Reading } from "./values.js";
+import { warn } from "./warnings.js";
 
+/** @import * as json from "./json.js" */
 /** @import { Options, Subscription } from "./subscription.js" */
 /** @import { AnyFunction, Tools } from "./tool.js" */
 /** @import { Validator } from "./validate.js" */
@@ -64,6 +68,7 @@ export class Context extends Effects {
    */
   constructor(request, reply, tools) {
     super(request, {
+      reply,
       now: () => request.now,
       act: (build) => {
         const { field, item } = build();
@@ -86,9 +91,13 @@ export class Context extends Effects {
    * @param {string} name
    * @param {time.Duration | Date} when
    * @param {unknown} [data]
+   * @param {never[]} surplus
    */
-  timer(name, when, data) {
-    const timer = { type: checkText("name", name), id: name, data: json.encode(data), ...time.due(when) };
+  timer(name, when, data, ...surplus) {
+    if (surplus.length > 0)
+      warn("ctx.timer ignores its fourth argument; to repeat a timer, set it again in its handler");
+    const packed = this.#reply.pack(data, this.agent);
+    const timer = { type: checkText("name", name), id: name, ...packed, ...time.due(when) };
     if (timer.in === "0ms") timer.in = "1ms"; // zero makes an ordinary command, whose ID no later timer could use
     this.cancel(name);
     this.#reply.add("commands", timer);
@@ -124,21 +133,24 @@ export class Context extends Effects {
 
     return {
       call: (target, ...positional) => {
-        const { name, args, tool } = this.#tools.request(target, positional);
+        const request = this.#tools.request(target, positional);
         const call = {
-          tool: name,
-          args: json.encode(args),
+          tool: request.name,
+          args: this.#tools.pack(request, this.#reply.conversions),
           expires_in: timeout == null ? undefined : time.expiry(timeout),
           parallel: parallel || undefined,
         };
-        checkArguments(tool, call.args);
         this.#open().add("calls", call);
       },
     };
   }
 
-  /** Ends the run after this step. The run must have no unfinished call. */
-  done() {
+  /**
+   * Ends the run after this step. The run must have no unfinished call.
+   * @param {never[]} surplus
+   */
+  done(...surplus) {
+    if (surplus.length > 0) warn("ctx.done ignores its argument; publish a result with ctx.emit");
     if (this.#open().enabled) this.#reply.fields.next = "done";
   }
 
@@ -196,6 +208,10 @@ export class Agent {
   on(trigger, ...rest) {
     const [validator, handler] = rest.length > 1 ? rest : [undefined, rest[0]];
     for (const one of [trigger].flat()) this.#agent.add(one, validator, handler);
+
+    const { ignored, name } = this.#agent;
+    ignored.declaration(`a handler of ${name}`, handler, rest.length - 2);
+    if ([trigger].flat().length === 0) ignored.add(`a handler of ${name} has no trigger; add one to its list`);
     return this;
   }
 }
@@ -212,8 +228,9 @@ export class HandlerAgent {
    * @param {string} name
    * @param {{ state?: unknown, migrate?: (old: any) => unknown, pure?: boolean, unattended?: boolean }} options
    * @param {Tools} tools
+   * @param {import("./ignored.js").Ignored} ignored
    */
-  constructor(name, options, tools) {
+  constructor(name, options, tools, ignored) {
     const known = ["state", "migrate", "pure", "unattended"];
     const { state = {}, migrate, pure = false, unattended } = checkOptions(`the agent ${name}`, options, known);
     for (const [option, value] of Object.entries({ pure, unattended })) {
@@ -227,6 +244,8 @@ export class HandlerAgent {
     this.unattended = unattended;
     this.#state = new State(name, state, migrate);
     this.#tools = tools;
+    this.ignored = ignored;
+    ignored.state(name, state);
   }
 
   /**
@@ -246,6 +265,7 @@ export class HandlerAgent {
     const { run = this.name, ...rest } = readTrigger(trigger);
     const handler = { ...rest, run, validator: optionalValidator("the second argument of on", validator), fn };
     for (const earlier of this.#handlers) this.#checkDistinct(earlier, handler);
+    this.ignored.handler(this.name, handler, this.#handlers);
     this.#handlers.push(handler);
   }
 
@@ -289,15 +309,20 @@ export class HandlerAgent {
     if (input === null) return {};
 
     // Code that cannot load the state must not judge the input of an unattended run, which a refusal would use up.
-    const loaded = unattended ? this.#state.loadUnattended(request.state) : undefined;
+    const reply = new Reply(request);
+    let loaded = unattended ? this.#state.loadUnattended(request.state, reply.conversions) : undefined;
 
     const handler = this.#find(input, request.run);
     if (handler === undefined) return this.#unhandled(input, unattended);
     const label = `the handler for ${this.#toolName(handler.key)}`;
     const { fn } = handler;
-    const data = dataFor(handler, input, label);
+    const reading = this.#read(handler, input, label);
+    if (input.from || reading.notes.length > 0) reading.audit(`${this.name} for ${input.type}`);
+    const data = reading.handTo(reply.conversions);
+    if (!input.from && input.type !== CALL_RESULT) reply.conversions.fromOutside(reading.input, data);
 
-    const [reply, asker, state] = [new Reply(), askerOf(input), loaded ?? this.#state.load(request.state)];
+    loaded ??= this.#state.load(request.state, reply.conversions);
+    const [asker, { state }] = [askerOf(input), loaded];
     try {
       const answer = fn(
         state,
@@ -305,7 +330,11 @@ export class HandlerAgent {
         data === null && fn.length < 3 ? undefined : data,
       );
       if (typeof answer?.then === "function") throw this.#asyncHandler();
-      if (asker) reply.answer(asker, ANSWER, json.encode(answer));
+      checkReturned(`${label} of ${this.name}`, state, answer, Boolean(asker));
+      if (asker) {
+        const packed = reply.pack(answer, asker.agent);
+        reply.answer(asker, ANSWER, packed.data, packed.types);
+      }
     } catch (error) {
       if (!(error instanceof Failure)) throw error;
       if (!asker) throw new Refused(failureText(error), { summary: summary(error), cause: error });
@@ -320,7 +349,35 @@ export class HandlerAgent {
       const where = `the handler of ${this.name} for ${input.type}`;
       throw new Stuck(`${where} requests a call, so ctx.done belongs in the handler for { result: tool }`);
     }
-    return { state: unattended ? this.#state.saveUnattended(state, label) : this.#state.save(state), ...reply.fields };
+    return {
+      state: unattended ? this.#state.saveUnattended(loaded, label) : this.#state.save(loaded),
+      ...reply.fields,
+    };
+  }
+
+  /**
+   * @param {Handler} handler
+   * @param {json.Fields} input
+   * @param {string} label Names the handler.
+   */
+  #read({ kind, validator }, input, label) {
+    let [data, notes] = [input.data, notesIn(input.types)];
+    if (input.type === CALL_RESULT && this.#tools.byName.has(data.tool)) {
+      const result = detach(data.result);
+      data = { ...data, result: result.data };
+      notes = result.notes.map((note) => ({ ...note, at: ["result", ...note.at] }));
+      if (data.status === "ok" && !validator) this.#tools.byName.get(data.tool)?.warnUnvalidated(result);
+    }
+    if (kind === "result") data = resultOf(data);
+
+    try {
+      if (kind === "topic" && isMessage(input))
+        return readPayload(validator, input, (sent) => new Reading(validator, sent, "payload"));
+      return new Reading(validator, { data, notes, lenient: true, form: input.form }, "data");
+    } catch (error) {
+      if (!(error instanceof Invalid)) throw error;
+      throw new Refused(`invalid input: ${error.message}`, { summary: `invalid input in ${label}` });
+    }
   }
 
   /**
@@ -333,7 +390,7 @@ export class HandlerAgent {
       for (const input of pending) {
         const handler = this.#find(input, run);
         if (handler === undefined) this.#unhandled(input, true);
-        else dataFor(handler, input, "a check");
+        else this.#read(handler, input, "a check");
       }
     } catch (error) {
       if (!(error instanceof Stuck || error instanceof Refused) || !this.#definedAt) throw error;
@@ -425,7 +482,9 @@ function readTrigger(trigger) {
   }
 
   if (trigger?.topic === undefined && OPTIONS.some((option) => trigger?.[option] !== undefined)) {
-    throw new TypeError('maxAge, latest and retained apply only to an MQTT filter, as in { topic: "a/b", latest: true }');
+    throw new TypeError(
+      'maxAge, latest and retained apply only to an MQTT filter, as in { topic: "a/b", latest: true }',
+    );
   }
 
   const kinds = ["topic", "schedule", "result", "connect"].filter((kind) => trigger?.[kind] !== undefined);
@@ -473,39 +532,4 @@ function resultOf({ structured, ...data }) {
 
   const described = structured?.[failure.KEY];
   return { ...data, ok, ...(described && { code: described.code, data: described.data }) };
-}
-
-/**
- * @param {Handler} handler
- * @param {json.Fields} input
- * @param {string} label Names the handler.
- */
-function dataFor({ kind, validator }, input, label) {
-  try {
-    if (kind === "topic" && isMessage(input)) return payload(validator, input.data);
-    return decode(validator, kind === "result" ? resultOf(input.data) : input.data, "data");
-  } catch (error) {
-    if (!(error instanceof Invalid)) throw error;
-    throw new Refused(`invalid input: ${error.message}`, { summary: `invalid input in ${label}` });
-  }
-}
-
-/**
- * Decodes the payload of a plain MQTT message. A validator that asks for a string gets the text even if it is JSON.
- * @param {Validator | undefined} validator
- * @param {json.Fields} message
- */
-function payload(validator, message) {
-  const binary = typeof message.base64 === "string";
-  const value = binary ? Buffer.from(message.base64, "base64") : "json" in message ? message.json : message.text;
-  try {
-    return decode(validator, value, "payload");
-  } catch (error) {
-    if (!(error instanceof Invalid) || !validator || typeof value === "string") throw error;
-    if (binary) throw new Invalid("payload: is binary");
-
-    const text = validate(validator, json.stringify(value ?? null), "payload");
-    if (text.issues || typeof text.value !== "string") throw error;
-    return text.value;
-  }
 }

@@ -1,8 +1,7 @@
 // Gives a workflow's inputs to its receive and select operations.
 
-import { decodeEntry } from "./defaults.js";
 import { Refused } from "./errors.js";
-import { Invalid, decode } from "./validate.js";
+import { Invalid } from "./validate.js";
 
 /** @import { Execution, Open } from "./execution.js" */
 /** @import { Fields } from "./json.js" */
@@ -25,7 +24,7 @@ export class Inputs {
    */
   listen(id, types) {
     const waiting = this.#execution.get(id);
-    const accepts = (/** @type {Fields} */ { type, data }) => types.includes(type) && suits(waiting, data);
+    const accepts = (/** @type {Fields} */ entry) => types.includes(entry.type) && this.#suits(waiting, entry);
     waiting.receive = this.#execution.races.addReceive(waiting.operation, types, accepts);
     this.#takeUnread(id);
   }
@@ -132,16 +131,16 @@ export class Inputs {
    */
   #offer(id, entry) {
     const { kind, validator, match, operation, receive } = this.#execution.get(id);
-    const { value, keep } = decodeEntry(validator, entry, id, "data");
+    const { value, take } = this.#execution.read(validator, entry, id);
     const matches = match === undefined || match(value);
     if (typeof Object(matches).then === "function") throw new TypeError("the match of ctx.receive must not be async");
     if (!matches) return false;
 
-    keep();
+    const data = take();
     this.#markRead(entry);
     this.#execution.record(`take ${entry.step}`); // or changed code could silently take another input
     operation.onAbandon = () => this.#giveBack(entry, operation);
-    this.#execution.close(id).resolve(kind === "select" ? { type: entry.type, data: value } : value);
+    this.#execution.close(id).resolve(kind === "select" ? { type: entry.type, data } : data);
     if (receive) this.#execution.races.took(receive, entry);
     return true;
   }
@@ -157,17 +156,17 @@ export class Inputs {
     if (this.#execution.journal.live) return new Refused(`invalid input: ${message}`);
     return this.#execution.journal.mismatch(this.#execution.scheduler.waitingAt(), `refuses the input (${message})`);
   }
-}
 
-/**
- * @param {Open} waiting
- * @param {unknown} data
- */
-function suits({ validator, match }, data) {
-  try {
-    const value = decode(validator, data, "data");
-    return match === undefined || Boolean(match(value));
-  } catch {
-    return false;
+  /**
+   * @param {Open} waiting
+   * @param {Fields} entry
+   */
+  #suits({ validator, match }, entry) {
+    try {
+      const { value } = this.#execution.read(validator, entry, "");
+      return match === undefined || Boolean(match(value));
+    } catch {
+      return false;
+    }
   }
 }

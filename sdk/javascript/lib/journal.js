@@ -24,6 +24,8 @@ export class Journal {
   entry = {};
   live = false;
   position = 0;
+  /** The entry is replayed with the older rules for values. */
+  isInherited = false;
 
   /**
    * @param {unknown} state
@@ -73,6 +75,7 @@ export class Journal {
     this.entry = entry;
     this.live = live;
     this.position = 0;
+    this.isInherited = !live && this.inherited > 0 && entry.step <= this.entries[this.inherited - 1]?.step;
     if (live) this.entries.push(entry);
   }
 

@@ -4,6 +4,7 @@ import { createHash, randomUUID } from "node:crypto";
 import { withStack } from "./errors.js";
 
 /** @typedef {Record<string, any>} Fields */
+/** @typedef {"typed" | "state" | "exact" | "canonical"} Mode */
 
 /**
  * The type that a value has after it was stored as JSON.
@@ -115,7 +116,7 @@ export function withoutEmpty(fields) {
 }
 
 /**
- * Copies arrays, plain objects, dates and bytes. Instances of other classes are shared.
+ * Copies arrays, maps, sets, plain objects, dates and bytes. Instances of other classes are shared.
  * @param {any} value
  * @returns {any}
  */
@@ -124,7 +125,10 @@ export function copy(value) {
   if (Array.isArray(value)) return value.map(copy);
   if (value instanceof Date) return new Date(value);
   if (value instanceof Uint8Array) return Uint8Array.prototype.slice.call(value);
-  if (Object.getPrototypeOf(value) !== Object.prototype) return value;
+
+  const prototype = Object.getPrototypeOf(value);
+  if (prototype === Map.prototype || prototype === Set.prototype) return new prototype.constructor(copy([...value]));
+  if (prototype !== Object.prototype) return value;
 
   const result = {};
   for (const key of Object.keys(value)) set(result, key, copy(value[key]));
@@ -134,46 +138,80 @@ export function copy(value) {
 /**
  * Returns a copy of a value that has only JSON types.
  *
- * The mode "state" keeps unknown fields. "exact" refuses values that would be read back as another type. "canonical" leaves
- * out the fields that still have the default from a validator, so that a new optional field does not change a checksum.
+ * The mode "typed" is for a value that travels with notes, and turns a Map or a Set into a list. "state" also keeps unknown
+ * fields. "canonical" instead leaves out the fields that still have the default from a validator, so that a new optional
+ * field does not change a checksum. "exact" refuses values that would be read back as another type.
  * @param {any} value
- * @param {"state" | "exact" | "canonical"} [mode]
+ * @param {Mode} [mode]
+ * @param {(string | number)[]} keys The value's place, for errors.
  * @returns {any}
  */
-export function encode(value, mode) {
+export function encode(value, mode, keys = []) {
   if (value === undefined || value === null) return null;
   if (typeof value === "string" || typeof value === "boolean") return value;
   if (typeof value === "bigint") return Number.isSafeInteger(Number(value)) ? Number(value) : value;
   if (typeof value === "number") {
-    if (!Number.isFinite(value)) throw withStack(() => new TypeError(`${value} cannot be stored as JSON`));
+    if (!Number.isFinite(value)) throw unstorable(value, mode, keys);
     return value;
   }
-  if (Array.isArray(value)) return Array.from(value, (item) => encode(item, mode));
+  if (Array.isArray(value)) return Array.from(value, (item, i) => encodePart(item, mode, keys, i));
 
   const prototype = Object.getPrototypeOf(value);
   if (prototype !== Object.prototype && prototype !== null) {
     // A test runner may run the application in another realm, whose plain objects have another prototype.
-    if (mode === "exact" && Object.getPrototypeOf(prototype) !== null) throw unstorable(value, mode);
+    if (mode === "exact" && Object.getPrototypeOf(prototype) !== null) throw unstorable(value, mode, keys);
     if (value instanceof Uint8Array) return Buffer.from(value).toString("base64");
+    if (value instanceof Date && Number.isNaN(value.getTime())) throw unstorable(NaN, mode, keys);
     if (value instanceof Date) return value.toISOString();
-    if (typeof value.toJSON === "function") return encode(value.toJSON(), mode);
-    if (Object.prototype.toString.call(value) !== "[object Object]") throw unstorable(value, mode);
+    if (typeof value.toJSON === "function") return encode(value.toJSON(), mode, keys);
+    if (mode && (value instanceof Map || value instanceof Set)) return encode([...value], mode, keys);
+    if (Object.prototype.toString.call(value) !== "[object Object]") throw unstorable(value, mode, keys);
   }
 
   const result = mode === "state" ? { ...unknownFields.get(value) } : {};
   const defaults = mode === "canonical" ? (value[DEFAULTS] ?? frozenDefaults.get(value)) : undefined;
   for (const key of Object.keys(value)) {
     if (value[key] === undefined) continue;
-    if (defaults?.has(key) && defaults.get(key) === canonical(encode(value[key]))) continue;
-    set(result, key, encode(value[key], mode));
+    if (defaults?.has(key) && defaults.get(key) === canonicalText(value[key])) continue;
+    set(result, key, encodePart(value[key], mode, keys, key));
   }
   return result;
 }
 
 /**
+ * @param {unknown} value
+ * @param {Mode | undefined} mode
+ * @param {(string | number)[]} keys
+ * @param {string | number} key
+ */
+function encodePart(value, mode, keys, key) {
+  keys.push(key);
+  const encoded = encode(value, mode, keys);
+  keys.pop();
+  return encoded;
+}
+
+/**
+ * Writes a place as in .items[1].name.
+ * @param {unknown[]} keys
+ */
+export function pathText(keys) {
+  return keys.map((key) => (typeof key === "number" ? `[${key}]` : `.${String(key)}`)).join("");
+}
+
+/**
+ * Returns a text that is the same for all values with the same JSON, or undefined for a value that has none.
+ * @param {unknown} value
+ */
+export function canonicalText(value) {
+  const stored = value === undefined ? undefined : storable(value, "typed");
+  return stored === undefined ? undefined : canonical(stored);
+}
+
+/**
  * Is like encode, but returns undefined for a value that has no JSON form.
  * @param {unknown} value
- * @param {"exact"} [mode]
+ * @param {Mode} [mode]
  */
 export function storable(value, mode) {
   try {
@@ -185,14 +223,18 @@ export function storable(value, mode) {
 
 /**
  * @param {any} value
- * @param {string} [mode]
+ * @param {Mode | undefined} mode
+ * @param {unknown[]} keys
  */
-function unstorable(value, mode) {
-  let advice = mode === "exact" ? " without a validator that restores it" : "";
+function unstorable(value, mode, keys) {
+  let advice = mode === "exact" && typeof value === "object" ? " without a validator that restores it" : "";
   if (typeof value.then === "function") advice = "; is an await missing?";
   if (value instanceof Set) advice = "; convert it with [...set]";
   if (value instanceof Map) advice = "; convert it with Object.fromEntries(map)";
-  const message = `a value of type ${value.constructor?.name} cannot be stored as JSON${advice}`;
+
+  const what = typeof value === "number" ? value : `a value of type ${value.constructor?.name}`;
+  const where = keys.length > 0 ? ` (at ${pathText(keys).replace(/^\./, "")})` : "";
+  const message = `${what} cannot be stored as JSON${advice}${where}`;
   return withStack(() => new TypeError(message));
 }
 

@@ -1,6 +1,5 @@
 // A workflow's function from its start to its end: a result, a restart, or the undo list and a failure.
 
-import { decodeEntry } from "./defaults.js";
 import { ANSWER, FAILED_ANSWER } from "./effects.js";
 import { Cancelled, Failure, Refused, Restart, Timeout, Uncertain, Untraced } from "./errors.js";
 import { isExpected, location, synchronousLocation } from "./errors.js";
@@ -26,6 +25,8 @@ export class Lifecycle {
   error;
   /** @type {json.Fields | undefined} */
   #failedAnswer;
+  /** @type {json.Fields | undefined} */
+  #resultTypes;
   #succeeding = false;
 
   /**
@@ -67,9 +68,7 @@ export class Lifecycle {
     const { validator, fn } = this.agent;
     let data;
     try {
-      const { value, keep } = decodeEntry(validator, entry, "start", "data");
-      keep();
-      data = value;
+      data = this.execution.read(validator, entry, "start").take();
     } catch (error) {
       if (!(error instanceof Invalid)) throw error;
       if (this.journal.live && this.request.input !== null) throw new Refused(`invalid input: ${error.message}`);
@@ -117,14 +116,18 @@ export class Lifecycle {
     } else {
       execution.record("return", where);
       await this.#finishBranches();
-      this.ending = { result };
+      this.ending = { result: result?.data };
+      this.#resultTypes = result?.types;
     }
   }
 
-  /** @param {unknown} result */
+  /**
+   * @param {unknown} result
+   * @returns {{ data: unknown, types?: json.Fields }}
+   */
   #encodeResult(result) {
     try {
-      return json.encode(result);
+      return this.asker ? this.execution.reply.pack(result, this.asker.agent) : { data: json.encode(result) };
     } catch (error) {
       if (!(error instanceof TypeError) || synchronousLocation(error) !== undefined) throw error;
       throw new Untraced(`the workflow's result after ${this.scheduler.promisedAt()} is invalid: ${error.message}`);
@@ -191,7 +194,7 @@ export class Lifecycle {
 
     if (execution.inputs.unread.length > 0) execution.warn("workflow.unread", execution.inputs.countUnread());
     if ("result" in ending) {
-      reply.answer(this.asker, ANSWER, ending.result);
+      reply.answer(this.asker, ANSWER, ending.result, this.#resultTypes);
       reply.emit("workflow.done", ending.result);
     } else {
       reply.answer(this.asker, FAILED_ANSWER, this.#failedAnswer);

@@ -29,6 +29,24 @@ export function readDefaults(fn) {
 }
 
 /**
+ * Returns the first parameter, or a variable that is destructured from it, if the function assigns to it.
+ * @param {Function} fn
+ */
+export function assignedParameter(fn) {
+  const [first = []] = parameterTokens(fn) ?? [];
+  const names = first.filter((token, i) => NAME.test(token) && [",", "}", undefined].includes(first[i + 1]));
+  const code = tokenize(sourceOf(fn))
+    .map((token) => (/^["'`]/.test(token) ? '""' : token))
+    .join(" ");
+
+  return names.find((name) => {
+    const variable = `(?<!\\.) ${name.replaceAll("$", "\\$")} `;
+    const assigned = `${variable}(([-+*/%] )?= (?!=)|\\+ \\+|- -)|(\\+ \\+|- -)${variable}(?![.[])`;
+    return new RegExp(assigned).test(code) && !new RegExp(`(let|const|var)${variable}`).test(code);
+  });
+}
+
+/**
  * Returns the tokens of each parameter. A default that has a template, a regular expression or a division gives
  * undefined, because only a full parser can find its end.
  * @param {Function} fn

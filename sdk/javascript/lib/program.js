@@ -1,6 +1,8 @@
 // What an App has declared, as the server and Sim use it.
 
 import { Broken, Refused, RunFailed, StepError, Stuck, detail, isTransient, lastLine, log, summary } from "./errors.js";
+import { runningLine } from "./errors.js";
+import { Ignored } from "./ignored.js";
 import { isJournal } from "./journal.js";
 import * as json from "./json.js";
 import { within } from "./scope.js";
@@ -14,7 +16,13 @@ export const FEATURES = ["cancel_calls", "cancellable", "detail", "parallel", "p
 /** @type {WeakMap<object, Program>} */
 export const programs = new WeakMap();
 
+/** @type {Program[]} Those of all Apps, also from another copy of the SDK. */
+export const inProcess = (Object(globalThis)[Symbol.for("postrider.programs")] ??= []);
+
 export class Program {
+  line = runningLine() ?? "the app";
+  served = false;
+  ignored = new Ignored();
   tools = new Tools();
   /** @type {Map<string, AnyAgent>} */
   agents = new Map();
@@ -29,6 +37,24 @@ export class Program {
 
   check() {
     for (const agent of this.agents.values()) agent.check();
+  }
+
+  names() {
+    return [...this.agents.keys(), ...this.tools.byName.keys()];
+  }
+
+  /** Describes the declarations that cannot take effect, each with its line and a remedy. */
+  warnings() {
+    const warnings = [...this.ignored.warnings];
+    for (const other of this.served ? inProcess : []) {
+      const missing = other
+        .names()
+        .filter((name) => !this.names().includes(name))
+        .join(", ");
+      const remedy = "create one App in a module of its own, and import that everywhere by the same path";
+      if (missing) warnings.push(`${other.line}: this App is not served, so the node lacks ${missing}; ${remedy}`);
+    }
+    return warnings;
   }
 
   subscriptions() {

@@ -43,11 +43,13 @@ class Server {
   /** @param {Program} program */
   constructor(program) {
     this.#program = program;
+    this.#output("\n"); // ends a line that a module has begun before the SDK took over stdout
   }
 
   /** @param {json.Fields} message */
   handle(message) {
     const { id, method, params } = message;
+    this.#program.ignored.closed = true;
     if (!("jsonrpc" in message)) {
       this.#send(this.#program.step(message, () => this.#send(json.stringify({ id, heartbeat: true }))));
     } else if (id === undefined || method === undefined) {
@@ -93,6 +95,7 @@ class Server {
       subscriptions: program.subscriptions(),
       schedules: program.rules("schedule").map(({ rule, agent, run }) => ({ spec: rule, agent, run })),
       connects: connects.length > 0 ? connects : undefined,
+      ...json.withoutEmpty({ warnings: program.warnings() }),
       files: [...new Set([...loadedFiles(), ...program.watched])].sort(),
     };
     return {

@@ -5,6 +5,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { Stuck } from "./errors.js";
 import * as json from "./json.js";
+import { attach, detach } from "./notes.js";
 import { stem } from "./source.js";
 import { Invalid } from "./validate.js";
 
@@ -64,8 +65,8 @@ export class Signatures {
       (this.#journal.notes("parameters")[tool.name] ??= []).push(tool.signature);
     }
 
-    if (this.#journal.live) this.#noteDefaults(tool, json.encode(args));
-    else if (this.#checking) this.#checkDefaults(tool, json.encode(args));
+    if (this.#journal.live) this.#noteDefaults(tool, json.encode(args, "typed"));
+    else if (this.#checking) this.#checkDefaults(tool, json.encode(args, "typed"));
     return checksum;
   }
 
@@ -99,19 +100,20 @@ export class Signatures {
    */
   adapt(call) {
     const tool = this.#tools.byName.get(call.tool);
-    if (tool === undefined || !json.isObject(call.args)) return call;
+    const { data, notes } = detach(call.args);
+    if (tool === undefined || !json.isObject(data)) return call;
 
     const { names } = tool.signature;
-    const fits = (/** @type {string[]} */ list) => Object.keys(call.args).every((key) => list.includes(key));
+    const fits = (/** @type {string[]} */ list) => Object.keys(data).every((key) => list.includes(key));
     const former = fits(names) ? undefined : this.#formerNames(tool).findLast(fits);
-    const args = json.copy(former ? rename(call.args, former, names) : tool.rebind(call.args));
+    const args = json.copy(former ? rename(data, former, names) : tool.rebind(data));
 
     for (const [[position, ...inner], value] of this.#changedDefaults(tool, args)) {
       const keys = [names[Number(position)], ...inner];
       const holder = keys.slice(0, -1).reduce((object, key) => (object[key] ??= {}), args);
       json.set(holder, String(keys.at(-1)), value);
     }
-    return { ...call, args: tool.inOrder(args) };
+    return { ...call, args: attach(tool.inOrder(args), notes) };
   }
 
   /**

@@ -2,6 +2,7 @@
 
 import { App } from "./app.js";
 import { isLocal } from "./cron.js";
+import { log } from "./errors.js";
 import * as json from "./json.js";
 import { Program, programs } from "./program.js";
 import { MAX_INPUT, MAX_RECORD, MAX_RESULT, checkInput, checkTopic, payloadOf } from "./simlimits.js";
@@ -350,6 +351,7 @@ function merge(apps) {
   for (const app of apps) {
     const program = programs.get(app);
     if (program === undefined) throw new TypeError("a Sim needs an App from the same copy of the SDK");
+    for (const warning of program.warnings()) log(`warning: ${warning}`);
     for (const agent of program.agents.values()) merged.add(agent);
     for (const tool of program.tools.byName.values()) merged.tools.add(tool);
   }

@@ -1,9 +1,26 @@
 // The state of an agent with handlers.
 
+import { Conversions } from "./conversions.js";
 import { Broken, Refused, Stuck, isTransient, summary } from "./errors.js";
 import { isJournal } from "./journal.js";
 import * as json from "./json.js";
-import { Invalid, decode, decodeState, isValidator } from "./validate.js";
+import { attach, detach, inputNote, isDiscreet, withSpare } from "./notes.js";
+import { compare, get, put, same } from "./places.js";
+import { readState, substitutesFor } from "./statevalues.js";
+import { Invalid, decode, isValidator } from "./validate.js";
+import { Reading } from "./values.js";
+import { warn } from "./warnings.js";
+
+/** @import { Note } from "./notes.js" */
+
+/**
+ * A state during its step.
+ * @typedef {object} Loaded
+ * @property {json.Fields} state
+ * @property {unknown} stored
+ * @property {unknown} input What the validator has made it from.
+ * @property {Conversions} conversions
+ */
 
 /** Loads and saves the states of one agent. */
 export class State {
@@ -35,15 +52,20 @@ export class State {
   }
 
   /**
-   * @param {unknown} stored
-   * @returns {json.Fields}
+   * @param {unknown} saved
+   * @returns {Loaded}
    */
-  load(stored) {
-    const migrate = this.#migrate;
-    if (stored !== null && migrate) stored = json.encode(migrate(stored) ?? stored);
+  load(saved, conversions = new Conversions()) {
+    const [{ data, notes }, migrate] = [detach(saved), this.#migrate];
+    const stored = (data !== null && migrate ? json.encode(migrate(data) ?? data) : data) ?? {};
 
     try {
-      return decodeState(this.#validator, stored ?? {});
+      const { reading } = this.#read(stored, notes);
+      const state = reading.handTo(conversions);
+      for (const { fields, from, to } of reading.verbatim ? [] : compare(stored, state).drops) {
+        json.unknownFields.set(to, Object.fromEntries(fields.map((key) => [key, from[key]])));
+      }
+      return { state, stored, input: reading.input, conversions };
     } catch (error) {
       if (!(error instanceof Invalid)) throw error;
       const misfit = `the stored state does not fit ${this.#agent}`;
@@ -51,10 +73,25 @@ export class State {
     }
   }
 
-  /** @param {unknown} stored */
-  loadUnattended(stored) {
+  /**
+   * @param {unknown} data
+   * @param {Note[]} notes
+   */
+  #read(data, notes) {
+    if (this.#mode === "state") return readState(this.#validator, data, notes);
+
+    // Defaults convert nothing, so there is nothing to compare.
+    const reading = new Reading(undefined, { data, notes }, "state", () => decode(this.#validator, data, "state"));
+    return { reading, kept: [] };
+  }
+
+  /**
+   * @param {unknown} stored
+   * @param {Conversions} conversions
+   */
+  loadUnattended(stored, conversions) {
     try {
-      return this.load(stored);
+      return this.load(stored, conversions);
     } catch (error) {
       if (error instanceof Broken) throw error;
       throw new Broken(`cannot load the state of ${this.#agent}: ${summary(error)}`, { cause: error });
@@ -63,31 +100,83 @@ export class State {
 
   /**
    * Encodes a state. A mistake is reported in the step that makes it, while the stored state is still valid.
-   * @param {json.Fields} state
+   * @param {Loaded} loaded
    */
-  save(state) {
-    let encoded, loaded;
+  save(loaded) {
     try {
-      encoded = { ...json.unknownFields.get(state), ...json.encode(state, this.#mode) };
-      loaded = decode(this.#validator, encoded, "state");
+      return this.#encode(loaded);
     } catch (error) {
       if (!(error instanceof Invalid || error instanceof TypeError)) throw error;
       throw new Stuck(`a handler of ${this.#agent} left an invalid state: ${error.message}`);
     }
+  }
 
-    const lost = Object.keys(state).find((key) => state[key] !== undefined && !Object.hasOwn(loaded, key));
+  /** @param {Loaded} loaded */
+  #encode(loaded) {
+    const { state, conversions } = loaded;
+    const data = { ...json.unknownFields.get(state), ...json.encode(state, this.#mode) };
+    const notes = conversions.notes(state);
+    const { reading, kept } = this.#readBack(loaded, data, notes);
+
+    const lost = Object.keys(state).find((key) => state[key] !== undefined && !Object.hasOwn(reading.value, key));
     if (lost !== undefined) throw new Stuck(`state.${lost} would be lost; declare it in the state of ${this.#agent}`);
-    return encoded;
+
+    for (const note of reading.used) delete note.guess; // the state keeps the value either way
+    reading.checkCollections().audit(this.#agent, state);
+
+    // A later step may pass a converted number to a tool.
+    const passing = notes.filter((note) => isDiscreet(note) && !note.guess);
+    return attach(data, [...withSpare(reading.used, passing), ...this.#convertRaw(loaded, data, kept)]);
+  }
+
+  /**
+   * @param {Loaded} loaded
+   * @param {json.Fields} data
+   * @param {Note[]} notes
+   */
+  #readBack({ state, input, conversions }, data, notes) {
+    try {
+      return this.#read(data, notes);
+    } catch (error) {
+      if (!(error instanceof Invalid) || this.#mode === "exact") throw error;
+
+      const substitutes = substitutesFor(this.#validator, { state, data, notes }, (at) => {
+        return [get(input, at), conversions.original(get(state, at.slice(0, -1)), at.at(-1))?.from?.value];
+      });
+      return this.#read(data, [...notes, ...substitutes]);
+    }
+  }
+
+  /**
+   * Converts the kept values that are certainly raw, because their objects are the input's, and warns of other new ones.
+   * @param {Loaded} loaded
+   * @param {json.Fields} data
+   * @param {import("./places.js").Change[]} kept
+   */
+  #convertRaw({ state, stored, conversions }, data, kept) {
+    const notes = [];
+    for (const { at, from, to } of kept) {
+      if (conversions.isRaw(get(state, at.slice(0, -1)), at.at(-1))) {
+        put(data, at, json.encode(to, "typed"));
+        notes.push(inputNote(at, from));
+      } else if (!same(from, get(stored, at))) {
+        warn(
+          `state${json.pathText(at)} of ${this.#agent} keeps the value that the handler has left, without its transform; ` +
+            "convert raw values in the handler's validator, and remove the transform from the state",
+        );
+      }
+    }
+    return notes;
   }
 
   /**
    * Encodes a state, and loads it as the next step will. A state that failed then would block the run for good.
-   * @param {json.Fields} state
+   * @param {Loaded} loaded
    * @param {string} handler Names the handler that has left the state.
    */
-  saveUnattended(state, handler) {
+  saveUnattended(loaded, handler) {
     try {
-      const encoded = this.save(state);
+      const encoded = this.save(loaded);
       if (isJournal(encoded)) throw new Stuck("the state has a field that is reserved for the journals of workflows");
       this.load(json.parse(json.stringify(encoded)));
       return encoded;
@@ -111,7 +200,7 @@ function likeDefaults(defaults) {
 
     const value = {};
     for (const [key, initial] of fields) {
-      const item = Object.hasOwn(stored, key) ? stored[key] : initial;
+      const item = Object.hasOwn(stored, key) ? stored[key] : json.copy(initial);
       if (initial !== null && typeOf(item) !== typeOf(initial)) {
         return { issues: [{ message: `expected ${typeOf(initial)}, got ${typeOf(item)}`, path: [key] }] };
       }

@@ -10,10 +10,12 @@ import { DOOMED } from "./gathers.js";
 import { Journal } from "./journal.js";
 import * as json from "./json.js";
 import { Lifecycle } from "./lifecycle.js";
+import { typeNotes } from "./notes.js";
 import { Scheduler } from "./scheduler.js";
 import { isolate, watchForeign, within } from "./scope.js";
 import { REMEDY } from "./sideeffects.js";
 import { isDoomed } from "./trial.js";
+import { Reading } from "./values.js";
 
 const WARN_ENTRIES = 500;
 const MAX_ENTRIES = 5000;
@@ -37,13 +39,13 @@ export class Step {
     this.agent = agent;
     this.request = request;
     this.journal = new Journal(request.state, request.original_name);
-    this.reply = new Reply();
+    this.reply = new Reply(request);
     this.scheduler = new Scheduler(agent.declaration);
     this.execution = new Execution(request, agent.tools, this.journal, this.reply, this.scheduler);
     this.lifecycle = new Lifecycle(agent, request, this.execution);
     this.scheduler.sideEffect = (action, line) => this.#warnSideEffect(action, line);
 
-    const isInput = request.input && request.input.type !== TIMER && !readResult(request.input);
+    const isInput = request.input && request.input.type !== TIMER && !readResult(request.input, agent.tools);
     this.scheduler.flow.keepsSites = isInput || this.journal.entries.some(({ kind }) => kind === "input");
   }
 
@@ -199,7 +201,7 @@ export class Step {
       this.execution.warn("workflow.not_undone", { operation: waiting.label });
       entry = { ...entry, not_undone: true };
     }
-    return "data" in entry ? { ...entry, data: null } : entry;
+    return "data" in entry ? { ...entry, data: null, types: undefined } : entry;
   }
 
   /**
@@ -217,7 +219,7 @@ export class Step {
       return resumed === undefined ? next : resultEntry(resumed, refused ? "error" : "ok", null, "");
     }
 
-    const { type, data } = input;
+    const { type, data, types, form } = input;
     if (cancelled) {
       journal.next = undefined;
       return { kind: "cancel", reason: data.reason };
@@ -226,16 +228,16 @@ export class Step {
     if (type === TIMER)
       return execution.open.get(data)?.timer || data === CHILDREN ? { kind: "timer", op: data } : undefined;
 
-    const result = readResult(input);
+    const result = readResult(input, this.agent.tools);
     if (result) {
       if (execution.open.has(result.op)) return result;
       if (type !== CANCEL_ANSWER) execution.warn("workflow.late_result", { type, id: result.op });
       return undefined;
     }
 
-    if (type !== "start") return { kind: "input", type, data };
+    if (type !== "start") return { kind: "input", type, data, types, form };
     if (this.lifecycle.started) throw new Refused("the workflow has already started in this run; use another run name");
-    return { kind: "start", data, asker: askerOf(input) };
+    return { kind: "start", data, types, form, asker: askerOf(input) };
   }
 
   /**
@@ -309,7 +311,11 @@ export class Step {
     } finally {
       clearInterval(timer);
     }
-    this.journal.next = resultEntry(id, "ok", json.encode(value), "");
+
+    const data = json.encode(value);
+    const owner = `ctx.${this.execution.get(id).label} in ${this.agent.name}`;
+    new Reading(undefined, { data, notes: typeNotes(value) }, "result").audit(owner);
+    this.journal.next = resultEntry(id, "ok", data, "");
   }
 
   #waiting() {
@@ -338,7 +344,8 @@ export class Step {
     if (this.lifecycle.restart) {
       journal.clear(execution.inputs.unread);
       journal.changes = [];
-      journal.next = { kind: "start", data: this.lifecycle.restart.data, asker: this.lifecycle.asker };
+      const { data, types } = this.lifecycle.restart;
+      journal.next = { kind: "start", data, types, asker: this.lifecycle.asker };
       return { state: journal.state({ waiting: ["restart"], unread }), next: "continue" };
     }
 

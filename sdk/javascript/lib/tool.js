@@ -1,21 +1,18 @@
 // Functions that the node performs as calls.
 
+import { Conversions } from "./conversions.js";
 import { Failure, Stuck, detail, failureText, lastLine, runningLine } from "./errors.js";
 import * as json from "./json.js";
+import { attach, detach, typeNotes, withSpare } from "./notes.js";
 import { matchByStem, readDefaults, readParameters, signatureOf } from "./parameters.js";
+import { same } from "./places.js";
 import { currentScope, misuse, within } from "./scope.js";
 import { isShort } from "./source.js";
-import {
-  Invalid,
-  checkOptions,
-  checkText,
-  decode,
-  isValidator,
-  jsonSchema,
-  optionalValidator,
-  validate,
-} from "./validate.js";
+import { Invalid, checkOptions, checkText, isValidator, jsonSchema, optionalValidator, validate } from "./validate.js";
+import { Reading } from "./values.js";
+import { warn } from "./warnings.js";
 
+/** @import { Note } from "./notes.js" */
 /** @import { Validator } from "./validate.js" */
 
 /**
@@ -194,16 +191,86 @@ export class Tool {
    * @param {unknown} named
    */
   decode(named) {
+    const { data, notes } = detach(named);
+    return this.#read(data, notes).map(({ value }) => value);
+  }
+
+  /**
+   * @param {unknown} named
+   * @param {Note[]} notes Their first key is the parameter's position, which a bundler does not change.
+   */
+  #read(named, notes, lenient = false) {
     if (!json.isObject(named)) throw new Invalid("arguments: expected object");
     const unknown = Object.keys(named).filter((key) => !this.parameters.some((p) => p.name === key));
     if (unknown.length > 0) throw new Invalid(`${unknown.sort()[0]}: is not a parameter of ${this.name}`);
 
-    return this.parameters.map((p) => {
-      if (Object.hasOwn(named, p.name)) return decode(p.validator, named[p.name], p.name);
-      if (acceptsNothing(p)) return decode(p.validator, undefined, p.name);
-      if (p.optional) return undefined;
-      throw new Invalid(`${p.name}: is missing`);
+    return this.parameters.map((p, i) => {
+      const inner = notes.filter(({ at }) => at[0] === i).map((note) => ({ ...note, at: note.at.slice(1) }));
+      if (Object.hasOwn(named, p.name))
+        return new Reading(p.validator, { data: named[p.name], notes: inner, lenient }, p.name);
+      if (isRequired(p)) throw new Invalid(`${p.name}: is missing`);
+      return new Reading(acceptsNothing(p) ? p.validator : undefined, { data: undefined }, p.name);
     });
+  }
+
+  /**
+   * Returns the JSON of a call, with the notes that the tool needs. It throws Invalid if the tool would refuse it.
+   * @param {any} named
+   * @param {Conversions} conversions
+   * @param {boolean} live A replay has no use for errors and warnings.
+   */
+  packArguments(named, conversions, live) {
+    const place = (/** @type {Note[]} */ notes, /** @type {number} */ i) =>
+      notes.map((n) => ({ ...n, at: [i, ...n.at] }));
+    const data = json.encode(named, "typed");
+    const notes = this.parameters.flatMap(({ name }, i) => place(conversions.notes(named?.[name]), i));
+    if (!live && notes.length === 0) return attach(data, []);
+
+    const needed = this.#read(data, notes).flatMap((reading, i) => {
+      if (live) reading.checkCollections().audit(this.name);
+      const spare = this.result ? reading.notes : []; // the function may return its argument
+      return place(withSpare(reading.used, spare), i);
+    });
+    return attach(data, needed);
+  }
+
+  /**
+   * @param {unknown} result
+   * @param {Conversions} conversions
+   */
+  #packResult(result, conversions) {
+    const data = json.encode(result, this.result && "typed");
+    const notes = conversions.notes(result);
+    const reading = this.#readResult({ data, notes });
+    const certain = notes.filter((note) => !note.guess);
+    return attach(data, reading ? withSpare(reading.audit(this.name).used, certain) : notes);
+  }
+
+  /**
+   * The tool has acted, so only the workflow may report that the result is invalid.
+   * @param {import("./values.js").Sent} sent
+   */
+  #readResult(sent) {
+    try {
+      return new Reading(this.result, { ...sent, lenient: true }, "result");
+    } catch {
+      return undefined;
+    }
+  }
+
+  /**
+   * Warns if the result validator would have made a difference to code that reads the result without it.
+   * @param {import("./values.js").Sent} sent
+   */
+  warnUnvalidated(sent) {
+    if (this.result === undefined) return;
+
+    const { value } = this.#readResult(sent) ?? {};
+    if (same(value ?? null, sent.data) && typeNotes(value).length === 0) return;
+    warn(
+      `the result validator of ${this.name} applies only if a workflow passes the tool's function to ctx.call; ` +
+        "a handler needs its own validator",
+    );
   }
 
   /**
@@ -215,8 +282,15 @@ export class Tool {
    */
   async perform(named, call, fn = this.fn, own = true) {
     try {
-      const args = this.decode(own ? this.rebind(named) : named);
-      return await attempt(call, () => fn(...args));
+      const { data, notes } = own ? detach(named) : { data: named, notes: [] };
+      const conversions = new Conversions();
+      const args = this.#read(own ? this.rebind(data) : data, notes, !own).map((reading) =>
+        reading.handTo(conversions),
+      );
+
+      const pack = (/** @type {unknown} */ result) =>
+        own ? this.#packResult(result, conversions) : json.encode(result, this.result && "typed");
+      return await attempt(call, () => fn(...args), pack);
     } catch (error) {
       // The function has not run, even if the validator is at fault.
       return {
@@ -325,18 +399,22 @@ export class Tools {
     const named = args[0] === undefined ? {} : args[0];
     return { name: checkText("tool", target), args: this.byName.get(target)?.bindNamed(named) ?? named };
   }
-}
 
-/**
- * Wrong arguments for a function are the caller's bug, and not a failed call.
- * @param {Tool | undefined} tool
- * @param {unknown} named
- */
-export function checkArguments(tool, named) {
-  try {
-    tool?.decode(named);
-  } catch (error) {
-    throw error instanceof Invalid ? new TypeError(`invalid arguments for ${tool?.name}: ${error.message}`) : error;
+  /**
+   * Returns the JSON of a request's arguments. Wrong ones for a function are the caller's bug, and not a failed call.
+   * @param {{ name: string, args: unknown, tool?: Tool }} request
+   * @param {Conversions} conversions
+   */
+  pack({ name, args, tool }, conversions, live = true) {
+    const declared = this.byName.get(name);
+    if (declared === undefined) return json.encode(args);
+
+    try {
+      return declared.packArguments(args, conversions, live);
+    } catch (error) {
+      if (!tool || !live) return attach(json.encode(args, live ? undefined : "typed"), []);
+      throw error instanceof Invalid ? new TypeError(`invalid arguments for ${name}: ${error.message}`) : error;
+    }
   }
 }
 
@@ -354,14 +432,15 @@ export function checkName(what, name) {
  * Performs one attempt of a call. Only a Failure says that the action has not happened.
  * @param {Call} call
  * @param {() => unknown} fn
+ * @param {(result: unknown) => unknown} [pack]
  * @returns {Promise<Outcome>}
  */
-export async function attempt(call, fn) {
+export async function attempt(call, fn, pack = json.encode) {
   let returned = false;
   try {
     const result = await within({ call }, async () => fn());
     returned = true;
-    return { status: "ok", text: json.stringify(json.encode(result)) };
+    return { status: "ok", text: json.stringify(pack(result)) };
   } catch (error) {
     if (error instanceof Failure && !returned) return { status: "error", text: failureText(error), error };
     return { status: "uncertain", text: `${lastLine(error)}\n${detail(error)}`, error };

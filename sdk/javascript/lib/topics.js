@@ -23,3 +23,16 @@ export function overlap(first, second) {
   }
   return true;
 }
+
+/**
+ * Reports whether every topic that matches the second filter also matches the first.
+ * @param {string} first
+ * @param {string} second
+ */
+export function covers(first, second) {
+  const levels = second.split("/");
+  const includes = (/** @type {string} */ level, /** @type {number} */ i) =>
+    level === "#" || level === levels[i] || (level === "+" && levels[i] !== "#");
+  const endsAlike = first.endsWith("#") || !second.endsWith("#");
+  return overlap(first, second) && endsAlike && first.split("/").every(includes);
+}

@@ -2,6 +2,7 @@
 
 import { inspect } from "node:util";
 import * as json from "./json.js";
+import { get } from "./places.js";
 
 /**
  * A validator that implements Standard Schema, such as a zod schema. T is the type of its output.
@@ -10,6 +11,12 @@ import * as json from "./json.js";
  *   readonly validate: (value: unknown) => unknown,
  *   readonly types?: { readonly output: T } | undefined,
  * } }} Validator
+ */
+
+/**
+ * Standard Schema defines message and path. The other members are those of zod and valibot.
+ * @typedef {{ message: string, path?: any[], code?: string, kind?: string, expected?: string,
+ *   errors?: Issue[][], issues?: Issue[] }} Issue
  */
 
 /** A value does not have its declared type. The message names the field. */
@@ -62,7 +69,7 @@ export function checkText(what, value) {
  * @param {Validator} validator
  * @param {unknown} value
  * @param {string} path
- * @returns {{ value?: any, issues?: { message: string, path?: any[] }[] }}
+ * @returns {{ value?: any, issues?: Issue[] }}
  */
 export function validate(validator, value, path) {
   const result = /** @type {any} */ (validator["~standard"].validate(value));
@@ -82,48 +89,68 @@ export function validate(validator, value, path) {
 export function decode(validator, value, path) {
   if (validator === undefined) return json.copy(value);
 
-  let result = validate(validator, json.copy(value), path);
-  if (result.issues && value === null) {
-    const absent = validate(validator, undefined, path); // JSON has only null for a value that was left out
-    if (!absent.issues) result = absent;
-  }
-  if (!result.issues) return result.value;
-
-  const [issue] = result.issues;
-  const keys = Array.from(issue?.path ?? [], (part) => (json.isObject(part) ? part.key : part));
-  const inner = keys.map((key) => (typeof key === "number" ? `[${key}]` : `.${String(key)}`)).join("");
-  throw new Invalid(`${path}${inner}: ${issue?.message ?? "is invalid"}`);
+  const result = validateCopy(validator, value, path);
+  if (result.issues) throw invalid(path, result.issues[0]);
+  return result.value;
 }
 
 /**
- * Decodes a state, and keeps the fields that the validator drops for json.encode.
  * @param {Validator} validator
- * @param {unknown} stored
+ * @param {unknown} value
+ * @param {string} path
  */
-export function decodeState(validator, stored) {
-  const state = json.copy(decode(validator, stored, "state")); // a validator may share a default between runs
-  eachObject(stored, state, (input, object) => {
-    const unknown = Object.entries(input).filter(([key]) => !Object.hasOwn(object, key));
-    if (unknown.length > 0) json.unknownFields.set(object, Object.fromEntries(unknown));
-  });
-  return state;
+function validateCopy(validator, value, path) {
+  const result = validate(validator, json.copy(value), path);
+  if (!result.issues || value !== null) return result;
+
+  const absent = validate(validator, undefined, path); // JSON has only null for a value that was left out
+  return absent.issues ? result : absent;
 }
 
 /**
- * Visits each object of a validator's output together with the object at the same place in its input.
- * @param {any} input
- * @param {any} output
- * @param {(input: json.Fields, output: json.Fields) => void} visit
+ * Tries a value that the validator may not expect, so an exception counts as an issue.
+ * @param {Validator} validator
+ * @param {unknown} value
+ * @returns {{ value?: any, issues?: Issue[] }}
  */
-function eachObject(input, output, visit) {
-  if (Array.isArray(input) && Array.isArray(output) && input.length === output.length) {
-    input.forEach((item, i) => typeof item === "object" && eachObject(item, output[i], visit));
-  } else if (json.isObject(input) && json.isObject(output)) {
-    visit(input, output);
-    for (const [key, item] of Object.entries(input)) {
-      if (typeof item === "object" && Object.hasOwn(output, key)) eachObject(item, output[key], visit);
-    }
+export function probe(validator, value) {
+  try {
+    const result = validateCopy(validator, value, "");
+    return result.issues ? { issues: result.issues } : result;
+  } catch {
+    return { issues: [{ message: "the validator has thrown" }] };
   }
+}
+
+/**
+ * @param {string} path
+ * @param {Issue} [issue]
+ */
+export function invalid(path, issue) {
+  return new Invalid(`${path}${json.pathText(keysOf(issue))}: ${issue?.message ?? "is invalid"}`);
+}
+
+/** @param {Issue} [issue] */
+function keysOf(issue) {
+  return Array.from(issue?.path ?? [], (part) => (json.isObject(part) ? part.key : part));
+}
+
+/**
+ * Returns the place of an issue within the input.
+ * @param {Issue} issue
+ * @param {unknown} input
+ */
+export function placeOf(issue, input) {
+  /** @type {import("./places.js").Keys} */
+  const place = [];
+  for (const key of keysOf(issue)) {
+    if (input instanceof Set || (input instanceof Map && !input.has(key))) break;
+
+    const keys = input instanceof Map ? [[...input.keys()].indexOf(key), 1] : [key];
+    place.push(...keys);
+    input = get(input, keys);
+  }
+  return place;
 }
 
 /**

@@ -6,7 +6,6 @@ import * as json from "./json.js";
 import { Operation } from "./scheduler.js";
 import { currentScope, misuse, watchMissingMembers } from "./scope.js";
 import * as time from "./time.js";
-import { checkArguments } from "./tool.js";
 import { checkOptions, checkText, isValidator, optionalValidator } from "./validate.js";
 
 /** @import { AnyFunction } from "./tool.js" */
@@ -56,9 +55,9 @@ export class Workflow extends Effects {
    * @param {import("./tool.js").Tools} tools
    */
   constructor(request, execution, tools) {
-    const { journal } = execution;
+    const { journal, reply } = execution;
     const identity = { ...request, original_name: journal.originalName };
-    super(identity, { now: () => journal.entry.now, act: (build) => this.#act(build) });
+    super(identity, { reply, now: () => journal.entry.now, act: (build) => this.#act(build) });
     this.#execution = execution;
     this.#tools = tools;
   }
@@ -186,7 +185,7 @@ export class Workflow extends Effects {
     return this.#operation(() => {
       const { timeout, answer, detach } = checkOptions("ctx.ask", options, ["timeout", "answer", "detach"]);
       const validator = optionalValidator("the answer of ctx.ask", answer);
-      const question = command(agent, run, type, data);
+      const question = command(agent, run, type, data, this.#execution.reply);
       if (timeout != null) question.expires_in = time.expiry(timeout); // nobody would wait for the answer
 
       const detail = `${json.checksum([run, data])} ${timed(timeout)}`;
@@ -245,7 +244,7 @@ export class Workflow extends Effects {
     const execution = this.#execution;
     const error = this.#guard(() => {
       if (execution.stopped !== undefined) return execution.refusal();
-      execution.scheduler.restarting = new Restart(json.encode(data));
+      execution.scheduler.restarting = new Restart(execution.reply.pack(data, this.agent, true));
       if (++this.#restarts > MAX_CAUGHT_RESTARTS) execution.scheduler.haltCaughtRestart();
       return execution.scheduler.restarting;
     });
@@ -344,9 +343,10 @@ export class Workflow extends Effects {
     const execution = this.#execution;
     const act = (/** @type {() => import("./effects.js").Effect} */ build) => {
       const { field, item, action, args } = build();
+      if (execution.journal.isInherited) delete item.types;
       this.#register({ field, effect: item, name: String(action), checksum: json.checksum(args) });
     };
-    method.apply(new Effects({}, { now: () => execution.journal.entry.now, act }), positional);
+    method.apply(new Effects({}, { reply: execution.reply, now: () => execution.journal.entry.now, act }), positional);
   }
 
   /** @param {import("./undo.js").Undo} undo */
@@ -392,10 +392,15 @@ export class Workflow extends Effects {
    */
   #prepare(target, positional, timeout) {
     const { name, args, tool } = this.#tools.request(target, positional);
+    const { journal, reply } = this.#execution;
+
+    // An undo gets its arguments as the action that it reverses did, even if an older SDK has converted them twice.
+    const packed = journal.isInherited
+      ? json.encode(args)
+      : this.#tools.pack({ name, args, tool }, reply.conversions, reply.enabled);
     /** @type {json.Fields} */
-    const call = { tool: name, args: json.encode(args), parallel: true };
+    const call = { tool: name, args: packed, parallel: true };
     if (timeout != null) call.expires_in = time.expiry(timeout);
-    if (this.#execution.reply.enabled) checkArguments(tool, call.args);
     return { call, checksum: this.#execution.signatures.note(tool, args), declared: tool };
   }
 

@@ -20,7 +20,10 @@ test("a workflow's original name is the same in every replay", async () => {
   });
   const [start, go] = ["start", "go"].map((type) => ({ type, data: null }));
 
-  for (const [first, later, want] of [[named, {}, "Living Room"], [{}, named, "r"]]) {
+  for (const [first, later, want] of [
+    [named, {}, "Living Room"],
+    [{}, named, "r"],
+  ]) {
     const { state } = await step(app, "w", { input: start, ...first });
     assert.equal((await step(app, "w", { state, input: go, step: 2, ...later })).messages[0].topic, want);
   }

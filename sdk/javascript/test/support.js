@@ -1,16 +1,37 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
+import { createRequire } from "node:module";
 import { basename } from "node:path";
 import { App, Failure, Paused, Sim } from "../index.js";
 import * as json from "../lib/json.js";
 import { FEATURES, programs } from "../lib/program.js";
+import { warned } from "../lib/warnings.js";
 
 export { z } from "../../../.ci/js/node_modules/zod/index.js";
+
+/** Loads a development dependency that only some tests need. */
+export const load = createRequire(new URL("../../../.ci/js/", import.meta.url));
+
+/** Captures stderr during a test. The result returns the warnings since its last call, and lets them appear again. */
+export function warningsOf(t) {
+  const [lines, { write }] = [[], process.stderr];
+  process.stderr.write = (line) => lines.push(line);
+  t.after(() => (process.stderr.write = write));
+  warned.clear();
+
+  return () => {
+    warned.clear();
+    return lines
+      .splice(0)
+      .filter((line) => line.startsWith("warning: "))
+      .join("");
+  };
+}
 
 export function request(agent, fields) {
   const now = "2030-01-01T00:00:00.000000Z";
   const identity = { id: "default/r/b/1/i", tenant: "default", run: "r", agent, step: 1 };
-  return { ...identity, now, state: null, input: null, features: FEATURES, ...fields };
+  return { ...identity, now, state: null, input: null, features: [...FEATURES, "types"], ...fields };
 }
 
 /** Returns the app's reply to one request. */

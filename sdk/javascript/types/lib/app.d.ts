@@ -116,6 +116,7 @@ export class App {
      * @template {object} [S={}]
      * @param {string} name
      * @param {{ state?: S, migrate?: (old: any) => unknown, pure?: boolean, unattended?: boolean }} [options]
+     * @param {never[]} surplus
      * @returns {Agent<S extends Validator<infer T> ? T : S>}
      */
     agent<S extends object = {}>(name: string, options?: {
@@ -123,16 +124,17 @@ export class App {
         migrate?: (old: any) => unknown;
         pure?: boolean;
         unattended?: boolean;
-    }): Agent<S extends Validator<infer T> ? T : S>;
+    }, ...surplus: never[]): Agent<S extends Validator<infer T> ? T : S>;
     /**
      * Declares a settings file that the program reads at import, and returns path. The node treats it as code.
      * @template {string | { href: string }} P
      * @param {P} path A path, or a file URL.
+     * @param {never[]} surplus
      * @returns {P}
      */
     watch<P extends string | {
         href: string;
-    }>(path: P): P;
+    }>(path: P, ...surplus: never[]): P;
     /**
      * Serves the node on stdin and stdout, until the node closes stdin. Given import.meta, or module in CommonJS, it does
      * nothing unless that module is the program, so that a test can import it.

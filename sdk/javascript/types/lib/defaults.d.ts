@@ -1,17 +1,17 @@
 /** @import { Validator } from "./validate.js" */
-/** @typedef {(string | number)[]} Keys */
+/** @import { Keys } from "./places.js" */
 /**
  * Decodes an entry's data with the defaults that it has recorded for a reader. keep records the new ones.
  * @param {Validator | undefined} validator
  * @param {json.Fields} entry
  * @param {string} reader An operation's ID, or "start". Several receives may read one input with different validators.
  * @param {string} path
+ * @param {unknown} data The entry's, as the validator should get it.
  * @returns {{ value: any, keep: () => void }}
  */
-export function decodeEntry(validator: Validator | undefined, entry: json.Fields, reader: string, path: string): {
+export function decodeEntry(validator: Validator | undefined, entry: json.Fields, reader: string, path: string, data: unknown): {
     value: any;
     keep: () => void;
 };
-export type Keys = (string | number)[];
 import type { Validator } from "./validate.js";
 import * as json from "./json.js";

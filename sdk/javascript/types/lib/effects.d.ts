@@ -9,9 +9,10 @@ export function askerOf(input: json.Fields): json.Fields | undefined;
  * @param {string} run
  * @param {string} type
  * @param {unknown} data
+ * @param {Reply} reply
  * @returns {json.Fields}
  */
-export function command(agent: string, run: string, type: string, data: unknown): json.Fields;
+export function command(agent: string, run: string, type: string, data: unknown, reply: Reply): json.Fields;
 export const ASK_PREFIX: "ask:";
 export const ANSWER: "reply";
 export const FAILED_ANSWER: "reply.failure";
@@ -19,9 +20,23 @@ export const CANCEL_ASK: "postrider.ask.cancel";
 export const CANCEL_ANSWER: "reply.cancel";
 /** Collects the fields of one step's reply. While it is disabled, it discards them. */
 export class Reply {
+    /** @param {json.Fields} request */
+    constructor(request?: json.Fields);
     /** @type {json.Fields} */
     fields: json.Fields;
     enabled: boolean;
+    conversions: Conversions;
+    /**
+     * Returns the data and the types of a command.
+     * @param {unknown} value
+     * @param {string} agent The receiver. One on another node does not get the texts that transforms have replaced.
+     * @param {boolean} typed The types will arrive.
+     * @returns {{ data: unknown, types?: json.Fields }}
+     */
+    pack(value: unknown, agent: string, typed?: boolean): {
+        data: unknown;
+        types?: json.Fields;
+    };
     /**
      * @param {string} field
      * @param {unknown} item
@@ -43,8 +58,10 @@ export class Reply {
      * @param {json.Fields | undefined} asker
      * @param {string} type
      * @param {unknown} data
+     * @param {json.Fields} [types]
      */
-    answer(asker: json.Fields | undefined, type: string, data: unknown): void;
+    answer(asker: json.Fields | undefined, type: string, data: unknown, types?: json.Fields): void;
+    #private;
 }
 /**
  * An item for a field of the reply. A workflow also records the action and its arguments in its journal.
@@ -54,9 +71,10 @@ export class Reply {
 export class Effects {
     /**
      * @param {json.Fields} request
-     * @param {{ now(): string, act(build: () => Effect): void }} step
+     * @param {{ reply: Reply, now(): string, act(build: () => Effect): void }} step
      */
     constructor(request: json.Fields, step: {
+        reply: Reply;
         now(): string;
         act(build: () => Effect): void;
     });
@@ -114,4 +132,5 @@ export type Effect = {
     args?: unknown;
 };
 import * as json from "./json.js";
+import { Conversions } from "./conversions.js";
 import * as time from "./time.js";

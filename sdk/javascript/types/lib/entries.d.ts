@@ -1,20 +1,10 @@
 /**
  * Returns the entry for an input that is the result of a call or the answer to a question.
  * @param {json.Fields} input
+ * @param {import("./tool.js").Tools} tools
+ * @returns {json.Fields | undefined}
  */
-export function readResult({ type, data, reply_to: question }: json.Fields): {
-    kind: string;
-    op: string;
-    status: string;
-    data: unknown;
-} | {
-    failure?: json.Fields | undefined;
-    kind: string;
-    op: string;
-    status: string;
-    error: string;
-    data?: undefined;
-} | undefined;
+export function readResult({ type, data, types, reply_to: question }: json.Fields, tools: import("./tool.js").Tools): json.Fields | undefined;
 /**
  * @param {string} op
  * @param {string} status

@@ -61,6 +61,8 @@ export const restored: WeakMap<object, {
     names: string[];
     is: (name: string) => boolean;
 }>;
+/** @type {WeakMap<object, string>} An option that Failure does not know. A subclass may have its own. */
+export const unknownOption: WeakMap<object, string>;
 declare const Failure_base: new (message?: string, options?: {
     cause?: unknown;
 }) => Error & {
@@ -97,9 +99,13 @@ export class Cancelled extends Error {
 }
 /** Carries the data of ctx.restart to the top of the workflow. */
 export class Restart extends Error {
-    /** @param {unknown} data */
-    constructor(data: unknown);
+    /** @param {{ data: unknown, types?: object }} start */
+    constructor({ data, types }: {
+        data: unknown;
+        types?: object;
+    });
     data: unknown;
+    types: object | undefined;
 }
 /** The SDK's own reason for not taking a step. */
 export class StepError extends Error {

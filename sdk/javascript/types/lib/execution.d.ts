@@ -122,7 +122,7 @@ export class Execution {
         undo: import("./undo.js").Undo[];
         open: (Fields | {
             id: string;
-            kind: "run" | "call" | "ask" | "sleep" | "receive" | "select" | "resume" | "turn";
+            kind: "run" | "turn" | "call" | "ask" | "sleep" | "receive" | "select" | "resume";
             name: string;
         })[];
     };
@@ -143,6 +143,16 @@ export class Execution {
      * @param {Fields} entry
      */
     apply(entry: Fields): void;
+    /**
+     * Validates an entry's data. take returns the value for the code, and records what a replay needs.
+     * @param {import("./validate.js").Validator | undefined} validator
+     * @param {Fields} entry
+     * @param {string} reader An operation's ID, or "start".
+     */
+    read(validator: import("./validate.js").Validator | undefined, entry: Fields, reader: string): {
+        value: any;
+        take: () => any;
+    };
     /** @param {string} id */
     close(id: string): Operation;
     /** @param {string} id */

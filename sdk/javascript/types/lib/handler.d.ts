@@ -46,8 +46,9 @@ export class Context extends Effects {
      * @param {string} name
      * @param {time.Duration | Date} when
      * @param {unknown} [data]
+     * @param {never[]} surplus
      */
-    timer(name: string, when: time.Duration | Date, data?: unknown): void;
+    timer(name: string, when: time.Duration | Date, data?: unknown, ...surplus: never[]): void;
     /**
      * Cancels the timer of that name, if there is one.
      * @param {string} name
@@ -70,8 +71,11 @@ export class Context extends Effects {
         timeout?: time.Duration;
         parallel?: boolean;
     }): Pick<Context, "call">;
-    /** Ends the run after this step. The run must have no unfinished call. */
-    done(): void;
+    /**
+     * Ends the run after this step. The run must have no unfinished call.
+     * @param {never[]} surplus
+     */
+    done(...surplus: never[]): void;
     #private;
 }
 /**
@@ -119,17 +123,19 @@ export class HandlerAgent {
      * @param {string} name
      * @param {{ state?: unknown, migrate?: (old: any) => unknown, pure?: boolean, unattended?: boolean }} options
      * @param {Tools} tools
+     * @param {import("./ignored.js").Ignored} ignored
      */
     constructor(name: string, options: {
         state?: unknown;
         migrate?: (old: any) => unknown;
         pure?: boolean;
         unattended?: boolean;
-    }, tools: Tools);
+    }, tools: Tools, ignored: import("./ignored.js").Ignored);
     kind: string;
     name: string;
     pure: boolean;
     unattended: boolean | undefined;
+    ignored: import("./ignored.js").Ignored;
     /**
      * @param {any} trigger
      * @param {unknown} validator
@@ -217,7 +223,7 @@ export type Handler = {
     fn: AnyFunction;
 };
 import { Effects } from "./effects.js";
-import * as json from "./json.js";
+import type * as json from "./json.js";
 import * as time from "./time.js";
 import type { AnyFunction } from "./tool.js";
 import type { CallArguments } from "./workflow.js";

@@ -18,6 +18,8 @@ export class Journal {
     entry: Fields;
     live: boolean;
     position: number;
+    /** The entry is replayed with the older rules for values. */
+    isInherited: boolean;
     /** @type {Fields[]} */
     entries: Fields[];
     /** @type {string[]} */

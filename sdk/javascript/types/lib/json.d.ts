@@ -28,7 +28,7 @@ export function set(object: Fields, key: string, value: unknown): void;
  */
 export function withoutEmpty(fields: Fields): Fields;
 /**
- * Copies arrays, plain objects, dates and bytes. Instances of other classes are shared.
+ * Copies arrays, maps, sets, plain objects, dates and bytes. Instances of other classes are shared.
  * @param {any} value
  * @returns {any}
  */
@@ -36,19 +36,31 @@ export function copy(value: any): any;
 /**
  * Returns a copy of a value that has only JSON types.
  *
- * The mode "state" keeps unknown fields. "exact" refuses values that would be read back as another type. "canonical" leaves
- * out the fields that still have the default from a validator, so that a new optional field does not change a checksum.
+ * The mode "typed" is for a value that travels with notes, and turns a Map or a Set into a list. "state" also keeps unknown
+ * fields. "canonical" instead leaves out the fields that still have the default from a validator, so that a new optional
+ * field does not change a checksum. "exact" refuses values that would be read back as another type.
  * @param {any} value
- * @param {"state" | "exact" | "canonical"} [mode]
+ * @param {Mode} [mode]
+ * @param {(string | number)[]} keys The value's place, for errors.
  * @returns {any}
  */
-export function encode(value: any, mode?: "state" | "exact" | "canonical"): any;
+export function encode(value: any, mode?: Mode, keys?: (string | number)[]): any;
+/**
+ * Writes a place as in .items[1].name.
+ * @param {unknown[]} keys
+ */
+export function pathText(keys: unknown[]): string;
+/**
+ * Returns a text that is the same for all values with the same JSON, or undefined for a value that has none.
+ * @param {unknown} value
+ */
+export function canonicalText(value: unknown): string | undefined;
 /**
  * Is like encode, but returns undefined for a value that has no JSON form.
  * @param {unknown} value
- * @param {"exact"} [mode]
+ * @param {Mode} [mode]
  */
-export function storable(value: unknown, mode?: "exact"): any;
+export function storable(value: unknown, mode?: Mode): any;
 /**
  * Notes that a field has its default, which checksums leave out.
  * @param {any} object
@@ -73,6 +85,7 @@ export function byCodePoint(a: string, b: string): number;
  */
 export const unknownFields: WeakMap<object, Fields>;
 export type Fields = Record<string, any>;
+export type Mode = "typed" | "state" | "exact" | "canonical";
 /**
  * The type that a value has after it was stored as JSON.
  */

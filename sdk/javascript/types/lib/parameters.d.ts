@@ -16,6 +16,11 @@ export function readDefaults(fn: Function): {
     fields?: Record<string, unknown>;
 }[];
 /**
+ * Returns the first parameter, or a variable that is destructured from it, if the function assigns to it.
+ * @param {Function} fn
+ */
+export function assignedParameter(fn: Function): string | undefined;
+/**
  * @param {Function} fn
  * @param {string[]} names
  * @returns {import("./signatures.js").Signature}

@@ -2,7 +2,12 @@
 export const FEATURES: string[];
 /** @type {WeakMap<object, Program>} */
 export const programs: WeakMap<object, Program>;
+/** @type {Program[]} Those of all Apps, also from another copy of the SDK. */
+export const inProcess: Program[];
 export class Program {
+    line: string;
+    served: boolean;
+    ignored: Ignored;
     tools: Tools;
     /** @type {Map<string, AnyAgent>} */
     agents: Map<string, AnyAgent>;
@@ -11,6 +16,9 @@ export class Program {
     /** @param {AnyAgent} agent */
     add(agent: AnyAgent): void;
     check(): void;
+    names(): string[];
+    /** Describes the declarations that cannot take effect, each with its line and a remedy. */
+    warnings(): string[];
     subscriptions(): import("./subscription.js").Subscription[];
     /** @param {"schedule" | "connect"} kind */
     rules(kind: "schedule" | "connect"): {
@@ -28,6 +36,7 @@ export class Program {
     #private;
 }
 export type AnyAgent = import("./handler.js").HandlerAgent | WorkflowAgent;
+import { Ignored } from "./ignored.js";
 import { Tools } from "./tool.js";
 import * as json from "./json.js";
 import { WorkflowAgent } from "./workflowagent.js";

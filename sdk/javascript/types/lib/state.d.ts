@@ -1,3 +1,12 @@
+/** @import { Note } from "./notes.js" */
+/**
+ * A state during its step.
+ * @typedef {object} Loaded
+ * @property {json.Fields} state
+ * @property {unknown} stored
+ * @property {unknown} input What the validator has made it from.
+ * @property {Conversions} conversions
+ */
 /** Loads and saves the states of one agent. */
 export class State {
     /**
@@ -7,23 +16,39 @@ export class State {
      */
     constructor(agent: string, declared: unknown, migrate?: (old: any) => unknown);
     /**
-     * @param {unknown} stored
-     * @returns {json.Fields}
+     * @param {unknown} saved
+     * @returns {Loaded}
      */
-    load(stored: unknown): json.Fields;
-    /** @param {unknown} stored */
-    loadUnattended(stored: unknown): json.Fields;
+    load(saved: unknown, conversions?: Conversions): Loaded;
+    /**
+     * @param {unknown} stored
+     * @param {Conversions} conversions
+     */
+    loadUnattended(stored: unknown, conversions: Conversions): Loaded;
     /**
      * Encodes a state. A mistake is reported in the step that makes it, while the stored state is still valid.
-     * @param {json.Fields} state
+     * @param {Loaded} loaded
      */
-    save(state: json.Fields): any;
+    save(loaded: Loaded): any;
     /**
      * Encodes a state, and loads it as the next step will. A state that failed then would block the run for good.
-     * @param {json.Fields} state
+     * @param {Loaded} loaded
      * @param {string} handler Names the handler that has left the state.
      */
-    saveUnattended(state: json.Fields, handler: string): any;
+    saveUnattended(loaded: Loaded, handler: string): any;
     #private;
 }
+/**
+ * A state during its step.
+ */
+export type Loaded = {
+    state: json.Fields;
+    stored: unknown;
+    /**
+     * What the validator has made it from.
+     */
+    input: unknown;
+    conversions: Conversions;
+};
+import { Conversions } from "./conversions.js";
 import * as json from "./json.js";

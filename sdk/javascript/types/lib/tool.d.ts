@@ -1,3 +1,4 @@
+/** @import { Note } from "./notes.js" */
 /** @import { Validator } from "./validate.js" */
 /**
  * The call that a tool is performing.
@@ -31,12 +32,6 @@
 /** Returns the call that the calling tool is performing. */
 export function currentCall(): Call;
 /**
- * Wrong arguments for a function are the caller's bug, and not a failed call.
- * @param {Tool | undefined} tool
- * @param {unknown} named
- */
-export function checkArguments(tool: Tool | undefined, named: unknown): void;
-/**
  * @param {string} what
  * @param {unknown} name
  */
@@ -45,9 +40,10 @@ export function checkName(what: string, name: unknown): string;
  * Performs one attempt of a call. Only a Failure says that the action has not happened.
  * @param {Call} call
  * @param {() => unknown} fn
+ * @param {(result: unknown) => unknown} [pack]
  * @returns {Promise<Outcome>}
  */
-export function attempt(call: Call, fn: () => unknown): Promise<Outcome>;
+export function attempt(call: Call, fn: () => unknown, pack?: (result: unknown) => unknown): Promise<Outcome>;
 export class Tool {
     /**
      * @param {string} name
@@ -117,6 +113,18 @@ export class Tool {
      */
     decode(named: unknown): any[];
     /**
+     * Returns the JSON of a call, with the notes that the tool needs. It throws Invalid if the tool would refuse it.
+     * @param {any} named
+     * @param {Conversions} conversions
+     * @param {boolean} live A replay has no use for errors and warnings.
+     */
+    packArguments(named: any, conversions: Conversions, live: boolean): any;
+    /**
+     * Warns if the result validator would have made a difference to code that reads the result without it.
+     * @param {import("./values.js").Sent} sent
+     */
+    warnUnvalidated(sent: import("./values.js").Sent): void;
+    /**
      * @param {unknown} named
      * @param {Call} call
      * @param {AnyFunction} [fn] A fake.
@@ -149,6 +157,16 @@ export class Tools {
         args: unknown;
         tool?: Tool;
     };
+    /**
+     * Returns the JSON of a request's arguments. Wrong ones for a function are the caller's bug, and not a failed call.
+     * @param {{ name: string, args: unknown, tool?: Tool }} request
+     * @param {Conversions} conversions
+     */
+    pack({ name, args, tool }: {
+        name: string;
+        args: unknown;
+        tool?: Tool;
+    }, conversions: Conversions, live?: boolean): any;
     #private;
 }
 /**
@@ -205,3 +223,4 @@ export type Outcome = {
 };
 import type { Validator } from "./validate.js";
 import * as json from "./json.js";
+import { Conversions } from "./conversions.js";

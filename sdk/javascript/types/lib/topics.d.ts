@@ -6,3 +6,9 @@ export function checkFilter(text: string): void;
  * @param {string} second
  */
 export function overlap(first: string, second: string): boolean;
+/**
+ * Reports whether every topic that matches the second filter also matches the first.
+ * @param {string} first
+ * @param {string} second
+ */
+export function covers(first: string, second: string): boolean;

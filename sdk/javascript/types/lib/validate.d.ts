@@ -25,14 +25,11 @@ export function checkText(what: string, value: unknown): string;
  * @param {Validator} validator
  * @param {unknown} value
  * @param {string} path
- * @returns {{ value?: any, issues?: { message: string, path?: any[] }[] }}
+ * @returns {{ value?: any, issues?: Issue[] }}
  */
 export function validate(validator: Validator, value: unknown, path: string): {
     value?: any;
-    issues?: {
-        message: string;
-        path?: any[];
-    }[];
+    issues?: Issue[];
 };
 /**
  * Returns the validator's output, or throws Invalid. The result shares nothing with the value.
@@ -43,11 +40,26 @@ export function validate(validator: Validator, value: unknown, path: string): {
  */
 export function decode(validator: Validator | undefined, value: unknown, path: string): any;
 /**
- * Decodes a state, and keeps the fields that the validator drops for json.encode.
+ * Tries a value that the validator may not expect, so an exception counts as an issue.
  * @param {Validator} validator
- * @param {unknown} stored
+ * @param {unknown} value
+ * @returns {{ value?: any, issues?: Issue[] }}
  */
-export function decodeState(validator: Validator, stored: unknown): any;
+export function probe(validator: Validator, value: unknown): {
+    value?: any;
+    issues?: Issue[];
+};
+/**
+ * @param {string} path
+ * @param {Issue} [issue]
+ */
+export function invalid(path: string, issue?: Issue): Invalid;
+/**
+ * Returns the place of an issue within the input.
+ * @param {Issue} issue
+ * @param {unknown} input
+ */
+export function placeOf(issue: Issue, input: unknown): import("./places.js").Keys;
 /**
  * Describes what a validator accepts, if it implements Standard JSON Schema and can express that.
  * @param {any} validator
@@ -63,6 +75,11 @@ export function jsonSchema(validator: any, pointer: string): json.Fields;
  *   readonly types?: { readonly output: T } | undefined,
  * } }} Validator
  */
+/**
+ * Standard Schema defines message and path. The other members are those of zod and valibot.
+ * @typedef {{ message: string, path?: any[], code?: string, kind?: string, expected?: string,
+ *   errors?: Issue[][], issues?: Issue[] }} Issue
+ */
 /** A value does not have its declared type. The message names the field. */
 export class Invalid extends Error {
 }
@@ -76,5 +93,17 @@ export type Validator<T = any> = {
             readonly output: T;
         } | undefined;
     };
+};
+/**
+ * Standard Schema defines message and path. The other members are those of zod and valibot.
+ */
+export type Issue = {
+    message: string;
+    path?: any[];
+    code?: string;
+    kind?: string;
+    expected?: string;
+    errors?: Issue[][];
+    issues?: Issue[];
 };
 import * as json from "./json.js";

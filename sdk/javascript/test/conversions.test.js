@@ -1,0 +1,343 @@
+// A value arrives as it was sent, or an error or a warning names it.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { App, Failure, Sim } from "../index.js";
+import { programs } from "../lib/program.js";
+import { load, step, warningsOf, z } from "./support.js";
+
+const [fc, v] = [load("fast-check"), load("valibot")];
+
+const toCents = (euros) => euros * 100;
+const Cents = z.number().transform(toCents);
+const Bounded = z.number().max(100).transform(toCents);
+const Order = z.object({ id: z.string(), amount: Bounded });
+const order = { id: "o", amount: 12 };
+
+class Money {
+  constructor(cents) {
+    this.cents = cents;
+  }
+}
+
+/** Passes a value along every kind of hop, and returns what each has got. */
+async function travel(Box, data, State = z.object({ box: Box.optional() })) {
+  const [app, seen] = [new App(), []];
+  const see = (box) => (seen.push(box), box);
+  const echo = app.tool("echo", { params: [Box], result: Box }, (box) => see(box));
+
+  app.workflow("first", async (ctx) => ctx.send("flow", "f", "start", await ctx.call(echo, data)));
+  app.workflow("child", Box, async (ctx, box) => box);
+  app.workflow("flow", Box, async (ctx, box) => {
+    if (await ctx.receive("restart")) ctx.restart(box);
+    box = await ctx.call(echo, { ...box });
+    box = await ctx.ask("child", "c", "start", box, { answer: Box });
+    ctx.undo(echo, await ctx.ask("keeper", "k", "keep", box, { answer: Box }));
+    ctx.undo(ctx.send, "keeper", "k", "last", await ctx.receive("back", Box));
+    throw new Failure("undo");
+  });
+  app
+    .agent("keeper", { state: State })
+    .on("keep", Box, (state, ctx, box) => (ctx.timer("later", "1s", box), (state.box = see(box))))
+    .on("later", Box, (state, ctx, box) => void (see(box), ctx.call(echo, see(state.box))))
+    .on({ result: echo }, z.any(), (state, ctx) => ctx.send("flow", "f", "back", see(state.box)))
+    .on("last", Box, (state, ctx, box) => void see(box));
+
+  const sim = new Sim(app);
+  await sim.send("first", "r", "start");
+  for (const again of [true, false]) await sim.send("flow", "f", "restart", again);
+  await sim.advance("1s");
+  assert.deepEqual([sim.deadLetters, seen.length], [[], 9]);
+  return seen;
+}
+
+/** Returns what a tool gets from a workflow that has read an order. */
+async function passed(validator, argument) {
+  const app = new App();
+  let got;
+  const take = app.tool("take", { params: [validator ?? "x"] }, (x) => void (got = x));
+  app.workflow("w", Order, async (ctx, o) => ctx.call(take, argument(o)));
+  await new Sim(app).send("w", "r", "start", order);
+  return got;
+}
+
+/** Returns the field x of a state two steps after the last change. */
+async function kept(validator, ...changes) {
+  const app = new App();
+  let got;
+  app.agent("a", { state: (validator.kind ? v : z).object({ x: validator }) }).on("go", (state, ctx, data) => {
+    got = state.x;
+    changes[data.i]?.(state, data);
+  });
+  const sim = new Sim(app);
+  for (let i = 0; i < changes.length + 2; i++) await sim.send("a", "r", "go", { i, order });
+  return got;
+}
+
+const euros = fc.integer({ min: 0, max: 100 });
+const date = fc.date({ noInvalidDate: true });
+const LEAVES = [
+  [z.int(), fc.constantFrom(0, 12, 100, 1200)],
+  [z.string().trim(), fc.string()],
+  [Bounded, euros],
+  [Cents.pipe(z.int().max(10_000)), euros],
+  [z.preprocess((n) => n + 1, z.number()), euros],
+  [z.codec(z.number(), z.int(), { decode: toCents, encode: (n) => n / 100 }), euros],
+  [z.boolean().transform((b) => !b), fc.boolean()],
+  [z.string().transform((s) => `id-${s}`), fc.string()],
+  [z.string().transform((s) => s.split(",")), fc.constantFrom("", "a,b")],
+  [z.number().transform((n) => new Money(n)), euros],
+  [z.number().transform((n) => new Date(n * 1000)), euros],
+  [z.array(z.int()).transform((list) => new Set(list)), fc.array(euros, { maxLength: 3 })],
+  [z.object({ euros: z.int() }).transform((o) => ({ cents: o.euros * 100 })), euros.map((n) => ({ euros: n }))],
+  [z.object({ fee: Cents.default(500) }), fc.constant({})],
+  [z.coerce.number(), euros.map(String)],
+  [z.coerce.date(), date],
+  [z.date(), date],
+  [z.date().transform(Number), date],
+  [z.bigint(), fc.oneof(fc.bigInt(), euros.map(BigInt))],
+  [z.instanceof(Uint8Array), fc.uint8Array()],
+  [z.instanceof(Buffer), fc.string().map((s) => Buffer.from(s))],
+];
+
+/** Generates pairs of a schema and a generator of its inputs. */
+function schemas(depth) {
+  if (depth === 0) return fc.constantFrom(...LEAVES);
+
+  const inner = schemas(depth - 1);
+  const list = (items) => fc.array(items, { maxLength: 3 });
+  return fc.oneof(
+    inner,
+    inner.map(([s, x]) => [z.array(s), list(x)]),
+    inner.map(([s, x]) => [s.nullable(), fc.option(x)]),
+    inner.map(([s, x]) => [z.map(z.int(), s), list(fc.tuple(euros, x)).map((pairs) => new Map(pairs))]),
+    fc.tuple(inner, inner).map(([[a, x], [b, y]]) => [z.object({ a, b }), fc.tuple(x, y).map(([a, b]) => ({ a, b }))]),
+  );
+}
+
+test("generated schemas convert a value once, whatever its path", async (t) => {
+  warningsOf(t);
+  const cases = schemas(3).chain(([schema, inputs]) => inputs.map((x) => [() => z.object({ x: schema }), { x }]));
+  const property = fc.asyncProperty(cases, async ([schema, data]) => {
+    for (const got of await travel(schema(), data)) assert.deepEqual(got, schema().parse(data));
+  });
+  await fc.assert(property, { seed: 1, numRuns: 60 });
+});
+
+test("any Standard Schema converts a value once", async (t) => {
+  warningsOf(t);
+  const Valibot = v.object({ amount: v.pipe(v.number(), v.maxValue(100), v.transform(toCents)), at: v.date() });
+  const State = v.object({ box: v.optional(Valibot) });
+  const opaque = (schema) => ({ "~standard": schema["~standard"] });
+
+  for (const wrap of [(schema) => schema, opaque]) {
+    const seen = await travel(wrap(Valibot), { amount: 12, at: new Date(5) }, wrap(State));
+    for (const got of seen) assert.deepEqual(got, { amount: 1200, at: new Date(5) });
+  }
+});
+
+test("a tool gets its argument as sent, or a warning names it", async (t) => {
+  const warnings = warningsOf(t);
+  const [Paid, Declined] = [z.object({ id: z.string() }), z.object({ id: z.string(), at: z.date() })];
+  const declined = { id: "o", at: new Date(0) };
+  const reserved = { "postrider/types": { js: [] }, "postrider/value": 1 };
+  const proto = () => JSON.parse('{"__proto__": 1}');
+
+  for (const [validator, argument, want, warning = /^$/] of [
+    [Order, (o) => o, { id: "o", amount: 1200 }],
+    [Order, (o) => structuredClone(o), { id: "o", amount: 1200 }],
+    [z.int().min(1000), (o) => o.amount, 1200],
+    [z.int().transform(String), (o) => o.amount, "1200", /changes x of take/],
+    [Cents.transform(String), (o) => o.amount, "120000", /changes x of take/],
+    [z.date().catch(new Date(5)), () => new Date(0), new Date(0)],
+    [Cents, (o) => o.amount, 1200, /x of take equals a value/],
+    [Order, (o) => ({ ...o, id: "p" }), { id: "p", amount: 1200 }, /x.amount of take equals/],
+    [Order, () => ({ id: "p", amount: 5 }), { id: "p", amount: 500 }, /changes x.amount of take/],
+    [z.array(z.union([Paid, Declined])), () => [declined], [declined]],
+    [v.union([v.object({}), v.object({ id: v.string() })]), () => ({ id: "o" }), { id: "o" }],
+    [Paid, (o) => o, { id: "o" }, /drops x.amount/],
+    [z.array(z.int().optional()), () => [undefined], [undefined]],
+    [z.record(z.string(), z.int()), proto, {}, /drops x.__proto__/],
+    [undefined, proto, proto()],
+    [undefined, () => reserved, reserved],
+    [undefined, () => new Date(0), "1970-01-01T00:00:00.000Z", /x of take is sent as Date, but arrives as string/],
+    [z.any(), () => [new Date(0)], ["1970-01-01T00:00:00.000Z"], /x\[0\] of take is sent as Date/],
+    [undefined, () => new Money(1), { cents: 1 }, /sent as Money/],
+    [undefined, () => 5n, 5, /sent as bigint/],
+    [undefined, () => -0, 0, /sent as -0/],
+  ]) {
+    assert.deepEqual(await passed(validator, argument), want, String(argument));
+    assert.match(warnings(), warning, String(argument));
+  }
+});
+
+test("a raw value is converted even if it equals an earlier result", async (t) => {
+  warningsOf(t);
+  const app = new App();
+  const pay = app.tool("pay", { params: [Order] }, (o) => o);
+  const tip = app.tool("tip", { params: [Cents] }, (cents) => cents);
+  app.workflow("w", async (ctx, [a, b]) => {
+    const tips = [await ctx.call(tip, 1), await ctx.call(tip, 100)];
+    return [...tips, (await ctx.call(pay, a)).amount, (await ctx.call(pay, b)).amount];
+  });
+
+  const sim = new Sim(app);
+  await sim.send(
+    "w",
+    "r",
+    "start",
+    [1, 100].map((amount) => ({ id: "o", amount })),
+  );
+  assert.deepEqual(sim.result("r"), [100, 10_000, 100, 10_000]);
+});
+
+test("bounds guard a tool, and errors name the field", async () => {
+  await assert.rejects(
+    passed(Order, (o) => Object.assign(o, { amount: 999_999 })),
+    /x.amount: Too big/,
+  );
+  await assert.rejects(
+    passed(z.int().max(1000), (o) => o.amount),
+    /x: Too big/,
+  );
+  await assert.rejects(
+    passed(undefined, () => ({ seen: new Set() })),
+    /x.seen.*Set/,
+  );
+  await assert.rejects(
+    passed(undefined, () => ({ list: [NaN] })),
+    /NaN.*x.list\[0\]/,
+  );
+});
+
+test("an instance whose JSON shows nothing is not rebuilt, because a change of it would be lost", async () => {
+  class Counter {
+    #n = 0;
+    add() {
+      return ++this.#n;
+    }
+  }
+  const Hidden = z.int().transform(() => new Counter());
+  await assert.rejects(
+    kept(Hidden.prefault(0), (state) => state.x.add()),
+    /state.x/,
+  );
+});
+
+test("notes that no reader needs do not fill a result", async () => {
+  const app = new App();
+  app.tool("echo", { params: [z.array(Order)] }, (list) => list);
+  const { text } = await programs
+    .get(app)
+    .tools.byName.get("echo")
+    .perform({ list: Array(500).fill(order) }, {});
+  assert.equal(JSON.parse(text).length, 500);
+});
+
+test("only the app's own agents exchange notes with a tool", async (t) => {
+  warningsOf(t);
+  const app = new App();
+  app.tool("echo", { params: [Cents] }, (x) => x);
+  const forged = { x: 1200, "postrider/types": { js: [{ at: [0], from: 12 }] } };
+  const perform = (args) => programs.get(app).tools.byName.get("echo").perform(args, {}, undefined, false);
+  assert.equal((await perform({ x: 12 })).text, "1200");
+  assert.match((await perform(forged)).text, /is not a parameter/);
+
+  const same = app.tool("same", (x) => x);
+  app.workflow("w", async (ctx) => {
+    return [await ctx.call(same, forged), await ctx.call("other"), await ctx.call("echo", forged).catch(() => "no")];
+  });
+  const sim = new Sim(app, { other: () => forged });
+  await sim.send("w", "r", "start");
+  assert.deepEqual(sim.result("r"), [forged, forged, "no"]);
+});
+
+test("a state keeps what a handler has computed, within its bounds", async (t) => {
+  const warnings = warningsOf(t);
+  const add = (state) => (state.x += 600);
+  const Piped = Bounded.pipe(z.int().max(1500)).default(0);
+  const Codec = z.codec(z.number().max(15), z.int(), { decode: toCents, encode: (n) => n / 100 }).default(0);
+
+  assert.equal(await kept(Cents.prefault(12)), 1200);
+  assert.equal(warnings(), "");
+  assert.equal(await kept(Cents.default(0), add, add), 1200);
+  assert.match(warnings(), /state.x of a keeps/);
+  const Refined = Cents.refine((n) => n <= 1500, "Too big").default(0);
+  const Valibot = v.optional(v.pipe(v.number(), v.transform(toCents), v.maxValue(1500, "Too big")), 0);
+  for (const schema of [Piped, Codec, Refined, Valibot]) {
+    assert.equal(await kept(schema, add, add), 1200);
+    await assert.rejects(kept(schema, add, add, add), /state.x: Too big/);
+  }
+  await assert.rejects(kept(Bounded.default(0), add), /state.x: Too big.*pipe/);
+  const Tenths = z
+    .number()
+    .transform((n) => n / 10)
+    .pipe(z.number().max(100));
+  await assert.rejects(kept(Tenths.default(0), add), /state.x/);
+
+  const Tags = z
+    .string()
+    .transform((s) => s.split(","))
+    .prefault("a");
+  assert.deepEqual(await kept(Tags, (state) => state.x.push("b")), ["a", "b"]);
+  assert.deepEqual(await kept(Tags, (state) => (state.x = "c,d")), ["c", "d"]);
+  await assert.rejects(
+    kept(Tags, (state) => (state.x = 5)),
+    /state.x/,
+  );
+
+  assert.equal(await kept(z.string().trim().default(""), (state) => (state.x = " a ")), "a");
+  assert.equal((await kept(Order.optional(), (state, data) => (state.x = data.order))).amount, 1200);
+  assert.deepEqual(await kept(z.set(z.int()).default(new Set()), (state) => state.x.add(7)), new Set([7]));
+});
+
+test("a converted number stays converted in a state without a validator, which gets no original text", async () => {
+  const app = new App();
+  const charge = app.tool("charge", { params: [Order] }, (o) => assert.equal(o.amount, 1200));
+  app
+    .agent("a", { state: { o: null } })
+    .on("keep", Order.extend({ id: z.string().transform(btoa) }), (state, ctx, o) => {
+      ctx.send("a@cloud", "r", "copy", (state.o = o));
+    })
+    .on("pay", (state, ctx) => ctx.call(charge, state.o));
+
+  const input = { type: "keep", data: { id: "secret", amount: 12 } };
+  const reply = await step(app, "a", { input });
+  assert.doesNotMatch(JSON.stringify(reply), /secret/);
+
+  const { calls } = await step(app, "a", { state: reply.state, input: { type: "pay", data: null } });
+  assert.equal((await programs.get(app).tools.byName.get("charge").perform(calls[0].args, {})).status, "ok");
+});
+
+test("the entries of an older journal are read as they were, and later ones correctly", async () => {
+  const Either = z.union([z.object({ amount: Cents }), z.object({ amount: Cents, id: z.string() })]);
+  const app = new App();
+  const echo = app.tool("echo", { params: [Either], result: Either }, (o) => o);
+  app.workflow("w", Either, async (ctx, o) => {
+    ctx.publish("paid", await ctx.call(echo, o));
+    ctx.undo(echo, o);
+    await ctx.receive("go");
+    await ctx.call(echo, o);
+  });
+
+  // Recorded by the SDK of 0.3.0.
+  const now = "2030-01-01T00:00:00.000000Z";
+  const journal = [
+    { step: 1, tag: "b58b6ebd52", now, kind: "start", data: { id: "o", amount: 12 }, ops: ["call echo e445f1ea65c8"] },
+    {
+      step: 2,
+      tag: "3f1f7554a6",
+      now,
+      kind: "result",
+      op: "b58b6ebd52.0",
+      status: "ok",
+      data: { amount: 120000 },
+      ops: ["publish paid c419347cbe2f", "receive go"],
+    },
+  ];
+  const old = { postrider_journal: 1, journal };
+  const { state, calls } = await step(app, "w", { state: old, step: 3, input: { type: "go", data: null } });
+  assert.deepEqual(state.undo[0].effect.args, { o: { amount: 1200 } }); // it refunds as much as was charged
+  assert.ok("postrider/types" in calls[0].args);
+  assert.equal((await step(app, "w", { state, replay: "check" })).error, undefined);
+});

@@ -1,0 +1,63 @@
+/** @import { Note } from "./notes.js" */
+/** @import { Validator } from "./validate.js" */
+/**
+ * @typedef {object} Sent
+ * @property {unknown} data
+ * @property {Note[]} [notes]
+ * @property {boolean} [lenient] It may come from a device or a model, whose habits are tolerated.
+ * @property {boolean} [form] Its fields are text, whatever they mean.
+ * @property {boolean} [legacy] The validator alone decides, as in the journals before version 4.
+ */
+/** A validator's output for a value that was sent. */
+export class Reading {
+    /**
+     * Throws Invalid if the validator refuses the value.
+     * @param {Validator | undefined} validator
+     * @param {Sent} sent
+     * @param {string} path
+     * @param {(input: unknown) => unknown} [run] Validates in place of decode.
+     */
+    constructor(validator: Validator | undefined, sent: Sent, path: string, run?: (input: unknown) => unknown);
+    /** @type {Note[]} The notes that the validator has needed. */
+    used: Note[];
+    /** @type {any} */
+    value: any;
+    /** The value is known to equal the data, as it usually does. */
+    verbatim: boolean;
+    validator: Validator | undefined;
+    path: string;
+    data: unknown;
+    notes: Note[];
+    input: any;
+    /**
+     * Returns the value for code that may send it on.
+     * @param {import("./conversions.js").Conversions} conversions
+     */
+    handTo(conversions: import("./conversions.js").Conversions): any;
+    /** Throws for a Map or a Set that would arrive as a list. */
+    checkCollections(): this;
+    /**
+     * Warns of each difference from what the code has sent.
+     * @param {string} owner The tool or the agent that declares the validator.
+     */
+    audit(owner: string, sent?: unknown): this;
+    #private;
+}
+export type Sent = {
+    data: unknown;
+    notes?: Note[] | undefined;
+    /**
+     * It may come from a device or a model, whose habits are tolerated.
+     */
+    lenient?: boolean | undefined;
+    /**
+     * Its fields are text, whatever they mean.
+     */
+    form?: boolean | undefined;
+    /**
+     * The validator alone decides, as in the journals before version 4.
+     */
+    legacy?: boolean | undefined;
+};
+import type { Note } from "./notes.js";
+import type { Validator } from "./validate.js";
