@@ -138,6 +138,9 @@ class Effects:
 
     def _pack(self, receiver: str, type: str, value: Any) -> Object:
         """Returns the data and the types of a command."""
+        if value is None:
+            return {"data": None}
+
         data, place = _json.encode(value, path="data"), f"{type} for {receiver}: data"
         note = self._describe(receiver, value, data, place) if self._reply.enabled else {}
         if self._carries_notes:

@@ -294,7 +294,7 @@ class HandlerAgent:
             raise Stuck(f"{handler.method.__qualname__} requests a call, so ctx.done belongs in @on(result=...)")
         if asker is not None:
             reply.answer(asker, _effects.ANSWER, **context._pack(asker["agent"], "answer", answer))
-        elif inspect.isawaitable(answer) or (isinstance(answer, self.cls) and answer != state.agent):
+        elif hasattr(answer, "__await__") or (isinstance(answer, self.cls) and answer != state.agent):
             _errors.warn(
                 handler.method.__qualname__, f"returns a {type(answer).__name__}, which is ignored; change self"
             )

@@ -111,6 +111,8 @@ def underlying(hint: Any) -> Any:
 
 def alternatives(hint: Any) -> list[Any]:
     """Returns the types that a hint allows, without their metadata."""
+    if type(hint) is type:
+        return [hint]
     if typing.get_origin(hint) in UNIONS:
         return [kind for member in typing.get_args(hint) for kind in alternatives(member)]
     inner = hint.__origin__ if typing.get_origin(hint) is Annotated else underlying(hint)

@@ -12,11 +12,9 @@ from . import _hints, _json, _records
 from ._errors import Invalid
 from ._json import Object
 from ._scalars import PADDING
-from ._types import Reader
+from ._types import INPUT, TEXT
 
 _FORM = re.compile(r"[\w.%\[\]-]+=[^&=]*(&[\w.%\[\]-]+=[^&=]*)*&?")
-
-_JSON, _TEXT = Reader(input=True), Reader(input=True, text=True)
 
 
 def arguments(parameter: _hints.Field, input: Object) -> list[Any]:
@@ -37,14 +35,14 @@ def arguments(parameter: _hints.Field, input: Object) -> list[Any]:
 
     for other in [kind for kind in kinds if kind is not bytes]:
         with contextlib.suppress(Invalid):
-            return [_JSON.read(other, value, "payload", {})]
+            return [INPUT.read(other, value, "payload", {})]
     return [_bytes(hint, _json.utf8(text))]
 
 
 def _bytes(hint: Any, payload: bytes) -> Any:
     if hint in (bytes, Any):
         return payload
-    return _JSON._replace(untyped=True).read(hint, _json.encode(payload), "payload", {"type": "builtins:bytes"})
+    return INPUT._replace(untyped=True).read(hint, _json.encode(payload), "payload", {"type": "builtins:bytes"})
 
 
 def _read(parameter: _hints.Field, kinds: list[Any], value: Any, text: str) -> list[Any]:
@@ -54,14 +52,14 @@ def _read(parameter: _hints.Field, kinds: list[Any], value: Any, text: str) -> l
         value = word  # which keeps all digits
 
     try:
-        return [_JSON.read(parameter.hint, value, "payload", {})]
+        return [INPUT.read(parameter.hint, value, "payload", {})]
     except Invalid:
         if not parameter.required and (not word or (value is None and str not in kinds)):
             return parameter.default()
 
         if _FORM.fullmatch(word) and (form := _form(word)):
             with contextlib.suppress(Invalid):
-                record = _TEXT.read(parameter.hint, form, "payload", {})
+                record = TEXT.read(parameter.hint, form, "payload", {})
                 if len(set(_records.unused(form, record))) < len(form):  # or any text would give the defaults
                     return [record]
 
@@ -69,7 +67,7 @@ def _read(parameter: _hints.Field, kinds: list[Any], value: Any, text: str) -> l
             text = word = value
         for attempt in [text] if str in kinds else [text, word]:
             with contextlib.suppress(Invalid):
-                return [_TEXT.read(parameter.hint, attempt, "payload", {})]
+                return [TEXT.read(parameter.hint, attempt, "payload", {})]
         raise
 
 

@@ -92,7 +92,7 @@ def _noted_class(reader: Reader, declared: Any, value: Any, path: str, note: Not
 
 
 @functools.lru_cache(maxsize=1024)
-def _constructor(kind: Any) -> tuple[list[str], bool]:
+def constructor(kind: Any) -> tuple[list[str], bool]:
     """Returns the fields of a dataclass that its constructor does not take, and whether it runs the app's code."""
     generated = getattr(getattr(kind.__init__, "__code__", None), "co_filename", "").startswith("<")
     intercepts = kind.__setattr__ is not object.__setattr__ and not kind.__dataclass_params__.frozen
@@ -111,7 +111,7 @@ def _read_dataclass(reader: Reader, kind: Any, hint: Any, value: Object, path: s
         reader = reader._replace(annotated=annotated)
 
     decoded = reader.fields(fields, value, path + ".", note)
-    names, validates = _constructor(kind)
+    names, validates = constructor(kind)
     computed = {name: decoded.pop(name) for name in names if name in decoded} if names else {}
 
     def build(values: Object) -> Any:
@@ -128,12 +128,12 @@ def _read_dataclass(reader: Reader, kind: Any, hint: Any, value: Object, path: s
 
     if reader.state and hasattr(record, "__dict__") and not value.keys() <= fields.keys():
         vars(record)[_json.UNKNOWN_FIELDS] = {name: value[name] for name in value if name not in fields}
-    return _validators.assign(record, computed)
+    return _validators.assign(record, computed) if computed else record
 
 
 def _read_model(reader: Reader, kind: Any, value: Any, path: str, note: Note, restores: bool) -> Any:
     data = {_pydantic.ROOT: value} if _pydantic.is_root(kind) else value
-    parts = reader._replace(in_model=True, annotated="nothing", input=False, exact=False)
+    parts = _within_model(reader)
     with validation(path):
         if restores and type(data) is dict:
             model = _restore_model(parts, kind, data, path, note)
@@ -147,8 +147,19 @@ def _read_model(reader: Reader, kind: Any, value: Any, path: str, note: Note, re
     return model
 
 
+@functools.cache
+def _within_model(reader: Reader) -> Reader:
+    return reader._replace(in_model=True, annotated="nothing", input=False, exact=False)
+
+
 def _restore_model(reader: Reader, kind: Any, data: Object, path: str, note: Note) -> Any:
     """Reads a model's own dump. That may have other names than its input, and values that are already converted."""
+    if "at" not in note:  # most models read it as it is
+        with contextlib.suppress(Exception):
+            plain = _pydantic.validate(kind, data)
+            if _pydantic.dump(plain) == data and len(plain.model_fields_set) == len(data):
+                return plain
+
     keys = {name: key for name, key in (_values.members_of(kind) or {}).items() if key in data}
     computed = [info.alias or name for name, info in getattr(kind, "model_computed_fields", {}).items()]
     others = {key: data[key] for key in data if key not in keys.values() and key not in computed}

@@ -34,6 +34,7 @@ class StateClass:
     def __init__(self, cls: type[Any]) -> None:
         self.cls: Any = _as_dataclass(cls)
         self.untyped: list[str] = []  # the mutable class attributes, which a run stores once it has changed them
+        self.mutable_defaults = [f for f in dataclasses.fields(self.cls) if _values.clone(f.default) is not f.default]
 
         for name, value in _class_attributes(self.cls).items():
             shared = any("ClassVar" in str(_hints.own_annotations(base).get(name)) for base in cls.__mro__)
@@ -61,23 +62,24 @@ class State:
         self._stored, self._note = _notes.detach(stored)
         self.agent: Any = self._new() if stored is None else self._load()
 
-        for field in _json.dataclass_fields(self._cls):
-            if type(field.default) not in _json.SCALARS and getattr(self.agent, field.name, None) is field.default:
+        for field in declared.mutable_defaults:
+            if getattr(self.agent, field.name, None) is field.default:
                 object.__setattr__(self.agent, field.name, _values.clone(field.default))
-        self._temporary = _values.clone(self._undeclared())
+        self._temporary = _values.clone(self._undeclared()) if self._has_undeclared() else {}
         self._shared = declared.shared_values()
 
     def save(self) -> Any:
         """Encodes the state. A mistake is reported in the step that makes it, while the stored state is still valid."""
-        self._check_undeclared()
+        if self._shared or self._has_undeclared():
+            self._check_undeclared()
         state = _json.encode(self.agent, state=True, path="self")
-        notes = {name: _notes.part(self._note, name) for name in state} if self._note else {}
+        fields = _hints.record_fields(self._cls)
+        notes = {name: _notes.part(self._note, name) for name in state if name not in fields} if self._note else {}
 
         try:
-            for name, field in _hints.record_fields(self._cls).items():
-                if name in state:
+            for name, field in fields.items():
+                if name in state and not _transfer.is_simple(field.hint, value := getattr(self.agent, name, None)):
                     reader = _STORED if self._stored and self._stored.get(name) == state[name] else _CHANGED
-                    value = getattr(self.agent, name)
                     notes[name] = _transfer.note_for(reader, field.hint, value, state[name], f"self.{name}", self._name)
         except Invalid as error:
             raise Stuck(f"a handler of {self._name} left an invalid state: {error}") from None
@@ -85,7 +87,7 @@ class State:
         for name in self._declared.untyped:
             if name in vars(self.agent):
                 self._save_untyped(name, state, notes)
-        return _notes.attach(state, _notes.join(notes.items()))
+        return _notes.attach(state, _notes.join(notes.items())) if notes else state
 
     def _new(self) -> Any:
         if hasattr(self._cls, "__pydantic_fields__"):
@@ -111,6 +113,9 @@ class State:
                 f"the stored state does not fit {self._name}",
             ) from None
         return agent
+
+    def _has_undeclared(self) -> bool:
+        return not vars(self.agent).keys() <= _hints.record_fields(self._cls).keys()
 
     def _undeclared(self) -> Object:
         return {k: v for k, v in _values.attributes(self.agent).items() if k not in self._declared.untyped}

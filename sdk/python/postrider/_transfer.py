@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import collections
 import contextlib
+import itertools
 from collections.abc import Mapping
 from typing import Any, Callable
 
-from . import _errors, _json, _notes, _pydantic, _values
+from . import _errors, _hints, _json, _notes, _pydantic, _records, _values
 from ._errors import Invalid
 from ._notes import Note
 from ._types import Reader
@@ -24,7 +25,7 @@ _CRASHES = (TypeError, AttributeError, KeyError)  # of a validator that cannot t
 
 def note_for(reader: Reader, hint: Any, value: Any, data: Any, path: str, owner: str) -> Note:
     """Returns the note that data, the JSON of value, needs. It raises Invalid if the value does not fit the hint."""
-    if type(value) in _json.SCALARS and (hint is type(value) or hint is Any):
+    if is_simple(hint, value):
         return {}
 
     plain = []
@@ -38,6 +39,25 @@ def note_for(reader: Reader, hint: Any, value: Any, data: Any, path: str, owner:
         noted = reader.read(hint, data, path, note)
     report(value, noted, f"{owner}: {path}")
     return {} if plain and _values.difference(noted, plain[0]) is None is _values.difference(plain[0], noted) else note
+
+
+def is_simple(hint: Any, value: Any) -> bool:
+    """Recognizes the common values that certainly read back unchanged. That is faster than trying it."""
+    kind: Any = type(value)
+    if kind in _json.SCALARS:
+        return hint is kind or hint is Any or (kind is int and hint is float)
+    if kind is list or kind is dict:
+        if hint is not Any and getattr(hint, "__origin__", hint) is not kind or hasattr(hint, "__metadata__"):
+            return False
+        *keys, item = getattr(hint, "__args__", (Any,))
+        if kind is dict and (keys not in ([], [str]) or set(map(type, value)) - {str}):
+            return False
+        return all(map(is_simple, itertools.repeat(item), value.values() if kind is dict else value))
+
+    if hint is not kind or not hasattr(kind, "__dataclass_fields__") or _records.constructor(kind)[1]:
+        return False
+    fields, own = _hints.record_fields(kind), getattr(value, "__dict__", {})
+    return own.keys() == fields.keys() and all([is_simple(fields[name].hint, own[name]) for name in own])
 
 
 def argument(hint: Any, value: Any, data: Any, path: str, tool: str, validated: bool) -> Note:
@@ -84,7 +104,8 @@ def describe(value: Any, data: Any, place: str | None = None, in_model: bool = F
     def part(item: Any, encoded: Any) -> Note:
         return describe(item, encoded, place, in_model)
 
-    _notes.written[_notes.name(kind)] = kind
+    if kind.__module__ != "builtins" and _notes.written.get(_notes.name(kind)) is not kind:
+        _notes.written[_notes.name(kind)] = kind
     note: Note = {} if kind in (dict, list) else {"type": _notes.name(kind)}
     if _values.members(value) is not None:
         note = _describe_record(value, data, place, in_model)
@@ -131,6 +152,10 @@ def _describe_record(record: Any, data: Any, place: str | None, in_model: bool) 
     note.update(_notes.join((key, describe(item, written[key], None, in_model or is_model)) for key, item in fields))
     if is_model and (unset := sorted(members.keys() - record.model_fields_set)):
         note["unset"] = unset
+
+    with contextlib.suppress(TypeError):  # its annotations may name what only a type checker imports
+        if is_simple(kind, record):
+            return note
 
     with _errors.quiet():
         back = _settle(record, note, lambda: Reader(in_model=in_model, untyped=True).read(kind, data, "", note))

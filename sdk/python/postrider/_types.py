@@ -66,6 +66,10 @@ class Reader(NamedTuple):
         """Reads the declared members of an object. It ignores the others, because devices add their own."""
         decoded = {}
         for name, field in fields.items():
+            if type(item := value.get(name, ...)) is field.hint and field.hint in _json.SCALARS:
+                decoded[name] = item
+                continue
+
             key = name
             if field.info is not None and name not in value and not self.legacy:
                 key = next((alias for alias in _pydantic.input_keys(name, field.info) if alias in value), name)
@@ -79,13 +83,14 @@ class Reader(NamedTuple):
                         raise
             if field.required:
                 raise Invalid(prefix + name, "is missing")
-            decoded.update((name, default) for default in field.default())
+            for default in field.default():
+                decoded[name] = default
         return decoded
 
     def _convert(self, hint: Any, value: Any, path: str, note: Note) -> Any:
         if hint is Any or hint is object:
             return self._any(value, path, note) if note else _json.copy(value)
-        if type(hint) is type and hasattr(hint, "__dataclass_fields__"):  # most states and inputs, so they come first
+        if (type(hint) is type and hasattr(hint, "__dataclass_fields__")) or _json.is_model(hint):  # the usual case
             return _records.read(self, hint, hint, value, path, note)
         if hint in (str, int, bool, float, type(None)):
             return _scalars.read(hint, value, path, self.text)
@@ -104,7 +109,7 @@ class Reader(NamedTuple):
             return _scalars.read_choice(choices, value, path, self.text)
         if origin in _scalars.FORMATS and not self.in_model:
             return _scalars.read_format(origin, value, path)
-        if _json.is_model(origin) or _hints.is_record(origin):
+        if _hints.is_record(origin):
             return _records.read(self, origin, hint, value, path, note)
         if (inner := _hints.underlying(hint)) is not None:
             return self.read(inner, value, path, note)
@@ -257,9 +262,12 @@ class Reader(NamedTuple):
             return reader.read(hint, int(key), path, note) if is_integer else key
 
 
+INPUT, TEXT = Reader(input=True), Reader(input=True, text=True)
+
+
 def for_input(input: Object) -> Reader:
     """Returns the reader for the data of an input, or of its journal entry."""
-    return Reader(input=True, text=bool(input.get("form")))
+    return TEXT if input.get("form") else INPUT
 
 
 def outermost(hint: Any) -> Any:

@@ -57,7 +57,7 @@ def attributes(record: Any) -> Object:
     found = {name: own[name] for name in own if name not in fields and name != _json.UNKNOWN_FIELDS}
     if hasattr(type(record), "__pydantic_private__"):
         found.update(record.__pydantic_private__ or {}, **record.__pydantic_extra__ or {})
-    return {
+    return found and {
         name: value
         for name, value in found.items()
         if is_data(value) and not isinstance(getattr(type(record), name, None), functools.cached_property)
