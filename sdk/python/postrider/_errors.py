@@ -123,10 +123,10 @@ def validation(path: str) -> Iterator[None]:
 
 def warn(place: str, problem: str) -> None:
     """Logs a warning once in each process."""
-    line = f"warning: {re.sub(r'[0-9]+]', ']', place)} {problem}"
-    if line not in _warned and len(_warned) < _MAX_WARNINGS and not _quiet.get():
-        _warned.add(line)
-        print(line, file=sys.stderr)
+    key = re.sub(r"\[\w*]", "[]", place) + problem
+    if key not in _warned and len(_warned) < _MAX_WARNINGS and not _quiet.get():
+        _warned.add(key)
+        print(f"warning: {place} {problem}", file=sys.stderr)
 
 
 @contextlib.contextmanager

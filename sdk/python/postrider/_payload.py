@@ -20,6 +20,9 @@ _FORM = re.compile(r"[\w.%\[\]-]+=[^&=]*(&[\w.%\[\]-]+=[^&=]*)*&?")
 def arguments(parameter: _hints.Field, input: Object) -> list[Any]:
     """Returns the handler's argument, or nothing if its default applies."""
     message, hint = input["data"], parameter.hint
+    if hint is bytearray:
+        return [bytearray(*arguments(parameter._replace(hint=bytes), input))]
+
     kinds = _hints.alternatives(hint)
     if isinstance(message.get("base64"), str):
         if bytes not in kinds and Any not in kinds:
@@ -57,11 +60,10 @@ def _read(parameter: _hints.Field, kinds: list[Any], value: Any, text: str) -> l
         if not parameter.required and (not word or (value is None and str not in kinds)):
             return parameter.default()
 
-        if _FORM.fullmatch(word) and (form := _form(word)):
-            with contextlib.suppress(Invalid):
-                record = TEXT.read(parameter.hint, form, "payload", {})
-                if len(set(_records.unused(form, record))) < len(form):  # or any text would give the defaults
-                    return [record]
+        if _FORM.fullmatch(word) and _records.has_record(parameter.hint) and (form := _form(word)):
+            record = TEXT.read(parameter.hint, form, "payload", {})
+            if len(set(_records.unused(form, record))) < len(form):  # or any text would give the defaults
+                return [record]
 
         if type(value) is str and word.startswith('"'):
             text = word = value

@@ -82,6 +82,13 @@ def as_input(kind: Any, values: Object) -> Object:
     return data
 
 
+def sees_all_fields(kind: Any) -> bool:
+    """Reports whether a record with validators may have one that gets the whole instance."""
+    if not _json.is_model(kind) or kind.__pydantic_post_init__:
+        return True
+    return any(v.info.mode != "before" for v in kind.__pydantic_decorators__.model_validators.values())
+
+
 def is_root(kind: Any) -> bool:
     return bool(getattr(kind, "__pydantic_root_model__", False))
 

@@ -117,8 +117,9 @@ def _read_dataclass(reader: Reader, kind: Any, hint: Any, value: Object, path: s
     def build(values: Object) -> Any:
         return kind(**(_pydantic.as_input(kind, values) if is_pydantic and not reader.legacy else values))
 
+    is_agent = reader.state and "." not in path  # whose __post_init__ prepares each step
     try:
-        record = _validators.rebuild(build, decoded, path) if restores and validates else build(decoded)
+        record = _validators.rebuild(build, decoded, path, is_agent) if restores and validates else build(decoded)
     except Exception:
         if "unchecked" not in note:
             with validation(path):  # entering it takes longer than the constructor
@@ -160,7 +161,11 @@ def _restore_model(reader: Reader, kind: Any, data: Object, path: str, note: Not
             if _pydantic.dump(plain) == data and len(plain.model_fields_set) == len(data):
                 return plain
 
-    keys = {name: key for name, key in (_values.members_of(kind) or {}).items() if key in data}
+    members = _values.members_of(kind) or {}
+    unset = [members[n] for n in note.get("unset", ()) if n in members and kind.model_fields[n].default is None]
+    data = {key: item for key, item in data.items() if item is not None or key not in unset}  # as in note: str = None
+
+    keys = {name: key for name, key in members.items() if key in data}
     computed = [info.alias or name for name, info in getattr(kind, "model_computed_fields", {}).items()]
     others = {key: data[key] for key in data if key not in keys.values() and key not in computed}
 

@@ -44,6 +44,7 @@ FORMATS: dict[Any, tuple[str, Callable[[str], Any]]] = {
     decimal.Decimal: ("decimal", _parse_decimal),
     uuid.UUID: ("uuid", uuid.UUID),
     bytes: ("base64", functools.partial(base64.b64decode, validate=True)),
+    bytearray: ("base64", lambda text: bytearray(base64.b64decode(text, validate=True))),
 }
 JSON_TYPES: dict[Any, str] = {
     type(None): "null",

@@ -5,6 +5,10 @@ from __future__ import annotations
 import copy
 import dataclasses
 import functools
+import itertools
+import operator
+import types
+from collections import defaultdict
 from collections.abc import Hashable
 from typing import Any
 
@@ -38,7 +42,8 @@ class StateClass:
 
         for name, value in _class_attributes(self.cls).items():
             shared = any("ClassVar" in str(_hints.own_annotations(base).get(name)) for base in cls.__mro__)
-            if _values.is_data(value) and _values.clone(value) is not value and not shared:
+            is_constant = name.isupper() and _values.is_data(value) and bool(value)
+            if not (shared or is_constant) and _values.clone(value) is not value:
                 self.untyped.append(name)
                 setattr(self.cls, name, _PerRun(name, value))
 
@@ -66,11 +71,11 @@ class State:
             if getattr(self.agent, field.name, None) is field.default:
                 object.__setattr__(self.agent, field.name, _values.clone(field.default))
         self._temporary = _values.clone(self._undeclared()) if self._has_undeclared() else {}
-        self._shared = declared.shared_values()
+        self._shared, self._class_values = declared.shared_values(), list(vars(self._cls).values())
 
     def save(self) -> Any:
         """Encodes the state. A mistake is reported in the step that makes it, while the stored state is still valid."""
-        if self._shared or self._has_undeclared():
+        if self._shared or self._has_undeclared() or self._reassigned():
             self._check_undeclared()
         state = _json.encode(self.agent, state=True, path="self")
         fields = _hints.record_fields(self._cls)
@@ -107,6 +112,8 @@ class State:
             for name in self._declared.untyped:
                 if "untyped" in (note := _notes.part(self._note, name)) and name in self._stored:
                     vars(agent)[name] = _UNTYPED.read(Any, self._stored[name], f"state.{name}", note)
+                    if isinstance(table := vars(agent)[name], defaultdict) and table.default_factory is None:
+                        table.default_factory = getattr(getattr(self._cls, name), "default_factory", None)
         except Invalid as error:
             raise Stuck(
                 f"the stored state does not fit {self._name}: {error}; convert it in migrate(old)",
@@ -116,6 +123,10 @@ class State:
 
     def _has_undeclared(self) -> bool:
         return not vars(self.agent).keys() <= _hints.record_fields(self._cls).keys()
+
+    def _reassigned(self) -> list[str]:
+        changed = map(operator.is_not, vars(self._cls).values(), self._class_values)
+        return [f"{self._name}.{name}" for name in itertools.compress(vars(self._cls), changed) if name[:2] != "__"]
 
     def _undeclared(self) -> Object:
         return {k: v for k, v in _values.attributes(self.agent).items() if k not in self._declared.untyped}
@@ -132,15 +143,15 @@ class State:
                 _errors.warn(
                     f"{self._name}: self.{name}", f"is not stored, so it is lost after the step; to keep it, {advice}"
                 )
-        for name, summary in self._declared.shared_values().items():
-            if summary != self._shared[name]:
-                _errors.warn(
-                    name, "has changed, but is shared by all runs and lost at a restart; make it a field with a type"
-                )
+
+        changed = [name for name, summary in self._declared.shared_values().items() if summary != self._shared[name]]
+        for name in (*changed, *self._reassigned()):
+            problem = "has changed, but is shared by all runs and lost at a restart"
+            _errors.warn(name, f"{problem}; unless it is a cache, use a field of self, with a type")
 
     def _save_untyped(self, name: str, state: Object, notes: dict[str, Note]) -> None:
         value, path = vars(self.agent)[name], f"self.{name}"
-        if "untyped" not in notes.get(name, {}) and not _differs(value, getattr(self._cls, name)):
+        if "untyped" not in notes.get(name, {}) and not _is_changed(value, getattr(self._cls, name)):
             return
 
         try:
@@ -153,6 +164,13 @@ class State:
             _errors.warn(f"{self._name}: {path}", problem)
         else:
             state[name], notes[name] = data, {**note, "untyped": True}
+
+
+def _is_changed(value: Any, default: Any) -> bool:
+    if default and isinstance(value, defaultdict) and value.default_factory:  # a lookup in a constant table adds a key
+        added = {key: item for key, item in value.items() if key not in default and item == value.default_factory()}
+        return _differs(dict(value), {**default, **added})
+    return _differs(value, default)
 
 
 def _differs(a: Any, b: Any) -> bool:
@@ -171,10 +189,10 @@ def _class_attributes(cls: Any) -> Object:
 def _summary(value: Any, depth: int = 3) -> Any:
     """Returns something that changes with a value, and is cheap even for a large table."""
     kind: Any = type(value)
-    if kind in _json.SCALARS:
-        return repr(value) if kind is float else value
+    if kind in _json.SCALARS or kind is itertools.count:
+        return repr(value) if kind in (float, itertools.count) else value
     if not isinstance(value, (dict, *_values.ARRAYS)):
-        is_own = hasattr(value, "__dict__") and _errors.defined_in_application(kind)
+        is_own = kind is types.SimpleNamespace or (hasattr(value, "__dict__") and _errors.defined_in_application(kind))
         return _summary(vars(value), depth - 1) if depth and is_own else id(value)
     if not depth or len(value) > 100:
         return len(value)

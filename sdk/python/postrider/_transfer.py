@@ -10,6 +10,7 @@ from typing import Any, Callable
 
 from . import _errors, _hints, _json, _notes, _pydantic, _records, _values
 from ._errors import Invalid
+from ._keys import TypedKeys
 from ._notes import Note
 from ._types import Reader
 
@@ -37,7 +38,11 @@ def note_for(reader: Reader, hint: Any, value: Any, data: Any, path: str, owner:
     note = describe(value, data)
     with _errors.quiet():
         noted = reader.read(hint, data, path, note)
-    report(value, noted, f"{owner}: {path}")
+    if report(value, noted, f"{owner}: {path}") and reader.state:
+        again = _json.encode(noted, state=True)
+        drift = _values.difference(noted, reader.read(hint, again, path, describe(noted, again))) or ""
+        if drift.endswith("changes its value"):
+            raise Invalid(path + drift.partition(" ")[0], "would change in every step; check its serializer")
     return {} if plain and _values.difference(noted, plain[0]) is None is _values.difference(plain[0], noted) else note
 
 
@@ -47,7 +52,7 @@ def is_simple(hint: Any, value: Any) -> bool:
     if kind in _json.SCALARS:
         return hint is kind or hint is Any or (kind is int and hint is float)
     if kind is list or kind is dict:
-        if hint is not Any and getattr(hint, "__origin__", hint) is not kind or hasattr(hint, "__metadata__"):
+        if (hint is not Any and getattr(hint, "__origin__", hint) is not kind) or hasattr(hint, "__metadata__"):
             return False
         *keys, item = getattr(hint, "__args__", (Any,))
         if kind is dict and (keys not in ([], [str]) or set(map(type, value)) - {str}):
@@ -81,12 +86,14 @@ def result(hint: Any, value: Any, owner: str) -> tuple[Any, Note]:
     return data, describe(value, data)
 
 
-def report(sent: Any, got: Any, place: str, remedy: str | None = None) -> None:
+def report(sent: Any, got: Any, place: str, remedy: str | None = None) -> bool:
+    """Warns of a change. It reports whether that affects a value, and not only its type."""
     if change := _values.difference(sent, got):
         path, _, problem = change.partition(" ")
         _errors.warn(
             place + path, f"{problem} on its way; {remedy or _REMEDIES.get(problem, 'declare its exact type')}"
         )
+    return (change or "").endswith("changes its value")
 
 
 def warn_unsent(note: Note, place: str) -> None:
@@ -106,7 +113,7 @@ def describe(value: Any, data: Any, place: str | None = None, in_model: bool = F
 
     if kind.__module__ != "builtins" and _notes.written.get(_notes.name(kind)) is not kind:
         _notes.written[_notes.name(kind)] = kind
-    note: Note = {} if kind in (dict, list) else {"type": _notes.name(kind)}
+    note: Note = {} if kind in (dict, list, TypedKeys) else {"type": _notes.name(kind)}
     if _values.members(value) is not None:
         note = _describe_record(value, data, place, in_model)
     elif isinstance(value, Mapping) and isinstance(data, dict):
@@ -159,6 +166,9 @@ def _describe_record(record: Any, data: Any, place: str | None, in_model: bool) 
 
     with _errors.quiet():
         back = _settle(record, note, lambda: Reader(in_model=in_model, untyped=True).read(kind, data, "", note))
+        if place and back is not None and "at" in note and not getattr(kind, "__parameters__", ()):
+            with contextlib.suppress(Exception):
+                back = Reader().read(kind, data, "", note)  # as the receiver will
     if place and back is not None:
         report(record, back, place)
     return note
@@ -166,9 +176,12 @@ def _describe_record(record: Any, data: Any, place: str | None, in_model: bool) 
 
 def _settle(record: Any, note: Note, read: Callable[[], Any]) -> Any:
     """Adds to a note what keeps the record's validators from changing it. It returns what read then gives, or None."""
+    converts = True
     with contextlib.suppress(Exception):
         if _values.difference(record, back := read()) is None:
             return back
+        again = read()
+        converts = any(_differ(record, back, n) and not _differ(back, again, n) for n in _values.members(record) or ())
 
     note["converted"] = True
     try:
@@ -181,7 +194,12 @@ def _settle(record: Any, note: Note, read: Callable[[], Any]) -> Any:
     with contextlib.suppress(Exception):
         back = read()
         for name, value in _values.attributes(record).items() if not _json.is_model(type(record)) else ():
-            if not name.startswith("_") and _values.difference(value, getattr(back, name, None)):
+            is_recomputed = not converts and name in vars(back) and not _differ(back, read(), name)
+            if not name.startswith("_") and _differ(record, back, name) and not is_recomputed:
                 note.setdefault("attributes", {})[name] = _json.encode(value)
         return read() if "attributes" in note else back
     return None
+
+
+def _differ(a: Any, b: Any, name: str) -> bool:
+    return bool(_values.difference(getattr(a, name, None), getattr(b, name, None)))

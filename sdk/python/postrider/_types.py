@@ -8,6 +8,7 @@ import contextlib
 import datetime
 import enum
 import functools
+import operator
 import re
 import types
 import typing
@@ -16,6 +17,7 @@ from typing import Annotated, Any, NamedTuple, Union
 from . import _errors, _hints, _json, _notes, _pydantic, _records, _scalars, _validators, _values
 from ._errors import Invalid, validation
 from ._json import Object
+from ._keys import TypedKeys
 from ._notes import Note
 from ._scalars import expect
 
@@ -58,6 +60,8 @@ class Reader(NamedTuple):
         kind = type(result)
         if self.exact and "type" in note and _notes.subclass(kind, note["type"]) is not kind:
             raise Invalid(path, f"was sent as {note['type']}")
+        if self.input and kind in (list, dict) and _is_own_container(note):
+            _errors.warn(path, f"was sent as {note['type']}, but arrives as a {kind.__name__}; use a dataclass")
         if "zone" in note and kind in (datetime.datetime, datetime.time) and _values.zone(result) is None:
             return _scalars.in_zone(result, note["zone"], path)
         return result
@@ -105,6 +109,10 @@ class Reader(NamedTuple):
         if origin in MAPPINGS:
             return self._mapping(origin, arguments, expect(dict, value, path), path, note)
 
+        if isinstance(hint, type) and issubclass(hint, enum.Flag) and type(value) is int:
+            members = [member for member in hint if member.value & value == member.value]
+            if (combined := functools.reduce(operator.or_, members, hint(0))).value == value:
+                return combined
         if (choices := _scalars.choices(hint)) is not None:
             return _scalars.read_choice(choices, value, path, self.text)
         if origin in _scalars.FORMATS and not self.in_model:
@@ -244,6 +252,10 @@ class Reader(NamedTuple):
             else:
                 read = key
             decoded[read] = self.read(item_hint, item, inner, _notes.part(note, key))
+
+        if self.state and "keys" in note and key_hint is Any and type(decoded) is dict and not self.untyped:
+            decoded = TypedKeys(decoded)
+            decoded.path = ".".join(path.split(".")[:2])
         return decoded
 
     def _key(self, hint: Any, key: str, path: str, note: Note) -> Any:
@@ -276,7 +288,14 @@ def outermost(hint: Any) -> Any:
     kinds = [COLLECTIONS.get(kind, dict if kind in MAPPINGS else kind) for kind in kinds]
     known = (*_scalars.JSON_TYPES, *_scalars.FORMATS, *COLLECTIONS)
     union: Any = Union
-    return functools.reduce(lambda a, b: union[a, b], [kind if kind in known else Any for kind in kinds])
+    return functools.reduce(
+        lambda a, b: union[a, b], [kind if kind in known and kind is not bytearray else Any for kind in kinds]
+    )
+
+
+def _is_own_container(note: Note) -> bool:
+    kind = _notes.lookup(note.get("type", ""))
+    return kind is not None and issubclass(kind, (list, dict)) and kind not in MAPPINGS
 
 
 def _container(origin: Any, known: dict[Any, Any], note: Note) -> Any:

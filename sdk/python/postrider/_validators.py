@@ -1,16 +1,20 @@
 """Runs validators on values that they have seen before, so that they check again, but do not convert again.
 
-A validator converts if it changes or refuses its own output, as one that turns euros into cents does.
+A validator converts if it changes or refuses its own output, as one that turns euros into cents does. One that
+normalizes a field, or derives it from others, applies again, because the app may have changed the value since.
 """
 
 from __future__ import annotations
 
 import contextlib
+import datetime
+import enum
+import functools
 from collections.abc import Iterator
 from decimal import Decimal
 from typing import Any, Callable
 
-from . import _errors
+from . import _errors, _pydantic
 from ._json import Object
 from ._values import clone, difference
 
@@ -19,8 +23,11 @@ Build = Callable[[Object], Any]  # validates some fields, and returns an object 
 _SAMPLES = (1, 50, 1000, 100_000)
 
 
-def rebuild(build: Build, values: Object, path: str) -> Any:
-    """Returns the record for fields that are already converted, or raises the error of a validator."""
+def rebuild(build: Build, values: Object, path: str, resets: bool = False) -> Any:
+    """Returns the record for fields that are already converted, or raises the error of a validator.
+
+    With resets, a validator may also replace a field with a constant.
+    """
     try:
         record = build(clone(values))
     except Exception:
@@ -32,10 +39,21 @@ def rebuild(build: Build, values: Object, path: str) -> Any:
     changed = _changed(values, record)
     if not changed:
         return record
-    if _unstable(build, values, record) or _from_samples(build, values) is not None:
-        return assign(record, {name: values[name] for name in changed})
 
-    _errors.warn(f"{path}.{changed[0]}".lstrip("."), "is changed by a validator or __post_init__ when it is read back")
+    output = _output(values, record)
+    varying = _changed(output, build(clone(values)))  # such as a time
+    converts = set(_unstable(build, values, record)) - set(varying) or _from_samples(build, values) is not None
+    for name in changed:
+        if converts or name in varying:
+            assign(record, {name: values[name]})
+        elif (
+            resets or values[name] is None or _normalizes(build, output, name) or _derives(build, output, name, record)
+        ):
+            _errors.warn(
+                f"{path}.{name}".lstrip("."), "is changed by a validator or __post_init__ when it is read back"
+            )
+        else:  # it takes its own output for an unknown input, as in value == "ON"
+            assign(record, {name: values[name]})
     return record
 
 
@@ -59,6 +77,48 @@ def _unstable(build: Build, values: Object, record: Any) -> list[str]:
         return _changed(_output(values, record), build(clone(_output(values, record))))
     except Exception:
         return _changed(values, record)
+
+
+def _normalizes(build: Build, output: Object, name: str) -> bool:
+    """Reports whether a validator also leaves other values of a field alone, as strip and min do."""
+    for similar in _neighbors(output[name]):
+        with contextlib.suppress(Exception):
+            if not difference(similar, getattr(build(clone({**output, name: similar})), name)):
+                return True
+    return False
+
+
+def _derives(build: Build, output: Object, name: str, record: Any) -> bool:
+    """Reports whether a field depends on another."""
+    for other in output.keys() - {name}:
+        for similar in _neighbors(output[other]):
+            try:
+                if difference(output[name], getattr(build(clone({**output, other: similar})), name)):
+                    return True
+            except Exception:  # no sample item is known for an empty container, so its sum cannot be ruled out
+                if output[other] in ([], {}) and _pydantic.sees_all_fields(type(record)):
+                    return True
+    return False
+
+
+def _neighbors(value: Any) -> Iterator[Any]:
+    if isinstance(value, (list, tuple, dict, set)) and type(value).__module__ == "builtins":
+        yield type(value)() if value else type(value)({"a": 1})
+    for step in (1, -1, 10**9, -(10**9)):
+        if difference(value, moved := clone(value, functools.partial(_move, step))):
+            yield moved
+
+
+def _move(step: int, value: Any) -> Any:
+    if type(value) is str:
+        return value + "1" if step > 0 else value[:-1]
+    if type(value) in (int, float, Decimal):
+        return value + step
+    if isinstance(value, datetime.date) and 1 < value.year < 9999:
+        return value + datetime.timedelta(days=1)
+    if isinstance(value, enum.Enum):
+        return next((other for other in list(type(value))[:: step // abs(step)] if other is not value), value)
+    return not value if type(value) is bool else value
 
 
 def _from_samples(build: Build, values: Object) -> Any:

@@ -7,6 +7,7 @@ import datetime
 import decimal
 import enum
 import functools
+import operator
 import uuid
 from collections import deque
 from collections.abc import Mapping
@@ -14,6 +15,7 @@ from typing import Any, Callable
 
 from . import _json
 from ._json import SCALARS, Object
+from ._keys import TypedKeys
 
 ARRAYS = (list, tuple, set, frozenset, deque)
 _ATOMS = (
@@ -75,7 +77,8 @@ def clone(value: Any, change: Callable[[Any], Any] | None = None) -> Any:
     if type(value) in SCALARS:
         return change(value) if change else value
     if isinstance(value, tuple):
-        return tuple.__new__(type(value), [clone(item, change) for item in value]) if _is_plain_tuple(value) else value
+        items = [clone(item, change) for item in value] if _is_plain_tuple(value) else value
+        return value if all(map(operator.is_, items, value)) else tuple.__new__(type(value), items)
     if not isinstance(value, (dict, list, deque, set, bytearray)) and members(value) is None:
         return change(value) if change else value
 
@@ -95,11 +98,11 @@ def _is_plain_tuple(value: tuple[Any, ...]) -> bool:
 
 
 def difference(sent: Any, got: Any) -> str | None:
-    """Returns the path and the kind of the first change, as in ".at loses its time zone". It quotes no value or key.
+    """Returns the path and the kind of the first change, as in ".at loses its time zone". It quotes no value.
 
     Plain JSON that has taken its declared type is unchanged.
     """
-    kind = type(sent)
+    kind: Any = dict if type(sent) is TypedKeys else type(sent)
     if sent is got:
         return None
     if kind in SCALARS:
@@ -143,7 +146,7 @@ def _record_difference(sent: Any, got: Any) -> str | None:
 
 def _container_difference(sent: Any, got: Any) -> str | None:
     if len(sent) != len(got):
-        return " changes its length"
+        return " loses keys" if isinstance(sent, Mapping) and len(got) < len(sent) else " changes its length"
     for setting in ("default_factory", "maxlen") if type(sent) not in (dict, list) else ():
         if getattr(sent, setting, None) is not None and getattr(got, setting) is None:
             return f" loses its {setting}"
@@ -156,7 +159,10 @@ def _container_difference(sent: Any, got: Any) -> str | None:
     elif isinstance(sent, Mapping):
         if any(map(difference, sent, got)):
             return " changes its keys"
-        sent, got = sent.values(), got.values()
+        for key, found in zip(sent, map(difference, sent.values(), got.values())):
+            if found:
+                return f"[{key if type(key) is str and key.isidentifier() else ''}]{found}"
+        return None
 
     found = next(filter(None, map(difference, sent, got)), None)
     return found and f"[]{found}"

@@ -34,6 +34,10 @@ def of_program(program: Program) -> Iterator[str]:
 
     for owner, hints in program.hints().items():
         for item in _hints.reachable(hints):
+            for name, member in vars(item).items() if _hints.is_record(item) else ():
+                if type(member).__name__ == "PydanticDescriptorProxy":
+                    yield f"{item.__name__}.{name}{defined_at(item)} never runs outside a Pydantic model; use __post_init__"
+
             foreign = type(item).__module__.partition(".")[0] in ("annotated_types", "msgspec", "beartype")
             if foreign and not _pydantic.rules([item]):
                 yield f"{item!r} in the types of {owner} is not checked; install Pydantic, and use its Field"

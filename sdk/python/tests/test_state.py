@@ -8,7 +8,7 @@ from typing import Annotated, ClassVar, Union
 
 import pytest
 from conftest import step
-from pydantic import Field
+from pydantic import BaseModel, Field, PlainSerializer
 from test_values import MORNING, Paid, Patch, Payment, Pending
 
 from postrider import App, on
@@ -111,6 +111,31 @@ def test_each_run_stores_the_class_attributes_that_it_changes(warnings):
     assert (a.items, a.typed, a._seen, a.counts) == ([Paid("a")] * 2, ["a"] * 2, {(1, 2.5)}, {7: 2})
     assert (list(a.recent), other.items, other.typed, Base.items, warnings()) == ([MORNING], [], [], [], [])
     assert "PRICES" not in state and load(Base, {"PRICES": {}}).PRICES == Base.PRICES
+
+
+def test_constants_stay_constants(warnings):
+    class Base:
+        DEFAULT = Paid("a")
+        levels = defaultdict(lambda: 50, hall=80)  # noqa: RUF012
+
+    assert run(Base, lambda self: self.levels["attic"]) == {}
+    assert load(Base, {}).DEFAULT is Base.DEFAULT and warnings() == []
+
+
+def test_an_integer_key_is_still_found_as_text(warnings):
+    def count(self):
+        self.counts[7] = self.counts.get("7", 0) + 1
+
+    base = fields(counts=(dict, {}))
+    assert run(base, count, run(base, count, {"counts": {"7": 3}}))["counts"] == {"7": 5}
+    assert warnings()[-1].startswith("state.counts has keys of the type int")
+
+
+def test_a_value_that_would_change_in_every_step_is_refused():
+    class Money(BaseModel):
+        cents: Annotated[float, PlainSerializer(lambda cents: cents / 100)]
+
+    assert "self.money.cents: would change in every step" in run(fields(money=(Money, Money(cents=1250))), id)
 
 
 class Cart:

@@ -1,5 +1,6 @@
 """Values between workflows, tools and states."""
 
+import enum
 import json
 import sys
 import uuid
@@ -157,6 +158,22 @@ class Mixed(BaseModel, extra="allow", frozen=True):
     url: pydantic.HttpUrl
 
 
+class Switch(BaseModel):
+    on: Annotated[bool, BeforeValidator(lambda text: text == "ON")]
+    tags: list[int] = []
+    note: str = None
+
+
+@dataclass
+class Status:
+    code: str
+    register: str
+
+    def __post_init__(self):
+        self.code, self.register = {"P": "paid"}.get(self.code, "unknown"), self.register[2:]
+
+
+Access = enum.Flag("Access", "READ WRITE")
 Payments = pydantic.RootModel[list[Payment]]
 
 CASES = [
@@ -174,6 +191,9 @@ CASES = [
     (Basket, Basket([Box(12)])),
     (Derived, Derived(12)),
     (Stamped, Stamped()),
+    (Switch, Switch(on="ON")),
+    (Status, Status("P", "0x1F")),
+    (Access, Access.READ | Access.WRITE),
     (Line, Line(1200)),
     (Fee, Fee(amount=12, dryRun=True)),
     (Payment, Payment(amount=5)),
@@ -212,7 +232,7 @@ class Rounded(BaseModel):
     "hint, value, change",
     [
         (Any, MORNING, " changes from datetime to str"),
-        (dict, {"a": Decimal(1)}, "[] changes from Decimal to str"),
+        (dict, {"a": Decimal(1)}, "[a] changes from Decimal to str"),
         (dict, {7: 1}, " changes its keys"),
         (list, [(1, 2)], "[] changes from tuple to list"),
         (Box, Box(Paid("a")), ".item changes from Paid to dict"),
@@ -270,6 +290,58 @@ def test_a_validator_that_converts_still_checks(change):
     with pytest.raises(Paused, match="what: out of range"):
         sim.send("flow", "r", "start", {"amount": 12})
     assert got == []
+
+
+@dataclass
+class Cart:
+    prices: list[int]
+    total: int = 0
+    level: int = 0
+    id: str = ""
+
+    def __post_init__(self):
+        self.total, self.level, self.id = sum(self.prices), min(self.level, 100), str(uuid.uuid4())
+
+
+@dataclass
+class Sum:
+    prices: list[int]
+
+    def __post_init__(self):
+        self.total, self.level = sum(self.prices), 100
+
+
+@pytest.mark.parametrize("hint", [Cart, Sum])
+@pytest.mark.parametrize("prices", [[5, 7], []])
+def test_a_validator_that_derives_or_normalizes_applies_to_a_changed_value(hint, prices, warnings):
+    async def flow(ctx, pay, cart):
+        cart.prices, cart.level = prices, 150
+        await ctx.call(pay, cart)
+
+    sim, got = paying(hint, flow)
+    sim.send("flow", "r", "start", {"prices": [5]})
+    assert (got[0].total, got[0].level) == (sum(prices), 100) and warnings()[0].startswith("pay: what.total")
+
+
+def test_a_test_can_send_an_instance():
+    sim, got = paying(Payment, lambda ctx, pay, data: ctx.call(pay, data))
+    sim.send("flow", "r", "start", Payment(amount=3))
+    assert got[0].amount == 300
+
+
+def test_a_warning_names_what_changes_in_a_command(app, warnings):
+    class Loose(BaseModel):
+        meta: dict
+
+    @app.workflow
+    async def flow(ctx):
+        ctx.send("flow", "other", "loose", Loose(meta={"at": MORNING}))
+        ctx.send("flow", "r", "time", MORNING)
+        await ctx.receive("time")
+
+    Sim(app).send("flow", "r", "start")
+    first, second = warnings()
+    assert "data.meta[at] changes from datetime to str" in first and "data was sent as datetime" in second
 
 
 class Ticket(BaseModel):
