@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import contextlib
-from typing import Any, Callable
+from typing import Any
 
 from . import _errors, _json
 
 
-def _by_either_key(method: Callable[..., Any]) -> Any:
+def _by_either_key(method: Any) -> Any:
     return lambda self, key, *rest: method(self, self._find(key), *rest)
 
 

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import difflib
+import sys
 from datetime import datetime, timedelta, timezone
 from typing import Any, Callable
 
-from . import _cron, _json, _simlimits, _time, _topics
+from . import _cron, _json, _notes, _simlimits, _time, _topics, _transfer
 from ._app import App
 from ._program import Program
 from ._simnames import run_name
@@ -53,7 +54,7 @@ class Sim(Record):
     def send(self, agent: str, run: str, type: str = "message", data: Any = None, *, form: bool = False) -> None:
         """Sends an input, as postrider send does. With form, data has the fields of an HTTP form."""
         self._node.check_agent(agent)
-        fields = {"type": type, "data": _json.encode(data), "source": "cli"}
+        fields = {"type": type, **_transfer.content(data), "source": "cli"}
         _simlimits.check_input({"agent": agent, "run": run, **fields}, _simlimits.MAX_INPUT)
         self._node.arrive(Input(agent, run, {**fields, "source": "http", "form": True} if form else fields))
         self._node.settle()
@@ -148,7 +149,14 @@ class Sim(Record):
     def resolve(self, tool: str, result: Any = None, *, error: str | None = None) -> None:
         """Gives the oldest uncertain call of a tool a result or an error."""
         call = self._node.calls.oldest(tool, "uncertain")
-        self._node.calls.finish(call, "ok" if error is None else "error", _json.encode(result), error or "")
+        declared = self._node.program.tools.by_name.get(tool)
+        own = declared is not None and call.run.agent in declared.agents
+        data = (
+            _notes.attach(*_transfer.result(declared.result, result, tool))
+            if declared and own
+            else _json.encode(result)
+        )
+        self._node.calls.finish(call, "ok" if error is None else "error", data, error or "")
         self._node.settle()
 
     def retry(self, tool: str) -> None:
@@ -213,6 +221,8 @@ def _combine(apps: tuple[App, ...]) -> Program:
     program = Program()
     for app in apps:
         app._program.check()
+        for warning in app._program.warnings():
+            print(f"warning: {warning}", file=sys.stderr)
         for agent in app._program.agents.values():
             program.add(agent)
         for tool in app._program.tools.by_name.values():

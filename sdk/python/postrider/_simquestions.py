@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from . import _effects, _failure, _json
+from . import _effects, _failure, _transfer
 from ._errors import Failure
 from ._json import Object
 from ._simrun import Input, Run
@@ -23,7 +23,7 @@ class Questions:
         reply, asker = _effects.Reply(), _effects.asker(input)
         try:
             answer = self._node.fakes[fake.agent](input["type"], input["data"])
-            reply.answer(asker, _effects.ANSWER, _json.encode(answer))
+            reply.answer(asker, _effects.ANSWER, **_transfer.content(answer))
         except Failure as failure:
             reply.answer(asker, _effects.FAILED_ANSWER, _failure.answer(failure))
         for command in reply.fields.get("commands", []):

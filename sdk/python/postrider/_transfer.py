@@ -86,6 +86,12 @@ def result(hint: Any, value: Any, owner: str) -> tuple[Any, Note]:
     return data, describe(value, data)
 
 
+def content(value: Any) -> _json.Object:
+    """Returns the data and the types of an input that a test supplies."""
+    data = _json.encode(value, path="data")
+    return {"data": data, **_notes.field(describe(value, data))}
+
+
 def report(sent: Any, got: Any, place: str, remedy: str | None = None) -> bool:
     """Warns of a change. It reports whether that affects a value, and not only its type."""
     if change := _values.difference(sent, got):

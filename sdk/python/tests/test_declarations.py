@@ -8,6 +8,8 @@ from pathlib import Path
 
 import pytest
 
+from postrider import Sim, on
+
 HEAD = "from postrider import App, on\n"
 APP = HEAD + "app = App()\n"
 MAIN = 'if __name__ == "__main__":\n    app.main()\n'
@@ -60,6 +62,7 @@ WRAP = "import functools\ndef wrap(f): return functools.wraps(f)(lambda *args: f
 @pytest.mark.parametrize(
     "source, warning",
     [
+        ("import pydantic\n" + AGENT + "    check = pydantic.field_validator('n')(lambda n: n)\n", "Light.check"),
         (BASE, "Base.go (main.py:4) belongs to no agent"),
         (AGENT + handler("go", "stop"), "Light.go (main.py:5) is replaced"),
         (AGENT + handler("all", "a/#") + handler("one", "a/+/b"), "Light.one (main.py:9) gets no message"),
@@ -80,3 +83,9 @@ WRAP = "import functools\ndef wrap(f): return functools.wraps(f)(lambda *args: f
 def test_a_declaration_without_effect_is_reported(tmp_path, source, warning):
     _, warnings = declare(tmp_path, main=APP + source + MAIN)
     assert [str(warning).lower() in line.lower() for line in warnings] == [True] * bool(warning), warnings
+
+
+def test_sim_reports_them_too(app, warnings):
+    app.agent(type("A", (), {"any": on("#")(lambda self, ctx: None)}))
+    Sim(app)
+    assert "write topic='#'" in warnings()[0]
