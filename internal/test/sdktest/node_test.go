@@ -19,6 +19,7 @@ import (
 	"syscall"
 	"time"
 
+	"postrider/internal/record"
 	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/testkit"
 )
@@ -249,6 +250,7 @@ func (n *node) runs() []run { return list[run](n, "/runs?") }
 
 func (n *node) run(name string) run {
 	n.t.Helper()
+	name = record.RunName(name)
 	found := list[run](n, "/runs?search="+name)
 	i := slices.IndexFunc(found, func(r run) bool { return r.Run == name })
 	if i < 0 {

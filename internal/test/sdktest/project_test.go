@@ -105,6 +105,7 @@ func (s stack) newProject(t testing.TB, l language) *project {
 
 	must(t, os.CopyFS(p.dir, os.DirFS(filepath.Join(s.apps, l.name))))
 	must(t, os.Symlink(s.sdk, filepath.Join(root, "sdk"))) // for relative imports
+	must(t, os.Symlink(filepath.Join(repository, ".ci"), filepath.Join(root, ".ci")))
 	p.write("version", "1")
 	return p
 }

@@ -43,7 +43,10 @@ func (s stack) upgrades() map[string]stack {
 func TestReleasedAppsRunOnTheCurrentNode(t *testing.T) {
 	eachRelease(t, func(t *testing.T, _ *released.Release, old stack) {
 		for name, s := range old.upgrades() {
-			t.Run(name, s.testScenarios)
+			t.Run(name, func(t *testing.T) {
+				t.Parallel()
+				s.testScenarios(t, nil)
+			})
 		}
 	})
 }

@@ -4,10 +4,12 @@ package sdktest
 
 import (
 	"crypto/rand"
+	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"maps"
 	"net/http"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,14 +17,18 @@ import (
 	"testing"
 
 	"postrider/internal/mqtt"
+	"postrider/internal/record"
 	"postrider/internal/test/testkit"
 )
 
 // The binary must do what both Sims do. testdata/sdk/README.md describes the scenarios.
-func TestScenariosOnTheBinary(t *testing.T) { currentStack().testScenarios(t) }
-
-func (s stack) testScenarios(t *testing.T) {
+func TestScenariosOnTheBinary(t *testing.T) {
 	t.Parallel()
+	currentStack().testScenarios(t, simulate(t))
+}
+
+// testScenarios checks the expectations of each scenario, and compares its outcome with that of each simulation.
+func (s stack) testScenarios(t *testing.T, simulations map[string]outcomes) {
 	text, err := os.ReadFile(filepath.Join(s.apps, "scenarios.json"))
 	must(t, err)
 	var scenarios map[string][]map[string]json.RawMessage
@@ -31,9 +37,17 @@ func (s stack) testScenarios(t *testing.T) {
 	for _, name := range slices.Sorted(maps.Keys(scenarios)) {
 		t.Run(name, func(t *testing.T) {
 			s.inBothLanguages(t, func(_ *testing.T, p *project) {
-				s := &scenario{node: p.dev("shop", "--agent-procs", "1")}
+				s := startScenario(p, scenarios[name][0]["app"])
 				for i, step := range scenarios[name] {
 					s.take(i+1, step)
+				}
+				if simulations == nil {
+					return
+				}
+
+				actual := s.outcome()
+				for language, simulated := range simulations {
+					s.compare(language, actual, simulated[name])
 				}
 			})
 		})
@@ -44,6 +58,18 @@ type scenario struct {
 	*node
 	where  string // the step and its key, for errors
 	logged int    // the lines of the log that have been checked
+}
+
+func startScenario(p *project, choice json.RawMessage) *scenario {
+	if choice == nil {
+		return &scenario{node: p.dev("shop", "--agent-procs", "1")}
+	}
+
+	var app [2]any
+	must(p.t, decode(choice, &app))
+	p.write("version", fmt.Sprint(app[1]))
+	// Retries of a refused reply would only take time.
+	return &scenario{node: p.dev(fmt.Sprint(app[0]), "--agent-procs", "1", "--max-attempts", "1")}
 }
 
 // take performs a step's action, and checks its expectations once the node has done all that follows from it.
@@ -86,7 +112,22 @@ func (s *scenario) act(key string, value json.RawMessage) bool {
 	case "send":
 		s.deliver(text(0), text(1), text(2), args[3])
 	case "publish":
-		s.publish(text(0), args[1])
+		for i := 1; i < len(args); i++ {
+			if args[i][0] == '"' {
+				args[i] = []byte(text(i))
+			}
+		}
+		s.publish(text(0), args[1:]...)
+	case "bytes":
+		payload, err := hex.DecodeString(text(1))
+		must(s.t, err)
+		s.publish(text(0), payload)
+	case "form":
+		s.postForm(runPath(text(0), text(1))+"/inputs?type="+text(2), as[map[string]string](s, args[3]))
+	case "until_done":
+		isDone := func(r run) bool { return r.Run == record.RunName(text(0)) && r.Status == "done" }
+		testkit.Eventually(s.t, text(0)+" is done", func() bool { return slices.ContainsFunc(s.runs(), isDone) })
+	case "app": // startScenario has read it
 	case "advance": // settle waits for every short timer
 	case "approve":
 		decide("awaiting_approval", "approve", nil)
@@ -125,20 +166,34 @@ func (s *scenario) deliver(agent, name, typ string, data json.RawMessage) {
 	s.publish("postrider/v1/default/nodes/"+s.name+"/inbox/test", event)
 }
 
-// publish sends a device's message, and waits until it has become a step or a dead letter.
-func (s *scenario) publish(topic string, payload []byte) {
+func (s *scenario) postForm(path string, fields map[string]string) {
+	form := url.Values{}
+	for name, value := range fields {
+		form.Set(name, value)
+	}
+
+	code, _, err := testkit.Fetch(s.t.Context(), "http://"+s.addr+"/v1"+path, form.Encode(),
+		"Authorization: Bearer "+adminToken, "Content-Type: application/x-www-form-urlencoded")
+	must(s.t, err)
+	s.equal(code, http.StatusAccepted)
+}
+
+// publish sends a device's messages, and waits until one has become a step or a dead letter.
+func (s *scenario) publish(topic string, payloads ...json.RawMessage) {
 	handled := func() (n int) {
 		for _, r := range s.runs() {
-			n += r.Step + r.Dead
+			n += r.Step
 		}
-		return n
+		return n + len(s.deadLetters())
 	}
 	before := handled()
 
 	device, err := mqtt.Dial(s.t.Context(), mqtt.Options{Broker: s.broker, ClientID: "device", ConnectTimeout: testkit.Timeout})
 	must(s.t, err)
 	defer device.Close()
-	device.Publish(topic, false, payload)
+	for _, payload := range payloads {
+		device.Publish(topic, false, payload)
+	}
 	testkit.Eventually(s.t, "the message is handled", func() bool { return handled() > before })
 }
 
@@ -216,7 +271,7 @@ func (s *scenario) checkLog(items []json.RawMessage) {
 
 // effects returns the app's events and messages that a run has committed, in the notation of the scenarios.
 func (s *scenario) effects(r run) (events, messages []any) {
-	type record struct {
+	type effect struct {
 		Type, Topic string
 		Data        any
 		Text        []byte `json:"data_base64"`
@@ -224,7 +279,7 @@ func (s *scenario) effects(r run) (events, messages []any) {
 
 	events = []any{}
 	for number := 1; number <= r.Step; number++ {
-		step := fetch[struct{ Events, Messages []record }](s.node, fmt.Sprint(r.path(), "/steps/", number), nil)
+		step := fetch[struct{ Events, Messages []effect }](s.node, fmt.Sprint(r.path(), "/steps/", number), nil)
 		for _, event := range step.Events {
 			if !strings.HasPrefix(event.Type, "postrider.") {
 				events = append(events, []any{event.Type, event.Data})

@@ -434,7 +434,8 @@ export class SimNode {
     for (let attempt = 1; attempt <= attempts; attempt++) {
       const reply = await exchange(this.program, { ...request, attempt });
       const early = awaitsResults(run, reply, input);
-      if (early && run.calls.length === 0 && input && input.source !== "call" && !cancelled) {
+      const mayWait = input && input.source !== "call" && !cancelled;
+      if (early && mayWait && (run.calls.length === 0 || (await this.calls.performNext(run)))) {
         run.inbox.sort((a, b) => Number(b.fields.source === "call") - Number(a.fields.source === "call"));
         return false; // the queued results go first
       }

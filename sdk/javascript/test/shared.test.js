@@ -1,14 +1,17 @@
 // Runs the scenarios and the fixtures that the Python SDK runs too.
 
 import assert from "node:assert/strict";
-import { readFileSync, readdirSync } from "node:fs";
+import { appendFileSync, readFileSync, readdirSync } from "node:fs";
 import { test } from "node:test";
+import { build as home } from "../../../testdata/sdk/javascript/home.mjs";
 import { build } from "../../../testdata/sdk/javascript/shop.mjs";
 import { App, Paused, Sim } from "../index.js";
 import * as json from "../lib/json.js";
 import { programs } from "../lib/program.js";
+import { SimNode } from "../lib/simnode.js";
 import { step } from "./support.js";
 
+const APPS = { home };
 const TESTDATA = new URL("../../../testdata/sdk/", import.meta.url);
 
 const read = (path) => json.parse(readFileSync(new URL(path, TESTDATA), "utf8"));
@@ -26,10 +29,27 @@ class Scenario {
     try {
       if (action === "deploy") this.sim.deploy(build(value, this.log));
       else if (action === "fail") await this.sim.resolve(value[0], null, { error: value[1] });
+      else if (action === "app") this.sim = new Sim(APPS[value[0]](value[1], this.log));
+      else if (action === "form") await this.sim.send(...value, { form: true });
+      else if (action === "until_done") await this.sim.advance(value[1]);
+      else if (action === "bytes") await this.sim.publish(value[0], Buffer.from(value[1], "hex"));
+      else if (action === "publish") for (const payload of value.slice(1)) await this.sim.publish(value[0], payload);
       else await this.sim[action](...(Array.isArray(value) ? value : [value]));
     } catch (error) {
       if (!(error instanceof Paused)) throw error;
     }
+  }
+
+  outcome(node) {
+    const { sim } = this;
+    const names = [...node.runs.values()].filter((run) => run.step > 0).map((run) => run.name);
+    return {
+      runs: Object.fromEntries(names.map((name) => [name, { status: sim.status(name), state: sim.state(name) }])),
+      events: sim.events.map(Object.values),
+      messages: sim.messages.map(Object.values),
+      dead: sim.deadLetters.map(({ run, type }) => [run, type]),
+      log: this.lines,
+    };
   }
 
   checks = {
@@ -69,12 +89,16 @@ function eachRun(check) {
 }
 
 for (const [name, steps] of Object.entries(read("scenarios.json"))) {
-  test(`scenario: ${name}`, async () => {
+  test(`scenario: ${name}`, async (t) => {
+    const { mock } = t.mock.method(SimNode.prototype, "deploy"); // reveals the Sim's private node
     const scenario = new Scenario();
     for (const [key, value] of steps.flatMap(Object.entries)) {
       if (key in scenario.checks) scenario.checks[key](value);
       else await scenario.act(key, value);
     }
+
+    const path = process.env.SCENARIO_OUTCOMES; // for the comparison with a node
+    if (path) appendFileSync(path, `${json.stringify({ [name]: scenario.outcome(mock.calls.at(-1).this) })}\n`);
   });
 }
 

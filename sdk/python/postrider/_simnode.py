@@ -316,7 +316,8 @@ class Node:
         persists = self.is_workflow(run) and self.is_unattended(run)
         for attempt in range(1, (_MAX_UNATTENDED_ATTEMPTS if persists else MAX_ATTEMPTS) + 1):
             reply = _exchange(self.program, {**request, "attempt": attempt})
-            if _awaits_results(run, reply) and not run.calls and input and input["source"] not in ("call", "cancel"):
+            may_wait = input and input["source"] not in ("call", "cancel")
+            if may_wait and _awaits_results(run, reply) and (not run.calls or self.calls.perform_next(run)):
                 return False
 
             error: Any = reply.get("error") or self._check_reply(run, reply)

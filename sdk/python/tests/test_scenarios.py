@@ -1,7 +1,9 @@
 """Runs the scenarios that the JavaScript SDK and the binary run too."""
 
 import contextlib
+import importlib
 import json
+import os
 
 import pytest
 import shop
@@ -9,7 +11,7 @@ from conftest import TESTDATA
 
 from postrider import Paused, Sim
 
-SCENARIOS = json.loads((TESTDATA / "scenarios.json").read_text())
+SCENARIOS = json.loads((TESTDATA / "scenarios.json").read_bytes())
 
 
 class Scenario:
@@ -28,8 +30,24 @@ class Scenario:
                 self.sim.deploy(shop.build(value, self.log))
             elif action == "fail":
                 self.sim.resolve(value[0], error=value[1])
+            elif action == "app":
+                self.sim = Sim(importlib.import_module(value[0]).build(value[1], self.log))
+            elif action == "form":
+                self.sim.send(*value, form=True)
+            elif action == "until_done":
+                self.sim.advance(value[1])
+            elif action in ("publish", "bytes"):
+                for payload in value[1:]:
+                    self.sim.publish(value[0], bytes.fromhex(payload) if action == "bytes" else payload)
             else:
                 getattr(self.sim, action)(*arguments)
+
+    def outcome(self):
+        sim = self.sim
+        names = [run.name for run in sim._node.runs.values() if run.step]
+        runs = {name: {"status": sim.status(name), "state": sim.state(name)} for name in names}
+        dead = [letter[:2] for letter in sim.dead_letters]
+        return {"runs": runs, "events": sim.events, "messages": sim.messages, "dead": dead, "log": self.lines}
 
     def check_log(self, want):
         for item in want:
@@ -75,3 +93,7 @@ def test_scenario(name):
                 getattr(scenario, "check_" + key)(value)
             else:
                 scenario.act(key, value)
+
+    if path := os.environ.get("SCENARIO_OUTCOMES"):  # for the comparison with a node
+        with open(path, "a") as file:
+            print(json.dumps({name: scenario.outcome()}), file=file)

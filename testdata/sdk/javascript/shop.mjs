@@ -27,6 +27,7 @@ function object(fields) {
   /** @param {any} input */
   function validate(input) {
     for (const [key, field] of Object.entries(fields)) {
+      if (input?.[key] === undefined) return { issues: [{ message: "is missing", path: [key] }] };
       const { issues } = Object(field["~standard"].validate(input?.[key]));
       if (issues) return { issues: [{ message: issues[0].message, path: [key] }] };
     }
