@@ -8,6 +8,8 @@ import threading
 from collections.abc import Iterator
 from typing import Any, Callable
 
+from . import _debugger
+
 _HEARTBEAT_SECONDS = 0.25
 
 
@@ -18,7 +20,7 @@ class _MutedStream:
         self._stream, self.muted = stream, True
 
     def write(self, text: str) -> int:
-        return len(text) if self.muted else int(self._stream.write(text))
+        return len(text) if self.muted and not _debugger.is_calling() else int(self._stream.write(text))
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._stream, name)
@@ -37,7 +39,8 @@ def muted() -> Iterator[None]:
     try:
         yield
     finally:
-        sys.stdout, sys.stderr = streams
+        if sys.stdout is replacements[0] or "pytest" not in sys.modules:  # which swaps the streams at a breakpoint
+            sys.stdout, sys.stderr = streams
         for stream in replacements:
             stream.muted = False
         if logging is not None:

@@ -7,7 +7,7 @@ import sys
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any
 
-from . import _failure, _json, _time, _tool
+from . import _debugger, _failure, _json, _time, _tool
 from ._json import Object
 from ._simrun import MAX_ATTEMPTS, Call, Input, Run
 
@@ -137,6 +137,7 @@ class Calls:
         call.attempts += 1
         outcome = attempt()
         if (error := outcome.error) is not None:
+            _debugger.raise_if_quit(outcome.text)
             if isinstance(error, AssertionError) or not isinstance(error, (Exception, SystemExit)):
                 raise error  # a failed check in a fake, or Ctrl-C
             BaseException.with_traceback(error, None)  # a Mock raises one instance, whose traceback would keep growing

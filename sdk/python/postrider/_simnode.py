@@ -10,7 +10,7 @@ from collections import deque
 from datetime import datetime, timedelta
 from typing import Any, Callable
 
-from . import _cron, _json, _simlimits, _simpayload, _time
+from . import _cron, _debugger, _json, _simlimits, _simpayload, _time
 from ._handler import CONNECTED, EVERY_RUN
 from ._json import Object
 from ._program import FEATURES, Program
@@ -325,6 +325,7 @@ class Node:
                 self._commit(run, reply, input or {})
                 return True
 
+            _debugger.raise_if_quit(error.get("detail", ""))
             if error["code"] != "retryable" and ("error" in reply or not self.is_workflow(run)):
                 break
             request["last_error"] = error["message"]

@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from decimal import Decimal
 from typing import TYPE_CHECKING, Any, Callable, NamedTuple
 
-from . import _errors, _guard, _hints, _json, _notes, _pydantic, _schema, _transfer, _types
+from . import _debugger, _errors, _guard, _hints, _json, _notes, _pydantic, _schema, _transfer, _types
 from ._json import Object
 
 if TYPE_CHECKING:
@@ -318,6 +318,9 @@ def finish(value: Any) -> Any:
         return value
 
     import asyncio  # slow to import, and most apps do not need it
+
+    if _debugger.has_breakpoints() and asyncio._get_running_loop() is None:
+        return _finish_here(value)
 
     global _loop
     with _loop_lock:
