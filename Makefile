@@ -27,7 +27,7 @@ VENDORED = htmx.org/dist/htmx.min.js idiomorph/dist/idiomorph-ext.min.js uplot/d
 VENDOR_DIR = internal/web/console/assets/vendor
 
 .PHONY: all build dist docs test stress race vet lint lint-python lint-js lint-packaging bench bench-report ci mcp-servers schemathesis \
-	test-sdk test-sdk-binary test-sdk-python test-sdk-javascript sdk-types test-apps-python test-apps-javascript \
+	test-sdk test-sdk-binary test-sdk-python test-sdk-javascript test-sdk-versions sdk-types test-apps-python test-apps-javascript \
 	test-browser test-faults test-faults-parallel test-faults-measuring test-dist \
 	test-brokers test-nats test-rabbitmq test-cloud test-gateway test-workflows test-fleet test-scale test-soak test-models fuzz release-check
 
@@ -157,6 +157,19 @@ test-sdk-javascript: $(JS_MODULES)/.package-lock.json # installs the tools on fi
 		{ diff -ru $(SDK_JS)/types $$dir || { echo 'the declarations are out of date; run make sdk-types'; exit 1; }; }
 	$(SDK_TSC) $(SDK_JS)/test/inference.ts $(wildcard testdata/sdk/javascript/*.mjs)
 	node --test $(SDK_JS)/test/*.test.js
+
+.ci/oldest/venv/installed .ci/newest/venv/installed: .ci/%/venv/installed: .ci/%/interpreters.txt .ci/%/requirements.txt
+	rm -rf $(@D)
+	micromamba create --quiet --yes --prefix "$(CURDIR)/$(@D)" --override-channels --channel conda-forge --file $<
+	$(@D)/bin/python -m pip install --quiet --disable-pip-version-check -r .ci/$*/requirements.txt
+	touch $@
+
+# The SDKs' own tests on the oldest and the newest Python and Node.js. One at a time, because micromamba locks its cache.
+test-sdk-versions: $(JS_MODULES)/.package-lock.json
+	for env in .ci/oldest/venv .ci/newest/venv; do \
+		$(MAKE) $$env/installed && $$env/bin/python -m pytest -q -p no:cacheprovider sdk/python && \
+		$$env/bin/node --test $(SDK_JS)/test/*.test.js || exit; \
+	done
 
 sdk-types: $(JS_MODULES)/.package-lock.json # regenerates the declarations of the JavaScript SDK from its JSDoc
 	rm -rf $(SDK_JS)/types
@@ -293,4 +306,4 @@ fuzz: # every Fuzz function in FUZZ_PACKAGES, each for FUZZTIME; not part of ci
 release-check: # what ci leaves out, except test-models; one at a time, because each needs the whole machine
 	$(MAKE) -j1 test-brokers test-gateway test-workflows test-fleet test-scale test-soak fuzz
 
-ci: lint lint-python lint-js lint-packaging vet build test race test-sdk test-browser test-faults test-dist
+ci: lint lint-python lint-js lint-packaging vet build test race test-sdk test-sdk-versions test-browser test-faults test-dist

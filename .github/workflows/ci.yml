@@ -28,6 +28,10 @@ jobs:
           go-version-file: go.mod
           cache: false # the action would save the runner's cache, but the checks use root's
 
+      - uses: mamba-org/setup-micromamba@v2 # for the oldest and the newest Python and Node.js
+        with:
+          init-shell: none
+
       # The fault and package tests mount file systems, so they need root. Git refuses a repository that another user
       # owns, so root gets its own copy.
       - name: Run all stages
