@@ -27,7 +27,8 @@ _TRIGGERS = "__postrider_triggers__"
 CONNECTED = "mqtt.connected"
 EVERY_RUN = "*"
 
-marked: dict[Any, None] = {}  # every function with @on, so that one without an agent is noticed
+# Every function with @on, and the namespace that defines it, so that a lost handler is noticed.
+marked: dict[Any, Object] = {}
 
 
 class Trigger(NamedTuple):
@@ -98,7 +99,8 @@ def on(
             )
         setattr(method, _TRIGGERS, [Trigger(kind, key, run, options), *getattr(method, _TRIGGERS, [])])
         if inspect.isfunction(method):
-            marked[method] = None
+            body = sys._getframe(1).f_locals
+            marked[method] = body if "__qualname__" in body else {}
         return method
 
     return decorate

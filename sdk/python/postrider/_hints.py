@@ -122,6 +122,7 @@ def alternatives(hint: Any) -> list[Any]:
 def reachable(hints: Iterable[Any]) -> list[Any]:
     """Returns all types and metadata within some hints."""
     found = list(hints)
+    seen = set(map(id, found))
     for hint in found:
         parts = [*typing.get_args(hint), typing.get_origin(hint), getattr(hint, "__value__", None)]
         if _json.is_model(hint):
@@ -131,7 +132,8 @@ def reachable(hints: Iterable[Any]) -> list[Any]:
                 parts += [field.hint for field in record_fields(hint).values()]
             except TypeError:  # within a model, where Pydantic resolves it
                 continue
-        found += [part for part in parts if not any(part is seen for seen in found)]
+        found += [part for part in parts if id(part) not in seen]
+        seen.update(map(id, parts))
     return found
 
 

@@ -9,7 +9,7 @@ import sys
 from collections.abc import Iterable
 from typing import Annotated, Any
 
-from . import _json
+from . import _errors, _json
 from ._json import Object
 
 ROOT = "root"  # the only field of a RootModel
@@ -19,10 +19,22 @@ def is_field(value: Any) -> bool:
     return hasattr(type(value), "is_required") and hasattr(type(value), "from_annotation")
 
 
-def rules(metadata: Iterable[Any]) -> tuple[Any, ...]:
+def rules(hint: Any, metadata: Iterable[Any]) -> tuple[Any, ...]:
     """Returns the constraints and the validators among the metadata of Annotated."""
     items = [rule for item in metadata for rule in (item.metadata if is_field(item) else [item])]
-    return tuple(item for item in items if is_rule(item) and is_installed())
+    return tuple(item for item in items if is_rule(item) and is_installed() and _applies(hint, item))
+
+
+def _applies(hint: Any, rule: Any) -> bool:
+    name = type(rule).__name__
+    if name in ("Discriminator", "Tag"):  # the SDK selects the member of a union itself
+        return False
+    with contextlib.suppress(TypeError, RuntimeError):
+        if not name.endswith("Serializer") and adapter(hint, rule):
+            return True
+
+    _errors.warn(f"{name} in Annotated", "has no effect outside a Pydantic model; make the value a field of one")
+    return False
 
 
 def is_rule(item: Any) -> bool:

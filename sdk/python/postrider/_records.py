@@ -138,6 +138,7 @@ def _read_model(reader: Reader, kind: Any, value: Any, path: str, note: Note, re
     with validation(path):
         if restores and type(data) is dict:
             model = _restore_model(parts, kind, data, path, note)
+            model.model_fields_set.update(name for name, key in (_values.members(model) or {}).items() if key in data)
         else:
             model = _pydantic.validate(kind, value, () if "type" in note else reader.blanks)
             if "at" in note and type(data) is dict:

@@ -57,7 +57,7 @@ def describe_fields(fields: dict[str, _hints.Field], part: Callable[[Any], Objec
 def _keywords(hint: Any, metadata: tuple[Any, ...]) -> Object:
     """Returns what the metadata of Annotated adds to the schema of a type."""
     added: Object = {}
-    if rules := _pydantic.rules(metadata):
+    if rules := _pydantic.rules(_types.outermost(hint), metadata):
         plain, limited = (_pydantic.adapter(_types.outermost(hint), *given).json_schema() for given in ((), rules))
         for before, after in [(plain, limited), *zip(plain.pop("anyOf", ()), limited.pop("anyOf", ()))]:
             added.update({key: value for key, value in after.items() if key not in before})

@@ -17,6 +17,7 @@ from ._types import Reader
 RESULT = Reader(annotated="check")
 
 _REMEDIES = {
+    "is not a field, and loses its value": "make it a field or a property",
     "changes its value": "check its validators and serializers",
     "loses its time zone": "use zoneinfo.ZoneInfo",
     "loses its default_factory": "use a class such as int or list as the factory",

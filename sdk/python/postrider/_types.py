@@ -139,7 +139,7 @@ class Reader(NamedTuple):
         return self._convert(type(value), value, path, parts)
 
     def _annotated(self, hint: Any, metadata: tuple[Any, ...], value: Any, path: str, note: Note) -> Any:
-        rules = () if self.legacy or self.annotated == "nothing" else _pydantic.rules(metadata)
+        rules = () if self.legacy or self.annotated == "nothing" else _pydantic.rules(outermost(hint), metadata)
         if not rules:
             return self.read(hint, value, path, note)
 

@@ -39,7 +39,7 @@ def of_program(program: Program) -> Iterator[str]:
                     yield f"{item.__name__}.{name}{defined_at(item)} never runs outside a Pydantic model; use __post_init__"
 
             foreign = type(item).__module__.partition(".")[0] in ("annotated_types", "msgspec", "beartype")
-            if foreign and not _pydantic.rules([item]):
+            if foreign and not (_pydantic.is_rule(item) and _pydantic.is_installed()):
                 yield f"{item!r} in the types of {owner} is not checked; install Pydantic, and use its Field"
 
 
@@ -50,9 +50,10 @@ def of_process(served: Program, programs: list[Program], caller: FrameType) -> I
             yield f"{name} is not served, because it belongs to another App ({program.where}); use one App in all modules"
 
     classes = [a.cls for program in programs for a in program.agents.values() if isinstance(a, HandlerAgent)]
-    members = {defined_at(m) for cls in classes for base in cls.__mro__ for m in _handler.marked_methods(base).values()}
+    members = [m for cls in classes for base in cls.__mro__ for m in _handler.marked_methods(base).values()]
+    used = {getattr(inspect.unwrap(member), "__code__", None) for member in members}  # also of a file that ran twice
     for method in _handler.marked:
-        if defined_at(method) not in members and not _is_replaced(method, classes):
+        if getattr(inspect.unwrap(method), "__code__", None) not in used and not _is_replaced(method, classes):
             remedy = "make it an ordinary method of a class with @app.agent, with @on as its outermost decorator"
             yield f"the handler {method.__qualname__}{defined_at(method)} belongs to no agent; {remedy}"
 
@@ -104,14 +105,10 @@ def _of_class(agent: HandlerAgent) -> Iterator[str]:
 
 def _is_replaced(method: Any, classes: list[Any]) -> bool:
     """Reports whether a later definition in the same class has taken a handler's name."""
-    for base in (base for cls in classes for base in cls.__mro__):
-        later = vars(base).get(method.__name__)
-        if getattr(later, "__qualname__", None) == method.__qualname__ and base.__module__ == method.__module__:
-            with contextlib.suppress(OSError, TypeError, AttributeError):
-                line = inspect.unwrap(method).__code__.co_firstlineno
-                if line < inspect.unwrap(later).__code__.co_firstlineno and inspect.getsourcelines(base)[1] < line:
-                    return True
-    return False
+    later: Any = _handler.marked[method].get(method.__name__)
+    if getattr(later, "__qualname__", None) != method.__qualname__ or inspect.unwrap(later) is inspect.unwrap(method):
+        return False
+    return any(vars(base).get(method.__name__) is later for cls in classes for base in cls.__mro__)
 
 
 def _after_main(caller: FrameType) -> Iterator[str]:

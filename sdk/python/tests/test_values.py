@@ -179,6 +179,8 @@ Payments = pydantic.RootModel[list[Payment]]
 CASES = [
     (Union[Paid, Declined], Declined("a", "stolen")),
     (Union[Paid, Pending], Pending("a")),
+    (Annotated[Union[Paid, Pending], pydantic.Discriminator("id")], Pending("a")),
+    (Annotated[dict[str, Paid], Field(min_length=1)], {"a": Paid("a")}),
     (Union[dict, Paid], Paid("a")),
     (Union[list[Paid], list[Pending]], [Pending("a")]),
     (Union[str, datetime], MORNING),
@@ -243,6 +245,11 @@ def test_a_warning_names_what_changes(hint, value, change, warnings):
     travel(hint, value)
     (warning,) = warnings()
     assert warning.startswith(f"make: result{change}")
+
+
+def test_a_warning_names_metadata_without_effect(warnings):
+    travel(Annotated[float, pydantic.PlainSerializer(round)], 1.5)
+    assert warnings()[0].startswith("PlainSerializer in Annotated has no effect")
 
 
 def paying(hint, workflow):
