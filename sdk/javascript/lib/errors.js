@@ -174,7 +174,8 @@ export function inApplication(path) {
  * @template {Error} E
  * @param {() => E} create
  */
-export function withStack(create, frames = Infinity) {
+export function withStack(create, frames = 1000) {
+  // A limit of Infinity crashes Node.js 26 while a debugger is attached.
   const limit = Error.stackTraceLimit;
   Reflect.set(Error, "stackTraceLimit", frames);
   try {
