@@ -108,13 +108,14 @@ export class Conversions {
   /**
    * Returns the notes of a value that is about to be stored.
    * @param {unknown} value
+   * @param {string} [name] Of the parameter that gets it.
    */
-  notes(value) {
+  notes(value, name) {
     const notes = typeNotes(value);
     if (!this.any()) return notes;
 
     walk(value, (item, keys, holder) => {
-      const note = item === undefined ? undefined : this.#find(json.canonicalText(item), holder, keys.at(-1));
+      const note = item === undefined ? undefined : this.#find(item, holder, keys.at(-1) ?? name);
       if (note) notes.push({ ...note, at: [...keys] });
       return note && !note.guess;
     });
@@ -123,12 +124,13 @@ export class Conversions {
 
   /**
    * A number has no identity, so it is recognized by its holder or a copy of that, and otherwise only by its value.
-   * @param {string | undefined} text
+   * @param {unknown} item
    * @param {unknown} holder
    * @param {unknown} key
    * @returns {Note | undefined}
    */
-  #find(text, holder, key) {
+  #find(item, holder, key) {
+    const text = json.canonicalText(item);
     const own = this.#byHolder.get(holder)?.get(key);
     if (own && own.text === text) return own.note;
 
@@ -138,6 +140,12 @@ export class Conversions {
     const namesakes = equal.filter(({ note }) => note.at.at(-1) === key);
     const copied = namesakes.findLast((conversion) => isCopy(holder, conversion.holder));
     if (copied) return copied.note;
+
+    // Without a matching name, equality says nothing about a boolean, or about a field that an input has brought raw.
+    const isChance = (/** @type {Conversion} */ { note, holder: source }) =>
+      (typeof item === "boolean" && typeof note.from?.value === "boolean") ||
+      (this.isRaw(source, key) && source[String(key)] === item);
+    if (namesakes.length === 0 && equal.some(isChance)) return undefined;
 
     const likely = namesakes.at(-1) ?? equal.findLast(({ note }) => note.from?.value !== undefined) ?? equal.at(-1);
     return likely && { ...likely.note, guess: true };

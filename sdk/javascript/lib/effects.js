@@ -2,10 +2,18 @@
 
 import { Conversions } from "./conversions.js";
 import * as json from "./json.js";
-import { isDiscreet } from "./notes.js";
+import { isDiscreet, notesIn } from "./notes.js";
 import * as time from "./time.js";
 import { checkOptions, checkText } from "./validate.js";
 import { Reading } from "./values.js";
+
+/** @import { Note } from "./notes.js" */
+/** @import { AnyAgent } from "./program.js" */
+
+/**
+ * Only a local receiver gets original inputs that may be secret. type is that of a command other than an answer.
+ * @typedef {{ agent: string, type?: string, local?: boolean }} Receiver
+ */
 
 // A command whose ID has this prefix expects an answer, which is a command of one of these types.
 export const ASK_PREFIX = "ask:";
@@ -23,26 +31,69 @@ export class Reply {
   enabled = true;
   conversions = new Conversions();
   #typed;
+  #peers;
 
-  /** @param {json.Fields} request */
-  constructor(request = {}) {
+  /**
+   * @param {json.Fields} request
+   * @param {Map<string, AnyAgent>} [peers] The agents of the app.
+   */
+  constructor(request = {}, peers) {
+    this.#peers = peers;
     this.#typed = Boolean(request.features?.includes("types"));
   }
 
   /**
    * Returns the data and the types of a command.
    * @param {unknown} value
-   * @param {string} agent The receiver. One on another node does not get the texts that transforms have replaced.
+   * @param {Receiver} receiver
    * @param {boolean} typed The types will arrive.
    * @returns {{ data: unknown, types?: json.Fields }}
    */
-  pack(value, agent, typed = this.#typed) {
+  pack(value, receiver, typed = this.#typed) {
     const data = json.encode(value, typed ? "typed" : undefined);
-    const notes = this.conversions.notes(value).filter((note) => !agent.includes("@") || isDiscreet(note));
-    if (!typed && notes.length > 0) new Reading(undefined, { data, notes }, "data").audit(agent);
+    const notes = this.#notesFor(receiver, data, this.conversions.notes(value));
+    if (!typed && notes.length > 0) new Reading(undefined, { data, notes }, "data").audit(receiver.agent);
 
     // Even without notes, types tell a later receive that the sender has had converted values.
     return typed && (notes.length > 0 || this.conversions.any()) ? { data, types: { js: notes } } : { data };
+  }
+
+  /**
+   * Returns the data and the types of an answer.
+   * @param {unknown} value
+   * @param {json.Fields} asker
+   */
+  packAnswer(value, { agent, originals = false }) {
+    return this.pack(value, { agent, local: originals });
+  }
+
+  /**
+   * Lets the answer to a local question have all original inputs. The receiver cannot tell which askers are local.
+   * @param {json.Fields} question
+   */
+  askForOriginals(question) {
+    if (!this.#typed || question.agent.includes("@")) return;
+    question.types = { js: [...(question.types?.js ?? []), { at: [], originals: true }] };
+  }
+
+  /**
+   * Leaves out the original inputs that may be secret, unless a local receiver may need them.
+   * @param {Receiver} receiver
+   * @param {unknown} data
+   * @param {Note[]} notes
+   */
+  #notesFor({ agent, type, local = !agent.includes("@") }, data, notes) {
+    const discreet = notes.filter((note) => isDiscreet(note, data));
+    if (!local || discreet.length === notes.length) return discreet;
+
+    const reader = this.#peers?.get(agent)?.readerOf(type);
+    if (reader === undefined) return notes;
+    try {
+      const { used } = new Reading(reader.validator, { data, notes, lenient: true }, "data").prune();
+      return [...new Set([...discreet, ...used])];
+    } catch {
+      return discreet; // the receiver reports the invalid input
+    }
   }
 
   /**
@@ -103,7 +154,8 @@ export class Reply {
  * @returns {json.Fields | undefined}
  */
 export function askerOf(input) {
-  return input.from?.id?.startsWith(ASK_PREFIX) ? input.from : undefined;
+  if (!input.from?.id?.startsWith(ASK_PREFIX)) return undefined;
+  return notesIn(input.types)?.some((note) => note.originals) ? { ...input.from, originals: true } : input.from;
 }
 
 /**
@@ -119,7 +171,7 @@ export function command(agent, run, type, data, reply) {
     agent: checkText("agent", agent),
     run: checkText("run", run),
     type: checkText("type", type),
-    ...reply.pack(data, agent),
+    ...reply.pack(data, { agent, type }),
   };
 }
 

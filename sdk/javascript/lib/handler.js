@@ -96,7 +96,7 @@ export class Context extends Effects {
   timer(name, when, data, ...surplus) {
     if (surplus.length > 0)
       warn("ctx.timer ignores its fourth argument; to repeat a timer, set it again in its handler");
-    const packed = this.#reply.pack(data, this.agent);
+    const packed = this.#reply.pack(data, { agent: this.agent, type: name });
     const timer = { type: checkText("name", name), id: name, ...packed, ...time.due(when) };
     if (timer.in === "0ms") timer.in = "1ms"; // zero makes an ordinary command, whose ID no later timer could use
     this.cancel(name);
@@ -218,6 +218,8 @@ export class Agent {
 
 export class HandlerAgent {
   kind = "handler";
+  /** @type {Map<string, import("./program.js").AnyAgent> | undefined} The agents of the app. */
+  peers;
   /** @type {Handler[]} */
   #handlers = [];
   #state;
@@ -290,6 +292,14 @@ export class HandlerAgent {
     return handlers.map(({ key, run, options }) => ({ filter: key, agent: this.name, run, ...options }));
   }
 
+  /**
+   * Returns the handler for the commands of a type.
+   * @param {string} [type]
+   */
+  readerOf(type) {
+    return this.#handlers.find(({ kind, key }) => kind !== "result" && kind !== "connect" && key === type);
+  }
+
   /** Returns the tools whose results have a handler. "*" stands for all. */
   results() {
     if (this.#handlers.some(({ key }) => key === CALL_RESULT)) return ["*"];
@@ -309,7 +319,7 @@ export class HandlerAgent {
     if (input === null) return {};
 
     // Code that cannot load the state must not judge the input of an unattended run, which a refusal would use up.
-    const reply = new Reply(request);
+    const reply = new Reply(request, this.peers);
     let loaded = unattended ? this.#state.loadUnattended(request.state, reply.conversions) : undefined;
 
     const handler = this.#find(input, request.run);
@@ -332,7 +342,7 @@ export class HandlerAgent {
       if (typeof answer?.then === "function") throw this.#asyncHandler();
       checkReturned(`${label} of ${this.name}`, state, answer, Boolean(asker));
       if (asker) {
-        const packed = reply.pack(answer, asker.agent);
+        const packed = reply.packAnswer(answer, asker);
         reply.answer(asker, ANSWER, packed.data, packed.types);
       }
     } catch (error) {
@@ -443,7 +453,7 @@ export class HandlerAgent {
     return (
       specific ??
       this.#handlers.find(({ kind, run }) => kind === "connect" && type === CONNECTED && run === EVERY_RUN) ??
-      this.#handlers.find(({ kind, key }) => kind !== "result" && kind !== "connect" && key === type)
+      this.readerOf(type)
     );
   }
 

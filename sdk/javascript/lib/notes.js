@@ -19,13 +19,14 @@ import { placeOf, probe } from "./validate.js";
  * @property {Note[]} [types] Of from.
  * @property {boolean} [guess] The place only equals that output.
  * @property {boolean} [substitute] In a state: from is any valid input, because none is known to give the value.
+ * @property {boolean} [originals] In a question: the asker is on this node, and validates the answer.
  */
 
 const TYPES = "postrider/types";
 const VALUE = "postrider/value";
 
 const JSON_KINDS = new Set(["string", "number", "boolean", "null", "array", "object"]);
-const MAX_SPARE = 100;
+const ISO_TIME = /^\d{4}-\d\d-\d\dT/;
 const MAX_ROUNDS = 16;
 
 /** @type {Record<string, (stored: any) => unknown>} */
@@ -69,22 +70,25 @@ export function inputNote(at, value, siblings) {
 }
 
 /**
- * Reports whether a note reveals at most a number. Text may be what a transform was meant to hash or remove.
+ * Reports whether a note reveals nothing that a transform may have been meant to hash, mask or remove.
  * @param {Note} note
+ * @param {unknown} data
  */
-export function isDiscreet({ from }) {
-  const inputs = [from?.value, ...Object.values(from?.siblings ?? {})];
-  return inputs.every((input) => ["number", "undefined"].includes(typeof input));
+export function isDiscreet({ at, from }, data) {
+  const output = get(data, at);
+  return [from?.value, ...Object.values(from?.siblings ?? {})].every((input) => {
+    if (input == null || typeof input === "boolean") return true;
+    return isText(output) ? output.includes(String(input)) : typeof input === "number";
+  });
 }
 
 /**
- * Returns the notes that a reader has needed, and those that a later one may need if they take little space.
- * @param {Note[]} used
- * @param {Note[]} spare
+ * Reports whether a stored value is a string other than a time.
+ * @param {unknown} stored
+ * @returns {stored is string}
  */
-export function withSpare(used, spare) {
-  const inputs = spare.filter((note) => note.from);
-  return inputs.length > MAX_SPARE ? used : [...new Set([...used, ...inputs])];
+export function isText(stored) {
+  return typeof stored === "string" && !ISO_TIME.test(stored);
 }
 
 /**

@@ -33,6 +33,7 @@ export class Program {
   add(agent) {
     if (this.agents.has(agent.name)) throw new TypeError(`there are two agents or workflows named ${agent.name}`);
     this.agents.set(checkName("agent", agent.name), agent);
+    agent.peers = this.agents;
   }
 
   check() {

@@ -43,7 +43,6 @@ class Server {
   /** @param {Program} program */
   constructor(program) {
     this.#program = program;
-    this.#output("\n"); // ends a line that a module has begun before the SDK took over stdout
   }
 
   /** @param {json.Fields} message */

@@ -4,7 +4,7 @@ import { Conversions } from "./conversions.js";
 import { Broken, Refused, Stuck, isTransient, summary } from "./errors.js";
 import { isJournal } from "./journal.js";
 import * as json from "./json.js";
-import { attach, detach, inputNote, isDiscreet, withSpare } from "./notes.js";
+import { attach, detach, inputNote } from "./notes.js";
 import { compare, get, put, same } from "./places.js";
 import { readState, substitutesFor } from "./statevalues.js";
 import { Invalid, decode, isValidator } from "./validate.js";
@@ -122,11 +122,11 @@ export class State {
     if (lost !== undefined) throw new Stuck(`state.${lost} would be lost; declare it in the state of ${this.#agent}`);
 
     for (const note of reading.used) delete note.guess; // the state keeps the value either way
-    reading.checkCollections().audit(this.#agent, state);
+    reading.prune().checkCollections().audit(this.#agent, state);
 
     // A later step may pass a converted number to a tool.
-    const passing = notes.filter((note) => isDiscreet(note) && !note.guess);
-    return attach(data, [...withSpare(reading.used, passing), ...this.#convertRaw(loaded, data, kept)]);
+    const passing = notes.filter((note) => !note.guess);
+    return attach(data, [...reading.withSpare(passing), ...this.#convertRaw(loaded, data, kept)]);
   }
 
   /**

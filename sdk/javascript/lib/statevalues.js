@@ -32,7 +32,7 @@ export function readState(validator, stored, notes) {
   const changes = compare(reading.input, reading.value).changes.filter(({ at, from, to }) => {
     return kindOf(from) === kindOf(to) && !substituted(at) && !same(to, get(stored, at));
   });
-  const kept = unstable(validator, reading.input, changes);
+  const kept = unstable(validator, reading.input, changes).filter((change) => !shortensText(change));
 
   const typed =
     substitutes.length > 0
@@ -47,6 +47,14 @@ export function readState(validator, stored, notes) {
 
   for (const { at } of [...kept, ...substitutes]) checkOutput(validator, reading.value, at);
   return { reading, kept };
+}
+
+/**
+ * Trimming and truncating normalize a text, although a second pass may remove more.
+ * @param {Change} change
+ */
+function shortensText({ from, to }) {
+  return typeof from === "string" && to.length < from.length;
 }
 
 /**

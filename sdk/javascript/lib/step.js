@@ -39,7 +39,7 @@ export class Step {
     this.agent = agent;
     this.request = request;
     this.journal = new Journal(request.state, request.original_name);
-    this.reply = new Reply(request);
+    this.reply = new Reply(request, agent.peers);
     this.scheduler = new Scheduler(agent.declaration);
     this.execution = new Execution(request, agent.tools, this.journal, this.reply, this.scheduler);
     this.lifecycle = new Lifecycle(agent, request, this.execution);

@@ -3,7 +3,7 @@
 import { Conversions } from "./conversions.js";
 import { Failure, Stuck, detail, failureText, lastLine, runningLine } from "./errors.js";
 import * as json from "./json.js";
-import { attach, detach, typeNotes, withSpare } from "./notes.js";
+import { attach, detach, isDiscreet, typeNotes } from "./notes.js";
 import { matchByStem, readDefaults, readParameters, signatureOf } from "./parameters.js";
 import { same } from "./places.js";
 import { currentScope, misuse, within } from "./scope.js";
@@ -223,13 +223,14 @@ export class Tool {
     const place = (/** @type {Note[]} */ notes, /** @type {number} */ i) =>
       notes.map((n) => ({ ...n, at: [i, ...n.at] }));
     const data = json.encode(named, "typed");
-    const notes = this.parameters.flatMap(({ name }, i) => place(conversions.notes(named?.[name]), i));
+    const notes = this.parameters.flatMap(({ name }, i) => place(conversions.notes(named?.[name], name), i));
     if (!live && notes.length === 0) return attach(data, []);
 
     const needed = this.#read(data, notes).flatMap((reading, i) => {
+      reading.prune();
       if (live) reading.checkCollections().audit(this.name);
       const spare = this.result ? reading.notes : []; // the function may return its argument
-      return place(withSpare(reading.used, spare), i);
+      return place(reading.withSpare(spare), i);
     });
     return attach(data, needed);
   }
@@ -243,7 +244,8 @@ export class Tool {
     const notes = conversions.notes(result);
     const reading = this.#readResult({ data, notes });
     const certain = notes.filter((note) => !note.guess);
-    return attach(data, reading ? withSpare(reading.audit(this.name).used, certain) : notes);
+    const needed = reading?.prune().audit(this.name).withSpare(certain);
+    return attach(data, needed ?? notes.filter((note) => isDiscreet(note, data)));
   }
 
   /**

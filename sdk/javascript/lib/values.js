@@ -1,12 +1,13 @@
 // Reads a value with a validator, and names each place that does not arrive as it was sent.
 
+import { isDeepStrictEqual } from "node:util";
 import { unstable } from "./conversions.js";
 import { repair } from "./devices.js";
 import * as json from "./json.js";
-import { choose } from "./notes.js";
+import { apply, choose, isDiscreet, isText } from "./notes.js";
 import { compare, get, isPlainCopy, kindOf, same, touching } from "./places.js";
 import { completeUnions, transformAt } from "./schemas.js";
-import { Invalid, decode } from "./validate.js";
+import { Invalid, decode, probe } from "./validate.js";
 import { warn } from "./warnings.js";
 
 /** @import { Note } from "./notes.js" */
@@ -20,6 +21,8 @@ import { warn } from "./warnings.js";
  * @property {boolean} [form] Its fields are text, whatever they mean.
  * @property {boolean} [legacy] The validator alone decides, as in the journals before version 4.
  */
+
+const MAX_SPARE_BYTES = 8192;
 
 /** A validator's output for a value that was sent. */
 export class Reading {
@@ -88,6 +91,35 @@ export class Reading {
     return this.value;
   }
 
+  /** Gives up the original inputs without which the validator has the same output. A sender need not store those. */
+  prune() {
+    const { validator, data, input } = this;
+    const changes = this.used
+      .filter((note) => note.from && !note.substitute)
+      .map((note) => {
+        const { at, from } = note;
+        return { note, at, from: from?.value, siblings: from?.siblings, to: get(data, at) };
+      });
+    if (validator === undefined || changes.length === 0) return this;
+
+    const needless = new Set(changes.map(({ note }) => note));
+    for (const { note } of unstable(validator, input, changes)) needless.delete(note);
+    if (needless.size === 0) return this;
+
+    const rest = this.used.filter((note) => !needless.has(note));
+    if (isDeepStrictEqual(probe(validator, apply(data, rest)).value, probe(validator, input).value)) this.used = rest;
+    return this;
+  }
+
+  /**
+   * Returns the notes that the validator has needed, and those that a later one may need if they are discreet and small.
+   * @param {Note[]} spare
+   */
+  withSpare(spare) {
+    const inputs = spare.filter((note) => note.from && isDiscreet(note, this.data));
+    return json.stringify(inputs).length > MAX_SPARE_BYTES ? this.used : [...new Set([...this.used, ...inputs])];
+  }
+
   /** Throws for a Map or a Set that would arrive as a list. */
   checkCollections() {
     const lost = this.#lostTypes().find(({ type }) => type === "Map" || type === "Set");
@@ -123,8 +155,12 @@ export class Reading {
     for (const { at } of this.used.filter((note) => note.guess && isAmbiguous(note, this.data))) {
       warn(
         `${name(at)} equals a value that a validator has converted, so it is not converted again; ` +
-          "pass on the whole object, or remove the transform from this validator",
+          "a raw value could too, so remove the transform from this validator, and send only converted values",
       );
+    }
+
+    for (const { at } of this.used.filter((note) => isText(get(this.data, note.at)) && !isDiscreet(note, this.data))) {
+      warn(`${name(at)} is stored with its original input; if that is secret, remove the transform from this validator`);
     }
 
     const { changes, drops } = compare(sent, value);

@@ -186,6 +186,7 @@ export class Workflow extends Effects {
       const { timeout, answer, detach } = checkOptions("ctx.ask", options, ["timeout", "answer", "detach"]);
       const validator = optionalValidator("the answer of ctx.ask", answer);
       const question = command(agent, run, type, data, this.#execution.reply);
+      if (validator) this.#execution.reply.askForOriginals(question);
       if (timeout != null) question.expires_in = time.expiry(timeout); // nobody would wait for the answer
 
       const detail = `${json.checksum([run, data])} ${timed(timeout)}`;
@@ -244,7 +245,8 @@ export class Workflow extends Effects {
     const execution = this.#execution;
     const error = this.#guard(() => {
       if (execution.stopped !== undefined) return execution.refusal();
-      execution.scheduler.restarting = new Restart(execution.reply.pack(data, this.agent, true));
+      const packed = execution.reply.pack(data, { agent: this.agent, type: "start" }, true);
+      execution.scheduler.restarting = new Restart(packed);
       if (++this.#restarts > MAX_CAUGHT_RESTARTS) execution.scheduler.haltCaughtRestart();
       return execution.scheduler.restarting;
     });

@@ -19,6 +19,8 @@ const REFUSED_REPLY = /invalid (effects|reply)/;
 export class WorkflowAgent {
   kind = "workflow";
   pure = false;
+  /** @type {Map<string, import("./program.js").AnyAgent> | undefined} The agents of the app. */
+  peers;
   declaration = new Error();
   /** @type {Set<string>} The lines with side effects that this process has logged. */
   warned = new Set();
@@ -42,6 +44,14 @@ export class WorkflowAgent {
   }
 
   check() {}
+
+  /**
+   * Returns what validates the commands of a type. That of a receive is not known in advance.
+   * @param {string} [type]
+   */
+  readerOf(type) {
+    return type === "start" ? { validator: this.validator } : undefined;
+  }
 
   /** @returns {{ rule: string, run: string }[]} */
   rules() {

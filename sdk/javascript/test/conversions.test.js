@@ -146,6 +146,7 @@ test("a tool gets its argument as sent, or a warning names it", async (t) => {
   for (const [validator, argument, want, warning = /^$/] of [
     [Order, (o) => o, { id: "o", amount: 1200 }],
     [Order, (o) => structuredClone(o), { id: "o", amount: 1200 }],
+    [z.object({ id: z.string(), amount: z.int() }), (o) => ({ ...o, amount: o.amount / 2 }), { id: "o", amount: 600 }],
     [z.int().min(1000), (o) => o.amount, 1200],
     [z.int().transform(String), (o) => o.amount, "1200", /changes x of take/],
     [Cents.transform(String), (o) => o.amount, "120000", /changes x of take/],
@@ -289,6 +290,13 @@ test("a state keeps what a handler has computed, within its bounds", async (t) =
   assert.equal(await kept(z.string().trim().default(""), (state) => (state.x = " a ")), "a");
   assert.equal((await kept(Order.optional(), (state, data) => (state.x = data.order))).amount, 1200);
   assert.deepEqual(await kept(z.set(z.int()).default(new Set()), (state) => state.x.add(7)), new Set([7]));
+});
+
+test("a state's transform shortens assigned text, even if it would shorten or refuse the result too", async (t) => {
+  warningsOf(t);
+  const Title = z.string().transform((text) => text.trim().slice(0, 4));
+  assert.equal(await kept(Title.default(""), (state) => (state.x = " abc def")), "abc ");
+  assert.equal(await kept(z.string().min(3).trim().optional(), (state) => (state.x = " a ")), "a");
 });
 
 test("a converted number stays converted in a state without a validator, which gets no original text", async () => {

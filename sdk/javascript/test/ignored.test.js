@@ -90,10 +90,9 @@ test("runs do not share the defaults of an input", async () => {
   assert.deepEqual(sizes, [1, 1]);
 });
 
-test("a process reports a second App and late declarations, and ends an unterminated line", () => {
+test("a process reports a second App and late declarations", () => {
   const source = `
     import { App } from ${JSON.stringify(new URL("../index.js", import.meta.url))};
-    process.stdout.write("loading");
     const [app, other] = [new App(), new App()];
     other.tool("lost", () => {});
     app.main();
@@ -106,8 +105,8 @@ test("a process reports a second App and late declarations, and ends an untermin
     input,
     encoding: "utf8",
   });
-  const [first, reply, ...rest] = stdout.trimEnd().split("\n");
-  assert.deepEqual([first, rest.length], ["loading", 1]);
+  const [reply, ...rest] = stdout.trimEnd().split("\n");
+  assert.equal(rest.length, 1);
   assert.match(JSON.parse(reply).result._meta["postrider/app"].warnings.join(), /App is not served.*lost/);
   assert.match(stderr, /^warning: .*late is declared after/);
 });

@@ -71,7 +71,7 @@ function linesOf(stream) {
       if (chunk === null) return;
       const lines = (rest + chunk).split("\n");
       rest = lines.pop();
-      yield* lines.filter(Boolean);
+      yield* lines;
     }
   })();
 }

@@ -45,8 +45,9 @@ export class Conversions {
     /**
      * Returns the notes of a value that is about to be stored.
      * @param {unknown} value
+     * @param {string} [name] Of the parameter that gets it.
      */
-    notes(value: unknown): Note[];
+    notes(value: unknown, name?: string): Note[];
     #private;
 }
 /**

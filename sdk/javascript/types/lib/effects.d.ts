@@ -13,6 +13,12 @@ export function askerOf(input: json.Fields): json.Fields | undefined;
  * @returns {json.Fields}
  */
 export function command(agent: string, run: string, type: string, data: unknown, reply: Reply): json.Fields;
+/** @import { Note } from "./notes.js" */
+/** @import { AnyAgent } from "./program.js" */
+/**
+ * Only a local receiver gets original inputs that may be secret. type is that of a command other than an answer.
+ * @typedef {{ agent: string, type?: string, local?: boolean }} Receiver
+ */
 export const ASK_PREFIX: "ask:";
 export const ANSWER: "reply";
 export const FAILED_ANSWER: "reply.failure";
@@ -20,8 +26,11 @@ export const CANCEL_ASK: "postrider.ask.cancel";
 export const CANCEL_ANSWER: "reply.cancel";
 /** Collects the fields of one step's reply. While it is disabled, it discards them. */
 export class Reply {
-    /** @param {json.Fields} request */
-    constructor(request?: json.Fields);
+    /**
+     * @param {json.Fields} request
+     * @param {Map<string, AnyAgent>} [peers] The agents of the app.
+     */
+    constructor(request?: json.Fields, peers?: Map<string, AnyAgent>);
     /** @type {json.Fields} */
     fields: json.Fields;
     enabled: boolean;
@@ -29,14 +38,28 @@ export class Reply {
     /**
      * Returns the data and the types of a command.
      * @param {unknown} value
-     * @param {string} agent The receiver. One on another node does not get the texts that transforms have replaced.
+     * @param {Receiver} receiver
      * @param {boolean} typed The types will arrive.
      * @returns {{ data: unknown, types?: json.Fields }}
      */
-    pack(value: unknown, agent: string, typed?: boolean): {
+    pack(value: unknown, receiver: Receiver, typed?: boolean): {
         data: unknown;
         types?: json.Fields;
     };
+    /**
+     * Returns the data and the types of an answer.
+     * @param {unknown} value
+     * @param {json.Fields} asker
+     */
+    packAnswer(value: unknown, { agent, originals }: json.Fields): {
+        data: unknown;
+        types?: json.Fields;
+    };
+    /**
+     * Lets the answer to a local question have all original inputs. The receiver cannot tell which askers are local.
+     * @param {json.Fields} question
+     */
+    askForOriginals(question: json.Fields): void;
     /**
      * @param {string} field
      * @param {unknown} item
@@ -123,6 +146,14 @@ export class Effects {
     #private;
 }
 /**
+ * Only a local receiver gets original inputs that may be secret. type is that of a command other than an answer.
+ */
+export type Receiver = {
+    agent: string;
+    type?: string;
+    local?: boolean;
+};
+/**
  * An item for a field of the reply. A workflow also records the action and its arguments in its journal.
  */
 export type Effect = {
@@ -133,4 +164,5 @@ export type Effect = {
 };
 import * as json from "./json.js";
 import { Conversions } from "./conversions.js";
+import type { AnyAgent } from "./program.js";
 import * as time from "./time.js";

@@ -122,7 +122,7 @@ export class Execution {
         undo: import("./undo.js").Undo[];
         open: (Fields | {
             id: string;
-            kind: "run" | "turn" | "call" | "ask" | "sleep" | "receive" | "select" | "resume";
+            kind: "turn" | "call" | "run" | "ask" | "sleep" | "receive" | "select" | "resume";
             name: string;
         })[];
     };

@@ -132,6 +132,8 @@ export class HandlerAgent {
         unattended?: boolean;
     }, tools: Tools, ignored: import("./ignored.js").Ignored);
     kind: string;
+    /** @type {Map<string, import("./program.js").AnyAgent> | undefined} The agents of the app. */
+    peers: Map<string, import("./program.js").AnyAgent> | undefined;
     name: string;
     pure: boolean;
     unattended: boolean | undefined;
@@ -155,6 +157,11 @@ export class HandlerAgent {
     }[];
     /** @returns {Subscription[]} */
     subscriptions(): Subscription[];
+    /**
+     * Returns the handler for the commands of a type.
+     * @param {string} [type]
+     */
+    readerOf(type?: string): Handler | undefined;
     /** Returns the tools whose results have a handler. "*" stands for all. */
     results(): string[];
     /**

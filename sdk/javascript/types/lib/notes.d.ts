@@ -11,16 +11,17 @@ export function typeNotes(value: unknown): Note[];
  */
 export function inputNote(at: Keys, value: unknown, siblings?: json.Fields): Note;
 /**
- * Reports whether a note reveals at most a number. Text may be what a transform was meant to hash or remove.
+ * Reports whether a note reveals nothing that a transform may have been meant to hash, mask or remove.
  * @param {Note} note
+ * @param {unknown} data
  */
-export function isDiscreet({ from }: Note): boolean;
+export function isDiscreet({ at, from }: Note, data: unknown): boolean;
 /**
- * Returns the notes that a reader has needed, and those that a later one may need if they take little space.
- * @param {Note[]} used
- * @param {Note[]} spare
+ * Reports whether a stored value is a string other than a time.
+ * @param {unknown} stored
+ * @returns {stored is string}
  */
-export function withSpare(used: Note[], spare: Note[]): Note[];
+export function isText(stored: unknown): stored is string;
 /**
  * Returns the notes in the types of an input or an entry. Any agent may have written them.
  * @param {any} types
@@ -86,6 +87,10 @@ export type Note = {
      * In a state: from is any valid input, because none is known to give the value.
      */
     substitute?: boolean | undefined;
+    /**
+     * In a question: the asker is on this node, and validates the answer.
+     */
+    originals?: boolean | undefined;
 };
 import type { Keys } from "./places.js";
 import * as json from "./json.js";

@@ -1,13 +1,3 @@
-/** @import { Note } from "./notes.js" */
-/** @import { Validator } from "./validate.js" */
-/**
- * @typedef {object} Sent
- * @property {unknown} data
- * @property {Note[]} [notes]
- * @property {boolean} [lenient] It may come from a device or a model, whose habits are tolerated.
- * @property {boolean} [form] Its fields are text, whatever they mean.
- * @property {boolean} [legacy] The validator alone decides, as in the journals before version 4.
- */
 /** A validator's output for a value that was sent. */
 export class Reading {
     /**
@@ -34,6 +24,13 @@ export class Reading {
      * @param {import("./conversions.js").Conversions} conversions
      */
     handTo(conversions: import("./conversions.js").Conversions): any;
+    /** Gives up the original inputs without which the validator has the same output. A sender need not store those. */
+    prune(): this;
+    /**
+     * Returns the notes that the validator has needed, and those that a later one may need if they are discreet and small.
+     * @param {Note[]} spare
+     */
+    withSpare(spare: Note[]): Note[];
     /** Throws for a Map or a Set that would arrive as a list. */
     checkCollections(): this;
     /**

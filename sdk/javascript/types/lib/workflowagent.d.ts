@@ -9,6 +9,8 @@ export class WorkflowAgent {
     constructor(name: string, validator: import("./validate.js").Validator | undefined, fn: (ctx: Workflow, data: any) => unknown, tools: import("./tool.js").Tools, unattended?: boolean);
     kind: string;
     pure: boolean;
+    /** @type {Map<string, import("./program.js").AnyAgent> | undefined} The agents of the app. */
+    peers: Map<string, import("./program.js").AnyAgent> | undefined;
     declaration: Error;
     /** @type {Set<string>} The lines with side effects that this process has logged. */
     warned: Set<string>;
@@ -18,6 +20,13 @@ export class WorkflowAgent {
     tools: import("./tool.js").Tools;
     unattended: boolean | undefined;
     check(): void;
+    /**
+     * Returns what validates the commands of a type. That of a receive is not known in advance.
+     * @param {string} [type]
+     */
+    readerOf(type?: string): {
+        validator: import("./validate.js").Validator<any> | undefined;
+    } | undefined;
     /** @returns {{ rule: string, run: string }[]} */
     rules(): {
         rule: string;
