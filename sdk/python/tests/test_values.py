@@ -18,7 +18,7 @@ from conftest import step
 from hops import exactly, travel
 from pydantic import AfterValidator, BaseModel, BeforeValidator, Field, field_serializer, field_validator
 
-from postrider import App, Call, Paused, Sim, _json, on
+from postrider import App, Call, Failure, Paused, Sim, _json, on
 
 T = TypeVar("T")
 BERLIN = ZoneInfo("Europe/Berlin")
@@ -328,6 +328,33 @@ def test_a_validator_that_derives_or_normalizes_applies_to_a_changed_value(hint,
     sim, got = paying(hint, flow)
     sim.send("flow", "r", "start", {"prices": [5]})
     assert (got[0].total, got[0].level) == (sum(prices), 100) and warnings()[0].startswith("pay: what.total")
+
+
+def test_a_retry_and_a_stored_undo_get_the_same_value():
+    def build(edited):
+        app = App()
+
+        @app.tool
+        def pay(what: Payment):
+            got.append(what.amount)
+            if len(got) == 1:
+                raise Failure("busy")
+
+        @app.workflow
+        async def flow(ctx, what: Payment):
+            if not edited:
+                await ctx.call(pay, what, retry=1)
+                ctx.undo(pay, what)
+            await ctx.receive("never")
+
+        return app
+
+    got, sim = [], Sim(build(edited=False))
+    sim.send("flow", "r", "start", {"amount": 3})
+    sim.advance("1m")
+    sim.deploy(build(edited=True))
+    sim.cancel("r")
+    assert got == [300] * 3
 
 
 def test_a_test_can_send_an_instance():
