@@ -227,7 +227,7 @@ def test_a_value_arrives_as_it_was_sent(hint, value, warnings):
 
 
 class Rounded(BaseModel):
-    amount: Annotated[float, pydantic.PlainSerializer(round)]
+    amount: Annotated[float, pydantic.PlainSerializer(lambda x: round(x))]
 
 
 @pytest.mark.parametrize(
@@ -248,7 +248,7 @@ def test_a_warning_names_what_changes(hint, value, change, warnings):
 
 
 def test_a_warning_names_metadata_without_effect(warnings):
-    travel(Annotated[float, pydantic.PlainSerializer(round)], 1.5)
+    travel(Annotated[float, pydantic.PlainSerializer(lambda x: round(x))], 1.5)
     assert warnings()[0].startswith("PlainSerializer in Annotated has no effect")
 
 
