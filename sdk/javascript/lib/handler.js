@@ -322,7 +322,7 @@ export class HandlerAgent {
     const reply = new Reply(request, this.peers);
     let loaded = unattended ? this.#state.loadUnattended(request.state, reply.conversions) : undefined;
 
-    const handler = this.#find(input, request.run);
+    const handler = this.#find(input, [request.run, request.original_name]);
     if (handler === undefined) return this.#unhandled(input, unattended);
     const label = `the handler for ${this.#toolName(handler.key)}`;
     const { fn } = handler;
@@ -394,11 +394,11 @@ export class HandlerAgent {
    * Throws unless the run's state loads and its pending inputs would be accepted. It calls no handler.
    * @param {json.Fields} request
    */
-  #checkRun({ state, run, pending = [] }) {
+  #checkRun({ state, run, original_name, pending = [] }) {
     try {
       this.#state.load(state);
       for (const input of pending) {
-        const handler = this.#find(input, run);
+        const handler = this.#find(input, [run, original_name]);
         if (handler === undefined) this.#unhandled(input, true);
         else this.#read(handler, input, "a check");
       }
@@ -439,13 +439,13 @@ export class HandlerAgent {
   /**
    * Returns the first handler for the input's topic, schedule, tool or run, or else the one for its type.
    * @param {json.Fields} input
-   * @param {string} runName
+   * @param {(string | undefined)[]} runNames the derived and the original one
    */
-  #find(input, runName) {
+  #find(input, runNames) {
     const { type, data } = input;
     const specific = this.#handlers.find(
       ({ kind, key, run, options }) =>
-        (kind === "connect" && type === CONNECTED && run === runName) ||
+        (kind === "connect" && type === CONNECTED && runNames.includes(run)) ||
         (kind === "topic" && isMessage(input) && overlap(key, data.topic) && accepts(key, options, data)) ||
         (kind === "schedule" && type === "schedule.tick" && key === data?.schedule) ||
         (kind === "result" && type === CALL_RESULT && this.#toolName(key) === data.tool),

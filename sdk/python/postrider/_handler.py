@@ -272,7 +272,7 @@ class HandlerAgent:
         state = self._load_unattended(stored) if unattended else None
 
         reply, asker = Reply(), _effects.asker(input)
-        handler = self._find(input, request["run"])
+        handler = self._find(input, request)
         if handler is None:
             return self._unhandled(input, reply, unattended)
         try:
@@ -311,7 +311,7 @@ class HandlerAgent:
         try:
             State(self._state, request["state"])
             for input in request.get("pending", []):
-                if (handler := self._find(input, request["run"])) is None:
+                if (handler := self._find(input, request)) is None:
                     self._unhandled(input, Reply(), unattended=True)
                 else:
                     handler.arguments(input)
@@ -336,11 +336,12 @@ class HandlerAgent:
     def _tool_name(self, tool: Callable[..., Any] | str) -> str:
         return tool if isinstance(tool, str) else self.tools.find(tool).name
 
-    def _find(self, input: Object, run: str) -> _Handler | None:
+    def _find(self, input: Object, request: Object) -> _Handler | None:
         """Returns the first handler for the input's topic, schedule, tool or run, or else the one for its type."""
         if input["type"] == CONNECTED:
             by_run = {h.trigger.run or self.name: h for h in self.handlers if h.trigger.kind == "connect"}
-            return by_run.get(run) or by_run.get(EVERY_RUN) or self.by_type.get(CONNECTED)
+            named = by_run.get(request["run"]) or by_run.get(request.get("original_name", ""))
+            return named or by_run.get(EVERY_RUN) or self.by_type.get(CONNECTED)
         if input["type"] not in ("mqtt.message", "schedule.tick", "postrider.call.result"):
             return self.by_type.get(input["type"])
 

@@ -33,18 +33,26 @@ def note_for(reader: Reader, hint: Any, value: Any, data: Any, path: str, owner:
     plain = []
     with contextlib.suppress(Exception), _errors.quiet():
         plain.append(reader.read(hint, data, path, {}))
-        if _values.difference(value, plain[0]) is None:
+        if _values.difference(value, plain[0]) is None and (not reader.state or value == plain[0]):
             return {}
 
     note = describe(value, data)
     with _errors.quiet():
         noted = reader.read(hint, data, path, note)
+        if reader.state and value != noted and not _values.difference(value, noted):  # it has a dict for an instance
+            literal = {**note, "literal": True}
+            with contextlib.suppress(Invalid):
+                if _values.difference(noted, reader.read(hint, data, path, literal)):
+                    return literal
+
     if report(value, noted, f"{owner}: {path}") and reader.state:
         again = _json.encode(noted, state=True)
         drift = _values.difference(noted, reader.read(hint, again, path, describe(noted, again))) or ""
         if drift.endswith("changes its value"):
             raise Invalid(path + drift.partition(" ")[0], "would change in every step; check its serializer")
-    return {} if plain and _values.difference(noted, plain[0]) is None is _values.difference(plain[0], noted) else note
+
+    helps = not plain or _values.difference(noted, plain[0]) or _values.difference(plain[0], noted)
+    return note if helps else {}
 
 
 def is_simple(hint: Any, value: Any) -> bool:

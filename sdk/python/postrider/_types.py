@@ -55,6 +55,9 @@ class Reader(NamedTuple):
         if not note:
             return value if type(value) is hint and hint in _json.SCALARS else self._convert(hint, value, path, note)
 
+        if "literal" in note and self.state:
+            return Reader(annotated=self.annotated).read(hint, value, path, note)
+
         checks = "validated" in note and self.annotated == "convert"
         result = (self._replace(annotated="check") if checks else self)._convert(hint, value, path, note)
         kind = type(result)
@@ -154,7 +157,7 @@ class Reader(NamedTuple):
         with validation(path):
             if self.annotated == "convert":
                 valid = adapter.validate_python(_values.clone(read))
-                return valid if _values.difference(read, valid) else read
+                return valid if valid != read or _values.difference(read, valid) else read
 
             adapter = _pydantic.adapter(outermost(hint), *(rule for rule in rules if rule not in parsers))
 

@@ -48,6 +48,14 @@ def test_a_state_without_notes_is_not_converted_again():
     assert run(base, id, state) == state
 
 
+def test_a_dict_in_place_of_an_instance_is_converted_once():
+    def add(self):
+        self.all = [*self.all, {"amount": 3}]
+
+    base = fields(all=(list[Payment], []))
+    assert run(base, id, run(base, add, run(base, add))) == {"all": [{"amount": 300}] * 2}
+
+
 def test_the_agents_own_post_init_converts_once():
     class Base(fields(cents=(int, 12))):
         def __post_init__(self):

@@ -423,6 +423,14 @@ def test_the_limits_and_defaults_of_parameters_apply(app):
         assert perform(app, {"cents": 5, name: value}).startswith(f"invalid arguments: {name}")
 
 
+def test_a_parameters_validator_may_change_the_type(app):
+    @app.tool
+    def suffix(file: Annotated[str, AfterValidator(lambda text: Path(text))]):
+        return file.suffix
+
+    assert perform(app, {"file": "a.txt"}) == '".txt"'
+
+
 def test_an_agent_outside_the_app_neither_sends_nor_gets_notes(app):
     @app.tool
     def pay(what: Payment) -> Payment:

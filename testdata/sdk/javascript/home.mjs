@@ -22,7 +22,7 @@ export function build(version, log) {
 
   app
     .agent("clock")
-    .on([{ connect: true, run: "Front Door" }, "mqtt.connected"], (state, ctx) => {
+    .on({ connect: true, run: "Front Door" }, (state, ctx) => {
       ctx.publish(`home/${ctx.originalName}/get`, "");
       ctx.done();
     })

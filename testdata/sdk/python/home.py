@@ -46,7 +46,6 @@ def build(version: int, log: Log) -> App:
     @app.agent
     class Clock:
         @on(connect=True, run="Front Door")
-        @on("mqtt.connected")
         def connect(self, ctx: Context) -> None:
             ctx.publish(f"home/{ctx.original_name}/get", "")
             ctx.done()
