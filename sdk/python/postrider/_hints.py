@@ -152,7 +152,11 @@ def _evaluate(function: Any, annotation: Any) -> Any:
 
     holder = types.SimpleNamespace(__annotations__={"hint": annotation})
     variables = {variable.__name__: variable for variable in getattr(function, "__type_params__", ())}
-    return _resolve(holder, function, getattr(inspect.unwrap(function), "__globals__", {}), variables)["hint"]
+    scopes = getattr(inspect.unwrap(function), "__globals__", {}), variables
+    hint = _resolve(holder, function, *scopes)["hint"]
+    if hasattr(function, "raw_function") and any(map(_pydantic.is_validator, reachable([hint]))):
+        return typing.get_type_hints(holder, *scopes)["hint"]  # Pydantic's validate_call applies the metadata itself
+    return hint
 
 
 def _field(hint: Any, default: Any, required: bool) -> Field:

@@ -101,6 +101,20 @@ def sees_all_fields(kind: Any) -> bool:
     return any(v.info.mode != "before" for v in kind.__pydantic_decorators__.model_validators.values())
 
 
+def final_limits(kind: Any, name: str) -> list[Any]:
+    """Returns the limits of a model's field that are checked after its validators have converted it."""
+    decorators = [v.info for v in kind.__pydantic_decorators__.field_validators.values()]
+    modes = {info.mode for info in decorators if {name, "*"} & set(info.fields)}
+
+    limits, converted = [], "before" in modes
+    for item in kind.model_fields[name].metadata:
+        if type(item).__module__ == "annotated_types":
+            limits.append(item)
+        elif is_validator(item):
+            limits, converted = limits if type(item).__name__ == "BeforeValidator" else [], True
+    return limits if converted and modes <= {"before"} else []
+
+
 def is_root(kind: Any) -> bool:
     return bool(getattr(kind, "__pydantic_root_model__", False))
 

@@ -23,6 +23,9 @@ _FACTORIES = (bool, int, float, str, list, dict, set, decimal.Decimal, collectio
 
 
 def read(reader: Reader, kind: Any, hint: Any, value: Any, path: str, note: Note) -> Any:
+    if "__pydantic_config__" in vars(kind) and not reader.in_model and not hasattr(kind, "__pydantic_fields__"):
+        _errors.warn(f"the Pydantic configuration of {kind.__name__}", "has no effect; make the class a model")
+
     if _values.members_of(kind) is None:
         fields = _hints.record_fields(kind, hint, reader.legacy)
         decoded = reader.fields(fields, expect(dict, value, path), path + ".", note)
@@ -44,7 +47,9 @@ def read(reader: Reader, kind: Any, hint: Any, value: Any, path: str, note: Note
         record = _read_dataclass(reader, kind, hint, expect(dict, value, path), path, note, restores)
     else:
         record = _read_model(reader, kind, value, path, note, restores)
-    return _validators.assign(record, _json.copy(note["attributes"])) if "attributes" in note else record
+    if "attributes" in note:
+        (getattr(record, "__pydantic_private__", None) or vars(record)).update(_json.copy(note["attributes"]))
+    return record
 
 
 def factory(name: str) -> Any:
@@ -187,6 +192,9 @@ def _restore_model(reader: Reader, kind: Any, data: Object, path: str, note: Not
             values[name] = _read_field(reader, kind, name, data, path, note)
         except Exception:
             unread[name] = data[keys[name]]
+        if values.get(name) is not None and (limits := _pydantic.final_limits(kind, name)):
+            with validation(f"{path}.{name}"):
+                _pydantic.adapter(Any, *limits).validate_python(values[name])
 
     try:
         return _validators.rebuild(lambda v: kind.model_validate(as_input({**unread, **v}), strict=False), values, path)

@@ -17,7 +17,8 @@ from ._types import Reader
 RESULT = Reader(annotated="check")
 
 _REMEDIES = {
-    "is not a field, and loses its value": "make it a field or a property",
+    "changes its length": "check its validators and serializers",
+    "is not a field, and is computed again or lost": "make it a field or a property",
     "changes its value": "check its validators and serializers",
     "loses its time zone": "use zoneinfo.ZoneInfo",
     "loses its default_factory": "use a class such as int or list as the factory",
@@ -103,12 +104,15 @@ def content(value: Any) -> _json.Object:
 
 def report(sent: Any, got: Any, place: str, remedy: str | None = None) -> bool:
     """Warns of a change. It reports whether that affects a value, and not only its type."""
-    if change := _values.difference(sent, got):
-        path, _, problem = change.partition(" ")
-        _errors.warn(
-            place + path, f"{problem} on its way; {remedy or _REMEDIES.get(problem, 'declare its exact type')}"
-        )
-    return (change or "").endswith("changes its value")
+    if (change := _values.difference(sent, got)) is None:
+        return False
+
+    path, _, problem = change.partition(" ")
+    _errors.warn(place + path, f"{problem} on its way; {remedy or _REMEDIES.get(problem, 'declare its exact type')}")
+
+    parts = [(f".{name}", getattr(sent, name, None), getattr(got, name, None)) for name in _values.members(sent) or ()]
+    others = [report(a, b, place + name, remedy) for name, a, b in parts if type(got) is type(sent)]
+    return problem == "changes its value" or any(others)
 
 
 def warn_unsent(note: Note, place: str) -> None:
@@ -208,9 +212,12 @@ def _settle(record: Any, note: Note, read: Callable[[], Any]) -> Any:
 
     with contextlib.suppress(Exception):
         back = read()
-        for name, value in _values.attributes(record).items() if not _json.is_model(type(record)) else ():
-            is_recomputed = not converts and name in vars(back) and not _differ(back, read(), name)
-            if not name.startswith("_") and _differ(record, back, name) and not is_recomputed:
+        rebuilt = _values.attributes(back)
+        for name, value in _values.attributes(record).items():
+            is_recomputed = not converts and name in rebuilt and not _differ(back, read(), name)
+            is_private = name.startswith("_") or _json.is_model(type(record))  # its text may be a secret
+            travels = not is_private or (name in rebuilt and name.startswith("_") and type(value) in (int, float))
+            if travels and _differ(record, back, name) and not is_recomputed:
                 note.setdefault("attributes", {})[name] = _json.encode(value)
         return read() if "attributes" in note else back
     return None

@@ -176,12 +176,11 @@ class Reader(NamedTuple):
         if type(value) in alternatives and not note:
             return _json.copy(value)
 
+        if "type" in note:  # an invalid instance must not become one of another class
+            alternatives = tuple(hint for hint in alternatives if _is_class_of(hint, note)) or alternatives
+            if len(alternatives) == 1:
+                return self.read(alternatives[0], value, path, note)
         for hint in alternatives if note.keys() - {"validated"} else ():
-            kind = typing.get_origin(hint) or hint
-            if "type" in note and _values.members_of(kind) is not None:
-                if _notes.subclass(kind, note["type"]) is not None:  # if it is invalid, it must not become another
-                    return self.read(hint, value, path, note)
-                continue
             with contextlib.suppress(Invalid):
                 return self._replace(exact=True).read(hint, value, path, note)
 
@@ -208,7 +207,7 @@ class Reader(NamedTuple):
             unused = set(_records.unused(value, result))
             if ignored is None or (unused < ignored and _records.has_record(hint)):
                 best, ignored = result, unused
-            elif unused == ignored and "type" in note and _values.members(result) and _values.members(best):
+            elif unused == ignored and "type" in note and _are_rivals(best, result):
                 raise Invalid(path, f"was sent as {note['type']}, which is not one of its types")
             if self.legacy or not (ignored or note):
                 break
@@ -294,6 +293,15 @@ def outermost(hint: Any) -> Any:
     return functools.reduce(
         lambda a, b: union[a, b], [kind if kind in known and kind is not bytearray else Any for kind in kinds]
     )
+
+
+def _is_class_of(hint: Any, note: Note) -> bool:
+    kinds = [typing.get_origin(kind) or kind for kind in _hints.alternatives(hint)]
+    return any(_values.members_of(kind) is not None and _notes.subclass(kind, note["type"]) for kind in kinds)
+
+
+def _are_rivals(a: Any, b: Any) -> bool:
+    return type(a) is not type(b) and _values.members(a) is not None and _values.members(b) is not None
 
 
 def _is_own_container(note: Note) -> bool:

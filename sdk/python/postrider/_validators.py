@@ -10,6 +10,8 @@ import contextlib
 import datetime
 import enum
 import functools
+import inspect
+import itertools
 from collections.abc import Iterator
 from decimal import Decimal
 from typing import Any, Callable
@@ -21,6 +23,7 @@ from ._values import clone, difference
 Build = Callable[[Object], Any]  # validates some fields, and returns an object that has them as attributes
 
 _SAMPLES = (1, 50, 1000, 100_000)
+_MAX_WORDS = 50
 
 
 def rebuild(build: Build, values: Object, path: str, resets: bool = False) -> Any:
@@ -47,7 +50,10 @@ def rebuild(build: Build, values: Object, path: str, resets: bool = False) -> An
         if converts or name in varying:
             assign(record, {name: values[name]})
         elif (
-            resets or values[name] is None or _normalizes(build, output, name) or _derives(build, output, name, record)
+            resets
+            or values[name] is None
+            or _normalizes(build, output, name, record)
+            or _derives(build, {**output, name: values[name]}, name, record)
         ):
             _errors.warn(
                 f"{path}.{name}".lstrip("."), "is changed by a validator or __post_init__ when it is read back"
@@ -79,34 +85,48 @@ def _unstable(build: Build, values: Object, record: Any) -> list[str]:
         return _changed(values, record)
 
 
-def _normalizes(build: Build, output: Object, name: str) -> bool:
+def _normalizes(build: Build, output: Object, name: str, record: Any) -> bool:
     """Reports whether a validator also leaves other values of a field alone, as strip and min do."""
-    for similar in _neighbors(output[name]):
+    for similar in _neighbors(output[name], record):
         with contextlib.suppress(Exception):
             if not difference(similar, getattr(build(clone({**output, name: similar})), name)):
                 return True
     return False
 
 
-def _derives(build: Build, output: Object, name: str, record: Any) -> bool:
+def _derives(build: Build, values: Object, name: str, record: Any) -> bool:
     """Reports whether a field depends on another."""
-    for other in output.keys() - {name}:
-        for similar in _neighbors(output[other]):
+    for other in values.keys() - {name}:
+        for similar in _neighbors(values[other], record):
             try:
-                if difference(output[name], getattr(build(clone({**output, other: similar})), name)):
+                if difference(getattr(record, name), getattr(build(clone({**values, other: similar})), name)):
                     return True
             except Exception:  # no sample item is known for an empty container, so its sum cannot be ruled out
-                if output[other] in ([], {}) and _pydantic.sees_all_fields(type(record)):
+                if values[other] in ([], {}) and _pydantic.sees_all_fields(type(record)):
                     return True
     return False
 
 
-def _neighbors(value: Any) -> Iterator[Any]:
+def _neighbors(value: Any, record: Any) -> Iterator[Any]:
+    """Yields other values for a field of a record."""
+    if type(value) is str:
+        yield from itertools.islice((word for word in _words(type(record)) if word != value), _MAX_WORDS)
     if isinstance(value, (list, tuple, dict, set)) and type(value).__module__ == "builtins":
         yield type(value)() if value else type(value)({"a": 1})
     for step in (1, -1, 10**9, -(10**9)):
         if difference(value, moved := clone(value, functools.partial(_move, step))):
             yield moved
+
+
+def _words(kind: type) -> Iterator[str]:
+    """Yields the texts that the methods of a class mention, such as its allowed modes."""
+    classes = [base for base in kind.__mro__ if not base.__module__.startswith(("pydantic", "builtins"))]
+    for method in (getattr(member, "__func__", member) for base in classes for member in vars(base).values()):
+        if inspect.isfunction(method) and not method.__code__.co_filename.startswith("<"):
+            named = [method.__globals__.get(name, vars(kind).get(name)) for name in method.__code__.co_names]
+            for constant in (*method.__code__.co_consts, *named):
+                items = constant if isinstance(constant, (tuple, list, set, frozenset, dict)) else [constant]
+                yield from sorted(item for item in items if type(item) is str)
 
 
 def _move(step: int, value: Any) -> Any:

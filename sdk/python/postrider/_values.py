@@ -136,7 +136,7 @@ def _record_difference(sent: Any, got: Any) -> str | None:
             return f".{name}{found}"
     for name, value in attributes(sent).items():
         if difference(value, getattr(got, name, None)):
-            return f".{name} is not a field, and loses its value"
+            return f".{name} is not a field, and is computed again or lost"
 
     if hasattr(type(sent), "model_fields_set"):
         for name in sorted(got.model_fields_set ^ sent.model_fields_set):

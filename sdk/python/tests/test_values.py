@@ -72,6 +72,7 @@ class Price:
             raise ValueError("out of range")
         self.amount *= 100
         self.label = f"{self.amount} cents"
+        self._tax = self.amount // 10
 
 
 @dataclass(frozen=True)
@@ -186,6 +187,7 @@ CASES = [
     (Union[str, datetime], MORNING),
     (Paid, Refunded("a", MORNING)),
     (Box[Paid], Box(Paid("a"))),
+    (Union[Box[int], Box[Paid], Box[Pending]], Box(Pending("a"))),
     (Box, PaidBox(Paid("a"))),
     (Spot, Spot(1, MORNING)),
     (Price, Price(12)),
@@ -328,6 +330,69 @@ def test_a_validator_that_derives_or_normalizes_applies_to_a_changed_value(hint,
     sim, got = paying(hint, flow)
     sim.send("flow", "r", "start", {"prices": [5]})
     assert (got[0].total, got[0].level) == (sum(prices), 100) and warnings()[0].startswith("pay: what.total")
+
+
+MODES = ("heat", "cool")
+
+
+@dataclass
+class Heater:
+    power: int = 80
+    on: bool = True
+    mode: str = "heat"
+
+    def __post_init__(self):
+        self.power = self.power if self.on else 0
+        self.mode = self.mode if self.mode in MODES else "off"
+
+
+def test_a_fallback_applies_to_a_changed_value():
+    async def flow(ctx, pay, heater):
+        heater.on, heater.mode = False, "boost"
+        await ctx.call(pay, heater)
+
+    sim, got = paying(Heater, flow)
+    sim.send("flow", "r", "start", {})
+    assert vars(got[0]) == {"power": 0, "on": False, "mode": "off"}
+
+
+def test_a_limit_for_the_converted_value_still_applies():
+    class Limited(BaseModel):
+        cents: Annotated[int, Field(le=10000), BeforeValidator(lambda euros: euros * 100)]
+        _tax: int
+
+        def model_post_init(self, _):
+            self._tax = self.cents // 10
+
+    async def flow(ctx, pay, what):
+        await ctx.call(pay, what)
+        what.cents = 999999
+        await ctx.call(pay, what)
+
+    sim, got = paying(Limited, flow)
+    with pytest.raises(Paused, match=r"what\.cents: Input should be less"):
+        sim.send("flow", "r", "start", {"cents": 12})
+    assert [(what.cents, what._tax) for what in got] == [(1200, 120)]
+
+
+def test_a_function_that_validates_its_own_arguments_converts_once(app):
+    @app.tool
+    @pydantic.validate_call
+    def pay(amount: Cents):
+        return amount
+
+    assert perform(app, {"amount": 3}) == "300"
+
+
+def test_warnings_name_each_field_and_an_ignored_configuration(warnings):
+    @dataclass
+    class Loose:
+        __pydantic_config__ = pydantic.ConfigDict(alias_generator=str.upper)
+        a: Any
+        b: Any
+
+    travel(Loose, Loose((1,), MORNING))
+    assert [w.split()[1] for w in warnings()] == ["result.a", "result.b", "Pydantic"]
 
 
 def test_a_retry_and_a_stored_undo_get_the_same_value():
