@@ -70,6 +70,8 @@ def _read(parameter: _hints.Field, kinds: list[Any], value: Any, text: str) -> l
         for attempt in [text] if str in kinds else [text, word]:
             with contextlib.suppress(Invalid):
                 return [TEXT.read(parameter.hint, attempt, "payload", {})]
+        if value == text and word.startswith(("{", "[")) and str not in kinds:
+            raise Invalid("payload", "is not valid JSON") from None
         raise
 
 

@@ -91,6 +91,10 @@ def test_a_wrong_payload_is_refused(hint, payload, where):
     assert received(hint, payload).startswith(f"invalid input: {where}: ")
 
 
+def test_malformed_json_is_named_as_such():
+    assert received(Report, '{"alarm": true, "tempf": nan}') == "invalid input: payload: is not valid JSON"
+
+
 @pytest.mark.parametrize("hint", [Report, Model])
 def test_a_workflow_reads_forms_also_after_a_restart(app, hint):
     @app.workflow
