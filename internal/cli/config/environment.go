@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/host/subprocess"
 	"postrider/internal/systemd"
 )
 
@@ -97,7 +98,7 @@ func checkEnvironment(c *cobra.Command, log *slog.Logger) error {
 	warnOfReplacedApprovals(c, log)
 	warnOfDoubtfulValues(c.Flags(), log)
 
-	known := map[string]bool{}
+	known := map[string]bool{subprocess.SDKCacheVariable: true}
 	for queue := []*cobra.Command{c.Root()}; len(queue) > 0; queue = append(queue[1:], queue[0].Commands()...) {
 		queue[0].LocalFlags().VisitAll(func(f *pflag.Flag) { known[variableFor(f)] = true })
 	}

@@ -76,6 +76,18 @@ func TestEnvironmentOfAnApp(t *testing.T) {
 	h.awaitResult("r", `"7"`)
 }
 
+func TestDevTurnsTheSDKCacheOffByDefault(t *testing.T) {
+	for _, c := range []struct {
+		dev       bool
+		set, want string
+	}{{false, "", `""`}, {false, "64", `"64"`}, {true, "", `"0"`}, {true, "64", `"64"`}} {
+		t.Setenv("POSTRIDER_SDK_CACHE_MIB", c.set)
+		h := start(t, source("v1", pay), settings{dev: c.dev})
+		h.call("r", "pay", `{"env":"POSTRIDER_SDK_CACHE_MIB"}`)
+		h.awaitResult("r", c.want)
+	}
+}
+
 func TestFlagsAddApprovals(t *testing.T) {
 	t.Parallel()
 	h := start(t, source("v1", payApproved, refund, `{"name":"ship"}`, `{"name":"look"}`),

@@ -118,12 +118,15 @@ func (m *noProgramError) Unwrap() error { return m.cause }
 
 func (m *noProgramError) Is(target error) bool { return target == ErrNoProgram }
 
-// childEnv returns the environment without POSTRIDER_ variables, which may hold a broker password, and without those
+// SDKCacheVariable limits the caches of an SDK. It is the only POSTRIDER_ variable that children inherit.
+const SDKCacheVariable = "POSTRIDER_SDK_CACHE_MIB"
+
+// childEnv returns the environment without the node's variables, which may hold a broker password, and without those
 // that systemd sets for the node's own notifications.
 func childEnv() []string {
 	return slices.DeleteFunc(os.Environ(), func(s string) bool {
 		name, _, _ := strings.Cut(s, "=")
-		return strings.HasPrefix(name, "POSTRIDER_") || name == "NOTIFY_SOCKET" || name == "WATCHDOG_USEC" ||
-			name == "WATCHDOG_PID"
+		return strings.HasPrefix(name, "POSTRIDER_") && name != SDKCacheVariable ||
+			name == "NOTIFY_SOCKET" || name == "WATCHDOG_USEC" || name == "WATCHDOG_PID"
 	})
 }
