@@ -4,6 +4,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
+	"unicode/utf8"
+
+	"postrider/internal/rawjson"
 )
 
 // Reply is one line of output from an agent that runs in another process. If Log is set, the line is a log message.
@@ -18,7 +22,47 @@ type Reply struct {
 
 // DecodeReply parses one line as strictly as DecodeEffects. On error it still sets ID if the line has one, even after the
 // invalid field, so that the caller can attribute the error to that step. An error without an ID belongs to no step.
-func DecodeReply(b []byte) (Reply, error) {
+func DecodeReply(b []byte) (Reply, error) { return DecodeReplyAfter(b, nil) }
+
+// DecodeReplyAfter is DecodeReply for a caller that has the state of the request, which must be empty or valid JSON. It is
+// faster if the reply's state only appends to a list at the end of that state.
+func DecodeReplyAfter(b []byte, previous json.RawMessage) (Reply, error) {
+	start, end := findState(b, previous)
+	if end-start <= len(b)/2 || !utf8.Valid(b[start:end]) {
+		return decodeReply(b)
+	}
+
+	// decodeReply scans its input several times, so it gets a placeholder for a state that is most of the line.
+	r, err := decodeReply(slices.Concat(b[:start], []byte("{}"), b[end:]))
+	if err == nil {
+		r.Effects.State = b[start:end]
+	}
+	return r, err
+}
+
+// findState returns the range of a reply's state. It is empty unless the state is valid JSON.
+func findState(b, previous []byte) (start, end int) {
+	for i, more, _ := rawjson.FirstMember(b); more; i, more, _ = rawjson.NextMember(b, end) {
+		name, colon, err := rawjson.StringAt(b, i)
+		if err == nil {
+			start, err = rawjson.SkipColon(b, colon)
+		}
+		if err != nil {
+			break
+		}
+
+		if start = rawjson.SkipSpace(b, start); string(name) == "state" {
+			end, _ = rawjson.SkipMemberAfter(b, start, previous) // 0 after an error
+			return start, max(start, end)
+		}
+		if end, err = rawjson.SkipValue(b, start); err != nil {
+			break
+		}
+	}
+	return 0, 0
+}
+
+func decodeReply(b []byte) (Reply, error) {
 	var r Reply
 	f := r.Effects.fields()
 	f["id"] = text(&r.ID)

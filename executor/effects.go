@@ -136,7 +136,7 @@ func (pl planner) plan(c *claim, e agent.Effects, occurred, steady int64) (*step
 		return nil, fmt.Errorf("pause: cannot be combined with next %s", p.next)
 	}
 
-	if err := checkEffectLimits(&e); err != nil {
+	if err := checkEffectLimits(&e, c.state); err != nil {
 		return nil, err
 	}
 
@@ -191,9 +191,9 @@ func (pl planner) plan(c *claim, e agent.Effects, occurred, steady int64) (*step
 }
 
 // checkEffectLimits validates the state and the number of effects.
-func checkEffectLimits(e *agent.Effects) error {
+func checkEffectLimits(e *agent.Effects, previousState []byte) error {
 	if e.State != nil {
-		if err := validate.JSON(e.State, maxState); err != nil {
+		if err := validate.JSONAfter(e.State, previousState, maxState); err != nil {
 			return fmt.Errorf("state: %w", err)
 		}
 	}

@@ -91,6 +91,15 @@ func TestStatesRoundTrip(t *testing.T) {
 	})
 }
 
+func TestListBehindAChangingHeaderIsFoundWithoutHashing(t *testing.T) {
+	t.Parallel()
+	list := noise(rand.New(rand.NewPCG(1, 2)), 50_000)
+	from, at, n := shiftedRange(fmt.Appendf(nil, "9%s", list), fmt.Appendf(nil, "10%s, more", list))
+	if from != 1 || at != 2 || n != len(list) {
+		t.Errorf("%d bytes moved from %d to %d", n, from, at)
+	}
+}
+
 func TestEncodeStoresOnlyTheChanges(t *testing.T) {
 	t.Parallel()
 	r := rand.New(rand.NewPCG(1, 2))

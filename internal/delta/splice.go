@@ -26,12 +26,43 @@ func diff(base, next []byte) []byte {
 	head := commonPrefix(base, next)
 	s.copy(0, 0, head)
 	tail := commonSuffix(base[head:], next[head:])
+	if from, at, n := shiftedRange(base[head:len(base)-tail], next[head:len(next)-tail]); n > 0 {
+		s.match(head, head+from, head+at)
+		s.copy(head+from, head+at, n)
+		head += from + n - maxShift // new items of a list resemble the last ones
+	}
 	s.match(head, len(base)-tail, len(next)-tail)
 	s.copy(len(base)-tail, len(next)-tail, tail)
 	if s.at < len(next) {
 		s.insert(len(next))
 	}
 	return s.out
+}
+
+// maxShift is the distance in bytes up to which shiftedRange searches.
+const maxShift = 512
+
+// shiftedRange finds n bytes that make up nearly all of next, and have moved only a little: base[from:from+n] equals
+// next[at:at+n]. A list that grows behind a small header has such a range, which then need not be hashed. n is 0 or
+// exceeds maxShift.
+func shiftedRange(base, next []byte) (from, at, n int) {
+	const probeSize = 256 // spans several short items, which may differ in only a few bytes
+	if min(len(base), len(next)) < SmallSize {
+		return 0, 0, 0
+	}
+
+	from = min(len(base), len(next)) / 2
+	found := bytes.Index(next[from-maxShift:from+maxShift+probeSize], base[from:from+probeSize])
+	if found < 0 {
+		return 0, 0, 0
+	}
+
+	at = from - maxShift + found
+	before := commonSuffix(base[:from], next[:at])
+	if n = before + commonPrefix(base[from:], next[at:]); len(next)-n > min(len(next)/8, SmallSize) {
+		return 0, 0, 0
+	}
+	return from - before, at - before, n
 }
 
 type splicer struct {

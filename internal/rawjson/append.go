@@ -123,6 +123,10 @@ func AppendPrintable(b []byte, v any) []byte {
 // JoinLines replaces each CR and LF in value with a space, in place. This keeps the meaning, because JSON allows line
 // breaks only between tokens.
 func JoinLines(value []byte) {
+	if bytes.IndexByte(value, '\n') < 0 && bytes.IndexByte(value, '\r') < 0 { // far faster than the loop
+		return
+	}
+
 	for i, c := range value {
 		if c == '\n' || c == '\r' {
 			value[i] = ' '

@@ -1,8 +1,10 @@
 package rawjson
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"math/bits"
 )
 
 // MaxDepth is the maximum nesting depth of arrays and objects, the same as in encoding/json. The limit applies to a
@@ -161,6 +163,7 @@ func SkipString(b []byte, i int) (end int, escaped bool, err error) {
 	}
 
 	for i++; i < len(b); i++ {
+		i = skipPlain(b, i)
 		c := b[i]
 		if c == '"' {
 			return i + 1, escaped, nil
@@ -189,6 +192,20 @@ func SkipString(b []byte, i int) (end int, escaped bool, err error) {
 		}
 	}
 	return 0, false, errTruncated
+}
+
+// skipPlain advances to the next quote, backslash or control character, eight bytes at a time. It stops early near the end
+// of b, so the result is an index of b if i is.
+func skipPlain(b []byte, i int) int {
+	const ones, tops = 0x0101010101010101, 0x8080808080808080
+	for ; i+8 < len(b); i += 8 {
+		// A subtraction sets the top bit of the first byte that is too small for it. &^ excludes bytes outside ASCII.
+		w := binary.LittleEndian.Uint64(b[i:])
+		if found := ((w - ones*' ') | (w ^ ones*'"' - ones) | (w ^ ones*'\\' - ones)) &^ w & tops; found != 0 {
+			return i + bits.TrailingZeros64(found)/8
+		}
+	}
+	return i
 }
 
 func skipNumber(b []byte, i int) (int, error) {

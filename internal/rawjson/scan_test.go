@@ -30,3 +30,14 @@ func FuzzSkipValue(f *testing.F) {
 		}
 	})
 }
+
+func TestEveryByteAtEveryPlaceInAString(t *testing.T) {
+	const text = `"abcdefgéhijklmnopq"`
+	for i := range len(text) * 256 {
+		in := []byte(text)
+		in[i/256] = byte(i)
+		if Valid(in) != json.Valid(in) {
+			t.Fatalf("%q: accepted %v", in, Valid(in))
+		}
+	}
+}

@@ -48,14 +48,17 @@ func InputType(s string) error {
 }
 
 // JSON checks that b is one JSON value in UTF-8 of at most limit bytes.
-func JSON(b []byte, limit int) error {
+func JSON(b []byte, limit int) error { return JSONAfter(b, nil, limit) }
+
+// JSONAfter is JSON for a later version of previous, which must be empty or valid. See rawjson.ValidAfter.
+func JSONAfter(b, previous []byte, limit int) error {
 	switch {
 	case len(b) > limit:
 		return fmt.Errorf("has %d bytes; at most %d are allowed", len(b), limit)
 	case !utf8.Valid(b):
 		return errors.New("is not UTF-8")
 	}
-	if rawjson.Valid(b) {
+	if rawjson.ValidAfter(b, previous) {
 		return nil
 	}
 

@@ -108,16 +108,24 @@ func (p *process) invoke(ctx context.Context, step *agent.Step, frame []byte, ti
 		return result{fault: fault, unread: true}
 	}
 
-	// Write in a goroutine, because the child may fill its output pipe before it reads, or may never read.
+	// Write the rest in a goroutine, because the child may fill its output pipe before it reads, or may never read.
 	wrote := make(chan struct{})
-	var written int
-	go func() { written, _ = p.child.Stdin.Write(frame); close(wrote) }()
-	a = p.await(ctx, c, wrote, timeout)
-	if a.fault != nil {
-		p.child.Kill(context.WithoutCancel(ctx))
-		<-wrote // kill closed the pipe
-		a.unread = !p.served && p.child.Unread == int64(written)
+	written := p.child.TryWrite(frame)
+	if written == len(frame) {
+		close(wrote)
+	} else {
+		go func() {
+			defer close(wrote)
+			n, _ := p.child.Stdin.Write(frame[written:])
+			written += n
+		}()
 	}
+
+	if a = p.await(ctx, c, wrote, timeout); a.fault != nil {
+		p.child.Kill(context.WithoutCancel(ctx))
+	}
+	<-wrote // if it was unfinished, the pipe is closed by now
+	a.unread = a.fault != nil && !p.served && p.child.Unread == int64(written)
 	p.served = true
 	return a
 }

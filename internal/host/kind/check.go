@@ -55,7 +55,7 @@ func (c *Candidate) Check(ctx context.Context, step agent.Step) (agent.Effects, 
 }
 
 func (e *Exec) check(ctx context.Context, p *process, step agent.Step) result {
-	frame, err := newFrame(step, true)
+	frame, err := newFrame(nil, step, true)
 	if err != nil {
 		return result{err: err}
 	}

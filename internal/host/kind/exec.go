@@ -19,6 +19,10 @@ import (
 // maxFrame is the maximum size in bytes of one request or reply line, excluding the line feed.
 const maxFrame = 32 << 20
 
+// buffers has the memory in which requests and replies are assembled. Allocating it for each step of a run with a large
+// state would keep the garbage collector busy.
+var buffers = sync.Pool{New: func() any { return new([]byte) }}
+
 const defaultStepTimeout = 60 * time.Second
 
 // ExecOptions configures an Exec or an HTTP. The zero value works.
@@ -125,10 +129,14 @@ func isFromAgent(err error) bool {
 }
 
 func (e *Exec) step(ctx context.Context, s agent.Step) (agent.Effects, error) {
-	frame, err := newFrame(s, e.ofApp)
+	buffer := buffers.Get().(*[]byte)
+	defer buffers.Put(buffer)
+	frame, err := newFrame(*buffer, s, e.ofApp)
 	if err != nil {
 		return agent.Effects{}, err
 	}
+	*buffer = frame
+
 	reserved := e.reservedSlot(s.Agent)
 	select {
 	case e.slots <- struct{}{}:
@@ -188,9 +196,9 @@ func (e *Exec) failedStart(s agent.Step, cause error) error {
 	return fmt.Errorf("%w: %w", outage, cause)
 }
 
-// newFrame returns the request for a step, unless it is too large.
-func newFrame(s agent.Step, payloads bool) ([]byte, error) {
-	frame := appendFrame(make([]byte, 0, len(s.State)+1024), s, payloads)
+// newFrame returns the request for a step, unless it is too large. It reuses buffer, which may be nil.
+func newFrame(buffer []byte, s agent.Step, payloads bool) ([]byte, error) {
+	frame := appendFrame(slices.Grow(buffer[:0], len(s.State)+1024), s, payloads)
 	if len(frame)-1 > maxFrame && payloads { // the data still has the payload's value
 		frame = appendFrame(frame[:0], s, false)
 	}

@@ -378,7 +378,7 @@ func TestPayloadIsOnlyForAppsAndNeverMakesARequestTooLarge(t *testing.T) {
 	}
 
 	s.State = bytes.Repeat([]byte("1"), maxFrame-len(plain))
-	if frame, err := newFrame(s, true); err != nil || bytes.Contains(frame, []byte("payload")) {
+	if frame, err := newFrame(nil, s, true); err != nil || bytes.Contains(frame, []byte("payload")) {
 		t.Errorf("got %d bytes and the error %v, want a request without the payload", len(frame), err)
 	}
 }

@@ -79,7 +79,7 @@ func (h *HTTP) post(ctx context.Context, s agent.Step) (*response, error) {
 	if deadline := s.Now.Add(h.timeout); deadline.Before(s.Deadline) {
 		s.Deadline = deadline
 	}
-	frame, err := newFrame(s, false)
+	frame, err := newFrame(nil, s, false)
 	if err != nil {
 		return nil, err
 	}

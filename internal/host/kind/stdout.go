@@ -46,7 +46,12 @@ func (p *process) handleLine(b []byte) error {
 		p.handleText(b)
 		return nil
 	}
-	r, err := agent.DecodeReply(b)
+
+	var previous []byte
+	if step := p.stepInFlight(); step != nil {
+		previous = step.State
+	}
+	r, err := agent.DecodeReplyAfter(b, previous)
 	switch {
 	case err != nil && r.ID == "":
 		return fmt.Errorf("%w: %w in the line %s; a line that starts like a JSON object must be a reply, so write other JSON to stderr",
@@ -99,17 +104,19 @@ func trimBOM(b []byte) []byte { return bytes.TrimPrefix(b, []byte("\ufeff")) }
 // readLine returns the next line, without its line feed, in a new slice. If the line is longer than limit, readLine stops
 // buffering it and returns a protocol error that quotes its start.
 func readLine(r *bufio.Reader, limit int) ([]byte, error) {
-	var line []byte
-	for {
+	if _, err := r.Peek(1); err != nil { // an idle process must not hold a buffer
+		return nil, err
+	}
+	line := buffers.Get().(*[]byte)
+	defer buffers.Put(line)
+
+	for *line = (*line)[:0]; ; {
 		part, err := r.ReadSlice('\n')
-		part = bytes.TrimSuffix(part, []byte("\n"))
-		if len(line)+len(part) > limit {
-			line = append(line, part...)
-			return nil, fmt.Errorf("%w: line longer than %d bytes: %s", errProtocol, limit, quote(line))
+		if *line = append(*line, bytes.TrimSuffix(part, []byte("\n"))...); len(*line) > limit {
+			return nil, fmt.Errorf("%w: line longer than %d bytes: %s", errProtocol, limit, quote(*line))
 		}
-		line = append(line, part...)
 		if !errors.Is(err, bufio.ErrBufferFull) {
-			return line, err
+			return bytes.Clone(*line), err
 		}
 	}
 }

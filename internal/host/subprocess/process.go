@@ -39,7 +39,7 @@ type Options struct {
 // Process is a child that leads its own process group.
 type Process struct {
 	PID    int
-	Stdin  io.WriteCloser
+	Stdin  *os.File
 	Exited chan struct{} // closed when the child has exited; its descendants may still run
 	Done   chan struct{} // closed when the output has been read too
 	Err    error         // as from exec.Cmd.Wait; valid once Exited is closed
@@ -145,6 +145,15 @@ func (p *Process) supervise(child *os.Process) {
 		p.Unread, _ = io.CopyN(io.Discard, p.stdin, maxPipe) // the writing end is closed, so this does not block
 		_ = p.stdin.Close()
 	}
+}
+
+// TryWrite writes as much of b to Stdin as fits without waiting, and returns that number of bytes. After an error it is 0.
+// No other write may be in progress.
+func (p *Process) TryWrite(b []byte) (n int) {
+	if conn, err := p.Stdin.SyscallConn(); err == nil {
+		_ = conn.Control(func(fd uintptr) { n, _ = syscall.Write(int(fd), b) }) // the pipe is non-blocking
+	}
+	return max(n, 0)
 }
 
 // Kill sends SIGTERM to the group, and then SIGKILL: when the output has ended, after KillGrace, or when ctx is done.

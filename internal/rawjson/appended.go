@@ -1,0 +1,70 @@
+package rawjson
+
+import "bytes"
+
+// ValidAfter is Valid for a later version of previous; see SkipMemberAfter.
+func ValidAfter(b, previous []byte) bool {
+	end, ok := skipAppended(b, 0, previous, MaxDepth)
+	return ok && end == len(b) || Valid(b)
+}
+
+// SkipMemberAfter is SkipValue for a member of an object, which uses up one level of MaxDepth. previous is an earlier
+// version of the value, and must be empty or valid. If it is an object that ends in a list to which the value only appends,
+// as with a workflow's journal, the old items are compared instead of parsed.
+func SkipMemberAfter(b []byte, i int, previous []byte) (int, error) {
+	if end, ok := skipAppended(b, i, previous, MaxDepth-1); ok {
+		return end, nil
+	}
+	return skipValue(b, i, MaxDepth-1)
+}
+
+// skipAppended returns the index after the value at b[i] if that is valid, has no white space at its top level, and
+// appends to the list that ends previous.
+//
+// A parser is in the same state before each member of both objects. If equal bytes follow, it is in the same state after
+// them too, and the end of previous shows which state that is: after an item of a list in the object. FuzzValidAfter.
+func skipAppended(b []byte, i int, previous []byte, maxDepth int) (end int, ok bool) {
+	old, ok := bytes.CutSuffix(previous, []byte("]}"))
+	if !ok || !bytes.ContainsAny(old[max(len(old)-1, 0):], `}]"`) { // b may continue a number, or fill an empty list
+		return 0, false
+	}
+
+	head := old[:len(old)/2] // beyond it, parsing both versions costs more than the comparison saves
+	j, before := 0, byte('{')
+	for tries := 0; ; tries, before = tries+1, ',' {
+		if tries == maxHeadMembers || !hasByte(b, i, before) || !hasByte(head, j, before) {
+			return 0, false
+		}
+		if bytes.HasPrefix(b[i:], old[j:]) {
+			break
+		}
+		if j = skipMember(head, j+1, maxDepth-1); j < len(head) {
+			i = skipMember(b, i+1, maxDepth-1)
+		}
+	}
+
+	var err error
+	for i += len(old) - j; hasByte(b, i, ','); {
+		if i, err = skipValue(b, i+1, maxDepth-2); err != nil {
+			return 0, false
+		}
+	}
+	return i + 2, bytes.HasPrefix(b[i:], []byte("]}"))
+}
+
+// maxHeadMembers bounds the comparisons of skipAppended, each of which may read most of the value.
+const maxHeadMembers = 16
+
+func hasByte(b []byte, i int, c byte) bool { return i < len(b) && b[i] == c }
+
+// skipMember returns the index after the member at b[i], or len(b) if it is invalid.
+func skipMember(b []byte, i, maxDepth int) int {
+	i, err := skipName(b, i)
+	if err == nil {
+		i, err = skipValue(b, i, maxDepth)
+	}
+	if err != nil {
+		return len(b)
+	}
+	return i
+}

@@ -1,0 +1,47 @@
+package rawjson
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+)
+
+const items = `{"step":1,"data":"a]}"},{"step":2,"data":[1]}`
+
+func FuzzValidAfter(f *testing.F) {
+	nested := func(depth int) string { return strings.Repeat("[", depth) + strings.Repeat("]", depth) }
+	for _, kept := range []string{`"j":[` + items, `"j":[` + items + `,1`, `"j":[` + items + `],"k":[`} {
+		for _, head := range []string{`{"n":22,`, `{"n":,`, `["n":2,`, `{"n":2{`, `{`, `{"n":"`} {
+			for _, tail := range []string{`]}`, `,{}]}`, `,]}`, `,1]} `, `]}}`, `2]}`, `],"x":1}`, `}}`, ``} {
+				f.Add(`{"n":1,`, head, kept, tail)
+			}
+		}
+	}
+	for depth := MaxDepth - 3; depth <= MaxDepth; depth++ {
+		f.Add(`{"n":1,`, `{"n":2,`, `"j":[`+items, `,`+nested(depth)+`]}`)
+		f.Add(`{"n":1,`, `{"n":`+nested(depth)+`,`, `"j":[`+items, `]}`)
+	}
+
+	f.Fuzz(func(t *testing.T, oldHead, head, kept, tail string) {
+		previous, next := []byte(oldHead+kept+"]}"), []byte(head+kept+tail)
+		valid := ValidAfter(next, previous) // must not panic, whatever previous is
+		if !json.Valid(previous) || Depth(previous) == MaxDepth {
+			return
+		}
+		if valid != json.Valid(next) {
+			t.Errorf("%q after %q: accepted %v, encoding/json %v", next, previous, valid, !valid)
+		}
+
+		got, _ := SkipMemberAfter(next, 0, previous)
+		if want, _ := skipValue(next, 0, MaxDepth-1); got != want {
+			t.Errorf("%q after %q: ends at %d, want %d", next, previous, got, want)
+		}
+	})
+}
+
+func TestOldItemsAreNotParsedAgain(t *testing.T) {
+	const kept = `"journal":[` + items + `,unparsed,{}`
+	if !ValidAfter([]byte(`{"v":4,"open":[],`+kept+`,{}]}`), []byte(`{"v":4,"open":["a"],`+kept+`]}`)) {
+		t.Error("the whole value was parsed")
+	}
+}
