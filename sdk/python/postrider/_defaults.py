@@ -60,6 +60,7 @@ class Defaults:
             for field, old in self._changed(record):
                 if field.is_absent(fields, record):
                     fields[field.input], restored = _json.copy(old), True
+                    self._journal.rewritten(entry)
         return reader.read(hint, data, path, note) if restored else value
 
     def pin(self, hint: Any, entry: Object, value: Any) -> Any:
@@ -67,18 +68,28 @@ class Defaults:
         if hint is Any or not isinstance(entry["data"], (dict, list)):
             return value
         if self._journal.live:
-            with contextlib.suppress(Exception), _errors.quiet():  # JSON cannot hold a secret
-                trial = {**entry, "data": _json.copy(entry["data"])}
-                _pin_factories(trial["data"], value)
-                if _values.difference(value, self.decode(hint, trial, "")):  # a validator has made an ID, for example
-                    data, note = _transfer.result(hint, value, "")
-                    if not _values.difference(value, _transfer.RESULT.read(hint, data, "", note)):
-                        entry["value"] = {"kind": "result", "data": data, **_notes.field(note)}
+            self._journal.faithful &= self._pin_value(hint, entry, value)
         elif "value" in entry:
             return self.pin(hint, entry["value"], self.decode(hint, entry["value"], "data"))
 
-        _pin_factories(entry["data"], value)
+        if _pin_factories(entry["data"], value):
+            self._journal.rewritten(entry)
         return value
+
+    def _pin_value(self, hint: Any, entry: Object, value: Any) -> bool:
+        """Records a value that its data would not give again, such as a validator's ID. It reports if a replay gets it."""
+        with contextlib.suppress(Exception), _errors.quiet():  # JSON cannot hold a secret
+            trial = {**entry, "data": _json.copy(entry["data"])}
+            pinned = _pin_factories(trial["data"], value)
+            if not _values.difference(value, again := self.decode(hint, trial, "")):
+                return not (pinned and _values.difference(again, value))
+
+            data, note = _transfer.result(hint, value, "")
+            if not _values.difference(value, again := _transfer.RESULT.read(hint, data, "", note)):
+                entry["value"] = {"kind": "result", "data": data, **_notes.field(note)}
+                self._journal.rewritten(entry)
+                return not _values.difference(again, value)
+        return False
 
     def checksum(self, value: Any) -> str:
         """Identifies an operation's arguments, without the fields that have the default of the entry's time."""
@@ -154,8 +165,9 @@ def recorded_arguments(journal: Journal, tool: str, defaults: Object) -> Object:
     }
 
 
-def _pin_factories(data: Any, value: Any) -> None:
-    """Adds to data the defaults that factories have made for value, its decoded form, so that a replay gets the same."""
+def _pin_factories(data: Any, value: Any) -> bool:
+    """Adds to data the defaults that factories have made for value, its decoded form, and reports if there are any."""
+    pinned = False
     for fields, record in list(_records(data, value)):
         for field in _fields(record):
             if (
@@ -163,7 +175,8 @@ def _pin_factories(data: Any, value: Any) -> None:
                 and field.is_absent(fields, record)
                 and (made := _encode(record, field.name)) not in ([], {})
             ):
-                fields[field.input] = made
+                fields[field.input], pinned = made, True
+    return pinned
 
 
 def _records(data: Any, value: Any) -> Iterator[tuple[Object, Any]]:

@@ -1,4 +1,4 @@
-"""The operations of a workflow, rebuilt in each step by applying the journal's entries to its code."""
+"""The operations of a workflow, built by applying the journal's entries to its code."""
 
 from __future__ import annotations
 
@@ -6,16 +6,18 @@ import functools
 import sys
 import weakref
 from collections import Counter, deque
-from collections.abc import Coroutine
+from collections.abc import Coroutine, Iterable
 from dataclasses import dataclass
 from datetime import datetime
+from operator import attrgetter, itemgetter
 from typing import Any, Callable, NamedTuple
 
-from . import _defaults, _errors, _failure, _guard, _time
+from . import _defaults, _errors, _failure, _guard, _journal, _json, _time
 from ._effects import ASK_PREFIX, CANCEL_ASK, Reply
 from ._errors import Cancelled, Failure, Refused, Stuck, Timeout, Uncertain
 from ._fingerprints import Fingerprints
 from ._gathers import DOOMED, INTERRUPTED, Gathers
+from ._isolation import Sites
 from ._journal import Journal
 from ._json import Object
 from ._scheduler import Operation, Scheduler, Wait, settled
@@ -27,6 +29,7 @@ CHILDREN = "children"  # the ID of the one timer for all cancelled children, bec
 _MAX_REFUSALS = 10_000
 _MAX_BACKOFF = 300
 _MAX_TIMED_OUT = 100
+_LONG_SLEEP_SECONDS = 60
 _CHILD_DEADLINE = "5m"  # how long an unattended workflow waits for a child that it has cancelled
 
 # How the node's error starts if a tool outside the app has acted, but its result is too large or unreadable.
@@ -51,12 +54,13 @@ class Open:
     timer: bool = False
     compensation: bool = False
     types: tuple[str, ...] = ()  # of the inputs that it takes
-    arguments: Any = None  # of a call
+    arguments: Any = None  # of a call; of a run, a function that returns new copies
     match: Callable[[Any], bool] | None = None  # of a receive
-    function: Callable[[], Any] | None = None  # of a run
+    function: Callable[..., Any] | None = None  # of a run
     child: Object | None = None  # of an ask: the agent and the run to cancel with this one
     detach: bool = False
     cancelling: bool = False
+    brief: bool = False  # its entry is likely to come within a minute
 
     def __str__(self) -> str:
         return f"{self.kind} {self.name}".rstrip()
@@ -69,6 +73,44 @@ class Open:
 _STORED = ("timer", "compensation", "child", "detach", "cancelling")  # what an abort needs of an Open
 
 
+class Listing:
+    """The lists of a state that describe the open operations and the undo list. A step encodes only what has changed."""
+
+    def __init__(self) -> None:
+        self.changed: dict[str, Open] = {}
+        self._waiting: dict[str, bytes] = {}
+        self._open: dict[str, bytes] = {}
+        self._undo: list[Object] = []
+        self._undo_text: list[bytes] = []
+
+    def remove(self, id: str) -> None:
+        self.changed.pop(id, None)
+        self._waiting.pop(id, None)
+        self._open.pop(id, None)
+
+    def waiting(self) -> bytes:
+        self._update()
+        return _journal.array(self._waiting.values())
+
+    def open(self, timed_out: Iterable[Object]) -> bytes:
+        self._update()
+        return _journal.array([*self._open.values(), *map(_json.to_bytes, timed_out)])
+
+    def undo(self, stack: list[Object]) -> bytes:
+        same = min(len(stack), len(self._undo))
+        while same and stack[same - 1] is not self._undo[same - 1]:
+            same -= 1
+        self._undo[same:], self._undo_text[same:] = stack[same:], map(_json.to_bytes, stack[same:])
+        return _journal.array(self._undo_text)
+
+    def _update(self) -> None:
+        for id, waiting in self.changed.items():
+            self._waiting[id] = _json.to_bytes(str(waiting))
+            if waiting.timer or waiting.kind in ("call", "ask"):
+                self._open[id] = _json.to_bytes(waiting.stored(id))
+        self.changed.clear()
+
+
 class Execution:
     def __init__(self, request: Object, journal: Journal, reply: Reply) -> None:
         self.journal, self.reply = journal, reply
@@ -78,6 +120,8 @@ class Execution:
 
         self.scheduler = Scheduler()
         self.open: dict[str, Open] = {}
+        self.listing = Listing()
+        self.sites: Sites | None = None  # set if the workflow may be kept
         self.unread: list[Object] = []
         self.work: list[tuple[str, Operation[Any]]] = []  # what the end of the workflow waits for
         self.gathers = Gathers(self)
@@ -88,6 +132,7 @@ class Execution:
         self.stopped: str | None = None  # why new operations raise Cancelled
         self.compensating = False
         self.in_run = False
+        self._kinds: dict[str, int] = {}  # the number of open operations of each
         self._refusals = 0
         self._actions = 0
         self._forgotten: Stuck | None = None
@@ -103,6 +148,8 @@ class Execution:
         if self.scheduler.halted:
             return None
 
+        if self.sites is not None:
+            self.sites.add(operation, self.journal.live)
         id = self.journal.record(operation)
         if id is None:
             where = where or self.caller()
@@ -142,8 +189,12 @@ class Execution:
 
         id = self.record(f"{waiting} {detail}".rstrip())
         if id is not None:
-            self.open[id] = waiting
+            self._add(id, waiting)
         return id, operation
+
+    def _add(self, id: str, waiting: Open) -> None:
+        self.open[id] = self.listing.changed[id] = waiting
+        self._kinds[waiting.kind] = self._kinds.get(waiting.kind, 0) + 1
 
     def call(self, call: Object, checksum: str, **fields: Any) -> Operation[Any]:
         id, operation = self.start("call", call["tool"], checksum, arguments=call["args"], **fields)
@@ -152,10 +203,17 @@ class Execution:
         return operation
 
     def sleep(self, until: Duration | datetime, compensation: bool = False) -> Operation[None]:
-        id, operation = self.start("sleep", "", compensation=compensation)
+        id, operation = self.start("sleep", "", compensation=compensation, brief=self._is_soon(until))
         if id is not None:
             self.set_timer(id, until)
         return operation
+
+    def _is_soon(self, until: Duration | datetime) -> bool:
+        try:
+            duration = until - _time.parse(self.journal.entry["now"]) if isinstance(until, datetime) else until
+            return _time.seconds(duration) < _LONG_SLEEP_SECONDS
+        except (TypeError, ValueError):  # only a new timer reports that
+            return False
 
     async def repeat(
         self, attempt: Callable[[], Operation[Any]], retry: int, backoff: float, compensation: bool = False
@@ -189,6 +247,8 @@ class Execution:
             self.reply.add("commands", {"type": TIMER, "id": id, "data": id, **_time.due(when)})
 
     def track(self, name: str, operation: Operation[Any]) -> Operation[Any]:
+        while self.work and self.work[-1][1]._done and self.work[-1][1]._error is None:
+            self.work.pop()
         self.work.append((name, operation))
         return operation
 
@@ -235,17 +295,31 @@ class Execution:
         if calls and self.reply.enabled:
             self.reply.fields.update({"withdraw": "unstarted"} if self.can_withdraw else {"cancel_calls": calls})
 
-    def leftover(self) -> Object:
-        """Returns what must be finished if the code is given up."""
-        operations = [w.stored(id) for id, w in self.open.items() if w.timer or w.kind in ("call", "ask")]
-        return {"undo": list(self.undo), "open": [*operations, *self._timed_out]}
+    def leftover(self) -> dict[str, bytes]:
+        """Returns what must be finished if the code is given up, as members of the state."""
+        return {"undo": self.listing.undo(self.undo), "open": self.listing.open(self._timed_out)}
+
+    def expects_input_soon(self) -> bool:
+        return any(map(attrgetter("brief"), self.open.values()))
+
+    def holdings(self) -> list[Any]:
+        """Returns the objects whose size depends on the code, and not only on the journal."""
+        return [*self.scheduler.coroutines.values(), *self.open.values(), self.work, self.undo]
+
+    def discard(self) -> None:
+        """Closes the coroutines. It frees the bulk of the memory at once, because the rest waits for the collector."""
+        self.reply.enabled = self.in_run = False
+        self.scheduler.close()
+        self.open, self.work, self.undo, self.unread, self.listing = {}, [], [], [], Listing()
+        self.journal.replace([])
+        del self.gathers, self.defaults
 
     def reopen(self, stored: Object) -> Operation[Any]:
         """Opens an operation that leftover has described."""
         operation: Operation[Any] = Operation(self.scheduler)
         operation._observed = True
         fields = {key: stored[key] for key in _STORED if key in stored}
-        self.open[stored["id"]] = Open(stored["kind"], stored["name"], lambda: operation, **fields)
+        self._add(stored["id"], Open(stored["kind"], stored["name"], lambda: operation, **fields))
         return operation
 
     def is_new(self, id: str) -> bool:
@@ -266,6 +340,7 @@ class Execution:
         if self.unattended and not self.cancelling():
             self.reply.add("commands", {"type": TIMER, "id": CHILDREN, "data": CHILDREN, **_time.due(_CHILD_DEADLINE)})
         ask.cancelling, ask.timer = True, False
+        self.listing.changed[id] = ask
         if (operation := ask.operation()) is not None:
             self.track(str(ask), operation)
 
@@ -279,10 +354,12 @@ class Execution:
 
     def find(self, kind: str) -> str | None:
         """Returns the ID of the oldest open operation of a kind."""
+        if not self._kinds.get(kind):
+            return None
         return next((id for id, waiting in self.open.items() if waiting.kind == kind), None)
 
     def count_unread(self) -> dict[str, int]:
-        return dict(Counter(entry["type"] for entry in self.unread))
+        return dict(Counter(map(itemgetter("type"), self.unread))) if self.unread else {}
 
     def apply(self, entry: Object) -> None:
         """Finishes the operations that an entry concerns. The coroutines that wait for them become ready."""
@@ -397,6 +474,8 @@ class Execution:
 
     def close(self, id: str, value: Any = None, error: BaseException | None = None) -> None:
         waiting = self.open.pop(id)
+        self._kinds[waiting.kind] -= 1
+        self.listing.remove(id)
         if waiting.timer:
             self.reply.cancel(id)
         if waiting.cancelling:

@@ -62,10 +62,16 @@ def _names_since_run(code: CodeType, offset: int) -> tuple[str, ...]:
 class Fingerprints:
     def __init__(self, journal: Journal) -> None:
         self._journal = journal
-        self._recorded = {mark for entry in journal.entries for marks in entry.get(KEY, {}).values() for mark in marks}
+        self._recorded = set[str]()
         self._current: set[str] = set()  # of the functions that the code has passed
         self._replaced: set[str] = set()  # of their earlier versions
         self._moved: dict[str, str] = {}  # replaced code that is still in the source, and the line that it has left
+
+    def expect(self, entries: list[_json.Object]) -> None:
+        """Precedes the replay of some entries."""
+        self._recorded.update(
+            mark for entry in entries if KEY in entry for marks in entry[KEY].values() for mark in marks
+        )
 
     def record(self, id: str, mark: str) -> Stuck | None:
         """Records the function of an operation. It returns an error if the function belongs to another one."""
@@ -78,6 +84,8 @@ class Fingerprints:
                 self._moved.setdefault(_code_of(marks[-1]), where)
             marks[:] = [*marks, mark][-_VERSIONS:]
 
+        if self._journal.live:
+            self._recorded.add(mark)
         self._current.add(mark)
         self._replaced.update(old for old in marks if old != mark)
         return None
@@ -87,6 +95,7 @@ class Fingerprints:
         for code, where in self._moved.items():
             if code not in map(_code_of, self._current):
                 raise _moved(where)
+        self._moved.clear()
 
 
 def _moved(where: str) -> Stuck:

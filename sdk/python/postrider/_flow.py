@@ -9,7 +9,7 @@ import sys
 from collections.abc import Coroutine
 from typing import Any, Callable
 
-from . import _defaults, _effects, _errors, _hints, _json, _undo
+from . import _defaults, _effects, _errors, _hints, _isolation, _json, _undo
 from ._errors import Refused, StepError, Stuck
 from ._execution import Execution
 from ._json import Object
@@ -35,6 +35,7 @@ class WorkflowAgent:
     ) -> None:
         self.function, self.name, self.tools, self.unattended = function, name, tools, unattended
         self.warned: set[str] = set()  # the lines with side effects that this process has logged
+        self.shared = _isolation.Shared(function)
         if not inspect.iscoroutinefunction(function) or len(_hints.signature(function).parameters) not in (1, 2):
             raise TypeError(f"the workflow {name} must be an async function that takes (ctx) or (ctx, data)")
 
@@ -62,10 +63,13 @@ class WorkflowAgent:
                 if step.outcome is None:
                     self._check_calls(step.execution)
                 return {}
-            if request.get("unattended") or step.journal.aborted or step.cancellation() is not None:
-                return self._step_or_abort(step)
-            step.replay()
-            return step.take()
+            return self.take(step)
+
+    def take(self, step: Step) -> Object:
+        if step.request.get("unattended") or step.journal.aborted or step.cancellation() is not None:
+            return self._step_or_abort(step)
+        step.replay()
+        return step.take()
 
     def _check_calls(self, execution: Execution) -> None:
         """Raises an error if a tool would refuse or misread a call that the run may still need."""
@@ -116,16 +120,17 @@ class WorkflowAgent:
         except BaseException as error:
             if isinstance(error, Refused) or (isinstance(error, RunFailed) and failures < limit) or not may_abort():
                 raise
-            before["undo"] += execution.registered
+            leftover = _parse(before)
+            leftover["undo"] += execution.registered
             sent = {} if refused or execution.compensating else step.reply.sent()
-            return self._abort(step, error, before, sent, singly=refused)
+            return self._abort(step, error, leftover, sent, singly=refused)
 
-        if execution.stopped is None or _size(reply["state"]) <= MAX_STATE:
+        if execution.stopped is None or sum(map(len, reply["state"])) <= MAX_STATE:
             return reply
         if step.outcome is not None:
-            return {**reply, "state": {**reply["state"], "journal": []}}
+            return {**reply, "state": reply["state"]._replace(entries=b"")}
         full = Stuck("the state has reached its size limit")
-        return self._abort(step, full, execution.leftover(), step.reply.fields, input_applied=True)
+        return self._abort(step, full, _parse(execution.leftover()), step.reply.fields, input_applied=True)
 
     def _abort(
         self,
@@ -138,7 +143,8 @@ class WorkflowAgent:
         input_applied: bool = False,
     ) -> Object:
         """Replaces a failed step with one that keeps the given effects, and begins to finish the leftover."""
-        request, cancellation = failed.request, failed.cancellation()
+        request, cancellation = {**failed.request, "state": failed.stored_state()}, failed.cancellation()
+        failed.abandoned = True
         if not isinstance(error, StepError):
             print(_errors.detail(error), end="", file=sys.stderr)
 
@@ -162,7 +168,7 @@ class WorkflowAgent:
 
         with Step(self, request, failed.heartbeat) as step:
             if _size(request["state"]) + _size(entry) > MAX_STATE // 2:
-                step.journal.entries.clear()  # the earlier steps still have them
+                step.journal.replace([])  # the earlier steps still have them
             step.reply.fields = effects or {}
             step.execution.warn("workflow.aborted", {"reason": _reason(error)})
             handled = bool(failed.execution.registered)
@@ -176,5 +182,9 @@ def _reason(error: BaseException) -> str:
     return _errors.summary((error.__cause__ or error) if isinstance(error, RunFailed) else error)
 
 
+def _parse(leftover: dict[str, bytes]) -> Object:
+    return {name: _json.loads(items.decode() or "[]") for name, items in leftover.items()}
+
+
 def _size(value: Any) -> int:
-    return len(_json.utf8(_json.dumps(value)))
+    return len(_json.to_bytes(value))

@@ -41,12 +41,13 @@ class Gathers:
         self._execution = execution
         self.interrupted_by: BaseException | None = None  # has cut a branch short, so the workflow cannot succeed
         self._all: list[_Gather] = []
+        self._sound_at = 0  # the scheduler's count of failures when no gather was failing
         self._doomed: list[_Gather] = []
         self._interruption: Operation[None] | None = None
 
     @property
     def doomed(self) -> bool:
-        return any(not gather.operation._done for gather in self._doomed)
+        return bool(self._doomed) and any(not gather.operation._done for gather in self._doomed)
 
     def add(self, branches: list[Operation[Any]]) -> Operation[Any]:
         execution = self._execution
@@ -64,12 +65,23 @@ class Gathers:
             return tuple([await branch for branch in branches])
 
         gather = execution.spawn("gather", wait())
+        while self._all and self._all[-1].operation._done:
+            self._all.pop()
+        if any(branch._error is not None for branch in branches):
+            self._sound_at = -1
         self._all.append(_Gather(gather, branches, execution.journal.entry))
         return gather
 
     def failing(self) -> list[_Gather]:
         """Returns each gather that still waits although a branch has failed."""
-        return [gather for gather in self._all if not gather.operation._done and gather.failures]
+        failures = self._execution.scheduler.failures
+        if failures == self._sound_at:
+            return []
+
+        self._all = [gather for gather in self._all if not gather.operation._done]
+        failing = [gather for gather in self._all if gather.failures]
+        self._sound_at = -1 if failing else failures
+        return failing
 
     def mark_doomed(self) -> None:
         self._doomed = self.failing()
@@ -96,6 +108,9 @@ class Gathers:
     def advance(self) -> None:
         """Begins or ends an interruption. It is called when all code waits."""
         execution, scheduler = self._execution, self._execution.scheduler
+        if not self._doomed:
+            return
+
         self.interrupt()
         scheduler.run()
         if self._interruption is None or execution.open:

@@ -2,13 +2,30 @@
 
 from __future__ import annotations
 
-from typing import Any
+from collections.abc import Iterable
+from typing import Any, NamedTuple
 
+from . import _json, _memory
 from ._errors import Stuck
 from ._json import Object
 
 VERSION_KEY = "postrider_journal"
 VERSION = 4
+
+ENTRIES = b',"journal":['
+_OPENING = f'{{"{VERSION_KEY}":{VERSION}'.encode()
+_STOPS = ("cancel", "abort")
+
+
+class Encoded(NamedTuple):
+    """A state as JSON, in parts, so that a step does not copy its entries. It is valid until the journal's next state."""
+
+    head: bytes
+    entries: bytes | bytearray = b""
+    end: bytes = b"]}"
+
+    def parse(self) -> Any:
+        return _json.loads(b"".join(self).decode())
 
 
 class Journal:
@@ -23,7 +40,7 @@ class Journal:
             raise Stuck(f"the run's journal has version {state[VERSION_KEY]}; update this SDK with postrider sdk")
 
         self.entries: list[Object] = list(state["journal"])
-        self.changes: list[str] = state.get("changed", [])
+        self.changes: list[str] = list(state.get("changed", ()))
         self.next: Object | None = state.get("next")  # an entry that is committed, but not yet applied
 
         upgraded = state[VERSION_KEY] < 4
@@ -47,10 +64,47 @@ class Journal:
         self.live = False
         self._position = 0
 
+        self.stops = _stops(self.entries)
+        self.text = bytearray()  # the JSON of the first entries
+        self.memory = 0  # an estimate for those entries, in bytes
+        self.faithful = True  # a replay would give the code the values that it holds
+        self._encoded = 0
+        self._encoded_next = b""
+
+    def resume(self, rest: Object | None) -> bool:
+        """Continues from the state that was last returned, or from a later one that has only the additional entries.
+
+        It returns false if the known entries might replay differently in that state.
+        """
+        self.started = True
+        if rest is None:
+            self.next = self.next and _json.loads(self._encoded_next.decode())
+            return True
+
+        basis = rest.get(VERSION_KEY), rest.get("changed", []), rest.get("original_name"), rest.get("inherited", 0)
+        if basis != (VERSION, self.changes, self.original_name, len(self._inherited)) or "outcome" in rest:
+            return False
+
+        self.next = rest.get("next")
+        self.entries += rest["journal"]
+        self.stops += _stops(rest["journal"])
+        return not any(entry and entry["kind"] in ("start", "abort") for entry in [*rest["journal"], self.next])
+
+    def replace(self, entries: list[Object]) -> None:
+        self.entries, self._inherited = entries, {}
+        self.rewritten()
+
+    def rewritten(self, entry: Object | None = None) -> None:
+        """Must follow a change of an entry, unless that is the current one."""
+        if entry is not self.entry:
+            self.text, self.memory, self._encoded = bytearray(), 0, 0
+
     def begin(self, entry: Object, live: bool) -> None:
         self.entry, self.live, self._position = entry, live, 0
         if live:
             self.entries.append(entry)
+            if entry.get("kind") in _STOPS:
+                self.stops.append(entry)
 
     @property
     def legacy(self) -> bool:
@@ -95,12 +149,31 @@ class Journal:
             f"{recorded}; restore the old code or guard the change with ctx.changed, then resume the run"
         )
 
-    def state(self, **status: Any) -> Object:
-        """Returns the state to store. The status comes first, so that people see it."""
-        optional = {**status, "changed": self.changes, "next": self.next, "original_name": self.original_name}
-        optional["inherited"] = self._inherited and sum(id(entry) in self._inherited for entry in self.entries)
-        return {
-            VERSION_KEY: VERSION,
-            **{key: value for key, value in optional.items() if value},
-            "journal": list(self.entries),
-        }
+    def state(self, **status: bytes) -> Encoded:
+        """Returns the state to store. The status, whose members are JSON, comes first so that people see it."""
+        if self._encoded < len(self.entries):
+            added = _json.to_bytes(self.entries[self._encoded :])[1:-1]
+            self.text += b"," + added if self._encoded else added
+            self.memory += _memory.of_json(added)
+            self._encoded = len(self.entries)
+
+        self._encoded_next = member(self.next)
+        members = {**status, "changed": member(self.changes), "next": self._encoded_next}
+        members.update(original_name=member(self.original_name), inherited=member(len(self._inherited)))
+        parts = [b',"%s":%s' % (name.encode(), value) for name, value in members.items() if value]
+        return Encoded(b"".join([_OPENING, *parts, ENTRIES]), self.text)
+
+
+def member(value: Any) -> bytes:
+    """Encodes a member of the state. An empty one is left out."""
+    return _json.to_bytes(value) if value else b""
+
+
+def array(items: Iterable[bytes]) -> bytes:
+    """Is like member, for a list of items that are already JSON."""
+    joined = b",".join(items)
+    return joined and b"[%s]" % joined
+
+
+def _stops(entries: list[Object]) -> list[Object]:
+    return [entry for entry in entries if entry["kind"] in _STOPS]

@@ -50,6 +50,16 @@ def loads(text: str) -> Any:
         return json.loads(text, parse_float=_parse_float, parse_int=_parse_int)
 
 
+def split(text: str) -> tuple[Any, str]:
+    """Parses the value with which a text begins, and also returns the rest."""
+    value, end = _decoder.raw_decode(text)
+    return value, text[end:]
+
+
+def to_bytes(value: Any) -> bytes:
+    return utf8(dumps(value))
+
+
 def utf8(text: str) -> bytes:
     """Encodes JSON text. A lone surrogate becomes the escape that it arrived as."""
     return text.encode("utf-8", "backslashreplace")

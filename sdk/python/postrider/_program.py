@@ -7,6 +7,7 @@ import sys
 from typing import Any, Callable
 
 from . import _errors, _hints, _journal, _json, _pydantic, _schema, _warnings
+from ._cache import Cache
 from ._errors import Broken, Refused, StepError, Stuck
 from ._flow import WorkflowAgent
 from ._handler import HandlerAgent
@@ -90,24 +91,30 @@ class Program:
         """Returns the agent and the run of each connect trigger."""
         return [(agent.name, run) for agent in self.agents.values() for _, run in agent.rules("connect")]
 
-    def step(self, request: Object, heartbeat: Callable[[], None] = lambda: None) -> str:
-        """Answers one request of the agent protocol."""
+    def step(self, request: Object) -> str:
+        """Answers one request of the agent protocol, without a cache."""
+        return b"".join(self.answer(request, lambda: None)).decode()
+
+    def answer(self, request: Object, heartbeat: Callable[[], None], cache: Cache | None = None) -> list[Any]:
+        """Returns the bytes of a reply, in parts."""
         if problem := self._unsupported(request.get("features", [])):
-            return _json.dumps({"id": request["id"], "error": {"code": "retryable", "message": problem}})
+            return _encode(request, {"error": {"code": "retryable", "message": problem}})
 
         agent = self.agents.get(request["agent"]) or self._former_workflow(request)
         token = in_step.set(True)
         try:
             if agent is None:
                 raise self._missing(request["agent"])
-            return _json.dumps({"id": request["id"], **agent.step(request, heartbeat)})
+            if cache is not None and isinstance(agent, WorkflowAgent):
+                return _encode(request, cache.step(agent, request, heartbeat))
+            return _encode(request, agent.step(request, heartbeat))
         except KeyboardInterrupt:
             raise
         except BaseException as failure:
             # A workflow never gives up an input because of a bug. If it is unattended, it has tried to abort.
             unattended = request.get("unattended") and not isinstance(agent, WorkflowAgent)
             error = _unattended_error(failure) if unattended else _attended_error(failure, agent)
-            return _json.dumps({"id": request["id"], "error": error})
+            return _encode(request, {"error": error})
         finally:
             in_step.reset(token)
 
@@ -142,6 +149,14 @@ class Program:
         }
         used = ", ".join(name for name in uses if uses[name])
         return f"the app needs Postrider 0.4.0 or later, because it uses {used}" if used else None
+
+
+def _encode(request: Object, fields: Object) -> list[Any]:
+    reply = {"id": request["id"], **fields}
+    if not isinstance(reply.get("state"), _journal.Encoded):
+        return [_json.to_bytes(reply)]
+    state = reply.pop("state")
+    return [_json.to_bytes(reply)[:-1], b',"state":', *state, b"}"]
 
 
 def _describe_agent(agent: HandlerAgent | WorkflowAgent) -> Object:

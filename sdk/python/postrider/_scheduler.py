@@ -100,7 +100,10 @@ class Scheduler:
         self.cancelled: Cancelled | None = None  # what an await has raised, even if the workflow has caught it
         self._error: BaseException | None = None
         self._ready: deque[Callable[[], None]] = deque()
-        self._coroutines: list[Coroutine[Any, Any, Any]] = []
+        self.failures = 0  # the number of operations that have ended with an error
+        self.coroutines: dict[int, Coroutine[Any, Any, Any]] = {}  # the unfinished ones, by index
+        self.moved: set[int] = set()  # the coroutines that have run since the set was cleared
+        self._spawned = 0
         self._last: Coroutine[Any, Any, Any] | None = None
         self._running = -1  # the index of a coroutine
         self._informed: set[int] = set()  # the coroutines that have seen Cancelled
@@ -121,6 +124,7 @@ class Scheduler:
 
     def finish(self, operation: Operation[Any], value: Any = None, error: BaseException | None = None) -> None:
         operation._done, operation._value, operation._error = True, value, error
+        self.failures += error is not None
         self._ready.extend(operation._waiters)
 
     def failed(self, error: BaseException) -> Operation[Any]:
@@ -131,8 +135,8 @@ class Scheduler:
     def spawn(self, coroutine: Coroutine[Any, Any, T]) -> Operation[T]:
         """Runs a coroutine until it first waits, and returns an operation for its result."""
         task: Operation[T] = Operation(self)
-        index = len(self._coroutines)
-        self._coroutines.append(coroutine)
+        index, self._spawned = self._spawned, self._spawned + 1
+        self.coroutines[index] = coroutine
         if self.branch_saw_cancelled:
             self._informed.add(index)
 
@@ -167,8 +171,8 @@ class Scheduler:
         self.halted, self._last = True, None
         hook, sys.unraisablehook = sys.unraisablehook, lambda _: None  # reports a coroutine that never lets go
         try:
-            while self._coroutines:
-                _close(self._coroutines.pop())
+            while self.coroutines:
+                _close(self.coroutines.popitem()[1])
         finally:
             sys.unraisablehook = hook
 
@@ -176,12 +180,14 @@ class Scheduler:
         if self.halted:
             return
 
-        coroutine, self._running = self._coroutines[index], index
+        coroutine, self._running = self.coroutines[index], index
         try:
             awaited = coroutine.send(None)
         except StopIteration as end:
+            del self.coroutines[index]
             self.finish(task, end.value)
         except (Failure, Uncertain, Cancelled, Restart) as error:
+            del self.coroutines[index]
             self.finish(task, error=error)
         except BaseException as bug:  # other branches must not act while this one is broken
             if isinstance(bug, RuntimeError) and "event loop" in str(bug) and FOREIGN_AWAIT not in str(bug):
@@ -189,6 +195,7 @@ class Scheduler:
             self.halt(bug)
         else:
             self._last = coroutine
+            self.moved.add(index)
             if isinstance(awaited, Operation):
                 awaited._waiters.append(lambda: self._advance(index, task))
             else:

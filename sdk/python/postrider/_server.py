@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
+import contextvars
+import gc
 import io
 import os
 import queue
@@ -9,12 +12,15 @@ import shlex
 import sys
 import threading
 from collections.abc import Iterator
-from typing import Any, BinaryIO
+from typing import Any, BinaryIO, Callable
 
-from . import _failure, _json
+from . import _cache, _failure, _json
 from ._json import Object
 from ._program import Program
 from ._tool import Call, Outcome
+
+_BUFFER = 1 << 18
+_MAX_IDLE_THREADS = 16
 
 
 def serve(program: Program) -> None:
@@ -22,21 +28,23 @@ def serve(program: Program) -> None:
         command = shlex.quote(f"python3 {shlex.quote(sys.argv[0])}")
         sys.exit(f"This program is a Postrider app. Run it with: postrider dev --app {command}")
 
+    cache = _cache.Cache(_cache.configured_limit())
     requests, replies = _take_pipes()
-    with replies:
-        _Server(program, replies).run(_messages(requests))
+    gc.freeze()  # the collector need not visit the program's modules again
+    with replies, contextlib.closing(cache):
+        _Server(program, replies, cache).run(_messages(requests, cache))
 
 
-def _messages(requests: BinaryIO) -> Iterator[Object]:
+def _messages(requests: BinaryIO, cache: _cache.Cache) -> Iterator[Object]:
     with requests:
         for line in requests:
-            if line.strip():
-                yield _json.loads(line.decode())
+            if not line.isspace():
+                yield cache.parse(line)
 
 
 def _take_pipes() -> tuple[BinaryIO, BinaryIO]:
     """Moves the protocol away from stdin and stdout, where the application and its child processes could disturb it."""
-    requests, replies = os.fdopen(os.dup(0), "rb"), os.fdopen(os.dup(1), "wb")
+    requests, replies = os.fdopen(os.dup(0), "rb", _BUFFER), os.fdopen(os.dup(1), "wb", _BUFFER)
     with open(os.devnull, "rb") as nothing:
         os.dup2(nothing.fileno(), 0)
     os.dup2(2, 1)
@@ -46,11 +54,45 @@ def _take_pipes() -> tuple[BinaryIO, BinaryIO]:
     return requests, replies
 
 
+class _Threads:
+    """Performs each call at once, on an idle thread or else a new one. A call starts without context variables."""
+
+    def __init__(self, perform: Callable[[Object], None]) -> None:
+        self._perform, self._closed = perform, False
+        self._threads: dict[threading.Thread, queue.SimpleQueue[Object | None]] = {}
+        self._idle: list[queue.SimpleQueue[Object | None]] = []
+
+    def start(self, request: Object) -> None:
+        if self._idle:  # only this thread removes items
+            return self._idle.pop().put(request)
+
+        inbox: queue.SimpleQueue[Object | None] = queue.SimpleQueue()
+        inbox.put(request)
+        thread = threading.Thread(target=self._work, args=[inbox], daemon=False)
+        thread.start()
+        self._threads = {**{t: q for t, q in self._threads.items() if t.is_alive()}, thread: inbox}
+
+    def join(self) -> None:
+        self._closed = True
+        for inbox in self._threads.values():
+            inbox.put(None)
+        for thread in self._threads:
+            thread.join()
+
+    def _work(self, inbox: queue.SimpleQueue[Object | None]) -> None:
+        while (request := inbox.get()) is not None:
+            contextvars.Context().run(self._perform, request)
+            del request
+            if len(self._idle) >= _MAX_IDLE_THREADS or self._closed:
+                return
+            self._idle.append(inbox)
+
+
 class _Server:
-    def __init__(self, program: Program, replies: BinaryIO) -> None:
-        self._program, self._replies = program, replies
+    def __init__(self, program: Program, replies: BinaryIO, cache: _cache.Cache) -> None:
+        self._program, self._replies, self._cache = program, replies, cache
         self._lock = threading.Lock()
-        self._calls: list[threading.Thread] = []
+        self._calls = _Threads(self._perform)
 
     def run(self, messages: Iterator[Object]) -> None:
         """Handles all messages, and waits for the calls in flight."""
@@ -61,8 +103,7 @@ class _Server:
                 else:
                     self._handle(message)
         finally:
-            for thread in self._calls:
-                thread.join()
+            self._calls.join()
 
     def _run_exclusive(self, first: Object, rest: Iterator[Object]) -> None:
         """Gives this thread to the tools with concurrency=1. Another thread handles the rest, so pings are answered."""
@@ -95,16 +136,14 @@ class _Server:
     def _handle(self, message: Object) -> None:
         if "jsonrpc" not in message:
             heartbeat = {"id": message["id"], "heartbeat": True}
-            reply = self._program.step(message, lambda: self._write(_json.dumps(heartbeat)))
+            reply = self._program.answer(message, lambda: self._write(_json.to_bytes(heartbeat)), self._cache)
             sys.stdout.flush()  # the node attributes output to the step in flight
             sys.stderr.flush()
-            self._write(reply)
+            self._write(*reply)
         elif "id" not in message or "method" not in message:
             pass  # also a cancellation: a function cannot be interrupted, and its response tells the node that it has ended
         elif message["method"] == "tools/call":
-            thread = threading.Thread(target=self._perform, args=[message], daemon=False)
-            thread.start()
-            self._calls = [*(t for t in self._calls if t.is_alive()), thread]
+            self._calls.start(message)
         else:
             self._respond(message, self._describe(message["method"], message.get("params") or {}))
 
@@ -146,9 +185,9 @@ class _Server:
 
     def _respond(self, request: Object, result: Any) -> None:
         body = {"error": {"code": -32601, "message": "method not found"}} if result is None else {"result": result}
-        self._write(_json.dumps({"jsonrpc": "2.0", "id": request["id"], **body}))
+        self._write(_json.to_bytes({"jsonrpc": "2.0", "id": request["id"], **body}))
 
-    def _write(self, line: str) -> None:
+    def _write(self, *parts: bytes) -> None:
         with self._lock:
-            self._replies.write(_json.utf8(line) + b"\n")
+            self._replies.writelines((*parts, b"\n"))
             self._replies.flush()

@@ -12,6 +12,8 @@ from . import (
     _failure,
     _guard,
     _hints,
+    _isolation,
+    _journal,
     _json,
     _notes,
     _output,
@@ -49,12 +51,15 @@ class Definition(Protocol):
     name: str
     tools: Tools
     warned: set[str]
+    shared: _isolation.Shared
 
     @property
     def data(self) -> _hints.Field | None: ...
 
 
 class Step:
+    """Takes one step. If the cache keeps it, it takes later steps of the run too."""
+
     def __init__(self, agent: Definition, request: Object, heartbeat: Callable[[], None]) -> None:
         self.agent, self.request, self.heartbeat = agent, request, heartbeat
         self.journal = Journal(request["state"], request.get("original_name"))
@@ -67,6 +72,11 @@ class Step:
         self.error: BaseException | None = None  # what the function has raised
         self.outcome: Object | None = None  # how the run has ended
         self.restart: Restart | None = None
+        self.replayed = False  # the code has matched the journal
+        self.repeated = False  # the step has been taken before, and has printed its output then
+        self.abandoned = False  # an abort has taken its place
+        self._applied = self.journal.first  # the number of entries
+        self._resumed_from: tuple[bytes, Object | None, int] | None = None
         self._stderr = sys.stderr  # which a replay does not mute
         self._side_effects: set[str] = set()
 
@@ -76,12 +86,43 @@ class Step:
         return self
 
     def __exit__(self, *_: object) -> None:
-        self.reply.enabled = self.execution.in_run = False
         try:
             with _output.muted():
-                self.execution.scheduler.close()
+                self.execution.discard()
         finally:
             _guard.active.reset(self._token)
+
+    def can_resume(self) -> bool:
+        """Reports whether the suspended workflow is what a replay would build, and can wait without affecting others."""
+        journal, scheduler = self.journal, self.execution.scheduler
+        if not self.started or self.outcome or self.restart or self.abandoned or journal.aborted or scheduler.halted:
+            return False
+        if self._side_effects or not journal.faithful or not self.agent.shared.allows_keeping():
+            return False
+        return not any(map(_isolation.in_with_block, map(scheduler.coroutines.get, scheduler.moved)))
+
+    def suspend(self) -> None:
+        """Forgets what belongs to the finished step."""
+        self.request, self._resumed_from, self.reply.fields, self.execution.registered = {}, None, {}, []
+        self.reply.enabled = self.journal.live = self.repeated = False
+        self.journal.asker, self.journal.leftover = self.asker, None
+        self.execution.scheduler.moved.clear()
+
+    def resume(self, request: Object, heartbeat: Callable[[], None], head: bytes, rest: Object | None) -> bool:
+        """Prepares a later step; see Journal.resume. head belongs to the last state that this workflow has returned."""
+        self.request, self.heartbeat = self.agent.tools.with_plain_result(request), heartbeat
+        if not self.journal.resume(rest):
+            return False
+        self._resumed_from = head, rest, len(self.journal.entries)
+        self.replay()
+        return True
+
+    def stored_state(self) -> Any:
+        """Returns the state with which the step has begun."""
+        if self._resumed_from is None:
+            return self.request["state"]
+        head, rest, length = self._resumed_from
+        return {**(rest or _journal.Encoded(head).parse()), "journal": self.journal.entries[:length]}
 
     def misused(self, error: BaseException) -> BaseException:
         scheduler = self.execution.scheduler
@@ -108,23 +149,36 @@ class Step:
 
     def cancellation(self) -> str | None:
         """Returns the error of a run that has been cancelled."""
-        reasons = [entry["reason"] for entry in self.journal.entries if entry["kind"] == "cancel"]
+        if not self.journal.stops and not self.request.get("cancelled"):
+            return None
+
+        reasons = [entry["reason"] for entry in self.journal.stops if entry["kind"] == "cancel"]
         if self.request.get("cancelled"):
             reasons.append(self.request["input"]["data"]["reason"])
-        aborts = (entry["error"] for entry in self.journal.entries if entry.get("cause") == "cancelled")
+        aborts = (entry["error"] for entry in self.journal.stops if entry.get("cause") == "cancelled")
         return cancellation_text(reasons[0]) if reasons else next(aborts, None)
 
     def replay(self) -> None:
+        """Applies the entries that the code has not seen."""
         self.reply.enabled = False
-        with _output.muted(), _errors.quiet():
-            for entry in self.journal.entries[self.journal.first :]:
-                self._apply(entry, live=False)
-                if self.journal.expected is not None:
-                    raise self.journal.mismatch(self.execution.scheduler.waiting_at() or self.agent.name, "waits")
-        self.execution.fingerprints.check()
+        if entries := self.journal.entries[self._applied :]:
+            self.execution.fingerprints.expect(entries)
+            with _output.muted(), _errors.quiet():
+                for entry in entries:
+                    self._apply(entry, live=False)
+                    if self.journal.expected is not None:
+                        raise self.journal.mismatch(self.execution.scheduler.waiting_at() or self.agent.name, "waits")
+            self.execution.fingerprints.check()
+        self.replayed = True
 
     def take(self, refused: bool = False) -> Object:
         """Applies the input after a replay. refused says that the node has refused the undo whose turn it is."""
+        if not self.repeated:
+            return self._take(refused)
+        with _output.muted():
+            return self._take(refused)
+
+    def _take(self, refused: bool) -> Object:
         if self.outcome is not None or self.journal.ended:
             raise Refused("the workflow has ended; rewind the run, or start another")
 
@@ -194,6 +248,7 @@ class Step:
         return entry
 
     def _apply(self, entry: Object, live: bool) -> None:
+        self._applied += 1
         self.execution.begin(entry, live)
         if entry["kind"] == "start":
             self._start(entry)
@@ -333,22 +388,28 @@ class Step:
         if id is None or function is None:
             return
 
+        waiting, shared = self.execution.open[id], self.agent.shared
+        args, kwargs = waiting.arguments()
+        variables = self.execution.sites and shared.snapshot_captured(function)
+
         self.execution.in_run, self.reply.enabled = True, False
         token = _guard.active.set(None)
         try:
             with _output.heartbeats(self.heartbeat):
-                value = _tool.finish(function())
+                value = _isolation.new_context().run(lambda: _tool.finish(function(*args, **kwargs)))
         except Failure as failure:
             self.journal.next = _result(id, "error", None, **_failure.answer(failure))
         except Exception as error:
             raise RunFailed from error
         else:
-            waiting = self.execution.open[id]
             data, note = _transfer.result(waiting.hint, value, f"{self.agent.name}: ctx.{waiting}")
             self.journal.next = {**_result(id, "ok", data), **_notes.field(note)}
         finally:
             self.execution.in_run = False
             _guard.active.reset(token)
+
+        if variables and variables != shared.snapshot_captured(function):  # a replay would not repeat the change
+            self.journal.faithful = False
 
     def _is_doomed(self) -> bool:
         """Reports whether a gather has begun to wait only to raise an error that the workflow will not handle."""
@@ -357,7 +418,7 @@ class Step:
             return False
 
         def new_step() -> Step:
-            return Step(self.agent, {**self.request, "state": _json.copy(self.journal.state())}, self.heartbeat)
+            return Step(self.agent, {**self.request, "state": self.journal.state().parse()}, self.heartbeat)
 
         return bool(execution.gathers.failing()) and _trial.is_doomed(new_step)
 
@@ -370,18 +431,19 @@ class Step:
     def _next(self) -> Object:
         """Returns the reply's state and next."""
         journal, execution = self.journal, self.execution
+        unread = _journal.member(execution.count_unread())
         if self.outcome is not None:
-            state = journal.state(outcome=self.outcome, unread=execution.count_unread())
+            state = journal.state(outcome=_journal.member(self.outcome), unread=unread)
             return {"state": state, "next": "done" if "result" in self.outcome else "fail"}
 
         if self.restart is not None:
-            journal.entries = [{key: e[key] for key in _INPUT_FIELDS if key in e} for e in execution.unread]
+            journal.replace([{key: e[key] for key in _INPUT_FIELDS if key in e} for e in execution.unread])
             journal.changes, journal.next = [], _start(self.restart.data, self.asker)
-            return {"state": journal.state(waiting=["restart"], unread=execution.count_unread()), "next": "continue"}
+            return {"state": journal.state(waiting=b'["restart"]', unread=unread), "next": "continue"}
 
         leftover = {} if journal.aborted else execution.leftover()  # an abort entry needs no code to replay
-        state = journal.state(waiting=self._waiting(), unread=execution.count_unread(), **leftover)
-        fields = {"state": state, "next": "wait"}
+        waiting = execution.listing.waiting() if self.started else b'["start"]'
+        fields = {"state": journal.state(waiting=waiting, unread=unread, **leftover), "next": "wait"}
         if (failed := execution.find("resume")) is not None:
             fields["pause"] = f"the compensation {execution.open[failed].name} has failed; resume the run to retry it"
         if failed or journal.next or execution.find("run") or execution.find("turn"):

@@ -56,6 +56,6 @@ async def _perform(execution: Execution, undo: Object, started: Operation[Any] |
         if in_flight:
             return in_flight.pop()
         checksum = execution.journal.failed_checksum(undo["name"]) or undo["checksum"]
-        return execution.call(undo["effect"], checksum, compensation=True)
+        return execution.call(undo["effect"], checksum, compensation=True, brief=True)
 
     await execution.repeat(attempt, undo.get("retry", 0), undo.get("backoff", 0), compensation=True)

@@ -8,6 +8,7 @@ import decimal
 import enum
 import functools
 import operator
+import pickle
 import uuid
 from collections import deque
 from collections.abc import Mapping
@@ -91,6 +92,14 @@ def clone(value: Any, change: Callable[[Any], Any] | None = None) -> Any:
         if hasattr(value, name):
             object.__setattr__(copied, name, clone(getattr(value, name), change))
     return copied
+
+
+def freeze(value: Any) -> Callable[[], Any]:
+    """Returns a function that makes deep copies of the value as it is now. Pickling is many times faster than deepcopy."""
+    try:
+        return functools.partial(pickle.loads, pickle.dumps(value))
+    except Exception:  # a local class, for example
+        return functools.partial(copy.deepcopy, copy.deepcopy(value))
 
 
 def _is_plain_tuple(value: tuple[Any, ...]) -> bool:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import copy
 import enum
 import functools
 import sys
@@ -10,7 +9,7 @@ from collections.abc import Awaitable, Coroutine
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Callable, NoReturn, TypeVar, cast, overload
 
-from . import _effects, _fingerprints, _guard, _hints, _json, _notes, _schema, _time, _undo
+from . import _effects, _fingerprints, _guard, _hints, _json, _notes, _schema, _time, _undo, _values
 from ._effects import Effects, Reply
 from ._errors import Cancelled
 from ._execution import Execution, Selected
@@ -81,7 +80,7 @@ def _guarded(method: F) -> F:
 
 
 class Workflow(Effects):
-    """What a workflow can do. Each step runs the function again from its start, and replays the recorded results.
+    """What a workflow can do. Any step may run the function again from its start, and replay the recorded results.
 
     So the function must do the same each time. Get times from now, and everything else that varies from call or run.
     """
@@ -129,7 +128,9 @@ class Workflow(Effects):
         """
         request = self._tools.request(tool, args, kwargs, timeout=timeout, retry=retry, backoff=backoff != "1s")
         hint = Any if request.tool is None else request.tool.result
-        attempt = functools.partial(self._execution.call, *self._prepare(request, timeout, bool(retry)), hint=hint)
+        brief = not getattr(self._tools.by_name.get(request.name), "approve", False)
+        call, checksum = self._prepare(request, timeout, bool(retry))
+        attempt = functools.partial(self._execution.call, call, checksum, hint=hint, brief=brief)
         operation = self._with_retries(f"call {request.name}", attempt, retry, backoff)
 
         previous, self._latest_calls[request.name] = self._latest_calls.get(request.name), operation
@@ -184,11 +185,11 @@ class Workflow(Effects):
         detail = execution.defaults.checksum([args, kwargs]) if args or kwargs else ""
 
         # The function gets copies, because a replay would not repeat what it does to them.
-        bound = functools.partial(function, *copy.deepcopy(args), **copy.deepcopy(kwargs))
+        arguments = _values.freeze((args, kwargs))
         hint = _result_hint(function)
 
         def attempt() -> Operation[Any]:
-            id, operation = execution.start("run", name, detail, hint=hint, function=bound)
+            id, operation = execution.start("run", name, detail, hint=hint, function=function, arguments=arguments)
             if id is not None and mark is not None and (moved := execution.fingerprints.record(id, mark)):
                 execution.scheduler.halt(moved)
             return operation
@@ -373,7 +374,7 @@ class Workflow(Effects):
         if self._reply.enabled or ((later or self._checks) and not self._execution.journal.legacy):
             arguments = self._tools.encode(request, check=self._reply.enabled)
         else:
-            arguments = _json.encode(request.arguments)
+            arguments = _json.encode(request.arguments) if later or self._checks else None
 
         call = {"tool": request.name, "args": arguments, "parallel": True}
         if timeout is not None:

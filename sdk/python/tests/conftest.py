@@ -3,8 +3,9 @@ import sys
 from pathlib import Path
 
 import pytest
+from processes import Pool
 
-from postrider import App, Failure, Sim, _errors
+from postrider import App, Failure, Sim, _cache, _errors, _simnode
 
 TESTDATA = Path(__file__).parents[3] / "testdata" / "sdk"
 
@@ -19,6 +20,29 @@ def warnings(capsys):
     """Returns a function that lists the SDK's warnings since its last call."""
     _errors._warned.clear()
     return lambda: [line[9:] for line in capsys.readouterr().err.splitlines() if line.startswith("warning: ")]
+
+
+@pytest.fixture
+def use_pool(monkeypatch):
+    """Returns a function that makes Sim take its steps in a new Pool, or without a cache if limit is 0."""
+    pools = []
+
+    def use(*args, **options):
+        pools.append(Pool(*args, **options))
+        monkeypatch.setattr(_simnode, "_exchange", pools[-1].exchange)
+        return pools[-1]
+
+    yield use
+    for pool in pools:
+        pool.close()
+
+
+@pytest.fixture
+def always_resume(monkeypatch):
+    """Turns off the replays that look for nondeterminism, which would leave few steps of a short run to the cache."""
+    monkeypatch.setattr(_cache.Cache, "_is_useful", lambda *_: True)
+    monkeypatch.setattr(_cache._Kept, "is_due", lambda *_: False)
+    monkeypatch.setattr(_cache._Kept, "needs_check_before_waiting", lambda *_: False)
 
 
 def step(app, agent, state=None, input=None, **fields):

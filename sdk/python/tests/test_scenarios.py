@@ -84,8 +84,7 @@ class Scenario:
         assert self.sim.uncertain == want
 
 
-@pytest.mark.parametrize("name", SCENARIOS)
-def test_scenario(name):
+def play(name):
     scenario = Scenario()
     for step in SCENARIOS[name]:
         for key, value in step.items():
@@ -93,7 +92,21 @@ def test_scenario(name):
                 getattr(scenario, "check_" + key)(value)
             else:
                 scenario.act(key, value)
+    return scenario
 
+
+@pytest.mark.parametrize("name", SCENARIOS)
+def test_the_cache_changes_no_reply(name, use_pool, always_resume):
+    replies = []
+    for options in ({"limit": 0}, {}, {"seed": name}):
+        replies.append(use_pool(**options).replies)
+        play(name)
+    assert replies[0] == replies[1] == replies[2]
+
+
+@pytest.mark.parametrize("name", SCENARIOS)
+def test_scenario(name):
+    scenario = play(name)
     if path := os.environ.get("SCENARIO_OUTCOMES"):  # for the comparison with a node
         with open(path, "a") as file:
             print(json.dumps({name: scenario.outcome()}), file=file)

@@ -179,7 +179,7 @@ def test_run_sends_heartbeats(monkeypatch):
     app = app_of(flow)
     request = {"id": "i", "tenant": "t", "run": "r", "agent": "flow", "step": 2, "now": "", "input": None}
     request["state"] = step(app, "flow", None, {"type": "start", "data": None})["state"]
-    assert app._program.agents["flow"].step(request, beat.set)["state"]["next"]["data"] is True
+    assert app._program.agents["flow"].step(request, beat.set)["state"].parse()["next"]["data"] is True
 
 
 def test_restart_bounds_the_journal_drops_undo_and_still_answers():

@@ -1,0 +1,244 @@
+"""Keeps suspended workflows between steps, so that a step need not replay its journal.
+
+A kept workflow is valid if the bytes of its entries begin the request's journal. So it does not matter which process has
+taken the steps since, or whether a reply was committed. docs/reference/sdk.md lists when a step replays all the same.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import sys
+import time
+from collections import OrderedDict
+from typing import Any, Callable, NamedTuple
+
+from . import _isolation, _journal, _json, _memory
+from ._errors import StepError
+from ._flow import WorkflowAgent
+from ._json import Object
+from ._step import Step
+
+SETTING = "POSTRIDER_SDK_CACHE_MIB"
+
+_DEFAULT_MIB = 16
+_MAX_IDLE_SECONDS = 300
+_SHORT = 16  # a journal with fewer entries is cheap to replay
+_MAX_SHORT = 128  # a process does not learn that another has ended a run, and most runs are short
+_MAX_NOTES = 4096  # of checked call sites, and of runs that are too large
+_OBJECTS_PER_STEP = 8  # the average effort for measuring a workflow's variables
+
+_STATE = b',"state":'
+
+_Key = tuple[Any, ...]
+
+
+def configured_limit() -> int:
+    """Returns the bound in bytes. It exits if the setting is invalid."""
+    text = os.environ.get(SETTING) or str(_DEFAULT_MIB)
+    if not (text.isascii() and text.isdigit()):
+        sys.exit(f"{SETTING} must be a whole number of MiB, or 0 to turn the cache off, not {text!r}")
+    return int(text) << 20
+
+
+class _Kept:
+    """A workflow from one full replay until the next."""
+
+    def __init__(self, agent: WorkflowAgent, request: Object, heartbeat: Callable[[], None]) -> None:
+        self.agent, self.step = agent, Step(agent, agent.tools.with_plain_result(request), heartbeat)
+        self.context = _isolation.new_context()
+        self.context.run(self.step.__enter__)
+        self.step.execution.sites = self.sites = _isolation.Sites()
+        self.replayed = len(self.step.journal.entries)
+        self.head = b""  # of the state in its last reply
+        self.shared: _isolation.Snapshot | None = None
+        self.used = 0.0
+        self.size = self._variables = self._measure_at = self._known_sites = 0
+
+    def is_due(self, entries: int) -> bool:
+        return entries >= 2 * self.replayed
+
+    def needs_check_before_waiting(self) -> bool:
+        """Reports whether a long wait is worth a full replay. In a loop, these cost a constant amount per step."""
+        entries = len(self.step.journal.entries)
+        return entries < _SHORT or 2 * entries > 3 * self.replayed or not self.sites.live <= self.sites.replayed
+
+    def measure(self, limit: int) -> None:
+        journal, execution = self.step.journal, self.step.execution
+        if len(journal.entries) >= self._measure_at or len(self.sites.live) > self._known_sites:
+            others = [self.step, self.step.context, execution, execution.scheduler, *self.agent.shared.values()]
+            self._variables, objects = _memory.reachable([*execution.holdings(), self.context], others, limit)
+            self._measure_at = len(journal.entries) + objects // _OBJECTS_PER_STEP
+            self._known_sites = len(self.sites.live)
+        self.size = _memory.WORKFLOW + self._variables + journal.memory + 3 * len(self.head)
+
+    def close(self) -> None:
+        shared = self.agent.shared
+        before = shared.snapshot()
+        self.context.run(self.step.__exit__)
+        if shared.snapshot() != before:  # a finally block restores something, which other runs would have seen
+            shared.isolated = False
+
+
+class _Match(NamedTuple):
+    """Takes the place of a request's state if that continues a kept workflow."""
+
+    kept: _Kept
+    line: bytes
+    rest: Object | None  # the state without the known entries, or None if it is that of the last reply
+
+
+class Cache:
+    def __init__(self, limit: int) -> None:
+        self._limit, self._size = limit, 0
+        self._kept: OrderedDict[_Key, _Kept] = OrderedDict()  # least recently used first
+        self._short: OrderedDict[_Key, None] = OrderedDict()
+        self._checked: set[int] = set()  # the call sites that a full replay has passed
+        self._too_large: dict[int, int] = {}  # by the hash of a key, the number of entries at that time
+
+    def parse(self, line: bytes) -> Object:
+        """Parses a message, except for the entries that a kept workflow already has."""
+        try:
+            request = self._match(line) if self._kept else None
+        except ValueError:  # the line has another layout
+            request = None
+        return request or _json.loads(line.decode())
+
+    def step(self, agent: WorkflowAgent, request: Object, heartbeat: Callable[[], None]) -> Object:
+        """Answers a request from parse, as agent.step would."""
+        if not self._limit or request.get("replay"):
+            return agent.step(request, heartbeat)
+
+        key, match, repeated = _key(request), request["state"], False
+        if isinstance(match, _Match):
+            if self._kept.get(key) is match.kept and self._resume(match, request, heartbeat):
+                kept = self._remove(key)
+                reply = self._take(kept)
+                if not (_waits_long(kept, reply) and kept.needs_check_before_waiting()):
+                    return self._finish(key, kept, reply)
+                kept.close()
+                repeated = True
+            request = _json.loads(match.line.decode())
+
+        self._drop(key)
+        kept = _Kept(agent, request, heartbeat)
+        kept.step.repeated = repeated
+        reply = self._take(kept)
+        if len(self._checked) > _MAX_NOTES:
+            self._checked.clear()
+        self._checked |= kept.sites.replayed
+        return self._finish(key, kept, reply)
+
+    def close(self) -> None:
+        self._drop_all()
+
+    def _match(self, line: bytes) -> Object | None:
+        # A search only proposes a position. The text before it parses only if that is at the expected depth.
+        start = line.index(_STATE)
+        request: Object = _json.loads(line[:start].decode() + "}")
+        key, start = _key(request), start + len(_STATE)
+        if (kept := self._kept.get(key)) is None:
+            return None
+
+        same_head, known = line.startswith(kept.head, start), kept.step.journal.text
+        entries = start + len(kept.head) if same_head else line.index(_journal.ENTRIES, start) + len(_journal.ENTRIES)
+        if not line.startswith(known, entries):
+            return None
+
+        rest, tail = None, line[entries + len(known) :].decode()
+        if not (same_head and tail.startswith("]}")):
+            rest = _json.loads(line[start:entries].decode() + "]}")
+            rest["journal"], tail = _json.split("[0" + tail)  # 0 stands for the known entries
+            del rest["journal"][0]
+
+        request.update(_json.loads('{"state":{' + (tail[1:] if rest is None else tail)))
+        if request["state"] != {} or request.get("replay") or _key(request) != key:
+            return None
+        request["state"] = _Match(kept, line, rest)
+        return request
+
+    def _resume(self, match: _Match, request: Object, heartbeat: Callable[[], None]) -> bool:
+        """Brings a kept workflow up to the request's state. It returns false if the step needs a full replay."""
+        kept, rest = match.kept, match.rest
+        journal, shared = kept.step.journal, kept.agent.shared
+        if request.get("attempt", 1) > 1 or time.monotonic() - kept.used > _MAX_IDLE_SECONDS:
+            return False
+        if kept.is_due(len(journal.entries) + len(rest["journal"] if rest else ())) or kept.shared != shared.snapshot():
+            return False
+
+        with contextlib.suppress(Exception, StepError):  # the full replay reports it
+            return kept.context.run(kept.step.resume, request, heartbeat, kept.head, rest)
+        return False
+
+    def _take(self, kept: _Kept) -> Object:
+        try:
+            return kept.context.run(kept.agent.take, kept.step)
+        except BaseException:
+            kept.close()
+            raise
+        finally:
+            if not kept.step.replayed:  # an earlier replay may have passed these sites by chance
+                self._checked -= kept.sites.replayed
+                kept.sites.replayed.clear()
+
+    def _finish(self, key: _Key, kept: _Kept, reply: Object) -> Object:
+        """Keeps or closes a workflow after its step, and returns the reply."""
+        kept.head = reply["state"].head
+        if not (self._is_useful(kept, reply) and kept.step.can_resume() and self._fits(key, kept)):
+            kept.close()
+            return reply
+
+        kept.step.suspend()
+        kept.used, kept.shared = time.monotonic(), kept.agent.shared.snapshot()
+        self._kept[key] = kept
+        self._size += kept.size
+        if len(kept.step.journal.entries) < _SHORT:
+            self._short[key] = None
+
+        if len(self._short) > _MAX_SHORT:
+            self._drop(next(iter(self._short)))
+        while self._size > self._limit or kept.used - next(iter(self._kept.values())).used > _MAX_IDLE_SECONDS:
+            self._drop(next(iter(self._kept)))
+        return reply
+
+    def _is_useful(self, kept: _Kept, reply: Object) -> bool:
+        entries = len(kept.step.journal.entries)
+        if kept.is_due(entries) or not kept.sites.live <= self._checked:
+            return False
+        return entries >= _SHORT or not _waits_long(kept, reply)
+
+    def _fits(self, key: _Key, kept: _Kept) -> bool:
+        entries = len(kept.step.journal.entries)
+        if self._too_large and entries // 2 < self._too_large.get(hash(key), 0) <= entries:  # measuring it is slow
+            return False
+
+        kept.measure(self._limit)
+        if kept.size > self._limit:
+            if len(self._too_large) > _MAX_NOTES:
+                self._too_large.clear()
+            self._too_large[hash(key)] = entries
+        return kept.size <= self._limit
+
+    def _remove(self, key: _Key) -> _Kept:
+        kept = self._kept.pop(key)
+        self._short.pop(key, None)
+        self._size -= kept.size
+        return kept
+
+    def _drop(self, key: _Key) -> None:
+        if key in self._kept:
+            self._remove(key).close()
+
+    def _drop_all(self) -> None:
+        for key in list(self._kept):
+            self._drop(key)
+
+
+def _key(request: Object) -> _Key:
+    """Returns all that a replay takes from a request, apart from the state."""
+    get = request.get
+    return get("tenant"), get("run"), get("branch"), get("agent"), bool(get("unattended")), *get("features", ())
+
+
+def _waits_long(kept: _Kept, reply: Object) -> bool:
+    return reply["next"] == "wait" and not kept.step.abandoned and not kept.step.execution.expects_input_soon()
