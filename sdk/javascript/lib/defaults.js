@@ -13,16 +13,17 @@ import { Invalid, decode, validate } from "./validate.js";
 /** @import { Keys } from "./places.js" */
 
 /**
- * Decodes an entry's data with the defaults that it has recorded for a reader. keep records the new ones.
+ * Decodes an entry's data with the defaults that it has recorded for a reader. keep records the new ones, and reports
+ * whether there are any.
  * @param {Validator | undefined} validator
  * @param {json.Fields} entry
  * @param {string} reader An operation's ID, or "start". Several receives may read one input with different validators.
  * @param {string} path
  * @param {unknown} data The entry's, as the validator should get it.
- * @returns {{ value: any, keep: () => void }}
+ * @returns {{ value: any, keep: () => boolean }}
  */
 export function decodeEntry(validator, entry, reader, path, data) {
-  if (validator === undefined) return { value: json.copy(data), keep() {} };
+  if (validator === undefined) return { value: json.copy(data), keep: () => false };
 
   const recorded = entry.defaults?.[reader] ?? {};
   let pass = new Pass(validator, data, path, recorded);
@@ -40,7 +41,9 @@ export function decodeEntry(validator, entry, reader, path, data) {
   }
 
   const keep = () => {
-    if (Object.keys(pass.added).length > 0) (entry.defaults ??= {})[reader] = { ...recorded, ...pass.added };
+    if (Object.keys(pass.added).length === 0) return false;
+    (entry.defaults ??= {})[reader] = { ...recorded, ...pass.added };
+    return true;
   };
   return { value, keep };
 }

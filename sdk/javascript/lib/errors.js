@@ -124,6 +124,9 @@ export class Untraced extends Stuck {}
 /** This code cannot take any step of the run, whatever the input. */
 export class Broken extends Stuck {}
 
+/** A kept workflow disagrees with the journal or with a replay, so the step is taken again without it. */
+export class Diverged extends Error {}
+
 /** A function in ctx.run has thrown the cause. Unlike the workflow's own code, it may succeed in a retry. */
 export class RunFailed extends Error {}
 

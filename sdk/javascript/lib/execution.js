@@ -1,4 +1,4 @@
-// The operations of a workflow, rebuilt in each step by applying the journal's entries to its code.
+// The operations of a workflow, built by applying the journal's entries to its code.
 
 import { Branches } from "./branches.js";
 import { CHILDREN, Children } from "./children.js";
@@ -23,6 +23,7 @@ import { Reading } from "./values.js";
 
 const MAX_REFUSALS = 10_000;
 const MAX_BACKOFF = 300; // in seconds
+const LONG_SLEEP_MS = 60_000;
 
 /** How the node's error starts if a tool outside the app has acted, but its result is too large or unreadable. */
 const PERFORMED = /^(the tool ran|the call was performed), but /;
@@ -34,17 +35,19 @@ const PERFORMED = /^(the tool ran|the call was performed), but /;
  * @property {import("./validate.js").Validator} [validator] Of the result.
  * @property {boolean} [compensation]
  * @property {(value: any) => unknown} [match] Of a receive.
- * @property {() => unknown} [fn] Of a run.
+ * @property {import("./tool.js").AnyFunction} [fn] Of a run.
+ * @property {unknown[]} [args] Of a run.
  * @property {Fields} [call] Of a call: its tool and arguments.
  * @property {Stuck} [stranded] Of a call: why the tool could not perform it any more.
  * @property {Fields} [child] Of an ask: the agent and the run to cancel with this one.
  * @property {boolean} [detach]
+ * @property {boolean} [brief] It usually ends within seconds.
  */
 
 /**
  * An operation that waits for an entry.
  * @typedef {Wait & { label: string, operation: Operation, timer?: boolean, abandoned?: boolean, cancelling?: boolean,
- *   receive?: import("./races.js").Candidate }} Open
+ *   receive?: import("./races.js").Candidate, stored?: Fields }} Open
  */
 
 export class Execution {
@@ -65,6 +68,8 @@ export class Execution {
   acted = [];
   /** The compensation has left an action in place. */
   incomplete = false;
+  /** @type {Set<string> | undefined} Collects the call sites of new operations. */
+  sites;
 
   #request;
   #tools;
@@ -96,6 +101,27 @@ export class Execution {
   }
 
   /**
+   * Forgets what belongs to the previous step, so that everything is as after a replay.
+   * @param {Fields} request
+   */
+  nextStep(request) {
+    this.#request = request;
+    this.#lateActs = [];
+    this.registered = [];
+    this.reply.fields = {};
+    this.fingerprints.load(this.journal.first);
+    this.signatures.load(this.journal.first);
+  }
+
+  /**
+   * @param {string} operation Without a topic or a type, which may differ each time.
+   * @param {Error} [origin] Its whole stack counts, because one helper function may start all operations.
+   */
+  noteSite(operation, origin) {
+    this.sites?.add(`${operation} ${String((origin ?? new Error()).stack).replace(/ \(index \d+\)/g, "")}`);
+  }
+
+  /**
    * Records an operation, or compares it with the journal. It returns undefined if the workflow has halted.
    * @param {string} operation
    * @param {() => string | undefined} [where]
@@ -123,6 +149,7 @@ export class Execution {
     }
 
     this.record(`${action} ${checksum}`);
+    if (this.journal.live) this.noteSite("message");
     if (this.journal.live && this.scheduler.cancellation()) {
       this.#lateActs.push({ line: this.scheduler.caller(), trace: this.scheduler.flow.running });
     }
@@ -162,6 +189,7 @@ export class Execution {
     const label = `${wait.kind} ${wait.name}`.trimEnd();
     const id = this.record(`${label} ${detail}`.trimEnd());
     if (id !== undefined) this.open.set(id, { label, operation, ...wait });
+    if (this.journal.live) this.noteSite(wait.call || wait.fn ? label : wait.kind, operation.origin);
     if (["sleep", "receive", "select"].includes(wait.kind)) this.branches.waits.push({ label, operation });
     else if (wait.kind !== "run" && this.stopped === undefined) this.races.act(this.inputs.unread);
     return { id, operation };
@@ -174,14 +202,16 @@ export class Execution {
    */
   call(call, current, fields) {
     const { checksum, stranded } = this.signatures.recorded(call.tool, current);
-    const { id, operation } = this.start({ kind: "call", name: call.tool, call, stranded, ...fields }, checksum);
+    const brief = !this.#tools.byName.get(call.tool)?.options.approve;
+    const { id, operation } = this.start({ kind: "call", name: call.tool, call, stranded, brief, ...fields }, checksum);
     if (id !== undefined) this.reply.add("calls", { id, ...call });
     return operation;
   }
 
   /** @param {Fields} due */
   sleep(due, compensation = false) {
-    const { id, operation } = this.start({ kind: "sleep", name: "", compensation });
+    const duration = due.at ? Date.parse(due.at) - Date.parse(this.journal.entry.now) : parseInt(due.in);
+    const { id, operation } = this.start({ kind: "sleep", name: "", compensation, brief: duration < LONG_SLEEP_MS });
     if (id !== undefined) this.setTimer(id, due);
     return operation;
   }
@@ -267,12 +297,11 @@ export class Execution {
 
   /** Returns what must be finished if the code is given up. */
   leftover() {
-    const open = [...this.open]
-      .filter(([, { kind, timer }]) => timer || kind === "call" || kind === "ask")
-      .map(([id, { kind, name, timer, compensation, child, detach, cancelling }]) => {
-        return { id, kind, name, ...withoutEmpty({ timer, compensation, child, detach, cancelling }) };
-      });
-    return { undo: [...this.undo], open: [...open, ...this.children.timedOut] };
+    const open = [];
+    for (const [id, waiting] of this.open) {
+      if (waiting.timer || waiting.kind === "call" || waiting.kind === "ask") open.push(describe(id, waiting));
+    }
+    return { undo: [...this.undo], open: open.concat(this.children.timedOut) };
   }
 
   /**
@@ -337,7 +366,7 @@ export class Execution {
     const { data, form } = entry;
     const sent = { data, form, notes: notesIn(entry.types), lenient: true, legacy: journal.isInherited };
 
-    let keep = () => {};
+    let keep = () => false;
     const reading = new Reading(validator, sent, path, (input) => {
       const decoded = decodeEntry(validator, entry, reader, path, input);
       keep = decoded.keep;
@@ -351,7 +380,7 @@ export class Execution {
       const fromCode = kind !== "call" && (entry.types || (entry === journal.entry && (input === null || input.from)));
       if (journal.live && fromCode) reading.audit(`${label} in ${agent}`);
 
-      keep();
+      if (keep() && entry !== journal.entry) journal.text.rewrite(entry);
       if (entry.kind !== "result" && !entry.types) this.reply.conversions.fromOutside(reading.input, reading.value);
       return reading.handTo(this.reply.conversions);
     };
@@ -424,4 +453,18 @@ export class Execution {
   get(id) {
     return /** @type {Open} */ (this.open.get(id));
   }
+}
+
+/**
+ * Returns an open operation as the state lists it. An unchanged one gets the same object, whose text is then reused.
+ * @param {string} id
+ * @param {Open} waiting
+ */
+function describe(id, waiting) {
+  const { stored, timer, cancelling } = waiting;
+  if (stored && !stored.timer === !timer && !stored.cancelling === !cancelling) return stored;
+
+  const { kind, name, compensation, child, detach } = waiting;
+  waiting.stored = { id, kind, name, ...withoutEmpty({ timer, compensation, child, detach, cancelling }) };
+  return waiting.stored;
 }

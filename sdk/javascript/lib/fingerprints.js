@@ -20,7 +20,7 @@ export class Fingerprints {
   #journal;
   #scheduler;
   /** @type {Set<Mark>} The latest version of each recorded function. */
-  #recorded;
+  #recorded = new Set();
   /** @type {Set<Mark>} The functions that the code has passed. */
   #current = new Set();
   /** @type {Set<Mark>} Their earlier versions. */
@@ -37,7 +37,13 @@ export class Fingerprints {
   constructor(journal, scheduler) {
     this.#journal = journal;
     this.#scheduler = scheduler;
-    this.#recorded = new Set(journal.allNotes("functions").map(([, marks]) => marks.at(-1)));
+    this.load(0);
+  }
+
+  /** @param {number} first The index of the first entry whose notes are new. */
+  load(first) {
+    this.#changes.clear();
+    for (const [, marks] of this.#journal.allNotes("functions", first)) this.#recorded.add(marks.at(-1));
   }
 
   /**
@@ -62,6 +68,7 @@ export class Fingerprints {
       this.#change(old, mark);
     }
 
+    if (journal.live) this.#recorded.add(mark);
     if (old !== mark && marks.push(mark) > VERSIONS) marks.shift();
     for (const version of marks) (version === mark ? this.#current : this.#replaced).add(version);
     return original;

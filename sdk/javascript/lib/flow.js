@@ -72,7 +72,7 @@ export class Trace {
   }
 }
 
-/** The promises of one step. */
+/** The promises of one execution of a workflow. */
 export class Flow {
   /** @type {Cause} */
   cause = {};
@@ -86,11 +86,15 @@ export class Flow {
   keepsSites = false;
   /** @type {Trace[]} The callbacks that have started nothing, and whose results nothing reads. */
   deadEnds = [];
+  /** No step is running the code. */
+  suspended = false;
+  /** Something besides the journal may have affected the code, so it must not continue in another step. */
+  disturbed = false;
 
   /** @type {Trace | undefined} The promise whose callback is running. */
   running;
 
-  /** @param {Promise<unknown>} promise One from outside the step counts as settled. */
+  /** @param {Promise<unknown>} promise One from outside the workflow counts as settled. */
   trace(promise) {
     const trace = Traced.get(promise);
     return trace?.flow === this ? trace : Object.assign(new Trace(this), { settled: true });
@@ -156,6 +160,7 @@ export function tracePromises(currentFlow) {
       const { flow, parent, origin } = trace;
       [running, clock] = [trace, flow.clock];
       trace.ran = true;
+      flow.disturbed ||= flow.suspended;
       flow.running = trace;
       flow.batch = [];
       flow.untraced = false;

@@ -70,7 +70,8 @@ export class Gathers {
 
   /** Returns each gather that still waits although a branch has failed. */
   failing() {
-    return this.#all.filter((gather) => !gather.operation.done && failureOf(gather));
+    this.#all = this.#all.filter(({ operation }) => !operation.done);
+    return this.#all.filter(failureOf);
   }
 
   markDoomed() {
@@ -138,5 +139,6 @@ export class Gathers {
  * @param {Gather} [gather]
  */
 export function failureOf(gather) {
-  return gather?.branches.map(({ error }) => error).find(isFailed);
+  const error = gather?.branches.find(({ error }) => error !== undefined && isFailed(error))?.error;
+  return isFailed(error) ? error : undefined;
 }

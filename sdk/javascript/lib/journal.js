@@ -1,6 +1,7 @@
 // A workflow's stored state. docs/reference/sdk.md describes its format, which both SDKs share.
 
 import { Stuck } from "./errors.js";
+import { JournalText } from "./journaltext.js";
 import { isObject, withoutEmpty } from "./json.js";
 
 /** @import { Fields } from "./json.js" */
@@ -26,6 +27,32 @@ export class Journal {
   position = 0;
   /** The entry is replayed with the older rules for values. */
   isInherited = false;
+  text = new JournalText();
+
+  /** @type {Fields[]} */
+  entries = [];
+  /** @type {string[]} */
+  changes = [];
+  /** @type {Fields | undefined} An entry that is committed, but not yet applied. */
+  next;
+  /** The index at which the step's replay begins. The code has seen the earlier entries, or has been given up. */
+  first = 0;
+
+  // These describe the request's state, without the entry of the current step.
+  started = false;
+  ended = false;
+  aborted = false;
+  hasInputs = false;
+  /** @type {Fields | undefined} */
+  asker;
+  /** @type {Fields | undefined} */
+  cancel;
+  /** @type {Leftover | undefined} */
+  leftover;
+
+  /** @type {Fields | undefined} The latest start or abort. */
+  #start;
+  #loaded = 0;
 
   /**
    * @param {unknown} state
@@ -40,30 +67,55 @@ export class Journal {
       throw new Stuck(`the run's journal has version ${state.postrider_journal}; update this SDK with postrider sdk`);
     }
 
-    /** @type {Fields[]} */
-    this.entries = [...state.journal];
-    /** @type {string[]} */
-    this.changes = [...(state.changed ?? [])];
-    /** @type {Fields | undefined} An entry that is committed, but not yet applied. */
-    this.next = state.next;
-
     const upgraded = state.postrider_journal < 4;
     /** @type {number} How many entries an SDK has written whose rules for values were different. */
-    this.inherited = upgraded ? this.entries.length : (state.inherited ?? 0);
+    this.inherited = upgraded ? state.journal.length : (state.inherited ?? 0);
     /** @type {string | undefined} */
     this.originalName = upgraded ? originalName : state.original_name;
+    this.#load(state);
+  }
 
-    const start = [...this.entries, this.next].findLast((entry) => entry?.kind === "start" || entry?.kind === "abort");
+  /**
+   * Continues with a later state whose journal begins with these entries. It reports whether a replay of that state
+   * would have read them in the same way.
+   * @param {Fields} state
+   */
+  resume(state) {
+    const [applied, changes] = [this.entries.length, String(this.changes)];
+    this.live = false;
+    this.#load(state);
+    if (this.first >= applied) return false;
+
+    this.first = applied;
+    return (
+      state.postrider_journal === VERSION &&
+      (state.inherited ?? 0) === this.inherited &&
+      state.original_name === this.originalName &&
+      String(this.changes) === changes
+    );
+  }
+
+  /** @param {Fields} state */
+  #load(state) {
+    this.entries = [...state.journal];
+    this.changes = [...(state.changed ?? [])];
+    this.next = state.next;
+
+    for (this.first = 0; this.#loaded < this.entries.length; this.#loaded++) {
+      const entry = this.entries[this.#loaded];
+      if (entry.kind === "start" || entry.kind === "abort") this.#start = entry;
+      if (entry.kind === "abort") this.first = this.#loaded;
+      if (entry.kind === "cancel") this.cancel ??= entry;
+      if (entry.kind === "input") this.hasInputs = true;
+    }
+
+    const start = this.next?.kind === "start" ? this.next : this.#start;
     this.started = start !== undefined;
     this.ended = "outcome" in state;
     this.aborted = start?.kind === "abort";
-    /** A replay begins at the latest abort, because the code before it has been given up. */
-    this.first = start && this.aborted ? this.entries.indexOf(start) : 0;
-    /** @type {Fields | undefined} */
     this.asker = start?.asker;
 
     const known = state.postrider_journal > 1 && !this.ended && !this.aborted;
-    /** @type {Leftover | undefined} */
     this.leftover = known ? { undo: state.undo ?? [], open: state.open ?? [] } : undefined;
   }
 
@@ -146,10 +198,11 @@ export class Journal {
 
   /**
    * @param {Topic} topic
+   * @param {number} first The index of the first entry to read.
    * @returns {[string, any][]}
    */
-  allNotes(topic) {
-    return this.entries.flatMap((entry) => Object.entries(entry.js?.[topic] ?? {}));
+  allNotes(topic, first) {
+    return this.entries.slice(first).flatMap((entry) => Object.entries(entry.js?.[topic] ?? {}));
   }
 
   /**

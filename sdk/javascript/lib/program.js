@@ -73,10 +73,13 @@ export class Program {
    * Answers one request of the agent protocol. A handler's answer is not a promise, which saves time.
    * @param {json.Fields} request
    * @param {() => void} [heartbeat]
-   * @returns {string | Promise<string>}
+   * @param {import("./cache.js").Cache} [cache] It has parsed the request. Only with it may the answer be bytes.
+   * @returns {string | Promise<string | Buffer[]>}
    */
-  step(request, heartbeat = () => {}) {
-    const agent = this.agents.get(request.agent) ?? this.#formerWorkflow(request);
+  step(request, heartbeat = () => {}, cache) {
+    const declared = this.agents.get(request.agent);
+    const slot = declared?.kind === "workflow" && !request.replay ? cache?.take(request) : undefined;
+    const agent = declared ?? this.#formerWorkflow(request);
     const answer = (/** @type {json.Fields} */ fields) => json.stringify({ id: request.id, ...fields });
 
     // A workflow never gives up an input because of a bug. If it is unattended, it has tried to abort.
@@ -91,9 +94,11 @@ export class Program {
       if (agent === undefined) throw this.#missing(request.agent);
       /** @type {import("./scope.js").Scope} */
       const scope = { step: true };
-      const fields = within(scope, () => agent.step(request, heartbeat));
+      const fields = within(scope, () => agent.step(request, heartbeat, slot));
       if (scope.misuse) throw scope.misuse;
-      return fields instanceof Promise ? fields.then(answer).catch(fail) : answer(fields);
+      if (!(fields instanceof Promise)) return answer(fields);
+      if (!cache || !slot) return fields.then(answer).catch(fail);
+      return fields.then((reply) => cache.keep(request, slot, { id: request.id, ...reply })).catch(fail);
     } catch (error) {
       return fail(error);
     }

@@ -28,9 +28,10 @@ export class Operation {
   onWait;
   /** @type {{ site: Error, trace: import("./flow.js").Trace } | undefined} A then that was added as soon as it existed. */
   callback;
+  /** Has the stack of its creator. */
+  origin;
 
   #scheduler;
-  #origin;
   /** @type {(value: unknown) => void} */
   #resolve = ignore;
   /** @type {(error: unknown) => void} */
@@ -44,13 +45,13 @@ export class Operation {
   /** @param {Scheduler} scheduler */
   constructor(scheduler) {
     this.#scheduler = scheduler;
-    this.#origin = scheduler.latest;
+    this.origin = scheduler.latest;
     this.trace = scheduler.flow.trace(this.promise);
   }
 
   /** The line that has created it. */
   get line() {
-    return location(this.#origin) ?? "an unknown line";
+    return location(this.origin) ?? "an unknown line";
   }
 
   /** @param {unknown} value */
@@ -77,6 +78,7 @@ export class Operation {
     this.onWait = undefined;
     this.observed = true;
     this.waiters++;
+    if (this.#scheduler.ended) this.#scheduler.flow.disturbed = true;
     if (this.error instanceof Cancelled) this.#scheduler.cancelled.push(this);
     if (onWait && !this.#scheduler.halted) this.#scheduler.guard(onWait);
     return this.#scheduler.halted ? new Promise(ignore) : this.promise;
@@ -142,6 +144,7 @@ export class Scheduler {
   sideEffect = ignore;
   slipped = 0;
   muted = true;
+  live = false;
   /** Whether it gets the stack of each promise, which is slow. */
   tracing = false;
   /** Once it has halted, the code has no effects, and its operations never finish. */
@@ -172,6 +175,12 @@ export class Scheduler {
   /** @param {Error} declaration */
   constructor(declaration) {
     this.latest = declaration;
+  }
+
+  /** Lets the code continue in another step. */
+  nextStep() {
+    this.halted = this.ended = this.live = this.#reported = false;
+    this.muted = true;
   }
 
   /** Runs until all code waits. It throws the error that has halted the workflow, if any. */
@@ -213,7 +222,7 @@ export class Scheduler {
 
   /** @param {unknown} error */
   halt(error) {
-    this.halted = true;
+    this.halted = this.flow.disturbed = true;
     this.#bug ??= { error };
   }
 
@@ -271,6 +280,7 @@ export class Scheduler {
 
   /** @param {unknown} error */
   uncaught(error) {
+    this.flow.disturbed = true; // only a replay tells whether a later step has handled the rejection
     if (this.#reported) log(`code that a workflow has left behind threw ${detail(error)}`.trimEnd());
     else if (isFailed(error)) this.unawaited.push(error);
     else if (!isExpected(error)) this.halt(error);

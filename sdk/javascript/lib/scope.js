@@ -17,6 +17,7 @@ const { setImmediate } = globalThis; // a test may replace both with fakes
  * @property {(action: string, line?: string) => void} sideEffect
  * @property {number} slipped The flow's clock when the code last read a member that ctx or an operation lacks.
  * @property {boolean} muted Output is discarded.
+ * @property {boolean} live The code has reached the step's own entry, where foreign promises are reported.
  * @property {(error: unknown) => void} uncaught
  * @property {boolean} tracing It wants promised to be called.
  * @property {(error: unknown) => void} halt
@@ -86,12 +87,14 @@ export async function isolate(workflow, body) {
   if (!interceptsErrors) interceptErrors();
   if (isolated++ === 0) {
     restores = [mute(process.stdout), mute(process.stderr), refuseFetch(), ...COMBINATORS.map(observe)];
-    restores.push(tracePromises(() => scopes.getStore()?.workflow?.flow));
+    restores.push(watchPromises());
   }
   try {
     await undefined; // see microtasks
+    workflow.flow.suspended = false;
     await scopes.run({ workflow }, body);
   } finally {
+    workflow.flow.suspended = true;
     if (--isolated === 0) restores.forEach((restore) => restore());
     await new Promise((resolve) => setImmediate(resolve));
   }
@@ -179,12 +182,17 @@ const PROMISED = /^\s+at (new Promise |.*node:.*(promises|undici|webcrypto))/m;
 const BOOKKEEPING = "node:internal/process/promises";
 
 let watchers = 0;
+let stopTracing = () => {};
 let watching = true;
 const hook = createHook({
   init(_id, type) {
     const workflow = watching && type !== "Microtask" ? scopes.getStore()?.workflow : undefined;
     if (workflow === undefined) return;
     if (type === "PROMISE" && !workflow.tracing) return;
+
+    // The callback of a timer or of I/O could change the workflow's variables after the step.
+    if (type !== "TickObject") workflow.flow.disturbed = true;
+    if (!workflow.live) return;
 
     const stack = withStack(() => new Error(), 30);
     if (type === "PROMISE") return workflow.promised(stack);
@@ -194,17 +202,18 @@ const hook = createHook({
   },
 });
 
-/**
- * Reports foreign promises to the observer while the body runs.
- * @param {() => Promise<void>} body
- */
-export async function watchForeign(body) {
-  if (watchers++ === 0) hook.enable();
-  try {
-    await body();
-  } finally {
-    if (--watchers === 0) hook.disable();
+/** Follows the promises of all workflows until the returned function is called. */
+export function watchPromises() {
+  if (watchers++ === 0) {
+    hook.enable();
+    stopTracing = tracePromises(() => scopes.getStore()?.workflow?.flow);
   }
+
+  return () => {
+    if (--watchers > 0) return;
+    hook.disable();
+    stopTracing();
+  };
 }
 
 /**

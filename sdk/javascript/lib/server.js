@@ -4,6 +4,7 @@ import { createRequire } from "node:module";
 import { relative } from "node:path";
 import { isatty } from "node:tty";
 import { fileURLToPath } from "node:url";
+import { Cache } from "./cache.js";
 import { detail, inApplication, log } from "./errors.js";
 import * as failure from "./failure.js";
 import { VERSION } from "./journal.js";
@@ -11,6 +12,8 @@ import * as json from "./json.js";
 import { readLines, takeOutput } from "./stdio.js";
 
 /** @import { Program } from "./program.js" */
+
+const NEWLINE = Buffer.from("\n");
 
 /** @param {Program} program */
 export function serve(program) {
@@ -27,13 +30,14 @@ export function serve(program) {
 
   const server = new Server(program);
   readLines(
-    (line) => server.handle(json.parse(line)),
+    (line) => server.handle(line),
     () => server.close(),
   );
 }
 
 class Server {
   #program;
+  #cache = Cache.from(process.env);
   #output = takeOutput();
   /** @type {Set<Promise<unknown>>} */
   #running = new Set();
@@ -45,12 +49,14 @@ class Server {
     this.#program = program;
   }
 
-  /** @param {json.Fields} message */
-  handle(message) {
+  /** @param {Buffer} line */
+  handle(line) {
+    const message = this.#cache ? this.#cache.parse(line) : json.parse(line.toString());
     const { id, method, params } = message;
     this.#program.ignored.closed = true;
     if (!("jsonrpc" in message)) {
-      this.#send(this.#program.step(message, () => this.#send(json.stringify({ id, heartbeat: true }))));
+      const heartbeat = () => this.#send(json.stringify({ id, heartbeat: true }));
+      this.#send(this.#program.step(message, heartbeat, this.#cache));
     } else if (id === undefined || method === undefined) {
       // Also a cancellation: a function cannot be interrupted, and its response tells the node that it has ended.
     } else if (method === "tools/call") {
@@ -66,9 +72,10 @@ class Server {
     this.#output("", () => process.stderr.write("", () => process.exit()));
   }
 
-  /** @param {string | Promise<string>} line */
+  /** @param {string | Buffer[] | Promise<string | Buffer[]>} line */
   #send(line) {
     if (typeof line === "string") return this.#output(`${line}\n`);
+    if (Array.isArray(line)) return this.#output([...line, NEWLINE]);
 
     const sent = line.then((text) => {
       this.#running.delete(sent);

@@ -29,9 +29,9 @@ export class Signatures {
   #tools;
   #checking;
   /** @type {[tool: string, Signature][]} */
-  #known;
+  #known = [];
   /** @type {Map<string, Default[]>} */
-  #defaults;
+  #defaults = new Map();
   /** @type {Map<string, json.Fields>} The arguments behind each checksum. */
   #arguments = new Map();
 
@@ -46,8 +46,20 @@ export class Signatures {
     this.#scheduler = scheduler;
     this.#tools = tools;
     this.#checking = checking;
-    this.#known = journal.allNotes("parameters").flatMap(([tool, all]) => all.map((/** @type {any} */ s) => [tool, s]));
-    this.#defaults = new Map(journal.allNotes("defaults"));
+    this.load(0);
+  }
+
+  /** @param {number} first The index of the first entry whose notes are new. */
+  load(first) {
+    for (const [tool, signatures] of this.#journal.allNotes("parameters", first)) {
+      for (const signature of signatures) this.#known.push([tool, signature]);
+    }
+    for (const [key, defaults] of this.#journal.allNotes("defaults", first)) this.#defaults.set(key, defaults);
+  }
+
+  /** Frees what only a replay with changed code needs. */
+  release() {
+    this.#arguments.clear();
   }
 
   /**
@@ -59,7 +71,7 @@ export class Signatures {
     const checksum = json.checksum(args);
     if (tool === undefined || tool.parameters.length === 0) return checksum;
 
-    this.#arguments.set(checksum, json.encode(args, "canonical"));
+    if (!this.#journal.live) this.#arguments.set(checksum, json.encode(args, "canonical"));
     if (!this.#known.some(([name, old]) => name === tool.name && isDeepStrictEqual(old, tool.signature))) {
       this.#known.push([tool.name, tool.signature]);
       (this.#journal.notes("parameters")[tool.name] ??= []).push(tool.signature);

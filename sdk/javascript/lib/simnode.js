@@ -584,7 +584,7 @@ export class SimNode {
  * @param {json.Fields} request
  */
 async function exchange(program, request) {
-  return json.parse(await program.step(json.parse(json.stringify(request))));
+  return json.parse(String(await program.step(json.parse(json.stringify(request)))));
 }
 
 /**

@@ -6,7 +6,14 @@ import { isMainThread } from "node:worker_threads";
 
 const { O_APPEND, O_NONBLOCK, O_RDONLY, O_WRONLY } = fs.constants;
 
-/** @type {((text: string, done?: () => void) => void) | undefined} */
+const NEWLINE = 10;
+const SPACE = 32;
+const CHUNK_BYTES = 64 << 10;
+
+/** The buffer for incomplete lines is reused up to this size. */
+const MAX_SPARE_BYTES = 4 << 20;
+
+/** @type {((text: string | Buffer[], done?: () => void) => void) | undefined} */
 let writer;
 
 // An app may print before it calls main. The node sets this variable for every app.
@@ -26,32 +33,62 @@ export function takeOutput() {
 
   const fd = move(1, O_WRONLY, "/dev/fd/2", O_WRONLY | O_APPEND);
   const socket = fd === undefined ? undefined : new Socket({ fd, readable: false, writable: true });
-  writer = socket ? (text, done) => socket.write(text, done) : write;
+  writer = (text, done) => {
+    if (!socket) return void write(typeof text === "string" ? text : Buffer.concat(text), done);
+    if (typeof text === "string") return void socket.write(text, done);
+
+    socket.cork();
+    text.forEach((part, i) => socket.write(part, i === text.length - 1 ? done : undefined));
+    socket.uncork();
+  };
   return writer;
 }
 
 /**
  * Calls a function for each line from the node, and another at the end.
- * @param {(line: string) => void} onLine
+ * @param {(line: Buffer) => void} onLine The bytes are valid only until it returns.
  * @param {() => void} onEnd
  */
 export function readLines(onLine, onEnd) {
   const fd = move(0, O_RDONLY | O_NONBLOCK, "/dev/null", O_RDONLY);
-  const input = fd === undefined ? process.stdin : new Socket({ fd, readable: true, writable: false });
+  const onData = splitLines(onLine);
 
-  // node:readline would also end a line at U+2028 in some versions.
-  let rest = "";
-  input.setEncoding("utf8");
-  input.on("data", (/** @type {string} */ chunk) => {
-    const lines = chunk.split("\n");
-    lines[0] = rest + lines[0];
-    rest = lines.pop() ?? "";
-    for (const line of lines) if (line.trim()) onLine(line);
-  });
+  const buffer = Buffer.allocUnsafeSlow(CHUNK_BYTES);
+  const onread = { buffer, callback: (/** @type {number} */ length) => (onData(buffer.subarray(0, length)), true) };
+  const options = { fd, readable: true, writable: false, onread };
+  const input = fd === undefined ? process.stdin.on("data", onData) : new Socket(options).resume();
   input.on("end", () => {
-    if (rest.trim()) onLine(rest);
+    onData(Buffer.of(NEWLINE));
     onEnd();
   });
+}
+
+/**
+ * Returns a function that takes the chunks of a stream. It skips blank lines.
+ * @param {(line: Buffer) => void} onLine
+ * @returns {(chunk: Buffer) => void}
+ */
+export function splitLines(onLine) {
+  let pending = Buffer.alloc(0);
+  let used = 0;
+
+  /** @param {Buffer} bytes */
+  function append(bytes) {
+    if (used + bytes.length > pending.length) pending = Buffer.concat([pending], 2 * used + bytes.length);
+    used += bytes.copy(pending, used);
+    return pending.subarray(0, used);
+  }
+
+  return (chunk) => {
+    let start = 0;
+    for (let end; (end = chunk.indexOf(NEWLINE, start)) >= 0; start = end + 1) {
+      const line = used > 0 ? append(chunk.subarray(start, end)) : chunk.subarray(start, end);
+      used = 0;
+      if (pending.length > MAX_SPARE_BYTES) pending = Buffer.alloc(0);
+      if (line.some((byte) => byte > SPACE)) onLine(line);
+    }
+    if (start < chunk.length) append(chunk.subarray(start));
+  };
 }
 
 /**

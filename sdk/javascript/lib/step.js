@@ -1,9 +1,11 @@
 // One step of a workflow: replay the journal, apply the input, and return only the new effects.
+//
+// A step that the cache has kept can be resumed for the next request. It then replays only the entries that it lacks.
 
 import { CHILDREN } from "./children.js";
 import { CANCEL_ANSWER, Reply, askerOf } from "./effects.js";
 import { TIMER, cancellationText, readResult, resultEntry } from "./entries.js";
-import { Failure, Refused, RunFailed, Stuck, Untraced, failureText, log } from "./errors.js";
+import { Diverged, Failure, Refused, RunFailed, Stuck, Untraced, failureText, log } from "./errors.js";
 import { Execution } from "./execution.js";
 import * as failure from "./failure.js";
 import { DOOMED } from "./gathers.js";
@@ -12,10 +14,11 @@ import * as json from "./json.js";
 import { Lifecycle } from "./lifecycle.js";
 import { typeNotes } from "./notes.js";
 import { Scheduler } from "./scheduler.js";
-import { isolate, watchForeign, within } from "./scope.js";
+import { isolate, within } from "./scope.js";
 import { REMEDY } from "./sideeffects.js";
 import { isDoomed } from "./trial.js";
 import { Reading } from "./values.js";
+import { changesCaller } from "./variables.js";
 
 const WARN_ENTRIES = 500;
 const MAX_ENTRIES = 5000;
@@ -30,6 +33,7 @@ export class Step {
   isTurn = false;
   /** @type {Set<string>} */
   #sideEffects = new Set();
+  #resumed = false;
 
   /**
    * @param {import("./workflowagent.js").WorkflowAgent} agent
@@ -44,9 +48,43 @@ export class Step {
     this.execution = new Execution(request, agent.tools, this.journal, this.reply, this.scheduler);
     this.lifecycle = new Lifecycle(agent, request, this.execution);
     this.scheduler.sideEffect = (action, line) => this.#warnSideEffect(action, line);
+    this.scheduler.flow.keepsSites = this.#hasInputs();
+  }
 
-    const isInput = request.input && request.input.type !== TIMER && !readResult(request.input, agent.tools);
-    this.scheduler.flow.keepsSites = isInput || this.journal.entries.some(({ kind }) => kind === "input");
+  /** Whether the code is exactly where a replay of the journal would leave it. */
+  get isSuspended() {
+    const { started, ending, restart } = this.lifecycle;
+    return started && !ending && !restart && this.agent.cacheable && !this.scheduler.flow.disturbed;
+  }
+
+  /** Whether the next step may be a long time away. */
+  get waitsLong() {
+    for (const { brief, kind } of this.execution.open.values()) if (brief || kind === "turn") return false;
+    return !this.journal.next && !this.lifecycle.ending;
+  }
+
+  /**
+   * Becomes the step for a request whose journal begins with this one's entries. If it reports that it cannot, it must
+   * be discarded.
+   * @param {json.Fields} request
+   */
+  resume(request) {
+    const { unattended, features } = this.request;
+    const sameRules = request.unattended === unattended && String(request.features) === String(features);
+    if (!this.isSuspended || !sameRules || !this.journal.resume(request.state)) return false;
+
+    this.request = this.lifecycle.request = request;
+    this.before = undefined;
+    this.isTurn = false;
+    this.#resumed = true;
+    this.scheduler.nextStep();
+    this.execution.nextStep(request);
+    return this.scheduler.flow.keepsSites === this.#hasInputs();
+  }
+
+  #hasInputs() {
+    const { input } = this.request;
+    return this.journal.hasInputs || Boolean(input && input.type !== TIMER && !readResult(input, this.agent.tools));
   }
 
   /** Whether the step's input begins the workflow. */
@@ -57,8 +95,18 @@ export class Step {
   /** The error of a run that has been cancelled. */
   get cancellation() {
     const { cancelled, input } = this.request;
-    const cancel = this.journal.entries.find(({ kind }) => kind === "cancel") ?? (cancelled ? input.data : undefined);
+    const cancel = this.journal.cancel ?? (cancelled ? input.data : undefined);
     return cancel ? cancellationText(cancel.reason) : undefined;
+  }
+
+  /** Replays the request's journal in a new execution, without effects or output. It throws Diverged if that fails. */
+  async verify() {
+    const step = new Step(this.agent, this.request);
+    try {
+      await step.#execute(() => step.#replay());
+    } catch {
+      throw new Diverged();
+    }
   }
 
   /** Throws if the code cannot continue the run. */
@@ -124,6 +172,7 @@ export class Step {
     try {
       await this.#execute(() => body(this));
     } catch (error) {
+      if (this.#resumed && !this.before) throw new Diverged();
       if (!(error instanceof Untraced)) throw error;
 
       // The code has started no I/O, so repeating it is as harmless as a replay.
@@ -166,6 +215,7 @@ export class Step {
       if (journal.expected !== undefined) throw journal.mismatch(scheduler.waitingAt(), "waits");
     }
     this.execution.fingerprints.check(this.agent.fn);
+    this.execution.signatures.release();
   }
 
   /** @param {boolean} refused */
@@ -186,8 +236,13 @@ export class Step {
   async #append(fields, salt = "") {
     // A new branch gives the step another ID, so an operation's ID is not reused after a rewind.
     const { id, step, now } = this.request;
-    const entry = { step, tag: json.sha256(id + salt).slice(0, 10), now, ...fields };
-    await watchForeign(() => this.lifecycle.apply(entry, true));
+    const tag = json.sha256(id + salt).slice(0, 10);
+
+    // The code must get the values that a replay will read.
+    const entry = json.parse(json.stringify({ step, tag, now, ...fields }));
+    this.scheduler.live = true;
+    await this.lifecycle.apply(entry, true);
+    this.scheduler.live = false;
     return entry;
   }
 
@@ -245,6 +300,7 @@ export class Step {
    * @param {string} [known] A library that acts after an await has no line of the app on its stack.
    */
   #warnSideEffect(action, known) {
+    this.scheduler.flow.disturbed = true;
     const line = known ?? this.scheduler.waitingAt();
     if (this.scheduler.ended || this.#sideEffects.has(line) || (!known && this.#sideEffects.size > 0)) return;
     this.#sideEffects.add(line);
@@ -295,12 +351,17 @@ export class Step {
     const id = this.execution.find("run");
     if (id === undefined) return;
 
+    // A replay discards what the function does to the workflow's variables.
+    const { label, operation, fn, args } = this.execution.get(id);
+    if (fn && changesCaller(fn, this.agent.fn)) this.scheduler.flow.disturbed = true;
+    this.execution.noteSite(`end of ${label}`, operation.origin);
+
     /** @type {import("./scope.js").Scope} */
     const scope = { runOf: this.lifecycle.context };
     let value;
     const timer = setInterval(heartbeat, HEARTBEAT_MS);
     try {
-      value = await within(scope, async () => this.execution.open.get(id)?.fn?.());
+      value = await within(scope, async () => fn?.(...json.copy(args)));
       if (scope.misuse) throw scope.misuse;
     } catch (thrown) {
       const error = scope.misuse ?? thrown;
@@ -313,7 +374,7 @@ export class Step {
     }
 
     const data = json.encode(value);
-    const owner = `ctx.${this.execution.get(id).label} in ${this.agent.name}`;
+    const owner = `ctx.${label} in ${this.agent.name}`;
     new Reading(undefined, { data, notes: typeNotes(value) }, "result").audit(owner);
     this.journal.next = resultEntry(id, "ok", data, "");
   }

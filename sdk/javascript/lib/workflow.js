@@ -38,7 +38,7 @@ const MAX_CAUGHT_RESTARTS = 100;
  */
 
 /**
- * What a workflow can do. Each step runs the function again from its start, and replays the recorded results.
+ * What a workflow can do. Any step may run the function again from its start, and replay the recorded results.
  *
  * So the function must do the same each time. Get times from now, and everything else that varies from call or run.
  */
@@ -270,6 +270,7 @@ export class Workflow extends Effects {
     if (!scheduler.halted) return scheduler.guard(body);
 
     if (scheduler.ended) {
+      scheduler.flow.disturbed = true;
       log(`${location(new Error()) ?? "the workflow"} uses ctx after its step has ended, which has no effect`);
     }
     return undefined;
@@ -380,7 +381,7 @@ export class Workflow extends Effects {
       const copies = json.copy(args);
       const attempt = () => {
         const recorded = this.#execution.stopped === undefined ? this.#execution.fingerprints.identify(fn, name) : name;
-        return this.#execution.start({ kind: "run", name: recorded, fn: () => fn(...copies) }, detail).operation;
+        return this.#execution.start({ kind: "run", name: recorded, fn, args: copies, brief: true }, detail).operation;
       };
       return this.#withRetries(`run ${name}`.trimEnd(), attempt, options);
     });

@@ -1,10 +1,11 @@
 // A workflow as an agent. It answers each request with a step, or gives up the code and performs the stored undo list.
 
 import { askerOf } from "./effects.js";
-import { Misled, Refused, RunFailed, StepError, Stuck, detail, log, summary } from "./errors.js";
+import { Diverged, Misled, Refused, RunFailed, StepError, Stuck, detail, log, summary } from "./errors.js";
 import * as json from "./json.js";
 import { watchSideEffects } from "./sideeffects.js";
 import { Step } from "./step.js";
+import { assignsShared } from "./variables.js";
 
 /** @import { Workflow } from "./workflow.js" */
 
@@ -39,6 +40,7 @@ export class WorkflowAgent {
     this.name = name;
     this.validator = validator;
     this.fn = fn;
+    this.cacheable = !assignsShared(fn);
     this.tools = tools;
     this.unattended = unattended;
   }
@@ -66,18 +68,40 @@ export class WorkflowAgent {
   /**
    * @param {json.Fields} request
    * @param {() => void} heartbeat
+   * @param {import("./cache.js").Slot} [slot]
    */
-  async step(request, heartbeat) {
+  async step(request, heartbeat, slot) {
     if (request.replay === "step") {
       throw new Stuck(`${this.name} is now a workflow, but the run was recorded by another kind of agent`);
     }
 
     watchSideEffects();
+    if (request.replay) return await new Step(this, request).check().then(() => ({}));
+
+    const kept = slot?.resume(request);
+    if (slot && kept) {
+      try {
+        const reply = await take(kept, heartbeat);
+        if (slot.claimCheck(request.state.journal.length)) await kept.verify();
+        return reply;
+      } catch (error) {
+        if (!(error instanceof Diverged)) throw error;
+      }
+    }
+
     const step = new Step(this, request);
-    if (request.replay) return await step.check().then(() => ({}));
-    if (request.unattended || step.journal.aborted || step.cancellation) return await stepOrAbort(step, heartbeat);
-    return await step.take(heartbeat);
+    slot?.begin(step);
+    return await take(step, heartbeat);
   }
+}
+
+/**
+ * @param {Step} step
+ * @param {() => void} heartbeat
+ */
+function take(step, heartbeat) {
+  const mayAbort = step.request.unattended || step.journal.aborted || step.cancellation;
+  return mayAbort ? stepOrAbort(step, heartbeat) : step.take(heartbeat);
 }
 
 /**
@@ -102,6 +126,8 @@ async function stepOrAbort(step, heartbeat) {
     reply = await step.take(heartbeat, refused);
     if (refused && !step.isTurn && mayAbort()) throw new Stuck("the node has refused the effects of a step");
   } catch (error) {
+    if (error instanceof Diverged) throw error;
+
     const { before } = step;
     if (!before && journal.leftover) return abort(step, error, journal.leftover, { singly: refused });
     if (!before || step.isTurn || !mayAbort()) throw error;
@@ -112,7 +138,10 @@ async function stepOrAbort(step, heartbeat) {
     return abort(step, error, before, { effects, singly: refused });
   }
 
-  if (step.isTurn || execution.stopped === undefined || size(reply.state) <= MAX_STATE) return reply;
+  if (step.isTurn || execution.stopped === undefined) return reply;
+
+  journal.text.print(reply.state);
+  if (journal.text.size <= MAX_STATE) return reply;
   if (step.lifecycle.ending) return { ...reply, state: { ...reply.state, inherited: undefined, journal: [] } };
   const full = new Stuck("the state has reached its size limit");
   return abort(step, full, execution.leftover(), { effects: step.reply.fields, inputApplied: true });

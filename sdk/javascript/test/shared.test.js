@@ -9,6 +9,7 @@ import { App, Paused, Sim } from "../index.js";
 import * as json from "../lib/json.js";
 import { programs } from "../lib/program.js";
 import { SimNode } from "../lib/simnode.js";
+import { assertSameReplies } from "./pool.js";
 import { step } from "./support.js";
 
 const APPS = { home };
@@ -37,6 +38,13 @@ class Scenario {
       else await this.sim[action](...(Array.isArray(value) ? value : [value]));
     } catch (error) {
       if (!(error instanceof Paused)) throw error;
+    }
+  }
+
+  async play(steps) {
+    for (const [key, value] of steps.flatMap(Object.entries)) {
+      if (key in this.checks) this.checks[key](value);
+      else await this.act(key, value);
     }
   }
 
@@ -92,14 +100,13 @@ for (const [name, steps] of Object.entries(read("scenarios.json"))) {
   test(`scenario: ${name}`, async (t) => {
     const { mock } = t.mock.method(SimNode.prototype, "deploy"); // reveals the Sim's private node
     const scenario = new Scenario();
-    for (const [key, value] of steps.flatMap(Object.entries)) {
-      if (key in scenario.checks) scenario.checks[key](value);
-      else await scenario.act(key, value);
-    }
+    await scenario.play(steps);
 
     const path = process.env.SCENARIO_OUTCOMES; // for the comparison with a node
     if (path) appendFileSync(path, `${json.stringify({ [name]: scenario.outcome(mock.calls.at(-1).this) })}\n`);
   });
+
+  test(`scenario with the cache: ${name}`, () => assertSameReplies(1, () => new Scenario().play(steps)));
 }
 
 /** Leaves out what only JavaScript records, and what is newer than a version of the journal. */

@@ -5,16 +5,18 @@
  * @property {import("./validate.js").Validator} [validator] Of the result.
  * @property {boolean} [compensation]
  * @property {(value: any) => unknown} [match] Of a receive.
- * @property {() => unknown} [fn] Of a run.
+ * @property {import("./tool.js").AnyFunction} [fn] Of a run.
+ * @property {unknown[]} [args] Of a run.
  * @property {Fields} [call] Of a call: its tool and arguments.
  * @property {Stuck} [stranded] Of a call: why the tool could not perform it any more.
  * @property {Fields} [child] Of an ask: the agent and the run to cancel with this one.
  * @property {boolean} [detach]
+ * @property {boolean} [brief] It usually ends within seconds.
  */
 /**
  * An operation that waits for an entry.
  * @typedef {Wait & { label: string, operation: Operation, timer?: boolean, abandoned?: boolean, cancelling?: boolean,
- *   receive?: import("./races.js").Candidate }} Open
+ *   receive?: import("./races.js").Candidate, stored?: Fields }} Open
  */
 export class Execution {
     /**
@@ -42,6 +44,8 @@ export class Execution {
     acted: string[];
     /** The compensation has left an action in place. */
     incomplete: boolean;
+    /** @type {Set<string> | undefined} Collects the call sites of new operations. */
+    sites: Set<string> | undefined;
     journal: import("./journal.js").Journal;
     reply: import("./effects.js").Reply;
     scheduler: import("./scheduler.js").Scheduler;
@@ -50,6 +54,16 @@ export class Execution {
     fingerprints: Fingerprints;
     signatures: Signatures;
     races: Races;
+    /**
+     * Forgets what belongs to the previous step, so that everything is as after a replay.
+     * @param {Fields} request
+     */
+    nextStep(request: Fields): void;
+    /**
+     * @param {string} operation Without a topic or a type, which may differ each time.
+     * @param {Error} [origin] Its whole stack counts, because one helper function may start all operations.
+     */
+    noteSite(operation: string, origin?: Error): void;
     /**
      * Records an operation, or compares it with the journal. It returns undefined if the workflow has halted.
      * @param {string} operation
@@ -120,11 +134,7 @@ export class Execution {
     /** Returns what must be finished if the code is given up. */
     leftover(): {
         undo: import("./undo.js").Undo[];
-        open: (Fields | {
-            id: string;
-            kind: "turn" | "call" | "run" | "ask" | "sleep" | "receive" | "select" | "resume";
-            name: string;
-        })[];
+        open: Fields[];
     };
     /**
      * Opens an operation that leftover has described.
@@ -174,7 +184,11 @@ export type Wait = {
     /**
      * Of a run.
      */
-    fn?: (() => unknown) | undefined;
+    fn?: import("./tool.js").AnyFunction | undefined;
+    /**
+     * Of a run.
+     */
+    args?: unknown[] | undefined;
     /**
      * Of a call: its tool and arguments.
      */
@@ -188,6 +202,10 @@ export type Wait = {
      */
     child?: Fields | undefined;
     detach?: boolean | undefined;
+    /**
+     * It usually ends within seconds.
+     */
+    brief?: boolean | undefined;
 };
 /**
  * An operation that waits for an entry.
@@ -199,6 +217,7 @@ export type Open = Wait & {
     abandoned?: boolean;
     cancelling?: boolean;
     receive?: import("./races.js").Candidate;
+    stored?: Fields;
 };
 import { Inputs } from "./inputs.js";
 import { Children } from "./children.js";
@@ -207,7 +226,7 @@ import { Gathers } from "./gathers.js";
 import { Fingerprints } from "./fingerprints.js";
 import { Signatures } from "./signatures.js";
 import { Races } from "./races.js";
+import type { Fields } from "./json.js";
 import { Cancelled } from "./errors.js";
 import { Operation } from "./scheduler.js";
-import type { Fields } from "./json.js";
 import { Stuck } from "./errors.js";

@@ -4,6 +4,8 @@ export class Fingerprints {
      * @param {import("./scheduler.js").Scheduler} scheduler
      */
     constructor(journal: import("./journal.js").Journal, scheduler: import("./scheduler.js").Scheduler);
+    /** @param {number} first The index of the first entry whose notes are new. */
+    load(first: number): void;
     /**
      * Records the function of the next operation, and returns the name that the operation has in the journal.
      * @param {Function} fn

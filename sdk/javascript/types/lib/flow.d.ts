@@ -51,7 +51,7 @@ export class Trace {
     /** @param {Take | undefined} take */
     carry(take: Take | undefined): void;
 }
-/** The promises of one step. */
+/** The promises of one execution of a workflow. */
 export class Flow {
     /** @type {Cause} */
     cause: Cause;
@@ -65,9 +65,13 @@ export class Flow {
     keepsSites: boolean;
     /** @type {Trace[]} The callbacks that have started nothing, and whose results nothing reads. */
     deadEnds: Trace[];
+    /** No step is running the code. */
+    suspended: boolean;
+    /** Something besides the journal may have affected the code, so it must not continue in another step. */
+    disturbed: boolean;
     /** @type {Trace | undefined} The promise whose callback is running. */
     running: Trace | undefined;
-    /** @param {Promise<unknown>} promise One from outside the step counts as settled. */
+    /** @param {Promise<unknown>} promise One from outside the workflow counts as settled. */
     trace(promise: Promise<unknown>): Trace;
     /** Notes that the running code is thrown Cancelled without an await. */
     markCancelled(): void;

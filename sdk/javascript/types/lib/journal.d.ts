@@ -20,25 +20,35 @@ export class Journal {
     position: number;
     /** The entry is replayed with the older rules for values. */
     isInherited: boolean;
+    text: JournalText;
     /** @type {Fields[]} */
     entries: Fields[];
     /** @type {string[]} */
     changes: string[];
     /** @type {Fields | undefined} An entry that is committed, but not yet applied. */
     next: Fields | undefined;
+    /** The index at which the step's replay begins. The code has seen the earlier entries, or has been given up. */
+    first: number;
+    started: boolean;
+    ended: boolean;
+    aborted: boolean;
+    hasInputs: boolean;
+    /** @type {Fields | undefined} */
+    asker: Fields | undefined;
+    /** @type {Fields | undefined} */
+    cancel: Fields | undefined;
+    /** @type {Leftover | undefined} */
+    leftover: Leftover | undefined;
     /** @type {number} How many entries an SDK has written whose rules for values were different. */
     inherited: number;
     /** @type {string | undefined} */
     originalName: string | undefined;
-    started: boolean;
-    ended: boolean;
-    aborted: boolean;
-    /** A replay begins at the latest abort, because the code before it has been given up. */
-    first: number;
-    /** @type {Fields | undefined} */
-    asker: Fields | undefined;
-    /** @type {Leftover | undefined} */
-    leftover: Leftover | undefined;
+    /**
+     * Continues with a later state whose journal begins with these entries. It reports whether a replay of that state
+     * would have read them in the same way.
+     * @param {Fields} state
+     */
+    resume(state: Fields): boolean;
     /**
      * @param {Fields} entry
      * @param {boolean} live
@@ -81,9 +91,10 @@ export class Journal {
     notes(topic: Topic): Fields;
     /**
      * @param {Topic} topic
+     * @param {number} first The index of the first entry to read.
      * @returns {[string, any][]}
      */
-    allNotes(topic: Topic): [string, any][];
+    allNotes(topic: Topic, first: number): [string, any][];
     /**
      * Describes a difference between the code at a source line and the entry that is being replayed.
      * @param {string} where
@@ -98,6 +109,7 @@ export class Journal {
         journal: Fields[];
         postrider_journal: number;
     };
+    #private;
 }
 /**
  * What an abort must finish.
@@ -108,4 +120,5 @@ export type Leftover = {
 };
 export type Topic = "classes" | "defaults" | "functions" | "parameters";
 import type { Fields } from "./json.js";
+import { JournalText } from "./journaltext.js";
 import { Stuck } from "./errors.js";

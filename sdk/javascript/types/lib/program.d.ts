@@ -30,9 +30,10 @@ export class Program {
      * Answers one request of the agent protocol. A handler's answer is not a promise, which saves time.
      * @param {json.Fields} request
      * @param {() => void} [heartbeat]
-     * @returns {string | Promise<string>}
+     * @param {import("./cache.js").Cache} [cache] It has parsed the request. Only with it may the answer be bytes.
+     * @returns {string | Promise<string | Buffer[]>}
      */
-    step(request: json.Fields, heartbeat?: () => void): string | Promise<string>;
+    step(request: json.Fields, heartbeat?: () => void, cache?: import("./cache.js").Cache): string | Promise<string | Buffer[]>;
     #private;
 }
 export type AnyAgent = import("./handler.js").HandlerAgent | WorkflowAgent;

@@ -20,6 +20,8 @@ export class Operation {
         site: Error;
         trace: import("./flow.js").Trace;
     } | undefined;
+    /** Has the stack of its creator. */
+    origin: Error;
     /** @type {Promise<any>} */
     promise: Promise<any>;
     /** The line that has created it. */
@@ -52,6 +54,7 @@ export class Scheduler {
     sideEffect: import("./scope.js").Observer["sideEffect"];
     slipped: number;
     muted: boolean;
+    live: boolean;
     /** Whether it gets the stack of each promise, which is slow. */
     tracing: boolean;
     /** Once it has halted, the code has no effects, and its operations never finish. */
@@ -70,6 +73,8 @@ export class Scheduler {
     restarting: Restart | undefined;
     /** @type {Error} Has the stack of the latest operation, or of the declaration. */
     latest: Error;
+    /** Lets the code continue in another step. */
+    nextStep(): void;
     /** Runs until all code waits. It throws the error that has halted the workflow, if any. */
     run(): Promise<void>;
     /** Resolves when all other code waits, within the same entry. Of several callers, the lowest rank continues first. */

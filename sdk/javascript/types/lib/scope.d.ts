@@ -33,11 +33,8 @@ export function microtasks(): Promise<any>;
  * @param {(original: Function, self: unknown, args: any[]) => unknown} wrapper
  */
 export function replace(object: any, name: string, wrapper: (original: Function, self: unknown, args: any[]) => unknown): () => undefined;
-/**
- * Reports foreign promises to the observer while the body runs.
- * @param {() => Promise<void>} body
- */
-export function watchForeign(body: () => Promise<void>): Promise<void>;
+/** Follows the promises of all workflows until the returned function is called. */
+export function watchPromises(): () => void;
 /**
  * What the process reports to a workflow's step.
  */
@@ -52,6 +49,10 @@ export type Observer = {
      * Output is discarded.
      */
     muted: boolean;
+    /**
+     * The code has reached the step's own entry, where foreign promises are reported.
+     */
+    live: boolean;
     uncaught: (error: unknown) => void;
     /**
      * It wants promised to be called.

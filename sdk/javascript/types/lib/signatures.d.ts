@@ -6,6 +6,10 @@ export class Signatures {
      * @param {boolean} checking The request only asks whether the code can continue the run.
      */
     constructor(journal: import("./journal.js").Journal, scheduler: import("./scheduler.js").Scheduler, tools: import("./tool.js").Tools, checking: boolean);
+    /** @param {number} first The index of the first entry whose notes are new. */
+    load(first: number): void;
+    /** Frees what only a replay with changed code needs. */
+    release(): void;
     /**
      * Notes a call or an undo that the code has requested, and returns its checksum.
      * @param {Tool | undefined} tool

@@ -15,10 +15,22 @@ export class Step {
     scheduler: Scheduler;
     execution: Execution;
     lifecycle: Lifecycle;
+    /** Whether the code is exactly where a replay of the journal would leave it. */
+    get isSuspended(): boolean;
+    /** Whether the next step may be a long time away. */
+    get waitsLong(): boolean;
+    /**
+     * Becomes the step for a request whose journal begins with this one's entries. If it reports that it cannot, it must
+     * be discarded.
+     * @param {json.Fields} request
+     */
+    resume(request: json.Fields): boolean;
     /** Whether the step's input begins the workflow. */
     get starts(): boolean;
     /** The error of a run that has been cancelled. */
     get cancellation(): string | undefined;
+    /** Replays the request's journal in a new execution, without effects or output. It throws Diverged if that fails. */
+    verify(): Promise<void>;
     /** Throws if the code cannot continue the run. */
     check(): Promise<void>;
     /**

@@ -19,7 +19,7 @@
  * @typedef {{ timeout?: time.Duration | Date, match?: (data: T) => boolean }} ReceiveOptions
  */
 /**
- * What a workflow can do. Each step runs the function again from its start, and replays the recorded results.
+ * What a workflow can do. Any step may run the function again from its start, and replay the recorded results.
  *
  * So the function must do the same each time. Get times from now, and everything else that varies from call or run.
  */

@@ -17,6 +17,7 @@ export class WorkflowAgent {
     name: string;
     validator: import("./validate.js").Validator<any> | undefined;
     fn: (ctx: Workflow, data: any) => unknown;
+    cacheable: boolean;
     tools: import("./tool.js").Tools;
     unattended: boolean | undefined;
     check(): void;
@@ -37,8 +38,9 @@ export class WorkflowAgent {
     /**
      * @param {json.Fields} request
      * @param {() => void} heartbeat
+     * @param {import("./cache.js").Slot} [slot]
      */
-    step(request: json.Fields, heartbeat: () => void): Promise<{}>;
+    step(request: json.Fields, heartbeat: () => void, slot?: import("./cache.js").Slot): Promise<{}>;
 }
 import type { Workflow } from "./workflow.js";
 import * as json from "./json.js";

@@ -1,0 +1,241 @@
+// Keeps suspended workflows between their steps, so that a step need not replay the journal.
+//
+// A kept workflow is valid only if the bytes of its entries begin the request's journal. That holds whichever process
+// has taken the steps in between, and whichever replies the node has committed. docs/reference/sdk.md has the rules.
+
+import { getHeapStatistics } from "node:v8";
+import { findMember } from "./journaltext.js";
+import * as json from "./json.js";
+import { watchPromises } from "./scope.js";
+
+/** @import { Step } from "./step.js" */
+
+const SETTING = "POSTRIDER_SDK_CACHE_MIB";
+const DEFAULT_MIB = 16;
+
+const MAX_IDLE_MS = 5 * 60_000;
+
+/** A shorter journal is replayed before every long wait, and is not kept during it. */
+const SHORT_JOURNAL = 16;
+
+/** A longer one is replayed before a long wait if it has grown by this factor since its last replay. */
+const GROWTH_BEFORE_WAIT = 1.25;
+
+// The measured memory of a workflow, of an entry, of an open operation, and of each byte of the state.
+const WORKFLOW_BYTES = 16_000;
+const ENTRY_BYTES = 2000;
+const OPEN_BYTES = 3000;
+const TEXT_FACTOR = 3;
+
+/** What a process knows of a run. */
+export class Slot {
+  /** @type {Step | undefined} The latest step. */
+  step;
+  size = 0;
+  usedAt = 0;
+
+  /** How many entries the last full replay has checked. */
+  #checked = 0;
+  /** @type {Set<string>} The call sites of the run's operations, of which a replay has checked the first few. */
+  #sites = new Set();
+  #checkedSites = 0;
+
+  /**
+   * Returns the kept workflow, prepared for a request, unless the step must replay the whole journal.
+   * @param {json.Fields} request
+   */
+  resume(request) {
+    const isDue = this.#sites.size > this.#checkedSites || request.state?.journal?.length >= 2 * this.#checked;
+    return !isDue && this.step?.resume(request) ? this.step : undefined;
+  }
+
+  /** @param {Step} step One that will replay the whole journal. */
+  begin(step) {
+    this.step = step;
+    this.#checked = step.journal.entries.length;
+    this.#checkedSites = this.#sites.size;
+    step.execution.sites = this.#sites;
+  }
+
+  /**
+   * Reports whether a resumed step must be followed by a replay of this many entries, and counts that replay as done.
+   * @param {number} entries
+   */
+  claimCheck(entries) {
+    if (entries >= SHORT_JOURNAL && entries < GROWTH_BEFORE_WAIT * this.#checked) return false;
+    if (!this.step?.waitsLong) return false;
+
+    this.#checked = entries;
+    return true;
+  }
+}
+
+export class Cache {
+  /** The estimated bytes of the kept workflows. */
+  size = 0;
+
+  #limit;
+  #now;
+  /** @type {Map<string, Slot>} The least recently used comes first. */
+  #slots = new Map();
+  /** @type {WeakMap<object, Slot>} The slot whose entries begin each request's journal. */
+  #matches = new WeakMap();
+
+  /** The memory of the process without the cache. */
+  #baseline = Infinity;
+  /** What a workflow needs beyond its estimate, on average. */
+  #surcharge = 0;
+  /** @type {FinalizationRegistry<void> | undefined} */
+  #collections;
+
+  /**
+   * @param {number} limit In bytes.
+   * @param {() => number} [now] In milliseconds.
+   */
+  constructor(limit, now = Date.now) {
+    this.#limit = limit;
+    this.#now = now;
+  }
+
+  /**
+   * Returns the cache that the environment asks for, if any.
+   * @param {Record<string, string | undefined>} environment
+   */
+  static from(environment) {
+    const text = environment[SETTING]?.trim() || String(DEFAULT_MIB);
+    if (!/^\d+$/.test(text)) {
+      throw new TypeError(`${SETTING} must be a whole number of MiB, or 0 for no cache, not "${text}"`);
+    }
+    return Number(text) > 0 ? new Cache(Number(text) * 2 ** 20) : undefined;
+  }
+
+  /** Drops all kept workflows. None of their code runs. */
+  clear() {
+    this.#slots.clear();
+    this.size = 0;
+  }
+
+  /**
+   * Parses a line from the node, except for the entries that a kept workflow already has.
+   * @param {Buffer} line
+   * @returns {json.Fields}
+   */
+  parse(line) {
+    this.#evict();
+    const state = this.#slots.size > 0 ? findMember(line, 0, ',"state":') : undefined;
+    const slot = state && this.#slots.get(keyOf(state.earlier));
+    const request = state && slot?.step?.journal.text.parseRequest(line, state.offset);
+    if (!slot || !request || request.replay) return json.parse(line.toString());
+
+    this.#matches.set(request, slot);
+    return request;
+  }
+
+  /**
+   * Removes the slot of a request's run, so that a failed step keeps nothing. It returns an empty one for a miss.
+   * @param {json.Fields} request
+   */
+  take(request) {
+    if (this.#collections === undefined) this.#start();
+
+    const slot = this.#remove(keyOf(request));
+    return slot && slot === this.#matches.get(request) ? slot : new Slot();
+  }
+
+  /**
+   * Prints the reply of a successful step, and keeps its workflow if that is safe and worthwhile.
+   * @param {json.Fields} request
+   * @param {Slot} slot
+   * @param {json.Fields} reply
+   * @returns {string | Buffer[]}
+   */
+  keep(request, slot, reply) {
+    const { step } = slot;
+    if (!step?.isSuspended || reply.state.journal !== step.journal.entries) return json.stringify(reply);
+
+    const { entries, text } = step.journal;
+    if (entries.length < SHORT_JOURNAL && step.waitsLong) return json.stringify(reply);
+
+    const parts = printAround(reply, text.print(reply.state));
+    slot.size =
+      WORKFLOW_BYTES + ENTRY_BYTES * entries.length + OPEN_BYTES * step.execution.open.size + TEXT_FACTOR * text.size;
+    slot.usedAt = this.#now();
+    if (slot.size <= this.#limit) this.#add(keyOf(request), slot);
+    return parts;
+  }
+
+  /**
+   * Charges the kept workflows for the memory that their estimates miss, such as large local variables. V8 cannot
+   * measure one function's variables, so any growth of the process counts until at most one workflow is left.
+   * @param {number} used The bytes in use after a full garbage collection.
+   */
+  calibrate(used) {
+    const [count, other] = [this.#slots.size, used - this.size];
+    if (count <= 1 || other < this.#baseline) this.#baseline = other;
+    this.#surcharge = (other - this.#baseline) / Math.max(1, count);
+    this.#evict();
+  }
+
+  /** Only a process that takes a workflow's steps pays for these observers. */
+  #start() {
+    watchPromises();
+
+    const measure = () => {
+      const { used_heap_size: heap, external_memory: external = 0 } = getHeapStatistics();
+      this.calibrate(heap + external);
+      this.#collections?.register({}, undefined);
+    };
+    this.#collections = new FinalizationRegistry(measure);
+    measure();
+  }
+
+  /**
+   * @param {string} key
+   * @param {Slot} slot
+   */
+  #add(key, slot) {
+    this.#remove(key);
+    this.#slots.set(key, slot);
+    this.size += slot.size;
+    this.#evict();
+  }
+
+  /** @param {string} key */
+  #remove(key) {
+    const slot = this.#slots.get(key);
+    this.#slots.delete(key);
+    this.size -= slot?.size ?? 0;
+    return slot;
+  }
+
+  #evict() {
+    for (const [key, { usedAt }] of this.#slots) {
+      const fits = this.#slots.size === 1 || this.size + this.#surcharge * this.#slots.size <= this.#limit;
+      if (fits && this.#now() - usedAt < MAX_IDLE_MS) return;
+      this.#remove(key);
+    }
+  }
+}
+
+/** @param {json.Fields} request */
+function keyOf({ tenant, agent, run, branch }) {
+  return JSON.stringify([tenant, agent, run, branch]);
+}
+
+/**
+ * Prints a reply whose state is already printed. A workflow's reply has members both before and after that.
+ * @param {json.Fields} reply
+ * @param {Buffer[]} state
+ */
+function printAround(reply, state) {
+  /** @type {json.Fields[]} */
+  const [before, after] = [{}, {}];
+  let side = before;
+  for (const name of Object.keys(reply)) {
+    if (name === "state") side = after;
+    else side[name] = reply[name];
+  }
+
+  const [head, tail] = [json.stringify(before).slice(0, -1), json.stringify(after).slice(1)];
+  return [Buffer.from(`${head},"state":`), ...state, Buffer.from(`,${tail}`)];
+}
