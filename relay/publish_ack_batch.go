@@ -14,7 +14,7 @@ import (
 const (
 	promptAckDelay = 10 * time.Millisecond
 	ackTick        = 100 * time.Millisecond
-	maxAckDelay    = time.Second
+	maxAckDelay    = 5 * time.Second
 	largeAckBatch  = 64  // records that are worth a commit of their own
 	maxAckBranches = 128 // every Drain reads the branches whose acknowledgements are not yet committed
 )

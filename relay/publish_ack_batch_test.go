@@ -76,17 +76,17 @@ func TestAcknowledgementsOfEventsShareTheNextCommit(t *testing.T) {
 	}
 }
 
-func TestAcknowledgementOfAnEventIsCommittedWithinASecond(t *testing.T) {
+func TestAcknowledgementOfAnEventIsCommittedWithinFiveSeconds(t *testing.T) {
 	t.Parallel()
 	const publishing = 10 * time.Millisecond
 	synctest.Test(t, func(t *testing.T) {
 		n := newQuietNode(t)
-		n.input("event", time.Second+publishing)
+		n.input("event", 5*time.Second+publishing)
 		n.mustHavePending(0)
 
 		// The second event is acknowledged after the first was committed with its input, and before the relay has noticed that.
 		n.input("event", 150*time.Millisecond)
-		n.input("event", time.Second+publishing)
+		n.input("event", 5*time.Second+publishing)
 		n.mustHavePending(0)
 	})
 }
