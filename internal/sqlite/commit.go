@@ -19,7 +19,7 @@ import (
 // abort, since it may fit without the other units' rows.
 //
 // Requests that arrive during the first run join the group. Otherwise callers that write again immediately would split
-// into two alternating groups, with an fsync each.
+// into two alternating groups, with an fsync each. The first run also waits for the successors of its units; see Hold.
 func (w *writer) commitGroup(group []*request, savepoints bool) {
 	if len(group) == 0 {
 		return
@@ -33,15 +33,21 @@ func (w *writer) commitGroup(group []*request, savepoints bool) {
 		failGroup(group, err)
 		return
 	}
+
+	begun := time.Now()
+	t := &transaction{mayHold: w.capacity > 0 && !begun.Before(w.noHoldUntil)} // a rerun has no capacity
+	w.tx.current = t
+	defer w.endTransaction(t, false)
+
 	unitErrs := map[*request]error{}
 	for i := 0; i < len(group); i++ {
 		r := group[i]
-		err := w.runUnit(r, savepoints)
+		err := w.runInChain(t, r, savepoints)
 		if err != nil || w.tx.stmtFailed {
 			w.capacity = 0
 		}
 		if i == len(group)-1 {
-			if group = w.fillGroup(group); i < len(group)-1 {
+			if group = w.fillGroup(w.awaitSuccessor(t, group, begun)); i < len(group)-1 {
 				if _, serr := w.updateMeta(0); serr != nil { // a unit's times must not predate its submission
 					err = &abortedError{serr}
 				}
@@ -92,13 +98,16 @@ func (w *writer) commitGroup(group []*request, savepoints bool) {
 		w.lastFailure.Store(nil)
 		w.publishClock(clock)
 		w.changes.committed(seq)
+		w.endTransaction(t, true)
 	}
 	w.duration.Observe(time.Since(start).Seconds())
 	w.units.Observe(float64(len(group)))
 	for _, r := range group {
-		for i := 0; i < len(r.notices) && unitErrs[r] == nil; i++ {
-			w.notices.add(r.notices[i])
+		for i := 0; i < len(r.afterCommit) && unitErrs[r] == nil; i++ {
+			r.afterCommit[i]()
 		}
+	}
+	for _, r := range group {
 		r.done <- unitErrs[r]
 	}
 }
@@ -121,6 +130,8 @@ func failGroup(group []*request, err error) {
 		r.done <- err
 	}
 }
+
+const maxBusyDelay = 2 * time.Millisecond // between attempts to get the write lock
 
 // begin starts a transaction, updates meta, and returns the commit sequence number. While another process holds the write
 // lock, begin retries until the busy timeout expires.
@@ -150,7 +161,7 @@ func (w *writer) begin() (seq int64, err error) {
 		if !w.sleep(delay) {
 			return 0, ErrClosed
 		}
-		delay = min(delay*5/4, 2*time.Millisecond)
+		delay = min(delay*5/4, maxBusyDelay)
 	}
 	w.tx.abortErr, w.tx.stmtFailed = nil, false
 	unrevisable := w.unrevisable
@@ -217,9 +228,12 @@ func (w *writer) commit() error {
 	if err := w.o.fault("commit"); err != nil {
 		return err
 	}
+
+	start := time.Now()
 	if err := w.walBuffer.during(func() error { return w.exec("COMMIT") }); err != nil {
 		return err
 	}
+	w.commitTook = time.Since(start)
 	return w.o.fault("committed")
 }
 
@@ -236,7 +250,7 @@ func (w *writer) runUnit(r *request, savepoint bool) error {
 		}
 	}
 	err := callUnit(context.Background(), r.unit, w.tx)
-	r.notices, w.tx.notices = w.tx.notices, nil
+	r.afterCommit, w.tx.afterCommit = w.tx.afterCommit, nil
 	w.tx.endUnit()
 	if aborted := w.tx.abortErr; aborted != nil && err == nil { // the unit ignored the error
 		err = aborted

@@ -72,6 +72,7 @@ func (w *writer) connect(ctx context.Context) (l connection, err error) {
 		return l, err
 	}
 	l.tx = &Tx{conn: l.conn, stmts: map[string]*sql.Stmt{}, execs: map[string]driver.Stmt{}, beforeStatement: w.o.BeforeStatement}
+	l.tx.notices = &w.notices
 	return l, nil
 }
 

@@ -18,7 +18,7 @@ type notice struct {
 // Warn logs a warning if the unit commits. A unit cannot use a logger itself, because it may be repeated or rolled back.
 // message must be a constant. It is logged at most once a minute: the last of the repeats follows with their count.
 func (tx *Tx) Warn(message string, args ...any) {
-	tx.notices = append(tx.notices, notice{message, args})
+	tx.AfterCommit(func() { tx.notices.add(notice{message, args}) })
 }
 
 // Warnings returns how often the committed units of this store have called Tx.Warn with message.

@@ -32,10 +32,16 @@ type Tx struct {
 	args            []driver.NamedValue
 	beforeStatement func(query string) error
 	rows            []*sql.Rows // returned by Query during the current unit
-	notices         []notice    // from Warn during the current unit
-	abortErr        error       // the error that aborted the whole transaction
-	stmtFailed      bool        // a statement failed in this transaction
+	afterCommit     []func()    // of the current unit
+	notices         *noticeLog
+	current         *transaction
+	abortErr        error // the error that aborted the whole transaction
+	stmtFailed      bool  // a statement failed in this transaction
 }
+
+// AfterCommit calls f if this run of the unit is committed. f runs on the writer's goroutine, before any Write of the
+// transaction returns and before the next unit starts, so it must not block.
+func (tx *Tx) AfterCommit(f func()) { tx.afterCommit = append(tx.afterCommit, f) }
 
 // checkStatement returns the error that prevents a unit's statement from running, if any.
 func (tx *Tx) checkStatement(query string) error {

@@ -14,8 +14,8 @@ import (
 )
 
 // Unit is a write unit: an atomic part of a write transaction. A unit may run more than once, so the caller must not act on
-// its results or cache them until Write returns nil. A unit must not call Write, because it runs on the writer's goroutine
-// and would deadlock.
+// its results or cache them until Write returns nil, except under a Hold. A unit must not call Write, because it runs on
+// the writer's goroutine and would deadlock.
 type Unit func(ctx context.Context, tx *Tx) error
 
 // Write runs unit in a transaction, together with any other queued units, and waits for the outcome. It returns nil only
@@ -59,7 +59,8 @@ type request struct {
 	state atomic.Int32
 	done  chan error // buffered, so that the writer never waits for the caller
 
-	notices []notice // from the unit's latest run
+	deferred    bool     // see Store.Defer
+	afterCommit []func() // from the unit's latest run
 }
 
 // writer holds the state of the goroutine that owns the store's write connection.
@@ -85,6 +86,10 @@ type writer struct {
 	capacity         int // number of units that may still join the current group
 	nextWALCheck     time.Time
 	truncateFailures int // consecutive failed attempts to truncate the WAL
+
+	commitTook  time.Duration // by the last COMMIT
+	held        time.Duration // spent waiting for successors since the last gap
+	noHoldUntil time.Time
 
 	unrevisable [len(revisionStatements)]bool // see revise
 
@@ -218,6 +223,7 @@ func (w *writer) loop() {
 			w.commitGroup(w.withDeferred(w.fillGroup(w.addToGroup(nil, r))), false)
 			w.truncateWAL()
 			w.groupStarted.Store(nil)
+			w.leaveGap()
 			if pause.Stop(); w.walBuffer.offset >= pauseCheckpointBytes {
 				pause.Reset(writeGap)
 			}

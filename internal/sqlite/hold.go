@@ -1,0 +1,173 @@
+package sqlite
+
+import (
+	"errors"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"postrider/internal/retry"
+)
+
+// MaxHold is how long a transaction waits for the successors of its units, counted from its start.
+const MaxHold = 10 * time.Millisecond
+
+const (
+	// holdPause follows a rollback that has wasted a successor's work. That work is then repeated in transactions of its
+	// own, so it makes progress even if it has caused the rollback itself.
+	holdPause = time.Second
+
+	// Held transactions can follow each other almost without a gap. So after heldPerGap of waiting, the writer leaves the
+	// write lock free for longer than another process sleeps between its attempts.
+	heldPerGap = 200 * time.Millisecond
+	lockGap    = maxBusyDelay + time.Millisecond
+)
+
+// ErrLost means that the transaction of a Hold was not committed. Its row IDs and other numbers may be used again.
+var ErrLost = errors.New("the transaction that started this work was rolled back")
+
+// Hold keeps a transaction open for a successor: work that a unit starts before its commit, and whose own write can then
+// share the fsync. Write still returns only after that fsync, and readers see nothing before it.
+//
+//	unit:       h := tx.Hold(); go successor(h)
+//	successor:  compute, and then write a unit that begins with tx.Join(h)
+//
+// Until that write or Settle has succeeded, the successor must cause nothing outside the process, and the read pool may
+// lack its rows. A nil Hold stands for a committed transaction.
+type Hold struct {
+	of    *transaction
+	ended atomic.Bool // the writer need not wait for it
+}
+
+// transaction is one run of a group, from BEGIN to its outcome.
+type transaction struct {
+	mayHold bool
+	holds   []*Hold
+	joins   int
+	urgent  bool       // a unit has neither a Hold nor a predecessor, so nothing may delay its commit
+	ready   time.Time  // when the first successor ended a chain of holds
+	settled retry.Wake // signalled by Settle
+
+	done      chan struct{} // closed at the outcome; nil without holds
+	committed bool          // valid after done
+}
+
+// Hold returns nil if the successor must wait for the commit, as it must whenever a unit is repeated.
+func (tx *Tx) Hold() *Hold {
+	t := tx.current
+	if t == nil || !t.mayHold {
+		return nil
+	}
+
+	if t.done == nil {
+		t.done, t.settled = make(chan struct{}), retry.NewWake()
+	}
+	t.holds = append(t.holds, &Hold{of: t})
+	return t.holds[len(t.holds)-1]
+}
+
+// Join returns ErrLost unless the transaction of h is this one or was committed.
+func (tx *Tx) Join(h *Hold) error {
+	switch {
+	case h.Committed():
+		return nil
+	case h.of != tx.current:
+		return ErrLost
+	}
+
+	h.ended.Store(true)
+	h.of.joins++
+	return nil
+}
+
+// Settle lets the transaction commit without the successor, and waits for that as Write does. A unit must not call it.
+func (h *Hold) Settle() error {
+	if h == nil {
+		return nil
+	}
+
+	h.ended.Store(true)
+	h.of.settled.Signal()
+	if <-h.of.done; !h.of.committed {
+		return ErrLost
+	}
+	return nil
+}
+
+// Committed reports whether the transaction is durable by now.
+func (h *Hold) Committed() bool {
+	if h == nil {
+		return true
+	}
+
+	select {
+	case <-h.of.done:
+		return h.of.committed
+	default:
+		return false
+	}
+}
+
+// runInChain is runUnit, and notes whether the unit can wait for the successors of others.
+func (w *writer) runInChain(t *transaction, r *request, savepoint bool) error {
+	holds, joins := len(t.holds), t.joins
+	err := w.runUnit(r, savepoint)
+
+	switch {
+	case len(t.holds) > holds || r.deferred:
+	case t.joins == joins:
+		t.urgent = true
+	case t.ready.IsZero():
+		t.ready = time.Now()
+	}
+	return err
+}
+
+// awaitSuccessor adds the next request to the group, if the transaction is worth holding for one. A chain that is complete
+// waits for the others at most as long as a commit takes, which is all that they could save.
+func (w *writer) awaitSuccessor(t *transaction, group []*request, start time.Time) []*request {
+	if len(t.holds) == 0 || t.urgent || w.capacity <= 0 {
+		return group
+	}
+
+	now := time.Now()
+	left := MaxHold - now.Sub(start)
+	if !t.ready.IsZero() {
+		left = min(left, w.commitTook-now.Sub(t.ready))
+	}
+	timer := time.NewTimer(left)
+	defer func() { timer.Stop(); w.held += time.Since(now) }()
+
+	for n := len(group); len(group) == n && slices.ContainsFunc(t.holds, func(h *Hold) bool { return !h.ended.Load() }); {
+		select {
+		case r := <-w.queue:
+			group = w.addToGroup(group, r)
+		case <-t.settled:
+		case <-timer.C:
+			return group
+		case <-w.quit:
+			return group
+		}
+	}
+	return group
+}
+
+// endTransaction gives the successors the outcome, unless they have one.
+func (w *writer) endTransaction(t *transaction, committed bool) {
+	if len(t.holds) == 0 {
+		return
+	}
+	if !committed {
+		w.noHoldUntil = time.Now().Add(holdPause)
+	}
+	t.holds, t.committed = nil, committed
+	close(t.done)
+}
+
+// leaveGap lets other processes write; see heldPerGap.
+func (w *writer) leaveGap() {
+	if w.held >= heldPerGap {
+		w.held = 0
+		w.sleep(lockGap)
+	}
+}
