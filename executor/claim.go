@@ -50,6 +50,10 @@ type claim struct {
 	nowUS         int64         // agent.Step.Now; set when the agent is invoked
 	late          time.Duration // agent.Step.Late; likewise
 	readyUS       int64         // steady time at which the step became ready; its position in the queue
+
+	cached      bool         // state comes from the stateCache, so it is known to be intact
+	speculative bool         // the step may start before the claim is committed
+	early       *sqlite.Hold // not nil if it has; see early_step.go
 }
 
 // inputRow is the inbox row of the step's input, or 0.
@@ -246,6 +250,8 @@ func recordClaim(ctx context.Context, tx *sqlite.Tx, c *claim, next agent.Next) 
 	if status != runstate.Running {
 		return nil, runstate.Sleep(ctx, tx, c.run, status, wakeUS)
 	}
+
+	c.speculative = c.prepare != nil && c.prepare(c)
 	return c, runstate.Claim(ctx, tx, c.fence(), c.claimedStep(), c.boot)
 }
 

@@ -23,6 +23,10 @@ import (
 func commitStep(
 	ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan, yield bool, maxContinue int64,
 ) (next *claim, err error) {
+	if err := tx.Join(c.early); err != nil {
+		return nil, err
+	}
+
 	cancelled, err := cancelCalls(ctx, tx, c, plan)
 	if err != nil {
 		return nil, err
@@ -266,6 +270,9 @@ func claimNext(
 	}
 	if o.Status == runstate.Running {
 		return after, nil
+	}
+	if c.rests != nil {
+		c.rests(after, o.Status)
 	}
 	if plan.endsRun() {
 		return nil, inbox.RunEnded(ctx, tx, c.run, c.isUnattended(c.agent))

@@ -8,85 +8,116 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// The transaction that stores an input also claims the run, so that an input for an idle run costs two commits instead
-// of three. This is only a shortcut: the scheduler starts any run that it passes over.
+// The transaction that stores an input also claims the run, which saves a commit. This is only a shortcut:
+// the scheduler starts any run that it passes over.
+
+const maxEarlyClaims = 8 // per agent and write
 
 // dueRunsQuery selects a few due runs of one agent, in the scheduler's order.
 const dueRunsQuery = `SELECT id
 	FROM run
 	WHERE agent = ? AND status IN ('ready', 'waiting') AND wake_us <= ?
-	ORDER BY wake_us, id LIMIT 8`
+	ORDER BY wake_us, id LIMIT ?`
 
 // errEarlyClaim marks an error that occurred after the inputs were stored.
 var errEarlyClaim = errors.New("claim with the input")
 
 // WriteAndClaim is Store.Write for a unit that stores inputs. In the same unit it claims runs that are due, and it
-// starts their workers after the commit.
+// starts their workers.
 func (e *Executor) WriteAndClaim(ctx context.Context, unit sqlite.Unit) error {
-	var reserved []*worker
-	var claims []*claim // one for each reserved worker; nil if its run has no step to take
-	err := e.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
-		for _, w := range reserved { // the unit is being repeated, and may give its new runs other IDs
-			e.removeWorker(w)
-		}
-		reserved = nil
-
-		if err := unit(ctx, tx); err != nil {
-			return err
-		}
-
-		if err := e.reserveWorkers(ctx, tx, &reserved); err != nil {
-			return fmt.Errorf("%w: %w", errEarlyClaim, err)
-		}
-		if claims, err = e.claimRuns(ctx, tx, reserved); err != nil {
-			return fmt.Errorf("%w: %w", errEarlyClaim, err)
-		}
-		return nil
-	})
-
-	for i, w := range reserved {
-		switch {
-		case errors.Is(err, sqlite.ErrCommitUnknown):
-			go e.runWorker(w, func() { e.releaseRun(w.ctx, w.run) })
-		case err == nil && claims[i] != nil:
-			go e.runWorker(w, func() { e.takeSteps(w.ctx, w.run, w, claims[i], nil) })
-		default:
-			e.removeWorker(w)
-		}
-	}
-
-	if errors.Is(err, errEarlyClaim) { // a damaged run must not block inputs; its own worker reports the error
-		err = e.store.Write(ctx, unit)
-	}
+	err := e.WriteOutcome(ctx, unit)
 	if err == nil {
 		e.Wake()
 	}
 	return err
 }
 
-// reserveWorkers adds a worker to reserved for each due run that can start now.
-func (e *Executor) reserveWorkers(ctx context.Context, tx *sqlite.Tx, reserved *[]*worker) error {
+// WriteOutcome is WriteAndClaim for a unit whose only inputs are the results of calls. Those are due at once and have a
+// run, so no loop needs to scan for them if their runs are claimed.
+func (e *Executor) WriteOutcome(ctx context.Context, unit sqlite.Unit) error {
+	var s earlyClaims
+	err := e.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+		e.startClaimed(s, sqlite.ErrLost) // the unit may be repeated, and may then give its new runs other IDs
+		s = earlyClaims{}
+
+		if err := unit(ctx, tx); err != nil {
+			return err
+		}
+		if err := e.claimDue(ctx, tx, &s); err != nil {
+			return fmt.Errorf("%w: %w", errEarlyClaim, err)
+		}
+		return nil
+	})
+	e.startClaimed(s, err)
+
+	if errors.Is(err, errEarlyClaim) { // a damaged run must not block inputs; its own worker reports the error
+		err = e.store.Write(ctx, unit)
+	}
+	if err == nil && !s.complete {
+		e.wakeScheduler.Signal()
+	}
+	return err
+}
+
+// earlyClaims is the result of claimDue.
+type earlyClaims struct {
+	workers  []*worker
+	claims   []*claim // of the workers, up to an error; nil if the run has no step to take
+	complete bool     // no due run of a hosted agent is left
+}
+
+// claimDue reserves a worker for each due run that can start now, and claims its step.
+func (e *Executor) claimDue(ctx context.Context, tx *sqlite.Tx, s *earlyClaims) error {
 	if !e.mayClaimEarly() {
 		return nil
 	}
 
+	complete := true
 	for name, p := range e.pools {
 		if p.outage.current() != "" {
+			complete = false
 			continue
 		}
 
-		runs, err := sqlite.RowIDs(ctx, tx, "list due runs", dueRunsQuery, name, tx.SteadyUS)
+		runs, err := sqlite.RowIDs(ctx, tx, "list due runs", dueRunsQuery, name, tx.SteadyUS, maxEarlyClaims)
 		if err != nil {
 			return err
 		}
 		for _, run := range runs {
-			if w := e.reserveWorker(run, p); w != nil {
-				*reserved = append(*reserved, w)
+			w := e.reserveWorker(run, p)
+			if complete = complete && w != nil && len(runs) < maxEarlyClaims; w != nil {
+				s.workers = append(s.workers, w)
 			}
 		}
 	}
 
+	for _, w := range s.workers {
+		c, err := e.claimFor(ctx, tx, w.run, w)
+		if err != nil {
+			return err
+		}
+		if s.claims = append(s.claims, c); w.early != nil {
+			go e.runWorker(w, func() { e.takeSteps(w.ctx, w.run, w, c, nil) })
+		}
+	}
+	s.complete = complete
 	return nil
+}
+
+// startClaimed starts or removes the reserved workers, once their write has ended with err.
+func (e *Executor) startClaimed(s earlyClaims, err error) {
+	for i, w := range s.workers {
+		switch {
+		case w.early != nil:
+			w.discardIfLost()
+		case errors.Is(err, sqlite.ErrCommitUnknown):
+			go e.runWorker(w, func() { e.releaseRun(w.ctx, w.run) })
+		case err == nil && s.claims[i] != nil:
+			go e.runWorker(w, func() { e.takeSteps(w.ctx, w.run, w, s.claims[i], nil) })
+		default:
+			e.removeWorker(w)
+		}
+	}
 }
 
 // mayClaimEarly reports whether runs may start outside the scheduler. While runs wait for a worker, only the scheduler
@@ -112,16 +143,6 @@ func (e *Executor) reserveWorker(run int64, p *pool) *worker {
 	w := &worker{run: run, pool: p}
 	e.addWorker(w, *e.earlyGroup)
 	return w
-}
-
-func (e *Executor) claimRuns(ctx context.Context, tx *sqlite.Tx, workers []*worker) (claims []*claim, err error) {
-	claims = make([]*claim, len(workers))
-	for i, w := range workers {
-		if claims[i], err = claimStep(ctx, tx, w.run, e.hosted, e.claimInfo()); err != nil {
-			return nil, err
-		}
-	}
-	return claims, nil
 }
 
 // allowEarlyClaims sets the group that the workers of early claims join. With nil, no more of them start.

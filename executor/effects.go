@@ -14,6 +14,7 @@ import (
 	"postrider/executor/internal/validate"
 	"postrider/internal/delta"
 	"postrider/internal/record"
+	"postrider/internal/record/journal"
 	"postrider/internal/retry"
 )
 
@@ -21,6 +22,8 @@ const (
 	maxState   = delta.MaxSize
 	maxRecords = 1000
 	maxBytes   = 8 << 20 // total data of one step's records
+
+	maxWorkflowRecords = 10_000 // a question and its timer for each entry that a journal can have
 )
 
 // stepPlan holds a step's validated effects in the form that its transaction writes.
@@ -197,14 +200,20 @@ func checkEffectLimits(e *agent.Effects, previousState []byte) error {
 			return fmt.Errorf("state: %w", err)
 		}
 	}
-	if n := len(e.Events) + len(e.Commands) + len(e.Messages) + len(e.Calls); n > maxRecords {
-		return fmt.Errorf("effects: %d records; at most %d per step are allowed", n, maxRecords)
+
+	// A workflow cannot spread a gather, or its cancellation, over several steps.
+	limit, records := maxRecords, len(e.Events)+len(e.Commands)+len(e.Messages)+len(e.Calls)
+	if max(records, len(e.Cancel), len(e.CancelCalls)) > limit && journal.Is(e.State) {
+		limit = maxWorkflowRecords
 	}
-	if n := len(e.Cancel); n > maxRecords {
-		return fmt.Errorf("cancel: has %d IDs; at most %d per step are allowed", n, maxRecords)
-	}
-	if n := len(e.CancelCalls); n > maxRecords {
-		return fmt.Errorf("cancel_calls: has %d IDs; at most %d per step are allowed", n, maxRecords)
+
+	switch {
+	case records > limit:
+		return fmt.Errorf("effects: %d records; at most %d per step are allowed", records, limit)
+	case len(e.Cancel) > limit:
+		return fmt.Errorf("cancel: has %d IDs; at most %d per step are allowed", len(e.Cancel), limit)
+	case len(e.CancelCalls) > limit:
+		return fmt.Errorf("cancel_calls: has %d IDs; at most %d per step are allowed", len(e.CancelCalls), limit)
 	}
 	return nil
 }

@@ -38,6 +38,10 @@ type Options struct {
 	// Alone is, after a crash, how long isolated retries may start, and how long each runs alone; 0: 1 min.
 	Alone time.Duration
 
+	// Crashed says that the previous process did not shut down cleanly, which the database does not always show. For the
+	// time Alone, each step then waits for the commit of its claim, so that another crash can be blamed on it.
+	Crashed bool
+
 	Grace       time.Duration // time for steps in flight to finish at shutdown; 0: 2 s
 	DedupWindow time.Duration // how long input IDs are remembered; 0: 7 days
 	KeepShipped time.Duration // how long shipped records are kept; 0: forever
@@ -113,7 +117,10 @@ type Executor struct {
 	loops     loopWatch
 	failures  retry.Tally // of unattended agents
 	suspects  suspectRuns
+	states    stateCache
 	m         *metrics
+
+	noEarlyUntil time.Time // set before the first step
 
 	wakeScheduler   retry.Wake
 	wakeMaintenance retry.Wake
@@ -144,6 +151,7 @@ type Executor struct {
 	mu       sync.Mutex
 	active   map[int64]*worker // by run
 
+	refused    bool           // guarded by mu; the scheduler had no worker for a run, and waits for one to end
 	earlyGroup *workerGroup   // guarded by mu; nil until the isolated retries are over, and at shutdown
 	catchUp    *inbox.CatchUp // guarded by mu; may be nil
 }

@@ -42,7 +42,8 @@ func (e *Executor) groupShares() int64 { return max(e.lookaheads.Load(), 1) }
 // commitGroups commits the steps of a lookahead, starting with that of the claim c, and then stops it. It returns the
 // claim on the run's next step, if any.
 func (e *Executor) commitGroups(ctx context.Context, c *claim, w *worker, l *lookahead) (*claim, error) {
-	defer l.stop()
+	w.looksAhead = true
+	defer func() { l.stop(); w.looksAhead = false }()
 
 	for limit := maxGroupSteps; ; {
 		w.claim.Store(c.token)
@@ -73,7 +74,7 @@ func (e *Executor) commitGroups(ctx context.Context, c *claim, w *worker, l *loo
 
 		for _, a := range g.steps {
 			l.pop()
-			e.announceCommit(a.claim, a.plan)
+			e.announceCommit(a.claim, a.plan, false)
 			e.countAttempt(a, "ok")
 		}
 		if len(g.steps) > 1 {
@@ -111,7 +112,7 @@ func (e *Executor) commitGroup(
 	ctx context.Context, tx *sqlite.Tx, c *claim, l *lookahead, limit int, cancelled bool,
 ) group {
 	g := group{next: c, asAssumed: true}
-	info := e.claimInfo()
+	info := e.commitInfo(tx, l.w)
 	shares := int(e.groupShares())
 	deadlineUS := e.store.SteadyUS() + maxGroupTime.Microseconds()/int64(shares)
 

@@ -50,7 +50,7 @@ func newMetrics(reg prometheus.Registerer, store *sqlite.Store, agents map[strin
 		}),
 		discarded: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "postrider_steps_discarded_total",
-			Help: "Steps of pure agents that were computed ahead, and then not committed.",
+			Help: "Steps of pure agents and workflows that were computed ahead, and then not committed.",
 		}),
 		duplicateCommands: prometheus.NewCounterFunc(prometheus.CounterOpts{
 			Name: "postrider_commands_duplicate_total",

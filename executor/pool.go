@@ -42,6 +42,7 @@ type pool struct {
 	inputSize atomic.Int64 // bytes of the latest claimed input
 	active    int64        // runs in flight; guarded by Executor.mu
 	saturated atomic.Bool  // more runs are ready than fit, so workers release their run after each step
+	quick     atomic.Bool  // the last step with an input was fast enough to hold a transaction for
 	outage    outage
 }
 

@@ -28,6 +28,8 @@ import (
 //     reach them all.
 //   - The claim of a pure run stands for all steps of its lookahead, so it never counts as alone. After a crash, the run
 //     takes single steps until it has passed those, and the rules above find the cause.
+//   - A step that starts early may crash the node before its claim or even its input is stored. It never counts as alone,
+//     and no step starts early for Options.Alone after a crash, so the rules above apply when the input comes again.
 //
 // A clean shutdown never counts. An external kill (kill -9, the OOM killer) counts if a step was alone in flight; the
 // step's success then resets its attempts.
@@ -43,6 +45,9 @@ type claimInfo struct {
 	catchUp  *inbox.CatchUp
 	delay    func(context.Context, *sqlite.Tx, *claim, *claimedInput) (time.Duration, error) // nil: none
 
+	prepare func(*claim) (speculative bool)   // called before a run's first claim is stored; may be nil
+	rests   func(after *claim, status string) // called in a commit that claims no next step; may be nil
+
 	unattended func(agent string) bool // nil: none is
 	standIn    func() agent.Agent      // nil: none; see abortsWithoutAgent
 }
@@ -52,7 +57,7 @@ func (c *claimInfo) isUnattended(agent string) bool {
 }
 
 // blameable reports whether a crash during the claim can only be the fault of its own step.
-func (c *claim) blameable() bool { return c.alone && !c.grouped }
+func (c *claim) blameable() bool { return c.alone && !c.grouped && !c.speculative }
 
 // claimInfo returns the boot ID and whether the caller's step is the only one in flight. An active worker calls it
 // inside the claiming transaction.
@@ -170,6 +175,9 @@ func (e *Executor) recoverClaims(ctx context.Context) error {
 		return err
 	}
 
+	if e.o.Crashed || suspect != nil || len(retries) > 0 {
+		e.noEarlyUntil = time.Now().Add(e.o.Alone)
+	}
 	e.suspects.set(retries)
 	e.isolation = isolation{active: len(retries) > 0, started: time.Now()}
 	if suspect != nil {

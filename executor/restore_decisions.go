@@ -28,6 +28,13 @@ func (e *Executor) markDecision(ctx context.Context, c *claim, effects *agent.Ef
 		return nil
 	}
 
+	// A node stays restored for years. The workflows that begin in that time must not pay for parsing their journals.
+	if start, ok := journal.StartOf(effects.State); ok {
+		if mark, _, err := e.workflowMark(ctx, c, []journal.Entry{start}); err != nil || mark == 0 {
+			return err
+		}
+	}
+
 	j, _ := journal.Parse(effects.State)
 	if j.Next.Kind == journal.Start { // the step has discarded the journal that it belongs to
 		j, _ = journal.Parse(c.state)
@@ -36,16 +43,15 @@ func (e *Executor) markDecision(ctx context.Context, c *claim, effects *agent.Ef
 		return nil
 	}
 
-	restored, err := inbox.ReadRestoredRun(ctx, e.store, c.run)
-	if err != nil || len(j.Entries) == 0 {
-		c.cause.replayUS = restored.MarkUS
+	mark, restored, err := e.workflowMark(ctx, c, j.Entries)
+	if err != nil || mark == 0 || len(j.Entries) == 0 {
+		c.cause.replayUS = mark
+		return err
+	}
+	if err := c.early.Settle(); err != nil { // the claim's transaction may have changed the run's calls
 		return err
 	}
 
-	mark, err := e.workflowMark(ctx, c, &j, restored)
-	if err != nil || mark == 0 {
-		return err
-	}
 	isNew, err := e.isNewStep(ctx, c, &j)
 	if !isNew {
 		c.cause.replayUS = mark
@@ -82,27 +88,28 @@ var stepInputQuery = `SELECT id, due_us, COALESCE(replay_us, 0)
 // workflowMark returns 0 unless the lost history may have executed the same journal: it began before the restore, or with
 // a replayed input. So the inputs after a restart of the workflow count as new.
 func (e *Executor) workflowMark(
-	ctx context.Context, c *claim, j *journal.Journal, restored inbox.RestoredRun,
-) (int64, error) {
-	i := slices.IndexFunc(j.Entries, func(e journal.Entry) bool { return e.Kind == journal.Start })
-	if i < 0 { // an abort has dropped it
-		return restored.MarkUS, nil
+	ctx context.Context, c *claim, entries []journal.Entry,
+) (mark int64, restored inbox.RestoredRun, err error) {
+	restored, err = inbox.ReadRestoredRun(ctx, e.store, c.run)
+	i := slices.IndexFunc(entries, func(e journal.Entry) bool { return e.Kind == journal.Start })
+	if err != nil || i < 0 { // an abort has dropped it, or the run is no workflow
+		return restored.MarkUS, restored, err
 	}
 
-	start := j.Entries[i]
+	start := entries[i]
 	if start.Step <= restored.Step || start.Now.UnixMicro() < restored.AtUS {
-		return restored.MarkUS, nil
+		return restored.MarkUS, restored, nil
 	}
 
 	var row, dueUS, stored int64
-	err := e.store.Get(ctx, stepInputQuery, []any{c.head.Branch, start.Step}, &row, &dueUS, &stored)
+	err = e.store.Get(ctx, stepInputQuery, []any{c.head.Branch, start.Step}, &row, &dueUS, &stored)
 	if errors.Is(err, sql.ErrNoRows) {
-		return 0, nil
+		return 0, restored, nil
 	}
 	if err != nil {
-		return 0, fmt.Errorf("read the input that has started run %s: %w", c.name, err)
+		return 0, restored, fmt.Errorf("read the input that has started run %s: %w", c.name, err)
 	}
-	return c.restore.ReplayUS(row, dueUS, stored), nil
+	return c.restore.ReplayUS(row, dueUS, stored), restored, nil
 }
 
 // operatorSources are the sources through which a person may send a decision again.

@@ -109,7 +109,7 @@ func (e *Executor) cancelFenced(ctx context.Context) (again bool, err error) {
 
 	for run, w := range inFlight {
 		branch := w.branch.Load()
-		if branch == 0 {
+		if branch == 0 || !w.early.Committed() {
 			again = true
 			continue
 		}

@@ -24,6 +24,7 @@ func (e *Executor) start(steps context.Context, run int64, p *pool, wg *sync.Wai
 
 	w := &worker{run: run, pool: p, isolated: e.isolation.active}
 	if !e.hasCapacity(p) || !p.outage.admit(w) && !w.isolated {
+		e.refused = true
 		return false
 	}
 
@@ -61,14 +62,26 @@ func (e *Executor) runWorker(w *worker, work func()) {
 func (e *Executor) removeWorker(w *worker) {
 	defer w.wg.Done()
 	w.cancel(nil)
+	e.deactivate(w, false)
+}
+
+// deactivate frees w's run for another worker, unless that has happened. It wakes the scheduler, unless the run is idle
+// and no other waits for a worker.
+func (e *Executor) deactivate(w *worker, idle bool) {
 	w.pool.outage.leave(w)
 
 	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.active[w.run] != w {
+		return
+	}
+
 	delete(e.active, w.run)
 	w.pool.active--
-	e.mu.Unlock()
-
-	e.wakeScheduler.Signal() // capacity is free again
+	if !idle || e.refused {
+		e.refused = false
+		e.wakeScheduler.Signal()
+	}
 }
 
 // hasCapacity reports whether one more run fits into a pool. One worker is reserved for each agent that has no run in

@@ -29,8 +29,10 @@ type worker struct {
 	cancel   context.CancelCauseFunc
 	pool     *pool
 	wg       *sync.WaitGroup
+	early    *sqlite.Hold // of its first claim, if that step has started early; set before branch
 
-	singleSteps int // steps to take before the next lookahead; see backOff
+	looksAhead  bool // a lookahead is running
+	singleSteps int  // steps to take before the next lookahead; see backOff
 	lastBackOff int
 }
 
@@ -40,11 +42,28 @@ var errRewound = errors.New("the run was rewound or its input was withdrawn")
 // work claims the next step of a run, and then executes its steps.
 func (e *Executor) work(ctx context.Context, run int64, w *worker) {
 	var c *claim
-	err := e.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
-		c, err = claimStep(ctx, tx, run, e.hosted, e.claimInfo())
-		return err
+	var err error
+	claimed := make(chan struct{})
+
+	var writing sync.WaitGroup
+	defer writing.Wait()
+	writing.Go(func() {
+		werr := e.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) (err error) {
+			if w.early != nil { // the unit is being repeated, and w is busy with the lost claim
+				return nil
+			}
+			if c, err = e.claimFor(ctx, tx, run, w); w.early != nil {
+				close(claimed)
+			}
+			return err
+		})
+		if w.early == nil {
+			err = werr
+			close(claimed)
+		}
 	})
-	if err != nil {
+
+	if <-claimed; err != nil {
 		c = nil // the claim was not committed
 	}
 	e.takeSteps(ctx, run, w, c, err)
@@ -53,7 +72,7 @@ func (e *Executor) work(ctx context.Context, run int64, w *worker) {
 // takeSteps executes the steps of a run until the run is idle, waits, ends, yields or is fenced. c and err are the
 // result of the first claim.
 func (e *Executor) takeSteps(ctx context.Context, run int64, w *worker, c *claim, err error) {
-	if c != nil {
+	if c != nil && !c.cached {
 		if c.state == nil {
 			err = e.loadState(ctx, c)
 		}
@@ -64,6 +83,10 @@ func (e *Executor) takeSteps(ctx context.Context, run int64, w *worker, c *claim
 		c = next
 		w.branch.Store(c.head.Branch)
 		next, err = e.step(ctx, c, w)
+	}
+	if w.early.Settle() != nil {
+		e.m.discarded.Inc()
+		return
 	}
 	if sqlite.IsDamage(err) {
 		err = e.stopDamagedRun(ctx, run, c, err)
@@ -149,6 +172,7 @@ func (e *Executor) compute(ctx context.Context, a *attempt, w *worker, onGoexit 
 	}()
 
 	var effects agent.Effects
+	queued := time.Now()
 	w.pool.withSlot(ctx, func(waited bool) {
 		if waited && e.holdsSteps(w.pool) {
 			return
@@ -157,6 +181,9 @@ func (e *Executor) compute(ctx context.Context, a *attempt, w *worker, onGoexit 
 		effects, a.err = e.invoke(ctx, c, a.begin)
 		inAgent = false
 	})
+	if c.input != nil {
+		w.pool.quick.Store(time.Since(queued) < sqlite.MaxHold)
+	}
 
 	if !a.begin.IsZero() && a.err == nil {
 		a.plan, a.err = e.planStep(ctx, c, effects)
@@ -212,6 +239,11 @@ func (e *Executor) mustYield(w *worker) bool {
 // finishStep commits the result of an attempt.
 func (e *Executor) finishStep(ctx context.Context, w *worker, a *attempt) (*claim, error) {
 	c, stepErr := a.claim, a.err
+	if a.plan == nil {
+		if err := c.early.Settle(); err != nil {
+			return nil, err
+		}
+	}
 
 	// The commit is not cancelled with the step: it is short, and its outcome counts.
 	commit := context.WithoutCancel(ctx)
@@ -226,6 +258,9 @@ func (e *Executor) finishStep(ctx context.Context, w *worker, a *attempt) (*clai
 	var err error
 	if stepErr == nil {
 		next, stepErr, err = e.commitPlan(ctx, c, w, a.plan)
+	}
+	if errors.Is(err, sqlite.ErrLost) {
+		return nil, err
 	}
 
 	outcome := "ok"
@@ -272,11 +307,20 @@ func (e *Executor) commitPlan(
 	ctx context.Context, c *claim, w *worker, plan *stepPlan,
 ) (next *claim, invalid, err error) {
 	commit := context.WithoutCancel(ctx)
+	var callsStarted bool
 	err = e.store.Write(commit, func(tctx context.Context, tx *sqlite.Tx) (err error) {
-		c.claimInfo = e.claimInfo()
+		if tx.Join(c.early) != nil { // an error would roll back the other units, and lose their successors too
+			return nil
+		}
+
+		c.claimInfo = e.commitInfo(tx, w)
 		next, err = commitStep(tctx, tx, c, plan, e.mustYield(w) || ctx.Err() != nil, e.o.MaxContinue)
+		callsStarted = err == nil && e.startCalls(tx, plan.calls)
 		return err
 	})
+	if err := c.early.Settle(); err != nil {
+		return nil, nil, err
+	}
 	if open, ok := errors.AsType[*unfinishedCallsError](err); ok {
 		if open.resultsCanGoFirst(c) {
 			return nil, nil, e.store.Write(commit, func(ctx context.Context, tx *sqlite.Tx) error {
@@ -289,17 +333,32 @@ func (e *Executor) commitPlan(
 		return nil, nil, err
 	}
 
-	e.announceCommit(c, plan)
+	e.announceCommit(c, plan, callsStarted)
 	return next, nil, nil
 }
 
+// commitInfo is claimInfo for the commit of a step. If the run then rests, its state is cached, and w frees
+// the run at the commit, so that the next transaction can claim it however soon that comes.
+func (e *Executor) commitInfo(tx *sqlite.Tx, w *worker) claimInfo {
+	info := e.claimInfo()
+	info.rests = func(after *claim, status string) {
+		if status != runstate.Done && status != runstate.Failed && (e.isPure(after.agent) || e.IsWorkflow(after.agent)) {
+			tx.AfterCommit(func() { e.states.store(after) })
+		}
+		if !w.looksAhead { // otherwise the agent may still have a step of the run
+			tx.AfterCommit(func() { e.deactivate(w, status == runstate.Idle) })
+		}
+	}
+	return info
+}
+
 // announceCommit wakes the relay, the scheduler and the call runner if a committed step has work for them.
-func (e *Executor) announceCommit(c *claim, plan *stepPlan) {
+func (e *Executor) announceCommit(c *claim, plan *stepPlan, callsStarted bool) {
 	e.warnOfLoop(c, plan)
 	e.warnOfEffects(c, plan)
 	e.announceSetbacks(c, plan)
 
-	callsChanged := len(plan.calls)+len(plan.cancelCalls) > 0 || plan.withdraw != "" || c.cancelled
+	callsChanged := len(plan.calls) > 0 && !callsStarted || len(plan.cancelCalls) > 0 || plan.withdraw != "" || c.cancelled
 
 	// A local command may start a run, which appends a record.
 	if len(plan.records)+len(plan.local) > 0 || callsChanged || plan.pause != "" {

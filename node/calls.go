@@ -106,11 +106,11 @@ func (n *Node) newRunner() *runner.Runner {
 		Logger:      n.o.Logger,
 		Metrics:     n.http.metrics,
 		BeforeCalls: n.awaitStateCheck,
-		Notify:      n.wake,
+		Notify:      n.wakeRelay,
 		Unattended:  func() []string { return n.executor.Unattended() },
 		IsWorkflow:  func(name string) bool { return n.executor.IsWorkflow(name) },
 		WriteOutcome: func(ctx context.Context, unit sqlite.Unit) error {
-			return n.executor.WriteAndClaim(ctx, unit) // the executor is created later
+			return n.executor.WriteOutcome(ctx, unit) // the executor is created later
 		},
 	})
 }

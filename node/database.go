@@ -22,7 +22,9 @@ type database struct {
 	store *sqlite.Store
 	id    sqlite.Node
 	lock  *sqlite.Lock // nil for a separate relay
-	log   *slog.Logger
+
+	crashed bool // the previous node has not released the lock
+	log     *slog.Logger
 
 	monitor *setup.Monitor // of the relay in this process; nil: there is none
 }
@@ -58,6 +60,7 @@ func openDatabase(
 func openLockedDatabase(
 	ctx context.Context, path string, o *Options, metrics prometheus.Registerer,
 ) (*database, error) {
+	crashed := sqlite.LockHasHolder(lockPath(path, "node"))
 	// If the file was removed under a running node, do not create another in its place.
 	if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) {
 		if err := checkUnlocked(path, "node"); err != nil {
@@ -77,6 +80,7 @@ func openLockedDatabase(
 		return nil, errors.Join(err, db.close())
 	}
 
+	db.crashed = crashed
 	if db.lock, err = takeLock(path, "node"); err != nil {
 		return nil, errors.Join(err, db.close())
 	}

@@ -119,6 +119,10 @@ func (n *Node) receive(ctx context.Context, in []ingress.Inbound) ([]record.Outc
 // wake tells the executor and the relay about a write that they would otherwise find at their next poll.
 func (n *Node) wake() {
 	n.executor.Wake()
+	n.wakeRelay()
+}
+
+func (n *Node) wakeRelay() {
 	if n.relay != nil {
 		n.relay.Notify()
 	}

@@ -138,6 +138,7 @@ func (n *Node) wire() {
 
 	o := n.o.executorOptions()
 	o.Metrics, o.AppSkips, o.Relay = n.http.metrics, n.o.appSkips(), n.relayReport
+	o.Crashed = n.db.crashed
 	n.folds = newFoldTracker(n.db, n.o.Logger, n.http)
 	if n.o.Broker.URL != "" {
 		n.relay = newRelay(n.db, &n.o, n.receive, n.folds, n.http)

@@ -106,8 +106,9 @@ func (r *Runner) concurrency(name string) int {
 
 // bind returns the function for a call of an app. It has no timeout, which would cost the call its place in line: the
 // calls before it and the start of a process have their own.
-func (r *Runner) bind(ctx context.Context, name string, row int64) (agent.Tool, error) {
-	tool, err := r.apps.Bind(ctx, name, func() bool { return r.isUnattendedCall(ctx, row) })
+func (r *Runner) bind(ctx context.Context, s *slot) (agent.Tool, error) {
+	name := s.q.tool
+	tool, err := r.apps.Bind(ctx, name, func() bool { return s.early.Settle() == nil && r.isUnattendedCall(ctx, s.row) })
 	if tool == nil {
 		return nil, cmp.Or(err, errNotConfigured)
 	}
@@ -156,7 +157,7 @@ func (r *Runner) awaitFunction(ctx context.Context, row int64, key string, idemp
 	reason := fmt.Sprintf("not retried while the function of an earlier attempt is still running in process %d", pid)
 
 	defer r.o.Notify()
-	err = r.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+	err = r.o.WriteOutcome(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		c, err := calls.Load(ctx, tx, row)
 		if err != nil || c.Status != calls.Pending {
 			return err

@@ -124,7 +124,8 @@ func (w *world) restart() {
 	log := slog.New(slog.NewTextHandler(w.Output(), nil))
 	var e *executor.Executor
 	o, steps := w.options, w.steps
-	o.Logger, o.Notify = log, func() { e.Wake() }
+	o.Logger = log
+	o.WriteOutcome = func(ctx context.Context, unit sqlite.Unit) error { return e.WriteOutcome(ctx, unit) }
 	o.Unattended = func() []string { return e.Unattended() }
 	o.IsWorkflow = func(name string) bool { return e.IsWorkflow(name) }
 	r := runner.New(w.store, w.tools, o)

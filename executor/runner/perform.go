@@ -53,39 +53,25 @@ type attempt struct {
 }
 
 // perform makes one attempt of a call. Nothing is started once running ends, and inFlight limits the attempt itself.
-func (r *Runner) perform(running, inFlight context.Context, q *queue, row int64) {
-	defer r.Wake()
-	defer q.leave(row)
+func (r *Runner) perform(running, inFlight context.Context, s *slot) {
+	defer func() {
+		_ = s.early.Settle() // a scan must be able to see the call
+		if s.free(); s.early == nil || s.awaited || !s.last {
+			r.Wake()
+		}
+	}()
 
+	q, row := s.q, s.row
 	tool, key := r.find(q.tool)
-
-	// Survivors end before a new server starts, which may need their lock or port, and before start checks the expiry.
-	blocked, err := r.endSurvivors(running, tool, q.tool, row)
-	if !blocked && err == nil {
-		tool, err = r.prepare(running, tool, q.tool, row)
-	}
-	function, bound := tool.(boundTool)
-	if bound {
-		defer function.Release()
-	}
-	if blocked || running.Err() != nil {
+	tool, request, err := r.begin(running, s, tool, key)
+	if s.early.Settle() != nil { // the row may be that of another call by now
 		return
 	}
 	if errors.Is(err, errNotConfigured) && r.endWithoutTool(running, row) == nil {
 		return
 	}
-	if err != nil {
-		r.commitOutcome(inFlight, q, key, row, unreachable(err))
-		return
-	}
-
-	var needsApproval, idempotent bool
-	if bound {
-		needsApproval, idempotent = function.Declared()
-	}
-	request, err := r.start(running, row, needsApproval || r.needsApproval(running, tool, q.tool), idempotent)
 	if err != nil && running.Err() == nil || errors.Is(err, sqlite.ErrCommitUnknown) {
-		r.commitOutcome(inFlight, q, key, row, unreachable(fmt.Errorf("store the start of the call: %w", err)))
+		r.commitOutcome(inFlight, s, key, unreachable(err))
 	}
 	if err != nil || request == nil {
 		return
@@ -110,18 +96,47 @@ func (r *Runner) perform(running, inFlight context.Context, q *queue, row int64)
 		if loaded.outcome == outcomeUncertain && r.isUnattended(request.Agent) {
 			loaded.mayGiveUp = r.endAttempt(inFlight, q.tool, request.Key)
 		}
-		r.commitOutcome(inFlight, q, key, row, loaded)
+		r.commitOutcome(inFlight, s, key, loaded)
 	}()
 	a = r.invoke(inFlight, tool, *request)
-	a.ofFunction = bound
+	a.ofFunction = s.function != nil
+}
+
+// begin prepares the tool, and commits the start of the call. The request is nil if the call does not start now.
+func (r *Runner) begin(
+	ctx context.Context, s *slot, tool agent.Tool, key string,
+) (_ agent.Tool, request *agent.ToolRequest, err error) {
+	// Survivors end before a new server starts, which may need their lock or port, and before start checks the expiry.
+	// A new call has none.
+	if s.early == nil {
+		if blocked, err := r.endSurvivors(ctx, tool, s.q.tool, s.row); blocked || err != nil {
+			return nil, nil, err
+		}
+	}
+
+	before := time.Now()
+	tool, err = r.prepare(ctx, tool, s)
+	r.notePreparation(key, time.Since(before))
+	if s.function, _ = tool.(boundTool); err != nil || ctx.Err() != nil {
+		return nil, nil, err
+	}
+
+	var needsApproval, idempotent bool
+	if s.function != nil {
+		needsApproval, idempotent = s.function.Declared()
+	}
+	if request, err = r.start(ctx, s, needsApproval || r.needsApproval(ctx, tool, s.q.tool), idempotent); err != nil {
+		return nil, nil, fmt.Errorf("store the start of the call: %w", err)
+	}
+	return tool, request, nil
 }
 
 var errNotConfigured = errors.New("the tool is no longer configured")
 
 // prepare returns the tool that gets the attempt, or an error if it cannot be reached.
-func (r *Runner) prepare(ctx context.Context, tool agent.Tool, name string, row int64) (agent.Tool, error) {
+func (r *Runner) prepare(ctx context.Context, tool agent.Tool, s *slot) (agent.Tool, error) {
 	if _, ok := tool.(apps); ok {
-		return r.bind(ctx, name, row)
+		return r.bind(ctx, s)
 	}
 	return tool, r.ready(ctx, tool)
 }
@@ -150,13 +165,17 @@ func (r *Runner) ready(ctx context.Context, tool agent.Tool) (err error) {
 // start commits a call as started. It returns nil if the call is no longer due to start, needs an approval that it
 // lacks, or is a retry that is no longer safe. declared says whether an app declares the tool idempotent.
 func (r *Runner) start(
-	ctx context.Context, row int64, needsApproval, declared bool,
+	ctx context.Context, s *slot, needsApproval, declared bool,
 ) (request *agent.ToolRequest, err error) {
 	var held bool
 	var unsafe *calls.Call
 	err = r.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		request, held, unsafe = nil, false, nil
-		c, err := calls.Load(ctx, tx, row)
+		if lost := tx.Join(s.early) != nil; lost {
+			return nil
+		}
+
+		c, err := calls.Load(ctx, tx, s.row)
 		if err != nil || !c.MayStart(tx) {
 			return err
 		}
@@ -245,7 +264,8 @@ func unreachable(err error) attempt {
 
 // commitOutcome commits the outcome of an attempt. It retries until the write succeeds or ctx ends, because otherwise
 // the next process finds the call started and the outcome is lost.
-func (r *Runner) commitOutcome(ctx context.Context, q *queue, key string, row int64, a attempt) {
+func (r *Runner) commitOutcome(ctx context.Context, s *slot, key string, a attempt) {
+	q, row := s.q, s.row
 	if a.outcome == outcomeUnreachable {
 		q.unreachable(row, a.text)
 		if r.throttle.Allow("outage of " + key) {
@@ -258,7 +278,14 @@ func (r *Runner) commitOutcome(ctx context.Context, q *queue, key string, row in
 	stopping := ctx.Err() != nil
 	for failures := 0; ; failures++ {
 		err := r.change(context.WithoutCancel(ctx), row, func(ctx context.Context, tx *sqlite.Tx, c *calls.Call) error {
-			return r.apply(ctx, tx, c, a, stopping)
+			err := r.apply(ctx, tx, c, a, stopping)
+
+			// The run's next call may need this slot to start in the same transaction. No start can precede this outcome.
+			done := err == nil && c.Status == calls.Done
+			if s.last = done && !c.Promoted; done {
+				s.free()
+			}
+			return err
 		})
 		if err == nil {
 			break

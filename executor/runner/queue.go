@@ -25,38 +25,70 @@ type queue struct {
 	failures int            // of the probes
 	retryAt  time.Time      // no call starts before this time
 	probe    int64          // row; 0: none in flight
+	backlog  bool           // a due call has been refused, and no scan has admitted all due calls since
 }
 
 // full reports whether admit would refuse every call.
 func (q *queue) full(limit int) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return len(q.inFlight) >= limit || time.Now().Before(q.retryAt)
+	return q.refuses(limit)
 }
 
-// admit reports whether a call may be attempted now. If so, the caller must call leave.
-func (q *queue) admit(row int64, limit int) bool {
+// refuses is full for a caller that holds q.mu.
+func (q *queue) refuses(limit int) bool {
+	full := len(q.inFlight) >= limit || time.Now().Before(q.retryAt)
+	q.backlog = q.backlog || full
+	return full
+}
+
+// setBacklog records whether a scan has left calls behind.
+func (q *queue) setBacklog(backlog bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.backlog = backlog
+}
+
+// admitEarly is admit for a new call, which must neither overtake waiting calls nor be a probe. confirm has the last word.
+func (q *queue) admitEarly(row int64, limit int, confirm func() bool) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 
-	if q.inFlight[row] || len(q.inFlight) >= limit || time.Now().Before(q.retryAt) {
+	if q.backlog || q.outage != "" || q.inFlight[row] || q.refuses(limit) || !confirm() {
 		return false
+	}
+	q.inFlight[row] = true
+	return true
+}
+
+// admit reports whether a call may be attempted now. If so, the caller must call leave.
+func (q *queue) admit(row int64, limit int) (admitted, full bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+
+	if q.inFlight[row] {
+		return false, false
+	}
+	if q.refuses(limit) {
+		return false, true
 	}
 
 	if q.outage != "" && q.probe == 0 {
 		q.probe, q.retryAt = row, time.Now().Add(probeTimeout)
 	}
 	q.inFlight[row] = true
-	return true
+	return true, false
 }
 
-func (q *queue) leave(row int64) {
+// leave reports whether calls wait for the free place.
+func (q *queue) leave(row int64) (awaited bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	delete(q.inFlight, row)
 	if q.probe == row {
 		q.probe = 0
 	}
+	return q.backlog
 }
 
 // unreachable starts or continues an outage. Calls that were in flight when it began do not lengthen the backoff.
@@ -101,16 +133,25 @@ func (r *Runner) keepQueues(names []string) (list []*queue) {
 			// The scan may have missed a call that was just returning to the queue.
 			return false
 		}
-		return idle && !slices.Contains(names, name)
+		if slices.Contains(names, name) {
+			return false
+		}
+		q.setBacklog(false)
+		return idle
 	})
 
 	for _, name := range names {
-		if r.queues[name] == nil {
-			r.queues[name] = &queue{tool: name, inFlight: map[int64]bool{}}
-		}
-		list = append(list, r.queues[name])
+		list = append(list, r.queue(name))
 	}
 	return list
+}
+
+// queue returns the queue of a tool. The caller holds r.mu.
+func (r *Runner) queue(name string) *queue {
+	if r.queues[name] == nil {
+		r.queues[name] = &queue{tool: name, inFlight: map[int64]bool{}}
+	}
+	return r.queues[name]
 }
 
 // setHalted records the result of a scan.

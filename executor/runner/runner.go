@@ -8,7 +8,8 @@
 // runner.go scans for due calls, queue.go admits them per tool, approval.go decides which need approval, survivors.go
 // ends the processes of earlier attempts, perform.go makes one attempt, result.go limits the memory for results,
 // expiry.go ends the calls that are too late, stop.go waits for the attempts at shutdown, apps.go binds a call to a
-// process of an app, and unattended.go ends the uncertain calls that no operator will decide.
+// process of an app, early.go begins an attempt before its call is committed, and unattended.go ends
+// the uncertain calls that no operator will decide.
 package runner
 
 import (
@@ -60,7 +61,7 @@ type Options struct {
 	// IsWorkflow reports whether an agent is a workflow; nil: none is.
 	IsWorkflow func(agent string) bool
 
-	// WriteOutcome commits the outcome of an attempt; nil: the store's Write. Executor.WriteAndClaim saves a commit.
+	// WriteOutcome commits the outcome of an attempt; nil: the store's Write. Executor.WriteOutcome saves a commit.
 	WriteOutcome func(context.Context, sqlite.Unit) error
 }
 
@@ -79,10 +80,12 @@ type Runner struct {
 	budget   *semaphore.Weighted // see resultBudget
 	invoked  sync.Map            // row → *agent.ToolRequest, while the tool has the call
 	assumed  sync.Map            // the names that Lookup has accepted without knowing them; see lookupFunction
+	slow     sync.Map            // the keys of tools; see notePreparation
 
 	mu     sync.Mutex
 	queues map[string]*queue // by tool name; only tools with calls that are ready or in flight
 	halted string            // why no call can start; empty if calls can
+	launch func(*slot)       // nil unless attempts may start early
 }
 
 // New returns a runner for the calls in store.
@@ -163,12 +166,16 @@ func (r *Runner) Run(ctx context.Context) error {
 	defer r.awaitCalls(ctx, &wg, cancel)
 	wg.Go(func() { r.watchUncertain(ctx, node.Older) })
 
+	launch := func(s *slot) { wg.Go(func() { r.perform(ctx, inFlight, s) }) }
+	if node.Older == "" {
+		r.allowEarlyStarts(launch)
+		defer r.allowEarlyStarts(nil)
+	}
+
 	poller := r.store.Poller(r.o.Poll)
 	for delay := time.Duration(0); poller.Wait(ctx, r.wake, delay); {
 		r.loop.Beat()
-		delay, err = r.scan(ctx, node.Older, func(q *queue, row int64) {
-			wg.Go(func() { r.perform(ctx, inFlight, q, row) })
-		})
+		delay, err = r.scan(ctx, node.Older, launch)
 		if ctx.Err() == nil {
 			r.setHalted(err)
 		}
@@ -280,9 +287,7 @@ func (r *Runner) findWork(ctx context.Context) (tools []string, expiresUS int64,
 
 // scan calls start for each call that is due and has capacity, and returns how long the next scan can wait if nothing
 // is committed. older is the evidence from the epoch file that the database is an older copy.
-func (r *Runner) scan(
-	ctx context.Context, older string, start func(q *queue, row int64),
-) (delay time.Duration, err error) {
+func (r *Runner) scan(ctx context.Context, older string, start func(*slot)) (delay time.Duration, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 
@@ -313,9 +318,7 @@ func (r *Runner) scan(
 	return delay, nil
 }
 
-func (r *Runner) scanQueue(
-	ctx context.Context, q *queue, start func(q *queue, row int64),
-) (delay time.Duration, err error) {
+func (r *Runner) scanQueue(ctx context.Context, q *queue, start func(*slot)) (delay time.Duration, err error) {
 	limit := r.concurrency(q.tool)
 	if q.full(limit) {
 		return r.o.Poll, nil
@@ -349,11 +352,14 @@ func (r *Runner) scanQueue(
 				return nil
 			}
 			delay = min(delay, r.o.Poll)
-			if q.admit(row, limit) {
-				start(q, row)
+			if admitted, full := q.admit(row, limit); admitted {
+				start(&slot{q: q, row: row})
+			} else if full {
+				left = -1
 			}
 			return nil
 		})
+	q.setBacklog(left < 0)
 	return delay, err
 }
 

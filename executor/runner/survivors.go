@@ -87,7 +87,7 @@ func (r *Runner) endSurvivors(ctx context.Context, tool agent.Tool, name string,
 func (r *Runner) holdRetry(ctx context.Context, row int64, reason string) error {
 	defer r.o.Notify()
 
-	err := r.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+	err := r.o.WriteOutcome(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
 		c, err := calls.Load(ctx, tx, row)
 		switch {
 		case err != nil || c.Status != calls.Pending:

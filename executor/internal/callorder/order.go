@@ -27,23 +27,42 @@ const BlocksSQL = `(
 // HeldSQL is true if an operator's pause or cancellation holds the calls of run r.
 const HeldSQL = "(r.hold IS NOT NULL OR r.cancel_input IS NOT NULL)"
 
-// Promote is Reorder after a call that is not undone has finished, or after new calls. In the usual case it reads only the
-// run's next call, so that finishing many calls takes linear time. newParallel says whether a new call is parallel.
-func Promote(ctx context.Context, tx *sqlite.Tx, run int64, newParallel bool) error {
-	var held, hasUndone bool
-	err := tx.Get(ctx, `SELECT
+// Tail is what decides whether a new call of a run is blocked.
+type Tail struct{ held, hasUndone, hasOrdered bool }
+
+// ReadTail reads the Tail of a run. It looks for an ordered call only if ordered is set, because that takes as long as
+// the run has parallel ones.
+func ReadTail(ctx context.Context, tx *sqlite.Tx, run int64, ordered bool) (t Tail, err error) {
+	err = tx.Get(ctx, `SELECT
 			`+HeldSQL+`,
-			EXISTS (SELECT 1 FROM call INDEXED BY call_undone WHERE run = r.id AND finished = 0 AND undone = 1)
+			EXISTS (SELECT 1 FROM call INDEXED BY call_undone WHERE run = r.id AND finished = 0 AND undone = 1),
+			CASE WHEN ? THEN EXISTS (
+				SELECT 1 FROM call INDEXED BY call_unfinished WHERE run = r.id AND finished = 0 AND parallel IS NULL
+			) ELSE 0 END
 		FROM run r
 		WHERE r.id = ?`,
-		[]any{run}, &held, &hasUndone)
-	switch {
-	case err != nil:
-		return fmt.Errorf("queue the next call of run %d: %w", run, err)
-	case held:
-		return nil
-	case hasUndone || newParallel:
-		return Reorder(ctx, tx, run)
+		[]any{ordered, run}, &t.held, &t.hasUndone, &t.hasOrdered)
+	if err != nil {
+		return Tail{}, fmt.Errorf("queue the next call of run %d: %w", run, err)
+	}
+	return t, nil
+}
+
+// Append adds a new unfinished call, and returns the value of its column first.
+func (t *Tail) Append(parallel bool) (first bool) {
+	first = !t.held && !t.hasUndone && (parallel || !t.hasOrdered)
+	t.hasOrdered = t.hasOrdered || !parallel
+	return first
+}
+
+// Promote is Reorder after a call that is neither undone nor parallel has finished. In the usual case it reads only the
+// run's next call, so that finishing many calls takes linear time. It reports whether it may have unblocked a call.
+func Promote(ctx context.Context, tx *sqlite.Tx, run int64) (promoted bool, err error) {
+	switch t, err := ReadTail(ctx, tx, run, true); {
+	case err != nil || t.held || !t.hasOrdered:
+		return false, err
+	case t.hasUndone:
+		return true, Reorder(ctx, tx, run)
 	}
 
 	_, _, err = tx.Exec(ctx, `UPDATE call SET first = 1, next_us = max(next_us, ?)
@@ -51,9 +70,9 @@ func Promote(ctx context.Context, tx *sqlite.Tx, run int64, newParallel bool) er
 			AND first = 0`,
 		tx.SteadyUS, run)
 	if err != nil {
-		return fmt.Errorf("queue the next call of run %d: %w", run, err)
+		return false, fmt.Errorf("queue the next call of run %d: %w", run, err)
 	}
-	return nil
+	return true, nil
 }
 
 // queued is an unfinished call with what decides its turn.

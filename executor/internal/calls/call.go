@@ -69,6 +69,8 @@ type Call struct {
 	// same declaration from the process that would get the retry.
 	DeclaredIdempotent bool
 
+	Promoted bool // its last change may have unblocked other calls of its run
+
 	reportedStep int64 // the step that its last event follows, or noEvent
 	rewinding    bool  // Rewind is changing it, and reorders the run's calls once at the end
 }
@@ -210,11 +212,11 @@ func (c *Call) save(ctx context.Context, tx *sqlite.Tx) error {
 	switch {
 	case c.rewinding:
 	case c.Undone:
-		return callorder.Reorder(ctx, tx, c.Run)
+		c.Promoted, err = true, callorder.Reorder(ctx, tx, c.Run)
 	case c.finished() && !c.Parallel:
-		return callorder.Promote(ctx, tx, c.Run, false)
+		c.Promoted, err = callorder.Promote(ctx, tx, c.Run)
 	}
-	return nil
+	return err
 }
 
 // report appends the event for the call's status to the run's live branch. A step may be in flight; its commit then

@@ -3,6 +3,7 @@ package calls
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/oklog/ulid/v2"
 
@@ -21,6 +22,8 @@ type Request struct {
 	ExpiresUS     int64 // steady time; 0: never
 	RepeatsUpTo   int64 // the last step whose call it may repeat; see repeatsUncertain
 	MayHaveRun    bool  // in the lost history, although its step is not replayed
+
+	ReadyRow int64 // set by Create: the call's row if it may start at once, and otherwise 0
 }
 
 // Origin is the step that requests calls.
@@ -37,8 +40,12 @@ const replayedReason = "its cause is older than the restore or copy of the datab
 
 // Create stores the calls of a step, and returns the events that the step must append for them.
 func Create(ctx context.Context, tx *sqlite.Tx, o Origin, requests []Request) (events []record.Record, err error) {
-	anyParallel := false
-	for _, r := range requests {
+	tail, err := callorder.ReadTail(ctx, tx, o.Run, slices.ContainsFunc(requests, func(r Request) bool { return !r.Parallel }))
+	if err != nil {
+		return nil, err
+	}
+
+	for i, r := range requests {
 		c := Call{
 			ID:           ulid.Make().String(),
 			Run:          o.Run,
@@ -91,23 +98,28 @@ func Create(ctx context.Context, tx *sqlite.Tx, o Origin, requests []Request) (e
 
 		var parallel any
 		if r.Parallel {
-			parallel, anyParallel = 1, true
+			parallel = 1
 		}
-		_, _, err = tx.Exec(ctx, `INSERT INTO call (
+		c.Unblocked = !c.finished() && tail.Append(r.Parallel)
+		_, c.Row, err = tx.Exec(ctx, `INSERT INTO call (
 				ulid, run, branch, step, call_id, tool, status, finished, outcome, error, repeat_risk, next_us,
 				replay_us, reported_step, needs_approval, correlation, trace, created_us, updated_us, args, parallel,
-				expires_us
+				expires_us, first
 			)
-			VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
+			VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
 			c.ID, c.Run, c.Branch, c.Step, c.CallID, c.Tool, c.Status, c.finished(), string(c.Outcome), c.Error,
 			c.RepeatRisk, tx.SteadyUS, c.ReplayUS, c.reportedStep, r.NeedsApproval, c.Correlation, c.Trace, tx.NowUS,
-			tx.NowUS, []byte(r.Args), parallel, sqlite.NullIfZero(r.ExpiresUS))
+			tx.NowUS, []byte(r.Args), parallel, sqlite.NullIfZero(r.ExpiresUS), c.Unblocked)
 		if err != nil {
 			return nil, fmt.Errorf("store call %s: %w", r.ID, err)
 		}
+
+		if requests[i].ReadyRow = 0; c.Unblocked && c.Status == Pending {
+			requests[i].ReadyRow = c.Row
+		}
 	}
 
-	return events, callorder.Promote(ctx, tx, o.Run, anyParallel)
+	return events, nil
 }
 
 // Limits of repeatsUncertain.

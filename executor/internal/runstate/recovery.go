@@ -2,6 +2,7 @@ package runstate
 
 import (
 	"context"
+	"fmt"
 
 	"postrider/internal/sqlite"
 )
@@ -26,7 +27,17 @@ func ReleaseIsolated(ctx context.Context, tx *sqlite.Tx) error {
 
 // ShutDown keeps a kill during a clean shutdown from counting against a step in flight.
 func ShutDown(ctx context.Context, tx *sqlite.Tx) error {
-	return update(ctx, tx, "mark claims", "UPDATE run SET claim_alone = 0 WHERE status = 'running' AND claim_alone = 1")
+	_, err := Accompany(ctx, tx)
+	return err
+}
+
+// Accompany records that no step in flight is alone any more, and reports whether one was.
+func Accompany(ctx context.Context, tx *sqlite.Tx) (wasAlone bool, err error) {
+	n, _, err := tx.Exec(ctx, "UPDATE run SET claim_alone = 0 WHERE status = 'running' AND claim_alone = 1")
+	if err != nil {
+		return false, fmt.Errorf("mark claims: %w", err)
+	}
+	return n > 0, nil
 }
 
 // Isolate takes over the claims of a crashed process. It releases those from other boots, queues the rest for isolated

@@ -116,6 +116,26 @@ func Parse(state []byte) (j Journal, ok bool) {
 	return j, ok
 }
 
+// StartOf returns the entry that has started a workflow, without reading the entries after it.
+func StartOf(state []byte) (start Entry, ok bool) {
+	d := json.NewDecoder(bytes.NewReader(state))
+	if _, err := d.Token(); err != nil || !Is(state) {
+		return Entry{}, false
+	}
+	for name, _ := d.Token(); name != "journal"; name, _ = d.Token() {
+		if d.Decode(new(json.RawMessage)) != nil {
+			return Entry{}, false
+		}
+	}
+
+	for open, _ := d.Token(); open == json.Delim('[') && d.Decode(&start) == nil; start = (Entry{}) {
+		if start.Kind == Start {
+			return start, true
+		}
+	}
+	return Entry{}, false
+}
+
 // Summarize is like Parse, but saves the time of decoding the entries.
 func Summarize(state []byte) (s Summary, ok bool) {
 	ok = Is(state) && json.Unmarshal(state, &s) == nil && s.known()

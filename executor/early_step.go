@@ -1,0 +1,82 @@
+package executor
+
+import (
+	"context"
+	"time"
+
+	"postrider/executor/internal/calls"
+	"postrider/executor/internal/runstate"
+	"postrider/internal/sqlite"
+)
+
+// A step starts early if it starts before its claim is committed. The writer holds that transaction open, so a chain
+// of writes costs one fsync:
+//
+//	input or result, and claim ──hold──▶ step ──hold──▶ start of the next call ──▶ COMMIT ──▶ tool, relay, PUBACK
+//
+// The transaction may be rolled back, and the claim's row IDs and token may then mean something else. So the only write
+// that an early step makes without Settle is commitStep, which begins with Join.
+
+// mayStartEarly reports whether c's step has no effect outside its commit, and is likely to finish in time. A workflow
+// executes the functions of ctx.run only in steps without input.
+func (e *Executor) mayStartEarly(w *worker, c *claim) bool {
+	switch {
+	case c.state == nil: // the read pool may not have its checkpoint
+		return false
+	case c.input == nil, c.cancelled, c.attempt > 1, c.isolated, !w.pool.quick.Load():
+		return false
+	}
+	return (c.grouped || e.IsWorkflow(c.agent)) && !time.Now().Before(e.noEarlyUntil)
+}
+
+// claimFor claims the next step of w's run. If it sets w.early, the caller must start that step at once.
+func (e *Executor) claimFor(ctx context.Context, tx *sqlite.Tx, run int64, w *worker) (*claim, error) {
+	info := e.claimInfo()
+	info.prepare = func(c *claim) bool {
+		e.states.load(c)
+		return e.mayStartEarly(w, c)
+	}
+
+	c, err := claimStep(ctx, tx, run, e.hosted, info)
+	if c == nil || err != nil {
+		return nil, err
+	}
+	if !c.speculative {
+		return c, nil
+	}
+
+	// A crash of this step would leave no trace, and would count against a step that the database shows alone.
+	if !c.alone {
+		if wasAlone, err := runstate.Accompany(ctx, tx); wasAlone || err != nil {
+			return c, err
+		}
+	}
+
+	c.early = tx.Hold()
+	w.early = c.early
+	return c, nil
+}
+
+// discardIfLost follows the write that has started w early. If that has lost a new run, another one may get its ID, and
+// must not wait long for the step.
+func (w *worker) discardIfLost() {
+	if !w.early.Committed() {
+		grace := time.AfterFunc(discardGrace, func() { w.cancel(errRewound) })
+		context.AfterFunc(w.ctx, func() { grace.Stop() })
+	}
+}
+
+// earlyRunner is a CallRunner that can start a call in the transaction that stores it.
+type earlyRunner interface {
+	StartEarly(tx *sqlite.Tx, tool string, row int64) bool
+}
+
+// startCalls offers the stored calls of a step to the runner, and reports whether that leaves it nothing to scan for.
+func (e *Executor) startCalls(tx *sqlite.Tx, requests []calls.Request) (all bool) {
+	runner, all := e.o.Calls.(earlyRunner)
+	for i := 0; all && i < len(requests); i++ {
+		r := &requests[i]
+		all = r.ReadyRow != 0 && runner.StartEarly(tx, r.Tool, r.ReadyRow)
+	}
+	return all
+}
