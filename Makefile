@@ -9,7 +9,8 @@ NATS = github.com/nats-io/nats-server/v2@v2.15.3 # later versions need Go 1.27
 # once than a small machine has cores. The test targets leave vet to its own target.
 SLOWEST_FIRST = -vet=off -p 4 -parallel 8 ./fold ./executor ./relay . ./internal/sqlite ./node ./outbox
 SUITE = $(SLOWEST_FIRST) ./...
-PYTHON_SOURCE = testdata/agents testdata/consumer internal/cli/starter/templates/agent.py testdata/tinymodel testdata/openapi examples/feed
+PYTHON_SOURCE = testdata/agents testdata/consumer internal/cli/starter/templates/agent.py testdata/tinymodel testdata/openapi examples/feed \
+	internal/test/peerbench
 JS_SOURCE = internal/cli/starter/templates/agent.mjs .ci/mcp/loopback.cjs
 BROWSER_JS_SOURCE = $(wildcard internal/web/console/assets/*.js internal/web/console/browsertest/testdata/*.js)
 MCP_PYTHON = .ci/mcp/venv

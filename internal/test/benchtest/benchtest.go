@@ -74,27 +74,45 @@ func StepRate(t testing.TB, n *bench.Node, a agent.Agent, runs, steps int) float
 	return float64(steps) / took.Seconds()
 }
 
-// Compare alternates between two measurements, so that variations in machine load affect both. It reports the median of each
-// in the given unit, and the median, minimum and maximum of the per-round ratios as "ratio", "ratio-min" and "ratio-max".
+// Compare alternates between two measurements, and reports them.
 func Compare(b *testing.B, rounds int, unit string, what, against func() float64) {
 	b.Helper()
-	syscall.Sync() // flush earlier writes so that they do not affect the measurement
-	var whats, againsts, ratios []float64
-	for range rounds {
-		runtime.GC()
-		w := what()
-		runtime.GC()
-		a := against()
-		whats, againsts, ratios = append(whats, w), append(againsts, a), append(ratios, w/a)
-	}
-	b.ReportMetric(0, "ns/op")
-	for unit, list := range map[string][]float64{unit: whats, "against-" + unit: againsts, "ratio": ratios} {
-		slices.Sort(list)
-		b.ReportMetric(list[len(list)/2], unit)
-	}
-	b.ReportMetric(ratios[0], "ratio-min")
-	b.ReportMetric(ratios[rounds-1], "ratio-max")
+	results := Alternate(rounds, what, against)
+	Report(b, unit, results[0], results[1])
 }
+
+// Alternate takes measurements in turn, so that variations in machine load affect all. It returns the rounds of each.
+func Alternate[T any](rounds int, measurements ...func() T) [][]T {
+	syscall.Sync() // flush earlier writes so that they do not affect the measurement
+
+	results := make([][]T, len(measurements))
+	for range rounds {
+		for i, measure := range measurements {
+			runtime.GC()
+			results[i] = append(results[i], measure())
+		}
+	}
+	return results
+}
+
+// Report reports the medians of two measurements in the given unit, and the median, minimum and maximum of the
+// per-round ratios as "ratio", "ratio-min" and "ratio-max".
+func Report(b *testing.B, unit string, what, against []float64) {
+	ratios := make([]float64, len(what))
+	for i := range ratios {
+		ratios[i] = what[i] / against[i]
+	}
+
+	b.ReportMetric(0, "ns/op")
+	b.ReportMetric(Median(what), unit)
+	b.ReportMetric(Median(against), "against-"+unit)
+	b.ReportMetric(Median(ratios), "ratio")
+	b.ReportMetric(slices.Min(ratios), "ratio-min")
+	b.ReportMetric(slices.Max(ratios), "ratio-max")
+}
+
+// Median returns the middle value, or the higher of the two middle values.
+func Median(values []float64) float64 { return slices.Sorted(slices.Values(values))[len(values)/2] }
 
 // Mosquitto starts a Mosquitto process and returns its URL. The lines in more are appended to its configuration. If Mosquitto
 // is not installed, a test fails. A benchmark is skipped, and "make bench-report" reports its row as not measured.

@@ -29,11 +29,12 @@ const adminToken = "the-admin-token-of-the-tests"
 // node is a process of the binary, and a client of its admin API.
 type node struct {
 	*project
-	args   []string
-	env    []string // in addition to the project's
-	addr   string
-	broker string // of dev
-	stderr testkit.Log
+	args    []string
+	env     []string        // in addition to the project's
+	prepare func(*exec.Cmd) // may change the command before each start
+	addr    string
+	broker  string // of dev
+	stderr  testkit.Log
 
 	cmd    *exec.Cmd
 	exited chan struct{}
@@ -81,6 +82,9 @@ func (n *node) launch() {
 	cmd, exited := n.postrider(n.args...), make(chan struct{})
 	cmd.Env = append(cmd.Env, n.env...)
 	cmd.Stderr = &n.stderr
+	if n.prepare != nil {
+		n.prepare(cmd)
+	}
 	must(n.t, cmd.Start())
 
 	n.cmd, n.exited = cmd, exited

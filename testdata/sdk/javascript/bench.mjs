@@ -9,7 +9,7 @@ app.agent("counter", { state: { count: 0 } }).on("reading", (state, ctx, /** @ty
   ctx.emit("counted", { count: state.count, celsius: reading.celsius });
 });
 
-app.tool("increment", (/** @type {number} */ n) => n + 1);
+const increment = app.tool("increment", (/** @type {number} */ n) => n + 1);
 
 // Calls a tool until the total is reached, and restarts after every 50 calls.
 app.workflow("loop", async (ctx, /** @type {{ tool: string, calls: number, total: number }} */ state) => {
@@ -18,6 +18,31 @@ app.workflow("loop", async (ctx, /** @type {{ tool: string, calls: number, total
     if (state.total % 50 === 0) return ctx.restart(state);
   }
   return state.total;
+});
+
+app.workflow("calls", async (ctx, /** @type {number} */ count) => {
+  let n = 0;
+  for (let i = 0; i < count; i++) n = await ctx.call(increment, n);
+  return n;
+});
+
+/** @param {object[]} messages */
+const ask = (messages) => ({ role: "assistant", content: `turn ${String(messages.length).padStart(4)} `.repeat(200) });
+
+app.workflow("chat", async (ctx, /** @type {number} */ turns) => {
+  /** @type {object[]} */
+  const messages = [];
+  for (let i = 0; i < turns; i++) messages.push(await ctx.run(ask, messages));
+  return messages.length;
+});
+
+const sign = app.tool("sign", { approve: true }, () => {});
+
+// Waits for an approval or an input, with a variable that is larger than its journal.
+app.workflow("waiting", async (ctx, /** @type {string} */ text) => {
+  const words = text.split(" ");
+  await (words[0] === "approval" ? ctx.call(sign) : ctx.receive("go"));
+  return words.length;
 });
 
 app.main(import.meta);

@@ -47,11 +47,44 @@ async def loop(ctx: Workflow, state: Loop) -> int:
 
 
 @app.workflow
-async def ten(ctx: Workflow, operation: str) -> int:
+async def calls(ctx: Workflow, count: int) -> int:
     n = 0
-    for _ in range(10):
-        n = await (ctx.call(increment, n) if operation == "call" else ctx.run(lambda n: n + 1, n))
+    for _ in range(count):
+        n = await ctx.call(increment, n)
     return n
+
+
+@app.workflow
+async def runs(ctx: Workflow, count: int) -> int:
+    n = 0
+    for _ in range(count):
+        n = await ctx.run(lambda n: n + 1, n)
+    return n
+
+
+def ask(messages: list[dict[str, str]]) -> dict[str, str]:
+    return {"role": "assistant", "content": f"turn {len(messages):4} " * 200}
+
+
+@app.workflow
+async def chat(ctx: Workflow, turns: int) -> int:
+    messages: list[dict[str, str]] = []
+    for _ in range(turns):
+        messages.append(await ctx.run(ask, messages))
+    return len(messages)
+
+
+@app.tool(approve=True)
+def sign() -> None:
+    pass
+
+
+@app.workflow
+async def waiting(ctx: Workflow, text: str) -> int:
+    """Waits for an approval or an input, with a variable that is larger than its journal."""
+    words = text.split()
+    await (ctx.call(sign) if words[0] == "approval" else ctx.receive("go"))
+    return len(words)
 
 
 if __name__ == "__main__":

@@ -1,0 +1,185 @@
+//go:build sdk && linux
+
+package sdktest
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"postrider/internal/test/mqtttest"
+	"postrider/internal/test/released"
+	"postrider/internal/test/testkit"
+)
+
+const restateVersion = "1.8.1"
+
+var restatePackage = "@restatedev/restate-server-linux-" + strings.Replace(runtime.GOARCH, "amd64", "x64", 1)
+
+// engine is a running Postrider, DBOS or Restate, with a Python workflow of ten operations.
+type engine struct {
+	commands []*exec.Cmd // the first one writes to the disk
+
+	// run starts a workflow, and returns when one more has ended. Any goroutine may call it.
+	run  func() error
+	stop func()
+}
+
+// starter starts an engine on new data. It calls prepare with the command that writes to the disk.
+type starter func(b *testing.B, prepare func(*exec.Cmd)) engine
+
+func postriderWith(workflow string) starter {
+	return func(b *testing.B, prepare func(*exec.Cmd)) engine {
+		p := newProject(b, python)
+		n := p.newNode("serve", "--no-relay", "--app", p.program("bench"))
+		n.prepare = prepare
+		n.start()
+
+		client, ends := newClient(b), &endCounter{db: released.Open(b, n.db())}
+		run := func() error {
+			if err := n.startWorkflow(client, workflow, "10"); err != nil {
+				return err
+			}
+			return ends.next()
+		}
+		stop := func() {
+			ends.db.Close()
+			n.wantResult(n.runs()[0].Run, "10")
+			n.stop(syscall.SIGTERM)
+		}
+		return engine{[]*exec.Cmd{n.cmd}, run, stop}
+	}
+}
+
+// endCounter sees the end of a workflow once it is synced. A run's own timestamp would leave out the last fsync.
+type endCounter struct {
+	db released.Database
+
+	mu             sync.Mutex
+	done, reported int
+}
+
+func (c *endCounter) next() error {
+	deadline := time.Now().Add(testkit.Timeout)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	for c.done == c.reported {
+		if now := <-time.After(time.Millisecond); now.After(deadline) {
+			return errors.New("no workflow ends")
+		}
+		if err := c.db.QueryRow(`SELECT done_runs FROM meta`).Scan(&c.done); err != nil {
+			return err
+		}
+	}
+	c.reported++
+	return nil
+}
+
+// peers is the directory in which DBOS and Restate are installed.
+type peers string
+
+func (p peers) path(parts ...string) string { return filepath.Join(string(p), filepath.Join(parts...)) }
+
+func peerFile(name string) string { return filepath.Join(repository, "internal/test/peerbench", name) }
+
+func installPeers(b *testing.B, dir string) {
+	for _, args := range [][]string{
+		{"python3", "-m", "venv", dir},
+		{filepath.Join(dir, "bin/pip"), "install", "-r", peerFile("requirements.txt")},
+		{"npm", "install", "--prefix", dir, "--ignore-scripts", "--no-audit", restatePackage + "@" + restateVersion},
+	} {
+		if out, err := exec.CommandContext(b.Context(), args[0], args[1:]...).CombinedOutput(); err != nil {
+			b.Fatalf("%s: %v\n%s", args, err, out)
+		}
+	}
+}
+
+func (p peers) dbos(b *testing.B, prepare func(*exec.Cmd)) engine {
+	cmd := peerCommand(b, p.path("bin/python"), peerFile("dbos_app.py"))
+	prepare(cmd)
+	requests, err := cmd.StdinPipe()
+	must(b, err)
+	results, err := cmd.StdoutPipe()
+	must(b, err)
+
+	var reading sync.Mutex
+	return startPeer(b, func() (result string, err error) {
+		timeout := time.AfterFunc(testkit.Timeout, func() { results.Close() })
+		defer timeout.Stop()
+		fmt.Fprintln(requests)
+
+		reading.Lock()
+		defer reading.Unlock()
+		_, err = fmt.Fscanln(results, &result)
+		return result, err
+	}, cmd)
+}
+
+func (p peers) restate(b *testing.B, prepare func(*exec.Cmd)) engine {
+	ingress, admin, service := mqtttest.Port(b), mqtttest.Port(b), mqtttest.Port(b)
+	host, port, _ := strings.Cut(mqtttest.Port(b), ":")
+
+	server := peerCommand(b, p.path("node_modules", restatePackage, "bin/restate-server"),
+		"--no-logo", "--log-filter", "warn", "--default-num-partitions", "1",
+		"--listen-mode", "tcp", "--bind-ip", host, "--bind-port", port, "--advertised-host", host)
+	server.Env = append(server.Env, "RESTATE_DISABLE_TELEMETRY=true",
+		"RESTATE_INGRESS__BIND_ADDRESS="+ingress, "RESTATE_ADMIN__BIND_ADDRESS="+admin)
+	prepare(server)
+
+	client := newClient(b)
+	run := func() (string, error) { return client.post("http://"+ingress+"/ten/"+rand.Text()+"/run", "") }
+	e := startPeer(b, run, server, peerCommand(b, p.path("bin/python"), peerFile("restate_app.py"), service))
+
+	testkit.Eventually(b, "Restate registers the app", func() bool {
+		_, err := client.post("http://"+admin+"/deployments", `{"uri":"http://`+service+`"}`)
+		return err == nil
+	})
+	testkit.Eventually(b, "Restate runs a workflow", func() bool { return e.run() == nil })
+	return e
+}
+
+// peerCommand passes no environment on, so that the user's settings and proxies do not apply.
+func peerCommand(b *testing.B, program string, args ...string) *exec.Cmd {
+	cmd := exec.Command(program, args...)
+	cmd.Dir = b.TempDir()
+	cmd.Env = []string{"HOME=" + cmd.Dir, "DO_NOT_TRACK=1"}
+	return cmd
+}
+
+func startPeer(b *testing.B, run func() (result string, err error), commands ...*exec.Cmd) engine {
+	var log testkit.Log
+	var e engine
+	e.run = func() error {
+		result, err := run()
+		if err == nil && result != "10" {
+			return fmt.Errorf("the workflow has returned %q, want 10", result)
+		}
+		return err
+	}
+	e.stop = sync.OnceFunc(func() {
+		for _, cmd := range e.commands {
+			_ = cmd.Process.Kill() // fails if it has ended
+			_ = cmd.Wait()
+		}
+		if b.Failed() {
+			b.Log(log.String())
+		}
+	})
+	b.Cleanup(e.stop)
+
+	for _, cmd := range commands {
+		cmd.Stderr = &log
+		must(b, cmd.Start())
+		e.commands = append(e.commands, cmd)
+	}
+	return e
+}

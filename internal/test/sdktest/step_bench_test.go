@@ -1,0 +1,37 @@
+//go:build sdk
+
+package sdktest
+
+import (
+	"encoding/json"
+	"os/exec"
+	"testing"
+
+	"postrider/internal/test/benchtest"
+	"postrider/internal/test/bintest"
+	"postrider/internal/test/released"
+)
+
+// BenchmarkReportGoRates compares the step rates that postrider bench reports for a Go agent with those of 0.3.0.
+func BenchmarkReportGoRates(b *testing.B) {
+	bench := func(binary string) func() object {
+		return func() (report object) {
+			cmd := exec.CommandContext(b.Context(), binary, "bench", "--dir", b.TempDir(), "--for", "500ms", "-o", "json")
+			out, err := cmd.Output()
+			must(b, err)
+			must(b, json.Unmarshal(out, &report))
+			return report
+		}
+	}
+	reports := benchtest.Alternate(7, bench(bintest.Release(b)), bench(released.V030.Binary(b)))
+
+	for _, name := range []string{"alone", "pure", "together"} {
+		rates := func(reports []object) (rates []float64) {
+			for _, report := range reports {
+				rates = append(rates, report["steps_per_second_"+name].(float64))
+			}
+			return rates
+		}
+		b.Run(name, func(b *testing.B) { benchtest.Report(b, "steps/s", rates(reports[0]), rates(reports[1])) })
+	}
+}

@@ -1,0 +1,127 @@
+//go:build sdk
+
+package sdktest
+
+import (
+	"crypto/rand"
+	"fmt"
+	"strconv"
+	"strings"
+	"testing"
+
+	"postrider/internal/test/benchtest"
+	"postrider/internal/test/released"
+	"postrider/internal/test/testkit"
+)
+
+// BenchmarkReportFunction compares the CPU time of a workflow's call of a function with that of a call of a program.
+func BenchmarkReportFunction(b *testing.B) {
+	p := newProject(b, python)
+	n := p.serve("--app", p.program("bench"), "--tool", "program=exec:"+p.program("bench_tool"))
+	n.loop("increment", 50)
+
+	cost := func(tool string, calls int) func() float64 {
+		return func() float64 { return 1000 * n.loop(tool, calls) / float64(calls) }
+	}
+	benchtest.Compare(b, 7, "CPU-ms/call", cost("increment", 500), cost("program", 100))
+}
+
+// BenchmarkReportRestart compares the CPU time of 10,000 calls with that of 1,000, in a workflow that restarts.
+func BenchmarkReportRestart(b *testing.B) {
+	for _, l := range languages {
+		b.Run(l.name, func(b *testing.B) {
+			p := newProject(b, l)
+			n := p.serve("--app", p.program("bench"))
+			n.loop("increment", 1000) // lets Node.js compile the code
+
+			cost := func(calls int) func() float64 { return func() float64 { return n.loop("increment", calls) } }
+			benchtest.Compare(b, 3, "CPU-s", cost(10_000), cost(1000))
+		})
+	}
+}
+
+func (n *node) loop(tool string, calls int) float64 {
+	return n.cpuOfWorkflows(1, "loop", object{"tool": tool, "calls": calls, "total": 0}, calls)
+}
+
+// BenchmarkReportJournal compares the CPU time per operation of a long workflow with that of a short one.
+func BenchmarkReportJournal(b *testing.B) {
+	for _, l := range languages {
+		for _, c := range []struct {
+			workflow, unit      string
+			long, short, rounds int
+		}{
+			{"calls", "CPU-ms/call", 400, 20, 5},
+			{"calls", "CPU-ms/call", 4000, 20, 1},
+			{"chat", "CPU-ms/turn", 80, 10, 5},
+		} {
+			b.Run(fmt.Sprint(l.name, "/", c.workflow, "/", c.long), func(b *testing.B) {
+				p := newProject(b, l)
+				n := p.serve("--app", p.program("bench"))
+				n.cpuOfWorkflows(50, c.workflow, c.short, c.short) // lets Node.js compile the code
+
+				cost := func(length int) func() float64 {
+					workflows := max(1, 240/length)
+					return func() float64 {
+						return 1000 * n.cpuOfWorkflows(workflows, c.workflow, length, length) / float64(workflows*length)
+					}
+				}
+				benchtest.Compare(b, c.rounds, c.unit, cost(c.long), cost(c.short))
+			})
+		}
+	}
+}
+
+// cpuOfWorkflows runs workflows one after another, and returns the seconds of CPU time of the node and its descendants.
+// It polls the database, because requests would add to that time.
+func (n *node) cpuOfWorkflows(count int, workflow string, data any, result int) float64 {
+	db := released.Open(n.t, n.db())
+	defer db.Close()
+
+	var name string
+	before := cpuSeconds(n.t, n.processes())
+	for range count {
+		name = rand.Text()
+		n.send(workflow, name, "start", data)
+		testkit.Eventually(n.t, "the workflow ends", func() bool {
+			return len(db.Column(`SELECT id FROM run
+				WHERE tenant = 'default' AND name = ? AND status IN ('done', 'failed', 'paused')`, name)) > 0
+		})
+	}
+	used := cpuSeconds(n.t, n.processes()) - before
+
+	n.wantResult(name, strconv.Itoa(result))
+	return used
+}
+
+// BenchmarkReportWaiting measures the memory that the cache adds to an agent process with 10,000 waiting workflows.
+func BenchmarkReportWaiting(b *testing.B) {
+	for _, l := range languages {
+		b.Run(l.name, func(b *testing.B) {
+			with, without := memoryOfWaiting(newProject(b, l), ""), memoryOfWaiting(newProject(b, l), "0")
+			b.ReportMetric(0, "ns/op")
+			b.ReportMetric(with-without, "MiB")
+			b.ReportMetric(without, "uncached-MiB")
+		})
+	}
+}
+
+func memoryOfWaiting(p *project, cacheMiB string) float64 {
+	const workflows = 10_000
+	n := p.newNode("serve", "--no-relay", "--app", p.program("bench"), "--agent-procs", "1")
+	n.env = []string{"POSTRIDER_SDK_CACHE_MIB=" + cacheMiB}
+	n.start()
+
+	client := newClient(p.t)
+	for _, wait := range []string{"input", "approval"} {
+		text := strconv.Quote(wait + strings.Repeat(" some words", 200))
+		concurrently(p.t, workflows/2, func() error { return n.startWorkflow(client, "waiting", text) })
+	}
+
+	db := released.Open(p.t, n.db())
+	defer db.Close()
+	testkit.Eventually(p.t, "all workflows wait", func() bool {
+		return db.Column(`SELECT count(*) FROM branch WHERE head_step > 0`)[0] == strconv.Itoa(workflows)
+	})
+	return memoryMiB(p.t, "Anonymous", n.processes()[1:])
+}
