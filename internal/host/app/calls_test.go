@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -51,6 +52,26 @@ func TestOutcomesOfAFunction(t *testing.T) {
 	if got, _, _ := strings.Cut(h.read("meta.log"), "\n"); got != want {
 		t.Errorf("_meta is %s, want %s", got, want)
 	}
+}
+
+func TestConcurrentCallsThatExceedThePipeArriveWhole(t *testing.T) {
+	t.Parallel()
+	h := start(t, source("v1", pay), settings{})
+	args := `{"padding":"` + strings.Repeat("x", 200_000) + "\",\n" + `"result":9007199254740993}`
+
+	var calls sync.WaitGroup
+	for _, key := range []string{"a", "b", "c", "d"} {
+		bound, err := h.set.Bind(t.Context(), "pay", nil)
+		h.must(err)
+		calls.Go(func() {
+			defer bound.(interface{ Release() }).Release()
+			result, err := bound.Call(t.Context(), agent.ToolRequest{Tool: "pay", Key: key, Args: []byte(args)})
+			if string(result) != "9007199254740993" {
+				t.Errorf("the call has returned %s, %v", result, err)
+			}
+		})
+	}
+	calls.Wait()
 }
 
 func TestEnvironmentOfAnApp(t *testing.T) {

@@ -246,4 +246,5 @@ func (s *Set) Close(ctx context.Context) {
 		closing.Go(func() { a.close(ctx) })
 	}
 	closing.Wait()
+	s.o.Tools.CloseApps()
 }

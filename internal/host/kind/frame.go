@@ -2,7 +2,7 @@ package kind
 
 import (
 	"encoding/json"
-	"fmt"
+	"strings"
 	"time"
 
 	"postrider/agent"
@@ -23,12 +23,11 @@ func appendFrame(b []byte, s agent.Step, payloads bool) []byte {
 	b = appendString(append(b, `,"run":`...), s.Run)
 	b = appendString(append(b, `,"branch":`...), s.Branch)
 	b = appendString(append(b, `,"agent":`...), s.Agent)
-	b = fmt.Appendf(b, `,"step":%d,"attempt":%d`, s.Number, s.Attempt)
+	b = rawjson.AppendNumber(b, `,"step":`, s.Number)
+	b = rawjson.AppendNumber(b, `,"attempt":`, s.Attempt)
 	b = appendTime(append(b, `,"now":`...), s.Now)
 	b = appendTime(append(b, `,"deadline":`...), s.Deadline)
-	if ms := s.Late.Milliseconds(); ms > 0 {
-		b = fmt.Appendf(b, `,"late_ms":%d`, ms)
-	}
+	b = rawjson.AppendNonzero(b, `,"late_ms":`, max(s.Late.Milliseconds(), 0))
 	b = append(b, `,"features":`+features...) // not last, because shell agents match the end of the line
 	if s.OriginalName != "" {
 		b = appendString(append(b, `,"original_name":`...), s.OriginalName)
@@ -104,6 +103,10 @@ func appendInput(b []byte, in *agent.Input, payloads bool) []byte {
 // appendString also escapes <, >, &, U+2028 and U+2029, unlike rawjson.AppendString. Some line readers split at the
 // last two.
 func appendString(b []byte, s string) []byte {
+	if !strings.ContainsFunc(s, func(r rune) bool { return r < ' ' || r > '~' || r == '<' || r == '>' || r == '&' }) {
+		return rawjson.AppendString(b, s) // the same result, without reflection
+	}
+
 	q, _ := json.Marshal(s) // a string always marshals; invalid UTF-8 was rejected when the input was accepted
 	return append(b, q...)
 }

@@ -10,7 +10,6 @@ import (
 	"sync"
 
 	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
-	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"postrider/agent"
 	"postrider/internal/host/subprocess"
@@ -36,6 +35,7 @@ type AppProcess struct {
 
 	server  *server
 	session *session
+	link    *process
 	onStart func(pid int)
 
 	mu          sync.Mutex
@@ -189,6 +189,7 @@ func (p *AppProcess) signalIdle() {
 }
 
 // CheckAlive returns an error unless the process answers. A silent process is retired, unless a function is running.
+// A recent response is no substitute, because the process may exit or hang right after a function.
 func (p *AppProcess) CheckAlive(ctx context.Context) error { return p.session.checkAlive(ctx) }
 
 // CallDeferred performs a call in a process that is held.
@@ -207,10 +208,9 @@ func (p *AppProcess) CallDeferred(ctx context.Context, r agent.ToolRequest) (int
 	p.mu.Unlock()
 
 	x := &exchange{method: methodCall, onReply: func(reply *jsonrpc.Response) { p.finish(r.Key, reply) }}
-	result, err := c.send(ctx, x, r.Idempotent, &mcp.CallToolParams{Name: r.Tool, Arguments: args, Meta: mcp.Meta{
-		metaIdempotencyKey: r.Key,
-		metaCall:           map[string]string{"tenant": r.Tenant, "agent": r.Agent, "run": r.Run},
-	}})
+	result, err := c.send(ctx, x, r.Idempotent, func(ctx context.Context) error {
+		return p.link.request(ctx, x, functionParams(r, args))
+	})
 	switch {
 	case !x.sent.Load():
 		p.finish(r.Key, nil)
@@ -251,7 +251,7 @@ func (p *AppProcess) finish(key string, reply *jsonrpc.Response) {
 		}
 	}
 
-	p.server.forget(key)
+	p.server.forgetFunction(key)
 	delete(p.running, key)
 	p.signalIdle()
 }

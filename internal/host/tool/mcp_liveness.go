@@ -65,7 +65,12 @@ func (c *session) ping() error {
 func (c *session) try(method string, send func(context.Context) error) error {
 	ctx, cancel := context.WithTimeoutCause(c.server.ctx, c.server.pingTimeout, errSilent)
 	defer cancel()
-	_, _, err := c.request(ctx, method, send)
+
+	x := &exchange{method: method}
+	if app := c.server.app; app != nil {
+		send = func(ctx context.Context) error { return app.link.request(ctx, x, nil) }
+	}
+	_, err := c.exchange(ctx, x, send)
 	return err
 }
 

@@ -195,9 +195,12 @@ func (c *session) call(ctx context.Context, r agent.ToolRequest, args json.RawMe
 	var state string
 	for round := 0; ; round++ {
 		x := &exchange{method: methodCall}
-		result, err := c.send(ctx, x, r.Idempotent, &mcp.CallToolParams{
-			Name: strings.TrimPrefix(r.Tool, s.name+"."), Arguments: args, Meta: mcp.Meta{metaIdempotencyKey: r.Key},
-			RequestState: state,
+		result, err := c.send(ctx, x, r.Idempotent, func(ctx context.Context) error {
+			_, err := c.client.CallTool(ctx, &mcp.CallToolParams{
+				Name: strings.TrimPrefix(r.Tool, s.name+"."), Arguments: args, Meta: mcp.Meta{metaIdempotencyKey: r.Key},
+				RequestState: state,
+			})
+			return err
 		})
 
 		if err == nil && state != "" && x.unfinished && x.state == "" {
@@ -226,15 +229,12 @@ func (c *session) call(ctx context.Context, r agent.ToolRequest, args json.RawMe
 	}
 }
 
-// send is call for a caller that has prepared the exchange and the parameters.
-func (c *session) send(ctx context.Context, x *exchange, idempotent bool, params *mcp.CallToolParams) (*spool, error) {
+// send is call for a caller that has prepared the exchange and the request.
+func (c *session) send(ctx context.Context, x *exchange, idempotent bool, request func(context.Context) error) (*spool, error) {
 	s := c.server
 	c.calls.Add(1)
 	c.unanswered.Add(1)
-	reply, err := c.exchange(ctx, x, func(ctx context.Context) error {
-		_, err := c.client.CallTool(ctx, params)
-		return err
-	})
+	reply, err := c.exchange(ctx, x, request)
 	c.calls.Add(-1)
 
 	result := x.takeResult()

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
@@ -27,7 +28,8 @@ type process struct {
 	session  *session
 	child    *subprocess.Process
 	incoming chan jsonrpc.Message
-	outgoing chan []byte
+	writing  chan struct{} // a lock for stdin
+	outgoing chan []byte   // passes that lock to writeStdin
 	eof      chan struct{} // stdout has ended
 	closing  chan struct{}
 	close    func()
@@ -35,6 +37,9 @@ type process struct {
 	logLimit subprocess.LogLimit
 	lastLine string // of stderr; valid once the child is done
 	pinged   bool   // see decodeImportOutput
+
+	requests atomic.Int64 // calls of request
+	direct   sync.Map     // their exchanges, as in tap.waiting
 }
 
 // exitError reports that a stdio server has stopped.
@@ -47,7 +52,11 @@ func startProcess(c *session) (link, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &process{session: c, incoming: make(chan jsonrpc.Message), outgoing: make(chan []byte), eof: make(chan struct{}), closing: make(chan struct{})}
+
+	p := &process{
+		session: c, incoming: make(chan jsonrpc.Message), writing: make(chan struct{}, 1), outgoing: make(chan []byte, 1),
+		eof: make(chan struct{}), closing: make(chan struct{}),
+	}
 	p.close = sync.OnceFunc(func() { close(p.closing) })
 	o := subprocess.Options{ReadStdout: p.readStdout, ReadStderr: p.readStderr, KillGrace: killGrace}
 	if p.child, err = subprocess.Start(cmd, o); err != nil {
@@ -55,6 +64,7 @@ func startProcess(c *session) (link, error) {
 	}
 	c.child = p.child
 	if c.server.app != nil {
+		c.server.app.link = p
 		c.server.app.onStart(p.child.PID)
 	}
 	p.writer.Go(p.writeStdin)
@@ -70,21 +80,32 @@ func (s *server) stdioCommand() (*exec.Cmd, error) {
 	return cmd, nil
 }
 
-// Write hands a message to writeStdin, so that a caller who gives up never leaves half a message in the pipe.
 func (p *process) Write(ctx context.Context, msg jsonrpc.Message) error {
 	frame, err := jsonrpc.EncodeMessage(msg)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
+	}
+	if err := p.write(ctx, append(frame, '\n')); err != nil {
+		return err
+	}
+	exchangeOf(ctx).sent.Store(true)
+	return nil
+}
+
+// write sends a line. After an error, none of it was sent. The part that does not fit into the pipe goes to writeStdin, so
+// that a caller who gives up never leaves half a message there.
+func (p *process) write(ctx context.Context, frame []byte) error {
+	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
-	case p.child.HasExited():
+	case p.child.HasExited(), closed(p.eof):
 		return p.exitError()
+	case closed(p.closing):
+		return errClosed
 	}
+
 	select {
-	case p.outgoing <- append(frame, '\n'):
-		exchangeOf(ctx).sent.Store(true)
-		return nil
+	case p.writing <- struct{}{}:
 	case <-p.eof:
 		return p.exitError()
 	case <-p.closing:
@@ -92,6 +113,13 @@ func (p *process) Write(ctx context.Context, msg jsonrpc.Message) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+
+	if n := p.child.TryWrite(frame); n < len(frame) {
+		p.outgoing <- frame[n:]
+	} else {
+		<-p.writing
+	}
+	return nil
 }
 
 func (p *process) writeStdin() {
@@ -99,6 +127,7 @@ func (p *process) writeStdin() {
 		select {
 		case frame := <-p.outgoing:
 			_, _ = p.child.Stdin.Write(frame) // Read reports a server that has exited, and probe one that does not answer
+			<-p.writing
 		case <-p.closing:
 			return
 		}
@@ -159,7 +188,7 @@ func (p *process) readStdout(stdout io.Reader) {
 	defer close(p.eof)
 	for r := bufio.NewReaderSize(stdout, 64<<10); ; {
 		line, tail, err := readLine(r, p.session.server.maxFrame)
-		if msg := p.decode(line, tail); msg != nil {
+		if msg := p.decode(line, tail); msg != nil && !p.deliver(msg) {
 			select {
 			case p.incoming <- msg:
 			case <-p.closing:
@@ -227,7 +256,8 @@ func (p *process) decodeImportOutput(line []byte) (msg jsonrpc.Message) {
 	case id != "" && !p.pinged:
 		p.pinged = true
 		select {
-		case p.outgoing <- []byte(`{"jsonrpc":"2.0","id":` + pingID + `,"method":"ping"}` + "\n"):
+		case p.writing <- struct{}{}: // not with write, because p.child may not be set yet
+			p.outgoing <- []byte(`{"jsonrpc":"2.0","id":` + pingID + `,"method":"ping"}` + "\n")
 		case <-p.closing:
 		}
 	}

@@ -27,7 +27,8 @@ var (
 // an error came from the server, and its decoded results lose large numbers and unknown fields.
 type exchange struct {
 	method    string
-	tap       *tap // set when the request is written
+	waiting   *sync.Map     // has the exchange under its id; set when the request is written
+	done      chan struct{} // see process.request
 	id        jsonrpc.ID
 	sent      atomic.Bool           // the server may have received the request
 	oversized atomic.Bool           // the reply was discarded
@@ -82,9 +83,36 @@ func exchangeOf(ctx context.Context) *exchange {
 
 // forget stops waiting for the reply.
 func (x *exchange) forget() {
-	if x.tap != nil && (x.onReply == nil || !x.sent.Load()) {
-		x.tap.waiting.Delete(x.id)
+	if x.waiting != nil && (x.onReply == nil || !x.sent.Load()) {
+		x.waiting.Delete(x.id)
 	}
+}
+
+// receive stores msg in the exchange that waits for it, if there is one. It returns that exchange and the stored reply.
+func receive(waiting *sync.Map, msg jsonrpc.Message) (*exchange, *jsonrpc.Response) {
+	resp, ok := msg.(*jsonrpc.Response)
+	if !ok {
+		return nil, nil
+	}
+	found, ok := waiting.LoadAndDelete(resp.ID)
+	if !ok {
+		return nil, nil
+	}
+
+	x := found.(*exchange)
+	if x.onReply != nil {
+		x.onReply(resp)
+	}
+	if resp.Error == nil && x.method == methodCall {
+		resp = x.keepResult(resp)
+	}
+
+	if _, fromServer := errors.AsType[*jsonrpc.Error](resp.Error); fromServer || resp.Error == nil {
+		x.reply.Store(resp)
+	} else if errors.Is(resp.Error, errOversized) {
+		x.oversized.Store(true)
+	}
+	return x, resp
 }
 
 // tap sits between the SDK and a link, and fills in the exchanges.
@@ -101,10 +129,10 @@ func (t *tap) Connect(context.Context) (mcp.Connection, error) { return t, nil }
 func (t *tap) Write(ctx context.Context, msg jsonrpc.Message) error {
 	x, _ := ctx.Value(exchangeKey{}).(*exchange)
 	if req, ok := msg.(*jsonrpc.Request); ok && x != nil && req.Method == x.method {
-		if x.tap != nil { // the SDK repeats a call after some errors
+		if x.waiting != nil { // the SDK repeats a call after some errors
 			return errResend
 		}
-		x.tap, x.id = t, req.ID
+		x.waiting, x.id = &t.waiting, req.ID
 		t.waiting.Store(req.ID, x)
 		ctx = context.WithValue(ctx, writingKey{}, x)
 	}
@@ -113,30 +141,11 @@ func (t *tap) Write(ctx context.Context, msg jsonrpc.Message) error {
 
 func (t *tap) Read(ctx context.Context) (jsonrpc.Message, error) {
 	msg, err := t.Connection.Read(ctx)
-	resp, ok := msg.(*jsonrpc.Response)
-	if !ok {
+	x, resp := receive(&t.waiting, msg)
+	if x == nil || resp.Error != nil {
 		return msg, err
 	}
-	waiting, ok := t.waiting.LoadAndDelete(resp.ID)
-	if !ok {
-		return msg, nil
-	}
-	x := waiting.(*exchange)
-	if x.onReply != nil {
-		x.onReply(resp)
-	}
-	if resp.Error != nil {
-		if _, fromServer := errors.AsType[*jsonrpc.Error](resp.Error); fromServer {
-			x.reply.Store(resp)
-		} else if errors.Is(resp.Error, errOversized) {
-			x.oversized.Store(true)
-		}
-		return msg, nil
-	}
-	if x.method == methodCall {
-		resp = x.keepResult(resp)
-	}
-	x.reply.Store(resp)
+
 	// The SDK needs only the tools' schemas, for the headers of a call. Without the other fields, it does not answer later
 	// requests from its own cache.
 	var kept struct {

@@ -9,6 +9,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"postrider/internal/host/subprocess"
@@ -17,16 +18,20 @@ import (
 const sweepInterval = time.Minute
 
 // groupFiles keeps a retry from overlapping the processes of an earlier attempt, which survive if the node is killed.
-// Each call has a file with its process group, written before the group gets the call. The files are not synced,
-// because no process survives a power cut. Without a directory, nothing is recorded.
+// Each call has a record of its process group, written before the group gets the call: a file, or for the function of an
+// app, a slot in a shared file. Nothing is synced, because no process survives a power cut. Without a directory, nothing
+// is recorded.
 //
 // Survivors are left alone until a retry, because they may be about to finish their work, and nothing else would.
 type groupFiles struct {
 	dir          string
 	serverMarker string // the entry in the environment of this node's MCP servers that identifies their processes
 
-	mu      sync.Mutex // keeps sweep from removing a file that is being written
-	sweptAt time.Time
+	mu        sync.Mutex // keeps sweep from removing a file that is being written
+	sweptAt   time.Time
+	functions functionTable
+
+	ownsFunctions atomic.Bool // the table has no record of an earlier node
 }
 
 func newGroupFiles(dir string) *groupFiles {
@@ -37,15 +42,13 @@ func (g *groupFiles) path(key string) string { return subprocess.GroupPath(g.dir
 
 // record stores the group that is about to get a call. ctx is that of the attempt.
 func (g *groupFiles) record(ctx context.Context, key string, group subprocess.Group) error {
-	return g.write(ctx, key, subprocess.GroupFile{Group: group, Server: group.Marker == g.serverMarker})
+	return g.recordWith(ctx, key, subprocess.GroupFile{Group: group, Server: group.Marker == g.serverMarker}, g.writeFile)
 }
 
-// recordFunction is record for the process of an app.
-func (g *groupFiles) recordFunction(ctx context.Context, key string, group subprocess.Group) error {
-	return g.write(ctx, key, subprocess.GroupFile{Group: group, Server: true, Function: true})
-}
-
-func (g *groupFiles) write(ctx context.Context, key string, content subprocess.GroupFile) error {
+// recordWith adds the attempt's deadline to content, and calls write with mu held.
+func (g *groupFiles) recordWith(
+	ctx context.Context, key string, content subprocess.GroupFile, write func(string, subprocess.GroupFile) error,
+) error {
 	if g.dir == "" {
 		return nil
 	}
@@ -54,18 +57,27 @@ func (g *groupFiles) write(ctx context.Context, key string, content subprocess.G
 	defer g.mu.Unlock()
 	g.sweep()
 
-	f, err := createIn(g.dir, func() (*os.File, error) {
-		_ = os.Remove(g.path(key)) // that of an earlier attempt; if this fails, so does the creation
-		return os.OpenFile(g.path(key), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
-	})
-	if err == nil {
-		content.Deadline, _ = ctx.Deadline()
-		err = errors.Join(json.NewEncoder(f).Encode(content), f.Close())
-	}
-	if err != nil {
+	content.Deadline, _ = ctx.Deadline()
+	if err := write(key, content); err != nil {
 		return outage(fmt.Errorf("record the call's process group: %w", err))
 	}
 	return nil
+}
+
+func (g *groupFiles) writeFile(key string, content subprocess.GroupFile) error {
+	f, err := g.create(g.path(key))
+	if err != nil {
+		return err
+	}
+	return errors.Join(json.NewEncoder(f).Encode(content), f.Close())
+}
+
+// create replaces any earlier file at path.
+func (g *groupFiles) create(path string) (*os.File, error) {
+	return createIn(g.dir, func() (*os.File, error) {
+		_ = os.Remove(path) // if this fails, so does the creation
+		return os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+	})
 }
 
 // forget removes the file of a call on which no process works any more.
@@ -75,12 +87,18 @@ func (g *groupFiles) forget(key string) {
 	}
 }
 
-// sweep removes the files of the groups that have ended, at most once per sweepInterval. The caller holds mu.
+// sweep removes the records of the groups that have ended, at most once per sweepInterval. The caller holds mu.
 func (g *groupFiles) sweep() {
 	if time.Since(g.sweptAt) < sweepInterval {
 		return
 	}
 	g.sweptAt = time.Now()
+
+	for i, slot := range g.functions.slots {
+		if slot.key != "" && !slot.group.Running() {
+			g.functions.free(i)
+		}
+	}
 
 	entries, _ := os.ReadDir(g.dir) // record reports a directory that cannot be used
 	for _, entry := range entries {
@@ -92,10 +110,14 @@ func (g *groupFiles) sweep() {
 	}
 }
 
-// surviving returns the recorded group of a call, or nil if it has ended or there is none.
+// surviving returns the recorded group of a call, or nil if it has ended or there is none. It ignores the functions
+// of this node, which their AppProcess tracks.
 func (g *groupFiles) surviving(key string) (*subprocess.GroupFile, error) {
 	if g.dir == "" {
 		return nil, nil
+	}
+	if g.ownsFunctions.Load() {
+		return subprocess.ReadGroupFile(g.dir, key)
 	}
 	return subprocess.ReadRunningGroup(g.dir, key)
 }

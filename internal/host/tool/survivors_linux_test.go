@@ -3,11 +3,14 @@ package tool
 import (
 	"encoding/json"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"testing"
 	"time"
+
+	"postrider/internal/host/subprocess"
 )
 
 // killNodeDuringCall kills a node once its tool has written the file started in dir, and returns the group files of
@@ -103,4 +106,70 @@ func TestProgramDoesNotRunUnlessItsGroupIsRecorded(t *testing.T) {
 
 	expect(t, call(t, tool, "t", ""), "outage: ~record the call's process group~")
 	count(t, dir, "ran", 0)
+}
+
+// startSleeper returns a process that stands for that of an app.
+func startSleeper(t *testing.T) *subprocess.Process {
+	t.Helper()
+	discard := func(r io.Reader) { _, _ = io.Copy(io.Discard, r) }
+	p, err := subprocess.Start(subprocess.ShellCommand("sleep 180"),
+		subprocess.Options{ReadStdout: discard, ReadStderr: discard, KillOnExit: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { p.Kill(t.Context()) })
+	return p
+}
+
+func recordFunctions(t *testing.T, g *groupFiles, p *subprocess.Process, keys ...string) {
+	t.Helper()
+	t.Cleanup(Options{groups: g}.CloseApps)
+	for _, key := range keys {
+		expect(t, outcome(nil, g.recordFunction(bounded(t), key, p.Group(g.serverMarker))), "ok: ")
+	}
+}
+
+func TestSurvivingFunctionIsFoundAfterSeveralRestarts(t *testing.T) {
+	t.Parallel()
+	g := newGroupFiles(t.TempDir())
+	recordFunctions(t, g, startSleeper(t), "key-0", "key-1")
+	g.forgetFunction("key-0")
+	wantSurvivors(t, g, false)
+
+	for range 2 {
+		g = newGroupFiles(g.dir)
+		wantSurvivors(t, g, true)
+		recordFunctions(t, g, startSleeper(t), "key-2", "key-3")
+		wantSurvivors(t, g, true)
+	}
+
+	expect(t, outcome(nil, g.StopSurvivors(bounded(t), "key-1", true)), "error: it may finish~")
+	expect(t, outcome(nil, g.StopSurvivors(bounded(t), "key-1", false)), "ok: ")
+	wantSurvivors(t, g, false)
+}
+
+func TestSlotsOfEndedFunctionsAreReused(t *testing.T) {
+	t.Parallel()
+	g, p := newGroupFiles(t.TempDir()), startSleeper(t)
+	recordFunctions(t, g, p, "key-1", "key-1")
+	g.forgetFunction("key-1")
+	wantSurvivors(t, newGroupFiles(g.dir), false)
+
+	recordFunctions(t, g, p, "key-2")
+	p.Kill(t.Context())
+	g.sweptAt = time.Time{}
+	recordFunctions(t, g, startSleeper(t), "key-3")
+	if n := len(g.functions.slots); n != 1 {
+		t.Errorf("the table has %d slots, want 1", n)
+	}
+}
+
+func TestFunctionIsRecordedAfterTheDirectoryWasDeleted(t *testing.T) {
+	t.Parallel()
+	g, p := newGroupFiles(t.TempDir()), startSleeper(t)
+	recordFunctions(t, g, p, "key-0")
+	expect(t, outcome(nil, os.RemoveAll(g.dir)), "ok: ")
+
+	recordFunctions(t, g, p, "key-1")
+	wantSurvivors(t, newGroupFiles(g.dir), true)
 }
