@@ -56,7 +56,7 @@ func (n quietNode) mustHavePending(want int64) {
 
 func TestAcknowledgementsOfEventsShareTheNextCommit(t *testing.T) {
 	t.Parallel()
-	for _, interval := range []time.Duration{250 * time.Millisecond, 900 * time.Millisecond} {
+	for _, interval := range []time.Duration{250 * time.Millisecond, 2 * time.Second, 4500 * time.Millisecond} {
 		synctest.Test(t, func(t *testing.T) {
 			n := newQuietNode(t)
 			before := n.count("SELECT commit_seq FROM meta")

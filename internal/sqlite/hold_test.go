@@ -1,0 +1,132 @@
+package sqlite
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// writeHeld inserts a row under a Hold, and returns once the writer waits. written receives the result of the write.
+func writeHeld(t *testing.T, s *Store, row int64) (h *Hold, written chan error) {
+	written = make(chan error, 1)
+	holds := make(chan *Hold, 3)
+	go func() {
+		written <- s.Write(t.Context(), func(ctx context.Context, tx *Tx) error {
+			holds <- tx.Hold()
+			return insert(row)(ctx, tx)
+		})
+	}()
+	synctest.Wait()
+	return <-holds, written
+}
+
+func joining(h *Hold, row int64) Unit {
+	return func(ctx context.Context, tx *Tx) error {
+		if err := tx.Join(h); err != nil {
+			return err
+		}
+		return insert(row)(ctx, tx)
+	}
+}
+
+func TestHoldEnds(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		end   func(s *Store, h *Hold) error
+		after time.Duration
+	}{
+		"with its successor": {end: func(s *Store, h *Hold) error { return s.Write(context.Background(), joining(h, 2)) }},
+		"with another write": {end: func(s *Store, _ *Hold) error { return s.Write(context.Background(), insert(2)) }},
+		"with Settle":        {end: func(_ *Store, h *Hold) error { return h.Settle() }},
+		"if nobody comes":    {end: func(*Store, *Hold) error { return nil }, after: MaxHold},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newStore(t, Options{})
+				before, begin := commitSeq(t, s), time.Now()
+				deferred := s.Defer(insert(9))
+				h, written := writeHeld(t, s, 1)
+				if len(written) > 0 || hasRow(t, s, 1) || h.Committed() {
+					t.Fatal("a held write has returned or is visible")
+				}
+
+				if err := errors.Join(c.end(s, h), <-written); err != nil {
+					t.Fatal(err)
+				}
+				if n, took := commitSeq(t, s)-before, time.Since(begin); n != 1 || took != c.after || !deferred.Finish() {
+					t.Errorf("%d commits after %s, want one with the deferred unit after %s", n, took, c.after)
+				}
+				if err := s.Write(t.Context(), joining(h, 3)); err != nil {
+					t.Errorf("a late successor: %v", err)
+				}
+			})
+		})
+	}
+}
+
+func TestHoldIsLostWithItsTransaction(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		fault        string
+		lost, stored bool
+	}{{"unit", true, true}, {"commit", true, false}, {"committed", false, true}} {
+		t.Run(c.fault, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var armed atomic.Bool
+				fault := func(point string) error {
+					if point == c.fault && armed.Swap(false) {
+						return errors.New("injected")
+					}
+					return nil
+				}
+				s := newStore(t, Options{fault: fault})
+				h, written := writeHeld(t, s, 1)
+
+				armed.Store(true)
+				called := 0
+				_ = s.Write(t.Context(), func(_ context.Context, tx *Tx) error {
+					tx.AfterCommit(func() { called++ })
+					return fault("unit")
+				})
+				if err := <-written; (err == nil) != c.stored || hasRow(t, s, 1) != c.stored || (called == 1) != c.stored {
+					t.Errorf("the held write returned %v, and AfterCommit ran %d times", err, called)
+				}
+
+				err := s.Write(t.Context(), joining(h, 2))
+				if errors.Is(err, ErrLost) != c.lost || errors.Is(h.Settle(), ErrLost) != c.lost || h.Committed() == c.lost {
+					t.Errorf("the successor got %v, and Settle %v", err, h.Settle())
+				}
+
+				for i, want := range []bool{!c.lost, true} {
+					next, written := writeHeld(t, s, int64(3+i))
+					if <-written; (next != nil) != want {
+						t.Errorf("after %d pauses, Hold returned %v", i, next)
+					}
+					<-time.After(holdPause)
+				}
+			})
+		})
+	}
+}
+
+func TestHeldTransactionsLetOtherProcessesWrite(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newStore(t, Options{})
+		other := open(t, s.Path(), Options{BusyTimeout: 2 * heldPerGap})
+
+		result := make(chan error, 1)
+		time.AfterFunc(time.Nanosecond, func() { result <- other.Write(t.Context(), insert(1)) })
+		for len(result) == 0 {
+			if err := s.Write(t.Context(), func(_ context.Context, tx *Tx) error { tx.Hold(); return nil }); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := <-result; err != nil {
+			t.Error(err)
+		}
+	})
+}
