@@ -25,6 +25,7 @@
 //	executor.go     Options, New, the scheduler loop and the health checks
 //	input.go        Submit, Receive and the limits on inputs
 //	early_claim.go  claims a run in the transaction that stores its input
+//	early_step.go   starts its step before that commit, on a state from state_cache.go
 //	start.go        starts and removes workers; pool.go limits them per agent
 //	outage.go       holds the runs of an unavailable agent
 //	register.go     stores the agents, routes and limits at startup
