@@ -23,10 +23,6 @@ import (
 func commitStep(
 	ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan, yield bool, maxContinue int64,
 ) (next *claim, err error) {
-	if err := tx.Join(c.early); err != nil {
-		return nil, err
-	}
-
 	cancelled, err := cancelCalls(ctx, tx, c, plan)
 	if err != nil {
 		return nil, err

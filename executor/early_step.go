@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"postrider/executor/internal/calls"
+	"postrider/executor/internal/inbox"
 	"postrider/executor/internal/runstate"
 	"postrider/internal/sqlite"
 )
@@ -15,7 +16,10 @@ import (
 //	input or result, and claim ──hold──▶ step ──hold──▶ start of the next call ──▶ COMMIT ──▶ tool, relay, PUBACK
 //
 // The transaction may be rolled back, and the claim's row IDs and token may then mean something else. So the only write
-// that an early step makes without Settle is commitStep, which begins with Join.
+// that an early step makes without Settle is that of commitPlan, which begins with Join.
+
+// resendPeriod is how long after a crash a sender may repeat the input that has caused it.
+const resendPeriod = time.Hour
 
 // mayStartEarly reports whether c's step has no effect outside its commit, and is likely to finish in time. A workflow
 // executes the functions of ctx.run only in steps without input.
@@ -26,7 +30,19 @@ func (e *Executor) mayStartEarly(w *worker, c *claim) bool {
 	case c.input == nil, c.cancelled, c.attempt > 1, c.isolated, !w.pool.quick.Load():
 		return false
 	}
-	return (c.grouped || e.IsWorkflow(c.agent)) && !time.Now().Before(e.noEarlyUntil)
+
+	caution := resendPeriod
+	if c.input.Source == inbox.SourceCall {
+		caution = e.o.Alone
+	}
+	return (c.grouped || e.IsWorkflow(c.agent)) && time.Since(e.recoveredAt) >= caution
+}
+
+// noteClaim follows the write of w's claim, which may be nil.
+func (e *Executor) noteClaim(w *worker, c *claim) {
+	if c != nil && c.blameable() {
+		e.alone.Store(w)
+	}
 }
 
 // claimFor claims the next step of w's run. If it sets w.early, the caller must start that step at once.
@@ -41,15 +57,14 @@ func (e *Executor) claimFor(ctx context.Context, tx *sqlite.Tx, run int64, w *wo
 	if c == nil || err != nil {
 		return nil, err
 	}
-	if !c.speculative {
+	if e.noteClaim(w, c); !c.speculative {
 		return c, nil
 	}
 
 	// A crash of this step would leave no trace, and would count against a step that the database shows alone.
-	if !c.alone {
-		if wasAlone, err := runstate.Accompany(ctx, tx); wasAlone || err != nil {
-			return c, err
-		}
+	if other := e.alone.Load(); other != nil {
+		tx.AfterCommit(func() { e.alone.CompareAndSwap(other, nil) })
+		return c, runstate.Excuse(ctx, tx)
 	}
 
 	c.early = tx.Hold()

@@ -26,7 +26,8 @@ type chainNode struct {
 	*node
 	workflow            bool
 	stepTime, readyTime atomic.Int64 // durations
-	fail                atomic.Bool  // the next step fails
+	steps               atomic.Int64
+	fail                atomic.Bool // the next step fails
 
 	mu        sync.Mutex
 	performed map[string][]string // the arguments by run
@@ -53,6 +54,7 @@ func newChainNode(t *testing.T, workflow bool, o Options, concurrency int) *chai
 func (n *chainNode) Workflow() bool { return n.workflow }
 
 func (n *chainNode) Step(ctx context.Context, s agent.Step) (e agent.Effects, err error) {
+	n.steps.Add(1)
 	select {
 	case <-time.After(time.Duration(n.stepTime.Load())):
 	case <-ctx.Done():
@@ -164,7 +166,9 @@ func TestCallCostsOneCommit(t *testing.T) {
 
 			if c.o.Crashed {
 				idleAfter(n.o.Alone)
-				n.mustCost("later", 10, 11)
+				n.mustCost("later", 10, 12)
+				idleAfter(resendPeriod)
+				n.mustCost("last", 10, 11)
 			}
 		})
 	}
@@ -261,6 +265,21 @@ func TestLostWorkLeavesNoTrace(t *testing.T) {
 	}
 }
 
+func TestLostStepDoesNotLookAhead(t *testing.T) {
+	inParallelBubble(t, func(t *testing.T) {
+		n := newChainNode(t, false, pureA, 0)
+		n.stepTime.Store(int64(2 * time.Millisecond))
+		n.begin("r", 0)
+		idleAfter(time.Millisecond) // so that the repeated input follows the lost one
+		n.rollBack()
+
+		idleAfter(time.Second)
+		if n.mustHaveConsumed(t, "2 of 2"); n.steps.Load() != 3 {
+			t.Errorf("%d invocations for two steps, of which one was lost", n.steps.Load())
+		}
+	})
+}
+
 func TestLostStepThatHangsIsCancelled(t *testing.T) {
 	inParallelBubble(t, func(t *testing.T) {
 		n := newChainNode(t, true, Options{}, 0)
@@ -316,13 +335,15 @@ func TestNoStepCountsAsAloneBesideAnEarlyOne(t *testing.T) {
 
 		n.pools["a"].quick.Store(false)
 		n.begin("alone", 0)
-		before := claims()
+		before, begin := claims(), time.Now()
 
 		n.pools["a"].quick.Store(true)
-		n.begin("second", 0)
+		if _, err := n.SubmitBatch(t.Context(), []Input{inputFor("second"), inputFor("third")}); err != nil {
+			t.Fatal(err)
+		}
 		n.begin("early", 0)
-		if after := claims(); before != "1" || after != "00" {
-			t.Errorf("claim_alone of the committed claims was %s and then %s, want 1 and 00", before, after)
+		if after := claims(); before != "1" || after != "000" || time.Since(begin) > 0 {
+			t.Errorf("claim_alone of the committed claims was %s and then %s, want 1 and 000 without a hold", before, after)
 		}
 		idleAfter(2 * time.Second)
 	})

@@ -38,8 +38,8 @@ type Options struct {
 	// Alone is, after a crash, how long isolated retries may start, and how long each runs alone; 0: 1 min.
 	Alone time.Duration
 
-	// Crashed says that the previous process did not shut down cleanly, which the database does not always show. For the
-	// time Alone, each step then waits for the commit of its claim, so that another crash can be blamed on it.
+	// Crashed says that the previous process did not shut down cleanly, which the database does not always show. For a
+	// while, each step then waits for the commit of its claim, so that another crash can be blamed on it.
 	Crashed bool
 
 	Grace       time.Duration // time for steps in flight to finish at shutdown; 0: 2 s
@@ -120,7 +120,8 @@ type Executor struct {
 	states    stateCache
 	m         *metrics
 
-	noEarlyUntil time.Time // set before the first step
+	recoveredAt time.Time              // from a crash, or zero; set before the first step
+	alone       atomic.Pointer[worker] // whose claim the database may show as blameable; nil: none
 
 	wakeScheduler   retry.Wake
 	wakeMaintenance retry.Wake

@@ -52,6 +52,9 @@ func (e *Executor) startLookahead(ctx context.Context, first *attempt, w *worker
 	if first.next = l.assumeNext(ctx, first); first.next == nil {
 		return nil
 	}
+	if first.claim.early.Settle() != nil { // the inputs may be those of another run that has got its ID
+		return nil
+	}
 
 	l.added, l.removed, l.done = retry.NewWake(), retry.NewWake(), make(chan struct{})
 	ctx, l.cancel = context.WithCancelCause(ctx)

@@ -29,7 +29,7 @@ import (
 //   - The claim of a pure run stands for all steps of its lookahead, so it never counts as alone. After a crash, the run
 //     takes single steps until it has passed those, and the rules above find the cause.
 //   - A step that starts early may crash the node before its claim or even its input is stored. It never counts as alone,
-//     and no step starts early for Options.Alone after a crash, so the rules above apply when the input comes again.
+//     and no step starts early for a while after a crash, so the rules above apply when the input comes again.
 //
 // A clean shutdown never counts. An external kill (kill -9, the OOM killer) counts if a step was alone in flight; the
 // step's success then resets its attempts.
@@ -123,7 +123,7 @@ func (e *Executor) markCleanShutdown(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, e.o.Grace)
 	defer cancel()
 
-	err := e.store.Write(ctx, runstate.ShutDown)
+	err := e.store.Write(ctx, runstate.Excuse)
 	if err != nil && !errors.Is(err, sqlite.ErrClosed) {
 		e.log.Warn("cannot record the clean shutdown; a kill now may count as a failed attempt", "err", err)
 	}
@@ -176,7 +176,7 @@ func (e *Executor) recoverClaims(ctx context.Context) error {
 	}
 
 	if e.o.Crashed || suspect != nil || len(retries) > 0 {
-		e.noEarlyUntil = time.Now().Add(e.o.Alone)
+		e.recoveredAt = time.Now()
 	}
 	e.suspects.set(retries)
 	e.isolation = isolation{active: len(retries) > 0, started: time.Now()}

@@ -69,6 +69,7 @@ func (e *Executor) removeWorker(w *worker) {
 // and no other waits for a worker.
 func (e *Executor) deactivate(w *worker, idle bool) {
 	w.pool.outage.leave(w)
+	e.alone.CompareAndSwap(w, nil)
 
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -315,6 +315,7 @@ func (e *Executor) commitPlan(
 
 		c.claimInfo = e.commitInfo(tx, w)
 		next, err = commitStep(tctx, tx, c, plan, e.mustYield(w) || ctx.Err() != nil, e.o.MaxContinue)
+		e.noteClaim(w, next)
 		callsStarted = err == nil && e.startCalls(tx, plan.calls)
 		return err
 	})

@@ -2,7 +2,6 @@ package runstate
 
 import (
 	"context"
-	"fmt"
 
 	"postrider/internal/sqlite"
 )
@@ -25,19 +24,9 @@ func ReleaseIsolated(ctx context.Context, tx *sqlite.Tx) error {
 	return update(ctx, tx, "release claims", release+" AND claim_alone IS NULL", tx.SteadyUS, tx.NowUS)
 }
 
-// ShutDown keeps a kill during a clean shutdown from counting against a step in flight.
-func ShutDown(ctx context.Context, tx *sqlite.Tx) error {
-	_, err := Accompany(ctx, tx)
-	return err
-}
-
-// Accompany records that no step in flight is alone any more, and reports whether one was.
-func Accompany(ctx context.Context, tx *sqlite.Tx) (wasAlone bool, err error) {
-	n, _, err := tx.Exec(ctx, "UPDATE run SET claim_alone = 0 WHERE status = 'running' AND claim_alone = 1")
-	if err != nil {
-		return false, fmt.Errorf("mark claims: %w", err)
-	}
-	return n > 0, nil
+// Excuse keeps a crash from counting against a step in flight, as before a clean shutdown.
+func Excuse(ctx context.Context, tx *sqlite.Tx) error {
+	return update(ctx, tx, "mark claims", "UPDATE run SET claim_alone = 0 WHERE status = 'running' AND claim_alone = 1")
 }
 
 // Isolate takes over the claims of a crashed process. It releases those from other boots, queues the rest for isolated
