@@ -17,7 +17,7 @@ const programsPerRound = 20
 
 // Random workflows share a node, while an operator decides their calls and cancels some of them. Each round adds one fault
 // of the node. POSTRIDER_TEST_SEED selects the first seed, and POSTRIDER_TEST_SEEDS their number. A seed fixes the
-// programs and the faults, but not the interleaving.
+// programs and the faults, but not the interleaving. At the end, each step must have the same effects without the cache.
 func TestGeneratedWorkflows(t *testing.T) {
 	t.Parallel()
 	first := setting(t, "POSTRIDER_TEST_SEED", "1")
@@ -40,7 +40,9 @@ var generatedFaults = []struct {
 }
 
 func testGeneratedWorkflows(t *testing.T, p *project, seed int) {
-	n := p.serve("--app", p.program("generated"), "--agent-procs", "2", "--tool-timeout", "10m")
+	n := p.newNode("serve", "--no-relay", "--app", p.program("generated"), "--agent-procs", "2", "--tool-timeout", "10m")
+	n.env = []string{"PROBE=record"}
+	n.start()
 	counts := map[string]int{}
 
 	for i, fault := range generatedFaults {
@@ -59,6 +61,9 @@ func testGeneratedWorkflows(t *testing.T, p *project, seed int) {
 		}
 	}
 	t.Log(counts)
+
+	n.stop(syscall.SIGTERM)
+	compareCacheModes(p, seed)
 }
 
 // trial is one round: some programs, their operator and a fault.

@@ -24,7 +24,10 @@ import (
 	"postrider/internal/test/testkit"
 )
 
-const adminToken = "the-admin-token-of-the-tests"
+const (
+	adminToken   = "the-admin-token-of-the-tests"
+	cacheSetting = "POSTRIDER_SDK_CACHE_MIB"
+)
 
 // node is a process of the binary, and a client of its admin API.
 type node struct {
@@ -40,12 +43,12 @@ type node struct {
 	exited chan struct{}
 }
 
-// dev starts postrider dev with one of the project's apps.
+// dev starts postrider dev with one of the project's apps. It turns the SDK's cache on, as it is under serve.
 func (p *project) dev(app string, flags ...string) *node {
 	p.t.Helper()
 	broker := mqtttest.Port(p.t)
 	n := p.newNode(append([]string{"dev", "--app", p.program(app), "--mqtt", broker}, flags...)...)
-	n.broker = broker
+	n.broker, n.env = broker, []string{cacheSetting + "=16"}
 	n.start()
 	return n
 }

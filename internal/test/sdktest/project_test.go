@@ -35,6 +35,7 @@ func TestMain(m *testing.M) {
 	}
 	defer os.RemoveAll(bytecode)
 
+	os.Unsetenv(cacheSetting)
 	os.Unsetenv("PYTHONHASHSEED")
 	os.Unsetenv("PYTHONDONTWRITEBYTECODE")
 	bintest.Main(m)

@@ -109,7 +109,7 @@ func BenchmarkReportWaiting(b *testing.B) {
 func memoryOfWaiting(p *project, cacheMiB string) float64 {
 	const workflows = 10_000
 	n := p.newNode("serve", "--no-relay", "--app", p.program("bench"), "--agent-procs", "1")
-	n.env = []string{"POSTRIDER_SDK_CACHE_MIB=" + cacheMiB}
+	n.env = []string{cacheSetting + "=" + cacheMiB}
 	n.start()
 
 	client := newClient(p.t)

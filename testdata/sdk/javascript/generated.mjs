@@ -5,6 +5,7 @@
 import { appendFileSync, readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { App, Failure, Timeout, Uncertain, currentCall } from "../../../sdk/javascript/index.js";
+import { probeCache } from "./lib/probe.mjs";
 
 /** @typedef {import("../../../sdk/javascript/index.js").Workflow} Workflow */
 /** @typedef {Record<string, any>} Statement */
@@ -122,4 +123,5 @@ async function sequence(ctx, body) {
 app.workflow("attended", sequence);
 app.workflow("unattended", { unattended: true }, sequence);
 
+probeCache(version);
 app.main(import.meta);

@@ -10,6 +10,8 @@ import time
 from pathlib import Path
 from typing import Any
 
+from lib.probe import probe_cache
+
 from postrider import App, Context, Failure, Timeout, Uncertain, Workflow, current_call, on
 
 Statement = dict[str, Any]
@@ -133,4 +135,5 @@ app.workflow(name="attended")(sequence)
 app.workflow(name="unattended", unattended=True)(sequence)
 
 if __name__ == "__main__":
+    probe_cache(version)
     app.main()

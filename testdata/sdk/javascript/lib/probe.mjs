@@ -1,0 +1,31 @@
+// Observes and disturbs the SDK's cache, through its private methods.
+
+import { appendFileSync } from "node:fs";
+import { Cache } from "../../../../sdk/javascript/lib/cache.js";
+import { Step } from "../../../../sdk/javascript/lib/step.js";
+
+/**
+ * Adds a byte to the file "resumed" for each step that continues a kept workflow.
+ * With PROBE=record, it appends each request to "requests-VERSION". With PROBE=evict, it empties the cache at random.
+ * @param {number} version
+ */
+export function probeCache(version) {
+  const { parse } = Cache.prototype;
+  const { resume } = Step.prototype;
+  let random = 1; // Math.random has no seed
+
+  /** @param {Buffer} line */
+  Cache.prototype.parse = function (line) {
+    random = (random * 48271) % 2147483647;
+    if (process.env.PROBE === "record") appendFileSync(`requests-${version}`, `${line}\n`);
+    if (process.env.PROBE === "evict" && random % 20 === 0) this.clear();
+    return parse.call(this, line);
+  };
+
+  /** @param {[any]} args */
+  Step.prototype.resume = function (...args) {
+    const resumed = resume.apply(this, args);
+    if (resumed) appendFileSync("resumed", ".");
+    return resumed;
+  };
+}
