@@ -107,21 +107,23 @@ func BenchmarkReportWaiting(b *testing.B) {
 }
 
 func memoryOfWaiting(p *project, cacheMiB string) float64 {
-	const workflows = 10_000
 	n := p.newNode("serve", "--no-relay", "--app", p.program("bench"), "--agent-procs", "1")
 	n.env = []string{cacheSetting + "=" + cacheMiB}
 	n.start()
 
-	client := newClient(p.t)
-	for _, wait := range []string{"input", "approval"} {
-		text := strconv.Quote(wait + strings.Repeat(" some words", 200))
-		concurrently(p.t, workflows/2, func() error { return n.startWorkflow(client, "waiting", text) })
-	}
-
-	db := released.Open(p.t, n.db())
+	client, db := newClient(p.t), released.Open(p.t, n.db())
 	defer db.Close()
-	testkit.Eventually(p.t, "all workflows wait", func() bool {
-		return db.Column(`SELECT count(*) FROM branch WHERE head_step > 0`)[0] == strconv.Itoa(workflows)
-	})
+
+	start := func(workflows int, kind string) {
+		text := strconv.Quote(kind + strings.Repeat(" some words", 200))
+		concurrently(p.t, workflows, func() error { return n.startWorkflow(client, "waiting", text) })
+		testkit.Eventually(p.t, "all workflows wait", func() bool {
+			return len(db.Column(`SELECT id FROM run WHERE status != 'idle' LIMIT 1`)) == 0
+		})
+	}
+	start(4900, "input")
+	start(4900, "approval")
+	start(200, "chat") // these fill the cache, which declines many short journals
+
 	return memoryMiB(p.t, "Anonymous", n.processes()[1:])
 }

@@ -29,18 +29,22 @@ app.workflow("calls", async (ctx, /** @type {number} */ count) => {
 /** @param {object[]} messages */
 const ask = (messages) => ({ role: "assistant", content: `turn ${String(messages.length).padStart(4)} `.repeat(200) });
 
-app.workflow("chat", async (ctx, /** @type {number} */ turns) => {
+/** @type {(ctx: import("../../../sdk/javascript/index.js").Workflow, turns: number) => Promise<number>} */
+async function chat(ctx, turns) {
   /** @type {object[]} */
   const messages = [];
   for (let i = 0; i < turns; i++) messages.push(await ctx.run(ask, messages));
   return messages.length;
-});
+}
+
+app.workflow("chat", chat);
 
 const sign = app.tool("sign", { approve: true }, () => {});
 
 // Waits for an approval or an input, with a variable that is larger than its journal.
 app.workflow("waiting", async (ctx, /** @type {string} */ text) => {
   const words = text.split(" ");
+  if (words[0] === "chat") await chat(ctx, 18);
   await (words[0] === "approval" ? ctx.call(sign) : ctx.receive("go"));
   return words.length;
 });

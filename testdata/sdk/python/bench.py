@@ -83,6 +83,8 @@ def sign() -> None:
 async def waiting(ctx: Workflow, text: str) -> int:
     """Waits for an approval or an input, with a variable that is larger than its journal."""
     words = text.split()
+    if words[0] == "chat":
+        await chat(ctx, 18)
     await (ctx.call(sign) if words[0] == "approval" else ctx.receive("go"))
     return len(words)
 
