@@ -19,12 +19,16 @@ const MAX_IDLE_MS = 5 * 60_000;
 const SHORT_JOURNAL = 16;
 
 /** A longer one is replayed before a long wait if it has grown by this factor since its last replay. */
-const GROWTH_BEFORE_WAIT = 1.25;
+const GROWTH_BEFORE_WAIT = 1.5;
 
-// The measured memory of a workflow, of an entry, of an open operation, and of each byte of the state.
+/** The limit for short journals. A process does not learn that another has ended a run, and most runs are short. */
+const MAX_SHORT = 128;
+
+// The measured memory of a workflow, of each part of it, and of each byte of its state.
 const WORKFLOW_BYTES = 16_000;
-const ENTRY_BYTES = 2000;
-const OPEN_BYTES = 3000;
+const OPERATION_BYTES = 2400;
+const TRACED_OPERATION_BYTES = 3600; // once the run has had an input
+const OPEN_BYTES = 1000;
 const TEXT_FACTOR = 3;
 
 /** What a process knows of a run. */
@@ -36,8 +40,8 @@ export class Slot {
 
   /** How many entries the last full replay has checked. */
   #checked = 0;
-  /** @type {Set<string>} The call sites of the run's operations, of which a replay has checked the first few. */
-  #sites = new Set();
+  /** @type {Map<string, { stack?: string }>} The run's call sites, of which a replay has checked the first few. */
+  #sites = new Map();
   #checkedSites = 0;
 
   /**
@@ -45,8 +49,13 @@ export class Slot {
    * @param {json.Fields} request
    */
   resume(request) {
-    const isDue = this.#sites.size > this.#checkedSites || request.state?.journal?.length >= 2 * this.#checked;
-    return !isDue && this.step?.resume(request) ? this.step : undefined;
+    const { step } = this;
+    if (!step || request.attempt > 1 || this.#sites.size > this.#checkedSites) return undefined;
+
+    // The one entry that starts a wide gather counts as many.
+    const unchecked = request.state.journal.length - this.#checked;
+    const hasDoubled = unchecked >= Math.max(this.#checked, step.execution.open.size / 2);
+    return !hasDoubled && step.resume(request) ? step : undefined;
   }
 
   /** @param {Step} step One that will replay the whole journal. */
@@ -62,7 +71,7 @@ export class Slot {
    * @param {number} entries
    */
   claimCheck(entries) {
-    if (entries >= SHORT_JOURNAL && entries < GROWTH_BEFORE_WAIT * this.#checked) return false;
+    if (entries >= SHORT_JOURNAL && entries <= GROWTH_BEFORE_WAIT * this.#checked) return false;
     if (!this.step?.waitsLong) return false;
 
     this.#checked = entries;
@@ -78,12 +87,16 @@ export class Cache {
   #now;
   /** @type {Map<string, Slot>} The least recently used comes first. */
   #slots = new Map();
+  /** @type {Set<string>} The keys of those with a short journal, in the same order. */
+  #short = new Set();
   /** @type {WeakMap<object, Slot>} The slot whose entries begin each request's journal. */
   #matches = new WeakMap();
 
   /** The memory of the process without the cache. */
   #baseline = Infinity;
-  /** What a workflow needs beyond its estimate, on average. */
+  /** The first part of its growth since then, which is mostly compiled code. */
+  #overhead = 0;
+  /** The rest of the growth, for each workflow. */
   #surcharge = 0;
   /** @type {FinalizationRegistry<void> | undefined} */
   #collections;
@@ -112,6 +125,7 @@ export class Cache {
   /** Drops all kept workflows. None of their code runs. */
   clear() {
     this.#slots.clear();
+    this.#short.clear();
     this.size = 0;
   }
 
@@ -157,10 +171,9 @@ export class Cache {
     if (entries.length < SHORT_JOURNAL && step.waitsLong) return json.stringify(reply);
 
     const parts = printAround(reply, text.print(reply.state));
-    slot.size =
-      WORKFLOW_BYTES + ENTRY_BYTES * entries.length + OPEN_BYTES * step.execution.open.size + TEXT_FACTOR * text.size;
+    slot.size = estimate(step);
     slot.usedAt = this.#now();
-    if (slot.size <= this.#limit) this.#add(keyOf(request), slot);
+    if (slot.size <= this.#limit) this.#add(keyOf(request), slot, entries.length < SHORT_JOURNAL);
     return parts;
   }
 
@@ -172,7 +185,8 @@ export class Cache {
   calibrate(used) {
     const [count, other] = [this.#slots.size, used - this.size];
     if (count <= 1 || other < this.#baseline) this.#baseline = other;
-    this.#surcharge = (other - this.#baseline) / Math.max(1, count);
+    this.#overhead = Math.min(other - this.#baseline, this.#limit / 4);
+    this.#surcharge = (other - this.#baseline - this.#overhead) / Math.max(1, count);
     this.#evict();
   }
 
@@ -192,11 +206,17 @@ export class Cache {
   /**
    * @param {string} key
    * @param {Slot} slot
+   * @param {boolean} isShort
    */
-  #add(key, slot) {
+  #add(key, slot, isShort) {
     this.#remove(key);
     this.#slots.set(key, slot);
     this.size += slot.size;
+
+    if (isShort && this.#short.add(key).size > MAX_SHORT) {
+      const [oldest] = this.#short;
+      this.#remove(oldest);
+    }
     this.#evict();
   }
 
@@ -204,17 +224,25 @@ export class Cache {
   #remove(key) {
     const slot = this.#slots.get(key);
     this.#slots.delete(key);
+    this.#short.delete(key);
     this.size -= slot?.size ?? 0;
     return slot;
   }
 
   #evict() {
     for (const [key, { usedAt }] of this.#slots) {
-      const fits = this.#slots.size === 1 || this.size + this.#surcharge * this.#slots.size <= this.#limit;
+      const count = this.#slots.size;
+      const fits = count === 1 || this.size + this.#overhead + this.#surcharge * count <= this.#limit;
       if (fits && this.#now() - usedAt < MAX_IDLE_MS) return;
       this.#remove(key);
     }
   }
+}
+
+/** @param {Step} step */
+function estimate({ scheduler, execution, journal }) {
+  const operations = scheduler.operations * (scheduler.flow.keepsSites ? TRACED_OPERATION_BYTES : OPERATION_BYTES);
+  return WORKFLOW_BYTES + operations + OPEN_BYTES * execution.open.size + TEXT_FACTOR * journal.text.size;
 }
 
 /** @param {json.Fields} request */

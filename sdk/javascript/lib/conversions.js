@@ -1,7 +1,7 @@
 // Remembers what the validators of one step or call have converted, to recognize those values when the code sends them on.
 
 import * as json from "./json.js";
-import { inputNote, typeNotes } from "./notes.js";
+import { JSON_KINDS, inputNote, typeNotes } from "./notes.js";
 import { get, kindOf, put, same, touching, walk } from "./places.js";
 import { placeOf, probe } from "./validate.js";
 
@@ -9,7 +9,7 @@ import { placeOf, probe } from "./validate.js";
 /** @import { Change } from "./places.js" */
 /** @import { Validator } from "./validate.js" */
 
-/** @typedef {{ note: Note, text?: string, holder: any }} Conversion text is the output's JSON. */
+/** @typedef {{ note: Note, output: unknown, text?: string, holder: any }} Conversion text is the output's JSON. */
 
 const MAX_CANDIDATES = 32;
 
@@ -18,6 +18,8 @@ export class Conversions {
   #pending = [];
   /** @type {Map<string | undefined, Conversion[]>} */
   #byOutput = new Map();
+  /** Of the outputs. They rule out most parts of a large value without printing them. */
+  #outlines = new Set();
   /** @type {Map<unknown, Map<unknown, Conversion>>} */
   #byHolder = new Map();
   /** @type {[data: unknown, value: unknown][]} */
@@ -40,8 +42,8 @@ export class Conversions {
     });
 
     this.#pending.push(() => {
-      for (const { at, from, siblings, text, holder } of unstable(validator, input, snapshots)) {
-        this.#add({ note: inputNote(at, from, siblings), text, holder });
+      for (const { at, from, to, siblings, text, holder } of unstable(validator, input, snapshots)) {
+        this.#add({ note: inputNote(at, from, siblings), output: json.storable(to, "typed"), text, holder });
       }
     });
   }
@@ -58,7 +60,7 @@ export class Conversions {
       if (!note.from || sent === undefined || !same(sent, get(value, note.at))) continue;
 
       const holder = note.at.length > 0 ? get(value, note.at.slice(0, -1)) : undefined;
-      this.#add({ note, text: json.canonicalText(sent), holder });
+      this.#add({ note, output: sent, text: json.canonicalText(sent), holder });
     }
   }
 
@@ -85,7 +87,8 @@ export class Conversions {
 
   /** @param {Conversion} conversion */
   #add(conversion) {
-    const { note, text, holder } = conversion;
+    const { note, output, text, holder } = conversion;
+    this.#outlines.add(outline(output));
     if (!this.#byOutput.get(text)?.push(conversion)) this.#byOutput.set(text, [conversion]);
     if (holder) this.#byHolder.set(holder, (this.#byHolder.get(holder) ?? new Map()).set(note.at.at(-1), conversion));
   }
@@ -109,9 +112,9 @@ export class Conversions {
    * Returns the notes of a value that is about to be stored.
    * @param {unknown} value
    * @param {string} [name] Of the parameter that gets it.
+   * @param {Note[]} notes Those for its types.
    */
-  notes(value, name) {
-    const notes = typeNotes(value);
+  notes(value, name, notes = typeNotes(value)) {
     if (!this.any()) return notes;
 
     walk(value, (item, keys, holder) => {
@@ -130,6 +133,8 @@ export class Conversions {
    * @returns {Note | undefined}
    */
   #find(item, holder, key) {
+    if (JSON_KINDS.has(kindOf(item)) && !this.#outlines.has(outline(item))) return undefined;
+
     const text = json.canonicalText(item);
     const own = this.#byHolder.get(holder)?.get(key);
     if (own && own.text === text) return own.note;
@@ -150,6 +155,14 @@ export class Conversions {
     const likely = namesakes.at(-1) ?? equal.findLast(({ note }) => note.from?.value !== undefined) ?? equal.at(-1);
     return likely && { ...likely.note, guess: true };
   }
+}
+
+/**
+ * Returns a primitive that is equal for equal JSON values.
+ * @param {unknown} value
+ */
+function outline(value) {
+  return typeof value === "object" ? kindOf(value) : typeof value === "bigint" ? Number(value) : value;
 }
 
 /**

@@ -25,6 +25,9 @@ const MAX_REFUSALS = 10_000;
 const MAX_BACKOFF = 300; // in seconds
 const LONG_SLEEP_MS = 60_000;
 
+/** The frames that differ between the operations of one loop. */
+const INCIDENTAL_FRAME = /\n.*\((?:node:|index \d).*/g;
+
 /** How the node's error starts if a tool outside the app has acted, but its result is too large or unreadable. */
 const PERFORMED = /^(the tool ran|the call was performed), but /;
 
@@ -68,7 +71,7 @@ export class Execution {
   acted = [];
   /** The compensation has left an action in place. */
   incomplete = false;
-  /** @type {Set<string> | undefined} Collects the call sites of new operations. */
+  /** @type {Map<string, { stack?: string }> | undefined} Collects the call sites of new operations. */
   sites;
 
   #request;
@@ -114,11 +117,16 @@ export class Execution {
   }
 
   /**
+   * Notes a call site. It returns the stack that all operations from there share, to save memory.
    * @param {string} operation Without a topic or a type, which may differ each time.
-   * @param {Error} [origin] Its whole stack counts, because one helper function may start all operations.
+   * @param {{ stack?: string }} origin Its whole stack counts, because one helper function may start all operations.
    */
   noteSite(operation, origin) {
-    this.sites?.add(`${operation} ${String((origin ?? new Error()).stack).replace(/ \(index \d+\)/g, "")}`);
+    if (this.sites === undefined) return origin;
+
+    const site = `${operation} ${String(origin.stack).replace(INCIDENTAL_FRAME, "")}`;
+    if (!this.sites.has(site)) this.sites.set(site, { stack: site });
+    return this.sites.get(site) ?? origin;
   }
 
   /**
@@ -149,7 +157,7 @@ export class Execution {
     }
 
     this.record(`${action} ${checksum}`);
-    if (this.journal.live) this.noteSite("message");
+    if (this.journal.live && this.sites) this.noteSite("message", new Error());
     if (this.journal.live && this.scheduler.cancellation()) {
       this.#lateActs.push({ line: this.scheduler.caller(), trace: this.scheduler.flow.running });
     }
@@ -189,7 +197,7 @@ export class Execution {
     const label = `${wait.kind} ${wait.name}`.trimEnd();
     const id = this.record(`${label} ${detail}`.trimEnd());
     if (id !== undefined) this.open.set(id, { label, operation, ...wait });
-    if (this.journal.live) this.noteSite(wait.call || wait.fn ? label : wait.kind, operation.origin);
+    if (this.journal.live) operation.origin = this.noteSite(wait.call || wait.fn ? label : wait.kind, operation.origin);
     if (["sleep", "receive", "select"].includes(wait.kind)) this.branches.waits.push({ label, operation });
     else if (wait.kind !== "run" && this.stopped === undefined) this.races.act(this.inputs.unread);
     return { id, operation };

@@ -26,6 +26,7 @@ export class Trace {
   /** Its callback has run. */
   ran = false;
   settled = false;
+  isDeadEnd = false;
   /** @type {Trace | undefined} Another promise, which its callback has settled. */
   settles;
   /** @type {Error | undefined} Has the stack of its then. */
@@ -43,7 +44,9 @@ export class Trace {
     this.created = ++flow.clock;
     /** @type {number} When the first promise that it is made of was created. */
     this.since = parent?.since ?? this.created;
-    parent?.readers.push(this);
+    if (parent?.readers.length === 0)
+      parent.readers = [this]; // push would reserve space for 17
+    else parent?.readers.push(this);
   }
 
   /** Whether it comes from a then in the executor of a new Promise. Reading the stack is slow. */
@@ -174,7 +177,11 @@ export function tracePromises(currentFlow) {
       if (running === undefined) return;
 
       const { flow, site, readers } = running;
-      if (site && readers.length === 0 && flow.clock === clock) flow.deadEnds.push(running);
+      if (site && readers.length === 0 && flow.clock === clock) {
+        running.isDeadEnd = true;
+        flow.deadEnds.push(running);
+      }
+      if (!running.isDeadEnd) running.site = undefined; // a stack takes more memory than the rest of a trace
       flow.cause = {};
       running = flow.running = undefined;
     },

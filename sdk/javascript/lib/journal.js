@@ -221,10 +221,11 @@ export class Journal {
   /**
    * Returns the state to store. The status comes first, so that people see it.
    * @param {Fields} status
+   * @returns {Fields}
    */
   state(status) {
     const { changes: changed, next, inherited, originalName: original_name } = this;
-    const optional = withoutEmpty({ ...status, changed, next, inherited, original_name });
-    return { postrider_journal: VERSION, ...optional, journal: this.entries };
+    const optional = [status, { changed, next, inherited, original_name }].map(withoutEmpty);
+    return Object.assign({ postrider_journal: VERSION }, ...optional, { journal: this.entries });
   }
 }

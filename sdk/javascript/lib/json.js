@@ -1,6 +1,6 @@
 // JSON in which integers beyond 2^53 are BigInts.
 
-import { createHash, randomUUID } from "node:crypto";
+import crypto from "node:crypto";
 import { withStack } from "./errors.js";
 
 /** @typedef {Record<string, any>} Fields */
@@ -19,11 +19,22 @@ import { withStack } from "./errors.js";
 
 // Matches every number that a double may not hold, and a few strings.
 const LONG_NUMBER = /(?:^|[:,[])\s*-?(?:\d{16}|[\d.]+[eE]\+?\d{3})/;
+
+// In an object, one of these matches if that does. With the digits written out, V8 searches several times faster.
+const MANY_DIGITS = new RegExp(`[^.\\d]${"\\d".repeat(16)}`);
+const LONG_EXPONENT = /[\d.][eE][+\d]\d\d/;
+
 const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 
 // While the built-in parser or printer works, such a number is a string with this prefix.
-const MARK = randomUUID();
+const MARK = crypto.randomUUID();
 const MARKED = new RegExp(`"${MARK}([^"]*)"`, "g");
+
+export const CHECKSUM_LENGTH = 12;
+
+/** Stands for a long string in a canonical text, which otherwise has no control characters. */
+export const OMITTED = "\0";
+const LONG_STRING = 256;
 
 /**
  * The fields that a validator has filled with defaults, each with its canonical text. The key is a symbol, so that a copy
@@ -46,7 +57,7 @@ export const unknownFields = new WeakMap();
  */
 export function parse(text) {
   const value = JSON.parse(text);
-  if (!LONG_NUMBER.test(text)) return value;
+  if (!mayHaveLongNumber(text)) return value;
 
   const marked = text.replace(TOKEN, (token) => {
     if (token[0] === '"') return token;
@@ -54,6 +65,11 @@ export function parse(text) {
     return Number.isFinite(Number(token)) ? token : `"${token}"`;
   });
   return marked === text ? value : unmark(JSON.parse(marked));
+}
+
+/** @param {string} text */
+function mayHaveLongNumber(text) {
+  return (text[0] !== "{" || MANY_DIGITS.test(text) || LONG_EXPONENT.test(text)) && LONG_NUMBER.test(text);
 }
 
 /** @param {any} value */
@@ -72,7 +88,7 @@ function unmark(value) {
 export function stringify(value) {
   try {
     const text = JSON.stringify(value);
-    if (!LONG_NUMBER.test(text) && !("toJSON" in BigInt.prototype)) return text;
+    if (!mayHaveLongNumber(text) && !("toJSON" in BigInt.prototype)) return text;
   } catch {
     // The value has a BigInt.
   }
@@ -110,9 +126,14 @@ export function set(object, key, value) {
  * @returns {Fields}
  */
 export function withoutEmpty(fields) {
-  const present = (/** @type {unknown} */ value) =>
-    value && (typeof value !== "object" || Object.keys(value).length > 0);
-  return Object.fromEntries(Object.entries(fields).filter(([, value]) => present(value)));
+  /** @type {Fields} */
+  const present = {};
+  for (const key of Object.keys(fields)) {
+    const value = fields[key];
+    const size = Array.isArray(value) ? value.length : isObject(value) ? Object.keys(value).length : value;
+    if (size) present[key] = value;
+  }
+  return present;
 }
 
 /**
@@ -154,7 +175,11 @@ export function encode(value, mode, keys = []) {
     if (!Number.isFinite(value)) throw unstorable(value, mode, keys);
     return value;
   }
-  if (Array.isArray(value)) return Array.from(value, (item, i) => encodePart(item, mode, keys, i));
+  if (Array.isArray(value)) {
+    const items = [];
+    for (let i = 0; i < value.length; i++) items.push(encodePart(value[i], mode, keys, i));
+    return items;
+  }
 
   const prototype = Object.getPrototypeOf(value);
   if (prototype !== Object.prototype && prototype !== null) {
@@ -254,31 +279,40 @@ export function markDefault(object, key) {
  * @param {unknown} value
  */
 export function checksum(value) {
-  return sha256(canonical(encode(value, "canonical"))).slice(0, 12);
+  return sha256(canonical(encode(value, "canonical"))).slice(0, CHECKSUM_LENGTH);
 }
 
-/** @param {string} text */
+/**
+ * @param {string} text
+ * @returns {string}
+ */
 export function sha256(text) {
-  return createHash("sha256").update(text).digest("hex");
+  // hash is faster, but needs Node.js 20.12.
+  return Object(crypto).hash?.("sha256", text) ?? crypto.createHash("sha256").update(text).digest("hex");
 }
 
 /**
  * Prints a value that has only JSON types in the form that is the same in all languages.
  * @param {any} value
+ * @param {string[]} [omitted] Gets the long strings, which the text then leaves out.
  * @returns {string}
  */
-function canonical(value) {
+export function canonical(value, omitted) {
+  if (typeof value === "string") {
+    return value.length >= LONG_STRING && omitted?.push(value) ? OMITTED : JSON.stringify(value);
+  }
+  if (Number.isSafeInteger(value)) return String(value);
   if (typeof value === "bigint" || Number.isInteger(value)) return String(BigInt(value));
   if (typeof value === "number") {
     const bytes = Buffer.alloc(8);
     bytes.writeDoubleBE(value);
     return `"float:${bytes.toString("hex")}"`;
   }
-  if (Array.isArray(value)) return `[${value.map(canonical).join(",")}]`;
+  if (Array.isArray(value)) return `[${value.map((item) => canonical(item, omitted)).join(",")}]`;
   if (!isObject(value)) return JSON.stringify(value);
 
   const keys = Object.keys(value).sort(byCodePoint);
-  return `{${keys.map((key) => `${JSON.stringify(key)}:${canonical(value[key])}`).join(",")}}`;
+  return `{${keys.map((key) => `${JSON.stringify(key)}:${canonical(value[key], omitted)}`).join(",")}}`;
 }
 
 /**

@@ -25,7 +25,7 @@ import { placeOf, probe } from "./validate.js";
 const TYPES = "postrider/types";
 const VALUE = "postrider/value";
 
-const JSON_KINDS = new Set(["string", "number", "boolean", "null", "array", "object"]);
+export const JSON_KINDS = new Set(["string", "number", "boolean", "null", "array", "object"]);
 const ISO_TIME = /^\d{4}-\d\d-\d\dT/;
 const MAX_ROUNDS = 16;
 

@@ -173,7 +173,7 @@ export class Races {
   #add(fields) {
     const branches = this.#flow.cause.take?.receive.branches.filter(({ outcome }) => !outcome) ?? [];
     /** @type {Candidate} */
-    const candidate = { ...fields, branches };
+    const candidate = Object.assign(fields, { branches });
     this.#flow.batch.push(candidate);
     return candidate;
   }

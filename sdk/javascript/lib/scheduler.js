@@ -28,7 +28,7 @@ export class Operation {
   onWait;
   /** @type {{ site: Error, trace: import("./flow.js").Trace } | undefined} A then that was added as soon as it existed. */
   callback;
-  /** Has the stack of its creator. */
+  /** @type {{ stack?: string }} Has the stack of its creator. */
   origin;
 
   #scheduler;
@@ -45,6 +45,7 @@ export class Operation {
   /** @param {Scheduler} scheduler */
   constructor(scheduler) {
     this.#scheduler = scheduler;
+    scheduler.operations++;
     this.origin = scheduler.latest;
     this.trace = scheduler.flow.trace(this.promise);
   }
@@ -59,6 +60,7 @@ export class Operation {
     this.done = true;
     this.value = value;
     this.#resolve(value);
+    this.#resolve = this.#reject = ignore; // a kept workflow holds its finished operations
   }
 
   /** @param {unknown} error */
@@ -143,6 +145,8 @@ export class Scheduler {
   /** @type {import("./scope.js").Observer["sideEffect"]} */
   sideEffect = ignore;
   slipped = 0;
+  /** How many the workflow has made. */
+  operations = 0;
   muted = true;
   live = false;
   /** Whether it gets the stack of each promise, which is slow. */

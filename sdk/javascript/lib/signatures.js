@@ -30,6 +30,8 @@ export class Signatures {
   #checking;
   /** @type {[tool: string, Signature][]} */
   #known = [];
+  /** @type {Set<Tool>} Their current signatures are known. */
+  #noted = new Set();
   /** @type {Map<string, Default[]>} */
   #defaults = new Map();
   /** @type {Map<string, json.Fields>} The arguments behind each checksum. */
@@ -63,23 +65,28 @@ export class Signatures {
   }
 
   /**
-   * Notes a call or an undo that the code has requested, and returns its checksum.
+   * Notes a call or an undo that the code has requested.
    * @param {Tool | undefined} tool
    * @param {unknown} args
+   * @param {string} checksum
    */
-  note(tool, args) {
-    const checksum = json.checksum(args);
-    if (tool === undefined || tool.parameters.length === 0) return checksum;
+  note(tool, args, checksum) {
+    if (tool === undefined || tool.parameters.length === 0) return;
 
     if (!this.#journal.live) this.#arguments.set(checksum, json.encode(args, "canonical"));
-    if (!this.#known.some(([name, old]) => name === tool.name && isDeepStrictEqual(old, tool.signature))) {
-      this.#known.push([tool.name, tool.signature]);
-      (this.#journal.notes("parameters")[tool.name] ??= []).push(tool.signature);
-    }
+    if (!this.#noted.has(tool)) this.#noteSignature(tool);
 
     if (this.#journal.live) this.#noteDefaults(tool, json.encode(args, "typed"));
     else if (this.#checking) this.#checkDefaults(tool, json.encode(args, "typed"));
-    return checksum;
+  }
+
+  /** @param {Tool} tool */
+  #noteSignature(tool) {
+    this.#noted.add(tool);
+    if (this.#known.some(([name, old]) => name === tool.name && isDeepStrictEqual(old, tool.signature))) return;
+
+    this.#known.push([tool.name, tool.signature]);
+    (this.#journal.notes("parameters")[tool.name] ??= []).push(tool.signature);
   }
 
   /**
@@ -185,7 +192,7 @@ export class Signatures {
    * @param {json.Fields} args
    */
   #changedDefaults(tool, args) {
-    const recorded = this.#defaults.get(keyOf(tool, args));
+    const recorded = this.#defaults.size > 0 ? this.#defaults.get(keyOf(tool, args)) : undefined;
     if (recorded === undefined) return [];
 
     const current = new Map(defaultsOf(tool, args).map(([keys, value]) => [String(keys), value]));

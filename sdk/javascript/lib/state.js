@@ -7,8 +7,9 @@ import * as json from "./json.js";
 import { attach, detach, inputNote } from "./notes.js";
 import { compare, get, put, same } from "./places.js";
 import { readState, substitutesFor } from "./statevalues.js";
-import { Invalid, decode, isValidator } from "./validate.js";
+import { Invalid, decode, invalid, isValidator, validate } from "./validate.js";
 import { Reading } from "./values.js";
+import { isPlain, verbatimTest } from "./verbatim.js";
 import { warn } from "./warnings.js";
 
 /** @import { Note } from "./notes.js" */
@@ -20,6 +21,8 @@ import { warn } from "./warnings.js";
  * @property {unknown} stored
  * @property {unknown} input What the validator has made it from.
  * @property {Conversions} conversions
+ * @property {boolean} [hasUnknown] Some of its objects have stored fields that the validator does not know.
+ * @property {boolean} [verbatim] It has been saved as it is, so it is known to load.
  */
 
 /** Loads and saves the states of one agent. */
@@ -28,6 +31,8 @@ export class State {
   #validator;
   #mode;
   #migrate;
+  /** @type {import("./verbatim.js").Test | undefined} */
+  #test;
 
   /**
    * @param {string} agent
@@ -52,25 +57,37 @@ export class State {
   }
 
   /**
-   * @param {unknown} saved
+   * @param {unknown} saved The handler may change its parts in place.
    * @returns {Loaded}
    */
   load(saved, conversions = new Conversions()) {
     const [{ data, notes }, migrate] = [detach(saved), this.#migrate];
     const stored = (data !== null && migrate ? json.encode(migrate(data) ?? data) : data) ?? {};
+    if (notes.length === 0 && this.#isVerbatim(stored, true))
+      return { state: stored, stored, input: stored, conversions };
 
     try {
       const { reading } = this.#read(stored, notes);
       const state = reading.handTo(conversions);
-      for (const { fields, from, to } of reading.verbatim ? [] : compare(stored, state).drops) {
+      const drops = reading.verbatim ? [] : compare(stored, state).drops;
+      for (const { fields, from, to } of drops) {
         json.unknownFields.set(to, Object.fromEntries(fields.map((key) => [key, from[key]])));
       }
-      return { state, stored, input: reading.input, conversions };
+      return { state, stored, input: reading.input, conversions, hasUnknown: drops.length > 0 };
     } catch (error) {
       if (!(error instanceof Invalid)) throw error;
       const misfit = `the stored state does not fit ${this.#agent}`;
       throw new Broken(`${misfit}: ${error.message}; convert it in migrate(old)`, { summary: misfit });
     }
+  }
+
+  /**
+   * The test is made at the first step, because a schema may refer to one that is declared later.
+   * @param {unknown} value
+   */
+  #isVerbatim(value, sort = false) {
+    this.#test ??= verbatimTest(this.#validator) ?? (() => false);
+    return this.#test(value, sort);
   }
 
   /**
@@ -80,9 +97,10 @@ export class State {
   #read(data, notes) {
     if (this.#mode === "state") return readState(this.#validator, data, notes);
 
-    // Defaults convert nothing, so there is nothing to compare.
-    const reading = new Reading(undefined, { data, notes }, "state", () => decode(this.#validator, data, "state"));
-    return { reading, kept: [] };
+    // Defaults convert nothing, so there is nothing to copy or to compare.
+    const { value, issues } = validate(this.#validator, data, "state");
+    if (issues) throw invalid("state", issues[0]);
+    return { reading: new Reading(undefined, { data, notes }, "state", () => value), kept: [] };
   }
 
   /**
@@ -113,9 +131,13 @@ export class State {
 
   /** @param {Loaded} loaded */
   #encode(loaded) {
-    const { state, conversions } = loaded;
-    const data = { ...json.unknownFields.get(state), ...json.encode(state, this.#mode) };
-    const notes = conversions.notes(state);
+    const { state, conversions, hasUnknown } = loaded;
+    const plain = this.#mode === "exact" ? isPlain(state) : !hasUnknown && this.#isVerbatim(state);
+    const data = { ...json.unknownFields.get(state), ...(plain ? state : json.encode(state, this.#mode)) };
+    const notes = conversions.notes(state, undefined, plain ? [] : undefined);
+    loaded.verbatim = plain && notes.length === 0;
+    if (loaded.verbatim && this.#mode === "state") return attach(data, []);
+
     const { reading, kept } = this.#readBack(loaded, data, notes);
 
     const lost = Object.keys(state).find((key) => state[key] !== undefined && !Object.hasOwn(reading.value, key));
@@ -178,7 +200,7 @@ export class State {
     try {
       const encoded = this.save(loaded);
       if (isJournal(encoded)) throw new Stuck("the state has a field that is reserved for the journals of workflows");
-      this.load(json.parse(json.stringify(encoded)));
+      if (this.#migrate || !loaded.verbatim) this.load(json.parse(json.stringify(encoded)));
       return encoded;
     } catch (error) {
       throw isTransient(error) ? error : new Refused(`${handler} left an invalid state`, { cause: error });

@@ -19,6 +19,7 @@ import { REMEDY } from "./sideeffects.js";
 import { isDoomed } from "./trial.js";
 import { Reading } from "./values.js";
 import { changesCaller } from "./variables.js";
+import { isPlain } from "./verbatim.js";
 
 const WARN_ENTRIES = 500;
 const MAX_ENTRIES = 5000;
@@ -84,7 +85,8 @@ export class Step {
 
   #hasInputs() {
     const { input } = this.request;
-    return this.journal.hasInputs || Boolean(input && input.type !== TIMER && !readResult(input, this.agent.tools));
+    if (this.journal.hasInputs) return true;
+    return Boolean(input) && input.type !== TIMER && input.type !== "start" && !readResult(input, this.agent.tools);
   }
 
   /** Whether the step's input begins the workflow. */
@@ -351,8 +353,9 @@ export class Step {
     const id = this.execution.find("run");
     if (id === undefined) return;
 
-    // A replay discards what the function does to the workflow's variables.
+    // A replay discards what the function does to the workflow's variables, and to instances among its arguments.
     const { label, operation, fn, args } = this.execution.get(id);
+    const instances = isPlain(args) ? undefined : json.canonicalText(args);
     if (fn && changesCaller(fn, this.agent.fn)) this.scheduler.flow.disturbed = true;
     this.execution.noteSite(`end of ${label}`, operation.origin);
 
@@ -371,6 +374,7 @@ export class Step {
       return;
     } finally {
       clearInterval(timer);
+      if (instances && instances !== json.canonicalText(args)) this.scheduler.flow.disturbed = true;
     }
 
     const data = json.encode(value);
@@ -380,13 +384,15 @@ export class Step {
   }
 
   #waiting() {
-    return this.lifecycle.started
-      ? [...this.execution.open.values()].filter((w) => !w.abandoned).map((w) => w.label)
-      : ["start"];
+    if (!this.lifecycle.started) return ["start"];
+
+    const labels = [];
+    for (const { abandoned, label } of this.execution.open.values()) if (!abandoned) labels.push(label);
+    return labels;
   }
 
   #conclude() {
-    return { ...this.reply.fields, ...this.#next(), cancellable: true };
+    return Object.assign({}, this.reply.fields, this.#next(), { cancellable: true });
   }
 
   /** Returns the reply's state and next. */

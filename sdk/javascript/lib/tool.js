@@ -155,6 +155,8 @@ export class Tool {
     if (!this.renamable || !json.isObject(named)) return named;
 
     const [keys, { names, uses }] = [Object.keys(named), this.signature];
+    if (keys.every((key, i) => key === names[i])) return named;
+
     const [byStem, byPosition] = [matchByStem(keys, names), this.#fitsByPosition(keys) ? names : undefined];
     const current = uses ? (byPosition ?? byStem) : (byStem ?? byPosition);
     return current ? Object.fromEntries(keys.map((key, i) => [current[i], named[key]])) : named;
@@ -242,6 +244,8 @@ export class Tool {
   #packResult(result, conversions) {
     const data = json.encode(result, this.result && "typed");
     const notes = conversions.notes(result);
+    if (!this.result && notes.length === 0) return attach(data, []);
+
     const reading = this.#readResult({ data, notes });
     const certain = notes.filter((note) => !note.guess);
     const needed = reading?.prune().audit(this.name).withSpare(certain);

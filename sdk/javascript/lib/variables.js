@@ -21,11 +21,11 @@ const MUTATION = new RegExp(
 const bySource = new Map();
 
 /**
- * Reports whether a workflow assigns to a variable that it shares with other runs. A replay would set it again.
+ * Reports whether a workflow sets a variable or other state that it shares with other runs, as each replay would.
  * @param {Function} workflow
  */
 export function assignsShared(workflow) {
-  return variablesOf(workflow).assigned.length > 0;
+  return variablesOf(workflow).assigned.length > 0 || /\b(seed|chdir)\(/.test(sourceOf(workflow));
 }
 
 /**
@@ -70,7 +70,8 @@ function variablesOf(fn) {
 function declaredAt(tokens, start) {
   const namesAt = (/** @type {number} */ i) => tokens.slice(i, skip(tokens, i)).filter((token) => NAME.test(token));
   const following = tokens[skip(tokens, start)];
-  const hasBody = tokens[start] === "(" && following === "{" && !/^(if|for|await|while|switch)$/.test(tokens[start - 1]);
+  const hasBody =
+    tokens[start] === "(" && following === "{" && !/^(if|for|await|while|switch)$/.test(tokens[start - 1]);
   if (hasBody || following === "=>") return namesAt(start);
   if (!/^(let|const|var)$/.test(tokens[start])) return [];
 

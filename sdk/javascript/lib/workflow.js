@@ -1,5 +1,6 @@
 // The context of a workflow.
 
+import { Checksums } from "./checksums.js";
 import { ASK_PREFIX, Effects, command } from "./effects.js";
 import { Restart, location, log } from "./errors.js";
 import * as json from "./json.js";
@@ -48,6 +49,7 @@ export class Workflow extends Effects {
   /** @type {Map<string, boolean>} */
   #changes = new Map();
   #restarts = 0;
+  #checksums = new Checksums();
 
   /**
    * @param {json.Fields} request
@@ -56,7 +58,12 @@ export class Workflow extends Effects {
    */
   constructor(request, execution, tools) {
     const { journal, reply } = execution;
-    const identity = { ...request, original_name: journal.originalName };
+    const identity = {
+      tenant: request.tenant,
+      agent: request.agent,
+      run: request.run,
+      original_name: journal.originalName,
+    };
     super(identity, { reply, now: () => journal.entry.now, act: (build) => this.#act(build) });
     this.#execution = execution;
     this.#tools = tools;
@@ -375,7 +382,7 @@ export class Workflow extends Effects {
       this.#tools.refuseTool(fn);
 
       const name = /^[\p{ID_Continue}$]+$/u.test(fn.name) ? fn.name : "";
-      const detail = args.length > 0 ? json.checksum([args, {}]) : ""; // the object stands for Python's keywords
+      const detail = args.length > 0 ? this.#checksums.of(`run ${name}`, [args, {}]) : ""; // {} for Python's keywords
 
       // The function gets copies, because a replay would not repeat what it does to them.
       const copies = json.copy(args);
@@ -404,7 +411,10 @@ export class Workflow extends Effects {
     /** @type {json.Fields} */
     const call = { tool: name, args: packed, parallel: true };
     if (timeout != null) call.expires_in = time.expiry(timeout);
-    return { call, checksum: this.#execution.signatures.note(tool, args), declared: tool };
+
+    const checksum = this.#checksums.of(`call ${name}`, args);
+    this.#execution.signatures.note(tool, args, checksum);
+    return { call, checksum, declared: tool };
   }
 
   /**
@@ -440,9 +450,9 @@ watchMissingMembers(Workflow);
 watchMissingMembers(WithOptions);
 
 /** @param {CallOptions} options */
-function retries({ retry = 0, backoff = "1s" }) {
+function retries({ retry = 0, backoff }) {
   if (!Number.isInteger(retry) || retry < 0) throw new TypeError(`retry must be a number of retries, not ${retry}`);
-  const seconds = time.milliseconds(backoff) / 1000;
+  const seconds = backoff === undefined ? 1 : time.milliseconds(backoff) / 1000;
   return retry > 0 ? { retry, backoff: seconds } : {};
 }
 

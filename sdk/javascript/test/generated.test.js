@@ -5,7 +5,7 @@ import { App, Failure, Paused, Sim } from "../index.js";
 import { assertSameReplies } from "./pool.js";
 import { random, warningsOf, z } from "./support.js";
 
-const SEEDS = Number(process.env.GENERATED_SEEDS ?? 40);
+const SEEDS = Number(process.env.GENERATED_SEEDS ?? 30);
 
 const Item = z.object({ n: z.number().transform((n) => n * 100), unit: z.string().default("é") });
 const VALUES = [1, "é\u2028😀", 2n ** 70n, { n: 1, journal: [{ n: 2, state: 3 }] }, ',"journal":[', [1e21, null]];

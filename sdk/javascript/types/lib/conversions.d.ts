@@ -46,8 +46,9 @@ export class Conversions {
      * Returns the notes of a value that is about to be stored.
      * @param {unknown} value
      * @param {string} [name] Of the parameter that gets it.
+     * @param {Note[]} notes Those for its types.
      */
-    notes(value: unknown, name?: string): Note[];
+    notes(value: unknown, name?: string, notes?: Note[]): Note[];
     #private;
 }
 /**
@@ -55,6 +56,7 @@ export class Conversions {
  */
 export type Conversion = {
     note: Note;
+    output: unknown;
     text?: string;
     holder: any;
 };

@@ -44,8 +44,10 @@ export class Execution {
     acted: string[];
     /** The compensation has left an action in place. */
     incomplete: boolean;
-    /** @type {Set<string> | undefined} Collects the call sites of new operations. */
-    sites: Set<string> | undefined;
+    /** @type {Map<string, { stack?: string }> | undefined} Collects the call sites of new operations. */
+    sites: Map<string, {
+        stack?: string;
+    }> | undefined;
     journal: import("./journal.js").Journal;
     reply: import("./effects.js").Reply;
     scheduler: import("./scheduler.js").Scheduler;
@@ -60,10 +62,15 @@ export class Execution {
      */
     nextStep(request: Fields): void;
     /**
+     * Notes a call site. It returns the stack that all operations from there share, to save memory.
      * @param {string} operation Without a topic or a type, which may differ each time.
-     * @param {Error} [origin] Its whole stack counts, because one helper function may start all operations.
+     * @param {{ stack?: string }} origin Its whole stack counts, because one helper function may start all operations.
      */
-    noteSite(operation: string, origin?: Error): void;
+    noteSite(operation: string, origin: {
+        stack?: string;
+    }): {
+        stack?: string;
+    };
     /**
      * Records an operation, or compares it with the journal. It returns undefined if the workflow has halted.
      * @param {string} operation

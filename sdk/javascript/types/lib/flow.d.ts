@@ -28,6 +28,7 @@ export class Trace {
     /** Its callback has run. */
     ran: boolean;
     settled: boolean;
+    isDeadEnd: boolean;
     /** @type {Trace | undefined} Another promise, which its callback has settled. */
     settles: Trace | undefined;
     /** @type {Error | undefined} Has the stack of its then. */

@@ -104,11 +104,9 @@ export class Journal {
     /**
      * Returns the state to store. The status comes first, so that people see it.
      * @param {Fields} status
+     * @returns {Fields}
      */
-    state(status: Fields): {
-        journal: Fields[];
-        postrider_journal: number;
-    };
+    state(status: Fields): Fields;
     #private;
 }
 /**

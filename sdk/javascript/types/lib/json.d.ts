@@ -72,13 +72,26 @@ export function markDefault(object: any, key: string): void;
  * @param {unknown} value
  */
 export function checksum(value: unknown): string;
-/** @param {string} text */
+/**
+ * @param {string} text
+ * @returns {string}
+ */
 export function sha256(text: string): string;
+/**
+ * Prints a value that has only JSON types in the form that is the same in all languages.
+ * @param {any} value
+ * @param {string[]} [omitted] Gets the long strings, which the text then leaves out.
+ * @returns {string}
+ */
+export function canonical(value: any, omitted?: string[]): string;
 /**
  * @param {string} a
  * @param {string} b
  */
 export function byCodePoint(a: string, b: string): number;
+export const CHECKSUM_LENGTH: 12;
+/** Stands for a long string in a canonical text, which otherwise has no control characters. */
+export const OMITTED: "\0";
 /**
  * The stored fields of the objects in a state that its validator does not know.
  * @type {WeakMap<object, Fields>}

@@ -62,6 +62,7 @@ export function choose(validator: Validator, data: unknown, notes: Note[], repai
     input: unknown;
     used: Note[];
 };
+export const JSON_KINDS: Set<string>;
 export type Note = {
     at: Keys;
     /**

@@ -20,8 +20,10 @@ export class Operation {
         site: Error;
         trace: import("./flow.js").Trace;
     } | undefined;
-    /** Has the stack of its creator. */
-    origin: Error;
+    /** @type {{ stack?: string }} Has the stack of its creator. */
+    origin: {
+        stack?: string;
+    };
     /** @type {Promise<any>} */
     promise: Promise<any>;
     /** The line that has created it. */
@@ -53,6 +55,8 @@ export class Scheduler {
     /** @type {import("./scope.js").Observer["sideEffect"]} */
     sideEffect: import("./scope.js").Observer["sideEffect"];
     slipped: number;
+    /** How many the workflow has made. */
+    operations: number;
     muted: boolean;
     live: boolean;
     /** Whether it gets the stack of each promise, which is slow. */

@@ -11,11 +11,12 @@ export class Signatures {
     /** Frees what only a replay with changed code needs. */
     release(): void;
     /**
-     * Notes a call or an undo that the code has requested, and returns its checksum.
+     * Notes a call or an undo that the code has requested.
      * @param {Tool | undefined} tool
      * @param {unknown} args
+     * @param {string} checksum
      */
-    note(tool: Tool | undefined, args: unknown): string;
+    note(tool: Tool | undefined, args: unknown, checksum: string): void;
     /**
      * Returns the checksum of a call under the names that its entry has used. stranded is the error for a call that the
      * tool would misread if the node still had to perform it.

@@ -6,6 +6,8 @@
  * @property {unknown} stored
  * @property {unknown} input What the validator has made it from.
  * @property {Conversions} conversions
+ * @property {boolean} [hasUnknown] Some of its objects have stored fields that the validator does not know.
+ * @property {boolean} [verbatim] It has been saved as it is, so it is known to load.
  */
 /** Loads and saves the states of one agent. */
 export class State {
@@ -16,7 +18,7 @@ export class State {
      */
     constructor(agent: string, declared: unknown, migrate?: (old: any) => unknown);
     /**
-     * @param {unknown} saved
+     * @param {unknown} saved The handler may change its parts in place.
      * @returns {Loaded}
      */
     load(saved: unknown, conversions?: Conversions): Loaded;
@@ -49,6 +51,14 @@ export type Loaded = {
      */
     input: unknown;
     conversions: Conversions;
+    /**
+     * Some of its objects have stored fields that the validator does not know.
+     */
+    hasUnknown?: boolean | undefined;
+    /**
+     * It has been saved as it is, so it is known to load.
+     */
+    verbatim?: boolean | undefined;
 };
 import { Conversions } from "./conversions.js";
 import * as json from "./json.js";

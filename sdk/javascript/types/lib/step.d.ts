@@ -44,23 +44,17 @@ export class Step {
      * @param {json.Fields} entry
      * @param {boolean} resultHandled The code has registered an undo for the input.
      */
-    abort(entry: json.Fields, resultHandled: boolean): Promise<{
-        cancellable: boolean;
-        state: {
-            journal: json.Fields[];
-            postrider_journal: number;
-        };
+    abort(entry: json.Fields, resultHandled: boolean): Promise<json.Fields & (({
+        state: json.Fields;
         next: string;
         pause?: undefined;
     } | {
-        cancellable: boolean;
-        state: {
-            journal: json.Fields[];
-            postrider_journal: number;
-        };
+        state: json.Fields;
         next: string;
         pause: string;
-    }>;
+    }) & {
+        cancellable: boolean;
+    })>;
     #private;
 }
 import * as json from "./json.js";

@@ -1,5 +1,5 @@
 /**
- * Reports whether a workflow assigns to a variable that it shares with other runs. A replay would set it again.
+ * Reports whether a workflow sets a variable or other state that it shares with other runs, as each replay would.
  * @param {Function} workflow
  */
 export function assignsShared(workflow: Function): boolean;

@@ -1,0 +1,291 @@
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { test } from "node:test";
+import { setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
+import { Failure } from "../index.js";
+import { Cache } from "../lib/cache.js";
+import * as json from "../lib/json.js";
+import { programs } from "../lib/program.js";
+import { assignsShared, changesCaller } from "../lib/variables.js";
+import { MIB, answer, assertSameReplies, withPool } from "./pool.js";
+import { appWith, assertPaused, request, start, z } from "./support.js";
+
+/** A run whose steps a test takes one by one. starts counts the executions of the workflow's function. */
+class Run {
+  starts = 0;
+  step = 0;
+  state = null;
+  input = { type: "start", data: null };
+
+  constructor(workflow, cache = new Cache(16 * MIB), name = "r") {
+    const app = appWith((...args) => (this.starts++, workflow(...args)));
+    Object.assign(this, { program: programs.get(app), cache, name });
+  }
+
+  /** Takes a step without committing it. */
+  async attempt(fields) {
+    const { name: run, step, state, input } = this;
+    const message = request("w", { id: `${run}/${step}`, run, step, state, input, ...fields });
+    return json.parse(await answer(this.program, this.cache, { branch: "b", ...message }));
+  }
+
+  async advance(steps) {
+    for (; steps > 0; steps--, this.step++) {
+      const { error, state, next, calls, commands } = await this.attempt();
+      assert.equal(error, undefined);
+
+      const result = calls && { type: "postrider.call.result", data: { id: calls[0].id, status: "ok", result: 1 } };
+      this.state = state;
+      this.input = next === "continue" ? null : (result ?? commands?.[0] ?? { type: "go", data: 1 });
+    }
+    return this;
+  }
+
+  /** Reports whether the next step replays the journal. */
+  async replays(fields) {
+    const before = this.starts;
+    await this.attempt(fields);
+    return this.starts > before;
+  }
+}
+
+async function calls(ctx) {
+  for (let i = 0; ; i++) await ctx.call("act", { value: i });
+}
+
+function usedMemory() {
+  setFlagsFromString("--expose-gc");
+  runInNewContext("gc(), gc()");
+  const { heapUsed, arrayBuffers } = process.memoryUsage();
+  return heapUsed + arrayBuffers;
+}
+
+const LOOPS = {
+  call: [8, (ctx, i) => ctx.call("act", { value: i })],
+  run: [9, (ctx, i) => ctx.run(String, i)],
+  sleep: [8, (ctx, i) => (ctx.publish(`lamp/${i}`, i), ctx.sleep("1s"))],
+  undo: [8, (ctx, i) => (ctx.undo("revert", { value: i }), ctx.call("act"))],
+  receive: [21, (ctx) => ctx.receive("go")],
+};
+
+for (const [name, [most, body]] of Object.entries(LOOPS)) {
+  test(`a loop is replayed only when its journal has grown by a factor: ${name}`, async () => {
+    const run = new Run(async (ctx) => {
+      for (let i = 0; ; i++) await body(ctx, i);
+    });
+    await run.advance(100);
+    assert.ok(run.starts >= 7 && run.starts <= most, `${run.starts} executions`);
+  });
+}
+
+test("a workflow catches up with the steps of another process", async () => {
+  const run = await new Run(calls).advance(20);
+  const { cache } = run;
+  await Object.assign(run, { cache: undefined }).advance(3);
+  assert.equal(await Object.assign(run, { cache }).replays(), false);
+});
+
+test("a workflow is resumed only for its own run, entries and rules", async () => {
+  const changes = [
+    () => ({ tenant: "other" }),
+    () => ({ branch: "other" }),
+    () => ({ unattended: true }),
+    () => ({ attempt: 2 }),
+    () => ({ features: [...request().features, "withdraw"] }),
+    (state) => ({ state: { changed: ["x"], ...state } }),
+    (state) => ({ state: { inherited: 1, ...state } }),
+    (state) => ({ state: { original_name: "R", ...state } }),
+    (state) => ({ state: { ...state, postrider_journal: 3 } }),
+    (state) => void (state.journal[2].data = 2),
+    (state) => void state.journal.pop(),
+  ];
+  for (const change of changes) {
+    const run = await new Run(calls).advance(6);
+    assert.ok(await run.replays(change(run.state)), String(change));
+  }
+});
+
+test("a check leaves the kept workflow alone, and a failed step drops it", async () => {
+  const run = await new Run(calls).advance(6);
+  assert.deepEqual([await run.replays({ replay: "check", input: null }), await run.replays()], [true, false]);
+
+  await run.advance(1);
+  assert.equal((await run.attempt({ input: { type: "start" } })).error.code, "terminal");
+  assert.equal(run.cache.size, 0);
+});
+
+test("a workflow that is unused for minutes is replayed", async () => {
+  let now = 0;
+  const run = await new Run(calls, new Cache(MIB, () => now)).advance(6);
+  now += 5 * 60_000;
+  assert.ok(await run.replays());
+});
+
+test("a varying argument pauses the run after that one call, also through a helper", async () => {
+  let counter = 0;
+  await withPool({}, async () => {
+    const sim = await start(async (ctx, _, { act }) => {
+      const perform = (value) => ctx.call(act, value);
+      for (let i = 0; i < 20; i++) await perform(i);
+      for (let i = 0; i < 3; i++) await perform(counter++);
+    });
+    assertPaused(sim, "does not match the run's journal");
+    assert.equal(sim.calls.length, 21);
+  });
+});
+
+test("an argument that varies late in a loop pauses the run before a long wait, or when the journal doubles", async () => {
+  const waits = [(ctx) => ctx.receive("go"), (ctx) => ctx.sleep("1m"), (ctx) => ctx.call("gated")];
+  for (const [count, wait] of [...waits.map((wait) => [12, wait]), [100]]) {
+    let counter = 0;
+    await withPool({}, async () => {
+      const sim = await start(async (ctx, _, { act }) => {
+        for (let i = 0; i < count; i++) await ctx.call(act, i === 9 ? counter++ : i);
+        await wait(ctx);
+      });
+      assertPaused(sim, "does not match the run's journal");
+      assert.equal(sim.calls.length, Math.min(count, 16));
+    });
+  }
+});
+
+test("neither a check nor an eviction repeats output or runs a finally block", async (t) => {
+  const lines = [];
+  t.mock.method(process.stderr, "write", (line) => lines.push(line));
+  await withPool({ evicts: true }, () =>
+    start(async (ctx) => {
+      try {
+        for (let i = 0; i < 6; i++) process.stderr.write(await ctx.run(String, i));
+        await ctx.receive("go");
+      } finally {
+        lines.push("finally");
+      }
+    }),
+  );
+  assert.deepEqual(lines, ["0", "1", "2", "3", "4", "5"]);
+});
+
+test("code that runs between steps ends a kept workflow", async (t) => {
+  t.mock.method(process.stderr, "write", () => true);
+  const disturbances = [
+    (ctx, later) => new Promise(later).then(() => {}),
+    (ctx, later) => later(() => ctx.emit("late")),
+    () => clearTimeout(setTimeout(() => {}, 1000)),
+    () => execFileSync("true"),
+  ];
+  for (const disturb of disturbances) {
+    let callback;
+    const run = new Run((ctx) => (disturb(ctx, (fn) => (callback = fn)), calls(ctx)));
+    await run.advance(6);
+    await callback?.();
+    assert.ok(await run.replays(), String(disturb));
+  }
+});
+
+test("a kept workflow has the values of a replay", () =>
+  assertSameReplies(1, async () => {
+    const sim = await start(async (ctx) => {
+      const failed = (async () => await ctx.run(() => Promise.reject(new Failure("early"))))();
+      await ctx.sleep("1s");
+      await failed.catch(() => {});
+
+      const items = [await ctx.run(() => -0), await ctx.receive("go", z.object({ n: z.number().default(1) }))];
+      for (let i = 0; i < 3; i++) ctx.emit("length", await ctx.run(() => items.push(i)));
+
+      const counter = Object.assign(new (class {})(), { n: 0 });
+      for (let i = 0; i < 3; i++) await ctx.run((instance) => instance.n++, counter);
+
+      const refuse = (list) => Promise.reject(new Failure(`${list.push(0)} items`));
+      await ctx.with({ retry: 2 }).run(refuse, items).catch(String);
+      return [items, Object.is(items[0], -0)];
+    });
+    await sim.send("w", "r", "go", {});
+    await sim.advance("1m");
+    assert.deepEqual(sim.result("r"), [[0, { n: 1 }], false]);
+  }));
+
+test("a module variable that a workflow sets does not leak between runs", async () => {
+  let current;
+  const app = appWith(() => {});
+  app.workflow("shared", async (ctx) => {
+    current = ctx.runName;
+    for (;;) await ctx.call("act", { value: current });
+  });
+
+  const cache = new Cache(MIB);
+  const runs = ["a", "b"].map((name) => Object.assign(new Run(calls, cache, name), { program: programs.get(app) }));
+  for (const run of runs) run.attempt = run.attempt.bind(run, { agent: "shared" });
+  for (let i = 0; i < 10; i++) for (const run of runs) await run.advance(1);
+});
+
+test("assignments to outer variables are found in the source", () => {
+  const compile = (body) => (0, eval)(`async (ctx, { id }) => { ${body} }`);
+  for (const body of [
+    "user = id;",
+    "faker.seed(1);",
+    "if (user) { config.user.id = id; }",
+    "const a = 1; globalThis.x = a;",
+  ]) {
+    assert.ok(assignsShared(compile(body)), body);
+  }
+  const local = ["let a, b = f(1, 2); a = b;", "const { a = 1 } = f(); id = a;", "f(x => { x.y = 1; }); g().y = 2;"];
+  for (const body of [...local, "if (x == 1 || x <= 2) log('x = 1');", "try {} catch (e) { e.x = 1; } count++;"]) {
+    assert.ok(!assignsShared(compile(body)), body);
+  }
+
+  const bodies = { "a.push(1)": true, "a[0].n += 1": true, "++id": true, "db.set(id, a)": false, "f(a === id)": false };
+  for (const [body, want] of Object.entries(bodies)) {
+    const workflow = compile(`const a = []; await ctx.run(() => ${body});`);
+    assert.equal(changesCaller((0, eval)(`() => ${body}`), workflow), want, body);
+  }
+});
+
+test("a short workflow is not kept during a long wait", async () => {
+  assert.equal((await new Run((ctx) => ctx.receive("go")).advance(1)).cache.size, 0);
+});
+
+test("the least recently used workflows make room, and one that is too large is not kept", async () => {
+  const cache = new Cache(100_000);
+  cache.calibrate = () => {};
+
+  const runs = [];
+  for (let i = 0; i < 6; i++) runs.push(await new Run(calls, cache, `r${i}`).advance(6));
+  assert.ok(cache.size <= 100_000);
+  assert.deepEqual([await runs[4].replays(), await runs[0].replays()], [false, true]);
+  assert.ok(await (await new Run(calls, cache).advance(50)).replays());
+});
+
+test("the estimate is close to the memory that the workflows hold", async () => {
+  const cache = new Cache(1000 * MIB);
+  for (let i = 0; i < 30; i++) await new Run(calls, cache, `r${i}`).advance(30);
+
+  const [estimate, before] = [cache.size, usedMemory()];
+  cache.clear();
+  const ratio = (before - usedMemory()) / estimate;
+  assert.ok(ratio > 0.5 && ratio < 1.5, `the workflows held ${ratio} times the estimate`);
+});
+
+test("large local variables count towards the bound", async () => {
+  const cache = new Cache(8 * MIB);
+  const large = async (ctx) => {
+    const table = new Array(MIB / 8).fill(0.5);
+    await calls(ctx);
+    return table;
+  };
+
+  cache.calibrate(usedMemory());
+  for (let i = 0; i < 40; i++) await new Run(large, cache, `r${i}`).advance(1);
+  cache.calibrate(usedMemory());
+
+  const before = usedMemory();
+  cache.clear();
+  assert.ok(before - usedMemory() <= 8 * MIB);
+});
+
+test("the setting is a whole number of MiB", () => {
+  const from = (value) => Cache.from({ POSTRIDER_SDK_CACHE_MIB: value });
+  for (const value of [undefined, "", "1"]) assert.ok(from(value));
+  assert.equal(from("0"), undefined);
+  for (const value of ["-1", "1.5", "16M"]) assert.throws(() => from(value), /must be a whole number of MiB/);
+});
