@@ -23,7 +23,8 @@ SETTING = "POSTRIDER_SDK_CACHE_MIB"
 
 _DEFAULT_MIB = 16
 _MAX_IDLE_SECONDS = 300
-_SHORT = 16  # a journal with fewer entries is cheap to replay
+_MIN_ENTRIES = 8  # replaying fewer costs less than keeping the workflow
+_SHORT = 16  # a journal with fewer entries is not kept during a long wait
 _MAX_SHORT = 128  # a process does not learn that another has ended a run, and most runs are short
 _MAX_NOTES = 4096  # of checked call sites, and of runs that are too large
 _OBJECTS_PER_STEP = 8  # the average effort for measuring a workflow's variables
@@ -56,7 +57,8 @@ class _Kept:
         self.size = self._variables = self._measure_at = self._known_sites = 0
 
     def is_due(self, entries: int) -> bool:
-        return entries >= 2 * self.replayed
+        """Reports whether the journal has doubled. The one entry that starts a wide gather counts as many."""
+        return entries - self.replayed >= max(self.replayed, len(self.step.execution.open) // 2)
 
     def needs_check_before_waiting(self) -> bool:
         """Reports whether a long wait is worth a full replay. In a loop, these cost a constant amount per step."""
@@ -67,10 +69,12 @@ class _Kept:
         journal, execution = self.step.journal, self.step.execution
         if len(journal.entries) >= self._measure_at or len(self.sites.live) > self._known_sites:
             others = [self.step, self.step.context, execution, execution.scheduler, *self.agent.shared.values()]
-            self._variables, objects = _memory.reachable([*execution.holdings(), self.context], others, limit)
+            roots = [*execution.holdings(), *self.context.values(), *self.step.context._latest_calls.values()]
+            self._variables, objects = _memory.reachable(roots, others, limit)
             self._measure_at = len(journal.entries) + objects // _OBJECTS_PER_STEP
             self._known_sites = len(self.sites.live)
-        self.size = _memory.WORKFLOW + self._variables + journal.memory + 3 * len(self.head)
+        self.size = _memory.WORKFLOW + _memory.OPERATION * len(execution.open) + 3 * len(self.head)
+        self.size += self._variables + journal.memory()
 
     def close(self) -> None:
         shared = self.agent.shared
@@ -93,20 +97,21 @@ class Cache:
         self._limit, self._size = limit, 0
         self._kept: OrderedDict[_Key, _Kept] = OrderedDict()  # least recently used first
         self._short: OrderedDict[_Key, None] = OrderedDict()
-        self._checked: set[int] = set()  # the call sites that a full replay has passed
+        self._seen: set[int] = set()  # the call sites after which a workflow has been closed
+        self._checked: set[int] = set()  # those that a full replay has passed since
         self._too_large: dict[int, int] = {}  # by the hash of a key, the number of entries at that time
 
     def parse(self, line: bytes) -> Object:
         """Parses a message, except for the entries that a kept workflow already has."""
         try:
             request = self._match(line) if self._kept else None
-        except ValueError:  # the line has another layout
+        except (ValueError, TypeError):  # the line has another layout
             request = None
         return request or _json.loads(line.decode())
 
     def step(self, agent: WorkflowAgent, request: Object, heartbeat: Callable[[], None]) -> Object:
         """Answers a request from parse, as agent.step would."""
-        if not self._limit or request.get("replay"):
+        if not self._limit or request.get("replay") or _is_cheap(request["state"]):
             return agent.step(request, heartbeat)
 
         key, match, repeated = _key(request), request["state"], False
@@ -124,9 +129,7 @@ class Cache:
         kept = _Kept(agent, request, heartbeat)
         kept.step.repeated = repeated
         reply = self._take(kept)
-        if len(self._checked) > _MAX_NOTES:
-            self._checked.clear()
-        self._checked |= kept.sites.replayed
+        self._checked |= kept.sites.replayed & self._seen
         return self._finish(key, kept, reply)
 
     def close(self) -> None:
@@ -186,6 +189,9 @@ class Cache:
         kept.head = reply["state"].head
         if not (self._is_useful(kept, reply) and kept.step.can_resume() and self._fits(key, kept)):
             kept.close()
+            if len(self._seen) > _MAX_NOTES:
+                self._seen, self._checked = set(), set()
+            self._seen |= kept.sites.live
             return reply
 
         kept.step.suspend()
@@ -238,6 +244,11 @@ def _key(request: Object) -> _Key:
     """Returns all that a replay takes from a request, apart from the state."""
     get = request.get
     return get("tenant"), get("run"), get("branch"), get("agent"), bool(get("unattended")), *get("features", ())
+
+
+def _is_cheap(state: Any) -> bool:
+    entries = state.get("journal") if type(state) is dict else None
+    return not isinstance(state, _Match) and (len(entries) if type(entries) is list else 0) < _MIN_ENTRIES
 
 
 def _waits_long(kept: _Kept, reply: Object) -> bool:

@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from typing import Any, Callable, NamedTuple
 
 from . import _errors, _json, _notes, _pydantic, _transfer, _types, _values
+from ._checksums import Checksums
 from ._journal import Journal
 from ._json import Object
 
@@ -37,6 +38,8 @@ class Defaults:
     def __init__(self, journal: Journal) -> None:
         self._journal = journal
         self.lost: list[str] = []  # the parameters whose earlier default an undo needs
+        self.checksums = Checksums()
+        self._outdated = False  # the checksum has used a former default
         self._recorded: Object = {}
         self._current: dict[type, dict[str, _Field]] = {}
         self._unchanged: set[type] = set()  # the classes whose defaults are the recorded ones
@@ -45,9 +48,13 @@ class Defaults:
         if KEY in entry:
             self._recorded.update(entry[KEY])
             self._unchanged.clear()
+            self.checksums.forget()
 
     def decode(self, hint: Any, entry: Object, path: str) -> Any:
         """Decodes the data of an entry. If it lacks a field whose default has changed since, it gets the old one."""
+        if (kind := type(entry["data"])) in _json.SCALARS and (hint is kind or hint is Any) and "types" not in entry:
+            return entry["data"]
+
         reader = _transfer.RESULT if entry["kind"] == "result" else _types.for_input(entry)
         reader = _types.Reader(legacy=True) if self._journal.legacy else reader
         data, note = entry["data"], _notes.of(entry)
@@ -93,15 +100,30 @@ class Defaults:
 
     def checksum(self, value: Any) -> str:
         """Identifies an operation's arguments, without the fields that have the default of the entry's time."""
+        if (
+            type(value) is dict
+            and _json.VERBATIM.issuperset(map(type, value.values()))
+            and set(map(type, value)) <= {str}
+        ):
+            return _json.digest(value)
+
+        self._outdated = False
+        checksum = self.checksums.of(value, self._canonical)
+        if self._outdated:  # the next live entry records the new defaults
+            self.checksums.forget()
+        return checksum
+
+    def _canonical(self, value: Any) -> Any:
         kinds: set[type] = set()
         canonical = _json.encode(value, canonical=True, kinds=kinds)
         for fields, record in () if kinds <= self._unchanged else _records(canonical, value):
             for field, old in self._changed(record):
+                self._outdated = True
                 if _equals(getattr(record, field.name), old):
                     fields.pop(field.key, None)
                 elif field.key not in fields:
                     fields[field.key] = _json.encode(getattr(record, field.name), canonical=True)
-        return _json.digest(canonical)
+        return canonical
 
     def pin_arguments(self, tool: str, defaults: Object, arguments: Object) -> None:
         """Adds to the arguments of an undo those defaults of its tool that have changed since it was registered.

@@ -160,6 +160,7 @@ def in_sdk(filename: str) -> bool:
     return filename.startswith(_SDK_DIRECTORY)
 
 
+@functools.lru_cache(maxsize=1024)
 def in_application(filename: str) -> bool:
     """Reports whether a source file is the user's own, and not part of the SDK, of Python or of an installed package."""
     if in_sdk(filename) or filename.startswith("<"):

@@ -304,7 +304,15 @@ class Execution:
 
     def holdings(self) -> list[Any]:
         """Returns the objects whose size depends on the code, and not only on the journal."""
-        return [*self.scheduler.coroutines.values(), *self.open.values(), self.work, self.undo]
+        held = [part for w in self.open.values() for part in (w.arguments, w.function, w.match) if part is not None]
+        results = [operation for _, operation in self.work if operation._done]
+        return [
+            *self.scheduler.coroutines.values(),
+            *held,
+            *results,
+            *self.undo,
+            *self.defaults.checksums.prefixes.values(),
+        ]
 
     def discard(self) -> None:
         """Closes the coroutines. It frees the bulk of the memory at once, because the rest waits for the collector."""

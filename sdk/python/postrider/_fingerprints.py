@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import dis
 import functools
-import hashlib
 import itertools
 import sys
 from types import CodeType, ModuleType
@@ -127,4 +126,4 @@ def _hash_code(code: CodeType) -> str:
 
 
 def _hash(value: Any) -> str:
-    return hashlib.sha256(ascii(value).encode()).hexdigest()[:10]
+    return _json.sha256(ascii(value).encode())[:10]

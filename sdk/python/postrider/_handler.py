@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Callable, NamedTuple, TypeVar
 
-from . import _effects, _errors, _failure, _hints, _json, _notes, _payload, _time, _topics, _types
+from . import _effects, _errors, _failure, _hints, _notes, _payload, _time, _topics, _types
 from ._effects import Effects, Reply
 from ._errors import Broken, Failure, Refused, Stuck
 from ._journal import VERSION_KEY
@@ -394,7 +394,7 @@ class HandlerAgent:
         """Encodes the state, and loads it as the next step will. A state that failed then would block the run for good."""
         try:
             state = loaded.save()
-            State(self._state, _json.copy(state))
+            loaded.check(state)
         except (Stuck, Exception, SystemExit) as error:
             if _errors.is_transient(error):
                 raise

@@ -66,9 +66,8 @@ class Journal:
 
         self.stops = _stops(self.entries)
         self.text = bytearray()  # the JSON of the first entries
-        self.memory = 0  # an estimate for those entries, in bytes
         self.faithful = True  # a replay would give the code the values that it holds
-        self._encoded = 0
+        self._encoded = self._measured = self._memory = 0  # in entries, bytes of text, and bytes of memory
         self._encoded_next = b""
 
     def resume(self, rest: Object | None) -> bool:
@@ -97,7 +96,7 @@ class Journal:
     def rewritten(self, entry: Object | None = None) -> None:
         """Must follow a change of an entry, unless that is the current one."""
         if entry is not self.entry:
-            self.text, self.memory, self._encoded = bytearray(), 0, 0
+            self.text, self._encoded, self._measured, self._memory = bytearray(), 0, 0, 0
 
     def begin(self, entry: Object, live: bool) -> None:
         self.entry, self.live, self._position = entry, live, 0
@@ -149,17 +148,23 @@ class Journal:
             f"{recorded}; restore the old code or guard the change with ctx.changed, then resume the run"
         )
 
+    def memory(self) -> int:
+        """Estimates the bytes that the entries of the last state occupy."""
+        self._memory += _memory.of_json(bytes(self.text[self._measured :]))
+        self._measured = len(self.text)
+        return self._memory + (_memory.of_json(self._encoded_next) if self.next else 0)
+
     def state(self, **status: bytes) -> Encoded:
         """Returns the state to store. The status, whose members are JSON, comes first so that people see it."""
         if self._encoded < len(self.entries):
             added = _json.to_bytes(self.entries[self._encoded :])[1:-1]
             self.text += b"," + added if self._encoded else added
-            self.memory += _memory.of_json(added)
             self._encoded = len(self.entries)
 
         self._encoded_next = member(self.next)
         members = {**status, "changed": member(self.changes), "next": self._encoded_next}
-        members.update(original_name=member(self.original_name), inherited=member(len(self._inherited)))
+        if self.original_name or self._inherited:
+            members.update(original_name=member(self.original_name), inherited=member(len(self._inherited)))
         parts = [b',"%s":%s' % (name.encode(), value) for name, value in members.items() if value]
         return Encoded(b"".join([_OPENING, *parts, ENTRIES]), self.text)
 

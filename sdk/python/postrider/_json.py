@@ -4,18 +4,20 @@ from __future__ import annotations
 
 import base64
 import collections
+import contextlib
 import dataclasses
 import datetime
 import decimal
 import enum
 import functools
-import hashlib
+import importlib
 import json
 import math
 import struct
+import sys
 import uuid
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, Callable
 
 Object = dict[str, Any]
 
@@ -23,6 +25,11 @@ Object = dict[str, Any]
 UNKNOWN_FIELDS = "__postrider_unknown__"
 
 SCALARS = frozenset({str, int, bool, float, type(None)})
+
+VERBATIM = SCALARS - {float}  # the types that encode returns unchecked, also in the canonical form
+
+_LONG_TEXT = 2048
+_DIGITS = bytes.maketrans(b"123456789+E", b"0000000000e")
 
 
 def _parse_float(text: str) -> float | str:
@@ -38,16 +45,38 @@ def _parse_int(text: str) -> int | str:
 
 
 _decoder = json.JSONDecoder(parse_float=_parse_float)
-dumps = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False, allow_nan=False).encode
-sorted_dumps = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False, sort_keys=True).encode
+
+
+def _encoder(sort_keys: bool) -> Callable[[Any], str]:
+    """JSONEncoder.encode sets up CPython's encoder in each call, which takes longer than encoding a small value."""
+    options = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False, allow_nan=sort_keys, sort_keys=sort_keys)
+    try:
+        make, quote = vars(json.encoder)["c_make_encoder"], json.encoder.encode_basestring
+        chunks = make(None, options.default, quote, None, ":", ",", sort_keys, False, options.allow_nan)
+        chunks([], 0)
+    except (KeyError, TypeError):
+        return options.encode
+    return lambda value: "".join(chunks(value, 0))
+
+
+dumps, sorted_dumps = _encoder(sort_keys=False), _encoder(sort_keys=True)
 
 
 def loads(text: str) -> Any:
     """Parses JSON. A number that Python cannot represent becomes a string."""
     try:
-        return _decoder.decode(text)
+        return json.loads(text) if len(text) > _LONG_TEXT and _has_many_finite_floats(text) else _decoder.decode(text)
     except ValueError:  # Python limits the digits of an integer
         return json.loads(text, parse_float=_parse_float, parse_int=_parse_int)
+
+
+def _has_many_finite_floats(text: str) -> bool:
+    """Reports whether it pays to parse without a check of each number, and no number is long enough to overflow."""
+    sample = text[::61]
+    if sample.count(".") * 40 < len(sample):
+        return False
+    digits = utf8(text).translate(_DIGITS)
+    return digits.rfind(b"e000") < 0 and b"0" * 200 not in digits
 
 
 def split(text: str) -> tuple[Any, str]:
@@ -66,7 +95,7 @@ def utf8(text: str) -> bytes:
 
 
 def copy(value: Any) -> Any:
-    return _decoder.decode(dumps(value)) if isinstance(value, (dict, list)) else value
+    return json.loads(dumps(value)) if isinstance(value, (dict, list)) else value
 
 
 def checksum(value: Any) -> str:
@@ -75,7 +104,20 @@ def checksum(value: Any) -> str:
 
 
 def digest(canonical: Any) -> str:
-    return hashlib.sha256(utf8(sorted_dumps(canonical))).hexdigest()[:12]
+    return sha256(utf8(sorted_dumps(canonical)))[:12]
+
+
+def sha256(data: bytes) -> str:
+    return str(_sha256(len(data) > _LONG_TEXT)(data).hexdigest())
+
+
+@functools.cache
+def _sha256(long: bool) -> Any:
+    """hashlib loads OpenSSL, which takes 3 MiB and is faster only for long data."""
+    with contextlib.suppress(ImportError):
+        if not long:
+            return importlib.import_module("_sha2" if sys.version_info >= (3, 12) else "_sha256").sha256
+    return importlib.import_module("hashlib").sha256
 
 
 def encode(
@@ -111,7 +153,12 @@ def encode(
         return encode(item, canonical=canonical, state=state, lossy=lossy, kinds=kinds)
 
     if kind is dict:
-        return {key if type(key) is str else encode_key(key): part(item) for key, item in value.items()}
+        return {
+            key if type(key) is str else encode_key(key): item if type(item) in VERBATIM else part(item)
+            for key, item in value.items()
+        }
+    if kind is list:
+        return [item if type(item) in VERBATIM else part(item) for item in value]
     if hasattr(kind, "__dataclass_fields__"):
         if kinds is not None:
             kinds.add(kind)

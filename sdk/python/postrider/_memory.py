@@ -7,7 +7,10 @@ import sys
 import types
 from typing import Any
 
+from ._scheduler import Operation
+
 WORKFLOW = 8192  # the SDK's own objects for one run
+OPERATION = 1400  # and for each open operation
 
 _ROUNDING = 8  # what the allocator adds to an object, on average
 _ATOMS = frozenset({str, int, float, bytes, bool, type(None)})
@@ -36,14 +39,18 @@ def reachable(roots: list[Any], others: list[Any], limit: int) -> tuple[int, int
         except Exception:  # of the app's __sizeof__
             return limit + 1, len(seen)
 
+        if kind in _ATOMS:
+            continue
         if kind is types.FunctionType:
             pending += value.__closure__ or ()
             pending += value.__defaults__ or ()
+        elif kind is Operation:
+            pending += value._value, value._error
         elif kind is dict:
             if "__spec__" not in value:  # or it holds the variables of a module
                 pending += value
                 pending += value.values()
-        elif kind not in _ATOMS:
+        else:
             if kind is types.FrameType:  # of a traceback, whose callers lead to the server
                 seen.add(id(value.f_back))
             pending += gc.get_referents(value)

@@ -47,18 +47,35 @@ def muted() -> Iterator[None]:
             logging.disable(level)
 
 
-@contextlib.contextmanager
-def heartbeats(heartbeat: Callable[[], None]) -> Iterator[None]:
-    finished = threading.Event()
+class _Heartbeats:
+    """Sends the heartbeats of slow functions. Its thread serves the next ones too, and ends once none is running."""
 
-    def beat() -> None:
-        while not finished.wait(_HEARTBEAT_SECONDS):
-            heartbeat()
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._running: list[Callable[[], None]] = []
+        self._thread: threading.Thread | None = None
 
-    thread = threading.Thread(target=beat)
-    thread.start()
-    try:
-        yield
-    finally:
-        finished.set()
-        thread.join()
+    @contextlib.contextmanager
+    def __call__(self, heartbeat: Callable[[], None]) -> Iterator[None]:
+        with self._lock:
+            self._running.append(heartbeat)
+            if self._thread is None or not self._thread.is_alive():
+                self._thread = threading.Thread(target=self._beat, daemon=True)
+                self._thread.start()
+        try:
+            yield
+        finally:
+            with self._lock:  # so no heartbeat follows the reply
+                self._running.remove(heartbeat)
+
+    def _beat(self) -> None:
+        while not threading.Event().wait(_HEARTBEAT_SECONDS):  # a test may have replaced time.sleep
+            with self._lock:
+                if not self._running:
+                    self._thread = None
+                    return
+                for heartbeat in self._running:
+                    heartbeat()
+
+
+heartbeats = _Heartbeats()

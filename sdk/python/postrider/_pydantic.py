@@ -115,6 +115,25 @@ def final_limits(kind: Any, name: str) -> list[Any]:
     return limits if converted and modes <= {"before"} else []
 
 
+def is_plain(kind: Any) -> bool:
+    """Reports whether a model's JSON is just its fields, and validation at most checks limits."""
+    decorators, base = kind.__pydantic_decorators__, sys.modules["pydantic"].BaseModel
+    hooks = {"__init__", "__get_pydantic_core_schema__", "model_dump", "model_validate", "model_validate_json"}
+    fields = kind.model_fields.values()
+    return not (
+        is_root(kind)
+        or kind.__pydantic_post_init__
+        or kind.model_config.keys() - {"frozen", "title", "validate_assignment", "extra"}
+        or kind.model_config.get("extra") == "allow"
+        or any(getattr(decorators, name) for name in decorators.__dataclass_fields__)
+        or any(hooks & vars(owner).keys() for owner in kind.__mro__ if owner not in base.__mro__)
+        or any(
+            f.validation_alias or f.serialization_alias or f.exclude or getattr(f, "exclude_if", None) for f in fields
+        )
+        or any(type(item).__module__ != "annotated_types" for f in fields for item in f.metadata)
+    )
+
+
 def is_root(kind: Any) -> bool:
     return bool(getattr(kind, "__pydantic_root_model__", False))
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import contextvars
-import gc
 import io
 import os
 import queue
@@ -19,7 +18,8 @@ from ._json import Object
 from ._program import Program
 from ._tool import Call, Outcome
 
-_BUFFER = 1 << 18
+_BUFFER = 1 << 16
+_MAX_BUFFER = 1 << 21  # between two lines
 _MAX_IDLE_THREADS = 16
 
 
@@ -30,21 +30,34 @@ def serve(program: Program) -> None:
 
     cache = _cache.Cache(_cache.configured_limit())
     requests, replies = _take_pipes()
-    gc.freeze()  # the collector need not visit the program's modules again
     with replies, contextlib.closing(cache):
-        _Server(program, replies, cache).run(_messages(requests, cache))
+        _Server(program, replies, cache).run(map(cache.parse, _lines(requests)))
 
 
-def _messages(requests: BinaryIO, cache: _cache.Cache) -> Iterator[Object]:
-    with requests:
-        for line in requests:
-            if not line.isspace():
-                yield cache.parse(line)
+def _lines(pipe: io.RawIOBase) -> Iterator[bytes]:
+    """Yields the lines that are not blank. readline would look at each byte of a long state in a slow loop."""
+    buffer, end = bytearray(_BUFFER), 0
+    with pipe:
+        while count := pipe.readinto(memoryview(buffer)[end:]):
+            start, searched, end = 0, end, end + count
+            while searched := buffer.find(b"\n", searched, end) + 1:
+                if not (line := bytes(memoryview(buffer)[start:searched])).isspace():
+                    yield line
+                start = searched
+
+            if start:
+                buffer[: end - start], end = buffer[start:end], end - start
+                del buffer[max(end, _MAX_BUFFER) :]
+            if end == len(buffer):
+                buffer += bytes(end)
+
+    if buffer[:end].strip():
+        yield bytes(buffer[:end])
 
 
-def _take_pipes() -> tuple[BinaryIO, BinaryIO]:
+def _take_pipes() -> tuple[io.RawIOBase, BinaryIO]:
     """Moves the protocol away from stdin and stdout, where the application and its child processes could disturb it."""
-    requests, replies = os.fdopen(os.dup(0), "rb", _BUFFER), os.fdopen(os.dup(1), "wb", _BUFFER)
+    requests, replies = io.FileIO(os.dup(0)), os.fdopen(os.dup(1), "wb", _BUFFER)
     with open(os.devnull, "rb") as nothing:
         os.dup2(nothing.fileno(), 0)
     os.dup2(2, 1)

@@ -6,17 +6,18 @@ import copy
 import dataclasses
 import functools
 import itertools
+import marshal
 import operator
 import types
 from collections import defaultdict
 from collections.abc import Hashable
 from typing import Any
 
-from . import _errors, _hints, _json, _notes, _transfer, _values
+from . import _columns, _errors, _hints, _json, _notes, _records, _transfer, _values
 from ._errors import Invalid, Stuck
 from ._json import Object
 from ._notes import Note
-from ._types import Reader
+from ._types import Decoded, Reader
 
 # Limits apply when a field changes, so that a new limit does not block the runs that are already beyond it.
 _STORED = Reader(state=True, annotated="tolerate")
@@ -65,6 +66,7 @@ class State:
     def __init__(self, declared: StateClass, stored: Any) -> None:
         self._declared, self._cls, self._name = declared, declared.cls, declared.cls.__name__
         self._stored, self._note = _notes.detach(stored)
+        self._regular: dict[str, Note] = {}  # the fields that were saved in bulk, and so certainly load again
         self.agent: Any = self._new() if stored is None else self._load()
 
         for field in declared.mutable_defaults:
@@ -77,13 +79,15 @@ class State:
         """Encodes the state. A mistake is reported in the step that makes it, while the stored state is still valid."""
         if self._shared or self._has_undeclared() or self._reassigned():
             self._check_undeclared()
-        state = _json.encode(self.agent, state=True, path="self")
         fields = _hints.record_fields(self._cls)
+        state = self._encode(fields)
         notes = {name: _notes.part(self._note, name) for name in state if name not in fields} if self._note else {}
 
         try:
             for name, field in fields.items():
-                if name in state and not _transfer.is_simple(field.hint, value := getattr(self.agent, name, None)):
+                if name in self._regular:
+                    notes[name] = self._regular[name]
+                elif name in state and not _transfer.is_simple(field.hint, value := getattr(self.agent, name, None)):
                     reader = _STORED if self._stored and self._stored.get(name) == state[name] else _CHANGED
                     notes[name] = _transfer.note_for(reader, field.hint, value, state[name], f"self.{name}", self._name)
         except Invalid as error:
@@ -92,7 +96,25 @@ class State:
         for name in self._declared.untyped:
             if name in vars(self.agent):
                 self._save_untyped(name, state, notes)
-        return _notes.attach(state, _notes.join(notes.items())) if notes else state
+        return _notes.attach(state, _notes.join(notes.items())) if any(notes.values()) else state
+
+    def check(self, saved: Any) -> None:
+        """Loads the result of save as the next step will."""
+        if not hasattr(self._cls, "migrate") and not _records.constructor(self._cls)[1]:
+            saved = {name: data for name, data in saved.items() if name not in self._regular}
+        State(self._declared, _json.copy(saved))
+
+    def _encode(self, fields: dict[str, _hints.Field]) -> Object:
+        state = dict(getattr(self.agent, _json.UNKNOWN_FIELDS, ()))
+        for name in _values.members_of(self._cls) or ():
+            value = getattr(self.agent, name)
+            if type(value) is str and fields[name].hint is str:
+                state[name], self._regular[name] = value, {}
+            elif type(value) not in _json.SCALARS and (written := _columns.write(fields[name].hint, value)):
+                state[name], self._regular[name] = written
+            else:
+                state[name] = _json.encode(value, state=True, path=f"self.{name}")
+        return state
 
     def _new(self) -> Any:
         if hasattr(self._cls, "__pydantic_fields__"):
@@ -105,13 +127,15 @@ class State:
             anchors = _notes.Anchors(self._stored, self._note)
             migrated = self._cls.migrate(self._stored)
             migrated = self._stored if migrated is None else migrated
-            self._stored, self._note = _json.encode(migrated), anchors.note_for(migrated)
+            self._stored, self._note = _as_json(migrated), anchors.note_for(migrated)
 
         try:
-            agent = _STORED.read(self._cls, self._stored, "state", self._note)
+            agent = _STORED.read(self._cls, self._read_regular(), "state", self._note)
             for name in self._declared.untyped:
                 if "untyped" in (note := _notes.part(self._note, name)) and name in self._stored:
-                    vars(agent)[name] = _UNTYPED.read(Any, self._stored[name], f"state.{name}", note)
+                    data = self._stored[name]
+                    value = _columns.read(Any, _copy(data), note, untyped=True)  # data remains if a change is lost
+                    vars(agent)[name] = _UNTYPED.read(Any, data, f"state.{name}", note) if value is None else value
                     if isinstance(table := vars(agent)[name], defaultdict) and table.default_factory is None:
                         table.default_factory = getattr(getattr(self._cls, name), "default_factory", None)
         except Invalid as error:
@@ -120,6 +144,17 @@ class State:
                 f"the stored state does not fit {self._name}",
             ) from None
         return agent
+
+    def _read_regular(self) -> Any:
+        """Returns the stored state, in which the regular fields are decoded."""
+        if type(self._stored) is not dict:
+            return self._stored
+
+        state = dict(self._stored)
+        for name, field in _hints.record_fields(self._cls).items():
+            if (value := _columns.read(field.hint, state.get(name), _notes.part(self._note, name))) is not None:
+                state[name] = Decoded(value)
+        return state
 
     def _has_undeclared(self) -> bool:
         return not vars(self.agent).keys() <= _hints.record_fields(self._cls).keys()
@@ -154,6 +189,11 @@ class State:
         if "untyped" not in notes.get(name, {}) and not _is_changed(value, getattr(self._cls, name)):
             return
 
+        if written := _columns.write(Any, value, untyped=True):
+            state[name], self._regular[name] = written
+            notes[name] = {**written[1], "untyped": True}
+            return
+
         try:
             data = _json.encode(value, state=True, path=path)
             note = _transfer.note_for(_UNTYPED, Any, value, data, path, self._name)
@@ -164,6 +204,14 @@ class State:
             _errors.warn(f"{self._name}: {path}", problem)
         else:
             state[name], notes[name] = data, {**note, "untyped": True}
+
+
+def _as_json(value: Any) -> Any:
+    return _copy(value) if _columns.write(Any, value) else _json.encode(value)
+
+
+def _copy(data: Any) -> Any:
+    return marshal.loads(marshal.dumps(data, 2))  # later versions would keep two references to one list
 
 
 def _is_changed(value: Any, default: Any) -> bool:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 import sys
 from typing import Any, Callable, Protocol
 
@@ -242,7 +241,7 @@ class Step:
 
     def _append(self, entry: Object, salt: str = "") -> Object:
         # A new branch gives the step another ID, so an operation's ID is not reused after a rewind.
-        tag = hashlib.sha256(_json.utf8(self.request["id"] + salt)).hexdigest()[:10]
+        tag = _json.sha256(_json.utf8(self.request["id"] + salt))[:10]
         entry = {"step": self.request["step"], "tag": tag, "now": self.request["now"], **entry}
         self._apply(entry, live=True)
         return entry

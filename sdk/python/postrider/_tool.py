@@ -123,6 +123,8 @@ class Tool:
         if len(args) > len(self.parameters):
             raise TypeError(f"{self.name} takes {len(self.parameters)} arguments, but got {len(args)}")
         named = dict(zip(self.parameters, args))
+        if not kwargs:
+            return named
         if repeated := named.keys() & kwargs.keys():
             raise TypeError(f"{self.name} got the argument {min(repeated)} twice")
         return {**named, **kwargs}
@@ -136,6 +138,9 @@ class Tool:
     def check_names(self, arguments: Any) -> None:
         if not isinstance(arguments, dict):
             raise _errors.Invalid("arguments", "expected object")
+
+        if arguments.keys() <= self.parameters.keys():
+            return
 
         unknown = set(arguments)
         for name, field in self.parameters.items():
@@ -237,6 +242,8 @@ class Tools:
             return request
 
         result, note = _notes.detach(input["data"].get("result"))
+        if result is input["data"].get("result", ...) and not note:
+            return request
         data = {**input["data"], "result": result}
         return {**request, "input": {**input, "data": data, **_notes.field(_notes.join([("result", note)]))}}
 
@@ -251,7 +258,7 @@ class Tools:
             value = arguments[name] if isinstance(arguments, dict) else getattr(arguments, name, data[name])
             validated = self.validators and any(item in self.validators for item in _hints.reachable([field.hint]))
             notes[name] = _transfer.argument(field.hint, value, data[name], name, tool.name, bool(validated))
-        return _notes.join(notes.items())
+        return _notes.join(notes.items()) if any(notes.values()) else {}
 
 
 def check_name(what: str, name: str) -> None:

@@ -67,7 +67,10 @@ def is_simple(hint: Any, value: Any) -> bool:
         *keys, item = getattr(hint, "__args__", (Any,))
         if kind is dict and (keys not in ([], [str]) or set(map(type, value)) - {str}):
             return False
-        return all(map(is_simple, itertools.repeat(item), value.values() if kind is dict else value))
+        items = value.values() if kind is dict else value
+        if item is Any and _json.SCALARS.issuperset(map(type, items)):
+            return True
+        return all(map(is_simple, itertools.repeat(item), items))
 
     if hint is not kind or not hasattr(kind, "__dataclass_fields__") or _records.constructor(kind)[1]:
         return False
@@ -78,8 +81,10 @@ def is_simple(hint: Any, value: Any) -> bool:
 def argument(hint: Any, value: Any, data: Any, path: str, tool: str, validated: bool) -> Note:
     """Returns the note of a tool's argument. validated says that the caller's own values pass through the same validator."""
     note = note_for(RESULT if validated else Reader(), hint, value, data, path, tool)
+    if not validated:
+        return note
     with contextlib.suppress(Exception), _errors.quiet():
-        if not validated or not _values.difference(*(r.read(hint, data, path, note) for r in (RESULT, Reader()))):
+        if not _values.difference(*(r.read(hint, data, path, note) for r in (RESULT, Reader()))):
             return note
 
     _errors.warn(

@@ -34,6 +34,12 @@ MAPPINGS: dict[Any, Any] = {
 }
 
 
+class Decoded(NamedTuple):
+    """Takes the place of a field's JSON that has already been read."""
+
+    value: Any
+
+
 class Reader(NamedTuple):
     """The rules for reading a value, which depend on where it comes from."""
 
@@ -75,6 +81,9 @@ class Reader(NamedTuple):
         for name, field in fields.items():
             if type(item := value.get(name, ...)) is field.hint and field.hint in _json.SCALARS:
                 decoded[name] = item
+                continue
+            if type(item) is Decoded:
+                decoded[name] = item.value
                 continue
 
             key = name

@@ -8,7 +8,7 @@ import decimal
 import enum
 import functools
 import operator
-import pickle
+import sys
 import uuid
 from collections import deque
 from collections.abc import Mapping
@@ -84,6 +84,8 @@ def clone(value: Any, change: Callable[[Any], Any] | None = None) -> Any:
         return change(value) if change else value
 
     copied = copy.copy(value)
+    if not change and type(value) in (list, dict) and _has_only_scalars(value):
+        return copied
     if isinstance(value, (dict, list, deque)):
         for key, item in value.items() if isinstance(value, dict) else enumerate(value):
             if change or type(item) not in SCALARS:
@@ -94,12 +96,25 @@ def clone(value: Any, change: Callable[[Any], Any] | None = None) -> Any:
     return copied
 
 
+def _has_only_scalars(container: Any) -> bool:
+    return SCALARS.issuperset(map(type, container.values() if type(container) is dict else container))
+
+
+def pickled(value: Any) -> bytes | None:
+    """Returns the exact content of a value, for use within this process."""
+    import pickle  # most processes never need it
+
+    try:
+        return pickle.dumps(value)
+    except Exception:  # a local class, for example
+        return None
+
+
 def freeze(value: Any) -> Callable[[], Any]:
     """Returns a function that makes deep copies of the value as it is now. Pickling is many times faster than deepcopy."""
-    try:
-        return functools.partial(pickle.loads, pickle.dumps(value))
-    except Exception:  # a local class, for example
+    if (content := pickled(value)) is None:
         return functools.partial(copy.deepcopy, copy.deepcopy(value))
+    return functools.partial(sys.modules["pickle"].loads, content)
 
 
 def _is_plain_tuple(value: tuple[Any, ...]) -> bool:
@@ -116,6 +131,8 @@ def difference(sent: Any, got: Any) -> str | None:
         return None
     if kind in SCALARS:
         return " changes its value" if (type(got) in SCALARS or _is_number(sent, got)) and sent != got else None
+    if kind in (list, dict) and type(got) is kind and len(sent) == len(got) and _has_same_items(sent, got):
+        return None
     if not isinstance(got, kind):
         converted = kind in (dict, list) and type(got) not in SCALARS
         if converted or (isinstance(sent, _ATOMS) and not isinstance(sent, enum.Enum) and sent == got):
@@ -129,6 +146,10 @@ def difference(sent: Any, got: Any) -> str | None:
     if str(zone(sent)) != str(zone(got)):
         return " loses its time zone"
     return " changes its value" if _is_comparable(sent) and sent != got else None
+
+
+def _has_same_items(a: Any, b: Any) -> bool:
+    return all(map(operator.is_, a, b)) and (type(a) is list or all(map(operator.is_, a.values(), b.values())))
 
 
 def _is_number(*values: Any) -> bool:

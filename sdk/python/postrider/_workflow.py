@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import enum
 import functools
+import inspect
 import sys
 from collections.abc import Awaitable, Coroutine
 from datetime import datetime
@@ -411,6 +412,15 @@ def _timed(timeout: object) -> str:
 
 def _result_hint(function: Callable[..., Any]) -> Any:
     """Returns the type of a function's result, if JSON can restore it. A library's annotations may be anything."""
+    if getattr(function, "__name__", "") == "<lambda>" and not getattr(function, "__annotations__", None):
+        return Any
+    plain = getattr(function, "__func__", function)
+    is_permanent = inspect.isfunction(plain) and not plain.__closure__ and "<locals>" not in plain.__qualname__
+    return _read_result_hint(plain) if is_permanent else _read_result_hint.__wrapped__(function)
+
+
+@functools.lru_cache(maxsize=1024)
+def _read_result_hint(function: Callable[..., Any]) -> Any:
     try:
         hint = _hints.result_hint(function)
         _schema.describe(hint, {})

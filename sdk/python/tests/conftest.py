@@ -40,6 +40,7 @@ def use_pool(monkeypatch):
 @pytest.fixture
 def always_resume(monkeypatch):
     """Turns off the replays that look for nondeterminism, which would leave few steps of a short run to the cache."""
+    monkeypatch.setattr(_cache, "_MIN_ENTRIES", 0)
     monkeypatch.setattr(_cache.Cache, "_is_useful", lambda *_: True)
     monkeypatch.setattr(_cache._Kept, "is_due", lambda *_: False)
     monkeypatch.setattr(_cache._Kept, "needs_check_before_waiting", lambda *_: False)

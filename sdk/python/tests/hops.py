@@ -79,7 +79,9 @@ def exactly(value):
     if isinstance(value, pydantic.BaseModel):
         return type(value), exactly(dict(value)), value.model_fields_set
     if dataclasses.is_dataclass(value):
-        return type(value), exactly(vars(value))
+        return type(value), exactly(
+            getattr(value, "__dict__", None) or {n: getattr(value, n) for n in value.__dataclass_fields__}
+        )
     if isinstance(value, dict):
         items = {repr(exactly(key)): exactly(item) for key, item in value.items()}
         return type(value), items, getattr(value, "default_factory", None)

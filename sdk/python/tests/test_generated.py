@@ -131,7 +131,7 @@ def play(seed):
 
     for n in range(30):
         with contextlib.suppress(Paused):
-            if sim.status("r") in ("done", "failed"):
+            if sim.status("r") in ("done", "failed") or sim.state("r") is None:
                 return
             if sim.uncertain:
                 sim.resolve("act", n)

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 PROGRAM = """
-import sqlite3, subprocess, sys, threading
+import decimal, sqlite3, subprocess, sys, threading
 from postrider import App, Failure, current_call, on
 print("loading")
 app, released = App(), threading.Event()
@@ -51,6 +51,11 @@ async def query_async():
 @app.tool
 def query_elsewhere():
     db.execute("SELECT 3")
+
+@app.tool
+def lower_precision():
+    decimal.getcontext().prec -= 1
+    return [decimal.getcontext().prec, threading.current_thread().name]
 
 app.main()
 """
@@ -136,6 +141,21 @@ def test_a_cancelled_function_still_responds_and_blocks_nothing(process):
     process.popen.stdin.close()
     assert {process.read()["id"], process.read()["id"]} == {1, 3}
     assert process.popen.wait(60) == 0
+
+
+def test_calls_share_threads_but_no_context_variables(process):
+    results = []
+    for id in range(50):
+        process.request(id, "tools/call", name="lower_precision")
+        results.append(json.loads(process.read()["result"]["content"][0]["text"]))
+    precisions, threads = map(set, zip(*results))
+    assert precisions == {27} and len(threads) < 50
+
+
+def test_no_call_waits_for_a_thread(process):
+    for id in range(40):
+        process.call(id, how="wait" if id < 39 else "release")
+    assert {process.read()["id"] for _ in range(40)} == set(range(40))
 
 
 def test_output_of_a_step_does_not_reach_the_protocol(process):
