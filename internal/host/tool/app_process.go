@@ -190,7 +190,12 @@ func (p *AppProcess) signalIdle() {
 
 // CheckAlive returns an error unless the process answers. A silent process is retired, unless a function is running.
 // A recent response is no substitute, because the process may exit or hang right after a function.
-func (p *AppProcess) CheckAlive(ctx context.Context) error { return p.session.checkAlive(ctx) }
+func (p *AppProcess) CheckAlive(ctx context.Context) error {
+	if !p.session.noPing.Load() && p.link.answersPromptly(ctx) {
+		return nil
+	}
+	return p.session.checkAlive(ctx)
+}
 
 // CallDeferred performs a call in a process that is held.
 func (p *AppProcess) CallDeferred(ctx context.Context, r agent.ToolRequest) (int, loader, error) {

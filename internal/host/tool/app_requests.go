@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"time"
 
 	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
 
@@ -16,6 +17,8 @@ import (
 
 // directIDs is where the IDs of those requests start, above the few that the library has used.
 const directIDs = 1 << 20
+
+const promptAnswer = 100 * time.Millisecond // see answersPromptly
 
 // request sends the request of x and waits for the reply, which it stores in x.
 func (p *process) request(ctx context.Context, x *exchange, params []byte) error {
@@ -50,6 +53,16 @@ func (p *process) deliver(msg jsonrpc.Message) bool {
 		close(x.done)
 	}
 	return x != nil
+}
+
+// answersPromptly sends a ping from the caller's goroutine. Unlike session.checkAlive, it draws no conclusion from silence.
+func (p *process) answersPromptly(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, promptAnswer)
+	defer cancel()
+
+	x := &exchange{method: "ping"}
+	defer x.forget()
+	return p.request(ctx, x, nil) == nil
 }
 
 // functionParams returns the parameters of tools/call. args must be valid JSON.
