@@ -13,7 +13,8 @@ import (
 // call is one step in flight. Its channels are buffered, so that the stdout reader never blocks.
 type call struct {
 	step      *agent.Step
-	id        string // of step
+	id        string        // of step
+	wrote     chan struct{} // closed once the request is written
 	result    chan result
 	heartbeat chan struct{}
 	notJSON   chan string              // a quoted line that is the reply in another notation
@@ -90,6 +91,7 @@ func (p *process) invoke(ctx context.Context, step *agent.Step, frame []byte, ti
 	c := &call{
 		step:      step,
 		id:        step.ID(),
+		wrote:     make(chan struct{}),
 		result:    make(chan result, 1),
 		heartbeat: make(chan struct{}, 1),
 		notJSON:   make(chan string, 1),
@@ -109,22 +111,22 @@ func (p *process) invoke(ctx context.Context, step *agent.Step, frame []byte, ti
 	}
 
 	// Write the rest in a goroutine, because the child may fill its output pipe before it reads, or may never read.
-	wrote := make(chan struct{})
 	written := p.child.TryWrite(frame)
 	if written == len(frame) {
-		close(wrote)
+		close(c.wrote)
 	} else {
+		p.child.GrowPipes()
 		go func() {
-			defer close(wrote)
+			defer close(c.wrote)
 			n, _ := p.child.Stdin.Write(frame[written:])
 			written += n
 		}()
 	}
 
-	if a = p.await(ctx, c, wrote, timeout); a.fault != nil {
+	if a = p.await(ctx, c, c.wrote, timeout); a.fault != nil {
 		p.child.Kill(context.WithoutCancel(ctx))
 	}
-	<-wrote // if it was unfinished, the pipe is closed by now
+	<-c.wrote // if it was unfinished, the pipe is closed by now
 	a.unread = a.fault != nil && !p.served && p.child.Unread == int64(written)
 	p.served = true
 	return a

@@ -291,9 +291,11 @@ func (e *Exec) start(version int) (*process, error) {
 	return p, nil
 }
 
-func (e *Exec) isClosing() bool {
+func (e *Exec) isClosing() bool { return isClosed(e.closing) }
+
+func isClosed(c <-chan struct{}) bool {
 	select {
-	case <-e.closing:
+	case <-c:
 		return true
 	default:
 		return false

@@ -3,6 +3,8 @@ package kind
 import (
 	"context"
 	"time"
+
+	"postrider/agent"
 )
 
 // Without an explicit limit, an Exec has one slot per core, and one more for each process whose steps wait instead of
@@ -11,7 +13,7 @@ const (
 	maxGrownProcs = 16
 
 	minWait          = 20 * time.Millisecond // shorter steps never count as waiting; also the minimum time between samples
-	samplesToConfirm = 2                     // one sample may catch a fast process whose reply the node has not read yet
+	samplesToConfirm = 2                     // one sample may catch a fast process in a short wait
 	resampleInterval = time.Second           // for a process that is known to wait
 )
 
@@ -77,7 +79,7 @@ func (e *Exec) sample(now time.Time) {
 	groups := map[int]*process{}
 	e.mu.Lock()
 	for p := range e.live {
-		if p.usage.needsSample(now) {
+		if p.usage.needsSample(now) && p.owesReply() {
 			groups[p.child.PID] = p
 		}
 	}
@@ -89,7 +91,7 @@ func (e *Exec) sample(now time.Time) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for group, p := range groups {
-		if !p.usage.needsSample(now) {
+		if !p.usage.needsSample(now) || !p.owesReply() {
 			continue // its step has ended meanwhile
 		}
 		p.usage.sampled = now
@@ -97,6 +99,17 @@ func (e *Exec) sample(now time.Time) {
 			p.usage.asleep = 0
 		}
 	}
+}
+
+// owesReply reports whether a step waits for the process. On an overloaded machine, a process often sleeps because it
+// waits for the node instead, and more processes would add to the load. A check, as of a starting app, does not count.
+func (p *process) owesReply() bool {
+	if p.child.HasOutput() || p.decoding.Load() { // in the order in which a reply passes
+		return false
+	}
+
+	c := p.inFlight()
+	return c != nil && c.step.Replay != agent.ReplayCheck && isClosed(c.wrote)
 }
 
 // scheduleShrink arranges a call of shrink, if the pool has grown and none is pending. The caller holds e.mu.

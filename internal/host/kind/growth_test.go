@@ -2,6 +2,7 @@ package kind
 
 import (
 	"context"
+	"io"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -10,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"postrider/agent"
+	"postrider/internal/host/subprocess"
 	"postrider/internal/test/testkit"
 )
 
@@ -121,6 +124,37 @@ func TestComputingProcessDoesNotGrowThePool(t *testing.T) {
 		h.sampleOften()
 		if grew := h.ExtraSlots() > 0; grew != (runtime.GOOS != "linux") {
 			t.Errorf("%s: the pool grew: %v", command, grew)
+		}
+	}
+}
+
+func TestProcessThatWaitsForTheNodeDoesNotGrowThePool(t *testing.T) {
+	t.Parallel()
+	for name, change := range map[string]func(*process){
+		"unwritten request": func(p *process) { p.call.wrote = nil },
+		"undecoded reply":   func(p *process) { p.decoding.Store(true) },
+		"delivered reply":   func(p *process) { p.call = nil },
+		"starting app":      func(p *process) { p.call.step.Replay = agent.ReplayCheck },
+		"unread reply": func(p *process) {
+			p.child.TryWrite([]byte("{}\n"))
+			testkit.Eventually(t, "the reply is in the pipe", p.child.HasOutput)
+		},
+	} {
+		ignore := func(io.Reader) {}
+		child, err := subprocess.Start(subprocess.ShellCommand("cat"),
+			subprocess.Options{ReadStdout: ignore, ReadStderr: ignore})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer child.Kill(t.Context())
+
+		p := &process{child: child, usage: usage{busy: true}, call: &call{step: &agent.Step{}, wrote: make(chan struct{})}}
+		close(p.call.wrote)
+		change(p)
+
+		e := &Exec{live: map[*process]struct{}{p: {}}}
+		if e.sample(time.Now()); !p.usage.sampled.IsZero() {
+			t.Errorf("%s: the process was sampled", name)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"postrider/internal/host/subprocess"
@@ -38,6 +39,8 @@ type process struct {
 	partialLine    []byte // start of a final reply that had no line feed; valid once the child is done
 	warnedOfPrefix bool   // only readStdout accesses this field
 	importing      bool   // it is an app, and has not replied yet; accessed likewise
+
+	decoding atomic.Bool // readStdout is handling a line
 
 	mu    sync.Mutex
 	call  *call // the step in flight, until its reply arrives

@@ -18,7 +18,9 @@ func (p *process) readStdout(stdout io.Reader) {
 	for {
 		line, err := readLine(r, maxFrame)
 		if err == nil {
+			p.decoding.Store(true)
 			err = p.handleLine(line)
+			p.decoding.Store(false)
 		}
 		if errors.Is(err, errProtocol) {
 			// Further output cannot be trusted. Discard it, so that the process does not block before it handles SIGTERM.

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 const (
@@ -150,10 +152,30 @@ func (p *Process) supervise(child *os.Process) {
 // TryWrite writes as much of b to Stdin as fits without waiting, and returns that number of bytes. After an error it is 0.
 // No other write may be in progress.
 func (p *Process) TryWrite(b []byte) (n int) {
-	if conn, err := p.Stdin.SyscallConn(); err == nil {
-		_ = conn.Control(func(fd uintptr) { n, _ = syscall.Write(int(fd), b) }) // the pipe is non-blocking
-	}
+	control(p.Stdin, func(fd uintptr) { n, _ = syscall.Write(int(fd), b) }) // the pipe is non-blocking
 	return max(n, 0)
+}
+
+// GrowPipes enlarges stdin and stdout on Linux, so that large messages need fewer switches between the processes. It is
+// not the default, because the pipes of all of a user's programs share a quota, normally 64 MiB.
+func (p *Process) GrowPipes() {
+	for _, pipe := range []*os.File{p.Stdin, p.stdout} {
+		control(pipe, func(fd uintptr) { setPipeSize(fd, maxPipe/2) })
+	}
+}
+
+// HasOutput reports whether a read of stdout would return at once.
+func (p *Process) HasOutput() bool {
+	ready := 1
+	control(p.stdout, func(fd uintptr) { ready, _ = unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 0) })
+	return ready > 0
+}
+
+// control calls use with the descriptor of f, unless f is closed.
+func control(f *os.File, use func(fd uintptr)) {
+	if conn, err := f.SyscallConn(); err == nil {
+		_ = conn.Control(use)
+	}
 }
 
 // Kill sends SIGTERM to the group, and then SIGKILL: when the output has ended, after KillGrace, or when ctx is done.
@@ -221,8 +243,8 @@ func (p *outputPipe) Read(b []byte) (int, error) {
 	if !errors.Is(err, os.ErrDeadlineExceeded) {
 		return n, err
 	}
-	if raw, err := p.file.SyscallConn(); err == nil && p.late < maxPipe {
-		_ = raw.Control(func(fd uintptr) { n, _ = syscall.Read(int(fd), b) }) // the pipe is non-blocking
+	if p.late < maxPipe {
+		control(p.file, func(fd uintptr) { n, _ = syscall.Read(int(fd), b) }) // the pipe is non-blocking
 	}
 	if n <= 0 {
 		return 0, io.EOF

@@ -16,3 +16,6 @@ func ProcAttr() *syscall.SysProcAttr {
 // dieWithParent gives the calling thread the parent-death signal of ProcAttr. Only a process's first thread has it, and a
 // program keeps that of the thread that has executed it.
 func dieWithParent() { _ = unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(syscall.SIGKILL), 0, 0, 0) }
+
+// setPipeSize has no effect if the user's quota for pipes is used up.
+func setPipeSize(fd uintptr, size int) { _, _ = unix.FcntlInt(fd, unix.F_SETPIPE_SZ, size) }

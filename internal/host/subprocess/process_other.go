@@ -20,3 +20,5 @@ func ReapOrphans(<-chan os.Signal) (stop func()) { return func() {} }
 func startChild(cmd *exec.Cmd) error { return cmd.Start() }
 
 func waitForChild(child *os.Process) (*os.ProcessState, error) { return child.Wait() }
+
+func setPipeSize(uintptr, int) {}

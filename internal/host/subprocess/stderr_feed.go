@@ -32,13 +32,7 @@ func (f *StderrFeed) Run(stderr io.Reader) {
 
 // CatchUp returns once everything that p wrote before the call has been delivered. It does not wait for more output.
 func (f *StderrFeed) CatchUp(p *Process) {
-	conn, err := p.stderr.SyscallConn()
-	if err != nil {
-		return
-	}
-
-	// Control fails only if the pipe is closed, and so the process is done.
-	_ = conn.Control(func(fd uintptr) {
+	control(p.stderr, func(fd uintptr) { // if the pipe is closed, the process is done
 		for range maxPipe / len(f.buf) { // a process that writes without end must not hold up the caller
 			if n, _ := f.read(fd); n < len(f.buf) {
 				return
