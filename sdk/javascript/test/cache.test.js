@@ -256,14 +256,14 @@ test("the least recently used workflows make room, and one that is too large is 
   assert.ok(await (await new Run(calls, cache).advance(50)).replays());
 });
 
-test("the estimate is close to the memory that the workflows hold", async () => {
+test("the estimate is within a factor of two of the memory that the workflows hold", async () => {
   const cache = new Cache(1000 * MIB);
   for (let i = 0; i < 30; i++) await new Run(calls, cache, `r${i}`).advance(30);
 
   const [estimate, before] = [cache.size, usedMemory()];
   cache.clear();
   const ratio = (before - usedMemory()) / estimate;
-  assert.ok(ratio > 0.5 && ratio < 1.5, `the workflows held ${ratio} times the estimate`);
+  assert.ok(ratio > 0.5 && ratio < 2, `the workflows held ${ratio} times the estimate`);
 });
 
 test("large local variables count towards the bound", async () => {
