@@ -186,10 +186,7 @@ test("code that runs between steps ends a kept workflow", async (t) => {
 test("a kept workflow has the values of a replay", () =>
   assertSameReplies(1, async () => {
     const sim = await start(async (ctx) => {
-      const failed = (async () => await ctx.run(() => Promise.reject(new Failure("early"))))();
       await ctx.sleep("1s");
-      await failed.catch(() => {});
-
       const items = [await ctx.run(() => -0), await ctx.receive("go", z.object({ n: z.number().default(1) }))];
       for (let i = 0; i < 3; i++) ctx.emit("length", await ctx.run(() => items.push(i)));
 
@@ -203,6 +200,16 @@ test("a kept workflow has the values of a replay", () =>
     await sim.send("w", "r", "go", {});
     await sim.advance("1m");
     assert.deepEqual(sim.result("r"), [[0, { n: 1 }], false]);
+  }));
+
+test("a failure that a later step awaits is not reported", () =>
+  assertSameReplies(1, async () => {
+    const sim = await start(async (ctx) => {
+      const failed = (async () => await ctx.run(() => Promise.reject(new Failure("early"))))();
+      await ctx.sleep("1s");
+      await failed.catch(() => {});
+    });
+    await sim.advance("1s");
   }));
 
 test("a module variable that a workflow sets does not leak between runs", async () => {
