@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"syscall"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -153,6 +154,39 @@ func (d *loopDisk) shutDown() {
 
 	d.must(d.checkOwns(root)) // on any other descriptor, the ioctl would shut down one of the machine's file systems
 	d.must(unix.IoctlSetPointerInt(int(root.Fd()), ext4Shutdown, ext4NoLogFlush))
+}
+
+// cutPower ends the processes, discards all unsynced writes and mounts the disk again. The processes are stopped first,
+// so that they cannot react to the failing disk.
+func (d *loopDisk) cutPower(processes ...*process) {
+	for _, p := range processes {
+		defer p.stop(syscall.SIGKILL) // also if the test fails
+		d.must(p.Process.Signal(syscall.SIGSTOP))
+	}
+	for _, p := range processes {
+		testkit.Eventually(d.t, "the process has stopped", func() bool {
+			var info unix.Siginfo
+			d.must(unix.Waitid(unix.P_PID, p.Process.Pid, &info, unix.WSTOPPED|unix.WNOHANG, nil))
+			return info.Signo != 0
+		})
+	}
+
+	control, err := os.CreateTemp(d.dir, "control")
+	d.must(err)
+	_, err = control.WriteString("not synced")
+	d.must(control.Close())
+	d.must(err)
+
+	d.shutDown()
+	for _, p := range processes {
+		p.stop(syscall.SIGKILL)
+	}
+	d.release()
+	d.must(d.mount())
+
+	if data, _ := os.ReadFile(control.Name()); string(data) == "not synced" {
+		d.t.Fatal("inconclusive: a file that was not synced survived the power cut")
+	}
 }
 
 // This test calls only the check, and never the ioctl.

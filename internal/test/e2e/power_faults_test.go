@@ -9,7 +9,6 @@ import (
 	"maps"
 	"math/rand/v2"
 	"net/http"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -19,8 +18,6 @@ import (
 	"syscall"
 	"testing"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"postrider/internal/test/mqtttest"
 	"postrider/internal/test/testkit"
@@ -43,7 +40,7 @@ func TestPowerCutsLoseNothing(t *testing.T) {
 		stop := m.sendInputs(slices.Concat(ordinary, m.newSenders("pure", fmt.Sprint("p", cut), 8)))
 		target := m.wire.acks.Load() + 1 + random.Int64N(800)
 		testkit.Eventually(t, "the fold acknowledges more events", func() bool { return m.wire.acks.Load() >= target })
-		m.cutPower()
+		m.disk.cutPower(m.processes...)
 		stop()
 
 		// Check before the restart, after which repeated steps and gap repair could hide a loss.
@@ -151,40 +148,6 @@ func (m *poweredMachine) sendInputs(active []*inputSender) (stop func()) {
 	stop = func() { cancel(); senders.Wait() }
 	m.t.Cleanup(stop)
 	return stop
-}
-
-// cutPower ends the processes, discards all unsynced writes and mounts the disk again. The processes are stopped first,
-// so that they cannot react to the failing disk.
-func (m *poweredMachine) cutPower() {
-	d := m.disk
-	for _, p := range m.processes {
-		defer p.stop(syscall.SIGKILL) // also if the test fails
-		d.must(p.Process.Signal(syscall.SIGSTOP))
-	}
-	for _, p := range m.processes {
-		testkit.Eventually(m.t, "the process has stopped", func() bool {
-			var info unix.Siginfo
-			d.must(unix.Waitid(unix.P_PID, p.Process.Pid, &info, unix.WSTOPPED|unix.WNOHANG, nil))
-			return info.Signo != 0
-		})
-	}
-
-	control, err := os.CreateTemp(d.dir, "control")
-	d.must(err)
-	_, err = control.WriteString("not synced")
-	d.must(control.Close())
-	d.must(err)
-
-	d.shutDown()
-	for _, p := range m.processes {
-		p.stop(syscall.SIGKILL)
-	}
-	d.release()
-	d.must(d.mount())
-
-	if data, _ := os.ReadFile(control.Name()); string(data) == "not synced" {
-		m.t.Fatal("inconclusive: a file that was not synced survived the power cut")
-	}
 }
 
 // storedRun is the output of runs show or fold show.
