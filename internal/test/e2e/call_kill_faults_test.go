@@ -151,6 +151,27 @@ func (k *killLoop) killSoonAfterStart(limit time.Duration) {
 	k.kill()
 }
 
+// killAfterCleanStart kills the node soon after the first result of a new run. It first lets a process recover and stop
+// cleanly, because no step starts early just after a crash.
+func (k *killLoop) killAfterCleanStart(run, tool string) {
+	runUntil := func(step int64) {
+		k.start()
+		testkit.Eventually(k, fmt.Sprint("step ", step, " of ", run), func() bool {
+			d, err := query.Show(k.Context(), k.store, "default", run)
+			return err == nil && d.Step >= step
+		})
+	}
+
+	k.submit(run, "cancel", []string{})
+	runUntil(1)
+	stopRunning(k.T, k.node, syscall.SIGTERM)
+
+	k.request(run, "once-http", "once-exec", tool, k.anyTool())
+	runUntil(3)
+	k.pause(20 * time.Millisecond)
+	k.kill()
+}
+
 // pause lets the node work for a random time of at most limit, usually much less.
 func (k *killLoop) pause(limit time.Duration) {
 	<-time.After(time.Duration(k.rng.Float64() * k.rng.Float64() * float64(limit)))
@@ -197,8 +218,12 @@ func (k *killLoop) approve(id string) error {
 // killAt starts the node, lets a new run call the tool, and kills the node when that call is at the stage.
 func (k *killLoop) killAt(stage, run, tool string) {
 	if stage == anyMoment {
-		k.request(run, tool, k.anyTool())
-		k.killSoonAfterStart(200 * time.Millisecond)
+		if slices.Contains(k.service.serveArgs(k.db), "--pure") {
+			k.killAfterCleanStart(run, tool)
+		} else {
+			k.request(run, tool, k.anyTool())
+			k.killSoonAfterStart(200 * time.Millisecond)
+		}
 		k.hits[anyMoment]++
 		return
 	}

@@ -35,7 +35,10 @@ func TestPowerCutsLoseNothing(t *testing.T) {
 	ordinary := slices.Concat(m.newSenders("counter", "r0", 1), m.newSenders("counter", "r1", 1),
 		m.newSenders("counter", "r2", 1), m.newSenders("counter", "r3", 1))
 	for cut := range cuts {
-		m.boot()
+		if m.boot(); cut%2 == 1 {
+			m.restart()
+		}
+
 		// Several senders build a queue. The run is new, because one that was in flight at a cut takes single steps.
 		stop := m.sendInputs(slices.Concat(ordinary, m.newSenders("pure", fmt.Sprint("p", cut), 8)))
 		target := m.wire.acks.Load() + 1 + random.Int64N(800)
@@ -103,6 +106,17 @@ func (m *poweredMachine) boot() {
 	}
 	awaitReady(m.t, foldAddr)
 	awaitReady(m.t, m.node.http)
+}
+
+// restart stops the processes cleanly and starts them again. No step starts early in the first minute after a crash.
+func (m *poweredMachine) restart() {
+	testkit.Eventually(m.t, "the interrupted steps are retried", func() bool {
+		return len(selectStrings(m.t, m.nodeDB, "SELECT name FROM run WHERE status = 'running'")) == 0
+	})
+	for _, p := range m.processes {
+		stopRunning(m.t, p, syscall.SIGTERM)
+	}
+	m.boot()
 }
 
 // newSenders adds n senders for a run, and returns them.

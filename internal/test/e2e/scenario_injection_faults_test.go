@@ -25,8 +25,14 @@ type gatewayFault struct {
 
 var gatewayFaults = []gatewayFault{
 	{
-		name: "the node is killed", parts: []string{"node"}, repeats: 2,
+		name: "the node is killed", parts: []string{"node"}, repeats: 1,
 		begin: (*scenario).killNode, end: (*scenario).startNode, recovered: displayUpdates,
+	},
+	{
+		// No step starts early in the first minute after a kill.
+		name: "the node is killed after a clean restart", parts: []string{"node"}, lasts: 2 * time.Second,
+		begin: func(s *scenario) { s.stopNode(); s.startNode() }, noticed: displayUpdates,
+		end: func(s *scenario) { s.killNode(); s.startNode() }, recovered: displayUpdates,
 	},
 	{
 		name: "the node is killed and stays down", parts: []string{"node"}, lasts: 2 * time.Second,
