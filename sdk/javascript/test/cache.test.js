@@ -187,7 +187,7 @@ test("a kept workflow has the values of a replay", () =>
   assertSameReplies(1, async () => {
     const sim = await start(async (ctx) => {
       await ctx.sleep("1s");
-      const items = [await ctx.run(() => -0), await ctx.receive("go", z.object({ n: z.number().default(1) }))];
+      const items = [await ctx.receive("go", z.object({ n: z.number().default(1) })), await ctx.run(() => -0)];
       for (let i = 0; i < 3; i++) ctx.emit("length", await ctx.run(() => items.push(i)));
 
       const counter = Object.assign(new (class {})(), { n: 0 });
@@ -195,11 +195,11 @@ test("a kept workflow has the values of a replay", () =>
 
       const refuse = (list) => Promise.reject(new Failure(`${list.push(0)} items`));
       await ctx.with({ retry: 2 }).run(refuse, items).catch(String);
-      return [items, Object.is(items[0], -0)];
+      return [items, Object.is(items[1], -0)];
     });
     await sim.send("w", "r", "go", {});
     await sim.advance("1m");
-    assert.deepEqual(sim.result("r"), [[0, { n: 1 }], false]);
+    assert.deepEqual(sim.result("r"), [[{ n: 1 }, 0], false]);
   }));
 
 test("a failure that a later step awaits is not reported", () =>
