@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"postrider/internal/test/benchtest"
 	"postrider/internal/test/released"
@@ -98,32 +99,38 @@ func (n *node) cpuOfWorkflows(count int, workflow string, data any, result int) 
 func BenchmarkReportWaiting(b *testing.B) {
 	for _, l := range languages {
 		b.Run(l.name, func(b *testing.B) {
-			with, without := memoryOfWaiting(newProject(b, l), ""), memoryOfWaiting(newProject(b, l), "0")
+			cached, uncached := newProject(b, l).serveWithCache(""), newProject(b, l).serveWithCache("0")
+			startWaiting(b, 4900, "input", cached, uncached)
+			startWaiting(b, 4900, "approval", cached, uncached)
+			startWaiting(b, 200, "chat", cached, uncached) // these fill the cache, which declines many short journals
+
+			without := memoryMiB(b, "Anonymous", uncached.processes()[1:])
 			b.ReportMetric(0, "ns/op")
-			b.ReportMetric(with-without, "MiB")
+			b.ReportMetric(memoryMiB(b, "Anonymous", cached.processes()[1:])-without, "MiB")
 			b.ReportMetric(without, "uncached-MiB")
 		})
 	}
 }
 
-func memoryOfWaiting(p *project, cacheMiB string) float64 {
+func (p *project) serveWithCache(mib string) *node {
 	n := p.newNode("serve", "--no-relay", "--app", p.program("bench"), "--agent-procs", "1")
-	n.env = []string{cacheSetting + "=" + cacheMiB}
+	n.env = []string{cacheSetting + "=" + mib}
 	n.start()
+	return n
+}
 
-	client, db := newClient(p.t), released.Open(p.t, n.db())
-	defer db.Close()
+// startWaiting starts workflows of one kind on each node, and returns when all of them wait.
+func startWaiting(b *testing.B, workflows int, kind string, nodes ...*node) {
+	client, text := newClient(b), strconv.Quote(kind+strings.Repeat(" some words", 200))
+	for _, n := range nodes {
+		concurrently(b, workflows, func() error { return n.startWorkflow(client, "waiting", text) })
+	}
 
-	start := func(workflows int, kind string) {
-		text := strconv.Quote(kind + strings.Repeat(" some words", 200))
-		concurrently(p.t, workflows, func() error { return n.startWorkflow(client, "waiting", text) })
-		testkit.Eventually(p.t, "all workflows wait", func() bool {
+	for _, n := range nodes {
+		db := released.Open(b, n.db())
+		defer db.Close()
+		testkit.EventuallyEvery(b, 200*time.Millisecond, "all workflows wait", func() bool {
 			return len(db.Column(`SELECT id FROM run WHERE status != 'idle' LIMIT 1`)) == 0
 		})
 	}
-	start(4900, "input")
-	start(4900, "approval")
-	start(200, "chat") // these fill the cache, which declines many short journals
-
-	return memoryMiB(p.t, "Anonymous", n.processes()[1:])
 }
