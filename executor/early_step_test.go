@@ -26,8 +26,7 @@ type chainNode struct {
 	*node
 	workflow            bool
 	stepTime, readyTime atomic.Int64 // durations
-	steps               atomic.Int64
-	fail                atomic.Bool // the next step fails
+	fail                atomic.Bool  // the next step fails
 
 	mu        sync.Mutex
 	performed map[string][]string // the arguments by run
@@ -54,7 +53,6 @@ func newChainNode(t *testing.T, workflow bool, o Options, concurrency int) *chai
 func (n *chainNode) Workflow() bool { return n.workflow }
 
 func (n *chainNode) Step(ctx context.Context, s agent.Step) (e agent.Effects, err error) {
-	n.steps.Add(1)
 	select {
 	case <-time.After(time.Duration(n.stepTime.Load())):
 	case <-ctx.Done():
@@ -115,6 +113,14 @@ func (n *chainNode) begin(run string, calls int) {
 // rollBack makes the open transaction fail, so that its units are repeated.
 func (n *chainNode) rollBack() {
 	_ = n.store.Write(context.Background(), func(context.Context, *sqlite.Tx) error { return errors.New("injected") })
+}
+
+// reuseClaim gives the token of the second run's lost claim to another one.
+func (n *chainNode) reuseClaim() {
+	n.write(func(ctx context.Context, tx *sqlite.Tx) error {
+		_, err := claimStep(ctx, tx, 2, n.hosted, claimInfo{boot: n.boot})
+		return err
+	})
 }
 
 func (n *chainNode) mustHavePerformed(run string, calls int) {
@@ -243,10 +249,7 @@ func TestLostWorkLeavesNoTrace(t *testing.T) {
 
 				n.rollBack()
 				if slow == "step" {
-					n.write(func(ctx context.Context, tx *sqlite.Tx) error { // gets the lost claim's token
-						_, err := claimStep(ctx, tx, 2, n.hosted, claimInfo{boot: n.boot})
-						return err
-					})
+					n.reuseClaim()
 				}
 				n.fail.Store(fails)
 				idleAfter(time.Millisecond)
@@ -272,11 +275,33 @@ func TestLostStepDoesNotLookAhead(t *testing.T) {
 		n.begin("r", 0)
 		idleAfter(time.Millisecond) // so that the repeated input follows the lost one
 		n.rollBack()
+		n.reuseClaim()
 
 		idleAfter(time.Second)
-		if n.mustHaveConsumed(t, "2 of 2"); n.steps.Load() != 3 {
-			t.Errorf("%d invocations for two steps, of which one was lost", n.steps.Load())
-		}
+		n.mustHaveConsumed(t, "1 of 2")
+	})
+}
+
+func TestEndOfEarlyWorkWakesWhatWaitsForItsPlace(t *testing.T) {
+	t.Parallel()
+	runInBubble(t, "worker", func(t *testing.T) {
+		n := newChainNode(t, true, Options{Workers: 1}, 0)
+		n.stepTime.Store(int64(time.Millisecond))
+		n.begin("r", 0)
+		n.begin("s", 0)
+		n.pools["a"].saturated.Store(false) // as if r ended before the scheduler has noted that
+
+		idleAfter(2 * time.Millisecond)
+		n.mustHaveConsumed(t, "3 of 3")
+	})
+	runInBubble(t, "call", func(t *testing.T) {
+		n := newChainNode(t, true, Options{}, 1)
+		n.readyTime.Store(int64(2 * sqlite.MaxHold))
+		n.begin("r", 1)
+		n.begin("s", 1)
+
+		idleAfter(4 * sqlite.MaxHold)
+		n.mustHavePerformed("s", 1)
 	})
 }
 
