@@ -1,5 +1,6 @@
 // What a node refuses: rules, inputs and effects that are invalid or too large. Each check throws a RangeError.
 
+import { isJournal } from "./journal.js";
 import * as json from "./json.js";
 import { NAME } from "./simnames.js";
 import { overlap } from "./topics.js";
@@ -10,7 +11,7 @@ export const MAX_INPUT = 8 << 20;
 export const MAX_CONTINUE = 10_000;
 
 const MAX_STATE = 16 << 20;
-const [MAX_EFFECTS, MAX_EFFECT_BYTES] = [1000, 8 << 20];
+const [MAX_EFFECTS, MAX_WORKFLOW_EFFECTS, MAX_EFFECT_BYTES] = [1000, 10_000, 8 << 20];
 const [MAX_TYPES, MAX_REMOTE_TYPES] = [4 << 20, 64 << 10];
 const [MAX_TYPE, MAX_SUBJECT, MAX_TOPIC] = [255, 1024, 65535];
 const CONTROL = /[\p{Cc}\p{NChar}]/u;
@@ -69,11 +70,13 @@ export function checkInput({ agent, run, type, data }, limit, path = "") {
 export function checkReply(reply, maxRecord) {
   const { state, events = [], commands = [], messages = [], calls = [] } = reply;
   checkSize("state:", sizeOf(state), MAX_STATE);
+
+  const limit = isJournal(state) ? MAX_WORKFLOW_EFFECTS : MAX_EFFECTS;
   const count = events.length + commands.length + messages.length + calls.length;
-  if (count > MAX_EFFECTS) refuse(`effects: ${count} records; at most ${MAX_EFFECTS} per step are allowed`);
+  if (count > limit) refuse(`effects: ${count} records; at most ${limit} per step are allowed`);
   for (const field of ["cancel", "cancel_calls"]) {
     const ids = reply[field]?.length;
-    if (ids > MAX_EFFECTS) refuse(`${field}: has ${ids} IDs; at most ${MAX_EFFECTS} per step are allowed`);
+    if (ids > limit) refuse(`${field}: has ${ids} IDs; at most ${limit} per step are allowed`);
   }
 
   let total = 0;

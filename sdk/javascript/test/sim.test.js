@@ -221,3 +221,14 @@ test("deploy can refuse code without the handler of a timer", async () => {
   await sim.advance("1m");
   await sim.deploy(lamp("dark"), { force: false });
 });
+
+test("a workflow may have more effects than a handler", async () => {
+  const app = new App();
+  app.workflow("wide", async (ctx) => {
+    for (let i = 0; i < 1200; i++) ctx.emit("part");
+  });
+
+  const sim = new Sim(app);
+  await sim.send("wide", "w", "start");
+  assert.equal(sim.status("w"), "done");
+});

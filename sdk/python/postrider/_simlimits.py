@@ -8,6 +8,7 @@ from typing import Any
 
 from . import _json, _topics
 from ._flow import MAX_STATE
+from ._journal import VERSION_KEY
 from ._json import Object
 from ._simnames import NAME
 from ._subscription import Subscription
@@ -17,7 +18,7 @@ MAX_RESULT = 1 << 20
 MAX_INPUT = 8 << 20
 MAX_CONTINUE = 10_000
 
-_MAX_EFFECTS, _MAX_EFFECT_BYTES = 1000, 8 << 20
+_MAX_EFFECTS, _MAX_WORKFLOW_EFFECTS, _MAX_EFFECT_BYTES = 1000, 10_000, 8 << 20
 _MAX_TYPES, _MAX_REMOTE_TYPES = 4 << 20, 64 << 10
 _MAX_TYPE, _MAX_SUBJECT, _MAX_TOPIC = 255, 1024, 65535
 _CONTROL = re.compile("[\x00-\x1f\x7f-\x9f\ufdd0-\ufdef\ufffe\uffff]")
@@ -67,13 +68,16 @@ def check_input(input: Object, limit: int, path: str = "") -> int:
 
 
 def check_reply(reply: Object, max_record: int) -> None:
-    _check_size("state:", json_bytes(reply.get("state")), MAX_STATE)
+    state = reply.get("state")
+    _check_size("state:", json_bytes(state), MAX_STATE)
+
+    limit = _MAX_WORKFLOW_EFFECTS if isinstance(state, dict) and VERSION_KEY in state else _MAX_EFFECTS
     count = sum(len(reply.get(field, ())) for field in ("events", "commands", "messages", "calls"))
-    if count > _MAX_EFFECTS:
-        raise ValueError(f"effects: {count} records; at most {_MAX_EFFECTS} per step are allowed")
+    if count > limit:
+        raise ValueError(f"effects: {count} records; at most {limit} per step are allowed")
     for field in ("cancel", "cancel_calls"):
-        if len(reply.get(field, ())) > _MAX_EFFECTS:
-            raise ValueError(f"{field}: has {len(reply[field])} IDs; at most {_MAX_EFFECTS} per step are allowed")
+        if len(reply.get(field, ())) > limit:
+            raise ValueError(f"{field}: has {len(reply[field])} IDs; at most {limit} per step are allowed")
 
     total = 0
     for i, event in enumerate(reply.get("events", ())):

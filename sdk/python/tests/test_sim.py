@@ -234,3 +234,16 @@ def test_deploy_can_refuse_code_without_the_handler_of_a_timer():
     sim.start()
     sim.advance("1m")
     sim.deploy(lamp("dark"), force=False)
+
+
+def test_a_workflow_may_have_more_effects_than_a_handler():
+    app = App()
+
+    @app.workflow
+    async def wide(ctx):
+        for _ in range(1200):
+            ctx.emit("part")
+
+    sim = Sim(app)
+    sim.send("wide", "w", "start")
+    assert sim.status("w") == "done"
