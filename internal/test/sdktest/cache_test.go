@@ -30,6 +30,7 @@ var erraticCases = []struct {
 	{"late-again", 20, 5, true, 0}, // the failed replay must not count as a check of that call site
 	{"in-a-loop", 9, 40, false, 10},
 	{"before-a-wait", 9, 2, false, 2},
+	{"late-before-a-wait", 33, 1, false, 1},
 }
 
 func TestNondeterministicWorkflowPausesEarly(t *testing.T) {

@@ -71,7 +71,8 @@ export class Slot {
    * @param {number} entries
    */
   claimCheck(entries) {
-    if (entries >= SHORT_JOURNAL && entries <= GROWTH_BEFORE_WAIT * this.#checked) return false;
+    const hasNewSite = this.#sites.size > this.#checkedSites;
+    if (!hasNewSite && entries >= SHORT_JOURNAL && entries <= GROWTH_BEFORE_WAIT * this.#checked) return false;
     if (!this.step?.waitsLong) return false;
 
     this.#checked = entries;
