@@ -13,6 +13,9 @@ import { watchPromises } from "./scope.js";
 const SETTING = "POSTRIDER_SDK_CACHE_MIB";
 const DEFAULT_MIB = 16;
 
+/** Discarded workflows stay resident until the next full garbage collection. */
+const SLACK = 2;
+
 const MAX_IDLE_MS = 5 * 60_000;
 
 /** A shorter journal is replayed before every long wait, and is not kept during it. */
@@ -233,7 +236,7 @@ export class Cache {
   #evict() {
     for (const [key, { usedAt }] of this.#slots) {
       const count = this.#slots.size;
-      const fits = count === 1 || this.size + this.#overhead + this.#surcharge * count <= this.#limit;
+      const fits = count === 1 || SLACK * this.size + this.#overhead + this.#surcharge * count <= this.#limit;
       if (fits && this.#now() - usedAt < MAX_IDLE_MS) return;
       this.#remove(key);
     }

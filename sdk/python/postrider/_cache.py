@@ -22,6 +22,7 @@ from ._step import Step
 SETTING = "POSTRIDER_SDK_CACHE_MIB"
 
 _DEFAULT_MIB = 16
+_FILL = 0.75  # of the limit, because discarded workflows leave gaps in the heap
 _MAX_IDLE_SECONDS = 300
 _MIN_ENTRIES = 8  # replaying fewer costs less than keeping the workflow
 _SHORT = 16  # a journal with fewer entries is not kept during a long wait
@@ -203,7 +204,8 @@ class Cache:
 
         if len(self._short) > _MAX_SHORT:
             self._drop(next(iter(self._short)))
-        while self._size > self._limit or kept.used - next(iter(self._kept.values())).used > _MAX_IDLE_SECONDS:
+        room = max(kept.size, self._limit * _FILL)
+        while self._size > room or kept.used - next(iter(self._kept.values())).used > _MAX_IDLE_SECONDS:
             self._drop(next(iter(self._kept)))
         return reply
 
