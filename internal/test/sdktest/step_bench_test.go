@@ -23,7 +23,7 @@ func BenchmarkReportGoRates(b *testing.B) {
 			return report
 		}
 	}
-	reports := benchtest.Alternate(7, bench(bintest.Release(b)), bench(released.V030.Binary(b)))
+	reports := benchtest.Alternate(25, bench(bintest.Release(b)), bench(released.V030.Binary(b)))
 
 	for _, name := range []string{"alone", "pure", "together"} {
 		rates := func(reports []object) (rates []float64) {
