@@ -108,10 +108,11 @@ func (h *randomHistory) rewindLastStep(k runKey) {
 	}
 }
 
-// settle allows for a PUBACK timeout and a reconnect, and then checks that only records that may wait are pending.
+// settle allows for a PUBACK timeout, a reconnect and the delayed commit of an acknowledgement. It then checks that
+// only records that may wait are pending.
 func (h *randomHistory) settle() {
 	h.t.Helper()
-	const allowance = 10 * time.Second
+	const allowance = 14 * time.Second
 	h.sleep(allowance)
 
 	const pending = "SELECT count(*) FROM outbox o JOIN branch b ON b.id = o.branch WHERE o.lsn > b.shipped AND o.lsn <= b.exportable"
