@@ -13,9 +13,6 @@ import { watchPromises } from "./scope.js";
 const SETTING = "POSTRIDER_SDK_CACHE_MIB";
 const DEFAULT_MIB = 16;
 
-/** Discarded workflows stay resident until the next full garbage collection. */
-const SLACK = 2;
-
 const MAX_IDLE_MS = 5 * 60_000;
 
 /** A shorter journal is replayed before every long wait, and is not kept during it. */
@@ -40,12 +37,16 @@ export class Slot {
   step;
   size = 0;
   usedAt = 0;
+  /** Another run has taken a step since the latest one. */
+  interrupted = false;
 
   /** How many entries the last full replay has checked. */
   #checked = 0;
   /** @type {Map<string, { stack?: string }>} The run's call sites, of which a replay has checked the first few. */
   #sites = new Map();
   #checkedSites = 0;
+  /** @type {Set<string>} See needsComparison. */
+  #compared = new Set();
 
   /**
    * Returns the kept workflow, prepared for a request, unless the step must replay the whole journal.
@@ -65,21 +66,36 @@ export class Slot {
   begin(step) {
     this.step = step;
     this.#checked = step.journal.entries.length;
-    this.#checkedSites = this.#sites.size;
     step.execution.sites = this.#sites;
+    if (step.repeated) return; // its own call sites are not in the journal yet
+
+    this.#checkedSites = this.#sites.size;
+    this.#compared.clear();
   }
 
   /**
-   * Reports whether a resumed step must be followed by a replay of this many entries, and counts that replay as done.
+   * Reports whether a resumed step must be repeated with a replay of this many entries, because of a long wait.
    * @param {number} entries
    */
-  claimCheck(entries) {
+  needsCheck(entries) {
     const hasNewSite = this.#sites.size > this.#checkedSites;
     if (!hasNewSite && entries >= SHORT_JOURNAL && entries <= GROWTH_BEFORE_WAIT * this.#checked) return false;
-    if (!this.step?.waitsLong) return false;
+    return Boolean(this.step?.waitsLong);
+  }
 
-    this.#checked = entries;
-    return true;
+  /**
+   * Reports whether another run may have changed a value that a resumed step has used. No scan of the code finds all
+   * shared state, so each call site is compared with a full replay, once for each way in which others have run.
+   * @param {Step} step
+   */
+  needsComparison({ agent, start, reply, execution, lifecycle }) {
+    const others = [agent.starts !== start, this.interrupted];
+    const mayHaveRunFunction = Object.keys(reply.fields).length === 0;
+    if (!others.includes(true) || mayHaveRunFunction) return false;
+
+    const known = this.#compared.size;
+    for (const site of execution.latestSites ?? []) this.#compared.add(`${others} ${site}`);
+    return this.#compared.size > known || Boolean(lifecycle.ending);
   }
 }
 
@@ -89,6 +105,8 @@ export class Cache {
 
   #limit;
   #now;
+  /** The key of the latest step. */
+  #latest = "";
   /** @type {Map<string, Slot>} The least recently used comes first. */
   #slots = new Map();
   /** @type {Set<string>} The keys of those with a short journal, in the same order. */
@@ -156,7 +174,10 @@ export class Cache {
   take(request) {
     if (this.#collections === undefined) this.#start();
 
-    const slot = this.#remove(keyOf(request));
+    const key = keyOf(request);
+    const slot = this.#remove(key);
+    if (slot) slot.interrupted = key !== this.#latest;
+    this.#latest = key;
     return slot && slot === this.#matches.get(request) ? slot : new Slot();
   }
 
@@ -236,7 +257,7 @@ export class Cache {
   #evict() {
     for (const [key, { usedAt }] of this.#slots) {
       const count = this.#slots.size;
-      const fits = count === 1 || SLACK * this.size + this.#overhead + this.#surcharge * count <= this.#limit;
+      const fits = count === 1 || this.size + this.#overhead + this.#surcharge * count <= this.#limit;
       if (fits && this.#now() - usedAt < MAX_IDLE_MS) return;
       this.#remove(key);
     }

@@ -109,6 +109,7 @@ export class Execution {
    */
   nextStep(request) {
     this.#request = request;
+    this.latestSites = new Set();
     this.#lateActs = [];
     this.registered = [];
     this.reply.fields = {};
@@ -125,6 +126,7 @@ export class Execution {
     if (this.sites === undefined) return origin;
 
     const site = `${operation} ${String(origin.stack).replace(INCIDENTAL_FRAME, "")}`;
+    if (this.scheduler.live) this.latestSites?.add(site);
     if (!this.sites.has(site)) this.sites.set(site, { stack: site });
     return this.sites.get(site) ?? origin;
   }

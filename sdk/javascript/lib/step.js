@@ -35,6 +35,8 @@ export class Step {
   /** @type {Set<string>} */
   #sideEffects = new Set();
   #resumed = false;
+  /** The step has been taken before, and has printed its output then. */
+  repeated = false;
 
   /**
    * @param {import("./workflowagent.js").WorkflowAgent} agent
@@ -50,6 +52,7 @@ export class Step {
     this.lifecycle = new Lifecycle(agent, request, this.execution);
     this.scheduler.sideEffect = (action, line) => this.#warnSideEffect(action, line);
     this.scheduler.flow.keepsSites = this.#hasInputs();
+    this.start = ++agent.starts;
   }
 
   /** Whether the code is exactly where a replay of the journal would leave it. */
@@ -99,16 +102,6 @@ export class Step {
     const { cancelled, input } = this.request;
     const cancel = this.journal.cancel ?? (cancelled ? input.data : undefined);
     return cancel ? cancellationText(cancel.reason) : undefined;
-  }
-
-  /** Replays the request's journal in a new execution, without effects or output. It throws Diverged if that fails. */
-  async verify() {
-    const step = new Step(this.agent, this.request);
-    try {
-      await step.#execute(() => step.#replay());
-    } catch {
-      throw new Diverged();
-    }
   }
 
   /** Throws if the code cannot continue the run. */
@@ -229,7 +222,7 @@ export class Step {
     }
 
     this.reply.enabled = true;
-    this.scheduler.muted = this.scheduler.tracing;
+    this.scheduler.muted = this.scheduler.tracing || this.repeated;
     const fields = this.#readInput(refused && this.isTurn);
     if (fields) this.#checkLimits(await this.#append(this.journal.aborted ? this.#withoutData(fields) : fields));
   }

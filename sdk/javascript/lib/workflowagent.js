@@ -41,6 +41,8 @@ export class WorkflowAgent {
     this.validator = validator;
     this.fn = fn;
     this.cacheable = !assignsShared(fn);
+    /** Counts the executions of the function from its first line. */
+    this.starts = 0;
     this.tools = tools;
     this.unattended = unattended;
   }
@@ -78,21 +80,38 @@ export class WorkflowAgent {
     watchSideEffects();
     if (request.replay) return await new Step(this, request).check().then(() => ({}));
 
+    let resumed;
     const kept = slot?.resume(request);
     if (slot && kept) {
       try {
         const reply = await take(kept, heartbeat);
-        if (slot.claimCheck(request.state.journal.length)) await kept.verify();
-        return reply;
+        if (!slot.needsComparison(kept) && !slot.needsCheck(request.state.journal.length)) return reply;
+        resumed = effectsOf(reply);
       } catch (error) {
         if (!(error instanceof Diverged)) throw error;
       }
     }
 
     const step = new Step(this, request);
+    step.repeated = resumed !== undefined;
     slot?.begin(step);
-    return await take(step, heartbeat);
+
+    const reply = await take(step, heartbeat);
+    if (step.repeated && resumed !== effectsOf(reply)) {
+      this.cacheable = false;
+      const cause = "a step's effects depend on more than its journal; keep a run's data in local variables";
+      log(`the workflow ${this.name} is no longer cached: ${cause}`);
+    }
+    return reply;
   }
+}
+
+/**
+ * Prints a reply without the entries of its journal.
+ * @param {json.Fields} reply
+ */
+function effectsOf(reply) {
+  return json.stringify({ ...reply, state: { ...reply.state, journal: undefined } });
 }
 
 /**

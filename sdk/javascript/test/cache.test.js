@@ -1,12 +1,13 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { test } from "node:test";
+import { mock, test } from "node:test";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { Failure } from "../index.js";
 import { Cache } from "../lib/cache.js";
 import * as json from "../lib/json.js";
 import { programs } from "../lib/program.js";
+import { Step } from "../lib/step.js";
 import { assignsShared, changesCaller } from "../lib/variables.js";
 import { MIB, answer, assertSameReplies, withPool } from "./pool.js";
 import { appWith, assertPaused, request, start, z } from "./support.js";
@@ -42,11 +43,13 @@ class Run {
     return this;
   }
 
-  /** Reports whether the next step replays the journal. */
+  /** Reports whether the next step begins with a full replay. One that is only compared with a replay does not. */
   async replays(fields) {
-    const before = this.starts;
+    const [before, take] = [this.starts, mock.method(Step.prototype, "take")];
     await this.attempt(fields);
-    return this.starts > before;
+    const comparisons = take.mock.calls.filter((call) => call.this.repeated).length;
+    take.mock.restore();
+    return this.starts > before + comparisons;
   }
 }
 
@@ -224,6 +227,35 @@ test("a module variable that a workflow sets does not leak between runs", async 
   const runs = ["a", "b"].map((name) => Object.assign(new Run(calls, cache, name), { program: programs.get(app) }));
   for (const run of runs) run.attempt = run.attempt.bind(run, { agent: "shared" });
   for (let i = 0; i < 10; i++) for (const run of runs) await run.advance(1);
+});
+
+for (const inLoop of [false, true]) {
+  for (const lead of [0, 9, 37]) {
+    test(`shared state that no scan finds reaches no tool: ${inLoop}, ${lead}`, async () => {
+      const library = new Map();
+      const a = new Run(async (ctx) => {
+        library.set("customer", ctx.runName);
+        for (;;) {
+          if (inLoop) library.set("customer", ctx.runName);
+          await ctx.call("act");
+          await ctx.call("act", { value: library.get("customer") });
+        }
+      });
+      const b = Object.assign(new Run(calls, a.cache, "b"), { program: a.program });
+
+      await a.advance(lead);
+      for (let i = 0; i < 40; i++) for (const run of [a, b]) await run.advance(1);
+      a.cache.clear(); // a replay compares the arguments of all calls
+      for (const run of [a, b]) await run.advance(1);
+    });
+  }
+}
+
+test("interleaved runs are seldom replayed", async () => {
+  const a = new Run(calls);
+  const b = Object.assign(new Run(calls, a.cache, "b"), { program: a.program });
+  for (let i = 0; i < 400; i++) for (const run of [a, b]) await run.advance(1);
+  assert.ok(a.starts < 60, `${a.starts} replays`);
 });
 
 test("assignments to outer variables are found in the source", () => {

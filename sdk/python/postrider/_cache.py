@@ -30,6 +30,7 @@ _MAX_SHORT = 128  # a process does not learn that another has ended a run, and m
 _MAX_NOTES = 4096  # of checked call sites, and of runs that are too large
 _OBJECTS_PER_STEP = 8  # the average effort for measuring a workflow's variables
 
+_SHARING = "a step's effects depend on more than its journal; keep a run's data in local variables"
 _STATE = b',"state":'
 
 _Key = tuple[Any, ...]
@@ -37,7 +38,7 @@ _Key = tuple[Any, ...]
 
 def configured_limit() -> int:
     """Returns the bound in bytes. It exits if the setting is invalid."""
-    text = os.environ.get(SETTING) or str(_DEFAULT_MIB)
+    text = os.environ.get(SETTING, "").strip() or str(_DEFAULT_MIB)
     if not (text.isascii() and text.isdigit()):
         sys.exit(f"{SETTING} must be a whole number of MiB, or 0 to turn the cache off, not {text!r}")
     return int(text) << 20
@@ -55,6 +56,8 @@ class _Kept:
         self.head = b""  # of the state in its last reply
         self.shared: _isolation.Snapshot | None = None
         self.used = 0.0
+        self.starts, self.turn = agent.shared.starts, 0
+        self.compared: set[object] = set()  # see needs_comparison
         self.size = self._variables = self._measure_at = self._known_sites = 0
 
     def is_due(self, entries: int) -> bool:
@@ -65,6 +68,17 @@ class _Kept:
         """Reports whether a long wait is worth a full replay. In a loop, these cost a constant amount per step."""
         entries = len(self.step.journal.entries)
         return entries < _SHORT or 2 * entries > 3 * self.replayed or not self.sites.live <= self.sites.replayed
+
+    def needs_comparison(self, reply: Object, turn: int) -> bool:
+        """Reports whether another run may have changed a value that a resumed step has used. No scan of the code finds all
+        shared state, so each call site is compared with a full replay, once for each way in which others have run."""
+        others = self.agent.shared.starts != self.starts, turn != self.turn + 1
+        if not any(others) or not self.step.reply.fields:  # a step without effects may have executed a function
+            return False
+
+        known = len(self.compared)
+        self.compared.update((others, site) for site in self.sites.latest)
+        return len(self.compared) > known or self.step.outcome is not None
 
     def measure(self, limit: int) -> None:
         journal, execution = self.step.journal, self.step.execution
@@ -96,6 +110,7 @@ class _Match(NamedTuple):
 class Cache:
     def __init__(self, limit: int) -> None:
         self._limit, self._size = limit, 0
+        self._turn = 0  # counts the steps
         self._kept: OrderedDict[_Key, _Kept] = OrderedDict()  # least recently used first
         self._short: OrderedDict[_Key, None] = OrderedDict()
         self._seen: set[int] = set()  # the call sites after which a workflow has been closed
@@ -112,24 +127,29 @@ class Cache:
 
     def step(self, agent: WorkflowAgent, request: Object, heartbeat: Callable[[], None]) -> Object:
         """Answers a request from parse, as agent.step would."""
+        self._turn += 1
         if not self._limit or request.get("replay") or _is_cheap(request["state"]):
             return agent.step(request, heartbeat)
 
-        key, match, repeated = _key(request), request["state"], False
+        key, match, resumed, compared = _key(request), request["state"], None, set()
         if isinstance(match, _Match):
             if self._kept.get(key) is match.kept and self._resume(match, request, heartbeat):
                 kept = self._remove(key)
                 reply = self._take(kept)
-                if not (_waits_long(kept, reply) and kept.needs_check_before_waiting()):
+                check = _waits_long(kept, reply) and kept.needs_check_before_waiting()
+                if not (kept.needs_comparison(reply, self._turn) or check):
                     return self._finish(key, kept, reply)
+                resumed, compared = _effects(reply), kept.compared
                 kept.close()
-                repeated = True
             request = _json.loads(match.line.decode())
 
         self._drop(key)
         kept = _Kept(agent, request, heartbeat)
-        kept.step.repeated = repeated
+        kept.step.repeated, kept.compared = resumed is not None, compared
         reply = self._take(kept)
+        if resumed is not None and resumed != _effects(reply) and agent.shared.isolated:
+            agent.shared.isolated = False
+            print(f"the workflow {agent.name} is no longer cached: {_SHARING}", file=sys.stderr)
         self._checked |= kept.sites.replayed & self._seen
         return self._finish(key, kept, reply)
 
@@ -165,7 +185,7 @@ class Cache:
         """Brings a kept workflow up to the request's state. It returns false if the step needs a full replay."""
         kept, rest = match.kept, match.rest
         journal, shared = kept.step.journal, kept.agent.shared
-        if request.get("attempt", 1) > 1 or time.monotonic() - kept.used > _MAX_IDLE_SECONDS:
+        if not shared.isolated or request.get("attempt", 1) > 1 or time.monotonic() - kept.used > _MAX_IDLE_SECONDS:
             return False
         if kept.is_due(len(journal.entries) + len(rest["journal"] if rest else ())) or kept.shared != shared.snapshot():
             return False
@@ -196,7 +216,8 @@ class Cache:
             return reply
 
         kept.step.suspend()
-        kept.used, kept.shared = time.monotonic(), kept.agent.shared.snapshot()
+        kept.sites.latest.clear()
+        kept.used, kept.turn, kept.shared = time.monotonic(), self._turn, kept.agent.shared.snapshot()
         self._kept[key] = kept
         self._size += kept.size
         if len(kept.step.journal.entries) < _SHORT:
@@ -246,6 +267,11 @@ def _key(request: Object) -> _Key:
     """Returns all that a replay takes from a request, apart from the state."""
     get = request.get
     return get("tenant"), get("run"), get("branch"), get("agent"), bool(get("unattended")), *get("features", ())
+
+
+def _effects(reply: Object) -> bytes:
+    """Returns a reply without the entries of its journal."""
+    return _json.to_bytes({**reply, "state": None}) + bytes(reply["state"].head)
 
 
 def _is_cheap(state: Any) -> bool:

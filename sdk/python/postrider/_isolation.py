@@ -46,6 +46,7 @@ class Sites:
     def __init__(self) -> None:
         self.replayed: set[int] = set()
         self.live: set[int] = set()
+        self.latest: set[int] = set()  # of the current step
 
     def add(self, operation: str, live: bool) -> None:
         words = operation.split(" ", 2)
@@ -57,7 +58,9 @@ class Sites:
             elif frame.f_code.co_name in ("_main", "_apply"):
                 break
             frame = frame.f_back
-        (self.live if live else self.replayed).add(hash(tuple(site)))
+        (self.live if live else self.replayed).add(key := hash(tuple(site)))
+        if live:
+            self.latest.add(key)
 
 
 class Snapshot:
@@ -107,6 +110,7 @@ class Shared:
 
     def __init__(self, function: Any) -> None:
         self.isolated = True
+        self.starts = 0  # executions of the function from its first line
         self._function = function
         self._outside: set[CodeType] = set()  # the functions of ctx.run, which a replay does not execute
         self._variables: dict[tuple[int, str], Any] = {}  # the namespace of each

@@ -80,6 +80,7 @@ class Step:
         self._side_effects: set[str] = set()
 
     def __enter__(self) -> Step:
+        self.agent.shared.starts += 1
         _guard.install()
         self._token = _guard.active.set(self)
         return self

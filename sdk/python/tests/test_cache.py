@@ -109,8 +109,10 @@ def test_a_step_replays_few_entries(loop, cache, replayed):
 
 def test_a_process_replays_only_the_steps_of_the_others(cache, replayed):
     run = Run(app_of(endless), cache).step(22)
-    run.cache = _cache.Cache(0)
-    run.step(2).cache = cache
+    program = run.program
+    run.program, run.cache = app_of(endless)._program, _cache.Cache(0)
+    run.step(2)
+    run.program, run.cache = program, cache
     replayed.clear()
     run.step()
     assert replayed == [23, 24]
@@ -133,8 +135,9 @@ def test_a_check_neither_uses_nor_disturbs_the_cache(cache, replayed):
     replayed.clear()
     answer(run.program, cache, {**run.request, "input": None, "replay": "check"})
     assert len(replayed) == 22
-    run.step()
-    assert len(replayed) == 22
+    assert len(cache._kept) == 1
+    run.step(5)
+    assert len(replayed) == 44  # one comparison, because the check has executed the workflow's code
 
 
 @pytest.mark.parametrize("before", [0, 20])
@@ -298,6 +301,37 @@ def test_the_bound_holds_for_measured_memory(shape):
         used = tracemalloc.get_traced_memory()[0]
         tracemalloc.stop()
     assert (0 if shape == "too large" else limit / 3) < used < limit
+
+
+@pytest.mark.parametrize("in_loop", [False, True])
+@pytest.mark.parametrize("lead", [0, 9, 37])
+def test_shared_state_that_no_scan_finds_reaches_no_tool(in_loop, lead, cache, capsys):
+    library = io.StringIO()
+
+    async def flow(ctx):
+        library.customer = ctx.run_name
+        while True:
+            if in_loop:
+                library.customer = ctx.run_name
+            await ctx.call("act")
+            await ctx.call("act", library.customer)
+
+    app = app_of(flow)
+    a, b = Run(app, cache, "first").step(lead), Run(app, cache, "second")
+    for _ in range(40):
+        a.step(), b.step()
+
+    assert (a.error, b.error) == (None, None)
+    assert "second" not in str(a.calls) and "first" not in str(b.calls)
+    assert capsys.readouterr().err.count("no longer cached") == 1
+
+
+def test_interleaved_runs_replay_few_entries(cache, replayed):
+    app = app_of(endless)
+    a, b = Run(app, cache, "a"), Run(app, cache, "b")
+    for _ in range(400):
+        a.step(), b.step()
+    assert len(replayed) < 6 * 800
 
 
 def test_a_short_workflow_is_not_kept_during_a_long_wait(cache):

@@ -4,6 +4,8 @@ export class Slot {
     step: Step | undefined;
     size: number;
     usedAt: number;
+    /** Another run has taken a step since the latest one. */
+    interrupted: boolean;
     /**
      * Returns the kept workflow, prepared for a request, unless the step must replay the whole journal.
      * @param {json.Fields} request
@@ -12,10 +14,16 @@ export class Slot {
     /** @param {Step} step One that will replay the whole journal. */
     begin(step: Step): void;
     /**
-     * Reports whether a resumed step must be followed by a replay of this many entries, and counts that replay as done.
+     * Reports whether a resumed step must be repeated with a replay of this many entries, because of a long wait.
      * @param {number} entries
      */
-    claimCheck(entries: number): boolean;
+    needsCheck(entries: number): boolean;
+    /**
+     * Reports whether another run may have changed a value that a resumed step has used. No scan of the code finds all
+     * shared state, so each call site is compared with a full replay, once for each way in which others have run.
+     * @param {Step} step
+     */
+    needsComparison({ agent, start, reply, execution, lifecycle }: Step): boolean;
     #private;
 }
 export class Cache {

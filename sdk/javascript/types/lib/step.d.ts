@@ -8,6 +8,8 @@ export class Step {
     before: import("./journal.js").Leftover | undefined;
     /** The step starts one item of an undo list that is performed singly. */
     isTurn: boolean;
+    /** The step has been taken before, and has printed its output then. */
+    repeated: boolean;
     agent: import("./workflowagent.js").WorkflowAgent;
     request: json.Fields;
     journal: Journal;
@@ -15,6 +17,7 @@ export class Step {
     scheduler: Scheduler;
     execution: Execution;
     lifecycle: Lifecycle;
+    start: number;
     /** Whether the code is exactly where a replay of the journal would leave it. */
     get isSuspended(): boolean;
     /** Whether the next step may be a long time away. */
@@ -29,8 +32,6 @@ export class Step {
     get starts(): boolean;
     /** The error of a run that has been cancelled. */
     get cancellation(): string | undefined;
-    /** Replays the request's journal in a new execution, without effects or output. It throws Diverged if that fails. */
-    verify(): Promise<void>;
     /** Throws if the code cannot continue the run. */
     check(): Promise<void>;
     /**

@@ -18,6 +18,8 @@ export class WorkflowAgent {
     validator: import("./validate.js").Validator<any> | undefined;
     fn: (ctx: Workflow, data: any) => unknown;
     cacheable: boolean;
+    /** Counts the executions of the function from its first line. */
+    starts: number;
     tools: import("./tool.js").Tools;
     unattended: boolean | undefined;
     check(): void;
