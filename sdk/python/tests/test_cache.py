@@ -288,7 +288,7 @@ def test_the_bound_holds_for_measured_memory(shape):
         while True:
             held.append(await ctx.receive("message"))
 
-    with contextlib.closing(_cache.Cache(limit)) as cache:
+    with contextlib.closing(_cache.Cache(int(limit / _cache._FILL))) as cache:
         app = app_of(flow)
         request = Run(app, cache, result=result).step(17).request
         tracemalloc.start()
