@@ -1,6 +1,7 @@
 package executor
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"database/sql"
@@ -120,6 +121,16 @@ func (c *claimedInput) dest() []any {
 		&c.row, &c.dueUS, &c.expiresUS, &c.ID, &c.Type, (*[]byte)(&c.Data), &c.Source, &c.atUS, &c.correlation,
 		&c.traceID, &c.attributes, &c.replayUS, &c.receivedUS,
 	}
+}
+
+// equal compares the fields that dest scans.
+func (c *claimedInput) equal(d *claimedInput) bool {
+	if c == nil || d == nil {
+		return c == d
+	}
+	return c.row == d.row && c.dueUS == d.dueUS && c.expiresUS == d.expiresUS && c.ID == d.ID && c.Type == d.Type &&
+		bytes.Equal(c.Data, d.Data) && c.Source == d.Source && c.atUS == d.atUS && c.correlation == d.correlation &&
+		c.traceID == d.traceID && c.attributes == d.attributes && c.replayUS == d.replayUS && c.receivedUS == d.receivedUS
 }
 
 func (c *claimedInput) expired(steadyUS int64) bool {

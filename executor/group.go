@@ -3,7 +3,6 @@ package executor
 import (
 	"context"
 	"errors"
-	"reflect"
 	"slices"
 	"time"
 
@@ -145,7 +144,7 @@ func (e *Executor) commitGroup(
 // sameStep reports whether a step that is computed for the claim assumed is also the step of the claim c. Both follow the
 // same step, so only the input and its cause can differ.
 func sameStep(c, assumed *claim) bool {
-	return c != nil && assumed != nil && c.grouped && c.cause == assumed.cause && reflect.DeepEqual(c.input, assumed.input)
+	return c != nil && assumed != nil && c.grouped && c.cause == assumed.cause && c.input.equal(assumed.input)
 }
 
 // adopt returns a copy of a with the claim c, which must be for the same step.

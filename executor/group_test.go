@@ -473,3 +473,22 @@ func TestQueuedInputsAreFoundWithoutAScan(t *testing.T) {
 		t.Errorf("query plan, %v:\n%s", rows.Err(), plan)
 	}
 }
+
+func TestInputsDifferInEachScannedField(t *testing.T) {
+	t.Parallel()
+	var zero claimedInput
+	for i := range zero.dest() {
+		var other claimedInput
+		switch field := other.dest()[i].(type) {
+		case *int64:
+			*field = 1
+		case *string:
+			*field = "x"
+		case *[]byte:
+			*field = []byte("1")
+		}
+		if zero.equal(&other) {
+			t.Errorf("column %d is not compared", i)
+		}
+	}
+}
