@@ -13,17 +13,20 @@ import (
 )
 
 // BenchmarkReportGoRates compares the step rates that postrider bench reports for a Go agent with those of 0.3.0.
+// The databases are in memory, because a disk varies by far more than the 5% in question.
 func BenchmarkReportGoRates(b *testing.B) {
+	current, old := bintest.Release(b), released.V030.Binary(b)
+
 	bench := func(binary string) func() object {
 		return func() (report object) {
-			cmd := exec.CommandContext(b.Context(), binary, "bench", "--dir", b.TempDir(), "--for", "500ms", "-o", "json")
+			cmd := exec.CommandContext(b.Context(), binary, "bench", "--dir", "/dev/shm", "--for", "500ms", "-o", "json")
 			out, err := cmd.Output()
 			must(b, err)
 			must(b, json.Unmarshal(out, &report))
 			return report
 		}
 	}
-	reports := benchtest.Alternate(25, bench(bintest.Release(b)), bench(released.V030.Binary(b)))
+	reports := benchtest.Alternate(25, bench(current), bench(old))
 
 	for _, name := range []string{"alone", "pure", "together"} {
 		rates := func(reports []object) (rates []float64) {
