@@ -26,6 +26,7 @@ type inFlightRecord struct {
 	alone    bool // no other record was in flight at sentAt
 	delivery mqtt.Delivery
 
+	endsRun   bool  // it reports that its run is done or has failed
 	forDevice bool  // it is skipped here, because the Device publishes it
 	frameEnd  int64 // for the first record of a frame, the LSN of the last; otherwise 0
 	inFrame   bool  // it is a later record of a frame
@@ -37,6 +38,7 @@ func newInFlightRecord(it *outbox.Item) inFlightRecord {
 		shipped: outbox.Shipped{Branch: it.Branch, LSN: it.LSN, Bytes: it.Bytes, Recorded: it.Recorded},
 		kind:    it.Kind,
 		key:     it.Key,
+		endsRun: it.Type == record.TypeRunDone || it.Type == record.TypeRunFailed,
 	}
 }
 

@@ -109,6 +109,10 @@ func (w *ackWaiter) next(ctx context.Context) (f inFlightRecord, ok bool, err er
 			if err := w.batch.tick(ctx); err != nil {
 				return f, false, err
 			}
+		case done := <-s.flushRequests:
+			if err := w.batch.flushFor(ctx, done); err != nil {
+				return f, false, err
+			}
 		case <-w.unproven.survived:
 			if err := w.checkSurvival(ctx); err != nil {
 				return f, false, err
@@ -142,6 +146,10 @@ func (w *ackWaiter) await(ctx context.Context, f *inFlightRecord) (acked bool, e
 			return err == nil, err
 		case <-w.batch.timer.C:
 			if err := w.batch.tick(ctx); err != nil {
+				return false, err
+			}
+		case done := <-w.s.flushRequests:
+			if err := w.batch.flushFor(ctx, done); err != nil {
 				return false, err
 			}
 		case <-w.unproven.survived:

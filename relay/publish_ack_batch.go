@@ -14,6 +14,7 @@ import (
 const (
 	promptAckDelay = 10 * time.Millisecond
 	ackTick        = 100 * time.Millisecond
+	runEndAckDelay = time.Second
 	maxAckDelay    = 5 * time.Second
 	largeAckBatch  = 64  // records that are worth a commit of their own
 	maxAckBranches = 128 // every Drain reads the branches whose acknowledgements are not yet committed
@@ -21,21 +22,23 @@ const (
 
 // ackBatch collects acknowledgements for one transaction. It is committed:
 //
-//   - at once, if it is full;
+//   - at once, if it is full or a fold awaits a reply, which covers only committed acknowledgements;
 //   - within promptAckDelay, if it has a command, a message or the session's first record. A crash before the commit
 //     makes the node send a record again, and the receiver of a message may not recognize a duplicate;
-//   - at the next ackTick, if it is large;
+//   - at the next ackTick, if it is large or follows a large one, as the end of a backlog does;
 //   - otherwise with the node's next transaction after a tick, so that it needs no fsync of its own, or after
-//     maxAckDelay.
+//     maxAckDelay. The end of a run waits only for runEndAckDelay, because the run cannot be removed until then.
 type ackBatch struct {
 	s     *session
 	stop  <-chan struct{} // closed when the session is stopping
 	timer *time.Timer     // calls for tick; stopped while the batch is empty
 
-	marks  map[int64]outbox.Shipped
-	n      int       // records
-	due    time.Time // when the batch must be committed
-	prompt bool
+	marks      map[int64]outbox.Shipped
+	n          int           // records
+	since      time.Time     // none of them was acknowledged earlier
+	delay      time.Duration // how long they may wait for another transaction
+	prompt     bool
+	afterLarge bool // the previous batch was large
 
 	deferred *deferredAcks // nil if no part of the batch awaits the next transaction
 }
@@ -70,12 +73,15 @@ func (b *ackBatch) add(ctx context.Context, f *inFlightRecord) error {
 	}
 	b.n++
 	if b.n == 1 {
-		b.due = time.Now().Add(maxAckDelay)
+		b.since, b.delay = time.Now(), maxAckDelay
 		b.timer.Reset(ackTick)
+	}
+	if f.endsRun {
+		b.delay = runEndAckDelay
 	}
 	if !b.prompt && !f.forDevice && (f.kind != record.Event || !b.s.acked.Load()) {
 		b.prompt = true
-		b.timer.Reset(min(promptAckDelay, time.Until(b.due)))
+		b.timer.Reset(min(promptAckDelay, b.timeLeft()))
 	}
 
 	if b.n < b.s.r.o.AckBatch && len(b.marks) < maxAckBranches {
@@ -84,13 +90,15 @@ func (b *ackBatch) add(ctx context.Context, f *inFlightRecord) error {
 	return b.flush(ctx)
 }
 
+func (b *ackBatch) timeLeft() time.Duration { return b.delay - time.Since(b.since) }
+
 // tick commits the batch if it is due, and otherwise defers it to the next transaction.
 func (b *ackBatch) tick(ctx context.Context) error {
 	b.s.r.health.supervisor.Beat()
 	b.finishDeferred()
 
-	left := time.Until(b.due)
-	if b.n == 0 || b.prompt || b.n >= largeAckBatch || left <= 0 {
+	left := b.timeLeft()
+	if b.n == 0 || b.prompt || b.n >= largeAckBatch || b.afterLarge || left <= 0 {
 		return b.flush(ctx)
 	}
 
@@ -115,7 +123,7 @@ func (b *ackBatch) finishDeferred() {
 		}
 	}
 	b.n -= d.n
-	b.due = d.at.Add(maxAckDelay)
+	b.since = d.at
 	b.s.acksCommitted(d.list, d.n)
 }
 
@@ -130,7 +138,7 @@ func (b *ackBatch) flush(ctx context.Context) error {
 	list := slices.Collect(maps.Values(b.marks))
 	n := b.n
 	clear(b.marks)
-	b.n, b.prompt = 0, false
+	b.n, b.prompt, b.afterLarge = 0, false, n >= largeAckBatch
 
 	if err := b.store(ctx, list); err != nil {
 		for _, m := range list {
@@ -141,6 +149,29 @@ func (b *ackBatch) flush(ctx context.Context) error {
 
 	b.s.acksCommitted(list, n)
 	return nil
+}
+
+// flushFor serves a call of commitAcks.
+func (b *ackBatch) flushFor(ctx context.Context, done chan<- struct{}) error {
+	defer close(done)
+	return b.flush(ctx)
+}
+
+// commitAcks makes ackLoop commit its batch. It waits at most for maxYield, because the disk may be full.
+func (s *session) commitAcks(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, maxYield)
+	defer cancel()
+
+	done := make(chan struct{})
+	select {
+	case s.flushRequests <- done:
+	case <-ctx.Done():
+	}
+
+	select {
+	case <-done:
+	case <-ctx.Done():
+	}
 }
 
 // store commits acknowledgements. It retries temporary failures, such as a full disk, for as long as the session lasts,

@@ -30,6 +30,8 @@ type replySender struct {
 	next     int      // index of the next message of unsent[0]
 	inFlight []sentReply
 	bytes    int // payload size of inFlight
+
+	acksCommitted bool // in this turn; a commit for each request would slow down a long repair
 }
 
 // sentReply is a message of a reply that awaits its PUBACK.
@@ -87,6 +89,7 @@ func (w *replySender) turn(ctx context.Context) error {
 	defer s.outOfBand.Unlock()
 	defer s.burstAt.Store(nil)
 
+	w.acksCommitted = false
 	began := time.Now()
 	sent := 0 // payload bytes
 	for {
@@ -123,6 +126,11 @@ func (w *replySender) read(ctx context.Context) {
 	r := w.s.r
 	for size := 0; size < readAhead && !r.syncRequests.empty(); {
 		q := r.syncRequests.pop()
+		if !q.unrequested && !w.acksCommitted {
+			w.s.commitAcks(ctx)
+			w.acksCommitted = true
+		}
+
 		p, err := r.readReply(ctx, q)
 		if err != nil && ctx.Err() == nil {
 			r.warnReplyFailed(err, "fold", q.Fold, "tenant", q.tenant)

@@ -41,6 +41,7 @@ type session struct {
 	watch         *outbox.Watch
 	slots         chan struct{}       // semaphore: one slot per record in flight
 	inFlight      chan inFlightRecord // in publish order
+	flushRequests chan chan struct{}  // see commitAcks
 	inFlightBytes atomic.Int64
 	window        byteWindow // limits inFlightBytes
 	windowFreed   retry.Wake
@@ -139,6 +140,7 @@ func (r *Relay) newSession(conn Conn, fence int64, watch *outbox.Watch) *session
 		watch:         watch,
 		slots:         make(chan struct{}, r.o.Window),
 		inFlight:      make(chan inFlightRecord, r.o.Window),
+		flushRequests: make(chan chan struct{}),
 		windowFreed:   retry.NewWake(),
 		outOfBand:     make(channelLock, 1),
 		lastPublished: map[int64]int64{},

@@ -24,7 +24,7 @@ the records that were already shipped. The node may be running.
 
 The exit code is 4 if the run has not ended, or if any of its records are still needed: pending records, dead letters,
 or commands that are awaiting a receipt. It is also 4 while one of its calls is started or uncertain. If a relay
-is running, the command waits up to 5 seconds for the pending records.
+is running, the command waits up to 10 seconds for the pending records.
 
 A later run with the same name is a new run, and folds keep the events of both. If the run's agent is no longer hosted,
 as after a rename, the dead letters for other agents are kept, so that inbox requeue can give them to the new run.`,
@@ -50,8 +50,9 @@ as after a rename, the dead letters for other agents are kept, so that inbox req
 	return c
 }
 
-// shipWait is how long runs rm waits for a relay. A run that was cancelled a moment ago still has a pending record.
-const shipWait = 5 * time.Second
+// shipWait is how long runs rm waits for a relay. A run that was cancelled a moment ago still has a pending record, and
+// a quiet relay takes up to five seconds to commit the acknowledgement of a later event, such as a resolved call's.
+const shipWait = 10 * time.Second
 
 func (a *app) removeRun(ctx context.Context, store *sqlite.Store, r ops.RemoveRun) (admin.RemovedRun, error) {
 	for begin := time.Now(); ; {
