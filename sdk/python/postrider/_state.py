@@ -67,6 +67,7 @@ class State:
         self._declared, self._cls, self._name = declared, declared.cls, declared.cls.__name__
         self._stored, self._note = _notes.detach(stored)
         self._regular: dict[str, Note] = {}  # the fields that were saved in bulk, and so certainly load again
+        self._aliased: set[str] = set()  # the fields that were read in bulk, whose JSON a handler may change in place
         self.agent: Any = self._new() if stored is None else self._load()
 
         for field in declared.mutable_defaults:
@@ -88,7 +89,8 @@ class State:
                 if name in self._regular:
                     notes[name] = self._regular[name]
                 elif name in state and not _transfer.is_simple(field.hint, value := getattr(self.agent, name, None)):
-                    reader = _STORED if self._stored and self._stored.get(name) == state[name] else _CHANGED
+                    unchanged = self._stored and name not in self._aliased and self._stored.get(name) == state[name]
+                    reader = _STORED if unchanged else _CHANGED
                     notes[name] = _transfer.note_for(reader, field.hint, value, state[name], f"self.{name}", self._name)
         except Invalid as error:
             raise Stuck(f"a handler of {self._name} left an invalid state: {error}") from None
@@ -154,6 +156,7 @@ class State:
         for name, field in _hints.record_fields(self._cls).items():
             if (value := _columns.read(field.hint, state.get(name), _notes.part(self._note, name))) is not None:
                 state[name] = Decoded(value)
+                self._aliased.add(name)
         return state
 
     def _has_undeclared(self) -> bool:

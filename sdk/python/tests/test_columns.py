@@ -7,7 +7,7 @@ import random
 from collections import Counter, OrderedDict, defaultdict, deque
 from datetime import date, datetime, timezone
 from decimal import Decimal
-from typing import Any, Literal, NamedTuple, Optional, TypedDict, Union
+from typing import Annotated, Any, Literal, NamedTuple, Optional, TypedDict, Union
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
@@ -147,6 +147,21 @@ def test_a_large_state_is_not_read_item_by_item(app, monkeypatch, unattended):
     item = {"at": NOON.isoformat(), "value": 1.5}
     reply = step(app, "meter", {"readings": [item] * 100}, {"type": "add", "data": None}, unattended=unattended)
     assert reply["state"] == {"readings": [item] * 101}
+
+
+@pytest.mark.parametrize("stored", [[], [1]])
+def test_a_limit_applies_to_an_item_that_is_added_in_place(app, stored):
+    @app.agent
+    class Till:
+        amounts: list[Annotated[int, pydantic.Field(ge=0)]] = dataclasses.field(default_factory=list)
+
+        @on("add")
+        def add(self, ctx):
+            self.amounts.append(-1)
+
+    reply = step(app, "till", {"amounts": stored}, {"type": "add", "data": None})
+    assert "state" not in reply
+    assert "greater than or equal to 0" in reply["error"]["message"]
 
 
 def test_a_value_that_contains_itself_is_irregular():
