@@ -88,10 +88,9 @@ export class Slot {
    * shared state, so each call site is compared with a full replay, once for each way in which others have run.
    * @param {Step} step
    */
-  needsComparison({ agent, start, reply, execution, lifecycle }) {
+  needsComparison({ agent, start, reply, execution, lifecycle, ranFunction }) {
     const others = [agent.starts !== start, this.interrupted];
-    const mayHaveRunFunction = Object.keys(reply.fields).length === 0;
-    if (!others.includes(true) || mayHaveRunFunction) return false;
+    if (!others.includes(true) || Object.keys(reply.fields).length === 0 || ranFunction) return false;
 
     const known = this.#compared.size;
     for (const site of execution.latestSites ?? []) this.#compared.add(`${others} ${site}`);

@@ -37,6 +37,8 @@ export class Step {
   #resumed = false;
   /** The step has been taken before, and has printed its output then. */
   repeated = false;
+  /** The step has executed a function of ctx.run, so it must not be repeated. */
+  ranFunction = false;
 
   /**
    * @param {import("./workflowagent.js").WorkflowAgent} agent
@@ -79,7 +81,7 @@ export class Step {
 
     this.request = this.lifecycle.request = request;
     this.before = undefined;
-    this.isTurn = false;
+    this.isTurn = this.ranFunction = false;
     this.#resumed = true;
     this.scheduler.nextStep();
     this.execution.nextStep(request);
@@ -345,6 +347,7 @@ export class Step {
   async #executeRun(heartbeat) {
     const id = this.execution.find("run");
     if (id === undefined) return;
+    this.ranFunction = true;
 
     // A replay discards what the function does to the workflow's variables, and to instances among its arguments.
     const { label, operation, fn, args } = this.execution.get(id);

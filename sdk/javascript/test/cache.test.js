@@ -31,9 +31,9 @@ class Run {
     return json.parse(await answer(this.program, this.cache, { branch: "b", ...message }));
   }
 
-  async advance(steps) {
+  async advance(steps, fields) {
     for (; steps > 0; steps--, this.step++) {
-      const { error, state, next, calls, commands } = await this.attempt();
+      const { error, state, next, calls, commands } = await this.attempt(fields);
       assert.equal(error, undefined);
 
       const result = calls && { type: "postrider.call.result", data: { id: calls[0].id, status: "ok", result: 1 } };
@@ -250,6 +250,27 @@ for (const inLoop of [false, true]) {
     });
   }
 }
+
+test("a function runs once after another branch has failed", async () => {
+  const executed = mock.fn();
+  const a = new Run(async (ctx) => {
+    async function fail() {
+      await ctx.call("act");
+      throw new Failure("refused");
+    }
+    async function read() {
+      await ctx.receive("go");
+      for (let i = 0; i < 40; i++) await ctx.run(executed, i);
+    }
+    await ctx.call("act");
+    await ctx.gather(fail(), read());
+  });
+
+  const b = new Run(calls, a.cache, "b");
+  const features = [...request().features, "withdraw"];
+  for (let i = 0; i < 45; i++) for (const run of [a, b]) await run.advance(1, { features });
+  assert.equal(executed.mock.callCount(), 40);
+});
 
 test("interleaved runs are seldom replayed", async () => {
   const a = new Run(calls);

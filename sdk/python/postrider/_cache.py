@@ -73,7 +73,7 @@ class _Kept:
         """Reports whether another run may have changed a value that a resumed step has used. No scan of the code finds all
         shared state, so each call site is compared with a full replay, once for each way in which others have run."""
         others = self.agent.shared.starts != self.starts, turn != self.turn + 1
-        if not any(others) or not self.step.reply.fields:  # a step without effects may have executed a function
+        if not any(others) or not self.step.reply.fields or self.step.ran_function:
             return False
 
         known = len(self.compared)

@@ -73,6 +73,7 @@ class Step:
         self.restart: Restart | None = None
         self.replayed = False  # the code has matched the journal
         self.repeated = False  # the step has been taken before, and has printed its output then
+        self.ran_function = False  # it has executed a function of ctx.run, so it must not be repeated
         self.abandoned = False  # an abort has taken its place
         self._applied = self.journal.first  # the number of entries
         self._resumed_from: tuple[bytes, Object | None, int] | None = None
@@ -104,7 +105,7 @@ class Step:
     def suspend(self) -> None:
         """Forgets what belongs to the finished step."""
         self.request, self._resumed_from, self.reply.fields, self.execution.registered = {}, None, {}, []
-        self.reply.enabled = self.journal.live = self.repeated = False
+        self.reply.enabled = self.journal.live = self.repeated = self.ran_function = False
         self.journal.asker, self.journal.leftover = self.asker, None
         self.execution.scheduler.moved.clear()
 
@@ -392,6 +393,7 @@ class Step:
         args, kwargs = waiting.arguments()
         variables = self.execution.sites and shared.snapshot_captured(function)
 
+        self.ran_function = True
         self.execution.in_run, self.reply.enabled = True, False
         token = _guard.active.set(None)
         try:

@@ -15,7 +15,7 @@ import pytest
 from conftest import app_of
 from processes import answer, frame
 
-from postrider import _cache, _checksums, _json, _program, _server, _step
+from postrider import Failure, _cache, _checksums, _json, _program, _server, _step
 
 LOCK, VARIABLE, LOCAL = threading.Lock(), contextvars.ContextVar("variable"), threading.local()
 SETTINGS, ACTIVE = {}, []
@@ -324,6 +324,30 @@ def test_shared_state_that_no_scan_finds_reaches_no_tool(in_loop, lead, cache, c
     assert (a.error, b.error) == (None, None)
     assert "second" not in str(a.calls) and "first" not in str(b.calls)
     assert capsys.readouterr().err.count("no longer cached") == 1
+
+
+def test_a_function_runs_once_after_another_branch_has_failed(cache):
+    executed = io.StringIO()  # a list would count as shared state, and prevent caching
+
+    async def fail(ctx):
+        await ctx.call("act")
+        raise Failure("refused")
+
+    async def read(ctx):
+        await ctx.call("act")
+        for i in range(40):
+            await ctx.run(executed.write, f"{ctx.run_name}{i} ")
+
+    async def flow(ctx):
+        await ctx.gather(fail(ctx), read(ctx))
+
+    app = app_of(flow)
+    runs = [Run(app, cache, name) for name in "ab"]
+    for run in runs:
+        run.request["features"].append("withdraw")
+    for run in runs * 44:
+        assert run.step().error is None
+    assert executed.getvalue().split() == [f"{name}{i}" for i in range(40) for name in "ab"]
 
 
 def test_interleaved_runs_replay_few_entries(cache, replayed):

@@ -23,7 +23,7 @@ export class Slot {
      * shared state, so each call site is compared with a full replay, once for each way in which others have run.
      * @param {Step} step
      */
-    needsComparison({ agent, start, reply, execution, lifecycle }: Step): boolean;
+    needsComparison({ agent, start, reply, execution, lifecycle, ranFunction }: Step): boolean;
     #private;
 }
 export class Cache {
