@@ -123,12 +123,25 @@ func showRun(t *testing.T, bin, db string) (r shownRun) {
 	return r
 }
 
-// awaitReady waits until every readiness check at addr is ok. The broker drops messages published before the process subscribes.
-func awaitReady(t testing.TB, addr string) {
+// awaitReady waits until every readiness check at addr is ok, except those that may be degraded. The broker drops
+// messages published before the process subscribes.
+func awaitReady(t testing.TB, addr string, mayBeDegraded ...string) {
 	t.Helper()
 	testkit.Eventually(t, addr+" is ready and subscribed", func() bool {
 		code, body, err := testkit.Fetch(t.Context(), "http://"+addr+"/readyz")
-		return err == nil && code == http.StatusOK && !bytes.Contains(body, []byte(`"degraded"`))
+		var ready struct {
+			Checks []struct{ Name, Status string }
+		}
+		if err != nil || code != http.StatusOK || json.Unmarshal(body, &ready) != nil {
+			return false
+		}
+
+		for _, c := range ready.Checks {
+			if c.Status != "ok" && !slices.Contains(mayBeDegraded, c.Name) {
+				return false
+			}
+		}
+		return true
 	})
 }
 

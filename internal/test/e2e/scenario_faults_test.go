@@ -140,7 +140,11 @@ func startScenario(t *testing.T, o scenarioOptions) *scenario {
 	s.app = filepath.Join(t.TempDir(), "pumphouse.py")
 	s.writeApp("wide")
 	s.fold = newFleet(t, &contractBroker{url: s.fleetBroker.addr}).fold().start()
-	s.node = s.newNode().start()
+
+	// Calls wait for the node's state at the broker, so the first poll of the meter may expire.
+	s.node = s.newNode()
+	s.startNode()
+	awaitReady(t, s.node.http, "failures")
 
 	s.await("the heaters are set", s.devices.turnDials)
 	s.await("the gateway works before any fault", func() error { return s.check(afterFaults) })
