@@ -9,6 +9,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -65,6 +66,10 @@ func (p *project) recordedSteps(version string) (requests []string) {
 	return requests
 }
 
+// schedulingFrame matches the frames of a JavaScript stack, in JSON, that depend on how Node.js has reached a microtask.
+// One of its own can also push an async frame past the limit of ten.
+var schedulingFrame = regexp.MustCompile(`\\n +at (async |[\w.]+ \(node:internal/)[^\\"]*`)
+
 // answer returns the replies of a new process of the app generated, by request.
 func (p *project) answer(requests []string, env ...string) map[string]string {
 	ctx, cancel := context.WithTimeout(p.t.Context(), testkit.Timeout)
@@ -83,9 +88,11 @@ func (p *project) answer(requests []string, env ...string) map[string]string {
 	replies, lines := map[string]string{}, bufio.NewReader(stdout)
 	for _, request := range requests {
 		_, _ = io.WriteString(stdin, request) // if this fails, so does the read
-		if replies[request], err = lines.ReadString('\n'); err != nil {
+		reply, err := lines.ReadString('\n')
+		if err != nil {
 			p.t.Fatalf("read the reply to %s: %v\n%s", request, err, &stderr)
 		}
+		replies[request] = schedulingFrame.ReplaceAllString(reply, "")
 	}
 	return replies
 }
