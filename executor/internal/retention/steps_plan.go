@@ -25,7 +25,7 @@ type prunePlan struct {
 }
 
 // stepBranchQuery finds the branch that holds step ?2 of the lineage ending in branch ?1. It selects that branch, its
-// last step in the lineage, its successor (0 for the live branch) and the LSN up to which both queues have shipped.
+// last step in the lineage and its successor (0 for the live branch).
 const stepBranchQuery = `WITH RECURSIVE up (id, parent, fork_step, last, child, n) AS (
 		SELECT id, parent, fork_step, head_step, 0, 0
 		FROM branch
@@ -36,19 +36,15 @@ const stepBranchQuery = `WITH RECURSIVE up (id, parent, fork_step, last, child, 
 		JOIN branch p ON p.id = u.parent
 		WHERE u.fork_step >= ?2
 	)
-	SELECT b.id, u.last, u.child, min(b.shipped, COALESCE(q.shipped, b.shipped))
-	FROM up u
-	JOIN branch b ON b.id = u.id
-	LEFT JOIN device_queue q ON q.id = b.id AND q.shipped < q.exportable
-	ORDER BY u.n DESC LIMIT 1`
+	SELECT id, last, child FROM up ORDER BY n DESC LIMIT 1`
 
 // plan decides how far run.oldest can advance in one round, at most to the next branch, and which rows that frees. If
 // abandoned branches fork in that range, it plans only their truncation. old is the highest checkpoint ID that is old
 // enough.
 func (p *prunePlan) plan(ctx context.Context, store *sqlite.Store, old int64) error {
 	p.to = p.oldest
-	var branch, last, child, shipped int64
-	err := store.Get(ctx, stepBranchQuery, []any{p.live, p.oldest}, &branch, &last, &child, &shipped)
+	var branch, last, child int64
+	err := store.Get(ctx, stepBranchQuery, []any{p.live, p.oldest}, &branch, &last, &child)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil // the run was removed meanwhile
 	}
@@ -62,7 +58,7 @@ func (p *prunePlan) plan(ctx context.Context, store *sqlite.Store, old int64) er
 	}
 
 	var first checkpoint // the first step to keep
-	n := slices.IndexFunc(own, func(c checkpoint) bool { return c.step >= p.limit || c.id > old || c.lsn > shipped })
+	n := slices.IndexFunc(own, func(c checkpoint) bool { return c.step >= p.limit || c.id > old })
 	switch {
 	case n >= 0:
 		first = own[n]
@@ -98,7 +94,7 @@ func (p *prunePlan) plan(ctx context.Context, store *sqlite.Store, old int64) er
 // stepAfter lists the step of the live lineage that follows step last. The list is empty if the run was removed.
 func (p *prunePlan) stepAfter(ctx context.Context, store *sqlite.Store, last int64) ([]checkpoint, error) {
 	var holder int64 // not always the child: a branch that a restore opened may have no steps
-	err := store.Get(ctx, stepBranchQuery, []any{p.live, last + 1}, &holder, new(int64), new(int64), new(int64))
+	err := store.Get(ctx, stepBranchQuery, []any{p.live, last + 1}, &holder, new(int64), new(int64))
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil, nil
 	}
@@ -166,15 +162,40 @@ func (p *prunePlan) apply(ctx context.Context, tx *sqlite.Tx) error {
 	return nil
 }
 
+// queueOldestState queues the oldest checkpoint of a run and its bases one by one, because no walk leads to them.
+func queueOldestState(ctx context.Context, tx *sqlite.Tx, run, live, oldest int64) error {
+	var branch, last, child int64
+	err := tx.Get(ctx, stepBranchQuery, []any{live, oldest}, &branch, &last, &child)
+	if err != nil {
+		return err
+	}
+	own, err := ownSteps(ctx, tx, branch, oldest, oldest)
+	if err != nil || len(own) == 0 {
+		return err
+	}
+
+	bases, err := stateBases(ctx, tx, own[0].id)
+	if err != nil {
+		return err
+	}
+	for _, c := range bases {
+		if err := (pendingDelete{run: run, kind: kindSteps, row: c.id, low: c.step - 1}).queue(ctx, tx); err != nil {
+			return err
+		}
+	}
+
+	return nil
+}
+
 // checkpoint is the position of a row of table checkpoint.
-type checkpoint struct{ id, step, lsn int64 }
+type checkpoint struct{ id, step int64 }
 
 // ownStepsQuery lists steps ?2 to ?3 of branch ?1.
-var ownStepsQuery = "SELECT c.id, c.step, c.lsn FROM " + chain.Steps.Range("?1", "?2 - 1", "?3") + "ORDER BY c.step"
+var ownStepsQuery = "SELECT c.id, c.step FROM " + chain.Steps.Range("?1", "?2 - 1", "?3") + "ORDER BY c.step"
 
 func ownSteps(ctx context.Context, from sqlite.Querier, branch, first, last int64) ([]checkpoint, error) {
 	return sqlite.All(ctx, from, "list old steps", ownStepsQuery, []any{branch, first, last},
-		func(c *checkpoint) []any { return []any{&c.id, &c.step, &c.lsn} })
+		func(c *checkpoint) []any { return []any{&c.id, &c.step} })
 }
 
 // stateBases lists a checkpoint and the bases of its state, newest first.

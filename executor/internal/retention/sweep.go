@@ -74,31 +74,6 @@ func queueRun(ctx context.Context, tx *sqlite.Tx, run, live, oldest int64) error
 	return nil
 }
 
-// queueOldestState queues the oldest checkpoint of a run and its bases one by one, because no walk leads to them.
-func queueOldestState(ctx context.Context, tx *sqlite.Tx, run, live, oldest int64) error {
-	var branch, last, child, shipped int64
-	err := tx.Get(ctx, stepBranchQuery, []any{live, oldest}, &branch, &last, &child, &shipped)
-	if err != nil {
-		return err
-	}
-	own, err := ownSteps(ctx, tx, branch, oldest, oldest)
-	if err != nil || len(own) == 0 {
-		return err
-	}
-
-	bases, err := stateBases(ctx, tx, own[0].id)
-	if err != nil {
-		return err
-	}
-	for _, c := range bases {
-		if err := (pendingDelete{run: run, kind: kindSteps, row: c.id, low: c.step - 1}).queue(ctx, tx); err != nil {
-			return err
-		}
-	}
-
-	return nil
-}
-
 // sweepAll executes one batch of pending deletes. An entry whose rows are on or next to a damaged page cannot be
 // executed, and is skipped until the next pass.
 func (c *Cleaner) sweepAll(ctx context.Context) (more bool, err error) {
