@@ -16,6 +16,7 @@ type connection struct {
 	tx   *Tx // caches the statements prepared on conn
 
 	walBuffer *walBuffer
+	pageSize  int64
 }
 
 // close closes the connection, which rolls back any open transaction.
@@ -56,9 +57,9 @@ func (w *writer) connect(ctx context.Context) (l connection, err error) {
 		return l, err
 	}
 	var mode string
-	var synchronous, keys, pageSize int
+	var synchronous, keys int
 	err = l.conn.QueryRowContext(ctx, `SELECT (SELECT journal_mode FROM pragma_journal_mode), (SELECT synchronous FROM pragma_synchronous),
-		(SELECT foreign_keys FROM pragma_foreign_keys), (SELECT page_size FROM pragma_page_size)`).Scan(&mode, &synchronous, &keys, &pageSize)
+		(SELECT foreign_keys FROM pragma_foreign_keys), (SELECT page_size FROM pragma_page_size)`).Scan(&mode, &synchronous, &keys, &l.pageSize)
 	if err != nil {
 		return l, err
 	}
@@ -68,7 +69,10 @@ func (w *writer) connect(ctx context.Context) (l connection, err error) {
 	}
 	// From here on, writer.begin does its own waiting. SQLite's busy handler sleeps for up to 100 ms at a time, which starves
 	// another process that writes while a node is busy, and Close cannot interrupt it.
-	if _, err = l.conn.ExecContext(ctx, fmt.Sprint("PRAGMA busy_timeout = 0; PRAGMA wal_autocheckpoint = ", checkpointBytes/pageSize)); err != nil {
+	if _, err = l.conn.ExecContext(ctx, "PRAGMA busy_timeout = 0"); err != nil {
+		return l, err
+	}
+	if err = l.applyWALLimit(ctx, w.walLimit.Load()); err != nil {
 		return l, err
 	}
 	l.tx = &Tx{conn: l.conn, stmts: map[string]*sql.Stmt{}, execs: map[string]driver.Stmt{}, beforeStatement: w.o.BeforeStatement}

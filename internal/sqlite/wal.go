@@ -3,6 +3,7 @@ package sqlite
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -13,11 +14,42 @@ import (
 	lib "modernc.org/sqlite/lib"
 )
 
+// The writer keeps the WAL within a limit. From a third of the limit, it uses a pause for a checkpoint. At two thirds,
+// SQLite starts its own, which leaves a third for a large transaction. Above the limit, the writer truncates the file.
 const (
-	pauseCheckpointBytes = 2 << 20 // pages in the WAL from which the writer uses a pause for a checkpoint
-	checkpointBytes      = 4 << 20 // pages in the WAL at which SQLite starts its own checkpoint
-	walLimit             = 6 << 20 // size above which the writer truncates the WAL; checkpointBytes plus a large transaction
+	walLimit    = 6 << 20 // unless LimitWAL lowers it
+	minWALLimit = 96 << 10
 )
+
+// LimitWAL sets the size that the WAL file normally stays within, and returns the effective limit, which is between
+// 96 KiB and the default of 6 MiB. A larger file is truncated in the background. A large transaction or a long read can
+// exceed the limit. LimitWAL is safe for concurrent use and does not block.
+func (s *Store) LimitWAL(bytes int64) int64 {
+	bytes = min(max(bytes, minWALLimit), walLimit)
+	if w := s.writer; w != nil && w.walLimit.Swap(bytes) != bytes {
+		select {
+		case w.walLimitChanged <- struct{}{}:
+		default:
+		}
+	}
+	return bytes
+}
+
+// applyWALLimit sets the threshold of SQLite's automatic checkpoint.
+func (l *connection) applyWALLimit(ctx context.Context, limit int64) error {
+	_, err := l.conn.ExecContext(ctx, fmt.Sprint("PRAGMA wal_autocheckpoint = ", limit*2/3/l.pageSize))
+	return err
+}
+
+// adoptWALLimit acts on a call of LimitWAL.
+func (w *writer) adoptWALLimit() {
+	if err := w.applyWALLimit(context.Background(), w.walLimit.Load()); err != nil {
+		w.log.Warn("cannot set the checkpoint threshold", "err", err)
+	}
+
+	w.nextWALCheck = time.Time{}
+	w.truncateWAL()
+}
 
 // walCheckInterval is how often the writer checks the size of the WAL. Checking on every commit would slow fsync down:
 // after a stat, Linux stores new timestamps with the file's next write.
@@ -39,7 +71,7 @@ func (w *writer) checkpointInPause() {
 	}
 }
 
-// truncateWAL empties a WAL that has outgrown walLimit. SQLite's automatic checkpoint never waits, so with constantly
+// truncateWAL empties a WAL that has outgrown its limit. SQLite's automatic checkpoint never waits, so with constantly
 // overlapping readers the WAL would never restart. This checkpoint blocks writers for up to 50 ms until the current
 // readers finish; new readers do not need the WAL meanwhile. It backs off while a long-running reader blocks it. It runs
 // after the group's writes have returned.
@@ -50,20 +82,24 @@ func (w *writer) truncateWAL() {
 	}
 	w.nextWALCheck = now.Add(walCheckInterval)
 	fi, err := os.Stat(w.path + "-wal") // stat opens no descriptor, so it releases no locks
-	if err != nil || fi.Size() <= walLimit {
+	if err != nil || fi.Size() <= w.walLimit.Load() {
 		return
 	}
-	err = w.exec("PRAGMA busy_timeout = 50")
-	if err == nil {
-		err = errors.Join(w.checkpoint(context.Background()), w.exec("PRAGMA busy_timeout = 0"))
-	}
-	if err == nil {
+	if err := w.checkpointAfterReaders(); err == nil {
 		w.truncateFailures = 0
 	} else {
 		w.nextWALCheck = time.Now().Add(truncateBackoff.Limit(w.truncateFailures))
 		w.truncateFailures++
 		w.log.Debug("cannot truncate the WAL; will retry", "bytes", fi.Size(), "err", err)
 	}
+}
+
+// checkpointAfterReaders is like checkpoint, but waits up to 50 ms for the current readers.
+func (w *writer) checkpointAfterReaders() error {
+	if err := w.exec("PRAGMA busy_timeout = 50"); err != nil {
+		return err
+	}
+	return errors.Join(w.checkpoint(context.Background()), w.exec("PRAGMA busy_timeout = 0"))
 }
 
 var errWALInUse = errors.New("the WAL is in use by a reader or another process")

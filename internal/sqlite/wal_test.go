@@ -58,6 +58,7 @@ func TestWriterCheckpointsInAPause(t *testing.T) {
 			}
 			return fi.Size()
 		}
+		const pauseCheckpointBytes = walLimit / 3
 		empty := sizeAfter(0, time.Minute)
 		if size := sizeAfter(pauseCheckpointBytes/2, time.Minute); size != empty {
 			t.Errorf("a short WAL was checkpointed: the file grew from %d to %d bytes", empty, size)

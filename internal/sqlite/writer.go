@@ -87,6 +87,9 @@ type writer struct {
 	nextWALCheck     time.Time
 	truncateFailures int // consecutive failed attempts to truncate the WAL
 
+	walLimit        atomic.Int64 // see Store.LimitWAL
+	walLimitChanged chan struct{}
+
 	commitTook  time.Duration // by the last COMMIT
 	held        time.Duration // spent waiting for successors since the last gap
 	noHoldUntil time.Time
@@ -125,6 +128,8 @@ func newWriter(ctx context.Context, path string, clock *clock, o Options) (*writ
 		}),
 	}
 	w.notices = noticeLog{log: w.log, history: map[string]*noticeHistory{}}
+	w.walLimit.Store(walLimit)
+	w.walLimitChanged = make(chan struct{}, 1)
 	l, err := w.connect(ctx)
 	if err != nil {
 		return nil, err
@@ -216,6 +221,8 @@ func (w *writer) loop() {
 			return
 		case <-pause.C:
 			w.checkpointInPause()
+		case <-w.walLimitChanged:
+			w.adoptWALLimit()
 		case r := <-w.queue:
 			now := w.o.Clocks.Wall()
 			w.groupStarted.Store(&now)
@@ -224,7 +231,7 @@ func (w *writer) loop() {
 			w.truncateWAL()
 			w.groupStarted.Store(nil)
 			w.leaveGap()
-			if pause.Stop(); w.walBuffer.offset >= pauseCheckpointBytes {
+			if pause.Stop(); w.walBuffer.offset >= w.walLimit.Load()/3 {
 				pause.Reset(writeGap)
 			}
 		}
