@@ -381,8 +381,8 @@ func TestRunStaysUntilItsDeviceMessagesAreSent(t *testing.T) {
 	m.age()
 
 	m.check()
-	if oldest := m.value("SELECT oldest FROM run"); oldest != "1" {
-		t.Errorf("the oldest step is %q, want the one with the pending messages", oldest)
+	if oldest := m.value("SELECT oldest FROM run"); oldest != "5" {
+		t.Errorf("the oldest step is %q, want 5: pending messages keep no step", oldest)
 	}
 	_, err := admin.RemoveRun(t.Context(), m.store, "d", "r", "")
 	if want := "conflict: run r cannot be removed: 2 of its records are not shipped yet"; fmt.Sprint(err) != want {

@@ -119,6 +119,7 @@ func (j *pipeline) step(run string, events int, others ...string) {
 const (
 	aMessage = `, "messages": [{"topic": "lamp", "text": "on"}]`
 	aCommand = `, "commands": [{"agent": "b@n2", "run": "x", "type": "t"}]`
+	aTimer   = `, "cancel": ["t"], "commands": [{"id": "t", "type": "t", "in": "1h"}]`
 )
 
 // rewindTo rewinds a run.
@@ -264,8 +265,8 @@ func (j *pipeline) dumpFold(f *fold.Fold) string {
 	return text
 }
 
-// After any mix of steps, rewinds, resends, lost sessions, detected rollbacks and restores, and with any order and
-// duplication of records, the fold matches the node once all records have arrived.
+// After any mix of steps, rewinds, pruning, resends, lost sessions, detected rollbacks and restores, and with any order
+// and duplication of records, the fold matches the node once all records have arrived.
 func TestNodeAndFoldAgree(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t1 *rapid.T) {
@@ -290,7 +291,7 @@ func TestNodeAndFoldAgree(t *testing.T) {
 		some := func(t *rapid.T, what string, least, most int) int { return rapid.IntRange(least, most).Draw(t, what) }
 		run := func(t *rapid.T) string { return rapid.SampledFrom([]string{"r1", "r2"}).Draw(t, "run") }
 		step := func(t *rapid.T) {
-			j.step(run(t), some(t, "events", 0, 3), rapid.SampledFrom([]string{"", aMessage, aCommand}).Draw(t, "other"))
+			j.step(run(t), some(t, "events", 0, 3), rapid.SampledFrom([]string{"", aMessage, aCommand, aTimer}).Draw(t, "other"))
 		}
 		t1.Repeat(map[string]func(*rapid.T){
 			"step":       step,
@@ -325,6 +326,10 @@ func TestNodeAndFoldAgree(t *testing.T) {
 				j.o.KeepSteps = int64(some(t, "kept steps", 1, 4))
 				j.runRetention()
 			},
+			"interrupt retention": func(t *rapid.T) {
+				j.o.KeepSteps = 1
+				j.runBatches(some(t, "batches", 3, 14))
+			},
 			"crash":  func(*rapid.T) { j.crash(t, func() error { return nil }) },
 			"backup": func(*rapid.T) { j.takeBackup(t) },
 			"restore": func(*rapid.T) {
@@ -351,6 +356,8 @@ func TestNodeAndFoldAgree(t *testing.T) {
 		j.ship()
 		j.apply(f, j.arrived[taken:])
 		j.mustAgree(f)
+		j.runRetention()
+		j.checkStructure()
 
 		again := j.openFold(t)
 		defer again.Close()

@@ -43,6 +43,17 @@ func (n *node) runRetention() {
 	}
 }
 
+// runBatches starts a pass of retention, and abandons it after count batches.
+func (n *node) runBatches(count int) {
+	n.t.Helper()
+	n.resetCleaner()
+	for range count {
+		if _, err := n.cleaner.RunBatch(context.Background()); err != nil {
+			n.t.Fatalf("retention: %v", err)
+		}
+	}
+}
+
 // ackPending acknowledges at most count pending records. Record i becomes a dead letter if dies(i) is true.
 func (n *node) ackPending(count int, dies func(i int) bool) []outbox.Item {
 	n.t.Helper()
@@ -146,14 +157,9 @@ func (k *retentionModel) pass(days int) {
 		k.forward(day)
 	}
 	for _, run := range retentionRuns {
-		places, steps := k.lineage(run)
-		shipped := map[string]int64{}
-		for _, b := range k.all.show(run).Branches {
-			shipped[b.Branch] = b.Shipped
-		}
-		for i, p := range places[k.oldest[run]:] {
-			s := steps[k.oldest[run]+int64(i)]
-			if at := k.steps[p]; p.n > int64(len(places))-1-max(1, k.some.o.KeepSteps) || at < 0 || k.now-at < k.some.o.KeepFor || s.LSN > shipped[s.Branch] {
+		places, _ := k.lineage(run)
+		for _, p := range places[k.oldest[run]:] {
+			if at := k.steps[p]; p.n > int64(len(places))-1-max(1, k.some.o.KeepSteps) || at < 0 || k.now-at < k.some.o.KeepFor {
 				k.oldest[run] = p.n
 				break
 			}
@@ -318,6 +324,10 @@ func (k *retentionModel) checkFullCleanup() {
 	}
 }
 
+const partlyShippedPrunedStep = `SELECT b.id FROM branch b JOIN run r ON r.id = b.run
+	JOIN outbox o ON o.branch = b.id AND o.lsn = b.shipped JOIN outbox n ON n.prev_id = o.id
+	WHERE n.lsn <= b.exportable AND n.step = o.step AND n.step < r.oldest`
+
 // After any mix of steps, shipping, rewinds, restores, clock changes and interrupted retention passes, the retained data
 // matches a node that keeps everything, and expired data is deleted.
 func TestRetentionAgreesWithItsModel(t *testing.T) {
@@ -384,7 +394,8 @@ func TestRetentionAgreesWithItsModel(t *testing.T) {
 			},
 			"restore in place": func(t *rapid.T) {
 				// This is a precondition: rapid's Skip draws another action, and does not skip the test.
-				if k.some.value("SELECT id FROM branch WHERE gone_lsn = shipped AND gone_lsn > 0 AND shipped < exportable") != "" {
+				if k.some.value("SELECT id FROM branch WHERE gone_lsn = shipped AND gone_lsn > 0 AND shipped < exportable") != "" ||
+					k.some.value(partlyShippedPrunedStep) != "" {
 					t.Skip("the two nodes may fork at different LSNs; see TestRestoreForksInsideAStepWhoseStartIsDeleted")
 				}
 				before := map[string][]position{}
@@ -406,12 +417,7 @@ func TestRetentionAgreesWithItsModel(t *testing.T) {
 			"time passes": func(t *rapid.T) { k.pass(rapid.IntRange(0, 3).Draw(t, "days")) },
 			"clock jumps": func(*rapid.T) { k.machine.ShiftWall(1000 * day) },
 			"kill in a pass": func(t2 *rapid.T) {
-				k.some.resetCleaner()
-				for range rapid.IntRange(0, 12).Draw(t2, "batches") {
-					if _, err := k.some.cleaner.RunBatch(context.Background()); err != nil {
-						t2.Fatal(err)
-					}
-				}
+				k.some.runBatches(rapid.IntRange(0, 12).Draw(t2, "batches"))
 				k.some.restart(t, agents, k.some.o)
 				k.pass(0)
 			},

@@ -84,6 +84,8 @@ func (j *pipeline) restoreFrom(t *testing.T, file string) (out sqlite.Restored) 
 	return out
 }
 
+const keptSteps = "checkpoint c JOIN branch b ON b.id = c.branch JOIN run r ON r.id = b.run AND c.step BETWEEN r.oldest AND b.head_step"
+
 // structureFaults select the rows that break an invariant of tables branch, checkpoint and outbox, or refer to a step that
 // does not exist. They allow for what retention deletes.
 var structureFaults = map[string]string{
@@ -92,7 +94,7 @@ var structureFaults = map[string]string{
 		OR o.prevlsn <> iif(p.kind = 1, p.lsn, p.prevlsn)
 		OR o.bytes - iif(o.prev_id IS NULL, 0, p.bytes) <> length(o.data) + octet_length(o.type) + COALESCE(octet_length(o.topic), 0)
 			+ COALESCE(octet_length(o.attributes), 0) + COALESCE(octet_length(o.subject), 0)`,
-	"orphaned record": "SELECT id FROM outbox WHERE branch NOT IN (SELECT id FROM branch)",
+	"orphaned record": "SELECT id FROM outbox WHERE branch NOT IN (SELECT id FROM branch) AND NOT EXISTS (SELECT 1 FROM remains WHERE what = 3)",
 	"branch tail": `SELECT b.id FROM branch b JOIN outbox o ON o.id = b.tail_id
 		WHERE o.branch <> b.id OR o.lsn <> b.head_lsn OR o.bytes <> b.head_bytes OR b.event_lsn <> iif(o.kind = 1, o.lsn, o.prevlsn)`,
 	"backlog": `SELECT b.id FROM branch b WHERE b.shipped < b.exportable AND (b.exportable - b.shipped, b.export_bytes) IS NOT
@@ -101,13 +103,19 @@ var structureFaults = map[string]string{
 		WHERE p.gen >= b.gen OR p.id >= b.id OR CAST(o.data AS TEXT) IS NOT json_object('parent', p.ulid, 'fork_step', b.fork_step, 'fork_lsn', b.fork_lsn, 'reason', b.reason)
 		OR o.prevlsn <> (SELECT iif(kind = 1, lsn, prevlsn) FROM outbox WHERE branch = p.id AND lsn = b.fork_lsn)
 		OR b.exportable > b.fork_lsn AND p.exportable <> b.fork_lsn`,
-	"step chain": `SELECT c.id FROM checkpoint c LEFT JOIN branch b ON b.id = c.branch LEFT JOIN checkpoint p ON p.id = c.prev_id
-		WHERE b.id IS NULL OR (c.prev_id IS NULL) <> (c.step = b.fork_step + (b.parent IS NOT NULL)) OR p.branch <> c.branch OR p.step <> c.step - 1`,
-	"step position": `SELECT c.id FROM checkpoint c JOIN outbox o ON o.branch = c.branch AND o.lsn = c.lsn
+	"step chain": `SELECT c.id FROM ` + keptSteps + ` LEFT JOIN checkpoint p ON p.id = c.prev_id
+		WHERE (c.step > r.oldest OR c.prev_id IS NOT NULL) AND (c.prev_id IS NULL) <> (c.step = b.fork_step + (b.parent IS NOT NULL))
+		OR p.branch <> c.branch OR p.step <> c.step - 1`,
+	"step position": `SELECT c.id FROM ` + keptSteps + ` JOIN outbox o ON o.branch = c.branch AND o.lsn = c.lsn
 		WHERE c.bytes <> o.bytes OR c.event_lsn <> iif(o.kind = 1, o.lsn, o.prevlsn) OR o.step > c.step`,
+	"leaked step": `SELECT id FROM checkpoint WHERE id NOT IN (SELECT c.id FROM ` + keptSteps + `)
+		AND id NOT IN (SELECT base_id FROM checkpoint WHERE base_id IS NOT NULL) AND NOT EXISTS (SELECT 1 FROM remains WHERE what < 3)`,
+	"step of a record": "SELECT o.id FROM outbox o JOIN branch b ON b.id = o.branch WHERE o.step < b.fork_step",
 	"live head": `SELECT b.id FROM run r JOIN branch b ON b.id = r.live LEFT JOIN checkpoint c ON c.id = b.head_id
 		WHERE b.gen <> r.gens OR b.exportable <> b.head_lsn OR r.name <> '~node' AND c.step IS NOT b.head_step`,
-	"creating step":   "SELECT i.id FROM inbox i JOIN run r ON r.oldest = 0 JOIN branch b ON b.run = r.id AND b.id = i.created_branch WHERE i.created_step > b.head_step",
+	"creating step": "SELECT i.id FROM inbox i JOIN run r ON r.oldest = 0 JOIN branch b ON b.run = r.id AND b.id = i.created_branch WHERE i.created_step > b.head_step",
+	"timer": `SELECT i.id FROM inbox i JOIN branch b ON b.id = i.created_branch
+		WHERE COALESCE(consumed_branch, cancelled_branch, ended_us) IS NULL AND i.created_step NOT BETWEEN b.fork_step + 1 AND b.head_step`,
 	"creating branch": "SELECT id FROM inbox WHERE created_branch NOT IN (SELECT id FROM branch) UNION ALL SELECT id FROM outbox WHERE creator_branch NOT IN (SELECT id FROM branch)",
 	"consuming step": `SELECT id FROM inbox i WHERE consumed_branch IS NOT NULL AND outcome IS NULL
 		AND NOT EXISTS (SELECT 1 FROM checkpoint c WHERE c.branch = consumed_branch AND c.step = consumed_step AND c.input = i.id)`,

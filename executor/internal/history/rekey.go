@@ -32,6 +32,10 @@ import (
 // rest, because a rewind to an earlier step would have withheld it. None of them has shipped a record. Each is replaced
 // by a new branch with the same steps, because its postrider.branch.opened names its parent and fork LSN. The history
 // thus keeps its shape, including abandoned steps. Checkpoints keep their row IDs and step numbers.
+//
+// Retention may have pruned the steps of pending records. The timers, commands and calls of such steps move too. A pruned
+// checkpoint that still exists, as a base or a pending delete, keeps its old branch together with its inputs, because it
+// is found only by its row ID.
 
 // Rekey is like ForkAll, but forks each run before its first unshipped record whose key may have been used already. It
 // returns the number of pending records that got a new key. If ctx ends, it fails.
@@ -56,6 +60,9 @@ func rekeyRun(
 	}
 
 	c := cut{lsn: lsn, shift: int64(1 + len(first)), replaced: map[int64]int64{}}
+	if err := tx.Get(ctx, "SELECT oldest FROM run WHERE id = ?", []any{live.run}, &c.oldest); err != nil {
+		return 0, fmt.Errorf("read the oldest step: %w", err)
+	}
 	if err := c.split(ctx, tx, split, reason, first); err != nil {
 		return 0, err
 	}
@@ -112,8 +119,8 @@ func lastSafeLSN(ctx context.Context, tx *sqlite.Tx, b *branchRow) (int64, error
 		opening++
 	}
 
-	// If retention has deleted the last shipped record, the cut may divide a step. The step then moves with its other
-	// records.
+	// If retention has deleted the last shipped record or its step, the cut may divide that step. The step then moves
+	// with its other records.
 	step, err := outbox.ShippedStep(ctx, tx, b.Branch)
 	if err != nil {
 		return 0, err
@@ -131,6 +138,7 @@ func lastSafeLSN(ctx context.Context, tx *sqlite.Tx, b *branchRow) (int64, error
 type cut struct {
 	lsn      int64           // the last LSN that keeps its key
 	shift    int64           // number of records inserted after it
+	oldest   int64           // run.oldest
 	replaced map[int64]int64 // new branch.id by old
 }
 
@@ -144,19 +152,34 @@ var lastKeptStepQuery = `SELECT c.step - 1, ` + chain.Steps.Previous() + `
 	ORDER BY c.step
 	LIMIT 1`
 
-// split ends branch b at the cut, and moves the rest to a new child branch.
-func (c *cut) split(ctx context.Context, tx *sqlite.Tx, b *branchRow, reason string, first []record.Record) error {
-	// The branch's last kept step is the newest that ends at or before the cut. The walk finds the step after it.
-	step, checkpoint := b.headStep, b.headID
-	err := tx.Get(ctx, lastKeptStepQuery, []any{b.headID, b.Branch, c.lsn}, &step, &checkpoint)
-	if err != nil && !errors.Is(err, sql.ErrNoRows) {
-		return fmt.Errorf("find the step at LSN %d of branch %d: %w", c.lsn, b.Branch, err)
+// lastKeptStep returns the newest step of b that is known to end at or before the cut, and its checkpoint, which may be 0
+// if the step is pruned. nextStep is the step of the record after the cut.
+func (c *cut) lastKeptStep(
+	ctx context.Context, tx *sqlite.Tx, b *branchRow, nextStep int64,
+) (step, checkpoint int64, err error) {
+	if nextStep < c.oldest {
+		return max(b.forkStep, nextStep-1), 0, nil
 	}
 
+	step, checkpoint = b.headStep, b.headID
+	err = tx.Get(ctx, lastKeptStepQuery, []any{b.headID, b.Branch, c.lsn}, &step, &checkpoint)
+	if err != nil && !errors.Is(err, sql.ErrNoRows) {
+		return 0, 0, fmt.Errorf("find the step at LSN %d of branch %d: %w", c.lsn, b.Branch, err)
+	}
+	return step, checkpoint, nil
+}
+
+// split ends branch b at the cut, and moves the rest to a new child branch.
+func (c *cut) split(ctx context.Context, tx *sqlite.Tx, b *branchRow, reason string, first []record.Record) error {
 	next, err := outbox.RecordAt(ctx, tx, b.Branch, c.lsn+1)
 	if err != nil {
 		return err
 	}
+	step, checkpoint, err := c.lastKeptStep(ctx, tx, b, next.Step)
+	if err != nil {
+		return err
+	}
+
 	rest, err := c.move(ctx, tx, b, c.lsn, BranchStart{
 		Parent:   b.Branch,
 		Step:     step,
@@ -193,38 +216,55 @@ func (c *cut) split(ctx context.Context, tx *sqlite.Tx, b *branchRow, reason str
 
 // replace moves a descendant of the cut branch to a new branch. It leaves b without records and steps.
 func (c *cut) replace(ctx context.Context, tx *sqlite.Tx, b *branchRow) error {
+	at := BranchStart{Parent: c.replaced[b.parent], Step: b.forkStep, LSN: c.after(b.forkLSN), Reason: b.reason}
+	if at.Parent == 0 {
+		return fmt.Errorf("branch %d does not descend from the records after %d", b.Branch, c.lsn)
+	}
+
+	reopen := c.reopen
+	if b.LSN == b.forkLSN {
+		reopen = c.reopenEmpty
+	}
+	if err := reopen(ctx, tx, b, at); err != nil {
+		return fmt.Errorf("replace branch %d: %w", b.Branch, err)
+	}
+
+	_, _, err := tx.Exec(ctx, "UPDATE branch SET opened_us = (SELECT opened_us FROM branch WHERE id = ?) WHERE id = ?",
+		b.Branch, c.replaced[b.Branch])
+	if err != nil {
+		return fmt.Errorf("replace branch %d: %w", b.Branch, err)
+	}
+	return nil
+}
+
+// reopen moves all of b to a new branch, except for its postrider.branch.opened, which it deletes.
+func (c *cut) reopen(ctx context.Context, tx *sqlite.Tx, b *branchRow, at BranchStart) error {
 	opened, err := outbox.RecordAt(ctx, tx, b.Branch, b.forkLSN+1)
 	if err != nil {
 		return err
 	}
 
-	at := BranchStart{
-		Parent:   c.replaced[b.parent],
-		Step:     b.forkStep,
-		LSN:      c.after(b.forkLSN),
-		EventLSN: c.after(opened.PrevLSN),
-		Reason:   b.reason,
-	}
-	if at.Parent == 0 {
-		return fmt.Errorf("branch %d does not descend from the records after %d", b.Branch, c.lsn)
-	}
-
+	at.EventLSN = c.after(opened.PrevLSN)
 	rest, err := c.move(ctx, tx, b, b.forkLSN+1, at, nil)
 	if err != nil {
 		return err
 	}
 
-	_, _, err = tx.Exec(ctx, "DELETE FROM outbox WHERE id = ?", rest.TailID) // the old postrider.branch.opened
+	_, _, err = tx.Exec(ctx, "DELETE FROM outbox WHERE id = ?", rest.TailID)
+	return err
+}
+
+// reopenEmpty is reopen for an abandoned branch that retention has emptied. The new branch still shows that the commands
+// and calls of b's steps were undone.
+func (c *cut) reopenEmpty(ctx context.Context, tx *sqlite.Tx, b *branchRow, at BranchStart) error {
+	at.Run, at.Tenant, at.EventLSN = b.run, b.tenant, c.after(b.EventLSN)
+	head, err := OpenBranch(ctx, tx, at)
 	if err != nil {
-		return fmt.Errorf("replace branch %d: %w", b.Branch, err)
-	}
-	_, _, err = tx.Exec(ctx, "UPDATE branch SET opened_us = (SELECT opened_us FROM branch WHERE id = ?) WHERE id = ?",
-		b.Branch, c.replaced[b.Branch])
-	if err != nil {
-		return fmt.Errorf("replace branch %d: %w", b.Branch, err)
+		return err
 	}
 
-	return nil
+	c.replaced[b.Branch] = head.Branch
+	return c.moveSteps(ctx, tx, b, head.Branch, b.forkStep, 0)
 }
 
 // move opens a branch, and moves to it the records of b after lsn and the steps of b after the cut. It returns the head
@@ -266,18 +306,23 @@ func (c *cut) move(
 	return rest, nil
 }
 
-// stepReferences make the rows that refer to step ?3 of branch ?2 refer to branch ?1.
-var stepReferences = []string{
-	"UPDATE inbox SET created_branch = ?1 WHERE created_branch = ?2 AND created_step = ?3",
-	"UPDATE inbox SET cancelled_branch = ?1 WHERE cancelled_branch = ?2 AND cancelled_step = ?3",
-	"UPDATE outbox SET creator_branch = ?1 WHERE creator_branch = ?2 AND creator_step = ?3",
-	"UPDATE call SET branch = ?1 WHERE run = (SELECT run FROM branch WHERE id = ?1) AND step = ?3 AND branch = ?2",
+// effectReferences give branch ?1 the effects of the steps after ?3 of branch ?2. Those rows can outlive their steps.
+var effectReferences = []string{
+	"UPDATE inbox SET created_branch = ?1 WHERE created_branch = ?2 AND created_step > ?3",
+	"UPDATE outbox SET creator_branch = ?1 WHERE creator_branch = ?2 AND creator_step > ?3",
+	"UPDATE call SET branch = ?1 WHERE run = (SELECT run FROM branch WHERE id = ?1) AND step > ?3 AND branch = ?2",
 }
 
 // moveSteps moves the steps of b after forkStep to the branch to, newest first.
 func (c *cut) moveSteps(ctx context.Context, tx *sqlite.Tx, b *branchRow, to, forkStep, addedBytes int64) error {
-	id := b.headID
-	for step := b.headStep; step > forkStep; step-- {
+	for _, query := range effectReferences {
+		if _, _, err := tx.Exec(ctx, query, to, b.Branch, forkStep); err != nil {
+			return err
+		}
+	}
+
+	id, first := b.headID, max(forkStep+1, c.oldest)
+	for step := b.headStep; step >= first; step-- {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
@@ -299,7 +344,7 @@ func (c *cut) moveSteps(ctx context.Context, tx *sqlite.Tx, b *branchRow, to, fo
 				bytes = bytes + ?,
 				prev_id = iif(step > ?, prev_id, NULL)
 			WHERE id = ?`,
-			to, c.shift, c.after(eventLSN), addedBytes, forkStep+1, id)
+			to, c.shift, c.after(eventLSN), addedBytes, first, id)
 		if err != nil {
 			return err
 		}
@@ -310,10 +355,10 @@ func (c *cut) moveSteps(ctx context.Context, tx *sqlite.Tx, b *branchRow, to, fo
 		if err != nil {
 			return err
 		}
-		for _, query := range stepReferences {
-			if _, _, err := tx.Exec(ctx, query, to, b.Branch, step); err != nil {
-				return err
-			}
+		_, _, err = tx.Exec(ctx, "UPDATE inbox SET cancelled_branch = ? WHERE cancelled_branch = ? AND cancelled_step = ?",
+			to, b.Branch, step)
+		if err != nil {
+			return err
 		}
 
 		id = prev
