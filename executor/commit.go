@@ -76,14 +76,12 @@ func consumeInput(ctx context.Context, tx *sqlite.Tx, c *claim) error {
 func applyEffects(
 	ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan, cancelled int64,
 ) ([]record.Record, error) {
-	if err := inbox.CancelCommands(ctx, tx, c.run, c.head.Branch, c.step, plan.cancel); err != nil {
-		return nil, err
-	}
-	if err := inbox.FreeFiredTimers(ctx, tx, c.tenant, c.name, plan.freed); err != nil {
+	local, err := cancelCommands(ctx, tx, c, plan)
+	if err != nil {
 		return nil, err
 	}
 
-	records, err := deliverCommands(ctx, tx, c, plan)
+	records, err := deliverCommands(ctx, tx, c, plan, local)
 	if err != nil {
 		return nil, err
 	}
@@ -101,11 +99,41 @@ func applyEffects(
 	return append(records, callEvents...), nil
 }
 
-// deliverCommands stores the commands of plan.local as inputs. It returns the plan's records, followed by those of the
-// routed commands that can leave at once.
-func deliverCommands(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan) ([]record.Record, error) {
+// cancelCommands cancels the commands of plan.cancel and frees their IDs. It returns plan.local, prepared for delivery.
+func cancelCommands(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan) ([]inbox.Arrival, error) {
+	if len(plan.cancel) == 0 {
+		return plan.local, nil
+	}
+	if err := inbox.FreeFiredTimers(ctx, tx, c.tenant, c.name, plan.freed); err != nil {
+		return nil, err
+	}
+
+	unused := map[string]bool{} // of several commands with one ID, the first gets it
+	for _, id := range plan.cancel {
+		unused[id] = true
+	}
+
+	local := slices.Clone(plan.local) // the unit may run again
+	for i := range local {
+		a := &local[i]
+		if unused[a.CommandID] && a.Run == c.name && a.Agent == c.agent && !plan.endsRun() {
+			if err := inbox.CancelToRearm(ctx, tx, c.run, a); err != nil {
+				return nil, err
+			}
+		}
+		delete(unused, a.CommandID)
+	}
+
+	return local, inbox.CancelCommands(ctx, tx, c.run, c.head.Branch, c.step, plan.cancel)
+}
+
+// deliverCommands stores the local commands as inputs. It returns the plan's records, followed by those of the routed
+// commands that can leave at once.
+func deliverCommands(
+	ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan, local []inbox.Arrival,
+) ([]record.Record, error) {
 	records := slices.Clip(plan.records) // the unit may run again
-	for _, a := range plan.local {
+	for _, a := range local {
 		a.Queued = c.forwardsQueued()
 
 		var err error

@@ -39,6 +39,7 @@ type Arrival struct {
 	Queued   bool  // it goes before the run's overdue timers; likewise
 	Routed   bool  // a step's command that may have to go to another node
 	waiting  bool  // a received command that waits for a predecessor
+	rearmed  bool  // a timer that takes over its ID; see rearm.go
 }
 
 // due returns max(arrival, due) in steady time.

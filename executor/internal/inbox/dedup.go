@@ -16,7 +16,7 @@ import (
 // isNew reports whether an input's ID is new in its run. An input that was handed over and returns with more hops
 // counts as new. It returns ErrConflict if the ID was used for other content or another node.
 func isNew(ctx context.Context, tx *sqlite.Tx, a Arrival) (fresh bool, err error) {
-	if !a.ExplicitID {
+	if !a.ExplicitID || a.rearmed {
 		return true, nil
 	}
 
@@ -111,6 +111,9 @@ func isRedelivered(ctx context.Context, tx *sqlite.Tx, a Arrival) (same bool, er
 func RememberID(ctx context.Context, tx *sqlite.Tx, a Arrival, row int64, outcome string) error {
 	if !a.ExplicitID && outcome == "" {
 		return nil // a generated ID cannot be repeated
+	}
+	if a.rearmed {
+		return takeOverID(ctx, tx, a, row)
 	}
 
 	_, _, err := tx.Exec(ctx, `INSERT INTO seen (
