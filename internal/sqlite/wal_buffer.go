@@ -20,6 +20,7 @@ import (
 
 const (
 	walBufferSize  = 96 << 10 // SQLite's own VFS writes less than 128 KiB at a time
+	blockSize      = 4 << 10
 	walBufferVFS   = "postrider\x00"
 	walBufferParam = "wal_buffer\x00"
 )
@@ -28,6 +29,7 @@ const (
 type walBuffer struct {
 	id         int64
 	collecting bool
+	size       int64  // of the file, as far as this buffer has written it
 	data       []byte // in C memory, while the WAL is open
 	offset     int64  // of data in the file; after a commit, near the end of the log
 
@@ -100,11 +102,22 @@ func bufferOf(file uintptr) *walBuffer {
 
 // flush writes the collected bytes. They are dropped even if that fails, because SQLite then abandons the commit.
 func (b *walBuffer) flush(tls *libc.TLS, file uintptr) int32 {
-	n := len(b.data)
-	if b.data = b.data[:0]; n == 0 {
-		return lib.SQLITE_OK
+	data, offset := b.data, b.offset
+	b.data = b.data[:0]
+
+	for len(data) > 0 {
+		// Linux caches the new part of a file in folios as large as the write. It would count such a folio as written
+		// whenever a later commit changes a part of it, so the WAL grows by one block at a time.
+		n := min(int64(len(data)), (max(offset, b.size)/blockSize+1)*blockSize-offset)
+		rc := goFunc[readWriteFunc](b.base.FxWrite)(tls, file, uintptr(unsafe.Pointer(&data[0])), int32(n), offset)
+		if rc != lib.SQLITE_OK {
+			return rc
+		}
+
+		data, offset = data[n:], offset+n
+		b.size = max(b.size, offset)
 	}
-	return goFunc[readWriteFunc](b.base.FxWrite)(tls, file, uintptr(unsafe.Pointer(unsafe.SliceData(b.data))), int32(n), b.offset)
+	return lib.SQLITE_OK
 }
 
 func writeBuffered(tls *libc.TLS, file, data uintptr, n int32, offset int64) int32 {
@@ -139,6 +152,7 @@ func syncBuffered(tls *libc.TLS, file uintptr, flags int32) int32 {
 
 func truncateBuffered(tls *libc.TLS, file uintptr, size int64) int32 {
 	b := bufferOf(file)
+	b.size = min(b.size, size)
 	return flushAndCall(tls, file, b, b.base.FxTruncate, size)
 }
 

@@ -5,7 +5,11 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"testing"
+
+	"modernc.org/libc"
+	lib "modernc.org/sqlite/lib"
 )
 
 func insertBytes(id int64, data []byte) Unit {
@@ -83,6 +87,31 @@ func TestClosedStoreReleasesItsWALBuffer(t *testing.T) {
 			if value == buffer {
 				t.Errorf("the buffer is still registered under %v", key)
 			}
+		}
+	}
+}
+
+// walWrites are the lengths that recordWALWrite has received. A method of a VFS cannot be a closure.
+var walWrites []int32
+
+func recordWALWrite(_ *libc.TLS, _, _ uintptr, n int32, _ int64) int32 {
+	walWrites = append(walWrites, n)
+	return lib.SQLITE_OK
+}
+
+func TestWALGrowsByBlocksAndIsRewrittenAtOnce(t *testing.T) {
+	b := &walBuffer{offset: 96, base: &lib.Tsqlite3_io_methods{FxWrite: cFunc(recordWALWrite)}}
+	for _, c := range []struct {
+		bytes int
+		want  []int32
+	}{
+		{9000, []int32{4000, 4096, 904}},
+		{9000, []int32{9000}},
+		{17000, []int32{12192, 4096, 712}},
+	} {
+		b.data, walWrites = make([]byte, c.bytes), nil
+		if b.flush(nil, 0); !slices.Equal(walWrites, c.want) {
+			t.Errorf("%d bytes were written as %v, want %v", c.bytes, walWrites, c.want)
 		}
 	}
 }
