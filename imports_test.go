@@ -100,7 +100,7 @@ var arrows = map[string][]string{
 		"internal/sqlite", "outbox", "internal/setup",
 	},
 	"executor/internal/retention": {
-		"internal/record/journal",
+		"internal/record/journal", "internal/delta", "internal/setup",
 		"executor/internal/history", "executor/internal/inbox", "internal/record", "internal/record/control",
 		"internal/sqlite", "outbox", "internal/sqlite/chain",
 	},

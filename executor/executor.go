@@ -52,6 +52,11 @@ type Options struct {
 	KeepFinished time.Duration
 	KeepIdle     time.Duration // likewise for idle runs
 
+	// The size of the database and its WAL beyond which the oldest history is deleted: in bytes, or else as a percentage
+	// of the disk. 0 in both: no limit.
+	MaxDisk        int64
+	MaxDiskPercent float64
+
 	// Pure names the agents whose steps have no side effects of their own, so that several steps of a run can share a
 	// commit. An agent is also pure while its optional method Pure() bool returns true.
 	Pure []string
@@ -90,14 +95,20 @@ type Schedule = ticker.Schedule
 // Connect names the Run of an Agent in the default tenant. The run "*" stands for all its runs that have not ended.
 type Connect = ticker.Connect
 
-func (o *Options) retentionPolicy() retention.Policy {
+func (e *Executor) retentionPolicy() retention.Policy {
+	o := &e.o
 	return retention.Policy{
-		DedupWindow:  o.DedupWindow,
-		KeepShipped:  o.KeepShipped,
-		KeepFor:      o.KeepFor,
-		KeepSteps:    o.KeepSteps,
-		KeepFinished: o.KeepFinished,
-		KeepIdle:     o.KeepIdle,
+		DedupWindow:    o.DedupWindow,
+		KeepShipped:    o.KeepShipped,
+		KeepFor:        o.KeepFor,
+		KeepSteps:      o.KeepSteps,
+		KeepFinished:   o.KeepFinished,
+		KeepIdle:       o.KeepIdle,
+		MaxDisk:        o.MaxDisk,
+		MaxDiskPercent: o.MaxDiskPercent,
+		Limits:         o.Limits,
+		Unattended:     e.isUnattended,
+		Cause:          causeOfReason,
 	}
 }
 
@@ -196,7 +207,10 @@ func New(store *sqlite.Store, node string, agents map[string]agent.Agent, o Opti
 
 	e.skip = &inbox.SkipRules{Skips: append(setup.Skips(o.MaxAge, o.Latest), o.AppSkips...), Topics: o.Topics}
 	e.sweeper = inbox.NewSweeper(store, e.skip)
-	e.cleaner = retention.NewCleaner(store, o.retentionPolicy(), log, e.m.expired)
+	e.cleaner = retention.NewCleaner(store, e.retentionPolicy(), log, e.m.expired)
+	if o.Metrics != nil {
+		o.Metrics.MustRegister(e.cleaner.Collectors()...)
+	}
 	e.ticker = ticker.New(store, e.WriteAndClaim, o.Schedules, log, o.Metrics)
 	e.connector = ticker.NewConnector(store, e.WriteAndClaim, o.Connects, o.ConnectWait, log)
 	e.unsent = &unsentReporter{store: store, log: log, notify: o.Notify}

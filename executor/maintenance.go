@@ -36,6 +36,9 @@ func (e *Executor) maintain(ctx context.Context) time.Duration {
 
 	start := time.Now()
 	if e.runTask(ctx, "retention failed; will retry", e.cleaner.RunBatch) {
+		if e.cleaner.Urgent() {
+			return 0
+		}
 		return min(e.o.Poll, time.Since(start)) // retention gets at most half of the time
 	}
 
@@ -45,6 +48,9 @@ func (e *Executor) maintain(ctx context.Context) time.Duration {
 	untilIDs := expiryInterval - time.Since(e.idsExpired)
 	return max(e.o.Poll, min(e.router.Delay(), e.cleaner.Delay(), e.unsent.delay(), untilIDs))
 }
+
+// OverBudget says why the database exceeds Options.MaxDisk and when the disk will be full, or returns "".
+func (e *Executor) OverBudget() string { return e.cleaner.OverBudget() }
 
 const tickFailure = "a schedule's tick could not be stored; will retry"
 

@@ -22,7 +22,7 @@ const day = 24 * time.Hour
 
 // resetCleaner makes retention start from its first stage, with the current options.
 func (n *node) resetCleaner() {
-	n.cleaner = retention.NewCleaner(n.store, n.o.retentionPolicy(), n.log, n.m.expired)
+	n.cleaner = retention.NewCleaner(n.store, n.retentionPolicy(), n.log, n.m.expired)
 }
 
 // runRetention does one whole pass of retention.

@@ -103,6 +103,12 @@ func withoutValues(message string) string {
 	return record.Shorten(values.ReplaceAllString(record.Truncate(message, 4096), "$1…"), 200)
 }
 
+// causeOfReason is causeOf for the stored reason of a dead letter.
+func causeOfReason(reason string) string {
+	reason, _, _ = strings.Cut(stepPrefix.ReplaceAllString(reason, ""), "\n")
+	return withoutValues(reason)
+}
+
 // causeOf returns what the repetitions of an error have in common. Unless the agent has worded the error for publication,
 // only the node's own first words are published.
 func causeOf(c *claim, stepErr error) retry.Cause {

@@ -122,7 +122,16 @@ type Retention struct {
 	// that must not be negative. Input IDs stay for DedupWindow.
 	KeepFinished time.Duration // done and failed runs; default forever
 	KeepIdle     time.Duration // idle runs; default forever
+
+	// MaxDisk keeps the database and its WAL within that many bytes by deleting the oldest history, even if the fields
+	// above would keep it. It also deletes before Limits.MinFree would refuse an input. States, pending work, unsent
+	// records, and input IDs and finished runs within DedupWindow stay, and may exceed it.
+	MaxDisk        int64   // default off; at least MinDisk
+	MaxDiskPercent float64 // of the file system's size, in place of MaxDisk
 }
+
+// MinDisk is the smallest Retention.MaxDisk.
+const MinDisk = 1_000_000
 
 // Limits are the thresholds at which the node refuses new inputs. A negative value turns a limit off.
 type Limits struct {
@@ -198,17 +207,19 @@ func (o *Options) executorOptions() executor.Options {
 	schedules, _ := o.parseSchedules() // validate has reported any error
 
 	return executor.Options{
-		Workers:      o.Steps.Workers,
-		MaxAttempts:  o.Steps.MaxAttempts,
-		DeadLetter:   o.Steps.DeadLetter,
-		MaxContinue:  o.Steps.MaxContinue,
-		MaxRecord:    o.Steps.MaxRecord,
-		DedupWindow:  o.Retention.DedupWindow,
-		KeepShipped:  max(0, o.Retention.KeepShipped),
-		KeepSteps:    max(0, o.Retention.KeepSteps),
-		KeepFor:      max(0, o.Retention.KeepFor),
-		KeepFinished: max(0, o.Retention.KeepFinished),
-		KeepIdle:     max(0, o.Retention.KeepIdle),
+		Workers:        o.Steps.Workers,
+		MaxAttempts:    o.Steps.MaxAttempts,
+		DeadLetter:     o.Steps.DeadLetter,
+		MaxContinue:    o.Steps.MaxContinue,
+		MaxRecord:      o.Steps.MaxRecord,
+		DedupWindow:    o.Retention.DedupWindow,
+		KeepShipped:    max(0, o.Retention.KeepShipped),
+		KeepSteps:      max(0, o.Retention.KeepSteps),
+		KeepFor:        max(0, o.Retention.KeepFor),
+		KeepFinished:   max(0, o.Retention.KeepFinished),
+		KeepIdle:       max(0, o.Retention.KeepIdle),
+		MaxDisk:        max(0, o.Retention.MaxDisk),
+		MaxDiskPercent: o.Retention.MaxDiskPercent,
 		Limits: executor.Limits{
 			MinFree:          max(0, o.Limits.MinFree),
 			MaxWAL:           max(0, o.Limits.MaxWAL),

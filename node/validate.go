@@ -47,6 +47,8 @@ func (o *Options) validate() error {
 		offOrAtLeast("Retention.KeepFinished", o.Retention.KeepFinished, time.Minute),
 		offOrAtLeast("Retention.KeepIdle", o.Retention.KeepIdle, time.Minute),
 		optionError("Retention.KeepShipped", o.Retention.validateExpiry()),
+		offOrAtLeast("Retention.MaxDisk", o.Retention.MaxDisk, MinDisk),
+		optionError("Retention.MaxDiskPercent", o.Retention.validatePercent()),
 		offOrAtLeast("Limits.MaxWAL", o.Limits.MaxWAL, 32<<20),
 	)
 }
@@ -64,6 +66,16 @@ func (r *Retention) validateExpiry() error {
 		return errors.New("records are kept forever, so no run could expire after KeepFinished or KeepIdle")
 	}
 	return nil
+}
+
+func (r *Retention) validatePercent() error {
+	switch {
+	case r.MaxDiskPercent != 0 && r.MaxDisk > 0:
+		return errors.New("MaxDisk is set too")
+	case r.MaxDiskPercent >= 0 && r.MaxDiskPercent <= 100:
+		return nil
+	}
+	return fmt.Errorf("%v is not between 0 and 100", r.MaxDiskPercent)
 }
 
 func (o *Options) validateAgents() error {

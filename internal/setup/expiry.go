@@ -2,7 +2,6 @@ package setup
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 
 	"postrider/internal/sqlite"
@@ -10,12 +9,7 @@ import (
 
 // SaveExpiry stores how far the node has reported expired records. Its row belongs to no process.
 func SaveExpiry(ctx context.Context, tx *sqlite.Tx, position any) error {
-	encoded, err := json.Marshal(position)
-	if err == nil {
-		_, _, err = tx.Exec(ctx, `INSERT INTO setup (process, holder, report) VALUES ('expiry', '', ?1)
-			ON CONFLICT DO UPDATE SET report = ?1`, encoded)
-	}
-	if err != nil {
+	if err := saveRow(ctx, tx, "expiry", position); err != nil {
 		return fmt.Errorf("store the position of the expiry reports: %w", err)
 	}
 	return nil

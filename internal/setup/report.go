@@ -227,3 +227,13 @@ func readRow(ctx context.Context, store *sqlite.Store, key string, report any) (
 	}
 	return holder, true, nil
 }
+
+// saveRow stores a row that belongs to no process.
+func saveRow(ctx context.Context, tx *sqlite.Tx, key string, report any) error {
+	encoded, err := json.Marshal(report)
+	if err == nil {
+		_, _, err = tx.Exec(ctx, `INSERT INTO setup (process, holder, report) VALUES (?1, '', ?2)
+			ON CONFLICT DO UPDATE SET report = ?2`, key, encoded)
+	}
+	return err
+}

@@ -18,7 +18,8 @@ const (
 	// levelPerDay is the daily growth in bytes that still counts as none. The samples themselves take some space.
 	levelPerDay = 32 << 10
 
-	usedBytesSQL = "((SELECT page_count FROM pragma_page_count) - (SELECT freelist_count FROM pragma_freelist_count)) * (SELECT page_size FROM pragma_page_size)"
+	// UsedBytesSQL is the size of the database without its free pages.
+	UsedBytesSQL = "((SELECT page_count FROM pragma_page_count) - (SELECT freelist_count FROM pragma_freelist_count)) * (SELECT page_size FROM pragma_page_size)"
 )
 
 // SampleSize stores the size of the database in table size_sample once an hour, until ctx ends. It then returns nil. It logs
@@ -45,7 +46,7 @@ func (s *Store) sampleIfDue(ctx context.Context) (wait time.Duration, err error)
 		return sampleInterval - age, nil
 	}
 	return sampleInterval, s.Write(ctx, func(ctx context.Context, tx *Tx) error {
-		_, _, err := tx.Exec(ctx, "INSERT OR REPLACE INTO size_sample (seen_us, bytes) SELECT "+ObservedNowSQL+", "+usedBytesSQL, tx.SteadyUS)
+		_, _, err := tx.Exec(ctx, "INSERT OR REPLACE INTO size_sample (seen_us, bytes) SELECT "+ObservedNowSQL+", "+UsedBytesSQL, tx.SteadyUS)
 		if err == nil {
 			_, _, err = tx.Exec(ctx, "DELETE FROM size_sample WHERE seen_us < "+ObservedNowSQL+" - ?2", tx.SteadyUS, sampleHistory.Microseconds())
 		}
@@ -71,7 +72,7 @@ type sizeSample struct{ seenUS, bytes int64 }
 // Growth reads the samples that SampleSize has stored. Its cost does not depend on the size of the database.
 func (s *Store) Growth(ctx context.Context) (g Growth, err error) {
 	samples, err := All(ctx, s, "read size samples",
-		"SELECT seen_us, bytes FROM size_sample UNION ALL SELECT steady_us - skip_us, "+usedBytesSQL+" FROM meta ORDER BY 1",
+		"SELECT seen_us, bytes FROM size_sample UNION ALL SELECT steady_us - skip_us, "+UsedBytesSQL+" FROM meta ORDER BY 1",
 		nil, func(s *sizeSample) []any { return []any{&s.seenUS, &s.bytes} })
 	if err != nil {
 		return Growth{}, err

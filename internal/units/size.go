@@ -58,6 +58,23 @@ func ParseSize(s string) (int64, error) {
 	return n.Int64(), nil
 }
 
+var percentForm = regexp.MustCompile(`^(` + decimal + `)\pZ*%$`)
+
+// ParseShare parses a size, or a percentage such as 50%. At least one of the results is 0.
+func ParseShare(s string) (bytes int64, percent float64, err error) {
+	if !strings.Contains(s, "%") {
+		bytes, err = ParseSize(s)
+		return bytes, 0, err
+	}
+
+	if m := percentForm.FindStringSubmatch(strings.TrimSpace(s)); m != nil {
+		if percent, err = strconv.ParseFloat(m[1], 64); err == nil && percent <= 100 {
+			return 0, percent, nil
+		}
+	}
+	return 0, 0, invalid("a percentage of at most 100, such as 50% or 12.5%", s, "")
+}
+
 // unitBytes returns the size of a unit that is given in upper case, or 0 if it is unknown.
 func unitBytes(unit string) int64 {
 	if unit == "" || strings.HasSuffix(unit, "I") {

@@ -46,6 +46,10 @@ func NodeAnswers(commandID, inputType string) bool {
 // questionSQL is true if inbox row i may be a question. It saves parsing the attributes of other inputs.
 const questionSQL = `instr(i.attributes, '"` + questionPrefix + `')`
 
+// UnansweredSQL is true if dead letter i may be a question whose asker still waits at steady time ?1.
+const UnansweredSQL = "COALESCE(" + questionSQL + " AND COALESCE(i.expires_us > ?1, 1) AND i.reason NOT LIKE '%" +
+	answeredNote + "', 0)"
+
 // question is a command that is owed an answer. The answer inherits its cause, its creator and its ReplayUS.
 type question struct {
 	Arrival

@@ -1,13 +1,18 @@
 package retention
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"postrider/executor/internal/inbox"
 	"postrider/internal/retry"
+	"postrider/internal/setup"
 	"postrider/internal/sqlite"
 	"postrider/internal/sqlite/chain"
 )
@@ -16,7 +21,13 @@ import (
 type Policy struct {
 	DedupWindow, KeepShipped, KeepFor time.Duration
 	KeepFinished, KeepIdle            time.Duration
-	KeepSteps                         int64
+	KeepSteps, MaxDisk                int64
+	MaxDiskPercent                    float64
+	Limits                            inbox.Limits
+
+	// A disk budget needs these. Cause returns what the reasons of similar dead letters have in common.
+	Unattended func(agent string) bool
+	Cause      func(reason string) string
 }
 
 // Cleaner applies a Policy to a node database. It is not safe for concurrent use.
@@ -26,10 +37,18 @@ type Cleaner struct {
 	log    *slog.Logger
 	pass   passState
 
-	expired      prometheus.Counter
+	m            metrics
 	nextExpiryUS int64 // steady time of the next search for expired runs
 	workflows    waitingWorkflows
 	throttle     retry.Throttle
+
+	space       space
+	earlier     [2]space // for the rate of growth
+	budget      setup.Budget
+	stored      *setup.Budget // as last read or saved; nil: not read yet
+	exhaustedAt int64         // size of the data after the last pass, if that could free no more
+	diskFull    bool          // a transaction of this pass or the last did not fit on the disk
+	warning     atomic.Value
 }
 
 // passState is the progress of one pass through all stages.
@@ -38,45 +57,76 @@ type passState struct {
 	next    time.Time     // when the pass may start
 	took    time.Duration // time spent so far on batches that found no work
 	removed int           // rows so far
-	run     int64         // last run examined for old steps
+	run     int64         // last run that the stage has examined
 	skipped pendingDelete // last pending delete that was skipped because of damage
 	input   int64         // last ended input deleted
 	callRun int64         // run of the last call deleted
 
-	prunes    int        // plans for old steps applied so far
+	prunes    int        // steps queued for deletion so far
 	expiryRun int64      // last run examined for expiry
 	heads     []keptHead // rows that releaseHeads has yet to delete
+	reclaimed int        // removed + prunes when the space was last reclaimed
+
+	failed               bool // a stage has failed
+	tight                bool // the pass deletes for the disk budget
+	exhausted            bool // its horizon has reached the present
+	deadInputs, deadWork deadScan
 }
 
 // NewCleaner returns a Cleaner whose first pass is due at once. It counts the runs that expire in expired.
 func NewCleaner(store *sqlite.Store, policy Policy, log *slog.Logger, expired prometheus.Counter) *Cleaner {
-	return &Cleaner{store: store, policy: policy, log: log, expired: expired}
+	return &Cleaner{store: store, policy: policy, log: log, m: newMetrics(expired)}
+}
+
+// stages are the parts of a pass. Those that are marked tight run only for the disk budget.
+var stages = []struct {
+	run   func(*Cleaner, context.Context) (more bool, err error)
+	tight bool
+}{
+	{run: (*Cleaner).startPass},
+	{run: (*Cleaner).removeShipped},
+	{run: (*Cleaner).pruneSteps},
+	{run: (*Cleaner).reclaim, tight: true},
+	{run: (*Cleaner).removeConfirmed, tight: true},
+	{run: (*Cleaner).moveHorizon, tight: true},
+	{run: (*Cleaner).pruneToHorizon, tight: true},
+	{run: (*Cleaner).thinDeadInputs, tight: true},
+	{run: (*Cleaner).removeEndedInputs},
+	{run: (*Cleaner).removeOldCalls},
+	{run: (*Cleaner).unpinRecords},
+	{run: (*Cleaner).pruneRetained},
+	{run: (*Cleaner).expireRuns},
+	{run: (*Cleaner).reduceFinished, tight: true},
+	{run: (*Cleaner).sweepAll, tight: true},
+	{run: (*Cleaner).removeConfirmed, tight: true},
+	{run: (*Cleaner).thinDeadWork, tight: true},
+	{run: (*Cleaner).removeUnconfirmed, tight: true},
+	{run: (*Cleaner).reclaim},
+	{run: (*Cleaner).expireRemoved},
+	{run: (*Cleaner).saveBudget},
 }
 
 // RunBatch runs the next batch of a pass, at most two transactions, and reports whether the pass has more work.
 func (c *Cleaner) RunBatch(ctx context.Context) (more bool, err error) {
 	p := &c.pass
 	begin := time.Now()
-	if begin.Before(p.next) {
+	if begin.Before(p.next) && !c.outgrown(ctx) {
 		return false, nil
 	}
+	p.next = begin
+	defer func() { c.diskFull = c.diskFull || errors.Is(err, sqlite.ErrFull) }()
 
-	stages := []func(context.Context) (more bool, err error){
-		c.recordWatermarks,
-		c.removeShipped,
-		c.pruneSteps,
-		c.removeEndedInputs,
-		c.removeOldCalls,
-		c.unpinRecords,
-		c.pruneRetained,
-		c.expireRuns,
-		c.sweepAll,
-		c.expireRemoved,
-		c.vacuum,
+	// A full disk cannot wait for the end of a long pass, and has no room for a long queue of pending deletes.
+	done := p.removed + p.prunes
+	if done-p.reclaimed >= reclaimRows {
+		if more, err = c.reclaim(ctx); !more || err != nil {
+			p.reclaimed = p.removed + p.prunes
+		}
+		return err == nil, err
 	}
 
-	done := p.removed + p.prunes
-	more, err = stages[p.stage](ctx)
+	more, err = stages[p.stage].run(c, ctx)
+	p.failed = p.failed || err != nil && !sqlite.IsDamage(err)
 
 	// The pause after a pass limits the cost of searching. If deleting lengthened it too, a busy node would fall ever
 	// further behind.
@@ -87,18 +137,60 @@ func (c *Cleaner) RunBatch(ctx context.Context) (more bool, err error) {
 		return true, nil
 	}
 
-	p.stage++
+	p.stage, p.run = p.stage+1, 0
+	for p.stage < len(stages) && stages[p.stage].tight && !p.tight {
+		p.stage++
+	}
 	if p.stage < len(stages) { // a stage that fails must not hold up the others
 		return err == nil, err
 	}
 
+	return c.endPass() && err == nil, err
+}
+
+func (c *Cleaner) startPass(ctx context.Context) (more bool, err error) {
+	return false, errors.Join(c.checkSpace(ctx), c.recordWatermarks(ctx))
+}
+
+// endPass schedules the next pass, and reports whether that is due at once.
+func (c *Cleaner) endPass() (again bool) {
+	p := &c.pass
 	if p.removed > 0 {
 		c.log.Debug("retention removed expired rows", "rows", p.removed)
 	}
-	pause := max(min(time.Minute, c.shortestWindow()/8), min(20*p.took, c.shortestWindow()))
-	*p = passState{next: time.Now().Add(pause)}
-	return false, err
+
+	pause := min(time.Minute, c.shortestWindow()/8)
+	over := p.tight && c.space.used > c.space.history.high
+	c.exhaustedAt, c.diskFull = 0, c.diskFull && p.failed
+	switch {
+	case over && !p.exhausted && !p.failed:
+		*p = passState{}
+		return true
+	case over:
+		c.exhaustedAt, pause = c.space.used, min(pause, exhaustedPause)
+	}
+	if c.diskFull {
+		pause = time.Second
+	}
+
+	*p = passState{next: time.Now().Add(max(pause, min(20*p.took, c.shortestWindow())))}
+	return false
 }
+
+// reclaimRows is the number of rows after which a stage is interrupted by reclaim.
+const reclaimRows = 4096
+
+// reclaim executes a batch of pending deletes, or else returns a batch of free pages to the file system.
+func (c *Cleaner) reclaim(ctx context.Context) (more bool, err error) {
+	if more, err = c.sweepAll(ctx); more {
+		return true, err
+	}
+	more, shrinkErr := c.store.Shrink(ctx, c.space.history.limit)
+	return more, errors.Join(err, shrinkErr)
+}
+
+// Urgent reports whether the current pass makes room that the node needs now.
+func (c *Cleaner) Urgent() bool { return c.pass.tight || c.space.used > c.space.history.limit }
 
 // Delay returns how long RunBatch has nothing to do.
 func (c *Cleaner) Delay() time.Duration { return time.Until(c.pass.next) }
@@ -121,22 +213,35 @@ func (c *Cleaner) shortestWindow() time.Duration {
 	return d
 }
 
-// budget is the number of rows and bytes that still fit into a transaction.
-type budget struct {
-	rows  int
-	bytes int64
+// batch is the number of rows and bytes that still fit into a transaction.
+type batch struct {
+	rows    int
+	bytes   int64
+	started bool
 }
 
-const batchRows = chain.BlockSize // at least a block, so that every batch reaches an indexed row
+const (
+	batchRows    = chain.BlockSize // at least a block, so that every batch reaches an indexed row
+	maxBatchRows = 32 * batchRows
+)
 
-var fullBudget = budget{batchRows, 64 << 10}
+func newBatch(rows int) batch { return batch{rows: rows, bytes: int64(rows) << 12} }
+
+// batch returns an empty batch. An urgent pass must keep up with any rate of inputs, so it takes as many rows as fit well
+// into the WAL.
+func (c *Cleaner) batch() batch {
+	if !c.Urgent() || c.diskFull {
+		return newBatch(batchRows)
+	}
+	return newBatch(int(min(max(cmp.Or(c.space.wal, 1<<20)>>13, batchRows), maxBatchRows)))
+}
 
 // take deducts a row of size bytes and reports whether it fit. The first row always fits.
-func (b *budget) take(size int64) bool {
-	if b.rows == 0 || size > b.bytes && *b != fullBudget {
+func (b *batch) take(size int64) bool {
+	if b.rows == 0 || size > b.bytes && b.started {
 		return false
 	}
 	b.rows--
-	b.bytes = max(0, b.bytes-size)
+	b.bytes, b.started = max(0, b.bytes-size), true
 	return true
 }

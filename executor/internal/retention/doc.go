@@ -4,11 +4,14 @@
 //     process observed. Rows up to a watermark are at least that old.
 //   - Rows that can still be requested stay; records.go, steps.go and runs.go say which. One transaction makes rows
 //     unreachable and queues them in table remains, and later ones delete them. The process may stop between any two.
-//   - A step waits for one short transaction at most. Readers find the work, and each transaction has a budget of rows
+//   - A step waits for one short transaction at most. Readers find the work, and each transaction has a limit of rows
 //     and bytes.
 //
 // cleaner.go runs the stages of a pass. watermarks.go measures age. records.go, steps.go, inputs.go (with calls) and
 // runs.go (with tombstones) find the expired rows, and sweep.go deletes the queued ones. abandoned.go shortens the
 // branches that rewinds have left. heads.go keeps the heads of expired runs for the folds that have not confirmed them.
 // workflows.go keeps unfinished workflows from expiring.
+//
+// disk.go applies the disk budget, and disk_report.go reports on it. horizon.go finds the oldest history. dead_letters.go
+// and outcomes.go delete what only the budget may.
 package retention

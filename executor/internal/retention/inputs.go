@@ -8,15 +8,16 @@ import (
 	"postrider/internal/sqlite"
 )
 
-// removeEndedInputs deletes handed-over, dropped and withdrawn inputs that are older than the deduplication window. An
-// input stays while its ID is remembered, because a rewind of its creator needs the row to free the ID.
+// removeEndedInputs deletes handed-over, dropped and withdrawn inputs that are older than the deduplication window or
+// the horizon. An input stays while its ID is remembered, because a rewind of its creator needs the row to free
+// the ID.
 func (c *Cleaner) removeEndedInputs(ctx context.Context) (more bool, err error) {
 	old, err := c.watermarksAt(ctx, c.policy.DedupWindow)
 	if err != nil {
 		return false, err
 	}
 
-	left, full := fullBudget, false
+	left, full := c.batch(), false
 	var rows []int64
 	err = sqlite.EachRow(ctx, c.store, "list old inputs",
 		`SELECT i.id, length(i.data)
@@ -30,7 +31,7 @@ func (c *Cleaner) removeEndedInputs(ctx context.Context) (more bool, err error) 
 				WHERE s.tenant = i.tenant AND s.run_name = i.run_name AND s.input_id = i.input_id AND s.input = i.id
 			)
 		ORDER BY i.id LIMIT ?`,
-		[]any{c.pass.input, old.input, batchRows},
+		[]any{c.pass.input, max(old.input, c.horizon().input), left.rows},
 		func(r *sql.Rows) error {
 			var id, size int64
 			if err := r.Scan(&id, &size); err != nil {
@@ -66,7 +67,7 @@ func (c *Cleaner) removeEndedInputs(ctx context.Context) (more bool, err error) 
 // removeOldCalls deletes the finished calls of pruned steps. A call stays while a rewind could retract its last event,
 // which must then be emitted again. One that ended as uncertain after a restore stays while its repeat could be replayed too.
 func (c *Cleaner) removeOldCalls(ctx context.Context) (more bool, err error) {
-	left, full := fullBudget, false
+	left, full := c.batch(), false
 	var ids []int64
 	err = sqlite.EachRow(ctx, c.store, "list old calls",
 		`SELECT r.id, c.id, length(c.args) + COALESCE(length(c.result), 0)
@@ -75,7 +76,7 @@ func (c *Cleaner) removeOldCalls(ctx context.Context) (more bool, err error) {
 		WHERE r.id >= ? AND r.oldest > 0 AND c.finished = 1 AND c.reported_step < r.oldest
 			AND (c.outcome <> 'uncertain' OR c.next_us + c.replay_us <= ?)
 		ORDER BY r.id LIMIT ?`,
-		[]any{c.pass.callRun, c.store.SteadyUS(), batchRows},
+		[]any{c.pass.callRun, c.store.SteadyUS(), left.rows},
 		func(rows *sql.Rows) error {
 			var run, id, size int64
 			if err := rows.Scan(&run, &id, &size); err != nil {

@@ -16,15 +16,15 @@ import (
 // shipment is a ship_log row whose records (from, upto] are not deleted yet.
 type shipment struct {
 	seq, branch, run int64 // branch 0: its run was removed
-	from, upto       int64
+	from, upto, atUS int64
+	tenant, name     string // of the run
 
 	to      int64           // the last LSN that this batch covers
 	records []int64         // rows to delete
 	pinned  []pendingDelete // blocks kept for a record that is still needed
 }
 
-// removeShipped deletes records that were shipped more than KeepShipped ago, in shipping order. A record that is
-// still needed pins its whole block, because it is found through the block's later records.
+// removeShipped deletes records that were shipped more than KeepShipped ago.
 func (c *Cleaner) removeShipped(ctx context.Context) (more bool, err error) {
 	if c.policy.KeepShipped == 0 {
 		return false, nil
@@ -33,8 +33,13 @@ func (c *Cleaner) removeShipped(ctx context.Context) (more bool, err error) {
 	if err != nil {
 		return false, err
 	}
+	return c.removeShipments(ctx, old.ship, func(*shipment) bool { return false })
+}
 
-	list, err := c.planShipments(ctx, old.ship)
+// removeShipments deletes a batch of records in shipping order, up to lastSeq or the first shipment that stays. A record
+// that is still needed pins its whole block, because it is found through the block's later records.
+func (c *Cleaner) removeShipments(ctx context.Context, lastSeq int64, stays func(*shipment) bool) (more bool, err error) {
+	list, err := c.planShipments(ctx, lastSeq, stays)
 	if err != nil || len(list) == 0 {
 		return false, err
 	}
@@ -67,30 +72,42 @@ func (c *Cleaner) removeShipped(ctx context.Context) (more bool, err error) {
 }
 
 // planShipments reads the ship log up to lastSeq, and chooses the records that one transaction deletes or pins.
-func (c *Cleaner) planShipments(ctx context.Context, lastSeq int64) (list []*shipment, err error) {
+func (c *Cleaner) planShipments(
+	ctx context.Context, lastSeq int64, stays func(*shipment) bool,
+) (list []*shipment, err error) {
+	left := c.batch()
 	err = sqlite.EachRow(ctx, c.store, "read ship log",
 		`SELECT
 			s.seq,
 			COALESCE(b.id, 0),
 			COALESCE(b.run, 0),
 			COALESCE(max(b.gone_lsn, b.fork_lsn), 0),
-			COALESCE(min(s.upto, b.shipped), 0)
+			COALESCE(min(s.upto, b.shipped), 0),
+			s.at_us,
+			COALESCE(r.tenant, ''),
+			COALESCE(r.name, '')
 		FROM ship_log s
 		LEFT JOIN branch b ON b.id = s.branch
+		LEFT JOIN run r ON r.id = b.run
 		WHERE s.seq <= ?
 		ORDER BY s.seq LIMIT ?`,
-		[]any{lastSeq, batchRows},
+		[]any{lastSeq, left.rows},
 		func(rows *sql.Rows) error {
 			s := &shipment{}
+			if err := rows.Scan(&s.seq, &s.branch, &s.run, &s.from, &s.upto, &s.atUS, &s.tenant, &s.name); err != nil {
+				return err
+			}
+			if stays(s) {
+				return sqlite.SkipRest
+			}
 			list = append(list, s)
-			return rows.Scan(&s.seq, &s.branch, &s.run, &s.from, &s.upto)
+			return nil
 		})
 	if err != nil {
 		return nil, err
 	}
 
 	deletedLSN := map[int64]int64{} // last deleted LSN by branch, including this batch
-	left := fullBudget
 	for i, s := range list {
 		s.from = max(s.from, deletedLSN[s.branch])
 		s.to = s.from
@@ -134,8 +151,8 @@ func neededRecordsSQL(branch, lo, hi string) string {
 		WHERE q.id = %[1]s AND m.lsn > max(%[2]s, q.shipped) AND m.lsn <= min(%[3]s, q.exportable)`, branch, lo, hi)
 }
 
-// read chooses the next records to delete or pin, and advances s.to. It reports whether the budget is used up.
-func (s *shipment) read(ctx context.Context, store *sqlite.Store, left *budget) (full bool, err error) {
+// read chooses the next records to delete or pin, and advances s.to. It reports whether the batch is full.
+func (s *shipment) read(ctx context.Context, store *sqlite.Store, left *batch) (full bool, err error) {
 	lo, hi := s.to, min(s.upto, chain.Floor(s.to+batchRows))
 	needed, err := sqlite.RowIDs(ctx, store, "list dead letters", neededQuery, s.branch, lo, hi)
 	if err != nil {

@@ -103,12 +103,12 @@ func (c *Cleaner) WarnOfDelayedExpiry() {
 }
 
 // expireRuns removes a batch of finished and idle runs. An index by age would cost a page in every step, so it scans
-// table run instead, eight times in a period and at least hourly.
+// table run instead, eight times in a period and at least hourly, and in each pass for the disk budget.
 func (c *Cleaner) expireRuns(ctx context.Context) (more bool, err error) {
 	if c.pass.expiryRun == 0 {
 		period := c.policy.expiryPeriod()
 		now := c.store.SteadyUS()
-		if period == 0 || now < c.nextExpiryUS {
+		if !c.pass.tight && (period == 0 || now < c.nextExpiryUS) {
 			return false, nil
 		}
 		c.nextExpiryUS = now + min(time.Hour, period/8).Microseconds()
@@ -130,14 +130,15 @@ func (c *Cleaner) expireRuns(ctx context.Context) (more bool, err error) {
 		return false, nil
 	}
 
+	rows := max(batchRows, c.batch().rows/8)
 	runs, err := sqlite.RowIDs(ctx, c.store, "list expired runs",
 		`SELECT r.id
 		FROM run r
 		WHERE r.id > ?5 AND r.id <= ?6 AND `+expirableSQL+`
 		ORDER BY r.id LIMIT ?7`,
-		append(limits, c.pass.expiryRun, last.Int64, batchRows)...)
-	if len(runs) == batchRows {
-		last.Int64 = runs[batchRows-1]
+		append(limits, c.pass.expiryRun, last.Int64, rows)...)
+	if len(runs) == rows {
+		last.Int64 = runs[rows-1]
 	}
 	if err == nil {
 		runs, err = c.workflows.exclude(ctx, c.store, runs)
@@ -156,6 +157,11 @@ func (c *Cleaner) expireRuns(ctx context.Context) (more bool, err error) {
 
 // expiryLimits returns the parameters of expirableSQL. A run stays until its records have been kept for KeepShipped.
 func (c *Cleaner) expiryLimits(ctx context.Context) (limits []any, err error) {
+	least, err := c.finishedHorizon(ctx)
+	if err != nil {
+		return nil, err
+	}
+
 	for _, keep := range []time.Duration{c.policy.KeepFinished, c.policy.KeepIdle} {
 		var steps, records watermarks
 		if keep > 0 {
@@ -166,9 +172,28 @@ func (c *Cleaner) expiryLimits(ctx context.Context) (limits []any, err error) {
 				return nil, err
 			}
 		}
-		limits = append(limits, steps.checkpoint, records.ship)
+		limits = append(limits, max(steps.checkpoint, least.checkpoint), max(records.ship, least.ship))
+		least = watermarks{} // the state of an idle run is current
 	}
 	return limits[:len(limits):len(limits)], nil
+}
+
+// finishedHorizon returns the watermarks up to which the disk budget removes finished runs. A run's name stays for the
+// deduplication window, and until its records are deleted, which waits for the folds.
+func (c *Cleaner) finishedHorizon(ctx context.Context) (watermarks, error) {
+	if !c.pass.tight {
+		return watermarks{}, nil
+	}
+	old, err := c.watermarksAt(ctx, c.policy.DedupWindow)
+	if err != nil {
+		return watermarks{}, err
+	}
+
+	h := c.horizon()
+	if err := c.store.Get(ctx, "SELECT COALESCE(min(seq) - 1, ?) FROM ship_log", []any{h.ship}, &h.ship); err != nil {
+		return watermarks{}, fmt.Errorf("read ship log: %w", err)
+	}
+	return watermarks{checkpoint: min(h.checkpoint, old.checkpoint), ship: min(h.ship, c.horizon().ship, old.ship)}, nil
 }
 
 // expire removes those of the runs that are still expirable, in one transaction.
@@ -201,7 +226,7 @@ func (c *Cleaner) expire(ctx context.Context, runs []int64, limits []any) error 
 	}
 
 	c.pass.removed += removed
-	c.expired.Add(float64(removed))
+	c.m.expired.Add(float64(removed))
 	return nil
 }
 

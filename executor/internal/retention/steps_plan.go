@@ -18,6 +18,7 @@ type prunePlan struct {
 	run, live int64
 	oldest    int64
 	limit     int64 // steps from this one on are kept
+	steps     int64 // the most to prune in this round, if more than a block
 
 	to       int64 // the new run.oldest
 	deletes  []pendingDelete
@@ -52,7 +53,7 @@ func (p *prunePlan) plan(ctx context.Context, store *sqlite.Store, old int64) er
 		return err
 	}
 
-	own, err := ownSteps(ctx, store, branch, p.oldest, min(last, p.limit, chain.Floor(p.oldest+batchRows)))
+	own, err := ownSteps(ctx, store, branch, p.oldest, min(last, p.limit, chain.Floor(p.oldest+max(p.steps, batchRows))))
 	if err != nil || len(own) == 0 {
 		return err
 	}

@@ -77,9 +77,10 @@ func queueRun(ctx context.Context, tx *sqlite.Tx, run, live, oldest int64) error
 // sweepAll executes one batch of pending deletes. An entry whose rows are on or next to a damaged page cannot be
 // executed, and is skipped until the next pass.
 func (c *Cleaner) sweepAll(ctx context.Context) (more bool, err error) {
-	first, removed, err := sweep(ctx, c.store, c.pass.skipped, math.MaxInt64, batchRows)
+	left := c.batch()
+	first, removed, err := sweep(ctx, c.store, c.pass.skipped, math.MaxInt64, left.rows, left)
 	if sqlite.IsDamage(err) && first != nil { // any entry of the batch may be the cause, so try the first one alone
-		first, removed, err = sweep(ctx, c.store, c.pass.skipped, math.MaxInt64, 1)
+		first, removed, err = sweep(ctx, c.store, c.pass.skipped, math.MaxInt64, 1, newBatch(batchRows))
 		if sqlite.IsDamage(err) && first != nil {
 			c.warnOfDamage(err)
 			c.pass.skipped = *first
@@ -94,14 +95,14 @@ func (c *Cleaner) sweepAll(ctx context.Context) (more bool, err error) {
 // Sweep executes one batch of pending deletes for the runs with IDs from first to last. worked is false if there were
 // none.
 func Sweep(ctx context.Context, store *sqlite.Store, first, last int64) (worked bool, removed int, err error) {
-	entry, removed, err := sweep(ctx, store, pendingDelete{run: first}, last, batchRows)
+	entry, removed, err := sweep(ctx, store, pendingDelete{run: first}, last, batchRows, newBatch(batchRows))
 	return entry != nil && err == nil, removed, err
 }
 
 // sweep executes up to limit pending deletes that follow after, up to the run with ID last. It returns the first of
 // them, even with an error, or nil if there is none.
 func sweep(
-	ctx context.Context, store *sqlite.Store, after pendingDelete, last int64, limit int,
+	ctx context.Context, store *sqlite.Store, after pendingDelete, last int64, limit int, left batch,
 ) (first *pendingDelete, removed int, err error) {
 	var list []*pendingDelete
 	err = sqlite.EachRow(ctx, store, "list pending deletes",
@@ -119,7 +120,6 @@ func sweep(
 		return nil, 0, err
 	}
 
-	left := fullBudget
 	for i, d := range list {
 		if err := d.read(ctx, store, &left); err != nil {
 			return list[0], 0, err
@@ -179,8 +179,8 @@ var (
 		)`
 )
 
-// read chooses the next rows to delete, within the budget.
-func (d *pendingDelete) read(ctx context.Context, store *sqlite.Store, left *budget) error {
+// read chooses the next rows to delete, as many as fit into the batch.
+func (d *pendingDelete) read(ctx context.Context, store *sqlite.Store, left *batch) error {
 	q := map[int64]string{
 		kindSteps:          sweepStepsQuery,
 		kindAbandonedSteps: sweepStepsQuery,

@@ -35,16 +35,16 @@ type watermarks struct{ checkpoint, input, ship int64 }
 
 // recordWatermarks stores the current watermarks. While they move, it does so often enough that rows barely outlive
 // their retention. Otherwise it does so hourly, because only transactions record that time has passed.
-func (c *Cleaner) recordWatermarks(ctx context.Context) (bool, error) {
+func (c *Cleaner) recordWatermarks(ctx context.Context) error {
 	var recent bool
 	interval := min(time.Hour, c.shortestWindow()/64)
 	err := c.store.Get(ctx, recentWatermarksQuery,
 		[]any{c.store.SteadyUS(), time.Hour.Microseconds(), interval.Microseconds()}, &recent)
 	if err != nil {
-		return false, fmt.Errorf("record retention watermarks: %w", err)
+		return fmt.Errorf("record retention watermarks: %w", err)
 	}
 	if recent {
-		return false, nil
+		return nil
 	}
 
 	err = c.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
@@ -55,18 +55,20 @@ func (c *Cleaner) recordWatermarks(ctx context.Context) (bool, error) {
 			return err
 		}
 
+		// One row a day stays for good, so that a longer period or a disk budget takes effect as soon as it is set.
 		p := &c.policy
 		longest := max(p.DedupWindow, p.KeepShipped, p.KeepFor, p.KeepFinished, p.KeepIdle).Microseconds()
 		_, _, err = tx.Exec(ctx, `DELETE FROM age
-			WHERE seen_us < (SELECT max(seen_us) FROM age WHERE seen_us <= `+observedNow+` - ?2)`,
-			tx.SteadyUS, longest)
+			WHERE seen_us < (SELECT max(seen_us) FROM age WHERE seen_us <= `+observedNow+` - ?2)
+				AND seen_us / ?3 = (SELECT min(n.seen_us) FROM age n WHERE n.seen_us > age.seen_us) / ?3`,
+			tx.SteadyUS, longest, (24 * time.Hour).Microseconds())
 		return err
 	})
 	if err != nil {
-		return false, fmt.Errorf("record retention watermarks: %w", err)
+		return fmt.Errorf("record retention watermarks: %w", err)
 	}
 
-	return false, nil
+	return nil
 }
 
 // watermarksAt returns the newest watermarks that are at least d old.

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/term"
 
 	"postrider/internal/cli/cmdkit"
+	"postrider/internal/units"
 )
 
 // maxReadAhead limits the bytes of stdin that a console holds, and so the length of a line.
@@ -118,7 +119,7 @@ func (c *console) nextLine(prefix string) (line string, ok bool, err error) {
 	switch {
 	case found:
 	case len(text) >= maxReadAhead:
-		return "", false, cmdkit.Usagef("a line of stdin is longer than %s", cmdkit.Size(maxReadAhead))
+		return "", false, cmdkit.Usagef("a line of stdin is longer than %s", units.RoughSize(maxReadAhead))
 	case !c.eof:
 		return "", false, nil
 	case len(text) == 0:

@@ -2,7 +2,6 @@ package cmdkit
 
 import (
 	"fmt"
-	"math"
 	"strconv"
 	"strings"
 	"unicode"
@@ -32,17 +31,4 @@ func Escape(s string) string {
 		s = s[n:]
 	}
 	return string(b)
-}
-
-// Size formats a number of bytes in binary units, such as "1.5 MiB".
-func Size(bytes float64) string {
-	if math.IsInf(bytes, 1) {
-		return "unlimited space"
-	}
-	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
-	i := 0
-	for ; bytes >= 1024 && i < len(units)-1; i++ {
-		bytes /= 1024
-	}
-	return fmt.Sprintf("%.*f %s", min(i, 1), bytes, units[i])
 }

@@ -250,3 +250,13 @@ func (s *Settings) parseBacklog(value string) (err error) {
 	s.Limits.MaxBacklog, s.Limits.MaxTenantBacklog = total, tenant
 	return nil
 }
+
+func (s *Settings) parseMaxDisk(value string) (err error) {
+	r := &s.Retention
+	r.MaxDisk, r.MaxDiskPercent, err = units.ParseShare(cmp.Or(value, "0"))
+	if err == nil && r.MaxDisk != 0 && r.MaxDisk < node.MinDisk {
+		return fmt.Errorf("%s is below the minimum of %s; write a size with its unit, such as 2GB, or a percentage, such as 50%%",
+			value, units.FormatSize(node.MinDisk))
+	}
+	return err
+}

@@ -113,6 +113,10 @@ func (s *Settings) httpSettings() []setting {
 func (s *Settings) retentionSettings() []setting {
 	r := &s.Retention
 	return []setting{
+		{name: "max-disk", in: nodes, env: true, value: new(""), parse: s.parseMaxDisk,
+			brief: "delete the oldest history beyond this size, such as 2GB or 50%",
+			help: "keep the database and its write-ahead log within `SIZE`, such as 2GB or 50% of the disk, by deleting " +
+				"the oldest history; states, pending work and unsent records stay (default: 0, which sets no limit)"},
 		{name: "dedup-window", in: nodes, env: true, value: &r.DedupWindow, min: minute,
 			help: "remember input IDs for `DURATION` to detect duplicates"},
 		{name: "keep-shipped", in: nodes, env: true, value: &r.KeepShipped, min: minute, zeroIsOff: true,
@@ -120,7 +124,6 @@ func (s *Settings) retentionSettings() []setting {
 		{name: "keep-steps", in: nodes, env: true, value: &r.KeepSteps,
 			help: "keep at least the newest `N` steps of each run for rewinding (default: all, unless --keep-for is set)"},
 		{name: "keep-for", in: nodes, env: true, value: &r.KeepFor, min: minute, zeroIsOff: true,
-			brief: "how long to keep steps (default: forever)",
 			help: "keep steps for rewinding for at least `DURATION`, minimum 1m (default: forever, " +
 				"unless --keep-steps is set)"},
 		{name: "keep-finished", in: nodes, env: true, value: &r.KeepFinished, min: minute, zeroIsOff: true,

@@ -16,6 +16,7 @@ import (
 	"postrider/fold"
 	"postrider/internal/cli/cmdkit"
 	"postrider/internal/sqlite"
+	"postrider/internal/units"
 	"postrider/outbox"
 )
 
@@ -153,7 +154,7 @@ func checkFile(db string, node sqlite.Node, x sqlite.Examination) Finding {
 	if node.Older != "" && x.Damage == "" {
 		return Finding{"file", StateFail,
 			fmt.Sprintf("%s: %s, %s, an outdated copy of the database, so its relay ships nothing: %s", db, owner,
-				cmdkit.Size(float64(x.Bytes)), node.Older),
+				units.RoughSize(float64(x.Bytes)), node.Older),
 			fmt.Sprintf("stop the node, then run postrider restore %s --db %[1]s to start a new epoch", db)}
 	}
 	return fileFinding(db, owner, x)
@@ -161,7 +162,7 @@ func checkFile(db string, node sqlite.Node, x sqlite.Examination) Finding {
 
 // fileFinding reports the result of the integrity check. owner describes the node or fold that the database belongs to.
 func fileFinding(db, owner string, x sqlite.Examination) Finding {
-	f := Finding{"file", StateOK, fmt.Sprintf("%s: %s, %s", db, owner, cmdkit.Size(float64(x.Bytes))), ""}
+	f := Finding{"file", StateOK, fmt.Sprintf("%s: %s, %s", db, owner, units.RoughSize(float64(x.Bytes))), ""}
 	switch {
 	case x.Damage != "":
 		f.State, f.Detail, f.Hint = StateFail, f.Detail+", corrupt: "+x.Damage, SalvageHint

@@ -9,8 +9,8 @@ import (
 
 	"postrider/executor"
 	"postrider/executor/query"
-	"postrider/internal/cli/cmdkit"
 	"postrider/internal/sqlite"
+	"postrider/internal/units"
 	"postrider/outbox"
 )
 
@@ -29,6 +29,7 @@ type growthCheck struct {
 	reserve float64 // free bytes at which a node refuses inputs
 	bounds  []bound // those that are not known to be set
 	advice  string  // format of the hint, with a verb for the list of bounds
+	set     query.Bounds
 
 	unknown Finding // replaces the result if its check is set
 }
@@ -56,8 +57,13 @@ func checkNodeGrowth(ctx context.Context, store *sqlite.Store) growthCheck {
 	g := growthCheck{
 		Growth:  growth,
 		reserve: executor.Limits{MinFree: set.MinFree}.Reserve(growth.DiskBytes),
-		advice:  "to bound the size, start the node with %s",
+		advice:  "to bound the size, start the node with --max-disk, or with %s",
+		set:     set,
 	}
+	if set.MaxDisk > 0 {
+		return g
+	}
+
 	add := func(unset bool, data string, flags ...string) {
 		if unset {
 			g.bounds = append(g.bounds, bound{data, flags})
@@ -77,7 +83,8 @@ func checkNodeGrowth(ctx context.Context, store *sqlite.Store) growthCheck {
 
 // daysLeft returns the days until the disk is full or the reserve is reached. ok is false if there is no estimate.
 func (g growthCheck) daysLeft() (days float64, ok bool) {
-	if g.Day.Period < minGrowthHistory || g.Day.PerDay == 0 || math.IsInf(g.FreeBytes, 1) {
+	bounded := g.set.MaxDisk > 0 && g.set.OverBudget == ""
+	if bounded || g.Day.Period < minGrowthHistory || g.Day.PerDay == 0 || math.IsInf(g.FreeBytes, 1) {
 		return 0, false
 	}
 	return max(0, g.FreeBytes-g.reserve) / g.Day.PerDay, true
@@ -87,22 +94,25 @@ func (g growthCheck) finding() Finding {
 	if g.unknown.Check != "" {
 		return g.unknown
 	}
+	if g.set.MaxDisk > 0 {
+		return g.budgetFinding()
+	}
 
 	f := Finding{"growth", StateOK, "", g.hint()}
 	switch {
 	case g.Day.Period < minGrowthHistory:
 		f.State, f.Detail = StateSkip,
-			"too little history: an estimate needs "+roughDuration(minGrowthHistory)+
+			"too little history: an estimate needs "+units.RoughDuration(minGrowthHistory.Seconds())+
 				" between the first start and the last write"
 		return f
 	case g.Day.PerDay == 0:
-		f.Detail = "the size was level over the last " + roughDuration(g.Day.Period)
+		f.Detail = "the size was level over the last " + units.RoughDuration(g.Day.Period.Seconds())
 	default:
-		f.Detail = fmt.Sprintf("%s a day over the last %s", cmdkit.Size(g.Day.PerDay), roughDuration(g.Day.Period))
+		f.Detail = fmt.Sprintf("%s a day over the last %s", units.RoughSize(g.Day.PerDay), units.RoughDuration(g.Day.Period.Seconds()))
 	}
 
 	if g.Week.Period >= 2*g.Day.Period && g.Week.PerDay > 0 {
-		f.Detail += fmt.Sprintf(" (%s a day over %s)", cmdkit.Size(g.Week.PerDay), roughDuration(g.Week.Period))
+		f.Detail += fmt.Sprintf(" (%s a day over %s)", units.RoughSize(g.Week.PerDay), units.RoughDuration(g.Week.Period.Seconds()))
 	} else if g.Day.PerDay == 0 {
 		f.Hint = ""
 	}
@@ -110,12 +120,53 @@ func (g growthCheck) finding() Finding {
 	if days, ok := g.daysLeft(); ok {
 		limit := "the disk is full"
 		if g.reserve > 0 {
-			limit += " except for the " + cmdkit.Size(g.reserve) + " of --min-free-disk"
+			limit += " except for the " + units.RoughSize(g.reserve) + " of --min-free-disk"
 		}
 		f.Detail += fmt.Sprintf("; at that rate, %s until %s", formatDaysLeft(days), limit)
 		if days < warnDaysLeft && g.Day.Period >= warnGrowthHistory {
 			f.State = StateWarn
 		}
+	}
+	return f
+}
+
+// historyDays returns how many days of history fit into the disk budget. ok is false if there is no estimate.
+func (g growthCheck) historyDays() (days float64, ok bool) {
+	b := &g.set
+	days = b.History.Hours() / 24
+	switch {
+	case b.MaxDisk == 0:
+		return 0, false
+	case b.Used >= b.Capacity/4*3: // the size is level, or nearly there
+		return days * float64(b.Capacity) / float64(b.Used), true
+	case g.Day.Period < minGrowthHistory || g.Day.PerDay == 0:
+		return 0, false
+	}
+	return days + float64(b.Capacity-b.Used)/g.Day.PerDay, true
+}
+
+func (g growthCheck) budgetFinding() Finding {
+	b := &g.set
+	f := Finding{"growth", StateOK, "", ""}
+	budget := "the " + units.RoughSize(float64(b.MaxDisk)) + " of --max-disk"
+	switch days, ok := g.historyDays(); {
+	case b.OverBudget != "":
+		f.State, f.Detail = StateWarn, b.OverBudget
+		f.Hint = "ship the unsent records, resolve the pending inputs and dead letters, " +
+			"shorten --dedup-window, set --keep-idle, or raise --max-disk"
+	case ok && days < 1:
+		f.Detail = fmt.Sprintf("about %.1f days of history (%s) fit into %s", days, units.RoughDuration(days*86400), budget)
+	case ok:
+		f.Detail = fmt.Sprintf("%s of history fit into %s", formatDaysLeft(days), budget)
+	case g.Day.Period < minGrowthHistory:
+		f.State, f.Detail = StateSkip, "too little history to tell how many days fit into "+budget+
+			": an estimate needs "+units.RoughDuration(minGrowthHistory.Seconds())
+	default:
+		f.Detail = "the size is level, so all history fits into " + budget
+	}
+
+	if b.DeletedDeadLetters > 0 {
+		f.Detail += fmt.Sprintf("; repeated dead letters deleted so far: %d", b.DeletedDeadLetters)
 	}
 	return f
 }
@@ -146,12 +197,15 @@ func (g growthCheck) hint() string {
 // fields returns the names and values that the JSON form of the finding has in addition. A number that is not known is
 // null.
 func (g growthCheck) fields() []any {
-	var perDay, daysLeft any
+	var perDay, daysLeft, historyDays any
 	if g.Day.Period >= minGrowthHistory {
 		perDay = int64(g.Day.PerDay)
 	}
 	if days, ok := g.daysLeft(); ok {
 		daysLeft = math.Round(days*10) / 10
+	}
+	if days, ok := g.historyDays(); ok {
+		historyDays = math.Round(days*1e4) / 1e4
 	}
 
 	flags := []string{}
@@ -160,16 +214,5 @@ func (g growthCheck) fields() []any {
 	}
 
 	return []any{"bytes_per_day", perDay, "days_until_full", daysLeft, "period_seconds", int64(g.Day.Period.Seconds()),
-		"flags", flags}
-}
-
-// roughDuration formats a duration of at least two minutes as a whole number of minutes, hours or days.
-func roughDuration(d time.Duration) string {
-	switch {
-	case d < 2*time.Hour:
-		return fmt.Sprintf("%.0f minutes", d.Minutes())
-	case d < 48*time.Hour:
-		return fmt.Sprintf("%.0f hours", d.Hours())
-	}
-	return fmt.Sprintf("%.0f days", d.Hours()/24)
+		"flags", flags, "history_days", historyDays}
 }

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"time"
 
-	"postrider/internal/cli/cmdkit"
 	"postrider/internal/ops"
 	"postrider/internal/sqlite"
+	"postrider/internal/units"
 )
 
 // checkLocks reports whether each kind of process is running on the database.
@@ -49,7 +49,7 @@ func (ch *checker) checkDisk() Finding {
 }
 
 func diskFinding(d sqlite.Disk) Finding {
-	f := Finding{"disk", StateOK, fmt.Sprintf("%s free in %s", cmdkit.Size(d.FreeBytes), d.Dir), ""}
+	f := Finding{"disk", StateOK, fmt.Sprintf("%s free in %s", units.RoughSize(d.FreeBytes), d.Dir), ""}
 	switch {
 	case d.WriteErr != nil:
 		f.State, f.Detail, f.Hint = StateFail, fmt.Sprintf("cannot create a file in %s: %s", d.Dir, d.WriteErr),

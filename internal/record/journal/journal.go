@@ -4,6 +4,7 @@ package journal
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"slices"
 	"time"
 )
@@ -140,4 +141,14 @@ func StartOf(state []byte) (start Entry, ok bool) {
 func Summarize(state []byte) (s Summary, ok bool) {
 	ok = Is(state) && json.Unmarshal(state, &s) == nil && s.known()
 	return s, ok
+}
+
+// OutcomeOnly returns the state of an ended workflow without its entries, or nil for any other state. The result has
+// version 4, whose SDKs refuse every input after an outcome. An older SDK would take the run for one that has not started.
+func OutcomeOnly(state []byte) []byte {
+	var members struct{ Outcome json.RawMessage }
+	if s, ok := Summarize(state); !ok || !s.Ended() || json.Unmarshal(state, &members) != nil {
+		return nil
+	}
+	return fmt.Appendf(nil, `{"%s":4,"outcome":%s,"journal":[]}`, key, members.Outcome)
 }

@@ -165,7 +165,7 @@ func (t *Tracker) evaluate(ctx context.Context) (statuses []Status, err error) {
 
 	for name, f := range t.folds { // before the messages, because a fold also confirms shipments that it has as holes
 		f.heard = false
-		if err := t.checkLoss(ctx, name, f, &s); err != nil {
+		if err := t.checkLoss(ctx, name, f); err != nil {
 			return nil, err
 		}
 	}
@@ -281,7 +281,7 @@ func readShipState(ctx context.Context, store *sqlite.Store) (s shipState, err e
 			epoch,
 			COALESCE((SELECT seq FROM sqlite_sequence WHERE name = 'ship_log'), 0),
 			keep_shipped_us,
-			keep_finished_us > 0 OR keep_idle_us > 0,
+			keep_finished_us > 0 OR keep_idle_us > 0 OR expired_branch <> '',
 			`+sqlite.ObservedNowSQL+`,
 			COALESCE(
 				(
@@ -305,9 +305,10 @@ func readShipState(ctx context.Context, store *sqlite.Store) (s shipState, err e
 	return s, nil
 }
 
-// checkLoss notes whether retention has deleted the fold's oldest unconfirmed shipment.
-func (t *Tracker) checkLoss(ctx context.Context, name string, f *knownFold, s *shipState) error {
-	if !f.atRisk(s) {
+// checkLoss notes whether retention has deleted the fold's oldest unconfirmed shipment. A disk budget can do that at
+// any age.
+func (t *Tracker) checkLoss(ctx context.Context, name string, f *knownFold) error {
+	if f.unconfirmedSeq == 0 {
 		return nil
 	}
 

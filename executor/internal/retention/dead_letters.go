@@ -1,0 +1,197 @@
+package retention
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"postrider/executor/internal/inbox"
+	"postrider/internal/record"
+	"postrider/internal/sqlite"
+)
+
+// Nobody comes to drop the dead letters of an unattended agent. For the disk budget, those between the first and the
+// newest of a cause are history. The reason of the first counts them, so the count shows wherever dead letters are listed.
+
+const (
+	maxDeadCauses = 256 // of an agent; further ones count as one
+	countPrefix   = "[+"
+	countSuffix   = " similar, deleted for --max-disk] "
+)
+
+// deadLetter is a row of table inbox.
+type deadLetter struct {
+	id, size                    int64
+	tenant, agent, run, inputID string
+	reason                      string
+	work                        bool // a timer, a command or the result of a call, for which no later report makes up
+}
+
+// deadScan is the progress of one search for repeated dead letters.
+type deadScan struct {
+	tenant    string
+	id        int64
+	causes    map[deadOwner]map[string]*deadCause
+	workBytes int64 // of the dead letters that were passed over because they are work
+}
+
+type deadOwner struct{ tenant, agent string }
+
+// deadCause has the first dead letter of a cause and the latest that the search has met after it.
+type deadCause struct{ first, latest, latestSize int64 }
+
+// repeat is a dead letter that may be deleted while the first and a newer one of its cause are still there.
+type repeat struct{ id, first, newer int64 }
+
+// deadLettersQuery lists the dead letters after tenant ?2 and ID ?3, up to ID ?4, at steady time ?1.
+const deadLettersQuery = `SELECT
+		i.id,
+		192 + length(i.data) + COALESCE(length(i.error_detail), 0),
+		i.tenant, i.agent, i.run_name, i.input_id,
+		COALESCE(i.reason, ''),
+		NOT ` + inbox.DroppableSQL + `
+	FROM inbox i INDEXED BY inbox_dead
+	WHERE i.outcome = 'dead' AND (i.tenant, i.id) > (?2, ?3) AND +i.id <= ?4 AND NOT ` + inbox.UnansweredSQL + `
+	ORDER BY i.tenant, i.id LIMIT ?5`
+
+// thinDeadInputs deletes a batch of the repeated dead letters up to the horizon, except for work.
+func (c *Cleaner) thinDeadInputs(ctx context.Context) (more bool, err error) {
+	return c.thinDeadLetters(ctx, &c.pass.deadInputs, false)
+}
+
+// thinDeadWork does the same for work, once no history is left and only if it takes a real share of the budget.
+func (c *Cleaner) thinDeadWork(ctx context.Context) (more bool, err error) {
+	if c.pass.deadInputs.workBytes <= max(c.space.lastResort.limit, minDisk)/16 {
+		return false, nil
+	}
+	if needed, err := c.lastResort(ctx, c.space.lastResort.low); err != nil || !needed {
+		return false, err
+	}
+	return c.thinDeadLetters(ctx, &c.pass.deadWork, true)
+}
+
+func (c *Cleaner) thinDeadLetters(ctx context.Context, scan *deadScan, work bool) (more bool, err error) {
+	left := c.batch()
+	letters, err := sqlite.All(ctx, c.store, "list dead letters", deadLettersQuery,
+		[]any{c.store.SteadyUS(), scan.tenant, scan.id, c.horizon().input, left.rows},
+		func(l *deadLetter) []any {
+			return []any{&l.id, &l.size, &l.tenant, &l.agent, &l.run, &l.inputID, &l.reason, &l.work}
+		})
+	if err != nil || len(letters) == 0 {
+		return false, err
+	}
+
+	var repeats []repeat
+	for _, l := range letters {
+		if unattended := c.policy.Unattended(l.agent); unattended && l.work == work {
+			cause := scan.find(&l, c.causeOf(&l))
+			if cause.latest != 0 && !left.take(cause.latestSize) {
+				break
+			}
+			if cause.latest != 0 {
+				repeats = append(repeats, repeat{id: cause.latest, first: cause.first, newer: l.id})
+			}
+			if l.id != cause.first {
+				cause.latest, cause.latestSize = l.id, l.size
+			}
+		} else if unattended && l.work {
+			scan.workBytes += l.size
+		}
+		scan.tenant, scan.id = l.tenant, l.id
+	}
+
+	return true, c.deleteRepeats(ctx, repeats)
+}
+
+func (c *Cleaner) causeOf(l *deadLetter) string {
+	_, reason := splitCount(l.reason)
+	return c.policy.Cause(strings.NewReplacer("run "+l.run, "run", "input "+l.inputID, "input").Replace(reason))
+}
+
+// find returns the entry for a cause, which begins with l if it is new.
+func (s *deadScan) find(l *deadLetter, cause string) *deadCause {
+	if s.causes == nil {
+		s.causes = map[deadOwner]map[string]*deadCause{}
+	}
+	owner := deadOwner{l.tenant, l.agent}
+	if s.causes[owner] == nil {
+		s.causes[owner] = map[string]*deadCause{}
+	}
+
+	// Errors that contain data can use up the causes. Their first words then still tell a new kind of error from them.
+	causes := s.causes[owner]
+	if causes[cause] == nil && len(causes) >= maxDeadCauses/8 {
+		cause = record.Truncate(cause, 40)
+	}
+	if causes[cause] == nil && len(causes) >= maxDeadCauses {
+		cause = ""
+	}
+
+	if causes[cause] == nil {
+		causes[cause] = &deadCause{first: l.id}
+	}
+	return causes[cause]
+}
+
+func (c *Cleaner) deleteRepeats(ctx context.Context, repeats []repeat) error {
+	if len(repeats) == 0 {
+		return nil
+	}
+
+	budget := c.budget
+	err := c.store.Write(ctx, func(ctx context.Context, tx *sqlite.Tx) error {
+		budget = c.budget
+		for _, r := range repeats {
+			if err := r.remove(ctx, tx); err == nil {
+				budget.DeadLetters++
+			} else if !errors.Is(err, sql.ErrNoRows) {
+				return fmt.Errorf("delete dead letter %d: %w", r.id, err)
+			}
+		}
+		return budget.Save(ctx, tx)
+	})
+	if err != nil {
+		return err
+	}
+
+	deleted := budget.DeadLetters - c.budget.DeadLetters
+	c.budget = budget
+	c.pass.removed += int(deleted)
+	c.m.deadLetters.Add(float64(deleted))
+	if c.throttle.Allow("dead letters") {
+		c.log.Info("deleted repeated dead letters to stay within --max-disk; the first and the newest of each cause stay",
+			"total", budget.DeadLetters)
+	}
+	return nil
+}
+
+// remove deletes the dead letter and counts it. It returns sql.ErrNoRows if an operator has requeued or dropped any of the three.
+func (r repeat) remove(ctx context.Context, tx *sqlite.Tx) error {
+	var own, first string
+	err := tx.Get(ctx, `DELETE FROM inbox
+		WHERE id = ?1 AND (SELECT count(*) FROM inbox WHERE id IN (?1, ?2, ?3) AND +outcome = 'dead') = 3
+		RETURNING COALESCE(reason, ''), (SELECT COALESCE(f.reason, '') FROM inbox f WHERE f.id = ?2)`,
+		[]any{r.id, r.first, r.newer}, &own, &first)
+	if err != nil {
+		return err
+	}
+
+	inherited, _ := splitCount(own)
+	count, reason := splitCount(first)
+	_, _, err = tx.Exec(ctx, "UPDATE inbox SET reason = ? WHERE id = ?",
+		fmt.Sprint(countPrefix, count+inherited+1, countSuffix, reason), r.first)
+	return err
+}
+
+// splitCount separates the count of deleted dead letters from the rest of a reason.
+func splitCount(reason string) (count int64, rest string) {
+	number, rest, found := strings.Cut(reason, countSuffix)
+	count, err := strconv.ParseInt(strings.TrimPrefix(number, countPrefix), 10, 64)
+	if !found || err != nil {
+		return 0, reason
+	}
+	return count, rest
+}

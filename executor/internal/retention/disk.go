@@ -1,0 +1,249 @@
+package retention
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"postrider/internal/setup"
+	"postrider/internal/sqlite"
+	"postrider/outbox"
+)
+
+// The disk budget adds no way to delete steps, records or runs. It moves a horizon, and the stages treat the rows up to
+// that as old enough:
+//
+//	0 ............... low ... high ........ limit ....... budget
+//	                   |<-------|  headroom   |    WAL     |
+//	                    one pass
+//
+// A pass starts as soon as the data exceeds high, and moves the horizon far enough to reach low. The headroom takes the
+// inputs that arrive meanwhile. If no history is left, the pass goes on to dead timers, and then to unconfirmed records.
+
+const (
+	minDisk   = 1_000_000 // bytes; an empty database and the smallest WAL take about a quarter of it
+	unlimited = 1 << 62
+
+	measureInterval = 20 * time.Millisecond
+	exhaustedPause  = 15 * time.Second // between passes while nothing is left to delete
+
+	// While other data exceeds the budget, a record would be deleted as soon as it is shipped, before a fold could ask
+	// for it again. So a fold gets the time for a poll, or for catching up with the backlog of an outage.
+	pollGrace    = 2 * time.Minute
+	backlogGrace = time.Hour
+	backlogAge   = 10 * time.Second // of a pending record that shows an outage
+)
+
+// space is one measurement of the database and its disk, in bytes.
+type space struct {
+	at       time.Time
+	used     int64   // pages that hold data; without a budget, the whole file
+	headroom float64 // how much more data fits before inputs are refused; may be +Inf
+	runs     int64
+
+	budget, wal int64 // 0 without a budget
+	history     marks // leaves enough of the disk free that health reports nothing
+	lastResort  marks // leaves enough that no input is refused
+}
+
+// marks are the sizes in the drawing above.
+type marks struct{ low, high, limit int64 }
+
+// marksFor divides a limit. The rows of different runs share pages, so a pass writes least if it covers only a few
+// transactions. But it examines every run, so it must free more if there are many.
+func marksFor(limit, runs int64) marks {
+	limit = max(limit, 0)
+	high := limit - min(limit/4, 16<<20+limit/64)
+	return marks{low: high - min(max(256<<10, 512*runs), limit/16), high: high, limit: limit}
+}
+
+func (p *Policy) hasBudget() bool { return p.MaxDisk > 0 || p.MaxDiskPercent > 0 }
+
+const usageQuery = `SELECT ` + sqlite.UsedBytesSQL + `,
+		COALESCE((SELECT seq FROM sqlite_sequence WHERE name = 'run'), 0) - removed_runs
+	FROM meta
+	WHERE id = 1`
+
+// measure updates c.space.
+func (c *Cleaner) measure(ctx context.Context) error {
+	free, size, err := c.store.Disk()
+	file, statErr := os.Stat(c.store.Path())
+	if err := errors.Join(err, statErr); err != nil {
+		return fmt.Errorf("measure the database: %w", err)
+	}
+
+	s := space{at: time.Now(), used: file.Size()}
+	limit, room, reserve := float64(unlimited), free+float64(file.Size()), c.policy.Limits.Reserve(size)
+	if c.policy.hasBudget() {
+		if err := c.store.Get(ctx, usageQuery, nil, &s.used, &s.runs); err != nil {
+			return fmt.Errorf("measure the database: %w", err)
+		}
+		s.headroom = room - reserve - float64(s.used)
+
+		size = cmp.Or(size, unlimited) // some file systems report none
+		s.budget = cmp.Or(c.policy.MaxDisk, max(minDisk, int64(size*c.policy.MaxDiskPercent/100)))
+		s.wal = c.store.LimitWAL(min(s.budget, int64(size/2)) / 4)
+		limit = float64(s.budget - s.wal)
+		room -= float64(max(0, s.wal-c.store.WAL(ctx, unlimited)))
+	}
+
+	s.history = marksFor(int64(min(limit, room-2*reserve)), s.runs)
+	s.lastResort = marksFor(int64(min(limit, room-1.125*reserve)), s.runs)
+	c.space = s
+	return nil
+}
+
+// outgrown reports whether a pass must start early. After one that has left nothing to delete, new data must come first.
+func (c *Cleaner) outgrown(ctx context.Context) bool {
+	if !c.policy.hasBudget() || time.Since(c.space.at) < measureInterval || c.measure(ctx) != nil {
+		return false // the next pass reports the error
+	}
+
+	s := &c.space
+	return s.used > s.history.high && s.used > c.exhaustedAt+max(s.history.high-s.history.low, 32<<10)
+}
+
+// checkSpace decides whether the pass deletes for the budget.
+func (c *Cleaner) checkSpace(ctx context.Context) (err error) {
+	if err := c.measure(ctx); err != nil {
+		return err
+	}
+	if c.stored == nil {
+		if c.budget, err = setup.ReadBudget(ctx, c.store); err != nil && !sqlite.IsDamage(err) {
+			return err
+		}
+		c.stored = new(c.budget)
+	}
+
+	c.pass.tight = c.policy.hasBudget() && c.space.used > c.space.history.high
+	return nil
+}
+
+// horizon returns the watermarks up to which this pass deletes history for the budget.
+func (c *Cleaner) horizon() watermarks {
+	if !c.pass.tight {
+		return watermarks{}
+	}
+	h := c.budget.Horizon
+	return watermarks{checkpoint: h[0], input: h[1], ship: h[2]}
+}
+
+// moveHorizon gives up as much history as is in excess.
+func (c *Cleaner) moveHorizon(ctx context.Context) (more bool, err error) {
+	if err := c.measure(ctx); err != nil {
+		return false, err
+	}
+
+	// The estimate can be too low, so a large excess takes several passes.
+	m := c.space.history
+	excess, slack := c.space.used-m.low, m.high-m.low
+	h, all, err := advance(ctx, c.store, c.horizon(), min(excess, 2*slack+min(excess/3, 16<<20)+1))
+	if err != nil {
+		return false, err
+	}
+
+	c.budget.Horizon, c.pass.exhausted = [3]int64{h.checkpoint, h.input, h.ship}, all
+	return false, nil
+}
+
+// removeConfirmed deletes the records up to the horizon that the known folds have. The horizon is moved by a rough
+// estimate of their size, so this stops when enough is free, and the next pass continues before it moves the
+// horizon again.
+func (c *Cleaner) removeConfirmed(ctx context.Context) (more bool, err error) {
+	if err := c.measure(ctx); err != nil || c.space.used <= c.space.history.low {
+		return false, err
+	}
+
+	folds, err := readKnownFolds(ctx, c.store)
+	if err != nil {
+		return false, err
+	}
+	return c.removeShipments(ctx, c.horizon().ship, func(s *shipment) bool {
+		if len(folds) == 0 { // the first may appear with the uplink
+			return c.shippedWithin(s, min(c.budget.Grace, pollGrace))
+		}
+		return s.branch != 0 && folds.await(s.tenant, s.name, s.seq)
+	})
+}
+
+func (c *Cleaner) shippedWithin(s *shipment, d time.Duration) bool {
+	age := c.store.NowUS() - s.atUS
+	return age >= 0 && age < d.Microseconds()
+}
+
+// lastResort reports whether the data would exceed a size even without any history, including that which has been added
+// during the pass.
+func (c *Cleaner) lastResort(ctx context.Context, size int64) (bool, error) {
+	if !c.pass.exhausted || c.pass.failed {
+		return false, nil
+	}
+	if err := c.measure(ctx); err != nil || c.space.used <= size {
+		return false, err
+	}
+
+	_, all, err := advance(ctx, c.store, c.horizon(), c.space.used-size)
+	return all, err
+}
+
+// removeUnconfirmed deletes the oldest shipped records although a fold may still need them.
+func (c *Cleaner) removeUnconfirmed(ctx context.Context) (more bool, err error) {
+	if needed, err := c.lastResort(ctx, c.space.lastResort.high); err != nil || !needed {
+		return false, err
+	}
+
+	grace := c.budget.Grace
+	if c.space.headroom <= 0 {
+		grace = min(grace, pollGrace)
+	}
+	more, err = c.removeShipments(ctx, c.horizon().ship, func(s *shipment) bool { return c.shippedWithin(s, grace) })
+	if more && c.throttle.Allow("unconfirmed") {
+		c.log.Warn("deleting shipped records that a fold may still need, to stay within --max-disk; " +
+			"see postrider outbox folds")
+	}
+	if more || err != nil {
+		return more, err
+	}
+
+	unsent, err := outbox.New(c.store, "").Summary(ctx)
+	c.budget.Grace = max(c.budget.Grace, pollGrace)
+	if unsent.Pending > unsent.DevicePending && c.store.NowUS()-unsent.OldestUS > backlogAge.Microseconds() {
+		c.budget.Grace = backlogGrace
+	}
+	return false, err
+}
+
+// saveBudget is the last stage. It reports the result of the pass, and stores it for doctor and the next process.
+func (c *Cleaner) saveBudget(ctx context.Context) (more bool, err error) {
+	if c.pass.tight {
+		err = c.measure(ctx)
+	}
+	if err != nil || c.stored == nil {
+		return false, err
+	}
+
+	b, s := &c.budget, &c.space
+	b.Bytes, b.Warning = s.budget, c.report(ctx)
+	if s.used <= s.lastResort.high {
+		b.Grace = 0
+	}
+	if s.budget > 0 && max(b.Capacity-s.history.high, s.history.high-b.Capacity) > b.Capacity/32 {
+		b.Capacity = s.history.high // it follows the free space, and an idle node must not write for every change
+	}
+
+	known := *c.stored
+	if known.Warning != "" && b.Warning != "" {
+		known.Warning = b.Warning // likewise
+	}
+	if known == *b {
+		return false, nil
+	}
+
+	if err := c.store.Write(ctx, b.Save); err != nil && !sqlite.IsDamage(err) {
+		return false, err
+	}
+	*c.stored = *b
+	return false, nil
+}

@@ -1,0 +1,37 @@
+package setup
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"postrider/internal/sqlite"
+)
+
+// Budget is the state of a node's disk budget. Losing it loses no data: retention finds the oldest history again.
+type Budget struct {
+	Bytes    int64 `json:"bytes"`    // for the database and its WAL; 0: the node has no budget
+	Capacity int64 `json:"capacity"` // the size of the data from which history is deleted
+
+	// Horizon has the IDs in the tables checkpoint, inbox and ship_log up to which history is deleted.
+	Horizon [3]int64 `json:"horizon"`
+
+	// Grace is how long an unconfirmed record stays after its shipment. It is set while nothing is left to delete.
+	Grace       time.Duration `json:"grace_ns"`
+	Warning     string        `json:"warning"`      // why the budget was exceeded when this was stored
+	DeadLetters int64         `json:"dead_letters"` // deleted so far
+}
+
+// Save stores b. Its row belongs to no process.
+func (b *Budget) Save(ctx context.Context, tx *sqlite.Tx) error {
+	if err := saveRow(ctx, tx, "budget", b); err != nil {
+		return fmt.Errorf("store the state of the disk budget: %w", err)
+	}
+	return nil
+}
+
+// ReadBudget returns what Save has stored, or the zero value.
+func ReadBudget(ctx context.Context, store *sqlite.Store) (b Budget, err error) {
+	_, _, err = readRow(ctx, store, "budget", &b)
+	return b, err
+}
