@@ -372,3 +372,27 @@ func TestDamagedRuleCountsStopNoInput(t *testing.T) {
 	n.settle()
 	n.mustBe("r", "idle", "1")
 }
+
+// The next stored checkpoint of a pending record may belong to a much later step.
+func TestSalvageReplacesARecordOfAPrunedStep(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, singleAgent(scripted), noBackoff)
+	for range 5 {
+		n.send("a", "r", "", `{"events": [{"type": "e"}, {"type": "e"}]}`)
+	}
+	n.settle()
+	n.o.KeepSteps = 1
+	n.runRetention()
+
+	n.exec("UPDATE outbox SET type = 'changed' WHERE lsn = 2")
+	if lost := n.salvage(t).Lost; len(lost) != 1 {
+		t.Errorf("lost %+v, want one record", lost)
+	}
+	var steps []int64
+	for _, it := range n.pending() {
+		steps = append(steps, it.Step)
+	}
+	if got, want := fmt.Sprint(steps), "[0 0 0 1 1 2 2 3 3 4 4 5 5]"; got != want {
+		t.Errorf("the pending records have the steps %s, want %s", got, want)
+	}
+}

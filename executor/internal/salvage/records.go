@@ -80,7 +80,7 @@ func fillRecordGap(ctx context.Context, tx *sqlite.Tx, g *gap) error {
 }
 
 // neighborsQuery derives what it can about the lost record ?2 of branch ?1 from the rows around it. c is the checkpoint
-// that followed it, n the next record, and p the previous record of the lineage.
+// that followed it unless that is pruned, n the next record, and p the previous record of the lineage.
 //
 // The record was not an event if a later row names an earlier event as the last one, if it has or awaits a receipt, or
 // if it is in a device queue. Any other record is taken for an event, because a missing event would be a permanent gap
@@ -106,9 +106,10 @@ const neighborsQuery = `SELECT
 		COALESCE(b.reason, ''),
 		b.opened_us
 	FROM branch b
+	LEFT JOIN outbox n ON n.id = (SELECT id FROM outbox WHERE branch = ?1 AND lsn > ?2 ORDER BY lsn LIMIT 1)
 	LEFT JOIN checkpoint c
 		ON c.id = (SELECT id FROM checkpoint WHERE branch = ?1 AND lsn >= ?2 ORDER BY lsn, step LIMIT 1)
-	LEFT JOIN outbox n ON n.id = (SELECT id FROM outbox WHERE branch = ?1 AND lsn > ?2 ORDER BY lsn LIMIT 1)
+			AND c.step <= COALESCE(n.step, b.head_step)
 	LEFT JOIN outbox p ON p.branch = iif(?2 - 1 > b.fork_lsn, ?1, b.parent) AND p.lsn = ?2 - 1
 	WHERE b.id = ?1`
 
