@@ -82,7 +82,10 @@ func (c *chat) poll(ctx context.Context, t *turn) (over bool, err error) {
 	// is read last has all effects of the input.
 	in := query.InputInfo{State: query.InputConsumed}
 	if !t.joining() {
-		if in, err = query.ReadInput(ctx, c.store, t.input.Row); err != nil {
+		in, err = query.ReadInput(ctx, c.store, t.input.Row)
+		if errors.Is(err, executor.ErrNotFound) { // retention can prune the first step of a long turn
+			in.State = query.InputConsumed
+		} else if err != nil {
 			return false, cmdkit.StoredButUnreadable(t.input, err)
 		}
 	}

@@ -2,6 +2,7 @@ package adminapi
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"time"
 
@@ -20,6 +21,10 @@ func (a *API) Wait(ctx context.Context, sent executor.Submitted, limit time.Dura
 		last := !retry.Sleep(waiting, poll.Limit(polls)) // the input is read once more at the limit
 		p := a.useDatabase(ctx, databaseTimeout, func(ctx context.Context) (err error) {
 			body, err = a.readOutcome(ctx, sent)
+			if errors.Is(err, executor.ErrNotFound) && !sent.Duplicate {
+				last = true // the outcome is deleted already, and an error would make the client send the input again
+				return nil
+			}
 			return err
 		})
 		if p != nil && (last || p.Status != http.StatusServiceUnavailable) {

@@ -1,9 +1,11 @@
 package adminapi_test
 
 import (
+	"context"
 	"testing"
 
 	"postrider/agent"
+	"postrider/internal/sqlite"
 	"postrider/node"
 )
 
@@ -21,6 +23,17 @@ func TestWaitReturnsTheOutputOfSend(t *testing.T) {
 	}
 	contains(t, d.post(runs+"r/inputs?wait=2m", odd), `"state":`+odd+`,`, `"data":`+odd+`}`)
 	contains(t, d.do(202, "POST", runs+"r/inputs?wait=10ms&in=1h", "1"), `"duplicate":false}`)
+}
+
+func TestWaitForAnInputThatIsDeletedMeanwhileIsNoError(t *testing.T) {
+	t.Parallel()
+	d := startDev(t, t.TempDir())
+	must(t, d.node.Store().Write(t.Context(), func(ctx context.Context, tx *sqlite.Tx) error {
+		_, _, err := tx.Exec(ctx, `CREATE TEMP TRIGGER prune AFTER INSERT ON checkpoint
+			BEGIN DELETE FROM inbox WHERE id = new.input; END`)
+		return err
+	}))
+	contains(t, d.do(202, "POST", "/v1/tenants/default/agents/a/inputs?wait=5m", "1"), `"duplicate":false}`)
 }
 
 // A wait of five minutes is longer than the client's timeout.
