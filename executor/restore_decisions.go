@@ -3,9 +3,6 @@ package executor
 import (
 	"bytes"
 	"context"
-	"database/sql"
-	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -13,7 +10,6 @@ import (
 	"postrider/executor/internal/inbox"
 	"postrider/internal/record/journal"
 	"postrider/internal/sqlite"
-	"postrider/internal/sqlite/chain"
 )
 
 // Package inbox marks the inputs that a lost history may have consumed too. But a new input can repeat that history as
@@ -30,7 +26,8 @@ func (e *Executor) markDecision(ctx context.Context, c *claim, effects *agent.Ef
 
 	// A node stays restored for years. The workflows that begin in that time must not pay for parsing their journals.
 	if start, ok := journal.StartOf(effects.State); ok {
-		if mark, _, err := e.workflowMark(ctx, c, []journal.Entry{start}); err != nil || mark == 0 {
+		mark, _, err := c.restore.WorkflowMark(ctx, e.store, c.run, c.head.Branch, []journal.Entry{start})
+		if err != nil || mark == 0 {
 			return err
 		}
 	}
@@ -43,7 +40,7 @@ func (e *Executor) markDecision(ctx context.Context, c *claim, effects *agent.Ef
 		return nil
 	}
 
-	mark, restored, err := e.workflowMark(ctx, c, j.Entries)
+	mark, restored, err := c.restore.WorkflowMark(ctx, e.store, c.run, c.head.Branch, j.Entries)
 	if err != nil || mark == 0 || len(j.Entries) == 0 {
 		c.cause.replayUS = mark
 		return err
@@ -79,37 +76,6 @@ func restoredUndos(j *journal.Journal, calls []agent.Call, last int64) (ids []st
 		}
 	}
 	return ids
-}
-
-var stepInputQuery = `SELECT id, due_us, COALESCE(replay_us, 0)
-	FROM inbox
-	WHERE id = (SELECT c.input FROM ` + chain.Steps.At("?1", "?2") + `)`
-
-// workflowMark returns 0 unless the lost history may have executed the same journal: it began before the restore, or with
-// a replayed input. So the inputs after a restart of the workflow count as new.
-func (e *Executor) workflowMark(
-	ctx context.Context, c *claim, entries []journal.Entry,
-) (mark int64, restored inbox.RestoredRun, err error) {
-	restored, err = inbox.ReadRestoredRun(ctx, e.store, c.run)
-	i := slices.IndexFunc(entries, func(e journal.Entry) bool { return e.Kind == journal.Start })
-	if err != nil || i < 0 { // an abort has dropped it, or the run is no workflow
-		return restored.MarkUS, restored, err
-	}
-
-	start := entries[i]
-	if start.Step <= restored.Step || start.Now.UnixMicro() < restored.AtUS {
-		return restored.MarkUS, restored, nil
-	}
-
-	var row, dueUS, stored int64
-	err = e.store.Get(ctx, stepInputQuery, []any{c.head.Branch, start.Step}, &row, &dueUS, &stored)
-	if errors.Is(err, sql.ErrNoRows) {
-		return 0, restored, nil
-	}
-	if err != nil {
-		return 0, restored, fmt.Errorf("read the input that has started run %s: %w", c.name, err)
-	}
-	return c.restore.ReplayUS(row, dueUS, stored), restored, nil
 }
 
 // operatorSources are the sources through which a person may send a decision again.

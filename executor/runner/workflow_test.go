@@ -73,10 +73,6 @@ func TestUnattendedWorkflowKeepsAFailingInput(t *testing.T) {
 
 func TestUnattendedWorkflowUndoesWhatADeviceHasCausedSinceTheRestore(t *testing.T) {
 	const start = `{"step":1,"kind":"start"}`
-	inJournal := func(effects, entries string) string {
-		return with(effects, fmt.Sprintf(`"state":{"postrider_journal":2,"journal":[%s]}`, entries))
-	}
-
 	test(t, runner.Options{}, func(w *world) {
 		w.workflow = true
 		w.leaveUnattended()

@@ -91,8 +91,8 @@ func isReencoded(ctx context.Context, tx *sqlite.Tx, a Arrival) (bool, error) {
 	return err == nil && ingress.SameContent(data, a.Data), err
 }
 
-// isRedelivered reports whether the input that has a's ID differs from a only in its data. Retention keeps that input
-// for as long as its ID.
+// isRedelivered reports whether the input that has a's ID differs from a only in its data. It reports true if
+// retention has deleted that input.
 func isRedelivered(ctx context.Context, tx *sqlite.Tx, a Arrival) (same bool, err error) {
 	err = tx.Get(ctx, `SELECT COALESCE(i.agent = ? AND i.type = ?, 1)
 		FROM seen s

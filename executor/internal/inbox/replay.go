@@ -5,9 +5,12 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
+	"postrider/internal/record/journal"
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
 )
 
 // A restored or copied database has lost part of its history, and does not know which calls that part performed. An
@@ -59,8 +62,8 @@ func MarkReplay(ctx context.Context, tx *sqlite.Tx, run, mark int64) error {
 }
 
 // LastRestore reads what NoteRestore has recorded. It does not change while a node runs.
-func LastRestore(ctx context.Context, tx *sqlite.Tx) (r Restore, err error) {
-	err = tx.Get(ctx, "SELECT restored_us, restored_input FROM meta WHERE id = 1", nil, &r.steadyUS, &r.lastInput)
+func LastRestore(ctx context.Context, from getter) (r Restore, err error) {
+	err = from.Get(ctx, "SELECT restored_us, restored_input FROM meta WHERE id = 1", nil, &r.steadyUS, &r.lastInput)
 	if err != nil {
 		return Restore{}, fmt.Errorf("read the last restore: %w", err)
 	}
@@ -109,6 +112,37 @@ func ReadRestoredRun(ctx context.Context, from getter, run int64) (r RestoredRun
 		return RestoredRun{}, fmt.Errorf("read whether run %d was restored: %w", run, err)
 	}
 	return r, nil
+}
+
+var stepInputQuery = `SELECT id, due_us, COALESCE(replay_us, 0)
+	FROM inbox
+	WHERE id = (SELECT c.input FROM ` + chain.Steps.At("?1", "?2") + `)`
+
+// WorkflowMark returns 0 unless the lost history may have executed the same journal: it began before the restore, or with
+// a replayed input. So the inputs after a restart of the workflow count as new.
+func (r Restore) WorkflowMark(
+	ctx context.Context, from getter, run, branch int64, entries []journal.Entry,
+) (mark int64, restored RestoredRun, err error) {
+	restored, err = ReadRestoredRun(ctx, from, run)
+	i := slices.IndexFunc(entries, func(e journal.Entry) bool { return e.Kind == journal.Start })
+	if err != nil || i < 0 { // an abort has dropped it, or the run is no workflow
+		return restored.MarkUS, restored, err
+	}
+
+	start := entries[i]
+	if start.Step <= restored.Step || start.Now.UnixMicro() < restored.AtUS {
+		return restored.MarkUS, restored, nil
+	}
+
+	var row, dueUS, stored int64
+	err = from.Get(ctx, stepInputQuery, []any{branch, start.Step}, &row, &dueUS, &stored)
+	if errors.Is(err, sql.ErrNoRows) {
+		return 0, restored, nil
+	}
+	if err != nil {
+		return 0, restored, fmt.Errorf("read the input that has started run %d: %w", run, err)
+	}
+	return r.ReplayUS(row, dueUS, stored), restored, nil
 }
 
 // MarkRewind replaces the mark of a run that has just been rewound, and returns it for an injected input. There is none

@@ -58,6 +58,12 @@ func (p *prunePlan) plan(ctx context.Context, store *sqlite.Store, old int64) er
 		return err
 	}
 
+	if own[0].id <= old {
+		if err := p.keepRestoredWorkflow(ctx, store); err != nil {
+			return err
+		}
+	}
+
 	var first checkpoint // the first step to keep
 	n := slices.IndexFunc(own, func(c checkpoint) bool { return c.step >= p.limit || c.id > old })
 	switch {
