@@ -117,6 +117,7 @@ var arrows = map[string][]string{
 	},
 	"executor/internal/validate": {"agent", "internal/record"},
 	"executor/query": {
+		"internal/setup",
 		"executor/internal/callorder", "executor/internal/runstate",
 		"executor/internal/calls", "executor/internal/history", "executor/internal/inbox",
 		"executor/internal/validate", "internal/record", "internal/runsearch", "internal/series", "internal/sqlite",

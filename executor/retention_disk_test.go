@@ -8,6 +8,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,6 +18,8 @@ import (
 	"postrider/executor/query"
 	"postrider/internal/record"
 	"postrider/internal/record/control"
+	"postrider/internal/sqlite"
+	"postrider/internal/test/testkit"
 	"postrider/outbox"
 )
 
@@ -80,15 +83,18 @@ func (n *budgeted) emit(int) {
 	n.send("a", "r", "", `{"events": [{"type": "e", "data": `+n.noise()+`}]}`)
 }
 
-func (n *budgeted) mustFit() {
-	n.t.Helper()
-	var size int64
+func filesSize(path string) (size int64) {
 	for _, suffix := range []string{"", "-wal"} {
-		if info, err := os.Stat(n.store.Path() + suffix); err == nil {
+		if info, err := os.Stat(path + suffix); err == nil {
 			size += info.Size()
 		}
 	}
-	if size > testBudget || n.OverBudget() != "" {
+	return size
+}
+
+func (n *budgeted) mustFit() {
+	n.t.Helper()
+	if size := filesSize(n.store.Path()); size > testBudget || n.OverBudget() != "" {
 		n.t.Fatalf("the files have %d bytes, and the warning is %q", size, n.OverBudget())
 	}
 }
@@ -163,6 +169,30 @@ func TestBudgetShrinksAnExistingDatabaseOnlyWhenSet(t *testing.T) {
 		n.mustFit()
 		if steps, records := n.number("SELECT count(*) FROM inbox"), n.number("SELECT count(*) FROM outbox"); min(steps, records) < 10 {
 			n.t.Errorf("only %d steps and %d records are left", steps, records)
+		}
+	})
+}
+
+func TestBudgetDeletesBeforeTheDiskRefusesInputs(t *testing.T) {
+	withBudget(t, scripted, func(n *budgeted) {
+		var others atomic.Int64
+		n.must(nil, n.store.Close())
+		store := testkit.OpenStore(n.t, n.path, "n1", sqlite.Options{Disk: func(string) (float64, float64, error) {
+			return float64(8*mib - others.Load() - filesSize(n.path)), 8 * mib, nil
+		}})
+		n.Executor = New(store, "n1", n.agents, Options{MaxDiskPercent: 50, Limits: Limits{MinFree: mib}})
+		n.must(nil, n.recoverClaims(n.t.Context()))
+
+		n.feed(200, true, n.emit)
+		if size := filesSize(n.path); size < 2*mib || size > 4*mib {
+			n.t.Errorf("the files have %d bytes, want at most half of the disk", size)
+		}
+
+		others.Store(4*mib + mib/4)
+		n.clean(time.Second)
+		n.feed(50, true, n.emit)
+		if near, err := Intake(n.t.Context(), store, ""); near != "" || err != nil || n.OverBudget() != "" {
+			n.t.Errorf("after another program has taken space: %q, %v, %q", near, err, n.OverBudget())
 		}
 	})
 }
@@ -265,7 +295,7 @@ func TestBudgetThinsTheDeadLettersOfUnattendedAgents(t *testing.T) {
 		})
 		n.feed(8, true, n.deadTimer)
 		n.feed(200, true, func(i int) {
-			n.send("a", fmt.Sprint("r", i%3), fmt.Sprint("odd", i), odd(fmt.Sprint("no reading ", i)))
+			n.send("a", fmt.Sprint("message", i), fmt.Sprint("odd", i), odd(fmt.Sprint("no reading ", i)))
 			if i == 100 {
 				n.resetCleaner()
 			}
@@ -285,6 +315,7 @@ func TestBudgetThinsTheDeadLettersOfUnattendedAgents(t *testing.T) {
 		n.feed(100, true, n.deadTimer)
 		n.mustFit()
 		n.wantCount(2, "inbox WHERE input_id LIKE 'odd%'")
+		n.wantCount(2, "run WHERE name LIKE 'message%'")
 	})
 }
 

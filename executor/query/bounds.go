@@ -17,7 +17,7 @@ type Bounds struct {
 	Backlog bool  // whether the number of pending records is limited
 	MinFree int64 // as in executor.Limits
 
-	MaxDisk            int64         // the disk budget in bytes; 0: none, and the following fields are unset
+	MaxDisk            int64         // the disk budget in bytes; 0: none
 	Capacity, Used     int64         // bytes of data from which the budget deletes history, and at present
 	History            time.Duration // from the oldest step that the budget has left to the last write
 	OverBudget         string        // why the budget is exceeded, as last stored
@@ -45,19 +45,23 @@ func ReadBounds(ctx context.Context, store *sqlite.Store) (b Bounds, err error) 
 	}
 
 	budget, err := setup.ReadBudget(ctx, store)
-	if err != nil || budget.Bytes == 0 {
-		return b, err
+	if err != nil {
+		return Bounds{}, err
 	}
 	b.MaxDisk, b.Capacity, b.OverBudget, b.DeletedDeadLetters = budget.Bytes, budget.Capacity, budget.Warning, budget.DeadLetters
 
 	// The first step's own time is more precise, but its clock may have been wrong. The watermarks before it give a limit.
 	err = store.Get(ctx, `SELECT `+sqlite.UsedBytesSQL+`, 1000 * max(0, min(
-			clock_us - COALESCE((SELECT committed_us FROM checkpoint WHERE id > ?1 ORDER BY id LIMIT 1), clock_us),
-			steady_us - skip_us - COALESCE((SELECT max(seen_us) FROM age WHERE checkpoint <= ?1), 0)
+			clock_us - COALESCE(
+				(SELECT committed_us FROM checkpoint WHERE id > ?1 ORDER BY id LIMIT 1),
+				(SELECT arrived_us FROM inbox WHERE id > ?2 ORDER BY id LIMIT 1),
+				clock_us
+			),
+			steady_us - skip_us - COALESCE((SELECT max(seen_us) FROM age WHERE checkpoint <= ?1 AND input <= ?2), 0)
 		))
 		FROM meta
 		WHERE id = 1`,
-		[]any{budget.Horizon[0]}, &b.Used, &b.History)
+		[]any{budget.Horizon[0], budget.Horizon[1]}, &b.Used, &b.History)
 	if err != nil {
 		return Bounds{}, fmt.Errorf("find the oldest step: %w", err)
 	}

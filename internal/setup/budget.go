@@ -22,6 +22,9 @@ type Budget struct {
 	DeadLetters int64         `json:"dead_letters"` // deleted so far
 }
 
+// CapacityOf returns the Capacity for a database file of at most limit bytes.
+func CapacityOf(limit int64) int64 { return limit - min(limit/4, 16<<20+limit/64) }
+
 // Save stores b. Its row belongs to no process.
 func (b *Budget) Save(ctx context.Context, tx *sqlite.Tx) error {
 	if err := saveRow(ctx, tx, "budget", b); err != nil {

@@ -65,3 +65,23 @@ func FuzzParseSize(f *testing.F) {
 		}
 	})
 }
+
+func TestParseShare(t *testing.T) {
+	for s, want := range map[string]float64{"50%": 50, " 12.5 % ": 12.5, "50\u00a0%": 50, "100%": 100, "0%": 0,
+		"101%": -1, "-5%": -1, "%": -1, "5%%": -1, "12,5%": -1, "NaN%": -1, "1e1%": -1, "2GB%": -1} {
+		if _, got, err := ParseShare(s); (err != nil) != (want < 0) || got != max(want, 0) {
+			t.Errorf("%q is read as %v, %v", s, got, err)
+		}
+	}
+}
+
+func FuzzParseShare(f *testing.F) {
+	f.Add("50%")
+	f.Add("2 GB")
+	f.Fuzz(func(t *testing.T, s string) {
+		bytes, percent, err := ParseShare(s)
+		if size, _ := ParseSize(s); bytes != size || percent < 0 || percent > 100 || percent != 0 && (bytes != 0 || err != nil) {
+			t.Fatalf("read as %d and %v, %v", bytes, percent, err)
+		}
+	})
+}

@@ -56,7 +56,7 @@ type marks struct{ low, high, limit int64 }
 // transactions. But it examines every run, so it must free more if there are many.
 func marksFor(limit, runs int64) marks {
 	limit = max(limit, 0)
-	high := limit - min(limit/4, 16<<20+limit/64)
+	high := setup.CapacityOf(limit)
 	return marks{low: high - min(max(256<<10, 512*runs), limit/16), high: high, limit: limit}
 }
 

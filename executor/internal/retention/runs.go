@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"postrider/executor/internal/inbox"
@@ -21,17 +22,17 @@ import (
 const expiryScanRuns = 1024
 
 // expirableSQL is true if run r has been inactive long enough, and nothing about it is pending. ?1 and ?2 are the
-// checkpoint and shipment watermarks for finished runs, and ?3 and ?4 those for idle runs. Shipments count as activity,
-// because a rewind, a reopening or a restore appends records without taking a step.
-const expirableSQL = `(r.status IN ('done', 'failed') AND ?1 > 0 OR r.status = 'idle' AND ?3 > 0)
+// checkpoint and shipment watermarks for finished runs, ?3 and ?4 those for idle runs, and ?5 and ?6 those for empty
+// ones. Shipments count as activity, because a rewind, a reopening or a restore appends records without taking a step.
+const expirableSQL = `(r.status IN ('done', 'failed') AND ?1 > 0 OR r.status = 'idle' AND max(?3, ?5) > 0)
 		AND r.name <> '` + record.NodeRun + `'
 		AND NOT EXISTS (
 			SELECT 1
 			FROM branch b
 			WHERE b.run = r.id
 				AND (
-					b.head_id > iif(r.status = 'idle', ?3, ?1)
-					OR b.ship_seq > iif(r.status = 'idle', ?4, ?2)
+					b.head_id > iif(r.status = 'idle', max(?3, ?5 * ` + emptySQL + `), ?1)
+					OR b.ship_seq > iif(r.status = 'idle', max(?4, ?6 * ` + emptySQL + `), ?2)
 					OR b.shipped < b.exportable
 					OR EXISTS (SELECT 1 FROM device_queue q WHERE q.id = b.id AND q.shipped < q.exportable)
 					OR EXISTS (` + awaitedRecordSQL + `)
@@ -56,6 +57,9 @@ const expirableSQL = `(r.status IN ('done', 'failed') AND ?1 > 0 OR r.status = '
 			FROM schedule s
 			WHERE s.run_name = r.name AND r.tenant = '` + record.DefaultTenant + `'
 		)`
+
+// emptySQL is true for the branch b of a run that has never had a state, as one whose only input became a dead letter.
+const emptySQL = "(b.head_step = 0 AND b.parent IS NULL)"
 
 // awaitedInputSQL is true if inbox row i is pending. It leaves out call results, which stay pending only in a run that has
 // cancelled its calls as it ended.
@@ -134,8 +138,8 @@ func (c *Cleaner) expireRuns(ctx context.Context) (more bool, err error) {
 	runs, err := sqlite.RowIDs(ctx, c.store, "list expired runs",
 		`SELECT r.id
 		FROM run r
-		WHERE r.id > ?5 AND r.id <= ?6 AND `+expirableSQL+`
-		ORDER BY r.id LIMIT ?7`,
+		WHERE r.id > ?7 AND r.id <= ?8 AND `+expirableSQL+`
+		ORDER BY r.id LIMIT ?9`,
 		append(limits, c.pass.expiryRun, last.Int64, rows)...)
 	if len(runs) == rows {
 		last.Int64 = runs[rows-1]
@@ -157,7 +161,7 @@ func (c *Cleaner) expireRuns(ctx context.Context) (more bool, err error) {
 
 // expiryLimits returns the parameters of expirableSQL. A run stays until its records have been kept for KeepShipped.
 func (c *Cleaner) expiryLimits(ctx context.Context) (limits []any, err error) {
-	least, err := c.finishedHorizon(ctx)
+	least, empty, err := c.runHorizons(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -175,25 +179,24 @@ func (c *Cleaner) expiryLimits(ctx context.Context) (limits []any, err error) {
 		limits = append(limits, max(steps.checkpoint, least.checkpoint), max(records.ship, least.ship))
 		least = watermarks{} // the state of an idle run is current
 	}
-	return limits[:len(limits):len(limits)], nil
+	return slices.Clip(append(limits, empty.checkpoint, empty.ship)), nil
 }
 
-// finishedHorizon returns the watermarks up to which the disk budget removes finished runs. A run's name stays for the
-// deduplication window, and until its records are deleted, which waits for the folds.
-func (c *Cleaner) finishedHorizon(ctx context.Context) (watermarks, error) {
+// runHorizons returns the watermarks up to which the disk budget removes runs. A run stays until its records are deleted,
+// which waits for the folds. The name of a finished run also stays for the deduplication window.
+func (c *Cleaner) runHorizons(ctx context.Context) (finished, empty watermarks, err error) {
 	if !c.pass.tight {
-		return watermarks{}, nil
-	}
-	old, err := c.watermarksAt(ctx, c.policy.DedupWindow)
-	if err != nil {
-		return watermarks{}, err
+		return finished, empty, nil
 	}
 
-	h := c.horizon()
-	if err := c.store.Get(ctx, "SELECT COALESCE(min(seq) - 1, ?) FROM ship_log", []any{h.ship}, &h.ship); err != nil {
-		return watermarks{}, fmt.Errorf("read ship log: %w", err)
+	empty = c.horizon()
+	err = c.store.Get(ctx, "SELECT min(?1, COALESCE((SELECT min(seq) - 1 FROM ship_log), ?1))", []any{empty.ship}, &empty.ship)
+	if err != nil {
+		return finished, empty, fmt.Errorf("read ship log: %w", err)
 	}
-	return watermarks{checkpoint: min(h.checkpoint, old.checkpoint), ship: min(h.ship, c.horizon().ship, old.ship)}, nil
+
+	old, err := c.watermarksAt(ctx, c.policy.DedupWindow)
+	return watermarks{checkpoint: min(empty.checkpoint, old.checkpoint), ship: min(empty.ship, old.ship)}, empty, err
 }
 
 // expire removes those of the runs that are still expirable, in one transaction.
@@ -243,7 +246,7 @@ func expireRun(ctx context.Context, tx *sqlite.Tx, run int64, limits []any, fold
 			(SELECT max(+ulid) FROM branch WHERE run = r.id),
 			(SELECT max(+ship_seq) FROM branch WHERE run = r.id)
 		FROM run r
-		WHERE r.id = ?5 AND `+expirableSQL,
+		WHERE r.id = ?7 AND `+expirableSQL,
 		append(limits, run), &tenant, &name, &live, &oldest, &gens, &branch, &shipSeq)
 	if errors.Is(err, sql.ErrNoRows) {
 		return false, nil

@@ -74,6 +74,7 @@ func Run(ctx context.Context, d Options) (Report, error) {
 	ch := &checker{db: d.DB, missingHint: d.MissingHint, log: d.Logger}
 	store := ch.checkStore(ctx)
 	node := store.node
+	store.growth.assume(&d.Retention)
 	all := append(store.findings, ch.checkLocks(store.processes), ch.checkDisk(), store.growth.finding(),
 		checkEpoch(checkClock(time.Now(), store.wallUS), time.Now(), node.Epoch))
 	if node.Name == "" {

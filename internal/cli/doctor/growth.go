@@ -60,10 +60,6 @@ func checkNodeGrowth(ctx context.Context, store *sqlite.Store) growthCheck {
 		advice:  "to bound the size, start the node with --max-disk, or with %s",
 		set:     set,
 	}
-	if set.MaxDisk > 0 {
-		return g
-	}
-
 	add := func(unset bool, data string, flags ...string) {
 		if unset {
 			g.bounds = append(g.bounds, bound{data, flags})
@@ -130,47 +126,6 @@ func (g growthCheck) finding() Finding {
 	return f
 }
 
-// historyDays returns how many days of history fit into the disk budget. ok is false if there is no estimate.
-func (g growthCheck) historyDays() (days float64, ok bool) {
-	b := &g.set
-	days = b.History.Hours() / 24
-	switch {
-	case b.MaxDisk == 0:
-		return 0, false
-	case b.Used >= b.Capacity/4*3: // the size is level, or nearly there
-		return days * float64(b.Capacity) / float64(b.Used), true
-	case g.Day.Period < minGrowthHistory || g.Day.PerDay == 0:
-		return 0, false
-	}
-	return days + float64(b.Capacity-b.Used)/g.Day.PerDay, true
-}
-
-func (g growthCheck) budgetFinding() Finding {
-	b := &g.set
-	f := Finding{"growth", StateOK, "", ""}
-	budget := "the " + units.RoughSize(float64(b.MaxDisk)) + " of --max-disk"
-	switch days, ok := g.historyDays(); {
-	case b.OverBudget != "":
-		f.State, f.Detail = StateWarn, b.OverBudget
-		f.Hint = "ship the unsent records, resolve the pending inputs and dead letters, " +
-			"shorten --dedup-window, set --keep-idle, or raise --max-disk"
-	case ok && days < 1:
-		f.Detail = fmt.Sprintf("about %.1f days of history (%s) fit into %s", days, units.RoughDuration(days*86400), budget)
-	case ok:
-		f.Detail = fmt.Sprintf("%s of history fit into %s", formatDaysLeft(days), budget)
-	case g.Day.Period < minGrowthHistory:
-		f.State, f.Detail = StateSkip, "too little history to tell how many days fit into "+budget+
-			": an estimate needs "+units.RoughDuration(minGrowthHistory.Seconds())
-	default:
-		f.Detail = "the size is level, so all history fits into " + budget
-	}
-
-	if b.DeletedDeadLetters > 0 {
-		f.Detail += fmt.Sprintf("; repeated dead letters deleted so far: %d", b.DeletedDeadLetters)
-	}
-	return f
-}
-
 // formatDaysLeft formats an estimate with less precision the further it reaches.
 func formatDaysLeft(days float64) string {
 	switch {
@@ -197,15 +152,12 @@ func (g growthCheck) hint() string {
 // fields returns the names and values that the JSON form of the finding has in addition. A number that is not known is
 // null.
 func (g growthCheck) fields() []any {
-	var perDay, daysLeft, historyDays any
+	var perDay, daysLeft any
 	if g.Day.Period >= minGrowthHistory {
 		perDay = int64(g.Day.PerDay)
 	}
 	if days, ok := g.daysLeft(); ok {
 		daysLeft = math.Round(days*10) / 10
-	}
-	if days, ok := g.historyDays(); ok {
-		historyDays = math.Round(days*1e4) / 1e4
 	}
 
 	flags := []string{}
@@ -213,6 +165,14 @@ func (g growthCheck) fields() []any {
 		flags = append(flags, b.flags...)
 	}
 
-	return []any{"bytes_per_day", perDay, "days_until_full", daysLeft, "period_seconds", int64(g.Day.Period.Seconds()),
-		"flags", flags, "history_days", historyDays}
+	fields := []any{"bytes_per_day", perDay, "days_until_full", daysLeft, "period_seconds", int64(g.Day.Period.Seconds())}
+	if g.set.MaxDisk == 0 {
+		return append(fields, "flags", flags)
+	}
+
+	var historyDays any
+	if days, ok := g.historyDays(); ok {
+		historyDays = math.Round(days*1e4) / 1e4
+	}
+	return append(fields, "flags", []string{}, "history_days", historyDays)
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"postrider/executor/query"
 	"postrider/internal/ops"
 	"postrider/internal/sqlite"
 )
@@ -41,6 +42,26 @@ func TestDoctorDescribesGrowth(t *testing.T) {
 		f, numbers := g.finding(), string(ops.Object(g.fields()...))
 		if f.State != c.state || !strings.Contains(f.Detail, c.detail) || !strings.Contains(numbers, c.numbers) || (f.Hint == "") != (name == "level") {
 			t.Errorf("%s: %+v, %s", name, f, numbers)
+		}
+	}
+}
+
+func TestDoctorTellsHowMuchHistoryFits(t *testing.T) {
+	const day, mib = 24 * time.Hour, 1 << 20
+	for want, c := range map[string]struct {
+		set    query.Bounds
+		perDay float64
+	}{
+		`ok 40 days of history fit into the 128.0 MiB of --max-disk "history_days":40}`: {query.Bounds{Used: 100 * mib, History: 40 * day}, 0},
+		`ok 50 days of history fit into the 128.0 MiB of --max-disk "history_days":50}`: {query.Bounds{Used: 20 * mib, History: 10 * day}, 2 * mib},
+		`warn too much "history_days":0}`:                                               {query.Bounds{Used: 200 * mib, OverBudget: "too much"}, mib},
+	} {
+		g := growthCheck{Growth: sqlite.Growth{Day: sqlite.Trend{Period: day, PerDay: c.perDay}, FreeBytes: mib}, set: c.set}
+		g.set.MaxDisk, g.set.Capacity = 128*mib, 100*mib
+		f, numbers := g.finding(), string(ops.Object(g.fields()...))
+		got := f.State + " " + f.Detail + " " + numbers[strings.LastIndex(numbers, ",")+1:]
+		if got != want || strings.Contains(numbers, `"days_until_full":null`) != (f.State == StateOK) {
+			t.Errorf("got %s in %s, want %s", got, numbers, want)
 		}
 	}
 }

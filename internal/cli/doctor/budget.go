@@ -1,0 +1,62 @@
+package doctor
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+
+	"postrider/internal/setup"
+	"postrider/internal/units"
+	"postrider/node"
+)
+
+// assume replaces the node's disk budget with the one that doctor was given, if that differs.
+func (g *growthCheck) assume(r *node.Retention) {
+	b := &g.set
+	bytes := cmp.Or(r.MaxDisk, int64(g.DiskBytes*r.MaxDiskPercent/100))
+	if bytes == 0 || bytes == b.MaxDisk || b.Used == 0 { // a fold has no budget
+		return
+	}
+
+	limit := math.Min(float64(bytes), float64(b.Used)+g.FreeBytes-2*g.reserve) - float64(min(bytes/4, 6<<20))
+	b.MaxDisk, b.Capacity, b.OverBudget = bytes, setup.CapacityOf(max(0, int64(limit))), ""
+}
+
+// historyDays returns how many days of history fit into the disk budget. ok is false if there is no estimate.
+func (g growthCheck) historyDays() (days float64, ok bool) {
+	b := &g.set
+	days = b.History.Hours() / 24
+	switch {
+	case b.Used < b.Capacity/4*3 && g.Day.Period >= minGrowthHistory && g.Day.PerDay > 0:
+		return days + float64(b.Capacity-b.Used)/g.Day.PerDay, true
+	case b.Used >= min(b.Capacity/4*3, 1<<20): // below that, most of the size is that of the empty tables
+		return days * float64(b.Capacity) / float64(b.Used), true
+	}
+	return 0, false
+}
+
+func (g growthCheck) budgetFinding() Finding {
+	b := &g.set
+	f := Finding{"growth", StateOK, "", ""}
+	budget := "the " + units.RoughSize(float64(b.MaxDisk)) + " of --max-disk"
+	switch days, ok := g.historyDays(); {
+	case b.OverBudget != "":
+		f.State, f.Detail = StateWarn, b.OverBudget
+		f.Hint = "ship the unsent records, resolve the pending inputs and dead letters, " +
+			"shorten --dedup-window, set --keep-idle, or raise --max-disk"
+	case ok && days < 1:
+		f.Detail = fmt.Sprintf("%.1f days of history (%s) fit into %s", days, units.RoughDuration(days*86400), budget)
+	case ok:
+		f.Detail = fmt.Sprintf("%s of history fit into %s", formatDaysLeft(days), budget)
+	case g.Day.Period < minGrowthHistory:
+		f.State, f.Detail = StateSkip, "too little history to tell how many days fit into "+budget+
+			": an estimate needs "+units.RoughDuration(minGrowthHistory.Seconds())
+	default:
+		f.Detail = "the size is level, so all history fits into " + budget
+	}
+
+	if b.DeletedDeadLetters > 0 {
+		f.Detail += fmt.Sprintf("; repeated dead letters deleted so far: %d", b.DeletedDeadLetters)
+	}
+	return f
+}
