@@ -140,10 +140,12 @@ type process struct {
 	url    string // of its HTTP server
 }
 
-func (b binary) background(line string) *process {
+// background starts a command. The further arguments may contain spaces.
+func (b binary) background(line string, more ...string) *process {
 	b.t.Helper()
 	tuning := []string{"GOMAXPROCS=" + os.Getenv("GOMAXPROCS"), "GOGC=" + os.Getenv("GOGC")} // as make test sets them
-	p := &process{t: b.t, cmd: b.command(b.t.Context(), strings.Fields(line), tuning...), exited: make(chan struct{})}
+	args := append(strings.Fields(line), more...)
+	p := &process{t: b.t, cmd: b.command(b.t.Context(), args, tuning...), exited: make(chan struct{})}
 	p.cmd.Stdout, p.cmd.Stderr = &p.output, &p.output
 	must(b.t, p.cmd.Start())
 	go func() { p.cmd.Wait(); close(p.exited) }()
@@ -156,9 +158,9 @@ func (b binary) background(line string) *process {
 }
 
 // start starts serve, dev, relay or fold, and returns when it is ready, connected and subscribed.
-func (b binary) start(line string) *process {
+func (b binary) start(line string, more ...string) *process {
 	b.t.Helper()
-	p := b.background(line + " --listen 127.0.0.1:0")
+	p := b.background(line+" --listen 127.0.0.1:0", more...)
 	p.url = "http://" + p.awaitOutput(` http=(\S+)\s`)[1]
 	disconnected := regexp.MustCompile(`(?m)^postrider_\w+_connected 0$`)
 	p.await("readiness", func() bool {

@@ -1,0 +1,174 @@
+//go:build faults && linux
+
+package compat
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"strconv"
+	"testing"
+	"time"
+
+	"postrider/internal/mqtt"
+	"postrider/internal/test/benchtest"
+	"postrider/internal/test/released"
+	"postrider/internal/test/testkit"
+)
+
+var reportPause = flag.Duration("report-pause", 5*time.Millisecond,
+	"the pause after each measured report of BenchmarkReportHousehold; 1s is real time")
+
+// valveReport has 188 bytes when it is formatted.
+const valveReport = `{"battery":87,"child_lock":"UNLOCK","linkquality":%3d,"local_temperature":%.1f,` +
+	`"occupied_heating_setpoint":21,"position":35,"running_state":"heat","system_mode":"auto","window_open":false}`
+
+// BenchmarkReportHousehold measures the bytes that examples/thermostat keeps and writes per input.
+func BenchmarkReportHousehold(b *testing.B) {
+	small, large := measureHousehold(b, 50), measureHousehold(b, 500)
+
+	for _, c := range []householdCost{small, large} {
+		sensors := strconv.Itoa(c.sensors)
+		b.Run("kept/"+sensors, func(b *testing.B) { b.ReportMetric(c.growing.kept, "bytes/input") })
+		b.Run("growing/"+sensors, c.growing.reportWrites)
+		b.Run("written/"+sensors, c.deleting.reportWrites)
+		b.Run("events/"+sensors, c.eventful.reportWrites)
+	}
+	b.Run("sensors", func(b *testing.B) {
+		reportRatio(b, "kB/input", large.deleting.written/1e3, small.deleting.written/1e3)
+	})
+}
+
+type householdCost struct {
+	sensors  int
+	growing  inputCost // before the database has reached its budget
+	deleting inputCost
+	eventful inputCost // like deleting, with an event for every report
+}
+
+// inputCost is a mean per input. kept and written are bytes.
+type inputCost struct{ kept, written, commits float64 }
+
+func (c inputCost) reportWrites(b *testing.B) {
+	b.ReportMetric(c.written/1e3, "kB/input")
+	b.ReportMetric(c.commits, "commits")
+}
+
+func measureHousehold(b *testing.B, sensors int) householdCost {
+	h := startHousehold(b, sensors)
+	c := householdCost{sensors: sensors, growing: h.measure(1000)}
+
+	h.fastForward(32_000) // fills the budget, and then replaces the history once
+	c.deleting = h.measure(2000)
+	if c.deleting.kept > c.growing.kept/4 {
+		b.Fatalf("the database still grows by %.0f bytes per input", c.deleting.kept)
+	}
+
+	h.changeEvery = 1
+	c.eventful = h.measure(600)
+
+	h.node.stop()
+	h.fold.stop()
+	return c
+}
+
+// household is the thermostat example on a gateway, with two Mosquittos, a fold, and valves that report in turn.
+type household struct {
+	b          *testing.B
+	node, fold *process
+	db         released.Database
+	device     *mqtt.Client
+
+	random      *rand.Rand
+	order       []int // of the valves in a round
+	changes     []int // of each valve's temperature so far
+	changeEvery int   // one in that many reports has a new temperature, and so causes an event
+	sent        int
+}
+
+func startHousehold(b *testing.B, sensors int) *household {
+	bin := current(b, b.TempDir())
+	bin.write("thermostat.py", readFile(b, repoRoot+"/examples/thermostat/thermostat.py"))
+	bin.run("sdk .")
+	devices, fleet := benchtest.Mosquitto(b, "set_tcp_nodelay true"), benchtest.Mosquitto(b, "set_tcp_nodelay true")
+
+	h := &household{b: b, random: rand.New(rand.NewPCG(1, 1)), changes: make([]int, sensors), changeEvery: 10}
+	h.fold = bin.start("fold --broker " + fleet)
+	h.node = bin.start("serve --node home --max-disk 32MB --device-broker "+devices+" --broker "+fleet,
+		"--app", "python3 thermostat.py")
+	h.node.awaitHealthy()
+	h.db = bin.open(nodeDB)
+	b.Cleanup(func() { h.db.Close() })
+	h.device = dialDevice(b, devices)
+
+	// The valves join in another order than they report in, so that consecutive runs do not share pages.
+	for range 2 {
+		h.order = h.random.Perm(sensors)
+		h.fastForward(2 * sensors)
+	}
+	return h
+}
+
+// report sends the next valve's report, and tells whether its temperature has changed.
+func (h *household) report() (changed bool) {
+	valve := h.order[h.sent%len(h.order)]
+	if changed = h.random.IntN(h.changeEvery) == 0; changed {
+		h.changes[valve]++
+	}
+	h.sent++
+
+	payload := fmt.Appendf(nil, valveReport, 100+h.random.IntN(100), 18+float64(h.changes[valve]%40)/10)
+	publishMany(h.b, 1, func() mqtt.Delivery {
+		return h.device.Publish(fmt.Sprint("zigbee2mqtt/Room", valve), false, payload)
+	})
+	return changed
+}
+
+// fastForward sends reports so quickly that they share commits.
+func (h *household) fastForward(reports int) {
+	for left := reports - 1; left >= 0; left-- {
+		if h.report(); left%50 == 0 {
+			h.awaitSteps()
+		}
+	}
+}
+
+// measure sends reports one at a time, so that they share no commit.
+func (h *household) measure(reports int) inputCost {
+	const ackDelay = 120 * time.Millisecond // until an event's acknowledgement is ready to join the next commit
+
+	before := h.totals()
+	for range reports {
+		pause := *reportPause
+		if h.report() {
+			pause = max(pause, ackDelay)
+		}
+		h.awaitSteps()
+		<-time.After(pause)
+	}
+
+	after, n := h.totals(), float64(reports)
+	if after.written == before.written {
+		h.b.Fatal("the kernel counted no writes; the temporary directory must be on a disk")
+	}
+	return inputCost{
+		kept:    (after.kept - before.kept) / n,
+		written: (after.written - before.written) / n,
+		commits: (after.commits - before.commits) / n,
+	}
+}
+
+func (h *household) totals() inputCost {
+	c := inputCost{written: h.node.written(), commits: h.node.commits()}
+	must(h.b, h.db.QueryRow(`SELECT (page_count - freelist_count) * page_size
+		FROM pragma_page_count, pragma_freelist_count, pragma_page_size`).Scan(&c.kept))
+	return c
+}
+
+func (h *household) awaitSteps() {
+	testkit.EventuallyEvery(h.b, 3*time.Millisecond, "the node to process every report", func() (done bool) {
+		must(h.b, h.db.QueryRow(`SELECT (SELECT sum(messages - dead) FROM rule_count) = ?
+			AND NOT EXISTS (SELECT 1 FROM run WHERE status IN ('ready', 'running'))`, h.sent).Scan(&done))
+		return done
+	})
+}
