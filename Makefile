@@ -30,7 +30,8 @@ VENDOR_DIR = internal/web/console/assets/vendor
 .PHONY: all build dist docs test stress race vet lint lint-python lint-js lint-packaging bench bench-report ci mcp-servers schemathesis \
 	test-sdk test-sdk-binary test-sdk-python test-sdk-javascript test-sdk-versions sdk-types test-apps-python test-apps-javascript \
 	test-browser test-faults test-faults-parallel test-faults-measuring test-dist \
-	test-brokers test-nats test-rabbitmq test-cloud test-gateway test-workflows test-fleet test-scale test-soak test-models fuzz release-check
+	test-brokers test-nats test-rabbitmq test-cloud test-gateway test-workflows test-fleet test-scale test-soak test-small-disk \
+	test-models fuzz release-check
 
 all: build test
 
@@ -286,6 +287,9 @@ test-scale: # 1,000 real nodes, then 10,000 simulated ones, with churn, lost eve
 test-soak: # a million messages through a node, a broker and a fold with retention; not part of ci
 	go test -tags faults -count 1 -timeout 1h -v ./node -run '^TestSoak$$' -soak 1000000
 
+test-small-disk: # the gateway scenario on a file system of 16 MiB, through ten times its size in inputs; not part of ci
+	go test -tags faults,fleet -vet=off -count 1 -timeout 30m ./internal/test/e2e -run '^TestGatewaySoak$$'
+
 # MODEL is a name on Hugging Face, and MODEL_SERVER is ollama or llama.cpp.
 test-models: # LLM agents with a scripted and a trained model in real servers; downloads the trained one; not part of ci
 	go test -tags faults,models -count 1 -timeout 15m ./internal/test/e2e -run '^TestRealModelServer'
@@ -305,6 +309,6 @@ fuzz: # every Fuzz function in FUZZ_PACKAGES, each for FUZZTIME; not part of ci
 	done
 
 release-check: # what ci leaves out, except test-models; one at a time, because each needs the whole machine
-	$(MAKE) -j1 test-brokers test-gateway test-workflows test-fleet test-scale test-soak fuzz
+	$(MAKE) -j1 test-brokers test-gateway test-workflows test-fleet test-scale test-soak test-small-disk fuzz
 
 ci: lint lint-python lint-js lint-packaging vet build test race test-sdk test-sdk-versions test-browser test-faults test-dist

@@ -267,5 +267,24 @@ class Heater:
         ctx.publish(f"devices/{ctx.run_name}", f"heat {self.celsius}", retain=True)
 
 
+@app.agent(unattended=UNATTENDED, pure=True)
+class Weather:
+    """Each station has a run. Only TestGatewaySoak has stations."""
+
+    rain: int = 0
+
+    @on("weather/+", run="{1}")
+    def measured(self, ctx: Context, report: dict[str, Any]) -> None:
+        self.rain += int(report["rain"])
+        ctx.timer("silence", "1d")
+        if report["number"] % 20 == 0:
+            ctx.publish("devices/gauge", f"show {self.rain}")
+            ctx.emit(f"rain.{ctx.run_name}", self.rain)
+
+    @on("silence")
+    def silence(self, ctx: Context) -> None:
+        ctx.emit("weather.silent")
+
+
 if __name__ == "__main__":
     app.main()

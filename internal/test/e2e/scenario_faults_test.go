@@ -31,11 +31,7 @@ func TestGatewayScenario(t *testing.T) {
 
 			s.startLongFillings()
 			s.injectFaults()
-			s.startCalm()
-			s.await("the gateway resumes its work", func() error { return s.check(afterFaults) })
-
-			s.devices.silent = true
-			s.await("the gateway comes to rest", func() error { return s.check(atRest) })
+			s.comeToRest()
 		})
 	}
 }
@@ -93,6 +89,9 @@ type scenarioOptions struct {
 	seed        uint64
 	unattended  bool
 	toolTimeout time.Duration
+
+	dataDir   string   // of the node; optional
+	retention []string // flags; optional
 }
 
 // scenario is a gateway and its surroundings:
@@ -156,9 +155,15 @@ func (s *scenario) newNode() *member {
 		"serve", "--node", "pumphouse", "--app", "python3 " + s.app,
 		"--device-broker", s.deviceBroker.addr, "--device-status", "devices/status",
 		"--tool-timeout", s.toolTimeout.String(), "--batch", "300ms", "--latest", "tank/level",
-		"--keep-steps", "5", "--keep-shipped", "10m", // retention makes a pass at each start
 		"--agent-procs", "2", // starting more after each kill would take most of the test's CPU time
 	})
+	if node.args = append(node.args, s.retention...); s.retention == nil {
+		node.args = append(node.args, "--keep-steps", "5", "--keep-shipped", "10m") // retention makes a pass at each start
+	}
+	if s.dataDir != "" {
+		node.db = filepath.Join(s.dataDir, "postrider.db")
+	}
+
 	node.env = []string{
 		"PYTHONPATH=" + filepath.Join(repositoryRoot(s.t), "sdk/python"),
 		"UNATTENDED=" + strconv.FormatBool(s.unattended), "POLL=" + fmt.Sprint(scenarioPoll.Seconds()),
@@ -197,6 +202,15 @@ func (s *scenario) await(what string, check func() error) {
 }
 
 func (s *scenario) startCalm() { s.calm = s.log.add(faultSource, "none from here on", 0) }
+
+// comeToRest checks the invariants that must hold once the faults are over.
+func (s *scenario) comeToRest() {
+	s.startCalm()
+	s.await("the gateway resumes its work", func() error { return s.check(afterFaults) })
+
+	s.devices.silent = true
+	s.await("the gateway comes to rest", func() error { return s.check(atRest) })
+}
 
 func (s *scenario) reportFailure() {
 	if !s.t.Failed() && !testing.Verbose() {

@@ -74,17 +74,27 @@ func (s *scenario) signalNode(signal syscall.Signal) {
 
 func (s *scenario) startNode() { s.node.launch(s.node.broker.flags()...) }
 
-// killApp kills the node's children, each of which leads a process group.
-func (s *scenario) killApp() {
-	s.log.add(nodeSource, "lost its app", 0)
+// appProcesses returns the node's children, each of which leads a process group.
+func (s *scenario) appProcesses() (pids []int) {
 	parent := fmt.Sprintf("\nPPid:\t%d\n", s.node.proc.Process.Pid)
 	files, _ := filepath.Glob("/proc/[0-9]*/status")
 
-	killed := false
 	for _, file := range files {
 		status, _ := os.ReadFile(file) // the process may have exited
-		pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(file)))
-		if strings.Contains(string(status), parent) && syscall.Kill(-pid, syscall.SIGKILL) == nil {
+		if strings.Contains(string(status), parent) {
+			pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(file)))
+			pids = append(pids, pid)
+		}
+	}
+	return pids
+}
+
+func (s *scenario) killApp() {
+	s.log.add(nodeSource, "lost its app", 0)
+
+	killed := false
+	for _, pid := range s.appProcesses() {
+		if syscall.Kill(-pid, syscall.SIGKILL) == nil {
 			killed = true
 		}
 	}
