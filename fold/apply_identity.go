@@ -131,6 +131,9 @@ func (b *batch) applyBirth(ctx context.Context, tx *sqlite.Tx, m *control.Birth)
 	if err != nil {
 		return err
 	}
+	if err := storeHealth(ctx, tx, node, m); err != nil {
+		return err
+	}
 	if err := storePublicURL(ctx, tx, node, m.URL); err != nil || m.DB == "" {
 		return err
 	}

@@ -104,7 +104,7 @@ func (f *Fold) load(ctx context.Context, o Options) error {
 
 	f.metrics, err = newMetrics(o.Metrics)
 	if err == nil && o.Metrics != nil {
-		err = o.Metrics.Register(waitingCollector{f})
+		err = errors.Join(o.Metrics.Register(waitingCollector{f}), o.Metrics.Register(healthCollector{f}))
 	}
 	if err != nil {
 		return err
@@ -118,10 +118,10 @@ func schema(name string) sqlite.Schema {
 	return sqlite.Schema{
 		Name:    "Postrider fold",
 		AppID:   0x50534644,
-		Version: 10,
+		Version: 11,
 		Text:    schemaText,
 		Upgrades: map[int]sqlite.Fill{
-			1: sqlite.FillClocks, 2: {}, 3: {"meta.doubted": "0"}, 4: {}, 5: {}, 6: {}, 7: {}, 8: {}, 9: {},
+			1: sqlite.FillClocks, 2: {}, 3: {"meta.doubted": "0"}, 4: {}, 5: {}, 6: {}, 7: {}, 8: {}, 9: {}, 10: {},
 		},
 		Backfills:      map[int]string{3: backfillIdentitySQL},
 		Derived:        derivedTables,

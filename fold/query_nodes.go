@@ -35,6 +35,10 @@ type NodeInfo struct {
 
 	RetiredAt time.Time // zero unless the node is retired; see Fold.Retire
 	URL       string    // the http or https URL of the node's console, from its last state; empty if it has none
+
+	// Health is the node's last report, even if the node has gone offline since. It is nil if that report had no problems.
+	// Nodes before version 0.4.0 report none.
+	Health *NodeHealth
 }
 
 // NodeFilter selects nodes. The zero value selects all that are not retired.
@@ -106,11 +110,14 @@ const nodesSQL = `
 		` + unconfirmedSQL + `,
 		EXISTS (SELECT 1 FROM alarm a WHERE a.node = n.name AND a.kind = 'silent'),
 		x.at_us,
-		coalesce(u.url, '')
+		coalesce(u.url, ''),
+		h.since_us,
+		h.problems
 	FROM node n
 	LEFT JOIN retired x ON x.node = n.id
 	LEFT JOIN presence p ON p.node = n.name
 	LEFT JOIN public_url u ON u.node = n.id
+	LEFT JOIN health h ON h.node = n.id
 	WHERE n.name > ? AND %s
 	ORDER BY n.name
 	LIMIT ?`
@@ -159,8 +166,12 @@ func readNodes(
 		var n NodeInfo
 		var fresh, silent bool
 		var delayUS sql.NullInt64
+		var since time.Time
+		var problems []byte
 		err := rows.Scan(&n.Node, &n.Announced, &fresh, (*storedTime)(&n.LastSeen),
-			&delayUS, &n.Unconfirmed, &silent, (*storedTime)(&n.RetiredAt), &n.URL)
+			&delayUS, &n.Unconfirmed, &silent, (*storedTime)(&n.RetiredAt), &n.URL, (*storedTime)(&since), &problems)
+
+		n.Health = decodeHealth(since, problems)
 		if delayUS.Valid {
 			n.Delay = new(time.UnixMicro(delayUS.Int64).Sub(time.UnixMicro(0))) // Sub does not overflow
 		}

@@ -195,12 +195,12 @@ type waitingCollector struct{ f *Fold }
 var waitingDesc = prometheus.NewDesc("postrider_fold_waiting",
 	"Paused runs, and calls that await approval or are uncertain, on the nodes that are not retired.", []string{"kind"}, nil)
 
-const waitingScrapeTimeout = 5 * time.Second
+const scrapeTimeout = 5 * time.Second
 
 func (waitingCollector) Describe(ch chan<- *prometheus.Desc) { ch <- waitingDesc }
 
 func (c waitingCollector) Collect(ch chan<- prometheus.Metric) {
-	ctx, cancel := context.WithTimeout(context.Background(), waitingScrapeTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), scrapeTimeout)
 	defer cancel()
 
 	counts, err := c.f.CountWaiting(ctx)

@@ -392,6 +392,14 @@ CREATE TABLE public_url (
   url         TEXT    NOT NULL                        -- ASCII, without a final slash
 ) STRICT;
 
+-- The problems that each node last reported in its state. A healthy node has no row.
+CREATE TABLE health (
+  node        INTEGER PRIMARY KEY REFERENCES node (id),
+  severity    INTEGER NOT NULL,                       -- of the worst problem: 1 degraded, 2 failing, 3 refusing inputs
+  since_us    INTEGER NOT NULL,                       -- when the fold learned of that severity
+  problems    TEXT    NOT NULL                        -- JSON array of {check, status, reason}, the most severe first
+) STRICT;
+
 -- The topic root under which the fold last subscribed, for other processes to read. Without a row, it is the default.
 CREATE TABLE topic_root (
   id          INTEGER PRIMARY KEY CHECK (id = 1),

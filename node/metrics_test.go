@@ -99,6 +99,9 @@ func realMetrics(t *testing.T) map[string]*metric {
 		t.Fatal(err)
 	}
 	defer f.Close()
+	state := `{"node":"n","instance":"i","problems":[{"check":"lag","status":"degraded"}]}` // creates a series
+	_, err = f.Apply(t.Context(), []fold.Arrived{fold.Arrive(record.Topics{}, record.Topics{}.NodeState("n"), []byte(state))})
+	must(t, err)
 	if _, err := postgres.New(f, postgres.Options{URL: "postgres://nobody.invalid", Metrics: other}); err != nil { // it is never run
 		t.Fatal(err)
 	}

@@ -15,6 +15,7 @@ import (
 	"postrider/executor"
 	"postrider/executor/runner"
 	"postrider/internal/mqtt/presence"
+	"postrider/internal/record/control"
 	"postrider/internal/setup"
 	"postrider/internal/web/httpapi"
 	"postrider/internal/wiring"
@@ -34,6 +35,8 @@ type Node struct {
 	relay    *relay.Relay  // nil without a broker
 	device   *relay.Device // nil without a device broker
 	dev      *devServices  // nil without Options.Dev
+
+	problems atomic.Pointer[[]control.Problem] // for a separate relay; nil without one
 
 	stateCheckWait time.Duration // see awaitStateCheck
 
@@ -161,7 +164,7 @@ func (n *Node) wire() {
 	}
 
 	n.http.require("executor", func(context.Context) error { return n.executor.Health() })
-	n.http.check("inputs", func(ctx context.Context) (string, error) { return executor.Intake(ctx, store, "") })
+	n.http.check("inputs", inputsCheck(store))
 	n.http.watch("agents", func(context.Context) (string, error) { return n.executor.Outages(), nil })
 	n.http.watch("disk", func(context.Context) (string, error) { return n.executor.OverBudget(), nil })
 	n.http.watch("lag", n.checkLag)

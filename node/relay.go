@@ -99,6 +99,7 @@ func RunRelay(ctx context.Context, path string, r RelayOptions) (err error) {
 
 	g.Add(actor(ctx, shipper.Run))
 	g.Add(actor(ctx, folds.Run))
+	g.Add(actor(ctx, func(ctx context.Context) error { return reportSeparately(ctx, db.store, http.checks, shipper) }))
 	g.Add(actor(ctx, http.serve))
 	g.Add(actor(ctx, watchFile(db.store.Check)))
 	if r.NotifySystemd {

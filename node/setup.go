@@ -53,6 +53,9 @@ func (n *Node) newReporter() *setup.NodeReporter {
 		if apps, ok := o.Tools[glob.Apps].(appsDescriber); ok && n.started.Load() {
 			report.AppChanges = apps.Changes() // the apps learn what the node hosts only after Open
 		}
+		if problems := n.problems.Load(); problems != nil {
+			report.Problems = *problems
+		}
 		return report
 	}, o.Logger)
 }

@@ -74,6 +74,11 @@ type Birth struct {
 
 	deviceReceiver *Receiver // nil without a Device
 
+	cache           stateCache
+	problemsChanged retry.Wake // since the last retained state
+	endStandby      func()     // nil while standby is not running
+
+	retaining        channelLock  // held while a retained state is built and published, so that the newest stays
 	retainedAt       cooldown     // until the next retained state may be published
 	progressAt       cooldown     // the same for the progress topic
 	announcedSeq     atomic.Int64 // ship sequence in the last retained state
@@ -110,6 +115,9 @@ func NewBirth(
 		yielded:      make(chan error, 1),
 		deciding:     make(channelLock, 1),
 		checked:      make(chan struct{}),
+
+		retaining:       make(channelLock, 1),
+		problemsChanged: retry.NewWake(),
 	}
 	b.admission.set(errNotChecked)
 	b.displaced.set(nil)
@@ -147,26 +155,38 @@ func (b *Birth) state(stored outbox.Standing, online bool) *control.Birth {
 }
 
 // publishState publishes the node's current state, retained if the broker accepts that. It waits for retainInterval if
-// necessary. last is for the offline state. The delivery is nil if the state topic is unusable.
+// necessary. last is for the offline state. The delivery is nil if the state topic is unusable or was yielded.
 func (b *Birth) publishState(
 	ctx context.Context, conn Conn, online bool, last ...control.LastEvent,
 ) (mqtt.Delivery, error) {
 	if b.topicErr != nil {
 		return nil, nil
 	}
-	if !b.features.noRetain && !b.awaitQuota(ctx, &b.retainedAt) {
-		return nil, context.Cause(ctx)
-	}
-
-	stored, err := b.box.Standing(ctx)
-	if err != nil {
+	if _, err := b.readStanding(ctx); err != nil {
 		return nil, err
 	}
 
+	if d := b.retainState(ctx, conn, online, last...); d != nil {
+		return d, nil
+	}
+	return nil, context.Cause(ctx)
+}
+
+// retainState is publishState with the cached state. It returns nil if ctx ends first, or if the database has yielded,
+// because the state then belongs to the other database.
+func (b *Birth) retainState(ctx context.Context, conn Conn, online bool, last ...control.LastEvent) mqtt.Delivery {
+	b.retaining.Lock()
+	defer b.retaining.Unlock()
+	if !b.features.noRetain && !b.awaitQuota(ctx, &b.retainedAt) || len(b.yielded) > 0 {
+		return nil
+	}
+
+	b.problemsChanged.Clear()
+	stored, _ := b.cache.get()
 	b.announcedSeq.Store(stored.ShipSeq)
 	b.announcedTenants.Store(int64(len(stored.Tenants)))
 	defer b.retainedAt.start(retainInterval)
-	return conn.Publish(b.topic, !b.features.noRetain, b.firstPart(stored, online, last...)), nil
+	return conn.Publish(b.topic, !b.features.noRetain, b.firstPart(stored, online, last...))
 }
 
 // awaitQuota waits until the next retained message may be published, and reports false if ctx ends first.
@@ -182,7 +202,7 @@ func (b *Birth) repeatState(ctx context.Context, conn Conn) (mqtt.Delivery, erro
 		return nil, nil
 	}
 
-	stored, err := b.box.Standing(ctx)
+	stored, err := b.readStanding(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -197,7 +217,7 @@ func (b *Birth) run(ctx context.Context, conn Conn) error {
 	}
 
 	var g run.Group
-	loops := []func(context.Context, Conn) error{b.retainLoop, b.answerLoop, b.progressLoop, b.partsLoop}
+	loops := []func(context.Context, Conn) error{b.retainLoop, b.answerLoop, b.progressLoop, b.partsLoop, b.problemsLoop}
 	for _, loop := range loops {
 		g.Add(actor(ctx, func(ctx context.Context) error { return loop(ctx, conn) }))
 	}
@@ -226,7 +246,7 @@ func (b *Birth) retainLoop(ctx context.Context, conn Conn) error {
 				b.sharedID.Store(false)
 			}
 
-			stored, err := b.box.Standing(ctx)
+			stored, err := b.readStanding(ctx)
 			if err != nil {
 				return err
 			}
@@ -236,8 +256,7 @@ func (b *Birth) retainLoop(ctx context.Context, conn Conn) error {
 			}
 		}
 
-		// After yielding, the state belongs to the other database.
-		if b.awaitQuota(ctx, &b.retainedAt) && len(b.yielded) == 0 {
+		if b.awaitQuota(ctx, &b.retainedAt) {
 			announcedAt = time.Now()
 			if _, err := b.publishState(ctx, conn, true); err != nil {
 				return err
@@ -264,7 +283,7 @@ func (b *Birth) progressLoop(ctx context.Context, conn Conn) error {
 			continue
 		}
 
-		stored, err := b.box.Standing(ctx)
+		stored, err := b.readStanding(ctx)
 		if err != nil {
 			return err
 		}
@@ -331,7 +350,7 @@ const partInterval = 2 * time.Second
 
 // firstPart returns the payload of the state's first part, and schedules the others.
 func (b *Birth) firstPart(stored outbox.Standing, online bool, last ...control.LastEvent) []byte {
-	parts := b.state(stored, online).Split()
+	parts := b.stateWithProblems(stored, online).Split()
 	if len(parts) > 1 {
 		b.repeatParts()
 	}
@@ -351,12 +370,12 @@ func (b *Birth) repeatParts() {
 func (b *Birth) partsLoop(ctx context.Context, conn Conn) error {
 	for b.wantParts.Wait(ctx) {
 		for i := 1; retry.Sleep(ctx, partInterval) && len(b.yielded) == 0; i++ {
-			stored, err := b.box.Standing(ctx)
+			stored, err := b.readStanding(ctx)
 			if err != nil {
 				return err
 			}
 
-			parts := b.state(stored, true).Split()
+			parts := b.stateWithProblems(stored, true).Split()
 			if i >= len(parts) {
 				break
 			}

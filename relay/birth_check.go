@@ -255,6 +255,13 @@ const (
 		"give the node separate inbound credentials (--broker-in-user), or turn off use_username_as_clientid"
 )
 
+// publisherOptions returns the options for a connection with the client ID of the relay's sessions.
+func (b *Birth) publisherOptions() mqtt.Options {
+	o := b.broker
+	o.ClientID = strings.TrimSuffix(o.ClientID, "-look")
+	return o
+}
+
 // checkSharedID sets sharedID if the broker maps the node's client IDs to one. It returns an error only if an outage
 // has prevented the test.
 func (b *Birth) checkSharedID(ctx context.Context) error {
@@ -264,8 +271,7 @@ func (b *Birth) checkSharedID(ctx context.Context) error {
 		return nil
 	}
 
-	publisher := own
-	publisher.ClientID = strings.TrimSuffix(own.ClientID, "-look")
+	publisher := b.publisherOptions()
 	if publisher.ClientID == own.ClientID {
 		return nil
 	}

@@ -181,7 +181,7 @@ func (b *Birth) attempt(ctx context.Context, dial dialFunc, f features) (Conn, e
 // announceOnline publishes the birth and waits for its PUBACK, at most for birthAckTimeout.
 func (b *Birth) announceOnline(ctx context.Context, conn Conn) error {
 	d, err := b.publishState(ctx, conn, true)
-	if err != nil {
+	if d == nil { // without an error, the database has yielded, which ends the session
 		return err
 	}
 

@@ -71,6 +71,9 @@ func (r *Relay) runSession(ctx context.Context) (end sessionResult) {
 		return sessionResult{err: err}
 	}
 
+	r.o.Birth.stopStandby()
+	defer r.o.Birth.startStandby(ctx)
+
 	r.health.supervisor.Suspend()
 	conn, err := r.dial(ctx) // with a Birth, this is Birth.connect
 	r.health.supervisor.Beat()
@@ -194,8 +197,11 @@ func (s *session) run(ctx context.Context) sessionResult {
 		g.Add(actor(ctx, s.r.announceHeadsLoop))
 		g.Add(actor(ctx, s.retryCommandsLoop))
 	}
-	if s.r.o.Birth != nil {
-		g.Add(actor(ctx, func(ctx context.Context) error { return s.r.o.Birth.run(ctx, s.conn) }))
+	if b := s.r.o.Birth; b != nil {
+		g.Add(actor(ctx, func(running context.Context) error {
+			defer b.startStandby(ctx) // the other loops may hang in a commit
+			return b.run(running, s.conn)
+		}))
 	}
 
 	err := g.Run()

@@ -62,6 +62,14 @@ func (h *heldLock) acquire(ctx context.Context) (err error) {
 		return err
 	}
 
+	if b := r.o.Birth; b != nil {
+		if _, err := b.readStanding(ctx); err != nil {
+			return err
+		}
+		b.startStandby(ctx)
+		h.stops = append(h.stops, b.stopStandby)
+	}
+
 	stopMonitor := r.o.Monitor.Start(ctx)
 	h.stops = append(h.stops, r.device.start(ctx))
 	if r.o.Receiver != nil {

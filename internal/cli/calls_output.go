@@ -15,8 +15,9 @@ var callLayout = layout[query.CallInfo]{
 		return []string{c.ID, c.Tenant, c.Run, number(c.Step), c.Tool, c.Status, c.Outcome, ops.Timestamp(c.UpdatedUS),
 			record.Shorten(string(c.Args), 60), callNote(c)}
 	},
-	originalName: func(c *query.CallInfo) string { return c.OriginalName },
-	json:         func(c *query.CallInfo, b []byte) []byte { return append(b, ops.Call(c)...) },
+	extraHead: originalNameColumn,
+	extra:     func(c *query.CallInfo) string { return c.OriginalName },
+	json:      func(c *query.CallInfo, b []byte) []byte { return append(b, ops.Call(c)...) },
 }
 
 // callNote summarizes why a call has failed or does not proceed.

@@ -106,7 +106,8 @@ const pastTimeHint = "give a time with an offset, such as 2030-01-01T06:00:00Z, 
 
 func (a *app) listEvents(ctx context.Context, f *fold.Fold, o eventsFlags) error {
 	printed, names, l := 0, map[[2]string]string{}, eventLayout()
-	l.originalName = func(e *fold.Event) string { return names[[2]string{e.Tenant, e.Run}] }
+	l.extraHead = originalNameColumn
+	l.extra = func(e *fold.Event) string { return names[[2]string{e.Tenant, e.Run}] }
 
 	return printPages(ctx, newListing(a, a.output, l), func(ctx context.Context, after *fold.Event) ([]fold.Event, bool, error) {
 		limit := eventsPage

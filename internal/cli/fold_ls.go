@@ -72,8 +72,9 @@ func runLayout() layout[fold.RunInfo] {
 			return []string{r.Tenant, r.Node, r.Run, r.Status, number(r.Events), ops.OptionalTime(r.LastEvent),
 				yesNo(r.Missing), number(r.Parked), number(r.Pruned)}
 		},
-		originalName: func(r *fold.RunInfo) string { return r.OriginalName },
-		csvHead:      []string{"tenant", "node", "run", "status", "events", "last_event_at", "missing", "parked", "pruned"},
+		extraHead: originalNameColumn,
+		extra:     func(r *fold.RunInfo) string { return r.OriginalName },
+		csvHead:   []string{"tenant", "node", "run", "status", "events", "last_event_at", "missing", "parked", "pruned"},
 		csvRow: func(r *fold.RunInfo) []string {
 			return []string{csvText(r.Tenant), csvText(r.Node), csvText(r.Run), r.Status, number(r.Events),
 				ops.OptionalTime(r.LastEvent), strconv.FormatBool(r.Missing), number(r.Parked), number(r.Pruned)}

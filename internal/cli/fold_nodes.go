@@ -26,10 +26,11 @@ func (a *app) foldNodes() *cobra.Command {
   UNCONFIRMED  shipments that the node has announced, but whose contents it has not reported to the fold yet
   INCOMPLETE   runs in which events are known to be missing; fold ls shows which
   PARKED       events that are stored, but hidden until the missing ones arrive
+  PROBLEM      why the node last reported that it is degraded, failing or refusing inputs; -o json lists every reason
 
 The running fold records a change of status within about a second, and the next three columns within 15 seconds.
 
---problems lists only the nodes that are not online, or that have missing, undelivered or lost events.`,
+--problems lists only the nodes that are not online, report a problem, or have missing, undelivered or lost events.`,
 		Example: "  postrider fold nodes\n  postrider fold nodes --problems --search plant-7\n" +
 			"  postrider fold nodes -o jsonl | jq 'select(.status != \"online\")'",
 		Annotations: map[string]string{printsCSV: ""},
@@ -80,6 +81,9 @@ func nodeLayout() layout[fold.NodeInfo] {
 			if status == "unknown" && n.Announced != "" {
 				status += " (was " + n.Announced + ")"
 			}
+			if n.Health != nil {
+				status += ", " + ops.HealthLabel(n.Health.Status)
+			}
 			if n.Lost > 0 {
 				status += ", lost events"
 			}
@@ -92,7 +96,9 @@ func nodeLayout() layout[fold.NodeInfo] {
 			return []string{n.Node, status, ops.OptionalTime(n.LastSeen), delay, number(n.Unconfirmed),
 				number(n.IncompleteRuns), number(n.Parked)}
 		},
-		csvHead: []string{"node", "status", "announced", "last_seen_at", "delay_seconds", "unconfirmed", "incomplete_runs", "parked"},
+		extraHead: "PROBLEM",
+		extra:     ops.DescribeHealth,
+		csvHead:   []string{"node", "status", "announced", "last_seen_at", "delay_seconds", "unconfirmed", "incomplete_runs", "parked"},
 		csvRow: func(n *fold.NodeInfo) []string {
 			return []string{csvText(n.Node), n.Status, n.Announced, ops.OptionalTime(n.LastSeen), ops.Seconds(n.Delay),
 				number(n.Unconfirmed), number(n.IncompleteRuns), number(n.Parked)}

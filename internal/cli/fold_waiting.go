@@ -97,7 +97,8 @@ func waitLayout() layout[fold.Wait] {
 			open := cmp.Or(ops.WaitURL(w), ops.WaitCommand(w))
 			return []string{ops.EventTime(w.Since), kind, w.Node, w.NodeStatus, w.Tenant, w.Run, detail, open}
 		},
-		originalName: func(w *fold.Wait) string { return w.OriginalName },
+		extraHead: originalNameColumn,
+		extra:     func(w *fold.Wait) string { return w.OriginalName },
 		csvHead: []string{
 			"kind", "since", "tenant", "node", "node_status", "run", "reason", "call", "tool", "maybe_stale", "url", "command",
 		},

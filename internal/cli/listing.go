@@ -32,19 +32,21 @@ type layout[T any] struct {
 	csvRow             func(*T) []string // must pass text through csvText
 	json               func(*T, []byte) []byte
 
-	originalName func(*T) string // optional; for the table's originalNameColumn
+	// An optional last column of the table, which appears once a value has text for it.
+	extraHead string
+	extra     func(*T) string
 }
 
 // listing prints any number of values, a page at a time. It keeps only the widths of the table's columns between pages. A
 // column widens when a later page needs that.
 type listing[T any] struct {
 	layout[T]
-	format  string
-	w       *bufio.Writer // keeps the first write error until Flush
-	values  list
-	widths  []int
-	started bool
-	named   bool // the table has originalNameColumn
+	format   string
+	w        *bufio.Writer // keeps the first write error until Flush
+	values   list
+	widths   []int
+	started  bool
+	extended bool // the table has the extra column
 }
 
 func newListing[T any](a *app, format string, l layout[T]) *listing[T] {
@@ -79,16 +81,16 @@ func (l *listing[T]) print(page []T) (err error) {
 
 func (l *listing[T]) printTable(page []T) {
 	rows := make([][]string, 0, len(page)+1)
-	if !l.named && l.originalName != nil && slices.ContainsFunc(page, func(v T) bool { return l.originalName(&v) != "" }) {
-		l.named = true // on a later page, this repeats the header
-		rows = append(rows, append(slices.Clone(l.tableHead), originalNameColumn))
+	if !l.extended && l.extra != nil && slices.ContainsFunc(page, func(v T) bool { return l.extra(&v) != "" }) {
+		l.extended = true // on a later page, this repeats the header
+		rows = append(rows, append(slices.Clone(l.tableHead), l.extraHead))
 	} else if !l.started {
 		rows = append(rows, l.tableHead)
 	}
 	for i := range page {
 		row := l.tableRow(&page[i])
-		if l.named {
-			row = append(row, l.originalName(&page[i]))
+		if l.extended {
+			row = append(row, l.extra(&page[i]))
 		}
 		for j, cell := range row {
 			row[j] = cmp.Or(cmdkit.Escape(cell), "-")

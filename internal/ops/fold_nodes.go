@@ -3,6 +3,7 @@ package ops
 import (
 	"cmp"
 	"context"
+	"strings"
 
 	"postrider/fold"
 )
@@ -12,10 +13,13 @@ type NodeProblem int
 
 // The problems of a node.
 const (
-	NodeSilent      NodeProblem = iota
-	NodeLostEvents              // or undelivered ones; repair will not bring them
-	NodeLacksEvents             // repair may bring them
-	NodeUnconfirmed             // it is not online, so it cannot report its last shipments
+	NodeRefusing NodeProblem = iota // by its last report, like NodeFailing and NodeDegraded
+	NodeFailing
+	NodeSilent
+	NodeLostEvents  // or undelivered ones; repair will not bring them
+	NodeLacksEvents // repair may bring them
+	NodeUnconfirmed // it is not online, so it cannot report its last shipments
+	NodeDegraded
 	NodeOffline
 	NodeUnknown
 	NoNodeProblem
@@ -24,7 +28,16 @@ const (
 // ProblemOfNode classifies a node. An online node normally has unconfirmed shipments for some seconds, and becomes silent
 // if they stay unconfirmed.
 func ProblemOfNode(n *fold.NodeInfo) NodeProblem {
+	var health string
+	if n.Health != nil && n.Status != "retired" {
+		health = n.Health.Status
+	}
+
 	switch {
+	case health == "refusing":
+		return NodeRefusing
+	case health == "failing":
+		return NodeFailing
 	case n.Status == "silent":
 		return NodeSilent
 	case n.Lost > 0 || n.Undelivered > 0:
@@ -33,12 +46,41 @@ func ProblemOfNode(n *fold.NodeInfo) NodeProblem {
 		return NodeLacksEvents
 	case n.Unconfirmed > 0 && n.Status != "online":
 		return NodeUnconfirmed
+	case health != "":
+		return NodeDegraded
 	case n.Status == "offline":
 		return NodeOffline
 	case n.Status == "unknown":
 		return NodeUnknown
 	}
 	return NoNodeProblem
+}
+
+// HealthLabel words the status of a problem that a node has reported.
+func HealthLabel(status string) string {
+	if status == "refusing" {
+		return "refusing inputs"
+	}
+	return status
+}
+
+// DescribeHealth returns the most severe problem that a node has reported and the names of the others, or "".
+func DescribeHealth(n *fold.NodeInfo) string {
+	if n.Health == nil {
+		return ""
+	}
+
+	var others []string
+	for _, p := range n.Health.Problems[1:] {
+		others = append(others, p.Check)
+	}
+
+	worst := n.Health.Problems[0]
+	line := worst.Check + ": " + cmp.Or(worst.Reason, worst.Status)
+	if len(others) > 0 {
+		line += " (also: " + strings.Join(others, ", ") + ")"
+	}
+	return line
 }
 
 // NodeQuery selects the nodes of a fold. Search and Retired are those of fold.NodeFilter.
@@ -90,6 +132,9 @@ func FoldNode(n *fold.NodeInfo) []byte {
 		"parked", n.Parked,
 	}
 
+	if h := n.Health; h != nil {
+		fields = append(fields, "health", h.Status, "health_since", OptionalTime(h.Since), "problems", h.Problems)
+	}
 	if n.Undelivered > 0 {
 		fields = append(fields, "undelivered", n.Undelivered)
 	}

@@ -40,6 +40,10 @@ func controls() map[string]controlMessage {
 			Node: "edge-1", Instance: "5f1c", Epoch: 1767225600, ShipSeq: 812, Online: true, Tenants: []string{"acme"},
 			Public: []string{}, DB: "2de382958536", Direct: true,
 		}, control.ParseBirth),
+		"birth-problems.json": controlCase(&control.Birth{
+			Node: "edge-1", Instance: "5f1c", Epoch: 1767225600, ShipSeq: 812, Online: true, Tenants: []string{"acme"},
+			Public: []string{}, Problems: []control.Problem{{Check: "store", Status: "refusing", Reason: "the disk is full"}},
+		}, control.ParseBirth),
 		"birth-batch.json": controlCase(&control.Birth{
 			Node: "edge-1", Instance: "5f1c", Epoch: 1767225600, ShipSeq: 812, Online: true, Tenants: []string{"acme"},
 			Public: []string{}, DB: "2de382958536", Direct: true, BatchSeconds: 300,

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"postrider/internal/record"
+	"postrider/internal/record/control"
 	"postrider/internal/sqlite"
 )
 
@@ -40,6 +41,8 @@ type Node struct {
 	AppChanges string     `json:"app_changes"` // declarations that need a restart
 
 	OriginalNames map[string]string `json:"original_names"` // by run of Schedules, which exists only after a tick
+
+	Problems []control.Problem `json:"problems,omitempty"` // for a separate relay to publish
 }
 
 // Agent is a hosted agent.

@@ -228,6 +228,31 @@ groups:
 
   - name: postrider-folds
     rules:
+      # These two rules cover the nodes that Prometheus cannot scrape, from their reports to a fold.
+      - alert: PostriderNodeFailing
+        expr: postrider_fold_node_problem{status!="degraded"}
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: A node refuses inputs or has stopped working
+          description: >-
+            The check {{ $labels.check }} of node {{ $labels.node }} fails.
+            For the reason, run postrider fold nodes on {{ $labels.instance }}.
+          runbook: operating/troubleshooting.md#inputs-are-refused
+
+      - alert: PostriderNodeDegraded
+        expr: postrider_fold_node_problem{status="degraded"}
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: A node reports a problem
+          description: >-
+            The check {{ $labels.check }} of node {{ $labels.node }} is degraded.
+            For the reason, run postrider fold nodes on {{ $labels.instance }}.
+          runbook: operating/troubleshooting.md#nothing-happens
+
       - alert: PostriderFoldGaps
         expr: postrider_fold_incomplete_runs + postrider_fold_undelivered_events + postrider_fold_silent_nodes > 0
         for: 10m

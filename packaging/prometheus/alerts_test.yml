@@ -651,3 +651,32 @@ tests:
               description: "Events that the fold hub:8422 has pruned and PostgreSQL lacks: 12."
               runbook: operating/troubleshooting.md#postgresql-lacks-pruned-events
       - {alertname: PostriderPostgresMissingEvents, eval_time: 20m}
+
+  - name: a node is low on disk space, refuses inputs, and recovers
+    interval: 1m
+    input_series:
+      - series: postrider_fold_node_problem{instance="hub:8422",node="gw-7",check="inputs",status="degraded"}
+        values: 1x19 stale
+      - series: postrider_fold_node_problem{instance="hub:8422",node="gw-7",check="inputs",status="refusing"}
+        values: _x20 1x19 stale
+    alert_rule_test:
+      - {alertname: PostriderNodeDegraded, eval_time: 14m}
+      - alertname: PostriderNodeDegraded
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: "hub:8422", node: gw-7, check: inputs, status: degraded}
+            exp_annotations:
+              summary: A node reports a problem
+              description: The check inputs of node gw-7 is degraded. For the reason, run postrider fold nodes on hub:8422.
+              runbook: operating/troubleshooting.md#nothing-happens
+      - {alertname: PostriderNodeFailing, eval_time: 20m}
+      - alertname: PostriderNodeFailing
+        eval_time: 21m
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: "hub:8422", node: gw-7, check: inputs, status: refusing}
+            exp_annotations:
+              summary: A node refuses inputs or has stopped working
+              description: The check inputs of node gw-7 fails. For the reason, run postrider fold nodes on hub:8422.
+              runbook: operating/troubleshooting.md#inputs-are-refused
+      - {alertname: PostriderNodeDegraded, eval_time: 39m}
+      - {alertname: PostriderNodeFailing, eval_time: 40m}

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"encoding/json"
 	"time"
 
 	"postrider/internal/rawjson"
@@ -33,6 +34,8 @@ type Birth struct {
 	// Last repeats the last heads of a stopped node for the folds that were not connected. Other nodes can read a state,
 	// so it names no runs.
 	Last []LastEvent `json:"last,omitempty"`
+	// Problems lists the node's readiness checks that do not pass, as NormalizeProblems returns them.
+	Problems []Problem `json:"problems,omitempty"`
 }
 
 // LastEvent is the last event that a node has shipped on a branch.
@@ -83,6 +86,7 @@ func (m *Birth) Append(dst []byte) []byte {
 	}
 	dst = rawjson.AppendNonzero(dst, `,"batch_seconds":`, m.BatchSeconds)
 	dst = rawjson.AppendOptional(dst, `,"url":`, m.URL)
+	dst = appendProblems(dst, m.Problems)
 	if len(m.Last) > 0 {
 		dst = rawjson.AppendList(dst, `,"last":`, m.Last, func(dst []byte, e LastEvent) []byte {
 			return append(rawjson.AppendNumber(rawjson.AppendField(dst, `{"branch":`, e.Branch), `,"lsn":`, e.LSN), '}')
@@ -91,16 +95,18 @@ func (m *Birth) Append(dst []byte) []byte {
 	return append(dst, '}')
 }
 
-// ParseBirth parses and validates a birth message or a will. An invalid URL is left out, and the rest of the state
-// stays valid.
+// ParseBirth parses and validates a birth message or a will. An invalid URL or problem is left out, and the rest of
+// the state stays valid.
 func ParseBirth(b []byte) (Birth, error) {
 	var wire struct {
 		Birth
-		URL any `json:"url"`
+		URL      any             `json:"url"`
+		Problems json.RawMessage `json:"problems"`
 	}
 	c := record.UnmarshalControl("birth", b, &wire)
 
 	m := wire.Birth
+	m.Problems = parseProblems(wire.Problems)
 	if s, ok := wire.URL.(string); ok {
 		m.URL, _ = ParsePublicURL(s)
 	}

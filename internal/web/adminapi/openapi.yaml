@@ -715,7 +715,7 @@ paths:
         - *cursor
         - *limit
         - {name: search, in: query, schema: *nonEmpty, description: "Select only names that contain each word of this text, in any case."}
-        - {name: problems, in: query, schema: {type: boolean}, description: "Select only nodes that are not online, or that lack events."}
+        - {name: problems, in: query, schema: {type: boolean}, description: "Select only nodes that are not online, report a problem, or lack events."}
         - {name: retired, in: query, schema: {type: boolean}, description: List the retired nodes instead of the others.}
       responses:
         <<: *readErrors

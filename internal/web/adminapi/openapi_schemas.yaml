@@ -514,7 +514,7 @@ AuditEntry:
 
 FoldNode:
   description: A node, as `postrider fold nodes` lists it.
-  optional: [undelivered, lost, retired_at]
+  optional: [undelivered, lost, retired_at, health, health_since, problems]
   properties:
     node: *text
     status: {type: string, enum: [online, offline, silent, unknown, retired]}
@@ -527,6 +527,22 @@ FoldNode:
     undelivered: &undelivered {type: integer, description: Events that the broker does not deliver.}
     lost: &lost {type: integer, description: Ranges of events that the node deleted before they arrived.}
     retired_at: *optionalTime
+    health: &health
+      type: string
+      enum: [degraded, failing, refusing]
+      description: How severe a reported problem is. With refusing, the node accepts no inputs.
+    health_since: *optionalTime
+    problems:
+      type: array
+      description: The readiness checks that did not pass in the node's last report, the most severe first.
+      items: {$ref: "#/components/schemas/FoldNodeProblem"}
+
+FoldNodeProblem:
+  description: A readiness check of a node that does not pass.
+  properties:
+    check: *text
+    status: *health
+    reason: *text
 
 FoldRun:
   description: A run, as `postrider fold ls` lists it.

@@ -76,6 +76,9 @@ func (c *Console) fleetPage(ctx context.Context, r *http.Request) (view, error) 
 		checks = slices.DeleteFunc(checks, func(check httpapi.CheckResult) bool { return check.Name != "fold" })
 	}
 	tone, summary := fleetHealth(all, subscribed, checks)
+	if reportedTone, reported := reportedHealth(all); reported != "" && tone != "bad" {
+		tone, summary = reportedTone, reported+" "+summary
+	}
 
 	return view{title: "Fleet", section: "/fleet", body: g.Group{
 		pageHeader(g.Text("Fleet"), nil),
@@ -130,7 +133,7 @@ func fleetRow(n fold.NodeInfo) g.Node {
 			h.Strong(link(pathOf("fleet", n.Node), n.Node)),
 			g.If(n.URL != "", h.Div(h.Class("muted small"), g.Text("Console: "), consoleLink(n.URL))),
 		},
-		nodeBadges(&n),
+		g.Group{nodeBadges(&n), g.If(n.Health != nil, h.Div(h.Class("muted small"), text(ops.DescribeHealth(&n))))},
 		lastSeen(&n),
 		lag(&n),
 		g.Text(quantity(n.Unconfirmed)),
@@ -158,6 +161,7 @@ func showInput(selected string) g.Node {
 func nodeBadges(n *fold.NodeInfo) g.Node {
 	return g.Group{
 		badge(n.Status),
+		g.Iff(n.Health != nil, func() g.Node { return g.Group{g.Text(" "), healthBadge(n.Health.Status)} }),
 		g.If(n.Lost > 0, g.Group{g.Text(" "), tonedBadge("bad", "lost events")}),
 		g.If(n.Undelivered > 0, g.Group{g.Text(" "), tonedBadge("bad", "undelivered events")}),
 	}

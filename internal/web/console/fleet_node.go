@@ -38,12 +38,18 @@ func (c *Console) fleetNodePage(ctx context.Context, r *http.Request) (view, err
 		return view{}, err
 	}
 
+	advice := nodeAdvice[n.Status]
+	if n.Status == "silent" && ops.ProblemOfNode(n) != ops.NodeSilent {
+		advice = "The node does not answer the fold's probes, probably because of the problems that it has reported."
+	}
+
 	return view{title: n.Node, section: "/fleet", body: g.Group{
 		pageHeader(g.Group{text(n.Node), g.Text(" "), nodeBadges(n)},
 			g.If(n.URL != "", g.Group{g.Text("Its own console is at "), consoleLink(n.URL), g.Text(".")}),
 			linkButton(withQuery("/waiting", "node", n.Node), "See what waits"),
 			linkButton(withQuery("/events", "node", n.Node), "Browse its events")),
-		g.If(nodeAdvice[n.Status] != "", notice("warn", g.Text(nodeAdvice[n.Status]))),
+		g.If(advice != "", notice("warn", g.Text(advice))),
+		reportedProblems(n),
 		card("node", "Delivery", padded(h.Dl(h.Class("facts figures"),
 			fact(true, "Last seen", lastSeen(n)),
 			fact(true, "Lag", lag(n)),

@@ -42,6 +42,9 @@ type CheckResult struct {
 	Detail string `json:"detail,omitempty"`
 }
 
+// TimedOut is the detail of a check that has not returned.
+const TimedOut = "check timed out"
+
 // checkTimeout limits one check, because readiness probes time out after a few seconds.
 const checkTimeout = 2 * time.Second
 
@@ -98,11 +101,16 @@ func newReadiness(server context.Context, checks []Check, running *sync.WaitGrou
 	}
 }
 
-// NewSummary returns a function that runs the checks and describes the result in one line: "ok", or each check that does not pass.
-// The checks run until ctx ends, and wait blocks until they have returned.
-func NewSummary(ctx context.Context, checks []Check) (summary func(context.Context) string, wait func()) {
+// NewReadiness returns a function that runs the checks as /readyz does. The checks run until ctx ends, and wait blocks
+// until they have returned.
+func NewReadiness(ctx context.Context, checks []Check) (readiness func(context.Context) Readiness, wait func()) {
 	var running sync.WaitGroup
-	readiness := newReadiness(ctx, checks, &running)
+	return newReadiness(ctx, checks, &running), running.Wait
+}
+
+// NewSummary is like NewReadiness, but describes the result in one line: "ok", or each check that does not pass.
+func NewSummary(ctx context.Context, checks []Check) (summary func(context.Context) string, wait func()) {
+	readiness, wait := NewReadiness(ctx, checks)
 	return func(ctx context.Context) string {
 		r := readiness(ctx)
 		parts := []string{r.Status}
@@ -112,7 +120,7 @@ func NewSummary(ctx context.Context, checks []Check) (summary func(context.Conte
 			}
 		}
 		return strings.Join(parts, " | ")
-	}, running.Wait
+	}, wait
 }
 
 func collectResults(ctx context.Context, checks []Check, calls []*checkCall) Readiness {
@@ -128,7 +136,7 @@ func collectResults(ctx context.Context, checks []Check, calls []*checkCall) Rea
 		case <-calls[i].done:
 			a.Checks[i] = calls[i].result
 		default:
-			a.Checks[i] = CheckResult{q.Name, statusFailing, "check timed out"}
+			a.Checks[i] = CheckResult{q.Name, statusFailing, TimedOut}
 		}
 	}
 	a.Checks = slices.DeleteFunc(a.Checks, func(c CheckResult) bool { return c == CheckResult{} })
