@@ -48,6 +48,16 @@ groups:
           description: At the current rate, the database's disk on {{ $labels.instance }} will be almost full within a day.
           runbook: operating/troubleshooting.md#disk-space-is-low
 
+      - alert: PostriderDiskBudgetExceeded
+        expr: postrider_disk_budget_exceeded == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: The disk budget is exceeded
+          description: The data that {{ $labels.instance }} must keep does not fit into --max-disk.
+          runbook: operating/troubleshooting.md#disk-space-is-low
+
   - name: postrider-runs
     rules:
       - alert: PostriderInputsRefused

@@ -680,3 +680,20 @@ tests:
               runbook: operating/troubleshooting.md#inputs-are-refused
       - {alertname: PostriderNodeDegraded, eval_time: 39m}
       - {alertname: PostriderNodeFailing, eval_time: 40m}
+
+  - name: the disk budget is exceeded
+    interval: 1m
+    input_series:
+      - series: postrider_disk_budget_exceeded{instance="edge:8420"}
+        values: 0x9 1x19 0
+    alert_rule_test:
+      - {alertname: PostriderDiskBudgetExceeded, eval_time: 24m}
+      - alertname: PostriderDiskBudgetExceeded
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: "edge:8420"}
+            exp_annotations:
+              summary: The disk budget is exceeded
+              description: The data that edge:8420 must keep does not fit into --max-disk.
+              runbook: operating/troubleshooting.md#disk-space-is-low
+      - {alertname: PostriderDiskBudgetExceeded, eval_time: 30m}
