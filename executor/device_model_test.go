@@ -38,6 +38,7 @@ func messenger(_ context.Context, s agent.Step) (agent.Effects, error) {
 type queuedMessage struct {
 	run                 string
 	step                int64
+	size                int
 	uplink, expires     bool
 	state               string
 	abandoned, requeued bool
@@ -91,7 +92,7 @@ func (m *queueModel) step(run string, in queuedStep) {
 	step := m.show(run).Step
 	for _, msg := range in.Messages {
 		m.messages = append(m.messages,
-			&queuedMessage{run: run, step: step, uplink: msg.Uplink, expires: msg.ExpiresIn > 0, state: "pending"})
+			&queuedMessage{run: run, step: step, size: len(msg.Payload), uplink: msg.Uplink, expires: msg.ExpiresIn > 0, state: "pending"})
 	}
 }
 
@@ -106,7 +107,8 @@ func (m *queueModel) brokerOf(msg *queuedMessage) int {
 func (m *queueModel) published(broker int, it *outbox.Item) *queuedMessage {
 	i, _ := strconv.Atoi(it.Topic)
 	msg := m.messages[i]
-	if m.brokerOf(msg) != broker || msg.abandoned || msg.state != "pending" && !(it.Requeued && msg.requeued) {
+	if m.brokerOf(msg) != broker || len(it.Data) != msg.size || msg.abandoned ||
+		msg.state != "pending" && !(it.Requeued && msg.requeued) {
 		m.t.Fatalf("broker %d got message %d: %+v", broker, i, msg)
 	}
 
@@ -314,7 +316,7 @@ func TestBothQueuesAgreeWithTheirModel(t *testing.T) {
 		run := func(t *rapid.T) string { return rapid.SampledFrom(retentionRuns).Draw(t, "run") }
 		broker := func(t *rapid.T) int { return rapid.IntRange(0, len(m.boxes)-1).Draw(t, "broker") }
 		steps := func(t *rapid.T) {
-			kinds := rapid.SampledFrom([]agent.Message{{}, {Payload: []byte("on")}, {Uplink: true}, {ExpiresIn: time.Hour}})
+			kinds := rapid.SampledFrom([]agent.Message{{}, {Payload: make([]byte, 300)}, {Uplink: true}, {ExpiresIn: time.Hour}})
 			for range rapid.IntRange(1, 4).Draw(t, "steps") {
 				m.step(run(t), queuedStep{
 					Events:   rapid.SampledFrom([]int{0, 1, 17}).Draw(t, "events"),

@@ -3,6 +3,8 @@ package executor
 import (
 	"fmt"
 	"testing"
+
+	"postrider/agent"
 )
 
 func TestOnlyUnsentRecordsOutlastAnOutage(t *testing.T) {
@@ -87,4 +89,41 @@ func TestLateAcknowledgementOfATruncatedBranch(t *testing.T) {
 		t.Errorf("the session leaves %d records unsent", len(left))
 	}
 	j.shipAndCompare(t)
+}
+
+func TestSentDeviceMessagesLoseTheirPayloadsDuringAnOutage(t *testing.T) {
+	t.Parallel()
+	m := newQueueModel(t, t, true)
+	wantPayloads := func(what, want string) {
+		t.Helper()
+		if got := m.value("SELECT count(*) FROM outbox WHERE kind = 3 AND length(data) > 0"); got != want {
+			t.Errorf("%s payloads are left, want %s: %s", got, want, what)
+		}
+		m.check()
+	}
+	for range 40 {
+		m.step("r", queuedStep{Events: 1, Messages: []agent.Message{{Payload: make([]byte, 500)}}})
+	}
+
+	m.ship(1, 30, true)
+	m.runRetention()
+	wantPayloads("all are within KeepShipped", "40")
+
+	m.age()
+	wantPayloads("a dead letter and the pending messages", "11")
+	if m.value("SELECT sum(pgsize) < 32 << 10 FROM dbstat WHERE name = 'outbox'") != "1" {
+		t.Error("the pages of the payloads are still in use")
+	}
+
+	m.renewAfterRollback()
+	m.shipAll(1)
+	m.o.KeepShipped, m.o.MaxDisk = 0, 64<<10
+	m.age()
+	wantPayloads("a dead letter and the newest step", "2")
+
+	m.route(false)
+	m.shipAll(0)
+	if left := m.list("pending"); len(left) > 0 {
+		t.Errorf("%d records did not ship", len(left))
+	}
 }

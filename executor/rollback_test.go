@@ -92,8 +92,9 @@ var structureFaults = map[string]string{
 	"record chain": `SELECT o.id FROM outbox o JOIN branch b ON b.id = o.branch LEFT JOIN outbox p ON p.id = o.prev_id
 		WHERE o.lsn <= b.fork_lsn OR (o.prev_id IS NULL) <> (o.lsn = b.fork_lsn + 1) OR p.id >= o.id OR p.branch <> o.branch OR p.lsn <> o.lsn - 1
 		OR o.prevlsn <> iif(p.kind = 1, p.lsn, p.prevlsn)
-		OR o.bytes - iif(o.prev_id IS NULL, 0, p.bytes) <> length(o.data) + octet_length(o.type) + COALESCE(octet_length(o.topic), 0)
-			+ COALESCE(octet_length(o.attributes), 0) + COALESCE(octet_length(o.subject), 0)`,
+		OR o.bytes - iif(o.prev_id IS NULL, 0, p.bytes) <> COALESCE((SELECT size FROM device_message WHERE record = o.id),
+			length(o.data) + octet_length(o.type) + COALESCE(octet_length(o.topic), 0)
+			+ COALESCE(octet_length(o.attributes), 0) + COALESCE(octet_length(o.subject), 0))`,
 	"orphaned record": "SELECT id FROM outbox WHERE branch NOT IN (SELECT id FROM branch) AND NOT EXISTS (SELECT 1 FROM remains WHERE what = 3)",
 	"branch tail": `SELECT b.id FROM branch b JOIN outbox o ON o.id = b.tail_id
 		WHERE o.branch <> b.id OR o.lsn <> b.head_lsn OR o.bytes <> b.head_bytes OR b.event_lsn <> iif(o.kind = 1, o.lsn, o.prevlsn)`,

@@ -32,7 +32,7 @@ func Move(ctx context.Context, tx *sqlite.Tx, from Head, lsn int64, to Head) (re
 				LSN:      lsn,
 				EventLSN: old.PrevLSN,
 				TailID:   old.prevID,
-				Bytes:    old.bytes - size(&old.Record),
+				Bytes:    old.bytes - old.size,
 			}
 		}
 
@@ -55,7 +55,7 @@ func moveRecord(ctx context.Context, tx *sqlite.Tx, branch, id int64, old *rekey
 	r := old.Record
 	r.LSN, r.PrevLSN = to.LSN+1, to.EventLSN
 	r.Expires = tx.Downtime().RecordExpiryUS(id, r.Expires) // past revisions do not cover the new row
-	to.Bytes += size(&r)
+	to.Bytes += old.size
 	_, to.TailID, err = tx.Exec(ctx, `INSERT INTO outbox
 			(prev_id, branch, lsn, prevlsn, bytes, checksum, expires_us, `+unmovedColumns+`)
 		SELECT ?, ?, ?, ?, ?, ?, ?, `+unmovedColumns+`
@@ -242,6 +242,7 @@ func eachAfter(ctx context.Context, tx *sqlite.Tx, branch, lo, hi int64, visit f
 type rekeyedRow struct {
 	record.Record
 	prevID, bytes int64
+	size          int64 // its share of bytes, even if a PayloadTrimmer has deleted its data
 	damage        int64 // XOR of the stored and the computed checksum; 0 for an intact record
 }
 
@@ -252,6 +253,7 @@ func readForRekey(ctx context.Context, tx *sqlite.Tx, id int64) (r rekeyedRow, e
 			branch,
 			COALESCE(prev_id, 0),
 			bytes,
+			COALESCE((SELECT size FROM device_message m WHERE m.branch = o.branch AND m.lsn = o.lsn), 0),
 			lsn,
 			step,
 			kind,
@@ -278,13 +280,14 @@ func readForRekey(ctx context.Context, tx *sqlite.Tx, id int64) (r rekeyedRow, e
 		FROM outbox o
 		WHERE id = ?`,
 		[]any{id},
-		&branch, &r.prevID, &r.bytes, &r.LSN, &r.Step, &r.Kind, &r.PrevLSN, &r.Occurred, &r.Recorded,
+		&branch, &r.prevID, &r.bytes, &r.size, &r.LSN, &r.Step, &r.Kind, &r.PrevLSN, &r.Occurred, &r.Recorded,
 		&r.Type, &r.Subject, &r.Correlation, &r.Causation, &r.Trace, &r.Topic, &r.Retain, &r.Uplink,
 		&r.ToNode, &r.ToAgent, &r.ToRun, &r.InputID, &r.Hops, &r.Expires, &r.Data, &r.Attributes, &stored)
 	if err != nil {
 		return rekeyedRow{}, fmt.Errorf("read record %d: %w", id, err)
 	}
 
+	r.size = max(r.size, size(&r.Record))
 	if stored.Valid {
 		r.damage = stored.Int64 ^ Checksum(branch, &r.Record)
 	}

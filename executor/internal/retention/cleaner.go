@@ -15,6 +15,7 @@ import (
 	"postrider/internal/setup"
 	"postrider/internal/sqlite"
 	"postrider/internal/sqlite/chain"
+	"postrider/outbox"
 )
 
 // Policy specifies how long rows are kept. The fields mean the same as in executor.Options.
@@ -40,6 +41,7 @@ type Cleaner struct {
 	m            metrics
 	nextExpiryUS int64 // steady time of the next search for expired runs
 	workflows    waitingWorkflows
+	payloads     outbox.PayloadTrimmer
 	throttle     retry.Throttle
 
 	space       space
@@ -94,7 +96,7 @@ var stages = []struct {
 	{run: (*Cleaner).removeEndedInputs},
 	{run: (*Cleaner).removeOldCalls},
 	{run: (*Cleaner).unpinRecords},
-	{run: (*Cleaner).pruneRetained},
+	{run: (*Cleaner).pruneMessages},
 	{run: (*Cleaner).expireRuns},
 	{run: (*Cleaner).reduceFinished, tight: true},
 	{run: (*Cleaner).sweepAll, tight: true},
