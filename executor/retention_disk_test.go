@@ -57,12 +57,7 @@ func padded(effects string) string { return "{" + strings.Repeat(" ", 10_000) + 
 func (n *budgeted) clean(after time.Duration) {
 	n.t.Helper()
 	<-time.After(after)
-	for more, batches := true, 0; more; batches++ {
-		var err error
-		if more, err = n.cleaner.RunBatch(n.t.Context()); err != nil || batches > 10_000 {
-			n.t.Fatalf("retention batch %d: %v", batches, err)
-		}
-	}
+	n.finishPass()
 	synctest.Wait()
 }
 
@@ -221,6 +216,21 @@ func TestUnsentRecordsExceedTheBudgetAndThenWaitForTheFold(t *testing.T) {
 		n.confirm(folds)
 		n.clean(time.Minute)
 		n.mustFit()
+	})
+}
+
+func TestBudgetLeavesTimeToReadTheNewestOutcome(t *testing.T) {
+	withBudget(t, scripted, func(n *budgeted) {
+		n.feed(80, false, n.emit)
+		<-time.After(time.Minute)
+		n.send("a", "job", "", `{"next": "done"}`)
+		n.settle()
+		for n.runTask(n.t.Context(), "retention failed", n.cleaner.RunBatch) {
+			n.wantCount(1, "inbox WHERE run_name = 'job'")
+		}
+
+		n.clean(time.Second)
+		n.wantCount(0, "inbox WHERE run_name = 'job'")
 	})
 }
 

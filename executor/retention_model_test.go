@@ -35,10 +35,19 @@ func (n *node) runRetention() {
 			n.t.Fatalf("expire IDs: %v", err)
 		}
 	}
+	n.finishPass()
+}
+
+// finishPass runs retention until it has nothing to do.
+func (n *node) finishPass() {
+	n.t.Helper()
 	for more, pieces := true, 0; more; pieces++ {
 		var err error
 		if more, err = n.cleaner.RunBatch(context.Background()); err != nil || pieces > 10_000 {
 			n.t.Fatalf("retention batch %d: %v", pieces, err)
+		}
+		if pause := n.cleaner.Delay(); more && pause > 0 {
+			<-time.After(pause)
 		}
 	}
 }

@@ -45,7 +45,8 @@ type Cleaner struct {
 	throttle     retry.Throttle
 
 	space       space
-	earlier     [2]space // for the rate of growth
+	movedAt     time.Time // when the horizon last moved
+	earlier     [2]space  // for the rate of growth
 	budget      setup.Budget
 	stored      *setup.Budget // as last read or saved; nil: not read yet
 	exhaustedAt int64         // size of the data after the last pass, if that could free no more
@@ -105,14 +106,13 @@ var stages = []struct {
 	{run: (*Cleaner).removeUnconfirmed, tight: true},
 	{run: (*Cleaner).reclaim},
 	{run: (*Cleaner).expireRemoved},
-	{run: (*Cleaner).saveBudget},
 }
 
 // RunBatch runs the next batch of a pass, at most two transactions, and reports whether the pass has more work.
 func (c *Cleaner) RunBatch(ctx context.Context) (more bool, err error) {
 	p := &c.pass
 	begin := time.Now()
-	if begin.Before(p.next) && !c.outgrown(ctx) {
+	if begin.Before(p.next) && (p.stage > 0 || !c.outgrown(ctx)) {
 		return false, nil
 	}
 	p.next = begin
@@ -147,6 +147,7 @@ func (c *Cleaner) RunBatch(ctx context.Context) (more bool, err error) {
 		return err == nil, err
 	}
 
+	err = errors.Join(err, c.saveBudget(ctx))
 	return c.endPass() && err == nil, err
 }
 

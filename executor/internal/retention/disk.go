@@ -28,6 +28,7 @@ const (
 	unlimited = 1 << 62
 
 	measureInterval = 20 * time.Millisecond
+	readerPause     = 500 * time.Millisecond
 	exhaustedPause  = 15 * time.Second // between passes while nothing is left to delete
 
 	// While other data exceeds the budget, a record would be deleted as soon as it is shipped, before a fold could ask
@@ -146,6 +147,12 @@ func (c *Cleaner) moveHorizon(ctx context.Context) (more bool, err error) {
 	}
 
 	c.budget.Horizon, c.pass.exhausted = [3]int64{h.checkpoint, h.input, h.ship}, all
+
+	// A caller of send --wait has yet to read the outcome of the newest steps. Only a flood leaves no time for that.
+	if all && time.Since(c.movedAt) > 4*readerPause {
+		c.pass.next = time.Now().Add(readerPause)
+	}
+	c.movedAt = time.Now()
 	return false, nil
 }
 
@@ -215,13 +222,13 @@ func (c *Cleaner) removeUnconfirmed(ctx context.Context) (more bool, err error) 
 	return false, err
 }
 
-// saveBudget is the last stage. It reports the result of the pass, and stores it for doctor and the next process.
-func (c *Cleaner) saveBudget(ctx context.Context) (more bool, err error) {
+// saveBudget reports the result of the pass, and stores it for doctor and the next process.
+func (c *Cleaner) saveBudget(ctx context.Context) (err error) {
 	if c.pass.tight {
 		err = c.measure(ctx)
 	}
 	if err != nil || c.stored == nil {
-		return false, err
+		return err
 	}
 
 	b, s := &c.budget, &c.space
@@ -238,12 +245,12 @@ func (c *Cleaner) saveBudget(ctx context.Context) (more bool, err error) {
 		known.Warning = b.Warning // likewise
 	}
 	if known == *b {
-		return false, nil
+		return nil
 	}
 
 	if err := c.store.Write(ctx, b.Save); err != nil && !sqlite.IsDamage(err) {
-		return false, err
+		return err
 	}
 	*c.stored = *b
-	return false, nil
+	return nil
 }
