@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"math"
 	"net/http"
 	"net/http/httptrace"
@@ -92,6 +91,7 @@ func (h *HTTP) post(ctx context.Context, s agent.Step) (*response, error) {
 		return nil, errors.New("the URL is invalid") // err quotes the URL
 	}
 	req.Header = http.Header{"Content-Type": {"application/json"}, "Accept": {"application/json"}, "User-Agent": {"postrider"}}
+	req.Header.Set("Accept-Encoding", "gzip") // so that net/http leaves the decompression to readResponse
 	if user := h.url.User; user != nil {
 		password, _ := user.Password()
 		req.SetBasicAuth(user.Username(), password)
@@ -107,11 +107,11 @@ func (h *HTTP) post(ctx context.Context, s agent.Step) (*response, error) {
 	resp, err := h.transport.RoundTrip(req)
 	if err == nil {
 		defer resp.Body.Close()
-		body, err = io.ReadAll(io.LimitReader(resp.Body, maxFrame+1))
+		body, err = readResponse(resp)
 	}
 	switch {
-	case err == nil && len(body) > maxFrame:
-		return nil, fmt.Errorf("the response is longer than %d bytes", maxFrame)
+	case errors.Is(err, errLongResponse):
+		return nil, err
 	case err == nil:
 		return &response{resp, body, secrets}, nil
 	case !connected.Load() && !errors.Is(ctx.Err(), context.Canceled):

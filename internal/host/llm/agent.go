@@ -70,7 +70,7 @@ func newWithMetrics(name string, f *File, o Options, m *metrics) (*Agent, error)
 		}
 	}
 
-	c := &client{file: f, transport: endpoint.NewTransport(f.endpoint), metrics: m, log: log}
+	c := &client{file: f, transport: endpoint.NewTransport(f.endpoint), metrics: m, log: log, expanding: make(chan struct{}, 1)}
 	return &Agent{metrics: m, file: f, client: c, catalog: &catalog{file: f, tools: o.Tools, log: log},
 		topics: o.Topics, maxRecord: cmp.Or(o.MaxRecord, 256<<10), log: log, wait: retry.Sleep}, nil
 }

@@ -26,6 +26,7 @@ type client struct {
 	metrics   *metrics
 	log       *slog.Logger
 	throttle  retry.Throttle
+	expanding chan struct{} // has one slot; see readResponse
 
 	learned     atomic.Uint32 // the dialect that the server has asked for
 	hasReplied  atomic.Bool   // a request has worked
@@ -125,7 +126,7 @@ func (c *client) post(ctx context.Context, request []byte, streams bool) (*reply
 	resp, err := c.transport.RoundTrip(req)
 	if err == nil {
 		defer resp.Body.Close()
-		body, events, err = readBody(resp.Body)
+		body, events, err = c.readResponse(ctx, resp)
 	}
 	switch {
 	case errors.Is(err, errOversized):
@@ -152,6 +153,31 @@ func (c *client) post(ctx context.Context, request []byte, streams bool) (*reply
 	}
 	redact.reply(r)
 	return r, nil
+}
+
+// readResponse lets only one compressed response at a time take much memory, because a few kilobytes can expand to
+// maxResponse. The others wait until ctx ends. A stream cannot be measured in advance, because its server may not end it.
+func (c *client) readResponse(ctx context.Context, resp *http.Response) ([]byte, *stream, error) {
+	hasSlot := false
+	defer func() {
+		if hasSlot {
+			<-c.expanding
+		}
+	}()
+
+	return readBody(resp.Body, func(held int) error {
+		if hasSlot || !resp.Uncompressed || held <= largeResponse {
+			return nil
+		}
+
+		select {
+		case c.expanding <- struct{}{}:
+			hasSlot = true
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	})
 }
 
 func connectFailure(err error, hide func(string) string) *failure {

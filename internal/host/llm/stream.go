@@ -14,15 +14,31 @@ import (
 // maxResponse limits a plain response, one event of a stream, and the reply that a stream adds up to.
 const maxResponse = 16 << 20
 
+// largeResponse is more than a model usually writes in one reply.
+const largeResponse = 1 << 20
+
 var errOversized = fmt.Errorf("the response is longer than %d bytes", maxResponse)
 
 // readBody reads a response, which is either server-sent events or a plain body. The Content-Type does not decide, because
 // servers and proxies get it wrong. Without an error, exactly one of the results describes the response.
-func readBody(r io.Reader) (plain []byte, _ *stream, _ error) {
+//
+// As it reads, it passes the number of bytes that it holds to reserve, which may block or fail.
+func readBody(r io.Reader, reserve func(held int) error) (plain []byte, _ *stream, _ error) {
 	lines := bufio.NewScanner(r)
 	lines.Buffer(nil, maxResponse)
 
 	var s *stream
+	lines.Split(func(buffered []byte, atEOF bool) (int, []byte, error) {
+		held := len(buffered) + len(plain)
+		if s != nil {
+			held += s.size + len(s.data)
+		}
+		if err := reserve(held); err != nil {
+			return 0, nil, err
+		}
+		return bufio.ScanLines(buffered, atEOF)
+	})
+
 	for isFirst := true; (s == nil || !s.ended()) && lines.Scan(); isFirst = false {
 		line := lines.Bytes()
 		if isFirst {

@@ -2,6 +2,7 @@ package llm
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -15,9 +16,11 @@ import (
 	"postrider/internal/test/llmtest"
 )
 
+func unlimited(int) error { return nil }
+
 // parseBody interprets the response to a request for a stream.
 func parseBody(r io.Reader) (*reply, *failure) {
-	body, events, err := readBody(r)
+	body, events, err := readBody(r, unlimited)
 	if err != nil {
 		return nil, &failure{text: err.Error()}
 	}
@@ -154,9 +157,38 @@ func TestSizeLimitIsOnTheReplyAndNotOnTheStream(t *testing.T) {
 
 	for _, piece := range []string{"data: " + chunk(`"content":"`+padding+`"`), "data: " + chunk(`"list":["`+padding+`"]`),
 		"data: " + padding, padding} {
-		if _, _, err := readBody(strings.NewReader(strings.Repeat(piece+"\n", 17))); !errors.Is(err, errOversized) {
+		if _, _, err := readBody(strings.NewReader(strings.Repeat(piece+"\n", 17)), unlimited); !errors.Is(err, errOversized) {
 			t.Errorf("%.50s: %v", piece, err)
 		}
+	}
+}
+
+func TestLargeCompressedResponsesAreReadOneAtATime(t *testing.T) {
+	t.Parallel()
+	c := &client{expanding: make(chan struct{}, 1)}
+	read := func(ctx context.Context, body string, compressed bool, want error) {
+		t.Helper()
+		resp := &http.Response{Body: io.NopCloser(strings.NewReader(body)), Uncompressed: compressed}
+		if _, _, err := c.readResponse(ctx, resp); !errors.Is(err, want) {
+			t.Errorf("%.50s: got %v, want %v", body, err, want)
+		}
+	}
+	impatient, cancel := context.WithCancel(t.Context())
+	cancel()
+
+	text := strings.Repeat("x", largeResponse/8)
+	for _, piece := range []string{text, text + "\n", "data: " + chunk(`"content":"`+text+`"`) + "\n\n"} {
+		large := strings.Repeat(piece, 10)
+		if read(t.Context(), large, true, nil); len(c.expanding) > 0 {
+			t.Fatal("the slot was not released")
+		}
+
+		c.expanding <- struct{}{}
+		read(impatient, large, true, context.Canceled)
+		read(impatient, large, false, nil)
+		read(impatient, piece, true, nil)
+		read(impatient, strings.Repeat(": "+text+"\n", 10), true, nil) // a long stream that adds up to little
+		<-c.expanding
 	}
 }
 
