@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"mime"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -53,7 +54,10 @@ func bodyData(contentType string, body []byte) ([]byte, error) {
 	case data != nil:
 		return data, nil
 	case IsTextType(contentType) && utf8.Valid(body):
-		return rawjson.AppendString(nil, string(body)), nil
+		if data, fits := AppendString(nil, body); fits {
+			return data, nil
+		}
+		return nil, fmt.Errorf("the data must be at most %d bytes as JSON", MaxInput)
 	}
 
 	return WrapBase64(contentType, base64.StdEncoding.EncodeToString(body)), nil
@@ -84,6 +88,25 @@ func jsonContent(contentType string, content []byte) ([]byte, error) {
 	}
 
 	return value, nil
+}
+
+// AppendString appends text as a JSON string. Escapes can make it six times as long, so it gives up beyond MaxInput.
+func AppendString(dst, text []byte) (_ []byte, fits bool) {
+	if len(text) > MaxInput {
+		return nil, false
+	}
+
+	dst = append(slices.Grow(dst, len(text)+len(`""`)), '"')
+	for len(text) > 0 {
+		n := min(len(text), 64<<10)
+		for n < len(text) && !utf8.RuneStart(text[n]) {
+			n++
+		}
+		if dst, text = rawjson.AppendText(dst, string(text[:n])), text[n:]; len(dst) > MaxInput {
+			return nil, false
+		}
+	}
+	return append(dst, '"'), true
 }
 
 // WrapBase64 returns the data of an input whose content is neither JSON nor text. contentType may be empty.

@@ -76,6 +76,13 @@ func (a *API) serve(w http.ResponseWriter, r *http.Request) *httpapi.Problem {
 	if p != nil {
 		return p
 	}
+
+	release, p := a.access.ReserveBody(r, maxBody+rt.maxData)
+	if p != nil {
+		return p
+	}
+	defer release()
+
 	q, p := readRequest(w, r, rt)
 	if p != nil {
 		return p

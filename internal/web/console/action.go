@@ -20,6 +20,12 @@ type formHandler func(context.Context, *http.Request, idempotency.Key) (idempote
 // action registers the target of a form.
 func (c *Console) action(pattern string, handle formHandler) {
 	c.mux.HandleFunc("POST "+pattern, c.authorized(func(w http.ResponseWriter, r *http.Request) *httpapi.Problem {
+		release, p := c.Access.ReserveBody(r, maxForm)
+		if p != nil {
+			return p
+		}
+		defer release()
+
 		if p := parseForm(w, r, maxForm, formTimeout); p != nil {
 			return p
 		}

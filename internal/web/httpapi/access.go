@@ -30,6 +30,7 @@ type Access struct {
 	// Wrong tokens are counted separately, so that a misconfigured device cannot lock out an operator at the same address.
 	adminFailures, inputFailures failureLimiter
 	requests, streams, database  semaphore
+	bodies                       bodyQueue
 	logThrottle                  retry.Throttle
 	keysInFlight                 sync.Map // from an idempotency.Key to a channel that is closed at its unlock
 }
@@ -38,7 +39,13 @@ type Access struct {
 func NewAccess(o AccessOptions) *Access {
 	o.Open = o.Open && o.AdminToken == nil && o.InputToken == nil
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler)).With("component", "http")
-	return &Access{o: o, requests: make(semaphore, maxAdminRequests), streams: make(semaphore, maxStreams), database: make(semaphore, maxAdminQueries)}
+	return &Access{
+		o:        o,
+		requests: make(semaphore, maxAdminRequests),
+		streams:  make(semaphore, maxStreams),
+		database: make(semaphore, maxAdminQueries),
+		bodies:   newBodyQueue(maxAdminBodies),
+	}
 }
 
 // RequiresLogin reports whether an admin token is configured.

@@ -1,6 +1,8 @@
 package httpapi
 
 import (
+	"bytes"
+	"context"
 	"errors"
 	"io"
 	"net/http"
@@ -11,44 +13,55 @@ import (
 // maxBody is the maximum size of an input's data in bytes. It must match the executor's limit (TestLargestInput).
 const maxBody = 8 << 20
 
-// reservation is one request's share of maxBuffered.
-type reservation struct {
-	api  *inputAPI
-	size int64
+// readBody reserves memory for the request body and reads it. The client may be slow, but may not stall.
+func (i *inputAPI) readBody(w http.ResponseWriter, r *http.Request, memory *reservation) ([]byte, *Problem) {
+	body := &deadlineReader{
+		Reader:      r.Body,
+		controller:  http.NewResponseController(w),
+		idleTimeout: i.bodyIdleTimeout,
+		deadline:    time.Now().Add(i.bodyTimeout),
+	}
+	if r.ContentLength < 0 {
+		return readChunked(r.Context(), http.MaxBytesReader(w, io.NopCloser(body), maxBody), memory)
+	}
+
+	if p := memory.awaitUpload(r.Context(), r.ContentLength); p != nil {
+		return nil, p
+	}
+	b := make([]byte, r.ContentLength)
+	_, err := io.ReadFull(body, b)
+	return b, readProblem(err)
 }
 
-func (m *reservation) grow(n int64) *Problem {
-	if m.api.bufferedBytes.Add(n) > m.api.maxBuffered {
-		m.api.bufferedBytes.Add(-n)
-		return unavailable(reasonFlood, time.Second, "more than %d bytes of request bodies are in flight", m.api.maxBuffered)
+// readChunked reads a body of unknown size. It reserves the maximum only once the body has proved to be large.
+func readChunked(ctx context.Context, body io.Reader, memory *reservation) ([]byte, *Problem) {
+	if p := memory.grow(smallBody); p != nil {
+		return nil, p
 	}
-	m.size += n
-	return nil
+	b, err := io.ReadAll(io.LimitReader(body, smallBody+1))
+	if err != nil || len(b) <= smallBody {
+		return b, readProblem(err)
+	}
+
+	if p := memory.awaitUpload(ctx, maxBody); p != nil {
+		return nil, p
+	}
+	b, err = io.ReadAll(io.MultiReader(bytes.NewReader(b), body))
+	return b, readProblem(err)
 }
 
-func (m *reservation) release() { m.api.bufferedBytes.Add(-m.size) }
-
-// readBody reads the request body. The client may be slow, but may not stall.
-func (i *inputAPI) readBody(w http.ResponseWriter, r *http.Request) (b []byte, p *Problem) {
-	body := &deadlineReader{Reader: r.Body, controller: http.NewResponseController(w), idleTimeout: i.bodyIdleTimeout, deadline: time.Now().Add(i.bodyTimeout)}
-	var err error
-	if r.ContentLength >= 0 {
-		b = make([]byte, r.ContentLength)
-		_, err = io.ReadFull(body, b)
-	} else {
-		b, err = io.ReadAll(http.MaxBytesReader(w, io.NopCloser(body), maxBody))
-	}
-	var large *http.MaxBytesError
-	switch {
-	case errors.As(err, &large):
-		return nil, tooLarge()
+// readProblem returns nil for a nil error.
+func readProblem(err error) *Problem {
+	switch _, large := errors.AsType[*http.MaxBytesError](err); {
+	case large:
+		return tooLarge()
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return nil, NewProblem(http.StatusRequestTimeout, "timed out reading the request body")
+		return NewProblem(http.StatusRequestTimeout, "timed out reading the request body")
 	case err != nil:
 		const truncated = "the request body is truncated or malformed"
-		return nil, BadField("data", truncated).because(truncated)
+		return BadField("data", truncated).because(truncated)
 	}
-	return b, nil
+	return nil
 }
 
 func tooLarge() *Problem {

@@ -20,33 +20,32 @@ const maxBatch = 1000
 // eventField is the field of a problem that is caused by the content of a CloudEvent.
 const eventField = "event"
 
-// submitBatch stores the events in request.Data and writes the response.
-func (i *inputAPI) submitBatch(ctx context.Context, w http.ResponseWriter, request executor.Input) (p *Problem) {
+// submitBatch stores the events in request.Data.
+func (i *inputAPI) submitBatch(ctx context.Context, request executor.Input) (_ []executor.Submitted, p *Problem) {
 	events, err := ingress.SplitBatch(request.Data, maxBatch)
 	if errors.Is(err, ingress.ErrBatchTooLong) {
 		p = NewProblem(http.StatusRequestEntityTooLarge, "data: a batch may have at most %d events", maxBatch)
 		p.Field = "data"
-		return p
+		return nil, p
 	}
 	if err != nil {
-		return BadField("data", "%s", err)
+		return nil, BadField("data", "%s", err)
 	}
 	batch := make([]executor.Input, len(events))
 	for n, event := range events {
 		if batch[n], p = structuredInput(request, event); p != nil {
-			return p.at(n)
+			return nil, p.at(n)
 		}
 	}
 	out, err := i.Node.SubmitBatch(ctx, batch)
 	if err != nil {
 		i.log.Debug("batch not stored", "err", err)
 		if failed, ok := errors.AsType[*executor.BatchError](err); ok {
-			return ProblemOf(failed.Err).at(failed.Index)
+			return nil, ProblemOf(failed.Err).at(failed.Index)
 		}
-		return ProblemOf(err)
+		return nil, ProblemOf(err)
 	}
-	writeJSON(w, http.StatusAccepted, "application/json", out)
-	return nil
+	return out, nil
 }
 
 func structuredInput(request executor.Input, body []byte) (executor.Input, *Problem) {

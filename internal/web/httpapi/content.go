@@ -57,8 +57,10 @@ func (m contentMode) convertedSize(h http.Header, body []byte) int64 {
 	if m == structuredMode || m == batchMode || ingress.IsJSONType(h.Get("Content-Type")) && utf8.Valid(body) {
 		return 0
 	}
-	return int64(min(len(body)*len(`\u0000`), maxBody))
+	return maxConvertedSize(int64(len(body)))
 }
+
+func maxConvertedSize(body int64) int64 { return min(body*int64(len(`\u0000`)), maxBody) }
 
 // input converts a request with one input. request holds the values from the URL and the headers, and the body as Data.
 func (m contentMode) input(request executor.Input, h http.Header) (executor.Input, *Problem) {

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"compress/gzip"
 	"compress/zlib"
-	"errors"
+	"context"
 	"io"
 	"net/http"
 	"strings"
@@ -26,32 +26,40 @@ func decompressorOf(h http.Header) (decompressor, *Problem) {
 	return nil, unsupported("Content-Encoding", "must be gzip or deflate")
 }
 
-// decompress returns up to maxBody bytes. It reserves their memory as it goes, because most bodies are far smaller.
-func (open decompressor) decompress(body []byte, memory *reservation) ([]byte, *Problem) {
-	const (
-		step    = 64 << 10
-		invalid = "the body is not valid in its Content-Encoding"
-	)
-
-	var out bytes.Buffer
-	r, err := open(bytes.NewReader(body))
-	if err != nil {
-		return nil, BadField("data", invalid).because(invalid)
+// decompress returns up to maxBody bytes. A first pass only measures them, so a body that is too large takes no memory,
+// and any other takes exactly what it has reserved.
+func (open decompressor) decompress(ctx context.Context, body []byte, memory *reservation) ([]byte, *Problem) {
+	size, p := open.copy(io.Discard, body)
+	if p != nil {
+		return nil, p
 	}
-	defer r.Close()
 
-	for err == nil && out.Len() <= maxBody {
-		if p := memory.grow(step); p != nil {
-			return nil, p
-		}
-		_, err = io.CopyN(&out, r, step)
+	if p := memory.awaitDecoding(ctx, size); p != nil {
+		return nil, p
+	}
+	if p := memory.grow(size); p != nil {
+		return nil, p
+	}
+
+	out := bytes.NewBuffer(make([]byte, 0, size+bytes.MinRead)) // with less, it would grow to read the EOF
+	_, p = open.copy(out, body)
+	return out.Bytes(), p
+}
+
+// copy decompresses body into w, and stops once it exceeds maxBody.
+func (open decompressor) copy(w io.Writer, body []byte) (size int64, _ *Problem) {
+	r, err := open(bytes.NewReader(body))
+	if err == nil {
+		defer r.Close()
+		size, err = io.Copy(w, io.LimitReader(r, maxBody+1))
 	}
 
 	switch {
-	case out.Len() > maxBody:
-		return nil, tooLarge()
-	case !errors.Is(err, io.EOF):
-		return nil, BadField("data", invalid).because(invalid)
+	case size > maxBody:
+		return 0, tooLarge()
+	case err != nil:
+		const invalid = "the body is not valid in its Content-Encoding"
+		return 0, BadField("data", invalid).because(invalid)
 	}
-	return out.Bytes(), nil
+	return size, nil
 }

@@ -38,13 +38,17 @@ type inputAPI struct {
 	access *Access
 	wait   WaitFunc // may be nil
 
-	activeRequests, bufferedBytes atomic.Int64  // limited by maxRequests and maxBuffered
-	lookupSlots                   chan struct{} // semaphore: a lookup also reads the input's data, and read connections are few
-	throttle                      retry.Throttle
+	activeRequests atomic.Int64 // limited by maxRequests
+	bodies         *bodyBudget
+	lookupSlots    chan struct{} // semaphore: a lookup also reads the input's data, and read connections are few
+	throttle       retry.Throttle
 }
 
 func newInputAPI(in Inputs, admin Admin, host string, l limits, log *slog.Logger) *inputAPI {
-	return &inputAPI{Inputs: in, limits: l, host: host, log: log, access: admin.Access, wait: admin.Wait, lookupSlots: make(chan struct{}, maxLookups)}
+	return &inputAPI{
+		Inputs: in, limits: l, host: host, log: log, access: admin.Access, wait: admin.Wait,
+		bodies: newBodyBudget(l.maxBuffered), lookupSlots: make(chan struct{}, maxLookups),
+	}
 }
 
 func (i *inputAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {

@@ -20,6 +20,19 @@ var defaultLimits = limits{
 	bodyIdleTimeout: 10 * time.Second, bodyTimeout: 5 * time.Minute, storeTimeout: 30 * time.Second,
 }
 
+// Limits of large bodies. Parsing, SQLite and the garbage collector multiply them, so BenchmarkBodyMemory checks the peak.
+const (
+	smallBody    = 64 << 10    // an input's body up to this size never waits
+	maxUploading = 3 * maxBody // bytes as sent
+	maxDecoding  = 2 * maxBody // bytes after decompression, plus those of the JSON form
+
+	smallAdminBody = 256 << 10
+	maxAdminBodies = 8 << 20 // a larger body counts as this size
+
+	// bodyQueueTimeout is below writeTimeout, which also applies to the response 100 Continue.
+	bodyQueueTimeout = 15 * time.Second
+)
+
 // Together, these leave one of the store's read connections free (TestQueriesLeaveAReadConnection).
 const (
 	maxLookups      = 4 // input lookups in flight

@@ -12,21 +12,29 @@ import (
 )
 
 func (i *inputAPI) post(w http.ResponseWriter, r *http.Request, t target) *Problem {
-	return i.receive(w, r, t, func(ctx context.Context, mode contentMode, in executor.Input) *Problem {
+	var response any
+	p := i.receive(w, r, t, func(ctx context.Context, mode contentMode, in executor.Input) (p *Problem) {
 		if mode == batchMode {
-			return i.submitBatch(ctx, w, in)
-		}
-		sent, p := i.submit(ctx, r.Header, mode, in)
-		if p != nil {
+			response, p = i.submitBatch(ctx, in)
 			return p
 		}
-		setLocation(w, r, t, sent)
-		writeJSON(w, http.StatusAccepted, "application/json", sent)
-		return nil
+
+		sent, p := i.submit(ctx, r.Header, mode, in)
+		if p == nil {
+			setLocation(w, r, t, sent)
+			response = sent
+		}
+		return p
 	})
+
+	if p == nil {
+		writeJSON(w, http.StatusAccepted, "application/json", response)
+	}
+	return p
 }
 
-// receive reads a POST request and passes it to store. The body counts against maxBuffered until store returns.
+// receive reads a POST request and passes it to store. The body counts against the budget until store returns, so store
+// must not write to the client.
 func (i *inputAPI) receive(w http.ResponseWriter, r *http.Request, t target, store func(context.Context, contentMode, executor.Input) *Problem) *Problem {
 	in := executor.Input{Tenant: t.tenant, Agent: t.agent, Run: t.run, Source: "http", Trace: traceparent(r.Header)}
 	mode, p := contentModeOf(r.Header)
@@ -47,27 +55,24 @@ func (i *inputAPI) receive(w http.ResponseWriter, r *http.Request, t target, sto
 		return BadField(keyHeader, "cannot be used with a batch; each event has its own ID")
 	}
 
-	size := r.ContentLength
-	if size > maxBody {
+	if r.ContentLength > maxBody {
 		return tooLarge()
 	}
-	if size < 0 {
-		size = maxBody // the size of a chunked body is unknown, so reserve the maximum
-	}
-	memory := &reservation{api: i}
-	defer memory.release()
-	if p := memory.grow(size); p != nil {
-		return p
-	}
 
-	if in.Data, p = i.readBody(w, r); p != nil {
+	memory := &reservation{budget: i.bodies}
+	defer memory.release()
+	if in.Data, p = i.readBody(w, r, memory); p != nil {
 		w.Header().Set("Connection", "close") // the rest of the body is unread, so the connection cannot be reused
 		return p
 	}
+
 	if compression != nil && len(in.Data) > 0 {
-		if in.Data, p = compression.decompress(in.Data, memory); p != nil {
-			return p
-		}
+		in.Data, p = compression.decompress(r.Context(), in.Data, memory)
+	} else {
+		p = memory.awaitDecoding(r.Context(), int64(len(in.Data)))
+	}
+	if p != nil {
+		return p
 	}
 	if p := memory.grow(mode.convertedSize(r.Header, in.Data)); p != nil {
 		return p

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/text/encoding/charmap"
 	"golang.org/x/text/encoding/htmlindex"
 	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 
 	"postrider/internal/rawjson"
 	"postrider/internal/record/ingress"
@@ -127,12 +128,24 @@ func toUTF8(b []byte, charset string) ([]byte, error) {
 
 // decode reports false if it had to replace invalid bytes.
 func decode(b []byte, from encoding.Encoding) (text []byte, ok bool) {
-	text, err := from.NewDecoder().Bytes(b)
+	text, _, err := transform.Append(from.NewDecoder(), newUTF8Buffer(b), b)
 	if err == nil && bytes.ContainsRune(text, utf8.RuneError) { // the sender may have written that character
 		encoded, err := from.NewEncoder().Bytes(text)
 		return text, err == nil && bytes.Equal(encoded, b)
 	}
 	return text, err == nil
+}
+
+// newUTF8Buffer returns room for b in UTF-8, where a byte outside ASCII may take three. A buffer that grew to that size
+// would leave several times as much garbage.
+func newUTF8Buffer(b []byte) []byte {
+	size := len(b) + utf8.UTFMax
+	for _, c := range b {
+		if c >= utf8.RuneSelf {
+			size += 2
+		}
+	}
+	return make([]byte, 0, size)
 }
 
 // guessUTF8 reads text that is not UTF-8 as Windows-1252, like a browser. It loses no byte.
@@ -141,7 +154,7 @@ func guessUTF8(b []byte) []byte {
 		return b
 	}
 
-	text := make([]byte, 0, len(b))
+	text := newUTF8Buffer(b)
 	for _, c := range b {
 		r := charmap.Windows1252.DecodeByte(c)
 		if r == utf8.RuneError {
@@ -152,17 +165,10 @@ func guessUTF8(b []byte) []byte {
 	return text
 }
 
-// appendString appends text as a JSON string. Escapes can make it six times as long, so it stops at the limit.
 func appendString(dst, text []byte) ([]byte, error) {
-	dst = append(dst, '"')
-	for len(text) > 0 {
-		n := min(len(text), 64<<10)
-		for n < len(text) && !utf8.RuneStart(text[n]) {
-			n++
-		}
-		if dst, text = rawjson.AppendText(dst, string(text[:n])), text[n:]; len(dst) > ingress.MaxInput {
-			return nil, ErrTooLarge
-		}
+	dst, fits := ingress.AppendString(dst, text)
+	if !fits {
+		return nil, ErrTooLarge
 	}
-	return append(dst, '"'), nil
+	return dst, nil
 }
