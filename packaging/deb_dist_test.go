@@ -64,6 +64,58 @@ func checkSandboxOverrides(t *testing.T, s *terminal) {
 	s.run("rm -r " + dropIn)
 }
 
+func TestDistOnlyANewInstallationGetsADiskBudget(t *testing.T) {
+	t.Parallel()
+
+	// The old package has no budget, and a different node.env, which dpkg replaces unless it has been edited.
+	build := newTerminal(t)
+	build.run("cp " + distFile(t, native(t).debArch+".deb") + ` new.deb
+		dpkg-deb --raw-extract new.deb old
+		sed -i 's/^Version: .*/Version: 0.0.1/' old/DEBIAN/control
+		sed -i '/MAX_DISK/d; /disk.env/d' old/etc/postrider/node.env old/lib/systemd/system/postrider.service
+		rm -r old/DEBIAN/postinst old/usr
+		dpkg-deb -Znone --build old old.deb`)
+	install := "dpkg --force-confold --install " + build.dir + "/new.deb\n"
+	old := "dpkg --install " + build.dir + "/old.deb\n"
+
+	const (
+		remove, purge = "dpkg --remove postrider\n", "dpkg --purge postrider; test ! -e /etc/postrider\n"
+		database      = "mkdir -p /var/lib/postrider; touch /var/lib/postrider/postrider.db\n"
+
+		// budget prints the value in the environment of a unit.
+		budget = `budget() (
+			eval "$(sed -En 's/^Environment=//p; s/^EnvironmentFile=-(.*)/[ ! -e \1 ] || . \1/p; s/^EnvironmentFile=/. /p' \
+				/lib/systemd/system/$1.service)"
+			echo "$1=$POSTRIDER_MAX_DISK"
+		)
+		`
+	)
+	set := func(line string) string {
+		return "mkdir -p /etc/postrider; echo " + line + " >>/etc/postrider/node.env\n"
+	}
+
+	for _, c := range []struct{ name, before, want string }{
+		{"new", "", "50%"},
+		{"new with a mount point", "mkdir -p /var/lib/postrider/lost+found\n", "50%"},
+		{"new after deleting everything", install + purge + "rm -r /var/lib/postrider\n", "50%"},
+		{"reinstall with a budget", install + database + remove, "50%"},
+		{"budget deleted", install + "rm /etc/postrider/disk.env\n", ""},
+		{"budget turned off", install + set("POSTRIDER_MAX_DISK=0"), "0"},
+		{"upgrade", old, ""},
+		{"upgrade with settings", old + set("POSTRIDER_NODE=a"), ""},
+		{"upgrade after a removal", old + remove, ""},
+		{"purge that left a database", old + database + purge, ""},
+		{"purge with the database elsewhere", install + purge, ""},
+		{"settings that name a database", set("POSTRIDER_DB=/srv/node.db"), ""},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			s := isolatedTerminal(t)
+			s.run("sed -i '/^postrider/d' /etc/passwd /etc/shadow\n" + c.before + install)
+			s.expect(budget+"budget postrider; budget postrider-fold", "postrider="+c.want+"\npostrider-fold=\n")
+		})
+	}
+}
+
 func TestDistDeb(t *testing.T) {
 	t.Parallel()
 	s, deb := isolatedTerminal(t), distFile(t, native(t).debArch+".deb")
