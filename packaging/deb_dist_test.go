@@ -69,11 +69,13 @@ func TestDistOnlyANewInstallationGetsADiskBudget(t *testing.T) {
 
 	// The old package has no budget, and a different node.env, which dpkg replaces unless it has been edited.
 	build := newTerminal(t)
-	build.run("cp " + distFile(t, native(t).debArch+".deb") + ` new.deb
-		dpkg-deb --raw-extract new.deb old
+	build.run("dpkg-deb --raw-extract " + distFile(t, native(t).debArch+".deb") + ` new
+		rm -r new/usr # slow to unpack
+		dpkg-deb -Znone --build new new.deb
+		mv new old
 		sed -i 's/^Version: .*/Version: 0.0.1/' old/DEBIAN/control
 		sed -i '/MAX_DISK/d; /disk.env/d' old/etc/postrider/node.env old/lib/systemd/system/postrider.service
-		rm -r old/DEBIAN/postinst old/usr
+		rm old/DEBIAN/postinst
 		dpkg-deb -Znone --build old old.deb`)
 	install := "dpkg --force-confold --install " + build.dir + "/new.deb\n"
 	old := "dpkg --install " + build.dir + "/old.deb\n"
