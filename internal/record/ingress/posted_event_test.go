@@ -87,3 +87,10 @@ func FuzzBinaryEvent(f *testing.F) {
 		}
 	})
 }
+
+func TestTextIsNotEscapedBeyondTheLimit(t *testing.T) {
+	t.Parallel()
+	if data, err := bodyData("text/plain", make([]byte, MaxInput/4)); err == nil {
+		t.Errorf("got %d bytes", len(data))
+	}
+}
