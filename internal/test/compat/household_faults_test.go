@@ -25,25 +25,10 @@ const valveReport = `{"battery":87,"child_lock":"UNLOCK","linkquality":%3d,"loca
 
 // BenchmarkReportHousehold measures the bytes that examples/thermostat keeps and writes per input.
 func BenchmarkReportHousehold(b *testing.B) {
-	small, large := measureHousehold(b, 50), measureHousehold(b, 500)
-
-	for _, c := range []householdCost{small, large} {
-		sensors := strconv.Itoa(c.sensors)
-		b.Run("kept/"+sensors, func(b *testing.B) { b.ReportMetric(c.growing.kept, "bytes/input") })
-		b.Run("growing/"+sensors, c.growing.reportWrites)
-		b.Run("written/"+sensors, c.deleting.reportWrites)
-		b.Run("events/"+sensors, c.eventful.reportWrites)
+	small, large := reportHousehold(b, 50), reportHousehold(b, 500)
+	if small > 0 && large > 0 { // -bench may select only one
+		b.Run("sensors", func(b *testing.B) { reportRatio(b, "kB/input", large/1e3, small/1e3) })
 	}
-	b.Run("sensors", func(b *testing.B) {
-		reportRatio(b, "kB/input", large.deleting.written/1e3, small.deleting.written/1e3)
-	})
-}
-
-type householdCost struct {
-	sensors  int
-	growing  inputCost // before the database has reached its budget
-	deleting inputCost
-	eventful inputCost // like deleting, with an event for every report
 }
 
 // inputCost is a mean per input. kept and written are bytes.
@@ -54,22 +39,25 @@ func (c inputCost) reportWrites(b *testing.B) {
 	b.ReportMetric(c.commits, "commits")
 }
 
-func measureHousehold(b *testing.B, sensors int) householdCost {
-	h := startHousehold(b, sensors)
-	c := householdCost{sensors: sensors, growing: h.measure(1000)}
+// reportHousehold returns the bytes written per input while --max-disk deletes.
+func reportHousehold(b *testing.B, sensors int) float64 {
+	var deleting inputCost
+	b.Run(strconv.Itoa(sensors), func(b *testing.B) {
+		h := startHousehold(b, sensors)
+		growing := h.measure(800)
+		b.Run("kept", func(b *testing.B) { b.ReportMetric(growing.kept, "bytes/input") })
+		b.Run("growing", growing.reportWrites)
 
-	h.fastForward(32_000) // fills the budget, and then replaces the history once
-	c.deleting = h.measure(2000)
-	if c.deleting.kept > c.growing.kept/4 {
-		b.Fatalf("the database still grows by %.0f bytes per input", c.deleting.kept)
-	}
+		h.fastForward(32_000) // fills the budget, and then replaces the history once
+		if deleting = h.measure(2000); deleting.kept > growing.kept/4 {
+			b.Fatalf("the database still grows by %.0f bytes per input", deleting.kept)
+		}
+		b.Run("written", deleting.reportWrites)
 
-	h.changeEvery = 1
-	c.eventful = h.measure(600)
-
-	h.node.stop()
-	h.fold.stop()
-	return c
+		h.changeEvery = 1
+		b.Run("events", h.measure(600).reportWrites)
+	})
+	return deleting.written
 }
 
 // household is the thermostat example on a gateway, with two Mosquittos, a fold, and valves that report in turn.

@@ -55,7 +55,10 @@ func TestGatewaySoak(t *testing.T) {
 		t.Errorf("memory has grown from %+v to %+v MiB", early, late)
 	}
 	s.await("the fold has every total", s.foldHasTotals)
-	s.await("every odd report is kept or counted", s.oddReportsAreCounted)
+	s.await("every odd report is kept or counted", func() error {
+		n := s.deadLetters()
+		return errorUnless(n == s.oddReports, "%d dead letters for %d odd reports", n, s.oddReports)
+	})
 
 	s.injectFaults()
 	s.comeToRest()
@@ -94,6 +97,7 @@ func (s *soak) lap() soakMemory {
 			s.t.Fatal(err)
 		}
 		if s.rounds%20 == 0 {
+			s.awaitBrokenStation()
 			if s.metric("postrider_inputs_refused") != 0 {
 				s.t.Fatal("the node refuses inputs")
 			}
@@ -143,6 +147,13 @@ func (s *soak) awaitStations() {
 	})
 }
 
+func (s *soak) awaitBrokenStation() {
+	testkit.Eventually(s.t, "the node keeps up with the broken station", func() bool {
+		s.devices.receive(20 * time.Millisecond)
+		return s.deadLetters() >= s.oddReports-20
+	})
+}
+
 func (s *soak) checkSize() error {
 	var sizes [2]int64
 	for i, suffix := range []string{"", "-wal"} {
@@ -168,9 +179,9 @@ func (s *soak) foldHasTotals() error {
 	return nil
 }
 
-func (s *soak) oddReportsAreCounted() error {
-	kept, deleted := s.metric("postrider_inbox_dead"), s.metric("postrider_dead_letters_deleted_total")
-	return errorUnless(int(kept+deleted) == s.oddReports, "of %d, %v are kept and %v deleted", s.oddReports, kept, deleted)
+// deadLetters includes the deleted ones.
+func (s *soak) deadLetters() int {
+	return int(s.metric("postrider_dead_letters_deleted_total") + s.metric("postrider_inbox_dead"))
 }
 
 func (s *soak) metric(name string) (value float64) {
