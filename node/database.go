@@ -32,19 +32,14 @@ type database struct {
 var errNoPath = errors.New("the database path is empty")
 
 // openDatabase opens a node database. A missing one is created for the node newName, unless that is empty.
-func openDatabase(
-	ctx context.Context, path, newName string, log *slog.Logger, metrics prometheus.Registerer,
-) (*database, error) {
+func openDatabase(ctx context.Context, path, newName string, o sqlite.Options) (*database, error) {
 	if path == "" {
 		return nil, errNoPath
 	}
 
-	warnIfUnsafeDisk(path, log)
-	store, err := sqlite.Open(ctx, path, sqlite.NodeSchema(newName, path), sqlite.Options{
-		Create:  newName != "",
-		Logger:  log,
-		Metrics: metrics,
-	})
+	warnIfUnsafeDisk(path, o.Logger)
+	o.Create = newName != ""
+	store, err := sqlite.Open(ctx, path, sqlite.NodeSchema(newName, path), o)
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +48,7 @@ func openDatabase(
 	if err != nil {
 		return nil, errors.Join(err, store.Close())
 	}
-	return &database{path: path, store: store, id: id, log: log}, nil
+	return &database{path: path, store: store, id: id, log: o.Logger}, nil
 }
 
 // openLockedDatabase opens a database for the one process that executes its steps.
@@ -68,7 +63,7 @@ func openLockedDatabase(
 		}
 	}
 
-	db, err := openDatabase(ctx, path, o.newName(), o.Logger, metrics)
+	db, err := openDatabase(ctx, path, o.newName(), sqlite.Options{Spare: true, Logger: o.Logger, Metrics: metrics})
 	if errors.Is(err, sqlite.ErrNotFound) && o.newName() == "" {
 		return nil, optionError("Name", fmt.Errorf("required to create the database: %w", err))
 	}

@@ -64,7 +64,7 @@ func RunRelay(ctx context.Context, path string, r RelayOptions) (err error) {
 	}
 	defer http.close()
 
-	db, err := openDatabase(ctx, path, "", o.Logger, http.metrics)
+	db, err := openDatabase(ctx, path, "", sqlite.Options{Logger: o.Logger, Metrics: http.metrics})
 	if err != nil {
 		return err
 	}

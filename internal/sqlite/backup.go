@@ -24,7 +24,8 @@ var ErrSideFile = errors.New("reserved file name")
 
 // checkNotSideFile fails with ErrSideFile if path is an existing file's name plus a suffix that SQLite or Postrider uses.
 func checkNotSideFile(path string) error {
-	for _, suffix := range []string{"-wal", "-shm", "-journal", ".epoch", ".node", ".relay", ".fold", ReceptionSuffix, workDirSuffix} {
+	for _, suffix := range []string{"-wal", "-shm", "-journal", ".epoch", ".node", ".relay", ".fold",
+		ReceptionSuffix, spareSuffix, workDirSuffix} {
 		if db, ok := strings.CutSuffix(path, suffix); ok {
 			if fi, err := os.Stat(db); err == nil && fi.Mode().IsRegular() {
 				return fmt.Errorf("%w: %s would be mistaken for a file that belongs to the database %s", ErrSideFile, path, db)

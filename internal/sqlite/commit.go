@@ -112,13 +112,17 @@ func (w *writer) commitGroup(group []*request, savepoints bool) {
 	}
 }
 
-// retrySeparately reruns each unit of a group that failed with err in its own transaction. A group of one unit is not
-// retried.
+// retrySeparately reruns each unit of a group that failed with err in its own transaction. A group of one unit is
+// retried only on a full disk, and only once.
 func (w *writer) retrySeparately(group []*request, err error) {
 	w.capacity = 0
-	if len(group) == 1 {
-		group[0].done <- err
-		return
+	if r := group[0]; len(group) == 1 {
+		if r.madeRoom || resultCode(err)&0xff != lib.SQLITE_FULL {
+			r.done <- err
+			return
+		}
+		r.madeRoom = true
+		w.makeRoom()
 	}
 	for i := range group {
 		w.commitGroup(group[i:i+1], false)

@@ -6,6 +6,7 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
+	"path/filepath"
 )
 
 // connection is the writer's pinned connection. It stays open until it is replaced. BEGIN and COMMIT are prepared like any
@@ -16,7 +17,7 @@ type connection struct {
 	tx   *Tx // caches the statements prepared on conn
 
 	walBuffer *walBuffer
-	pageSize  int64
+	walTarget int64 // the limit that SQLite's automatic checkpoint is set for
 }
 
 // close closes the connection, which rolls back any open transaction.
@@ -58,8 +59,11 @@ func (w *writer) connect(ctx context.Context) (l connection, err error) {
 	}
 	var mode string
 	var synchronous, keys int
+	main := &l.walBuffer.main
+	main.dir = filepath.Dir(w.path)
 	err = l.conn.QueryRowContext(ctx, `SELECT (SELECT journal_mode FROM pragma_journal_mode), (SELECT synchronous FROM pragma_synchronous),
-		(SELECT foreign_keys FROM pragma_foreign_keys), (SELECT page_size FROM pragma_page_size)`).Scan(&mode, &synchronous, &keys, &l.pageSize)
+		(SELECT foreign_keys FROM pragma_foreign_keys), page_size, page_size * (SELECT page_count FROM pragma_page_count)
+		FROM pragma_page_size`).Scan(&mode, &synchronous, &keys, &main.pageSize, &main.committed)
 	if err != nil {
 		return l, err
 	}

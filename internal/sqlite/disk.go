@@ -5,6 +5,9 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
 
 	"golang.org/x/sys/unix"
 )
@@ -29,7 +32,7 @@ func DiskOf(path string) (Disk, error) {
 	if err := unix.Statfs(d.Dir, &disk); err != nil {
 		return d, &os.PathError{Op: "inspect file system of", Path: d.Dir, Err: err}
 	}
-	d.FreeBytes = freeBytes(&disk, os.Geteuid() == 0)
+	d.FreeBytes = usableBytes(d.Dir, &disk)
 	d.FileSystem, d.Risk = riskOf(uint32(disk.Type)) // magic numbers have 32 bits, but the field is signed on some platforms
 	d.WriteErr = unix.Access(d.Dir, unix.W_OK|unix.X_OK)
 	return d, nil
@@ -78,7 +81,40 @@ func statfs(dir string) (free, size float64, err error) {
 	if err := unix.Statfs(dir, &disk); err != nil {
 		return 0, 0, err
 	}
-	return freeBytes(&disk, os.Geteuid() == 0), float64(disk.Blocks) * float64(disk.Bsize), nil
+	return usableBytes(dir, &disk), float64(disk.Blocks) * float64(disk.Bsize), nil
+}
+
+// usableBytes returns the bytes that this process can still write to the file system of dir.
+func usableBytes(dir string, disk *unix.Statfs_t) float64 {
+	const ext4 = 0xef53
+	superuser := os.Geteuid() == 0
+	if superuser && disk.Type == ext4 {
+		disk.Bfree -= min(disk.Bfree, ext4Reserve(dir, disk))
+	}
+	return max(freeBytes(disk, superuser), freeBytes(disk, false))
+}
+
+var ext4Reserves sync.Map // unix.Fsid → uint64
+
+// ext4Reserve returns the number of blocks that ext4 reports as free, but denies even to root.
+func ext4Reserve(dir string, disk *unix.Statfs_t) uint64 {
+	if blocks, ok := ext4Reserves.Load(disk.Fsid); ok {
+		return blocks.(uint64)
+	}
+
+	// If one of these calls fails, there is nothing to parse.
+	var file unix.Stat_t
+	_ = unix.Stat(dir, &file)
+	id := uint64(file.Dev) //nolint:unconvert // the type depends on the platform
+	device, _ := os.Readlink(fmt.Sprintf("/sys/dev/block/%d:%d", unix.Major(id), unix.Minor(id)))
+	text, _ := os.ReadFile("/sys/fs/ext4/" + filepath.Base(device) + "/reserved_clusters")
+
+	blocks, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64)
+	if err != nil {
+		blocks = min(disk.Blocks/50, 4096) // the kernel's default
+	}
+	ext4Reserves.Store(disk.Fsid, blocks)
+	return blocks
 }
 
 func freeBytes(disk *unix.Statfs_t, superuser bool) float64 {

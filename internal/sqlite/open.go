@@ -38,6 +38,13 @@ func Open(ctx context.Context, path string, schema Schema, o Options) (*Store, e
 	if err := checkNoRestore(path, abs); err != nil {
 		return nil, err
 	}
+
+	var spare *spareFile
+	if o.Spare {
+		spare = &spareFile{db: abs}
+		spare.release(startBytes, 0)
+	}
+
 	found, err := probe(ctx, path, abs, schema)
 	if err != nil {
 		return nil, err
@@ -94,7 +101,8 @@ func Open(ctx context.Context, path string, schema Schema, o Options) (*Store, e
 		return nil, errors.Join(openError(path, err), s.read.Close())
 	}
 	s.changes.init(s.clock.now())
-	s.writer.changes = &s.changes
+	s.writer.changes, s.writer.spare = &s.changes, spare
+	spare.refill(spareBytes, spareBytes)
 	if o.Metrics != nil {
 		if err := o.Metrics.Register(s); err != nil {
 			return nil, errors.Join(err, s.writer.cleanup(), s.read.Close())

@@ -61,6 +61,10 @@ func (w *writer) resolveCommit(seq int64, cause error) (committed bool, err erro
 			w.log.Info("commit outcome resolved", "committed", committed)
 			return committed, nil
 		}
+		if IsDiskFull(err) {
+			w.rollback()
+			w.makeRoom()
+		}
 		if throttle.Allow("unknown") {
 			w.log.Error("commit outcome is still unknown", "err", err)
 		}

@@ -2,8 +2,10 @@ package sqlite
 
 import (
 	"context"
+	"fmt"
 	"math"
 	"os"
+	"path/filepath"
 	"testing"
 	"testing/synctest"
 )
@@ -75,4 +77,34 @@ func TestLimitWALShrinksAndBoundsTheFile(t *testing.T) {
 			mustWrite(t, s, insertBlob(i+1, 16<<10))
 		}
 	})
+}
+
+// BenchmarkShrink deletes and releases the oldest nine tenths of a file with a node's page size, 4 MiB at a time.
+func BenchmarkShrink(b *testing.B) {
+	for _, mib := range []int64{64, 1024} {
+		b.Run(fmt.Sprint(mib, "MiB"), func(b *testing.B) {
+			schema := rowsSchema
+			schema.AppID = nodeAppID
+			s, err := Open(b.Context(), filepath.Join(b.TempDir(), "test.db"), schema, Options{Create: true})
+			if err != nil {
+				b.Fatal(err)
+			}
+			defer s.Close()
+
+			b.SetBytes(mib << 20 * 9 / 10)
+			for b.Loop() {
+				b.StopTimer()
+				mustWrite(b, s, statement("DELETE FROM row"))
+				for i := range mib {
+					mustWrite(b, s, insertBlob(i, 1<<20))
+				}
+				b.StartTimer()
+
+				for i := int64(4); i <= mib*9/10; i += 4 {
+					mustWrite(b, s, statement("DELETE FROM row WHERE id < ?", i))
+					shrinkFully(b, s, 0)
+				}
+			}
+		})
+	}
 }

@@ -40,6 +40,9 @@ type Options struct {
 	MaxGroup int  // maximum number of units per commit; 0 means 128
 	Logger   *slog.Logger
 	Metrics  prometheus.Registerer // nil disables metrics
+	// Spare keeps 1 MiB in a file next to the database, with which the store can open and commit on a full disk. It is for
+	// the process that applies retention.
+	Spare bool
 	// BusyTimeout is how long a write waits for another process's transaction. Zero means 5 seconds.
 	BusyTimeout time.Duration
 	// BeforeStatement runs before each statement of a unit. If it returns an error, the statement fails with that error.

@@ -17,12 +17,12 @@ import (
 // The writer keeps the WAL within a limit. From a third of the limit, it uses a pause for a checkpoint. At two thirds,
 // SQLite starts its own, which leaves a third for a large transaction. Above the limit, the writer truncates the file.
 const (
-	walLimit    = 6 << 20 // unless LimitWAL lowers it
-	minWALLimit = 96 << 10
+	walLimit    = 6 << 20 // unless LimitWAL or a low disk lowers it
+	minWALLimit = 240 << 10
 )
 
 // LimitWAL sets the size that the WAL file normally stays within, and returns the effective limit, which is between
-// 96 KiB and the default of 6 MiB. A larger file is truncated in the background. A large transaction or a long read can
+// 240 KiB and the default of 6 MiB. A larger file is truncated in the background. A large transaction or a long read can
 // exceed the limit. LimitWAL is safe for concurrent use and does not block.
 func (s *Store) LimitWAL(bytes int64) int64 {
 	bytes = min(max(bytes, minWALLimit), walLimit)
@@ -37,18 +37,30 @@ func (s *Store) LimitWAL(bytes int64) int64 {
 
 // applyWALLimit sets the threshold of SQLite's automatic checkpoint.
 func (l *connection) applyWALLimit(ctx context.Context, limit int64) error {
-	_, err := l.conn.ExecContext(ctx, fmt.Sprint("PRAGMA wal_autocheckpoint = ", limit*2/3/l.pageSize))
+	_, err := l.conn.ExecContext(ctx, fmt.Sprint("PRAGMA wal_autocheckpoint = ", limit*2/3/l.walBuffer.main.pageSize))
+	if err == nil {
+		l.walTarget = limit
+	}
 	return err
 }
 
-// adoptWALLimit acts on a call of LimitWAL.
-func (w *writer) adoptWALLimit() {
-	if err := w.applyWALLimit(context.Background(), w.walLimit.Load()); err != nil {
-		w.log.Warn("cannot set the checkpoint threshold", "err", err)
+// adaptToDisk keeps the WAL, which has walBytes, to a quarter of the space that it could take. It also refills the spare
+// file once there is space.
+func (w *writer) adaptToDisk(walBytes int64) {
+	w.spare.refill(spareBytes, spareBytes)
+
+	share := (w.walBuffer.main.freeBytes() + float64(walBytes)) / 4
+	limit := w.walLimit.Load()
+	for float64(limit) > share && limit > minWALLimit { // halving keeps the limit from changing with every commit
+		limit = max(limit/2, minWALLimit)
+	}
+	if limit == w.walTarget {
+		return
 	}
 
-	w.nextWALCheck = time.Time{}
-	w.truncateWAL()
+	if err := w.applyWALLimit(context.Background(), limit); err != nil {
+		w.log.Debug("cannot set the checkpoint threshold; will retry", "err", err)
+	}
 }
 
 // walCheckInterval is how often the writer checks the size of the WAL. Checking on every commit would slow fsync down:
@@ -82,7 +94,10 @@ func (w *writer) truncateWAL() {
 	}
 	w.nextWALCheck = now.Add(walCheckInterval)
 	fi, err := os.Stat(w.path + "-wal") // stat opens no descriptor, so it releases no locks
-	if err != nil || fi.Size() <= w.walLimit.Load() {
+	if err != nil {
+		return
+	}
+	if w.adaptToDisk(fi.Size()); fi.Size() <= w.walTarget {
 		return
 	}
 	if err := w.checkpointAfterReaders(); err == nil {

@@ -33,6 +33,7 @@ type walBuffer struct {
 	data       []byte // in C memory, while the WAL is open
 	offset     int64  // of data in the file; after a commit, near the end of the log
 
+	main mainFile
 	base *lib.Tsqlite3_io_methods // the default VFS's methods for the WAL
 }
 
@@ -59,7 +60,13 @@ func (b *walBuffer) release() { walBuffersByID.Delete(b.id) }
 func (b *walBuffer) during(commit func() error) error {
 	b.collecting = true
 	defer func() { b.collecting, b.data = false, b.data[:0] }()
-	return commit()
+
+	b.main.committing = 0
+	err := commit()
+	if err == nil {
+		b.main.committed = b.main.committing
+	}
+	return err
 }
 
 // registerWALBufferVFS registers a copy of the default VFS that opens the WAL with the methods below.
@@ -81,6 +88,7 @@ func openBuffered(tls *libc.TLS, vfs, name, file uintptr, flags int32, outFlags 
 	}
 	b, f := found.(*walBuffer), pointerAt[lib.Tsqlite3_file](file)
 	b.base = pointerAt[lib.Tsqlite3_io_methods](f.FpMethods)
+	b.main.fd = descriptorOf(lib.Xsqlite3_database_file_object(tls, name))
 	bufferedMethodsOnce.Do(func() { // the default VFS has the same methods for every WAL
 		m := *b.base
 		m.FxWrite, m.FxRead, m.FxSync = cFunc(writeBuffered), cFunc(readBuffered), cFunc(syncBuffered)
@@ -130,6 +138,9 @@ func writeBuffered(tls *libc.TLS, file, data uintptr, n int32, offset int64) int
 	if !b.collecting {
 		return goFunc[readWriteFunc](b.base.FxWrite)(tls, file, data, n, offset)
 	}
+	if !b.main.admits(libc.GoBytes(data, int(n)), offset) {
+		return lib.SQLITE_FULL
+	}
 	if len(b.data) == 0 {
 		b.offset = offset
 	}
@@ -153,6 +164,9 @@ func syncBuffered(tls *libc.TLS, file uintptr, flags int32) int32 {
 func truncateBuffered(tls *libc.TLS, file uintptr, size int64) int32 {
 	b := bufferOf(file)
 	b.size = min(b.size, size)
+	if size == 0 {
+		return b.emptyWAL(tls, file)
+	}
 	return flushAndCall(tls, file, b, b.base.FxTruncate, size)
 }
 

@@ -60,6 +60,7 @@ type request struct {
 	done  chan error // buffered, so that the writer never waits for the caller
 
 	deferred    bool     // see Store.Defer
+	madeRoom    bool     // the unit has failed on a full disk, and is being retried
 	afterCommit []func() // from the unit's latest run
 }
 
@@ -78,6 +79,7 @@ type writer struct {
 	deferredMu sync.Mutex
 	deferred   []*request // see Store.Defer
 
+	spare   *spareFile // nil without Options.Spare
 	notices noticeLog
 	clock   *clock
 	changes *changes
@@ -158,6 +160,8 @@ func (w *writer) cleanup() error {
 	for _, c := range w.registered { // only its own: Unregister would also remove another store's identical collectors
 		w.o.Metrics.Unregister(c)
 	}
+
+	defer w.spare.refill(spareForStart, workingBytes/2) // closing removes the WAL, whose space the next start needs
 	return w.connection.close()
 }
 
@@ -222,7 +226,8 @@ func (w *writer) loop() {
 		case <-pause.C:
 			w.checkpointInPause()
 		case <-w.walLimitChanged:
-			w.adoptWALLimit()
+			w.nextWALCheck = time.Time{}
+			w.truncateWAL()
 		case r := <-w.queue:
 			now := w.o.Clocks.Wall()
 			w.groupStarted.Store(&now)
@@ -231,7 +236,7 @@ func (w *writer) loop() {
 			w.truncateWAL()
 			w.groupStarted.Store(nil)
 			w.leaveGap()
-			if pause.Stop(); w.walBuffer.offset >= w.walLimit.Load()/3 {
+			if pause.Stop(); w.walBuffer.offset >= w.walTarget/3 {
 				pause.Reset(writeGap)
 			}
 		}

@@ -151,6 +151,32 @@ func TestNodeRecoversFromAFullDisk(t *testing.T) {
 	}
 }
 
+// One restart with a retention setting is enough on a disk without a free byte.
+func TestRetentionRecoversFromAFullDisk(t *testing.T) {
+	for setting, signal := range map[string]syscall.Signal{"KEEP_STEPS=2": syscall.SIGTERM, "MAX_DISK=2MB": syscall.SIGKILL} {
+		t.Run(setting, func(t *testing.T) {
+			dir := tmpfs(t, 12)
+			d := &devNode{t: t, db: filepath.Join(dir, "n.db"), http: mqtttest.Port(t), client: &http.Client{}}
+			args := []string{"serve", "--no-relay", "--node", "n", "--db", d.db, "--listen", d.http,
+				"--agent", "counter=go:counter"}
+
+			d.proc = spawn(t, binary(t), args...)
+			awaitReady(t, d.http)
+			for i := 0; d.post("r", strconv.Itoa(i), strconv.Quote(strings.Repeat("x", 50_000))); {
+				i++
+			}
+			fill(t, dir, 0)
+			d.proc.stop(signal)
+			fill(t, dir, 0)
+
+			name, value, _ := strings.Cut(setting, "=")
+			t.Setenv("POSTRIDER_"+name, value)
+			d.proc = spawn(t, binary(t), args...)
+			testkit.Eventually(t, "an input is accepted", func() bool { return d.post("r", "last", "{}") })
+		})
+	}
+}
+
 // Writes fail as they do after a read-only remount or on a broken disk. The node accepts no input while they fail. When they
 // work again, it continues and consumes each input once.
 func TestNodeSurvivesFailingWrites(t *testing.T) {

@@ -144,6 +144,7 @@ func TestFullDiskCausesNoRestart(t *testing.T) {
 		s.stopCleanly()
 	}
 
+	output(t, "rm", db+".spare") // with which the node would start
 	fill(t, dir, 0)
 	cmd := exec.Command(binary(t), "serve", "--no-relay", "--db", db, "--agent", "counter=go:counter")
 	if out, _ := cmd.CombinedOutput(); cmd.ProcessState.ExitCode() != 6 {
