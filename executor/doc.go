@@ -28,6 +28,7 @@
 //	early_step.go   starts its step before that commit, on a state from state_cache.go
 //	start.go        starts and removes workers; pool.go limits them per agent
 //	outage.go       holds the runs of an unavailable agent
+//	reserve.go      chooses the runs that may use the last disk space
 //	register.go     stores the agents, routes and limits at startup
 //	recovery.go     retries steps after a crash
 //	restore.go      forks runs after a restore; restore_decisions.go marks the steps that may repeat the lost history

@@ -128,7 +128,7 @@ func (e *Executor) mayClaimEarly() bool {
 			return false
 		}
 	}
-	return !e.diskLow.Load()
+	return !e.reserve.low()
 }
 
 // reserveWorker returns a new active worker for a run, or nil if the run has one or cannot start.

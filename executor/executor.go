@@ -126,6 +126,7 @@ type Executor struct {
 	throttle  retry.Throttle
 	misnaming sync.Map // the names of the agents that have published a derived run name
 	loops     loopWatch
+	reserve   diskReserve
 	failures  retry.Tally // of unattended agents
 	suspects  suspectRuns
 	states    stateCache
@@ -137,7 +138,6 @@ type Executor struct {
 	wakeScheduler   retry.Wake
 	wakeMaintenance retry.Wake
 	stopping        atomic.Bool               // workers release their run after the current step
-	diskLow         atomic.Bool               // likewise
 	lookaheads      atomic.Int64              // runs that are computing steps ahead of their commits
 	lastScan        atomic.Pointer[time.Time] // last successful scan for ready runs; nil: none yet
 	loop            retry.Heartbeat           // also beats when a scan fails

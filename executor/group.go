@@ -74,7 +74,7 @@ func (e *Executor) commitGroups(ctx context.Context, c *claim, w *worker, l *loo
 
 		for _, a := range g.steps {
 			l.pop()
-			e.announceCommit(a.claim, a.plan, false)
+			e.announceCommit(ctx, a.claim, a.plan, false)
 			e.countAttempt(a, "ok")
 		}
 		if len(g.steps) > 1 {
@@ -127,7 +127,7 @@ func (e *Executor) commitGroup(
 
 		a = g.next.adopt(a)
 		a.claim.claimInfo = info
-		yield := cancelled || a.next == nil && e.mustYield(l.w)
+		yield := cancelled || a.next == nil && e.mustYield(l.w, a.claim)
 		if g.next, g.err = commitStep(ctx, tx, a.claim, a.plan, yield, e.o.MaxContinue); g.err != nil {
 			break
 		}

@@ -120,23 +120,10 @@ func ParseTime(s string) (us int64, err error) {
 	return t.UnixMicro(), nil
 }
 
-// checkDisk reports whether the disk is too full to start a step. The remaining space is for acknowledgements and
-// retention, which both need it to commit. Workers then release their run after the current step.
-func (e *Executor) checkDisk() bool {
-	if e.o.Limits.MinFree == 0 {
-		return false
-	}
-
-	free, size, err := e.store.Disk()
-	low := err == nil && free < e.o.Limits.Reserve(size)/4
-	e.diskLow.Store(low)
-	return low
-}
-
 // watchLimits checks the limits at most once a second, and logs once a minute while one is near or reached. It returns
 // how long the next check can wait if nothing is committed. Only the scheduler loop calls it.
 func (e *Executor) watchLimits(ctx context.Context) time.Duration {
-	if e.o.Limits == (Limits{}) {
+	if e.o.Limits == (Limits{}) && !e.reserve.low() && e.limitsChecked.IsZero() {
 		return sqlite.Forever
 	}
 
@@ -153,7 +140,16 @@ func (e *Executor) watchLimits(ctx context.Context) time.Duration {
 		e.m.refused.Set(1)
 	}
 
+	level := e.checkDisk(ctx)
 	switch { // other errors also occur elsewhere and are logged there
+	case refused && level == inbox.DiskFull:
+		if e.throttle.Allow("disk full") {
+			e.log.Error("refusing inputs; no step starts until there is disk space", "err", err)
+		}
+	case refused && level >= inbox.DiskLow:
+		if e.throttle.Allow("disk low") {
+			e.log.Warn("refusing inputs; timers, call results, undo and the relay continue", "err", err)
+		}
 	case refused && e.throttle.Allow("limit reached"):
 		e.log.Warn("refusing inputs; steps and the relay continue", "err", err)
 	case warning != "" && e.throttle.Allow("limit near"):

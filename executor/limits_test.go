@@ -22,21 +22,27 @@ const mib = 1 << 20
 // limitedNode returns a node on a simulated 1 GiB disk. left sets the number of free bytes.
 func limitedNode(t *testing.T, l Limits) (n *node, left *atomic.Int64) {
 	t.Helper()
-	left = &atomic.Int64{}
-	left.Store(512 * mib)
-	store := testkit.NewStore(t, sqlite.Options{Disk: func(string) (float64, float64, error) { return float64(left.Load()), 1024 * mib, nil }})
 	one := agent.Func(func(context.Context, agent.Step) (agent.Effects, error) {
 		return agent.Effects{Events: []agent.Event{{Type: "done"}}}, nil
 	})
-	n = &node{t: t, path: store.Path(), Executor: New(store, "n1", map[string]agent.Agent{"a": one}, Options{Limits: l})}
+	return nodeOnDisk(t, one, Options{Limits: l})
+}
+
+// nodeOnDisk is limitedNode for any agent and options.
+func nodeOnDisk(t *testing.T, a agent.Func, o Options) (n *node, left *atomic.Int64) {
+	t.Helper()
+	left = &atomic.Int64{}
+	left.Store(512 * mib)
+	store := testkit.NewStore(t, sqlite.Options{Disk: func(string) (float64, float64, error) { return float64(left.Load()), 1024 * mib, nil }})
+	n = &node{t: t, path: store.Path(), Executor: New(store, "n1", singleAgent(a), o)}
 	if err := n.recoverClaims(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	return n, left
 }
 
-// As the disk fills, the node first warns, and then refuses inputs on every path while steps continue. Finally no step
-// starts, which leaves space for acknowledgements. Everything resumes when space is freed.
+// As the disk fills, the node first warns, and then refuses inputs on every path while steps continue. Finally the accepted
+// inputs wait too. Everything resumes when space is freed.
 func TestNearlyFullDiskRefusesInputsFirst(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

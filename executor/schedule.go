@@ -5,9 +5,11 @@ import (
 	"database/sql"
 	"fmt"
 	"maps"
+	"math"
 	"sync"
 	"time"
 
+	"postrider/executor/internal/inbox"
 	"postrider/internal/sqlite"
 )
 
@@ -25,7 +27,7 @@ func (e *Executor) schedule(ctx, steps context.Context, wg *sync.WaitGroup) (tim
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 
-	if e.checkDisk() {
+	if e.checkDisk(ctx) == inbox.DiskFull {
 		return e.o.Poll, nil
 	}
 	if e.isolation.active {
@@ -71,7 +73,12 @@ func (e *Executor) scheduleAgent(
 	delay := sqlite.Forever
 	now := e.store.SteadyUS()
 	saturated := false
-	err := sqlite.EachRow(ctx, e.store, "", readyQuery, []any{name, 2*p.capacity() + 1}, func(rows *sql.Rows) error {
+	limit, low := 2*p.capacity()+1, e.reserve.low()
+	if low {
+		limit = math.MaxInt64 // any number of runs may be waiting for space
+	}
+
+	err := sqlite.EachRow(ctx, e.store, "", readyQuery, []any{name, limit}, func(rows *sql.Rows) error {
 		var id, wakeUS int64
 		if err := rows.Scan(&id, &wakeUS); err != nil {
 			return err
@@ -82,6 +89,9 @@ func (e *Executor) scheduleAgent(
 		}
 
 		delay = e.o.Poll // no commit announces the end of an outage, or that a worker has released its run
+		if low && !e.mayUseReserve(ctx, id, name) {
+			return nil
+		}
 		if !e.start(steps, id, p, wg) {
 			saturated = true
 			return sqlite.SkipRest

@@ -14,6 +14,7 @@ import (
 
 	"postrider/agent"
 	"postrider/executor/internal/history"
+	"postrider/executor/internal/inbox"
 	"postrider/executor/internal/runstate"
 	"postrider/internal/retry"
 	"postrider/internal/sqlite"
@@ -111,15 +112,34 @@ func (e *Executor) takeSteps(ctx context.Context, run int64, w *worker, c *claim
 	e.releaseRun(ctx, run)
 }
 
+var writeBackoff = retry.Backoff{Min: 200 * time.Millisecond, Max: 5 * time.Second}
+
+// writeResult commits the result of an attempt, even if ctx has ended. While the disk is full, it retries until ctx ends,
+// because another attempt would repeat the agent's side effects.
+func (e *Executor) writeResult(ctx context.Context, unit sqlite.Unit) error {
+	for failures := 0; ; failures++ {
+		err := e.store.Write(context.WithoutCancel(ctx), unit)
+		if !errors.Is(err, sqlite.ErrFull) {
+			return err
+		}
+
+		if e.throttle.Allow("commit") {
+			e.log.Error("step could not be stored; will retry", "err", err)
+		}
+		if !retry.Sleep(ctx, writeBackoff.Limit(failures)) {
+			return err
+		}
+	}
+}
+
 // releaseRun returns a claimed run to the queue when its worker gives up. It retries until the write succeeds, ctx ends
 // or the store closes.
 func (e *Executor) releaseRun(ctx context.Context, run int64) {
-	backoff := retry.Backoff{Min: 200 * time.Millisecond, Max: 5 * time.Second}
 	for failures := 0; ; failures++ {
 		err := e.store.Write(context.WithoutCancel(ctx), func(ctx context.Context, tx *sqlite.Tx) error {
 			return runstate.ReleaseRun(ctx, tx, run)
 		})
-		if err == nil || errors.Is(err, sqlite.ErrClosed) || !retry.Sleep(ctx, backoff.Limit(failures)) {
+		if err == nil || errors.Is(err, sqlite.ErrClosed) || !retry.Sleep(ctx, writeBackoff.Limit(failures)) {
 			return // at worst, the next process recovers the claim
 		}
 	}
@@ -228,12 +248,12 @@ func invalidEffects(c *claim, cause error) error {
 
 // holdsSteps reports whether a shutdown, a full disk or an outage keeps the pool's workers from taking another step.
 func (e *Executor) holdsSteps(p *pool) bool {
-	return e.stopping.Load() || e.diskLow.Load() || p.outage.current() != ""
+	return e.stopping.Load() || e.reserve.level() == inbox.DiskFull || p.outage.current() != ""
 }
 
-// mustYield reports whether a worker must release its run instead of claiming another step.
-func (e *Executor) mustYield(w *worker) bool {
-	return w.isolated || w.pool.saturated.Load() || e.holdsSteps(w.pool)
+// mustYield reports whether a worker must release its run instead of claiming the step after c.
+func (e *Executor) mustYield(w *worker, c *claim) bool {
+	return w.isolated || w.pool.saturated.Load() || e.holdsSteps(w.pool) || e.reserve.endsTurn(c)
 }
 
 // finishStep commits the result of an attempt.
@@ -278,7 +298,7 @@ func (e *Executor) finishStep(ctx context.Context, w *worker, a *attempt) (*clai
 	default:
 		f := e.classify(c, stepErr)
 		outcome = f.status
-		err = e.store.Write(commit, func(ctx context.Context, tx *sqlite.Tx) error { return e.storeFailure(ctx, tx, c, f) })
+		err = e.writeResult(ctx, func(ctx context.Context, tx *sqlite.Tx) error { return e.storeFailure(ctx, tx, c, f) })
 		e.announceFailure(commit, c, stepErr, f)
 	}
 
@@ -308,13 +328,13 @@ func (e *Executor) commitPlan(
 ) (next *claim, invalid, err error) {
 	commit := context.WithoutCancel(ctx)
 	var callsStarted bool
-	err = e.store.Write(commit, func(tctx context.Context, tx *sqlite.Tx) (err error) {
+	err = e.writeResult(ctx, func(tctx context.Context, tx *sqlite.Tx) (err error) {
 		if tx.Join(c.early) != nil { // an error would roll back the other units, and lose their successors too
 			return nil
 		}
 
 		c.claimInfo = e.commitInfo(tx, w)
-		next, err = commitStep(tctx, tx, c, plan, e.mustYield(w) || ctx.Err() != nil, e.o.MaxContinue)
+		next, err = commitStep(tctx, tx, c, plan, e.mustYield(w, c) || ctx.Err() != nil, e.o.MaxContinue)
 		e.noteClaim(w, next)
 		callsStarted = err == nil && e.startCalls(tx, plan.calls)
 		return err
@@ -334,7 +354,7 @@ func (e *Executor) commitPlan(
 		return nil, nil, err
 	}
 
-	e.announceCommit(c, plan, callsStarted)
+	e.announceCommit(ctx, c, plan, callsStarted)
 	return next, nil, nil
 }
 
@@ -354,7 +374,8 @@ func (e *Executor) commitInfo(tx *sqlite.Tx, w *worker) claimInfo {
 }
 
 // announceCommit wakes the relay, the scheduler and the call runner if a committed step has work for them.
-func (e *Executor) announceCommit(c *claim, plan *stepPlan, callsStarted bool) {
+func (e *Executor) announceCommit(ctx context.Context, c *claim, plan *stepPlan, callsStarted bool) {
+	e.chargeDisk(ctx, c, plan)
 	e.warnOfLoop(c, plan)
 	e.warnOfEffects(c, plan)
 	e.announceSetbacks(c, plan)

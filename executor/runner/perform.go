@@ -237,6 +237,9 @@ func (r *Runner) invoke(ctx context.Context, tool agent.Tool, request agent.Tool
 	case err == nil:
 		return attempt{load: load, size: size}
 	case outage && !uncertain:
+		if sqlite.IsDiskFull(err) { // for the record of the call's process group
+			r.store.MakeRoom()
+		}
 		return unreachable(err)
 	case ctx.Err() != nil:
 		return attempt{outcome: outcomeUncertain, text: context.Cause(ctx).Error()}

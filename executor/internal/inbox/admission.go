@@ -17,7 +17,7 @@ var ErrRefused = errors.New("the node is not accepting inputs")
 // so that the node can recover. A limit is reported as near when free space is below twice MinFree, or at half of any
 // other limit. Zero turns a limit off.
 type Limits struct {
-	// Free bytes on the disk, capped at a quarter of its size; below a quarter of this, no step starts.
+	// Free bytes on the disk, capped at a quarter of its size; see DiskLevel.
 	MinFree          int64
 	MaxBacklog       int64 // pending records
 	MaxTenantBacklog int64 // pending records of one tenant; applies to Submit but not to Receive
@@ -32,10 +32,85 @@ func (l Limits) Reserve(size float64) float64 {
 	return min(float64(l.MinFree), size/4)
 }
 
+// DiskLevel says which work the free disk space allows. Each level includes the restrictions of those before it.
+type DiskLevel int
+
+// The levels, from the most space to the least.
+const (
+	DiskOK         DiskLevel = iota
+	DiskReserve              // outside inputs are refused
+	DiskLow                  // below a quarter of the reserve: queued outside inputs and looping runs wait
+	DiskNearlyFull           // ticks and connect inputs wait, so that the timers that earlier ones have set can still run
+	DiskFull                 // no step starts; the rest is for acknowledgements and retention
+)
+
+var diskConsequences = map[DiskLevel]string{
+	DiskLow:        "; queued inputs and looping runs wait, while timers, schedules, call results and undo continue",
+	DiskNearlyFull: "; queued inputs, looping runs and schedules wait, while timers, call results and undo continue",
+	DiskFull:       "; the disk is full, so no step starts",
+}
+
+const (
+	nearlyFullRoom = 256 << 10
+	ampleFree      = 1 << 20 // free bytes that certainly leave nearlyFullRoom
+)
+
+// Disk is a measurement of a node's disk, in bytes.
+type Disk struct {
+	Level         DiskLevel
+	Free, Reserve float64
+	Room          float64 // see sqlite.Store.Room; set from DiskLow on
+}
+
+// MeasureDisk returns the state of the store's disk under these limits.
+func (l Limits) MeasureDisk(ctx context.Context, store *sqlite.Store) (Disk, error) {
+	free, size, err := store.Disk()
+	if err != nil {
+		return Disk{}, err
+	}
+
+	d := Disk{Free: free, Reserve: l.Reserve(size), Room: free}
+	if free < max(d.Reserve/4, ampleFree) {
+		if d.Room, err = store.Room(ctx); err != nil {
+			return Disk{}, err
+		}
+	}
+
+	switch {
+	case d.Room <= 0:
+		d.Level = DiskFull
+	case d.Room < nearlyFullRoom:
+		d.Level = DiskNearlyFull
+	case free < d.Reserve/4:
+		d.Level = DiskLow
+	case free < d.Reserve:
+		d.Level = DiskReserve
+	}
+	return d, nil
+}
+
+func (d Disk) String() string {
+	text := fmt.Sprintf("%.1f MiB are free on the disk", d.Free/(1<<20))
+	if d.Reserve > 0 {
+		text += fmt.Sprintf(", and inputs are refused below %.1f MiB", d.Reserve/(1<<20))
+	}
+	return text + diskConsequences[d.Level]
+}
+
 // Intake checks the limits that the node last registered, so it works in any process. It returns ErrRefused if one is
 // reached. Otherwise near describes those that are close, if any. A tenant's limit refuses only that tenant's inputs;
 // with an empty tenant it is reported in near even when reached.
 func Intake(ctx context.Context, store *sqlite.Store, tenant string) (near string, err error) {
+	return intake(ctx, store, tenant, DiskReserve)
+}
+
+// OwnIntake is Intake for ticks and connect inputs. They may use the disk's reserve, because they may switch a device off.
+func OwnIntake(ctx context.Context, store *sqlite.Store, tenant string) error {
+	_, err := intake(ctx, store, tenant, DiskNearlyFull)
+	return err
+}
+
+func intake(ctx context.Context, store *sqlite.Store, tenant string, refuseFrom DiskLevel) (near string, err error) {
 	var l Limits
 	err = store.Get(ctx, "SELECT min_free, max_wal, max_backlog, max_tenant_backlog FROM meta WHERE id = 1",
 		nil, &l.MinFree, &l.MaxWAL, &l.MaxBacklog, &l.MaxTenantBacklog)
@@ -53,13 +128,12 @@ func Intake(ctx context.Context, store *sqlite.Store, tenant string) (near strin
 		}
 	}
 
-	free, size, err := store.Disk()
+	disk, err := l.MeasureDisk(ctx, store)
 	if err != nil {
 		return "", err
 	}
-	if reserve := l.Reserve(size); free < 2*reserve {
-		report(free < reserve, "%.1f MiB are free on the disk, and inputs are refused below %.1f MiB",
-			free/(1<<20), reserve/(1<<20))
+	if disk.Level > DiskOK || disk.Free < 2*disk.Reserve {
+		report(disk.Level >= refuseFrom, "%s", disk)
 	}
 
 	if limit := l.MaxWAL; limit > 0 {

@@ -184,7 +184,7 @@ func (c *Connector) classify(ctx context.Context, batch []recipient) (ready, lat
 
 // refuses reports whether no input can be stored now for a tenant, or for any if that is empty.
 func (c *Connector) refuses(ctx context.Context, tenant string) (bool, error) {
-	_, err := inbox.Intake(ctx, c.store, tenant)
+	err := inbox.OwnIntake(ctx, c.store, tenant)
 	if !errors.Is(err, inbox.ErrRefused) {
 		return err != nil, err
 	}

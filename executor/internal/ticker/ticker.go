@@ -204,7 +204,7 @@ func (t *Ticker) mayFire(ctx context.Context, p *position) (bool, error) {
 		return false, nil
 	}
 
-	_, err = inbox.Intake(ctx, t.store, record.DefaultTenant)
+	err = inbox.OwnIntake(ctx, t.store, record.DefaultTenant)
 	if errors.Is(err, inbox.ErrRefused) {
 		return false, refusalError(err.Error())
 	}

@@ -1,0 +1,213 @@
+package executor
+
+import (
+	"context"
+	"maps"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"postrider/executor/internal/inbox"
+)
+
+// From inbox.DiskLow on, the remaining space is for finishing what the node has started. Outside inputs wait, unless they
+// are queued ahead of an input from the node itself. A run that steps without a rest waits once it has used its share, until
+// one of its timers or its cancellation is due. A waiting run stays ready in the database, and the scheduler passes over it.
+
+const (
+	reserveShare  = 0.25        // of the remaining room, for one run between two rests
+	minShareSteps = 4           // steps that fit into a share whatever their size
+	restTime      = time.Second // also the shortest delay that counts as a timer, and how often a waiting run is examined
+	stepsPerTimer = 16          // steps that a timer allows beyond the share, for the calls that it causes
+
+	stepOverhead = 512      // estimated bytes of a step without its data
+	measureBytes = 64 << 10 // steps store at most about this much between two measurements of the disk
+)
+
+// diskReserve tracks how runs use a low disk. The zero value is ready, and it is safe for concurrent use.
+type diskReserve struct {
+	disk       atomic.Pointer[inbox.Disk] // nil: not measured yet
+	unmeasured atomic.Int64               // bytes that steps have stored since
+
+	mu   sync.Mutex
+	uses map[spender]*reserveUse
+}
+
+// spender is a run, or an agent for the first steps of all its runs. Otherwise a loop could escape by starting runs.
+type spender struct {
+	run   int64
+	agent string
+}
+
+// reserveUse describes the steps of a spender since its last rest.
+type reserveUse struct {
+	steps, bytes int64
+	extraSteps   int       // left of stepsPerTimer
+	ownDueUS     int64     // of the input that the run was admitted for; the inputs ahead of it are not charged
+	waitsUntil   time.Time // the run is not examined before this time
+	expires      time.Time // when the spender counts as rested
+}
+
+func (r *diskReserve) level() inbox.DiskLevel {
+	if d := r.disk.Load(); d != nil {
+		return d.Level
+	}
+	return inbox.DiskOK
+}
+
+func (r *diskReserve) low() bool { return r.level() >= inbox.DiskLow }
+
+// use returns the entry of a spender. The caller holds r.mu.
+func (r *diskReserve) use(s spender) *reserveUse {
+	if r.uses == nil {
+		r.uses = map[spender]*reserveUse{}
+	}
+	if r.uses[s] == nil {
+		r.uses[s] = &reserveUse{}
+	}
+	return r.uses[s]
+}
+
+func (u *reserveUse) isAhead(c *claim) bool { return c.input != nil && c.input.dueUS < u.ownDueUS }
+
+// endsTurn reports whether the scheduler has to admit the step after c.
+func (r *diskReserve) endsTurn(c *claim) bool {
+	if !r.low() {
+		return false
+	}
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return !r.use(spender{run: c.run}).isAhead(c)
+}
+
+// checkDisk measures the disk and forgets the runs that have rested. A disk that cannot be measured stops no step.
+func (e *Executor) checkDisk(ctx context.Context) inbox.DiskLevel {
+	r := &e.reserve
+	r.unmeasured.Store(0)
+	disk, _ := e.o.Limits.MeasureDisk(ctx, e.store) // the health check of the inputs reports the error
+	r.disk.Store(&disk)
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	now := time.Now()
+	maps.DeleteFunc(r.uses, func(_ spender, u *reserveUse) bool { return now.After(u.expires) })
+	return disk.Level
+}
+
+// chargeDisk counts the space of a committed step. It measures the disk too, because a run can fill much of it between two
+// scans of the scheduler.
+func (e *Executor) chargeDisk(ctx context.Context, c *claim, plan *stepPlan) {
+	r := &e.reserve
+	bytes := int64(stepOverhead + len(plan.encoded.Bytes) + plan.dataSize())
+	if c.input != nil && c.input.Source == inbox.SourceCall {
+		bytes += int64(len(c.input.Data))
+	}
+	if r.unmeasured.Add(bytes) >= measureBytes {
+		e.checkDisk(context.WithoutCancel(ctx))
+	}
+	if !r.low() {
+		return
+	}
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	u := r.use(spender{run: c.run})
+	if u.expires = time.Now().Add(restTime); u.isAhead(c) {
+		return
+	}
+
+	u.extraSteps = max(0, u.extraSteps-1)
+	if c.step == 1 {
+		u = r.use(spender{agent: c.agent})
+		u.expires = time.Now().Add(restTime)
+	}
+	u.steps++
+	u.bytes += bytes
+}
+
+// dueWork describes the steps that a run could take.
+type dueWork struct {
+	first, cancels, continues, retries, hasInput bool
+
+	ownDueUS, timerDueUS int64 // of its first due input from the node itself, and of its first due timer; 0: none
+}
+
+const (
+	dueInputSQL = "SELECT i.due_us FROM inbox i WHERE i.run = r.id AND i.due_us <= ?2 AND " + inbox.PendingSQL
+
+	// timerSQL includes the outside inputs that were sent with a delay.
+	timerSQL = "(i.source IN ('schedule', 'connect') OR i.due_us - i.received_us >= ?3)"
+
+	dueWorkQuery = `SELECT
+			b.head_step = 0,
+			r.cancel_input IS NOT NULL,
+			c.next = 'continue',
+			r.attempts > 0,
+			EXISTS (` + dueInputSQL + `),
+			COALESCE((` + dueInputSQL + ` AND (` + timerSQL + `
+				OR i.created_branch IS NOT NULL
+				OR i.source IN ('timer', 'call')
+				OR instr(i.source, ?4) = 1
+				OR i.attributes ->> 'reply_to' IS NOT NULL
+			) ORDER BY i.due_us LIMIT 1), 0),
+			COALESCE((` + dueInputSQL + ` AND ` + timerSQL + ` ORDER BY i.due_us LIMIT 1), 0)
+		FROM run r
+		JOIN branch b ON b.id = r.live
+		JOIN checkpoint c ON c.id = b.head_id
+		WHERE r.id = ?1`
+)
+
+// mayUseReserve reports whether a ready run of an agent may take a step on a low disk.
+func (e *Executor) mayUseReserve(ctx context.Context, run int64, agent string) bool {
+	e.mu.Lock()
+	active := e.active[run] != nil
+	e.mu.Unlock()
+	if active || e.reserve.waits(run) {
+		return false
+	}
+
+	var w dueWork
+	err := e.store.Get(ctx, dueWorkQuery, []any{run, e.store.SteadyUS(), restTime.Microseconds(), "/" + e.node + "/"},
+		&w.first, &w.cancels, &w.continues, &w.retries, &w.hasInput, &w.ownDueUS, &w.timerDueUS)
+	return err != nil || e.reserve.admit(run, agent, w) // the claim reads the same rows, and handles the error
+}
+
+func (r *diskReserve) waits(run int64) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return time.Now().Before(r.use(spender{run: run}).waitsUntil)
+}
+
+func (r *diskReserve) admit(run int64, agent string, w dueWork) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	u := r.use(spender{run: run})
+	payer := u
+	if w.first {
+		payer = r.use(spender{agent: agent})
+	}
+	hasShare := u.extraSteps > 0 || payer.steps < minShareSteps || float64(payer.bytes) <= reserveShare*r.disk.Load().Room
+	hasOwnWork := w.continues || w.retries || w.ownDueUS != 0
+
+	now := time.Now()
+	switch {
+	case w.cancels:
+		*u = reserveUse{extraSteps: stepsPerTimer}
+	case w.timerDueUS != 0 && !w.continues:
+		u.ownDueUS, u.extraSteps = w.timerDueUS, stepsPerTimer
+	case hasOwnWork && hasShare:
+		u.ownDueUS = w.ownDueUS
+	case w.continues || w.hasInput: // otherwise the claim only marks the run as idle or waiting
+		u.waitsUntil = now.Add(restTime)
+		u.expires = u.waitsUntil
+		if hasOwnWork { // waiting for a share is no rest
+			u.expires, payer.expires = now.Add(time.Minute), now.Add(time.Minute)
+		}
+		return false
+	}
+
+	u.expires = now.Add(restTime)
+	return true
+}
