@@ -132,9 +132,12 @@ func TestFullDiskCausesNoRestart(t *testing.T) {
 	all := start() // no database exists yet
 	resume(all)
 
-	fill(t, dir, 0)
 	for _, s := range all {
-		s.awaitNext("STATUS=failing | store: ", "WATCHDOG=1", "WATCHDOG=1")
+		testkit.Eventually(t, "the store is failing", func() bool {
+			fill(t, dir, 0) // each time, because the processes release the space of their WALs
+			return strings.Contains(s.notifications.String(), "STATUS=failing | store: ")
+		})
+		s.awaitNext("WATCHDOG=1", "WATCHDOG=1")
 	}
 	output(t, "rm", filepath.Join(dir, "filler"))
 	for _, s := range all {
