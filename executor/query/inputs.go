@@ -350,7 +350,16 @@ func (f InputFilter) candidateQueries() []string {
 
 // ReadInput returns the input with the given Row, including its data, or ErrNotFound.
 func ReadInput(ctx context.Context, store *sqlite.Store, row int64) (InputInfo, error) {
-	list, err := readInputs(ctx, store, store.Reader(), inputQuery+"WHERE i.id = ?3", store.SteadyUS(), true, row)
+	return readInput(ctx, store, row, true)
+}
+
+// ReadInputState is ReadInput without the data and the attributes, for callers that poll.
+func ReadInputState(ctx context.Context, store *sqlite.Store, row int64) (InputInfo, error) {
+	return readInput(ctx, store, row, false)
+}
+
+func readInput(ctx context.Context, store *sqlite.Store, row int64, withData bool) (InputInfo, error) {
+	list, err := readInputs(ctx, store, store.Reader(), inputQuery+"WHERE i.id = ?3", store.SteadyUS(), withData, row)
 	if err != nil {
 		return InputInfo{}, fmt.Errorf("read input %d: %w", row, err)
 	}

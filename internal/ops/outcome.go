@@ -70,7 +70,7 @@ var ErrOriginalDeleted = errors.New("is a duplicate and was not stored again; re
 // inputs.
 func ReadSubmitted(ctx context.Context, store *sqlite.Store, sent executor.Submitted) (in query.InputInfo, err error) {
 	if sent.Row != 0 {
-		in, err = query.ReadInput(ctx, store, sent.Row)
+		in, err = query.ReadInputState(ctx, store, sent.Row)
 	} else {
 		in, err = query.FindInput(ctx, store, sent.Tenant, sent.Run, sent.ID)
 	}
