@@ -194,6 +194,9 @@ func TestBudgetDeletesBeforeTheDiskRefusesInputs(t *testing.T) {
 
 func TestUnsentRecordsExceedTheBudgetAndThenWaitForTheFold(t *testing.T) {
 	withBudget(t, scripted, func(n *budgeted) {
+		clock := &testkit.Clock{}
+		n.clocks = clock.Clocks()
+		n.restart(n.t, n.agents, n.o)
 		folds := outbox.NewFoldTracker(n.newOutbox(), n.log)
 		n.confirm(folds)
 		n.feed(150, false, n.emit)
@@ -210,6 +213,8 @@ func TestUnsentRecordsExceedTheBudgetAndThenWaitForTheFold(t *testing.T) {
 		for len(n.ackPending(1000, nil)) > 0 {
 			n.resetCleaner()
 		}
+		clock.ShiftWall(3 * time.Hour) // NTP returns with the uplink
+		n.clean(time.Minute)
 		n.clean(30 * time.Minute)
 		n.wantCount(151, "outbox")
 
@@ -217,6 +222,89 @@ func TestUnsentRecordsExceedTheBudgetAndThenWaitForTheFold(t *testing.T) {
 		n.clean(time.Minute)
 		n.mustFit()
 	})
+}
+
+func TestBudgetStopsWaitingForAFoldThatStaysAway(t *testing.T) {
+	withBudget(t, scripted, func(n *budgeted) {
+		n.confirm(outbox.NewFoldTracker(n.newOutbox(), n.log))
+		n.feed(70, false, n.emit)
+		n.clean(time.Minute)
+		for range 130 {
+			n.feed(1, true, n.emit)
+			n.clean(30 * time.Second)
+		}
+		n.mustFit()
+	})
+}
+
+func TestBudgetDeletesConfirmedRecordsBehindAnUnconfirmedOne(t *testing.T) {
+	withBudget(t, scripted, func(n *budgeted) {
+		n.confirm(outbox.NewFoldTracker(n.newOutbox(), n.log))
+		n.steps("r", 1, 1)
+		n.feed(80, true, func(int) {
+			data := []byte(`{"events": [{"type": "e", "data": ` + n.noise() + `}]}`)
+			n.must(Submit(n.t.Context(), n.store, Input{Tenant: "other", Agent: "a", Run: "x", Type: "t", Data: data}))
+		})
+		n.mustFit()
+		n.wantCount(1, "outbox WHERE type = 'e1'")
+	})
+}
+
+// The steps and inputs are small, and the bytes are elsewhere.
+func TestBudgetDeletesLittleMoreThanTheExcess(t *testing.T) {
+	t.Parallel()
+	large := strings.Repeat("x\\n", 3000)
+	for name, reply := range map[string]string{
+		"calls":      `{"calls": [{"tool": "unknown", "args": "` + large + `"}]}`,
+		"events":     `{"events": [{"type": "e", "data": "` + large + `"}]}`,
+		"tracebacks": "",
+	} {
+		heavy := func(_ context.Context, s agent.Step) (agent.Effects, error) {
+			switch {
+			case string(s.Input.Data) != "1":
+				return agent.Effects{}, nil
+			case reply == "":
+				return agent.Effects{}, &agent.Error{Code: agent.Terminal, Message: "odd", Detail: large}
+			}
+			return agent.DecodeEffects([]byte(reply))
+		}
+		t.Run(name, func(t *testing.T) {
+			withBudget(t, heavy, func(n *budgeted) {
+				n.o.Calls = approvalFirst{}
+				n.restart(t, n.agents, n.o)
+				n.feed(70, true, func(i int) {
+					n.send("a", "heavy", "", "1")
+					n.send("a", "light", "", "0")
+					if kept := n.number("SELECT count(*) FROM inbox WHERE run_name = 'light'"); kept < min(i, 20) {
+						n.t.Fatalf("only %d of %d steps are left", kept, i)
+					}
+				})
+				n.wantCount(1, "run WHERE name = 'light' AND oldest > 0")
+			})
+		})
+	}
+}
+
+func TestBudgetWorksAroundADamagedPage(t *testing.T) {
+	t.Parallel()
+	for _, table := range []string{"inbox", "outbox", "checkpoint"} {
+		t.Run(table, func(t *testing.T) {
+			withBudget(t, rejecting, func(n *budgeted) {
+				for range 40 {
+					n.send("a", "old", "", `"odd"`)
+				}
+				n.steps("old", 1, 60)
+				n.ackPending(1000, nil)
+				n.damagePage(n.t, testkit.Page{Of: table, Type: "leaf"})
+
+				n.feed(60, true, func(i int) {
+					n.send("a", "new", "", odd("odd"))
+					n.emit(i)
+				})
+				n.mustFit()
+			})
+		})
+	}
 }
 
 func TestBudgetLeavesTimeToReadTheNewestOutcome(t *testing.T) {
@@ -259,7 +347,7 @@ func TestBudgetKeepsTheNameAndOutcomeOfAFinishedRunForTheWindow(t *testing.T) {
 	withBudget(t, scripted, func(n *budgeted) {
 		n.feed(100, true, func(i int) {
 			run, state := fmt.Sprint("order", i), `"state": {"postrider_journal":3,"journal":[{"data":`+n.noise()+`}]`
-			n.send("a", run, "", "{"+state+"}}")
+			n.send("a", run, "", "{"+state+`}, "commands": [{"type": "timeout", "data": {}, "in": "1h"}]}`)
 			n.send("a", run, "", "{"+state+`,"outcome":{"result": 1.50}}, "next": "done"}`)
 		})
 		n.feed(1, true, func(int) { n.send("a", "plain", "", padded(`"state": "receipt", "next": "done"`)) })
@@ -274,10 +362,12 @@ func TestBudgetKeepsTheNameAndOutcomeOfAFinishedRunForTheWindow(t *testing.T) {
 		if _, err := n.trySend("a", "order0", "", "{}"); !errors.Is(err, ErrConflict) {
 			n.t.Errorf("a repeated start: %v", err)
 		}
+		n.must(admin.RemoveRun(n.t.Context(), n.store, "d", "order1", ""))
 		n.must(admin.Reopen(n.t.Context(), n.store, "d", "plain", ""))
 
-		n.clean(3 * time.Hour)
+		n.clean(11 * time.Hour)
 		n.feed(5, true, n.emit)
+		n.wantCount(0, "tombstone")
 		n.wantCount(2, "run")
 		n.wantCount(0, "checkpoint WHERE branch NOT IN (SELECT id FROM branch)")
 	})

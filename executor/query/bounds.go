@@ -57,6 +57,7 @@ func ReadBounds(ctx context.Context, store *sqlite.Store) (b Bounds, err error) 
 				(SELECT arrived_us FROM inbox WHERE id > ?2 ORDER BY id LIMIT 1),
 				clock_us
 			),
+			iif(keep_for_us > 0 AND keep_steps = 0, keep_for_us, clock_us),
 			steady_us - skip_us - COALESCE((SELECT max(seen_us) FROM age WHERE checkpoint <= ?1 AND input <= ?2), 0)
 		))
 		FROM meta

@@ -40,7 +40,7 @@ func (a *app) await(ctx context.Context, store *sqlite.Store, sent executor.Subm
 	for {
 		in, err := read()
 		if errors.Is(err, ops.ErrOriginalDeleted) {
-			return cmdkit.WithHint(err, "use another --id if this is a new input")
+			return cmdkit.WithHint(err, "use another --id if this is a new input; postrider runs show has the run's status and result")
 		}
 		if err != nil {
 			return cmdkit.StoredButUnreadable(sent, err)

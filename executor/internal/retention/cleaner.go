@@ -71,6 +71,7 @@ type passState struct {
 	reclaimed int        // removed + prunes when the space was last reclaimed
 
 	failed               bool // a stage has failed
+	damaged              bool // rows stay because of damage
 	tight                bool // the pass deletes for the disk budget
 	exhausted            bool // its horizon has reached the present
 	deadInputs, deadWork deadScan
@@ -129,6 +130,7 @@ func (c *Cleaner) RunBatch(ctx context.Context) (more bool, err error) {
 
 	more, err = stages[p.stage].run(c, ctx)
 	p.failed = p.failed || err != nil && !sqlite.IsDamage(err)
+	p.damaged = p.damaged || sqlite.IsDamage(err)
 
 	// The pause after a pass limits the cost of searching. If deleting lengthened it too, a busy node would fall ever
 	// further behind.
@@ -169,7 +171,7 @@ func (c *Cleaner) endPass() (again bool) {
 	case over && !p.exhausted && !p.failed:
 		*p = passState{}
 		return true
-	case over:
+	case over || p.exhausted:
 		c.exhaustedAt, pause = c.space.used, min(pause, exhaustedPause)
 	}
 	if c.diskFull {
@@ -200,6 +202,7 @@ func (c *Cleaner) Delay() time.Duration { return time.Until(c.pass.next) }
 
 // warnOfDamage logs that rows stay in the database because err kept them from being read or deleted.
 func (c *Cleaner) warnOfDamage(err error) {
+	c.pass.damaged = true
 	if c.throttle.Allow("damage") {
 		c.log.Warn("retention skips rows because the database is damaged; run postrider doctor", "err", err)
 	}

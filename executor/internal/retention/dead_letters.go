@@ -80,6 +80,15 @@ func (c *Cleaner) thinDeadLetters(ctx context.Context, scan *deadScan, work bool
 		func(l *deadLetter) []any {
 			return []any{&l.id, &l.size, &l.tenant, &l.agent, &l.run, &l.inputID, &l.reason, &l.work}
 		})
+	if sqlite.IsDamage(err) { // the index alone leads past the page
+		c.warnOfDamage(err)
+		err = c.store.Get(ctx, `SELECT tenant, id
+			FROM inbox INDEXED BY inbox_dead
+			WHERE outcome = 'dead' AND (tenant, id) > (?, ?)
+			ORDER BY tenant, id LIMIT 1`,
+			[]any{scan.tenant, scan.id}, &scan.tenant, &scan.id)
+		return true, err
+	}
 	if err != nil || len(letters) == 0 {
 		return false, err
 	}
@@ -103,7 +112,11 @@ func (c *Cleaner) thinDeadLetters(ctx context.Context, scan *deadScan, work bool
 		scan.tenant, scan.id = l.tenant, l.id
 	}
 
-	return true, c.deleteRepeats(ctx, repeats)
+	if err = c.deleteRepeats(ctx, repeats); sqlite.IsDamage(err) {
+		c.warnOfDamage(err)
+		return true, nil
+	}
+	return true, err
 }
 
 func (c *Cleaner) causeOf(l *deadLetter) string {

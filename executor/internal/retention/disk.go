@@ -168,17 +168,21 @@ func (c *Cleaner) removeConfirmed(ctx context.Context) (more bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	return c.removeShipments(ctx, c.horizon().ship, func(s *shipment) bool {
-		if len(folds) == 0 { // the first may appear with the uplink
-			return c.shippedWithin(s, min(c.budget.Grace, pollGrace))
-		}
-		return s.branch != 0 && folds.await(s.tenant, s.name, s.seq)
-	})
+	if len(folds) == 0 { // the first may appear with the uplink
+		return c.removeAfterGrace(ctx, min(c.budget.Grace, pollGrace))
+	}
+	return c.removeShipments(ctx, c.horizon().ship, folds)
 }
 
-func (c *Cleaner) shippedWithin(s *shipment, d time.Duration) bool {
-	age := c.store.NowUS() - s.atUS
-	return age >= 0 && age < d.Microseconds()
+// removeAfterGrace deletes a batch of the records up to the horizon that were shipped at least grace ago.
+func (c *Cleaner) removeAfterGrace(ctx context.Context, grace time.Duration) (more bool, err error) {
+	old := c.horizon()
+	if grace > 0 {
+		if old, err = c.watermarksAt(ctx, grace); err != nil {
+			return false, err
+		}
+	}
+	return c.removeShipments(ctx, min(old.ship, c.horizon().ship), nil)
 }
 
 // lastResort reports whether the data would exceed a size even without any history, including that which has been added
@@ -205,21 +209,25 @@ func (c *Cleaner) removeUnconfirmed(ctx context.Context) (more bool, err error) 
 	if c.space.headroom <= 0 {
 		grace = min(grace, pollGrace)
 	}
-	more, err = c.removeShipments(ctx, c.horizon().ship, func(s *shipment) bool { return c.shippedWithin(s, grace) })
+	more, err = c.removeAfterGrace(ctx, grace)
 	if more && c.throttle.Allow("unconfirmed") {
 		c.log.Warn("deleting shipped records that a fold may still need, to stay within --max-disk; " +
 			"see postrider outbox folds")
 	}
-	if more || err != nil {
+	if err != nil || more && c.budget.Grace != backlogGrace {
 		return more, err
 	}
 
-	unsent, err := outbox.New(c.store, "").Summary(ctx)
-	c.budget.Grace = max(c.budget.Grace, pollGrace)
-	if unsent.Pending > unsent.DevicePending && c.store.NowUS()-unsent.OldestUS > backlogAge.Microseconds() {
+	// The long grace ends once the backlog is shipped, and a record has used it up.
+	switch unsent, err := outbox.New(c.store, "").Summary(ctx); {
+	case err != nil:
+		return false, err
+	case unsent.Pending > unsent.DevicePending && c.store.NowUS()-unsent.OldestUS > backlogAge.Microseconds():
 		c.budget.Grace = backlogGrace
+	case more || c.budget.Grace == 0:
+		c.budget.Grace = pollGrace
 	}
-	return false, err
+	return more, nil
 }
 
 // saveBudget reports the result of the pass, and stores it for doctor and the next process.

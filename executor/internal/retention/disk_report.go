@@ -86,25 +86,28 @@ func (c *Cleaner) describeExcess(ctx context.Context) string {
 	switch {
 	case c.pass.failed:
 		return text + ", and deleting has failed; " + c.forecast(ctx)
+	case c.pass.damaged:
+		return text + ", and damaged rows cannot be deleted; " + c.forecast(ctx)
 	case !c.pass.exhausted:
 		return text + "; history is being deleted"
 	}
 
 	text += ", and no history is left to delete"
-	var pending, dead int64
+	var pending, dead, shipments int64
 	unsent, err := outbox.New(c.store, "").Summary(ctx)
 	if err == nil {
 		err = c.store.Get(ctx, `SELECT
 				(SELECT count(*) FROM inbox i INDEXED BY inbox_pending WHERE `+inbox.PendingSQL+`),
-				(SELECT count(*) FROM inbox INDEXED BY inbox_dead WHERE outcome = 'dead')`,
-			nil, &pending, &dead)
+				(SELECT count(*) FROM inbox INDEXED BY inbox_dead WHERE outcome = 'dead'),
+				(SELECT count(*) FROM ship_log WHERE seq > 0)`,
+			nil, &pending, &dead, &shipments)
 	}
 	text += "; " + c.forecast(ctx)
 	if err != nil { // the warning matters more than the counts
 		return text
 	}
-	return fmt.Sprintf("%s (unsent records: %d, pending inputs: %d, dead letters: %d, runs: %d)",
-		text, unsent.Pending, pending, dead+unsent.Dead, s.runs)
+	return fmt.Sprintf("%s (unsent records: %d, unconfirmed shipments: %d, pending inputs: %d, dead letters: %d, runs: %d)",
+		text, unsent.Pending, shipments, pending, dead+unsent.Dead, s.runs)
 }
 
 // forecast says when the disk will be full, at the rate since the budget was exceeded.

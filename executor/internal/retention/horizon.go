@@ -7,23 +7,29 @@ import (
 	"math"
 
 	"postrider/internal/sqlite"
+	"postrider/internal/sqlite/chain"
 )
 
 // rowSizeQueries list the rows (?1, ?2] of the tables that have watermarks, with an estimate of their bytes. A shipment
-// counts as the average number of records, with the size of the oldest ones.
+// counts as the average number of records, with the size of its last one.
 var rowSizeQueries = [3]string{
-	"SELECT id, 64 + COALESCE(length(state), 0) FROM checkpoint WHERE id > ? AND id <= ? ORDER BY id",
-	"SELECT id, 192 + length(data) FROM inbox WHERE id > ? AND id <= ? ORDER BY id",
-	`SELECT seq, (
-			SELECT 160 + COALESCE(sum(size) / count(*), 0)
-			FROM (SELECT length(data) AS size FROM outbox WHERE id > 0 ORDER BY id LIMIT 64)
-		) * (
+	`SELECT c.id, 64 + COALESCE(length(c.state), 0) + (
+			SELECT COALESCE(sum(256 + length(k.args) + COALESCE(length(k.result), 0)), 0)
+			FROM branch b
+			CROSS JOIN call k ON k.run = b.run AND k.step = c.step
+			WHERE b.id = c.branch
+		)
+		FROM checkpoint c
+		WHERE c.id > ? AND c.id <= ?
+		ORDER BY c.id`,
+	"SELECT id, 192 + length(data) + COALESCE(octet_length(error_detail), 0) FROM inbox WHERE id > ? AND id <= ? ORDER BY id",
+	`SELECT s.seq, (SELECT 160 + COALESCE(max(length(o.data)), 0) FROM ` + chain.Records.At("s.branch", "s.upto") + `) * (
 			SELECT COALESCE(max(1, max(seq) FILTER (WHERE name = 'outbox') / max(seq) FILTER (WHERE name = 'ship_log')), 1)
 			FROM sqlite_sequence
 		)
-		FROM ship_log
-		WHERE seq > ? AND seq <= ?
-		ORDER BY seq`,
+		FROM ship_log s
+		WHERE s.seq > ? AND s.seq <= ?
+		ORDER BY s.seq`,
 }
 
 // nextWatermarksQuery selects the first stored watermarks beyond ?1 to ?3, or else the current ones, and whether it is those.

@@ -36,6 +36,12 @@ func (c *Cleaner) reduceFinished(ctx context.Context) (more bool, err error) {
 		"SELECT r.id, c.id, c.step FROM "+reducibleSQL+" AND r.id > ? AND b.head_id <= ? ORDER BY r.id LIMIT ?",
 		[]any{p.run, c.horizon().checkpoint, left.rows / 4},
 		func(s *lastStep) []any { return []any{&s.run, &s.id, &s.step} })
+	if sqlite.IsDamage(err) {
+		c.warnOfDamage(err)
+		p.run += batchRows
+		err = c.store.Get(ctx, "SELECT COALESCE(max(id), 0) > ? FROM run", []any{p.run}, &more)
+		return more, err
+	}
 	if err != nil || len(steps) == 0 {
 		return false, err
 	}

@@ -16,7 +16,7 @@ import (
 // shipment is a ship_log row whose records (from, upto] are not deleted yet.
 type shipment struct {
 	seq, branch, run int64 // branch 0: its run was removed
-	from, upto, atUS int64
+	from, upto       int64
 	tenant, name     string // of the run
 
 	to      int64           // the last LSN that this batch covers
@@ -33,13 +33,13 @@ func (c *Cleaner) removeShipped(ctx context.Context) (more bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	return c.removeShipments(ctx, old.ship, func(*shipment) bool { return false })
+	return c.removeShipments(ctx, old.ship, nil)
 }
 
-// removeShipments deletes a batch of records in shipping order, up to lastSeq or the first shipment that stays. A record
-// that is still needed pins its whole block, because it is found through the block's later records.
-func (c *Cleaner) removeShipments(ctx context.Context, lastSeq int64, stays func(*shipment) bool) (more bool, err error) {
-	list, err := c.planShipments(ctx, lastSeq, stays)
+// removeShipments deletes a batch of records in shipping order, up to lastSeq and except for those that folds await. A
+// record that is still needed pins its whole block, because it is found through the block's later records.
+func (c *Cleaner) removeShipments(ctx context.Context, lastSeq int64, folds knownFolds) (more bool, err error) {
+	list, err := c.planShipments(ctx, lastSeq, folds)
 	if err != nil || len(list) == 0 {
 		return false, err
 	}
@@ -71,9 +71,12 @@ func (c *Cleaner) removeShipments(ctx context.Context, lastSeq int64, stays func
 	return true, nil
 }
 
+// maxAwaited limits the unconfirmed shipments that a batch passes over. Behind a fold that is gone, that is the whole log.
+const maxAwaited = 2048
+
 // planShipments reads the ship log up to lastSeq, and chooses the records that one transaction deletes or pins.
 func (c *Cleaner) planShipments(
-	ctx context.Context, lastSeq int64, stays func(*shipment) bool,
+	ctx context.Context, lastSeq int64, folds knownFolds,
 ) (list []*shipment, err error) {
 	left := c.batch()
 	err = sqlite.EachRow(ctx, c.store, "read ship log",
@@ -83,7 +86,6 @@ func (c *Cleaner) planShipments(
 			COALESCE(b.run, 0),
 			COALESCE(max(b.gone_lsn, b.fork_lsn), 0),
 			COALESCE(min(s.upto, b.shipped), 0),
-			s.at_us,
 			COALESCE(r.tenant, ''),
 			COALESCE(r.name, '')
 		FROM ship_log s
@@ -91,16 +93,18 @@ func (c *Cleaner) planShipments(
 		LEFT JOIN run r ON r.id = b.run
 		WHERE s.seq <= ?
 		ORDER BY s.seq LIMIT ?`,
-		[]any{lastSeq, left.rows},
+		[]any{lastSeq, left.rows + maxAwaited},
 		func(rows *sql.Rows) error {
 			s := &shipment{}
-			if err := rows.Scan(&s.seq, &s.branch, &s.run, &s.from, &s.upto, &s.atUS, &s.tenant, &s.name); err != nil {
+			if err := rows.Scan(&s.seq, &s.branch, &s.run, &s.from, &s.upto, &s.tenant, &s.name); err != nil {
 				return err
 			}
-			if stays(s) {
+			if s.branch == 0 || !folds.await(s.tenant, s.name, s.seq) {
+				list = append(list, s)
+			}
+			if len(list) == left.rows {
 				return sqlite.SkipRest
 			}
-			list = append(list, s)
 			return nil
 		})
 	if err != nil {

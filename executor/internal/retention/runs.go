@@ -62,8 +62,10 @@ const expirableSQL = `(r.status IN ('done', 'failed') AND ?1 > 0 OR r.status = '
 const emptySQL = "(b.head_step = 0 AND b.parent IS NULL)"
 
 // awaitedInputSQL is true if inbox row i is pending. It leaves out call results, which stay pending only in a run that has
-// cancelled its calls as it ended.
-const awaitedInputSQL = inbox.PendingSQL + " AND NOT " + inbox.ResultSQL
+// cancelled its calls as it ended. For the disk budget, which sets ?5, it also leaves out the timers of a run r that has
+// ended, because they never fire.
+const awaitedInputSQL = inbox.PendingSQL + " AND NOT " + inbox.ResultSQL +
+	" AND NOT (?5 > 0 AND r.status <> 'idle' AND i.run IS r.id AND i.source = 'timer' AND i.created_branch IS NOT NULL)"
 
 // awaitedRecordSQL selects the dead letters of branch b, and its commands without a receipt.
 const awaitedRecordSQL = `SELECT 1
@@ -313,7 +315,7 @@ const oldTombstoneQuery = `SELECT
 // expireTombstones deletes a batch of the rows that stand for runs which an operator removed. They are kept as long as
 // a finished run would have been, or an idle one if only those expire.
 func (c *Cleaner) expireTombstones(ctx context.Context) (more bool, err error) {
-	keep := max(cmp.Or(c.policy.KeepFinished, c.policy.KeepIdle), c.policy.KeepShipped).Microseconds()
+	keep := max(cmp.Or(c.policy.KeepFinished, c.policy.KeepIdle, c.policy.DedupWindow), c.policy.KeepShipped).Microseconds()
 	err = c.store.Get(ctx, oldTombstoneQuery,
 		[]any{c.store.SteadyUS(), keep}, new(string), new(string), new(int64), new(string))
 	if errors.Is(err, sql.ErrNoRows) {

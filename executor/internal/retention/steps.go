@@ -90,7 +90,7 @@ func (c *Cleaner) pruneCandidates(ctx context.Context, keep, old int64, limit in
 		FROM run r
 		JOIN branch b ON b.id = r.live
 		WHERE r.id > ?1 AND r.oldest < b.head_step + 1 - max(?2, r.continues)
-			AND NOT EXISTS (SELECT 1 FROM `+chain.Steps.At("b.id", "0")+` WHERE c.id > ?4)
+			AND `+chain.Steps.LowerBound("b.id", "0")+` <= ?4
 		ORDER BY r.id LIMIT ?3`,
 		[]any{c.pass.run, keep, limit, old},
 		func(rows *sql.Rows) error {

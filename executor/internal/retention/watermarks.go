@@ -38,6 +38,9 @@ type watermarks struct{ checkpoint, input, ship int64 }
 func (c *Cleaner) recordWatermarks(ctx context.Context) error {
 	var recent bool
 	interval := min(time.Hour, c.shortestWindow()/64)
+	if c.budget.Grace > 0 {
+		interval = min(interval, pollGrace/2)
+	}
 	err := c.store.Get(ctx, recentWatermarksQuery,
 		[]any{c.store.SteadyUS(), time.Hour.Microseconds(), interval.Microseconds()}, &recent)
 	if err != nil {

@@ -29,7 +29,7 @@ func (g growthCheck) historyDays() (days float64, ok bool) {
 	switch {
 	case b.Used < b.Capacity/4*3 && g.Day.Period >= minGrowthHistory && g.Day.PerDay > 0:
 		return days + float64(b.Capacity-b.Used)/g.Day.PerDay, true
-	case b.Used >= min(b.Capacity/4*3, 1<<20): // below that, most of the size is that of the empty tables
+	case b.Used >= b.Capacity/4*3, b.Used >= 1<<20 && !b.Steps: // a smaller size is mostly that of the empty tables
 		return days * float64(b.Capacity) / float64(b.Used), true
 	}
 	return 0, false
@@ -44,6 +44,9 @@ func (g growthCheck) budgetFinding() Finding {
 		f.State, f.Detail = StateWarn, b.OverBudget
 		f.Hint = "ship the unsent records, resolve the pending inputs and dead letters, " +
 			"shorten --dedup-window, set --keep-idle, or raise --max-disk"
+	case ok && days == 0:
+		f.State, f.Detail = StateWarn, "data that must stay leaves no room for history in "+budget
+		f.Hint = "raise --max-disk"
 	case ok && days < 1:
 		f.Detail = fmt.Sprintf("%.1f days of history (%s) fit into %s", days, units.RoughDuration(days*86400), budget)
 	case ok:
