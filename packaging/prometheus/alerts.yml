@@ -249,7 +249,7 @@ groups:
           description: >-
             The check {{ $labels.check }} of node {{ $labels.node }} fails.
             For the reason, run postrider fold nodes on {{ $labels.instance }}.
-          runbook: operating/troubleshooting.md#inputs-are-refused
+          runbook: operating/troubleshooting.md#a-node-reports-a-problem
 
       - alert: PostriderNodeDegraded
         expr: postrider_fold_node_problem{status="degraded"}
@@ -261,7 +261,7 @@ groups:
           description: >-
             The check {{ $labels.check }} of node {{ $labels.node }} is degraded.
             For the reason, run postrider fold nodes on {{ $labels.instance }}.
-          runbook: operating/troubleshooting.md#nothing-happens
+          runbook: operating/troubleshooting.md#a-node-reports-a-problem
 
       - alert: PostriderFoldGaps
         expr: postrider_fold_incomplete_runs + postrider_fold_undelivered_events + postrider_fold_silent_nodes > 0

@@ -668,7 +668,7 @@ tests:
             exp_annotations:
               summary: A node reports a problem
               description: The check inputs of node gw-7 is degraded. For the reason, run postrider fold nodes on hub:8422.
-              runbook: operating/troubleshooting.md#nothing-happens
+              runbook: operating/troubleshooting.md#a-node-reports-a-problem
       - {alertname: PostriderNodeFailing, eval_time: 20m}
       - alertname: PostriderNodeFailing
         eval_time: 21m
@@ -677,7 +677,7 @@ tests:
             exp_annotations:
               summary: A node refuses inputs or has stopped working
               description: The check inputs of node gw-7 fails. For the reason, run postrider fold nodes on hub:8422.
-              runbook: operating/troubleshooting.md#inputs-are-refused
+              runbook: operating/troubleshooting.md#a-node-reports-a-problem
       - {alertname: PostriderNodeDegraded, eval_time: 39m}
       - {alertname: PostriderNodeFailing, eval_time: 40m}
 
