@@ -271,7 +271,7 @@ func TestBudgetDeletesLittleMoreThanTheExcess(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withBudget(t, heavy, func(n *budgeted) {
 				n.o.Calls = approvalFirst{}
-				n.restart(t, n.agents, n.o)
+				n.restart(n.t, n.agents, n.o)
 				n.feed(70, true, func(i int) {
 					n.send("a", "heavy", "", "1")
 					n.send("a", "light", "", "0")

@@ -102,6 +102,7 @@ var refusedSettings = []string{
 	"LOCAL --keep-for=1s",
 	"LOCAL --keep-finished=1s",
 	"LOCAL --keep-idle=1s",
+	"LOCAL --max-disk=80",
 	"LOCAL --max-record=0",
 	"LOCAL --min-free-disk=-1",
 	"LOCAL --max-wal=1MiB",
