@@ -27,7 +27,7 @@ func onSmallDisk(t *testing.T) (path string, fill func()) {
 
 	return filepath.Join(dir, "test.db"), func() {
 		if _, err := filler.Write(make([]byte, 8<<20)); !errors.Is(err, syscall.ENOSPC) {
-			t.Fatalf("fill the disk: %v", err)
+			t.Errorf("fill the disk: %v", err)
 		}
 	}
 }
@@ -66,11 +66,10 @@ func TestEmptiedWALIsNotRecovered(t *testing.T) {
 	t.Parallel()
 	path, fill := onSmallDisk(t)
 	s := open(t, path, Options{Create: true})
-	for id := range int64(20) {
-		mustWrite(t, s, insertBlob(id, 8<<10))
-	}
-	fill()
+	mustWrite(t, s, insert(1))
+	mustWrite(t, s, insertBlob(2, minWALLimit)) // its commit frame is cut off
 	mustWrite(t, s, func(_ context.Context, tx *Tx) error {
+		tx.AfterCommit(fill)
 		tx.AfterCommit(s.writer.makeRoom)
 		return nil
 	})
@@ -83,8 +82,8 @@ func TestEmptiedWALIsNotRecovered(t *testing.T) {
 		}
 		writeBytes(t, crashed+suffix, content)
 	}
-	if rows := queryInt(t, open(t, crashed, Options{}), "SELECT count(*) FROM row"); rows != 20 {
-		t.Errorf("got %d rows, want 20", rows)
+	if rows := queryInt(t, open(t, crashed, Options{}), "SELECT count(*) FROM row"); rows != 2 {
+		t.Errorf("got %d rows, want 2", rows)
 	}
 }
 
