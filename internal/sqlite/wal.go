@@ -14,8 +14,9 @@ import (
 	lib "modernc.org/sqlite/lib"
 )
 
-// The writer keeps the WAL within a limit. From a third of the limit, it uses a pause for a checkpoint. At two thirds,
-// SQLite starts its own, which leaves a third for a large transaction. Above the limit, the writer truncates the file.
+// The writer keeps the WAL within a limit. At two thirds of it, SQLite starts a checkpoint, which leaves a third for a
+// large transaction. From five eighths, the writer uses a pause for one. That is late because each checkpoint writes
+// the busy pages again. Above the limit, the writer truncates the file.
 const (
 	walLimit    = 6 << 20 // unless LimitWAL or a low disk lowers it
 	minWALLimit = 240 << 10

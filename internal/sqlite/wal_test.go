@@ -58,15 +58,15 @@ func TestWriterCheckpointsInAPause(t *testing.T) {
 			}
 			return fi.Size()
 		}
-		const pauseCheckpointBytes = walLimit / 3
+		const pauseCheckpointBytes = walLimit * 5 / 8
 		empty := sizeAfter(0, time.Minute)
-		if size := sizeAfter(pauseCheckpointBytes/2, time.Minute); size != empty {
+		if size := sizeAfter(pauseCheckpointBytes*7/8, time.Minute); size != empty {
 			t.Errorf("a short WAL was checkpointed: the file grew from %d to %d bytes", empty, size)
 		}
-		if size := sizeAfter(pauseCheckpointBytes*5/4, writeGap/2); size != empty {
+		if size := sizeAfter(pauseCheckpointBytes+128<<10, writeGap/2); size != empty {
 			t.Errorf("the WAL was checkpointed without a pause: the file grew from %d to %d bytes", empty, size)
 		}
-		if size := sizeAfter(0, writeGap/2); size < pauseCheckpointBytes {
+		if size := sizeAfter(0, writeGap/2); size < pauseCheckpointBytes*3/4 {
 			t.Errorf("the WAL was not checkpointed in a pause: the file has %d bytes", size)
 		}
 	})

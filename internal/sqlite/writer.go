@@ -236,7 +236,7 @@ func (w *writer) loop() {
 			w.truncateWAL()
 			w.groupStarted.Store(nil)
 			w.leaveGap()
-			if pause.Stop(); w.walBuffer.offset >= w.walTarget/3 {
+			if pause.Stop(); w.walBuffer.offset >= w.walTarget*5/8 {
 				pause.Reset(writeGap)
 			}
 		}
