@@ -64,7 +64,7 @@ func TestLimitWALShrinksAndBoundsTheFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStore(t, Options{})
 		mustWrite(t, s, insertBlob(0, 1<<20))
-		if got := s.LimitWAL(1 << 30); got != walLimit {
+		if got := s.LimitWAL(1 << 30); got != MaxWALLimit {
 			t.Errorf("the limit rose to %d", got)
 		}
 

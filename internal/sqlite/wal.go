@@ -14,19 +14,25 @@ import (
 	lib "modernc.org/sqlite/lib"
 )
 
-// The writer keeps the WAL within a limit. At two thirds of it, SQLite starts a checkpoint, which leaves a third for a
-// large transaction. From five eighths, the writer uses a pause for one. That is late because each checkpoint writes
-// the busy pages again. Above the limit, the writer truncates the file.
+// The writer keeps the WAL within a limit. Shortly before checkpointBytes, it uses a pause for a checkpoint, and from there
+// SQLite starts its own. Above the limit, the writer truncates the file. A checkpoint writes a whole disk block for each
+// scattered page, so fewer checkpoints write less, although each takes longer.
 const (
-	walLimit    = 6 << 20 // unless LimitWAL or a low disk lowers it
+	walLimit    = 6 << 20 // unless LimitWAL or a low disk changes it
 	minWALLimit = 240 << 10
+
+	// MaxWALLimit is the largest result of LimitWAL.
+	MaxWALLimit = 48 << 20
 )
 
+// checkpointBytes leaves a part of a limit for a large transaction.
+func checkpointBytes(limit int64) int64 { return limit - min(limit/3, 4<<20) }
+
 // LimitWAL sets the size that the WAL file normally stays within, and returns the effective limit, which is between
-// 240 KiB and the default of 6 MiB. A larger file is truncated in the background. A large transaction or a long read can
+// 240 KiB and MaxWALLimit. A larger file is truncated in the background. A large transaction or a long read can
 // exceed the limit. LimitWAL is safe for concurrent use and does not block.
 func (s *Store) LimitWAL(bytes int64) int64 {
-	bytes = min(max(bytes, minWALLimit), walLimit)
+	bytes = min(max(bytes, minWALLimit), MaxWALLimit)
 	if w := s.writer; w != nil && w.walLimit.Swap(bytes) != bytes {
 		select {
 		case w.walLimitChanged <- struct{}{}:
@@ -38,7 +44,7 @@ func (s *Store) LimitWAL(bytes int64) int64 {
 
 // applyWALLimit sets the threshold of SQLite's automatic checkpoint.
 func (l *connection) applyWALLimit(ctx context.Context, limit int64) error {
-	_, err := l.conn.ExecContext(ctx, fmt.Sprint("PRAGMA wal_autocheckpoint = ", limit*2/3/l.walBuffer.main.pageSize))
+	_, err := l.conn.ExecContext(ctx, fmt.Sprint("PRAGMA wal_autocheckpoint = ", checkpointBytes(limit)/l.walBuffer.main.pageSize))
 	if err == nil {
 		l.walTarget = limit
 	}

@@ -236,7 +236,7 @@ func (w *writer) loop() {
 			w.truncateWAL()
 			w.groupStarted.Store(nil)
 			w.leaveGap()
-			if pause.Stop(); w.walBuffer.offset >= w.walTarget*5/8 {
+			if pause.Stop(); w.walBuffer.offset >= checkpointBytes(w.walTarget)/16*15 {
 				pause.Reset(writeGap)
 			}
 		}

@@ -86,9 +86,11 @@ func (c *Cleaner) measure(ctx context.Context) error {
 
 		size = cmp.Or(size, unlimited) // some file systems report none
 		s.budget = cmp.Or(c.policy.MaxDisk, max(minDisk, int64(size*c.policy.MaxDiskPercent/100)))
-		s.wal = c.store.LimitWAL(min(s.budget, int64(size/2)) / 4)
+		wal := c.store.WAL(ctx, unlimited)
+		available := int64(min(room-2*reserve, unlimited)+float64(wal)) &^ (1<<20 - 1) // rounded, so that it rarely changes
+		s.wal = c.store.LimitWAL(min(s.budget, available, cmp.Or(c.policy.Limits.MaxWAL, unlimited)) / 4)
 		limit = float64(s.budget - s.wal)
-		room -= float64(max(0, s.wal-c.store.WAL(ctx, unlimited)))
+		room += float64(min(0, wal-s.wal))
 	}
 
 	s.history = marksFor(int64(min(limit, room-2*reserve)), s.runs)

@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"postrider/internal/setup"
+	"postrider/internal/sqlite"
 	"postrider/internal/units"
 	"postrider/node"
 )
@@ -18,7 +19,7 @@ func (g *growthCheck) assume(r *node.Retention) {
 		return
 	}
 
-	limit := math.Min(float64(bytes), float64(b.Used)+g.FreeBytes-2*g.reserve) - float64(min(bytes/4, 6<<20))
+	limit := math.Min(float64(bytes), float64(b.Used)+g.FreeBytes-2*g.reserve) - float64(min(bytes/4, sqlite.MaxWALLimit))
 	b.MaxDisk, b.Capacity, b.OverBudget = bytes, setup.CapacityOf(max(0, int64(limit))), ""
 }
 
