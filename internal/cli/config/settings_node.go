@@ -141,7 +141,7 @@ func (s *Settings) limitSettings() []setting {
 			help: "maximum size of a record's data, in `BYTES`"},
 		{name: "min-free-disk", in: nodes, env: true, value: &s.Limits.MinFree,
 			help: "reject new inputs when free disk space is below `BYTES` or a quarter of the disk, " +
-				"whichever is less; 0 disables the limit"},
+				"whichever is less; timers, schedules, call results and undo may use this reserve; 0 disables the limit"},
 		{name: "max-wal", in: nodes, env: true, value: &s.Limits.MaxWAL, min: 32 << 20, zeroIsOff: true,
 			help: "reject new inputs when the write-ahead log reaches `BYTES`, at least 32 MiB; " +
 				"the log grows while a reader keeps a transaction open; 0 disables the limit"},
