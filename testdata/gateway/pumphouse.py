@@ -273,7 +273,7 @@ class Weather:
 
     rain: int = 0
 
-    @on("weather/+", run="{1}")
+    @on("weather/+", run="weather-{1}")
     def measured(self, ctx: Context, report: dict[str, Any]) -> None:
         self.rain += int(report["rain"])
         ctx.timer("silence", "1d")

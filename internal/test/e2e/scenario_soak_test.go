@@ -172,7 +172,7 @@ func (s *soak) checkSize() error {
 func (s *soak) foldHasTotals() error {
 	e := s.evidence()
 	for station, want := range s.totals {
-		if got := e.folded("rain." + station); !slices.Equal(got, want) {
+		if got := e.folded("rain.weather-" + station); !slices.Equal(got, want) {
 			return fmt.Errorf("%s has %d totals, want %d; %v are missing", station, len(got), len(want), without(want, got))
 		}
 	}
