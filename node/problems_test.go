@@ -132,7 +132,9 @@ func TestProblemReachesTheFold(t *testing.T) {
 			f, err := fold.Open(t.Context(), foldPath, fold.Options{Store: sqlite.Options{Create: true}})
 			must(t, err)
 			defer f.Close()
-			start(t, func(ctx context.Context) error { return RunFold(ctx, foldPath, FoldOptions{Broker: broker, Logger: log}) })
+			start(t, func(ctx context.Context) error {
+				return RunFold(ctx, foldPath, FoldOptions{Broker: broker, Logger: log})
+			})
 
 			if !separate {
 				o.Broker = broker

@@ -228,10 +228,10 @@ type batch struct {
 
 const (
 	batchRows    = chain.BlockSize // at least a block, so that every batch reaches an indexed row
-	maxBatchRows = 32 * batchRows
+	maxBatchRows = 64 * batchRows
 )
 
-func newBatch(rows int) batch { return batch{rows: rows, bytes: int64(rows) << 12} }
+func newBatch(rows int) batch { return batch{rows: rows, bytes: min(int64(rows)<<12, 2<<20)} }
 
 // batch returns an empty batch. An urgent pass must keep up with any rate of inputs, so it takes as many rows as fit well
 // into the WAL.

@@ -58,7 +58,7 @@ type marks struct{ low, high, limit int64 }
 func marksFor(limit, runs int64) marks {
 	limit = max(limit, 0)
 	high := setup.CapacityOf(limit)
-	return marks{low: high - min(max(256<<10, 512*runs), limit/16), high: high, limit: limit}
+	return marks{low: high - min(max(1<<20, 512*runs), limit/16), high: high, limit: limit}
 }
 
 func (p *Policy) hasBudget() bool { return p.MaxDisk > 0 || p.MaxDiskPercent > 0 }

@@ -6,7 +6,6 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
-	"strconv"
 	"testing"
 	"time"
 
@@ -25,10 +24,11 @@ const valveReport = `{"battery":87,"child_lock":"UNLOCK","linkquality":%3d,"loca
 
 // BenchmarkReportHousehold measures the bytes that examples/thermostat keeps and writes per input.
 func BenchmarkReportHousehold(b *testing.B) {
-	small, large := reportHousehold(b, 50), reportHousehold(b, 500)
+	small, large := reportHousehold(b, "50", 50, "200MB"), reportHousehold(b, "500", 500, "200MB")
 	if small > 0 && large > 0 { // -bench may select only one
 		b.Run("sensors", func(b *testing.B) { reportRatio(b, "kB/input", large/1e3, small/1e3) })
 	}
+	reportHousehold(b, "tight", 50, "32MB")
 }
 
 // inputCost is a mean per input. kept and written are bytes.
@@ -40,22 +40,20 @@ func (c inputCost) reportWrites(b *testing.B) {
 }
 
 // reportHousehold returns the bytes written per input while --max-disk deletes.
-func reportHousehold(b *testing.B, sensors int) float64 {
+func reportHousehold(b *testing.B, name string, sensors int, budget string) float64 {
 	var deleting inputCost
-	b.Run(strconv.Itoa(sensors), func(b *testing.B) {
-		h := startHousehold(b, sensors)
+	b.Run(name, func(b *testing.B) {
+		h := startHousehold(b, sensors, budget)
 		growing := h.measure(800)
 		b.Run("kept", func(b *testing.B) { b.ReportMetric(growing.kept, "bytes/input") })
-		b.Run("growing", growing.reportWrites)
 
-		h.fastForward(32_000) // fills the budget, and then replaces the history once
-		if deleting = h.measure(2000); deleting.kept > growing.kept/4 {
+		h.fastForward(10_000) // the history that is deleted during the measurement
+		h.fillBudget()
+		h.fastForward(2000)
+		if deleting = h.measure(5400); deleting.kept > growing.kept/4 {
 			b.Fatalf("the database still grows by %.0f bytes per input", deleting.kept)
 		}
 		b.Run("written", deleting.reportWrites)
-
-		h.changeEvery = 1
-		b.Run("events", h.measure(600).reportWrites)
 	})
 	return deleting.written
 }
@@ -67,22 +65,21 @@ type household struct {
 	db         released.Database
 	device     *mqtt.Client
 
-	random      *rand.Rand
-	order       []int // of the valves in a round
-	changes     []int // of each valve's temperature so far
-	changeEvery int   // one in that many reports has a new temperature, and so causes an event
-	sent        int
+	random  *rand.Rand
+	order   []int // of the valves in a round
+	changes []int // of each valve's temperature so far
+	sent    int
 }
 
-func startHousehold(b *testing.B, sensors int) *household {
+func startHousehold(b *testing.B, sensors int, budget string) *household {
 	bin := current(b, b.TempDir())
 	bin.write("thermostat.py", readFile(b, repoRoot+"/examples/thermostat/thermostat.py"))
 	bin.run("sdk .")
 	devices, fleet := benchtest.Mosquitto(b, "set_tcp_nodelay true"), benchtest.Mosquitto(b, "set_tcp_nodelay true")
 
-	h := &household{b: b, random: rand.New(rand.NewPCG(1, 1)), changes: make([]int, sensors), changeEvery: 10}
+	h := &household{b: b, random: rand.New(rand.NewPCG(1, 1)), changes: make([]int, sensors)}
 	h.fold = bin.start("fold --broker " + fleet)
-	h.node = bin.start("serve --node home --max-disk 32MB --device-broker "+devices+" --broker "+fleet,
+	h.node = bin.start("serve --node home --max-disk "+budget+" --device-broker "+devices+" --broker "+fleet,
 		"--app", "python3 thermostat.py")
 	h.node.awaitHealthy()
 	h.db = bin.open(nodeDB)
@@ -100,7 +97,7 @@ func startHousehold(b *testing.B, sensors int) *household {
 // report sends the next valve's report, and tells whether its temperature has changed.
 func (h *household) report() (changed bool) {
 	valve := h.order[h.sent%len(h.order)]
-	if changed = h.random.IntN(h.changeEvery) == 0; changed {
+	if changed = h.random.IntN(10) == 0; changed { // which causes an event
 		h.changes[valve]++
 	}
 	h.sent++
@@ -118,6 +115,20 @@ func (h *household) fastForward(reports int) {
 		if h.report(); left%50 == 0 {
 			h.awaitSteps()
 		}
+	}
+}
+
+// fillBudget sends large reports of another device until the node begins to delete.
+func (h *household) fillBudget() {
+	payload := fmt.Appendf(nil, `{"image":"%100000s"}`, "")
+	for deleting := false; !deleting; {
+		publishMany(h.b, 1, func() mqtt.Delivery { return h.device.Publish("zigbee2mqtt/Camera", false, payload) })
+		h.sent++
+		h.awaitSteps()
+		must(h.b, h.db.QueryRow(`SELECT (page_count - freelist_count) * page_size >= CAST(report AS TEXT) ->> 'capacity'
+				OR EXISTS (SELECT 1 FROM run WHERE oldest > 0)
+			FROM setup, pragma_page_count, pragma_freelist_count, pragma_page_size
+			WHERE process = 'budget'`).Scan(&deleting))
 	}
 }
 
