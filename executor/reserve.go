@@ -1,6 +1,7 @@
 package executor
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"sync"
@@ -8,11 +9,15 @@ import (
 	"time"
 
 	"postrider/executor/internal/inbox"
+	"postrider/internal/sqlite"
 )
 
 // From inbox.DiskLow on, the remaining space is for finishing what the node has started. Outside inputs wait, unless they
 // are queued ahead of an input from the node itself. A run that steps without a rest waits once it has used its share, until
 // one of its timers or its cancellation is due. A waiting run stays ready in the database, and the scheduler passes over it.
+//
+// Where retention deletes consumed inputs, working off a queue may be the only way to free space. Outside inputs then
+// continue for as long as the database has grown by less than a share.
 
 const (
 	reserveShare  = 0.25        // of the remaining room, for one run between two rests
@@ -29,8 +34,10 @@ type diskReserve struct {
 	disk       atomic.Pointer[inbox.Disk] // nil: not measured yet
 	unmeasured atomic.Int64               // bytes that steps have stored since
 
-	mu   sync.Mutex
-	uses map[spender]*reserveUse
+	mu        sync.Mutex
+	uses      map[spender]*reserveUse
+	leastUsed int64 // size of the data since the disk is low; 0: it is not
+	drains    bool  // outside inputs continue
 }
 
 // spender is a run, or an agent for the first steps of all its runs. Otherwise a loop could escape by starting runs.
@@ -42,6 +49,7 @@ type spender struct {
 // reserveUse describes the steps of a spender since its last rest.
 type reserveUse struct {
 	steps, bytes int64
+	drained      bool      // they began with an outside input, which is no sign of a loop
 	extraSteps   int       // left of stepsPerTimer
 	ownDueUS     int64     // of the input that the run was admitted for; the inputs ahead of it are not charged
 	waitsUntil   time.Time // the run is not examined before this time
@@ -88,8 +96,16 @@ func (e *Executor) checkDisk(ctx context.Context) inbox.DiskLevel {
 	disk, _ := e.o.Limits.MeasureDisk(ctx, e.store) // the health check of the inputs reports the error
 	r.disk.Store(&disk)
 
+	var used int64
+	if o := &e.o; r.low() && (o.MaxDisk > 0 || o.MaxDiskPercent > 0 || o.KeepSteps > 0 || o.KeepFor > 0) {
+		_ = e.store.Get(ctx, "SELECT "+sqlite.UsedBytesSQL, nil, &used) // outside inputs wait if this fails
+	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.leastUsed = min(used, cmp.Or(r.leastUsed, used))
+	r.drains = used > 0 && disk.Level == inbox.DiskLow && float64(used-r.leastUsed) < reserveShare*disk.Room
+
 	now := time.Now()
 	maps.DeleteFunc(r.uses, func(_ spender, u *reserveUse) bool { return now.After(u.expires) })
 	return disk.Level
@@ -118,7 +134,7 @@ func (e *Executor) chargeDisk(ctx context.Context, c *claim, plan *stepPlan) {
 	}
 
 	u.extraSteps = max(0, u.extraSteps-1)
-	if c.step == 1 {
+	if c.step == 1 && !u.drained {
 		u = r.use(spender{agent: c.agent})
 		u.expires = time.Now().Add(restTime)
 	}
@@ -199,6 +215,8 @@ func (r *diskReserve) admit(run int64, agent string, w dueWork) bool {
 		u.ownDueUS, u.extraSteps = w.timerDueUS, stepsPerTimer
 	case hasOwnWork && hasShare:
 		u.ownDueUS = w.ownDueUS
+	case !hasOwnWork && r.drains:
+		*u = reserveUse{drained: true}
 	case w.continues || w.hasInput: // otherwise the claim only marks the run as idle or waiting
 		u.waitsUntil = now.Add(restTime)
 		u.expires = u.waitsUntil

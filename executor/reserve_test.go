@@ -76,6 +76,26 @@ func TestTimerUsesTheReserveWhileQueuedInputsWait(t *testing.T) {
 	})
 }
 
+func TestQueueContinuesOnALowDiskWhileRetentionFreesItsSpace(t *testing.T) {
+	t.Parallel()
+	for eventBytes, want := range map[int]string{0: "= 0", 100_000: "BETWEEN 20 AND 39"} {
+		runInBubble(t, fmt.Sprint(eventBytes), func(t *testing.T) {
+			o := defaultReserve
+			o.MaxDisk = testBudget
+			n, left := nodeOnDisk(t, func(context.Context, agent.Step) (agent.Effects, error) {
+				return agent.Effects{Events: []agent.Event{{Type: "e", Data: fmt.Appendf(nil, `"%*s"`, eventBytes, "")}}}, nil
+			}, o)
+			for range 40 {
+				n.send("a", "r", "", padded(""))
+			}
+
+			left.Store(2 * mib)
+			n.start(t)
+			n.mustHaveAfter(time.Minute, "SELECT ("+pendingCount+") "+want, "1")
+		})
+	}
+}
+
 func TestLoopGetsOnlyAShareOfTheReserve(t *testing.T) {
 	t.Parallel()
 	command := func(c agent.Command) agent.Effects { return agent.Effects{Commands: []agent.Command{c}} }

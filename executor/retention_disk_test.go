@@ -199,11 +199,12 @@ func TestUnsentRecordsExceedTheBudgetAndThenWaitForTheFold(t *testing.T) {
 		n.restart(n.t, n.agents, n.o)
 		folds := outbox.NewFoldTracker(n.newOutbox(), n.log)
 		n.confirm(folds)
-		n.feed(150, false, n.emit)
+		n.feed(1, true, n.emit) // shipped just before the outage, and not confirmed
+		n.feed(149, false, n.emit)
 		n.clean(time.Minute)
 		n.wantCount(151, "outbox")
 		n.wantCount(1, "inbox")
-		for _, want := range []string{"--max-disk", "at the present rate", "until the disk is full", "unsent records: 151"} {
+		for _, want := range []string{"--max-disk", "at the present rate", "until the disk is full", "unsent records: 149"} {
 			if !strings.Contains(n.OverBudget(), want) {
 				n.t.Errorf("the warning %q lacks %q", n.OverBudget(), want)
 			}

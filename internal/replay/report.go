@@ -149,7 +149,7 @@ var gapTexts = map[Reason]string{
 	NoAgent:       "whole runs: no code was given for their agent",
 	Model:         "whole runs: an llm agent would send billed requests, and a model's answers vary",
 	GaveUp:        "the remaining steps: the agent has crashed or timed out too many times in a row",
-	Pruned:        "the first steps: --keep-steps or --keep-for has pruned them",
+	Pruned:        "the first steps: --max-disk, --keep-steps or --keep-for has pruned them",
 	Damaged:       "steps whose state or input is damaged or missing; run postrider doctor",
 	Rewound:       "the remaining steps: the run was rewound or removed during the replay",
 	FormerJournal: "earlier steps of a workflow: repeating them would execute ctx.run",

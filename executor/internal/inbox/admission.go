@@ -45,7 +45,8 @@ const (
 )
 
 var diskConsequences = map[DiskLevel]string{
-	DiskLow:        "; queued inputs and looping runs wait, while timers, schedules, call results and undo continue",
+	DiskLow: "; queued inputs and looping runs wait, while timers, schedules, call results and undo continue " +
+		"(so do queued inputs while retention frees their space)",
 	DiskNearlyFull: "; queued inputs, looping runs and schedules wait, while timers, call results and undo continue",
 	DiskFull:       "; the disk is full, so no step starts",
 }

@@ -239,7 +239,7 @@ func (c *Cleaner) batch() batch {
 	if !c.Urgent() || c.diskFull {
 		return newBatch(batchRows)
 	}
-	return newBatch(int(min(max(cmp.Or(c.space.wal, 1<<20)>>13, batchRows), maxBatchRows)))
+	return newBatch(int(min(max(cmp.Or(c.space.walLimit, 1<<20)>>13, batchRows), maxBatchRows)))
 }
 
 // take deducts a row of size bytes and reports whether it fit. The first row always fits.

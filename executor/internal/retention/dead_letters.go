@@ -64,7 +64,7 @@ func (c *Cleaner) thinDeadInputs(ctx context.Context) (more bool, err error) {
 
 // thinDeadWork does the same for work, once no history is left and only if it takes a real share of the budget.
 func (c *Cleaner) thinDeadWork(ctx context.Context) (more bool, err error) {
-	if c.pass.deadInputs.workBytes <= max(c.space.lastResort.limit, minDisk)/16 {
+	if c.pass.deadInputs.workBytes <= max(c.space.lastResort.limit, minDisk)/smallShare {
 		return false, nil
 	}
 	if needed, err := c.lastResort(ctx, c.space.lastResort.low); err != nil || !needed {

@@ -10,6 +10,7 @@ import (
 
 	"postrider/internal/setup"
 	"postrider/internal/sqlite"
+	"postrider/internal/units"
 	"postrider/outbox"
 )
 
@@ -24,8 +25,9 @@ import (
 // inputs that arrive meanwhile. If no history is left, the pass goes on to dead timers, and then to unconfirmed records.
 
 const (
-	minDisk   = 1_000_000 // bytes; an empty database and the smallest WAL take about a quarter of it
-	unlimited = 1 << 62
+	minDisk    = 1_000_000 // bytes; an empty database and the smallest WAL take about a quarter of it
+	unlimited  = 1 << 62
+	smallShare = 16 // a limit divided by this is too little to matter
 
 	measureInterval = 20 * time.Millisecond
 	readerPause     = 500 * time.Millisecond
@@ -46,6 +48,7 @@ type space struct {
 	runs     int64
 
 	budget, wal int64 // 0 without a budget
+	walLimit    int64 // the part of wal that is in effect
 	history     marks // leaves enough of the disk free that health reports nothing
 	lastResort  marks // leaves enough that no input is refused
 }
@@ -58,7 +61,7 @@ type marks struct{ low, high, limit int64 }
 func marksFor(limit, runs int64) marks {
 	limit = max(limit, 0)
 	high := setup.CapacityOf(limit)
-	return marks{low: high - min(max(1<<20, 512*runs), limit/16), high: high, limit: limit}
+	return marks{low: high - min(max(1<<20, 512*runs), limit/smallShare), high: high, limit: limit}
 }
 
 func (p *Policy) hasBudget() bool { return p.MaxDisk > 0 || p.MaxDiskPercent > 0 }
@@ -88,13 +91,21 @@ func (c *Cleaner) measure(ctx context.Context) error {
 		s.budget = cmp.Or(c.policy.MaxDisk, max(minDisk, int64(size*c.policy.MaxDiskPercent/100)))
 		wal := c.store.WAL(ctx, unlimited)
 		available := int64(min(room-2*reserve, unlimited)+float64(wal)) &^ (1<<20 - 1) // rounded, so that it rarely changes
-		s.wal = c.store.LimitWAL(min(s.budget, available, cmp.Or(c.policy.Limits.MaxWAL, unlimited)) / 4)
+		s.wal = min(max(min(s.budget, available, cmp.Or(c.policy.Limits.MaxWAL, unlimited)), minDisk)/4, sqlite.MaxWALLimit)
 		limit = float64(s.budget - s.wal)
 		room += float64(min(0, wal-s.wal))
 	}
 
 	s.history = marksFor(int64(min(limit, room-2*reserve)), s.runs)
 	s.lastResort = marksFor(int64(min(limit, room-1.125*reserve)), s.runs)
+
+	if s.budget > 0 {
+		wal := s.wal
+		if s.used > s.lastResort.limit { // the WAL gives way to data
+			wal /= 4
+		}
+		s.walLimit = c.store.LimitWAL(wal)
+	}
 	c.space = s
 	return nil
 }
@@ -119,6 +130,9 @@ func (c *Cleaner) checkSpace(ctx context.Context) (err error) {
 			return err
 		}
 		c.stored = new(c.budget)
+		if c.space.budget > 0 {
+			c.log.Info("the oldest history is deleted to stay within --max-disk", "size", units.RoughSize(float64(c.space.budget)))
+		}
 	}
 
 	c.pass.tight = c.policy.hasBudget() && c.space.used > c.space.history.high
@@ -211,7 +225,13 @@ func (c *Cleaner) removeUnconfirmed(ctx context.Context) (more bool, err error) 
 	if c.space.headroom <= 0 {
 		grace = min(grace, pollGrace)
 	}
-	more, err = c.removeAfterGrace(ctx, grace)
+
+	// The last records before an outage are the likeliest to be missing at a fold, and too few to make a difference.
+	few := (c.space.lastResort.limit - c.space.lastResort.high) / 4
+	_, size, err := sumRows(ctx, c.store, rowSizeQueries[2], 0, unlimited, few)
+	if err == nil && size >= few {
+		more, err = c.removeAfterGrace(ctx, grace)
+	}
 	if more && c.throttle.Allow("unconfirmed") {
 		c.log.Warn("deleting shipped records that a fold may still need, to stay within --max-disk; " +
 			"see postrider outbox folds")

@@ -53,7 +53,7 @@ const ratePeriod = 12 * time.Hour
 // report updates OverBudget and the metrics from c.space, and returns OverBudget.
 func (c *Cleaner) report(ctx context.Context) (warning string) {
 	s := c.space
-	over := s.budget > 0 && s.used > s.lastResort.limit
+	over := s.budget > 0 && s.used+s.walLimit > s.lastResort.limit+s.wal
 	switch {
 	case !over || c.earlier[0].at.IsZero() || s.used < c.earlier[0].used:
 		c.earlier = [2]space{s, s}
@@ -79,9 +79,9 @@ func (c *Cleaner) describeExcess(ctx context.Context) string {
 	s := &c.space
 	limit := "the " + units.RoughSize(float64(s.budget)) + " of --max-disk"
 	if s.lastResort.limit < s.budget-s.wal {
-		limit = "the disk has room for"
+		limit = "the disk has room for above --min-free-disk"
 	}
-	text := fmt.Sprintf("the database and its WAL need %s, more than %s", units.RoughSize(float64(s.used+s.wal)), limit)
+	text := fmt.Sprintf("the database and its WAL need %s, more than %s", units.RoughSize(float64(s.used+s.walLimit)), limit)
 
 	switch {
 	case c.pass.failed:
@@ -122,7 +122,7 @@ func (c *Cleaner) forecast(ctx context.Context) string {
 
 	switch {
 	case s.headroom <= 0:
-		return "the disk is full"
+		return "the disk is full except for its reserve"
 	case perSecond == 0 || math.IsInf(s.headroom, 1):
 		return units.RoughSize(s.headroom) + " left until the disk is full, and no growth at present"
 	}

@@ -23,11 +23,15 @@ var rowSizeQueries = [3]string{
 		WHERE c.id > ? AND c.id <= ?
 		ORDER BY c.id`,
 	"SELECT id, 192 + length(data) + COALESCE(octet_length(error_detail), 0) FROM inbox WHERE id > ? AND id <= ? ORDER BY id",
-	`SELECT s.seq, (SELECT 160 + COALESCE(max(length(o.data)), 0) FROM ` + chain.Records.At("s.branch", "s.upto") + `) * (
-			SELECT COALESCE(max(1, max(seq) FILTER (WHERE name = 'outbox') / max(seq) FILTER (WHERE name = 'ship_log')), 1)
-			FROM sqlite_sequence
-		)
+	`SELECT s.seq, (SELECT 160 + COALESCE(max(length(o.data)), 0) FROM ` + chain.Records.At("s.branch", "s.upto") + `) * max(1, min(
+			COALESCE(s.upto - max(b.gone_lsn, b.fork_lsn), 1),
+			(
+				SELECT COALESCE(max(seq) FILTER (WHERE name = 'outbox') / max(seq) FILTER (WHERE name = 'ship_log'), 1)
+				FROM sqlite_sequence
+			)
+		))
 		FROM ship_log s
+		LEFT JOIN branch b ON b.id = s.branch
 		WHERE s.seq > ? AND s.seq <= ?
 		ORDER BY s.seq`,
 }

@@ -252,8 +252,12 @@ func (s *Settings) parseBacklog(value string) (err error) {
 }
 
 func (s *Settings) parseMaxDisk(value string) (err error) {
+	if value == "" || strings.EqualFold(value, "off") {
+		value = "0"
+	}
+
 	r := &s.Retention
-	r.MaxDisk, r.MaxDiskPercent, err = units.ParseShare(cmp.Or(value, "0"))
+	r.MaxDisk, r.MaxDiskPercent, err = units.ParseShare(value)
 	if err == nil && r.MaxDisk != 0 && r.MaxDisk < node.MinDisk {
 		return fmt.Errorf("%s is below the minimum of %s; write a size with its unit, such as 2GB, or a percentage, such as 50%%",
 			value, units.FormatSize(node.MinDisk))

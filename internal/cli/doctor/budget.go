@@ -19,6 +19,7 @@ func (g *growthCheck) assume(r *node.Retention) {
 		return
 	}
 
+	bytes = max(bytes, node.MinDisk)
 	limit := math.Min(float64(bytes), float64(b.Used)+g.FreeBytes-2*g.reserve) - float64(min(bytes/4, sqlite.MaxWALLimit))
 	b.MaxDisk, b.Capacity, b.OverBudget = bytes, setup.CapacityOf(max(0, int64(limit))), ""
 }
@@ -40,11 +41,15 @@ func (g growthCheck) budgetFinding() Finding {
 	b := &g.set
 	f := Finding{"growth", StateOK, "", ""}
 	budget := "the " + units.RoughSize(float64(b.MaxDisk)) + " of --max-disk"
+	if b.Capacity < b.MaxDisk/2 {
+		budget = "the free disk space, which is less than " + budget
+	}
+
 	switch days, ok := g.historyDays(); {
 	case b.OverBudget != "":
 		f.State, f.Detail = StateWarn, b.OverBudget
 		f.Hint = "ship the unsent records, resolve the pending inputs and dead letters, " +
-			"shorten --dedup-window, set --keep-idle, or raise --max-disk"
+			"shorten --dedup-window, set --keep-idle, or provide more space"
 	case ok && days == 0:
 		f.State, f.Detail = StateWarn, "data that must stay leaves no room for history in "+budget
 		f.Hint = "raise --max-disk"

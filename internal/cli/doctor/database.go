@@ -210,11 +210,11 @@ func checkFolds(ctx context.Context, store *sqlite.Store) []Finding {
 			overdue += "; " + warning
 		}
 		return []Finding{{"folds", StateWarn, overdue,
-			"check the fold and the link to it, and raise --keep-shipped if the repair takes time; " +
+			"check the fold and the link to it, and raise --keep-shipped and any --max-disk if the repair takes time; " +
 				"if the fold was permanently removed, run postrider outbox forget FOLD"}}
 	case warning != "":
 		return []Finding{{"folds", StateWarn, warning,
-			"start the fold or raise --keep-shipped; " +
+			"start the fold or raise --keep-shipped and any --max-disk; " +
 				"if the fold was permanently removed, run postrider outbox forget FOLD"}}
 	case len(folds) > 0:
 		return []Finding{{"folds", StateOK,

@@ -61,7 +61,7 @@ func diskFinding(d sqlite.Disk) Finding {
 			"move the database to a local disk with a file system such as ext4"
 	case d.FreeBytes < lowDiskBytes:
 		f.State, f.Hint = StateWarn,
-			"free up disk space, or reduce the node's retention with --keep-shipped and --keep-steps"
+			"free up disk space, or limit the node's history with --max-disk"
 	}
 	return f
 }
