@@ -19,7 +19,8 @@ const (
 	levelPerDay = 32 << 10
 
 	// UsedBytesSQL is the size of the database without its free pages.
-	UsedBytesSQL = "((SELECT page_count FROM pragma_page_count) - (SELECT freelist_count FROM pragma_freelist_count)) * (SELECT page_size FROM pragma_page_size)"
+	UsedBytesSQL = "((SELECT page_count FROM pragma_page_count) - (SELECT freelist_count FROM pragma_freelist_count))" +
+		" * (SELECT page_size FROM pragma_page_size)"
 )
 
 // SampleSize stores the size of the database in table size_sample once an hour, until ctx ends. It then returns nil. It logs

@@ -16,7 +16,7 @@ const (
 	spareForStart = 384 << 10 // the part that a running store never releases
 	startBytes    = 512 << 10 // free space for the WAL, its index, the lock files and the first commits
 
-	// workingBytes is the free space that MakeRoom provides, and that Room sets aside for acknowledgements and retention.
+	// workingBytes is the free space that MakeRoom provides, and that Room reserves for acknowledgements and retention.
 	workingBytes = 128 << 10
 )
 

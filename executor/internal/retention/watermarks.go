@@ -58,7 +58,7 @@ func (c *Cleaner) recordWatermarks(ctx context.Context) error {
 			return err
 		}
 
-		// One row a day stays for good, so that a longer period or a disk budget takes effect as soon as it is set.
+		// One row a day is kept permanently, so that a longer period or a disk budget takes effect as soon as it is set.
 		p := &c.policy
 		longest := max(p.DedupWindow, p.KeepShipped, p.KeepFor, p.KeepFinished, p.KeepIdle).Microseconds()
 		_, _, err = tx.Exec(ctx, `DELETE FROM age
