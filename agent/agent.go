@@ -195,6 +195,10 @@ type Command struct {
 	// Types is an optional JSON object that tells the receiver how to read Data. The node does not interpret it. If it is too
 	// large, the command is delivered without it; docs/reference/agent-protocol.md has the limits.
 	Types json.RawMessage
+
+	// Topic is an optional MQTT filter for a timer that a run sets for itself. While the timer is pending, the run gets the
+	// matching messages to which its app listens.
+	Topic string
 }
 
 // Message is a raw MQTT message, published at QoS 1. It may be delivered more than once.

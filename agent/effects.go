@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"time"
 )
 
 // DecodeEffects parses the JSON object that an agent returns for a step.
@@ -79,9 +80,18 @@ func decodeCommand(path string, raw json.RawMessage) (c Command, err error) {
 		"expires_in": duration(&c.ExpiresIn, 1),
 		"reply_to":   text(&c.ReplyTo),
 		"types":      rawObject(&c.Types),
+		"topic":      text(&c.Topic),
 	})
 	if err == nil && seen["in"] && seen["at"] {
 		err = fmt.Errorf("%s: in and at are mutually exclusive", path)
+	}
+
+	switch { // a command with a topic is always a timer
+	case c.Topic == "" || seen["at"]:
+	case seen["in"]:
+		c.In = max(c.In, time.Microsecond)
+	default:
+		c.At = time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC)
 	}
 	return c, err
 }

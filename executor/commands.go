@@ -82,6 +82,15 @@ func (pl planner) command(c *claim, p *stepPlan, stamp record.Record, i int, cmd
 	if timer {
 		a.Source = "timer"
 	}
+	if cmd.Topic != "" {
+		if err := record.CheckFilter(cmd.Topic); err != nil {
+			return fmt.Errorf("topic: %w", err)
+		}
+		if !timer || cmd.ID == "" || otherNode || name != c.agent || run != c.name {
+			return errors.New("topic: requires a timer with an id, which the run sets for itself")
+		}
+		a.AwaitTopic(cmd.Topic)
+	}
 
 	var replayUS int64 // only another node needs the mark in the attributes
 	if a.Routed {

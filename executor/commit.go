@@ -104,6 +104,9 @@ func cancelCommands(ctx context.Context, tx *sqlite.Tx, c *claim, plan *stepPlan
 	if len(plan.cancel) == 0 {
 		return plan.local, nil
 	}
+	if err := inbox.CancelWaits(ctx, tx, c.tenant, c.name, c.head.Branch, c.step, plan.freed); err != nil {
+		return nil, err
+	}
 	if err := inbox.FreeFiredTimers(ctx, tx, c.tenant, c.name, plan.freed); err != nil {
 		return nil, err
 	}

@@ -88,6 +88,13 @@ func (e *Executor) SubmitBatch(ctx context.Context, batch []Input) ([]Submitted,
 
 // Receive is to the function [Receive] as [Executor.Submit] is to [Submit].
 func (e *Executor) Receive(ctx context.Context, in []ingress.Inbound) ([]record.Outcome, error) {
+	// The steady times of two processes differ too much to tell whether a message is older than a wait.
+	for i := range in {
+		if in[i].Mode == ingress.ModeListen && !in[i].Arrived.IsZero() {
+			age := time.Since(in[i].Arrived) // first, so that the result is never too early
+			in[i].ArrivedUS = e.store.SteadyUS() - age.Microseconds()
+		}
+	}
 	return inbox.Receive(ctx, e.store, e.WriteAndClaim, e.skip, in)
 }
 

@@ -65,7 +65,8 @@ func newMetrics(reg prometheus.Registerer, store *sqlite.Store, agents map[strin
 	}
 	if reg != nil {
 		reg.MustRegister(m.steps, m.duration, m.refused, m.expired, m.discarded, m.duplicateCommands,
-			skipCounter(store, "max_age", inbox.SkippedOld), skipCounter(store, "latest", inbox.SkippedSuperseded))
+			skipCounter(store, "max_age", inbox.SkippedOld), skipCounter(store, "latest", inbox.SkippedSuperseded),
+			skipCounter(store, "overlap", inbox.SkippedStart))
 	}
 
 	return m
@@ -75,7 +76,7 @@ func newMetrics(reg prometheus.Registerer, store *sqlite.Store, agents map[strin
 func skipCounter(store *sqlite.Store, reason, warning string) prometheus.Collector {
 	return prometheus.NewCounterFunc(prometheus.CounterOpts{
 		Name:        "postrider_inputs_skipped_total",
-		Help:        "Stale MQTT inputs that were deleted because of --max-age or --latest.",
+		Help:        "Inputs skipped because of --max-age or --latest, and starts skipped for an unfinished run.",
 		ConstLabels: prometheus.Labels{"reason": reason},
 	}, func() float64 { return float64(store.Warnings(warning)) })
 }

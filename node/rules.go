@@ -98,7 +98,7 @@ func (o *Options) runSources() (sources []ingress.RunSource) {
 			sources[i].Node = o.Routes[s.Agent].Node
 		}
 	}
-	return sources
+	return slices.DeleteFunc(sources, func(s ingress.RunSource) bool { return ingress.IsMode(s.Run) })
 }
 
 // storedRoutes returns the routes that the node's last process registered for the agents that it does not host.

@@ -6,6 +6,7 @@ import (
 
 	"postrider/executor"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/schedule"
 )
 
@@ -24,8 +25,11 @@ func (o *Options) validateSchedules() error {
 
 func (o *Options) parseSchedules() (list []executor.Schedule, err error) {
 	for _, given := range o.Schedules {
-		s := executor.Schedule{Agent: given.Agent, Run: record.ResolveRun(given.Run)}
-		s.OriginalName = record.OriginalName(s.Run, given.Run)
+		s := executor.Schedule{Agent: given.Agent, Run: given.Run}
+		if !ingress.IsMode(s.Run) {
+			s.Run = record.ResolveRun(given.Run)
+			s.OriginalName = record.OriginalName(s.Run, given.Run)
+		}
 		if s.Spec, err = schedule.Parse(given.Spec); err != nil {
 			return nil, fmt.Errorf("%.80q: %w", given.Spec, err)
 		}
@@ -46,12 +50,14 @@ func (o *Options) checkSchedule(s executor.Schedule, earlier []executor.Schedule
 	}
 
 	otherAgent := func(e executor.Schedule) bool { return e.Run == s.Run && e.Agent != s.Agent }
-	if i := slices.IndexFunc(earlier, otherAgent); i >= 0 {
+	if i := slices.IndexFunc(earlier, otherAgent); i >= 0 && !ingress.IsMode(s.Run) {
 		return fmt.Errorf("run %s already has a schedule for agent %s, and a run belongs to one agent",
 			s.Run, earlier[i].Agent)
 	}
 
-	same := func(e executor.Schedule) bool { return e.Run == s.Run && e.Spec.String() == s.Spec.String() }
+	same := func(e executor.Schedule) bool {
+		return e.Agent == s.Agent && e.Run == s.Run && e.Spec.String() == s.Spec.String()
+	}
 	if slices.ContainsFunc(earlier, same) {
 		return fmt.Errorf("is given twice for run %s", s.Run)
 	}

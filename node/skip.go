@@ -52,6 +52,9 @@ func (o *Options) appSkips() (list []setup.Skip) {
 	for _, s := range o.apps.Skips {
 		skip := setup.Skip{Flag: setup.Latest, Filter: s.Filter, Agent: s.Agent}
 		for _, r := range o.apps.Rules {
+			if r.Run == ingress.ModeListen {
+				continue
+			}
 			if r.Agent == s.Agent && r.Filter == s.Filter {
 				break
 			}
@@ -99,7 +102,7 @@ func (o *Options) warnOfIneffectiveSkip(skip setup.Skip, warn wiring.Warn) {
 
 	matched := false
 	for _, s := range o.Messaging.Subscriptions {
-		if !skip.AppliesTo(s.Agent) || !record.FiltersOverlap(skip.Filter, s.Filter) {
+		if s.Run == ingress.ModeListen || !skip.AppliesTo(s.Agent) || !record.FiltersOverlap(skip.Filter, s.Filter) {
 			continue
 		}
 		matched = true
@@ -108,7 +111,7 @@ func (o *Options) warnOfIneffectiveSkip(skip setup.Skip, warn wiring.Warn) {
 		case o.Agents[s.Agent] == nil:
 			warn("a filter matches inputs for another node, which are not skipped once they are handed over",
 				"agent", s.Agent)
-		case s.Run == "" && skip.Flag == setup.Latest:
+		case (s.Run == "" || ingress.IsMode(s.Run)) && skip.Flag == setup.Latest:
 			warn("a filter matches a --subscribe rule without a run, so no input replaces another", "agent", s.Agent)
 		}
 	}

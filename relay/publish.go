@@ -154,6 +154,7 @@ func (s *session) publishBatch(ctx context.Context, batch outboundBatch) (sent i
 		if i%16 == 15 || n > 1 {
 			s.r.box.GiveWay() // otherwise paho and this loop keep the processor between them, and steps are delayed
 		}
+		s.awaitReceiver(ctx, it)
 		s.r.health.publisher.Beat()
 
 		order, err := s.orderInBatch(ctx, it, inOrder)

@@ -93,6 +93,7 @@ type Receiver struct {
 	health        receiverHealth
 	monitor       *setup.Monitor                  // of the Relay; may be nil
 	conn          atomic.Pointer[mqtt.Subscriber] // nil between sessions
+	needed        retry.Wake                      // see awaitReceiver
 
 	forDevices    bool            // it only commits inputs: it neither handles control messages nor sends any
 	other         *Receiver       // the receiver at the node's other broker; nil without a Device
@@ -127,6 +128,7 @@ func NewReceiver(
 		stored:  newStoredSession(box, broker.Broker, o.Session),
 		access:  newTopicAccess(decoder.Topics, box.Node(), log),
 		echoed:  make([]atomic.Bool, len(decoder.Rules)),
+		needed:  retry.NewWake(),
 
 		followed: followedPeers{changed: retry.NewWake(), byName: map[string]*followedPeer{}},
 	}
@@ -154,6 +156,7 @@ func (v *Receiver) inputsOnly(broker mqtt.Options, o ReceiverOptions) *Receiver 
 		stored:     newDeviceSession(v.box, broker),
 		forDevices: true,
 		echoed:     v.echoed,
+		needed:     retry.NewWake(),
 	}
 
 	d.sub = mqtt.Subscription{Optional: true, Buffer: inboundBuffer, OnNewSession: d.sessionCreated}
@@ -178,10 +181,11 @@ func (v *Receiver) initMetrics(reg prometheus.Registerer, prefix string) {
 			"or is a legacy topic while those are turned off.",
 	})
 
-	for _, outcome := range []record.Outcome{record.Stored, record.Duplicate, record.Conflict, record.DeadInput} {
+	for _, outcome := range []record.Outcome{
+		record.Stored, record.Duplicate, record.Conflict, record.DeadInput, record.Waiting, record.Skipped, record.Unawaited,
+	} {
 		v.messages.WithLabelValues(string(outcome))
 	}
-	v.messages.WithLabelValues(string(record.Waiting))
 	v.unmatched = v.messages.WithLabelValues("unmatched")
 	v.messages.WithLabelValues("ignored")
 
@@ -216,7 +220,9 @@ func (v *Receiver) run(ctx context.Context) {
 			v.log.Log(ctx, end.logLevel(), "cannot receive inputs; they wait at the broker",
 				"reason", reason, "err", end.err, "next_in", delay.Round(time.Millisecond))
 		}
-		return delay
+
+		v.backOff(ctx, delay)
+		return 0
 	})
 }
 
@@ -255,11 +261,11 @@ func (v *Receiver) runSession(ctx context.Context, end *sessionResult) error {
 		return err
 	}
 
+	v.subscribed.Store(false)
 	v.conn.Store(conn)
 	defer v.conn.Store(nil)
 	defer v.finishConnection(ctx, conn)
 	defer v.connected.Set(0)
-	v.subscribed.Store(false)
 	connectedAt := time.Now()
 	defer func() { end.age = time.Since(connectedAt) }()
 	v.control.refusal.Store(nil)

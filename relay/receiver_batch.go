@@ -150,7 +150,8 @@ func (b *inboundBatch) add(v *Receiver, m mqtt.Message) {
 		v.retained.uncommitted.Add(1)
 	}
 
-	for range in {
+	for i := range in {
+		in[i].Arrived = m.Arrived
 		b.arrivals = append(b.arrivals, arrival{m.Retained, m.Unqueued})
 	}
 	b.inputs = append(b.inputs, in...)
@@ -216,9 +217,7 @@ func (v *Receiver) commit(ctx context.Context, conn *mqtt.Subscriber, b, next *i
 		outcomes, err := v.receive(commitCtx, b.inputs)
 		if err == nil {
 			v.health.committed(nil)
-			for _, o := range outcomes {
-				v.messages.WithLabelValues(string(o)).Inc()
-			}
+			v.count(b.inputs, outcomes)
 			if v.forDevices {
 				return nil
 			}
@@ -241,6 +240,18 @@ func (v *Receiver) commit(ctx context.Context, conn *mqtt.Subscriber, b, next *i
 		}
 		if err := v.awaitRetry(ctx, conn, next, storeBackoff.Limit(failures)); err != nil {
 			return err
+		}
+	}
+}
+
+// count counts the outcomes of a commit. The monitor stores the counts of the messages that needed none.
+func (v *Receiver) count(inputs []ingress.Inbound, outcomes []record.Outcome) {
+	for i, o := range outcomes {
+		if v.messages.WithLabelValues(string(o)).Inc(); o != record.Unawaited {
+			continue
+		}
+		for _, key := range inputs[i].Match.Keys {
+			v.monitor.Discard(key, inputs[i].Topic)
 		}
 	}
 }
@@ -298,7 +309,7 @@ func (v *Receiver) dropUnmatched(m mqtt.Message) {
 		return
 	}
 	v.unmatched.Inc()
-	v.monitor.Discard(setup.Rule{Kind: setup.Unmatched}, m.Topic)
+	v.monitor.Discard(setup.Rule{Kind: setup.Unmatched}.Key(), m.Topic)
 
 	topic := m.Topic
 	switch filter := v.ingress.DottedFilter(topic); {

@@ -47,6 +47,7 @@ type session struct {
 	windowFreed   retry.Wake
 	outOfBand     channelLock     // held while sending outside the window
 	lastPublished map[int64]int64 // per branch, the last LSN passed to the client; owned by publishLoop
+	receiverLate  bool            // see awaitReceiver; likewise
 	acked         atomic.Bool     // at least one acknowledgement was committed
 	handledOwn    atomic.Bool     // a record that is not the Device's was acknowledged or skipped
 	unacked       map[int64]int64 // per branch, the highest LSN published but not acknowledged when the session ended

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"postrider/internal/retry"
 
@@ -51,6 +52,8 @@ type Message struct {
 	// Acknowledge messages in arrival order, after committing them. Also call Ack for a message at QoS 0: reading pauses
 	// while 8 MiB of messages are unacknowledged.
 	Ack func()
+
+	Arrived time.Time // when it was read from the connection
 }
 
 // Truncated reports whether the payload was larger than MaxPayload, so that Payload holds only its first 64 KiB.
@@ -220,6 +223,7 @@ func (s *Subscriber) deliver(session *session, m Message) {
 	if n := s.unacked.Load(); n > 0 && n+size > maxUnackedBytes {
 		return // the connection ended during awaitConsumer
 	}
+	m.Arrived = time.Now()
 	var acked atomic.Bool
 	m.Ack = func() {
 		if acked.CompareAndSwap(false, true) {

@@ -41,7 +41,7 @@ func (r *setupReader) addRules(ctx context.Context) error {
 	rules := r.relay.Report.Rules
 	for _, rule := range rules {
 		if c := counts[rule.Key()]; rule.Kind != setup.Unmatched || c.Messages > 0 {
-			r.addRule(rule, c)
+			r.addRule(rule, c, counts[setup.SkippedKey(rule.Key())].Messages)
 		}
 	}
 
@@ -57,11 +57,14 @@ func (r *setupReader) addRules(ctx context.Context) error {
 	return nil
 }
 
-func (r *setupReader) addRule(rule setup.Rule, c setup.Count) {
+func (r *setupReader) addRule(rule setup.Rule, c setup.Count, skipped int64) {
 	shown := SetupRule{
 		Kind: rule.Kind, Filter: rule.Filter, Agent: rule.Agent, Run: rule.Run, App: rule.App, State: "matched",
 		Messages: c.Messages, Duplicates: c.Duplicates, DeadLetters: c.Dead,
 		LastTopic: c.LastTopic, LastTime: Time(c.LastUS), CountedSince: Time(c.SinceUS), Notes: r.notesOn(rule, c),
+	}
+	if skipped > 0 {
+		shown.Notes = append(shown.Notes, counted(skipped, "start was", "starts were")+" skipped for an unfinished run")
 	}
 
 	var refused string

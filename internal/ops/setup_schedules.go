@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/schedule"
 	"postrider/internal/setup"
 	"postrider/internal/sqlite"
@@ -35,19 +36,28 @@ type schedulePosition struct {
 	lastUS           int64
 	ticked           bool
 	runAgent, status string
+	blocker          string // the unfinished run for which the last tick was skipped
 }
 
 func (r *setupReader) addSchedules(ctx context.Context) error {
 	var stored []setup.Schedule
 	err := sqlite.EachRow(ctx, r.store, "list schedules", `SELECT
-			s.spec, s.agent, s.run_name, s.last_us, s.input IS NOT NULL, COALESCE(r.agent, s.agent), COALESCE(r.status, '')
+			s.spec, s.agent, s.run_name, s.last_us, s.input IS NOT NULL, COALESCE(r.agent, s.agent), COALESCE(r.status, ''),
+			COALESCE((
+				SELECT p.name
+				FROM inbox i
+				JOIN run p ON p.id = i.run
+				WHERE i.id = s.input AND s.run_name = '`+ingress.ModeStart+`' AND p.status NOT IN ('done', 'failed')
+					AND NOT instr(i.input_id, s.last_us / 1000)
+			), '')
 		FROM schedule s
 		LEFT JOIN run r ON r.tenant = ? AND r.name = s.run_name AND s.agent IN (SELECT name FROM agent WHERE hosted = 1)
 		WHERE s.run_name > ''
 		ORDER BY s.run_name, s.agent, s.spec`,
 		[]any{record.DefaultTenant}, func(rows *sql.Rows) error {
 			var p schedulePosition
-			if err := rows.Scan(&p.Spec, &p.Agent, &p.Run, &p.lastUS, &p.ticked, &p.runAgent, &p.status); err != nil {
+			err := rows.Scan(&p.Spec, &p.Agent, &p.Run, &p.lastUS, &p.ticked, &p.runAgent, &p.status, &p.blocker)
+			if err != nil {
 				return err
 			}
 			stored = append(stored, p.Schedule)
@@ -89,6 +99,8 @@ func (r *setupReader) addSchedule(p *schedulePosition) {
 			shown.Cause = "the run belongs to agent " + p.runAgent
 		case p.status == "done", p.status == "failed", p.status == "paused":
 			shown.Cause = "the run is " + p.status
+		case p.blocker != "":
+			shown.Cause = "its ticks are skipped until run " + p.blocker + " ends"
 		case late:
 			shown.Cause = "the last tick is still pending, or the node refuses inputs"
 		}
@@ -97,7 +109,7 @@ func (r *setupReader) addSchedule(p *schedulePosition) {
 	if shown.Cause != "" {
 		shown.State = "waiting"
 		r.warn("The schedule %s of run %s is waiting: %s.", p.Spec,
-			cmp.Or(r.node.Report.OriginalNames[p.Run], p.Run), shown.Cause)
+			cmp.Or(r.node.Report.OriginalNames[p.Run], p.blocker, p.Run), shown.Cause)
 	}
 	r.Schedules = append(r.Schedules, shown)
 }

@@ -21,6 +21,12 @@ const (
 // Waiting is the outcome of a command that is stored but waits for a predecessor. It gets no receipt yet.
 const Waiting Outcome = "waiting"
 
+// The outcomes of a device's message for a workflow that is not stored.
+const (
+	Skipped   Outcome = "skipped"   // it starts no run, because the previous one is unfinished
+	Unawaited Outcome = "unawaited" // no run waits for it
+)
+
 // Receipt reports the outcomes of commands to the node that sent them.
 type Receipt struct {
 	From string `json:"from"` // the receiving node

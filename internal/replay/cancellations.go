@@ -85,7 +85,8 @@ func (o *openEffects) extend(spans map[string]span, id string, more span, s *ste
 
 func (s *step) readCancelled(ctx context.Context, tx *sqlite.Snapshot, r *run) (err error) {
 	n := s.request.Number
-	s.cancelled, err = sqlite.Column[string](ctx, tx, "list cancelled commands", `SELECT DISTINCT command_id
+	s.cancelled, err = sqlite.Column[string](ctx, tx, "list cancelled commands", `SELECT DISTINCT
+			iif(command_id < ' ', attributes ->> '$.from.id', command_id) -- the wait for a topic has its key there
 		FROM inbox
 		WHERE cancelled_branch = ? AND cancelled_step = ? AND command_id IS NOT NULL`,
 		r.branchOf(n).id, n)

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"fmt"
 	"slices"
+	"strings"
 
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
@@ -25,6 +26,11 @@ type Count struct {
 // Counts holds counts by Rule.Key.
 type Counts map[string]Count
 
+const skippedPrefix = "skipped "
+
+// SkippedKey names the count of the starts that a rule has skipped.
+func SkippedKey(key string) string { return skippedPrefix + key }
+
 // Add counts one message.
 func (all Counts) Add(key, topic string, outcome record.Outcome, atUS int64) {
 	c := all[key]
@@ -34,6 +40,8 @@ func (all Counts) Add(key, topic string, outcome record.Outcome, atUS int64) {
 		c.Duplicates++
 	case record.DeadInput, record.Conflict:
 		c.Dead++
+	case record.Skipped:
+		all.Add(SkippedKey(key), topic, "", atUS)
 	default:
 	}
 	all[key] = c
@@ -94,7 +102,7 @@ func register(ctx context.Context, tx *sqlite.Tx, rules []Rule) error {
 	}
 
 	for key := range stored {
-		if slices.Contains(keys, key) {
+		if slices.Contains(keys, strings.TrimPrefix(key, skippedPrefix)) {
 			continue
 		}
 		if _, _, err := tx.Exec(ctx, "DELETE FROM rule_count WHERE rule = ?", key); err != nil {

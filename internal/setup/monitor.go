@@ -164,8 +164,8 @@ func (m *Monitor) forget(stored Counts) {
 	}
 }
 
-// Discard counts a message that becomes no input.
-func (m *Monitor) Discard(rule Rule, topic string) {
+// Discard counts a message that becomes no input, under a Rule.Key.
+func (m *Monitor) Discard(key, topic string) {
 	if m == nil {
 		return
 	}
@@ -173,7 +173,6 @@ func (m *Monitor) Discard(rule Rule, topic string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
-	key := rule.Key()
 	if !m.seen[key] {
 		m.seen[key], m.urgent = true, true
 	}

@@ -40,6 +40,8 @@ type Arrival struct {
 	Routed   bool  // a step's command that may have to go to another node
 	waiting  bool  // a received command that waits for a predecessor
 	rearmed  bool  // a timer that takes over its ID; see rearm.go
+
+	awaitsTopic bool // see topic_wait.go
 }
 
 // due returns max(arrival, due) in steady time.

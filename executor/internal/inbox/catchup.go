@@ -34,6 +34,7 @@ const (
 )
 
 // CatchUp makes the timers from before the node's start wait for the messages that the brokers have queued meanwhile.
+// A workflow that listens takes no step at all until then, or an old message could satisfy its new wait.
 // It is safe for concurrent use. A nil CatchUp holds nothing.
 type CatchUp struct {
 	store     *sqlite.Store
@@ -43,6 +44,7 @@ type CatchUp struct {
 	lastInput int64             // the highest inbox.id at the start
 	fed       map[string]uint32 // the feeds of the agents that have rules
 	ruleFeeds uint32            // the union of those
+	listening map[string]uint32 // the feeds of the workflows that may wait for a topic
 
 	awaited atomic.Uint32 // the feeds that have not caught up; see release
 	mu      sync.Mutex
@@ -54,18 +56,19 @@ func NewCatchUp(
 	ctx context.Context, store *sqlite.Store, node string, relay func(context.Context) (setup.Relay, error),
 ) (*CatchUp, error) {
 	c := &CatchUp{
-		store:    store,
-		relay:    relay,
-		node:     node,
-		deadline: time.Now().Add(catchUpTimeout),
-		fed:      map[string]uint32{},
-		held:     map[int64]uint32{},
+		store:     store,
+		relay:     relay,
+		node:      node,
+		deadline:  time.Now().Add(catchUpTimeout),
+		fed:       map[string]uint32{},
+		listening: map[string]uint32{},
+		held:      map[int64]uint32{},
 	}
 	report, err := relay(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if c.lastInput, err = c.newestInput(ctx); err != nil || c.lastInput == 0 {
+	if c.lastInput, err = c.newestInput(ctx); err != nil {
 		return c, err
 	}
 
@@ -76,7 +79,13 @@ func NewCatchUp(
 		case setup.Subscribe:
 			c.fed[r.Agent] |= feedOf(report.Brokers[len(report.Brokers)-1])
 		}
+		if r.Run == ingress.ModeListen {
+			c.listening[r.Agent] = feedOf(report.Brokers[len(report.Brokers)-1])
+		}
 		c.ruleFeeds |= c.fed[r.Agent]
+	}
+	if c.lastInput == 0 && len(c.listening) == 0 {
+		return c, nil
 	}
 
 	c.awaited.Store(brokersBehind(report))
@@ -219,13 +228,20 @@ func (c *CatchUp) Forwards(agent string) bool {
 }
 
 // Hold returns the longest time for which the input that a run is about to claim must wait, or 0.
-func (c *CatchUp) Hold(ctx context.Context, tx *sqlite.Tx, run, row int64) (time.Duration, error) {
-	if c == nil || row > c.lastInput || c.awaited.Load() == 0 {
+func (c *CatchUp) Hold(ctx context.Context, tx *sqlite.Tx, agent string, run, row int64) (time.Duration, error) {
+	if c == nil || c.awaited.Load() == 0 {
 		return 0, nil
 	}
-	feeds, err := c.feedsOfTimer(ctx, tx, run, row)
-	if err != nil {
-		return 0, fmt.Errorf("check whether input %d waits for queued messages: %w", row, err)
+
+	feeds := c.listening[agent]
+	if row <= c.lastInput {
+		more, err := c.feedsOfTimer(ctx, tx, run, row)
+		if err != nil {
+			return 0, fmt.Errorf("check whether input %d waits for queued messages: %w", row, err)
+		}
+		feeds |= more
+	} else if feeds == 0 {
+		return 0, nil
 	}
 
 	c.mu.Lock()

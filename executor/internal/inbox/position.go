@@ -44,7 +44,7 @@ const (
 func (a *Arrival) position(ctx context.Context, tx *sqlite.Tx, run int64) (dueUS int64, received any, err error) {
 	dueUS = a.due(tx)
 	switch {
-	case a.In > 0:
+	case a.In > 0, a.awaitsTopic:
 		return dueUS, tx.SteadyUS, nil
 	case run == 0 || a.AtUS != 0:
 		return dueUS, nil, nil

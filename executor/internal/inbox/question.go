@@ -181,16 +181,16 @@ func RunAborted(ctx context.Context, tx *sqlite.Tx, run int64) error {
 	return q.fail(ctx, tx, why)
 }
 
-// settleQueue answers the pending questions of an ended run, and drops its pending answers. Unless all is set, it leaves
-// the questions that wait for an operator.
+// settleQueue answers the pending questions of an ended run, and drops its pending answers and awaited messages.
+// Unless all is set, it leaves the questions that wait for an operator.
 func settleQueue(ctx context.Context, tx *sqlite.Tx, run int64, why string, all bool) error {
 	type input struct {
 		Arrival
 		row int64
 	}
-	queue, err := sqlite.All(ctx, tx, "list pending questions and answers", `SELECT id, type, attributes
+	queue, err := sqlite.All(ctx, tx, "list pending questions and answers", `SELECT id, type, COALESCE(attributes, '')
 		FROM inbox i INDEXED BY inbox_pending
-		WHERE run = ? AND `+PendingSQL+` AND `+questionSQL,
+		WHERE run = ? AND `+PendingSQL+` AND (`+questionSQL+` OR type = '`+ingress.TypeAwaited+`')`,
 		[]any{run}, func(in *input) []any { return []any{&in.row, &in.Type, &in.Attributes} })
 	if err != nil {
 		return err
@@ -200,7 +200,7 @@ func settleQueue(ctx context.Context, tx *sqlite.Tx, run int64, why string, all 
 		q, err := readQuestion(ctx, tx, in.row)
 		switch {
 		case err != nil:
-		case in.isAnswer():
+		case in.isAnswer(), in.Type == ingress.TypeAwaited && q == nil:
 			err = discard(ctx, tx, run, in.row, unneededAnswer)
 		case q != nil && (all || !q.waitsForOperator()):
 			if err = discard(ctx, tx, run, in.row, why+answeredNote); err == nil {

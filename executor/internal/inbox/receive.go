@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/oklog/ulid/v2"
@@ -24,6 +25,9 @@ import (
 func Receive(
 	ctx context.Context, store *sqlite.Store, write WriteFunc, rules *SkipRules, in []ingress.Inbound,
 ) ([]record.Outcome, error) {
+	if noneAwaited(ctx, store, in) {
+		return slices.Repeat([]record.Outcome{record.Unawaited}, len(in)), nil
+	}
 	if _, err := Intake(ctx, store, ""); err != nil {
 		return nil, err
 	}
@@ -66,6 +70,9 @@ func receiveAll(ctx context.Context, write WriteFunc, in []ingress.Inbound, out 
 			if out[i], err = receiveInOrder(ctx, tx, &in[i]); err != nil {
 				return err
 			}
+			if out[i] == record.Unawaited { // the relay counts it, because it may have no commit
+				continue
+			}
 			for _, key := range in[i].Match.Keys {
 				counts.Add(key, in[i].Match.Topic, out[i], tx.WallUS)
 			}
@@ -90,6 +97,9 @@ func receiveAll(ctx context.Context, write WriteFunc, in []ingress.Inbound, out 
 
 func receiveOne(ctx context.Context, tx *sqlite.Tx, in *ingress.Inbound) (record.Outcome, error) {
 	a := arrivalOf(in)
+	if in.Mode == ingress.ModeListen {
+		return receiveAwaited(ctx, tx, a, in)
+	}
 	if in.LSN != 0 {
 		if fresh, err := recordLSN(ctx, tx, in.FromNode, in.From, in.LSN); err != nil || !fresh {
 			return record.Duplicate, err
@@ -109,6 +119,9 @@ func receiveOne(ctx context.Context, tx *sqlite.Tx, in *ingress.Inbound) (record
 	}
 
 	a.complete(tx, in)
+	if in.Mode != "" {
+		return receiveStart(ctx, tx, a, in)
+	}
 	if in.Stale != "" {
 		if fresh, _ := isNew(ctx, tx, a); fresh { // accept reports a repeat or an error
 			return record.DeadInput, InsertDeadLetter(ctx, tx, a, in.Stale)

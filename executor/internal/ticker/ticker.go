@@ -19,6 +19,7 @@ import (
 
 	"postrider/executor/internal/inbox"
 	"postrider/internal/record"
+	"postrider/internal/record/ingress"
 	"postrider/internal/retry"
 	"postrider/internal/schedule"
 	"postrider/internal/sqlite"
@@ -27,7 +28,7 @@ import (
 // Schedule sends an input to a run of the default tenant at each tick.
 type Schedule struct {
 	Spec       schedule.Spec
-	Agent, Run string
+	Agent, Run string // with ingress.ModeStart or ModeOverlap for Run, each tick starts a run
 
 	OriginalName string // optional: the text from which Run was derived
 }
@@ -142,7 +143,7 @@ func (t *Ticker) fire(ctx context.Context, p *position, now clocks) (stored bool
 	if p.counting {
 		return false, nil
 	}
-	if ok, err := t.mayFire(ctx, p); !ok {
+	if ok, err := t.mayFire(ctx, p, now); !ok {
 		return false, err
 	}
 
@@ -151,7 +152,7 @@ func (t *Ticker) fire(ctx context.Context, p *position, now clocks) (stored bool
 		if tx.Downtime().Revisions() != t.basis.revisions {
 			return errRevised
 		}
-		if row, err = inbox.AcceptOnce(ctx, tx, p.input(now, t.basis.revisions)); err != nil {
+		if row, err = p.accept(ctx, tx, p.input(now, t.basis.revisions)); err != nil {
 			return err
 		}
 		return p.save(ctx, tx, p.latest, row)
@@ -181,7 +182,7 @@ type refusalError string
 func (r refusalError) Error() string { return string(r) }
 
 // mayFire reports whether the schedule's run and the node accept a tick, and the previous tick is no longer pending.
-func (t *Ticker) mayFire(ctx context.Context, p *position) (bool, error) {
+func (t *Ticker) mayFire(ctx context.Context, p *position, now clocks) (bool, error) {
 	var busy bool
 	var agent, status string
 	err := t.store.Get(ctx, `SELECT
@@ -193,6 +194,10 @@ func (t *Ticker) mayFire(ctx context.Context, p *position) (bool, error) {
 			ON r.tenant = ? AND r.name = s.run_name AND s.agent IN (SELECT name FROM agent WHERE hosted = 1)
 		WHERE s.run_name = ? AND s.agent = ? AND s.spec = ?`,
 		[]any{record.DefaultTenant, p.Run, p.Agent, p.Spec.String()}, &busy, &agent, &status)
+	if err == nil && ingress.IsMode(p.Run) {
+		busy, err = t.followsLateStart(ctx, p, now)
+	}
+
 	switch {
 	case err != nil:
 		return false, fmt.Errorf("read schedule %q: %w", p.Spec, err)

@@ -145,6 +145,7 @@ func parseDeclaration(meta json.RawMessage, tools []json.RawMessage) (*Declarati
 	var declared struct {
 		Layout
 		Subscriptions   []subscription
+		Schedules       []struct{ Spec, Agent, Run, Mode string }
 		Files, Warnings []string
 	}
 	if err := json.Unmarshal(meta, &declared); err != nil {
@@ -152,7 +153,15 @@ func parseDeclaration(meta json.RawMessage, tools []json.RawMessage) (*Declarati
 	}
 
 	d := &Declaration{Layout: declared.Layout, Files: declared.Files, Warnings: distinct(declared.Warnings)}
+	for _, s := range declared.Schedules {
+		run, err := runOrMode(s.Run, s.Mode, "start", "overlap")
+		if err != nil {
+			return nil, fmt.Errorf("schedule %.80q: %w", s.Spec, err)
+		}
+		d.Schedules = append(d.Schedules, Schedule{s.Spec, s.Agent, run})
+	}
 	d.Schedules = distinct(d.Schedules)
+
 	for i, c := range d.Connects {
 		d.Connects[i].Run = cmp.Or(c.Run, c.Agent)
 	}
@@ -193,6 +202,7 @@ func (l *Layout) checkSchedules() error {
 		case err != nil:
 		case !l.HasAgent(s.Agent):
 			err = fmt.Errorf("the app has no agent %.80q", s.Agent)
+		case ingress.IsMode(s.Run):
 		case runErr != nil:
 			err = fmt.Errorf("run %w", runErr)
 		case strings.ContainsAny(s.Run, "{}"):

@@ -1,8 +1,10 @@
 package app
 
 import (
+	"cmp"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -18,7 +20,7 @@ type Skip struct {
 
 // subscription is a declared rule with its options. Several entries may have the same rule.
 type subscription struct {
-	Filter, Agent, Run string
+	Filter, Agent, Run, Mode string
 
 	Retained *bool
 	MaxAgeMS *int64 `json:"max_age_ms"`
@@ -41,8 +43,9 @@ func (l *Layout) setSubscriptions(entries []subscription) error {
 }
 
 func (l *Layout) addSubscription(s subscription) error {
-	r := ingress.Rule{Filter: s.Filter, Agent: s.Agent, Run: s.Run}
-	if err := r.Check(); err != nil {
+	run, err := runOrMode(s.Run, s.Mode, "start", "overlap", "listen")
+	r := ingress.Rule{Filter: s.Filter, Agent: s.Agent, Run: run}
+	if err := cmp.Or(err, r.Check()); err != nil {
 		return err
 	}
 	if !l.HasAgent(r.Agent) {
@@ -50,9 +53,12 @@ func (l *Layout) addSubscription(s subscription) error {
 	}
 	l.Subscriptions = append(l.Subscriptions, r)
 
-	if s.Retained == nil {
+	switch {
+	case s.Mode != "":
+		l.Retained[r] = ingress.RetainedNever
+	case s.Retained == nil:
 		l.Retained[r] |= ingress.RetainedOnce
-	} else {
+	default:
 		l.Retained[r] |= ingress.RetainedIf(*s.Retained)
 	}
 
@@ -69,12 +75,25 @@ func (l *Layout) addSubscription(s subscription) error {
 	return nil
 }
 
+// runOrMode returns the run of an entry, or the text that stands for its mode; see ingress.IsMode.
+func runOrMode(run, mode string, modes ...string) (string, error) {
+	switch {
+	case mode == "" && ingress.IsMode(run):
+		return "", fmt.Errorf("the run %s is reserved", run)
+	case mode == "":
+		return run, nil
+	case run != "" || !slices.Contains(modes, mode):
+		return "", fmt.Errorf("the mode %.40q must be one of %s, and excludes a run", mode, strings.Join(modes, ", "))
+	}
+	return "{" + mode + "}", nil
+}
+
 // subscriptionItems describes the rules and their options for Changes.
 func (l Layout) subscriptionItems() (items []string) {
 	for _, r := range l.Subscriptions {
 		rule := r.Filter + "=" + strings.TrimSuffix(r.Agent+"/"+r.Run, "/")
 		items = append(items, "subscription "+rule)
-		if choice := l.Retained[r]; choice > ingress.RetainedOnce {
+		if choice := l.Retained[r]; choice > ingress.RetainedOnce && !ingress.IsMode(r.Run) {
 			items = append(items, fmt.Sprintf("retained (%s) for %s", choice, rule))
 		}
 	}

@@ -12,7 +12,7 @@ import (
 
 // features lists the additions to the reply that this node accepts. An older node rejects them as unknown, so an agent
 // that must work on both needs the list.
-const features = `["cancel_calls","cancellable","detail","parallel","pause","reply_to","types","unattended","withdraw"]`
+const features = `["cancel_calls","cancellable","detail","parallel","pause","reply_to","topics","types","unattended","withdraw"]`
 
 // appendFrame appends the request for one step as a single line. It builds the JSON by hand around the state and the
 // data, because json.Marshal would change their bytes: it rewrites escapes, and would rewrite numbers if they were ever
@@ -68,7 +68,7 @@ func appendInput(b []byte, in *agent.Input, payloads bool) []byte {
 	b = appendTime(append(b, `,"at":`...), in.At)
 	b = appendString(append(b, `,"source":`...), in.Source)
 
-	if payloads && in.Type == ingress.TypeRaw {
+	if payloads && ingress.IsPlain(in.Type, in.Source) {
 		b = rawjson.AppendOptional(b, `,"payload":`, string(ingress.JSONPayload(in.Data)))
 	}
 	if in.Form {

@@ -26,6 +26,7 @@ type Inbound struct {
 	Data          []byte // the original JSON bytes; if Fault is set, the MQTT payload
 	Attributes    string // the stored form of type Attributes
 	Topic         string // set only if a Rule matched it; unlike Source, the sender's payload cannot change it
+	Mode          string // of that Rule, if it has one; Run then applies only to a dead letter
 
 	Correlation, Causation, Trace string
 	Hops                          int64 // number of hand-overs so far
@@ -46,6 +47,9 @@ type Inbound struct {
 	CatchingUp bool          // the receiver has not yet reached the end of the broker's queue since it started
 	Gap        time.Duration // the gap in reception during which the broker may have queued the message; 0: it is live
 	State      bool          // its rule asks for the retained value, so Gap does not make it stale
+
+	Arrived   time.Time // when the receiver read the message from its connection
+	ArrivedUS int64     // likewise in steady time; 0: now
 
 	Match Match
 }
@@ -137,6 +141,10 @@ func (m *inboundMessage) oversized(to Inbound) Inbound {
 }
 
 func (m *inboundMessage) ruleInput(r Rule) Inbound {
+	if IsMode(r.Run) {
+		return m.workflowInput(r)
+	}
+
 	to := Inbound{Tenant: record.DefaultTenant, Agent: r.Agent, Topic: m.topic}
 	if r.Run != "" {
 		run, err := expandTemplate(r.Run, strings.Split(m.topic, "/"), true)

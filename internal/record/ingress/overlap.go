@@ -145,6 +145,9 @@ func CoversFilter(filters []string, filter string) bool {
 // shareInput reports whether two rules that match topic have the same agent and run for it, and one of them is merged.
 func (in *Ingress) shareInput(a, b Rule, topic string) bool {
 	runOf := func(r Rule) string {
+		if IsMode(r.Run) {
+			return "\x00" + r.Run // no topic has a NUL
+		}
 		run, _ := expandTemplate(r.Run, strings.Split(topic, "/"), true) // Check has validated the template
 		return run
 	}

@@ -96,8 +96,8 @@ func (in *Ingress) HasStates() (has bool) {
 // takes reports whether a rule that matches a message gets it. withheld is set if the rule has a handler that must not
 // get the message, and that cannot tell so from its own declaration.
 func (in *Ingress) takes(r Rule, m *inboundMessage) (takes, withheld bool) {
-	if !m.retained {
-		return true, false
+	if !m.retained || IsMode(r.Run) {
+		return !m.retained, false
 	}
 
 	declared, others := in.choice(r, m.topic)

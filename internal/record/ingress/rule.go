@@ -13,7 +13,7 @@ type Rule struct {
 	Filter string // MQTT topic filter
 	Agent  string
 	// Run is the text for record.RunName. {n} is level n of the topic, counted from 0, and {n...} the levels from n on.
-	// If Run is empty, see Ingress.
+	// If Run is empty, see Ingress. An app may also give a mode, such as ModeStart.
 	Run string
 }
 
@@ -25,7 +25,7 @@ func (r *Rule) Check() error {
 	if err := record.CheckName(r.Agent); err != nil {
 		return fmt.Errorf("agent %w", err)
 	}
-	if r.Run == "" {
+	if r.Run == "" || IsMode(r.Run) {
 		return nil
 	}
 
@@ -61,6 +61,9 @@ func ParseRule(s string) (Rule, error) {
 	r.Agent, r.Run, hasRun = strings.Cut(s[i+1:], "/")
 	if hasRun && r.Run == "" {
 		return Rule{}, fmt.Errorf("%.80q has no run after the slash", s)
+	}
+	if IsMode(r.Run) {
+		return Rule{}, fmt.Errorf("%.80q: only the workflow of an app can declare %s", s, r.Run)
 	}
 
 	if err := r.Check(); err != nil && strings.Contains(r.Filter, "=") {

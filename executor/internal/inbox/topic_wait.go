@@ -1,0 +1,124 @@
+package inbox
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"postrider/internal/record"
+	"postrider/internal/record/ingress"
+	"postrider/internal/sqlite"
+)
+
+// A run waits for a topic while it has a pending timer with that topic. So the wait commits with the command that a device
+// will answer, and it follows rewinds, restores and cancellations by the rules for timers.
+//
+// Such a timer has its waitKey in the column command_id, whose index then finds the waits of a topic. A cancellation finds
+// the timer through table seen.
+
+// waitKey returns a text that no command ID equals, because it starts with a control character. The keys of an agent's
+// filters with wildcards share a prefix.
+func waitKey(agent, filter string) string {
+	if strings.ContainsAny(filter, "+#") {
+		return wildcardKeys(agent) + filter
+	}
+	return "\n" + agent + "=" + filter
+}
+
+func wildcardKeys(agent string) string { return "\n" + agent + "*" }
+
+// AwaitTopic makes a timer, which a run sets for itself, the wait for a topic filter.
+func (a *Arrival) AwaitTopic(filter string) {
+	a.CommandID, a.awaitsTopic = waitKey(a.Agent, filter), true
+}
+
+// topicWait is a pending timer with a topic.
+type topicWait struct {
+	row, run          int64
+	tenant, name, key string
+	data              []byte
+}
+
+// findWaits returns the waits that a message satisfies, by run and in the order of their creation. An overdue timer counts
+// only for a message that may pass it.
+func findWaits(ctx context.Context, from sqlite.Querier, in *ingress.Inbound, steadyUS int64) ([]topicWait, error) {
+	const waits = `SELECT i.id, r.id, r.tenant, r.name, i.command_id, i.data
+		FROM inbox i INDEXED BY inbox_command
+		CROSS JOIN run r ON r.id = i.run
+		WHERE ` + PendingSQL + ` AND i.received_us <= ?3 AND (i.due_us > ?4 OR ?5) AND r.status NOT IN ('done', 'failed')`
+
+	wildcards := wildcardKeys(in.Agent)
+	found, err := sqlite.All(ctx, from, "find the waits for a topic",
+		waits+" AND i.command_id = ?1 UNION ALL "+waits+" AND i.command_id > ?2 AND i.command_id < ?2 || char(0x10FFFF)",
+		[]any{waitKey(in.Agent, in.Topic), wildcards, cmp.Or(in.ArrivedUS, math.MaxInt64), steadyUS, in.CatchingUp},
+		func(w *topicWait) []any { return []any{&w.row, &w.run, &w.tenant, &w.name, &w.key, &w.data} })
+
+	found = slices.DeleteFunc(found, func(w topicWait) bool { return !record.FilterMatches(w.key[len(wildcards):], in.Topic) })
+	slices.SortFunc(found, func(a, b topicWait) int { return cmp.Or(cmp.Compare(a.run, b.run), cmp.Compare(a.row, b.row)) })
+	return found, err
+}
+
+// noneAwaited reports whether all messages are only for waits, and no run has one. They then need no commit. A wait that this
+// read cannot see yet has not sent its command either.
+func noneAwaited(ctx context.Context, store *sqlite.Store, in []ingress.Inbound) bool {
+	if slices.ContainsFunc(in, func(m ingress.Inbound) bool { return m.Mode != ingress.ModeListen }) {
+		return false
+	}
+	return len(in) > 0 && !slices.ContainsFunc(in, func(m ingress.Inbound) bool {
+		waits, err := findWaits(ctx, store, &m, store.SteadyUS())
+		return err != nil || len(waits) > 0 // the write reports the error
+	})
+}
+
+// receiveAwaited gives a message to each run that waits for it. The input names the waits, because the run may create
+// another before it consumes the input.
+func receiveAwaited(ctx context.Context, tx *sqlite.Tx, a Arrival, in *ingress.Inbound) (record.Outcome, error) {
+	waits, err := findWaits(ctx, tx, in, tx.SteadyUS)
+	if err != nil || len(waits) == 0 {
+		return record.Unawaited, err
+	}
+	if fault := faultOf(in); fault != "" {
+		_, err := Insert(ctx, tx, 0, a, fault)
+		return record.DeadInput, err
+	}
+
+	a.complete(tx, in)
+	a.Topic = "" // the wait has its own timeout, so no rule skips the input
+
+	outcome := record.Duplicate
+	var names [][]byte
+	for i, w := range waits {
+		if names = append(names, w.data); i+1 < len(waits) && waits[i+1].run == w.run {
+			continue
+		}
+
+		a.Tenant, a.Run = w.tenant, w.name
+		a.Data = fmt.Appendf(nil, `%s,"waits":[%s]}`, in.Data[:len(in.Data)-1], bytes.Join(names, []byte(",")))
+		row, err := AcceptOnce(ctx, tx, a)
+		if err != nil {
+			return "", err
+		}
+		if names = nil; row != 0 {
+			outcome = record.Stored
+		}
+	}
+	return outcome, nil
+}
+
+// CancelWaits is CancelCommands for the timers with a topic, by their input IDs.
+func CancelWaits(ctx context.Context, tx *sqlite.Tx, tenant, run string, branch, step int64, inputIDs []string) error {
+	for _, id := range inputIDs {
+		_, err := cancelInputs(ctx, tx, "cancel wait "+id, `UPDATE inbox AS i SET cancelled_branch = ?, cancelled_step = ?
+			WHERE id = (SELECT input FROM seen WHERE tenant = ? AND run_name = ? AND input_id = ?)
+				AND command_id < ' ' AND `+PendingSQL,
+			branch, step, tenant, run, id)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
