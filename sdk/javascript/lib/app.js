@@ -25,6 +25,11 @@ import { WorkflowAgent } from "./workflowagent.js";
  * @typedef {object} WorkflowOptions
  * @property {boolean} [unattended] No failure waits for a person. A call whose outcome is unknown throws Uncertain.
  *   After a bug or a mismatch, the run performs its undo list and fails.
+ * @property {string | readonly string[]} [schedule] Each tick starts a new run, whose data is the tick.
+ * @property {string | readonly string[]} [topic] Each message on these MQTT filters starts a new run with its payload.
+ * @property {boolean} [overlap] Starts a run even while the previous one of that schedule or topic is unfinished.
+ * @property {import("./time.js").Duration} [maxAge] A message that has waited for longer starts no run.
+ * @property {string | readonly string[]} [listen] The MQTT filters within which ctx.message can wait.
  */
 
 /** The agents, workflows and tools of a program. */
@@ -144,11 +149,12 @@ export class App {
     if (validators.length + others.length > 0 || typeof options !== "object") {
       throw new TypeError(`the workflow ${name} takes options and a Standard Schema validator, and then its function`);
     }
-    const { unattended } = checkOptions(`the workflow ${name}`, options, ["unattended"]);
+    const known = ["unattended", "schedule", "topic", "listen", "overlap", "maxAge"];
+    const { unattended } = checkOptions(`the workflow ${name}`, options, known);
     if (unattended !== undefined && typeof unattended !== "boolean") {
       throw new TypeError("the option unattended must be true or false");
     }
-    this.#program.add(new WorkflowAgent(name, validator, fn, this.#program.tools, unattended));
+    this.#program.add(new WorkflowAgent(name, validator, fn, this.#program.tools, options));
     this.#program.ignored.declaration(`the workflow ${name}`, fn, 0);
   }
 

@@ -4,6 +4,7 @@ import { Branches } from "./branches.js";
 import { CHILDREN, Children } from "./children.js";
 import { Combinators } from "./combinators.js";
 import { decodeEntry } from "./defaults.js";
+import { readPayload } from "./devices.js";
 import { ASK_PREFIX } from "./effects.js";
 import { TIMER, cancellationText } from "./entries.js";
 import { Cancelled, Failure, Misled, Stuck, Timeout, Uncertain, log } from "./errors.js";
@@ -12,6 +13,7 @@ import { Fingerprints } from "./fingerprints.js";
 import { DOOMED, Gathers, INTERRUPTED } from "./gathers.js";
 import { Inputs } from "./inputs.js";
 import { withoutEmpty } from "./json.js";
+import { deliver } from "./messages.js";
 import { notesIn } from "./notes.js";
 import { Races } from "./races.js";
 import { Operation } from "./scheduler.js";
@@ -33,15 +35,16 @@ const PERFORMED = /^(the tool ran|the call was performed), but /;
 
 /**
  * @typedef {object} Wait
- * @property {"call" | "run" | "ask" | "sleep" | "receive" | "select" | "resume" | "turn"} kind
+ * @property {"call" | "run" | "ask" | "sleep" | "receive" | "select" | "message" | "resume" | "turn"} kind
  * @property {string} name
  * @property {import("./validate.js").Validator} [validator] Of the result.
  * @property {boolean} [compensation]
- * @property {(value: any) => unknown} [match] Of a receive.
+ * @property {(value: any) => unknown} [match] Of a receive or a message.
+ * @property {boolean} [withTopic] Of a message.
  * @property {import("./tool.js").AnyFunction} [fn] Of a run.
  * @property {unknown[]} [args] Of a run.
  * @property {Fields} [call] Of a call: its tool and arguments.
- * @property {Stuck} [stranded] Of a call: why the tool could not perform it any more.
+ * @property {Stuck} [stranded] Why the tool could not perform a call any more, or no message could arrive.
  * @property {Fields} [child] Of an ask: the agent and the run to cancel with this one.
  * @property {boolean} [detach]
  * @property {boolean} [brief] It usually ends within seconds.
@@ -200,7 +203,7 @@ export class Execution {
     const id = this.record(`${label} ${detail}`.trimEnd());
     if (id !== undefined) this.open.set(id, { label, operation, ...wait });
     if (this.journal.live) operation.origin = this.noteSite(wait.call || wait.fn ? label : wait.kind, operation.origin);
-    if (["sleep", "receive", "select"].includes(wait.kind)) this.branches.waits.push({ label, operation });
+    if (["sleep", "receive", "select", "message"].includes(wait.kind)) this.branches.waits.push({ label, operation });
     else if (wait.kind !== "run" && this.stopped === undefined) this.races.act(this.inputs.unread);
     return { id, operation };
   }
@@ -346,6 +349,7 @@ export class Execution {
   apply(entry) {
     if (entry.not_undone) this.incomplete = true;
     if (entry.kind === "input") return this.inputs.deliver(entry);
+    if (entry.kind === "message") return deliver(this, entry);
     if (entry.kind === "cancel") return this.#cancel(entry.reason);
     if (entry.kind === DOOMED) return this.gathers.markDoomed();
     if (entry.op === CHILDREN) return this.children.cancelling.forEach((id) => this.children.end(id, false));
@@ -372,16 +376,18 @@ export class Execution {
    */
   read(validator, entry, reader) {
     const { journal } = this;
-    const path = entry.kind === "result" ? "result" : "data";
-    const { data, form } = entry;
+    const { data, form, encoding, text } = entry;
+    const path = encoding ? "payload" : entry.kind === "result" ? "result" : "data";
     const sent = { data, form, notes: notesIn(entry.types), lenient: true, legacy: journal.isInherited };
 
     let keep = () => false;
-    const reading = new Reading(validator, sent, path, (input) => {
+    const decode = (/** @type {unknown} */ input) => {
       const decoded = decodeEntry(validator, entry, reader, path, input);
       keep = decoded.keep;
       return decoded.value;
-    });
+    };
+    const read = (/** @type {import("./values.js").Sent} */ given) => new Reading(validator, given, path, decode);
+    const reading = encoding ? readPayload(validator, { data: { text, [encoding]: data } }, read) : read(sent);
 
     const take = () => {
       // A tool's process has warned of its own result.

@@ -16,7 +16,7 @@ import { Reading } from "./values.js";
 import { warn } from "./warnings.js";
 
 /** @import * as json from "./json.js" */
-/** @import { Options, Subscription } from "./subscription.js" */
+/** @import { Options, Rule, Subscription } from "./subscription.js" */
 /** @import { AnyFunction, Tools } from "./tool.js" */
 /** @import { Validator } from "./validate.js" */
 /** @import { CallArguments } from "./workflow.js" */
@@ -280,7 +280,7 @@ export class HandlerAgent {
   /**
    * Returns the agent's schedules or connect triggers, each with its run.
    * @param {string} kind
-   * @returns {{ rule: string, run: string }[]}
+   * @returns {Rule[]}
    */
   rules(kind) {
     return this.#handlers.filter((handler) => handler.kind === kind).map(({ key, run }) => ({ rule: key, run }));

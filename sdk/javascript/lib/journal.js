@@ -35,6 +35,8 @@ export class Journal {
   changes = [];
   /** @type {Fields | undefined} An entry that is committed, but not yet applied. */
   next;
+  /** @type {unknown} The latest value of ctx.status. */
+  progress;
   /** The index at which the step's replay begins. The code has seen the earlier entries, or has been given up. */
   first = 0;
 
@@ -100,6 +102,7 @@ export class Journal {
     this.entries = [...state.journal];
     this.changes = [...(state.changed ?? [])];
     this.next = state.next;
+    this.progress = state.progress;
 
     for (this.first = 0; this.#loaded < this.entries.length; this.#loaded++) {
       const entry = this.entries[this.#loaded];
@@ -226,6 +229,7 @@ export class Journal {
   state(status) {
     const { changes: changed, next, inherited, originalName: original_name } = this;
     const optional = [status, { changed, next, inherited, original_name }].map(withoutEmpty);
+    if (this.progress != null) optional.unshift({ progress: this.progress });
     return Object.assign({ postrider_journal: VERSION }, ...optional, { journal: this.entries });
   }
 }

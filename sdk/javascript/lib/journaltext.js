@@ -35,7 +35,7 @@ export class JournalText {
     let text = "";
     for (const [name, value] of Object.entries(state)) {
       text += `${text ? "," : "{"}"${name}":`;
-      if (!this.#lists.has(name) && value.length >= MIN_ITEMS && Array.isArray(value)) {
+      if (name !== "progress" && !this.#lists.has(name) && value.length >= MIN_ITEMS && Array.isArray(value)) {
         this.#lists.set(name, new ListText());
       }
 

@@ -16,6 +16,8 @@ export class Lifecycle {
   returned = false;
   /** @type {json.Fields | undefined} */
   asker;
+  /** @type {string | undefined} */
+  topic;
   /** @type {{ result: unknown } | { cause: string, error: string, code?: unknown } | undefined} How the run has ended. */
   ending;
   /** @type {Restart | undefined} */
@@ -40,7 +42,7 @@ export class Lifecycle {
     this.execution = execution;
     this.journal = execution.journal;
     this.scheduler = execution.scheduler;
-    this.context = new Workflow(request, execution, agent.tools);
+    this.context = new Workflow(request, execution, agent.tools, agent.triggers.listen);
     this.asker = this.journal.asker;
   }
 
@@ -77,6 +79,8 @@ export class Lifecycle {
 
     this.started = true;
     this.asker = entry.asker;
+    this.topic = entry.topic;
+    Object.assign(this.context, { topic: entry.topic ?? "", late: entry.late_ms ?? 0 });
     this.#main(data === null && fn.length < 2 ? undefined : data).catch((bug) => this.scheduler.halt(bug));
   }
 

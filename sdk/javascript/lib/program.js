@@ -124,16 +124,20 @@ export class Program {
    */
   #unsupported(features) {
     if (!FEATURES.every((feature) => features.includes(feature))) return "this SDK needs Postrider 0.3.0 or later";
-    if (features.includes("unattended")) return undefined;
+    if (features.includes("topics")) return undefined;
 
     const rules = this.subscriptions();
-    const used = [
+    const unattendedOptions = [
       [...this.agents.values()].some((agent) => agent.unattended) && "unattended",
       this.rules("connect").length > 0 && "connect",
       [...this.tools.byName.values()].some((tool) => tool.options.concurrency) && "concurrency",
       rules.some((rule) => rule.max_age_ms) && "maxAge",
       rules.some((rule) => rule.latest) && "latest",
       rules.some((rule) => rule.retained !== undefined) && "retained",
+    ];
+    const used = [
+      ...(features.includes("unattended") ? [] : unattendedOptions),
+      [...rules, ...this.rules("schedule")].some((rule) => rule.mode) && "a workflow with schedule, topic or listen",
     ].filter(Boolean);
     return used.length > 0 ? `the app needs Postrider 0.4.0 or later, because it uses ${used.join(", ")}` : undefined;
   }

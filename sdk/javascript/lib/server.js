@@ -99,7 +99,7 @@ class Server {
       version: 1,
       agents: [...program.agents.values()].map(describeAgent),
       subscriptions: program.subscriptions(),
-      schedules: program.rules("schedule").map(({ rule, agent, run }) => ({ spec: rule, agent, run })),
+      schedules: program.rules("schedule").map(({ rule, agent, run, mode }) => ({ spec: rule, agent, run, mode })),
       connects: connects.length > 0 ? connects : undefined,
       ...json.withoutEmpty({ warnings: program.warnings() }),
       files: [...new Set([...loadedFiles(), ...program.watched])].sort(),

@@ -33,6 +33,8 @@ export class Sim {
   commands = [];
   /** @type {{ run: string, type: string, error: string }[]} */
   deadLetters = [];
+  /** @type {{ agent: string, trigger: string }[]} The skipped starts, each with its schedule or topic. */
+  skipped = [];
 
   #node;
   #busy = false;
@@ -259,6 +261,22 @@ export class Sim {
   /** @returns {string[]} The tools of the calls whose outcome is unknown, and which wait for a decision. */
   get uncertain() {
     return this.#node.calls.withStatus("uncertain").map((call) => call.fields.tool);
+  }
+
+  /**
+   * Returns the names of an agent's runs, oldest first.
+   * @param {string} agent
+   */
+  runs(agent) {
+    return [...this.#node.runs.values()].filter((run) => run.agent === agent).map((run) => run.label);
+  }
+
+  /**
+   * Returns the latest value of a workflow's ctx.status, or null.
+   * @param {string} run
+   */
+  progress(run) {
+    return this.state(run)?.progress ?? null;
   }
 
   /** @param {string} run */

@@ -8,7 +8,7 @@ import { overlap } from "./topics.js";
 
 /**
  * state says that a rule with retained: true has matched.
- * @typedef {{ agent: string, run: string, message: json.Fields, state: boolean }} Delivery
+ * @typedef {{ agent: string, run: string, message: json.Fields, state: boolean, mode?: string }} Delivery
  */
 
 export class Broker {
@@ -54,7 +54,7 @@ export class Broker {
 
     for (const [topic, message] of this.#retained) {
       const matching = this.#matching(topic);
-      const selected = matching.filter((rule) => rule.retained ?? !known.has(identity(rule)));
+      const selected = matching.filter((rule) => !rule.mode && (rule.retained ?? !known.has(identity(rule))));
       for (const delivery of deliveries(selected, message)) {
         if (matching.some((rule) => rule.agent === delivery.agent && !selected.includes(rule))) {
           delivery.message.filters = selected.filter(({ agent }) => agent === delivery.agent).map((rule) => rule.filter);
@@ -76,7 +76,7 @@ export class Broker {
    * @param {string} topic
    */
   skipRules(agent, topic) {
-    const matching = this.#matching(topic).filter((rule) => rule.agent === agent);
+    const matching = this.#matching(topic).filter((rule) => rule.agent === agent && rule.mode !== "listen");
     const rules = matching.filter((rule) => rule.filter === matching[0].filter);
     return {
       maxAge: Math.min(...rules.map((rule) => rule.max_age_ms ?? Infinity)),
@@ -96,7 +96,7 @@ function identity({ filter, agent, run }) {
 }
 
 /**
- * Returns one delivery for each run that the rules name.
+ * Returns one delivery for each run that the rules name, and for each mode of a workflow.
  * @param {Subscription[]} rules
  * @param {json.Fields} message
  */
@@ -104,10 +104,10 @@ function deliveries(rules, message) {
   const levels = message.topic.split("/");
   /** @type {Map<string, Delivery>} */
   const byRun = new Map();
-  for (const { agent, run: template, retained = false } of rules) {
+  for (const { agent, run: template = agent, mode, retained = false } of rules) {
     const run = template.replace(PLACEHOLDER, (_, n, rest) => (rest ? levels.slice(n).join("/") : levels[n]));
-    const key = `${agent} ${run}`;
-    byRun.set(key, { agent, run, message: { ...message }, state: byRun.get(key)?.state ?? retained });
+    const key = `${agent} ${mode ?? run}`;
+    byRun.set(key, { agent, run, mode, message: { ...message }, state: byRun.get(key)?.state ?? retained });
   }
   return [...byRun.values()];
 }

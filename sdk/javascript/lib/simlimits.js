@@ -27,7 +27,7 @@ export function payloadOf({ base64, text, data }) {
 }
 
 /** @param {import("./subscription.js").Subscription} rule */
-export function checkRule({ filter, run }) {
+export function checkRule({ filter, run = "" }) {
   if (overlap(filter, "postrider/v1/+/+/+/#")) refuse(`the filter ${filter} matches Postrider's own topics`);
   if (/^\$(share|queue)\//.test(filter)) refuse(`the filter ${filter} is a shared subscription, which a node refuses`);
 

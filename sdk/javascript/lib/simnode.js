@@ -5,6 +5,7 @@ import { CANCEL_ASK } from "./effects.js";
 import { log } from "./errors.js";
 import { CONNECTED, EVERY_RUN } from "./handler.js";
 import * as json from "./json.js";
+import { MESSAGE } from "./messages.js";
 import { FEATURES } from "./program.js";
 import { Broker } from "./simbroker.js";
 import { Calls } from "./simcalls.js";
@@ -13,6 +14,7 @@ import { HASH_LENGTH, MAX_ORIGINAL_NAME, runName } from "./simnames.js";
 import { readPayload } from "./simpayload.js";
 import { Questions } from "./simquestions.js";
 import { MAX_ATTEMPTS, NODE, Run, keyOf } from "./simrun.js";
+import { Triggers } from "./simtriggers.js";
 import * as time from "./time.js";
 
 /** @import { Program } from "./program.js" */
@@ -38,6 +40,7 @@ export class SimNode {
   calls = new Calls(this);
 
   #questions = new Questions(this);
+  #triggers = new Triggers(this);
   /** @type {Set<Input>} The commands that are not due yet. */
   #delayed = new Set();
   /** @type {Set<Run>} The runs that may have something to do. */
@@ -163,11 +166,12 @@ export class SimNode {
   catchUp(downtime) {
     for (const delivery of this.#broker.connect(this.program.subscriptions())) this.#receive(delivery, downtime);
     this.#connect();
+    this.#triggers.releaseTicks();
   }
 
   /** Gives a connect input to the runs of each trigger, unless they have ended or have one pending. */
   #connect() {
-    for (const { agent, run: name } of this.program.rules("connect")) {
+    for (const { agent, run: name = agent } of this.program.rules("connect")) {
       const runs =
         name === EVERY_RUN
           ? [...this.runs.values()].filter((run) => run.agent === agent)
@@ -221,21 +225,24 @@ export class SimNode {
    * @param {import("./simbroker.js").Delivery} delivery
    * @param {number} [downtime]
    */
-  #receive({ agent, run, message: { payload, ...envelope }, state }, downtime) {
+  #receive(delivery, downtime) {
+    const { agent, run, state, mode } = delivery;
+    const { payload, ...envelope } = delivery.message;
     const { maxAge, latest } = this.#broker.skipRules(agent, envelope.topic);
     let fields;
     try {
       fields = readPayload(payload, envelope);
-      if (downtime && downtime > maxAge && !(envelope.retained || state || latest)) {
+      if (downtime && downtime > maxAge && !(envelope.retained || state || latest || mode === "listen")) {
         refuse("the message may have waited at the broker for longer than its maximum age");
       }
-      if (fields.id && this.#isDuplicate(run, fields)) return;
+      if (fields.id && this.#isDuplicate(mode ? `${agent} ${mode} ${envelope.topic}` : run, fields)) return;
     } catch (error) {
       if (!(error instanceof RangeError)) throw error;
       this.sim.deadLetters.push({ run, type: fields?.type ?? "mqtt.message", error: error.message });
       return;
     }
-    this.arrive({ agent, run, fields, topic: envelope.topic }, downtime !== undefined);
+    if (mode) this.#triggers.receive(delivery, fields, downtime !== undefined);
+    else this.arrive({ agent, run, fields, topic: envelope.topic }, downtime !== undefined);
   }
 
   /**
@@ -321,16 +328,22 @@ export class SimNode {
 
   /**
    * A node holds a tick back while it is stopped or an earlier one is pending. The next tick replaces that one.
-   * @param {{ rule: string, agent: string, run: string }} schedule
+   * @param {import("./subscription.js").Rule & { agent: string }} schedule
    * @param {Input} [previous]
    */
   #planTick(schedule, previous, held = false) {
-    const { rule, agent, run } = schedule;
+    const { rule, agent, run = "", mode } = schedule;
     this.at(nextTick(rule, this.now), () => {
       const receiver = this.runs.get(`${runName(run)}@${NODE}`);
       if (!this.#schedules.has(JSON.stringify(schedule)) || receiver?.ended) return;
 
       const data = { schedule: rule, time: tickTime(rule, this.now), missed: 0 };
+      if (mode) {
+        this.#triggers.tick(agent, data);
+        this.#planTick(schedule);
+        return;
+      }
+
       const inbox = receiver?.inbox ?? [];
       const waiting = previous !== undefined && inbox.includes(previous);
       if (waiting && held) {
@@ -371,8 +384,8 @@ export class SimNode {
    * @param {Run} run
    * @param {Input} input The first of its inbox.
    */
-  #isStale(run, { agent, topic, arrived = this.now }) {
-    if (topic === undefined) return false;
+  #isStale(run, { agent, topic, fields, arrived = this.now }) {
+    if (topic === undefined || fields.type === MESSAGE) return false;
     const { maxAge, latest } = this.#broker.skipRules(agent, topic);
     if (this.now - arrived > maxAge) return true;
     return latest && run.inbox.some((other, i) => i > 0 && other.agent === agent && other.topic === topic);
@@ -383,7 +396,7 @@ export class SimNode {
    * @param {Input} input
    */
   #admit(run, input) {
-    if (run.ended && input.fields.reply_to) return false; // nobody waits for this answer
+    if (run.ended && (input.fields.reply_to || input.fields.type === MESSAGE)) return false; // nobody waits for it
 
     const expired = input.expires !== undefined && input.expires <= this.now;
     let error;
@@ -414,7 +427,7 @@ export class SimNode {
       state: run.state,
       input: input && { id: String(id), at: time.timestamp(new Date(arrived)), ...input },
       late_ms: Math.floor(this.now - arrived),
-      features: [...FEATURES, "types", "unattended", "withdraw"],
+      features: [...FEATURES, "topics", "types", "unattended", "withdraw"],
     };
   }
 
@@ -546,6 +559,8 @@ export class SimNode {
    * @param {json.Fields} cause
    */
   sendCommand(sender, command, cause) {
+    if (command.topic && !command.in && !command.at) return; // never due
+
     const { agent = sender.agent, id = String(++this.ids), type, data, reply_to } = command;
     const run = (command.run ?? sender.name) === sender.name ? sender.label : command.run;
     const from = { node: sender.node, agent: sender.agent, run: sender.name, id };

@@ -12,6 +12,7 @@ import { DOOMED } from "./gathers.js";
 import { Journal } from "./journal.js";
 import * as json from "./json.js";
 import { Lifecycle } from "./lifecycle.js";
+import { MESSAGE, offer, triggerOf } from "./messages.js";
 import { typeNotes } from "./notes.js";
 import { Scheduler } from "./scheduler.js";
 import { isolate, within } from "./scope.js";
@@ -91,7 +92,7 @@ export class Step {
   #hasInputs() {
     const { input } = this.request;
     if (this.journal.hasInputs) return true;
-    return Boolean(input) && input.type !== TIMER && input.type !== "start" && !readResult(input, this.agent.tools);
+    return Boolean(input) && ![TIMER, MESSAGE, "start"].includes(input.type) && !readResult(input, this.agent.tools);
   }
 
   /** Whether the step's input begins the workflow. */
@@ -279,6 +280,7 @@ export class Step {
     // A timer that the workflow no longer waits for has lost a race with its cancellation.
     if (type === TIMER)
       return execution.open.get(data)?.timer || data === CHILDREN ? { kind: "timer", op: data } : undefined;
+    if (type === MESSAGE) return offer(execution, input);
 
     const result = readResult(input, this.agent.tools);
     if (result) {
@@ -289,7 +291,7 @@ export class Step {
 
     if (type !== "start") return { kind: "input", type, data, types, form };
     if (this.lifecycle.started) throw new Refused("the workflow has already started in this run; use another run name");
-    return { kind: "start", data, types, form, asker: askerOf(input) };
+    return { kind: "start", data, types, form, asker: askerOf(input), ...triggerOf(this.request) };
   }
 
   /**
@@ -408,7 +410,7 @@ export class Step {
       journal.clear(execution.inputs.unread);
       journal.changes = [];
       const { data, types } = this.lifecycle.restart;
-      journal.next = { kind: "start", data, types, asker: this.lifecycle.asker };
+      journal.next = { kind: "start", data, types, asker: this.lifecycle.asker, topic: this.lifecycle.topic };
       return { state: journal.state({ waiting: ["restart"], unread }), next: "continue" };
     }
 

@@ -2,8 +2,9 @@
 
 import { Checksums } from "./checksums.js";
 import { ASK_PREFIX, Effects, command } from "./effects.js";
-import { Restart, location, log } from "./errors.js";
+import { Restart, Stuck, location, log } from "./errors.js";
 import * as json from "./json.js";
+import { uncovered } from "./messages.js";
 import { Operation } from "./scheduler.js";
 import { currentScope, misuse, watchMissingMembers } from "./scope.js";
 import * as time from "./time.js";
@@ -13,6 +14,7 @@ import { checkOptions, checkText, isValidator, optionalValidator } from "./valid
 /** @import { Validator } from "./validate.js" */
 
 const MAX_CAUGHT_RESTARTS = 100;
+const MAX_PROGRESS = 16 << 10;
 
 /**
  * @typedef {object} CallOptions
@@ -39,13 +41,24 @@ const MAX_CAUGHT_RESTARTS = 100;
  */
 
 /**
+ * @template T
+ * @typedef {{ topic: string, payload: T }} Message
+ */
+
+/**
  * What a workflow can do. Any step may run the function again from its start, and replay the recorded results.
  *
  * So the function must do the same each time. Get times from now, and everything else that varies from call or run.
  */
 export class Workflow extends Effects {
+  /** The topic of the message that has started the run, and otherwise empty. */
+  topic = "";
+  /** Milliseconds from when the tick was due, or the message arrived, until it started the run. */
+  late = 0;
+
   #execution;
   #tools;
+  #listen;
   /** @type {Map<string, boolean>} */
   #changes = new Map();
   #restarts = 0;
@@ -55,8 +68,9 @@ export class Workflow extends Effects {
    * @param {json.Fields} request
    * @param {import("./execution.js").Execution} execution
    * @param {import("./tool.js").Tools} tools
+   * @param {string[]} [listen]
    */
-  constructor(request, execution, tools) {
+  constructor(request, execution, tools, listen = []) {
     const { journal, reply } = execution;
     const identity = {
       tenant: request.tenant,
@@ -67,6 +81,21 @@ export class Workflow extends Effects {
     super(identity, { reply, now: () => journal.entry.now, act: (build) => this.#act(build) });
     this.#execution = execution;
     this.#tools = tools;
+    this.#listen = listen;
+  }
+
+  /**
+   * Reports progress to clients and the console, as JSON of at most 16 KiB. null clears it. A replay ignores it.
+   * @param {unknown} value
+   */
+  status(value) {
+    this.#guard(() => {
+      if (!this.#execution.reply.enabled) return;
+      const text = json.stringify(json.encode(value));
+      const size = Buffer.byteLength(text);
+      if (size > MAX_PROGRESS) throw new RangeError(`ctx.status takes at most ${MAX_PROGRESS} bytes, not ${size}`);
+      this.#execution.journal.progress = json.parse(text);
+    });
   }
 
   /**
@@ -156,6 +185,59 @@ export class Workflow extends Effects {
       const { timeout, match } = checkOptions("ctx.receive", options, ["timeout", "match"]);
       optionalValidator("the second argument of ctx.receive", validator);
       return this.#take({ kind: "receive", name: checkText("type", type), validator, match }, [type], timeout);
+    });
+  }
+
+  /**
+   * Waits for the next MQTT message for which match is true, and returns its topic and payload.
+   * @template U
+   * @overload
+   * @param {string} topic
+   * @param {Validator<U>} validator
+   * @param {ReceiveOptions<Message<U>> & { withTopic: true }} options
+   * @returns {Promise<Message<U>>}
+   */
+  /**
+   * Waits for the next MQTT message for which match is true, within a listen filter. It returns the payload.
+   * @template V
+   * @overload
+   * @param {string} topic
+   * @param {Validator<V>} validator
+   * @param {ReceiveOptions<V>} [options]
+   * @returns {Promise<V>}
+   */
+  /**
+   * Waits for the next MQTT message for which match is true, within a listen filter. It returns the payload.
+   * @overload
+   * @param {string} topic
+   * @param {ReceiveOptions<any> & { withTopic?: boolean }} [options]
+   * @returns {Promise<any>}
+   */
+  /**
+   * @param {string} topic
+   * @param {any[]} rest
+   */
+  message(topic, ...rest) {
+    return this.#operation(() => {
+      const execution = this.#execution;
+      const [validator, options = {}] = isValidator(rest[0]) || rest.length > 1 ? rest : [undefined, rest[0]];
+      const { timeout, match, withTopic } = checkOptions("ctx.message", options, ["timeout", "match", "withTopic"]);
+      optionalValidator("the second argument of ctx.message", validator);
+      if (match !== undefined && match?.constructor.name !== "Function") {
+        throw new TypeError("the match of ctx.message must be a function that is not async");
+      }
+
+      // A wait that has ended needs its filter no more, and an open one can still time out.
+      const problem = uncovered(topic, this.#listen);
+      const stranded = problem ? new Stuck(`${execution.scheduler.caller()}: ${problem}`) : undefined;
+      if (stranded && execution.journal.live) throw stranded;
+
+      const due = timeout == null ? undefined : time.due(timeout);
+      if (due?.in === "0ms") due.in = "1ms"; // zero makes an ordinary command
+      const fields = { name: topic, validator, match, withTopic, stranded };
+      const { id, operation } = execution.start({ kind: "message", ...fields }, timed(due));
+      if (id !== undefined) execution.setTimer(id, { ...due, topic });
+      return operation;
     });
   }
 

@@ -5,6 +5,7 @@ import { Diverged, Misled, Refused, RunFailed, StepError, Stuck, detail, log, su
 import * as json from "./json.js";
 import { watchSideEffects } from "./sideeffects.js";
 import { Step } from "./step.js";
+import { readTriggers } from "./subscription.js";
 import { assignsShared } from "./variables.js";
 
 /** @import { Workflow } from "./workflow.js" */
@@ -31,9 +32,9 @@ export class WorkflowAgent {
    * @param {import("./validate.js").Validator | undefined} validator
    * @param {(ctx: Workflow, data: any) => unknown} fn
    * @param {import("./tool.js").Tools} tools
-   * @param {boolean} [unattended]
+   * @param {import("./app.js").WorkflowOptions} [options]
    */
-  constructor(name, validator, fn, tools, unattended) {
+  constructor(name, validator, fn, tools, options = {}) {
     if (typeof fn !== "function" || fn.length > 2) {
       throw new TypeError(`the workflow ${name} must be an async function that takes (ctx) or (ctx, data)`);
     }
@@ -44,7 +45,8 @@ export class WorkflowAgent {
     /** Counts the executions of the function from its first line. */
     this.starts = 0;
     this.tools = tools;
-    this.unattended = unattended;
+    this.unattended = options.unattended;
+    this.triggers = readTriggers(options);
   }
 
   check() {}
@@ -57,14 +59,22 @@ export class WorkflowAgent {
     return type === "start" ? { validator: this.validator } : undefined;
   }
 
-  /** @returns {{ rule: string, run: string }[]} */
-  rules() {
-    return [];
+  /**
+   * @param {string} kind
+   * @returns {import("./subscription.js").Rule[]}
+   */
+  rules(kind) {
+    const { schedules, mode } = this.triggers;
+    return kind === "schedule" ? schedules.map((rule) => ({ rule, mode })) : [];
   }
 
   /** @returns {import("./subscription.js").Subscription[]} */
   subscriptions() {
-    return [];
+    const { topics, listen, mode, options } = this.triggers;
+    return [
+      ...topics.map((filter) => ({ filter, agent: this.name, mode, ...options })),
+      ...listen.map((filter) => ({ filter, agent: this.name, mode: "listen" })),
+    ];
   }
 
   /**
@@ -187,6 +197,7 @@ function abort(failed, error, leftover, { effects = {}, singly = false, inputApp
 
   const step = new Step(failed.agent, inputApplied || failed.starts ? { ...request, input: null } : request);
   if (size(request.state) + size(entry) > MAX_STATE / 2) step.journal.clear(); // the earlier steps still have them
+  step.journal.progress = failed.journal.progress;
   if (error instanceof Misled) reportUnsent(step, effects);
   else step.reply.fields = effects;
 

@@ -10,6 +10,11 @@
  * @typedef {object} WorkflowOptions
  * @property {boolean} [unattended] No failure waits for a person. A call whose outcome is unknown throws Uncertain.
  *   After a bug or a mismatch, the run performs its undo list and fails.
+ * @property {string | readonly string[]} [schedule] Each tick starts a new run, whose data is the tick.
+ * @property {string | readonly string[]} [topic] Each message on these MQTT filters starts a new run with its payload.
+ * @property {boolean} [overlap] Starts a run even while the previous one of that schedule or topic is unfinished.
+ * @property {import("./time.js").Duration} [maxAge] A message that has waited for longer starts no run.
+ * @property {string | readonly string[]} [listen] The MQTT filters within which ctx.message can wait.
  */
 /** The agents, workflows and tools of a program. */
 export class App {
@@ -159,6 +164,26 @@ export type WorkflowOptions = {
      * After a bug or a mismatch, the run performs its undo list and fails.
      */
     unattended?: boolean | undefined;
+    /**
+     * Each tick starts a new run, whose data is the tick.
+     */
+    schedule?: string | readonly string[] | undefined;
+    /**
+     * Each message on these MQTT filters starts a new run with its payload.
+     */
+    topic?: string | readonly string[] | undefined;
+    /**
+     * Starts a run even while the previous one of that schedule or topic is unfinished.
+     */
+    overlap?: boolean | undefined;
+    /**
+     * A message that has waited for longer starts no run.
+     */
+    maxAge?: string | undefined;
+    /**
+     * The MQTT filters within which ctx.message can wait.
+     */
+    listen?: string | readonly string[] | undefined;
 };
 import type { AnyFunction } from "./tool.js";
 import type { Param } from "./tool.js";

@@ -1,14 +1,15 @@
 /**
  * @typedef {object} Wait
- * @property {"call" | "run" | "ask" | "sleep" | "receive" | "select" | "resume" | "turn"} kind
+ * @property {"call" | "run" | "ask" | "sleep" | "receive" | "select" | "message" | "resume" | "turn"} kind
  * @property {string} name
  * @property {import("./validate.js").Validator} [validator] Of the result.
  * @property {boolean} [compensation]
- * @property {(value: any) => unknown} [match] Of a receive.
+ * @property {(value: any) => unknown} [match] Of a receive or a message.
+ * @property {boolean} [withTopic] Of a message.
  * @property {import("./tool.js").AnyFunction} [fn] Of a run.
  * @property {unknown[]} [args] Of a run.
  * @property {Fields} [call] Of a call: its tool and arguments.
- * @property {Stuck} [stranded] Of a call: why the tool could not perform it any more.
+ * @property {Stuck} [stranded] Why the tool could not perform a call any more, or no message could arrive.
  * @property {Fields} [child] Of an ask: the agent and the run to cancel with this one.
  * @property {boolean} [detach]
  * @property {boolean} [brief] It usually ends within seconds.
@@ -178,7 +179,7 @@ export class Execution {
     #private;
 }
 export type Wait = {
-    kind: "call" | "run" | "ask" | "sleep" | "receive" | "select" | "resume" | "turn";
+    kind: "call" | "run" | "ask" | "sleep" | "receive" | "select" | "message" | "resume" | "turn";
     name: string;
     /**
      * Of the result.
@@ -186,9 +187,13 @@ export type Wait = {
     validator?: import("./validate.js").Validator<any> | undefined;
     compensation?: boolean | undefined;
     /**
-     * Of a receive.
+     * Of a receive or a message.
      */
     match?: ((value: any) => unknown) | undefined;
+    /**
+     * Of a message.
+     */
+    withTopic?: boolean | undefined;
     /**
      * Of a run.
      */
@@ -202,7 +207,7 @@ export type Wait = {
      */
     call?: Fields | undefined;
     /**
-     * Of a call: why the tool could not perform it any more.
+     * Why the tool could not perform a call any more, or no message could arrive.
      */
     stranded?: Stuck | undefined;
     /**

@@ -149,12 +149,9 @@ export class HandlerAgent {
     /**
      * Returns the agent's schedules or connect triggers, each with its run.
      * @param {string} kind
-     * @returns {{ rule: string, run: string }[]}
+     * @returns {Rule[]}
      */
-    rules(kind: string): {
-        rule: string;
-        run: string;
-    }[];
+    rules(kind: string): Rule[];
     /** @returns {Subscription[]} */
     subscriptions(): Subscription[];
     /**
@@ -237,5 +234,6 @@ import type { CallArguments } from "./workflow.js";
 import { Reply } from "./effects.js";
 import type { Tools } from "./tool.js";
 import type { Validator } from "./validate.js";
+import type { Rule } from "./subscription.js";
 import type { Subscription } from "./subscription.js";
 import type { Options } from "./subscription.js";

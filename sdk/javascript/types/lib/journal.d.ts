@@ -27,6 +27,8 @@ export class Journal {
     changes: string[];
     /** @type {Fields | undefined} An entry that is committed, but not yet applied. */
     next: Fields | undefined;
+    /** @type {unknown} The latest value of ctx.status. */
+    progress: unknown;
     /** The index at which the step's replay begins. The code has seen the earlier entries, or has been given up. */
     first: number;
     started: boolean;

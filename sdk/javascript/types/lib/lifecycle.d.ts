@@ -9,6 +9,8 @@ export class Lifecycle {
     returned: boolean;
     /** @type {json.Fields | undefined} */
     asker: json.Fields | undefined;
+    /** @type {string | undefined} */
+    topic: string | undefined;
     /** @type {{ result: unknown } | { cause: string, error: string, code?: unknown } | undefined} How the run has ended. */
     ending: {
         result: unknown;

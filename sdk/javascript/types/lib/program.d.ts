@@ -24,7 +24,8 @@ export class Program {
     rules(kind: "schedule" | "connect"): {
         agent: string;
         rule: string;
-        run: string;
+        run?: string;
+        mode?: string;
     }[];
     /**
      * Answers one request of the agent protocol. A handler's answer is not a promise, which saves time.

@@ -44,6 +44,11 @@ export class Sim {
         type: string;
         error: string;
     }[];
+    /** @type {{ agent: string, trigger: string }[]} The skipped starts, each with its schedule or topic. */
+    skipped: {
+        agent: string;
+        trigger: string;
+    }[];
     get now(): Date;
     /**
      * Sends an input, as postrider send does. With form, data has the fields of an HTTP form.
@@ -135,6 +140,16 @@ export class Sim {
     get awaitingApproval(): string[];
     /** @returns {string[]} The tools of the calls whose outcome is unknown, and which wait for a decision. */
     get uncertain(): string[];
+    /**
+     * Returns the names of an agent's runs, oldest first.
+     * @param {string} agent
+     */
+    runs(agent: string): string[];
+    /**
+     * Returns the latest value of a workflow's ctx.status, or null.
+     * @param {string} run
+     */
+    progress(run: string): any;
     /** @param {string} run */
     status(run: string): "done" | "failed" | "idle" | "paused";
     /**

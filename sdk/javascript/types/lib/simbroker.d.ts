@@ -2,7 +2,7 @@
 /** @import { Subscription } from "./subscription.js" */
 /**
  * state says that a rule with retained: true has matched.
- * @typedef {{ agent: string, run: string, message: json.Fields, state: boolean }} Delivery
+ * @typedef {{ agent: string, run: string, message: json.Fields, state: boolean, mode?: string }} Delivery
  */
 export class Broker {
     /**
@@ -43,6 +43,7 @@ export type Delivery = {
     run: string;
     message: json.Fields;
     state: boolean;
+    mode?: string;
 };
 import type * as json from "./json.js";
 import type { Subscription } from "./subscription.js";

@@ -19,6 +19,10 @@
  * @typedef {{ timeout?: time.Duration | Date, match?: (data: T) => boolean }} ReceiveOptions
  */
 /**
+ * @template T
+ * @typedef {{ topic: string, payload: T }} Message
+ */
+/**
  * What a workflow can do. Any step may run the function again from its start, and replay the recorded results.
  *
  * So the function must do the same each time. Get times from now, and everything else that varies from call or run.
@@ -28,8 +32,18 @@ export class Workflow extends Effects {
      * @param {json.Fields} request
      * @param {import("./execution.js").Execution} execution
      * @param {import("./tool.js").Tools} tools
+     * @param {string[]} [listen]
      */
-    constructor(request: json.Fields, execution: import("./execution.js").Execution, tools: import("./tool.js").Tools);
+    constructor(request: json.Fields, execution: import("./execution.js").Execution, tools: import("./tool.js").Tools, listen?: string[]);
+    /** The topic of the message that has started the run, and otherwise empty. */
+    topic: string;
+    /** Milliseconds from when the tick was due, or the message arrived, until it started the run. */
+    late: number;
+    /**
+     * Reports progress to clients and the console, as JSON of at most 16 KiB. null clears it. A replay ignores it.
+     * @param {unknown} value
+     */
+    status(value: unknown): void;
     /**
      * Performs a tool at most once. The tool is a function of the app, or the name of any tool of the node.
      * @template {AnyFunction | string} T
@@ -88,6 +102,38 @@ export class Workflow extends Effects {
      * @returns {Promise<any>}
      */
     receive(type: string, options?: ReceiveOptions<any> | undefined): Promise<any>;
+    /**
+     * Waits for the next MQTT message for which match is true, and returns its topic and payload.
+     * @template U
+     * @overload
+     * @param {string} topic
+     * @param {Validator<U>} validator
+     * @param {ReceiveOptions<Message<U>> & { withTopic: true }} options
+     * @returns {Promise<Message<U>>}
+     */
+    message<U>(topic: string, validator: Validator<U>, options: ReceiveOptions<Message<U>> & {
+        withTopic: true;
+    }): Promise<Message<U>>;
+    /**
+     * Waits for the next MQTT message for which match is true, within a listen filter. It returns the payload.
+     * @template V
+     * @overload
+     * @param {string} topic
+     * @param {Validator<V>} validator
+     * @param {ReceiveOptions<V>} [options]
+     * @returns {Promise<V>}
+     */
+    message<V>(topic: string, validator: Validator<V>, options?: ReceiveOptions<V> | undefined): Promise<V>;
+    /**
+     * Waits for the next MQTT message for which match is true, within a listen filter. It returns the payload.
+     * @overload
+     * @param {string} topic
+     * @param {ReceiveOptions<any> & { withTopic?: boolean }} [options]
+     * @returns {Promise<any>}
+     */
+    message(topic: string, options?: (ReceiveOptions<any> & {
+        withTopic?: boolean;
+    }) | undefined): Promise<any>;
     /**
      * Returns the type and the data of the oldest unread input that has one of the types, or waits for one.
      * @template {(string | { timeout?: time.Duration | Date })[]} A
@@ -163,6 +209,10 @@ export type CallResult<T> = T extends {
 export type ReceiveOptions<T> = {
     timeout?: time.Duration | Date;
     match?: (data: T) => boolean;
+};
+export type Message<T> = {
+    topic: string;
+    payload: T;
 };
 import { Effects } from "./effects.js";
 import type { AnyFunction } from "./tool.js";

@@ -4,9 +4,9 @@ export class WorkflowAgent {
      * @param {import("./validate.js").Validator | undefined} validator
      * @param {(ctx: Workflow, data: any) => unknown} fn
      * @param {import("./tool.js").Tools} tools
-     * @param {boolean} [unattended]
+     * @param {import("./app.js").WorkflowOptions} [options]
      */
-    constructor(name: string, validator: import("./validate.js").Validator | undefined, fn: (ctx: Workflow, data: any) => unknown, tools: import("./tool.js").Tools, unattended?: boolean);
+    constructor(name: string, validator: import("./validate.js").Validator | undefined, fn: (ctx: Workflow, data: any) => unknown, tools: import("./tool.js").Tools, options?: import("./app.js").WorkflowOptions);
     kind: string;
     pure: boolean;
     /** @type {Map<string, import("./program.js").AnyAgent> | undefined} The agents of the app. */
@@ -22,6 +22,13 @@ export class WorkflowAgent {
     starts: number;
     tools: import("./tool.js").Tools;
     unattended: boolean | undefined;
+    triggers: {
+        schedules: string[];
+        topics: string[];
+        listen: string[];
+        mode: string;
+        options: import("./subscription.js").Options;
+    };
     check(): void;
     /**
      * Returns what validates the commands of a type. That of a receive is not known in advance.
@@ -30,11 +37,11 @@ export class WorkflowAgent {
     readerOf(type?: string): {
         validator: import("./validate.js").Validator<any> | undefined;
     } | undefined;
-    /** @returns {{ rule: string, run: string }[]} */
-    rules(): {
-        rule: string;
-        run: string;
-    }[];
+    /**
+     * @param {string} kind
+     * @returns {import("./subscription.js").Rule[]}
+     */
+    rules(kind: string): import("./subscription.js").Rule[];
     /** @returns {import("./subscription.js").Subscription[]} */
     subscriptions(): import("./subscription.js").Subscription[];
     /**

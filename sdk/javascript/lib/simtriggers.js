@@ -1,0 +1,84 @@
+// The part of a Sim's node that starts workflows for ticks and messages, and finds the waits for a message.
+
+import { MESSAGE } from "./messages.js";
+import { keyOf } from "./simrun.js";
+import { overlap } from "./topics.js";
+
+/** @import { Fields } from "./json.js" */
+/** @import { Input } from "./simrun.js" */
+
+export class Triggers {
+  #node;
+  /** @type {Map<string, string>} By agent and schedule or topic, the key of the latest run. */
+  #latest = new Map();
+  /** @type {Map<string, { agent: string, data: Fields, due: number }>} The ticks that a stopped node holds back. */
+  #ticks = new Map();
+
+  /** @param {import("./simnode.js").SimNode} node */
+  constructor(node) {
+    this.#node = node;
+  }
+
+  /**
+   * @param {string} agent
+   * @param {Fields} data
+   */
+  tick(agent, data) {
+    const key = `${agent} ${data.schedule}`;
+    const missed = (this.#ticks.get(key)?.data.missed ?? -1) + 1;
+    this.#ticks.set(key, { agent, data: { ...data, missed }, due: this.#node.now });
+    if (this.#node.stopped === undefined) this.releaseTicks();
+  }
+
+  releaseTicks() {
+    const schedules = this.#node.program.rules("schedule");
+    for (const { agent, data, due } of [...this.#ticks.values()].sort((a, b) => a.due - b.due)) {
+      const mode = schedules.find((schedule) => schedule.agent === agent && schedule.rule === data.schedule)?.mode;
+      if (mode) this.#start(agent, mode, data.schedule, { data, source: "schedule" }, { arrived: due });
+    }
+    this.#ticks.clear();
+  }
+
+  /**
+   * @param {import("./simbroker.js").Delivery} delivery
+   * @param {Fields} input What a handler would get.
+   * @param {boolean} beforeTimers
+   */
+  receive({ agent, mode, message: { topic } }, input, beforeTimers) {
+    const data = input.id ? { topic, retained: false, json: input.data } : input.data;
+    const fields = { data, source: `mqtt:${topic}`, payload: input.payload };
+    if (mode !== "listen") return this.#start(agent, String(mode), topic, fields, { topic });
+
+    for (const run of this.#node.runs.values()) {
+      /** @type {Fields[]} */
+      const open = (run.agent === agent && !run.ended && run.state?.open) || [];
+      const waits = open.filter(({ kind, name }) => kind === "message" && overlap(name, topic)).map(({ id }) => id);
+      if (waits.length === 0) continue;
+
+      const offer = { ...fields, type: MESSAGE, data: { ...data, waits } };
+      this.#node.arrive({ agent: `${agent}@${run.node}`, run: run.name, fields: offer, topic }, beforeTimers);
+    }
+  }
+
+  /**
+   * @param {string} agent
+   * @param {string} mode
+   * @param {string} trigger
+   * @param {Fields} fields
+   * @param {Partial<Input>} details
+   */
+  #start(agent, mode, trigger, fields, details) {
+    const node = this.#node;
+    const previous = node.runs.get(this.#latest.get(`${agent} ${trigger}`) ?? "");
+    const unfinished = previous && !previous.ended && !previous.state?.outcome;
+    if (mode === "start" && unfinished && (previous.step > 0 || previous.inbox.length > 0)) {
+      return void node.sim.skipped.push({ agent, trigger });
+    }
+
+    const time = new Date(node.now).toISOString().slice(0, 19).replace(/[-:]/g, "").replace("T", "-");
+    const input = { agent, run: `${agent.slice(0, 32)}-${time}-${++node.ids}`, fields: { ...fields, type: "start" } };
+    this.#latest.set(`${agent} ${trigger}`, keyOf(input));
+    node.arrive(input);
+    Object.assign(input, details);
+  }
+}
