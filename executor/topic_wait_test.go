@@ -161,7 +161,7 @@ func TestEndedRunKeepsNoAwaitedMessage(t *testing.T) {
 
 	n.publish("{listen}", "v/1", `{"next":"done"}`, "stored")
 	n.publish("{listen}", "v/1", "{}", "stored")
-	_, err := admin.ForceCancel(t.Context(), n.store, "t", "forced", "")
+	_, err := admin.ForceCancel(t.Context(), n.store, "d", "forced", "")
 	if err != nil {
 		t.Fatal(err)
 	}

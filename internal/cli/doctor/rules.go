@@ -41,11 +41,16 @@ func suggestUnattended(d Options, apps *app.Set) (findings []Finding) {
 		}
 	}
 
+	const declare = "if it drives a device, declare it with unattended=True or { unattended: true }; otherwise declare false"
 	for _, a := range apps.Apps {
 		for _, declared := range a.Declaration().Agents {
-			if declared.Unattended == nil && !declared.IsWorkflow() {
-				suggest(declared.Name, "if it drives a device, declare it with unattended=True or { unattended: true }; "+
-					"otherwise declare false")
+			switch {
+			case declared.Unattended != nil || slices.Contains(d.Unattended, declared.Name):
+			case !declared.IsWorkflow():
+				suggest(declared.Name, declare)
+			case a.Declaration().SkipsStarts(declared.Name):
+				findings = append(findings, Finding{"unattended", StateWarn,
+					"a paused run of workflow " + declared.Name + " stops its later starts until an operator acts", declare})
 			}
 		}
 	}

@@ -88,6 +88,12 @@ func runOrMode(run, mode string, modes ...string) (string, error) {
 	return "{" + mode + "}", nil
 }
 
+// SkipsStarts reports whether an agent has a subscription or a schedule with ingress.ModeStart.
+func (l Layout) SkipsStarts(name string) bool {
+	return slices.ContainsFunc(l.Schedules, func(s Schedule) bool { return s.Agent == name && s.Run == ingress.ModeStart }) ||
+		slices.ContainsFunc(l.Subscriptions, func(r ingress.Rule) bool { return r.Agent == name && r.Run == ingress.ModeStart })
+}
+
 // subscriptionItems describes the rules and their options for Changes.
 func (l Layout) subscriptionItems() (items []string) {
 	for _, r := range l.Subscriptions {
