@@ -52,6 +52,8 @@ func (g gate) Probe() string {
 	return ""
 }
 
+func (g gate) SeveralAgents() bool { return len(g.Declaration().Agents) > 1 }
+
 // pool has the agents' processes. Runs keep advancing while new code is checked, so it also sees to it that each reply
 // of the old code is checked: by the trial if it comes before the switch, and otherwise by Step.
 type pool struct {

@@ -2,15 +2,17 @@ package kind
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"strconv"
 	"syscall"
 )
 
-// activeGroups returns those of the process groups in which a thread runs, or waits for a CPU or the disk. Unlike CPU time,
-// the state of a thread does not make a computing process look idle on an overloaded machine.
-func activeGroups(groups map[int]*process) map[int]bool {
-	active := map[int]bool{}
+// inspectGroups returns those of the process groups in which a thread runs, or waits for a CPU or the disk. Unlike CPU time,
+// the state of a thread does not make a computing process look idle on an overloaded machine. size is the private memory of
+// the largest other group, in bytes.
+func inspectGroups(groups map[int]*process) (active map[int]bool, size int64) {
+	active, sizes := map[int]bool{}, map[int]int64{}
 	for _, name := range readNames("/proc") {
 		pid, err := strconv.Atoi(name)
 		if err != nil {
@@ -18,9 +20,35 @@ func activeGroups(groups map[int]*process) map[int]bool {
 		}
 		if group, err := syscall.Getpgid(pid); err == nil && groups[group] != nil && !active[group] {
 			active[group] = hasActiveThread("/proc/" + name + "/task/")
+
+			var resident, shared int64
+			scanFile("/proc/"+name+"/statm", new(int64), &resident, &shared)
+			sizes[group] += (resident - shared) * int64(os.Getpagesize())
 		}
 	}
-	return active
+
+	for group, used := range sizes {
+		if !active[group] { // which may still be loading its code
+			size = max(size, used)
+		}
+	}
+	return active, size
+}
+
+// totalMemory returns the bytes of memory that the machine or the container has, or 0.
+func totalMemory() int64 {
+	var kib int64
+	scanFile("/proc/meminfo", new(string), &kib)
+
+	limit := kib << 10
+	scanFile("/sys/fs/cgroup/memory.max", &limit)
+	return min(limit, kib<<10)
+}
+
+// scanFile reads the first words of a file. It leaves the values unchanged that it cannot read.
+func scanFile(path string, values ...any) {
+	text, _ := os.ReadFile(path)
+	_, _ = fmt.Sscan(string(text), values...)
 }
 
 // hasActiveThread reads the threads in a process's task directory. A thread that exits meanwhile counts as active.

@@ -2,5 +2,7 @@
 
 package kind
 
-// activeGroups cannot read the state of threads on this system, so every slow step counts as waiting.
-func activeGroups(map[int]*process) map[int]bool { return nil }
+// inspectGroups cannot read the state of threads on this system, so every slow step counts as waiting.
+func inspectGroups(map[int]*process) (active map[int]bool, size int64) { return nil, 0 }
+
+func totalMemory() int64 { return 0 }

@@ -50,7 +50,8 @@ type Exec struct {
 	ofApp         bool
 	o             ExecOptions
 	log           *slog.Logger
-	baseProcs     int // the size of the pool before it grows
+	baseProcs     int   // the size of the pool before it grows
+	memory        int64 // of the machine, in bytes; 0: unknown
 	watcher       *watcher
 	stopping      sync.WaitGroup // counts the pending or running call of shrink, and the stops of outdated processes
 	slots         chan struct{}  // holds one token per step in flight, and so per process in use
@@ -63,6 +64,8 @@ type Exec struct {
 	shrinkTimer *time.Timer           // non-nil while a call of shrink is pending or running
 
 	reserved map[string]chan struct{} // by agent, like slots; nil unless the pool is shared and has no explicit limit
+	spare    spare
+	fitting  int // the number of processes for which the machine has memory; 0: unknown
 
 	gate     Gate          // nil unless the pool is shared, and edits need a reload
 	released chan struct{} // closed by the next release; nil: nobody waits; guarded by mu
@@ -94,6 +97,7 @@ func NewExec(name, command string, o ExecOptions) *Exec {
 	}
 	e := &Exec{
 		baseProcs: baseProcs,
+		memory:    totalMemory(),
 		name:      name,
 		command:   command,
 		source:    DescribeCommand(command),
@@ -137,6 +141,9 @@ func (e *Exec) step(ctx context.Context, s agent.Step) (agent.Effects, error) {
 	}
 	*buffer = frame
 
+	slow, done := e.awaitSpareRule(ctx, &s)
+	defer done()
+
 	reserved := e.reservedSlot(s.Agent)
 	select {
 	case e.slots <- struct{}{}:
@@ -149,7 +156,7 @@ func (e *Exec) step(ctx context.Context, s agent.Step) (agent.Effects, error) {
 		return agent.Effects{}, fmt.Errorf("wait for a free process: %w", context.Cause(ctx))
 	}
 	for ctx.Err() == nil {
-		p, err := e.acquire(ctx, true)
+		p, err := e.acquire(ctx, true, slow)
 		if err != nil {
 			return agent.Effects{}, e.failedStart(s, err)
 		}
@@ -208,13 +215,13 @@ func newFrame(buffer []byte, s agent.Step, payloads bool) ([]byte, error) {
 	return frame, nil
 }
 
-// acquire returns a process for one request. mayForce is that of acquireAdmitted.
-func (e *Exec) acquire(ctx context.Context, mayForce bool) (*process, error) {
+// acquire returns a process for one request. mayForce is that of acquireAdmitted, and slow that of hasIdle.
+func (e *Exec) acquire(ctx context.Context, mayForce, slow bool) (*process, error) {
 	switch {
 	case e.o.Reload:
-		return e.acquireCurrent(ctx)
+		return e.acquireCurrent(ctx, slow)
 	case e.gate != nil:
-		return e.acquireAdmitted(ctx, mayForce)
+		return e.acquireAdmitted(ctx, mayForce, slow)
 	}
 
 	e.mu.Lock()
@@ -224,21 +231,21 @@ func (e *Exec) acquire(ctx context.Context, mayForce bool) (*process, error) {
 	}
 
 	version := 0
-	if len(e.idle) == 0 { // only a new process needs one
+	if !e.hasIdle(slow) { // only a new process needs one
 		version = e.watcher.current()
 	}
-	return e.idleOrNew(version)
+	return e.idleOrNew(version, slow)
 }
 
 // acquireCurrent returns a process that runs the current code. It first stops the idle processes that run outdated code,
 // because they count toward the limit and may hold a port or a device that their successor needs.
-func (e *Exec) acquireCurrent(ctx context.Context) (*process, error) {
+func (e *Exec) acquireCurrent(ctx context.Context, slow bool) (*process, error) {
 	e.watcher.mu.Lock()
 	defer e.watcher.mu.Unlock()
 
 	version := e.watcher.check()
 	for {
-		p, outdated, err := e.take(version)
+		p, outdated, err := e.take(version, slow)
 		if len(outdated) == 0 {
 			return p, err
 		}
@@ -247,7 +254,7 @@ func (e *Exec) acquireCurrent(ctx context.Context) (*process, error) {
 }
 
 // take returns an idle or new process. If idle processes have another version, it removes and returns those instead.
-func (e *Exec) take(version int) (p *process, outdated []*process, err error) {
+func (e *Exec) take(version int, slow bool) (p *process, outdated []*process, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.isClosing() {
@@ -263,13 +270,13 @@ func (e *Exec) take(version int) (p *process, outdated []*process, err error) {
 		return nil, outdated, nil
 	}
 
-	p, err = e.idleOrNew(version)
+	p, err = e.idleOrNew(version, slow)
 	return p, nil, err
 }
 
 // idleOrNew returns the idle process that was used last, or else starts one. The caller holds e.mu.
-func (e *Exec) idleOrNew(version int) (p *process, err error) {
-	if n := len(e.idle); n > 0 {
+func (e *Exec) idleOrNew(version int, slow bool) (p *process, err error) {
+	if n := len(e.idle); e.hasIdle(slow) {
 		p, e.idle = e.idle[n-1], e.idle[:n-1]
 	} else if p, err = e.start(version); err != nil {
 		return nil, err

@@ -22,6 +22,8 @@ type Gate interface {
 	Running(version int, forced bool)
 	// Probe returns an agent that answers checks, or "".
 	Probe() string
+	// SeveralAgents reports whether the app has more than one agent.
+	SeveralAgents() bool
 }
 
 // ErrNoProcess means that a check cannot reach the running code: it has no process, and the files have changed.
@@ -32,9 +34,9 @@ const admitPoll = 250 * time.Millisecond
 
 // acquireAdmitted is acquire for a pool with a gate. Without mayForce, it returns ErrNoProcess instead of using files
 // that are not admitted.
-func (e *Exec) acquireAdmitted(ctx context.Context, mayForce bool) (*process, error) {
+func (e *Exec) acquireAdmitted(ctx context.Context, mayForce, slow bool) (*process, error) {
 	for {
-		p, released, err := e.takeAdmitted(mayForce)
+		p, released, err := e.takeAdmitted(mayForce, slow)
 		if released == nil {
 			return p, err
 		}
@@ -49,14 +51,14 @@ func (e *Exec) acquireAdmitted(ctx context.Context, mayForce bool) (*process, er
 }
 
 // takeAdmitted returns a process, or a channel to wait for.
-func (e *Exec) takeAdmitted(mayForce bool) (p *process, released <-chan struct{}, err error) {
+func (e *Exec) takeAdmitted(mayForce, slow bool) (p *process, released <-chan struct{}, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.isClosing() {
 		return nil, nil, errClosed
 	}
-	if len(e.idle) > 0 {
-		p, err = e.idleOrNew(0)
+	if e.hasIdle(slow) || len(e.idle) > 0 && !e.admits(e.watcher.current()) {
+		p, err = e.idleOrNew(0, false)
 		return p, nil, err
 	}
 
@@ -75,7 +77,7 @@ func (e *Exec) takeAdmitted(mayForce bool) (p *process, released <-chan struct{}
 		return nil, nil, ErrNoProcess
 	}
 
-	if p, err = e.idleOrNew(version); err == nil {
+	if p, err = e.idleOrNew(version, slow); err == nil {
 		p.forced = !admitted
 	}
 	return p, nil, err

@@ -8,7 +8,8 @@ import (
 )
 
 // Without an explicit limit, an Exec has one slot per core, and one more for each process whose steps wait instead of
-// computing. More processes would not speed up an agent that is fast or CPU-bound, and would cost memory.
+// computing. More processes would not speed up an agent that is fast or CPU-bound, and would cost memory. The pool grows
+// to at most half of the machine's memory.
 const (
 	maxGrownProcs = 16
 
@@ -71,6 +72,9 @@ func (e *Exec) ExtraSlots() int {
 			waiting++
 		}
 	}
+	if e.fitting > 0 {
+		limit = min(limit, max(e.fitting-e.baseProcs, 0))
+	}
 	return min(waiting, limit)
 }
 
@@ -87,9 +91,13 @@ func (e *Exec) sample(now time.Time) {
 	if len(groups) == 0 {
 		return
 	}
-	active := activeGroups(groups)
+	active, size := inspectGroups(groups)
+
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	if size > 0 && e.memory > 0 {
+		e.fitting = int(max(1, e.memory/2/size))
+	}
 	for group, p := range groups {
 		if !p.usage.needsSample(now) || !p.owesReply() {
 			continue // its step has ended meanwhile
@@ -114,8 +122,7 @@ func (p *process) owesReply() bool {
 
 // scheduleShrink arranges a call of shrink, if the pool has grown and none is pending. The caller holds e.mu.
 func (e *Exec) scheduleShrink() {
-	if e.shrinkTimer == nil && len(e.live) > e.baseProcs && e.serving(nil) > e.baseProcs &&
-		len(e.idle) > 0 && !e.isClosing() {
+	if e.shrinkTimer == nil && e.isSurplus(0) && !e.isClosing() {
 		e.stopping.Add(1)
 		e.shrinkTimer = time.AfterFunc(e.o.IdleTimeout-time.Since(e.idle[0].usage.since), e.shrink)
 	}
@@ -126,7 +133,7 @@ func (e *Exec) shrink() {
 	defer e.stopping.Done()
 	var unused []*process
 	e.mu.Lock()
-	for len(e.idle) > 0 && e.serving(nil)-len(unused) > e.baseProcs && time.Since(e.idle[0].usage.since) >= e.o.IdleTimeout {
+	for e.isSurplus(len(unused)) && time.Since(e.idle[0].usage.since) >= e.o.IdleTimeout {
 		unused, e.idle = append(unused, e.idle[0]), e.idle[1:]
 	}
 	e.mu.Unlock()

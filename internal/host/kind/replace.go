@@ -202,7 +202,7 @@ func (p *process) awaitStart(ctx context.Context) error {
 		case <-tick.C:
 		}
 
-		if activeGroups(map[int]*process{p.child.PID: p})[p.child.PID] {
+		if IsActive(p.child.PID) {
 			active = time.Now()
 		}
 		if err := p.startFault(ctx); err != nil {

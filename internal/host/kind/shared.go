@@ -10,7 +10,7 @@ import (
 type Shared struct{ *Exec }
 
 // NewShared returns a pool that runs launch, which is command with a prefix that sets variables. With o.Reload, it
-// ignores the gate.
+// admits every version.
 func NewShared(name, command, launch string, o ExecOptions, gate Gate) Shared {
 	e := NewExec(name, command, o)
 	e.command, e.ofApp, e.watcher.ofApp = launch, true, true
@@ -19,6 +19,9 @@ func NewShared(name, command, launch string, o ExecOptions, gate Gate) Shared {
 	}
 	if o.Procs == 0 {
 		e.reserved = map[string]chan struct{}{}
+	}
+	if gate != nil {
+		e.keepSpare(gate.SeveralAgents)
 	}
 	return Shared{e}
 }
@@ -75,4 +78,7 @@ func ProgramName(command string) string {
 }
 
 // IsActive reports whether a process group computes or waits for the disk. It is always false except on Linux.
-func IsActive(group int) bool { return activeGroups(map[int]*process{group: {}})[group] }
+func IsActive(group int) bool {
+	active, _ := inspectGroups(map[int]*process{group: {}})
+	return active[group]
+}
