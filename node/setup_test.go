@@ -224,3 +224,28 @@ func TestSetupNamesTheAgentsWhoseStepsFail(t *testing.T) {
 	}))
 	awaitSetup(t, path, "no next tick", func(s *ops.Setup) bool { return s.Schedules[0].NextTick == 0 })
 }
+
+func TestSetupShowsSkippedStarts(t *testing.T) {
+	t.Parallel()
+	devices, path, o := newSite(t), newPath(t), echoOptions(t)
+	o.Broker = devices.broker()
+	o.Messaging.Subscriptions = []Subscription{{"bell", "a", "{start}"}, {"state", "a", "{listen}"}}
+	o.Schedules = []Schedule{{"@every 100ms", "a", "{start}"}}
+
+	stop := runAndClose(t, path, o)
+	awaitBrokers(t, path, "connected")
+	for _, topic := range []string{"state", "bell", "bell", "bell"} {
+		devices.publish(topic, false, "1")
+	}
+	awaitRules(t, path, "bell uplink matched 3/0/0 bell", "state uplink matched 1/0/0 state")
+	stop()
+
+	runAndClose(t, path, o)
+	awaitBrokers(t, path, "connected")
+	s := awaitSetup(t, path, "the schedule names its run", func(s *ops.Setup) bool {
+		return strings.Contains(s.Schedules[0].Cause, "skipped until run a-")
+	})
+	if notes := fmt.Sprint(s.Rules[0].Notes); !strings.Contains(notes, "starts were skipped") {
+		t.Errorf("notes: %s", notes)
+	}
+}

@@ -14,6 +14,10 @@ func TestDeclarationNeedsAKnownVersion(t *testing.T) {
 		`null`:                      "must be an object with a version",
 		`{"version":"1"}`:           "must be an object with a version",
 		`{"version":2,"agents":42}`: "protocol version 2",
+
+		`{"version":1,"schedules":[{"mode":"listen"}]}`:              "must be one of start, overlap,",
+		`{"version":1,"schedules":[{"run":"{start}"}]}`:              "is reserved",
+		`{"version":1,"subscriptions":[{"mode":"start","run":"r"}]}`: "excludes a run",
 	} {
 		if _, err := parseDeclaration([]byte(meta), nil); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %s", meta, err, want)
