@@ -83,7 +83,8 @@ class _Kept:
     def measure(self, limit: int) -> None:
         journal, execution = self.step.journal, self.step.execution
         if len(journal.entries) >= self._measure_at or len(self.sites.live) > self._known_sites:
-            others = [self.step, self.step.context, execution, execution.scheduler, *self.agent.shared.values()]
+            others = [self.step, self.step.context, execution, execution.scheduler, execution.scheduler.loop]
+            others += self.agent.shared.values()
             roots = [*execution.holdings(), *self.context.values(), *self.step.context._latest_calls.values()]
             self._variables, objects = _memory.reachable(roots, others, limit)
             self._measure_at = len(journal.entries) + objects // _OBJECTS_PER_STEP

@@ -10,9 +10,9 @@ from collections.abc import Coroutine, Iterable
 from dataclasses import dataclass
 from datetime import datetime
 from operator import attrgetter, itemgetter
-from typing import Any, Callable, NamedTuple
+from typing import TYPE_CHECKING, Any, Callable, NamedTuple
 
-from . import _defaults, _errors, _failure, _guard, _journal, _json, _time
+from . import _defaults, _errors, _failure, _journal, _json, _time
 from ._effects import ASK_PREFIX, CANCEL_ASK, Reply
 from ._errors import Cancelled, Failure, Refused, Stuck, Timeout, Uncertain
 from ._fingerprints import Fingerprints
@@ -20,8 +20,11 @@ from ._gathers import DOOMED, INTERRUPTED, Gathers
 from ._isolation import Sites
 from ._journal import Journal
 from ._json import Object
-from ._scheduler import Operation, Scheduler, Wait, settled
+from ._scheduler import DEADLINE, Operation, Scheduler, Wait, settled, source_line
 from ._time import Duration
+
+if TYPE_CHECKING:
+    from ._loop import Loop
 
 TIMER = "workflow.timer"
 CHILDREN = "children"  # the ID of the one timer for all cancelled children, because a step's commands are limited
@@ -60,10 +63,15 @@ class Open:
     child: Object | None = None  # of an ask: the agent and the run to cancel with this one
     detach: bool = False
     cancelling: bool = False
+    withdrawal: BaseException | None = None  # what it raises if withdraw has come in time
     brief: bool = False  # its entry is likely to come within a minute
 
     def __str__(self) -> str:
         return f"{self.kind} {self.name}".rstrip()
+
+    @property
+    def is_deadline(self) -> bool:
+        return self.kind == "sleep" and self.name == DEADLINE
 
     def stored(self, id: str) -> Object:
         fields = {key: value for key in _STORED if (value := getattr(self, key))}
@@ -133,10 +141,35 @@ class Execution:
         self.compensating = False
         self.in_run = False
         self._kinds: dict[str, int] = {}  # the number of open operations of each
+        self._entered = False
         self._refusals = 0
         self._actions = 0
         self._forgotten: Stuck | None = None
         self._timed_out: deque[Object] = deque(maxlen=_MAX_TIMED_OUT)  # the asks whose children may still be running
+
+    def __enter__(self) -> None:
+        """Must surround the workflow's code, so that asyncio finds the workflow's loop."""
+        self._entered = True
+        if self.scheduler.loop is not None:
+            self.scheduler.loop.enter()
+        elif "asyncio" in sys.modules:
+            self.provide_loop()
+
+    def __exit__(self, *_: object) -> None:
+        self._entered = False
+        if self.scheduler.loop is not None:
+            self.scheduler.loop.leave()
+
+    def provide_loop(self) -> None:
+        if self._entered and self.scheduler.loop is None:
+            self.scheduler.loop = _loop_class()(self)
+            self.scheduler.loop.enter()
+
+    @property
+    def loop(self) -> Loop | None:
+        """The event loop, if the workflow has used it."""
+        loop = self.scheduler.loop
+        return loop if loop is not None and loop.used else None
 
     def begin(self, entry: Object, live: bool) -> None:
         self.journal.begin(entry, live)
@@ -163,11 +196,14 @@ class Execution:
     def caller(self) -> str:
         """Returns the line of the workflow that is running or waiting. Frames outside the scheduler do not count."""
         frame: Any = sys._getframe()
-        while frame is not None and _errors.in_sdk(frame.f_code.co_filename):
-            if frame.f_code.co_name == "_apply":
-                return self.scheduler.waiting_at() or "the workflow"
-            frame = frame.f_back
-        return _errors.location(frame) or "the workflow"
+        frames, scheduler = [], self.scheduler
+        while (frame := frame.f_back) is not None:
+            if frame.f_code.co_name == "_apply" and _errors.in_sdk(frame.f_code.co_filename):
+                break
+            frames.append(frame)
+        if scheduler.running is not None:  # it may just have begun to wait
+            frames += scheduler.running.frames()[::-1]
+        return source_line(frames, scheduler.running) or scheduler.waiting_at() or "the workflow"
 
     def start(
         self, kind: str, name: str, detail: str = "", *, compensation: bool = False, **fields: Any
@@ -179,7 +215,6 @@ class Execution:
                 self.scheduler.halt(Stuck(f"the loop at {self.caller()} catches Cancelled; catch only Failure"))
             return None, self.scheduler.failed(Cancelled(self.stopped))
 
-        _guard.install()
         self.refuse_forgotten_wait()
         operation: Operation[Any] = Operation(self.scheduler)
         waiting = Open(kind, name, lambda: operation, compensation=compensation, **fields)
@@ -189,6 +224,7 @@ class Execution:
 
         id = self.record(f"{waiting} {detail}".rstrip())
         if id is not None:
+            operation._source = id
             self._add(id, waiting)
         return id, operation
 
@@ -202,8 +238,8 @@ class Execution:
             self.reply.add("calls", {"id": id, **call})
         return operation
 
-    def sleep(self, until: Duration | datetime, compensation: bool = False) -> Operation[None]:
-        id, operation = self.start("sleep", "", compensation=compensation, brief=self._is_soon(until))
+    def sleep(self, until: Duration | datetime, compensation: bool = False, name: str = "") -> Operation[None]:
+        id, operation = self.start("sleep", name, compensation=compensation, brief=self._is_soon(until))
         if id is not None:
             self.set_timer(id, until)
         return operation
@@ -257,13 +293,44 @@ class Execution:
 
     async def drain(self) -> None:
         """Waits for all calls and branches, and reports the failures that the workflow has never awaited."""
+        if self.loop is not None:
+            await self.loop.idle()
         while self.work:
             work, self.work = self.work, []
             for _, operation in work:
                 await settled(operation)
+            if self.loop is not None:  # a result may pass through several tasks before one registers its undo
+                await self.loop.idle()
             for name, operation in work:
                 if not operation._observed and isinstance(operation._error, (Failure, Uncertain)):
                     self.warn("workflow.unawaited_failure", {"operation": name, "error": str(operation._error)})
+        if self.loop is not None:
+            self.loop.report_unawaited()
+
+    def unawaited(self) -> list[Operation[Any]]:
+        operations = [*(operation for _, operation in self.work), *(w.operation() for w in self.open.values())]
+        return [o for o in operations if o is not None and not (o._observed or o._done)]
+
+    def is_busy(self) -> bool:
+        return not all(waiting.is_deadline for waiting in self.open.values())
+
+    def withdraw(self, id: str, error: BaseException) -> None:
+        """Ends an operation with an error. A call or a child of an earlier step may be acting, so its result decides."""
+        waiting = self.open[id]
+        if waiting.withdrawal is not None or self.scheduler.halted:
+            return
+
+        waiting.withdrawal = error
+        if waiting.kind in ("call", "ask"):
+            self.record(f"withdraw {id}")
+        if self.is_new(id) or not (waiting.kind == "call" or waiting.child):
+            if calls := [call for call in self.reply.fields.pop("calls", ()) if call["id"] != id]:
+                self.reply.fields["calls"] = calls
+            self.close(id, error=error)
+        elif self.stopped is None and waiting.kind == "call":
+            self.reply.add("cancel_calls", id)
+        elif self.stopped is None and self._cancels(id):
+            self._cancel_child(id)
 
     def warn(self, type: str, data: Object) -> None:
         if self.reply.enabled:
@@ -278,7 +345,7 @@ class Execution:
             self.track("ask", self.reopen(self._timed_out.popleft()))
 
         for id, waiting in list(self.open.items()):
-            if waiting.kind == "call" or waiting.cancelling:
+            if waiting.kind == "call" or waiting.cancelling or (waiting.is_deadline and reason == INTERRUPTED):
                 continue
             if children and waiting.child and self._cancels(id):
                 self._cancel_child(id)
@@ -307,7 +374,7 @@ class Execution:
         held = [part for w in self.open.values() for part in (w.arguments, w.function, w.match) if part is not None]
         results = [operation for _, operation in self.work if operation._done]
         return [
-            *self.scheduler.coroutines.values(),
+            *(part for branch in self.scheduler.branches for part in (branch.coroutine, branch.context)),
             *held,
             *results,
             *self.undo,
@@ -317,7 +384,10 @@ class Execution:
     def discard(self) -> None:
         """Closes the coroutines. It frees the bulk of the memory at once, because the rest waits for the collector."""
         self.reply.enabled = self.in_run = False
-        self.scheduler.close()
+        if self.scheduler.branches:
+            with self:
+                self.scheduler.close()
+        self.scheduler.halted, self.scheduler.loop = True, None
         self.open, self.work, self.undo, self.unread, self.listing = {}, [], [], [], Listing()
         self.journal.replace([])
         del self.gathers, self.defaults
@@ -342,7 +412,8 @@ class Execution:
         if ask.timer:
             self.reply.cancel(id)
         self.reply.cancel(ASK_PREFIX + id)
-        data = {"id": ASK_PREFIX + id, "reason": f"its parent has stopped ({self.stopped})"[:200]}
+        reason = f"its parent has stopped ({self.stopped})" if self.stopped else "its parent no longer waits for it"
+        data = {"id": ASK_PREFIX + id, "reason": reason[:200]}
         self.reply.add("commands", {**(ask.child or {}), "type": CANCEL_ASK, "id": f"cancel:{id}", "data": data})
 
         if self.unattended and not self.cancelling():
@@ -352,10 +423,17 @@ class Execution:
         if (operation := ask.operation()) is not None:
             self.track(str(ask), operation)
 
-    def _end_child(self, id: str, confirmed: bool) -> None:
+    def _end_child(self, id: str, confirmed: bool, failure: Object | None = None) -> None:
+        ask = self.open[id]
         if not confirmed:
-            self.warn("workflow.cancel_unconfirmed", self.open[id].child or {})
-        self.close(id, error=Cancelled(self.stopped))
+            self.warn("workflow.cancel_unconfirmed", ask.child or {})
+
+        if self.stopped is not None:
+            self.close(id, error=Cancelled(self.stopped))
+        elif confirmed and not isinstance(_failure.rebuild("", failure), Uncertain):
+            self.close(id, error=ask.withdrawal)
+        else:
+            self.close(id, error=Uncertain(f"the outcome of {ask} is unknown"))
 
     def cancelling(self) -> bool:
         return any(waiting.cancelling for waiting in self.open.values())
@@ -385,7 +463,7 @@ class Execution:
         elif entry["op"] not in self.open:
             raise self.journal.mismatch(self.caller(), "does not wait for this result")
         elif (waiting := self.open[entry["op"]]).cancelling and entry.get("status") != "ok":
-            self._end_child(entry["op"], confirmed=entry.get("status") != "unconfirmed")
+            self._end_child(entry["op"], entry.get("status") != "unconfirmed", entry.get("failure"))
         elif kind == "timer":
             waiting.timer = False
             if waiting.child:
@@ -476,6 +554,8 @@ class Execution:
             return Uncertain(f"the outcome of {waiting} is unknown")
         if status == "expired":
             return Timeout(f"{waiting} timed out")
+        if status == "cancelled" and self.stopped is None and waiting.withdrawal is not None:
+            return waiting.withdrawal
         if status == "cancelled":
             return Cancelled(self.stopped or f"{waiting} was cancelled")
         return Failure(f"{waiting} was {status}" + (f": {text}" if text else ""), retry=False)
@@ -493,6 +573,13 @@ class Execution:
             self.reply.cancel(ASK_PREFIX + id)
         if (operation := waiting.operation()) is not None:
             self.scheduler.finish(operation, value, error)
+
+
+@functools.cache
+def _loop_class() -> type[Loop]:
+    from ._loop import Loop  # which imports asyncio
+
+    return Loop
 
 
 def cancellation_text(reason: str) -> str:

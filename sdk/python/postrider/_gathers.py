@@ -65,6 +65,8 @@ class Gathers:
             return tuple([await branch for branch in branches])
 
         gather = execution.spawn("gather", wait())
+        if not gather._done:
+            gather._source = branches
         while self._all and self._all[-1].operation._done:
             self._all.pop()
         if any(branch._error is not None for branch in branches):
@@ -85,6 +87,9 @@ class Gathers:
 
     def mark_doomed(self) -> None:
         self._doomed = self.failing()
+
+    def interrupted(self) -> list[Operation[Any]]:
+        return [gather.operation for gather in self._doomed]
 
     def withdrawal(self) -> str:
         """Returns the reply's field withdraw for the step that dooms the workflow. Only unapproved covers its own calls."""
@@ -113,7 +118,7 @@ class Gathers:
 
         self.interrupt()
         scheduler.run()
-        if self._interruption is None or execution.open:
+        if self._interruption is None or execution.is_busy():
             return
 
         if execution.stopped == INTERRUPTED:

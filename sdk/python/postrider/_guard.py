@@ -1,4 +1,4 @@
-"""Notices what a workflow's own code must not do: misuse the SDK, wait with asyncio, or use the network."""
+"""Notices what a workflow's own code must not do: misuse the SDK, or use the network."""
 
 from __future__ import annotations
 
@@ -7,13 +7,14 @@ import functools
 import opcode
 import sys
 from types import FrameType
-from typing import Any, Callable, Protocol
+from typing import Any, Protocol
 
 from . import _errors
 
-FOREIGN_AWAIT = (
-    "a workflow may await only ctx operations; use ctx.sleep, ctx.gather, timeout=, and ctx.run for other async code"
-)
+REMEDY = "every step repeats it, so move it into a tool, or into ctx.run if it only reads"
+
+_LAST_OF_ASYNCIO = ("asyncio.unix_events", "asyncio.windows_events")  # the package imports one after all else
+_BLOCKING = ("_redirects.py", "_loop.py")  # the files through which a workflow calls asyncio.run and the like
 
 _SIDE_EFFECTS = {
     **dict.fromkeys(("socket.connect", "socket.sendto", "socket.sendmsg", "socket.getaddrinfo"), "uses the network"),
@@ -23,12 +24,18 @@ _SIDE_EFFECTS = {
 
 
 class Guarded(Protocol):
+    context: Any
+    execution: Any
+
     def misused(self, error: BaseException) -> BaseException: ...
     def side_effect(self, line: str, action: str) -> None: ...
 
 
 # The workflow whose own code is running. A function in ctx.run is not part of that.
 active: contextvars.ContextVar[Guarded | None] = contextvars.ContextVar("postrider.workflow", default=None)
+
+# True while an adapter runs a framework's agent. A side effect is then a misuse, and not only worth a warning.
+strict = contextvars.ContextVar("postrider.strict", default=False)
 
 
 def misuse(error: BaseException) -> BaseException:
@@ -64,18 +71,17 @@ def watch_caller() -> None:
         sys.settrace(lambda *_: None)
 
 
-def install() -> None:
-    """Installs the hooks, which affect only an active workflow. The app may import asyncio at any time."""
-    _watch_side_effects()
-    if "asyncio" in sys.modules:
-        _watch_asyncio()
-
-
 @functools.cache
-def _watch_side_effects() -> None:
-    def audit(event: str, _: object) -> None:
+def install() -> None:
+    """Installs the hook, which affects only an active workflow."""
+
+    def audit(event: str, arguments: Any) -> None:
         if event in _SIDE_EFFECTS and (workflow := active.get()) is not None and (line := _application_line()):
+            if strict.get():
+                raise misuse(_errors.Stuck(f"{line} {_SIDE_EFFECTS[event]} in a workflow; {REMEDY}"))
             workflow.side_effect(line, _SIDE_EFFECTS[event])
+        elif event == "import" and arguments[0] in _LAST_OF_ASYNCIO and (workflow := active.get()) is not None:
+            workflow.execution.provide_loop()
 
     sys.addaudithook(audit)
 
@@ -84,7 +90,7 @@ def _application_line() -> str | None:
     """Returns the app's innermost line, unless it belongs to logging or an import, which a replay does not repeat."""
     line = outermost = None
     frame: Any = sys._getframe(2)
-    while frame is not None and not _errors.in_sdk(frame.f_code.co_filename):
+    while frame is not None and (not _errors.in_sdk(file := frame.f_code.co_filename) or file.endswith(_BLOCKING)):
         if frame.f_globals.get("__name__", "").partition(".")[0] in ("logging", "importlib", "_frozen_importlib"):
             return None
         outermost = _errors.location(frame)
@@ -92,31 +98,3 @@ def _application_line() -> str | None:
             line = outermost
         frame = frame.f_back
     return line or outermost
-
-
-@functools.cache
-def _watch_asyncio() -> None:
-    """Without a loop, asyncio's functions raise an error, which a retry loop would take for a failed attempt."""
-    asyncio = sys.modules["asyncio"]
-
-    def checked(get_loop: Callable[..., Any]) -> Callable[..., Any]:
-        @functools.wraps(get_loop)
-        def get(*args: Any, **kwargs: Any) -> Any:
-            try:
-                loop = get_loop(*args, **kwargs)
-            except RuntimeError:
-                if active.get() is None:
-                    raise
-                loop = None
-            if loop is None and active.get() is not None:
-                raise misuse(RuntimeError(f"no running event loop: {FOREIGN_AWAIT}"))
-            return loop
-
-        return get
-
-    getters = [(asyncio.events, name) for name in ("get_running_loop", "get_event_loop", "_get_event_loop")]
-    if hasattr(asyncio, "mixins"):  # of locks and queues, since Python 3.10
-        getters.append((asyncio.mixins._LoopBoundMixin, "_get_loop"))
-    for owner, name in getters:
-        if hasattr(owner, name):
-            setattr(owner, name, checked(getattr(owner, name)))

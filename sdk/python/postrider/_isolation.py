@@ -6,7 +6,6 @@ kept workflow does neither. These checks see the common cases, and a false alarm
 
 from __future__ import annotations
 
-import contextlib
 import contextvars
 import decimal
 import dis
@@ -23,10 +22,17 @@ from typing import Any
 
 from . import _errors
 from ._json import SCALARS
+from ._scheduler import package
 
 # Functions that change the process in a way that no snapshot shows.
 _PROCESS_WIDE = {"acquire", "chdir", "enter_context", "flock", "lockf", "seed", "setlocale", "setstate", "tzset"}
-_HARMLESS_MANAGERS = (contextlib.suppress, contextlib.nullcontext)
+
+# The packages whose own with blocks hold nothing that another run needs, and the managers of which that is true anywhere.
+_HARMLESS_PACKAGES = {__package__, "agents", "anyio", "asyncio", "pydantic_ai", "pydantic_graph"}
+_HARMLESS_MANAGERS = {
+    *("contextlib.suppress", "contextlib.nullcontext", "asyncio.Timeout", "asyncio.TaskGroup"),
+    *("anyio.CancelScope", "anyio.TaskGroup", "anyio.fail_after", "anyio.fail_at", "pydantic_ai.iter"),
+}
 _GENERATOR = inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR
 
 _MAX_VALUES = 200  # of a snapshot, beyond its roots
@@ -200,15 +206,34 @@ def _has_variables(value: Any) -> bool:
     return isinstance(value, type) and _errors.defined_in_application(value)
 
 
-def in_with_block(coroutine: Any) -> bool:
+def in_with_block(coroutine: Any, loop: object) -> bool:
     """Reports whether a coroutine waits inside a with block, which may hold a lock, a file or a transaction."""
     while frame := getattr(coroutine, "cr_frame", None):
-        if frame.f_globals.get("__package__") != __package__ and (depth := _with_depth(frame.f_code, frame.f_lasti)):
-            stack = [item.__self__ if type(item) is MethodType else item for item in gc.get_referents(coroutine, frame)]
-            if depth > len({id(item) for item in stack if type(item) in _HARMLESS_MANAGERS}):
-                return True
+        is_checked = _errors.in_application(frame.f_code.co_filename) or package(frame) not in _HARMLESS_PACKAGES
+        depth = _with_depth(frame.f_code, frame.f_lasti) if is_checked else 0
+        if depth and depth > sum(_is_harmless(manager, loop) for manager in _managers(coroutine, frame)):
+            return True
         coroutine = coroutine.cr_await
     return False
+
+
+def _managers(coroutine: Any, frame: Any) -> list[Any]:
+    """Returns the managers whose exit methods are on a frame's stack. Since Python 3.14, the manager follows its method."""
+    stack = gc.get_referents(coroutine, frame)
+    return [
+        getattr(item, "__self__", following)
+        for item, following in zip(stack, [*stack[1:], None])
+        if type(item) in (MethodType, FunctionType) and getattr(item, "__name__", "") in ("__exit__", "__aexit__")
+    ]
+
+
+def _is_harmless(manager: Any, loop: object) -> bool:
+    module, name = type(manager).__module__.partition(".")[0], type(manager).__name__
+    if module == "contextlib" and name.endswith("GeneratorContextManager"):
+        frame = getattr(manager.gen, "gi_frame", None) or getattr(manager.gen, "ag_frame", None)
+        module, name = package(frame) if frame else "", getattr(manager.gen, "__name__", "")
+    is_own_lock = module == "asyncio" and loop is not None and getattr(manager, "_loop", None) is loop
+    return is_own_lock or f"{module}.{name}" in _HARMLESS_MANAGERS
 
 
 @functools.lru_cache(maxsize=1024)

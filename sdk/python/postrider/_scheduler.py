@@ -6,13 +6,21 @@ import contextlib
 import sys
 from collections import deque
 from collections.abc import Coroutine, Generator
+from contextvars import Context
+from types import FrameType
 from typing import TYPE_CHECKING, Any, Callable, Generic, NoReturn, TypeVar
 
 from . import _errors, _guard
 from ._errors import Cancelled, Failure, Uncertain
-from ._guard import FOREIGN_AWAIT
+
+if TYPE_CHECKING:
+    from ._loop import Loop
+    from ._tasks import Task
 
 T = TypeVar("T")
+
+DEADLINE = "timeout"  # the name of a sleep that limits other waits
+FOREIGN_AWAIT = "a workflow may await only the operations of ctx and asyncio; use ctx.run for other async code"
 
 # Each attempt to close a coroutine leaves one finally block that awaits something.
 _CLOSE_ATTEMPTS = 20
@@ -25,13 +33,19 @@ class Restart(BaseException):
         self.data = data
 
 
+# The exceptions that are no bugs. Of several, the first in this order counts.
+OUTCOMES = (Uncertain, Failure, Cancelled, Restart)
+
+
 class Operation(Generic[T]):
     """An operation of a workflow. It has already started; await it for its result."""
 
-    __slots__ = ("_done", "_error", "_observed", "_scheduler", "_value", "_waiters")
+    __slots__ = ("_done", "_error", "_number", "_observed", "_scheduler", "_source", "_value", "_waiters")
 
     def __init__(self, scheduler: Scheduler) -> None:
         self._scheduler = scheduler
+        self._number = scheduler.count = scheduler.count + 1
+        self._source: Any = None  # until it is done: its ID, its Branch, or the operations that it gathers
         self._done = self._observed = False
         self._value: Any = None
         self._error: BaseException | None = None
@@ -89,6 +103,97 @@ class settled:
             yield self._operation
 
 
+class Branch:
+    """A coroutine that the scheduler runs: the workflow's function, a part of a gather, a retry loop or a task."""
+
+    __slots__ = ("awaited", "context", "coroutine", "origin", "result", "saw_cancelled", "scheduler", "task")
+
+    def __init__(self, scheduler: Scheduler, coroutine: Any) -> None:
+        parent = scheduler.running
+        self.scheduler, self.coroutine = scheduler, coroutine
+        self.result: Operation[Any] = Operation(scheduler)
+        self.awaited: Any = None
+        self.task: Task | None = None
+        self.context: Context | None = parent.context if parent else None  # None stands for that of the step
+        self.origin: str | None = parent.origin if parent else None  # the line that has created its task
+        self.saw_cancelled: bool = scheduler.branch_saw_cancelled
+        self.result._source, scheduler.branches[self] = self, None
+
+    def wake(self) -> None:
+        loop = self.scheduler.loop
+        if loop is not None and loop.used:
+            loop.task(self).wake()
+        else:
+            self.advance()
+
+    def resume(self, error: BaseException | None) -> None:
+        if self.context is None:
+            self.advance(error)
+        else:
+            self.context.run(self.advance, error)
+
+    def advance(self, error: BaseException | None = None) -> None:
+        """Runs the coroutine until it waits or ends."""
+        scheduler = self.scheduler
+        if scheduler.halted:
+            return
+
+        parent, scheduler.running, self.awaited = scheduler.running, self, None
+        if scheduler.loop is not None:
+            scheduler.loop.switch(self)
+        try:
+            self.awaited = awaited = self.coroutine.send(None) if error is None else self.coroutine.throw(error)
+        except StopIteration as end:
+            self._end(end.value, None)
+        except OUTCOMES as outcome:
+            self._end(None, outcome)
+        except BaseException as other:
+            loop = scheduler.loop
+            if loop is not None and loop.used and (result := loop.result_of(self, other)) is not None:
+                self._end(None, result)
+            else:  # other branches must not act while this one is broken
+                scheduler.halt(other)
+        else:
+            scheduler.last = self
+            scheduler.moved.add(self)
+            if isinstance(awaited, Operation):
+                awaited._waiters.append(self.wake)
+            elif scheduler.loop is not None:
+                scheduler.loop.task(self).wait(awaited)
+            else:
+                scheduler.halt(_errors.Stuck(f"{scheduler.waiting_at()}: {FOREIGN_AWAIT}"))
+        finally:
+            scheduler.running = parent
+            if scheduler.loop is not None:
+                scheduler.loop.switch(parent)
+
+    def _end(self, value: Any, error: BaseException | None) -> None:
+        del self.scheduler.branches[self]
+        self.scheduler.moved.discard(self)
+        self.scheduler.finish(self.result, value, error)
+
+    def frames(self) -> list[FrameType]:
+        """Returns the frames of the suspended coroutine, outermost first."""
+        frames, coroutine = [], self.coroutine
+        while frame := getattr(coroutine, "cr_frame", None):
+            frames.append(frame)
+            coroutine = coroutine.cr_await
+        return frames
+
+    def close(self) -> None:
+        if (loop := self.scheduler.loop) is not None:
+            loop.switch(self)
+            if loop.used:
+                loop.unwind(self)
+
+        for _ in range(_CLOSE_ATTEMPTS):
+            with contextlib.suppress(BaseException):
+                self.coroutine.close()
+                break
+        self.coroutine = self.awaited = self.task = self.result._source = None
+        self.result._waiters.clear()
+
+
 class Scheduler:
     """Wakes only the coroutines that wait for a finished operation.
 
@@ -99,33 +204,38 @@ class Scheduler:
         self.halted = False
         self.cancelled: Cancelled | None = None  # what an await has raised, even if the workflow has caught it
         self._error: BaseException | None = None
-        self._ready: deque[Callable[[], None]] = deque()
+        self.ready: deque[Callable[[], None]] = deque()
+        self.count = 0  # of the operations and futures so far
         self.failures = 0  # the number of operations that have ended with an error
-        self.coroutines: dict[int, Coroutine[Any, Any, Any]] = {}  # the unfinished ones, by index
-        self.moved: set[int] = set()  # the coroutines that have run since the set was cleared
-        self._spawned = 0
-        self._last: Coroutine[Any, Any, Any] | None = None
-        self._running = -1  # the index of a coroutine
-        self._informed: set[int] = set()  # the coroutines that have seen Cancelled
+        self.branches: dict[Branch, None] = {}  # the unfinished ones, oldest first
+        self.moved: set[Branch] = set()  # those that have run since the set was cleared
+        self.running: Branch | None = None
+        self.last: Branch | None = None  # the latest to begin a wait
+        self.loop: Loop | None = None
 
     @property
     def branch_saw_cancelled(self) -> bool:
-        return self._running in self._informed
+        if self.loop is not None and self.loop.used and self.loop.is_handling_cancelled():
+            return True
+        return self.running is not None and self.running.saw_cancelled
 
     def show(self, cancelled: Cancelled) -> Cancelled:
         """Notes that the running branch is about to get a Cancelled, and returns it."""
         self.cancelled = cancelled
-        self._informed.add(self._running)
+        if self.running is not None:
+            self.running.saw_cancelled = True
         return cancelled
 
     def forget_cancellation(self) -> None:
         self.cancelled = None
-        self._informed.clear()
+        for branch in self.branches:
+            branch.saw_cancelled = False
 
     def finish(self, operation: Operation[Any], value: Any = None, error: BaseException | None = None) -> None:
-        operation._done, operation._value, operation._error = True, value, error
+        operation._done, operation._value, operation._error, operation._source = True, value, error, None
         self.failures += error is not None
-        self._ready.extend(operation._waiters)
+        self.ready.extend(operation._waiters)
+        operation._waiters.clear()
 
     def failed(self, error: BaseException) -> Operation[Any]:
         operation: Operation[Any] = Operation(self)
@@ -134,21 +244,14 @@ class Scheduler:
 
     def spawn(self, coroutine: Coroutine[Any, Any, T]) -> Operation[T]:
         """Runs a coroutine until it first waits, and returns an operation for its result."""
-        task: Operation[T] = Operation(self)
-        index, self._spawned = self._spawned, self._spawned + 1
-        self.coroutines[index] = coroutine
-        if self.branch_saw_cancelled:
-            self._informed.add(index)
-
-        parent = self._running
-        self._advance(index, task)
-        self._running = parent
-        return task
+        branch = Branch(self, coroutine)
+        branch.advance()
+        return branch.result
 
     def run(self) -> None:
         """Runs until every coroutine waits. It raises the error that has halted the workflow, if any."""
-        while self._ready and not self.halted:
-            self._ready.popleft()()
+        while not self.halted and (self.ready or (self.loop is not None and self.loop.used and self.loop.on_idle())):
+            self.ready.popleft()()
         if self._error is not None:
             raise self._error
 
@@ -158,52 +261,35 @@ class Scheduler:
 
     def waiting_at(self) -> str | None:
         """Returns the source line at which the coroutine that ran last is waiting."""
-        where = None
-        coroutine: Any = self._last
-        while frame := getattr(coroutine, "cr_frame", None):
-            if not _errors.in_sdk(frame.f_code.co_filename):
-                where = _errors.location(frame)
-            coroutine = coroutine.cr_await
-        return where
+        branch = self.last if self.last in self.branches else next(iter(self.branches), None)
+        return None if branch is None else source_line(branch.frames()[::-1], branch)
 
     def close(self) -> None:
         """Discards the suspended coroutines. That runs their finally blocks, so the caller must turn off effects first."""
-        self.halted, self._last = True, None
+        self.halted, self.last = True, None
         hook, sys.unraisablehook = sys.unraisablehook, lambda _: None  # reports a coroutine that never lets go
         try:
-            while self.coroutines:
-                _close(self.coroutines.popitem()[1])
+            while self.branches:
+                branch = self.branches.popitem()[0]
+                if branch.context is None:
+                    branch.close()
+                else:
+                    branch.context.run(branch.close)
+            self.ready.clear()
         finally:
             sys.unraisablehook = hook
 
-    def _advance(self, index: int, task: Operation[Any]) -> None:
-        if self.halted:
-            return
 
-        coroutine, self._running = self.coroutines[index], index
-        try:
-            awaited = coroutine.send(None)
-        except StopIteration as end:
-            del self.coroutines[index]
-            self.finish(task, end.value)
-        except (Failure, Uncertain, Cancelled, Restart) as error:
-            del self.coroutines[index]
-            self.finish(task, error=error)
-        except BaseException as bug:  # other branches must not act while this one is broken
-            if isinstance(bug, RuntimeError) and "event loop" in str(bug) and FOREIGN_AWAIT not in str(bug):
-                bug.args = (f"{bug}: {FOREIGN_AWAIT}",)
-            self.halt(bug)
-        else:
-            self._last = coroutine
-            self.moved.add(index)
-            if isinstance(awaited, Operation):
-                awaited._waiters.append(lambda: self._advance(index, task))
-            else:
-                self.halt(_errors.Stuck(f"{self.waiting_at()}: {FOREIGN_AWAIT}"))
+def package(frame: FrameType) -> str:
+    return str(frame.f_globals.get("__name__")).partition(".")[0]
 
 
-def _close(coroutine: Coroutine[Any, Any, Any]) -> None:
-    for _ in range(_CLOSE_ATTEMPTS):
-        with contextlib.suppress(BaseException):
-            coroutine.close()
-            return
+def source_line(frames: list[FrameType], branch: Branch | None) -> str | None:
+    """Returns the line that best describes the frames of a branch, which are given innermost first."""
+    for frame in frames:
+        if _errors.in_application(frame.f_code.co_filename):
+            return _errors.location(frame)
+    if branch is not None and branch.origin:
+        return branch.origin
+    others = (f for f in frames if not _errors.in_sdk(f.f_code.co_filename) and package(f) != "asyncio")
+    return _errors.location(next(others, None))

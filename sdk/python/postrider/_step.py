@@ -36,7 +36,7 @@ WARN_ENTRIES = 500
 MAX_ENTRIES = 5000
 MAX_UNREAD = 1000
 
-_SIDE_EFFECT_REMEDY = "every step repeats it, so move it into a tool, or into ctx.run if it only reads"
+_DEADLOCK = "nothing can end this wait; only the workflow's own tasks can, and none of them waits for an operation"
 _CAUSES = {Cancelled: "cancelled", Timeout: "timeout", Uncertain: "uncertain", Failure: "failure"}
 _INPUT_FIELDS = ("step", "tag", "now", "kind", "type", "data", "types", "form")
 
@@ -100,7 +100,7 @@ class Step:
             return False
         if self._side_effects or not journal.faithful or not self.agent.shared.allows_keeping():
             return False
-        return not any(map(_isolation.in_with_block, map(scheduler.coroutines.get, scheduler.moved)))
+        return not any(_isolation.in_with_block(branch.coroutine, scheduler.loop) for branch in scheduler.moved)
 
     def suspend(self) -> None:
         """Forgets what belongs to the finished step."""
@@ -137,12 +137,12 @@ class Step:
         if line in self._side_effects:
             return
         self._side_effects.add(line)
-        self.reply.emit("workflow.side_effect", {"line": line, "action": action, "remedy": _SIDE_EFFECT_REMEDY})
+        self.reply.emit("workflow.side_effect", {"line": line, "action": action, "remedy": _guard.REMEDY})
 
         # An ordinary replay is silent, or each process of the pool would log the line.
         if line not in self.agent.warned and (self.journal.live or self.request.get("replay")):
             self.agent.warned.add(line)
-            print(f"workflow.side_effect: {line} {action} in a workflow; {_SIDE_EFFECT_REMEDY}", file=self._stderr)
+            print(f"workflow.side_effect: {line} {action} in a workflow; {_guard.REMEDY}", file=self._stderr)
 
     def starts(self) -> bool:
         """Reports whether the step's input begins the workflow."""
@@ -164,7 +164,7 @@ class Step:
         self.reply.enabled = False
         if entries := self.journal.entries[self._applied :]:
             self.execution.fingerprints.expect(entries)
-            with _output.muted(), _errors.quiet():
+            with _output.muted(), _errors.quiet(), self.execution:
                 for entry in entries:
                     self._apply(entry, live=False)
                     if self.journal.expected is not None:
@@ -245,12 +245,14 @@ class Step:
         # A new branch gives the step another ID, so an operation's ID is not reused after a rewind.
         tag = _json.sha256(_json.utf8(self.request["id"] + salt))[:10]
         entry = {"step": self.request["step"], "tag": tag, "now": self.request["now"], **entry}
-        self._apply(entry, live=True)
+        with self.execution:
+            self._apply(entry, live=True)
         return entry
 
     def _apply(self, entry: Object, live: bool) -> None:
         self._applied += 1
         self.execution.begin(entry, live)
+        finished = self.execution.open.get(entry.get("op", ""))
         if entry["kind"] == "start":
             self._start(entry)
         elif entry["kind"] == "abort":
@@ -263,6 +265,12 @@ class Step:
             self.execution.apply(entry)
         self.execution.scheduler.run()
         self.execution.gathers.advance()
+
+        if (loop := self.execution.scheduler.loop) is not None and loop.used:
+            if finished is not None and finished.kind == "run":
+                loop.expire()
+            if not (self.execution.open or self.outcome or self.restart):
+                raise Stuck(f"{self.execution.caller()}: {_DEADLOCK}")
 
     def _start(self, entry: Object) -> None:
         parameter, arguments = self.agent.data, []
@@ -287,7 +295,16 @@ class Step:
         coroutine: Any = self.agent.function(self.context, *arguments)
         frame = coroutine.cr_frame
         try:
-            value = await coroutine
+            try:
+                value = await coroutine
+            except BaseException as error:
+                if execution.loop is None or (outcome := execution.loop.outcome(error)) is error:
+                    raise
+                raise outcome from error
+            finally:
+                if execution.scheduler.loop is not None:
+                    execution.scheduler.loop.protect()
+
             result = _encode_result(value, _errors.location(frame))
             snapshot = _values.clone(value) if self.asker else None  # other branches may still change it
             if execution.scheduler.cancelled is not None:
@@ -295,9 +312,11 @@ class Step:
             if execution.gathers.interrupted_by is not None:  # the branches have not done their work
                 raise execution.gathers.interrupted_by
             execution.record("return", _errors.location(frame))
+            await self._cancel_tasks()
             await self._finish_branches()
         except Restart as restart:
             execution.record("restart", _errors.location(frame))
+            await self._cancel_tasks()
             await execution.drain()
             if execution.stopped is not None:
                 await self._compensate(Cancelled(execution.stopped))
@@ -316,6 +335,10 @@ class Step:
                     self.asker, _effects.ANSWER, **self.context._pack(self.asker["agent"], "answer", snapshot)
                 )
             self._end("workflow.done", result, {"result": result})
+
+    async def _cancel_tasks(self) -> None:
+        if self.execution.loop is not None:
+            await self.execution.loop.cancel_tasks()
 
     async def _finish_branches(self) -> None:
         await self.execution.drain()
@@ -337,6 +360,8 @@ class Step:
     async def _compensate(self, error: BaseException, cause: str | None = None, **options: Any) -> None:
         execution = self.execution
         execution.fail(str(error) if cause == "cancelled" else "the workflow has failed")
+        if execution.loop is not None:
+            execution.loop.withdraw_new_calls()
         await execution.drain()
 
         await _undo.perform(execution, **options)

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Callable
 
 from . import _output
 from ._errors import Failure
+from ._scheduler import DEADLINE
 
 if TYPE_CHECKING:
     from ._step import Step
@@ -52,7 +53,7 @@ def _try(step: Step, plan: list[int]) -> list[int] | None:
 
     def assume(id: str) -> None:
         if execution.open[id].kind == "sleep":
-            return execution.close(id)
+            return None if execution.open[id].name == DEADLINE else execution.close(id)
         chosen.append(plan[len(chosen)] if len(chosen) < len(plan) else _TRUE)
         if chosen[-1] != _FAILS:
             return execution.close(id, _Anything("result") if chosen[-1] == _TRUE else None)
@@ -69,7 +70,8 @@ def _try(step: Step, plan: list[int]) -> list[int] | None:
             for id in [id for id, w in execution.open.items() if w.kind in _ASSUMED and execution.is_new(id)]:
                 assume(id)
 
-            scheduler.run()
+            with execution:
+                scheduler.run()
             if step.error is not None:
                 break
 

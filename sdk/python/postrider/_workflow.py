@@ -14,9 +14,8 @@ from . import _effects, _fingerprints, _guard, _hints, _json, _notes, _schema, _
 from ._effects import Effects, Reply
 from ._errors import Cancelled
 from ._execution import Execution, Selected
-from ._guard import FOREIGN_AWAIT
 from ._json import Object
-from ._scheduler import Operation, Restart
+from ._scheduler import FOREIGN_AWAIT, Operation, Restart
 from ._time import Duration
 from ._tool import Request, Tools
 
@@ -303,12 +302,14 @@ class Workflow(Effects):
     def gather(self, *branches: Awaitable[T]) -> Operation[tuple[T, ...]]: ...
     @_halts_on_misuse
     def gather(self, *branches: Awaitable[Any]) -> Operation[Any]:
-        """Waits for all operations and coroutines. It then returns their results, or raises the first one's error.
+        """Waits for all operations, coroutines and tasks. It then returns their results, or raises the first one's error.
 
         If the workflow will not handle that error, and cleans up with undo, the other branches get Cancelled meanwhile.
         """
         operations = []
         for branch in branches:
+            if hasattr(type(branch), "add_done_callback"):
+                branch = _result_of(branch)
             if isinstance(branch, Coroutine):
                 branch = self._execution.scheduler.spawn(branch)
             if not isinstance(branch, Operation):
@@ -397,6 +398,16 @@ class Workflow(Effects):
             if id in execution.open and timeout is not None:
                 execution.set_timer(id, timeout)
         return operation
+
+
+def current() -> Workflow | None:
+    """Returns the ctx of the workflow whose own code is running. That excludes tools and the functions of ctx.run."""
+    step = _guard.active.get()
+    return None if step is None else cast(Workflow, step.context)
+
+
+async def _result_of(future: Awaitable[T]) -> T:
+    return await future
 
 
 def _retries(retry: int, backoff: Duration) -> Object:

@@ -46,6 +46,12 @@ def always_resume(monkeypatch):
     monkeypatch.setattr(_cache._Kept, "needs_check_before_waiting", lambda *_: False)
 
 
+@pytest.fixture
+def compared(use_pool, always_resume):
+    """Makes Sim take each step both with and without the cache, and compare the replies."""
+    use_pool(compare=True)
+
+
 def step(app, agent, state=None, input=None, **fields):
     """Returns the app's reply to one request."""
     request = {

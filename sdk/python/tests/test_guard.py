@@ -21,9 +21,7 @@ async def then(operation, action):
 @pytest.mark.parametrize(
     "misuse",
     [
-        lambda ctx, charge: asyncio.wait_for(charge(), 30),
-        lambda ctx, charge: then(charge(), asyncio.Queue().get),  # which as_completed also waits for
-        lambda ctx, charge: then(charge(), asyncio.Event().wait),
+        lambda ctx, charge: asyncio.wait_for(charge(), "30s"),
         lambda ctx, charge: then(charge(), lambda: ctx.timer("remind", "1h")),
         lambda ctx, charge: charge()["receipt"],
         lambda ctx, charge: charge().receipt,
@@ -31,8 +29,6 @@ async def then(operation, action):
         lambda ctx, charge: charge() > 0,
         lambda ctx, charge: json.loads(charge()),
         lambda ctx, charge: round(charge()),
-        lambda ctx, charge: then(charge(), lambda: asyncio.sleep(1)),
-        lambda ctx, charge: then(charge(), lambda: asyncio.to_thread(print)),
         lambda ctx, charge: then(charge(), lambda: ctx.undo("act", what="refund")),
         lambda ctx, charge: then(charge(), lambda: ctx.publish("goods", "out")),
         lambda ctx, charge: then(charge(), lambda: ctx.publish("goods/#", "out")),
@@ -47,9 +43,6 @@ def test_a_retry_loop_cannot_swallow_a_misuse(misuse):
                 return await misuse(ctx, functools.partial(ctx.call, "act", what="charge"))
             except Exception:
                 continue
-
-    if sys.version_info < (3, 10):  # a queue would create a loop, which nothing closes
-        asyncio.set_event_loop(None)
 
     shop = Shop(flow)
     with pytest.raises(Paused, match=r"Error at test_guard\.py"):

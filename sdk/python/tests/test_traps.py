@@ -295,25 +295,8 @@ def test_a_result_wakes_only_its_own_branch(monkeypatch):
     sim = Sim(app)
     sim.send("many", "r", "start")
 
-    wakes, advance = [], _scheduler.Scheduler._advance
-    monkeypatch.setattr(_scheduler.Scheduler, "_advance", lambda *args: wakes.append(1) or advance(*args))
+    wakes, advance = [], _scheduler.Branch.advance
+    monkeypatch.setattr(_scheduler.Branch, "advance", lambda *args: wakes.append(1) or advance(*args))
     sim.send("many", "r", "go")
     assert sim.result("r") == sum(range(50))
     assert len(wakes) < 4 * 50
-
-
-@pytest.mark.parametrize("in_branch", [False, True])
-def test_a_foreign_await_pauses_the_run(app, in_branch):
-    import asyncio
-
-    async def foreign(seconds):
-        await asyncio.sleep(seconds)
-
-    @app.workflow
-    async def wrong(ctx, seconds: int):
-        await (ctx.gather(ctx.sleep("1h"), foreign(seconds)) if in_branch else foreign(seconds))
-
-    sim = Sim(app)
-    for seconds in (0, 1):
-        with pytest.raises(Paused, match="may await only ctx operations"):
-            sim.send("wrong", f"r{seconds}", "start", seconds)

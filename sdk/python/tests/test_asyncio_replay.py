@@ -1,0 +1,220 @@
+"""What keeps a workflow with asyncio deterministic, and its loop apart from all other code."""
+
+import asyncio
+import concurrent.futures
+import contextvars
+import gc
+import itertools
+import subprocess
+import sys
+import types
+import weakref
+from pathlib import Path
+
+import pytest
+from conftest import Shop, app_of, line_of, step
+from test_asyncio import act, causes, join, limit, needs, undoable  # noqa: F401
+
+from postrider import Paused, _loop
+
+
+@types.coroutine
+def foreign():
+    yield "of another framework"
+
+
+async def poll():
+    while True:
+        await asyncio.sleep(0)
+
+
+@pytest.mark.parametrize(
+    ("wait", "problem"),
+    [
+        (lambda: asyncio.to_thread(print), "thread"),
+        (lambda: needs("anyio").to_thread.run_sync(print), "thread"),
+        (lambda: asyncio.wrap_future(concurrent.futures.Future()), "thread"),
+        (lambda: asyncio.create_task(asyncio.open_unix_connection("missing")), "sockets"),
+        (lambda: asyncio.create_subprocess_exec("true"), "subprocesses"),
+        (lambda: asyncio.Event().wait(), "nothing can end this wait"),
+        (lambda: asyncio.gather(asyncio.Queue().get()), "nothing can end this wait"),
+        (lambda: asyncio.wait({asyncio.sleep(1), asyncio.sleep(2)}), "pass a list"),
+        (foreign, "another event loop"),
+        (poll, "polls without waiting"),
+    ],
+)
+def test_a_wait_that_cannot_be_replayed_pauses_the_run(wait, problem, monkeypatch):
+    async def flow(ctx):
+        for _ in range(3):
+            try:
+                await act(ctx, "pay")
+                return await wait()
+            except Exception:
+                continue
+
+    if "needs" in wait.__code__.co_names:
+        needs("anyio")
+    monkeypatch.setattr(_loop, "_MAX_CALLBACKS", 100)
+    shop = Shop(flow)
+    with pytest.raises(Paused, match=rf"test_asyncio_replay\.py:\d+: .*{problem}"):
+        shop.start()
+    assert shop.log == ["pay"]
+
+
+@pytest.mark.parametrize("start", [asyncio.create_task, lambda bug: asyncio.gather(bug, return_exceptions=True)])
+@pytest.mark.parametrize("unattended", [False, True])
+def test_a_bug_in_a_task_is_a_bug_of_the_workflow(start, unattended):
+    async def bug():
+        await asyncio.sleep(1)
+        raise KeyError  # bug
+
+    async def flow(ctx):
+        await undoable(ctx, "book")
+        start(bug())
+        await asyncio.wait_for(act(ctx, "held"), 60)
+
+    shop = Shop(flow, unattended=unattended).start()
+    if not unattended:
+        with pytest.raises(Paused, match=f"KeyError at {line_of('bug')}"):
+            shop.sim.advance(1)
+        shop.sim.cancel("r", "enough")
+    shop.sim.advance(1)
+    assert (shop.log, causes(shop)) == (["book", "undo book"], ["bug" if unattended else "cancelled"])
+
+
+def test_the_exception_of_a_library_passes_through_a_task():
+    async def fail():
+        raise pytest.UsageError
+
+    async def flow(ctx, awaited: bool):
+        task = asyncio.create_task(fail())
+        if awaited:
+            await asyncio.gather(task, return_exceptions=True)
+
+    assert Shop(flow).start(True).sim.status("r") == "done"
+    with pytest.raises(Paused, match="UsageError"):
+        Shop(flow).start(False)
+
+
+@pytest.mark.parametrize(("second", "calls"), [(4, 2), (6, 0)])
+def test_a_deadline_that_passes_during_a_function_stops_the_next_call(limit, second, calls):  # noqa: F811
+    async def flow(ctx):
+        async def block():
+            await ctx.run(int)
+            for call in [ctx.call("pay"), ctx.call("ship")]:
+                await call
+
+        await limit(block)
+
+    app = app_of(flow)
+    reply = step(app, "flow", input={"type": "start", "data": None})
+    reply = step(app, "flow", reply["state"], id="2")
+    reply = step(app, "flow", reply["state"], id="3", now=f"2030-01-01T00:00:0{second}.000000Z")
+    assert (len(reply.get("calls", ())), reply["next"]) == (calls, "wait" if calls else "fail")
+    assert "error" not in step(app, "flow", reply["state"], replay="check")
+
+
+def test_each_version_of_python_writes_the_same_journal():
+    async def flow(ctx):
+        async def branch(name, wait):
+            await wait
+            await ctx.receive(name)
+
+        timer = ctx.sleep(1)
+        waits = [asyncio.wait_for(timer, 5), asyncio.gather(timer), asyncio.wait([timer]), asyncio.shield(timer), timer]
+        await asyncio.gather(asyncio.wait_for(ctx.receive("x"), 9), *map(branch, "abcde", waits))
+
+    sim = Shop(flow).start().sim
+    sim.advance(1)
+    assert [entry["ops"] for entry in sim.state("r")["journal"]] == [
+        ["sleep", "receive x", "sleep timeout", "sleep timeout"],
+        [f"receive {name}" for name in "aebdc"],
+    ]
+
+
+def test_discarding_a_workflow_leaves_nothing(limit, join, capsys):  # noqa: F811
+    variable, loops, depth = contextvars.ContextVar("variable"), weakref.WeakSet(), []
+
+    async def branch(ctx):
+        depth.append(token := variable.set(1))
+        try:
+            await ctx.receive("never")
+        finally:
+            try:
+                print("cleaning up")
+                ctx.publish("valve", "close")
+                await asyncio.gather(undoable(ctx, "close"), asyncio.sleep(1))
+            finally:
+                variable.reset(token)
+                depth.pop()
+
+    async def flow(ctx):
+        loops.add(asyncio.get_running_loop())
+        await limit(lambda: join(ctx, branch(ctx), branch(ctx)))
+
+    shop = Shop(flow).start()
+    assert (shop.log, shop.published, depth) == ([], [], [])
+    gc.collect()
+    gc.collect()  # the first has only cleared anyio's weak dictionaries
+    assert (list(loops), *capsys.readouterr()) == ([], "", "")
+
+
+def test_the_cache_keeps_a_workflow_inside_the_blocks_of_asyncio(limit, join, use_pool, always_resume):  # noqa: F811
+    starts = itertools.count()
+
+    async def branch(ctx, lock):
+        async with lock:
+            await act(ctx, "step")
+
+    async def flow(ctx):
+        next(starts)
+        lock = asyncio.Lock()
+        await limit(lambda: join(ctx, *(branch(ctx, lock) for _ in range(5))))
+
+    use_pool()
+    assert Shop(flow).start().sim.status("r") == "done"
+    assert next(starts) == 1
+
+
+def test_other_loops_run_around_and_within_a_workflow():
+    async def read():
+        return await asyncio.wait_for(asyncio.to_thread(int, "1"), 3600)
+
+    async def flow(ctx):
+        task = asyncio.current_task()
+        values = [asyncio.run(read()), asyncio.get_event_loop().run_until_complete(read()), await ctx.run(read)]
+        return await asyncio.sleep(1, values), task is asyncio.current_task()
+
+    async def test():
+        task, sim = asyncio.current_task(), Shop(flow).start().sim
+        await read()
+        sim.advance(1)
+        return sim.result("r"), task is asyncio.current_task()
+
+    assert asyncio.run(test()) == ([[1, 1, 1], True], True)
+
+
+LATE_IMPORT = """
+import sys
+from postrider import App, Sim
+app = App()
+
+async def nap():
+    import asyncio
+    return await asyncio.wait_for(asyncio.sleep(1, "rested"), 5)
+
+@app.workflow
+async def flow(ctx):
+    await ctx.sleep(1)
+    return await ctx.gather(ctx.sleep(1), nap())
+
+sim = Sim(app)
+sim.send("flow", "r", "start")
+assert "asyncio" not in sys.modules
+sim.advance(2)
+assert sim.result("r") == [None, "rested"]
+"""
+
+
+def test_only_the_app_imports_asyncio():
+    subprocess.run([sys.executable, "-c", LATE_IMPORT], cwd=Path(__file__).parents[1], check=True, timeout=60)
