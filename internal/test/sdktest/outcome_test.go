@@ -8,6 +8,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"testing"
 
@@ -77,16 +78,23 @@ func (s *scenario) outcome() outcome {
 	return o
 }
 
+// generatedSuffix is the part of a triggered run's name in which a node and a Sim differ.
+var generatedSuffix = regexp.MustCompile(`(-\w+)?-\d{8}-\d{6}-\d+$`)
+
 // parts groups an outcome by run and topic, because a node keeps no order between those.
 func (o outcome) parts() map[string][]any {
 	parts := map[string][]any{"the log": {slices.Sorted(slices.Values(o.Log))}}
-	add := func(name string, item any) { parts[name] = append(parts[name], item) }
+	add := func(name string, item any) {
+		name = generatedSuffix.ReplaceAllString(name, "")
+		parts[name] = append(parts[name], item)
+	}
 
 	for name, r := range o.Runs {
 		state := maps.Clone(r.State)
 		delete(state, "postrider/types")
 		if _, ok := state["postrider_journal"]; ok { // the entries have times and IDs
 			state = object{"waiting": state["waiting"], "unread": state["unread"], "outcome": state["outcome"]}
+			state["progress"] = r.State["progress"]
 		}
 		add("the run "+name, []any{r.Status, state})
 	}

@@ -235,21 +235,23 @@ export class SimNode {
       if (downtime && downtime > maxAge && !(envelope.retained || state || latest || mode === "listen")) {
         refuse("the message may have waited at the broker for longer than its maximum age");
       }
-      if (fields.id && this.#isDuplicate(mode ? `${agent} ${mode} ${envelope.topic}` : run, fields)) return;
+
+      const beforeTimers = downtime !== undefined;
+      if (mode) this.#triggers.receive(delivery, fields, beforeTimers);
+      else if (!this.isDuplicate(run, fields)) this.arrive({ agent, run, fields, topic: envelope.topic }, beforeTimers);
     } catch (error) {
       if (!(error instanceof RangeError)) throw error;
       this.sim.deadLetters.push({ run, type: fields?.type ?? "mqtt.message", error: error.message });
-      return;
     }
-    if (mode) this.#triggers.receive(delivery, fields, downtime !== undefined);
-    else this.arrive({ agent, run, fields, topic: envelope.topic }, downtime !== undefined);
   }
 
   /**
    * @param {string} run
    * @param {json.Fields} event
    */
-  #isDuplicate(run, { id, type, data }) {
+  isDuplicate(run, { id, type, data }) {
+    if (!id) return false;
+
     const [key, content] = [`${runName(run)} ${id}`, json.stringify([type, data])];
     const earlier = this.#eventIds.get(key);
     if (earlier && earlier.expires > this.now) {

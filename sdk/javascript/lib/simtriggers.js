@@ -44,16 +44,19 @@ export class Triggers {
    * @param {Fields} input What a handler would get.
    * @param {boolean} beforeTimers
    */
-  receive({ agent, mode, message: { topic } }, input, beforeTimers) {
+  receive({ agent, mode = "start", message: { topic } }, input, beforeTimers) {
     const data = input.id ? { topic, retained: false, json: input.data } : input.data;
     const fields = { data, source: `mqtt:${topic}`, payload: input.payload };
-    if (mode !== "listen") return this.#start(agent, String(mode), topic, fields, { topic });
+    if (mode !== "listen") {
+      if (!this.#node.isDuplicate(`${agent} ${topic}`, input)) this.#start(agent, mode, topic, fields, { topic });
+      return;
+    }
 
     for (const run of this.#node.runs.values()) {
       /** @type {Fields[]} */
       const open = (run.agent === agent && !run.ended && run.state?.open) || [];
       const waits = open.filter(({ kind, name }) => kind === "message" && overlap(name, topic)).map(({ id }) => id);
-      if (waits.length === 0) continue;
+      if (waits.length === 0 || this.#node.isDuplicate(run.name, input)) continue;
 
       const offer = { ...fields, type: MESSAGE, data: { ...data, waits } };
       this.#node.arrive({ agent: `${agent}@${run.node}`, run: run.name, fields: offer, topic }, beforeTimers);

@@ -233,7 +233,6 @@ export class Workflow extends Effects {
       if (stranded && execution.journal.live) throw stranded;
 
       const due = timeout == null ? undefined : time.due(timeout);
-      if (due?.in === "0ms") due.in = "1ms"; // zero makes an ordinary command
       const fields = { name: topic, validator, match, withTopic, stranded };
       const { id, operation } = execution.start({ kind: "message", ...fields }, timed(due));
       if (id !== undefined) execution.setTimer(id, { ...due, topic });

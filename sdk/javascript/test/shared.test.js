@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { appendFileSync, readFileSync, readdirSync } from "node:fs";
 import { test } from "node:test";
+import { build as garden } from "../../../testdata/sdk/javascript/garden.mjs";
 import { build as home } from "../../../testdata/sdk/javascript/home.mjs";
 import { build } from "../../../testdata/sdk/javascript/shop.mjs";
 import { App, Paused, Sim } from "../index.js";
@@ -12,7 +13,7 @@ import { SimNode } from "../lib/simnode.js";
 import { assertSameReplies } from "./pool.js";
 import { step } from "./support.js";
 
-const APPS = { home };
+const APPS = { garden, home };
 const TESTDATA = new URL("../../../testdata/sdk/", import.meta.url);
 
 const read = (path) => json.parse(readFileSync(new URL(path, TESTDATA), "utf8"));
@@ -20,17 +21,26 @@ const read = (path) => json.parse(readFileSync(new URL(path, TESTDATA), "utf8"))
 class Scenario {
   lines = [];
   checked = 0;
+  build = build;
   log = (line) => {
     this.lines.push(line);
     return this.lines.filter((logged) => logged === line).length;
   };
   sim = new Sim(build(1, this.log));
 
+  refuse(version, reason) {
+    return assert.rejects(this.sim.deploy(this.build(version, this.log), { force: false }), new RegExp(reason));
+  }
+
   async act(action, value) {
+    if (action === "app" || action === "replace") this.build = APPS[value[0]];
     try {
-      if (action === "deploy") this.sim.deploy(build(value, this.log));
+      if (action === "deploy") this.sim.deploy(this.build(value, this.log));
+      else if (action === "replace") await this.sim.deploy(this.build(value[1], this.log), {});
+      else if (action === "refused") await this.refuse(...value);
+      else if (action === "retain") await this.sim.publish(...value, { retain: true });
       else if (action === "fail") await this.sim.resolve(value[0], null, { error: value[1] });
-      else if (action === "app") this.sim = new Sim(APPS[value[0]](value[1], this.log));
+      else if (action === "app") this.sim = new Sim(this.build(value[1], this.log));
       else if (action === "form") await this.sim.send(...value, { form: true });
       else if (action === "until_done") await this.sim.advance(value[1]);
       else if (action === "bytes") await this.sim.publish(value[0], Buffer.from(value[1], "hex"));
@@ -87,6 +97,7 @@ class Scenario {
       assert.equal(this.sim.deadLetters.length, want.length);
       this.sim.deadLetters.forEach(({ error }, i) => assert.ok(error.includes(want[i]), error));
     },
+    skipped: (want) => assert.deepEqual(this.sim.skipped.map(Object.values), want),
     approvals: (want) => assert.deepEqual(this.sim.awaitingApproval, want),
     uncertain: (want) => assert.deepEqual(this.sim.uncertain, want),
   };
@@ -96,7 +107,7 @@ function eachRun(check) {
   return (want) => Object.entries(want).forEach(([run, value]) => check(run, value));
 }
 
-for (const [name, steps] of Object.entries(read("scenarios.json"))) {
+for (const [name, steps] of Object.entries({ ...read("scenarios.json"), ...read("simulations.json") })) {
   test(`scenario: ${name}`, async (t) => {
     const { mock } = t.mock.method(SimNode.prototype, "deploy"); // reveals the Sim's private node
     const scenario = new Scenario();

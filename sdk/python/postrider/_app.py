@@ -11,6 +11,8 @@ from . import _modules, _server, _warnings
 from ._flow import WorkflowAgent
 from ._handler import HandlerAgent
 from ._program import Program
+from ._subscription import Texts, read_triggers
+from ._time import Duration
 from ._tool import Tool
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -71,7 +73,18 @@ class App:
     @overload
     def workflow(self, function: W, /) -> W: ...
     @overload
-    def workflow(self, /, *, name: str | None = ..., unattended: bool | None = ...) -> Callable[[W], W]: ...
+    def workflow(
+        self,
+        /,
+        *,
+        name: str | None = ...,
+        unattended: bool | None = ...,
+        schedule: Texts = ...,
+        topic: Texts = ...,
+        listen: Texts = ...,
+        overlap: bool = ...,
+        max_age: Duration | None = ...,
+    ) -> Callable[[W], W]: ...
     def workflow(
         self,
         function: W | None = None,
@@ -80,18 +93,30 @@ class App:
         name: str | None = None,
         pure: bool = False,
         unattended: bool | None = None,
+        schedule: Texts = None,
+        topic: Texts = None,
+        listen: Texts = None,
+        overlap: bool = False,
+        max_age: Duration | None = None,
     ) -> Any:
         """Declares an async function as a workflow. An input of the type start begins it, and its result ends the run.
 
         unattended declares that no failure may wait for a person. A call whose outcome is unknown raises Uncertain.
         After a bug or a mismatch with the journal, the run performs its undo list and fails.
+
+        Each tick of a schedule, and each message on the MQTT filters of topic, starts a new run with the tick or the
+        payload. Without overlap, that is skipped while the previous run of the schedule or the exact topic is
+        unfinished. max_age skips a message that has waited for longer. listen has the filters for ctx.message.
         """
         if pure:
             raise TypeError("a workflow cannot be pure, because its steps execute the functions of ctx.run")
         _check_unattended(unattended)
+        triggers = read_triggers(schedule, topic, listen, overlap, max_age)
 
         def declare(function: W) -> W:
-            agent = WorkflowAgent(_decorated(function), name or function.__name__, self._program.tools, unattended)
+            agent = WorkflowAgent(
+                _decorated(function), name or function.__name__, self._program.tools, unattended, triggers
+            )
             self._program.add(agent)
             return function
 

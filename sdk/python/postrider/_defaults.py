@@ -9,7 +9,7 @@ import sys
 from collections.abc import Iterator
 from typing import Any, Callable, NamedTuple
 
-from . import _errors, _json, _notes, _pydantic, _transfer, _types, _values
+from . import _errors, _json, _notes, _payload, _pydantic, _transfer, _types, _values
 from ._checksums import Checksums
 from ._journal import Journal
 from ._json import Object
@@ -52,13 +52,18 @@ class Defaults:
 
     def decode(self, hint: Any, entry: Object, path: str) -> Any:
         """Decodes the data of an entry. If it lacks a field whose default has changed since, it gets the old one."""
-        if (kind := type(entry["data"])) in _json.SCALARS and (hint is kind or hint is Any) and "types" not in entry:
+        kind, is_message = type(entry["data"]), "encoding" in entry
+        if kind in _json.SCALARS and (hint is kind or hint is Any) and "types" not in entry and not is_message:
             return entry["data"]
 
         reader = _transfer.RESULT if entry["kind"] == "result" else _types.for_input(entry)
         reader = _types.Reader(legacy=True) if self._journal.legacy else reader
         data, note = entry["data"], _notes.of(entry)
-        value = reader.read(hint, data, path, note)
+
+        def read() -> Any:
+            return _payload.of_entry(hint, entry) if is_message else reader.read(hint, data, path, note)
+
+        value = read()
         if hint is Any or type(value) in _json.SCALARS:
             return value
 
@@ -68,11 +73,11 @@ class Defaults:
                 if field.is_absent(fields, record):
                     fields[field.input], restored = _json.copy(old), True
                     self._journal.rewritten(entry)
-        return reader.read(hint, data, path, note) if restored else value
+        return read() if restored else value
 
     def pin(self, hint: Any, entry: Object, value: Any) -> Any:
         """Makes every replay get the value that the workflow takes from an entry, and returns that value."""
-        if hint is Any or not isinstance(entry["data"], (dict, list)):
+        if hint is Any or not (isinstance(entry["data"], (dict, list)) or entry.get("encoding") == "text"):  # a form
             return value
         if self._journal.live:
             self._journal.faithful &= self._pin_value(hint, entry, value)

@@ -12,7 +12,7 @@ from datetime import datetime
 from operator import attrgetter, itemgetter
 from typing import TYPE_CHECKING, Any, Callable, NamedTuple
 
-from . import _defaults, _errors, _failure, _journal, _json, _time
+from . import _defaults, _errors, _failure, _journal, _json, _messages, _time
 from ._effects import ASK_PREFIX, CANCEL_ASK, Reply
 from ._errors import Cancelled, Failure, Refused, Stuck, Timeout, Uncertain
 from ._fingerprints import Fingerprints
@@ -50,7 +50,7 @@ class Selected(NamedTuple):
 class Open:
     """An operation that waits for an entry."""
 
-    kind: str  # call, run, ask, sleep, receive, select, resume or turn
+    kind: str  # call, run, ask, sleep, receive, select, message, resume or turn
     name: str
     operation: Callable[[], Operation[Any] | None]  # a weak reference if the operation is a Wait
     hint: Any = Any  # the type of the result
@@ -58,7 +58,8 @@ class Open:
     compensation: bool = False
     types: tuple[str, ...] = ()  # of the inputs that it takes
     arguments: Any = None  # of a call; of a run, a function that returns new copies
-    match: Callable[[Any], bool] | None = None  # of a receive
+    match: Callable[[Any], bool] | None = None  # of a receive or a message
+    with_topic: bool = False  # of a message
     function: Callable[..., Any] | None = None  # of a run
     child: Object | None = None  # of an ask: the agent and the run to cancel with this one
     detach: bool = False
@@ -139,6 +140,7 @@ class Execution:
         self.incomplete = False  # the compensation has left an action in place
         self.stopped: str | None = None  # why new operations raise Cancelled
         self.compensating = False
+        self.start_entry: Object = {}
         self.in_run = False
         self._kinds: dict[str, int] = {}  # the number of open operations of each
         self._entered = False
@@ -218,7 +220,7 @@ class Execution:
         self.refuse_forgotten_wait()
         operation: Operation[Any] = Operation(self.scheduler)
         waiting = Open(kind, name, lambda: operation, compensation=compensation, **fields)
-        if kind in ("sleep", "receive", "select"):
+        if kind in ("sleep", "receive", "select", "message"):
             operation = Wait(self.scheduler, functools.partial(self._note_forgotten, kind, self._actions))
             waiting.operation = weakref.ref(operation)
 
@@ -277,10 +279,14 @@ class Execution:
         if actions == self._actions:
             self._forgotten = Stuck(f"{self.caller()}: ctx.{kind} has no effect without await")
 
-    def set_timer(self, id: str, when: Duration | datetime) -> None:
+    def set_timer(self, id: str, when: Duration | datetime | None, topic: str = "") -> None:
+        """With a topic, the node sends the run the matching messages for as long as the timer exists."""
         self.open[id].timer = True
         if self.reply.enabled:
-            self.reply.add("commands", {"type": TIMER, "id": id, "data": id, **_time.due(when)})
+            due = {} if when is None else _time.due(when)
+            self.reply.add(
+                "commands", {"type": TIMER, "id": id, "data": id, **due, **({"topic": topic} if topic else {})}
+            )
 
     def track(self, name: str, operation: Operation[Any]) -> Operation[Any]:
         while self.work and self.work[-1][1]._done and self.work[-1][1]._error is None:
@@ -453,6 +459,8 @@ class Execution:
         self.incomplete |= "not_undone" in entry
         if kind == "input":
             self._deliver(entry)
+        elif kind == "message":
+            _messages.deliver(self, entry)
         elif kind == "cancel":
             self._cancel(entry["reason"])
         elif kind == DOOMED:

@@ -9,12 +9,12 @@ import sys
 from collections.abc import Coroutine
 from typing import Any, Callable
 
-from . import _defaults, _effects, _errors, _hints, _isolation, _json, _undo
+from . import _defaults, _effects, _errors, _hints, _isolation, _json, _messages, _undo
 from ._errors import Refused, StepError, Stuck
 from ._execution import Execution
 from ._json import Object
 from ._step import RunFailed, Step
-from ._subscription import Subscription
+from ._subscription import Options, Schedule, Subscription, Triggers
 from ._tool import Tools
 
 MAX_STATE = 16 << 20
@@ -31,9 +31,15 @@ class WorkflowAgent:
     pure = False
 
     def __init__(
-        self, function: Callable[..., Coroutine[Any, Any, Any]], name: str, tools: Tools, unattended: bool | None
+        self,
+        function: Callable[..., Coroutine[Any, Any, Any]],
+        name: str,
+        tools: Tools,
+        unattended: bool | None,
+        triggers: Triggers,
     ) -> None:
         self.function, self.name, self.tools, self.unattended = function, name, tools, unattended
+        self.triggers = triggers
         self.warned: set[str] = set()  # the lines with side effects that this process has logged
         self.shared = _isolation.Shared(function)
         if not inspect.iscoroutinefunction(function) or len(_hints.signature(function).parameters) not in (1, 2):
@@ -50,8 +56,13 @@ class WorkflowAgent:
     def rules(self, kind: str) -> list[tuple[str, str]]:
         return []
 
+    def schedules(self) -> list[Schedule]:
+        return [Schedule(spec, self.name, "", self.triggers.mode) for spec in self.triggers.schedules]
+
     def subscriptions(self) -> list[Subscription]:
-        return []
+        _, topics, listen, mode, options = self.triggers
+        starts = [Subscription(filter, self.name, "", options, mode) for filter in topics]
+        return starts + [Subscription(filter, self.name, "", Options(), "listen") for filter in listen]
 
     def step(self, request: Object, heartbeat: Callable[[], None]) -> Object:
         if request.get("replay") == "step":
@@ -62,6 +73,7 @@ class WorkflowAgent:
                 step.replay()
                 if step.outcome is None:
                     self._check_calls(step.execution)
+                    self._check_waits(step.execution)
                 return {}
             return self.take(step)
 
@@ -70,6 +82,11 @@ class WorkflowAgent:
             return self._step_or_abort(step)
         step.replay()
         return step.take()
+
+    def _check_waits(self, execution: Execution) -> None:
+        for topic in [waiting.name for waiting in execution.open.values() if waiting.kind == "message"]:
+            if error := _messages.uncovered(topic, self.triggers.listen, execution.scheduler.waiting_at() or self.name):
+                raise error
 
     def _check_calls(self, execution: Execution) -> None:
         """Raises an error if a tool would refuse or misread a call that the run may still need."""
@@ -169,7 +186,7 @@ class WorkflowAgent:
         with Step(self, request, failed.heartbeat) as step:
             if _size(request["state"]) + _size(entry) > MAX_STATE // 2:
                 step.journal.replace([])  # the earlier steps still have them
-            step.reply.fields = effects or {}
+            step.reply.fields, step.journal.progress = effects or {}, failed.journal.progress
             step.execution.warn("workflow.aborted", {"reason": _reason(error)})
             handled = bool(failed.execution.registered)
             return step.abort({key: value for key, value in entry.items() if value}, result_handled=handled)

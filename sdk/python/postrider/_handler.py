@@ -16,9 +16,10 @@ from ._errors import Broken, Failure, Refused, Stuck
 from ._journal import VERSION_KEY
 from ._json import Object
 from ._state import State, StateClass
-from ._subscription import Options, Subscription, read_options
+from ._subscription import Options, Schedule, Subscription, read_options
 from ._time import Duration
-from ._tool import Tools
+from ._tool import Request, Tools
+from ._typed import P
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -95,7 +96,8 @@ def on(
     def decorate(method: F) -> F:
         if inspect.iscoroutinefunction(method):
             raise TypeError(
-                f"the handler {method.__qualname__} must not be async; to wait for something, use a workflow"
+                f"the handler {method.__qualname__} must not be async; to wait for something, use a workflow, "
+                "which takes no @on: write @app.workflow(topic=...) or @app.workflow(schedule=...)"
             )
         setattr(method, _TRIGGERS, [Trigger(kind, key, run, options), *getattr(method, _TRIGGERS, [])])
         if inspect.isfunction(method):
@@ -166,10 +168,18 @@ class Context(Effects):
         If the tool itself takes an argument named parallel, pass that by position.
         """
         parallel = False if self._tool_takes_parallel(tool, args) else kwargs.pop("parallel", False)
+        self._call(self._tools.request(tool, args, kwargs, timeout=timeout), timeout, parallel)
+
+    def tool(
+        self, tool: Callable[P, Any], /, *, timeout: Duration | None = None, parallel: bool = False
+    ) -> Callable[P, None]:
+        """Is like call, but a type checker follows the arguments: ctx.tool(notify, timeout="1m")(text)."""
+        return lambda *args, **kwargs: self._call(self._tools.request(tool, args, kwargs), timeout, parallel)
+
+    def _call(self, request: Request, timeout: Duration | None, parallel: bool) -> None:
         if not isinstance(parallel, bool):
             raise TypeError(f"parallel must be True or False, not {parallel!r}")
 
-        request = self._tools.request(tool, args, kwargs, timeout=timeout)
         call = {"tool": request.name, "args": self._tools.encode(request)}
         if timeout is not None:
             call["expires_in"] = _time.expiry(timeout)
@@ -247,6 +257,9 @@ class HandlerAgent:
     def rules(self, kind: str) -> list[tuple[str, str]]:
         """Returns the agent's schedules or connect triggers, each with its run."""
         return [(t.key, t.run or self.name) for t in (h.trigger for h in self.handlers) if t.kind == kind]
+
+    def schedules(self) -> list[Schedule]:
+        return [Schedule(spec, self.name, run) for spec, run in self.rules("schedule")]
 
     def subscriptions(self) -> list[Subscription]:
         triggers = (h.trigger for h in self.handlers if h.trigger.kind == "topic")

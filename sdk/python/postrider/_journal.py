@@ -11,6 +11,7 @@ from ._json import Object
 
 VERSION_KEY = "postrider_journal"
 VERSION = 4
+MAX_PROGRESS = 16 << 10
 
 ENTRIES = b',"journal":['
 _OPENING = f'{{"{VERSION_KEY}":{VERSION}'.encode()
@@ -42,6 +43,7 @@ class Journal:
         self.entries: list[Object] = list(state["journal"])
         self.changes: list[str] = list(state.get("changed", ()))
         self.next: Object | None = state.get("next")  # an entry that is committed, but not yet applied
+        self.progress = _progress(state.get("progress"))  # the latest value of ctx.status
 
         upgraded = state[VERSION_KEY] < 4
         self.original_name: str | None = original_name if upgraded else state.get("original_name")
@@ -84,10 +86,16 @@ class Journal:
         if basis != (VERSION, self.changes, self.original_name, len(self._inherited)) or "outcome" in rest:
             return False
 
-        self.next = rest.get("next")
+        self.next, self.progress = rest.get("next"), _progress(rest.get("progress"))
         self.entries += rest["journal"]
         self.stops += _stops(rest["journal"])
         return not any(entry and entry["kind"] in ("start", "abort") for entry in [*rest["journal"], self.next])
+
+    def set_progress(self, value: Any) -> None:
+        text = _progress(_json.encode(value, lossy=True, path="status"))
+        if len(text) > MAX_PROGRESS:
+            raise ValueError(f"ctx.status takes at most {MAX_PROGRESS} bytes, not {len(text)}")
+        self.progress = text
 
     def replace(self, entries: list[Object]) -> None:
         self.entries, self._inherited = entries, {}
@@ -162,7 +170,7 @@ class Journal:
             self._encoded = len(self.entries)
 
         self._encoded_next = member(self.next)
-        members = {**status, "changed": member(self.changes), "next": self._encoded_next}
+        members = {"progress": self.progress, **status, "changed": member(self.changes), "next": self._encoded_next}
         if self.original_name or self._inherited:
             members.update(original_name=member(self.original_name), inherited=member(len(self._inherited)))
         parts = [b',"%s":%s' % (name.encode(), value) for name, value in members.items() if value]
@@ -178,6 +186,10 @@ def array(items: Iterable[bytes]) -> bytes:
     """Is like member, for a list of items that are already JSON."""
     joined = b",".join(items)
     return joined and b"[%s]" % joined
+
+
+def _progress(value: Any) -> bytes:
+    return b"" if value is None else _json.to_bytes(value)
 
 
 def _stops(entries: list[Object]) -> list[Object]:

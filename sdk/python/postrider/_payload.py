@@ -31,7 +31,7 @@ def arguments(parameter: _hints.Field, input: Object) -> list[Any]:
 
     value = message.get("json", message.get("text"))
     text = message.get("text", input.get("payload"))
-    if not isinstance(text, str):  # a node before 0.4.0
+    if not isinstance(text, str):  # a node before 0.4.0, or an entry whose text is its compact JSON
         text = _json.dumps(value)
     if bytes not in kinds:
         return _read(parameter, kinds, value, text)
@@ -40,6 +40,15 @@ def arguments(parameter: _hints.Field, input: Object) -> list[Any]:
         with contextlib.suppress(Invalid):
             return [INPUT.read(other, value, "payload", {})]
     return [_bytes(hint, _json.utf8(text))]
+
+
+def input_of(entry: Object) -> Object:
+    """Returns a journal's message as a handler would get it."""
+    return {"data": {entry["encoding"]: entry["data"]}, "payload": entry.get("text")}
+
+
+def of_entry(hint: Any, entry: Object) -> Any:
+    return arguments(_hints.Field(hint, True), input_of(entry))[0]
 
 
 def _bytes(hint: Any, payload: bytes) -> Any:

@@ -13,7 +13,7 @@ from ._flow import WorkflowAgent
 from ._handler import HandlerAgent
 from ._json import Object
 from ._step import RunFailed
-from ._subscription import Subscription
+from ._subscription import Schedule, Subscription, Triggers
 from ._tool import Tools, check_name, in_step
 
 FEATURES = {"cancel_calls", "cancellable", "detail", "parallel", "pause", "reply_to"}
@@ -74,7 +74,7 @@ class Program:
             "version": 1,
             "agents": [_describe_agent(agent) for agent in self.agents.values()],
             "subscriptions": [rule.describe() for rule in self.subscriptions()],
-            "schedules": [{"spec": spec, "agent": agent, "run": run} for spec, agent, run in self.schedules()],
+            "schedules": [rule.describe() for rule in self.schedules()],
             **({"connects": connects} if connects else {}),
             **({"warnings": warnings} if (warnings := self.warnings()) else {}),
             "files": sorted(sources | self.watched),
@@ -83,9 +83,8 @@ class Program:
     def subscriptions(self) -> list[Subscription]:
         return [rule for agent in self.agents.values() for rule in agent.subscriptions()]
 
-    def schedules(self) -> list[tuple[str, str, str]]:
-        """Returns the spec, the agent and the run of each schedule."""
-        return [(spec, agent.name, run) for agent in self.agents.values() for spec, run in agent.rules("schedule")]
+    def schedules(self) -> list[Schedule]:
+        return [rule for agent in self.agents.values() for rule in agent.schedules()]
 
     def connects(self) -> list[tuple[str, str]]:
         """Returns the agent and the run of each connect trigger."""
@@ -129,13 +128,13 @@ class Program:
         async def missing(_: object) -> None:
             raise self._missing(request["agent"])
 
-        return WorkflowAgent(missing, request["agent"], self.tools, None)
+        return WorkflowAgent(missing, request["agent"], self.tools, None, Triggers())
 
     def _unsupported(self, features: list[str]) -> str | None:
         """Says why a node is too old for the app. Such a node ignores the declarations that it does not know."""
         if not FEATURES.issubset(features):
             return "this SDK needs Postrider 0.3.0 or later"
-        if "unattended" in features:
+        if "topics" in features:
             return None
 
         options = [rule.options for rule in self.subscriptions()]
@@ -147,8 +146,10 @@ class Program:
             "latest": any(o.latest for o in options),
             "retained": any(o.retained is not None for o in options),
         }
-        used = ", ".join(name for name in uses if uses[name])
-        return f"the app needs Postrider 0.4.0 or later, because it uses {used}" if used else None
+        used = [name for name in uses if uses[name] and "unattended" not in features]
+        if any(rule.mode for rule in self.subscriptions()) or any(rule.mode for rule in self.schedules()):
+            used.append("a workflow with schedule, topic or listen")
+        return f"the app needs Postrider 0.4.0 or later, because it uses {', '.join(used)}" if used else None
 
 
 def _encode(request: Object, fields: Object) -> list[Any]:

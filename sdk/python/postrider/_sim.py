@@ -36,7 +36,7 @@ class Sim(Record):
     ) -> None:
         program = _combine(apps)
         # From local midnight, a schedule in the local zone ticks after the same durations on every machine.
-        local = any(_cron.is_local(spec) for spec, _, _ in program.schedules())
+        local = any(_cron.is_local(rule.spec) for rule in program.schedules())
         start = now or datetime(2030, 1, 1, tzinfo=None if local else timezone.utc)
         super().__init__(start.astimezone(timezone.utc))
         self._node = Node(self, fakes, max_record, tool_max_result)
@@ -173,6 +173,14 @@ class Sim(Record):
     def uncertain(self) -> list[str]:
         """The tools of the calls whose outcome is unknown, and which wait for a decision."""
         return [call.fields["tool"] for call in self._node.calls.with_status("uncertain")]
+
+    def runs(self, agent: str) -> list[str]:
+        """Returns the names of an agent's runs, oldest first."""
+        return [run.label for run in self._node.runs.values() if run.agent == agent]
+
+    def progress(self, run: str) -> Any:
+        """Returns the latest value of a workflow's ctx.status, or None."""
+        return (self.state(run) or {}).get("progress")
 
     def status(self, run: str) -> str:
         """Returns idle, paused, done or failed."""

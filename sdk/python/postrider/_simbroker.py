@@ -17,6 +17,7 @@ class Delivery(NamedTuple):
     run: str
     message: Object
     state: bool  # a rule with retained=True has matched
+    mode: str
 
 
 class Broker:
@@ -49,7 +50,7 @@ class Broker:
         self._queue = []
 
         def gets_retained(rule: Subscription) -> bool:
-            choice = rule.options.retained
+            choice = False if rule.mode else rule.options.retained
             return (rule.filter, rule.agent, rule.run) not in known if choice is None else choice
 
         for topic, message in self._retained.items():
@@ -66,7 +67,7 @@ class Broker:
 
     def skip_rules(self, agent: str, topic: str) -> tuple[timedelta, bool]:
         """Returns the maximum age of an agent's inputs from a topic, and whether only the latest counts."""
-        rules = [rule for rule in self._matching(topic) if rule.agent == agent]
+        rules = [rule for rule in self._matching(topic) if rule.agent == agent and rule.mode != "listen"]
         options = [rule.options for rule in rules if rule.filter == rules[0].filter]
         ages = [timedelta(milliseconds=o.max_age_ms) for o in options if o.max_age_ms]
         return min(ages, default=timedelta.max), any(o.latest for o in options)
@@ -76,15 +77,15 @@ class Broker:
 
 
 def _deliveries(rules: list[Subscription], message: Object) -> list[Delivery]:
-    """Returns one delivery for each run that the rules name."""
+    """Returns one delivery for each run that the rules name, and for each mode of a workflow."""
     levels = message["topic"].split("/")
 
     def fill(placeholder: re.Match[str]) -> str:
         first = int(placeholder[1])
         return "/".join(levels[first:] if placeholder[2] else [levels[first]])
 
-    states: dict[tuple[str, str], bool] = {}
+    states: dict[tuple[str, str, str], bool] = {}
     for rule in rules:
-        receiver = rule.agent, PLACEHOLDER.sub(fill, rule.run)
+        receiver = rule.agent, PLACEHOLDER.sub(fill, rule.run or rule.agent), rule.mode
         states.setdefault(receiver, bool(rule.options.retained))
-    return [Delivery(agent, run, dict(message), state) for (agent, run), state in states.items()]
+    return [Delivery(agent, run, dict(message), state, mode) for (agent, run, mode), state in states.items()]

@@ -13,12 +13,15 @@ from typing import Any, Callable
 from . import _cron, _debugger, _json, _simlimits, _simpayload, _time
 from ._handler import CONNECTED, EVERY_RUN
 from ._json import Object
+from ._messages import MESSAGE
 from ._program import FEATURES, Program
 from ._simbroker import Broker, Delivery
 from ._simcalls import Calls
 from ._simnames import HASH_LENGTH, MAX_ORIGINAL_NAME, run_name
 from ._simquestions import CANCEL_ASK, Questions
 from ._simrun import MAX_ATTEMPTS, NODE, Command, DeadLetter, Event, Input, Message, Record, Run
+from ._simtriggers import Triggers
+from ._subscription import Schedule
 
 _MAX_STEPS_AT_ONCE = 100_000
 _DEDUP_WINDOW = "7d"
@@ -42,12 +45,13 @@ class Node:
         self.ids = itertools.count(1)
 
         self._questions = Questions(self)
+        self._triggers = Triggers(self)
         self._broker = Broker()
         self._starting = False  # some overdue timers still wait
         self._active: dict[tuple[str, str], Run] = {}  # the runs that may have something to do
         self._timers: list[tuple[datetime, int, Callable[[], None]]] = []
         self._delayed: dict[Input, None] = {}  # the commands that are not due yet, as an ordered set
-        self._schedules: set[tuple[str, str, str]] = set()
+        self._schedules: set[Schedule] = set()
         self._failures: list[str] = []
         self._warned: set[str] = set()
         self._event_ids: dict[tuple[str, str], tuple[datetime, object]] = {}  # by run and ID: the expiry and content
@@ -84,6 +88,7 @@ class Node:
     def start(self, downtime: timedelta) -> None:
         self.stopped, self._starting = None, True
         self.catch_up(downtime)
+        self._triggers.release_ticks()
 
     def advance(self, end: datetime) -> None:
         while self._timers and self._timers[0][0] <= end:
@@ -147,9 +152,9 @@ class Node:
     def after(self, duration: str) -> datetime:
         return self.now + timedelta(seconds=_time.seconds(duration))
 
-    def _plan_tick(self, schedule: tuple[str, str, str], previous: Input | None = None, held: bool = False) -> None:
+    def _plan_tick(self, schedule: Schedule, previous: Input | None = None, held: bool = False) -> None:
         """A node holds a tick back while it is stopped or an earlier one is pending. The next tick replaces that one."""
-        spec, agent, run = schedule
+        spec, agent, run, mode = schedule
 
         def tick() -> None:
             receiver = self.runs.get((NODE, run_name(run)))
@@ -157,6 +162,10 @@ class Node:
                 return
 
             data = {"schedule": spec, "time": _cron.tick_time(spec, self.now), "missed": 0}
+            if mode:
+                self._triggers.tick(schedule, data)
+                return self._plan_tick(schedule)
+
             waiting = previous if previous and previous.pending else None
             if waiting and held:
                 waiting.pending, data["missed"] = False, waiting.fields["data"]["missed"] + 1
@@ -184,21 +193,24 @@ class Node:
             self._connect(agent, run)
 
     def _receive(self, delivery: Delivery, downtime: timedelta | None) -> None:
-        agent, run, message, state = delivery
+        agent, run, message, state, mode = delivery
         max_age, latest = self._broker.skip_rules(agent, message["topic"])
         fields = {"type": "mqtt.message"}
         try:
             fields = _simpayload.read(message.pop("payload"), message)
-            if downtime and downtime > max_age and not (message["retained"] or state or latest):
+            if downtime and downtime > max_age and not (message["retained"] or state or latest or mode == "listen"):
                 raise ValueError("the message may have waited at the broker for longer than its maximum age")
-            if "id" in fields and self._is_duplicate(run, fields):
-                return
+            if mode:
+                self._triggers.receive(delivery, fields, before_timers=downtime is not None)
+            elif not self.is_duplicate(run, fields):
+                self.arrive(Input(agent, run, fields, topic=message["topic"]), before_timers=downtime is not None)
         except ValueError as problem:
             self.record.dead_letters.append(DeadLetter(run, fields["type"], str(problem)))
-        else:
-            self.arrive(Input(agent, run, fields, topic=message["topic"]), before_timers=downtime is not None)
 
-    def _is_duplicate(self, run: str, event: Object) -> bool:
+    def is_duplicate(self, run: str, event: Object) -> bool:
+        if "id" not in event:
+            return False
+
         key, content = (run_name(run), event["id"]), (event["type"], _json.dumps(event["data"]))
         expires, earlier = self._event_ids.get(key, (self.now, None))
         if expires <= self.now:
@@ -268,15 +280,15 @@ class Node:
         return True
 
     def _is_stale(self, run: Run, input: Input) -> bool:
-        if not input.topic:
+        if not input.topic or input.fields["type"] == MESSAGE:
             return False
         max_age, latest = self._broker.skip_rules(input.agent, input.topic)
         newer = (other for other in run.inbox if (other.agent, other.topic) == (input.agent, input.topic))
         return self.now - input.arrived > max_age or (latest and any(newer))
 
     def _admit(self, run: Run, input: Input) -> bool:
-        if run.ended and "reply_to" in input.fields:
-            return False  # nobody waits for this answer
+        if run.ended and ("reply_to" in input.fields or input.fields["type"] == MESSAGE):
+            return False  # nobody waits for it
 
         expired = input.expires is not None and input.expires <= self.now
         if input.agent.partition("@")[0] != run.agent:
@@ -307,7 +319,7 @@ class Node:
             "state": run.state,
             "input": input and {"id": str(id), "at": _time.timestamp(arrived), **input},
             "late_ms": (self.now - arrived) // timedelta(milliseconds=1),
-            "features": sorted({*FEATURES, "types", "unattended", "withdraw"}),
+            "features": sorted({*FEATURES, "topics", "types", "unattended", "withdraw"}),
         }
 
     def _step(self, run: Run, input: Object | None, cancelled: bool = False, arrived: datetime | None = None) -> bool:
@@ -401,6 +413,9 @@ class Node:
             print(f"warning: {text}", file=sys.stderr)
 
     def send_command(self, sender: Run, command: Object, cause: Object) -> None:
+        if "topic" in command and not command.keys() & {"in", "at"}:
+            return  # never due
+
         agent = command.get("agent", sender.agent)
         id = command.get("id", str(next(self.ids)))
         origin = {"node": sender.node, "agent": sender.agent, "run": sender.name, "id": id}

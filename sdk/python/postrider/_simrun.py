@@ -38,6 +38,11 @@ class DeadLetter(NamedTuple):
     error: str
 
 
+class Skipped(NamedTuple):
+    agent: str
+    trigger: str  # the schedule or the topic
+
+
 class Record:
     """The time, and what the apps have done until then."""
 
@@ -50,6 +55,8 @@ class Record:
         self.commands: list[Command] = []
         """What ctx.send and ctx.ask have sent."""
         self.dead_letters: list[DeadLetter] = []
+        self.skipped: list[Skipped] = []
+        """The starts that were skipped because the previous run was unfinished."""
 
 
 @dataclass

@@ -14,6 +14,7 @@ from . import (
     _isolation,
     _journal,
     _json,
+    _messages,
     _notes,
     _output,
     _tool,
@@ -29,6 +30,7 @@ from ._gathers import DOOMED
 from ._journal import Journal
 from ._json import Object
 from ._scheduler import Restart
+from ._subscription import Triggers
 from ._tool import Tools
 from ._workflow import Workflow
 
@@ -49,6 +51,7 @@ class Definition(Protocol):
     function: Callable[..., Any]
     name: str
     tools: Tools
+    triggers: Triggers
     warned: set[str]
     shared: _isolation.Shared
 
@@ -64,7 +67,7 @@ class Step:
         self.journal = Journal(request["state"], request.get("original_name"))
         self.reply = Reply()
         self.execution = Execution(request, self.journal, self.reply)
-        self.context = Workflow(request, self.execution, agent.tools)
+        self.context = Workflow(request, self.execution, agent.tools, agent.triggers.listen)
 
         self.started = False
         self.asker = self.journal.asker
@@ -230,6 +233,8 @@ class Step:
         if type == TIMER:  # one that the workflow no longer waits for has lost a race with its cancellation
             awaited = isinstance(data, str) and data in open and open[data].timer
             return {"kind": "timer", "op": data} if awaited or data == CHILDREN else None
+        if type == _messages.MESSAGE:
+            return _messages.offer(self.execution, input)
 
         if (entry := _read_result(input)) is not None:
             if entry["op"] not in open and type != _effects.CANCEL_ANSWER:
@@ -239,7 +244,7 @@ class Step:
             return {"kind": "input", "type": type, **_content(input)}
         if self.started:
             raise Refused("the workflow has already started in this run; use another run name")
-        return _start(_content(input), _effects.asker(input))
+        return _start({**_content(input), **_messages.trigger(self.request)}, _effects.asker(input))
 
     def _append(self, entry: Object, salt: str = "") -> Object:
         # A new branch gives the step another ID, so an operation's ID is not reused after a rewind.
@@ -275,7 +280,9 @@ class Step:
     def _start(self, entry: Object) -> None:
         parameter, arguments = self.agent.data, []
         try:
-            if parameter is not None and (entry["data"] is not None or parameter.required):
+            if parameter is not None and "encoding" in entry:
+                arguments = _messages.start_arguments(self.execution, parameter, entry)
+            elif parameter is not None and (entry["data"] is not None or parameter.required):
                 arguments.append(self.execution.defaults.decode(parameter.hint, entry, "data"))
         except _errors.Invalid as error:
             if self.journal.live and self.request["input"] is not None:
@@ -284,7 +291,8 @@ class Step:
             where = f"{code.co_filename.rpartition('/')[2]}:{code.co_firstlineno}"
             raise self.journal.mismatch(where, f"refuses its start data ({error})") from None
 
-        if parameter is not None:
+        self.execution.start_entry = entry
+        if parameter is not None and "encoding" not in entry:
             pin = self.execution.defaults.pin
             arguments = [pin(parameter.hint, entry, argument) for argument in arguments] or parameter.default()
         self.started, self.asker = True, entry.get("asker")
@@ -466,6 +474,8 @@ class Step:
         if self.restart is not None:
             journal.replace([{key: e[key] for key in _INPUT_FIELDS if key in e} for e in execution.unread])
             journal.changes, journal.next = [], _start(self.restart.data, self.asker)
+            if topic := execution.start_entry.get("topic"):
+                journal.next["topic"] = topic
             return {"state": journal.state(waiting=b'["restart"]', unread=unread), "next": "continue"}
 
         leftover = {} if journal.aborted else execution.leftover()  # an abort entry needs no code to replay

@@ -7,10 +7,10 @@ import functools
 import inspect
 import sys
 from collections.abc import Awaitable, Coroutine
-from datetime import datetime
-from typing import TYPE_CHECKING, Any, Callable, NoReturn, TypeVar, cast, overload
+from datetime import datetime, timedelta
+from typing import TYPE_CHECKING, Any, Callable, Literal, NoReturn, Optional, TypeVar, Union, cast, overload
 
-from . import _effects, _fingerprints, _guard, _hints, _json, _notes, _schema, _time, _undo, _values
+from . import _effects, _fingerprints, _guard, _hints, _json, _messages, _notes, _schema, _time, _undo, _values
 from ._effects import Effects, Reply
 from ._errors import Cancelled
 from ._execution import Execution, Selected
@@ -18,11 +18,15 @@ from ._json import Object
 from ._scheduler import FOREIGN_AWAIT, Operation, Restart
 from ._time import Duration
 from ._tool import Request, Tools
+from ._typed import P, TypedTool
 
 F = TypeVar("F", bound=Callable[..., Any])
 T = TypeVar("T")
 U = TypeVar("U")
 V = TypeVar("V")
+
+_Deadline = Union[Duration, datetime, None]
+_Match = Optional[Callable[[T], bool]]
 
 
 class _Deferred(Effects):
@@ -62,19 +66,18 @@ class _NoResult(enum.Enum):
         return False
 
     def __await__(self) -> NoReturn:
-        raise _guard.misuse(TypeError("emit, publish, send and undo have no result; remove the await"))
+        raise _guard.misuse(TypeError("emit, publish, send, status and undo have no result; remove the await"))
 
 
 def _guarded(method: F) -> F:
-    """Is like _halts_on_misuse, for a method without a result. An entry of journal version 1 may have caught its error."""
+    """Is like _halts_on_misuse, for a method that returns no operation. A version 1 entry may have caught its error."""
 
     @functools.wraps(method)
     def checked(*args: Any, **kwargs: Any) -> Any:
         try:
-            method(*args, **kwargs)
+            return method(*args, **kwargs) or _NoResult.NONE
         except Exception as error:
             raise _guard.misuse(error) from None
-        return _NoResult.NONE
 
     return cast(F, checked)
 
@@ -85,10 +88,11 @@ class Workflow(Effects):
     So the function must do the same each time. Get times from now, and everything else that varies from call or run.
     """
 
-    def __init__(self, request: Object, execution: Execution, tools: Tools) -> None:
+    def __init__(self, request: Object, execution: Execution, tools: Tools, listen: tuple[str, ...] = ()) -> None:
         super().__init__(request, execution.reply, tools)
         self.original_name = execution.journal.original_name or self.run_name
         self._execution, self._checks = execution, bool(request.get("replay"))
+        self._listen = listen
         self._changes: dict[str, bool] = {}
         self._latest_calls: dict[str, Operation[Any]] = {}  # by tool
 
@@ -103,6 +107,23 @@ class Workflow(Effects):
     def now(self) -> datetime:
         """The time of the step that has brought the workflow to this line, in UTC."""
         return _time.parse(self._execution.journal.entry["now"])
+
+    @functools.cached_property
+    def topic(self) -> str:
+        """The topic of the message that has started the run, and otherwise empty."""
+        return str(self._execution.start_entry.get("topic", ""))
+
+    @functools.cached_property
+    def late(self) -> timedelta:
+        """The time from when the tick was due, or the message arrived, until it started the run."""
+        return timedelta(milliseconds=self._execution.start_entry.get("late_ms", 0))
+
+    @_guarded
+    def status(self, value: Any) -> None:
+        """Reports progress to clients and the console, as JSON of at most 16 KiB. None clears it. A replay ignores it."""
+        self._execution.refuse_in_run()
+        if self._reply.enabled and not self._execution.scheduler.halted:
+            self._execution.journal.set_progress(value)
 
     @overload
     def call(self, tool: Callable[..., Coroutine[Any, Any, T]], /, *args: Any, **kwargs: Any) -> Operation[T]: ...
@@ -127,6 +148,45 @@ class Workflow(Effects):
         tool's Failure, it is repeated up to retry times; the delay starts at backoff, and doubles up to 5 minutes.
         """
         request = self._tools.request(tool, args, kwargs, timeout=timeout, retry=retry, backoff=backoff != "1s")
+        return self._call(request, timeout, retry, backoff)
+
+    @overload
+    def tool(
+        self,
+        tool: Callable[P, Coroutine[Any, Any, T]],
+        /,
+        *,
+        timeout: Duration | None = ...,
+        retry: int = ...,
+        backoff: Duration = ...,
+    ) -> TypedTool[P, T]: ...
+    @overload
+    def tool(
+        self, tool: Callable[P, T], /, *, timeout: Duration | None = ..., retry: int = ..., backoff: Duration = ...
+    ) -> TypedTool[P, T]: ...
+    @_guarded
+    def tool(
+        self, tool: Callable[P, Any], /, *, timeout: Duration | None = None, retry: int = 0, backoff: Duration = "1s"
+    ) -> TypedTool[P, Any]:
+        """Is like call and undo, but a type checker follows the arguments.
+
+        Write await ctx.tool(charge, retry=3)(order, cents=12), or ctx.tool(refund).undo(order).
+        """
+
+        @_halts_on_misuse
+        def call(ctx: Workflow, args: tuple[Any, ...], kwargs: Object) -> Operation[Any]:
+            return ctx._call(ctx._tools.request(tool, args, kwargs), timeout, retry, backoff)
+
+        @_halts_on_misuse
+        @_guarded
+        def undo(ctx: Workflow, args: tuple[Any, ...], kwargs: Object) -> None:
+            if timeout is not None:
+                raise TypeError("an undo has no timeout")
+            ctx._undo(ctx._tools.request(tool, args, kwargs), retry, backoff)
+
+        return TypedTool(functools.partial(call, self), functools.partial(undo, self))
+
+    def _call(self, request: Request, timeout: Duration | None, retry: int, backoff: Duration) -> Operation[Any]:
         hint = Any if request.tool is None else request.tool.result
         brief = not getattr(self._tools.by_name.get(request.name), "approve", False)
         call, checksum = self._prepare(request, timeout, bool(retry))
@@ -159,7 +219,9 @@ class Workflow(Effects):
         if not isinstance(tool, str) and not self._tools.has(tool):
             raise TypeError("ctx.undo takes a tool, ctx.send or ctx.publish, followed by its arguments")
 
-        request = self._tools.request(tool, args, kwargs, retry=retry, backoff=backoff != "1s")
+        self._undo(self._tools.request(tool, args, kwargs, retry=retry, backoff=backoff != "1s"), retry, backoff)
+
+    def _undo(self, request: Request, retry: int, backoff: Duration) -> None:
         call, checksum = self._prepare(request, None, True)
         if (declared := self._tools.by_name.get(request.name)) is not None and isinstance(call["args"], dict):
             self._execution.defaults.pin_arguments(declared.name, declared.defaults, call["args"])
@@ -230,6 +292,49 @@ class Workflow(Effects):
     ) -> Operation[Any]:
         """Returns the data of the oldest unread input of a type for which match is true, or waits for one."""
         return self._take("receive", _effects.name("type", type), timeout, types=(type,), hint=cls, match=match)
+
+    @overload
+    def message(
+        self, topic: str, cls: type[T], *, timeout: _Deadline = ..., match: _Match[T] = ...
+    ) -> Operation[T]: ...
+    @overload
+    def message(
+        self,
+        topic: str,
+        cls: type[T],
+        *,
+        timeout: _Deadline = ...,
+        match: _Match[tuple[str, T]] = ...,
+        with_topic: Literal[True],
+    ) -> Operation[tuple[str, T]]: ...
+    @overload
+    def message(
+        self, topic: str, cls: Any = ..., *, timeout: _Deadline = ..., match: _Match[Any] = ..., with_topic: bool = ...
+    ) -> Operation[Any]: ...
+    @_halts_on_misuse
+    def message(
+        self,
+        topic: str,
+        cls: Any = Any,
+        *,
+        timeout: _Deadline = None,
+        match: _Match[Any] = None,
+        with_topic: bool = False,
+    ) -> Operation[Any]:
+        """Waits for the next MQTT message for which match is true, within a listen filter. It returns the payload.
+
+        With with_topic, the result and the argument of match are the pair (topic, payload).
+        """
+        execution = self._execution
+        if execution.journal.live:  # a wait that has ended needs its filter no more, and an open one can still time out
+            _messages.check_wait(topic, cls, match)
+            if error := _messages.uncovered(topic, self._listen, execution.caller()):
+                execution.scheduler.halt(error)
+
+        id, operation = execution.start("message", topic, _timed(timeout), hint=cls, match=match, with_topic=with_topic)
+        if id is not None:
+            execution.set_timer(id, timeout, topic)
+        return operation
 
     @_halts_on_misuse
     def select(self, *types: str, timeout: Duration | datetime | None = None) -> Operation[Selected]:

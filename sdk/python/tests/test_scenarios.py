@@ -12,11 +12,12 @@ from conftest import TESTDATA
 from postrider import Paused, Sim
 
 SCENARIOS = json.loads((TESTDATA / "scenarios.json").read_bytes())
+SCENARIOS.update(json.loads((TESTDATA / "simulations.json").read_bytes()))
 
 
 class Scenario:
     def __init__(self):
-        self.lines, self.checked = [], 0
+        self.lines, self.checked, self.build = [], 0, shop.build
         self.sim = Sim(shop.build(1, self.log))
 
     def log(self, line):
@@ -27,11 +28,20 @@ class Scenario:
         arguments = value if isinstance(value, list) else [value]
         with contextlib.suppress(Paused):
             if action == "deploy":
-                self.sim.deploy(shop.build(value, self.log))
+                self.sim.deploy(self.build(value, self.log))
             elif action == "fail":
                 self.sim.resolve(value[0], error=value[1])
             elif action == "app":
-                self.sim = Sim(importlib.import_module(value[0]).build(value[1], self.log))
+                self.build = importlib.import_module(value[0]).build
+                self.sim = Sim(self.build(value[1], self.log))
+            elif action == "replace":
+                self.build = importlib.import_module(value[0]).build
+                self.act("deploy", value[1])
+            elif action == "refused":
+                with pytest.raises(ValueError, match=value[1]):
+                    self.sim.deploy(self.build(value[0], self.log), force=False)
+            elif action == "retain":
+                self.sim.publish(*value, retain=True)
             elif action == "form":
                 self.sim.send(*value, form=True)
             elif action == "until_done":
@@ -61,6 +71,9 @@ class Scenario:
 
     def check_messages(self, want):
         assert [list(message) for message in self.sim.messages] == want
+
+    def check_skipped(self, want):
+        assert [list(start) for start in self.sim.skipped] == want
 
     def check_status(self, want):
         assert {run: self.sim.status(run) for run in want} == want

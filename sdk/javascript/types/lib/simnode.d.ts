@@ -64,6 +64,11 @@ export class SimNode {
      * @param {Uint8Array} payload
      */
     publish(topic: string, payload: Uint8Array, retain?: boolean, qos?: number): void;
+    /**
+     * @param {string} run
+     * @param {json.Fields} event
+     */
+    isDuplicate(run: string, { id, type, data }: json.Fields): boolean;
     /** @param {Input} input */
     arrive(input: Input, beforeTimers?: boolean): void;
     /** @param {Run} run */
@@ -92,5 +97,5 @@ export class SimNode {
 import { Run } from "./simrun.js";
 import { Calls } from "./simcalls.js";
 import type { Program } from "./program.js";
-import type { Input } from "./simrun.js";
 import * as json from "./json.js";
+import type { Input } from "./simrun.js";

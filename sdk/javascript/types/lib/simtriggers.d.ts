@@ -14,7 +14,7 @@ export class Triggers {
      * @param {Fields} input What a handler would get.
      * @param {boolean} beforeTimers
      */
-    receive({ agent, mode, message: { topic } }: import("./simbroker.js").Delivery, input: Fields, beforeTimers: boolean): undefined;
+    receive({ agent, mode, message: { topic } }: import("./simbroker.js").Delivery, input: Fields, beforeTimers: boolean): void;
     #private;
 }
 import type { Fields } from "./json.js";

@@ -1,0 +1,132 @@
+// Starts, topic waits and progress. The shared scenarios of the app garden have the cases that both SDKs share.
+
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+import { App, Sim } from "../index.js";
+import { assertSameReplies } from "./pool.js";
+import { step, warningsOf, z } from "./support.js";
+
+async function listening(flow) {
+  const app = new App();
+  app.workflow("flow", { listen: "+" }, flow);
+  const sim = new Sim(app);
+  await sim.send("flow", "r", "start");
+  return sim;
+}
+
+test("the valve of the guide", async () => {
+  const [, code] = /```js\n(.*?)app\.main/s.exec(readFileSync(new URL("../../../docs/devices.md", import.meta.url)));
+  const source = code.replace("./postrider/", new URL("..", import.meta.url));
+  const { app } = await import(`data:text/javascript,${encodeURIComponent(source)}`);
+
+  for (const [state, last] of Object.entries({ OPEN: "valves/7/set", STUCK: "alarms/valve" })) {
+    const sim = new Sim(app);
+    await sim.advance("6h");
+    await sim.publish("valves/7/state", state);
+    await sim.advance("10s");
+    assert.deepEqual([sim.messages.at(-1).topic, sim.status(...sim.runs("water"))], [last, "done"]);
+  }
+});
+
+test("odd payloads are reported, and leave the state and the timeout alone", async (t) => {
+  const warnings = warningsOf(t);
+  const sim = await listening(async (ctx) => {
+    await ctx.message("a", z.looseObject({}), { timeout: "10s", match: (report) => report.valve.open });
+  });
+  const before = sim.state("r");
+  for (const payload of [{ valve: {} }, {}, {}, "secret"]) await sim.publish("a", payload);
+  assert.deepEqual(sim.state("r"), before);
+  assert.deepEqual([sim.events.length, warnings().match(/ignores/g).length, sim.deadLetters], [3, 2, []]);
+  assert.match(sim.events[0].data.error, /^TypeError at messages.test.js:\d+$/);
+  assert.doesNotMatch(JSON.stringify(sim.events), /secret/);
+
+  await sim.advance("10s");
+  assert.equal(sim.error("r"), "message a timed out");
+});
+
+test("a message is offered only to the waits that existed when it arrived", async () => {
+  const sim = await listening(async (ctx) => [await ctx.message("a"), await ctx.message("a")]);
+  await sim.stop();
+  for (const payload of [1, 2]) await sim.publish("a", payload);
+  await sim.start();
+  await sim.publish("a", 3);
+  assert.deepEqual(sim.result("r"), [1, 3]);
+});
+
+test("the loser of a race keeps its message, and takes none from a later wait", () =>
+  assertSameReplies(1, async () => {
+    const sim = await listening(async (ctx) => {
+      const [kept, seen] = [ctx.message("a"), []];
+      await Promise.race([kept, ctx.sleep("1s")]);
+      while (seen.length < 4) seen.push(await Promise.race([ctx.message("a"), ctx.message("b", { timeout: "3s" })]));
+      return [await kept, ...seen];
+    });
+    for (const [i, topic] of ["b", "a", "a", "b"].entries()) {
+      await sim.advance("2s");
+      await sim.publish(topic, i);
+    }
+    assert.deepEqual(sim.events, [{ run: "r", type: "workflow.done", data: [1, 0, 1, 2, 3] }]);
+  }));
+
+test("a replay gets the same generated defaults", async () => {
+  const Report = z.object({ flow: z.number(), id: z.string().default(randomUUID) });
+  for (const payload of [{ flow: 1 }, "flow=1"]) {
+    const sim = await listening(async (ctx) => {
+      const [plain, report] = await Promise.all([ctx.message("a"), ctx.message("a", Report)]);
+      ctx.publish("seen/id", report.id);
+      await ctx.sleep("1s");
+      return plain;
+    });
+    await sim.publish("a", payload);
+    await sim.advance("1s");
+    assert.deepEqual(sim.result("r"), payload);
+  }
+});
+
+test("a misuse pauses the run, and a missing await is reported", async () => {
+  for (const [flow, error] of [
+    [(ctx) => ctx.message("a/b"), /messages.test.js:\d+: no listen filter of the workflow covers a\/b/],
+    [(ctx) => ctx.message("a+"), /not an MQTT filter/],
+    [(ctx) => ctx.message("a", "10s"), /ctx.message/],
+    [(ctx) => ctx.message("a", { match: "OPEN" }), /must be a function/],
+    [(ctx) => ctx.message("a", { match: async () => false }), /not async/],
+    [(ctx) => ctx.status("x".repeat(16383)), /at most 16384 bytes/],
+  ]) {
+    await assert.rejects(listening(flow), error);
+  }
+  assert.equal((await listening(async (ctx) => void ctx.message("a"))).events[0].type, "workflow.unawaited");
+});
+
+test("invalid declarations and an older node are refused", async () => {
+  const app = new App();
+  for (const [options, error] of [
+    [{ topic: "a/#/b" }, /not an MQTT filter/],
+    [{ listen: ["a", 7] }, /listen must be a string/],
+    [{ schedule: " " }, /schedule must be a string/],
+    [{ topic: "a", overlap: "no" }, /true or false/],
+    [{ listen: "a", overlap: true }, /applies only/],
+    [{ schedule: "@daily", maxAge: "1h" }, /ctx.late/],
+  ]) {
+    assert.throws(() => app.workflow("flow", options, async () => {}), error);
+  }
+
+  app.workflow("flow", { schedule: "@daily" }, async () => {});
+  assert.match((await step(app, "flow", {})).error.message, /uses a workflow with schedule, topic or listen/);
+});
+
+test("progress survives restarts, replays and the cache", () =>
+  assertSameReplies(1, async () => {
+    const sim = await listening(async (ctx) => {
+      for (let value; (value = await ctx.receive("set")) !== "restart"; ) if (value !== "keep") ctx.status(value);
+      ctx.restart();
+    });
+    for (const value of [{ a: 1, journal: [1] }, 0, false, "", [], null]) {
+      await sim.send("flow", "r", "set", Array(9).fill(1));
+      for (const input of [value, "keep", "restart"]) {
+        await sim.send("flow", "r", "set", input);
+        assert.deepEqual(sim.progress("r"), value);
+      }
+    }
+  }));

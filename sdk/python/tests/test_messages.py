@@ -1,0 +1,169 @@
+"""Starts, topic waits and progress. The shared scenarios of the app garden have the cases that both SDKs share."""
+
+import asyncio
+import contextlib
+import re
+import uuid
+from dataclasses import dataclass, field
+
+import pytest
+from conftest import TESTDATA, Shop, line_of, step
+
+from postrider import Paused, Sim, Timeout, on
+
+
+@dataclass
+class Report:
+    flow: int
+    id: str = field(default_factory=lambda: str(uuid.uuid4()))
+
+
+def test_the_guide():
+    guide = (TESTDATA.parents[1] / "docs" / "devices.md").read_text()
+    valve, _, soak, test = re.findall(r"```python\n(.*?)```", guide, re.S)
+    names = {"__name__": __name__, "Sim": Sim}
+    exec(valve + soak + test, names)
+
+    sim = Sim(names["app"])
+    sim.advance("6h")
+    sim.publish("valves/7/state", "OPEN")
+    sim.publish("beds/2/water", 5)
+    sim.publish("beds/2/water", 5)
+    sim.advance("1h")
+    assert sim.messages == [("valves/7/set", "OPEN"), ("valves/2/set", "OPEN"), ("valves/2/set", "CLOSE")]
+
+
+def test_odd_payloads_are_reported_and_leave_the_state_and_the_timeout_alone(warnings):
+    async def flow(ctx):
+        with contextlib.suppress(Timeout):
+            await ctx.message("a", dict, timeout="10s", match=lambda report: report["open"])  # match
+        return "alarm"
+
+    shop = Shop(flow, listen="a").start()
+    before = shop.sim.state("r")
+    for payload in [{"open": False}, {}, "secret", b"\xff"] * 5:
+        shop.sim.publish("a", payload)
+    assert shop.sim.state("r") == before
+
+    shop.sim.advance("10s")
+    events = shop.events("message_rejected")
+    assert (shop.sim.result("r"), shop.sim.dead_letters, len(events), len(warnings())) == ("alarm", [], 15, 3)
+    assert events[0] == {"topic": "a", "error": f"KeyError at {line_of('match')}"}
+    assert "secret" not in str(events)
+
+
+def test_a_message_is_offered_only_to_the_waits_that_existed_when_it_arrived():
+    async def flow(ctx):
+        return [await ctx.message("a"), await ctx.message("a")]
+
+    sim = Shop(flow, listen="a").start().sim
+    sim.stop()
+    sim.publish("a", 1)
+    sim.publish("a", 2)
+    sim.start()
+    sim.publish("a", 3)
+    assert sim.result("r") == [1, 3]
+
+
+@pytest.mark.parametrize("payload", [{"flow": 1}, "flow=1"])
+def test_a_replay_gets_the_same_generated_defaults(payload):
+    async def flow(ctx, first: Report):
+        ctx.publish("seen", first)
+        ctx.publish("seen", await ctx.gather(ctx.message("b"), ctx.message("b", Report), ctx.message("b", Report)))
+        await ctx.sleep(1)
+
+    sim = Shop(flow, topic="a", listen="b").sim
+    sim.publish("a", payload)
+    sim.publish("b", payload)
+    sim.advance(1)
+    assert (sim.status(*sim.runs("flow")), sim.messages[1].payload[0]) == ("done", payload)
+
+
+def test_an_empty_payload_starts_with_the_default():
+    async def flow(ctx, minutes: int = 5):
+        return minutes
+
+    sim = Shop(flow, topic="a").sim
+    sim.publish("a", "")
+    assert sim.result(*sim.runs("flow")) == 5
+
+
+def test_asyncio_ends_the_waits_that_it_gives_up():
+    async def flow(ctx):
+        for _ in range(3):
+            with contextlib.suppress(asyncio.TimeoutError):
+                return await asyncio.wait_for(asyncio.gather(ctx.message("a"), ctx.message("b")), 10)
+
+    sim = Shop(flow, listen=["a", "b"]).start().sim
+    sim.publish("a", "early")
+    sim.advance(25)
+    assert [wait["name"] for wait in sim.state("r")["open"] if wait["kind"] == "message"] == ["a", "b"]
+    sim.publish("b", 2)
+    sim.publish("a", 1)
+    assert sim.result("r") == [1, 2]
+
+
+@pytest.mark.parametrize(
+    ("misuse", "error"),
+    [
+        (lambda ctx: ctx.message("a/#"), "no listen filter of the workflow covers a/#"),
+        (lambda ctx: ctx.message("a/b+"), "not an MQTT filter"),
+        (lambda ctx: ctx.message("a/b", "10s"), "10s"),
+        (lambda ctx: ctx.message("a/b", match="OPEN"), "must be a function"),
+        (lambda ctx: ctx.message("a/b", match=asyncio.sleep), "not async"),
+        (lambda ctx: ctx.message("a/b"), "no effect without await"),
+        (lambda ctx: ctx.status("x" * 16383), "at most 16384 bytes"),
+    ],
+)
+def test_a_misuse_pauses_the_run_even_if_it_is_caught(misuse, error):
+    async def flow(ctx):
+        with contextlib.suppress(Exception):
+            misuse(ctx)
+        ctx.publish("pump", "ON")
+
+    with pytest.raises(Paused, match=error):
+        Shop(flow, listen="a/+").start()
+
+
+@pytest.mark.parametrize(
+    ("options", "error"),
+    [
+        ({"topic": "a/#/b"}, "not an MQTT filter"),
+        ({"listen": ["a", 7]}, "listen must be a string"),
+        ({"schedule": " "}, "schedule must be a string"),
+        ({"topic": "a", "overlap": "no"}, "True or False"),
+        ({"listen": "a", "overlap": True}, "applies only"),
+        ({"schedule": "@daily", "max_age": "1h"}, "ctx.late"),
+    ],
+)
+def test_invalid_declarations(app, options, error):
+    with pytest.raises((TypeError, ValueError), match=error):
+        app.workflow(**options)
+
+
+def test_on_and_an_older_node_are_refused(app):
+    @app.workflow(listen="a")
+    async def flow(ctx): ...
+
+    with pytest.raises(TypeError, match=r"write @app.workflow\(topic="):
+        on("a/b")(flow)
+    assert "uses a workflow with schedule, topic or listen" in step(app, "flow")["error"]["message"]
+
+
+def test_progress_survives_restarts_replays_and_the_cache(use_pool, always_resume):
+    async def flow(ctx):
+        try:
+            while (value := await ctx.receive("set")) != "restart":
+                if value != "keep":
+                    ctx.status(value)
+        except GeneratorExit:
+            ctx.status("discarded")
+            raise
+        ctx.restart()
+
+    use_pool(seed=1)
+    sim = Shop(flow).start().sim
+    for value in [{"a": 1, "journal": [1]}, 0, False, "", [], None]:
+        for input in (value, "keep", "keep", "restart"):
+            sim.send("flow", "r", "set", input)
+            assert repr(sim.progress("r")) == repr(value)
