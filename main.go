@@ -14,7 +14,7 @@ import (
 //
 //go:embed sdk/python/pyproject.toml sdk/python/postrider/*.py sdk/python/postrider/py.typed
 //go:embed sdk/javascript/package.json sdk/javascript/index.* sdk/javascript/lib/*.js
-//go:embed sdk/javascript/types
+//go:embed sdk/javascript/ai.* sdk/javascript/types
 var sdkSources embed.FS
 
 func main() { os.Exit(cli.Main(sdkSources)) }

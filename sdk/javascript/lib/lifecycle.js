@@ -43,6 +43,7 @@ export class Lifecycle {
     this.journal = execution.journal;
     this.scheduler = execution.scheduler;
     this.context = new Workflow(request, execution, agent.tools, agent.triggers.listen);
+    this.scheduler.context = this.context;
     this.asker = this.journal.asker;
   }
 

@@ -140,6 +140,8 @@ watchMissingMembers(Operation);
 /** It is also the Observer of the workflow's scope. */
 export class Scheduler {
   flow = new Flow();
+  /** @type {import("./workflow.js").Workflow | undefined} For adapters, which get no ctx from their framework. */
+  context;
   /** @type {import("./scope.js").Observer["combine"]} */
   combine = (_, members, builtIn) => builtIn(members);
   /** @type {import("./scope.js").Observer["sideEffect"]} */

@@ -14,6 +14,7 @@ const { setImmediate } = globalThis; // a test may replace both with fakes
  * What the process reports to a workflow's step.
  * @typedef {object} Observer
  * @property {import("./flow.js").Flow} flow
+ * @property {import("./workflow.js").Workflow} [context]
  * @property {(action: string, line?: string) => void} sideEffect
  * @property {number} slipped The flow's clock when the code last read a member that ctx or an operation lacks.
  * @property {boolean} muted Output is discarded.

@@ -50,6 +50,8 @@ export class Scheduler {
     /** @param {Error} declaration */
     constructor(declaration: Error);
     flow: Flow;
+    /** @type {import("./workflow.js").Workflow | undefined} For adapters, which get no ctx from their framework. */
+    context: import("./workflow.js").Workflow | undefined;
     /** @type {import("./scope.js").Observer["combine"]} */
     combine: import("./scope.js").Observer["combine"];
     /** @type {import("./scope.js").Observer["sideEffect"]} */

@@ -40,6 +40,7 @@ export function watchPromises(): () => void;
  */
 export type Observer = {
     flow: import("./flow.js").Flow;
+    context?: import("./workflow.js").Workflow | undefined;
     sideEffect: (action: string, line?: string) => void;
     /**
      * The flow's clock when the code last read a member that ctx or an operation lacks.

@@ -1,0 +1,225 @@
+// Declares the tools of Vercel's AI SDK on an app, and refuses what cannot be durable.
+
+import { asSchema } from "ai";
+import { Stuck, lastLine } from "./errors.js";
+import * as json from "./json.js";
+import { attach } from "./notes.js";
+import { programs } from "./program.js";
+import { currentScope, misuse } from "./scope.js";
+import * as time from "./time.js";
+import { Tool, attempt } from "./tool.js";
+import { isPlain } from "./verbatim.js";
+
+/** @import { Fields } from "./json.js" */
+/** @import { Workflow } from "./workflow.js" */
+
+const CONTEXT = "postrider/context"; // beside the model's arguments
+const CALLBACK = /^(experimental_)?on[A-Z]/;
+
+const REMEDIES = {
+  abortSignal: "cancel the run instead",
+  timeout: "use --tool-timeout for tools, and the provider's fetch for requests",
+  experimental_sandbox: "use the sandbox inside a tool",
+  experimental_steering: "use ctx.receive between generations",
+  experimental_toolCallers: "let the model call the tools",
+};
+
+/**
+ * Returns the error to throw. In a workflow, the run pauses even if the framework catches it.
+ * @param {string} what
+ * @param {string} remedy
+ */
+export function refusal(what, remedy) {
+  const text = `${what} cannot be durable; ${remedy}`;
+  return currentScope()?.workflow ? misuse(new Stuck(text)) : new TypeError(text);
+}
+
+/** The tools and the options of one durable agent. */
+export class Toolbox {
+  #tools;
+  #options;
+
+  /**
+   * @param {import("./app.js").App} app
+   * @param {Fields} settings
+   * @param {import("../ai.js").DurableOptions} options
+   */
+  constructor(app, settings, { approve = [], idempotent = [], replayed = [], approvalTimeout }) {
+    const program = programs.get(app);
+    if (program === undefined) throw new TypeError("the first argument of durable must be the App");
+    if (currentScope() || program.served)
+      throw refusal("an agent declared after start-up", "call durable before app.main");
+    if (![approve, idempotent, replayed].every(Array.isArray)) {
+      throw new TypeError("approve, idempotent and replayed take lists of names");
+    }
+    if (approvalTimeout !== undefined) time.expiry(approvalTimeout);
+
+    const unknown = [...approve, ...idempotent].find((name) => !settings.tools?.[name]);
+    if (unknown !== undefined) throw new TypeError(`the agent has no tool named ${unknown}`);
+
+    this.#tools = program.tools;
+    this.#options = { approve, idempotent, replayed, approvalTimeout };
+    this.checkSettings(settings);
+
+    for (const [name, tool] of Object.entries(settings.tools ?? {})) {
+      if (tool.execute && !replayed.includes(name) && !this.#declared(name, tool)) {
+        this.#tools.add(new FrameworkTool(name, tool, this.#wanted(name, tool, settings)));
+      }
+      this.find(name, tool, settings);
+    }
+  }
+
+  /** @param {Fields} settings */
+  checkSettings(settings) {
+    for (const [name, remedy] of Object.entries(REMEDIES)) {
+      if (settings[name] != null) throw refusal(`the setting ${name}`, remedy);
+    }
+    this.#checkCallbacks(settings, "the agent");
+  }
+
+  /**
+   * Returns a function that calls the tool, or undefined if the tool is workflow code or has no code.
+   * @param {string} name
+   * @param {Fields} tool
+   * @param {Fields} settings
+   * @returns {((ctx: Workflow, input: any, options: Fields) => Promise<unknown>) | undefined}
+   */
+  find(name, tool, settings) {
+    if (tool.type === "provider" && (tool.isProviderExecuted || !tool.execute)) {
+      throw refusal(`the provider's tool ${name}`, "make that request inside a tool of your own");
+    }
+    if (tool.type === "dynamic") throw refusal(`the dynamic or MCP tool ${name}`, "use it inside a tool of your own");
+    this.#checkCallbacks(tool, `the tool ${name}`);
+
+    const wanted = this.#wanted(name, tool, settings);
+    if (!tool.execute || this.#options.replayed.includes(name)) {
+      if (wanted.approve) throw refusal(`the approval of ${name}`, "give it an execute function that is not replayed");
+      return undefined;
+    }
+
+    const declared = this.#declared(name, tool);
+    if (declared === undefined) throw refusal(`the undeclared tool ${name}`, "give it to durable at start-up");
+    for (const option of /** @type {const} */ (["approve", "idempotent"])) {
+      if (wanted[option] && !declared.options[option]) {
+        throw refusal(`the tool ${name}`, `set ${option} where it is first declared`);
+      }
+    }
+
+    const timeout = declared.options.approve ? this.#options.approvalTimeout : undefined;
+    return async (ctx, input, options) => {
+      if (declared instanceof FrameworkTool) return ctx.with({ timeout }).call(name, declared.pack(input, options));
+      const args = declared.parameters.length > 0 ? [await parse(tool, input)] : [];
+      return ctx.with({ timeout }).call(declared.fn, ...args);
+    };
+  }
+
+  /**
+   * @param {Fields} settings
+   * @param {string} owner
+   */
+  #checkCallbacks(settings, owner) {
+    for (const [name, value] of Object.entries(settings)) {
+      if (!value || !CALLBACK.test(name) || this.#options.replayed.includes(name)) continue;
+      throw refusal(`${name} of ${owner}`, `if it may run in every replay, give durable replayed: ["${name}"]`);
+    }
+  }
+
+  /**
+   * @param {string} name
+   * @param {Fields} tool
+   */
+  #declared(name, { execute }) {
+    if (this.#tools.has(execute)) return this.#tools.find(execute);
+    const declared = this.#tools.byName.get(name);
+    return declared instanceof FrameworkTool && declared.source.execute === execute ? declared : undefined;
+  }
+
+  /**
+   * @param {string} name
+   * @param {Fields} tool
+   * @param {Fields} settings
+   */
+  #wanted(name, tool, { toolApproval }) {
+    const rule = typeof toolApproval === "function" ? toolApproval : toolApproval?.[name];
+    if (typeof rule === "function") throw refusal(`the toolApproval function for ${name}`, "name the tool in approve");
+
+    const flagged = Boolean(tool.needsApproval) || (rule?.type ?? rule) === "user-approval";
+    return {
+      approve: flagged || this.#options.approve.includes(name),
+      idempotent: this.#options.idempotent.includes(name),
+    };
+  }
+}
+
+/** A tool whose arguments are the model's JSON, which the framework's schema validates. */
+class FrameworkTool extends Tool {
+  /**
+   * @param {string} name
+   * @param {Fields} source
+   * @param {{ approve: boolean, idempotent: boolean }} options
+   */
+  constructor(name, source, options) {
+    const description = typeof source.description === "string" ? source.description : "";
+    const inputSchema = { ...asSchema(source.inputSchema).jsonSchema, type: "object" };
+    super(name, { ...options, description, inputSchema, params: ["input", "options"] }, (input, more) =>
+      source.execute(input, more),
+    );
+    this.source = source;
+  }
+
+  /**
+   * Returns the arguments of a call.
+   * @param {unknown} input
+   * @param {Fields} options
+   */
+  pack(input, { experimental_context, context = experimental_context }) {
+    if (!json.isObject(input)) throw refusal(`the tool ${this.name}`, "its inputSchema must describe an object");
+    if (context !== undefined && !isPlain(context)) {
+      throw refusal(`the context of ${this.name}`, "use plain JSON, and keep clients and secrets in the module");
+    }
+    return { ...input, [CONTEXT]: context };
+  }
+
+  /** @param {unknown} named */
+  packArguments(named) {
+    return json.encode(named);
+  }
+
+  decode() {
+    return []; // the schema may be asynchronous, so only perform validates
+  }
+
+  /** @type {Tool["perform"]} */
+  async perform(named, call, fn = this.fn, own = true) {
+    const { [CONTEXT]: sent, ...raw } = Object(named);
+    const context = own ? sent : undefined;
+    const options = { toolCallId: call.key, messages: [], context, experimental_context: context };
+
+    try {
+      const input = await parse(this.source, raw);
+      const pack = (/** @type {unknown} */ result) => (own ? attach(json.encode(result), []) : json.encode(result));
+      return await attempt(call, () => lastValue(fn(input, options)), pack);
+    } catch (error) {
+      return { status: "error", text: `invalid arguments: ${lastLine(error)}` };
+    }
+  }
+}
+
+/**
+ * @param {Fields} tool
+ * @param {unknown} value
+ */
+async function parse(tool, value) {
+  const result = (await asSchema(tool.inputSchema).validate?.(value)) ?? { success: true, value };
+  if (!result.success) throw result.error;
+  return result.value;
+}
+
+/** @param {any} result A tool may yield preliminary results. */
+async function lastValue(result) {
+  if (!result?.[Symbol.asyncIterator]) return result;
+
+  let last;
+  for await (const value of result) last = value;
+  return last;
+}
