@@ -1,0 +1,319 @@
+"""The adapter for the OpenAI Agents SDK. Only this module needs that library."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import inspect
+import json
+from collections.abc import Collection
+from typing import Any, NoReturn, TypeVar
+
+import agents
+from agents import Agent, FunctionTool, Handoff, Model, ModelResponse, RunConfig
+from agents.function_schema import function_schema
+from agents.models._retry_runtime import provider_managed_retries_disabled
+from agents.run import AgentRunner, set_default_agent_runner
+from agents.tool_context import ToolContext
+from openai.types.responses import Response
+from pydantic import TypeAdapter
+from pydantic_core import to_jsonable_python
+
+from ._app import App
+from ._errors import Failure
+from ._framework import AgentRun, resolved
+from ._frameworktools import FrameworkTool, Options, Source, refusal
+from ._json import Object
+from ._time import Duration
+from ._tool import Call
+from ._workflow import current
+
+__all__ = ["durable"]
+
+C = TypeVar("C")
+
+_RESPONSE = TypeAdapter(ModelResponse)
+_HISTORY = "keep result.to_input_list() in the workflow instead"
+
+# Attributes of agents and of a RunConfig.
+_OPTIONS = "_postrider_options"
+_ORIGINAL = "_postrider_original"  # of a copy that belongs to one run
+_DURABLE = "_postrider_durable"
+
+_default_provider = functools.cache(agents.MultiProvider)  # or each replay would build an HTTP client
+_to_json = functools.partial(to_jsonable_python, fallback=str, inf_nan_mode="strings", bytes_mode="base64")
+
+
+def durable(
+    app: App,
+    agent: Agent[C],
+    *,
+    approve: Collection[str] = (),
+    idempotent: Collection[str] = (),
+    replayed: Collection[str] = (),
+    approval_timeout: Duration | None = None,
+    shared: C | None = None,
+) -> Agent[C]:
+    """Declares the tools of the agent and of those that it can reach, and returns an agent for Runner.run in workflows.
+
+    It replaces the library's default runner, and turns its tracing off.
+
+    replayed names the tools, hook classes and on_handoff functions that are workflow code, and may run in every replay.
+    shared is a context with clients or secrets. If a run gets it, the tools use their process's, and it is not stored.
+    """
+    if not isinstance(agent, Agent):
+        raise TypeError(f"durable takes an Agent of the OpenAI Agents SDK, not a {type(agent).__name__}")
+
+    options = Options(approve, idempotent, replayed, approval_timeout, shared)
+    team: list[Any] = [agent]
+    for member in team:
+        team += [other for other in _check(member, options) if not any(other is seen for seen in team)]
+        vars(member).setdefault(_OPTIONS, options)  # a later run may start with result.last_agent
+    options.declare(app, [_Tool(tool, options) for member in team for tool in member.tools if not tool._is_agent_tool])
+
+    agents.set_tracing_disabled(True)
+    set_default_agent_runner(_Runner())
+    return _changed(agent, **{_OPTIONS: options, _DURABLE: True})
+
+
+def _changed(original: C, **fields: Any) -> C:
+    """Is like dataclasses.replace, but keeps private attributes, and works for subclasses with other constructors."""
+    changed = object.__new__(type(original))
+    vars(changed).update(vars(original), **fields)
+    return changed
+
+
+def _check(agent: Agent[Any], options: Options) -> list[Any]:
+    """Refuses what cannot be durable in an agent, and returns the agents that it uses."""
+    for server in agent.mcp_servers:
+        raise refusal(f"the MCP server {server.name}", "use it inside a function tool")
+    if agent.hooks is not None:
+        options.check_replayed("hooks", type(agent.hooks).__name__)
+
+    others = []
+    for tool in agent.tools:
+        if not isinstance(tool, FunctionTool):
+            raise refusal(f"the built-in tool {tool.name}", "do its work inside a function tool")
+        if tool._is_agent_tool:
+            if tool.needs_approval:
+                raise refusal(f"the approval of the agent {tool.name}", "approve that agent's tools instead")
+            others.append(tool._agent_instance)
+        elif hasattr(tool.on_invoke_tool, "_invoke_tool_impl") and not hasattr(tool, "__wrapped__"):
+            raise refusal(f"the tool {tool.name}, which hides its errors,", "use it inside a function tool")
+
+    for target in agent.handoffs:
+        if not isinstance(target, Handoff):
+            others.append(target)
+        elif target._agent_ref is None or not isinstance(target.on_invoke_handoff, functools.partial):
+            options.check_replayed("handoff", target.tool_name)
+        else:
+            others.append(target._agent_ref())
+            if callback := inspect.getclosurevars(target.on_invoke_handoff.args[0]).nonlocals["on_handoff"]:
+                options.check_replayed("on_handoff function", getattr(callback, "__name__", target.tool_name))
+    return others
+
+
+@functools.lru_cache(maxsize=1024)
+def _schema(function: Any) -> Any:
+    return function_schema(function, name_override="arguments", use_docstring_info=False, strict_json_schema=False)
+
+
+@functools.lru_cache(maxsize=1024)
+def _result_type(function: Any) -> TypeAdapter[Any]:
+    with contextlib.suppress(Exception):
+        return TypeAdapter(_schema(function).return_annotation)
+    return TypeAdapter(Any)
+
+
+def _source(tool: FunctionTool) -> Source:
+    function = getattr(tool, "__wrapped__", tool.on_invoke_tool)
+    takes_context = function is tool.on_invoke_tool or _schema(function).takes_context
+    return Source(
+        tool.name, function, tool.description, tool.params_json_schema, bool(tool.needs_approval), takes_context
+    )
+
+
+def _validate(tool: FunctionTool, text: str) -> Any:
+    """Returns the function's arguments without the context, or raises ValueError."""
+    if not isinstance(json.loads(text), dict):
+        raise ValueError("expected an object")
+    if not hasattr(tool, "__wrapped__"):
+        return [text], {}
+    schema = _schema(tool.__wrapped__)
+    return schema.to_call_args(schema.params_pydantic_model.model_validate_json(text))
+
+
+class _Tool(FrameworkTool):
+    def __init__(self, tool: FunctionTool, options: Options) -> None:
+        super().__init__(_source(tool), options)
+        self._tool = tool
+
+    def prepare(self, arguments: Object, context: Any, call: Call, retry: int) -> tuple[list[Any], Object]:
+        args, kwargs = _validate(self._tool, text := json.dumps(arguments))
+        ctx = ToolContext(context, tool_name=self.name, tool_call_id=call.key, tool_arguments=text)
+        return [ctx, *args] if self.source.takes_context else args, kwargs
+
+    def dump(self, result: Any) -> Any:
+        return _to_json(result)
+
+
+class _Runner(AgentRunner):
+    """Makes every run in a workflow durable, including that of an agent as a tool."""
+
+    async def run(self, starting_agent: Any, input: Any, **kwargs: Any) -> Any:
+        if current() is None and _DURABLE not in vars(starting_agent):
+            return await super().run(starting_agent, input, **kwargs)
+
+        run = AgentRun(vars(starting_agent).get(_OPTIONS))
+        for name in ("session", "conversation_id"):
+            if kwargs.get(name) is not None:
+                raise refusal(f"the argument {name}", _HISTORY)
+        if isinstance(input, agents.RunState):
+            raise refusal("a RunState", _HISTORY)
+        if kwargs.get("hooks") is not None:
+            run.options.check_replayed("hooks", type(kwargs["hooks"]).__name__)
+
+        team = _Team(run, kwargs.get("run_config") or {})
+        kwargs["run_config"] = team.config
+        start = functools.partial(super().run, team.agent(starting_agent), input, **kwargs)
+        result = await run.complete(
+            start, lambda e: isinstance(e, agents.AgentsException) and not isinstance(e, agents.UserError)
+        )
+        result._last_agent = vars(result.last_agent)[_ORIGINAL]
+        return result
+
+    def run_sync(self, starting_agent: Any, input: Any, **kwargs: Any) -> Any:
+        if current() is not None:
+            raise refusal("run_sync", "await Runner.run")
+        return super().run_sync(starting_agent, input, **kwargs)
+
+    def run_streamed(self, starting_agent: Any, input: Any, **kwargs: Any) -> Any:
+        if current() is not None or _DURABLE in vars(starting_agent):
+            raise refusal("streaming", "await Runner.run")
+        return super().run_streamed(starting_agent, input, **kwargs)
+
+
+class _Team(agents.ModelProvider):
+    """Makes the durable copies of the agents, the tools and the models of one run."""
+
+    def __init__(self, run: AgentRun, config: Any) -> None:
+        if isinstance(config, dict):
+            config = RunConfig(**{"model_provider": _default_provider(), **config})
+        config = vars(config).get(_ORIGINAL, config)  # an agent as a tool inherits it
+        if config.sandbox is not None:
+            raise refusal("a sandbox", "use it inside a function tool")
+
+        self._run, self._provider = run, config.model_provider
+        self._agents: dict[int, Agent[Any]] = {}
+        self.config = self._copy(config, model_provider=self, tracing_disabled=True)
+
+    def get_model(self, model_name: str | None) -> Model:
+        return _Model(self._provider.get_model(model_name), self._run)
+
+    def agent(self, original: Any) -> Agent[Any]:
+        original = vars(original).get(_ORIGINAL, original)
+        if id(original) not in self._agents:
+            _check(original, self._run.options)
+            agent = self._agents[id(original)] = self._copy(original, tools=[*map(self._tool, original.tools)])
+            agent.handoffs = [*map(self._handoff, original.handoffs)]
+            if callable(original.instructions):
+                agent.instructions = self._instructions
+        return self._agents[id(original)]
+
+    async def _instructions(self, ctx: Any, agent: Any) -> Any:
+        original = vars(agent)[_ORIGINAL]
+        return await self._run.record("instructions", lambda: original.instructions(ctx, original))
+
+    def _copy(self, original: Any, **fields: Any) -> Any:
+        """Adapts the fields that an agent and a RunConfig have in common."""
+        for name in ("input_guardrails", "output_guardrails"):
+            fields[name] = self._guardrails(getattr(original, name), agents.GuardrailFunctionOutput)
+        if isinstance(original.model, Model):
+            fields["model"] = _Model(original.model, self._run)
+        return _changed(original, **fields, **{_ORIGINAL: original})
+
+    def _handoff(self, target: Any) -> Any:
+        if not isinstance(target, Handoff):
+            return self.agent(target)
+
+        async def invoke(*args: Any) -> Agent[Any]:
+            return self.agent(await self._run.guard(lambda: target.on_invoke_handoff(*args)))
+
+        return _changed(target, on_invoke_handoff=invoke)
+
+    def _guardrails(self, guardrails: Any, verdict: Any) -> list[Any]:
+        def recorded(guardrail: Any) -> Any:
+            async def check(*args: Any) -> Any:
+                return verdict(
+                    **await self._run.record("guardrail", lambda: guardrail.guardrail_function(*args), _to_json)
+                )
+
+            return _changed(guardrail, guardrail_function=check, name=guardrail.get_name(), run_in_parallel=False)
+
+        return [*map(recorded, guardrails or ())]
+
+    def _tool(self, tool: FunctionTool) -> FunctionTool:
+        # The node asks for approvals, and limits the duration of a call.
+        fields: Object = {"needs_approval": False, "timeout_seconds": None}
+        for name in ("tool_input_guardrails", "tool_output_guardrails"):
+            fields[name] = self._guardrails(getattr(tool, name), agents.ToolGuardrailFunctionOutput)
+        if not tool._is_agent_tool:
+            declared = self._run.options.find(self._run.ctx._tools, _source(tool))
+            fields["on_invoke_tool"] = functools.partial(self._invoke, tool, declared)
+        return _changed(tool, **fields)
+
+    async def _invoke(self, tool: FunctionTool, declared: Any, ctx: ToolContext[Any], text: str) -> Any:
+        source, text = _source(tool), text or "{}"
+        try:
+            args, kwargs = _validate(tool, text)
+        except ValueError as error:
+            return f"invalid arguments: {error}"
+
+        if declared is None:
+            args = [ctx, *args] if source.takes_context else args
+            try:
+                return await self._run.guard(lambda: resolved(source.function(*args, **kwargs)))
+            except Exception as error:  # the function may have made calls
+                self._run.stop(error)
+
+        try:
+            result = await self._run.call(declared, json.loads(text), ctx.context)
+        except Failure as failure:
+            if tool._use_default_failure_error_function:
+                return f"error: {failure}"
+            if tool._failure_error_function is None:
+                self._run.stop(failure)
+            return await resolved(tool._failure_error_function(ctx, failure))
+
+        with contextlib.suppress(ValueError):
+            if _to_json(typed := _result_type(source.function).validate_json(json.dumps(result))) == result:
+                return typed
+        return result
+
+
+class _Model(Model):
+    def __init__(self, model: Model, run: AgentRun) -> None:
+        self._model, self._run = model, run
+
+    def get_default_model_settings(self) -> Any:
+        return self._model.get_default_model_settings()
+
+    def _get_request_settings(self, *args: Any, **kwargs: Any) -> Any:
+        return self._model._get_request_settings(*args, **kwargs)
+
+    async def get_response(self, *args: Any, **kwargs: Any) -> ModelResponse:
+        async def send() -> ModelResponse:
+            with provider_managed_retries_disabled(True):  # their delays would occupy the process
+                return await self._model.get_response(*args, **kwargs)
+
+        # The library sends the items back to the server, with exactly the fields that were set.
+        dump = functools.partial(_RESPONSE.dump_python, mode="json", exclude_unset=True, by_alias=True, warnings=False)
+        reply = await self._run.record("model_request", send, dump)
+
+        # Like the client, this tolerates an item that lacks a required field.
+        response = _RESPONSE.validate_python({**reply, "output": []})
+        response.output = Response.construct(output=reply["output"]).output
+        return response
+
+    def stream_response(self, *args: Any, **kwargs: Any) -> NoReturn:
+        raise refusal("streaming", "await Runner.run")

@@ -1,0 +1,327 @@
+"""The adapter for Pydantic AI. Only this module needs that library."""
+
+from __future__ import annotations
+
+import contextlib
+import contextvars
+import copy
+import functools
+import inspect
+import itertools
+import json
+import uuid
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass, replace
+from typing import Any, NoReturn, TypeVar, cast
+
+from pydantic import TypeAdapter
+from pydantic_ai import Agent, RunContext, RunUsage, Tool, ToolReturn, exceptions, toolsets
+from pydantic_ai._utils import disable_threads
+from pydantic_ai.agent import AbstractAgent, WrapperAgent
+from pydantic_ai.capabilities import AbstractCapability
+from pydantic_ai.messages import ModelRequest, ModelResponse
+from pydantic_ai.models import Model, infer_model
+from pydantic_ai.models.wrapper import WrapperModel
+
+from ._app import App
+from ._errors import Failure
+from ._framework import AgentRun
+from ._frameworktools import FrameworkTool, Options, Source, refusal
+from ._json import Object
+from ._time import Duration
+from ._tool import Call
+
+__all__ = ["durable"]
+
+D = TypeVar("D")
+T = TypeVar("T")
+
+_RESPONSE = TypeAdapter(ModelResponse)
+_RETURN = TypeAdapter(ToolReturn)
+_FULL_RETURN = "postrider/tool_return"
+
+# These only shape a request.
+_HARMLESS = {
+    "ToolSearch",
+    "PendingMessageDrainCapability",
+    "Thinking",
+    "Caching",
+    "PrepareTools",
+    "ReinjectSystemPrompt",
+}
+
+_named_model = functools.cache(infer_model)  # or each replay would build an HTTP client
+_raw_arguments: contextvars.ContextVar[Object] = contextvars.ContextVar("postrider.raw_arguments")
+
+
+def durable(
+    app: App,
+    agent: Agent[D, T],
+    *,
+    approve: Collection[str] = (),
+    idempotent: Collection[str] = (),
+    replayed: Collection[str] = (),
+    approval_timeout: Duration | None = None,
+    shared: D | None = None,
+) -> AbstractAgent[D, T]:
+    """Declares the agent's tools on the app, and returns an agent for workflows. Call it below the last tool.
+
+    replayed names the tools, capabilities and output functions that are workflow code, and may run in every replay.
+    shared is a deps object with clients or secrets. If a run gets it, the tools use their process's, and it is not stored.
+    """
+    if not isinstance(agent, Agent):
+        raise TypeError(f"durable takes an Agent of Pydantic AI, not a {type(agent).__name__}")
+
+    options = Options(approve, idempotent, replayed, approval_timeout, shared)
+    options.declare(app, [_Tool(agent, tool, options) for tool in _check(agent, options, {})])
+    return _Agent(agent, options)
+
+
+def _check(agent: Agent[Any, Any], options: Options, run: Object) -> list[Tool[Any]]:
+    """Refuses what cannot be durable in an agent or in the arguments of its run, and returns the tools."""
+    if agent._concurrency_limiter is not None:
+        raise refusal("max_concurrency", "remove it, because the node limits the requests in flight")
+    for name in ("timeout", "cancellation_token", "workspace", "spec"):
+        if run.get(name) is not None:
+            raise refusal(f"the argument {name}", "remove it; asyncio.timeout can limit a run")
+
+    def check_capability(capability: AbstractCapability[Any]) -> None:
+        _refuse_native(capability.get_native_tools())
+        if type(capability).__name__ not in _HARMLESS:
+            options.check_replayed("capability", type(capability).__name__)
+
+    for capability in (agent.effective_root_capability, *(run.get("capabilities") or ())):
+        if not isinstance(capability, AbstractCapability):
+            raise refusal("a function that returns a capability", "give the capability itself")
+        capability.apply(check_capability)
+    return [tool for toolset in (*agent.toolsets, *(run.get("toolsets") or ())) for tool in _tools_of(toolset)]
+
+
+def _refuse_native(tools: Collection[Any]) -> None:
+    for tool in tools:
+        if not getattr(tool, "optional", False):
+            raise refusal(f"the provider's tool {type(tool).__name__}", "make that request inside a tool of your own")
+
+
+def _tools_of(toolset: Any) -> list[Tool[Any]]:
+    if isinstance(toolset, toolsets.ApprovalRequiredToolset):
+        raise refusal("an ApprovalRequiredToolset", "name its tools in approve")
+    if getattr(type(toolset), "call_tool", None) is toolsets.FunctionToolset.call_tool:
+        return list(toolset.tools.values())
+    if type(toolset).__module__.startswith("pydantic_ai.toolsets."):
+        if isinstance(toolset, toolsets.WrapperToolset):
+            return _tools_of(toolset.wrapped)
+        if isinstance(toolset, toolsets.CombinedToolset):
+            return [tool for member in toolset.toolsets for tool in _tools_of(member)]
+    raise refusal(f"the toolset {type(toolset).__name__}", "use it inside a function tool")
+
+
+def _source(tool: Tool[Any]) -> Source:
+    schema = tool.function_schema.json_schema
+    return Source(tool.name, tool.function, tool.description or "", schema, tool.requires_approval, tool.takes_ctx)
+
+
+class _Tool(FrameworkTool):
+    def __init__(self, agent: Any, tool: Tool[Any], options: Options) -> None:
+        super().__init__(_source(tool), options)
+        self._agent, self._schema = agent, tool.function_schema
+        self._max_retries = agent._max_tool_retries if tool.max_retries is None else tool.max_retries
+
+    def prepare(self, arguments: Object, context: Any, call: Call, retry: int) -> tuple[list[Any], Object]:
+        ctx = RunContext(
+            deps=context, model=self._agent.model, usage=RunUsage(), retry=retry, max_retries=self._max_retries
+        )
+        ctx.tool_name, ctx.tool_call_id, ctx.tool_call_approved = self.name, call.key, self.approve
+
+        given = self._agent.validation_context
+        valid = self._schema.validator.validate_json(
+            json.dumps(arguments), context=given(ctx) if callable(given) else given
+        )
+        return self._schema._call_args(valid, ctx)
+
+    def dump(self, result: Any) -> Any:
+        if isinstance(result, ToolReturn):
+            return {_FULL_RETURN: _RETURN.dump_python(result, mode="json", by_alias=True)}
+        return _RETURN.dump_python(ToolReturn(result), mode="json", by_alias=True)["return_value"]
+
+    @contextlib.contextmanager
+    def failures(self) -> Iterator[None]:
+        try:
+            yield
+        except exceptions.ModelRetry as error:
+            raise Failure(error.message, code="ModelRetry") from None
+        except exceptions.ToolFailed as error:
+            raise Failure(error.message) from None
+        except exceptions.ApprovalRequired:
+            raise Failure(f"{self.name} asks for an approval; name it in approve", code="ApprovalRequired") from None
+
+
+class _Agent(WrapperAgent[D, T]):
+    def __init__(self, agent: Agent[D, T], options: Options) -> None:
+        super().__init__(agent)
+        self._agent, self._options = agent, options
+
+    async def run(self, *args: Any, **kwargs: Any) -> Any:
+        run = AgentRun(self._options)
+        _check(self._agent, self._options, kwargs)
+
+        agent = _with_recorded_prompts(self._agent, run)
+        agent.instrument = False
+        if isinstance(name := kwargs.get("model") or agent.model, str):
+            kwargs["model"] = _named_model(name)
+        kwargs["capabilities"] = [*(kwargs.get("capabilities") or ()), _Durability(run)]
+
+        async def start() -> Any:
+            with disable_threads():
+                return await agent.run(*args, **kwargs)
+
+        return await run.complete(start, lambda error: isinstance(error, exceptions.AgentRunError))
+
+    def iter(self, *args: Any, **kwargs: Any) -> NoReturn:
+        raise refusal("streaming or iterating", "await run")
+
+    def tool(self, *args: Any, **kwargs: Any) -> NoReturn:
+        raise refusal("a tool that is added later", "call durable below the last tool")
+
+    def run_sync(self, *args: Any, **kwargs: Any) -> NoReturn:
+        raise refusal("run_sync", "await run in a workflow")
+
+    tool_plain = tool
+
+
+def _with_recorded_prompts(original: Agent[D, T], run: AgentRun) -> Agent[D, T]:
+    """Returns a copy of an agent whose dynamic instructions and system prompts do not run in a replay."""
+
+    def recorded(function: Any) -> Any:
+        if not inspect.isroutine(function) and not isinstance(function, functools.partial):
+            return function
+
+        @functools.wraps(function)
+        async def instructions(*args: Any) -> Any:
+            return await run.record("instructions", lambda: function(*args))
+
+        return instructions
+
+    agent = copy.copy(original)
+    agent._instructions = [replace(item, instruction=recorded(item.instruction)) for item in agent._instructions]
+    prompts = [replace(item, function=recorded(item.function)) for item in agent._system_prompt_functions]
+    agent._system_prompt_functions = prompts
+    agent._system_prompt_dynamic_functions = {item.function.__qualname__: item for item in prompts if item.dynamic}
+    return agent
+
+
+class _Durability(AbstractCapability[Any]):
+    def __init__(self, run: AgentRun) -> None:
+        ctx = run.ctx
+        number = next(vars(ctx).setdefault("_agent_runs", itertools.count()))
+        self._run, self._id = (
+            run,
+            str(uuid.uuid5(uuid.NAMESPACE_OID, f"{ctx.tenant} {ctx.run_name} {ctx.now} {number}")),
+        )
+
+    def get_default_run_id(self) -> str:
+        return self._id
+
+    def get_default_conversation_id(self, run_id: str) -> str:
+        return run_id
+
+    def get_wrapper_model(self, model: Model) -> Model:
+        return _Model(model, self._run)
+
+    def get_wrapper_toolset(self, toolset: toolsets.AbstractToolset[Any]) -> toolsets.AbstractToolset[Any]:
+        return toolset.visit_and_replace(lambda leaf: _Toolset(leaf, self._run))
+
+    async def before_tool_execute(self, ctx: RunContext[Any], *, call: Any, args: Any, **_: Any) -> Any:
+        _raw_arguments.set(call.args_as_dict())
+        return args
+
+    async def before_output_process(self, ctx: RunContext[Any], *, output_context: Any, output: Any) -> Any:
+        if output_context.has_function:
+            self._run.options.check_replayed("output function", output_context.function_name or "output_type")
+        return output
+
+    async def after_run(self, ctx: RunContext[Any], *, result: Any) -> Any:
+        """Replaces the readings of the clock, so that the messages can be the argument of a call."""
+        for message in result.new_messages():
+            for item in (message, *message.parts) if isinstance(message, ModelRequest) else ():
+                if hasattr(item, "timestamp"):
+                    item.timestamp = self._run.ctx.now
+        return result
+
+
+class _Model(WrapperModel):
+    def __init__(self, model: Model, run: AgentRun) -> None:
+        super().__init__(model)
+        self._run = run
+
+    async def request(self, messages: Any, model_settings: Any, model_request_parameters: Any) -> ModelResponse:
+        _refuse_native(model_request_parameters.native_tools)
+
+        async def send() -> ModelResponse:
+            with _without_retries(self.wrapped):
+                return await self.wrapped.request(messages, model_settings, model_request_parameters)
+
+        reply = await self._run.record("model_request", send, functools.partial(_RESPONSE.dump_python, mode="json"))
+        return _RESPONSE.validate_json(json.dumps(reply))
+
+    def request_stream(self, *args: Any, **kwargs: Any) -> NoReturn:
+        raise refusal("streaming", "use run, without an event handler")
+
+
+@contextlib.contextmanager
+def _without_retries(model: Model) -> Iterator[None]:
+    """A client that waits between its own attempts would occupy the process."""
+    with contextlib.ExitStack() as stack:
+        for member in getattr(model, "models", [model]):
+            client: Any = getattr(member, "client", None)
+            if hasattr(client, "max_retries"):
+                stack.callback(setattr, client, "max_retries", client.max_retries)
+                client.max_retries = 0
+        yield
+
+
+@dataclass
+class _Toolset(toolsets.WrapperToolset[Any]):
+    run: AgentRun
+
+    async def get_tools(self, ctx: RunContext[Any]) -> dict[str, toolsets.ToolsetTool[Any]]:
+        _tools_of(self.wrapped)
+        tools = await self.wrapped.get_tools(ctx)
+        for tool in tools.values():
+            self._find(tool)
+
+        # The node asks for approvals, and limits the duration of a call.
+        return {name: replace(t, tool_def=replace(t.tool_def, kind="function")) for name, t in tools.items()}
+
+    async def call_tool(self, name: str, tool_args: Object, ctx: RunContext[Any], tool: Any) -> Any:
+        schema, declared = self._find(tool)
+        if declared is None:
+            return await self.run.guard(lambda: schema.call(tool_args, ctx))
+
+        arguments = _raw_arguments.get()
+        first, second = (
+            schema.validator.validate_json(json.dumps(arguments), context=ctx.validation_context) for _ in "12"
+        )
+        if any(first.get(key) == second.get(key) != value for key, value in tool_args.items()):
+            raise refusal(f"a hook that changes the arguments of {name}", "change them inside the tool")
+        if schema.single_arg_name and not isinstance(declared, FrameworkTool):
+            arguments = {schema.single_arg_name: arguments}
+
+        try:
+            result = await self.run.call(declared, arguments, ctx.deps, ctx.retry)
+        except Failure as failure:
+            if failure.code == "ApprovalRequired":
+                self.run.stop(failure)
+            raise (exceptions.ModelRetry if failure.code == "ModelRetry" else exceptions.ToolFailed)(
+                str(failure)
+            ) from None
+
+        full = result.get(_FULL_RETURN) if isinstance(result, dict) else None
+        restored = _RETURN.validate_json(json.dumps(full or {"return_value": result}))
+        return restored if full else restored.return_value
+
+    def _find(self, offered: Any) -> tuple[Any, Any]:
+        tool = cast(Any, self.wrapped).tools[offered.original_name]
+        source = _source(tool)
+        source.needs_approval |= offered.tool_def.kind == "unapproved"
+        return tool.function_schema, self.run.options.find(self.run.ctx._tools, source)
