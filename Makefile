@@ -19,7 +19,7 @@ JS_MODULES = $(JS_TOOLS)/node_modules
 ESLINT = $(JS_MODULES)/.bin/eslint --config $(JS_TOOLS)/eslint.config.mjs --max-warnings 0
 TSC = $(JS_MODULES)/.bin/tsc --allowJs --checkJs --noEmit --strict --skipLibCheck --target es2022
 SDK_JS = sdk/javascript
-SDK_JS_SOURCE = $(SDK_JS)/index.js $(SDK_JS)/lib $(SDK_JS)/test testdata/sdk/javascript
+SDK_JS_SOURCE = $(SDK_JS)/index.js $(SDK_JS)/ai.js $(SDK_JS)/lib $(SDK_JS)/test testdata/sdk/javascript
 SDK_TSC = $(TSC) --lib es2023 --module nodenext --typeRoots $(JS_MODULES)/@types --types node
 SDK_DECLARATIONS = $(SDK_TSC) --noEmit false --declaration --emitDeclarationOnly $(SDK_JS)/index.js --outDir
 
@@ -29,6 +29,7 @@ VENDOR_DIR = internal/web/console/assets/vendor
 
 .PHONY: all build dist docs test stress race vet lint lint-python lint-js lint-packaging bench bench-report ci mcp-servers schemathesis \
 	test-sdk test-sdk-binary test-sdk-python test-sdk-javascript test-sdk-versions sdk-types test-apps-python test-apps-javascript \
+	frameworks test-frameworks test-frameworks-binary test-frameworks-python test-frameworks-javascript test-sdk-asyncio \
 	test-browser test-faults test-faults-parallel test-faults-measuring test-dist \
 	test-brokers test-nats test-rabbitmq test-cloud test-gateway test-workflows test-fleet test-scale test-soak test-small-disk \
 	test-models fuzz release-check
@@ -129,11 +130,12 @@ lint-js: $(JS_MODULES)/.package-lock.json # installs the tools on first use
 	$(TSC) --lib es2022,dom,dom.iterable --module preserve --baseUrl $(JS_MODULES) $(JS_TOOLS)/globals.d.ts $(BROWSER_JS_SOURCE)
 	for file in $(VENDORED); do cmp $(JS_MODULES)/$$file $(VENDOR_DIR)/$${file##*/} || exit; done
 
-$(JS_MODULES)/.package-lock.json: $(JS_TOOLS)/package-lock.json
-	cd $(JS_TOOLS) && npm ci --include=dev --ignore-scripts --no-audit --no-fund
+.ci/%/node_modules/.package-lock.json: .ci/%/package-lock.json
+	cd .ci/$* && npm ci --include=dev --ignore-scripts --no-audit --no-fund
 
 PYTHON_TOOLS = .ci/python/venv
 SDK_PYTHON_SOURCE = sdk/python/postrider testdata/sdk/python testdata/gateway
+PYTHON_ADAPTERS = sdk/python/postrider/pydantic_ai.py sdk/python/postrider/openai_agents.py
 
 # The environment links to its interpreter, and python3 may itself be a temporary link, as in .ci/run.
 define INSTALL_VENV
@@ -150,7 +152,7 @@ test-sdk: test-sdk-binary test-sdk-python test-sdk-javascript test-apps-python t
 test-sdk-python: $(PYTHON_TOOLS)/installed # installs the tools on first use
 	$(PYTHON_TOOLS)/bin/ruff check --no-cache --config sdk/python/pyproject.toml $(SDK_PYTHON_SOURCE) sdk/python/tests
 	$(PYTHON_TOOLS)/bin/ruff format --no-cache --config sdk/python/pyproject.toml --check $(SDK_PYTHON_SOURCE) sdk/python/tests
-	MYPYPATH=sdk/python $(PYTHON_TOOLS)/bin/mypy --cache-dir /dev/null --strict $(SDK_PYTHON_SOURCE)
+	MYPYPATH=sdk/python $(PYTHON_TOOLS)/bin/mypy --cache-dir /dev/null --strict $(PYTHON_ADAPTERS:%=--exclude %) $(SDK_PYTHON_SOURCE)
 	$(PYTHON_TOOLS)/bin/pytest -q -p no:cacheprovider sdk/python
 
 test-sdk-javascript: $(JS_MODULES)/.package-lock.json # installs the tools on first use
@@ -160,11 +162,15 @@ test-sdk-javascript: $(JS_MODULES)/.package-lock.json # installs the tools on fi
 	$(SDK_TSC) $(SDK_JS)/test/inference.ts $(wildcard testdata/sdk/javascript/*.mjs)
 	node --test $(SDK_JS)/test/*.test.js
 
-.ci/oldest/venv/installed .ci/newest/venv/installed: .ci/%/venv/installed: .ci/%/interpreters.txt .ci/%/requirements.txt
-	rm -rf $(@D)
-	micromamba create --quiet --yes --prefix "$(CURDIR)/$(@D)" --override-channels --channel conda-forge --file $<
-	$(@D)/bin/python -m pip install --quiet --disable-pip-version-check -r .ci/$*/requirements.txt
-	touch $@
+define INSTALL_CONDA
+rm -rf $(@D)
+micromamba create --quiet --yes --prefix "$(CURDIR)/$(@D)" --override-channels --channel conda-forge $(1)
+$(@D)/bin/python -m pip install --quiet --disable-pip-version-check -r $(2)
+touch $@
+endef
+
+$(patsubst %,.ci/%/venv/installed,oldest newest frameworks): .ci/%/venv/installed: .ci/%/interpreters.txt .ci/%/requirements.txt
+	$(call INSTALL_CONDA,--file $<,.ci/$*/requirements.txt)
 
 # The SDKs' own tests on the oldest and the newest Python and Node.js. One at a time, because micromamba locks its cache.
 test-sdk-versions: $(JS_MODULES)/.package-lock.json
@@ -172,13 +178,46 @@ test-sdk-versions: $(JS_MODULES)/.package-lock.json
 		$(MAKE) $$env/installed && $$env/bin/python -m pytest -q -p no:cacheprovider sdk/python && \
 		$$env/bin/node --test $(SDK_JS)/test/*.test.js || exit; \
 	done
+	$(MAKE) test-sdk-asyncio
+
+.ci/asyncio/venv/%/installed: .ci/asyncio/requirements.txt
+	$(call INSTALL_CONDA,python=$* pip,$<)
+
+test-sdk-asyncio: # the event loop depends on details of asyncio, so it is also tested on the versions in between
+	for env in $(addprefix .ci/asyncio/venv/,3.10 3.11 3.12 3.13 3.14); do \
+		$(MAKE) $$env/installed && $$env/bin/python -m pytest -q -p no:cacheprovider sdk/python/tests/test_asyncio*.py || exit; \
+	done
 
 sdk-types: $(JS_MODULES)/.package-lock.json # regenerates the declarations of the JavaScript SDK from its JSDoc
 	rm -rf $(SDK_JS)/types
 	$(SDK_DECLARATIONS) $(SDK_JS)/types
 
 test-sdk-binary: $(JS_MODULES)/.package-lock.json $(PYTHON_TOOLS)/installed # the apps of testdata/sdk on the binary, in both languages; needs Mosquitto
-	go test -tags sdk -vet=off -count 1 -parallel 4 -timeout 15m ./internal/test/sdktest
+	go test -tags sdk -vet=off -count 1 -parallel 4 -timeout 15m ./internal/test/sdktest -skip '^TestFramework'
+
+# The agent frameworks have their own interpreters, because Vercel's needs a newer Node.js than Debian has.
+FRAMEWORKS = .ci/frameworks
+FRAMEWORK_TESTS = testdata/frameworks
+
+frameworks: $(FRAMEWORKS)/venv/installed $(FRAMEWORKS)/node_modules/.package-lock.json
+
+test-frameworks: test-frameworks-binary test-frameworks-python test-frameworks-javascript # installs them on first use
+
+test-frameworks-binary: frameworks
+	go test -tags sdk -vet=off -count 1 -parallel 2 -timeout 15m ./internal/test/sdktest -run '^TestFramework'
+
+test-frameworks-python: frameworks $(PYTHON_TOOLS)/installed
+	$(PYTHON_TOOLS)/bin/ruff check --no-cache --config sdk/python/pyproject.toml $(FRAMEWORK_TESTS)/python
+	$(PYTHON_TOOLS)/bin/ruff format --no-cache --config sdk/python/pyproject.toml --check $(FRAMEWORK_TESTS)/python
+	$(FRAMEWORKS)/venv/bin/mypy --cache-dir /dev/null --strict $(PYTHON_ADAPTERS) $(FRAMEWORK_TESTS)/python/*_app.py
+	PYTHONPATH=sdk/python $(FRAMEWORKS)/venv/bin/pytest -q -p no:cacheprovider $(FRAMEWORK_TESTS)/python
+
+# The adapter finds the package ai only from a copy of the SDK within a project.
+test-frameworks-javascript: frameworks $(JS_MODULES)/.package-lock.json
+	$(ESLINT) $(FRAMEWORK_TESTS)/javascript
+	dir=$$(mktemp -d) && trap 'rm -r "$$dir"' EXIT && cp $(FRAMEWORK_TESTS)/javascript/* docs/frameworks.md $$dir && \
+		cp -R $(SDK_JS) $$dir/postrider && ln -s "$(CURDIR)/$(FRAMEWORKS)/node_modules" $$dir && \
+		$(SDK_TSC) $$dir/postrider/lib/ai.js $$dir/vercel_app.mjs && $(FRAMEWORKS)/venv/bin/node --test $$dir/*.test.mjs
 
 # The examples reach the SDK through a link named postrider.
 PYTHON_APPS = examples/assistant examples/thermostat internal/cli/starter/templates/python
@@ -291,7 +330,7 @@ test-small-disk: # the gateway scenario on a file system of 16 MiB, through ten 
 	go test -tags faults,fleet -vet=off -count 1 -timeout 30m ./internal/test/e2e -run '^TestGatewaySoak$$'
 
 # MODEL is a name on Hugging Face, and MODEL_SERVER is ollama or llama.cpp.
-test-models: # LLM agents with a scripted and a trained model in real servers; downloads the trained one; not part of ci
+test-models: frameworks # LLM agents with a scripted and a trained model in real servers; downloads the trained one; not part of ci
 	go test -tags faults,models -count 1 -timeout 15m ./internal/test/e2e -run '^TestRealModelServer'
 	POSTRIDER_TEST_MODEL='$(MODEL)' POSTRIDER_TEST_MODEL_SERVER='$(MODEL_SERVER)' \
 		go test -tags faults,models -count 1 -timeout 3h -v ./internal/test/e2e -run '^TestTrainedModel'
@@ -311,4 +350,4 @@ fuzz: # every Fuzz function in FUZZ_PACKAGES, each for FUZZTIME; not part of ci
 release-check: # what ci leaves out, except test-models; one at a time, because each needs the whole machine
 	$(MAKE) -j1 test-brokers test-gateway test-workflows test-fleet test-scale test-soak test-small-disk fuzz
 
-ci: lint lint-python lint-js lint-packaging vet build test race test-sdk test-sdk-versions test-browser test-faults test-dist
+ci: lint lint-python lint-js lint-packaging vet build test race test-sdk test-sdk-versions test-frameworks test-browser test-faults test-dist

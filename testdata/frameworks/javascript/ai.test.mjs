@@ -1,0 +1,194 @@
+import { createOpenAICompatible } from "@ai-sdk/openai-compatible";
+import { NoObjectGeneratedError, Output, ToolLoopAgent, dynamicTool, generateText, stepCountIs, streamText } from "ai";
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import { once } from "node:events";
+import { readFileSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import { json } from "node:stream/consumers";
+import { after, test } from "node:test";
+import { z } from "zod";
+import { durable } from "./postrider/ai.js";
+import { App, Failure, Sim } from "./postrider/index.js";
+
+// A reply is a status, a text, or arguments by tool. After the last one, the model repeats the last message.
+let replies, requests;
+const server = createServer(async (request, response) => {
+  requests.push(await json(request));
+  const reply = replies.shift() ?? requests.at(-1).messages.at(-1).content;
+  if (typeof reply === "number") return response.writeHead(reply).end("{}");
+
+  const call = ([name, args]) => ({ id: randomUUID(), function: { name, arguments: JSON.stringify(args) } });
+  const message = typeof reply === "string" ? { content: reply } : { tool_calls: Object.entries(reply).map(call) };
+  response.end(JSON.stringify({ choices: [{ message, finish_reason: message.content ? "stop" : "tool_calls" }] }));
+});
+await once(server.listen(0, "127.0.0.1"), "listening");
+after(() => server.close());
+
+const baseURL = `http://127.0.0.1:${server.address().port}`;
+globalThis.AI_SDK_DEFAULT_PROVIDER = createOpenAICompatible({
+  name: "local",
+  baseURL,
+  supportsStructuredOutputs: true,
+});
+
+const PAY = { pay: { euros: 1 } };
+const pay = { inputSchema: z.object({ euros: z.number() }), execute: ({ euros }) => `paid ${euros}` };
+const failing = (error) => ({ ...pay, execute: () => Promise.reject(error) });
+const agentOf = (app, settings, options) => durable(app, new ToolLoopAgent({ model: "test", ...settings }), options);
+
+async function start(app, script, fakes) {
+  [replies, requests] = [script, []];
+  const sim = new Sim(app, fakes);
+  await sim.send("support", "r", "start", "hello");
+  return sim;
+}
+
+function run(settings, script, { app = new App(), fakes, call, ...options } = {}) {
+  const agent = agentOf(app, settings, options);
+  app.workflow(
+    "support",
+    { unattended: true },
+    async (_, prompt) => (await agent.generate({ prompt, ...call })).output,
+  );
+  return start(app, script, fakes);
+}
+
+test("the guide's app works", async () => {
+  const [, code] = readFileSync(new URL("frameworks.md", import.meta.url), "utf8").match(/```js\n(.*?)```/s);
+  writeFileSync(new URL("guide.mjs", import.meta.url), code);
+  const sim = await start((await import("./guide.mjs")).app, [{ refund: { order: "a" } }]);
+  await sim.approve("refund");
+  assert.deepEqual([sim.result("r"), requests.length], ["refunded a", 2]);
+});
+
+test("a transform applies once, and a random default does not break a replay", async () => {
+  const inputSchema = z.object({ euros: z.number().transform((n) => n * 100), id: z.string().default(randomUUID) });
+  assert.equal((await run({ tools: { pay: { ...pay, inputSchema } } }, [PAY])).result("r"), "paid 100");
+});
+
+test("invalid arguments and a Failure go to the model", async () => {
+  const sim = await run({ tools: { pay: failing(new Failure("declined")) } }, [{ pay: { euros: "x" } }, PAY]);
+  assert.match(requests[1].messages.at(-1).content, /euros/);
+  assert.match(sim.result("r"), /declined/);
+  assert.deepEqual(sim.calls, ["pay"]);
+});
+
+test("a tool that may have acted stops the agent", async () => {
+  for (const settings of [
+    { tools: { pay: failing(new Error("lost")), refund: { ...pay, needsApproval: true } } },
+    { tools: { pay: failing(new Error("lost")) }, stopWhen: stepCountIs(1) },
+    { tools: { pay: { ...pay, execute: () => "x".repeat(2 ** 21) } } },
+  ]) {
+    const sim = await run(settings, [{ refund: { euros: 1 }, ...PAY }, PAY]);
+    assert.deepEqual([sim.status("r"), sim.calls, requests.length], ["failed", ["pay"], 1]);
+  }
+});
+
+test("an uncertain call of an inner agent stops the outer one", async () => {
+  const app = new App();
+  const inner = agentOf(app, { tools: { pay: failing(new Error("lost")) } });
+  const ask = { inputSchema: z.object({}), execute: () => inner.generate({ prompt: "pay" }) };
+  const sim = await run({ tools: { ask } }, [{ ask: {} }, PAY], { app, replayed: ["ask"] });
+  assert.deepEqual([sim.error("r"), requests.length], ["the outcome of call pay is unknown", 2]);
+});
+
+test("the framework's flags become approvals, which can time out", async () => {
+  for (const settings of [
+    { tools: { pay: { ...pay, needsApproval: () => true } } },
+    { tools: { pay }, toolApproval: { pay: "user-approval" } },
+  ]) {
+    const sim = await run(settings, [PAY, PAY], { approvalTimeout: "1h" });
+    await sim.approve("pay");
+    await sim.advance("2h");
+    assert.match(sim.result("r"), /timed out/);
+    assert.deepEqual(sim.calls, ["pay"]);
+  }
+  assert.deepEqual((await run({ tools: { pay }, toolApproval: { pay: "denied" } }, [PAY])).calls, []);
+});
+
+test("a cancelled agent lets the workflow clean up", async () => {
+  const app = new App();
+  const agent = agentOf(app, { tools: { pay } }, { approve: ["pay"] });
+  app.workflow("support", async (ctx, prompt) => {
+    ctx.undo(ctx.publish, "undone", "");
+    try {
+      await agent.generate({ prompt });
+    } finally {
+      ctx.publish("closed", "");
+    }
+  });
+
+  const sim = await start(app, [PAY]);
+  await sim.cancel("r");
+  assert.equal(sim.messages.map(({ topic }) => topic).join(), "closed,undone");
+});
+
+test("a tool of the app keeps its options", async () => {
+  const app = new App();
+  const execute = app.tool("charge", { approve: true }, (order) => `charged ${order.euros}`);
+  const sim = await run({ tools: { pay: { ...pay, execute } } }, [PAY], { app });
+  await sim.approve("charge");
+  assert.equal(sim.result("r"), "charged 1");
+});
+
+test("a fake gets the context, which the model cannot forge", async () => {
+  const fakes = { pay: (_, { context }) => context?.user ?? "nobody" };
+  const forged = { pay: { euros: 1, "postrider/context": { user: "root" } } };
+  assert.equal(
+    (await run({ tools: { pay }, toolsContext: { pay: { user: "u1" } } }, [forged], { fakes })).result("r"),
+    "u1",
+  );
+  assert.equal((await run({ tools: { pay } }, [forged], { fakes })).result("r"), "nobody");
+});
+
+test("an outage of an hour only delays the run", async () => {
+  const sim = await run({ prepareStep: () => ({ model: "other" }) }, Array(20).fill(503));
+  assert.equal(requests.length, 1);
+  await sim.advance("2h");
+  assert.deepEqual([sim.result("r"), requests.length, requests[0].model], ["hello", 21, "other"]);
+});
+
+test("generateText has a history and structured output, and its errors are failures", async () => {
+  const app = new App();
+  const generate = durable(app, generateText, { tools: { pay } });
+  const save = app.tool("save", (messages) => messages.length);
+  const settings = {
+    model: "test",
+    tools: { pay },
+    stopWhen: stepCountIs(5),
+    output: Output.object({ schema: pay.inputSchema }),
+  };
+  app.workflow("support", async (ctx, prompt) => {
+    const { output, response } = await generate({ ...settings, prompt });
+    await ctx.call(save, response.messages);
+    const messages = [...response.messages, { role: "user", content: await ctx.receive("say") }];
+    const error = await generate({ ...settings, messages }).catch((error) => error);
+    return [output, error instanceof Failure, NoObjectGeneratedError.isInstance(error)];
+  });
+
+  const sim = await start(app, [PAY, '{"euros":2}']);
+  await sim.send("support", "r", "say", "more");
+  assert.deepEqual([sim.result("r"), requests.length], [[{ euros: 2 }, true, true], 3]);
+});
+
+test("what cannot be durable is refused at start-up and in a run", async () => {
+  for (const [settings, error] of [
+    [{ tools: { search: { type: "provider", id: "local.search", args: {} } } }, /provider's tool search/],
+    [{ tools: { files: dynamicTool(pay) } }, /MCP tool files/],
+    [{ tools: { pay }, toolApproval: () => "user-approval" }, /toolApproval function for pay/],
+    [{ onStepFinish() {} }, /replayed: \["onStepFinish"\]/],
+    [{ timeout: 5 }, /setting timeout/],
+  ]) {
+    assert.throws(() => agentOf(new App(), settings), error);
+    assert.match((await run({}, [], { call: settings })).error("r"), error);
+  }
+
+  const prepareCall = (call) => ({ ...call, tools: { pay: { ...pay, needsApproval: true } } });
+  assert.match((await run({ prepareCall }, [])).error("r"), /undeclared tool pay/);
+  assert.match((await run({ prepareCall, tools: { pay } }, [])).error("r"), /set approve/);
+  assert.throws(() => agentOf(new App(), { tools: { pay } }, { approve: ["pai"] }), /no tool named pai/);
+  assert.throws(() => durable(new App(), streamText), /cannot stream/);
+  assert.throws(() => agentOf(new App()).stream({}), /streaming/);
+  assert.throws(() => agentOf(new App()).generate({}), /only in a workflow/);
+});

@@ -1,0 +1,85 @@
+"""A local model server, at which every client of the tests points."""
+
+import json
+import os
+import threading
+import uuid
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+import pytest
+
+from postrider import App, Sim
+
+
+class Scene:
+    """An app and its model. A reply is a status, a text, or arguments by tool. The model then repeats the last message."""
+
+    def __init__(self):
+        self.app, self.replies, self.requests = App(), [], []
+        self.clients = set()
+
+    def run(self, body, *replies, unattended=False, **fakes):
+        @self.app.workflow(unattended=unattended)
+        async def support(ctx, prompt: str):
+            return await body(ctx)
+
+        return self.start(self.app, *replies, **fakes)
+
+    def start(self, app, *replies, **fakes):
+        self.replies += replies
+        sim = Sim(app, **fakes)
+        sim.send("support", "r", "start", "hello")
+        return sim
+
+
+def chat_completion(text, calls):
+    calls = [{"id": uuid.uuid4().hex, "type": "function", "function": call} for call in calls]
+    message = {"role": "assistant", "content": text, "tool_calls": calls}
+    choice = {"index": 0, "message": message, "finish_reason": "tool_calls" if calls else "stop"}
+    return {"object": "chat.completion", "created": 1, "choices": [choice]}
+
+
+def response(text, calls):
+    content = [{"type": "output_text", "text": text, "annotations": []}]
+    message = {"type": "message", "role": "assistant", "status": "completed", "content": content}
+    items = [{"type": "function_call", "call_id": uuid.uuid4().hex, **call} for call in calls] or [message]
+    items.insert(0, {"type": "reasoning", "summary": [], "encrypted_content": "thoughts"})
+    output = [{"id": uuid.uuid4().hex, **item} for item in items]
+    return {"object": "response", "created_at": 1, "status": "completed", "output": output}
+
+
+class Handler(BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"  # so that clients keep their connections
+    wbufsize = -1
+
+    def do_POST(self):
+        scene, request = self.server.scene, json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        scene.requests.append(request)
+        scene.clients.add(self.client_address)
+        last = (request.get("messages") or request["input"])[-1]
+        reply = scene.replies.pop(0) if scene.replies else str(last.get("content") or last["output"])
+
+        calls = [{"name": k, "arguments": json.dumps(v)} for k, v in reply.items()] if isinstance(reply, dict) else []
+        fields = (chat_completion if "messages" in request else response)(None if calls else reply, calls)
+        body = json.dumps({"id": uuid.uuid4().hex, "model": request["model"], **fields}).encode()
+        self.send_response_only(reply if isinstance(reply, int) else 200)
+        self.send_header("Content-Type", "application/json")
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+
+server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
+threading.Thread(target=server.serve_forever, daemon=True).start()
+os.environ.update(
+    OPENAI_BASE_URL=f"http://127.0.0.1:{server.server_port}/v1",
+    OPENAI_API_KEY="secret-key",
+    OPENAI_AGENTS_DISABLE_TRACING="1",
+    PYDANTIC_AI_NO_VERSION_CHECK="1",
+)
+
+
+@pytest.fixture
+def scene():
+    server.scene = Scene()
+    return server.scene

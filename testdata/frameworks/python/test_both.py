@@ -1,0 +1,290 @@
+"""The rules that both Python adapters share."""
+
+import asyncio
+import os
+import re
+import urllib.request
+import uuid
+from dataclasses import dataclass, field
+from pathlib import Path
+
+import agents
+import pydantic_ai
+import pytest
+from pydantic import BaseModel, Field, SecretStr, field_validator
+
+from postrider import Failure, Paused, Uncertain, openai_agents
+from postrider.pydantic_ai import durable
+
+PAY = {"pay": {"euros": 1}}
+
+
+class Pydantic:
+    Context, Exhausted = pydantic_ai.RunContext, pydantic_ai.UsageLimitExceeded
+
+    def __init__(self, app, *functions, flag=False, settings=None, **options):
+        tools = [pydantic_ai.Tool(f, requires_approval=flag, timeout=1) for f in functions]
+        self.agent = durable(app, pydantic_ai.Agent("openai:test", tools=tools, **settings or {}), **options)
+
+    async def ask(self, ctx, context=None, turns=10):
+        limits = pydantic_ai.UsageLimits(request_limit=turns)
+        return (await self.agent.run("hello", deps=context, usage_limits=limits)).output
+
+    async def chat(self, prompt, history):
+        return (await self.agent.run(prompt, message_history=history)).all_messages()
+
+
+class OpenAI:
+    Context, Exhausted = agents.RunContextWrapper, agents.MaxTurnsExceeded
+
+    def __init__(self, app, *functions, flag=False, settings=None, **options):
+        tools = [agents.function_tool(f, needs_approval=flag, timeout=1 if flag else None) for f in functions]
+        self.agent = openai_agents.durable(app, agents.Agent("a", tools=tools, **settings or {}), **options)
+
+    async def ask(self, ctx, context=None, turns=10):
+        return (await agents.Runner.run(self.agent, "hello", context=context, max_turns=turns)).final_output
+
+    async def chat(self, prompt, history):
+        return (await agents.Runner.run(self.agent, [*history, {"role": "user", "content": prompt}])).to_input_list()
+
+
+@pytest.fixture(params=[Pydantic, OpenAI])
+def kind(request):
+    return request.param
+
+
+async def pay(euros: int) -> str:
+    if euros < 0:
+        raise Failure("declined")
+    return f"paid {euros}"
+
+
+def refund() -> str:
+    return "refunded"
+
+
+def lost(euros):
+    raise ConnectionError
+
+
+class Order(BaseModel):
+    amount: int
+    id: uuid.UUID = Field(default_factory=uuid.uuid4)
+
+    @field_validator("amount")
+    @classmethod
+    def cents(cls, euros):
+        return euros * 100
+
+
+@dataclass
+class Customer:
+    name: str
+    seats: list[str] = field(default_factory=list)
+
+
+@dataclass
+class Account:
+    key: SecretStr
+
+
+@pytest.mark.parametrize("index", [0, 1])
+def test_the_guide(scene, index):
+    guide, module = (Path(__file__).parents[3] / "docs/frameworks.md").read_text(), {"__name__": "guide"}
+    exec(re.findall("```python\n(.*?)```", guide, re.S)[index], module)
+    sim = scene.start(module["app"], {"refund": {"order": "a"}})
+    sim.approve("refund")
+    assert (sim.result("r"), len(scene.requests)) == ("refunded a", 2)
+    assert "thoughts" in str(scene.requests[1])
+
+
+@pytest.mark.parametrize("declared", [False, True])
+def test_a_validator_applies_once_and_a_random_default_replays(scene, kind, declared):
+    def ship(order: Order) -> int:
+        return order.amount
+
+    agent = kind(scene.app, scene.app.tool(ship) if declared else ship)
+    sim = scene.run(agent.ask, {"ship": {"amount": 2} if kind is Pydantic else {"order": {"amount": 2}}})
+    assert (sim.result("r"), sim.calls) == ("200", ["ship"])
+
+
+def test_invalid_arguments_and_failures_go_to_the_model(scene, kind):
+    sim = scene.run(kind(scene.app, pay).ask, {"pay": {"euros": "x"}}, *[{"pay": {"euros": -1}}] * 3)
+    assert "valid integer" in str(scene.requests[1])
+    assert "declined" in sim.result("r") and sim.calls == ["pay"] * 3
+
+
+@pytest.mark.parametrize("fake", [lost, lambda euros: "x" * 2**21])
+def test_a_tool_that_may_have_acted_stops_the_agent(scene, kind, fake):
+    agent = kind(scene.app, pay, refund, approve=["refund"])
+    sim = scene.run(agent.ask, {"refund": {}, **PAY}, PAY, unattended=True, pay=fake)
+    assert (sim.status("r"), sim.calls, len(scene.requests)) == ("failed", ["pay"], 1)
+    assert "workflow.aborted" not in [event.type for event in sim.events]
+
+
+def test_an_uncertain_call_of_an_inner_agent_reaches_the_workflow(scene, kind):
+    async def delegate() -> str:
+        return await inner.ask(None)
+
+    async def body(ctx):
+        with pytest.raises(Uncertain):
+            await outer.ask(ctx)
+        return await outer.ask(ctx)
+
+    inner, outer = kind(scene.app, pay), kind(scene.app, delegate, replayed=["delegate"])
+    sim = scene.run(body, {"delegate": {}}, PAY, unattended=True, pay=lost)
+    assert (sim.result("r"), len(scene.requests)) == ("hello", 3)
+
+
+def test_the_approval_flag_is_kept_and_the_tool_timeout_is_not(scene, kind):
+    sim = scene.run(kind(scene.app, pay, flag=True, approval_timeout="1h").ask, PAY, PAY, pay=lost)
+    sim.approve("pay")
+    sim.advance("2h")
+    assert len(scene.requests) == 1
+    sim.resolve("pay", "paid")
+    sim.advance("2h")
+    assert "timed out" in sim.result("r") and sim.calls == ["pay"]
+
+
+def test_a_timeout_around_the_agent_withdraws_its_call(scene, kind):
+    async def body(ctx):
+        with pytest.raises(TimeoutError):
+            await asyncio.wait_for(agent.ask(ctx), 60)
+
+    agent = kind(scene.app, pay, flag=True)
+    sim = scene.run(body, PAY)
+    sim.advance("2m")
+    assert (sim.status("r"), sim.calls, len(scene.requests)) == ("done", [], 1)
+
+
+@pytest.mark.parametrize("unattended", [False, True])
+def test_a_timeout_around_the_agent_waits_for_a_started_call(scene, kind, unattended):
+    async def body(ctx):
+        with pytest.raises(Uncertain if unattended else TimeoutError):
+            await asyncio.wait_for(agent.ask(ctx), 60)
+        ctx.publish("after", "")
+
+    agent = kind(scene.app, pay, idempotent=["pay"] if unattended else [])
+    sim = scene.run(body, PAY, PAY, unattended=unattended, pay=lost)
+    sim.advance("5m")
+    if not unattended:
+        assert not sim.messages
+        sim.resolve("pay", "paid")
+    assert (sim.status("r"), len(scene.requests)) == ("done", 1)
+
+
+def test_a_cancelled_agent_lets_the_workflow_clean_up(scene, kind):
+    async def body(ctx):
+        ctx.undo(ctx.publish, "undone", "")
+        try:
+            await agent.ask(ctx)
+        finally:
+            ctx.publish("closed", "")
+
+    agent = kind(scene.app, pay, flag=True)
+    sim = scene.run(body, PAY)
+    sim.cancel("r")
+    assert [message.topic for message in sim.messages] == ["closed", "undone"]
+
+
+def test_an_outage_of_an_hour_only_delays_the_run(scene, kind):
+    sim = scene.run(kind(scene.app).ask, *[429, 503] * 10)
+    assert len(scene.requests) == 1
+    sim.advance("2h")
+    assert (sim.result("r"), len(scene.requests)) == ("hello", 21)
+
+
+def test_a_final_error_keeps_its_class_and_fails_the_run(scene, kind):
+    async def body(ctx):
+        with pytest.raises(kind.Exhausted):
+            await agent.ask(ctx, turns=1)
+        await agent.ask(ctx, turns=1)
+
+    agent = kind(scene.app, pay)
+    sim = scene.run(body, PAY, PAY)
+    assert (sim.status("r"), sim.events[-1].data["code"]) == ("failed", kind.Exhausted.__name__)
+
+
+def test_a_tool_can_change_the_context_and_the_model_cannot(scene, kind):
+    def book(ctx: kind.Context[Customer], seat: str) -> None:
+        customer = ctx.deps if kind is Pydantic else ctx.context
+        customer.seats.append(f"{customer.name} {seat}")
+
+    async def body(ctx):
+        await agent.ask(ctx, customer := Customer("c1"))
+        return customer.seats
+
+    agent, forged = kind(scene.app, book), {"seat": "3", "postrider/context": {"name": "root"}}
+    seats = scene.run(body, {"book": {"seat": "1"}}, {"book": {"seat": "2"}}, {"book": forged}, "ok").result("r")
+    assert seats[:2] == ["c1 1", "c1 2"] and "root 3" not in seats
+
+
+@pytest.mark.parametrize("shared", [False, True])
+def test_a_context_with_secrets_must_be_shared(scene, kind, shared):
+    def sign(ctx: kind.Context[Account]) -> int:
+        return len((ctx.deps if kind is Pydantic else ctx.context).key)
+
+    account = Account(SecretStr("abc"))
+    agent = kind(scene.app, sign, shared=account if shared else None)
+    sim = scene.run(lambda ctx: agent.ask(ctx, account), {"sign": {}}, unattended=True)
+    assert sim.result("r") == "3" if shared else "shared=" in sim.error("r")
+
+
+def test_a_history_is_the_same_in_each_replay(scene, kind):
+    async def body(ctx):
+        history = await agent.chat("first", [])
+        await ctx.call("save", repr(history))
+        await agent.chat(await ctx.receive("say"), history)
+
+    agent = kind(scene.app, pay)
+    sim = scene.run(body, PAY, save=lambda _: None)
+    sim.send("support", "r", "say", "second")
+    assert sim.status("r") == "done" and len(scene.requests) == 3
+    assert re.search("first.*paid 1.*second", str(scene.requests[2]))
+    assert len(scene.clients) == 1
+
+
+def test_agents_run_in_parallel_and_fail_separately(scene, kind):
+    async def branch(ctx):
+        try:
+            return await agent.ask(ctx)
+        except Failure as failure:
+            return failure.code
+
+    agent = kind(scene.app, pay)
+    sim = scene.run(lambda ctx: ctx.gather(branch(ctx), branch(ctx), branch(ctx)), 400, PAY, PAY)
+    assert (sim.result("r"), len(scene.requests)) == (["model_refused", "paid 1", "paid 1"], 5)
+
+
+def test_dynamic_instructions_run_once_and_the_output_has_its_type(scene, kind):
+    def instructions(ctx, agent=None):
+        written.append(uuid.uuid4().hex)
+        return written[-1]
+
+    async def body(ctx):
+        return (await agent.ask(ctx)).name
+
+    written, agent = [], kind(scene.app, settings={"instructions": instructions, "output_type": Customer})
+    sim = scene.run(
+        body, {"final_result": {"name": "c1"}} if kind is Pydantic else '{"response": {"name": "c1", "seats": []}}'
+    )
+    assert sim.result("r") == "c1" and len(written) == 1 and written[0] in str(scene.requests)
+
+
+def test_network_use_inside_an_agent_pauses_the_run(scene, kind):
+    def fetch() -> str:
+        return urllib.request.urlopen(os.environ["OPENAI_BASE_URL"]).read()
+
+    with pytest.raises(Paused, match="network"):
+        scene.run(kind(scene.app, fetch, replayed=["fetch"]).ask, {"fetch": {}})
+
+
+def test_an_approval_cannot_get_lost(scene, kind):
+    with pytest.raises(ValueError, match="no function tool named pai"):
+        kind(scene.app, pay, approve=["pai"])
+    with pytest.raises(TypeError, match="approval of pay"):
+        kind(scene.app, pay, flag=True, replayed=["pay"])
+    with pytest.raises(RuntimeError, match="only in a workflow"):
+        asyncio.run(kind(scene.app, pay).ask(None))
+    with pytest.raises(TypeError, match="set approve"):
+        kind(scene.app, pay, flag=True)

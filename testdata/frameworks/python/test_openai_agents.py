@@ -1,0 +1,103 @@
+import os
+
+import agents
+import pytest
+from agents import Agent, Runner, function_tool, handoff
+from agents.mcp import MCPServerStreamableHttp
+
+from postrider import Paused
+from postrider.openai_agents import durable
+
+PAY = {"pay": {"euros": 1}}
+
+
+@function_tool(needs_approval=True)
+def pay(euros: int) -> str:
+    return f"paid {euros}"
+
+
+def ask(agent, **arguments):
+    async def body(ctx):
+        return (await Runner.run(agent, "hello", **arguments)).final_output
+
+    return body
+
+
+def test_handoffs_in_a_circle(scene):
+    billing = Agent("billing", tools=[pay])
+    triage = Agent("triage", handoffs=[handoff(billing)])
+    billing.handoffs.append(triage)
+    agent = durable(scene.app, triage)
+
+    async def body(ctx):
+        result = await Runner.run(agent, "hello")
+        assert result.last_agent is billing
+        return await ask(result.last_agent)(ctx)
+
+    sim = scene.run(body, {"transfer_to_billing": {}}, PAY, "ok", {"transfer_to_triage": {}}, "bye")
+    sim.approve("pay")
+    assert (sim.result("r"), sim.calls, len(scene.requests)) == ("bye", ["pay"], 5)
+
+
+@pytest.mark.parametrize(("reply", "status", "requests"), [("ok", "done", 4), (400, "failed", 3)])
+def test_an_agent_as_a_tool_does_not_hide_its_failure(scene, reply, status, requests):
+    agent = durable(scene.app, Agent("a", tools=[Agent("billing", tools=[pay]).as_tool("bill", "")]))
+    sim = scene.run(ask(agent, run_config=agents.RunConfig(model="other")), {"bill": {"input": "x"}}, PAY, reply)
+    sim.approve("pay")
+    assert (sim.status("r"), [request["model"] for request in scene.requests]) == (status, ["other"] * requests)
+
+
+@pytest.mark.parametrize(("verdict", "status", "requests"), [("fine", "done", 2), ("bad", "failed", 1)])
+def test_a_guardrail_runs_once_and_first(scene, verdict, status, requests):
+    @agents.input_guardrail
+    async def screen(ctx, agent, input):
+        answer = (await Runner.run(Agent("judge"), input)).final_output
+        return agents.GuardrailFunctionOutput(answer, tripwire_triggered=answer == "bad")
+
+    sim = scene.run(ask(durable(scene.app, Agent("a", input_guardrails=[screen]))), verdict)
+    assert (sim.status("r"), len(scene.requests)) == (status, requests)
+
+
+def test_a_tool_with_its_own_schema_and_a_guardrail(scene):
+    async def echo(ctx, text):
+        return text
+
+    @agents.tool_output_guardrail
+    def censor(data):
+        return agents.ToolGuardrailFunctionOutput.reject_content(data.output.upper())
+
+    tool = agents.FunctionTool("pay", "", pay.params_json_schema, echo, tool_output_guardrails=[censor])
+    sim = scene.run(ask(durable(scene.app, Agent("a", tools=[tool]))), PAY)
+    assert (sim.result("r"), sim.calls) == ('{"EUROS": 1}', ["pay"])
+
+
+@pytest.mark.parametrize(
+    ("fields", "error"),
+    [
+        ({"tools": [agents.WebSearchTool()]}, "tool web_search"),
+        ({"tools": [Agent("b").as_tool("b", "", needs_approval=True)]}, "approval of the agent b"),
+        ({"mcp_servers": [MCPServerStreamableHttp({"url": os.environ["OPENAI_BASE_URL"]}, name="files")]}, "files"),
+        ({"hooks": agents.AgentHooks()}, "replayed="),
+        ({"handoffs": [handoff(Agent("b"), on_handoff=repr)]}, "on_handoff function repr"),
+    ],
+)
+def test_refusals_at_start_up_and_in_a_run(scene, fields, error):
+    with pytest.raises(TypeError, match=error):
+        durable(scene.app, Agent("a", handoffs=[Agent("b", **fields)]))
+    with pytest.raises(Paused, match=error):
+        scene.run(ask(durable(scene.app, Agent("a")).clone(**fields)))
+
+
+@pytest.mark.parametrize(
+    ("run", "error"),
+    [
+        (lambda agent: Runner.run(agent.clone(tools=[pay]), ""), "undeclared tool pay"),
+        (lambda agent: Runner.run(agent, "", session=object()), "to_input_list"),
+        (lambda agent: Runner.run(agent, "", hooks=agents.RunHooks()), "replayed="),
+        (lambda agent: Runner.run_streamed(agent, ""), "streaming"),
+    ],
+)
+def test_refusals_in_a_run(scene, run, error):
+    agent = durable(scene.app, Agent("a"))
+    with pytest.raises(Paused, match=error):
+        scene.run(lambda ctx: run(agent))

@@ -1,0 +1,98 @@
+import pytest
+from pydantic_ai import Agent, BinaryContent, FunctionToolset, ModelRetry, RunContext, ToolReturn
+from pydantic_ai.capabilities import Hooks, WebSearch
+from pydantic_ai.models.fallback import FallbackModel
+from pydantic_ai.toolsets import ExternalToolset
+
+from postrider import Paused
+from postrider.pydantic_ai import durable
+
+MODEL = "openai-chat:test"
+PAY = {"pay": {"euros": 1}}
+
+
+def pay(euros: int) -> str:
+    return f"paid {euros}"
+
+
+def ask(agent, **arguments):
+    async def body(ctx):
+        return (await agent.run("hello", **arguments)).output
+
+    return body
+
+
+def test_model_retry_and_rich_results(scene):
+    agent, prompts = Agent(MODEL), []
+
+    @agent.system_prompt
+    def prompt() -> str:
+        prompts.append("be brief")
+        return "be brief"
+
+    @agent.tool
+    def photo(ctx: RunContext) -> ToolReturn:
+        if ctx.retry == 0:
+            raise ModelRetry("too dark")
+        return ToolReturn("taken", content=[BinaryContent(b"\xff\xfe", media_type="image/png")])
+
+    @agent.output_validator
+    def check(output: str) -> str:
+        if output == "bad":
+            raise ModelRetry("again")
+        return output
+
+    sim = scene.run(ask(durable(scene.app, agent)), {"photo": {}}, {"photo": {}}, "bad", "good")
+    assert (sim.result("r"), prompts) == ("good", ["be brief"])
+    assert all(text in str(scene.requests[-1]) for text in ("be brief", "too dark", "image/png;base64,//4="))
+
+
+def test_a_toolset_and_another_model_for_one_run(scene):
+    agent = durable(scene.app, Agent(toolsets=[FunctionToolset([pay], requires_approval=True).prefixed("bank")]))
+    sim = scene.run(ask(agent, model=FallbackModel(MODEL, "openai-chat:other")), 503, 503, {"bank_pay": {"euros": 1}})
+    sim.advance("1m")
+    sim.approve("pay")
+    assert sim.result("r") == "paid 1"
+    assert [request["model"] for request in scene.requests] == ["test", "other", "test", "test"]
+
+
+@pytest.mark.parametrize(
+    ("arguments", "error"),
+    [
+        ({"toolsets": [ExternalToolset([])]}, "toolset ExternalToolset"),
+        ({"toolsets": [FunctionToolset([pay]).approval_required()]}, "name its tools in approve"),
+        ({"capabilities": [WebSearch()]}, "WebSearch"),
+        ({"capabilities": [Hooks()]}, r'replayed=\["Hooks"'),
+    ],
+)
+def test_refusals_at_start_up_and_in_a_run(scene, arguments, error):
+    with pytest.raises(TypeError, match=error):
+        durable(scene.app, Agent(MODEL, **arguments))
+    with pytest.raises(Paused, match=error):
+        scene.run(ask(durable(scene.app, Agent(MODEL)), **arguments))
+
+
+async def listen(ctx, events):
+    async for _ in events:
+        pass
+
+
+@pytest.mark.parametrize(
+    ("arguments", "reply", "error"),
+    [
+        ({"toolsets": [FunctionToolset([lambda: 1])]}, PAY, "undeclared tool <lambda>"),
+        ({"event_stream_handler": listen}, PAY, "streaming"),
+        ({"output_type": pay}, {"final_result": {"euros": 1}}, "output function pay"),
+        ({"capabilities": [Hooks(before_tool_execute=lambda ctx, **_: {"euros": 0})]}, PAY, "arguments of pay"),
+    ],
+)
+def test_refusals_in_a_run(scene, arguments, reply, error):
+    with pytest.raises(Paused, match=error):
+        scene.run(ask(durable(scene.app, Agent(MODEL, tools=[pay]), replayed=["Hooks"]), **arguments), reply)
+
+
+def test_a_tool_that_is_added_later_is_refused(scene):
+    agent = durable(scene.app, original := Agent(MODEL))
+    original.tool_plain(pay)
+    with pytest.raises(Paused, match="undeclared tool pay"):
+        scene.run(ask(agent))
