@@ -62,6 +62,9 @@ def offer(execution: Execution, input: Object) -> Object | None:
                 waits.append(id)
         except Exception as error:  # a device's odd payload must not pause the run, whose timeout may raise an alarm
             errors.append(str(error) if isinstance(error, Invalid) else _errors.summary(error))
+
+    if execution.scheduler.halted:  # a match has started an operation
+        execution.scheduler.run()  # raises the error
     if waits:
         return {"kind": "message", "waits": waits, **content}
 

@@ -52,6 +52,14 @@ def test_odd_payloads_are_reported_and_leave_the_state_and_the_timeout_alone(war
     assert "secret" not in str(events)
 
 
+def test_a_match_that_acts_pauses_the_run():
+    async def flow(ctx):
+        await ctx.message("a", match=lambda payload: ctx.publish("b", payload))
+
+    with pytest.raises(Paused, match="publish b"):
+        Shop(flow, listen="a").start().sim.publish("a", 1)
+
+
 def test_a_message_is_offered_only_to_the_waits_that_existed_when_it_arrived():
     async def flow(ctx):
         return [await ctx.message("a"), await ctx.message("a")]
@@ -163,7 +171,7 @@ def test_progress_survives_restarts_replays_and_the_cache(use_pool, always_resum
 
     use_pool(seed=1)
     sim = Shop(flow).start().sim
-    for value in [{"a": 1, "journal": [1]}, 0, False, "", [], None]:
-        for input in (value, "keep", "keep", "restart"):
+    for value in [{"a": 1, "journal": [1]}, 0, False, "", [], None, *range(20)]:
+        for input in [value, *["keep"] * 5, *(["restart"] if value == [] else [])]:
             sim.send("flow", "r", "set", input)
             assert repr(sim.progress("r")) == repr(value)
