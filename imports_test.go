@@ -117,7 +117,7 @@ var arrows = map[string][]string{
 	},
 	"executor/internal/validate": {"agent", "internal/record"},
 	"executor/query": {
-		"internal/setup",
+		"internal/setup", "internal/record/journal",
 		"executor/internal/callorder", "executor/internal/runstate",
 		"executor/internal/calls", "executor/internal/history", "executor/internal/inbox",
 		"executor/internal/validate", "internal/record", "internal/runsearch", "internal/series", "internal/sqlite",
@@ -200,7 +200,7 @@ var arrows = map[string][]string{
 	"internal/ops": {
 		"agent", "executor", "executor/admin", "executor/query", "fold", "internal/host/llm", "internal/host/subprocess",
 		"internal/record", "internal/reload", "internal/sqlite", "internal/sqlite/idempotency", "outbox",
-		"internal/glob", "internal/schedule", "internal/setup",
+		"internal/glob", "internal/schedule", "internal/setup", "internal/record/journal",
 	},
 	"internal/postgres":       {"fold", "internal/record"},
 	"internal/rawjson":        {},

@@ -2,6 +2,7 @@ package node
 
 import (
 	"log/slog"
+	"slices"
 
 	"postrider/fold"
 	"postrider/internal/web/adminapi"
@@ -9,13 +10,14 @@ import (
 
 // addAdminAPI serves the node's admin routes, and with Dev also those of its fold.
 func (n *Node) addAdminAPI() {
-	o := adminapi.Options{Store: n.Store(), Wake: n.wakeAfterAction, Logger: n.o.Logger}
+	o := adminapi.Options{Store: n.Store(), Wake: n.wakeAfterAction, Logger: n.o.Logger, Unattended: n.executor.Unattended}
 	if n.dev != nil {
 		o.Fold = n.dev.fold.Fold
 	}
 
 	api := adminapi.New(n.http.admin.Access, o)
-	n.http.admin.API, n.http.admin.Wait = api, api.Wait
+	n.http.admin.API, n.http.admin.Wait, n.http.admin.Result = api, api.Wait, api.Result
+	n.http.inputs.ShareResults = slices.Clone(n.o.ShareResults)
 }
 
 // addFoldAPI serves the admin routes of a fold.

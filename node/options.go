@@ -70,6 +70,9 @@ type Options struct {
 	TokenFile string // file with the token for HTTP inputs; required unless Listen is a loopback address
 	TLS       TLS    // certificate for Listen; default plain HTTP
 
+	// ShareResults names the agents whose results and progress may be read by all who may send inputs over HTTP.
+	ShareResults []string
+
 	// AdminTokenFile is the file with the token for the admin API and the console, which must differ from the token in
 	// TokenFile. Without it they are disabled, except with Dev on a loopback address without a TokenFile, where they
 	// are open.

@@ -31,6 +31,7 @@ func (o *Options) validate() error {
 		optionError("Agents", o.validateAgents()),
 		optionError("Pure", o.validatePure()),
 		optionError("Unattended", o.checkHosted(o.Unattended)),
+		optionError("ShareResults", checkNames(o.ShareResults)),
 		optionError("Routes", o.validateRoutes(o.newName())),
 		optionError("Schedules", o.validateSchedules()),
 		o.validateCalls(),
@@ -108,6 +109,15 @@ func (o *Options) checkHosted(agents []string) error {
 		if o.Agents[name] == nil {
 			hosted := strings.Join(slices.Sorted(maps.Keys(o.Agents)), ", ")
 			return fmt.Errorf("agent %.80q is not hosted here; hosted agents: %s", name, cmp.Or(hosted, "none"))
+		}
+	}
+	return nil
+}
+
+func checkNames(names []string) error {
+	for _, name := range names {
+		if err := record.CheckName(name); err != nil {
+			return err
 		}
 	}
 	return nil

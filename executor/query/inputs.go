@@ -143,9 +143,7 @@ func readInputs(
 
 		in.steadyDueUS = in.DueUS
 		for _, us := range []*int64{&in.DueUS, &in.NextUS, &in.ExpiresUS} {
-			if *us != 0 {
-				*us = store.Wall(*us)
-			}
+			*us = wallOrZero(store, *us)
 		}
 		if in.steadyDueUS == inbox.NeverDue { // only its predecessor delays it
 			in.DueUS = in.ArrivedUS

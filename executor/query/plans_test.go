@@ -136,3 +136,12 @@ func TestQueueChecksSeek(t *testing.T) {
 		}
 	}
 }
+
+func TestAwaitingAResultScansNoTable(t *testing.T) {
+	t.Parallel()
+	for _, detail := range queryPlan(t, testkit.NewStore(t, sqlite.Options{}), childrenSQL, 0, "t", 1, "[]") {
+		if strings.HasPrefix(detail, "SCAN") && !strings.Contains(detail, "VIRTUAL TABLE") || strings.Contains(detail, "call_step") {
+			t.Error(detail)
+		}
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"time"
 
 	"postrider/executor/internal/history"
 	"postrider/executor/internal/inbox"
@@ -128,9 +129,15 @@ func dueByWallClock(store *sqlite.Store, steadyUS int64) int64 {
 // toWallClock converts WakeUS and OldestDueUS from steady time to wall-clock time.
 func (r *RunInfo) toWallClock(store *sqlite.Store) {
 	r.OldestDueUS = dueByWallClock(store, r.OldestDueUS)
-	if r.WakeUS != 0 {
-		r.WakeUS = store.Wall(r.WakeUS)
+	r.WakeUS = wallOrZero(store, r.WakeUS)
+}
+
+// wallOrZero converts a steady time to wall-clock time. It returns 0 for 0, and for the last year, which stands for never.
+func wallOrZero(store *sqlite.Store, steadyUS int64) int64 {
+	if us := store.Wall(steadyUS); steadyUS != 0 && time.UnixMicro(us).UTC().Year() < validate.MaxYear {
+		return us
 	}
+	return 0
 }
 
 func (r *RunInfo) dest() []any {

@@ -40,6 +40,7 @@ var refusedSettings = []string{
 	"LOCAL --step-timeout=0",
 	"LOCAL --pure=b",
 	"LOCAL --unattended=b",
+	"LOCAL --share-results=a/b",
 	"LOCAL --workers=0",
 	"LOCAL --max-attempts=0",
 	"LOCAL --on-exhausted=panic",

@@ -10,7 +10,7 @@ import (
 	"postrider/internal/record/journal"
 )
 
-// workflowFields returns what a workflow waits for, its unread inputs and its outcome, as pairs for runs show. It returns
+// workflowFields returns a workflow's progress, waits, unread inputs and outcome, as pairs for runs show. It returns
 // nothing if the state is not a journal of a known version.
 func workflowFields(state []byte, ended bool) (pairs []string) {
 	j, ok := journal.Summarize(state)
@@ -31,6 +31,7 @@ func workflowFields(state []byte, ended bool) (pairs []string) {
 			pairs = append(pairs, name, record.Shorten(value, 1000))
 		}
 	}
+	add("progress", string(j.Progress))
 	add("waiting", strings.Join(j.Waiting, ", "))
 	add("unread", strings.Join(unread, ", "))
 	add("result", string(j.Outcome.Result))

@@ -74,7 +74,7 @@ func waitTimeoutError(what string, in *query.InputInfo, limit time.Duration) err
 		text += ": " + query.Cause(in.LastError)
 	case in.Reason != "":
 		text += ", " + in.Reason
-	case in.State == query.InputWaiting:
+	case in.State == query.InputWaiting && in.DueUS != 0:
 		text += " until " + ops.Timestamp(in.DueUS)
 	}
 	hint := "run postrider runs show " + in.Run + " to see the run's status; the input stays queued"

@@ -110,11 +110,24 @@ func (p *Poller) changed() bool {
 // KnownCommit returns the number of the last transaction that s has committed or that one of its pollers has noticed.
 func KnownCommit(s *Store) int64 { return s.changes.seq.Load() }
 
+// NextCommit returns a channel that is closed when KnownCommit grows. Call it before the read that it should repeat.
+func NextCommit(s *Store) <-chan struct{} {
+	for {
+		if next := s.changes.next.Load(); next != nil {
+			return *next
+		}
+		next := make(chan struct{})
+		s.changes.next.CompareAndSwap(nil, &next)
+	}
+}
+
 // changes is the state that the pollers of a store share.
 type changes struct {
 	seq   atomic.Int64 // the highest meta.commit_seq that is known to be visible to readers
 	jumps atomic.Int64 // how often a poll has found that a clock jumped
 	wal   walWatch
+
+	next atomic.Pointer[chan struct{}] // see NextCommit; nil if nobody waits
 
 	polling      chan struct{} // a mutex for the following fields that a context can interrupt; its capacity is 1
 	polledAt     time.Time     // when the last successful poll started
@@ -130,8 +143,13 @@ func (c *changes) init(now timestamps) {
 
 // committed notes that the transaction with a sequence number is visible to readers.
 func (c *changes) committed(seq int64) {
-	for known := c.seq.Load(); known < seq && !c.seq.CompareAndSwap(known, seq); {
-		known = c.seq.Load()
+	for known := c.seq.Load(); known < seq; known = c.seq.Load() {
+		if !c.seq.CompareAndSwap(known, seq) {
+			continue
+		}
+		if next := c.next.Swap(nil); next != nil {
+			close(*next)
+		}
 	}
 }
 

@@ -37,6 +37,8 @@ func InFlagTerms(err error) error {
 		return cmdkit.Usagef("--pure: %w", err)
 	case bad.Option == "Unattended":
 		return cmdkit.Usagef("--unattended: %w", err)
+	case bad.Option == "ShareResults":
+		return cmdkit.Usagef("--share-results: %w", err)
 	case bad.Option == "Messaging.DeviceStatus":
 		return cmdkit.Usagef("--device-status: %w", err)
 	case bad.Option == "Routes":

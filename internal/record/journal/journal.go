@@ -74,10 +74,16 @@ type Summary struct {
 	Version int `json:"postrider_journal"`
 	Waiting []string
 	Unread  map[string]int64
-	Outcome struct { // at most one field is set
-		Result json.RawMessage
-		Error  string
-	}
+	Outcome Outcome
+
+	Progress json.RawMessage // from ctx.status
+}
+
+// Outcome is how a workflow has ended. It has either Result or Error. Cause and Code are as in the event workflow.failed,
+// and may be missing.
+type Outcome struct {
+	Result, Code json.RawMessage
+	Error, Cause string
 }
 
 // Ended reports whether the workflow has returned or failed.
@@ -91,6 +97,7 @@ type Entry struct {
 	Now   time.Time
 	Data  json.RawMessage
 	Ops   []string
+	Waits []string   // of a message: the IDs of the operations that have taken it
 	Asker *Asker     // of a start or an abort
 	Open  []Leftover // of an abort
 	Undo  []Undo     // of an abort
@@ -98,10 +105,27 @@ type Entry struct {
 	Tag, Kind, Type, Op, Status, Error, Reason, Cause string
 }
 
-// Leftover is an operation that was open when the workflow was aborted.
+// Leftover is an operation that is open, or was when the workflow was aborted.
 type Leftover struct {
 	ID, Kind, Name           string
 	Compensation, Cancelling bool
+	Child                    struct{ Agent, Run string } // of an ask that has started a workflow, unless that is detached
+}
+
+// OpenAsks returns the asks that a workflow waits for.
+func OpenAsks(state []byte) []Leftover {
+	var members struct{ Open []Leftover }
+	if !Is(state) || !bytes.Contains(state, []byte(`"ask"`)) || json.Unmarshal(state, &members) != nil {
+		return nil
+	}
+
+	if members.Open == nil { // an abort moves the list into its entry
+		j, _ := Parse(state)
+		for i := range j.Entries {
+			members.Open = append(members.Open, j.Entries[i].Open...)
+		}
+	}
+	return slices.DeleteFunc(members.Open, func(op Leftover) bool { return op.Kind != "ask" })
 }
 
 // Is reports whether a state is a journal of any version. As in the SDKs, only a key of the outermost object counts.
@@ -146,9 +170,14 @@ func Summarize(state []byte) (s Summary, ok bool) {
 // OutcomeOnly returns the state of an ended workflow without its entries, or nil for any other state. The result has
 // version 4, whose SDKs refuse every input after an outcome. An older SDK would take the run for one that has not started.
 func OutcomeOnly(state []byte) []byte {
-	var members struct{ Outcome json.RawMessage }
+	var members struct{ Outcome, Progress json.RawMessage }
 	if s, ok := Summarize(state); !ok || !s.Ended() || json.Unmarshal(state, &members) != nil {
 		return nil
 	}
-	return fmt.Appendf(nil, `{"%s":4,"outcome":%s,"journal":[]}`, key, members.Outcome)
+
+	reduced := fmt.Appendf(nil, `{"%s":4,"outcome":%s,`, key, members.Outcome)
+	if members.Progress != nil {
+		reduced = fmt.Appendf(reduced, `"progress":%s,`, members.Progress)
+	}
+	return append(reduced, `"journal":[]}`...)
 }

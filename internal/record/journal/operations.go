@@ -23,9 +23,9 @@ const ChildrenTimer = "children"
 // Operation is something that a workflow has done or waits for. Its start, cancellation and abort count as operations too.
 type Operation struct {
 	ID      string
-	Kind    string   // start, cancel, abort, call, run, sleep, receive, select, ask, send, publish, resume or turn
+	Kind    string   // start, cancel, abort, call, run, sleep, receive, select, message, ask, send, publish, resume or turn
 	Name    string   // a tool, a function, an input's type, a topic, or an agent and a type
-	Types   []string // the input types of a receive or a select
+	Types   []string // the input types of a receive, a select or a message
 	Timed   bool     // it has a timer
 	Undo    bool     // it belongs to the compensation
 	Started *Entry
@@ -97,6 +97,12 @@ func (r *reader) apply(e *Entry) {
 		}
 	case e.Kind == "input":
 		r.inputs[e.Step] = e
+	case e.Kind == "message":
+		for _, id := range e.Waits {
+			if wait := r.byID[id]; wait != nil {
+				r.finish(wait, OK, e)
+			}
+		}
 	case op == nil:
 	case e.Kind == "timer" && op.Kind == "sleep":
 		r.finish(op, OK, e)
@@ -227,6 +233,9 @@ func parseOperation(recorded string) *Operation {
 	case "receive":
 		op.Name, op.Timed = strings.CutSuffix(op.Name, " timeout")
 		op.Types = []string{op.Name}
+	case "message":
+		op.Name, op.Timed = strings.CutSuffix(op.Name, " timeout")
+		op.Types = []string{"workflow.message"}
 	case "select":
 		op.Name, op.Timed = strings.CutSuffix(op.Name, " timeout")
 		_ = json.Unmarshal([]byte(op.Name), &op.Types) // a malformed list matches no input

@@ -26,6 +26,8 @@ type Options struct {
 	Fold   *fold.Fold    // nil in a node's process, except with dev
 	Wake   func()        // called after each action on Store; must not block; may be nil
 	Logger *slog.Logger  // nil disables logging
+
+	Unattended func() []string // returns the agents that are unattended now; may be nil
 }
 
 // API implements httpapi.API. It is safe for concurrent use.
@@ -37,13 +39,16 @@ type API struct {
 	log      *slog.Logger
 	throttle retry.Throttle
 	routes   []route
+
+	unattended func() []string
+	watcher    *watcher
 }
 
 // New returns an API whose routes are guarded by access.
 func New(access *httpapi.Access, o Options) *API {
 	log := cmp.Or(o.Logger, slog.New(slog.DiscardHandler)).With("component", "http")
 	a := &API{access: access, store: o.Store, fold: o.Fold, wake: o.Wake, log: log}
-	a.routes = a.newRoutes()
+	a.routes, a.unattended, a.watcher = a.newRoutes(), o.Unattended, newWatcher()
 	return a
 }
 

@@ -28,3 +28,10 @@ func Routes() (list []RouteInfo) {
 	}
 	return list
 }
+
+// Waiting returns the number of requests that wait for a change of their runs.
+func (a *API) Waiting() int {
+	a.watcher.mu.Lock()
+	defer a.watcher.mu.Unlock()
+	return len(a.watcher.waiting)
+}

@@ -64,6 +64,14 @@ func step(_ context.Context, s agent.Step) (agent.Effects, error) {
 		e.Next = agent.Done
 	case "pay", "flaky":
 		e.Calls = []agent.Call{{Tool: in.Type, Args: in.Data}}
+	case "fail":
+		e.Next, e.Events = agent.Fail, []agent.Event{{Type: "workflow.failed", Data: []byte(`{"cause":"failure","code":402}`)}}
+	case "start":
+		if string(in.Data) == "0" {
+			return e, &agent.Error{Code: agent.Terminal, Message: "invalid input"}
+		}
+	case "child":
+		e.Commands = []agent.Command{{ID: "ask:t.0", Agent: "b", Run: "secret", Type: "start", Data: []byte("1")}}
 	case "quiet":
 		e = agent.Effects{}
 	case "everything":
@@ -103,9 +111,9 @@ type dev struct {
 
 func nodePath(dir string) string { return filepath.Join(dir, "node.db") }
 
-func startDev(t *testing.T, dir string) *dev {
+func startDev(t *testing.T, dir string, adjust ...func(*node.Options)) *dev {
 	t.Helper()
-	n, err := node.Open(t.Context(), nodePath(dir), node.Options{
+	o := node.Options{
 		Name: "n1", Dev: &node.Dev{}, Listen: "127.0.0.1:0", TokenFile: tokenFile(t, inputToken), AdminTokenFile: tokenFile(t, adminToken),
 		Agents: map[string]agent.Agent{"a": agent.Func(step), "b": agent.Func(step)},
 		Tools: agent.Tools{
@@ -116,7 +124,11 @@ func startDev(t *testing.T, dir string) *dev {
 		},
 		Calls: node.Calls{Approve: []string{"pay"}}, Steps: node.Steps{MaxAttempts: 1},
 		Logger: slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelError})),
-	})
+	}
+	for _, change := range adjust {
+		change(&o)
+	}
+	n, err := node.Open(t.Context(), nodePath(dir), o)
 	must(t, err)
 	stop := start(t, func(ctx context.Context) error { return errors.Join(n.Run(ctx), n.Close()) })
 	return &dev{newClient(t, n.HTTPAddr()), n, stop}

@@ -32,7 +32,7 @@ components:
     adminToken: {type: http, scheme: bearer, description: "The token from --admin-token-file. A dev node on a loopback address without any token needs none."}
     adminBasic: {type: http, scheme: basic, description: "The admin token as the password, with any user name."}
     session: {type: apiKey, in: cookie, name: postrider_session, description: "The console's login cookie. The name ends with _PORT for the port of the Host header and any other port of --public-url."}
-    inputToken: {type: http, scheme: bearer, description: "The token from --token-file, which allows only inputs. Without that flag, local programs need none."}
+    inputToken: {type: http, scheme: bearer, description: "The token from --token-file, which allows only inputs and shared results. Without that flag, local programs need none."}
     inputBasic: {type: http, scheme: basic, description: "The input token as the password, with any user name."}
   parameters:
     tenant: {name: tenant, in: path, required: true, schema: {type: string, pattern: name}, example: default}
@@ -228,6 +228,20 @@ paths:
       responses:
         <<: *readErrors
         "200": {description: The input., content: {application/json: {schema: {$ref: "#/components/schemas/InputStatus"}}}}
+  /v1/tenants/{tenant}/agents/{agent}/runs/{run}/result:
+    parameters: [*tenant, *agent, *run]
+    get:
+      operationId: getResult
+      tags: [inputs]
+      summary: Wait until a run has ended or needs an operator
+      description: Without admin access, the agent must be named in --share-results.
+      security: *inputSecurity
+      parameters:
+        - {name: wait, in: query, schema: *duration, description: "How long to wait, above 0 and up to 5m. By default, the request does not wait."}
+        - {name: until, in: query, schema: {type: string, enum: [end]}, description: Keep waiting while the run needs an operator.}
+      responses:
+        <<: *readErrors
+        "200": {description: The run's result or status., content: {application/json: {schema: {$ref: "#/components/schemas/RunResult"}}}}
 
   /v1/tenants/{tenant}/runs:
     parameters: [*tenant]

@@ -197,6 +197,24 @@ Outcome:
       properties: {<<: *submitted, outcome: {type: string, enum: [dead, dropped, cancelled, paused, unhosted, run-ended]}, "n": *inputNumber, reason: *text,
         pending: *integer, oldest_due_at: *optionalTime}
 
+RunResult:
+  description: What has become of a run. Only done has result, and only failed and cancelled have code.
+  optional: [result, reason, cause, code]
+  properties:
+    tenant: *text
+    agent: *text
+    run: *text
+    status: {type: string, enum: [running, needs_operator, done, failed, cancelled]}
+    result: {$ref: "#/components/schemas/UserJSON"}
+    reason: {type: string, description: Why the run has failed or needs an operator.}
+    cause:
+      type: [string, "null"]
+      description: |
+        With needs_operator: paused, awaiting_approval, uncertain, unhosted, broken or dead_start.
+        With failed or cancelled: as in the event workflow.failed, or null if that is unknown.
+    code: {$ref: "#/components/schemas/UserJSON"}
+    progress: {$ref: "#/components/schemas/UserJSON"}
+
 InputStatus:
   description: An input without its data. The fields reason and last_error are left out if the node needs no token for inputs.
   optional: [reason, last_error]

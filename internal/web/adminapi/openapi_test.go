@@ -126,6 +126,7 @@ func TestEveryOperationMatchesTheDocument(t *testing.T) {
 	contains(t, d.get(runs+"long/steps/3?branch="+s.abandoned), `"id":"three"`, `"live":false`)
 	contains(t, d.get(runs+"long/steps/0"), `"input":null`)
 	contains(t, d.get(runs+"paid/steps/1"), `"result":`+odd)
+	d.get(runs + "long/result?wait=1ms&until=end")
 	d.open(runs + "long/activity").next()
 	d.open("/v1/fold/changes/stream").next()
 

@@ -8,7 +8,9 @@ import (
 
 	"postrider/executor"
 	"postrider/internal/ops"
+	"postrider/internal/record"
 	"postrider/internal/retry"
+	"postrider/internal/web/httpapi"
 )
 
 // Wait is an httpapi.WaitFunc. It returns the effects of the step that consumes the input, or the outcome of an input that was
@@ -55,4 +57,31 @@ func (a *API) readOutcome(ctx context.Context, sent executor.Submitted) ([]byte,
 		return nil, err
 	}
 	return effects.Consumed(sent), nil
+}
+
+// Result is an httpapi.ResultFunc.
+func (a *API) Result(ctx context.Context, r httpapi.ResultRequest) (body []byte, settled bool, _ *httpapi.Problem) {
+	waiting, cancel := context.WithTimeout(ctx, r.Wait)
+	defer cancel()
+
+	q := ops.ResultQuery{Tenant: r.Tenant, Agent: r.Agent, Run: record.ResolveRun(r.Run), Admin: r.Admin}
+	for {
+		if a.unattended != nil {
+			q.Unattended = a.unattended()
+		}
+
+		var result ops.Result
+		p := a.useDatabase(ctx, databaseTimeout, func(ctx context.Context) (err error) {
+			result, err = q.Read(ctx, a.store)
+			return err
+		})
+		settled = result.Ended || result.NeedsOperator && !r.UntilEnd
+		if p != nil || settled || waiting.Err() != nil {
+			return append(result.JSON, '\n'), settled, p
+		}
+
+		// Without a pause, the end of each child would cause a read of all others.
+		retry.Sleep(waiting, min(time.Duration(len(result.Runs)-1)*minScanPause, maxSweepPause))
+		a.awaitChange(waiting, result.Family)
+	}
 }

@@ -44,7 +44,7 @@ func (c *Console) inputPage(ctx context.Context, r *http.Request) (view, error) 
 				fact(in.RunStatus == "paused", "Queue", queueSummary(in.RunPending, in.RunOldestDueUS)),
 				textFact("Agent", in.Agent+when(in.Node != "", "@"+in.Node)),
 				textFact("Type", in.Type), textFact("ID", in.ID), textFact("Source", in.Source),
-				fact(true, "Arrived", timestamp(in.ArrivedUS)), fact(live, "Due", relativeTime(in.DueUS)), fact(in.ExpiresUS != 0, "Expires", timestamp(in.ExpiresUS)),
+				fact(true, "Arrived", timestamp(in.ArrivedUS)), fact(live, "Due", dueTime(in.DueUS)), fact(in.ExpiresUS != 0, "Expires", timestamp(in.ExpiresUS)),
 				fact(in.State == query.InputConsumed, "Consumed by", link(runURL(in.Tenant, in.Run)+pathOf("steps", in.Branch, decimal(in.Step)), "Step "+decimal(in.Step))),
 				fact(in.Attempts > 0, "Failed attempts", g.Text(quantity(in.Attempts))),
 				textFact("Reason", in.Reason), textFact("Last error", when(in.LastError != in.Reason, in.LastError)),
@@ -53,4 +53,12 @@ func (c *Console) inputPage(ctx context.Context, r *http.Request) (view, error) 
 			card("data", "Data", padded(jsonBlock(in.Data, fullBytes)))),
 		g.If(in.ErrorDetail != "", card("detail", "Error detail", padded(detailBlock(in.ErrorDetail)))),
 	}}, nil
+}
+
+// dueTime shows when an input is due. The timer of a wait without a timeout never is.
+func dueTime(us int64) g.Node {
+	if us == 0 {
+		return g.Text("never")
+	}
+	return relativeTime(us)
 }

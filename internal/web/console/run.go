@@ -116,7 +116,7 @@ func (c *Console) stateCards(ctx context.Context, r *http.Request, d *query.RunD
 		return cards, err
 	}
 	if w != nil {
-		cards.lead, cards.operations = w.summary(), w.history(currentURL(r))
+		cards.lead, cards.operations = g.Group{w.progress(), w.summary()}, w.history(currentURL(r))
 		return cards, nil
 	}
 
@@ -149,7 +149,7 @@ func (c *Console) queuedInputs(ctx context.Context, d *query.RunDetail) (_ g.Nod
 	}
 	return card("inbox", "Inbox", h.Ul(h.Class("lines"), g.Map(inputs, func(in query.InputInfo) g.Node {
 		return h.Li(h.ID("input-"+decimal(in.Row)), link(inputURL(in.Row), record.Shorten(in.Type, 60)),
-			muted(relativeTime(in.DueUS)), badge(in.State),
+			muted(dueTime(in.DueUS)), badge(in.State),
 			g.If(in.State == query.InputDead, h.P(h.Class("muted small"), refusal(&in))))
 	}), g.If(more && total > shown, h.Li(muted(g.Text(quantity(total-shown)+" more"))))),
 		dropPendingForm(&d.RunInfo, runURL(d.Tenant, d.Run))), pausedAt, err

@@ -38,6 +38,14 @@ func (w *workflow) summary() g.Node {
 	return card("awaited", "Waiting for", h.Ul(h.Class("operations"), waits), w.unread())
 }
 
+// progress shows the value of ctx.status.
+func (w *workflow) progress() g.Node {
+	if w.Progress == nil {
+		return nil
+	}
+	return card("progress", "Progress", padded(jsonBlock(w.Progress, previewBytes)))
+}
+
 // wait explains one operation that has not finished, and links to the action that ends it.
 func (w *workflow) wait(op *journal.Operation) g.Node {
 	name := code(record.Shorten(op.Name, 200))
@@ -50,6 +58,8 @@ func (w *workflow) wait(op *journal.Operation) g.Node {
 		detail, action = w.arrival(op.Name)
 	case "select":
 		subject, choices = g.Text("An input of one of these types"), w.choices(op.Types)
+	case "message":
+		subject = g.Group{g.Text("An MQTT message on "), name}
 	case "turn":
 		subject = g.Group{g.Text("Its next step: "), name}
 	case "sleep":
@@ -134,7 +144,7 @@ func (w *workflow) period(op *journal.Operation) g.Node {
 	}
 
 	switch timer, call := w.timers[op.ID], w.calls[op.ID]; {
-	case timer != nil:
+	case timer != nil && timer.DueUS != 0:
 		return until(timer.DueUS)
 	case op.Cancelling && w.timers[journal.ChildrenTimer] != nil:
 		return until(w.timers[journal.ChildrenTimer].DueUS)
@@ -174,7 +184,7 @@ func (w *workflow) history(here string) g.Node {
 func (w *workflow) operation(op *journal.Operation) g.Node {
 	kind := cmp.Or(when(op.Undo && op.Kind == "call", "undo"), record.Shorten(op.Kind, 20))
 	name, status := text(record.Shorten(op.Name, 200)), record.Shorten(op.Status, 20)
-	if op.Types != nil {
+	if op.Types != nil && op.Kind != "message" {
 		name = text(record.Shorten(strings.Join(op.Types, ", "), 200))
 	}
 

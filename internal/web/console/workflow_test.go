@@ -124,3 +124,25 @@ func TestCancelledChildIsStillAwaited(t *testing.T) {
 	s.send("order", "start", journalWith("ask delivery start 0123456789ab timeout", "fail", "cancel t.0"))
 	s.get("/runs/default/order").wantText("The answer of delivery", "being cancelled").wantNoText("timer was dropped")
 }
+
+func TestTimerThatIsNeverDueHasNoDate(t *testing.T) {
+	wait := func(context.Context, agent.Step) (agent.Effects, error) {
+		timer := agent.Command{ID: "t.0", Type: "workflow.timer", Topic: "a/b", Data: []byte(`"t.0"`)}
+		timer.At = time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC)
+		return agent.Effects{State: []byte(journalWith("message a/b")), Commands: []agent.Command{timer}}, nil
+	}
+	s := newSite(t, func(o *node.Options) { o.Agents["a"] = agent.Func(wait) })
+	s.send("water", "start", "{}")
+	s.get("/runs/default/water").wantText("It has no timeout", "never").wantNoText("9999-12")
+}
+
+func TestProgressAndWaitsForMessagesAreShown(t *testing.T) {
+	s := newSite(t, nil)
+	s.send("water", "start", `{"postrider_journal":4,"progress":{"zone":"<north>"},"journal":[
+		{"step":1,"tag":"t","kind":"start","ops":["message valves/7/state timeout","message valves/+/flow"]},
+		{"step":2,"tag":"u","kind":"message","waits":["t.0"],"data":{"text":"OPEN"}}]}`)
+
+	s.get("/runs/default/water").
+		wantText("Progress", "<north>", "An MQTT message on valves/+/flow", "It has no timeout", "OPEN").
+		wantNoText("An MQTT message on valves/7/state")
+}

@@ -26,6 +26,8 @@ type Node interface {
 type Inputs struct {
 	Node  Node
 	Token *Token // token that clients must send; may be nil only on a loopback address
+
+	ShareResults []string // the agents whose results a sender of inputs may read
 }
 
 // inputAPI handles the input routes, and the paths under /v1/ that have no route.
@@ -36,11 +38,13 @@ type inputAPI struct {
 	log  *slog.Logger
 
 	access *Access
-	wait   WaitFunc // may be nil
+	wait   WaitFunc   // may be nil
+	result ResultFunc // may be nil
 
 	activeRequests atomic.Int64 // limited by maxRequests
 	bodies         *bodyBudget
 	lookupSlots    chan struct{} // semaphore: a lookup also reads the input's data, and read connections are few
+	resultWaits    semaphore
 	throttle       retry.Throttle
 }
 
@@ -48,6 +52,7 @@ func newInputAPI(in Inputs, admin Admin, host string, l limits, log *slog.Logger
 	return &inputAPI{
 		Inputs: in, limits: l, host: host, log: log, access: admin.Access, wait: admin.Wait,
 		bodies: newBodyBudget(l.maxBuffered), lookupSlots: make(chan struct{}, maxLookups),
+		result: admin.Result, resultWaits: make(semaphore, maxResultWaits),
 	}
 }
 
@@ -61,14 +66,17 @@ func (i *inputAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // route authorizes and dispatches a request. It either writes the response or returns a problem.
 func (i *inputAPI) route(w http.ResponseWriter, r *http.Request) *Problem {
 	t, ok := parsePath(r.URL.EscapedPath())
-	if ok && !t.hasID && r.Method == http.MethodPost && hasWait(r) {
+	if ok && !t.hasID && !t.result && r.Method == http.MethodPost && hasWait(r) {
 		return i.postAndWait(w, r, t)
 	}
 	if p := i.authorize(w, r); p != nil {
 		return p
 	}
-	if !ok {
+	if !ok || t.result && i.result == nil {
 		return NewProblem(http.StatusNotFound, "no such path")
+	}
+	if t.result {
+		return i.getResult(w, r, t)
 	}
 	return i.withRequestSlot(func() *Problem { return i.dispatch(w, r, t) })
 }

@@ -39,6 +39,9 @@ const (
 	maxAdminQueries = 3 // callers of UseDatabase
 )
 
+// maxResultWaits leaves half of the connections to other requests.
+const maxResultWaits = 512
+
 // Limits of admin access.
 const (
 	maxAdminRequests  = 64 // in flight, not counting streams

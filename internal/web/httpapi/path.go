@@ -5,12 +5,12 @@ import (
 	"strings"
 )
 
-// target is the resource that a URL path identifies: the inputs of a named run, the inputs of a new run, or a single input.
+// target is the resource that a URL path identifies: the inputs of a named or new run, a single input, or a result.
 type target struct {
 	tenant, agent string
 	run           string // "" for a new run
 	id            string
-	hasID         bool
+	hasID, result bool
 }
 
 // path returns the canonical URL path of an input.
@@ -43,6 +43,9 @@ func parsePath(escaped string) (t target, ok bool) {
 	t.tenant, t.agent = s[3], s[5]
 	switch s = s[6:]; {
 	case len(s) == 1 && s[0] == "inputs":
+		return t, true
+	case len(s) == 3 && s[0] == "runs" && s[1] != "" && s[2] == "result":
+		t.run, t.result = s[1], true
 		return t, true
 	case len(s) < 3 || len(s) > 4 || s[0] != "runs" || s[1] == "" || s[2] != "inputs":
 		return t, false

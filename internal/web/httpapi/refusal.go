@@ -18,6 +18,7 @@ func (i *inputAPI) logRefusal(r *http.Request, p *Problem) {
 	t, ok := parsePath(r.URL.EscapedPath())
 	isLookup := (r.Method == http.MethodGet || r.Method == http.MethodHead) && (!ok || t.hasID)
 	switch {
+	case t.result:
 	case p.Status >= 500:
 		if reason := cmp.Or(p.reason, reasonOther); r.Context().Err() == nil && i.throttle.Allow(reason) {
 			i.log.Warn("rejecting inputs", "code", p.Status, "reason", reason)

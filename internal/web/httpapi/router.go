@@ -15,6 +15,8 @@ type Admin struct {
 	Console http.Handler
 	// Wait serves the parameter wait of the input routes.
 	Wait WaitFunc
+	// Result serves the route for results, whose access rules are those of the inputs API.
+	Result ResultFunc
 }
 
 // API is a handler for a fixed set of routes.

@@ -134,7 +134,7 @@ func TestInputStatus(t *testing.T) {
 func TestPathRoundTrip(t *testing.T) {
 	t.Parallel()
 	for _, want := range []target{
-		{"t", "a@n", "r", "x/y%z", true}, {"t", "a", "r", "..", true}, {"ü", "a/b", "r?", "#", true},
+		{"t", "a@n", "r", "x/y%z", true, false}, {"t", "a", "r", "..", true, false}, {"ü", "a/b", "r?", "#", true, false},
 	} {
 		got, ok := parsePath(want.path())
 		if u, err := url.Parse("http://h" + want.path()); !ok || got != want || err != nil || u.EscapedPath() != want.path() {

@@ -1,0 +1,150 @@
+package adminapi
+
+import (
+	"context"
+	"maps"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"postrider/executor/query"
+	"postrider/internal/retry"
+	"postrider/internal/sqlite"
+)
+
+// All requests that wait for results share two queries, which run only after a commit. A scan of the new steps finds the
+// runs that have ended, and costs the same for any number of requests. A sweep over the awaited runs finds all other
+// changes, and is spaced by its own duration. One of the requests runs both, so no goroutine outlives them.
+
+const (
+	minScanPause = 2 * time.Millisecond
+	maxScanPause = 10 * time.Millisecond // while no request joins, the pause grows to this
+
+	minSweepPause    = 25 * time.Millisecond
+	maxSweepPause    = time.Second
+	sweepPauseFactor = 50
+)
+
+type watcher struct {
+	mu      sync.Mutex
+	waiting map[*query.Family]context.CancelFunc
+	joined  chan struct{}
+
+	turn                chan struct{} // a mutex for the following fields, and for the Position of each family
+	nextScan, nextSweep time.Time
+}
+
+func newWatcher() *watcher {
+	return &watcher{
+		waiting: map[*query.Family]context.CancelFunc{},
+		joined:  make(chan struct{}, 1),
+		turn:    make(chan struct{}, 1),
+	}
+}
+
+// awaitChange returns when ctx ends, or when the family may differ from what was read.
+func (a *API) awaitChange(ctx context.Context, f query.Family) {
+	ctx, wake := context.WithCancel(ctx)
+	defer wake()
+
+	w := a.watcher
+	w.mu.Lock()
+	w.waiting[&f] = wake
+	w.mu.Unlock()
+	defer func() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		delete(w.waiting, &f)
+	}()
+
+	select {
+	case w.joined <- struct{}{}:
+	default:
+	}
+
+	select {
+	case <-ctx.Done():
+	case w.turn <- struct{}{}:
+		defer func() { <-w.turn }()
+		a.watch(ctx)
+	}
+}
+
+// watch runs the queries for all requests, until ctx ends.
+func (a *API) watch(ctx context.Context) {
+	w, pause := a.watcher, minScanPause
+	for retry.Sleep(ctx, time.Until(w.nextScan)) {
+		committed, sweep := sqlite.NextCommit(a.store), !time.Now().Before(w.nextSweep)
+		w.mu.Lock()
+		waiting := maps.Clone(w.waiting)
+		w.mu.Unlock()
+
+		p := a.useDatabase(ctx, databaseTimeout, func(ctx context.Context) error {
+			if sweep {
+				if err := a.sweep(ctx, waiting); err != nil {
+					return err
+				}
+			}
+			return a.scan(ctx, waiting)
+		})
+		w.nextScan, pause = time.Now().Add(pause), min(pause+pause/8, maxScanPause)
+
+		var due <-chan time.Time
+		if !sweep || p != nil {
+			due = time.After(max(time.Until(w.nextSweep), minSweepPause))
+		}
+		select {
+		case <-ctx.Done():
+		case <-committed:
+		case <-w.joined:
+			pause = minScanPause
+		case <-due:
+		}
+	}
+}
+
+func (a *API) scan(ctx context.Context, waiting map[*query.Family]context.CancelFunc) error {
+	after := int64(math.MaxInt64)
+	for f := range waiting {
+		after = min(after, f.Position)
+	}
+
+	milestones, next, err := query.Milestones(ctx, a.store, after)
+	if err != nil {
+		return err
+	}
+	for f, wake := range waiting {
+		if slices.ContainsFunc(f.Runs, func(r query.Awaited) bool { return milestones[r.Row] > f.Position }) {
+			wake()
+		}
+		f.Position = next
+	}
+	return nil
+}
+
+func (a *API) sweep(ctx context.Context, waiting map[*query.Family]context.CancelFunc) error {
+	start := time.Now()
+	current := map[int64]query.Standing{}
+	for f := range waiting {
+		for i := range f.Runs {
+			current[f.Runs[i].Row] = query.Standing{}
+		}
+	}
+
+	standings, err := query.Standings(ctx, a.store, slices.Collect(maps.Keys(current)))
+	if err != nil {
+		return err
+	}
+	a.watcher.nextSweep = time.Now().Add(min(max(sweepPauseFactor*time.Since(start), minSweepPause), maxSweepPause))
+
+	for _, s := range standings {
+		current[s.Row] = s
+	}
+	for f, wake := range waiting {
+		if slices.ContainsFunc(f.Runs, func(r query.Awaited) bool { return current[r.Row] != r.Standing }) {
+			wake()
+		}
+	}
+	return nil
+}
