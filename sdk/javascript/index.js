@@ -3,6 +3,7 @@
 // Declare them on an App, call app.main(import.meta), and run the program with: postrider dev --app 'node app.mjs'
 
 export { App } from "./lib/app.js";
+export { Client, ClientError, NeedsOperator, ResultTimeout, RunFailed, Unavailable } from "./lib/client.js";
 export { Cancelled, Failure, Timeout, Uncertain } from "./lib/errors.js";
 export { Agent, Context } from "./lib/handler.js";
 export { Paused, Sim } from "./lib/sim.js";
@@ -12,6 +13,7 @@ export { Workflow } from "./lib/workflow.js";
 export const version = "0.4.0";
 
 /** @typedef {import("./lib/tool.js").Call} Call */
+/** @typedef {import("./lib/client.js").Status} Status */
 /**
  * @template [T=any]
  * @typedef {import("./lib/handler.js").Result<T>} Result

@@ -14,16 +14,20 @@ from ._tool import Call, current_call
 from ._workflow import Workflow
 
 if _typing.TYPE_CHECKING:
+    from ._client import AsyncClient, Client, ClientError, NeedsOperator, ResultTimeout, RunFailed, Status, Unavailable
     from ._sim import Paused, Sim
 else:
 
     def __getattr__(name):
-        """Imports Sim on first use, because only tests need it."""
-        if name not in ("Paused", "Sim"):
+        """Imports Sim and the clients on first use, because an app needs neither."""
+        if name not in __all__:
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        from . import _sim
+        if name in ("Paused", "Sim"):
+            from . import _sim as module
+        else:
+            from . import _client as module
 
-        return getattr(_sim, name)
+        return getattr(module, name)
 
     def __dir__():
         return sorted({*globals(), *__all__})
@@ -33,16 +37,24 @@ __version__ = "0.4.0"
 
 __all__ = [
     "App",
+    "AsyncClient",
     "Call",
     "Cancelled",
+    "Client",
+    "ClientError",
     "Context",
     "Failure",
+    "NeedsOperator",
     "Operation",
     "Paused",
     "Result",
+    "ResultTimeout",
+    "RunFailed",
     "Selected",
     "Sim",
+    "Status",
     "Timeout",
+    "Unavailable",
     "Uncertain",
     "Workflow",
     "current_call",
