@@ -42,7 +42,7 @@ func (q ResultQuery) Read(ctx context.Context, store *sqlite.Store) (r Result, e
 	case "done":
 		status = []any{"status", "done", "result", rawOrNull(summary.Outcome.Result)}
 	case "failed":
-		status, err = failurePairs(ctx, store, run, summary.Outcome)
+		status, err = q.failurePairs(ctx, store, run, summary.Outcome)
 	default:
 		started := run.Step > 0 && !slices.Equal(summary.Waiting, []string{journal.Start})
 		if needs := q.operatorPairs(&r.Family, started); needs != nil {
@@ -55,7 +55,9 @@ func (q ResultQuery) Read(ctx context.Context, store *sqlite.Store) (r Result, e
 	return r, err
 }
 
-func failurePairs(ctx context.Context, store *sqlite.Store, run *query.Awaited, o journal.Outcome) ([]any, error) {
+func (q ResultQuery) failurePairs(
+	ctx context.Context, store *sqlite.Store, run *query.Awaited, o journal.Outcome,
+) ([]any, error) {
 	switch {
 	case o.Error == "" && strings.HasPrefix(run.LastError, "cancelled"): // by force
 		o.Error, o.Cause = run.LastError, "cancelled"
@@ -69,6 +71,10 @@ func failurePairs(ctx context.Context, store *sqlite.Store, run *query.Awaited, 
 				_ = json.Unmarshal(event.Data, &o) // any agent may emit this type
 			}
 		}
+	}
+
+	if !q.Admin { // the other lines may be a tool's traceback
+		o.Error, _, _ = strings.Cut(o.Error, "\n")
 	}
 
 	status := "failed"

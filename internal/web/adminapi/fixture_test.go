@@ -58,7 +58,7 @@ func step(_ context.Context, s agent.Step) (agent.Effects, error) {
 	in := s.Input
 	e := agent.Effects{State: in.Data, Events: []agent.Event{{Type: "got", Data: in.Data}}, Cancellable: s.Run == "long"}
 	switch in.Type {
-	case "terminal", "retryable":
+	case "terminal", "retryable", "broken":
 		return e, &agent.Error{Code: agent.Code(in.Type), Message: "out of paper"}
 	case "done":
 		e.Next = agent.Done

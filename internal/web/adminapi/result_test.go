@@ -53,7 +53,8 @@ func TestResultEndsEveryWait(t *testing.T) {
 		"done":     {"done", returned, `"status":"done","result":` + odd + `,"progress":` + odd},
 		"reduced":  {"done", string(journal.OutcomeOnly([]byte(returned))), `"result":` + odd + `,"progress":` + odd},
 		"handler":  {"done", `{"progress":1}`, `"status":"done","result":null,"progress":null`},
-		"failed":   {"fail", `{"postrider_journal":4,"outcome":{"error":"no"}}`, `"reason":"no","cause":"failure","code":402`},
+		"failed":   {"fail", `{"postrider_journal":4,"outcome":{"error":"no\n at"}}`, `"reason":"no","cause":"failure","code":402`},
+		"stored":   {"fail", `{"postrider_journal":4,"outcome":{"error":"x","cause":"cancelled"}}`, `"status":"cancelled"`},
 		"paused":   {"retryable", "1", `"reason":"the run is paused","cause":"paused"`},
 		"approval": {"pay", "1", `"reason":"a call of pay awaits approval","cause":"awaiting_approval"`},
 		"unknown":  {"flaky", "1", `"reason":"a call of flaky is uncertain","cause":"uncertain"`},
@@ -126,6 +127,13 @@ func TestUncertainCallOfAnUnattendedAgentNeedsNoOperator(t *testing.T) {
 		adminapi.Options{Store: d.node.Store(), Unattended: func() []string { return []string{"a"} }})
 	body, _, _ := api.Result(t.Context(), httpapi.ResultRequest{Tenant: "default", Agent: "a", Run: "r"})
 	contains(t, body, `"status":"running"`)
+}
+
+func TestUnattendedRunThatWaitsForOtherCodeNeedsAnOperator(t *testing.T) {
+	t.Parallel()
+	d := startDev(t, t.TempDir(), func(o *node.Options) { o.Unattended = []string{"a"} })
+	d.do(202, "POST", runs+"r/inputs?type=broken", "1")
+	contains(t, d.get(runs+"r/result?wait=5m"), `"cause":"broken"`)
 }
 
 func TestSendersReadOnlySharedResults(t *testing.T) {

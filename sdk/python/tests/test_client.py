@@ -2,13 +2,13 @@
 
 import asyncio
 import re
-import runpy
 import subprocess
 import sys
 import threading
 from pathlib import Path
 from unittest.mock import Mock
 
+import client as shared
 import pytest
 
 from postrider import AsyncClient, Client, ClientError, Sim, Unavailable
@@ -18,10 +18,9 @@ OK = b"HTTP/1.1 202 Accepted\r\nContent-Length: 2\r\n\r\n{}"
 
 
 def test_a_sim_answers_as_a_node_does():
-    shared = runpy.run_path(str(ROOT / "testdata/sdk/python/client.py"))
-    sim = Sim(shared["app"])
-    shared["check"](Client(sim), Client(sim))
-    asyncio.run(shared["check_async"](AsyncClient(sim)))
+    sim = Sim(shared.app)
+    shared.check(Client(sim), Client(sim))
+    asyncio.run(shared.check_async(AsyncClient(sim)))
     assert len(sim.dead_letters) == 1
 
 
