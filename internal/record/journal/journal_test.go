@@ -102,6 +102,16 @@ func TestOperationsOfAJournal(t *testing.T) {
 		waiting: []string{"sleep", "receive b"},
 		want:    "start : ok; receive a: ok; receive b: abandoned; receive c: abandoned; sleep : waiting; receive b: waiting",
 	}, {
+		name: "asyncio cancels operations, and fires timers during a run",
+		entries: []string{
+			start(`"call a","call b","withdraw s1.1","ask c d","sleep","sleep","sleep","run f"`),
+			`"kind":"result","op":"s1.7","status":"ok","data":1,"ops":["expire s1.4","withdraw s1.0","withdraw s1.3"]`,
+		},
+		timers:  []string{"s1.5"},
+		waiting: []string{"call a", "sleep"},
+		want: "start : ok; call a: waiting; call b: abandoned; ask c d: abandoned; sleep : ok; sleep : waiting; " +
+			"sleep : abandoned; run f: ok 1",
+	}, {
 		name:    "a cancellation ends waits, but no calls",
 		entries: []string{start(`"call a` + sum + `","receive x"`), `"kind":"cancel","reason":"late"`},
 		want:    "start : ok; call a: waiting; receive x: abandoned; cancel late: cancelled",

@@ -20,6 +20,9 @@ const (
 // ChildrenTimer is the ID of the timer after which an unattended workflow stops waiting for its cancelled children.
 const ChildrenTimer = "children"
 
+// Deadline is the name of the sleep that stands for a timeout of asyncio.
+const Deadline = "timeout"
+
 // Operation is something that a workflow has done or waits for. Its start, cancellation and abort count as operations too.
 type Operation struct {
 	ID      string
@@ -54,14 +57,8 @@ func (j *Journal) Operations(timers []string, ended bool) []*Operation {
 		r.start(&j.Entries[i])
 	}
 
-	// No entry records that a receive has lost a race, but the summary then omits it. Of equal ones, the newest wait.
-	raced, listed := j.Waiting != nil && len(r.open) > len(j.Waiting), slices.Clone(j.Waiting)
-	for _, op := range slices.Backward(r.open) {
-		if i := slices.Index(listed, op.Kind+" "+op.Name); i >= 0 {
-			listed[i] = ""
-		} else if raced && op.Types != nil {
-			op.Status = Abandoned
-		}
+	if j.Waiting != nil && len(r.open) > len(j.Waiting) {
+		r.abandonUnlisted(slices.Clone(j.Waiting))
 	}
 	r.abandon(func(*Operation) bool { return ended || j.Ended() })
 	return r.list
@@ -76,6 +73,22 @@ type reader struct {
 	stopped bool             // after a failure or a cancellation, only compensations can start
 
 	unmatched map[string]bool // the IDs of the operations whose timers are pending or have fired
+}
+
+// abandonUnlisted ends the waits that have lost a race, or whose task was cancelled. No entry records that, but the summary
+// omits them. Of equal ones, those with a pending timer still wait, and then the newest.
+func (r *reader) abandonUnlisted(listed []string) {
+	for _, timed := range []bool{true, false} {
+		for _, op := range slices.Backward(r.open) {
+			switch i := slices.Index(listed, strings.TrimSuffix(op.Kind+" "+op.Name, " ")); {
+			case r.unmatched[op.ID] != timed:
+			case i >= 0:
+				listed[i] = ""
+			case op.Types != nil || op.Kind == "sleep" || op.Kind == "run":
+				op.Status = Abandoned
+			}
+		}
+	}
 }
 
 // apply ends the operations that an entry concerns.
@@ -124,6 +137,12 @@ func (r *reader) start(e *Entry) {
 			r.stop()
 		case "cancel":
 			r.cancelChild(r.byID[op.Name])
+		case "withdraw": // a call of an earlier step may have started
+			r.abandon(func(open *Operation) bool { return open.ID == op.Name && (open.Kind != "call" || open.Started == e) })
+		case "expire":
+			if sleep := r.byID[op.Name]; sleep != nil {
+				r.finish(sleep, OK, &Entry{Step: e.Step, Now: e.Now}) // the entry's data belongs to another operation
+			}
 		case "interrupt":
 			r.endWaits()
 		case "skip", "return", "restart", "race", "pass":
@@ -206,9 +225,11 @@ func (r *reader) stop() {
 	r.endWaits()
 }
 
-// endWaits leaves the calls open, because they may have started.
+// endWaits leaves the calls open, because they may have started. A deadline outlasts an interruption.
 func (r *reader) endWaits() {
-	r.abandon(func(op *Operation) bool { return op.Kind != "call" && !op.Undo && !op.Cancelling })
+	r.abandon(func(op *Operation) bool {
+		return op.Kind != "call" && !op.Undo && !op.Cancelling && (r.stopped || op.Kind != "sleep" || op.Name != Deadline)
+	})
 }
 
 func (r *reader) abandon(selected func(*Operation) bool) {

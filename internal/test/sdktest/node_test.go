@@ -304,7 +304,7 @@ func (n *node) settle() {
 		}
 		isBusyInput := func(in input) bool {
 			paused := slices.ContainsFunc(before, func(r run) bool { return r.Run == in.Run && r.Status == "paused" })
-			return !paused && (in.State != "waiting" || in.DueAt.Before(soon))
+			return !paused && (in.State != "waiting" || !in.DueAt.IsZero() && in.DueAt.Before(soon))
 		}
 		isBusyRun := func(r run) bool {
 			retries := r.Status != "paused" && r.Status != "failed" && r.LastError != "" && r.Dead == 0

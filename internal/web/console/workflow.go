@@ -64,7 +64,9 @@ func (w *workflow) wait(op *journal.Operation) g.Node {
 		subject = g.Group{g.Text("Its next step: "), name}
 	case "sleep":
 		subject = g.Text("The end of a sleep")
-		if e := op.Started; e.Status == "error" {
+		if op.Name == journal.Deadline {
+			subject = g.Group{g.Text("A "), name, g.Text(" of asyncio")}
+		} else if e := op.Started; e.Status == "error" {
 			detail = text("It follows a failure, and may be the delay before a retry: " + record.Shorten(e.Error, 300))
 		}
 	case "ask":
