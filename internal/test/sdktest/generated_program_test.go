@@ -26,6 +26,9 @@ type statement struct {
 	Time   string       `json:"time,omitempty"`   // the duration or timeout
 	Caught bool         `json:"caught,omitempty"` // the workflow ignores its Failure or Uncertain
 
+	// Asyncio makes Python use its counterpart: TaskGroup, gather, wait, sleep, or wait_for around a wait or a plain call.
+	Asyncio bool `json:"asyncio,omitempty"`
+
 	Agent  string `json:"agent,omitempty"` // attended or unattended
 	Detach bool   `json:"detach,omitempty"`
 
@@ -132,6 +135,11 @@ func generate(random *rand.Rand, name string) *program {
 	g := newGenerator(random, name)
 	g.fillWorkflow(g.statement, 0)
 	g.planCancellation()
+	if g.oneIn(2) {
+		for _, s := range g.all {
+			s.Asyncio = !g.oneIn(4)
+		}
+	}
 	g.link(nil)
 	return &g.program
 }

@@ -211,20 +211,29 @@ def in_with_block(coroutine: Any, loop: object) -> bool:
     while frame := getattr(coroutine, "cr_frame", None):
         is_checked = _errors.in_application(frame.f_code.co_filename) or package(frame) not in _HARMLESS_PACKAGES
         depth = _with_depth(frame.f_code, frame.f_lasti) if is_checked else 0
-        if depth and depth > sum(_is_harmless(manager, loop) for manager in _managers(coroutine, frame)):
+        if depth and depth > _harmless_blocks(coroutine, frame, loop):
             return True
         coroutine = coroutine.cr_await
     return False
 
 
-def _managers(coroutine: Any, frame: Any) -> list[Any]:
-    """Returns the managers whose exit methods are on a frame's stack. Since Python 3.14, the manager follows its method."""
+def _harmless_blocks(coroutine: Any, frame: Any, loop: object) -> int:
+    """Counts by the exit methods on a frame's stack. Since Python 3.14, they are unbound, and the manager follows."""
     stack = gc.get_referents(coroutine, frame)
-    return [
+    managers = [
         getattr(item, "__self__", following)
         for item, following in zip(stack, [*stack[1:], None])
         if type(item) in (MethodType, FunctionType) and getattr(item, "__name__", "") in ("__exit__", "__aexit__")
     ]
+
+    inner = getattr(coroutine.cr_await, "cr_frame", None)
+    if inner is not None and inner.f_code.co_name == "__aexit__":
+        ending = inner.f_locals.get("self")
+        if managers and managers[-1] is ending:  # after an exception, which has left the block
+            managers.pop()
+        elif sys.version_info < (3, 11):  # where the block includes its normal end
+            managers.append(ending)
+    return sum(_is_harmless(manager, loop) for manager in managers)
 
 
 def _is_harmless(manager: Any, loop: object) -> bool:

@@ -11,7 +11,7 @@ import contextvars
 import functools
 import sys
 import threading
-from collections.abc import Awaitable, Coroutine
+from collections.abc import Awaitable
 from typing import TYPE_CHECKING, Any, Callable
 
 from . import _errors, _redirects, _time, _tool
@@ -55,6 +55,8 @@ class Loop(_Base):  # type: ignore[misc]
         self._idle: Operation[None] | None = None
         self._current: Any = None
         self._thread: int | None = None
+        self._timed_out: object = None  # the entry of the latest timeout
+        self._ended = False  # the workflow's function has
         self._time = 0.0
         self._callbacks = 0
 
@@ -144,6 +146,7 @@ class Loop(_Base):  # type: ignore[misc]
             self._timers.pop(id(handle), None)
             if timer._error is None and not handle.cancelled():
                 self._time = max(self._time, when)  # anyio checks that, and the node rounds durations
+                self._timed_out = self._timed_out if is_sleep else self.execution.journal.entry
                 handle._run()
             elif is_sleep and not args[0].done():
                 args[0].set_exception(timer._error)
@@ -162,10 +165,10 @@ class Loop(_Base):  # type: ignore[misc]
 
     def run_until_complete(self, future: Any) -> Any:
         """Blocks as asyncio.run does, outside the workflow's loop."""
-        if not isinstance(future, Coroutine):
-            self.refuse(problem := "a workflow cannot block until one of its tasks ends; use await")
-            raise Stuck(problem)
         return _tool._exclusive_loop().run_until_complete(future)
+
+    def close(self) -> None:
+        """Does nothing, for the blocking code that calls it after run_until_complete."""
 
     # The interface for the SDK.
 
@@ -205,13 +208,20 @@ class Loop(_Base):  # type: ignore[misc]
         if self.used and task in self._tasks:
             del self._tasks[task]
             asyncio._unregister_task(task)  # type: ignore[arg-type]
-            if task.of_application and task._log_traceback:
+            if self._ended and isinstance(task._exception, Uncertain):  # a gather that has failed would drop it
+                self.execution.incomplete = True
+                self._warn_unawaited(task._exception)
+            elif task.of_application and task._log_traceback:
                 self._failed.append(task)
 
     def refuse(self, problem: str) -> Future:
         """Halts the workflow. It returns a future that never ends, because a retry loop would catch an error."""
-        self.scheduler.halt(Stuck(f"{self.execution.caller()}: {problem}"))
+        self.refuse_now(problem)
         return self.create_future()
+
+    def refuse_now(self, problem: str) -> Stuck:
+        self.scheduler.halt(error := Stuck(f"{self.execution.caller()}: {problem}"))
+        return error
 
     def enqueue(self, callback: Callable[[], None]) -> None:
         self.used, self._callbacks = True, self._callbacks + 1
@@ -269,10 +279,22 @@ class Loop(_Base):  # type: ignore[misc]
                     if self.scheduler.ready:
                         return True
 
+        self._keep_retries()
         idle, self._idle, self._callbacks = self._idle, None, 0
         if idle is not None:
             self.scheduler.finish(idle)
         return idle is not None
+
+    def _keep_retries(self) -> None:
+        """Lets idempotent calls keep their retries after a failure in a task group. The node can do so only for all calls."""
+        execution, fields = self.execution, self.execution.reply.fields
+        if "cancel_calls" not in fields or execution.stopped is not None or self._timed_out is execution.journal.entry:
+            return
+
+        calls = {id for id, waiting in execution.open.items() if waiting.kind == "call" and not execution.is_new(id)}
+        if calls == set(fields["cancel_calls"]) and execution.can_withdraw and not execution.gathers.failing():
+            del fields["cancel_calls"]
+            fields["withdraw"] = "unstarted"
 
     def _below(self, roots: list[Any]) -> list[Any]:
         """Returns some tasks or operations, followed by all that they wait for."""
@@ -320,7 +342,7 @@ class Loop(_Base):  # type: ignore[misc]
 
     def protect(self) -> None:
         """Keeps cancellations from the main task, once the workflow's function has ended."""
-        self._current.protected = True
+        self._current.protected = self._ended = True
 
     async def cancel_tasks(self) -> None:
         """Cancels the tasks that outlive the function. As after a failure, the calls of this step are still made."""
@@ -347,9 +369,12 @@ class Loop(_Base):  # type: ignore[misc]
         for task in failed:
             error = self.outcome(task._exception) if task._log_traceback else None  # type: ignore[arg-type]
             if isinstance(error, (Failure, Uncertain)):
-                self.execution.warn("workflow.unawaited_failure", {"operation": "task", "error": str(error)})
+                self._warn_unawaited(error)
             elif isinstance(error, Exception) and self.execution.stopped is None:
                 self.scheduler.halt(error)
+
+    def _warn_unawaited(self, error: BaseException) -> None:
+        self.execution.warn("workflow.unawaited_failure", {"operation": "task", "error": str(error)})
 
     def unwind(self, branch: Branch) -> None:
         """Ends a branch of a halted workflow. Its task's callbacks run, because libraries release it in them."""

@@ -13,7 +13,6 @@ from types import FunctionType
 from typing import Any, Callable
 
 from . import _guard
-from ._errors import Stuck
 from ._tasks import FOREIGN
 
 if sys.version_info >= (3, 11):
@@ -93,6 +92,9 @@ async def _wait_for(loop: Any, _: Any, /, fut: Any, timeout: float | None) -> An
 
 def _outside(loop: Any, original: Any, /, *args: Any, **kwargs: Any) -> Any:
     """Lets blocking code in a workflow run an event loop of its own."""
+    if any(asyncio.isfuture(argument) and argument.get_loop() is loop for argument in args):
+        raise loop.refuse_now("another event loop cannot run a workflow's tasks; move that code into ctx.run")
+
     loop.switch(None)
     asyncio._set_running_loop(None)
     try:
@@ -104,8 +106,7 @@ def _outside(loop: Any, original: Any, /, *args: Any, **kwargs: Any) -> Any:
 
 def _get_loop(loop: Any, original: Any, /, primitive: Any) -> Any:
     if primitive._loop not in (None, loop):
-        loop.refuse(FOREIGN)
-        raise Stuck(FOREIGN)
+        raise loop.refuse_now(FOREIGN)
     return original(primitive)
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import gc
 import sys
 from collections import deque
 from collections.abc import Coroutine, Generator
@@ -24,6 +25,8 @@ FOREIGN_AWAIT = "a workflow may await only the operations of ctx and asyncio; us
 
 # Each attempt to close a coroutine leaves one finally block that awaits something.
 _CLOSE_ATTEMPTS = 20
+
+_WRAPPERS = ("async_generator_asend", "async_generator_athrow", "coroutine_wrapper")  # no attribute has their content
 
 _NOT_A_RESULT = "an operation is not its result; is an await missing?"
 
@@ -174,10 +177,15 @@ class Branch:
 
     def frames(self) -> list[FrameType]:
         """Returns the frames of the suspended coroutine, outermost first."""
-        frames, coroutine = [], self.coroutine
-        while frame := getattr(coroutine, "cr_frame", None):
+        frames, inner = [], self.coroutine
+        while not getattr(inner, "cr_running", False):
+            if type(inner).__name__ in _WRAPPERS:
+                inner = gc.get_referents(inner)[0]
+            kind = "ag" if hasattr(inner, "ag_frame") else "cr"
+            if (frame := getattr(inner, f"{kind}_frame", None)) is None:
+                break
             frames.append(frame)
-            coroutine = coroutine.cr_await
+            inner = getattr(inner, f"{kind}_await")
         return frames
 
     def close(self) -> None:

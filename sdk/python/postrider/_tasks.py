@@ -171,7 +171,7 @@ class Task(Future):
             return
 
         is_stopping = self.loop.execution.stopped is not None and self._fut_waiter is not None
-        for part in (self.parts() or ()) if is_stopping else self._cancelled_parts:
+        for part in reversed((self.parts() or ()) if is_stopping else self._cancelled_parts):
             if not _is_done(part):  # a gather ends at its first error, but a finally block must not overtake a call
                 return part.add_done_callback(self.wake)  # type: ignore[no-any-return]
 

@@ -151,6 +151,22 @@ def test_parallel_started_calls_return_despite_a_timeout(limit, join, call):
     assert (sorted(shop.log), shop.sim.status("r")) == (["after", "lose a", "lose b"], "done")
 
 
+def test_a_started_call_returns_from_a_task_group_in_a_generator(limit):
+    @contextlib.asynccontextmanager
+    async def workers():
+        async with asyncio.TaskGroup() as group:
+            yield group
+
+    async def block(ctx, _):
+        async with workers() as group:
+            group.create_task(undoable(ctx, "lose"))
+
+    needs("TaskGroup")
+    shop = retrying(limit, block)
+    shop.sim.resolve("act", None)
+    assert shop.log == ["lose", "after"]
+
+
 def test_a_timeout_is_raised_only_after_the_started_calls(limit, join):
     async def flow(ctx):
         try:
@@ -244,12 +260,29 @@ def test_a_failure_stops_the_other_branches(join):
             await act(ctx, "ship")
 
         await undoable(ctx, "book")
-        await join(ctx, pay(), act(ctx, "held"), asyncio.Event().wait(), asyncio.sleep(60), undoable(ctx, "refuse"))
+        await join(ctx, pay(), act(ctx, "held"), asyncio.Event().wait(), asyncio.sleep(60), act(ctx, "refuse"))
 
     shop = Shop(flow).start()
     assert (shop.sim.awaiting_approval, sorted(shop.log)) == ([], ["book", "lose", "refuse"])
     shop.sim.resolve("act", None)
     assert (shop.log[3:], causes(shop)) == (["refund", "undo book"], ["failure"])
+
+
+def test_a_failure_does_not_hide_an_uncertain_call_from_the_parent(join):
+    async def flow(ctx, is_child: bool):
+        await (join(ctx, act(ctx, "refuse"), act(ctx, "lose")) if is_child else ctx.ask("flow", "c", "start", True))
+
+    assert causes(Shop(flow, unattended=True).start(False)) == ["uncertain"]
+
+
+def test_a_timeout_in_a_branch_reaches_the_workflow(join):
+    async def flow(ctx):
+        await undoable(ctx, "book")
+        await join(ctx, wait_for(ctx.receive("never"), 5), act(ctx, "held"))
+
+    shop = Shop(flow).start()
+    shop.sim.advance(5)
+    assert (shop.log, causes(shop)) == (["book", "undo book"], ["timeout"])
 
 
 @pytest.mark.parametrize("error", [Failure, Uncertain])

@@ -14,6 +14,7 @@ from pathlib import Path
 import pytest
 from conftest import Shop, app_of, line_of, step
 from test_asyncio import act, causes, join, limit, needs, undoable  # noqa: F401
+from test_generated import ASYNCIO, BLOCKS, SEEDS, play
 
 from postrider import Paused, _loop
 
@@ -40,6 +41,7 @@ async def poll():
         (lambda: asyncio.gather(asyncio.Queue().get()), "nothing can end this wait"),
         (lambda: asyncio.wait({asyncio.sleep(1), asyncio.sleep(2)}), "pass a list"),
         (foreign, "another event loop"),
+        (lambda: asyncio.get_event_loop().run_until_complete(asyncio.gather(poll())), "into ctx.run"),
         (poll, "polls without waiting"),
     ],
 )
@@ -174,6 +176,12 @@ def test_the_cache_keeps_a_workflow_inside_the_blocks_of_asyncio(limit, join, us
     use_pool()
     assert Shop(flow).start().sim.status("r") == "done"
     assert next(starts) == 1
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_a_generated_workflow_has_the_same_replies_with_the_cache(seed, use_pool, always_resume):
+    use_pool(seed if seed % 2 else None, compare=True)
+    play(seed, BLOCKS + ASYNCIO)
 
 
 def test_other_loops_run_around_and_within_a_workflow():

@@ -1,5 +1,6 @@
 """Runs generated workflows, and compares each reply of a pool with that of a full replay."""
 
+import asyncio
 import contextlib
 import os
 import random
@@ -10,9 +11,11 @@ import pytest
 
 from postrider import App, Failure, Paused, Sim, Timeout
 
+SEEDS = range(int(os.environ.get("WORKFLOW_SEEDS", "40")))
 SIMPLE = ["call", "run", "closure", "sleep", "receive", "select", "undo", "publish", "changed", "child", "start"]
 RARE = ["fail", "fail", "retry", "retry", "held", "lose", "bug", "restart"]
 BLOCKS = ["gather", "catch", "catch", "finally", "loop"]
+ASYNCIO = ["all", "settle", "group", "wait_for", "timeout", "race", "completed", "background", "lock"]
 
 
 @dataclass
@@ -22,10 +25,10 @@ class Item:
     tags: list[str] = field(default_factory=lambda: ["new"])
 
 
-def generate(rng, depth=0):
+def generate(rng, blocks, depth=0):
     def statement():
         if depth < 3 and rng.random() < 0.25:
-            return [rng.choice(BLOCKS), generate(rng, depth + 1), generate(rng, depth + 1)]
+            return [rng.choice(blocks), generate(rng, blocks, depth + 1), generate(rng, blocks, depth + 1)]
         return [rng.choice(RARE if rng.random() < 0.04 + 0.04 * depth else SIMPLE), rng.randrange(100), None]
 
     return [statement() for _ in range(rng.randint(1, 4) if depth else 12)]
@@ -45,6 +48,9 @@ async def execute(ctx, block, seen):
     for kind, a, b in block:
         if kind in BLOCKS:
             await execute_block(ctx, kind, a, b, seen)
+        elif kind in ASYNCIO:
+            with contextlib.suppress(TimeoutError):
+                await execute_asyncio(kind, lambda part: execute(ctx, part, seen), a, b)
         else:
             seen.append(await execute_statement(ctx, kind, a, seen))
             if isinstance(earlier := seen[a % len(seen)], Item):
@@ -68,6 +74,36 @@ async def execute_block(ctx, kind, a, b, seen):
             await execute(ctx, a, seen)
         finally:
             ctx.publish("finally", len(seen))
+
+
+async def execute_asyncio(kind, run, a, b):
+    async def locked(lock, block):
+        async with lock:
+            await asyncio.sleep(len(block) - 1)
+            await run(block)
+
+    seconds = 20 * (len(b) - 1)
+    if kind == "group" and hasattr(asyncio, "TaskGroup"):
+        async with asyncio.TaskGroup() as group:
+            group.create_task(run(a))
+            await run(b)
+    elif kind == "timeout" and hasattr(asyncio, "timeout"):
+        async with asyncio.timeout(seconds):
+            await run(a)
+    elif kind in ("wait_for", "timeout"):
+        await asyncio.wait_for(run(a), seconds)
+    elif kind == "race":
+        for loser in (await asyncio.wait([run(a), run(b)], timeout=60, return_when=asyncio.FIRST_COMPLETED))[1]:
+            loser.cancel()
+    elif kind == "completed":
+        for result in asyncio.as_completed([run(a), run(b)]):
+            await result
+    elif kind == "background":
+        await asyncio.wait_for(asyncio.shield(run(a)), seconds)
+    elif kind == "lock":
+        await asyncio.gather(locked(lock := asyncio.Lock(), a), locked(lock, b))
+    else:
+        await asyncio.gather(run(a), run(b), return_exceptions=kind == "settle")
 
 
 async def execute_statement(ctx, kind, n, seen):
@@ -123,14 +159,22 @@ def build(unattended):
     return app
 
 
-def play(seed):
+@contextlib.contextmanager
+def planned_pauses():
+    try:
+        yield
+    except Paused as pause:
+        assert "KeyError" in str(pause)
+
+
+def play(seed, blocks=BLOCKS):
     rng = random.Random(seed)
     sim = Sim(build(unattended=rng.random() < 0.5))
-    with contextlib.suppress(Paused):
-        sim.send("flow", "r", "start", generate(rng))
+    with planned_pauses():
+        sim.send("flow", "r", "start", generate(rng, blocks))
 
     for n in range(30):
-        with contextlib.suppress(Paused):
+        with planned_pauses():
             if sim.status("r") in ("done", "failed") or sim.state("r") is None:
                 return
             if sim.uncertain:
@@ -145,7 +189,7 @@ def play(seed):
                 sim.advance("50s")
 
 
-@pytest.mark.parametrize("seed", range(int(os.environ.get("WORKFLOW_SEEDS", "40"))))
+@pytest.mark.parametrize("seed", SEEDS)
 def test_the_cache_changes_no_reply(seed, use_pool, request):
     if seed % 3:
         request.getfixturevalue("always_resume")

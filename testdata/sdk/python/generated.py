@@ -5,7 +5,9 @@ The tools keep their whole state in their logs, which a restore does not change.
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
+import sys
 import time
 from pathlib import Path
 from typing import Any
@@ -114,11 +116,39 @@ async def perform(ctx: Workflow, s: Statement) -> None:
         raise LookupError("planned bug")
 
 
+async def perform_with_asyncio(ctx: Workflow, s: Statement) -> None:
+    kind, seconds = s["kind"], float(s["time"].removesuffix("ms")) / 1000 if "time" in s else None
+    branches = (execute(ctx, branch) for branch in s.get("body", []))
+    if kind == "call" and s["tool"] == "plain":  # the tool takes longer than the first timeouts, and must act once
+        for timeout in (0, 0.005, None):
+            try:
+                return await asyncio.wait_for(perform(ctx, s), timeout)
+            except TimeoutError as error:
+                if isinstance(error, Timeout):
+                    raise
+    elif sys.version_info >= (3, 11) and kind == "gather":
+        async with asyncio.timeout(3600), asyncio.TaskGroup() as group:
+            for branch in branches:
+                group.create_task(branch)
+    elif kind in ("gather", "all"):
+        await asyncio.gather(*branches)
+    elif kind == "race":
+        done, _ = await asyncio.wait(map(asyncio.create_task, branches), return_when=asyncio.FIRST_COMPLETED)
+        await done.pop()
+    elif kind == "sleep":
+        await asyncio.sleep(seconds or 0)
+    elif kind == "wait":
+        with contextlib.suppress(TimeoutError):
+            await asyncio.wait_for(ctx.select("never", "nothing"), seconds)
+    else:
+        await perform(ctx, s)
+
+
 async def execute(ctx: Workflow, s: Statement) -> None:
     try:
         if s.get("undo_first"):
             register(ctx, s["undo"])
-        await perform(ctx, s)
+        await (perform_with_asyncio if s.get("asyncio") else perform)(ctx, s)
         if "undo" in s and not s.get("undo_first"):
             register(ctx, s["undo"])
     except (Failure, Uncertain):
