@@ -53,10 +53,11 @@ class Loop(_Base):  # type: ignore[misc]
         self._interrupts: set[Task] = set()
         self._scopes: list[Callable[[], None]] = []  # see repeat_scopes
         self._idle: Operation[None] | None = None
-        self._current: Any = None
+        self.branch: Branch | None = None
+        self._current: Any = None  # its task
         self._thread: int | None = None
         self._timed_out: object = None  # the entry of the latest timeout
-        self._ended = False  # the workflow's function has
+        self._ended = False  # the workflow's function has ended
         self._time = 0.0
         self._callbacks = 0
 
@@ -176,13 +177,14 @@ class Loop(_Base):  # type: ignore[misc]
         """Becomes the thread's running loop. In an async test, it replaces another until leave."""
         outer: Any = asyncio._get_running_loop()
         task = outer and asyncio.current_task(outer)
-        self._outer, self._thread = (outer, task, sys.get_asyncgen_hooks()), threading.get_ident()
+        self._outer, self._thread = (outer, task, outer and sys.get_asyncgen_hooks()), threading.get_ident()
         if task is not None:
             asyncio._leave_task(outer, task)
         if outer is not None:
             sys.set_asyncgen_hooks(None, None)
         asyncio._set_running_loop(self)
-        self.switch(self.scheduler.running)
+        if self.scheduler.running is not None:  # it has just imported asyncio
+            self.switch(self.scheduler.running)
 
     def leave(self) -> None:
         self.switch(None)
@@ -197,7 +199,7 @@ class Loop(_Base):  # type: ignore[misc]
         """Sets the result of asyncio.current_task."""
         if self._current is not None:
             asyncio._leave_task(self, self._current)
-        self._current = branch and (branch.task or Task(self, branch))
+        self.branch, self._current = branch, branch and (branch.task or Task(self, branch))
         if branch is not None:
             asyncio._enter_task(self, self._current)
 
@@ -242,7 +244,10 @@ class Loop(_Base):  # type: ignore[misc]
         self._interrupts.add(task)
 
     def repeat_scopes(self) -> bool:
-        """Lets anyio's cancelled scopes check their tasks after one has run. They would poll throughout a started call."""
+        """Lets anyio's cancelled scopes check their tasks again, and reports whether there are any.
+
+        They get a turn only when a task runs, or they would poll throughout a started call.
+        """
         scopes, self._scopes = self._scopes, []
         self.scheduler.ready.extend(scopes)
         return bool(scopes)
@@ -286,7 +291,7 @@ class Loop(_Base):  # type: ignore[misc]
         return idle is not None
 
     def _keep_retries(self) -> None:
-        """Lets idempotent calls keep their retries after a failure in a task group. The node can do so only for all calls."""
+        """Lets idempotent calls keep their retries after a failure in a task group. The field applies to all calls."""
         execution, fields = self.execution, self.execution.reply.fields
         if "cancel_calls" not in fields or execution.stopped is not None or self._timed_out is execution.journal.entry:
             return

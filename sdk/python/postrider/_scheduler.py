@@ -142,8 +142,8 @@ class Branch:
             return
 
         parent, scheduler.running, self.awaited = scheduler.running, self, None
-        if scheduler.loop is not None:
-            scheduler.loop.switch(self)
+        if (loop := scheduler.loop) is not None and loop.branch is not self:
+            loop.switch(self)
         try:
             self.awaited = awaited = self.coroutine.send(None) if error is None else self.coroutine.throw(error)
         except StopIteration as end:
@@ -167,8 +167,8 @@ class Branch:
                 scheduler.halt(_errors.Stuck(f"{scheduler.waiting_at()}: {FOREIGN_AWAIT}"))
         finally:
             scheduler.running = parent
-            if scheduler.loop is not None:
-                scheduler.loop.switch(parent)
+            if (loop := scheduler.loop) is not None and (parent or loop.used):  # or no callback can see the difference
+                loop.switch(parent)
 
     def _end(self, value: Any, error: BaseException | None) -> None:
         del self.scheduler.branches[self]

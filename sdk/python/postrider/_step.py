@@ -257,7 +257,8 @@ class Step:
     def _apply(self, entry: Object, live: bool) -> None:
         self._applied += 1
         self.execution.begin(entry, live)
-        finished = self.execution.open.get(entry.get("op", ""))
+        loop = self.execution.scheduler.loop
+        finished = self.execution.open.get(entry.get("op", "")) if loop is not None and loop.used else None
         if entry["kind"] == "start":
             self._start(entry)
         elif entry["kind"] == "abort":

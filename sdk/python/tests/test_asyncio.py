@@ -220,6 +220,12 @@ def test_a_receive_that_has_timed_out_takes_no_input(limit):
     assert shop.sim.result("r") == 42
 
 
+def test_a_timeout_limits_the_wait_for_a_message(limit):
+    shop = retrying(limit, lambda ctx, _: ctx.message("valve/state"), listen="valve/state")
+    shop.sim.publish("valve/state", "OPEN")
+    assert shop.sim.result("r") == "OPEN"
+
+
 def test_shield_keeps_a_call_from_a_timeout(limit):
     async def flow(ctx):
         call = act(ctx, "held")

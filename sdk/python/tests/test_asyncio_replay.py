@@ -84,6 +84,21 @@ def test_a_bug_in_a_task_is_a_bug_of_the_workflow(start, unattended):
     assert (shop.log, causes(shop)) == (["book", "undo book"], ["bug" if unattended else "cancelled"])
 
 
+@pytest.mark.skipif(sys.version_info < (3, 10), reason="the lock would create a loop, which nothing closes")
+def test_a_lock_from_outside_the_workflow_pauses_the_run():
+    lock = asyncio.Lock()
+
+    async def branch(ctx):
+        async with lock:  # shared
+            await act(ctx, "pay")
+
+    async def flow(ctx):
+        await asyncio.gather(branch(ctx), branch(ctx), return_exceptions=True)
+
+    with pytest.raises(Paused, match=f"{line_of('shared')}: .* create locks"):
+        Shop(flow).start()
+
+
 def test_the_exception_of_a_library_passes_through_a_task():
     async def fail():
         raise pytest.UsageError
@@ -224,5 +239,23 @@ assert sim.result("r") == [None, "rested"]
 """
 
 
-def test_only_the_app_imports_asyncio():
-    subprocess.run([sys.executable, "-c", LATE_IMPORT], cwd=Path(__file__).parents[1], check=True, timeout=60)
+IN_A_LOOP = """
+import asyncio
+from asyncio import wait
+from postrider import App, Sim
+app = App()
+
+@app.workflow
+async def flow(ctx):
+    await wait([ctx.sleep(1)])
+
+async def test():
+    Sim(app).send("flow", "r", "start")
+
+asyncio.run(asyncio.wait_for(test(), 60))
+"""
+
+
+@pytest.mark.parametrize("program", [LATE_IMPORT, IN_A_LOOP], ids=["late", "early"])
+def test_the_app_decides_when_asyncio_is_imported(program):
+    subprocess.run([sys.executable, "-c", program], cwd=Path(__file__).parents[1], check=True, timeout=60)
