@@ -209,8 +209,11 @@ def test_a_timeout_stops_what_follows_a_started_call(limit, first, later):
     assert (shop.log, causes(shop)) == (["lose", "refund"], ["timeout"])
 
 
-def test_a_child_that_may_still_act_is_uncertain(limit):
-    shop = retrying(limit, lambda ctx, n: ctx.ask("child@far", f"c{n}", "start", "held"), child)
+def test_a_child_that_may_still_act_is_uncertain(limit, join):
+    def block(ctx, attempt):
+        return join(ctx, asyncio.sleep(60), ctx.ask("child@far", f"c{attempt}", "start", "held"))
+
+    shop = retrying(limit, block, child)
     assert causes(shop) == ["uncertain"]
 
 
