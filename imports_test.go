@@ -114,6 +114,7 @@ var arrows = map[string][]string{
 	},
 	"executor/internal/ticker": {
 		"executor/internal/inbox", "internal/record", "internal/schedule", "internal/setup", "internal/sqlite",
+		"executor/internal/validate", "internal/record/ingress", "internal/record/journal",
 	},
 	"executor/internal/validate": {"agent", "internal/record"},
 	"executor/query": {
@@ -200,7 +201,7 @@ var arrows = map[string][]string{
 	"internal/ops": {
 		"agent", "executor", "executor/admin", "executor/query", "fold", "internal/host/llm", "internal/host/subprocess",
 		"internal/record", "internal/reload", "internal/sqlite", "internal/sqlite/idempotency", "outbox",
-		"internal/glob", "internal/schedule", "internal/setup", "internal/record/journal",
+		"internal/glob", "internal/schedule", "internal/setup", "internal/record/ingress", "internal/record/journal",
 	},
 	"internal/postgres":       {"fold", "internal/record"},
 	"internal/rawjson":        {},

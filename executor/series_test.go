@@ -38,7 +38,7 @@ func TestStartIsSkippedWhileThePreviousRunOfItsTopicIsUnfinished(t *testing.T) {
 		n.publish("{start}", "v/2", "{}", "stored")
 
 		first := n.value("SELECT name FROM run ORDER BY id LIMIT 1")
-		n.endRun(first+"-child")
+		n.endRun(first + "-child")
 		n.settle()
 		n.publish("{start}", "v/1", "{}", "skipped")
 

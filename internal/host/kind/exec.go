@@ -283,6 +283,7 @@ func (e *Exec) idleOrNew(version int, slow bool) (p *process, err error) {
 	}
 
 	p.usage.beginStep(time.Now())
+	p.usage.slow = slow
 	return p, nil
 }
 
@@ -309,6 +310,14 @@ func isClosed(c <-chan struct{}) bool {
 	}
 }
 
+// nextRelease returns a channel that the next release closes. The caller holds e.mu.
+func (e *Exec) nextRelease() <-chan struct{} {
+	if e.released == nil {
+		e.released = make(chan struct{})
+	}
+	return e.released
+}
+
 func (e *Exec) release(p *process, keep bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -321,6 +330,7 @@ func (e *Exec) release(p *process, keep bool) {
 		return
 	}
 
+	e.noteStarted(&p.usage)
 	p.usage.endStep(time.Now())
 	if p.outdated {
 		e.stopInBackground(p)

@@ -69,10 +69,7 @@ func (e *Exec) takeAdmitted(mayForce, slow bool) (p *process, released <-chan st
 		if mayForce {
 			e.gate.Waiting()
 		}
-		if e.released == nil {
-			e.released = make(chan struct{})
-		}
-		return nil, e.released, nil
+		return nil, e.nextRelease(), nil
 	case !admitted && !mayForce:
 		return nil, nil, ErrNoProcess
 	}

@@ -32,6 +32,8 @@ type usage struct {
 	since   time.Time // when busy last changed
 	asleep  int       // consecutive samples that found a slow step using no CPU
 	sampled time.Time
+	started bool // it has loaded its code
+	slow    bool // of its step; see hasIdle
 }
 
 func (u *usage) waits() bool { return u.asleep >= samplesToConfirm }

@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"postrider/internal/test/testkit"
@@ -56,6 +57,30 @@ func TestWaitingFunctionsLeaveAStartedProcessToOtherAgents(t *testing.T) {
 					defer h.mu.Unlock()
 					return h.shrinkTimer == nil
 				})
+			}
+		})
+	}
+}
+
+func TestStepWaitsForAStartedProcessIfAStartIsSlow(t *testing.T) {
+	t.Parallel()
+	const never, soon = time.Hour, 30 * time.Millisecond
+	for _, c := range []struct {
+		start, releasedAfter, want time.Duration
+	}{{3 * time.Second, soon, soon}, {3 * time.Second, never, maxSpareWait}, {soon, soon, 0}} {
+		synctest.Test(t, func(t *testing.T) {
+			e, p := NewExec("app", "true", ExecOptions{}), &process{}
+			e.keepSpare(func() bool { return true })
+			e.live[p] = struct{}{}
+			p.usage.beginStep(time.Now().Add(-c.start))
+			e.noteStarted(&p.usage)
+
+			begin := time.Now()
+			p.usage.beginStep(begin)
+			defer time.AfterFunc(c.releasedAfter, func() { e.release(p, true) }).Stop()
+			e.awaitSpareRule(t.Context(), new(step("press")))
+			if waited := time.Since(begin); waited != c.want {
+				t.Errorf("%v: waited for %s", c, waited)
 			}
 		})
 	}
