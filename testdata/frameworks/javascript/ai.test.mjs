@@ -85,12 +85,17 @@ test("a tool that may have acted stops the agent", async () => {
   }
 });
 
-test("an uncertain call of an inner agent stops the outer one", async () => {
-  const app = new App();
-  const inner = agentOf(app, { tools: { pay: failing(new Error("lost")) } });
-  const ask = { inputSchema: z.object({}), execute: () => inner.generate({ prompt: "pay" }) };
-  const sim = await run({ tools: { ask } }, [{ ask: {} }, PAY], { app, replayed: ["ask"] });
-  assert.deepEqual([sim.error("r"), requests.length], ["the outcome of call pay is unknown", 2]);
+test("an inner agent that fails or is uncertain stops the outer one", async () => {
+  for (const [tool, error, count] of [
+    [failing(new Error("lost")), "the outcome of call pay is unknown", 2],
+    [pay, "the model request failed: HTTP 400", 3],
+  ]) {
+    const app = new App();
+    const inner = agentOf(app, { tools: { pay: tool } });
+    const ask = { inputSchema: z.object({}), execute: () => inner.generate({ prompt: "pay" }) };
+    const sim = await run({ tools: { ask } }, [{ ask: {} }, PAY, 400], { app, replayed: ["ask"] });
+    assert.deepEqual([sim.error("r"), requests.length], [error, count]);
+  }
 });
 
 test("the framework's flags become approvals, which can time out", async () => {

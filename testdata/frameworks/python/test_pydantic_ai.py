@@ -91,6 +91,13 @@ def test_refusals_in_a_run(scene, arguments, reply, error):
         scene.run(ask(durable(scene.app, Agent(MODEL, tools=[pay]), replayed=["Hooks"]), **arguments), reply)
 
 
+def test_a_hook_cannot_show_an_uncertain_call_to_the_model(scene):
+    hooks = Hooks(tool_execute_error=lambda ctx, **_: "try again")
+    agent = durable(scene.app, Agent(MODEL, tools=[pay], capabilities=[hooks]), replayed=["Hooks"])
+    sim = scene.run(ask(agent), PAY, PAY, unattended=True, pay=lambda euros: 1 / 0)
+    assert (sim.error("r"), len(scene.requests)) == ("the outcome of call pay is unknown", 1)
+
+
 def test_a_tool_that_is_added_later_is_refused(scene):
     agent = durable(scene.app, original := Agent(MODEL))
     original.tool_plain(pay)
