@@ -399,11 +399,7 @@ export class Step {
     const { ending } = this.lifecycle;
     const unread = execution.inputs.countUnread();
     if (ending) {
-      const done = "result" in ending;
-      return {
-        state: journal.state({ outcome: done ? ending : { error: ending.error }, unread }),
-        next: done ? "done" : "fail",
-      };
+      return { state: journal.state({ outcome: ending, unread }), next: "result" in ending ? "done" : "fail" };
     }
 
     if (this.lifecycle.restart) {

@@ -127,6 +127,7 @@ function asVersion(version, reply) {
   if (state) {
     assert.equal(state.postrider_journal, 4);
     if (version < 4) delete state.inherited;
+    if (version < 4 && state.outcome?.cause) state.outcome = { error: state.outcome.error };
     state.postrider_journal = version;
   }
   if (state && version === 1) {

@@ -387,7 +387,7 @@ class Step:
         event = {"cause": cause, "error": answer["error"]}
         if getattr(error, "code", None) is not None:
             event["code"] = answer.get("failure", {}).get("code")
-        self._end("workflow.failed", event, {"error": answer["error"]})
+        self._end("workflow.failed", event, event)
 
     def _end(self, event: str, data: Any, outcome: Object) -> None:
         if self.execution.unread:

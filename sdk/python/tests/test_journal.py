@@ -19,6 +19,8 @@ def as_version(version, reply):
     for entry in state.get("journal", []):
         entry.pop("field_defaults", None)
         entry.pop("functions", None)
+    if version < 4 and "error" in state.get("outcome", {}):
+        state["outcome"] = {"error": state["outcome"]["error"]}
     if state:
         assert state["postrider_journal"] == 4
         newer = {"undo", "open"} if version == 1 else set()
