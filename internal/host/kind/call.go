@@ -169,6 +169,9 @@ func (p *process) await(ctx context.Context, c *call, wrote <-chan struct{}, tim
 			if errors.Is(ctx.Err(), context.DeadlineExceeded) && !sawHeartbeat {
 				err = c.timedOut(err)
 			}
+			if got == nil && isClosed(c.wrote) && errors.Is(ctx.Err(), context.Canceled) && c.step.Replay == "" {
+				return c.awaitCancelled(err, p.cancelGrace())
+			}
 			return result{fault: err}
 		case <-p.child.Done:
 			select {
@@ -183,6 +186,18 @@ func (p *process) await(ctx context.Context, c *call, wrote <-chan struct{}, tim
 		}
 	}
 	return *got
+}
+
+// awaitCancelled fails a cancelled call with err. Its process stays usable if it replies within grace.
+func (c *call) awaitCancelled(err error, grace time.Duration) result {
+	if grace > 0 {
+		select {
+		case a := <-c.result:
+			return result{err: err, fault: a.fault}
+		case <-time.After(grace):
+		}
+	}
+	return result{fault: err}
 }
 
 func (p *process) exitFault() error {

@@ -88,6 +88,18 @@ func (e *Exec) admits(version int) bool {
 	return e.gate.Admits(version)
 }
 
+// cancelGrace returns how long a cancelled step may go on. Interrupting it kills its process, which cannot be replaced while
+// the files are not admitted.
+func (e *Exec) cancelGrace() time.Duration {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+
+	if e.gate == nil || e.admits(e.watcher.current()) {
+		return 0
+	}
+	return e.o.CloseGrace / 2
+}
+
 // serving counts the processes that can take a further step, apart from one. The caller holds e.mu.
 func (e *Exec) serving(except *process) (n int) {
 	for p := range e.live {

@@ -51,11 +51,14 @@ type process struct {
 
 	logLimit subprocess.LogLimit
 	crashes  *crashLog // of the pool
+
+	cancelGrace func() time.Duration // see Exec.cancelGrace
 }
 
 func (e *Exec) startProcess() (*process, error) {
 	log, crashes := e.o.Logger.With("component", "exec"), &e.crashes
 	p := &process{log: log.With("agent", e.name), stepLog: log, crashes: crashes, importing: e.ofApp}
+	p.cancelGrace = e.cancelGrace
 	p.stderr.feed = subprocess.NewStderrFeed(p.handleStderr)
 
 	child, err := subprocess.Start(subprocess.ShellCommand(e.command), subprocess.Options{
