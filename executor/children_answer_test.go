@@ -11,6 +11,7 @@ import (
 	"postrider/agent"
 	"postrider/executor/admin"
 	"postrider/executor/internal/inbox"
+	"postrider/internal/sqlite"
 )
 
 func wantRefusedAsAnswered(t *testing.T, err error) {
@@ -190,4 +191,15 @@ func TestLateAnswerNeedsNoOperator(t *testing.T) {
 
 	n.must(admin.Reopen(t.Context(), n.store, "d", "p", ""))
 	n.wantAnswers("reply null", "reply null")
+}
+
+// The lost history may have had the same forced cancellation, and the parent's calls after it.
+func TestAnswerForARestoredChildThatIsEndedByForceIsReplayed(t *testing.T) {
+	t.Parallel()
+	n := parentWithChild(t)
+	backup := n.path + ".backup"
+	n.must(sqlite.Backup(t.Context(), n.path, backup, nil))
+	n.restore(t, backup, familyAgents(), noBackoff)
+	n.must(admin.ForceCancel(t.Context(), n.store, "d", "c", ""))
+	n.wantCount(1, "inbox WHERE type = 'reply.failure' AND replay_us > 0")
 }

@@ -178,6 +178,14 @@ func RunAborted(ctx context.Context, tx *sqlite.Tx, run int64) error {
 		return err
 	}
 	q.asker = ingress.Sender(*j.Asker())
+
+	restored, err := ReadRestoredRun(ctx, tx, run)
+	if err != nil {
+		return err
+	}
+	if tx.NowUS < restored.AtUS+redoPeriod.Microseconds() { // the operator may be repeating lost work
+		q.ReplayUS = restored.MarkUS
+	}
 	return q.fail(ctx, tx, why)
 }
 
