@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"time"
+
+	"postrider/internal/units"
 )
 
 // DecodeEffects parses the JSON object that an agent returns for a step.
@@ -91,7 +93,7 @@ func decodeCommand(path string, raw json.RawMessage) (c Command, err error) {
 	case seen["in"]:
 		c.In = max(c.In, time.Microsecond)
 	default:
-		c.At = time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC)
+		c.At = units.Never()
 	}
 	return c, err
 }

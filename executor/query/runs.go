@@ -13,6 +13,7 @@ import (
 	"postrider/executor/internal/validate"
 	"postrider/internal/record"
 	"postrider/internal/sqlite"
+	"postrider/internal/units"
 )
 
 // RunInfo is a run as an operator sees it.
@@ -132,9 +133,9 @@ func (r *RunInfo) toWallClock(store *sqlite.Store) {
 	r.WakeUS = wallOrZero(store, r.WakeUS)
 }
 
-// wallOrZero converts a steady time to wall-clock time. It returns 0 for 0, and for the last year, which stands for never.
+// wallOrZero converts a steady time to wall-clock time. It returns 0 for 0, and for units.Never.
 func wallOrZero(store *sqlite.Store, steadyUS int64) int64 {
-	if us := store.Wall(steadyUS); steadyUS != 0 && time.UnixMicro(us).UTC().Year() < validate.MaxYear {
+	if us := store.Wall(steadyUS); steadyUS != 0 && time.UnixMicro(us).Sub(units.Never()).Abs() > 24*time.Hour {
 		return us
 	}
 	return 0

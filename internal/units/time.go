@@ -64,3 +64,6 @@ func UnixTimeHint(s string) string {
 	}
 	return ""
 }
+
+// Never is the due time of a wait that has no timeout. It is not the last day, which programs may use themselves.
+func Never() time.Time { return time.Date(9999, 11, 11, 0, 0, 0, 0, time.UTC) }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"postrider/agent"
+	"postrider/internal/units"
 	"postrider/node"
 )
 
@@ -128,12 +129,12 @@ func TestCancelledChildIsStillAwaited(t *testing.T) {
 func TestTimerThatIsNeverDueHasNoDate(t *testing.T) {
 	wait := func(context.Context, agent.Step) (agent.Effects, error) {
 		timer := agent.Command{ID: "t.0", Type: "workflow.timer", Topic: "a/b", Data: []byte(`"t.0"`)}
-		timer.At = time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC)
+		timer.At = units.Never()
 		return agent.Effects{State: []byte(journalWith("message a/b")), Commands: []agent.Command{timer}}, nil
 	}
 	s := newSite(t, func(o *node.Options) { o.Agents["a"] = agent.Func(wait) })
 	s.send("water", "start", "{}")
-	s.get("/runs/default/water").wantText("It has no timeout", "never").wantNoText("9999-12")
+	s.get("/runs/default/water").wantText("It has no timeout", "never").wantNoText("9999-11")
 }
 
 func TestProgressAndWaitsForMessagesAreShown(t *testing.T) {
