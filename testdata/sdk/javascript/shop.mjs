@@ -1,6 +1,6 @@
 // The app of ../scenarios.json and ../journals. It must do exactly what its Python twin does.
 
-import { appendFileSync, readFileSync } from "node:fs";
+import { appendFileSync, existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { App, Failure, Timeout } from "../../../sdk/javascript/index.js";
 
@@ -79,7 +79,8 @@ export function build(version, log) {
   const stock = declare("stock", { idempotent: true });
   const payout = declare("payout", { approve: true });
 
-  const price = app.tool("price", { params: [Order] }, (o) => {
+  const price = app.tool("price", { params: [Order] }, async (o) => {
+    if (o.id.includes("refuse-price")) await awaitLines(`stock ${o.id}`, `fraud ${o.id}`);
     act("price", o);
     return o.cents;
   });
@@ -241,6 +242,17 @@ export function build(version, log) {
     });
 
   return app;
+}
+
+/**
+ * On a node, waits for the other calls of a gather. An earlier failure would withdraw them.
+ * @param {string[]} lines
+ */
+async function awaitLines(...lines) {
+  const path = directory && join(directory, "log");
+  while (path && !(existsSync(path) && lines.every((line) => readFileSync(path, "utf8").includes(line)))) {
+    await new Promise((resolve) => setTimeout(resolve, 5));
+  }
 }
 
 /** @param {string} path */

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import threading
+import time
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Callable
@@ -59,6 +60,8 @@ def build(version: int, log: Log) -> App:
 
     @app.tool
     def price(o: Order) -> int:
+        if "refuse-price" in o.id:
+            await_lines(f"stock {o.id}", f"fraud {o.id}")
         act("price", o)
         return o.cents
 
@@ -245,6 +248,13 @@ def build(version: int, log: Log) -> App:
             ctx.done()
 
     return app
+
+
+def await_lines(*lines: str) -> None:
+    """On a node, waits for the other calls of a gather. An earlier failure would withdraw them."""
+    path = Path(os.environ.get("SHOP_DIR", "")) / "log"
+    while "SHOP_DIR" in os.environ and not (path.exists() and set(lines) <= set(path.read_text().splitlines())):
+        time.sleep(0.005)
 
 
 def file_log(path: Path) -> Log:
